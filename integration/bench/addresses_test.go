@@ -20,33 +20,33 @@ import (
 
 // Parts of what is measured with many addresses.
 const (
-	partAll     = "command or fault -> every address answers"
-	partMedian  = "silence of one address, median"
-	partLongest = "silence of one address, longest"
+	partAllAnswer      = "command or fault -> every address answers"
+	partMedianSilence  = "silence of one address, median"
+	partLongestSilence = "silence of one address, longest"
 )
 
-// shape is how many addresses lie in how many groups.
-type shape struct{ addresses, groups int }
+// addressLayout is how many addresses lie in how many groups.
+type addressLayout struct{ addresses, groups int }
 
-func (s shape) String() string {
+func (s addressLayout) String() string {
 	return fmt.Sprintf("%d-addresses-in-%d-groups", s.addresses, s.groups)
 }
 
-var shapes = []shape{{50, 1}, {50, 50}, {1000, 20}, {1000, 250}}
+var addressLayouts = []addressLayout{{50, 1}, {50, 50}, {1000, 20}, {1000, 250}}
 
-// web is the lab's own cluster file under another timing (-address-timing): a client of a thousand addresses and three
+// baseClusterFile is the lab's own cluster file under another timing (-address-timing): a client of a thousand addresses and three
 // nodes on one machine keep it busy, and the fast one calls a node dead that is not let run for half a second.
-func (shape) web(nodes []string) string {
+func (addressLayout) baseClusterFile(nodes []string) string {
 	return cluster.Timed(cluster.File(nodes, "", ""), opt.addressTiming)
 }
 
-// lookEvery is how often the lab's own observers look: they would use more than the client of all addresses.
-const lookEvery = 50 * time.Millisecond
+// observerInterval is how often the lab's own observers look: they would use more than the client of all addresses.
+const observerInterval = 50 * time.Millisecond
 
-// file is a cluster file with the addresses in parallel groups, all of which prefer the first node.
-func (s shape) file(nodes []string) string {
+// clusterFile is a cluster file with the addresses in parallel groups, all of which prefer the first node.
+func (s addressLayout) clusterFile(nodes []string) string {
 	var b strings.Builder
-	b.WriteString(s.web(nodes))
+	b.WriteString(s.baseClusterFile(nodes))
 	for g := range s.groups {
 		fmt.Fprintf(&b, "  g%03d:\n    nodes: [%s]\n    parallel: true\n    resources:\n", g, strings.Join(nodes[:2], ", "))
 		for i := g; i < s.addresses; i += s.groups {
@@ -59,7 +59,7 @@ func (s shape) file(nodes []string) string {
 // BenchmarkAddresses measures a planned move and a takeover of 50 and of 1,000 service addresses, as a client of all of
 // them sees it, and the same move by one process per action, in the manner of OCF agents (BenchmarkAgents).
 func BenchmarkAddresses(b *testing.B) {
-	if !once(b) {
+	if !isFirstCall(b) {
 		return
 	}
 	picket, err := os.Executable() // the daemon that can be profiled
@@ -69,7 +69,7 @@ func BenchmarkAddresses(b *testing.B) {
 	if !opt.addressProfile {
 		picket = buildPicket(b)
 	}
-	for _, s := range shapes {
+	for _, s := range addressLayouts {
 		if opt.shape == "" || opt.shape == s.String() {
 			s.measure(b, picket)
 		}
@@ -77,15 +77,15 @@ func BenchmarkAddresses(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-func (s shape) measure(b *testing.B, picket string) {
+func (s addressLayout) measure(b *testing.B, picket string) {
 	ctx := b.Context()
 	nodes := []string{"node1", "node2", "node3"}
-	t := unasked(b, cluster.Options{File: s.web(nodes), Lab: netlab.Options{Picket: picket, Nodes: nodes, EchoEvery: lookEvery}})
+	t := newUnprobedCluster(b, cluster.Options{File: s.baseClusterFile(nodes), Lab: netlab.Options{Picket: picket, Nodes: nodes, EchoEvery: observerInterval}})
 	w, err := startSweep(b, t.Lab, s.addresses)
 	if err != nil {
 		b.Fatal(err)
 	}
-	if err := t.Apply(ctx, s.file(nodes)); err != nil {
+	if err := t.Apply(ctx, s.clusterFile(nodes)); err != nil {
 		b.Fatal(err)
 	}
 	if _, err := t.AwaitOK(ctx, time.Minute); err != nil {
@@ -93,27 +93,27 @@ func (s shape) measure(b *testing.B, picket string) {
 	}
 	moves, crashes := newSeries(
 		"move-"+s.String(),
-		partAll,
-		partMedian,
-		partLongest,
+		partAllAnswer,
+		partMedianSilence,
+		partLongestSilence,
 	), newSeries(
 		"takeover-"+s.String(),
-		partAll,
-		partMedian,
-		partLongest,
+		partAllAnswer,
+		partMedianSilence,
+		partLongestSilence,
 	)
 	from, to := nodes[0], nodes[1]
 	for range opt.addressRuns { // there by a standby, back by a crash
 		note := "standby " + from
-		err := t.sweepOf(b, moves, w, note, func() error {
+		err := t.measureSweep(b, moves, w, note, func() error {
 			_, err := t.Must(ctx, to, "node", "standby", from)
 			return err
 		})
 		if err != nil {
 			b.Fatalf("%s, %s: %v", s, note, err)
 		}
-		t.online(b, to, from)
-		if err := t.sweepOf(b, crashes, w, "power off "+to, func() error { return t.Lab.Power(ctx, to, false) }); err != nil {
+		t.endStandby(b, to, from)
+		if err := t.measureSweep(b, crashes, w, "power off "+to, func() error { return t.Lab.Power(ctx, to, false) }); err != nil {
 			b.Fatalf("%s, power off %s: %v", s, to, err)
 		}
 		if err := t.Lab.Power(ctx, to, true); err != nil {
@@ -123,15 +123,15 @@ func (s shape) measure(b *testing.B, picket string) {
 			b.Fatal(err)
 		}
 	}
-	show("%s%s", moves.table(b), crashes.table(b))
-	opt.medians["move-"+s.String()] = median(moves.values(partAll, nil))
+	printLine("%s%s", moves.report(b), crashes.report(b))
+	opt.medians["move-"+s.String()] = median(moves.values(partAllAnswer, nil))
 }
 
-// online ends a standby, again where the answer was lost: the client's questions to a thousand new addresses may fill a
+// endStandby ends a standby, again where the answer was lost: the client's questions to a thousand new addresses may fill a
 // cable for a moment.
-func (t *bed) online(b *testing.B, by, node string) {
+func (t *benchCluster) endStandby(b *testing.B, via, node string) {
 	err := cluster.Until(b.Context(), 20*time.Second, func() (string, error) {
-		out, err := t.Ask(b.Context(), by, "node", "online", node)
+		out, err := t.Ask(b.Context(), via, "node", "online", node)
 		if err == nil && out.Code == 3 {
 			return strings.TrimSpace(out.Stderr), nil
 		}
@@ -142,47 +142,47 @@ func (t *bed) online(b *testing.B, by, node string) {
 	}
 }
 
-// sweepOf measures one move or takeover of everything.
-func (t *bed) sweepOf(b *testing.B, s *series, w *sweep, note string, act func() error) error {
+// measureSweep measures one move or takeover of everything.
+func (t *benchCluster) measureSweep(b *testing.B, s *series, w *sweepReader, note string, trigger func() error) error {
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()
 	if _, err := t.AwaitOK(ctx, time.Minute); err != nil {
 		return err
 	}
-	busy := calmDown()
-	if err := w.all(ctx, check.Now(), false, 20*time.Second); err != nil {
+	busy := awaitCalm()
+	if err := w.awaitAllAnswer(ctx, check.Now(), false, 20*time.Second); err != nil {
 		return fmt.Errorf("before it, not every address answers: %w", err)
 	}
 	if opt.addressProfile {
-		if err := t.beginProfiles(ctx, addressProfileFor); err != nil {
+		if err := t.startProfiles(ctx, addressProfileDuration); err != nil {
 			return err
 		}
-		defer t.keepProfiles(b, s.name)
+		defer t.saveProfiles(b, s.name)
 	}
 	if err := errors.Join(harness.MakeUrgent(), harness.MakeFirst("bench-sweep")); err != nil {
 		return err
 	}
-	used, from := costNow(), check.Now()
-	if err := act(); err != nil {
+	used, from := readCPUTimes(), check.Now()
+	if err := trigger(); err != nil {
 		return err
 	}
-	if err := w.all(ctx, from, true, 90*time.Second); err != nil {
+	if err := w.awaitAllAnswer(ctx, from, true, 90*time.Second); err != nil {
 		return fmt.Errorf("not every address answers again: %w", err)
 	}
-	note += "; " + costNow().since(used)
-	all, one, longest := w.result(from)
-	s.add(b, map[string]float64{partAll: all, partMedian: one, partLongest: longest}, note, busy)
+	note += "; " + readCPUTimes().describeSince(used)
+	all, typical, longest := w.takeResult(from)
+	s.add(b, map[string]float64{partAllAnswer: all, partMedianSilence: typical, partLongestSilence: longest}, note, busy)
 	return nil
 }
 
-// addressProfileFor is how long each daemon is profiled from just before a move or takeover (-address-profile).
-const addressProfileFor = 5 * time.Second
+// addressProfileDuration is how long each daemon is profiled from just before a move or takeover (-address-profile).
+const addressProfileDuration = 5 * time.Second
 
-// keepProfiles copies the profiles of one move or takeover to where the figures go.
-func (t *bed) keepProfiles(b *testing.B, name string) {
+// saveProfiles copies the profiles of one move or takeover to where the figures go.
+func (t *benchCluster) saveProfiles(b *testing.B, name string) {
 	for _, n := range t.Nodes {
 		etc := filepath.Join(t.Lab.Dir(), "nodes", n, "etc")
-		_ = until(b.Context(), addressProfileFor+wakesFor+5*time.Second, func() (bool, error) {
+		_ = pollUntil(b.Context(), addressProfileDuration+executionTraceDuration+5*time.Second, func() (bool, error) {
 			_, err := os.Stat(filepath.Join(etc, "profile.done"))
 			return err == nil, nil
 		}) // a node that lost its power has none
@@ -200,9 +200,9 @@ func (t *bed) keepProfiles(b *testing.B, name string) {
 // ocfIPaddr2 is the agent of Debian's resource-agents.
 const ocfIPaddr2 = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"
 
-// agentActions runs an agent once per address, as Pacemaker does: a process per action, at most two per core at a time
+// agentActionsScript runs an agent once per address, as Pacemaker does: a process per action, at most two per core at a time
 // (node-action-limit). Without the agent it is what that comes down to: look, add or remove, look.
-const agentActions = `agent=%s op=$1 n=$2 par=$3
+const agentActionsScript = `agent=%s op=$1 n=$2 par=$3
 one() {
 	i=$1; a=10.77.$((1+i/250)).$((1+i%%250))
 	if [ -x $agent ]; then
@@ -219,18 +219,18 @@ seq 0 $((n-1)) | xargs -P $par -n 1 sh "$0" $op $n $par
 // agreed or proven. One after the other, as the resources of a group, and four at a time, as resources that need each
 // other not.
 func BenchmarkAgents(b *testing.B) {
-	if !once(b) {
+	if !isFirstCall(b) {
 		return
 	}
 	if _, err := os.Stat(ocfIPaddr2); err != nil {
-		show("the agent %s is not installed: measured is 'ip addr' in a shell, once per action", ocfIPaddr2)
+		printLine("the agent %s is not installed: measured is 'ip addr' in a shell, once per action", ocfIPaddr2)
 	}
 	for _, n := range []int{50, 1000} {
 		if opt.shape != "" && !strings.HasPrefix(opt.shape, fmt.Sprint(n, "-")) {
 			continue
 		}
-		o := newOther(b, []string{"/bin/sleep", "infinity"}, func(dir, node string, _ int) error {
-			return os.WriteFile(filepath.Join(dir, "actions.sh"), []byte(fmt.Sprintf(agentActions, ocfIPaddr2)), 0o755)
+		o := newBaselineLab(b, []string{"/bin/sleep", "infinity"}, func(dir, node string, _ int) error {
+			return os.WriteFile(filepath.Join(dir, "actions.sh"), []byte(fmt.Sprintf(agentActionsScript, ocfIPaddr2)), 0o755)
 		})
 		w, err := startSweep(b, o.lab, n)
 		if err != nil {
@@ -240,13 +240,13 @@ func BenchmarkAgents(b *testing.B) {
 			if n > 100 && par == 1 {
 				continue // it takes minutes, and is twenty times the time of 50
 			}
-			o.agents(b, w, n, par)
+			o.measureAgents(b, w, n, par)
 		}
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
-func (o *other) agents(b *testing.B, w *sweep, n, par int) {
+func (o *baselineLab) measureAgents(b *testing.B, w *sweepReader, n, par int) {
 	ctx := b.Context()
 	run := func(node, op string, par int) error {
 		out, err := o.lab.Run(ctx, node, "sh", "/etc/picket/actions.sh", op, fmt.Sprint(n), fmt.Sprint(par))
@@ -258,11 +258,11 @@ func (o *other) agents(b *testing.B, w *sweep, n, par int) {
 	if err := run("node1", "start", 4); err != nil {
 		b.Fatal(err)
 	}
-	if err := w.all(ctx, check.Now(), false, 5*time.Minute); err != nil {
+	if err := w.awaitAllAnswer(ctx, check.Now(), false, 5*time.Minute); err != nil {
 		b.Fatal(err)
 	}
-	s := newSeries(fmt.Sprintf("agents-%d-addresses-%d-at-a-time", n, par), partAll, partMedian, partLongest)
-	busy := calmDown()
+	s := newSeries(fmt.Sprintf("agents-%d-addresses-%d-at-a-time", n, par), partAllAnswer, partMedianSilence, partLongestSilence)
+	busy := awaitCalm()
 	from := check.Now()
 	if err := run("node1", "stop", par); err != nil {
 		b.Fatal(err)
@@ -270,15 +270,15 @@ func (o *other) agents(b *testing.B, w *sweep, n, par int) {
 	if err := run("node2", "start", par); err != nil {
 		b.Fatal(err)
 	}
-	if err := w.all(ctx, from, true, 5*time.Minute); err != nil {
+	if err := w.awaitAllAnswer(ctx, from, true, 5*time.Minute); err != nil {
 		b.Fatal(err)
 	}
-	all, one, longest := w.result(from)
-	s.add(b, map[string]float64{partAll: all, partMedian: one, partLongest: longest}, "a process per action", busy)
-	show("%s", s.table(b))
-	for _, x := range shapes {
+	all, typical, longest := w.takeResult(from)
+	s.add(b, map[string]float64{partAllAnswer: all, partMedianSilence: typical, partLongestSilence: longest}, "a process per action", busy)
+	printLine("%s", s.report(b))
+	for _, x := range addressLayouts {
 		if m := opt.medians["move-"+x.String()]; m > 0 && x.addresses == n {
-			show("  %s: picket needs %.0f ms, these agents %.0f ms: %.1f times as long", x, m, all, all/m)
+			printLine("  %s: picket needs %.0f ms, these agents %.0f ms: %.1f times as long", x, m, all, all/m)
 		}
 	}
 	if err := run("node2", "stop", 4); err != nil {

@@ -38,7 +38,7 @@ var opt struct {
 // TestMain makes the test binary also the programs that run on the lab's machines.
 func TestMain(m *testing.M) {
 	netlab.Reexec()
-	if f := program(); f != nil {
+	if f := helperProgram(); f != nil {
 		if err := f(os.Args[1:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
@@ -64,28 +64,28 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	opt.medians = map[string]float64{}
 	code := m.Run()
-	ratios()
+	printRatios()
 	os.Exit(code)
 }
 
-// program returns what this process is meant to be instead of a test, nil for a test.
-func program() func([]string) error {
+// helperProgram returns what this process is meant to be instead of a test, nil for a test.
+func helperProgram() func([]string) error {
 	switch {
 	case filepath.Base(os.Args[0]) == "picket":
-		return profiledPicket
+		return profiledPicketMain
 	case len(os.Args) > 1 && os.Args[1] == "bench-echo":
-		return echoProgram
+		return echoMain
 	case len(os.Args) > 1 && os.Args[1] == "bench-sweep":
-		return sweepProgram
+		return sweepMain
 	case len(os.Args) > 1 && os.Args[1] == "bench-hand":
-		return handProgram
+		return manualMoveMain
 	}
 	return nil
 }
 
-// once reports whether this call is the one that measures: a benchmark here decides by itself how
+// isFirstCall reports whether this call is the one that measures: a benchmark here decides by itself how
 // often it does what it measures (-runs), and the testing package's search for b.N means nothing to it.
-func once(b *testing.B) bool { return b.N == 1 }
+func isFirstCall(b *testing.B) bool { return b.N == 1 }
 
 // buildPicket builds the product as make build does and returns the binary's path.
 func buildPicket(b *testing.B) string {
@@ -99,31 +99,31 @@ func buildPicket(b *testing.B) string {
 	return path
 }
 
-// bed is a cluster in a lab with the bench's own prober and the daemons' traces.
-type bed struct {
+// benchCluster is a cluster in a lab with the bench's own prober and the daemons' traces.
+type benchCluster struct {
 	*harness.Bed
-	echo  *prober
-	trace *tracer
+	echo  *echoReader
+	trace *traceReader
 }
 
-// newBed forms a cluster. extra goes to the end of the group in the cluster file. trace asks the
+// newCluster forms a cluster. extra goes to the end of the group in the cluster file. trace asks the
 // daemons for their trace lines (debug level); without it they run as they are shipped.
-func newBed(b *testing.B, picket, extra string, trace bool) *bed {
+func newCluster(b *testing.B, picket, extra string, trace bool) *benchCluster {
 	b.Helper()
 	o := cluster.Options{Lab: netlab.Options{Picket: picket}}
 	if trace {
 		o.Lab.Daemon = []string{"picket", "daemon", "--log-level", "debug"}
 	}
 	o.File = cluster.File([]string{"node1", "node2", "node3"}, "", extra)
-	t := newBedOf(b, o)
-	if err := t.tune(b.Context(), cluster.Timed(o.File, opt.timing)); err != nil {
+	t := newProbedCluster(b, o)
+	if err := t.applyServiceTuning(b.Context(), cluster.Timed(o.File, opt.timing)); err != nil {
 		b.Fatal(err)
 	}
 	return t
 }
 
-// tune gives the daemons the scheduling that they have as a service, and the cluster its timing, which may rest on it.
-func (t *bed) tune(ctx context.Context, file string) error {
+// applyServiceTuning gives the daemons the scheduling that they have as a service, and the cluster its timing, which may rest on it.
+func (t *benchCluster) applyServiceTuning(ctx context.Context, file string) error {
 	if err := harness.MakeUrgent(); err != nil {
 		return err
 	}
@@ -134,34 +134,34 @@ func (t *bed) tune(ctx context.Context, file string) error {
 	return err
 }
 
-func newBedOf(b *testing.B, o cluster.Options) *bed {
+func newProbedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	b.Helper()
-	t := unasked(b, o)
+	t := newUnprobedCluster(b, o)
 	var err error
-	if t.echo, err = startProber(b, t.Lab, cluster.VIP); err != nil {
+	if t.echo, err = startEchoProber(b, t.Lab, cluster.VIP); err != nil {
 		b.Fatal(err)
 	}
 	return t
 }
 
-// unasked is a cluster whose one address no client asks for all the time.
-func unasked(b *testing.B, o cluster.Options) *bed {
+// newUnprobedCluster is a cluster whose one address no client asks for all the time.
+func newUnprobedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	b.Helper()
-	c, err := harness.Form(b.Context(), labDir(b), o)
+	c, err := harness.Form(b.Context(), newLabDir(b), o)
 	if errors.Is(err, netlab.ErrUnsupported) {
 		b.Skipf("needs namespaces, ip and nft: %v", err)
 	}
 	if err != nil {
 		b.Fatal(err)
 	}
-	t := &bed{Bed: c}
+	t := &benchCluster{Bed: c}
 	b.Cleanup(func() { t.close(b) })
-	t.trace = newTracer(c.Lab, c.Nodes)
+	t.trace = newTraceReader(c.Lab, c.Nodes)
 	return t
 }
 
 // close ends the lab. Its directory is kept where it failed, with the events, and by -keep.
-func (t *bed) close(b *testing.B) {
+func (t *benchCluster) close(b *testing.B) {
 	switch {
 	case b.Failed():
 		b.Log(t.Logs(30))
@@ -180,8 +180,8 @@ func (t *bed) close(b *testing.B) {
 	}
 }
 
-// labDir is a directory that outlives the benchmark where its lab is kept.
-func labDir(b *testing.B) string {
+// newLabDir is a directory that outlives the benchmark where its lab is kept.
+func newLabDir(b *testing.B) string {
 	d, err := os.MkdirTemp("", "picket-bench-")
 	if err != nil {
 		b.Fatal(err)
@@ -189,8 +189,8 @@ func labDir(b *testing.B) string {
 	return d
 }
 
-// place sees to it that all is well and that accept allows owner and leader, by moving the group.
-func (t *bed) place(ctx context.Context, accept func(owner, leader string) bool) (cluster.Status, error) {
+// placeGroup sees to it that all is well and that accept allows owner and leader, by moving the group.
+func (t *benchCluster) placeGroup(ctx context.Context, accept func(owner, leader string) bool) (cluster.Status, error) {
 	for range 6 {
 		s, err := t.AwaitOK(ctx, 40*time.Second)
 		if err != nil {
@@ -216,8 +216,8 @@ func (t *bed) place(ctx context.Context, accept func(owner, leader string) bool)
 	return cluster.Status{}, errors.New("the group does not stay where the bench needs it")
 }
 
-// until polls f every few milliseconds, which costs less than asking the cluster.
-func until(ctx context.Context, within time.Duration, f func() (bool, error)) error {
+// pollUntil polls f every few milliseconds, which costs less than asking the cluster.
+func pollUntil(ctx context.Context, within time.Duration, f func() (bool, error)) error {
 	end := time.Now().Add(within)
 	for {
 		ok, err := f()

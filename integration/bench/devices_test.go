@@ -23,14 +23,14 @@ import (
 // BenchmarkDevices measures the same power cut of an owner, by each way in which its death, or its harmlessness, can be
 // proven in this lab.
 func BenchmarkDevices(b *testing.B) {
-	if !once(b) {
+	if !isFirstCall(b) {
 		return
 	}
-	t := newBed(b, buildPicket(b), "", false)
+	t := newCluster(b, buildPicket(b), "", false)
 	plain := cluster.Timed(cluster.File(t.Nodes, "", ""), opt.timing)
 	medians := map[string]float64{}
 	var host string
-	for _, way := range []struct {
+	for _, method := range []struct {
 		name string
 		file func() (string, error)
 	}{
@@ -40,40 +40,40 @@ func BenchmarkDevices(b *testing.B) {
 		{"agent", func() (string, error) { return t.ByAgent(plain) }},
 		{"expiry", func() (string, error) { return cluster.ByExpiry(plain), nil }},
 	} {
-		b.Run(way.name, func(b *testing.B) {
-			if !once(b) {
+		b.Run(method.name, func(b *testing.B) {
+			if !isFirstCall(b) {
 				return
 			}
-			if _, err := exec.LookPath("fence_apc_snmp"); err != nil && way.name == "agent" {
+			if _, err := exec.LookPath("fence_apc_snmp"); err != nil && method.name == "agent" {
 				b.Skip("needs fence_apc_snmp: make bench provides it")
 			}
-			if way.name == "libvirt" {
-				host = t.hypervisor(b)
+			if method.name == "libvirt" {
+				host = t.startLibvirt(b)
 			}
-			file, err := way.file()
+			file, err := method.file()
 			if err != nil {
 				b.Fatal(err)
 			}
 			if err := t.Apply(b.Context(), file); err != nil {
 				b.Fatal(err)
 			}
-			s := newSeries(way.name, partOutage)
+			s := newSeries(method.name, partOutage)
 			t.runSeries(b, s, opt.runs, func(ctx context.Context, _ int) (map[string]float64, string, error) {
-				return t.lose(ctx)
+				return t.measurePowerLoss(ctx)
 			})
-			medians[way.name] = median(s.values(partOutage, nil))
+			medians[method.name] = median(s.values(partOutage, nil))
 		})
 	}
 	if ipmi := medians["ipmi"]; ipmi > 0 {
 		for _, name := range []string{"redfish", "libvirt", "agent", "expiry"} {
-			show("takeover by %s: %.1f x the time by ipmi", name, medians[name]/ipmi)
+			printLine("takeover by %s: %.1f x the time by ipmi", name, medians[name]/ipmi)
 		}
 	}
 }
 
-// hypervisor starts Debian's libvirtd with its test driver, whose machines have the UUIDs of the lab's. It shows what a
+// startLibvirt starts Debian's libvirtd with its test driver, whose machines have the UUIDs of the lab's. It shows what a
 // takeover takes beside the end of the real machine, which the lab brings about.
-func (t *bed) hypervisor(b *testing.B) (uri string) {
+func (t *benchCluster) startLibvirt(b *testing.B) (uri string) {
 	b.Helper()
 	for _, p := range []string{"libvirtd", "virsh"} {
 		if _, err := exec.LookPath(p); err != nil {
@@ -119,15 +119,15 @@ func (t *bed) hypervisor(b *testing.B) (uri string) {
 	return uri + netlab.NodeLabDir + "/shared/host/" + socket
 }
 
-// lose cuts the power of an owner that does not lead, and measures how long a client misses the service.
-func (t *bed) lose(ctx context.Context) (map[string]float64, string, error) {
-	st, err := t.settled(ctx)
+// measurePowerLoss cuts the power of an owner that does not lead, and measures how long a client misses the service.
+func (t *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float64, string, error) {
+	st, err := t.awaitOwnerNotLeader(ctx)
 	if err != nil {
 		return nil, "", err
 	}
 	owner := st.Group(cluster.Web).Owner
 	note := "power off " + owner + ", leader " + st.Leader
-	busy, err := t.ready(ctx)
+	busy, err := t.prepareRun(ctx)
 	if err != nil {
 		return nil, note, err
 	}
@@ -142,16 +142,16 @@ func (t *bed) lose(ctx context.Context) (map[string]float64, string, error) {
 	if err := harness.Pause(ctx, 300*time.Millisecond); err != nil {
 		return nil, note, err
 	}
-	g, err := t.echo.gap(ctx, from, check.Now())
+	g, err := t.echo.longestGap(ctx, from, check.Now())
 	if err != nil || g.Open {
 		return nil, note, fmt.Errorf("the client gets no answer: %v", err)
 	}
 	return map[string]float64{partOutage: float64(g.Length()) / 1e6, "busy": busy}, note, nil
 }
 
-// settled waits until every node is well, whatever status thinks of a fence device that is trusted, and the owner does
+// awaitOwnerNotLeader waits until every node is well, whatever status thinks of a fence device that is trusted, and the owner does
 // not lead.
-func (t *bed) settled(ctx context.Context) (cluster.Status, error) {
+func (t *benchCluster) awaitOwnerNotLeader(ctx context.Context) (cluster.Status, error) {
 	for range 6 {
 		st, err := t.Await(ctx, 60*time.Second, func(st cluster.Status) string {
 			for _, n := range st.Nodes {

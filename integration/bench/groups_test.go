@@ -43,13 +43,13 @@ func groupsFile(nodes []string, n int, timing string) string {
 // BenchmarkGroups forms a cluster with many groups (-groups) and measures how long status takes, how
 // large what is stored is, and what the idle daemons use.
 func BenchmarkGroups(b *testing.B) {
-	if !once(b) {
+	if !isFirstCall(b) {
 		return
 	}
 	ctx := b.Context()
 	nodes := []string{"node1", "node2", "node3"}
 	picket := buildPicket(b)
-	t := newBedOf(b, cluster.Options{File: cluster.File(nodes, "", ""), Lab: netlab.Options{Picket: picket, Nodes: nodes}})
+	t := newProbedCluster(b, cluster.Options{File: cluster.File(nodes, "", ""), Lab: netlab.Options{Picket: picket, Nodes: nodes}})
 	begin := time.Now()
 	if err := t.Apply(ctx, groupsFile(nodes, opt.groups, "fast")); err != nil {
 		b.Fatal(err)
@@ -61,23 +61,23 @@ func BenchmarkGroups(b *testing.B) {
 	if len(st.Groups) != opt.groups {
 		b.Fatalf("%d groups, not %d", len(st.Groups), opt.groups)
 	}
-	show("\n%d groups run %.1f s after the apply (commit %s)", opt.groups, time.Since(begin).Seconds(), harness.Commit())
+	printLine("\n%d groups run %.1f s after the apply (commit %s)", opt.groups, time.Since(begin).Seconds(), harness.Commit())
 	if err := harness.Pause(ctx, 3*time.Second); err != nil {
 		b.Fatal(err)
 	}
-	if err := t.statusTimes(b); err != nil {
+	if err := t.measureStatusLatency(b); err != nil {
 		b.Fatal(err)
 	}
-	t.sizes(b)
-	if err := t.idle(b, "fast"); err != nil {
+	t.reportStateSizes(b)
+	if err := t.measureIdle(b, "fast"); err != nil {
 		b.Fatal(err)
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
-// statusTimes measures whole commands, from the start of the process to its end, on the leader and on
+// measureStatusLatency measures whole commands, from the start of the process to its end, on the leader and on
 // another node, which has to ask the leader.
-func (t *bed) statusTimes(b *testing.B) error {
+func (t *benchCluster) measureStatusLatency(b *testing.B) error {
 	ctx := b.Context()
 	st, err := t.Status(ctx)
 	if err != nil {
@@ -97,12 +97,12 @@ func (t *bed) statusTimes(b *testing.B) error {
 	)
 	size := 0
 	for range statusRuns {
-		busy := busyNow()
+		busy := measureCPUBusy()
 		ms := map[string]float64{}
 		for i, c := range [][]string{{st.Leader, "version"}, {st.Leader, "status"}, {st.Leader, "status", "--json"}, {other, "status"}, {other, "status", "--json"}} {
 			begin := time.Now()
 			out, err := t.Ask(ctx, c[0], c[1:]...)
-			ms[s.order[i]] = float64(time.Since(begin).Microseconds()) / 1000
+			ms[s.parts[i]] = float64(time.Since(begin).Microseconds()) / 1000
 			if err != nil || out.Code > 1 {
 				return fmt.Errorf("picket %s: %w, exit code %d: %s", strings.Join(c[1:], " "), err, out.Code, out.Stderr)
 			}
@@ -114,12 +114,12 @@ func (t *bed) statusTimes(b *testing.B) error {
 		}
 		s.add(b, ms, "", busy)
 	}
-	show("%s  status --json is %d KB", s.table(b), size/1000)
+	printLine("%s  status --json is %d KB", s.report(b), size/1000)
 	return nil
 }
 
-// sizes tells how large what each node stores is, by file.
-func (t *bed) sizes(b *testing.B) {
+// reportStateSizes tells how large what each node stores is, by file.
+func (t *benchCluster) reportStateSizes(b *testing.B) {
 	for _, n := range t.Nodes {
 		root := filepath.Join(t.Lab.Dir(), "nodes", n, "lib")
 		var parts []string
@@ -131,7 +131,7 @@ func (t *bed) sizes(b *testing.B) {
 			if err == nil && i.Size() > 8000 {
 				rel, _ := filepath.Rel(root, path)
 				parts = append(parts, fmt.Sprintf("%s %d KB", rel, i.Size()/1000))
-				record(
+				appendRecord(
 					b,
 					"sizes",
 					map[string]any{"node": n, "file": rel, "bytes": i.Size(), "groups": opt.groups, "commit": harness.Commit()},
@@ -142,6 +142,6 @@ func (t *bed) sizes(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		show("  %s stores: %s", n, strings.Join(parts, ", "))
+		printLine("  %s stores: %s", n, strings.Join(parts, ", "))
 	}
 }

@@ -21,16 +21,16 @@ import (
 )
 
 const (
-	// echoEvery is the prober's interval: the resolution of every outage here.
-	echoEvery = 2 * time.Millisecond
+	// echoInterval is the prober's interval: the resolution of every outage here.
+	echoInterval = 2 * time.Millisecond
 	// echoID tells this prober from the lab's own in the client's namespace.
 	echoID = 0x6b62
 	// clientDir is the prober's directory as the client sees it.
 	clientDir = "/etc/picket/bench"
 )
 
-// echoProgram runs on the lab's client: bench-echo ADDRESS. It ends with the lab.
-func echoProgram(args []string) error {
+// echoMain runs on the lab's client: bench-echo ADDRESS. It ends with the lab.
+func echoMain(args []string) error {
 	rec, err := check.NewRecorder(clientDir)
 	if err != nil {
 		return err
@@ -39,12 +39,12 @@ func echoProgram(args []string) error {
 	if err != nil {
 		return err
 	}
-	return p.Run(context.Background(), echoEvery)
+	return p.Run(context.Background(), echoInterval)
 }
 
-// onMachine runs this test binary as a program on a machine of the lab, until b ends. The binary goes
+// startHelper runs this test binary as a program on a machine of the lab, until b ends. The binary goes
 // there as standard input, since a machine sees nothing of the place where go test builds.
-func onMachine(b *testing.B, lab *netlab.Lab, machine string, args ...string) error {
+func startHelper(b *testing.B, lab *netlab.Lab, machine string, args ...string) error {
 	self, err := os.Open("/proc/self/exe")
 	if err != nil {
 		return err
@@ -65,23 +65,23 @@ func onMachine(b *testing.B, lab *netlab.Lab, machine string, args ...string) er
 	return nil
 }
 
-// prober reads what echoProgram writes.
-type prober struct {
-	tail    tail
+// echoReader reads what echoMain writes.
+type echoReader struct {
+	tail    fileTail
 	replies []int64 // harness times, ascending
 }
 
-func startProber(b *testing.B, lab *netlab.Lab, vip string) (*prober, error) {
-	p := &prober{tail: tail{path: filepath.Join(lab.Dir(), "nodes", netlab.Client, "etc", "bench", "echo.jsonl")}}
-	if err := onMachine(b, lab, netlab.Client, "bench-echo", vip); err != nil {
+func startEchoProber(b *testing.B, lab *netlab.Lab, vip string) (*echoReader, error) {
+	p := &echoReader{tail: fileTail{path: filepath.Join(lab.Dir(), "nodes", netlab.Client, "etc", "bench", "echo.jsonl")}}
+	if err := startHelper(b, lab, netlab.Client, "bench-echo", vip); err != nil {
 		return nil, err
 	}
 	return p, nil
 }
 
 // read takes in what was written since.
-func (p *prober) read() error {
-	return p.tail.lines(func(line []byte) error {
+func (p *echoReader) read() error {
+	return p.tail.readNewLines(func(line []byte) error {
 		var r check.Record
 		if err := json.Unmarshal(line, &r); err != nil {
 			return fmt.Errorf("%s: %w", p.tail.path, err)
@@ -97,13 +97,13 @@ func (p *prober) read() error {
 	})
 }
 
-// gap returns the longest time without an answer in [from, to], once the records reach past to.
-func (p *prober) gap(ctx context.Context, from, to int64) (check.Gap, error) {
+// longestGap returns the longest time without an answer in [from, to], once the records reach past to.
+func (p *echoReader) longestGap(ctx context.Context, from, to int64) (check.Gap, error) {
 	g := check.Gap{Start: from, End: from}
 	if err := harness.MakeFirst("bench-echo"); err != nil {
 		return g, err
 	}
-	err := until(ctx, 10*time.Second, func() (bool, error) {
+	err := pollUntil(ctx, 10*time.Second, func() (bool, error) {
 		if err := p.read(); err != nil {
 			return false, err
 		}
@@ -131,21 +131,21 @@ func (p *prober) gap(ctx context.Context, from, to int64) (check.Gap, error) {
 	return g, nil
 }
 
-// answering reports whether an answer came after since.
-func (p *prober) answering(since int64) (bool, error) {
+// hasReplySince reports whether an answer came after since.
+func (p *echoReader) hasReplySince(since int64) (bool, error) {
 	if err := p.read(); err != nil {
 		return false, err
 	}
 	return len(p.replies) > 0 && p.replies[len(p.replies)-1] > since, nil
 }
 
-// tail reads the complete lines that a file has gained since the last look.
-type tail struct {
-	path string
-	at   int64
+// fileTail reads the complete lines that a file has gained since the last look.
+type fileTail struct {
+	path   string
+	offset int64
 }
 
-func (t *tail) lines(f func([]byte) error) error {
+func (t *fileTail) readNewLines(f func([]byte) error) error {
 	file, err := os.Open(t.path)
 	if os.IsNotExist(err) {
 		return nil
@@ -154,7 +154,7 @@ func (t *tail) lines(f func([]byte) error) error {
 		return err
 	}
 	defer file.Close()
-	if _, err := file.Seek(t.at, io.SeekStart); err != nil {
+	if _, err := file.Seek(t.offset, io.SeekStart); err != nil {
 		return err
 	}
 	r := bufio.NewReaderSize(file, 1<<16)
@@ -163,7 +163,7 @@ func (t *tail) lines(f func([]byte) error) error {
 		if err != nil {
 			return nil // an unfinished line is read again later
 		}
-		t.at += int64(len(line))
+		t.offset += int64(len(line))
 		if err := f(bytes.TrimRight(line, "\n")); err != nil {
 			return err
 		}

@@ -31,9 +31,9 @@ import (
 // profileDir is where a profiled daemon writes, as its node sees it; the lab finds it under etc.
 const profileDir = "/etc/picket"
 
-// profiledPicket is the product with another main: on SIGUSR1 the daemon writes a CPU profile of the
+// profiledPicketMain is the product with another main: on SIGUSR1 the daemon writes a CPU profile of the
 // next while, a profile of its allocations and an execution trace. The product itself has no such switch.
-func profiledPicket(args []string) error {
+func profiledPicketMain(args []string) error {
 	runtime.MemProfileRate = 16 << 10 // a daemon at rest allocates 100 kB a second
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	run := func(ctx context.Context, o config.DaemonOptions) error {
@@ -41,7 +41,7 @@ func profiledPicket(args []string) error {
 		signal.Notify(c, syscall.SIGUSR1)
 		go func() {
 			for range c {
-				if err := profileNow(profileLength()); err != nil {
+				if err := writeProfiles(profileLength()); err != nil {
 					fmt.Fprintln(os.Stderr, "profile:", err)
 				}
 			}
@@ -73,13 +73,13 @@ func profileLength() time.Duration {
 	return d
 }
 
-func profileNow(d time.Duration) error {
+func writeProfiles(d time.Duration) error {
 	cpu, err := os.Create(filepath.Join(profileDir, "cpu.pprof"))
 	if err != nil {
 		return err
 	}
 	defer cpu.Close()
-	if err := allocsTo("allocs0.pprof"); err != nil {
+	if err := writeAllocsProfile("allocs0.pprof"); err != nil {
 		return err
 	}
 	var m0, m1 runtime.MemStats
@@ -91,7 +91,7 @@ func profileNow(d time.Duration) error {
 	<-t.C
 	pprof.StopCPUProfile()
 	runtime.ReadMemStats(&m1)
-	if err := allocsTo("allocs.pprof"); err != nil {
+	if err := writeAllocsProfile("allocs.pprof"); err != nil {
 		return err
 	}
 	s := fmt.Sprintf(
@@ -107,14 +107,14 @@ func profileNow(d time.Duration) error {
 	if err := os.WriteFile(filepath.Join(profileDir, "mem.txt"), []byte(s), 0o644); err != nil {
 		return err
 	}
-	if err := traceNow(); err != nil {
+	if err := writeExecutionTrace(); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(profileDir, "profile.done"), nil, 0o644)
 }
 
-// allocsTo writes what was allocated since the process began.
-func allocsTo(name string) error {
+// writeAllocsProfile writes what was allocated since the process began.
+func writeAllocsProfile(name string) error {
 	f, err := os.Create(filepath.Join(profileDir, name))
 	if err != nil {
 		return err
@@ -124,9 +124,9 @@ func allocsTo(name string) error {
 	return pprof.Lookup("allocs").WriteTo(f, 0)
 }
 
-// shares are what a CPU profile is split into. A stack belongs to the first whose words it contains,
+// profileCategories are what a CPU profile is split into. A stack belongs to the first whose words it contains,
 // in this order; what matches none is the Go runtime's own (scheduler, timers, garbage collection).
-var shares = []struct {
+var profileCategories = []struct {
 	name  string
 	words []string
 }{
@@ -149,49 +149,49 @@ var shares = []struct {
 func BenchmarkProfile(b *testing.B) {
 	for _, timing := range []string{"default", "fast"} {
 		b.Run(timing, func(b *testing.B) {
-			if !once(b) {
+			if !isFirstCall(b) {
 				return
 			}
 			self, err := os.Executable()
 			if err != nil {
 				b.Fatal(err)
 			}
-			restingBed(b, self, timing).profile(b)
+			newIdleCluster(b, self, timing).profileDaemons(b)
 		})
 	}
 }
 
 // BenchmarkProfileGroups does the same for a cluster with many groups (-groups).
 func BenchmarkProfileGroups(b *testing.B) {
-	if !once(b) {
+	if !isFirstCall(b) {
 		return
 	}
 	self, err := os.Executable()
 	if err != nil {
 		b.Fatal(err)
 	}
-	t := newBed(b, self, "", false)
+	t := newCluster(b, self, "", false)
 	if err := t.Apply(b.Context(), groupsFile(t.Nodes, opt.groups, "fast")); err != nil {
 		b.Fatal(err)
 	}
 	if _, err := t.AwaitOK(b.Context(), 2*time.Minute); err != nil {
 		b.Fatal(err)
 	}
-	t.profile(b)
+	t.profileDaemons(b)
 }
 
-func (t *bed) profile(b *testing.B) {
+func (t *benchCluster) profileDaemons(b *testing.B) {
 	b.Helper()
 	ctx := b.Context()
-	st, err := t.place(ctx, func(o, l string) bool { return o != l })
+	st, err := t.placeGroup(ctx, func(o, l string) bool { return o != l })
 	if err != nil {
 		b.Fatal(err)
 	}
 	if err := harness.Pause(ctx, 5*time.Second); err != nil {
 		b.Fatal(err)
 	}
-	busy := busyNow()
-	if err := t.beginProfiles(ctx, opt.idle); err != nil {
+	busy := measureCPUBusy()
+	if err := t.startProfiles(ctx, opt.idle); err != nil {
 		b.Fatal(err)
 	}
 	labs, err := t.Lab.Status(ctx)
@@ -200,20 +200,20 @@ func (t *bed) profile(b *testing.B) {
 	}
 	for _, n := range labs.Nodes {
 		etc := filepath.Join(t.Lab.Dir(), "nodes", n.Name, "etc")
-		err := until(ctx, opt.idle+wakesFor+20*time.Second, func() (bool, error) {
+		err := pollUntil(ctx, opt.idle+executionTraceDuration+20*time.Second, func() (bool, error) {
 			_, err := os.Stat(filepath.Join(etc, "profile.done"))
 			return err == nil, nil
 		})
 		if err != nil {
 			b.Fatalf("profile of %s: %v", n.Name, err)
 		}
-		t.reportProfile(b, n.Name, roleOf(n.Name, st), etc, busy)
+		t.reportProfile(b, n.Name, nodeRole(n.Name, st), etc, busy)
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
-// beginProfiles has each daemon write a profile of its next while.
-func (t *bed) beginProfiles(ctx context.Context, length time.Duration) error {
+// startProfiles has each daemon write a profile of its next while.
+func (t *benchCluster) startProfiles(ctx context.Context, length time.Duration) error {
 	labs, err := t.Lab.Status(ctx)
 	if err != nil {
 		return err
@@ -234,8 +234,8 @@ func (t *bed) beginProfiles(ctx context.Context, length time.Duration) error {
 	return nil
 }
 
-// roleOf says what a node is in that cluster.
-func roleOf(n string, s cluster.Status) string {
+// nodeRole says what a node is in that cluster.
+func nodeRole(n string, s cluster.Status) string {
 	switch {
 	case n == s.Group(cluster.Web).Owner && n == s.Leader:
 		return "owner and leader"
@@ -247,7 +247,7 @@ func roleOf(n string, s cluster.Status) string {
 	return "non-owner"
 }
 
-func (t *bed) reportProfile(b *testing.B, node, role, etc string, busy float64) {
+func (t *benchCluster) reportProfile(b *testing.B, node, role, etc string, busy float64) {
 	b.Helper()
 	keep := filepath.Join(opt.out, "profiles")
 	if err := os.MkdirAll(keep, 0o755); err != nil {
@@ -268,8 +268,8 @@ func (t *bed) reportProfile(b *testing.B, node, role, etc string, busy float64) 
 		b.Fatalf("read the profile of %s: %v", node, err)
 	}
 	mem, _ := os.ReadFile(filepath.Join(etc, "mem.txt"))
-	show("%s%s (%s), idle for %s: %.2f CPU s/min; %s. Others used %.0f %% of the CPU just before.\n",
-		source(b, time.Now().Add(-opt.idle), fmt.Sprintf("%.1f", load1())), node, role, opt.idle,
+	printLine("%s%s (%s), idle for %s: %.2f CPU s/min; %s. Others used %.0f %% of the CPU just before.\n",
+		describeSource(b, time.Now().Add(-opt.idle), fmt.Sprintf("%.1f", loadAverage())), node, role, opt.idle,
 		total*60/opt.idle.Seconds(), strings.TrimSpace(string(mem)), 100*busy)
 	var names []string
 	for n := range split {
@@ -283,9 +283,9 @@ func (t *bed) reportProfile(b *testing.B, node, role, etc string, busy float64) 
 			[]string{n, fmt.Sprintf("%.3f", split[n]*60/opt.idle.Seconds()), fmt.Sprintf("%.1f", 100*split[n]/total)},
 		)
 	}
-	show("%s", harness.Table(rows...))
-	reportWakes(b, node, role, etc)
-	record(
+	printLine("%s", harness.Table(rows...))
+	reportWakeups(b, node, role, etc)
+	appendRecord(
 		b,
 		"profile",
 		map[string]any{
@@ -296,7 +296,7 @@ func (t *bed) reportProfile(b *testing.B, node, role, etc string, busy float64) 
 			"length_s":    opt.idle.Seconds(),
 			"split_s":     split,
 			"busy_before": busy,
-			"load1":       load1(),
+			"load1":       loadAverage(),
 		},
 	)
 }
@@ -316,7 +316,7 @@ func splitProfile(path string) (map[string]float64, float64, error) {
 			continue // the head of the list
 		}
 		total += d.Seconds()
-		split[whose(text)] += d.Seconds()
+		split[classifyStack(text)] += d.Seconds()
 	}
 	if total == 0 {
 		return nil, 0, errors.New("it has no samples")
@@ -324,8 +324,8 @@ func splitProfile(path string) (map[string]float64, float64, error) {
 	return split, total, nil
 }
 
-func whose(stack string) string {
-	for _, s := range shares {
+func classifyStack(stack string) string {
+	for _, s := range profileCategories {
 		for _, w := range s.words {
 			if strings.Contains(stack, w) {
 				return s.name

@@ -33,24 +33,24 @@ type sample struct {
 type series struct {
 	name, commit string
 	began        time.Time
-	order        []string
+	parts        []string
 	runs         []sample
 	failed       int
 }
 
-func newSeries(name string, order ...string) *series {
-	return &series{name: name, order: order, commit: harness.Commit(), began: time.Now()}
+func newSeries(name string, parts ...string) *series {
+	return &series{name: name, parts: parts, commit: harness.Commit(), began: time.Now()}
 }
 
 func (s *series) add(b *testing.B, ms map[string]float64, note string, busy float64) {
 	b.Helper()
-	x := sample{Bench: s.name, Run: len(s.runs) + 1, Commit: s.commit, MS: ms, Note: note, Busy: busy, Load: load1()}
+	x := sample{Bench: s.name, Run: len(s.runs) + 1, Commit: s.commit, MS: ms, Note: note, Busy: busy, Load: loadAverage()}
 	s.runs = append(s.runs, x)
-	record(b, s.name, x)
+	appendRecord(b, s.name, x)
 }
 
-// record appends one JSON line to the bench's file.
-func record(b *testing.B, name string, x any) {
+// appendRecord appends one JSON line to the bench's file.
+func appendRecord(b *testing.B, name string, x any) {
 	b.Helper()
 	line, err := json.Marshal(x)
 	if err == nil {
@@ -83,11 +83,11 @@ func (s *series) values(part string, keep func(sample) bool) []float64 {
 
 func median(v []float64) float64 { return harness.Quantile(v, 0.5) }
 
-// calm is the machine's use by others below which a run counts as undisturbed.
-const calm = 0.25
+// calmThreshold is the machine's use by others below which a run counts as undisturbed.
+const calmThreshold = 0.25
 
-// source says where the figures of a benchmark come from, and what else the machine did.
-func source(b *testing.B, began time.Time, load string) string {
+// describeSource says where the figures of a benchmark come from, and what else the machine did.
+func describeSource(b *testing.B, began time.Time, load string) string {
 	name, _, _ := strings.Cut(strings.TrimPrefix(b.Name(), "Benchmark"), "-") // the processors
 	return fmt.Sprintf(
 		"\n%s Load %s.\n",
@@ -96,10 +96,10 @@ func source(b *testing.B, began time.Time, load string) string {
 	)
 }
 
-// table is the parts of all runs, and the median of the undisturbed ones, as a section for docs/evidence.
-func (s *series) table(b *testing.B) string {
+// report is the parts of all runs, and the median of the undisturbed ones, as a section for docs/evidence.
+func (s *series) report(b *testing.B) string {
 	b.Helper()
-	quiet := func(r sample) bool { return r.Busy < calm }
+	quiet := func(r sample) bool { return r.Busy < calmThreshold }
 	loads := []float64{}
 	n := 0
 	for _, r := range s.runs {
@@ -110,11 +110,11 @@ func (s *series) table(b *testing.B) string {
 	}
 	slices.Sort(loads)
 	var t strings.Builder
-	t.WriteString(source(b, s.began, fmt.Sprintf("%.1f to %.1f", harness.Quantile(loads, 0), harness.Quantile(loads, 1))))
+	t.WriteString(describeSource(b, s.began, fmt.Sprintf("%.1f to %.1f", harness.Quantile(loads, 0), harness.Quantile(loads, 1))))
 	fmt.Fprintf(&t, "%d runs (%d failed), %d of them calm (others used < %.0f %% of the CPU just before).\n\n",
-		len(s.runs), s.failed, n, 100*calm)
+		len(s.runs), s.failed, n, 100*calmThreshold)
 	rows := [][]string{append(append([]string{s.name + ", ms"}, harness.SpreadHead...), "min", "median, calm")}
-	for _, p := range s.order {
+	for _, p := range s.parts {
 		v := harness.SpreadOf(s.values(p, nil))
 		if v.N == 0 {
 			continue
@@ -135,20 +135,20 @@ func (s *series) table(b *testing.B) string {
 		"calm":    n,
 		"load1":   []float64{harness.Quantile(loads, 0), harness.Quantile(loads, 1)},
 	}
-	for _, p := range s.order {
+	for _, p := range s.parts {
 		if v := harness.SpreadOf(s.values(p, nil)); v.N > 0 {
 			sum[p] = map[string]float64{"median": v.Median, "p95": v.P95, "p99": v.P99, "max": v.Max, "min": v.Min}
 		}
 	}
-	record(b, s.name, sum)
-	if v := s.values(s.order[0], nil); len(v) > 0 {
+	appendRecord(b, s.name, sum)
+	if v := s.values(s.parts[0], nil); len(v) > 0 {
 		opt.medians[s.name] = median(v)
 	}
 	return t.String()
 }
 
-// ratios compares what was measured by this process: the same machine, the same minutes.
-func ratios() {
+// printRatios compares what was measured by this process: the same machine, the same minutes.
+func printRatios() {
 	for _, r := range []struct{ name, of, to string }{
 		{"planned move, picket / keepalived 0.1 s", "move", "keepalived-planned"},
 		{"node death, picket (fenced) / keepalived 0.1 s (not fenced)", "crash", "keepalived-node-death"},
@@ -159,24 +159,24 @@ func ratios() {
 		{"one commit / one fsync of 4 KiB", "commit", "floor-fsync-4k"},
 	} {
 		if x, y := opt.medians[r.of], opt.medians[r.to]; x > 0 && y > 0 {
-			show("ratio of medians: %-76s %7.2f / %7.2f ms = %.2f", r.name, x, y, x/y)
+			printLine("ratio of medians: %-76s %7.2f / %7.2f ms = %.2f", r.name, x, y, x/y)
 		}
 	}
 }
 
-// show prints what a human reads, without the prefixes of the testing package.
-func show(format string, args ...any) { fmt.Printf(format+"\n", args...) }
+// printLine prints what a human reads, without the prefixes of the testing package.
+func printLine(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 
-// verdict says whether a figure holds.
-func verdict(what string, got, limit float64) string {
-	word := "holds"
+// formatVerdict says whether a figure holds.
+func formatVerdict(what string, got, limit float64) string {
+	result := "holds"
 	if got > limit {
-		word = "DOES NOT HOLD"
+		result = "DOES NOT HOLD"
 	}
-	return fmt.Sprintf("  %s: %.1f ms, wanted at most %.0f ms: %s", what, got, limit, word)
+	return fmt.Sprintf("  %s: %.1f ms, wanted at most %.0f ms: %s", what, got, limit, result)
 }
 
-func load1() float64 {
+func loadAverage() float64 {
 	raw, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
 		return -1
@@ -185,8 +185,8 @@ func load1() float64 {
 	return v
 }
 
-// machineTicks is the processor time of the whole machine so far: what somebody used, and all of it.
-func machineTicks() (busy, all float64) {
+// readMachineTicks is the processor time of the whole machine so far: what somebody used, and all of it.
+func readMachineTicks() (busy, all float64) {
 	raw, err := os.ReadFile("/proc/stat")
 	if err != nil {
 		return 0, 0
@@ -201,28 +201,28 @@ func machineTicks() (busy, all float64) {
 	return busy, all
 }
 
-// busyNow watches the whole machine for a moment: the share of CPU time that somebody used.
-func busyNow() float64 {
-	b1, a1 := machineTicks()
+// measureCPUBusy watches the whole machine for a moment: the share of CPU time that somebody used.
+func measureCPUBusy() float64 {
+	b1, a1 := readMachineTicks()
 	t := time.NewTimer(250 * time.Millisecond)
 	<-t.C
-	b2, a2 := machineTicks()
+	b2, a2 := readMachineTicks()
 	if a2 <= a1 {
 		return 0
 	}
 	return (b2 - b1) / (a2 - a1)
 }
 
-// calmDown waits, for a while, until the machine is calm, and returns how busy it is.
-func calmDown() float64 {
-	b := busyNow()
+// awaitCalm waits, for a while, until the machine is calm, and returns how busy it is.
+func awaitCalm() float64 {
+	b := measureCPUBusy()
 	for range 5 {
-		if b < calm {
+		if b < calmThreshold {
 			break
 		}
-		b = busyNow()
+		b = measureCPUBusy()
 	}
 	return b
 }
 
-func ms(ns int64) float64 { return float64(ns) / 1e6 }
+func nanosToMillis(ns int64) float64 { return float64(ns) / 1e6 }

@@ -34,15 +34,15 @@ func sweepAddr(i int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 77, byte(1 + i/250), byte(1 + i%250)})
 }
 
-// sweepEvery is the time between two questions to one address: 200 us for each address, or the client alone keeps two
+// sweepInterval is the time between two questions to one address: 200 us for each address, or the client alone keeps two
 // cores busy. One that another machine announces is asked at once, so the end of a silence is known better.
-func sweepEvery(n int) time.Duration {
+func sweepInterval(n int) time.Duration {
 	return max(5*time.Millisecond, time.Duration(n)*200*time.Microsecond)
 }
 
-// sweepLine is what the sweep writes: the silence of one address between two machines that answer for it, or, ten times
+// sweepRecord is what the sweep writes: the silence of one address between two machines that answer for it, or, ten times
 // a second, how many addresses answer.
-type sweepLine struct {
+type sweepRecord struct {
 	T     int64 `json:"t"`
 	I     int   `json:"i"`
 	From  int64 `json:"from,omitempty"`
@@ -52,29 +52,29 @@ type sweepLine struct {
 
 // sweepTarget is one address, as the client knows it.
 type sweepTarget struct {
-	mac   net.HardwareAddr // nil: not known
-	by    net.HardwareAddr // who answered last
-	last  int64            // when
-	asked int64            // of the last ARP request
-	echo  []byte
+	mac           net.HardwareAddr // nil: not known
+	lastResponder net.HardwareAddr // who answered last
+	lastReply     int64            // when
+	lastARP       int64            // of the last ARP request
+	echoFrame     []byte
 }
 
-// sweepTurn is the time between two turns of the client: it sends what is due, and reads what has come. To be woken for
+// sweepTick is the time between two turns of the client: it sends what is due, and reads what has come. To be woken for
 // each of thousands of frames would take a processor from the machines that are measured.
-const sweepTurn = 2 * time.Millisecond
+const sweepTick = 2 * time.Millisecond
 
 type sweeper struct {
-	own      net.HardwareAddr
-	ip       netip.Addr
-	to       []sweepTarget
-	out      *json.Encoder
-	moved    []int // whose machine is another one since the last turn: they are asked at once
-	ipc, arp int   // packet sockets
-	nicAddr  unix.SockaddrLinklayer
+	mac                 net.HardwareAddr
+	ip                  netip.Addr
+	targets             []sweepTarget
+	out                 *json.Encoder
+	moved               []int // whose machine is another one since the last turn: they are asked at once
+	ipSocket, arpSocket int   // packet sockets
+	nicAddr             unix.SockaddrLinklayer
 }
 
-// sweepProgram runs on the lab's client: bench-sweep COUNT. It ends with the lab.
-func sweepProgram(args []string) error {
+// sweepMain runs on the lab's client: bench-sweep COUNT. It ends with the lab.
+func sweepMain(args []string) error {
 	n, err := strconv.Atoi(args[1])
 	if err != nil {
 		return err
@@ -86,22 +86,22 @@ func sweepProgram(args []string) error {
 	if err != nil {
 		return err
 	}
-	s := &sweeper{out: json.NewEncoder(f), to: make([]sweepTarget, n)}
-	ifi, err := s.nic()
+	s := &sweeper{out: json.NewEncoder(f), targets: make([]sweepTarget, n)}
+	ifi, err := s.findInterface()
 	if err != nil {
 		return err
 	}
 	s.nicAddr.Ifindex = ifi.Index
-	if s.ipc, err = s.listen(unix.ETH_P_IP); err != nil {
+	if s.ipSocket, err = s.listen(unix.ETH_P_IP); err != nil {
 		return err
 	}
-	if s.arp, err = s.listen(unix.ETH_P_ARP); err != nil {
+	if s.arpSocket, err = s.listen(unix.ETH_P_ARP); err != nil {
 		return err
 	}
-	for i := range s.to {
-		s.to[i].echo = s.echoFrame(sweepAddr(i))
+	for i := range s.targets {
+		s.targets[i].echoFrame = s.newEchoFrame(sweepAddr(i))
 	}
-	return s.ask(sweepEvery(n))
+	return s.run(sweepInterval(n))
 }
 
 // listen opens a packet socket for one protocol (packet(7)), with room for what comes while the client has no turn.
@@ -116,8 +116,8 @@ func (s *sweeper) listen(protocol uint16) (int, error) {
 	return fd, errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 4<<20), unix.Bind(fd, &at))
 }
 
-// nic finds the client's NIC on the service network.
-func (s *sweeper) nic() (*net.Interface, error) {
+// findInterface finds the client's NIC on the service network.
+func (s *sweeper) findInterface() (*net.Interface, error) {
 	all, err := net.Interfaces()
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (s *sweeper) nic() (*net.Interface, error) {
 		}
 		for _, a := range addrs {
 			if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().Is4() && !p.Addr().IsLoopback() {
-				s.own, s.ip = ifi.HardwareAddr, p.Addr()
+				s.mac, s.ip = ifi.HardwareAddr, p.Addr()
 				return &ifi, nil
 			}
 		}
@@ -137,8 +137,8 @@ func (s *sweeper) nic() (*net.Interface, error) {
 	return nil, errors.New("the client has no NIC with an IPv4 address")
 }
 
-// echoFrame is an ICMP echo request (RFC 792) to an address, with an empty place for the MAC.
-func (s *sweeper) echoFrame(to netip.Addr) []byte {
+// newEchoFrame is an ICMP echo request (RFC 792) to an address, with an empty place for the MAC.
+func (s *sweeper) newEchoFrame(to netip.Addr) []byte {
 	icmp := make([]byte, 16)
 	icmp[0] = 8
 	binary.BigEndian.PutUint16(icmp[4:], echoID)
@@ -149,7 +149,7 @@ func (s *sweeper) echoFrame(to netip.Addr) []byte {
 	copy(ip[12:], s.ip.AsSlice())
 	copy(ip[16:], to.AsSlice())
 	binary.BigEndian.PutUint16(ip[10:], checksum(ip))
-	return slices.Concat(make([]byte, 6), s.own, []byte{8, 0}, ip, icmp)
+	return slices.Concat(make([]byte, 6), s.mac, []byte{8, 0}, ip, icmp)
 }
 
 // checksum is the Internet checksum (RFC 1071) of an even number of bytes.
@@ -164,47 +164,47 @@ func checksum(b []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// ask puts one question to every address in each interval, spread over it.
-func (s *sweeper) ask(every time.Duration) error {
-	each := every / time.Duration(len(s.to))
+// run puts one question to every address in each interval, spread over it.
+func (s *sweeper) run(interval time.Duration) error {
+	spacing := interval / time.Duration(len(s.targets))
 	next, due, tally := 0, time.Now(), time.Now()
-	for turn := time.NewTicker(sweepTurn); ; <-turn.C {
-		if err := errors.Join(hear(s.arp, s.learn), hear(s.ipc, s.answered)); err != nil {
+	for ticker := time.NewTicker(sweepTick); ; <-ticker.C {
+		if err := errors.Join(drainFrames(s.arpSocket, s.handleARP), drainFrames(s.ipSocket, s.handleEchoReply)); err != nil {
 			return err
 		}
 		for _, i := range s.moved {
-			if err := s.one(i); err != nil {
+			if err := s.probe(i); err != nil {
 				return err
 			}
 		}
 		s.moved = s.moved[:0]
-		if time.Since(due) > every {
+		if time.Since(due) > interval {
 			due = time.Now() // never send a backlog after a stall
 		}
-		for ; !due.After(time.Now()); due = due.Add(each) {
-			if err := s.one(next); err != nil {
+		for ; !due.After(time.Now()); due = due.Add(spacing) {
+			if err := s.probe(next); err != nil {
 				return err
 			}
-			next = (next + 1) % len(s.to)
+			next = (next + 1) % len(s.targets)
 		}
 		if time.Since(tally) >= 100*time.Millisecond {
 			tally = time.Now()
-			s.tally(every)
+			s.writeTally(interval)
 		}
 	}
 }
 
-func (s *sweeper) one(i int) error {
-	t := &s.to[i]
+func (s *sweeper) probe(i int) error {
+	t := &s.targets[i]
 	now := check.Now()
-	stale := t.mac == nil || now-t.last > int64(time.Second)
-	if stale && now-t.asked > int64(time.Second) {
-		t.asked = now
-		if err := s.send(s.arp, slices.Concat(
+	stale := t.mac == nil || now-t.lastReply > int64(time.Second)
+	if stale && now-t.lastARP > int64(time.Second) {
+		t.lastARP = now
+		if err := s.send(s.arpSocket, slices.Concat(
 			[]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
-			s.own,
+			s.mac,
 			[]byte{8, 6, 0, 1, 8, 0, 6, 4, 0, 1},
-			s.own,
+			s.mac,
 			s.ip.AsSlice(),
 			make([]byte, 6),
 			sweepAddr(i).AsSlice(),
@@ -215,8 +215,8 @@ func (s *sweeper) one(i int) error {
 	if t.mac == nil {
 		return nil
 	}
-	copy(t.echo, t.mac)
-	return s.send(s.ipc, t.echo)
+	copy(t.echoFrame, t.mac)
+	return s.send(s.ipSocket, t.echoFrame)
 }
 
 // send puts a frame on the wire; one that finds no room is lost, as on any wire.
@@ -228,8 +228,8 @@ func (s *sweeper) send(fd int, frame []byte) error {
 	return err
 }
 
-// hear gives f all frames that have come.
-func hear(fd int, f func(b []byte)) error {
+// drainFrames gives f all frames that have come.
+func drainFrames(fd int, f func(b []byte)) error {
 	for buf := make([]byte, 2048); ; {
 		n, _, err := unix.Recvfrom(fd, buf, 0)
 		switch {
@@ -242,86 +242,86 @@ func hear(fd int, f func(b []byte)) error {
 	}
 }
 
-// index is the number of an address, or -1.
-func (s *sweeper) index(b []byte) int {
+// targetIndex is the number of an address, or -1.
+func (s *sweeper) targetIndex(b []byte) int {
 	if b[0] != 10 || b[1] != 77 || b[2] == 0 || b[3] == 0 {
 		return -1
 	}
-	if i := int(b[2]-1)*250 + int(b[3]-1); i < len(s.to) {
+	if i := int(b[2]-1)*250 + int(b[3]-1); i < len(s.targets) {
 		return i
 	}
 	return -1
 }
 
-func (s *sweeper) answered(b []byte) {
+func (s *sweeper) handleEchoReply(b []byte) {
 	if len(b) < 14+20+8 || b[14+9] != 1 || b[34] != 0 || binary.BigEndian.Uint16(b[38:]) != echoID {
 		return
 	}
-	i := s.index(b[26:30])
+	i := s.targetIndex(b[26:30])
 	if i < 0 {
 		return
 	}
-	t, now := &s.to[i], check.Now()
-	if t.by != nil && !slices.Equal(t.by, b[6:12]) { // another machine answers
-		_ = s.out.Encode(sweepLine{T: now, I: i, From: t.last})
+	t, now := &s.targets[i], check.Now()
+	if t.lastResponder != nil && !slices.Equal(t.lastResponder, b[6:12]) { // another machine answers
+		_ = s.out.Encode(sweepRecord{T: now, I: i, From: t.lastReply})
 	}
-	t.by, t.last = slices.Clone(b[6:12]), now
+	t.lastResponder, t.lastReply = slices.Clone(b[6:12]), now
 }
 
-func (s *sweeper) learn(b []byte) {
+func (s *sweeper) handleARP(b []byte) {
 	if len(b) < 14+28 {
 		return
 	}
-	i := s.index(b[28:32]) // the sender's address
-	if i < 0 || slices.Equal(s.to[i].mac, b[22:28]) {
+	i := s.targetIndex(b[28:32]) // the sender's address
+	if i < 0 || slices.Equal(s.targets[i].mac, b[22:28]) {
 		return
 	}
-	s.to[i].mac = slices.Clone(b[22:28])
+	s.targets[i].mac = slices.Clone(b[22:28])
 	s.moved = append(s.moved, i)
 }
 
-func (s *sweeper) tally(every time.Duration) {
+func (s *sweeper) writeTally(interval time.Duration) {
 	now, up := check.Now(), 0
-	for i := range s.to {
-		if s.to[i].last != 0 && now-s.to[i].last < int64(3*every) {
+	for i := range s.targets {
+		if s.targets[i].lastReply != 0 && now-s.targets[i].lastReply < int64(3*interval) {
 			up++
 		}
 	}
-	_ = s.out.Encode(sweepLine{T: now, Up: up, Tally: true})
+	_ = s.out.Encode(sweepRecord{T: now, Up: up, Tally: true})
 }
 
-// sweep reads what sweepProgram writes.
-type sweep struct {
-	tail  tail
-	n     int
-	lines []sweepLine
+// sweepReader reads what sweepMain writes.
+type sweepReader struct {
+	tail    fileTail
+	n       int
+	records []sweepRecord
 }
 
-func startSweep(b *testing.B, lab *netlab.Lab, n int) (*sweep, error) {
-	s := &sweep{n: n, tail: tail{path: filepath.Join(lab.Dir(), "nodes", netlab.Client, "etc", "bench", "sweep.jsonl")}}
-	return s, onMachine(b, lab, netlab.Client, "bench-sweep", strconv.Itoa(n))
+func startSweep(b *testing.B, lab *netlab.Lab, n int) (*sweepReader, error) {
+	s := &sweepReader{n: n, tail: fileTail{path: filepath.Join(lab.Dir(), "nodes", netlab.Client, "etc", "bench", "sweep.jsonl")}}
+	return s, startHelper(b, lab, netlab.Client, "bench-sweep", strconv.Itoa(n))
 }
 
-func (s *sweep) read() error {
-	return s.tail.lines(func(line []byte) error {
-		var l sweepLine
+func (s *sweepReader) read() error {
+	return s.tail.readNewLines(func(line []byte) error {
+		var l sweepRecord
 		if err := json.Unmarshal(line, &l); err != nil {
 			return fmt.Errorf("%s: %w", s.tail.path, err)
 		}
-		s.lines = append(s.lines, l)
+		s.records = append(s.records, l)
 		return nil
 	})
 }
 
-// all waits until every address answers, at a moment after since, and, if moved, each by another machine.
-func (s *sweep) all(ctx context.Context, since int64, moved bool, within time.Duration) error {
-	return until(ctx, within, func() (bool, error) {
+// awaitAllAnswer waits until every address answers, at a moment after since, and, if moved, each by another machine.
+func (s *sweepReader) awaitAllAnswer(ctx context.Context, since int64, moved bool, within time.Duration) error {
+	return pollUntil(ctx, within, func() (bool, error) {
 		if err := s.read(); err != nil {
 			return false, err
 		}
 		changed := map[int]bool{}
 		up := 0
-		for _, l := range s.lines {
+		for _, l := range s.records {
 			switch {
 			case l.T < since:
 			case l.Tally:
@@ -334,17 +334,17 @@ func (s *sweep) all(ctx context.Context, since int64, moved bool, within time.Du
 	})
 }
 
-// result gives, in ms, the time from since until every address answers again, and the median and longest silence of
+// takeResult gives, in ms, the time from since until every address answers again, and the median and longest silence of
 // one.
-func (s *sweep) result(since int64) (all, median1, longest float64) {
+func (s *sweepReader) takeResult(since int64) (all, medianSilence, longest float64) {
 	var gaps []float64
-	for _, l := range s.lines {
+	for _, l := range s.records {
 		if !l.Tally && l.T >= since {
 			gaps = append(gaps, float64(l.T-l.From)/1e6)
 			all = max(all, float64(l.T-since)/1e6)
 		}
 	}
 	slices.Sort(gaps)
-	s.lines = nil
+	s.records = nil
 	return all, median(gaps), harness.Quantile(gaps, 1)
 }

@@ -16,18 +16,18 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// marks are named moments of one run; split turns them into the parts between them.
-type marks struct {
+// timeline are named moments of one run; split turns them into the parts between them.
+type timeline struct {
 	names []string
 	at    []int64
 }
 
-func (m *marks) add(name string, t int64) {
+func (m *timeline) add(name string, t int64) {
 	m.names, m.at = append(m.names, name), append(m.at, t)
 }
 
-// split gives every mark the time since the one before it.
-func (m *marks) split(ms map[string]float64) {
+// addDurations gives every mark the time since the one before it.
+func (m *timeline) addDurations(ms map[string]float64) {
 	for i := 1; i < len(m.at); i++ {
 		ms[m.names[i]] = float64(m.at[i]-m.at[i-1]) / 1e6
 	}
@@ -44,33 +44,33 @@ const (
 	partFirst   = "grant committed -> first answer"
 )
 
-// await waits until a group was started somewhere after since and answers.
-func (t *bed) await(ctx context.Context, since int64, within time.Duration) error {
-	return until(ctx, within, func() (bool, error) {
+// awaitStart waits until a group was started somewhere after since and answers.
+func (t *benchCluster) awaitStart(ctx context.Context, since int64, within time.Duration) error {
+	return pollUntil(ctx, within, func() (bool, error) {
 		if err := t.trace.read(); err != nil {
 			return false, err
 		}
-		r, ok := t.trace.find(since, "", "in ran start")
+		r, ok := t.trace.findFirst(since, "", "in ran start")
 		if !ok {
 			return false, nil
 		}
-		return t.echo.answering(r.t)
+		return t.echo.hasReplySince(r.t)
 	})
 }
 
-// tailOf adds the marks from the commit of the grant, which is asked for after since, to the first answer.
-func (t *bed) tailOf(m *marks, ms map[string]float64, since int64, g check.Gap) error {
-	run, ok := t.trace.find(since, "", "out run start")
+// addStartPhases adds the marks from the commit of the grant, which is asked for after since, to the first answer.
+func (t *benchCluster) addStartPhases(m *timeline, ms map[string]float64, since int64, g check.Gap) error {
+	run, ok := t.trace.findFirst(since, "", "out run start")
 	if !ok {
 		return fmt.Errorf("the trace shows no start")
 	}
-	prop, ok := t.trace.last(since, run.t, "", "out propose state.Grant")
+	prop, ok := t.trace.findLast(since, run.t, "", "out propose state.Grant")
 	if !ok {
 		return fmt.Errorf("the trace shows no grant")
 	}
-	commit, ok1 := t.trace.find(prop.t, prop.node, "in applied state.Grant")
-	here, ok2 := t.trace.find(prop.t, run.node, "in applied state.Grant")
-	done, ok3 := t.trace.find(run.t, run.node, "in ran start")
+	commit, ok1 := t.trace.findFirst(prop.t, prop.node, "in applied state.Grant")
+	here, ok2 := t.trace.findFirst(prop.t, run.node, "in applied state.Grant")
+	done, ok3 := t.trace.findFirst(run.t, run.node, "in ran start")
 	if !ok1 || !ok2 || !ok3 {
 		return fmt.Errorf("the trace has no complete start")
 	}
@@ -85,12 +85,12 @@ func (t *bed) tailOf(m *marks, ms map[string]float64, since int64, g check.Gap) 
 	return nil
 }
 
-var tailParts = []string{"  -> grant committed", partApplied, partLease, partStart, partAnswer}
+var startParts = []string{"  -> grant committed", partApplied, partLease, partStart, partAnswer}
 
 var leaseParts = []string{partGrant, partFirst}
 
 // runSeries repeats a trial and stands a few that went wrong, aloud.
-func (t *bed) runSeries(
+func (t *benchCluster) runSeries(
 	b *testing.B,
 	s *series,
 	n int,
@@ -110,7 +110,7 @@ func (t *bed) runSeries(
 		}
 		if err != nil {
 			s.failed++
-			show("%s: run %d does not count: %v", s.name, i+1, err)
+			printLine("%s: run %d does not count: %v", s.name, i+1, err)
 			if s.failed > 3+n/5 {
 				b.Fatalf("%s: too many runs went wrong, the last one: %v", s.name, err)
 			}
@@ -121,23 +121,23 @@ func (t *bed) runSeries(
 	if len(s.runs) == 0 {
 		b.Fatalf("%s: nothing was measured", s.name)
 	}
-	show("%s", s.table(b))
+	printLine("%s", s.report(b))
 	v := s.values(partOutage, nil)
 	b.ReportMetric(median(v), "outage-ms-p50")
 	b.ReportMetric(harness.Quantile(v, 0.99), "outage-ms-p99")
 	b.ReportMetric(0, "ns/op")
 }
 
-// ready waits for calm, forgets the past and waits for a random phase.
-func (t *bed) ready(ctx context.Context) (float64, error) {
-	busy := calmDown()
+// prepareRun waits for calm, forgets the past and waits for a random phase.
+func (t *benchCluster) prepareRun(ctx context.Context) (float64, error) {
+	busy := awaitCalm()
 	if err := harness.MakeUrgent(); err != nil { // a node that has booted has a new daemon
 		return busy, err
 	}
-	if err := t.trace.forget(); err != nil {
+	if err := t.trace.discard(); err != nil {
 		return busy, err
 	}
-	if _, err := t.echo.gap(ctx, 0, check.Now()); err != nil {
+	if _, err := t.echo.longestGap(ctx, 0, check.Now()); err != nil {
 		return busy, err
 	}
 	return busy, harness.Pause(ctx, time.Duration(rand.Int64N(int64(400*time.Millisecond))))
@@ -152,18 +152,18 @@ var moveParts = append(
 			"  -> stop done (address gone)",
 			"  -> released committed",
 		},
-		tailParts...),
+		startParts...),
 	append([]string{"stop begun -> last answer"}, leaseParts...)...)
 
-// move measures one planned move: by group move, or by standby of the owner.
-func (t *bed) move(ctx context.Context, standby bool) (map[string]float64, string, error) {
-	st, err := t.place(ctx, func(string, string) bool { return true })
+// measureMove measures one planned move: by group move, or by standby of the owner.
+func (t *benchCluster) measureMove(ctx context.Context, standby bool) (map[string]float64, string, error) {
+	st, err := t.placeGroup(ctx, func(string, string) bool { return true })
 	if err != nil {
 		return nil, "", err
 	}
 	owner := st.Group(cluster.Web).Owner
 	to := t.Nodes[(t.Index(owner)+1)%len(t.Nodes)]
-	busy, err := t.ready(ctx)
+	busy, err := t.prepareRun(ctx)
 	if err != nil {
 		return nil, "", err
 	}
@@ -175,20 +175,20 @@ func (t *bed) move(ctx context.Context, standby bool) (map[string]float64, strin
 	if _, err := t.Must(ctx, st.Leader, args...); err != nil {
 		return nil, note, err
 	}
-	if err := t.await(ctx, from, 10*time.Second); err != nil {
+	if err := t.awaitStart(ctx, from, 10*time.Second); err != nil {
 		return nil, note, err
 	}
 	if err := harness.Pause(ctx, 300*time.Millisecond); err != nil {
 		return nil, note, err
 	}
-	g, err := t.echo.gap(ctx, from, check.Now())
+	g, err := t.echo.longestGap(ctx, from, check.Now())
 	if err != nil || g.Open {
 		return nil, note, fmt.Errorf("the client gets no answer: %v", err)
 	}
 	if err := t.trace.read(); err != nil {
 		return nil, note, err
 	}
-	ms, err := t.splitMove(from, owner, g)
+	ms, err := t.movePhases(from, owner, g)
 	if ms != nil {
 		ms["busy"] = busy
 	}
@@ -200,29 +200,29 @@ func (t *bed) move(ctx context.Context, standby bool) (map[string]float64, strin
 	return ms, note, err
 }
 
-func (t *bed) splitMove(from int64, owner string, g check.Gap) (map[string]float64, error) {
+func (t *benchCluster) movePhases(from int64, owner string, g check.Gap) (map[string]float64, error) {
 	ms := map[string]float64{partOutage: float64(g.Length()) / 1e6}
-	prop, ok := t.trace.find(from, "", "out propose state.Revoke")
+	prop, ok := t.trace.findFirst(from, "", "out propose state.Revoke")
 	if !ok {
 		return nil, fmt.Errorf("the trace shows no revoke")
 	}
-	rev, ok1 := t.trace.find(prop.t, prop.node, "in applied state.Revoke")
-	stop, ok2 := t.trace.find(prop.t, owner, "out run stop")
-	gone, ok3 := t.trace.find(prop.t, owner, "in ran stop")
-	rel, ok4 := t.trace.find(prop.t, prop.node, "in applied state.Released")
+	rev, ok1 := t.trace.findFirst(prop.t, prop.node, "in applied state.Revoke")
+	stop, ok2 := t.trace.findFirst(prop.t, owner, "out run stop")
+	stopped, ok3 := t.trace.findFirst(prop.t, owner, "in ran stop")
+	rel, ok4 := t.trace.findFirst(prop.t, prop.node, "in applied state.Released")
 	if !ok1 || !ok2 || !ok3 || !ok4 {
 		return nil, fmt.Errorf("the trace has no complete stop")
 	}
-	m := &marks{}
+	m := &timeline{}
 	m.add("", from)
 	m.add("command asked -> revoke committed", rev.t)
 	m.add("  -> stop begun", stop.t)
-	m.add("  -> stop done (address gone)", gone.t)
+	m.add("  -> stop done (address gone)", stopped.t)
 	m.add("  -> released committed", rel.t)
-	if err := t.tailOf(m, ms, gone.t, g); err != nil {
+	if err := t.addStartPhases(m, ms, stopped.t, g); err != nil {
 		return nil, err
 	}
-	m.split(ms)
+	m.addDurations(ms)
 	ms["stop begun -> last answer"] = float64(g.Start-stop.t) / 1e6
 	return ms, nil
 }
@@ -244,13 +244,13 @@ var crashParts = append(
 		"  -> attempt end committed",
 		"  -> proof confirmed",
 	},
-	append(append([]string{}, tailParts...), append([]string{partRest}, leaseParts...)...)...)
+	append(append([]string{}, startParts...), append([]string{partRest}, leaseParts...)...)...)
 
 const partRest = "everything except detection and the BMC"
 
-// crash measures one power cut of the owner, which leads or does not.
-func (t *bed) crash(ctx context.Context, leads bool) (map[string]float64, string, error) {
-	st, err := t.place(ctx, func(o, l string) bool { return (o == l) == leads })
+// measureCrash measures one power cut of the owner, which leads or does not.
+func (t *benchCluster) measureCrash(ctx context.Context, leads bool) (map[string]float64, string, error) {
+	st, err := t.placeGroup(ctx, func(o, l string) bool { return (o == l) == leads })
 	if err != nil {
 		return nil, "", err
 	}
@@ -265,7 +265,7 @@ func (t *bed) crash(ctx context.Context, leads bool) (map[string]float64, string
 			return nil, note, err
 		}
 	}
-	busy, err := t.ready(ctx)
+	busy, err := t.prepareRun(ctx)
 	if err != nil {
 		return nil, note, err
 	}
@@ -274,46 +274,46 @@ func (t *bed) crash(ctx context.Context, leads bool) (map[string]float64, string
 		return nil, note, err
 	}
 	defer func() { _ = t.Lab.Power(ctx, owner, true) }() // the next run waits for it, and says what is wrong
-	if err := t.await(ctx, from, 20*time.Second); err != nil {
+	if err := t.awaitStart(ctx, from, 20*time.Second); err != nil {
 		return nil, note, err
 	}
 	if err := harness.Pause(ctx, 200*time.Millisecond); err != nil {
 		return nil, note, err
 	}
-	g, err := t.echo.gap(ctx, from, check.Now())
+	g, err := t.echo.longestGap(ctx, from, check.Now())
 	if err != nil || g.Open {
 		return nil, note, fmt.Errorf("the client gets no answer: %v", err)
 	}
 	if err := t.trace.read(); err != nil {
 		return nil, note, err
 	}
-	ms, err := t.splitCrash(from, leads, g)
+	ms, err := t.crashPhases(from, leads, g)
 	if ms != nil {
 		ms["busy"] = busy
 	}
 	return ms, note, err
 }
 
-func (t *bed) splitCrash(from int64, leads bool, g check.Gap) (map[string]float64, error) {
+func (t *benchCluster) crashPhases(from int64, leads bool, g check.Gap) (map[string]float64, error) {
 	ms := map[string]float64{
 		partOutage:                   float64(g.Length()) / 1e6,
 		"fault asked -> last answer": float64(g.Start-from) / 1e6,
 	}
-	prop, ok := t.trace.find(from, "", "out propose state.FenceIntent")
+	prop, ok := t.trace.findFirst(from, "", "out propose state.FenceIntent")
 	if !ok {
 		return nil, fmt.Errorf("the trace shows no intent")
 	}
 	lead := prop.node
-	intent, ok1 := t.trace.find(prop.t, lead, "in applied state.FenceIntent")
-	begin, ok2 := t.trace.find(prop.t, lead, "in applied state.FenceBegin")
-	power, ok3 := t.trace.find(prop.t, "", "out power off")
-	done, ok4 := t.trace.find(power.t, power.node, "in powered off")
-	end, ok5 := t.trace.find(power.t, lead, "in applied state.FenceEnd")
-	proof, ok6 := t.trace.find(power.t, lead, "in applied state.FenceConfirm")
+	intent, ok1 := t.trace.findFirst(prop.t, lead, "in applied state.FenceIntent")
+	begin, ok2 := t.trace.findFirst(prop.t, lead, "in applied state.FenceBegin")
+	power, ok3 := t.trace.findFirst(prop.t, "", "out power off")
+	done, ok4 := t.trace.findFirst(power.t, power.node, "in powered off")
+	end, ok5 := t.trace.findFirst(power.t, lead, "in applied state.FenceEnd")
+	proof, ok6 := t.trace.findFirst(power.t, lead, "in applied state.FenceConfirm")
 	if !ok1 || !ok2 || !ok3 || !ok4 || !ok5 || !ok6 {
 		return nil, fmt.Errorf("the trace has no complete fence")
 	}
-	m := &marks{}
+	m := &timeline{}
 	m.add("", prop.t)
 	m.add("intent proposed -> committed", intent.t)
 	m.add("  -> attempt begin committed", begin.t)
@@ -321,18 +321,18 @@ func (t *bed) splitCrash(from int64, leads bool, g check.Gap) (map[string]float6
 	m.add("  -> power attempt done", done.t)
 	m.add("  -> attempt end committed", end.t)
 	m.add("  -> proof confirmed", proof.t)
-	if err := t.tailOf(m, ms, done.t, g); err != nil {
+	if err := t.addStartPhases(m, ms, done.t, g); err != nil {
 		return nil, err
 	}
-	m.split(ms)
-	gate := t.gates(power, done.t)
+	m.addDurations(ms)
+	gate := t.gateWaitMillis(power, done.t)
 	bmc := float64(done.t-power.t)/1e6 - gate
 	ms["  of it: the leader's word (gate)"], ms["  of it: the BMC"] = gate, bmc
 	ms["detection: last answer -> intent proposed"] = float64(prop.t-g.Start) / 1e6
 	ms[partRest] = float64(g.End-prop.t)/1e6 - bmc
 	if leads {
-		won, ok1 := t.trace.find(from, lead, fmt.Sprintf("in leadership %q", lead))
-		bar, ok2 := t.trace.find(won.t, lead, "in barrier done")
+		won, ok1 := t.trace.findFirst(from, lead, fmt.Sprintf("in leadership %q", lead))
+		bar, ok2 := t.trace.findFirst(won.t, lead, "in barrier done")
 		if ok1 && ok2 {
 			ms["  of it: -> new leader elected"] = float64(won.t-g.Start) / 1e6
 			ms["  of it: -> barrier done"] = float64(bar.t-won.t) / 1e6
@@ -342,34 +342,34 @@ func (t *bed) splitCrash(from int64, leads bool, g check.Gap) (map[string]float6
 	return ms, nil
 }
 
-// gates sums the time the executor waited for the leader's word during one attempt, in ms.
-func (t *bed) gates(power step, end int64) float64 {
+// gateWaitMillis sums the time the executor waited for the leader's word during one attempt, in ms.
+func (t *benchCluster) gateWaitMillis(power traceEvent, end int64) float64 {
 	sum := 0.0
 	var asked int64
-	for _, s := range t.trace.steps {
+	for _, s := range t.trace.events {
 		if s.node != power.node || s.t < power.t || s.t > end {
 			continue
 		}
 		switch {
-		case s.what == "in gate asked":
+		case s.text == "in gate asked":
 			asked = s.t
-		case strings.HasPrefix(s.what, "out gate answer") && asked != 0:
+		case strings.HasPrefix(s.text, "out gate answer") && asked != 0:
 			sum, asked = sum+float64(s.t-asked)/1e6, 0
 		}
 	}
 	return sum
 }
 
-// kill ends the owner's daemon, and has it back as soon as its unit would have it: the machine lives, and nothing may
+// measureDaemonKill ends the owner's daemon, and has it back as soon as its unit would have it: the machine lives, and nothing may
 // happen to it or move.
-func (t *bed) kill(ctx context.Context) (map[string]float64, string, error) {
-	before, err := t.place(ctx, func(string, string) bool { return true })
+func (t *benchCluster) measureDaemonKill(ctx context.Context) (map[string]float64, string, error) {
+	before, err := t.placeGroup(ctx, func(string, string) bool { return true })
 	if err != nil {
 		return nil, "", err
 	}
 	owner := before.Group(cluster.Web).Owner
 	note := "kill -9 on " + owner + ", leader " + before.Leader
-	busy, err := t.ready(ctx)
+	busy, err := t.prepareRun(ctx)
 	if err != nil {
 		return nil, note, err
 	}
@@ -377,7 +377,7 @@ func (t *bed) kill(ctx context.Context) (map[string]float64, string, error) {
 	if err := t.Lab.Kill(ctx, owner); err != nil {
 		return nil, note, err
 	}
-	if err := harness.Pause(ctx, restartAfter); err != nil {
+	if err := harness.Pause(ctx, restartDelay); err != nil {
 		return nil, note, err
 	}
 	if err := t.Lab.StartDaemon(ctx, owner); err != nil {
@@ -392,75 +392,79 @@ func (t *bed) kill(ctx context.Context) (map[string]float64, string, error) {
 	if err != nil {
 		return nil, note, err
 	}
-	if was, is := before.Group(cluster.Web), after.Group(cluster.Web); was.Epoch != is.Epoch {
-		return nil, note, fmt.Errorf("the group moved from %s to %s", was.Owner, is.Owner)
+	if was, now := before.Group(cluster.Web), after.Group(cluster.Web); was.Epoch != now.Epoch {
+		return nil, note, fmt.Errorf("the group moved from %s to %s", was.Owner, now.Owner)
 	}
-	g, err := t.echo.gap(ctx, from, check.Now())
+	g, err := t.echo.longestGap(ctx, from, check.Now())
 	return map[string]float64{partOutage: float64(g.Length()) / 1e6, "busy": busy}, note, err
 }
 
-// restartAfter is RestartSec of picket.service.
-const restartAfter = 100 * time.Millisecond
+// restartDelay is RestartSec of picket.service.
+const restartDelay = 100 * time.Millisecond
 
 // BenchmarkTakeover measures planned moves and crashes on one cluster.
 func BenchmarkTakeover(b *testing.B) {
-	if !once(b) {
+	if !isFirstCall(b) {
 		return
 	}
-	t := newBed(b, buildPicket(b), "", true)
+	t := newCluster(b, buildPicket(b), "", true)
 	b.Run("move", func(b *testing.B) {
-		if once(b) {
+		if isFirstCall(b) {
 			s := newSeries("move", moveParts...)
 			t.runSeries(
 				b,
 				s,
 				opt.runs,
-				func(ctx context.Context, i int) (map[string]float64, string, error) { return t.move(ctx, i%2 == 1) },
+				func(ctx context.Context, i int) (map[string]float64, string, error) {
+					return t.measureMove(ctx, i%2 == 1)
+				},
 			)
-			show("%s", verdict("grant to start begun, median", median(s.values(partGrant, nil)), 10))
+			printLine("%s", formatVerdict("grant to start begun, median", median(s.values(partGrant, nil)), 10))
 		}
 	})
 	for _, leads := range []bool{false, true} {
 		name := map[bool]string{false: "crash", true: "crash-of-the-leader"}[leads]
 		b.Run(name, func(b *testing.B) {
-			if once(b) {
+			if isFirstCall(b) {
 				s := newSeries(name, crashParts...)
 				t.runSeries(
 					b,
 					s,
 					opt.runs,
-					func(ctx context.Context, _ int) (map[string]float64, string, error) { return t.crash(ctx, leads) },
+					func(ctx context.Context, _ int) (map[string]float64, string, error) {
+						return t.measureCrash(ctx, leads)
+					},
 				)
 				v := s.values(partRest, nil)
-				show("%s; p99 %.1f ms", verdict(partRest+", median", median(v), 50), harness.Quantile(v, 0.99))
-				show("%s", verdict("grant to start begun, median", median(s.values(partGrant, nil)), 10))
+				printLine("%s; p99 %.1f ms", formatVerdict(partRest+", median", median(v), 50), harness.Quantile(v, 0.99))
+				printLine("%s", formatVerdict("grant to start begun, median", median(s.values(partGrant, nil)), 10))
 			}
 		})
 	}
 	b.Run("kill", func(b *testing.B) {
-		if once(b) {
+		if isFirstCall(b) {
 			t.runSeries(b, newSeries("kill", partOutage), opt.runs,
-				func(ctx context.Context, _ int) (map[string]float64, string, error) { return t.kill(ctx) })
+				func(ctx context.Context, _ int) (map[string]float64, string, error) { return t.measureDaemonKill(ctx) })
 		}
 	})
 	b.Run("lease", func(b *testing.B) {
-		if once(b) {
-			t.leases(b)
+		if isFirstCall(b) {
+			t.measureLeaseRenewals(b)
 		}
 	})
-	t.judge(b)
+	t.checkObservers(b)
 }
 
-// leases measures the renewals of an idle owner that does not lead: there, a round of the voters, and back.
-func (t *bed) leases(b *testing.B) {
+// measureLeaseRenewals measures the renewals of an idle owner that does not lead: there, a round of the voters, and back.
+func (t *benchCluster) measureLeaseRenewals(b *testing.B) {
 	b.Helper()
 	ctx := b.Context()
-	if _, err := t.place(ctx, func(o, l string) bool { return o != l }); err != nil {
+	if _, err := t.placeGroup(ctx, func(o, l string) bool { return o != l }); err != nil {
 		b.Fatal(err)
 	}
 	s := newSeries("lease", "renewal sent -> its grant in hand")
-	busy := calmDown()
-	if err := t.trace.forget(); err != nil {
+	busy := awaitCalm()
+	if err := t.trace.discard(); err != nil {
 		b.Fatal(err)
 	}
 	if err := harness.Pause(ctx, time.Duration(opt.runs)*800*time.Millisecond); err != nil {
@@ -469,28 +473,28 @@ func (t *bed) leases(b *testing.B) {
 	if err := t.trace.read(); err != nil {
 		b.Fatal(err)
 	}
-	for _, x := range t.trace.steps {
-		if !strings.HasPrefix(x.what, "out send renew ") {
+	for _, x := range t.trace.events {
+		if !strings.HasPrefix(x.text, "out send renew ") {
 			continue
 		}
-		if got, ok := t.trace.find(x.t, x.node, "in received renewed"); ok {
-			s.add(b, map[string]float64{s.order[0]: ms(got.t - x.t)}, "", busy)
+		if got, ok := t.trace.findFirst(x.t, x.node, "in received renewed"); ok {
+			s.add(b, map[string]float64{s.parts[0]: nanosToMillis(got.t - x.t)}, "", busy)
 		}
 	}
-	show("%s", s.table(b))
-	b.ReportMetric(median(s.values(s.order[0], nil)), "lease-ms-p50")
+	printLine("%s", s.report(b))
+	b.ReportMetric(median(s.values(s.parts[0], nil)), "lease-ms-p50")
 	b.ReportMetric(0, "ns/op")
 }
 
-// judge lets the lab's own observers say whether the address ever had two owners meanwhile.
-func (t *bed) judge(b *testing.B) {
+// checkObservers lets the lab's own observers say whether the address ever had two owners meanwhile.
+func (t *benchCluster) checkObservers(b *testing.B) {
 	// The lock's witnesses are processes of this machine too: when others use all of its CPU time, an agent
 	// may see late that its address went. Two stays of the address that overlap need no grace to count.
 	r, err := t.Judge(b.Context(), check.Options{LockGrace: 300 * time.Millisecond})
 	if err != nil {
 		b.Fatal(err)
 	}
-	show("  %s", r.Summary())
+	printLine("  %s", r.Summary())
 	if len(r.Violations) > 0 {
 		var text strings.Builder
 		if err := r.Write(&text); err != nil {
@@ -502,15 +506,15 @@ func (t *bed) judge(b *testing.B) {
 
 // BenchmarkProbeWait measures what the ARP probe costs a planned move: 1 ms instead of the default.
 func BenchmarkProbeWait(b *testing.B) {
-	if !once(b) {
+	if !isFirstCall(b) {
 		return
 	}
-	t := newBed(b, buildPicket(b), "        probe_wait: 1ms\n", true)
+	t := newCluster(b, buildPicket(b), "        probe_wait: 1ms\n", true)
 	s := newSeries("move-probe-wait-1ms", moveParts...)
 	t.runSeries(
 		b,
 		s,
 		opt.peerRuns,
-		func(ctx context.Context, _ int) (map[string]float64, string, error) { return t.move(ctx, false) },
+		func(ctx context.Context, _ int) (map[string]float64, string, error) { return t.measureMove(ctx, false) },
 	)
 }

@@ -15,24 +15,24 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// step is one line of a daemon's trace: an event that came in or an action that went out.
-type step struct {
+// traceEvent is one line of a daemon's trace: an event that came in or an action that went out.
+type traceEvent struct {
 	t    int64 // harness time, ns
 	node string
-	what string // "in applied state.Grant index=7 ok=true", "out run start ip:..."
+	text string // "in applied state.Grant index=7 ok=true", "out run start ip:..."
 }
 
-// tracer follows the logs of all daemons.
-type tracer struct {
-	files map[string]*tail
-	nodes []string
-	steps []step
+// traceReader follows the logs of all daemons.
+type traceReader struct {
+	files  map[string]*fileTail
+	nodes  []string
+	events []traceEvent
 }
 
-func newTracer(lab *netlab.Lab, nodes []string) *tracer {
-	t := &tracer{files: map[string]*tail{}, nodes: nodes}
+func newTraceReader(lab *netlab.Lab, nodes []string) *traceReader {
+	t := &traceReader{files: map[string]*fileTail{}, nodes: nodes}
 	for _, n := range nodes {
-		t.files[n] = &tail{path: filepath.Join(lab.Dir(), "nodes", n, "daemon.log")}
+		t.files[n] = &fileTail{path: filepath.Join(lab.Dir(), "nodes", n, "daemon.log")}
 	}
 	return t
 }
@@ -40,10 +40,10 @@ func newTracer(lab *netlab.Lab, nodes []string) *tracer {
 var traceLine = regexp.MustCompile(`msg=trace at=(\d+) dir=(in|out) what=(.*)$`)
 
 // read takes in what the daemons have written since, in the order of time.
-func (t *tracer) read() error {
-	off := bootOffset()
+func (t *traceReader) read() error {
+	off := bootClockOffset()
 	for _, n := range t.nodes {
-		err := t.files[n].lines(func(line []byte) error {
+		err := t.files[n].readNewLines(func(line []byte) error {
 			m := traceLine.FindSubmatch(line)
 			if m == nil {
 				return nil
@@ -56,14 +56,14 @@ func (t *tracer) read() error {
 			if s, err := strconv.Unquote(what); err == nil {
 				what = s
 			}
-			t.steps = append(t.steps, step{at + off, n, string(m[2]) + " " + what})
+			t.events = append(t.events, traceEvent{at + off, n, string(m[2]) + " " + what})
 			return nil
 		})
 		if err != nil {
 			return err
 		}
 	}
-	slices.SortStableFunc(t.steps, func(a, b step) int {
+	slices.SortStableFunc(t.events, func(a, b traceEvent) int {
 		switch {
 		case a.t < b.t:
 			return -1
@@ -75,37 +75,37 @@ func (t *tracer) read() error {
 	return nil
 }
 
-// forget drops what was read so far.
-func (t *tracer) forget() error {
+// discard drops what was read so far.
+func (t *traceReader) discard() error {
 	err := t.read()
-	t.steps = t.steps[:0]
+	t.events = t.events[:0]
 	return err
 }
 
-// find returns the first step at or after since on a node ("" for any) that begins with what.
-func (t *tracer) find(since int64, node, what string) (step, bool) {
-	for _, s := range t.steps {
-		if s.t >= since && (node == "" || s.node == node) && strings.HasPrefix(s.what, what) {
+// findFirst returns the first step at or after since on a node ("" for any) that begins with what.
+func (t *traceReader) findFirst(since int64, node, prefix string) (traceEvent, bool) {
+	for _, s := range t.events {
+		if s.t >= since && (node == "" || s.node == node) && strings.HasPrefix(s.text, prefix) {
 			return s, true
 		}
 	}
-	return step{}, false
+	return traceEvent{}, false
 }
 
-// last returns the last such step in [since, before].
-func (t *tracer) last(since, before int64, node, what string) (step, bool) {
-	var out step
-	for _, s := range t.steps {
-		if s.t >= since && s.t <= before && (node == "" || s.node == node) && strings.HasPrefix(s.what, what) {
+// findLast returns the last such step in [since, before].
+func (t *traceReader) findLast(since, before int64, node, prefix string) (traceEvent, bool) {
+	var out traceEvent
+	for _, s := range t.events {
+		if s.t >= since && s.t <= before && (node == "" || s.node == node) && strings.HasPrefix(s.text, prefix) {
 			out = s
 		}
 	}
 	return out, out.t != 0
 }
 
-// bootOffset is what is added to CLOCK_BOOTTIME, which the daemons' traces carry, for harness time
+// bootClockOffset is what is added to CLOCK_BOOTTIME, which the daemons' traces carry, for harness time
 // (CLOCK_MONOTONIC_RAW). Both are of the host: no namespace of the lab shifts them.
-func bootOffset() int64 {
+func bootClockOffset() int64 {
 	best, off := int64(1<<62), int64(0)
 	for range 5 {
 		var ts unix.Timespec

@@ -15,24 +15,24 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// usage is what the processes of a daemon have used so far (proc_pid_stat(5), proc_pid_smaps_rollup(5),
+// processUsage is what the processes of a daemon have used so far (proc_pid_stat(5), proc_pid_smaps_rollup(5),
 // proc_pid_io(5), proc_pid_status(5)).
-type usage struct {
-	cpu, children float64 // seconds; children: waited-for
+type processUsage struct {
+	cpu, childCPU float64 // seconds; children: waited-for
 	threads       int
 	rss, pss      float64 // MB
 	written       float64 // kB, in whole pages
-	waits         float64 // how often a thread went to sleep, and so had to be woken
-	pids          int     // newest pid of the node: every fork and thread takes one
+	wakeups       float64 // how often a thread went to sleep, and so had to be woken
+	lastPID       int     // newest pid of the node: every fork and thread takes one
 	at            time.Time
 }
 
-// ticks is USER_HZ, which Linux fixes at 100 for all that /proc shows (time(7)).
-const ticks = 100
+// ticksPerSecond is USER_HZ, which Linux fixes at 100 for all that /proc shows (time(7)).
+const ticksPerSecond = 100
 
-// usageOf looks once at some processes of a node. It takes two pids itself: the shell's, which it names, and cat's.
-func usageOf(ctx context.Context, lab *netlab.Lab, node string, pids ...int) (usage, error) {
-	u := usage{at: time.Now()}
+// readUsage looks once at some processes of a node. It takes two pids itself: the shell's, which it names, and cat's.
+func readUsage(ctx context.Context, lab *netlab.Lab, node string, pids ...int) (processUsage, error) {
+	u := processUsage{at: time.Now()}
 	script := "echo $$; cat"
 	for _, p := range pids {
 		script += fmt.Sprintf(" /proc/%d/stat /proc/%d/smaps_rollup /proc/%d/io /proc/%d/task/*/status", p, p, p, p)
@@ -42,9 +42,9 @@ func usageOf(ctx context.Context, lab *netlab.Lab, node string, pids ...int) (us
 		return u, err
 	}
 	first, rest, _ := strings.Cut(out.Stdout, "\n")
-	u.pids, _ = strconv.Atoi(first)
+	u.lastPID, _ = strconv.Atoi(first)
 	for l := range strings.Lines(rest) {
-		u.read(l)
+		u.addProcLine(l)
 	}
 	if u.threads < len(pids) || u.rss == 0 {
 		return u, fmt.Errorf("read /proc of %v on %s: %s%s", pids, node, out.Stdout, out.Stderr)
@@ -52,13 +52,13 @@ func usageOf(ctx context.Context, lab *netlab.Lab, node string, pids ...int) (us
 	return u, nil
 }
 
-// read adds one line of /proc.
-func (u *usage) read(line string) {
+// addProcLine adds one line of /proc.
+func (u *processUsage) addProcLine(line string) {
 	num := func(s string) float64 { v, _ := strconv.ParseFloat(s, 64); return v }
 	if _, stat, ok := strings.Cut(line, ") "); ok && line[0] >= '0' && line[0] <= '9' {
 		if f := strings.Fields(stat); len(f) > 17 { // f[0] is field 3
-			u.cpu += (num(f[11]) + num(f[12])) / ticks
-			u.children += (num(f[13]) + num(f[14])) / ticks
+			u.cpu += (num(f[11]) + num(f[12])) / ticksPerSecond
+			u.childCPU += (num(f[13]) + num(f[14])) / ticksPerSecond
 			u.threads += int(num(f[17]))
 		}
 		return
@@ -75,32 +75,32 @@ func (u *usage) read(line string) {
 	case "write_bytes:":
 		u.written += v / 1000
 	case "voluntary_ctxt_switches:":
-		u.waits += v
+		u.wakeups += v
 	}
 }
 
-// disk is what a daemon wrote to files in a while, as its system calls say.
-type disk struct {
+// diskWrites is what a daemon wrote to files in a while, as its system calls say.
+type diskWrites struct {
 	writes, syncs int
 	bytes         int
 	files         map[string]int // writes and syncs of each
 }
 
-// call is a line of strace -y: a system call on a file that has a path.
-var call = regexp.MustCompile(`^(\w+)\(\d+<(/[^>]*)>.* = (\d+)$`)
+// straceLine is a line of strace -y: a system call on a file that has a path.
+var straceLine = regexp.MustCompile(`^(\w+)\(\d+<(/[^>]*)>.* = (\d+)$`)
 
-// temporary is the name of a file that takes the place of another when it is whole (consensus/atomicfile).
-var temporary = regexp.MustCompile(`\.([^/]+)\.\d+$`)
+// tempFileName is the name of a file that takes the place of another when it is whole (consensus/atomicfile).
+var tempFileName = regexp.MustCompile(`\.([^/]+)\.\d+$`)
 
-// traced are the calls that change what is in a file or make it durable. bbolt maps its file read-only.
-const traced = "trace=write,pwrite64,writev,pwritev,pwritev2,sendfile,copy_file_range,fsync,fdatasync,sync_file_range,syncfs,msync"
+// tracedSyscalls are the calls that change what is in a file or make it durable. bbolt maps its file read-only.
+const tracedSyscalls = "trace=write,pwrite64,writev,pwritev,pwritev2,sendfile,copy_file_range,fsync,fdatasync,sync_file_range,syncfs,msync"
 
-// diskOf watches the system calls of a daemon's processes for a while. The pages that /proc/PID/io counts tell no number
+// traceDiskWrites watches the system calls of a daemon's processes for a while. The pages that /proc/PID/io counts tell no number
 // of writes, and nothing of syncs.
-func diskOf(ctx context.Context, lab *netlab.Lab, node string, pids []int, during time.Duration) (disk, error) {
-	d := disk{files: map[string]int{}}
+func traceDiskWrites(ctx context.Context, lab *netlab.Lab, node string, pids []int, during time.Duration) (diskWrites, error) {
+	d := diskWrites{files: map[string]int{}}
 	// A file for each thread: in one, calls of several threads are cut in two.
-	script := fmt.Sprintf("d=$(mktemp -d); timeout -s INT %d strace -ff -qq -y -s 0 -e %s -o $d/t", int(during.Seconds()), traced)
+	script := fmt.Sprintf("d=$(mktemp -d); timeout -s INT %d strace -ff -qq -y -s 0 -e %s -o $d/t", int(during.Seconds()), tracedSyscalls)
 	for _, p := range pids {
 		script += fmt.Sprintf(" -p %d", p)
 	}
@@ -112,11 +112,11 @@ func diskOf(ctx context.Context, lab *netlab.Lab, node string, pids []int, durin
 		return d, fmt.Errorf("watch the system calls of %v on %s: %s", pids, node, out.Stderr)
 	}
 	for l := range strings.Lines(out.Stdout) {
-		m := call.FindStringSubmatch(strings.TrimSpace(l))
+		m := straceLine.FindStringSubmatch(strings.TrimSpace(l))
 		if m == nil || strings.HasPrefix(m[2], "/dev/") || strings.HasPrefix(m[2], "/proc/") || strings.HasPrefix(m[2], "/sys/") {
 			continue
 		}
-		d.files[temporary.ReplaceAllString(m[2], "$1")]++
+		d.files[tempFileName.ReplaceAllString(m[2], "$1")]++
 		if strings.Contains(m[1], "sync") {
 			d.syncs++
 			continue
@@ -128,8 +128,8 @@ func diskOf(ctx context.Context, lab *netlab.Lab, node string, pids []int, durin
 	return d, nil
 }
 
-// names lists the files by how often they were written, the most written first.
-func (d disk) names() string {
+// describeFiles lists the files by how often they were written, the most written first.
+func (d diskWrites) describeFiles() string {
 	if len(d.files) == 0 {
 		return "nothing"
 	}

@@ -19,11 +19,11 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// wakesFor is how long it is recorded who wakes: an execution trace costs more than what it shows at rest.
-const wakesFor = 10 * time.Second
+// executionTraceDuration is how long it is recorded who wakes: an execution trace costs more than what it shows at rest.
+const executionTraceDuration = 10 * time.Second
 
-// traceNow records an execution trace of this process.
-func traceNow() error {
+// writeExecutionTrace records an execution trace of this process.
+func writeExecutionTrace() error {
 	f, err := os.Create(filepath.Join(profileDir, "wakes.trace"))
 	if err != nil {
 		return err
@@ -32,21 +32,21 @@ func traceNow() error {
 	if err := trace.Start(f); err != nil {
 		return err
 	}
-	t := time.NewTimer(wakesFor)
+	t := time.NewTimer(executionTraceDuration)
 	<-t.C
 	trace.Stop()
 	return nil
 }
 
-// wakes counts how often goroutines went to sleep, each of which is a wake-up before it: by room, and by the function of
+// wakeupCounts counts how often goroutines went to sleep, each of which is a wake-up before it: by room, and by the function of
 // picket or of a library that then slept.
-type wakes struct{ rooms, places map[string]int }
+type wakeupCounts struct{ byCategory, byFunction map[string]int }
 
-// closures are the parts of a function's name that say only how often it is nested.
-var closures = regexp.MustCompile(`(\.func\d+|\.gowrap\d+|\.\d+|-range\d+)+$`)
+// closureSuffix are the parts of a function's name that say only how often it is nested.
+var closureSuffix = regexp.MustCompile(`(\.func\d+|\.gowrap\d+|\.\d+|-range\d+)+$`)
 
-func readWakes(path string) (wakes, error) {
-	w := wakes{map[string]int{}, map[string]int{}}
+func countWakeups(path string) (wakeupCounts, error) {
+	w := wakeupCounts{map[string]int{}, map[string]int{}}
 	c := exec.Command("go", "tool", "trace", "-d=parsed", path)
 	out, err := c.StdoutPipe()
 	if err != nil {
@@ -58,8 +58,8 @@ func readWakes(path string) (wakes, error) {
 	var stack []string // of the event that is being read; nil: it is another one
 	end := func() {
 		if stack != nil {
-			w.rooms[whose(strings.Join(stack, "\n"))]++
-			w.places[place(stack)]++
+			w.byCategory[classifyStack(strings.Join(stack, "\n"))]++
+			w.byFunction[innermostNonStdFunc(stack)]++
 		}
 		stack = nil
 	}
@@ -86,11 +86,11 @@ func readWakes(path string) (wakes, error) {
 	return w, nil
 }
 
-// place is the innermost function that is neither the runtime's nor the standard library's.
-func place(stack []string) string {
+// innermostNonStdFunc is the innermost function that is neither the runtime's nor the standard library's.
+func innermostNonStdFunc(stack []string) string {
 	for _, f := range stack {
 		if head, _, ok := strings.Cut(f, "/"); ok && strings.Contains(head, ".") {
-			return closures.ReplaceAllString(strings.TrimPrefix(f, "github.com/"), "")
+			return closureSuffix.ReplaceAllString(strings.TrimPrefix(f, "github.com/"), "")
 		}
 	}
 	if len(stack) == 0 {
@@ -99,8 +99,8 @@ func place(stack []string) string {
 	return stack[len(stack)-1]
 }
 
-// reportWakes prints who wakes a daemon, per second, and keeps the trace for go tool trace.
-func reportWakes(b *testing.B, node, role, etc string) {
+// reportWakeups prints who wakes a daemon, per second, and keeps the trace for go tool trace.
+func reportWakeups(b *testing.B, node, role, etc string) {
 	b.Helper()
 	raw, err := os.ReadFile(filepath.Join(etc, "wakes.trace"))
 	if err != nil {
@@ -110,7 +110,7 @@ func reportWakes(b *testing.B, node, role, etc string) {
 	if err := os.WriteFile(path, raw, 0o644); err != nil {
 		b.Fatal(err)
 	}
-	w, err := readWakes(path)
+	w, err := countWakeups(path)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -118,14 +118,14 @@ func reportWakes(b *testing.B, node, role, etc string) {
 		head string
 		m    map[string]int
 		most int
-	}{{"who wakes " + node, w.rooms, len(w.rooms)}, {"and sleeps again in", w.places, 25}} {
+	}{{"who wakes " + node, w.byCategory, len(w.byCategory)}, {"and sleeps again in", w.byFunction, 25}} {
 		names := slices.SortedFunc(maps.Keys(t.m), func(x, y string) int { return t.m[y] - t.m[x] })
 		rows := [][]string{{t.head, "wake-ups of goroutines / s"}}
 		for _, n := range names[:min(len(names), t.most)] {
-			rows = append(rows, []string{n, fmt.Sprintf("%.1f", float64(t.m[n])/wakesFor.Seconds())})
+			rows = append(rows, []string{n, fmt.Sprintf("%.1f", float64(t.m[n])/executionTraceDuration.Seconds())})
 		}
-		show("%s", harness.Table(rows...))
+		printLine("%s", harness.Table(rows...))
 	}
-	record(b, "wakes", map[string]any{"node": node, "role": role, "commit": harness.Commit(),
-		"length_s": wakesFor.Seconds(), "rooms": w.rooms, "places": w.places})
+	appendRecord(b, "wakes", map[string]any{"node": node, "role": role, "commit": harness.Commit(),
+		"length_s": executionTraceDuration.Seconds(), "rooms": w.byCategory, "places": w.byFunction})
 }

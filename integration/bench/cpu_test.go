@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// cost is processor time used so far, in ms: what a short figure rests on where a whole lab shares two processors.
-type cost struct {
+// cpuTimes is processor time used so far, in ms: what a short figure rests on where a whole lab shares two processors.
+type cpuTimes struct {
 	daemons, lab map[int]float64 // by pid: the daemons of this process's labs, and all else that it has started
 	machine      float64
 }
 
-func costNow() cost {
+func readCPUTimes() cpuTimes {
 	parent, used, daemon := map[int]int{}, map[int]float64{}, map[int]bool{}
 	files, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, f := range files {
@@ -34,10 +34,10 @@ func costNow() cost {
 		parent[pid], _ = strconv.Atoi(x[1])
 		user, _ := strconv.ParseFloat(x[11], 64)
 		system, _ := strconv.ParseFloat(x[12], 64)
-		used[pid], daemon[pid] = (user+system)*1000/ticks, name == "picket"
+		used[pid], daemon[pid] = (user+system)*1000/ticksPerSecond, name == "picket"
 	}
-	busy, _ := machineTicks()
-	c := cost{map[int]float64{}, map[int]float64{}, busy * 1000 / ticks}
+	busy, _ := readMachineTicks()
+	c := cpuTimes{map[int]float64{}, map[int]float64{}, busy * 1000 / ticksPerSecond}
 	for pid, ms := range used {
 		up := pid
 		for up > 1 && up != os.Getpid() {
@@ -54,15 +54,15 @@ func costNow() cost {
 	return c
 }
 
-// since says who has used the processors. What ended meanwhile, as on a machine without power, counts as others.
-func (c cost) since(was cost) string {
-	sum := func(now, was map[int]float64) (ms float64) {
+// describeSince says who has used the processors. What ended meanwhile, as on a machine without power, counts as others.
+func (c cpuTimes) describeSince(before cpuTimes) string {
+	sum := func(now, before map[int]float64) (ms float64) {
 		for pid, x := range now {
-			ms += x - was[pid]
+			ms += x - before[pid]
 		}
 		return ms
 	}
-	d, l := sum(c.daemons, was.daemons), sum(c.lab, was.lab)
+	d, l := sum(c.daemons, before.daemons), sum(c.lab, before.lab)
 	return fmt.Sprintf("processor time: daemons %.0f ms, lab and client %.0f ms, all others %.0f ms",
-		d, l, max(0, c.machine-was.machine-d-l))
+		d, l, max(0, c.machine-before.machine-d-l))
 }

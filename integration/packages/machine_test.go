@@ -25,13 +25,13 @@ import (
 
 // machine is a clean Debian under a systemd of its own.
 type machine struct {
-	t   testing.TB
-	pid int
-	end func() // takes its power away
+	t    testing.TB
+	pid  int
+	kill func() // takes its power away
 }
 
-// clean is a Debian with nothing that a cluster needs.
-func clean(t testing.TB) (tree string) {
+// minimalDebian is a Debian with nothing that a cluster needs.
+func minimalDebian(t testing.TB) (tree string) {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -48,14 +48,14 @@ func clean(t testing.TB) (tree string) {
 	return debian.Tree
 }
 
-// boot starts machine number n with a Debian, in which dir is /packages. It ends with the test.
-func boot(t testing.TB, tree, dir string, n int) machine {
+// bootMachine starts machine number n with a Debian, in which dir is /packages. It ends with the test.
+func bootMachine(t testing.TB, tree, dir string, n int) machine {
 	t.Helper()
-	return bootFrom(t, tree, t.TempDir(), dir, n)
+	return bootMachineWithDisk(t, tree, t.TempDir(), dir, n)
 }
 
-// bootFrom is boot with a directory for what the machine writes. That outlives it where it is a mount.
-func bootFrom(t testing.TB, tree, disk, dir string, n int) machine {
+// bootMachineWithDisk is boot with a directory for what the machine writes. That outlives it where it is a mount.
+func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("a Debian in namespaces takes root")
@@ -64,16 +64,16 @@ func bootFrom(t testing.TB, tree, disk, dir string, n int) machine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	group := ownGroup(t, n)
+	cgroup := newCgroup(t, n)
 	runtime.LockOSThread() // for Pdeathsig
 	t.Cleanup(runtime.UnlockOSThread)
-	var said bytes.Buffer
+	var output bytes.Buffer
 	cmd := exec.Command(script, tree, disk, dir, fmt.Sprint(n))
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout, cmd.Stderr = &output, &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC,
 		UseCgroupFD: true,
-		CgroupFD:    int(group.Fd()),
+		CgroupFD:    int(cgroup.Fd()),
 		Pdeathsig:   unix.SIGKILL,
 	}
 	if err := cmd.Start(); err != nil {
@@ -86,12 +86,12 @@ func bootFrom(t testing.TB, tree, disk, dir string, n int) machine {
 	t.Cleanup(func() {
 		end()
 		if t.Failed() {
-			t.Logf("systemd said:\n%s", said.String())
+			t.Logf("systemd said:\n%s", output.String())
 		}
 	})
 	m := machine{t, cmd.Process.Pid, end}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		out, err := m.try("systemctl", "is-system-running")
+		out, err := m.tryRun("systemctl", "is-system-running")
 		if err == nil || strings.HasPrefix(out, "degraded") {
 			return m
 		}
@@ -101,17 +101,17 @@ func bootFrom(t testing.TB, tree, disk, dir string, n int) machine {
 	}
 }
 
-var boots atomic.Int32
+var bootCount atomic.Int32
 
-// ownGroup makes a control group (cgroup2) below this process's, which goes with the test.
-func ownGroup(t testing.TB, n int) *os.File {
+// newCgroup makes a control group (cgroup2) below this process's, which goes with the test.
+func newCgroup(t testing.TB, n int) *os.File {
 	t.Helper()
 	out, err := exec.Command("sh", "-c",
 		`echo "$(findmnt -n -t cgroup2 -o TARGET | head -n 1)$(sed -n s/^0:://p /proc/self/cgroup)"`).Output()
 	if err != nil {
 		t.Skipf("a Debian in namespaces takes a control group of its own: %v", err)
 	}
-	dir := filepath.Join(strings.TrimSpace(string(out)), fmt.Sprintf("picket-packages-%d-%d-%d", os.Getpid(), n, boots.Add(1)))
+	dir := filepath.Join(strings.TrimSpace(string(out)), fmt.Sprintf("picket-packages-%d-%d-%d", os.Getpid(), n, bootCount.Add(1)))
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Skipf("a Debian in namespaces takes a control group of its own: %v", err)
 	}
@@ -131,8 +131,8 @@ func ownGroup(t testing.TB, n int) *os.File {
 	return f
 }
 
-// try runs a command there and returns what it printed.
-func (m machine) try(args ...string) (string, error) {
+// tryRun runs a command there and returns what it printed.
+func (m machine) tryRun(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(m.t.Context(), 4*time.Minute)
 	defer cancel()
 	out, err := m.command(ctx, args...).CombinedOutput()
@@ -147,21 +147,21 @@ func (m machine) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run is try for what has to succeed.
-func (m machine) run(args ...string) string {
+// mustRun is try for what has to succeed.
+func (m machine) mustRun(args ...string) string {
 	m.t.Helper()
-	out, err := m.try(args...)
+	out, err := m.tryRun(args...)
 	if err != nil {
 		m.t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	return out
 }
 
-// says runs a command of the shell until it prints what is wanted.
-func (m machine) says(want, command string) {
+// awaitOutput runs a command of the shell until it prints what is wanted.
+func (m machine) awaitOutput(want, command string) {
 	m.t.Helper()
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		out, _ := m.try("sh", "-c", command)
+		out, _ := m.tryRun("sh", "-c", command)
 		if strings.Contains(out, want) {
 			return
 		}

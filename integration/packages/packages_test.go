@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// build runs `make packages` for a version and returns the deb and the rpm.
-func build(t testing.TB, dir, version string) (deb, rpm string) {
+// buildPackages runs `make packages` for a version and returns the deb and the rpm.
+func buildPackages(t testing.TB, dir, version string) (deb, rpm string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "make", "-C", "../..", "packages", "OUT="+dir, "VERSION="+version)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -45,66 +45,66 @@ groups:
 // TestInstall takes a clean Debian from the first installation to the removal. What runs must not notice the upgrade.
 func TestInstall(t *testing.T) {
 	dir := t.TempDir()
-	deb, rpm := build(t, dir, "9.0.0")
-	next, _ := build(t, dir, "9.0.1")
-	t.Run("the rpm holds the same", func(t *testing.T) { sameFiles(t, filepath.Join(dir, deb), filepath.Join(dir, rpm)) })
+	deb, rpm := buildPackages(t, dir, "9.0.0")
+	next, _ := buildPackages(t, dir, "9.0.1")
+	t.Run("the rpm holds the same", func(t *testing.T) { assertSameFiles(t, filepath.Join(dir, deb), filepath.Join(dir, rpm)) })
 	if err := os.WriteFile(filepath.Join(dir, "cluster.yaml"), []byte(clusterFile), 0o644); err != nil {
 		t.Fatal(err)
 	}
 
-	m := boot(t, clean(t), dir, 1)
-	m.run("dpkg", "-i", "/packages/"+deb)
-	m.says("inactive", "systemctl is-active picket")
-	m.says("picket:x:", "getent group picket")
-	m.run("ls", "/usr/share/man/man8/picket-group-move.8.gz", "/usr/share/man/man5/picket.yaml.5.gz",
+	m := bootMachine(t, minimalDebian(t), dir, 1)
+	m.mustRun("dpkg", "-i", "/packages/"+deb)
+	m.awaitOutput("inactive", "systemctl is-active picket")
+	m.awaitOutput("picket:x:", "getent group picket")
+	m.mustRun("ls", "/usr/share/man/man8/picket-group-move.8.gz", "/usr/share/man/man5/picket.yaml.5.gz",
 		"/usr/share/picket/monitoring/picket.rules.yml", "/usr/share/picket/monitoring/grafana.json",
 		"/usr/share/picket/monitoring/alertmanager.yml")
-	m.run("picket", "init", "--name", "node1", "--link", "eth0=192.168.60.11", "--cluster", "demo")
-	wantNoCopies(m)
-	m.says("quorum 1/1", "picket status")
-	m.run("picket", "apply", "/packages/cluster.yaml")
-	m.says("192.168.60.200", "ip address show dev eth0")
+	m.mustRun("picket", "init", "--name", "node1", "--link", "eth0=192.168.60.11", "--cluster", "demo")
+	assertNoUnitCopies(m)
+	m.awaitOutput("quorum 1/1", "picket status")
+	m.mustRun("picket", "apply", "/packages/cluster.yaml")
+	m.awaitOutput("192.168.60.200", "ip address show dev eth0")
 
-	before := m.run("systemctl", "show", "-P", "MainPID", "picket")
-	m.run("systemd-run", "--unit", "watch", "sh", "-c", "ip monitor address >/run/watch")
-	m.run("dpkg", "-i", "/packages/"+next)
-	m.says(`"version":"9.0.1"`, "picket status --json | tr -d ' '")
-	m.says("running", "picket status | grep web")
-	if after := m.run("systemctl", "show", "-P", "MainPID", "picket"); after != before {
+	before := m.mustRun("systemctl", "show", "-P", "MainPID", "picket")
+	m.mustRun("systemd-run", "--unit", "watch", "sh", "-c", "ip monitor address >/run/watch")
+	m.mustRun("dpkg", "-i", "/packages/"+next)
+	m.awaitOutput(`"version":"9.0.1"`, "picket status --json | tr -d ' '")
+	m.awaitOutput("running", "picket status | grep web")
+	if after := m.mustRun("systemctl", "show", "-P", "MainPID", "picket"); after != before {
 		t.Errorf("the upgrade began another process: %s, before %s", after, before)
 	}
 
 	// A daemon that stands still is ended, and the next one takes over what runs.
-	m.run("systemctl", "kill", "--signal=STOP", "--kill-who=main", "picket")
-	m.says("1", "systemctl show -P NRestarts picket")
+	m.mustRun("systemctl", "kill", "--signal=STOP", "--kill-who=main", "picket")
+	m.awaitOutput("1", "systemctl show -P NRestarts picket")
 	// Status says "running" from the log already. A stop before the daemon has announced itself is no clean one.
-	m.says("status active (boot", "journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID picket)")
-	m.says("running", "picket status | grep web")
-	m.says("SIGABRT: abort", "journalctl -u picket")
-	m.says("goroutine 1 ", "journalctl -u picket")
-	if out := m.run("cat", "/run/watch"); strings.Contains(out, "Deleted") {
+	m.awaitOutput("status active (boot", "journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID picket)")
+	m.awaitOutput("running", "picket status | grep web")
+	m.awaitOutput("SIGABRT: abort", "journalctl -u picket")
+	m.awaitOutput("goroutine 1 ", "journalctl -u picket")
+	if out := m.mustRun("cat", "/run/watch"); strings.Contains(out, "Deleted") {
 		t.Errorf("the upgrade, or a daemon that stood still, took the service address away:\n%s", out)
 	}
 
-	m.run("dpkg", "-r", "picket")
-	m.says("inactive", "systemctl is-active picket")
-	if out := m.run("ip", "address", "show", "dev", "eth0"); strings.Contains(out, "192.168.60.200") {
+	m.mustRun("dpkg", "-r", "picket")
+	m.awaitOutput("inactive", "systemctl is-active picket")
+	if out := m.mustRun("ip", "address", "show", "dev", "eth0"); strings.Contains(out, "192.168.60.200") {
 		t.Errorf("removed, and the service address is still there:\n%s", out)
 	}
-	m.says("inactive", "systemctl is-active picket-resources.target")
-	if said := m.run("dpkg", "-P", "picket"); !strings.Contains(said, "keys of the cluster") {
-		t.Errorf("a purge does not say that the keys stay:\n%s", said)
+	m.awaitOutput("inactive", "systemctl is-active picket-resources.target")
+	if output := m.mustRun("dpkg", "-P", "picket"); !strings.Contains(output, "keys of the cluster") {
+		t.Errorf("a purge does not say that the keys stay:\n%s", output)
 	}
-	m.run("test", "-s", "/var/lib/picket/pki/ca.key", "-a", "-s", "/etc/picket/node.yaml")
-	if out := m.run("find", "/usr", "/etc", "/run/systemd/system", "-name", "*picket*", "-not", "-path", "/etc/picket*"); out != "" {
+	m.mustRun("test", "-s", "/var/lib/picket/pki/ca.key", "-a", "-s", "/etc/picket/node.yaml")
+	if out := m.mustRun("find", "/usr", "/etc", "/run/systemd/system", "-name", "*picket*", "-not", "-path", "/etc/picket*"); out != "" {
 		t.Errorf("a purge leaves:\n%s", out)
 	}
 }
 
-var papers = regexp.MustCompile(`^/usr/share/(doc/picket/(copyright|changelog\.gz)$|lintian/|licenses/)`)
+var formatSpecificFiles = regexp.MustCompile(`^/usr/share/(doc/picket/(copyright|changelog\.gz)$|lintian/|licenses/)`)
 
-// sameFiles compares the lists of two packages; zsh's completions have another place, and each format has papers of its own.
-func sameFiles(t *testing.T, deb, rpm string) {
+// assertSameFiles compares the lists of two packages; zsh's completions have another place, and each format has papers of its own.
+func assertSameFiles(t *testing.T, deb, rpm string) {
 	if _, err := exec.LookPath("rpm"); err != nil {
 		t.Skip("needs rpm: apt-get install rpm")
 	}
@@ -114,7 +114,7 @@ func sameFiles(t *testing.T, deb, rpm string) {
 			t.Fatalf("%s: %v: %s", command, err, out)
 		}
 		files := strings.Fields(strings.ReplaceAll(string(out), "zsh/vendor-completions", "zsh/site-functions"))
-		files = slices.DeleteFunc(files, papers.MatchString)
+		files = slices.DeleteFunc(files, formatSpecificFiles.MatchString)
 		slices.Sort(files)
 		return files
 	}

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-func shell(t *testing.T, script string, args ...string) string {
+func runBash(t *testing.T, script string, args ...string) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "bash", append([]string{"-eo", "pipefail", "-c", script, "bash"}, args...)...).CombinedOutput()
 	if err != nil {
@@ -22,7 +22,7 @@ func shell(t *testing.T, script string, args ...string) string {
 	return string(out)
 }
 
-func needs(t *testing.T, program string) {
+func requireProgram(t *testing.T, program string) {
 	t.Helper()
 	if _, err := exec.LookPath(program); err != nil {
 		t.Skipf("needs %s: make test-all provides it", program)
@@ -31,15 +31,15 @@ func needs(t *testing.T, program string) {
 
 // TestPolicy asks of the packages what a distribution does.
 func TestPolicy(t *testing.T) {
-	needs(t, "dpkg-deb")
+	requireProgram(t, "dpkg-deb")
 	dir, root := t.TempDir(), t.TempDir()
-	deb, rpm := build(t, dir, "9.0.0")
-	shell(t, `dpkg-deb -x "$1" "$2"`, filepath.Join(dir, deb), root)
+	deb, rpm := buildPackages(t, dir, "9.0.0")
+	runBash(t, `dpkg-deb -x "$1" "$2"`, filepath.Join(dir, deb), root)
 
 	t.Run("lintian", func(t *testing.T) {
-		needs(t, "lintian")
+		requireProgram(t, "lintian")
 		// Overrides and their reasons: packaging/package/lintian-overrides.
-		shell(t, `lintian --display-info --pedantic --fail-on error,warning,info,pedantic "$1"`, filepath.Join(dir, deb))
+		runBash(t, `lintian --display-info --pedantic --fail-on error,warning,info,pedantic "$1"`, filepath.Join(dir, deb))
 	})
 
 	t.Run("notices", func(t *testing.T) {
@@ -47,7 +47,7 @@ func TestPolicy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		copyright := shell(t, `cat "$1/usr/share/doc/picket/copyright"`, root)
+		copyright := runBash(t, `cat "$1/usr/share/doc/picket/copyright"`, root)
 		wanted := []string{info.GoVersion, "github.com/picket-ha/picket"}
 		for _, m := range info.Deps {
 			wanted = append(wanted, m.Path+" "+m.Version)
@@ -63,14 +63,14 @@ func TestPolicy(t *testing.T) {
 	})
 
 	t.Run("rpm", func(t *testing.T) {
-		needs(t, "rpm")
+		requireProgram(t, "rpm")
 		for query, want := range map[string]string{
 			"--licensefiles": "/usr/share/licenses/picket/NOTICES\n",
 			"--docfiles":     "/usr/share/man/man8/picket.8.gz\n",
 			"--changelog":    " - 9.0.0-1\n- ",
 			"--info":         "MIT AND MPL-2.0\n",
 		} {
-			if got := shell(t, `rpm -qp "$1" "$2"`, query, filepath.Join(dir, rpm)); !strings.Contains(got, want) {
+			if got := runBash(t, `rpm -qp "$1" "$2"`, query, filepath.Join(dir, rpm)); !strings.Contains(got, want) {
 				t.Errorf("rpm %s does not say %q: %s", query, want, got)
 			}
 		}
@@ -98,7 +98,7 @@ func TestPolicy(t *testing.T) {
 			t.Skip("the time of a package is that of its commit: this is no clone")
 		}
 		other := t.TempDir()
-		shell(t, `cd ../..
+		runBash(t, `cd ../..
 			export GIT_DIR=$(git rev-parse --absolute-git-dir)
 			umask 077
 			mkdir "$1/tree" "$1/tmp"
@@ -110,7 +110,7 @@ func TestPolicy(t *testing.T) {
 			! unshare --uts true || exec unshare --uts sh -c 'echo elsewhere >/proc/sys/kernel/hostname; exec "$@"' sh "${make[@]}"
 			"${make[@]}"`, other)
 		for _, file := range []string{deb, rpm} {
-			shell(t, `cmp "$1" "$2"`, filepath.Join(dir, file), filepath.Join(other, file))
+			runBash(t, `cmp "$1" "$2"`, filepath.Join(dir, file), filepath.Join(other, file))
 		}
 	})
 }

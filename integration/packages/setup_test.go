@@ -34,16 +34,16 @@ func BenchmarkSetup(b *testing.B) {
 			dir, file, heading := b.TempDir(), "testdata/peers.md", name
 			if name == "picket" {
 				file, heading = quickStartPage, "Build the cluster"
-				build(b, dir, "9.0.0")
+				buildPackages(b, dir, "9.0.0")
 			}
-			recipe := steps(b, file, heading)
+			recipe := readSteps(b, file, heading)
 			for b.Loop() {
-				s := newSite(b, dir, nodeNames, b.TempDir)
-				s.download()
+				s := newLab(b, dir, nodeNames, b.TempDir)
+				s.copyPackages()
 				began := time.Now()
-				s.follow(recipe...)
+				s.runSteps(recipe...)
 				b.ReportMetric(time.Since(began).Seconds(), "s/cluster")
-				b.ReportMetric(s.pullCord().Seconds(), "s/takeover")
+				b.ReportMetric(s.measureFailover().Seconds(), "s/takeover")
 				b.ReportMetric(float64(s.commands), "commands")
 				b.ReportMetric(float64(s.lines), "lines")
 				b.ReportMetric(float64(s.characters), "characters")
@@ -53,24 +53,24 @@ func BenchmarkSetup(b *testing.B) {
 	}
 }
 
-// download puts the packages where the administrator logs in.
-func (s *site) download() {
+// copyPackages puts the packages where the administrator logs in.
+func (s *lab) copyPackages() {
 	for _, n := range s.nodes {
-		n.run("cp", "-r", "/packages/.", "/root")
+		n.mustRun("cp", "-r", "/packages/.", "/root")
 	}
 }
 
-// pullCord cuts the power of the machine that serves, and returns how long it is until another one does.
-func (s *site) pullCord() time.Duration {
-	owner := s.served("")
+// measureFailover cuts the power of the machine that serves, and returns how long it is until another one does.
+func (s *lab) measureFailover() time.Duration {
+	owner := s.awaitServer("")
 	began := time.Now()
 	_ = s.nodes[owner].PowerOff()
-	s.served(owner)
+	s.awaitServer(owner)
 	return time.Since(began)
 }
 
-// cleanSite is machines with the packages at hand; nil where the test is played by another process.
-func cleanSite(t *testing.T, names []string) *site {
+// newTestLab is machines with the packages at hand; nil where the test is played by another process.
+func newTestLab(t *testing.T, names []string) *lab {
 	if os.Getuid() != 0 {
 		t.Skip("a Debian in namespaces takes root")
 	}
@@ -78,8 +78,8 @@ func cleanSite(t *testing.T, names []string) *site {
 		return nil
 	}
 	dir := t.TempDir()
-	build(t, dir, "9.0.0")
-	s := newSite(t, dir, names, func() string {
+	buildPackages(t, dir, "9.0.0")
+	s := newLab(t, dir, names, func() string {
 		disk := t.TempDir()
 		if err := unix.Mount("tmpfs", disk, "tmpfs", 0, ""); err != nil {
 			t.Fatal(err)
@@ -87,91 +87,91 @@ func cleanSite(t *testing.T, names []string) *site {
 		t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
 		return disk
 	})
-	s.download()
+	s.copyPackages()
 	return s
 }
 
-// TestInstallPage follows the quick start and the fencing guide on three clean machines, and applies the examples to the
+// TestQuickStartAndExamples follows the quick start and the fencing guide on three clean machines, and applies the examples to the
 // resulting cluster.
-func TestInstallPage(t *testing.T) {
-	s := cleanSite(t, nodeNames)
+func TestQuickStartAndExamples(t *testing.T) {
+	s := newTestLab(t, nodeNames)
 	if s == nil {
 		return
 	}
-	s.quickStart()
-	s.follow(steps(t, fencingPage, "Configure IPMI fencing")...)
-	s.trials()
-	s.examples()
-	s.database()
+	s.testQuickStart()
+	s.runSteps(readSteps(t, fencingPage, "Configure IPMI fencing")...)
+	s.testRepeatedFailover()
+	s.testExamples()
+	s.testSharedDiskDatabase()
 }
 
-// quickStart builds the cluster. It also checks that each picket command suggests the next one, and that the last one
+// testQuickStart builds the cluster. It also checks that each picket command suggests the next one, and that the last one
 // suggests a failover test.
-func (s *site) quickStart() {
+func (s *lab) testQuickStart() {
 	began, hint := time.Now(), ""
-	for _, st := range steps(s.tb, quickStartPage, "Build the cluster") {
+	for _, st := range readSteps(s.tb, quickStartPage, "Build the cluster") {
 		if f := strings.Fields(st.command); f[0] == "picket" && !strings.Contains(hint, f[0]+" "+f[1]) {
 			s.tb.Errorf("nothing has named %q; the last word was:\n%s", st.command, hint)
 		}
-		s.follow(st)
+		s.runSteps(st)
 		if strings.Contains(st.command, "picket") {
-			hint = s.last
+			hint = s.lastOutput
 		}
 		if strings.HasPrefix(st.command, "apt") {
-			s.nodes["node1"].says("picket init", "picket status")
+			s.nodes["node1"].awaitOutput("picket init", "picket status")
 		}
 	}
 	s.tb.Logf("quick start: %d commands, %d lines, %d characters, %v", s.commands, s.lines, s.characters, time.Since(began).Round(time.Second))
 	if s.commands > 10 {
 		s.tb.Errorf("the page promises ten commands, and has %d", s.commands)
 	}
-	if !strings.Contains(words(hint), "power off node1") {
+	if !strings.Contains(collapseSpaces(hint), "power off node1") {
 		s.tb.Errorf("status does not say what to try:\n%s", hint)
 	}
-	s.tb.Logf("another node serves %v after the cord was pulled", s.pullCord().Round(100*time.Millisecond))
-	s.backAgain("node1")
-	s.follow(step{on: []string{"node3"}, command: "picket status", below: []string{"ALL_WELL"}})
-	if strings.Contains(s.last, "Next:") {
-		s.tb.Errorf("status goes on asking:\n%s", s.last)
+	s.tb.Logf("another node serves %v after the cord was pulled", s.measureFailover().Round(100*time.Millisecond))
+	s.powerOnAndRejoin("node1")
+	s.runSteps(step{nodes: []string{"node3"}, command: "picket status", body: []string{"ALL_WELL"}})
+	if strings.Contains(s.lastOutput, "Next:") {
+		s.tb.Errorf("status goes on asking:\n%s", s.lastOutput)
 	}
-	s.follow(step{on: []string{"node3"}, command: "picket doctor", below: []string{"0 bad", "no fence device is needed", "needs no watchdog"}})
+	s.runSteps(step{nodes: []string{"node3"}, command: "picket doctor", body: []string{"0 bad", "no fence device is needed", "needs no watchdog"}})
 }
 
-// backAgain switches a machine on, and waits until the cluster has it again.
-func (s *site) backAgain(name string) {
-	s.switchOn(name)
-	s.nodes[name].says("source   the leader", "picket status")
-	s.nodes["node3"].says("online", "picket status | grep '^"+name+" *member'")
+// powerOnAndRejoin switches a machine on, and waits until the cluster has it again.
+func (s *lab) powerOnAndRejoin(name string) {
+	s.powerOn(name)
+	s.nodes[name].awaitOutput("source   the leader", "picket status")
+	s.nodes["node3"].awaitOutput("online", "picket status | grep '^"+name+" *member'")
 }
 
-// trials repeats the failover test of the quick start often enough to quarantine a node, and checks that only the last
+// testRepeatedFailover repeats the failover test of the quick start often enough to quarantine a node, and checks that only the last
 // step of that test prevents the quarantine.
-func (s *site) trials() {
-	list := steps(s.tb, quickStartPage, "Test the cluster")
+func (s *lab) testRepeatedFailover() {
+	list := readSteps(s.tb, quickStartPage, "Test the cluster")
 	at := slices.IndexFunc(list, func(st step) bool { return strings.Contains(st.command, "node clear") })
 	trial := func() {
-		s.follow(list[:at]...)
-		s.pullCord()
-		s.backAgain("node1")
+		s.runSteps(list[:at]...)
+		s.measureFailover()
+		s.powerOnAndRejoin("node1")
 	}
 	for range 3 {
 		trial()
-		s.follow(list[at])
-		s.nodes["node3"].says("ALL_WELL", "picket status")
+		s.runSteps(list[at])
+		s.nodes["node3"].awaitOutput("ALL_WELL", "picket status")
 	}
 	for range 3 {
 		trial()
 	}
-	s.nodes["node3"].says("NODE_QUARANTINED", "picket status")
-	s.follow(list[at])
+	s.nodes["node3"].awaitOutput("NODE_QUARANTINED", "picket status")
+	s.runSteps(list[at])
 }
 
-// examples applies each to machines that have haproxy and no more: it is refused, or all of it runs.
-func (s *site) examples() {
+// testExamples applies each to machines that have haproxy and no more: it is refused, or all of it runs.
+func (s *lab) testExamples() {
 	files, _ := filepath.Glob("../../examples/*.yaml")
 	for _, file := range files {
 		name := filepath.Base(file)
-		out, err := s.nodes["node3"].try("picket", "apply", "/usr/share/doc/picket/examples/"+name)
+		out, err := s.nodes["node3"].tryRun("picket", "apply", "/usr/share/doc/picket/examples/"+name)
 		s.tb.Logf("%s: %v\n%s", name, err, out)
 		if exit := new(exec.ExitError); errors.As(err, &exit) && exit.ExitCode() == control.ExitRefused && name != "load-balancer.yaml" {
 			continue
@@ -179,29 +179,29 @@ func (s *site) examples() {
 		if err != nil {
 			s.tb.Fatalf("%s: %v", name, err)
 		}
-		s.allRun()
+		s.awaitAllGroupsRunning()
 	}
 }
 
-// allRun waits until all is well, and returns the owner of the first group.
-func (s *site) allRun() (owner string) {
+// awaitAllGroupsRunning waits until all is well, and returns the owner of the first group.
+func (s *lab) awaitAllGroupsRunning() (owner string) {
 	s.tb.Helper()
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		out, err := s.nodes["node3"].try("picket", "status", "--json")
+		out, err := s.nodes["node3"].tryRun("picket", "status", "--json")
 		var status control.Status
 		if err == nil && json.NewDecoder(strings.NewReader(out)).Decode(&status) == nil && len(status.Groups) > 0 &&
 			!slices.ContainsFunc(status.Groups, func(g control.GroupStatus) bool { return g.State != "running" }) {
 			return status.Groups[0].Owner
 		}
 		if time.Now().After(end) {
-			out, _ = s.nodes["node3"].try("picket", "status")
+			out, _ = s.nodes["node3"].tryRun("picket", "status")
 			s.tb.Fatalf("it was applied, and does not run:\n%s", out)
 		}
 	}
 }
 
-// database does what the head of postgresql.yaml says. A row that was written outlives the machine that wrote it.
-func (s *site) database() {
+// testSharedDiskDatabase does what the head of postgresql.yaml says. A row that was written outlives the machine that wrote it.
+func (s *lab) testSharedDiskDatabase() {
 	image := filepath.Join(s.tb.TempDir(), "disk")
 	out, err := exec.Command("sh", "-c", `truncate -s 512M "$0" && losetup --find --show "$0"`, image).CombinedOutput()
 	if err != nil {
@@ -210,21 +210,21 @@ func (s *site) database() {
 	loop := strings.TrimSpace(string(out))
 	s.tb.Cleanup(func() { _ = exec.Command("losetup", "--detach", loop).Run() })
 	for _, n := range s.nodes {
-		n.run("sh", "-ec", `mknod $0 b $(tr : ' ' </sys/block/${0#/dev/}/dev); mkdir -p /dev/disk/by-id; ln -s $0 /dev/disk/by-id/wwn-0x5000c500a0b1c2d3`, loop)
+		n.mustRun("sh", "-ec", `mknod $0 b $(tr : ' ' </sys/block/${0#/dev/}/dev); mkdir -p /dev/disk/by-id; ln -s $0 /dev/disk/by-id/wwn-0x5000c500a0b1c2d3`, loop)
 	}
-	s.follow(steps(s.tb, "../../examples/postgresql.yaml", "")...)
-	s.follow(step{on: []string{"node3"}, command: "picket apply /usr/share/doc/picket/examples/postgresql.yaml"})
-	s.nodes["node3"].says("running", "picket status | grep '^db '")
-	owner := s.nodes[s.allRun()]
-	owner.run("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 'still here' as c"`)
+	s.runSteps(readSteps(s.tb, "../../examples/postgresql.yaml", "")...)
+	s.runSteps(step{nodes: []string{"node3"}, command: "picket apply /usr/share/doc/picket/examples/postgresql.yaml"})
+	s.nodes["node3"].awaitOutput("running", "picket status | grep '^db '")
+	owner := s.nodes[s.awaitAllGroupsRunning()]
+	owner.mustRun("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 'still here' as c"`)
 	_ = owner.PowerOff()
-	s.nodes["node3"].says("still here", "PGPASSWORD=p PGCONNECT_TIMEOUT=2 psql -h 192.168.60.201 -U postgres -tc 'select c from t'")
+	s.nodes["node3"].awaitOutput("still here", "PGPASSWORD=p PGCONNECT_TIMEOUT=2 psql -h 192.168.60.201 -U postgres -tc 'select c from t'")
 }
 
 // TestReplicatedDatabase does what postgresql-replicated.yaml says, under systemd and with the daemon confined. A row
 // outlives a move, a power cut and a reboot, and systemd starts no primary.
 func TestReplicatedDatabase(t *testing.T) {
-	s := cleanSite(t, nodeNames)
+	s := newTestLab(t, nodeNames)
 	if s == nil {
 		return
 	}
@@ -232,36 +232,36 @@ func TestReplicatedDatabase(t *testing.T) {
 		client  = "PGPASSWORD=p PGCONNECT_TIMEOUT=2 psql -h 192.168.60.201 -U postgres -Atc "
 		standby = "su postgres -c \"psql -Atc \\\"select 'standby: ' || pg_is_in_recovery()\\\"\""
 	)
-	one, two, three := s.nodes["node1"], s.nodes["node2"], s.nodes["node3"]
-	s.follow(steps(t, quickStartPage, "Build the cluster")...)
-	s.follow(steps(t, fencingPage, "Configure IPMI fencing")...)
-	s.follow(step{on: []string{"node1"}, command: "apt install postgresql"})
-	one.run("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 1 as n"`)
-	s.follow(steps(t, "../../examples/postgresql-replicated.yaml", "")...)
-	s.follow(step{on: []string{"node3"}, command: "picket apply /usr/share/doc/picket/examples/postgresql-replicated.yaml"})
-	three.says("running", "picket status | grep '^db '")
-	s.allRun()
-	one.run("sh", "-c", client+"'insert into t values (2)'")
+	node1, node2, node3 := s.nodes["node1"], s.nodes["node2"], s.nodes["node3"]
+	s.runSteps(readSteps(t, quickStartPage, "Build the cluster")...)
+	s.runSteps(readSteps(t, fencingPage, "Configure IPMI fencing")...)
+	s.runSteps(step{nodes: []string{"node1"}, command: "apt install postgresql"})
+	node1.mustRun("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t as select 1 as n"`)
+	s.runSteps(readSteps(t, "../../examples/postgresql-replicated.yaml", "")...)
+	s.runSteps(step{nodes: []string{"node3"}, command: "picket apply /usr/share/doc/picket/examples/postgresql-replicated.yaml"})
+	node3.awaitOutput("running", "picket status | grep '^db '")
+	s.awaitAllGroupsRunning()
+	node1.mustRun("sh", "-c", client+"'insert into t values (2)'")
 
-	three.run("picket", "group", "move", "db", "--to", "node2")
-	two.says("standby: false", standby)
-	s.allRun()
-	one.run("sh", "-c", client+"'insert into t values (3)'")
-	one.run("systemctl", "restart", "postgresql")
-	one.says("standby: true", standby)
-	s.allRun()
+	node3.mustRun("picket", "group", "move", "db", "--to", "node2")
+	node2.awaitOutput("standby: false", standby)
+	s.awaitAllGroupsRunning()
+	node1.mustRun("sh", "-c", client+"'insert into t values (3)'")
+	node1.mustRun("systemctl", "restart", "postgresql")
+	node1.awaitOutput("standby: true", standby)
+	s.awaitAllGroupsRunning()
 
-	_ = two.PowerOff()
-	one.says("1,2,3", client+`"select string_agg(n::text, ',' order by n) from t"`)
-	one.run("sh", "-c", client+"'insert into t values (4)'")
-	s.backAgain("node2")
-	two.says("standby: true", standby)
-	s.allRun()
+	_ = node2.PowerOff()
+	node1.awaitOutput("1,2,3", client+`"select string_agg(n::text, ',' order by n) from t"`)
+	node1.mustRun("sh", "-c", client+"'insert into t values (4)'")
+	s.powerOnAndRejoin("node2")
+	node2.awaitOutput("standby: true", standby)
+	s.awaitAllGroupsRunning()
 
-	one.run("systemctl", "stop", "picket")
-	two.says("1,2,3,4", client+`"select string_agg(n::text, ',' order by n) from t"`)
-	one.run("systemctl", "start", "postgresql@17-main")
-	one.says("standby: true", standby)
-	one.run("systemctl", "start", "picket")
-	s.allRun()
+	node1.mustRun("systemctl", "stop", "picket")
+	node2.awaitOutput("1,2,3,4", client+`"select string_agg(n::text, ',' order by n) from t"`)
+	node1.mustRun("systemctl", "start", "postgresql@17-main")
+	node1.awaitOutput("standby: true", standby)
+	node1.mustRun("systemctl", "start", "picket")
+	s.awaitAllGroupsRunning()
 }

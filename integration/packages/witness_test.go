@@ -20,29 +20,29 @@ import (
 // TestWitness makes a clean Debian a witness with one command. A vote outlasts SIGKILL and an upgrade, and no restore.
 func TestWitness(t *testing.T) {
 	dir := t.TempDir()
-	deb, _ := build(t, dir, "9.0.0")
-	m := boot(t, clean(t), dir, 1)
-	m.run("ln", "-s", "pts/ptmx", "/dev/ptmx") // as any machine has: PrivateDevices= needs it
-	m.run("dpkg", "-i", "/packages/"+deb)
-	m.says("no witness server is running", "picket witness")
-	said := m.run("picket", "witness", "add", "shop")
-	t.Log(said)
-	at, err := witness.Parse(regexp.MustCompile(`picket:\S+`).FindString(said))
+	deb, _ := buildPackages(t, dir, "9.0.0")
+	m := bootMachine(t, minimalDebian(t), dir, 1)
+	m.mustRun("ln", "-s", "pts/ptmx", "/dev/ptmx") // as any machine has: PrivateDevices= needs it
+	m.mustRun("dpkg", "-i", "/packages/"+deb)
+	m.awaitOutput("no witness server is running", "picket witness")
+	output := m.mustRun("picket", "witness", "add", "shop")
+	t.Log(output)
+	at, err := witness.Parse(regexp.MustCompile(`picket:\S+`).FindString(output))
 	if err != nil || at.String() != "picket:192.168.60.11/shop" {
 		t.Fatalf("%s, %v", at, err)
 	}
-	wantNoCopies(m)
-	m.says("enabled", "systemctl is-enabled picket-witness")
+	assertNoUnitCopies(m)
+	m.awaitOutput("enabled", "systemctl is-enabled picket-witness")
 	const pid = "$(systemctl show -P MainPID picket-witness)"
-	m.says("CapBnd:\t0000000000000000", "cat /proc/"+pid+"/status")
-	m.says("not root", "[ $(stat -c %u /proc/"+pid+") != 0 ] && echo not root")
-	m.says("belongs to another user", "picket witness serve")
-	t.Log(m.run("sh", "-c", "systemd-analyze security picket-witness | tail -n 1"))
+	m.awaitOutput("CapBnd:\t0000000000000000", "cat /proc/"+pid+"/status")
+	m.awaitOutput("not root", "[ $(stat -c %u /proc/"+pid+") != 0 ] && echo not root")
+	m.awaitOutput("belongs to another user", "picket witness serve")
+	t.Log(m.mustRun("sh", "-c", "systemd-analyze security picket-witness | tail -n 1"))
 
 	e, claim := vote.NewEpoch(2, 1), vote.Claim{By: "node1", Entry: 7}
-	s, ctx := nodeOf(t, at), t.Context()
-	enter(t, m)
-	stands := func(when string, want vote.StoredState) {
+	s, ctx := newWitnessClient(t, at), t.Context()
+	enterNetworkNamespace(t, m)
+	assertStored := func(when string, want vote.StoredState) {
 		t.Helper()
 		wait.Until(t, time.Minute, "the witness answers "+when, func() bool { return s.Check(ctx) == nil })
 		if n, err := vote.Read(ctx, s, e); err != nil || n != want {
@@ -52,32 +52,32 @@ func TestWitness(t *testing.T) {
 	if err := s.Offer(ctx, e); err != nil {
 		t.Fatal(err)
 	}
-	m.run("cp", "/var/lib/picket-witness/shop.votes", "/root/")
+	m.mustRun("cp", "/var/lib/picket-witness/shop.votes", "/root/")
 	if err := s.Claim(ctx, e, claim); err != nil {
 		t.Fatal(err)
 	}
-	m.run("systemctl", "kill", "--signal=KILL", "picket-witness")
-	stands("after SIGKILL", vote.StoredState{Offered: true, Claim: claim})
-	m.run("sh", "-ec", `mkdir /etc/systemd/system/picket-witness.service.d; cd /etc/systemd/system/picket-witness.service.d
+	m.mustRun("systemctl", "kill", "--signal=KILL", "picket-witness")
+	assertStored("after SIGKILL", vote.StoredState{Offered: true, Claim: claim})
+	m.mustRun("sh", "-ec", `mkdir /etc/systemd/system/picket-witness.service.d; cd /etc/systemd/system/picket-witness.service.d
 		printf '[Service]\nEnvironment="OPTIONS=--page 127.0.0.1:6944"\n' >page.conf; dpkg -i /packages/`+deb)
-	stands("after an upgrade", vote.StoredState{Offered: true, Claim: claim})
-	m.says("alone", `bash -c 'exec 3<>/dev/tcp/127.0.0.1/6944; printf "GET / HTTP/1.0\r\n\r\n" >&3; cat <&3'`)
-	t.Log(m.run("picket", "witness"))
-	m.run("sh", "-ec", "systemctl stop picket-witness; cp /root/shop.votes /var/lib/picket-witness/; systemctl start picket-witness")
-	stands("after a restore", vote.StoredState{})
+	assertStored("after an upgrade", vote.StoredState{Offered: true, Claim: claim})
+	m.awaitOutput("alone", `bash -c 'exec 3<>/dev/tcp/127.0.0.1/6944; printf "GET / HTTP/1.0\r\n\r\n" >&3; cat <&3'`)
+	t.Log(m.mustRun("picket", "witness"))
+	m.mustRun("sh", "-ec", "systemctl stop picket-witness; cp /root/shop.votes /var/lib/picket-witness/; systemctl start picket-witness")
+	assertStored("after a restore", vote.StoredState{})
 
-	m.run("sh", "-ec", `mkdir /mnt/small -p; mount -t tmpfs -o size=2m tmpfs /mnt/small
+	m.mustRun("sh", "-ec", `mkdir /mnt/small -p; mount -t tmpfs -o size=2m tmpfs /mnt/small
 		systemd-run --unit small picket witness serve --state-dir /mnt/small --listen 7000`)
-	m.says(":7000/mail/", "picket witness list --state-dir /mnt/small && picket witness add mail --state-dir /mnt/small")
-	m.says("no space left on device", "head -c 3M /dev/zero >/mnt/small/full 2>/dev/null; picket witness list --state-dir /mnt/small")
+	m.awaitOutput(":7000/mail/", "picket witness list --state-dir /mnt/small && picket witness add mail --state-dir /mnt/small")
+	m.awaitOutput("no space left on device", "head -c 3M /dev/zero >/mnt/small/full 2>/dev/null; picket witness list --state-dir /mnt/small")
 
-	m.run("dpkg", "-r", "picket")
-	m.says("inactive", "systemctl is-active picket-witness")
-	m.says("votes of this witness server were kept", "dpkg -P picket")
+	m.mustRun("dpkg", "-r", "picket")
+	m.awaitOutput("inactive", "systemctl is-active picket-witness")
+	m.awaitOutput("votes of this witness server were kept", "dpkg -P picket")
 }
 
-// nodeOf is the store of the only node of a new cluster.
-func nodeOf(t *testing.T, at witness.Address) vote.Store {
+// newWitnessClient is the store of the only node of a new cluster.
+func newWitnessClient(t *testing.T, at witness.Address) vote.Store {
 	ca, err1 := pki.NewCluster("demo", time.Now())
 	key, request, err2 := pki.NewNodeKey("node1")
 	cert, err3 := ca.SignNode(request, "node1", pki.RoleMember, time.Now(), 0)
@@ -94,8 +94,8 @@ func nodeOf(t *testing.T, at witness.Address) vote.Store {
 	return s
 }
 
-// enter puts the test's goroutine into the network of a machine. Its thread ends with it.
-func enter(t *testing.T, m machine) {
+// enterNetworkNamespace puts the test's goroutine into the network of a machine. Its thread ends with it.
+func enterNetworkNamespace(t *testing.T, m machine) {
 	runtime.LockOSThread()
 	ns, err := netns.GetFromPid(m.pid)
 	if err == nil {

@@ -20,15 +20,15 @@ import (
 
 // step is a command of a page, and the lines below it: what it prints, or after vi the file.
 type step struct {
-	on      []string
+	nodes   []string
 	command string
-	below   []string
+	body    []string
 }
 
-var prompt = regexp.MustCompile(`^(?:    |#   )(all|both|node[1-3])# (.*)$`)
+var promptLine = regexp.MustCompile(`^(?:    |#   )(all|both|node[1-3])# (.*)$`)
 
-// steps reads the commands of a page, or of the comments of an example. heading picks one chapter, "" all.
-func steps(tb testing.TB, file, heading string) []step {
+// readSteps reads the commands of a page, or of the comments of an example. heading picks one chapter, "" all.
+func readSteps(tb testing.TB, file, heading string) []step {
 	tb.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -43,15 +43,15 @@ func steps(tb testing.TB, file, heading string) []step {
 	open := false
 	for line := range strings.SplitSeq(text, "\n") {
 		rest, indented := strings.CutPrefix(line, "    ")
-		switch m := prompt.FindStringSubmatch(line); {
+		switch m := promptLine.FindStringSubmatch(line); {
 		case m != nil && m[1] == "all":
-			list, open = append(list, step{on: nodeNames, command: m[2]}), true
+			list, open = append(list, step{nodes: nodeNames, command: m[2]}), true
 		case m != nil && m[1] == "both":
-			list, open = append(list, step{on: nodeNames[:2], command: m[2]}), true
+			list, open = append(list, step{nodes: nodeNames[:2], command: m[2]}), true
 		case m != nil:
-			list, open = append(list, step{on: m[1:2], command: m[2]}), true
+			list, open = append(list, step{nodes: m[1:2], command: m[2]}), true
 		case open && indented:
-			list[len(list)-1].below = append(list[len(list)-1].below, rest)
+			list[len(list)-1].body = append(list[len(list)-1].body, rest)
 		case line != "":
 			open = false
 		}
@@ -62,59 +62,61 @@ func steps(tb testing.TB, file, heading string) []step {
 	return list
 }
 
-// typist is what the administrator of a site has done so far.
-type typist struct {
+// adminSession is what the administrator of a site has done so far.
+type adminSession struct {
 	commands   int // on the page
 	lines      int // typed: a command for all machines counts three times
 	characters int // of those, of files and of answers, with each Enter; a token is pasted
 	token      string
-	last       string // what the last command printed
+	lastOutput string // what the last command printed
 }
 
 var (
-	token = regexp.MustCompile(`picket1\.\S+`)
-	// looks are commands that are repeated until they print what the page shows.
-	looks = regexp.MustCompile(`^(picket status|pcs status|curl )`)
+	tokenPattern = regexp.MustCompile(`picket1\.\S+`)
+	// polledCommand are commands that are repeated until they print what the page shows.
+	polledCommand = regexp.MustCompile(`^(picket status|pcs status|curl )`)
 	// questions are those that commands ask, at the end of what they have printed.
-	goOn, asksPassword, asksToken = regexp.MustCompile(`\[Y/n\] $`), regexp.MustCompile(`(?i)(password:|BMC of \w+:.*) $`),
+	confirmPrompt, passwordPrompt, tokenPrompt = regexp.MustCompile(`\[Y/n\] $`), regexp.MustCompile(`(?i)(password:|BMC of \w+:.*) $`),
 		regexp.MustCompile(`\(input is hidden\): $`)
 )
 
-// follow types steps. Each must succeed, and print what the page shows below it.
-func (s *site) follow(list ...step) {
+// runSteps types steps. Each must succeed, and print what the page shows below it.
+func (s *lab) runSteps(list ...step) {
 	s.tb.Helper()
 	for _, st := range list {
-		command, shown := st.command, st.below
+		command, shown := st.command, st.body
 		s.commands++
-		s.lines += len(st.on)
-		s.characters += len(st.on) * (len(command) + 1)
+		s.lines += len(st.nodes)
+		s.characters += len(st.nodes) * (len(command) + 1)
 		if file, edits := strings.CutPrefix(command, "vi "); edits {
-			text := strings.Join(st.below, "\n") + "\n"
-			s.characters += len(st.on) * len(text)
+			text := strings.Join(st.body, "\n") + "\n"
+			s.characters += len(st.nodes) * len(text)
 			command, shown = fmt.Sprintf("cat >%s <<'EOF'\n%sEOF", file, text), nil
 		}
-		for _, name := range st.on {
+		for _, name := range st.nodes {
 			for end := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
-				err := s.atTerminal(name, command)
-				lacks := slices.IndexFunc(shown, func(l string) bool { return l != "..." && !strings.Contains(words(s.last), words(l)) })
+				err := s.runAtTerminal(name, command)
+				lacks := slices.IndexFunc(shown, func(l string) bool {
+					return l != "..." && !strings.Contains(collapseSpaces(s.lastOutput), collapseSpaces(l))
+				})
 				if err == nil && lacks < 0 {
 					break
 				}
-				if !looks.MatchString(command) || time.Now().After(end) {
-					s.tb.Fatalf("%s# %s: %v\n%s\nThe page shows:\n%s", name, command, err, s.last, strings.Join(shown, "\n"))
+				if !polledCommand.MatchString(command) || time.Now().After(end) {
+					s.tb.Fatalf("%s# %s: %v\n%s\nThe page shows:\n%s", name, command, err, s.lastOutput, strings.Join(shown, "\n"))
 				}
 			}
 			if strings.HasPrefix(command, "picket") {
-				s.tb.Logf("%s# %s\n%s", name, command, s.last)
+				s.tb.Logf("%s# %s\n%s", name, command, s.lastOutput)
 			}
 		}
 	}
 }
 
-func words(text string) string { return strings.Join(strings.Fields(text), " ") }
+func collapseSpaces(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// atTerminal runs a command at a terminal of a machine, and answers its questions.
-func (s *site) atTerminal(name, command string) error {
+// runAtTerminal runs a command at a terminal of a machine, and answers its questions.
+func (s *lab) runAtTerminal(name, command string) error {
 	ctx, cancel := context.WithTimeout(s.tb.Context(), 10*time.Minute)
 	defer cancel()
 	keys, screen := terminal.Open(s.tb)
@@ -129,32 +131,32 @@ func (s *site) atTerminal(name, command string) error {
 		return err
 	}
 	_ = screen.Close() // reading ends when the command has closed it, too
-	var said []byte
+	var output []byte
 	for buf, answered := make([]byte, 4096), 0; ; {
 		n, err := keys.Read(buf)
 		if err != nil {
 			break
 		}
-		said = append(said, buf[:n]...)
+		output = append(output, buf[:n]...)
 		answer := ""
-		switch fresh := said[max(answered, len(said)-200):]; {
-		case goOn.Match(fresh):
+		switch fresh := output[max(answered, len(output)-200):]; {
+		case confirmPrompt.Match(fresh):
 			answer = "\n"
-		case asksPassword.Match(fresh):
-			answer = password + "\n"
-		case asksToken.Match(fresh):
+		case passwordPrompt.Match(fresh):
+			answer = bmcPassword + "\n"
+		case tokenPrompt.Match(fresh):
 			answer = s.token + "\n"
 			s.characters -= len(s.token)
 		default:
 			continue
 		}
-		s.characters, answered = s.characters+len(answer), len(said)
+		s.characters, answered = s.characters+len(answer), len(output)
 		if _, err := keys.WriteString(answer); err != nil {
 			break
 		}
 	}
-	s.last = strings.ReplaceAll(string(said), "\r", "")
-	if t := token.FindString(s.last); t != "" {
+	s.lastOutput = strings.ReplaceAll(string(output), "\r", "")
+	if t := tokenPattern.FindString(s.lastOutput); t != "" {
 		s.token = t
 	}
 	return cmd.Wait()

@@ -25,17 +25,17 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-const bmcUser, password = "picket", "correct-horse"
+const bmcUser, bmcPassword = "picket", "correct-horse"
 
-func uuidOf(n int) string { return fmt.Sprintf("6c616200-7069-4b65-8174-0000000000%02x", n) }
+func machineUUID(n int) string { return fmt.Sprintf("6c616200-7069-4b65-8174-0000000000%02x", n) }
 
-// site is the machines of docs/tutorials/quick-start.md: a switch, a gateway that is the client, too, and BMCs behind it.
-type site struct {
+// lab is the machines of docs/tutorials/quick-start.md: a switch, a gateway that is the client, too, and BMCs behind it.
+type lab struct {
 	tb             testing.TB
 	tree, packages string
 	lan            *testns.NS
 	nodes          map[string]*node
-	typist
+	adminSession
 }
 
 // node is a machine of the site over all its boots, and the chassis of its BMC, which does not switch it on.
@@ -51,7 +51,7 @@ func (n *node) PowerOn() error { return errors.New("it stays off") }
 
 func (n *node) PowerOff() error {
 	if n.on.Load() {
-		n.end()
+		n.kill()
 		n.on.Store(false)
 	}
 	return nil
@@ -59,9 +59,9 @@ func (n *node) PowerOff() error {
 
 var nodeNames = []string{"node1", "node2", "node3"}
 
-// newSite boots the machines. disk gives each its directory for bootFrom.
-func newSite(tb testing.TB, packages string, names []string, disk func() string) *site {
-	s := &site{tb: tb, tree: withApt(tb), packages: packages, lan: testns.New(tb), nodes: map[string]*node{}}
+// newLab boots the machines. disk gives each its directory for bootMachineWithDisk.
+func newLab(tb testing.TB, packages string, names []string, disk func() string) *lab {
+	s := &lab{tb: tb, tree: debianWithApt(tb), packages: packages, lan: testns.New(tb), nodes: map[string]*node{}}
 	// A bridge without an address of its own takes that of a port, and another when that machine goes.
 	attrs := netlink.LinkAttrs{Name: "lan", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}
 	if err := s.lan.Link.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); err != nil {
@@ -72,15 +72,15 @@ func newSite(tb testing.TB, packages string, names []string, disk func() string)
 	for i, name := range names {
 		n := &node{number: i + 1, disk: disk()}
 		s.nodes[name] = n
-		s.switchOn(name)
-		n.run("sh", "-ec", `mkdir -p "$0"; printf '[Service]\nEnvironment=PICKET_MACHINE_UUID=%s\n' $1 >"$0/uuid.conf"`,
-			"/etc/systemd/system/picket.service.d", uuidOf(n.number)) // its firmware would say it
-		s.giveBMC(n)
+		s.powerOn(name)
+		n.mustRun("sh", "-ec", `mkdir -p "$0"; printf '[Service]\nEnvironment=PICKET_MACHINE_UUID=%s\n' $1 >"$0/uuid.conf"`,
+			"/etc/systemd/system/picket.service.d", machineUUID(n.number)) // its firmware would say it
+		s.startBMC(n)
 	}
 	return s
 }
 
-func (s *site) giveBMC(n *node) {
+func (s *lab) startBMC(n *node) {
 	addr := fmt.Sprintf("10.20.30.10%d", n.number)
 	s.lan.AddrAdd(s.tb, "lan", addr+"/32")
 	var conn net.PacketConn
@@ -91,38 +91,38 @@ func (s *site) giveBMC(n *node) {
 	if err != nil {
 		s.tb.Fatal(err)
 	}
-	bmc, err := bmcsim.New(bmcsim.Options{Conn: conn, User: bmcUser, Password: password, GUID: uuidOf(n.number), Chassis: n})
+	bmc, err := bmcsim.New(bmcsim.Options{Conn: conn, User: bmcUser, Password: bmcPassword, GUID: machineUUID(n.number), Chassis: n})
 	if err != nil {
 		s.tb.Fatal(err)
 	}
 	s.tb.Cleanup(func() { _ = bmc.Close() })
 }
 
-func (s *site) switchOn(name string) {
+func (s *lab) powerOn(name string) {
 	n := s.nodes[name]
-	n.machine = bootFrom(s.tb, s.tree, n.disk, s.packages, n.number)
-	n.port = fmt.Sprintf("port%d", boots.Load())
-	plugIn(s.tb, s.lan, n.machine, n.port)
-	n.run("ip", "route", "add", "default", "via", "192.168.60.1")
+	n.machine = bootMachineWithDisk(s.tb, s.tree, n.disk, s.packages, n.number)
+	n.port = fmt.Sprintf("port%d", bootCount.Load())
+	connectToSwitch(s.tb, s.lan, n.machine, n.port)
+	n.mustRun("ip", "route", "add", "default", "via", "192.168.60.1")
 	n.on.Store(true)
 }
 
-// plugIn joins a machine's cable to the switch.
-func plugIn(tb testing.TB, lan *testns.NS, m machine, port string) {
+// connectToSwitch joins a machine's cable to the switch.
+func connectToSwitch(tb testing.TB, lan *testns.NS, m machine, port string) {
 	tb.Helper()
-	home, err := netns.GetFromPid(m.pid)
+	machineNS, err := netns.GetFromPid(m.pid)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	defer home.Close()
-	there, err := netlink.NewHandleAt(home, unix.NETLINK_ROUTE)
+	defer machineNS.Close()
+	handle, err := netlink.NewHandleAt(machineNS, unix.NETLINK_ROUTE)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	defer there.Close()
-	plug, err := there.LinkByName("switch")
+	defer handle.Close()
+	plug, err := handle.LinkByName("switch")
 	if err == nil {
-		err = errors.Join(there.LinkSetDown(plug), there.LinkSetName(plug, port), there.LinkSetNsFd(plug, int(lan.Handle)))
+		err = errors.Join(handle.LinkSetDown(plug), handle.LinkSetName(plug, port), handle.LinkSetNsFd(plug, int(lan.Handle)))
 	}
 	if err != nil {
 		tb.Fatal(err)
@@ -138,8 +138,8 @@ func plugIn(tb testing.TB, lan *testns.NS, m machine, port string) {
 	}
 }
 
-// served waits until a client gets the name of a machine from the service address, and one other than but.
-func (s *site) served(but string) (by string) {
+// awaitServer waits until a client gets the name of a machine from the service address, and one other than but.
+func (s *lab) awaitServer(except string) (server string) {
 	s.tb.Helper()
 	client := http.Client{Timeout: 200 * time.Millisecond, Transport: &http.Transport{
 		DisableKeepAlives: true,
@@ -158,17 +158,17 @@ func (s *site) served(but string) (by string) {
 		}
 		body, _ := io.ReadAll(res.Body)
 		_ = res.Body.Close()
-		if by = strings.TrimSpace(string(body)); by != but && s.nodes[by] != nil {
-			return by
+		if server = strings.TrimSpace(string(body)); server != except && s.nodes[server] != nil {
+			return server
 		}
 	}
-	s.tb.Fatalf("the address is not served; the last answer was %q", by)
+	s.tb.Fatalf("the address is not served; the last answer was %q", server)
 	return ""
 }
 
-// withApt is a Debian as it is installed, made once by mmdebstrap. Its machines reach no archive, so what is installed
+// debianWithApt is a Debian as it is installed, made once by mmdebstrap. Its machines reach no archive, so what is installed
 // on them is in apt's cache already.
-func withApt(tb testing.TB) (tree string) {
+func debianWithApt(tb testing.TB) (tree string) {
 	tb.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {

@@ -1,0 +1,143 @@
+//go:build integration && slow
+
+package packages
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/wait"
+)
+
+// twoNodeCluster is a site of two machines with a database, and what its client was told to be safe.
+type twoNodeCluster struct {
+	*lab
+	lastRow      int
+	acknowledged []int
+}
+
+// TestTwoMachines follows docs/tutorials/postgresql.md. No acknowledged row is lost by a power cut or
+// a reboot, and the machine with the older data never serves.
+func TestTwoMachines(t *testing.T) {
+	s := newTestLab(t, nodeNames[:2])
+	if s == nil {
+		return
+	}
+	p, node1, node2 := &twoNodeCluster{lab: s}, s.nodes["node1"], s.nodes["node2"]
+	defer p.logOnFailure()
+	began := time.Now()
+	s.runSteps(readSteps(t, postgreSQLPage, "Build the cluster")...)
+	t.Logf("%d commands, %d lines, %v", s.commands, s.lines, time.Since(began).Round(time.Second))
+	p.awaitHealthy("node1")
+	node1.awaitOutput("NoNewPrivs:\t1\nSeccomp:\t2", "cat /proc/$(systemctl show -P MainPID picket)/status")
+	node1.mustRun("su", "postgres", "-c", `psql -c "alter user postgres password 'p'; create table t (n int)"`)
+
+	p.writeRowsDuring(node2, "the owner loses its power", func() { _ = node1.PowerOff() })
+	node2.awaitOutput("power-off", "picket fence history --json")
+
+	_ = node2.PowerOff()
+	s.powerOn("node1")
+	node1.awaitOutput("OTHER_WENT_ON", "picket status")
+	for end := time.Now().Add(45 * time.Second); time.Now().Before(end); time.Sleep(time.Second) { // longer than initial_dead
+		role, _ := node1.tryRun("su", "postgres", "-c", "psql -Atc 'select pg_is_in_recovery()'")
+		if role == "f\n" || strings.Contains(node1.mustRun("ip", "address"), "192.168.60.201") {
+			t.Fatal("node1 serves from its old data")
+		}
+	}
+	node1.awaitOutput("OTHER_WENT_ON", "picket status")
+	output, _ := node1.tryRun("picket", "status")
+	t.Logf("the old owner, alone:\n%s", output)
+	s.powerOn("node2")
+	p.awaitHealthy("node2")
+	p.assertNoRowsLost(node1)
+
+	fences := node2.mustRun("picket", "fence", "history", "--json")
+	p.writeRowsDuring(node2, "the standby reboots", func() { p.reboot("node1"); p.awaitHealthy("node2") })
+	p.writeRowsDuring(node1, "the owner reboots", func() { p.reboot("node2"); p.awaitHealthy("node1") })
+	if now := node2.mustRun("picket", "fence", "history", "--json"); now != fences {
+		t.Errorf("a reboot has cost a fence:\n%s\nbefore:\n%s", now, fences)
+	}
+}
+
+// awaitHealthy waits until either machine may be lost, and the database runs on that one.
+func (p *twoNodeCluster) awaitHealthy(owner string) {
+	p.tb.Helper()
+	p.runSteps(step{nodes: []string{owner}, command: "picket status", body: []string{
+		"state OK", "survives the loss of any one node", "the witness vote is stored at the BMC of " + owner, "db started running " + owner,
+	}})
+}
+
+// reboot shuts a machine down in order, and boots it. Its BMC says all the while that it is on.
+func (p *twoNodeCluster) reboot(name string) {
+	n := p.nodes[name]
+	_, _ = n.tryRun("systemctl", "reboot") // which may end before it answers
+	wait.Until(p.tb, 3*time.Minute, name+" is down", func() bool { _, err := n.tryRun("true"); return err != nil })
+	n.kill()
+	p.powerOn(name)
+}
+
+// query asks the database at the service address.
+func (n *node) query(timeout, sql string) (string, error) {
+	return n.tryRun("env", "PGPASSWORD=p", "timeout", timeout, "psql", "-h", "192.168.60.201", "-U", "postgres", "-Atc", sql)
+}
+
+// writeRowsDuring has a client on a machine write numbered rows before, while and after something happens.
+func (p *twoNodeCluster) writeRowsDuring(client *node, what string, event func()) {
+	p.tb.Helper()
+	var (
+		rows         atomic.Int64
+		stop         atomic.Bool
+		longestPause time.Duration
+	)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for last := time.Now(); !stop.Load(); time.Sleep(50 * time.Millisecond) {
+			p.lastRow++
+			if _, err := client.query("2s", fmt.Sprintf("insert into t values (%d)", p.lastRow)); err == nil {
+				p.acknowledged = append(p.acknowledged, p.lastRow)
+				longestPause, last = max(longestPause, time.Since(last)), time.Now()
+				rows.Add(1)
+			}
+		}
+	}()
+	end := func() { stop.Store(true); <-done }
+	defer end()
+	awaitWrites := func() {
+		want := rows.Load() + 20
+		wait.Until(p.tb, 2*time.Minute, what+": writes go on", func() bool { return rows.Load() >= want })
+	}
+	awaitWrites()
+	event()
+	awaitWrites()
+	end()
+	p.assertNoRowsLost(client)
+	p.tb.Logf("%s: writes paused for %v; all %d acknowledged rows are there", what, longestPause.Round(100*time.Millisecond), len(p.acknowledged))
+}
+
+func (p *twoNodeCluster) assertNoRowsLost(client *node) {
+	p.tb.Helper()
+	out, err := client.query("1m", "select n from t")
+	if err != nil {
+		p.tb.Fatalf("%v: %s", err, out)
+	}
+	have := strings.Fields(out)
+	for _, n := range p.acknowledged {
+		if !slices.Contains(have, fmt.Sprint(n)) {
+			p.tb.Fatalf("row %d was acknowledged, and is missing", n)
+		}
+	}
+}
+
+func (p *twoNodeCluster) logOnFailure() {
+	for name, n := range p.nodes {
+		if p.tb.Failed() && n.On() {
+			out, _ := n.tryRun("sh", "-c", "picket status; journalctl --no-pager -o short-precise -n 120 -u picket")
+			p.tb.Logf("%s:\n%s", name, out)
+		}
+	}
+}

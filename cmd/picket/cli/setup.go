@@ -138,7 +138,7 @@ differently.`,
 			if err := ids.CheckName("cluster name", cluster); err != nil {
 				return control.Usage("%s (--cluster)", err)
 			}
-			address, survives, err := operate.Witness(cmp.Or(witness, "none"), shadow)
+			address, survives, err := operate.ParseWitness(cmp.Or(witness, "none"), shadow)
 			if err != nil {
 				return control.Usage("%s (--witness)", err)
 			}

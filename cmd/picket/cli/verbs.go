@@ -164,7 +164,7 @@ func (r *runner) sendOperation(cmd *cobra.Command, op control.Operation) (contro
 	}
 	const who = "this node's daemon or the leader"
 	if err != nil {
-		return a, operate.OfOlder(err, op, who)
+		return a, operate.ExplainUnknownOperation(err, op, who)
 	}
 	if err := operate.CheckFinalized(a, op, who); err != nil {
 		return a, err

@@ -308,7 +308,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("resource replicas", n.resourceReplicas.Follow)
 	run("duplicate resource detection", n.duplicates.Follow)
 	run("removed resources", n.realResources.ForgetRemoved)
-	run("node prerequisite checks", n.examiner.Follow)
+	run("node prerequisite checks", n.examiner.Run)
 	run("TCP link checks", func(ctx context.Context) error { n.caller.Watch(ctx, nil); return nil })
 	run("link diagnosis", n.links.Follow)
 	run("link MTU checks", n.links.MonitorMTU)

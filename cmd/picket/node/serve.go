@@ -66,7 +66,7 @@ func (n *Node) backend() backend {
 		Look:     n.observer.View,
 		Realtime: n.realtimeStatus,
 		Watchdog: n.localWatchdog,
-		Twins:    n.examiner.Twins,
+		Twins:    n.examiner.FindIdentityConflicts,
 	}}
 	return backend{n.status, n.operations, local, n.meters, n.alerts, shadowBackend{n.shadow}}
 }

@@ -26,12 +26,12 @@ const (
 )
 
 var (
-	applyFile  = Verb{Kind: Apply, Object: "text", Run: apply}
-	applyCheck = Verb{Kind: ApplyCheck, Object: "text", Run: apply}
+	applyFile  = Verb{Kind: Apply, Object: "text", Run: runApply}
+	applyCheck = Verb{Kind: ApplyCheck, Object: "text", Run: runApply}
 )
 
-// Examined is what the nodes said about a cluster file, as far as the apply depends on it.
-type Examined struct {
+// Examination is what the nodes said about a cluster file, as far as the apply depends on it.
+type Examination struct {
 	// Cannot lists the resources that nodes certainly could not start.
 	Cannot []plan.StartBlocker
 	// Watchdogs says of the nodes that could tell whether they have the watchdog that the file gives them.
@@ -40,7 +40,7 @@ type Examined struct {
 	Running map[ids.Group]ids.Node
 }
 
-func apply(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runApply(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	file := op.File
 	if file == "" {
 		file = "cluster configuration"
@@ -53,14 +53,14 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 	if len(c.Secrets) > 0 {
 		return control.Answer{}, control.Usage("%s contains a password: move it to a separate file and refer to that file (-f FILE or password_file: FILE)", file)
 	}
-	s, closes, err := withFormat(s, &c.Config)
+	s, lostDowngrade, err := withRequiredFormat(s, &c.Config)
 	if err != nil {
 		return control.Answer{}, err
 	}
-	if err := r.checkFile(c.Config, s); err != nil {
+	if err := r.checkAgainstCluster(c.Config, s); err != nil {
 		return control.Answer{}, err
 	}
-	if err := r.checkAgents(ctx, c.Config, s); err != nil {
+	if err := r.checkAgentParams(ctx, c.Config, s); err != nil {
 		return control.Answer{}, err
 	}
 	base := op.Revision
@@ -68,42 +68,42 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 		base = s.Revision
 	}
 	a := control.Answer{Warnings: c.Warnings, Revision: s.Revision}
-	found, err := r.Examine(ctx, &c, s, op, &a)
-	a.Changes = append(s.Changes(&c.Config), copyChanges(&s, &c.Config)...)
-	a.Warnings = append(a.Warnings, droppedCopies(&s, &c.Config)...)
-	a.Warnings = append(a.Warnings, slowerTiming(&s, c.Config.Timing)...)
+	exam, err := r.Examine(ctx, &c, s, op, &a)
+	a.Changes = append(s.Changes(&c.Config), describeReplicaChanges(&s, &c.Config)...)
+	a.Warnings = append(a.Warnings, droppedReplicaWarnings(&s, &c.Config)...)
+	a.Warnings = append(a.Warnings, slowerTimingWarnings(&s, c.Config.Timing)...)
 	if err != nil {
 		return a, err
 	}
-	if s.Revision != 0 && base == s.Revision && s.Config.Source == c.Config.Source && sameTimes(s.Config, c.Config) {
+	if s.Revision != 0 && base == s.Revision && s.Config.Source == c.Config.Source && sameTimeouts(s.Config, c.Config) {
 		a.Text = "nothing to change: this configuration is already active"
 		return a, nil
 	}
 	set := state.ConfigSet{Base: base, Config: c.Config, Operator: op.Operator, Summary: a.Changes}
 	if s.FormatEnabled(8) {
-		set.Running = found.Running
+		set.Running = exam.Running
 	}
-	if err := r.foresee(ctx, s, set, found, op.Force, &a); err != nil {
+	if err := r.forecastApply(ctx, s, set, exam, op.Force, &a); err != nil {
 		return a, err
 	}
 	if op.Kind == ApplyCheck || op.DryRun {
 		a.Text = "the file is valid; nothing was changed"
-		if closes != "" {
-			a.Warnings = append(a.Warnings, "applying this file prevents "+closes)
+		if lostDowngrade != "" {
+			a.Warnings = append(a.Warnings, "applying this file prevents "+lostDowngrade)
 		}
 		return a, nil
 	}
-	if closes != "" {
-		if _, err := r.raise(ctx, s.Format, op); err != nil {
+	if lostDowngrade != "" {
+		if _, err := r.raiseFormat(ctx, s.Format, op); err != nil {
 			return a, err
 		}
-		a.Warnings = append(a.Warnings, "applying this file has prevented "+closes)
+		a.Warnings = append(a.Warnings, "applying this file has prevented "+lostDowngrade)
 	}
 	i, err := r.ProposeOnce(ctx, op.ID, set)
-	now := r.State()
-	if err != nil && op.Revision == 0 && now.Revision > s.Revision && now.Config.Source == c.Config.Source {
+	current := r.State()
+	if err != nil && op.Revision == 0 && current.Revision > s.Revision && current.Config.Source == c.Config.Source {
 		// The same file is in force by now: this command was sent before, and its answer was lost.
-		i, err = now.Revision, nil
+		i, err = current.Revision, nil
 	}
 	if err != nil {
 		return a, err
@@ -112,84 +112,84 @@ func apply(ctx context.Context, r *Operations, op control.Operation) (control.An
 	return a, nil
 }
 
-// foreseeTimeout bounds the forecast, which is only for the operator. The log checks the configuration again.
-const foreseeTimeout = 10 * time.Second
+// applyForecastTimeout bounds the forecast, which is only for the operator. The log checks the configuration again.
+const applyForecastTimeout = 10 * time.Second
 
-// foresee lists what a configuration would start, stop and move, by the leader's own facts. It returns an error
+// forecastApply lists what a configuration would start, stop and move, by the leader's own facts. It returns an error
 // if the state machine refuses the configuration.
-func (r *Operations) foresee(ctx context.Context, s state.State, cmd state.ConfigSet, found Examined, force bool, a *control.Answer) error {
+func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state.ConfigSet, exam Examination, force bool, a *control.Answer) error {
 	v, err := r.View(ctx)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, foreseeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, applyForecastTimeout)
 	defer cancel()
-	var then plan.Forecast
+	var forecast plan.Forecast
 	var res state.Result
-	late := status.RunForecast(ctx, func(goes func() bool) {
-		then, res = plan.SimulateEntry(withHungStops(s, v.Plan), v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
-			plan.Assumptions{Cannot: found.Cannot, Watchdogs: found.Watchdogs, Goes: goes})
+	timeoutErr := status.RunForecast(ctx, func(keepGoing func() bool) {
+		forecast, res = plan.SimulateEntry(withHungStops(s, v.Plan), v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
+			plan.Assumptions{Cannot: exam.Cannot, Watchdogs: exam.Watchdogs, Goes: keepGoing})
 	})
 	switch {
 	case !res.OK():
 		return cluster.Refusal(res.Refused)
-	case late != nil:
+	case timeoutErr != nil:
 		a.Notes = append(a.Notes, "picket could not predict which groups will start, stop or move, because the prediction timed out")
 		return nil
 	case v.Facts.Self == "":
 		return nil // it leads, but has no facts yet
 	}
-	if why := checkNotElsewhere(then, found.Running); why != nil && !force {
-		return why
+	if err := checkNoSecondInstance(forecast, exam.Running); err != nil && !force {
+		return err
 	}
-	if a.Steps = status.Steps(then); len(a.Steps) == 0 {
+	if a.Steps = status.Steps(forecast); len(a.Steps) == 0 {
 		a.Changes = append(a.Changes, "nothing starts, stops or moves")
 	}
-	if then.Settled && then.Quorum {
-		addApplyWaits(a, &outlook{before: s, now: v.Plan, then: then})
+	if forecast.Settled && forecast.Quorum {
+		addApplyWaits(a, &prediction{before: s, plan: v.Plan, forecast: forecast})
 	}
 	return nil
 }
 
 // addApplyWaits reports the groups for which a new configuration cannot take effect yet. Those that no step of the forecast
 // mentions as waiting also get a note.
-func addApplyWaits(a *control.Answer, o *outlook) {
+func addApplyWaits(a *control.Answer, o *prediction) {
 	mentioned := map[ids.Group]plan.Step{}
-	for _, s := range o.then.Steps {
+	for _, s := range o.forecast.Steps {
 		if s.Kind == plan.StepHeld || s.Kind == plan.StepLater {
 			mentioned[s.Group] = s
 		}
 	}
 	var all, others []wait
-	for _, g := range o.then.State.Groups {
-		if reflect.DeepEqual(o.before.Config.Group(g.Name), o.then.State.Config.Group(g.Name)) {
+	for _, g := range o.forecast.State.Groups {
+		if reflect.DeepEqual(o.before.Config.Group(g.Name), o.forecast.State.Config.Group(g.Name)) {
 			continue
 		}
 		if step, ok := mentioned[g.Name]; ok {
-			all = append(all, wait{group: g.Name, why: step.Reason})
+			all = append(all, wait{group: g.Name, cause: step.Reason})
 			continue
 		}
-		waits := o.untilSettled(g.Name)
-		if conf := o.then.State.Config.Group(g.Name); waits == nil && g.Epoch != 0 && o.then.State.IsUnmanaged(&g) &&
+		waits := o.settleWaits(g.Name)
+		if conf := o.forecast.State.Config.Group(g.Name); waits == nil && g.Epoch != 0 && o.forecast.State.IsUnmanaged(&g) &&
 			(!slices.Contains(conf.Nodes, g.Owner.Node) || !state.SameResources(g.Held, conf.Resources)) {
 			waits = o.groupWait(g.Name, "keeps running with its old configuration")
 		}
 		all, others = append(all, waits...), append(others, waits...)
 	}
-	a.Waiting = waitingOf(all)
+	a.Waiting = toControlWaits(all)
 	a.Notes = append(a.Notes, waitLines("waiting: ", others)...)
 }
 
-// checkNotElsewhere refuses a configuration that would start a second copy of a running group.
-func checkNotElsewhere(then plan.Forecast, running map[ids.Group]ids.Node) error {
-	for _, x := range then.Steps {
-		at := running[x.Group]
-		if x.Kind != plan.StepGrant || at == "" || x.Node == at {
+// checkNoSecondInstance refuses a configuration that would start a second copy of a running group.
+func checkNoSecondInstance(forecast plan.Forecast, running map[ids.Group]ids.Node) error {
+	for _, step := range forecast.Steps {
+		runningOn := running[step.Group]
+		if step.Kind != plan.StepGrant || runningOn == "" || step.Node == runningOn {
 			continue
 		}
-		text := fmt.Sprintf("group %s is already running on %s, but picket would start it on %s", x.Group, at, x.Node)
-		action := fmt.Sprintf("list %s first in the group's nodes", at)
-		if why := exclusion(plan.Plan{Groups: then.Groups}, x.Group, at); !why.IsZero() {
+		text := fmt.Sprintf("group %s is already running on %s, but picket would start it on %s", step.Group, runningOn, step.Node)
+		action := fmt.Sprintf("list %s first in the group's nodes", runningOn)
+		if why := exclusionReason(plan.Plan{Groups: forecast.Groups}, step.Group, runningOn); !why.IsZero() {
 			text, action = text+": "+why.Text(), "fix that first"
 		}
 		return control.Refused(string(reason.RefusedConfig), text, action+", stop the group there, or add --force to apply the file anyway")
@@ -197,9 +197,9 @@ func checkNotElsewhere(then plan.Forecast, running map[ids.Group]ids.Node) error
 	return nil
 }
 
-// sameTimes reports whether two configurations from the same text have the same timeouts. Timeouts that the text
+// sameTimeouts reports whether two configurations from the same text have the same timeouts. Timeouts that the text
 // leaves open come from the agents on the nodes.
-func sameTimes(a, b state.Config) bool {
+func sameTimeouts(a, b state.Config) bool {
 	return slices.EqualFunc(a.Groups, b.Groups, func(x, y state.GroupConfig) bool {
 		return x.StartTimeout == y.StartTimeout && x.StopTimeout == y.StopTimeout &&
 			slices.EqualFunc(x.Resources, y.Resources, func(r, s state.ResourceConfig) bool {
@@ -208,9 +208,9 @@ func sameTimes(a, b state.Config) bool {
 	})
 }
 
-// noteUnexamined adds to an answer that the leader did not ask the nodes about the cluster file, because it runs
+// noteIfNotExamined adds to an answer that the leader did not ask the nodes about the cluster file, because it runs
 // an older version.
-func noteUnexamined(op control.Operation, a control.Answer, leader ids.Node) control.Answer {
+func noteIfNotExamined(op control.Operation, a control.Answer, leader ids.Node) control.Answer {
 	if slices.Contains([]string{Apply, ApplyCheck, Rollback}, op.Kind) && !a.Examined {
 		const why = "the leader runs an older version of picket that does not check the nodes"
 		a.Notes = append(a.Notes, fmt.Sprintf("the nodes were not checked for missing requirements because the leader, %s, runs an older version of picket", leader))
@@ -219,9 +219,9 @@ func noteUnexamined(op control.Operation, a control.Answer, leader ids.Node) con
 	return a
 }
 
-// checkFile refuses what only a running cluster can see: another cluster's file, or a service address that a
+// checkAgainstCluster refuses what only a running cluster can see: another cluster's file, or a service address that a
 // node has as its own.
-func (r *Operations) checkFile(c state.Config, s state.State) error {
+func (r *Operations) checkAgainstCluster(c state.Config, s state.State) error {
 	if c.Cluster != r.Name {
 		return control.Refused(string(reason.RefusedConfig),
 			fmt.Sprintf("the file is for cluster %q, but this is cluster %q", c.Cluster, r.Name),
@@ -247,11 +247,11 @@ func (r *Operations) checkFile(c state.Config, s state.State) error {
 	return nil
 }
 
-// checkAgents refuses a file that lacks parameters which OCF agents on this machine need. Otherwise the start
+// checkAgentParams refuses a file that lacks parameters which OCF agents on this machine need. Otherwise the start
 // would fail on every node. It checks only resources that the file adds or changes. Agents that are not
 // installed here are checked by the nodes of the group (examine.go).
-func (r *Operations) checkAgents(ctx context.Context, c state.Config, s state.State) error {
-	var wrong []string
+func (r *Operations) checkAgentParams(ctx context.Context, c state.Config, s state.State) error {
+	var problems []string
 	for _, g := range c.Groups {
 		old := s.Config.Group(g.Name)
 		for _, x := range g.Resources {
@@ -265,24 +265,24 @@ func (r *Operations) checkAgents(ctx context.Context, c state.Config, s state.St
 				continue
 			}
 			if err := m.Check(x.OCF.Params); err != nil {
-				wrong = append(wrong, fmt.Sprintf("%s: %v", what, err))
+				problems = append(problems, fmt.Sprintf("%s: %v", what, err))
 			}
 		}
 	}
-	if len(wrong) > 0 {
-		return control.Refused(string(reason.RefusedConfig), strings.Join(wrong, "; "),
+	if len(problems) > 0 {
+		return control.Refused(string(reason.RefusedConfig), strings.Join(problems, "; "),
 			"correct 'params:' in the file; for the agent's parameters, see: man ocf_heartbeat_AGENT")
 	}
 	return nil
 }
 
-// slowerTiming warns of the part of a timing that raft takes over only at its start.
-func slowerTiming(s *state.State, next state.Timing) []string {
-	now := s.Config.Timing
+// slowerTimingWarnings warns of the part of a timing that raft takes over only at its start.
+func slowerTimingWarnings(s *state.State, next state.Timing) []string {
+	current := s.Config.Timing
 	if s.Revision == 0 {
-		now, _ = state.Profile("default")
+		current, _ = state.Profile("default")
 	}
-	if next.LeaderLease() <= now.LeaderLease() {
+	if next.LeaderLease() <= current.LeaderLease() {
 		return nil
 	}
 	return []string{"the slower timing takes full effect only after you run picket reload on each node, one at a time"}

@@ -14,33 +14,33 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestSameTimes: the same text is applied again if the agents on the nodes ask for other timeouts.
-func TestSameTimes(t *testing.T) {
+// TestSameTimeouts: the same text is applied again if the agents on the nodes ask for other timeouts.
+func TestSameTimeouts(t *testing.T) {
 	conf := func(group, res time.Duration) state.Config {
 		return state.Config{
 			Groups: []state.GroupConfig{{StopTimeout: group, Resources: []state.ResourceConfig{{StopTimeout: res}}}},
 		}
 	}
-	if !sameTimes(conf(1, 2), conf(1, 2)) || sameTimes(conf(1, 2), conf(1, 3)) || sameTimes(conf(1, 2), conf(2, 2)) {
+	if !sameTimeouts(conf(1, 2), conf(1, 2)) || sameTimeouts(conf(1, 2), conf(1, 3)) || sameTimeouts(conf(1, 2), conf(2, 2)) {
 		t.Error("other times were not seen")
 	}
 }
 
 // A leader of an older version asks no node, and is named.
-func TestOldLeader(t *testing.T) {
+func TestNoteIfNotExamined(t *testing.T) {
 	for kind, want := range map[string]int{"apply": 1, "apply-check": 1, "config-rollback": 1, "group-move": 0} {
-		if a := noteUnexamined(control.Operation{Kind: kind}, control.Answer{}, "node2"); len(a.Notes) != want ||
+		if a := noteIfNotExamined(control.Operation{Kind: kind}, control.Answer{}, "node2"); len(a.Notes) != want ||
 			len(a.Findings) != want {
 			t.Errorf("%s: %+v", kind, a)
 		}
-		if a := noteUnexamined(control.Operation{Kind: kind}, control.Answer{Examined: true}, "node2"); len(a.Notes) != 0 {
+		if a := noteIfNotExamined(control.Operation{Kind: kind}, control.Answer{Examined: true}, "node2"); len(a.Notes) != 0 {
 			t.Errorf("%s: %+v", kind, a)
 		}
 	}
 }
 
-// TestCheckNotElsewhere: a file is refused if it would start a second copy of a running group. The error says why.
-func TestCheckNotElsewhere(t *testing.T) {
+// TestCheckNoSecondInstance: a file is refused if it would start a second copy of a running group. The error says why.
+func TestCheckNoSecondInstance(t *testing.T) {
 	grant := func(n ids.Node) plan.Forecast {
 		return plan.Forecast{
 			Steps: []plan.Step{{Kind: plan.StepGrant, Group: "db", Node: n}},
@@ -55,20 +55,20 @@ func TestCheckNotElsewhere(t *testing.T) {
 		"node2": "",
 	} {
 		got := ""
-		if err := checkNotElsewhere(grant(at), map[ids.Group]ids.Node{"db": "node2"}); err != nil {
+		if err := checkNoSecondInstance(grant(at), map[ids.Group]ids.Node{"db": "node2"}); err != nil {
 			got = err.Error()
 		}
 		if got != want {
 			t.Errorf("granted to %s: %q, want %q", at, got, want)
 		}
 	}
-	if err := checkNotElsewhere(grant("node1"), nil); err != nil {
+	if err := checkNoSecondInstance(grant("node1"), nil); err != nil {
 		t.Errorf("it runs nowhere: %v", err)
 	}
 }
 
-// TestCheckFile: what only a running cluster can check.
-func TestCheckFile(t *testing.T) {
+// TestCheckAgainstCluster: what only a running cluster can check.
+func TestCheckAgainstCluster(t *testing.T) {
 	r := &Operations{Options: Options{Name: "prod"}}
 	refused := func(err error, want string) {
 		t.Helper()
@@ -95,9 +95,9 @@ func TestCheckFile(t *testing.T) {
 			},
 		}
 	}
-	if err := r.checkFile(at("192.168.60.200/24"), s); err != nil {
+	if err := r.checkAgainstCluster(at("192.168.60.200/24"), s); err != nil {
 		t.Error(err)
 	}
-	refused(r.checkFile(at("10.10.10.12/24"), s), "group web: 10.10.10.12 is the address of node node2")
-	refused(r.checkFile(state.Config{Cluster: "test"}, s), `the file is for cluster "test"`)
+	refused(r.checkAgainstCluster(at("10.10.10.12/24"), s), "group web: 10.10.10.12 is the address of node node2")
+	refused(r.checkAgainstCluster(state.Config{Cluster: "test"}, s), `the file is for cluster "test"`)
 }

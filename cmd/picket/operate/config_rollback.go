@@ -18,12 +18,12 @@ var configRollback = Verb{
 		}
 		return nil
 	},
-	Run: rollback,
+	Run: runRollback,
 }
 
-// rollback applies a remembered cluster file again, like any other file. It is checked against the cluster as it
+// runRollback applies a remembered cluster file again, like any other file. It is checked against the cluster as it
 // is now, and becomes a new revision.
-func rollback(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runRollback(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	old, err := status.Remembered(r.State(), op.Target)
 	if err != nil {
 		return control.Answer{}, err
@@ -34,5 +34,5 @@ func rollback(ctx context.Context, r *Operations, op control.Operation) (control
 	}
 	op.File, op.Text = fmt.Sprintf("revision %d", op.Target), old.Source
 	op.Operator = state.RollbackOperator(op.Operator, op.Target)
-	return apply(ctx, r, op)
+	return runApply(ctx, r, op)
 }

@@ -21,122 +21,126 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// cell is one operation in one scene: the cluster before the operation, and after it has settled again.
-type cell struct {
+// effectCase is one operation in one scene: the cluster before the operation, and after it has settled again.
+type effectCase struct {
 	op            control.Operation
 	node          ids.Node
-	before, after *world
+	before, after *simCluster
 }
 
-// effect is the promise of a verb.
-type effect struct {
+// verbEffect is the promise of a verb.
+type verbEffect struct {
 	kind, variant string
 	// perNode runs the operation once for node1 and once for node2.
 	perNode bool
 	// fill completes the operation, which has its kind, group web and the node.
-	fill func(*control.Operation, *world)
-	// holds reports whether the promised effect has happened. If it is nil, the effect lies outside the planner and the state
+	fill func(*control.Operation, *simCluster)
+	// achieved reports whether the promised effect has happened. If it is nil, the effect lies outside the planner and the state
 	// machine, and only refusals are judged.
-	holds func(cell) bool
+	achieved func(effectCase) bool
 }
 
 // readOnly lists the verbs that change nothing in the cluster.
 var readOnly = []string{ApplyCheck, tokenList.Kind, webList.Kind, fenceTest.Kind, alertsTest.Kind}
 
-var effects = []effect{
-	{kind: "group-start", holds: func(c cell) bool {
-		return c.after.runsOn(web) != "" && groupView(c.after.plan().Groups, web).Reason.Code != reason.FailedIgnored
+var effects = []verbEffect{
+	{kind: "group-start", achieved: func(c effectCase) bool {
+		return c.after.runsOn(web) != "" && findGroupView(c.after.plan().Groups, web).Reason.Code != reason.FailedIgnored
 	}},
-	{kind: "group-stop", holds: func(c cell) bool { return c.after.state.Group(web).Epoch == 0 }},
-	{kind: "group-restart", holds: func(c cell) bool {
+	{kind: "group-stop", achieved: func(c effectCase) bool { return c.after.state.Group(web).Epoch == 0 }},
+	{kind: "group-restart", achieved: func(c effectCase) bool {
 		return c.after.restarts > c.before.restarts && c.after.state.Group(web).Epoch == c.before.state.Group(web).Epoch
 	}},
-	{kind: "group-move", perNode: true, fill: moveTo, holds: runsOnNode},
-	{kind: "group-move", variant: "--for", perNode: true, holds: runsOnNode,
-		fill: func(op *control.Operation, w *world) { moveTo(op, w); op.For = time.Hour }},
-	{kind: "group-move", variant: "without --to", holds: func(c cell) bool {
+	{kind: "group-move", perNode: true, fill: moveTo, achieved: runsOnNode},
+	{kind: "group-move", variant: "--for", perNode: true, achieved: runsOnNode,
+		fill: func(op *control.Operation, w *simCluster) { moveTo(op, w); op.For = time.Hour }},
+	{kind: "group-move", variant: "without --to", achieved: func(c effectCase) bool {
 		return c.after.runsOn(web) != "" && c.after.runsOn(web) != c.before.state.Group(web).Owner.Node
 	}},
-	{kind: "group-ban", perNode: true, holds: func(c cell) bool {
-		return c.after.state.Group(web).Ban(c.node) != nil && c.movedOff(web)
+	{kind: "group-ban", perNode: true, achieved: func(c effectCase) bool {
+		return c.after.state.Group(web).Ban(c.node) != nil && c.hasMovedOff(web)
 	}},
-	{kind: "group-unban", holds: func(c cell) bool { return len(c.after.state.Group(web).Bans) == 0 && c.settled(web) }},
-	{kind: "group-unban", variant: "--node", perNode: true, holds: func(c cell) bool { return c.after.state.Group(web).Ban(c.node) == nil && c.settled(web) }},
-	{kind: "group-cleanup", holds: func(c cell) bool { return c.after.state.Group(web).Halted == "" && c.settled(web) }},
-	{kind: "group-unmanage", holds: func(c cell) bool { return c.after.state.Group(web).Unmanaged && c.leftAlone(web) }},
-	{kind: "group-manage", holds: func(c cell) bool { return !c.after.state.IsUnmanaged(c.after.state.Group(web)) && c.settled(web) }},
+	{kind: "group-unban", achieved: func(c effectCase) bool { return len(c.after.state.Group(web).Bans) == 0 && c.isSettled(web) }},
+	{kind: "group-unban", variant: "--node", perNode: true, achieved: func(c effectCase) bool { return c.after.state.Group(web).Ban(c.node) == nil && c.isSettled(web) }},
+	{kind: "group-cleanup", achieved: func(c effectCase) bool { return c.after.state.Group(web).Halted == "" && c.isSettled(web) }},
+	{kind: "group-unmanage", achieved: func(c effectCase) bool { return c.after.state.Group(web).Unmanaged && c.isUntouched(web) }},
+	{kind: "group-manage", achieved: func(c effectCase) bool {
+		return !c.after.state.IsUnmanaged(c.after.state.Group(web)) && c.isSettled(web)
+	}},
 	{kind: "group-accept-loss", perNode: true,
-		fill: func(op *control.Operation, w *world) {
+		fill: func(op *control.Operation, w *simCluster) {
 			if r, behind := w.state.MissingWrites(w.state.Config.Group(web), ids.Node(op.Node)); behind != nil {
 				op.Loss, _ = w.state.DataLoss(r, behind.Node)
 			}
 		},
-		holds: func(c cell) bool {
+		achieved: func(c effectCase) bool {
 			_, behind := c.after.state.MissingWrites(c.after.state.Config.Group(web), c.node)
-			return behind == nil && c.settled(web)
+			return behind == nil && c.isSettled(web)
 		}},
 
-	{kind: "node-standby", perNode: true, holds: func(c cell) bool { return c.after.state.Node(c.node).Standby && c.all(c.movedOff) }},
-	{kind: "node-maintenance", perNode: true, holds: func(c cell) bool { return c.after.state.Node(c.node).Maintenance && c.all(c.leftAlone) }},
-	{kind: "node-online", perNode: true, holds: available},
-	{kind: "node-clear", perNode: true, holds: available},
-	{kind: "node-remove", perNode: true, holds: removedNode},
-	{kind: "node-remove", variant: "after apply", perNode: true, holds: removedNode, fill: func(op *control.Operation, w *world) {
+	{kind: "node-standby", perNode: true, achieved: func(c effectCase) bool { return c.after.state.Node(c.node).Standby && c.allOwnedGroups(c.hasMovedOff) }},
+	{kind: "node-maintenance", perNode: true, achieved: func(c effectCase) bool {
+		return c.after.state.Node(c.node).Maintenance && c.allOwnedGroups(c.isUntouched)
+	}},
+	{kind: "node-online", perNode: true, achieved: isAvailable},
+	{kind: "node-clear", perNode: true, achieved: isAvailable},
+	{kind: "node-remove", perNode: true, achieved: isNodeRemoved},
+	{kind: "node-remove", variant: "after apply", perNode: true, achieved: isNodeRemoved, fill: func(op *control.Operation, w *simCluster) {
 		w.configure(clusterText("  web: {nodes: [node3], resources: [{systemd: web}]}\n"))
 		w.settle()
 	}},
-	{kind: "fence", perNode: true, holds: fenced},
-	{kind: "fence-confirm", perNode: true, holds: func(c cell) bool { return !c.after.beingFenced(c.node) && c.all(c.movedOff) }},
-	{kind: FenceDrill, perNode: true, fill: func(op *control.Operation, _ *world) { op.Device = "ipmi-1" }, holds: fenced},
+	{kind: "fence", perNode: true, achieved: isFenced},
+	{kind: "fence-confirm", perNode: true, achieved: func(c effectCase) bool { return !c.after.isBeingFenced(c.node) && c.allOwnedGroups(c.hasMovedOff) }},
+	{kind: FenceDrill, perNode: true, fill: func(op *control.Operation, _ *simCluster) { op.Device = "ipmi-1" }, achieved: isFenced},
 
-	{kind: Apply, variant: "adding a group", holds: func(c cell) bool { return c.applied() && c.after.runsOn("new") != "" },
-		fill: func(op *control.Operation, w *world) {
+	{kind: Apply, variant: "adding a group", achieved: func(c effectCase) bool { return c.isApplied() && c.after.runsOn("new") != "" },
+		fill: func(op *control.Operation, w *simCluster) {
 			op.Text = w.state.Config.Source + "  new: {nodes: [node1], resources: [{systemd: new}]}\n"
 		}},
 	{kind: Apply, variant: "changing a group",
-		fill: func(op *control.Operation, w *world) {
+		fill: func(op *control.Operation, w *simCluster) {
 			op.Text = strings.Replace(w.state.Config.Source, "systemd: web", "systemd: www", 1)
 		},
-		holds: func(c cell) bool {
+		achieved: func(c effectCase) bool {
 			was, conf, g := c.before.state.Config.Group(web), c.after.state.Config.Group(web), c.after.state.Group(web)
-			return c.applied() && (reflect.DeepEqual(was, conf) ||
-				c.settled(web) && (g.Epoch == 0 || state.SameResources(g.Held, conf.Resources) && !c.after.state.IsUnmanaged(g)))
+			return c.isApplied() && (reflect.DeepEqual(was, conf) ||
+				c.isSettled(web) && (g.Epoch == 0 || state.SameResources(g.Held, conf.Resources) && !c.after.state.IsUnmanaged(g)))
 		}},
 	{kind: Apply, variant: "removing all groups",
-		fill:  func(op *control.Operation, _ *world) { op.Text = strings.TrimSuffix(clusterText(""), "groups:\n") },
-		holds: func(c cell) bool { return c.applied() && len(c.after.state.Groups) == 0 }},
-	{kind: Rollback, fill: func(op *control.Operation, w *world) { op.Target = w.state.History[0].Revision },
-		holds: func(c cell) bool { return c.after.state.Config.Source == c.before.state.History[0].Source }},
-	{kind: "token-create", holds: func(c cell) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 2 }},
-	{kind: "token-revoke", fill: func(op *control.Operation, _ *world) { op.Text = state.TokenID(openToken) },
-		holds: func(c cell) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 0 }},
-	{kind: finalizeKind, fill: func(_ *control.Operation, w *world) { w.state.Format-- },
-		holds: func(c cell) bool { return c.after.state.FormatEnabled(state.Format) }},
+		fill:     func(op *control.Operation, _ *simCluster) { op.Text = strings.TrimSuffix(clusterText(""), "groups:\n") },
+		achieved: func(c effectCase) bool { return c.isApplied() && len(c.after.state.Groups) == 0 }},
+	{kind: Rollback, fill: func(op *control.Operation, w *simCluster) { op.Target = w.state.History[0].Revision },
+		achieved: func(c effectCase) bool { return c.after.state.Config.Source == c.before.state.History[0].Source }},
+	{kind: "token-create", achieved: func(c effectCase) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 2 }},
+	{kind: "token-revoke", fill: func(op *control.Operation, _ *simCluster) { op.Text = state.TokenID(validTokenHash) },
+		achieved: func(c effectCase) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 0 }},
+	{kind: finalizeKind, fill: func(_ *control.Operation, w *simCluster) { w.state.Format-- },
+		achieved: func(c effectCase) bool { return c.after.state.FormatEnabled(state.Format) }},
 
 	// Packages members, logins, machine, replicas and core carry these out, and test them.
 	{kind: "key-rotate"},
 	{kind: "ca-rotate"},
 	{kind: Reload},
 	{kind: WebToken},
-	{kind: "web-revoke", fill: func(op *control.Operation, _ *world) { op.Text = "0123abcd" }},
+	{kind: "web-revoke", fill: func(op *control.Operation, _ *simCluster) { op.Text = "0123abcd" }},
 	{kind: "replica-call"},
 	{kind: "watchdog-drill", perNode: true},
-	{kind: "witness-use", fill: func(op *control.Operation, _ *world) { op.Text = "nfs:filer:/picket" }},
+	{kind: "witness-use", fill: func(op *control.Operation, _ *simCluster) { op.Text = "nfs:filer:/picket" }},
 	{kind: "witness-overrule", perNode: true},
 }
 
-func moveTo(op *control.Operation, _ *world) { op.To, op.Node = op.Node, "" }
+func moveTo(op *control.Operation, _ *simCluster) { op.To, op.Node = op.Node, "" }
 
-func runsOnNode(c cell) bool { return c.after.runsOn(web) == c.node }
+func runsOnNode(c effectCase) bool { return c.after.runsOn(web) == c.node }
 
-func removedNode(c cell) bool { return c.after.state.Node(c.node) == nil }
+func isNodeRemoved(c effectCase) bool { return c.after.state.Node(c.node) == nil }
 
-func fenced(c cell) bool {
-	return c.after.state.IsMarkedForFencing(c.node, c.before.state.Node(c.node).Up.Boot) && !c.after.beingFenced(c.node) && c.all(c.movedOff)
+func isFenced(c effectCase) bool {
+	return c.after.state.IsMarkedForFencing(c.node, c.before.state.Node(c.node).Up.Boot) && !c.after.isBeingFenced(c.node) && c.allOwnedGroups(c.hasMovedOff)
 }
 
-// available reports whether the planner would give a new group to the node. A witness only has to lose its modes.
-func available(c cell) bool {
+// isAvailable reports whether the planner would give a new group to the node. A witness only has to lose its modes.
+func isAvailable(c effectCase) bool {
 	n := c.after.state.Node(c.node)
 	if n.Role == state.Witness {
 		return true
@@ -147,36 +151,36 @@ func available(c cell) bool {
 		Name: "zprobe", Nodes: []ids.Node{c.node, node3}, StartTimeout: time.Second, StopTimeout: time.Second,
 		Resources: []state.ResourceConfig{{ID: "script:/probe", Monitor: time.Second, Script: &state.ScriptResource{Path: "/probe"}}},
 	})
-	probe.do(state.ConfigSet{Base: probe.state.Revision, Config: conf})
+	probe.apply(state.ConfigSet{Base: probe.state.Revision, Config: conf})
 	probe.decide()
 	return probe.state.Group("zprobe").Owner.Node == c.node
 }
 
-func (c cell) applied() bool { return c.after.state.Config.Source == c.op.Text }
+func (c effectCase) isApplied() bool { return c.after.state.Config.Source == c.op.Text }
 
-// settled reports whether a group runs, or is stopped if that was requested.
-func (c cell) settled(name ids.Group) bool {
+// isSettled reports whether a group runs, or is stopped if that was requested.
+func (c effectCase) isSettled(name ids.Group) bool {
 	if g := c.after.state.Group(name); g.Stopped {
 		return g.Epoch == 0
 	}
 	return c.after.runsOn(name) != ""
 }
 
-// movedOff reports whether a group is not on the node, and is served elsewhere if it was there before.
-func (c cell) movedOff(name ids.Group) bool {
+// hasMovedOff reports whether a group is not on the node, and is served elsewhere if it was there before.
+func (c effectCase) hasMovedOff(name ids.Group) bool {
 	g := c.after.state.Group(name)
 	return g.Owner.Node != c.node && (c.before.state.Group(name).Owner.Node != c.node || g.Stopped || c.after.runsOn(name) != "")
 }
 
-// leftAlone reports whether picket has neither started nor stopped a group, and does not fence its owner.
-func (c cell) leftAlone(name ids.Group) bool {
+// isUntouched reports whether picket has neither started nor stopped a group, and does not fence its owner.
+func (c effectCase) isUntouched(name ids.Group) bool {
 	was, is := c.before.state.Group(name), c.after.state.Group(name)
 	return is.Epoch == was.Epoch && !c.after.state.IsMarkedForFencing(is.Owner.Node, is.Owner.Boot)
 }
 
-// all reports whether a condition holds for every group that the node owned before the operation.
-func (c cell) all(holds func(ids.Group) bool) bool {
-	return !slices.ContainsFunc(c.before.owned(c.node), func(g ids.Group) bool { return !holds(g) })
+// allOwnedGroups reports whether a condition holds for every group that the node owned before the operation.
+func (c effectCase) allOwnedGroups(holds func(ids.Group) bool) bool {
+	return !slices.ContainsFunc(c.before.ownedGroups(c.node), func(g ids.Group) bool { return !holds(g) })
 }
 
 var testCA = sync.OnceValue(func() pki.CA {
@@ -187,20 +191,20 @@ var testCA = sync.OnceValue(func() pki.CA {
 	return ca
 })
 
-type scene struct {
+type scenario struct {
 	name  string
-	world *world
+	world *simCluster
 }
 
-// scenes returns every group state, and every state of either node while web runs. The slow tier combines each group state
+// allScenarios returns every group state, and every state of either node while web runs. The slow tier combines each group state
 // with each node state, as far as the state machine allows that.
-func scenes(t *testing.T) (out []scene) {
+func allScenarios(t *testing.T) (out []scenario) {
 	for i, g := range groupStates {
-		base := g.world()
-		if v := groupView(base.plan().Groups, web); base.refused != nil || v.State != g.is || v.Reason.Code != g.why {
-			t.Errorf("web is not %s: %v\n%s", g.name, base.refused, plan.Render(base.plan()))
+		base := g.newWorld()
+		if v := findGroupView(base.plan().Groups, web); base.setupErr != nil || v.State != g.wantState || v.Reason.Code != g.wantReason {
+			t.Errorf("web is not %s: %v\n%s", g.name, base.setupErr, plan.Render(base.plan()))
 		}
-		out = append(out, scene{"web " + g.name, base})
+		out = append(out, scenario{"web " + g.name, base})
 		if i > 0 && !tier.Slow {
 			continue
 		}
@@ -208,28 +212,28 @@ func scenes(t *testing.T) (out []scene) {
 			for _, n := range []ids.Node{node1, node2} {
 				w := base.clone()
 				ns.prepare(w, n)
-				if w.refused == nil && w.hasQuorum() && nodeView(w.plan().Nodes, n).State == ns.is {
-					out = append(out, scene{fmt.Sprintf("web %s, %s %s", g.name, n, ns.name), w})
+				if w.setupErr == nil && w.hasQuorum() && findNodeView(w.plan().Nodes, n).State == ns.wantState {
+					out = append(out, scenario{fmt.Sprintf("web %s, %s %s", g.name, n, ns.name), w})
 				} else if i == 0 {
-					t.Errorf("%s is not %s: %v\n%s", n, ns.name, w.refused, plan.Render(w.plan()))
+					t.Errorf("%s is not %s: %v\n%s", n, ns.name, w.setupErr, plan.Render(w.plan()))
 				}
 			}
 		}
 	}
 	noQuorum := out[0].world.clone()
-	steps(loseMachine(node1, false), loseMachine(node2, false))(noQuorum)
-	return append(out, scene{"no quorum", noQuorum})
+	sequence(loseMachine(node1, false), loseMachine(node2, false))(noQuorum)
+	return append(out, scenario{"no quorum", noQuorum})
 }
 
 // TestEffects runs every changing verb in every state of a group and a node. An operation must be refused without a change,
 // or have its effect, or report what it waits for. It must not report a wait if the effect happens.
 func TestEffects(t *testing.T) {
 	for _, v := range Verbs() {
-		if !slices.Contains(readOnly, v.Kind) && !slices.ContainsFunc(effects, func(e effect) bool { return e.kind == v.Kind }) {
+		if !slices.Contains(readOnly, v.Kind) && !slices.ContainsFunc(effects, func(e verbEffect) bool { return e.kind == v.Kind }) {
 			t.Errorf("verb %s needs a row in effects", v.Kind)
 		}
 	}
-	all, total := scenes(t), map[string]int{}
+	all, total := allScenarios(t), map[string]int{}
 	for _, e := range effects {
 		t.Run(strings.TrimSpace(e.kind+" "+e.variant), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -239,7 +243,7 @@ func TestEffects(t *testing.T) {
 				}
 				for _, s := range all {
 					for _, n := range nodes {
-						outcome, err := e.judge(t, s.world, n)
+						outcome, err := e.evaluate(t, s.world, n)
 						if err != nil {
 							t.Errorf("%s; operation on %q: %v", s.name, n, err)
 						}
@@ -247,7 +251,7 @@ func TestEffects(t *testing.T) {
 						effective = effective || outcome == "effective"
 					}
 				}
-				if e.holds != nil && !effective {
+				if e.achieved != nil && !effective {
 					t.Error("the operation takes effect in no scene")
 				}
 			})
@@ -258,8 +262,8 @@ func TestEffects(t *testing.T) {
 	}
 }
 
-// causes describes the cluster before and after the operation. It has every reason code that is true of it, in brackets.
-func (c cell) causes() string {
+// describeCauses describes the cluster before and after the operation. It has every reason code that is true of it, in brackets.
+func (c effectCase) describeCauses() string {
 	text := plan.Render(c.before.plan()) + plan.Render(c.after.plan())
 	for _, g := range c.after.state.Groups {
 		text += fmt.Sprintf("group %s last changed [%s]\n", g.Name, g.Why)
@@ -272,9 +276,9 @@ func (c cell) causes() string {
 	return text
 }
 
-// judge runs the operation in a copy of a world, and returns the outcome of the cell.
-func (e effect) judge(t *testing.T, scene *world, n ids.Node) (outcome string, _ error) {
-	c := cell{node: n, before: scene.clone()}
+// evaluate runs the operation in a copy of a world, and returns the outcome of the cell.
+func (e verbEffect) evaluate(t *testing.T, base *simCluster, n ids.Node) (outcome string, _ error) {
+	c := effectCase{node: n, before: base.clone()}
 	c.op = control.Operation{Kind: e.kind, Group: string(web), Node: string(n), Confirm: string(n), Reason: "test", Operator: "ann"}
 	if e.fill != nil {
 		e.fill(&c.op, c.before)
@@ -293,14 +297,14 @@ func (e effect) judge(t *testing.T, scene *world, n ids.Node) (outcome string, _
 		}
 		return "refused", nil
 	}
-	if !c.before.hasQuorum() && find(e.kind).RunHere == nil {
+	if !c.before.hasQuorum() && findVerb(e.kind).RunHere == nil {
 		return "silent", errors.New("the operation succeeds without a quorum")
 	}
-	if e.holds == nil {
+	if e.achieved == nil {
 		return "not judged", nil
 	}
 	c.after.settle()
-	switch holds := e.holds(c); {
+	switch holds := e.achieved(c); {
 	case holds && len(a.Waiting) == 0:
 		return "effective", nil
 	case holds:
@@ -308,7 +312,7 @@ func (e effect) judge(t *testing.T, scene *world, n ids.Node) (outcome string, _
 	case len(a.Waiting) == 0:
 		return "silent", fmt.Errorf("the operation has no effect, and the answer is %q %q\n%s", a.Text, a.Notes, plan.Render(c.after.plan()))
 	}
-	causes := c.causes()
+	causes := c.describeCauses()
 	for _, w := range a.Waiting {
 		if w.Reason.Code == "" || !strings.Contains(causes, "["+w.Reason.Code) {
 			return "waiting", fmt.Errorf("the operation waits for %+v, which the planner does not report:\n%s", w, causes)

@@ -53,47 +53,47 @@ type Examiner struct {
 }
 
 // NewExaminer also registers the answers to other nodes.
-func NewExaminer(h ExaminerOptions, t cluster.CallMux) *Examiner {
-	r := &Examiner{ExaminerOptions: h}
-	t.Handle(callExamine, func(ctx context.Context, c cluster.Call) ([]byte, error) {
-		var q question
+func NewExaminer(opts ExaminerOptions, calls cluster.CallMux) *Examiner {
+	r := &Examiner{ExaminerOptions: opts}
+	calls.Handle(callExamine, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+		var q examineRequest
 		if err := json.Unmarshal(c.Body, &q); err != nil {
 			return nil, fmt.Errorf("cannot decode the examination request: %w", err)
 		}
-		return json.Marshal(r.here(ctx, q))
+		return json.Marshal(r.examineLocal(ctx, q))
 	})
-	t.Handle(callExamined, r.told)
+	calls.Handle(callShareBlockers, r.handleShareBlockers)
 	return r
 }
 
-// nodeAnswers is what the nodes say about a cluster file, and why some said nothing.
-type nodeAnswers struct {
-	answers map[ids.Node]answer
-	silent  map[ids.Node]string
+// examineResults is what the nodes say about a cluster file, and why some said nothing.
+type examineResults struct {
+	responses  map[ids.Node]examineResponse
+	unanswered map[ids.Node]string
 }
 
-// questions returns what each node is asked: about the resources of the groups that it may own, and the fence
+// buildExamineRequests returns what each node is asked: about the resources of the groups that it may own, and the fence
 // devices that it may have to use. Unless all is set, only about those that the file adds or changes.
-func questions(c, old state.Config, nodes []state.Node, all bool) map[ids.Node]question {
-	out := map[ids.Node]question{}
+func buildExamineRequests(c, old state.Config, nodes []state.Node, all bool) map[ids.Node]examineRequest {
+	out := map[ids.Node]examineRequest{}
 	for _, g := range c.Groups {
-		was := mayRun(old, g.Name)
+		oldConf := enabledGroup(old, g.Name)
 		if c.StartDisabledBy(g.Name) != "" {
-			was = old.Group(g.Name)
+			oldConf = old.Group(g.Name)
 		}
 		for _, r := range g.Resources {
-			fresh := func(n ids.Node) bool { return all || !hadAlready(was, n, r) }
-			twins := mustDiffer(r) && slices.ContainsFunc(g.Nodes, fresh)
+			needsCheck := func(n ids.Node) bool { return all || !hadResource(oldConf, n, r) }
+			checkIdentity := needsDistinctIdentity(r) && slices.ContainsFunc(g.Nodes, needsCheck)
 			for _, name := range g.Nodes {
 				q := out[name]
 				switch {
-				case len(q.Resources) >= maxExamined:
-				case fresh(name):
+				case len(q.Resources) >= maxExaminedResources:
+				case needsCheck(name):
 					q.Resources = append(q.Resources, r)
-				case twins:
+				case checkIdentity:
 					q.Twins = append(q.Twins, r)
 				}
-				if r.IP == nil && len(q.Times) < maxExamined {
+				if r.IP == nil && len(q.Times) < maxExaminedResources {
 					q.Times = append(q.Times, r)
 				}
 				out[name] = q
@@ -101,17 +101,17 @@ func questions(c, old state.Config, nodes []state.Node, all bool) map[ids.Node]q
 		}
 	}
 	for _, x := range c.Nodes {
-		was := old.Node(x.Name)
+		oldConf := old.Node(x.Name)
 		for _, d := range x.Fence {
-			if !all && was != nil &&
-				slices.ContainsFunc(was.Fence, func(o state.FenceDevice) bool { return o.SameOptions(d) }) {
+			if !all && oldConf != nil &&
+				slices.ContainsFunc(oldConf.Fence, func(o state.FenceDevice) bool { return o.SameOptions(d) }) {
 				continue
 			}
-			for _, by := range nodes {
-				if by.Name != x.Name {
-					q := out[by.Name]
-					q.Fence = append(q.Fence, fenceOf{x.Name, d})
-					out[by.Name] = q
+			for _, executor := range nodes {
+				if executor.Name != x.Name {
+					q := out[executor.Name]
+					q.Fence = append(q.Fence, nodeFenceDevice{x.Name, d})
+					out[executor.Name] = q
 				}
 			}
 		}
@@ -125,26 +125,26 @@ func questions(c, old state.Config, nodes []state.Node, all bool) map[ids.Node]q
 	return out
 }
 
-// mayRun is a group of a configuration, unless that keeps it stopped: nothing was demanded of such a group, so it counts
+// enabledGroup is a group of a configuration, unless that keeps it stopped: nothing was demanded of such a group, so it counts
 // as new when it is to run.
-func mayRun(c state.Config, g ids.Group) *state.GroupConfig {
+func enabledGroup(c state.Config, g ids.Group) *state.GroupConfig {
 	if c.StartDisabledBy(g) != "" {
 		return nil
 	}
 	return c.Group(g)
 }
 
-// hadAlready reports whether a node could own a group with exactly that resource before.
-func hadAlready(g *state.GroupConfig, n ids.Node, r state.ResourceConfig) bool {
+// hadResource reports whether a node could own a group with exactly that resource before.
+func hadResource(g *state.GroupConfig, n ids.Node, r state.ResourceConfig) bool {
 	return g != nil && slices.Contains(g.Nodes, n) &&
 		slices.ContainsFunc(g.Resources, func(o state.ResourceConfig) bool { return state.SameParameters(o, r) })
 }
 
-// askAll asks the nodes at once. A node that does not answer in time, or does not know the question, is named.
-func (r *Examiner) askAll(ctx context.Context, s state.State, asked map[ids.Node]question) nodeAnswers {
+// queryNodes asks the nodes at once. A node that does not answer in time, or does not know the question, is named.
+func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[ids.Node]examineRequest) examineResults {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
-	out := nodeAnswers{map[ids.Node]answer{}, map[ids.Node]string{}}
+	out := examineResults{map[ids.Node]examineResponse{}, map[ids.Node]string{}}
 	states := map[ids.Node]string{}
 	if v, err := r.Look(ctx); err == nil {
 		for _, x := range v.Plan.Nodes {
@@ -153,43 +153,45 @@ func (r *Examiner) askAll(ctx context.Context, s state.State, asked map[ids.Node
 	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for name, q := range asked {
+	for name, q := range requests {
 		if len(q.Resources)+len(q.Twins)+len(q.Fence)+len(q.Times)+len(q.Running)+len(q.Names)+len(q.Alerts) == 0 &&
 			q.Watchdog == nil {
 			continue
 		}
 		switch st := states[name]; {
 		case s.Node(name) == nil:
-			out.silent[name] = "it has not joined yet"
+			out.unanswered[name] = "it has not joined yet"
 			continue
 		case name != r.Self() && st != "" && st != "online":
-			out.silent[name] = "it is " + st
+			out.unanswered[name] = "it is " + st
 			continue
 		}
 		wg.Go(func() {
-			a, why := r.ask(ctx, name, q)
+			a, failure := r.queryNode(ctx, name, q)
 			mu.Lock()
 			defer mu.Unlock()
-			if why != "" {
-				out.silent[name] = why
+			if failure != "" {
+				out.unanswered[name] = failure
 			} else {
-				out.answers[name] = a
+				out.responses[name] = a
 			}
 		})
 	}
 	wg.Wait()
-	maps.DeleteFunc(out.silent, func(name ids.Node, _ string) bool { return !asked[name].checks() })
+	maps.DeleteFunc(out.unanswered, func(name ids.Node, _ string) bool { return !requests[name].hasPrerequisiteChecks() })
 	return out
 }
 
-// checks reports whether the question is about more than times. Only then does a missing answer leave something
+// hasPrerequisiteChecks reports whether the question is about more than times. Only then does a missing answer leave something
 // unchecked.
-func (q question) checks() bool { return len(q.Resources)+len(q.Twins)+len(q.Fence) > 0 }
+func (q examineRequest) hasPrerequisiteChecks() bool {
+	return len(q.Resources)+len(q.Twins)+len(q.Fence) > 0
+}
 
-// ask asks one node. why says why it did not answer.
-func (r *Examiner) ask(ctx context.Context, name ids.Node, q question) (a answer, why string) {
+// queryNode asks one node. why says why it did not answer.
+func (r *Examiner) queryNode(ctx context.Context, name ids.Node, q examineRequest) (a examineResponse, failure string) {
 	if name == r.Self() {
-		return r.here(ctx, q), ""
+		return r.examineLocal(ctx, q), ""
 	}
 	body, err := json.Marshal(q)
 	if err != nil {
@@ -198,15 +200,15 @@ func (r *Examiner) ask(ctx context.Context, name ids.Node, q question) (a answer
 	b, err := r.CallIdempotent(ctx, name, callExamine, body)
 	switch {
 	case err != nil:
-		return a, whySilent(err)
+		return a, describeCallError(err)
 	case json.Unmarshal(b, &a) != nil:
 		return a, "its response could not be decoded"
 	}
 	return a, ""
 }
 
-// whySilent says why a node did not answer a call.
-func whySilent(err error) string {
+// describeCallError says why a node did not answer a call.
+func describeCallError(err error) string {
 	var re *mesh.RemoteError
 	if errors.As(err, &re) && re.Code == cluster.CodeUnknownMethod {
 		return "it runs an older version of picket that does not support the check"
@@ -217,114 +219,114 @@ func whySilent(err error) string {
 	return "the request failed: " + err.Error()
 }
 
-// verdict is the result of an examination.
-type verdict struct {
+// examineReport is the result of an examination.
+type examineReport struct {
 	warnings, notes []string
 	findings        []control.Finding
-	// impossible lists the groups that none of their nodes can run, and why.
-	impossible []string
-	// cannot lists what each node certainly could not start, for the forecast.
-	cannot []plan.StartBlocker
+	// refusals lists the groups that none of their nodes can run, and why.
+	refusals []string
+	// blockers lists what each node certainly could not start, for the forecast.
+	blockers []plan.StartBlocker
 }
 
-// judge sums up the answers, each thing once, with its place in the file. A group that was in force with exactly
+// buildReport sums up the answers, each thing once, with its place in the file. A group that was in force with exactly
 // that resource is not called impossible because of it.
-func (e nodeAnswers) judge(c config.Cluster, old state.Config) verdict {
-	v := verdict{cannot: e.cannot(c.Config)}
-	unguarded := e.judgeWatchdogs(c, &v)
+func (e examineResults) buildReport(c config.Cluster, old state.Config) examineReport {
+	v := examineReport{blockers: e.startBlockers(c.Config)}
+	noWatchdog := e.reportWatchdogs(c, &v)
 	for _, g := range c.Config.Groups {
-		was, stuck, sure := mayRun(old, g.Name), map[ids.Node]bool{}, []string{}
+		oldGroup, blocked, causes := enabledGroup(old, g.Name), map[ids.Node]bool{}, []string{}
 		for i, r := range g.Resources {
-			for _, f := range e.obstacles(&c.Config, g, i) {
-				line := f.head(c.AtResource(r.ID), g.Name)
-				if f.broughtBy != "" || mayRun(c.Config, g.Name) == nil {
+			for _, f := range e.resourceFindings(&c.Config, g, i) {
+				line := f.summary(c.AtResource(r.ID), g.Name)
+				if f.providedBy != "" || enabledGroup(c.Config, g.Name) == nil {
 					v.notes = append(v.notes, line)
 					continue
 				}
-				v.add(line, f, control.Finding{Group: string(g.Name), Resource: string(r.ID), Line: c.AtResource(r.ID).Line})
-				if f.twins && slices.ContainsFunc(f.nodes, func(n ids.Node) bool { return !hadAlready(was, n, r) }) {
-					v.impossible = append(v.impossible, fmt.Sprintf("group %s is not safe: %s", g.Name, f.at(c.AtResource(r.ID)).Head()))
+				v.addFinding(line, f, control.Finding{Group: string(g.Name), Resource: string(r.ID), Line: c.AtResource(r.ID).Line})
+				if f.sameIdentity && slices.ContainsFunc(f.nodes, func(n ids.Node) bool { return !hadResource(oldGroup, n, r) }) {
+					v.refusals = append(v.refusals, fmt.Sprintf("group %s is not safe: %s", g.Name, f.diagnostic(c.AtResource(r.ID)).Head()))
 				}
-				if !f.o.Sure {
+				if !f.obstacle.Sure {
 					continue
 				}
-				sure = append(sure, f.at(c.AtResource(r.ID)).Head())
+				causes = append(causes, f.diagnostic(c.AtResource(r.ID)).Head())
 				for _, n := range f.nodes {
-					stuck[n] = stuck[n] || !hadAlready(was, n, r)
+					blocked[n] = blocked[n] || !hadResource(oldGroup, n, r)
 				}
 			}
 		}
 		for _, n := range g.Nodes {
-			if why, lacks := unguarded[n]; lacks && mayRun(c.Config, g.Name) != nil {
-				accepted := was != nil && slices.Contains(was.Nodes, n) && old.WatchdogTimeout(n) == c.Config.WatchdogTimeout(n)
-				if stuck[n] = stuck[n] || !accepted; !slices.Contains(sure, why) {
-					sure = append(sure, why)
+			if why, missing := noWatchdog[n]; missing && enabledGroup(c.Config, g.Name) != nil {
+				accepted := oldGroup != nil && slices.Contains(oldGroup.Nodes, n) && old.WatchdogTimeout(n) == c.Config.WatchdogTimeout(n)
+				if blocked[n] = blocked[n] || !accepted; !slices.Contains(causes, why) {
+					causes = append(causes, why)
 				}
 			}
 		}
-		able := slices.DeleteFunc(slices.Clone(g.Nodes), func(n ids.Node) bool { return stuck[n] })
-		answers := func(n ids.Node) bool { return e.silent[n] == "" }
+		capable := slices.DeleteFunc(slices.Clone(g.Nodes), func(n ids.Node) bool { return blocked[n] })
+		responded := func(n ids.Node) bool { return e.unanswered[n] == "" }
 		switch {
-		case len(able) == len(g.Nodes):
-		case len(able) == 0:
-			v.impossible = append(v.impossible, fmt.Sprintf("no node can run group %s: %s", g.Name, strings.Join(sure, "; ")))
-		case was != nil && !slices.ContainsFunc(able, answers): // a group that is in force would go down for a guess
-			v.impossible = append(v.impossible,
-				fmt.Sprintf("no reachable node can run group %s: %s", g.Name, strings.Join(sure, "; ")))
+		case len(capable) == len(g.Nodes):
+		case len(capable) == 0:
+			v.refusals = append(v.refusals, fmt.Sprintf("no node can run group %s: %s", g.Name, strings.Join(causes, "; ")))
+		case oldGroup != nil && !slices.ContainsFunc(capable, responded): // a group that is in force would go down for a guess
+			v.refusals = append(v.refusals,
+				fmt.Sprintf("no reachable node can run group %s: %s", g.Name, strings.Join(causes, "; ")))
 		}
 	}
-	e.judgeFence(c, &v)
-	e.judgeNames(c, &v)
-	e.judgeAlerts(c, &v)
-	for _, n := range slices.Sorted(maps.Keys(e.silent)) {
-		v.notes = append(v.notes, fmt.Sprintf("%s was not checked for missing requirements or already running resources: %s", n, e.silent[n]))
-		v.findings = append(v.findings, control.Finding{Node: string(n), Kind: control.FindingUnchecked, Text: e.silent[n]})
+	e.reportFenceDevices(c, &v)
+	e.reportDNSDependency(c, &v)
+	e.reportAlerts(c, &v)
+	for _, n := range slices.Sorted(maps.Keys(e.unanswered)) {
+		v.notes = append(v.notes, fmt.Sprintf("%s was not checked for missing requirements or already running resources: %s", n, e.unanswered[n]))
+		v.findings = append(v.findings, control.Finding{Node: string(n), Kind: control.FindingUnchecked, Text: e.unanswered[n]})
 	}
 	return v
 }
 
 // finding is an obstacle, and the nodes that have it.
 type finding struct {
-	o     resources.Obstacle
-	nodes []ids.Node
-	mild  bool // another node has what these lack
-	twins bool // the nodes look like one machine to what they use
-	// broughtBy is a resource that starts earlier, and may provide what is missing now.
-	broughtBy ids.Resource
+	obstacle         resources.Obstacle
+	nodes            []ids.Node
+	presentElsewhere bool // another node has what these lack
+	sameIdentity     bool // the nodes look like one machine to what they use
+	// providedBy is a resource that starts earlier, and may provide what is missing now.
+	providedBy ids.Resource
 }
 
-// obstacles lists what would keep one resource of a group from starting.
-func (e nodeAnswers) obstacles(c *state.Config, g state.GroupConfig, i int) []finding {
+// resourceFindings lists what would keep one resource of a group from starting.
+func (e examineResults) resourceFindings(c *state.Config, g state.GroupConfig, i int) []finding {
 	var out []finding
-	r, fine := g.Resources[i], 0
+	r, numOK := g.Resources[i], 0
 	for _, n := range g.Nodes {
-		a, ok := e.answers[n]
+		a, ok := e.responses[n]
 		o, bad := a.Resources[r.ID]
 		if ok && !bad {
-			fine++
+			numOK++
 		}
 		if !bad {
 			continue
 		}
-		by := broughtBy(c, g, i, o)
-		if by != "" && !o.Sure {
+		provider := findProvider(c, g, i, o)
+		if provider != "" && !o.Sure {
 			continue // a program complains of what is not started yet
 		}
-		at := slices.IndexFunc(out, func(f finding) bool { return f.o == o })
+		at := slices.IndexFunc(out, func(f finding) bool { return f.obstacle == o })
 		if at < 0 {
-			at, out = len(out), append(out, finding{o: o, broughtBy: by})
+			at, out = len(out), append(out, finding{obstacle: o, providedBy: provider})
 		}
 		out[at].nodes = append(out[at].nodes, n)
 	}
 	for j := range out {
-		out[j].mild = out[j].o.Shared && fine > 0
+		out[j].presentElsewhere = out[j].obstacle.Shared && numOK > 0
 	}
-	return append(out, e.twins(g, r.ID)...)
+	return append(out, e.identityConflicts(g, r.ID)...)
 }
 
-// broughtBy names a resource that starts before the ith of a group, in it or in a group that it needs, and may provide
+// findProvider names a resource that starts before the ith of a group, in it or in a group that it needs, and may provide
 // what that lacks now; "" for none.
-func broughtBy(c *state.Config, g state.GroupConfig, i int, o resources.Obstacle) ids.Resource {
+func findProvider(c *state.Config, g state.GroupConfig, i int, o resources.Obstacle) ids.Resource {
 	if !o.Absent {
 		return ""
 	}
@@ -337,7 +339,7 @@ func broughtBy(c *state.Config, g state.GroupConfig, i int, o resources.Obstacle
 			before = before[:i]
 		}
 		for _, r := range slices.Backward(before) {
-			if brings(r, g.Resources[i], o) || gc.Name != g.Name && !o.Sure {
+			if mayProvide(r, g.Resources[i], o) || gc.Name != g.Name && !o.Sure {
 				return r.ID
 			}
 		}
@@ -345,50 +347,50 @@ func broughtBy(c *state.Config, g state.GroupConfig, i int, o resources.Obstacle
 	return ""
 }
 
-// brings reports whether one resource may provide what another lacks. A service may make a NIC or a device, and a disk
+// mayProvide reports whether one resource may provide what another lacks. A service may make a NIC or a device, and a disk
 // holds files. A unit is installed by none of them: only a script of the site's own, or a disk that holds units, may.
-func brings(r, to state.ResourceConfig, o resources.Obstacle) bool {
+func mayProvide(provider, dependent state.ResourceConfig, o resources.Obstacle) bool {
 	switch {
-	case r.IP != nil:
+	case provider.IP != nil:
 		return false
 	case o.Uninstalled:
-		return r.Script != nil || r.Filesystem != nil && strings.Contains(r.Filesystem.Mount, "/systemd")
-	case r.Filesystem != nil:
-		return to.IP == nil && to.Filesystem == nil
+		return provider.Script != nil || provider.Filesystem != nil && strings.Contains(provider.Filesystem.Mount, "/systemd")
+	case provider.Filesystem != nil:
+		return dependent.IP == nil && dependent.Filesystem == nil
 	}
 	return true
 }
 
-// at is the finding at its place in the file.
-func (f finding) at(at config.Diag) config.Diag {
-	at.Text = fmt.Sprintf("%s: %s", onNodes(f.nodes), strings.Replace(f.o.Text, " on this node", "", 1))
-	return at
+// diagnostic is the finding at its place in the file.
+func (f finding) diagnostic(diag config.Diag) config.Diag {
+	diag.Text = fmt.Sprintf("%s: %s", formatOnNodes(f.nodes), strings.Replace(f.obstacle.Text, " on this node", "", 1))
+	return diag
 }
 
-// head is the finding on one line, with its consequence.
-func (f finding) head(at config.Diag, g ids.Group) string {
-	at = f.at(at)
+// summary is the finding on one line, with its consequence.
+func (f finding) summary(diag config.Diag, g ids.Group) string {
+	diag = f.diagnostic(diag)
 	switch {
-	case f.o.Works:
-	case f.broughtBy != "":
-		at.Fix = fmt.Sprintf("group %s can start there only if %s provides it", g, f.broughtBy)
-	case f.mild:
-		at.Fix = fmt.Sprintf("group %s cannot start there until this is resolved", g)
-	case f.o.Sure:
-		at.Fix = fmt.Sprintf("group %s cannot start there", g)
+	case f.obstacle.Works:
+	case f.providedBy != "":
+		diag.Fix = fmt.Sprintf("group %s can start there only if %s provides it", g, f.providedBy)
+	case f.presentElsewhere:
+		diag.Fix = fmt.Sprintf("group %s cannot start there until this is resolved", g)
+	case f.obstacle.Sure:
+		diag.Fix = fmt.Sprintf("group %s cannot start there", g)
 	default:
-		at.Fix = fmt.Sprintf("group %s might fail to start there", g)
+		diag.Fix = fmt.Sprintf("group %s might fail to start there", g)
 	}
-	return at.Head()
+	return diag.Head()
 }
 
-func (v *verdict) add(line string, f finding, about control.Finding) {
-	if f.o.Works {
+func (v *examineReport) addFinding(line string, f finding, about control.Finding) {
+	if f.obstacle.Works {
 		v.warnings = append(v.warnings, line) // this is no finding, because nothing is missing
 		return
 	}
-	about.Kind, about.Text = control.FindingMissing, f.o.Text
-	if f.mild {
+	about.Kind, about.Text = control.FindingMissing, f.obstacle.Text
+	if f.presentElsewhere {
 		v.notes = append(v.notes, line)
 	} else {
 		v.warnings = append(v.warnings, line)
@@ -399,21 +401,21 @@ func (v *verdict) add(line string, f finding, about control.Finding) {
 	}
 }
 
-// judgeFence adds why nodes cannot use the fence devices of others.
-func (e nodeAnswers) judgeFence(c config.Cluster, v *verdict) {
+// reportFenceDevices adds why nodes cannot use the fence devices of others.
+func (e examineResults) reportFenceDevices(c config.Cluster, v *examineReport) {
 	for _, x := range c.Config.Nodes {
 		for _, d := range x.Fence {
-			key, at := (fenceOf{x.Name, d}).key(), c.AtFence(x.Name, d.ID)
-			by := map[string][]ids.Node{}
-			for _, n := range slices.Sorted(maps.Keys(e.answers)) {
-				if text := e.answers[n].Fence[key]; text != "" {
-					by[text] = append(by[text], n)
+			key, at := (nodeFenceDevice{x.Name, d}).key(), c.AtFence(x.Name, d.ID)
+			nodesByText := map[string][]ids.Node{}
+			for _, n := range slices.Sorted(maps.Keys(e.responses)) {
+				if text := e.responses[n].Fence[key]; text != "" {
+					nodesByText[text] = append(nodesByText[text], n)
 					v.findings = append(v.findings,
 						control.Finding{Node: string(n), Kind: control.FindingFence, Device: d.ID, Line: at.Line, Text: text})
 				}
 			}
-			for _, text := range slices.Sorted(maps.Keys(by)) {
-				at.Text = fmt.Sprintf("%s: %s", onNodes(by[text]), strings.Replace(text, " on this node", "", 1))
+			for _, text := range slices.Sorted(maps.Keys(nodesByText)) {
+				at.Text = fmt.Sprintf("%s: %s", formatOnNodes(nodesByText[text]), strings.Replace(text, " on this node", "", 1))
 				at.Fix = fmt.Sprintf("%s cannot be fenced from there", x.Name)
 				v.warnings = append(v.warnings, at.Head())
 			}
@@ -421,37 +423,37 @@ func (e nodeAnswers) judgeFence(c config.Cluster, v *verdict) {
 	}
 }
 
-func onNodes(list []ids.Node) string { return "on " + strings.Join(ids.Strings(list), ", ") }
+func formatOnNodes(list []ids.Node) string { return "on " + strings.Join(ids.Strings(list), ", ") }
 
-// File asks the nodes about a file that is to be applied, and adds to the answer what they lack. Unless the
+// ExamineConfig asks the nodes about a file that is to be applied, and adds to the answer what they lack. Unless the
 // operator forces it, it refuses a file with a group that none of its nodes can run, or that already runs where
 // the cluster must not have it.
-func (r *Examiner) File(ctx context.Context, c *config.Cluster, s state.State, op control.Operation, a *control.Answer) (Examined, error) {
+func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state.State, op control.Operation, a *control.Answer) (Examination, error) {
 	dry := op.Kind == ApplyCheck || op.DryRun
-	asked := questions(c.Config, s.Config, s.Nodes, dry)
-	var unknown map[ids.Group][]state.ResourceConfig
+	requests := buildExamineRequests(c.Config, s.Config, s.Nodes, dry)
+	var unstarted map[ids.Group][]state.ResourceConfig
 	if !r.Shadow {
-		unknown = neverStarted(c.Config, s)
-		askWatchdogs(asked, c.Config, s.Nodes)
+		unstarted = unstartedResources(c.Config, s)
+		addWatchdogChecks(requests, c.Config, s.Nodes)
 	}
-	askRunning(asked, unknown, s.Nodes)
-	askNames(asked, c.Config, s.Nodes)
-	askAlerts(asked, c.Config, s.Nodes)
-	said := r.askAll(ctx, s, asked)
-	v := said.judge(*c, s.Config)
-	running := said.running(*c, s, unknown, &v)
-	v.warnings = append(v.warnings, c.ApplyRequiredTimes(said.least(c.Config, s.Config))...)
-	for _, name := range slices.Sorted(maps.Keys(asked)) {
-		if len(asked[name].Resources) == maxExamined {
-			v.notes = append(v.notes, fmt.Sprintf("only the first %[2]d resources were checked on %[1]s", name, maxExamined))
+	addRunningChecks(requests, unstarted, s.Nodes)
+	addDNSChecks(requests, c.Config, s.Nodes)
+	addAlertChecks(requests, c.Config, s.Nodes)
+	results := r.queryNodes(ctx, s, requests)
+	v := results.buildReport(*c, s.Config)
+	running := results.findRunningGroups(*c, s, unstarted, &v)
+	v.warnings = append(v.warnings, c.ApplyRequiredTimes(results.requiredTimes(c.Config, s.Config))...)
+	for _, name := range slices.Sorted(maps.Keys(requests)) {
+		if len(requests[name].Resources) == maxExaminedResources {
+			v.notes = append(v.notes, fmt.Sprintf("only the first %[2]d resources were checked on %[1]s", name, maxExaminedResources))
 		}
 	}
 	a.Examined = true
 	a.Warnings, a.Notes = append(a.Warnings, v.warnings...), append(a.Notes, v.notes...)
 	a.Findings = append(a.Findings, v.findings...)
-	if len(v.impossible) > 0 && !op.Force {
-		return Examined{}, control.Refused(string(reason.RefusedConfig), strings.Join(v.impossible, "; "),
+	if len(v.refusals) > 0 && !op.Force {
+		return Examination{}, control.Refused(string(reason.RefusedConfig), strings.Join(v.refusals, "; "),
 			"fix the problem first, or add --force to apply the file anyway")
 	}
-	return Examined{Cannot: v.cannot, Watchdogs: said.watchdogs(), Running: running}, nil
+	return Examination{Cannot: v.blockers, Watchdogs: results.watchdogAvailability(), Running: running}, nil
 }

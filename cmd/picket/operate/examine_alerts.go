@@ -9,35 +9,35 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// askAlerts asks every node about the targets of alerts: any of them may be the one that has to send.
-func askAlerts(asked map[ids.Node]question, c state.Config, nodes []state.Node) {
+// addAlertChecks asks every node about the targets of alerts: any of them may be the one that has to send.
+func addAlertChecks(requests map[ids.Node]examineRequest, c state.Config, nodes []state.Node) {
 	if len(c.Alerts) == 0 {
 		return
 	}
 	for _, x := range nodes {
-		q := asked[x.Name]
+		q := requests[x.Name]
 		q.Alerts = c.Alerts
-		asked[x.Name] = q
+		requests[x.Name] = q
 	}
 }
 
-// judgeAlerts warns of what may keep alerts from arriving, once for an entry however many recipients it has. A
+// reportAlerts warns of what may keep alerts from arriving, once for an entry however many recipients it has. A
 // secret that would be sent in the clear refuses the file.
-func (e nodeAnswers) judgeAlerts(c config.Cluster, v *verdict) {
+func (e examineResults) reportAlerts(c config.Cluster, v *examineReport) {
 	for _, t := range c.Config.Alerts {
-		by := map[string][]ids.Node{}
-		for _, n := range slices.Sorted(maps.Keys(e.answers)) {
-			if text := e.answers[n].Alerts[t.ID]; text != "" {
-				by[text] = append(by[text], n)
+		nodesByText := map[string][]ids.Node{}
+		for _, n := range slices.Sorted(maps.Keys(e.responses)) {
+			if text := e.responses[n].Alerts[t.ID]; text != "" {
+				nodesByText[text] = append(nodesByText[text], n)
 			}
 		}
-		for _, text := range slices.Sorted(maps.Keys(by)) {
+		for _, text := range slices.Sorted(maps.Keys(nodesByText)) {
 			at := c.AtAlert(t.ID)
-			if at.Text = onNodes(by[text]) + ": " + text; !slices.Contains(v.warnings, at.Head()) {
+			if at.Text = formatOnNodes(nodesByText[text]) + ": " + text; !slices.Contains(v.warnings, at.Head()) {
 				v.warnings = append(v.warnings, at.Head())
 			}
 			if text == state.PlaintextHeaderWarning {
-				v.impossible = append(v.impossible, at.Head())
+				v.refusals = append(v.refusals, at.Head())
 			}
 		}
 	}

@@ -8,18 +8,18 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// inspection returns the nodes to which each group may fail back. complete is false if a node that has answered lacks
+// failbackInspection returns the nodes to which each group may fail back. complete is false if a node that has answered lacks
 // something.
-func (e nodeAnswers) inspection(s *state.State) (result plan.Inspection, complete bool) {
+func (e examineResults) failbackInspection(s *state.State) (result plan.Inspection, complete bool) {
 	result.Revision, complete = s.Revision, true
 	for _, g := range s.Config.Groups {
 		if !plan.NeedsInspection(&g) {
 			continue
 		}
-		doubtful := e.doubtfulNodes(&s.Config, g)
-		complete = complete && len(doubtful) == 0
+		unfit := e.nodesUnfitForFailback(&s.Config, g)
+		complete = complete && len(unfit) == 0
 		for _, n := range g.Nodes {
-			if _, answered := e.answers[n]; answered && !slices.Contains(doubtful, n) {
+			if _, answered := e.responses[n]; answered && !slices.Contains(unfit, n) {
 				result.Passed = append(result.Passed, plan.PassedCheck{Group: g.Name, Node: s.Node(n).Up})
 			}
 		}
@@ -27,15 +27,15 @@ func (e nodeAnswers) inspection(s *state.State) (result plan.Inspection, complet
 	return result, complete
 }
 
-// doubtfulNodes returns the nodes that cannot start a group, or whose storage for it is missing or does not respond. A
+// nodesUnfitForFailback returns the nodes that cannot start a group, or whose storage for it is missing or does not respond. A
 // shared disk that only some nodes see does not rule out a failover, because it may appear at any moment.
-func (e nodeAnswers) doubtfulNodes(c *state.Config, g state.GroupConfig) (nodes []ids.Node) {
+func (e examineResults) nodesUnfitForFailback(c *state.Config, g state.GroupConfig) (nodes []ids.Node) {
 	for i, r := range g.Resources {
 		if r.IP != nil || r.Copies != "" {
 			continue
 		}
-		for _, f := range e.obstacles(c, g, i) {
-			if !f.o.Works && f.broughtBy == "" && (r.Filesystem != nil || f.o.Sure && !f.mild) {
+		for _, f := range e.resourceFindings(c, g, i) {
+			if !f.obstacle.Works && f.providedBy == "" && (r.Filesystem != nil || f.obstacle.Sure && !f.presentElsewhere) {
 				nodes = append(nodes, f.nodes...)
 			}
 		}
@@ -48,12 +48,12 @@ type inspectionScope struct {
 	revision uint64
 	// generations is the sum of the nodes' generations, each of which only grows.
 	generations uint64
-	// modes counts the nodes that are not inspected because they are in standby or maintenance mode.
-	modes int
+	// excludedNodes counts the nodes that are not inspected because they are in standby or maintenance mode.
+	excludedNodes int
 }
 
-// scopeOf returns the scope of an inspection of s, and whether any group needs one.
-func scopeOf(s *state.State) (scope inspectionScope, needed bool) {
+// inspectionScopeOf returns the scope of an inspection of s, and whether any group needs one.
+func inspectionScopeOf(s *state.State) (scope inspectionScope, needed bool) {
 	if !slices.ContainsFunc(s.Config.Groups, func(g state.GroupConfig) bool { return plan.NeedsInspection(&g) }) {
 		return scope, false
 	}
@@ -61,7 +61,7 @@ func scopeOf(s *state.State) (scope inspectionScope, needed bool) {
 	for _, n := range s.Nodes {
 		scope.generations += n.Up.Gen
 		if n.Standby || n.Maintenance {
-			scope.modes++
+			scope.excludedNodes++
 		}
 	}
 	return scope, true

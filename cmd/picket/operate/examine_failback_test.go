@@ -20,14 +20,14 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// lateDisk is a node whose shared disk is missing until a given time.
-type lateDisk struct {
-	without
-	appears time.Time
+// lateDiskInspector is a node whose shared disk is missing until a given time.
+type lateDiskInspector struct {
+	fakeInspector
+	appearsAt time.Time
 }
 
-func (d lateDisk) Examine(_ context.Context, c state.ResourceConfig) *resources.Obstacle {
-	if c.Filesystem != nil && time.Now().Before(d.appears) {
+func (d lateDiskInspector) Examine(_ context.Context, c state.ResourceConfig) *resources.Obstacle {
+	if c.Filesystem != nil && time.Now().Before(d.appearsAt) {
 		return &resources.Obstacle{Text: "the device does not exist", Sure: true, Absent: true, Shared: true}
 	}
 	return nil
@@ -35,7 +35,7 @@ func (d lateDisk) Examine(_ context.Context, c state.ResourceConfig) *resources.
 
 // A node passes the inspection only once it sees the shared disk, and is inspected again soon after it has restarted.
 func TestInspectionForFailback(t *testing.T) {
-	c, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examinedText, "  data:\n", "  data:\n    failback: true\n", 1)))
+	c, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examineTestConfig, "  data:\n", "  data:\n    failback: true\n", 1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestInspectionForFailback(t *testing.T) {
 		var latest core.Inspected
 		options := ExaminerOptions{
 			Cluster:   &clustertest.Cluster{Name: "node1"},
-			Resources: lateDisk{appears: time.Now().Add(15 * time.Second)},
+			Resources: lateDiskInspector{appearsAt: time.Now().Add(15 * time.Second)},
 			Look:      func(context.Context) (core.View, error) { return core.View{}, nil },
 			Log:       slog.New(slog.DiscardHandler),
 			Post: func(e core.Event) {
@@ -73,13 +73,13 @@ func TestInspectionForFailback(t *testing.T) {
 			return latest.Revision == 5 && slices.Contains(latest.Passed, plan.PassedCheck{Group: "data", Node: ids.Incarnation{Node: "node1", Gen: generation}})
 		}
 		start(3)
-		options.Cluster, options.Resources = leader, without{}
-		go NewExaminer(options, cluster.CallMux{}).Follow(t.Context())
+		options.Cluster, options.Resources = leader, fakeInspector{}
+		go NewExaminer(options, cluster.CallMux{}).Run(t.Context())
 
 		if passedAfter(14*time.Second, 3) {
 			t.Error("node1 passed without its disk")
 		}
-		if !passedAfter(lacksEvery+2*time.Second, 3) {
+		if !passedAfter(recheckIntervalUnsettled+2*time.Second, 3) {
 			t.Error("node1 did not pass after its disk appeared")
 		}
 		start(9)

@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	// examineHereTimeout bounds the examination on one node, and examineTimeout the wait for all of them.
-	examineHereTimeout = 3 * time.Second
-	examineTimeout     = 4 * time.Second
-	// examineWidth is how many resources a node examines at once, and maxExamined how many it is asked about,
+	// examineLocalTimeout bounds the examination on one node, and examineTimeout the wait for all of them.
+	examineLocalTimeout = 3 * time.Second
+	examineTimeout      = 4 * time.Second
+	// examineConcurrency is how many resources a node examines at once, and maxExaminedResources how many it is asked about,
 	// because a call has a size limit.
-	examineWidth = 8
-	maxExamined  = 2048
+	examineConcurrency   = 8
+	maxExaminedResources = 2048
 )
 
-// question asks a node whether it could run resources and use fence devices of a new cluster file.
-type question struct {
+// examineRequest asks a node whether it could run resources and use fence devices of a new cluster file.
+type examineRequest struct {
 	Resources []state.ResourceConfig `json:"resources,omitempty"`
 	// Twins are resources for which only answer.Twins is wanted.
 	Twins []state.ResourceConfig `json:"twins,omitempty"`
-	Fence []fenceOf              `json:"fence,omitempty"`
+	Fence []nodeFenceDevice      `json:"fence,omitempty"`
 	// Names are host names of fence devices.
 	Names []string `json:"names,omitempty"`
 	// Times are resources whose least times are wanted.
@@ -46,17 +46,17 @@ type question struct {
 	Watchdog *state.WatchdogConfig `json:"watchdog,omitempty"`
 }
 
-// fenceOf is a fence device and the node that it fences.
-type fenceOf struct {
+// nodeFenceDevice is a fence device and the node that it fences.
+type nodeFenceDevice struct {
 	Node   ids.Node          `json:"node"`
 	Device state.FenceDevice `json:"device"`
 }
 
-func (f fenceOf) key() string { return string(f.Node) + "/" + f.Device.ID }
+func (f nodeFenceDevice) key() string { return string(f.Node) + "/" + f.Device.ID }
 
-// answer says what would keep resources from starting, by resource id, and fence devices from working, by
-// fenceOf.key. What is fine is left out.
-type answer struct {
+// examineResponse says what would keep resources from starting, by resource id, and fence devices from working, by
+// nodeFenceDevice.key. What is fine is left out.
+type examineResponse struct {
 	Resources map[ids.Resource]resources.Obstacle `json:"resources,omitempty"`
 	// Twins is what would be wrong with a resource if another node said the same.
 	Twins map[ids.Resource]string `json:"twins,omitempty"`
@@ -73,33 +73,33 @@ type answer struct {
 	Watchdog *string `json:"watchdog,omitempty"`
 }
 
-// here examines this machine. It starts and changes nothing.
-func (r *Examiner) here(ctx context.Context, q question) answer {
-	ctx, cancel := context.WithTimeout(ctx, examineHereTimeout)
+// examineLocal examines this machine. It starts and changes nothing.
+func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineResponse {
+	ctx, cancel := context.WithTimeout(ctx, examineLocalTimeout)
 	defer cancel()
-	out := answer{
+	out := examineResponse{
 		Resources: map[ids.Resource]resources.Obstacle{},
 		Twins:     map[ids.Resource]string{},
 		Fence:     map[string]string{},
 		Running:   map[ids.Resource]bool{},
 	}
 	// The times come first: an agent that is slow to check itself would leave a database the default for its stop.
-	first, cancel := context.WithTimeout(ctx, examineHereTimeout*2/3)
+	timesCtx, cancel := context.WithTimeout(ctx, examineLocalTimeout*2/3)
 	defer cancel()
-	out.Times = r.times(first, q.Times)
+	out.Times = r.localRequiredTimes(timesCtx, q.Times)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		each(q.Running, func(x state.ResourceConfig) {
-			if is, err := r.Resources.Running(ctx, x); err == nil {
+		forEachResource(q.Running, func(x state.ResourceConfig) {
+			if running, err := r.Resources.Running(ctx, x); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				out.Running[x.ID] = is
+				out.Running[x.ID] = running
 			}
 		})
 	})
 	wg.Go(func() {
-		each(q.Resources, func(x state.ResourceConfig) {
+		forEachResource(q.Resources, func(x state.ResourceConfig) {
 			if o := r.Resources.Examine(ctx, x); o != nil {
 				mu.Lock()
 				defer mu.Unlock()
@@ -111,7 +111,7 @@ func (r *Examiner) here(ctx context.Context, q question) answer {
 		if r.Shadow {
 			return // it takes no disk
 		}
-		each(slices.Concat(q.Resources, q.Twins), func(x state.ResourceConfig) {
+		forEachResource(slices.Concat(q.Resources, q.Twins), func(x state.ResourceConfig) {
 			if text := r.Resources.Twin(ctx, x); text != "" {
 				mu.Lock()
 				defer mu.Unlock()
@@ -146,15 +146,15 @@ func (r *Examiner) here(ctx context.Context, q question) answer {
 	return out
 }
 
-// each calls look for all resources, examineWidth of them at once.
-func each(list []state.ResourceConfig, look func(state.ResourceConfig)) {
+// forEachResource calls look for all resources, examineConcurrency of them at once.
+func forEachResource(list []state.ResourceConfig, fn func(state.ResourceConfig)) {
 	var wg sync.WaitGroup
-	turn := make(chan struct{}, examineWidth)
+	sem := make(chan struct{}, examineConcurrency)
 	for _, x := range list {
 		wg.Go(func() {
-			turn <- struct{}{}
-			defer func() { <-turn }()
-			look(x)
+			sem <- struct{}{}
+			defer func() { <-sem }()
+			fn(x)
 		})
 	}
 	wg.Wait()

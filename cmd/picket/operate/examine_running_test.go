@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-const runningText = `cluster: demo
+const runningTestConfig = `cluster: demo
 nodes: {node1: {fence: []}, node2: {fence: []}, node3: {fence: []}}
 groups:
   db:
@@ -20,10 +20,10 @@ groups:
       - {filesystem: /srv, device: "server:/srv", type: nfs}
 `
 
-// TestRunning: a group starts on the node where it runs already. It is refused if the cluster would have to
+// TestFindRunningGroups: a group starts on the node where it runs already. It is refused if the cluster would have to
 // start a second copy or interrupt it.
-func TestRunning(t *testing.T) {
-	c, err := config.ParseCluster("c.yaml", []byte(runningText))
+func TestFindRunningGroups(t *testing.T) {
+	c, err := config.ParseCluster("c.yaml", []byte(runningTestConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,16 +54,16 @@ func TestRunning(t *testing.T) {
 			s.Config.Groups = []state.GroupConfig{old}
 			s.Groups = []state.Group{{Name: "db", Epoch: 7, LastEpoch: 7, Owner: ids.Incarnation{Node: x.owner}, Held: old.Resources}}
 		}
-		e := nodeAnswers{answers: map[ids.Node]answer{}}
+		e := examineResults{responses: map[ids.Node]examineResponse{}}
 		for _, n := range []ids.Node{"node1", "node2", "node3"} {
-			e.answers[n] = answer{Running: map[ids.Resource]bool{ip: false, db: false}}
+			e.responses[n] = examineResponse{Running: map[ids.Resource]bool{ip: false, db: false}}
 			for _, r := range x.runs[n] {
-				e.answers[n].Running[r] = true
+				e.responses[n].Running[r] = true
 			}
 		}
-		var v verdict
-		at := e.running(c, s, neverStarted(c.Config, s), &v)["db"]
-		if wrong := strings.Join(v.impossible, "\n"); at != x.at || (wrong == "") != (x.wrong == "") || !strings.Contains(wrong, x.wrong) {
+		var v examineReport
+		at := e.findRunningGroups(c, s, unstartedResources(c.Config, s), &v)["db"]
+		if wrong := strings.Join(v.refusals, "\n"); at != x.at || (wrong == "") != (x.wrong == "") || !strings.Contains(wrong, x.wrong) {
 			t.Errorf("%s: it begins on %q, and refused is %q", name, at, wrong)
 		}
 		if len(v.notes) > 0 {
@@ -72,15 +72,15 @@ func TestRunning(t *testing.T) {
 	}
 }
 
-// TestNeverStarted: resources that the cluster runs are not searched for, even if they move to another group, nor
+// TestUnstartedResources: resources that the cluster runs are not searched for, even if they move to another group, nor
 // are those that may run on every node.
-func TestNeverStarted(t *testing.T) {
-	c, err := config.ParseCluster("c.yaml", []byte(runningText))
+func TestUnstartedResources(t *testing.T) {
+	c, err := config.ParseCluster("c.yaml", []byte(runningTestConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
 	db := c.Config.Groups[0]
-	if got := neverStarted(c.Config, state.State{})["db"]; len(got) != 2 {
+	if got := unstartedResources(c.Config, state.State{})["db"]; len(got) != 2 {
 		t.Errorf("of a new group: %v", got)
 	}
 	for _, name := range []ids.Group{"db", "data"} {
@@ -93,20 +93,20 @@ func TestNeverStarted(t *testing.T) {
 				{Name: name, Epoch: 7, LastEpoch: 7, Owner: ids.Incarnation{Node: "node1"}, Held: old.Resources},
 			},
 		}
-		if got := neverStarted(c.Config, s)["db"]; len(got) != 0 {
+		if got := unstartedResources(c.Config, s)["db"]; len(got) != 0 {
 			t.Errorf("of group %s, which runs: %v", name, got)
 		}
 	}
 }
 
-// TestNoteUnknown: a node that cannot tell whether something runs is named, once.
-func TestNoteUnknown(t *testing.T) {
-	c, err := config.ParseCluster("c.yaml", []byte(runningText))
+// TestNoteUnknownRunState: a node that cannot tell whether something runs is named, once.
+func TestNoteUnknownRunState(t *testing.T) {
+	c, err := config.ParseCluster("c.yaml", []byte(runningTestConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, v := nodeAnswers{answers: map[ids.Node]answer{"node1": {}}}, verdict{}
-	e.running(c, state.State{}, map[ids.Group][]state.ResourceConfig{"db": c.Config.Groups[0].Resources[1:2]}, &v)
+	e, v := examineResults{responses: map[ids.Node]examineResponse{"node1": {}}}, examineReport{}
+	e.findRunningGroups(c, state.State{}, map[ids.Group][]state.ResourceConfig{"db": c.Config.Groups[0].Resources[1:2]}, &v)
 	if got := strings.Join(v.notes, "\n"); !strings.Contains(got, "c.yaml:8:9: on node1: picket cannot tell whether the resource is already running") {
 		t.Errorf("notes %q", got)
 	}

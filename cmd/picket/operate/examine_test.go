@@ -21,7 +21,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-const examinedText = `cluster: demo
+const examineTestConfig = `cluster: demo
 nodes:
   node1: {fence: [{ipmitool: -I lanplus -H 10.0.0.1 -U a -f /etc/picket/node1.bmc}]}
   node2: {fence: [{ipmitool: -I lanplus -H 10.0.0.2 -U a -f /etc/picket/node2.bmc}]}
@@ -39,23 +39,23 @@ groups:
 `
 
 const (
-	webIP, webScript  = ids.Resource("ip:10.9.9.9"), ids.Resource("script:/etc/picket/scripts/web")
-	dataFS, dataUsing = ids.Resource("filesystem:/data"), ids.Resource("script:/etc/picket/scripts/db")
+	webIP, webScript   = ids.Resource("ip:10.9.9.9"), ids.Resource("script:/etc/picket/scripts/web")
+	dataFS, dataScript = ids.Resource("filesystem:/data"), ids.Resource("script:/etc/picket/scripts/db")
 )
 
 // Each finding is one line with its place in the file. A file is refused only for a group that no node can run.
-func TestJudge(t *testing.T) {
-	c, err := config.ParseCluster("c.yaml", []byte(examinedText))
+func TestBuildReport(t *testing.T) {
+	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
 	nic := resources.Obstacle{Text: "eth7 does not exist on this node: correct it", Sure: true, Absent: true}
 	disk := resources.Obstacle{Text: "device /dev/sdx does not exist on this node", Sure: true, Absent: true, Shared: true}
 	mode := resources.Obstacle{Text: "web is not executable: chmod +x web", Sure: true}
-	word := resources.Obstacle{Text: "db says: status 5", Absent: true}
-	type says = map[ids.Resource]resources.Obstacle
+	scriptOutput := resources.Obstacle{Text: "db says: status 5", Absent: true}
+	type obstacles = map[ids.Resource]resources.Obstacle
 	for name, x := range map[string]struct {
-		one, two        says
+		one, two        obstacles
 		silent          map[ids.Node]string
 		old             bool // the file is in force
 		warnings, notes []string
@@ -63,66 +63,66 @@ func TestJudge(t *testing.T) {
 	}{
 		"all well": {},
 		"a NIC on one node": {
-			two:      says{webIP: nic},
+			two:      obstacles{webIP: nic},
 			warnings: []string{"c.yaml:9:9: on node2: eth7 does not exist: correct it; group web cannot start there"},
 		},
 		"a NIC on no node": {
-			one:        says{webIP: nic},
-			two:        says{webIP: nic},
+			one:        obstacles{webIP: nic},
+			two:        obstacles{webIP: nic},
 			warnings:   []string{"c.yaml:9:9: on node1, node2: eth7"},
 			impossible: "no node can run group web: c.yaml:9:9: on node1, node2: eth7 does not exist",
 		},
 		"each lacks another": {
-			one:        says{webIP: nic},
-			two:        says{webScript: mode},
+			one:        obstacles{webIP: nic},
+			two:        obstacles{webScript: mode},
 			warnings:   []string{"on node1: eth7", "c.yaml:10:9: on node2: web is not executable"},
 			impossible: "group web: c.yaml:9:9: on node1",
 		},
 		"in force already": {
 			old:      true,
-			one:      says{webIP: nic},
-			two:      says{webIP: nic},
+			one:      obstacles{webIP: nic},
+			two:      obstacles{webIP: nic},
 			warnings: []string{"on node1, node2: eth7"},
 		},
 		"a disk of one node": {
-			two:   says{dataFS: disk},
+			two:   obstacles{dataFS: disk},
 			notes: []string{"c.yaml:14:9: on node2: device /dev/sdx does not exist; group data cannot start there until this is resolved"},
 		},
 		"a disk of nobody": {
-			one:        says{dataFS: disk},
-			two:        says{dataFS: disk},
+			one:        obstacles{dataFS: disk},
+			two:        obstacles{dataFS: disk},
 			warnings:   []string{"on node1, node2: device /dev/sdx"},
 			impossible: "group data",
 		},
-		"a program on a disk": {one: says{dataUsing: word}, two: says{dataUsing: word}},
+		"a program on a disk": {one: obstacles{dataScript: scriptOutput}, two: obstacles{dataScript: scriptOutput}},
 		"it works": {
-			one:      says{webScript: {Text: "its status tells nothing", Works: true}},
+			one:      obstacles{webScript: {Text: "its status tells nothing", Works: true}},
 			warnings: []string{"c.yaml:10:9: on node1: its status tells nothing"},
 		},
 		"one did not answer": {
-			one:      says{webIP: nic},
+			one:      obstacles{webIP: nic},
 			silent:   map[ids.Node]string{"node2": "it runs an older picket"},
 			warnings: []string{"on node1: eth7"},
 			notes:    []string{"node2 was not checked for missing requirements or already running resources: it runs an older picket"},
 		},
 		"a program's own word": {
-			one:      says{webScript: {Text: "web says: status 5"}},
-			two:      says{webScript: {Text: "web says: status 5"}},
+			one:      obstacles{webScript: {Text: "web says: status 5"}},
+			two:      obstacles{webScript: {Text: "web says: status 5"}},
 			warnings: []string{"on node1, node2: web says: status 5; group web might fail to start there"},
 		},
 	} {
-		e := nodeAnswers{
-			answers: map[ids.Node]answer{"node1": {Resources: x.one}, "node2": {Resources: x.two}},
-			silent:  x.silent,
+		e := examineResults{
+			responses:  map[ids.Node]examineResponse{"node1": {Resources: x.one}, "node2": {Resources: x.two}},
+			unanswered: x.silent,
 		}
 		for n := range x.silent {
-			delete(e.answers, n)
+			delete(e.responses, n)
 		}
 		old := state.Config{}
 		if x.old {
 			old = c.Config
 		}
-		v := e.judge(c, old)
+		v := e.buildReport(c, old)
 		for what, pair := range map[string][2][]string{"warnings": {v.warnings, x.warnings}, "notes": {v.notes, x.notes}} {
 			if len(pair[0]) != len(pair[1]) {
 				t.Errorf("%s: %s are %q", name, what, pair[0])
@@ -134,7 +134,7 @@ func TestJudge(t *testing.T) {
 				}
 			}
 		}
-		if got := strings.Join(v.impossible, "\n"); (got == "") != (x.impossible == "") ||
+		if got := strings.Join(v.refusals, "\n"); (got == "") != (x.impossible == "") ||
 			!strings.Contains(got, x.impossible) {
 			t.Errorf("%s: impossible is %q", name, got)
 		}
@@ -143,8 +143,8 @@ func TestJudge(t *testing.T) {
 
 // Each node is asked about what it may own, and about the devices of the others. Unless all is wanted, it is
 // asked only about what is new.
-func TestQuestions(t *testing.T) {
-	c, err := config.ParseCluster("c.yaml", []byte(examinedText))
+func TestBuildExamineRequests(t *testing.T) {
+	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestQuestions(t *testing.T) {
 	}
 	shape := func(old state.Config, all bool) map[string][]string {
 		out := map[string][]string{}
-		for n, q := range questions(c.Config, old, nodes, all) {
+		for n, q := range buildExamineRequests(c.Config, old, nodes, all) {
 			for _, x := range q.Resources {
 				out[string(n)] = append(out[string(n)], string(x.ID))
 			}
@@ -166,8 +166,8 @@ func TestQuestions(t *testing.T) {
 		return out
 	}
 	full := map[string][]string{
-		"node1":   {string(dataFS), string(dataUsing), string(webIP), string(webScript), "node2/ipmi-1"},
-		"node2":   {string(dataFS), string(dataUsing), string(webIP), string(webScript), "node1/ipmi-1"},
+		"node1":   {string(dataFS), string(dataScript), string(webIP), string(webScript), "node2/ipmi-1"},
+		"node2":   {string(dataFS), string(dataScript), string(webIP), string(webScript), "node1/ipmi-1"},
 		"witness": {"node1/ipmi-1", "node2/ipmi-1"},
 	}
 	sorted := func(m map[string][]string) map[string][]string {
@@ -187,24 +187,24 @@ func TestQuestions(t *testing.T) {
 	}
 }
 
-// TestSilence: a node that does not know the question says so.
-func TestSilence(t *testing.T) {
+// TestDescribeCallError: a node that does not know the question says so.
+func TestDescribeCallError(t *testing.T) {
 	_, err := cluster.CallMux{}.Dispatch(t.Context(), "node1", callExamine, nil)
-	if got := whySilent(err); !strings.Contains(got, "older version") {
+	if got := describeCallError(err); !strings.Contains(got, "older version") {
 		t.Errorf("%v: %s", err, got)
 	}
 }
 
-// TestTwins: nodes that a reserved disk cannot tell apart are refused, all by name, if the file adds one of
+// TestIdentityConflicts: nodes that a reserved disk cannot tell apart are refused, all by name, if the file adds one of
 // them. The nodes that had the disk before are asked, too.
-func TestTwins(t *testing.T) {
-	text := strings.Replace(examinedText, "type: ext4}", "type: ext4, reserve: true}", 1)
+func TestIdentityConflicts(t *testing.T) {
+	text := strings.Replace(examineTestConfig, "type: ext4}", "type: ext4, reserve: true}", 1)
 	c, err := config.ParseCluster("c.yaml", []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	one := answer{Twins: map[ids.Resource]string{dataFS: "both have one name: give each its own"}}
-	other := answer{Twins: map[ids.Resource]string{dataFS: "both have another name"}}
+	one := examineResponse{Twins: map[ids.Resource]string{dataFS: "both have one name: give each its own"}}
+	other := examineResponse{Twins: map[ids.Resource]string{dataFS: "both have another name"}}
 	const want = "c.yaml:14:9: on node1, node2: both have one name"
 	was := state.Config{Groups: slices.Clone(c.Config.Groups)}
 	for i := range was.Groups {
@@ -212,7 +212,7 @@ func TestTwins(t *testing.T) {
 	}
 	for _, x := range []struct {
 		name         string
-		two          answer
+		two          examineResponse
 		old          state.Config
 		warned, hard bool
 	}{
@@ -220,50 +220,50 @@ func TestTwins(t *testing.T) {
 		{"node2 is new", one, was, true, true},
 		{"both have it already", one, c.Config, true, false},
 		{"different machines", other, state.Config{}, false, false},
-		{"node2 does not know", answer{}, state.Config{}, false, false},
+		{"node2 does not know", examineResponse{}, state.Config{}, false, false},
 	} {
-		v := nodeAnswers{answers: map[ids.Node]answer{"node1": one, "node2": x.two}}.judge(c, x.old)
+		v := examineResults{responses: map[ids.Node]examineResponse{"node1": one, "node2": x.two}}.buildReport(c, x.old)
 		if warned := strings.Contains(strings.Join(v.warnings, "\n"), want); warned != x.warned {
 			t.Errorf("%s: warnings %q", x.name, v.warnings)
 		}
-		if hard := strings.Contains(strings.Join(v.impossible, "\n"), "group data is not safe: "+want); hard != x.hard {
-			t.Errorf("%s: impossible %q", x.name, v.impossible)
+		if hard := strings.Contains(strings.Join(v.refusals, "\n"), "group data is not safe: "+want); hard != x.hard {
+			t.Errorf("%s: impossible %q", x.name, v.refusals)
 		}
 	}
 	members := []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}}
-	q := questions(c.Config, was, members, false)
+	q := buildExamineRequests(c.Config, was, members, false)
 	if len(q["node1"].Resources) != 0 || len(q["node1"].Twins) != 1 || len(q["node2"].Twins) != 0 {
 		t.Errorf("node1 had the disk before, and is asked %+v", q["node1"])
 	}
 }
 
-// TestNames: there is a warning if a service of this cluster is the name server for fence devices, with the
+// TestReportDNSDependency: there is a warning if a service of this cluster is the name server for fence devices, with the
 // devices that need it.
-func TestNames(t *testing.T) {
-	text := strings.Replace(examinedText, "-H 10.0.0.1 ", "-H bmc1.example.net ", 1)
+func TestReportDNSDependency(t *testing.T) {
+	text := strings.Replace(examineTestConfig, "-H 10.0.0.1 ", "-H bmc1.example.net ", 1)
 	c, err := config.ParseCluster("c.yaml", []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	asked := map[ids.Node]question{}
-	askNames(asked, c.Config, []state.Node{{Name: "node2"}})
-	if got := asked["node2"].Names; !slices.Equal(got, []string{"bmc1.example.net"}) {
+	requests := map[ids.Node]examineRequest{}
+	addDNSChecks(requests, c.Config, []state.Node{{Name: "node2"}})
+	if got := requests["node2"].Names; !slices.Equal(got, []string{"bmc1.example.net"}) {
 		t.Errorf("asked for %v", got)
 	}
-	says := func(server string, names ...string) string {
-		a := answer{Names: names, Servers: []netip.Addr{netip.MustParseAddr(server)}}
-		v := nodeAnswers{answers: map[ids.Node]answer{"node2": a}}.judge(c, state.Config{})
+	warningsFor := func(server string, names ...string) string {
+		a := examineResponse{Names: names, Servers: []netip.Addr{netip.MustParseAddr(server)}}
+		v := examineResults{responses: map[ids.Node]examineResponse{"node2": a}}.buildReport(c, state.Config{})
 		return strings.Join(v.warnings, "\n")
 	}
 	const want = "c.yaml:9:9: on node2: this virtual IP is the DNS server, and fence devices are specified by host name (bmc1.example.net); while group web is down, picket uses their last known addresses; specify the fence devices by IP address"
-	if got := says("10.9.9.9", "bmc1.example.net"); !strings.HasPrefix(got, want) {
+	if got := warningsFor("10.9.9.9", "bmc1.example.net"); !strings.HasPrefix(got, want) {
 		t.Errorf("got %q", got)
 	}
-	if a, b := says("10.9.9.8", "bmc1.example.net"), says("10.9.9.9"); a+b != "" {
+	if a, b := warningsFor("10.9.9.8", "bmc1.example.net"), warningsFor("10.9.9.9"); a+b != "" {
 		t.Errorf("another name server: %q; a name in /etc/hosts: %q", a, b)
 	}
 	c.Config.Nodes[0].Fence[0].IPMI.TrustIdentity = true
-	if got := says("10.9.9.9", "bmc1.example.net"); !strings.Contains(got, "cannot be used at all: bmc1.example.net") {
+	if got := warningsFor("10.9.9.9", "bmc1.example.net"); !strings.Contains(got, "cannot be used at all: bmc1.example.net") {
 		t.Errorf("got %q", got)
 	}
 }
@@ -273,23 +273,23 @@ func FuzzExamined(f *testing.F) {
 	f.Add([]byte(
 		`{"resources":{"ip:10.9.9.9":{"Text":"eth7 does not exist on this node","Sure":true,"Absent":true}},"fence":{"node2/ipmi-1":"no file"}}`,
 	))
-	c, err := config.ParseCluster("c.yaml", []byte(examinedText))
+	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var q question
+		var q examineRequest
 		_ = json.Unmarshal(b, &q)
 		for _, d := range q.Fence {
 			_ = d.key()
 		}
-		var a answer
+		var a examineResponse
 		if json.Unmarshal(b, &a) != nil {
 			return
 		}
-		v := nodeAnswers{answers: map[ids.Node]answer{"node1": a, "node2": {}}}.judge(c, state.Config{})
-		if len(v.impossible) > 0 {
-			t.Errorf("one node alone makes it impossible: %q", v.impossible)
+		v := examineResults{responses: map[ids.Node]examineResponse{"node1": a, "node2": {}}}.buildReport(c, state.Config{})
+		if len(v.refusals) > 0 {
+			t.Errorf("one node alone makes it impossible: %q", v.refusals)
 		}
 		for _, x := range v.findings {
 			if x.Node != "node1" || x.Line == 0 || x.Group == "" && x.Device == "" {
@@ -299,66 +299,66 @@ func FuzzExamined(f *testing.F) {
 	})
 }
 
-// without is a machine that lacks what some resources need.
-type without []ids.Resource
+// fakeInspector is a machine that lacks what some resources need.
+type fakeInspector []ids.Resource
 
-func (w without) Examine(_ context.Context, c state.ResourceConfig) *resources.Obstacle {
+func (w fakeInspector) Examine(_ context.Context, c state.ResourceConfig) *resources.Obstacle {
 	if slices.Contains(w, c.ID) {
 		return &resources.Obstacle{Text: string(c.ID) + " lacks something on this node", Sure: true}
 	}
 	return nil
 }
 
-func (without) Twin(_ context.Context, c state.ResourceConfig) string {
+func (fakeInspector) Twin(_ context.Context, c state.ResourceConfig) string {
 	if c.Filesystem != nil && c.Filesystem.Reserve {
 		return "its disk takes them for one"
 	}
 	return ""
 }
 
-func (without) Running(context.Context, state.ResourceConfig) (bool, error) { return false, nil }
+func (fakeInspector) Running(context.Context, state.ResourceConfig) (bool, error) { return false, nil }
 
-func (without) LeastTimes(context.Context, state.ResourceConfig) (l config.RequiredTimes, ok bool) {
+func (fakeInspector) LeastTimes(context.Context, state.ResourceConfig) (l config.RequiredTimes, ok bool) {
 	return l, false
 }
 
-// TestFile: all nodes are asked. A file that no node can run is refused unless the operator forces it. A node
+// TestExamineConfig: all nodes are asked. A file that no node can run is refused unless the operator forces it. A node
 // that does not answer is named, and prevents nothing.
-func TestFile(t *testing.T) {
-	c, err := config.ParseCluster("c.yaml", []byte(examinedText))
+func TestExamineConfig(t *testing.T) {
+	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}}}
-	look := func(context.Context) (core.View, error) { return core.View{}, nil }
-	make := func(name ids.Node, has without, answer func(ids.Node, string, []byte) ([]byte, error)) (*Examiner, cluster.CallMux) {
+	view := func(context.Context) (core.View, error) { return core.View{}, nil }
+	newExaminer := func(name ids.Node, inspector fakeInspector, answer func(ids.Node, string, []byte) ([]byte, error)) (*Examiner, cluster.CallMux) {
 		calls := cluster.CallMux{}
 		return NewExaminer(ExaminerOptions{
 			Cluster:   &clustertest.Cluster{Name: name, Answer: answer},
-			Resources: has,
-			Look:      look,
+			Resources: inspector,
+			Look:      view,
 			Log:       slog.New(slog.DiscardHandler),
 		}, calls), calls
 	}
-	_, other := make("node2", without{webIP}, nil)
-	ask := func(_ ids.Node, method string, body []byte) ([]byte, error) {
+	_, other := newExaminer("node2", fakeInspector{webIP}, nil)
+	callNode2 := func(_ ids.Node, method string, body []byte) ([]byte, error) {
 		return other.Dispatch(t.Context(), "node1", method, body)
 	}
 	for _, x := range []struct {
 		name         string
-		lacks        without
+		lacks        fakeInspector
 		answer       func(ids.Node, string, []byte) ([]byte, error)
 		force        bool
 		refused, say string
 	}{
-		{"one node can", nil, ask, false, "", "on node2: " + string(webIP) + " lacks something"},
-		{"no node can", without{webIP}, ask, false, "no node can run group web", ""},
-		{"no node can, and it is wanted", without{webIP}, ask, true, "", "on node1, node2: "},
-		{"the other is silent", without{webIP}, nil, false, "", "on node1: "},
+		{"one node can", nil, callNode2, false, "", "on node2: " + string(webIP) + " lacks something"},
+		{"no node can", fakeInspector{webIP}, callNode2, false, "no node can run group web", ""},
+		{"no node can, and it is wanted", fakeInspector{webIP}, callNode2, true, "", "on node1, node2: "},
+		{"the other is silent", fakeInspector{webIP}, nil, false, "", "on node1: "},
 	} {
-		r, _ := make("node1", x.lacks, x.answer)
+		r, _ := newExaminer("node1", x.lacks, x.answer)
 		var a control.Answer
-		_, err := r.File(t.Context(), &c, s, control.Operation{Force: x.force}, &a)
+		_, err := r.ExamineConfig(t.Context(), &c, s, control.Operation{Force: x.force}, &a)
 		if x.refused != "" {
 			clustertest.RequireError(t, err, x.refused)
 			continue
@@ -372,10 +372,10 @@ func TestFile(t *testing.T) {
 	}
 }
 
-// TestTwinsRefused: nodes that a disk cannot tell apart are refused by an apply, and reported by doctor if they
+// TestIdentityConflictRefusesApply: nodes that a disk cannot tell apart are refused by an apply, and reported by doctor if they
 // are in force.
-func TestTwinsRefused(t *testing.T) {
-	c, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examinedText, "ext4}", "ext4, reserve: true}", 1)))
+func TestIdentityConflictRefusesApply(t *testing.T) {
+	c, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examineTestConfig, "ext4}", "ext4, reserve: true}", 1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -388,47 +388,47 @@ func TestTwinsRefused(t *testing.T) {
 				return calls.Dispatch(t.Context(), "node1", method, body)
 			},
 		},
-		Resources: without{},
+		Resources: fakeInspector{},
 		Log:       slog.New(slog.DiscardHandler),
 		Look:      func(context.Context) (core.View, error) { return core.View{}, nil },
 	}
 	r := NewExaminer(host, calls)
 	var a control.Answer
-	_, err = r.File(t.Context(), &c, s, control.Operation{}, &a)
+	_, err = r.ExamineConfig(t.Context(), &c, s, control.Operation{}, &a)
 	clustertest.RequireError(t, err, "group data is not safe: c.yaml:14:9: on node1, node2: its disk takes them for one")
 	s.Config = c.Config
 	want := []string{"filesystem:/data, on node1, node2: its disk takes them for one"}
-	if got := r.Twins(t.Context(), s); !slices.Equal(got, want) {
+	if got := r.FindIdentityConflicts(t.Context(), s); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
-	if _, err := r.File(t.Context(), &c, s, control.Operation{}, &a); err != nil {
+	if _, err := r.ExamineConfig(t.Context(), &c, s, control.Operation{}, &a); err != nil {
 		t.Errorf("what is in force stays acceptable: %v", err)
 	}
 }
 
 // A slip in a group that is in force is refused also while a node is away: those that are here would stop it for nothing.
-func TestSlipWhileANodeIsAway(t *testing.T) {
-	old, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examinedText, "eth7", "eth0", 1)))
+func TestBadChangeRefusedWhileNodeIsDown(t *testing.T) {
+	old, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examineTestConfig, "eth7", "eth0", 1)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := config.ParseCluster("c.yaml", []byte(examinedText))
+	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
 	nic := resources.Obstacle{Text: "eth7 does not exist on this node", Sure: true, Absent: true}
-	e := nodeAnswers{
-		answers: map[ids.Node]answer{"node1": {Resources: map[ids.Resource]resources.Obstacle{webIP: nic}}},
-		silent:  map[ids.Node]string{"node2": "it is left"},
+	e := examineResults{
+		responses:  map[ids.Node]examineResponse{"node1": {Resources: map[ids.Resource]resources.Obstacle{webIP: nic}}},
+		unanswered: map[ids.Node]string{"node2": "it is left"},
 	}
 	want := "no reachable node can run group web: c.yaml:9:9: on node1: eth7 does not exist"
-	if got := e.judge(c, old.Config).impossible; len(got) != 1 || got[0] != want {
+	if got := e.buildReport(c, old.Config).refusals; len(got) != 1 || got[0] != want {
 		t.Errorf("impossible is %q", got)
 	}
 }
 
 // What is missing is told whatever starts before it. It refuses the file unless one of those may bring it.
-func TestWhatMayBeBrought(t *testing.T) {
+func TestEarlierResourceMayProvidePrerequisite(t *testing.T) {
 	const (
 		address = "{ip: 10.9.9.8/24, interface: eth0}"
 		unit    = "{systemd: first}"
@@ -463,10 +463,10 @@ func TestWhatMayBeBrought(t *testing.T) {
 					t.Fatal(err)
 				}
 				list := c.Config.Group("app").Resources
-				said := answer{Resources: map[ids.Resource]resources.Obstacle{list[len(list)-1].ID: x.o}}
-				v := nodeAnswers{answers: map[ids.Node]answer{"node1": said}}.judge(c, state.Config{})
+				resp := examineResponse{Resources: map[ids.Resource]resources.Obstacle{list[len(list)-1].ID: x.o}}
+				v := examineResults{responses: map[ids.Node]examineResponse{"node1": resp}}.buildReport(c, state.Config{})
 				noted := strings.Contains(strings.Join(v.notes, "\n"), "it is missing; group app can start there only if")
-				refused := len(v.impossible) == 1 && len(v.cannot) == 1
+				refused := len(v.refusals) == 1 && len(v.blockers) == 1
 				if may := slices.Contains(x.bringer, first); noted != may || refused == may {
 					t.Errorf("%s: %+v", groups, v)
 				}

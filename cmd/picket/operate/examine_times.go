@@ -10,11 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// times returns the least times that resources need on this machine.
-func (r *Examiner) times(ctx context.Context, list []state.ResourceConfig) map[ids.Resource]config.RequiredTimes {
+// localRequiredTimes returns the least times that resources need on this machine.
+func (r *Examiner) localRequiredTimes(ctx context.Context, list []state.ResourceConfig) map[ids.Resource]config.RequiredTimes {
 	var mu sync.Mutex
 	out := map[ids.Resource]config.RequiredTimes{}
-	each(list, func(x state.ResourceConfig) {
+	forEachResource(list, func(x state.ResourceConfig) {
 		if l, ok := r.Resources.LeastTimes(ctx, x); ok {
 			mu.Lock()
 			defer mu.Unlock()
@@ -24,11 +24,11 @@ func (r *Examiner) times(ctx context.Context, list []state.ResourceConfig) map[i
 	return out
 }
 
-// least returns the longest time that any node asks for. If a node does not answer, the times do not get shorter
+// requiredTimes returns the longest time that any node asks for. If a node does not answer, the times do not get shorter
 // than those in force, because it may be the node that has the agent.
-func (e nodeAnswers) least(c, old state.Config) map[ids.Resource]config.RequiredTimes {
+func (e examineResults) requiredTimes(c, old state.Config) map[ids.Resource]config.RequiredTimes {
 	out := map[ids.Resource]config.RequiredTimes{}
-	for _, a := range e.answers {
+	for _, a := range e.responses {
 		for id, l := range a.Times {
 			have := out[id]
 			out[id] = config.RequiredTimes{
@@ -41,7 +41,7 @@ func (e nodeAnswers) least(c, old state.Config) map[ids.Resource]config.Required
 	}
 	for _, g := range c.Groups {
 		was := old.Group(g.Name)
-		if was == nil || !slices.ContainsFunc(g.Nodes, func(n ids.Node) bool { return e.answers[n].Times == nil }) {
+		if was == nil || !slices.ContainsFunc(g.Nodes, func(n ids.Node) bool { return e.responses[n].Times == nil }) {
 			continue
 		}
 		for _, r := range was.Resources {

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestLeast: the longest time of any node counts. A silent node makes no time shorter than it is.
-func TestLeast(t *testing.T) {
+// TestRequiredTimes: the longest time of any node counts. A silent node makes no time shorter than it is.
+func TestRequiredTimes(t *testing.T) {
 	db, web := ids.Resource("script:/etc/init.d/db"), ids.Resource("ip:10.0.0.9")
 	group := func(stop time.Duration) state.Config {
 		return state.Config{
@@ -24,34 +24,34 @@ func TestLeast(t *testing.T) {
 			}},
 		}
 	}
-	says := func(d time.Duration) answer {
-		return answer{Times: map[ids.Resource]config.RequiredTimes{db: {Stop: d}}}
+	response := func(d time.Duration) examineResponse {
+		return examineResponse{Times: map[ids.Resource]config.RequiredTimes{db: {Stop: d}}}
 	}
 	for _, c := range []struct {
 		name    string
-		answers map[ids.Node]answer
+		answers map[ids.Node]examineResponse
 		was     time.Duration
 		want    time.Duration
 	}{
 		{
 			"the longest",
-			map[ids.Node]answer{"node1": says(time.Minute), "node2": says(2 * time.Minute)},
+			map[ids.Node]examineResponse{"node1": response(time.Minute), "node2": response(2 * time.Minute)},
 			400 * time.Second,
 			2 * time.Minute,
 		},
-		{"one is silent", map[ids.Node]answer{"node1": says(time.Minute)}, 160 * time.Second, 2 * time.Minute},
-		{"one is older", map[ids.Node]answer{"node1": says(time.Minute), "node2": {}}, 0, time.Minute},
+		{"one is silent", map[ids.Node]examineResponse{"node1": response(time.Minute)}, 160 * time.Second, 2 * time.Minute},
+		{"one is older", map[ids.Node]examineResponse{"node1": response(time.Minute), "node2": {}}, 0, time.Minute},
 		{"nobody says anything", nil, 160 * time.Second, 2 * time.Minute},
 	} {
-		e := nodeAnswers{answers: c.answers}
-		if got := e.least(group(0), group(c.was))[db].Stop; got != c.want {
+		e := examineResults{responses: c.answers}
+		if got := e.requiredTimes(group(0), group(c.was))[db].Stop; got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
 }
 
-// TestTimesAlone: an apply that changes nothing asks the nodes only for times, and does not report a silent one.
-func TestTimesAlone(t *testing.T) {
+// TestUnchangedConfigRequestsOnlyTimes: an apply that changes nothing asks the nodes only for times, and does not report a silent one.
+func TestUnchangedConfigRequestsOnlyTimes(t *testing.T) {
 	c := state.Config{
 		Groups: []state.GroupConfig{{
 			Name:  "db",
@@ -62,10 +62,10 @@ func TestTimesAlone(t *testing.T) {
 		}},
 	}
 	nodes := []state.Node{{Name: "node1", Role: state.Member}}
-	if q := questions(c, c, nodes, false)["node1"]; len(q.Times) != 1 || q.checks() {
+	if q := buildExamineRequests(c, c, nodes, false)["node1"]; len(q.Times) != 1 || q.hasPrerequisiteChecks() {
 		t.Errorf("nothing has changed, and asked is %+v", q)
 	}
-	if q := questions(c, c, nodes, true)["node1"]; len(q.Times) != 1 || !q.checks() {
+	if q := buildExamineRequests(c, c, nodes, true)["node1"]; len(q.Times) != 1 || !q.hasPrerequisiteChecks() {
 		t.Errorf("a dry run asks %+v", q)
 	}
 }

@@ -11,22 +11,22 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// askWatchdogs asks each member about the watchdog that the file gives it: without one it would get no group.
-func askWatchdogs(asked map[ids.Node]question, c state.Config, nodes []state.Node) {
+// addWatchdogChecks asks each member about the watchdog that the file gives it: without one it would get no group.
+func addWatchdogChecks(requests map[ids.Node]examineRequest, c state.Config, nodes []state.Node) {
 	for _, x := range nodes {
 		if nc := c.Node(x.Name); nc != nil && nc.Watchdog != nil && x.Role == state.Member {
-			q, w := asked[x.Name], *nc.Watchdog
+			q, w := requests[x.Name], *nc.Watchdog
 			w.Timeout = c.WatchdogTimeout(x.Name)
 			q.Watchdog = &w
-			asked[x.Name] = q
+			requests[x.Name] = q
 		}
 	}
 }
 
-// watchdogs says of the nodes that looked whether they have one.
-func (e nodeAnswers) watchdogs() map[ids.Node]bool {
+// watchdogAvailability says of the nodes that looked whether they have one.
+func (e examineResults) watchdogAvailability() map[ids.Node]bool {
 	out := map[ids.Node]bool{}
-	for n, a := range e.answers {
+	for n, a := range e.responses {
 		if a.Watchdog != nil {
 			out[n] = *a.Watchdog == ""
 		}
@@ -34,22 +34,22 @@ func (e nodeAnswers) watchdogs() map[ids.Node]bool {
 	return out
 }
 
-// judgeWatchdogs warns of the nodes that lack their watchdog, once for each cause, and returns that by node.
-func (e nodeAnswers) judgeWatchdogs(c config.Cluster, v *verdict) map[ids.Node]string {
-	by := map[string][]ids.Node{}
+// reportWatchdogs warns of the nodes that lack their watchdog, once for each cause, and returns that by node.
+func (e examineResults) reportWatchdogs(c config.Cluster, v *examineReport) map[ids.Node]string {
+	nodesByCause := map[string][]ids.Node{}
 	for _, nc := range c.Config.Nodes {
-		if why := e.answers[nc.Name].Watchdog; nc.Watchdog != nil && why != nil && *why != "" {
-			by[*why] = append(by[*why], nc.Name)
+		if why := e.responses[nc.Name].Watchdog; nc.Watchdog != nil && why != nil && *why != "" {
+			nodesByCause[*why] = append(nodesByCause[*why], nc.Name)
 			v.findings = append(v.findings, control.Finding{
 				Node: string(nc.Name), Kind: control.FindingFence, Device: "watchdog", Line: c.AtWatchdog(nc.Name).Line, Text: *why,
 			})
 		}
 	}
 	out := map[ids.Node]string{}
-	for _, why := range slices.Sorted(maps.Keys(by)) {
-		nodes := by[why]
+	for _, why := range slices.Sorted(maps.Keys(nodesByCause)) {
+		nodes := nodesByCause[why]
 		at := c.AtWatchdog(nodes[0])
-		at.Text = fmt.Sprintf("%s: %s", onNodes(nodes), why)
+		at.Text = fmt.Sprintf("%s: %s", formatOnNodes(nodes), why)
 		at.Fix = "or remove the watchdog from the node's 'fence:' list, because a node whose watchdog is missing cannot run groups"
 		v.warnings = append(v.warnings, at.Head())
 		for _, n := range nodes {

@@ -34,10 +34,10 @@ a fence device without switching the power, use "picket fence test NODE".`,
 			f.StringVar(&op.Confirm, "confirm", "", "confirm without a prompt by repeating the name of the `NODE`")
 			return nil
 		},
-		Consequences: ofNode(fenceConsequences),
+		Consequences: nodeConsequences(fenceConsequences),
 	},
-	waits: untilFenced,
-	Run:   condemn,
+	waits: fenceWaits,
+	Run:   runFence,
 }
 
 // fenceConsequences says which services go down when a node loses its power, and which ones move.
@@ -72,7 +72,7 @@ func fenceConsequences(s control.Status, node string) string {
 	if len(moves) > 0 {
 		text += fmt.Sprintf("\nThese groups will be killed and restarted on another node: %s.", strings.Join(moves, ", "))
 	}
-	copies := copiesLost(s, node)
+	copies := describeReplicaLoss(s, node)
 	if len(down)+len(moves) == 0 && copies == "" {
 		return text + " It runs no groups."
 	}
@@ -82,8 +82,8 @@ func fenceConsequences(s control.Status, node string) string {
 	return text + "\nTo move them gracefully instead, run: picket node standby " + node
 }
 
-// condemn opens a fence of a node's newest boot on an operator's order. Its death still has to be proven.
-func condemn(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+// runFence opens a fence of a node's newest boot on an operator's order. Its death still has to be proven.
+func runFence(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	x := s.Node(ids.Node(op.Node))
 	switch {

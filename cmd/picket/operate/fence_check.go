@@ -57,12 +57,12 @@ the machine within three times its timeout is disarmed and no longer used for fe
 			}
 		},
 	},
-	Run: testDevices,
+	Run: runFenceTest,
 }
 
-// testDevices checks the fence devices of a node now, from every other node: login, identity and power status,
+// runFenceTest checks the fence devices of a node now, from every other node: login, identity and power status,
 // never a command. The results count like those of any other check.
-func testDevices(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runFenceTest(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	name := ids.Node(op.Node)
 	nc := s.Config.Node(name)
@@ -79,28 +79,28 @@ func testDevices(ctx context.Context, r *Operations, op control.Operation) (cont
 			op.Node+" has not joined the cluster, so picket cannot verify that its fence device controls the right machine",
 			"join the node first; to get the command, run: picket token create")
 	}
-	all := r.checkAll(ctx, name)
+	all := r.checkDevicesFromAllNodes(ctx, name)
 	var good, bad, notes []string
 	for _, d := range nc.Fence {
 		for _, c := range all {
-			if f := c.fact(d.ID); f != nil && f.OK {
+			if f := c.factFor(d.ID); f != nil && f.OK {
 				good = append(good, fmt.Sprintf("%s of %s works: it responds to %s and controls the right machine (identity %s)", d.ID, name, c.By, f.Identity))
 			}
 		}
 	}
 	for _, c := range all {
-		var wrong []string
+		var failures []string
 		for _, f := range c.Facts {
 			switch text := fmt.Sprintf("%s of %s: %s", f.Device, name, f.Detail); {
 			case f.OK:
-			case plan.IsExcusedCheckFailure(s, facts(all), f, func(ids.Node) bool { return true }):
+			case plan.IsExcusedCheckFailure(s, allDeviceFacts(all), f, func(ids.Node) bool { return true }):
 				notes = append(notes, fmt.Sprintf("the check from witness %s failed, which is harmless while a member can use the device: %s", c.By, text))
 			default:
-				wrong = append(wrong, text)
+				failures = append(failures, text)
 			}
 		}
-		if len(wrong) > 0 {
-			bad = append(bad, fmt.Sprintf("the check from %s failed: %s", c.By, strings.Join(wrong, "; ")))
+		if len(failures) > 0 {
+			bad = append(bad, fmt.Sprintf("the check from %s failed: %s", c.By, strings.Join(failures, "; ")))
 		}
 		if c.Unasked != "" {
 			notes = append(notes, fmt.Sprintf("%s could not run the check: %s", c.By, c.Unasked))
@@ -114,22 +114,22 @@ func testDevices(ctx context.Context, r *Operations, op control.Operation) (cont
 	return control.Answer{Text: strings.Join(good, "\n"), Notes: notes}, nil
 }
 
-// nodeChecks is what one node found when it checked the fence devices of another one.
-type nodeChecks struct {
+// deviceCheckResult is what one node found when it checked the fence devices of another one.
+type deviceCheckResult struct {
 	By    ids.Node          `json:"by"`
 	Facts []plan.DeviceFact `json:"facts"`
 	// Unasked says why it could not be asked.
 	Unasked string `json:"-"`
 }
 
-func (c nodeChecks) fact(device string) *plan.DeviceFact {
+func (c deviceCheckResult) factFor(device string) *plan.DeviceFact {
 	if i := slices.IndexFunc(c.Facts, func(f plan.DeviceFact) bool { return f.Device == device }); i >= 0 {
 		return &c.Facts[i]
 	}
 	return nil
 }
 
-func facts(all []nodeChecks) (out []plan.DeviceFact) {
+func allDeviceFacts(all []deviceCheckResult) (out []plan.DeviceFact) {
 	for _, c := range all {
 		out = append(out, c.Facts...)
 	}
@@ -137,30 +137,30 @@ func facts(all []nodeChecks) (out []plan.DeviceFact) {
 }
 
 const (
-	// callCheck makes a node check the fence devices of the node in the body.
-	callCheck = "check-fence"
-	// checkTimeout bounds the wait for another node's checks. Each takes some seconds if nothing answers.
-	checkTimeout = 20 * time.Second
+	// callCheckFence makes a node check the fence devices of the node in the body.
+	callCheckFence = "check-fence"
+	// deviceCheckTimeout bounds the wait for another node's checks. Each takes some seconds if nothing answers.
+	deviceCheckTimeout = 20 * time.Second
 )
 
-// checkAll makes every node that may have to fence a node check its fence devices, all at once. This node comes
+// checkDevicesFromAllNodes makes every node that may have to fence a node check its fence devices, all at once. This node comes
 // first.
-func (r *Operations) checkAll(ctx context.Context, name ids.Node) []nodeChecks {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+func (r *Operations) checkDevicesFromAllNodes(ctx context.Context, name ids.Node) []deviceCheckResult {
+	ctx, cancel := context.WithTimeout(ctx, deviceCheckTimeout)
 	defer cancel()
-	out := make([]nodeChecks, 1)
+	out := make([]deviceCheckResult, 1)
 	var wg sync.WaitGroup
-	wg.Go(func() { out[0] = r.checkHere(name) })
-	answers := cluster.CallAll(ctx, cluster.OtherNodes(r.State(), r.Self(), name), r.CallIdempotent, callCheck, []byte(name))
+	wg.Go(func() { out[0] = r.checkDevicesLocally(name) })
+	answers := cluster.CallAll(ctx, cluster.OtherNodes(r.State(), r.Self(), name), r.CallIdempotent, callCheckFence, []byte(name))
 	wg.Wait()
 	for _, a := range answers {
-		var c nodeChecks
+		var c deviceCheckResult
 		err := a.Err
 		if err == nil {
 			err = json.Unmarshal(a.Body, &c)
 		}
 		if err != nil {
-			c = nodeChecks{Unasked: err.Error()}
+			c = deviceCheckResult{Unasked: err.Error()}
 		}
 		c.By = a.From
 		for i := range c.Facts {
@@ -171,10 +171,10 @@ func (r *Operations) checkAll(ctx context.Context, name ids.Node) []nodeChecks {
 	return out
 }
 
-// checkHere checks the fence devices of a node from this one.
-func (r *Operations) checkHere(name ids.Node) nodeChecks {
+// checkDevicesLocally checks the fence devices of a node from this one.
+func (r *Operations) checkDevicesLocally(name ids.Node) deviceCheckResult {
 	s := r.State()
-	out := nodeChecks{By: r.Self()}
+	out := deviceCheckResult{By: r.Self()}
 	if nc := s.Config.Node(name); nc != nil && name != r.Self() {
 		for _, d := range nc.Fence {
 			f := r.CheckDevice(name, d)

@@ -55,13 +55,13 @@ Keep the machine off until this command has completed.`,
 			}
 		},
 	},
-	waits: untilFenced,
-	Run:   confirm,
+	waits: fenceWaits,
+	Run:   runFenceConfirm,
 }
 
-// confirm accepts an operator's word that a node is off. It is refused while the node shows signs of life, and
+// runFenceConfirm accepts an operator's word that a node is off. It is refused while the node shows signs of life, and
 // needs the node's name once more and a reason. It stays in the log for ever.
-func confirm(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runFenceConfirm(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	if op.Confirm != op.Node || strings.TrimSpace(op.Reason) == "" {
 		return control.Answer{}, control.Usage("fence confirm requires --confirm %s and --reason", op.Node)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// TestConfirmOfWhatJustLived: a confirmation is never accepted while the node lives. If its kernel answered a
+// TestFenceConfirmAfterRecentSignOfLife: a confirmation is never accepted while the node lives. If its kernel answered a
 // moment ago, a person who types the name is told so. A script that gives the name by a flag has cut the power.
-func TestConfirmOfWhatJustLived(t *testing.T) {
+func TestFenceConfirmAfterRecentSignOfLife(t *testing.T) {
 	for _, c := range []struct {
 		alive, outlived string
 		typed           bool
@@ -24,7 +24,7 @@ func TestConfirmOfWhatJustLived(t *testing.T) {
 		{"", "it answered node3 12s ago", false, reason.RefusedOpen},
 		{"its kernel answers node3", "it answered node3 0s ago", false, reason.RefusedAlive},
 	} {
-		r, _ := watched(t, nil)
+		r, _ := newFenceTestLeader(t, nil)
 		r.Alive = func(context.Context, ids.Node) string { return c.alive }
 		r.Outlived = func(context.Context, ids.Node) string { return c.outlived }
 		_, err := r.Operate(t.Context(), control.Operation{

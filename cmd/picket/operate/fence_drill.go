@@ -26,13 +26,13 @@ var fenceDrill = Verb{
 		}
 		return nil
 	},
-	waits: untilFenced,
-	Run:   drillDevice,
+	waits: fenceWaits,
+	Run:   runFenceDrill,
 }
 
-// drillDevice cuts the power of a node on which nothing depends, by one of its fence devices. It is a fence like
+// runFenceDrill cuts the power of a node on which nothing depends, by one of its fence devices. It is a fence like
 // any other, so that what is tested is what will be used.
-func drillDevice(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runFenceDrill(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s, name := r.State(), ids.Node(op.Node)
 	nc := s.Config.Node(name)
 	switch {
@@ -49,7 +49,7 @@ func drillDevice(ctx context.Context, r *Operations, op control.Operation) (cont
 	if err := r.PrepareDrill(ctx, name); err != nil {
 		return control.Answer{}, err
 	}
-	if err := r.usable(ctx, name, nc, op.Device); err != nil {
+	if err := r.checkDrillDevices(ctx, name, nc, op.Device); err != nil {
 		return control.Answer{}, err
 	}
 	return r.commit(ctx, op, state.FenceIntent{
@@ -60,17 +60,17 @@ func drillDevice(ctx context.Context, r *Operations, op control.Operation) (cont
 	}, fmt.Sprintf("%s will be powered off through %s (see picket fence history)", name, op.Device))
 }
 
-// usable refuses a drill with a device that no node can use now, or that belongs to another machine. A check
+// checkDrillDevices refuses a drill with a device that no node can use now, or that belongs to another machine. A check
 // shows that without a power cut.
-func (r *Operations) usable(ctx context.Context, name ids.Node, nc *state.NodeConfig, device string) error {
-	all := r.checkAll(ctx, name)
+func (r *Operations) checkDrillDevices(ctx context.Context, name ids.Node, nc *state.NodeConfig, device string) error {
+	all := r.checkDevicesFromAllNodes(ctx, name)
 	for _, d := range nc.Fence {
 		if d.Level != nc.Device(device).Level {
 			continue
 		}
 		good, why := false, "no node could check it"
 		for _, c := range all {
-			if f := c.fact(d.ID); f != nil && f.OK {
+			if f := c.factFor(d.ID); f != nil && f.OK {
 				good = true
 			} else if f != nil {
 				why = fmt.Sprintf("the check from %s failed: %s", c.By, f.Detail)

@@ -14,28 +14,28 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// watched is a leader of three nodes, with what each of them finds wrong with the fence device of node2; "" for
+// newFenceTestLeader is a leader of three nodes, with what each of them finds wrong with the fence device of node2; "" for
 // nothing.
-func watched(t *testing.T, finds map[ids.Node]string) (*Operations, *clustertest.Cluster) {
+func newFenceTestLeader(t *testing.T, problems map[ids.Node]string) (*Operations, *clustertest.Cluster) {
 	t.Helper()
 	fact := func(by ids.Node) plan.DeviceFact {
 		return plan.DeviceFact{
 			Node:     "node2",
 			Device:   "ipmi-1",
 			Identity: "matched",
-			OK:       finds[by] == "",
-			Detail:   finds[by],
+			OK:       problems[by] == "",
+			Detail:   problems[by],
 		}
 	}
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
 	c.Answer = func(to ids.Node, method string, body []byte) ([]byte, error) {
-		if method != callCheck || string(body) != "node2" || to == "node2" {
+		if method != callCheckFence || string(body) != "node2" || to == "node2" {
 			t.Errorf("%s is asked %s %q", to, method, body)
 		}
-		if finds[to] == "gone" {
+		if problems[to] == "gone" {
 			return nil, errors.New("it does not answer")
 		}
-		return json.Marshal(nodeChecks{By: to, Facts: []plan.DeviceFact{fact(to)}})
+		return json.Marshal(deviceCheckResult{By: to, Facts: []plan.DeviceFact{fact(to)}})
 	}
 	up := func(n ids.Node) ids.Incarnation { return ids.Incarnation{Node: n, Boot: ids.Boot("boot-" + n), Gen: 1} }
 	c.SetState(state.State{
@@ -50,15 +50,15 @@ func watched(t *testing.T, finds map[ids.Node]string) (*Operations, *clustertest
 			Nodes: []state.NodeConfig{{Name: "node2", Fence: []state.FenceDevice{{ID: "ipmi-1", Level: 1}}}},
 		},
 	})
-	r, _ := open(c)
+	r, _ := newTestOperations(c)
 	r.CheckDevice = func(ids.Node, state.FenceDevice) plan.DeviceFact { return fact("node1") }
 	r.PrepareDrill = func(context.Context, ids.Node) error { return nil }
 	return r, c
 }
 
-// TestCheckedFromEverywhere: every node that may have to fence reports what it finds. A witness need not reach a
+// TestFenceTestChecksFromAllNodes: every node that may have to fence reports what it finds. A witness need not reach a
 // BMC that a member reaches.
-func TestCheckedFromEverywhere(t *testing.T) {
+func TestFenceTestChecksFromAllNodes(t *testing.T) {
 	for name, x := range map[string]struct {
 		finds            map[ids.Node]string
 		text, notes, err string
@@ -72,7 +72,7 @@ func TestCheckedFromEverywhere(t *testing.T) {
 			"node3 could not run the check: it does not answer", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, _ := watched(t, x.finds)
+			r, _ := newFenceTestLeader(t, x.finds)
 			a, err := r.Operate(t.Context(), control.Operation{Kind: "fence-test", Node: "node2"})
 			if (err == nil) != (x.err == "") || err != nil && !strings.Contains(err.Error(), x.err) {
 				t.Errorf("%v, want %q", err, x.err)
@@ -88,7 +88,7 @@ func TestCheckedFromEverywhere(t *testing.T) {
 // the node is needed.
 func TestFenceDrill(t *testing.T) {
 	op := control.Operation{Kind: FenceDrill, Node: "node2", Device: "ipmi-1", Confirm: "node2", Operator: "ann"}
-	r, c := watched(t, map[ids.Node]string{"node1": "no answer"})
+	r, c := newFenceTestLeader(t, map[ids.Node]string{"node1": "no answer"})
 	a, err := r.Operate(t.Context(), op)
 	if err != nil || a.Index != 10 {
 		t.Fatalf("%+v, %v", a, err)
@@ -99,7 +99,7 @@ func TestFenceDrill(t *testing.T) {
 	}
 	refused := func(want string, change func(*Operations, *control.Operation, *state.State), finds map[ids.Node]string) {
 		t.Helper()
-		r, c := watched(t, finds)
+		r, c := newFenceTestLeader(t, finds)
 		op, s := op, c.State()
 		change(r, &op, &s)
 		c.SetState(s)
@@ -129,9 +129,9 @@ func TestFenceDrill(t *testing.T) {
 	}
 }
 
-// TestShadowDrills: in a shadow cluster no fence device gets a command, and nobody gets an alert.
-func TestShadowDrills(t *testing.T) {
-	r, _ := watched(t, nil)
+// TestShadowModeRefusesDrillsAndAlerts: in a shadow cluster no fence device gets a command, and nobody gets an alert.
+func TestShadowModeRefusesDrillsAndAlerts(t *testing.T) {
+	r, _ := newFenceTestLeader(t, nil)
 	r.Shadow = true
 	r.TestAlerts = func(context.Context) (control.Answer, error) {
 		t.Error("somebody is told")

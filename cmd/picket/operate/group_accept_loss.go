@@ -46,22 +46,22 @@ from shortly before the reported time.`,
 			}
 		},
 	},
-	waits: untilGroupSettled,
-	Run:   acceptLoss,
+	waits: groupSettleWaits,
+	Run:   runAcceptLoss,
 }
 
-// acceptLoss gives nothing up that the cluster still has.
-func acceptLoss(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+// runAcceptLoss gives nothing up that the cluster still has.
+func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	v, err := r.View(ctx)
 	if err != nil {
 		return control.Answer{}, err
 	}
 	s, name, node := r.State(), ids.Group(op.Group), ids.Node(op.Node)
 	if g := s.Config.Group(name); g != nil && slices.Contains(g.Nodes, node) {
-		_, lacks := s.MissingWrites(g, node)
+		_, behind := s.MissingWrites(g, node)
 		for _, n := range v.Plan.Nodes {
-			if lacks != nil && n.State == "online" && plan.HasUsableReplicas(&s, g, n.Name) {
-				return control.Answer{}, needless(v.Plan, s.Group(name), g, n.Name)
+			if behind != nil && n.State == "online" && plan.HasUsableReplicas(&s, g, n.Name) {
+				return control.Answer{}, unnecessaryLossError(v.Plan, s.Group(name), g, n.Name)
 			}
 		}
 	}
@@ -69,15 +69,15 @@ func acceptLoss(ctx context.Context, r *Operations, op control.Operation) (contr
 	return r.commit(ctx, op, state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorName(op)}, text)
 }
 
-// needless refuses a loss for a node that is up with every write, and says how the group is served without one.
-func needless(p plan.Plan, g *state.Group, conf *state.GroupConfig, n ids.Node) error {
+// unnecessaryLossError refuses a loss for a node that is up with every write, and says how the group is served without one.
+func unnecessaryLossError(p plan.Plan, g *state.Group, conf *state.GroupConfig, n ids.Node) error {
 	text := fmt.Sprintf("%s is online and has every write of %s, so no data needs to be lost", n, g.Name)
-	do := "the other replicas catch up while the group runs there; see: picket why " + string(g.Name)
-	if why := exclusion(p, g.Name, n); !slices.Contains(conf.Nodes, n) {
-		do = plan.KeepNodeListedAdvice(g.Name, n)
+	action := "the other replicas catch up while the group runs there; see: picket why " + string(g.Name)
+	if why := exclusionReason(p, g.Name, n); !slices.Contains(conf.Nodes, n) {
+		action = plan.KeepNodeListedAdvice(g.Name, n)
 	} else if !why.IsZero() && g.Epoch == 0 {
-		do = fmt.Sprintf("allow the group to run there (%s); see: picket why %s", why.Text(), g.Name)
+		action = fmt.Sprintf("allow the group to run there (%s); see: picket why %s", why.Text(), g.Name)
 	}
 	return control.Refused(string(reason.RefusedOpen), text,
-		fmt.Sprintf("%s; to discard its writes anyway, stop picket on %s first", do, n))
+		fmt.Sprintf("%s; to discard its writes anyway, stop picket on %s first", action, n))
 }

@@ -29,23 +29,23 @@ replicas keep running on NODE.`,
 		Example: "  picket group ban web --node node2 --for 2h",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.Node, "node", "", "the `NODE` to ban the group from")
-			return forFlag(f, op)
+			return addForFlag(f, op)
 		},
 		Consequences: banConsequences,
 	},
-	waits: func(o *outlook, op control.Operation) []wait {
-		return o.untilMovedOff(ids.Group(op.Group), ids.Node(op.Node))
+	waits: func(o *prediction, op control.Operation) []wait {
+		return o.moveOffWaits(ids.Group(op.Group), ids.Node(op.Node))
 	},
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupBan{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Operator: operatorName(op), For: op.For},
-			fmt.Sprintf("group %s is banned from %s%s", op.Group, op.Node, forHowLong(op))
+			fmt.Sprintf("group %s is banned from %s%s", op.Group, op.Node, durationSuffix(op))
 	},
 }
 
 // banConsequences says that a group stays down whose copies keep it from all other nodes; "" if they do not.
 func banConsequences(s control.Status, op control.Operation) string {
 	for _, g := range s.Groups {
-		if why := bound(g, op.Node); g.Name == op.Group && why != "" {
+		if why := pinnedReason(g, op.Node); g.Name == op.Group && why != "" {
 			return fmt.Sprintf("Group %s will be DOWN until the ban ends: %s.", g.Name, why)
 		}
 	}

@@ -19,7 +19,7 @@ var groupCleanup = Verb{
 		Long: `Clears the recorded failures of GROUP and removes its manual moves and bans, so that picket
 can try every node again. Fix the cause of the failures first; "picket why GROUP" shows it.`,
 	},
-	waits: untilGroupSettled,
+	waits: groupSettleWaits,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.Cleanup{Group: ids.Group(op.Group), Operator: operatorName(op)},
 			fmt.Sprintf("cleared the failures, moves and bans of group %s", op.Group)

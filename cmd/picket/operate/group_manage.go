@@ -23,14 +23,14 @@ group was unmanaged.
 
 The command is refused while a manually promoted replica is a primary, because picket would
 demote it and discard the writes that only it has.`,
-		Flags: forceDemotionFlag,
+		Flags: addForceDemotionFlag,
 	},
-	waits: func(o *outlook, op control.Operation) []wait {
+	waits: func(o *prediction, op control.Operation) []wait {
 		name := ids.Group(op.Group)
-		if groupView(o.then.Groups, name).State == "unmanaged" {
+		if findGroupView(o.forecast.Groups, name).State == "unmanaged" {
 			return o.groupWait(name, "is still left alone")
 		}
-		return o.untilSettled(name)
+		return o.settleWaits(name)
 	},
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		cmd := state.GroupManage{Group: ids.Group(op.Group), Operator: operatorName(op)}
@@ -38,7 +38,7 @@ demote it and discard the writes that only it has.`,
 	},
 }
 
-func forceDemotionFlag(f Flags, op *control.Operation) func() error {
+func addForceDemotionFlag(f Flags, op *control.Operation) func() error {
 	f.BoolVar(&op.Force, "force", false, "demote a manually promoted primary and lose the writes that only it has")
 	return func() error { return nil }
 }

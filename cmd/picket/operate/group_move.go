@@ -37,37 +37,37 @@ command says what it is waiting for.`,
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.To, "to", "", "the `NODE` to move to (default: the next best node)")
 			f.BoolVar(&op.Force, "force", false, "move even if the node appears to lack something that the group needs")
-			return forFlag(f, op)
+			return addForFlag(f, op)
 		},
 	},
-	waits: untilMoved,
+	waits: moveWaits,
 	// The state machine does not keep a move to the node that owns the group, even if the group is about to leave it.
-	futile: func(o *outlook, op control.Operation) error {
+	checkEffective: func(o *prediction, op control.Operation) error {
 		name, to := ids.Group(op.Group), ids.Node(op.To)
-		if o.before.Group(name).Owner.Node != to || o.runsOn(name) == to || o.then.State.Group(name).MoveTo == to {
+		if o.before.Group(name).Owner.Node != to || o.runsOn(name) == to || o.forecast.State.Group(name).MoveTo == to {
 			return nil
 		}
-		return wait{group: name, what: fmt.Sprintf("group %s cannot stay on %s", name, to), why: o.departure(name)}.refusal()
+		return wait{group: name, effect: fmt.Sprintf("group %s cannot stay on %s", name, to), cause: o.departureReason(name)}.refusal()
 	},
-	Run: move,
+	Run: runMove,
 }
 
-// untilMoved returns what keeps a group from running on the target of a move.
-func untilMoved(o *outlook, op control.Operation) []wait {
+// moveWaits returns what keeps a group from running on the target of a move.
+func moveWaits(o *prediction, op control.Operation) []wait {
 	name, to := ids.Group(op.Group), ids.Node(op.To)
 	if o.runsOn(name) == to {
 		return nil
 	}
 	waits := o.groupWait(name, fmt.Sprintf("cannot move to %s yet", to))
-	if no := exclusion(plan.Plan{Groups: o.then.Groups}, name, to); !no.IsZero() && !o.then.State.Group(name).Stopped {
-		waits[0].why = no
+	if excluded := exclusionReason(plan.Plan{Groups: o.forecast.Groups}, name, to); !excluded.IsZero() && !o.forecast.State.Group(name).Stopped {
+		waits[0].cause = excluded
 	}
 	return waits
 }
 
-// staysOn reports whether a group is on a node and would remain there without a move.
-func staysOn(s *state.State, p plan.Plan, g *state.Group, n ids.Node) bool {
-	conf, view := s.Config.Group(g.Name), groupView(p.Groups, g.Name)
+// wouldStayOn reports whether a group is on a node and would remain there without a move.
+func wouldStayOn(s *state.State, p plan.Plan, g *state.Group, n ids.Node) bool {
+	conf, view := s.Config.Group(g.Name), findGroupView(p.Groups, g.Name)
 	revokes := func(op plan.Op) bool { r, ok := op.Cmd.(state.Revoke); return ok && r.Group == g.Name }
 	switch {
 	case conf == nil || g.Owner.Node != n || g.Phase == state.PhaseRevoked || view.State == "held":
@@ -82,7 +82,7 @@ func staysOn(s *state.State, p plan.Plan, g *state.Group, n ids.Node) bool {
 	return !conf.Failback || conf.Nodes[0] == n || len(conf.With) > 0
 }
 
-func move(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runMove(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	g, to := s.Group(ids.Group(op.Group)), ids.Node(op.To)
 	if g == nil {
@@ -96,25 +96,25 @@ func move(ctx context.Context, r *Operations, op control.Operation) (control.Ans
 		return control.Answer{}, err
 	}
 	if to == "" {
-		if to = nextBest(v.Plan, g); to == "" {
+		if to = nextBestNode(v.Plan, g); to == "" {
 			return control.Answer{}, control.Refused(string(reason.NoCandidate),
 				fmt.Sprintf("no other node can run group %s now", g.Name), "see: picket why "+op.Group)
 		}
 	}
 	op.To = string(to)
-	if op.For == 0 && staysOn(&s, v.Plan, g, to) {
+	if op.For == 0 && wouldStayOn(&s, v.Plan, g, to) {
 		a := control.Answer{Text: fmt.Sprintf("nothing to do: group %s is already on %s", g.Name, to)}
 		return withWaits(a, r.verbs[op.Kind], op, r.predictor(ctx, nil)()), nil
 	}
-	no := exclusion(v.Plan, g.Name, to)
+	excluded := exclusionReason(v.Plan, g.Name, to)
 	// The planner reports only the first reason against a node, and none against the last node that is left.
-	if no.Code == reason.CannotStartThere || foundLacking(&s, v.Facts, g.Name, to) {
-		if err := r.stillLacks(ctx, op); err != nil {
+	if excluded.Code == reason.CannotStartThere || hasStartBlocker(&s, v.Facts, g.Name, to) {
+		if err := r.recheckMoveTarget(ctx, op); err != nil {
 			return control.Answer{}, err
 		}
 	}
-	if no.Code == reason.CopyBehind || no.Code == reason.CopyBusy {
-		if err := r.awaitCopy(ctx, g.Name, to); err != nil {
+	if excluded.Code == reason.CopyBehind || excluded.Code == reason.CopyBusy {
+		if err := r.awaitReplicaReady(ctx, g.Name, to); err != nil {
 			return control.Answer{}, err
 		}
 	}
@@ -136,16 +136,16 @@ func (r *Operations) commitMove(ctx context.Context, op control.Operation) (cont
 	if op.For != 0 {
 		text += fmt.Sprintf(", which is its preferred node for %v; after that, the cluster configuration applies again", op.For)
 	}
-	if others := inTheWay(&s, name, to); len(others) > 0 {
+	if others := conflictingGroups(&s, name, to); len(others) > 0 {
 		text += fmt.Sprintf("; these groups must not share a node with it and will move away first: %s", strings.Join(others, ", "))
 	}
 	return r.commit(ctx, op, state.Move{Group: name, To: to, Operator: operatorName(op), For: op.For}, text)
 }
 
-// awaitRelease reports whether the owner has released the group since old was read. It waits up to catchUpTime for a stop
+// awaitRelease reports whether the owner has released the group since old was read. It waits up to moveWaitTimeout for a stop
 // that is in progress.
 func (r *Operations) awaitRelease(ctx context.Context, old *state.Group) bool {
-	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	ctx, cancel := context.WithTimeout(ctx, moveWaitTimeout)
 	defer cancel()
 	for {
 		s := r.State()
@@ -163,9 +163,9 @@ func (r *Operations) awaitRelease(ctx context.Context, old *state.Group) bool {
 	}
 }
 
-// foundLacking reports whether a node was found to lack something that a group needs. Virtual IPs do not count, because the
+// hasStartBlocker reports whether a node was found to lack something that a group needs. Virtual IPs do not count, because the
 // planner tracks network interfaces separately.
-func foundLacking(s *state.State, f plan.Facts, g ids.Group, n ids.Node) bool {
+func hasStartBlocker(s *state.State, f plan.Facts, g ids.Group, n ids.Node) bool {
 	conf := s.Config.Group(g)
 	return conf != nil && slices.ContainsFunc(f.Cannot, func(c plan.StartBlocker) bool {
 		r := conf.Resource(c.Resource)
@@ -173,9 +173,9 @@ func foundLacking(s *state.State, f plan.Facts, g ids.Group, n ids.Node) bool {
 	})
 }
 
-// stillLacks refuses to stop a service for a node that cannot start it. The nodes are asked again first: the operator
+// recheckMoveTarget refuses to stop a service for a node that cannot start it. The nodes are asked again first: the operator
 // may have just mended it.
-func (r *Operations) stillLacks(ctx context.Context, op control.Operation) error {
+func (r *Operations) recheckMoveTarget(ctx context.Context, op control.Operation) error {
 	if op.Force {
 		return nil
 	}
@@ -190,12 +190,12 @@ func (r *Operations) stillLacks(ctx context.Context, op control.Operation) error
 	return nil
 }
 
-// catchUpTime is how long a move waits for the copy of a node: one that was restarted a moment ago needs a second or two.
-const catchUpTime = 5 * time.Second
+// moveWaitTimeout is how long a move waits for the copy of a node: one that was restarted a moment ago needs a second or two.
+const moveWaitTimeout = 5 * time.Second
 
-// awaitCopy waits until the log would take a move to a node whose copy is not ready, and says why not where it still would not.
-func (r *Operations) awaitCopy(ctx context.Context, g ids.Group, to ids.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+// awaitReplicaReady waits until the log would take a move to a node whose copy is not ready, and says why not where it still would not.
+func (r *Operations) awaitReplicaReady(ctx context.Context, g ids.Group, to ids.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, moveWaitTimeout)
 	defer cancel()
 	for {
 		s := r.State()
@@ -212,8 +212,8 @@ func (r *Operations) awaitCopy(ctx context.Context, g ids.Group, to ids.Node) er
 	}
 }
 
-// inTheWay lists the groups of a node that are kept apart from a group.
-func inTheWay(s *state.State, g ids.Group, n ids.Node) (out []string) {
+// conflictingGroups lists the groups of a node that are kept apart from a group.
+func conflictingGroups(s *state.State, g ids.Group, n ids.Node) (out []string) {
 	apart := func(a, b ids.Group) bool { c := s.Config.Group(a); return c != nil && slices.Contains(c.Apart, b) }
 	for _, o := range s.Groups {
 		if o.Epoch != 0 && o.Owner.Node == n && (apart(g, o.Name) || apart(o.Name, g)) {
@@ -223,26 +223,26 @@ func inTheWay(s *state.State, g ids.Group, n ids.Node) (out []string) {
 	return out
 }
 
-// nextBest returns the first node, apart from the owner, that may have a group now; else one that only seems to lack
+// nextBestNode returns the first node, apart from the owner, that may have a group now; else one that only seems to lack
 // something; or "".
-func nextBest(p plan.Plan, g *state.Group) ids.Node {
-	var lacking ids.Node
+func nextBestNode(p plan.Plan, g *state.Group) ids.Node {
+	var blocked ids.Node
 	for _, gv := range p.Groups {
 		for _, x := range gv.Nodes {
 			switch {
 			case gv.Name != g.Name || x.Node == g.Owner.Node:
 			case x.Is != "excluded":
 				return x.Node
-			case x.Reason.Code == reason.CannotStartThere && lacking == "":
-				lacking = x.Node
+			case x.Reason.Code == reason.CannotStartThere && blocked == "":
+				blocked = x.Node
 			}
 		}
 	}
-	return lacking
+	return blocked
 }
 
-// exclusion says why a node may not own a group now, or nothing.
-func exclusion(p plan.Plan, g ids.Group, n ids.Node) reason.Reason {
+// exclusionReason says why a node may not own a group now, or nothing.
+func exclusionReason(p plan.Plan, g ids.Group, n ids.Node) reason.Reason {
 	for _, gv := range p.Groups {
 		for _, x := range gv.Nodes {
 			if gv.Name == g && x.Node == n && x.Is == "excluded" {

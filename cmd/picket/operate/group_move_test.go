@@ -19,8 +19,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestExclusion: a move to a node that may not own the group says why it waits.
-func TestExclusion(t *testing.T) {
+// TestExclusionReason: a move to a node that may not own the group says why it waits.
+func TestExclusionReason(t *testing.T) {
 	p := plan.Plan{
 		Groups: []plan.GroupView{{
 			Name: "web",
@@ -30,16 +30,16 @@ func TestExclusion(t *testing.T) {
 			},
 		}},
 	}
-	if got := exclusion(p, "web", "a").Text(); got != "a is on standby" {
+	if got := exclusionReason(p, "web", "a").Text(); got != "a is on standby" {
 		t.Errorf("%q", got)
 	}
-	if b, db := exclusion(p, "web", "b"), exclusion(p, "db", "a"); !b.IsZero() || !db.IsZero() {
+	if b, db := exclusionReason(p, "web", "b"), exclusionReason(p, "db", "a"); !b.IsZero() || !db.IsZero() {
 		t.Errorf("%v, %v", b, db)
 	}
 }
 
 // A move names the groups that have to give way, whichever of the two has the rule.
-func TestInTheWay(t *testing.T) {
+func TestConflictingGroups(t *testing.T) {
 	on := func(g ids.Group, n ids.Node) state.Group {
 		return state.Group{Name: g, Epoch: 1, Owner: ids.Incarnation{Node: n}}
 	}
@@ -48,13 +48,13 @@ func TestInTheWay(t *testing.T) {
 			{Name: "db", Apart: []ids.Group{"b", "e"}}, {Name: "e"}}},
 		Groups: []state.Group{on("a", "n2"), on("b", "n2"), on("c", "n2"), on("db", "n1"), on("e", "n3")},
 	}
-	if got := inTheWay(&s, "db", "n2"); !slices.Equal(got, []string{"a", "b"}) {
+	if got := conflictingGroups(&s, "db", "n2"); !slices.Equal(got, []string{"a", "b"}) {
 		t.Errorf("%q", got)
 	}
 }
 
-// moving is a cluster whose group web is on node1, and in which node2 lacks its script if asked for.
-func moving(phase state.Phase, to ids.Node, lacks bool) (*clustertest.Cluster, *Operations) {
+// newMoveTestCluster is a cluster whose group web is on node1, and in which node2 lacks its script if asked for.
+func newMoveTestCluster(phase state.Phase, to ids.Node, missingScript bool) (*clustertest.Cluster, *Operations) {
 	up := func(n ids.Node) ids.Incarnation { return ids.Incarnation{Node: n, Boot: "a", Gen: 1} }
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
 	c.SetState(state.State{
@@ -65,7 +65,7 @@ func moving(phase state.Phase, to ids.Node, lacks bool) (*clustertest.Cluster, *
 	})
 	found := plan.StartBlocker{Group: "web", Node: "node2", Why: "its script is missing"}
 	other := plan.Verdict{Node: "node2", Is: "eligible"}
-	if lacks {
+	if missingScript {
 		other.Is, other.Reason = "excluded", found.Reason()
 	}
 	return c, New(Options{
@@ -90,7 +90,7 @@ func TestMoveBack(t *testing.T) {
 		{state.PhaseStarted, "node2", "", "will stay on node1"},
 		{state.PhaseRevoked, "node2", "node1", "will move to node1"},
 	} {
-		c, r := moving(x.phase, x.to, false)
+		c, r := newMoveTestCluster(x.phase, x.to, false)
 		a, err := r.Operate(t.Context(), control.Operation{Kind: groupMove.Kind, Group: "web", To: "node1"})
 		if got := c.State().Groups[0].MoveTo; err != nil || !strings.Contains(a.Text, x.text) || got != x.wanted {
 			t.Errorf("%s, on its way to %q: %q, %v; it is to go to %q", x.phase, x.to, a.Text, err, got)
@@ -103,11 +103,11 @@ func TestMoveBack(t *testing.T) {
 func TestMoveBackBeforeFormat8(t *testing.T) {
 	for stopTime, accepted := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
 		synctest.Test(t, func(t *testing.T) {
-			w := groupState{groups: plainGroup, prepare: steps(settled(moveWeb), decided(state.Move{Group: web, To: node1}))}.world()
+			w := groupState{groups: plainGroup, prepare: sequence(applyAndSettle(moveWeb), applyAndDecide(state.Move{Group: web, To: node1}))}.newWorld()
 			w.state.Format = 7
 			c := &clustertest.Cluster{Name: node3, Led: node3}
 			c.SetState(w.state)
-			r, _ := open(c)
+			r, _ := newTestOperations(c)
 			r.View = func(context.Context) (core.View, error) {
 				w.state = c.State()
 				return core.View{State: w.state, Leading: true, Facts: w.facts(), Plan: w.plan()}, nil
@@ -127,9 +127,9 @@ func TestMoveBackBeforeFormat8(t *testing.T) {
 }
 
 // A node that lacks something takes --force, whether the operator names it or it is the only other one.
-func TestMoveByForce(t *testing.T) {
+func TestForcedMove(t *testing.T) {
 	for _, to := range []string{"node2", ""} {
-		c, r := moving(state.PhaseStarted, "", true)
+		c, r := newMoveTestCluster(state.PhaseStarted, "", true)
 		op := control.Operation{Kind: groupMove.Kind, Group: "web", To: to}
 		_, err := r.Operate(t.Context(), op)
 		wantRefused(t, err, "its script is missing")

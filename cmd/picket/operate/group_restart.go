@@ -25,15 +25,15 @@ shows the resource IDs. Clones keep running.`,
 			return nil
 		},
 	},
-	waits: untilGroupSettled,
+	waits: groupSettleWaits,
 	// The request belongs to the current ownership of the group, and is dropped when that ends.
-	futile: func(o *outlook, op control.Operation) error {
+	checkEffective: func(o *prediction, op control.Operation) error {
 		g := o.before.Group(ids.Group(op.Group))
-		if o.runsOn(g.Name) != "" && o.then.State.Group(g.Name).Epoch == g.Epoch {
+		if o.runsOn(g.Name) != "" && o.forecast.State.Group(g.Name).Epoch == g.Epoch {
 			return nil
 		}
 		what := fmt.Sprintf("group %s cannot be restarted on %s", g.Name, g.Owner.Node)
-		return wait{group: g.Name, what: what, why: o.departure(g.Name)}.refusal()
+		return wait{group: g.Name, effect: what, cause: o.departureReason(g.Name)}.refusal()
 	},
 	Command: func(op control.Operation) (state.Command, string) {
 		what := "group " + op.Group

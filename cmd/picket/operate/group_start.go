@@ -20,12 +20,12 @@ var groupStart = Verb{
 		Long: `Allows GROUP to run again and clears its recorded failures. If the cluster configuration has
 "start: false" for the group, remove that line and run "picket apply FILE" instead.`,
 	},
-	waits: func(o *outlook, op control.Operation) []wait {
+	waits: func(o *prediction, op control.Operation) []wait {
 		g := ids.Group(op.Group)
-		if groupView(o.then.Groups, g).Reason.Code == reason.FailedIgnored {
+		if findGroupView(o.forecast.Groups, g).Reason.Code == reason.FailedIgnored {
 			return o.groupWait(g, "is already started, so its failed resource is not started again")
 		}
-		return o.untilSettled(g)
+		return o.settleWaits(g)
 	},
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupMode{Group: ids.Group(op.Group), Operator: operatorName(op)},

@@ -19,7 +19,7 @@ var groupStop = Verb{
 		Long: `Stops GROUP gracefully. The group stays stopped, even if every node restarts, until you run
 "picket group start GROUP".`,
 	},
-	waits: untilGroupSettled,
+	waits: groupSettleWaits,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupMode{Group: ids.Group(op.Group), Stopped: true, Operator: operatorName(op)},
 			fmt.Sprintf("group %s is set to stop", op.Group)

@@ -23,7 +23,7 @@ var groupUnban = Verb{
 			return nil
 		},
 	},
-	waits: untilGroupSettled,
+	waits: groupSettleWaits,
 	Command: func(op control.Operation) (state.Command, string) {
 		text := fmt.Sprintf("removed all bans of group %s", op.Group)
 		if op.Node != "" {

@@ -16,7 +16,7 @@ var groupUnmanage = Verb{
 	Line: &Line{
 		Parent: "group",
 		Use:    "unmanage GROUP [--for TIME]",
-		Flags:  forFlag,
+		Flags:  addForFlag,
 		Short:  "Stop managing a group, but leave it running",
 		Long: `picket keeps monitoring GROUP but does not start or stop its resources, even if they fail,
 until you run "picket group manage GROUP" or the time given with --for has passed. The group
@@ -25,9 +25,9 @@ does not fail over if its node fails. A stop or fencing that has already begun i
 A node still stops the group if it loses its lease, and gives the group up if its daemon is
 stopped ("systemctl stop picket").`,
 	},
-	waits: func(o *outlook, op control.Operation) []wait { return o.untilLeftAlone(ids.Group(op.Group)) },
+	waits: func(o *prediction, op control.Operation) []wait { return o.unmanageWaits(ids.Group(op.Group)) },
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupManage{Group: ids.Group(op.Group), Unmanaged: true, Operator: operatorName(op), For: op.For},
-			fmt.Sprintf("group %s is unmanaged%s: picket will not start or stop it while the daemon runs on its node", op.Group, forHowLong(op))
+			fmt.Sprintf("group %s is unmanaged%s: picket will not start or stop it while the daemon runs on its node", op.Group, durationSuffix(op))
 	},
 }

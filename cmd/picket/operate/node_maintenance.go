@@ -16,7 +16,7 @@ var nodeMaintenance = Verb{
 	Line: &Line{
 		Parent: "node",
 		Use:    "maintenance NODE [--for TIME]",
-		Flags:  forFlag,
+		Flags:  addForFlag,
 		Short:  "Put a node into maintenance mode, leaving its groups running",
 		Long: `picket keeps monitoring the groups on NODE but does not start or stop anything there, and does
 not fence NODE, until you run "picket node online NODE" or the time given with --for has
@@ -26,16 +26,16 @@ proves that they have stopped, and they start elsewhere.
 A node still stops its groups if it loses its lease, and gives them up if its daemon is
 stopped ("systemctl stop picket").`,
 	},
-	waits: func(o *outlook, op control.Operation) (out []wait) {
+	waits: func(o *prediction, op control.Operation) (out []wait) {
 		for _, g := range o.before.Groups {
 			if string(g.Owner.Node) == op.Node {
-				out = append(out, o.untilLeftAlone(g.Name)...)
+				out = append(out, o.unmanageWaits(g.Name)...)
 			}
 		}
 		return out
 	},
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.NodeMaintenance{Node: ids.Node(op.Node), Operator: operatorName(op), For: op.For},
-			fmt.Sprintf("%s is in maintenance%s: picket will not fence it, or start or stop anything on it, while its daemon runs", op.Node, forHowLong(op))
+			fmt.Sprintf("%s is in maintenance%s: picket will not fence it, or start or stop anything on it, while its daemon runs", op.Node, durationSuffix(op))
 	},
 }

@@ -23,9 +23,9 @@ the cluster configuration, or if you move them.
 
 The command is refused while a manually promoted replica on NODE is a primary, because picket
 would demote it and discard the writes that only it has.`,
-		Flags: forceDemotionFlag,
+		Flags: addForceDemotionFlag,
 	},
-	waits: untilAvailable,
+	waits: availabilityWaits,
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		cmd := state.NodeMode{Node: ids.Node(op.Node), Operator: operatorName(op)}
 		return r.resumeManagement(ctx, op, cmd, fmt.Sprintf("%s is no longer on standby or in maintenance", op.Node))

@@ -33,12 +33,12 @@ a new token. To replace a node, do not remove it; join the new machine under the
 
 The machine still has the cluster's secrets. The output lists what to destroy and change.`,
 	},
-	Run: remove,
+	Run: runNodeRemove,
 }
 
-// remove takes a node out of the cluster. It must not be in the cluster file any more: a group that names a
+// runNodeRemove takes a node out of the cluster. It must not be in the cluster file any more: a group that names a
 // removed node could never be granted again (rule 23).
-func remove(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	for _, g := range r.State().Config.Groups {
 		if slices.Contains(g.Nodes, ids.Node(op.Node)) {
 			return control.Answer{}, control.Refused(string(reason.RefusedOpen),
@@ -63,16 +63,16 @@ func remove(ctx context.Context, r *Operations, op control.Operation) (control.A
 		return control.Answer{}, r.handOver(ctx)
 	}
 	i, err := r.ProposeOnce(ctx, op.ID, state.NodeRemove{Name: ids.Node(op.Node), Operator: operatorName(op)})
-	return control.Answer{Text: removed(r.State(), op.Node), Index: i}, err
+	return control.Answer{Text: describeRemoval(r.State(), op.Node), Index: i}, err
 }
 
-// removed says what the machine of a removed node still has, and what to do about it.
-func removed(s state.State, node string) string {
+// describeRemoval says what the machine of a removed node still has, and what to do about it.
+func describeRemoval(s state.State, node string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s is no longer part of the cluster; to use the machine again, stop picket on it, delete its node configuration and state directory, and join it again\n", node)
 	fmt.Fprintf(&b, "Its disks and their backups still contain the cluster's secrets. Destroy these files on it:\n")
 	fmt.Fprintf(&b, "  %s, which includes the CA key, and %s\n", config.DefaultStateDir, config.DefaultConfigPath)
-	files, inline := secretsOf(s)
+	files, inline := secretLocations(s)
 	for _, f := range files {
 		fmt.Fprintf(&b, "  %s\n", f)
 	}
@@ -86,9 +86,9 @@ func removed(s state.State, node string) string {
 	return b.String()
 }
 
-// secretsOf lists the files with secrets that the cluster file names, and the keys at which it holds one. The revision
+// secretLocations lists the files with secrets that the cluster file names, and the keys at which it holds one. The revision
 // before counts, too: it had the fence devices of a node that was just taken out.
-func secretsOf(s state.State) (files, inline []string) {
+func secretLocations(s state.State) (files, inline []string) {
 	texts := []string{s.Config.Source}
 	if n := len(s.History); n > 1 {
 		texts = append(texts, s.History[n-2].Source)

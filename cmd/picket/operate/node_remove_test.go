@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestRemovedNamesSecrets: the answer names each secret's place, also of the node's own BMC, and never a secret.
-func TestRemovedNamesSecrets(t *testing.T) {
+// TestDescribeRemovalListsSecrets: the answer names each secret's place, also of the node's own BMC, and never a secret.
+func TestDescribeRemovalListsSecrets(t *testing.T) {
 	const now = `cluster: demo
 nodes:
   node1: {fence: [{ipmitool: -I lanplus -H 10.0.0.1 -U admin -f /etc/picket/node1.bmc}]}
@@ -20,14 +20,14 @@ groups:
       - {ocf: "heartbeat:mysql", params: {replication_passwd: hunter2-hunter2}}
 `
 	s := state.State{Config: state.Config{Source: now}, History: []state.Revision{{Source: before}, {}}}
-	said := removed(s, "node3")
+	text := describeRemoval(s, "node3")
 	for _, want := range []string{"/var/lib/picket", "/etc/picket/node1.bmc", "/etc/picket/node3.bmc", "picket ca rotate",
 		"groups.db.resources.params.replication_passwd"} {
-		if !strings.Contains(said, want) {
-			t.Errorf("it does not name %s:\n%s", want, said)
+		if !strings.Contains(text, want) {
+			t.Errorf("it does not name %s:\n%s", want, text)
 		}
 	}
-	if strings.Contains(said, "hunter2") {
-		t.Errorf("it shows a password:\n%s", said)
+	if strings.Contains(text, "hunter2") {
+		t.Errorf("it shows a password:\n%s", text)
 	}
 }

@@ -39,7 +39,7 @@ type Options struct {
 	// StepDown hands the leadership over.
 	StepDown func(context.Context) error
 	// Examine asks the nodes about a cluster file, and adds to the answer what they lack.
-	Examine func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (Examined, error)
+	Examine func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (Examination, error)
 	// Lacks asks the nodes now what they could not start.
 	Lacks func(context.Context) []plan.StartBlocker
 	// AskCopy has this node's copy of a resource answer a program.
@@ -73,19 +73,19 @@ type Options struct {
 type Operations struct {
 	Options
 	verbs   map[string]Verb
-	repeats repeats
+	answers answerCache
 }
 
 // New also registers the answers to other nodes.
 func New(o Options, calls cluster.CallMux) *Operations {
 	r := &Operations{Options: o, verbs: map[string]Verb{}}
-	calls.Handle(callTryPlace, r.answerTryPlace)
+	calls.Handle(callCheckWitnessStore, r.handleCheckWitnessStore)
 	for _, v := range verbs {
 		r.verbs[v.Kind] = v
 	}
-	calls.Handle(callOperate, r.fromOtherNode)
-	calls.Handle(callCheck, func(_ context.Context, c cluster.Call) ([]byte, error) {
-		return json.Marshal(r.checkHere(ids.Node(c.Body)))
+	calls.Handle(callOperate, r.handleForwarded)
+	calls.Handle(callCheckFence, func(_ context.Context, c cluster.Call) ([]byte, error) {
+		return json.Marshal(r.checkDevicesLocally(ids.Node(c.Body)))
 	})
 	return r
 }
@@ -103,12 +103,12 @@ const leaderTimeout = 3 * time.Second
 // Operate carries out an operation. If another node leads, that one does it, and is told the operator's name.
 // Nothing happens while there is no leader, so it is tried again.
 func (r *Operations) Operate(ctx context.Context, op control.Operation) (control.Answer, error) {
-	if here := r.verbs[op.Kind].RunHere; here != nil {
-		return here(ctx, r, op)
+	if runHere := r.verbs[op.Kind].RunHere; runHere != nil {
+		return runHere(ctx, r, op)
 	}
-	for end := time.Now().Add(leaderTimeout); ; {
-		last := time.Now().After(end)
-		a, err := r.operateNow(ctx, op)
+	for deadline := time.Now().Add(leaderTimeout); ; {
+		last := time.Now().After(deadline)
+		a, err := r.sendToLeader(ctx, op)
 		if !cluster.IsNoLeader(err) || last {
 			return a, err
 		}
@@ -120,10 +120,10 @@ func (r *Operations) Operate(ctx context.Context, op control.Operation) (control
 	}
 }
 
-func (r *Operations) operateNow(ctx context.Context, op control.Operation) (control.Answer, error) {
-	by := op
-	by.Operator += " at " + string(r.Self())
-	b, err := json.Marshal(by)
+func (r *Operations) sendToLeader(ctx context.Context, op control.Operation) (control.Answer, error) {
+	forwarded := op
+	forwarded.Operator += " at " + string(r.Self())
+	b, err := json.Marshal(forwarded)
 	if err != nil {
 		return control.Answer{}, err
 	}
@@ -133,7 +133,7 @@ func (r *Operations) operateNow(ctx context.Context, op control.Operation) (cont
 	case leader == r.Self():
 		return r.runOnLeader(ctx, op)
 	case errors.As(err, &re):
-		return control.Answer{}, OfOlder(cluster.FromRemote(re), op, string(leader)+", the leader,")
+		return control.Answer{}, ExplainUnknownOperation(cluster.FromRemote(re), op, string(leader)+", the leader,")
 	case cluster.IsNoLeader(err):
 		return control.Answer{}, err
 	case err != nil:
@@ -147,11 +147,11 @@ func (r *Operations) operateNow(ctx context.Context, op control.Operation) (cont
 	if err := json.Unmarshal(out, &a); err != nil {
 		return a, err
 	}
-	return noteUnexamined(op, a, leader), CheckFinalized(a, op, string(leader)+", the leader,")
+	return noteIfNotExamined(op, a, leader), CheckFinalized(a, op, string(leader)+", the leader,")
 }
 
-// fromOtherNode carries out an operation that another node passed on.
-func (r *Operations) fromOtherNode(ctx context.Context, c cluster.Call) ([]byte, error) {
+// handleForwarded carries out an operation that another node passed on.
+func (r *Operations) handleForwarded(ctx context.Context, c cluster.Call) ([]byte, error) {
 	if v, err := r.View(ctx); err != nil || !v.Leading {
 		return nil, cluster.ToRemote(cluster.NoLeader())
 	}
@@ -176,12 +176,12 @@ func (r *Operations) runOnLeader(ctx context.Context, op control.Operation) (con
 		return control.Answer{}, cluster.NoLeader()
 	}
 	if op.ID == "" {
-		return r.run(ctx, op)
+		return r.runVerb(ctx, op)
 	}
-	return r.once(ctx, op)
+	return r.runOnce(ctx, op)
 }
 
-func (r *Operations) run(ctx context.Context, op control.Operation) (control.Answer, error) {
+func (r *Operations) runVerb(ctx context.Context, op control.Operation) (control.Answer, error) {
 	switch v := r.verbs[op.Kind]; {
 	case v.Run != nil:
 		// It reads the state, and may answer without an entry: "nothing to change", or a refusal. A leader that is new, or
@@ -194,7 +194,7 @@ func (r *Operations) run(ctx context.Context, op control.Operation) (control.Ans
 		cmd, text := v.Command(op)
 		return r.commit(ctx, op, cmd, text)
 	}
-	return control.Answer{}, control.Usage(notRun, op.Kind)
+	return control.Answer{}, control.Usage(unknownCommandFormat, op.Kind)
 }
 
 // HandOver hands the leadership over before an operation against this node itself. It never passes the
@@ -206,7 +206,7 @@ func HandOver(ctx context.Context, c cluster.Cluster, stepDown func(context.Cont
 			"this node is the leader and could not transfer leadership: "+err.Error(), "repeat the command from another node")
 	}
 	// An operation that is repeated at once must not find a node that still believes that it leads.
-	for end := time.Now().Add(leaderTimeout); c.Leader() == c.Self() && time.Now().Before(end) && ctx.Err() == nil; {
+	for deadline := time.Now().Add(leaderTimeout); c.Leader() == c.Self() && time.Now().Before(deadline) && ctx.Err() == nil; {
 		time.Sleep(20 * time.Millisecond)
 	}
 	return cluster.NoLeader()

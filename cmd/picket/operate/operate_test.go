@@ -18,8 +18,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// open makes Operations on a cluster that is founded.
-func open(c *clustertest.Cluster) (*Operations, cluster.CallMux) {
+// newTestOperations makes Operations on a cluster that is founded.
+func newTestOperations(c *clustertest.Cluster) (*Operations, cluster.CallMux) {
 	calls := cluster.CallMux{}
 	return New(Options{
 		Cluster: c,
@@ -29,8 +29,8 @@ func open(c *clustertest.Cluster) (*Operations, cluster.CallMux) {
 	}, calls), calls
 }
 
-// TestPlainVerbs: each verb makes one log entry, and describes the result in a sentence.
-func TestPlainVerbs(t *testing.T) {
+// TestCommandVerbs: each verb makes one log entry, and describes the result in a sentence.
+func TestCommandVerbs(t *testing.T) {
 	const by, hour = "root(uid 0) (tidy up)", time.Hour
 	want := map[string]state.Command{
 		"node-standby":     state.NodeMode{Node: "node2", Standby: true, Operator: by, For: hour},
@@ -67,12 +67,12 @@ func TestPlainVerbs(t *testing.T) {
 	}
 }
 
-// TestRepeated: an operation that is sent again with the same id is carried out once, unless the first one
+// TestDuplicateOperationRunsOnce: an operation that is sent again with the same id is carried out once, unless the first one
 // failed.
-func TestRepeated(t *testing.T) {
+func TestDuplicateOperationRunsOnce(t *testing.T) {
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
 	c.SetState(state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}}})
-	r, _ := open(c)
+	r, _ := newTestOperations(c)
 	op := control.Operation{Kind: "node-standby", Node: "node9", ID: "a"}
 	for range 2 {
 		if _, err := r.Operate(t.Context(), op); control.ExitCode(err) != control.ExitRefused {
@@ -87,32 +87,32 @@ func TestRepeated(t *testing.T) {
 	}
 }
 
-// TestPassedOn: the leader is told who the operator is and where. Its refusal comes back complete. A missing
+// TestForwardToLeader: the leader is told who the operator is and where. Its refusal comes back complete. A missing
 // answer does not mean that nothing happened.
-func TestPassedOn(t *testing.T) {
-	var asked control.Operation
-	var says error
+func TestForwardToLeader(t *testing.T) {
+	var received control.Operation
+	var leaderErr error
 	c := &clustertest.Cluster{
 		Name: "node1",
 		Led:  "node2",
 		Answer: func(_ ids.Node, method string, body []byte) ([]byte, error) {
-			if err := json.Unmarshal(body, &asked); err != nil || method != callOperate {
+			if err := json.Unmarshal(body, &received); err != nil || method != callOperate {
 				t.Error(method, err)
 			}
-			return []byte(`{"text":"done","index":7}`), says
+			return []byte(`{"text":"done","index":7}`), leaderErr
 		},
 	}
-	r, calls := open(c)
+	r, calls := newTestOperations(c)
 	op := control.Operation{Kind: "group-stop", Group: "web", Operator: "ann(uid 0)"}
-	if a, err := r.Operate(t.Context(), op); err != nil || a.Index != 7 || asked.Operator != "ann(uid 0) at node1" {
-		t.Errorf("%+v, %v, asked by %q", a, err, asked.Operator)
+	if a, err := r.Operate(t.Context(), op); err != nil || a.Index != 7 || received.Operator != "ann(uid 0) at node1" {
+		t.Errorf("%+v, %v, asked by %q", a, err, received.Operator)
 	}
-	says = cluster.ToRemote(control.Refused("REFUSED_OWNED", "no", "wait"))
+	leaderErr = cluster.ToRemote(control.Refused("REFUSED_OWNED", "no", "wait"))
 	var e *control.Error
 	if _, err := r.Operate(t.Context(), op); !errors.As(err, &e) || e.Code != "REFUSED_OWNED" || e.Action != "wait" {
 		t.Errorf("%v", err)
 	}
-	says = &mesh.CallError{To: "node2", MayHaveRun: true, Err: errors.New("silence")}
+	leaderErr = &mesh.CallError{To: "node2", MayHaveRun: true, Err: errors.New("silence")}
 	if _, err := r.Operate(t.Context(), op); !errors.As(err, &e) || e.Class != control.ClassUnknown {
 		t.Errorf("%v", err)
 	}
@@ -121,9 +121,9 @@ func TestPassedOn(t *testing.T) {
 	}
 }
 
-// TestAgainstTheLeader: a leader that is to be fenced makes another node lead, and the asking node asks that
+// TestOperationTargetingLeader: a leader that is to be fenced makes another node lead, and the asking node asks that
 // one. An answer through the fenced machine would be cut off.
-func TestAgainstTheLeader(t *testing.T) {
+func TestOperationTargetingLeader(t *testing.T) {
 	for _, kind := range []string{"fence", "fence-test", "node-remove"} {
 		t.Run(kind, func(t *testing.T) {
 			c := &clustertest.Cluster{Name: "node3", Led: "node3"}
@@ -139,7 +139,7 @@ func TestAgainstTheLeader(t *testing.T) {
 					Nodes: []state.NodeConfig{{Name: "node3", Fence: []state.FenceDevice{{ID: "ipmi-1"}}}},
 				},
 			})
-			r, calls := open(c)
+			r, calls := newTestOperations(c)
 			r.StepDown = func(context.Context) error { c.Led = "node1"; return nil }
 			_, err := calls.Dispatch(t.Context(), "node1", callOperate, []byte(`{"kind":"`+kind+`","node":"node3"}`))
 			var re *mesh.RemoteError

@@ -45,10 +45,10 @@ unchanged to the standard input of "picket join --token-file -".`,
 			return answer, talk
 		},
 	},
-	Run: createToken,
+	Run: runTokenCreate,
 }
 
-func createToken(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runTokenCreate(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	ttl := op.For
 	if ttl == 0 {
 		ttl = config.DefaultTokenTTL
@@ -61,7 +61,7 @@ func createToken(ctx context.Context, r *Operations, op control.Operation) (cont
 	if err != nil {
 		return control.Answer{}, control.Usage("%s", err.Error())
 	}
-	ended := displacedToken(r.State(), time.Now())
+	warnings := evictedTokenWarnings(r.State(), time.Now())
 	// Not ProposeOnce: the log has only the hash, so another leader could not tell the token again.
 	i, err := r.Propose(ctx, state.TokenMint{Hash: t.Hash, Expires: t.Expires.UnixMilli(), By: op.Operator})
 	if err != nil {
@@ -73,13 +73,13 @@ func createToken(ctx context.Context, r *Operations, op control.Operation) (cont
 		Token:       t.Text,
 		TokenID:     state.TokenID(t.Hash),
 		Expires:     t.Expires,
-		Warnings:    ended,
+		Warnings:    warnings,
 		JoinCommand: r.JoinCommand(t.Text),
 	}, nil
 }
 
-// displacedToken names a valid token that ends when another one is made: the log keeps only the newest.
-func displacedToken(s state.State, now time.Time) []string {
+// evictedTokenWarnings names a valid token that ends when another one is made: the log keeps only the newest.
+func evictedTokenWarnings(s state.State, now time.Time) []string {
 	if len(s.Tokens) < state.MaxTokens {
 		return nil
 	}

@@ -9,27 +9,27 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestDisplacedToken: a valid token that ends because of newer ones is named, and an invalid one is not.
-func TestDisplacedToken(t *testing.T) {
+// TestEvictedTokenWarnings: a valid token that ends because of newer ones is named, and an invalid one is not.
+func TestEvictedTokenWarnings(t *testing.T) {
 	now := time.Now()
 	s := state.State{}
 	for i := range state.MaxTokens - 1 {
 		s.Tokens = append(s.Tokens,
 			state.Token{Hash: fmt.Sprint(i), Expires: now.Add(time.Hour).UnixMilli(), By: "root(uid 0)"})
 	}
-	if w := displacedToken(s, now); w != nil {
+	if w := evictedTokenWarnings(s, now); w != nil {
 		t.Errorf("there is room for one more: %q", w)
 	}
 	s.Tokens = append(s.Tokens, state.Token{Hash: "last"})
-	if w := displacedToken(s, now); len(w) != 1 ||
+	if w := evictedTokenWarnings(s, now); len(w) != 1 ||
 		!strings.Contains(w[0], "created by root(uid 0)") {
 		t.Errorf("%q", w)
 	}
-	if w := displacedToken(s, now.Add(2*time.Hour)); w != nil {
+	if w := evictedTokenWarnings(s, now.Add(2*time.Hour)); w != nil {
 		t.Errorf("expired: %q", w)
 	}
 	s.Tokens[0].Used = 7
-	if w := displacedToken(s, now); w != nil {
+	if w := evictedTokenWarnings(s, now); w != nil {
 		t.Errorf("used: %q", w)
 	}
 }

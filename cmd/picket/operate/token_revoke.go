@@ -34,17 +34,17 @@ var tokenList = Verb{
 var tokenRevoke = Verb{
 	Kind:   "token-revoke",
 	Object: "text",
-	Check:  checkID("picket token list"),
+	Check:  newIDCheck("picket token list"),
 	Line: &Line{
 		Parent: "token",
 		Use:    "revoke ID",
 		Short:  "Revoke an unused join token",
 		Long:   `Revokes a join token that no machine has used. "picket token list" shows the IDs.`,
 	},
-	Run: revokeToken,
+	Run: runTokenRevoke,
 }
 
-func revokeToken(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	at := slices.IndexFunc(s.Tokens, func(t state.Token) bool { return state.TokenID(t.Hash) == op.Text })
 	if at < 0 {
@@ -67,19 +67,19 @@ func revokeToken(ctx context.Context, r *Operations, op control.Operation) (cont
 	return a, nil
 }
 
-// checkID makes the check that the text of an operation is an ID, of those that a command lists. It does not quote the
+// newIDCheck makes the check that the text of an operation is an ID, of those that a command lists. It does not quote the
 // text, which may be the token itself.
-func checkID(list string) func(control.Operation) *control.Error {
+func newIDCheck(listCommand string) func(control.Operation) *control.Error {
 	return func(op control.Operation) *control.Error {
 		if len(op.Text) != 8 || strings.Trim(op.Text, "0123456789abcdef") != "" {
-			return control.Usage("an ID consists of 8 hexadecimal digits; to list the IDs, run: %s", list)
+			return control.Usage("an ID consists of 8 hexadecimal digits; to list the IDs, run: %s", listCommand)
 		}
 		return nil
 	}
 }
 
 // showTokens makes a table of join tokens or of logins.
-func showTokens(a control.Answer) (answer, talk string) {
+func showTokens(a control.Answer) (answer, note string) {
 	if len(a.Tokens) == 0 {
 		return "", a.Text
 	}

@@ -24,7 +24,7 @@ version, after which older versions can no longer read the Raft log. No group st
 The command is refused while any node runs an older version, and does nothing if no upgrade is
 pending.`,
 	},
-	Run: finalize,
+	Run: runFinalize,
 }
 
 // The answer if there is nothing to do. picket 0.2.0 does not add the note.
@@ -35,7 +35,7 @@ const (
 
 // CheckFinalized returns a refusal if an answer to upgrade finalize comes from an older daemon, which has found nothing to do
 // because it does not know the format of this program. who names that daemon.
-func CheckFinalized(a control.Answer, op control.Operation, who string) error {
+func CheckFinalized(a control.Answer, op control.Operation, daemon string) error {
 	note, ok := strings.CutPrefix(a.Text, nothingToFinalize)
 	if op.Kind != finalizeKind || !ok {
 		return nil
@@ -44,10 +44,10 @@ func CheckFinalized(a control.Answer, op control.Operation, who string) error {
 	if _, err := fmt.Sscanf(note, formatNote, &format); err == nil && format >= state.Format {
 		return nil
 	}
-	return control.Refused(string(reason.RefusedOlder), who+" runs an older version of picket, so the upgrade cannot be finalized yet", upgradeFirst)
+	return control.Refused(string(reason.RefusedOlder), daemon+" runs an older version of picket, so the upgrade cannot be finalized yet", upgradeFirstAdvice)
 }
 
-func finalize(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+func runFinalize(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	if s.FormatEnabled(state.Format) {
 		return control.Answer{Text: fmt.Sprintf(nothingToFinalize+formatNote, state.Format)}, nil
@@ -56,12 +56,12 @@ func finalize(ctx context.Context, r *Operations, op control.Operation) (control
 		return control.Answer{}, control.Refused(string(reason.RefusedOlder), "not every node runs the new version: "+older,
 			"upgrade picket on those nodes, or start it if it has never run there; if a node is gone permanently, run: picket node remove NODE")
 	}
-	i, err := r.raise(ctx, state.Format, op)
+	i, err := r.raiseFormat(ctx, state.Format, op)
 	return control.Answer{Index: i, Text: "the upgrade is finalized; you can no longer downgrade to picket " + s.OldestVersion()}, err
 }
 
-// raise puts a format in force. It does not matter whether somebody else was faster.
-func (r *Operations) raise(ctx context.Context, format int, op control.Operation) (uint64, error) {
+// raiseFormat puts a format in force. It does not matter whether somebody else was faster.
+func (r *Operations) raiseFormat(ctx context.Context, format int, op control.Operation) (uint64, error) {
 	i, err := r.Propose(ctx, state.Raise{To: format})
 	if s := r.State(); err != nil && s.FormatEnabled(format) {
 		return s.Index, nil
@@ -72,21 +72,21 @@ func (r *Operations) raise(ctx context.Context, format int, op control.Operation
 	return i, err
 }
 
-// unasked is the newest format that came into force by itself, in picket 0.1.0. Scripts of that time upgrade, and then
+// maxImplicitFormat is the newest format that came into force by itself, in picket 0.1.0. Scripts of that time upgrade, and then
 // apply a file that needs it.
-const unasked = 7
+const maxImplicitFormat = 7
 
-// withFormat returns the state with the format that a configuration needs, and what it costs to put that in force; ""
+// withRequiredFormat returns the state with the format that a configuration needs, and what it costs to put that in force; ""
 // where it is in force.
-func withFormat(s state.State, c *state.Config) (then state.State, closes string, err error) {
+func withRequiredFormat(s state.State, c *state.Config) (next state.State, lostDowngrade string, err error) {
 	format, what := state.RequiredFormat(c)
 	if s.FormatEnabled(format) {
 		return s, "", nil
 	}
-	if format <= unasked {
-		if then, res := state.Apply(s, s.Index+1, state.Entry{Cmd: state.Raise{To: format}}); res.OK() {
-			return then, fmt.Sprintf("a downgrade to picket %s, which does not support %s; you can still downgrade to %s",
-				s.OldestVersion(), what, then.OldestVersion()), nil
+	if format <= maxImplicitFormat {
+		if next, res := state.Apply(s, s.Index+1, state.Entry{Cmd: state.Raise{To: format}}); res.OK() {
+			return next, fmt.Sprintf("a downgrade to picket %s, which does not support %s; you can still downgrade to %s",
+				s.OldestVersion(), what, next.OldestVersion()), nil
 		}
 	}
 	why := s.TooNewReason(what, format)

@@ -13,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// upgrading is a cluster of a format whose first node has this version, and whose second one declares another.
-func upgrading(format int, other string) state.State {
+// upgradingState is a cluster of a format whose first node has this version, and whose second one declares another.
+func upgradingState(format int, other string) state.State {
 	return state.State{
 		Format: format,
 		Nodes:  []state.Node{{Name: "node1", Version: state.VersionWithFormat("9.0.0")}, {Name: "node2", Version: other}},
@@ -32,17 +32,17 @@ func wantRefused(t *testing.T, err error, want string) {
 // TestFinalize: only root closes the way back, only when no node needs it, and a second time does no harm.
 func TestFinalize(t *testing.T) {
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
-	r, _ := open(c)
+	r, _ := newTestOperations(c)
 	op := control.Operation{Kind: upgradeFinalize.Kind}
 	if r.ForOperators(op.Kind) {
 		t.Error("it cannot be undone, and is not for root only")
 	}
 	for other, want := range map[string]string{"0.1.0+format7": "node2 (picket 0.1.0)", "": "node2 (picket not started yet)"} {
-		c.SetState(upgrading(1, other))
+		c.SetState(upgradingState(1, other))
 		_, err := r.Operate(t.Context(), op)
 		wantRefused(t, err, want)
 	}
-	c.SetState(upgrading(7, state.VersionWithFormat("9.0.0")))
+	c.SetState(upgradingState(7, state.VersionWithFormat("9.0.0")))
 	for _, want := range []string{"downgrade to picket 0.1.0", "nothing to do"} {
 		if a, err := r.Operate(t.Context(), op); err != nil || !strings.Contains(a.Text, want) {
 			t.Errorf("%q, %v; want %q", a.Text, err, want)
@@ -60,14 +60,14 @@ func TestFinalizeAtOlderLeader(t *testing.T) {
 		c.Answer = func(ids.Node, string, []byte) ([]byte, error) {
 			return nil, cluster.ToRemote(control.Usage("%s", text))
 		}
-		r, _ := open(c)
+		r, _ := newTestOperations(c)
 		_, err := r.Operate(t.Context(), control.Operation{Kind: upgradeFinalize.Kind})
 		wantRefused(t, err, "node2, the leader, runs an older version")
 	}
 }
 
-// TestWithFormat: a file brings format 7 with it, and never a later one.
-func TestWithFormat(t *testing.T) {
+// TestWithRequiredFormat: a file brings format 7 with it, and never a later one.
+func TestWithRequiredFormat(t *testing.T) {
 	plain := state.Config{}
 	seven := state.Config{Groups: []state.GroupConfig{{OnStopFail: "block"}}}
 	eight := state.Config{Groups: []state.GroupConfig{{OnStopFail: "block", Resources: []state.ResourceConfig{{MonitorTimeout: 1}}}}}
@@ -77,19 +77,19 @@ func TestWithFormat(t *testing.T) {
 		c    state.Config
 		want string
 	}{
-		{upgrading(1, now), plain, `format 1, ""`},
-		{upgrading(1, now), seven, `format 7, "a downgrade to picket 0.1.0-dev, which does not support on_stop_fail; you can still downgrade to 0.1.0"`},
-		{upgrading(1, "0.1.0+format7"), seven, `format 7, "a downgrade`},
-		{upgrading(7, now), seven, `format 7, ""`},
-		{upgrading(1, "0.1.0-dev"), seven, "on_stop_fail is not supported by the version of picket on these nodes: node2 (picket 0.1.0-dev)"},
-		{upgrading(1, now), eight, "a downgrade to picket 0.1.0-dev is still possible; to give up the option to downgrade, run: picket upgrade finalize"},
-		{upgrading(7, now), eight, "a downgrade to picket 0.1.0 is still possible"},
-		{upgrading(8, now), eight, `format 8, ""`},
+		{upgradingState(1, now), plain, `format 1, ""`},
+		{upgradingState(1, now), seven, `format 7, "a downgrade to picket 0.1.0-dev, which does not support on_stop_fail; you can still downgrade to 0.1.0"`},
+		{upgradingState(1, "0.1.0+format7"), seven, `format 7, "a downgrade`},
+		{upgradingState(7, now), seven, `format 7, ""`},
+		{upgradingState(1, "0.1.0-dev"), seven, "on_stop_fail is not supported by the version of picket on these nodes: node2 (picket 0.1.0-dev)"},
+		{upgradingState(1, now), eight, "a downgrade to picket 0.1.0-dev is still possible; to give up the option to downgrade, run: picket upgrade finalize"},
+		{upgradingState(7, now), eight, "a downgrade to picket 0.1.0 is still possible"},
+		{upgradingState(8, now), eight, `format 8, ""`},
 	} {
-		then, closes, err := withFormat(x.s, &x.c)
+		then, lostDowngrade, err := withRequiredFormat(x.s, &x.c)
 		if err != nil {
 			wantRefused(t, err, x.want)
-		} else if got := fmt.Sprintf("format %d, %q", then.Format, closes); !strings.HasPrefix(got, x.want) {
+		} else if got := fmt.Sprintf("format %d, %q", then.Format, lostDowngrade); !strings.HasPrefix(got, x.want) {
 			t.Errorf("%s, want %s", got, x.want)
 		}
 	}

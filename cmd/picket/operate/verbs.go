@@ -44,9 +44,9 @@ type Verb struct {
 
 	// waits returns the promised effects that are not predicted to happen. Every verb that uses Command or
 	// Operations.commit must set it.
-	waits func(*outlook, control.Operation) []wait
-	// futile returns a refusal if the command would have no effect, now or later. It may be nil.
-	futile func(*outlook, control.Operation) error
+	waits func(*prediction, control.Operation) []wait
+	// checkEffective returns a refusal if the command would have no effect, now or later. It may be nil.
+	checkEffective func(*prediction, control.Operation) error
 }
 
 // Line is the command line of a verb: picket PARENT USE.
@@ -71,9 +71,9 @@ type Line struct {
 	Show func(a control.Answer) (answer, talk string)
 }
 
-// ofNode adapts a function that needs only the node to Line.Consequences.
-func ofNode(say func(control.Status, string) string) func(control.Status, control.Operation) string {
-	return func(s control.Status, op control.Operation) string { return say(s, op.Node) }
+// nodeConsequences adapts a function that needs only the node to Line.Consequences.
+func nodeConsequences(describe func(control.Status, string) string) func(control.Status, control.Operation) string {
+	return func(s control.Status, op control.Operation) string { return describe(s, op.Node) }
 }
 
 // Flags is the flag set of a command.
@@ -93,7 +93,7 @@ type Question struct {
 // Verbs returns all verbs.
 func Verbs() []Verb { return verbs }
 
-func find(kind string) *Verb {
+func findVerb(kind string) *Verb {
 	for i := range verbs {
 		if verbs[i].Kind == kind {
 			return &verbs[i]
@@ -107,9 +107,9 @@ func (r *Operations) ForOperators(kind string) bool { return r.verbs[kind].Opera
 
 // Check returns what is wrong with the form of an operation, or nil. It knows nothing of the cluster.
 func Check(op control.Operation) *control.Error {
-	v := find(op.Kind)
+	v := findVerb(op.Kind)
 	if v == nil {
-		return control.Usage(notKnown, control.Truncate(op.Kind, 40))
+		return control.Usage(unknownKindFormat, control.Truncate(op.Kind, 40))
 	}
 	have := map[string]string{"": "x", "text": op.Text, "address": op.Text, "node": op.Node, "group": op.Group}[v.Object]
 	switch {
@@ -124,23 +124,23 @@ func Check(op control.Operation) *control.Error {
 	return v.Check(op)
 }
 
-// OfOlder explains the error of a daemon that does not know an operation which this program knows. Other errors stay
+// ExplainUnknownOperation explains the error of a daemon that does not know an operation which this program knows. Other errors stay
 // as they are.
-func OfOlder(err error, op control.Operation, who string) error {
+func ExplainUnknownOperation(err error, op control.Operation, daemon string) error {
 	var e *control.Error
 	if !errors.As(err, &e) || e.Class != control.ClassUsage ||
-		e.Text != fmt.Sprintf(notKnown, op.Kind) && e.Text != fmt.Sprintf(notRun, op.Kind) {
+		e.Text != fmt.Sprintf(unknownKindFormat, op.Kind) && e.Text != fmt.Sprintf(unknownCommandFormat, op.Kind) {
 		return err
 	}
-	return control.Refused(string(reason.RefusedOlder), who+" runs an older version of picket that does not support this command", upgradeFirst)
+	return control.Refused(string(reason.RefusedOlder), daemon+" runs an older version of picket that does not support this command", upgradeFirstAdvice)
 }
 
-const upgradeFirst = "upgrade every node first by installing the new version and running picket reload; picket status shows the versions"
+const upgradeFirstAdvice = "upgrade every node first by installing the new version and running picket reload; picket status shows the versions"
 
 // What every version answers to an operation that it does not know: on its socket, and as the leader.
 const (
-	notKnown = "operation %q is not known"
-	notRun   = "this version does not know the command %q"
+	unknownKindFormat    = "operation %q is not known"
+	unknownCommandFormat = "this version does not know the command %q"
 )
 
 // kindsThatExpire lists the operations that may be given an end.
@@ -162,16 +162,16 @@ func operatorName(op control.Operation) string {
 	return op.Operator
 }
 
-// forHowLong says how long an operation lasts; "" for no end.
-func forHowLong(op control.Operation) string {
+// durationSuffix says how long an operation lasts; "" for no end.
+func durationSuffix(op control.Operation) string {
 	if op.For == 0 {
 		return ""
 	}
 	return fmt.Sprintf(" for %v", op.For)
 }
 
-// forFlag adds --for, which ends an operation after some time.
-func forFlag(f Flags, op *control.Operation) func() error {
+// addForFlag adds --for, which ends an operation after some time.
+func addForFlag(f Flags, op *control.Operation) func() error {
 	f.DurationVar(&op.For, "for", 0, "undo the change automatically after this `TIME`, such as 30m or 2h (default: never)")
 	return nil
 }

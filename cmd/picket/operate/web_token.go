@@ -52,7 +52,7 @@ var webRevoke = Verb{
 	Kind:      "web-revoke",
 	Object:    "text",
 	Operators: true,
-	Check:     checkID("picket web list"),
+	Check:     newIDCheck("picket web list"),
 	Line: &Line{
 		Parent: "web",
 		Use:    "revoke ID",

@@ -60,17 +60,17 @@ pass --lose-after.`,
 			return q
 		},
 	},
-	RunHere: overrule,
+	RunHere: runWitnessOverrule,
 }
 
-// overrule gives this node the third vote, and confirms the fence that follows by the same word.
-func overrule(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+// runWitnessOverrule gives this node the third vote, and confirms the fence that follows by the same word.
+func runWitnessOverrule(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	v, err := r.View(ctx)
 	if err != nil {
 		return control.Answer{}, err
 	}
-	refuse := func(text, do string) (control.Answer, error) {
-		return control.Answer{}, control.Refused(string(reason.RefusedOpen), text, do)
+	refuse := func(text, action string) (control.Answer, error) {
+		return control.Answer{}, control.Refused(string(reason.RefusedOpen), text, action)
 	}
 	other, pair := ids.Node(op.Node), core.VotingPair(v.Servers)
 	switch {
@@ -92,22 +92,22 @@ func overrule(ctx context.Context, r *Operations, op control.Operation) (control
 	}
 	r.Post(core.Overrule{Operator: op.Operator, Why: op.Reason})
 	var fence *state.Fence
-	led := false
-	r.await(ctx, func(v core.View) bool {
-		led = v.Leading
+	isLeader := false
+	r.awaitView(ctx, func(v core.View) bool {
+		isLeader = v.Leading
 		if n := v.State.Node(other); n != nil {
 			fence = v.State.OpenFence(other, n.Up.Boot)
 		}
-		return led && (fence != nil || len(v.State.OwningBoots(other)) == 0)
+		return isLeader && (fence != nil || len(v.State.OwningBoots(other)) == 0)
 	})
-	if !led {
+	if !isLeader {
 		return refuse(fmt.Sprintf("%s has not become the leader yet", r.Self()), "to see why, run: picket status")
 	}
 	a := control.Answer{Text: fmt.Sprintf("%s continues without its peer, as you confirmed. Power %s on only while %[1]s has quorum and the network "+
 		"between the nodes works, or its old Raft log and data can prevail; see: picket status", r.Self(), other)}
 	if fence != nil {
-		word := state.Evidence{Kind: state.Human, Operator: op.Operator, Why: op.Reason}
-		a.Index, err = r.Propose(ctx, state.FenceConfirm{Fence: fence.ID, Evidence: word})
+		evidence := state.Evidence{Kind: state.Human, Operator: op.Operator, Why: op.Reason}
+		a.Index, err = r.Propose(ctx, state.FenceConfirm{Fence: fence.ID, Evidence: evidence})
 	}
 	if s := r.State(); err != nil && s.OpenFence(other, fence.Target.Boot) != nil { // or a device was quicker
 		return a, err

@@ -24,7 +24,7 @@ var witnessUse = Verb{
 	Kind:   "witness-use",
 	Object: "address",
 	Check: func(op control.Operation) *control.Error {
-		if _, _, err := Witness(op.Text, false); err != nil {
+		if _, _, err := ParseWitness(op.Text, false); err != nil {
 			return control.Usage("%s", err)
 		}
 		return nil
@@ -48,11 +48,11 @@ old witness is unreachable. In a three-node cluster, the witness is used only af
 one node.`,
 		Example: "  picket witness use nfs:filer:/export/picket\n  picket witness use bmc",
 	},
-	Run: useWitness,
+	Run: runWitnessUse,
 }
 
-// Witness returns an address as it goes into the log, and what two nodes survive with it.
-func Witness(text string, shadow bool) (address, survives string, err error) {
+// ParseWitness returns an address as it goes into the log, and what two nodes survive with it.
+func ParseWitness(text string, shadow bool) (address, tolerance string, err error) {
 	if !strings.EqualFold(strings.TrimSpace(text), noWitness) {
 		if address, err = stores.Parse(text); err != nil {
 			return "", "", err
@@ -64,18 +64,18 @@ func Witness(text string, shadow bool) (address, survives string, err error) {
 	return address, stores.DescribeTolerance(address), nil
 }
 
-// callTryPlace asks a node why it could not take a vote at the place in the body.
-const callTryPlace = "try-place"
+// callCheckWitnessStore asks a node why it could not take a vote at the place in the body.
+const callCheckWitnessStore = "try-place"
 
-func (r *Operations) answerTryPlace(ctx context.Context, c cluster.Call) ([]byte, error) {
+func (r *Operations) handleCheckWitnessStore(ctx context.Context, c cluster.Call) ([]byte, error) {
 	if err := r.TryPlace(ctx, vote.Place(c.Body)); err != nil {
 		return []byte(err.Error()), nil
 	}
 	return nil, nil
 }
 
-func useWitness(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-	address, survives, err := Witness(op.Text, r.Shadow)
+func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+	address, tolerance, err := ParseWitness(op.Text, r.Shadow)
 	if err != nil {
 		return control.Answer{}, control.Usage("%s", err)
 	}
@@ -97,84 +97,84 @@ func useWitness(ctx context.Context, r *Operations, op control.Operation) (contr
 	}
 	var faults []string
 	for _, p := range places {
-		if why := r.tryEverywhere(ctx, v, p); why != "" {
+		if why := r.checkWitnessStoreOnAllNodes(ctx, v, p); why != "" {
 			faults = append(faults, why)
 		}
 	}
 	if len(places) > 0 && len(faults) == len(places) {
-		return control.Answer{}, witnessRefused(strings.Join(faults, "; "))
+		return control.Answer{}, witnessRefusedError(strings.Join(faults, "; "))
 	}
 	set := state.WitnessSet{Address: address, Operator: operatorName(op)}
 	i, err := r.ProposeOnce(ctx, op.ID, set)
 	if err != nil {
 		return control.Answer{}, err
 	}
-	is := "The witness is removed."
+	outcome := "The witness is removed."
 	switch {
 	case address == "":
 	case len(v.State.Nodes) < 2:
-		is = "The witness will be used once the second node has joined."
+		outcome = "The witness will be used once the second node has joined."
 	case pair == nil:
-		is = "The witness will be used once only two nodes are left (picket node remove NODE)."
+		outcome = "The witness will be used once only two nodes are left (picket node remove NODE)."
 	default:
-		if is, err = r.awaitVote(ctx, places); err != nil {
+		if outcome, err = r.awaitVoteStored(ctx, places); err != nil {
 			set.Address = v.State.Witness
 			_, _ = r.Propose(ctx, set) // where that fails, status says what is wrong
 			return control.Answer{}, err
 		}
 	}
-	return control.Answer{Text: strings.Join(append(faults, is, survives), "\n"), Index: i}, nil
+	return control.Answer{Text: strings.Join(append(faults, outcome, tolerance), "\n"), Index: i}, nil
 }
 
-func witnessRefused(why string) error {
+func witnessRefusedError(why string) error {
 	return control.Refused(string(reason.WitnessFails), why, "the witness was not changed; fix the problem and repeat the command")
 }
 
-// tryEverywhere says why a member that is heard cannot use a place; "" if all can.
-func (r *Operations) tryEverywhere(ctx context.Context, v core.View, p vote.Place) string {
-	fails := func(node, why string) string {
+// checkWitnessStoreOnAllNodes says why a member that is heard cannot use a place; "" if all can.
+func (r *Operations) checkWitnessStoreOnAllNodes(ctx context.Context, v core.View, p vote.Place) string {
+	describeFailure := func(node, why string) string {
 		return reason.New(reason.WitnessFails, "node", node, "place", p.Describe(), "why", why).Text()
 	}
 	if err := r.TryPlace(ctx, p); err != nil {
-		return fails(string(r.Self()), err.Error())
+		return describeFailure(string(r.Self()), err.Error())
 	}
 	for _, x := range v.Peers {
 		if n := v.State.Node(x.Peer); !x.Ever || x.Silent || n == nil || n.Role == state.Witness && len(v.State.Nodes) > 2 {
 			continue
 		}
-		if why, err := r.CallIdempotent(ctx, x.Peer, callTryPlace, []byte(p)); err != nil {
-			return fails(string(x.Peer), "the request failed: "+err.Error())
+		if why, err := r.CallIdempotent(ctx, x.Peer, callCheckWitnessStore, []byte(p)); err != nil {
+			return describeFailure(string(x.Peer), "the request failed: "+err.Error())
 		} else if len(why) > 0 {
-			return fails(string(x.Peer), string(why))
+			return describeFailure(string(x.Peer), string(why))
 		}
 	}
 	return ""
 }
 
-// voteWait bounds the wait for what follows a command by itself.
-const voteWait = 12 * time.Second
+// witnessWaitTimeout bounds the wait for what follows a command by itself.
+const witnessWaitTimeout = 12 * time.Second
 
-// await looks at this node's view until it is as wanted, and reports whether it came to that.
-func (r *Operations) await(ctx context.Context, wanted func(core.View) bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, voteWait)
+// awaitView looks at this node's view until it is as wanted, and reports whether it came to that.
+func (r *Operations) awaitView(ctx context.Context, cond func(core.View) bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, witnessWaitTimeout)
 	defer cancel()
 	for {
-		if v, err := r.View(ctx); err != nil || wanted(v) {
+		if v, err := r.View(ctx); err != nil || cond(v) {
 			return err == nil
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
 }
 
-// awaitVote waits until the vote lies at one of the places. Only its offer shows whether a store refuses a second claim.
-func (r *Operations) awaitVote(ctx context.Context, places []vote.Place) (is string, err error) {
-	is = "The witness vote has not moved there yet; check with picket status."
-	r.await(ctx, func(v core.View) bool {
+// awaitVoteStored waits until the vote lies at one of the places. Only its offer shows whether a store refuses a second claim.
+func (r *Operations) awaitVoteStored(ctx context.Context, places []vote.Place) (outcome string, err error) {
+	outcome = "The witness vote has not moved there yet; check with picket status."
+	r.awaitView(ctx, func(v core.View) bool {
 		if v.Vote == nil {
 			return false
 		}
 		if slices.Contains(places, v.Vote.Place) && (v.Vote.Note.IsFree() || v.Vote.Holder != "" && !v.Vote.Returns) {
-			is = "The witness vote is stored at " + v.Vote.Place.Describe() + "."
+			outcome = "The witness vote is stored at " + v.Vote.Place.Describe() + "."
 			return true
 		}
 		var faults []string
@@ -184,9 +184,9 @@ func (r *Operations) awaitVote(ctx context.Context, places []vote.Place) (is str
 			}
 		}
 		if len(faults) == len(places) {
-			err = witnessRefused(strings.Join(faults, "; "))
+			err = witnessRefusedError(strings.Join(faults, "; "))
 		}
 		return err != nil
 	})
-	return is, err
+	return outcome, err
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestAgain: a removed package is noticed before the service has to run on that node. On the node that runs the
+// TestFindStartBlockers: a removed package is noticed before the service has to run on that node. On the node that runs the
 // service it is not reported.
-func TestAgain(t *testing.T) {
-	c, err := config.ParseCluster("c.yaml", []byte(examinedText))
+func TestFindStartBlockers(t *testing.T) {
+	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,13 +28,13 @@ func TestAgain(t *testing.T) {
 		Nodes:  []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member, Up: ids.Incarnation{Node: "node2", Gen: 2}}},
 		Groups: []state.Group{{Name: "web", Epoch: 9, Phase: state.PhaseStarted, Owner: ids.Incarnation{Node: "node1"}}},
 	}
-	look := func(context.Context) (core.View, error) { return core.View{}, nil }
+	view := func(context.Context) (core.View, error) { return core.View{}, nil }
 	known := map[ids.Node]core.StartBlockers{}
 	host := func(name ids.Node) ExaminerOptions {
 		return ExaminerOptions{
 			Cluster:   &clustertest.Cluster{Name: name},
-			Resources: without{webIP},
-			Look:      look,
+			Resources: fakeInspector{webIP},
+			Look:      view,
 			Post:      func(e core.Event) { known[name] = e.(core.StartBlockers) },
 			Log:       slog.New(slog.DiscardHandler),
 		}
@@ -51,11 +51,11 @@ func TestAgain(t *testing.T) {
 	peers.SetState(s)
 	h.Cluster = peers
 	r := NewExaminer(h, cluster.CallMux{})
-	r.tellOthers(t.Context(), r.Again(t.Context()))
+	r.broadcastBlockers(t.Context(), r.FindStartBlockers(t.Context()))
 	if !slices.Equal(known["node1"], known["node2"]) {
 		t.Errorf("the next leader would know other things: %v", known)
 	}
-	standing := func() (out []string) {
+	applicable := func() (out []string) {
 		for _, c := range known["node1"] {
 			if c.StillApplies(&s) {
 				out = append(out, c.Reason().Text())
@@ -63,11 +63,11 @@ func TestAgain(t *testing.T) {
 		}
 		return out
 	}
-	if got := standing(); len(got) != 1 || got[0] != "group web would not be able to start on node2: "+string(webIP)+" lacks something" {
+	if got := applicable(); len(got) != 1 || got[0] != "group web would not be able to start on node2: "+string(webIP)+" lacks something" {
 		t.Errorf("%v", got)
 	}
 	s.Replicas = []state.Replica{{Resource: webIP, Copies: []state.Copy{{Node: "node2", Is: state.CopyReady}}}}
-	if got := standing(); len(got) != 0 {
+	if got := applicable(); len(got) != 0 {
 		t.Errorf("of a copy that is ready by now: %v", got)
 	}
 }
@@ -78,7 +78,7 @@ func FuzzFindings(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v := statustest.View(2)
 		r := &Examiner{ExaminerOptions{Post: func(e core.Event) { v.Facts.Cannot = e.(core.StartBlockers) }}}
-		if _, err := r.told(t.Context(), cluster.Call{Body: b}); err != nil {
+		if _, err := r.handleShareBlockers(t.Context(), cluster.Call{Body: b}); err != nil {
 			return
 		}
 		for _, op := range plan.Decide(v.State, v.Facts).Ops {

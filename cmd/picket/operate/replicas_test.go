@@ -20,12 +20,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// refusal carries an operation out in a scene, and returns why it was refused and the remedy; "" if it was done.
-func refusal(t *testing.T, scene *statustest.Scene, op control.Operation) string {
+// refusalText carries an operation out in a scene, and returns why it was refused and the remedy; "" if it was done.
+func refusalText(t *testing.T, scene *statustest.Scene, op control.Operation) string {
 	t.Helper()
 	c := &clustertest.Cluster{Name: "node3", Led: "node3"}
 	c.SetState(scene.State)
-	r, _ := open(c)
+	r, _ := newTestOperations(c)
 	r.View = func(context.Context) (core.View, error) { return scene.View, nil }
 	_, err := r.Operate(t.Context(), op)
 	scene.State = c.State()
@@ -51,7 +51,7 @@ func TestAcceptLoss(t *testing.T) {
 	accept := control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: scene.State.Replica(statustest.Data).OutOfSyncRecord("node2").Since}
 	refused := func(op control.Operation, want string) {
 		t.Helper()
-		if got := refusal(t, scene, op); !strings.Contains(got, want) || got == "" {
+		if got := refusalText(t, scene, op); !strings.Contains(got, want) || got == "" {
 			t.Errorf("%s: %q lacks %q", op.Kind, got, want)
 		}
 	}
@@ -64,27 +64,27 @@ func TestAcceptLoss(t *testing.T) {
 	remove := control.Operation{Kind: "node-remove", Node: "node1"}
 	refused(remove, "only node1 has every write of script:/data")
 	refused(control.Operation{Kind: accept.Kind, Group: "db", Node: "node2"}, "loses all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)")
-	if got := refusal(t, scene, accept) + refusal(t, scene, remove); got != "" {
+	if got := refusalText(t, scene, accept) + refusalText(t, scene, remove); got != "" {
 		t.Error(got)
 	}
-	if r, _ := open(&clustertest.Cluster{}); r.ForOperators(accept.Kind) || r.ForOperators("replica-call") {
+	if r, _ := newTestOperations(&clustertest.Cluster{}); r.ForOperators(accept.Kind) || r.ForOperators("replica-call") {
 		t.Error("somebody who is not root may give writes up, or speak for a copy")
 	}
 }
 
 // A node that is up with a broken copy does not stand in the way.
-func TestAcceptLossOfBrokenCopy(t *testing.T) {
+func TestAcceptLossWithBrokenReplica(t *testing.T) {
 	scene := statustest.Replicated(t).CatchUp().FallBehind().Release("db")
 	scene.Say(statustest.Data, state.Copy{Node: "node1", Is: state.CopyLost, Why: "its disk is gone"})
 	loss := scene.State.Replica(statustest.Data).OutOfSyncRecord("node2").Since
-	if got := refusal(t, scene, control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: loss}); got != "" {
+	if got := refusalText(t, scene, control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: loss}); got != "" {
 		t.Error(got)
 	}
 }
 
 // A call has the words and the exit code of the copy.
 func TestReplicaCall(t *testing.T) {
-	r, _ := open(&clustertest.Cluster{Name: "node1"})
+	r, _ := newTestOperations(&clustertest.Cluster{Name: "node1"})
 	r.AskCopy = func(_ context.Context, id ids.Resource, args []string) (string, int, error) {
 		return string(id) + " " + strings.Join(args, " "), 4, nil
 	}
@@ -95,7 +95,7 @@ func TestReplicaCall(t *testing.T) {
 }
 
 // What keeps a group from its last complete copy, or cuts that off, says so first.
-func TestLastCopyConsequences(t *testing.T) {
+func TestLastReplicaConsequences(t *testing.T) {
 	status := func(second bool) control.Status {
 		return control.Status{
 			Nodes: []control.NodeStatus{{Name: "node1"}, {Name: "node2"}},
@@ -118,29 +118,29 @@ func TestLastCopyConsequences(t *testing.T) {
 	}
 }
 
-func TestCopyChanges(t *testing.T) {
+func TestDescribeReplicaChanges(t *testing.T) {
 	scene := statustest.Replicated(t).CatchUp().FallBehind()
-	told := func(s *state.State, c state.Config, want ...string) {
+	check := func(s *state.State, c state.Config, want ...string) {
 		t.Helper()
-		if d := cmp.Diff(want, slices.Concat(copyChanges(s, &c), droppedCopies(s, &c))); d != "" {
+		if d := cmp.Diff(want, slices.Concat(describeReplicaChanges(s, &c), droppedReplicaWarnings(s, &c))); d != "" {
 			t.Error(d)
 		}
 	}
-	told(&scene.State, scene.State.Config)
-	told(&state.State{}, scene.State.Config, "script:/data will be replicated between node1, node2; nodes without its data receive a copy, "+
+	check(&scene.State, scene.State.Config)
+	check(&state.State{}, scene.State.Config, "script:/data will be replicated between node1, node2; nodes without its data receive a copy, "+
 		"and failover is not possible until one is complete (picket status shows the progress)")
-	told(&scene.State, withNodes(scene, "node2", "node3"),
+	check(&scene.State, withNodes(scene, "node2", "node3"),
 		"script:/data will be replicated to node3, which can take over once the initial copy is complete",
 		"script:/data will be stopped on node1; its data remains there but is no longer updated",
 		"only node1 has every write of script:/data, but the file omits that node, so db would wait for it; "+
 			"keep node1 in the nodes of group db until another replica has caught up, then run: picket apply FILE")
-	told(&scene.State, state.Config{},
+	check(&scene.State, state.Config{},
 		"script:/data will be stopped on node1, node2; its data remains there but is no longer updated",
 		"picket will no longer record that only node1 has every write of script:/data, so make a note of it")
 }
 
 // The forecast of a file whose copies have not spoken yet starts the group where it runs, whether picket ran it or not.
-func TestForecastOfNewCopies(t *testing.T) {
+func TestForecastWithNewReplicas(t *testing.T) {
 	plain := statustest.Copied("db", "script:/plain", "")
 	for name, scene := range map[string]*statustest.Scene{
 		"by hand":   statustest.NewScene(t),
@@ -149,7 +149,7 @@ func TestForecastOfNewCopies(t *testing.T) {
 		set := state.ConfigSet{Base: scene.State.Revision, Config: scene.State.Config, Running: map[ids.Group]ids.Node{"db": "node2"}}
 		set.Config.Groups = []state.GroupConfig{statustest.Copied("db", statustest.Data, state.Promoted)}
 		then, res := plan.SimulateEntry(scene.State, scene.Facts, state.Entry{Cmd: set}, plan.Assumptions{})
-		if err := checkNotElsewhere(then, set.Running); !res.OK() || err != nil || then.Owners["db"] != "node2" {
+		if err := checkNoSecondInstance(then, set.Running); !res.OK() || err != nil || then.Owners["db"] != "node2" {
 			t.Errorf("%s: %v, %v, %+v", name, res, err, then.Steps)
 		}
 		if changes := scene.State.Changes(&set.Config); name == "by picket" && !strings.HasPrefix(changes[0], "group db is restarted") {
@@ -159,20 +159,20 @@ func TestForecastOfNewCopies(t *testing.T) {
 }
 
 // A move to a node whose copy is behind waits for it, and is refused with what to do where it stays behind.
-func TestMoveAwaitsCopy(t *testing.T) {
+func TestMoveAwaitsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		op := control.Operation{Kind: "group-move", Group: "db", To: "node2"}
-		if got := refusal(t, statustest.Replicated(t).CatchUp().FallBehind(), op); !strings.Contains(got, "may lack acknowledged writes") ||
+		if got := refusalText(t, statustest.Replicated(t).CatchUp().FallBehind(), op); !strings.Contains(got, "may lack acknowledged writes") ||
 			!strings.Contains(got, "-> repeat the command when the replica on node2 has caught up") {
 			t.Errorf("%q", got)
 		}
 		behind := statustest.Replicated(t).CatchUp().FallBehind()
 		c := &clustertest.Cluster{Name: "node3", Led: "node3"}
 		c.SetState(behind.State)
-		r, _ := open(c)
+		r, _ := newTestOperations(c)
 		r.View = func(context.Context) (core.View, error) { return behind.View, nil }
-		whole := statustest.Replicated(t).CatchUp().State
-		time.AfterFunc(time.Second, func() { c.SetState(whole) })
+		inSync := statustest.Replicated(t).CatchUp().State
+		time.AfterFunc(time.Second, func() { c.SetState(inSync) })
 		if a, err := r.Operate(t.Context(), op); err != nil || a.Index == 0 {
 			t.Errorf("%+v, %v", a, err)
 		}
@@ -191,15 +191,15 @@ func TestResumeManagement(t *testing.T) {
 		t.Run(test.resume.Kind, func(t *testing.T) {
 			scene := statustest.Replicated(t).CatchUp()
 			primary := state.Primary{Group: "db", Resource: statustest.Data, Node: "node2"}
-			if got := refusal(t, scene.Do(test.pause), test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
+			if got := refusalText(t, scene.Do(test.pause), test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
 				t.Fatalf("without a second primary, it has no effect: %s", got)
 			}
 			scene.Do(test.pause).Say(statustest.Data, state.Copy{Node: "node2", Is: state.CopyReady, Primary: true, After: scene.State.Group("db").Epoch})
-			if got := refusal(t, scene, test.resume); !strings.Contains(got, "is a primary on node2") || !strings.Contains(got, "--force") {
+			if got := refusalText(t, scene, test.resume); !strings.Contains(got, "is a primary on node2") || !strings.Contains(got, "--force") {
 				t.Errorf("the refusal is %q", got)
 			}
 			test.resume.Force = true
-			if got := refusal(t, scene, test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
+			if got := refusalText(t, scene, test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
 				t.Errorf("with --force, it has no effect: %s", got)
 			}
 		})

@@ -16,12 +16,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// outlook is the planner's prediction of what follows a command. It assumes that starts and stops succeed, and that
+// prediction is the planner's prediction of what follows a command. It assumes that starts and stops succeed, and that
 // unreachable nodes stay unreachable.
-type outlook struct {
-	before state.State
-	now    plan.Plan
-	then   plan.Forecast
+type prediction struct {
+	before   state.State
+	plan     plan.Plan
+	forecast plan.Forecast
 }
 
 const (
@@ -31,15 +31,15 @@ const (
 	maxWaits     = 256
 	maxWaitLines = 5
 
-	unpredicted = "picket could not predict whether the command takes effect immediately; check with: picket status"
+	noPredictionNote = "picket could not predict whether the command takes effect immediately; check with: picket status"
 )
 
 // commit appends the command of an operation to the Raft log. The answer has the given text, followed by everything
 // that the effect of the command has to wait for.
 func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state.Command, text string) (control.Answer, error) {
 	verb, predict := r.verbs[op.Kind], r.predictor(ctx, cmd)
-	if verb.futile != nil && predict() != nil {
-		if err := verb.futile(predict(), op); err != nil {
+	if verb.checkEffective != nil && predict() != nil {
+		if err := verb.checkEffective(predict(), op); err != nil {
 			return control.Answer{}, err
 		}
 	}
@@ -53,26 +53,26 @@ func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state
 // predictor takes a snapshot of the cluster and returns a function that predicts what follows cmd, or what follows
 // anyway if cmd is nil. The function returns nil if there is no prediction. The work is deferred so that it does not
 // delay an urgent command.
-func (r *Operations) predictor(ctx context.Context, cmd state.Command) func() *outlook {
+func (r *Operations) predictor(ctx context.Context, cmd state.Command) func() *prediction {
 	v, err := r.View(ctx)
 	before := r.State()
-	return sync.OnceValue(func() *outlook {
+	return sync.OnceValue(func() *prediction {
 		if err != nil || v.Facts.Self == "" {
 			return nil
 		}
 		ctx, cancel := context.WithTimeout(ctx, predictTimeout)
 		defer cancel()
 		s, facts := withHungStops(before, v.Plan), assumedFacts(v, cmd)
-		o := &outlook{before: before, now: v.Plan}
-		late := status.RunForecast(ctx, func(goes func() bool) {
-			assume := plan.Assumptions{Cannot: facts.Cannot, Goes: goes}
+		o := &prediction{before: before, plan: v.Plan}
+		timeoutErr := status.RunForecast(ctx, func(keepGoing func() bool) {
+			assume := plan.Assumptions{Cannot: facts.Cannot, Goes: keepGoing}
 			if cmd == nil {
-				o.then = plan.Simulate(s, facts, assume)
+				o.forecast = plan.Simulate(s, facts, assume)
 			} else {
-				o.then, _ = plan.SimulateEntry(s, facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd}, assume)
+				o.forecast, _ = plan.SimulateEntry(s, facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd}, assume)
 			}
 		})
-		if late != nil || !o.then.Settled || !o.then.Quorum {
+		if timeoutErr != nil || !o.forecast.Settled || !o.forecast.Quorum {
 			return nil
 		}
 		return o
@@ -97,7 +97,7 @@ func assumedFacts(v core.View, cmd state.Command) plan.Facts {
 	// lost its lease.
 	f.Nodes = slices.Clone(f.Nodes)
 	for i, n := range f.Nodes {
-		if !n.Silent && nodeView(v.Plan.Nodes, n.Name).State == "online" {
+		if !n.Silent && findNodeView(v.Plan.Nodes, n.Name).State == "online" {
 			f.Nodes[i].TickAge = 0
 		}
 	}
@@ -110,21 +110,21 @@ func assumedFacts(v core.View, cmd state.Command) plan.Facts {
 
 // withWaits adds to an answer what the operation waits for, and warns of other groups that it takes down. The text
 // repeats the waits because older clients and the web UI show only the text.
-func withWaits(a control.Answer, verb Verb, op control.Operation, o *outlook) control.Answer {
+func withWaits(a control.Answer, verb Verb, op control.Operation, o *prediction) control.Answer {
 	if o == nil {
-		a.Notes = append(a.Notes, unpredicted)
+		a.Notes = append(a.Notes, noPredictionNote)
 		return a
 	}
 	waits := verb.waits(o, op)
-	a.Waiting = waitingOf(waits)
+	a.Waiting = toControlWaits(waits)
 	a.Text = strings.Join(append([]string{a.Text}, waitLines("waiting: ", waits)...), "\n")
 	a.Warnings = append(a.Warnings, waitLines("", o.sideEffects(op, waits))...)
 	return a
 }
 
-func waitingOf(waits []wait) (out []control.Wait) {
+func toControlWaits(waits []wait) (out []control.Wait) {
 	for _, w := range waits[:min(len(waits), maxWaits)] {
-		out = append(out, control.Wait{Group: string(w.group), Node: string(w.node), Reason: status.ReasonText(w.why)})
+		out = append(out, control.Wait{Group: string(w.group), Node: string(w.node), Reason: status.ReasonText(w.cause)})
 	}
 	return out
 }
@@ -135,7 +135,7 @@ func waitLines(prefix string, waits []wait) (out []string) {
 		if i == maxWaitLines {
 			return append(out, fmt.Sprintf("%s%d more groups are affected; see: picket status", prefix, len(waits)-i))
 		}
-		out = append(out, fmt.Sprintf("%s%s: %s; %s", prefix, w.what, w.why.Text(), w.action()))
+		out = append(out, fmt.Sprintf("%s%s: %s; %s", prefix, w.effect, w.cause.Text(), w.action()))
 	}
 	return out
 }

@@ -31,37 +31,37 @@ const (
 
 var allNodes = []ids.Node{node1, node2, node3}
 
-// machine is the ground truth about one node.
-type machine struct {
+// simMachine is the ground truth about one node.
+type simMachine struct {
 	boot                                          ids.Boot
 	unreachable, brokenBMC, stopHangs, lacksFiles bool
 }
 
-// world runs the real planner and the real state machine against simulated machines, with node3 as the leader. It does not
+// simCluster runs the real planner and the real state machine against simulated machines, with node3 as the leader. It does not
 // use plan.Simulate, on which the answers under test are based. No time passes and no machine reboots automatically.
-type world struct {
-	state    state.State
-	machines map[ids.Node]machine
-	doings   []plan.GroupActivity
+type simCluster struct {
+	state      state.State
+	machines   map[ids.Node]simMachine
+	activities []plan.GroupActivity
 	// restarts counts the in-place restarts of web.
 	restarts int
-	// refused is the first command that the state machine refused while a scene was set up.
-	refused error
+	// setupErr is the first command that the state machine refused while a scene was set up.
+	setupErr error
 }
 
-func (w *world) clone() *world {
+func (w *simCluster) clone() *simCluster {
 	c := *w
 	c.machines = maps.Clone(w.machines)
 	return &c
 }
 
-func (w *world) set(n ids.Node, change func(*machine)) {
+func (w *simCluster) updateMachine(n ids.Node, change func(*simMachine)) {
 	m := w.machines[n]
 	change(&m)
 	w.machines[n] = m
 }
 
-func (w *world) try(cmd state.Command) state.Result {
+func (w *simCluster) tryApply(cmd state.Command) state.Result {
 	next, res := state.Apply(w.state, w.state.Index+1, state.Entry{Cmd: cmd})
 	if res.OK() {
 		w.state = next
@@ -69,42 +69,42 @@ func (w *world) try(cmd state.Command) state.Result {
 	return res
 }
 
-func (w *world) do(cmds ...state.Command) {
+func (w *simCluster) apply(cmds ...state.Command) {
 	for _, cmd := range cmds {
-		if res := w.try(cmd); !res.OK() && w.refused == nil {
-			w.refused = fmt.Errorf("%T: %s", cmd, res.Refused)
+		if res := w.tryApply(cmd); !res.OK() && w.setupErr == nil {
+			w.setupErr = fmt.Errorf("%T: %s", cmd, res.Refused)
 		}
 	}
 }
 
-func (w *world) admit(n ids.Node, role state.Role, links []state.LinkAddr) {
+func (w *simCluster) admit(n ids.Node, role state.Role, links []state.LinkAddr) {
 	cmd := state.NodeAdmit{Name: n, Role: role, Links: links}
 	if len(w.state.Nodes) > 0 {
 		cmd.TokenHash = fmt.Sprintf("%064x", w.state.Index)
-		w.do(state.TokenMint{Hash: cmd.TokenHash, Expires: 1 << 50, By: "ann"})
+		w.apply(state.TokenMint{Hash: cmd.TokenHash, Expires: 1 << 50, By: "ann"})
 	}
-	w.do(cmd)
+	w.apply(cmd)
 }
 
 // boot starts a node on a new kernel. Unless announced is set, the cluster only hears its heartbeats.
-func (w *world) boot(n ids.Node, announced bool) {
+func (w *simCluster) boot(n ids.Node, announced bool) {
 	boot := ids.Boot(fmt.Sprintf("00000000-0000-4000-8000-%012d", w.state.Index))
-	w.set(n, func(m *machine) { m.boot, m.unreachable = boot, false })
+	w.updateMachine(n, func(m *simMachine) { m.boot, m.unreachable = boot, false })
 	if announced {
 		uuid := "8f3a5c1e-0d2b-4e6f-9a7c-00000000000" + string(n[len(n)-1:])
-		w.do(state.NodeUp{Node: n, Boot: boot, Session: 1, UUID: uuid, Version: state.VersionWithFormat("1")})
+		w.apply(state.NodeUp{Node: n, Boot: boot, Session: 1, UUID: uuid, Version: state.VersionWithFormat("1")})
 	}
 }
 
-func (w *world) configure(text string) {
+func (w *simCluster) configure(text string) {
 	c, err := config.ParseCluster("cluster.yaml", []byte(text))
 	if err != nil {
 		panic(err)
 	}
-	w.do(state.ConfigSet{Base: w.state.Revision, Config: c.Config})
+	w.apply(state.ConfigSet{Base: w.state.Revision, Config: c.Config})
 }
 
-func (w *world) deviceFact(by, of ids.Node) plan.DeviceFact {
+func (w *simCluster) deviceFact(by, of ids.Node) plan.DeviceFact {
 	f := plan.DeviceFact{Executor: by, Node: of, Device: "ipmi-1", OK: !w.machines[of].brokenBMC, Identity: string(fencing.IdentityMatched)}
 	if !f.OK {
 		f.Identity, f.Detail = "", "no answer"
@@ -112,7 +112,7 @@ func (w *world) deviceFact(by, of ids.Node) plan.DeviceFact {
 	return f
 }
 
-func (w *world) lacks(c *state.Config) (out []plan.StartBlocker) {
+func (w *simCluster) startBlockers(c *state.Config) (out []plan.StartBlocker) {
 	for _, n := range allNodes {
 		if conf := c.Group(web); conf != nil && w.machines[n].lacksFiles {
 			out = append(out, plan.StartBlocker{Group: web, Node: n, Resource: conf.Resources[0].ID, Why: "a file is missing"})
@@ -121,8 +121,8 @@ func (w *world) lacks(c *state.Config) (out []plan.StartBlocker) {
 	return out
 }
 
-func (w *world) facts() plan.Facts {
-	f := plan.Facts{Self: node3, Settled: time.Hour, Uptime: time.Hour, Doings: w.doings, Cannot: w.lacks(&w.state.Config)}
+func (w *simCluster) facts() plan.Facts {
+	f := plan.Facts{Self: node3, Settled: time.Hour, Uptime: time.Hour, Doings: w.activities, Cannot: w.startBlockers(&w.state.Config)}
 	for _, n := range w.state.Nodes {
 		m := w.machines[n.Name]
 		x := plan.NodeFact{Name: n.Name, Ever: true, Boot: m.boot, Voter: true, Answers: true, Well: time.Hour}
@@ -159,21 +159,21 @@ func (w *world) facts() plan.Facts {
 	return f
 }
 
-func (w *world) hasQuorum() bool {
+func (w *simCluster) hasQuorum() bool {
 	return !w.machines[node1].unreachable || !w.machines[node2].unreachable
 }
 
-func (w *world) plan() plan.Plan { return plan.Decide(w.state, w.facts()) }
+func (w *simCluster) plan() plan.Plan { return plan.Decide(w.state, w.facts()) }
 
 // decide commits one decision of the planner.
-func (w *world) decide() {
+func (w *simCluster) decide() {
 	for _, op := range w.plan().Ops {
-		w.try(op.Cmd)
+		w.tryApply(op.Cmd)
 	}
 }
 
 // settle runs the cluster until nothing more happens.
-func (w *world) settle() {
+func (w *simCluster) settle() {
 	for range 100 {
 		before := w.state.Index
 		w.decide()
@@ -187,7 +187,7 @@ func (w *world) settle() {
 	panic("the cluster does not settle:\n" + plan.Render(w.plan()))
 }
 
-func (w *world) switchPower() {
+func (w *simCluster) switchPower() {
 	for _, f := range w.state.Fences {
 		for _, a := range f.Attempts {
 			if a.End != 0 {
@@ -198,15 +198,15 @@ func (w *world) switchPower() {
 				report = fencing.Report{Op: a.Op, Outcome: fencing.OutcomeFailed, Identity: fencing.IdentityUnproven, Detail: "no answer"}
 			} else if a.Op == fencing.OpOff {
 				report.Outcome, report.OffReadings = fencing.OutcomeOff, 2
-				w.set(f.Target.Node, func(m *machine) { m.unreachable = true })
+				w.updateMachine(f.Target.Node, func(m *simMachine) { m.unreachable = true })
 			}
-			w.try(state.FenceEnd{Fence: f.ID, N: a.N, Report: report})
+			w.tryApply(state.FenceEnd{Fence: f.ID, N: a.N, Report: report})
 		}
 	}
 }
 
 // reportReplicas lets each reachable node report new replicas as ready, and report again after an owner has ended.
-func (w *world) reportReplicas() {
+func (w *simCluster) reportReplicas() {
 	for _, conf := range w.state.Config.Groups {
 		for _, r := range conf.Resources {
 			for _, n := range conf.Nodes {
@@ -227,47 +227,47 @@ func (w *world) reportReplicas() {
 					is.After = g.LastEpoch
 				}
 				if was == nil || is != *was {
-					w.try(state.ReplicaReport{Resource: r.ID, Copy: is})
+					w.tryApply(state.ReplicaReport{Resource: r.ID, Copy: is})
 				}
 			}
 		}
 	}
 }
 
-// serves reports whether the boot that owns a group is alive and may act.
-func (w *world) serves(g *state.Group) bool {
+// isOwnerAlive reports whether the boot that owns a group is alive and may act.
+func (w *simCluster) isOwnerAlive(g *state.Group) bool {
 	m := w.machines[g.Owner.Node]
 	return g.Epoch != 0 && !m.unreachable && m.boot == g.Owner.Boot && !w.state.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 }
 
-func (w *world) runOwners() {
+func (w *simCluster) runOwners() {
 	for _, g := range w.state.Groups {
 		switch m := w.machines[g.Owner.Node]; {
-		case !w.serves(&g):
+		case !w.isOwnerAlive(&g):
 		case g.Phase == state.PhaseRevoked && !m.stopHangs:
-			w.try(state.Released{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: g.Why})
+			w.tryApply(state.Released{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: g.Why})
 		case w.state.IsUnmanaged(&g):
 		case g.Phase == state.PhaseGranted && g.Name == web && m.lacksFiles:
-			w.try(state.StartFailed{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, At: g.HeldAt, Why: "a file is missing"})
+			w.tryApply(state.StartFailed{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, At: g.HeldAt, Why: "a file is missing"})
 		case g.Phase == state.PhaseGranted:
-			w.try(state.Started{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch})
+			w.tryApply(state.Started{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch})
 		case g.Phase == state.PhaseStarted && g.RestartAt != 0:
-			w.try(state.Started{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Restart: g.RestartAt})
-			w.restarts, w.doings = w.restarts+1, nil
+			w.tryApply(state.Started{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Restart: g.RestartAt})
+			w.restarts, w.activities = w.restarts+1, nil
 		}
 	}
 }
 
-// runsOn returns the node on which a group runs, or "".
-func (w *world) runsOn(name ids.Group) ids.Node {
-	if g := w.state.Group(name); g != nil && g.Phase == state.PhaseStarted && w.serves(g) {
+// chooseRunningNode returns the node on which a group runs, or "".
+func (w *simCluster) runsOn(name ids.Group) ids.Node {
+	if g := w.state.Group(name); g != nil && g.Phase == state.PhaseStarted && w.isOwnerAlive(g) {
 		return g.Owner.Node
 	}
 	return ""
 }
 
 // operate carries out an operation on the leader. Work that package operate leaves to other packages succeeds.
-func (w *world) operate(ctx context.Context, op control.Operation) (control.Answer, error) {
+func (w *simCluster) operate(ctx context.Context, op control.Operation) (control.Answer, error) {
 	c := &clustertest.Cluster{Name: node3, Led: node3}
 	if !w.hasQuorum() {
 		c.Led = ""
@@ -276,10 +276,10 @@ func (w *world) operate(ctx context.Context, op control.Operation) (control.Answ
 	c.Answer = func(to ids.Node, method string, body []byte) ([]byte, error) {
 		if w.machines[to].unreachable {
 			return nil, errors.New("no answer")
-		} else if method != callCheck {
+		} else if method != callCheckFence {
 			return nil, nil
 		}
-		return json.Marshal(nodeChecks{Facts: []plan.DeviceFact{w.deviceFact(to, ids.Node(body))}})
+		return json.Marshal(deviceCheckResult{Facts: []plan.DeviceFact{w.deviceFact(to, ids.Node(body))}})
 	}
 	done := func(context.Context) (control.Answer, error) { return control.Answer{}, nil }
 	doneFor := func(ctx context.Context, _ string) (control.Answer, error) { return done(ctx) }
@@ -296,10 +296,10 @@ func (w *world) operate(ctx context.Context, op control.Operation) (control.Answ
 			}
 			return v, nil
 		},
-		Examine: func(_ context.Context, c *config.Cluster, _ state.State, _ control.Operation, _ *control.Answer) (Examined, error) {
-			return Examined{Cannot: w.lacks(&c.Config)}, nil
+		Examine: func(_ context.Context, c *config.Cluster, _ state.State, _ control.Operation, _ *control.Answer) (Examination, error) {
+			return Examination{Cannot: w.startBlockers(&c.Config)}, nil
 		},
-		Lacks: func(context.Context) []plan.StartBlocker { return w.lacks(&w.state.Config) },
+		Lacks: func(context.Context) []plan.StartBlocker { return w.startBlockers(&w.state.Config) },
 		Agent: func(context.Context, state.ResourceConfig) (ocf.Metadata, error) {
 			return ocf.Metadata{}, errors.New("not installed")
 		},
@@ -337,8 +337,8 @@ func (acceptingLogins) Revoke(context.Context, string, string) (control.Answer, 
 	return control.Answer{}, nil
 }
 
-// owned lists the groups that a node owns.
-func (w *world) owned(n ids.Node) (out []ids.Group) {
+// ownedGroups lists the groups that a node owns.
+func (w *simCluster) ownedGroups(n ids.Node) (out []ids.Group) {
 	for _, g := range w.state.Groups {
 		if g.Owner.Node == n {
 			out = append(out, g.Name)
@@ -347,6 +347,6 @@ func (w *world) owned(n ids.Node) (out []ids.Group) {
 	return out
 }
 
-func (w *world) beingFenced(n ids.Node) bool {
+func (w *simCluster) isBeingFenced(n ids.Node) bool {
 	return slices.ContainsFunc(w.state.Fences, func(f state.Fence) bool { return f.Open() && f.Target.Node == n })
 }

@@ -1,0 +1,109 @@
+package operate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// otherInSyncNodes are the other nodes that have every write of a copy's resource.
+func otherInSyncNodes(g control.GroupStatus, replica control.CopyStatus) (out []ids.Node) {
+	for _, c := range g.Copies {
+		if c.Resource == replica.Resource && c.Node != replica.Node && c.Complete {
+			out = append(out, ids.Node(c.Node))
+		}
+	}
+	return out
+}
+
+// pinnedReason says why the copies of a group that is to run keep it from all other nodes; "" if they do not.
+func pinnedReason(g control.GroupStatus, node string) string {
+	for _, c := range g.Copies {
+		switch {
+		case c.Node != node || g.Wanted != "started":
+		case c.Complete && len(otherInSyncNodes(g, c)) == 0:
+			return fmt.Sprintf("only %s has every write of %s, and no other replica can catch up while the group is down", node, c.Resource)
+		case c.Kind == string(state.Followed) && c.Primary:
+			return fmt.Sprintf("%s reports that %s is the service's leader; switch the service over to another node first", c.Resource, node)
+		}
+	}
+	return ""
+}
+
+// describeReplicaLoss has a line for each complete copy that goes with a node.
+func describeReplicaLoss(s control.Status, node string) (text string) {
+	for _, g := range s.Groups {
+		for _, c := range g.Copies {
+			switch others := otherInSyncNodes(g, c); {
+			case c.Node != node || !c.Complete:
+			case len(others) == 0:
+				text += fmt.Sprintf("\nIt has the ONLY UP-TO-DATE REPLICA of %s. Without it, %s can start only if you accept data loss.", c.Resource, g.Name)
+			default:
+				text += fmt.Sprintf("\nUntil it has caught up again, %s is up to date only on %s.", c.Resource, state.JoinNodes(others))
+			}
+		}
+	}
+	return text
+}
+
+// describeReplicaChanges says which copies of data a configuration makes and ends.
+func describeReplicaChanges(s *state.State, c *state.Config) (out []string) {
+	oldNodes, newNodes := promotableResourceNodes(&s.Config), promotableResourceNodes(c)
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			switch added := subtractNodes(newNodes[r.ID], oldNodes[r.ID]); {
+			case len(added) == 0:
+			case oldNodes[r.ID] != nil:
+				out = append(out, fmt.Sprintf("%s will be replicated to %s, which can take over once the initial copy is complete", r.ID, state.JoinNodes(added)))
+			case len(added) > 1:
+				out = append(out, fmt.Sprintf("%s will be replicated between %s; nodes without its data receive a copy, and failover is not "+
+					"possible until one is complete (picket status shows the progress)", r.ID, state.JoinNodes(added)))
+			}
+		}
+	}
+	for _, x := range s.Replicas {
+		if removed := subtractNodes(oldNodes[x.Resource], newNodes[x.Resource]); len(removed) > 0 {
+			out = append(out, fmt.Sprintf("%s will be stopped on %s; its data remains there but is no longer updated", x.Resource, state.JoinNodes(removed)))
+		}
+	}
+	return out
+}
+
+// droppedReplicaWarnings warns of a configuration that leaves out all nodes that have every write of a resource, or that forgets
+// which those are while others lack some.
+func droppedReplicaWarnings(s *state.State, c *state.Config) (out []string) {
+	newNodes := promotableResourceNodes(c)
+	for _, x := range s.Replicas {
+		switch nodes, g := newNodes[x.Resource], s.GroupOf(x.Resource); {
+		case len(x.Complete) == 0:
+		case nodes == nil && len(x.Behind) > 0:
+			out = append(out, fmt.Sprintf("picket will no longer record that only %s has every write of %s, so make a note of it", state.JoinNodes(x.Complete), x.Resource))
+		case nodes != nil && len(subtractNodes(x.Complete, nodes)) == len(x.Complete):
+			out = append(out, fmt.Sprintf("only %s has every write of %s, but the file omits that node, so %s would wait for it; %s",
+				state.JoinNodes(x.Complete), x.Resource, g, plan.KeepNodeListedAdvice(g, x.Complete[0])))
+		}
+	}
+	return out
+}
+
+// promotableResourceNodes are the nodes of each resource that a configuration promotes.
+func promotableResourceNodes(c *state.Config) map[ids.Resource][]ids.Node {
+	out := map[ids.Resource][]ids.Node{}
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			if r.Copies == state.Promoted {
+				out[r.ID] = g.Nodes
+			}
+		}
+	}
+	return out
+}
+
+// subtractNodes are the nodes of a list that another one has not.
+func subtractNodes(list, exclude []ids.Node) []ids.Node {
+	return slices.DeleteFunc(slices.Clone(list), func(n ids.Node) bool { return slices.Contains(exclude, n) })
+}

@@ -21,7 +21,7 @@ var readers = []string{"json.Unmarshal", "json.NewDecoder", "yaml.Unmarshal", "y
 // excused are files that call a reader and need no target of their own, with the reason.
 var excused = map[string]string{
 	"cmd/picket/doctor/probe.go":           "a file that FuzzRecords reads, too",
-	"cmd/picket/doctor/probe_net.go":       "what programs of this machine print: a check that says it cannot tell, at worst",
+	"cmd/picket/doctor/probe_firewall.go":  "what programs of this machine print: a check that says it cannot tell, at worst",
 	"cmd/picket/operate/operate.go":        "answers and commands of nodes of the cluster: the types of control (FuzzOperate, FuzzAnswers)",
 	"cmd/picket/operate/fence_check.go":    "what nodes of the cluster found of a fence device, for people and for whether a drill is tried",
 	"cmd/picket/cluster/errors.go":         "an error of a node of the cluster: the type of control (FuzzAnswers)",

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"regexp"
 	"sort"
 	"strings"
 
@@ -102,43 +101,6 @@ func (e *Errors) Short() string {
 	}
 	return strings.Join(out, "\n")
 }
-
-// passwordOptionPattern matches the -P option of ipmitool and the rest of the line. All of it is redacted,
-// because a quoted password may contain spaces.
-var passwordOptionPattern = regexp.MustCompile(`(^|[^A-Za-z0-9])[` + dashCharacters + `]P.*`)
-
-// mistypedPasswordPattern matches the -P option of ipmitool when its hyphen, or the space before it, was
-// mistyped.
-var mistypedPasswordPattern = regexp.MustCompile(`(ipmitool.*?\s\S*)P["'\s].*`)
-
-// urlPasswordPattern matches the password in a URL, up to the last @ on the line.
-var urlPasswordPattern = regexp.MustCompile(`(://[^\s/:@]*:).*@`)
-
-// vrrpPasswordPattern matches keepalived's password setting, which has no colon after its name.
-var vrrpPasswordPattern = regexp.MustCompile(`(?i)(auth[_-]pass\W+).*`)
-
-// danglingPasswordOptionPattern matches a line that ends in -P, in which case the password is on the next line.
-var danglingPasswordOptionPattern = regexp.MustCompile(`[` + dashCharacters + `]P[\s\p{Zs}]*$`)
-
-// redactLine removes everything that may be a secret from a source line. prev is the preceding line, which is
-// needed because a folded scalar may break between -P and its value.
-func redactLine(line, prev string) string {
-	line = urlPasswordPattern.ReplaceAllString(mistypedPasswordPattern.ReplaceAllString(line, "${1}P ***"), "${1}***@")
-	line = vrrpPasswordPattern.ReplaceAllString(line, "${1}***")
-	line = redactSecretURLs(alertSecretPattern.ReplaceAllString(line, "${1}${2}***"))
-	if danglingPasswordOptionPattern.MatchString(prev) {
-		return "***"
-	}
-	return printable(secretParamPattern.ReplaceAllString(passwordOptionPattern.ReplaceAllString(line, "${1}-P ***"), "${1}***"))
-}
-
-// redactAndClip prepares a word from the file for use in a message. After a missing quote, the "word" can be a
-// whole line that contains a password.
-func redactAndClip(s string) string { return clip(redactLine(s, "")) }
-
-// secretParamPattern matches a parameter whose name suggests a secret, together with its value and the rest of
-// the line. It does not match a value in braces, so the path in {file: ...} remains visible.
-var secretParamPattern = regexp.MustCompile(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|api_?key|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)
 
 // newDiag returns a diagnostic at the given position, with the redacted source line.
 func (d *document) newDiag(line, col int, text, fix string) Diag {

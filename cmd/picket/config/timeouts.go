@@ -104,8 +104,9 @@ func fillUnsetTimeouts(g *state.GroupConfig, unset unsetTimeouts, required map[i
 	}
 }
 
-// addKillMargin makes a stop_timeout of the time that a stop needs: the last quarter is for killing (resources/process,
-// StopService).
+// addKillMargin converts the time that a stop needs into a stop timeout, rounded up to a whole second. Up
+// to the last quarter of a stop timeout is reserved for killing processes (see Supervisor.StopService in
+// resources/process).
 func addKillMargin(d time.Duration) time.Duration {
 	return (d*4/3 + time.Second - 1).Truncate(time.Second)
 }

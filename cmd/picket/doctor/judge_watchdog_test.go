@@ -17,7 +17,7 @@ func TestJudgeWatchdog(t *testing.T) {
 		breaks func(*Facts)
 		want   string
 		text   string
-		mend   string
+		remedy string
 	}{
 		{"busy", func(f *Facts) {
 			f.Daemon.Watchdog.Error = "/dev/watchdog0 is held by process 412 (watchdogd): stop it (only one program can feed a watchdog)"
@@ -55,14 +55,14 @@ func TestJudgeWatchdog(t *testing.T) {
 		for _, x := range Judge(f) {
 			got := fmt.Sprintf("%s %s %s", x.Check, x.Level, x.Subject)
 			switch {
-			case got == c.want && strings.Contains(x.Text, c.text) && strings.Contains(x.Mend, c.mend):
+			case got == c.want && strings.Contains(x.Text, c.text) && strings.Contains(x.Mend, c.remedy):
 				found = true
 			case x.Level == Bad || x.Level == Warn:
 				t.Errorf("%s: it said, too: %+v", c.name, x)
 			}
 		}
 		if !found {
-			t.Errorf("%s: want %q with %q and %q, got %+v", c.name, c.want, c.text, c.mend, Judge(f))
+			t.Errorf("%s: want %q with %q and %q, got %+v", c.name, c.want, c.text, c.remedy, Judge(f))
 		}
 	}
 }

@@ -11,14 +11,14 @@ var statusMutants = []mutant{
 		{"plan/activity.go", "u.Age >= briefSwitchover", "u.Age >= SlowOperationThreshold"},
 		{"plan/trouble.go", "outage.Age >= briefSwitchover", "outage.Age >= SlowOperationThreshold"}}, 0, caughtByStatus},
 	{"status: downtime counts from the failure of a stop", []sourceEdit{
-		{statusDir + "returns.go", "		c.noteStop(e)\n", ""}}, 0, caughtByStatus},
+		{statusDir + "outages.go", "\t\tc.recordStop(e)\n", ""}}, 0, caughtByStatus},
 	{"status: a rebooted node is called unreachable", []sourceEdit{
 		{"plan/rejoin.go", "return x.isHeard() && x.boot != \"\"", `return false && x.boot != ""`},
 		{"plan/trouble.go", "x.Silent && owner != facts.Self", "x.Silent || true"}}, 0, caughtByStatus},
 	{"status: fence confirm is recommended for a running node", []sourceEdit{
 		{"plan/fence_status.go", "running := x != nil &&", "running := false &&"}}, 0, caughtByStatus},
 	{"status: a past recovery is reported as the present location", []sourceEdit{
-		{statusDir + "returns.go", "failed and recovered on %s: %s", "failed and runs on %s again: %s"}}, 0, caughtByStatus},
+		{statusDir + "outages.go", "failed and recovered on %s: %s", "failed joinWithAnd lastNode poweredOnAt %s again: %s"}}, 0, caughtByStatus},
 	{"status: an election is reported as a loss of quorum", []sourceEdit{
 		{statusDir + "render.go", "if !s.Quorum.OK {", `if !s.Quorum.OK || v.Leader == "" {`}}, 0, caughtByStatus},
 	{"status: an unconfirmed answer is called healthy", []sourceEdit{

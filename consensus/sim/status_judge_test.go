@@ -366,7 +366,7 @@ func (a *statusAnswer) checkDowntime() {
 		n.completeSince = a.w.now
 	}
 	n.applied = n.State().Index
-	list, upto := n.status.Returns(n.judged)
+	list, upto := n.status.Recoveries(n.judged)
 	n.judged = max(n.judged, upto)
 	for _, r := range list {
 		name, end := ids.Group(r.Group), r.Time.Sub(a.epoch)

@@ -70,9 +70,9 @@ func newStatusNode(p *process, peers func(*process) *statusNode) *statusNode {
 		Reports:    status.NewReports(status.ReportsOptions{Cluster: n, Conditions: conditions}, n.calls),
 		Leaderless: leaderless,
 		Log:        n.events,
-		Looks:      func(context.Context) (none status.Looks) { return none },
+		Looks:      func(context.Context) (none status.ReplicaProgressByNode) { return none },
 	}, n.calls)
-	go func() { _ = leaderless.Follow(ctx) }() // It returns only when ctx is canceled.
+	go func() { _ = leaderless.Run(ctx) }() // It returns only when ctx is canceled.
 	return n
 }
 

@@ -51,7 +51,7 @@ type Options struct {
 	Look   func(context.Context) (core.View, error)
 	Render func(core.View) control.Status
 	// Returns are the groups that failed and run again, by the log's entries after one.
-	Returns func(after uint64) ([]status.Return, uint64)
+	Returns func(after uint64) ([]status.Recovery, uint64)
 	// Event tells of an alert that the log does not have. It may be nil.
 	Event func(control.Event)
 	// Clock only runs forwards.
@@ -178,7 +178,7 @@ func (r *Notifier) lead(ctx context.Context) bool {
 
 // restarted are the groups that have failed and run again since the newest message. It stops looking when the log does
 // not change.
-func (r *Notifier) restarted() ([]status.Return, uint64) {
+func (r *Notifier) restarted() ([]status.Recovery, uint64) {
 	s := r.State()
 	if s.Index != r.lastIndex {
 		r.lastIndex, r.looksLeft = s.Index, 30
@@ -216,7 +216,7 @@ func targetID(c *state.Config, shown string) string {
 }
 
 // snapshotOf makes alert items of a status, in the words of the status.
-func snapshotOf(v core.View, st control.Status, back []status.Return, upto uint64) compose.Snapshot {
+func snapshotOf(v core.View, st control.Status, back []status.Recovery, upto uint64) compose.Snapshot {
 	l := compose.Snapshot{Upto: upto, For: map[string]time.Duration{}}
 	down := map[string]bool{}
 	for _, t := range headline.Alike(st.Troubles) {

@@ -101,7 +101,7 @@ func (d *desk) notifier() *Notifier {
 			defer d.mu.Unlock()
 			return control.Status{Conditions: d.wrong}
 		},
-		Returns: func(uint64) ([]status.Return, uint64) { return nil, d.c.State().Index },
+		Returns: func(uint64) ([]status.Recovery, uint64) { return nil, d.c.State().Index },
 		Clock:   func() time.Duration { return time.Since(began) },
 		Sender:  send.Sender{Host: "n1", Now: time.Now, Run: d.run},
 	}, cluster.CallMux{})
@@ -355,7 +355,7 @@ func TestSee(t *testing.T) {
 			{Groups: []string{"db"}, State: control.TroubleDanger, Text: "db is in danger"}},
 		Conditions: []control.Condition{{Code: "NO_CANDIDATE", Subject: "web"}, {Code: "DISK_FULL", Subject: "n1"}},
 	}
-	back := []status.Return{{Happening: control.Happening{Group: "web", Node: "n2", Text: "web failed and went to n2: n1 is silent"}, Failed: true},
+	back := []status.Recovery{{Happening: control.Happening{Group: "web", Node: "n2", Text: "web failed and went to n2: n1 is silent"}, Failed: true},
 		{Happening: control.Happening{Group: "db", Text: "db went to n2"}}}
 	l := snapshotOf(core.View{State: s}, st, back, 18)
 	var got []string

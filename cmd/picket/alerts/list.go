@@ -38,7 +38,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 					continue
 				}
 				if x.State, x.Text = deliveryWord(d), why(m.ID, d); d.At != 0 {
-					x.At = status.At(d.At)
+					x.At = status.LogTime(d.At)
 				}
 			}
 		}
@@ -48,7 +48,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 		x := control.AlertMessage{
 			Number:     m.ID,
 			Thread:     m.Thread,
-			Time:       status.At(m.At),
+			Time:       status.LogTime(m.At),
 			Well:       m.Well,
 			More:       m.More,
 			Items:      []control.AlertItem{},
@@ -67,7 +67,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 			x.Deliveries = append(x.Deliveries, control.AlertDelivery{
 				Target: state.RedactTargets(d.Target),
 				State:  deliveryWord(d),
-				Time:   status.At(d.At),
+				Time:   status.LogTime(d.At),
 				Node:   string(d.By),
 				Text:   why(m.ID, d),
 			})

@@ -39,14 +39,14 @@ type ward struct {
 
 	// Under the desk's lock.
 	troubles []control.Trouble
-	returns  map[uint64]status.Return // by the index at which they happened
+	returns  map[uint64]status.Recovery // by the index at which they happened
 	refuse   func(http.ResponseWriter)
 	asked    []time.Time // when picket's own receiver was asked
 }
 
 func openWard(t *testing.T) *ward {
 	t.Helper()
-	w := &ward{desk: open(t), t: t, returns: map[uint64]status.Return{}}
+	w := &ward{desk: open(t), t: t, returns: map[uint64]status.Recovery{}}
 	key := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(key, []byte(hooksim.RoutingKey), 0o600); err != nil {
 		t.Fatal(err)
@@ -84,7 +84,7 @@ func (w *ward) restart() {
 		defer w.mu.Unlock()
 		return control.Status{Conditions: w.wrong, Troubles: w.troubles}
 	}
-	n.Returns = func(after uint64) (list []status.Return, upto uint64) {
+	n.Returns = func(after uint64) (list []status.Recovery, upto uint64) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for index, r := range w.returns {
@@ -141,7 +141,7 @@ func (w *ward) down(groups ...string) {
 func (w *ward) runsAgain(group string) {
 	w.configure(func(*state.Config) {}) // any entry
 	w.with(func() {
-		w.returns[w.c.State().Index] = status.Return{Failed: true, Happening: control.Happening{Group: group, Node: "n1", Text: group + " runs again"}}
+		w.returns[w.c.State().Index] = status.Recovery{Failed: true, Happening: control.Happening{Group: group, Node: "n1", Text: group + " runs again"}}
 	})
 }
 

@@ -45,7 +45,7 @@ func (n *Node) resourceConditions() []plan.Condition {
 // stallConditions says that the disk of the log, or the kernel's table of addresses, does not answer.
 func (n *Node) stallConditions() []plan.Condition {
 	var out []plan.Condition
-	if d := n.raft.StoreStall(); d >= status.StallReported {
+	if d := n.raft.StoreStall(); d >= status.StoreStallThreshold {
 		why := reason.New(reason.DiskHangs, "node", string(n.self), "dir", n.opt.StateDir, "age", d.Round(time.Second).String())
 		out = append(out, plan.Condition{Subject: string(n.self), Reason: why})
 	}

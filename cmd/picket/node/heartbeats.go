@@ -32,7 +32,7 @@ func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat
 	}
 	n.raft.RecordHeartbeatAck(b.From, b.Heard)
 	s := n.replica.State()
-	n.meters.Beat(now, n.timing(s).Interval, iface, b)
+	n.meters.ObserveHeartbeat(now, n.timing(s).Interval, iface, b)
 	if x := s.Node(b.From); x != nil {
 		n.peerStores.ObserveHeartbeat(x.Admitted, x.Key, b) // it echoes this process: it was not recorded before our time
 	}
@@ -71,7 +71,7 @@ func (n *Node) handleOffPathHeartbeat(b heartbeat.Beat) {
 
 // handlePaths takes in which ways to other nodes there are.
 func (n *Node) handlePaths(list []heartbeat.Path) {
-	n.meters.Keep(list)
+	n.meters.RetainPaths(list)
 	n.driver.Post(core.Paths{Paths: list})
 }
 

@@ -34,7 +34,7 @@ func (n *Node) writeJournal(j core.Journal) {
 		}
 		return
 	}
-	if at := time.UnixMilli(j.Proposed); j.Proposed != 0 && at.Before(ev.Time) && n.leaderless.Missed(at) {
+	if at := time.UnixMilli(j.Proposed); j.Proposed != 0 && at.Before(ev.Time) && n.leaderless.WasLeaderlessAt(at) {
 		ev.Time = at
 	}
 	n.events.Append(ev)

@@ -118,7 +118,7 @@ func (n *Node) openMachine() {
 		State:   n.replica.State,
 		Every:   n.opt.CheckDevices,
 		Device:  nameCache.WrapMaker(device, devices.InfoOf),
-		Fenced:  n.meters.Fenced,
+		Fenced:  n.meters.CountFenceAttempt,
 		Heard:   n.heartbeatAge,
 		Ask:     n.caller.CallIdempotent,
 		Checked: func(f plan.DeviceFact) { n.driver.Post(core.DeviceChecked{Fact: f}) },
@@ -167,7 +167,7 @@ func (n *Node) openReplicas() {
 }
 
 // replicaProgress is what the nodes know of their copies beside the log.
-func (n *Node) replicaProgress(ctx context.Context) status.Looks {
+func (n *Node) replicaProgress(ctx context.Context) status.ReplicaProgressByNode {
 	return n.resourceReplicas.CollectProgress(ctx)
 }
 

@@ -142,8 +142,8 @@ func (tc *testCluster) checkMonitoredMetricsExist(t *testing.T) {
 			}
 		}
 	}
-	exported["picket_group_last_outage_seconds"] = true                               // of a group that was down: TestReadOutage
-	exported["picket_group_trouble_cause"], exported["picket_condition"] = true, true // while something is wrong: TestCauses
+	exported["picket_group_last_outage_seconds"] = true                               // of a group that was down: TestOutageMetrics
+	exported["picket_group_trouble_cause"], exported["picket_condition"] = true, true // while something is wrong: TestCollectCauses
 	// Of a cluster with copies: TestWaitsForNewerReplica of integration/e2e.
 	exported["picket_copy_state"], exported["picket_copy_complete"], exported["picket_copy_behind_seconds"] = true, true, true
 	for _, file := range []string{"grafana.json", "picket.rules.yml"} {

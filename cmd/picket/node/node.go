@@ -287,17 +287,17 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	}
 	run("client network monitor", n.clientNetwork.Follow)
 	run("event log writer", func(ctx context.Context) error { return n.eventsFile.Run(ctx, events) })
-	run("missed event retrieval", func(ctx context.Context) error { return n.missedEvents.Follow(ctx, n.cluster) })
+	run("missed event retrieval", func(ctx context.Context) error { return n.missedEvents.Run(ctx, n.cluster) })
 	run("saved decisions", n.decisions.Run)
 	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Run(ctx, n.queryHeldKeys) })
-	run("node reports", n.reports.Follow)
+	run("node reports", n.reports.Run)
 	run("certificate", func(ctx context.Context) error { return n.trust.Certificate.Run(ctx, n.opt.CheckCertificate) })
 	run("CA", n.trust.Authority.Run)
 	run("standing", n.trust.Standing.Run)
 	run("web UI logins", n.logins.Run)
 	run("votes", n.trust.Votes.VerifyStore)
-	run("leaderless", n.leaderless.Follow)
-	run("status tracking", n.status.Follow)
+	run("leaderless", n.leaderless.Run)
+	run("status tracking", n.status.Run)
 	if n.shadow != nil {
 		run("shadow observer", n.shadow.Run)
 	} else { // a shadow's log holds deaths that did not happen

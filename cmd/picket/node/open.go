@@ -78,7 +78,7 @@ func (n *Node) openCore() error {
 		Wall:    func() int64 { return n.opt.Now().UnixMilli() },
 		Raw:     rawClock,
 		Decided: n.decisions.Offer,
-		OnTurn:  n.meters.LoopLate(status.LoopCore),
+		OnTurn:  n.meters.LatenessObserver(status.LoopCore),
 		Turned:  n.livenessCallback(),
 		Core: core.Options{
 			Self:      n.self,
@@ -89,7 +89,7 @@ func (n *Node) openCore() error {
 			Links:     members.LinkAddrs(n.conf.Links),
 			Timing:    n.savedTiming,
 			Now:       BootClock(),
-			Away:      n.eventsFile.Away(),
+			Away:      n.eventsFile.Downtime(),
 			Record:    entries,
 			HasRecord: hasRecord,
 			Held:      n.heldVotes,
@@ -125,7 +125,7 @@ func (n *Node) openLog() error {
 	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.resourceReplicas.Changed() }
 	n.replica.Refused = n.driver.EntryRefused
 	n.replica.Changed = func() { cluster.Wake(n.stateChanged) }
-	n.replica.Skipped = func(after, to uint64) { n.missedEvents.Skipped(max(after, n.eventsFile.Known), to) }
+	n.replica.Skipped = func(after, to uint64) { n.missedEvents.RecordGap(max(after, n.eventsFile.Known), to) }
 	var err error
 	n.raft, err = raftnode.Open(raftnode.Options{
 		Name:        n.self,
@@ -181,7 +181,7 @@ func (n *Node) openHeartbeats() error {
 		OnOffPath:  n.handleOffPathHeartbeat,
 		OnSetBack:  n.handleRolledBackHeartbeat,
 		OnLate:     func(by time.Duration) { n.driver.Offer(core.ProcessDelayed{By: by}) },
-		OnTurn:     n.meters.LoopLate(status.LoopHeartbeat),
+		OnTurn:     n.meters.LatenessObserver(status.LoopHeartbeat),
 		OnPaths:    n.handlePaths,
 	})
 	if err != nil {
@@ -246,7 +246,7 @@ func (n *Node) openStatus() error {
 		View:    n.observer.View,
 		Voters:  n.trust.Votes.Voters,
 		Silent:  n.unreachablePeers,
-		Fails:   n.reports.FailedStarts.Of,
+		Fails:   n.reports.FailedStarts.StartError,
 		SetBack: func() bool { return len(n.trust.Votes.Conditions()) > 0 },
 		Tell:    n.report,
 	}, n.handlers)
@@ -292,16 +292,16 @@ func (n *Node) openStatus() error {
 		ID:      n.conf.ClusterID,
 		Look:    n.observer.View,
 		Render:  n.status.Render,
-		Returns: n.status.Returns,
+		Returns: n.status.Recoveries,
 		Event:   func(e control.Event) { n.events.Append(e) },
 		Clock:   BootClock,
 		Sender:  sender,
 	}, n.handlers)
-	n.meters.Read(status.MetricsSource{
+	n.meters.RegisterSource(status.MetricsSource{
 		Context:  n.lifecycle.Context,
 		Look:     n.observer.View,
 		Render:   n.status.Render,
-		Lately:   n.status.Lately,
+		Lately:   n.status.RecentIncidents,
 		Looks:    n.replicaProgress,
 		UDP:      n.udp,
 		Raft:     n.raft,
@@ -375,7 +375,7 @@ func (n *Node) openOperations() {
 		Feeder:   n.driver,
 		View:     n.observer.View,
 		Quorum:   n.status.Quorum,
-		Stores:   n.status.Stores,
+		Stores:   n.status.CanStoreEntries,
 		Log:      n.log,
 		HandOver: func(ctx context.Context) error { return operate.HandOver(ctx, n.cluster, stepDown) },
 		Go:       n.lifecycle.Go,
@@ -444,7 +444,7 @@ func (n *Node) localWatchdog() control.LocalWatchdog {
 // queryHeldKeys asks every node for the heartbeat keys that it has.
 func (n *Node) queryHeldKeys(ctx context.Context) map[ids.Node]members.HeldKeys {
 	out := map[ids.Node]members.HeldKeys{}
-	for name, r := range n.reports.AskAll(ctx) {
+	for name, r := range n.reports.Refresh(ctx) {
 		out[name] = members.HeldKeys{Opens: r.Keys, Seals: r.Seals}
 	}
 	return out

@@ -142,7 +142,7 @@ func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state
 	if err := checkNoSecondInstance(forecast, exam.Running); err != nil && !force {
 		return err
 	}
-	if a.Steps = status.Steps(forecast); len(a.Steps) == 0 {
+	if a.Steps = status.ForecastSteps(forecast); len(a.Steps) == 0 {
 		a.Changes = append(a.Changes, "nothing starts, stops or moves")
 	}
 	if forecast.Settled && forecast.Quorum {
@@ -227,7 +227,7 @@ func (r *Operations) checkAgainstCluster(c state.Config, s state.State) error {
 			fmt.Sprintf("the file is for cluster %q, but this is cluster %q", c.Cluster, r.Name),
 			"correct 'cluster:' in the file, or apply the file to the right cluster")
 	}
-	if err := status.FitsDeclared(c, s); err != nil {
+	if err := status.CheckWatchdogTimeouts(c, s); err != nil {
 		return control.Refused(string(reason.RefusedConfig), err.Error(), "set another timeout for that node (watchdog: {timeout: ...}) or change the timing; for details, run picket doctor on the node")
 	}
 	for _, g := range c.Groups {

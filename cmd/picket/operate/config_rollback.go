@@ -24,7 +24,7 @@ var configRollback = Verb{
 // runRollback applies a remembered cluster file again, like any other file. It is checked against the cluster as it
 // is now, and becomes a new revision.
 func runRollback(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-	old, err := status.Remembered(r.State(), op.Target)
+	old, err := status.StoredRevision(r.State(), op.Target)
 	if err != nil {
 		return control.Answer{}, err
 	}

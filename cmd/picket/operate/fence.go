@@ -95,7 +95,7 @@ func runFence(ctx context.Context, r *Operations, op control.Operation) (control
 	case x.Name == r.Self():
 		return control.Answer{}, r.handOver(ctx)
 	}
-	if text := status.FencedAlready(s, x); text != "" {
+	if text := status.DescribeExistingFence(s, x); text != "" {
 		return withWaits(control.Answer{Text: text}, r.verbs[op.Kind], op, r.predictor(ctx, nil)()), nil
 	}
 	why := op.Reason

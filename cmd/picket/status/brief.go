@@ -10,12 +10,12 @@ import (
 )
 
 // newBrief makes the short form of a status, for people.
-func newBrief(troubles []control.Trouble, conditions []dated, p *control.Promise) *control.Brief {
-	h := headline.Said{}
-	out := &control.Brief{Troubles: briefTroubles(h, troubles)}
-	out.Conditions = briefConditions(h, conditions, troubles)
+func newBrief(troubles []control.Trouble, conditions []timedCondition, p *control.Promise) *control.Brief {
+	seen := headline.Said{}
+	out := &control.Brief{Troubles: briefTroubles(seen, troubles)}
+	out.Conditions = briefConditions(seen, conditions, troubles)
 	if p != nil {
-		out.Survives, _ = h.Unsaid(p.Text)
+		out.Survives, _ = seen.Unsaid(p.Text)
 		if strings.Count(out.Survives, "(") > strings.Count(out.Survives, ")") {
 			out.Survives += ")"
 		}
@@ -24,11 +24,11 @@ func newBrief(troubles []control.Trouble, conditions []dated, p *control.Promise
 }
 
 // briefTroubles leaves out of each trouble what an earlier one has said.
-func briefTroubles(h headline.Said, list []control.Trouble) []control.Trouble {
+func briefTroubles(seen headline.Said, list []control.Trouble) []control.Trouble {
 	list = slices.Clone(list)
 	var actions []string
 	for i := range list {
-		list[i].Text, _ = h.Unsaid(list[i].Text)
+		list[i].Text, _ = seen.Unsaid(list[i].Text)
 		if slices.Contains(actions, list[i].Action) {
 			list[i].Action = ""
 		}
@@ -39,17 +39,17 @@ func briefTroubles(h headline.Said, list []control.Trouble) []control.Trouble {
 
 // briefConditions returns one condition for each cause, without those whose cause the troubles have named. The first
 // condition always stays: it has the code and the age of the worst fault.
-func briefConditions(h headline.Said, list []dated, troubles []control.Trouble) []control.Condition {
-	down := func(subject string) bool {
+func briefConditions(seen headline.Said, list []timedCondition, troubles []control.Trouble) []control.Condition {
+	isDown := func(subject string) bool {
 		return slices.ContainsFunc(troubles, func(t control.Trouble) bool {
 			return t.State == control.TroubleDown && slices.Contains(t.Groups, subject)
 		})
 	}
 	out := []control.Condition{}
-	for i, c := range joinAlike(list) {
-		long := strings.Contains(c.Reason.Text(), ": ")
-		text, fresh := h.Unsaid(c.Reason.Text())
-		if i > 0 && c.Reason.Code != reason.SecondCopy && (down(c.Subject) || long && !fresh) {
+	for i, c := range mergeByCause(list) {
+		hasCause := strings.Contains(c.Reason.Text(), ": ")
+		text, hasNewClause := seen.Unsaid(c.Reason.Text())
+		if i > 0 && c.Reason.Code != reason.SecondCopy && (isDown(c.Subject) || hasCause && !hasNewClause) {
 			continue
 		}
 		x := c.render()
@@ -62,23 +62,23 @@ func briefConditions(h headline.Said, list []dated, troubles []control.Trouble) 
 	return out
 }
 
-// jointCondition stands for several conditions that differ only in names.
-type jointCondition struct {
-	dated
-	first reason.Reason
-	more  []string // the other nodes for which it holds
+// mergedCondition stands for several conditions that differ only in names.
+type mergedCondition struct {
+	timedCondition
+	first      reason.Reason
+	otherNodes []string // the other nodes for which it holds
 }
 
 // nameArgs are the arguments in which conditions with one cause may differ.
 var nameArgs = []string{"node", "device", "executor", "interface", "self", "to", "address", "by"}
 
-// joinAlike joins conditions that have one cause.
-func joinAlike(list []dated) []jointCondition {
-	var out []jointCondition
+// mergeByCause joins conditions that have one cause.
+func mergeByCause(list []timedCondition) []mergedCondition {
+	var out []mergedCondition
 	for _, c := range list {
-		i := slices.IndexFunc(out, func(o jointCondition) bool { return sameCause(o.first, c.Reason) })
+		i := slices.IndexFunc(out, func(o mergedCondition) bool { return hasSameCause(o.first, c.Reason) })
 		if i < 0 {
-			out = append(out, jointCondition{dated: c, first: c.Reason})
+			out = append(out, mergedCondition{timedCondition: c, first: c.Reason})
 			continue
 		}
 		o := &out[i]
@@ -88,27 +88,27 @@ func joinAlike(list []dated) []jointCondition {
 				o.Reason.Args[j].Value = strings.Join(append(v, a.Value), ", ")
 			}
 		}
-		if a := c.Reason.Get("node"); a != o.first.Get("node") && !slices.Contains(o.more, a) {
-			o.more = append(o.more, a)
+		if a := c.Reason.Get("node"); a != o.first.Get("node") && !slices.Contains(o.otherNodes, a) {
+			o.otherNodes = append(o.otherNodes, a)
 		}
 	}
 	return out
 }
 
-func sameCause(a, b reason.Reason) bool {
+func hasSameCause(a, b reason.Reason) bool {
 	return a.Code == b.Code && a.Get("why") != "" && slices.EqualFunc(a.Args, b.Args, func(x, y reason.Arg) bool {
-		return x.Key == y.Key && (slices.Contains(nameArgs, x.Key) || slices.Contains(changingArgs, x.Key) && x.Key != "why" ||
+		return x.Key == y.Key && (slices.Contains(nameArgs, x.Key) || slices.Contains(volatileArgs, x.Key) && x.Key != "why" ||
 			headline.Gist(x.Value) == headline.Gist(y.Value))
 	})
 }
 
 // action is what to do. A command takes one name: it is given for the first node, and the others are listed.
-func (a jointCondition) action() string {
-	if len(a.more) == 0 || a.first.Action() == a.Reason.Action() {
+func (a mergedCondition) action() string {
+	if len(a.otherNodes) == 0 || a.first.Action() == a.Reason.Action() {
 		return a.Reason.Action()
 	}
 	if one := a.first.Action(); strings.Contains(one, "picket ") {
-		return one + "; do the same for " + strings.Join(a.more, ", ")
+		return one + "; do the same for " + strings.Join(a.otherNodes, ", ")
 	}
 	return a.Reason.Action()
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// TestBrief: a wrong BMC password is told once, although it endangers a service, two nodes have found it, and
+// TestBriefReportsCauseOnce: a wrong BMC password is told once, although it endangers a service, two nodes have found it, and
 // the cluster cannot survive the loss of a node because of it.
-func TestBrief(t *testing.T) {
+func TestBriefReportsCauseOnce(t *testing.T) {
 	password := func(left string) string {
 		return "BMC at 10.20.30.101:623 does not accept user admin with this password; the login is retried in " + left
 	}
@@ -35,9 +35,9 @@ func TestBrief(t *testing.T) {
 			Text:   "mail is in danger: node1 is lost: " + password("1s") + "; the loss of one more node stops the cluster",
 		},
 	}
-	var list []dated
+	var list []timedCondition
 	for _, executor := range []string{"node2", "node3"} {
-		list = append(list, dated{plan.Condition{
+		list = append(list, timedCondition{plan.Condition{
 			Subject: "node1",
 			Reason: reason.New(reason.FenceDeviceFailed,
 				"device", "ipmi-1",
@@ -49,7 +49,7 @@ func TestBrief(t *testing.T) {
 		}, time.Time{}})
 	}
 	for _, node := range []string{"node1", "node2"} {
-		list = append(list, dated{plan.Condition{
+		list = append(list, timedCondition{plan.Condition{
 			Subject: "db",
 			Reason:  reason.New(reason.FailedHere, "group", "db", "node", node, "why", "port 5432 does not answer", "until", "a cleanup"),
 		}, time.Time{}})
@@ -81,12 +81,12 @@ func TestBrief(t *testing.T) {
 	}
 }
 
-// TestBriefSaysOneActionOnce: the action is shown with the service that is down, and not again with the
+// TestBriefShowsActionOnce: the action is shown with the service that is down, and not again with the
 // condition.
-func TestBriefSaysOneActionOnce(t *testing.T) {
+func TestBriefShowsActionOnce(t *testing.T) {
 	r := reason.New(reason.FenceUnproven, "node", "node1", "why", "it does not answer", "groups", "web")
 	down := control.Trouble{Groups: []string{"web"}, State: control.TroubleDown, Text: "web is DOWN: node1 is lost", Action: r.Action()}
-	list := []dated{{plan.Condition{Subject: "node1", Reason: r}, time.Time{}}}
+	list := []timedCondition{{plan.Condition{Subject: "node1", Reason: r}, time.Time{}}}
 	if got := newBrief([]control.Trouble{down}, list, nil); len(got.Conditions) != 1 || got.Conditions[0].Action != "" {
 		t.Errorf("with a trouble: %+v", got.Conditions)
 	}

@@ -17,29 +17,29 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// dated is a condition with the time when it was first seen.
-type dated struct {
+// timedCondition is a condition with the time when it was first seen.
+type timedCondition struct {
 	plan.Condition
 	since time.Time
 }
 
-func (c dated) render() control.Condition {
+func (c timedCondition) render() control.Condition {
 	return control.Condition{
 		Code:     string(c.Reason.Code),
 		Text:     c.Reason.Text(),
 		Action:   c.Reason.Action(),
 		Subject:  c.Subject,
-		Severity: severity(c.Reason.Code),
+		Severity: severityName(c.Reason.Code),
 		Since:    c.since.UTC(),
 	}
 }
 
-// conditions lists what an operator should know, the most damaging first.
-func (r *Status) conditions(v core.View, q control.Quorum, now time.Time) []dated {
-	list := r.Leaderless.PutCauseFirst(dropRepeats(listConditions(v, q, r.reported(v.State, v.Leading), r.Conditions.All())))
-	out := make([]dated, len(list))
-	for i, at := range r.Reports.sinces.update(now, list) {
-		out[i] = dated{list[i], at}
+// currentConditions lists what an operator should know, the most damaging first.
+func (r *Status) currentConditions(v core.View, q control.Quorum, now time.Time) []timedCondition {
+	list := r.Leaderless.PutCauseFirst(dropRedundantConditions(listConditions(v, q, r.reportedConditions(v.State, v.Leading), r.Conditions.All())))
+	out := make([]timedCondition, len(list))
+	for i, at := range r.Reports.firstSeen.update(now, list) {
+		out[i] = timedCondition{list[i], at}
 	}
 	return out
 }
@@ -47,10 +47,10 @@ func (r *Status) conditions(v core.View, q control.Quorum, now time.Time) []date
 // listConditions collects the conditions of the plan, those that nodes report of themselves, and those that this
 // node sees. own are this node's reports.
 func listConditions(v core.View, q control.Quorum, reported, own []plan.Condition) []plan.Condition {
-	if list := conditionsOfRemoved(own); list != nil {
+	if list := removedNodeConditions(own); list != nil {
 		return list
 	}
-	list := voteConditions(v)
+	list := witnessVoteConditions(v)
 	if !q.OK || v.Leader == "" {
 		r := reason.New(reason.NoQuorum, "reachable", strconv.Itoa(q.Reachable), "voters", strconv.Itoa(q.Voters))
 		if q.OK {
@@ -63,13 +63,13 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 			Reason:  reason.New(reason.CatchingUp, "node", string(v.Inc.Node), "index", strconv.FormatUint(v.State.Index, 10)),
 		})
 	}
-	list = slices.Concat(list, v.Plan.Conditions, movingGroups(v.Plan), watchdogConditions(v.State), reported)
-	away := func(n ids.Node) bool { // it is rebooting
+	list = slices.Concat(list, v.Plan.Conditions, movingGroupConditions(v.Plan), watchdogConditions(v.State), reported)
+	isRebooting := func(n ids.Node) bool { // it is rebooting
 		return slices.ContainsFunc(v.Plan.Conditions,
 			func(x plan.Condition) bool { return x.Subject == string(n) && x.Reason.Code == reason.NodeAway })
 	}
 	for _, s := range v.Servers {
-		if q.OK && q.Reachable < q.Voters && 2*(q.Reachable-1) <= q.Voters && s.Voter && s.Name != v.Inc.Node && !away(s.Name) &&
+		if q.OK && q.Reachable < q.Voters && 2*(q.Reachable-1) <= q.Voters && s.Voter && s.Name != v.Inc.Node && !isRebooting(s.Name) &&
 			slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == s.Name && p.Silent }) {
 			list = append(list,
 				plan.Condition{Subject: string(s.Name), Reason: reason.New(reason.VoterDown, "node", string(s.Name))})
@@ -78,14 +78,14 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 	if q.Voters > 0 && q.Voters < 3 {
 		list = append(list, plan.Condition{Reason: reason.New(reason.TooFewVoters, "voters", strconv.Itoa(q.Voters))})
 	}
-	named := func(subject string) bool {
+	isReported := func(subject string) bool {
 		return slices.ContainsFunc(reported, func(c plan.Condition) bool { return c.Subject == subject })
 	}
-	list = append(list, nodesApart(v)...)
-	for _, nic := range deafNICs(v) {
-		if named(string(v.Inc.Node)+":"+nic) ||
+	list = append(list, partitionedPeerConditions(v)...)
+	for _, nic := range nonReceivingNICs(v) {
+		if isReported(string(v.Inc.Node)+":"+nic) ||
 			slices.ContainsFunc(v.Links,
-				func(l heartbeat.LinkView) bool { return l.Interface == nic && named(string(l.Peer)+":"+nic) }) {
+				func(l heartbeat.LinkView) bool { return l.Interface == nic && isReported(string(l.Peer)+":"+nic) }) {
 			continue // a more exact condition is reported
 		}
 		list = append(list, plan.Condition{
@@ -94,9 +94,9 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 		})
 	}
 	for _, l := range v.Links {
-		if l.State == heartbeat.LinkDead && !silent(v, l.Peer) && !slices.Contains(deafNICs(v), l.Interface) &&
-			!named(string(l.Peer)+":"+l.Interface) &&
-			!named(string(v.Inc.Node)+":"+l.Interface) {
+		if l.State == heartbeat.LinkDead && !isPeerSilent(v, l.Peer) && !slices.Contains(nonReceivingNICs(v), l.Interface) &&
+			!isReported(string(l.Peer)+":"+l.Interface) &&
+			!isReported(string(v.Inc.Node)+":"+l.Interface) {
 			list = append(list, plan.Condition{
 				Subject: string(l.Peer) + ":" + l.Interface,
 				Reason:  reason.New(reason.LinkDead, "node", string(l.Peer), "interface", l.Interface),
@@ -109,9 +109,9 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 	return list
 }
 
-// nodesApart names pairs of nodes that do not hear each other although this node hears both. Neither of them can
+// partitionedPeerConditions names pairs of nodes that do not hear each other although this node hears both. Neither of them can
 // tell.
-func nodesApart(v core.View) []plan.Condition {
+func partitionedPeerConditions(v core.View) []plan.Condition {
 	var out []plan.Condition
 	for i, a := range v.Peers {
 		for _, b := range v.Peers[i+1:] {
@@ -131,9 +131,9 @@ func nodesApart(v core.View) []plan.Condition {
 	return out
 }
 
-// deafNICs lists the NICs of this node that hear none of at least two peers, while another NIC hears somebody.
+// nonReceivingNICs lists the NICs of this node that hear none of at least two peers, while another NIC hears somebody.
 // Then the fault is the NIC, and not that all peers are gone.
-func deafNICs(v core.View) []string {
+func nonReceivingNICs(v core.View) []string {
 	if !slices.ContainsFunc(v.Links, func(l heartbeat.LinkView) bool { return l.State == heartbeat.LinkUp }) {
 		return nil
 	}
@@ -154,12 +154,12 @@ func deafNICs(v core.View) []string {
 	return out
 }
 
-// silent reports whether a peer is heard on no link. Then its node is reported, and not its links.
-func silent(v core.View, p ids.Node) bool {
+// isPeerSilent reports whether a peer is heard on no link. Then its node is reported, and not its links.
+func isPeerSilent(v core.View, p ids.Node) bool {
 	return slices.ContainsFunc(v.Peers, func(x heartbeat.PeerView) bool { return x.Peer == p && x.Silent })
 }
 
-func severity(c reason.Code) string {
+func severityName(c reason.Code) string {
 	switch reason.Explain(c).Severity {
 	case reason.Critical:
 		return "critical"
@@ -169,10 +169,10 @@ func severity(c reason.Code) string {
 	return "info"
 }
 
-// conditionsOfRemoved lists the conditions of a node that was removed from the cluster, with that one first; nil
+// removedNodeConditions lists the conditions of a node that was removed from the cluster, with that one first; nil
 // for any other node. Its silent peers and its old log would send the administrator to look for faults in cables
 // and voters.
-func conditionsOfRemoved(own []plan.Condition) []plan.Condition {
+func removedNodeConditions(own []plan.Condition) []plan.Condition {
 	i := slices.IndexFunc(own, func(c plan.Condition) bool {
 		return c.Reason.Code == reason.NodeRemoved || c.Reason.Code == reason.NodeReplaced
 	})
@@ -182,9 +182,9 @@ func conditionsOfRemoved(own []plan.Condition) []plan.Condition {
 	return slices.Concat(own[i:i+1], own[:i], own[i+1:])
 }
 
-// dropRepeats removes conditions that another one covers: what others see of a node that reports its own disk or
+// dropRedundantConditions removes conditions that another one covers: what others see of a node that reports its own disk or
 // link, and an address conflict that both nodes report.
-func dropRepeats(list []plan.Condition) []plan.Condition {
+func dropRedundantConditions(list []plan.Condition) []plan.Condition {
 	return slices.DeleteFunc(slices.Clone(list), func(c plan.Condition) bool {
 		return slices.ContainsFunc(list, func(x plan.Condition) bool {
 			switch c.Reason.Code {
@@ -203,9 +203,9 @@ func dropRepeats(list []plan.Condition) []plan.Condition {
 	})
 }
 
-// mergeOwn adds this node's newest conditions to the leader's status, which may be some seconds old.
-func mergeOwn(s *control.Status, own control.Status, mine []plan.Condition) {
-	for _, c := range mine {
+// mergeLocalConditions adds this node's newest conditions to the leader's status, which may be some seconds old.
+func mergeLocalConditions(s *control.Status, own control.Status, local []plan.Condition) {
+	for _, c := range local {
 		same := func(x control.Condition) bool { return x.Code == string(c.Reason.Code) && x.Subject == c.Subject }
 		if i := slices.IndexFunc(own.Conditions, same); i >= 0 && !slices.ContainsFunc(s.Conditions, same) {
 			s.Conditions = append(s.Conditions, own.Conditions[i])
@@ -219,31 +219,31 @@ func mergeOwn(s *control.Status, own control.Status, mine []plan.Condition) {
 	}
 }
 
-// reported lists what nodes report of themselves. The leader knows the reports of all; any other node has its
+// reportedConditions lists what nodes report of themselves. The leader knows the reports of all; any other node has its
 // own.
-func (r *Status) reported(s state.State, leading bool) []plan.Condition {
+func (r *Status) reportedConditions(s state.State, leading bool) []plan.Condition {
 	out := r.Conditions.All()
 	if !leading {
 		return out
 	}
-	talks := func(n ids.Node) bool { return !slices.Contains(r.Silent(), n) }
-	return slices.Concat(out, r.Keys(s), r.Reports.FailedStarts.Conditions(talks), r.Reports.Conditions())
+	isReachable := func(n ids.Node) bool { return !slices.Contains(r.Silent(), n) }
+	return slices.Concat(out, r.Keys(s), r.Reports.FailedStarts.Conditions(isReachable), r.Reports.Conditions())
 }
 
-// lookEvery is how often the conditions are checked, whether anybody asks or not. So "since" is when one began,
+// conditionPollInterval is how often the conditions are checked, whether anybody asks or not. So "since" is when one began,
 // and not when somebody first asked.
-const lookEvery = time.Second
+const conditionPollInterval = time.Second
 
-// Follow checks the conditions until ctx ends.
-func (r *Status) Follow(ctx context.Context) error {
-	return cluster.Every(ctx, lookEvery, func() {
-		v, err := r.view(ctx)
+// Run checks the conditions until ctx ends.
+func (r *Status) Run(ctx context.Context) error {
+	return cluster.Every(ctx, conditionPollInterval, func() {
+		v, err := r.localView(ctx)
 		if err != nil {
 			return // it is stopping, or too busy to answer
 		}
 		if !v.Leading {
 			v.Plan = plan.Plan{}
 		}
-		r.conditions(v, r.Quorum(v), time.Now())
+		r.currentConditions(v, r.Quorum(v), time.Now())
 	})
 }

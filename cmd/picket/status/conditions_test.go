@@ -14,13 +14,13 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestDropRepeats: a node's report of its own disk or NIC replaces what others see of them.
-func TestDropRepeats(t *testing.T) {
-	of := func(n string, c reason.Code) plan.Condition {
+// TestDropRedundantConditions: a node's report of its own disk or NIC replaces what others see of them.
+func TestDropRedundantConditions(t *testing.T) {
+	condition := func(n string, c reason.Code) plan.Condition {
 		return plan.Condition{Subject: n, Reason: reason.Reason{Code: c}}
 	}
-	got := dropRepeats([]plan.Condition{of("a", reason.LogStands), of("b", reason.LogStands), of("b", reason.DiskHangs),
-		of("b:eth0", reason.LinkDead), of("b:eth0", reason.LinkNoNIC)})
+	got := dropRedundantConditions([]plan.Condition{condition("a", reason.LogStands), condition("b", reason.LogStands), condition("b", reason.DiskHangs),
+		condition("b:eth0", reason.LinkDead), condition("b:eth0", reason.LinkNoNIC)})
 	if len(got) != 3 || got[2].Reason.Code != reason.LinkNoNIC || got[0].Subject != "a" || got[1].Reason.Code != reason.DiskHangs {
 		t.Errorf("%v", got)
 	}
@@ -28,15 +28,15 @@ func TestDropRepeats(t *testing.T) {
 
 // An address on two nodes is reported once, by its owner, which names the command that removes it from the other
 // node.
-func TestAnAddressByHandIsToldOnce(t *testing.T) {
+func TestAddressConflictIsReportedOnce(t *testing.T) {
 	owner := plan.Condition{Reason: reason.New(reason.LinkConflict, "address", "10.0.0.9")}
 	for what, want := range map[string]int{
 		"address 10.0.0.9/24 on eth0":                1,
 		"address 10.0.0.99/24 on eth0":               2,
 		"address 10.0.0.9/24 on eth0, nginx.service": 2,
 	} {
-		copies := plan.Condition{Reason: reason.New(reason.SecondCopy, "what", what)}
-		if got := dropRepeats([]plan.Condition{copies, owner}); len(got) != want || got[len(got)-1].Reason.Code != reason.LinkConflict {
+		duplicate := plan.Condition{Reason: reason.New(reason.SecondCopy, "what", what)}
+		if got := dropRedundantConditions([]plan.Condition{duplicate, owner}); len(got) != want || got[len(got)-1].Reason.Code != reason.LinkConflict {
 			t.Errorf("%s: %v", what, got)
 		}
 	}
@@ -44,8 +44,8 @@ func TestAnAddressByHandIsToldOnce(t *testing.T) {
 
 // A condition keeps its start time while its text changes. It starts again after it was absent, and differs from
 // another one of the same kind.
-func TestSinceWhen(t *testing.T) {
-	var s firstSeen
+func TestFirstSeenTracker(t *testing.T) {
+	var s firstSeenTracker
 	t0 := time.Unix(1000, 0)
 	lost := func(age string) plan.Condition {
 		return plan.Condition{Subject: "node2", Reason: reason.New(reason.LostSilent, "node", "node2", "age", age)}
@@ -56,25 +56,25 @@ func TestSinceWhen(t *testing.T) {
 			Reason:  reason.New(reason.FenceDeviceFailed, "node", "node3", "device", d, "why", "it says no"),
 		}
 	}
-	look := func(at int, list ...plan.Condition) []time.Time {
+	update := func(at int, list ...plan.Condition) []time.Time {
 		return s.update(t0.Add(time.Duration(at)*time.Second), list)
 	}
-	after := func(got time.Time, want int) {
+	wantSince := func(got time.Time, want int) {
 		t.Helper()
 		if d := int(got.Sub(t0).Seconds()); d != want {
 			t.Errorf("since second %d, want %d", d, want)
 		}
 	}
-	after(look(0, lost("1s"))[0], 0)
-	got := look(9, device("ipmi-1"), lost("10s"))
-	after(got[0], 9)
-	after(got[1], 0)
-	got = look(12, device("ipmi-2"), device("ipmi-1"))
-	after(got[0], 12)
-	after(got[1], 9)
-	after(look(20, lost("3s"))[0], 20)
-	if look(21); len(s.m) != 0 {
-		t.Errorf("%d conditions are remembered that do not hold", len(s.m))
+	wantSince(update(0, lost("1s"))[0], 0)
+	got := update(9, device("ipmi-1"), lost("10s"))
+	wantSince(got[0], 9)
+	wantSince(got[1], 0)
+	got = update(12, device("ipmi-2"), device("ipmi-1"))
+	wantSince(got[0], 12)
+	wantSince(got[1], 9)
+	wantSince(update(20, lost("3s"))[0], 20)
+	if update(21); len(s.since) != 0 {
+		t.Errorf("%d conditions are remembered that do not hold", len(s.since))
 	}
 }
 
@@ -82,23 +82,23 @@ func TestSinceWhen(t *testing.T) {
 func TestCatchingUp(t *testing.T) {
 	v := core.View{Leader: "node2", Inc: ids.Incarnation{Node: "node1"}, State: state.State{Index: 497}}
 	q := control.Quorum{Voters: 3, Reachable: 3, OK: true}
-	told := func() string {
+	conditionText := func() string {
 		var codes []string
 		for _, c := range listConditions(v, q, nil, nil) {
 			codes = append(codes, string(c.Reason.Code)+" "+c.Reason.Text())
 		}
 		return strings.Join(codes, "\n")
 	}
-	if s := told(); !strings.HasPrefix(s, "CATCHING_UP node1 has not read the newest Raft log entries yet") ||
+	if s := conditionText(); !strings.HasPrefix(s, "CATCHING_UP node1 has not read the newest Raft log entries yet") ||
 		!strings.HasSuffix(s, "as of entry 497 on its disk") {
 		t.Errorf("it says %q", s)
 	}
 	v.CaughtUp = true
-	if s := told(); s != "" {
+	if s := conditionText(); s != "" {
 		t.Errorf("it has caught up and says %q", s)
 	}
 	v.CaughtUp, v.Leading = false, true
-	if s := told(); s != "" {
+	if s := conditionText(); s != "" {
 		t.Errorf("the leader says %q", s)
 	}
 }
@@ -123,12 +123,12 @@ func TestVoterDown(t *testing.T) {
 }
 
 // A new leader tells for how long a condition has held by the node that saw it begin, and anew once it was over.
-func TestSinceOfOthers(t *testing.T) {
+func TestFirstSeenFromRemoteReport(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	cable := []plan.Condition{{Subject: "node1:eth0", Reason: reason.New(reason.LinkNoCarrier, "node", "node1", "interface", "eth0")}}
-	var follower, leader firstSeen
+	var follower, leader firstSeenTracker
 	follower.update(now.Add(-time.Hour), cable)
-	leader.learn(now, follower.ages(now))
+	leader.mergeRemoteAges(now, follower.ages(now))
 	leader.update(now, cable)
 	if at := leader.update(now.Add(time.Second), cable)[0]; now.Sub(at) != time.Hour {
 		t.Errorf("since %s", at)

@@ -24,15 +24,15 @@ const (
 // been answered. Without it a node answers from its own log, and says so.
 type Files struct {
 	cluster cluster.Cluster
-	// current returns the state of this node, if it is confirmed as the leader.
-	current func(context.Context) (state.State, bool)
+	// confirmedState returns the state of this node, if it is confirmed as the leader.
+	confirmedState func(context.Context) (state.State, bool)
 }
 
 // newFiles also registers the answers to other nodes.
-func newFiles(c cluster.Cluster, current func(context.Context) (state.State, bool), calls cluster.CallMux) *Files {
-	answer := func(method string, f func(s state.State, body []byte) (any, error)) {
+func newFiles(c cluster.Cluster, confirmedState func(context.Context) (state.State, bool), calls cluster.CallMux) *Files {
+	handle := func(method string, f func(s state.State, body []byte) (any, error)) {
 		calls.Handle(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
-			s, ok := current(ctx)
+			s, ok := confirmedState(ctx)
 			if !ok {
 				return nil, cluster.ToRemote(cluster.NoLeader())
 			}
@@ -43,15 +43,15 @@ func newFiles(c cluster.Cluster, current func(context.Context) (state.State, boo
 			return json.Marshal(out)
 		})
 	}
-	answer(callConfig, func(s state.State, body []byte) (any, error) {
+	handle(callConfig, func(s state.State, body []byte) (any, error) {
 		revision, err := strconv.ParseUint(string(body), 10, 64)
 		if err != nil {
 			return nil, control.Usage("invalid request: %v", err)
 		}
 		return configText(s, revision, false)
 	})
-	answer(callHistory, func(s state.State, _ []byte) (any, error) { return configHistory(s, false), nil })
-	return &Files{cluster: c, current: current}
+	handle(callHistory, func(s state.State, _ []byte) (any, error) { return configHistory(s, false), nil })
+	return &Files{cluster: c, confirmedState: confirmedState}
 }
 
 // Config returns the cluster file of a revision that the log still has; 0 is the one in force.
@@ -59,7 +59,7 @@ func (f *Files) Config(ctx context.Context, revision uint64) (control.ConfigText
 	if t, err := configText(f.cluster.State(), revision, f.cluster.Leader() == ""); revision != 0 && err == nil {
 		return t, nil // a revision never changes
 	}
-	return byLeader(ctx, f, callConfig, strconv.AppendUint(nil, revision, 10),
+	return readFromLeader(ctx, f, callConfig, strconv.AppendUint(nil, revision, 10),
 		func(s state.State, lastKnown bool) (control.ConfigText, error) {
 			return configText(s, revision, lastKnown)
 		})
@@ -67,18 +67,18 @@ func (f *Files) Config(ctx context.Context, revision uint64) (control.ConfigText
 
 // ConfigHistory lists the cluster files that the log still has, the oldest first.
 func (f *Files) ConfigHistory(ctx context.Context) ([]control.ConfigRevision, error) {
-	return byLeader(ctx, f, callHistory, nil,
+	return readFromLeader(ctx, f, callHistory, nil,
 		func(s state.State, lastKnown bool) ([]control.ConfigRevision, error) {
 			return configHistory(s, lastKnown), nil
 		})
 }
 
-// byLeader returns what the leader reads in its state, or else what this node knew last. It waits for no election.
-func byLeader[T any](ctx context.Context, f *Files, method string, body []byte, read func(s state.State, lastKnown bool) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// readFromLeader returns what the leader reads in its state, or else what this node knew last. It waits for no election.
+func readFromLeader[T any](ctx context.Context, f *Files, method string, body []byte, read func(s state.State, lastKnown bool) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 	defer cancel()
 	if f.cluster.Leads() {
-		if s, ok := f.current(ctx); ok {
+		if s, ok := f.confirmedState(ctx); ok {
 			return read(s, false)
 		}
 	}
@@ -101,11 +101,11 @@ func configText(s state.State, revision uint64, lastKnown bool) (control.ConfigT
 	if revision == 0 {
 		return control.ConfigText{LastKnown: lastKnown}, nil
 	}
-	old, err := Remembered(s, revision)
+	old, err := StoredRevision(s, revision)
 	return control.ConfigText{
 		Source:    old.Source,
 		Revision:  old.Revision,
-		Applied:   At(old.At),
+		Applied:   LogTime(old.At),
 		By:        old.Operator,
 		LastKnown: lastKnown,
 	}, err
@@ -117,7 +117,7 @@ func configHistory(s state.State, lastKnown bool) []control.ConfigRevision {
 		old, _ := s.FindRevision(h.Revision)
 		out = append(out, control.ConfigRevision{
 			Revision:  old.Revision,
-			Applied:   At(old.At),
+			Applied:   LogTime(old.At),
 			By:        old.Operator,
 			Summary:   append([]string{}, old.Summary...),
 			Bytes:     len(old.Source),
@@ -128,8 +128,8 @@ func configHistory(s state.State, lastKnown bool) []control.ConfigRevision {
 	return out
 }
 
-// Remembered returns an applied cluster file that the log still has.
-func Remembered(s state.State, revision uint64) (state.Revision, error) {
+// StoredRevision returns an applied cluster file that the log still has.
+func StoredRevision(s state.State, revision uint64) (state.Revision, error) {
 	r, ok := s.FindRevision(revision)
 	if !ok {
 		e := cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "revision", "name", fmt.Sprint(revision)))

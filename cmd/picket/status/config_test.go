@@ -14,19 +14,19 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestFilesOfALaggingFollower: it shows what the leader has applied, or says that it shows what it knew last.
-func TestFilesOfALaggingFollower(t *testing.T) {
-	ctx, now, sure := t.Context(), time.Now(), true
+// TestConfigOnLaggingFollower: it shows what the leader has applied, or says that it shows what it knew last.
+func TestConfigOnLaggingFollower(t *testing.T) {
+	ctx, now, isConfirmed := t.Context(), time.Now(), true
 	lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.CallMux{}
-	lead.SetState(*history(t, now, "web", "web shop"))
-	leader := newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), sure }, calls)
-	lags := &clustertest.Cluster{Name: "node2", Led: "node1"}
-	lags.SetState(*history(t, now, "web"))
-	lags.Answer = func(_ ids.Node, method string, body []byte) ([]byte, error) {
+	lead.SetState(*stateWithHistory(t, now, "web", "web shop"))
+	leader := newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), isConfirmed }, calls)
+	lagging := &clustertest.Cluster{Name: "node2", Led: "node1"}
+	lagging.SetState(*stateWithHistory(t, now, "web"))
+	lagging.Answer = func(_ ids.Node, method string, body []byte) ([]byte, error) {
 		return calls.Dispatch(ctx, "node2", method, body)
 	}
-	follower := newFiles(lags, nil, cluster.CallMux{})
-	shows := func(when string, f *Files, revision uint64, lastKnown bool) {
+	follower := newFiles(lagging, nil, cluster.CallMux{})
+	wantConfig := func(when string, f *Files, revision uint64, lastKnown bool) {
 		t.Helper()
 		if c, err := f.Config(ctx, 0); err != nil || c.Revision != revision || c.LastKnown != lastKnown || c.Source == "" {
 			t.Errorf("%s: %+v, %v", when, c, err)
@@ -36,23 +36,23 @@ func TestFilesOfALaggingFollower(t *testing.T) {
 			t.Errorf("%s: %+v, %v", when, h, err)
 		}
 	}
-	shows("the leader", leader, 20, false)
-	shows("a follower", follower, 20, false)
+	wantConfig("the leader", leader, 20, false)
+	wantConfig("a follower", follower, 20, false)
 	if c, err := follower.Config(ctx, 20); err != nil || c.Revision != 20 {
 		t.Errorf("a revision that only the leader has: %+v, %v", c, err)
 	}
 	if _, err := follower.Config(ctx, 15); control.ExitCode(err) != control.ExitRefused {
 		t.Errorf("a revision that nobody has: %v", err)
 	}
-	sure = false
-	shows("a deposed leader", leader, 20, true)
-	shows("its follower", follower, 10, true)
+	isConfirmed = false
+	wantConfig("a deposed leader", leader, 20, true)
+	wantConfig("its follower", follower, 10, true)
 	calls = cluster.CallMux{}
-	shows("under an older leader", follower, 10, true)
-	lags.Answer = func(ids.Node, string, []byte) ([]byte, error) { return nil, errors.New("silence") }
-	shows("cut off", follower, 10, true)
-	lags.Led = ""
-	shows("without a leader", follower, 10, true)
+	wantConfig("under an older leader", follower, 10, true)
+	lagging.Answer = func(ids.Node, string, []byte) ([]byte, error) { return nil, errors.New("silence") }
+	wantConfig("cut off", follower, 10, true)
+	lagging.Led = ""
+	wantConfig("without a leader", follower, 10, true)
 }
 
 // FuzzFiles: whatever a node asks of the leader, or the leader answers, there is an answer, and one that cannot be read is not
@@ -67,8 +67,8 @@ func FuzzFiles(f *testing.F) {
 		if out, err := calls.Dispatch(t.Context(), "node2", callConfig, b); err == nil && !json.Valid(out) {
 			t.Errorf("the leader answers %q", out)
 		}
-		asks := &clustertest.Cluster{Name: "node2", Led: "node1", Answer: func(ids.Node, string, []byte) ([]byte, error) { return b, nil }}
-		follower := newFiles(asks, nil, cluster.CallMux{})
+		caller := &clustertest.Cluster{Name: "node2", Led: "node1", Answer: func(ids.Node, string, []byte) ([]byte, error) { return b, nil }}
+		follower := newFiles(caller, nil, cluster.CallMux{})
 		if c, err := follower.Config(t.Context(), 0); err != nil || !json.Valid(b) && !c.LastKnown {
 			t.Errorf("%+v, %v", c, err)
 		}

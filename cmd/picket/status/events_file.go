@@ -18,23 +18,23 @@ import (
 )
 
 const (
-	maxEventsFile = 2 << 20 // of each of the two files, in bytes
-	maxEventLine  = 64 << 10
-	// gatherEvents is the time between two writes.
-	gatherEvents = 50 * time.Millisecond
-	// markEvery is how often the time of the newest file is renewed. By it the next daemon tells how long a power failure was.
-	markEvery = 10 * time.Second
+	maxEventsFileSize = 2 << 20 // of each of the two files, in bytes
+	maxEventLineSize  = 64 << 10
+	// eventBatchInterval is the time between two writes.
+	eventBatchInterval = 50 * time.Millisecond
+	// touchInterval is how often the time of the newest file is renewed. By it the next daemon tells how long a power failure was.
+	touchInterval = 10 * time.Second
 )
 
 // EventsFile keeps events for the next daemon, because the log forgets its entries after some hours. Nothing
 // depends on them: no write waits for the disk, and a failed one is only logged.
 type EventsFile struct {
-	Dir     string
-	Log     *slog.Logger
-	size    int64 // of the newest file
-	failed  bool
-	lastRan time.Time // when the daemon before this one left its last mark
-	whole   bool      // the newest file ends with a whole line
+	Dir             string
+	Log             *slog.Logger
+	size            int64 // of the newest file
+	lastWriteFailed bool
+	previousModTime time.Time // when the daemon before this one left its last mark
+	endsWithNewline bool      // the newest file ends with a whole line
 	// Known is the newest log entry that the files cover.
 	Known uint64
 }
@@ -42,7 +42,7 @@ type EventsFile struct {
 // Load calls f for each stored event, the oldest first. It skips a line that a power failure cut short.
 func (c *EventsFile) Load(f func(control.Event)) {
 	if info, err := os.Stat(filepath.Join(c.Dir, config.EventsFile)); err == nil {
-		c.lastRan = info.ModTime()
+		c.previousModTime = info.ModTime()
 	}
 	for _, name := range []string{config.OldEventsFile, config.EventsFile} {
 		b, err := os.ReadFile(filepath.Join(c.Dir, name))
@@ -55,7 +55,7 @@ func (c *EventsFile) Load(f func(control.Event)) {
 		}
 		c.size = int64(len(b))
 		lines := bufio.NewScanner(bytes.NewReader(b))
-		lines.Buffer(nil, maxEventLine)
+		lines.Buffer(nil, maxEventLineSize)
 		for lines.Scan() {
 			var e control.Event
 			if json.Unmarshal(lines.Bytes(), &e) != nil || e.Time.IsZero() {
@@ -68,38 +68,38 @@ func (c *EventsFile) Load(f func(control.Event)) {
 	}
 }
 
-// Away is how long ago the daemon before this one was last known to run, which is up to markEvery before its end; 0
+// Downtime is how long ago the daemon before this one was last known to run, which is up to touchInterval before its end; 0
 // where that is not known.
-func (c *EventsFile) Away() time.Duration {
-	if c.lastRan.IsZero() {
+func (c *EventsFile) Downtime() time.Duration {
+	if c.previousModTime.IsZero() {
 		return 0
 	}
-	return max(time.Since(c.lastRan), 0)
+	return max(time.Since(c.previousModTime), 0)
 }
 
 // Run writes events until ctx ends, and then the waiting ones.
 func (c *EventsFile) Run(ctx context.Context, events <-chan *control.Event) error {
-	mark := time.NewTicker(markEvery)
-	defer mark.Stop()
+	touch := time.NewTicker(touchInterval)
+	defer touch.Stop()
 	for {
 		select {
-		case now := <-mark.C:
+		case now := <-touch.C:
 			_ = os.Chtimes(filepath.Join(c.Dir, config.EventsFile), now, now) // the next write says why it fails
 		case e := <-events:
-			c.keep(append([]control.Event{*e}, waiting(events)...)...)
+			c.save(append([]control.Event{*e}, drainEvents(events)...)...)
 		case <-ctx.Done():
-			c.keep(waiting(events)...)
+			c.save(drainEvents(events)...)
 			return nil
 		}
 		select { // a thousand addresses that move cause a thousand events
-		case <-time.After(gatherEvents):
+		case <-time.After(eventBatchInterval):
 		case <-ctx.Done():
 		}
 	}
 }
 
-// waiting returns the events that are in the channel.
-func waiting(events <-chan *control.Event) (out []control.Event) {
+// drainEvents returns the events that are in the channel.
+func drainEvents(events <-chan *control.Event) (out []control.Event) {
 	for {
 		select {
 		case e := <-events:
@@ -110,15 +110,15 @@ func waiting(events <-chan *control.Event) (out []control.Event) {
 	}
 }
 
-func (c *EventsFile) keep(list ...control.Event) {
+func (c *EventsFile) save(list ...control.Event) {
 	if len(list) == 0 {
 		return
 	}
 	err := c.write(list)
-	if err != nil && !c.failed {
+	if err != nil && !c.lastWriteFailed {
 		c.Log.Warn("failed to save events; the cluster is not affected", "code", reason.StateFileNotSaved, "err", err)
 	}
-	c.failed = err != nil
+	c.lastWriteFailed = err != nil
 }
 
 // write adds events to the newest file. One write is at most as long as the longest line.
@@ -127,24 +127,24 @@ func (c *EventsFile) write(list []control.Event) error {
 	var lines []byte
 	for _, e := range list {
 		line, err := json.Marshal(e)
-		if err != nil || len(line) >= maxEventLine {
+		if err != nil || len(line) >= maxEventLineSize {
 			errs = append(errs, err)
 			continue
 		}
-		if len(lines)+len(line) >= maxEventLine {
-			errs, lines = append(errs, c.add(lines)), nil
+		if len(lines)+len(line) >= maxEventLineSize {
+			errs, lines = append(errs, c.appendLines(lines)), nil
 		}
 		lines = append(append(lines, line...), '\n')
 	}
-	return errors.Join(append(errs, c.add(lines))...)
+	return errors.Join(append(errs, c.appendLines(lines))...)
 }
 
-func (c *EventsFile) add(lines []byte) error {
+func (c *EventsFile) appendLines(lines []byte) error {
 	if len(lines) == 0 {
 		return nil
 	}
 	path := filepath.Join(c.Dir, config.EventsFile)
-	if c.size > maxEventsFile {
+	if c.size > maxEventsFileSize {
 		if err := os.Rename(path, filepath.Join(c.Dir, config.OldEventsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -154,10 +154,10 @@ func (c *EventsFile) add(lines []byte) error {
 	if err != nil {
 		return err
 	}
-	if !c.whole { // otherwise this line would be joined to an incomplete one
+	if !c.endsWithNewline { // otherwise this line would be joined to an incomplete one
 		lines = append([]byte{'\n'}, lines...)
 	}
 	n, err := f.Write(lines)
-	c.size, c.whole = c.size+int64(n), err == nil
+	c.size, c.endsWithNewline = c.size+int64(n), err == nil
 	return errors.Join(err, f.Close())
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-func chronicleOf(t *testing.T, dir string) (texts []string, c *EventsFile) {
+func loadEventsFile(t *testing.T, dir string) (texts []string, c *EventsFile) {
 	t.Helper()
 	c = &EventsFile{Dir: dir, Log: slog.New(slog.DiscardHandler)}
 	c.Load(func(e control.Event) {
@@ -27,9 +27,9 @@ func chronicleOf(t *testing.T, dir string) (texts []string, c *EventsFile) {
 
 // The next daemon has the events of the last one, with their own times, even after a power failure during a
 // write.
-func TestChronicle(t *testing.T) {
+func TestEventsFileSurvivesRestart(t *testing.T) {
 	dir := t.TempDir()
-	_, c := chronicleOf(t, dir)
+	_, c := loadEventsFile(t, dir)
 	l := control.NewEventLog(8)
 	kept := l.Tap()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -45,54 +45,54 @@ func TestChronicle(t *testing.T) {
 	}
 	_, _ = f.WriteString(`{"time":"2026-`)
 	f.Close()
-	got, c := chronicleOf(t, dir)
+	got, c := loadEventsFile(t, dir)
 	if strings.Join(got, "; ") != "from the log; web runs on node1" || c.Known != 7 {
 		t.Errorf("remembered %q up to entry %d", got, c.Known)
 	}
-	c.keep(control.Event{Time: time.UnixMilli(3000), Text: "after the tear"})
-	if got, _ = chronicleOf(t, dir); len(got) != 3 {
+	c.save(control.Event{Time: time.UnixMilli(3000), Text: "after the tear"})
+	if got, _ = loadEventsFile(t, dir); len(got) != 3 {
 		t.Errorf("after the tear %q", got)
 	}
 }
 
 // The files stay within their limits, and contain the newest events.
-func TestChronicleIsBounded(t *testing.T) {
+func TestEventsFileIsBounded(t *testing.T) {
 	dir := t.TempDir()
-	_, c := chronicleOf(t, dir)
-	long := strings.Repeat("x", maxEventLine/2)
-	for i := range 5 * maxEventsFile / len(long) {
-		c.keep(control.Event{Time: time.UnixMilli(int64(i + 1)), Index: uint64(i + 1), Text: long})
+	_, c := loadEventsFile(t, dir)
+	long := strings.Repeat("x", maxEventLineSize/2)
+	for i := range 5 * maxEventsFileSize / len(long) {
+		c.save(control.Event{Time: time.UnixMilli(int64(i + 1)), Index: uint64(i + 1), Text: long})
 	}
-	c.keep(control.Event{Time: time.UnixMilli(1), Text: "last"})
+	c.save(control.Event{Time: time.UnixMilli(1), Text: "last"})
 	list, err := os.ReadDir(dir)
 	if err != nil || len(list) != 2 {
 		t.Fatalf("%v %v", list, err)
 	}
 	for _, e := range list {
-		if fi, err := e.Info(); err != nil || fi.Size() > maxEventsFile+maxEventLine || fi.Mode().Perm() != 0o600 {
+		if fi, err := e.Info(); err != nil || fi.Size() > maxEventsFileSize+maxEventLineSize || fi.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v %v", e.Name(), fi, err)
 		}
 	}
-	if got, _ := chronicleOf(t, dir); got[len(got)-1] != "last" {
+	if got, _ := loadEventsFile(t, dir); got[len(got)-1] != "last" {
 		t.Errorf("the newest is %.20q", got[len(got)-1])
 	}
 }
 
 // The next daemon knows by the time of the file how long ago this one ran; a calendar that went back tells nothing.
-func TestAway(t *testing.T) {
+func TestEventsFileDowntime(t *testing.T) {
 	dir := t.TempDir()
-	_, c := chronicleOf(t, dir)
-	if c.Away() != 0 {
-		t.Errorf("a first start after %s", c.Away())
+	_, c := loadEventsFile(t, dir)
+	if c.Downtime() != 0 {
+		t.Errorf("a first start after %s", c.Downtime())
 	}
-	c.keep(control.Event{Time: time.UnixMilli(1000), Text: "web runs on node1"})
+	c.save(control.Event{Time: time.UnixMilli(1000), Text: "web runs on node1"})
 	for ago, least := range map[time.Duration]time.Duration{2 * time.Hour: 2 * time.Hour, -time.Hour: 0} {
 		at := time.Now().Add(-ago)
 		if err := os.Chtimes(filepath.Join(dir, config.EventsFile), at, at); err != nil {
 			t.Fatal(err)
 		}
-		if _, c = chronicleOf(t, dir); c.Away().Truncate(time.Hour) != least {
-			t.Errorf("a mark of %s ago: away for %s", ago, c.Away())
+		if _, c = loadEventsFile(t, dir); c.Downtime().Truncate(time.Hour) != least {
+			t.Errorf("a mark of %s ago: away for %s", ago, c.Downtime())
 		}
 	}
 }

@@ -15,60 +15,60 @@ import (
 // not how it came about. So a new node knows the days before it joined, and one that was down knows what
 // happened meanwhile.
 type MissedEvents struct {
-	log   *control.EventLog
-	mu    sync.Mutex
-	spans []span
-	woken chan struct{}
+	log  *control.EventLog
+	mu   sync.Mutex
+	gaps []indexRange
+	wake chan struct{}
 }
 
-// span is the entries after one index up to another.
-type span struct {
+// indexRange is the entries after one index up to another.
+type indexRange struct {
 	After uint64 `json:"after"`
 	To    uint64 `json:"to"`
 }
 
 const (
-	callEvents    = "events"
-	missedTimeout = 2 * time.Second
-	// missedRetry is the pause before the nodes are asked again, and missedTries how often they are.
-	missedRetry = 5 * time.Second
-	missedTries = 120
-	// maxMissed bounds an answer, in bytes. The newest events take precedence.
-	maxMissed = 4 << 20
+	callEvents      = "events"
+	backfillTimeout = 2 * time.Second
+	// backfillRetryInterval is the pause before the nodes are asked again, and maxBackfillAttempts how often they are.
+	backfillRetryInterval = 5 * time.Second
+	maxBackfillAttempts   = 120
+	// maxBackfillSize bounds an answer, in bytes. The newest events take precedence.
+	maxBackfillSize = 4 << 20
 )
 
 // NewMissedEvents also registers the answers to other nodes.
 func NewMissedEvents(log *control.EventLog, calls cluster.CallMux) *MissedEvents {
-	m := &MissedEvents{log: log, woken: make(chan struct{}, 1)}
+	m := &MissedEvents{log: log, wake: make(chan struct{}, 1)}
 	calls.Handle(callEvents, func(_ context.Context, c cluster.Call) ([]byte, error) {
-		var s span
+		var s indexRange
 		if err := json.Unmarshal(c.Body, &s); err != nil {
 			return nil, err
 		}
-		return json.Marshal(m.within(s))
+		return json.Marshal(m.eventsInRange(s))
 	})
 	return m
 }
 
-// Skipped says that a snapshot replaced the entries after one index up to another. It never blocks.
-func (m *MissedEvents) Skipped(after, to uint64) {
+// RecordGap says that a snapshot replaced the entries after one index up to another. It never blocks.
+func (m *MissedEvents) RecordGap(after, to uint64) {
 	if after >= to {
 		return
 	}
 	m.mu.Lock()
-	m.spans = append(m.spans, span{after, to})
+	m.gaps = append(m.gaps, indexRange{after, to})
 	m.mu.Unlock()
-	cluster.Wake(m.woken)
+	cluster.Wake(m.wake)
 }
 
-// within returns the events of a span's entries, the oldest first.
-func (m *MissedEvents) within(s span) []control.Event {
+// eventsInRange returns the events of a span's entries, the oldest first.
+func (m *MissedEvents) eventsInRange(s indexRange) []control.Event {
 	out, size := []control.Event{}, 0
 	for _, e := range slices.Backward(m.log.All()) {
 		if e.Index <= s.After || e.Index > s.To {
 			continue
 		}
-		if size += len(e.Text) + 512; size > maxMissed {
+		if size += len(e.Text) + 512; size > maxBackfillSize {
 			break
 		}
 		out = append(out, *e)
@@ -78,8 +78,8 @@ func (m *MissedEvents) within(s span) []control.Event {
 	return out
 }
 
-// read returns the events of an answer that belong to the span.
-func (s span) read(answer []byte) (list []control.Event, ok bool) {
+// decodeEvents returns the events of an answer that belong to the span.
+func (s indexRange) decodeEvents(answer []byte) (list []control.Event, ok bool) {
 	ok = json.Unmarshal(answer, &list) == nil
 	list = slices.DeleteFunc(list, func(e control.Event) bool { return e.Index <= s.After || e.Index > s.To || e.Time.IsZero() })
 	for i := range list {
@@ -88,41 +88,41 @@ func (s span) read(answer []byte) (list []control.Event, ok bool) {
 	return list, ok
 }
 
-// Follow fills gaps until ctx ends. Other nodes may have missed events, too, so they are asked until all have
+// Run fills gaps until ctx ends. Other nodes may have missed events, too, so they are asked until all have
 // answered, or for ten minutes.
-func (m *MissedEvents) Follow(ctx context.Context, c cluster.Cluster) error {
+func (m *MissedEvents) Run(ctx context.Context, c cluster.Cluster) error {
 	tries := 0
-	return cluster.RunLoop(ctx, m.woken, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, m.wake, func(bool) time.Duration {
 		m.mu.Lock()
-		spans := m.spans
+		gaps := m.gaps
 		m.mu.Unlock()
-		if len(spans) == 0 {
+		if len(gaps) == 0 {
 			return time.Hour
 		}
-		if tries++; !m.fill(ctx, c, spans) && tries < missedTries {
-			return missedRetry
+		if tries++; !m.fillGaps(ctx, c, gaps) && tries < maxBackfillAttempts {
+			return backfillRetryInterval
 		}
 		tries = 0
 		m.mu.Lock()
-		m.spans = m.spans[len(spans):]
+		m.gaps = m.gaps[len(gaps):]
 		m.mu.Unlock()
 		return time.Hour
 	})
 }
 
-// fill asks all other nodes about some gaps, and reports whether all have answered.
-func (m *MissedEvents) fill(ctx context.Context, c cluster.Cluster, spans []span) bool {
-	ctx, cancel := context.WithTimeout(ctx, missedTimeout)
+// fillGaps asks all other nodes about some gaps, and reports whether all have answered.
+func (m *MissedEvents) fillGaps(ctx context.Context, c cluster.Cluster, gaps []indexRange) bool {
+	ctx, cancel := context.WithTimeout(ctx, backfillTimeout)
 	defer cancel()
 	known := map[uint64]bool{}
 	for _, e := range m.log.All() {
 		known[e.Index] = true
 	}
 	var got []control.Event
-	all := true
-	for _, s := range spans {
-		lists, answered := m.ask(ctx, c, s)
-		all = all && answered
+	allAnswered := true
+	for _, s := range gaps {
+		lists, answered := m.requestEvents(ctx, c, s)
+		allAnswered = allAnswered && answered
 		for _, e := range slices.Concat(lists...) {
 			if !known[e.Index] {
 				known[e.Index] = true
@@ -133,18 +133,18 @@ func (m *MissedEvents) fill(ctx context.Context, c cluster.Cluster, spans []span
 	if len(got) > 0 {
 		m.log.Remember(got...)
 	}
-	return all
+	return allAnswered
 }
 
-// ask asks all other nodes for the events of a span. all says that each has answered, even if only that its
+// requestEvents asks all other nodes for the events of a span. all says that each has answered, even if only that its
 // version does not know the question.
-func (m *MissedEvents) ask(ctx context.Context, c cluster.Cluster, s span) (lists [][]control.Event, all bool) {
+func (m *MissedEvents) requestEvents(ctx context.Context, c cluster.Cluster, s indexRange) (lists [][]control.Event, allAnswered bool) {
 	body, _ := json.Marshal(s)
-	all = true
+	allAnswered = true
 	for _, a := range cluster.CallAll(ctx, cluster.OtherNodes(c.State(), c.Self()), c.CallIdempotent, callEvents, body) {
-		list, _ := s.read(a.Body)
-		all = all && (a.Err == nil || cluster.IsRemoteError(a.Err))
+		list, _ := s.decodeEvents(a.Body)
+		allAnswered = allAnswered && (a.Err == nil || cluster.IsRemoteError(a.Err))
 		lists = append(lists, list)
 	}
-	return lists, all
+	return lists, allAnswered
 }

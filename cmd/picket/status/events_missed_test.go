@@ -17,9 +17,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestMissed: a node asks the others for the events that it missed until all have answered. Each event appears
+// TestMissedEventsBackfill: a node asks the others for the events that it missed until all have answered. Each event appears
 // once, in its place.
-func TestMissed(t *testing.T) {
+func TestMissedEventsBackfill(t *testing.T) {
 	at := func(index uint64) control.Event {
 		return control.Event{Index: index, Time: time.UnixMilli(int64(index) * 1000), Text: fmt.Sprintf("e%d", index)}
 	}
@@ -35,7 +35,7 @@ func TestMissed(t *testing.T) {
 		NewMissedEvents(log(3, 4, 5, 6, 9), others["b"])
 		NewMissedEvents(log(4, 7), others["c"])
 		var up atomic.Bool
-		mine := log(2, 8)
+		localLog := log(2, 8)
 		node := func(n ids.Node) state.Node {
 			return state.Node{Name: n, Up: ids.Incarnation{Node: n, Boot: "x", Gen: 1}}
 		}
@@ -49,14 +49,14 @@ func TestMissed(t *testing.T) {
 			},
 		}
 		peers.SetState(state.State{Nodes: []state.Node{node("a"), node("b"), node("c"), node("old")}})
-		m := NewMissedEvents(mine, cluster.CallMux{})
+		m := NewMissedEvents(localLog, cluster.CallMux{})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
-		go func() { done <- m.Follow(ctx, peers) }()
-		m.Skipped(8, 8) // a restart from its own snapshot: nothing is missing
-		m.Skipped(3, 7)
+		go func() { done <- m.Run(ctx, peers) }()
+		m.RecordGap(8, 8) // a restart from its own snapshot: nothing is missing
+		m.RecordGap(3, 7)
 		time.Sleep(time.Minute)
-		if n := len(mine.All()); n != 5 {
+		if n := len(localLog.All()); n != 5 {
 			t.Errorf("with what b knows there are %d", n)
 		}
 		up.Store(true)
@@ -66,7 +66,7 @@ func TestMissed(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, e := range mine.All() {
+		for _, e := range localLog.All() {
 			got = append(got, e.Text)
 		}
 		if s := strings.Join(got, " "); s != "e2 e4 e5 e6 e7 e8" {
@@ -80,14 +80,14 @@ func FuzzMissed(f *testing.F) {
 	f.Add([]byte(`{"after":2,"to":7}`))
 	f.Add([]byte(`[{"seq":3,"index":5,"time":"2026-03-04T03:00:00Z","kind":"node","text":"a\nb"},{"index":9},null]`))
 	calls := cluster.CallMux{}
-	mine := control.NewEventLog(4)
-	mine.Append(control.Event{Index: 5, Time: time.UnixMilli(1)})
-	NewMissedEvents(mine, calls)
+	localLog := control.NewEventLog(4)
+	localLog.Append(control.Event{Index: 5, Time: time.UnixMilli(1)})
+	NewMissedEvents(localLog, calls)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if _, err := calls.Dispatch(t.Context(), "b", callEvents, b); err != nil && len(err.Error()) > 400 {
 			t.Error(err)
 		}
-		list, _ := span{After: 2, To: 7}.read(b)
+		list, _ := indexRange{After: 2, To: 7}.decodeEvents(b)
 		for _, e := range list {
 			if e.Index <= 2 || e.Index > 7 || e.Seq != 0 {
 				t.Errorf("%+v", e)

@@ -14,24 +14,24 @@ import (
 )
 
 const (
-	// drillPatience is how long a drill may wait for proof before it counts as failed. backPatience is how long
+	// drillConfirmTimeout is how long a drill may wait for proof before it counts as failed. drillRejoinTimeout is how long
 	// a machine may take to come back: servers with much memory test it for minutes.
-	drillPatience = 3 * time.Minute
-	backPatience  = 10 * time.Minute
+	drillConfirmTimeout = 3 * time.Minute
+	drillRejoinTimeout  = 10 * time.Minute
 )
 
-// addLastCut adds when the fence device last cut the power of its node.
-func addLastCut(out *control.FenceStatus, s state.State, x state.Node) {
+// addLastPowerCut adds when the fence device last cut the power of its node.
+func addLastPowerCut(out *control.FenceStatus, s state.State, x state.Node) {
 	if cut := x.LastPowerCut(out.Device); cut != nil {
-		out.Cut, out.CutMS = At(cut.At), cut.Took.Milliseconds()
+		out.Cut, out.CutMS = LogTime(cut.At), cut.Took.Milliseconds()
 		return
 	}
 	out.Untested = s.FormatEnabled(7) // older versions do not record it
 }
 
-// addFailedCut lets the newest attempt of an open fence count where it has failed: a device is not checked meanwhile, and
+// addFailedAttempt lets the newest attempt of an open fence count where it has failed: a device is not checked meanwhile, and
 // its last check is of the time before.
-func addFailedCut(out *control.FenceStatus, f *state.Fence) {
+func addFailedAttempt(out *control.FenceStatus, f *state.Fence) {
 	if f == nil || out.State != "ok" {
 		return
 	}
@@ -39,8 +39,8 @@ func addFailedCut(out *control.FenceStatus, f *state.Fence) {
 		if a.Device != out.Device || a.Former || a.Report == nil {
 			continue
 		}
-		if a.Report.Outcome == fencing.OutcomeFailed && At(a.DoneAt).After(out.Checked) {
-			out.State, out.By, out.Text, out.Checked = "failed", string(a.Executor), a.Report.Detail, At(a.DoneAt)
+		if a.Report.Outcome == fencing.OutcomeFailed && LogTime(a.DoneAt).After(out.Checked) {
+			out.State, out.By, out.Text, out.Checked = "failed", string(a.Executor), a.Report.Detail, LogTime(a.DoneAt)
 			out.AgeMS = max(time.Since(out.Checked), 0).Milliseconds()
 		}
 		return
@@ -53,13 +53,13 @@ func renderDrill(s *state.State, f *state.Fence, now time.Time) *control.Drill {
 	for _, x := range f.Devices {
 		d.Devices = append(d.Devices, x.ID)
 	}
-	with, on := strings.Join(d.Devices, " and "), int64(0)
+	deviceNames, poweredOnAt := strings.Join(d.Devices, " and "), int64(0)
 	cut := map[string]bool{}
 	for _, a := range f.Attempts {
 		switch {
 		case a.Report == nil:
 		case a.Op == fencing.OpOn && a.Report.Outcome == fencing.OutcomeOn && d.OnMS == 0:
-			d.OnMS, on = max(1, a.Report.Took.Milliseconds()), a.DoneAt
+			d.OnMS, poweredOnAt = max(1, a.Report.Took.Milliseconds()), a.DoneAt
 		case a.Op == fencing.OpOff && f.ProvesOff(a):
 			d.LoginMS = max(d.LoginMS, a.Report.Login.Milliseconds())
 			d.OffMS = max(d.OffMS, a.Report.Power.Milliseconds())
@@ -74,21 +74,21 @@ func renderDrill(s *state.State, f *state.Fence, now time.Time) *control.Drill {
 	}
 	switch {
 	case f.Open():
-		drillUnderWay(d, f, with, now)
+		describeOpenDrill(d, f, deviceNames, now)
 	case proven < len(f.Devices):
-		drillFailed(d, s, f, with)
+		describeFailedDrill(d, s, f, deviceNames)
 	default:
-		if f.Back > on && on > 0 {
-			d.BackMS = f.Back - on
+		if f.Back > poweredOnAt && poweredOnAt > 0 {
+			d.BackMS = f.Back - poweredOnAt
 		}
-		drillCutPower(d, s, f, with, now)
+		describeDrillAfterPowerCut(d, s, f, deviceNames, now)
 	}
 	return d
 }
 
-// drillUnderWay describes a drill whose machine is not proven off yet.
-func drillUnderWay(d *control.Drill, f *state.Fence, with string, now time.Time) {
-	d.Text = fmt.Sprintf("%s is about to be powered off with %s", d.Node, with)
+// describeOpenDrill describes a drill whose machine is not proven off yet.
+func describeOpenDrill(d *control.Drill, f *state.Fence, deviceNames string, now time.Time) {
+	d.Text = fmt.Sprintf("%s is about to be powered off with %s", d.Node, deviceNames)
 	if n := len(f.Attempts); n > 0 {
 		switch a := f.Attempts[n-1]; {
 		case a.Report == nil:
@@ -99,18 +99,18 @@ func drillUnderWay(d *control.Drill, f *state.Fence, with string, now time.Time)
 			d.Text = fmt.Sprintf("%s did not cut the power of %s: %s; %s is now resetting itself", a.Device, d.Node, a.Report.Detail, d.Node)
 		}
 	}
-	if now.Sub(At(f.At)) > drillPatience {
+	if now.Sub(LogTime(f.At)) > drillConfirmTimeout {
 		d.State = control.DrillFailed
-		d.Text += fmt.Sprintf("; fencing is still not confirmed after %v", drillPatience)
+		d.Text += fmt.Sprintf("; fencing is still not confirmed after %v", drillConfirmTimeout)
 		d.Action = "check the console of " + d.Node + "; only if you have verified that it has no power, run: picket fence confirm " + d.Node
 	}
 }
 
-// drillFailed describes a drill that did not show that the power was cut.
-func drillFailed(d *control.Drill, s *state.State, f *state.Fence, with string) {
+// describeFailedDrill describes a drill that did not show that the power was cut.
+func describeFailedDrill(d *control.Drill, s *state.State, f *state.Fence, deviceNames string) {
 	d.State = control.DrillFailed
-	d.Action = fmt.Sprintf("do not rely on %s: check that it is the fence device of %s and that its user is allowed to control power, then run: picket fence drill %s", with, d.Node, d.Node)
-	d.Text = fmt.Sprintf("picket did not observe %s cutting the power of %s", with, d.Node)
+	d.Action = fmt.Sprintf("do not rely on %s: check that it is the fence device of %s and that its user is allowed to control power, then run: picket fence drill %s", deviceNames, d.Node, d.Node)
+	d.Text = fmt.Sprintf("picket did not observe %s cutting the power of %s", deviceNames, d.Node)
 	for _, a := range f.Attempts {
 		switch r := a.Report; {
 		case a.Op != fencing.OpOff || r == nil || s.ProvesPowerCut(f, a):
@@ -127,27 +127,27 @@ func drillFailed(d *control.Drill, s *state.State, f *state.Fence, with string) 
 	}
 }
 
-// drillCutPower describes a drill that cut the power.
-func drillCutPower(d *control.Drill, s *state.State, f *state.Fence, with string, now time.Time) {
-	d.Text = fmt.Sprintf("%s cut the power of %s: login took %s, power was off %s after the command", with, d.Node, secs(d.LoginMS), secs(d.OffMS))
+// describeDrillAfterPowerCut describes a drill that cut the power.
+func describeDrillAfterPowerCut(d *control.Drill, s *state.State, f *state.Fence, deviceNames string, now time.Time) {
+	d.Text = fmt.Sprintf("%s cut the power of %s: login took %s, power was off %s after the command", deviceNames, d.Node, formatSeconds(d.LoginMS), formatSeconds(d.OffMS))
 	if d.OnMS > 0 {
-		d.Text += ", power-on took " + secs(d.OnMS)
+		d.Text += ", power-on took " + formatSeconds(d.OnMS)
 	}
-	owed, _ := plan.PendingPowerOn(s, f)
+	pendingDevice, _ := plan.PendingPowerOn(s, f)
 	busy := slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 })
 	switch {
-	case f.Back > 0 && owed == "" && !busy: // a machine with two power supplies is back once the first one is on
+	case f.Back > 0 && pendingDevice == "" && !busy: // a machine with two power supplies is back once the first one is on
 		d.State = control.DrillOK
 		if d.BackMS > 0 {
-			d.Text += ", and the node rejoined " + secs(d.BackMS) + " later"
+			d.Text += ", and the node rejoined " + formatSeconds(d.BackMS) + " later"
 		}
-	case d.OnMS == 0 && owed == "" && !busy:
+	case d.OnMS == 0 && pendingDevice == "" && !busy:
 		d.State = control.DrillFailed
 		d.Text += "; the node was not powered on again"
 		d.Action = fmt.Sprintf("power %s on manually; for the cause, run: picket fence history", d.Node)
-	case now.Sub(At(f.DoneAt)) > backPatience:
+	case now.Sub(LogTime(f.DoneAt)) > drillRejoinTimeout:
 		d.State = control.DrillFailed
-		d.Text += fmt.Sprintf("; the node has not rejoined within %v", backPatience)
+		d.Text += fmt.Sprintf("; the node has not rejoined within %v", drillRejoinTimeout)
 		d.Action = fmt.Sprintf("check the console of %s: it must boot unattended and start picket (systemctl enable picket)", d.Node)
 	case d.OnMS == 0:
 		d.Text += "; the node is being powered on"
@@ -156,12 +156,12 @@ func drillCutPower(d *control.Drill, s *state.State, f *state.Fence, with string
 	}
 }
 
-func secs(ms int64) string { return fmt.Sprintf("%.1f s", float64(ms)/1000) }
+func formatSeconds(ms int64) string { return fmt.Sprintf("%.1f s", float64(ms)/1000) }
 
 // FenceHistory lists the fences that the log still has, the oldest first.
 func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 	out := []control.FenceRecord{}
-	s := r.member().State()
+	s := r.node().State()
 	for _, f := range s.Fences {
 		rec := control.FenceRecord{
 			Intent:   f.ID,
@@ -170,7 +170,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 			Code:     string(f.Reason.Code),
 			Text:     f.Reason.Text(),
 			State:    "open",
-			Opened:   At(f.At),
+			Opened:   LogTime(f.At),
 			Operator: f.Operator,
 			Attempts: []control.FenceAttempt{},
 		}
@@ -187,7 +187,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 				Level:    level,
 				Executor: string(a.Executor),
 				Outcome:  "running",
-				Began:    At(a.At),
+				Began:    LogTime(a.At),
 			}
 			if a.Report != nil {
 				x.Outcome, x.Text, x.TookMS = string(a.Report.Outcome), a.Report.Detail, a.Report.Took.Milliseconds()
@@ -195,7 +195,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 			rec.Attempts = append(rec.Attempts, x)
 		}
 		if !f.Open() {
-			rec.State, rec.Closed, rec.Evidence = "confirmed", At(f.DoneAt), string(f.Evidence.Kind)
+			rec.State, rec.Closed, rec.Evidence = "confirmed", LogTime(f.DoneAt), string(f.Evidence.Kind)
 			rec.EvidenceText = state.ConfirmationReason(&f).Text()
 			if f.Evidence.Operator != "" {
 				rec.Operator, rec.Reason = f.Evidence.Operator, f.Evidence.Why
@@ -209,9 +209,9 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 	return out, nil
 }
 
-// FencedAlready describes the fence of a node's newest boot, or returns "" if there is none. An operator who
+// DescribeExistingFence describes the fence of a node's newest boot, or returns "" if there is none. An operator who
 // asks for another one is told that.
-func FencedAlready(s state.State, x *state.Node) string {
+func DescribeExistingFence(s state.State, x *state.Node) string {
 	if !s.IsMarkedForFencing(x.Name, x.Up.Boot) {
 		return ""
 	}

@@ -12,64 +12,64 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// logged is a log entry, and how long after the start of the drill it was proposed.
-type logged struct {
+// drillEntry is a log entry, and how long after the start of the drill it was proposed.
+type drillEntry struct {
 	after time.Duration
 	cmd   func(fence uint64) state.Command
 }
 
-func begins(n int, op fencing.Op) logged {
-	return logged{time.Second, func(f uint64) state.Command {
+func attemptBegins(n int, op fencing.Op) drillEntry {
+	return drillEntry{time.Second, func(f uint64) state.Command {
 		return state.FenceBegin{Fence: f, N: n, Executor: "node2", Device: "ipmi-1", Op: op, Deadline: 15 * time.Second}
 	}}
 }
 
-func ends(n int, r fencing.Report) logged {
+func attemptEnds(n int, r fencing.Report) drillEntry {
 	r.Identity, r.Sent = fencing.IdentityTrusted, 1
 	r.Login, r.Power, r.Took = 200*time.Millisecond, 4*time.Second, 5*time.Second
-	return logged{6 * time.Second, func(f uint64) state.Command { return state.FenceEnd{Fence: f, N: n, Report: r} }}
+	return drillEntry{6 * time.Second, func(f uint64) state.Command { return state.FenceEnd{Fence: f, N: n, Report: r} }}
 }
 
-func proves(after time.Duration, ev state.Evidence) logged {
-	return logged{after, func(f uint64) state.Command { return state.FenceConfirm{Fence: f, Evidence: ev} }}
+func fenceConfirmed(after time.Duration, ev state.Evidence) drillEntry {
+	return drillEntry{after, func(f uint64) state.Command { return state.FenceConfirm{Fence: f, Evidence: ev} }}
 }
 
-// TestDrill: each outcome of a drill is one sentence, which says what to do if something is wrong.
-func TestDrill(t *testing.T) {
-	off := ends(1, fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, OffReadings: 2})
-	stays := ends(1, fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeFailed, Detail: "it still reads on"})
-	on := ends(2, fencing.Report{Op: fencing.OpOn, Outcome: fencing.OutcomeOn})
-	back := logged{48 * time.Second, func(uint64) state.Command {
+// TestRenderDrill: each outcome of a drill is one sentence, which says what to do if something is wrong.
+func TestRenderDrill(t *testing.T) {
+	off := attemptEnds(1, fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, OffReadings: 2})
+	stays := attemptEnds(1, fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeFailed, Detail: "it still reads on"})
+	on := attemptEnds(2, fencing.Report{Op: fencing.OpOn, Outcome: fencing.OutcomeOn})
+	back := drillEntry{48 * time.Second, func(uint64) state.Command {
 		return state.NodeUp{Node: "node1", Boot: "new", Session: 9}
 	}}
 	byOff := state.Evidence{Kind: state.PowerOff, Attempt: 1}
 	byHand := state.Evidence{Kind: state.Human, Operator: "ann", Why: "cords pulled"}
 	late := byOff
 	late.Waited = 34 * time.Second
-	proven := proves(7*time.Second, byOff)
-	first, second := begins(1, fencing.OpOff), begins(2, fencing.OpOn)
+	proven := fenceConfirmed(7*time.Second, byOff)
+	first, second := attemptBegins(1, fencing.OpOff), attemptBegins(2, fencing.OpOn)
 	for name, x := range map[string]struct {
-		log               []logged
+		log               []drillEntry
 		now               time.Duration
 		state, text, todo string
 	}{
 		"opened": {nil, time.Second, "running", "node1 is about to be powered off with ipmi-1", ""},
-		"begun":  {[]logged{first}, time.Second, "running", "node2 is powering node1 off with ipmi-1", ""},
-		"off": {[]logged{first, off}, time.Second, "running",
+		"begun":  {[]drillEntry{first}, time.Second, "running", "node2 is powering node1 off with ipmi-1", ""},
+		"off": {[]drillEntry{first, off}, time.Second, "running",
 			"ipmi-1 reports that node1 is off; waiting for its heartbeats to stop", ""},
-		"proven": {[]logged{first, off, proven}, time.Second, "running", "; the node is being powered on", ""},
-		"boots":  {[]logged{first, off, proven, second, on}, time.Second, "running", "; waiting for the node to boot", ""},
-		"back": {[]logged{first, off, proven, second, on, back}, time.Minute, "ok",
+		"proven": {[]drillEntry{first, off, proven}, time.Second, "running", "; the node is being powered on", ""},
+		"boots":  {[]drillEntry{first, off, proven, second, on}, time.Second, "running", "; waiting for the node to boot", ""},
+		"back": {[]drillEntry{first, off, proven, second, on, back}, time.Minute, "ok",
 			"ipmi-1 cut the power of node1: login took 0.2 s, power was off 4.0 s after the command, power-on took 5.0 s, and the node rejoined 42.0 s later", ""},
-		"stays away": {[]logged{first, off, proven, second, on}, 11 * time.Minute, "failed",
+		"stays away": {[]drillEntry{first, off, proven, second, on}, 11 * time.Minute, "failed",
 			"the node has not rejoined within 10m0s", "check the console of node1"},
-		"does nothing": {[]logged{first, stays}, time.Minute, "running",
+		"does nothing": {[]drillEntry{first, stays}, time.Minute, "running",
 			"ipmi-1 did not cut the power of node1: it still reads on; node1 is now resetting itself", ""},
-		"did nothing": {[]logged{first, stays, proves(time.Minute, byHand)}, time.Minute, "failed",
+		"did nothing": {[]drillEntry{first, stays, fenceConfirmed(time.Minute, byHand)}, time.Minute, "failed",
 			"ipmi-1 did not cut the power of node1: it still reads on", "do not rely on ipmi-1"},
-		"lied": {[]logged{first, off, proves(40*time.Second, late)}, time.Minute, "failed",
+		"lied": {[]drillEntry{first, off, fenceConfirmed(40*time.Second, late)}, time.Minute, "failed",
 			"controls either no machine or a different one", "do not rely on ipmi-1"},
-		"proves nothing": {[]logged{first, stays}, 4 * time.Minute, "failed", "fencing is still not confirmed",
+		"proves nothing": {[]drillEntry{first, stays}, 4 * time.Minute, "failed", "fencing is still not confirmed",
 			"picket fence confirm node1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -96,14 +96,14 @@ func TestDrill(t *testing.T) {
 			for _, l := range x.log {
 				apply(l.after, l.cmd(fence))
 			}
-			d := renderDrill(&s, s.Fence(fence), At(1e12).Add(x.now))
+			d := renderDrill(&s, s.Fence(fence), LogTime(1e12).Add(x.now))
 			if d.State != x.state || !strings.Contains(d.Text, x.text) || !strings.Contains(d.Action, x.todo) ||
 				(x.todo == "") != (d.Action == "") || strings.Join(d.Devices, ",") != "ipmi-1" {
 				t.Errorf("%+v", d)
 			}
 			var f control.FenceStatus
 			f.Device = "ipmi-1"
-			addLastCut(&f, s, *s.Node("node1"))
+			addLastPowerCut(&f, s, *s.Node("node1"))
 			seen := strings.Contains(d.Text, "cut the power of node1: login")
 			if seen == f.Untested || seen != (f.CutMS == 4000) {
 				t.Errorf("%s, and then %+v", d.Text, f)
@@ -112,8 +112,8 @@ func TestDrill(t *testing.T) {
 	}
 }
 
-// TestFencedAlready: an operator who fences a node twice is told how far the first fence is.
-func TestFencedAlready(t *testing.T) {
+// TestDescribeExistingFence: an operator who fences a node twice is told how far the first fence is.
+func TestDescribeExistingFence(t *testing.T) {
 	s := statustest.View(1).State
 	x := &s.Nodes[0]
 	at := s.Index
@@ -126,17 +126,17 @@ func TestFencedAlready(t *testing.T) {
 		}
 		s, x = next, next.Node(x.Name)
 	}
-	is := func(want string) {
+	wantText := func(want string) {
 		t.Helper()
-		if got := FencedAlready(s, x); (want == "") != (got == "") || !strings.Contains(got, want) {
+		if got := DescribeExistingFence(s, x); (want == "") != (got == "") || !strings.Contains(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
-	is("")
+	wantText("")
 	s.Config.Nodes[0].Fence = []state.FenceDevice{{ID: "ipmi-1", Level: 1, IPMI: &state.IPMIOpts{TrustIdentity: true}}}
 	apply(state.FenceIntent{Target: x.Up, Reason: reason.New(reason.LostSilent, "node", "node1", "age", "1s")})
 	fence := at
-	is("node1 is already being fenced: node1 has not sent a heartbeat")
+	wantText("node1 is already being fenced: node1 has not sent a heartbeat")
 	begin := state.FenceBegin{
 		Fence:    fence,
 		N:        1,
@@ -146,7 +146,7 @@ func TestFencedAlready(t *testing.T) {
 		Deadline: 15 * time.Second,
 	}
 	apply(begin)
-	is("node2 is trying ipmi-1 now")
+	wantText("node2 is trying ipmi-1 now")
 	apply(state.FenceEnd{
 		Fence: fence,
 		N:     1,
@@ -157,8 +157,8 @@ func TestFencedAlready(t *testing.T) {
 			Detail:   "it does not answer",
 		},
 	})
-	is("ipmi-1 from node2 reported: it does not answer")
+	wantText("ipmi-1 from node2 reported: it does not answer")
 	apply(state.FenceConfirm{Fence: fence, Evidence: state.Evidence{Kind: state.Human, Operator: "root", Why: "cords pulled"}})
-	is("node1 has already been fenced and has not rejoined since")
-	is("cords pulled")
+	wantText("node1 has already been fenced and has not rejoined since")
+	wantText("cords pulled")
 }

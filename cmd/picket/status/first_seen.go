@@ -10,17 +10,17 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// firstSeen remembers when this process first saw each condition that still holds. One that was absent at a look
+// firstSeenTracker remembers when this process first saw each condition that still holds. One that was absent at a look
 // starts again.
-type firstSeen struct {
-	mu sync.Mutex
-	m  map[string]time.Time
-	// heard is when other nodes first saw theirs, by the reports that came since the last look.
-	heard map[string]time.Time
+type firstSeenTracker struct {
+	mu    sync.Mutex
+	since map[string]time.Time
+	// remoteSince is when other nodes first saw theirs, by the reports that came since the last look.
+	remoteSince map[string]time.Time
 }
 
-// changingArgs are the arguments of reasons that change while a condition lasts.
-var changingArgs = []string{
+// volatileArgs are the arguments of reasons that change while a condition lasts.
+var volatileArgs = []string{
 	"age",
 	"left",
 	"why",
@@ -50,7 +50,7 @@ func conditionKey(c plan.Condition) string {
 	var b strings.Builder
 	b.WriteString(string(c.Reason.Code) + "\x00" + c.Subject)
 	for _, a := range c.Reason.Args {
-		if !slices.Contains(changingArgs, a.Key) {
+		if !slices.Contains(volatileArgs, a.Key) {
 			b.WriteString("\x00" + a.Key + "=" + a.Value)
 		}
 	}
@@ -58,49 +58,49 @@ func conditionKey(c plan.Condition) string {
 }
 
 // update stores the conditions that hold now, and returns when each was first seen.
-func (s *firstSeen) update(now time.Time, list []plan.Condition) []time.Time {
+func (s *firstSeenTracker) update(now time.Time, list []plan.Condition) []time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := make(map[string]time.Time, len(list))
 	out := make([]time.Time, len(list))
 	for i, c := range list {
 		k := conditionKey(c)
-		at, ok := s.m[k]
+		at, ok := s.since[k]
 		if !ok {
 			at = now
 		}
-		if other, ok := s.heard[k]; ok && other.Before(at) {
+		if other, ok := s.remoteSince[k]; ok && other.Before(at) {
 			at = other
 		}
 		next[k], out[i] = at, at
 	}
-	s.m = next
-	s.heard = nil
+	s.since = next
+	s.remoteSince = nil
 	return out
 }
 
 // ages says how long each condition has held, in milliseconds.
-func (s *firstSeen) ages(now time.Time) map[string]int64 {
+func (s *firstSeenTracker) ages(now time.Time) map[string]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := make(map[string]int64, len(s.m))
-	for k, at := range s.m {
+	out := make(map[string]int64, len(s.since))
+	for k, at := range s.since {
 		out[k] = now.Sub(at).Milliseconds()
 	}
 	return out
 }
 
-// learn takes in the ages that another node had at a time. This node's own report has no time, and is left out.
-func (s *firstSeen) learn(at time.Time, ages map[string]int64) {
+// mergeRemoteAges takes in the ages that another node had at a time. This node's own report has no time, and is left out.
+func (s *firstSeenTracker) mergeRemoteAges(at time.Time, ages map[string]int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.heard == nil {
-		s.heard = map[string]time.Time{}
+	if s.remoteSince == nil {
+		s.remoteSince = map[string]time.Time{}
 	}
 	for k, ms := range ages {
 		since := at.Add(-time.Duration(ms) * time.Millisecond)
-		if old, ok := s.heard[k]; !at.IsZero() && (!ok || since.Before(old)) {
-			s.heard[k] = since
+		if old, ok := s.remoteSince[k]; !at.IsZero() && (!ok || since.Before(old)) {
+			s.remoteSince[k] = since
 		}
 	}
 }

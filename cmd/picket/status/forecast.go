@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Steps are the steps of a forecast as the socket shows them.
-func Steps(r plan.Forecast) []control.Step {
+// ForecastSteps are the steps of a forecast as the socket shows them.
+func ForecastSteps(r plan.Forecast) []control.Step {
 	out := []control.Step{}
 	for _, s := range r.Steps {
 		out = append(out,
@@ -21,18 +21,18 @@ func Steps(r plan.Forecast) []control.Step {
 	return out
 }
 
-func noForecast() error {
+func forecastUnavailableError() error {
 	return control.Unavailable(string(reason.NoLeader), "a forecast requires a leader, and none is available",
 		"try again in a few seconds; only the leader has the results of the fence device checks")
 }
 
-// simulate runs a forecast on the leader's own state and facts.
-func (r *Status) simulate(ctx context.Context, v core.View, q control.SimulateQuery) (control.Forecast, error) {
+// simulateOnLeader runs a forecast on the leader's own state and facts.
+func (r *Status) simulateOnLeader(ctx context.Context, v core.View, q control.SimulateQuery) (control.Forecast, error) {
 	if err := q.Check(); err != nil {
 		return control.Forecast{}, err
 	}
 	if v.Facts.Self == "" {
-		return control.Forecast{}, noForecast() // it leads, but has decided nothing yet
+		return control.Forecast{}, forecastUnavailableError() // it leads, but has decided nothing yet
 	}
 	if q.Proof == "" {
 		q.Proof = control.ProofChecked
@@ -40,14 +40,14 @@ func (r *Status) simulate(ctx context.Context, v core.View, q control.SimulateQu
 	a := plan.Assumptions{Proof: plan.ProofAssumption(q.Proof)}
 	for _, x := range q.Lose {
 		if v.State.Node(ids.Node(x)) == nil {
-			return control.Forecast{}, control.Usage("%q is not a node of this cluster, which has %s", x, known(v.State))
+			return control.Forecast{}, control.Usage("%q is not a node of this cluster, which has %s", x, listNodesAndGroups(v.State))
 		}
 		a.Lost = append(a.Lost, ids.Node(x))
 	}
-	var then plan.Forecast
-	if err := RunForecast(ctx, func(goes func() bool) {
-		a.Goes = goes
-		then = plan.Simulate(v.State, v.Facts, a)
+	var forecast plan.Forecast
+	if err := RunForecast(ctx, func(proceed func() bool) {
+		a.Goes = proceed
+		forecast = plan.Simulate(v.State, v.Facts, a)
 	}); err != nil {
 		return control.Forecast{}, control.Unavailable("", "the forecast timed out",
 			"try again when the cluster is less busy")
@@ -55,24 +55,24 @@ func (r *Status) simulate(ctx context.Context, v core.View, q control.SimulateQu
 	out := control.Forecast{
 		Lose:    q.Lose,
 		Proof:   q.Proof,
-		Steps:   Steps(then),
+		Steps:   ForecastSteps(forecast),
 		Groups:  []control.ForecastGroup{},
-		Down:    ids.Strings(then.Down),
-		Settled: then.Settled,
+		Down:    ids.Strings(forecast.Down),
+		Settled: forecast.Settled,
 		Index:   v.State.Index,
-		Node:    string(r.member().Self()),
+		Node:    string(r.node().Self()),
 		Quorum: control.ForecastQuorum{
-			Voters:    then.Voters,
-			Reachable: then.Reachable,
-			Left:      then.Left,
-			Needed:    then.Needed,
-			OK:        then.Quorum,
+			Voters:    forecast.Voters,
+			Reachable: forecast.Reachable,
+			Left:      forecast.Left,
+			Needed:    forecast.Needed,
+			OK:        forecast.Quorum,
 		},
 	}
-	for _, g := range then.Groups {
+	for _, g := range forecast.Groups {
 		x := control.ForecastGroup{
 			Name:   string(g.Name),
-			Owner:  string(then.Owners[g.Name]),
+			Owner:  string(forecast.Owners[g.Name]),
 			State:  g.State,
 			Reason: ReasonText(g.Reason),
 		}
@@ -84,11 +84,11 @@ func (r *Status) simulate(ctx context.Context, v core.View, q control.SimulateQu
 	return out, nil
 }
 
-// limiter lets one forecast run at a time.
-type limiter chan struct{}
+// forecastLimiter lets one forecast run at a time.
+type forecastLimiter chan struct{}
 
-// forecasts is the limiter of this process.
-var forecasts = make(limiter, 1)
+// sharedForecastLimiter is the limiter of this process.
+var sharedForecastLimiter = make(forecastLimiter, 1)
 
 // forecastSlice is how long a forecast works before it pauses.
 const forecastSlice = 2 * time.Millisecond
@@ -97,11 +97,11 @@ const forecastSlice = 2 * time.Millisecond
 // daemon, because an ordinary thread would delay the others at each garbage collection. So the work runs in
 // slices of a few milliseconds, and pauses as long as it has worked. work calls goes between two slices, and
 // returns when that is false: ctx is over. RunForecast then returns the error of ctx.
-func RunForecast(ctx context.Context, work func(goes func() bool)) error {
-	return forecasts.do(ctx, work)
+func RunForecast(ctx context.Context, work func(proceed func() bool)) error {
+	return sharedForecastLimiter.run(ctx, work)
 }
 
-func (d limiter) do(ctx context.Context, work func(goes func() bool)) error {
+func (d forecastLimiter) run(ctx context.Context, work func(proceed func() bool)) error {
 	select {
 	case d <- struct{}{}:
 	case <-ctx.Done():

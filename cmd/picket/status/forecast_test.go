@@ -12,15 +12,15 @@ import (
 // more.
 func TestRunForecast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, busy, worked := make(limiter, 1), 0, time.Duration(0)
+		d, busy, worked := make(forecastLimiter, 1), 0, time.Duration(0)
 		const piece = 5 * time.Millisecond
 		began := time.Now()
-		ask := func(ctx context.Context, pieces int) error {
-			return d.do(ctx, func(goes func() bool) {
+		forecast := func(ctx context.Context, pieces int) error {
+			return d.run(ctx, func(proceed func() bool) {
 				busy++
 				defer func() { busy-- }()
 				for range pieces {
-					if !goes() {
+					if !proceed() {
 						return
 					}
 					if busy != 1 {
@@ -31,12 +31,12 @@ func TestRunForecast(t *testing.T) {
 				}
 			})
 		}
-		ends := make(chan error)
+		results := make(chan error)
 		for range 3 {
-			go func() { ends <- ask(t.Context(), 100) }()
+			go func() { results <- forecast(t.Context(), 100) }()
 		}
 		for range 3 {
-			if err := <-ends; err != nil {
+			if err := <-results; err != nil {
 				t.Error(err)
 			}
 		}
@@ -45,7 +45,7 @@ func TestRunForecast(t *testing.T) {
 		}
 		ctx, stop := context.WithTimeout(t.Context(), time.Second)
 		defer stop()
-		if err := ask(ctx, 1<<30); !errors.Is(err, context.DeadlineExceeded) {
+		if err := forecast(ctx, 1<<30); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("it went on when nobody waited: %v", err)
 		}
 	})

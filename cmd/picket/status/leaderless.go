@@ -19,12 +19,12 @@ import (
 
 const (
 	// leaderlessAfter is how long a node has no leader before it looks for the cause. Elections are faster.
-	leaderlessAfter = 5 * time.Second
-	leaderlessTick  = time.Second
+	leaderlessAfter        = 5 * time.Second
+	leaderlessPollInterval = time.Second
 	// voterTimeout bounds the wait for the voters' answers.
 	voterTimeout = time.Second
-	// StallReported is how long a write to the store may take before the disk is reported as hanging.
-	StallReported = 2 * time.Second
+	// StoreStallThreshold is how long a write to the store may take before the disk is reported as hanging.
+	StoreStallThreshold = 2 * time.Second
 )
 
 // LeaderlessLog is what raft knows.
@@ -64,25 +64,25 @@ type LeaderlessOptions struct {
 // Leaderless finds out why this node has no leader.
 type Leaderless struct {
 	LeaderlessOptions
-	mu    sync.Mutex
-	since time.Time
-	cause cause // zero if there is a leader, or was until a moment ago
-	told  string
-	// from and until are the newest time in which it had no leader for long.
-	from, until time.Time
+	mu           sync.Mutex
+	lastLeaderAt time.Time
+	cause        leaderlessCause // zero if there is a leader, or was until a moment ago
+	lastReported string
+	// periodStart and until are the newest time in which it had no leader for long.
+	periodStart, periodEnd time.Time
 }
 
 // NewLeaderless also registers the answers to other nodes.
-func NewLeaderless(h LeaderlessOptions, calls cluster.CallMux) *Leaderless {
-	l := &Leaderless{LeaderlessOptions: h, since: time.Now()}
-	calls.Handle(callLog, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(l.logReport()) })
+func NewLeaderless(opts LeaderlessOptions, calls cluster.CallMux) *Leaderless {
+	l := &Leaderless{LeaderlessOptions: opts, lastLeaderAt: time.Now()}
+	calls.Handle(callLog, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(l.localLogReport()) })
 	return l
 }
 
-// callLog asks a node for its logReport.
+// callLog asks a node for its localLogReport.
 const callLog = "log"
 
-// logReport is what a node says of its log, and of the nodes that it reaches, to one that has no leader.
+// localLogReport is what a node says of its log, and of the nodes that it reaches, to one that has no leader.
 type logReport struct {
 	Last    uint64   `json:"last"`             // the end of its log
 	Leader  ids.Node `json:"leader,omitempty"` // whom it follows
@@ -95,7 +95,7 @@ type logReport struct {
 	Shut []ids.Node `json:"shut,omitempty"`
 }
 
-func (l *Leaderless) logReport() logReport {
+func (l *Leaderless) localLogReport() logReport {
 	leader, _ := l.Raft.Leader()
 	return logReport{
 		Last:    l.Raft.LastIndex(),
@@ -103,7 +103,7 @@ func (l *Leaderless) logReport() logReport {
 		StallMS: l.Raft.StoreStall().Milliseconds(),
 		Held:    l.Raft.VotesHeld(),
 		SetBack: l.SetBack(),
-		Shut:    ShutPeers(l.Mesh.Ways()),
+		Shut:    TCPBlockedPeers(l.Mesh.Ways()),
 	}
 }
 
@@ -114,7 +114,7 @@ func (l *Leaderless) condition() (plan.Condition, bool) {
 	if l.cause.why == "" {
 		return plan.Condition{}, false
 	}
-	age := time.Since(l.since).Round(time.Second)
+	age := time.Since(l.lastLeaderAt).Round(time.Second)
 	r := reason.New(reason.Leaderless,
 		"node", string(l.Self()),
 		"age", age.String(),
@@ -127,7 +127,7 @@ func (l *Leaderless) condition() (plan.Condition, bool) {
 // PutCauseFirst puts the cause before the conditions that follow from it. It removes those that are wrong then: that an
 // election is running, or that none of no voters can be reached.
 func (l *Leaderless) PutCauseFirst(list []plan.Condition) []plan.Condition {
-	is := func(c plan.Condition) bool {
+	isSuperseded := func(c plan.Condition) bool {
 		return c.Reason.Code == reason.NoLeader || c.Reason.Code == reason.NoQuorum && c.Reason.Get("voters") == "0"
 	}
 	c, ok := l.condition()
@@ -135,11 +135,11 @@ func (l *Leaderless) PutCauseFirst(list []plan.Condition) []plan.Condition {
 		return slices.Contains([]reason.Code{reason.OtherWentOn, reason.VoteUnbelieved, reason.VoteWaits}, c.Reason.Code) // they say more
 	})
 	if !ok || !slices.ContainsFunc(list, func(c plan.Condition) bool {
-		return is(c) || c.Reason.Code == reason.NoQuorum
+		return isSuperseded(c) || c.Reason.Code == reason.NoQuorum
 	}) {
 		return list
 	}
-	if own := cutOff(l.Self(), list, l.Mesh.Ways()); own.why != "" {
+	if own := localLinkCause(l.Self(), list, l.Mesh.Ways()); own.why != "" {
 		c.Reason = reason.New(reason.Leaderless,
 			"node", string(l.Self()),
 			"age", c.Reason.Get("age"),
@@ -147,7 +147,7 @@ func (l *Leaderless) PutCauseFirst(list []plan.Condition) []plan.Condition {
 			"remedy", own.remedy,
 		)
 	}
-	return append([]plan.Condition{c}, slices.DeleteFunc(list, is)...)
+	return append([]plan.Condition{c}, slices.DeleteFunc(list, isSuperseded)...)
 }
 
 // Explain adds the cause to an explanation that was made without a leader.
@@ -159,80 +159,80 @@ func (l *Leaderless) Explain(leader ids.Node, e control.Explanation) control.Exp
 	return e
 }
 
-// JustLost reports whether this node had a leader a moment ago.
-func (l *Leaderless) JustLost() bool {
+// HadLeaderRecently reports whether this node had a leader a moment ago.
+func (l *Leaderless) HadLeaderRecently() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.since) < 2*leaderlessTick
+	return time.Since(l.lastLeaderAt) < 2*leaderlessPollInterval
 }
 
-// Missed reports whether this node was without a leader at a time, so that it reads only now what happened then. It is
+// WasLeaderlessAt reports whether this node was without a leader at a time, so that it reads only now what happened then. It is
 // false while l is not made yet.
-func (l *Leaderless) Missed(at time.Time) bool {
+func (l *Leaderless) WasLeaderlessAt(at time.Time) bool {
 	if l == nil {
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return at.After(l.from.Add(-leaderlessAfter)) && at.Before(l.until)
+	return at.After(l.periodStart.Add(-leaderlessAfter)) && at.Before(l.periodEnd)
 }
 
-// Faulty reports whether a voter is among the causes.
-func (l *Leaderless) Faulty(n ids.Node) bool {
+// IsAtFault reports whether a voter is among the causes.
+func (l *Leaderless) IsAtFault(n ids.Node) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Contains(l.cause.bad, n)
+	return slices.Contains(l.cause.faultyVoters, n)
 }
 
-// Follow looks for the cause while this node has no leader, and reports it once.
-func (l *Leaderless) Follow(ctx context.Context) error {
-	return cluster.Every(ctx, leaderlessTick, func() { l.look(ctx) })
+// Run looks for the cause while this node has no leader, and reports it once.
+func (l *Leaderless) Run(ctx context.Context) error {
+	return cluster.Every(ctx, leaderlessPollInterval, func() { l.diagnose(ctx) })
 }
 
-func (l *Leaderless) look(ctx context.Context) {
-	if l.led() {
+func (l *Leaderless) diagnose(ctx context.Context) {
+	if l.hasLeader() {
 		l.mu.Lock()
-		l.since, l.cause, l.told = time.Now(), cause{}, ""
+		l.lastLeaderAt, l.cause, l.lastReported = time.Now(), leaderlessCause{}, ""
 		l.mu.Unlock()
 		return
 	}
-	if time.Since(l.since) < leaderlessAfter { // nobody else writes l.since
+	if time.Since(l.lastLeaderAt) < leaderlessAfter { // nobody else writes l.since
 		return
 	}
-	c := why(l.Self(), l.Port, l.askVoters(ctx))
+	c := findLeaderlessCause(l.Self(), l.Port, l.probeVoters(ctx))
 	l.mu.Lock()
-	l.cause, l.from, l.until = c, l.since, time.Now().Add(2*leaderlessTick)
-	news := c.why != l.told
-	l.told = c.why
+	l.cause, l.periodStart, l.periodEnd = c, l.lastLeaderAt, time.Now().Add(2*leaderlessPollInterval)
+	changed := c.why != l.lastReported
+	l.lastReported = c.why
 	l.mu.Unlock()
-	if x, ok := l.condition(); ok && news {
+	if x, ok := l.condition(); ok && changed {
 		l.Tell(x.Reason)
 	}
 }
 
-// led reports whether this node has a leader. While its disk hangs, raft still names one that may be gone.
-func (l *Leaderless) led() bool {
+// hasLeader reports whether this node has a leader. While its disk hangs, raft still names one that may be gone.
+func (l *Leaderless) hasLeader() bool {
 	leader, _ := l.Raft.Leader()
-	return leader != "" && (l.Raft.StoreStall() < StallReported || !slices.Contains(l.Silent(), leader))
+	return leader != "" && (l.Raft.StoreStall() < StoreStallThreshold || !slices.Contains(l.Silent(), leader))
 }
 
-// askVoters collects what is known of every voter. Those that do not answer are judged by their heartbeats and
+// probeVoters collects what is known of every voter. Those that do not answer are judged by their heartbeats and
 // by the state of TCP.
-func (l *Leaderless) askVoters(ctx context.Context) []voter {
+func (l *Leaderless) probeVoters(ctx context.Context) []voterProbe {
 	ctx, cancel := context.WithTimeout(ctx, voterTimeout)
 	defer cancel()
 	v, err := l.View(ctx)
 	if err != nil {
 		return nil
 	}
-	own, ways := l.logReport(), l.Mesh.Ways()
+	own, paths := l.localLogReport(), l.Mesh.Ways()
 	votes := slices.Contains(v.Servers, core.Server{Name: l.Self(), Voter: true})
-	out := []voter{{name: l.Self(), self: true, word: &own, votes: votes}}
+	out := []voterProbe{{name: l.Self(), isSelf: true, report: &own, isVoter: votes}}
 	for _, name := range l.Voters() {
-		x := voter{name: name, votes: true, heard: Heard(v, name), fails: l.Fails(name)}
-		x.neverHeard = !slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == name && p.Ever })
-		x.refused, _ = l.Mesh.Refused(name)
-		for _, w := range ways {
+		x := voterProbe{name: name, isVoter: true, hasHeartbeats: HasHeartbeats(v, name), startError: l.Fails(name)}
+		x.neverSeen = !slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == name && p.Ever })
+		x.connRefused, _ = l.Mesh.Refused(name)
+		for _, w := range paths {
 			if w.Peer == name {
 				x.links = append(x.links, w)
 			}
@@ -241,16 +241,16 @@ func (l *Leaderless) askVoters(ctx context.Context) []voter {
 	}
 	var wg sync.WaitGroup
 	for i := range out {
-		if x := &out[i]; !x.self && !Shut(ways, x.name) {
-			wg.Go(func() { x.word, x.answers = l.askLog(ctx, x.name) })
+		if x := &out[i]; !x.isSelf && !IsTCPBlocked(paths, x.name) {
+			wg.Go(func() { x.report, x.responded = l.requestLogReport(ctx, x.name) })
 		}
 	}
 	wg.Wait()
 	return out
 }
 
-// askLog asks a node for its logReport. An older version answers without one.
-func (l *Leaderless) askLog(ctx context.Context, to ids.Node) (*logReport, bool) {
+// requestLogReport asks a node for its localLogReport. An older version answers without one.
+func (l *Leaderless) requestLogReport(ctx context.Context, to ids.Node) (*logReport, bool) {
 	b, err := l.CallIdempotent(ctx, to, callLog, nil)
 	var w logReport
 	if err == nil && json.Unmarshal(b, &w) == nil {

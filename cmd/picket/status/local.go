@@ -77,15 +77,15 @@ func (r *Local) Local(ctx context.Context) (control.Local, error) {
 	for _, c := range r.UDP.Counters().Dropped() {
 		out.Dropped[string(c.Cause)] = c.Packets
 	}
-	out.Passwords = Passwords(r.Self(), v.State, r.Log)
+	out.Passwords = UnusablePasswords(r.Self(), v.State, r.Log)
 	out.Realtime, out.Watchdog, out.Twins = r.Realtime(), r.Watchdog(), r.Twins(ctx, v.State)
-	heard := r.Reports.Ask(ctx)
+	reports := r.Reports.Collect(ctx)
 	for _, x := range v.State.Nodes {
 		if x.Name == r.Self() {
 			continue
 		}
 		p := control.LocalPeer{Name: string(x.Name), Version: x.ProductVersion(), Passwords: []control.LocalPassword{}}
-		if a, ok := heard[x.Name]; ok {
+		if a, ok := reports[x.Name]; ok {
 			p.Answered, p.Passwords = true, a.Passwords
 			half := a.Got.Sub(a.Sent) / 2
 			p.ErrorMS = half.Milliseconds() + 1
@@ -93,12 +93,12 @@ func (r *Local) Local(ctx context.Context) (control.Local, error) {
 		}
 		out.Peers = append(out.Peers, p)
 	}
-	out.Paths = r.paths(v, heard)
+	out.Paths = r.renderPaths(v, reports)
 	return out, nil
 }
 
-// paths shows each link from both ends: what is heard here, and what the peer says that it hears.
-func (r *Local) paths(v core.View, heard map[ids.Node]Report) []control.LocalPath {
+// renderPaths shows each link from both ends: what is heard here, and what the peer says that it hears.
+func (r *Local) renderPaths(v core.View, reports map[ids.Node]Report) []control.LocalPath {
 	out := []control.LocalPath{}
 	ends := r.UDP.Destinations()
 	for _, l := range v.Links {
@@ -109,16 +109,16 @@ func (r *Local) paths(v core.View, heard map[ids.Node]Report) []control.LocalPat
 		i := slices.IndexFunc(ends, func(e udp.Destination) bool { return e.Peer == l.Peer && e.Interface == l.Interface })
 		if i >= 0 {
 			p.PeerInterface, p.PeerAddr = ends[i].Far.Interface, ends[i].Far.Addr.String()
-			p.MTU = heard[l.Peer].MTU[p.PeerInterface]
-			p.Back = back(v, l.Peer, r.Self(), p.PeerInterface)
+			p.MTU = reports[l.Peer].MTU[p.PeerInterface]
+			p.Back = peerLinkState(v, l.Peer, r.Self(), p.PeerInterface)
 		}
 		out = append(out, p)
 	}
 	return out
 }
 
-// back is what a peer's newest heartbeat says of its end of a link; empty if the heartbeat is too old.
-func back(v core.View, peer, self ids.Node, iface string) string {
+// peerLinkState is what a peer's newest heartbeat says of its end of a link; empty if the heartbeat is too old.
+func peerLinkState(v core.View, peer, self ids.Node, iface string) string {
 	for _, x := range v.Peers {
 		if x.Peer != peer || !x.Ever || x.Age > v.State.Config.Timing.Dead && x.Age > time.Second {
 			continue
@@ -132,8 +132,8 @@ func back(v core.View, peer, self ids.Node, iface string) string {
 	return ""
 }
 
-// Passwords lists the BMC passwords that a node may need and cannot use. The errors contain nothing of them.
-func Passwords(self ids.Node, s state.State, log *slog.Logger) []control.LocalPassword {
+// UnusablePasswords lists the BMC passwords that a node may need and cannot use. The errors contain nothing of them.
+func UnusablePasswords(self ids.Node, s state.State, log *slog.Logger) []control.LocalPassword {
 	out := []control.LocalPassword{}
 	for _, nc := range s.Config.Nodes {
 		for _, d := range nc.Fence {

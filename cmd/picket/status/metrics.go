@@ -30,30 +30,30 @@ var (
 
 // Meters are the metrics of this process. Some are measured as things happen, and the others read at each scrape
 // (readings). Every label is bounded: peers and links by the existing paths, causes and outcomes by closed sets,
-// and fence devices by maxDevices.
+// and fence devices by maxDeviceSeries.
 type Meters struct {
 	reg *prometheus.Registry
 
-	delay, jitter *prometheus.HistogramVec
-	late          *prometheus.HistogramVec
-	commit        prometheus.Histogram
-	attempts      *prometheus.CounterVec
-	terms, leads  prometheus.Counter
+	delay, jitter              *prometheus.HistogramVec
+	loopLateness               *prometheus.HistogramVec
+	commitLatency              prometheus.Histogram
+	fenceAttempts              *prometheus.CounterVec
+	termChanges, leaderChanges prometheus.Counter
 
-	mu      sync.Mutex
-	seen    map[heartbeat.Path]arrival
-	devices map[string]bool
-	term    uint64
-	leader  ids.Node
+	mu          sync.Mutex
+	lastArrival map[heartbeat.Path]heartbeatArrival
+	devices     map[string]bool
+	term        uint64
+	leader      ids.Node
 }
 
-// maxDevices bounds how many fence devices have a counter of their own. A process that sees more, after changes
+// maxDeviceSeries bounds how many fence devices have a counter of their own. A process that sees more, after changes
 // of the configuration, counts the rest as "other".
-const maxDevices = 64
+const maxDeviceSeries = 64
 
-// arrival is the newest heartbeat of a path: when it was read here, and when it was built there, each by the
+// heartbeatArrival is the newest heartbeat of a path: when it was read here, and when it was built there, each by the
 // boot clock of that node.
-type arrival struct {
+type heartbeatArrival struct {
 	session uint64
 	at      time.Duration
 	seq     uint64
@@ -65,38 +65,38 @@ func NewMeters(version string) *Meters {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)
 	}
 	m := &Meters{
-		reg:     prometheus.NewRegistry(),
-		seen:    map[heartbeat.Path]arrival{},
-		devices: map[string]bool{},
+		reg:         prometheus.NewRegistry(),
+		lastArrival: map[heartbeat.Path]heartbeatArrival{},
+		devices:     map[string]bool{},
 		delay: hist("picket_heartbeat_delay_seconds",
 			"Delay of each heartbeat beyond the configured interval, in seconds, by peer and link. An early heartbeat counts as 0.",
 			delayBuckets, "peer", "link"),
 		jitter: hist("picket_heartbeat_jitter_seconds",
 			"Change in one-way transit time between consecutive heartbeats, in seconds, by peer and link (RFC 3550, 6.4.1, not smoothed). It does not depend on synchronized clocks.",
 			delayBuckets, "peer", "link"),
-		late: hist("picket_loop_lateness_seconds",
+		loopLateness: hist("picket_loop_lateness_seconds",
 			"Scheduling delay of the daemon's internal loops, in seconds. The daemon cannot process heartbeats while it is delayed.",
 			delayBuckets, "loop"),
-		commit: prometheus.NewHistogram(prometheus.HistogramOpts{
+		commitLatency: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "picket_commit_latency_seconds",
 			Help:    "Time from proposing a Raft entry on this node, as the leader, to applying it, in seconds. Failed proposals are excluded.",
 			Buckets: commitBuckets,
 		}),
-		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
+		fenceAttempts: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "picket_fence_attempts_total",
 			Help: "Power operations performed by this daemon, by target node, fence device, operation and outcome.",
 		}, []string{"node", "device", "op", "outcome"}),
-		terms: prometheus.NewCounter(prometheus.CounterOpts{
+		termChanges: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "picket_raft_term_changes_total",
 			Help: "Raft term changes (elections) observed by this daemon since it started.",
 		}),
-		leads: prometheus.NewCounter(prometheus.CounterOpts{
+		leaderChanges: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "picket_leader_changes_total",
 			Help: "Leader changes observed by this daemon. Losing the leader without electing a different one is not counted.",
 		}),
 	}
 	for _, l := range []string{LoopHeartbeat, LoopCore} {
-		m.late.WithLabelValues(l)
+		m.loopLateness.WithLabelValues(l)
 	}
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name:        "picket_build_info",
@@ -104,7 +104,7 @@ func NewMeters(version string) *Meters {
 		ConstLabels: prometheus.Labels{"version": version, "goversion": runtime.Version()},
 	})
 	build.Set(1)
-	m.reg.MustRegister(m.delay, m.jitter, m.late, m.commit, m.attempts, m.terms, m.leads, build,
+	m.reg.MustRegister(m.delay, m.jitter, m.loopLateness, m.commitLatency, m.fenceAttempts, m.termChanges, m.leaderChanges, build,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
@@ -115,25 +115,25 @@ const (
 	LoopCore      = "core"      // decides
 )
 
-// LoopLate records how late a turn of a loop was.
-func (m *Meters) LoopLate(loop string) func(time.Duration) {
-	o := m.late.WithLabelValues(loop)
+// LatenessObserver records how late a turn of a loop was.
+func (m *Meters) LatenessObserver(loop string) func(time.Duration) {
+	o := m.loopLateness.WithLabelValues(loop)
 	return func(by time.Duration) { o.Observe(max(by, 0).Seconds()) }
 }
 
-// Beat records an accepted heartbeat. now is when it was read, and interval what its sender should keep.
-func (m *Meters) Beat(now, interval time.Duration, iface string, b heartbeat.Beat) {
+// ObserveHeartbeat records an accepted heartbeat. now is when it was read, and interval what its sender should keep.
+func (m *Meters) ObserveHeartbeat(now, interval time.Duration, iface string, b heartbeat.Beat) {
 	p := heartbeat.Path{Peer: b.From, Interface: iface}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	last, ok := m.seen[p]
+	last, ok := m.lastArrival[p]
 	if ok && last.session == b.Session && b.Seq <= last.seq {
 		return // overtaken by a newer one
 	}
-	if !ok && len(m.seen) >= heartbeat.MaxPaths {
+	if !ok && len(m.lastArrival) >= heartbeat.MaxPaths {
 		return
 	}
-	m.seen[p] = arrival{b.Session, now, b.Seq}
+	m.lastArrival[p] = heartbeatArrival{b.Session, now, b.Seq}
 	if !ok || last.session != b.Session {
 		return // the first heartbeat of the peer, or of its next process: the gap is no delay
 	}
@@ -142,49 +142,49 @@ func (m *Meters) Beat(now, interval time.Duration, iface string, b heartbeat.Bea
 	m.jitter.WithLabelValues(string(p.Peer), p.Interface).Observe((gap - sent).Abs().Seconds())
 }
 
-// Keep forgets the paths that no longer exist.
-func (m *Meters) Keep(paths []heartbeat.Path) {
+// RetainPaths forgets the paths that no longer exist.
+func (m *Meters) RetainPaths(paths []heartbeat.Path) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	there := map[heartbeat.Path]bool{}
+	exists := map[heartbeat.Path]bool{}
 	for _, p := range paths {
-		there[p] = true
+		exists[p] = true
 	}
-	for p := range m.seen {
-		if !there[p] {
-			delete(m.seen, p)
+	for p := range m.lastArrival {
+		if !exists[p] {
+			delete(m.lastArrival, p)
 			m.delay.DeleteLabelValues(string(p.Peer), p.Interface)
 			m.jitter.DeleteLabelValues(string(p.Peer), p.Interface)
 		}
 	}
 }
 
-// Fenced counts a power attempt of this node.
-func (m *Meters) Fenced(node ids.Node, device string, r fencing.Report) {
+// CountFenceAttempt counts a power attempt of this node.
+func (m *Meters) CountFenceAttempt(node ids.Node, device string, r fencing.Report) {
 	m.mu.Lock()
 	key := string(node) + "/" + device
-	if m.devices[key] || len(m.devices) < maxDevices {
+	if m.devices[key] || len(m.devices) < maxDeviceSeries {
 		m.devices[key] = true
 	} else {
 		node, device = "other", "other"
 	}
 	m.mu.Unlock()
-	m.attempts.WithLabelValues(string(node), device, string(r.Op), string(r.Outcome)).Inc()
+	m.fenceAttempts.WithLabelValues(string(node), device, string(r.Op), string(r.Outcome)).Inc()
 }
 
-// leadership records who leads. It is called every few milliseconds.
-func (m *Meters) leadership(leader ids.Node, term uint64) {
+// observeLeader records who leads. It is called every few milliseconds.
+func (m *Meters) observeLeader(leader ids.Node, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.term != 0 && term > m.term {
-		m.terms.Add(float64(term - m.term))
+		m.termChanges.Add(float64(term - m.term))
 	}
 	m.term = max(m.term, term)
 	if leader == "" || leader == m.leader {
 		return
 	}
 	if m.leader != "" {
-		m.leads.Inc()
+		m.leaderChanges.Inc()
 	}
 	m.leader = leader
 }
@@ -206,7 +206,7 @@ func (l MeteredLog) Submit(ctx context.Context, data []byte) (func() error, erro
 	return func() error {
 		err := wait()
 		if err == nil {
-			l.Meters.commit.Observe(time.Since(began).Seconds())
+			l.Meters.commitLatency.Observe(time.Since(began).Seconds())
 		}
 		return err
 	}, nil
@@ -215,7 +215,7 @@ func (l MeteredLog) Submit(ctx context.Context, data []byte) (func() error, erro
 // Leader records changes of the leader.
 func (l MeteredLog) Leader() (ids.Node, uint64) {
 	n, term := l.Log.Leader()
-	l.Meters.leadership(n, max(term, l.Term()))
+	l.Meters.observeLeader(n, max(term, l.Term()))
 	return n, term
 }
 

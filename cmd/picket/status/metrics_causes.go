@@ -11,15 +11,15 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// causes writes what the leader knows of why things are wrong. With it, alert rules tell what follows from a dead node
+// collectCauses writes what the leader knows of why things are wrong. With it, alert rules tell what follows from a dead node
 // from a second fault.
-func causes(s sink, v core.View, st control.Status) {
+func collectCauses(s metricSink, v core.View, st control.Status) {
 	type series struct {
-		r    reading
+		r    metricFamily
 		a, b string
 	}
 	done := map[series]bool{} // a series that comes twice fails the whole scrape
-	put := func(r reading, a, b string) {
+	put := func(r metricFamily, a, b string) {
 		if k := (series{r, a, b}); !done[k] {
 			done[k] = true
 			s.put(r, 1, a, b)
@@ -27,45 +27,45 @@ func causes(s sink, v core.View, st control.Status) {
 	}
 	for _, c := range st.Conditions {
 		if c.Severity != "info" {
-			put(rCondition, c.Code, c.Subject)
+			put(metricCondition, c.Code, c.Subject)
 		}
 	}
 	for _, t := range st.Troubles {
 		for _, g := range t.Groups {
 			for _, n := range st.Nodes {
-				if isCause(v, t, ids.Group(g), n) {
-					put(rCause, g, n.Name)
+				if isTroubleCause(v, t, ids.Group(g), n) {
+					put(metricTroubleCause, g, n.Name)
 				}
 			}
 		}
 	}
 }
 
-// isCause reports whether a group has its trouble because of a node.
-func isCause(v core.View, t control.Trouble, group ids.Group, n control.NodeStatus) bool {
+// isTroubleCause reports whether a group has its trouble because of a node.
+func isTroubleCause(v core.View, t control.Trouble, group ids.Group, n control.NodeStatus) bool {
 	gv := plan.RootCauseGroup(v.Plan, group)
 	if gv == nil || v.State.Group(gv.Name) == nil {
 		return false
 	}
 	g, name, code := v.State.Group(gv.Name), ids.Node(n.Name), reason.Code(t.Code)
-	gone, owns := n.State != "online", g.Epoch != 0 && g.Owner.Node == name
-	wanted := slices.ContainsFunc(gv.Nodes, func(x plan.Verdict) bool { return x.Node == name })
+	offline, owns := n.State != "online", g.Epoch != 0 && g.Owner.Node == name
+	isCandidate := slices.ContainsFunc(gv.Nodes, func(x plan.Verdict) bool { return x.Node == name })
 	switch {
 	case t.State != control.TroubleDanger && g.Epoch != 0:
 		// A machine that is back still holds what its earlier boot owned, until that is proven dead.
-		return owns && (gone || v.State.OpenFence(name, g.Owner.Boot) != nil)
+		return owns && (offline || v.State.OpenFence(name, g.Owner.Boot) != nil)
 	case code == reason.StartFailedHere:
 		return false // it fails on the nodes that are there, which somebody has to hear of
 	case code == reason.WaitsForNewer:
-		return gone && slices.Contains(strings.Split(gv.Reason.Get("nodes"), ", "), n.Name)
+		return offline && slices.Contains(strings.Split(gv.Reason.Get("nodes"), ", "), n.Name)
 	case t.State != control.TroubleDanger:
-		return gv.Reason.Code == reason.NoCandidate && wanted && gone
+		return gv.Reason.Code == reason.NoCandidate && isCandidate && offline
 	case code == reason.VoterDown:
-		return n.Voter && gone
+		return n.Voter && offline
 	case code == reason.FenceUnproven || code == reason.FenceIdentity:
 		return owns
 	}
 	// The trouble has the code of the first node that is kept from taking over.
 	barred := slices.ContainsFunc(gv.Nodes, func(x plan.Verdict) bool { return x.Is == "excluded" && x.Reason.Code == code })
-	return barred && wanted && !owns && (gone || n.Mode == "standby" || n.Mode == "maintenance")
+	return barred && isCandidate && !owns && (offline || n.Mode == "standby" || n.Mode == "maintenance")
 }

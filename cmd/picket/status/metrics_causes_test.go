@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestCauses: node2 is dead and node3 on standby. Each is named for the troubles that follow from it, and for no others.
-func TestCauses(t *testing.T) {
+// TestCollectCauses: node2 is dead and node3 on standby. Each is named for the troubles that follow from it, and for no others.
+func TestCollectCauses(t *testing.T) {
 	var v core.View
 	st := control.Status{
 		Nodes: []control.NodeStatus{
@@ -70,7 +70,7 @@ func TestCauses(t *testing.T) {
 	}
 	slices.SortFunc(v.State.Groups, func(a, b state.Group) int { return strings.Compare(string(a.Name), string(b.Name)) })
 	ch := make(chan prometheus.Metric, 100)
-	causes(ch, v, st)
+	collectCauses(ch, v, st)
 	close(ch)
 	var got []string
 	for m := range ch {

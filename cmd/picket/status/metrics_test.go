@@ -13,9 +13,9 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestBeatMeters: delay and jitter are differences on one clock each. Another process, another path and an
+// TestMeters: delay and jitter are differences on one clock each. Another process, another path and an
 // overtaken packet are recognised. A path that disappears removes its series.
-func TestBeatMeters(t *testing.T) {
+func TestMeters(t *testing.T) {
 	m := NewMeters("v")
 	sum := func(f string) (n uint64, s float64) {
 		c := make(chan prometheus.Metric, 8)
@@ -34,48 +34,48 @@ func TestBeatMeters(t *testing.T) {
 	beat := func(session uint64, sent int) heartbeat.Beat {
 		return heartbeat.Beat{From: "node2", Session: session, Seq: uint64(ms(sent))}
 	}
-	m.Beat(ms(0), ms(100), "eth0", beat(1, 5000))
-	m.Beat(ms(150), ms(100), "eth0", beat(1, 5100)) // 50 ms late on the way
-	m.Beat(ms(151), ms(100), "eth0", beat(1, 5050)) // overtaken
-	m.Beat(ms(250), ms(100), "eth0", beat(1, 5200)) // in time, both ways
-	m.Beat(ms(9000), ms(100), "eth0", beat(2, 1))   // another process
-	m.Beat(ms(9100), ms(100), "eth1", beat(2, 101)) // another link
+	m.ObserveHeartbeat(ms(0), ms(100), "eth0", beat(1, 5000))
+	m.ObserveHeartbeat(ms(150), ms(100), "eth0", beat(1, 5100)) // 50 ms late on the way
+	m.ObserveHeartbeat(ms(151), ms(100), "eth0", beat(1, 5050)) // overtaken
+	m.ObserveHeartbeat(ms(250), ms(100), "eth0", beat(1, 5200)) // in time, both ways
+	m.ObserveHeartbeat(ms(9000), ms(100), "eth0", beat(2, 1))   // another process
+	m.ObserveHeartbeat(ms(9100), ms(100), "eth1", beat(2, 101)) // another link
 	if n, s := sum("delay"); n != 2 || s < .0499 || s > .0501 {
 		t.Errorf("delay: %d observations of %v s together, want 2 of 0.05", n, s)
 	}
 	if n, s := sum("jitter"); n != 2 || s < .0499 || s > .0501 {
 		t.Errorf("jitter: %d observations of %v s together, want 2 of 0.05", n, s)
 	}
-	m.Keep([]heartbeat.Path{{Peer: "node2", Interface: "eth1"}})
+	m.RetainPaths([]heartbeat.Path{{Peer: "node2", Interface: "eth1"}})
 	if n, _ := sum("delay"); n != 0 {
 		t.Errorf("%d observations of a path that is gone", n)
 	}
-	for i := range 2 * maxDevices {
-		m.Fenced("node2", fmt.Sprintf("ipmi-%d", i), fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeFailed})
+	for i := range 2 * maxDeviceSeries {
+		m.CountFenceAttempt("node2", fmt.Sprintf("ipmi-%d", i), fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeFailed})
 	}
-	c := make(chan prometheus.Metric, 4*maxDevices)
-	m.attempts.Collect(c)
-	if len(c) != maxDevices+1 {
-		t.Errorf("%d series of fence attempts, want %d", len(c), maxDevices+1)
+	c := make(chan prometheus.Metric, 4*maxDeviceSeries)
+	m.fenceAttempts.Collect(c)
+	if len(c) != maxDeviceSeries+1 {
+		t.Errorf("%d series of fence attempts, want %d", len(c), maxDeviceSeries+1)
 	}
-	m.leadership("", 0)
-	m.leadership("node1", 4)
-	m.leadership("", 5)
-	m.leadership("node2", 6)
+	m.observeLeader("", 0)
+	m.observeLeader("node1", 4)
+	m.observeLeader("", 5)
+	m.observeLeader("node2", 6)
 	var d dto.Metric
-	if err := m.terms.Write(&d); err != nil || d.Counter.GetValue() != 2 {
+	if err := m.termChanges.Write(&d); err != nil || d.Counter.GetValue() != 2 {
 		t.Errorf("term changes %v, %v", d.Counter.GetValue(), err)
 	}
-	if err := m.leads.Write(&d); err != nil || d.Counter.GetValue() != 1 {
+	if err := m.leaderChanges.Write(&d); err != nil || d.Counter.GetValue() != 1 {
 		t.Errorf("leader changes %v, %v", d.Counter.GetValue(), err)
 	}
 }
 
-// TestReadOutage: the leader reports which groups are in trouble, down before danger. Every node reports how
+// TestOutageMetrics: the leader reports which groups are in trouble, down before danger. Every node reports how
 // long each group was last down.
-func TestReadOutage(t *testing.T) {
+func TestOutageMetrics(t *testing.T) {
 	happened := func(group string, down int64) control.Happening { return control.Happening{Group: group, DownMS: down} }
-	r := readings{MetricsSource{
+	r := scrapeCollector{MetricsSource{
 		Lately: func() []control.Happening {
 			return []control.Happening{happened("web", 0), happened("web", 450), happened("web", 9000)}
 		},
@@ -90,7 +90,7 @@ func TestReadOutage(t *testing.T) {
 	}
 	read := func() map[string]float64 {
 		ch := make(chan prometheus.Metric, 500)
-		r.status(ch, st)
+		r.collectStatus(ch, st)
 		close(ch)
 		got := map[string]float64{}
 		for m := range ch {
@@ -98,7 +98,7 @@ func TestReadOutage(t *testing.T) {
 			if err := m.Write(&d); err != nil {
 				t.Fatal(err)
 			}
-			key := map[*prometheus.Desc]string{rTrouble.desc: "trouble", rOutage.desc: "outage"}[m.Desc()]
+			key := map[*prometheus.Desc]string{metricTrouble.desc: "trouble", metricLastOutage.desc: "outage"}[m.Desc()]
 			for _, l := range d.Label {
 				key += " " + l.GetValue()
 			}

@@ -28,10 +28,10 @@ func (o *Observer) View(ctx context.Context) (core.View, error) {
 	}
 	list := o.ShutOut()
 	for _, x := range v.State.Nodes {
-		r := o.Reports.Of(x.Name)
+		r := o.Reports.Latest(x.Name)
 		list = append(list, r.Conditions...)
 		for _, to := range r.Shut { // if one of the two gets through, it can lead
-			if x.Name < to && slices.Contains(o.Reports.Of(to).Shut, x.Name) {
+			if x.Name < to && slices.Contains(o.Reports.Latest(to).Shut, x.Name) {
 				v.Facts.Deaf = append(v.Facts.Deaf, plan.BlockedPeerFact{Node: x.Name, To: to, TCP: true})
 			}
 		}

@@ -14,35 +14,35 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// contactFresh is how long a follower's last answer to raft counts: more than two election timeouts.
-const contactFresh = time.Second
+// maxContactAge is how long a follower's last answer to raft counts: more than two election timeouts.
+const maxContactAge = time.Second
 
 // Quorum counts the voters that can store an entry, as far as this node can tell. Without a majority of them
 // nothing is decided, however well the others are heard.
 func (r *Status) Quorum(v core.View) control.Quorum {
-	q, third := control.Quorum{}, false
+	q, hasWitnessVote := control.Quorum{}, false
 	for _, s := range v.Servers {
 		if !s.Voter {
 			continue
 		}
 		q.Voters++
-		if s.Name == r.member().Self() && r.Raft.StoreStall() < StallReported || s.Name != r.member().Self() && r.Stores(v, s.Name) {
+		if s.Name == r.node().Self() && r.Raft.StoreStall() < StoreStallThreshold || s.Name != r.node().Self() && r.CanStoreEntries(v, s.Name) {
 			q.Reachable++
-			third = third || v.Vote.IsAvailableTo(s.Name)
+			hasWitnessVote = hasWitnessVote || v.Vote.IsAvailableTo(s.Name)
 		}
 	}
 	if v.Vote.IsVoter() {
 		q.Voters++
 	}
-	if third {
+	if hasWitnessVote {
 		q.Reachable++
 	}
 	q.OK = q.Voters > 0 && q.Reachable*2 > q.Voters
 	return q
 }
 
-// witness is where two nodes have their third vote; nil for a cluster that has no such witness.
-func witness(v core.View) *control.Witness {
+// renderWitness is where two nodes have their third vote; nil for a cluster that has no such witness.
+func renderWitness(v core.View) *control.Witness {
 	if v.Vote == nil {
 		return nil
 	}
@@ -68,73 +68,73 @@ func witness(v core.View) *control.Witness {
 	return w
 }
 
-// voteConditions are those of a node that does not decide.
-func voteConditions(v core.View) []plan.Condition {
+// witnessVoteConditions are those of a node that does not decide.
+func witnessVoteConditions(v core.View) []plan.Condition {
 	pair := core.VotingPair(v.Servers)
 	if i := slices.Index(pair, v.Inc.Node); i >= 0 && !v.Leading {
-		return plan.VoteConditions(v.Vote, pair[i], pair[1-i], Heard(v, pair[1-i]))
+		return plan.VoteConditions(v.Vote, pair[i], pair[1-i], HasHeartbeats(v, pair[1-i]))
 	}
 	return nil
 }
 
-// Stores reports whether a node is likely to store an entry. The leader knows that from raft and from
+// CanStoreEntries reports whether a node is likely to store an entry. The leader knows that from raft and from
 // heartbeats; one of them is enough, because a firewall may drop the other. Any other node knows whether TCP
 // passes.
-func (r *Status) Stores(v core.View, name ids.Node) bool {
+func (r *Status) CanStoreEntries(v core.View, name ids.Node) bool {
 	if !v.Leading {
-		return Heard(v, name) && !Shut(r.Ways(), name) && !r.Leaderless.Faulty(name)
+		return HasHeartbeats(v, name) && !IsTCPBlocked(r.Ways(), name) && !r.Leaderless.IsAtFault(name)
 	}
 	t := r.Timing(v.State)
 	if slices.ContainsFunc(v.Facts.Nodes, func(f plan.NodeFact) bool { return f.Name == name && !f.IsReplicating(t) }) {
 		return false
 	}
-	return Heard(v, name) || slices.ContainsFunc(r.Raft.Followers(), func(f raftnode.Follower) bool {
-		return f.Name == name && f.LastContact >= 0 && f.LastContact < contactFresh
+	return HasHeartbeats(v, name) || slices.ContainsFunc(r.Raft.Followers(), func(f raftnode.Follower) bool {
+		return f.Name == name && f.LastContact >= 0 && f.LastContact < maxContactAge
 	})
 }
 
-// behind is how many entries a node lacks of the newest log that this node knows of; nil if nothing was heard of
+// entriesBehind is how many entries a node lacks of the newest log that this node knows of; nil if nothing was heard of
 // it.
-func behind(v core.View, name ids.Node) *uint64 {
-	newest, has, known := v.State.Index, v.State.Index, name == v.Inc.Node
+func entriesBehind(v core.View, name ids.Node) *uint64 {
+	newest, applied, known := v.State.Index, v.State.Index, name == v.Inc.Node
 	for _, p := range v.Peers {
 		if !p.Ever {
 			continue
 		}
 		newest = max(newest, p.Beat.Applied)
 		if p.Peer == name {
-			has, known = p.Beat.Applied, true
+			applied, known = p.Beat.Applied, true
 		}
 	}
 	if !known {
 		return nil
 	}
-	lacks := newest - has
-	return &lacks
+	missing := newest - applied
+	return &missing
 }
 
-// Heard reports whether heartbeats of a node arrive.
-func Heard(v core.View, name ids.Node) bool {
+// HasHeartbeats reports whether heartbeats of a node arrive.
+func HasHeartbeats(v core.View, name ids.Node) bool {
 	return slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool {
 		return p.Peer == name && p.Ever && !p.Silent
 	})
 }
 
-// ShutPeers lists the nodes to which TCP passes on no link.
-func ShutPeers(ways []mesh.PathStatus) []ids.Node {
+// TCPBlockedPeers lists the nodes to which TCP passes on no link.
+func TCPBlockedPeers(paths []mesh.PathStatus) []ids.Node {
 	var out []ids.Node
-	for _, w := range ways {
-		if !slices.Contains(out, w.Peer) && Shut(ways, w.Peer) {
+	for _, w := range paths {
+		if !slices.Contains(out, w.Peer) && IsTCPBlocked(paths, w.Peer) {
 			out = append(out, w.Peer)
 		}
 	}
 	return out
 }
 
-// Shut reports whether TCP passes on no link to a node.
-func Shut(ways []mesh.PathStatus, name ids.Node) bool {
+// IsTCPBlocked reports whether TCP passes on no link to a node.
+func IsTCPBlocked(paths []mesh.PathStatus, name ids.Node) bool {
 	all, bad := 0, 0
-	for _, w := range ways {
+	for _, w := range paths {
 		if w.Peer != name {
 			continue
 		}

@@ -20,7 +20,7 @@ func (r *Status) Render(v core.View) control.Status {
 	s := control.Status{
 		Cluster:    r.Name,
 		Shadow:     r.Shadow,
-		Node:       string(r.member().Self()),
+		Node:       string(r.node().Self()),
 		Leader:     string(v.Leader),
 		Term:       v.Term,
 		Index:      v.State.Index,
@@ -31,7 +31,7 @@ func (r *Status) Render(v core.View) control.Status {
 		Agents:     r.Agents(),
 		AsOf:       now,
 		Source:     control.SourceLog,
-		Upgrade:    upgrade(&v.State),
+		Upgrade:    renderUpgrade(&v.State),
 		Conditions: []control.Condition{},
 		Nodes:      []control.NodeStatus{},
 		Groups:     []control.GroupStatus{},
@@ -40,10 +40,10 @@ func (r *Status) Render(v core.View) control.Status {
 		s.Source = control.SourceLeader
 	} else {
 		// A former leader still has the facts of its last decision, but their ages no longer advance.
-		v.Plan, v.Facts = plan.Plan{Nodes: staleNodes(v)}, plan.Facts{}
-		s.Source, s.AgeMS = r.source(v)
+		v.Plan, v.Facts = plan.Plan{Nodes: localNodeViews(v)}, plan.Facts{}
+		s.Source, s.AgeMS = r.followerSource(v)
 	}
-	s.Quorum, s.Witness = r.Quorum(v), witness(v)
+	s.Quorum, s.Witness = r.Quorum(v), renderWitness(v)
 	for _, x := range v.State.Nodes {
 		s.Nodes = append(s.Nodes, r.renderNode(v, x, s.Source))
 	}
@@ -55,12 +55,12 @@ func (r *Status) Render(v core.View) control.Status {
 		g.AgeMS = s.AgeMS
 		s.Groups = append(s.Groups, g)
 	}
-	conditions := r.conditions(v, s.Quorum, now)
+	conditions := r.currentConditions(v, s.Quorum, now)
 	for _, c := range conditions {
 		s.Conditions = append(s.Conditions, c.render())
 	}
-	s.Survives = r.survive.get(v)
-	s.Troubles = r.troubles(v, s.Quorum, conditions)
+	s.Survives = r.survival.get(v)
+	s.Troubles = r.listTroubles(v, s.Quorum, conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
 	s.State = control.StateOK
 	for _, c := range s.Conditions {
@@ -77,8 +77,8 @@ func (r *Status) Render(v core.View) control.Status {
 	return s
 }
 
-// staleNodes is what a node that does not lead can say of the others: what it hears itself.
-func staleNodes(v core.View) []plan.NodeView {
+// localNodeViews is what a node that does not lead can say of the others: what it hears itself.
+func localNodeViews(v core.View) []plan.NodeView {
 	var out []plan.NodeView
 	for _, x := range v.State.Nodes {
 		st := "joining"
@@ -101,15 +101,15 @@ func staleNodes(v core.View) []plan.NodeView {
 	return out
 }
 
-// source says where a node that does not lead knows the state from, and how long ago it heard from the leader.
-func (r *Status) source(v core.View) (string, int64) {
-	if _, at := r.member().Known(); !at.IsZero() {
+// followerSource says where a node that does not lead knows the state from, and how long ago it heard from the leader.
+func (r *Status) followerSource(v core.View) (string, int64) {
+	if _, at := r.node().Known(); !at.IsZero() {
 		return control.SourceStale, time.Since(at).Milliseconds()
 	}
-	return control.SourceLog, leaderAge(v)
+	return control.SourceLog, leaderHeartbeatAgeMS(v)
 }
 
-func leaderAge(v core.View) int64 {
+func leaderHeartbeatAgeMS(v core.View) int64 {
 	for _, p := range v.Peers {
 		if p.Peer == v.Leader && p.Ever {
 			return p.Age.Milliseconds()
@@ -123,8 +123,8 @@ func ReasonText(r reason.Reason) control.ReasonText {
 	return control.ReasonText{Code: string(r.Code), Text: r.Text(), Action: r.Action()}
 }
 
-// At converts a time of the log, in ms since 1970. 0 is the zero time.
-func At(ms int64) time.Time {
+// LogTime converts a time of the log, in ms since 1970. 0 is the zero time.
+func LogTime(ms int64) time.Time {
 	if ms == 0 {
 		return time.Time{}
 	}
@@ -154,7 +154,7 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		Source:      source,
 		AgeMS:       -1,
 		Version:     x.ProductVersion(),
-		Since:       At(x.UpAt),
+		Since:       LogTime(x.UpAt),
 	}
 	if x.Quarantined != 0 {
 		out.Mode = "quarantined"
@@ -169,18 +169,18 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 			out.State = p.State
 		}
 	}
-	out.Behind = behind(v, x.Name)
+	out.Behind = entriesBehind(v, x.Name)
 	out.Voter = slices.ContainsFunc(v.Servers, func(s core.Server) bool { return s.Name == x.Name && s.Voter })
 	for _, p := range v.Peers {
 		if p.Peer == x.Name && p.Ever {
 			out.AgeMS = p.Age.Milliseconds()
 		}
 	}
-	if x.Name == r.member().Self() {
+	if x.Name == r.node().Self() {
 		out.AgeMS = 0
 	}
 	for _, l := range v.Links {
-		if l.Peer == x.Name || x.Name == r.member().Self() {
+		if l.Peer == x.Name || x.Name == r.node().Self() {
 			out.Links = append(out.Links, renderLink(v.State, l))
 		}
 	}
@@ -191,14 +191,14 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		}
 	}
 	if out.Watchdog = renderWatchdog(v.State, x); out.Watchdog != nil && out.Watchdog.MeasuredS > 0 {
-		out.Watchdog.Drilled = At(r.drilledMS(x.Name))
+		out.Watchdog.Drilled = LogTime(r.lastWatchdogDrillMS(x.Name))
 	}
 	out.Ping = renderPing(v, x)
 	if nc := v.State.Config.Node(x.Name); nc != nil {
 		for _, d := range nc.Fence {
 			f := renderDevice(v, x.Name, d)
-			addFailedCut(&f, v.State.OpenFence(x.Name, x.Up.Boot))
-			addLastCut(&f, v.State, x)
+			addFailedAttempt(&f, v.State.OpenFence(x.Name, x.Up.Boot))
+			addLastPowerCut(&f, v.State, x)
 			out.Fence = append(out.Fence, f)
 		}
 	}
@@ -229,12 +229,12 @@ func renderDevice(v core.View, node ids.Node, d state.FenceDevice) control.Fence
 		AgeMS:  -1,
 		Text:   "the device has not been checked yet",
 	}
-	here := func(n ids.Node) bool {
+	isOnline := func(n ids.Node) bool {
 		return slices.ContainsFunc(v.Plan.Nodes, func(x plan.NodeView) bool { return x.Name == n && x.State == "online" })
 	}
 	for _, f := range v.Facts.Devices {
 		if f.Node != node || f.Device != d.ID || f.Executor == node || (out.State == "failed" && f.OK) ||
-			plan.IsExcusedCheckFailure(v.State, v.Facts.Devices, f, here) {
+			plan.IsExcusedCheckFailure(v.State, v.Facts.Devices, f, isOnline) {
 			continue
 		}
 		out.AgeMS, out.By, out.Text = f.Age.Milliseconds(), string(f.Executor), f.Why()
@@ -273,12 +273,12 @@ func renderPing(v core.View, x state.Node) *control.PingStatus {
 	return out
 }
 
-// drilledMS is when a node's watchdog was last drilled, by its own clock, in ms since 1970; 0 if unknown.
-func (r *Status) drilledMS(n ids.Node) int64 {
-	if n == r.member().Self() {
+// lastWatchdogDrillMS is when a node's watchdog was last drilled, by its own clock, in ms since 1970; 0 if unknown.
+func (r *Status) lastWatchdogDrillMS(n ids.Node) int64 {
+	if n == r.node().Self() {
 		return r.Drilled()
 	}
-	return r.Reports.Of(n).DrilledMS
+	return r.Reports.Latest(n).DrilledMS
 }
 
 func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus {
@@ -289,7 +289,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 		Owner:     string(g.Owner.Node),
 		Epoch:     uint64(g.Epoch),
 		Resources: []control.ResourceStatus{},
-		Since:     At(g.Since),
+		Since:     LogTime(g.Since),
 		Source:    source,
 		Reason:    ReasonText(g.Why),
 	}
@@ -298,7 +298,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	}
 	conf := v.State.Config.Group(g.Name)
 	if conf != nil {
-		if _, ends := conf.ExpiresAfter(); ends {
+		if _, expires := conf.ExpiresAfter(); expires {
 			out.Proof = "expiry"
 		}
 	}
@@ -320,7 +320,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 			out.State, out.Reason = p.State, ReasonText(p.Reason)
 		}
 	}
-	out.Copies, out.RunsOn = renderCopies(v, conf), ids.Strings(plan.NodesRunningClones(&v.State, g.Name, v.Plan.Nodes))
+	out.Copies, out.RunsOn = renderReplicas(v, conf), ids.Strings(plan.NodesRunningClones(&v.State, g.Name, v.Plan.Nodes))
 	list := g.Held
 	if c := v.State.Config.Group(g.Name); g.Epoch == 0 && c != nil {
 		list = c.Resources
@@ -339,13 +339,13 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 
 // renderWithoutLeader returns the state of an owned group while nobody leads: what this node does itself, or
 // what its log said last.
-func renderWithoutLeader(v core.View, g *state.Group, last string) (string, control.ReasonText) {
+func renderWithoutLeader(v core.View, g *state.Group, loggedState string) (string, control.ReasonText) {
 	if g.Owner.Node != v.Inc.Node {
-		return last, ReasonText(reason.New(reason.LastKnown))
+		return loggedState, ReasonText(reason.New(reason.LastKnown))
 	}
 	for _, l := range v.Local {
 		if l.Name == g.Name && l.Phase != resources.PhaseStopped {
-			return last, ReasonText(reason.New(reason.LastKnown))
+			return loggedState, ReasonText(reason.New(reason.LastKnown))
 		}
 	}
 	if g.Owner.Boot != v.Inc.Boot {
@@ -355,11 +355,11 @@ func renderWithoutLeader(v core.View, g *state.Group, last string) (string, cont
 }
 
 // renderResource shows the state of a resource as this node sees it, and otherwise that of the group.
-func renderResource(v core.View, g ids.Group, r state.ResourceConfig, group string) control.ResourceStatus {
-	out := control.ResourceStatus{ID: string(r.ID), Kind: r.Kind(), State: group}
-	if group == "held" || group == "failed" {
+func renderResource(v core.View, g ids.Group, r state.ResourceConfig, groupState string) control.ResourceStatus {
+	out := control.ResourceStatus{ID: string(r.ID), Kind: r.Kind(), State: groupState}
+	if groupState == "held" || groupState == "failed" {
 		out.State = "stopped"
-		if group == "held" && v.State.Group(g).Epoch != 0 {
+		if groupState == "held" && v.State.Group(g).Epoch != 0 {
 			out.State, out.Text = "unknown", "the resource may still be running on its previous node"
 		}
 	}
@@ -376,8 +376,8 @@ func renderResource(v core.View, g ids.Group, r state.ResourceConfig, group stri
 	return out
 }
 
-// movingGroups names the groups that are starting or stopping: the cluster is not well before they have arrived.
-func movingGroups(p plan.Plan) []plan.Condition {
+// movingGroupConditions names the groups that are starting or stopping: the cluster is not well before they have arrived.
+func movingGroupConditions(p plan.Plan) []plan.Condition {
 	var names []ids.Group
 	for _, g := range p.Groups {
 		if g.State == "starting" || g.State == "stopping" {

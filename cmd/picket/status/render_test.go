@@ -28,7 +28,7 @@ func (s fixedSource) View(context.Context) (core.View, error) { return s.view, n
 // renderLeaderless renders a view on a node that has no leader.
 func renderLeaderless(v core.View, applied time.Time) control.Status {
 	v.Leading, v.Leader, v.Servers = false, "", nil
-	r := sceneStatus()
+	r := newSceneStatus()
 	r.Source = fixedSource{&clustertest.Cluster{Name: v.Inc.Node}, v, applied}
 	return r.Render(v)
 }

@@ -21,15 +21,15 @@ import (
 	"github.com/picket-ha/picket/resources/ip"
 )
 
-// reportEvery is how often the leader asks every node for its report, and reportTimeout how long it waits.
+// reportInterval is how often the leader asks every node for its report, and reportTimeout how long it waits.
 const (
-	reportEvery   = 5 * time.Second
-	reportTimeout = time.Second
+	reportInterval = 5 * time.Second
+	reportTimeout  = time.Second
 )
 
-// skewedFor is how many reports in a row must have a wrong clock: a machine that has just booted corrects its
+// minSkewedReports is how many reports in a row must have a wrong clock: a machine that has just booted corrects its
 // own.
-const skewedFor = 3
+const minSkewedReports = 3
 
 // Report is what a node tells the leader of itself, beyond what the log and the heartbeats say.
 type Report struct {
@@ -55,8 +55,8 @@ type Report struct {
 	Sent time.Time `json:"-"`
 	Got  time.Time `json:"-"`
 
-	skew   time.Duration // of its clock against the leader's
-	skewed int           // reports in a row with a clock that is far off
+	skew        time.Duration // of its clock against the leader's
+	skewedCount int           // reports in a row with a clock that is far off
 }
 
 // ReportsOptions is what NewReports needs.
@@ -81,9 +81,9 @@ type ReportsOptions struct {
 type Reports struct {
 	ReportsOptions
 	FailedStarts FailedStarts
-	sinces       firstSeen
+	firstSeen    firstSeenTracker
 	mu           sync.Mutex
-	m            map[ids.Node]Report
+	latest       map[ids.Node]Report
 }
 
 // Calls between nodes.
@@ -95,25 +95,25 @@ const (
 // NewReports also registers the answers to other nodes.
 func NewReports(o ReportsOptions, calls cluster.CallMux) *Reports {
 	r := &Reports{ReportsOptions: o}
-	calls.Handle(callReport, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.own()) })
+	calls.Handle(callReport, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.localReport()) })
 	calls.Handle(callFailedStart, func(_ context.Context, c cluster.Call) ([]byte, error) {
-		r.FailedStarts.note(c.From, string(c.Body))
+		r.FailedStarts.record(c.From, string(c.Body))
 		return nil, nil
 	})
 	return r
 }
 
-// own is the report of this node.
-func (r *Reports) own() Report {
+// localReport is the report of this node.
+func (r *Reports) localReport() Report {
 	ring := r.Ring()
 	out := Report{
 		Seals:      ring.SealingKeyID(),
 		Conditions: r.ReportsOptions.Conditions.All(),
-		AgesMS:     r.sinces.ages(time.Now()),
+		AgesMS:     r.firstSeen.ages(time.Now()),
 		WallMS:     r.Now().UnixMilli(),
-		Passwords:  Passwords(r.Self(), r.State(), r.Log),
+		Passwords:  UnusablePasswords(r.Self(), r.State(), r.Log),
 		DrilledMS:  r.Drilled(),
-		Shut:       ShutPeers(r.Ways()),
+		Shut:       TCPBlockedPeers(r.Ways()),
 	}
 	if ip.NetlinkStall() < ip.NetlinkStallLimit { // else the report would hang as well
 		out.MTU = MTUs(r.NICs)
@@ -124,55 +124,55 @@ func (r *Reports) own() Report {
 	return out
 }
 
-// AskAll is Ask, and keeps the reports for status.
-func (r *Reports) AskAll(ctx context.Context) map[ids.Node]Report {
-	out := r.Ask(ctx)
+// Refresh is Ask, and keeps the reports for status.
+func (r *Reports) Refresh(ctx context.Context) map[ids.Node]Report {
+	out := r.Collect(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name, x := range out {
 		if len(r.Skewed(name, x.skew)) > 0 {
-			x.skewed = r.m[name].skewed + 1
+			x.skewedCount = r.latest[name].skewedCount + 1
 			out[name] = x
 		}
 	}
-	r.m = out
+	r.latest = out
 	for _, x := range out {
-		r.sinces.learn(x.Got, x.AgesMS)
+		r.firstSeen.mergeRemoteAges(x.Got, x.AgesMS)
 	}
 	return out
 }
 
-// Ask asks all other nodes for their reports at once. It returns those that answered, and this node's own.
-func (r *Reports) Ask(ctx context.Context) map[ids.Node]Report {
+// Collect asks all other nodes for their reports at once. It returns those that answered, and this node's own.
+func (r *Reports) Collect(ctx context.Context) map[ids.Node]Report {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	out := map[ids.Node]Report{r.Self(): r.own()}
-	began, asked := time.Now(), r.Now()
+	out := map[ids.Node]Report{r.Self(): r.localReport()}
+	began, wallStart := time.Now(), r.Now()
 	for _, a := range cluster.CallAll(ctx, cluster.OtherNodes(r.State(), r.Self()), r.CallIdempotent, callReport, nil) {
 		x := Report{Sent: began, Got: a.At}
 		if a.Err != nil || json.Unmarshal(a.Body, &x) != nil {
 			continue
 		}
-		x.skew = time.UnixMilli(x.WallMS).Sub(asked.Add(a.At.Sub(began) / 2))
+		x.skew = time.UnixMilli(x.WallMS).Sub(wallStart.Add(a.At.Sub(began) / 2))
 		out[a.From] = x
 	}
 	return out
 }
 
-// Follow asks for the reports while this node leads.
-func (r *Reports) Follow(ctx context.Context) error {
-	return cluster.Every(ctx, reportEvery, func() {
+// Run asks for the reports while this node leads.
+func (r *Reports) Run(ctx context.Context) error {
+	return cluster.Every(ctx, reportInterval, func() {
 		if r.Leads() {
-			r.AskAll(ctx)
+			r.Refresh(ctx)
 		}
 	})
 }
 
-// Of returns the newest report of another node; a zero one if there is none.
-func (r *Reports) Of(name ids.Node) Report {
+// Latest returns the newest report of another node; a zero one if there is none.
+func (r *Reports) Latest(name ids.Node) Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.m[name]
+	return r.latest[name]
 }
 
 // Conditions lists the conditions that the other nodes report, and their wrong clocks.
@@ -182,8 +182,8 @@ func (r *Reports) Conditions() []plan.Condition {
 		if x.Name == r.Self() {
 			continue
 		}
-		a := r.Of(x.Name)
-		if out = append(out, a.Conditions...); a.skewed >= skewedFor {
+		a := r.Latest(x.Name)
+		if out = append(out, a.Conditions...); a.skewedCount >= minSkewedReports {
 			out = append(out, r.Skewed(x.Name, a.skew)...)
 		}
 	}
@@ -191,17 +191,17 @@ func (r *Reports) Conditions() []plan.Condition {
 }
 
 const (
-	// failedStartFresh is how long a report counts: a daemon that does not start is started again every few
+	// failedStartTTL is how long a report counts: a daemon that does not start is started again every few
 	// seconds.
-	failedStartFresh = time.Minute
+	failedStartTTL = time.Minute
 	// failedStartTimeout bounds how long such a daemon tries to tell the others.
 	failedStartTimeout = 2 * time.Second
 )
 
 // FailedStarts are the nodes that report that their daemon does not start. The others only see that it is gone.
 type FailedStarts struct {
-	mu sync.Mutex
-	m  map[ids.Node]failedStart
+	mu     sync.Mutex
+	byNode map[ids.Node]failedStart
 }
 
 type failedStart struct {
@@ -209,52 +209,52 @@ type failedStart struct {
 	at  time.Time
 }
 
-// note stores a report. Only nodes of the cluster can call.
-func (a *FailedStarts) note(from ids.Node, why string) {
+// record stores a report. Only nodes of the cluster can call.
+func (a *FailedStarts) record(from ids.Node, why string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.m == nil {
-		a.m = map[ids.Node]failedStart{}
+	if a.byNode == nil {
+		a.byNode = map[ids.Node]failedStart{}
 	}
 	if len(why) > state.MaxReason {
 		why = why[:state.MaxReason]
 	}
-	a.m[from] = failedStart{strings.ToValidUTF8(why, "?"), time.Now()}
+	a.byNode[from] = failedStart{strings.ToValidUTF8(why, "?"), time.Now()}
 }
 
-// Of returns why a node's daemon does not start, as reported within the last minute, or "".
-func (a *FailedStarts) Of(n ids.Node) string {
+// StartError returns why a node's daemon does not start, as reported within the last minute, or "".
+func (a *FailedStarts) StartError(n ids.Node) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if x := a.m[n]; time.Since(x.at) <= failedStartFresh {
+	if x := a.byNode[n]; time.Since(x.at) <= failedStartTTL {
 		return x.why
 	}
 	return ""
 }
 
 // Conditions lists the nodes that have not come up since their report.
-func (a *FailedStarts) Conditions(up func(ids.Node) bool) []plan.Condition {
+func (a *FailedStarts) Conditions(isUp func(ids.Node) bool) []plan.Condition {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.m, func(n ids.Node, x failedStart) bool { return up(n) || time.Since(x.at) > failedStartFresh })
+	maps.DeleteFunc(a.byNode, func(n ids.Node, x failedStart) bool { return isUp(n) || time.Since(x.at) > failedStartTTL })
 	var out []plan.Condition
-	for _, n := range slices.Sorted(maps.Keys(a.m)) {
+	for _, n := range slices.Sorted(maps.Keys(a.byNode)) {
 		out = append(out,
-			plan.Condition{Subject: string(n), Reason: reason.New(reason.DaemonFails, "node", string(n), "why", a.m[n].why)})
+			plan.Condition{Subject: string(n), Reason: reason.New(reason.DaemonFails, "node", string(n), "why", a.byNode[n].why)})
 	}
 	return out
 }
 
-// Causes replaces, in a text, what others see of such a node by its own report, and then returns the action for
+// ReplaceSymptoms replaces, in a text, what others see of such a node by its own report, and then returns the action for
 // that.
-func (a *FailedStarts) Causes(text, action string) (string, string) {
+func (a *FailedStarts) ReplaceSymptoms(text, action string) (string, string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for n, x := range a.m {
-		said := reason.New(reason.DaemonFails, "node", string(n), "why", x.why)
-		for _, seen := range []reason.Code{reason.LostDaemon, reason.LostSilent, reason.NodeLeft} {
-			if s := reason.New(seen, "node", string(n)).Brief(string(n)); strings.Contains(text, s) {
-				text, action = strings.ReplaceAll(text, s, said.Text()), said.Action()
+	for n, x := range a.byNode {
+		reported := reason.New(reason.DaemonFails, "node", string(n), "why", x.why)
+		for _, symptom := range []reason.Code{reason.LostDaemon, reason.LostSilent, reason.NodeLeft} {
+			if s := reason.New(symptom, "node", string(n)).Brief(string(n)); strings.Contains(text, s) {
+				text, action = strings.ReplaceAll(text, s, reported.Text()), reported.Action()
 			}
 		}
 	}
@@ -263,8 +263,8 @@ func (a *FailedStarts) Causes(text, action string) (string, string) {
 
 // ReportFailedStart tells the other nodes why this one does not start. Nothing runs here, and nobody waits for
 // it.
-func ReportFailedStart(ask cluster.CallFunc, others []ids.Node, why error) {
+func ReportFailedStart(call cluster.CallFunc, others []ids.Node, startErr error) {
 	ctx, cancel := context.WithTimeout(context.Background(), failedStartTimeout)
 	defer cancel()
-	cluster.CallAll(ctx, others, ask, callFailedStart, []byte(why.Error())) // older nodes do not know the call
+	cluster.CallAll(ctx, others, call, callFailedStart, []byte(startErr.Error())) // older nodes do not know the call
 }

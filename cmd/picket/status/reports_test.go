@@ -11,28 +11,28 @@ import (
 )
 
 // The report of a daemon that does not start replaces what others see of it, until the node is heard again.
-func TestAiling(t *testing.T) {
+func TestFailedStarts(t *testing.T) {
 	var a FailedStarts
 	seen := "web is DOWN: " + reason.New(reason.LostDaemon).Brief("node2") + "; node2 is being fenced"
-	if got, do := a.Causes(seen, "wait"); got != seen || do != "wait" {
+	if got, action := a.ReplaceSymptoms(seen, "wait"); got != seen || action != "wait" {
 		t.Errorf("nobody has said anything: %q", got)
 	}
-	a.note("node2", "the file system of /var/lib/picket is full"+strings.Repeat("\xff", 2*state.MaxReason))
-	if got, do := a.Causes(seen, "wait"); !strings.HasPrefix(do, "fix the problem on node2") ||
+	a.record("node2", "the file system of /var/lib/picket is full"+strings.Repeat("\xff", 2*state.MaxReason))
+	if got, action := a.ReplaceSymptoms(seen, "wait"); !strings.HasPrefix(action, "fix the problem on node2") ||
 		!strings.HasPrefix(got, "web is DOWN: picket fails to start on node2: the file system of /var/lib/picket is full") ||
 		!strings.HasSuffix(got, "; node2 is being fenced") {
 		t.Errorf("%q", got)
 	}
 	up := false
-	look := func() []plan.Condition { return a.Conditions(func(ids.Node) bool { return up }) }
-	if c := look(); len(c) != 1 || c[0].Reason.Code != reason.DaemonFails || c[0].Subject != "node2" {
+	conditions := func() []plan.Condition { return a.Conditions(func(ids.Node) bool { return up }) }
+	if c := conditions(); len(c) != 1 || c[0].Reason.Code != reason.DaemonFails || c[0].Subject != "node2" {
 		t.Errorf("%+v", c)
 	}
 	up = true
-	if got, _ := a.Causes(seen, ""); len(look()) != 0 || got == seen {
+	if got, _ := a.ReplaceSymptoms(seen, ""); len(conditions()) != 0 || got == seen {
 		t.Error("it was over before anybody had looked")
 	}
-	if got, _ := a.Causes(seen, ""); got != seen {
+	if got, _ := a.ReplaceSymptoms(seen, ""); got != seen {
 		t.Error("it is heard again, and still ailing")
 	}
 }

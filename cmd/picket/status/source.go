@@ -26,8 +26,8 @@ type daemonSource struct {
 	*Observer
 }
 
-// member returns the node that Status describes.
-func (r *Status) member() Source {
+// node returns the node that Status describes.
+func (r *Status) node() Source {
 	if r.Source != nil {
 		return r.Source
 	}

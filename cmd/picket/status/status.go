@@ -56,15 +56,15 @@ type Options struct {
 	Log        *control.EventLog
 	// Looks asks the nodes what they know of their copies beside the log. It waits briefly, and asks nobody where no
 	// resource has copies.
-	Looks func(context.Context) Looks
+	Looks func(context.Context) ReplicaProgressByNode
 }
 
 // Status answers what an operator asks.
 type Status struct {
 	Options
 	*Files
-	removed removals
-	survive promises
+	removals removalCache
+	survival survivalCache
 }
 
 // Calls from other nodes, for the leader.
@@ -77,70 +77,70 @@ const (
 // New also registers the answers to other nodes.
 func New(o Options, calls cluster.CallMux) *Status {
 	r := &Status{Options: o}
-	r.Files = newFiles(r.member(), func(ctx context.Context) (state.State, bool) {
-		v, sure, _ := r.current(ctx)
-		return v.State, sure
+	r.Files = newFiles(r.node(), func(ctx context.Context) (state.State, bool) {
+		v, isConfirmed, _ := r.confirmedView(ctx)
+		return v.State, isConfirmed
 	}, calls)
-	answer := func(method string, f func(ctx context.Context, v core.View, sure bool, body []byte) (any, error)) {
+	handle := func(method string, f func(ctx context.Context, v core.View, isConfirmed bool, body []byte) (any, error)) {
 		calls.Handle(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
-			v, sure, err := r.current(ctx)
+			v, isConfirmed, err := r.confirmedView(ctx)
 			if err != nil {
 				return nil, err
 			}
 			if !v.Leading {
 				return nil, cluster.ToRemote(cluster.NoLeader())
 			}
-			out, err := f(ctx, v, sure, c.Body)
+			out, err := f(ctx, v, isConfirmed, c.Body)
 			if err != nil {
 				return nil, cluster.ToRemote(err)
 			}
 			return json.Marshal(out)
 		})
 	}
-	answer(callStatus, func(_ context.Context, v core.View, sure bool, _ []byte) (any, error) {
-		return markStatus(r.Render(v), sure), nil
+	handle(callStatus, func(_ context.Context, v core.View, isConfirmed bool, _ []byte) (any, error) {
+		return markStatusIfStale(r.Render(v), isConfirmed), nil
 	})
-	answer(callWhy, func(_ context.Context, v core.View, sure bool, subject []byte) (any, error) {
-		e, err := r.explain(v, string(subject))
-		return markExplanation(e, sure), err
+	handle(callWhy, func(_ context.Context, v core.View, isConfirmed bool, subject []byte) (any, error) {
+		e, err := r.explainView(v, string(subject))
+		return markExplanationIfStale(e, isConfirmed), err
 	})
-	answer(callSimulate, func(ctx context.Context, v core.View, _ bool, body []byte) (any, error) {
+	handle(callSimulate, func(ctx context.Context, v core.View, _ bool, body []byte) (any, error) {
 		var q control.SimulateQuery
 		if err := json.Unmarshal(body, &q); err != nil {
 			return nil, control.Usage("invalid request: %v", err)
 		}
-		return r.simulate(ctx, v, q)
+		return r.simulateOnLeader(ctx, v, q)
 	})
 	return r
 }
 
-// view is what this node sees now, for people: where nobody leads, with what the log said when this node last ran.
-func (r *Status) view(ctx context.Context) (core.View, error) {
-	v, err := r.member().View(ctx)
-	if s, at := r.member().Known(); !at.IsZero() && !v.Leading {
+// localView is what this node sees now, for people: where nobody leads, with what the log said when this node last ran.
+func (r *Status) localView(ctx context.Context) (core.View, error) {
+	v, err := r.node().View(ctx)
+	if s, at := r.node().Known(); !at.IsZero() && !v.Leading {
 		v.State = s
 	}
 	return v, err
 }
 
 const (
-	// askTimeout bounds a call of the leader, and simulateTimeout that for a forecast.
-	askTimeout      = 1500 * time.Millisecond
-	simulateTimeout = 30 * time.Second
-	// nextPatience is how long a question waits for the next leader. A handover takes some 50 ms.
-	nextPatience = time.Second
+	// leaderCallTimeout bounds a call of the leader, and simulateTimeout that for a forecast.
+	leaderCallTimeout = 1500 * time.Millisecond
+	simulateTimeout   = 30 * time.Second
+	// nextLeaderWait is how long a question waits for the next leader. A handover takes some 50 ms.
+	nextLeaderWait = time.Second
 )
 
-// ask calls the leader, decodes its answer into out, and reports whether it answered. err is an error that the
+// callLeader calls the leader, decodes its answer into out, and reports whether it answered. err is an error that the
 // leader returned.
-func (r *Status) ask(ctx context.Context, method string, body []byte, out any) (answered bool, err error) {
-	patience := askTimeout
+func (r *Status) callLeader(ctx context.Context, method string, body []byte, out any) (answered bool, err error) {
+	timeout := leaderCallTimeout
 	if method == callSimulate {
-		patience = simulateTimeout
+		timeout = simulateTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	b, _, err := cluster.CallLeader(ctx, r.member(), r.member().CallIdempotent, method, body)
+	b, _, err := cluster.CallLeader(ctx, r.node(), r.node().CallIdempotent, method, body)
 	var re *mesh.RemoteError
 	if errors.As(err, &re) {
 		return true, cluster.FromRemote(re)
@@ -151,37 +151,37 @@ func (r *Status) ask(ctx context.Context, method string, body []byte, out any) (
 // Status returns the leader's status with this node's own links. Without a leader it comes from this node's log,
 // and says so.
 func (r *Status) Status(ctx context.Context) (control.Status, error) {
-	looks := make(chan Looks, 1) // beside the question to the leader: a node that has just died delays both
-	go func() { looks <- r.Looks(ctx) }()
-	s, err := r.status(ctx)
+	progress := make(chan ReplicaProgressByNode, 1) // beside the question to the leader: a node that has just died delays both
+	go func() { progress <- r.Looks(ctx) }()
+	s, err := r.fetchStatus(ctx)
 	warnIfUnconfirmed(&s)
-	(<-looks).addToAll(s.Groups)
-	s.Lately = r.Lately()
+	(<-progress).addToGroups(s.Groups)
+	s.Lately = r.RecentIncidents()
 	headline.Add(&s)
 	return s, err
 }
 
-// Lately lists what happened to services within a day and is over, as this node remembers it.
-func (r *Status) Lately() []control.Happening {
-	now, s := time.Now(), r.member().State()
-	out := slices.Concat(recentReturns(r.Log.All(), &s.Config, now), fencedLately(s, now), removedLately(r.removed.get(&s), s.Revision, now))
+// RecentIncidents lists what happened to services within a day and is over, as this node remembers it.
+func (r *Status) RecentIncidents() []control.Happening {
+	now, s := time.Now(), r.node().State()
+	out := slices.Concat(recentRecoveries(r.Log.All(), &s.Config, now), recentFences(s, now), recentRemovals(r.removals.get(&s), s.Revision, now))
 	slices.SortStableFunc(out, func(a, b control.Happening) int { return b.Time.Compare(a.Time) })
 	return out
 }
 
-func (r *Status) status(ctx context.Context) (control.Status, error) {
-	v, sure, err := r.current(ctx)
+func (r *Status) fetchStatus(ctx context.Context) (control.Status, error) {
+	v, isConfirmed, err := r.confirmedView(ctx)
 	if err != nil {
 		return control.Status{}, err
 	}
 	var s control.Status
 	answered := false
 	if !v.Leading {
-		answered, err = r.ask(ctx, callStatus, nil, &s)
+		answered, err = r.callLeader(ctx, callStatus, nil, &s)
 	}
 	own := r.Render(v)
 	if !answered || err != nil {
-		return markStatus(own, sure), nil
+		return markStatusIfStale(own, isConfirmed), nil
 	}
 	s.Node, s.Index, s.Version, s.Started, s.AsOf, s.Agents = own.Node, own.Index, own.Version, own.Started, own.AsOf, own.Agents
 	if x := v.State.Node(v.Leader); x != nil && !x.SupportsFormat(state.Format) {
@@ -193,7 +193,7 @@ func (r *Status) status(ctx context.Context) (control.Status, error) {
 	for i, g := range s.Groups {
 		s.Groups[i].Addresses = g.VirtualIPs() // An older leader omits them.
 	}
-	mergeOwn(&s, own, r.Conditions.All())
+	mergeLocalConditions(&s, own, r.Conditions.All())
 	for i := range s.Nodes {
 		for _, o := range own.Nodes {
 			if o.Name == s.Nodes[i].Name {
@@ -207,11 +207,11 @@ func (r *Status) status(ctx context.Context) (control.Status, error) {
 // Why explains a group or a node by the leader's verdicts. During a handover it waits for the next leader,
 // because otherwise the answer would be that nobody leads.
 func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, error) {
-	for end := time.Now().Add(nextPatience); ; {
-		e, led, err := r.whyNow(ctx, subject)
-		if led || err != nil && !cluster.IsNoLeader(err) || !r.Leaderless.JustLost() || time.Now().After(end) {
+	for deadline := time.Now().Add(nextLeaderWait); ; {
+		e, answered, err := r.tryExplain(ctx, subject)
+		if answered || err != nil && !cluster.IsNoLeader(err) || !r.Leaderless.HadLeaderRecently() || time.Now().After(deadline) {
 			if len(e.Copies) > 0 {
-				r.Looks(ctx).addTo(e.Copies)
+				r.Looks(ctx).addToReplicas(e.Copies)
 			}
 			return e, err
 		}
@@ -223,44 +223,44 @@ func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, 
 	}
 }
 
-// whyNow asks the current leader, and returns whether one has answered.
-func (r *Status) whyNow(ctx context.Context, subject string) (control.Explanation, bool, error) {
-	v, sure, err := r.current(ctx)
+// tryExplain asks the current leader, and returns whether one has answered.
+func (r *Status) tryExplain(ctx context.Context, subject string) (control.Explanation, bool, error) {
+	v, isConfirmed, err := r.confirmedView(ctx)
 	if err != nil {
 		return control.Explanation{}, false, err
 	}
 	if !v.Leading {
 		var e control.Explanation
-		if answered, err := r.ask(ctx, callWhy, []byte(subject), &e); answered && !cluster.IsNoLeader(err) {
+		if answered, err := r.callLeader(ctx, callWhy, []byte(subject), &e); answered && !cluster.IsNoLeader(err) {
 			return e, true, err
 		}
 	}
-	e, err := r.explain(v, subject)
+	e, err := r.explainView(v, subject)
 	if !v.Leading {
-		e.Source, e.AgeMS = r.source(v)
+		e.Source, e.AgeMS = r.followerSource(v)
 	} else {
-		e = markExplanation(e, sure)
+		e = markExplanationIfStale(e, isConfirmed)
 	}
 	return r.Leaderless.Explain(v.Leader, e), v.Leading, err
 }
 
 // Simulate says what would happen if nodes died now. Only the leader has the facts, so others ask it.
 func (r *Status) Simulate(ctx context.Context, q control.SimulateQuery) (control.Forecast, error) {
-	v, err := r.view(ctx)
+	v, err := r.localView(ctx)
 	if err != nil {
 		return control.Forecast{}, err
 	}
 	if v.Leading {
-		return r.simulate(ctx, v, q)
+		return r.simulateOnLeader(ctx, v, q)
 	}
 	body, err := json.Marshal(q)
 	if err != nil {
 		return control.Forecast{}, err
 	}
 	var f control.Forecast
-	answered, err := r.ask(ctx, callSimulate, body, &f)
+	answered, err := r.callLeader(ctx, callSimulate, body, &f)
 	if !answered {
-		err = noForecast()
+		err = forecastUnavailableError()
 	}
 	return f, err
 }

@@ -15,26 +15,26 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// troubles lists the groups that are down or at risk, with the causes. Only the leader knows them.
-func (r *Status) troubles(v core.View, q control.Quorum, conditions []dated) []control.Trouble {
+// listTroubles lists the groups that are down or at risk, with the causes. Only the leader knows them.
+func (r *Status) listTroubles(v core.View, q control.Quorum, conditions []timedCondition) []control.Trouble {
 	if !v.Leading {
 		return r.troublesWithoutLeader(v, q, conditions)
 	}
-	out, byHand := []control.Trouble{}, r.byHand(v)
-	for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, r.survive.losses(v)) {
-		if t.Groups = slices.DeleteFunc(t.Groups, byHand); len(t.Groups) > 0 {
-			out = append(out, renderTrouble(r.refine(v, t, conditions)))
+	out, isStartedManually := []control.Trouble{}, r.manualStartPredicate(v)
+	for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, r.survival.getPredictions(v)) {
+		if t.Groups = slices.DeleteFunc(t.Groups, isStartedManually); len(t.Groups) > 0 {
+			out = append(out, renderTrouble(r.refineTrouble(v, t, conditions)))
 		}
 	}
 	return out
 }
 
-// refine adds to a trouble what the planner does not know: the reports of the nodes, and outages that began before this
+// refineTrouble adds to a trouble what the planner does not know: the reports of the nodes, and outages that began before this
 // daemon started.
-func (r *Status) refine(v core.View, t plan.Trouble, conditions []dated) plan.Trouble {
-	t.Summary, _ = r.Reports.FailedStarts.Causes(t.Summary, "")
-	t.Cause, t.Action = r.Reports.FailedStarts.Causes(t.Cause, t.Action)
-	cannotStart := slices.IndexFunc(conditions, func(c dated) bool {
+func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCondition) plan.Trouble {
+	t.Summary, _ = r.Reports.FailedStarts.ReplaceSymptoms(t.Summary, "")
+	t.Cause, t.Action = r.Reports.FailedStarts.ReplaceSymptoms(t.Cause, t.Action)
+	cannotStart := slices.IndexFunc(conditions, func(c timedCondition) bool {
 		return c.Reason.Code == reason.CannotStartThere && c.Reason.Get("group") == string(t.Groups[0])
 	})
 	switch {
@@ -42,7 +42,7 @@ func (r *Status) refine(v core.View, t plan.Trouble, conditions []dated) plan.Tr
 		// The planner's cause comes from a forecast, and reads as if the start had already failed.
 		why := conditions[cannotStart].Reason
 		t.Cause, t.Action = t.Summary+": "+why.Text(), why.Action()
-	case t.Code == reason.NodeNotAdmitted && slices.ContainsFunc(conditions, isForeign):
+	case t.Code == reason.NodeNotAdmitted && slices.ContainsFunc(conditions, isForeignCluster):
 		t.Action = "do not start any services here, because another cluster counts this machine as one of its nodes and may be " +
 			"running them; to rejoin that cluster, stop picket here, move /var/lib/picket and /etc/picket/node.yaml aside, " +
 			"and run picket join"
@@ -51,7 +51,7 @@ func (r *Status) refine(v core.View, t plan.Trouble, conditions []dated) plan.Tr
 			nodes := root.Reason.Get("nodes")
 			first, _, _ := strings.Cut(nodes, ",")
 			t.Node, t.Summary = ids.Node(first), fmt.Sprintf("%s is waiting for %s, which may have newer writes", root.Name, nodes)
-			t.Cause, _ = r.Reports.FailedStarts.Causes(t.Summary+"; "+root.Reason.Get("why"), "")
+			t.Cause, _ = r.Reports.FailedStarts.ReplaceSymptoms(t.Summary+"; "+root.Reason.Get("why"), "")
 		}
 	}
 	if t.Down {
@@ -84,7 +84,7 @@ func renderTrouble(t plan.Trouble) control.Trouble {
 
 // troublesWithoutLeader reports which groups this node still runs, and that it cannot tell the state of the others. The
 // cause is the first of its conditions.
-func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions []dated) []control.Trouble {
+func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions []timedCondition) []control.Trouble {
 	out := []control.Trouble{}
 	var wanted []ids.Group
 	for i := range v.State.Groups {
@@ -95,7 +95,7 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 	if len(wanted) == 0 || len(conditions) == 0 || q.OK && conditions[0].Reason.Code != reason.Leaderless {
 		return out
 	}
-	why, self := conditions[0].Reason, string(r.member().Self())
+	why, self := conditions[0].Reason, string(r.node().Self())
 	cause := why.Text()
 	switch why.Code {
 	case reason.NodeRemoved, reason.NodeReplaced:
@@ -153,17 +153,17 @@ func downBeforeStart(v core.View, groups []ids.Group) (longest time.Duration) {
 			}
 		}
 		if since != 0 {
-			longest = max(longest, time.Since(At(since)))
+			longest = max(longest, time.Since(LogTime(since)))
 		}
 	}
 	return longest
 }
 
-func isForeign(c dated) bool { return c.Reason.Code == reason.ForeignCluster }
+func isForeignCluster(c timedCondition) bool { return c.Reason.Code == reason.ForeignCluster }
 
-// byHand returns whether a group without an owner or management runs all the same, as some node reports.
-func (r *Status) byHand(v core.View) func(ids.Group) bool {
-	reported := r.reported(v.State, v.Leading)
+// manualStartPredicate returns whether a group without an owner or management runs all the same, as some node reports.
+func (r *Status) manualStartPredicate(v core.View) func(ids.Group) bool {
+	reported := r.reportedConditions(v.State, v.Leading)
 	return func(g ids.Group) bool {
 		return slices.ContainsFunc(reported, func(c plan.Condition) bool {
 			return c.Reason.Code == reason.GroupByHand && c.Reason.Get("group") == string(g)

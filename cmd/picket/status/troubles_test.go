@@ -20,9 +20,9 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestTroublesWithoutMajority: what a node still runs on its lease is not said to be unserved, unless its
+// TestTroublesWithoutQuorum: what a node still runs on its lease is not said to be unserved, unless its
 // addresses have expired.
-func TestTroublesWithoutMajority(t *testing.T) {
+func TestTroublesWithoutQuorum(t *testing.T) {
 	v := core.View{Local: []core.LocalGroup{{Name: "db", Phase: resources.PhaseStopping}, {Name: "web", Phase: resources.PhaseRunning},
 		{Name: "mail", Phase: resources.PhaseRunning, Expired: true}}}
 	for _, g := range []ids.Group{"db", "mail", "web"} {
@@ -32,7 +32,7 @@ func TestTroublesWithoutMajority(t *testing.T) {
 	var r Status
 	r.Past = &cluster.Past{Member: &cluster.Member{Name: "node1"}}
 	why := reason.New(reason.NoQuorum, "reachable", "1", "voters", "3")
-	got := r.troubles(v, control.Quorum{}, []dated{{Condition: plan.Condition{Reason: why}}})
+	got := r.listTroubles(v, control.Quorum{}, []timedCondition{{Condition: plan.Condition{Reason: why}}})
 	want := []control.Trouble{
 		{Groups: []string{"db", "mail"}, State: control.TroubleUnknown, Code: string(why.Code), Action: why.Action(),
 			Impact: "not running on node1", Cause: why.Text() + "; node1 cannot tell what is running on other nodes"},
@@ -92,7 +92,7 @@ func TestNewLeaderReportsDownGroup(t *testing.T) {
 			}
 			// A node times outages while it follows, unless they began before its daemon started.
 			scene.Facts.Unserved = []plan.Outage{{Group: "web", Age: min(uptime, time.Minute), Older: uptime == 0}}
-			s := sceneHeadlines(sceneStatus(), scene.Do(), nil)
+			s := renderScene(newSceneStatus(), scene.Do(), nil)
 			if !slices.ContainsFunc(s.Headlines, func(h control.Headline) bool { return slices.Contains(h.Groups, "web") }) || !s.Unserved() {
 				t.Errorf("%s, uptime %v: the group is %+v, and the headlines are %+v", name, uptime, s.Groups[0], s.Headlines)
 			}

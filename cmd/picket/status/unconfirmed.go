@@ -15,7 +15,7 @@ func warnIfUnconfirmed(s *control.Status) {
 	if s.Source == control.SourceLeader || s.Leaderless() || catchingUp {
 		return // In the last two cases, another condition already reports the problem.
 	}
-	warning := dated{plan.Condition{Subject: s.Node, Reason: reason.New(reason.StatusUnconfirmed, "node", s.Node)}, s.AsOf}.render()
+	warning := timedCondition{plan.Condition{Subject: s.Node, Reason: reason.New(reason.StatusUnconfirmed, "node", s.Node)}, s.AsOf}.render()
 	insert := func(list []control.Condition) []control.Condition {
 		at := slices.IndexFunc(list, func(c control.Condition) bool { return c.Severity == "info" })
 		if at < 0 {

@@ -9,9 +9,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// upgrade tells of an upgrade that is not final; nil where there is none. It is no condition: a script that waits for
+// renderUpgrade tells of an upgrade that is not final; nil where there is none. It is no condition: a script that waits for
 // none after an upgrade would wait for ever.
-func upgrade(s *state.State) *control.Upgrade {
+func renderUpgrade(s *state.State) *control.Upgrade {
 	if s.FormatEnabled(state.Format) || !slices.ContainsFunc(s.Nodes, func(n state.Node) bool { return n.SupportsFormat(state.Format) }) {
 		return nil
 	}

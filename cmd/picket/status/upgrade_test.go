@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestUpgrade: status says who runs what, how far back the way leads, and what comes next.
-func TestUpgrade(t *testing.T) {
+// TestRenderUpgrade: status says who runs what, how far back the way leads, and what comes next.
+func TestRenderUpgrade(t *testing.T) {
 	now := state.VersionWithFormat("9.0.0")
 	for _, x := range []struct {
 		format             int
@@ -19,12 +19,12 @@ func TestUpgrade(t *testing.T) {
 		{7, now, "9.0.0 on n1, n2, n3: you can still downgrade to 0.1.0,", "0.1.0", "to complete the upgrade, run: picket upgrade finalize"},
 	} {
 		s := state.State{Format: x.format, Nodes: []state.Node{{Name: "n1", Version: now}, {Name: "n2", Version: x.second}, {Name: "n3", Version: now}}}
-		if u := upgrade(&s); u == nil || !strings.HasPrefix(u.Text, x.text) || u.BackTo != x.back || u.Action != x.action {
+		if u := renderUpgrade(&s); u == nil || !strings.HasPrefix(u.Text, x.text) || u.BackTo != x.back || u.Action != x.action {
 			t.Errorf("format %d: %+v", x.format, u)
 		}
 	}
 	for _, s := range []state.State{{}, {Format: state.Format, Nodes: []state.Node{{Name: "n1", Version: now}}}} {
-		if u := upgrade(&s); u != nil {
+		if u := renderUpgrade(&s); u != nil {
 			t.Errorf("no upgrade is open: %+v", u)
 		}
 	}

@@ -34,13 +34,13 @@ func renderWatchdog(s state.State, x state.Node) *control.WatchdogStatus {
 		out.Doubts = append(out.Doubts, ReasonText(reason.New(d, "node", string(x.Name))))
 	}
 	if ok {
-		out.BoundS, out.BoundSum = bound(s.Config.Timing, w)
+		out.BoundS, out.BoundSum = watchdogBound(s.Config.Timing, w)
 	}
 	return out
 }
 
-// bound is the bound W that a fence would use now for a declared watchdog, in seconds, and how it is computed.
-func bound(t state.Timing, w *state.Watchdog) (float64, string) {
+// watchdogBound is the bound W that a fence would use now for a declared watchdog, in seconds, and how it is computed.
+func watchdogBound(t state.Timing, w *state.Watchdog) (float64, string) {
 	longest := max(w.Longest, w.Timeout+t.WatchdogMargin)
 	return lease.WatchdogBound(longest, t.Drain, w.Held).Seconds(), lease.WatchdogBoundFormula(longest.Round(10*time.Millisecond), t.Drain, w.Held)
 }
@@ -48,8 +48,8 @@ func bound(t state.Timing, w *state.Watchdog) (float64, string) {
 // watchdogConditions lists the watchdogs that the cluster file counts on, and that are missing or prove nothing.
 func watchdogConditions(s state.State) []plan.Condition {
 	var out []plan.Condition
-	takeAny := s.Config.WatchdogEvidence == state.EvidenceAny
-	if takeAny {
+	acceptAny := s.Config.WatchdogEvidence == state.EvidenceAny
+	if acceptAny {
 		out = append(out, plan.Condition{Reason: reason.New(reason.WatchdogAny)})
 	}
 	for _, nc := range s.Config.Nodes {
@@ -62,7 +62,7 @@ func watchdogConditions(s state.State) []plan.Condition {
 			out = append(out, plan.Condition{Subject: name, Reason: reason.New(reason.WatchdogMissing, "node", name)})
 			continue
 		}
-		ok, why := x.Watchdog.Admissible(takeAny)
+		ok, why := x.Watchdog.Admissible(acceptAny)
 		for _, d := range why {
 			out = append(out, plan.Condition{Subject: name, Reason: reason.New(d, "node", name)})
 		}
@@ -73,16 +73,16 @@ func watchdogConditions(s state.State) []plan.Condition {
 	return out
 }
 
-// FitsDeclared checks the timing of a cluster file against the timeouts that the watchdogs really have. A driver
+// CheckWatchdogTimeouts checks the timing of a cluster file against the timeouts that the watchdogs really have. A driver
 // may have taken a shorter one than it was asked for.
-func FitsDeclared(c state.Config, s state.State) error {
+func CheckWatchdogTimeouts(c state.Config, s state.State) error {
 	for _, x := range s.Nodes {
-		asked := c.WatchdogTimeout(x.Name)
-		if x.Watchdog == nil || asked == 0 || asked != s.Config.WatchdogTimeout(x.Name) || x.Watchdog.Timeout >= asked {
+		requested := c.WatchdogTimeout(x.Name)
+		if x.Watchdog == nil || requested == 0 || requested != s.Config.WatchdogTimeout(x.Name) || x.Watchdog.Timeout >= requested {
 			continue
 		}
 		if err := state.CheckWatchdogTiming(c.Timing, x.Name, x.Watchdog.Timeout); err != nil {
-			return fmt.Errorf("%w (a timeout of %s was requested, but the driver set %s)", err, asked, x.Watchdog.Timeout)
+			return fmt.Errorf("%w (a timeout of %s was requested, but the driver set %s)", err, requested, x.Watchdog.Timeout)
 		}
 	}
 	return nil

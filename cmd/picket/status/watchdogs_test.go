@@ -84,12 +84,12 @@ func TestRenderWatchdog(t *testing.T) {
 	}
 }
 
-// TestFitsDeclared: if a driver took a shorter timeout than it was asked for, that one counts, until the file
+// TestCheckWatchdogTimeouts: if a driver took a shorter timeout than it was asked for, that one counts, until the file
 // asks for another.
-func TestFitsDeclared(t *testing.T) {
+func TestCheckWatchdogTimeouts(t *testing.T) {
 	w := &state.Watchdog{Device: "/dev/watchdog0", Timeout: 4 * time.Second, Longest: 6 * time.Second}
 	s := statustest.Guarded(w, nil)
-	err := FitsDeclared(s.Config, s)
+	err := CheckWatchdogTimeouts(s.Config, s)
 	if err == nil ||
 		!strings.Contains(err.Error(), "lease <= watchdog timeout of n1 is violated: 5s > 4s (a timeout of 5s was requested, but the driver set 4s)") {
 		t.Error(err)
@@ -97,17 +97,17 @@ func TestFitsDeclared(t *testing.T) {
 	c := s.Config
 	c.Nodes = append(c.Nodes[:0:0], c.Nodes...)
 	c.Nodes[0].Watchdog = &state.WatchdogConfig{Timeout: 6 * time.Second}
-	if err := FitsDeclared(c, s); err != nil {
+	if err := CheckWatchdogTimeouts(c, s); err != nil {
 		t.Error(err)
 	}
 	c = s.Config
 	c.Timing, _ = state.Profile("fast")
 	c.Timing.Watchdog = s.Config.Timing.Watchdog
-	if err := FitsDeclared(c, s); err != nil {
+	if err := CheckWatchdogTimeouts(c, s); err != nil {
 		t.Error(err)
 	}
 	w.Timeout = 5 * time.Second
-	if err := FitsDeclared(s.Config, s); err != nil {
+	if err := CheckWatchdogTimeouts(s.Config, s); err != nil {
 		t.Error(err)
 	}
 }

@@ -27,14 +27,14 @@ func Explain(v core.View, subject string, now time.Time, reported []plan.Conditi
 	if v.State.Node(ids.Node(subject)) != nil {
 		return explainNode(v, e, reported), nil
 	}
-	return e, control.Usage("%q is neither a group nor a node of this cluster, which has %s", subject, known(v.State))
+	return e, control.Usage("%q is neither a group nor a node of this cluster, which has %s", subject, listNodesAndGroups(v.State))
 }
 
-// maxKnown bounds the names that an error lists.
-const maxKnown = 12
+// maxListedNames bounds the names that an error lists.
+const maxListedNames = 12
 
-// known lists the nodes and groups, for somebody who mistyped a name.
-func known(s state.State) string {
+// listNodesAndGroups lists the nodes and groups, for somebody who mistyped a name.
+func listNodesAndGroups(s state.State) string {
 	var nodes, groups []string
 	for _, n := range s.Nodes {
 		nodes = append(nodes, string(n.Name))
@@ -46,16 +46,16 @@ func known(s state.State) string {
 		switch n := len(names); {
 		case n == 0:
 			return "no " + what + "s"
-		case n > maxKnown:
-			return fmt.Sprintf("%ss %s and %d more", what, strings.Join(names[:maxKnown], ", "), n-maxKnown)
+		case n > maxListedNames:
+			return fmt.Sprintf("%ss %s and %d more", what, strings.Join(names[:maxListedNames], ", "), n-maxListedNames)
 		}
 		return what + "s " + strings.Join(names, ", ")
 	}
 	return list("node", nodes) + " and " + list("group", groups)
 }
 
-// textOf is the text of a reason, and never empty: an entry of an older version may have no reason.
-func textOf(r reason.Reason) string {
+// reasonTextOrDefault is the text of a reason, and never empty: an entry of an older version may have no reason.
+func reasonTextOrDefault(r reason.Reason) string {
 	if r.IsZero() {
 		return "no reason was recorded"
 	}
@@ -65,7 +65,7 @@ func textOf(r reason.Reason) string {
 func explainGroup(v core.View, e control.Explanation, reported []plan.Condition) control.Explanation {
 	e.Kind = "group"
 	g := v.State.Group(ids.Group(e.Subject))
-	e.Copies = renderCopies(v, v.State.Config.Group(g.Name))
+	e.Copies = renderReplicas(v, v.State.Config.Group(g.Name))
 	var gv *plan.GroupView
 	for i := range v.Plan.Groups {
 		if v.Plan.Groups[i].Name == g.Name {
@@ -83,7 +83,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 	if g.Epoch != 0 {
 		where = fmt.Sprintf(" on %s (epoch %d)", g.Owner.Node, g.Epoch)
 	}
-	e.Verdict = fmt.Sprintf("group %s is %s%s: %s", g.Name, gv.State, where, textOf(gv.Reason))
+	e.Verdict = fmt.Sprintf("group %s is %s%s: %s", g.Name, gv.State, where, reasonTextOrDefault(gv.Reason))
 	if next := gv.FailoverTarget(); gv.Reason.Code == reason.WaitsForWatchdog && next != "" {
 		e.Verdict += "; then " + string(next) + " takes over"
 	}
@@ -91,13 +91,13 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 		e.Verdict = fmt.Sprintf("group %s consists only of clones, and is running on %s", g.Name, state.JoinNodes(on))
 	}
 	e.Code, e.Action = string(gv.Reason.Code), gv.Reason.Action()
-	e.Parts = explainParts(v, g, gv)
+	e.Parts = explainHeldResources(v, g, gv)
 	for _, x := range gv.Nodes {
 		l := control.WhyLine{
 			Name:    string(x.Node),
 			Verdict: x.Is,
 			Code:    string(x.Reason.Code),
-			Text:    textOf(x.Reason),
+			Text:    reasonTextOrDefault(x.Reason),
 			Source:  control.SourceLeader,
 			AgeMS:   -1,
 		}
@@ -137,7 +137,7 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 	n := v.State.Node(ids.Node(e.Subject))
 	e.Verdict = fmt.Sprintf("the state of %s is unknown, because no leader has answered", n.Name)
 	for i := range v.State.Config.Groups {
-		all := renderCopies(v, &v.State.Config.Groups[i])
+		all := renderReplicas(v, &v.State.Config.Groups[i])
 		e.Copies = append(e.Copies, slices.DeleteFunc(all, func(c control.CopyStatus) bool { return c.Node != e.Subject })...)
 	}
 	for _, x := range v.Plan.Nodes {
@@ -149,12 +149,12 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 			e.Code, e.Action = string(x.Reason.Code), x.Reason.Action()
 		}
 	}
-	say := func(name, verdict string, r reason.Reason) {
+	addLine := func(name, verdict string, r reason.Reason) {
 		e.Lines = append(e.Lines, control.WhyLine{
 			Name:    name,
 			Verdict: verdict,
 			Code:    string(r.Code),
-			Text:    textOf(r),
+			Text:    reasonTextOrDefault(r),
 			Source:  control.SourceLeader,
 			AgeMS:   -1,
 		})
@@ -162,18 +162,18 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 	for _, g := range v.Plan.Groups {
 		for _, x := range g.Nodes {
 			if x.Node == n.Name {
-				say("group "+string(g.Name), x.Is, x.Reason)
+				addLine("group "+string(g.Name), x.Is, x.Reason)
 			}
 		}
 	}
 	for _, c := range append(slices.Clone(v.Plan.Conditions), watchdogConditions(v.State)...) {
 		if c.Subject == string(n.Name) && string(c.Reason.Code) != e.Code {
-			say("condition", strings.ToLower(severity(c.Reason.Code)), c.Reason)
+			addLine("condition", strings.ToLower(severityName(c.Reason.Code)), c.Reason)
 		}
 	}
 	for _, c := range reported { // links to this node, and its own NICs
 		if nic, ok := strings.CutPrefix(c.Subject, string(n.Name)+":"); ok {
-			say("link "+nic, "broken", c.Reason)
+			addLine("link "+nic, "broken", c.Reason)
 		}
 	}
 	for _, l := range v.Links {
@@ -197,14 +197,14 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 
 // nodeVerdict states the state of a node and its reason, without saying the state twice.
 func nodeVerdict(x plan.NodeView) string {
-	is := headline.NodeIs(string(x.Name), x.State)
+	stateText := headline.NodeIs(string(x.Name), x.State)
 	switch {
 	case x.Reason.IsZero():
-		return is
-	case strings.HasPrefix(x.Reason.Text(), is):
+		return stateText
+	case strings.HasPrefix(x.Reason.Text(), stateText):
 		return x.Reason.Text()
 	}
-	return is + ": " + x.Reason.Text()
+	return stateText + ": " + x.Reason.Text()
 }
 
 // linkText describes what a node observes on one of its links.
@@ -222,60 +222,60 @@ func linkText(l heartbeat.LinkView, observer ids.Node) string {
 
 // Verdicts on a resource of a group whose owner is lost.
 const (
-	partHarmless = "harmless"
-	partWaits    = "waits"
+	verdictHarmless = "harmless"
+	verdictWaits    = "waits"
 )
 
-// explainParts says for each resource that a lost owner may still run why it is harmless, or what it waits for.
-func explainParts(v core.View, g *state.Group, gv *plan.GroupView) (out []control.WhyLine) {
+// explainHeldResources says for each resource that a lost owner may still run why it is harmless, or what it waits for.
+func explainHeldResources(v core.View, g *state.Group, gv *plan.GroupView) (out []control.WhyLine) {
 	if g.Epoch == 0 || gv.State != "held" {
 		return nil
 	}
-	_, all := g.ExpiresAfter()
+	_, allExpire := g.ExpiresAfter()
 	for _, r := range slices.Concat(g.Held, g.Dropped) {
-		l := control.WhyLine{Name: string(r.ID), Verdict: partWaits, Source: control.SourceLeader, AgeMS: -1}
-		switch _, ends := r.ExpiresAfter(); {
-		case !ends:
+		l := control.WhyLine{Name: string(r.ID), Verdict: verdictWaits, Source: control.SourceLeader, AgeMS: -1}
+		switch _, expires := r.ExpiresAfter(); {
+		case !expires:
 			l.Text = fmt.Sprintf("%s must be fenced, or report that it has stopped the resource", g.Owner.Node)
 		case r.IP != nil && g.LapseAt != 0:
-			l.Verdict, l.Text = expiry(v, g)
+			l.Verdict, l.Text = addressExpiryVerdict(v, g)
 		case r.IP != nil:
 			l.Text = fmt.Sprintf("the address expires after %s is declared lost", g.Owner.Node)
-			if !all {
+			if !allExpire {
 				l.Text += ", but the group must also wait for its other resources"
 			}
 		case r.Filesystem != nil:
-			l.Verdict, l.Text = partHarmless, "the disk is reserved against the previous node before the next node mounts it"
+			l.Verdict, l.Text = verdictHarmless, "the disk is reserved against the previous node before the next node mounts it"
 		default:
-			l.Verdict, l.Text = partHarmless, "the resource is allowed to run on two nodes at once (proof: expiry)"
+			l.Verdict, l.Text = verdictHarmless, "the resource is allowed to run on two nodes at once (proof: expiry)"
 		}
 		out = append(out, l)
 	}
 	return out
 }
 
-// expiry says how long the addresses of a group still have to be waited for.
-func expiry(v core.View, g *state.Group) (verdict, text string) {
+// addressExpiryVerdict says how long the addresses of a group still have to be waited for.
+func addressExpiryVerdict(v core.View, g *state.Group) (verdict, text string) {
 	for _, x := range v.Facts.Lapses {
 		if x.Group != g.Name {
 			continue
 		}
 		if x.Age >= g.LapseFor {
-			return partHarmless, fmt.Sprintf("the address has expired on %s", g.Owner.Node)
+			return verdictHarmless, fmt.Sprintf("the address has expired on %s", g.Owner.Node)
 		}
-		return partWaits, fmt.Sprintf("the address expires on %s within %s", g.Owner.Node,
+		return verdictWaits, fmt.Sprintf("the address expires on %s within %s", g.Owner.Node,
 			(g.LapseFor - x.Age).Round(100*time.Millisecond))
 	}
-	return partWaits, fmt.Sprintf("the address is about to expire on %s", g.Owner.Node)
+	return verdictWaits, fmt.Sprintf("the address is about to expire on %s", g.Owner.Node)
 }
 
-// explain is Explain, and adds the trouble that a group is in, and what was removed from it.
-func (r *Status) explain(v core.View, subject string) (control.Explanation, error) {
-	now, removed := time.Now(), r.removed.get(&v.State)
-	e, err := Explain(v, subject, now, r.reported(v.State, v.Leading))
+// explainView is Explain, and adds the trouble that a group is in, and what was removed from it.
+func (r *Status) explainView(v core.View, subject string) (control.Explanation, error) {
+	now, removed := time.Now(), r.removals.get(&v.State)
+	e, err := Explain(v, subject, now, r.reportedConditions(v.State, v.Leading))
 	if err != nil {
-		if gone, ok := explainRemoved(removed, v.State.Revision, subject, now); ok {
-			return gone, nil
+		if explanation, ok := explainRemoved(removed, v.State.Revision, subject, now); ok {
+			return explanation, nil
 		}
 		return e, err
 	}
@@ -283,8 +283,8 @@ func (r *Status) explain(v core.View, subject string) (control.Explanation, erro
 	if e.Kind != "group" {
 		return e, nil
 	}
-	e.Lines = append(e.Lines, removedOf(removed, v.State.Revision, subject, now)...)
-	for _, t := range r.troubles(v, control.Quorum{OK: true}, nil) {
+	e.Lines = append(e.Lines, removedResourceLines(removed, v.State.Revision, subject, now)...)
+	for _, t := range r.listTroubles(v, control.Quorum{OK: true}, nil) {
 		if slices.Contains(t.Groups, subject) {
 			e.Trouble = &t
 			break

@@ -13,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestWhyNamesOthers: why shows if a group cannot start on a node because its place is taken.
-func TestWhyNamesOthers(t *testing.T) {
+// TestWhyListsForeignResources: why shows if a group cannot start on a node because its place is taken.
+func TestWhyListsForeignResources(t *testing.T) {
 	v := statustest.View(1)
 	v.Plan = plan.Decide(v.State, v.Facts)
 	taken := func(group string) plan.Condition {
@@ -43,9 +43,9 @@ func TestWhyNamesOthers(t *testing.T) {
 	}
 }
 
-// TestWhyNamesTheHeir: while a group waits for the bound of its owner's watchdog, why shows how much of it has
+// TestWhyNamesFailoverTarget: while a group waits for the bound of its owner's watchdog, why shows how much of it has
 // passed, and which node takes over then, if any.
-func TestWhyNamesTheHeir(t *testing.T) {
+func TestWhyNamesFailoverTarget(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		spoil func(*state.State)
@@ -95,8 +95,8 @@ func TestWhyNamesTheHeir(t *testing.T) {
 	}
 }
 
-// TestExplainParts: each resource of a held group has the reason why it is harmless, or what it waits for.
-func TestExplainParts(t *testing.T) {
+// TestExplainHeldResources: each resource of a held group has the reason why it is harmless, or what it waits for.
+func TestExplainHeldResources(t *testing.T) {
 	address := state.ResourceConfig{ID: "ip:10.0.0.1", IP: &state.IPResource{Lifetime: 2 * time.Second}}
 	proxy := state.ResourceConfig{ID: "systemd:haproxy.service", Twice: true, Systemd: &state.SystemdResource{}}
 	disk := state.ResourceConfig{ID: "filesystem:/srv", Filesystem: &state.FilesystemResource{}}
@@ -127,7 +127,7 @@ func TestExplainParts(t *testing.T) {
 		v.Facts.Lapses = []plan.LapseFact{{Group: "web", Age: c.age}}
 		gv := &plan.GroupView{State: map[bool]string{true: "held", false: "running"}[c.held]}
 		var got []string
-		for _, l := range explainParts(v, c.g, gv) {
+		for _, l := range explainHeldResources(v, c.g, gv) {
 			got = append(got, l.Verdict+" "+l.Text)
 		}
 		if s := strings.Join(got, "|"); s != c.want {

@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 )
 
-// confirmTimeout bounds the wait for the voters. It is below askTimeout: a follower hears of a leader that they do not confirm.
+// confirmTimeout bounds the wait for the voters. It is below leaderCallTimeout: a follower hears of a leader that they do not confirm.
 const confirmTimeout = time.Second
 
 // Voters is what raft has to say before an answer may call itself current.
@@ -18,25 +18,25 @@ type Voters interface {
 	Term() uint64
 }
 
-// confirmed returns what this node sees, and whether that holds all that the cluster had committed when it was called. Only a
+// confirmView returns what this node sees, and whether that holds all that the cluster had committed when it was called. Only a
 // leader can know, and its own belief is not enough: one that was cut off, or has just woken, may have a successor. So a
 // majority confirms its term, by a round in which nothing is written.
-func confirmed(ctx context.Context, voters Voters, view func(context.Context) (core.View, error)) (core.View, bool, error) {
+func confirmView(ctx context.Context, voters Voters, view func(context.Context) (core.View, error)) (core.View, bool, error) {
 	v, err := view(ctx)
 	if err != nil || !v.Leading {
 		return v, false, err
 	}
-	patience, cancel := context.WithTimeout(ctx, confirmTimeout)
+	confirmCtx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	term, committed := v.Term, voters.Committed()
-	sure := voters.VerifyLeader(patience) == nil && voters.Term() == term
-	if !sure { // it may have learnt of its successor
+	isConfirmed := voters.VerifyLeader(confirmCtx) == nil && voters.Term() == term
+	if !isConfirmed { // it may have learnt of its successor
 		v, err = view(ctx)
 		return v, false, err
 	}
 	for v.State.Index < committed { // on its way from the log to the core
 		select {
-		case <-patience.Done():
+		case <-confirmCtx.Done():
 			return v, false, nil
 		case <-time.After(time.Millisecond):
 		}
@@ -47,15 +47,15 @@ func confirmed(ctx context.Context, voters Voters, view func(context.Context) (c
 	return v, v.Leading, nil
 }
 
-// current is confirmed for this node.
-func (r *Status) current(ctx context.Context) (core.View, bool, error) {
-	return confirmed(ctx, r.Raft, r.view)
+// confirmedView is confirmed for this node.
+func (r *Status) confirmedView(ctx context.Context) (core.View, bool, error) {
+	return confirmView(ctx, r.Raft, r.localView)
 }
 
-// markStatus calls stale what a leader says of which the voters are not sure. It is still shown: it may be all that tells why
+// markStatusIfStale calls stale what a leader says of which the voters are not sure. It is still shown: it may be all that tells why
 // nobody follows.
-func markStatus(s control.Status, sure bool) control.Status {
-	if sure || s.Source != control.SourceLeader {
+func markStatusIfStale(s control.Status, isConfirmed bool) control.Status {
+	if isConfirmed || s.Source != control.SourceLeader {
 		return s
 	}
 	s.Source, s.AgeMS = control.SourceStale, -1
@@ -68,9 +68,9 @@ func markStatus(s control.Status, sure bool) control.Status {
 	return s
 }
 
-// markExplanation is markStatus for an explanation.
-func markExplanation(e control.Explanation, sure bool) control.Explanation {
-	if sure || e.Source != control.SourceLeader {
+// markExplanationIfStale is markStatusIfStale for an explanation.
+func markExplanationIfStale(e control.Explanation, isConfirmed bool) control.Explanation {
+	if isConfirmed || e.Source != control.SourceLeader {
 		return e
 	}
 	e.Source, e.AgeMS = control.SourceStale, -1

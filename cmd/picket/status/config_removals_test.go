@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// history is the state after some cluster files, an hour apart, the last one an hour ago.
-func history(t *testing.T, now time.Time, files ...string) *state.State {
+// stateWithHistory is the state after some cluster files, an hour apart, the last one an hour ago.
+func stateWithHistory(t *testing.T, now time.Time, files ...string) *state.State {
 	t.Helper()
 	s := &state.State{}
 	for i, groups := range files {
@@ -36,8 +36,8 @@ func history(t *testing.T, now time.Time, files ...string) *state.State {
 	return s
 }
 
-// TestRemovedLately: what an apply removed is shown for a day, with the way back, unless it was added again.
-func TestRemovedLately(t *testing.T) {
+// TestRecentRemovals: what an apply removed is shown for a day, with the way back, unless it was added again.
+func TestRecentRemovals(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	for name, c := range map[string]struct {
 		files []string
@@ -51,9 +51,9 @@ func TestRemovedLately(t *testing.T) {
 		"it is back":  {files: []string{"web shop", "web", "web shop"}},
 		"a day later": {files: []string{"web shop", "web"}, after: 24 * time.Hour},
 	} {
-		s := history(t, now, c.files...)
+		s := stateWithHistory(t, now, c.files...)
 		var got []string
-		for _, h := range removedLately(removed(s), s.Revision, now.Add(c.after)) {
+		for _, h := range recentRemovals(findRemovals(s), s.Revision, now.Add(c.after)) {
 			got = append(got, h.Text)
 		}
 		if strings.Join(got, "\n") != c.want {
@@ -62,27 +62,27 @@ func TestRemovedLately(t *testing.T) {
 	}
 }
 
-// TestWhyLacksResource: why shows which resources were removed from a group.
-func TestWhyLacksResource(t *testing.T) {
+// TestWhyListsRemovedResource: why shows which resources were removed from a group.
+func TestWhyListsRemovedResource(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
-	s := history(t, now, "web", "web")
+	s := stateWithHistory(t, now, "web", "web")
 	s.History[0].Source = strings.Replace(s.Config.Source, "}]}", "}, {ip: 192.0.2.9/24, interface: eth0}]}", 1)
-	got := removedOf(removed(s), s.Revision, "web", now)
+	got := removedResourceLines(findRemovals(s), s.Revision, "web", now)
 	if len(got) != 1 || got[0].Name != "ip:192.0.2.9" || !strings.Contains(got[0].Text, "picket config rollback 10") {
 		t.Errorf("got %+v", got)
 	}
 }
 
-// TestWhyRemoved: why shows who removed a group.
-func TestWhyRemoved(t *testing.T) {
+// TestWhyExplainsRemovedGroup: why shows who removed a group.
+func TestWhyExplainsRemovedGroup(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
-	s := history(t, now, "web shop", "web")
-	e, ok := explainRemoved(removed(s), s.Revision, "shop", now)
+	s := stateWithHistory(t, now, "web shop", "web")
+	e, ok := explainRemoved(findRemovals(s), s.Revision, "shop", now)
 	if !ok || e.Verdict != "group shop was removed from the cluster configuration by ann (revision 20) 1h0m0s ago" ||
 		e.Action != "to undo that, run: picket config rollback 10" {
 		t.Errorf("got %+v", e)
 	}
-	if _, ok = explainRemoved(removed(s), s.Revision, "shpo", now); ok {
+	if _, ok = explainRemoved(findRemovals(s), s.Revision, "shpo", now); ok {
 		t.Error("a name that never was is explained")
 	}
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// copyUnknown is the state of a copy whose node is gone, or has not looked at it since it booted.
-const copyUnknown = "unknown"
+// replicaStateUnknown is the state of a copy whose node is gone, or has not looked at it since it booted.
+const replicaStateUnknown = "unknown"
 
-// renderCopies is what the log says of the copies of a group. A node that has the data is shown although the cluster file
+// renderReplicas is what the log says of the copies of a group. A node that has the data is shown although the cluster file
 // leaves it out.
-func renderCopies(v core.View, g *state.GroupConfig) (out []control.CopyStatus) {
+func renderReplicas(v core.View, g *state.GroupConfig) (out []control.CopyStatus) {
 	if g == nil {
 		return nil
 	}
@@ -26,24 +26,24 @@ func renderCopies(v core.View, g *state.GroupConfig) (out []control.CopyStatus) 
 		if x := v.State.Replica(r.ID); x != nil && r.Copies != "" {
 			unlisted := slices.DeleteFunc(slices.Clone(x.Complete), func(n ids.Node) bool { return slices.Contains(g.Nodes, n) })
 			for _, n := range slices.Concat(g.Nodes, unlisted) {
-				out = append(out, renderCopy(v, r, x, n))
+				out = append(out, renderReplica(v, r, x, n))
 			}
 		}
 	}
 	return out
 }
 
-func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Node) control.CopyStatus {
-	out := control.CopyStatus{Resource: string(r.ID), Kind: string(r.Copies), Node: string(n), State: copyUnknown}
-	how := ""
+func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Node) control.CopyStatus {
+	out := control.CopyStatus{Resource: string(r.ID), Kind: string(r.Copies), Node: string(n), State: replicaStateUnknown}
+	detail := ""
 	at := slices.IndexFunc(v.Plan.Nodes, func(p plan.NodeView) bool { return p.Name == n })
 	switch c := v.State.Copy(r.ID, n); {
 	case at >= 0 && v.Plan.Nodes[at].State != "online":
-		how = string(n) + " is not online"
+		detail = string(n) + " is not online"
 	case c == nil:
-		how = "the replica has not been checked yet"
+		detail = "the replica has not been checked yet"
 	default:
-		out.State, how = string(c.Is), c.Why
+		out.State, detail = string(c.Is), c.Why
 		out.Primary = c.Primary || r.Copies == state.Followed && c.Is == state.CopyReady
 	}
 	_, cost := v.State.DataLoss(r.ID, n)
@@ -60,44 +60,44 @@ func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Nod
 	case b.At == 0:
 		out.Cost, out.Text = cost, "has not completed its initial synchronization"
 	default:
-		out.Cost, out.BehindSince = cost, At(b.At)
+		out.Cost, out.BehindSince = cost, LogTime(b.At)
 		out.Text = "promoting it would lose " + out.Cost
-		if b.Why != "" && b.Why != how {
+		if b.Why != "" && b.Why != detail {
 			out.Text += "; reason for falling behind: " + b.Why
 		}
 	}
-	out.Text = clauses(out.Text, how)
+	out.Text = joinClauses(out.Text, detail)
 	return out
 }
 
-// clauses joins those that are not empty.
-func clauses(list ...string) string {
+// joinClauses joins those that are not empty.
+func joinClauses(list ...string) string {
 	return strings.Join(slices.DeleteFunc(list, func(s string) bool { return s == "" }), "; ")
 }
 
-// Looks are what the nodes know of their copies beside the log.
-type Looks map[ids.Node]map[ids.Resource]resources.ReplicaProgress
+// ReplicaProgressByNode are what the nodes know of their copies beside the log.
+type ReplicaProgressByNode map[ids.Node]map[ids.Resource]resources.ReplicaProgress
 
-func (l Looks) addToAll(groups []control.GroupStatus) {
+func (l ReplicaProgressByNode) addToGroups(groups []control.GroupStatus) {
 	for _, g := range groups {
-		l.addTo(g.Copies)
+		l.addToReplicas(g.Copies)
 	}
 }
 
-// addTo adds to copies how far they have come, which their nodes tell, and their lag, which the primary does.
-func (l Looks) addTo(copies []control.CopyStatus) {
-	for i := range copies {
-		c := &copies[i]
+// addToReplicas adds to copies how far they have come, which their nodes tell, and their lag, which the primary does.
+func (l ReplicaProgressByNode) addToReplicas(replicas []control.CopyStatus) {
+	for i := range replicas {
+		c := &replicas[i]
 		r, n := ids.Resource(c.Resource), ids.Node(c.Node)
-		for _, of := range l {
-			if lag, ok := of[r].Lag[n]; ok && (c.LagBytes == nil || lag > *c.LagBytes) {
+		for _, reported := range l {
+			if lag, ok := reported[r].Lag[n]; ok && (c.LagBytes == nil || lag > *c.LagBytes) {
 				c.LagBytes = &lag
 			}
 		}
 		if c.LagBytes != nil && *c.LagBytes > 0 {
-			c.Text = clauses(c.Text, "lags by "+state.FormatBytes(*c.LagBytes))
+			c.Text = joinClauses(c.Text, "lags by "+state.FormatBytes(*c.LagBytes))
 		}
 		c.Progress = l[n][r].Progress
-		c.Text = clauses(c.Text, c.Progress)
+		c.Text = joinClauses(c.Text, c.Progress)
 	}
 }

@@ -68,18 +68,18 @@ func TestOutageLength(t *testing.T) {
 		"its cable is pulled": {[]*control.Event{at(99, "group", "web", reason.NoCarrier), released, runs(101, "node2")},
 			"web moved from node1 to node2: no carrier; 2.0s"},
 	} {
-		got := returns(append([]*control.Event{runs(0, "node1")}, c.events...), conf)
+		got := findRecoveries(append([]*control.Event{runs(0, "node1")}, c.events...), conf)
 		if len(got) != 1 || got[0].Text+"; "+headline.Down(got[0].Happening) != c.want || !got[0].Failed {
 			t.Errorf("%s: %+v, want %s", name, got, c.want)
 		}
 	}
-	got := returns([]*control.Event{up(7300, "node1", "", "2h"), runs(7303, "node1"), up(7330, "node2", "", "2h"), silent(7400, "1s"), runs(7402, "node2")}, conf)
+	got := findRecoveries([]*control.Event{up(7300, "node1", "", "2h"), runs(7303, "node1"), up(7330, "node2", "", "2h"), silent(7400, "1s"), runs(7402, "node2")}, conf)
 	if len(got) != 1 || headline.Down(got[0].Happening) != "3.0s" {
 		t.Errorf("one of two has served alone since a power failure, and dies: %+v", got)
 	}
 	stopped := at(100, "group", "web", reason.GroupStopped)
 	stopped.Text = "group web released by node1: it was stopped"
-	if got := returns([]*control.Event{runs(0, "node1"), stopped, silent(500, "1s"), runs(900, "node1")}, conf); len(got) != 0 {
+	if got := findRecoveries([]*control.Event{runs(0, "node1"), stopped, silent(500, "1s"), runs(900, "node1")}, conf); len(got) != 0 {
 		t.Errorf("the loss of the node on which a stopped group ran last: %+v", got)
 	}
 }
@@ -105,7 +105,7 @@ func TestOutageIncludesStop(t *testing.T) {
 		"slow switchover":          {state.Released{Group: "web", Inc: node1, Why: moved, Down: 14 * time.Second}, 16_000, 17_000, true},
 		"slow switchover format 8": {state.Released{Group: "web", Inc: node1, Why: moved}, 2_000, 17_000, true},
 	} {
-		got := returns([]*control.Event{
+		got := findRecoveries([]*control.Event{
 			event(0, state.Started{Group: "web", Inc: node1}),
 			event(100, state.Revoke{Group: "web", Why: moved, For: time.Minute}),
 			event(115, c.end),

@@ -13,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestPromiseText: each form of the line.
-func TestPromiseText(t *testing.T) {
+// TestSurvivalSummary: each form of the line.
+func TestSurvivalSummary(t *testing.T) {
 	s := state.State{Nodes: []state.Node{{Name: "node1"}, {Name: "node2"}, {Name: "node3"}}}
 	ok := func(n ids.Node) plan.Survival { return plan.Survival{Node: n, OK: true} }
 	held := plan.Survival{
@@ -44,22 +44,22 @@ func TestPromiseText(t *testing.T) {
 		{[]plan.Survival{few("node1"), few("node2"), few("node3")}, false, "only while no node fails (only 1 of 3 voters would remain)"},
 		{[]plan.Survival{many, ok("node2")}, false, "the loss of node2, but not of node1 (a, b, c, 2 more could not fail over: node1 has no fence device)"},
 	} {
-		p := promise(s, x.list)
+		p := summarizeSurvival(s, x.list)
 		if p.Text != x.want || p.AnyOne != x.any || len(p.Nodes) != len(x.list) {
 			t.Errorf("%+v, want %q", p, x.want)
 		}
 	}
 }
 
-// TestPromiseIsKept: a promise survives lease ticks and ages, and is made again when anything else changes.
-func TestPromiseIsKept(t *testing.T) {
-	var p promises
+// TestSurvivalCache: a promise survives lease ticks and ages, and is made again when anything else changes.
+func TestSurvivalCache(t *testing.T) {
+	var p survivalCache
 	v := statustest.View(3)
 	want := func(n int, what, text string) {
 		t.Helper()
 		got := p.get(v)
-		if got == nil || p.count != n || got.Text != text {
-			t.Fatalf("%s: %+v, computed %d times, wanted %d", what, got, p.count, n)
+		if got == nil || p.computeCount != n || got.Text != text {
+			t.Fatalf("%s: %+v, computed %d times, wanted %d", what, got, p.computeCount, n)
 		}
 	}
 	want(1, "first", "the loss of any one node")
@@ -79,7 +79,7 @@ func TestPromiseIsKept(t *testing.T) {
 	v.State, _ = state.Apply(v.State, v.State.Index+1,
 		state.Entry{Cmd: state.Revoke{Group: "g0000", Epoch: 3, For: time.Second}})
 	p.get(v)
-	if p.count != 3 {
+	if p.computeCount != 3 {
 		t.Error("a change of ownership was not seen")
 	}
 	v.Leading = false
@@ -89,8 +89,8 @@ func TestPromiseIsKept(t *testing.T) {
 }
 
 // The pause after a failed start ends without an entry in the log, and the promise follows it.
-func TestPromiseFollowsAPause(t *testing.T) {
-	var p promises
+func TestSurvivalTracksRetryDelay(t *testing.T) {
+	var p survivalCache
 	v := statustest.View(1)
 	v.State.Config.Groups[0].Nodes = []ids.Node{"node1", "node2"}
 	v.State.Groups[0].Failures = []state.Failure{{Node: "node2", Index: 9, Start: true, Count: 3, Why: "no disk"}}
@@ -100,7 +100,7 @@ func TestPromiseFollowsAPause(t *testing.T) {
 	}{{0, "next attempt is in 20s"}, {5 * time.Second, "next attempt is in 15s"}, {time.Minute, "the loss of any one node"}} {
 		v.Facts.Failures = []plan.FailureFact{{Entry: 9, Age: c.age}}
 		v.Plan = plan.Decide(v.State, v.Facts)
-		for p.get(v); p.busy(); { // a loaded machine shows the promise before for a while
+		for p.get(v); p.isComputing(); { // a loaded machine shows the promise before for a while
 			time.Sleep(time.Millisecond)
 		}
 		if got := p.get(v); !strings.Contains(got.Text, c.want) {
@@ -109,15 +109,15 @@ func TestPromiseFollowsAPause(t *testing.T) {
 	}
 }
 
-func (p *promises) busy() bool {
+func (p *survivalCache) isComputing() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.under != nil
+	return p.pending != nil
 }
 
-// BenchmarkPromiseKept is the time of a cached promise for 200 groups.
-func BenchmarkPromiseKept(b *testing.B) {
-	var p promises
+// BenchmarkSurvivalCacheHit is the time of a cached promise for 200 groups.
+func BenchmarkSurvivalCacheHit(b *testing.B) {
+	var p survivalCache
 	v := statustest.View(200)
 	for b.Loop() {
 		p.get(v)

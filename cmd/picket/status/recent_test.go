@@ -13,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// told makes events of reasons, a second apart, the last one a minute before now.
-func told(now time.Time, list ...reason.Reason) []*control.Event {
+// eventsFromReasons makes events of reasons, a second apart, the last one a minute before now.
+func eventsFromReasons(now time.Time, list ...reason.Reason) []*control.Event {
 	var out []*control.Event
 	for i, r := range list {
 		e := &control.Event{
@@ -38,7 +38,7 @@ func told(now time.Time, list ...reason.Reason) []*control.Event {
 	return out
 }
 
-func TestLately(t *testing.T) {
+func TestRecentRecoveries(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	runs := func(g, n string) reason.Reason { return reason.New(reason.GroupRuns, "group", g, "node", n) }
 	fails := func(g, n string) reason.Reason {
@@ -63,39 +63,39 @@ func TestLately(t *testing.T) {
 		"the newest is first":           {[]reason.Reason{runs("a", "node1"), runs("b", "node1"), silent, runs("a", "node2"), runs("b", "node2")}, "b failed over to node2: the heartbeats of node1 stopped x1 2900; a failed over to node2: the heartbeats of node1 stopped x1 1900"},
 	} {
 		var got []string
-		for _, h := range recentReturns(told(now, c.events...), &state.Config{}, now) {
+		for _, h := range recentRecoveries(eventsFromReasons(now, c.events...), &state.Config{}, now) {
 			got = append(got, h.Text+" x"+strconv.Itoa(h.Count)+" "+strconv.Itoa(int(h.DownMS)))
 		}
 		if strings.Join(got, "; ") != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
-		if old := recentReturns(told(now, c.events...), &state.Config{}, now.Add(latelyFor)); len(old) > 0 {
+		if old := recentRecoveries(eventsFromReasons(now, c.events...), &state.Config{}, now.Add(recentWindow)); len(old) > 0 {
 			t.Errorf("%s: a day later %v", name, old)
 		}
 	}
 }
 
-// TestLatelyWithoutMajority: an owner without a majority stops at once, and the log records it when there is a
+// TestRecoveryAfterQuorumLoss: an owner without a majority stops at once, and the log records it when there is a
 // majority again. A node that has only the entry uses its time, and shows none if an older version wrote it.
-func TestLatelyWithoutMajority(t *testing.T) {
+func TestRecoveryAfterQuorumLoss(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
-	list := told(now, reason.New(reason.GroupRuns, "group", "db", "node", "node1"),
+	list := eventsFromReasons(now, reason.New(reason.GroupRuns, "group", "db", "node", "node1"),
 		reason.New(reason.LeaseLost, "node", "node1", "group", "db"), reason.New(reason.LeaseLost, "node", "node1", "group", "db"),
 		reason.New(reason.GroupRuns, "group", "db", "node", "node1"))
 	list[1].Index, list[1].Time = 0, now.Add(-100*time.Second) // its own event
-	told := slices.Delete(slices.Clone(list), 1, 2)
-	logged := *told[1]
+	logOnly := slices.Delete(slices.Clone(list), 1, 2)
+	logged := *logOnly[1]
 	logged.Args = []control.Arg{{Key: "node", Value: "node1"}, {Key: "ago", Value: "25s"}}
-	told[1] = &logged
+	logOnly[1] = &logged
 	for _, c := range []struct {
 		events []*control.Event
 		down   int64
 	}{
 		{list, 40_000},
-		{told, 26_000},
+		{logOnly, 26_000},
 		{slices.Delete(slices.Clone(list), 1, 2), 0},
 	} {
-		got := recentReturns(c.events, &state.Config{}, now)
+		got := recentRecoveries(c.events, &state.Config{}, now)
 		if len(got) != 1 || got[0].DownMS != c.down ||
 			got[0].Text != "db failed and recovered on node1: node1 stopped the group because it had no valid lease" {
 			t.Errorf("%+v, want it down for %d ms", got, c.down)
@@ -103,9 +103,9 @@ func TestLatelyWithoutMajority(t *testing.T) {
 	}
 }
 
-// TestFencedLately: a node that was fenced and is back is shown for a day. One that is still away is a
+// TestRecentFences: a node that was fenced and is back is shown for a day. One that is still away is a
 // condition, and a drill is not shown.
-func TestFencedLately(t *testing.T) {
+func TestRecentFences(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	silent := reason.New(reason.LostSilent, "node", "node1", "age", "900ms")
 	fence := func(boot ids.Boot, ago time.Duration, kind state.EvidenceKind) state.Fence {
@@ -127,14 +127,14 @@ func TestFencedLately(t *testing.T) {
 		"fenced":                    {[]state.Fence{fence("b1", time.Hour, state.PowerOff)}, "node1 was fenced and rejoined: the heartbeats of node1 stopped x1"},
 		"twice":                     {[]state.Fence{fence("b1", 2*time.Hour, state.PowerOff), fence("b2", time.Hour, state.PowerOff)}, "node1 was fenced and rejoined: the heartbeats of node1 stopped x2"},
 		"rebooted":                  {[]state.Fence{fence("b1", time.Hour, state.Rebooted)}, "node1 went down unexpectedly and rejoined: the heartbeats of node1 stopped x1"},
-		"yesterday":                 {[]state.Fence{fence("b1", latelyFor, state.PowerOff)}, ""},
+		"yesterday":                 {[]state.Fence{fence("b1", recentWindow, state.PowerOff)}, ""},
 		"by a clock that was ahead": {[]state.Fence{fence("b1", -time.Hour, state.PowerOff)}, ""},
 		"away":                      {[]state.Fence{fence("b3", time.Hour, state.PowerOff)}, ""},
 		"a drill":                   {[]state.Fence{drill}, ""},
 	} {
 		s := state.State{Fences: c.fences, Nodes: []state.Node{{Name: "node1", Up: ids.Incarnation{Node: "node1", Boot: "b3"}}}}
 		var got []string
-		for _, h := range fencedLately(s, now) {
+		for _, h := range recentFences(s, now) {
 			got = append(got, h.Text+" x"+strconv.Itoa(h.Count))
 		}
 		if strings.Join(got, "; ") != c.want {
@@ -143,11 +143,11 @@ func TestFencedLately(t *testing.T) {
 	}
 }
 
-func TestRepeatedKeepsTheNewestOutage(t *testing.T) {
+func TestMergeRepeatsKeepsNewestOutage(t *testing.T) {
 	outage := func(ms int64) control.Happening {
 		return control.Happening{Group: "web", Text: "web failed over to node2", Count: 1, DownMS: ms, MostMS: ms + 100}
 	}
-	got := repeated([]control.Happening{outage(3000), outage(18000), outage(5000)})
+	got := mergeRepeats([]control.Happening{outage(3000), outage(18000), outage(5000)})
 	if len(got) != 1 || got[0].Count != 3 || got[0].DownMS != 18000 || got[0].Newest().DownMS != 3000 || got[0].Newest().MostMS != 3100 {
 		t.Errorf("repeated returned %+v", got)
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// sceneStatus is a Status that renders the views of a scene.
-func sceneStatus() *Status {
+// newSceneStatus is a Status that renders the views of a scene.
+func newSceneStatus() *Status {
 	return &Status{Options: Options{
 		Past:       &cluster.Past{Member: &cluster.Member{Name: "node3"}},
 		Agents:     func() string { return "" },
@@ -31,14 +31,14 @@ func sceneStatus() *Status {
 	}}
 }
 
-// sceneHeadlines returns the status of a scene, with its headlines.
-func sceneHeadlines(r *Status, scene *statustest.Scene, looks Looks) control.Status {
+// renderScene returns the status of a scene, with its headlines.
+func renderScene(r *Status, scene *statustest.Scene, progress ReplicaProgressByNode) control.Status {
 	v := scene.View
-	for r.survive.get(v); ; time.Sleep(time.Millisecond) { // a loaded machine shows the promise before for a while
-		r.survive.mu.Lock()
-		made := r.survive.under == nil
-		r.survive.mu.Unlock()
-		if made {
+	for r.survival.get(v); ; time.Sleep(time.Millisecond) { // a loaded machine shows the promise before for a while
+		r.survival.mu.Lock()
+		done := r.survival.pending == nil
+		r.survival.mu.Unlock()
+		if done {
 			break
 		}
 	}
@@ -49,20 +49,20 @@ func sceneHeadlines(r *Status, scene *statustest.Scene, looks Looks) control.Sta
 	for i := range v.State.Groups {
 		s.Groups = append(s.Groups, renderGroup(v, &v.State.Groups[i], s.Source))
 	}
-	conditions := r.conditions(v, s.Quorum, time.Now())
+	conditions := r.currentConditions(v, s.Quorum, time.Now())
 	for _, c := range conditions {
 		s.Conditions = append(s.Conditions, c.render())
 	}
-	s.Survives, s.Troubles = r.survive.get(v), r.troubles(v, s.Quorum, conditions)
+	s.Survives, s.Troubles = r.survival.get(v), r.listTroubles(v, s.Quorum, conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
-	looks.addToAll(s.Groups)
+	progress.addToGroups(s.Groups)
 	headline.Add(&s)
 	return s
 }
 
-// shown is what a person reads of a scene: the headlines, what is survived, and the copies.
-func shown(r *Status, scene *statustest.Scene, looks Looks) string {
-	s := sceneHeadlines(r, scene, looks)
+// sceneText is what a person reads of a scene: the headlines, what is survived, and the copies.
+func sceneText(r *Status, scene *statustest.Scene, progress ReplicaProgressByNode) string {
+	s := renderScene(r, scene, progress)
 	var lines []string
 	for _, h := range s.Headlines {
 		lines = append(lines, h.Act+": "+h.Text, h.Detail, h.Action, h.Risky)
@@ -79,8 +79,8 @@ func shown(r *Status, scene *statustest.Scene, looks Looks) string {
 	return "\n" + strings.Join(slices.DeleteFunc(lines, func(l string) bool { return l == "" }), "\n")
 }
 
-// foretold are the steps after the loss of a node that are about a group, and not those of any takeover.
-func foretold(scene *statustest.Scene, lose ids.Node) (text string) {
+// forecastText are the steps after the loss of a node that are about a group, and not those of any takeover.
+func forecastText(scene *statustest.Scene, lose ids.Node) (text string) {
 	for _, s := range plan.Simulate(scene.State, scene.Facts, plan.Assumptions{Lost: []ids.Node{lose}, Proof: plan.ProofChecked}).Steps {
 		if slices.Contains([]string{plan.StepChange, plan.StepUnsure, plan.StepStart, plan.StepHeld}, s.Kind) {
 			text += "\n" + s.Text
@@ -89,7 +89,7 @@ func foretold(scene *statustest.Scene, lose ids.Node) (text string) {
 	return text
 }
 
-func reads(t *testing.T, got, want string) {
+func assertText(t *testing.T, got, want string) {
 	t.Helper()
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
@@ -97,42 +97,42 @@ func reads(t *testing.T, got, want string) {
 }
 
 // One status follows a replica from its first copy to the loss of the last complete one.
-func TestCopies(t *testing.T) {
-	r, scene := sceneStatus(), statustest.Replicated(t)
-	reads(t, shown(r, scene, Looks{"node2": {statustest.Data: {Progress: "40% copied"}}}), `
+func TestReplicaStatus(t *testing.T) {
+	r, scene := newSceneStatus(), statustest.Replicated(t)
+	assertText(t, sceneText(r, scene, ReplicaProgressByNode{"node2": {statustest.Data: {Progress: "40% copied"}}}), `
 wait: no node can take over if node1 fails; db is at risk
 node2 is initializing its replica of script:/data and cannot take over db yet
 to see the progress, run: picket why db
 survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its replica has not been in sync since the node joined the group")
 node1 ready: has every acknowledged write
 node2 busy: has not completed its initial synchronization; it is being copied; 40% copied`)
-	reads(t, shown(r, scene.CatchUp(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
+	assertText(t, sceneText(r, scene.CatchUp(), ReplicaProgressByNode{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
 none: the cluster is healthy
 survives the loss of any one node
 node1 ready: has every acknowledged write
 node2 ready: has every acknowledged write`)
-	reads(t, foretold(scene, "node2")+foretold(scene, "node1"), `
+	assertText(t, forecastText(scene, "node2")+forecastText(scene, "node1"), `
 node1 continues without the replica on node2: the in-sync replicas of script:/data are on node1
 node2 starts group db: script:/data`)
-	reads(t, shown(r, scene.FallBehind(), Looks{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
+	assertText(t, sceneText(r, scene.FallBehind(), ReplicaProgressByNode{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
 soon: no node can take over if node1 fails; db is at risk
 node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut"
 the replica catches up automatically while db runs; to see its progress and any obstacles, run: picket why db
 survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut")
 node1 ready: has every acknowledged write
 node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut; lags by 20 MiB`)
-	reads(t, foretold(scene, "node1"), `
+	assertText(t, forecastText(scene, "node1"), `
 group db is held: db is waiting for node1: newer writes may exist there; node1 was fenced and has not rejoined yet; continuing with the data on node2 would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)`)
 
 	// No loss is offered while the node that has it all is there.
-	reads(t, shown(r, scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db"), nil), `
+	assertText(t, sceneText(r, scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db"), nil), `
 now: db is DOWN
 node1 is on standby; node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut"
 to use the node again, run: picket node online node1
 survives the loss of any one node
 node1 ready: has every acknowledged write
 node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
-	reads(t, shown(r, scene.Silence("node1"), nil), `
+	assertText(t, sceneText(r, scene.Silence("node1"), nil), `
 now: db is waiting for node1, which may have newer writes; db is DOWN
 node1 is lost: no heartbeat for 1m0s
 bring node1 back with its data
@@ -142,18 +142,18 @@ node1 unknown: has every acknowledged write; node1 is not online
 node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
 }
 
-func TestFollower(t *testing.T) {
+func TestFollowResourceStatus(t *testing.T) {
 	const check = "follow:leader"
-	r, scene := sceneStatus(), statustest.NewScene(t, statustest.Copied("pg", check, state.Followed))
+	r, scene := newSceneStatus(), statustest.NewScene(t, statustest.Copied("pg", check, state.Followed))
 	scene.Say(check, state.Copy{Node: "node1", Is: state.CopyBusy, Why: "503"})
 	scene.Say(check, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "503"})
-	reads(t, shown(r, scene, nil), `
+	assertText(t, sceneText(r, scene, nil), `
 wait: group pg is waiting for follow:leader to report a leader: node1 is not the service's leader: 503; node2 is not the service's leader: 503
 survives the loss of any one node
 node1 busy: 503
 node2 busy: 503`)
 	scene.Facts.Unserved = []plan.Outage{{Group: "pg", Age: 2 * time.Minute}}
-	reads(t, shown(r, scene, nil), `
+	assertText(t, sceneText(r, scene, nil), `
 now: pg is DOWN for 2m0s
 the group is waiting for follow:leader to report a leader: node1 is not the service's leader: 503; node2 is not the service's leader: 503
 check the service that elects the leader; the group only follows that leader
@@ -161,27 +161,27 @@ survives the loss of any one node
 node1 busy: 503
 node2 busy: 503`)
 	scene.Facts.Unserved = nil
-	reads(t, shown(r, scene.Say(check, state.Copy{Node: "node1", Is: state.CopyReady}).Start("pg", "node1"), nil), `
+	assertText(t, sceneText(r, scene.Say(check, state.Copy{Node: "node1", Is: state.CopyReady}).Start("pg", "node1"), nil), `
 none: the cluster is healthy
 survives the loss of any one node
 node1 ready:
 node2 busy: 503`)
-	reads(t, foretold(scene, "node1"), `
+	assertText(t, forecastText(scene, "node1"), `
 group pg waits until follow:leader reports a leader, assumed here to be node2
 node2 starts group pg: follow:leader`)
 }
 
-func TestClonesAlone(t *testing.T) {
+func TestCloneOnlyGroupStatus(t *testing.T) {
 	const proxy = "script:/proxy"
-	r, scene := sceneStatus(), statustest.NewScene(t, statustest.Copied("proxy", proxy, state.Cloned))
+	r, scene := newSceneStatus(), statustest.NewScene(t, statustest.Copied("proxy", proxy, state.Cloned))
 	scene.Say(proxy, state.Copy{Node: "node1", Is: state.CopyReady}).Say(proxy, state.Copy{Node: "node2", Is: state.CopyReady})
-	reads(t, shown(r, scene.Start("proxy", "node1"), nil), `
+	assertText(t, sceneText(r, scene.Start("proxy", "node1"), nil), `
 none: the cluster is healthy
 survives the loss of any one node
 node1 ready:
 node2 ready:
 runs on node1, node2`)
-	reads(t, shown(r, scene.Say(proxy, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "exit 1"}), nil), `
+	assertText(t, sceneText(r, scene.Say(proxy, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "exit 1"}), nil), `
 soon: the replica of script:/proxy on node2 has failed
 exit 1
 fix the problem on node2; picket retries automatically

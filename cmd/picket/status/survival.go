@@ -17,97 +17,99 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// promises caches the newest promise, which says what the cluster survives, until something changes that it
+// survivalCache caches the newest promise, which says what the cluster survives, until something changes that it
 // depends on.
-type promises struct {
-	mu    sync.Mutex
-	state state.State
-	facts plan.Facts
-	plan  plan.Plan
-	made  *control.Promise
-	rest  time.Time       // until when it is kept whatever changes
-	lose  []plan.Survival // from which it was made
-	under chan struct{}   // closed when the promise that is being made is there; nil if none is
-	count int             // how many were made, for the test
+type survivalCache struct {
+	mu           sync.Mutex
+	state        state.State
+	facts        plan.Facts
+	plan         plan.Plan
+	summary      *control.Promise
+	keepUntil    time.Time       // until when it is kept whatever changes
+	predictions  []plan.Survival // from which it was made
+	pending      chan struct{}   // closed when the promise that is being made is there; nil if none is
+	computeCount int             // how many were made, for the test
 }
 
 // A promise for hundreds of groups takes a tenth of a second, and while they start every entry changes
-// something. With more than manyToPromise groups a promise is kept for promiseShare times as long as it took to
+// something. With more than survivalThrottleGroups groups a promise is kept for survivalThrottleFactor times as long as it took to
 // make.
 const (
-	manyToPromise = 50
-	promiseShare  = 10
-	// promiseWait is how long a status waits for a new promise before it shows the old one. promiseTimeout
+	survivalThrottleGroups = 50
+	survivalThrottleFactor = 10
+	// survivalWait is how long a status waits for a new promise before it shows the old one. survivalTimeout
 	// bounds the making.
-	promiseWait    = 300 * time.Millisecond
-	promiseTimeout = 30 * time.Second
+	survivalWait    = 300 * time.Millisecond
+	survivalTimeout = 30 * time.Second
 )
 
 // get returns the promise for a view of the leader, or nil.
-func (p *promises) get(v core.View) *control.Promise {
+func (p *survivalCache) get(v core.View) *control.Promise {
 	if !v.Leading || v.Facts.Self == "" || len(v.State.Nodes) == 0 {
 		return nil
 	}
-	facts := timeless(v.Facts.AtSteadyState(v.State))
+	facts := withoutAges(v.Facts.AtSteadyState(v.State))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	current := p.made != nil && (!time.Now().After(p.rest) ||
-		unchanged(p.state, v.State) && sameVerdicts(p.plan, v.Plan) && reflect.DeepEqual(facts, p.facts))
-	if p.under == nil && !current {
-		p.under = make(chan struct{})
-		go p.make(v, facts)
+	current := p.summary != nil && (!time.Now().After(p.keepUntil) ||
+		equalIgnoringRenewals(p.state, v.State) && hasSameVerdicts(p.plan, v.Plan) && reflect.DeepEqual(facts, p.facts))
+	if p.pending == nil && !current {
+		p.pending = make(chan struct{})
+		go p.compute(v, facts)
 	}
-	if under := p.under; under != nil {
+	if pending := p.pending; pending != nil {
 		p.mu.Unlock()
 		select {
-		case <-under:
-		case <-time.After(promiseWait):
+		case <-pending:
+		case <-time.After(survivalWait):
 		}
 		p.mu.Lock()
 	}
-	return p.made
+	return p.summary
 }
 
-// make makes a promise. Everybody who asks meanwhile waits for the same one.
-func (p *promises) make(v core.View, facts plan.Facts) {
-	ctx, stop := context.WithTimeout(context.Background(), promiseTimeout)
+// compute makes a promise. Everybody who asks meanwhile waits for the same one.
+func (p *survivalCache) compute(v core.View, facts plan.Facts) {
+	ctx, stop := context.WithTimeout(context.Background(), survivalTimeout)
 	defer stop()
-	var lose []plan.Survival
+	var predictions []plan.Survival
 	began := time.Now()
-	err := RunForecast(ctx, func(goes func() bool) { lose = plan.PredictSurvival(v.State, v.Facts, plan.Assumptions{Goes: goes}) })
+	err := RunForecast(ctx, func(proceed func() bool) {
+		predictions = plan.PredictSurvival(v.State, v.Facts, plan.Assumptions{Goes: proceed})
+	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {
 		p.state, p.facts, p.plan = v.State, facts, v.Plan
-		p.lose, p.made = lose, promise(v.State, lose)
-		p.count++
+		p.predictions, p.summary = predictions, summarizeSurvival(v.State, predictions)
+		p.computeCount++
 	}
-	if len(v.State.Groups) > manyToPromise {
-		p.rest = time.Now().Add(promiseShare * time.Since(began))
+	if len(v.State.Groups) > survivalThrottleGroups {
+		p.keepUntil = time.Now().Add(survivalThrottleFactor * time.Since(began))
 	}
-	close(p.under)
-	p.under = nil
+	close(p.pending)
+	p.pending = nil
 }
 
-// losses says what the loss of each node would mean; nil if this node does not lead.
-func (p *promises) losses(v core.View) []plan.Survival {
+// getPredictions says what the loss of each node would mean; nil if this node does not lead.
+func (p *survivalCache) getPredictions(v core.View) []plan.Survival {
 	if p.get(v) == nil {
 		return nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lose
+	return p.predictions
 }
 
-// sameVerdicts reports whether time has changed nothing between two plans, not even the rest of a pause that a promise tells.
-func sameVerdicts(a, b plan.Plan) bool {
+// hasSameVerdicts reports whether time has changed nothing between two plans, not even the rest of a pause that a promise tells.
+func hasSameVerdicts(a, b plan.Plan) bool {
 	return a.Equivalent(b) && slices.EqualFunc(a.Groups, b.Groups, func(g, h plan.GroupView) bool {
 		return slices.EqualFunc(g.Nodes, h.Nodes, func(x, y plan.Verdict) bool { return x.Reason.Get("left") == y.Reason.Get("left") })
 	})
 }
 
-// timeless returns facts without their ages. Ages that matter show in the verdicts of the plan.
-func timeless(f plan.Facts) plan.Facts {
+// withoutAges returns facts without their ages. Ages that matter show in the verdicts of the plan.
+func withoutAges(f plan.Facts) plan.Facts {
 	f.Settled, f.Uptime, f.Doings, f.Unserved = 0, 0, nil, nil
 	f.Nodes, f.Devices, f.Fences, f.Revokes = slices.Clone(f.Nodes), slices.Clone(f.Devices), slices.Clone(f.Fences), nil
 	for i := range f.Nodes {
@@ -127,8 +129,8 @@ func timeless(f plan.Facts) plan.Facts {
 	return f
 }
 
-// unchanged reports whether two states differ only in lease ticks.
-func unchanged(a, b state.State) bool {
+// equalIgnoringRenewals reports whether two states differ only in lease ticks.
+func equalIgnoringRenewals(a, b state.State) bool {
 	if a.Revision != b.Revision || !state.Untouched(a.Groups, b.Groups) || !state.Untouched(a.Fences, b.Fences) ||
 		len(a.Nodes) != len(b.Nodes) || !reflect.DeepEqual(a.Replicas, b.Replicas) {
 		return false
@@ -143,38 +145,38 @@ func unchanged(a, b state.State) bool {
 	return true
 }
 
-// promise sums up what the loss of each node would mean.
-func promise(s state.State, list []plan.Survival) *control.Promise {
+// summarizeSurvival sums up what the loss of each node would mean.
+func summarizeSurvival(s state.State, list []plan.Survival) *control.Promise {
 	out := &control.Promise{Nodes: []control.PromiseNode{}}
-	var good, bad, slow []string
+	var tolerated, notTolerated, slow []string
 	why := ""
 	for _, x := range list {
 		n := control.PromiseNode{Node: string(x.Node), OK: x.OK}
 		if x.OK {
-			good = append(good, n.Node)
+			tolerated = append(tolerated, n.Node)
 			if n.BoundS = x.Bound.Seconds(); x.Bound > 0 {
 				slow = append(slow, fmt.Sprintf("failover from %s relies on its watchdog and takes %.1f s", x.Node, n.BoundS))
 			}
 		} else {
 			r := ReasonText(x.Reason)
 			n.Down, n.Reason = ids.Strings(x.Groups), &r
-			if bad = append(bad, n.Node); why == "" {
-				why = downReason(x)
+			if notTolerated = append(notTolerated, n.Node); why == "" {
+				why = describeOutageCause(x)
 			}
 		}
 		out.Nodes = append(out.Nodes, n)
 	}
-	switch out.AnyOne = len(bad) == 0 && len(good) > 0; {
-	case out.AnyOne && len(good) == len(s.Nodes):
+	switch out.AnyOne = len(notTolerated) == 0 && len(tolerated) > 0; {
+	case out.AnyOne && len(tolerated) == len(s.Nodes):
 		out.Text = "the loss of any one node"
 	case out.AnyOne:
 		out.Text = "the loss of any one more node"
-	case len(good) == 0 && len(bad) == len(s.Nodes):
+	case len(tolerated) == 0 && len(notTolerated) == len(s.Nodes):
 		out.Text = "only while no node fails (" + why + ")"
-	case len(good) == 0:
+	case len(tolerated) == 0:
 		out.Text = "only while no further node fails (" + why + ")"
 	default:
-		out.Text = fmt.Sprintf("the loss of %s, but not of %s (%s)", strings.Join(good, " or "), strings.Join(bad, " or "), why)
+		out.Text = fmt.Sprintf("the loss of %s, but not of %s (%s)", strings.Join(tolerated, " or "), strings.Join(notTolerated, " or "), why)
 	}
 	if len(slow) > 0 {
 		out.Text += " (" + strings.Join(slow, "; ") + ")"
@@ -182,10 +184,10 @@ func promise(s state.State, list []plan.Survival) *control.Promise {
 	return out
 }
 
-// maxNamed bounds how many groups a sentence names.
-const maxNamed = 3
+// maxNamedItems bounds how many groups a sentence names.
+const maxNamedItems = 3
 
-func downReason(x plan.Survival) string {
+func describeOutageCause(x plan.Survival) string {
 	if apart := x.Reason.Get("apart"); apart != "" {
 		return fmt.Sprintf("%s, so they have no quorum without %s", apart, x.Node)
 	}
@@ -196,8 +198,8 @@ func downReason(x plan.Survival) string {
 		return fmt.Sprintf("only %s of %s voters would remain", x.Reason.Get("reachable"), x.Reason.Get("voters"))
 	}
 	g := ids.Strings(x.Groups)
-	if more := len(g) - maxNamed; more > 0 {
-		g = append(g[:maxNamed:maxNamed], fmt.Sprintf("%d more", more))
+	if more := len(g) - maxNamedItems; more > 0 {
+		g = append(g[:maxNamedItems:maxNamedItems], fmt.Sprintf("%d more", more))
 	}
 	why := x.Reason.Text()
 	switch x.Reason.Code { // their texts are those of a node that is lost already

@@ -1,0 +1,153 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// removal is what an apply removed from the cluster file, and no later one has brought back.
+type removal struct {
+	revision state.Revision // the revision that removed it
+	previous uint64         // the last revision that had it
+	items    []config.Thing
+}
+
+// removalCache caches the removals until another revision is in force.
+type removalCache struct {
+	mu       sync.Mutex
+	revision uint64
+	list     []removal
+}
+
+func (r *removalCache) get(s *state.State) []removal {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.revision != s.Revision {
+		r.revision, r.list = s.Revision, findRemovals(s)
+	}
+	return r.list
+}
+
+// findRemovals compares the remembered cluster files, and returns the removals, the newest first.
+func findRemovals(s *state.State) (out []removal) {
+	for i := len(s.History) - 1; i > 0; i-- {
+		older, _ := s.FindRevision(s.History[i-1].Revision)
+		newer, _ := s.FindRevision(s.History[i].Revision)
+		from, err1 := config.ParseStored("", []byte(older.Source))
+		to, err2 := config.ParseStored("", []byte(newer.Source))
+		if err1 != nil || err2 != nil {
+			continue // its text is no longer kept
+		}
+		missing := slices.DeleteFunc(config.MissingItems(&from.Config, &to.Config), func(t config.Thing) bool {
+			g := s.Config.Group(t.Group)
+			restored := g != nil && (t.Resource == "" ||
+				slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.ID == t.Resource }))
+			return restored || slices.ContainsFunc(out, func(o removal) bool { return slices.Contains(o.items, t) })
+		})
+		if len(missing) > 0 {
+			out = append(out, removal{revision: newer, previous: older.Revision, items: missing})
+		}
+	}
+	return out
+}
+
+// text says who removed it, and how to bring it back.
+func (r removal) text(activeRevision uint64) string {
+	return r.description() + "; " + r.undoAction(activeRevision)
+}
+
+// description says what was removed, and by whom.
+func (r removal) description() string {
+	var groups []ids.Group
+	var what []string
+	for _, t := range r.items {
+		if t.Resource == "" {
+			groups = append(groups, t.Group)
+		} else if len(what) < maxNamedItems {
+			what = append(what, t.String())
+		}
+	}
+	if len(groups) > 0 {
+		what = append([]string{map[bool]string{true: "group ", false: "groups "}[len(groups) == 1] + plan.FormatGroups(groups)}, what...)
+	}
+	by := ""
+	if r.revision.Operator != "" {
+		by = " by " + r.revision.Operator
+	}
+	verb := map[bool]string{true: " was", false: " were"}[len(r.items) == 1]
+	return fmt.Sprintf("%s%s removed from the cluster configuration%s (revision %d)", strings.Join(what, ", "), verb, by, r.revision.Revision)
+}
+
+// undoAction is the command that brings it back.
+func (r removal) undoAction(activeRevision uint64) string {
+	action := fmt.Sprintf("to undo that, run: picket config rollback %d", r.previous)
+	if r.revision.Revision != activeRevision {
+		action = fmt.Sprintf("to see the previous configuration, run: picket config show %d", r.previous)
+	}
+	return action
+}
+
+// recentRemovals reports removals for a day. Whoever made one may not know it.
+func recentRemovals(list []removal, activeRevision uint64, now time.Time) (out []control.Happening) {
+	for _, r := range list {
+		if !isRecent(LogTime(r.revision.At), now) {
+			continue
+		}
+		h := control.Happening{Time: LogTime(r.revision.At), Text: r.text(activeRevision), Count: 1}
+		if len(r.items) == 1 {
+			h.Group = string(r.items[0].Group)
+		}
+		out = append(out, h)
+	}
+	return out
+}
+
+// removedResourceLines reports for a day which resources were removed from a group that still exists.
+func removedResourceLines(list []removal, activeRevision uint64, group string, now time.Time) (out []control.WhyLine) {
+	for _, r := range list {
+		at := LogTime(r.revision.At)
+		r.items = slices.DeleteFunc(slices.Clone(r.items), func(t config.Thing) bool { return string(t.Group) != group })
+		if len(r.items) > 0 && isRecent(at, now) {
+			out = append(out, control.WhyLine{
+				Name:    string(r.items[0].Resource),
+				Verdict: "removed",
+				Text:    r.text(activeRevision),
+				Source:  control.SourceLog,
+				AgeMS:   now.Sub(at).Milliseconds(),
+			})
+		}
+	}
+	return out
+}
+
+// explainRemoved says what happened to a group that no longer exists.
+func explainRemoved(list []removal, activeRevision uint64, group string, now time.Time) (control.Explanation, bool) {
+	i := slices.IndexFunc(list, func(r removal) bool { return slices.Contains(r.items, config.Thing{Group: ids.Group(group)}) })
+	if i < 0 {
+		return control.Explanation{}, false
+	}
+	r := list[i]
+	r.items = []config.Thing{{Group: ids.Group(group)}}
+	what := r.description()
+	if at := LogTime(r.revision.At); !at.IsZero() {
+		what += fmt.Sprintf(" %s ago", now.Sub(at).Round(time.Second))
+	}
+	return control.Explanation{
+		Subject: group,
+		Kind:    "group",
+		Verdict: what,
+		Action:  r.undoAction(activeRevision),
+		Lines:   []control.WhyLine{},
+		AsOf:    now,
+		Source:  control.SourceLog,
+	}, true
+}

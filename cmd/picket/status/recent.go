@@ -1,0 +1,66 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// recentWindow is how long something that is over stays in status.
+const recentWindow = 24 * time.Hour
+
+// isRecent reports whether a time is that recent. One far ahead was noted by a clock that was wrong, and would stay for as long.
+func isRecent(at, now time.Time) bool { return now.Sub(at) < recentWindow && at.Sub(now) < time.Minute }
+
+// recentRecoveries lists the services that failed or moved within a day and run again, the newest first. What
+// happened several times is one entry.
+func recentRecoveries(events []*control.Event, c *state.Config, now time.Time) []control.Happening {
+	out := []control.Happening{}
+	for _, r := range findRecoveries(events, c) {
+		if isRecent(r.Time, now) {
+			out = append(out, r.Happening)
+		}
+	}
+	slices.Reverse(out)
+	return mergeRepeats(out)
+}
+
+// recentFences lists the nodes that were proven dead within a day and are up again. That it healed by itself is
+// no reason to hide it.
+func recentFences(s state.State, now time.Time) []control.Happening {
+	out := []control.Happening{}
+	for i := range s.Fences {
+		f := &s.Fences[i]
+		x := s.Node(f.Target.Node)
+		rejoined := x != nil && !x.Left && x.Up.Boot != f.Target.Boot && !s.IsMarkedForFencing(x.Name, x.Up.Boot)
+		if f.Open() || f.Drill != "" || !rejoined || !isRecent(LogTime(f.DoneAt), now) {
+			continue
+		}
+		text := fmt.Sprintf("%s was fenced and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
+		if f.Evidence.Kind == state.Rebooted {
+			text = fmt.Sprintf("%s went down unexpectedly and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
+		}
+		out = append(out, control.Happening{Time: LogTime(f.DoneAt), Node: string(x.Name), Text: text, Count: 1})
+	}
+	slices.Reverse(out)
+	return mergeRepeats(out)
+}
+
+// mergeRepeats joins entries with the same text: the newest, with their number.
+func mergeRepeats(list []control.Happening) []control.Happening {
+	out := list[:0]
+	for _, h := range list {
+		if i := slices.IndexFunc(out, func(o control.Happening) bool { return o.Text == h.Text }); i >= 0 {
+			if out[i].Count++; out[i].Last == nil && out[i].Group != "" {
+				out[i].Last = &control.Downtime{DownMS: out[i].DownMS, MostMS: out[i].MostMS}
+			}
+			out[i].Widen(h)
+			continue
+		}
+		out = append(out, h)
+	}
+	return out
+}

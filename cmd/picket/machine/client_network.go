@@ -20,21 +20,22 @@ import (
 	"github.com/picket-ha/picket/resources/ip"
 )
 
-// connectivityTracker is what this node sees of the clients' network: which ping nodes answer, and which NICs with service
-// addresses have a carrier. It only collects; the leader compares.
+// connectivityTracker holds this node's view of the client network: which ping nodes respond, and which NICs
+// for virtual IPs have a carrier. It only collects these facts. The leader compares the facts of all nodes.
 type connectivityTracker struct {
-	mu                sync.Mutex
-	pings             ping.View
-	hasCarrier        map[string]bool // carrier
+	mu         sync.Mutex
+	pings      ping.View
+	hasCarrier map[string]bool // by NIC name
+	// heartbeatsBlocked lists the NICs on which TCP passes but heartbeats do not.
 	heartbeatsBlocked []string
 	absent            map[string]bool
-	groupCreated      []string // by their groups, where those run
-	adminDown         []string // set down
+	groupCreated      []string // NICs that exist only where their group runs
+	adminDown         []string // NICs that are administratively down
 	post              func(core.Connectivity)
-	announce          func(nic string) // called when its carrier is back
+	announce          func(nic string) // called when a NIC regains its carrier
 }
 
-// snapshot is what this node reports now. The lock is held.
+// snapshot returns the connectivity that this node currently reports. The caller must hold w.mu.
 func (w *connectivityTracker) snapshot() core.Connectivity {
 	var r core.Connectivity
 	for _, t := range w.pings.Targets {
@@ -66,6 +67,7 @@ func (w *connectivityTracker) snapshot() core.Connectivity {
 	return r
 }
 
+// setPingResults records the latest results of the pings and posts a new report.
 func (w *connectivityTracker) setPingResults(v ping.View) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -73,14 +75,16 @@ func (w *connectivityTracker) setPingResults(v ping.View) {
 	w.post(w.snapshot())
 }
 
-// handleNICEvent handles an event of such a NIC.
+// handleNICEvent records an event of a NIC for virtual IPs. If the NIC has regained its carrier, its addresses
+// are announced again.
 func (w *connectivityTracker) handleNICEvent(e linkmon.Event) {
 	if w.updateCarrier(e) {
 		w.announce(e.Interface)
 	}
 }
 
-// updateCarrier reports the carrier of a NIC, and returns whether it has just come back.
+// updateCarrier records the state of a NIC and posts a new report. It reports whether the NIC has just regained
+// its carrier.
 func (w *connectivityTracker) updateCarrier(e linkmon.Event) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -94,14 +98,15 @@ func (w *connectivityTracker) updateCarrier(e linkmon.Event) bool {
 	if w.adminDown = slices.DeleteFunc(w.adminDown, func(nic string) bool { return nic == e.Interface }); e.Present && !e.Up && !e.Carrier {
 		w.adminDown = append(w.adminDown, e.Interface)
 	}
-	if e.Present || known { // of a NIC that was never here the carrier is unknown
+	if e.Present || known { // The carrier of a NIC that has never existed is unknown.
 		w.hasCarrier[e.Interface] = e.Carrier
 	}
 	w.post(w.snapshot())
 	return known && !up && e.Carrier
 }
 
-// retainNICs forgets all other NICs. Those that are made are not missed.
+// retainNICs forgets every NIC that is not in nics, and posts a new report. The NICs in groupCreated are not
+// reported as absent when they do not exist.
 func (w *connectivityTracker) retainNICs(nics, groupCreated []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -115,7 +120,8 @@ func (w *connectivityTracker) retainNICs(nics, groupCreated []string) {
 	w.post(w.snapshot())
 }
 
-// pingConfig says which ping nodes a member asks. A witness owns nothing, so it asks none.
+// pingConfig returns the ping configuration for a node with the given role. A witness node runs no groups, so
+// it pings nothing.
 func pingConfig(s state.State, role state.Role) ping.Config {
 	c := s.Config.Connectivity
 	if c == nil || role != state.Member {
@@ -128,7 +134,8 @@ func pingConfig(s state.State, role state.Role) ping.Config {
 	return out
 }
 
-// virtualIPNICs lists the interfaces of service addresses, as many as can be watched.
+// virtualIPNICs returns the sorted names of the interfaces that carry virtual IPs, limited to the number that
+// linkmon can watch.
 func virtualIPNICs(s state.State) []string {
 	var out []string
 	for _, g := range s.Config.Groups {
@@ -142,8 +149,9 @@ func virtualIPNICs(s state.State) []string {
 	return out[:min(len(out), linkmon.MaxInterfaces)]
 }
 
-// groupCreatedNICs lists the interfaces of service addresses that come behind one of resource-agents' iface agents, which make a VLAN,
-// bridge or macvlan where the group starts, and take it away where it stops.
+// groupCreatedNICs returns the interfaces of the virtual IPs that follow one of the iface agents of
+// resource-agents in their group. Such an agent creates a VLAN, bridge or macvlan when the group starts, and
+// removes it when the group stops.
 func groupCreatedNICs(s state.State) (out []string) {
 	for _, g := range s.Config.Groups {
 		afterIfaceAgent := false
@@ -156,7 +164,8 @@ func groupCreatedNICs(s state.State) (out []string) {
 	return out
 }
 
-// ClientNetwork watches the clients' network as the cluster file says.
+// ClientNetwork monitors this node's connection to the client network: the ping nodes of the cluster
+// configuration, and the NICs that carry virtual IPs.
 type ClientNetwork struct {
 	self    ids.Node
 	state   func() state.State
@@ -166,7 +175,7 @@ type ClientNetwork struct {
 	changed chan struct{}
 }
 
-// SetHeartbeatBlockedNICs sets the NICs on which TCP passes and heartbeats do not, sorted.
+// SetHeartbeatBlockedNICs sets the NICs on which TCP passes but heartbeats do not. The list must be sorted.
 func (c *ClientNetwork) SetHeartbeatBlockedNICs(nics []string) {
 	w := c.tracker
 	w.mu.Lock()
@@ -177,7 +186,8 @@ func (c *ClientNetwork) SetHeartbeatBlockedNICs(nics []string) {
 	}
 }
 
-// NewClientNetwork passes what it sees to post.
+// NewClientNetwork returns a ClientNetwork that passes each connectivity report to post. Monitoring begins when
+// Follow is called.
 func NewClientNetwork(o LinkOptions, post func(core.Connectivity)) *ClientNetwork {
 	return &ClientNetwork{
 		self:    o.Self,
@@ -189,12 +199,12 @@ func NewClientNetwork(o LinkOptions, post func(core.Connectivity)) *ClientNetwor
 	}
 }
 
-// Changed makes Follow read the configuration again.
+// Changed causes Follow to read the cluster configuration again.
 func (c *ClientNetwork) Changed() {
 	cluster.Wake(c.changed)
 }
 
-// Follow watches until ctx ends.
+// Follow monitors the ping nodes and the NICs until ctx is done.
 func (c *ClientNetwork) Follow(ctx context.Context) error {
 	pings, err := ping.New(ping.Options{Logger: c.log, Clock: c.clock, OnChange: c.tracker.setPingResults})
 	if err != nil {
@@ -229,7 +239,7 @@ func (c *ClientNetwork) Follow(ctx context.Context) error {
 	}
 }
 
-// watchCarriers follows the carriers of these NICs until the returned function is called.
+// watchCarriers monitors the carriers of the given NICs until the returned function is called or ctx is done.
 func (c *ClientNetwork) watchCarriers(ctx context.Context, wg *sync.WaitGroup, nics []string) func() {
 	if len(nics) == 0 {
 		return func() {}

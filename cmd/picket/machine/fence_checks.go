@@ -12,48 +12,54 @@ import (
 )
 
 const (
-	// checkPollInterval is how soon a new device or a changed password file is noticed.
+	// checkPollInterval is how often Follow looks for checks that are due. It bounds the time until a new
+	// device or a changed password file is noticed.
 	checkPollInterval = time.Second
-	// failedCheckInterval is the interval between checks of a device that has failed. A check keeps asking for as long,
-	// so a device that is back is found within about a second.
+	// failedCheckInterval is the shortest interval between the checks of a device that has failed. A check
+	// keeps retrying for the same length of time, so a device that recovers is noticed within about a second.
 	failedCheckInterval = 5 * time.Second
-	// powerReadingTTL is how long a BMC that read "on" is known to follow the state of its machine. Restarting a BMC
-	// takes longer.
+	// powerReadingTTL is how long a BMC that reported "on" is known to track the power state of its machine. A
+	// BMC takes longer than that to restart.
 	powerReadingTTL = 30 * time.Second
-	// maxCheckDoublings bounds how often the time of a check is doubled. A BMC that needs more than a second for each
-	// answer does not finish in five, and each check that is broken off leaves a session open for a minute. A
-	// BMC has four sessions.
+	// maxCheckDoublings limits how many times the timeout of a check is doubled. The doubling is needed because
+	// a BMC that takes more than a second for each response cannot finish a check in five seconds. Each aborted
+	// check leaves a session open for a minute, and a BMC has only four sessions.
 	maxCheckDoublings = 3
 )
 
-// checkInputs is what the result of a check depends on. When it changes, the device is checked at once.
+// checkInputs holds the values on which the result of a device check depends. When one of them changes, the
+// device is checked immediately, unless it is refusing logins (see isCheckDue).
 type checkInputs struct {
-	options      string // its options
-	secretStamps string // its password files, by stat(2)
+	options      string // the device's options
+	secretStamps string // fileStamps of its password files
 	revision     uint64
-	boot         ids.Boot // of its node
+	boot         ids.Boot // current boot of the node that the device fences
 }
 
-// deviceRecord is what this node remembers of a fence device that it may have to use.
+// deviceRecord is the history that this node keeps for a fence device that it may have to use. It is guarded by
+// FenceDevices.mu.
 type deviceRecord struct {
 	checkInputs
-	lastCheck       time.Time // when the newest check began
+	lastCheck       time.Time // when the latest check began
 	checking        bool
 	ok              bool
-	lastOn          time.Time   // when it last read "on"; zero after a failed check
-	onInBoot        ids.Boot    // the boot of its node at that time
-	respondingSince time.Time   // since when every login in this boot was answered; zero if the newest was not
-	lastResponse    time.Time   // when it last answered
-	tracksPower     bool        // it read "on" in this boot, and has answered without a gap of powerReadingTTL since
-	lastFailure     time.Time   // when it last did not answer
-	timeouts        int         // checks that were broken off while it answered; each doubles the time of the next one
-	refusals        int         // logins refused in a row
-	nextLogin       time.Time   // when the next login may be tried, after a refusal
-	early           *earlyLogin // the early login under way, if any
-	lastEarlyLogin  time.Time
+	lastOn          time.Time // when the device last reported "on"; zero after a failed check
+	onInBoot        ids.Boot  // the node's boot when the device last reported "on"
+	respondingSince time.Time // start of the unbroken series of successful logins in this boot; zero if the latest login failed
+	lastResponse    time.Time // time of the last successful login
+	// whether the device reported "on" in this boot and has since responded without a gap of powerReadingTTL
+	tracksPower    bool
+	lastFailure    time.Time   // time of the last failed login
+	timeouts       int         // checks that timed out while the device was responding; each doubles the timeout of later checks
+	refusals       int         // logins refused since the last success
+	nextLogin      time.Time   // earliest time of the next login after a refusal
+	early          *earlyLogin // the early login in progress, or nil
+	lastEarlyLogin time.Time
 }
 
-// isCheckDue reports whether the device has to be checked now.
+// isCheckDue reports whether the device must be checked now. A failed device is checked more often than at the
+// given interval. A device that has refused a login is left alone until its backoff has passed, or until its
+// options or password files change.
 func (rec *deviceRecord) isCheckDue(now time.Time, inputs checkInputs, interval time.Duration) bool {
 	if !rec.ok {
 		interval = min(interval, max(failedCheckInterval, interval/5))
@@ -67,14 +73,15 @@ func (rec *deviceRecord) isCheckDue(now time.Time, inputs checkInputs, interval 
 	return inputs != rec.checkInputs || now.Sub(rec.lastCheck) >= interval
 }
 
-// loginResult is how a login at a fence device ended. late means that the time was up while the device was
-// answering.
+// loginResult is the outcome of a login to a fence device. timedOut means that the deadline passed while the
+// device was still responding.
 type loginResult struct{ ok, poweredOn, refused, timedOut bool }
 
-// recordLogin stores how a login ended. A BMC that refused logins and then stops answering may have blocked this
-// address, so the pause stays.
+// recordLogin records the outcome of a login. If a BMC refuses logins and then stops responding, it may have
+// blocked this node's address, so the backoff remains in effect.
 func (rec *deviceRecord) recordLogin(now time.Time, inputs checkInputs, result loginResult) {
-	if !result.ok || inputs.options != rec.options || inputs.boot != rec.boot { // a machine that has rebooted may have lost power, and its BMC with it
+	// A machine that has rebooted may have lost power, together with its BMC.
+	if !result.ok || inputs.options != rec.options || inputs.boot != rec.boot {
 		rec.respondingSince = time.Time{}
 	}
 	if inputs.options != rec.options {
@@ -106,7 +113,8 @@ func (rec *deviceRecord) recordLogin(now time.Time, inputs checkInputs, result l
 	}
 }
 
-// addHistory adds what is known of the device to a use of it with these options.
+// addHistory returns params with the device's history filled in. The history counts only if it was recorded
+// with the given device options.
 func (rec *deviceRecord) addHistory(options string, params device.Params) device.Params {
 	if rec.options == options {
 		params.SeenOn = time.Since(rec.lastOn) < powerReadingTTL
@@ -118,7 +126,8 @@ func (rec *deviceRecord) addHistory(options string, params device.Params) device
 	return params
 }
 
-// loginPause is how long no login may be tried.
+// loginPause returns how long to wait before the next login. The result is zero only if no login has been
+// refused since the last success.
 func (rec *deviceRecord) loginPause(now time.Time) time.Duration {
 	if rec.refusals == 0 {
 		return 0
@@ -126,7 +135,7 @@ func (rec *deviceRecord) loginPause(now time.Time) time.Duration {
 	return max(rec.nextLogin.Sub(now), 1)
 }
 
-// fileStamps is fileStamp of several files.
+// fileStamps returns the concatenated fileStamp values of several files.
 func fileStamps(files []string) string {
 	all := ""
 	for _, f := range files {
@@ -135,7 +144,8 @@ func fileStamps(files []string) string {
 	return all
 }
 
-// fileStamp changes when the content of a file changes. The file is not read.
+// fileStamp returns a string that changes when the file's content changes, or "" if the file cannot be
+// examined. It uses only stat(2) and does not read the file.
 func fileStamp(file string) string {
 	st, err := os.Stat(file)
 	if err != nil {

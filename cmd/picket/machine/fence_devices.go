@@ -21,46 +21,48 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-// checkTimeout bounds a check, unless the kind of device names another time.
+// checkTimeout is the time limit for a device check, unless the device's type specifies its own.
 const checkTimeout = 5 * time.Second
 
-// FenceOptions is what NewFenceDevices needs.
+// FenceOptions holds the parameters of NewFenceDevices.
 type FenceOptions struct {
-	// Context ends early logins.
+	// Context bounds the lifetime of early logins.
 	Context context.Context
 	Self    ids.Node
 	State   func() state.State
-	// Every is the interval between two checks of a device. The default is 25 s.
+	// Every is the interval between two checks of a device. The default is 25 seconds.
 	Every time.Duration
-	// Device makes a device for one use. The default is devices.New.
+	// Device creates a device client for a single use. The default is devices.New.
 	Device func(d state.FenceDevice, use device.Params) device.Device
-	// Checked receives the result of each check, and Fenced that of each power attempt.
+	// Checked receives the result of each check, and Fenced receives the result of each power attempt.
 	Checked func(plan.DeviceFact)
 	Fenced  func(node ids.Node, device string, r fencing.Report)
-	// Heard returns how long ago this process last heard a node; below zero for never. Ask calls another node.
+	// Heard returns the time since this process last received a heartbeat from a node, or a negative value if
+	// it never has. Ask makes a remote call to another node.
 	Heard func(ctx context.Context, node ids.Node) (time.Duration, error)
 	Ask   cluster.CallFunc
 	Log   *slog.Logger
 }
 
-// FenceDevices checks the fence devices of other nodes all the time, and carries out the power attempts that the
-// core orders.
+// FenceDevices continuously checks the fence devices of the other nodes, and carries out the power attempts
+// that the core requests.
 type FenceDevices struct {
 	opts    FenceOptions
 	mu      sync.Mutex
 	records map[string]*deviceRecord
-	// recheck asks for a new check of devices that failed.
+	// recheck wakes Follow so that it checks the failed devices again.
 	recheck chan struct{}
-	// maxHeartbeatDelay is how old a heartbeat may be that was sent before the node was called off.
+	// maxHeartbeatDelay is how long a heartbeat that was sent before a device reported the node as off may
+	// still appear to be recent.
 	maxHeartbeatDelay time.Duration
-	// sessions are logins and logouts that no power attempt waits for.
+	// sessions tracks the background logins and logouts for which no power attempt waits.
 	sessions sync.WaitGroup
 }
 
-// NewFenceDevices makes a set that has checked nothing yet.
+// NewFenceDevices returns a FenceDevices that has not checked any device yet. Call Follow to start the checks.
 func NewFenceDevices(o FenceOptions) *FenceDevices {
 	if o.Every <= 0 {
-		o.Every = 25 * time.Second // less than powerReadingTTL
+		o.Every = 25 * time.Second // must be less than powerReadingTTL
 	}
 	if o.Device == nil {
 		o.Device = devices.New
@@ -68,7 +70,7 @@ func NewFenceDevices(o FenceOptions) *FenceDevices {
 	return &FenceDevices{opts: o, records: map[string]*deviceRecord{}, recheck: make(chan struct{}, 1), maxHeartbeatDelay: time.Second}
 }
 
-// recordFor returns the record of a device. d.mu is held.
+// recordFor returns the record of a device, and creates it if necessary. The caller must hold d.mu.
 func (d *FenceDevices) recordFor(node ids.Node, device string) *deviceRecord {
 	key := string(node) + "/" + device
 	if d.records[key] == nil {
@@ -77,7 +79,8 @@ func (d *FenceDevices) recordFor(node ids.Node, device string) *deviceRecord {
 	return d.records[key]
 }
 
-// beginCheck reports whether a device is due, and marks its check as running.
+// beginCheck reports whether a check of the device is due. If so, it marks the check as running, and the caller
+// must call endCheck afterward.
 func (d *FenceDevices) beginCheck(node ids.Node, device string, inputs checkInputs, interval time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -89,7 +92,8 @@ func (d *FenceDevices) beginCheck(node ids.Node, device string, inputs checkInpu
 	return true
 }
 
-// recordLogin stores how a login ended at a time, and returns the pause before the next one.
+// recordLogin records the outcome of a login that ended at now, and returns how long to wait before the next
+// login.
 func (d *FenceDevices) recordLogin(now time.Time, node ids.Node, device string, inputs checkInputs, result loginResult) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -104,7 +108,8 @@ func (d *FenceDevices) endCheck(node ids.Node, device string) {
 	d.recordFor(node, device).checking = false
 }
 
-// RecheckFailedDevices checks every failed device at once: the link may have been the reason.
+// RecheckFailedDevices schedules an immediate check of every failed device that is not refusing logins. Call it
+// when a link recovers, because the link may have caused the failures.
 func (d *FenceDevices) RecheckFailedDevices() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -116,14 +121,14 @@ func (d *FenceDevices) RecheckFailedDevices() {
 	cluster.Wake(d.recheck)
 }
 
-// passedLastCheck reports whether a device passed its newest check.
+// passedLastCheck reports whether a device passed its latest check.
 func (d *FenceDevices) passedLastCheck(node ids.Node, x state.FenceDevice) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.recordFor(node, x.ID).ok
 }
 
-// checkInputsOf returns the inputs of a check as they are now.
+// checkInputsOf returns the current inputs for a check of the given device.
 func checkInputsOf(s state.State, node ids.Node, d state.FenceDevice) checkInputs {
 	x := checkInputs{options: d.Options(), secretStamps: fileStamps(devices.InfoOf(d).Secrets), revision: s.Revision}
 	if n := s.Node(node); n != nil {
@@ -132,8 +137,9 @@ func checkInputsOf(s state.State, node ids.Node, d state.FenceDevice) checkInput
 	return x
 }
 
-// Follow checks every fence device that this node may have to use, until ctx ends: login, identity and power
-// status, never a command. The checks run side by side, so that a dead device delays no other.
+// Follow checks every fence device that this node may have to use, until ctx is done. A check logs in, verifies
+// the machine's identity and reads the power status. It never sends a power command. Checks run concurrently,
+// so that an unresponsive device does not delay the others.
 func (d *FenceDevices) Follow(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -150,7 +156,7 @@ func (d *FenceDevices) Follow(ctx context.Context) error {
 					defer d.endCheck(nc.Name, x.ID)
 					wasOK := d.passedLastCheck(nc.Name, x)
 					f := d.runCheck(ctx, nc.Name, x)
-					if !f.OK && wasOK && f.Wait == 0 { // a single missing answer is not reported
+					if !f.OK && wasOK && f.Wait == 0 { // Retry once, so that a single lost response is not reported.
 						f = d.runCheck(ctx, nc.Name, x)
 					}
 					d.opts.Checked(f)
@@ -166,11 +172,13 @@ func (d *FenceDevices) Follow(ctx context.Context) error {
 	}
 }
 
-// maxFullRateAgents is how many devices that need a program may be checked at the usual pace.
+// maxFullRateAgents is the number of devices that need an external program and can still be checked at the
+// normal interval.
 const maxFullRateAgents = 4
 
-// checkIntervals returns how often each device is checked. If many need a program, each of them is checked less
-// often: with 15 fence agents a node would otherwise spend a third of a processor on them.
+// checkIntervals returns a function that gives the check interval of a device. If more than maxFullRateAgents
+// devices need an external program, each of those is checked proportionally less often. With 15 fence agents, a
+// node would otherwise spend a third of a CPU on the checks.
 func (d *FenceDevices) checkIntervals(c *state.Config) func(state.FenceDevice) time.Duration {
 	n := 0
 	for _, nc := range c.Nodes {
@@ -188,13 +196,15 @@ func (d *FenceDevices) checkIntervals(c *state.Config) func(state.FenceDevice) t
 	}
 }
 
-// Check checks a device now.
+// Check checks a device immediately. It returns the result and also passes it to FenceOptions.Checked.
 func (d *FenceDevices) Check(ctx context.Context, node ids.Node, x state.FenceDevice) plan.DeviceFact {
 	f := d.runCheck(ctx, node, x)
 	d.opts.Checked(f)
 	return f
 }
 
+// runCheck checks a device and records the outcome in its history. The check also fails if the device cannot
+// prove the machine's identity, or if it reports a running machine as off.
 func (d *FenceDevices) runCheck(ctx context.Context, node ids.Node, x state.FenceDevice) plan.DeviceFact {
 	d.mu.Lock()
 	limit := cmp.Or(devices.InfoOf(x).CheckTime, checkTimeout) << d.recordFor(node, x.ID).timeouts
@@ -233,8 +243,9 @@ func (d *FenceDevices) runCheck(ctx context.Context, node ids.Node, x state.Fenc
 	return fact
 }
 
-// isStillHeartbeating reports whether a node is heard when its device calls it off, and later. Heartbeats that were already on
-// their way do not count, nor those of a machine that has booted meanwhile.
+// isStillHeartbeating reports whether a node is sending heartbeats both now, when its device reports it as off,
+// and after a pause. Sampling twice excludes heartbeats that were already in flight, and those of a machine
+// that has booted in the meantime.
 func (d *FenceDevices) isStillHeartbeating(ctx context.Context, node ids.Node) bool {
 	if d.opts.Heard == nil {
 		return false
@@ -248,8 +259,8 @@ func (d *FenceDevices) isStillHeartbeating(ctx context.Context, node ids.Node) b
 	return hasRecentHeartbeat() && call.Pause(ctx, 2*maxAge) && hasRecentHeartbeat()
 }
 
-// Power runs a power attempt with the identity that the fence has pinned. It uses an early login if there is
-// one.
+// Power runs a power attempt against the machine identity that the fence has pinned. It uses the early login to
+// the device if there is one.
 func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
 	r, early := d.useEarlyLogin(ctx, p, gate)
 	if !early {
@@ -270,7 +281,7 @@ func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gat
 		d.mu.Unlock()
 		dev := d.opts.Device(p.Device, params)
 		r = dev.Power(ctx, p.Op, gate)
-		d.sessions.Go(func() { d.logout(dev, p.Node) }) // a takeover does not wait for the logout
+		d.sessions.Go(func() { d.logout(dev, p.Node) }) // A failover must not wait for the logout.
 		if dev.LoginRefused() {
 			d.recordRefusedLogin(p, r)
 		}
@@ -279,7 +290,8 @@ func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gat
 	return r
 }
 
-// Wait waits until no session is open, once FenceOptions.Context has ended. A nil set has none.
+// Wait blocks until all device sessions are closed. Call it after FenceOptions.Context is done. On a nil
+// receiver it returns immediately.
 func (d *FenceDevices) Wait() error {
 	if d != nil {
 		d.sessions.Wait()
@@ -287,7 +299,7 @@ func (d *FenceDevices) Wait() error {
 	return nil
 }
 
-// logout ends the session of a device.
+// logout closes the session with a device, and logs a failure to do so.
 func (d *FenceDevices) logout(dev device.Device, node ids.Node) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -296,8 +308,8 @@ func (d *FenceDevices) logout(dev device.Device, node ids.Node) {
 	}
 }
 
-// recordRefusedLogin records that a BMC refused the login of a power attempt. It counts like that of a check, and
-// the leader is told.
+// recordRefusedLogin records that a BMC refused the login of a power attempt. The refusal counts toward the
+// backoff like that of a check, and is reported to the leader.
 func (d *FenceDevices) recordRefusedLogin(p core.Power, r fencing.Report) {
 	s := d.opts.State()
 	nc := s.Config.Node(p.Node)
@@ -305,7 +317,7 @@ func (d *FenceDevices) recordRefusedLogin(p core.Power, r fencing.Report) {
 		return
 	}
 	if x := nc.Device(p.Device.ID); x == nil || !x.SameOptions(p.Device) {
-		return // the fence began with another configuration
+		return // The fence was opened with a different device configuration.
 	}
 	wait := d.recordLogin(time.Now(), p.Node, p.Device.ID, checkInputsOf(s, p.Node, p.Device), loginResult{refused: true})
 	f := plan.DeviceFact{Node: p.Node, Device: p.Device.ID, Identity: string(r.Identity), Detail: r.Detail, Wait: wait}
@@ -313,13 +325,16 @@ func (d *FenceDevices) recordRefusedLogin(p core.Power, r fencing.Report) {
 }
 
 const (
-	// rpcEverHeard asks another node whether its process has ever heard the node in the body.
+	// rpcEverHeard asks another node whether its process has ever received a heartbeat from the node that is
+	// named in the request body.
 	rpcEverHeard = "heard-ever"
-	// everHeardTimeout bounds the wait for the answers: a power attempt waits for them.
+	// everHeardTimeout limits the wait for the responses to rpcEverHeard, because that wait delays a power
+	// attempt.
 	everHeardTimeout = time.Second
 )
 
-// Register registers the answer to other nodes.
+// Register installs the handler through which other nodes ask whether this process has ever received a
+// heartbeat from a node.
 func (d *FenceDevices) Register(calls cluster.CallMux) {
 	calls.Handle(rpcEverHeard, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		if d.hasEverHeard(ctx, ids.Node(c.Body)) {
@@ -329,21 +344,25 @@ func (d *FenceDevices) Register(calls cluster.CallMux) {
 	})
 }
 
-// hasEverHeard reports whether this process has ever heard a node, or cannot tell.
+// hasEverHeard reports whether this process has ever received a heartbeat from a node. It returns true if it
+// cannot tell.
 func (d *FenceDevices) hasEverHeard(ctx context.Context, node ids.Node) bool {
 	age, err := d.opts.Heard(ctx, node)
 	return err != nil || age >= 0
 }
 
-// seenAliveFunc is device.Params.Lived for a node. A machine that a hypervisor calls off may only be suspended.
-// That is impossible if every daemon started after the node was gone, as after a power failure. So each daemon
-// is asked whether it has heard the node. A daemon that was restarted has forgotten, but then the log has an
-// open fence of the node from before. A node that does not answer has no say.
+// seenAliveFunc returns the device.Params.Lived function for a node.
+//
+// A machine that a hypervisor reports as off may only be suspended. That is impossible if every daemon started
+// after the node went down, as is the case after a power failure. The function therefore asks each daemon
+// whether it has ever received a heartbeat from the node. A daemon that was restarted has forgotten, but in
+// that case the Raft log has an open fence of the node from before the restart. Nodes that do not respond are
+// ignored.
 func (d *FenceDevices) seenAliveFunc(node ids.Node) func(context.Context) bool {
 	return func(ctx context.Context) bool {
 		s := d.opts.State()
 		self := s.Node(d.opts.Self)
-		if !s.FormatEnabled(8) || self == nil { // older versions do not know the question
+		if !s.FormatEnabled(8) || self == nil { // Older versions do not implement rpcEverHeard.
 			return true
 		}
 		for i := range s.Fences {

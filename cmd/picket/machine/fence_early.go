@@ -14,37 +14,42 @@ import (
 )
 
 const (
-	// earlyLoginMaxWait is how long an early login waits for an order. What it has read stays true that long, because no
-	// machine has its memory on its disk within three seconds of its last heartbeat (core, imageLeast).
-	// earlyLoginMaxWarn is the longest warning time for which that holds. A login that took longer than earlyLoginMaxWait has
-	// just read the status, and waits for earlyLoginMinWait.
+	// earlyLoginMaxWait is how long an early login waits for a power request, measured from its start. The
+	// status that it has read remains valid for that long, because no machine can finish hibernating within
+	// three seconds of its last heartbeat (see minHibernateTime in consensus/core). earlyLoginMaxWarn is the
+	// largest Timing.Warn for which that argument holds. A login that itself took longer than earlyLoginMaxWait
+	// has only just read the status, and waits for earlyLoginMinWait.
 	earlyLoginMaxWait, earlyLoginMaxWarn, earlyLoginMinWait = 1500 * time.Millisecond, time.Second, 50 * time.Millisecond
-	// earlyLoginMinInterval is the least time between two early logins at a device: a node may be late again and again.
+	// earlyLoginMinInterval is the minimum time between two early logins to a device, because a node's
+	// heartbeats may be late repeatedly.
 	earlyLoginMinInterval = 10 * time.Second
-	// maxEarlyLoginNodes is how many nodes log in early if the leader itself is late, and any of them may be the next
-	// leader. A BMC has four sessions.
+	// maxEarlyLoginNodes is the number of nodes that log in early when the leader's own heartbeats are late, in
+	// which case any node may become the next leader. The number is limited because a BMC has only four
+	// sessions.
 	maxEarlyLoginNodes = 2
 )
 
+// errNoPowerRequest ends an early login for which no power request arrived in time.
 var errNoPowerRequest = errors.New("the node recovered, so no power command was sent")
 
-// earlyLogin is a power attempt that began before it was ordered. It has logged in, checked the machine's
-// identity and read its status. Then it waits before its gate, so no command can leave it: the order brings the
-// gate that decides.
+// earlyLogin is a power attempt that starts before the core has requested it. It logs in, verifies the
+// machine's identity, reads the power status, and then blocks in its gate, so it cannot send a command. The
+// core's request supplies the real gate, which decides whether a command is sent.
 type earlyLogin struct {
 	device    state.FenceDevice
 	uuid      string
 	params    device.Params
 	cancel    context.CancelFunc
-	ready     chan struct{} // closed when it waits for the order
+	ready     chan struct{} // closed when the attempt begins to wait for the request
 	gate      chan fencing.Gate
-	done      chan struct{} // closed when report is set
+	done      chan struct{} // closed once report is set
 	report    fencing.Report
 	startedAt time.Time
 }
 
-// LogInEarly logs in at the fence device of a node that is late, if its death would have to be proven and this node
-// would have to do it. The login is the slowest part of a fence. Late never blocks.
+// LogInEarly logs in to the first-level fence device of a node whose heartbeats are late, because the login is
+// the slowest part of fencing. It does so only if the node would have to be fenced and this node would probably
+// carry out the fence. LogInEarly does not block.
 func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 	s := d.opts.State()
 	n, nc := s.Node(node), s.Config.Node(node)
@@ -82,7 +87,8 @@ func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 	d.sessions.Go(func() { d.runEarlyLogin(ctx, node, e) })
 }
 
-// isLikelyLeader reports whether a node leads, or may be the next leader if the leader is late.
+// isLikelyLeader reports whether self is the leader. If the leader is unknown or is lateNode itself, it instead
+// reports whether self is among the first maxEarlyLoginNodes nodes, by name, that could become the next leader.
 func isLikelyLeader(s state.State, self, lateNode, leader ids.Node) bool {
 	if leader != lateNode && leader != "" {
 		return leader == self
@@ -96,7 +102,7 @@ func isLikelyLeader(s state.State, self, lateNode, leader ids.Node) bool {
 	return before < maxEarlyLoginNodes
 }
 
-// runEarlyLogin runs an early login to its end.
+// runEarlyLogin runs the power attempt of an early login to completion, and then logs out.
 func (d *FenceDevices) runEarlyLogin(ctx context.Context, node ids.Node, e *earlyLogin) {
 	defer e.cancel()
 	dev := d.opts.Device(e.device, e.params)
@@ -128,7 +134,8 @@ func (d *FenceDevices) runEarlyLogin(ctx context.Context, node ids.Node, e *earl
 	}
 }
 
-// useEarlyLogin carries out an order with the early login at the same machine, if there is one.
+// useEarlyLogin carries out a power request through the early login to the same machine and device. ok is false
+// if there is no usable early login, and the caller must then start a new attempt.
 func (d *FenceDevices) useEarlyLogin(ctx context.Context, p core.Power, gate fencing.Gate) (r fencing.Report, ok bool) {
 	d.mu.Lock()
 	rec := d.recordFor(p.Node, p.Device.ID)
@@ -145,14 +152,14 @@ func (d *FenceDevices) useEarlyLogin(ctx context.Context, p core.Power, gate fen
 	began := time.Now()
 	select {
 	case <-e.ready:
-	case <-e.done: // it could not log in
+	case <-e.done: // The login failed.
 		return r, false
 	case <-ctx.Done():
 		return r, false
 	}
 	select {
 	case e.gate <- gate:
-	case <-e.done: // it waited too long
+	case <-e.done: // The early login has given up waiting.
 		return r, false
 	}
 	defer context.AfterFunc(ctx, e.cancel)()

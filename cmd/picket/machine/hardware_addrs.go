@@ -15,23 +15,25 @@ import (
 // rpcHardwareAddrs asks a node for the hardware addresses of its machine.
 const rpcHardwareAddrs = "hardware"
 
-// hardwareAddrsTTL is how long an answer is reused, so that resources which are prepared together ask once.
+// hardwareAddrsTTL is how long a response is reused, so that resources that are prepared together cause only
+// one request.
 const hardwareAddrsTTL = time.Second
 
-// hardwareAddrCache has the hardware addresses of nodes that hand resources over to this one. Whoever answers with
-// such an address is no stranger.
+// hardwareAddrCache caches the hardware addresses of the nodes that are handing resources over to this node. A
+// host that responds from one of these addresses is the former owner, not a foreign machine.
 type hardwareAddrCache struct {
 	mu      sync.Mutex
 	entries map[ids.Node]*hardwareAddrEntry
 }
 
+// hardwareAddrEntry is a pending or completed request for the hardware addresses of one node.
 type hardwareAddrEntry struct {
 	requestedAt time.Time
-	done        chan struct{} // closed once list is set
+	done        chan struct{} // closed once addrs is set
 	addrs       []net.HardwareAddr
 }
 
-// Register registers the answers to other nodes.
+// Register installs the handler through which other nodes request this machine's hardware addresses.
 func (r *Resources) Register(t cluster.CallMux) {
 	t.Handle(rpcHardwareAddrs, func(context.Context, cluster.Call) ([]byte, error) {
 		all, err := net.Interfaces()
@@ -42,10 +44,12 @@ func (r *Resources) Register(t cluster.CallMux) {
 	})
 }
 
-// vrrpPrefix begins the hardware addresses of VRRP (RFC 9568 7.3), which move between machines.
+// vrrpPrefix is the prefix of VRRP's virtual MAC addresses (RFC 9568, section 7.3), which move between
+// machines.
 var vrrpPrefix = []byte{0, 0, 0x5e, 0}
 
-// ownHardwareAddrs lists the hardware addresses that only this machine has.
+// ownHardwareAddrs returns the Ethernet addresses of the given interfaces that identify this machine, which
+// excludes those of VRRP.
 func ownHardwareAddrs(all []net.Interface) (out []net.HardwareAddr) {
 	for _, i := range all {
 		if len(i.HardwareAddr) == 6 && !bytes.HasPrefix(i.HardwareAddr, vrrpPrefix) {
@@ -55,7 +59,8 @@ func ownHardwareAddrs(all []net.Interface) (out []net.HardwareAddr) {
 	return out
 }
 
-// get returns the hardware addresses of a node; nil if it does not answer in time.
+// get returns the hardware addresses of a node, or nil if the node does not respond in time. Concurrent callers
+// share one request.
 func (c *hardwareAddrCache) get(ctx context.Context, name ids.Node, call cluster.CallFunc) []net.HardwareAddr {
 	c.mu.Lock()
 	x := c.entries[name]
@@ -67,7 +72,7 @@ func (c *hardwareAddrCache) get(ctx context.Context, name ids.Node, call cluster
 		c.entries[name] = x
 		c.mu.Unlock()
 		if b, err := call(ctx, name, rpcHardwareAddrs, nil); err != nil || json.Unmarshal(b, &x.addrs) != nil {
-			x.addrs = nil // an older version; its addresses then count as a stranger's
+			x.addrs = nil // The node may run an older version. Its addresses then count as foreign.
 		}
 		close(x.done)
 		return x.addrs

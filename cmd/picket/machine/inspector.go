@@ -17,20 +17,20 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// agentMetadataTimeout bounds the call of an agent for its metadata when a file is applied.
+// agentMetadataTimeout limits the call that reads an agent's metadata when a cluster configuration is applied.
 const agentMetadataTimeout = 5 * time.Second
 
-// Inspector reads the state of resources on this machine and can change nothing. It makes a resource for each
-// question and closes it again.
+// Inspector reads the state of resources on this machine, and has no methods that start or stop them. It
+// creates a resource for each query and closes it afterward.
 type Inspector struct {
 	opts     ResourceOptions
 	programs lazySupervisor
 }
 
-// NewInspector is for a node that runs no resources.
+// NewInspector returns a standalone Inspector, for a node that runs no resources.
 func NewInspector(o ResourceOptions) *Inspector { return &Inspector{opts: o} }
 
-// nodeEnv is what every resource is given of this node.
+// nodeEnv returns the description of this node that is passed to every resource.
 func (insp *Inspector) nodeEnv() kind.Node {
 	return kind.Node{
 		Name:     insp.opts.Self,
@@ -42,19 +42,20 @@ func (insp *Inspector) nodeEnv() kind.Node {
 	}
 }
 
-// Running reports whether a resource runs on this machine, whoever started it. The error says why that is unknown.
+// Running reports whether a resource is running on this machine, regardless of who started it. It returns an
+// error if that cannot be determined.
 func (insp *Inspector) Running(ctx context.Context, c state.ResourceConfig) (bool, error) {
 	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
 		return false, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
 	if c.RunsEverywhere() {
-		return false, nil // the owner has nothing that others have not
+		return false, nil // The owner runs nothing that the other nodes do not also run.
 	}
 	return k.Running(ctx, c, insp.nodeEnv())
 }
 
-// Replica makes this node's copy of a resource.
+// Replica creates this node's replica of a resource, without starting it.
 func (insp *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster) (resources.Replica, error) {
 	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
@@ -76,7 +77,8 @@ func (insp *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster
 	return x, nil
 }
 
-// Process names the process of a running resource; empty if the kind cannot tell.
+// Process describes the process of a running resource. It returns "" if the resource's kind cannot identify a
+// process.
 func (insp *Inspector) Process(ctx context.Context, c state.ResourceConfig) string {
 	if k, ok := kinds.Lookup(c.Kind()); ok && k.Process != nil {
 		return k.Process(ctx, c, insp.nodeEnv())
@@ -84,7 +86,7 @@ func (insp *Inspector) Process(ctx context.Context, c state.ResourceConfig) stri
 	return ""
 }
 
-// Name describes a resource for people.
+// Name returns a human-readable description of a resource, or its ID if the resource cannot be created.
 func (insp *Inspector) Name(c state.ResourceConfig) string {
 	x, done, err := insp.openResource(c)
 	if err != nil {
@@ -94,13 +96,14 @@ func (insp *Inspector) Name(c state.ResourceConfig) string {
 	return x.Describe()
 }
 
-// Containment says how the processes of agents are kept together; empty if this daemon has run none.
+// Containment describes the mechanism that tracks the processes of agents. It returns "" if this daemon has not
+// run an agent yet.
 func (insp *Inspector) Containment() string { return insp.programs.containment() }
 
-// Close releases what is open. Services go on.
+// Close releases the Inspector's process supervisor. Services keep running.
 func (insp *Inspector) Close() error { return insp.programs.close() }
 
-// openResource makes a resource for one question; done closes it.
+// openResource creates a resource for a single query. The caller must call done to close it.
 func (insp *Inspector) openResource(c state.ResourceConfig) (r resources.Resource, done func(), err error) {
 	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
@@ -112,7 +115,8 @@ func (insp *Inspector) openResource(c state.ResourceConfig) (r resources.Resourc
 	return r, func() { _ = (&instance{resource: r}).close() }, nil
 }
 
-// Examine returns what would keep a resource from starting here, or nil.
+// Examine returns the obstacle that would prevent a resource from starting on this node, or nil if it finds
+// none.
 func (insp *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle {
 	if ctx.Err() != nil {
 		return nil
@@ -134,8 +138,9 @@ func (insp *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *res
 	return nil
 }
 
-// Twin returns what is wrong if another node returns the same text, such as one reservation key for two
-// machines; empty for nothing.
+// Twin describes the problem that exists if another node returns the same text for the resource, for example
+// that two machines share one reservation key. It returns "" if the resource has nothing that must be unique to
+// a node.
 func (insp *Inspector) Twin(ctx context.Context, c state.ResourceConfig) string {
 	x, done, err := insp.openResource(c)
 	if err != nil {
@@ -148,8 +153,8 @@ func (insp *Inspector) Twin(ctx context.Context, c state.ResourceConfig) string 
 	return ""
 }
 
-// LeastTimes returns the least times that a resource needs on this machine for its start, its stop and between two
-// checks; false if it names none.
+// LeastTimes returns the minimum start timeout, stop timeout and health check interval that a resource needs on
+// this machine. ok is false if the resource specifies no minimum timeouts.
 func (insp *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (l config.RequiredTimes, ok bool) {
 	x, done, err := insp.openResource(c)
 	if err != nil {
@@ -170,7 +175,7 @@ func (insp *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (
 	return l, ok
 }
 
-// Agent reads the metadata of a resource's agent.
+// Agent reads the metadata of a resource's agent. c must describe an OCF resource.
 func (insp *Inspector) Agent(ctx context.Context, c state.ResourceConfig) (ocf.Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentMetadataTimeout)
 	defer cancel()

@@ -16,35 +16,39 @@ import (
 )
 
 const (
-	// lifeSignProbeTimeout bounds the search of one node, lifeSignSearchTimeout that of all together.
+	// lifeSignProbeTimeout limits the TCP probes of one node, and lifeSignSearchTimeout limits the search
+	// across all nodes.
 	lifeSignProbeTimeout  = time.Second
 	lifeSignSearchTimeout = 2 * time.Second
-	// maxLifeSigns bounds how many signs are named.
+	// maxLifeSigns is the maximum number of signs of life that a result lists individually.
 	maxLifeSigns = 4
 )
 
-// rpcLifeSigns asks for the result of localLifeSigns, rpcKernelResponses for that of outlived. The body is a node's name.
+// rpcLifeSigns requests the result of localLifeSigns from another node, and rpcKernelResponses requests the
+// result of localKernelResponses. The request body is the name of the node in question.
 const (
 	rpcLifeSigns       = "signs"
 	rpcKernelResponses = "outlived"
 )
 
-// kernelResponseWindow is how long a kernel that has answered may still be running. Whoever cuts its power meanwhile
-// has to say so.
+// kernelResponseWindow is how long after its last response a kernel is assumed to be possibly still running. An
+// operator who has powered the machine off within that time must say so explicitly.
 const kernelResponseWindow = time.Minute
 
-// LifeSigns looks for signs of life of a node that an operator calls dead.
+// LifeSigns searches for evidence that a node is still running when an operator wants to confirm that it is
+// down.
 type LifeSigns struct {
 	cluster.Cluster
 	View   func(context.Context) (core.View, error)
 	Timing func(state.State) state.Timing
-	// Answers tries a TCP connection on each link.
+	// Answers attempts a TCP connection to a peer on each link.
 	Answers func(ctx context.Context, peer ids.Node) ([]mesh.ProbeResult, error)
-	// LastAnswer is how long ago the kernel of a node last answered such a connection; below zero for never.
+	// LastAnswer returns the time since a node's kernel last responded to such a connection attempt, or a
+	// negative value if it never has.
 	LastAnswer func(ids.Node) time.Duration
 }
 
-// Register registers the answers to other nodes.
+// Register installs the handlers through which other nodes request this node's findings.
 func (ls *LifeSigns) Register(t cluster.CallMux) {
 	t.Handle(rpcLifeSigns, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		return json.Marshal(ls.localLifeSigns(ctx, ids.Node(c.Body)))
@@ -54,12 +58,12 @@ func (ls *LifeSigns) Register(t cluster.CallMux) {
 	})
 }
 
-// localLifeSigns looks for signs of life from this node: recent heartbeats on each link, and a TCP connection on
-// each, tried now. A kernel that refuses the connection is alive too: its daemon may hang, and the services run
-// on. Each sign is one phrase.
+// localLifeSigns returns one phrase for each sign of life that this node sees of the named node. It considers
+// recent heartbeats on each link, and attempts a new TCP connection on each link. A refused connection also
+// shows that the kernel is alive: the daemon may have failed while the services keep running.
 //
-// Facts.Refused must not be used here. It is remembered until the node is heard again, so a machine that lost
-// its power after its daemon had died could never be confirmed.
+// plan.NodeFact.Refused must not be used here. It stays set until the node sends heartbeats again, so a machine
+// that lost power after its daemon had died could never be confirmed as down.
 func (ls *LifeSigns) localLifeSigns(ctx context.Context, name ids.Node) []string {
 	if name == ls.Self() {
 		return []string{"it is the node that is handling this command"}
@@ -69,7 +73,7 @@ func (ls *LifeSigns) localLifeSigns(ctx context.Context, name ids.Node) []string
 		return []string{"the cluster state on " + string(ls.Self()) + " could not be read"}
 	}
 	out := []string{}
-	for _, f := range v.Facts.Nodes { // known to the leader, from the heartbeats of the others
+	for _, f := range v.Facts.Nodes { // The leader learns this from the heartbeats of the other nodes.
 		if f.Name == name && f.Others {
 			out = append(out, "its heartbeats reach a peer")
 		}
@@ -82,7 +86,7 @@ func (ls *LifeSigns) localLifeSigns(ctx context.Context, name ids.Node) []string
 	}
 	pctx, cancel := context.WithTimeout(ctx, lifeSignProbeTimeout)
 	defer cancel()
-	answers, _ := ls.Answers(pctx, name) // an error means that there is no way to it, and no answer
+	answers, _ := ls.Answers(pctx, name) // An error means that there is no path to the node, and so no response.
 	for _, a := range answers {
 		switch {
 		case a.Connected:
@@ -94,9 +98,10 @@ func (ls *LifeSigns) localLifeSigns(ctx context.Context, name ids.Node) []string
 	return out
 }
 
-// localKernelResponses says when the kernel of a node last answered this one, if that was within kernelResponseWindow and after
-// its daemon had fallen silent. Then nobody stops what runs there, so a cut cable must not pass for a cut power
-// cord. A daemon that was heard to the end gives up what it owns by itself.
+// localKernelResponses describes when the named node's kernel last responded to this node, provided that it did
+// so within kernelResponseWindow and after its daemon had stopped sending heartbeats. In that situation nothing
+// stops the services on that machine, so a network failure must not be mistaken for a power loss. In contrast,
+// a daemon that sent heartbeats until the node became unreachable stops its own groups.
 func (ls *LifeSigns) localKernelResponses(ctx context.Context, name ids.Node) []string {
 	v, err := ls.View(ctx)
 	if err != nil || name == ls.Self() {
@@ -115,19 +120,21 @@ func (ls *LifeSigns) localKernelResponses(ctx context.Context, name ids.Node) []
 	return []string{fmt.Sprintf("it responded to %s %s ago", ls.Self(), age.Round(time.Second))}
 }
 
-// FindLifeSigns asks all nodes for signs of life of a node, and returns what they found, or "".
+// FindLifeSigns asks all nodes for signs of life of the named node. It returns a description of their findings,
+// or "" if there are none.
 func (ls *LifeSigns) FindLifeSigns(ctx context.Context, name ids.Node) string {
 	return ls.searchAllNodes(ctx, rpcLifeSigns, name, ls.localLifeSigns)
 }
 
-// FindKernelResponses asks all nodes whether the kernel of a node recently answered without its daemon, and returns when,
-// or "".
+// FindKernelResponses asks all nodes whether the named node's kernel has responded recently although its daemon
+// did not. It returns a description of those responses, or "" if there are none.
 func (ls *LifeSigns) FindKernelResponses(ctx context.Context, name ids.Node) string {
 	return ls.searchAllNodes(ctx, rpcKernelResponses, name, ls.localKernelResponses)
 }
 
-// searchAllNodes runs a search on every node that can be reached. A node that does not answer is not waited for: an
-// operator's word is needed most when much is broken.
+// searchAllNodes runs searchLocal on this node and calls method on the other nodes, and joins the results.
+// Nodes that do not respond in time are ignored, because manual confirmation is needed most when much of the
+// cluster is broken.
 func (ls *LifeSigns) searchAllNodes(ctx context.Context, method string, name ids.Node, searchLocal func(context.Context, ids.Node) []string) string {
 	ctx, cancel := context.WithTimeout(ctx, lifeSignSearchTimeout)
 	defer cancel()
@@ -138,7 +145,7 @@ func (ls *LifeSigns) searchAllNodes(ctx context.Context, method string, name ids
 	wg.Wait()
 	for _, a := range answers {
 		var found []string
-		if a.Err == nil && json.Unmarshal(a.Body, &found) == nil { // an unreadable answer counts as none
+		if a.Err == nil && json.Unmarshal(a.Body, &found) == nil { // An unreadable response counts as no response.
 			all = append(all, found...)
 		}
 	}

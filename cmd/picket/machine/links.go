@@ -23,46 +23,50 @@ import (
 )
 
 const (
-	// faultyDiagnosisInterval is how often the links are examined while something is wrong, and healthyDiagnosisInterval while all is
-	// well.
+	// faultyDiagnosisInterval is the time between rounds of link diagnosis while there is a finding, and
+	// healthyDiagnosisInterval is that time while there is none.
 	faultyDiagnosisInterval  = 500 * time.Millisecond
 	healthyDiagnosisInterval = time.Second
-	// roundsToReport is how many looks in a row must agree before a finding is reported. What is only guessed, from what
-	// passes and what does not, needs roundsToReportInferred: when a cable or a node is back, its links recover one by one.
+	// roundsToReport is the number of consecutive rounds that must agree before a finding is reported. A
+	// finding that is only inferred from which traffic passes needs roundsToReportInferred, because the links
+	// recover one at a time after a cable or a node comes back.
 	roundsToReport         = 2
 	roundsToReportInferred = 20
-	// peerViewTTL is how long a peer's view of its end of a link counts.
+	// peerViewTTL is how long a peer's view of its end of a link remains valid.
 	peerViewTTL = 2 * time.Second
-	// conflictTTL is how long another machine's use of our address counts: two probes. It counts only if it was
-	// seen again after minConflictSpan, because the last owner still announces an address that has just moved.
+	// conflictTTL is how long a sighting of another machine with one of this node's addresses remains valid. It
+	// covers two probes. The conflict counts only if its sightings span minConflictSpan, because the previous
+	// owner still announces an address that has just moved.
 	conflictTTL     = 25 * time.Second
 	minConflictSpan = 2 * time.Second
-	// A link that changes more than maxLinkChanges times within flapWindow is flapping.
+	// A link is flapping if it changes more than maxLinkChanges times within flapWindow.
 	maxLinkChanges = 8
 	flapWindow     = 20 * time.Second
 )
 
-// LinkOptions is what NewLinks and NewClientNetwork need.
+// LinkOptions holds the parameters of NewLinks and NewClientNetwork.
 type LinkOptions struct {
 	Self  ids.Node
-	Links []config.Link // of node.yaml
+	Links []config.Link // from node.yaml
 	Port  int
 	State func() state.State
-	// Content is what the next heartbeats of this node carry.
+	// Content returns the content of this node's next heartbeats.
 	Content func() heartbeat.Beat
-	// Announce tells a network again where the service addresses on a NIC are.
+	// Announce announces the virtual IPs on a NIC to the network again.
 	Announce func(nic string)
-	Tell     func(core.Journal)
-	Clock    func() time.Duration // CLOCK_BOOTTIME
-	// Mesh runs over the links, and Ranks says which of them it prefers. Walled receives the NICs on which TCP passes
-	// and heartbeats do not, sorted.
+	// Tell logs an event.
+	Tell  func(core.Journal)
+	Clock func() time.Duration // reads CLOCK_BOOTTIME
+	// Mesh carries TCP traffic over the links, and Ranks tells it which links to prefer. Walled receives the
+	// sorted list of NICs on which TCP passes but heartbeats do not.
 	Mesh   LinkMesh
 	Ranks  *LinkRanks
 	Walled func(nics []string)
 	Log    *slog.Logger
 }
 
-// LinkMesh is the mesh, which runs over the links.
+// LinkMesh is the part of the TCP mesh that Links uses to read the state of each link and to move traffic away
+// from faulty links.
 type LinkMesh interface {
 	Ways() []mesh.PathStatus
 	DropLink(peer ids.Node, link string)
@@ -71,28 +75,29 @@ type LinkMesh interface {
 	CheckBad(peer ids.Node, link string)
 }
 
-// Links collects what the kernel, the peers and the mesh say of every link of this node, and reports what is
-// wrong. It is for people: the core judges links by heartbeats alone.
+// Links combines what the kernel, the peers and the mesh report about each link of this node, and reports
+// faults. The diagnosis is meant for operators. The core judges links by their heartbeats alone.
 type Links struct {
 	opts LinkOptions
 
-	// addrsForMAC returns the addresses of a MAC from the kernel's table. Heartbeats keep the other nodes in it.
+	// addrsForMAC returns the IP addresses that the kernel's neighbour table has for a MAC address. Heartbeats
+	// keep the other nodes in that table.
 	addrsForMAC func(mac string) []string
-	// lacksRoute asks the kernel whether the route to a subnet is gone.
+	// lacksRoute reports whether the kernel has no route to a subnet.
 	lacksRoute func(subnet netip.Prefix) bool
 
 	mu               sync.Mutex
 	nics             map[string]linkmon.Event
 	peerViews        map[ids.Node]peerView
-	conflicts        map[addrConflict]sighting // other machines that used an address of this one
-	addrTaken        map[string]bool           // NICs whose address another machine has
-	findings         map[string]*finding       // by subject
+	conflicts        map[addrConflict]sighting // other machines seen with an address of this machine
+	addrTaken        map[string]bool           // NICs whose link address the kernel rejected as a duplicate
+	findings         map[string]*finding       // keyed by subject
 	damper           *heartbeat.Damper
 	mtuBlackHoles    map[heartbeat.Path]bool
-	peerIncarnations map[ids.Node]ids.Incarnation // the daemons for which the damper has counted
+	peerIncarnations map[ids.Node]ids.Incarnation // the incarnation of each peer for which damper has counted changes
 }
 
-// NewLinks makes a set that knows no link yet.
+// NewLinks returns a Links that has no observations yet.
 func NewLinks(o LinkOptions) *Links {
 	return &Links{
 		opts:             o,
@@ -108,33 +113,36 @@ func NewLinks(o LinkOptions) *Links {
 	}
 }
 
+// peerView is the state of a peer's links according to its latest heartbeat.
 type peerView struct {
 	receivedAt time.Duration
 	links      []heartbeat.LinkView
 }
 
-// finding is what is wrong with a NIC ("node1:eth0") or a link ("node2:eth0").
+// finding is a diagnosed fault. Its subject is either a NIC of this node ("node1:eth0") or a link to a peer
+// ("node2:eth0").
 type finding struct {
 	reason   reason.Reason
-	rounds   int // looks in a row that agreed; at most roundsToReport once it was reported
+	rounds   int // consecutive rounds that agreed; capped at roundsToReport once reported
 	reported bool
 }
 
-// RecordNICEvent handles an event of a NIC.
+// RecordNICEvent records the latest state of a NIC.
 func (ls *Links) RecordNICEvent(e linkmon.Event) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	ls.nics[e.Interface] = e
 }
 
-// RecordHeartbeat handles a heartbeat that proves life.
+// RecordHeartbeat records the link states in a peer's heartbeat. The heartbeat must be one that proves that the
+// peer is alive.
 func (ls *Links) RecordHeartbeat(now time.Duration, b heartbeat.Beat) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	ls.peerViews[b.From] = peerView{now, b.Links}
 }
 
-// linkFacts collects what is known of a link.
+// linkFacts collects everything that is known about one link. The caller must hold ls.mu.
 func (ls *Links) linkFacts(now time.Duration, l heartbeat.LinkView, silent []ids.Node, paths map[heartbeat.Path]mesh.PathStatus) heartbeat.LinkFacts {
 	f := heartbeat.LinkFacts{
 		Self:       ls.opts.Self,
@@ -170,7 +178,8 @@ func (ls *Links) linkFacts(now time.Duration, l heartbeat.LinkView, silent []ids
 	return f
 }
 
-// nicFacts returns what the kernel says of a NIC, and the address that picket uses on it.
+// nicFacts returns the kernel's view of a NIC, and the address that picket uses on it. The caller must hold
+// ls.mu.
 func (ls *Links) nicFacts(now time.Duration, nic string) (heartbeat.NICFacts, string) {
 	e, known := ls.nics[nic]
 	f := heartbeat.NICFacts{Known: known, Present: e.Present, Up: e.Up, Carrier: e.Carrier}
@@ -187,8 +196,8 @@ func (ls *Links) nicFacts(now time.Duration, nic string) (heartbeat.NICFacts, st
 	return f, addr.String()
 }
 
-// peerInterface is the peer's name for the NIC at the other end of a link: the one whose address is in our subnet; ""
-// if that is unknown.
+// peerInterface returns the peer's name for the NIC at the other end of a link, which is the NIC whose address
+// is in the same subnet as this end. It returns "" if that NIC is unknown.
 func (ls *Links) peerInterface(l heartbeat.LinkView) string {
 	s := ls.opts.State()
 	x := s.Node(l.Peer)
@@ -209,7 +218,7 @@ func (ls *Links) peerInterface(l heartbeat.LinkView) string {
 	return ""
 }
 
-// localAddr is the address that picket uses on a NIC.
+// localAddr returns the address that picket uses on a NIC, or the zero Addr if no link uses the NIC.
 func (ls *Links) localAddr(nic string) netip.Addr {
 	for _, l := range ls.opts.Links {
 		if l.Interface == nic {
@@ -219,7 +228,7 @@ func (ls *Links) localAddr(nic string) netip.Addr {
 	return netip.Addr{}
 }
 
-// NICs lists the NICs of this node's links.
+// NICs returns the names of the NICs that this node's links use.
 func (ls *Links) NICs() []string {
 	var out []string
 	for _, l := range ls.opts.Links {
@@ -230,7 +239,8 @@ func (ls *Links) NICs() []string {
 	return out
 }
 
-// diagnose examines every NIC and link once. A fault of a NIC is named once, not for each peer.
+// diagnose examines every NIC and link once, and returns the faults by subject. A fault of a local NIC is
+// listed once, and not for each peer.
 func (ls *Links) diagnose(now time.Duration) map[string]reason.Reason {
 	b, paths := ls.opts.Content(), map[heartbeat.Path]mesh.PathStatus{}
 	for _, x := range ls.opts.Mesh.Ways() {
@@ -272,8 +282,8 @@ func (ls *Links) diagnose(now time.Duration) map[string]reason.Reason {
 	return out
 }
 
-// findLostRoute reports whether a link on a NIC is faulty while the route to the NIC's own subnet is gone: somebody has removed it,
-// and no cable is at fault.
+// findLostRoute returns the subnet of a NIC, and reports whether a link on that NIC is faulty while the route
+// to the subnet is missing. In that case the route has been removed, and no cable is at fault.
 func (ls *Links) findLostRoute(now time.Duration, b heartbeat.Beat, paths map[heartbeat.Path]mesh.PathStatus, nic string) (netip.Prefix, bool) {
 	faulty := func(l heartbeat.LinkView) bool {
 		_, ok := heartbeat.Diagnose(ls.linkFacts(now, l, nil, paths))
@@ -287,7 +297,8 @@ func (ls *Links) findLostRoute(now time.Duration, b heartbeat.Beat, paths map[he
 	return netip.Prefix{}, false
 }
 
-// areAllLinksFlapping reports whether several links use a NIC, and all come and go: then the fault is at this end.
+// areAllLinksFlapping reports whether several links use a NIC and all of them are flapping, which places the
+// fault at this end.
 func (ls *Links) areAllLinksFlapping(links []heartbeat.LinkView, nic string) bool {
 	n := 0
 	for _, l := range links {
@@ -310,7 +321,8 @@ func flapReason(p heartbeat.Path) reason.Reason {
 	)
 }
 
-// roundsNeeded is how many looks in a row must agree before a finding is reported.
+// roundsNeeded returns the number of consecutive rounds that must agree before a finding with the given code is
+// reported.
 func roundsNeeded(c reason.Code) int {
 	switch c {
 	case reason.LinkUDPBlocked, reason.LinkTCPBlocked, reason.LinkMTU, reason.LinkDeaf, reason.LinkMute:
@@ -319,8 +331,8 @@ func roundsNeeded(c reason.Code) int {
 	return roundsToReport
 }
 
-// updateFindings stores the findings of a look, and returns what is to be reported: findings that have lasted, and the
-// end of reported ones.
+// updateFindings records the faults of one round and returns the conditions to report: findings that have now
+// persisted for long enough, and recoveries from findings that were reported earlier.
 func (ls *Links) updateFindings(current map[string]reason.Reason) []plan.Condition {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -348,7 +360,7 @@ func (ls *Links) updateFindings(current map[string]reason.Reason) []plan.Conditi
 			continue
 		}
 		delete(ls.findings, subject)
-		// The recovery of a dead link, and of a flapping one, is reported elsewhere.
+		// The recovery of a dead or flapping link is reported elsewhere.
 		if f.reported && f.reason.Code != reason.LinkDead && f.reason.Code != reason.LinkFlaps {
 			what, nic, _ := strings.Cut(subject, ":")
 			toReport = append(toReport, plan.Condition{Subject: subject, Reason: reason.New(reason.LinkMended, "what", what, "interface", nic)})
@@ -357,7 +369,8 @@ func (ls *Links) updateFindings(current map[string]reason.Reason) []plan.Conditi
 	return toReport
 }
 
-// Findings lists the reported findings that still hold.
+// Findings returns the reported findings that still apply. It omits dead links, which the failure detector
+// reports.
 func (ls *Links) Findings() []plan.Condition {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// addressOwner is the node that an address belongs to by the log: the owner of its group, or the node with that
-// link; "" for none.
+// addressOwner returns the node to which an address belongs according to the Raft log: the owner of the virtual
+// IP's group, or the node that uses the address for a link. It returns "" if there is no such node.
 func addressOwner(s *state.State, addr netip.Addr) ids.Node {
 	for _, gc := range s.Config.Groups {
 		for _, r := range gc.Resources {
@@ -35,19 +35,21 @@ func addressOwner(s *state.State, addr netip.Addr) ids.Node {
 	return ""
 }
 
-// belongsToOtherNode reports whether an address belongs to another node. That node then reports the conflict.
+// belongsToOtherNode reports whether an address belongs to another node, which is then responsible for
+// reporting a conflict.
 func (ls *Links) belongsToOtherNode(addr netip.Addr) bool {
 	s := ls.opts.State()
 	x := addressOwner(&s, addr)
 	return x != "" && x != ls.opts.Self
 }
 
-// conflictReason names the machine that uses an address of this one, and the command that removes it there.
+// conflictReason describes an address conflict. It identifies the other machine and, if that machine is a node,
+// gives the command that removes the address there.
 func (ls *Links) conflictReason(c addrConflict) reason.Reason {
 	s := ls.opts.State()
 	args := []string{"node", string(ls.opts.Self), "interface", c.nic, "address", c.addr.String()}
 	if node, nic := nodeWithAddr(&s, ls.addrsForMAC(c.mac)); node != "" {
-		// Without a prefix length the command finds the address whatever length it has (ip-address(8)).
+		// Without a prefix length, the command matches the address with any length (ip-address(8)).
 		args = append(args, "mac", fmt.Sprintf("%s (%s of %s)", c.mac, nic, node),
 			"do", fmt.Sprintf("on %s: ip address del %s dev %s", node, c.addr, nic))
 	} else if args = append(args, "mac", c.mac); addressOwner(&s, c.addr) == "" {
@@ -56,7 +58,8 @@ func (ls *Links) conflictReason(c addrConflict) reason.Reason {
 	return reason.New(reason.LinkConflict, args...)
 }
 
-// nodeWithAddr finds the node, and its NIC, that has one of these addresses.
+// nodeWithAddr returns the node and NIC that use one of the given addresses for a link, or empty strings if no
+// node does.
 func nodeWithAddr(s *state.State, addrs []string) (node ids.Node, nic string) {
 	for _, x := range s.Nodes {
 		for _, l := range x.Links {
@@ -68,26 +71,27 @@ func nodeWithAddr(s *state.State, addrs []string) (node ids.Node, nic string) {
 	return "", ""
 }
 
-// addrConflict is another machine that uses an address of this one.
+// addrConflict identifies another machine that uses an IP address or the MAC address of this machine.
 type addrConflict struct {
 	nic     string
 	addr    netip.Addr
 	mac     string
-	sameMAC bool // it has our MAC, not our address
+	sameMAC bool // the MAC address is in conflict, not the IP address
 }
 
-// sighting is when something was first and last seen.
+// sighting holds the times at which a conflict was first and last seen.
 type sighting struct{ first, last time.Duration }
 
-// isConfirmed reports whether it was seen recently, and more than once.
+// isConfirmed reports whether the conflict was seen recently, and over a period of at least minConflictSpan.
 func (s sighting) isConfirmed(now time.Duration) bool {
 	return now-s.last < conflictTTL && s.last-s.first >= minConflictSpan
 }
 
-// maxConflicts bounds what strangers can make a node remember.
+// maxConflicts limits the number of conflicts that foreign machines can make a node store.
 const maxConflicts = 64
 
-// recordConflict notes a packet that shows another machine with an address or the MAC of this one.
+// recordConflict records a packet that shows another machine with an IP address or the MAC address of this
+// machine.
 func (ls *Links) recordConflict(now time.Duration, c linkmon.Clash) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -101,7 +105,9 @@ func (ls *Links) recordConflict(now time.Duration, c linkmon.Clash) {
 	}
 }
 
-// addConflictFindings names the machines that use a service address of this node, or its MAC.
+// addConflictFindings adds a finding to out for each machine that uses a virtual IP or the MAC address of this
+// node, and drops expired conflicts. nicFacts handles conflicts with link addresses. The caller must hold
+// ls.mu.
 func (ls *Links) addConflictFindings(now time.Duration, out map[string]reason.Reason) {
 	for c, at := range ls.conflicts {
 		switch {
@@ -121,8 +127,9 @@ func (ls *Links) addConflictFindings(now time.Duration, out map[string]reason.Re
 	}
 }
 
-// WatchAddressConflicts listens on a NIC for machines that use addresses of this one, until ctx ends. If it may not listen,
-// the node goes on without it.
+// WatchAddressConflicts listens on a NIC for other machines that use this machine's addresses, until ctx is
+// done. If it cannot listen, it logs a warning and returns nil, so that the node continues without conflict
+// detection.
 func (ls *Links) WatchAddressConflicts(ctx context.Context, nic string) error {
 	err := linkmon.WatchClashes(ctx, linkmon.ClashOptions{
 		Interface: nic,
@@ -135,7 +142,8 @@ func (ls *Links) WatchAddressConflicts(ctx context.Context, nic string) error {
 	return nil
 }
 
-// ReportDuplicateAddress reports once that the kernel refuses a link's address because another machine has it.
+// ReportDuplicateAddress logs an event if e shows that the kernel has rejected a link's address because another
+// machine has it. Each occurrence is reported once.
 func (ls *Links) ReportDuplicateAddress(e linkmon.Event) {
 	for _, l := range ls.opts.Links {
 		if l.Interface != e.Interface {

@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat/ping"
 )
 
-// Follow examines the links until ctx ends.
+// Follow diagnoses the links periodically and reports the findings, until ctx is done.
 func (ls *Links) Follow(ctx context.Context) error {
 	return cluster.RunLoop(ctx, nil, func(first bool) time.Duration {
 		if first {
@@ -33,7 +33,7 @@ func (ls *Links) Follow(ctx context.Context) error {
 		found := ls.diagnose(now)
 		ls.opts.Walled(heartbeatBlockedNICs(found))
 		for _, c := range ls.updateFindings(found) {
-			if c.Reason.Code != reason.LinkDead { // reported when it happened
+			if c.Reason.Code != reason.LinkDead { // A dead link was already reported when it failed.
 				peer, _, _ := strings.Cut(c.Subject, ":")
 				ls.report(ids.Node(peer), c.Reason, "")
 			}
@@ -47,7 +47,8 @@ func (ls *Links) Follow(ctx context.Context) error {
 	})
 }
 
-// heartbeatBlockedNICs lists the NICs on which TCP passes to some peer and heartbeats do not.
+// heartbeatBlockedNICs returns the sorted names of the NICs on which TCP to some peer passes but heartbeats do
+// not.
 func heartbeatBlockedNICs(found map[string]reason.Reason) []string {
 	var out []string
 	for _, r := range found {
@@ -59,7 +60,8 @@ func heartbeatBlockedNICs(found map[string]reason.Reason) []string {
 	return out
 }
 
-// reportStoppedFlapping reports the state of a link that has stopped flapping.
+// reportStoppedFlapping reports the state of a link that has stopped flapping, and restores its rank if it is
+// up.
 func (ls *Links) reportStoppedFlapping(p heartbeat.Path) {
 	for _, l := range ls.opts.Content().Links {
 		if l.Peer == p.Peer && l.Interface == p.Interface {
@@ -72,7 +74,7 @@ func (ls *Links) reportStoppedFlapping(p heartbeat.Path) {
 	}
 }
 
-// report reports on a link to a peer. An empty text stands for that of the reason.
+// report logs an event about a link to a peer. If text is empty, the text of r is used.
 func (ls *Links) report(peer ids.Node, r reason.Reason, text string) {
 	if text == "" {
 		text = r.Text()
@@ -80,9 +82,12 @@ func (ls *Links) report(peer ids.Node, r reason.Reason, text string) {
 	ls.opts.Tell(core.Journal{Kind: "link", Subject: string(peer), Reason: r, Text: text})
 }
 
-// RecordChange notes a change of a link. It returns whether to report it, and whether the link is flapping. A flapping
-// link is reported once, and used last until it has been quiet for a while. The count starts again when the peer's
-// daemon does: one that is killed, or fenced, several times in a row has no bad cable.
+// RecordChange records a state change of a link. It returns whether the caller should report the change, and
+// whether the link is flapping.
+//
+// A flapping link is reported once, and is the least preferred link until it has been stable for a while. The
+// count is reset when the peer's daemon restarts, because a daemon that is killed or fenced several times in a
+// row does not indicate a bad cable.
 func (ls *Links) RecordChange(p heartbeat.Path) (shouldReport, flapping bool) {
 	s := ls.opts.State()
 	ls.mu.Lock()
@@ -99,27 +104,28 @@ func (ls *Links) RecordChange(p heartbeat.Path) (shouldReport, flapping bool) {
 	return shouldReport, flapping
 }
 
-// LinkChanged makes the mesh and the service addresses follow a link. The mesh drops what runs over a dead link.
-// When a link comes back, the addresses on it are announced again.
+// LinkChanged updates the mesh and the virtual IPs after a link has changed its state, and logs the change. The
+// mesh drops the connections on a dead link. When a link recovers, the addresses on its NIC are announced
+// again.
 func (ls *Links) LinkChanged(l core.LinkChanged) {
 	shouldReport, flapping := ls.RecordChange(l.Path)
 	switch {
-	case l.Peer == ls.opts.Self: // its own NIC
+	case l.Peer == ls.opts.Self: // The change concerns a local NIC.
 		if l.State == heartbeat.LinkUp {
 			ls.opts.Announce(l.Interface)
 		}
 	case l.State == heartbeat.LinkDead:
 		ls.opts.Ranks.set(l.Path, mesh.RankDead)
 		ls.opts.Mesh.DropLink(l.Peer, l.Interface)
-		ls.opts.Mesh.CheckSoon(l.Peer, l.Interface) // to find out whether TCP still passes
+		ls.opts.Mesh.CheckSoon(l.Peer, l.Interface) // Find out whether TCP still passes.
 	case l.State == heartbeat.LinkLate:
-		// Raft's election timeout is shorter than the time after which a link is dead. What runs over a late
-		// link moves to another one now, so that a cut cable costs no election.
+		// Raft's election timeout is shorter than the time after which a link is declared dead. Move traffic
+		// off a late link now, so that a cut cable does not cause an election.
 		ls.opts.Ranks.set(l.Path, mesh.RankUnknown)
 		ls.opts.Mesh.Suspect(l.Peer, l.Interface)
 	default:
 		if ls.opts.Ranks.set(l.Path, mesh.RankUp); flapping {
-			ls.opts.Ranks.set(l.Path, mesh.RankUnknown) // any other link is better
+			ls.opts.Ranks.set(l.Path, mesh.RankUnknown) // Prefer any other link to a flapping one.
 		}
 		ls.opts.Mesh.CheckBad(l.Peer, l.Interface)
 		ls.opts.Announce(l.Interface)
@@ -129,13 +135,13 @@ func (ls *Links) LinkChanged(l core.LinkChanged) {
 	}
 }
 
-// LinkRanks is how good each link is by its heartbeats.
+// LinkRanks holds a rank for each link, based on its heartbeats. It is safe for concurrent use.
 type LinkRanks struct {
 	mu    sync.Mutex
 	ranks map[heartbeat.Path]mesh.Rank
 }
 
-// NewLinkRanks makes an empty set.
+// NewLinkRanks returns a LinkRanks in which every link has an unknown rank.
 func NewLinkRanks() *LinkRanks { return &LinkRanks{ranks: map[heartbeat.Path]mesh.Rank{}} }
 
 func (r *LinkRanks) set(p heartbeat.Path, v mesh.Rank) {
@@ -144,7 +150,7 @@ func (r *LinkRanks) set(p heartbeat.Path, v mesh.Rank) {
 	r.ranks[p] = v
 }
 
-// Rank is how good a link is by its heartbeats. The mesh dials the best one first.
+// Rank returns the rank of a link to a peer. The mesh dials the best-ranked link first.
 func (r *LinkRanks) Rank(peer ids.Node, link string) mesh.Rank {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -154,16 +160,18 @@ func (r *LinkRanks) Rank(peer ids.Node, link string) mesh.Rank {
 	return mesh.RankUnknown
 }
 
-// mtuCheckInterval is the time between two checks whether full frames pass, and mtuRecheckInterval while some do not.
-// mtuCheckInitialDelay delays the first check, because a starting node has more important things to do.
+// mtuCheckInterval is the time between two checks of whether full-size frames pass, and mtuRecheckInterval is
+// that time while some do not. mtuCheckInitialDelay postpones the first check, because a starting node has more
+// urgent work.
 const (
 	mtuCheckInterval     = 30 * time.Second
 	mtuRecheckInterval   = 5 * time.Second
 	mtuCheckInitialDelay = 10 * time.Second
 )
 
-// MonitorMTU checks until ctx ends whether frames as long as the NICs send reach the peers. picket's own
-// packets are shorter and always pass. Clients and replication would hang without a reason.
+// MonitorMTU periodically checks whether frames of each NIC's full MTU reach the peers, until ctx is done.
+// picket's own packets are shorter and always pass, so without this check client connections and replication
+// would hang with no visible cause.
 func (ls *Links) MonitorMTU(ctx context.Context) error {
 	return cluster.RunLoop(ctx, nil, func(first bool) time.Duration {
 		if first {

@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// RunKeeperIfRequested runs this process as the parent of what an agent has started. ok is false if it was not started for
-// that.
+// RunKeeperIfRequested runs this process as a keeper, which is the parent of the processes that an agent
+// starts, and returns its exit code. If args do not request a keeper, it does nothing and ok is false.
 func RunKeeperIfRequested(args []string) (code int, ok bool) {
 	if !process.IsKeeper(args) {
 		return 0, false
@@ -23,17 +23,18 @@ func RunKeeperIfRequested(args []string) (code int, ok bool) {
 	return process.RunKeeper(), true
 }
 
-// lazySupervisor runs agents and scripts. Most clusters have none, so the supervisor is made on first use.
+// lazySupervisor holds the supervisor that runs agents and scripts. Most clusters use neither, so the
+// supervisor is created on first use.
 type lazySupervisor struct {
 	mu             sync.Mutex
 	supervisor     *process.Supervisor
-	shimsInstalled bool // the stand-ins were written by this process
+	shimsInstalled bool // whether this process has written the shims
 }
 
-// agentsDir is below ResourceOptions.Run and below ResourceOptions.Kept.
+// agentsDir is the name of the subdirectory for agents in both ResourceOptions.Run and ResourceOptions.Kept.
 const agentsDir = "agents"
 
-// get returns the supervisor, and makes it on first use.
+// get returns the supervisor, and creates it on first use.
 func (p *lazySupervisor) get(o ResourceOptions) (*process.Supervisor, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,7 +50,8 @@ func (p *lazySupervisor) get(o ResourceOptions) (*process.Supervisor, error) {
 	return h, nil
 }
 
-// RunProgram runs a program that belongs to no resource. What it leaves running is killed.
+// RunProgram runs a program that does not belong to any resource. Processes that the program leaves behind are
+// killed.
 func (r *Resources) RunProgram(ctx context.Context, j process.Job) (process.Outcome, error) {
 	h, err := r.programs.get(r.opts)
 	if err != nil {
@@ -59,7 +61,7 @@ func (r *Resources) RunProgram(ctx context.Context, j process.Job) (process.Outc
 	return h.Run(ctx, j)
 }
 
-// containment is Inspector.Containment.
+// containment implements Inspector.Containment.
 func (p *lazySupervisor) containment() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -69,7 +71,7 @@ func (p *lazySupervisor) containment() string {
 	return p.supervisor.Containment()
 }
 
-// retain is process.Supervisor.Retain.
+// retain calls process.Supervisor.Retain if the supervisor exists.
 func (p *lazySupervisor) retain(keep map[ids.Resource]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +89,8 @@ func (p *lazySupervisor) close() error {
 	return p.supervisor.Close()
 }
 
-// installShims writes the stand-ins for Pacemaker's tools, once per process: an upgrade may have changed them.
+// installShims writes the replacements for Pacemaker's tools to dir, and returns dir. It writes them once in
+// each process, because an upgrade may have changed them.
 func (p *lazySupervisor) installShims(dir string) (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -101,7 +104,8 @@ func (p *lazySupervisor) installShims(dir string) (string, error) {
 	return dir, nil
 }
 
-// reportKilled tells that a service was killed: it may have lost data, or need a recovery at its next start.
+// reportKilled reports that a service was killed. Operators need to know, because the service may have lost
+// data or may need recovery at its next start.
 func (o ResourceOptions) reportKilled(r ids.Resource, who string) {
 	why := reason.New(reason.ResourceKilled, "resource", string(r), "node", string(o.Self), "who", who)
 	ev := control.EventOf("resource", why)

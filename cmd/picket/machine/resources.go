@@ -1,5 +1,6 @@
-// Package machine acts on this machine for the core: it runs resources, feeds the watchdog, uses the fence
-// devices of other nodes, and watches the links.
+// Package machine carries out the core's actions on the local machine. It runs resources, feeds the watchdog,
+// operates the fence devices of other nodes, accesses witness stores and monitors the network links. The
+// decisions behind these actions are made in consensus/core and consensus/lease.
 package machine
 
 import (
@@ -28,27 +29,30 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// ResourceOptions is what NewResources and NewInspector need.
+// ResourceOptions holds the parameters of NewResources and NewInspector.
 type ResourceOptions struct {
 	Self    ids.Node
 	Boot    ids.Boot
 	State   func() state.State
 	OnEvent func(control.Event)
 	Log     *slog.Logger
-	// Run is a directory that a reboot clears. Kept is one that survives it, and is not mounted noexec, as /run
-	// is on some distributions.
+	// Run is a directory that a reboot clears. Kept is a directory that survives a reboot and is not mounted
+	// noexec, unlike /run on some distributions.
 	Run, Kept string
-	// Ask calls another node. It may be nil.
+	// Ask makes a remote call to another node. It may be nil.
 	Ask cluster.CallFunc
-	// Shadow is kind.Node.Shadow.
+	// Shadow is true in shadow mode. It is passed to resources as kind.Node.Shadow.
 	Shadow bool
 }
 
-// Resources runs the resources of this node. It keeps each one that it has made.
+// Resources runs the resources of this node. Unlike an Inspector, it keeps each resource that it creates and
+// reuses it for later operations.
 type Resources struct {
 	*Inspector
+	// Copies detects resources that run on this node although another node owns their group.
 	Copies *DuplicateDetector
-	// Lend returns the owner's part of a resource of which each node has a copy. name describes it.
+	// Lend returns the resource through which the owner starts and stops its replica of a replicated resource.
+	// name is the resource's description. Lend must be set before such a resource is run.
 	Lend             func(c state.ResourceConfig, name string) resources.Resource
 	formerOwnerAddrs hardwareAddrCache
 
@@ -58,37 +62,37 @@ type Resources struct {
 	grants leaseGrants
 }
 
-// NewResources makes an empty set.
+// NewResources returns a Resources that has not created any resource yet.
 func NewResources(o ResourceOptions) *Resources {
 	e := NewInspector(o)
 	return &Resources{Inspector: e, Copies: newDuplicateDetector(o, e), instances: map[ids.Resource]*instance{}}
 }
 
-// instance is a resource of this node, with the configuration that it was made from.
+// instance is a resource on this node, together with the configuration from which it was created.
 type instance struct {
 	config   state.ResourceConfig
 	resource resources.Resource
-	// failedOp is the operation that failed last; empty after one that succeeded.
+	// failedOp is the latest start or stop if it failed, and is empty if it succeeded.
 	failedOp atomicString
-	// lastStart and stopping are the newest requests of each kind.
+	// lastStart and lastStop are the latest start and stop requests, or nil.
 	lastStart, lastStop atomic.Pointer[resources.Request]
-	// claim asks the cluster to give a disk to this node. It is that of the newest operation that may mount or
-	// check one.
+	// claim asks the cluster to assign a disk to this node. It comes from the latest operation that may mount
+	// or check a disk.
 	claim atomic.Pointer[driver.Claim]
-	// formerOwner is the node that ran the resource when it was last prepared here.
+	// formerOwner is the node that was running the resource when it was last prepared on this node.
 	formerOwner atomicString
-	// occupant is what somebody else has in the place of this resource.
+	// occupant records a foreign object that is in this resource's place.
 	occupant occupant
-	// mayBeRunning says that the newest operation was not a stop that went well.
+	// mayBeRunning is true after any operation other than a successful stop.
 	mayBeRunning atomic.Bool
-	// activeOps counts the operations under way; guarded by Resources.mu.
+	// activeOps is the number of operations in progress. It is guarded by Resources.mu.
 	activeOps int
 }
 
-// atomicString may be read and written by several goroutines.
+// atomicString is a string that is safe for concurrent use.
 type atomicString struct{ v atomic.Pointer[string] }
 
-// Load returns the string; empty before the first Store.
+// Load returns the string, which is empty before the first Store.
 func (l *atomicString) Load() string {
 	if s := l.v.Load(); s != nil {
 		return *s
@@ -96,11 +100,11 @@ func (l *atomicString) Load() string {
 	return ""
 }
 
-// Store sets the string.
+// Store sets the string to s.
 func (l *atomicString) Store(s string) { l.v.Store(&s) }
 
-// acquireInstance returns the resource of a configuration. It makes a new one when the parameters have changed. The caller
-// passes it to release afterwards.
+// acquireInstance returns the instance for a configuration. If the parameters have changed, it replaces the
+// existing instance with a new one. The caller must call releaseInstance afterward.
 func (r *Resources) acquireInstance(c state.ResourceConfig) (*instance, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,17 +124,17 @@ func (r *Resources) acquireInstance(c state.ResourceConfig) (*instance, error) {
 	return x, nil
 }
 
-// releaseInstance ends the use of an instance.
+// releaseInstance ends a use of an instance that acquireInstance returned.
 func (r *Resources) releaseInstance(x *instance) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	x.activeOps--
 }
 
-// errUnknownKind is the error of a resource whose kind this version does not have.
+// errUnknownKind means that this version does not support the kind of a resource.
 var errUnknownKind = errors.New("has a type that this version does not support: upgrade picket on this node")
 
-// newInstance makes a resource that replaces old, which may be nil.
+// newInstance creates the instance that replaces old, which may be nil.
 func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instance, error) {
 	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
@@ -162,7 +166,7 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 	return x, err
 }
 
-// close releases what the resource keeps open. The service itself goes on.
+// close releases whatever the resource holds open. The service itself keeps running.
 func (x *instance) close() error {
 	if c, ok := x.resource.(io.Closer); ok {
 		return c.Close()
@@ -170,8 +174,8 @@ func (x *instance) close() error {
 	return nil
 }
 
-// Announce tells the network again where the addresses on an interface are. The interface may have another name
-// in the cluster file.
+// Announce announces the virtual IPs on an interface to the network again. The cluster configuration may refer
+// to the interface by a different name.
 func (r *Resources) Announce(iface string) {
 	if i, err := netif.ByName(iface); err == nil {
 		iface = i.Name
@@ -185,7 +189,7 @@ func (r *Resources) Announce(iface string) {
 	}
 }
 
-// Close releases what is open. Services go on.
+// Close releases whatever the resources and the Inspector hold open. Services keep running.
 func (r *Resources) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -196,7 +200,8 @@ func (r *Resources) Close() error {
 	return errors.Join(append(errs, r.Inspector.Close())...)
 }
 
-// claimDisk asks the cluster for a disk that is about to be mounted, or is mounted.
+// claimDisk asks the cluster to assign a disk to this node. The disk is about to be mounted, or is mounted
+// already.
 func (x *instance) claimDisk(ctx context.Context, names []state.Claim) error {
 	claim := x.claim.Load()
 	if claim == nil {
@@ -205,7 +210,8 @@ func (x *instance) claimDisk(ctx context.Context, names []state.Claim) error {
 	return (*claim)(ctx, state.Disk{Resource: x.config.ID, Device: x.config.Device(), Claims: names})
 }
 
-// recordedDiskClaims are the names of a resource's disk in the log, whoever has the disk.
+// recordedDiskClaims returns the names under which the Raft log records a resource's disk, regardless of which
+// node has the disk.
 func recordedDiskClaims(s state.State, c state.ResourceConfig) []state.Claim {
 	for _, g := range s.Groups {
 		for _, d := range g.Disks {
@@ -217,8 +223,8 @@ func recordedDiskClaims(s state.State, c state.ResourceConfig) []state.Claim {
 	return nil
 }
 
-// claimBeforeStart asks for the disk that an agent or a script is about to mount. picket's own file systems ask
-// for theirs when they have found the device.
+// claimBeforeStart claims the disk that an agent or a script is about to mount. It skips picket's own file
+// system resources, which claim their disk once they have found the device.
 func claimBeforeStart(ctx context.Context, c state.ResourceConfig, claim driver.Claim) error {
 	device := c.Device()
 	if device == "" || c.Filesystem != nil {
@@ -231,12 +237,13 @@ func claimBeforeStart(ctx context.Context, c state.ResourceConfig, claim driver.
 	return claim(ctx, state.Disk{Resource: c.ID, Device: device, Claims: names})
 }
 
-// Look identifies the devices of some resources, as far as they are present.
+// Look identifies the disks of the given resources. It omits devices that are not present, and stops at the
+// first error.
 func (r *Resources) Look(ctx context.Context, list []state.ResourceConfig) (out []state.Disk) {
 	for _, c := range list {
 		names, err := filesystem.DeviceClaims(ctx, c.Device())
 		if err != nil {
-			return out // the start reports it
+			return out // The start will report the error.
 		}
 		if len(names) > 0 {
 			out = append(out, state.Disk{Resource: c.ID, Device: c.Device(), Claims: names})
@@ -245,16 +252,17 @@ func (r *Resources) Look(ctx context.Context, list []state.ResourceConfig) (out 
 	return out
 }
 
-// leaseGrants says, for each group, until when its resources may extend what expires.
+// leaseGrants records, for each group, the time until which its expiring resources may be extended.
 type leaseGrants struct {
 	mu     sync.Mutex
-	expiry map[ids.Group]time.Duration // readings of CLOCK_BOOTTIME
+	expiry map[ids.Group]time.Duration // CLOCK_BOOTTIME values
 }
 
-// extender is a resource that ends by itself unless it is extended, such as an address with a lifetime.
+// extender is a resource that expires unless it is extended, such as an address with a lifetime.
 type extender interface{ Extend() }
 
-// Extend passes a new grant of the lease on to the resources of some groups.
+// Extend passes a new lease grant, which is valid until the given time, to the expiring resources of the given
+// groups.
 func (r *Resources) Extend(until time.Duration, groups []ids.Group) {
 	r.grants.mu.Lock()
 	if r.grants.expiry == nil {
@@ -276,7 +284,7 @@ func (r *Resources) Extend(until time.Duration, groups []ids.Group) {
 	}
 }
 
-// grantedUntil is when the newest grant for a resource ends.
+// grantedUntil returns the time at which the latest lease grant for a resource ends, or zero if there is none.
 func (r *Resources) grantedUntil(x *instance) time.Duration {
 	req := x.lastStart.Load()
 	if req == nil {
@@ -287,21 +295,22 @@ func (r *Resources) grantedUntil(x *instance) time.Duration {
 	return r.grants.expiry[req.Group]
 }
 
-// mayRepair reports whether a resource may put back by itself what somebody removed.
+// mayRepair reports whether a resource may automatically restore something that another program has removed.
 func (r *Resources) mayRepair(x *instance) bool {
 	req := x.lastStart.Load()
 	return req != nil && isStillOwned(r.opts.State(), r.opts.Self, *req)
 }
 
-// isStillOwned reports whether the node still owns the group under the epoch of that start, and nobody has taken
-// it out of picket's management.
+// isStillOwned reports whether self still owns the group under the epoch of the given start request, the grant
+// has not been revoked, and the group is still managed.
 func isStillOwned(s state.State, self ids.Node, start resources.Request) bool {
 	g := s.Group(start.Group)
 	return g != nil && g.Owner.Node == self && g.Epoch == start.Epoch && !s.IsUnmanaged(g) &&
 		(g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted)
 }
 
-// reportRestored says that somebody had removed an address, who that may have been, and how to prevent it.
+// reportRestored reports that a removed address was restored. The event names the program that may have removed
+// it, and explains how to prevent that.
 func (r *Resources) reportRestored(x *instance, b kind.Restored) {
 	req := x.lastStart.Load()
 	if req == nil {

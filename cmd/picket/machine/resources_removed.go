@@ -9,13 +9,15 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// forgetRemovedInterval is how often resources that have left the cluster file are looked for.
+// forgetRemovedInterval is the time between two searches for resources that were removed from the cluster
+// configuration.
 const forgetRemovedInterval = 10 * time.Second
 
-// ForgetRemoved releases what is kept of resources that have left the cluster file, until ctx ends.
+// ForgetRemoved periodically releases the state of resources that were removed from the cluster configuration,
+// until ctx is done. On a nil receiver it returns immediately.
 func (r *Resources) ForgetRemoved(ctx context.Context) error {
 	if r == nil {
-		return nil // a shadow node keeps none
+		return nil // A node in shadow mode keeps no resources.
 	}
 	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		r.forgetRemoved()
@@ -23,7 +25,8 @@ func (r *Resources) ForgetRemoved(ctx context.Context) error {
 	})
 }
 
-// forgetRemoved spares a resource until it has stopped: its next stop may need what its instance knows.
+// forgetRemoved makes one pass for ForgetRemoved. It keeps a removed resource until that resource has stopped,
+// because the next stop may need the state of its instance.
 func (r *Resources) forgetRemoved() {
 	conf := r.opts.State().Config
 	keep := map[ids.Resource]bool{}
@@ -48,7 +51,7 @@ func (r *Resources) forgetRemoved() {
 	}
 	r.mu.Unlock()
 	for _, x := range removed {
-		_ = x.close() // nothing of it runs
+		_ = x.close() // The resource is no longer running.
 	}
 	r.programs.retain(keep)
 

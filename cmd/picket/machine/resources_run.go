@@ -17,7 +17,8 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// RunResource runs one operation. After a successful start, info says how long a check may take.
+// RunResource runs one start, stop or health check of a resource, and reports the progress of starts and stops
+// as events. After a successful start, info describes the timing of the resource's health checks.
 func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req resources.Request, claim driver.Claim) (info resources.StartInfo, err error) {
 	x, err := r.acquireInstance(c)
 	if err != nil {
@@ -43,21 +44,21 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 	default:
 		return info, flattenError(runHealthCheck(ctx, x.resource, req.Depth))
 	}
-	if c.RunsEverywhere() { // it neither comes nor goes with the group
+	if c.RunsEverywhere() { // Such a resource does not start or stop with the group, so there are no events.
 		return info, run()
 	}
 	what := x.resource.Describe()
-	// A failed stop is repeated every second. Only the first failure is an event; each is logged.
+	// A failed stop is retried every second. Every failure is logged, but only the first one is an event.
 	repeated := x.failedOp.Load() == string(req.Op)
 	r.report(req, !repeated, reason.New(begun, "what", what))
 	began := time.Now()
 	err = flattenError(run())
 	ms := strconv.FormatInt(time.Since(began).Milliseconds(), 10)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		return info, err // it was cancelled for a newer operation, which reports
+		return info, err // A newer operation has cancelled this one, and will report its own result.
 	}
 	if errors.Is(err, resources.ErrAdvancing) {
-		x.failedOp.Store(string(req.Op)) // it is repeated at once, and that is not reported again
+		x.failedOp.Store(string(req.Op)) // The operation is retried immediately, and the retry should not be announced.
 		r.report(req, true, reason.New(reason.ResourceAdvancing,
 			"what", what,
 			"why", err.Error(),
@@ -87,7 +88,8 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 	return r.collectStartInfo(ctx, c, req, x.resource), nil
 }
 
-// flattenError puts an error on one line: joined errors have a line each.
+// flattenError returns an error whose message is on a single line. errors.Join puts each error on a line of its
+// own.
 func flattenError(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "\n") {
 		return err
@@ -95,13 +97,15 @@ func flattenError(err error) error {
 	return singleLineError{err}
 }
 
+// singleLineError wraps an error and replaces the newlines in its message with semicolons.
 type singleLineError struct{ error }
 
 func (e singleLineError) Error() string { return strings.ReplaceAll(e.error.Error(), "\n", "; ") }
 
 func (e singleLineError) Unwrap() error { return e.error }
 
-// collectStartInfo reads the times that the author of a resource asks for, and returns those of its checks.
+// collectStartInfo returns the health check timing of a resource that has just started. It also warns if the
+// stop timeout is shorter than the resource's author advises.
 func (r *Resources) collectStartInfo(ctx context.Context, c state.ResourceConfig, req resources.Request, x resources.Resource) (info resources.StartInfo) {
 	if kinds.HasAdvisedTimeouts(c) {
 		r.reportShortTimeout(ctx, c, req, x)
@@ -115,7 +119,8 @@ func (r *Resources) collectStartInfo(ctx context.Context, c state.ResourceConfig
 	return info
 }
 
-// start starts a resource. First it ends copies that somebody else started, and claims the disk.
+// start starts a resource. It first stops any duplicates that were started outside picket, and claims the
+// resource's disk.
 func (r *Resources) start(ctx context.Context, x *instance, req resources.Request, claim driver.Claim) error {
 	if err := r.stopDuplicates(ctx, req); err != nil {
 		return err
@@ -126,7 +131,7 @@ func (r *Resources) start(ctx context.Context, x *instance, req resources.Reques
 	return x.resource.Start(ctx, req.Epoch, req.Adopt)
 }
 
-// runHealthCheck runs a check of the given depth, or the plain one if the resource has no other.
+// runHealthCheck runs a health check of the given depth, or the basic check if the resource has no deeper one.
 func runHealthCheck(ctx context.Context, r resources.Resource, depth int) error {
 	if d, ok := r.(resources.DeepMonitor); ok && depth > 0 {
 		return d.MonitorDepth(ctx, depth)
@@ -134,11 +139,12 @@ func runHealthCheck(ctx context.Context, r resources.Resource, depth int) error 
 	return r.Monitor(ctx)
 }
 
-// holdersTimeout bounds the search for what keeps a resource from stopping. The runner waits that long for an
-// answer after the operation's time is up.
+// holdersTimeout limits the search for the processes that keep a resource from stopping. The runner waits that
+// much longer for a result after the operation's timeout.
 const holdersTimeout = 100 * time.Millisecond
 
-// withHolders adds to the error of a failed stop what keeps the resource busy, if the resource can tell.
+// withHolders extends the error of a failed stop with a description of what keeps the resource busy, if the
+// resource can provide one.
 func withHolders(ctx context.Context, r resources.Resource, op resources.Op, err error) error {
 	x, ok := r.(resources.HolderReporter)
 	if !ok || op != resources.OpStop {
@@ -152,7 +158,8 @@ func withHolders(ctx context.Context, r resources.Resource, op resources.Op, err
 	return err
 }
 
-// report logs what was done with a resource. It is also an event unless it is a repetition.
+// report logs an action on a resource. If event is true, it also emits an event. Callers pass false for a
+// repetition.
 func (r *Resources) report(req resources.Request, event bool, why reason.Reason) {
 	text := why.Text()
 	if event {
@@ -171,12 +178,12 @@ func (r *Resources) report(req resources.Request, event bool, why reason.Reason)
 	}
 }
 
-// Prepare does the part of a start that claims nothing. former is the node that still runs the resource, or
-// empty.
+// Prepare performs the part of a start that claims nothing. former is the node that still runs the resource, or
+// "" if there is none.
 func (r *Resources) Prepare(ctx context.Context, c state.ResourceConfig, former ids.Node) {
 	x, err := r.acquireInstance(c)
 	if err != nil {
-		return // the start reports it
+		return // The start will report the error.
 	}
 	defer r.releaseInstance(x)
 	if p, ok := x.resource.(resources.Preparer); ok {
@@ -185,8 +192,8 @@ func (r *Resources) Prepare(ctx context.Context, c state.ResourceConfig, former 
 	}
 }
 
-// reportShortTimeout warns of an agent that has less time for a stop than it asks for. That happens when the
-// file was applied before the agents were asked, and when a person wants it so.
+// reportShortTimeout warns if an agent's stop timeout is shorter than the agent advises. That happens if the
+// configuration was applied before the agents were queried, or if an operator chose the shorter timeout.
 func (r *Resources) reportShortTimeout(ctx context.Context, c state.ResourceConfig, req resources.Request, res resources.Resource) {
 	t, ok := res.(resources.TimeoutAdvisor)
 	conf := r.opts.State().Config
@@ -203,7 +210,8 @@ func (r *Resources) reportShortTimeout(ctx context.Context, c state.ResourceConf
 	}
 }
 
-// reportBlocker says what a stop is about to kill. It does so once in a row of failed stops.
+// reportBlocker logs the processes that a stop is about to kill. It emits an event only once in a series of
+// failed stops.
 func (r *Resources) reportBlocker(x *instance, who string) {
 	if req := x.lastStop.Load(); req != nil {
 		r.report(*req, x.failedOp.Load() != string(resources.OpStop), reason.New(reason.ResourceInTheWay, "what", x.resource.Describe(), "who", who))

@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	// occupantCheckInterval is how often it is checked whether the place of a resource is still taken, and
-	// occupantCheckTimeout bounds one check.
+	// occupantCheckInterval is how often picket checks whether an occupant is still present, and
+	// occupantCheckTimeout limits one such check.
 	occupantCheckInterval = 5 * time.Second
 	occupantCheckTimeout  = 200 * time.Millisecond
 )
 
-// occupant is what somebody else has in the place of a resource that does not run here. The zero reason means
-// nothing.
+// occupant records a foreign object in the place of a resource that is not running on this node, such as
+// another file system on its mount point. A zero reason means that there is none.
 type occupant struct {
 	mu        sync.Mutex
 	why       reason.Reason
-	checkedAt time.Time // of the newest check
+	checkedAt time.Time // time of the latest check
 }
 
 func (o *occupant) get() (why reason.Reason, stale bool) {
@@ -38,9 +38,10 @@ func (o *occupant) set(why reason.Reason) {
 	o.why, o.checkedAt = why, time.Now()
 }
 
-// stop stops a resource. If this node has not run it since it booted, only what provably belongs to the group is
-// stopped. Units, scripts and agents cannot prove that, so they are stopped only on nodes that the cluster file
-// lists for the group. If something else is in the place of the resource, that is reported once.
+// stop stops a resource. If this node has not run the resource since it booted, only what provably belongs to
+// the group is stopped. Units, scripts and agents cannot provide that proof, so they are stopped only on the
+// nodes that the cluster configuration lists for the group. If a foreign object occupies the resource's place
+// afterward, stop reports it once.
 func (r *Resources) stop(ctx context.Context, x *instance, req resources.Request) error {
 	ownStopper, ok := x.resource.(resources.OwnStopper)
 	cleaner, cleans := x.resource.(resources.Cleaner)
@@ -64,8 +65,8 @@ func (r *Resources) stop(ctx context.Context, x *instance, req resources.Request
 	return nil
 }
 
-// findOccupant returns what is in the place of a stopped resource; the zero reason for nothing, and for a
-// resource that is no longer in the cluster file.
+// findOccupant describes the foreign object in the place of a stopped resource. It returns the zero Reason if
+// there is none, or if the resource is no longer in the cluster configuration.
 func (r *Resources) findOccupant(ctx context.Context, x *instance, req resources.Request) (none reason.Reason) {
 	conf := r.opts.State().Config
 	g := conf.Group(req.Group)
@@ -92,7 +93,8 @@ func (r *Resources) findOccupant(ctx context.Context, x *instance, req resources
 	return reason.New(code, "node", string(r.opts.Self), "what", what, "group", string(req.Group), "resource", x.resource.Describe())
 }
 
-// PlacesTaken lists what somebody else has in the place of resources, as long as it is there.
+// PlacesTaken returns a reason for each foreign object that still occupies the place of a stopped resource,
+// such as another file system on its mount point.
 func (r *Resources) PlacesTaken() (out []reason.Reason) {
 	r.mu.Lock()
 	var list []*instance

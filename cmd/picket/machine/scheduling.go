@@ -16,37 +16,38 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// docs/timing.md, "Realtime", explains these to users.
+// The section "Realtime" in docs/timing.md explains these values to users.
 const (
-	// rtPriority is the lowest priority of SCHED_RR (sched(7): 1 to 99). It is above every ordinary program and
-	// below the kernel's own threads, which have 50 and more.
+	// rtPriority is the lowest SCHED_RR priority (1 to 99, see sched(7)). It ranks above every ordinary program
+	// and below the kernel's own threads, which have priorities of 50 and higher.
 	rtPriority = 1
-	// highNice is used if SCHED_RR is refused (setpriority(2): -20 to 19).
+	// highNice is the nice value that is used if SCHED_RR is refused (-20 to 19, see setpriority(2)).
 	highNice = -10
-	// maxProcs bounds the cores that the daemon may fill: it runs before everything else, and must leave cores
-	// to the services. minProcs lets one thread wait for the disk in a system call while another sends
-	// heartbeats.
+	// maxProcs limits the number of cores that the daemon can occupy, because it has priority over the services
+	// and must leave cores for them. minProcs lets one thread wait for the disk in a system call while another
+	// sends heartbeats.
 	maxProcs, minProcs = 4, 2
-	// memoryLimit makes the garbage collector work harder above it, in bytes. The unit asks the kernel never to
-	// kill the daemon for memory, so the daemon limits itself. 200 groups need a tenth of it.
+	// memoryLimit is the Go runtime's soft memory limit, in bytes. The systemd unit exempts the daemon from the
+	// OOM killer, so the daemon limits itself. A cluster with 200 groups needs a tenth of this amount.
 	memoryLimit = 256 << 20
 )
 
-// Scheduling is how the kernel schedules a process, for doctor and metrics.
+// Scheduling describes how the kernel schedules a process. It is shown by picket doctor and in the metrics.
 type Scheduling struct {
-	// Threads is the number of threads; Urgent how many of them run as SCHED_RR or SCHED_FIFO.
+	// Threads is the number of threads, and Urgent is the number of those that run as SCHED_RR or SCHED_FIFO.
 	Threads, Urgent int
-	// Nice is the highest nice value of its threads, -20 to 19. It counts for those that are not urgent.
+	// Nice is the highest nice value among the threads, from -20 to 19. It affects only threads without
+	// realtime scheduling.
 	Nice int
-	// Locked says that its memory is locked (mlockall(2)), so that no page has to be read from a disk.
+	// Locked is true if the process's memory is locked (mlockall(2)), so that no page has to be read from disk.
 	Locked bool
-	// RTPrioLimit and MemlockLimit are the soft limits of getrlimit(2): RLIMIT_RTPRIO, 0 to 99, and
-	// RLIMIT_MEMLOCK in bytes, the largest uint64 for no limit. They do not apply to processes with CAP_SYS_NICE
-	// and CAP_IPC_LOCK.
+	// RTPrioLimit and MemlockLimit are soft limits (getrlimit(2)). RTPrioLimit is RLIMIT_RTPRIO, from 0 to 99.
+	// MemlockLimit is RLIMIT_MEMLOCK in bytes, or the largest uint64 if there is no limit. They do not apply to
+	// processes with CAP_SYS_NICE and CAP_IPC_LOCK, respectively.
 	RTPrioLimit, MemlockLimit uint64
 }
 
-// String describes it in a few words.
+// String returns a short summary of the scheduling and memory locking.
 func (sched Scheduling) String() string {
 	s := fmt.Sprintf("normal scheduling at nice %d", sched.Nice)
 	if sched.Urgent > 0 {
@@ -58,7 +59,7 @@ func (sched Scheduling) String() string {
 	return s + ", memory not locked"
 }
 
-// ReadScheduling reads the scheduling of a running process: proc(5), sched_getattr(2), prlimit(2).
+// ReadScheduling returns the scheduling of a running process. It uses proc(5), sched_getattr(2) and prlimit(2).
 func ReadScheduling(pid int) (Scheduling, error) {
 	var r Scheduling
 	list, err := listThreads(pid)
@@ -69,7 +70,7 @@ func ReadScheduling(pid int) (Scheduling, error) {
 	for _, tid := range list {
 		a, err := unix.SchedGetAttr(tid, 0)
 		if errors.Is(err, unix.ESRCH) {
-			continue // it has ended
+			continue // The thread has exited.
 		}
 		if err != nil {
 			return r, fmt.Errorf("read the scheduling of thread %d: %w", tid, err)
@@ -95,7 +96,8 @@ func ReadScheduling(pid int) (Scheduling, error) {
 	return r, nil
 }
 
-// lockedKB is VmLck of /proc/PID/status. It counts address space, not memory.
+// lockedKB returns the VmLck value from the text of /proc/PID/status. The value counts address space, not
+// resident memory.
 func lockedKB(status string) int {
 	for l := range strings.Lines(status) {
 		if v, ok := strings.CutPrefix(l, "VmLck:"); ok {
@@ -106,7 +108,7 @@ func lockedKB(status string) int {
 	return 0
 }
 
-// listThreads lists the thread ids of a process.
+// listThreads returns the thread IDs of a process.
 func listThreads(pid int) ([]int, error) {
 	dir, err := os.Open(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {
@@ -126,7 +128,8 @@ func listThreads(pid int) ([]int, error) {
 	return out, nil
 }
 
-// TuneRuntime limits the Go runtime, unless the administrator has set GOMAXPROCS or GOMEMLIMIT.
+// TuneRuntime limits the number of cores and the memory that the Go runtime uses. It leaves a limit unchanged
+// if the administrator has set it with GOMAXPROCS or GOMEMLIMIT.
 func TuneRuntime() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(min(maxProcs, max(minProcs, runtime.NumCPU())))
@@ -136,15 +139,17 @@ func TuneRuntime() {
 	}
 }
 
-// RaisePriority asks the kernel to run this process before ordinary ones and to keep its memory. The daemon goes
-// on without what is refused, and logs it.
+// RaisePriority asks the kernel to run this process ahead of ordinary processes, and to lock its memory. If the
+// kernel refuses either request, RaisePriority logs a warning and the daemon continues.
 //
-// It raises all threads, not only one for the heartbeats. Go wakes a goroutine that is bound to a thread from
-// another thread, which would be an ordinary one, and an urgent thread would wait for locks and garbage
-// collections of ordinary threads. Nor do heartbeats alone keep a lease: raft, its store and the core have to
-// run as well. New threads inherit the priority; programs that the daemon starts do not keep it (fencing/agent,
-// resources/process). If the daemon runs wild, the kernel stops it for 5 % of each second (sched_rt_runtime_us,
-// sched(7)), and it fills at most maxProcs cores.
+// It raises the priority of all threads, and not just of one thread for heartbeats, for three reasons. Go wakes
+// a goroutine that is locked to a thread from another thread, which would have ordinary priority. A realtime
+// thread would wait for the locks and garbage collections of ordinary threads. Finally, heartbeats alone do not
+// renew a lease, because Raft, its store and the core must run as well.
+//
+// New threads inherit the priority, but programs that the daemon starts do not keep it (see fencing/agent and
+// resources/process). If the daemon spins, it occupies at most maxProcs cores, and the kernel suspends it for
+// 5% of each second (sched_rt_runtime_us, see sched(7)).
 func RaisePriority(log *slog.Logger) {
 	schedErr := raiseThreadPriorities()
 	lockErr := lockMemory()
@@ -162,7 +167,8 @@ func RaisePriority(log *slog.Logger) {
 	log.Info("realtime: " + actual.String())
 }
 
-// raiseThreadPriorities makes every thread SCHED_RR, or raises its nice value if that is refused.
+// raiseThreadPriorities switches every thread to SCHED_RR. If that is refused, it falls back to highNice, and
+// still returns the refusal as an error.
 func raiseThreadPriorities() error {
 	err := forEachThread(func(tid int) error {
 		return unix.SchedSetAttr(tid, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: rtPriority}, 0)
@@ -173,7 +179,7 @@ func raiseThreadPriorities() error {
 	err = fmt.Errorf("cannot set SCHED_RR: %w", err)
 	return errors.Join(err, forEachThread(func(tid int) error {
 		if now, err := unix.Getpriority(unix.PRIO_PROCESS, tid); err == nil && 20-now <= highNice {
-			return nil // the raw system call returns 20 - nice (getpriority(2))
+			return nil // The raw system call returns 20 - nice (getpriority(2)).
 		}
 		if err := unix.Setpriority(unix.PRIO_PROCESS, tid, highNice); err != nil {
 			return fmt.Errorf("cannot set nice %d: %w", highNice, err)
@@ -182,8 +188,8 @@ func raiseThreadPriorities() error {
 	}))
 }
 
-// forEachThread calls do for every thread of this process until no new one appears: a thread that was made before
-// its maker's turn has inherited nothing.
+// forEachThread calls do for every thread of this process. It repeats until no new thread appears, because a
+// thread that was created before do reached its creator has not inherited the change.
 func forEachThread(do func(tid int) error) error {
 	done := map[int]bool{}
 	for range 10 {
@@ -208,13 +214,13 @@ func forEachThread(do func(tid int) error) error {
 	return errors.New("threads are being created faster than their priority can be set")
 }
 
-// lockMemory keeps the memory of the process from being paged out. It uses ONFAULT because Go reserves far more
-// address space than it uses: otherwise each reservation would be filled (64 MB at a time), and what the runtime
-// returns would be fetched again. All pages of the program itself are read now: a page that is needed when the
-// disk fails must not have to come from it.
+// lockMemory prevents the memory of this process from being paged out. It uses MCL_ONFAULT because Go reserves
+// far more address space than it uses. Otherwise every reservation would be populated, 64 MB at a time, and
+// memory that the runtime returns would be faulted in again. All pages of the executable are loaded
+// immediately, so that no code has to be read from a disk that has failed.
 //
-// Nothing is locked if there is a limit that could be reached. The heap could then not grow, and the process
-// would end (mmap(2): EAGAIN).
+// lockMemory locks nothing if the process could reach a limit on locked memory. The heap would then be unable
+// to grow (EAGAIN from mmap(2)), and the process would crash.
 func lockMemory() error {
 	var l unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &l); err != nil {
@@ -231,8 +237,8 @@ func lockMemory() error {
 	return lockExecutablePages()
 }
 
-// isExemptFromMemlockLimit reports whether the limit of locked memory does not apply to this process: it has CAP_IPC_LOCK in
-// the first user namespace (user_namespaces(7)).
+// isExemptFromMemlockLimit reports whether the limit on locked memory does not apply to this process, because
+// it has CAP_IPC_LOCK in the initial user namespace (user_namespaces(7)).
 func isExemptFromMemlockLimit() bool {
 	m, err := os.ReadFile("/proc/self/uid_map")
 	if f := strings.Fields(string(m)); err != nil || len(f) != 3 || f[2] != "4294967295" {
@@ -243,7 +249,7 @@ func isExemptFromMemlockLimit() bool {
 	return unix.Capget(&hdr, &data[0]) == nil && data[0].Effective&(1<<unix.CAP_IPC_LOCK) != 0
 }
 
-// lockExecutablePages reads and locks every page of the program's file that is mapped (mlock(2)).
+// lockExecutablePages loads and locks every readable page that is mapped from the executable (mlock(2)).
 func lockExecutablePages() error {
 	exe, err := filepath.EvalSymlinks("/proc/self/exe")
 	if err != nil {

@@ -408,7 +408,7 @@ func (a *statusAnswer) checkWhy() {
 	}
 	for _, n := range a.Nodes {
 		e := why(n.Name)
-		if !strings.HasPrefix(e.Verdict, headline.NodeIs(n.Name, n.State)) {
+		if !strings.HasPrefix(e.Verdict, headline.DescribeNodeState(n.Name, n.State)) {
 			a.violationf("why", "status has %s %s, and why says %q", n.Name, n.State, e.Verdict)
 		}
 		if a.mentionsClaim(e.Verdict+e.Action) && claimsSilent.MatchString(e.Verdict+e.Action) && a.isAudible(n.Name) {

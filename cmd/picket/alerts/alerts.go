@@ -219,14 +219,14 @@ func targetID(c *state.Config, shown string) string {
 func snapshotOf(v core.View, st control.Status, back []status.Recovery, upto uint64) compose.Snapshot {
 	l := compose.Snapshot{Upto: upto, For: map[string]time.Duration{}}
 	down := map[string]bool{}
-	for _, t := range headline.Alike(st.Troubles) {
+	for _, t := range headline.MergeSimilar(st.Troubles) {
 		if t.State != control.TroubleDown || headline.InProgress(t) {
 			continue
 		}
 		for _, g := range t.Groups {
 			down[g] = true
 		}
-		age, h := time.Duration(t.ForMS)*time.Millisecond, headline.Of(&st, t)
+		age, h := time.Duration(t.ForMS)*time.Millisecond, headline.ForTrouble(&st, t)
 		i := state.AlertItem{
 			Kind:     state.AlertDown,
 			Code:     reason.Code(t.Code),
@@ -247,7 +247,7 @@ func snapshotOf(v core.View, st control.Status, back []status.Recovery, upto uin
 			Kind:     state.AlertProblem,
 			Code:     reason.Code(c.Code),
 			Severity: reason.Explain(reason.Code(c.Code)).Severity,
-			Text:     headline.Worded(&st, c),
+			Text:     headline.ConditionText(&st, c),
 			Action:   c.Action,
 			Subject:  c.Subject,
 		}
@@ -255,7 +255,7 @@ func snapshotOf(v core.View, st control.Status, back []status.Recovery, upto uin
 			i.Subject = targetID(&v.State.Config, c.Subject)
 		}
 		if compose.IsOfLostNode(&v.State, i) {
-			i.Text = headline.OfNode(&st, c)
+			i.Text = headline.LostNodeText(&st, c)
 		}
 		if v.State.Group(ids.Group(c.Subject)) != nil {
 			i.Groups = groupIDs(c.Subject)

@@ -136,7 +136,7 @@ func leaderlessItems(st control.Status) []state.AlertItem {
 		i.Groups = append(i.Groups, groupIDs(t.Groups...)...)
 	}
 	if len(st.Troubles) > 0 {
-		i.Text = headline.Of(&st, st.Troubles[0]).Sentence() // the worst
+		i.Text = headline.ForTrouble(&st, st.Troubles[0]).Sentence() // the worst
 	}
 	return []state.AlertItem{i}
 }

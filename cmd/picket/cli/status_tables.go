@@ -193,7 +193,7 @@ func (r groupRow) foldKey() string {
 		return ""
 	}
 	g := r.groups[0]
-	return strings.Join([]string{g.Wanted, r.state, g.Owner, g.Reason.Code, headline.Gist(r.reason, g.Name)}, "\n")
+	return strings.Join([]string{g.Wanted, r.state, g.Owner, g.Reason.Code, headline.Normalize(r.reason, g.Name)}, "\n")
 }
 
 // foldGroupRows combines rows with the same foldKey into one if there are more than maxSimilarGroups of them,

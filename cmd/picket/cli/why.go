@@ -32,7 +32,7 @@ func renderWhy(e control.Explanation, now time.Time) string {
 	var b strings.Builder
 	renderShadowBanner(&b, e.Shadow)
 	if e.Trouble != nil {
-		renderHeadlines(&b, []control.Headline{headline.Of(&control.Status{}, *e.Trouble)}, now, true)
+		renderHeadlines(&b, []control.Headline{headline.ForTrouble(&control.Status{}, *e.Trouble)}, now, true)
 	}
 	writeLabeled(&b, sanitizeLine(e.Kind), sanitizeLine(e.Subject))
 	writeLabeled(&b, "verdict", sanitizeLine(e.Verdict)+" "+formatCode(e.Code))

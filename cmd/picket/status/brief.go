@@ -11,11 +11,11 @@ import (
 
 // newBrief makes the short form of a status, for people.
 func newBrief(troubles []control.Trouble, conditions []timedCondition, p *control.Promise) *control.Brief {
-	seen := headline.Said{}
+	seen := headline.SeenClauses{}
 	out := &control.Brief{Troubles: briefTroubles(seen, troubles)}
 	out.Conditions = briefConditions(seen, conditions, troubles)
 	if p != nil {
-		out.Survives, _ = seen.Unsaid(p.Text)
+		out.Survives, _ = seen.DropSeen(p.Text)
 		if strings.Count(out.Survives, "(") > strings.Count(out.Survives, ")") {
 			out.Survives += ")"
 		}
@@ -24,11 +24,11 @@ func newBrief(troubles []control.Trouble, conditions []timedCondition, p *contro
 }
 
 // briefTroubles leaves out of each trouble what an earlier one has said.
-func briefTroubles(seen headline.Said, list []control.Trouble) []control.Trouble {
+func briefTroubles(seen headline.SeenClauses, list []control.Trouble) []control.Trouble {
 	list = slices.Clone(list)
 	var actions []string
 	for i := range list {
-		list[i].Text, _ = seen.Unsaid(list[i].Text)
+		list[i].Text, _ = seen.DropSeen(list[i].Text)
 		if slices.Contains(actions, list[i].Action) {
 			list[i].Action = ""
 		}
@@ -39,7 +39,7 @@ func briefTroubles(seen headline.Said, list []control.Trouble) []control.Trouble
 
 // briefConditions returns one condition for each cause, without those whose cause the troubles have named. The first
 // condition always stays: it has the code and the age of the worst fault.
-func briefConditions(seen headline.Said, list []timedCondition, troubles []control.Trouble) []control.Condition {
+func briefConditions(seen headline.SeenClauses, list []timedCondition, troubles []control.Trouble) []control.Condition {
 	isDown := func(subject string) bool {
 		return slices.ContainsFunc(troubles, func(t control.Trouble) bool {
 			return t.State == control.TroubleDown && slices.Contains(t.Groups, subject)
@@ -48,7 +48,7 @@ func briefConditions(seen headline.Said, list []timedCondition, troubles []contr
 	out := []control.Condition{}
 	for i, c := range mergeByCause(list) {
 		hasCause := strings.Contains(c.Reason.Text(), ": ")
-		text, hasNewClause := seen.Unsaid(c.Reason.Text())
+		text, hasNewClause := seen.DropSeen(c.Reason.Text())
 		if i > 0 && c.Reason.Code != reason.SecondCopy && (isDown(c.Subject) || hasCause && !hasNewClause) {
 			continue
 		}
@@ -98,7 +98,7 @@ func mergeByCause(list []timedCondition) []mergedCondition {
 func hasSameCause(a, b reason.Reason) bool {
 	return a.Code == b.Code && a.Get("why") != "" && slices.EqualFunc(a.Args, b.Args, func(x, y reason.Arg) bool {
 		return x.Key == y.Key && (slices.Contains(nameArgs, x.Key) || slices.Contains(volatileArgs, x.Key) && x.Key != "why" ||
-			headline.Gist(x.Value) == headline.Gist(y.Value))
+			headline.Normalize(x.Value) == headline.Normalize(y.Value))
 	})
 }
 

@@ -69,12 +69,12 @@ func TestOutageLength(t *testing.T) {
 			"web moved from node1 to node2: no carrier; 2.0s"},
 	} {
 		got := findRecoveries(append([]*control.Event{runs(0, "node1")}, c.events...), conf)
-		if len(got) != 1 || got[0].Text+"; "+headline.Down(got[0].Happening) != c.want || !got[0].Failed {
+		if len(got) != 1 || got[0].Text+"; "+headline.FormatDowntime(got[0].Happening) != c.want || !got[0].Failed {
 			t.Errorf("%s: %+v, want %s", name, got, c.want)
 		}
 	}
 	got := findRecoveries([]*control.Event{up(7300, "node1", "", "2h"), runs(7303, "node1"), up(7330, "node2", "", "2h"), silent(7400, "1s"), runs(7402, "node2")}, conf)
-	if len(got) != 1 || headline.Down(got[0].Happening) != "3.0s" {
+	if len(got) != 1 || headline.FormatDowntime(got[0].Happening) != "3.0s" {
 		t.Errorf("one of two has served alone since a power failure, and dies: %+v", got)
 	}
 	stopped := at(100, "group", "web", reason.GroupStopped)

@@ -51,7 +51,7 @@ func TestFencingThatAwaitsDeviceNeedsNoOperator(t *testing.T) {
 	for why, want := range map[string]string{device.AwaitingStatus: control.ActWait, "the BMC is not responding": control.ActNow} {
 		r := reason.New(reason.FenceUnproven, "node", "node1", "why", why)
 		x := renderTrouble(plan.Trouble{Groups: []ids.Group{"web"}, Down: true, Code: r.Code, Cause: r.Text(), Action: r.Action()})
-		if got := headline.Act(x); got != want {
+		if got := headline.TroubleUrgency(x); got != want {
 			t.Errorf("%s: act is %s, want %s", why, got, want)
 		}
 	}

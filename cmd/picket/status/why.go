@@ -197,7 +197,7 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 
 // nodeVerdict states the state of a node and its reason, without saying the state twice.
 func nodeVerdict(x plan.NodeView) string {
-	stateText := headline.NodeIs(string(x.Name), x.State)
+	stateText := headline.DescribeNodeState(string(x.Name), x.State)
 	switch {
 	case x.Reason.IsZero():
 		return stateText

@@ -114,9 +114,9 @@ func TestDeath(t *testing.T) {
 	back := Services([]Service{{"web", "n2", "failed over to n2: n1 is silent", 1 * time.Second, 0}, {"db", "n2", "failed over to n2: n1 is silent", 4120 * time.Millisecond, 0}})
 	fence := state.AlertItem{Kind: state.AlertFence, Code: reason.LostSilent, Severity: reason.Warning, Text: "n1 was lost", Subject: "n1",
 		Groups: []ids.Group{"web", "db"}}
-	gone := []state.AlertItem{wrong(reason.NodeFenced, "n1", "n1 was fenced; "+headline.NoFurther), wrong(reason.VoterDown, "n1", "voter n1 is down")}
+	gone := []state.AlertItem{wrong(reason.NodeFenced, "n1", "n1 was fenced; "+headline.QuorumWarning), wrong(reason.VoterDown, "n1", "voter n1 is down")}
 	d.look(20, Snapshot{Wrong: gone, Happened: append(back, fence)})
-	d.want("9s " + headline.Lost("n1", false) + "; " + headline.RunAgain([]string{"db", "web"}, "4.1s") + ". Repair n1: quorum is at risk")
+	d.want("9s " + headline.DescribeNodeLoss("n1", false) + "; " + headline.RunAgain([]string{"db", "web"}, "4.1s") + ". Repair n1: quorum is at risk")
 	d.look(60, Snapshot{Wrong: gone})
 	d.want()
 	first := d.s.Alerts.LastMessageID()

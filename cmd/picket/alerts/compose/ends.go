@@ -150,7 +150,7 @@ func (e ending) told(s *state.State) state.AlertItem {
 		i.Text = reason.WithDuration(i.Text, e.lasted)
 	} else {
 		if e.down == "" || e.times > 1 {
-			e.down = headline.Outage(e.lasted.Truncate(time.Second), 0)
+			e.down = headline.FormatOutage(e.lasted.Truncate(time.Second), 0)
 		}
 		i.Text = headline.RunAgain(i.Groups, e.down) + "; earlier, " + i.Text
 	}

@@ -87,9 +87,9 @@ func follows(i, of state.AlertItem) bool {
 func act(i state.AlertItem) string {
 	switch i.Kind {
 	case state.AlertDown:
-		return headline.Act(control.Trouble{State: control.TroubleDown, Code: string(i.Code), Text: i.Text, Action: i.Action})
+		return headline.TroubleUrgency(control.Trouble{State: control.TroubleDown, Code: string(i.Code), Text: i.Text, Action: i.Action})
 	case state.AlertProblem:
-		return headline.ActOf(i.Code)
+		return headline.ConditionUrgency(i.Code)
 	}
 	return control.ActNone
 }
@@ -137,12 +137,12 @@ func (l Letter) takeover() (text string, told func(state.AlertItem) bool) {
 		}
 		if away(i) {
 			mend, wasOff = ". Repair "+fence.Subject, wasOff || i.Code == reason.NodeLeftOff
-			if strings.Contains(i.Text, headline.NoFurther) {
+			if strings.Contains(i.Text, headline.QuorumWarning) {
 				mend += ": quorum is at risk" // The full warning does not fit in a subject, and the body has it.
 			}
 		}
 	}
-	text, cause := headline.Lost(fence.Subject, wasOff), ""
+	text, cause := headline.DescribeNodeLoss(fence.Subject, wasOff), ""
 	if fence.Code != reason.LostSilent && fence.Code != reason.NewBoot {
 		_, cause, _ = strings.Cut(fence.Text, ": ")
 		cause, _ = headline.FirstClause(cause)
@@ -157,7 +157,7 @@ func (l Letter) takeover() (text string, told func(state.AlertItem) bool) {
 	}
 }
 
-// least is the shortest time that the words of headline.Outage allow.
+// least is the shortest time that the words of headline.FormatOutage allow.
 func least(outage string) time.Duration {
 	first, _, _ := strings.Cut(outage, " ")
 	d, _ := time.ParseDuration(first) // 0 where it is not known
@@ -198,7 +198,7 @@ func (l Letter) Body() string {
 		past := func(i state.AlertItem) int { return map[bool]int{true: 1}[i.Kind != state.AlertProblem] }
 		slices.SortStableFunc(items, func(a, b state.AlertItem) int { return past(a) - past(b) })
 	}
-	said, remedies := headline.Said{}, map[string]bool{"": true}
+	said, remedies := headline.SeenClauses{}, map[string]bool{"": true}
 	items, same := alike(items)
 	for n, i := range items {
 		if slices.ContainsFunc(items, func(o state.AlertItem) bool { return follows(i, o) && (i.Action == "" || i.Action == o.Action) }) {
@@ -208,7 +208,7 @@ func (l Letter) Body() string {
 			b.WriteString(resolved)
 		}
 		text, down, timed := strings.Cut(i.Text, downFor)
-		if text, _ = said.Unsaid(text); timed {
+		if text, _ = said.DropSeen(text); timed {
 			text += downFor + down
 		}
 		do, last := remedy(i, remedies)
@@ -245,7 +245,7 @@ func alike(items []state.AlertItem) (out []state.AlertItem, same [][]string) {
 	for _, i := range items {
 		at := slices.IndexFunc(out, func(o state.AlertItem) bool {
 			return i.Subject != "" && o.Subject != i.Subject && o.Kind == i.Kind && o.Code == i.Code &&
-				headline.Gist(o.Text, o.Subject) == headline.Gist(i.Text, i.Subject)
+				headline.Normalize(o.Text, o.Subject) == headline.Normalize(i.Text, i.Subject)
 		})
 		if at >= 0 {
 			same[at] = append(same[at], i.Subject)
@@ -290,7 +290,7 @@ func Services(list []Service) []state.AlertItem {
 	var gists []string
 	var outages []control.Happening
 	for _, x := range list {
-		h, gist := control.Happening{DownMS: x.Down.Milliseconds(), MostMS: x.Most.Milliseconds()}, headline.Gist(x.How, string(x.Group))
+		h, gist := control.Happening{DownMS: x.Down.Milliseconds(), MostMS: x.Most.Milliseconds()}, headline.Normalize(x.How, string(x.Group))
 		if i := slices.Index(gists, gist); i >= 0 {
 			if !slices.Contains(out[i].Groups, x.Group) {
 				out[i].Groups = append(out[i].Groups, x.Group)
@@ -314,7 +314,7 @@ func Services(list []Service) []state.AlertItem {
 			i.Action = "to see what happened, run: picket events; for the choice of node, run: picket why " + string(i.Groups[0])
 		}
 		i.Text = headline.Names(i.Groups) + " " + i.Text
-		if down := headline.Down(outages[n]); down != "" {
+		if down := headline.FormatDowntime(outages[n]); down != "" {
 			i.Text += downFor + down
 		}
 	}

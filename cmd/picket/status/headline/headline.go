@@ -21,7 +21,7 @@ func Add(s *control.Status) {
 		}
 	}
 	for i, c := range s.Brief.Conditions {
-		s.Brief.Conditions[i].Text = Worded(s, c)
+		s.Brief.Conditions[i].Text = ConditionText(s, c)
 		if node := runningOn(s, c.Subject); c.Code == string(reason.FailedHere) && node != "" {
 			s.Brief.Conditions[i].Text = fmt.Sprintf("%s is running on %s; earlier, %s", c.Subject, node, c.Text)
 		}
@@ -29,56 +29,58 @@ func Add(s *control.Status) {
 	if s.Survives != nil && s.Survives.AnyOne && s.Unserved() {
 		s.Brief.Survives += ", for the groups that are running now"
 	}
-	s.Brief.Lately, s.Headlines = foldLately(s.Lately), nil
-	said, unserved := Said{}, 0
-	for _, t := range Alike(s.Troubles) {
-		h := Of(s, t)
+	s.Brief.Lately, s.Headlines = mergeRecent(s.Lately), nil
+	seen, outageCount := SeenClauses{}, 0
+	for _, t := range MergeSimilar(s.Troubles) {
+		h := ForTrouble(s, t)
 		if i := slices.IndexFunc(s.Headlines, func(o control.Headline) bool { return o.Node == h.Node }); i >= 0 && h.Node != "" &&
 			t.Code == string(reason.VoterDown) { // the node that holds some groups endangers the others
-			warnOfQuorum(&s.Headlines[i])
+			addQuorumWarning(&s.Headlines[i])
 			continue
 		}
-		tell(s, &h, t.Action, t.State == control.TroubleDown)
-		if rest, _ := said.Unsaid(h.Sentence()); len(s.Headlines) > 0 {
-			h.Detail = after(rest, h.Text)
+		markCovered(s, &h, t.Action, t.State == control.TroubleDown)
+		if rest, _ := seen.DropSeen(h.Sentence()); len(s.Headlines) > 0 {
+			h.Detail = trimLeadingClause(rest, h.Text)
 		}
 		if s.Headlines = append(s.Headlines, h); t.State != control.TroubleDanger {
-			unserved = len(s.Headlines)
+			outageCount = len(s.Headlines)
 		}
 	}
 	for _, c := range s.Brief.Conditions {
-		if !isTold(s, c) && (c.Severity == "critical" || c.Severity == "warning" && len(s.Headlines) == 0) {
-			h := ofCondition(s, c)
-			tell(s, &h, c.Action, false)
+		if !isCovered(s, c) && (c.Severity == "critical" || c.Severity == "warning" && len(s.Headlines) == 0) {
+			h := forCondition(s, c)
+			markCovered(s, &h, c.Action, false)
 			s.Headlines = append(s.Headlines, h)
 		}
 	}
 	// What is not served comes first, also where picket is at it and something else needs a person.
-	for _, part := range [][]control.Headline{s.Headlines[:unserved], s.Headlines[unserved:]} {
-		slices.SortStableFunc(part, func(a, b control.Headline) int { return slices.Index(acts, a.Act) - slices.Index(acts, b.Act) })
+	for _, part := range [][]control.Headline{s.Headlines[:outageCount], s.Headlines[outageCount:]} {
+		slices.SortStableFunc(part, func(a, b control.Headline) int {
+			return slices.Index(actPriority, a.Act) - slices.Index(actPriority, b.Act)
+		})
 	}
 	if len(s.Headlines) == 0 {
-		s.Headlines = []control.Headline{well(s)}
+		s.Headlines = []control.Headline{healthyHeadline(s)}
 	}
-	given := map[string]bool{}
+	seenActions := map[string]bool{}
 	for i := range s.Headlines {
 		h := &s.Headlines[i]
-		if given[h.Action+h.Risky] {
+		if seenActions[h.Action+h.Risky] {
 			h.Action, h.Risky = "", ""
 		}
-		given[h.Action+h.Risky] = true
+		seenActions[h.Action+h.Risky] = true
 	}
 }
 
-// acts are the values of Headline.Act, the worst first.
-var acts = []string{control.ActNow, control.ActWait, control.ActSoon, control.ActNone}
+// actPriority are the values of Headline.Act, the worst first.
+var actPriority = []string{control.ActNow, control.ActWait, control.ActSoon, control.ActNone}
 
-// Alike joins troubles that differ only in the name of their group, such as twenty scripts that miss one file server.
-func Alike(list []control.Trouble) (out []control.Trouble) {
+// MergeSimilar joins troubles that differ only in the name of their group, such as twenty scripts that miss one file server.
+func MergeSimilar(list []control.Trouble) (out []control.Trouble) {
 	var keys []string
 	for _, t := range list {
-		parts := withParts(t, nil)
-		k := t.Code + Gist(parts.Impact) + nameless(parts.Cause, t.Groups) // another exit code or address is another cause
+		parts := fillLegacyFields(t, nil)
+		k := t.Code + Normalize(parts.Impact) + maskNames(parts.Cause, t.Groups) // another exit code or address is another cause
 		i := slices.Index(keys, k)
 		if i < 0 || len(t.Groups) != 1 {
 			out, keys = append(out, t), append(keys, k)
@@ -92,61 +94,61 @@ func Alike(list []control.Trouble) (out []control.Trouble) {
 	return out
 }
 
-// Of is the headline of one trouble of a status.
-func Of(s *control.Status, t control.Trouble) control.Headline {
-	h := control.Headline{Act: Act(t), Groups: t.Groups, Codes: []string{t.Code}}
+// ForTrouble is the headline of one trouble of a status.
+func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
+	h := control.Headline{Act: TroubleUrgency(t), Groups: t.Groups, Codes: []string{t.Code}}
 	h.Action, h.Risky = SplitAction(t.Action)
-	if t.Code == string(reason.Starting) && t.ForMS < triedEnough.Milliseconds() || InProgress(t) {
+	if t.Code == string(reason.Starting) && t.ForMS < startGracePeriod.Milliseconds() || InProgress(t) {
 		h.Action = "" // nothing hangs yet
 	}
-	if t = withParts(t, s.Nodes); t.Impact == "" {
-		h.Text, h.Detail = layOut(t.Text)
+	if t = fillLegacyFields(t, s.Nodes); t.Impact == "" {
+		h.Text, h.Detail = splitHeading(t.Text)
 		return h
 	}
-	h.Impact = reason.WithDuration(are(t.Groups, t.Impact), time.Duration(t.ForMS)*time.Millisecond)
+	h.Impact = reason.WithDuration(describeGroups(t.Groups, t.Impact), time.Duration(t.ForMS)*time.Millisecond)
 	h.Detail = t.Cause
 	state := nodeState(s, t.Node)
 	absent := state != "" && state != "online"
 	if absent || t.Summary != "" {
 		h.Node = t.Node
 	}
-	if t.Summary != "" && len(t.Summary) <= maxCause {
-		h.Cause, h.Detail = t.Summary, after(t.Cause, t.Summary)
+	if t.Summary != "" && len(t.Summary) <= maxCauseLen {
+		h.Cause, h.Detail = t.Summary, trimLeadingClause(t.Cause, t.Summary)
 	}
 	switch {
 	case s.Leaderless():
-		h.Act, h.Node, h.Cause = ActOf(reason.Code(t.Code)), "", "no quorum"
+		h.Act, h.Node, h.Cause = ConditionUrgency(reason.Code(t.Code)), "", "no quorum"
 		if s.Quorum.OK {
 			h.Cause = "no leader"
 		}
-		h.Detail = after(t.Cause, h.Cause+":")
+		h.Detail = trimLeadingClause(t.Cause, h.Cause+":")
 	case t.State == control.TroubleDanger && absent:
 		if t.Code == string(reason.VoterDown) && t.Summary != "" {
-			h.Detail = after(t.Summary, h.Cause) // The rest of the cause is the planner's wording of NoFurther.
-			warnOfQuorum(&h)
+			h.Detail = trimLeadingClause(t.Summary, h.Cause) // The rest of the cause is the planner's wording of QuorumWarning.
+			addQuorumWarning(&h)
 		}
-		if !afterLoss(s, &h) && h.Cause == "" {
-			h.Cause = NodeIs(h.Node, state)
+		if !rewriteAfterFailover(s, &h) && h.Cause == "" {
+			h.Cause = DescribeNodeState(h.Node, state)
 		}
 	case t.State == control.TroubleDanger:
 		h.QuorumAtRisk = slices.Contains([]reason.Code{reason.VoterDown, reason.LogUnreached, reason.LogStands}, reason.Code(t.Code))
 	case h.Act == control.ActNow && h.Node == "" && h.Action == "" && h.Risky == "":
 		h.Action = "fix the cause; picket keeps retrying"
 	}
-	h.Text = join(h.Cause, h.Impact)
+	h.Text = joinClauses(h.Cause, h.Impact)
 	return h
 }
 
-// maxCause is the length of the longest cause that precedes the impact in a headline.
-const maxCause = 60
+// maxCauseLen is the length of the longest cause that precedes the impact in a headline.
+const maxCauseLen = 60
 
-// NoFurther is the warning that one more node failure would cost the cluster its quorum.
-const NoFurther = "the cluster cannot tolerate another node failure"
+// QuorumWarning is the warning that one more node failure would cost the cluster its quorum.
+const QuorumWarning = "the cluster cannot tolerate another node failure"
 
-// warnOfQuorum adds NoFurther to a headline, unless it already has that warning.
-func warnOfQuorum(h *control.Headline) {
+// addQuorumWarning adds QuorumWarning to a headline, unless it already has that warning.
+func addQuorumWarning(h *control.Headline) {
 	if !h.QuorumAtRisk {
-		h.Detail, h.QuorumAtRisk = join(h.Detail, NoFurther), true
+		h.Detail, h.QuorumAtRisk = joinClauses(h.Detail, QuorumWarning), true
 	}
 }
 
@@ -162,57 +164,57 @@ func nodeState(s *control.Status, node string) string {
 // can be shown before the detail.
 func CauseInText(h control.Headline) bool {
 	if h.Cause == "" && h.Impact == "" {
-		return olderCauseInText(h)
+		return legacyCauseInText(h)
 	}
 	return h.Node != "" && h.Cause != "" && h.Impact != ""
 }
 
-// afterLoss rewrites the headline of an absent node if its groups are running again elsewhere, and reports whether they
+// rewriteAfterFailover rewrites the headline of an absent node if its groups are running again elsewhere, and reports whether they
 // are. The previous cause becomes part of the detail.
-func afterLoss(s *control.Status, h *control.Headline) bool {
+func rewriteAfterFailover(s *control.Status, h *control.Headline) bool {
 	node := s.Nodes[slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == h.Node })]
-	groups, all := takenOver(s, h.Node, node.Since)
+	groups, incident := failedOverGroups(s, h.Node, node.Since)
 	if len(groups) == 0 || node.State == "left" {
 		return false
 	}
 	wasOff := slices.ContainsFunc(s.Conditions, func(c control.Condition) bool {
 		return c.Code == string(reason.NodeLeftOff) && c.Subject == h.Node
 	})
-	h.Detail = join(h.Cause, h.Detail)
-	h.Cause = Lost(h.Node, wasOff || all.Code == string(reason.NewBoot))
-	if all.Code != string(reason.LostSilent) && all.Code != string(reason.NewBoot) && all.Cause != "" {
-		h.Cause, h.Detail = NodeIs(h.Node, node.State), join(all.Cause, h.Detail)
+	h.Detail = joinClauses(h.Cause, h.Detail)
+	h.Cause = DescribeNodeLoss(h.Node, wasOff || incident.Code == string(reason.NewBoot))
+	if incident.Code != string(reason.LostSilent) && incident.Code != string(reason.NewBoot) && incident.Cause != "" {
+		h.Cause, h.Detail = DescribeNodeState(h.Node, node.State), joinClauses(incident.Cause, h.Detail)
 	}
-	h.Groups, h.Impact = groups, RunAgain(groups, Down(all))
-	h.Text = join(h.Cause, h.Impact)
+	h.Groups, h.Impact = groups, RunAgain(groups, FormatDowntime(incident))
+	h.Text = joinClauses(h.Cause, h.Impact)
 	if h.QuorumAtRisk {
-		h.Detail = strings.TrimSuffix(strings.TrimSuffix(h.Detail, NoFurther), "; ")
-		h.Action = join("repair "+h.Node+": "+NoFurther, h.Action)
+		h.Detail = strings.TrimSuffix(strings.TrimSuffix(h.Detail, QuorumWarning), "; ")
+		h.Action = joinClauses("repair "+h.Node+": "+QuorumWarning, h.Action)
 	}
 	return true
 }
 
-// Lost describes the loss of a node. It reports that the node went down only if it was already off when it was fenced.
-func Lost(node string, wasOff bool) string {
+// DescribeNodeLoss describes the loss of a node. It reports that the node went down only if it was already off when it was fenced.
+func DescribeNodeLoss(node string, wasOff bool) string {
 	if wasOff {
 		return node + " went down"
 	}
 	return node + " became unreachable"
 }
 
-// ofCondition is the headline of something that is wrong while the services run.
-func ofCondition(s *control.Status, c control.Condition) control.Headline {
-	h := control.Headline{Act: ActOf(reason.Code(c.Code)), Codes: []string{c.Code}, Since: c.Since}
-	h.Text, h.Detail = layOut(c.Text)
+// forCondition is the headline of something that is wrong while the services run.
+func forCondition(s *control.Status, c control.Condition) control.Headline {
+	h := control.Headline{Act: ConditionUrgency(reason.Code(c.Code)), Codes: []string{c.Code}, Since: c.Since}
+	h.Text, h.Detail = splitHeading(c.Text)
 	h.Cause = h.Text
 	h.Action, h.Risky = SplitAction(c.Action)
 	if c.Code == string(reason.VoterDown) {
 		h.Detail = ""
-		warnOfQuorum(&h)
+		addQuorumWarning(&h)
 	}
 	if state := nodeState(s, c.Subject); state != "" && state != "online" && !s.Leaderless() {
 		h.Node = c.Subject
-		afterLoss(s, &h)
+		rewriteAfterFailover(s, &h)
 	}
 	for i := range s.Brief.Conditions {
 		if o := &s.Brief.Conditions[i]; o.Code == c.Code && o.Subject == c.Subject && o.Text == c.Text {
@@ -222,13 +224,13 @@ func ofCondition(s *control.Status, c control.Condition) control.Headline {
 	return h
 }
 
-// Worded is the text of a condition for a reader who sees nothing else: with the name of its group, and of a silent node
+// ConditionText is the text of a condition for a reader who sees nothing else: with the name of its group, and of a silent node
 // without the figures of its heartbeats and its lease.
-func Worded(s *control.Status, c control.Condition) string {
+func ConditionText(s *control.Status, c control.Condition) string {
 	switch {
 	case c.Code == string(reason.LostSilent):
 		return reason.New(reason.LostSilent).Brief(c.Subject)
-	case slices.Contains(word.FindAllString(c.Text, -1), c.Subject) ||
+	case slices.Contains(namePattern.FindAllString(c.Text, -1), c.Subject) ||
 		!slices.ContainsFunc(s.Groups, func(g control.GroupStatus) bool { return g.Name == c.Subject }):
 		return c.Text
 	}
@@ -240,53 +242,53 @@ func Worded(s *control.Status, c control.Condition) string {
 	return "in group " + c.Subject + ", " + c.Text
 }
 
-// OfNode is the text of a condition of a node that is gone, with what that means for the others.
-func OfNode(s *control.Status, c control.Condition) string {
-	left := 0
+// LostNodeText is the text of a condition of a node that is gone, with what that means for the others.
+func LostNodeText(s *control.Status, c control.Condition) string {
+	remaining := 0
 	for _, n := range s.Nodes {
 		if n.Voter && n.State == "online" && n.Name != c.Subject {
-			left++
+			remaining++
 		}
 	}
 	switch {
 	case c.Code == string(reason.VoterDown):
-		return "voter " + c.Subject + " is unreachable; " + NoFurther
-	case 2*(left-1) > s.Quorum.Voters:
-		return Worded(s, c)
+		return "voter " + c.Subject + " is unreachable; " + QuorumWarning
+	case 2*(remaining-1) > s.Quorum.Voters:
+		return ConditionText(s, c)
 	}
-	return Worded(s, c) + "; " + NoFurther
+	return ConditionText(s, c) + "; " + QuorumWarning
 }
 
-// isTold looks at the condition as it is now: a headline before it may have told it.
-func isTold(s *control.Status, c control.Condition) bool {
+// isCovered looks at the condition as it is now: a headline before it may have told it.
+func isCovered(s *control.Status, c control.Condition) bool {
 	c.Told = true
 	return slices.Contains(s.Brief.Conditions, c)
 }
 
-// tell marks the conditions that a headline tells, or that follow from its cause. action is its whole remedy.
-func tell(s *control.Status, h *control.Headline, action string, down bool) {
-	told := h.Sentence()
+// markCovered marks the conditions that a headline tells, or that follow from its cause. action is its whole remedy.
+func markCovered(s *control.Status, h *control.Headline, action string, down bool) {
+	sentence := h.Sentence()
 	for i := range s.Brief.Conditions {
 		c := &s.Brief.Conditions[i]
 		first, _ := FirstClause(c.Text)
-		code, ofNode := reason.Code(c.Code), h.Node != "" && c.Subject == h.Node
+		code, aboutNode := reason.Code(c.Code), h.Node != "" && c.Subject == h.Node
 		switch {
 		case c.Told:
 			continue
 		case s.Leaderless() && slices.Contains([]reason.Code{reason.NoQuorum, reason.NoLeader, reason.Leaderless}, code):
 		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && c.Action != action && hasCondition(s, reason.ForeignCluster):
 			// The headline has a remedy of its own, and warns of this one.
-		case ofNode && code == reason.VoterDown:
+		case aboutNode && code == reason.VoterDown:
 			if !down {
-				warnOfQuorum(h)
+				addQuorumWarning(h)
 			}
-		case ofNode && code == reason.FenceDeviceFailed && devicesSilent(s, h.Node):
+		case aboutNode && code == reason.FenceDeviceFailed && areDevicesUnresponsive(s, h.Node):
 			if !down && h.Codes[0] != string(reason.FenceUnproven) && !slices.Contains(h.Codes, c.Code) {
-				h.Detail = join(h.Detail, "its fence device is not responding either")
+				h.Detail = joinClauses(h.Detail, "its fence device is not responding either")
 			}
-		case ofNode && (c.Code == h.Codes[0] || c.Action == "" || c.Action == action):
+		case aboutNode && (c.Code == h.Codes[0] || c.Action == "" || c.Action == action):
 		case down && slices.Contains(h.Groups, c.Subject) && (code == reason.GroupFailed || code == reason.NoCandidate || c.Code == h.Codes[0]):
-		case strings.Contains(told, first) && (c.Action == "" || strings.Contains(action, c.Action)):
+		case strings.Contains(sentence, first) && (c.Action == "" || strings.Contains(action, c.Action)):
 		default:
 			continue
 		}
@@ -300,9 +302,9 @@ func hasCondition(s *control.Status, code reason.Code) bool {
 	return slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(code) })
 }
 
-// devicesSilent reports whether a node has fence devices that failed their check, and all of those failed by not
+// areDevicesUnresponsive reports whether a node has fence devices that failed their check, and all of those failed by not
 // responding. Any other failure, such as a rejected password, has a remedy of its own.
-func devicesSilent(s *control.Status, node string) (silent bool) {
+func areDevicesUnresponsive(s *control.Status, node string) (unresponsive bool) {
 	for _, n := range s.Nodes {
 		for _, f := range n.Fence {
 			if n.Name != node || f.State != "failed" {
@@ -311,35 +313,35 @@ func devicesSilent(s *control.Status, node string) (silent bool) {
 			if !f.NoAnswer {
 				return false
 			}
-			silent = true
+			unresponsive = true
 		}
 	}
-	return silent
+	return unresponsive
 }
 
-// justNow is for how long a failure that is over stands on top: whom its alert has woken finds it there.
-const justNow = time.Hour
+// recentOutageWindow is for how long a failure that is over stands on top: whom its alert has woken finds it there.
+const recentOutageWindow = time.Hour
 
-// well is the headline where nothing is wrong.
-func well(s *control.Status) control.Headline {
+// healthyHeadline is the headline where nothing is wrong.
+func healthyHeadline(s *control.Status) control.Headline {
 	h := control.Headline{Act: control.ActNone, Text: "the cluster is healthy"}
 	if i := slices.IndexFunc(s.Conditions, func(c control.Condition) bool {
 		return c.Code == string(reason.GroupsMove) || c.Code == string(reason.NobodyLeads)
 	}); i >= 0 {
-		h.Act, h.Text, h.Codes = control.ActWait, Worded(s, s.Conditions[i]), []string{s.Conditions[i].Code}
+		h.Act, h.Text, h.Codes = control.ActWait, ConditionText(s, s.Conditions[i]), []string{s.Conditions[i].Code}
 		h.Cause = h.Text
-		tell(s, &h, "", false)
+		markCovered(s, &h, "", false)
 		return h
 	}
 	i := slices.IndexFunc(s.Brief.Lately, func(x control.Happening) bool {
-		return x.Newest().DownMS > 0 && !x.Planned && s.AsOf.Sub(x.Time) < justNow
+		return x.Newest().DownMS > 0 && !x.Planned && s.AsOf.Sub(x.Time) < recentOutageWindow
 	})
 	if i < 0 {
 		return h
 	}
 	x := &s.Brief.Lately[i]
 	x.Told = true
-	h.Text, h.Detail, h.Since = "the cluster is healthy again", fmt.Sprintf("%s; down for %s", x.Text, Down(x.Newest())), x.Time
+	h.Text, h.Detail, h.Since = "the cluster is healthy again", fmt.Sprintf("%s; down for %s", x.Text, FormatDowntime(x.Newest())), x.Time
 	if slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Action != "" }) {
 		h.Text = "the outage is over" // A note below says what is left to fix.
 	}
@@ -352,22 +354,22 @@ func well(s *control.Status) control.Headline {
 
 // InProgress reports whether a trouble is an ordered start or stop that has not yet taken unusually long.
 func InProgress(t control.Trouble) bool {
-	return t.Ordered && t.ForMS < triedEnough.Milliseconds() && !slices.Contains(Ordered, reason.Code(t.Code))
+	return t.Ordered && t.ForMS < startGracePeriod.Milliseconds() && !slices.Contains(Ordered, reason.Code(t.Code))
 }
 
-// Act says whether somebody must act on a trouble.
-func Act(t control.Trouble) string {
+// TroubleUrgency says whether somebody must act on a trouble.
+func TroubleUrgency(t control.Trouble) string {
 	code := reason.Code(t.Code)
 	switch {
 	case t.State == control.TroubleDanger && slices.Contains(Ordered, code):
 		return control.ActNone
 	case t.State == control.TroubleDanger && code != reason.CopyFirst:
 		return control.ActSoon
-	case slices.Contains(underWay, code), InProgress(t), code == reason.FenceUnproven && awaitsDevice(t):
+	case slices.Contains(transientCodes, code), InProgress(t), code == reason.FenceUnproven && awaitsDevice(t):
 		return control.ActWait
 	case code == reason.MonitorUnsure: // it counts as failed where that goes on
 		return control.ActWait
-	case t.Action == "" && (code != reason.StartFailedHere || t.ForMS < triedEnough.Milliseconds()):
+	case t.Action == "" && (code != reason.StartFailedHere || t.ForMS < startGracePeriod.Milliseconds()):
 		return control.ActWait
 	}
 	return control.ActNow
@@ -379,18 +381,18 @@ const awaitingStatus = "the wait for a reliable status"
 // awaitsDevice reports whether fencing only waits until a restarted BMC can be trusted. The Raft log has that fact only
 // as the text of the attempt.
 func awaitsDevice(t control.Trouble) bool {
-	return strings.Contains(t.Text, awaitingStatus) || strings.Contains(t.Text, olderAwaitingStatus)
+	return strings.Contains(t.Text, awaitingStatus) || strings.Contains(t.Text, legacyAwaitingStatus)
 }
 
-// triedEnough is how long a group that fails to start may be on its way to the next node before somebody is needed.
-const triedEnough = 10 * time.Second
+// startGracePeriod is how long a group that fails to start may be on its way to the next node before somebody is needed.
+const startGracePeriod = 10 * time.Second
 
-// ActOf says whether somebody must act on a condition.
-func ActOf(code reason.Code) string {
+// ConditionUrgency says whether somebody must act on a condition.
+func ConditionUrgency(code reason.Code) string {
 	switch {
 	case slices.Contains(Ordered, code):
 		return control.ActNone
-	case slices.Contains(underWay, code):
+	case slices.Contains(transientCodes, code):
 		return control.ActWait
 	case reason.Explain(code).Severity == reason.Critical && code != reason.FenceNoDevice && code != reason.FenceIdentity &&
 		code != reason.CleanupBlocksRejoin:
@@ -403,8 +405,8 @@ func ActOf(code reason.Code) string {
 var Ordered = []reason.Code{reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance, reason.GroupUnmanaged,
 	reason.WatchdogDrill}
 
-// underWay are the reasons that end by themselves, at the latest with a time-out that picket acts on.
-var underWay = []reason.Code{
+// transientCodes are the reasons that end by themselves, at the latest with a time-out that picket acts on.
+var transientCodes = []reason.Code{
 	reason.WaitsForFence, reason.WaitsForAgreement, reason.WaitsForWatchdog, reason.WaitsForLapse, reason.WaitsForDrain,
 	reason.NodeFencing, reason.Starting, reason.Releasing, reason.Restarting, reason.RestartLasts, reason.StopLasts,
 	reason.NoLeader, reason.CatchingUp, reason.LinkLate, reason.CopyFirst, reason.VoteWaits, reason.NodeRejoining,

@@ -12,8 +12,8 @@ import (
 
 var now = time.Unix(1_000_000_000, 0)
 
-// cluster is a status in which node1 is in a state and the others are online.
-func cluster(node1 string, troubles ...control.Trouble) control.Status {
+// newStatus is a status in which node1 is in a state and the others are online.
+func newStatus(node1 string, troubles ...control.Trouble) control.Status {
 	s := control.Status{State: control.StateDegraded, AsOf: now, Quorum: control.Quorum{Voters: 3, OK: true}, Troubles: troubles}
 	for i, state := range []string{node1, "online", "online"} {
 		s.Nodes = append(s.Nodes, control.NodeStatus{Name: fmt.Sprintf("node%d", i+1), State: state, Voter: true, Since: now.Add(-time.Hour)})
@@ -21,16 +21,16 @@ func cluster(node1 string, troubles ...control.Trouble) control.Status {
 	return s
 }
 
-func with(s control.Status, subject string, list ...reason.Reason) control.Status {
+func withConditions(s control.Status, subject string, list ...reason.Reason) control.Status {
 	for _, r := range list {
-		grade := [...]string{"info", "warning", "critical"}[reason.Explain(r.Code).Severity-reason.Info]
+		severity := [...]string{"info", "warning", "critical"}[reason.Explain(r.Code).Severity-reason.Info]
 		s.Conditions = append(s.Conditions,
-			control.Condition{Code: string(r.Code), Text: r.Text(), Action: r.Action(), Subject: subject, Severity: grade})
+			control.Condition{Code: string(r.Code), Text: r.Text(), Action: r.Action(), Subject: subject, Severity: severity})
 	}
 	return s
 }
 
-func moved(s control.Status, ago time.Duration, groups ...string) control.Status {
+func withFailover(s control.Status, ago time.Duration, groups ...string) control.Status {
 	for i, g := range groups {
 		s.Groups = append(s.Groups, control.GroupStatus{Name: g, State: "running", Owner: "node2"})
 		s.Lately = append(s.Lately, control.Happening{Time: now.Add(-ago), Group: g, Node: "node2", Lost: "node1", Count: 1, DownMS: int64(3600 - i),
@@ -39,13 +39,13 @@ func moved(s control.Status, ago time.Duration, groups ...string) control.Status
 	return s
 }
 
-// parts gives a trouble of node1 its structured fields. Its text stays unrelated to them, so that a headline cannot depend on it.
-func parts(t control.Trouble, impact, summary, rest string) control.Trouble {
+// withStructuredFields gives a trouble of node1 its structured fields. Its text stays unrelated to them, so that a headline cannot depend on it.
+func withStructuredFields(t control.Trouble, impact, summary, rest string) control.Trouble {
 	t.Text, t.Impact, t.Summary, t.Cause, t.Node = "unused", impact, summary, summary+"; "+rest, "node1"
 	return t
 }
 
-func apps(n int) (out []string) {
+func appNames(n int) (out []string) {
 	for i := range n {
 		out = append(out, fmt.Sprintf("app-%02d", i+1))
 	}
@@ -53,91 +53,91 @@ func apps(n int) (out []string) {
 }
 
 func TestHeadlines(t *testing.T) {
-	of := func(code reason.Code) reason.Reason {
+	newReason := func(code reason.Code) reason.Reason {
 		return reason.New(code, "node", "node1", "why", "the BMC is silent", "interface", "eth1", "device", "ipmi-1", "executor", "node2",
 			"address", "10.0.0.1", "mac", "m", "result", "does not answer from")
 	}
 	trouble := func(state string, r reason.Reason, text string, groups ...string) control.Trouble {
 		return control.Trouble{State: state, Code: string(r.Code), Action: r.Action(), Text: text, Groups: groups}
 	}
-	danger := trouble(control.TroubleDanger, of(reason.VoterDown), "", "mailer", "web")
-	danger = parts(danger, "at risk", "node1 is off", "the planner warns of the next failure")
+	danger := trouble(control.TroubleDanger, newReason(reason.VoterDown), "", "mailer", "web")
+	danger = withStructuredFields(danger, "at risk", "node1 is off", "the planner warns of the next failure")
 	danger.Action = "switch it on"
 	var scripts []control.Trouble
-	for _, g := range apps(20) {
+	for _, g := range appNames(20) {
 		scripts = append(scripts, control.Trouble{State: control.TroubleDown, Code: string(reason.StartFailedHere), Groups: []string{g},
 			Text: g + " is DOWN for 5s: /opt/" + g + "/run ended with 1: NFS is stale", Action: "mend it, then: picket group start " + g})
 	}
-	alone := cluster("lost", control.Trouble{State: control.TroubleUnknown, Code: string(reason.Leaderless), Action: "bring them back",
+	noQuorum := newStatus("lost", control.Trouble{State: control.TroubleUnknown, Code: string(reason.Leaderless), Action: "bring them back",
 		Groups: []string{"web"}, Impact: "not running on node3", Cause: "node1 and node2 are unreachable"})
-	alone.State, alone.Quorum.OK = control.StateNoQuorum, false
-	stuck := moved(with(cluster("fenced"), "node1", reason.New(reason.NodeFenced, "node", "node1", "how", "it is off")), time.Minute, "web")
+	noQuorum.State, noQuorum.Quorum.OK = control.StateNoQuorum, false
+	stuck := withFailover(withConditions(newStatus("fenced"), "node1", reason.New(reason.NodeFenced, "node", "node1", "how", "it is off")), time.Minute, "web")
 	stuck.Lately[0].Cause, stuck.Lately[0].Code = "db could not be stopped", string(reason.StopFailed)
 	fenced := reason.New(reason.NodeFenced, "node", "node1", "how", "it is off")
-	takenOver := with(moved(cluster("fenced", danger), time.Minute, "web", "mailer"), "node1", of(reason.VoterDown), of(reason.FenceDeviceFailed))
-	rejected := with(moved(cluster("fenced", danger), time.Minute, "web"), "node1", of(reason.FenceDeviceFailed))
-	takenOver.Nodes[0].Fence = []control.FenceStatus{{State: "failed", NoAnswer: true}}
+	failedOver := withConditions(withFailover(newStatus("fenced", danger), time.Minute, "web", "mailer"), "node1", newReason(reason.VoterDown), newReason(reason.FenceDeviceFailed))
+	rejected := withConditions(withFailover(newStatus("fenced", danger), time.Minute, "web"), "node1", newReason(reason.FenceDeviceFailed))
+	failedOver.Nodes[0].Fence = []control.FenceStatus{{State: "failed", NoAnswer: true}}
 	rejected.Nodes[0].Fence = []control.FenceStatus{{State: "failed"}}
-	unconfirmed := parts(trouble(control.TroubleDown, of(reason.FenceUnproven).With("do", "check it; only if it is off: picket fence confirm node1"),
-		"", apps(20)...), "DOWN", "node1 is unreachable", "fencing is not confirmed")
+	unconfirmed := withStructuredFields(trouble(control.TroubleDown, newReason(reason.FenceUnproven).With("do", "check it; only if it is off: picket fence confirm node1"),
+		"", appNames(20)...), "DOWN", "node1 is unreachable", "fencing is not confirmed")
 	unconfirmed.ForMS = 9500
-	held := with(with(cluster("fencing", unconfirmed, danger), "node1", of(reason.FenceUnproven), of(reason.VoterDown), of(reason.FenceDeviceFailed)),
+	held := withConditions(withConditions(newStatus("fencing", unconfirmed, danger), "node1", newReason(reason.FenceUnproven), newReason(reason.VoterDown), newReason(reason.FenceDeviceFailed)),
 		"node2", reason.New(reason.DiskFull))
-	held.Nodes[0].Fence = takenOver.Nodes[0].Fence
+	held.Nodes[0].Fence = failedOver.Nodes[0].Fence
 	heading := func(r reason.Reason) string {
-		text, detail := layOut(r.Text())
+		text, detail := splitHeading(r.Text())
 		return text + " | " + detail + " | " + r.Action() + " | "
 	}
-	const atRisk = "soon | node1 is off; mailer and web are at risk | " + NoFurther + " | switch it on | "
-	movedOn, stopped := moved(cluster("online"), time.Minute, "web"), moved(stuck, time.Minute)
+	const atRisk = "soon | node1 is off; mailer and web are at risk | " + QuorumWarning + " | switch it on | "
+	movedOn, stopped := withFailover(newStatus("online"), time.Minute, "web"), withFailover(stuck, time.Minute)
 	movedOn.Groups[0].Owner, stopped.Groups = "node3", []control.GroupStatus{{Name: "web", State: "stopped"}}
-	planned := moved(cluster("online"), time.Minute, "web")
+	planned := withFailover(newStatus("online"), time.Minute, "web")
 	planned.Lately[0].Planned = true
 	for name, c := range map[string]struct {
 		status control.Status
 		want   string // each headline: act | text | detail | action | risky; then the conditions that are left
 	}{
-		"well":            {cluster("online"), "none | the cluster is healthy |  |  | "},
-		"well since long": {moved(cluster("online"), 2*time.Hour, "web"), "none | the cluster is healthy |  |  | "},
+		"well":            {newStatus("online"), "none | the cluster is healthy |  |  | "},
+		"well since long": {withFailover(newStatus("online"), 2*time.Hour, "web"), "none | the cluster is healthy |  |  | "},
 		"switchover":      {planned, "none | the cluster is healthy |  |  | "},
 		"moved since the failure": {movedOn, "none | the cluster is healthy again | web failed over to node2: the heartbeats of node1 stopped; " +
 			"down for 3.6s; web is now running on node3 |  | "},
 		"stopped since the failure": {stopped, "soon | " + heading(fenced)},
-		"well again": {moved(cluster("online"), time.Minute, "web", "mailer"),
+		"well again": {withFailover(newStatus("online"), time.Minute, "web", "mailer"),
 			"none | the cluster is healthy again | mailer and web failed over to node2: the heartbeats of node1 stopped; down for 3.6s |  | "},
-		"taken over": {takenOver,
+		"taken over": {failedOver,
 			"soon | node1 became unreachable; mailer and web are running again after 3.6s | node1 is off; its fence device is not responding either | " +
-				"repair node1: " + NoFurther + "; switch it on | "},
+				"repair node1: " + QuorumWarning + "; switch it on | "},
 		"a fence device that rejects the password": {rejected,
-			"soon | node1 became unreachable; web is running again after 3.6s | node1 is off | repair node1: " + NoFurther + "; switch it on | " +
+			"soon | node1 became unreachable; web is running again after 3.6s | node1 is off | repair node1: " + QuorumWarning + "; switch it on | " +
 				"\nFENCE_DEVICE_FAILED"},
 		"fenced for a stop": {stuck,
 			"soon | node1 was fenced; web is running again after 3.6s | db could not be stopped; " + fenced.Text() + " | " + fenced.Action() + " | "},
-		"moved before its last start": {moved(cluster("lost", danger), 2*time.Hour, "web"), atRisk},
+		"moved before its last start": {withFailover(newStatus("lost", danger), 2*time.Hour, "web"), atRisk},
 		"moved just after its last start, for the loss before": {
-			moved(cluster("lost", danger), now.Sub(cluster("lost").Nodes[0].Since)-time.Second, "web"), atRisk},
-		"being fenced, as an older leader reports it": {cluster("fencing", trouble(control.TroubleDown,
-			of(reason.WaitsForFence).With("do", "if you have cut the power of the power of node1 yourself, run: picket fence confirm node1"),
+			withFailover(newStatus("lost", danger), now.Sub(newStatus("lost").Nodes[0].Since)-time.Second, "web"), atRisk},
+		"being fenced, as an older leader reports it": {newStatus("fencing", trouble(control.TroubleDown,
+			newReason(reason.WaitsForFence).With("do", "if you have cut the power of the power of node1 yourself, run: picket fence confirm node1"),
 			"web is DOWN: node1 does not answer on any link; node1 is being fenced", "web")),
 			"wait | node1 does not answer on any link; web is DOWN | node1 is being fenced |  | " +
 				"if you have cut the power of the power of node1 yourself, run: picket fence confirm node1"},
-		"held": {held, "now | node1 is unreachable; 20 groups are DOWN for 9s | fencing is not confirmed; " + NoFurther +
+		"held": {held, "now | node1 is unreachable; 20 groups are DOWN for 9s | fencing is not confirmed; " + QuorumWarning +
 			" | check it | only if it is off: picket fence confirm node1\nDISK_FULL"},
-		"twenty scripts, one cause": {cluster("online", scripts...),
+		"twenty scripts, one cause": {newStatus("online", scripts...),
 			"now | 20 groups are DOWN for 5s | /opt/app-01/run ended with 1: NFS is stale | " +
 				"mend it, then: picket group start app-01; do the same for the other groups | "},
-		"no majority": {with(alone, "", reason.New(reason.NoQuorum)),
+		"no majority": {withConditions(noQuorum, "", reason.New(reason.NoQuorum)),
 			"now | no quorum; web is not running on node3 | node1 and node2 are unreachable | bring them back | "},
-		"a cable": {with(cluster("online"), "node1:eth1", of(reason.LinkDead), of(reason.LinkLate)),
-			"soon | " + heading(of(reason.LinkDead)) + "\nLINK_LATE"},
-		"as ordered": {with(cluster("online"), "node1", of(reason.NodeStandby)), "none | " + heading(of(reason.NodeStandby))},
-		"the worst first": {with(cluster("lost", danger), "node2:eth0", of(reason.LinkConflict)),
-			"now | " + heading(of(reason.LinkConflict)) + "\n" + atRisk},
+		"a cable": {withConditions(newStatus("online"), "node1:eth1", newReason(reason.LinkDead), newReason(reason.LinkLate)),
+			"soon | " + heading(newReason(reason.LinkDead)) + "\nLINK_LATE"},
+		"as ordered": {withConditions(newStatus("online"), "node1", newReason(reason.NodeStandby)), "none | " + heading(newReason(reason.NodeStandby))},
+		"the worst first": {withConditions(newStatus("lost", danger), "node2:eth0", newReason(reason.LinkConflict)),
+			"now | " + heading(newReason(reason.LinkConflict)) + "\n" + atRisk},
 	} {
 		Add(&c.status)
 		var got []string
 		for _, h := range c.status.Headlines {
-			if h.Text != join(h.Cause, h.Impact) && len(h.Codes) > 0 || h.QuorumAtRisk != strings.Contains(h.Detail+h.Action, NoFurther) {
+			if h.Text != joinClauses(h.Cause, h.Impact) && len(h.Codes) > 0 || h.QuorumAtRisk != strings.Contains(h.Detail+h.Action, QuorumWarning) {
 				t.Errorf("%s: the fields disagree with the text: %+v", name, h)
 			}
 			got = append(got, strings.Join([]string{h.Act, h.Text, h.Detail, h.Action, h.Risky}, " | "))
@@ -154,25 +154,25 @@ func TestHeadlines(t *testing.T) {
 }
 
 // Wherever a remedy offers fence confirm or a loss of data on a condition, it is set apart, and nothing else is.
-func TestLastResort(t *testing.T) {
+func TestSplitAction(t *testing.T) {
 	for _, e := range reason.All() {
 		action := reason.New(e.Code, "node", "node1", "other", "node2", "entry", "7").Action()
 		harmless, risky := SplitAction(action)
 		offered := strings.Contains(action, "if you") && strings.Contains(action, "picket fence confirm") || e.Code == reason.WaitsForNewer ||
 			strings.Contains(action, "picket witness overrule")
-		if offered != (risky != "") || offered && strings.Contains(harmless, "fence confirm") || join(harmless, risky) != action {
+		if offered != (risky != "") || offered && strings.Contains(harmless, "fence confirm") || joinClauses(harmless, risky) != action {
 			t.Errorf("%s: %q and %q", e.Code, harmless, risky)
 		}
 	}
 }
 
 // What is folded hides nothing: not a copy that runs while its group is down, nor a cause that differs in a figure.
-func TestNothingIsHidden(t *testing.T) {
+func TestMergingHidesNothing(t *testing.T) {
 	down := func(g, cause string) control.Trouble {
 		return control.Trouble{State: control.TroubleDown, Code: string(reason.StartFailedHere), Groups: []string{g},
 			Text: g + " is DOWN: " + cause, Action: "mend " + g}
 	}
-	s := with(cluster("online", down("db", "start ended with 1"), down("web", "start ended with 7")), "db",
+	s := withConditions(newStatus("online", down("db", "start ended with 1"), down("web", "start ended with 7")), "db",
 		reason.New(reason.SecondCopy, "group", "db", "node", "node2", "owner", "node1", "what", "postgres", "remedy", "stop it"))
 	if Add(&s); len(s.Headlines) != 3 || s.Headlines[2].Codes[0] != string(reason.SecondCopy) {
 		t.Errorf("%+v", s.Headlines)
@@ -183,7 +183,7 @@ func TestNothingIsHidden(t *testing.T) {
 func TestDownComesFirst(t *testing.T) {
 	down := control.Trouble{State: control.TroubleDown, Code: string(reason.Starting), Groups: []string{"web"},
 		Text: "web is DOWN: the group is starting on node2"}
-	s := with(cluster("fenced", down), "node1", reason.New(reason.NodeQuarantined, "node", "node1", "why", "it was lost"))
+	s := withConditions(newStatus("fenced", down), "node1", reason.New(reason.NodeQuarantined, "node", "node1", "why", "it was lost"))
 	Add(&s)
 	if len(s.Headlines) != 2 || s.Headlines[0].Text != "web is DOWN" || s.Headlines[1].Act != control.ActNow {
 		t.Errorf("%+v", s.Headlines)
@@ -192,7 +192,7 @@ func TestDownComesFirst(t *testing.T) {
 
 // TestPastFailureIsExplained checks that the note about an earlier failure says where the group is running now.
 func TestPastFailureIsExplained(t *testing.T) {
-	s := with(moved(cluster("online"), 2*time.Hour, "web"), "web", reason.New(reason.FailedHere, "group", "web", "node", "node1"))
+	s := withConditions(withFailover(newStatus("online"), 2*time.Hour, "web"), "web", reason.New(reason.FailedHere, "group", "web", "node", "node1"))
 	Add(&s)
 	if c := s.Brief.Conditions[0]; c.Told || !strings.HasPrefix(c.Text, "web is running on node2; earlier, ") {
 		t.Errorf("%+v", c)

@@ -8,9 +8,9 @@ import (
 )
 
 // A check without an answer is asked again and then counts as failed: nobody is called for it meanwhile.
-func TestUnansweredCheckCallsNobody(t *testing.T) {
+func TestUnansweredHealthCheckNeedsNoOperator(t *testing.T) {
 	x := control.Trouble{State: control.TroubleDown, Code: string(reason.MonitorUnsure), Action: "nothing yet"}
-	if got := Act(x); got != control.ActWait {
+	if got := TroubleUrgency(x); got != control.ActWait {
 		t.Errorf("act: %s", got)
 	}
 }

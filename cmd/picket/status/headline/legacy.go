@@ -12,12 +12,12 @@ import (
 // Versions up to 0.2.0 report troubles and headlines only as sentences. This file recovers the structured fields from
 // their wording, which no longer changes.
 
-// olderAwaitingStatus is their wording of awaitingStatus.
-const olderAwaitingStatus = "it is believed once it has answered"
+// legacyAwaitingStatus is their wording of awaitingStatus.
+const legacyAwaitingStatus = "it is believed once it has answered"
 
-// withParts fills in the structured fields of a trouble from an older leader. It recognizes the node at fault only if
+// fillLegacyFields fills in the structured fields of a trouble from an older leader. It recognizes the node at fault only if
 // that is one of the given nodes and is not online.
-func withParts(t control.Trouble, nodes []control.NodeStatus) control.Trouble {
+func fillLegacyFields(t control.Trouble, nodes []control.NodeStatus) control.Trouble {
 	if t.Cause != "" {
 		return t
 	}
@@ -30,15 +30,15 @@ func withParts(t control.Trouble, nodes []control.NodeStatus) control.Trouble {
 		_, t.Impact, _ = strings.Cut(claim, " is ")
 	}
 	first, _ := FirstClause(cause)
-	words := word.FindAllString(first, -1)
+	words := namePattern.FindAllString(first, -1)
 	if i := slices.IndexFunc(nodes, func(n control.NodeStatus) bool { return n.State != "online" && slices.Contains(words, n.Name) }); i >= 0 {
 		t.Node, t.Summary = nodes[i].Name, first
 	}
 	return t
 }
 
-// olderCauseInText is CauseInText for a headline from an older daemon.
-func olderCauseInText(h control.Headline) bool {
+// legacyCauseInText is CauseInText for a headline from an older daemon.
+func legacyCauseInText(h control.Headline) bool {
 	if slices.Contains(h.Codes, string(reason.WaitsForNewer)) {
 		return true
 	}

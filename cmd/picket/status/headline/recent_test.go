@@ -10,7 +10,7 @@ import (
 
 // The headline of a lost node describes its newest loss. An earlier loss adds neither its groups nor its downtime, even if a wrong
 // clock has recorded that the node has been up since before then.
-func TestTakenOverIgnoresEarlierLosses(t *testing.T) {
+func TestFailedOverGroupsIgnoresEarlierLosses(t *testing.T) {
 	s := control.Status{
 		Groups: []control.GroupStatus{{Name: "db", State: "running", Owner: "node2"}, {Name: "web", State: "running", Owner: "node2"}},
 		Lately: []control.Happening{
@@ -18,7 +18,7 @@ func TestTakenOverIgnoresEarlierLosses(t *testing.T) {
 			{Time: now.Add(-time.Minute), Group: "web", Lost: "node1", Count: 1, DownMS: 16000, MostMS: 16000},
 		},
 	}
-	if groups, all := takenOver(&s, "node1", time.Time{}); !slices.Equal(groups, []string{"db"}) || all.DownMS != 3000 {
+	if groups, all := failedOverGroups(&s, "node1", time.Time{}); !slices.Equal(groups, []string{"db"}) || all.DownMS != 3000 {
 		t.Errorf("takenOver returned %v with a downtime of %d ms", groups, all.DownMS)
 	}
 	if got, want := Recurrence(s.Lately[0]), ", 2 times in the last 24 hours, the longest for 18.0s"; got != want {

@@ -9,16 +9,16 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// together is how far apart things may happen that have one cause, atOnce how far those that are told with one time.
-const together, atOnce = 2 * time.Minute, 10 * time.Second
+// sameCauseWindow is how far apart things may happen that have one cause, sameIncidentWindow how far those that are told with one time.
+const sameCauseWindow, sameIncidentWindow = 2 * time.Minute, 10 * time.Second
 
-// foldLately makes one entry of the groups that went the same way, and tells each cause once.
-func foldLately(list []control.Happening) []control.Happening {
+// mergeRecent makes one entry of the groups that went the same way, and tells each cause once.
+func mergeRecent(list []control.Happening) []control.Happening {
 	out := []control.Happening{}
 	var groups [][]string
 	for _, h := range list {
 		i := slices.IndexFunc(out, func(o control.Happening) bool {
-			return h.Group != "" && o.Group != "" && o.Time.Sub(h.Time).Abs() < atOnce && Gist(o.Text, o.Group) == Gist(h.Text, h.Group)
+			return h.Group != "" && o.Group != "" && o.Time.Sub(h.Time).Abs() < sameIncidentWindow && Normalize(o.Text, o.Group) == Normalize(h.Text, h.Group)
 		})
 		if i < 0 {
 			out, groups = append(out, h), append(groups, []string{h.Group})
@@ -31,24 +31,24 @@ func foldLately(list []control.Happening) []control.Happening {
 		}
 		out[i].Widen(h)
 	}
-	said := Said{}
+	seen := SeenClauses{}
 	for i := range out {
 		h := &out[i]
-		if i > 0 && out[i-1].Time.Sub(h.Time).Abs() >= together {
-			said = Said{}
+		if i > 0 && out[i-1].Time.Sub(h.Time).Abs() >= sameCauseWindow {
+			seen = SeenClauses{}
 		}
 		if slices.Sort(groups[i]); len(groups[i]) > 1 {
 			rest := strings.TrimPrefix(h.Text, h.Group)
 			h.Group, h.Text = "", List(groups[i], 3)+rest
 		}
-		h.Text, _ = said.Unsaid(h.Text)
+		h.Text, _ = seen.DropSeen(h.Text)
 	}
 	return out
 }
 
-// Down says how long a service was not served; "" where that is not known.
-func Down(h control.Happening) string {
-	return Outage(time.Duration(h.DownMS)*time.Millisecond, time.Duration(h.MostMS)*time.Millisecond)
+// FormatDowntime says how long a service was not served; "" where that is not known.
+func FormatDowntime(h control.Happening) string {
+	return FormatOutage(time.Duration(h.DownMS)*time.Millisecond, time.Duration(h.MostMS)*time.Millisecond)
 }
 
 // Recurrence returns a clause that says how often an incident happened and how long the longest outage was. It returns "" for
@@ -58,14 +58,14 @@ func Recurrence(h control.Happening) string {
 		return ""
 	}
 	text := fmt.Sprintf(", %d times in the last 24 hours", h.Count)
-	if longest := Down(h); longest != Down(h.Newest()) {
+	if longest := FormatDowntime(h); longest != FormatDowntime(h.Newest()) {
 		text += ", the longest for " + longest
 	}
 	return text
 }
 
-// takenOver lists the groups of a node that run again after its newest loss since a time. all has the longest outage.
-func takenOver(s *control.Status, node string, since time.Time) (groups []string, all control.Happening) {
+// failedOverGroups lists the groups of a node that run again after its newest loss since a time. all has the longest outage.
+func failedOverGroups(s *control.Status, node string, since time.Time) (groups []string, incident control.Happening) {
 	var lostAt time.Time
 	for _, h := range s.Lately {
 		h = h.Newest()
@@ -75,15 +75,15 @@ func takenOver(s *control.Status, node string, since time.Time) (groups []string
 			continue
 		}
 		if len(groups) == 0 {
-			all, lostAt = h, began
+			incident, lostAt = h, began
 		}
-		if lostAt.Sub(began).Abs() < atOnce { // Otherwise it belongs to an earlier loss.
+		if lostAt.Sub(began).Abs() < sameIncidentWindow { // Otherwise it belongs to an earlier loss.
 			groups = append(groups, h.Group)
-			all.Widen(h)
+			incident.Widen(h)
 		}
 	}
 	slices.Sort(groups)
-	return groups, all
+	return groups, incident
 }
 
 // runningOn returns the node on which the status shows a group as running, or "".

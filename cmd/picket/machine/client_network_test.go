@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// The addresses on a NIC are announced again when its carrier is back, and not before.
+// TestCarrierReturnAnnouncesAddresses checks that the addresses on a NIC are announced again when its carrier
+// returns, and at no other time.
 func TestCarrierReturnAnnouncesAddresses(t *testing.T) {
 	var announced []string
 	note := func(nic string) { announced = append(announced, nic) }
@@ -24,14 +25,14 @@ func TestCarrierReturnAnnouncesAddresses(t *testing.T) {
 	}
 }
 
-// A missing NIC is reported as missing, and not as one without a carrier. One that has disappeared also counts
-// as without a carrier, so that its group moves.
+// TestAbsentNIC checks that a NIC that never existed is reported as absent, and not as lacking a carrier. A NIC
+// that has disappeared also counts as lacking a carrier, so that its group moves.
 func TestAbsentNIC(t *testing.T) {
 	var got core.Connectivity
 	w := &connectivityTracker{hasCarrier: map[string]bool{}, absent: map[string]bool{}, post: func(r core.Connectivity) { got = r }, announce: func(string) {}}
 	expect := func(what string, up, down, absent []string) {
 		t.Helper()
-		var alternatives []string // A missing NIC is reported with those that exist; a build sandbox may have none.
+		var alternatives []string // A missing NIC is reported together with the existing ones. A build sandbox may have none.
 		if len(absent) > 0 {
 			alternatives = netif.Names()
 		}
@@ -55,7 +56,8 @@ func TestAbsentNIC(t *testing.T) {
 	w.retainNICs(nil, nil)
 	expect("not asked for", nil, nil, nil)
 
-	// One that its group makes is not missed where that does not run, nor held against a node that it has left.
+	// A NIC that its group creates is not reported as absent where the group does not run, and does not count
+	// against a node that the group has left.
 	var s state.State
 	s.Config.Groups = []state.GroupConfig{{Resources: []state.ResourceConfig{
 		{IP: &state.IPResource{Interface: "eth0"}}, {OCF: &state.OCFResource{Agent: "iface-macvlan"}}, {IP: &state.IPResource{Interface: "vip0"}},

@@ -18,24 +18,26 @@ import (
 )
 
 const (
-	// Every duplicateScanInterval a share of the groups is checked, so that each group is checked within duplicateScanBatches
-	// rounds.
+	// One batch of groups is checked every duplicateScanInterval, so that every group is checked within
+	// duplicateScanBatches rounds.
 	duplicateScanInterval = 5 * time.Second
 	duplicateScanBatches  = 8
-	// duplicateCheckTimeout bounds the check of one resource. After a round nothing is checked for duplicateScanIdleFactor times as long
-	// as it took.
+	// duplicateCheckTimeout limits the check of one resource. After a round, the detector stays idle for at
+	// least duplicateScanIdleFactor times the duration of that round.
 	duplicateCheckTimeout   = 10 * time.Second
 	duplicateScanIdleFactor = 3
-	// ownerSettleTime is how long a group must have had its owner: a service that has just stopped here may still
-	// show.
+	// ownerSettleTime is how long a group must have had its current owner before it is checked, because a
+	// service that has just stopped on this node may still appear to be running.
 	ownerSettleTime = 10 * time.Second
-	// duplicateRoundsToReport is how many rounds in a row must find a copy before it is reported.
+	// duplicateRoundsToReport is the number of consecutive rounds that must find a duplicate before it is
+	// reported.
 	duplicateRoundsToReport = 2
 )
 
-// DuplicateDetector finds what runs on this machine although another node owns it: somebody has started it by hand. It is
-// only reported. It may be a repair, or have taken data that exists nowhere else, so a person has to decide
-// which of the two must end.
+// DuplicateDetector finds duplicates: resources that run on this machine although another node owns their
+// group, because they were started outside picket. It only reports them. A duplicate may be part of a repair,
+// or may have accepted data that exists nowhere else, so an operator must decide which of the two instances to
+// stop.
 type DuplicateDetector struct {
 	self      ids.Node
 	state     func() state.State
@@ -44,38 +46,38 @@ type DuplicateDetector struct {
 
 	mu              sync.Mutex
 	found           map[ids.Group]*duplicate
-	startedManually map[ids.Group]bool // unmanaged groups without an owner that run here
+	startedManually map[ids.Group]bool // unmanaged groups without an owner that run on this node
 	epochs          map[ids.Group]observedEpoch
-	nextBatch       int // the share of the next round
+	nextBatch       int // the batch that the next round checks
 
-	stopMu sync.Mutex // held while copies are stopped; a start waits for it
+	stopMu sync.Mutex // held while duplicates are being stopped, so that a start waits for that
 }
 
-// duplicateInspector is what DuplicateDetector needs of Inspector.
+// duplicateInspector is the part of Inspector that DuplicateDetector uses.
 type duplicateInspector interface {
 	Running(ctx context.Context, c state.ResourceConfig) (bool, error)
 	Process(ctx context.Context, c state.ResourceConfig) string
 	Name(c state.ResourceConfig) string
 }
 
-// duplicate is the part of a group that was found here.
+// duplicate holds the resources of one group that were found running on this node.
 type duplicate struct {
 	resources   []state.ResourceConfig
-	description string // list, for people
-	process     string // the process, when the copy was found
-	rounds      int    // rounds in a row that found it
+	description string // human-readable list of the resources
+	process     string // the process at the time of discovery
+	rounds      int    // consecutive rounds that found the duplicate
 }
 
-// observedEpoch is how long a group has had its epoch.
+// observedEpoch is a group's epoch and the time at which the detector first saw it.
 type observedEpoch struct {
 	epoch ids.Epoch
 	since time.Time
 }
 
-// Follow checks the groups until ctx ends.
+// Follow checks the groups for duplicates until ctx is done. On a nil receiver it returns immediately.
 func (d *DuplicateDetector) Follow(ctx context.Context) error {
 	if d == nil {
-		return nil // a shadow node compares everything anyway
+		return nil // A node in shadow mode already compares all resources.
 	}
 	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		began := time.Now()
@@ -87,8 +89,9 @@ func (d *DuplicateDetector) Follow(ctx context.Context) error {
 	})
 }
 
-// groupRunningElsewhere returns the group if another node runs it and picket manages both the group and this node. What
-// runs of it here is then a second copy.
+// groupRunningElsewhere returns the group if it is started on another node, self is one of its nodes, and
+// picket manages both the group and self. Any resource of the group that runs on self is then a duplicate.
+// Otherwise it returns nil.
 func groupRunningElsewhere(s *state.State, self ids.Node, gc *state.GroupConfig) *state.Group {
 	g, n := s.Group(gc.Name), s.Node(self)
 	if g == nil || n == nil || n.Maintenance || g.Phase != state.PhaseStarted || g.Owner.Node == self || s.IsUnmanaged(g) ||
@@ -98,14 +101,16 @@ func groupRunningElsewhere(s *state.State, self ids.Node, gc *state.GroupConfig)
 	return g
 }
 
-// isBetweenOwners reports whether the group may be started here next, or is about to be. A copy that was found must stay
-// known through a stop or a fence of any length, so that the start ends it.
+// isBetweenOwners reports whether the group is not started and may be started on self next. A known duplicate
+// must be remembered throughout a stop or a fence, however long that takes, so that a start on this node stops
+// it first.
 func isBetweenOwners(s *state.State, self ids.Node, gc *state.GroupConfig) bool {
 	g, n := s.Group(gc.Name), s.Node(self)
 	return g != nil && n != nil && !n.Maintenance && g.Phase != state.PhaseStarted && !g.Unmanaged && slices.Contains(gc.Nodes, self)
 }
 
-// groupsToCheck lists the groups to check now: those with a known copy, and the next share of the others.
+// groupsToCheck returns the groups to check in this round: those with a known duplicate, and the next batch of
+// the others. It also forgets the duplicates that are no longer relevant.
 func (d *DuplicateDetector) groupsToCheck(s state.State, now time.Time) []state.GroupConfig {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -143,7 +148,8 @@ func (d *DuplicateDetector) groupsToCheck(s state.State, now time.Time) []state.
 	return out
 }
 
-// checkGroup checks all resources of a group.
+// checkGroup checks which resources of a group are running on this node, and reports a duplicate that has been
+// confirmed or has ended.
 func (d *DuplicateDetector) checkGroup(ctx context.Context, gc state.GroupConfig) {
 	d.mu.Lock()
 	previous := duplicate{}
@@ -154,7 +160,7 @@ func (d *DuplicateDetector) checkGroup(ctx context.Context, gc state.GroupConfig
 	current := duplicate{process: previous.process}
 	var names []string
 	for _, r := range gc.Resources {
-		if !kinds.IsSingleInstance(r) || r.Copies != "" { // a second primary its keeper finds, and demotes
+		if !kinds.IsSingleInstance(r) || r.Copies != "" { // An unexpected primary is found and demoted by package replicas.
 			continue
 		}
 		if d.isRunning(ctx, r, previous) {
@@ -173,7 +179,8 @@ func (d *DuplicateDetector) checkGroup(ctx context.Context, gc state.GroupConfig
 	}
 }
 
-// isRunning reports whether a resource runs here. If that is unknown now, the last answer stands.
+// isRunning reports whether a resource is running on this node. If that cannot be determined, it returns the
+// result of the previous check.
 func (d *DuplicateDetector) isRunning(ctx context.Context, r state.ResourceConfig, previous duplicate) bool {
 	ctx, cancel := context.WithTimeout(ctx, duplicateCheckTimeout)
 	defer cancel()
@@ -184,7 +191,8 @@ func (d *DuplicateDetector) isRunning(ctx context.Context, r state.ResourceConfi
 	return running
 }
 
-// describeProcess names the process of the first resource that has one.
+// describeProcess describes the process of the first resource in list that has one. The result is formatted for
+// appending to a message.
 func (d *DuplicateDetector) describeProcess(ctx context.Context, list []state.ResourceConfig) string {
 	ctx, cancel := context.WithTimeout(ctx, duplicateCheckTimeout)
 	defer cancel()
@@ -196,7 +204,8 @@ func (d *DuplicateDetector) describeProcess(ctx context.Context, list []state.Re
 	return ""
 }
 
-// recordCheck stores the result of a check, and returns what is to be reported.
+// recordCheck records the result of checking a group. It returns the event to report, or the zero Reason if
+// there is none.
 func (d *DuplicateDetector) recordCheck(gc *state.GroupConfig, current duplicate) (event reason.Reason) {
 	s := d.state()
 	d.mu.Lock()
@@ -211,7 +220,7 @@ func (d *DuplicateDetector) recordCheck(gc *state.GroupConfig, current duplicate
 	}
 	g := groupRunningElsewhere(&s, d.self, gc)
 	if g == nil || g.Epoch != d.epochs[gc.Name].epoch {
-		if previous != nil { // what runs while the group moves is no news, and may be the group itself
+		if previous != nil { // Report nothing while the group is moving, because the running resources may be the group itself.
 			previous.resources, previous.description = current.resources, current.description
 		}
 		return event
@@ -226,6 +235,7 @@ func (d *DuplicateDetector) recordCheck(gc *state.GroupConfig, current duplicate
 	return event
 }
 
+// duplicateReason describes a duplicate and, if possible, the commands that stop it.
 func (d *DuplicateDetector) duplicateReason(g *state.Group, x *duplicate) reason.Reason {
 	args := []string{"what", x.description, "group", string(g.Name), "node", string(d.self), "owner", string(g.Owner.Node), "who", x.process}
 	if do := stopCommands(x.resources); do != "" {
@@ -235,13 +245,13 @@ func (d *DuplicateDetector) duplicateReason(g *state.Group, x *duplicate) reason
 	return reason.New(reason.SecondCopy, args...)
 }
 
-// stopCommands are the commands that stop these resources by hand, the last one first; empty if one of them has
-// none.
+// stopCommands returns the shell commands that stop the given resources manually, in reverse order. It returns
+// "" if any of the resources has no such command.
 func stopCommands(list []state.ResourceConfig) string {
 	var out []string
 	for _, r := range slices.Backward(list) {
 		switch {
-		case r.IP != nil && r.IP.Prefix.Addr().Is4(): // without a prefix length it matches any (ip-address(8))
+		case r.IP != nil && r.IP.Prefix.Addr().Is4(): // Without a prefix length, the command matches any length (ip-address(8)).
 			out = append(out, "ip address del "+r.IP.Prefix.Addr().String()+" dev "+r.IP.Interface)
 		case r.IP != nil:
 			out = append(out, "ip address del "+r.IP.Prefix.String()+" dev "+r.IP.Interface)
@@ -258,7 +268,8 @@ func stopCommands(list []state.ResourceConfig) string {
 	return strings.Join(out, "; ")
 }
 
-// Reported lists the copies that were reported and are still there.
+// Reported returns the reported duplicates that are still running, and the unmanaged groups that were started
+// manually on this node. On a nil receiver it returns nil.
 func (d *DuplicateDetector) Reported() []reason.Reason {
 	if d == nil {
 		return nil
@@ -281,7 +292,7 @@ func (d *DuplicateDetector) Reported() []reason.Reason {
 	return out
 }
 
-// duplicatesOf returns what was found of a group.
+// duplicatesOf returns the resources of a group that were found running on this node.
 func (d *DuplicateDetector) duplicatesOf(g ids.Group) []state.ResourceConfig {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -297,11 +308,12 @@ func (d *DuplicateDetector) forget(g ids.Group) {
 	delete(d.found, g)
 }
 
-// stopDuplicates stops the copy of a group that the log has just given to this node. It must not become part of the
-// group: a database that was started before its disk was mounted has files below the mount point open.
+// stopDuplicates stops the duplicates of a group that the Raft log has just assigned to this node. A duplicate
+// must not become part of the group. For example, a database that was started before its disk was mounted has
+// files open underneath the mount point.
 func (r *Resources) stopDuplicates(ctx context.Context, req resources.Request) error {
 	if req.Adopt {
-		return nil // what runs was started by this node
+		return nil // This node itself started the running resources.
 	}
 	r.Copies.stopMu.Lock()
 	defer r.Copies.stopMu.Unlock()
@@ -316,7 +328,7 @@ func (r *Resources) stopDuplicates(ctx context.Context, req resources.Request) e
 	return nil
 }
 
-// newDuplicateDetector is for a node that runs resources.
+// newDuplicateDetector returns the detector for a node that runs resources.
 func newDuplicateDetector(o ResourceOptions, inspector duplicateInspector) *DuplicateDetector {
 	return &DuplicateDetector{
 		self:      o.Self,
@@ -332,13 +344,15 @@ func newDuplicateDetector(o ResourceOptions, inspector duplicateInspector) *Dupl
 	}
 }
 
-// isUnmanagedWithoutOwner reports whether a group is left to a person: it is unmanaged, not stopped, and has no owner.
+// isUnmanagedWithoutOwner reports whether a group is left to an operator: it is unmanaged, is not stopped, has
+// no owner, and lists self among its nodes.
 func isUnmanagedWithoutOwner(s *state.State, self ids.Node, gc *state.GroupConfig) bool {
 	g := s.Group(gc.Name)
 	return g != nil && g.Unmanaged && g.Epoch == 0 && !g.Stopped && slices.Contains(gc.Nodes, self)
 }
 
-// checkUnownedGroups finds such groups that run here completely. They are served, although the log knows no owner.
+// checkUnownedGroups records which unmanaged groups without an owner are running completely on this node. Such
+// a group is in service, although the Raft log has no owner for it.
 func (d *DuplicateDetector) checkUnownedGroups(ctx context.Context, s state.State) {
 	running := map[ids.Group]bool{}
 	for i := range s.Config.Groups {

@@ -16,10 +16,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// fakeInspector is an inspector of a machine that runs these resources.
+// fakeInspector is a duplicateInspector for a machine that runs the resources in running.
 type fakeInspector struct {
 	running map[ids.Resource]bool
-	failing bool // nothing answers
+	failing bool // makes every query fail
 	queried []ids.Resource
 }
 
@@ -33,7 +33,7 @@ func (m *fakeInspector) Running(_ context.Context, c state.ResourceConfig) (bool
 func (*fakeInspector) Process(context.Context, state.ResourceConfig) string { return "process 7" }
 func (*fakeInspector) Name(c state.ResourceConfig) string                   { return string(c.ID) }
 
-// duplicatesTest is a cluster in which node1 owns web, as node2 sees it.
+// duplicatesTest is a fixture for node2 in a cluster in which node1 owns the group web.
 type duplicatesTest struct {
 	state     state.State
 	inspector fakeInspector
@@ -57,7 +57,7 @@ func newDuplicatesTest() *duplicatesTest {
 	return w
 }
 
-// scanFor runs checks for a while.
+// scanFor runs the detector for the duration d, and returns the text of the conditions that it then reports.
 func (w *duplicatesTest) scanFor(t *testing.T, d time.Duration) (reported string) {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
@@ -70,8 +70,8 @@ func (w *duplicatesTest) scanFor(t *testing.T, d time.Duration) (reported string
 	return reported
 }
 
-// TestDuplicateIsReported: a copy that somebody started on another node than the owner is reported within a minute, once, and
-// so is its end. Resources that may run everywhere are not checked.
+// TestDuplicateIsReported checks that a duplicate on a node other than the owner is reported once, within a
+// minute, and that its end is reported too. Resources that may run on several nodes are not checked.
 func TestDuplicateIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDuplicatesTest()
@@ -97,7 +97,8 @@ func TestDuplicateIsReported(t *testing.T) {
 	})
 }
 
-// TestNoDuplicateIsReported: nothing is reported if all is well.
+// TestNoDuplicateIsReported checks that nothing is queried or reported in the states in which a running
+// resource is not a duplicate.
 func TestNoDuplicateIsReported(t *testing.T) {
 	for name, change := range map[string]func(*state.State){
 		"it is ours":          func(s *state.State) { s.Groups[0].Owner.Node = "node2" },
@@ -121,8 +122,8 @@ func TestNoDuplicateIsReported(t *testing.T) {
 	}
 }
 
-// TestDuplicateOfMovingGroup: a group that moves is checked when it has settled. Its start here knows the copy that was
-// found.
+// TestDuplicateOfMovingGroup checks that a group that keeps moving is checked only after it has settled, and
+// that a duplicate is still known when the group starts on this node.
 func TestDuplicateOfMovingGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDuplicatesTest()
@@ -146,8 +147,9 @@ func TestDuplicateOfMovingGroup(t *testing.T) {
 	})
 }
 
-// A copy stays known for as long as its group is between owners, however slow the stop or the fence. It is forgotten
-// when it ends, and when it has become the group or a person's.
+// TestDuplicateBetweenOwners checks that a duplicate is remembered for as long as its group is between owners,
+// however slow the stop or the fence is. It is forgotten when it ends, when the group has started on this node,
+// and when an operator takes control.
 func TestDuplicateBetweenOwners(t *testing.T) {
 	owner := func(n ids.Node) ids.Incarnation { return ids.Incarnation{Node: n} }
 	for name, c := range map[string]struct {
@@ -178,8 +180,8 @@ func TestDuplicateBetweenOwners(t *testing.T) {
 	}
 }
 
-// The commands that end a copy can be typed as they are, the last resource first. There are none if one resource
-// has none.
+// TestStopCommands checks that the commands that stop a duplicate can be run as printed, with the last resource
+// first. There are no commands if any resource lacks one.
 func TestStopCommands(t *testing.T) {
 	list := []state.ResourceConfig{
 		{IP: &state.IPResource{Prefix: netip.MustParsePrefix("10.0.0.9/24"), Interface: "eth0"}},
@@ -197,7 +199,8 @@ func TestStopCommands(t *testing.T) {
 	}
 }
 
-// TestManuallyStartedGroupIsReported: it is reported whether a group without an owner or management runs here.
+// TestManuallyStartedGroupIsReported checks that an unmanaged group without an owner is reported while it runs
+// on this node.
 func TestManuallyStartedGroupIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDuplicatesTest()

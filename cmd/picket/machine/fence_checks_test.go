@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// TestCheckDue: a device is checked regularly, sooner while it fails, and at once when something changes that it
-// depends on.
+// TestCheckDue checks that a device is checked regularly, sooner while it is failing, and immediately when one
+// of the check's inputs changes.
 func TestCheckDue(t *testing.T) {
 	const every = 25 * time.Second
 	t0 := time.Unix(1000, 0)
@@ -43,8 +43,8 @@ func TestCheckDue(t *testing.T) {
 	}
 }
 
-// TestRefusedLoginsBackOff: there are never three refused logins within a minute, and they become rarer. Silence
-// after them changes nothing, and a success ends the pauses.
+// TestRefusedLoginsBackOff checks that three logins are never refused within one minute, and that the backoff
+// grows. A device that then stops responding keeps its backoff, and a successful login clears it.
 func TestRefusedLoginsBackOff(t *testing.T) {
 	var w deviceRecord
 	at := time.Unix(1000, 0)
@@ -60,7 +60,7 @@ func TestRefusedLoginsBackOff(t *testing.T) {
 	if last := w.loginPause(tried[11]); last != time.Hour {
 		t.Errorf("after 12 refusals the pause is %v", last)
 	}
-	w.recordLogin(at, checkInputs{}, loginResult{}) // it does not answer: this address may be blocked
+	w.recordLogin(at, checkInputs{}, loginResult{}) // No response: the BMC may have blocked this address.
 	if w.loginPause(at) != time.Hour {
 		t.Errorf("a BMC that is silent after refusals is asked again after %v", w.loginPause(at))
 	}
@@ -70,7 +70,8 @@ func TestRefusedLoginsBackOff(t *testing.T) {
 	}
 }
 
-// TestFileStamp: a replaced password file is noticed, even with the same length and in the same second.
+// TestFileStamp checks that a replaced password file is noticed, even if it has the same length and is written
+// in the same second.
 func TestFileStamp(t *testing.T) {
 	f := filepath.Join(t.TempDir(), "pass")
 	write := func(name, text string) {
@@ -95,7 +96,8 @@ func TestFileStamp(t *testing.T) {
 	}
 }
 
-// TestSeenBoot: a reading "on" counts for the boot that was up then, until the options of the device change.
+// TestSeenBoot checks that an "on" reading counts for the boot that was running at the time, until the device's
+// options change.
 func TestSeenBoot(t *testing.T) {
 	var w deviceRecord
 	now, is := time.Now(), checkInputs{options: "a", boot: "b"}
@@ -112,8 +114,8 @@ func TestSeenBoot(t *testing.T) {
 	}
 }
 
-// TestTracksPower: a BMC that has read "on", and was asked often enough since to notice a restart of its own, knows
-// that its machine is off.
+// TestTracksPower checks that a BMC's "off" reading is trusted if the BMC has reported "on" before, and has
+// been polled often enough since then for a restart of the BMC to be noticed.
 func TestTracksPower(t *testing.T) {
 	now := time.Now()
 	is, on, off := checkInputs{options: "a", boot: "b"}, loginResult{ok: true, poweredOn: true}, loginResult{ok: true}
@@ -147,7 +149,8 @@ func TestTracksPower(t *testing.T) {
 	}
 }
 
-// TestSlowDeviceGetsMoreTime: a device that answers too slowly gets more time, until its options change.
+// TestSlowDeviceGetsMoreTime checks that a device that responds too slowly gets a longer timeout, until its
+// options change.
 func TestSlowDeviceGetsMoreTime(t *testing.T) {
 	var w deviceRecord
 	now, late := time.Unix(1000, 0), loginResult{timedOut: true}

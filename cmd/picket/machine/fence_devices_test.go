@@ -24,14 +24,15 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// fakeChassis is a machine that is on or off.
+// fakeChassis is the power state of a simulated machine.
 type fakeChassis struct{ off atomic.Bool }
 
 func (c *fakeChassis) On() bool        { return !c.off.Load() }
 func (c *fakeChassis) PowerOff() error { c.off.Store(true); return nil }
 func (c *fakeChassis) PowerOn() error  { c.off.Store(false); return nil }
 
-// TestCheckAndPowerResultsAreReported: the core receives the results of checks and of power attempts.
+// TestCheckAndPowerResultsAreReported checks that the results of device checks and of power attempts reach
+// their callbacks.
 func TestCheckAndPowerResultsAreReported(t *testing.T) {
 	const uuid, secret = "8f3a5c1e-0d2b-4e6f-9a7c-000000000002", "s3cret"
 	file := filepath.Join(t.TempDir(), "bmc")
@@ -91,7 +92,8 @@ func TestCheckAndPowerResultsAreReported(t *testing.T) {
 	}
 }
 
-// TestCheckFailsIfRunningNodeReadsOff: a check fails if the device calls a living node off.
+// TestCheckFailsIfRunningNodeReadsOff checks that a device check fails if the device reports a node as off
+// while that node is sending heartbeats.
 func TestCheckFailsIfRunningNodeReadsOff(t *testing.T) {
 	d, _, machine, request := newFenceFixture(t)
 	d.maxHeartbeatDelay = time.Millisecond
@@ -124,7 +126,7 @@ func TestCheckFailsIfRunningNodeReadsOff(t *testing.T) {
 	}
 }
 
-// slowDevice calls a machine off just before the time of the check is up.
+// slowDevice reports its machine as off just before the check times out.
 type slowDevice struct{ device.Device }
 
 func (slowDevice) Verify(context.Context) (fencing.Status, error) {
@@ -134,7 +136,8 @@ func (slowDevice) Verify(context.Context) (fencing.Status, error) {
 func (slowDevice) Close(context.Context) error { return nil }
 func (slowDevice) LoginRefused() bool          { return false }
 
-// TestSlowCheckFailsIfRunningNodeReadsOff: that is noticed even if the answer took almost all of the time.
+// TestSlowCheckFailsIfRunningNodeReadsOff checks that a false "off" reading is detected even if the device's
+// response uses up almost all of the check's timeout.
 func TestSlowCheckFailsIfRunningNodeReadsOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := NewFenceDevices(FenceOptions{
@@ -150,8 +153,9 @@ func TestSlowCheckFailsIfRunningNodeReadsOff(t *testing.T) {
 	})
 }
 
-// TestSeenAliveFunc: a node may have been suspended if any daemon has heard it, if this daemon started after it was
-// missed, or if another node may not know the question.
+// TestSeenAliveFunc checks that a node counts as possibly suspended if any daemon has received a heartbeat from
+// it, if its fence was opened before this daemon started, or if another node may be too old to support the
+// query.
 func TestSeenAliveFunc(t *testing.T) {
 	node := func(name ids.Node, gen uint64) state.Node {
 		return state.Node{Name: name, Up: ids.Incarnation{Node: name, Boot: "b", Gen: gen}}
@@ -159,7 +163,7 @@ func TestSeenAliveFunc(t *testing.T) {
 	missed := state.Fence{ID: 7, Target: ids.Incarnation{Node: "node2", Boot: "b", Gen: 2}}
 	for what, c := range map[string]struct {
 		format int
-		heard  ids.Node // by whom
+		heard  ids.Node // the node that has received a heartbeat from node2
 		fence  state.Fence
 		silent bool
 		want   bool
@@ -206,7 +210,7 @@ func TestSeenAliveFunc(t *testing.T) {
 	}
 }
 
-// TestHangingAgent: a hanging fence agent delays neither the checks nor the fences of other nodes.
+// TestHangingAgent checks that a hanging fence agent delays neither the checks nor the fencing of other nodes.
 func TestHangingAgent(t *testing.T) {
 	old := agent.Dir
 	agent.Dir = t.TempDir()
@@ -274,7 +278,8 @@ while IFS== read -r name value; do [ "$name" != action ] || action=$value; [ "$n
 	}
 }
 
-// TestCheckIntervals: many fence agents are checked less often, and other devices are not.
+// TestCheckIntervals checks that fence agents are checked less often when there are many of them, and that
+// other devices are unaffected.
 func TestCheckIntervals(t *testing.T) {
 	bmc := state.FenceDevice{IPMI: &state.IPMIOpts{}}
 	program := state.FenceDevice{Other: state.NewOther("agent", agent.Options{Agent: "fence_test"})}

@@ -20,7 +20,8 @@ import (
 
 const ownerUUID = "8f3a5c1e-0d2b-4e6f-9a7c-000000000002"
 
-// newFenceFixture is node2, which owns a group, and its BMC, as node1 sees them. The BMC has passed its check.
+// newFenceFixture returns the FenceDevices of node1, the simulated BMC and chassis of node2, and a request to
+// power off node2. node2 owns a group, and its BMC has passed a check.
 func newFenceFixture(t testing.TB) (*FenceDevices, *bmcsim.BMC, *fakeChassis, core.Power) {
 	t.Helper()
 	const secret = "s3cret"
@@ -82,8 +83,8 @@ func (d *FenceDevices) currentEarlyLogin() *earlyLogin {
 	return d.recordFor("node2", "ipmi-1").early
 }
 
-// TestEarlyLogin: picket logs in at the BMC of a late node. Nothing more happens before an order, and the gate
-// of the order decides.
+// TestEarlyLogin checks that picket logs in to the BMC of a late node, sends no command until a power request
+// arrives, and then consults the request's gate.
 func TestEarlyLogin(t *testing.T) {
 	d, bmc, machine, request := newFenceFixture(t)
 	logins := bmc.Logins()
@@ -102,7 +103,7 @@ func TestEarlyLogin(t *testing.T) {
 	}
 }
 
-// TestEarlyLoginRefusedByGate: the gate of the order can stop an early login.
+// TestEarlyLoginRefusedByGate checks that the request's gate can stop an early login from sending a command.
 func TestEarlyLoginRefusedByGate(t *testing.T) {
 	d, bmc, machine, request := newFenceFixture(t)
 	d.LogInEarly("node2", "node1")
@@ -112,7 +113,8 @@ func TestEarlyLoginRefusedByGate(t *testing.T) {
 	}
 }
 
-// TestEarlyLoginWithoutRequest: if the node is well after all, nothing happens after the login.
+// TestEarlyLoginWithoutRequest checks that an early login sends no command if the node recovers and no request
+// arrives.
 func TestEarlyLoginWithoutRequest(t *testing.T) {
 	d, bmc, _, _ := newFenceFixture(t)
 	d.LogInEarly("node2", "node1")
@@ -123,7 +125,8 @@ func TestEarlyLoginWithoutRequest(t *testing.T) {
 	}
 }
 
-// TestEarlyLoginNotUsedForOtherMachine: an order for another machine or device does not use the early login.
+// TestEarlyLoginNotUsedForOtherMachine checks that a request for a different machine identity does not use the
+// early login.
 func TestEarlyLoginNotUsedForOtherMachine(t *testing.T) {
 	d, bmc, _, request := newFenceFixture(t)
 	logins := bmc.Logins()
@@ -136,7 +139,8 @@ func TestEarlyLoginNotUsedForOtherMachine(t *testing.T) {
 	}
 }
 
-// TestEarlyLoginObeysRequestContext: the attempt ends with the context of the order, whatever its gate does.
+// TestEarlyLoginObeysRequestContext checks that the attempt ends with the request's context, even if the gate
+// allows the command.
 func TestEarlyLoginObeysRequestContext(t *testing.T) {
 	d, bmc, _, request := newFenceFixture(t)
 	d.LogInEarly("node2", "node1")
@@ -147,8 +151,8 @@ func TestEarlyLoginObeysRequestContext(t *testing.T) {
 	}
 }
 
-// TestIsLikelyLeader: if the leader is late, at most two others log in at its BMC. For any other node only the leader
-// does.
+// TestIsLikelyLeader checks that at most two nodes log in early when the leader is late or unknown, and that
+// otherwise only the leader does.
 func TestIsLikelyLeader(t *testing.T) {
 	var s state.State
 	for _, n := range []ids.Node{"a", "b", "c", "d"} {
@@ -172,7 +176,8 @@ func TestIsLikelyLeader(t *testing.T) {
 	}
 }
 
-// BenchmarkPower is a power attempt from the order on, at a BMC that takes 20 ms for an answer.
+// BenchmarkPower measures a power attempt from the moment of the request, with and without an early login,
+// against a BMC that takes 20 ms for each response.
 func BenchmarkPower(b *testing.B) {
 	for _, early := range []bool{false, true} {
 		b.Run(map[bool]string{false: "ordered", true: "begun-before"}[early], func(b *testing.B) {

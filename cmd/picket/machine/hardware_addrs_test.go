@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// A thousand addresses of one node cause one question. A node that does not know the question returns nothing.
+// TestHardwareAddrCache checks that a thousand concurrent lookups for one node cause a single request, and that
+// a node that does not support the request yields no addresses.
 func TestHardwareAddrCache(t *testing.T) {
 	var asked atomic.Int64
 	ask := func(_ context.Context, to ids.Node, method string, _ []byte) ([]byte, error) {
@@ -39,7 +40,8 @@ func TestHardwareAddrCache(t *testing.T) {
 	}
 }
 
-// Addresses of VRRP, and those that are no Ethernet addresses, do not identify a machine.
+// TestOwnHardwareAddrs checks that VRRP addresses and non-Ethernet addresses are not used to identify a
+// machine.
 func TestOwnHardwareAddrs(t *testing.T) {
 	mac := func(s string) net.HardwareAddr {
 		hw, err := net.ParseMAC(s)

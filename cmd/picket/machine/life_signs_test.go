@@ -13,8 +13,9 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestFindKernelResponses: a kernel that answered recently, after its daemon had fallen silent, may only have been cut off.
-// If both fell silent together, the machine has lost its power, or its daemon gives up what it owns.
+// TestFindKernelResponses checks that a kernel is reported if it responded recently, after its daemon's
+// heartbeats had stopped, because the machine may only be disconnected. If both stopped together, nothing is
+// reported: either the machine has lost power, or its daemon stops its own groups.
 func TestFindKernelResponses(t *testing.T) {
 	const never = time.Duration(-1)
 	for _, c := range []struct {

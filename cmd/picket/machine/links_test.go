@@ -18,8 +18,9 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// A finding is reported once, when two looks agree, and so is its end. Another fault is a new finding. A fault
-// that only one look sees is not reported.
+// TestPersistentFindingsAreReportedOnce checks that a finding is reported once, after enough rounds agree, and
+// that the same holds for its end. A different fault is a new finding, and a fault that appears in only one
+// round is not reported.
 func TestPersistentFindingsAreReportedOnce(t *testing.T) {
 	d := NewLinks(LinkOptions{})
 	tcp := reason.New(reason.LinkTCPBlocked, "self", "node1", "node", "node2", "interface", "eth0", "port", "6940")
@@ -39,8 +40,8 @@ func TestPersistentFindingsAreReportedOnce(t *testing.T) {
 	}
 	for i, step := range []struct {
 		is   map[string]reason.Reason
-		told reason.Code // "": nothing
-		now  reason.Code // what status shows after it
+		told reason.Code // code reported in this step, or "" for none
+		now  reason.Code // code that the status shows after this step
 	}{
 		{at(), "", ""},
 		{at(tcp), "", ""},
@@ -48,7 +49,7 @@ func TestPersistentFindingsAreReportedOnce(t *testing.T) {
 		{at(tcp), "", ""},
 		{at(tcp), reason.LinkTCPBlocked, reason.LinkTCPBlocked},
 		{at(tcp), "", reason.LinkTCPBlocked},
-		{at(), "", reason.LinkTCPBlocked}, // one look without it is no end
+		{at(), "", reason.LinkTCPBlocked}, // A single round without the fault does not end the finding.
 		{at(tcp), "", reason.LinkTCPBlocked},
 		{at(mtu), "", ""},
 		{at(mtu), reason.LinkMTU, reason.LinkMTU},
@@ -56,7 +57,7 @@ func TestPersistentFindingsAreReportedOnce(t *testing.T) {
 		{at(), reason.LinkMended, ""},
 		{at(), "", ""},
 	} {
-		for range roundsNeeded(step.is["node2:eth0"].Code) - roundsToReport { // what is guessed needs more looks
+		for range roundsNeeded(step.is["node2:eth0"].Code) - roundsToReport { // Inferred findings need more rounds.
 			if step.told != "" {
 				if early := d.updateFindings(step.is); len(early) > 0 {
 					t.Errorf("step %d: told too early", i)
@@ -73,7 +74,8 @@ func TestPersistentFindingsAreReportedOnce(t *testing.T) {
 	}
 }
 
-// A more exact finding replaces "the link is dead".
+// TestDeadLinkIsNotReportedTwice checks that a dead link is not listed as a finding and has no recovery report,
+// because the failure detector reports both. It also checks the text for a flapping link.
 func TestDeadLinkIsNotReportedTwice(t *testing.T) {
 	d := NewLinks(LinkOptions{})
 	dead := reason.New(reason.LinkDead, "node", "node2", "interface", "eth0")
@@ -92,7 +94,7 @@ func TestDeadLinkIsNotReportedTwice(t *testing.T) {
 	}
 }
 
-// fakeMesh records the calls of the mesh.
+// fakeMesh is a LinkMesh that records its calls.
 type fakeMesh []string
 
 func (o *fakeMesh) Ways() []mesh.PathStatus           { return nil }
@@ -101,8 +103,8 @@ func (o *fakeMesh) Suspect(_ ids.Node, link string)   { *o = append(*o, "suspect
 func (o *fakeMesh) CheckSoon(_ ids.Node, link string) { *o = append(*o, "check "+link) }
 func (o *fakeMesh) CheckBad(_ ids.Node, link string)  { *o = append(*o, "check bad "+link) }
 
-// TestLinkChangedUpdatesMesh: connections leave a late link and are dropped on a dead one. When the link is back, its
-// addresses are announced again. A flapping link is reported once, and used last.
+// TestLinkChangedUpdatesMesh checks that connections move off a late link and are dropped on a dead one, and
+// that addresses are announced again when a link recovers. A flapping link is reported once and loses its rank.
 func TestLinkChangedUpdatesMesh(t *testing.T) {
 	var calls fakeMesh
 	var lines int
@@ -145,8 +147,9 @@ func TestLinkChangedUpdatesMesh(t *testing.T) {
 	}
 }
 
-// node3 owns web, and the address of web is on another machine, too. That machine has to give it up, and only
-// node3 reports it. The report of the other one would send people to the wrong machine.
+// TestOnlyAddressOwnerReportsConflict checks the report when node3 owns the group web and another machine also
+// has its address. The other machine must give up the address, and only node3 reports the conflict. A report
+// from the other node would direct operators to the wrong machine.
 func TestOnlyAddressOwnerReportsConflict(t *testing.T) {
 	const node2, stranger = "02:00:00:00:60:12", "02:00:00:00:60:99"
 	s := state.State{
@@ -169,8 +172,8 @@ func TestOnlyAddressOwnerReportsConflict(t *testing.T) {
 		{"node3", "192.168.60.200", stranger,
 			"another machine is using address 192.168.60.200 of node3: its MAC address is 02:00:00:00:60:99, seen on eth0",
 			"find the machine with MAC address 02:00:00:00:60:99 and remove 192.168.60.200 from it, because that address belongs to node3"},
-		{"node2", "192.168.60.200", "02:00:00:00:60:13", "", ""}, // node3 says it
-		{"node2", "192.168.60.13", "02:00:00:00:60:13", "", ""},  // the address of a link of node3
+		{"node2", "192.168.60.200", "02:00:00:00:60:13", "", ""}, // Only node3 reports this conflict.
+		{"node2", "192.168.60.13", "02:00:00:00:60:13", "", ""},  // This is a link address of node3.
 		{"node3", "192.168.60.50", stranger,
 			"another machine is using address 192.168.60.50 of node3: its MAC address is 02:00:00:00:60:99, seen on eth0",
 			"find the machine with MAC address 02:00:00:00:60:99, decide which of the two machines should have 192.168.60.50, and remove the address from the other"},
@@ -195,8 +198,9 @@ func TestOnlyAddressOwnerReportsConflict(t *testing.T) {
 	}
 }
 
-// The cable that is named is the one at fault: not that of a peer whose daemon restarts, or of all peers, and none where a
-// route is gone.
+// TestDiagnosisBlamesFaultyLink checks that the diagnosis names the cable that is at fault. It must not blame
+// the link to a peer whose daemon restarts, the links to all peers if the local NIC flaps, or any cable if a
+// route is missing.
 func TestDiagnosisBlamesFaultyLink(t *testing.T) {
 	s := state.State{Nodes: []state.Node{{Name: "node1"}, {Name: "node2"}, {Name: "node3"}}}
 	linkState, routed := heartbeat.LinkUp, false

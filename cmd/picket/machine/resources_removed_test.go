@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// closableResource is a fakeResource that keeps something open.
+// closableResource is a fakeResource that counts the calls of Close.
 type closableResource struct {
 	fakeResource
 	closed int
@@ -18,7 +18,8 @@ type closableResource struct {
 
 func (c *closableResource) Close() error { c.closed++; return nil }
 
-// TestRemovedResourceIsForgotten: but not before it has left the cluster file and has stopped.
+// TestRemovedResourceIsForgotten checks that a resource is forgotten only after it has been removed from the
+// cluster configuration and has stopped.
 func TestRemovedResourceIsForgotten(t *testing.T) {
 	s := newResourcesTest(t)
 	const id = "filesystem:/webdata"

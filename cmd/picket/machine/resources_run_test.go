@@ -19,11 +19,11 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// fakeResource is a resource that does what the test says.
+// fakeResource is a resource whose operations return err.
 type fakeResource struct {
 	description string
 	err         error
-	// onStop runs within a stop.
+	// onStop, if not nil, is called during Stop.
 	onStop func()
 }
 
@@ -37,7 +37,7 @@ func (p *fakeResource) Stop(context.Context) error {
 func (p *fakeResource) Monitor(context.Context) error { return p.err }
 func (p *fakeResource) Describe() string              { return p.description }
 
-// resourcesTest is a group with an address and a file system, on a node that has nothing else.
+// resourcesTest is a fixture for a node whose only group has an address and a file system.
 type resourcesTest struct {
 	t            *testing.T
 	node         *Resources
@@ -80,14 +80,14 @@ func newResourcesTest(t *testing.T) *resourcesTest {
 	for c, r := range made {
 		s.conf[c.ID], s.node.instances[c.ID] = *c, &instance{config: *c, resource: r}
 	}
-	for _, c := range []state.ResourceConfig{addr, disk} { // the order of haresources: the address comes first
+	for _, c := range []state.ResourceConfig{addr, disk} { // As in haresources, the address comes first.
 		specs = append(specs, resources.Spec{ID: c.ID})
 	}
 	s.runner = resources.NewRunner("web", specs, 10*time.Second, 10*time.Second)
 	return s
 }
 
-// runRequests runs requests until none is left.
+// runRequests runs the given requests, and those that the runner issues in response, until none is left.
 func (s *resourcesTest) runRequests(reqs []resources.Request) {
 	for len(reqs) > 0 {
 		q := reqs[0]
@@ -101,7 +101,7 @@ func (s *resourcesTest) runRequests(reqs []resources.Request) {
 
 var milliseconds = regexp.MustCompile(`\d+ ms`)
 
-// newEventTexts returns the texts of the events since the last call.
+// newEventTexts returns the texts of the events since the previous call, with durations replaced by "N ms".
 func (s *resourcesTest) newEventTexts() []string {
 	var out []string
 	err := s.events.Events(s.t.Context(), s.lastEventSeq, false, func(e control.Event) error {
@@ -118,8 +118,9 @@ func (s *resourcesTest) newEventTexts() []string {
 	return out
 }
 
-// TestResourceEventsAndLog: the address comes up before the file system, and the file system is unmounted first. The
-// events are in the words of the log.
+// TestResourceEventsAndLog checks that the address starts before the file system and stops after it, and that
+// the events and the log describe each step in the same words. A repeated failure is logged each time, but
+// causes only one event.
 func TestResourceEventsAndLog(t *testing.T) {
 	s := newResourcesTest(t)
 	s.runRequests(s.runner.Start(0, 7, false))
@@ -179,7 +180,7 @@ func TestResourceEventsAndLog(t *testing.T) {
 	}
 }
 
-// TestFlattenError: joined errors are on one line, and errors.Is still finds them.
+// TestFlattenError checks that joined errors are put on one line, and that errors.Is still finds them.
 func TestFlattenError(t *testing.T) {
 	late, runs := errors.New("stop did not end in time"), errors.New("it has not ended in its time: svcd (pid 115)")
 	err := flattenError(errors.Join(late, runs))
@@ -188,12 +189,13 @@ func TestFlattenError(t *testing.T) {
 	}
 }
 
-// A restored address is an event of its group, which says how to prevent the removal.
+// TestRestoredAddressIsReported checks that restoring an address emits an event for its group, which explains
+// how to prevent the removal.
 func TestRestoredAddressIsReported(t *testing.T) {
 	s := newResourcesTest(t)
 	h := s.node.instances["ip:192.168.60.200"]
 	restored := kind.Restored{Interface: "eth0", Times: 2, Most: 10, Within: 600e9}
-	s.node.reportRestored(h, restored) // nothing was started
+	s.node.reportRestored(h, restored) // No event is expected before the first start.
 	h.lastStart.Store(&resources.Request{Group: "web", Resource: h.config.ID, Epoch: 7})
 	s.node.reportRestored(h, restored)
 	const want = "address 192.168.60.200/24 on eth0 was removed by another program"
@@ -204,7 +206,8 @@ func TestRestoredAddressIsReported(t *testing.T) {
 	}
 }
 
-// What somebody removed is restored only in a group that this node owns and picket manages.
+// TestIsStillOwned checks that a removed resource may be restored only in a group that this node owns and
+// picket manages.
 func TestIsStillOwned(t *testing.T) {
 	for _, c := range []struct {
 		name   string

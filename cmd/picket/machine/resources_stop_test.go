@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// occupiedResource is a fakeResource whose place is taken by something else.
+// occupiedResource is a fakeResource whose place is occupied by a foreign object. It records how it is stopped.
 type occupiedResource struct {
 	fakeResource
 	others string
@@ -28,8 +28,8 @@ func (w *occupiedResource) StopOwn(_ context.Context, listed bool) error {
 }
 func (w *occupiedResource) Others(context.Context, bool) string { return w.others }
 
-// TestStopRights: the right by which a node stops something decides what it may touch. What it leaves alone is
-// reported once, and shown until it is gone or the resource starts.
+// TestStopRights checks that a node's StopRight determines what a stop may take down. An object that the stop
+// leaves alone is reported once, and is listed until it disappears or the resource starts.
 func TestStopRights(t *testing.T) {
 	s := newResourcesTest(t)
 	disk, program := ids.Resource("filesystem:/webdata"), ids.Resource("script:x")

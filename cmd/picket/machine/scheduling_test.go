@@ -15,11 +15,11 @@ import (
 	"testing"
 )
 
-// raisePriorityEnv makes a run of this test binary the process that becomes urgent. It cannot become an ordinary one
-// again.
+// raisePriorityEnv, if set, makes the test binary act as the child process that raises its priority. A child is
+// needed because the change cannot be undone.
 const raisePriorityEnv = "PICKET_TEST_URGENT"
 
-// priorityReport is the report of that process.
+// priorityReport is the output of the child process.
 type priorityReport struct {
 	Is  Scheduling
 	Log string
@@ -35,12 +35,12 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// raisePriorityAndReport is the child process of raisePriorityInChild.
+// raisePriorityAndReport is the main function of the child process that raisePriorityInChild starts.
 func raisePriorityAndReport() error {
 	var log bytes.Buffer
 	TuneRuntime()
 	RaisePriority(slog.New(slog.NewTextHandler(&log, nil)))
-	// Threads that are made afterwards: each goroutine keeps one.
+	// Create more threads after the change. Each goroutine occupies one.
 	hold, held := make(chan struct{}), make(chan struct{})
 	for range 8 {
 		go func() {
@@ -56,7 +56,7 @@ func raisePriorityAndReport() error {
 	if err != nil {
 		return err
 	}
-	// The heap must still grow, and shrink, under the lock.
+	// The heap must still be able to grow and shrink while memory is locked.
 	big := make([]byte, 100<<20)
 	for i := range big {
 		big[i] = 1
@@ -65,7 +65,8 @@ func raisePriorityAndReport() error {
 	return json.NewEncoder(os.Stderr).Encode(priorityReport{sched, log.String()})
 }
 
-// raisePriorityInChild makes another process of this binary ask for everything that the daemon asks for.
+// raisePriorityInChild starts a child process that tunes its runtime and raises its priority as the daemon
+// does, and returns the child's report.
 func raisePriorityInChild(t *testing.T, attr *syscall.SysProcAttr) priorityReport {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
@@ -86,7 +87,8 @@ func raisePriorityInChild(t *testing.T, attr *syscall.SysProcAttr) priorityRepor
 	return u
 }
 
-// If it is allowed, every thread gets realtime priority, also those made later, and the memory is locked.
+// TestRaisePriority checks that, given the privileges, every thread gets realtime priority, including threads
+// that are created later, and that memory is locked.
 func TestRaisePriority(t *testing.T) {
 	u := raisePriorityInChild(t, &syscall.SysProcAttr{})
 	t.Logf("%+v\n%s", u.Is, u.Log)
@@ -104,8 +106,8 @@ func TestRaisePriority(t *testing.T) {
 	}
 }
 
-// If nothing is allowed, as in a user namespace, the daemon runs all the same, and logs what was refused and
-// what to do.
+// TestRaisePriorityRefused checks that without privileges, as in a user namespace, the daemon keeps running and
+// logs what was refused and how to fix it.
 func TestRaisePriorityRefused(t *testing.T) {
 	u := raisePriorityInChild(t, &syscall.SysProcAttr{
 		Cloneflags:  syscall.CLONE_NEWUSER,

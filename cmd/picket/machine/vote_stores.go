@@ -12,41 +12,44 @@ import (
 )
 
 const (
-	// storeJobTimeout bounds a job at a store.
+	// storeJobTimeout is the base time limit for a job at a witness store.
 	storeJobTimeout = 5 * time.Second
-	// maxJobDoublings is how often that time is doubled for a BMC that needs half of it: a take is a login and 18 commands.
+	// maxJobDoublings limits how many times that limit is doubled for a BMC that needs more than half of it.
+	// Taking a vote at a BMC requires a login and 18 commands.
 	maxJobDoublings = 2
-	// storeIdleTimeout is how long a store stays open that nobody asks.
+	// storeIdleTimeout is how long an unused store is kept open.
 	storeIdleTimeout = 10 * time.Minute
 )
 
-// errPreempted ends a job for the taking of a vote.
+// errPreempted is the cause with which a job is cancelled to make way for a job that takes a vote.
 var errPreempted = errors.New("interrupted by a more urgent witness request")
 
-// VoteStores does the jobs of the core at the stores of the third vote, one at a time at each.
+// VoteStores performs the core's jobs at witness stores. Each store runs one job at a time.
 type VoteStores struct {
-	// Use says for whom stores are made, as it is now.
+	// Use returns the current options for opening stores.
 	Use func() stores.Options
-	// Fit reports whether this node could lead.
+	// Fit reports whether this node is able to lead. A node that is not does not try to take a vote.
 	Fit func() bool
 
 	mu   sync.Mutex
 	open map[vote.Place]*openStore
 }
 
+// openStore is a cached connection to a witness store. A job holds sem while it uses the store.
 type openStore struct {
 	vote.Store
 	configKey string
 	sem       chan struct{}
-	// doublings belongs to who has the turn.
+	// doublings is the number of times that the job timeout is doubled. It is guarded by sem.
 	doublings int
-	// These are guarded by VoteStores.mu.
+	// The remaining fields are guarded by VoteStores.mu.
 	lastUsed time.Time
 	jobs     int
-	preempt  context.CancelCauseFunc // ends the job that has the turn, unless it takes a vote
+	preempt  context.CancelCauseFunc // cancels the running job, unless that job takes a vote
 }
 
-// Consult does one job.
+// Consult performs one job at a witness store. A job that takes a vote preempts a running job of any other
+// kind, whose result then has Yielded set.
 func (v *VoteStores) Consult(ctx context.Context, c core.Consult) core.Consulted {
 	out := core.Consulted{ID: c.ID}
 	if c.Job == vote.JobTake && !v.Fit() {
@@ -61,7 +64,7 @@ func (v *VoteStores) Consult(ctx context.Context, c core.Consult) core.Consulted
 	defer v.releaseStore(c.Vote.Place, s)
 	ctx, preempt := context.WithCancelCause(ctx)
 	defer preempt(nil)
-	s.sem <- struct{}{} // each job ends by its context
+	s.sem <- struct{}{} // This wait is bounded, because every job has a timeout.
 	defer func() { <-s.sem }()
 	if c.Job != vote.JobTake {
 		v.mu.Lock()
@@ -73,7 +76,7 @@ func (v *VoteStores) Consult(ctx context.Context, c core.Consult) core.Consulted
 	case vote.JobTake:
 		limit += v.Use().Patience
 	case vote.JobOffer:
-		limit *= 3 // the first one tries the store out
+		limit *= 3 // The first offer also tests the store.
 	}
 	bounded, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -86,7 +89,8 @@ func (v *VoteStores) Consult(ctx context.Context, c core.Consult) core.Consulted
 	return out
 }
 
-// nextDoublings is how often the time of the next job is doubled, after one that took so long.
+// nextDoublings returns how many times to double the timeout of the next job, given the previous number and the
+// duration and success of the last job.
 func nextDoublings(previous int, took time.Duration, ok bool) int {
 	switch {
 	case took > (storeJobTimeout<<previous)/2:
@@ -97,7 +101,9 @@ func nextDoublings(previous int, took time.Duration, ok bool) int {
 	return previous
 }
 
-// acquireStore returns the store of a job, and closes those that are not needed any more.
+// acquireStore returns the store for a job, and opens it if necessary. It closes stores that are idle or whose
+// configuration has changed. If the job takes a vote, it preempts the running job. The caller must call
+// releaseStore afterward.
 func (v *VoteStores) acquireStore(c core.Consult) (*openStore, error) {
 	opts, place := v.Use(), c.Vote.Place
 	configKey := stores.ConfigKey(place, opts)
@@ -128,6 +134,8 @@ func (v *VoteStores) acquireStore(c core.Consult) (*openStore, error) {
 	return s, nil
 }
 
+// releaseStore ends a job's use of a store. It closes the store if that was the last job and the store is no
+// longer cached.
 func (v *VoteStores) releaseStore(place vote.Place, s *openStore) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -136,7 +144,7 @@ func (v *VoteStores) releaseStore(place vote.Place, s *openStore) {
 	}
 }
 
-// Close closes all stores, each when its job has ended.
+// Close closes all stores. A store that is in use is closed when its last job ends.
 func (v *VoteStores) Close() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/stores"
 )
 
-// hangingStore is a store whose check lasts as long as it may, and that has no offer.
+// hangingStore is a store without offers whose Check blocks until its context is done.
 type hangingStore struct {
 	vote.Store
 	checkStarted chan struct{}
@@ -29,6 +29,8 @@ func (*hangingStore) Claimed(context.Context, vote.Epoch) (vote.Claim, error) {
 func (*hangingStore) Offered(context.Context, vote.Epoch) (bool, error) { return false, nil }
 func (s *hangingStore) Close()                                          { s.closed = true }
 
+// TestTakingVotePreemptsCheck checks that taking a vote interrupts a running check of the store, and that a
+// node that cannot lead does not try to take the vote.
 func TestTakingVotePreemptsCheck(t *testing.T) {
 	at, fit := vote.Vote{Epoch: 1, Place: "nfs:filer:/votes"}, false
 	s := &hangingStore{checkStarted: make(chan struct{})}
@@ -53,6 +55,8 @@ func TestTakingVotePreemptsCheck(t *testing.T) {
 	}
 }
 
+// TestNextDoublings checks that the job timeout grows, up to a limit, after slow jobs, and is reset by a fast
+// successful job.
 func TestNextDoublings(t *testing.T) {
 	for name, c := range map[string]struct {
 		was  int

@@ -21,39 +21,43 @@ import (
 	"github.com/picket-ha/picket/fencing/watchdog"
 )
 
-// Watchdog is the watchdog of the machine, and its ties to PID 1.
+// Watchdog holds the machine's watchdog device and the functions that coordinate its use with PID 1.
 type Watchdog struct {
-	// Device stays open over a reload, which hands it to the next node.
+	// Device stays open across a reload, which hands it over to the next instance of the node.
 	Device *watchdog.Device
-	// Systemd asks PID 1 what it does with watchdogs.
+	// Systemd queries the watchdog settings of PID 1.
 	Systemd func(ctx context.Context) watchdog.Systemd
-	// Keep gives PID 1 a duplicate of the descriptor. Drop takes it back, and returns when PID 1 has closed it.
-	// Either may be nil.
+	// Keep gives PID 1 a duplicate of the file descriptor. Drop revokes the duplicate, and returns when PID 1
+	// has closed it. Either function may be nil.
 	Keep func(fd int) error
 	Drop func() error
 }
 
 const (
-	// watchdogInspectInterval is the pause between two checks of what the watchdog is worth: PID 1's settings may change.
+	// watchdogInspectInterval is the time between two inspections of the watchdog. They are repeated because
+	// the settings of PID 1 may change.
 	watchdogInspectInterval = time.Minute
-	// systemdTimeout and systemdPollInterval bound the wait for PID 1 to take the descriptor, or to close it.
+	// systemdTimeout limits the wait for PID 1 to accept or close the file descriptor, and systemdPollInterval
+	// is the polling interval during that wait.
 	systemdTimeout, systemdPollInterval = time.Second, 20 * time.Millisecond
 )
 
-// WatchdogOptions is what NewWatchdogGuard needs.
+// WatchdogOptions holds the parameters of NewWatchdogGuard.
 type WatchdogOptions struct {
 	Watchdog
-	Name  string // of node.yaml: a path, auto or off
+	Name  string // the watchdog setting in node.yaml: a path, auto or off
 	Self  ids.Node
 	Boot  ids.Boot
 	State func() state.State
+	// Tell emits an event.
 	Tell  func(reason.Reason)
 	Dir   string               // the state directory
-	Clock func() time.Duration // CLOCK_BOOTTIME
+	Clock func() time.Duration // reads CLOCK_BOOTTIME
 }
 
-// WatchdogGuard is driver.Watchdog. It uses the device that node.yaml names, with the timeout of the cluster
-// file. The feeding loop calls Hold, Feed and Relax.
+// WatchdogGuard implements driver.Watchdog. It uses the device that node.yaml or the cluster configuration
+// selects, with the timeout from the cluster configuration. Only the driver's watchdog loop calls Hold, Feed
+// and Relax.
 type WatchdogGuard struct {
 	watchdog    Watchdog
 	nodeSetting string
@@ -63,7 +67,7 @@ type WatchdogGuard struct {
 	report      func(reason.Reason)
 	dir         string
 	clock       func() time.Duration
-	// changed is signalled when the cluster file may ask for another watchdog.
+	// changed is signalled when the watchdog settings in the cluster configuration may have changed.
 	changed chan struct{}
 
 	mu               sync.Mutex
@@ -72,29 +76,32 @@ type WatchdogGuard struct {
 	inspectErr       error
 	virtualReason    string
 	systemd          watchdog.Systemd
-	heldBySystemd    bool // PID 1 was seen to have a duplicate since the last arming
-	heldBySystemdGen int  // changes of kept; a check that began before the last one does not count
+	heldBySystemd    bool // whether PID 1 was seen to hold a duplicate descriptor since the device was last armed
+	heldBySystemdGen int  // counts updates of heldBySystemd, so that an inspection does not overwrite a newer value
 	drill            drillResult
-	// drilling is true from the request of a drill to its end.
+	// drilling is true from the request for a drill until the drill ends.
 	drilling atomic.Bool
-	// verifiedTimeout is the timeout that the device at path has taken, as it was read back in this boot.
+	// verifiedTimeout is the timeout that the device at path has accepted, as read back during this boot. It is
+	// zero if the device has a different timeout from the requested one.
 	verifiedTimeout time.Duration
 	path            string
-	// rejectedTimeout is a timeout that the device did not take while it was held. It is not tried again.
+	// rejectedTimeout is a timeout that the device did not accept while it was open. It is not tried again.
 	rejectedTimeout time.Duration
-	// rollback is what a device is to be set to again after it refused a timeout, or nil.
+	// rollback holds the settings to restore after the device has rejected a timeout, or is nil.
 	rollback       *watchdog.Settings
 	feedErr        error
 	feedFailures   uint64
 	feeds          uint64
-	armed          bool // the last state that was reported
-	openAfterRelax bool // Relax could not close the device
-	disarmDeferred bool // Relax was called before the log was read, and has to be repeated
+	armed          bool // the state that was last reported
+	openAfterRelax bool // whether Relax could not close the device
+	disarmDeferred bool // whether Relax must be repeated because it ran before the Raft log was read
 }
 
 var _ driver.Watchdog = (*WatchdogGuard)(nil)
 
-// NewWatchdogGuard opens nothing. The device is opened when the cluster file asks for it.
+// NewWatchdogGuard returns a guard for the given watchdog, and recovers the result of a drill that has reset
+// the machine. It does not open the device, which happens only if the cluster configuration enables the
+// watchdog.
 func NewWatchdogGuard(o WatchdogOptions) *WatchdogGuard {
 	g := &WatchdogGuard{
 		watchdog:    o.Watchdog,
@@ -107,15 +114,15 @@ func NewWatchdogGuard(o WatchdogOptions) *WatchdogGuard {
 		clock:       o.Clock,
 		changed:     make(chan struct{}, 1),
 	}
-	if h := g.watchdog.Device.Held(); h.Open { // inherited; the timeout was read back when it was adopted
+	if h := g.watchdog.Device.Held(); h.Open { // The device was inherited, and its timeout was read back when it was adopted.
 		g.armed, g.path, g.verifiedTimeout = true, h.Candidate.Path, h.Timeout
 	}
 	g.recoverDrillResult()
 	return g
 }
 
-// configuredSettings returns the settings that the cluster file and node.yaml ask for; false if either wants no watchdog
-// here.
+// configuredSettings returns the watchdog settings from the cluster configuration and node.yaml. The result is
+// false if either of them disables the watchdog on this node.
 func (g *WatchdogGuard) configuredSettings(s state.State) (watchdog.Settings, bool) {
 	nc := s.Config.Node(g.self)
 	if nc == nil || nc.Watchdog == nil || g.nodeSetting == config.WatchdogOff {
@@ -128,7 +135,8 @@ func (g *WatchdogGuard) configuredSettings(s state.State) (watchdog.Settings, bo
 	}, true
 }
 
-// deviceName is the device that node.yaml names, or else the one of the cluster file.
+// deviceName returns the device that node.yaml names, or otherwise the one that the cluster configuration
+// names, or otherwise watchdog.Auto.
 func (g *WatchdogGuard) deviceName(c *state.WatchdogConfig) string {
 	if g.nodeSetting != "" && g.nodeSetting != config.WatchdogAuto {
 		return g.nodeSetting
@@ -136,8 +144,9 @@ func (g *WatchdogGuard) deviceName(c *state.WatchdogConfig) string {
 	return cmp.Or(c.Device, watchdog.Auto)
 }
 
-// Examine says why this node would declare no watchdog if a cluster file gave it that one, whose timeout is set. It
-// opens nothing. The guard is nil on a node without any watchdog.
+// Examine returns the reason why this node would declare no watchdog if the cluster configuration assigned c to
+// it, or nil. c.Timeout must be set. Examine does not open the device. The receiver is nil on a node that uses
+// no watchdog.
 func (g *WatchdogGuard) Examine(c state.WatchdogConfig) error {
 	switch {
 	case g == nil:
@@ -145,7 +154,7 @@ func (g *WatchdogGuard) Examine(c state.WatchdogConfig) error {
 	case g.nodeSetting == config.WatchdogOff:
 		return errors.New("node.yaml has 'watchdog: off': change it to 'watchdog: auto', then run: picket reload")
 	case g.watchdog.Device.Held().Open:
-		return nil // it keeps its timeout if it does not take another one
+		return nil // An open device keeps its current timeout if it rejects a new one.
 	}
 	best, _, err := g.watchdog.Device.SelectFor(watchdog.Settings{Device: g.deviceName(&c), Timeout: c.Timeout})
 	if err != nil {
@@ -154,7 +163,7 @@ func (g *WatchdogGuard) Examine(c state.WatchdogConfig) error {
 	return best.CheckUsable(c.Timeout, os.Getpid())
 }
 
-// declaredInLog is the watchdog that the log has for this boot, or nil.
+// declaredInLog returns the watchdog that the Raft log records for this boot, or nil.
 func (g *WatchdogGuard) declaredInLog(s state.State) *state.Watchdog {
 	if x := s.Node(g.self); x != nil && x.Up.Boot == g.boot {
 		return x.Watchdog
@@ -162,8 +171,9 @@ func (g *WatchdogGuard) declaredInLog(s state.State) *state.Watchdog {
 	return nil
 }
 
-// Hold opens the device, and arms it if set is true. Otherwise an earlier process of this boot left it armed: it
-// is the device that the log names, and its timeout stays. A device that nobody asked for is never opened.
+// Hold opens the device. If set is true, it also arms the device with the configured timeout. If set is false,
+// an earlier process of this boot has left the watchdog armed, so Hold opens the device that the Raft log names
+// and keeps its timeout. Hold never opens a device that was not configured.
 func (g *WatchdogGuard) Hold(set bool) error {
 	s := g.state()
 	want, ok := g.configuredSettings(s)
@@ -175,7 +185,7 @@ func (g *WatchdogGuard) Hold(set bool) error {
 			want.Device = w.Device
 		}
 		if want.Timeout == 0 {
-			want.Timeout = time.Second // it will not be set, but Usable needs a valid one
+			want.Timeout = time.Second // The timeout is not applied, but the usability check needs a valid one.
 		}
 	}
 	err := g.watchdog.Device.Open(want)
@@ -191,7 +201,8 @@ func (g *WatchdogGuard) Hold(set bool) error {
 	return nil
 }
 
-// recordTimeout stores what was read back after the device was opened or set.
+// recordTimeout records the timeout that was read back after the device was opened or configured. The timeout
+// counts as verified only if it equals requested.
 func (g *WatchdogGuard) recordTimeout(requested time.Duration) {
 	h := g.watchdog.Device.Held()
 	if h.Open {
@@ -208,14 +219,16 @@ func (g *WatchdogGuard) recordTimeout(requested time.Duration) {
 	}
 }
 
-// needsTimeoutChange reports whether the open device is to get another timeout. Zero asks for none.
+// needsTimeoutChange reports whether the open device should be given the requested timeout. Zero requests no
+// change. The caller must hold g.mu.
 func (g *WatchdogGuard) needsTimeoutChange(requested time.Duration, h watchdog.Held) bool {
 	return requested != 0 && h.Open && requested != h.Timeout && requested != g.rejectedTimeout
 }
 
-// pendingTimeoutChange returns the timeout that is to be set in place of the next feed. The driver may round it up to
-// minutes, and a process that ends then leaves those armed. So it is tried only when the log holds the longer of
-// the two timeouts (rule 12), and says that this watchdog proves nothing for now.
+// pendingTimeoutChange returns the settings to apply in place of the next feed, if there are any. The driver
+// may round a timeout up to whole minutes, and a process that exits at that moment leaves the long timeout
+// armed. A change is therefore attempted only once the Raft log holds the longer of the two timeouts (rule 12)
+// and marks the watchdog as unverified, so that it is not accepted as proof.
 func (g *WatchdogGuard) pendingTimeoutChange() (watchdog.Settings, bool) {
 	s := g.state()
 	want, ok := g.configuredSettings(s)
@@ -229,8 +242,9 @@ func (g *WatchdogGuard) pendingTimeoutChange() (watchdog.Settings, bool) {
 		slices.Contains(w.Doubts, reason.WatchdogUnverified)
 }
 
-// Feed feeds the device, or sets another timeout, which feeds it too. It touches the device only once. A second
-// feed after a pause would keep the machine alive for longer than the bound counts (rule 13).
+// Feed feeds the device, or applies a pending timeout change, which also feeds it. It feeds the device only
+// once, because a second feed after a pause would keep the machine alive for longer than the watchdog bound
+// allows (rule 13).
 func (g *WatchdogGuard) Feed() error {
 	var err error
 	if set, ok := g.pendingTimeoutChange(); ok {
@@ -256,15 +270,17 @@ func (g *WatchdogGuard) Feed() error {
 	return err
 }
 
-// shouldFeedDisarming reports whether the device is open only because it may not stop when it is closed.
+// shouldFeedDisarming reports whether the device is open only because closing it might not stop its timer. Such
+// a device is fed with the magic character.
 func (g *WatchdogGuard) shouldFeedDisarming() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.openAfterRelax && g.watchdog.Device.Held().Candidate.Unsure
 }
 
-// setTimeout sets another timeout on an armed device. If the driver rounds it, the next grant sets the old one
-// again. Until that is read back this watchdog proves nothing.
+// setTimeout changes the timeout of an armed device. If the driver rounds the value, the feed for the next
+// lease grant restores the old timeout. The watchdog is not accepted as proof until the old timeout has been
+// read back.
 func (g *WatchdogGuard) setTimeout(want watchdog.Settings) error {
 	before := g.watchdog.Device.Held()
 	err := g.watchdog.Device.SetTimeout(want)
@@ -285,12 +301,13 @@ func (g *WatchdogGuard) setTimeout(want watchdog.Settings) error {
 		g.recordTimeout(want.Timeout)
 	case !rollingBack:
 		g.report(reason.New(reason.WatchdogFailed, "node", string(g.self), "why", err.Error()))
-		return nil // the device runs, and the next grant feeds it
+		return nil // The device is still running, and the next lease grant feeds it.
 	}
 	return err
 }
 
-// Relax disarms the device. It stays open if it cannot be disarmed, or if PID 1 does not close its duplicate.
+// Relax disarms the device, and reports whether it is still open. The device stays open if it cannot be
+// disarmed, or if PID 1 does not close its duplicate descriptor.
 func (g *WatchdogGuard) Relax() (bool, error) {
 	if !g.watchdog.Device.Held().Open {
 		if reopened, err := g.reopenIfLeftArmed(); !reopened {
@@ -312,8 +329,9 @@ func (g *WatchdogGuard) Relax() (bool, error) {
 	return open, err
 }
 
-// reopenIfLeftArmed opens a device that an earlier process of this boot left armed, and reports whether it is open now.
-// Before the log is read nobody knows which device that is, so Follow tries again.
+// reopenIfLeftArmed opens a device that an earlier process of this boot left armed, and reports whether it is
+// now open. That device is unknown until the Raft log has been read, so if the call comes too early, Follow
+// repeats the attempt later.
 func (g *WatchdogGuard) reopenIfLeftArmed() (bool, error) {
 	s := g.state()
 	g.mu.Lock()
@@ -336,7 +354,7 @@ func (g *WatchdogGuard) reopenIfLeftArmed() (bool, error) {
 	return g.watchdog.Device.Held().Open, err
 }
 
-// reportArmed reports a change between armed and disarmed.
+// reportArmed emits an event if the watchdog has changed between armed and disarmed.
 func (g *WatchdogGuard) reportArmed(armed bool) {
 	g.mu.Lock()
 	was := g.armed
@@ -357,7 +375,7 @@ func (g *WatchdogGuard) reportArmed(armed bool) {
 	g.report(reason.New(reason.WatchdogDisarmed, "node", string(g.self), "device", path))
 }
 
-// storeInSystemd gives PID 1 a duplicate of the descriptor, and checks that it has it.
+// storeInSystemd gives PID 1 a duplicate of the file descriptor, and verifies that PID 1 holds it.
 func (g *WatchdogGuard) storeInSystemd() {
 	if g.watchdog.Keep == nil {
 		return
@@ -376,8 +394,8 @@ func (g *WatchdogGuard) setHeldBySystemd(held bool) {
 	g.heldBySystemdGen++
 }
 
-// dropFromSystemd takes the duplicate back. As long as somebody else has the device open, closing it with the
-// magic character leaves it running.
+// dropFromSystemd makes PID 1 close its duplicate of the file descriptor. While another process has the device
+// open, a magic close does not stop the timer.
 func (g *WatchdogGuard) dropFromSystemd() error {
 	g.setHeldBySystemd(false)
 	if g.watchdog.Drop == nil {
@@ -392,7 +410,8 @@ func (g *WatchdogGuard) dropFromSystemd() error {
 	return nil
 }
 
-// waitForSystemdHold waits until PID 1 has the device open, or has closed it, and reports whether that happened.
+// waitForSystemdHold waits until PID 1 has the device open if want is true, or has closed it if want is false.
+// It reports whether that happened within systemdTimeout.
 func (g *WatchdogGuard) waitForSystemdHold(want bool) bool {
 	path := g.watchdog.Device.Held().Candidate.Path
 	for end := time.Now().Add(systemdTimeout); ; time.Sleep(systemdPollInterval) {
@@ -407,11 +426,13 @@ func (g *WatchdogGuard) waitForSystemdHold(want bool) bool {
 	}
 }
 
-// openMarkerFile holds the boot in which a daemon opened a watchdog whose driver cannot tell whether it runs. If that
-// daemon ends before it has disarmed the device, the next one knows that it has to.
+// openMarkerFile holds the ID of the boot in which a daemon opened a watchdog whose driver does not report
+// whether it is running. If that daemon exits without disarming the device, the file tells the next daemon to
+// do so.
 const openMarkerFile = "watchdog-open"
 
-// updateOpenMarker writes or removes openMarkerFile. If that fails, the next daemon leaves the device alone.
+// updateOpenMarker writes or removes openMarkerFile if the device does not report its state. Errors are
+// ignored. If the file could not be written, the next daemon leaves the device alone.
 func (g *WatchdogGuard) updateOpenMarker(c watchdog.Candidate, open bool) {
 	path := filepath.Join(g.dir, openMarkerFile)
 	switch {
@@ -423,7 +444,8 @@ func (g *WatchdogGuard) updateOpenMarker(c watchdog.Candidate, open bool) {
 	}
 }
 
-// hasOpenMarker reports whether a daemon of this boot opened such a watchdog and did not disarm it.
+// hasOpenMarker reports whether a daemon of this boot opened a watchdog that does not report its state, and did
+// not disarm it.
 func (g *WatchdogGuard) hasOpenMarker() bool {
 	b, err := os.ReadFile(filepath.Join(g.dir, openMarkerFile))
 	return err == nil && ids.Boot(b) == g.boot

@@ -20,29 +20,31 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// rpcDrill makes another node drill its watchdog; the body is the operator.
+// rpcDrill asks another node to run a drill of its watchdog. The request body names the operator.
 const rpcDrill = "drill"
 
-// drillStartTimeout bounds the wait for the watchdog to be armed for a drill.
+// drillStartTimeout limits the wait for the watchdog to be armed for a drill.
 const drillStartTimeout = 5 * time.Second
 
-// WatchdogDrills drills watchdogs, which resets their machines. The leader orders a drill, and the node runs it.
+// WatchdogDrills runs watchdog drills, which test a watchdog by letting it reset its machine. The leader
+// requests a drill, and the target node runs it.
 type WatchdogDrills struct {
 	cluster.Cluster
 	Guard  *WatchdogGuard // nil if this node uses no watchdog
 	Feeder WatchdogFeeder
 	View   func(ctx context.Context) (core.View, error)
-	// Quorum counts the voters, and Stores reports whether one of them is reachable.
+	// Quorum counts the voters, and Stores reports whether a given voter is reachable.
 	Quorum func(core.View) control.Quorum
 	Stores func(core.View, ids.Node) bool
-	// HandOver makes another node lead. The node that asked finds it by itself.
+	// HandOver transfers leadership to another node. The node that sent the request finds the new leader
+	// automatically.
 	HandOver func(context.Context) error
-	// Go runs f until the node stops.
+	// Go runs f in the background until the node stops.
 	Go  func(what string, f func(context.Context) error)
 	Log *slog.Logger
 }
 
-// Register registers the answer to the leader.
+// Register installs the handler for the leader's drill requests.
 func (d *WatchdogDrills) Register(t cluster.CallMux) {
 	t.Handle(rpcDrill, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		a, err := d.handleDrillRequest(ctx, string(c.Body)+" at "+string(c.From))
@@ -53,8 +55,8 @@ func (d *WatchdogDrills) Register(t cluster.CallMux) {
 	})
 }
 
-// RequestDrill drills the watchdog of a node. The leader checks that nothing depends on the node, and the node checks
-// it again.
+// RequestDrill runs on the leader and starts a watchdog drill on the node that op names. The leader verifies
+// that nothing depends on that node, and the node verifies it again.
 func (d *WatchdogDrills) RequestDrill(ctx context.Context, op control.Operation) (control.Answer, error) {
 	name := ids.Node(op.Node)
 	if err := checkDrillAllowed(d.State(), name); err != nil {
@@ -83,8 +85,8 @@ func (d *WatchdogDrills) RequestDrill(ctx context.Context, op control.Operation)
 	return a, json.Unmarshal(b, &a)
 }
 
-// PrepareDrill refuses a drill of a node on which anything depends. If the node is this leader, another one leads
-// first.
+// PrepareDrill returns an error if anything, including quorum, depends on the named node. If the node is this
+// leader, PrepareDrill transfers leadership to another node.
 func (d *WatchdogDrills) PrepareDrill(ctx context.Context, name ids.Node) error {
 	v, err := d.View(ctx)
 	if err != nil {
@@ -100,11 +102,12 @@ func (d *WatchdogDrills) PrepareDrill(ctx context.Context, name ids.Node) error 
 			"restore the other voters first; to find them, run: picket status")
 	}
 	if name == d.Self() {
-		return d.HandOver(ctx) // the cluster should not have to elect a leader because of a drill
+		return d.HandOver(ctx) // A drill should not force an election.
 	}
 	return nil
 }
 
+// isReachableVoter reports whether the named node is a voter that currently counts toward quorum.
 func (d *WatchdogDrills) isReachableVoter(v core.View, name ids.Node) bool {
 	for _, s := range v.Servers {
 		if s.Name == name && s.Voter {
@@ -114,7 +117,7 @@ func (d *WatchdogDrills) isReachableVoter(v core.View, name ids.Node) bool {
 	return false
 }
 
-// checkDrillAllowed refuses the drill of a node that has no watchdog, or on which anything depends.
+// checkDrillAllowed returns an error if the named node has no watchdog, or if anything depends on the node.
 func checkDrillAllowed(s state.State, name ids.Node) error {
 	x := s.Node(name)
 	if x != nil && x.Role != state.Witness && !x.Up.IsZero() && !x.Left && !s.IsMarkedForFencing(name, x.Up.Boot) &&
@@ -126,12 +129,14 @@ func checkDrillAllowed(s state.State, name ids.Node) error {
 	return checkNodeIdle(s, name)
 }
 
-// isOnlyNode reports whether a group has no other node, so that there never is another copy.
+// isOnlyNode reports whether name is the group's only node, in which case there can never be another replica.
 func isOnlyNode(g *state.GroupConfig, name ids.Node) bool {
 	return g != nil && len(g.Nodes) == 1 && g.Nodes[0] == name
 }
 
-// checkNodeIdle refuses the drill of a node on which anything depends.
+// checkNodeIdle returns an error unless the named node can be reset without harm. The node must be an online
+// member on standby that owns no group and does not hold the only in-sync replica of a group with other nodes.
+// In addition, no fence may be open.
 func checkNodeIdle(s state.State, name ids.Node) error {
 	x := s.Node(name)
 	refuse := func(code reason.Code, action, format string, a ...any) error {
@@ -164,7 +169,8 @@ func checkNodeIdle(s state.State, name ids.Node) error {
 	return nil
 }
 
-// handleDrillRequest starts the drill of this node's watchdog, and answers once it is no longer fed.
+// handleDrillRequest starts a drill of this node's watchdog, and responds once the watchdog is armed and no
+// longer being fed.
 func (d *WatchdogDrills) handleDrillRequest(ctx context.Context, operator string) (control.Answer, error) {
 	if d.Guard == nil {
 		return control.Answer{}, control.Refused(string(reason.WatchdogMissing), "this daemon does not use a watchdog", "")
@@ -198,7 +204,7 @@ func (d *WatchdogDrills) handleDrillRequest(ctx context.Context, operator string
 			Text: fmt.Sprintf("%s on %s is armed and is no longer being fed, so it should reset the machine now. After %s has restarted, run 'picket fence devices', then 'picket node online %s'", what, self, self, self),
 		}, nil
 	case err := <-ended:
-		if err == nil { // it failed, which took three timeouts; nobody waits for the answer any more
+		if err == nil { // The drill ran and failed. That took three timeouts, so the caller is no longer waiting.
 			err = errors.New("it has already ended")
 		}
 		return refuse(reason.WatchdogDrillVoid, "the drill did not start: "+err.Error(), "on "+string(self)+", run: picket doctor")
@@ -211,7 +217,8 @@ func (d *WatchdogDrills) handleDrillRequest(ctx context.Context, operator string
 	}
 }
 
-// startDrill starts the drill. begun receives when the watchdog is armed, ended when the drill is over.
+// startDrill starts the drill in the background. begun receives a description of the watchdog once it is armed,
+// and ended receives the result when the drill is over.
 func (d *WatchdogDrills) startDrill() (begun chan string, ended chan error) {
 	begun, ended = make(chan string, 1), make(chan error, 1)
 	d.Go("watchdog drill", func(ctx context.Context) error {
@@ -227,9 +234,9 @@ func (d *WatchdogDrills) startDrill() (begun chan string, ended chan error) {
 	return begun, ended
 }
 
-// runDrill arms the watchdog, feeds it once more and then never again, and writes stamps until the machine is
-// reset. It runs in the feeding loop, so that nothing can be started meanwhile. It returns only if the machine
-// was not reset.
+// runDrill arms the watchdog, feeds it one last time, and then writes timestamps until the machine is reset. It
+// must run in the watchdog loop, so that no resource can be started in the meantime. It returns only if the
+// machine was not reset.
 func (g *WatchdogGuard) runDrill(ctx context.Context, begun chan<- string) error {
 	if err := g.Hold(true); err != nil {
 		return err
@@ -266,7 +273,7 @@ func (g *WatchdogGuard) runDrill(ctx context.Context, begun chan<- string) error
 		}
 		select {
 		case <-t.C:
-		case <-ctx.Done(): // a clean stop: the watchdog is disarmed when this returns
+		case <-ctx.Done(): // The daemon is shutting down. The watchdog is disarmed after this function returns.
 			return errors.Join(ctx.Err(), removeStamps(g.dir))
 		}
 	}
@@ -286,7 +293,8 @@ func (g *WatchdogGuard) setDrillResult(d drillResult) {
 	g.drill = d
 }
 
-// LastDrillTime is the time of the last known drill, by the wall clock, in ms since 1970; 0 for none.
+// LastDrillTime returns the wall-clock time of the last known drill in Unix milliseconds. It returns 0 if there
+// is none, or if the receiver is nil.
 func (g *WatchdogGuard) LastDrillTime() int64 {
 	if g == nil {
 		return 0
@@ -296,7 +304,8 @@ func (g *WatchdogGuard) LastDrillTime() int64 {
 	return g.drill.At
 }
 
-// recoverDrillResult reads, at a start, the result of a drill that ended in a reset.
+// recoverDrillResult runs at startup. If a drill has left timestamps behind, it derives the result from them,
+// stores and reports it, and removes the timestamps.
 func (g *WatchdogGuard) recoverDrillResult() {
 	d, found, why := readStamps(g.dir, g.boot)
 	switch {
@@ -318,5 +327,5 @@ func (g *WatchdogGuard) recoverDrillResult() {
 	if why != "" {
 		g.report(reason.New(reason.WatchdogDrillVoid, "node", string(g.self), "why", why))
 	}
-	_ = removeStamps(g.dir) // if that fails, the next start does it
+	_ = removeStamps(g.dir) // If the removal fails, the next start tries again.
 }

@@ -23,35 +23,39 @@ import (
 const (
 	// drillResultFile holds the result of the last drill.
 	drillResultFile = "watchdog-drill.json"
-	// drillStampsFile is written during a drill, and read by the daemon of the next boot.
+	// drillStampsFile holds the timestamps that are written during a drill. The daemon of the next boot reads
+	// them.
 	drillStampsFile = "watchdog-drill.stamps"
-	// drillStampInterval is the pause between two stamps. The time of the reset is known as exactly as that, or as the
-	// slowest write.
+	// drillStampInterval is the time between two timestamps. The time of the reset is known to within this
+	// interval or the slowest write, whichever is longer.
 	drillStampInterval = 50 * time.Millisecond
-	// drillMaxTimeouts is how many timeouts a watchdog has to reset the machine.
+	// drillMaxTimeouts is the number of timeouts within which a watchdog must reset the machine.
 	drillMaxTimeouts = 3
-	// drillEarlyTolerance is how long before its timeout a watchdog may act: its driver counts in steps.
+	// drillEarlyTolerance is how long before its timeout a watchdog may fire, because its driver counts in
+	// discrete steps.
 	drillEarlyTolerance = time.Second
-	// maxStampsBytes bounds what is read of the stamps, in bytes: three times ten minutes of them.
+	// maxStampsBytes limits how much of drillStampsFile is read. It is enough for three timeouts of ten minutes
+	// each.
 	maxStampsBytes = 1 << 21
 )
 
-// drillResult is the result of a drill: the time from the last feed to the reset, or a failure.
+// drillResult is the result of a drill: either the time from the last feed to the reset, or a failure.
 type drillResult struct {
 	Device   string        `json:"device"`
 	Identity string        `json:"identity"`
 	Timeout  time.Duration `json:"timeout"`
-	// Measured is an upper bound, 0 if the machine was not reset. Error is its uncertainty: the longest pause
-	// between two stamps.
+	// Measured is an upper bound on the time until the reset, or 0 if the machine was not reset. Error is its
+	// uncertainty, which is the longest gap between two timestamps.
 	Measured time.Duration `json:"measured"`
 	Error    time.Duration `json:"error,omitempty"`
-	// At is when it began, by the node's wall clock, in ms since 1970.
+	// At is the start of the drill on the node's wall clock, in Unix milliseconds.
 	At int64 `json:"at,omitempty"`
-	// Failed says that the machine was not reset within drillMaxTimeouts timeouts.
+	// Failed is true if the machine was not reset within drillMaxTimeouts timeouts.
 	Failed bool `json:"failed,omitempty"`
 }
 
-// measurementFor is the result for that device; zero if the drill was made with another one, or measured nothing.
+// measurementFor returns the measurement for device c. The result is zero if the drill used a different device
+// or measured nothing.
 func (d drillResult) measurementFor(c watchdog.Candidate) lease.Drill {
 	if d.Measured <= 0 || d.Device != c.Path || d.Identity != c.Identity {
 		return lease.Drill{}
@@ -59,12 +63,13 @@ func (d drillResult) measurementFor(c watchdog.Candidate) lease.Drill {
 	return lease.Drill{Timeout: d.Timeout, Measured: d.Measured}
 }
 
-// hasFailedOn reports whether that device did not reset the machine when it was last drilled.
+// hasFailedOn reports whether the drill used device c and that device did not reset the machine.
 func (d drillResult) hasFailedOn(c watchdog.Candidate) bool {
 	return d.Failed && d.Device == c.Path && d.Identity == c.Identity
 }
 
-// readDrillResult reads the last result. An unreadable one counts as none, and the margin applies.
+// readDrillResult reads the result of the last drill. An unreadable file counts as no result, so the watchdog
+// margin applies instead.
 func readDrillResult(dir string) drillResult {
 	var d drillResult
 	if b, err := os.ReadFile(filepath.Join(dir, drillResultFile)); err != nil || json.Unmarshal(b, &d) != nil {
@@ -73,7 +78,7 @@ func readDrillResult(dir string) drillResult {
 	return d
 }
 
-// writeDrillResult stores the result for the next starts.
+// writeDrillResult stores a result for later starts of the daemon.
 func writeDrillResult(dir string, d drillResult) error {
 	b, err := json.Marshal(d)
 	if err != nil {
@@ -82,19 +87,20 @@ func writeDrillResult(dir string, d drillResult) error {
 	return atomicfile.Write(filepath.Join(dir, drillResultFile), b, 0o600)
 }
 
-// stampHeader is the first line of the stamps. Each further line is a reading of CLOCK_BOOTTIME in nanoseconds.
+// stampHeader is the first line of drillStampsFile. Each following line is a CLOCK_BOOTTIME value in
+// nanoseconds.
 type stampHeader struct {
 	Boot       ids.Boot      `json:"boot"`
 	Device     string        `json:"device"`
 	Identity   string        `json:"identity"`
 	Timeout    time.Duration `json:"timeout"`
 	Pretimeout time.Duration `json:"pretimeout,omitempty"`
-	// Fed is the reading right before the last feed.
+	// Fed is the CLOCK_BOOTTIME value immediately before the last feed.
 	Fed time.Duration `json:"fed"`
 	At  int64         `json:"at"`
 }
 
-// stampWriter writes the stamps of a drill. Each is on the disk before the next one begins.
+// stampWriter writes the timestamps of a drill. Each timestamp is on disk before the next write begins.
 type stampWriter struct{ f *os.File }
 
 func newStampWriter(dir string) (*stampWriter, error) {
@@ -102,7 +108,7 @@ func newStampWriter(dir string) (*stampWriter, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := atomicfile.SyncDir(dir); err != nil { // the name has to survive the reset, too
+	if err := atomicfile.SyncDir(dir); err != nil { // The directory entry must survive the reset, too.
 		f.Close()
 		return nil, err
 	}
@@ -133,8 +139,9 @@ func removeStamps(dir string) error {
 	return err
 }
 
-// readStamps returns what the stamps of an earlier boot prove. found is false if there are none, if they prove
-// nothing, and if they are of this boot, whose daemon ended during the drill. why says which.
+// readStamps derives a drill result from the timestamps of an earlier boot. If there is no timestamp file,
+// found is false and why is empty. If the timestamps prove nothing, found is false and why gives the reason.
+// That includes timestamps from the current boot, which mean that the daemon exited during the drill.
 func readStamps(dir string, boot ids.Boot) (d drillResult, found bool, why string) {
 	f, err := os.Open(filepath.Join(dir, drillStampsFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -144,7 +151,7 @@ func readStamps(dir string, boot ids.Boot) (d drillResult, found bool, why strin
 		return drillResult{}, false, err.Error()
 	}
 	defer f.Close()
-	b, _ := io.ReadAll(io.LimitReader(f, maxStampsBytes)) // an unreadable end is cut off
+	b, _ := io.ReadAll(io.LimitReader(f, maxStampsBytes)) // After a read error, use the part that was read.
 	line, rest, ok := bytes.Cut(b, []byte{'\n'})
 	var h stampHeader
 	if !ok || json.Unmarshal(line, &h) != nil || h.Timeout <= 0 {
@@ -157,7 +164,7 @@ func readStamps(dir string, boot ids.Boot) (d drillResult, found bool, why strin
 	for {
 		line, rest, ok = bytes.Cut(rest, []byte{'\n'})
 		at, err := strconv.ParseInt(string(line), 10, 64)
-		if !ok || err != nil || time.Duration(at) < last { // the last line may be incomplete
+		if !ok || err != nil || time.Duration(at) < last { // The last line may be incomplete.
 			break
 		}
 		last, gap = time.Duration(at), max(gap, time.Duration(at)-last)

@@ -21,7 +21,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// newDrillTest is a guardTest whose watchdog has the shortest possible timeout.
+// newDrillTest returns a guardTest whose watchdog has the shortest possible timeout.
 func newDrillTest(t *testing.T) *guardTest {
 	gt := newGuardTest(t)
 	gt.state.Config.Nodes[0].Watchdog.Timeout = time.Second
@@ -29,8 +29,8 @@ func newDrillTest(t *testing.T) *guardTest {
 	return gt
 }
 
-// TestDrillMeasures: the machine is reset while stamps are written, and the daemon of the next boot declares the
-// measured time.
+// TestDrillMeasures checks that if the machine is reset while timestamps are being written, the daemon of the
+// next boot declares the measured time.
 func TestDrillMeasures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newDrillTest(t)
@@ -48,7 +48,7 @@ func TestDrillMeasures(t *testing.T) {
 			}
 		}
 		path := filepath.Join(gt.guard.dir, drillStampsFile)
-		disk, err := os.ReadFile(path) // what a disk has at the reset
+		disk, err := os.ReadFile(path) // the disk's content at the time of the reset
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,7 +60,7 @@ func TestDrillMeasures(t *testing.T) {
 			t.Error("a drill that was cut short by a stop left its stamps")
 		}
 
-		if err := os.WriteFile(path, append(disk, "12345"...), 0o600); err != nil { // and a torn line
+		if err := os.WriteFile(path, append(disk, "12345"...), 0o600); err != nil { // Add a torn final line.
 			t.Fatal(err)
 		}
 		b := newDrillTest(t)
@@ -86,12 +86,12 @@ func TestDrillMeasures(t *testing.T) {
 	})
 }
 
-// TestDrillFails: a watchdog that does not reset the machine is disarmed and reported. It proves nothing until a
-// drill succeeds.
+// TestDrillFails checks that a watchdog that does not reset the machine is reported and can be disarmed, and
+// that it is no longer accepted as proof.
 func TestDrillFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newDrillTest(t)
-		// The fake machine dies, and this test does not.
+		// The fake watchdog fires, but the test process survives, so the drill sees no reset.
 		if err := gt.guard.runDrill(context.Background(), make(chan string, 1)); err != nil {
 			t.Fatal(err)
 		}
@@ -105,12 +105,13 @@ func TestDrillFails(t *testing.T) {
 		if open, err := gt.guard.Relax(); open || err != nil || gt.fake.Running() {
 			t.Error("it cannot be disarmed: ", open, err)
 		}
-		gt.guard.inspect(context.Background()) // from the file
+		gt.guard.inspect(context.Background()) // This reloads the result from its file.
 		gt.expectDeclared(t, "still failed", "[WATCHDOG_UNVERIFIED]")
 	})
 }
 
-// TestReadStamps: what the stamps of an earlier boot prove, and when they prove nothing.
+// TestReadStamps checks the results that are derived from the timestamps of an earlier boot, and the cases in
+// which the timestamps prove nothing.
 func TestReadStamps(t *testing.T) {
 	head := stampHeader{
 		Boot:     "a",
@@ -167,7 +168,7 @@ func TestReadStamps(t *testing.T) {
 	}
 }
 
-// TestCheckDrillAllowed: each reason to refuse a drill, alone.
+// TestCheckDrillAllowed checks each reason for refusing a drill in isolation.
 func TestCheckDrillAllowed(t *testing.T) {
 	w := &state.Watchdog{Device: "/dev/watchdog0", Timeout: 5 * time.Second, Longest: 6 * time.Second}
 	for _, c := range []struct {
@@ -204,8 +205,9 @@ func TestCheckDrillAllowed(t *testing.T) {
 	}
 }
 
-// FuzzDrillStamps: a machine that was reset during a write may leave anything on its disk. A result is never
-// shorter than the timeout allows, because the bound of a takeover depends on it.
+// FuzzDrillStamps checks that readStamps returns either a well-formed result or a reason for any file content,
+// because a machine that is reset during a write may leave anything on its disk. The watchdog bound of a
+// failover depends on the result.
 func FuzzDrillStamps(f *testing.F) {
 	f.Add([]byte(`{"boot":"a","device":"/dev/watchdog0","timeout":5000000000,"fed":1000}` + "\n2000\n300"))
 	f.Add([]byte("{}\n"))

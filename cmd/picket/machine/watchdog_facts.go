@@ -15,8 +15,10 @@ import (
 	"github.com/picket-ha/picket/fencing/watchdog"
 )
 
-// Facts is what the node declares of its watchdog. While another timeout is being set it declares the longer
-// one: nobody may wait for less than what may be armed.
+// Facts returns the watchdog that this node should declare to the cluster, or nil and the reason why a
+// configured watchdog is unusable. The last result is false while the answer is not known yet. During a timeout
+// change, Facts declares the longer of the two timeouts, because no node may wait for less than the timeout
+// that may be armed.
 func (g *WatchdogGuard) Facts() (*state.Watchdog, string, bool) {
 	s := g.state()
 	want, ok := g.configuredSettings(s)
@@ -25,7 +27,7 @@ func (g *WatchdogGuard) Facts() (*state.Watchdog, string, bool) {
 	defer g.mu.Unlock()
 	switch {
 	case s.Revision == 0 && !h.Open:
-		return nil, "", false // the log is not read yet
+		return nil, "", false // The Raft log has not been read yet.
 	case !ok && !h.Open:
 		return nil, "", true
 	case !g.inspected:
@@ -43,6 +45,7 @@ func (g *WatchdogGuard) Facts() (*state.Watchdog, string, bool) {
 	return g.buildDeclaration(s, want.Timeout, h), "", true
 }
 
+// buildDeclaration builds the result of Facts for a usable watchdog. The caller must hold g.mu.
 func (g *WatchdogGuard) buildDeclaration(s state.State, requested time.Duration, h watchdog.Held) *state.Watchdog {
 	c := g.candidate
 	if h.Open {
@@ -70,7 +73,8 @@ func (g *WatchdogGuard) buildDeclaration(s state.State, requested time.Duration,
 	return w
 }
 
-// distrustReasons lists why this watchdog proves nothing, sorted.
+// distrustReasons returns the sorted reasons why this watchdog cannot be accepted as proof. The caller must
+// hold g.mu.
 func (g *WatchdogGuard) distrustReasons(c watchdog.Candidate, requested time.Duration, h watchdog.Held) []reason.Code {
 	var out []reason.Code
 	if c.IsSoftware() {
@@ -85,8 +89,9 @@ func (g *WatchdogGuard) distrustReasons(c watchdog.Candidate, requested time.Dur
 	if g.systemd.CheckSettings() != nil {
 		out = append(out, reason.WatchdogSystemd)
 	}
-	// Before it is armed nothing runs, and it is armed with the declared timeout or not at all. While another
-	// timeout is being set nobody knows what the driver will make of it.
+	// A device that is not armed yet needs no verified timeout, because no resource runs until it is armed, and
+	// it is armed with the declared timeout or not at all. During a timeout change, it is unknown which value
+	// the driver will apply.
 	times, _ := c.TimeoutsUntilReset()
 	unknown := times == 0 && g.drill.measurementFor(c) == lease.Drill{}
 	if unknown || g.drill.hasFailedOn(c) || h.Open && (g.verifiedTimeout == 0 || g.rollback != nil || g.needsTimeoutChange(requested, h)) ||
@@ -97,15 +102,17 @@ func (g *WatchdogGuard) distrustReasons(c watchdog.Candidate, requested time.Dur
 	return out
 }
 
-// WatchdogFeeder is the loop that feeds the device.
+// WatchdogFeeder is the loop that feeds the watchdog. LookAtWatchdog makes the loop read WatchdogGuard.Facts
+// again, and RelaxWatchdog makes it call WatchdogGuard.Relax.
 type WatchdogFeeder interface {
 	LookAtWatchdog()
 	RelaxWatchdog()
-	// Drill runs f in the loop, so that nothing is fed meanwhile.
+	// Drill runs f in the loop, so that the watchdog is not fed while f runs.
 	Drill(f func() error) error
 }
 
-// Changed makes Follow read the cluster file again. The guard is nil on a node without any watchdog.
+// Changed causes Follow to read the cluster configuration again. It does nothing if the receiver is nil, as it
+// is on a node that uses no watchdog.
 func (g *WatchdogGuard) Changed() {
 	if g == nil {
 		return
@@ -113,7 +120,8 @@ func (g *WatchdogGuard) Changed() {
 	cluster.Wake(g.changed)
 }
 
-// Follow checks the watchdog and the cluster file until ctx ends.
+// Follow inspects the watchdog periodically and whenever its configuration changes, until ctx is done. It
+// notifies f after each inspection.
 func (g *WatchdogGuard) Follow(ctx context.Context, f WatchdogFeeder) error {
 	t := time.NewTicker(watchdogInspectInterval)
 	defer t.Stop()
@@ -129,7 +137,7 @@ func (g *WatchdogGuard) Follow(ctx context.Context, f WatchdogFeeder) error {
 			f.RelaxWatchdog()
 		}
 		var soon <-chan time.Time
-		if g.isSystemdUnresponsive() { // until it answers, the watchdog counts for nothing
+		if g.isSystemdUnresponsive() { // Retry sooner, because the watchdog is not accepted as proof until systemd responds.
 			soon = time.After(watchdogInspectInterval / 20)
 		}
 		select {
@@ -144,8 +152,8 @@ func (g *WatchdogGuard) Follow(ctx context.Context, f WatchdogFeeder) error {
 	}
 }
 
-// inspect reads what does not change from one feed to the next. It opens nothing. It reports whether a watchdog is
-// wanted here; otherwise nothing is read.
+// inspect reads the facts that do not change from one feed to the next, without opening the device. If no
+// watchdog is configured for this node and none is open, it reads nothing and returns false.
 func (g *WatchdogGuard) inspect(ctx context.Context) bool {
 	want, ok := g.configuredSettings(g.state())
 	if !ok && !g.watchdog.Device.Held().Open {
@@ -167,14 +175,15 @@ func (g *WatchdogGuard) inspect(ctx context.Context) bool {
 	return true
 }
 
-// isSystemdUnresponsive reports whether systemd did not answer.
+// isSystemdUnresponsive reports whether systemd failed to respond during the last inspection.
 func (g *WatchdogGuard) isSystemdUnresponsive() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.systemd.Silent
 }
 
-// consumeDeferredDisarm reports, once, whether Relax was called before the log was read, and the log is read by now.
+// consumeDeferredDisarm reports whether Relax must be repeated, because it ran before the Raft log was read and
+// the log has now been read. It returns true only once for each such call of Relax.
 func (g *WatchdogGuard) consumeDeferredDisarm() bool {
 	read := g.state().Revision != 0
 	g.mu.Lock()
@@ -184,7 +193,8 @@ func (g *WatchdogGuard) consumeDeferredDisarm() bool {
 	return again
 }
 
-// LocalStatus is what doctor shows. The guard is nil on a node without any watchdog.
+// LocalStatus returns the watchdog status that picket doctor shows. The receiver is nil on a node that uses no
+// watchdog.
 func (g *WatchdogGuard) LocalStatus(s state.State) control.LocalWatchdog {
 	out := control.LocalWatchdog{Mode: "off", Doubts: []string{}}
 	if g == nil {

@@ -21,24 +21,28 @@ import (
 	"github.com/picket-ha/picket/fencing/watchdog"
 )
 
-// bubbleStart is the time at which a synctest bubble starts. The tests run in one, because the fake watchdog expires.
+// bubbleStart is the time at which a synctest bubble starts. The tests run in a bubble because the fake
+// watchdog expires.
 var bubbleStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func bootClock() time.Duration { return time.Hour + time.Since(bubbleStart) }
 
-// guardTest is a guard with a fake kernel and a state.
+// guardTest is a fixture that holds a guard, a fake watchdog device and a cluster state.
 type guardTest struct {
-	fake      *watchdog.Fake
-	guard     *WatchdogGuard
-	state     state.State
-	reported  []reason.Code
-	systemd   watchdog.Systemd
-	leftArmed bool // an earlier process left it armed with a minute, and this one has not opened it
+	fake     *watchdog.Fake
+	guard    *WatchdogGuard
+	state    state.State
+	reported []reason.Code
+	systemd  watchdog.Systemd
+	// whether an earlier process left the device armed with a one-minute timeout, and this process has not
+	// opened it
+	leftArmed bool
 }
 
 func newGuardTest(t *testing.T) *guardTest {
 	gt := &guardTest{fake: watchdog.NewFake(bootClock)}
-	gt.fake.Candidate.Identity, gt.fake.Candidate.Driver = "SP5100 TCO timer", "sp5100-tco" // counts its timeout once
+	// This driver resets the machine after a single timeout.
+	gt.fake.Candidate.Identity, gt.fake.Candidate.Driver = "SP5100 TCO timer", "sp5100-tco"
 	gt.state = state.State{Revision: 9, Nodes: []state.Node{{Name: "node1", Up: ids.Incarnation{Node: "node1", Boot: "b"}}}}
 	gt.state.Config.Nodes = []state.NodeConfig{{Name: "node1", Watchdog: &state.WatchdogConfig{}}}
 	gt.state.Config.Timing, _ = state.Profile("default")
@@ -55,7 +59,7 @@ func newGuardTest(t *testing.T) *guardTest {
 	return gt
 }
 
-// declaration returns what is declared, as text.
+// declaration returns the result of Facts as text.
 func (gt *guardTest) declaration(t *testing.T) string {
 	t.Helper()
 	w, why, known := gt.guard.Facts()
@@ -75,8 +79,8 @@ func (gt *guardTest) expectDeclared(t *testing.T, what, want string) {
 	}
 }
 
-// TestGuardIgnoresUnconfiguredWatchdog: if the cluster file does not ask for it, or node.yaml says off, the machine's
-// watchdog is neither read nor opened.
+// TestGuardIgnoresUnconfiguredWatchdog checks that the machine's watchdog is neither inspected nor opened if
+// the cluster configuration does not enable it, or if node.yaml disables it.
 func TestGuardIgnoresUnconfiguredWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, configure := range map[string]func(*guardTest){
@@ -102,7 +106,8 @@ func TestGuardIgnoresUnconfiguredWatchdog(t *testing.T) {
 	})
 }
 
-// TestGuardLifecycle: what is declared before the device is opened, while it is held, and afterwards.
+// TestGuardLifecycle checks what the node declares before the device is opened, while it is open, and after it
+// is disarmed.
 func TestGuardLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newGuardTest(t)
@@ -129,7 +134,7 @@ func TestGuardLifecycle(t *testing.T) {
 	})
 }
 
-// TestGuardDistrustReasons: each reason why a watchdog proves nothing, alone.
+// TestGuardDistrustReasons checks each reason why a watchdog is not accepted as proof.
 func TestGuardDistrustReasons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
@@ -187,7 +192,7 @@ func TestGuardDistrustReasons(t *testing.T) {
 	})
 }
 
-// TestGuardUnusable: an unusable watchdog is declared as none, with the reason.
+// TestGuardUnusable checks that a node with an unusable watchdog declares none, and gives the reason.
 func TestGuardUnusable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]struct {
@@ -218,9 +223,9 @@ func TestGuardUnusable(t *testing.T) {
 	})
 }
 
-// TestGuardChangesTimeout: another timeout is set in place of a feed, once the log has the longer of the two and
-// says that the watchdog proves nothing meanwhile. If the driver rounds it, the next grant sets the old one.
-// Each grant feeds once.
+// TestGuardChangesTimeout checks that a new timeout is set in place of a feed, once the Raft log holds the
+// longer of the two timeouts and marks the watchdog as unverified. If the driver rounds the timeout, the next
+// lease grant restores the old one. Each lease grant feeds the device exactly once.
 func TestGuardChangesTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newGuardTest(t)
@@ -250,9 +255,9 @@ func TestGuardChangesTimeout(t *testing.T) {
 		} {
 			gt.state.Config.Timing.Watchdog, _ = time.ParseDuration(c.ask)
 			gt.expectDeclared(t, c.ask+", before it is set", c.before)
-			feed("feed") // not logged yet
+			feed("feed") // The change is not in the Raft log yet.
 			gt.state.Nodes[0].Watchdog = &state.Watchdog{Timeout: 10 * time.Second}
-			feed("feed") // the log takes its word still
+			feed("feed") // The Raft log does not mark the watchdog as unverified yet.
 			log()
 			feed("set " + c.ask)
 			gt.expectDeclared(t, c.ask+", set", c.after)
@@ -277,7 +282,8 @@ func TestGuardChangesTimeout(t *testing.T) {
 	})
 }
 
-// TestGuardSystemdHoldsDescriptor: PID 1's duplicate is declared while it is there, and nothing is disarmed before it is gone.
+// TestGuardSystemdHoldsDescriptor checks that PID 1's duplicate descriptor is declared while it exists, and
+// that the watchdog is not disarmed until the duplicate is closed.
 func TestGuardSystemdHoldsDescriptor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newGuardTest(t)
@@ -316,8 +322,8 @@ func TestGuardSystemdHoldsDescriptor(t *testing.T) {
 	})
 }
 
-// TestGuardFeedFails: a single failed write does not matter. After half of the timeout the watchdog counts as
-// lost.
+// TestGuardFeedFails checks that a single failed write does not change the declaration, but that the watchdog
+// is withdrawn after half of its timeout without a successful feed.
 func TestGuardFeedFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newGuardTest(t)
@@ -341,9 +347,9 @@ func TestGuardFeedFails(t *testing.T) {
 	})
 }
 
-// TestGuardReopensWatchdogLeftArmed: a watchdog that an earlier process of this boot left armed is disarmed when nothing runs
-// here, or fed if it cannot be disarmed. That also works if the log is read later. Watchdogs of others are left
-// alone.
+// TestGuardReopensWatchdogLeftArmed checks that a watchdog that an earlier process of this boot left armed is
+// disarmed when nothing runs on the node, or is fed if it cannot be disarmed. This also works if the Raft log
+// is read later. Watchdogs of other processes or boots are left alone.
 func TestGuardReopensWatchdogLeftArmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leaveArmed := func(nowayout bool) *guardTest {
@@ -397,7 +403,8 @@ func TestGuardReopensWatchdogLeftArmed(t *testing.T) {
 	})
 }
 
-// TestGuardUsesDrillResult: the result of a drill counts for that device, in proportion for another timeout.
+// TestGuardUsesDrillResult checks that a drill's result applies only to the device that was tested, and is
+// scaled for a different timeout.
 func TestGuardUsesDrillResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct{ drill, want string }{
@@ -429,8 +436,8 @@ func TestGuardUsesDrillResult(t *testing.T) {
 	})
 }
 
-// TestGuardKnownDrivers: without a drill a watchdog proves what is known of its driver, and nothing if nobody has read
-// the driver.
+// TestGuardKnownDrivers checks that without a drill, the time until a reset follows from what is known about
+// the driver, and that a watchdog with an unknown driver is not accepted as proof.
 func TestGuardKnownDrivers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const drilled = `{"device":"/dev/watchdog0","identity":"%s","timeout":5000000000,"measured":5050000000}`
@@ -458,8 +465,9 @@ func TestGuardKnownDrivers(t *testing.T) {
 	})
 }
 
-// TestGuardWatchdogWithUnknownState: a watchdog that may not stop when it is closed stays open and is fed while nothing runs. The
-// end of the daemon disarms it if that is possible, but not once something runs again.
+// TestGuardWatchdogWithUnknownState checks that a watchdog that might not stop when it is closed stays open and
+// is fed while nothing runs. The daemon's exit then disarms it if possible, but does not do so once the device
+// has been armed again.
 func TestGuardWatchdogWithUnknownState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newGuardTest(t)

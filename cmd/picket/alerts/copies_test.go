@@ -14,10 +14,10 @@ import (
 
 // A first copy and a moment's lag tell nobody. What lasts is told once, also by a new leader, and so is its end.
 func TestCopiesAreTold(t *testing.T) {
-	scene := statustest.Replicated(t)
+	scene := statustest.NewReplicatedScene(t)
 	c := scene.State.Config
 	c.Alerts = []state.AlertTarget{{ID: "program:/bin/true", Program: &state.AlertProgram{Path: "/bin/true", Timeout: time.Second}}}
-	scene.Do(state.ConfigSet{Base: scene.State.Revision, Config: c})
+	scene.Apply(state.ConfigSet{Base: scene.State.Revision, Config: c})
 	var composer compose.Composer
 	var now time.Duration
 	lasts := func(d time.Duration, want ...string) {
@@ -32,7 +32,7 @@ func TestCopiesAreTold(t *testing.T) {
 			look := snapshotOf(scene.View, st, nil, 0)
 			look.Now = now
 			if cmd, ok := composer.Next(&scene.State, look); ok {
-				scene.Do(cmd)
+				scene.Apply(cmd)
 				composer.Told(cmd)
 				for _, i := range cmd.Items {
 					told = append(told, i.Text)
@@ -52,7 +52,7 @@ func TestCopiesAreTold(t *testing.T) {
 	lasts(time.Minute, "node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is \"its link is cut\"")
 	composer = compose.Composer{}
 	lasts(time.Minute)
-	scene.Say(statustest.Data, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "it does not start"})
+	scene.ReportReplica(statustest.DataResource, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "it does not start"})
 	lasts(time.Minute)
 	scene.CatchUp()
 	lasts(time.Minute, "all replicas of db are in sync again")

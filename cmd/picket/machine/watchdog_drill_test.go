@@ -196,7 +196,7 @@ func TestCheckDrillAllowed(t *testing.T) {
 		{"witness", func(*state.State) {}, "n3", "a witness"},
 		{"stranger", func(*state.State) {}, "n9", "n9 is not known"},
 	} {
-		s := statustest.Guarded(w, w)
+		s := statustest.StateWithWatchdogs(w, w)
 		s.Nodes[0].Standby = true
 		c.spoil(&s)
 		if err := checkDrillAllowed(s, c.node); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

@@ -20,7 +20,7 @@ import (
 
 // newTestDecision is a decision of a leader of three nodes.
 func newTestDecision(groups int) core.Decision {
-	v := statustest.View(groups)
+	v := statustest.LeaderView(groups)
 	return core.Decision{Term: 3, State: v.State, Facts: v.Facts, Plan: plan.Decide(v.State, v.Facts)}
 }
 

@@ -47,8 +47,8 @@ func withNodes(scene *statustest.Scene, nodes ...ids.Node) state.Config {
 
 // Nothing is given up while a node is up that has it all, and that node is not removed.
 func TestAcceptLoss(t *testing.T) {
-	scene := statustest.Replicated(t).CatchUp().FallBehind()
-	accept := control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: scene.State.Replica(statustest.Data).OutOfSyncRecord("node2").Since}
+	scene := statustest.NewReplicatedScene(t).CatchUp().FallBehind()
+	accept := control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: scene.State.Replica(statustest.DataResource).OutOfSyncRecord("node2").Since}
 	refused := func(op control.Operation, want string) {
 		t.Helper()
 		if got := refusalText(t, scene, op); !strings.Contains(got, want) || got == "" {
@@ -56,11 +56,11 @@ func TestAcceptLoss(t *testing.T) {
 		}
 	}
 	refused(accept, "node1 is online and has every write of db, so no data needs to be lost -> the other replicas catch up")
-	scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db")
+	scene.Apply(state.NodeMode{Node: "node1", Standby: true}).Release("db")
 	refused(accept, "(node1 is on standby); see: picket why db; to discard its writes anyway, stop picket on node1 first")
-	scene.Do(state.ConfigSet{Base: scene.State.Revision, Config: withNodes(scene, "node2")})
+	scene.Apply(state.ConfigSet{Base: scene.State.Revision, Config: withNodes(scene, "node2")})
 	refused(accept, "keep node1 in the nodes of group db")
-	scene.Silence("node1")
+	scene.MarkUnreachable("node1")
 	remove := control.Operation{Kind: "node-remove", Node: "node1"}
 	refused(remove, "only node1 has every write of script:/data")
 	refused(control.Operation{Kind: accept.Kind, Group: "db", Node: "node2"}, "loses all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)")
@@ -74,9 +74,9 @@ func TestAcceptLoss(t *testing.T) {
 
 // A node that is up with a broken copy does not stand in the way.
 func TestAcceptLossWithBrokenReplica(t *testing.T) {
-	scene := statustest.Replicated(t).CatchUp().FallBehind().Release("db")
-	scene.Say(statustest.Data, state.Copy{Node: "node1", Is: state.CopyLost, Why: "its disk is gone"})
-	loss := scene.State.Replica(statustest.Data).OutOfSyncRecord("node2").Since
+	scene := statustest.NewReplicatedScene(t).CatchUp().FallBehind().Release("db")
+	scene.ReportReplica(statustest.DataResource, state.Copy{Node: "node1", Is: state.CopyLost, Why: "its disk is gone"})
+	loss := scene.State.Replica(statustest.DataResource).OutOfSyncRecord("node2").Since
 	if got := refusalText(t, scene, control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: loss}); got != "" {
 		t.Error(got)
 	}
@@ -119,7 +119,7 @@ func TestLastReplicaConsequences(t *testing.T) {
 }
 
 func TestDescribeReplicaChanges(t *testing.T) {
-	scene := statustest.Replicated(t).CatchUp().FallBehind()
+	scene := statustest.NewReplicatedScene(t).CatchUp().FallBehind()
 	check := func(s *state.State, c state.Config, want ...string) {
 		t.Helper()
 		if d := cmp.Diff(want, slices.Concat(describeReplicaChanges(s, &c), droppedReplicaWarnings(s, &c))); d != "" {
@@ -141,13 +141,13 @@ func TestDescribeReplicaChanges(t *testing.T) {
 
 // The forecast of a file whose copies have not spoken yet starts the group where it runs, whether picket ran it or not.
 func TestForecastWithNewReplicas(t *testing.T) {
-	plain := statustest.Copied("db", "script:/plain", "")
+	plain := statustest.ReplicatedGroup("db", "script:/plain", "")
 	for name, scene := range map[string]*statustest.Scene{
 		"by hand":   statustest.NewScene(t),
 		"by picket": statustest.NewScene(t, plain).Start("db", "node2"),
 	} {
 		set := state.ConfigSet{Base: scene.State.Revision, Config: scene.State.Config, Running: map[ids.Group]ids.Node{"db": "node2"}}
-		set.Config.Groups = []state.GroupConfig{statustest.Copied("db", statustest.Data, state.Promoted)}
+		set.Config.Groups = []state.GroupConfig{statustest.ReplicatedGroup("db", statustest.DataResource, state.Promoted)}
 		then, res := plan.SimulateEntry(scene.State, scene.Facts, state.Entry{Cmd: set}, plan.Assumptions{})
 		if err := checkNoSecondInstance(then, set.Running); !res.OK() || err != nil || then.Owners["db"] != "node2" {
 			t.Errorf("%s: %v, %v, %+v", name, res, err, then.Steps)
@@ -162,16 +162,16 @@ func TestForecastWithNewReplicas(t *testing.T) {
 func TestMoveAwaitsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		op := control.Operation{Kind: "group-move", Group: "db", To: "node2"}
-		if got := refusalText(t, statustest.Replicated(t).CatchUp().FallBehind(), op); !strings.Contains(got, "may lack acknowledged writes") ||
+		if got := refusalText(t, statustest.NewReplicatedScene(t).CatchUp().FallBehind(), op); !strings.Contains(got, "may lack acknowledged writes") ||
 			!strings.Contains(got, "-> repeat the command when the replica on node2 has caught up") {
 			t.Errorf("%q", got)
 		}
-		behind := statustest.Replicated(t).CatchUp().FallBehind()
+		behind := statustest.NewReplicatedScene(t).CatchUp().FallBehind()
 		c := &clustertest.Cluster{Name: "node3", Led: "node3"}
 		c.SetState(behind.State)
 		r, _ := newTestOperations(c)
 		r.View = func(context.Context) (core.View, error) { return behind.View, nil }
-		inSync := statustest.Replicated(t).CatchUp().State
+		inSync := statustest.NewReplicatedScene(t).CatchUp().State
 		time.AfterFunc(time.Second, func() { c.SetState(inSync) })
 		if a, err := r.Operate(t.Context(), op); err != nil || a.Index == 0 {
 			t.Errorf("%+v, %v", a, err)
@@ -189,12 +189,12 @@ func TestResumeManagement(t *testing.T) {
 		{state.NodeMaintenance{Node: "node2"}, control.Operation{Kind: "node-online", Node: "node2"}},
 	} {
 		t.Run(test.resume.Kind, func(t *testing.T) {
-			scene := statustest.Replicated(t).CatchUp()
-			primary := state.Primary{Group: "db", Resource: statustest.Data, Node: "node2"}
-			if got := refusalText(t, scene.Do(test.pause), test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
+			scene := statustest.NewReplicatedScene(t).CatchUp()
+			primary := state.Primary{Group: "db", Resource: statustest.DataResource, Node: "node2"}
+			if got := refusalText(t, scene.Apply(test.pause), test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
 				t.Fatalf("without a second primary, it has no effect: %s", got)
 			}
-			scene.Do(test.pause).Say(statustest.Data, state.Copy{Node: "node2", Is: state.CopyReady, Primary: true, After: scene.State.Group("db").Epoch})
+			scene.Apply(test.pause).ReportReplica(statustest.DataResource, state.Copy{Node: "node2", Is: state.CopyReady, Primary: true, After: scene.State.Group("db").Epoch})
 			if got := refusalText(t, scene, test.resume); !strings.Contains(got, "is a primary on node2") || !strings.Contains(got, "--force") {
 				t.Errorf("the refusal is %q", got)
 			}

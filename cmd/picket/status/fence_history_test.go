@@ -73,7 +73,7 @@ func TestRenderDrill(t *testing.T) {
 			"picket fence confirm node1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := statustest.View(1).State
+			s := statustest.LeaderView(1).State
 			s.Format, s.Groups, s.Config.Groups = state.Format, nil, nil
 			s.Config.Nodes[0].Fence = []state.FenceDevice{
 				{ID: "ipmi-1", Level: 1, IPMI: &state.IPMIOpts{TrustIdentity: true}},
@@ -114,7 +114,7 @@ func TestRenderDrill(t *testing.T) {
 
 // TestDescribeExistingFence: an operator who fences a node twice is told how far the first fence is.
 func TestDescribeExistingFence(t *testing.T) {
-	s := statustest.View(1).State
+	s := statustest.LeaderView(1).State
 	x := &s.Nodes[0]
 	at := s.Index
 	apply := func(cmd state.Command) {

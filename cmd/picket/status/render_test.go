@@ -35,7 +35,7 @@ func renderLeaderless(v core.View, applied time.Time) control.Status {
 
 // TestFormerLeaderShowsNoDeviceChecks checks that the frozen facts of a former leader are not presented as current.
 func TestFormerLeaderShowsNoDeviceChecks(t *testing.T) {
-	v := statustest.View(1)
+	v := statustest.LeaderView(1)
 	if len(v.Facts.Devices) == 0 {
 		t.Fatal("the view has no device checks")
 	}
@@ -49,7 +49,7 @@ func TestFormerLeaderShowsNoDeviceChecks(t *testing.T) {
 // TestStaleGroupHasAgeOfLog checks that a group is as old as the log entry that it was read from.
 func TestStaleGroupHasAgeOfLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := renderLeaderless(statustest.View(1), time.Now().Add(-time.Minute)).Groups[0]
+		g := renderLeaderless(statustest.LeaderView(1), time.Now().Add(-time.Minute)).Groups[0]
 		if g.Source != control.SourceStale || g.AgeMS != time.Minute.Milliseconds() {
 			t.Errorf("source %s, age %d ms", g.Source, g.AgeMS)
 		}
@@ -58,7 +58,7 @@ func TestStaleGroupHasAgeOfLog(t *testing.T) {
 
 // TestOwnerWithoutLeader checks that only the boot that owned a group claims to have stopped it.
 func TestOwnerWithoutLeader(t *testing.T) {
-	v := statustest.View(1)
+	v := statustest.LeaderView(1)
 	v.Inc, v.Local = v.State.Groups[0].Owner, nil
 	for boot, want := range map[ids.Boot]reason.Code{v.Inc.Boot: reason.LeaseLost, "next": reason.OwnerRebooted} {
 		v.Inc.Boot = boot

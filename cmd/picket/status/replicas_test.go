@@ -98,15 +98,15 @@ func assertText(t *testing.T, got, want string) {
 
 // One status follows a replica from its first copy to the loss of the last complete one.
 func TestReplicaStatus(t *testing.T) {
-	r, scene := newSceneStatus(), statustest.Replicated(t)
-	assertText(t, sceneText(r, scene, ReplicaProgressByNode{"node2": {statustest.Data: {Progress: "40% copied"}}}), `
+	r, scene := newSceneStatus(), statustest.NewReplicatedScene(t)
+	assertText(t, sceneText(r, scene, ReplicaProgressByNode{"node2": {statustest.DataResource: {Progress: "40% copied"}}}), `
 wait: no node can take over if node1 fails; db is at risk
 node2 is initializing its replica of script:/data and cannot take over db yet
 to see the progress, run: picket why db
 survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its replica has not been in sync since the node joined the group")
 node1 ready: has every acknowledged write
 node2 busy: has not completed its initial synchronization; it is being copied; 40% copied`)
-	assertText(t, sceneText(r, scene.CatchUp(), ReplicaProgressByNode{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
+	assertText(t, sceneText(r, scene.CatchUp(), ReplicaProgressByNode{"node1": {statustest.DataResource: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
 none: the cluster is healthy
 survives the loss of any one node
 node1 ready: has every acknowledged write
@@ -114,7 +114,7 @@ node2 ready: has every acknowledged write`)
 	assertText(t, forecastText(scene, "node2")+forecastText(scene, "node1"), `
 node1 continues without the replica on node2: the in-sync replicas of script:/data are on node1
 node2 starts group db: script:/data`)
-	assertText(t, sceneText(r, scene.FallBehind(), ReplicaProgressByNode{"node1": {statustest.Data: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
+	assertText(t, sceneText(r, scene.FallBehind(), ReplicaProgressByNode{"node1": {statustest.DataResource: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
 soon: no node can take over if node1 fails; db is at risk
 node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut"
 the replica catches up automatically while db runs; to see its progress and any obstacles, run: picket why db
@@ -125,14 +125,14 @@ node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 
 group db is held: db is waiting for node1: newer writes may exist there; node1 was fenced and has not rejoined yet; continuing with the data on node2 would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)`)
 
 	// No loss is offered while the node that has it all is there.
-	assertText(t, sceneText(r, scene.Do(state.NodeMode{Node: "node1", Standby: true}).Release("db"), nil), `
+	assertText(t, sceneText(r, scene.Apply(state.NodeMode{Node: "node1", Standby: true}).Release("db"), nil), `
 now: db is DOWN
 node1 is on standby; node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut"
 to use the node again, run: picket node online node1
 survives the loss of any one node
 node1 ready: has every acknowledged write
 node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
-	assertText(t, sceneText(r, scene.Silence("node1"), nil), `
+	assertText(t, sceneText(r, scene.MarkUnreachable("node1"), nil), `
 now: db is waiting for node1, which may have newer writes; db is DOWN
 node1 is lost: no heartbeat for 1m0s
 bring node1 back with its data
@@ -144,9 +144,9 @@ node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 
 
 func TestFollowResourceStatus(t *testing.T) {
 	const check = "follow:leader"
-	r, scene := newSceneStatus(), statustest.NewScene(t, statustest.Copied("pg", check, state.Followed))
-	scene.Say(check, state.Copy{Node: "node1", Is: state.CopyBusy, Why: "503"})
-	scene.Say(check, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "503"})
+	r, scene := newSceneStatus(), statustest.NewScene(t, statustest.ReplicatedGroup("pg", check, state.Followed))
+	scene.ReportReplica(check, state.Copy{Node: "node1", Is: state.CopyBusy, Why: "503"})
+	scene.ReportReplica(check, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "503"})
 	assertText(t, sceneText(r, scene, nil), `
 wait: group pg is waiting for follow:leader to report a leader: node1 is not the service's leader: 503; node2 is not the service's leader: 503
 survives the loss of any one node
@@ -161,7 +161,7 @@ survives the loss of any one node
 node1 busy: 503
 node2 busy: 503`)
 	scene.Facts.Unserved = nil
-	assertText(t, sceneText(r, scene.Say(check, state.Copy{Node: "node1", Is: state.CopyReady}).Start("pg", "node1"), nil), `
+	assertText(t, sceneText(r, scene.ReportReplica(check, state.Copy{Node: "node1", Is: state.CopyReady}).Start("pg", "node1"), nil), `
 none: the cluster is healthy
 survives the loss of any one node
 node1 ready:
@@ -173,15 +173,15 @@ node2 starts group pg: follow:leader`)
 
 func TestCloneOnlyGroupStatus(t *testing.T) {
 	const proxy = "script:/proxy"
-	r, scene := newSceneStatus(), statustest.NewScene(t, statustest.Copied("proxy", proxy, state.Cloned))
-	scene.Say(proxy, state.Copy{Node: "node1", Is: state.CopyReady}).Say(proxy, state.Copy{Node: "node2", Is: state.CopyReady})
+	r, scene := newSceneStatus(), statustest.NewScene(t, statustest.ReplicatedGroup("proxy", proxy, state.Cloned))
+	scene.ReportReplica(proxy, state.Copy{Node: "node1", Is: state.CopyReady}).ReportReplica(proxy, state.Copy{Node: "node2", Is: state.CopyReady})
 	assertText(t, sceneText(r, scene.Start("proxy", "node1"), nil), `
 none: the cluster is healthy
 survives the loss of any one node
 node1 ready:
 node2 ready:
 runs on node1, node2`)
-	assertText(t, sceneText(r, scene.Say(proxy, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "exit 1"}), nil), `
+	assertText(t, sceneText(r, scene.ReportReplica(proxy, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "exit 1"}), nil), `
 soon: the replica of script:/proxy on node2 has failed
 exit 1
 fix the problem on node2; picket retries automatically

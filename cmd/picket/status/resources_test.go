@@ -13,7 +13,7 @@ import (
 )
 
 func TestGroupAddresses(t *testing.T) {
-	v := statustest.View(1)
+	v := statustest.LeaderView(1)
 	g := &v.State.Groups[0]
 	g.Held = []state.ResourceConfig{
 		{ID: "ip:fd00::1", IP: &state.IPResource{Prefix: netip.MustParsePrefix("fd00::1/64")}},
@@ -43,7 +43,7 @@ func TestFailingResource(t *testing.T) {
 		"on_fail: fence":              {phase: state.PhaseStopFailed, state: "held", want: "d", node: "node1"},
 		"failed everywhere":           {state: "failed", want: "b", node: "node2"},
 	} {
-		v := statustest.View(1)
+		v := statustest.LeaderView(1)
 		g := &v.State.Groups[0]
 		g.Failures, g.Why = failures, reason.New(reason.FailedFence, "resource", "d")
 		if c.phase == state.PhaseStopFailed {

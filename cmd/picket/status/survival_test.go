@@ -54,7 +54,7 @@ func TestSurvivalSummary(t *testing.T) {
 // TestSurvivalCache: a promise survives lease ticks and ages, and is made again when anything else changes.
 func TestSurvivalCache(t *testing.T) {
 	var p survivalCache
-	v := statustest.View(3)
+	v := statustest.LeaderView(3)
 	want := func(n int, what, text string) {
 		t.Helper()
 		got := p.get(v)
@@ -91,7 +91,7 @@ func TestSurvivalCache(t *testing.T) {
 // The pause after a failed start ends without an entry in the log, and the promise follows it.
 func TestSurvivalTracksRetryDelay(t *testing.T) {
 	var p survivalCache
-	v := statustest.View(1)
+	v := statustest.LeaderView(1)
 	v.State.Config.Groups[0].Nodes = []ids.Node{"node1", "node2"}
 	v.State.Groups[0].Failures = []state.Failure{{Node: "node2", Index: 9, Start: true, Count: 3, Why: "no disk"}}
 	for _, c := range []struct {
@@ -118,7 +118,7 @@ func (p *survivalCache) isComputing() bool {
 // BenchmarkSurvivalCacheHit is the time of a cached promise for 200 groups.
 func BenchmarkSurvivalCacheHit(b *testing.B) {
 	var p survivalCache
-	v := statustest.View(200)
+	v := statustest.LeaderView(200)
 	for b.Loop() {
 		p.get(v)
 	}

@@ -62,29 +62,29 @@ func TestFencingThatAwaitsDeviceNeedsNoOperator(t *testing.T) {
 func TestNewLeaderReportsDownGroup(t *testing.T) {
 	failStart := func(s *statustest.Scene, n ids.Node) {
 		up := s.State.Node(n).Up
-		s.Do(state.Grant{Group: "web", To: up, Revision: s.State.Revision, Why: reason.New(reason.PreferredNode, "node", string(n))})
-		s.Do(state.StartFailed{Group: "web", Inc: up, Epoch: s.State.Group("web").Epoch, Why: "exit status 1"})
+		s.Apply(state.Grant{Group: "web", To: up, Revision: s.State.Revision, Why: reason.New(reason.PreferredNode, "node", string(n))})
+		s.Apply(state.StartFailed{Group: "web", Inc: up, Epoch: s.State.Group("web").Epoch, Why: "exit status 1"})
 	}
 	for name, breakIt := range map[string]func(*statustest.Scene){
 		"the start failed on every node": func(s *statustest.Scene) { failStart(s, "node1"); failStart(s, "node2") },
 		"the start failed on one node":   func(s *statustest.Scene) { failStart(s, "node1") },
 		"the stop failed": func(s *statustest.Scene) {
 			g := s.Start("web", "node1").State.Group("web")
-			s.Do(state.StopFailed{Group: "web", Inc: g.Owner, Epoch: g.Epoch, Why: "busy"})
+			s.Apply(state.StopFailed{Group: "web", Inc: g.Owner, Epoch: g.Epoch, Why: "busy"})
 		},
 		"the owner is being fenced": func(s *statustest.Scene) {
 			g := s.Start("web", "node1").State.Group("web")
-			s.Do(state.FenceIntent{Target: g.Owner, Reason: reason.New(reason.LostSilent, "node", "node1")})
+			s.Apply(state.FenceIntent{Target: g.Owner, Reason: reason.New(reason.LostSilent, "node", "node1")})
 		},
-		"the owner is unreachable":  func(s *statustest.Scene) { s.Start("web", "node1").Silence("node1") },
+		"the owner is unreachable":  func(s *statustest.Scene) { s.Start("web", "node1").MarkUnreachable("node1") },
 		"the old owner released it": func(s *statustest.Scene) { s.Start("web", "node1").Release("web") },
 		"both nodes are on standby": func(s *statustest.Scene) {
 			s.Start("web", "node1").Release("web")
-			s.Do(state.NodeMode{Node: "node1", Standby: true, Operator: "root"}, state.NodeMode{Node: "node2", Standby: true, Operator: "root"})
+			s.Apply(state.NodeMode{Node: "node1", Standby: true, Operator: "root"}, state.NodeMode{Node: "node2", Standby: true, Operator: "root"})
 		},
 	} {
 		for _, uptime := range []time.Duration{0, time.Hour} {
-			scene := statustest.NewScene(t, statustest.Copied("web", "script:/web", ""))
+			scene := statustest.NewScene(t, statustest.ReplicatedGroup("web", "script:/web", ""))
 			breakIt(scene)
 			scene.Facts.Settled, scene.Facts.Uptime, scene.Facts.Devices = 0, uptime, nil
 			for i := range scene.Facts.Nodes {
@@ -92,7 +92,7 @@ func TestNewLeaderReportsDownGroup(t *testing.T) {
 			}
 			// A node times outages while it follows, unless they began before its daemon started.
 			scene.Facts.Unserved = []plan.Outage{{Group: "web", Age: min(uptime, time.Minute), Older: uptime == 0}}
-			s := renderScene(newSceneStatus(), scene.Do(), nil)
+			s := renderScene(newSceneStatus(), scene.Apply(), nil)
 			if !slices.ContainsFunc(s.Headlines, func(h control.Headline) bool { return slices.Contains(h.Groups, "web") }) || !s.Unserved() {
 				t.Errorf("%s, uptime %v: the group is %+v, and the headlines are %+v", name, uptime, s.Groups[0], s.Headlines)
 			}

@@ -38,7 +38,7 @@ func TestWatchdogConditions(t *testing.T) {
 		{"any", soft, good(), true, ":WATCHDOG_EVIDENCE_ANY n1:WATCHDOG_SYSTEMD"},
 		{"never drilled", good(), fresh, false, "n2:WATCHDOG_NOT_DRILLED"},
 	} {
-		s := statustest.Guarded(c.w1, c.w2)
+		s := statustest.StateWithWatchdogs(c.w1, c.w2)
 		if c.any {
 			s.Config.WatchdogEvidence = state.EvidenceAny
 		}
@@ -67,7 +67,7 @@ func TestRenderWatchdog(t *testing.T) {
 		Armed:    true,
 		Held:     true,
 	}
-	s := statustest.Guarded(w, nil)
+	s := statustest.StateWithWatchdogs(w, nil)
 	got := renderWatchdog(s, s.Nodes[0])
 	if got.BoundS != 16.016 || got.BoundSum != "1.001 x (2 x 7s + 2s)" || !got.Admissible || !got.Armed || !got.Held ||
 		got.TimeoutS != 5 ||
@@ -88,7 +88,7 @@ func TestRenderWatchdog(t *testing.T) {
 // asks for another.
 func TestCheckWatchdogTimeouts(t *testing.T) {
 	w := &state.Watchdog{Device: "/dev/watchdog0", Timeout: 4 * time.Second, Longest: 6 * time.Second}
-	s := statustest.Guarded(w, nil)
+	s := statustest.StateWithWatchdogs(w, nil)
 	err := CheckWatchdogTimeouts(s.Config, s)
 	if err == nil ||
 		!strings.Contains(err.Error(), "lease <= watchdog timeout of n1 is violated: 5s > 4s (a timeout of 5s was requested, but the driver set 4s)") {

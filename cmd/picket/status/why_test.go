@@ -15,7 +15,7 @@ import (
 
 // TestWhyListsForeignResources: why shows if a group cannot start on a node because its place is taken.
 func TestWhyListsForeignResources(t *testing.T) {
-	v := statustest.View(1)
+	v := statustest.LeaderView(1)
 	v.Plan = plan.Decide(v.State, v.Facts)
 	taken := func(group string) plan.Condition {
 		return plan.Condition{
@@ -57,7 +57,7 @@ func TestWhyNamesFailoverTarget(t *testing.T) {
 		{"all others are on standby", func(s *state.State) { s.Nodes[1].Standby, s.Nodes[2].Standby = true, true }, true, ""},
 		{"the owner is well", func(*state.State) {}, false, ""},
 	} {
-		v := statustest.View(1)
+		v := statustest.LeaderView(1)
 		own := &v.State.Nodes[0]
 		own.Watchdog = &state.Watchdog{
 			Device:   "/dev/watchdog0",

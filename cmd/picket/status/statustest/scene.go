@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Data is the resource of group db in a Replicated scene.
-const Data ids.Resource = "script:/data"
+// DataResource is the resource of group db in a Replicated scene.
+const DataResource ids.Resource = "script:/data"
 
 // Scene is the view of a leader that entries of the log move on.
 type Scene struct {
@@ -20,32 +20,32 @@ type Scene struct {
 	t testing.TB
 }
 
-// Copied is a group on node1 and node2 whose one resource has copies.
-func Copied(g ids.Group, r ids.Resource, copies state.ReplicationMode) state.GroupConfig {
+// ReplicatedGroup is a group on node1 and node2 whose one resource has copies.
+func ReplicatedGroup(g ids.Group, r ids.Resource, mode state.ReplicationMode) state.GroupConfig {
 	return state.GroupConfig{
 		Name: g, Nodes: []ids.Node{"node1", "node2"}, StartTimeout: time.Second, StopTimeout: time.Second,
-		Resources: []state.ResourceConfig{{ID: r, Copies: copies, Script: &state.ScriptResource{Path: "/" + string(g)}}},
+		Resources: []state.ResourceConfig{{ID: r, Copies: mode, Script: &state.ScriptResource{Path: "/" + string(g)}}},
 	}
 }
 
 // NewScene has the nodes of View, and these groups, of which no copy has spoken yet.
 func NewScene(t testing.TB, groups ...state.GroupConfig) *Scene {
-	s := &Scene{View: View(0), t: t}
+	s := &Scene{View: LeaderView(0), t: t}
 	s.State.Format = state.Format
 	c := s.State.Config
 	c.Groups = groups
-	return s.Do(state.ConfigSet{Base: s.State.Revision, Config: c})
+	return s.Apply(state.ConfigSet{Base: s.State.Revision, Config: c})
 }
 
-// Replicated has db running on node1, which alone has its data so far.
-func Replicated(t testing.TB) *Scene {
-	s := NewScene(t, Copied("db", Data, state.Promoted))
-	s.Say(Data, state.Copy{Node: "node1", Is: state.CopyReady, Origin: "a", Primary: true})
-	return s.Say(Data, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "it is being copied"}).Start("db", "node1")
+// NewReplicatedScene has db running on node1, which alone has its data so far.
+func NewReplicatedScene(t testing.TB) *Scene {
+	s := NewScene(t, ReplicatedGroup("db", DataResource, state.Promoted))
+	s.ReportReplica(DataResource, state.Copy{Node: "node1", Is: state.CopyReady, Origin: "a", Primary: true})
+	return s.ReportReplica(DataResource, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "it is being copied"}).Start("db", "node1")
 }
 
-// Do applies entries, all at the same time of 2026, and lets the planner look.
-func (s *Scene) Do(cmds ...state.Command) *Scene {
+// Apply applies entries, all at the same time of 2026, and lets the planner look.
+func (s *Scene) Apply(cmds ...state.Command) *Scene {
 	s.t.Helper()
 	at := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC).UnixMilli()
 	for _, cmd := range cmds {
@@ -59,50 +59,50 @@ func (s *Scene) Do(cmds ...state.Command) *Scene {
 	return s
 }
 
-// Say is the word of a node on its copy.
-func (s *Scene) Say(r ids.Resource, c state.Copy) *Scene {
+// ReportReplica is the word of a node on its copy.
+func (s *Scene) ReportReplica(r ids.Resource, c state.Copy) *Scene {
 	s.t.Helper()
 	c.Boot = s.State.Node(c.Node).Up.Boot
-	return s.Do(state.ReplicaReport{Resource: r, Copy: c})
+	return s.Apply(state.ReplicaReport{Resource: r, Copy: c})
 }
 
 // Start has a node start a group.
 func (s *Scene) Start(g ids.Group, n ids.Node) *Scene {
 	s.t.Helper()
 	up := s.State.Node(n).Up
-	s.Do(state.Grant{Group: g, To: up, Revision: s.State.Revision, Why: plan.RootCauseGroup(s.Plan, g).Nodes[0].Reason})
-	return s.Do(state.Started{Group: g, Inc: up, Epoch: s.State.Group(g).Epoch})
+	s.Apply(state.Grant{Group: g, To: up, Revision: s.State.Revision, Why: plan.RootCauseGroup(s.Plan, g).Nodes[0].Reason})
+	return s.Apply(state.Started{Group: g, Inc: up, Epoch: s.State.Group(g).Epoch})
 }
 
 // Release has the owner give a group up.
 func (s *Scene) Release(name ids.Group) *Scene {
 	s.t.Helper()
 	g := s.State.Group(name)
-	return s.Do(state.Released{Group: name, Inc: g.Owner, Epoch: g.Epoch})
+	return s.Apply(state.Released{Group: name, Inc: g.Owner, Epoch: g.Epoch})
 }
 
 // CatchUp puts node2 into the set of Data.
 func (s *Scene) CatchUp() *Scene {
 	s.t.Helper()
 	g := s.State.Group("db")
-	s.Say(Data, state.Copy{Node: "node2", Is: state.CopyReady})
-	return s.Do(state.ReplicaSet{Resource: Data, Inc: g.Owner, Epoch: g.Epoch, Node: "node2", Complete: true, Version: s.State.Replica(Data).Version})
+	s.ReportReplica(DataResource, state.Copy{Node: "node2", Is: state.CopyReady})
+	return s.Apply(state.ReplicaSet{Resource: DataResource, Inc: g.Owner, Epoch: g.Epoch, Node: "node2", Complete: true, Version: s.State.Replica(DataResource).Version})
 }
 
 // FallBehind takes node2 out of the set of Data.
 func (s *Scene) FallBehind() *Scene {
 	s.t.Helper()
 	g := s.State.Group("db")
-	return s.Do(state.ReplicaSet{Resource: Data, Inc: g.Owner, Epoch: g.Epoch, Node: "node2", Why: "its link is cut", Bytes: 16 << 20})
+	return s.Apply(state.ReplicaSet{Resource: DataResource, Inc: g.Owner, Epoch: g.Epoch, Node: "node2", Why: "its link is cut", Bytes: 16 << 20})
 }
 
-// Silence has a node that owns nothing fall silent.
-func (s *Scene) Silence(n ids.Node) *Scene {
+// MarkUnreachable has a node that owns nothing fall silent.
+func (s *Scene) MarkUnreachable(n ids.Node) *Scene {
 	s.Facts.Nodes = slices.Clone(s.Facts.Nodes)
 	for i := range s.Facts.Nodes {
 		if f := &s.Facts.Nodes[i]; f.Name == n {
 			f.Silent, f.Agreed, f.Age = true, true, time.Minute
 		}
 	}
-	return s.Do()
+	return s.Apply()
 }

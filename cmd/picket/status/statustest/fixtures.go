@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// View is the leader's view of three nodes of which node1 owns that many groups, all devices checked.
-func View(groups int) core.View {
+// LeaderView is the leader's view of three nodes of which node1 owns that many groups, all devices checked.
+func LeaderView(groups int) core.View {
 	v := core.View{Leading: true, Leader: "node3"}
 	s := &v.State
 	s.Revision, s.Index = 1, 10
@@ -52,8 +52,8 @@ func View(groups int) core.View {
 	return v
 }
 
-// Guarded is a state of two members, n1 and n2, with watchdogs configured, and a witness n3.
-func Guarded(w1, w2 *state.Watchdog) state.State {
+// StateWithWatchdogs is a state of two members, n1 and n2, with watchdogs configured, and a witness n3.
+func StateWithWatchdogs(w1, w2 *state.Watchdog) state.State {
 	t, _ := state.Profile("default")
 	s := state.State{Revision: 1, Config: state.Config{Timing: t}}
 	for i, w := range []*state.Watchdog{w1, w2, nil} {

@@ -19,29 +19,33 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
 
-// AdminRequest is what the administrator of the witness wants: to add a name, to remove one, or else the list.
+// AdminRequest is a request from the server's administrator. It adds the cluster name in Add, or removes the
+// one in Remove. If both are empty, it requests the List.
 type AdminRequest struct {
 	Add    string `json:"add,omitempty"`
 	Remove string `json:"remove,omitempty"`
-	// Force removes a cluster that depends on the witness.
+	// Force removes a cluster even if it depends on the server.
 	Force bool `json:"force,omitempty"`
 }
 
-// AdminResponse has the address of a name that was added, with the witness's guess of its host, or the list.
+// AdminResponse is the response to an AdminRequest. For an added cluster, it holds the address that the cluster
+// should use, with the server's guess of its own host. For a list request, it holds the List.
 type AdminResponse struct {
 	Address witness.Address `json:"address,omitzero"`
 	List    List            `json:"list,omitzero"`
 	Error   *control.Error  `json:"error,omitempty"`
 }
 
-// ErrDown means that no witness serves the directory.
+// ErrDown means that no witness server is running for the state directory.
 var ErrDown = control.Unavailable("", "no witness server is running on this machine",
 	"to set one up, run 'picket witness add NAME'; to start an existing one, run 'systemctl start picket-witness'; to see a cluster's witness, run 'picket status' on one of its nodes")
 
-// adminSocketPath takes orders. The directory is open to its owner and root alone.
+// adminSocketPath returns the path of the socket for administrative requests. Only the owner of the directory
+// and root can access it.
 func adminSocketPath(dir string) string { return filepath.Join(dir, "socket") }
 
-// Send gives an order to the witness that serves a directory.
+// Send sends an administrative request to the witness server that uses the state directory dir. It returns
+// ErrDown if no such server is running.
 func Send(ctx context.Context, dir string, o AdminRequest) (r AdminResponse, err error) {
 	c, err := (&net.Dialer{}).DialContext(ctx, "unix", adminSocketPath(dir))
 	switch {
@@ -67,6 +71,7 @@ func Send(ctx context.Context, dir string, o AdminRequest) (r AdminResponse, err
 	return r, nil
 }
 
+// serveAdmin serves one administrative request on c.
 func (w *Witness) serveAdmin(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	var o AdminRequest
@@ -80,7 +85,7 @@ func (w *Witness) serveAdmin(c net.Conn) {
 	_ = json.NewEncoder(c).Encode(r)
 }
 
-// Do carries out an order.
+// Do carries out an administrative request in this process.
 func (w *Witness) Do(o AdminRequest) (r AdminResponse, err error) {
 	switch {
 	case o.Add != "":
@@ -93,14 +98,15 @@ func (w *Witness) Do(o AdminRequest) (r AdminResponse, err error) {
 	return r, err
 }
 
-// addCluster makes an entry, or gives one that no cluster has yet a new token.
+// addCluster registers a cluster name and returns its address, which includes a new token. If the name is
+// registered but no cluster has used it yet, the new token replaces the old one.
 func (w *Witness) addCluster(name string) (witness.Address, error) {
 	a := witness.Address{Name: name, Server: witness.FingerprintOf(w.dir.cert.Leaf)}
 	if err := ids.CheckName("name", name); err != nil {
 		return a, control.Usage("%s", err)
 	}
 	a.Host, a.Port = w.advertisedAddress()
-	_, _ = rand.Read(a.Token[:]) // it never fails
+	_, _ = rand.Read(a.Token[:]) // Read never fails.
 	w.adminMu.Lock()
 	defer w.adminMu.Unlock()
 	w.mu.Lock()
@@ -124,7 +130,9 @@ func (w *Witness) addCluster(name string) (witness.Address, error) {
 	return a, err
 }
 
-// advertisedAddress is where nodes may reach this machine: the address that it listens at, or its first one.
+// advertisedAddress returns the host and port at which nodes can probably reach this server. The host is the
+// listen address if that is specific, otherwise the machine's first global unicast address, and otherwise its
+// host name.
 func (w *Witness) advertisedAddress() (host string, port uint16) {
 	port = witness.DefaultPort
 	if w.listenAddr != nil {
@@ -142,6 +150,8 @@ func (w *Witness) advertisedAddress() (host string, port uint16) {
 	return host, port
 }
 
+// removeCluster deletes a cluster's record. Unless force is set, it refuses if a node is using the vote, or if
+// the cluster may have contacted the server within the last minute.
 func (w *Witness) removeCluster(name string, force bool) error {
 	w.adminMu.Lock()
 	defer w.adminMu.Unlock()

@@ -19,26 +19,30 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// recordFileSuffix ends the name of a cluster's file.
+// recordFileSuffix is the file name extension of a cluster's record.
 const recordFileSuffix = ".votes"
 
-// minFreeBytes is the room below which a claim may fail, in bytes.
+// minFreeBytes is the amount of free disk space below which writing a claim may fail.
 const minFreeBytes = 1 << 20
 
-// stateDir is the state directory, which one process has at a time.
+// stateDir is the server's state directory. Only one process can have it open at a time.
 type stateDir struct {
 	path string
 	lock *os.File
 	cert tls.Certificate
-	// sealSalt is what each seal says of the machine and the directory.
+	// sealSalt binds each seal to this directory and this machine. It consists of the contents of the seal file
+	// and the machine ID.
 	sealSalt []byte
 }
 
-// close unlocks the directory explicitly, because a child process shares the descriptor between fork and exec.
+// close releases the directory. It unlocks explicitly, because a child process shares the file descriptor
+// between fork and exec.
 func (d *stateDir) close() error {
 	return errors.Join(unix.Flock(int(d.lock.Fd()), unix.LOCK_UN), d.lock.Close())
 }
 
+// openStateDir locks the state directory and removes leftover temporary files. On first use, it creates the
+// directory, the server's key and the seal file.
 func openStateDir(path string) (_ *stateDir, err error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
@@ -59,7 +63,8 @@ func openStateDir(path string) (_ *stateDir, err error) {
 	if err := unix.Flock(int(d.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return nil, fmt.Errorf("cannot lock %s (%w): stop the witness server that is using it, or use a different --state-dir", path, err)
 	}
-	// A process that was killed may have left a claim that can be read and is not on the disk yet.
+	// Sync the directory, because a process that was killed may have left a claim that is readable but not yet
+	// durable.
 	if err := errors.Join(d.lock.Chmod(0o700), d.lock.Sync()); err != nil {
 		return nil, err
 	}
@@ -78,12 +83,13 @@ func openStateDir(path string) (_ *stateDir, err error) {
 		return nil, fmt.Errorf("%s/key.pem is damaged (%w): restore it from a backup, or empty the directory and add the clusters again", path, err)
 	}
 	d.sealSalt, err = d.readOrCreate("seal", func() ([]byte, error) { return []byte(rand.Text() + "\n"), nil })
-	machineID, _ := os.ReadFile("/etc/machine-id") // a container may have none
+	machineID, _ := os.ReadFile("/etc/machine-id") // A container may not have a machine ID.
 	d.sealSalt = append(d.sealSalt, machineID...)
 	return d, err
 }
 
-// readOrCreate reads a file, which it makes where there is none.
+// readOrCreate returns the contents of a file. If the file does not exist, it is created with the result of
+// generate.
 func (d *stateDir) readOrCreate(name string, generate func() ([]byte, error)) ([]byte, error) {
 	path := filepath.Join(d.path, name)
 	text, err := os.ReadFile(path)
@@ -100,8 +106,9 @@ func (d *stateDir) recordPath(name string) string {
 	return filepath.Join(d.path, name+recordFileSuffix)
 }
 
-// appendSeal is a record and a line that fits it in this very file alone. Each write makes a new file, so an older text
-// fits nowhere, not even where it is copied over the newest.
+// appendSeal returns the contents of a record file: the encoded record in line, followed by a seal that is
+// valid only in the file at path. Each write creates a new file, so older contents are not valid in any file,
+// even if they are copied over the current one.
 func (d *stateDir) appendSeal(path string, line []byte) ([]byte, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
@@ -114,7 +121,7 @@ func (d *stateDir) appendSeal(path string, line []byte) ([]byte, error) {
 	return fmt.Appendf(nil, "%s\n%x\n", line, seal), nil
 }
 
-// writeRecord returns when the record is on the disk.
+// writeRecord replaces a cluster's file, and returns once the record is durable.
 func (d *stateDir) writeRecord(name string, r record) error {
 	line, err := json.Marshal(r)
 	if err != nil {
@@ -125,15 +132,16 @@ func (d *stateDir) writeRecord(name string, r record) error {
 	})
 }
 
-// supersede calls change, which replaces or removes a cluster's file, and then breaks the seal of the old file if it still
-// has a name. A backup made of hard links keeps the inode, so its seal would otherwise still match after a restore.
+// supersede calls change, which replaces or removes a cluster's file, and then invalidates the seal of the old
+// file if another hard link to it exists. A backup made of hard links keeps the inode, so its seal would
+// otherwise still match after a restore.
 func (d *stateDir) supersede(name string, change func() error) error {
 	old, err := os.OpenFile(d.recordPath(name), os.O_WRONLY|os.O_APPEND, 0)
-	// Making such a backup read-only changes the mode of this file, too.
+	// Making such a backup read-only also changes the mode of this file.
 	if errors.Is(err, fs.ErrPermission) && os.Chmod(d.recordPath(name), 0o600) == nil {
 		old, err = os.OpenFile(d.recordPath(name), os.O_WRONLY|os.O_APPEND, 0)
 	}
-	if err != nil { // There is none, or it is a damaged or restored file that the change has to replace.
+	if err != nil { // The file does not exist, or it is a damaged or restored file that change must replace.
 		return change()
 	}
 	defer old.Close()
@@ -150,7 +158,8 @@ func (d *stateDir) supersede(name string, change func() error) error {
 	return old.Sync()
 }
 
-// readRecord returns a record, and whether its file is the one that write has made.
+// readRecord reads a cluster's record. sealValid reports whether the file is the very one that writeRecord
+// created, as opposed to a copied, restored or modified file.
 func (d *stateDir) readRecord(name string) (r record, sealValid bool, err error) {
 	text, err := os.ReadFile(d.recordPath(name))
 	if err != nil {
@@ -173,7 +182,7 @@ func (d *stateDir) removeRecord(name string) error {
 	})
 }
 
-// checkWritable says why a write would fail, as far as that is known without one.
+// checkWritable returns the reason why a write would fail, as far as that can be determined without writing.
 func (d *stateDir) checkWritable() error {
 	var st unix.Statfs_t
 	if err := unix.Access(d.path, unix.W_OK); err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
 
-// FuzzRequests: whatever a node asks, a record stays small, and a claim goes with its offer alone, which never returns.
+// FuzzRequests checks that for any sequence of requests, a record stays small and a claimed vote never gets a
+// different claim, not even after a withdrawal.
 func FuzzRequests(f *testing.F) {
 	f.Add([]byte(`{"cluster":"c1","op":"offer","epoch":5,"keys":["aa","bb"]}
 {"cluster":"c1","op":"claim","epoch":5,"claim":{"by":"node1"}}
@@ -42,7 +43,7 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// FuzzFile: no text passes for one that the witness has written.
+// FuzzFile checks that no arbitrary file content is accepted as having a valid seal.
 func FuzzFile(f *testing.F) {
 	f.Add([]byte(`{"cluster":"c1","votes":{"5":{"by":"","entry":0}}}` + "\n00\n"))
 	d := &stateDir{path: f.TempDir()}

@@ -22,7 +22,7 @@ var (
 	node1Claim, node2Claim    = vote.Claim{By: "node1", Entry: 7}, vote.Claim{By: "node2", Entry: 7}
 	unclaimed, claimedByNode1 = vote.StoredState{Offered: true}, vote.StoredState{Offered: true, Claim: node1Claim}
 	unknownCallerText         = "does not know this node"
-	certIssueTime             = time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC) // every certificate of these tests has long ended
+	certIssueTime             = time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC) // All certificates in these tests expired long ago.
 )
 
 func must(t testing.TB, err error) {
@@ -46,7 +46,8 @@ func expectVote(t testing.TB, s vote.Store, e vote.Epoch, want vote.StoredState)
 	}
 }
 
-// testServer is a witness in this process, on loopback. Its clock moves when it is told to.
+// testServer is an in-process witness server on the loopback interface. Its clock moves only through
+// advanceClock.
 type testServer struct {
 	*Witness
 	t          *testing.T
@@ -90,14 +91,14 @@ func (s *testServer) sendAdmin(o AdminRequest) (AdminResponse, error) {
 	return Send(s.t.Context(), s.path, o)
 }
 
-// addTestCluster adds a name, and makes a cluster for it.
+// addTestCluster registers a name with the server, and returns a new cluster that uses it.
 func (s *testServer) addTestCluster(name string) *testCluster {
 	r, err := s.sendAdmin(AdminRequest{Add: name})
 	must(s.t, err)
 	return newTestCluster(s.t, r.Address)
 }
 
-// testCluster is a cluster, and what its log says.
+// testCluster holds the CA, the node identities and the witness address of a simulated cluster.
 type testCluster struct {
 	t       testing.TB
 	address witness.Address
@@ -120,12 +121,12 @@ func newTestCluster(t testing.TB, at witness.Address) *testCluster {
 	return p
 }
 
-// openStore is the store of a node whose log has node1 and node2.
+// openStore returns the store of node n, whose Raft log lists node1 and node2.
 func (p *testCluster) openStore(n ids.Node) vote.Store {
 	return p.openStoreAt(n, 1, votetest.Nodes[:]...)
 }
 
-// openStoreAt is the store of a node whose log has some nodes at an index.
+// openStoreAt returns the store of node n, whose Raft log lists the given nodes at the given index.
 func (p *testCluster) openStoreAt(n ids.Node, index uint64, nodes ...ids.Node) vote.Store {
 	var keys []string
 	for _, n := range nodes {

@@ -15,67 +15,71 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// missedAfter is how long a cluster may be silent. Each node looks every ten seconds.
+// missedAfter is how long a node can go without a request before it counts as missed. Each node polls the
+// server every ten seconds.
 const missedAfter = time.Minute
 
-// State is how a cluster stands with its witness.
+// State is the status of a cluster as seen by its witness server.
 type State string
 
-// The first of these that holds is a cluster's.
+// A cluster is in the first of these states that applies to it.
 const (
 	Damaged State = "damaged" // its file cannot be read
-	Unused  State = "unused"  // no cluster has shown the token
-	Missed  State = "missed"  // no node has asked for a minute
-	Awaited State = "awaited" // the witness has just started, and no node has asked yet
-	Alone   State = "alone"   // a node has taken the newest vote
+	Unused  State = "unused"  // no cluster has presented the token
+	Missed  State = "missed"  // no node has sent a request for a minute
+	Awaited State = "awaited" // the server has just started, and no node has sent a request yet
+	Alone   State = "alone"   // a node has claimed the newest vote to continue without its peer
+	// NoOffer means that the cluster currently offers no vote.
 	NoOffer State = "no-offer"
-	Ready   State = "ready" // either node can take the vote
+	Ready   State = "ready" // either node can claim the vote
 )
 
-// NeedsAttention reports whether somebody has to look at it.
+// NeedsAttention reports whether an administrator should investigate a cluster in this state.
 func (s State) NeedsAttention() bool { return s == Missed || s == Damaged }
 
-// List is what depends on a witness.
+// List is the status of a witness server and of the clusters that depend on it.
 type List struct {
 	Clusters []Cluster `json:"clusters"`
-	// Trouble is why claims cannot be written.
+	// Trouble is the reason why the server cannot write claims, or is empty if it can.
 	Trouble string `json:"trouble,omitempty"`
 }
 
-// Cluster is one entry.
+// Cluster is the status of one cluster in a List.
 type Cluster struct {
 	Name  string `json:"name"`
 	ID    string `json:"id,omitempty"`
 	State State  `json:"state"`
 	Nodes []Node `json:"nodes"`
-	// Alone is who has last taken a vote.
+	// Alone describes the last node that claimed a vote, or is nil if no node has.
 	Alone *Taker `json:"alone,omitempty"`
 }
 
-// Node is a key that may ask.
+// Node is the status of one node, identified by the key with which it may send requests.
 type Node struct {
-	// Name is the beginning of the key while the node has never asked.
+	// Name is the node's name. Until the node's first request, it is derived from the beginning of Key.
 	Name string `json:"name"`
 	Key  string `json:"key"`
-	// HeardMS is how long ago it has asked; -1 where it has not since the witness was started.
+	// HeardMS is the time since the node's last request in milliseconds, or -1 if it has sent none since the
+	// server started.
 	HeardMS int64 `json:"heard_ms"`
-	Missed  bool  `json:"missed"`
+	// Missed is true if the node has sent no request for a minute of the server's uptime.
+	Missed bool `json:"missed"`
 }
 
-// Taker is a node that has gone on alone.
+// Taker describes a node that claimed a vote to continue without its peer.
 type Taker struct {
 	Node ids.Node  `json:"node"`
 	At   time.Time `json:"at"`
-	// Still says that the cluster has not withdrawn that vote.
+	// Still is true if the cluster has not yet withdrawn that vote.
 	Still bool `json:"still"`
 }
 
-// IsHealthy reports whether the witness can write, and no cluster is missed or damaged.
+// IsHealthy reports whether the server can write and no cluster is missed or damaged.
 func (l List) IsHealthy() bool {
 	return l.Trouble == "" && !slices.ContainsFunc(l.Clusters, func(c Cluster) bool { return c.State.NeedsAttention() })
 }
 
-// List shows the clusters in the order of their names.
+// List returns the status of the server and of all clusters, sorted by name.
 func (w *Witness) List() List {
 	l, writeErr := List{Clusters: []Cluster{}}, w.dir.checkWritable()
 	w.mu.Lock()
@@ -90,7 +94,7 @@ func (w *Witness) List() List {
 	return l
 }
 
-// clusterStatus needs the lock.
+// clusterStatus returns the status of one cluster. The caller must hold w.mu.
 func (w *Witness) clusterStatus(name string, c *clusterEntry) Cluster {
 	r, now := c.record, w.now()
 	out := Cluster{Name: name, ID: r.Cluster, Nodes: []Node{}}
@@ -128,7 +132,8 @@ func (w *Witness) clusterStatus(name string, c *clusterEntry) Cluster {
 	return out
 }
 
-// ServePage shows the list as text, and at /metrics to Prometheus, until ctx ends. It changes nothing.
+// ServePage serves a read-only status page over HTTP until ctx is done. It serves the text that render returns
+// at /, and Prometheus metrics at /metrics.
 func (w *Witness) ServePage(ctx context.Context, ln net.Listener, render func(List) string) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(out http.ResponseWriter, _ *http.Request) {
@@ -145,7 +150,7 @@ func (w *Witness) ServePage(ctx context.Context, ln net.Listener, render func(Li
 	_ = srv.Serve(control.Limit(ln, 8))
 }
 
-// writeMetrics writes the text format of Prometheus.
+// writeMetrics writes the list in the Prometheus text format.
 func (l List) writeMetrics(out io.Writer) {
 	const head = "# HELP picket_witness_%s %s\n# TYPE picket_witness_%[1]s gauge\n"
 	number := map[bool]int{true: 1}

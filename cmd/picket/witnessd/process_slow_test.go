@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// procValue is a number of /proc/PID/FILE (proc(5)).
+// procValue returns the named number from /proc/PID/FILE (proc(5)).
 func (p *serverProcess) procValue(file, name string) int {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.cmd.Process.Pid, file))
 	must(p.t, err)
@@ -25,7 +25,7 @@ func (p *serverProcess) procValue(file, name string) int {
 	return n
 }
 
-// cpuTime is the processor time of the process, in the kernel's ticks of 10 ms.
+// cpuTime returns the CPU time that the process has used, at the kernel's resolution of 10 ms.
 func (p *serverProcess) cpuTime() (d time.Duration) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
 	must(p.t, err)
@@ -37,7 +37,8 @@ func (p *serverProcess) cpuTime() (d time.Duration) {
 	return d
 }
 
-// TestHundredClusters has 200 nodes look for a minute as they do at rest, and then claim at once.
+// TestHundredClusters checks the server's resource use while 200 nodes poll it for a minute at their idle rate.
+// All nodes then claim their votes at once, and each cluster must have exactly one winner.
 func TestHundredClusters(t *testing.T) {
 	p, ctx := buildServer(t), t.Context()
 	p.start()
@@ -47,7 +48,8 @@ func TestHundredClusters(t *testing.T) {
 		c := p.addTestCluster(fmt.Sprint("cluster", i))
 		stores = append(stores, c.openStore("node1"), c.openStore("node2"))
 	}
-	// all has every node do something, and returns the processor time and the bytes for the disk that this takes.
+	// runOnAll runs f for every node concurrently, and returns the server's CPU time and the bytes that it
+	// wrote to disk.
 	runOnAll := func(what string, f func(i int, s vote.Store) error) (time.Duration, int) {
 		began, busy, written := time.Now(), p.cpuTime(), p.procValue("io", "write_bytes")
 		var wg sync.WaitGroup

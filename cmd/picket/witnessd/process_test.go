@@ -24,7 +24,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// serverProcess is `picket witness serve`.
+// serverProcess is a picket witness serve process.
 type serverProcess struct {
 	t                           *testing.T
 	picket, dir, addr, pageAddr string
@@ -55,7 +55,8 @@ func (p *serverProcess) kill() {
 	_ = p.cmd.Wait()
 }
 
-// expectOutput runs picket witness, and wants an exit code and a pattern in what it prints. It returns the match.
+// expectOutput runs picket witness with args, checks the exit code, and returns the match of pattern in the
+// output. It fails the test if there is no match.
 func (p *serverProcess) expectOutput(code int, pattern string, args ...string) string {
 	p.t.Helper()
 	cmd := exec.Command(p.picket, slices.Concat([]string{"witness"}, args, []string{"--state-dir", p.dir})...)
@@ -83,7 +84,8 @@ func (p *serverProcess) fetchPage(path string) string {
 	return string(text)
 }
 
-// TestProcess goes from the first command to the last, with SIGKILL between any two calls and during claims.
+// TestProcess checks the real server from the first command to the last. It kills the server with SIGKILL
+// between calls and during claims, and checks that no acknowledged claim is lost.
 func TestProcess(t *testing.T) {
 	t.Parallel()
 	p, ctx := buildServer(t), t.Context()

@@ -15,45 +15,53 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
 
-// maxVotes is how many offers a cluster may leave standing. One more forgets the oldest.
+// maxVotes is the number of offered votes that are kept for a cluster. Another offer discards the oldest one.
 const maxVotes = 16
 
-// record is all that is kept of a cluster. Its methods change no map: they return another record.
+// record is the persistent state of one cluster. Its methods never modify its maps, and return an updated
+// record instead.
 type record struct {
-	// Token is the hash of the token, until a cluster has shown it; from then on Cluster is that cluster's id.
+	// Token is the hash of the token until a cluster presents it. From then on, Token is empty and Cluster
+	// holds that cluster's ID.
 	Token   string `json:"token,omitempty"`
 	Cluster string `json:"cluster,omitempty"`
-	// Nodes are the hashes of the keys that may ask, as of the entry Index of the cluster's log, each with its node's
-	// name once that has asked.
+	// Nodes holds the hashes of the keys that may send requests, as of entry Index of the cluster's Raft log.
+	// Each hash maps to the node's name once that node has sent a request.
 	Nodes map[string]ids.Node `json:"nodes,omitempty"`
 	Index uint64              `json:"index,omitempty"`
-	// Votes are the offers, with their claims. A vote at or below Floor that is not among them is over for good.
+	// Votes maps each offered vote to its claim, which is zero while the vote is unclaimed. A vote at or below
+	// Floor that is not in Votes can never be offered again.
 	Votes map[vote.Epoch]vote.Claim `json:"votes,omitempty"`
 	Floor vote.Epoch                `json:"floor,omitempty"`
-	// Last is the newest claim, for people.
+	// Last is the most recent claim. It is kept for display to administrators.
 	Last claimInfo `json:"last,omitzero"`
 }
 
+// claimInfo records which node claimed which vote, and when.
 type claimInfo struct {
 	By    ids.Node   `json:"by"`
 	Epoch vote.Epoch `json:"epoch"`
 	At    time.Time  `json:"at"`
 }
 
-// caller is who is at the other end: the handshake has proven the key; the name is its own word.
+// caller identifies the client of a connection. The TLS handshake has proven the key, but the node name is only
+// the client's own assertion.
 type caller struct {
 	key  string
 	node ids.Node
 }
 
+// reregisterHint is the remedy that error messages give when a cluster must be registered again.
 const reregisterHint = "run picket witness remove and picket witness add on the witness server, then run the printed command on this node"
 
-// errUnknownCaller is also the answer for a name that is not there, so that nobody learns which are.
+// errUnknownCaller rejects an unauthorized caller. It is also the response for a cluster name that does not
+// exist, so that callers cannot discover which names do.
 var errUnknownCaller = errors.New("the witness server does not know this node under that cluster name: a node that has just joined is registered by its peer within seconds; if that is not possible, or if another cluster has used this address, " + reregisterHint)
 
 var hexID = regexp.MustCompile(`^[0-9a-f]{1,64}$`)
 
-// isAuthorized reports whether a caller has the right to ask.
+// isAuthorized reports whether peer may send req. The first request must carry the token. Later requests must
+// come from a known key and carry the cluster's ID.
 func (r record) isAuthorized(peer caller, req witness.Request) bool {
 	if r.Cluster == "" {
 		return pki.HashSecret(req.Token) == r.Token
@@ -62,7 +70,8 @@ func (r record) isAuthorized(peer caller, req witness.Request) bool {
 	return known && req.Cluster == r.Cluster
 }
 
-// apply is the record after a request.
+// apply returns the record that results from a request, or an error if the request is refused. It performs no
+// I/O.
 func (r record) apply(peer caller, req witness.Request, now time.Time) (record, error) {
 	switch {
 	case !r.isAuthorized(peer, req):
@@ -104,7 +113,8 @@ func (r record) apply(peer caller, req witness.Request, now time.Time) (record, 
 	return r, nil
 }
 
-// withNodes takes the caller's word for who belongs to the cluster, unless that is old news.
+// withNodes returns the record with the list of node keys from req, unless that list is empty or older than the
+// stored one. It also records the caller's name, and binds the record to the caller's cluster.
 func (r record) withNodes(peer caller, req witness.Request) record {
 	nodes := map[string]ids.Node{}
 	for _, k := range req.Keys {
@@ -113,7 +123,7 @@ func (r record) withNodes(peer caller, req witness.Request) record {
 	switch {
 	case len(nodes) == 0 || req.Index < r.Index:
 		nodes = maps.Clone(r.Nodes)
-	case !maps.Equal(nodes, r.Nodes): // an index that rises by itself is not worth a write
+	case !maps.Equal(nodes, r.Nodes): // A higher index alone is not worth a disk write.
 		r.Index = req.Index
 	}
 	if _, ok := nodes[peer.key]; ok {
@@ -123,6 +133,7 @@ func (r record) withNodes(peer caller, req witness.Request) record {
 	return r
 }
 
+// withVote returns the record with vote e offered and its claim set to c.
 func (r record) withVote(e vote.Epoch, c vote.Claim) record {
 	votes := map[vote.Epoch]vote.Claim{}
 	maps.Copy(votes, r.Votes)
@@ -131,7 +142,8 @@ func (r record) withVote(e vote.Epoch, c vote.Claim) record {
 	return r
 }
 
-// withoutVote forgets offer and claim together.
+// withoutVote returns the record without the offer and the claim of vote e, and raises Floor so that the vote
+// cannot be offered again.
 func (r record) withoutVote(e vote.Epoch) record {
 	r.Votes, r.Floor = maps.Clone(r.Votes), max(r.Floor, e)
 	delete(r.Votes, e)
@@ -143,7 +155,7 @@ func (r record) voteState(e vote.Epoch) vote.StoredState {
 	return vote.StoredState{Offered: offered, Claim: c}
 }
 
-// newestEpoch is the vote that was offered last, 0 where none stands.
+// newestEpoch returns the highest epoch among the offered votes, or 0 if there is none.
 func (r record) newestEpoch() (e vote.Epoch) {
 	for x := range r.Votes {
 		e = max(e, x)

@@ -19,35 +19,38 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
 
-// What anybody may use who reaches the port.
+// These limits apply to every client that can reach the port.
 const (
 	maxConns             = maxClusters*maxConnsPerCluster + 500
-	firstRequestMaxBytes = 16 << 10         // for the handshake and the first request
-	firstRequestTimeout  = 10 * time.Second // the same
+	firstRequestMaxBytes = 16 << 10         // for the handshake and the first request together
+	firstRequestTimeout  = 10 * time.Second // for the handshake and the first request together
 	idleTimeout          = 2 * time.Minute  // between requests
 )
 
-// handshakeRate is for one address. All clusters may be behind one router, and come at once.
+// handshakeRate limits the handshakes from one IP address. The burst is large because all clusters may be
+// behind one router and connect at the same time.
 var handshakeRate = rateLimit{interval: 10 * time.Millisecond, burst: 2 * maxClusters}
 
-// Serve answers nodes at a listener, and orders at a socket in the state directory, until ctx ends. It calls ready
-// when both are open.
+// Serve serves cluster nodes on the given listener, and administrative requests on a socket in the state
+// directory, until ctx is done. It calls ready once both are listening.
 func (w *Witness) Serve(ctx context.Context, nodes net.Listener, ready func()) error {
 	defer nodes.Close()
 	w.listenAddr, _ = nodes.Addr().(*net.TCPAddr)
-	_ = os.Remove(adminSocketPath(w.dir.path)) // of one that was killed: this one has the lock
+	// This process holds the lock, so an existing socket is left over from a killed server.
+	_ = os.Remove(adminSocketPath(w.dir.path))
 	admin, err := net.Listen("unix", adminSocketPath(w.dir.path))
 	if err != nil {
 		return err
 	}
 	config := &tls.Config{
-		MinVersion:             tls.VersionTLS13,
-		NextProtos:             []string{witness.Protocol},
-		Certificates:           []tls.Certificate{w.dir.cert},
-		ClientAuth:             tls.RequireAnyClientCert, // it proves the key; no signer and no date counts
+		MinVersion:   tls.VersionTLS13,
+		NextProtos:   []string{witness.Protocol},
+		Certificates: []tls.Certificate{w.dir.cert},
+		// The certificate only proves the key. Its issuer and validity period are ignored.
+		ClientAuth:             tls.RequireAnyClientCert,
 		SessionTicketsDisabled: true,
 	}
-	var limiters [1024]limiter // addresses share them by chance, so that there is no table to fill
+	var limiters [1024]limiter // Addresses are hashed onto a fixed set of limiters, so that clients cannot fill a table.
 	seed := maphash.MakeSeed()
 	var wg sync.WaitGroup
 	wg.Go(func() { w.acceptLoop(ctx, admin, func(net.Conn) bool { return true }, w.serveAdmin) })
@@ -66,7 +69,8 @@ func remoteIP(c net.Conn) netip.Addr {
 	return at.AddrPort().Addr()
 }
 
-// acceptLoop serves the connections that are welcome, and returns when ctx and all of them have ended.
+// acceptLoop calls serve in a new goroutine for each connection that allow accepts, and closes the others. It
+// returns when ctx is done and all connections have ended.
 func (w *Witness) acceptLoop(ctx context.Context, ln net.Listener, allow func(net.Conn) bool, serve func(net.Conn)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -92,7 +96,7 @@ func (w *Witness) acceptLoop(ctx context.Context, ln net.Listener, allow func(ne
 	}
 }
 
-// limitedConn is a connection of which only so much is read.
+// limitedConn is a connection from which only a limited number of bytes can be read.
 type limitedConn struct {
 	net.Conn
 	limit io.LimitedReader
@@ -100,7 +104,8 @@ type limitedConn struct {
 
 func (m *limitedConn) Read(b []byte) (int, error) { return m.limit.Read(b) }
 
-// serveNode answers the requests of one cluster, up to the first that fails.
+// serveNode serves the requests on a node's connection. It returns after the first request that fails or that
+// names a different cluster.
 func (w *Witness) serveNode(tcp net.Conn, config *tls.Config) {
 	_ = tcp.SetDeadline(time.Now().Add(firstRequestTimeout))
 	meter := &limitedConn{tcp, io.LimitedReader{R: tcp, N: firstRequestMaxBytes}}

@@ -1,5 +1,6 @@
-// Package witnessd is `picket witness serve`: it keeps votes that are written once, for many clusters. It is no node of
-// any of them, and has none of their keys.
+// Package witnessd implements picket witness serve, a server that stores write-once witness votes for many
+// clusters. The server is not a node of any of those clusters, and has none of their private keys. The client
+// and the protocol are in consensus/vote/witness.
 package witnessd
 
 import (
@@ -22,14 +23,15 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
 
-// DefaultDir is the state directory of picket-witness.service.
+// DefaultDir is the state directory that picket-witness.service uses.
 const DefaultDir = "/var/lib/picket-witness"
 
-// What one cluster may use. Its two nodes need a connection each, and make three requests in ten seconds.
+// These constants limit the number of clusters and the resources of each. A cluster's two nodes need one
+// connection each, and make three requests in ten seconds.
 const (
 	maxClusters        = 250
 	maxConnsPerCluster = 8
-	writeLockTimeout   = 5 * time.Second // for the write before
+	writeLockTimeout   = 5 * time.Second // limits the wait for the cluster's previous write
 )
 
 var (
@@ -39,30 +41,31 @@ var (
 	errRateLimited = errors.New("this cluster sends far more requests than picket normally does: check whether something else is using its nodes' keys")
 )
 
-// Witness has the records of a state directory.
+// Witness is a witness server. It holds the records of all clusters in one state directory.
 type Witness struct {
 	dir       *stateDir
 	log       *slog.Logger
 	now       func() time.Time
 	startedAt time.Time
-	// listenAddr is where nodes are served; nil where they are not.
+	// listenAddr is the address on which nodes are served, or nil if Serve has not been called.
 	listenAddr *net.TCPAddr
 
-	adminMu sync.Mutex // one at a time
+	adminMu sync.Mutex // serializes the addition and removal of clusters
 
-	mu       sync.Mutex // guards the map and the fields of each cluster; it is never held over I/O
+	mu       sync.Mutex // guards clusters and the fields of its entries; never held during I/O
 	clusters map[string]*clusterEntry
 }
 
+// clusterEntry is the in-memory state of one cluster.
 type clusterEntry struct {
-	// writeLock is held by who writes the cluster's file.
+	// writeLock is a semaphore that is held while the cluster's file is being written.
 	writeLock chan struct{}
-	// record is on the disk: nothing else is ever answered.
+	// record is the cluster's durable state. Responses are never based on state that is not on disk.
 	record record
-	// readErr is why the file cannot be read, and failed why the last write has failed.
+	// readErr is the reason why the file could not be read, and writeErr is the error of the last write.
 	readErr, writeErr            error
-	lastContact                  map[string]time.Time // by key
-	conns                        []net.Conn           // the oldest first
+	lastContact                  map[string]time.Time // time of the last request, by key
+	conns                        []net.Conn           // oldest first
 	requestLimiter, writeLimiter limiter
 }
 
@@ -70,7 +73,8 @@ func newClusterEntry() *clusterEntry {
 	return &clusterEntry{writeLock: make(chan struct{}, 1), lastContact: map[string]time.Time{}}
 }
 
-// Open takes a state directory, and makes it and the key at the first use. A damaged file stops its own cluster alone.
+// Open locks a state directory and loads its records. On first use, it creates the directory and the server's
+// key. A damaged record affects only its own cluster.
 func Open(dir string, log *slog.Logger) (*Witness, error) {
 	d, err := openStateDir(dir)
 	if err != nil {
@@ -86,6 +90,8 @@ func Open(dir string, log *slog.Logger) (*Witness, error) {
 	return w, nil
 }
 
+// loadCluster reads a cluster's file. If the seal is invalid, the file may lack a claim, so its votes are
+// discarded and cannot be offered again.
 func (w *Witness) loadCluster(name string) *clusterEntry {
 	c := newClusterEntry()
 	r, sealValid, err := w.dir.readRecord(name)
@@ -105,10 +111,11 @@ func (w *Witness) loadCluster(name string) *clusterEntry {
 	return c
 }
 
-// Close gives the directory up.
+// Close releases the state directory.
 func (w *Witness) Close() error { return w.dir.close() }
 
-// handleRequest carries out the request of a node.
+// handleRequest carries out a node's request, and returns the resulting state of the requested vote. Any change
+// is durable before it returns.
 func (w *Witness) handleRequest(conn net.Conn, peer caller, req witness.Request) (vote.StoredState, error) {
 	c, r, err := w.admitRequest(conn, peer, req)
 	if err != nil {
@@ -118,7 +125,7 @@ func (w *Witness) handleRequest(conn net.Conn, peer caller, req witness.Request)
 	if err == nil && (req.Op == witness.OpCheck || !reflect.DeepEqual(r, next)) {
 		next, err = w.updateRecord(req.Name, c, func(r record) (record, error) {
 			next, err := r.apply(peer, req, w.now())
-			// A claim is never held back: there is only one for each offer.
+			// Claims are exempt from the write limit, because each offer allows only one.
 			if err == nil && next.Last == r.Last && !reflect.DeepEqual(r, next) && !c.writeLimiter.allow(writeRate, w.now()) {
 				err = errRateLimited
 			}
@@ -134,7 +141,8 @@ func (w *Witness) handleRequest(conn net.Conn, peer caller, req witness.Request)
 	return next.voteState(req.Epoch), nil
 }
 
-// admitRequest finds the cluster of a caller, and counts request and connection against it. A stranger costs it nothing.
+// admitRequest authorizes a request, returns the caller's cluster and its record, and counts the request and
+// the connection against that cluster's limits. Unauthorized callers do not count against any cluster.
 func (w *Witness) admitRequest(conn net.Conn, peer caller, req witness.Request) (*clusterEntry, record, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -161,7 +169,7 @@ func (w *Witness) admitRequest(conn net.Conn, peer caller, req witness.Request) 
 	return c, c.record, nil
 }
 
-// releaseConn gives the place of a connection back.
+// releaseConn removes a connection from its cluster's connection count.
 func (w *Witness) releaseConn(conn net.Conn, name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -170,8 +178,9 @@ func (w *Witness) releaseConn(conn net.Conn, name string) {
 	}
 }
 
-// updateRecord replaces a record: on the disk first. After a write that has failed it writes even what has not changed, which
-// tells when the disk is well again. f runs with the lock held.
+// updateRecord replaces a cluster's record with the result of f, first on disk and then in memory. After a
+// failed write, it writes even an unchanged record, in order to detect that the disk has recovered. f is called
+// with w.mu held.
 func (w *Witness) updateRecord(name string, c *clusterEntry, f func(record) (record, error)) (record, error) {
 	if err := c.acquireWriteLock(); err != nil {
 		return record{}, err
@@ -202,6 +211,8 @@ func (w *Witness) updateRecord(name string, c *clusterEntry, f func(record) (rec
 	return next, wrapWriteError(err)
 }
 
+// acquireWriteLock waits at most writeLockTimeout for c.writeLock. The caller releases the lock by receiving
+// from that channel.
 func (c *clusterEntry) acquireWriteLock() error {
 	select {
 	case c.writeLock <- struct{}{}:
@@ -211,6 +222,7 @@ func (c *clusterEntry) acquireWriteLock() error {
 	}
 }
 
+// wrapWriteError adds advice for the administrator to a write error. It returns nil if err is nil.
 func wrapWriteError(err error) error {
 	if err == nil {
 		return nil
@@ -218,15 +230,16 @@ func wrapWriteError(err error) error {
 	return fmt.Errorf("the witness server cannot write (%w): repair the file system of its state directory, or free up space on it", err)
 }
 
-// rateLimit allows burst at once, and then one at a time.
+// rateLimit allows burst events at once, and then one event per interval.
 type rateLimit struct {
 	interval time.Duration
 	burst    int
 }
 
-// limiter is until when a rate is used up.
+// limiter enforces a rateLimit. It stores the time until which the allowance has been used up.
 type limiter struct{ usedUntil time.Time }
 
+// allow reports whether an event at now is within the limit r, and counts the event if so.
 func (p *limiter) allow(r rateLimit, now time.Time) bool {
 	if p.usedUntil.Before(now) {
 		p.usedUntil = now

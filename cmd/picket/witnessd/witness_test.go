@@ -21,10 +21,13 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
+// TestContract checks that the server satisfies the contract of a witness store.
 func TestContract(t *testing.T) {
 	votetest.Contract(t, 25, newTestServer(t).addTestCluster("shop").openStore)
 }
 
+// TestClustersAreIsolated checks that a cluster cannot access another cluster's votes, that unused and unknown
+// names get the same refusal, and that clients verify the server's key.
 func TestClustersAreIsolated(t *testing.T) {
 	s, ctx := newTestServer(t), t.Context()
 	shop, mail := s.addTestCluster("shop"), s.addTestCluster("mail")
@@ -35,10 +38,12 @@ func TestClustersAreIsolated(t *testing.T) {
 
 	impostor := *mail
 	impostor.address = shop.address
-	expectError(t, impostor.openStore("node1").Claim(ctx, epoch, node1Claim), unknownCallerText) // a token that is spent
+	// The token has already been used.
+	expectError(t, impostor.openStore("node1").Claim(ctx, epoch, node1Claim), unknownCallerText)
 	impostor.ca.ClusterID = shop.ca.ClusterID
 	expectError(t, impostor.openStore("node1").Withdraw(ctx, epoch), unknownCallerText)
-	expectError(t, shop.openStoreAt("node3", 9, "node1", "node3").Check(ctx), unknownCallerText) // the CA's word makes no node
+	// A certificate from the cluster's CA is not sufficient.
+	expectError(t, shop.openStoreAt("node3", 9, "node1", "node3").Check(ctx), unknownCallerText)
 	expectVote(t, shop.openStore("node2"), epoch, unclaimed)
 
 	s.addTestCluster("unused")
@@ -51,21 +56,23 @@ func TestClustersAreIsolated(t *testing.T) {
 	expectError(t, impostor.openStore("node1").Check(ctx), "key does not match")
 }
 
+// TestMembershipChanges checks that the server follows the cluster's list of nodes, ignores outdated lists, and
+// rejects a removed node.
 func TestMembershipChanges(t *testing.T) {
 	s, ctx := newTestServer(t), t.Context()
 	old := s.addTestCluster("shop")
-	p := s.addTestCluster("shop") // the first line was lost
+	p := s.addTestCluster("shop") // Adding the name again replaces the unused token.
 	expectError(t, old.openStore("node1").Check(ctx), unknownCallerText)
 	expectError(t, p.openStoreAt("node2", 0).Check(ctx), "has read the cluster's Raft log")
 	must(t, p.openStoreAt("node1", 3, "node1").Check(ctx))
 	expectError(t, p.openStoreAt("node2", 5, "node1", "node2").Check(ctx), unknownCallerText)
 	must(t, p.openStoreAt("node1", 5, "node1", "node2").Offer(ctx, epoch))
-	must(t, p.openStoreAt("node1", 3, "node1").Check(ctx)) // while it reads its log again
+	must(t, p.openStoreAt("node1", 3, "node1").Check(ctx)) // node1 is replaying its Raft log.
 	rebooted := p.openStoreAt("node2", 0)
 	expectVote(t, rebooted, epoch, unclaimed)
 
 	must(t, p.openStoreAt("node1", 8, "node1", "node3").Check(ctx))
-	expectError(t, rebooted.Claim(ctx, epoch, node2Claim), unknownCallerText) // over the connection that it had
+	expectError(t, rebooted.Claim(ctx, epoch, node2Claim), unknownCallerText) // The existing connection is refused, too.
 	s.stop()
 	s.start()
 	expectError(t, p.openStoreAt("node2", 99, "node1", "node2").Check(ctx), unknownCallerText)
@@ -73,6 +80,8 @@ func TestMembershipChanges(t *testing.T) {
 	expectVote(t, p.openStoreAt("node3", 0), epoch, unclaimed)
 }
 
+// TestReadsWriteNothing checks that reads and checks do not rewrite a cluster's file, even if the log index
+// rises.
 func TestReadsWriteNothing(t *testing.T) {
 	s := newTestServer(t)
 	p := s.addTestCluster("shop")
@@ -85,11 +94,14 @@ func TestReadsWriteNothing(t *testing.T) {
 		expectVote(t, store, epoch, unclaimed)
 		must(t, store.Check(t.Context()))
 	}
-	if after, err := os.ReadFile(s.dir.recordPath("shop")); err != nil || string(after) != string(before) { // each write has another seal
+	// Any write would change the seal.
+	if after, err := os.ReadFile(s.dir.recordPath("shop")); err != nil || string(after) != string(before) {
 		t.Errorf("%s, before: %s (%v)", after, before, err)
 	}
 }
 
+// TestRestoredFileFreesNoVote checks that restoring a file from before a claim does not let the other node
+// claim the same vote.
 func TestRestoredFileFreesNoVote(t *testing.T) {
 	for name, restore := range map[string]func(file string, backup []byte) error{
 		"written over": func(file string, backup []byte) error { return os.WriteFile(file, backup, 0o600) },
@@ -122,6 +134,8 @@ func TestRestoredFileFreesNoVote(t *testing.T) {
 	}
 }
 
+// TestDamagedFileAffectsOneCluster checks that a damaged file disables only its own cluster, which can then be
+// removed and added again.
 func TestDamagedFileAffectsOneCluster(t *testing.T) {
 	s, ctx := newTestServer(t), t.Context()
 	shop, mail := s.addTestCluster("shop"), s.addTestCluster("mail")
@@ -141,6 +155,8 @@ func TestDamagedFileAffectsOneCluster(t *testing.T) {
 	must(t, s.addTestCluster("shop").openStore("node1").Check(ctx))
 }
 
+// TestUnwrittenClaimIsNotVisible checks that a claim that could not be written is never returned, and that the
+// server recovers with its disk.
 func TestUnwrittenClaimIsNotVisible(t *testing.T) {
 	s, ctx := newTestServer(t), t.Context()
 	a, file := s.addTestCluster("shop").openStore("node1"), s.dir.recordPath("shop")
@@ -159,6 +175,8 @@ func TestUnwrittenClaimIsNotVisible(t *testing.T) {
 	}
 }
 
+// TestWritesAreBounded checks that the write limit applies to each cluster separately and exempts claims, and
+// that at most maxVotes votes are kept.
 func TestWritesAreBounded(t *testing.T) {
 	s, ctx := newTestServer(t), t.Context()
 	a, neighbour := s.addTestCluster("shop").openStore("node1"), s.addTestCluster("mail").openStore("node1")
@@ -181,6 +199,7 @@ func TestWritesAreBounded(t *testing.T) {
 	}
 }
 
+// TestRequestsAreBounded checks that the request limit applies to each cluster separately.
 func TestRequestsAreBounded(t *testing.T) {
 	s, ctx := newTestServer(t), t.Context()
 	a, neighbour := s.addTestCluster("shop").openStore("node1"), s.addTestCluster("mail").openStore("node1")
@@ -194,7 +213,7 @@ func TestRequestsAreBounded(t *testing.T) {
 	must(t, a.Check(ctx))
 }
 
-// dial is a connection of node1, and a request for it.
+// dial opens a connection as node1, and returns it with a valid request.
 func (p *testCluster) dial(at string) (*tls.Conn, witness.Request) {
 	id := p.nodes["node1"]
 	config := id.ClientConfig("node1", witness.Protocol)
@@ -216,6 +235,8 @@ func roundTrip(c net.Conn, req witness.Request) error {
 	return nil
 }
 
+// TestConnectionsAreBounded checks the limits on connections, request size and handshakes, and that they do not
+// affect another cluster's established connection.
 func TestConnectionsAreBounded(t *testing.T) {
 	s := newTestServer(t)
 	shop := s.addTestCluster("shop")
@@ -236,7 +257,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 	long.Keys = strings.Fields(strings.Repeat("ab ", 17))
 	expectError(t, roundTrip(c, long), "does not identify a valid cluster")
 
-	// The clock stands, so this address has used up its handshakes after so many; they are closed without a byte.
+	// The clock is frozen, so these connections exhaust the handshake limit of this address. The server closes
+	// the excess connections without sending anything.
 	var last net.Conn
 	for range handshakeRate.burst {
 		c, err := net.Dial("tcp", s.addr)
@@ -254,7 +276,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 	must(t, shop.openStore("node1").Check(t.Context()))
 }
 
-// startLossyProxy passes connections on, up to the one that it is told to forget: that one's answers it drops.
+// startLossyProxy starts a TCP proxy to the given address and returns its port. The proxy numbers its
+// connections from 1, and drops the responses on those whose number is at most dropThrough.
 func startLossyProxy(t *testing.T, to string, dropThrough *atomic.Int32) uint16 {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -290,6 +313,8 @@ func startLossyProxy(t *testing.T, to string, dropThrough *atomic.Int32) uint16 
 	return uint16(ln.Addr().(*net.TCPAddr).Port)
 }
 
+// TestLostResponses checks that a client recovers when the responses on its connection are dropped, both during
+// a request and while the connection is idle.
 func TestLostResponses(t *testing.T) {
 	t.Parallel()
 	s, ctx := newTestServer(t), wait.Context(t, time.Minute)
@@ -306,12 +331,14 @@ func TestLostResponses(t *testing.T) {
 	must(t, a.Claim(ctx, epoch, node1Claim))
 
 	dropThrough.Store(2)
-	time.Sleep(2100 * time.Millisecond) // the connection rests, as between two looks
+	time.Sleep(2100 * time.Millisecond) // Let the connection go idle, as it does between two polls.
 	if n, err := vote.Take(ctx, a, epoch, node1Claim); err != nil || n != claimedByNode1 {
 		t.Errorf("%+v, %v", n, err)
 	}
 }
 
+// TestList checks the states that List reports for a cluster, the metrics, and the states in which removal
+// requires force.
 func TestList(t *testing.T) {
 	s, ctx := newTestServer(t), t.Context()
 	expectState := func(want State, removable bool) {
@@ -362,7 +389,8 @@ func TestList(t *testing.T) {
 	}
 }
 
-// A backup made of hard links (cp -al) keeps the inode and the birth time of each file.
+// TestRestoredHardLinkDoesNotFreeAVote checks that restoring a backup made of hard links (cp -al) does not free
+// a claimed vote, although such a backup keeps the inode and birth time of each file.
 func TestRestoredHardLinkDoesNotFreeAVote(t *testing.T) {
 	s, ctx := newTestServer(t), t.Context()
 	p, file := s.addTestCluster("shop"), s.dir.recordPath("shop")

@@ -26,14 +26,14 @@ import (
 )
 
 const (
-	// lookInterval is the pause between two looks of a leader, idleInterval that of others, and where there are no
+	// leaderPollInterval is the pause between two looks of a leader, idlePollInterval that of others, and where there are no
 	// targets.
-	lookInterval, idleInterval = time.Second, 2 * time.Second
-	// handoverPause is how long a new leader waits with messages that the old one may still be sending.
-	handoverPause = 5 * time.Second
-	// firstRetry is the pause before the second try. It doubles each time up to lastRetry. After giveUp the delivery
+	leaderPollInterval, idlePollInterval = time.Second, 2 * time.Second
+	// handoverDelay is how long a new leader waits with messages that the old one may still be sending.
+	handoverDelay = 5 * time.Second
+	// minRetryDelay is the pause before the second try. It doubles each time up to maxRetryDelay. After giveUpAfter the delivery
 	// has failed.
-	firstRetry, lastRetry, giveUp = 10 * time.Second, 10 * time.Minute, 6 * time.Hour
+	minRetryDelay, maxRetryDelay, giveUpAfter = 10 * time.Second, 10 * time.Minute, 6 * time.Hour
 	// lateAfter is the age from which on a message says how old it is and what of it is over. A second try says so at
 	// any age.
 	lateAfter = 15 * time.Second
@@ -65,45 +65,45 @@ type Notifier struct {
 	wake chan struct{}
 
 	// Of the loop alone.
-	composer  compose.Composer
-	term      uint64 // in which this node leads; 0: it does not
-	ledSince  time.Duration
-	lastIndex uint64 // the state's index at the last look at events
-	looksLeft int    // that are left until the next entry: an event comes a moment after its entry
+	composer    compose.Composer
+	term        uint64 // in which this node leads; 0: it does not
+	leaderSince time.Duration
+	lastIndex   uint64 // the state's index at the last look at events
+	pollsLeft   int    // that are left until the next entry: an event comes a moment after its entry
 
-	mu         sync.Mutex
-	madeInTerm map[uint64]uint64 // the terms in which this process made messages
-	deliveries map[delivery]*deliveryState
-	busy       map[string]bool // targets that something is sent to now
-	// quietUntil is how long targets have asked to be left alone, remindAt when they are told again what is open.
-	quietUntil, remindAt map[string]time.Duration
+	mu             sync.Mutex
+	proposedInTerm map[uint64]uint64 // the terms in which this process made messages
+	deliveries     map[deliveryKey]*deliveryState
+	busy           map[string]bool // targets that something is sent to now
+	// retryAfter is how long targets have asked to be left alone, remindAt when they are told again what is open.
+	retryAfter, remindAt map[string]time.Duration
 
-	leaderless leaderlessAlert
-	alone      []state.AlertMessage // what it has sent without a leader
+	leaderless     leaderlessAlert
+	leaderlessSent []state.AlertMessage // what it has sent without a leader
 }
 
-// delivery is one message for one target.
-type delivery struct {
+// deliveryKey is one message for one target.
+type deliveryKey struct {
 	message uint64
 	target  string
 }
 
 // deliveryState is what this leader knows of one delivery.
 type deliveryState struct {
-	began, next  time.Duration
-	tries        int
-	maybeArrived bool // it may have arrived
-	outcome      *state.Alerted
-	lastError    string // the last failure
-	refused      bool   // that failure was about this message, not about the target
+	startedAt, nextAttempt time.Duration
+	attempts               int
+	maybeArrived           bool // it may have arrived
+	outcome                *state.Alerted
+	lastError              string // the last failure
+	refused                bool   // that failure was about this message, not about the target
 }
 
 // callAlerted tells the leader the result of a delivery that the caller made while it led.
 const callAlerted = "alerted"
 
 // New makes it, and answers the calls of other nodes that belong to it.
-func New(h Options, calls cluster.CallMux) *Notifier {
-	r := &Notifier{Options: h, wake: make(chan struct{}, 1)}
+func New(opts Options, calls cluster.CallMux) *Notifier {
+	r := &Notifier{Options: opts, wake: make(chan struct{}, 1)}
 	r.reset()
 	calls.Handle(callAlerted, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var cmd state.Alerted
@@ -114,8 +114,10 @@ func New(h Options, calls cluster.CallMux) *Notifier {
 		_, err := r.Propose(ctx, cmd)
 		return nil, err
 	})
-	calls.Handle(callFailures, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.failures()) })
-	calls.Handle(callRelay, func(ctx context.Context, c cluster.Call) ([]byte, error) { return []byte(r.relay(ctx, c.Body)), nil })
+	calls.Handle(callFailures, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.pendingFailures()) })
+	calls.Handle(callRelay, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+		return []byte(r.handleRelay(ctx, c.Body)), nil
+	})
 	calls.Handle(callTest, func(ctx context.Context, _ cluster.Call) ([]byte, error) { return json.Marshal(r.sendTests(ctx)) })
 	return r
 }
@@ -123,48 +125,48 @@ func New(h Options, calls cluster.CallMux) *Notifier {
 func (r *Notifier) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.madeInTerm, r.deliveries = map[uint64]uint64{}, map[delivery]*deliveryState{}
+	r.proposedInTerm, r.deliveries = map[uint64]uint64{}, map[deliveryKey]*deliveryState{}
 	if r.busy == nil { // what is under way ends by itself
-		r.busy, r.quietUntil, r.remindAt = map[string]bool{}, map[string]time.Duration{}, map[string]time.Duration{}
+		r.busy, r.retryAfter, r.remindAt = map[string]bool{}, map[string]time.Duration{}, map[string]time.Duration{}
 	}
-	r.composer, r.term, r.lastIndex, r.looksLeft = compose.Composer{}, 0, 0, 0
+	r.composer, r.term, r.lastIndex, r.pollsLeft = compose.Composer{}, 0, 0, 0
 }
 
-// Follow tells what there is to tell while this node leads.
-func (r *Notifier) Follow(ctx context.Context) error {
+// Run tells what there is to tell while this node leads.
+func (r *Notifier) Run(ctx context.Context) error {
 	return cluster.RunLoop(ctx, r.wake, func(bool) time.Duration {
 		s := r.State()
 		if len(s.Config.Alerts) > 0 {
-			r.checkLeader(ctx, &s)
+			r.updateLeaderlessAlert(ctx, &s)
 		}
 		if !r.Leads() || len(s.Config.Alerts) == 0 {
 			if r.term != 0 {
 				r.reset()
 			}
-			return idleInterval
+			return idlePollInterval
 		}
-		if r.lead(ctx) {
-			return lookInterval
+		if r.pollAsLeader(ctx) {
+			return leaderPollInterval
 		}
-		return idleInterval
+		return idlePollInterval
 	})
 }
 
-// lead does what a leader has to do at one look, and reports whether this node leads.
-func (r *Notifier) lead(ctx context.Context) bool {
-	happened, upto := r.restarted()
+// pollAsLeader does what a leader has to do at one look, and reports whether this node leads.
+func (r *Notifier) pollAsLeader(ctx context.Context) bool {
+	recoveries, upTo := r.pollRecoveries()
 	v, err := r.Look(ctx)
 	if err != nil || !v.Leading {
 		return false
 	}
 	if now := r.Clock(); r.term != v.Term {
 		r.reset()
-		r.term, r.ledSince = v.Term, now
+		r.term, r.leaderSince = v.Term, now
 	}
-	l := snapshotOf(v, r.Render(v), happened, upto)
-	l.Now = r.Clock()
-	if cmd, ok := r.composer.Next(&v.State, l); ok {
-		r.tell(ctx, cmd)
+	snap := newSnapshot(v, r.Render(v), recoveries, upTo)
+	snap.Now = r.Clock()
+	if cmd, ok := r.composer.Next(&v.State, snap); ok {
+		r.proposeAlert(ctx, cmd)
 	}
 	var others []ids.Node
 	for _, n := range v.Plan.Nodes {
@@ -172,26 +174,26 @@ func (r *Notifier) lead(ctx context.Context) bool {
 			others = append(others, n.Name)
 		}
 	}
-	r.deliver(ctx, others)
+	r.startDeliveries(ctx, others)
 	return true
 }
 
-// restarted are the groups that have failed and run again since the newest message. It stops looking when the log does
+// pollRecoveries are the groups that have failed and run again since the newest message. It stops looking when the log does
 // not change.
-func (r *Notifier) restarted() ([]status.Recovery, uint64) {
+func (r *Notifier) pollRecoveries() ([]status.Recovery, uint64) {
 	s := r.State()
 	if s.Index != r.lastIndex {
-		r.lastIndex, r.looksLeft = s.Index, 30
+		r.lastIndex, r.pollsLeft = s.Index, 30
 	}
-	if r.looksLeft == 0 {
+	if r.pollsLeft == 0 {
 		return nil, s.Alerts.Told
 	}
-	r.looksLeft--
+	r.pollsLeft--
 	return r.Returns(s.Alerts.Told)
 }
 
-// tell puts a message into the log.
-func (r *Notifier) tell(ctx context.Context, cmd state.Alert) {
+// proposeAlert puts a message into the log.
+func (r *Notifier) proposeAlert(ctx context.Context, cmd state.Alert) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	index, err := r.Propose(ctx, cmd)
@@ -202,22 +204,22 @@ func (r *Notifier) tell(ctx context.Context, cmd state.Alert) {
 	r.composer.Told(cmd)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.madeInTerm[index] = r.term
+	r.proposedInTerm[index] = r.term
 }
 
-// targetID is the id of the target that status shows so. By it the log keeps a target from being told of itself.
-func targetID(c *state.Config, shown string) string {
+// unredactedTargetID is the id of the target that status shows so. By it the log keeps a target from being told of itself.
+func unredactedTargetID(c *state.Config, redacted string) string {
 	for _, t := range c.Alerts {
-		if state.RedactTargets(t.ID) == shown {
+		if state.RedactTargets(t.ID) == redacted {
 			return t.ID
 		}
 	}
-	return shown
+	return redacted
 }
 
-// snapshotOf makes alert items of a status, in the words of the status.
-func snapshotOf(v core.View, st control.Status, back []status.Recovery, upto uint64) compose.Snapshot {
-	l := compose.Snapshot{Upto: upto, For: map[string]time.Duration{}}
+// newSnapshot makes alert items of a status, in the words of the status.
+func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, upTo uint64) compose.Snapshot {
+	snap := compose.Snapshot{Upto: upTo, For: map[string]time.Duration{}}
 	down := map[string]bool{}
 	for _, t := range headline.MergeSimilar(st.Troubles) {
 		if t.State != control.TroubleDown || headline.InProgress(t) {
@@ -236,11 +238,11 @@ func snapshotOf(v core.View, st control.Status, back []status.Recovery, upto uin
 			Node:     ids.Node(h.Node),
 			Groups:   groupIDs(t.Groups...),
 		}
-		l.For[i.Text] = age
+		snap.For[i.Text] = age
 		if t.Ordered { // whoever ordered it knows
 			i.Severity = reason.Warning
 		}
-		l.Wrong = append(l.Wrong, i)
+		snap.Wrong = append(snap.Wrong, i)
 	}
 	for _, c := range st.Conditions {
 		i := state.AlertItem{
@@ -252,7 +254,7 @@ func snapshotOf(v core.View, st control.Status, back []status.Recovery, upto uin
 			Subject:  c.Subject,
 		}
 		if i.Code == reason.AlertsFail {
-			i.Subject = targetID(&v.State.Config, c.Subject)
+			i.Subject = unredactedTargetID(&v.State.Config, c.Subject)
 		}
 		if compose.IsOfLostNode(&v.State, i) {
 			i.Text = headline.LostNodeText(&st, c)
@@ -260,29 +262,29 @@ func snapshotOf(v core.View, st control.Status, back []status.Recovery, upto uin
 		if v.State.Group(ids.Group(c.Subject)) != nil {
 			i.Groups = groupIDs(c.Subject)
 		}
-		if passes(&st, c) && !compose.IsOpen(&v.State, i) {
+		if isInGracePeriod(&st, c) && !compose.IsOpen(&v.State, i) {
 			continue
 		}
 		if !down[c.Subject] || i.Code == reason.SecondCopy { // that is no effect of the outage, and endangers its data
-			l.Wrong = append(l.Wrong, i)
+			snap.Wrong = append(snap.Wrong, i)
 		}
 	}
 	for i := range v.State.Fences {
 		f := &v.State.Fences[i]
 		if f.Open() {
-			l.Moving = true
-		} else if f.Confirmed > v.State.Alerts.Told && f.Confirmed <= upto && f.Drill == "" {
-			l.Happened = append(l.Happened, fenceItem(f))
+			snap.Moving = true
+		} else if f.Confirmed > v.State.Alerts.Told && f.Confirmed <= upTo && f.Drill == "" {
+			snap.Happened = append(snap.Happened, fenceItem(f))
 		}
 	}
 	for _, g := range st.Groups {
-		l.Moving = l.Moving || g.State == "starting"
+		snap.Moving = snap.Moving || g.State == "starting"
 	}
 	var list []compose.Service
-	for _, b := range back {
+	for _, b := range recoveries {
 		if b.Failed {
 			if b.Moved {
-				l.FailedOver = append(l.FailedOver, ids.Group(b.Group))
+				snap.FailedOver = append(snap.FailedOver, ids.Group(b.Group))
 			}
 			list = append(list, compose.Service{
 				Group: ids.Group(b.Group),
@@ -293,24 +295,24 @@ func snapshotOf(v core.View, st control.Status, back []status.Recovery, upto uin
 			})
 		}
 	}
-	l.Happened = append(l.Happened, compose.Services(list)...)
-	return l
+	snap.Happened = append(snap.Happened, compose.Services(list)...)
+	return snap
 }
 
-// catchUpTime is how long a copy may be behind before somebody is told, and firstCopyTime how long a first one may take.
-const catchUpTime, firstCopyTime = 30 * time.Second, 12 * time.Hour
+// catchUpGracePeriod is how long a copy may be behind before somebody is told, and initialSyncGracePeriod how long a first one may take.
+const catchUpGracePeriod, initialSyncGracePeriod = 30 * time.Second, 12 * time.Hour
 
-// passes reports whether a condition is one that work leaves behind for a while: a move, a reboot, a new copy. A copy
+// isInGracePeriod reports whether a condition is one that work leaves behind for a while: a move, a reboot, a new copy. A copy
 // that is behind for the loss of its node is told with that.
-func passes(st *control.Status, c control.Condition) bool {
+func isInGracePeriod(st *control.Status, c control.Condition) bool {
 	switch age := st.AsOf.Sub(c.Since); reason.Code(c.Code) {
 	case reason.CopyFirst:
-		return age < firstCopyTime
+		return age < initialSyncGracePeriod
 	case reason.CopyBehind:
 		if slices.ContainsFunc(st.Nodes, func(n control.NodeStatus) bool { return n.State == "lost" || n.State == "fenced" }) {
 			return false
 		}
-		return age < catchUpTime ||
+		return age < catchUpGracePeriod ||
 			slices.ContainsFunc(st.Conditions, func(o control.Condition) bool { return o.Code == string(reason.NodeAway) })
 	}
 	return false

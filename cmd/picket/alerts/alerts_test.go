@@ -26,47 +26,47 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// seat is a cluster whose leadership may go from this node to n2, and back.
-type seat struct {
+// fakeCluster is a cluster whose leadership may go from this node to n2, and back.
+type fakeCluster struct {
 	*clustertest.Cluster
-	gone atomic.Bool // to n2
-	none atomic.Bool // nobody leads
+	deposed    atomic.Bool // to n2
+	leaderless atomic.Bool // nobody leads
 }
 
-func (s *seat) Leads() bool { return !s.gone.Load() && !s.none.Load() }
+func (s *fakeCluster) Leads() bool { return !s.deposed.Load() && !s.leaderless.Load() }
 
-func (s *seat) Leader() ids.Node {
+func (s *fakeCluster) Leader() ids.Node {
 	switch {
-	case s.none.Load():
+	case s.leaderless.Load():
 		return ""
-	case s.gone.Load():
+	case s.deposed.Load():
 		return "n2"
 	}
 	return "n1"
 }
 
-func (s *seat) Propose(ctx context.Context, cmd state.Command) (uint64, error) {
+func (s *fakeCluster) Propose(ctx context.Context, cmd state.Command) (uint64, error) {
 	if !s.Leads() {
 		return 0, cluster.NoLeader()
 	}
 	return s.Cluster.Propose(ctx, cmd)
 }
 
-// desk is a notifier whose alerts go to programs, which the test plays.
-type desk struct {
+// harness is a notifier whose alerts go to programs, which the test plays.
+type harness struct {
 	*Notifier
-	c *seat
+	c *fakeCluster
 
-	mu     sync.Mutex
-	wrong  []control.Condition
-	runs   []string // "ann first: DISK_FULL", "ann again: ..."
-	answer func(ctx context.Context, who string) error
+	mu            sync.Mutex
+	conditions    []control.Condition
+	runs          []string // "ann first: DISK_FULL", "ann again: ..."
+	programResult func(ctx context.Context, who string) error
 }
 
-// open makes a cluster of one node with two targets, and its notifier.
-func open(t *testing.T) *desk {
+// newHarness makes a cluster of one node with two targets, and its notifier.
+func newHarness(t *testing.T) *harness {
 	t.Helper()
-	c := &seat{Cluster: &clustertest.Cluster{Name: "n1", Led: "n1"}}
+	c := &fakeCluster{Cluster: &clustertest.Cluster{Name: "n1", Led: "n1"}}
 	target := func(who string) state.AlertTarget {
 		return state.AlertTarget{ID: who, Program: &state.AlertProgram{Path: "/bin/true", Recipient: who, Timeout: 30 * time.Second}}
 	}
@@ -81,13 +81,13 @@ func open(t *testing.T) *desk {
 			t.Fatal(err)
 		}
 	}
-	d := &desk{c: c, answer: func(context.Context, string) error { return nil }}
-	d.Notifier = d.notifier()
+	d := &harness{c: c, programResult: func(context.Context, string) error { return nil }}
+	d.Notifier = d.newNotifier()
 	return d
 }
 
-// notifier is that of a daemon that has just started.
-func (d *desk) notifier() *Notifier {
+// newNotifier is that of a daemon that has just started.
+func (d *harness) newNotifier() *Notifier {
 	began := time.Now()
 	return New(Options{
 		Cluster: d.c,
@@ -99,16 +99,16 @@ func (d *desk) notifier() *Notifier {
 		Render: func(core.View) control.Status {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			return control.Status{Conditions: d.wrong}
+			return control.Status{Conditions: d.conditions}
 		},
 		Returns: func(uint64) ([]status.Recovery, uint64) { return nil, d.c.State().Index },
 		Clock:   func() time.Duration { return time.Since(began) },
-		Sender:  send.Sender{Host: "n1", Now: time.Now, Run: d.run},
+		Sender:  send.Sender{Host: "n1", Now: time.Now, Run: d.runProgram},
 	}, cluster.CallMux{})
 }
 
-// run plays the programs.
-func (d *desk) run(ctx context.Context, j process.Job) (process.Outcome, error) {
+// runProgram plays the programs.
+func (d *harness) runProgram(ctx context.Context, j process.Job) (process.Outcome, error) {
 	get := func(name string) string {
 		for _, v := range j.Env {
 			if s, ok := strings.CutPrefix(v, name+"="); ok {
@@ -120,12 +120,12 @@ func (d *desk) run(ctx context.Context, j process.Job) (process.Outcome, error) 
 	who := get("CRM_alert_recipient")
 	d.mu.Lock()
 	d.runs = append(d.runs, who+map[string]string{"true": " again: ", "false": " first: "}[get("PICKET_alert_again")]+get("PICKET_alert_code"))
-	answer := d.answer
+	answer := d.programResult
 	d.mu.Unlock()
 	return process.Outcome{}, answer(ctx, who)
 }
 
-func (d *desk) said() string {
+func (d *harness) takeRuns() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	slices.Sort(d.runs)
@@ -134,26 +134,26 @@ func (d *desk) said() string {
 	return out
 }
 
-func (d *desk) set(codes ...reason.Code) {
+func (d *harness) setConditions(codes ...reason.Code) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.wrong = nil
+	d.conditions = nil
 	for _, c := range codes {
-		d.wrong = append(d.wrong, control.Condition{Code: string(c), Text: string(c), Subject: "n1"})
+		d.conditions = append(d.conditions, control.Condition{Code: string(c), Text: string(c), Subject: "n1"})
 	}
 }
 
-// states are those of the deliveries of the newest message.
-func (d *desk) states() string {
+// deliveryStates are those of the deliveries of the newest message.
+func (d *harness) deliveryStates() string {
 	m := d.c.State().Alerts.Messages
 	var out []string
 	for _, x := range m[len(m)-1].Deliveries {
-		out = append(out, x.Target+" "+deliveryWord(x))
+		out = append(out, x.Target+" "+deliveryStateName(x))
 	}
 	return strings.Join(out, ", ")
 }
 
-func follow(t *testing.T, f func(context.Context) error) (stop func()) {
+func startLoop(t *testing.T, f func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- f(ctx) }()
@@ -165,57 +165,57 @@ func follow(t *testing.T, f func(context.Context) error) (stop func()) {
 	}
 }
 
-// TestFollow: a cluster in which nothing happens writes nothing; what is wrong is told each target once, and so is the
+// TestProblemAndResolutionAreSentOnce: a cluster in which nothing happens writes nothing; what is wrong is told each target once, and so is the
 // end.
-func TestFollow(t *testing.T) {
+func TestProblemAndResolutionAreSentOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := open(t)
-		defer follow(t, d.Follow)()
+		d := newHarness(t)
+		defer startLoop(t, d.Run)()
 		n := len(d.c.Proposed())
 		time.Sleep(time.Hour)
 		if more := d.c.Proposed()[n:]; len(more) != 0 {
 			t.Errorf("nothing happened, and this was written: %v", more)
 		}
-		d.set(reason.DiskFull)
+		d.setConditions(reason.DiskFull)
 		time.Sleep(time.Minute)
-		if got := d.said(); got != "ann first: DISK_FULL; bob first: DISK_FULL" || d.states() != "ann sent, bob sent" {
-			t.Errorf("%s; %s", got, d.states())
+		if got := d.takeRuns(); got != "ann first: DISK_FULL; bob first: DISK_FULL" || d.deliveryStates() != "ann sent, bob sent" {
+			t.Errorf("%s; %s", got, d.deliveryStates())
 		}
-		d.set()
+		d.setConditions()
 		time.Sleep(time.Minute)
-		if m := d.c.State().Alerts.Messages; d.said() != "ann first: DISK_FULL; bob first: DISK_FULL" || len(m) != 2 || !m[1].Well || m[1].Thread != m[0].ID {
+		if m := d.c.State().Alerts.Messages; d.takeRuns() != "ann first: DISK_FULL; bob first: DISK_FULL" || len(m) != 2 || !m[1].Well || m[1].Thread != m[0].ID {
 			t.Errorf("%+v", m)
 		}
 	})
 }
 
-// TestHangs: a program that hangs for ever is ended and tried again, holds up nobody else, and is given up aloud.
-func TestHangs(t *testing.T) {
+// TestHangingProgram: a program that hangs for ever is ended and tried again, holds up nobody else, and is given up aloud.
+func TestHangingProgram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := open(t)
-		d.answer = func(ctx context.Context, who string) error {
+		d := newHarness(t)
+		d.programResult = func(ctx context.Context, who string) error {
 			if who == "bob" {
 				<-ctx.Done()
 				return errors.New("alert did not end in time")
 			}
 			return nil
 		}
-		defer follow(t, d.Follow)()
-		d.set(reason.DiskFull)
+		defer startLoop(t, d.Run)()
+		d.setConditions(reason.DiskFull)
 		time.Sleep(10 * time.Second)
-		if got := d.states(); got != "ann sent, bob waits" {
+		if got := d.deliveryStates(); got != "ann sent, bob waits" {
 			t.Errorf("%s", got)
 		}
-		d.said()
+		d.takeRuns()
 		time.Sleep(2 * time.Minute)
-		if got := d.said(); got != "bob again: DISK_FULL; bob again: DISK_FULL" {
+		if got := d.takeRuns(); got != "bob again: DISK_FULL; bob again: DISK_FULL" {
 			t.Errorf("it may have been told, and is told again: %s", got)
 		}
 		if c := d.Conditions(); len(c) != 1 || c[0].Subject != "bob" || c[0].Reason.Get("why") != "alert did not end in time" {
 			t.Errorf("%+v", c)
 		}
 		time.Sleep(7 * time.Hour)
-		if got := d.states(); got != "ann sent, bob given-up" || len(d.Conditions()) != 1 {
+		if got := d.deliveryStates(); got != "ann sent, bob given-up" || len(d.Conditions()) != 1 {
 			t.Errorf("%s, %+v", got, d.Conditions())
 		}
 	})
@@ -225,39 +225,39 @@ func TestHangs(t *testing.T) {
 // again; what was noted, he does not.
 func TestLeaderDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := open(t)
-		d.answer = func(_ context.Context, who string) error {
+		d := newHarness(t)
+		d.programResult = func(_ context.Context, who string) error {
 			if who == "bob" {
-				d.c.gone.Store(true) // the leadership is gone at this moment
+				d.c.deposed.Store(true) // the leadership is gone at this moment
 			}
 			return nil
 		}
 		d.c.Answer = func(ids.Node, string, []byte) ([]byte, error) { return nil, errors.New("it is gone, too") }
-		stop := follow(t, d.Follow)
-		d.set(reason.DiskFull)
+		stop := startLoop(t, d.Run)
+		d.setConditions(reason.DiskFull)
 		time.Sleep(time.Minute)
 		stop()
-		first := d.said()
-		if !strings.Contains(first, "bob first: DISK_FULL") || !strings.Contains(d.states(), "bob waits") {
-			t.Fatalf("%s; %s", first, d.states())
+		first := d.takeRuns()
+		if !strings.Contains(first, "bob first: DISK_FULL") || !strings.Contains(d.deliveryStates(), "bob waits") {
+			t.Fatalf("%s; %s", first, d.deliveryStates())
 		}
 		d.mu.Lock()
-		d.answer = func(context.Context, string) error { return nil }
+		d.programResult = func(context.Context, string) error { return nil }
 		d.mu.Unlock()
-		d.c.gone.Store(false)
-		defer follow(t, d.notifier().Follow)()
+		d.c.deposed.Store(false)
+		defer startLoop(t, d.newNotifier().Run)()
 		time.Sleep(time.Minute)
-		if got := d.said(); !strings.Contains(got, "bob again: DISK_FULL") || strings.Contains(got, "first") || d.states() != "ann sent, bob sent" {
-			t.Errorf("%s; %s", got, d.states())
+		if got := d.takeRuns(); !strings.Contains(got, "bob again: DISK_FULL") || strings.Contains(got, "first") || d.deliveryStates() != "ann sent, bob sent" {
+			t.Errorf("%s; %s", got, d.deliveryStates())
 		}
 	})
 }
 
-// TestHandedOver: a leader that hands over while it sends has the next one note it.
-func TestHandedOver(t *testing.T) {
+// TestHandoverDuringDelivery: a leader that hands over while it sends has the next one note it.
+func TestHandoverDuringDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := open(t)
-		d.answer = func(context.Context, string) error { d.c.gone.Store(true); return nil }
+		d := newHarness(t)
+		d.programResult = func(context.Context, string) error { d.c.deposed.Store(true); return nil }
 		var passed []string
 		d.c.Answer = func(to ids.Node, method string, body []byte) ([]byte, error) {
 			d.mu.Lock()
@@ -265,8 +265,8 @@ func TestHandedOver(t *testing.T) {
 			passed = append(passed, fmt.Sprintf("%s %s %s", to, method, body))
 			return nil, nil
 		}
-		defer follow(t, d.Follow)()
-		d.set(reason.DiskFull)
+		defer startLoop(t, d.Run)()
+		d.setConditions(reason.DiskFull)
 		time.Sleep(time.Minute)
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -276,45 +276,45 @@ func TestHandedOver(t *testing.T) {
 	})
 }
 
-// TestLeaderless: while nobody leads a node says so by itself, until it was heard, and once that it is over. What lasts
+// TestLeaderlessAlert: while nobody leads a node says so by itself, until it was heard, and once that it is over. What lasts
 // for less than a minute is an election.
-func TestLeaderless(t *testing.T) {
+func TestLeaderlessAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := open(t)
-		deaf := atomic.Bool{}
-		d.answer = func(_ context.Context, who string) error {
-			if who == "bob" && deaf.Load() {
+		d := newHarness(t)
+		unreachable := atomic.Bool{}
+		d.programResult = func(_ context.Context, who string) error {
+			if who == "bob" && unreachable.Load() {
 				return errors.New("no route")
 			}
 			return nil
 		}
-		defer follow(t, d.Follow)()
-		d.set(reason.NoQuorum)
-		d.c.none.Store(true)
+		defer startLoop(t, d.Run)()
+		d.setConditions(reason.NoQuorum)
+		d.c.leaderless.Store(true)
 		time.Sleep(50 * time.Second)
-		d.c.none.Store(false)
-		d.set()
+		d.c.leaderless.Store(false)
+		d.setConditions()
 		time.Sleep(10 * time.Minute)
-		if got := d.said(); got != "" {
+		if got := d.takeRuns(); got != "" {
 			t.Errorf("an election was told: %s", got)
 		}
 		n := len(d.c.Proposed())
-		deaf.Store(true)
-		d.set(reason.NoQuorum)
-		d.c.none.Store(true)
+		unreachable.Store(true)
+		d.setConditions(reason.NoQuorum)
+		d.c.leaderless.Store(true)
 		time.Sleep(65 * time.Second)
-		deaf.Store(false)
-		if got := d.said(); got != "ann first: NO_QUORUM; bob first: NO_QUORUM" {
+		unreachable.Store(false)
+		if got := d.takeRuns(); got != "ann first: NO_QUORUM; bob first: NO_QUORUM" {
 			t.Errorf("%s", got)
 		}
 		time.Sleep(time.Hour)
-		if got := d.said(); got != "bob first: NO_QUORUM" {
+		if got := d.takeRuns(); got != "bob first: NO_QUORUM" {
 			t.Errorf("%s", got)
 		}
-		d.set()
-		d.c.none.Store(false)
+		d.setConditions()
+		d.c.leaderless.Store(false)
 		time.Sleep(time.Hour)
-		if got := d.said(); got != "ann first: NO_QUORUM; bob first: NO_QUORUM" || len(d.c.Proposed()) != n {
+		if got := d.takeRuns(); got != "ann first: NO_QUORUM; bob first: NO_QUORUM" || len(d.c.Proposed()) != n {
 			t.Errorf("%s", got)
 		}
 		list, err := d.Alerts(t.Context())
@@ -325,8 +325,8 @@ func TestLeaderless(t *testing.T) {
 	})
 }
 
-// TestSpeaks: of the nodes that hear each other one says that nobody leads.
-func TestSpeaks(t *testing.T) {
+// TestIsFirstByName: of the nodes that hear each other one says that nobody leads.
+func TestIsFirstByName(t *testing.T) {
 	v := core.View{
 		Inc:   ids.Incarnation{Node: "n2"},
 		State: state.State{Nodes: []state.Node{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}},
@@ -340,8 +340,8 @@ func TestSpeaks(t *testing.T) {
 	}
 }
 
-// TestSee: a service that is down is told once, in the words of status, and a fence with its proof.
-func TestSee(t *testing.T) {
+// TestNewSnapshot: a service that is down is told once, in the words of status, and a fence with its proof.
+func TestNewSnapshot(t *testing.T) {
 	why := reason.New(reason.LostSilent, "node", "n1", "age", "1s")
 	s := state.State{
 		Index:  20,
@@ -355,9 +355,9 @@ func TestSee(t *testing.T) {
 			{Groups: []string{"db"}, State: control.TroubleDanger, Text: "db is in danger"}},
 		Conditions: []control.Condition{{Code: "NO_CANDIDATE", Subject: "web"}, {Code: "DISK_FULL", Subject: "n1"}},
 	}
-	back := []status.Recovery{{Happening: control.Happening{Group: "web", Node: "n2", Text: "web failed and went to n2: n1 is silent"}, Failed: true},
+	recoveries := []status.Recovery{{Happening: control.Happening{Group: "web", Node: "n2", Text: "web failed and went to n2: n1 is silent"}, Failed: true},
 		{Happening: control.Happening{Group: "db", Text: "db went to n2"}}}
-	l := snapshotOf(core.View{State: s}, st, back, 18)
+	l := newSnapshot(core.View{State: s}, st, recoveries, 18)
 	var got []string
 	for _, i := range append(l.Wrong, l.Happened...) {
 		got = append(got, i.Kind+" "+string(i.Code)+" "+i.Text)
@@ -370,12 +370,12 @@ func TestSee(t *testing.T) {
 	}
 }
 
-// TestStatuses: a silent owner is not called dead before nothing of it may run.
-func TestStatuses(t *testing.T) {
+// TestHeartbeatStatuses: a silent owner is not called dead before nothing of it may run.
+func TestHeartbeatStatuses(t *testing.T) {
 	inc := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}
 	s := state.State{Groups: []state.Group{{Name: "web", Owner: inc, Epoch: 3}}}
 	peers := []heartbeat.PeerView{{Peer: "n1", Ever: true, Silent: true}, {Peer: "n2", Ever: true, Silent: true}, {Peer: "n3", Ever: true}, {Peer: "n4", Silent: true}}
-	if got := fmt.Sprint(statuses(&s, peers)); got != "map[n1:active n2:dead n3:active]" {
+	if got := fmt.Sprint(heartbeatStatuses(&s, peers)); got != "map[n1:active n2:dead n3:active]" {
 		t.Error(got)
 	}
 }

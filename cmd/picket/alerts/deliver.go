@@ -18,78 +18,78 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// deliver starts what has to be sent now, one message at a time for each target. It does not wait for them.
+// startDeliveries starts what has to be sent now, one message at a time for each target. It does not wait for them.
 // others are the nodes that may send what this one cannot.
-func (r *Notifier) deliver(ctx context.Context, others []ids.Node) {
+func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 	s, now := r.State(), r.Clock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	waits := map[delivery]bool{}
-	ahead := map[string]*deliveryState{} // by target: the message that the others wait for
+	pending := map[deliveryKey]bool{}
+	queueHead := map[string]*deliveryState{} // by target: the message that the others wait for
 	for i := range s.Alerts.Messages {
 		m := &s.Alerts.Messages[i]
 		for _, d := range m.Deliveries {
-			k, t := delivery{m.ID, d.Target}, s.Config.Alert(d.Target)
+			k, t := deliveryKey{m.ID, d.Target}, s.Config.Alert(d.Target)
 			if d.State != state.DeliveryPending || t == nil {
 				continue
 			}
-			waits[k] = true
+			pending[k] = true
 			w := r.deliveries[k]
 			if w == nil {
-				w = &deliveryState{began: now, next: now}
-				if mine := r.madeInTerm[m.ID] == r.term; !mine { // another leader may be at it, or have done it
-					w.maybeArrived, w.next = true, max(now, r.ledSince+handoverPause)
+				w = &deliveryState{startedAt: now, nextAttempt: now}
+				if mine := r.proposedInTerm[m.ID] == r.term; !mine { // another leader may be at it, or have done it
+					w.maybeArrived, w.nextAttempt = true, max(now, r.leaderSince+handoverDelay)
 				}
 				r.deliveries[k] = w
-				if first := ahead[d.Target]; first != nil { // news does not sit out the pause of an older message
-					first.next = min(first.next, w.next)
+				if first := queueHead[d.Target]; first != nil { // news does not sit out the pause of an older message
+					first.nextAttempt = min(first.nextAttempt, w.nextAttempt)
 				}
 			}
-			if ahead[d.Target] != nil {
+			if queueHead[d.Target] != nil {
 				continue
 			}
-			if inOrder(t) && !w.refused && w.outcome == nil {
-				ahead[d.Target] = w
+			if needsOrderedDelivery(t) && !w.refused && w.outcome == nil {
+				queueHead[d.Target] = w
 			}
-			if r.busy[d.Target] || now < max(w.next, r.quietUntil[d.Target]) {
+			if r.busy[d.Target] || now < max(w.nextAttempt, r.retryAfter[d.Target]) {
 				continue
 			}
 			l := compose.NewLetter(&s, m, t, r.Self(), r.ID)
 			l.Again = w.maybeArrived
-			if age := time.Since(l.At); w.tries > 0 || age >= lateAfter {
+			if age := time.Since(l.At); w.attempts > 0 || age >= lateAfter {
 				l.Late = max(age, time.Second)
 				r.composer.Correct(&s, &l)
 			}
 			if t.KeepsIncidents() && w.outcome == nil && l.Undecided() {
 				continue
 			}
-			r.busy[d.Target], r.remindAt[d.Target] = true, now+remindEvery
-			go r.try(ctx, k, *t, l, w, others)
+			r.busy[d.Target], r.remindAt[d.Target] = true, now+reminderInterval
+			go r.attemptDelivery(ctx, k, *t, l, w, others)
 		}
 	}
-	maps.DeleteFunc(r.deliveries, func(k delivery, _ *deliveryState) bool { return !waits[k] })
-	r.remind(ctx, &s, now)
+	maps.DeleteFunc(r.deliveries, func(k deliveryKey, _ *deliveryState) bool { return !pending[k] })
+	r.startReminders(ctx, &s, now)
 }
 
-// inOrder reports whether a target gets its messages in their order, as far as it takes them: an end that comes after
+// needsOrderedDelivery reports whether a target gets its messages in their order, as far as it takes them: an end that comes after
 // the next beginning would close that one. Incidents have keys of their own each time.
-func inOrder(t *state.AlertTarget) bool { return t.Webhook != nil && !t.KeepsIncidents() }
+func needsOrderedDelivery(t *state.AlertTarget) bool { return t.Webhook != nil && !t.KeepsIncidents() }
 
-// remindEvery is how often Alertmanager is told what is open: it forgets all when it is restarted.
-const remindEvery = time.Minute
+// reminderInterval is how often Alertmanager is told what is open: it forgets all when it is restarted.
+const reminderInterval = time.Minute
 
-// remind tells that again to each one that no message waits for. It writes nothing to the log. r.mu is held.
-func (r *Notifier) remind(ctx context.Context, s *state.State, now time.Duration) {
+// startReminders tells that again to each one that no message waits for. It writes nothing to the log. r.mu is held.
+func (r *Notifier) startReminders(ctx context.Context, s *state.State, now time.Duration) {
 	for i := range s.Config.Alerts {
 		t := &s.Config.Alerts[i]
-		if !t.UsesHookFormat(state.HookAlertmanager) || r.busy[t.ID] || now < max(r.remindAt[t.ID], r.quietUntil[t.ID]) ||
-			slices.ContainsFunc(slices.Collect(maps.Keys(r.deliveries)), func(k delivery) bool { return k.target == t.ID }) {
+		if !t.UsesHookFormat(state.HookAlertmanager) || r.busy[t.ID] || now < max(r.remindAt[t.ID], r.retryAfter[t.ID]) ||
+			slices.ContainsFunc(slices.Collect(maps.Keys(r.deliveries)), func(k deliveryKey) bool { return k.target == t.ID }) {
 			continue
 		}
-		r.busy[t.ID], r.remindAt[t.ID] = true, now+remindEvery
+		r.busy[t.ID], r.remindAt[t.ID] = true, now+reminderInterval
 		go func() {
 			for _, l := range compose.Reminders(s, t, r.Self(), r.ID, time.Now()) {
-				if err := r.send(ctx, t, l); err != nil {
+				if err := r.sendOnce(ctx, t, l); err != nil {
 					r.Log.Info("failed to refresh a firing alert in Alertmanager", "target", state.RedactTargets(t.ID), "err", err)
 					break
 				}
@@ -101,55 +101,55 @@ func (r *Notifier) remind(ctx context.Context, s *state.State, now time.Duration
 	}
 }
 
-// send sends a letter once, and notes for how long the target wants nothing more.
-func (r *Notifier) send(ctx context.Context, t *state.AlertTarget, l compose.Letter) error {
+// sendOnce sends a letter once, and notes for how long the target wants nothing more.
+func (r *Notifier) sendOnce(ctx context.Context, t *state.AlertTarget, l compose.Letter) error {
 	err := r.Sender.Send(ctx, t, l)
-	if f := failure(err); f.Wait > 0 {
+	if f := asFailure(err); f.Wait > 0 {
 		until := r.Clock() + f.Wait
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.quietUntil[t.ID] = until
+		r.retryAfter[t.ID] = until
 	}
 	return err
 }
 
-// failure is what a sender says of an error. Where it says nothing, the alert may have arrived.
-func failure(err error) *send.Failure {
+// asFailure is what a sender says of an error. Where it says nothing, the alert may have arrived.
+func asFailure(err error) *send.Failure {
 	f := &send.Failure{Maybe: true}
 	errors.As(err, &f)
 	return f
 }
 
-// try sends a message once and writes the result into the log. Nobody else changes w while the target is busy.
-func (r *Notifier) try(ctx context.Context, k delivery, t state.AlertTarget, l compose.Letter, w *deliveryState, others []ids.Node) {
+// attemptDelivery sends a message once and writes the result into the log. Nobody else changes w while the target is busy.
+func (r *Notifier) attemptDelivery(ctx context.Context, k deliveryKey, t state.AlertTarget, l compose.Letter, w *deliveryState, others []ids.Node) {
 	r.mu.Lock()
-	done := w.outcome
+	outcome := w.outcome
 	r.mu.Unlock()
 	var err error
-	if done == nil {
+	if outcome == nil {
 		var by ids.Node
-		if by, err = r.sendByAny(ctx, &t, l, w, others); err == nil {
-			done = &state.Alerted{Message: k.message, Target: k.target, By: by}
+		if by, err = r.sendOrRelay(ctx, &t, l, w, others); err == nil {
+			outcome = &state.Alerted{Message: k.message, Target: k.target, By: by}
 		}
 	}
 	now := r.Clock()
 	r.mu.Lock()
-	w.tries++
+	w.attempts++
 	if err != nil {
-		f := failure(err)
+		f := asFailure(err)
 		w.lastError, w.maybeArrived, w.refused = err.Error(), w.maybeArrived || f.Maybe, f.Refused
-		if now-w.began >= giveUp {
-			done = &state.Alerted{Message: k.message, Target: k.target, By: r.Self(), Why: w.lastError}
+		if now-w.startedAt >= giveUpAfter {
+			outcome = &state.Alerted{Message: k.message, Target: k.target, By: r.Self(), Why: w.lastError}
 		}
 	}
-	w.outcome, w.next = done, now+pause(w.tries)
+	w.outcome, w.nextAttempt = outcome, now+retryDelay(w.attempts)
 	r.mu.Unlock()
 	if err != nil {
 		r.Log.Warn("failed to send an alert; will retry",
 			"code", reason.AlertsFail, "target", state.RedactTargets(k.target), "alert", k.message, "err", err)
 	}
-	if done != nil {
-		if err := r.record(ctx, *done); err != nil {
+	if outcome != nil {
+		if err := r.recordOutcome(ctx, *outcome); err != nil {
 			r.Log.Info("failed to record the delivery of an alert in the Raft log; will retry", "target", state.RedactTargets(k.target), "alert", k.message, "err", err)
 		}
 	}
@@ -159,18 +159,18 @@ func (r *Notifier) try(ctx context.Context, k delivery, t state.AlertTarget, l c
 	cluster.Wake(r.wake)
 }
 
-// pause is how long a delivery waits after so many tries.
-func pause(tries int) time.Duration {
-	d := firstRetry
-	for range tries - 1 {
-		d = min(2*d, lastRetry)
+// retryDelay is how long a delivery waits after so many tries.
+func retryDelay(attempts int) time.Duration {
+	d := minRetryDelay
+	for range attempts - 1 {
+		d = min(2*d, maxRetryDelay)
 	}
 	return d
 }
 
-// record writes the result of a delivery into the log, through the new leader where this node leads no more: otherwise
+// recordOutcome writes the result of a delivery into the log, through the new leader where this node leads no more: otherwise
 // that one would send the message again. A refusal means that the log has it already.
-func (r *Notifier) record(ctx context.Context, cmd state.Alerted) error {
+func (r *Notifier) recordOutcome(ctx context.Context, cmd state.Alerted) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	body, err := json.Marshal(cmd)
@@ -198,8 +198,8 @@ func isRefused(err error) bool {
 	return errors.As(err, &e) && e.Class == control.ClassRefused
 }
 
-// failingAfter is how long a target may take for one try that fails, and that of one other node, before status tells.
-const failingAfter = 45 * time.Second
+// reportFailureAfter is how long a target may take for one try that fails, and that of one other node, before status tells.
+const reportFailureAfter = 45 * time.Second
 
 // Conditions lists the targets that cannot be reached. Only the leader knows.
 func (r *Notifier) Conditions() []plan.Condition {
@@ -217,17 +217,17 @@ func (r *Notifier) Conditions() []plan.Condition {
 	}
 	r.mu.Lock()
 	for k, w := range r.deliveries {
-		if w.lastError != "" && w.outcome == nil && (w.tries > 1 || r.Clock()-w.began >= failingAfter) {
+		if w.lastError != "" && w.outcome == nil && (w.attempts > 1 || r.Clock()-w.startedAt >= reportFailureAfter) {
 			failing[k.target] = w.lastError
 		}
 	}
 	r.mu.Unlock()
 	var out []plan.Condition
 	for _, t := range slices.Sorted(maps.Keys(failing)) {
-		shown := state.RedactTargets(t)
+		redacted := state.RedactTargets(t)
 		out = append(out, plan.Condition{
-			Subject: shown,
-			Reason:  reason.New(reason.AlertsFail, "target", shown, "node", string(r.Self()), "why", failing[t]),
+			Subject: redacted,
+			Reason:  reason.New(reason.AlertsFail, "target", redacted, "node", string(r.Self()), "why", failing[t]),
 		})
 	}
 	return out

@@ -17,37 +17,37 @@ const (
 	failuresTimeout = 2 * time.Second
 )
 
-// lastFailure is why a message has not reached a target yet.
-type lastFailure struct {
+// deliveryFailure is why a message has not reached a target yet.
+type deliveryFailure struct {
 	Message uint64 `json:"message"`
 	Target  string `json:"target"`
 	Why     string `json:"why"`
 }
 
-// failures are those that this node has met since it leads.
-func (r *Notifier) failures() (list []lastFailure) {
+// pendingFailures are those that this node has met since it leads.
+func (r *Notifier) pendingFailures() (list []deliveryFailure) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for k, w := range r.deliveries {
 		if w.lastError != "" && w.outcome == nil {
-			list = append(list, lastFailure{k.message, k.target, w.lastError})
+			list = append(list, deliveryFailure{k.message, k.target, w.lastError})
 		}
 	}
 	return list
 }
 
-// whys returns what says why a message was given up, or waits. One that waits behind another has the reason of that.
-func (r *Notifier) whys(ctx context.Context, s *state.State) func(message uint64, d state.AlertDelivery) string {
-	list := r.failures()
-	waits := slices.ContainsFunc(s.Alerts.Messages, func(m state.AlertMessage) bool { return m.Pending() })
-	if leader := r.Leader(); waits && leader != "" && leader != r.Self() {
+// failureLookup returns what says why a message was given up, or waits. One that waits behind another has the reason of that.
+func (r *Notifier) failureLookup(ctx context.Context, s *state.State) func(message uint64, d state.AlertDelivery) string {
+	list := r.pendingFailures()
+	hasPending := slices.ContainsFunc(s.Alerts.Messages, func(m state.AlertMessage) bool { return m.Pending() })
+	if leader := r.Leader(); hasPending && leader != "" && leader != r.Self() {
 		ctx, cancel := context.WithTimeout(ctx, failuresTimeout)
 		defer cancel()
 		b, _ := r.CallIdempotent(ctx, leader, callFailures, nil) // an older picket does not know the question
-		list = readFailures(b)
+		list = decodeFailures(b)
 	}
 	return func(message uint64, d state.AlertDelivery) string {
-		best := lastFailure{Why: d.Why}
+		best := deliveryFailure{Why: d.Why}
 		for _, f := range list {
 			if d.State == state.DeliveryPending && f.Target == d.Target && f.Message <= message && f.Message > best.Message {
 				best = f
@@ -57,8 +57,8 @@ func (r *Notifier) whys(ctx context.Context, s *state.State) func(message uint64
 	}
 }
 
-// readFailures reads the leader's answer; nothing where it cannot be read.
-func readFailures(b []byte) (list []lastFailure) {
+// decodeFailures reads the leader's answer; nothing where it cannot be read.
+func decodeFailures(b []byte) (list []deliveryFailure) {
 	if json.Unmarshal(b, &list) != nil {
 		return nil
 	}

@@ -16,7 +16,7 @@ func FuzzCalls(f *testing.F) {
 	f.Add([]byte(`{"by":"n2","targets":["a\nb","c"],"whys":["x\u001b[2J\ny"]}`))
 	f.Add([]byte(`[{"message":5,"target":"ann","why":"x\u001b[2J\ny"}]`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		d := open(t)
+		d := newHarness(t)
 		calls := cluster.CallMux{}
 		New(d.Options, calls)
 		_, _ = calls.Dispatch(t.Context(), "n2", callAlerted, body)
@@ -24,7 +24,7 @@ func FuzzCalls(f *testing.F) {
 		if bad := state.Check(d.c.State()); len(bad) != 0 {
 			t.Fatal(bad)
 		}
-		for _, x := range readFailures(body) {
+		for _, x := range decodeFailures(body) {
 			if strings.ContainsAny(x.Why, "\x1b\r\n") {
 				t.Fatalf("%q", x.Why)
 			}
@@ -33,7 +33,7 @@ func FuzzCalls(f *testing.F) {
 		if json.Unmarshal(body, &x) != nil {
 			return
 		}
-		a, err := testReport([]testResult{x}, []error{nil})
+		a, err := formatTestResults([]testResult{x}, []error{nil})
 		text := a.Text
 		if err != nil {
 			text = err.Error()

@@ -17,30 +17,30 @@ import (
 )
 
 const (
-	// noLeaderFor is how long the cluster is without a leader before a node sends an alert by itself, and leaderBackFor
+	// noLeaderAlertDelay is how long the cluster is without a leader before a node sends an alert by itself, and leaderRestoredDelay
 	// how long there is one again before the end of that is told.
-	noLeaderFor   = time.Minute
-	leaderBackFor = 30 * time.Second
+	noLeaderAlertDelay  = time.Minute
+	leaderRestoredDelay = 30 * time.Second
 )
 
 // leaderlessAlert is an alert that a node sends without the log, which takes no entries while there is no leader.
 type leaderlessAlert struct {
-	lostSince, backSince time.Duration // since when nobody leads, or somebody does again; 0: it is not so
-	toldAt               time.Time     // when it was told first; zero: it was not
-	items                []state.AlertItem
-	told                 map[string]bool // the targets that have it
-	owed                 map[string]bool // those that may have it, and not its end
-	// ending says that the end is being told, and ended that nothing is left to tell. A process that has just started
+	lostSince, restoredSince time.Duration // since when nobody leads, or somebody does again; 0: it is not so
+	raisedAt                 time.Time     // when it was told first; zero: it was not
+	items                    []state.AlertItem
+	delivered                map[string]bool // the targets that have it
+	needsResolution          map[string]bool // those that may have it, and not its end
+	// resolving says that the end is being told, and ended that nothing is left to tell. A process that has just started
 	// does not know what the one before it told.
-	ending, ended bool
-	next          time.Duration
-	tries         int
-	busy          bool
+	resolving, resolved bool
+	nextAttempt         time.Duration
+	attempts            int
+	busy                bool
 }
 
-// checkLeader sends an alert when there is no leader, and another when there is one again. Of the nodes that hear each
+// updateLeaderlessAlert sends an alert when there is no leader, and another when there is one again. Of the nodes that hear each
 // other only the first by name sends.
-func (r *Notifier) checkLeader(ctx context.Context, s *state.State) {
+func (r *Notifier) updateLeaderlessAlert(ctx context.Context, s *state.State) {
 	now := r.Clock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -48,65 +48,65 @@ func (r *Notifier) checkLeader(ctx context.Context, s *state.State) {
 	if o.busy {
 		return
 	}
-	if o.owed == nil {
-		o.owed = map[string]bool{}
+	if o.needsResolution == nil {
+		o.needsResolution = map[string]bool{}
 	}
 	if r.Leader() != "" {
-		if o.lostSince = 0; o.backSince == 0 {
-			o.backSince, o.next, o.tries = now, now+leaderBackFor, 0
+		if o.lostSince = 0; o.restoredSince == 0 {
+			o.restoredSince, o.nextAttempt, o.attempts = now, now+leaderRestoredDelay, 0
 		}
-		if !o.ended && now >= o.next {
-			r.tellLeaderBack(ctx, s, now)
+		if !o.resolved && now >= o.nextAttempt {
+			r.resolveLeaderlessAlert(ctx, s, now)
 		}
 		return
 	}
-	if o.backSince = 0; o.lostSince == 0 {
-		o.lostSince, o.next, o.tries = now, now+noLeaderFor, 0
+	if o.restoredSince = 0; o.lostSince == 0 {
+		o.lostSince, o.nextAttempt, o.attempts = now, now+noLeaderAlertDelay, 0
 	}
-	if now < o.next {
+	if now < o.nextAttempt {
 		return
 	}
-	if o.ending || o.ended {
-		o.ending, o.ended, o.toldAt = false, false, time.Time{}
+	if o.resolving || o.resolved {
+		o.resolving, o.resolved, o.raisedAt = false, false, time.Time{}
 	}
 	v, err := r.Look(ctx)
 	if err != nil || v.Leader != "" || !isFirstByName(v) {
 		return
 	}
-	if o.toldAt.IsZero() {
+	if o.raisedAt.IsZero() {
 		items := leaderlessItems(r.Render(v))
 		if len(items) == 0 {
 			return
 		}
-		o.toldAt, o.items, o.told = time.Now(), items, map[string]bool{}
+		o.raisedAt, o.items, o.delivered = time.Now(), items, map[string]bool{}
 	}
-	l := r.leaderlessLetter(s, false)
+	l := r.leaderlessNotification(s, false)
 	r.broadcast(ctx, s, l, func(t *state.AlertTarget) bool {
-		return (!o.told[t.ID] || t.UsesHookFormat(state.HookAlertmanager)) && slices.ContainsFunc(l.Items, t.Wants)
+		return (!o.delivered[t.ID] || t.UsesHookFormat(state.HookAlertmanager)) && slices.ContainsFunc(l.Items, t.Wants)
 	}, func(target string, err error) {
-		o.told[target] = o.told[target] || err == nil
-		o.owed[target] = o.owed[target] || err == nil || failure(err).Maybe
+		o.delivered[target] = o.delivered[target] || err == nil
+		o.needsResolution[target] = o.needsResolution[target] || err == nil || asFailure(err).Maybe
 	})
 }
 
-// tellLeaderBack tells the end until all have it. Where incidents are kept every node tells it that was without a leader
+// resolveLeaderlessAlert tells the end until all have it. Where incidents are kept every node tells it that was without a leader
 // or has just started: the one that opened it may be gone, and closing what is not open does nothing.
-func (r *Notifier) tellLeaderBack(ctx context.Context, s *state.State, now time.Duration) {
+func (r *Notifier) resolveLeaderlessAlert(ctx context.Context, s *state.State, now time.Duration) {
 	o := &r.leaderless
-	if !o.ending {
-		o.ending = true
+	if !o.resolving {
+		o.resolving = true
 		for i := range s.Config.Alerts {
 			if t := &s.Config.Alerts[i]; t.KeepsIncidents() {
-				o.owed[t.ID] = true
+				o.needsResolution[t.ID] = true
 			}
 		}
 	}
-	if now-o.backSince >= giveUp || !slices.ContainsFunc(s.Config.Alerts, func(t state.AlertTarget) bool { return o.owed[t.ID] }) {
-		*o = leaderlessAlert{ended: true}
+	if now-o.restoredSince >= giveUpAfter || !slices.ContainsFunc(s.Config.Alerts, func(t state.AlertTarget) bool { return o.needsResolution[t.ID] }) {
+		*o = leaderlessAlert{resolved: true}
 		return
 	}
-	r.broadcast(ctx, s, r.leaderlessLetter(s, true), func(t *state.AlertTarget) bool { return o.owed[t.ID] },
-		func(target string, err error) { o.owed[target] = err != nil })
+	r.broadcast(ctx, s, r.leaderlessNotification(s, true), func(t *state.AlertTarget) bool { return o.needsResolution[t.ID] },
+		func(target string, err error) { o.needsResolution[target] = err != nil })
 }
 
 // isFirstByName reports whether no node that this one hears comes before it by name.
@@ -141,11 +141,11 @@ func leaderlessItems(st control.Status) []state.AlertItem {
 	return []state.AlertItem{i}
 }
 
-// leaderlessLetter is the message that there is no leader, or one again.
-func (r *Notifier) leaderlessLetter(s *state.State, over bool) compose.Letter {
+// leaderlessNotification is the message that there is no leader, or one again.
+func (r *Notifier) leaderlessNotification(s *state.State, resolved bool) compose.Letter {
 	o := &r.leaderless
-	m := state.AlertMessage{ID: s.Index, At: o.toldAt.UnixMilli(), Thread: s.Index, Items: slices.Clone(o.items)}
-	if over {
+	m := state.AlertMessage{ID: s.Index, At: o.raisedAt.UnixMilli(), Thread: s.Index, Items: slices.Clone(o.items)}
+	if resolved {
 		if m.At = time.Now().UnixMilli(); len(m.Items) == 0 { // another process may have told it
 			m.Items = []state.AlertItem{{Code: reason.NoQuorum, Severity: reason.Critical, Text: "the cluster had no leader"}}
 		}
@@ -155,8 +155,8 @@ func (r *Notifier) leaderlessLetter(s *state.State, over bool) compose.Letter {
 		}
 	}
 	l := compose.NewLetter(s, &m, &state.AlertTarget{}, r.Self(), r.ID)
-	name := fmt.Sprintf("picket-%s-alone-%d", r.ID, o.toldAt.Unix())
-	if l.ID, l.Alone = name, compose.NoLeader; over {
+	name := fmt.Sprintf("picket-%s-alone-%d", r.ID, o.raisedAt.Unix())
+	if l.ID, l.Alone = name, compose.NoLeader; resolved {
 		l.ID, l.Thread = name+"-over", name
 	}
 	return l
@@ -164,26 +164,26 @@ func (r *Notifier) leaderlessLetter(s *state.State, over bool) compose.Letter {
 
 // broadcast sends a letter to some targets, all at once, and does not wait for them. It is called with r.mu held, and
 // so are to and done.
-func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Letter, to func(*state.AlertTarget) bool,
+func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Letter, shouldSend func(*state.AlertTarget) bool,
 	done func(target string, err error)) {
 	o := &r.leaderless
 	o.busy = true
 	var wg sync.WaitGroup
 	for i := range s.Config.Alerts {
 		t := &s.Config.Alerts[i]
-		if !to(t) || r.Clock() < r.quietUntil[t.ID] {
+		if !shouldSend(t) || r.Clock() < r.retryAfter[t.ID] {
 			continue
 		}
 		wg.Go(func() {
-			err := r.send(ctx, t, l)
+			err := r.sendOnce(ctx, t, l)
 			if err != nil {
 				r.Log.Warn("failed to send an alert; will retry",
 					"code", reason.AlertsFail, "target", state.RedactTargets(t.ID), "err", err)
 			}
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			if done(t.ID, err); err == nil && !o.toldAt.IsZero() {
-				r.noteAlone(t.ID, l)
+			if done(t.ID, err); err == nil && !o.raisedAt.IsZero() {
+				r.recordLeaderlessDelivery(t.ID, l)
 			}
 		})
 	}
@@ -191,22 +191,22 @@ func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Lett
 		wg.Wait()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		o.tries++
-		o.busy, o.next = false, r.Clock()+pause(o.tries)
+		o.attempts++
+		o.busy, o.nextAttempt = false, r.Clock()+retryDelay(o.attempts)
 	}()
 }
 
-// maxAlone is how many messages without a leader a daemon remembers.
-const maxAlone = 8
+// maxLeaderlessSent is how many messages without a leader a daemon remembers.
+const maxLeaderlessSent = 8
 
-// noteAlone remembers that a message which is not in the log has reached a target. r.mu is held.
-func (r *Notifier) noteAlone(target string, l compose.Letter) {
-	at := slices.IndexFunc(r.alone, func(m state.AlertMessage) bool { return m.At == l.At.UnixMilli() })
+// recordLeaderlessDelivery remembers that a message which is not in the log has reached a target. r.mu is held.
+func (r *Notifier) recordLeaderlessDelivery(target string, l compose.Letter) {
+	at := slices.IndexFunc(r.leaderlessSent, func(m state.AlertMessage) bool { return m.At == l.At.UnixMilli() })
 	if at < 0 {
-		r.alone = append(r.alone[max(0, len(r.alone)+1-maxAlone):], state.AlertMessage{ID: l.Number, Thread: l.Number, At: l.At.UnixMilli(), Items: l.Items})
-		at = len(r.alone) - 1
+		r.leaderlessSent = append(r.leaderlessSent[max(0, len(r.leaderlessSent)+1-maxLeaderlessSent):], state.AlertMessage{ID: l.Number, Thread: l.Number, At: l.At.UnixMilli(), Items: l.Items})
+		at = len(r.leaderlessSent) - 1
 	}
-	if m := &r.alone[at]; m.Delivery(target) == nil {
+	if m := &r.leaderlessSent[at]; m.Delivery(target) == nil {
 		m.Deliveries = append(slices.Clip(m.Deliveries), state.AlertDelivery{Target: target, State: state.DeliverySent, At: time.Now().UnixMilli(), By: r.Self()})
 		if r.Event != nil {
 			r.Event(control.Event{Time: time.Now(), Kind: "alert", Text: fmt.Sprintf("%s sent an alert to %s without a leader: %s", r.Self(), target, l.Title())})

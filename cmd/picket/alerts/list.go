@@ -14,10 +14,10 @@ import (
 // Alerts lists who is told, and what was told last, from this node's own log.
 func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 	s := r.State()
-	why := r.whys(ctx, &s)
+	why := r.failureLookup(ctx, &s)
 	r.mu.Lock()
 	s.Alerts.Messages = slices.Clone(s.Alerts.Messages)
-	for _, m := range r.alone { // its number is the newest entry of its time
+	for _, m := range r.leaderlessSent { // its number is the newest entry of its time
 		at := slices.IndexFunc(s.Alerts.Messages, func(o state.AlertMessage) bool { return o.ID > m.ID || o.At > m.At })
 		if at < 0 {
 			at = len(s.Alerts.Messages)
@@ -37,7 +37,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 				if d.Target != t.ID {
 					continue
 				}
-				if x.State, x.Text = deliveryWord(d), why(m.ID, d); d.At != 0 {
+				if x.State, x.Text = deliveryStateName(d), why(m.ID, d); d.At != 0 {
 					x.At = status.LogTime(d.At)
 				}
 			}
@@ -66,7 +66,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 		for _, d := range m.Deliveries {
 			x.Deliveries = append(x.Deliveries, control.AlertDelivery{
 				Target: state.RedactTargets(d.Target),
-				State:  deliveryWord(d),
+				State:  deliveryStateName(d),
 				Time:   status.LogTime(d.At),
 				Node:   string(d.By),
 				Text:   why(m.ID, d),
@@ -77,7 +77,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 	return out, nil
 }
 
-func deliveryWord(d state.AlertDelivery) string {
+func deliveryStateName(d state.AlertDelivery) string {
 	if d.State == state.DeliveryPending {
 		return "waits"
 	}

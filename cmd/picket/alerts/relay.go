@@ -21,8 +21,8 @@ const (
 	relayTimeout = 30 * time.Second
 )
 
-// relayed names a message of the log, with what only the leader knows of it.
-type relayed struct {
+// relayRequest names a message of the log, with what only the leader knows of it.
+type relayRequest struct {
 	Message uint64        `json:"message"`
 	Target  string        `json:"target"`
 	Again   bool          `json:"again,omitempty"`
@@ -34,21 +34,21 @@ type relayed struct {
 // What a node answers.
 const relaySent, relayUnsent, relayUnknown = "sent", "unsent", "unknown"
 
-// sendByAny sends a letter from this node, and where it certainly has not arrived, from the others in turn. by is the
+// sendOrRelay sends a letter from this node, and where it certainly has not arrived, from the others in turn. by is the
 // node that has sent it; the error is this node's own.
-func (r *Notifier) sendByAny(ctx context.Context, t *state.AlertTarget, l compose.Letter, w *deliveryState,
+func (r *Notifier) sendOrRelay(ctx context.Context, t *state.AlertTarget, l compose.Letter, w *deliveryState,
 	others []ids.Node) (by ids.Node, err error) {
-	if err = r.send(ctx, t, l); err == nil {
+	if err = r.sendOnce(ctx, t, l); err == nil {
 		return r.Self(), nil
 	}
-	own := failure(err)
+	own := asFailure(err)
 	if t.Program != nil || own.Maybe || own.Refused || own.Wait > 0 {
 		return "", err
 	}
 	r.mu.Lock()
 	w.lastError = err.Error() // status need not wait for the others
 	r.mu.Unlock()
-	q := relayed{Message: l.Number, Target: t.ID, Again: l.Again, Late: l.Late}
+	q := relayRequest{Message: l.Number, Target: t.ID, Again: l.Again, Late: l.Late}
 	for n, i := range l.Items {
 		if i.Kind == state.AlertResolved {
 			q.Over = append(q.Over, n)
@@ -56,7 +56,7 @@ func (r *Notifier) sendByAny(ctx context.Context, t *state.AlertTarget, l compos
 	}
 	body, _ := json.Marshal(q)
 	for _, to := range others {
-		switch r.askRelay(ctx, to, body) {
+		switch r.requestRelay(ctx, to, body) {
 		case relaySent:
 			r.Log.Warn("this node could not send an alert, so another node sent it",
 				"code", reason.AlertsFail, "target", state.RedactTargets(t.ID), "by", to, "err", err)
@@ -68,7 +68,7 @@ func (r *Notifier) sendByAny(ctx context.Context, t *state.AlertTarget, l compos
 	return "", err
 }
 
-func (r *Notifier) askRelay(ctx context.Context, to ids.Node, body []byte) string {
+func (r *Notifier) requestRelay(ctx context.Context, to ids.Node, body []byte) string {
 	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
 	defer cancel()
 	b, err := r.Call(ctx, to, callRelay, body)
@@ -81,9 +81,9 @@ func (r *Notifier) askRelay(ctx context.Context, to ids.Node, body []byte) strin
 	return string(b)
 }
 
-// relay sends a message of this node's own log for the leader.
-func (r *Notifier) relay(ctx context.Context, body []byte) string {
-	var q relayed
+// handleRelay sends a message of this node's own log for the leader.
+func (r *Notifier) handleRelay(ctx context.Context, body []byte) string {
+	var q relayRequest
 	if json.Unmarshal(body, &q) != nil {
 		return relayUnsent
 	}
@@ -99,7 +99,7 @@ func (r *Notifier) relay(ctx context.Context, body []byte) string {
 	switch err := r.Sender.Send(ctx, t, l); {
 	case err == nil:
 		return relaySent
-	case failure(err).Maybe:
+	case asFailure(err).Maybe:
 		return relayUnknown
 	}
 	return relayUnsent

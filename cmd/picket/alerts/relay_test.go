@@ -15,24 +15,24 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// unplugged is the network of a leader whose cable is out.
-type unplugged struct{}
+// unreachableTransport is the network of a leader whose cable is out.
+type unreachableTransport struct{}
 
-func (unplugged) RoundTrip(*http.Request) (*http.Response, error) {
+func (unreachableTransport) RoundTrip(*http.Request) (*http.Response, error) {
 	return nil, &net.OpError{Op: "dial", Err: errors.New("no route to host")}
 }
 
 // A leader that does not reach the receivers has another node send, once.
 func TestRelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
+		w := newWebhookHarness(t)
 		w.stop()
 		synctest.Wait()
-		other, leader := w.Notifier, w.notifier()
-		look := leader.Look
-		leader.Sender.Transport = unplugged{}
+		other, leader := w.Notifier, w.newNotifier()
+		view := leader.Look
+		leader.Sender.Transport = unreachableTransport{}
 		leader.Look = func(ctx context.Context) (core.View, error) {
-			v, err := look(ctx)
+			v, err := view(ctx)
 			v.Plan.Nodes = []plan.NodeView{{Name: "n2", State: "lost"}, {Name: "n3", State: "online"}}
 			return v, err
 		}
@@ -40,12 +40,12 @@ func TestRelay(t *testing.T) {
 			if to != "n3" || method != callRelay {
 				return nil, errors.New("no answer")
 			}
-			return []byte(other.relay(t.Context(), body)), nil
+			return []byte(other.handleRelay(t.Context(), body)), nil
 		}
-		w.stop = follow(t, leader.Follow)
-		w.set(reason.LinkConflict)
+		w.stop = startLoop(t, leader.Run)
+		w.setConditions(reason.LinkConflict)
 		time.Sleep(8 * time.Second)
-		w.want(1, 1)
+		w.wantIncidents(1, 1)
 		s := w.c.State()
 		if len(s.Alerts.Messages) != 1 || s.Alerts.Messages[0].Pending() || len(leader.Conditions()) > 0 {
 			t.Errorf("%+v", s.Alerts.Messages)

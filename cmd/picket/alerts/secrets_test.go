@@ -21,16 +21,16 @@ import (
 	"github.com/picket-ha/picket/integration/testlog"
 )
 
-type roundTrip func(*http.Request) (*http.Response, error)
+type roundTripFunc func(*http.Request) (*http.Response, error)
 
-func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// TestSecretAddress: a webhook whose id in the log is its whole secret address fails for hours. Neither people nor the
+// TestSecretURLIsRedacted: a webhook whose id in the log is its whole secret address fails for hours. Neither people nor the
 // other receiver get to see the address, and it is not told of itself.
-func TestSecretAddress(t *testing.T) {
+func TestSecretURLIsRedacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const secret, other = "https://hooks.slack.com/services/T0/B0/canary", "https://example.org/hook"
-		w := openWard(t)
+		w := newWebhookHarness(t)
 		w.stop()
 		synctest.Wait()
 		w.configure(func(c *state.Config) {
@@ -40,9 +40,9 @@ func TestSecretAddress(t *testing.T) {
 			}
 		})
 		var mu sync.Mutex
-		got, log, n := map[string]string{}, &testlog.Log{}, w.notifier()
+		got, log, n := map[string]string{}, &testlog.Log{}, w.newNotifier()
 		n.Log = slog.New(slog.NewTextHandler(log, nil))
-		n.Sender.Transport = roundTrip(func(r *http.Request) (*http.Response, error) {
+		n.Sender.Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			body, err := io.ReadAll(r.Body)
 			mu.Lock()
 			defer mu.Unlock()
@@ -60,8 +60,8 @@ func TestSecretAddress(t *testing.T) {
 			}
 			return control.Status{Conditions: list}
 		}
-		w.stop = follow(t, n.Follow)
-		time.Sleep(giveUp + time.Hour)
+		w.stop = startLoop(t, n.Run)
+		time.Sleep(giveUpAfter + time.Hour)
 		list, err := n.Alerts(t.Context())
 		if err != nil {
 			t.Fatal(err)

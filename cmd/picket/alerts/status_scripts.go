@@ -33,17 +33,17 @@ const (
 	scriptInterval = time.Second
 )
 
-// Scripts runs Heartbeat's status scripts on this node, whoever leads.
-func (r *Notifier) Scripts(ctx context.Context) error {
-	var was map[ids.Node]string
+// RunStatusScripts runs Heartbeat's status scripts on this node, whoever leads.
+func (r *Notifier) RunStatusScripts(ctx context.Context) error {
+	var previous map[ids.Node]string
 	jobs := make(chan func(), 64)
 	go func() {
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case do := <-jobs:
-				do()
+			case job := <-jobs:
+				job()
 			}
 		}
 	}()
@@ -56,16 +56,16 @@ func (r *Notifier) Scripts(ctx context.Context) error {
 			}
 		}
 		if len(dirs) == 0 {
-			was = nil
+			previous = nil
 			return
 		}
 		v, err := r.Look(ctx)
 		if err != nil {
 			return
 		}
-		now := statuses(&s, v.Peers)
-		for n, st := range now {
-			if old := was[n]; was != nil && old != st {
+		current := heartbeatStatuses(&s, v.Peers)
+		for n, st := range current {
+			if old := previous[n]; previous != nil && old != st {
 				for _, dir := range dirs {
 					select {
 					case jobs <- func() { r.runStatusScript(ctx, dir, n, old, st) }:
@@ -76,13 +76,13 @@ func (r *Notifier) Scripts(ctx context.Context) error {
 				}
 			}
 		}
-		was = now
+		previous = current
 	})
 }
 
-// statuses are the states of the other nodes, as Heartbeat had them. A silent node is dead only when it owns nothing
+// heartbeatStatuses are the states of the other nodes, as Heartbeat had them. A silent node is dead only when it owns nothing
 // any more: scripts may take over what picket does not know of.
-func statuses(s *state.State, peers []heartbeat.PeerView) map[ids.Node]string {
+func heartbeatStatuses(s *state.State, peers []heartbeat.PeerView) map[ids.Node]string {
 	out := map[ids.Node]string{}
 	for _, p := range peers {
 		switch {
@@ -98,17 +98,17 @@ func statuses(s *state.State, peers []heartbeat.PeerView) map[ids.Node]string {
 	return out
 }
 
-// startsResources recognises Heartbeat's own status script, which starts the resources of haresources.
-var startsResources = regexp.MustCompile(`\bmach_down\b|\bResourceManager\b`)
+// resourceStartPattern recognises Heartbeat's own status script, which starts the resources of haresources.
+var resourceStartPattern = regexp.MustCompile(`\bmach_down\b|\bResourceManager\b`)
 
-// checkScripts says why the status script of a directory cannot be run.
-func checkScripts(dir string) error {
+// checkStatusScript says why the status script of a directory cannot be run.
+func checkStatusScript(dir string) error {
 	path := filepath.Join(dir, statusScript)
 	if err := process.CheckProgram(path, []string{dir}); err != nil {
 		return err
 	}
 	text, err := os.ReadFile(path)
-	if err == nil && startsResources.Match(text) {
+	if err == nil && resourceStartPattern.Match(text) {
 		err = fmt.Errorf("%s calls Heartbeat's mach_down or ResourceManager, which would start resources outside picket's control: remove that line", path)
 	}
 	return err
@@ -116,9 +116,9 @@ func checkScripts(dir string) error {
 
 // runStatusScript runs a status script as harc did: with its own name as the argument, and the message in its
 // environment.
-func (r *Notifier) runStatusScript(ctx context.Context, dir string, node ids.Node, old, now string) {
+func (r *Notifier) runStatusScript(ctx context.Context, dir string, node ids.Node, oldStatus, newStatus string) {
 	path := filepath.Join(dir, statusScript)
-	err := checkScripts(dir)
+	err := checkStatusScript(dir)
 	if errors.Is(err, process.ErrMissing) || errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -126,7 +126,7 @@ func (r *Notifier) runStatusScript(ctx context.Context, dir string, node ids.Nod
 		ctx, cancel := context.WithTimeout(ctx, scriptTimeout)
 		defer cancel()
 		env := append(process.Environment(r.Self(), 0), script.HeartbeatEnv(r.Self())...)
-		env = append(env, "HA_t=status", "HA_st="+now, "HA_src="+strings.ToLower(string(node)), "HA_OSTATUS="+old,
+		env = append(env, "HA_t=status", "HA_st="+newStatus, "HA_src="+strings.ToLower(string(node)), "HA_OSTATUS="+oldStatus,
 			fmt.Sprintf("HA_ts=%x", time.Now().Unix()))
 		var out process.Outcome
 		out, err = r.Sender.Run(ctx, process.Job{
@@ -142,8 +142,8 @@ func (r *Notifier) runStatusScript(ctx context.Context, dir string, node ids.Nod
 		}
 	}
 	if err != nil {
-		r.Log.Warn("a status script failed", "code", reason.StatusScriptFailed, "path", path, "node", node, "status", now, "err", err)
+		r.Log.Warn("a status script failed", "code", reason.StatusScriptFailed, "path", path, "node", node, "status", newStatus, "err", err)
 		return
 	}
-	r.Log.Info("ran a status script", "path", path, "node", node, "status", now)
+	r.Log.Info("ran a status script", "path", path, "node", node, "status", newStatus)
 }

@@ -62,13 +62,13 @@ func (r *Notifier) Test(ctx context.Context) (control.Answer, error) {
 	}
 	all[0] = r.sendTests(ctx)
 	wg.Wait()
-	return testReport(all, errs)
+	return formatTestResults(all, errs)
 }
 
-// testReport is the answer for the operator.
-func testReport(all []testResult, errs []error) (control.Answer, error) {
+// formatTestResults is the answer for the operator.
+func formatTestResults(all []testResult, errs []error) (control.Answer, error) {
 	var lines, notes []string
-	bad := false
+	anyFailed := false
 	for i, t := range all {
 		if errs[i] != nil {
 			notes = append(notes, compose.OneLine(fmt.Sprintf("%s did not run the test: %s", t.By, errs[i])))
@@ -77,15 +77,15 @@ func testReport(all []testResult, errs []error) (control.Answer, error) {
 		for j, target := range t.Targets {
 			text := "sent"
 			if j < len(t.Errors) && t.Errors[j] != "" {
-				text, bad = "FAILED: "+t.Errors[j], true
-			} else if doubt := t.Doubts[target]; doubt != "" {
-				text += ", but " + doubt
+				text, anyFailed = "FAILED: "+t.Errors[j], true
+			} else if warning := t.Doubts[target]; warning != "" {
+				text += ", but " + warning
 			}
 			lines = append(lines, compose.OneLine(fmt.Sprintf("%s from %s: %s", state.RedactTargets(target), t.By, text)))
 		}
 	}
 	slices.Sort(lines)
-	if bad { // the remedy follows the last line
+	if anyFailed { // the remedy follows the last line
 		failed := func(l string) int { return min(strings.Count(l, ": FAILED: "), 1) }
 		slices.SortStableFunc(lines, func(a, b string) int { return failed(a) - failed(b) })
 		return control.Answer{}, control.Refused(string(reason.AlertsFail),
@@ -114,9 +114,9 @@ func (r *Notifier) sendTests(ctx context.Context) testResult {
 		wg.Go(func() {
 			var err error
 			if t.RCD != "" {
-				err = checkScripts(t.RCD)
+				err = checkStatusScript(t.RCD)
 			} else {
-				err = r.send(ctx, t, l)
+				err = r.sendOnce(ctx, t, l)
 			}
 			if err != nil {
 				out.Errors[i] = compose.OneLine(err.Error())

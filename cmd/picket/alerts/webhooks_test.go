@@ -26,27 +26,27 @@ import (
 
 // pagers keep incidents, and keepers are those with the one that keeps picket's own keys.
 var (
-	pagers  = []string{hooksim.PagerDuty, hooksim.Alertmanager}
-	keepers = append([]string{hooksim.Picket}, pagers...)
+	pagerPaths    = []string{hooksim.PagerDuty, hooksim.Alertmanager}
+	receiverPaths = append([]string{hooksim.Picket}, pagerPaths...)
 )
 
-// ward is a desk whose alerts go to the keepers.
-type ward struct {
-	*desk
+// webhookHarness is a desk whose alerts go to the keepers.
+type webhookHarness struct {
+	*harness
 	t    *testing.T
 	sim  hooksim.Server
 	stop func()
 
 	// Under the desk's lock.
-	troubles []control.Trouble
-	returns  map[uint64]status.Recovery // by the index at which they happened
-	refuse   func(http.ResponseWriter)
-	asked    []time.Time // when picket's own receiver was asked
+	troubles     []control.Trouble
+	recoveries   map[uint64]status.Recovery // by the index at which they happened
+	refuse       func(http.ResponseWriter)
+	requestTimes []time.Time // when picket's own receiver was asked
 }
 
-func openWard(t *testing.T) *ward {
+func newWebhookHarness(t *testing.T) *webhookHarness {
 	t.Helper()
-	w := &ward{desk: open(t), t: t, returns: map[uint64]status.Recovery{}}
+	w := &webhookHarness{harness: newHarness(t), t: t, recoveries: map[uint64]status.Recovery{}}
 	key := filepath.Join(t.TempDir(), "key")
 	if err := os.WriteFile(key, []byte(hooksim.RoutingKey), 0o600); err != nil {
 		t.Fatal(err)
@@ -54,8 +54,8 @@ func openWard(t *testing.T) *ward {
 	w.configure(func(c *state.Config) {
 		c.Alerts = nil
 		for i, hook := range []state.AlertWebhook{{}, {Format: state.HookPagerDuty, RoutingKeyFile: key}, {Format: state.HookAlertmanager}} {
-			hook.URL = "http://127.0.0.1" + keepers[i]
-			c.Alerts = append(c.Alerts, state.AlertTarget{ID: keepers[i], Webhook: &hook})
+			hook.URL = "http://127.0.0.1" + receiverPaths[i]
+			c.Alerts = append(c.Alerts, state.AlertTarget{ID: receiverPaths[i], Webhook: &hook})
 		}
 	})
 	w.stop = func() {}
@@ -65,7 +65,7 @@ func openWard(t *testing.T) *ward {
 	return w
 }
 
-func (w *ward) configure(change func(*state.Config)) {
+func (w *webhookHarness) configure(change func(*state.Config)) {
 	s := w.c.State()
 	change(&s.Config)
 	if _, err := w.c.Propose(w.t.Context(), state.ConfigSet{Base: s.Revision, Config: s.Config}); err != nil {
@@ -74,34 +74,34 @@ func (w *ward) configure(change func(*state.Config)) {
 }
 
 // restart has a process lead that knows nothing but the log.
-func (w *ward) restart() {
+func (w *webhookHarness) restart() {
 	w.stop()
 	synctest.Wait()
-	n := w.notifier()
+	n := w.newNotifier()
 	n.Sender.Transport = w
 	n.Render = func(core.View) control.Status {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		return control.Status{Conditions: w.wrong, Troubles: w.troubles}
+		return control.Status{Conditions: w.conditions, Troubles: w.troubles}
 	}
-	n.Returns = func(after uint64) (list []status.Recovery, upto uint64) {
+	n.Returns = func(after uint64) (list []status.Recovery, upTo uint64) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		for index, r := range w.returns {
+		for index, r := range w.recoveries {
 			if index > after {
 				list = append(list, r)
 			}
 		}
 		return list, w.c.State().Index
 	}
-	w.Notifier, w.stop = n, follow(w.t, n.Follow)
+	w.Notifier, w.stop = n, startLoop(w.t, n.Run)
 }
 
-func (w *ward) RoundTrip(r *http.Request) (*http.Response, error) {
+func (w *webhookHarness) RoundTrip(r *http.Request) (*http.Response, error) {
 	w.mu.Lock()
 	refuse := w.refuse
 	if r.URL.Path == hooksim.Picket {
-		w.asked = append(w.asked, time.Now())
+		w.requestTimes = append(w.requestTimes, time.Now())
 	}
 	w.mu.Unlock()
 	rec := httptest.NewRecorder()
@@ -113,42 +113,42 @@ func (w *ward) RoundTrip(r *http.Request) (*http.Response, error) {
 	return rec.Result(), nil
 }
 
-func (w *ward) with(f func()) {
+func (w *webhookHarness) withLock(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
 }
 
-// away has all receivers be out of order, or back.
-func (w *ward) away(is bool) {
-	w.with(func() {
-		if w.refuse = nil; is {
+// setUnavailable has all receivers be out of order, or back.
+func (w *webhookHarness) setUnavailable(unavailable bool) {
+	w.withLock(func() {
+		if w.refuse = nil; unavailable {
 			w.refuse = func(w http.ResponseWriter) { http.Error(w, "back soon", http.StatusServiceUnavailable) }
 		}
 	})
 }
 
-// down has services be down for one cause.
-func (w *ward) down(groups ...string) {
-	w.with(func() {
+// setDown has services be down for one cause.
+func (w *webhookHarness) setDown(groups ...string) {
+	w.withLock(func() {
 		if w.troubles = nil; len(groups) > 0 {
 			w.troubles = []control.Trouble{{Groups: groups, State: control.TroubleDown, Text: "it is DOWN", Code: string(reason.FenceUnproven)}}
 		}
 	})
 }
 
-// runsAgain has a service come back after a failure.
-func (w *ward) runsAgain(group string) {
+// addRecovery has a service come back after a failure.
+func (w *webhookHarness) addRecovery(group string) {
 	w.configure(func(*state.Config) {}) // any entry
-	w.with(func() {
-		w.returns[w.c.State().Index] = status.Recovery{Failed: true, Happening: control.Happening{Group: group, Node: "n1", Text: group + " runs again"}}
+	w.withLock(func() {
+		w.recoveries[w.c.State().Index] = status.Recovery{Failed: true, Happening: control.Happening{Group: group, Node: "n1", Text: group + " runs again"}}
 	})
 }
 
-// want demands how many incidents the pagers have begun so far, and how many are open.
-func (w *ward) want(pages, open int) {
+// wantIncidents demands how many incidents the pagers have begun so far, and how many are open.
+func (w *webhookHarness) wantIncidents(pages, open int) {
 	w.t.Helper()
-	for _, path := range pagers {
+	for _, path := range pagerPaths {
 		begun := slices.DeleteFunc(w.sim.Told(path), func(x hooksim.Told) bool { return !x.Pages })
 		if len(begun) != pages || len(w.sim.Open(path)) != open {
 			w.t.Errorf("%s: %d pages, want %d; open: %q, want %d\n%+v", path, len(begun), pages, w.sim.Open(path), open, begun)
@@ -156,190 +156,190 @@ func (w *ward) want(pages, open int) {
 	}
 }
 
-// wantKeys demands which of picket's own keys fire.
-func (w *ward) wantKeys(keys ...string) {
+// wantFiringKeys demands which of picket's own keys fire.
+func (w *webhookHarness) wantFiringKeys(keys ...string) {
 	w.t.Helper()
 	if got := w.sim.Open(hooksim.Picket); !slices.Equal(slices.Sorted(slices.Values(got)), keys) {
 		w.t.Errorf("open: %q, want %q", got, keys)
 	}
 }
 
-// TestOnePage: a dead node with its services is one page. That they run again is none, and another leader closes it.
-func TestOnePage(t *testing.T) {
+// TestNodeFailurePagesOnce: a dead node with its services is one page. That they run again is none, and another leader closes it.
+func TestNodeFailurePagesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
-		w.set(reason.FenceUnproven)
-		w.down("web", "db", "mailer")
+		w := newWebhookHarness(t)
+		w.setConditions(reason.FenceUnproven)
+		w.setDown("web", "db", "mailer")
 		time.Sleep(10 * time.Minute)
-		w.want(1, 1)
-		w.wantKeys("prod/down/db", "prod/down/mailer", "prod/down/web", "prod/node/n1")
-		w.set(reason.NodeFenced)
-		w.down()
-		w.runsAgain("web")
+		w.wantIncidents(1, 1)
+		w.wantFiringKeys("prod/down/db", "prod/down/mailer", "prod/down/web", "prod/node/n1")
+		w.setConditions(reason.NodeFenced)
+		w.setDown()
+		w.addRecovery("web")
 		time.Sleep(time.Minute)
 		w.restart()
-		w.set()
+		w.setConditions()
 		time.Sleep(time.Hour)
-		w.want(1, 0)
-		w.wantKeys()
+		w.wantIncidents(1, 0)
+		w.wantFiringKeys()
 	})
 }
 
-// TestRestIsNoNews: when the services run again their incident ends, and the node that is still to be mended pages nobody.
-func TestRestIsNoNews(t *testing.T) {
+// TestRemainingProblemDoesNotPage: when the services run again their incident ends, and the node that is still to be mended pages nobody.
+func TestRemainingProblemDoesNotPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
-		w.set(reason.NodeLost)
-		w.down("web")
+		w := newWebhookHarness(t)
+		w.setConditions(reason.NodeLost)
+		w.setDown("web")
 		time.Sleep(time.Minute)
-		w.down()
-		w.runsAgain("web")
+		w.setDown()
+		w.addRecovery("web")
 		time.Sleep(time.Hour)
-		w.want(1, 0)
-		w.wantKeys("prod/node/n1")
+		w.wantIncidents(1, 0)
+		w.wantFiringKeys("prod/node/n1")
 	})
 }
 
-// TestWorsePages: what gets worse pages anew, in the place of what it was.
-func TestWorsePages(t *testing.T) {
+// TestEscalationPagesAgain: what gets worse pages anew, in the place of what it was.
+func TestEscalationPagesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
-		w.set(reason.NodeLost)
+		w := newWebhookHarness(t)
+		w.setConditions(reason.NodeLost)
 		time.Sleep(time.Minute)
-		w.want(1, 1)
-		w.set(reason.FenceUnproven)
+		w.wantIncidents(1, 1)
+		w.setConditions(reason.FenceUnproven)
 		time.Sleep(time.Minute)
-		w.want(2, 1)
-		w.set()
+		w.wantIncidents(2, 1)
+		w.setConditions()
 		time.Sleep(time.Minute)
-		w.want(2, 0)
+		w.wantIncidents(2, 0)
 	})
 }
 
-// TestRegrouped: services end in other company than they began in, and each end closes its own.
-func TestRegrouped(t *testing.T) {
+// TestGroupsResolveIndependently: services end in other company than they began in, and each end closes its own.
+func TestGroupsResolveIndependently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
-		w.down("web", "www")
+		w := newWebhookHarness(t)
+		w.setDown("web", "www")
 		time.Sleep(time.Minute)
-		w.down("db", "web", "www")
+		w.setDown("db", "web", "www")
 		time.Sleep(time.Minute)
-		w.want(2, 2)
-		w.wantKeys("prod/down/db", "prod/down/web", "prod/down/www")
-		w.down("db", "www")
+		w.wantIncidents(2, 2)
+		w.wantFiringKeys("prod/down/db", "prod/down/web", "prod/down/www")
+		w.setDown("db", "www")
 		time.Sleep(time.Minute)
-		w.want(2, 2)
-		w.wantKeys("prod/down/db", "prod/down/www")
-		w.down()
+		w.wantIncidents(2, 2)
+		w.wantFiringKeys("prod/down/db", "prod/down/www")
+		w.setDown()
 		time.Sleep(time.Minute)
-		w.want(2, 0)
-		w.wantKeys()
+		w.wantIncidents(2, 0)
+		w.wantFiringKeys()
 	})
 }
 
-// TestNoEnd: what has no end leaves nothing open, and neither does a test.
-func TestNoEnd(t *testing.T) {
+// TestOneShotAlertsLeaveNothingOpen: what has no end leaves nothing open, and neither does a test.
+func TestOneShotAlertsLeaveNothingOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
-		w.runsAgain("web")
+		w := newWebhookHarness(t)
+		w.addRecovery("web")
 		time.Sleep(time.Minute)
 		if _, err := w.Test(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Minute)
-		w.want(2, 0)
-		w.wantKeys()
+		w.wantIncidents(2, 0)
+		w.wantFiringKeys()
 	})
 }
 
 // TestLatePages: what is over by the time that a receiver is back pages nobody; what has only paused does.
 func TestLatePages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
-		w.away(true)
-		w.down("web")
+		w := newWebhookHarness(t)
+		w.setUnavailable(true)
+		w.setDown("web")
 		time.Sleep(time.Minute)
-		w.down()
+		w.setDown()
 		time.Sleep(time.Minute)
-		w.away(false)
+		w.setUnavailable(false)
 		time.Sleep(time.Hour)
-		w.want(0, 0)
-		w.wantKeys()
+		w.wantIncidents(0, 0)
+		w.wantFiringKeys()
 
-		w.away(true)
-		w.down("web")
+		w.setUnavailable(true)
+		w.setDown("web")
 		time.Sleep(10 * time.Second)
-		w.down()
-		w.away(false)
+		w.setDown()
+		w.setUnavailable(false)
 		time.Sleep(time.Minute) // the end of what came twice is told later
-		w.want(0, 0)
-		w.down("web")
+		w.wantIncidents(0, 0)
+		w.setDown("web")
 		time.Sleep(time.Minute)
-		w.want(1, 1)
+		w.wantIncidents(1, 1)
 	})
 }
 
-// TestInOrder: an end that could not be sent does not close what has begun again since, and the news does not wait long.
-func TestInOrder(t *testing.T) {
+// TestOrderedDelivery: an end that could not be sent does not close what has begun again since, and the news does not wait long.
+func TestOrderedDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
-		w.down("web")
+		w := newWebhookHarness(t)
+		w.setDown("web")
 		time.Sleep(time.Minute)
-		w.away(true)
-		w.down()
+		w.setUnavailable(true)
+		w.setDown()
 		time.Sleep(25 * time.Minute)
-		w.away(false)
-		w.down("web")
+		w.setUnavailable(false)
+		w.setDown("web")
 		time.Sleep(15 * time.Second)
 		if got := w.sim.Told(hooksim.Picket); len(got) != 3 {
 			t.Errorf("%+v", got)
 		}
 		time.Sleep(time.Hour)
-		w.wantKeys("prod/down/web")
-		w.want(2, 1)
+		w.wantFiringKeys("prod/down/web")
+		w.wantIncidents(2, 1)
 	})
 }
 
 // TestRetryAfter: a receiver that asks for a pause gets nothing in it, also no other message, and any node shows its words.
 func TestRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
-		w.with(func() {
+		w := newWebhookHarness(t)
+		w.withLock(func() {
 			w.refuse = func(w http.ResponseWriter) {
 				w.Header().Set("Retry-After", "900")
 				http.Error(w, "rate_limited", http.StatusTooManyRequests)
 			}
 		})
-		w.down("web")
+		w.setDown("web")
 		time.Sleep(time.Minute)
-		w.away(false)
-		w.set(reason.DiskFull)
+		w.setUnavailable(false)
+		w.setConditions(reason.DiskFull)
 		time.Sleep(time.Minute)
 
 		// The follower has a seat of its own: a leader that finds itself deposed forgets why messages wait.
-		follower := &desk{c: &seat{Cluster: w.c.Cluster}}
-		follower.c.gone.Store(true)
-		w.c.Answer = func(ids.Node, string, []byte) ([]byte, error) { return json.Marshal(w.failures()) }
-		list, err := follower.notifier().Alerts(t.Context())
+		follower := &harness{c: &fakeCluster{Cluster: w.c.Cluster}}
+		follower.c.deposed.Store(true)
+		w.c.Answer = func(ids.Node, string, []byte) ([]byte, error) { return json.Marshal(w.pendingFailures()) }
+		list, err := follower.newNotifier().Alerts(t.Context())
 		if err != nil || !strings.HasSuffix(list.Targets[0].Text, "requested a delay of 15m0s: rate_limited") {
 			t.Errorf("%v, %+v", err, list.Targets)
 		}
 
 		time.Sleep(time.Hour)
-		w.wantKeys("prod/DISK_FULL/n1", "prod/down/web")
-		w.with(func() {
-			if len(w.asked) != 3 || w.asked[1].Sub(w.asked[0]).Round(time.Minute) != 15*time.Minute {
-				t.Errorf("asked at %v", w.asked)
+		w.wantFiringKeys("prod/DISK_FULL/n1", "prod/down/web")
+		w.withLock(func() {
+			if len(w.requestTimes) != 3 || w.requestTimes[1].Sub(w.requestTimes[0]).Round(time.Minute) != 15*time.Minute {
+				t.Errorf("asked at %v", w.requestTimes)
 			}
 		})
 	})
 }
 
-// TestReminds: an Alertmanager that has forgotten an alert gets it again, without an entry of the log.
-func TestReminds(t *testing.T) {
+// TestAlertmanagerReminders: an Alertmanager that has forgotten an alert gets it again, without an entry of the log.
+func TestAlertmanagerReminders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
-		w.down("web", "db")
+		w := newWebhookHarness(t)
+		w.setDown("web", "db")
 		time.Sleep(time.Minute)
 		was, n := w.sim.Open(hooksim.Alertmanager), len(w.c.Proposed())
 		w.sim.Restart()
@@ -354,27 +354,27 @@ func TestReminds(t *testing.T) {
 // by a process that did not open it.
 func TestLeaderlessPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := openWard(t)
+		w := newWebhookHarness(t)
 		lose := func(pages int) {
-			w.set(reason.NoQuorum)
-			w.c.none.Store(true)
+			w.setConditions(reason.NoQuorum)
+			w.c.leaderless.Store(true)
 			time.Sleep(time.Hour)
-			w.want(pages, 1)
-			w.wantKeys("prod/no-leader")
-			w.set()
-			w.c.none.Store(false)
+			w.wantIncidents(pages, 1)
+			w.wantFiringKeys("prod/no-leader")
+			w.setConditions()
+			w.c.leaderless.Store(false)
 		}
 		lose(1)
-		w.away(true)
+		w.setUnavailable(true)
 		time.Sleep(5 * time.Minute)
-		w.away(false)
+		w.setUnavailable(false)
 		time.Sleep(time.Hour)
-		w.want(1, 0)
-		w.wantKeys()
+		w.wantIncidents(1, 0)
+		w.wantFiringKeys()
 		lose(2)
 		w.restart()
 		time.Sleep(time.Hour)
-		w.want(2, 0)
+		w.wantIncidents(2, 0)
 	})
 }
 
@@ -388,35 +388,35 @@ func TestNothingStaysOpen(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w, dice := openWard(t), rand.New(rand.NewPCG(seed, 0))
+				w, rng := newWebhookHarness(t), rand.New(rand.NewPCG(seed, 0))
 				for range 16 {
-					switch dice.IntN(7) {
+					switch rng.IntN(7) {
 					case 0, 1:
-						w.down(slices.DeleteFunc([]string{"web", "db", "mailer"}, func(string) bool { return dice.IntN(2) == 0 })...)
+						w.setDown(slices.DeleteFunc([]string{"web", "db", "mailer"}, func(string) bool { return rng.IntN(2) == 0 })...)
 					case 2, 3:
-						w.set(slices.DeleteFunc([]reason.Code{reason.NodeLost, reason.FenceUnproven, reason.DiskFull},
-							func(reason.Code) bool { return dice.IntN(2) == 0 })...)
+						w.setConditions(slices.DeleteFunc([]reason.Code{reason.NodeLost, reason.FenceUnproven, reason.DiskFull},
+							func(reason.Code) bool { return rng.IntN(2) == 0 })...)
 					case 4:
-						w.away(dice.IntN(2) == 0)
+						w.setUnavailable(rng.IntN(2) == 0)
 					case 5:
 						w.restart()
 					case 6:
-						w.runsAgain("web")
+						w.addRecovery("web")
 					}
-					time.Sleep(time.Duration(dice.IntN(120)) * time.Second)
+					time.Sleep(time.Duration(rng.IntN(120)) * time.Second)
 				}
-				w.away(false)
-				w.down("web")
+				w.setUnavailable(false)
+				w.setDown("web")
 				time.Sleep(20 * time.Minute)
-				for _, path := range pagers {
+				for _, path := range pagerPaths {
 					if !slices.ContainsFunc(w.sim.Open(path), func(key string) bool { return strings.Contains(key, "critical") }) {
 						t.Errorf("web is down, and %s has %q", path, w.sim.Open(path))
 					}
 				}
-				w.down()
-				w.set()
-				time.Sleep(maxQuiet)
-				for _, path := range keepers {
+				w.setDown()
+				w.setConditions()
+				time.Sleep(maxResolutionDelay)
+				for _, path := range receiverPaths {
 					if open := w.sim.Open(path); len(open) != 0 {
 						t.Errorf("%s: %q", path, open)
 					}
@@ -426,5 +426,5 @@ func TestNothingStaysOpen(t *testing.T) {
 	}
 }
 
-// maxQuiet is after how long every end has been told.
-const maxQuiet = 130 * time.Minute
+// maxResolutionDelay is after how long every end has been told.
+const maxResolutionDelay = 130 * time.Minute

@@ -301,8 +301,8 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	if n.shadow != nil {
 		run("shadow observer", n.shadow.Run)
 	} else { // a shadow's log holds deaths that did not happen
-		run("alerts", n.alerts.Follow)
-		run("status scripts", n.alerts.Scripts)
+		run("alerts", n.alerts.Run)
+		run("status scripts", n.alerts.RunStatusScripts)
 	}
 	run("fence device checks", n.fences.Follow)
 	run("resource replicas", n.resourceReplicas.Follow)

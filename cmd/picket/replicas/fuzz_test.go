@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FuzzCalls holds that nothing which another node sends ends the daemon, or changes a set that the sender does not own.
+// FuzzCalls checks that no message from another node can crash the daemon, or change an in-sync set that the
+// sender does not own.
 func FuzzCalls(f *testing.F) {
 	entry, _ := state.Encode(state.Entry{Cmd: state.ReplicaSet{Resource: testResource, Node: "n2"}})
 	f.Add(entry)

@@ -16,15 +16,16 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// ReportByCall delivers an entry to a leader that may run a version before log format 9. The core sees the outcome in
-// the log, so the answer is not needed.
+// ReportByCall delivers an entry to a leader that may run a version from before log format 9. The response is
+// not needed, because the core observes the outcome in the Raft log.
 func (r *Replicas) ReportByCall(ctx context.Context, leader ids.Node, entry []byte) {
 	if _, err := r.opts.Cluster.CallIdempotent(ctx, leader, rpcReport, entry); err != nil {
 		r.opts.Log.Debug("the leader did not accept the report of a replica", "leader", leader, "err", err)
 	}
 }
 
-// handleReport commits an entry that another node has sent by ReportByCall. Older versions wait for the returned index.
+// handleReport commits an entry that another node has sent with ReportByCall, provided that the sender is the
+// entry's author. It returns the entry's index, for which older versions wait.
 func (r *Replicas) handleReport(ctx context.Context, c cluster.Call) ([]byte, error) {
 	e, err := state.Decode(c.Body)
 	if err != nil {
@@ -40,7 +41,7 @@ func (r *Replicas) handleReport(ctx context.Context, c cluster.Call) ([]byte, er
 	return strconv.AppendUint(nil, index, 10), nil
 }
 
-// awaitIndex returns when this node has applied an entry.
+// awaitIndex waits until this node has applied the Raft log entry with the given index.
 func (r *Replicas) awaitIndex(ctx context.Context, index uint64) error {
 	if err := r.awaitState(ctx, func(s *state.State) bool { return s.Index >= index }); err != nil {
 		return fmt.Errorf("this node did not apply Raft log entry %d in time: %w", index, err)
@@ -48,7 +49,7 @@ func (r *Replicas) awaitIndex(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// awaitState returns when the applied state meets a condition.
+// awaitState waits until the applied state satisfies met, or ctx is done.
 func (r *Replicas) awaitState(ctx context.Context, met func(*state.State) bool) error {
 	for {
 		r.mu.Lock()
@@ -65,7 +66,7 @@ func (r *Replicas) awaitState(ctx context.Context, met func(*state.State) bool) 
 	}
 }
 
-// selfIncarnation is this process in the log.
+// selfIncarnation returns this process's incarnation, or an error if the process has not been announced in s.
 func (rec *reconciler) selfIncarnation(s *state.State) (ids.Incarnation, error) {
 	if !rec.isAnnounced(s) {
 		return ids.Incarnation{}, errors.New("the daemon on this node has not connected to the cluster yet")
@@ -73,7 +74,7 @@ func (rec *reconciler) selfIncarnation(s *state.State) (ids.Incarnation, error) 
 	return s.Node(rec.opts.Cluster.Self()).Up, nil
 }
 
-// Exclude takes a node out of the set.
+// Exclude removes node n from the in-sync set. After an error, the removal may still be committed.
 func (rec *reconciler) Exclude(ctx context.Context, n ids.Node, why string, lacks int64) error {
 	s := rec.opts.Cluster.State()
 	if _, err := rec.selfIncarnation(&s); err != nil {
@@ -82,7 +83,8 @@ func (rec *reconciler) Exclude(ctx context.Context, n ids.Node, why string, lack
 	return rec.opts.Commit(ctx, rec.plan(&s, rec.id).Exclude(n, why, lacks))
 }
 
-// Include puts a node into the set.
+// Include adds node n to the in-sync set, unless the set has changed since seen. After an error, the command
+// may still be committed, so it is remembered for cancelIncludes.
 func (rec *reconciler) Include(ctx context.Context, n ids.Node, seen resources.View) error {
 	s := rec.opts.Cluster.State()
 	if _, err := rec.selfIncarnation(&s); err != nil {
@@ -99,8 +101,8 @@ func (rec *reconciler) Include(ctx context.Context, n ids.Node, seen resources.V
 	return err
 }
 
-// cancelIncludes excludes every node whose Include may still be committed. Such an Include holds only for the primary that
-// asked for it, which was waiting for that node.
+// cancelIncludes excludes every node for which an Include may still be committed. Such an Include is valid only
+// for the primary that requested it, because only that primary was making its writes wait for the node.
 func (rec *reconciler) cancelIncludes(ctx context.Context) (err error) {
 	s := rec.opts.Cluster.State()
 	plan := rec.plan(&s, rec.id)
@@ -113,7 +115,8 @@ func (rec *reconciler) cancelIncludes(ctx context.Context) (err error) {
 	return err
 }
 
-// SetAttribute sets or deletes an attribute, unless it is so already: agents set the same at every check.
+// SetAttribute sets an attribute, or deletes it if value is nil. It writes nothing if the attribute already has
+// that value, because agents set the same values at every health check.
 func (rec *reconciler) SetAttribute(ctx context.Context, n ids.Node, name string, forever bool, value *string) error {
 	s := rec.opts.Cluster.State()
 	me, err := rec.selfIncarnation(&s)
@@ -124,7 +127,7 @@ func (rec *reconciler) SetAttribute(ctx context.Context, n ids.Node, name string
 	a := &cmd.Attribute
 	if node := s.Node(n); node != nil && !forever {
 		if a.Boot = node.Up.Boot; a.Boot == "" || !s.IsAttributeValid(*a) {
-			return nil // it would have ended with a boot that is over
+			return nil // The attribute would belong to a boot that has already ended.
 		}
 	}
 	if value != nil {
@@ -137,16 +140,18 @@ func (rec *reconciler) SetAttribute(ctx context.Context, n ids.Node, name string
 	return rec.opts.Commit(ctx, cmd)
 }
 
-// queryMessage is a question to a copy, or its answer, with how far its sender has read the log. Its receiver reads as far
-// first: what a copy has written before it spoke, the other one finds.
+// queryMessage is a query to a replica on another node, or the response to one. Index is the sender's applied
+// index, and the receiver first waits until it has applied that entry too. The receiver therefore sees
+// everything that the sender's replica wrote to the Raft log beforehand.
 type queryMessage struct {
-	// Resource is not in the method of the call, which may have no colon.
+	// Resource is sent in the body because the RPC method name must not contain a colon.
 	Resource ids.Resource `json:"resource,omitempty"`
 	Index    uint64       `json:"index"`
 	Args     []string     `json:"args,omitempty"`
 	Out      []byte       `json:"out,omitempty"`
 }
 
+// receiveMessage decodes a queryMessage and waits until this node has applied the sender's index.
 func (r *Replicas) receiveMessage(ctx context.Context, body []byte) (m queryMessage, err error) {
 	if err := json.Unmarshal(body, &m); err != nil {
 		return m, err
@@ -154,7 +159,7 @@ func (r *Replicas) receiveMessage(ctx context.Context, body []byte) (m queryMess
 	return m, r.awaitIndex(ctx, m.Index)
 }
 
-// Ask has the copy on another node answer.
+// Ask sends a query to the replica on another node, and returns its response.
 func (rec *reconciler) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
 	body, err := json.Marshal(queryMessage{Index: rec.opts.Cluster.State().Index, Resource: rec.id, Args: args})
 	if err != nil {
@@ -171,7 +176,7 @@ func (rec *reconciler) Ask(ctx context.Context, to ids.Node, args ...string) (st
 	return string(m.Out), err
 }
 
-// Command is how a program has this copy answer.
+// Command returns the command line with which a program can send a query to this replica.
 func (rec *reconciler) Command() []string {
 	return append(slices.Clone(rec.opts.Command), "replica", "call", string(rec.id), "--")
 }

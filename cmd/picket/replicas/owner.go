@@ -10,17 +10,20 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Resource is a replica as the core runs it, in turn with its keeper.
+// Resource returns the resource through which the core starts, stops and monitors the owner's replica. Its
+// calls are serialized with those of the reconciler. name is the resource's description.
 func (r *Replicas) Resource(c state.ResourceConfig, name string) resources.Resource {
 	return ownerResource{r.reconcilerFor(c.ID), c, name}
 }
 
+// ownerResource adapts a replica to the resources.Resource that the core runs on the group's owner.
 type ownerResource struct {
 	rec  *reconciler
 	conf state.ResourceConfig
 	name string
 }
 
+// withReplica passes the replica to call while holding the reconciler's callLock.
 func (o ownerResource) withReplica(ctx context.Context, call func(resources.Replica) error) error {
 	unlock, err := o.rec.lock(ctx)
 	if err != nil {
@@ -34,7 +37,9 @@ func (o ownerResource) withReplica(ctx context.Context, call func(resources.Repl
 	return call(x)
 }
 
-// Start promotes the replica.
+// Start promotes the replica. Unless it adopts a running primary, it first waits for other primaries to be
+// demoted, verifies that this node is in the in-sync set, and cancels unresolved Includes. Start does nothing
+// for a resource that runs in the same way on every node.
 func (o ownerResource) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	if o.conf.RunsEverywhere() {
 		return nil
@@ -60,7 +65,8 @@ func (o ownerResource) Start(ctx context.Context, epoch ids.Epoch, adopt bool) e
 	})
 }
 
-// awaitDemotions returns when no other node reports that it is a primary, or if this replica is a primary already.
+// awaitDemotions waits until no other node reports that it is a primary. It does not wait if this replica is
+// already a primary.
 func (o ownerResource) awaitDemotions(ctx context.Context) error {
 	var other ids.Node
 	err := o.rec.awaitState(ctx, func(s *state.State) bool {
@@ -73,15 +79,16 @@ func (o ownerResource) awaitDemotions(ctx context.Context) error {
 	return nil
 }
 
-// Stop demotes. It does not wait for what the keeper is at: a stop that is late costs the machine its power.
+// Stop demotes the replica. It interrupts the reconciler's current step instead of waiting for it, because a
+// stop that takes too long gets the machine fenced.
 func (o ownerResource) Stop(ctx context.Context) error {
 	return o.demote(ctx, func(ctx context.Context, x resources.Replica) error { return x.Stop(ctx) })
 }
 
-// CleanUp demotes a primary that somebody else has started on this boot.
+// CleanUp demotes a primary that was started outside picket during this boot.
 func (o ownerResource) CleanUp(ctx context.Context) error { return o.demote(ctx, cleanUp) }
 
-// cleanUp demotes the copy on a node that does not own the group.
+// cleanUp demotes a replica on a node that does not own its group.
 func cleanUp(ctx context.Context, x resources.Replica) error {
 	if c, ok := x.(resources.Cleaner); ok {
 		return c.CleanUp(ctx)
@@ -89,6 +96,8 @@ func cleanUp(ctx context.Context, x resources.Replica) error {
 	return x.Stop(ctx)
 }
 
+// demote calls stop to demote a promotable replica, ahead of the reconciler's own work. For a clone that is
+// becoming an ordinary resource, it halts the replica instead.
 func (o ownerResource) demote(ctx context.Context, stop func(context.Context, resources.Replica) error) error {
 	s := o.rec.opts.Cluster.State()
 	if o.rec.plan(&s, o.conf.ID).EndsClone(o.conf) {
@@ -109,7 +118,8 @@ func (o ownerResource) demote(ctx context.Context, stop func(context.Context, re
 	o.rec.interruptStep()
 	return o.withReplica(ctx, func(x resources.Replica) error {
 		o.rec.update(func(m *localReplica) { m.lastStatus.Primary = false })
-		// The stop must not wait for a leader. The core pursues these requests, and releases the group only after them.
+		// The stop must not wait for a leader, so submit the exclusions with a cancelled context. The core
+		// keeps retrying them, and releases the group only after they are done.
 		ended, cancel := context.WithCancel(ctx)
 		cancel()
 		_ = o.rec.cancelIncludes(ended)
@@ -117,7 +127,9 @@ func (o ownerResource) demote(ctx context.Context, stop func(context.Context, re
 	})
 }
 
-// Monitor checks a primary. How other copies are their keeper tells the log, and the group follows that.
+// Monitor checks the primary. It does nothing for a resource that is not promoted, because the reconciler
+// reports the status of such replicas to the Raft log, and the group's placement follows that status. If the
+// call never reached the replica, the error wraps resources.ErrNotAsked.
 func (o ownerResource) Monitor(ctx context.Context) error {
 	if o.conf.Copies != state.Promoted {
 		return nil
@@ -130,7 +142,7 @@ func (o ownerResource) Monitor(ctx context.Context) error {
 	return err
 }
 
-// Checks are the times that the author of the replica asks for.
+// Checks returns the health check interval and timeout that the replica advises, or zeros if it advises none.
 func (o ownerResource) Checks(ctx context.Context) (interval, timeout time.Duration) {
 	if p, ok := o.rec.snapshot().Replica.(resources.MonitorAdvisor); ok {
 		return p.Checks(ctx)
@@ -138,4 +150,5 @@ func (o ownerResource) Checks(ctx context.Context) (interval, timeout time.Durat
 	return 0, 0
 }
 
+// Describe returns the description that was passed to Replicas.Resource.
 func (o ownerResource) Describe() string { return o.name }

@@ -21,38 +21,41 @@ import (
 )
 
 const (
-	// commitTimeout is how long a word on a copy waits for the log, and retryDelay when it is tried again.
+	// commitTimeout limits the wait for a replica's report to be committed. retryDelay is the delay after a
+	// report has failed or a step has given way to a demotion.
 	commitTimeout = 2 * time.Second
 	retryDelay    = 200 * time.Millisecond
-	// idleInterval is the pause of a keeper whose resource has gone, and haltRetryDelay that after a copy did not stop.
+	// idleInterval is the delay of a reconciler that has no replica to manage, and haltRetryDelay is the delay
+	// after a removed replica has failed to stop.
 	idleInterval   = time.Hour
 	haltRetryDelay = 5 * time.Second
 )
 
-// reconciler has the copy of one resource. It is the resources.Cluster of that copy.
+// reconciler manages this node's replica of one resource. It serializes the calls on the replica and reports
+// the replica's status to the Raft log. It also implements resources.Cluster for that replica.
 type reconciler struct {
 	*Replicas
 	id        ids.Resource
 	startOnce sync.Once
-	callLock  chan struct{} // full during a call on the replica
+	callLock  chan struct{} // semaphore that is held during a call on the replica
 	wakeCh    chan struct{}
 
 	mu               sync.Mutex
 	local            localReplica
-	lastView         resources.View     // the newest for which it was woken
-	cancelStep       context.CancelFunc // of a Tend under way
-	pendingDemotions int                // demotions that wait for their turn
-	// unresolvedIncludes lists the Includes whose outcome was not known when they returned.
+	lastView         resources.View     // the view for which the reconciler was last woken
+	cancelStep       context.CancelFunc // cancels the step in progress
+	pendingDemotions int                // demotions that are waiting for callLock or running
+	// unresolvedIncludes lists the Include commands whose outcome was unknown when Include returned.
 	unresolvedIncludes []state.ReplicaSet
 }
 
-// localReplica is a replica and what is known of it.
+// localReplica is a replica together with its configuration and last known state.
 type localReplica struct {
-	resources.Replica // nil: none
+	resources.Replica // nil if there is no replica
 	conf              state.ResourceConfig
 	lastStatus        resources.ReplicaStatus
 	halted, passive   bool
-	laterClones       []ids.Resource // the clones that start after it
+	laterClones       []ids.Resource // the clones that start after this one
 }
 
 func (rec *reconciler) snapshot() localReplica {
@@ -67,17 +70,18 @@ func (rec *reconciler) update(mutate func(*localReplica)) {
 	mutate(&rec.local)
 }
 
-// View is what the log says now.
+// View returns the current view of the resource according to the Raft log.
 func (rec *reconciler) View() resources.View {
 	s := rec.opts.Cluster.State()
 	return rec.plan(&s, rec.id).View
 }
 
-// Wake has the copy tended soon.
+// Wake causes the replica to be reconciled soon.
 func (rec *reconciler) Wake() { cluster.Wake(rec.wakeCh) }
 
-// wakeIfChanged wakes the keeper for news of others, and for another configuration or order. What agents write while
-// they are tended is no news, or they would wake each other for ever.
+// wakeIfChanged wakes the reconciler if the state of other nodes, the configuration or the required action has
+// changed. It ignores the values that replicas write while they are being reconciled, such as attributes and
+// scores. Otherwise agents would wake each other forever.
 func (rec *reconciler) wakeIfChanged() {
 	s := rec.opts.Cluster.State()
 	p := rec.plan(&s, rec.id)
@@ -99,7 +103,7 @@ func (rec *reconciler) wakeIfChanged() {
 	}
 }
 
-// run tends the copy until ctx ends.
+// run reconciles the replica periodically and whenever it is woken, until ctx is done.
 func (rec *reconciler) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		t := time.NewTimer(rec.reconcile(ctx))
@@ -112,7 +116,8 @@ func (rec *reconciler) run(ctx context.Context) {
 	}
 }
 
-// lock waits for the keeper's turn at its replica.
+// lock acquires callLock, which gives the caller exclusive access to the replica. It fails if ctx is done
+// first.
 func (rec *reconciler) lock(ctx context.Context) (unlock func(), err error) {
 	select {
 	case rec.callLock <- struct{}{}:
@@ -122,7 +127,7 @@ func (rec *reconciler) lock(ctx context.Context) (unlock func(), err error) {
 	}
 }
 
-// interruptStep cancels a Tend that is under way.
+// interruptStep cancels the step that is in progress, if any.
 func (rec *reconciler) interruptStep() {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -131,13 +136,16 @@ func (rec *reconciler) interruptStep() {
 	}
 }
 
-// reconcile takes the copy one step on, tells the log how it is, and returns the pause before the next time.
+// reconcile moves the replica one step toward its desired state, reports its status to the Raft log, and
+// returns the delay until the next call. The status from an interrupted step is discarded.
 func (rec *reconciler) reconcile(ctx context.Context) time.Duration {
 	unlock, err := rec.lock(ctx)
 	if err != nil {
 		return idleInterval
 	}
-	s := rec.opts.Cluster.State() // read in its turn: no promotion comes between this and the look
+	// Read the state under callLock, so that no promotion can happen between this read and the check of the
+	// replica.
+	s := rec.opts.Cluster.State()
 	p := rec.plan(&s, rec.id)
 	if !p.Wanted || !rec.isAnnounced(&s) {
 		defer unlock()
@@ -170,7 +178,7 @@ func (rec *reconciler) reconcile(ctx context.Context) time.Duration {
 	return cmp.Or(p.Config.Monitor, time.Second)
 }
 
-// stepTimeout bounds one step of a copy, which may stop it and start it.
+// stepTimeout returns the time limit for one step, which may both stop and start the replica.
 func stepTimeout(s *state.State, c state.ResourceConfig) time.Duration {
 	start, stop := time.Minute, time.Minute
 	if g := s.Config.Group(s.GroupOf(c.ID)); g != nil {
@@ -179,14 +187,15 @@ func stepTimeout(s *state.State, c state.ResourceConfig) time.Duration {
 	return cmp.Or(c.StartTimeout, start) + cmp.Or(c.StopTimeout, stop)
 }
 
-// step does what is due with the copy. It has the keeper's turn.
+// step performs the action that the plan requires, and returns the replica's status. The caller must hold
+// callLock.
 func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan) resources.ReplicaStatus {
 	failed := func(err error) resources.ReplicaStatus {
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 	}
 	v, conf := p.View, p.Config
 	if old := rec.snapshot(); v.Passive && old.Replica != nil {
-		conf = old.conf // another configuration would restart it
+		conf = old.conf // Applying a new configuration would restart the replica.
 	}
 	x, err := rec.ensureReplica(ctx, conf)
 	if err != nil {
@@ -213,7 +222,8 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan) resources.R
 	return status
 }
 
-// ensureReplica returns that of a configuration, in the place of one of another. It has the keeper's turn.
+// ensureReplica returns the replica for conf. If the existing replica cannot be reused, it is replaced, and is
+// stopped first if its kind cannot apply the new parameters while running. The caller must hold callLock.
 func (rec *reconciler) ensureReplica(ctx context.Context, conf state.ResourceConfig) (resources.Replica, error) {
 	old := rec.snapshot()
 	if old.Replica != nil && kinds.CanReuse(old.conf, conf) {
@@ -233,13 +243,13 @@ func (rec *reconciler) ensureReplica(ctx context.Context, conf state.ResourceCon
 	return x, err
 }
 
-// halt stops the copy, once. It has the keeper's turn.
+// halt stops the replica, unless it has already been stopped. The caller must hold callLock.
 func (rec *reconciler) halt(ctx context.Context) error {
 	m := rec.snapshot()
 	if m.halted {
 		return nil
 	}
-	for _, id := range slices.Backward(m.laterClones) { // where the same order is for them, they stop first
+	for _, id := range slices.Backward(m.laterClones) { // Later clones that must also stop do so first.
 		rec.reconcilerFor(id).reconcile(ctx)
 	}
 	if err := m.Halt(ctx); err != nil {
@@ -249,7 +259,9 @@ func (rec *reconciler) halt(ctx context.Context) error {
 	return nil
 }
 
-// retire stops the copy of a resource that this node is no longer to have, unless it owns the same as a plain one.
+// retire stops and closes a replica that this node should no longer have, and returns the delay until the next
+// step. It does not stop the service if this node owns it as an ordinary resource, or if the replica was
+// passive or has never been checked. The caller must hold callLock.
 func (rec *reconciler) retire(ctx context.Context, s *state.State) time.Duration {
 	m := rec.snapshot()
 	if m.Replica == nil || !rec.isAnnounced(s) {
@@ -268,7 +280,7 @@ func (rec *reconciler) retire(ctx context.Context, s *state.State) time.Duration
 	return idleInterval
 }
 
-// closeReplica releases what the replica keeps open. The service goes on.
+// closeReplica forgets the replica and releases whatever it holds open. The service keeps running.
 func (rec *reconciler) closeReplica() {
 	x := rec.snapshot().Replica
 	rec.update(func(m *localReplica) { *m = localReplica{} })
@@ -277,7 +289,8 @@ func (rec *reconciler) closeReplica() {
 	}
 }
 
-// reportStatus writes the result of a check to the log if it has changed, and emits the event for it.
+// reportStatus writes the replica's status to the Raft log if it has changed, and emits the corresponding
+// event.
 func (rec *reconciler) reportStatus(ctx context.Context, p core.ReplicaPlan, status resources.ReplicaStatus) error {
 	now := rec.opts.Cluster.State()
 	cmd, changed := p.Report(status, &now)
@@ -295,7 +308,7 @@ func (rec *reconciler) reportStatus(ctx context.Context, p core.ReplicaPlan, sta
 	return nil
 }
 
-// reportLag writes to the log how much the nodes outside the in-sync set lack.
+// reportLag writes to the Raft log how far the nodes outside the in-sync set have fallen behind.
 func (rec *reconciler) reportLag(ctx context.Context, status resources.ReplicaStatus) {
 	if len(status.Lag) == 0 {
 		return
@@ -304,11 +317,11 @@ func (rec *reconciler) reportLag(ctx context.Context, status resources.ReplicaSt
 	defer cancel()
 	s := rec.opts.Cluster.State()
 	for _, cmd := range rec.plan(&s, rec.id).LagReports(status) {
-		_ = rec.opts.Commit(ctx, cmd) // The next check tries again.
+		_ = rec.opts.Commit(ctx, cmd) // The next step tries again.
 	}
 }
 
-// Tell makes an event.
+// Tell emits an event for the resource's group.
 func (rec *reconciler) Tell(why reason.Reason) {
 	s := rec.opts.Cluster.State()
 	rec.opts.Tell(s.GroupOf(rec.id), why)

@@ -1,5 +1,7 @@
-// Package replicas keeps this node's copies of resources that every node of a group has: it tends them, tells the log
-// how they are, and lends the owner's to the core, whose start is a promotion. DESIGN.md has the traps.
+// Package replicas manages this node's replicas of replicated resources, which have an instance on every node
+// of their group. It reconciles each replica, reports its status to the Raft log, and presents the owner's
+// replica to the core as a resource whose start is a promotion. DESIGN.md describes the design and its
+// pitfalls.
 package replicas
 
 import (
@@ -19,27 +21,28 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Options is what New needs.
+// Options holds the parameters of New.
 type Options struct {
 	Cluster cluster.Cluster
 	Log     *slog.Logger
-	// Session is the mark of this process: until the log has it, the state may be of long ago.
+	// Session identifies this process. Until the Raft log contains it, the applied state may be far out of
+	// date.
 	Session uint64
-	// Commit commits a command of a replica, and returns when this node has applied it.
+	// Commit commits a command on behalf of a replica, and returns when this node has applied it.
 	Commit func(context.Context, state.Command) error
-	// Make makes the replica of a configuration. Nothing is run yet.
+	// Make creates the replica for a configuration, without running anything.
 	Make func(state.ResourceConfig, resources.Cluster) (resources.Replica, error)
-	// Silent are the nodes that this one does not hear.
+	// Silent returns the nodes from which this node receives no heartbeats.
 	Silent func() []ids.Node
-	// Tell makes an event of a group.
+	// Tell emits an event for a group.
 	Tell func(ids.Group, reason.Reason)
-	// Command is the command line of this program with its socket.
+	// Command is the command line that runs this program against this daemon's socket.
 	Command []string
-	// Shadow says that copies are only looked at.
+	// Shadow is true in shadow mode, in which replicas are only observed.
 	Shadow bool
 }
 
-// Replicas are the copies of this node.
+// Replicas manages all replicas on this node.
 type Replicas struct {
 	opts    Options
 	wakeCh  chan struct{}
@@ -47,17 +50,17 @@ type Replicas struct {
 
 	mu          sync.Mutex
 	reconcilers map[ids.Resource]*reconciler
-	applied     chan struct{} // closed by the next entry
+	applied     chan struct{} // closed and replaced by each call of Changed
 }
 
-// The calls between nodes.
+// These are the methods of the remote calls between nodes.
 const (
-	rpcReport   = "replica-say"  // an entry for the leader, until log format 9 is in force
-	rpcQuery    = "replica-ask"  // resources.Answerer
-	rpcProgress = "replica-look" // Looks
+	rpcReport   = "replica-say"  // sends an entry to the leader, before log format 9 is active
+	rpcQuery    = "replica-ask"  // calls resources.Answerer on another node
+	rpcProgress = "replica-look" // requests the data for CollectProgress
 )
 
-// New makes an empty set, and enters its calls.
+// New returns a Replicas that has no replicas yet, and registers its remote call handlers in calls.
 func New(o Options, calls cluster.CallMux) *Replicas {
 	r := &Replicas{opts: o, wakeCh: make(chan struct{}, 1), reconcilers: map[ids.Resource]*reconciler{}, applied: make(chan struct{})}
 	calls.Handle(rpcReport, r.handleReport)
@@ -66,7 +69,8 @@ func New(o Options, calls cluster.CallMux) *Replicas {
 	return r
 }
 
-// Changed says that an entry was applied, or that a node has fallen silent or is back. It never blocks.
+// Changed notifies r that a Raft log entry was applied, or that a node has become unreachable or reachable
+// again. It never blocks.
 func (r *Replicas) Changed() {
 	r.mu.Lock()
 	close(r.applied)
@@ -75,7 +79,8 @@ func (r *Replicas) Changed() {
 	cluster.Wake(r.wakeCh)
 }
 
-// Follow gives every copy that this node is to have a keeper, and wakes those whose view has changed, until ctx ends.
+// Follow starts a reconciler for every replica that this node should have, and wakes the reconcilers whose view
+// has changed, until ctx is done. It then closes the replicas, which leaves their services running.
 func (r *Replicas) Follow(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer r.closeAll()
@@ -100,20 +105,23 @@ func (r *Replicas) Follow(ctx context.Context) error {
 	}
 }
 
-// plan returns what a state requires of this node's replica of a resource.
+// plan returns what the state s requires of this node's replica of a resource.
 func (r *Replicas) plan(s *state.State, id ids.Resource) core.ReplicaPlan {
 	return core.PlanReplica(s, id, core.ReplicaFacts{
 		Self: r.opts.Cluster.Self(), Silent: r.opts.Silent(), Shadow: r.opts.Shadow, Leaving: r.leaving.Load(),
 	})
 }
 
-// isAnnounced reports whether the state has this process, and so all that was decided before it.
+// isAnnounced reports whether s contains this process's announcement, and therefore every decision that was
+// made before the process started.
 func (r *Replicas) isAnnounced(s *state.State) bool {
 	n := s.Node(r.opts.Cluster.Self())
 	return n != nil && n.Session == r.opts.Session
 }
 
-// reconcilerFor returns that of a resource. One that is no longer wanted stays, idle: the core may still stop what it lent.
+// reconcilerFor returns the reconciler of a resource, and creates it if necessary. A reconciler whose replica
+// is no longer wanted stays idle and is not deleted, because the core may still stop the resource that Resource
+// returned.
 func (r *Replicas) reconcilerFor(id ids.Resource) *reconciler {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -138,7 +146,7 @@ func (r *Replicas) closeAll() {
 	}
 }
 
-// Leave stops the copies of a node that has given up its groups for a clean stop.
+// Leave stops this node's replicas for a clean shutdown. Call it after the node has released its groups.
 func (r *Replicas) Leave(ctx context.Context) {
 	r.leaving.Store(true)
 	var wg sync.WaitGroup
@@ -151,11 +159,14 @@ func (r *Replicas) Leave(ctx context.Context) {
 	wg.Wait()
 }
 
-// Answer has a copy of this node answer a program that it runs.
+// Answer passes a query from a local program to this node's replica of a resource. It returns the output and
+// the exit code for that program.
 func (r *Replicas) Answer(ctx context.Context, id ids.Resource, args []string) (string, int, error) {
 	return r.queryReplica(ctx, id, "", args)
 }
 
+// queryReplica passes a query to the local replica. from is the requesting node, or is empty for a local
+// program.
 func (r *Replicas) queryReplica(ctx context.Context, id ids.Resource, from ids.Node, args []string) (string, int, error) {
 	r.mu.Lock()
 	rec := r.reconcilers[id]
@@ -168,6 +179,7 @@ func (r *Replicas) queryReplica(ctx context.Context, id ids.Resource, from ids.N
 	return "", 0, fmt.Errorf("%s has no replica of %s to query", r.opts.Cluster.Self(), id)
 }
 
+// handleQuery serves rpcQuery.
 func (r *Replicas) handleQuery(ctx context.Context, c cluster.Call) ([]byte, error) {
 	m, err := r.receiveMessage(ctx, c.Body)
 	if err != nil {
@@ -180,6 +192,7 @@ func (r *Replicas) handleQuery(ctx context.Context, c cluster.Call) ([]byte, err
 	return json.Marshal(queryMessage{Index: r.opts.Cluster.State().Index, Out: []byte(out)})
 }
 
+// localProgress returns the last known progress of each replica on this node.
 func (r *Replicas) localProgress() map[ids.Resource]resources.ReplicaProgress {
 	out := map[ids.Resource]resources.ReplicaProgress{}
 	for _, rec := range r.allReconcilers() {
@@ -189,10 +202,11 @@ func (r *Replicas) localProgress() map[ids.Resource]resources.ReplicaProgress {
 	return out
 }
 
-// progressTimeout is how long a status waits for what other nodes know of their copies.
+// progressTimeout is how long a status request waits for other nodes to report the progress of their replicas.
 const progressTimeout = 300 * time.Millisecond
 
-// CollectProgress asks every node that is heard. One that does not answer is left out.
+// CollectProgress returns the progress of the replicas on this node and on every node that is sending
+// heartbeats. It omits nodes that do not respond in time.
 func (r *Replicas) CollectProgress(ctx context.Context) map[ids.Node]map[ids.Resource]resources.ReplicaProgress {
 	s, self := r.opts.Cluster.State(), r.opts.Cluster.Self()
 	if len(s.Replicas) == 0 {

@@ -23,13 +23,13 @@ import (
 
 const testResource = "ocf:test:data"
 
-// fakeReplica is a copy that does what it is told, and notes it.
+// fakeReplica is a replica whose operations succeed and are recorded.
 type fakeReplica struct {
 	mu      sync.Mutex
 	primary bool
 	calls   []string
 	views   []resources.View
-	// hangs has Tend wait for the end of its context.
+	// hangs makes Tend block until its context is done.
 	hangs bool
 	lag   int64
 }
@@ -66,7 +66,7 @@ func (c *fakeReplica) Tend(ctx context.Context, v resources.View) (status resour
 	return status
 }
 
-// testEnv is n1, which leads, with a copy of the group db of n1 and n2.
+// testEnv is a fixture for the leader n1, which has a replica in the group db. The group's nodes are n1 and n2.
 type testEnv struct {
 	t        *testing.T
 	cluster  *clustertest.Cluster
@@ -76,6 +76,7 @@ type testEnv struct {
 	events   []reason.Code
 }
 
+// runScenario runs scenario with a new testEnv in a synctest bubble.
 func runScenario(t *testing.T, scenario func(w *testEnv)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &testEnv{t: t, cluster: &clustertest.Cluster{Name: "n1", Led: "n1", At: 1}, replica: &fakeReplica{}}
@@ -106,7 +107,7 @@ func runScenario(t *testing.T, scenario func(w *testEnv)) {
 	})
 }
 
-// commit commits commands, and lets the keeper do what follows from each.
+// commit commits the commands one at a time, and lets the reconciler react to each.
 func (w *testEnv) commit(cmds ...state.Command) {
 	w.t.Helper()
 	for _, cmd := range cmds {
@@ -127,7 +128,8 @@ func (w *testEnv) applyConfig() {
 	w.commit(state.ConfigSet{Base: w.state().Revision, Config: conf})
 }
 
-// grant gives the group to a node, with both copies in the set.
+// grant assigns the group to node n, with both replicas in the in-sync set. It returns the resource that the
+// core would run on n1.
 func (w *testEnv) grant(n ids.Node) resources.Resource {
 	w.t.Helper()
 	w.applyConfig()
@@ -142,7 +144,8 @@ func (w *testEnv) release() {
 	w.commit(state.Released{Group: "db", Inc: g.Owner, Epoch: g.Epoch})
 }
 
-// expectCalls checks what was done with the copy since it was last asked.
+// expectCalls lets the reconciler run for three seconds, and then checks the calls that the replica has
+// received since the previous check.
 func (w *testEnv) expectCalls(want string) {
 	w.t.Helper()
 	time.Sleep(3 * time.Second)
@@ -155,6 +158,8 @@ func (w *testEnv) expectCalls(want string) {
 	})
 }
 
+// TestSteadyStateWritesNothing checks that a healthy replica writes no log entries while the group has an
+// owner, and reports a current score once the owner has released the group.
 func TestSteadyStateWritesNothing(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.grant("n2")
@@ -171,6 +176,8 @@ func TestSteadyStateWritesNothing(t *testing.T) {
 	})
 }
 
+// TestSecondPrimaryIsDemoted checks that a primary on a node other than the owner is demoted and reported,
+// unless the group is unmanaged.
 func TestSecondPrimaryIsDemoted(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.grant("n2")
@@ -185,6 +192,8 @@ func TestSecondPrimaryIsDemoted(t *testing.T) {
 	})
 }
 
+// TestExistingPrimaryIsKeptBeforeFirstGrant checks that a running primary is neither demoted nor stopped before
+// the group's first grant, even during a clean shutdown.
 func TestExistingPrimaryIsKeptBeforeFirstGrant(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.replica.primary = true
@@ -195,6 +204,8 @@ func TestExistingPrimaryIsKeptBeforeFirstGrant(t *testing.T) {
 	})
 }
 
+// TestGroupAddedAsStoppedIsPassive checks that the replica of a group that is added in the stopped state is
+// only observed, and is not stopped when the group is removed.
 func TestGroupAddedAsStoppedIsPassive(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.conf.Groups[0].Stopped = true
@@ -209,7 +220,8 @@ func TestGroupAddedAsStoppedIsPassive(t *testing.T) {
 	})
 }
 
-// The writes of a primary wait for the other copies, so those stop after it.
+// TestReplicaAwaitsCloneOfOtherGroup checks that a replica waits for the clone of a group that its own group
+// runs beside, until that clone is ready on the same node.
 func TestReplicaAwaitsCloneOfOtherGroup(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		const clone = "systemd:topology.service"
@@ -230,6 +242,8 @@ func TestReplicaAwaitsCloneOfOtherGroup(t *testing.T) {
 	})
 }
 
+// TestReplicasStopAfterPrimary checks that when a group is stopped or removed, a replica stops only after the
+// owner has released the group. The order matters because the primary's writes wait for the other replicas.
 func TestReplicasStopAfterPrimary(t *testing.T) {
 	for name, end := range map[string]func(w *testEnv){
 		"group stop": func(w *testEnv) { w.commit(state.GroupMode{Group: "db", Stopped: true}) },
@@ -247,6 +261,7 @@ func TestReplicasStopAfterPrimary(t *testing.T) {
 	}
 }
 
+// TestLeaveHaltsReplica checks that a clean shutdown stops the replica and records that in the Raft log.
 func TestLeaveHaltsReplica(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.grant("n2")
@@ -258,6 +273,8 @@ func TestLeaveHaltsReplica(t *testing.T) {
 	})
 }
 
+// TestDemotionInterruptsHangingCheck checks that a demotion does not wait for a hanging Tend, and that the
+// result of the interrupted call is not reported.
 func TestDemotionInterruptsHangingCheck(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		x := w.grant("n1")
@@ -280,6 +297,8 @@ func TestDemotionInterruptsHangingCheck(t *testing.T) {
 	})
 }
 
+// TestOutOfSyncOwnerIsNotPromoted checks that an owner that has left the in-sync set cannot promote its replica
+// again.
 func TestOutOfSyncOwnerIsNotPromoted(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		x := w.grant("n1")
@@ -289,6 +308,8 @@ func TestOutOfSyncOwnerIsNotPromoted(t *testing.T) {
 	})
 }
 
+// TestInSyncSetUpdates checks that Exclude removes a node, that an Include with an outdated view is refused,
+// and that a growing lag causes only a few log entries.
 func TestInSyncSetUpdates(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.grant("n1")
@@ -311,6 +332,7 @@ func TestInSyncSetUpdates(t *testing.T) {
 	})
 }
 
+// TestNodeReportsOnlyForItself checks that handleReport refuses entries of which the sender is not the author.
 func TestNodeReportsOnlyForItself(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.grant("n1")
@@ -328,7 +350,8 @@ func TestNodeReportsOnlyForItself(t *testing.T) {
 	})
 }
 
-// After a switchover by hand, the old owner must not promote its replica again before the other one is demoted.
+// TestRestartWaitsForTheOtherPrimary checks that after a switchover outside picket, the owner does not promote
+// its replica again until the other replica has been demoted.
 func TestRestartWaitsForTheOtherPrimary(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		x := w.grant("n1")
@@ -352,7 +375,8 @@ func TestRestartWaitsForTheOtherPrimary(t *testing.T) {
 	})
 }
 
-// An Include that is committed after a restart of the primary would add a node that the new primary does not wait for.
+// TestRestartCancelsInclude checks that a restart of the primary invalidates an unresolved Include. If it were
+// committed later, it would add a node for which the new primary's writes do not wait.
 func TestRestartCancelsInclude(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		x, rec := w.grant("n1"), w.replicas.reconcilerFor(testResource)
@@ -366,6 +390,8 @@ func TestRestartCancelsInclude(t *testing.T) {
 	})
 }
 
+// TestSlowIncludeDoesNotAffectLaterStop checks that a demotion does not exclude a node whose Include timed out
+// but has since been committed.
 func TestSlowIncludeDoesNotAffectLaterStop(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		x, rec := w.grant("n1"), w.replicas.reconcilerFor(testResource)
@@ -376,7 +402,8 @@ func TestSlowIncludeDoesNotAffectLaterStop(t *testing.T) {
 	})
 }
 
-// timeOutInclude excludes a node and asks to include it again. It returns the Include, which has not been committed in time.
+// timeOutInclude excludes a node and then makes an Include of that node time out. It returns the Include
+// command, which has not been committed.
 func (w *testEnv) timeOutInclude(n ids.Node) (late state.Command) {
 	rec := w.replicas.reconcilerFor(testResource)
 	if err := rec.Exclude(w.t.Context(), n, "not connected", 0); err != nil {
@@ -392,7 +419,8 @@ func (w *testEnv) timeOutInclude(n ids.Node) (late state.Command) {
 	return late
 }
 
-// A node that the group no longer lists never reports again, so its last report must not block promotions.
+// TestUnlistedPrimaryBlocksNothing checks that the last report of a node that the group no longer lists does
+// not block promotions, because such a node never reports again.
 func TestUnlistedPrimaryBlocksNothing(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.grant("n2")

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/resources/ip"
 )
 
-// addConditions names the parts that know what is wrong with this node, in the order in which people are told.
+// addConditions registers the components that can report a problem with this node. Conditions are shown to
+// users in the order of registration.
 func (n *Node) addConditions() {
 	n.conditions.Add(
 		n.links.Findings,
@@ -30,7 +31,8 @@ func (n *Node) addConditions() {
 	)
 }
 
-// resourceConditions names what others have started in the place of a resource, here and where another node owns it.
+// resourceConditions reports resources that something other than picket has started: duplicates of resources
+// that another node owns, and anything that occupies the location of a resource on this node.
 func (n *Node) resourceConditions() []plan.Condition {
 	var out []plan.Condition
 	for _, why := range n.duplicates.Reported() {
@@ -42,7 +44,8 @@ func (n *Node) resourceConditions() []plan.Condition {
 	return out
 }
 
-// stallConditions says that the disk of the log, or the kernel's table of addresses, does not answer.
+// stallConditions reports whether the disk that holds the Raft log, or the kernel's address table (netlink),
+// has stopped responding.
 func (n *Node) stallConditions() []plan.Condition {
 	var out []plan.Condition
 	if d := n.raft.StoreStall(); d >= status.StoreStallThreshold {

@@ -1,5 +1,3 @@
-// What a leader decided, and on what facts, is saved, and can be decided again.
-
 package node
 
 import (
@@ -26,27 +24,31 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Bounds on the saved decision inputs.
+// The location and the limits of the decision log.
 const (
-	decisionsDir      = "decisions" // in the state directory
+	decisionsDir      = "decisions" // relative to the state directory
 	maxDecisionFiles  = 64
-	maxDecisionBytes  = 16 << 20 // of all files together
+	maxDecisionBytes  = 16 << 20 // total size of all files
 	decisionQueueSize = 64
-	// minWritePause is the least time between two files: a node that decides something new many times a second has better
-	// things to do with its disk. writePauseFactor is the pause for each time that a file takes: one of hundreds of groups takes
-	// long, and would take its time from them.
+	// minWritePause is the shortest pause between two writes, so that a leader that makes many new decisions
+	// per second does not keep its disk busy with them. The pause is also at least writePauseFactor times as
+	// long as the last write took, because a decision about hundreds of groups is slow to write and would take
+	// time away from managing them.
 	minWritePause    = 50 * time.Millisecond
 	writePauseFactor = 50
 )
 
-// queuedDecision is a decision on its way to a file.
+// queuedDecision is a decision that is waiting to be written, with the time at which it was queued.
 type queuedDecision struct {
 	core.Decision
 	unixMilli int64
 }
 
-// decisionLog is what a leader decided on, in files of which the oldest go. It never holds up the deciding, and
-// nothing of it is needed: what cannot be written is missing, and the next file says how many are.
+// decisionLog saves the decisions that this node makes as the leader, together with their inputs, so that they
+// can be replayed. It writes one file per decision and deletes the oldest files.
+//
+// The decision log never delays the leader, and the cluster does not depend on it. A decision that cannot be
+// written is dropped, and the next file records how many were dropped.
 type decisionLog struct {
 	dir             string
 	node            ids.Node
@@ -54,16 +56,17 @@ type decisionLog struct {
 	log             *slog.Logger
 	queue           chan queuedDecision
 	missed          atomic.Int64
-	lastWriteFailed bool // the last write failed: said once
+	lastWriteFailed bool // limits the warning to one per run of failures
 }
 
-// newDecisionLog makes the series of a node whose program is of that version.
+// newDecisionLog returns a decision log in stateDir. Each saved decision records the given node name and
+// program version.
 func newDecisionLog(stateDir string, node ids.Node, version string, log *slog.Logger) *decisionLog {
 	return &decisionLog{dir: filepath.Join(stateDir, decisionsDir), node: node, version: version, log: log,
 		queue: make(chan queuedDecision, decisionQueueSize)}
 }
 
-// Offer takes a decision in, or drops it. It never blocks.
+// Offer queues a decision, or drops it if the queue is full. It never blocks.
 func (dl *decisionLog) Offer(d core.Decision) {
 	select {
 	case dl.queue <- queuedDecision{d, time.Now().UnixMilli()}:
@@ -72,7 +75,7 @@ func (dl *decisionLog) Offer(d core.Decision) {
 	}
 }
 
-// Run writes until ctx ends.
+// Run writes queued decisions until ctx is done.
 func (dl *decisionLog) Run(ctx context.Context) error {
 	for {
 		var d queuedDecision
@@ -100,8 +103,8 @@ func (dl *decisionLog) Run(ctx context.Context) error {
 	}
 }
 
-// write saves one decision and removes the oldest ones beyond the bounds. It does not wait for the disk: a
-// file that a power failure tore is not a decision, and is said to be none.
+// write saves one decision and deletes the oldest files that exceed the limits. It does not sync the file. A
+// file that a power failure has torn fails to decode and is reported as broken.
 func (dl *decisionLog) write(d queuedDecision, missed int) error {
 	in := plan.NewInput(d.State, d.Facts, d.Plan)
 	in.Version, in.Node, in.Term, in.At, in.Missed = dl.version, dl.node, d.Term, d.unixMilli, missed
@@ -126,7 +129,7 @@ func (dl *decisionLog) write(d queuedDecision, missed int) error {
 	if len(files) > 0 {
 		seq = files[len(files)-1].seq + 1
 	}
-	for i := len(files) - 1; i >= 0; i-- { // room is made first: the bounds hold at every moment
+	for i := len(files) - 1; i >= 0; i-- { // Delete before writing, so that the limits hold at all times.
 		if size += files[i].size; size > maxDecisionBytes || len(files)-i >= maxDecisionFiles {
 			if err := os.Remove(filepath.Join(dl.dir, files[i].name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
@@ -136,14 +139,14 @@ func (dl *decisionLog) write(d queuedDecision, missed int) error {
 	return atomicfile.WriteUnsynced(filepath.Join(dl.dir, fmt.Sprintf("%012d.json", seq)), b, 0o600)
 }
 
-// decisionFile is one file of the series.
+// decisionFile describes one file of the decision log.
 type decisionFile struct {
 	name string
 	seq  uint64
 	size int64
 }
 
-// listDecisionFiles lists the series, oldest first. A directory that is not there holds none.
+// listDecisionFiles returns the decision files in dir, oldest first. A missing directory counts as empty.
 func listDecisionFiles(dir string) ([]decisionFile, error) {
 	list, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -167,7 +170,8 @@ func listDecisionFiles(dir string) ([]decisionFile, error) {
 	return out, nil
 }
 
-// SavedDecisions lists the decisions that this node saved when it led, oldest first. It needs no daemon.
+// SavedDecisions returns the decisions that this node saved while it was the leader, oldest first. It works
+// without a running daemon.
 func SavedDecisions(p config.Paths) ([]control.SavedDecision, error) {
 	dir := filepath.Join(p.StateDir, decisionsDir)
 	files, err := listDecisionFiles(dir)
@@ -194,8 +198,9 @@ func SavedDecisions(p config.Paths) ([]control.SavedDecision, error) {
 	return out, nil
 }
 
-// ReplayDecision makes saved decisions again, in this version of the program. A name without a directory is looked up among
-// those of this node.
+// ReplayDecision returns a function that runs this program's planner on the inputs of a saved decision and
+// compares the result with the saved one. version is the version of this program. A file name without a
+// directory that does not exist in the working directory is looked up among this node's saved decisions.
 func ReplayDecision(version string) func(config.Paths, string) (control.Replay, error) {
 	return func(p config.Paths, file string) (control.Replay, error) { return replayDecisionFile(version, p, file) }
 }
@@ -252,6 +257,8 @@ func replayDecisionFile(version string, p config.Paths, file string) (control.Re
 	return out, nil
 }
 
+// readDecisionFile reads and decodes a saved decision. It refuses anything but a regular file of at most
+// plan.MaxInput bytes.
 func readDecisionFile(file string) (plan.Input, error) {
 	fi, err := os.Stat(file)
 	if err != nil {

@@ -20,33 +20,37 @@ import (
 )
 
 const (
-	// fileCheckInterval is the time between two looks at the files. What is gone at two of them in a row is written again: an
-	// editor may take a file away for a moment.
+	// fileCheckInterval is the time between two checks for deleted files. Files are restored only if two
+	// consecutive checks find files missing, because an editor may remove a file for a moment.
 	fileCheckInterval = 10 * time.Second
-	// restoredConditionTTL is how long it is told that files were written again.
+	// restoredConditionTTL is how long the node reports that it has restored files.
 	restoredConditionTTL = time.Hour
 )
 
-// fileRestorer keeps what the next start reads: a daemon runs on when somebody deletes its files, and would be the last to
-// know. The log writes its own again, and the small files are remembered as they were read last.
+// fileRestorer restores deleted files that the next start of the daemon needs. A daemon keeps running when its
+// files are deleted, so the loss would otherwise go unnoticed until that start. The Raft store recreates its
+// own files. The small files are restored from the content that was last read from them.
 type fileRestorer struct {
 	Self ids.Node
-	// Dir is the state directory, Log the log's part of it.
+	// Dir is the state directory, and Log is its subdirectory that holds the Raft store.
 	Dir, Log string
-	// Files are the paths of small files, Dirs those of directories that hold nothing else.
+	// Files lists the small files to watch. Dirs lists directories that contain only small files, all of which
+	// are watched.
 	Files, Dirs []string
-	// Raft is the log, which has its files open.
+	// Raft is the Raft store, which can recreate its files because it has them open.
 	Raft interface {
 		Gone() []string
 		WriteAgain() error
 	}
-	// Belongs reports whether this machine is to be a node any more: else whoever takes its files away is right.
+	// Belongs reports whether this machine is still a node of the cluster. If it is not, deleting its files is
+	// legitimate and they are not restored.
 	Belongs func() bool
-	// Tell writes a line about this node to the log and to the events.
+	// Tell writes a message about this node to the daemon's log and the event stream.
 	Tell func(reason.Reason)
 
-	checkMu    sync.Mutex // one look at a time
-	cache      map[string]cachedFile
+	checkMu sync.Mutex // serializes calls to Check and guards cache
+	cache   map[string]cachedFile
+	// guards the fields below
 	mu         sync.Mutex
 	missing    []string
 	restoreErr error
@@ -54,19 +58,21 @@ type fileRestorer struct {
 	restoredAt time.Time
 }
 
-// cachedFile is a file as it was read last, with the mode of its directory.
+// cachedFile is the content of a small file when it was last read, with the permissions of the file and its
+// directory.
 type cachedFile struct {
 	data          []byte
 	mode, dirMode fs.FileMode
 }
 
-// Run looks at the files until ctx ends.
+// Run checks the files periodically until ctx is done.
 func (r *fileRestorer) Run(ctx context.Context) error {
 	r.Check(false)
 	return cluster.Every(ctx, fileCheckInterval, func() { r.Check(false) })
 }
 
-// Check looks at the files once, and writes those again that were gone at the look before, or at once before an end.
+// Check looks for deleted files. It restores them if the previous check also found files missing. If stopping
+// is true, the daemon is about to exit, and Check restores them immediately.
 func (r *fileRestorer) Check(stopping bool) {
 	r.checkMu.Lock()
 	defer r.checkMu.Unlock()
@@ -97,7 +103,7 @@ func (r *fileRestorer) Check(stopping bool) {
 	}
 }
 
-// scan remembers the small files, and lists what is gone.
+// scan updates the cache of small files and returns the sorted paths of all missing files.
 func (r *fileRestorer) scan() []string {
 	var missing []string
 	for _, name := range r.Raft.Gone() {
@@ -108,7 +114,7 @@ func (r *fileRestorer) scan() []string {
 	}
 	list := append(slices.Clone(r.Files), filepath.Join(r.Dir, peerProgressFile))
 	for _, dir := range r.Dirs {
-		files, _ := os.ReadDir(dir) // of one that is gone they are remembered
+		files, _ := os.ReadDir(dir) // If the directory was deleted, its files are already in the cache.
 		for _, f := range files {
 			if f.Type().IsRegular() && !strings.HasPrefix(f.Name(), ".") {
 				list = append(list, filepath.Join(dir, f.Name()))
@@ -134,7 +140,8 @@ func (r *fileRestorer) scan() []string {
 	return missing
 }
 
-// restore writes what is gone. The log comes first: a start that found the keys and no log would begin a new one.
+// restore recreates the missing files. It restores the Raft store first, because a daemon that started with
+// keys but no log would begin a new log.
 func (r *fileRestorer) restore() error {
 	if len(r.Raft.Gone()) > 0 {
 		if err := r.Raft.WriteAgain(); err != nil {
@@ -155,7 +162,8 @@ func (r *fileRestorer) restore() error {
 	return nil
 }
 
-// Conditions says what is gone, or was.
+// Conditions returns a condition if files are missing and cannot be restored, or if files were restored
+// recently.
 func (r *fileRestorer) Conditions() []plan.Condition {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,15 +9,16 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// heartbeatContent is what the next heartbeats carry.
+// heartbeatContent returns the content of this node's next heartbeats.
 func (n *Node) heartbeatContent() heartbeat.Beat {
 	b := n.driver.HeartbeatContent()
 	b.LastIndex = n.raft.LastIndex()
 	return b
 }
 
-// advertisedTerm is what heartbeats say of raft. A leader of 0.1.0 takes the word of a follower for an answer to raft's own
-// heartbeats, and sends none: so nothing is said before every node has a later version.
+// advertisedTerm returns the Raft term and leadership that this node includes in its heartbeats. It returns a
+// term of 0 until every node runs a version later than 0.1.0, because a 0.1.0 leader treats a follower's
+// advertised term as a reply to Raft's own heartbeats and stops sending them.
 func (n *Node) advertisedTerm() (term uint64, leads bool) {
 	if s := n.replica.State(); !s.FormatEnabled(8) {
 		return 0, false
@@ -25,7 +26,7 @@ func (n *Node) advertisedTerm() (term uint64, leads bool) {
 	return n.raft.AdvertisedTerm()
 }
 
-// handleHeartbeat takes in a heartbeat.
+// handleHeartbeat passes an accepted heartbeat to the components that use it.
 func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat) {
 	if n.resetIfRolledBack(b) {
 		return
@@ -34,17 +35,23 @@ func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat
 	s := n.replica.State()
 	n.meters.ObserveHeartbeat(now, n.timing(s).Interval, iface, b)
 	if x := s.Node(b.From); x != nil {
-		n.peerStores.ObserveHeartbeat(x.Admitted, x.Key, b) // it echoes this process: it was not recorded before our time
+		// The heartbeat echoes this process's session, so it is not a replay from before this process started.
+		n.peerStores.ObserveHeartbeat(x.Admitted, x.Key, b)
 	}
 	n.links.RecordHeartbeat(now, b)
 	n.driver.Beat(core.Beat{Interface: iface, Beat: b})
 	n.earlyElection.ObserveHeartbeat(b)
 }
 
-// resetIfRolledBack reports whether this machine was set back to a snapshot with its memory, and resets it then: what runs here,
-// what is owned and what was promised are those of the snapshot. A peer's beat shows it, for it names the newest that the
-// peer has heard of this process: nobody hears what was not sent. The clock is asked as well as the mark, since the
-// processes of one boot share it, and one that ends may still send when the next has begun.
+// resetIfRolledBack reports whether b shows that this machine was restored from a snapshot together with its
+// memory. If so, it resets the machine, because the running resources, the owned groups and the promises made
+// to peers are those of the snapshot.
+//
+// A peer's heartbeat contains the sequence number of the newest heartbeat that the peer has received from this
+// process. A number that this process has not reached yet can only come from before a rollback. The number is
+// compared with the boot clock as well as with this process's own sequence number, because all processes of one
+// boot derive their numbers from that clock, and an exiting process may still send after its successor has
+// started.
 func (n *Node) resetIfRolledBack(b heartbeat.Beat) bool {
 	ahead := time.Duration(b.Heard) - max(time.Duration(n.udp.Mark()), BootClock())
 	if ahead <= 0 {
@@ -57,25 +64,27 @@ func (n *Node) resetIfRolledBack(b heartbeat.Beat) bool {
 	return true
 }
 
-// handleRolledBackHeartbeat takes in a heartbeat of a machine that was set back.
+// handleRolledBackHeartbeat handles a heartbeat from a peer that was restored from a snapshot together with its
+// memory.
 func (n *Node) handleRolledBackHeartbeat(b heartbeat.Beat) {
 	if s := n.replica.State(); s.Node(b.From) != nil {
 		n.peerStores.ObserveRolledBackHeartbeat(s.Node(b.From).Admitted, b)
 	}
 }
 
-// handleOffPathHeartbeat takes in a heartbeat that came another way than over a link.
+// handleOffPathHeartbeat handles a heartbeat that arrived by a route other than a configured link.
 func (n *Node) handleOffPathHeartbeat(b heartbeat.Beat) {
 	n.driver.Offer(core.OffPath{From: b.From, Boot: b.Boot, Seq: b.Seq})
 }
 
-// handlePaths takes in which ways to other nodes there are.
+// handlePaths handles a new list of the network paths to the other nodes.
 func (n *Node) handlePaths(list []heartbeat.Path) {
 	n.meters.RetainPaths(list)
 	n.driver.Post(core.Paths{Paths: list})
 }
 
-// handleLinkEvent passes on what the kernel says of a NIC.
+// handleLinkEvent passes a kernel event about a network interface to the components that depend on the
+// interface.
 func (n *Node) handleLinkEvent(e linkmon.Event) {
 	n.links.RecordNICEvent(e)
 	n.driver.Post(core.Carrier{Interface: e.Interface, Up: e.Carrier})

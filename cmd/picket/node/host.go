@@ -14,21 +14,25 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// Host is what the machine says of itself. Tests and labs fill it themselves.
+// Host identifies the machine and its current boot. Tests and labs supply their own values.
 type Host struct {
+	// kernel boot ID
 	Boot ids.Boot
+	// DMI UUID, or "" if it is unknown
 	UUID string
 }
 
 const (
 	bootIDFile = "/proc/sys/kernel/random/boot_id"
 	uuidFile   = "/sys/class/dmi/id/product_uuid"
-	// uuidEnv stands in for the DMI uuid where a lab gives several nodes one machine.
+	// uuidEnv is the environment variable that overrides the DMI UUID, for labs that run several nodes on one
+	// machine.
 	uuidEnv = "PICKET_MACHINE_UUID"
 )
 
-// ReadHost reads the boot id (random(4)) and the machine's DMI uuid (SMBIOS 3, type 1). A uuid that
-// cannot be read is "": fencing evidence that needs it is then refused, and status says so.
+// ReadHost reads the boot ID (random(4)) and the machine's DMI UUID (SMBIOS 3, type 1). If the UUID cannot be
+// read, Host.UUID is empty. Fencing evidence that depends on the UUID is then refused, and the status reports
+// this.
 func ReadHost() (Host, error) {
 	b, err := os.ReadFile(bootIDFile)
 	if err != nil {
@@ -50,10 +54,11 @@ func ReadHost() (Host, error) {
 	return h, nil
 }
 
-// BootClock reads CLOCK_BOOTTIME (clock_gettime(2)): it is not stepped and counts suspended time.
+// BootClock reads CLOCK_BOOTTIME (clock_gettime(2)), which is never stepped and includes time spent in suspend.
 func BootClock() time.Duration { return readClock(unix.CLOCK_BOOTTIME) }
 
-// rawClock reads CLOCK_MONOTONIC_RAW (clock_gettime(2)): nothing slews it, and it does not count suspended time.
+// rawClock reads CLOCK_MONOTONIC_RAW (clock_gettime(2)), which is never slewed and excludes time spent in
+// suspend.
 func rawClock() time.Duration { return readClock(unix.CLOCK_MONOTONIC_RAW) }
 
 func readClock(clock int32) time.Duration {
@@ -64,7 +69,7 @@ func readClock(clock int32) time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// newSessionID draws the mark of this process, never zero.
+// newSessionID returns a random, nonzero number that identifies this process.
 func newSessionID() (uint64, error) {
 	var b [8]byte
 	if _, err := rand.Read(b[:]); err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// Journal writes one line to the log and to the event stream. What the clients' network does is damped like a link.
+// Journal writes an entry to the daemon's log and the event stream. Entries about the client network are
+// suppressed while it flaps, in the same way as those about a link.
 func (n *Node) Journal(j core.Journal) {
 	if j.Kind == "link" {
 		if shouldLog, _ := n.links.RecordChange(heartbeat.Path{Peer: ids.Node(j.Subject)}); !shouldLog {
@@ -21,11 +22,14 @@ func (n *Node) Journal(j core.Journal) {
 	n.writeJournal(j)
 }
 
-// journalNode writes what a part of this node has to say of it.
+// journalNode writes a journal entry about this node on behalf of one of its components.
 func (n *Node) journalNode(why reason.Reason) {
 	n.writeJournal(core.Journal{Kind: "node", Subject: string(n.self), Reason: why, Text: why.Text()})
 }
 
+// writeJournal writes an entry to the daemon's log and the event stream, without flap suppression. An entry
+// that this node applies while catching up, or that predates this process, is not logged. It is only added to
+// the event history, unless the events file already has it.
 func (n *Node) writeJournal(j core.Journal) {
 	ev := status.EventOf(j)
 	if at := time.UnixMilli(j.At); j.History || j.At != 0 && at.Before(n.startedAt) {
@@ -52,14 +56,14 @@ func (n *Node) writeJournal(j core.Journal) {
 	}
 }
 
-// report writes one line about this node to the log and to the event stream, with what helps.
+// report writes a message about this node, with its remedy, to the daemon's log and the event stream.
 func (n *Node) report(r reason.Reason) {
 	ev := control.EventOf("node", r)
 	ev.Time, ev.Node = n.opt.Now(), string(n.self)
 	n.reportEvent(ev, r)
 }
 
-// reportEvent writes an event that says what a reason says, and a line of the log.
+// reportEvent appends ev to the event stream and logs its text with the severity, code and remedy of r.
 func (n *Node) reportEvent(ev control.Event, r reason.Reason) {
 	n.events.Append(ev)
 	switch text := ev.Text; reason.Explain(r.Code).Severity {

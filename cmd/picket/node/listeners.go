@@ -13,16 +13,19 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// listenRetryInterval is the pause until an address that could not be opened is tried again.
+// listenRetryInterval is the pause before a listener that has failed is opened again.
 const listenRetryInterval = 5 * time.Second
 
-// listenerFailures are the ports that node.yaml opens for onlookers. One that cannot be opened keeps no node from its cluster.
+// listenerFailures tracks the failures of the optional listeners in the node configuration, which serve the
+// metrics and the web UI. A listener that cannot be opened does not keep the node out of its cluster.
 type listenerFailures struct {
 	mu    sync.Mutex
-	byKey map[string]plan.Condition // by the key of node.yaml
+	byKey map[string]plan.Condition // by the listener's key in the node configuration
 }
 
-// keepListening has serve answer at an address until ctx ends. serve returns when its listener fails, or ctx ends.
+// keepListening listens on addr in the background and runs serve on the listener until the node stops. After a
+// failure, it reports a condition and retries. key is the listener's key in the node configuration. serve must
+// return when its listener fails or its context is done.
 func (n *Node) keepListening(key string, addr netip.AddrPort, serve func(context.Context, net.Listener) error) {
 	n.lifecycle.Go(key+" listener", func(ctx context.Context) error {
 		for {
@@ -47,7 +50,8 @@ func (n *Node) keepListening(key string, addr netip.AddrPort, serve func(context
 	})
 }
 
-// set notes why a listener fails, or with a zero condition that it does not, and reports whether that is new.
+// set records the failure of a listener, or clears it if c is zero. It reports whether the listener changed
+// between working and failing.
 func (l *listenerFailures) set(key string, c plan.Condition) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -29,7 +29,7 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// resourceRunner is what a node does with the resources of its machine.
+// resourceRunner acts on the resources of this machine.
 type resourceRunner interface {
 	RunResource(ctx context.Context, c state.ResourceConfig, req resources.Request, claim driver.Claim) (resources.StartInfo, error)
 	Look(ctx context.Context, list []state.ResourceConfig) []state.Disk
@@ -41,7 +41,7 @@ type resourceRunner interface {
 	Close() error
 }
 
-// resourceInspector is what it can find out about them without changing anything.
+// resourceInspector inspects the resources of this machine without changing anything.
 type resourceInspector interface {
 	Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle
 	Twin(ctx context.Context, c state.ResourceConfig) string
@@ -52,13 +52,13 @@ type resourceInspector interface {
 	Replica(c state.ResourceConfig, cluster resources.Cluster) (resources.Replica, error)
 }
 
-// machineParts is what a node has of its machine.
+// machineParts holds the components through which a node uses its machine.
 type machineParts struct {
 	resources resourceRunner
 	inspector resourceInspector
-	// runProgram runs programs that are no resource's; nil in a shadow cluster.
+	// runProgram runs programs that do not belong to a resource. It is nil in a shadow cluster.
 	runProgram    func(context.Context, process.Job) (process.Outcome, error)
-	duplicates    *machine.DuplicateDetector // of what other nodes own; nil in a shadow cluster
+	duplicates    *machine.DuplicateDetector // finds local duplicates of resources that other nodes own; nil in a shadow cluster
 	realResources *machine.Resources         // nil in a shadow cluster
 	clientNetwork *machine.ClientNetwork
 	links         *machine.Links
@@ -67,8 +67,9 @@ type machineParts struct {
 	kernelProber  *cluster.KernelProber
 }
 
-// openMachine makes what acts on this machine. This is the one place that tells a node of a shadow cluster from any
-// other: nothing that touches the machine is made for it.
+// openMachine creates the components that act on this machine. It is the only place that chooses between them
+// and their shadow mode replacements, so a node of a shadow cluster never has a component that could modify the
+// machine.
 func (n *Node) openMachine() {
 	o := machine.ResourceOptions{
 		Self:    n.self,
@@ -134,7 +135,8 @@ func (n *Node) openMachine() {
 	})
 }
 
-// openReplicas makes what keeps this node's copies of resources. It makes none before the machine is open.
+// openReplicas creates the component that manages this node's replicas of replicated resources. That component
+// creates no replica before openMachine has run.
 func (n *Node) openReplicas() {
 	program, err := os.Executable()
 	if err != nil {
@@ -166,12 +168,13 @@ func (n *Node) openReplicas() {
 	}, n.handlers)
 }
 
-// replicaProgress is what the nodes know of their copies beside the log.
+// replicaProgress queries the nodes for the progress of their replicas, which the Raft log does not record.
 func (n *Node) replicaProgress(ctx context.Context) status.ReplicaProgressByNode {
 	return n.resourceReplicas.CollectProgress(ctx)
 }
 
-// heartbeatAge is how long ago this process heard another node last, below zero for never.
+// heartbeatAge returns the time since this process last received a heartbeat from the named node, or a negative
+// duration if it has received none.
 func (n *Node) heartbeatAge(ctx context.Context, name ids.Node) (time.Duration, error) {
 	v, err := n.driver.View(ctx)
 	for _, p := range v.Peers {
@@ -182,7 +185,8 @@ func (n *Node) heartbeatAge(ctx context.Context, name ids.Node) (time.Duration, 
 	return -1, err
 }
 
-// driverMachine is driver.Machine: what the core orders on this machine, each part by whoever can do it.
+// driverMachine implements driver.Machine by combining the components that carry out the core's actions on this
+// machine.
 type driverMachine struct {
 	resourceRunner
 	*machine.FenceDevices
@@ -193,8 +197,8 @@ type driverMachine struct {
 
 var _ driver.Machine = driverMachine{}
 
-// LinkChanged lets what runs over a link follow it. Of a peer that is late the kernel is asked whether it lives, and its
-// fence device logged in to.
+// LinkChanged updates everything that uses a link after its state has changed. If a peer's heartbeats are late,
+// it also probes whether the peer's kernel responds and logs in to the peer's fence device in advance.
 func (m driverMachine) LinkChanged(l core.LinkChanged) {
 	m.Links.LinkChanged(l)
 	if l.Peer == m.self {
@@ -207,16 +211,16 @@ func (m driverMachine) LinkChanged(l core.LinkChanged) {
 	}
 }
 
-// Record stores what may run on this boot.
+// Record stores which resources may be running during this boot. It implements driver.Machine.
 func (n *Node) Record(entries []core.RunEntry) error {
 	return writeRunRecord(runRecordPath(n.opt.Paths), n.host.Boot, entries)
 }
 
-// logFlushTimeout is how long the end of the machine, or of the process, waits for what was logged to come out: less than a
-// heartbeat of most profiles. After it nobody could tell.
+// logFlushTimeout is how long a machine reset or a fatal exit waits for pending log lines to be written. It is
+// shorter than the heartbeat interval of most timing profiles. Lines that are still pending afterward are lost.
 const logFlushTimeout = 50 * time.Millisecond
 
-// Reset ends the machine; in a shadow cluster only what picket believes of it.
+// Reset resets the machine. In a shadow cluster it only ends the simulated boot. It implements driver.Machine.
 func (n *Node) Reset(why reason.Reason) {
 	if n.ca.Shadow {
 		n.resetShadow(why)
@@ -227,14 +231,15 @@ func (n *Node) Reset(why reason.Reason) {
 	n.opt.Reset(why)
 }
 
-// Fatal ends the process.
+// Fatal logs err and ends the process. It implements driver.Machine.
 func (n *Node) Fatal(err error) {
 	n.log.Error("the daemon is exiting because it cannot continue safely", "code", reason.DaemonFatal, "err", err)
 	backlog.Flush(n.log, logFlushTimeout)
 	n.opt.Fatal(err)
 }
 
-// Exit says that a clean stop is complete.
+// Exit signals to Shutdown that the shutdown is complete, and whether it was clean. It implements
+// driver.Machine.
 func (n *Node) Exit(clean bool) {
 	select {
 	case n.exited <- clean:

@@ -1,5 +1,8 @@
-// Package node makes one node of its parts: New, Start, Shutdown, Close. Nothing in it is global, so that several nodes
-// can live in one process.
+// Package node assembles a picket node from its components and manages their lifecycle.
+//
+// [New] reads the node's files, [Node.Start] creates and runs the components, [Node.Shutdown] hands over the
+// node's groups, and [Node.Close] stops the components. The package keeps no per-node state in globals, so
+// several nodes can run in one process.
 package node
 
 import (
@@ -37,51 +40,57 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// Options is what New needs.
+// Options configures a Node.
 type Options struct {
 	config.Paths
-	// Logger may take its time, or hang: no part of the node waits for it.
+	// Logger is required. It may be slow or block, because no component of the node waits for it.
 	Logger *slog.Logger
-	// Host overrides what the machine says of itself; nil reads it.
+	// Host overrides the identity of the machine. If it is nil, New calls ReadHost.
 	Host *Host
-	// Bits is the prefix length of the links' subnets; 0 asks the kernel. Tests on loopback set it.
+	// Bits is the prefix length of the links' subnets. If it is 0, the node queries the kernel. Tests on the
+	// loopback interface set it.
 	Bits int
-	// Reset ends the machine and Fatal the process. They must be given: a test must never reset its host.
+	// Reset resets the machine, and Fatal ends the process. Both are required and have no default, because a
+	// test must never reset its host.
 	Reset func(why reason.Reason)
 	Fatal func(err error)
-	// Again has the process run the node anew after shadow.RestartDelay. Only a node of a shadow cluster asks for it, in the place
-	// of Reset; nil: the process ends.
+	// Again asks the process to restart the node after shadow.Rebirth. Only a node of a shadow cluster calls
+	// it, instead of Reset. If it is nil, the node calls Fatal.
 	Again func()
-	// Turns hears, several times within that time, that the node's loop has turned. Where it hears nothing for so long the
-	// process is better begun anew (core.MaxStall). It must not block. Nil: nobody watches.
+	// Turns is a liveness callback, which the node's event loop calls several times per period of length
+	// within. If no call arrives for that long, the process should be restarted (see core.MaxStall). Turns must
+	// not block. It may be nil.
 	Turns func(within time.Duration)
-	// Watchdog is the machine's watchdog; nil: none is ever used, whatever the cluster file says. A test must
-	// never open its host's.
+	// Watchdog is the machine's watchdog. If it is nil, the node uses no watchdog, regardless of the cluster
+	// configuration. A test must never open the watchdog of its host.
 	Watchdog *machine.Watchdog
-	// Trial tries the program that a reload would start; nil: this process cannot be reloaded.
+	// Trial tests the binary that a reload would start. If it is nil, this process cannot be reloaded.
 	Trial ReloadTrial
-	// CheckDevices is machine.FenceOptions.Every.
+	// CheckDevices is the interval between two checks of a fence device. See machine.FenceOptions.Every.
 	CheckDevices time.Duration
-	// CheckCertificate is the interval between two looks at the node's certificate; 1 h unless given.
+	// CheckCertificate is the interval between two checks of the node's certificate. The default is one hour.
 	CheckCertificate time.Duration
-	// Now is the wall clock: of certificates, tokens, entries and events; time.Now unless given.
+	// Now returns the wall clock time, which is used for certificates, tokens, log entries and events. The
+	// default is time.Now.
 	Now func() time.Time
 }
 
-// Node is one running node. It is single-use. New fills the first part of its fields, Start the others from top to
-// bottom: each part is made of those above it.
+// Node is one node of a cluster. It cannot be started again after Close.
+//
+// New initializes the first fields, and Start initializes the others from top to bottom. Each component is
+// built from those above it.
 type Node struct {
 	opt  Options
 	log  *slog.Logger
 	host Host
-	// machineBoot is the boot of a machine that a shadow cluster does not touch; host then has one of picket's own.
+	// machineBoot is the machine's real boot ID in a shadow cluster, where host contains a simulated one.
 	machineBoot ids.Boot
 	conf        config.Node
-	ca          pki.CA // as at the start, like identity: trust has the current ones
+	ca          pki.CA // ca and identity are the values at startup; trust has the current ones.
 	identity    *pki.Identity
 	self        ids.Node
 	startedAt   time.Time
-	savedTiming state.Timing // what was in force when the last process ended
+	savedTiming state.Timing // timing that was active when the previous process ended
 
 	events        *control.EventLog
 	eventsFile    *status.EventsFile
@@ -91,12 +100,12 @@ type Node struct {
 	peerStores    *peerStoreTracker
 	lifecycle     *cluster.Lifecycle
 	exited        chan bool
-	stateChanged  chan struct{} // the log may have other nodes, another configuration or other keys
-	rollbackReset sync.Once     // the reset of a machine that was set back to a snapshot
+	stateChanged  chan struct{} // signals that the nodes, configuration or keys in the Raft log may have changed
+	rollbackReset sync.Once     // resets the machine once after a rollback to a snapshot
 
 	replica  *cluster.StateMachine
 	peers    *members.Peers
-	handlers cluster.CallMux // to the calls of other nodes
+	handlers cluster.CallMux // for RPCs from other nodes
 
 	linkRanks        *machine.LinkRanks
 	strangers        *members.ForeignHostTracker
@@ -104,9 +113,9 @@ type Node struct {
 	mesh             *mesh.Mesh
 	caller           *mesh.Caller
 
-	session       uint64                 // the mark of this process
-	watchdogGuard *machine.WatchdogGuard // nil: no watchdog
-	heldVotes     core.Hold              // by the process before
+	session       uint64                 // random ID of this process
+	watchdogGuard *machine.WatchdogGuard // nil if there is no watchdog
+	heldVotes     core.Hold              // witness votes that the previous process held
 	driver        *driver.Driver
 	missedEvents  *status.MissedEvents
 	raft          *raftnode.Node
@@ -129,15 +138,15 @@ type Node struct {
 	status     *status.Status
 	alerts     *alerts.Notifier
 	admission  *members.Admission
-	// Reload makes this node ready to be replaced in place.
+	// Reload prepares this node to be replaced in place. It is set by Start.
 	Reload       *Reloader
 	fileRestorer *fileRestorer
 	logins       *logins.Registry
 	operations   *operate.Operations
-	shadow       *shadow.Comparison // nil: this is no shadow cluster
+	shadow       *shadow.Comparison // nil unless this is a shadow cluster
 }
 
-// New reads the node's files and makes a node that is not running yet.
+// New reads the node's files and returns a node that is not running yet.
 func New(o Options) (n *Node, err error) {
 	defer func() {
 		if err != nil {
@@ -189,7 +198,7 @@ func New(o Options) (n *Node, err error) {
 	n.decisions = newDecisionLog(o.StateDir, n.self, Version, n.log)
 	n.eventsFile = &status.EventsFile{Dir: o.StateDir, Log: n.log}
 	n.eventsFile.Load(n.events.AppendHistory)
-	n.events.Remember() // some of them were missed first, and stand behind later ones
+	n.events.Remember() // Sort the history by time, because events that were missed at first are stored after later ones.
 	if o.Host != nil {
 		n.host = *o.Host
 	} else if n.host, err = ReadHost(); err != nil {
@@ -215,8 +224,9 @@ func New(o Options) (n *Node, err error) {
 	return n, nil
 }
 
-// Start brings the node up. It returns when all of its parts run; the node then catches up and announces itself by
-// itself. On an error nothing is left running.
+// Start creates and starts the node's components. It returns once all of them are running. The node then
+// catches up with the Raft log and announces itself in the background. If Start returns an error, nothing is
+// left running.
 func (n *Node) Start() (err error) {
 	defer func() {
 		if n.opt.recordStartResult(err); err != nil {
@@ -233,7 +243,8 @@ func (n *Node) Start() (err error) {
 		return fmt.Errorf("create the directory for the control socket: %w", err)
 	}
 	events := n.events.Tap()
-	n.lifecycle.OnStop("fence device sessions", func() error { return n.fences.Wait() }) // last: nothing else waits for them
+	// This hook is registered first so that it runs last, and nothing else has to wait for the sessions.
+	n.lifecycle.OnStop("fence device sessions", func() error { return n.fences.Wait() })
 	if err := n.openMesh(); err != nil {
 		return err
 	}
@@ -253,8 +264,9 @@ func (n *Node) Start() (err error) {
 	n.openOperations()
 	n.log.Info("starting picket", "node", n.self, "cluster", n.conf.Cluster, "boot", n.host.Boot, "start", n.raft.StartCounter(), "version", Version, "shadow", n.ca.Shadow)
 	n.refreshPeers()
-	// To open the log may take longer than a node may be silent. One whose kernel refuses connections has restart_grace,
-	// one that takes them and is silent is fenced: so it listens only now.
+	// Listen only now, because opening the Raft log may take longer than a node may go without sending
+	// heartbeats. A node whose kernel refuses connections is given restart_grace, whereas one that accepts
+	// connections but sends no heartbeats is fenced.
 	n.mesh.Listen()
 	n.lifecycle.Go("heartbeats", n.udp.Run)
 	n.lifecycle.Go("link monitor", func(ctx context.Context) error {
@@ -270,7 +282,7 @@ func (n *Node) Start() (err error) {
 	return n.serveControl()
 }
 
-// startBackgroundTasks runs what watches and repeats, each part until the node ends.
+// startBackgroundTasks starts the monitoring and periodic tasks, each of which runs until the node stops.
 func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run := n.lifecycle.Go
 	n.checkDisk()
@@ -300,7 +312,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("status tracking", n.status.Run)
 	if n.shadow != nil {
 		run("shadow observer", n.shadow.Run)
-	} else { // a shadow's log holds deaths that did not happen
+	} else { // A shadow cluster sends no alerts, because its Raft log records fencing that did not happen.
 		run("alerts", n.alerts.Run)
 		run("status scripts", n.alerts.RunStatusScripts)
 	}
@@ -317,7 +329,8 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	}
 }
 
-// followStateChanges keeps what was taken from the log in step with it: addresses, timing, watchdog, keys.
+// followStateChanges keeps the settings that derive from the Raft log up to date: peer addresses, timing,
+// watchdog and keys. It runs until ctx is done.
 func (n *Node) followStateChanges(ctx context.Context) error {
 	for {
 		select {
@@ -335,6 +348,7 @@ func (n *Node) followStateChanges(ctx context.Context) error {
 	}
 }
 
+// refreshPeers passes the current peer addresses to the mesh and the heartbeat service.
 func (n *Node) refreshPeers() {
 	others := n.peers.Others()
 	n.mesh.SetPeers(members.MeshPeers(others))
@@ -343,17 +357,18 @@ func (n *Node) refreshPeers() {
 	}
 }
 
-// savePeers writes the addresses of the others beside the log.
+// savePeers writes the addresses of the other nodes to the state directory for the next start.
 func (n *Node) savePeers() {
 	if list, ok := n.peers.ForNextStart(); ok {
 		n.files.Write(members.PeersFile, "the peers' addresses", list)
 	}
 }
 
-// diskCheckInterval is the time between two looks at the disk of the log.
+// diskCheckInterval is the time between two checks of the disk that holds the Raft log.
 const diskCheckInterval = 5 * time.Second
 
-// checkDisk tells the core how much room the log has, and keeps some for it while there is any.
+// checkDisk reports to the core whether the Raft log's disk is low on space or full, and reserves space for the
+// log while there is some.
 func (n *Node) checkDisk() {
 	d := core.DiskSpace{}
 	d.Short, d.Full = n.files.CheckDiskSpace()
@@ -363,8 +378,8 @@ func (n *Node) checkDisk() {
 	}
 }
 
-// Shutdown asks for a clean stop and waits until everything owned was handed over, or for ctx. It
-// reports whether the node left cleanly. Close must follow.
+// Shutdown requests a graceful stop and waits until the node has handed over all its groups or ctx is done. It
+// reports whether the node left cleanly. The caller must call Close afterward.
 func (n *Node) Shutdown(ctx context.Context) bool {
 	n.fileRestorer.Check(true)
 	n.driver.Post(core.Shutdown{})
@@ -377,7 +392,7 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 				n.log.Info("leadership was not transferred", "err", err)
 			}
 		}
-		// Only now, since a copy may take long to stop.
+		// Stop the replicas last, because that may take a long time.
 		n.resourceReplicas.Leave(ctx)
 		return clean
 	case <-ctx.Done():
@@ -385,13 +400,14 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 	}
 }
 
-// View is what this node sees now.
+// View returns this node's current view of the cluster.
 func (n *Node) View(ctx context.Context) (core.View, error) { return n.observer.View(ctx) }
 
-// Close ends the node at once, without handing anything over: what runs stays as it is.
+// Close stops the node immediately, without handing anything over. Running resources are left as they are.
 func (n *Node) Close() error { return n.lifecycle.Stop() }
 
-// recordStartResult leaves for the command line why there is no daemon, and takes that away where there is one.
+// recordStartResult saves startErr so that the command line can explain why no daemon is running. If startErr
+// is nil, it removes the saved error.
 func (o Options) recordStartResult(startErr error) {
 	if o.Socket == "" {
 		return
@@ -401,7 +417,7 @@ func (o Options) recordStartResult(startErr error) {
 	}
 }
 
-// reportFailedStart tells the other nodes why this one does not start.
+// reportFailedStart sends the reason why this node cannot start to the other nodes.
 func (n *Node) reportFailedStart(startErr error) {
 	if n.caller == nil {
 		return
@@ -420,5 +436,5 @@ func (n *Node) pkiDir() string { return filepath.Join(n.opt.StateDir, members.PK
 
 func (n *Node) raftDir() string { return filepath.Join(n.opt.StateDir, members.RaftDir) }
 
-// runDir is cleared by a reboot.
+// runDir returns the runtime directory, which a reboot clears.
 func (n *Node) runDir() string { return filepath.Dir(n.opt.Socket) }

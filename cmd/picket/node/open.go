@@ -28,7 +28,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat/udp"
 )
 
-// openMesh opens the connections to the other nodes.
+// openMesh creates the mesh of connections to the other nodes. The mesh does not listen yet.
 func (n *Node) openMesh() error {
 	n.linkRanks = machine.NewLinkRanks()
 	n.strangers = members.NewForeignHostTracker(n.self, n.report)
@@ -59,12 +59,13 @@ func (n *Node) openMesh() error {
 	return nil
 }
 
-// isAdmitted says whether a node may speak to us.
+// isAdmitted reports whether the node with the given name and key may communicate with this node.
 func (n *Node) isAdmitted(name ids.Node, keyHash string) bool {
 	return !n.peerStores.IsRolledBack(name) && n.peers.Admits(name, keyHash)
 }
 
-// openCore makes what decides. It does not run yet: events wait for it.
+// openCore creates the driver and its core, which makes the decisions. Events are queued until startDriver is
+// called.
 func (n *Node) openCore() error {
 	var err error
 	if n.session, err = newSessionID(); err != nil {
@@ -116,7 +117,8 @@ func (n *Node) openCore() error {
 	return nil
 }
 
-// fakeRaftFiles opens the replicated log, with this node's votes held back. What it replays goes to the core.
+// openLog opens the Raft log with this node's votes held back. The entries that it replays are passed to the
+// core.
 func (n *Node) openLog() error {
 	n.missedEvents = status.NewMissedEvents(n.events, n.handlers)
 	n.cluster = &cluster.Member{Caller: n.caller, Name: n.self, Replica: n.replica, Now: n.opt.Now}
@@ -152,7 +154,8 @@ func (n *Node) openLog() error {
 	return nil
 }
 
-// openHeartbeats makes what this node says of itself several times a second, and what it does with the word of others.
+// openHeartbeats creates the heartbeat service and the components that depend on it: early elections, key and
+// certificate management, and peer discovery.
 func (n *Node) openHeartbeats() error {
 	ring, err := pki.LoadRing(n.pkiDir())
 	if err != nil {
@@ -219,7 +222,7 @@ func (n *Node) openHeartbeats() error {
 	return nil
 }
 
-// openStatus makes what tells people how this node and the cluster are.
+// openStatus creates the components that report the state of this node and the cluster to users.
 func (n *Node) openStatus() error {
 	n.conditions = &status.Conditions{}
 	n.reports = status.NewReports(status.ReportsOptions{
@@ -315,7 +318,7 @@ func (n *Node) openStatus() error {
 	return nil
 }
 
-// openOperations makes what carries out the commands of operators.
+// openOperations creates the components that carry out operator commands.
 func (n *Node) openOperations() {
 	log := n.raftLog()
 	n.Reload = newReloader(ReloadOptions{
@@ -416,10 +419,10 @@ func (n *Node) openOperations() {
 	n.addConditions()
 }
 
-// startDriver gives the core the log, the network and the machine. From then on it acts.
+// startDriver connects the core to the Raft log, the network and the machine. From then on, the core acts.
 func (n *Node) startDriver() {
 	network := &cluster.Network{Caller: n.caller, Kernels: n.kernelProber, Beat: func() {
-		n.udp.Kick() // somebody has fallen silent, or is back
+		n.udp.Kick() // A peer has become unreachable, or reachable again.
 		n.driver.RecheckPeers()
 		n.earlyElection.MaybeCampaign()
 		n.resourceReplicas.Changed()
@@ -434,14 +437,14 @@ func (n *Node) raftLog() cluster.Log {
 	return cluster.Log{Heirs: n.earlyElection, Node: n.raft, Replica: n.replica, Dead: n.deadTimeout}
 }
 
-// unreachablePeers are the nodes that this one does not hear.
+// unreachablePeers returns the nodes from which this node receives no heartbeats.
 func (n *Node) unreachablePeers() []ids.Node { return n.driver.HeartbeatContent().Silent }
 
 func (n *Node) localWatchdog() control.LocalWatchdog {
 	return n.watchdogGuard.LocalStatus(n.replica.State())
 }
 
-// queryHeldKeys asks every node for the heartbeat keys that it has.
+// queryHeldKeys asks every node which heartbeat keys it has.
 func (n *Node) queryHeldKeys(ctx context.Context) map[ids.Node]members.HeldKeys {
 	out := map[ids.Node]members.HeldKeys{}
 	for name, r := range n.reports.Refresh(ctx) {

@@ -18,14 +18,19 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// peerProgressFile keeps, over a restart, how far every peer had come.
+// peerProgressFile is the state file that preserves the progress of every peer across restarts.
 const peerProgressFile = "seen.json"
 
-// peerProgress is the furthest that one peer was ever heard to be: what a store that has lost nothing still
-// holds. Admitted is the log index of its admission and Key the hash of its certificate's key: a node that
-// joined anew begins anew. Session is the process that had the start counter Start: two have never the same.
-// Applied is the furthest entry that any process of the node was heard to have applied, Before the furthest
-// that one before that process was: this is what its store must have held when it was opened.
+// peerProgress is the furthest progress that a peer has reported in its heartbeats. The peer's Raft store must
+// still reflect it, unless the store has lost data.
+//
+// Admitted is the log index of the peer's admission, and Key is the hash of its certificate's key. They
+// identify the membership, so a node that has rejoined starts with a new record. Start is the peer's start
+// counter, and Session identifies the process that had it. Two processes never have the same start counter.
+//
+// Applied is the highest index that any of the peer's processes has reported as applied. Before is the highest
+// index that a process earlier than Session has reported, which the store must have contained when Session
+// opened it.
 type peerProgress struct {
 	Admitted uint64 `json:"admitted"`
 	Key      string `json:"key,omitempty"`
@@ -35,7 +40,8 @@ type peerProgress struct {
 	Before   uint64 `json:"before,omitempty"`
 }
 
-// isContinuedBy reports whether a process with that start counter and end of its log may follow what was seen.
+// isContinuedBy reports whether a process with the given start counter, session and last log index is
+// consistent with the recorded progress.
 func (p peerProgress) isContinuedBy(start, session, last uint64) bool {
 	if start < p.Start || last < p.Applied {
 		return false
@@ -43,9 +49,10 @@ func (p peerProgress) isContinuedBy(start, session, last uint64) bool {
 	return start > p.Start || p.Session == 0 || session == p.Session
 }
 
-// isContinuedByOpenedStore reports whether a process whose log ended there when it was opened may follow what was seen. While it
-// asks, the leader already fills its log, and its heartbeats say so: what this very process was heard to
-// have applied says nothing against the store that it was started with.
+// isContinuedByOpenedStore is like isContinuedBy, but last is the index at which the process's log ended when
+// it was opened. While a starting node waits for this answer, the leader is already replicating entries to it,
+// and its heartbeats report them. Entries that this same process has applied are therefore no evidence against
+// the store with which it started.
 func (p peerProgress) isContinuedByOpenedStore(start, session, last uint64) bool {
 	if p.Session != 0 && start == p.Start && session == p.Session {
 		return last >= p.Before
@@ -53,35 +60,38 @@ func (p peerProgress) isContinuedByOpenedStore(start, session, last uint64) bool
 	return p.isContinuedBy(start, session, last)
 }
 
-// peerStoreTracker remembers how far the store of every peer has come, and notices a peer whose state directory went back in
-// time: a restored backup has forgotten votes and entries that it once promised to keep, and must neither vote nor be
-// believed (rule 18).
+// peerStoreTracker records the progress of every peer's Raft store and detects a peer whose state directory was
+// rolled back. A node that was restored from a backup has forgotten votes and entries that it promised to keep,
+// so it must not vote or be trusted (rule 18).
 type peerStoreTracker struct {
 	mu         sync.Mutex
 	files      *stateFiles
 	log        *slog.Logger
 	peers      map[ids.Node]peerProgress
 	suspicions map[ids.Node]suspicion
-	rolledBack map[ids.Node]heartbeat.Beat // what shows that a peer went back
-	newest     map[ids.Node]heartbeat.Beat // of each peer, by the time at which it was built
+	rolledBack map[ids.Node]heartbeat.Beat // heartbeat that proved each rollback
+	newest     map[ids.Node]heartbeat.Beat // each peer's newest heartbeat, by the time at which it was built
 	dirty      bool
 }
 
-// suspicion is a run of heartbeats of one process that are all behind. A single one may have been under way
-// for long; a process that says so for a second means it.
+// suspicion is a run of heartbeats from one process that are all behind the recorded progress. A single such
+// heartbeat may merely have been delayed, so a rollback is confirmed only when the run has lasted for
+// suspicionPeriod.
 type suspicion struct{ session, firstSeq uint64 }
 
+// suspicionPeriod is in the unit of heartbeat sequence numbers, which count nanoseconds.
 const suspicionPeriod = uint64(time.Second)
 
-// newPeerStoreTracker reads what an earlier process remembered.
+// newPeerStoreTracker returns a tracker with the progress that an earlier process has saved.
 func newPeerStoreTracker(files *stateFiles) (*peerStoreTracker, error) {
 	t := &peerStoreTracker{files: files, log: files.log, peers: map[ids.Node]peerProgress{}, suspicions: map[ids.Node]suspicion{},
 		rolledBack: map[ids.Node]heartbeat.Beat{}, newest: map[ids.Node]heartbeat.Beat{}}
 	return t, readStateFile(files.dir, peerProgressFile, &t.peers)
 }
 
-// ObserveHeartbeat compares a heartbeat that proves life with what was heard before. A node's log never ends before
-// an entry that it has applied, and its start counter never falls.
+// ObserveHeartbeat compares an accepted heartbeat with the sender's recorded progress, and either advances the
+// record or suspects a rollback. It relies on two invariants: a node's log never ends before an entry that the
+// node has applied, and its start counter never decreases.
 func (t *peerStoreTracker) ObserveHeartbeat(admitted uint64, key string, b heartbeat.Beat) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,7 +102,8 @@ func (t *peerStoreTracker) ObserveHeartbeat(admitted uint64, key string, b heart
 		delete(t.suspicions, b.From)
 		delete(t.newest, b.From)
 	}
-	// One link's heartbeats may be read after newer ones of another: what was said before is no evidence.
+	// Heartbeats from one link may be read after newer ones from another. An older heartbeat is no evidence of
+	// a rollback.
 	if old := t.newest[b.From]; old.Boot == b.Boot && b.Seq < old.Seq {
 		return
 	}
@@ -113,9 +124,10 @@ func (t *peerStoreTracker) ObserveHeartbeat(admitted uint64, key string, b heart
 	t.recordSuspectHeartbeat(p, b)
 }
 
-// ObserveRolledBackHeartbeat compares a heartbeat of a machine that was set back in time with its memory: its process is the one that was
-// heard, or an earlier one, and by its clock nothing that it says is new. Such a machine resets itself as soon as it hears
-// of that. One that lives on and has lost entries is one whose store went back.
+// ObserveRolledBackHeartbeat checks a heartbeat from a machine that was restored from a snapshot together with
+// its memory. The sender is the known process or an earlier one, and by its clock none of its heartbeats are
+// new. Such a machine resets itself as soon as it detects the rollback. If it keeps running and has lost
+// entries, it is treated like any node whose store was rolled back.
 func (t *peerStoreTracker) ObserveRolledBackHeartbeat(admitted uint64, b heartbeat.Beat) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -124,7 +136,8 @@ func (t *peerStoreTracker) ObserveRolledBackHeartbeat(admitted uint64, b heartbe
 	}
 }
 
-// recordSuspectHeartbeat takes in a heartbeat that is behind what was seen.
+// recordSuspectHeartbeat handles a heartbeat that is behind the recorded progress p. It starts a suspicion, or
+// confirms one that has lasted long enough. The caller must hold t.mu.
 func (t *peerStoreTracker) recordSuspectHeartbeat(p peerProgress, b heartbeat.Beat) {
 	d := t.suspicions[b.From]
 	if d.session != b.Session || d.firstSeq > b.Seq {
@@ -139,8 +152,9 @@ func (t *peerStoreTracker) recordSuspectHeartbeat(p peerProgress, b heartbeat.Be
 	}
 }
 
-// CheckClaim compares a starting node's store with what is remembered of it. x is what the log says of the node,
-// nil where this node's log is not that far yet.
+// CheckClaim compares a starting node's description of its store with the recorded progress. member is the
+// node's record in the Raft log, or nil if this node's log has not reached the admission yet. The result is
+// zero if no progress is recorded for that membership.
 func (t *peerStoreTracker) CheckClaim(from ids.Node, member *state.Node, claim members.StoreClaim) members.StoreMemory {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -151,7 +165,7 @@ func (t *peerStoreTracker) CheckClaim(from ids.Node, member *state.Node, claim m
 	return members.StoreMemory{Behind: !p.isContinuedByOpenedStore(claim.Start, claim.Session, claim.Last), Start: p.Start, Last: p.Applied}
 }
 
-// IsRolledBack reports whether a peer went back in time.
+// IsRolledBack reports whether a peer's store is known to have been rolled back.
 func (t *peerStoreTracker) IsRolledBack(n ids.Node) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -159,7 +173,8 @@ func (t *peerStoreTracker) IsRolledBack(n ids.Node) bool {
 	return ok
 }
 
-// MaxApplied is the furthest entry that any peer was heard to have applied: the log is committed up to there.
+// MaxApplied returns the highest index that any peer has reported as applied. The log is committed at least up
+// to that index.
 func (t *peerStoreTracker) MaxApplied() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -170,7 +185,7 @@ func (t *peerStoreTracker) MaxApplied() uint64 {
 	return highest
 }
 
-// Save writes what was heard since the last save that succeeded.
+// Save writes the recorded progress to disk if it has changed since the last successful save.
 func (t *peerStoreTracker) Save() {
 	t.mu.Lock()
 	dirty, peers := t.dirty, maps.Clone(t.peers)
@@ -183,14 +198,15 @@ func (t *peerStoreTracker) Save() {
 	}
 }
 
-// Run saves every few seconds until ctx ends.
+// Run saves the recorded progress every few seconds, and once more when ctx is done.
 func (t *peerStoreTracker) Run(ctx context.Context) error {
 	err := cluster.Every(ctx, 5*time.Second, t.Save)
 	t.Save()
 	return err
 }
 
-// Conditions names the peers that this node does not listen to, since their state directories went back in time.
+// Conditions returns a condition for each peer that this node ignores because the peer's state directory was
+// rolled back.
 func (t *peerStoreTracker) Conditions(self ids.Node) []plan.Condition {
 	t.mu.Lock()
 	defer t.mu.Unlock()

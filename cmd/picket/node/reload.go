@@ -1,7 +1,3 @@
-// A reload replaces this process's program by what is installed now, in place: the same pid, the same
-// boot, and a new process as far as the cluster is concerned. What runs is left alone and taken over, as
-// after a crash of the daemon (rule 5), but nothing is begun before everything was checked.
-
 package node
 
 import (
@@ -25,55 +21,61 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// reloadStepTimeout bounds each of the things that a reload asks of the cluster.
+// reloadStepTimeout limits each step of a reload that waits for the cluster.
 const reloadStepTimeout = 5 * time.Second
 
-// ReloadTrial runs the program that a reload would start, to see whether it could run this node, and returns
-// its version.
+// ReloadTrial runs the binary that a reload would start, to test whether it could run this node, and returns
+// the binary's version. logKinds is the number of kinds of entries that the Raft log may contain.
 type ReloadTrial func(ctx context.Context, logKinds int) (version string, err error)
 
-// LogTooNewMessage is what the trial of every version says where the log is too new for it.
+// LogTooNewMessage is the text that the trial run of every version includes in its error if it cannot read the
+// cluster's Raft log. Other versions match this text, so it must not change.
 const LogTooNewMessage = "is older than the one that runs"
 
-// ErrNoLauncher is what a trial says of a program that would fork services, in a process that is confined.
+// ErrNoLauncher is returned by a ReloadTrial if this process is sandboxed and the new binary would fork
+// services directly.
 var ErrNoLauncher = errors.New("it would run services inside this daemon's sandbox")
 
-// ReloadOptions is the node that is to be replaced.
+// ReloadOptions gives a Reloader access to the node that is to be replaced.
 type ReloadOptions struct {
 	cluster.Cluster
-	Log  *slog.Logger
+	Log *slog.Logger
+	// node configuration with which this process started
 	Conf config.Node
-	File string // the node file
-	// Trial tries the program that a reload would start; nil: this process cannot be reloaded.
+	File string // path of the node configuration
+	// Trial tests the binary that a reload would start. If it is nil, this process cannot be reloaded.
 	Trial    ReloadTrial
 	Servers  func() []core.Server
 	StepDown func(ctx context.Context, to ids.Node) error
 	View     func(context.Context) (core.View, error)
 	Post     func(core.Event)
 	Clock    func() time.Duration
-	// Turn keeps the reloads of several nodes apart.
+	// Turn is the lock that keeps several nodes from reloading at the same time.
 	Turn *reloadLock
 }
 
-// Reloader agrees once to a reload.
+// Reloader prepares a node for a reload. It succeeds at most once.
+//
+// A reload replaces the running program in place with the installed binary. The PID and the boot stay the same,
+// but the cluster sees a new process. Running resources are left alone and adopted, as after a crash of the
+// daemon (rule 5). Unlike a crash, a reload begins only after every check has passed.
 type Reloader struct {
 	ReloadOptions
-	busy     sync.Mutex    // held while a reload is made ready, and for good once it is
-	prepared chan struct{} // closed when this node is to be replaced
+	busy     sync.Mutex    // held during Prepare, and forever once Prepare has succeeded
+	prepared chan struct{} // closed when Prepare has succeeded
 }
 
-// newReloader makes one that has not agreed yet.
 func newReloader(opts ReloadOptions) *Reloader {
 	return &Reloader{ReloadOptions: opts, prepared: make(chan struct{})}
 }
 
-// Prepared is signalled when this node has agreed to be replaced: whoever runs it closes it and starts
-// its successor.
+// Prepared returns a channel that is closed when the node is ready to be replaced. The caller must then close
+// the node and start its successor.
 func (r *Reloader) Prepared() <-chan struct{} { return r.prepared }
 
-// Prepare checks that this process can be replaced and makes ready: the leadership goes elsewhere, the
-// lease of what runs here is renewed, and the cluster learns the node's new addresses. On an error nothing has changed
-// but, at most, who leads.
+// Prepare checks that this process can be replaced and gets the node ready: it transfers the leadership, waits
+// for the lease of the local groups to be renewed, and announces the node's new addresses to the cluster. If it
+// returns an error, nothing has changed except possibly the leader.
 func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	if r.Trial == nil {
 		return control.Answer{}, control.Refused(
@@ -122,7 +124,8 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 			"the current daemon keeps running; fix the error, then rerun: picket reload",
 		)
 	}
-	if err := r.awaitRenewal(ctx); err != nil { // without a majority there is no turn to wait for
+	// Check the lease first, because waiting for the lock is pointless without quorum.
+	if err := r.awaitRenewal(ctx); err != nil {
 		return control.Answer{}, err
 	}
 	if err := r.Turn.Acquire(ctx); err != nil {
@@ -140,12 +143,13 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	if err := r.announceLinks(ctx, members.LinkAddrs(conf.Links)); err != nil {
 		return control.Answer{}, err
 	}
-	done = true // never unlocked: this node ends
+	done = true // The locks stay held, because this process is about to end.
 	close(r.prepared)
 	return control.Answer{Text: "picket " + version + " is replacing the daemon in place; this node's resources keep running"}, nil
 }
 
-// checkNewConfig refuses what a reload cannot change, and addresses that this machine does not have.
+// checkNewConfig returns an error if c changes a setting that a reload cannot change, or adds an address that
+// this machine does not have.
 func (r *Reloader) checkNewConfig(c config.Node) error {
 	current := r.Conf
 	for _, x := range []struct{ key, have, want, how string }{
@@ -161,7 +165,7 @@ func (r *Reloader) checkNewConfig(c config.Node) error {
 	}
 	var added []config.Link
 	for _, l := range c.Links {
-		if !slices.Contains(current.Links, l) && !l.Addr.IsLoopback() { // lo has all of 127.0.0.0/8 without listing it
+		if !slices.Contains(current.Links, l) && !l.Addr.IsLoopback() { // lo has all of 127.0.0.0/8 without listing each address.
 			added = append(added, l)
 		}
 	}
@@ -172,7 +176,8 @@ func (r *Reloader) checkNewConfig(c config.Node) error {
 	return nil
 }
 
-// checkNotFencing refuses a reload in the middle of a fence that needs this very process.
+// checkNotFencing returns an error if a fence in progress depends on this process, either because it is
+// executing an attempt or because it is the leader.
 func (r *Reloader) checkNotFencing() error {
 	s := r.State()
 	for i := range s.Fences {
@@ -189,8 +194,9 @@ func (r *Reloader) checkNotFencing() error {
 	return nil
 }
 
-// transferLeadership hands the leadership over, so that the cluster is never without a leader. The only voter of a
-// cluster keeps it, and so does one of two that goes on alone.
+// transferLeadership hands the leadership to another node, so that the reload does not leave the cluster
+// without a leader. The only voter of a cluster keeps the leadership, and so does a node of a two-node cluster
+// that is continuing without its peer.
 func (r *Reloader) transferLeadership(ctx context.Context) error {
 	voters := 0
 	for _, s := range r.Servers() {
@@ -222,23 +228,23 @@ func (r *Reloader) transferLeadership(ctx context.Context) error {
 	)
 }
 
-// announceLinks tells the cluster under which addresses this node is reached from the next moment on, and
-// waits until that is in the log: the successor then finds itself expected. What the cluster does not
-// take is taken back.
+// announceLinks announces the addresses that this node will have after the reload and waits until they are in
+// the Raft log, so that the peers expect the new process there. If the addresses are not committed in time, it
+// withdraws them.
 func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) error {
 	s := r.State()
 	x := s.Node(r.Self())
 	if x == nil || slices.Equal(x.Links, links) {
 		return nil
 	}
-	// Asked of the state machine first: what it refuses is never proposed.
+	// Validate against the state machine first, so that a change that it would refuse is never proposed.
 	swap := r.hasLostAddress() && len(members.AddressHolders(s, r.Self(), links)) > 0
 	if err := members.CheckLinkChange(s, r.Self(), links); err != nil && !swap {
 		return err
 	}
 	if swap || x.Up.IsZero() || r.Leader() == "" || !r.HearsPeers(ctx) {
 		r.Log.Info("cannot announce the new addresses to the cluster now; the new process will announce them")
-		return nil // the successor announces them directly to each peer
+		return nil // The new process announces the addresses directly to each peer.
 	}
 	old := slices.Clone(x.Links)
 	r.Post(core.SetLinks{Links: links})
@@ -258,17 +264,17 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 	}
 }
 
-// hasLostAddress reports whether this machine no longer has an address with which the daemon started. If it has the
-// recorded address of another node instead, the two have probably exchanged addresses, and refusing the reload would
-// leave the link down.
+// hasLostAddress reports whether this machine no longer has an address with which the daemon started. If it has
+// the recorded address of another node instead, the two have probably exchanged addresses, and refusing the
+// reload would leave the link down.
 func (r *Reloader) hasLostAddress() bool {
 	links := slices.DeleteFunc(slices.Clone(r.Conf.Links), func(l config.Link) bool { return l.Addr.IsLoopback() })
 	return len(members.MissingLinks(links)) > 0
 }
 
-// awaitRenewal waits for a grant of the lease that was asked for from now on, where something runs here. The successor
-// has as long as that lasts to get a grant of its own: it must not begin with what an election has left of an older
-// one.
+// awaitRenewal waits until the lease has been renewed by a request that was sent after the call. It returns
+// immediately if no group may run on this node. The new process must obtain its own renewal before this lease
+// expires, so it must not start with an older lease that an election has partly used up.
 func (r *Reloader) awaitRenewal(ctx context.Context) error {
 	start := r.Clock()
 	ctx, cancel := context.WithTimeout(ctx, reloadStepTimeout)
@@ -291,7 +297,8 @@ func (r *Reloader) awaitRenewal(ctx context.Context) error {
 	}
 }
 
-// HearsPeers reports whether this node hears any other, or whether there is none.
+// HearsPeers reports whether this node is receiving heartbeats from any peer. It also returns true if the node
+// has no peers or its view is unavailable.
 func (r *Reloader) HearsPeers(ctx context.Context) bool {
 	v, err := r.View(ctx)
 	return err != nil || len(v.Servers) == 1 ||

@@ -16,25 +16,30 @@ import (
 
 const (
 	rpcReloading = "reloading"
-	// reloadGracePeriod is how long a node that has fallen silent, or has begun and not announced itself, may be in a reload.
+	// reloadGracePeriod is how long a node is assumed to be reloading after its heartbeats have stopped, or
+	// after it has started without announcing itself yet.
 	reloadGracePeriod = 5 * time.Second
-	// reloadLockTimeout is how long a reload waits for others; then it goes on, as it would if they were down.
+	// reloadLockTimeout is how long a reload waits for other nodes. After that it proceeds, as it would if they
+	// were down.
 	reloadLockTimeout  = 15 * time.Second
 	reloadQueryTimeout = time.Second
 	reloadPollInterval = 100 * time.Millisecond
 )
 
-// reloadLock lets one node be reloaded at a time. Configuration management upgrades all at once, and two daemons that are
-// replaced together take the majority with them: whether leases outlast that would be a matter of luck.
+// reloadLock is a cluster-wide lock that lets only one node reload at a time. Configuration management tools
+// upgrade all nodes at once. Two daemons that are replaced together cause a loss of quorum, and whether the
+// leases outlast it would be a matter of luck.
 //
-// It is Burns's mutual exclusion with one flag for each node, which needs no leader: a leader resigns for its reload.
+// The lock uses Burns's mutual exclusion algorithm with one flag per node. It cannot rely on the leader,
+// because a leader steps down for its own reload.
 type reloadLock struct {
 	cluster cluster.Cluster
 	view    func(context.Context) (core.View, error)
 	wanted  atomic.Bool
 }
 
-// newReloadLock also registers the answer to other nodes.
+// newReloadLock returns an unlocked reloadLock and registers the RPC handler through which other nodes read its
+// flag.
 func newReloadLock(c cluster.Cluster, view func(context.Context) (core.View, error), calls cluster.CallMux) *reloadLock {
 	l, began := &reloadLock{cluster: c, view: view}, time.Now()
 	calls.Handle(rpcReloading, func(ctx context.Context, _ cluster.Call) ([]byte, error) {
@@ -47,7 +52,8 @@ func newReloadLock(c cluster.Cluster, view func(context.Context) (core.View, err
 	return l
 }
 
-// Acquire returns when no other node is being reloaded, and keeps them waiting until Drop, or the end of this process.
+// Acquire waits until no other node is reloading, or for reloadLockTimeout. Other nodes then have to wait until
+// Release is called or this process ends.
 func (l *reloadLock) Acquire(ctx context.Context) error {
 	for end, yields := time.Now().Add(reloadLockTimeout), false; time.Now().Before(end); {
 		l.wanted.Store(!yields)
@@ -66,14 +72,15 @@ func (l *reloadLock) Acquire(ctx context.Context) error {
 	return nil
 }
 
-// Release gives the turn up.
+// Release releases the lock.
 func (l *reloadLock) Release() { l.wanted.Store(false) }
 
-// reloadingPeers lists the nodes that are being reloaded, or want to be. Older versions refuse the question.
+// reloadingPeers returns the peers that are reloading or waiting to reload. A recently active peer that does
+// not respond is included. An older version rejects the RPC and is not included.
 func (l *reloadLock) reloadingPeers(ctx context.Context) (busy []ids.Node) {
 	v, err := l.view(ctx)
 	if err != nil {
-		return nil // the reload fails for that
+		return nil // A later step of the reload fails with the same error.
 	}
 	var heard []ids.Node
 	for _, p := range v.Peers {

@@ -13,18 +13,20 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode"
 )
 
-// runRecord is the file that says what may run on this boot. It lies beside the control socket, on
-// storage that a reboot clears, and names the boot in case that storage is not.
+// runRecord is the content of the file that lists which resources may be running during this boot. The file is
+// stored next to the control socket, in a directory that a reboot clears. It includes the boot ID in case the
+// directory is not cleared.
 type runRecord struct {
 	Boot    ids.Boot        `json:"boot"`
 	Entries []core.RunEntry `json:"entries"`
 }
 
-// runRecordPath is where the record is.
+// runRecordPath returns the path of the run record.
 func runRecordPath(p config.Paths) string { return filepath.Join(filepath.Dir(p.Socket), "run.json") }
 
-// readRunRecord returns the record of this boot, and whether there is one. A record that cannot be read
-// is none: everything configured is then stopped before the node announces itself.
+// readRunRecord returns the entries of the given boot's run record and reports whether that record exists. An
+// unreadable record counts as missing, in which case the node stops all configured resources before it
+// announces itself.
 func readRunRecord(path string, boot ids.Boot) ([]core.RunEntry, bool) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -37,7 +39,7 @@ func readRunRecord(path string, boot ids.Boot) ([]core.RunEntry, bool) {
 	return r.Entries, true
 }
 
-// writeRunRecord stores what may run on this boot.
+// writeRunRecord atomically stores which resources may be running during the given boot.
 func writeRunRecord(path string, boot ids.Boot, entries []core.RunEntry) error {
 	b, err := json.Marshal(runRecord{Boot: boot, Entries: entries})
 	if err != nil {

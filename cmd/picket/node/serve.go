@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// serveCalls answers other nodes, and machines that want to join.
+// serveCalls starts serving RPCs from other nodes and join requests from new machines.
 func (n *Node) serveCalls() error {
 	n.handlers.Handle(rpcWebAddrs, n.handleWebAddrs)
 	srv, err := mesh.ServeCalls(n.mesh, n.handlers.Dispatch)
@@ -33,7 +33,7 @@ func (n *Node) serveCalls() error {
 	return nil
 }
 
-// The embedded types of backend, by names that hide none of their methods.
+// These aliases name the embedded fields of backend, so that no field hides a promoted method such as Status.
 type (
 	statusBackend     = status.Status
 	operationsBackend = operate.Operations
@@ -41,7 +41,7 @@ type (
 	alertsBackend     = alerts.Notifier
 )
 
-// backend is what the control socket asks: each part answers its questions.
+// backend implements control.Backend by combining the components that answer requests on the control socket.
 type backend struct {
 	*statusBackend
 	*operationsBackend
@@ -71,7 +71,8 @@ func (n *Node) backend() backend {
 	return backend{n.status, n.operations, local, n.meters, n.alerts, shadowBackend{n.shadow}}
 }
 
-// realtimeStatus is what this process has of what it wants against others on its machine.
+// realtimeStatus returns the scheduling priority and memory locking that this process has, and whether the node
+// configuration requests them.
 func (n *Node) realtimeStatus() control.LocalRealtime {
 	r, err := machine.ReadScheduling(os.Getpid())
 	if err != nil {
@@ -88,7 +89,7 @@ func (n *Node) realtimeStatus() control.LocalRealtime {
 	}
 }
 
-// serveControl serves the control socket.
+// serveControl starts serving the control socket.
 func (n *Node) serveControl() error {
 	group := cmp.Or(n.conf.Group, config.DefaultGroup)
 	operators := cmp.Or(n.conf.Operators, config.DefaultOperators)
@@ -110,7 +111,7 @@ func (n *Node) serveControl() error {
 	return nil
 }
 
-// serveMetrics serves the metrics to the network where node.yaml asks for it.
+// serveMetrics serves the metrics over the network if the node configuration enables that.
 func (n *Node) serveMetrics() {
 	if n.conf.Metrics.IsValid() {
 		n.keepListening("metrics", n.conf.Metrics, func(ctx context.Context, ln net.Listener) error { return n.meters.Serve(ctx, ln, n.log) })

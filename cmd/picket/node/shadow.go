@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// initShadow gives the node a boot of its own, which a reset ends in the place of the machine's, and a watchdog that is
-// never armed.
+// initShadow sets up a node of a shadow cluster. It gives the node a simulated boot, which Reset ends instead
+// of the machine's real boot, and a watchdog that is never armed.
 func (n *Node) initShadow() error {
 	n.machineBoot = n.host.Boot
 	var err error
@@ -24,7 +24,8 @@ func (n *Node) initShadow() error {
 	return nil
 }
 
-// openShadowComparison compares what really runs on the machines with what picket would do.
+// openShadowComparison creates the component that compares what is really running on the machines with what
+// picket would do.
 func (n *Node) openShadowComparison() error {
 	var records []control.ShadowRecord
 	if err := readStateFile(n.opt.StateDir, shadow.RecordsFile, &records); err != nil {
@@ -50,7 +51,7 @@ func (n *Node) openShadowComparison() error {
 	return nil
 }
 
-// resetShadow begins the next life of a machine that is not touched.
+// resetShadow simulates a machine reset by beginning a new simulated boot and restarting the node.
 func (n *Node) resetShadow(why reason.Reason) {
 	n.report(reason.New(reason.ShadowReset, "node", string(n.self), "why", why.Text(), "after", shadow.RestartDelay.String()))
 	if _, err := shadow.ResetBootID(n.runDir(), n.machineBoot); err != nil {
@@ -60,13 +61,15 @@ func (n *Node) resetShadow(why reason.Reason) {
 	n.opt.Again()
 }
 
-// CanModifyMachine reports whether this node may change anything on its machine.
+// CanModifyMachine reports whether this node may change anything on its machine. It is false in a shadow
+// cluster.
 func (n *Node) CanModifyMachine() bool { return !n.ca.Shadow }
 
-// shadowBackend answers `picket shadow`.
+// shadowBackend answers `picket shadow`. comparison is nil unless this is a shadow cluster.
 type shadowBackend struct{ comparison *shadow.Comparison }
 
-// Shadow sums up what a shadow cluster has seen.
+// Shadow returns a summary of what the shadow cluster has observed, or an error if this is not a shadow
+// cluster.
 func (s shadowBackend) Shadow(ctx context.Context) (control.Shadow, error) {
 	if s.comparison == nil {
 		return control.Shadow{}, control.Refused("", "this is not a shadow cluster: picket manages the services itself",

@@ -1,5 +1,3 @@
-// What a node would like to know at its next start, before it can read its log.
-
 package node
 
 import (
@@ -18,22 +16,26 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// stateFiles are the small files beside the log. The node goes on without them, so a disk that refuses them is told of once
-// and not at every change; the log itself ends the process on the same disk.
+// stateFiles writes the small files in the state directory, which hold what a node needs at its next start
+// before it can read its Raft log.
+//
+// The node keeps running if a file cannot be written, so a failure is logged once rather than at every change.
+// The Raft log is on the same disk and ends the process if its own writes fail.
 type stateFiles struct {
 	dir         string
 	log         *slog.Logger
 	mu          sync.Mutex
-	writeFailed map[string]bool // files that could not be written the last time
-	diskFull    bool            // the disk was, when it was looked at last
+	writeFailed map[string]bool // files whose last write failed
+	diskFull    bool            // result of the last CheckDiskSpace
 }
 
-// newStateFiles makes the files of a state directory. Nothing is written yet.
+// newStateFiles returns a stateFiles for dir. It does not write anything.
 func newStateFiles(dir string, log *slog.Logger) *stateFiles {
 	return &stateFiles{dir: dir, log: log, writeFailed: map[string]bool{}}
 }
 
-// Write stores v, whole or not at all, and reports whether it did. what is in the words for people.
+// Write atomically stores v as JSON in the named file and reports whether it succeeded. description names the
+// content in log messages.
 func (sf *stateFiles) Write(file, description string, v any) bool {
 	sf.mu.Lock()
 	defer sf.mu.Unlock()
@@ -41,7 +43,7 @@ func (sf *stateFiles) Write(file, description string, v any) bool {
 	b, err := json.Marshal(v)
 	if err == nil {
 		if old, e := os.ReadFile(path); e == nil && !sf.writeFailed[file] && bytes.Equal(b, old) {
-			return true // nothing is written twice
+			return true // The file is already up to date.
 		}
 		err = atomicfile.Write(path, b, 0o600)
 	}
@@ -57,7 +59,7 @@ func (sf *stateFiles) Write(file, description string, v any) bool {
 	return err == nil
 }
 
-// readStateFile reads such a file; one that is not there leaves v as it is.
+// readStateFile decodes a state file into v. If the file does not exist, it leaves v unchanged and returns nil.
 func readStateFile(dir, file string, v any) error {
 	path := filepath.Join(dir, file)
 	b, err := os.ReadFile(path)
@@ -74,7 +76,8 @@ func readStateFile(dir, file string, v any) error {
 	return nil
 }
 
-// checkWritable says why a start could not write to the state directory, which it has to; nil if it could. Nothing is left.
+// checkWritable returns an error if a starting daemon could not write to the state directory dir. It leaves no
+// file behind.
 func checkWritable(dir string) error {
 	path := filepath.Join(dir, "trial")
 	err := atomicfile.Write(path, make([]byte, 4096), 0o600)

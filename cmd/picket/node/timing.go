@@ -14,16 +14,18 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Version is the product's version. make links it in, with the commit; main knows that of the source.
+// Version is the product version. The Makefile sets it through the linker, including the commit. Otherwise,
+// package main sets it to the version of the source tree.
 var Version = DevVersion
 
-// DevVersion is the version of a program that was built without make.
+// DevVersion is the initial value of Version in a binary that was built without make.
 const DevVersion = "dev"
 
-// refreshTiming takes over the timing of a new configuration. What the log is replayed through were configurations
-// once: the timing that was kept is newer.
+// refreshTiming applies and saves the timing of the current cluster configuration. It does nothing while the
+// log is being replayed, because the replay passes through old configurations and the saved timing is newer
+// than those.
 func (n *Node) refreshTiming() {
-	replayed := n.peers.Replayed() // before the state is read
+	replayed := n.peers.Replayed() // This must be read before the state.
 	s := n.replica.State()
 	if s.Revision == 0 || !replayed {
 		return
@@ -38,7 +40,8 @@ func (n *Node) refreshTiming() {
 	n.files.Write(members.TimingFile, "the timing settings", t)
 }
 
-// pendingTimingConditions says that a part of a slower timing waits for the next start of this daemon.
+// pendingTimingConditions returns a condition if part of a slower timing takes effect only at the next start of
+// this daemon.
 func (n *Node) pendingTimingConditions() []plan.Condition {
 	lease := n.raft.OutdatedLeaderLease()
 	if lease == 0 {
@@ -47,8 +50,8 @@ func (n *Node) pendingTimingConditions() []plan.Condition {
 	return []plan.Condition{{Subject: string(n.self), Reason: reason.New(reason.TimingPending, "node", string(n.self), "pause", lease.String())}}
 }
 
-// timing is what is in force: what the last process kept, or the default profile, while the log names no cluster file
-// yet.
+// timing returns the active timing. Until s contains a cluster configuration, that is the timing that the
+// previous process saved, or the default profile.
 func (n *Node) timing(s state.State) state.Timing {
 	if s.Revision != 0 {
 		return s.Config.Timing
@@ -56,10 +59,11 @@ func (n *Node) timing(s state.State) state.Timing {
 	return n.savedTiming
 }
 
-// deadTimeout is how long a silent node is waited for.
+// deadTimeout returns how long a peer may go without sending heartbeats before it counts as unreachable.
 func (n *Node) deadTimeout() time.Duration { return n.timing(n.replica.State()).Dead }
 
-// livenessCallback hears of each turn of the driver's loop, in that loop, and passes a few of them on.
+// livenessCallback returns the function that the driver calls from each iteration of its event loop, or nil if
+// Options.Turns is nil. The function calls Options.Turns at most four times per core.MaxStall.
 func (n *Node) livenessCallback() func(now time.Duration) {
 	if n.opt.Turns == nil {
 		return nil
@@ -75,7 +79,8 @@ func (n *Node) livenessCallback() func(now time.Duration) {
 	}
 }
 
-// CheckFiles reads every file that a start reads before it joins in.
+// CheckFiles verifies that a daemon could start from the files in p. It reads the node configuration, the
+// certificates and keys, the peer addresses and the timing, and it checks that the state directory is writable.
 func CheckFiles(p config.Paths) error {
 	if _, err := members.LoadFiles(p); err != nil {
 		return err

@@ -23,13 +23,15 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// rpcWebAddrs asks a node where it serves the page. Only its own node.yaml says so.
+// rpcWebAddrs is the RPC that asks a node for the addresses of its web UI, which only that node's own
+// configuration contains.
 const (
 	rpcWebAddrs     = "page"
 	webAddrsTimeout = time.Second
 )
 
-// openLogins makes the list of logins. Every node keeps it, also one that serves no page.
+// openLogins creates the registry of web UI logins. Every node keeps the registry, even if it does not serve
+// the web UI.
 func (n *Node) openLogins() {
 	n.logins = logins.New(logins.Options{
 		Self:      n.self,
@@ -50,8 +52,8 @@ func (n *Node) openLogins() {
 	}, n.handlers)
 }
 
-// serveWebUI serves the page to the network where node.yaml asks for it. It has places of its own: whoever looks at it
-// keeps nobody from the control socket.
+// serveWebUI serves the web UI if the node configuration enables it. The web UI has its own API server with
+// separate limits, so that its users cannot keep anyone from using the control socket.
 func (n *Node) serveWebUI() {
 	if !n.conf.Web.IsValid() {
 		return
@@ -85,7 +87,8 @@ func (n *Node) serveWebUI() {
 	})
 }
 
-// handleWebAddrs answers rpcWebAddrs with the addresses at which a browser elsewhere finds the page of this node.
+// handleWebAddrs answers rpcWebAddrs with the addresses at which a browser on another machine can reach this
+// node's web UI.
 func (n *Node) handleWebAddrs(context.Context, cluster.Call) ([]byte, error) {
 	addrs := []netip.AddrPort{}
 	switch a := n.conf.Web.Addr(); {
@@ -99,7 +102,7 @@ func (n *Node) handleWebAddrs(context.Context, cluster.Call) ([]byte, error) {
 	return json.Marshal(addrs)
 }
 
-// queryWebAddrs asks all other nodes where they serve the page.
+// queryWebAddrs asks the other nodes for the addresses of their web UIs.
 func (n *Node) queryWebAddrs(ctx context.Context) []web.Peer {
 	ctx, cancel := context.WithTimeout(ctx, webAddrsTimeout)
 	defer cancel()
@@ -111,7 +114,8 @@ func (n *Node) queryWebAddrs(ctx context.Context) []web.Peer {
 	return out
 }
 
-// parseWebAddrs reads the answer to rpcWebAddrs. An address with a zone means nothing on the browser's machine.
+// parseWebAddrs decodes a response to rpcWebAddrs. It drops invalid addresses and those with a zone, because a
+// zone has no meaning on the browser's machine.
 func parseWebAddrs(answer []byte) (addrs []netip.AddrPort, ok bool) {
 	if json.Unmarshal(answer, &addrs) != nil {
 		return nil, false
@@ -119,7 +123,7 @@ func parseWebAddrs(answer []byte) (addrs []netip.AddrPort, ok bool) {
 	return slices.DeleteFunc(addrs, func(a netip.AddrPort) bool { return !a.IsValid() || a.Addr().Zone() != "" }), true
 }
 
-// loginReason puts a login into words.
+// loginReason returns the reason that describes an accepted or refused web UI login.
 func loginReason(self ids.Node, l web.Login) reason.Reason {
 	more := ""
 	if l.Untold > 0 {
@@ -136,8 +140,8 @@ func loginReason(self ids.Node, l web.Login) reason.Reason {
 		"until", l.Until.UTC().Format(time.RFC3339), "more", more, "login", l.ID, "by", l.By)
 }
 
-// webKeys sign logins to the page. They come from the heartbeat keys, which all nodes have, and a removed one no more once
-// they were rotated.
+// webKeys returns the keys that sign web UI logins. They are derived from the heartbeat keys, which every node
+// has and which a removed node no longer has once they have been rotated.
 func (n *Node) webKeys() []web.Key {
 	var out []web.Key
 	for _, k := range n.trust.Keys.Ring().Keys {

@@ -19,8 +19,9 @@ import (
 	"github.com/picket-ha/picket/fencing/names"
 )
 
-// heldVotesRecord says which third votes this boot has taken. It lies beside the run record: a daemon that is started anew
-// goes on alone without the store, and a machine that boots has to ask there.
+// heldVotesRecord is the content of the file that lists the witness votes that this boot has taken. The file is
+// stored next to the run record. A restarted daemon can therefore continue without its peer and without the
+// witness store, whereas a rebooted machine has to query the store.
 type heldVotesRecord struct {
 	Boot ids.Boot `json:"boot"`
 	core.Hold
@@ -28,7 +29,8 @@ type heldVotesRecord struct {
 
 func (n *Node) heldVotesPath() string { return filepath.Join(n.runDir(), "vote.json") }
 
-// readHeldVotes returns nothing for a record that cannot be read: the store knows.
+// readHeldVotes returns the witness votes that the given boot holds. It returns none if the record is
+// unreadable, which is safe because the witness store is authoritative.
 func readHeldVotes(path string, boot ids.Boot) core.Hold {
 	var r heldVotesRecord
 	if b, err := os.ReadFile(path); err != nil || json.Unmarshal(b, &r) != nil || r.Boot != boot {
@@ -37,7 +39,7 @@ func readHeldVotes(path string, boot ids.Boot) core.Hold {
 	return r.Hold
 }
 
-// Hold keeps which third votes are this node's, and has raft count them.
+// Hold stores which witness votes this node holds and passes them to Raft. It implements driver.Machine.
 func (n *Node) Hold(h core.Hold) {
 	b, err := json.Marshal(heldVotesRecord{n.host.Boot, h})
 	if err == nil {
@@ -50,7 +52,7 @@ func (n *Node) Hold(h core.Hold) {
 	n.raft.SetWitnessVotes(h.Votes, h.Term)
 }
 
-// openVoteStores makes what asks the witness of two nodes.
+// openVoteStores creates the component that accesses the witness stores of a two-node cluster.
 func (n *Node) openVoteStores(nameCache *names.Cache) {
 	witnessOpts := witness.Options{
 		Cluster:  n.conf.ClusterID,
@@ -70,7 +72,9 @@ func (n *Node) openVoteStores(nameCache *names.Cache) {
 	n.voteStores = &machine.VoteStores{
 		Fit: func() bool { return n.raft.CanLead() && len(n.trust.Votes.Conditions()) == 0 },
 		Use: func() stores.Options {
-			s := n.lastKnown.State() // without a leader the log is not applied, and the BMCs are needed for one
+			// Use the last known state: the log is not applied without a leader, and the BMCs are needed to
+			// elect one.
+			s := n.lastKnown.State()
 			u := stores.Options{Self: n.self, Witness: witnessOpts, State: s, Patience: core.IsolatedClaimDelay(n.timing(s)), Log: n.log}
 			u.Pair = core.VotingPair(n.raftLog().Servers())
 			return u
@@ -79,7 +83,7 @@ func (n *Node) openVoteStores(nameCache *names.Cache) {
 	n.lifecycle.OnStop("witness stores", n.voteStores.Close)
 }
 
-// checkWitnessStore says why this node could not take a vote at a place; nil if it could.
+// checkWitnessStore returns an error if this node could not take a vote from the witness store p.
 func (n *Node) checkWitnessStore(ctx context.Context, p vote.Place) error {
 	if why := n.voteStores.Consult(ctx, core.Consult{Job: vote.JobLook, Vote: vote.Vote{Place: p}}).Err; why != "" {
 		return errors.New(why)

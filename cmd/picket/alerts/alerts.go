@@ -201,7 +201,7 @@ func (r *Notifier) proposeAlert(ctx context.Context, cmd state.Alert) {
 		r.Log.Info("failed to record an alert in the Raft log; will retry", "err", err)
 		return
 	}
-	r.composer.Told(cmd)
+	r.composer.MarkCommitted(cmd)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.proposedInTerm[index] = r.term
@@ -256,7 +256,7 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 		if i.Code == reason.AlertsFail {
 			i.Subject = unredactedTargetID(&v.State.Config, c.Subject)
 		}
-		if compose.IsOfLostNode(&v.State, i) {
+		if compose.IsAboutLostNode(&v.State, i) {
 			i.Text = headline.LostNodeText(&st, c)
 		}
 		if v.State.Group(ids.Group(c.Subject)) != nil {
@@ -280,13 +280,13 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 	for _, g := range st.Groups {
 		snap.Moving = snap.Moving || g.State == "starting"
 	}
-	var list []compose.Service
+	var list []compose.Recovery
 	for _, b := range recoveries {
 		if b.Failed {
 			if b.Moved {
 				snap.FailedOver = append(snap.FailedOver, ids.Group(b.Group))
 			}
-			list = append(list, compose.Service{
+			list = append(list, compose.Recovery{
 				Group: ids.Group(b.Group),
 				Node:  ids.Node(b.Node),
 				How:   strings.TrimPrefix(b.Text, b.Group+" "),
@@ -295,7 +295,7 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 			})
 		}
 	}
-	snap.Happened = append(snap.Happened, compose.Services(list)...)
+	snap.Happened = append(snap.Happened, compose.RecoveryItems(list)...)
 	return snap
 }
 

@@ -54,13 +54,13 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 			if r.busy[d.Target] || now < max(w.nextAttempt, r.retryAfter[d.Target]) {
 				continue
 			}
-			l := compose.NewLetter(&s, m, t, r.Self(), r.ID)
+			l := compose.NewNotification(&s, m, t, r.Self(), r.ID)
 			l.Again = w.maybeArrived
 			if age := time.Since(l.At); w.attempts > 0 || age >= lateAfter {
 				l.Late = max(age, time.Second)
-				r.composer.Correct(&s, &l)
+				r.composer.ResolveStaleItems(&s, &l)
 			}
-			if t.KeepsIncidents() && w.outcome == nil && l.Undecided() {
+			if t.KeepsIncidents() && w.outcome == nil && l.ShouldDefer() {
 				continue
 			}
 			r.busy[d.Target], r.remindAt[d.Target] = true, now+reminderInterval
@@ -102,7 +102,7 @@ func (r *Notifier) startReminders(ctx context.Context, s *state.State, now time.
 }
 
 // sendOnce sends a letter once, and notes for how long the target wants nothing more.
-func (r *Notifier) sendOnce(ctx context.Context, t *state.AlertTarget, l compose.Letter) error {
+func (r *Notifier) sendOnce(ctx context.Context, t *state.AlertTarget, l compose.Notification) error {
 	err := r.Sender.Send(ctx, t, l)
 	if f := asFailure(err); f.Wait > 0 {
 		until := r.Clock() + f.Wait
@@ -121,7 +121,7 @@ func asFailure(err error) *send.Failure {
 }
 
 // attemptDelivery sends a message once and writes the result into the log. Nobody else changes w while the target is busy.
-func (r *Notifier) attemptDelivery(ctx context.Context, k deliveryKey, t state.AlertTarget, l compose.Letter, w *deliveryState, others []ids.Node) {
+func (r *Notifier) attemptDelivery(ctx context.Context, k deliveryKey, t state.AlertTarget, l compose.Notification, w *deliveryState, others []ids.Node) {
 	r.mu.Lock()
 	outcome := w.outcome
 	r.mu.Unlock()

@@ -142,7 +142,7 @@ func leaderlessItems(st control.Status) []state.AlertItem {
 }
 
 // leaderlessNotification is the message that there is no leader, or one again.
-func (r *Notifier) leaderlessNotification(s *state.State, resolved bool) compose.Letter {
+func (r *Notifier) leaderlessNotification(s *state.State, resolved bool) compose.Notification {
 	o := &r.leaderless
 	m := state.AlertMessage{ID: s.Index, At: o.raisedAt.UnixMilli(), Thread: s.Index, Items: slices.Clone(o.items)}
 	if resolved {
@@ -151,10 +151,10 @@ func (r *Notifier) leaderlessNotification(s *state.State, resolved bool) compose
 		}
 		for i := range m.Items {
 			m.Items[i].Kind, m.Items[i].Action = state.AlertResolved, ""
-			m.Items[i].Text = fmt.Sprintf("%s has quorum and a leader again; earlier, %s", r.Self(), compose.InPast(m.Items[i].Text))
+			m.Items[i].Text = fmt.Sprintf("%s has quorum and a leader again; earlier, %s", r.Self(), compose.ToPastTense(m.Items[i].Text))
 		}
 	}
-	l := compose.NewLetter(s, &m, &state.AlertTarget{}, r.Self(), r.ID)
+	l := compose.NewNotification(s, &m, &state.AlertTarget{}, r.Self(), r.ID)
 	name := fmt.Sprintf("picket-%s-alone-%d", r.ID, o.raisedAt.Unix())
 	if l.ID, l.Alone = name, compose.NoLeader; resolved {
 		l.ID, l.Thread = name+"-over", name
@@ -164,7 +164,7 @@ func (r *Notifier) leaderlessNotification(s *state.State, resolved bool) compose
 
 // broadcast sends a letter to some targets, all at once, and does not wait for them. It is called with r.mu held, and
 // so are to and done.
-func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Letter, shouldSend func(*state.AlertTarget) bool,
+func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Notification, shouldSend func(*state.AlertTarget) bool,
 	done func(target string, err error)) {
 	o := &r.leaderless
 	o.busy = true
@@ -200,7 +200,7 @@ func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Lett
 const maxLeaderlessSent = 8
 
 // recordLeaderlessDelivery remembers that a message which is not in the log has reached a target. r.mu is held.
-func (r *Notifier) recordLeaderlessDelivery(target string, l compose.Letter) {
+func (r *Notifier) recordLeaderlessDelivery(target string, l compose.Notification) {
 	at := slices.IndexFunc(r.leaderlessSent, func(m state.AlertMessage) bool { return m.At == l.At.UnixMilli() })
 	if at < 0 {
 		r.leaderlessSent = append(r.leaderlessSent[max(0, len(r.leaderlessSent)+1-maxLeaderlessSent):], state.AlertMessage{ID: l.Number, Thread: l.Number, At: l.At.UnixMilli(), Items: l.Items})

@@ -28,7 +28,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 	out := control.Alerts{Targets: []control.AlertTarget{}, Messages: []control.AlertMessage{}}
 	for i := range s.Config.Alerts {
 		t := &s.Config.Alerts[i]
-		x := control.AlertTarget{Target: state.RedactTargets(t.ID), Severity: compose.SeverityWord(max(t.Least, reason.Warning))}
+		x := control.AlertTarget{Target: state.RedactTargets(t.ID), Severity: compose.SeverityName(max(t.Least, reason.Warning))}
 		for _, g := range t.Groups {
 			x.Groups = append(x.Groups, string(g))
 		}
@@ -58,7 +58,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 			x.Items = append(x.Items, control.AlertItem{
 				Kind:     i.Kind,
 				Code:     string(i.Code),
-				Severity: compose.SeverityWord(i.Severity),
+				Severity: compose.SeverityName(i.Severity),
 				Text:     state.RedactTargets(i.Text),
 				Action:   i.Action,
 			})

@@ -36,7 +36,7 @@ const relaySent, relayUnsent, relayUnknown = "sent", "unsent", "unknown"
 
 // sendOrRelay sends a letter from this node, and where it certainly has not arrived, from the others in turn. by is the
 // node that has sent it; the error is this node's own.
-func (r *Notifier) sendOrRelay(ctx context.Context, t *state.AlertTarget, l compose.Letter, w *deliveryState,
+func (r *Notifier) sendOrRelay(ctx context.Context, t *state.AlertTarget, l compose.Notification, w *deliveryState,
 	others []ids.Node) (by ids.Node, err error) {
 	if err = r.sendOnce(ctx, t, l); err == nil {
 		return r.Self(), nil
@@ -92,9 +92,9 @@ func (r *Notifier) handleRelay(ctx context.Context, body []byte) string {
 	if t == nil || t.Mail == nil && t.Webhook == nil || at < 0 {
 		return relayUnsent
 	}
-	l := compose.NewLetter(&s, &s.Alerts.Messages[at], t, r.Self(), r.ID)
+	l := compose.NewNotification(&s, &s.Alerts.Messages[at], t, r.Self(), r.ID)
 	if l.Again, l.Late = q.Again, q.Late; len(q.Over) > 0 {
-		l.End(&s, func(n int, _ state.AlertItem) bool { return slices.Contains(q.Over, n) })
+		l.ResolveItems(&s, func(n int, _ state.AlertItem) bool { return slices.Contains(q.Over, n) })
 	}
 	switch err := r.Sender.Send(ctx, t, l); {
 	case err == nil:

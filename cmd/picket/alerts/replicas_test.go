@@ -33,7 +33,7 @@ func TestReplicaAlerts(t *testing.T) {
 			snap.Now = now
 			if cmd, ok := composer.Next(&scene.State, snap); ok {
 				scene.Apply(cmd)
-				composer.Told(cmd)
+				composer.MarkCommitted(cmd)
 				for _, i := range cmd.Items {
 					reported = append(reported, i.Text)
 				}

@@ -100,7 +100,7 @@ func (r *Notifier) sendTests(ctx context.Context) testResult {
 	s := r.State()
 	out := testResult{By: r.Self()}
 	now := time.Now()
-	l := compose.NewLetter(&s, &state.AlertMessage{At: now.UnixMilli()}, &state.AlertTarget{}, r.Self(), r.ID)
+	l := compose.NewNotification(&s, &state.AlertMessage{At: now.UnixMilli()}, &state.AlertTarget{}, r.Self(), r.ID)
 	l.Alone = fmt.Sprintf("test-%s-%d", r.Self(), now.UnixNano())
 	l.ID = "picket-" + r.ID + "-" + l.Alone
 	l.Items = []state.AlertItem{

@@ -17,30 +17,30 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// tb is a test, by chance or not.
-type tb interface {
+// testingT is a test, by chance or not.
+type testingT interface {
 	Helper()
 	Errorf(string, ...any)
 	Fatalf(string, ...any)
 	Fatal(...any)
 }
 
-// desk is a leader that looks each second, with a log that takes what it is given.
-type desk struct {
-	t   tb
+// harness is a leader that looks each second, with a log that takes what it is given.
+type harness struct {
+	t   testingT
 	s   state.State
 	c   Composer
 	now time.Duration
-	// said are the messages so far: "1: web is DOWN (+1)", with the second of each.
-	said []string
+	// sent are the messages so far: "1: web is DOWN (+1)", with the second of each.
+	sent []string
 }
 
-func open(t tb) *desk {
+func newHarness(t testingT) *harness {
 	t.Helper()
-	d := &desk{t: t}
+	d := &harness{t: t}
 	for _, cmd := range []state.Command{state.NodeAdmit{Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}},
 		state.NodeUp{Node: "n1", Boot: "a", Session: 1, Version: state.VersionWithFormat("1")}, state.Raise{To: state.Format}} {
-		d.do(cmd)
+		d.apply(cmd)
 	}
 	p, err := state.Profile("default")
 	if err != nil {
@@ -53,11 +53,11 @@ func open(t tb) *desk {
 		Groups:  []state.GroupConfig{},
 		Alerts:  []state.AlertTarget{{ID: "mail:ann", Mail: &state.AlertMail{To: "ann", Server: "m:25"}}},
 	}
-	d.do(state.ConfigSet{Config: c})
+	d.apply(state.ConfigSet{Config: c})
 	return d
 }
 
-func (d *desk) do(cmd state.Command) {
+func (d *harness) apply(cmd state.Command) {
 	d.t.Helper()
 	var r state.Result
 	if d.s, r = state.Apply(d.s, d.s.Index+1, state.Entry{At: d.now.Milliseconds() + 1, Cmd: cmd}); !r.OK() {
@@ -65,223 +65,223 @@ func (d *desk) do(cmd state.Command) {
 	}
 }
 
-// look looks once a second for a while, at the same things.
-func (d *desk) look(seconds int, l Snapshot) {
+// poll looks once a second for a while, at the same things.
+func (d *harness) poll(seconds int, snap Snapshot) {
 	d.t.Helper()
 	for range seconds {
-		l.Now, l.Upto = d.now, d.s.Index
-		if cmd, ok := d.c.Next(&d.s, l); ok {
-			d.do(cmd)
-			d.c.Told(cmd)
-			l.Happened = nil // the log's cursor is behind it
+		snap.Now, snap.Upto = d.now, d.s.Index
+		if cmd, ok := d.c.Next(&d.s, snap); ok {
+			d.apply(cmd)
+			d.c.MarkCommitted(cmd)
+			snap.Happened = nil // the log's cursor is behind it
 			m := &d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1]
-			t := NewLetter(&d.s, m, &d.s.Config.Alerts[0], "n1", "u")
+			t := NewNotification(&d.s, m, &d.s.Config.Alerts[0], "n1", "u")
 			again := ""
 			if m.Thread != m.ID {
 				again = fmt.Sprintf(" >%d", m.Thread)
 			}
-			d.said = append(d.said, fmt.Sprintf("%v %s%s", d.now, strings.TrimPrefix(t.Title(), "prod: "), again))
+			d.sent = append(d.sent, fmt.Sprintf("%v %s%s", d.now, strings.TrimPrefix(t.Title(), "prod: "), again))
 			for _, x := range m.Deliveries {
-				d.do(state.Alerted{Message: m.ID, Target: x.Target, By: "n1"})
+				d.apply(state.Alerted{Message: m.ID, Target: x.Target, By: "n1"})
 			}
 		}
 		d.now += time.Second
 	}
 }
 
-func (d *desk) want(lines ...string) {
+func (d *harness) wantSent(lines ...string) {
 	d.t.Helper()
-	if got, want := strings.Join(d.said, "\n"), strings.Join(lines, "\n"); got != want {
+	if got, want := strings.Join(d.sent, "\n"), strings.Join(lines, "\n"); got != want {
 		d.t.Errorf("said\n%s\nwant\n%s", got, want)
 	}
-	d.said = nil
+	d.sent = nil
 }
 
-func wrong(code reason.Code, subject, text string) state.AlertItem {
+func problemItem(code reason.Code, subject, text string) state.AlertItem {
 	return state.AlertItem{Kind: state.AlertProblem, Code: code, Severity: reason.Explain(code).Severity, Subject: subject, Text: text}
 }
 
-func down(groups ...ids.Group) state.AlertItem {
+func downItem(groups ...ids.Group) state.AlertItem {
 	return state.AlertItem{Kind: state.AlertDown, Code: reason.StartFailedHere, Severity: reason.Critical, Text: headline.Names(groups) + " DOWN",
 		Action: "mend it", Groups: groups}
 }
 
 // A dying node is one message with the fence and the takeover, and its return another one.
-func TestDeath(t *testing.T) {
-	d := open(t)
-	d.look(3, Snapshot{})
-	d.look(2, Snapshot{Wrong: []state.AlertItem{down("web", "db"), wrong(reason.WaitsForFence, "n1", "n1 is being fenced")}, Moving: true})
-	back := Services([]Service{{"web", "n2", "failed over to n2: n1 is silent", 1 * time.Second, 0}, {"db", "n2", "failed over to n2: n1 is silent", 4120 * time.Millisecond, 0}})
+func TestNodeFailure(t *testing.T) {
+	d := newHarness(t)
+	d.poll(3, Snapshot{})
+	d.poll(2, Snapshot{Wrong: []state.AlertItem{downItem("web", "db"), problemItem(reason.WaitsForFence, "n1", "n1 is being fenced")}, Moving: true})
+	recoveries := RecoveryItems([]Recovery{{"web", "n2", "failed over to n2: n1 is silent", 1 * time.Second, 0}, {"db", "n2", "failed over to n2: n1 is silent", 4120 * time.Millisecond, 0}})
 	fence := state.AlertItem{Kind: state.AlertFence, Code: reason.LostSilent, Severity: reason.Warning, Text: "n1 was lost", Subject: "n1",
 		Groups: []ids.Group{"web", "db"}}
-	gone := []state.AlertItem{wrong(reason.NodeFenced, "n1", "n1 was fenced; "+headline.QuorumWarning), wrong(reason.VoterDown, "n1", "voter n1 is down")}
-	d.look(20, Snapshot{Wrong: gone, Happened: append(back, fence)})
-	d.want("9s " + headline.DescribeNodeLoss("n1", false) + "; " + headline.RunAgain([]string{"db", "web"}, "4.1s") + ". Repair n1: quorum is at risk")
-	d.look(60, Snapshot{Wrong: gone})
-	d.want()
+	lost := []state.AlertItem{problemItem(reason.NodeFenced, "n1", "n1 was fenced; "+headline.QuorumWarning), problemItem(reason.VoterDown, "n1", "voter n1 is down")}
+	d.poll(20, Snapshot{Wrong: lost, Happened: append(recoveries, fence)})
+	d.wantSent("9s " + headline.DescribeNodeLoss("n1", false) + "; " + headline.RunAgain([]string{"db", "web"}, "4.1s") + ". Repair n1: quorum is at risk")
+	d.poll(60, Snapshot{Wrong: lost})
+	d.wantSent()
 	first := d.s.Alerts.LastMessageID()
-	d.look(60, Snapshot{})
-	d.want(fmt.Sprintf("1m54s RESOLVED: n1 is back online; the cluster is healthy >%d", first))
-	d.look(600, Snapshot{})
-	d.want()
+	d.poll(60, Snapshot{})
+	d.wantSent(fmt.Sprintf("1m54s RESOLVED: n1 is back online; the cluster is healthy >%d", first))
+	d.poll(600, Snapshot{})
+	d.wantSent()
 }
 
 // What is over before it was told was nothing; what was told and got worse is told once more.
-func TestWorse(t *testing.T) {
-	d := open(t)
-	link := []state.AlertItem{wrong(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}
-	d.look(2, Snapshot{Wrong: link})
-	d.look(60, Snapshot{})
-	d.want()
-	silent := []state.AlertItem{wrong(reason.NodeLost, "n1", "n1 is lost")}
-	d.look(30, Snapshot{Wrong: silent})
-	unproven := []state.AlertItem{wrong(reason.FenceUnproven, "n1", "n1 is not proven off")}
-	d.look(90, Snapshot{Wrong: unproven, Moving: true})
-	d.want("1m6s n1 is lost", fmt.Sprintf("1m52s ACT NOW: n1 is not proven off >%d", d.s.Alerts.Messages[0].ID))
+func TestEscalation(t *testing.T) {
+	d := newHarness(t)
+	link := []state.AlertItem{problemItem(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}
+	d.poll(2, Snapshot{Wrong: link})
+	d.poll(60, Snapshot{})
+	d.wantSent()
+	silent := []state.AlertItem{problemItem(reason.NodeLost, "n1", "n1 is lost")}
+	d.poll(30, Snapshot{Wrong: silent})
+	unproven := []state.AlertItem{problemItem(reason.FenceUnproven, "n1", "n1 is not proven off")}
+	d.poll(90, Snapshot{Wrong: unproven, Moving: true})
+	d.wantSent("1m6s n1 is lost", fmt.Sprintf("1m52s ACT NOW: n1 is not proven off >%d", d.s.Alerts.Messages[0].ID))
 }
 
 // A link that comes and goes is told less and less often, and then summed up.
-func TestFlaps(t *testing.T) {
-	d := open(t)
-	link := Snapshot{Wrong: []state.AlertItem{wrong(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}}
+func TestFlappingLink(t *testing.T) {
+	d := newHarness(t)
+	link := Snapshot{Wrong: []state.AlertItem{problemItem(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}}
 	for range 12 * 6 { // six hours
-		d.look(10, link)
-		d.look(290, Snapshot{})
+		d.poll(10, link)
+		d.poll(290, Snapshot{})
 	}
-	if n := len(d.said); n < 4 || n > 7 {
-		t.Errorf("%d messages: %q", n, d.said)
+	if n := len(d.sent); n < 4 || n > 7 {
+		t.Errorf("%d messages: %q", n, d.sent)
 	}
-	d.said = nil
-	d.look(3*3600, Snapshot{})
-	if len(d.said) != 1 || !strings.Contains(d.said[0], "the cluster is healthy") || !strings.Contains(d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items[0].Text, "link n2:eth0 was dead (occurred 70 times)") {
-		t.Errorf("the end: %q, %+v", d.said, d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items)
+	d.sent = nil
+	d.poll(3*3600, Snapshot{})
+	if len(d.sent) != 1 || !strings.Contains(d.sent[0], "the cluster is healthy") || !strings.Contains(d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items[0].Text, "link n2:eth0 was dead (occurred 70 times)") {
+		t.Errorf("the end: %q, %+v", d.sent, d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items)
 	}
 }
 
 // What was over for a day is new when it comes again, whatever the calendar says.
-func TestDayLater(t *testing.T) {
-	d := open(t)
-	link := Snapshot{Wrong: []state.AlertItem{wrong(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}}
+func TestTopicExpiresAfterDay(t *testing.T) {
+	d := newHarness(t)
+	link := Snapshot{Wrong: []state.AlertItem{problemItem(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}}
 	times := func(want string) {
 		t.Helper()
 		if got := d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items[0].Text; got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
-	d.look(10, link)
+	d.poll(10, link)
 	times("link n2:eth0 is dead")
-	d.look(3600, Snapshot{})
-	d.look(10, link)
+	d.poll(3600, Snapshot{})
+	d.poll(10, link)
 	times("link n2:eth0 is dead (2 times within a day)")
-	d.look(25*3600, Snapshot{})
-	d.look(10, link)
+	d.poll(25*3600, Snapshot{})
+	d.poll(10, link)
 	times("link n2:eth0 is dead")
 }
 
 // A new leader tells nothing twice, and the end of what another one has told.
-func TestNextLeader(t *testing.T) {
-	d := open(t)
-	disk := Snapshot{Wrong: []state.AlertItem{wrong(reason.DiskFull, "n2", "the disk of n2 is almost full")}}
-	d.look(10, disk)
-	d.want("4s the disk of n2 is almost full")
+func TestLeaderChange(t *testing.T) {
+	d := newHarness(t)
+	disk := Snapshot{Wrong: []state.AlertItem{problemItem(reason.DiskFull, "n2", "the disk of n2 is almost full")}}
+	d.poll(10, disk)
+	d.wantSent("4s the disk of n2 is almost full")
 	d.c = Composer{}
-	d.look(60, disk)
+	d.poll(60, disk)
 	d.c = Composer{}
-	d.want()
-	d.look(60, Snapshot{})
-	d.want(fmt.Sprintf("1m40s RESOLVED: the disk of n2 was almost full; the cluster is healthy >%d", d.s.Alerts.LastMessageID()-2))
+	d.wantSent()
+	d.poll(60, Snapshot{})
+	d.wantSent(fmt.Sprintf("1m40s RESOLVED: the disk of n2 was almost full; the cluster is healthy >%d", d.s.Alerts.LastMessageID()-2))
 }
 
 // What an operator has just done is no alarm, and what stays wrong keeps "all is well" back.
-func TestNotWell(t *testing.T) {
-	d := open(t)
-	stays := []state.AlertItem{wrong(reason.TooFewVoters, "", "voters: 2"), wrong(reason.NodeStandby, "n1", "n1 is on standby")}
-	d.look(10, Snapshot{Wrong: stays})
-	d.want("4s voters: 2")
-	d.look(10, Snapshot{Wrong: append(stays, wrong(reason.DiskFull, "n1", "the disk is full"))})
-	d.look(40, Snapshot{Wrong: stays})
-	d.want("14s the disk is full", fmt.Sprintf("49s RESOLVED: the disk was full >%d", d.s.Alerts.Messages[1].ID))
+func TestRemainingProblemPreventsAllClear(t *testing.T) {
+	d := newHarness(t)
+	stays := []state.AlertItem{problemItem(reason.TooFewVoters, "", "voters: 2"), problemItem(reason.NodeStandby, "n1", "n1 is on standby")}
+	d.poll(10, Snapshot{Wrong: stays})
+	d.wantSent("4s voters: 2")
+	d.poll(10, Snapshot{Wrong: append(stays, problemItem(reason.DiskFull, "n1", "the disk is full"))})
+	d.poll(40, Snapshot{Wrong: stays})
+	d.wantSent("14s the disk is full", fmt.Sprintf("49s RESOLVED: the disk was full >%d", d.s.Alerts.Messages[1].ID))
 }
 
 // Where others are to be told, what is wrong is told again, and its end once.
-func TestOthers(t *testing.T) {
-	d := open(t)
-	disk := Snapshot{Wrong: []state.AlertItem{wrong(reason.DiskFull, "n2", "the disk is full")}}
-	d.look(10, disk)
+func TestTargetChange(t *testing.T) {
+	d := newHarness(t)
+	disk := Snapshot{Wrong: []state.AlertItem{problemItem(reason.DiskFull, "n2", "the disk is full")}}
+	d.poll(10, disk)
 	conf := d.s.Config
 	conf.Alerts = []state.AlertTarget{{ID: "mail:bob", Mail: &state.AlertMail{To: "bob", Server: "m:25"}}}
-	d.do(state.ConfigSet{Base: d.s.Revision, Config: conf})
-	d.look(10, disk)
+	d.apply(state.ConfigSet{Base: d.s.Revision, Config: conf})
+	d.poll(10, disk)
 	first := d.s.Alerts.Messages[0].ID
-	d.look(60, Snapshot{})
-	d.want("4s the disk is full", fmt.Sprintf("14s the disk is full >%d", first), fmt.Sprintf("49s RESOLVED: the disk was full; the cluster is healthy >%d", first))
+	d.poll(60, Snapshot{})
+	d.wantSent("4s the disk is full", fmt.Sprintf("14s the disk is full >%d", first), fmt.Sprintf("49s RESOLVED: the disk was full; the cluster is healthy >%d", first))
 }
 
-// TestAnything: whatever comes and goes, nothing is told twice while it lasts, all that lasts is told, and all that was
+// TestRandomProblems: whatever comes and goes, nothing is told twice while it lasts, all that lasts is told, and all that was
 // told ends once everything is well.
-func TestAnything(t *testing.T) {
+func TestRandomProblems(t *testing.T) {
 	codes := []reason.Code{reason.LinkDead, reason.DiskFull, reason.NodeLost, reason.FenceUnproven, reason.ClockSkew}
 	property.Check(t, func(t *rapid.T) {
-		d := open(t)
+		d := newHarness(t)
 		var l Snapshot
 		for range rapid.IntRange(1, 12).Draw(t, "turns") {
 			l = Snapshot{Moving: rapid.Bool().Draw(t, "moving")}
 			for _, c := range codes {
 				if rapid.Bool().Draw(t, string(c)) {
-					l.Wrong = append(l.Wrong, wrong(c, rapid.SampledFrom([]string{"n1", "n2"}).Draw(t, "on"), string(c)))
+					l.Wrong = append(l.Wrong, problemItem(c, rapid.SampledFrom([]string{"n1", "n2"}).Draw(t, "on"), string(c)))
 				}
 			}
 			if rapid.IntRange(0, 3).Draw(t, "leader") == 0 {
 				d.c = Composer{}
 			}
-			d.look(rapid.IntRange(1, 200).Draw(t, "seconds"), l)
+			d.poll(rapid.IntRange(1, 200).Draw(t, "seconds"), l)
 		}
-		d.look(30, l)
-		for _, k := range byKey(&d.s, l.Wrong) {
+		d.poll(30, l)
+		for _, k := range keyProblems(&d.s, l.Wrong) {
 			if x := d.s.Alerts.Topic(k.key); x == nil || x.Thread == 0 {
-				t.Fatalf("%s was not told: %q", k.key, d.said)
+				t.Fatalf("%s was not told: %q", k.key, d.sent)
 			}
 		}
-		n := len(d.said)
-		d.look(20, l)
-		for _, x := range d.said[n:] {
-			if !strings.Contains(x, resolved) {
-				t.Fatalf("it was told again: %q", d.said[n:])
+		n := len(d.sent)
+		d.poll(20, l)
+		for _, x := range d.sent[n:] {
+			if !strings.Contains(x, resolvedPrefix) {
+				t.Fatalf("it was told again: %q", d.sent[n:])
 			}
 		}
-		d.look(3*3600, Snapshot{})
+		d.poll(3*3600, Snapshot{})
 		for _, x := range d.s.Alerts.Topics {
 			if x.Thread != 0 {
-				t.Fatalf("the end of %s was not told: %q", x.Key, d.said)
+				t.Fatalf("the end of %s was not told: %q", x.Key, d.sent)
 			}
 		}
 		if m := d.s.Alerts.Messages; len(m) > 0 && !m[len(m)-1].Well {
-			t.Fatalf("all is well, and nobody said so: %q", d.said)
+			t.Fatalf("all is well, and nobody said so: %q", d.sent)
 		}
 	})
 }
 
 // TestManyGroups: who wants to know of one group of many that are down for one cause is told of it, and of its end.
 func TestManyGroups(t *testing.T) {
-	d := open(t)
-	all := d.withGroups(40)
+	d := newHarness(t)
+	all := d.addGroups(40)
 	conf := d.s.Config
 	conf.Alerts = slices.Clone(conf.Alerts)
 	conf.Alerts[0].Groups = []ids.Group{"app-33"}
-	d.do(state.ConfigSet{Base: d.s.Revision, Config: conf})
-	cause := down(all...)
-	d.look(30, Snapshot{Wrong: []state.AlertItem{cause}, For: map[string]time.Duration{cause.Text: 9 * time.Second}})
-	d.look(40, Snapshot{})
+	d.apply(state.ConfigSet{Base: d.s.Revision, Config: conf})
+	cause := downItem(all...)
+	d.poll(30, Snapshot{Wrong: []state.AlertItem{cause}, For: map[string]time.Duration{cause.Text: 9 * time.Second}})
+	d.poll(40, Snapshot{})
 	title := "40 groups (including app-33) DOWN for 9s"
 	back := strings.Replace(headline.RunAgain(all, "9.0s"), "groups", "groups (including app-33)", 1)
-	d.want("4s ACT NOW: "+title, fmt.Sprintf("33s RESOLVED: %s; the cluster is healthy >%d", back, d.s.Alerts.Messages[0].ID))
+	d.wantSent("4s ACT NOW: "+title, fmt.Sprintf("33s RESOLVED: %s; the cluster is healthy >%d", back, d.s.Alerts.Messages[0].ID))
 	for _, m := range d.s.Alerts.Messages {
 		if len(m.Items) != 1 || len(m.Items[0].Groups) != len(all) {
 			t.Errorf("%d items, the first about %d groups", len(m.Items), len(m.Items[0].Groups))
 		}
 	}
 	program := &state.AlertTarget{Program: &state.AlertProgram{Path: "/bin/true"}, Groups: []ids.Group{"app-33"}}
-	l := NewLetter(&d.s, &d.s.Alerts.Messages[0], program, "n1", "u")
+	l := NewNotification(&d.s, &d.s.Alerts.Messages[0], program, "n1", "u")
 	if n := len(l.Environments("ann", time.Unix(0, 0))); n != 1 {
 		t.Errorf("a program that is for one group is run %d times", n)
 	}
@@ -290,49 +290,49 @@ func TestManyGroups(t *testing.T) {
 	}
 }
 
-// TestOverIsNotUrgent: the end of an alarm wakes nobody who has just gone back to bed.
-func TestOverIsNotUrgent(t *testing.T) {
-	d := open(t)
-	web := down("web")
+// TestResolutionIsNotUrgent: the end of an alarm wakes nobody who has just gone back to bed.
+func TestResolutionIsNotUrgent(t *testing.T) {
+	d := newHarness(t)
+	web := downItem("web")
 	web.Text = "web is DOWN: the database is locked"
-	d.look(10, Snapshot{Wrong: []state.AlertItem{web}, For: map[string]time.Duration{web.Text: 7 * time.Second}})
-	d.look(40, Snapshot{})
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{web}, For: map[string]time.Duration{web.Text: 7 * time.Second}})
+	d.poll(40, Snapshot{})
 	for i, want := range []struct {
 		text string
 		how  reason.Severity
 	}{{"web is DOWN for 7s: the database is locked", reason.Critical}, {"web was DOWN for 7s: the database is locked", reason.Info}} {
-		l := NewLetter(&d.s, &d.s.Alerts.Messages[i], &d.s.Config.Alerts[0], "n1", "u")
+		l := NewNotification(&d.s, &d.s.Alerts.Messages[i], &d.s.Config.Alerts[0], "n1", "u")
 		if l.Severity != want.how || l.Items[0].Text != want.text {
 			t.Errorf("message %d: severity %d, %q", i, l.Severity, l.Items[0].Text)
 		}
 	}
 }
 
-// TestLate: a message that could not be sent before says so, and does not call down what runs by now.
-func TestLate(t *testing.T) {
-	d := open(t)
-	web, db := down("web"), down("db")
+// TestLateMessage: a message that could not be sent before says so, and does not call down what runs by now.
+func TestLateMessage(t *testing.T) {
+	d := newHarness(t)
+	web, db := downItem("web"), downItem("db")
 	web.Text, db.Text = "web is DOWN: one", "db is DOWN: two"
-	d.look(10, Snapshot{Wrong: []state.AlertItem{web, db}, For: map[string]time.Duration{web.Text: 4 * time.Second}})
-	d.look(1, Snapshot{Wrong: []state.AlertItem{db}})
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{web, db}, For: map[string]time.Duration{web.Text: 4 * time.Second}})
+	d.poll(1, Snapshot{Wrong: []state.AlertItem{db}})
 	late := func() string {
-		l := NewLetter(&d.s, &d.s.Alerts.Messages[0], &d.s.Config.Alerts[0], "n1", "u")
+		l := NewNotification(&d.s, &d.s.Alerts.Messages[0], &d.s.Config.Alerts[0], "n1", "u")
 		l.Late = time.Minute
-		d.c.Correct(&d.s, &l)
-		return fmt.Sprintln(SeverityWord(l.Severity), l.Title()) + l.Body()
+		d.c.ResolveStaleItems(&d.s, &l)
+		return fmt.Sprintln(SeverityName(l.Severity), l.Title()) + l.Body()
 	}
 	if got := late(); !strings.HasPrefix(got, "critical ") || !strings.Contains(got, "is 1m0s old") ||
 		!strings.Contains(got, "RESOLVED: web was DOWN: one") || !strings.Contains(got, "\ndb is DOWN: two") {
 		t.Errorf("one of two runs: %s", got)
 	}
-	d.look(1, Snapshot{})
+	d.poll(1, Snapshot{})
 	if got := late(); !strings.HasPrefix(got, "info prod: RESOLVED: ") || strings.Contains(got, "is DOWN") {
 		t.Errorf("all runs: %s", got)
 	}
 }
 
-// withGroups configures groups, all of which run on n1.
-func (d *desk) withGroups(n int) (all []ids.Group) {
+// addGroups configures groups, all of which run on n1.
+func (d *harness) addGroups(n int) (all []ids.Group) {
 	d.t.Helper()
 	conf := d.s.Config
 	for i := range n {
@@ -342,67 +342,67 @@ func (d *desk) withGroups(n int) (all []ids.Group) {
 		conf.Groups = append(conf.Groups,
 			state.GroupConfig{Name: g, Nodes: []ids.Node{"n1"}, StartTimeout: time.Second, StopTimeout: time.Second, Resources: []state.ResourceConfig{script}})
 	}
-	d.do(state.ConfigSet{Base: d.s.Revision, Config: conf})
+	d.apply(state.ConfigSet{Base: d.s.Revision, Config: conf})
 	for _, g := range all {
 		up := d.s.Node("n1").Up
-		d.do(state.Grant{Group: g, To: up, Revision: d.s.Revision, Why: reason.New(reason.PreferredNode, "node", "n1")})
-		d.do(state.Started{Group: g, Inc: up, Epoch: d.s.Group(g).Epoch})
+		d.apply(state.Grant{Group: g, To: up, Revision: d.s.Revision, Why: reason.New(reason.PreferredNode, "node", "n1")})
+		d.apply(state.Started{Group: g, Inc: up, Epoch: d.s.Group(g).Epoch})
 	}
 	return all
 }
 
 // That services run again is told at once and as an end, although their node is still to be mended. That its fence device
 // does not answer either is no second alarm.
-func TestRunsAgain(t *testing.T) {
-	d := open(t)
-	all := d.withGroups(20)
-	held := down(all...)
+func TestRecoveryResolvesOutage(t *testing.T) {
+	d := newHarness(t)
+	all := d.addGroups(20)
+	held := downItem(all...)
 	held.Code, held.Node, held.Text = reason.FenceUnproven, "n1", "n1 is lost; 20 groups are DOWN: no BMC"
-	gone := []state.AlertItem{wrong(reason.NodeLost, "n1", "n1 is lost"), wrong(reason.FenceDeviceFailed, "n1", "its BMC does not answer")}
-	d.look(30, Snapshot{Wrong: []state.AlertItem{held, gone[0]}})
-	d.look(48, Snapshot{Wrong: append(gone, held)})
-	d.want("4s ACT NOW: n1 is lost; 20 groups are DOWN: no BMC")
+	lost := []state.AlertItem{problemItem(reason.NodeLost, "n1", "n1 is lost"), problemItem(reason.FenceDeviceFailed, "n1", "its BMC does not answer")}
+	d.poll(30, Snapshot{Wrong: []state.AlertItem{held, lost[0]}})
+	d.poll(48, Snapshot{Wrong: append(lost, held)})
+	d.wantSent("4s ACT NOW: n1 is lost; 20 groups are DOWN: no BMC")
 	first := d.s.Alerts.Messages[0].ID
-	var back []Service
+	var recoveries []Recovery
 	for _, g := range all {
-		back = append(back, Service{Group: g, Node: "n2", How: "failed over to n2", Down: 78 * time.Second})
+		recoveries = append(recoveries, Recovery{Group: g, Node: "n2", How: "failed over to n2", Down: 78 * time.Second})
 	}
-	d.look(60, Snapshot{Wrong: gone, Happened: Services(back)})
-	d.want(fmt.Sprintf("1m21s RESOLVED: %s; earlier, n1 was lost; 20 groups were DOWN: no BMC >%d", headline.RunAgain(all, "1m18s"), first))
-	if l := NewLetter(&d.s, &d.s.Alerts.Messages[1], &d.s.Config.Alerts[0], "n1", "u"); l.Severity != reason.Info {
+	d.poll(60, Snapshot{Wrong: lost, Happened: RecoveryItems(recoveries)})
+	d.wantSent(fmt.Sprintf("1m21s RESOLVED: %s; earlier, n1 was lost; 20 groups were DOWN: no BMC >%d", headline.RunAgain(all, "1m18s"), first))
+	if l := NewNotification(&d.s, &d.s.Alerts.Messages[1], &d.s.Config.Alerts[0], "n1", "u"); l.Severity != reason.Info {
 		t.Errorf("good news of severity %d", l.Severity)
 	}
-	d.look(60, Snapshot{Wrong: gone[1:]})
-	d.want(fmt.Sprintf("2m47s RESOLVED: n1 is back online; the cluster is healthy >%d", first))
-	d.look(120, Snapshot{Wrong: gone[1:]})
-	d.want("4m22s its BMC does not answer")
+	d.poll(60, Snapshot{Wrong: lost[1:]})
+	d.wantSent(fmt.Sprintf("2m47s RESOLVED: n1 is back online; the cluster is healthy >%d", first))
+	d.poll(120, Snapshot{Wrong: lost[1:]})
+	d.wantSent("4m22s its BMC does not answer")
 }
 
 // Who was told that picket is at it is told again when somebody must act.
-func TestNoLongerAtIt(t *testing.T) {
-	d := open(t)
-	waits := down("web")
+func TestEscalationToActNow(t *testing.T) {
+	d := newHarness(t)
+	waits := downItem("web")
 	waits.Code, waits.Action, waits.Text = reason.WaitsForWatchdog, "", "web is DOWN: it waits"
-	d.look(30, Snapshot{Wrong: []state.AlertItem{waits}})
-	d.look(30, Snapshot{Wrong: []state.AlertItem{down("web")}})
-	d.look(30, Snapshot{Wrong: []state.AlertItem{waits}})
-	d.look(30, Snapshot{Wrong: []state.AlertItem{down("web")}})
-	d.want("4s NO ACTION YET: web is DOWN: it waits", fmt.Sprintf("34s ACT NOW: web DOWN >%d", d.s.Alerts.Messages[0].ID))
+	d.poll(30, Snapshot{Wrong: []state.AlertItem{waits}})
+	d.poll(30, Snapshot{Wrong: []state.AlertItem{downItem("web")}})
+	d.poll(30, Snapshot{Wrong: []state.AlertItem{waits}})
+	d.poll(30, Snapshot{Wrong: []state.AlertItem{downItem("web")}})
+	d.wantSent("4s NO ACTION YET: web is DOWN: it waits", fmt.Sprintf("34s ACT NOW: web DOWN >%d", d.s.Alerts.Messages[0].ID))
 }
 
 // Who wants to know of one group hears of it and of its end, however many others are down for other causes.
 func TestManyCauses(t *testing.T) {
-	d := open(t)
+	d := newHarness(t)
 	var list []state.AlertItem
-	for _, g := range d.withGroups(30) {
-		list = append(list, down(g))
+	for _, g := range d.addGroups(30) {
+		list = append(list, downItem(g))
 	}
-	d.look(20, Snapshot{Wrong: list})
-	d.look(60, Snapshot{})
+	d.poll(20, Snapshot{Wrong: list})
+	d.poll(60, Snapshot{})
 	var got []string
 	for i := range d.s.Alerts.Messages {
 		m := &d.s.Alerts.Messages[i]
-		if l := NewLetter(&d.s, m, &state.AlertTarget{Groups: []ids.Group{"app-29"}}, "n1", "u"); len(l.Items) > 0 {
+		if l := NewNotification(&d.s, m, &state.AlertTarget{Groups: []ids.Group{"app-29"}}, "n1", "u"); len(l.Items) > 0 {
 			got = append(got, l.Items[0].Kind)
 		}
 		if m.Thread != d.s.Alerts.Messages[0].ID || m.More != 0 {
@@ -410,67 +410,67 @@ func TestManyCauses(t *testing.T) {
 		}
 	}
 	if strings.Join(got, " ") != "down over" {
-		t.Errorf("told %q of %q", got, d.said)
+		t.Errorf("told %q of %q", got, d.sent)
 	}
 }
 
 // What a late message has called over is told again when it comes back.
-func TestBackAfterLate(t *testing.T) {
-	d := open(t)
-	link := Snapshot{Wrong: []state.AlertItem{wrong(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}}
-	d.look(10, link)
-	d.look(5, Snapshot{})
-	l := NewLetter(&d.s, &d.s.Alerts.Messages[0], &d.s.Config.Alerts[0], "n1", "u")
-	d.c.Correct(&d.s, &l)
-	d.look(60, link)
-	d.want("4s link n2:eth0 is dead", fmt.Sprintf("19s link n2:eth0 is dead >%d", d.s.Alerts.Messages[0].ID))
+func TestRecurrenceAfterLateResolution(t *testing.T) {
+	d := newHarness(t)
+	link := Snapshot{Wrong: []state.AlertItem{problemItem(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}}
+	d.poll(10, link)
+	d.poll(5, Snapshot{})
+	l := NewNotification(&d.s, &d.s.Alerts.Messages[0], &d.s.Config.Alerts[0], "n1", "u")
+	d.c.ResolveStaleItems(&d.s, &l)
+	d.poll(60, link)
+	d.wantSent("4s link n2:eth0 is dead", fmt.Sprintf("19s link n2:eth0 is dead >%d", d.s.Alerts.Messages[0].ID))
 }
 
 // A mail says once what is wrong alike with several groups.
-func TestAlikeInMail(t *testing.T) {
-	d := open(t)
+func TestBodyMergesSimilarItems(t *testing.T) {
+	d := newHarness(t)
 	var list []state.AlertItem
 	for _, g := range []string{"a", "b", "c"} {
-		list = append(list, wrong(reason.FailedOften, g, "group "+g+" failed 3 times"))
+		list = append(list, problemItem(reason.FailedOften, g, "group "+g+" failed 3 times"))
 	}
-	d.look(10, Snapshot{Wrong: list})
-	body := NewLetter(&d.s, &d.s.Alerts.Messages[0], &d.s.Config.Alerts[0], "n1", "u").Body()
+	d.poll(10, Snapshot{Wrong: list})
+	body := NewNotification(&d.s, &d.s.Alerts.Messages[0], &d.s.Config.Alerts[0], "n1", "u").Body()
 	if !strings.HasPrefix(body, "group a failed 3 times [FAILED_OFTEN]\n   also affects b and c\n\nFor") {
 		t.Error(body)
 	}
 }
 
 // A service that keeps failing is no mail for each restart, and that is not called over while it is down.
-func TestKeepsFailing(t *testing.T) {
-	d := open(t)
-	failing := wrong(reason.RestartedHere, "web", "group web was restarted")
+func TestRepeatedRestarts(t *testing.T) {
+	d := newHarness(t)
+	failing := problemItem(reason.RestartedHere, "web", "group web was restarted")
 	failing.Groups = []ids.Group{"web"}
 	for range 5 {
-		d.look(6, Snapshot{Wrong: []state.AlertItem{failing}, Happened: Services([]Service{{Group: "web", How: "failed and runs on n1 again"}})})
+		d.poll(6, Snapshot{Wrong: []state.AlertItem{failing}, Happened: RecoveryItems([]Recovery{{Group: "web", How: "failed and runs on n1 again"}})})
 	}
-	d.look(600, Snapshot{Wrong: []state.AlertItem{down("web")}})
-	d.want("4s group web was restarted (+1)", "34s ACT NOW: web DOWN")
+	d.poll(600, Snapshot{Wrong: []state.AlertItem{downItem("web")}})
+	d.wantSent("4s group web was restarted (+1)", "34s ACT NOW: web DOWN")
 }
 
 // A failover is reported even if the restarts of that service no longer are.
 func TestFailoverAfterRestarts(t *testing.T) {
-	d := open(t)
-	failing := wrong(reason.RestartedHere, "web", "group web was restarted")
+	d := newHarness(t)
+	failing := problemItem(reason.RestartedHere, "web", "group web was restarted")
 	failing.Groups = []ids.Group{"web"}
-	d.look(10, Snapshot{Wrong: []state.AlertItem{failing}})
-	moved := Services([]Service{{Group: "web", How: "failed over to n2"}})
-	d.look(10, Snapshot{Wrong: []state.AlertItem{failing}, Happened: moved, FailedOver: failing.Groups})
-	d.want("4s group web was restarted", "14s web failed over to n2")
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{failing}})
+	moved := RecoveryItems([]Recovery{{Group: "web", How: "failed over to n2"}})
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{failing}, Happened: moved, FailedOver: failing.Groups})
+	d.wantSent("4s group web was restarted", "14s web failed over to n2")
 }
 
 // A held service that an operator has stopped is no trouble any more, and is not said to run.
 func TestStoppedWhileDown(t *testing.T) {
-	d := open(t)
-	g := d.withGroups(1)[0]
-	d.look(10, Snapshot{Wrong: []state.AlertItem{down(g)}})
-	d.do(state.GroupMode{Group: g, Stopped: true, Operator: "ann"})
-	d.look(60, Snapshot{})
-	if len(d.said) != 2 || strings.Contains(d.said[1], " again") {
-		t.Errorf("%q", d.said)
+	d := newHarness(t)
+	g := d.addGroups(1)[0]
+	d.poll(10, Snapshot{Wrong: []state.AlertItem{downItem(g)}})
+	d.apply(state.GroupMode{Group: g, Stopped: true, Operator: "ann"})
+	d.poll(60, Snapshot{})
+	if len(d.sent) != 2 || strings.Contains(d.sent[1], " again") {
+		t.Errorf("%q", d.sent)
 	}
 }

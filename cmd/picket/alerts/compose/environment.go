@@ -9,21 +9,21 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// pacemaker is the version whose environment alert agents get: that of lib/lrmd/lrmd_alerts.c, and of the table in
+// pacemakerVersion is the version whose environment alert agents get: that of lib/lrmd/lrmd_alerts.c, and of the table in
 // Pacemaker_Administration/alerts.rst. Agents refuse to work without one.
-const pacemaker = "2.1.5"
+const pacemakerVersion = "2.1.5"
 
 // Environments are the variables of each run of an alert agent of Pacemaker. It knows what happened to a node, a fence
 // and an operation of a resource, one at a time. What is none of these is told as a monitor that failed, since agents
 // pass on the description of that.
-func (l Letter) Environments(recipient string, now time.Time) [][]string {
+func (l Notification) Environments(recipient string, now time.Time) [][]string {
 	var out [][]string
 	for _, i := range l.Items {
-		run := func(kind string, own ...string) {
+		run := func(kind string, extra ...string) {
 			n := len(out) + 1
 			env := []string{
 				"CRM_alert_kind=" + kind,
-				"CRM_alert_version=" + pacemaker,
+				"CRM_alert_version=" + pacemakerVersion,
 				"CRM_alert_recipient=" + recipient,
 				"CRM_alert_node_sequence=" + strconv.FormatUint(l.Number*100+uint64(n), 10),
 				"CRM_alert_timestamp=" + now.Format("15:04:05.000000"), // %H:%M:%S.%06N
@@ -33,20 +33,20 @@ func (l Letter) Environments(recipient string, now time.Time) [][]string {
 				"PICKET_alert_cluster=" + l.Cluster,
 				"PICKET_alert_kind=" + i.Kind,
 				"PICKET_alert_code=" + string(i.Code),
-				"PICKET_alert_severity=" + SeverityWord(i.Severity),
+				"PICKET_alert_severity=" + SeverityName(i.Severity),
 				"PICKET_alert_text=" + i.Text,
 				"PICKET_alert_action=" + i.Action,
 				"PICKET_alert_again=" + strconv.FormatBool(l.Again),
 			}
-			out = append(out, append(env, own...))
+			out = append(out, append(env, extra...))
 		}
-		l.runs(i, run)
+		l.forEachAgentRun(i, run)
 	}
 	return out
 }
 
-// runs are the runs for one item.
-func (l Letter) runs(i state.AlertItem, run func(kind string, own ...string)) {
+// forEachAgentRun are the runs for one item.
+func (l Notification) forEachAgentRun(i state.AlertItem, run func(kind string, extra ...string)) {
 	node := func(n ids.Node, desc string) {
 		run("node", "CRM_alert_node="+string(n), "CRM_alert_desc="+desc,
 			"CRM_alert_nodeid="+strconv.FormatUint(l.NodeIDs[n], 10))
@@ -61,7 +61,7 @@ func (l Letter) runs(i state.AlertItem, run func(kind string, own ...string)) {
 			fmt.Sprintf("CRM_alert_rc=%d", rc), "CRM_alert_exec_time=0", "CRM_alert_desc="+desc)
 	}
 	_, known := l.NodeIDs[ids.Node(i.Subject)]
-	lost := known && isNodeGone(i)
+	lost := known && hasNodeLossCode(i)
 	rsc := i.Subject
 	if rsc == "" {
 		rsc = string(i.Code)
@@ -81,21 +81,21 @@ func (l Letter) runs(i state.AlertItem, run func(kind string, own ...string)) {
 		node(ids.Node(i.Subject), "lost")
 	case len(i.Groups) > 0:
 		for _, g := range i.Groups {
-			operation(string(g), "monitor", failed(i), said(i))
+			operation(string(g), "monitor", agentReturnCode(i), agentDescription(i))
 		}
 	default:
-		operation(rsc, "monitor", failed(i), said(i))
+		operation(rsc, "monitor", agentReturnCode(i), agentDescription(i))
 	}
 }
 
-func failed(i state.AlertItem) int {
+func agentReturnCode(i state.AlertItem) int {
 	if i.Kind == state.AlertResolved {
 		return 0
 	}
 	return 1
 }
 
-func said(i state.AlertItem) string {
+func agentDescription(i state.AlertItem) string {
 	if i.Kind == state.AlertResolved {
 		return "ok"
 	}

@@ -14,77 +14,77 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// maxTitle is how long a title is at most, in bytes: a phone shows less.
-const maxTitle = 120
+// maxTitleLen is how long a title is at most, in bytes: a phone shows less.
+const maxTitleLen = 120
 
-// lateEnough is the age from which on the title of a message says it.
-const lateEnough = 15 * time.Second
+// minLateInTitle is the age from which on the title of a message says it.
+const minLateInTitle = 15 * time.Second
 
-// directories matches those of a path, for which a title has no room.
-var directories = regexp.MustCompile(`(^|[ :])/(?:[\w.-]+/){2,}`)
+// directoryPattern matches those of a path, for which a title has no room.
+var directoryPattern = regexp.MustCompile(`(^|[ :])/(?:[\w.-]+/){2,}`)
 
 // Title is the whole message in one short line: whether somebody must act, the cause and the services.
-func (l Letter) Title() string {
-	text, told := l.lead()
+func (l Notification) Title() string {
+	text, covers := l.leadSentence()
 	more := ""
-	if n := len(slices.DeleteFunc(slices.Clone(l.Items), told)) + l.More; n > 0 {
+	if n := len(slices.DeleteFunc(slices.Clone(l.Items), covers)) + l.More; n > 0 {
 		more = fmt.Sprintf(" (+%d)", n)
 	}
-	if l.Late >= lateEnough {
+	if l.Late >= minLateInTitle {
 		more += fmt.Sprintf(" (%s late)", l.Late.Round(time.Second))
 	}
-	return cut(l.Cluster+": "+directories.ReplaceAllString(l.withOwn(text), "$1"), maxTitle-len(more)) + more
+	return truncateAtWord(l.Cluster+": "+directoryPattern.ReplaceAllString(l.nameSubscribedGroups(text), "$1"), maxTitleLen-len(more)) + more
 }
 
-// counted matches where a sentence counts groups instead of naming them.
-var counted = regexp.MustCompile(`\b\d+ groups\b`)
+// groupCountPattern matches where a sentence counts groups instead of naming them.
+var groupCountPattern = regexp.MustCompile(`\b\d+ groups\b`)
 
-// withOwn names, to a target that has asked for some groups, those that a sentence only counts.
-func (l Letter) withOwn(text string) string {
-	at := counted.FindStringIndex(text)
+// nameSubscribedGroups names, to a target that has asked for some groups, those that a sentence only counts.
+func (l Notification) nameSubscribedGroups(text string) string {
+	at := groupCountPattern.FindStringIndex(text)
 	if l.target == nil || at == nil {
 		return text
 	}
-	own := slices.DeleteFunc(slices.Clone(l.target.Groups), func(g ids.Group) bool {
+	extra := slices.DeleteFunc(slices.Clone(l.target.Groups), func(g ids.Group) bool {
 		return !slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return slices.Contains(i.Groups, g) })
 	})
-	if len(own) == 0 {
+	if len(extra) == 0 {
 		return text
 	}
-	return text[:at[1]] + " (including " + OneLine(headline.List(own, 2)) + ")" + text[at[1]:]
+	return text[:at[1]] + " (including " + OneLine(headline.List(extra, 2)) + ")" + text[at[1]:]
 }
 
-// lead is the first sentence of a message, and told reports whether it stands for an item.
-func (l Letter) lead() (text string, told func(state.AlertItem) bool) {
+// leadSentence is the first sentence of a message, and told reports whether it stands for an item.
+func (l Notification) leadSentence() (text string, covers func(state.AlertItem) bool) {
 	if len(l.Items) == 0 {
 		return "nothing to report", func(state.AlertItem) bool { return true }
 	}
-	if l.ends() {
-		return l.end(), func(i state.AlertItem) bool { return true }
+	if l.isResolution() {
+		return l.resolutionSentence(), func(i state.AlertItem) bool { return true }
 	}
 	first := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind != state.AlertResolved })]
-	if text, told = l.takeover(); text != "" && first.Severity < reason.Critical {
-		return text, told
+	if text, covers = l.failoverSentence(); text != "" && first.Severity < reason.Critical {
+		return text, covers
 	}
-	told = func(i state.AlertItem) bool {
-		return i.Kind == first.Kind && i.Code == first.Code && (i.Kind == state.AlertProblem || i.Text == first.Text) || follows(i, first)
+	covers = func(i state.AlertItem) bool {
+		return i.Kind == first.Kind && i.Code == first.Code && (i.Kind == state.AlertProblem || i.Text == first.Text) || isAboutOutageNode(i, first)
 	}
-	switch text = first.Text; act(first) {
+	switch text = first.Text; urgency(first) {
 	case control.ActNow:
 		text = "ACT NOW: " + text
 	case control.ActWait:
 		text = "NO ACTION YET: " + text
 	}
-	return text, told
+	return text, covers
 }
 
-// follows reports whether an item is of the lost node that another one tells of.
-func follows(i, of state.AlertItem) bool {
-	return of.Kind == state.AlertDown && i.Kind == state.AlertProblem && i.Subject != "" && i.Subject == string(of.Node) && isNodeGone(i)
+// isAboutOutageNode reports whether an item is of the lost node that another one tells of.
+func isAboutOutageNode(i, outage state.AlertItem) bool {
+	return outage.Kind == state.AlertDown && i.Kind == state.AlertProblem && i.Subject != "" && i.Subject == string(outage.Node) && hasNodeLossCode(i)
 }
 
-// act says whether somebody must act on an item.
-func act(i state.AlertItem) string {
+// urgency says whether somebody must act on an item.
+func urgency(i state.AlertItem) string {
 	switch i.Kind {
 	case state.AlertDown:
 		return headline.TroubleUrgency(control.Trouble{State: control.TroubleDown, Code: string(i.Code), Text: i.Text, Action: i.Action})
@@ -94,27 +94,27 @@ func act(i state.AlertItem) string {
 	return control.ActNone
 }
 
-// ends reports whether the message tells of ends, and of nothing that lasts.
-func (l Letter) ends() bool {
+// isResolution reports whether the message tells of ends, and of nothing that lasts.
+func (l Notification) isResolution() bool {
 	return slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved }) &&
-		!slices.ContainsFunc(l.Items, lasts)
+		!slices.ContainsFunc(l.Items, isOngoing)
 }
 
-// end is the first sentence of such a message.
-func (l Letter) end() string {
+// resolutionSentence is the first sentence of such a message.
+func (l Notification) resolutionSentence() string {
 	text := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved })].Text
 	if !l.Well {
-		return resolved + text
+		return resolvedPrefix + text
 	}
 	first, _ := headline.FirstClause(text)
-	return resolved + first + "; the cluster is healthy"
+	return resolvedPrefix + first + "; the cluster is healthy"
 }
 
-// resolved precedes the text of a problem that has ended.
-const resolved = "RESOLVED: "
+// resolvedPrefix precedes the text of a problem that has ended.
+const resolvedPrefix = "RESOLVED: "
 
-// takeover tells a fence and the services that run again after it as one; "" where the message has no fence.
-func (l Letter) takeover() (text string, told func(state.AlertItem) bool) {
+// failoverSentence tells a fence and the services that run again after it as one; "" where the message has no fence.
+func (l Notification) failoverSentence() (text string, covers func(state.AlertItem) bool) {
 	at := slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertFence })
 	if at < 0 {
 		return "", nil
@@ -123,22 +123,22 @@ func (l Letter) takeover() (text string, told func(state.AlertItem) bool) {
 	moved := func(i state.AlertItem) bool {
 		return i.Kind == state.AlertService && slices.ContainsFunc(i.Groups, func(g ids.Group) bool { return slices.Contains(fence.Groups, g) })
 	}
-	away := func(i state.AlertItem) bool {
-		return i.Kind == state.AlertProblem && i.Subject == fence.Subject && isNodeGone(i)
+	isNodeLoss := func(i state.AlertItem) bool {
+		return i.Kind == state.AlertProblem && i.Subject == fence.Subject && hasNodeLossCode(i)
 	}
 	var groups []ids.Group
-	down, mend, wasOff := "", "", false
+	downtime, repair, wasOff := "", "", false
 	for _, i := range l.Items {
 		if moved(i) {
 			groups = append(groups, i.Groups...)
-			if _, d, _ := strings.Cut(i.Text, downFor); least(d) > least(down) {
-				down = d
+			if _, d, _ := strings.Cut(i.Text, downtimeSeparator); parseMinDowntime(d) > parseMinDowntime(downtime) {
+				downtime = d
 			}
 		}
-		if away(i) {
-			mend, wasOff = ". Repair "+fence.Subject, wasOff || i.Code == reason.NodeLeftOff
+		if isNodeLoss(i) {
+			repair, wasOff = ". Repair "+fence.Subject, wasOff || i.Code == reason.NodeLeftOff
 			if strings.Contains(i.Text, headline.QuorumWarning) {
-				mend += ": quorum is at risk" // The full warning does not fit in a subject, and the body has it.
+				repair += ": quorum is at risk" // The full warning does not fit in a subject, and the body has it.
 			}
 		}
 	}
@@ -147,25 +147,25 @@ func (l Letter) takeover() (text string, told func(state.AlertItem) bool) {
 		_, cause, _ = strings.Cut(fence.Text, ": ")
 		cause, _ = headline.FirstClause(cause)
 		text, cause = fence.Subject+" was fenced", ": "+cause
-		down = "" // The cause must fit in the subject, and the body has the downtime.
+		downtime = "" // The cause must fit in the subject, and the body has the downtime.
 	}
 	if slices.Sort(groups); len(groups) > 0 {
-		text += "; " + headline.RunAgain(groups, down)
+		text += "; " + headline.RunAgain(groups, downtime)
 	}
-	return text + cause + mend, func(i state.AlertItem) bool {
-		return moved(i) || away(i) || i.Kind == state.AlertFence && i.Subject == fence.Subject
+	return text + cause + repair, func(i state.AlertItem) bool {
+		return moved(i) || isNodeLoss(i) || i.Kind == state.AlertFence && i.Subject == fence.Subject
 	}
 }
 
-// least is the shortest time that the words of headline.FormatOutage allow.
-func least(outage string) time.Duration {
+// parseMinDowntime is the shortest time that the words of headline.FormatOutage allow.
+func parseMinDowntime(outage string) time.Duration {
 	first, _, _ := strings.Cut(outage, " ")
 	d, _ := time.ParseDuration(first) // 0 where it is not known
 	return d
 }
 
-// cut shortens a text at a blank.
-func cut(s string, n int) string {
+// truncateAtWord shortens a text at a blank.
+func truncateAtWord(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
@@ -176,54 +176,56 @@ func cut(s string, n int) string {
 	return s + "..."
 }
 
-// again is what a message says that may have come before.
-const again = "This message may be a duplicate, because picket could not confirm an earlier delivery."
+// duplicateNotice is what a message says that may have come before.
+const duplicateNotice = "This message may be a duplicate, because picket could not confirm an earlier delivery."
 
-// actWords begin what to do.
-var actWords = map[string]string{control.ActNow: "-> ACT NOW: ", control.ActSoon: "-> ACT SOON: ", control.ActNone: "-> ",
+// actionPrefixes begin what to do.
+var actionPrefixes = map[string]string{control.ActNow: "-> ACT NOW: ", control.ActSoon: "-> ACT SOON: ", control.ActNone: "-> ",
 	control.ActWait: ".. picket is handling this; "}
 
 // Body is the message as plain text. It says each clause and each remedy once.
-func (l Letter) Body() string {
+func (l Notification) Body() string {
 	var b strings.Builder
 	if l.Again {
-		b.WriteString(again + "\n\n")
+		b.WriteString(duplicateNotice + "\n\n")
 	}
 	if l.Late > 0 {
 		fmt.Fprintf(&b, "This message is %s old, because it could not be delivered earlier.\n\n", l.Late.Round(time.Second))
 	}
 	items := slices.Clone(l.Items)
-	if text, _ := l.takeover(); text != "" && l.Severity < reason.Critical && !l.ends() {
+	if text, _ := l.failoverSentence(); text != "" && l.Severity < reason.Critical && !l.isResolution() {
 		b.WriteString(text + ".\n\n")
 		past := func(i state.AlertItem) int { return map[bool]int{true: 1}[i.Kind != state.AlertProblem] }
 		slices.SortStableFunc(items, func(a, b state.AlertItem) int { return past(a) - past(b) })
 	}
-	said, remedies := headline.SeenClauses{}, map[string]bool{"": true}
-	items, same := alike(items)
+	seen, remedies := headline.SeenClauses{}, map[string]bool{"": true}
+	items, otherSubjects := mergeSimilarItems(items)
 	for n, i := range items {
-		if slices.ContainsFunc(items, func(o state.AlertItem) bool { return follows(i, o) && (i.Action == "" || i.Action == o.Action) }) {
+		if slices.ContainsFunc(items, func(o state.AlertItem) bool {
+			return isAboutOutageNode(i, o) && (i.Action == "" || i.Action == o.Action)
+		}) {
 			continue
 		}
 		if i.Kind == state.AlertResolved {
-			b.WriteString(resolved)
+			b.WriteString(resolvedPrefix)
 		}
-		text, down, timed := strings.Cut(i.Text, downFor)
-		if text, _ = said.DropSeen(text); timed {
-			text += downFor + down
+		text, down, timed := strings.Cut(i.Text, downtimeSeparator)
+		if text, _ = seen.DropSeen(text); timed {
+			text += downtimeSeparator + down
 		}
-		do, last := remedy(i, remedies)
+		action, lastResort := formatAction(i, remedies)
 		// If the first clause names the node at fault, the action is more urgent than the rest of the cause.
 		if claim, why, ok := strings.Cut(text, ": "); ok && i.Kind == state.AlertDown && i.Node != "" &&
 			strings.Contains(claim, string(i.Node)) {
-			fmt.Fprintf(&b, "%s\n%s   cause: %s [%s]\n%s", claim, do, why, i.Code, last)
+			fmt.Fprintf(&b, "%s\n%s   cause: %s [%s]\n%s", claim, action, why, i.Code, lastResort)
 		} else {
-			fmt.Fprintf(&b, "%s [%s]\n%s%s", text, i.Code, do, last)
+			fmt.Fprintf(&b, "%s [%s]\n%s%s", text, i.Code, action, lastResort)
 		}
 		if names := headline.List(i.Groups, len(i.Groups)); i.Kind != state.AlertFence && len(i.Groups) > 1 && !strings.Contains(text, names) {
 			fmt.Fprintf(&b, "   groups: %s\n", names)
 		}
-		if len(same[n]) > 0 {
-			fmt.Fprintf(&b, "   also affects %s\n", headline.List(same[n], len(same[n])))
+		if len(otherSubjects[n]) > 0 {
+			fmt.Fprintf(&b, "   also affects %s\n", headline.List(otherSubjects[n], len(otherSubjects[n])))
 		}
 		b.WriteString("\n")
 	}
@@ -240,25 +242,25 @@ func (l Letter) Body() string {
 	return b.String()
 }
 
-// alike keeps the first of the items that differ in their subjects alone. same are the other subjects of each.
-func alike(items []state.AlertItem) (out []state.AlertItem, same [][]string) {
+// mergeSimilarItems keeps the first of the items that differ in their subjects alone. same are the other subjects of each.
+func mergeSimilarItems(items []state.AlertItem) (out []state.AlertItem, otherSubjects [][]string) {
 	for _, i := range items {
 		at := slices.IndexFunc(out, func(o state.AlertItem) bool {
 			return i.Subject != "" && o.Subject != i.Subject && o.Kind == i.Kind && o.Code == i.Code &&
 				headline.Normalize(o.Text, o.Subject) == headline.Normalize(i.Text, i.Subject)
 		})
 		if at >= 0 {
-			same[at] = append(same[at], i.Subject)
+			otherSubjects[at] = append(otherSubjects[at], i.Subject)
 			continue
 		}
-		out, same = append(out, i), append(same, nil)
+		out, otherSubjects = append(out, i), append(otherSubjects, nil)
 	}
-	return out, same
+	return out, otherSubjects
 }
 
-// remedy are the lines that say what to do about an item and its last resort, unless they were given before.
-func remedy(i state.AlertItem, given map[string]bool) (do, last string) {
-	if act(i) == control.ActWait && i.Action == "" {
+// formatAction are the lines that say what to do about an item and its last resort, unless they were given before.
+func formatAction(i state.AlertItem, given map[string]bool) (action, lastResort string) {
+	if urgency(i) == control.ActWait && i.Action == "" {
 		return ".. picket is handling this\n", ""
 	}
 	if given[i.Action] {
@@ -267,13 +269,13 @@ func remedy(i state.AlertItem, given map[string]bool) (do, last string) {
 	given[i.Action] = true
 	harmless, risky := headline.SplitAction(i.Action)
 	if risky != "" {
-		last = "   " + headline.LastResort + risky + "\n"
+		lastResort = "   " + headline.LastResort + risky + "\n"
 	}
-	return strings.TrimRight(actWords[act(i)]+harmless, ":; ") + "\n", last
+	return strings.TrimRight(actionPrefixes[urgency(i)]+harmless, ":; ") + "\n", lastResort
 }
 
-// Service is a group that failed and runs again.
-type Service struct {
+// Recovery is a group that failed and runs again.
+type Recovery struct {
 	Group ids.Group
 	Node  ids.Node // where it runs now
 	How   string   // "failed and went to node2: ..."
@@ -281,24 +283,24 @@ type Service struct {
 	Down, Most time.Duration
 }
 
-// downFor stands before the length of an outage, at the end of a text.
-const downFor = "; down for "
+// downtimeSeparator stands before the length of an outage, at the end of a text.
+const downtimeSeparator = "; down for "
 
-// Services makes one sentence of all groups that went the same way.
-func Services(list []Service) []state.AlertItem {
+// RecoveryItems makes one sentence of all groups that went the same way.
+func RecoveryItems(list []Recovery) []state.AlertItem {
 	var out []state.AlertItem
-	var gists []string
+	var mergeKeys []string
 	var outages []control.Happening
 	for _, x := range list {
-		h, gist := control.Happening{DownMS: x.Down.Milliseconds(), MostMS: x.Most.Milliseconds()}, headline.Normalize(x.How, string(x.Group))
-		if i := slices.Index(gists, gist); i >= 0 {
+		h, mergeKey := control.Happening{DownMS: x.Down.Milliseconds(), MostMS: x.Most.Milliseconds()}, headline.Normalize(x.How, string(x.Group))
+		if i := slices.Index(mergeKeys, mergeKey); i >= 0 {
 			if !slices.Contains(out[i].Groups, x.Group) {
 				out[i].Groups = append(out[i].Groups, x.Group)
 			}
 			outages[i].Widen(h)
 			continue
 		}
-		gists, outages = append(gists, gist), append(outages, h)
+		mergeKeys, outages = append(mergeKeys, mergeKey), append(outages, h)
 		out = append(out, state.AlertItem{
 			Kind:     state.AlertService,
 			Code:     reason.GroupRuns,
@@ -315,7 +317,7 @@ func Services(list []Service) []state.AlertItem {
 		}
 		i.Text = headline.Names(i.Groups) + " " + i.Text
 		if down := headline.FormatDowntime(outages[n]); down != "" {
-			i.Text += downFor + down
+			i.Text += downtimeSeparator + down
 		}
 	}
 	return out

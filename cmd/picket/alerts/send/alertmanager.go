@@ -21,11 +21,11 @@ const (
 
 // alertmanager is the alerts of a letter, for the API v2. Their labels are their identity: those hold nothing that may
 // differ between beginning and end, and the rest is in annotations.
-func alertmanager(l compose.Letter, link string, now time.Time) []post {
+func alertmanager(l compose.Notification, link string, now time.Time) []post {
 	var alerts []object
 	for _, x := range l.Incidents() {
 		a := object{
-			"labels": object{"alertname": "Picket", "cluster": l.Cluster, "severity": compose.SeverityWord(x.Severity), "incident": x.Key},
+			"labels": object{"alertname": "Picket", "cluster": l.Cluster, "severity": compose.SeverityName(x.Severity), "incident": x.Key},
 			"annotations": object{
 				"summary":     x.Letter.Title(),
 				"description": fitBytes(bodyOf(x.Letter), 8<<10),
@@ -35,11 +35,11 @@ func alertmanager(l compose.Letter, link string, now time.Time) []post {
 		// A missing start is taken to be the end. Of two starts of one alert the earlier one is kept.
 		start := slices.MinFunc([]time.Time{l.At, now}, time.Time.Compare).UTC()
 		switch x.Phase {
-		case compose.Opens:
+		case compose.PhaseOpen:
 			a["startsAt"], a["endsAt"] = start, now.Add(firesFor).UTC()
-		case compose.Passes:
+		case compose.PhaseOneShot:
 			a["startsAt"], a["endsAt"] = start, now.Add(passesIn).UTC()
-		case compose.Closes:
+		case compose.PhaseClose:
 			a["endsAt"] = start.Add(-endedBefore)
 		}
 		if link != "" {
@@ -54,7 +54,7 @@ func alertmanager(l compose.Letter, link string, now time.Time) []post {
 }
 
 // groupsOf lists the services that a letter is about.
-func groupsOf(l compose.Letter) string {
+func groupsOf(l compose.Notification) string {
 	var all []string
 	for _, i := range l.Items {
 		for _, g := range i.Groups {

@@ -36,7 +36,7 @@ func hookTo(t *testing.T, format, url string) *state.AlertTarget {
 }
 
 // beginAndEnd are the letters of things that go wrong together, and of their end.
-func beginAndEnd(target *state.AlertTarget, at time.Time, n int, text string) (begin, end compose.Letter) {
+func beginAndEnd(target *state.AlertTarget, at time.Time, n int, text string) (begin, end compose.Notification) {
 	conf := state.Config{Cluster: "prod"}
 	open, over := state.State{Config: conf}, state.State{Config: conf}
 	first := state.AlertMessage{ID: 7, Thread: 7, At: at.UnixMilli()}
@@ -54,7 +54,7 @@ func beginAndEnd(target *state.AlertTarget, at time.Time, n int, text string) (b
 		i.Kind, i.Action = state.AlertResolved, ""
 		last.Items = append(last.Items, i)
 	}
-	return compose.NewLetter(&open, &first, target, "node2", "u1"), compose.NewLetter(&over, &last, target, "node3", "u1")
+	return compose.NewNotification(&open, &first, target, "node2", "u1"), compose.NewNotification(&over, &last, target, "node3", "u1")
 }
 
 // TestFormats: each receiver takes an alert and its end, shows the text as it is, and has the link. The end closes what

@@ -19,7 +19,7 @@ import (
 )
 
 // mail sends a letter to one recipient, so that a wrong address keeps no other one from it.
-func (s *Sender) mail(ctx context.Context, m *state.AlertMail, l compose.Letter, link string) (secrets []string, err error) {
+func (s *Sender) mail(ctx context.Context, m *state.AlertMail, l compose.Notification, link string) (secrets []string, err error) {
 	host, port, err := net.SplitHostPort(m.Server)
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func dial(ctx context.Context, m *state.AlertMail, host string) (net.Conn, error
 }
 
 // letter writes the mail. The library encodes headers; what is in them is one line already.
-func (s *Sender) letter(m *state.AlertMail, l compose.Letter, from, link string) (*mail.Msg, error) {
+func (s *Sender) letter(m *state.AlertMail, l compose.Notification, from, link string) (*mail.Msg, error) {
 	msg := mail.NewMsg(mail.WithCharset(mail.CharsetUTF8), mail.WithNoDefaultUserAgent())
 	if err := msg.FromFormat("picket "+l.Cluster, from); err != nil {
 		return nil, fmt.Errorf("%s is not a valid sender address; set one with 'from:': %w", from, err)

@@ -14,7 +14,7 @@ import (
 const ntfyText = 4000
 
 // ntfy is a message to the address of a topic. An end makes no sound.
-func ntfy(l compose.Letter, link string) []post {
+func ntfy(l compose.Notification, link string) []post {
 	priority, tag := "2", "white_check_mark"
 	switch {
 	case l.Severity == reason.Critical:

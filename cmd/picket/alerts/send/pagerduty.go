@@ -13,17 +13,17 @@ const routingKeyLength, pagerDutySummary, pagerDutyDetails = 32, 1024, 32 << 10
 
 // pagerDuty is the events of a letter, for the Events API v2. Nothing ends by itself there, so what has no end is
 // resolved at once.
-func pagerDuty(l compose.Letter, link, routingKey string) (posts []post) {
+func pagerDuty(l compose.Notification, link, routingKey string) (posts []post) {
 	for _, x := range l.Incidents() {
 		event := func(action string) object {
 			return object{"routing_key": routingKey, "dedup_key": x.Key, "event_action": action}
 		}
-		if x.Phase != compose.Closes {
+		if x.Phase != compose.PhaseClose {
 			e := event("trigger")
 			e["client"], e["payload"] = "picket", object{
 				"summary":        fitBytes(x.Letter.Title(), pagerDutySummary),
 				"source":         l.Cluster,
-				"severity":       compose.SeverityWord(x.Severity),
+				"severity":       compose.SeverityName(x.Severity),
 				"timestamp":      l.At,
 				"class":          x.Letter.Items[0].Code,
 				"custom_details": object{"text": fitBytes(bodyOf(x.Letter), pagerDutyDetails)},
@@ -34,9 +34,9 @@ func pagerDuty(l compose.Letter, link, routingKey string) (posts []post) {
 			posts = append(posts, post{body: e})
 		}
 		switch x.Phase {
-		case compose.Closes:
+		case compose.PhaseClose:
 			posts = append(posts, post{body: event("resolve")})
-		case compose.Passes:
+		case compose.PhaseOneShot:
 			posts = append(posts, post{body: event("resolve"), ifLost: "the incident that was just triggered is still open in PagerDuty"})
 		}
 	}

@@ -37,7 +37,7 @@ type HookItem struct {
 	Groups   []string `json:"groups,omitempty"`
 }
 
-func hook(l compose.Letter, link string) Hook {
+func hook(l compose.Notification, link string) Hook {
 	h := Hook{
 		ID:       l.ID,
 		Thread:   l.Thread,
@@ -45,7 +45,7 @@ func hook(l compose.Letter, link string) Hook {
 		Number:   l.Number,
 		Time:     l.At,
 		Node:     string(l.By),
-		Severity: compose.SeverityWord(l.Severity),
+		Severity: compose.SeverityName(l.Severity),
 		Title:    l.Title(),
 		Again:    l.Again,
 		Well:     l.Well,
@@ -53,13 +53,13 @@ func hook(l compose.Letter, link string) Hook {
 		More:     l.More,
 		Link:     link,
 	}
-	for _, i := range l.Keyed() {
+	for _, i := range l.ItemStatuses() {
 		x := HookItem{
 			Key:      i.Key,
 			Status:   "resolved",
 			Kind:     i.Kind,
 			Code:     string(i.Code),
-			Severity: compose.SeverityWord(i.Severity),
+			Severity: compose.SeverityName(i.Severity),
 			Text:     i.Text,
 			Action:   i.Action,
 			Subject:  i.Subject,

@@ -25,7 +25,7 @@ func unsent(err error) bool {
 
 // program runs an alert agent once for each thing that Pacemaker would tell it of. Texts reach it in its environment
 // alone: no shell reads them on the way.
-func (s *Sender) program(ctx context.Context, p *state.AlertProgram, l compose.Letter, link string) error {
+func (s *Sender) program(ctx context.Context, p *state.AlertProgram, l compose.Notification, link string) error {
 	if err := process.CheckProgram(p.Path, []string{filepath.Dir(p.Path)}); err != nil {
 		return &Failure{Why: shorten(err.Error())}
 	}

@@ -52,7 +52,7 @@ type Failure struct {
 func (f *Failure) Error() string { return f.Why }
 
 // Send brings a letter to a target. Its errors are a *Failure of one line, without secrets.
-func (s *Sender) Send(ctx context.Context, t *state.AlertTarget, l compose.Letter) error {
+func (s *Sender) Send(ctx context.Context, t *state.AlertTarget, l compose.Notification) error {
 	var err error
 	var secrets []string
 	link := cmp.Or(t.Link, s.Page)

@@ -31,13 +31,13 @@ const canary = "canary-Pa55"
 const hostile = "it failed\r\nBcc: eve@example.org\r\n\r\n<b>$(touch /tmp/x)</b> `id` \x1b[2J\u202e\n.\nMAIL FROM:<eve>"
 
 // letter is an alert whose every text comes from outside.
-func letter(t *testing.T) compose.Letter {
+func letter(t *testing.T) compose.Notification {
 	t.Helper()
 	return letterWith(hostile)
 }
 
 // letterWith returns an alert that has the given text in every field.
-func letterWith(text string) compose.Letter {
+func letterWith(text string) compose.Notification {
 	item := state.AlertItem{
 		Kind:     state.AlertProblem,
 		Code:     reason.Code(text),
@@ -50,7 +50,7 @@ func letterWith(text string) compose.Letter {
 	}
 	s := state.State{Config: state.Config{Cluster: "prod"}}
 	m := state.AlertMessage{ID: 12, At: 1700000000000, Thread: 7, Items: []state.AlertItem{item}}
-	return compose.NewLetter(&s, &m, &state.AlertTarget{ID: "x"}, "node2", "u1")
+	return compose.NewNotification(&s, &m, &state.AlertTarget{ID: "x"}, "node2", "u1")
 }
 
 func sender(t *testing.T) *Sender {

@@ -17,7 +17,7 @@ type object = map[string]any
 
 // slack is a message for an incoming webhook. Texts are plain_text, in which * _ and : mean nothing; the text outside of
 // the blocks is what a phone shows.
-func slack(l compose.Letter, link string) []post {
+func slack(l compose.Notification, link string) []post {
 	escaped := func(s string, most int, mark string) string {
 		return slackEscapes.Replace(fit(s, most, mark, func(r rune) int { return len(slackEscapes.Replace(string(r))) }))
 	}

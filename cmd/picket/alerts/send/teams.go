@@ -17,7 +17,7 @@ const (
 )
 
 // teams is an adaptive card for a workflow. Its texts are TextRuns: a TextBlock would read them as Markdown.
-func teams(l compose.Letter, link string) []post {
+func teams(l compose.Notification, link string) []post {
 	line := func(spacing string, run object) object {
 		run["type"] = "TextRun"
 		return object{"type": "RichTextBlock", "spacing": spacing, "inlines": []object{run}}

@@ -14,7 +14,7 @@ const signatureMark = "\n-- \n"
 const goesOn = "... (truncated; run: picket alerts)"
 
 // bodyOf is a letter's text for those who know no signatures.
-func bodyOf(l compose.Letter) string {
+func bodyOf(l compose.Notification) string {
 	return strings.TrimSpace(strings.Replace(l.Body(), signatureMark, "\n", 1))
 }
 

@@ -46,7 +46,7 @@ type receiver struct {
 }
 
 // webhook posts a letter in the receiver's format.
-func (s *Sender) webhook(ctx context.Context, w *state.AlertWebhook, l compose.Letter, link string) (secrets []string, err error) {
+func (s *Sender) webhook(ctx context.Context, w *state.AlertWebhook, l compose.Notification, link string) (secrets []string, err error) {
 	r, err := open(w)
 	if err != nil {
 		return nil, err

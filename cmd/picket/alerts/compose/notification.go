@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Letter is a message as one target gets it.
-type Letter struct {
+// Notification is a message as one target gets it.
+type Notification struct {
 	Cluster string
 	// ID names the message in the whole world, Thread the one that it goes on with, "" where it begins something.
 	ID, Thread string
@@ -35,29 +35,29 @@ type Letter struct {
 	Alone string
 
 	// What it was made of, for its keys and incidents.
-	unique  string
-	state   *state.State
-	message *state.AlertMessage
-	target  *state.AlertTarget
+	clusterID string
+	state     *state.State
+	message   *state.AlertMessage
+	target    *state.AlertTarget
 }
 
-// NewLetter makes the message for one target. It turns every text that comes from outside (names, reasons, output of
+// NewNotification makes the message for one target. It turns every text that comes from outside (names, reasons, output of
 // agents) into one line of printable text. unique is the cluster's id.
-func NewLetter(s *state.State, m *state.AlertMessage, t *state.AlertTarget, by ids.Node, unique string) Letter {
-	name := func(n uint64) string { return fmt.Sprintf("picket-%s-%d", unique, n) }
-	l := Letter{
-		Cluster: OneLine(s.Config.Cluster),
-		ID:      name(m.ID),
-		Number:  m.ID,
-		At:      time.UnixMilli(m.At).UTC(),
-		By:      by,
-		Well:    m.Well,
-		More:    m.More,
-		NodeIDs: map[ids.Node]uint64{},
-		unique:  unique,
-		state:   s,
-		message: m,
-		target:  t,
+func NewNotification(s *state.State, m *state.AlertMessage, t *state.AlertTarget, by ids.Node, clusterID string) Notification {
+	name := func(n uint64) string { return fmt.Sprintf("picket-%s-%d", clusterID, n) }
+	l := Notification{
+		Cluster:   OneLine(s.Config.Cluster),
+		ID:        name(m.ID),
+		Number:    m.ID,
+		At:        time.UnixMilli(m.At).UTC(),
+		By:        by,
+		Well:      m.Well,
+		More:      m.More,
+		NodeIDs:   map[ids.Node]uint64{},
+		clusterID: clusterID,
+		state:     s,
+		message:   m,
+		target:    t,
 	}
 	if m.Thread != m.ID {
 		l.Thread = name(m.Thread)
@@ -77,7 +77,7 @@ func NewLetter(s *state.State, m *state.AlertMessage, t *state.AlertTarget, by i
 			i.Groups[j] = ids.Group(OneLine(string(g)))
 		}
 		l.Items = append(l.Items, i)
-		l.weigh(i)
+		l.raiseSeverity(i)
 	}
 	for i := range s.Nodes {
 		l.NodeIDs[s.Nodes[i].Name] = s.Nodes[i].Admitted
@@ -85,8 +85,8 @@ func NewLetter(s *state.State, m *state.AlertMessage, t *state.AlertTarget, by i
 	return l
 }
 
-// weigh raises the letter's severity to that of an item which is not over.
-func (l *Letter) weigh(i state.AlertItem) {
+// raiseSeverity raises the letter's severity to that of an item which is not over.
+func (l *Notification) raiseSeverity(i state.AlertItem) {
 	if i.Kind != state.AlertResolved {
 		l.Severity = max(l.Severity, i.Severity)
 	}
@@ -106,8 +106,8 @@ func OneLine(s string) string {
 	return strings.Join(strings.Fields(s), " ")
 }
 
-// SeverityWord is a severity as others read it.
-func SeverityWord(s reason.Severity) string {
+// SeverityName is a severity as others read it.
+func SeverityName(s reason.Severity) string {
 	switch s {
 	case reason.Critical:
 		return "critical"

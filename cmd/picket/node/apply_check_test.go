@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/fencing/watchdog"
 )
 
-// A file that names what no node has is refused, by apply and by a dry run alike, and applied with --force.
+// TestApplyChecksPrerequisites checks that both apply and a dry run refuse a configuration that needs something
+// that no node has, and that --force overrides the refusal.
 func TestApplyChecksPrerequisites(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -38,7 +39,7 @@ func TestApplyChecksPrerequisites(t *testing.T) {
 			t.Errorf("%s: %v", kind, err)
 		}
 	}
-	// A node that does not know a question says so.
+	// A node reports an RPC method that it does not know.
 	_, err := n.caller.CallIdempotent(timeoutContext(t, waitTimeout), ids.Node(tc.follower().name), "a-call-of-tomorrow", nil)
 	var re *mesh.RemoteError
 	if !errors.As(err, &re) || re.Code != cluster.CodeUnknownMethod {
@@ -51,7 +52,8 @@ func TestApplyChecksPrerequisites(t *testing.T) {
 	}
 }
 
-// A file that gives machines a watchdog which they do not have is refused, and one that they have is foreseen to work.
+// TestApplyChecksWatchdogs checks that a configuration is refused if no node can use the watchdog that it
+// declares, and that the forecast starts the group on a node that can.
 func TestApplyChecksWatchdogs(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// gatedHandler is a log that hangs while somebody holds the gate.
+// gatedHandler is a log handler that blocks while gate is locked for writing.
 type gatedHandler struct {
 	slog.Handler
 	gate *sync.RWMutex
@@ -24,8 +24,9 @@ func (g gatedHandler) Handle(ctx context.Context, r slog.Record) error {
 	return g.Handler.Handle(ctx, r)
 }
 
-// TestBlockedLoggerDoesNotStallCluster: no log of the cluster is written any more, and it works as ever. Each move takes the leader, the
-// old owner and the new one through entries that all of them log.
+// TestBlockedLoggerDoesNotStallCluster checks that the cluster works normally while the log output of every
+// node is blocked. Each switchover makes the leader, the old owner and the new owner apply entries that they
+// all log.
 func TestBlockedLoggerDoesNotStallCluster(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

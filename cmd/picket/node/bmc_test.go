@@ -12,8 +12,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// TestManuallyPoweredOffNodeStaysOff: the machine of an owner is switched off by hand. Its BMC is told off all the same, and never on. Before that
-// another BMC refuses its login for a while.
+// TestManuallyPoweredOffNodeStaysOff checks that when an owner is switched off by hand, its BMC still receives
+// a power-off command but never a power-on command. Before that, it runs checkRefusedBMCLogin on one of the
+// machines.
 func TestManuallyPoweredOffNodeStaysOff(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -50,7 +51,8 @@ func TestManuallyPoweredOffNodeStaysOff(t *testing.T) {
 	tc.waitForVoters(3)
 }
 
-// TestFailedFenceAttemptIsWarning checks that log tools can find a failed fence attempt by its level and its reason code.
+// TestFailedFenceAttemptIsWarning checks that log tools can find a failed fence attempt by its level and its
+// reason code.
 func TestFailedFenceAttemptIsWarning(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -80,8 +82,8 @@ func hasCondition(s control.Status, code string) bool {
 	return false
 }
 
-// checkRefusedBMCLogin: status says that a BMC refuses the login and when it is tried again; a new password file ends the
-// wait.
+// checkRefusedBMCLogin checks that the status reports a BMC that refuses the login and the time of the next
+// attempt, and that replacing the password file ends the wait.
 func (tc *testCluster) checkRefusedBMCLogin(m *testMachine) {
 	t := tc.t
 	device := func() (d control.FenceStatus) {

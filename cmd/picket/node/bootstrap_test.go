@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestTokenCreateDuringBootstrap: a script makes a token in the very moment the new cluster has a leader. It must
-// not come before the founder's own entries: those are allowed in an empty log only, and both tokens
-// have to be good.
+// TestTokenCreateDuringBootstrap checks that a token can be created at the very moment when a new cluster gets
+// its leader. The token must not precede the first node's own entries, which are allowed only in an empty log,
+// and both tokens must be valid.
 func TestTokenCreateDuringBootstrap(t *testing.T) {
 	t.Parallel()
 	for range 5 {

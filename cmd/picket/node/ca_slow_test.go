@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestCARotationWithUnusablePKIDir: a node that cannot write is named, and catches up when that is mended. If most cannot, nothing changes.
+// TestCARotationWithUnusablePKIDir checks that a node that cannot store the new CA is reported and catches up
+// once the problem is fixed, and that nothing changes if most nodes cannot store it.
 func TestCARotationWithUnusablePKIDir(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

@@ -22,7 +22,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
-// waitForCAGeneration waits until nodes have that generation of the CA, on disk and in their handshakes.
+// waitForCAGeneration waits until the machines have the given CA generation on disk and use it in their TLS
+// handshakes.
 func (tc *testCluster) waitForCAGeneration(generation uint32, boxes ...*testMachine) {
 	tc.t.Helper()
 	for _, m := range boxes {
@@ -34,7 +35,7 @@ func (tc *testCluster) waitForCAGeneration(generation uint32, boxes ...*testMach
 	}
 }
 
-// isTrustedUnder reports whether a machine with a token of that CA would believe this node.
+// isTrustedUnder reports whether a machine with a join token from ca would trust this node.
 func (m *testMachine) isTrustedUnder(ca pki.CA) bool {
 	c, err := tls.Dial("tcp", fmt.Sprintf("%s:%d", m.addr, m.port), pki.PinConfig(ca.Fingerprint(), mesh.ALPNJoin))
 	if err == nil {
@@ -43,7 +44,7 @@ func (m *testMachine) isTrustedUnder(ca pki.CA) bool {
 	return err == nil
 }
 
-// followerOtherThan is a node that neither leads nor is that one.
+// followerOtherThan returns a machine that is neither the leader nor excluded.
 func (tc *testCluster) followerOtherThan(excluded *testMachine) *testMachine {
 	l := tc.waitForLeader()
 	for _, m := range tc.machines {
@@ -55,8 +56,8 @@ func (tc *testCluster) followerOtherThan(excluded *testMachine) *testMachine {
 	return nil
 }
 
-// TestCARotation replaces the CA of a cluster that serves: nothing moves, no beat is lost, nobody is elected, and nothing
-// of the old CA counts or is left.
+// TestCARotation checks that replacing the CA of a running cluster moves no group and loses no heartbeat, and
+// that the old CA is no longer accepted or stored anywhere.
 func TestCARotation(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 4)
@@ -95,7 +96,7 @@ func TestCARotation(t *testing.T) {
 		}
 	}
 
-	// A token from before has ended, and a new one admits.
+	// A token from before the rotation is invalid, and a new one works.
 	if _, err := members.Join(timeoutContext(t, waitTimeout), all[3].joinOptions(tc.machines[0], token)); !errors.Is(err, pki.ErrWrongCluster) {
 		t.Errorf("a join with a token from before: %v", err)
 	}
@@ -105,13 +106,14 @@ func TestCARotation(t *testing.T) {
 	eventually(t, waitTimeout, "the new node is up", func() bool { s := owner.runningNode().replica.State(); return !s.Node("node4").Up.IsZero() })
 }
 
-// filesContainingPEM names the files below a directory that hold the body of a PEM text.
+// filesContainingPEM returns the names of the files below dir that contain the body of a PEM block.
 func filesContainingPEM(t *testing.T, dir string, pem []byte) (names []string) {
 	t.Helper()
 	line := bytes.Split(pem, []byte("\n"))[2]
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
-			if b, _ := os.ReadFile(path); bytes.Contains(b, line) { // a temporary file may be gone
+			// Ignore errors, because a temporary file may have been removed.
+			if b, _ := os.ReadFile(path); bytes.Contains(b, line) {
 				names = append(names, d.Name())
 			}
 		}
@@ -123,12 +125,14 @@ func filesContainingPEM(t *testing.T, dir string, pem []byte) (names []string) {
 	return names
 }
 
-// TestCARotationWhileNodeIsDown replaces the CA twice while a node is away, and starts all nodes anew before it is back.
+// TestCARotationWhileNodeIsDown checks that a node catches up after missing two CA rotations, even if all other
+// nodes have stopped before it returns.
 func TestCARotationWhileNodeIsDown(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.form("prod")
-	tc.waitForLeader().mustOperate(control.Operation{Kind: "key-rotate"}) // the log has a key that is sealed under the first CA
+	// This puts a key that is sealed under the first CA into the log.
+	tc.waitForLeader().mustOperate(control.Operation{Kind: "key-rotate"})
 	tc.waitForOnlyKey(2, tc.machines...)
 	away := tc.followerOtherThan(nil)
 	away.shutdown()
@@ -145,7 +149,7 @@ func TestCARotationWhileNodeIsDown(t *testing.T) {
 		tc.waitForCAGeneration(generation, stay...)
 		tc.waitForOnlyKey(2+generation, stay...)
 	}
-	// The one that is left has the new CA and needs the vote of the one that has the oldest.
+	// The one node that restarts has the newest CA and needs the vote of the node that has the oldest.
 	stay[0].crash()
 	stay[1].crash()
 	stay[0].start()
@@ -156,7 +160,8 @@ func TestCARotationWhileNodeIsDown(t *testing.T) {
 	tc.waitForVoters(3)
 }
 
-// TestCompromisedNode does what docs/security.md says, and then tries what the removed machine still has.
+// TestCompromisedNode follows the procedure in docs/security.md and checks that the credentials that remain on
+// the removed machine no longer work.
 func TestCompromisedNode(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -175,7 +180,8 @@ func TestCompromisedNode(t *testing.T) {
 	tc.waitForLeader().mustOperate(control.Operation{Kind: "ca-rotate"})
 	tc.waitForCAGeneration(1, l, good)
 
-	// Neither its own certificate nor one that it signs for another node's name gets it the new CA.
+	// The machine cannot obtain the new CA with its own certificate, or with one that it signs for another
+	// node's name.
 	key, csr, err := pki.NewNodeKey(ids.Node(l.name))
 	if err != nil {
 		t.Fatal(err)
@@ -191,7 +197,7 @@ func TestCompromisedNode(t *testing.T) {
 	for _, id := range []*pki.Identity{stolen.ID, forged} {
 		credulous := id.WithKnownKeys(func(ids.Node, string) bool { return true })
 		c, err := tls.Dial("tcp", fmt.Sprintf("%s:%d", good.addr, good.port), credulous.ClientConfig(ids.Node(good.name), mesh.ALPNCall))
-		if err == nil { // in TLS 1.3 the server's refusal is the first thing that is read
+		if err == nil { // In TLS 1.3, the server's refusal arrives with the first read.
 			_, err = c.Read(make([]byte, 1))
 			c.Close()
 		}
@@ -200,7 +206,7 @@ func TestCompromisedNode(t *testing.T) {
 		}
 	}
 
-	// Started again, the machine is told why nobody listens.
+	// After a restart, the machine learns why the other nodes ignore it.
 	bad.start()
 	eventually(t, waitTimeout, "it knows that it was removed", func() bool { return bad.conditionText("NODE_REMOVED") != "" })
 	if f, err := members.LoadFiles(bad.paths); err != nil || f.CA.Generation != 0 {

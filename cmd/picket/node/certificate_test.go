@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// servedCertExpiry returns when the certificate ends that a node shows now.
+// servedCertExpiry returns the expiry time of the certificate that the node currently presents.
 func (m *testMachine) servedCertExpiry() time.Time {
 	m.t.Helper()
 	cfg := pki.PinConfig(m.runningNode().trust.Authority.CA().Fingerprint(), mesh.ALPNJoin)
@@ -28,7 +28,8 @@ func (m *testMachine) servedCertExpiry() time.Time {
 	return c.ConnectionState().PeerCertificates[0].NotAfter
 }
 
-// conditionText returns the condition with that code that a machine's own status shows.
+// conditionText returns the text and remedy of the condition with the given code in the machine's own status,
+// or "" if there is none.
 func (m *testMachine) conditionText(code string) string {
 	m.t.Helper()
 	st, err := m.client.Status(timeoutContext(m.t, 3*time.Second))
@@ -43,8 +44,9 @@ func (m *testMachine) conditionText(code string) string {
 	return ""
 }
 
-// TestCertificates moves the clock: certificates renew themselves when a third of their life is left, without
-// an election; what hinders it is said in status and mended by itself.
+// TestCertificates advances the clock and checks that certificates are renewed, without an election, when a
+// third of their lifetime is left. A failed renewal must be reported in the status and must succeed
+// automatically once its cause is fixed.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -65,7 +67,7 @@ func TestCertificates(t *testing.T) {
 	}
 	day := 24 * time.Hour
 
-	ahead.Store(int64(240 * day)) // 125 of 365 days are left: more than a third
+	ahead.Store(int64(240 * day)) // 125 of 365 days are left, which is more than a third.
 	<-time.After(500 * time.Millisecond)
 	for _, m := range tc.machines {
 		if !m.servedCertExpiry().Equal(first[m]) {
@@ -87,7 +89,7 @@ func TestCertificates(t *testing.T) {
 			t.Errorf("%s has on disk a certificate until %v: %v", m.name, id.Expires, err)
 		}
 	}
-	for _, m := range []*testMachine{stuck, l} { // at once on the node itself, and to whoever asks another
+	for _, m := range []*testMachine{stuck, l} { // Both the node itself and the leader report the failure.
 		eventually(t, waitTimeout, m.name+" says that "+stuck.name+" did not renew", func() bool {
 			c := m.conditionText("CERT_NOT_RENEWED")
 			return strings.Contains(c, stuck.name) && strings.Contains(c, "chmod 700")
@@ -100,7 +102,7 @@ func TestCertificates(t *testing.T) {
 		return stuck.servedCertExpiry().After(first[stuck]) && stuck.conditionText("CERT_NOT_RENEWED") == ""
 	})
 
-	// Nobody noticed, and all of them talk with the new ones, also after a restart.
+	// The renewal disturbed nothing, and the new certificates also work after a restart.
 	if now, at := l.runningNode().raft.Leader(); now != l.runningNode().self || at != term {
 		t.Errorf("the leader was %s of term %d, now it is %s of term %d", l.name, term, now, at)
 	}
@@ -116,7 +118,7 @@ func TestCertificates(t *testing.T) {
 	stuck.start()
 	tc.waitForVoters(3)
 
-	// A clock that was put right again leaves no certificate from the future behind.
+	// After the clock is corrected, no node keeps a certificate from the future.
 	ahead.Store(0)
 	for _, m := range tc.machines {
 		eventually(t, waitTimeout, m.name+" has a certificate of today", func() bool { return m.runningNode().trust.Certificate.Identity().From.Before(time.Now()) })
@@ -124,7 +126,7 @@ func TestCertificates(t *testing.T) {
 
 	ahead.Store(int64(28 * 365 * day))
 	eventually(t, waitTimeout, "the end of the CA is announced", func() bool { return l.conditionText("CA_ENDING") != "" })
-	// What that says is true: after the end the nodes go on, and the remedy helps.
+	// The condition's text is accurate: the nodes keep working after the CA has expired, and the remedy works.
 	ahead.Store(int64(33 * 365 * day))
 	for _, m := range tc.machines {
 		eventually(t, waitTimeout, m.name+" renews after the end of the CA", func() bool { return m.servedCertExpiry().After(time.Now().Add(33 * 365 * day)) })

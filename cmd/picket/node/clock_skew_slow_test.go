@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestClockSkew: one node's clock is wrong; the cluster runs, and every node's status says which, by how much,
-// and how to mend it.
+// TestClockSkew checks that the cluster runs although one node's clock is wrong, and that every node's status
+// names the node, the offset and the remedy.
 func TestClockSkew(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -24,7 +24,7 @@ func TestClockSkew(t *testing.T) {
 		eventually(t, waitTimeout, m.name+" names the wrong clock", func() bool {
 			c := m.conditionText("CLOCK_SKEW")
 			ok := strings.Contains(c, "the clock of node3 is 3 hours behind the leader's") || strings.Contains(c, "2 hours behind")
-			if tc.leader() == tc.machines[2] { // then all the others are ahead
+			if tc.leader() == tc.machines[2] { // If the node with the wrong clock is the leader, the others appear to be ahead.
 				ok = strings.Contains(c, "hours ahead of the leader's")
 			}
 			return ok && strings.Contains(c, "timedatectl")

@@ -11,8 +11,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// testConfigHistory: files that were applied are remembered by every node, can be gone back to like any apply,
-// and are refused by a conflict; a restart of all and another leader change nothing of it.
+// testConfigHistory checks that every node keeps the applied configurations, that a rollback works like any
+// other apply and is refused on a revision conflict, and that the history survives a restart and a change of
+// leader.
 func testConfigHistory(t *testing.T, tc *testCluster) {
 	f := tc.follower()
 	first := tc.waitForSameState()
@@ -48,7 +49,7 @@ func testConfigHistory(t *testing.T, tc *testCluster) {
 			t.Errorf("%s: revision %d: %+v, %v", m.name, second.Revision, got, err)
 		}
 	}
-	// A restart and another leader change nothing of it.
+	// The history survives a restart and a change of leader.
 	f.crash()
 	f.start()
 	tc.waitForVoters(3)
@@ -56,7 +57,7 @@ func testConfigHistory(t *testing.T, tc *testCluster) {
 		t.Log("the leadership stays: ", err)
 	}
 	tc.waitForVoters(3)
-	eventually(t, waitTimeout, "whoever leads now remembers", func() bool { // it may be the restarted node
+	eventually(t, waitTimeout, "whoever leads now remembers", func() bool { // The leader may be the restarted node.
 		list, err := tc.waitForLeader().runningNode().status.ConfigHistory(context.Background())
 		return err == nil && len(list) >= 3 && list[len(list)-1].Revision == third.Revision
 	})

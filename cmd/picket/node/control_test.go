@@ -21,7 +21,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// requireExitCode checks the exit class of an error, and that it is one sentence.
+// requireExitCode checks that err has the given exit code and is a single sentence that contains want.
 func requireExitCode(t *testing.T, err error, code int, want string) {
 	t.Helper()
 	if control.ExitCode(err) != code {
@@ -30,7 +30,7 @@ func requireExitCode(t *testing.T, err error, code int, want string) {
 	clustertest.RequireError(t, err, want)
 }
 
-// TestOperate is an operator's day with a cluster of three.
+// TestOperate checks a series of everyday operations on one three-node cluster.
 func TestOperate(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -77,7 +77,8 @@ func TestOperate(t *testing.T) {
 	tc.checkNobodyFenced()
 }
 
-// checkNobodyFenced checks every node's fence history and what the BMCs and the resets have seen.
+// checkNobodyFenced checks that every node's fence history is empty, that no BMC received a power command, and
+// that no node requested a reset.
 func (tc *testCluster) checkNobodyFenced() {
 	tc.t.Helper()
 	for _, m := range tc.machines {
@@ -95,6 +96,8 @@ func (tc *testCluster) checkNobodyFenced() {
 	}
 }
 
+// testRefusedConfigs checks that invalid configurations, dry runs and an unchanged configuration leave the
+// revision as it is.
 func testRefusedConfigs(t *testing.T, tc *testCluster) {
 	m := tc.waitForLeader()
 	good := tc.clusterFile("prod", "web", "db")
@@ -135,6 +138,8 @@ func testRefusedConfigs(t *testing.T, tc *testCluster) {
 	}
 }
 
+// testForwardedOperations checks that a follower forwards operations to the leader and returns its answers and
+// errors.
 func testForwardedOperations(t *testing.T, tc *testCluster) {
 	f := tc.follower()
 	a := f.mustOperate(control.Operation{Kind: "token-create", For: 2 * time.Hour, Operator: "somebody else"})
@@ -161,6 +166,7 @@ func testForwardedOperations(t *testing.T, tc *testCluster) {
 	f.mustOperate(control.Operation{Kind: "node-online", Node: "node1"})
 }
 
+// testRepeatedOperations checks that an operation that is sent several times takes effect once.
 func testRepeatedOperations(t *testing.T, tc *testCluster) {
 	for _, m := range []*testMachine{tc.waitForLeader(), tc.follower()} {
 		n := len(tc.waitForSameState().Tokens)
@@ -173,7 +179,7 @@ func testRepeatedOperations(t *testing.T, tc *testCluster) {
 			t.Errorf("%d tokens were made by one operation", got-n)
 		}
 	}
-	// Both at once, as a client repeats one that takes long.
+	// Send the operation concurrently, as a client does when it retries a slow one.
 	n := len(tc.waitForSameState().Tokens)
 	m := tc.waitForLeader()
 	var wg sync.WaitGroup
@@ -192,7 +198,7 @@ func testRepeatedOperations(t *testing.T, tc *testCluster) {
 	if after := len(tc.waitForSameState().Tokens); after != n+1 {
 		t.Errorf("%d tokens were made by one operation sent four times at once", after-n)
 	}
-	// A file that is applied again, as another command, because the first answer was lost.
+	// Apply the same file in separate operations, as a user does when the first answer was lost.
 	text := tc.clusterFile("prod", "web", "db") + "# again\n"
 	for i := range got {
 		wg.Go(func() {
@@ -331,7 +337,7 @@ func testRefusedFenceConfirm(t *testing.T, tc *testCluster) {
 	}
 }
 
-// jsonShape describes the fields and the types of a value, sorted.
+// jsonShape returns the sorted paths and types of the fields in a decoded JSON value.
 func jsonShape(prefix string, v any) []string {
 	switch v := v.(type) {
 	case map[string]any:
@@ -352,7 +358,8 @@ func jsonShape(prefix string, v any) []string {
 	return []string{fmt.Sprintf("%s %v", prefix, reflect.TypeOf(v))}
 }
 
-// documentedStatusJSON is the documented shape of status, less what needs a ping node or a watchdog.
+// documentedStatusJSON is the documented shape of the status, without the fields that require a ping node or a
+// watchdog.
 const documentedStatusJSON = `{"cluster":"prod","node":"node1","leader":"node3","term":5,"index":4211,"quorum":{"voters":3,"reachable":3,"ok":true},
  "state":"ok","conditions":[{"code":"","text":"","action":"","subject":"","severity":""}],
  "nodes":[{"name":"","role":"member","state":"online","mode":"active","incarnation":"","boot_id":"","voter":true,
@@ -368,13 +375,14 @@ func testStatusJSON(t *testing.T, tc *testCluster) {
 		var err error
 		eventually(t, waitTimeout, "every fence device is proven, from "+m.name, func() bool {
 			st, err = m.client.Status(timeoutContext(t, 3*time.Second))
-			// A check that met a busy computer is made again within seconds, by each executing node.
+			// If a device check fails because the test machine is busy, each executing node repeats it within
+			// seconds.
 			return err == nil && st.Source == control.SourceLeader && len(st.Conditions) == 0 && !slices.ContainsFunc(st.Nodes, func(n control.NodeStatus) bool { return n.Fence[0].State != "ok" })
 		})
 		if st.State != control.StateOK || len(st.Conditions) > 0 {
 			t.Errorf("%s: state %s, conditions %+v", m.name, st.State, st.Conditions)
 		}
-		st.Conditions = append(st.Conditions, control.Condition{}) // for its shape
+		st.Conditions = append(st.Conditions, control.Condition{}) // so that the JSON contains a condition's fields
 		text, err := json.Marshal(st)
 		if err != nil {
 			t.Fatal(err)
@@ -444,7 +452,7 @@ func checkStatusFields(t *testing.T, m *testMachine, st control.Status) {
 	}
 }
 
-// peerAddr is the address of a peer on the loopback link, as text.
+// peerAddr returns the address of the named peer on the loopback link.
 func peerAddr(m *testMachine, peer string) string {
 	a := m.addr.As4()
 	return fmt.Sprintf("%d.%d.%d.%s", a[0], a[1], a[2], strings.TrimPrefix(peer, "node"))
@@ -454,7 +462,7 @@ func testWhy(t *testing.T, tc *testCluster) {
 	for _, m := range tc.machines {
 		for _, subject := range []string{"web", "db", "node1", "node2", "node3"} {
 			var e control.Explanation
-			// An answer is rightly called stale if the voters take more than a second to confirm the leader.
+			// An answer is correctly marked stale if the voters take more than a second to confirm the leader.
 			eventually(t, waitTimeout, m.name+" has an answer from the leader", func() bool {
 				var err error
 				if e, err = m.client.Why(t.Context(), subject); err != nil {
@@ -496,7 +504,7 @@ func testEventStream(t *testing.T, tc *testCluster) {
 			if n++; n == 1 {
 				close(started)
 			}
-			if e.Seq == 0 { // from before the start of this daemon: an earlier test restarted it
+			if e.Seq == 0 { // This event predates the daemon, which an earlier subtest restarted.
 				if len(got) > 0 || e.Time.IsZero() || e.Text == "" {
 					t.Errorf("the history has %+v after %d events", e, len(got))
 				}
@@ -584,7 +592,8 @@ func testLeaderlessNode(t *testing.T, tc *testCluster) {
 	tc.waitForGroup("db")
 }
 
-// applySlowerTiming applies the yard's timing, which is slower than the one its daemons have started with, and does what it is told.
+// applySlowerTiming applies the test cluster's timing, which must be slower than the one with which its daemons
+// started. It checks that each node reports the pending timing until it is restarted.
 func (tc *testCluster) applySlowerTiming() {
 	tc.t.Helper()
 	file, _, _ := strings.Cut(tc.clusterFile("prod", "web"), "groups:")

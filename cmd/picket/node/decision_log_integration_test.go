@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// testSavedDecisions: what the cluster of this day decided is on the disks of those that led, and decides the same.
+// testSavedDecisions checks that the leaders have saved the decisions of the preceding subtests, and that each
+// one replays to the same result.
 func testSavedDecisions(t *testing.T, tc *testCluster) {
 	all, acts := 0, 0
 	eventually(t, waitTimeout, "decisions are saved", func() bool {

@@ -18,13 +18,14 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// newTestDecision is a decision of a leader of three nodes.
+// newTestDecision returns a decision by the leader of a three-node cluster with the given number of groups.
 func newTestDecision(groups int) core.Decision {
 	v := statustest.LeaderView(groups)
 	return core.Decision{Term: 3, State: v.State, Facts: v.Facts, Plan: plan.Decide(v.State, v.Facts)}
 }
 
-// TestSavedDecisions: the series is bounded in number and bytes, readable, and each of it decides the same.
+// TestSavedDecisions checks that the number of saved decisions is limited, that each one can be listed and
+// replays to the same result, and that a torn file is reported.
 func TestSavedDecisions(t *testing.T) {
 	dir := t.TempDir()
 	r := newDecisionLog(dir, "node3", "v1", slog.New(slog.DiscardHandler))
@@ -64,7 +65,7 @@ func TestSavedDecisions(t *testing.T) {
 	if err != nil || fi.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", fi.Mode(), err)
 	}
-	// Another version decides otherwise: it is said.
+	// A saved result that differs from the replay, as it may with another version, is reported.
 	b, err := os.ReadFile(list[0].File)
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +80,8 @@ func TestSavedDecisions(t *testing.T) {
 	}
 }
 
-// TestSavedDecisionsSizeLimit: large states are bounded by their bytes.
+// TestSavedDecisionsSizeLimit checks that the total size of the saved decisions is limited when the state is
+// large.
 func TestSavedDecisionsSizeLimit(t *testing.T) {
 	dir := t.TempDir()
 	r := newDecisionLog(dir, "node3", "v1", slog.New(slog.DiscardHandler))
@@ -106,16 +108,16 @@ func TestSavedDecisionsSizeLimit(t *testing.T) {
 	}
 }
 
-// TestSavedDecisionsNeverBlock: a disk that fails or hangs costs decisions in the series and nothing else.
+// TestSavedDecisionsNeverBlock checks that a failing or stalled disk only causes decisions to be dropped.
 func TestSavedDecisionsNeverBlock(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r := newDecisionLog(file, "node3", "v1", slog.New(slog.DiscardHandler)) // a directory that cannot be made
+	r := newDecisionLog(file, "node3", "v1", slog.New(slog.DiscardHandler)) // The directory cannot be created below a file.
 	d := newTestDecision(1)
-	for range decisionQueueSize + 7 { // nobody reads: the disk hangs, and whoever waited for it would wait for ever
+	for range decisionQueueSize + 7 { // Nothing drains the queue, as with a stalled disk, so a blocking Offer would never return.
 		r.Offer(d)
 	}
 	if r.missed.Load() != 7 {

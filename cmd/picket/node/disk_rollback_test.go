@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// diskImage is the content of a state directory, as a snapshot of its disk has it.
+// diskImage is a snapshot of a state directory. It maps paths to file contents.
 type diskImage map[string][]byte
 
 func (m *testMachine) snapshotDisk() diskImage {
@@ -33,8 +33,8 @@ func (m *testMachine) snapshotDisk() diskImage {
 	return out
 }
 
-// revertDisk brings the disk back to an image: the same files, with their inodes and birth times, as the
-// snapshot of a virtual disk does it. Nothing on the machine itself can tell.
+// revertDisk restores the state directory from an image. It keeps the files' inodes and birth times, as
+// reverting a virtual disk does, so the machine itself cannot detect the rollback.
 func (m *testMachine) revertDisk(im diskImage) {
 	m.t.Helper()
 	for p := range m.snapshotDisk() {
@@ -51,12 +51,12 @@ func (m *testMachine) revertDisk(im diskImage) {
 	}
 }
 
-// TestRevertedDisk: a node whose disk was set back does not vote, not even in its first second, and says why;
-// the cluster waits for a node that has lost nothing.
+// TestRevertedDisk checks that a node whose disk was rolled back never votes, even in its first second, and
+// reports why. The cluster must wait for a node that has lost nothing.
 func TestRevertedDisk(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
-	tc.timing = "default" // several elections fit into the time for which the test watches
+	tc.timing = "default" // With this profile, several elections fit into the time for which the test watches.
 	tc.form("prod")
 	tc.elector.disable()
 	a, b, c := tc.machines[0], tc.machines[1], tc.machines[2]
@@ -83,7 +83,7 @@ func TestRevertedDisk(t *testing.T) {
 			if back.what == "fewer starts" {
 				c.crash()
 			}
-			im := c.snapshotDisk() // of a disk in use in the second case: what a crash would leave
+			im := c.snapshotDisk() // In the second case the disk is in use, so the image is what a crash would leave.
 			back.change()
 			for range 5 {
 				note("forgotten")
@@ -97,7 +97,8 @@ func TestRevertedDisk(t *testing.T) {
 			a.runningNode().peerStores.Save()
 			c.crash()
 			now := c.snapshotDisk()
-			// The two that know it end, and one of them comes back with the reverted one: together they would be a majority.
+			// Stop the two nodes that know about the lost entries, and restart one of them with the reverted
+			// node. Together they would form a quorum.
 			b.crash()
 			a.crash()
 			c.revertDisk(im)
@@ -118,9 +119,9 @@ func TestRevertedDisk(t *testing.T) {
 			b.start()
 			eventually(t, waitTimeout, "the two that lost nothing elect one", func() bool { l := tc.leader(); return l == a || l == b })
 			c.crash()
-			if back.what == "fewer starts" { // its own disk again: it goes on as if nothing had been
+			if back.what == "fewer starts" { // With its current disk back, the node continues normally.
 				c.revertDisk(now)
-			} else { // what it says works
+			} else { // Follow the remedy, which is to rejoin.
 				eventually(t, waitTimeout, "it joins again", func() bool { return c.wipeAndRejoin() == nil })
 			}
 			c.start()
@@ -129,7 +130,9 @@ func TestRevertedDisk(t *testing.T) {
 	}
 }
 
-// On a slow machine the others shut a node out, because of its heartbeats, before it has asked them about its store.
+// TestShutOutNodeLearnsWhy checks that a rolled-back node reports the cause even if its peers already ignore
+// it. On a slow machine, they detect the rollback from its heartbeats before it has queried them about its
+// store.
 func TestShutOutNodeLearnsWhy(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -155,8 +158,8 @@ func TestShutOutNodeLearnsWhy(t *testing.T) {
 	eventually(t, waitTimeout, "it says why", func() bool { return c.conditionText("STORE_SET_BACK") != "" })
 }
 
-// TestVotesAfterBlackout: after a loss of power nodes ask each other before they vote; one that does not come
-// back delays this, and does not prevent it.
+// TestVotesAfterBlackout checks that after a power loss, nodes query each other before they vote. A node that
+// does not return delays the election but does not prevent it.
 func TestVotesAfterBlackout(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -184,15 +187,16 @@ func TestVotesAfterBlackout(t *testing.T) {
 	tc.waitForVoters(3)
 }
 
-// TestRemovedNode: a node that was removed says so on itself, whether it was up or away; the machine can be
-// joined again; and one that was replaced by another machine of its name is refused, and says so too.
+// TestRemovedNode checks that a removed node reports its removal both while it is running and after a restart,
+// and that the machine can join again. It also checks that a node that was replaced by another machine with the
+// same name is refused and reports that.
 func TestRemovedNode(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.form("prod")
 	old := tc.machines[2]
 	l := tc.waitForLeader()
-	if l == old { // removing itself is another story
+	if l == old { // A leader that removes itself is a different scenario.
 		if err := old.runningNode().raftLog().StepDown(t.Context(), ""); err != nil {
 			t.Fatal(err)
 		}
@@ -212,16 +216,16 @@ func TestRemovedNode(t *testing.T) {
 			return strings.Contains(c, "the other nodes ignore") && strings.Contains(c, m.paths.StateDir) && strings.Contains(c, m.paths.ConfigPath)
 		})
 	}
-	waitForCondition(old, "NODE_REMOVED") // while it ran
+	waitForCondition(old, "NODE_REMOVED") // while it is running
 	old.crash()
 	old.start()
-	waitForCondition(old, "NODE_REMOVED") // when it came back
+	waitForCondition(old, "NODE_REMOVED") // after a restart
 	if n := strings.Count(old.logText(), "code=NODE_REMOVED"); n != 2 {
 		t.Errorf("it was logged %d times by two processes", n)
 	}
 	old.crash()
 
-	// What the answer says works: wiped, the machine joins under its old name.
+	// Follow the remedy: once wiped, the machine joins under its old name.
 	for _, p := range []string{old.paths.ConfigPath, old.paths.StateDir} {
 		if err := os.RemoveAll(p); err != nil {
 			t.Fatal(err)
@@ -233,7 +237,7 @@ func TestRemovedNode(t *testing.T) {
 		t.Error("it joined again with its old key")
 	}
 
-	// The machine dies, another takes its name, and the old one comes back.
+	// The machine fails, another one takes its name, and the old one returns.
 	old.crash()
 	tc.machines[0].mustOperate(control.Operation{Kind: "node-remove", Node: "node3"})
 	spare := tc.addMachine("node3")
@@ -248,7 +252,7 @@ func TestRemovedNode(t *testing.T) {
 	_, term := l.runningNode().raft.Leader()
 	old.start()
 	waitForCondition(old, "NODE_REPLACED")
-	<-time.After(2 * time.Second) // the old machine keeps trying, and must not disturb the others
+	<-time.After(2 * time.Second) // The old machine keeps trying to connect, and must not disturb the others.
 	if now, at := l.runningNode().raft.Leader(); now != l.runningNode().self || at != term {
 		t.Errorf("the leader was %s in term %d, and is %s in term %d", l.name, term, now, at)
 	}

@@ -2,6 +2,7 @@ package node
 
 import "testing"
 
+// TestDiskUsageThresholds checks when a disk counts as low on space or full, and the message for each case.
 func TestDiskUsageThresholds(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
 	almostFullText := func(left string) string {
@@ -10,7 +11,7 @@ func TestDiskUsageThresholds(t *testing.T) {
 	for name, c := range map[string]struct {
 		diskUsage
 		want       string
-		full, once bool // once: it was full before
+		full, once bool // once means that the disk was full at the previous check.
 	}{
 		"room":               {diskUsage: diskUsage{free: 64 * mib, freeForRoot: 64 * mib, size: 8 * gib}},
 		"room again":         {diskUsage: diskUsage{free: 64 * mib, freeForRoot: 64 * mib, size: 8 * gib}, once: true},

@@ -13,7 +13,8 @@ import (
 	exam "github.com/picket-ha/picket/cmd/picket/doctor"
 )
 
-// runDoctor lets the doctor look at a box, and returns what it says of some checks, as "check level subject".
+// runDoctor runs picket doctor on the machine. It returns the findings of the given checks in the form "check
+// level subject", and all findings.
 func (m *testMachine) runDoctor(t *testing.T, checks ...string) (out []string, all []exam.Finding) {
 	t.Helper()
 	r := exam.Examine(t.Context(), exam.Options{Paths: m.paths, Version: Version})
@@ -25,7 +26,7 @@ func (m *testMachine) runDoctor(t *testing.T, checks ...string) (out []string, a
 	return out, r.Findings
 }
 
-// nft changes the packet filter of the tests' own network namespace.
+// nft changes the packet filter in the tests' network namespace.
 func nft(t *testing.T, args ...string) {
 	t.Helper()
 	if out, err := exec.Command("nft", args...).CombinedOutput(); err != nil {
@@ -33,7 +34,7 @@ func nft(t *testing.T, args ...string) {
 	}
 }
 
-// TestDoctor: what is really broken is named by the doctor of the node that suffers, and by nothing else.
+// TestDoctor checks that picket doctor reports real faults on the affected nodes, and reports no others.
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("nft"); err != nil {
@@ -61,7 +62,7 @@ func TestDoctor(t *testing.T) {
 		}
 	}()
 	waitForFindings(n1)
-	// Heartbeats of node2 to node1 are dropped; the other way they pass.
+	// Drop heartbeats from node2 to node1, but not in the other direction.
 	nft(t, "add table inet t")
 	nft(t, "add chain inet t in { type filter hook input priority 0; }")
 	nft(t, "add", "rule", "inet", "t", "in", "ip", "saddr", n2.addr.String(), "ip", "daddr", n1.addr.String(), "udp", "dport", fmt.Sprint(tc.port), "drop")
@@ -75,7 +76,7 @@ func TestDoctor(t *testing.T) {
 	}
 	nft(t, "delete table inet t")
 	waitForFindings(n1)
-	// A password file that node2 alone can no longer use is named by node1's doctor.
+	// Doctor on node1 reports a password file that has become unusable.
 	if err := os.Chmod(tc.machines[2].passwordFile, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +87,8 @@ func TestDoctor(t *testing.T) {
 	if err := os.Chmod(tc.machines[2].passwordFile, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// The daemon is gone: it says so, tries TCP by itself, and calls nothing good that it cannot see.
+	// Without a daemon, doctor reports that, tests TCP itself, and skips the checks that it cannot perform
+	// instead of passing them.
 	n1.crash()
 	got, _ = n1.runDoctor(t, "daemon", "tcp", "link-beats", "quorum", "passwords")
 	if want := []string{"daemon bad", "link-beats skipped", "tcp ok", "passwords skipped", "quorum skipped"}; !slices.Equal(got, want) {

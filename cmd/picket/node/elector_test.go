@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// An elector starts an election when a test has started or ended a node and no node leads. This lets a cluster have
-// Raft timeouts that are too long to expire under load, without every test waiting for them. It starts at most one
-// election per change; if that fails, the timeouts apply as usual.
+// An elector starts an election when a test has started or stopped a node and there is no leader. This lets a
+// cluster have Raft timeouts that are too long to expire under load, without every test waiting for them. It
+// starts at most one election per change; if that fails, the timeouts apply as usual.
 type elector struct {
 	mu        sync.Mutex
-	nodes     []*Node // those that run
+	nodes     []*Node // running nodes
 	due       bool    // nodes has changed, and no leader has been seen or proposed since
-	candidate *Node   // the node that was last asked to stand, until a leader is seen
+	candidate *Node   // node that last started an election; nil once a leader is seen
 	disabled  bool
 }
 
-// newElector returns an elector that works until the test ends.
+// newElector returns an elector that runs until the test ends.
 func newElector(t *testing.T) *elector {
 	e := &elector{}
 	ctx, done := t.Context(), make(chan struct{})
@@ -34,7 +34,7 @@ func newElector(t *testing.T) *elector {
 	return e
 }
 
-// disable leaves all further elections to the nodes, for a test that is about them.
+// disable leaves all further elections to the nodes. Tests of elections call it.
 func (e *elector) disable() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -61,7 +61,7 @@ func (e *elector) step() {
 		e.due, e.candidate = false, nil
 		return
 	}
-	// A second election would depose the winner of one that is still under way.
+	// A second election would depose the winner of one that is still in progress.
 	if e.disabled || !e.due || slices.Contains(e.nodes, e.candidate) {
 		return
 	}
@@ -73,7 +73,7 @@ func (e *elector) step() {
 	}
 }
 
-// canWin reports whether a majority of the voters runs, may vote, and has a log that is no longer than the
+// canWin reports whether a quorum of the voters is running, may vote, and has a log that is no longer than the
 // candidate's.
 func (e *elector) canWin(candidate *Node) bool {
 	servers, _, err := candidate.raft.Servers()

@@ -27,7 +27,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// TestJoinThroughFollower: any node takes a join in; one token admits one node, whatever the hurry.
+// TestJoinThroughFollower checks that any node accepts a join, and that one token admits only one node even if
+// two use it concurrently.
 func TestJoinThroughFollower(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 5)
@@ -47,7 +48,7 @@ func TestJoinThroughFollower(t *testing.T) {
 		won, lost, errs[1] = lost, won, errs[0]
 	}
 	clustertest.RequireError(t, errs[1], "it was already used by "+won.name)
-	if got := clustertest.SnapshotDir(t, lost.rootDir()); len(got) != 2 { // the directory, and the password file of the BMC
+	if got := clustertest.SnapshotDir(t, lost.rootDir()); len(got) != 2 { // the directory itself and the BMC password file
 		t.Errorf("a refused join left %v", got)
 	}
 	won.start()
@@ -58,7 +59,7 @@ func TestJoinThroughFollower(t *testing.T) {
 	tc.machines = append(all[:3:3], won)
 	tc.waitForSameState()
 
-	// Without a leader a join says so and changes nothing.
+	// Without a leader, a join fails with that reason and changes nothing.
 	for _, m := range tc.machines {
 		if m != f {
 			m.crash()
@@ -67,14 +68,14 @@ func TestJoinThroughFollower(t *testing.T) {
 	eventually(t, waitTimeout, "nobody leads", func() bool { l, _ := f.runningNode().raft.Leader(); return l == "" })
 	before := clustertest.SnapshotDir(t, lost.rootDir())
 	o, now := lost.joinOptions(f, tok), time.Now()
-	o.Now = func() time.Time { now = now.Add(5 * time.Second); return now } // shortens the wait for a leader to one retry
+	o.Now = func() time.Time { now = now.Add(5 * time.Second); return now } // This shortens the wait for a leader to one retry.
 	_, err := members.Join(t.Context(), o)
 	clustertest.RequireError(t, err, "the cluster currently has no leader")
 	if d := cmp.Diff(before, clustertest.SnapshotDir(t, lost.rootDir())); d != "" {
 		t.Error(d)
 	}
 
-	// A node that finds nobody to announce itself to ends as soon as it is asked to.
+	// A node that could not announce itself to any peer stops as soon as it is asked to.
 	won.start()
 	began, ctx := time.Now(), timeoutContext(t, waitTimeout)
 	if won.runningNode().Shutdown(ctx) {
@@ -90,7 +91,8 @@ func TestJoinThroughFollower(t *testing.T) {
 	tc.machines = all
 }
 
-// TestStartErrors: what is wrong is said in a sentence, and nothing is left running (goleak).
+// TestStartErrors checks that each startup failure is described in one sentence. The goleak check in TestMain
+// verifies that nothing is left running.
 func TestStartErrors(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -104,7 +106,7 @@ func TestStartErrors(t *testing.T) {
 	_, err = New(Options{Paths: m.paths, Logger: slog.New(slog.DiscardHandler), Reset: func(reason.Reason) {}})
 	clustertest.RequireError(t, err, "are required")
 
-	// A second daemon on the same state directory.
+	// Start a second daemon on the same state directory.
 	n, err := New(Options{Paths: m.paths, Logger: slog.New(slog.DiscardHandler), Bits: 24, Host: &Host{Boot: m.boot}, Reset: func(reason.Reason) { t.Error("reset") }, Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +138,7 @@ func TestStartErrors(t *testing.T) {
 				t.Fatal(err)
 			}
 			if text := strings.Replace(string(was), c.from, c.to, 1); text == string(was) {
-				// The list of peers may be null: any change will do.
+				// The list of peers may be null, in which case any damage will do.
 				was = append([]byte(nil), was...)
 				if err := os.WriteFile(c.file, []byte("{"), 0o600); err != nil {
 					t.Fatal(err)
@@ -163,8 +165,9 @@ func TestStartErrors(t *testing.T) {
 	eventually(t, waitTimeout, "it starts again", func() bool { return m.runningNode().raft.IsLeader() })
 }
 
-// TestStartWithoutRunRecord: a daemon that finds no record of its boot does not know what runs. It stops everything
-// configured before it announces itself, and what it owns starts again.
+// TestStartWithoutRunRecord checks a daemon that finds no run record for its boot and therefore does not know
+// what is running. It must stop all configured resources before it announces itself, and its groups must then
+// start again.
 func TestStartWithoutRunRecord(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -204,7 +207,7 @@ func TestStartWithoutRunRecord(t *testing.T) {
 	tc.waitForSameState()
 	tc.checkNobodyFenced()
 
-	// An address that nobody owns and that picket has set, left behind on a machine that joins in: the group is stopped first.
+	// If picket has left an address of an unowned group on a machine, the starting node removes it first.
 	idle := tc.machines[0]
 	for _, m := range tc.machines {
 		if s := tc.waitForSameState(); len(s.OwnedGroups(ids.Node(m.name), m.boot)) == 0 {
@@ -235,7 +238,7 @@ func TestStartWithoutRunRecord(t *testing.T) {
 	tc.checkNobodyFenced()
 }
 
-// TestOperatorFence: an operator has the node that leads and owns fenced, although it is healthy.
+// TestOperatorFence checks that an operator can fence a healthy node that is both the leader and an owner.
 func TestOperatorFence(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -249,7 +252,7 @@ func TestOperatorFence(t *testing.T) {
 	boot := target.boot
 	f := tc.follower()
 	op := control.Operation{Kind: "fence", Node: target.name, Reason: "it smells"}
-	a := f.mustOperate(op) // the leadership is handed over first, and the command repeated
+	a := f.mustOperate(op) // The leader first transfers the leadership, and the command is then retried.
 	if a.Index == 0 {
 		t.Errorf("answer %+v", a)
 	}
@@ -272,7 +275,7 @@ func TestOperatorFence(t *testing.T) {
 			t.Errorf("the BMC of %s was told %+v", m.name, p)
 		}
 	}
-	// A daemon that comes back on the condemned boot resets its machine and does nothing else.
+	// A daemon that starts on the fenced boot resets its machine and does nothing else.
 	eventually(t, waitTimeout, "the machine is on again", target.isPoweredOn)
 	next := target.boot
 	target.mu.Lock()
@@ -295,16 +298,17 @@ func TestOperatorFence(t *testing.T) {
 	tc.waitForVoters(3)
 }
 
-// A command that is typed in the middle of an election waits for its end.
+// TestCommandDuringElection checks that a command that is issued during an election waits for the new leader.
 func TestCommandDuringElection(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
-	tc.timing = "default" // a command waits only as long as an election takes with this profile
+	tc.timing = "default" // A command waits only as long as an election takes with this profile.
 	tc.form("prod")
 	tc.elector.disable()
 	l, f := tc.waitForLeader(), tc.follower()
 	l.crash()
-	// Until then a command may go to the dead leader over an open connection, and nobody knows what became of it.
+	// Until the follower notices the failure, a command may be sent to the failed leader over an open
+	// connection, and its outcome would be unknown.
 	eventually(t, waitTimeout, "the leader is missed", func() bool { n, _ := f.runningNode().raft.Leader(); return n != ids.Node(l.name) })
 	if _, err := f.client.Operate(timeoutContext(t, waitTimeout), control.Operation{Kind: "token-create"}); err != nil {
 		t.Errorf("in the election: %v", err)
@@ -313,9 +317,11 @@ func TestCommandDuringElection(t *testing.T) {
 	tc.waitForVoters(3)
 }
 
-// Nobody's word is taken while a machine gives a sign of life: its kernel accepts connections for a daemon that is stopped
-// (SIGSTOP, a debugger), and refuses them when there is none. Each node that has a way says what it saw, and on which link. When the
-// machine has lost its power, too, and its BMC with it, the group is held, and says how to free it; the word does.
+// TestFenceConfirm checks that a manual fence confirmation is refused while the machine shows any sign of life.
+// Its kernel accepts connections for a daemon that is suspended (by SIGSTOP or a debugger) and refuses them if
+// there is no daemon. Each node that can reach the machine reports what it saw and on which link. Once the
+// machine and its BMC have lost power, the group must be held with instructions for releasing it, and the
+// confirmation must release it.
 func TestFenceConfirm(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -330,7 +336,7 @@ func TestFenceConfirm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ln.Close() // the kernel goes on listening, as it does for a daemon that is stopped
+	defer ln.Close() // The kernel keeps accepting connections, as it does for a suspended daemon.
 	confirm := func(typed bool) (control.Answer, error) {
 		return tc.follower().client.Operate(t.Context(), control.Operation{Kind: "fence-confirm", Node: owner.name,
 			Confirm: owner.name, Reason: "the cord is in my hand", Typed: typed})

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Somebody deletes all files of a node that runs. It writes them again, says so, and the next start is like any other.
-// A node that was removed lets them go.
+// TestRunningNodeRestoresDeletedFiles deletes all files of a running node. It checks that the node restores
+// them, reports that, and starts normally afterward, and that a removed node does not restore them.
 func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -59,7 +59,7 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 	}
 	m.runningNode().fileRestorer.Check(false)
 	deleteAllFiles()
-	if !m.shutdown() { // at the last moment
+	if !m.shutdown() { // Shutdown restores the files immediately.
 		t.Error("it did not leave in order")
 	}
 	m.start()

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// fakeRaftFiles is a log whose files are gone, and come back once it may write.
+// fakeRaftFiles is a Raft store whose files can be deleted. It recreates them unless writeErr is set.
 type fakeRaftFiles struct {
 	deleted  bool
 	writeErr error
@@ -31,8 +31,9 @@ func (l *fakeRaftFiles) WriteAgain() error {
 	return l.writeErr
 }
 
-// Files that are gone are told while they cannot be written again, once; then they are, the log before the keys, with
-// the modes they had. A machine that is no node any more lets them go.
+// TestFileRestorer checks that missing files are reported once while they cannot be restored, and are then
+// restored with their original modes, the Raft store before the keys. It also checks that a machine that is no
+// longer a node does not restore them.
 func TestFileRestorer(t *testing.T) {
 	dir := t.TempDir()
 	key, isMember := filepath.Join(dir, "pki", "node.key"), true
@@ -64,7 +65,7 @@ func TestFileRestorer(t *testing.T) {
 	}
 	deleteFiles()
 	restorer.Check(false)
-	checkCondition("") // an editor may be at work
+	checkCondition("") // An editor may have removed the file temporarily.
 	log.writeErr = errors.New("the disk is read-only")
 	for range 3 {
 		restorer.Check(false)

@@ -18,8 +18,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// testDryRunAndSimulate: what apply --dry-run says is what the real one says and then does; simulate asks the leader from
-// any node; and nothing of it changes anything.
+// testDryRunAndSimulate checks that apply --dry-run predicts what a real apply reports and does, that simulate
+// reaches the leader from any node, and that neither changes anything.
 func testDryRunAndSimulate(t *testing.T, tc *testCluster) {
 	f := tc.follower()
 	before := tc.waitForSameState()
@@ -85,7 +85,8 @@ func checkSimulate(t *testing.T, tc *testCluster, f *testMachine) {
 		}
 		_, err = m.client.Simulate(timeoutContext(t, waitTimeout), control.SimulateQuery{Lose: []string{"nobody"}})
 		requireExitCode(t, err, control.ExitUsage, "is not a node of this cluster")
-		// A node that was just started has fence devices to check before it promises what rests on them.
+		// A node that has just started must check the fence devices before it makes a guarantee that depends on
+		// them.
 		eventually(t, waitTimeout, m.name+" promises to survive the loss of any one node", func() bool {
 			st, err := m.client.Status(timeoutContext(t, waitTimeout))
 			return err == nil && st.Survives != nil && st.Survives.AnyOne &&
@@ -98,8 +99,9 @@ func checkSimulate(t *testing.T, tc *testCluster, f *testMachine) {
 	}
 }
 
-// TestForecastMatchesFailover: what simulate says of the loss of a node is what happens when the node really dies:
-// the same owners at the end, by the same proof, and the promise of what is left.
+// TestForecastMatchesFailover checks that simulating the loss of a node predicts what happens when the node
+// really fails: the same final owners and the same proof. It also checks the fault tolerance that the status
+// reports afterward.
 func TestForecastMatchesFailover(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/members"
 )
 
-// TestTwoClusters: a machine of one cluster is wiped and begins another one, at the address where the first
-// still expects it. Both sides name the other once, with its address, and neither is disturbed.
+// TestTwoClusters wipes a machine and creates a new cluster on it, at the address where the old cluster still
+// expects it. It checks that each side reports the other once, with its address, and that neither is disturbed.
 func TestTwoClusters(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -63,9 +63,9 @@ func TestTwoClusters(t *testing.T) {
 			t.Errorf("%s said it in %d events and %d lines, not once", by.name, events, logged)
 		}
 	}
-	checkReportedOnce(m, l) // it dials where its node was, and another cluster answers
+	checkReportedOnce(m, l) // The leader dials its former peer, and another cluster answers.
 	for _, x := range rest {
-		checkReportedOnce(x, m) // their heartbeats arrive at the machine of the other one
+		checkReportedOnce(x, m) // The old cluster's heartbeats arrive at the new cluster's machine.
 	}
 	if now, at := l.runningNode().raft.Leader(); now != l.runningNode().self || at != term {
 		t.Errorf("leader %s of term %d became %s of term %d", l.name, term, now, at)

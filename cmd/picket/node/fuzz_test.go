@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// FuzzRecords are the files that a daemon leaves for the next one, in whatever state a crash or a hand
-// left them: they are read, or refused, or count as absent.
+// FuzzRecords checks that the files that a daemon leaves for its successor are parsed, refused or treated as
+// missing, whatever a crash or a manual edit has left in them.
 func FuzzRecords(f *testing.F) {
 	f.Add([]byte(`{"boot":"b","entries":[{"group":"web","epoch":7,"held":[{}]}]}`))
 	f.Add([]byte(`{"node2":{"admitted":3,"start":1,"applied":9}}`))
@@ -61,7 +61,8 @@ func FuzzRecords(f *testing.F) {
 	})
 }
 
-// FuzzPages is where another node says that it serves the page: what is taken of it is the host of a URL and no more.
+// FuzzPages checks that every address accepted from a peer's response to rpcWebAddrs forms the host of a URL
+// and nothing more.
 func FuzzPages(f *testing.F) {
 	f.Add([]byte(`["192.168.60.12:6942","[fd00::2]:443"]`))
 	f.Add([]byte(`["[fe80::1%a/b@c]:1",""]`))

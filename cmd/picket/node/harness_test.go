@@ -38,7 +38,7 @@ const (
 	bmcSecret = "canary-b3c-Pa55word" // at most 20 bytes
 )
 
-// testMachine is one machine of a test: its disk, what it says of itself, its BMC and the node that runs on it.
+// testMachine is a simulated machine, with its disk, its identity, its BMC and the node that runs on it.
 type testMachine struct {
 	cluster      *testCluster
 	t            testing.TB
@@ -47,46 +47,46 @@ type testMachine struct {
 	port         int
 	role         string
 	paths        config.Paths
-	runDir       string // what a reboot clears
+	runDir       string // holds the files that a reboot clears
 	uuid         string
-	passwordFile string // the password file of its BMC
+	passwordFile string // contains the BMC password
 	bmc          *bmcsim.BMC
 	log          *testlog.Log
 	client       *control.Client
-	trial        ReloadTrial // of the next start
+	trial        ReloadTrial // used from the next start on
 
 	mu        sync.Mutex
 	boot      ids.Boot
 	boots     int
-	poweredOn bool // the machine has power
+	poweredOn bool
 	node      *Node
 	resets    []reason.Reason
 	fatals    []error
 }
 
-// testCluster is the machines of one cluster.
+// testCluster is the set of machines that form one cluster.
 type testCluster struct {
 	t           *testing.T
-	subnet      int // 127.net.0.x
+	subnet      int // The machines have the addresses 127.subnet.0.x.
 	port        int
 	machines    []*testMachine
-	timing      string         // the value of the key "timing" in the cluster's files; the nodes also start with it
-	tokens      []string       // that were used to join
-	editOptions func(*Options) // of the nodes that are started from here on
-	beforeStart func(*Node)    // is given each of them before it starts
+	timing      string         // value of the "timing" key in the cluster configuration; the nodes also start with it
+	tokens      []string       // join tokens that were used
+	editOptions func(*Options) // if set, called before each node is created
+	beforeStart func(*Node)    // if set, called before each node starts
 
 	elector *elector
 }
 
-// steadyTiming is the timing of a yard unless its test is about another one. It is the profile cautious with longer Raft
-// timeouts, so that neither an election nor a fence follows when a loaded machine delays a node by less than two
-// seconds. The yard's elector keeps tests from waiting for these timeouts.
+// steadyTiming is the default timing of a test cluster. It is the cautious profile with longer Raft timeouts,
+// so that neither an election nor a fence follows when a loaded machine delays a node by less than two seconds.
+// The cluster's elector keeps tests from waiting for these timeouts.
 const steadyTiming = "{profile: cautious, raft_heartbeat: 2s, raft_election: 2s, raft_lease: 2s, lease: 16s}"
 
-// testClusterCount counts them, so that those which are there side by side have networks of their own.
+// testClusterCount counts the test clusters, so that concurrent ones get separate subnets.
 var testClusterCount atomic.Int32
 
-// newTestCluster makes n machines named node1, node2, ... with nothing on them.
+// newTestCluster creates n empty machines named node1, node2 and so on.
 func newTestCluster(t *testing.T, n int) *testCluster {
 	t.Helper()
 	needNetns(t)
@@ -101,7 +101,7 @@ func (tc *testCluster) addMachine(name string) *testMachine {
 	tc.t.Helper()
 	i := len(tc.machines) + 1
 	dir := tc.t.TempDir()
-	run, err := os.MkdirTemp("", "pkt-") // a short path: a socket's name has 107 bytes
+	run, err := os.MkdirTemp("", "pkt-") // The path must be short, because a socket's name is limited to 107 bytes.
 	if err != nil {
 		tc.t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func (m *testMachine) joinOptions(to *testMachine, token string) config.JoinOpti
 		Name: m.name, Role: m.role, Links: m.links(), Port: m.port, NoStart: true}
 }
 
-// tryStart starts the node of this machine.
+// tryStart starts the machine's node and returns any error.
 func (m *testMachine) tryStart() error {
 	m.seedTiming()
 	m.mu.Lock()
@@ -203,14 +203,14 @@ func (m *testMachine) start() {
 	}
 }
 
-// runningNode returns the node, or nil.
+// runningNode returns the machine's node, or nil if it is not running.
 func (m *testMachine) runningNode() *Node {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.node
 }
 
-// logText is everything that the box has logged so far.
+// logText returns everything that the machine has logged so far, including pending lines.
 func (m *testMachine) logText() string {
 	if n := m.runningNode(); n != nil {
 		backlog.Flush(n.log, waitTimeout)
@@ -218,7 +218,7 @@ func (m *testMachine) logText() string {
 	return m.log.String()
 }
 
-// crash ends the daemon at once, as kill -9 does: what runs stays as it is.
+// crash stops the daemon immediately, as kill -9 does. Its resources keep running.
 func (m *testMachine) crash() {
 	m.mu.Lock()
 	n := m.node
@@ -232,7 +232,8 @@ func (m *testMachine) crash() {
 	}
 }
 
-// clearVolatileState clears what a loss of power clears: the run directory and the addresses it had.
+// clearVolatileState removes what a power loss would remove: the runtime directory and the machine's virtual
+// IPs.
 func (m *testMachine) clearVolatileState() {
 	rec, _ := readRunRecord(runRecordPath(m.paths), m.boot)
 	for _, e := range rec {
@@ -245,7 +246,7 @@ func (m *testMachine) clearVolatileState() {
 	os.RemoveAll(filepath.Dir(m.paths.Socket))
 }
 
-// reboot starts the machine anew.
+// reboot crashes the machine and starts its node with a new boot ID.
 func (m *testMachine) reboot() {
 	m.t.Helper()
 	m.crash()
@@ -256,7 +257,7 @@ func (m *testMachine) reboot() {
 	m.start()
 }
 
-// shutdown is a clean stop, as the daemon does it on SIGTERM.
+// shutdown stops the node gracefully, as the daemon does on SIGTERM, and reports whether it left cleanly.
 func (m *testMachine) shutdown() bool {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -266,7 +267,7 @@ func (m *testMachine) shutdown() bool {
 	return clean
 }
 
-// chassis is what the BMC switches: the daemon ends and the run directory goes.
+// chassis is a machine as its BMC controls it. Powering it off stops the daemon and clears the volatile state.
 type chassis testMachine
 
 func (c *chassis) On() bool {
@@ -286,8 +287,8 @@ func (c *chassis) PowerOff() error {
 	return nil
 }
 
-// setUnreachable makes the machine's address unreachable, or reachable again: a kernel without a daemon refuses
-// connections, a machine without power does not.
+// setUnreachable makes the machine's address unreachable, or reachable again. A kernel without a daemon refuses
+// connections, whereas a machine without power does not respond at all.
 func (m *testMachine) setUnreachable(unreachable bool) {
 	r := &netlink.Route{Dst: &net.IPNet{IP: m.addr.AsSlice(), Mask: net.CIDRMask(32, 32)}, Type: unix.RTN_UNREACHABLE, Table: unix.RT_TABLE_LOCAL}
 	f, ignored := netlink.RouteDel, unix.ESRCH
@@ -299,7 +300,7 @@ func (m *testMachine) setUnreachable(unreachable bool) {
 	}
 }
 
-// PowerOn gives the machine power and a new boot id; the test starts the daemon, if it wants one.
+// PowerOn gives the machine power and a new boot ID. It does not start the daemon.
 func (c *chassis) PowerOn() error {
 	m := (*testMachine)(c)
 	m.mu.Lock()
@@ -311,7 +312,8 @@ func (c *chassis) PowerOn() error {
 	return nil
 }
 
-// configuredVIPs are the yard's service addresses that are on this machine.
+// configuredVIPs returns the cluster's virtual IPs that are currently configured. All machines share one
+// interface for them.
 func (tc *testCluster) configuredVIPs() []string {
 	tc.t.Helper()
 	l, err := netlink.LinkByName(serviceNIC)
@@ -319,7 +321,7 @@ func (tc *testCluster) configuredVIPs() []string {
 		tc.t.Fatal(err)
 	}
 	list, err := netlink.AddrList(l, netlink.FAMILY_V4)
-	for errors.Is(err, netlink.ErrDumpInterrupted) { // another test changed an address, and the list may be incomplete
+	for errors.Is(err, netlink.ErrDumpInterrupted) { // Another test changed an address, so the list may be incomplete.
 		list, err = netlink.AddrList(l, netlink.FAMILY_V4)
 	}
 	if err != nil {
@@ -334,8 +336,8 @@ func (tc *testCluster) configuredVIPs() []string {
 	return out
 }
 
-// hasVIP reports whether the address of the i-th group is on this machine, with any prefix length: while a restarted
-// daemon sets an address again, it keeps it on the interface as a /32.
+// hasVIP reports whether the virtual IP of the i-th group is configured, with any prefix length. While a
+// restarted daemon reconfigures an address, it keeps the address on the interface as a /32.
 func (tc *testCluster) hasVIP(i int) bool {
 	tc.t.Helper()
 	return slices.ContainsFunc(tc.configuredVIPs(), func(a string) bool { return strings.HasPrefix(a, tc.vip(i).Addr().String()+"/") })
@@ -349,7 +351,7 @@ func removeAddress(t testing.TB, p netip.Prefix) {
 	}
 }
 
-// eventually polls until f holds.
+// eventually polls until f returns true, and fails the test if that takes longer than d.
 func eventually(t testing.TB, d time.Duration, what string, f func() bool) {
 	t.Helper()
 	end := time.Now().Add(d)
@@ -370,7 +372,7 @@ func timeoutContext(t testing.TB, d time.Duration) context.Context {
 
 const waitTimeout = 30 * time.Second
 
-// initCluster prepares the machine to found a cluster.
+// initCluster does what picket init does on the machine, without starting the node.
 func (m *testMachine) initCluster(o config.InitOptions) config.InitResult {
 	m.t.Helper()
 	res, err := members.Init(timeoutContext(m.t, waitTimeout), o)
@@ -380,9 +382,10 @@ func (m *testMachine) initCluster(o config.InitOptions) config.InitResult {
 	return res
 }
 
-// seedTiming gives a node the yard's timing for its first start. Applying a cluster file is not enough for that,
-// because Raft takes its leader lease only when it starts, and a node that joins before the first cluster file receives
-// no timing. With the default timing it would expect heartbeats more often than the leader sends them.
+// seedTiming gives a node the test cluster's timing for its first start. Applying a cluster configuration is
+// not enough, because Raft reads its leader lease only when it starts, and a node that joins before the first
+// configuration receives no timing. With the default timing, it would expect heartbeats more often than the
+// leader sends them.
 func (m *testMachine) seedTiming() {
 	m.t.Helper()
 	_, noState := os.Stat(m.paths.StateDir)
@@ -399,7 +402,7 @@ func (m *testMachine) seedTiming() {
 	}
 }
 
-// bootstrap makes a cluster of the first machine and starts it.
+// bootstrap creates a cluster on the first machine, starts its node and waits until the node is up.
 func (tc *testCluster) bootstrap(cluster string) config.InitResult {
 	tc.t.Helper()
 	m := tc.machines[0]
@@ -412,7 +415,7 @@ func (tc *testCluster) bootstrap(cluster string) config.InitResult {
 	return res
 }
 
-// operate has this machine's daemon carry an operation out; what is unavailable for a moment is repeated.
+// operate sends an operation to the machine's daemon. It retries while the cluster is temporarily unavailable.
 func (m *testMachine) operate(op control.Operation) (control.Answer, error) {
 	m.t.Helper()
 	var a control.Answer
@@ -421,7 +424,7 @@ func (m *testMachine) operate(op control.Operation) (control.Answer, error) {
 		a, err = m.client.Operate(timeoutContext(m.t, waitTimeout), op)
 		var ce *control.Error
 		again := errors.As(err, &ce) && (ce.Class == control.ClassUnavailable ||
-			ce.Class == control.ClassUnknown && op.Kind == "token-create") // a second token does no harm
+			ce.Class == control.ClassUnknown && op.Kind == "token-create") // A second token does no harm.
 		return !again
 	})
 	return a, err
@@ -436,7 +439,7 @@ func (m *testMachine) mustOperate(op control.Operation) control.Answer {
 	return a
 }
 
-// join makes the machine a node of the cluster and starts it.
+// join adds the machine to the cluster and starts its node.
 func (tc *testCluster) join(m *testMachine) {
 	tc.t.Helper()
 	tok := tc.machines[0].mustOperate(control.Operation{Kind: "token-create"})
@@ -447,7 +450,7 @@ func (tc *testCluster) join(m *testMachine) {
 	m.start()
 }
 
-// form makes a cluster of all machines and waits until all of them vote.
+// form creates a cluster of all machines and waits until all of them are voters.
 func (tc *testCluster) form(cluster string) {
 	tc.t.Helper()
 	tc.bootstrap(cluster)
@@ -457,8 +460,8 @@ func (tc *testCluster) form(cluster string) {
 	tc.waitForVoters(len(tc.machines))
 }
 
-// isAnnounced reports whether the process that now runs the named node has been announced in the log and knows it.
-// Until then the status of a restarted node describes its previous process.
+// isAnnounced reports whether the process that now runs the named node has been announced in the log and knows
+// it. Until then, the status of a restarted node describes its previous process.
 func (tc *testCluster) isAnnounced(name string) bool {
 	return slices.ContainsFunc(tc.machines, func(m *testMachine) bool {
 		n := m.runningNode()
@@ -471,7 +474,7 @@ func (tc *testCluster) isAnnounced(name string) bool {
 	})
 }
 
-// waitForVoters waits until that many nodes vote and are up.
+// waitForVoters waits until exactly the given number of voters are online.
 func (tc *testCluster) waitForVoters(voters int) {
 	tc.t.Helper()
 	eventually(tc.t, waitTimeout, fmt.Sprintf("%d voters are up", voters), func() bool {
@@ -490,7 +493,7 @@ func (tc *testCluster) waitForVoters(voters int) {
 	})
 }
 
-// leader returns the machine whose node leads now, or nil.
+// leader returns the machine whose node is currently the leader, or nil if there is none.
 func (tc *testCluster) leader() *testMachine {
 	for _, m := range tc.machines {
 		if n := m.runningNode(); n != nil && n.raft.IsLeader() {
@@ -500,7 +503,7 @@ func (tc *testCluster) leader() *testMachine {
 	return nil
 }
 
-// waitForLeader waits for a leader.
+// waitForLeader waits until there is a leader and returns its machine.
 func (tc *testCluster) waitForLeader() *testMachine {
 	tc.t.Helper()
 	var l *testMachine
@@ -520,7 +523,7 @@ func (tc *testCluster) follower() *testMachine {
 	return nil
 }
 
-// waitForSameState waits until all running nodes have the same state, and returns it.
+// waitForSameState waits until all running nodes have the same state, and returns that state.
 func (tc *testCluster) waitForSameState() *state.State {
 	tc.t.Helper()
 	var s state.State
@@ -544,11 +547,11 @@ func (tc *testCluster) waitForSameState() *state.State {
 	return &s
 }
 
-// clusterFile is a cluster file with one group per name, each with one address.
+// clusterFile returns a cluster configuration with the named groups, each of which has one virtual IP.
 func (tc *testCluster) clusterFile(cluster string, groups ...string) string {
 	var f strings.Builder
 	fmt.Fprintf(&f, "cluster: %s\ntiming: %s\nnodes:\n", cluster, tc.timing)
-	var names []string // the witness among them: it must never be given a group all the same
+	var names []string // This includes witness nodes, which must never be given a group even if they are listed.
 	for _, m := range tc.machines {
 		names = append(names, m.name)
 		if m.role != config.RoleMember {
@@ -565,18 +568,19 @@ func (tc *testCluster) clusterFile(cluster string, groups ...string) string {
 	return f.String()
 }
 
-// vip is the service address of the i-th group.
+// vip returns the virtual IP of the i-th group.
 func (tc *testCluster) vip(i int) netip.Prefix {
 	return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(tc.subnet), 9, byte(200 + i)}), 24)
 }
 
-// apply brings a cluster file into force.
+// apply applies a cluster configuration through the leader.
 func (tc *testCluster) apply(text string) control.Answer {
 	tc.t.Helper()
 	return tc.waitForLeader().mustOperate(control.Operation{Kind: "apply", File: "test.yaml", Text: text})
 }
 
-// waitForGroup waits until the group runs, and returns its owner's machine.
+// waitForGroup waits until the group is running, and returns its owner. If on is given, it waits until the
+// group runs on that machine.
 func (tc *testCluster) waitForGroup(group string, on ...*testMachine) *testMachine {
 	tc.t.Helper()
 	var owner *testMachine

@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestHeardEverRPC: each node can tell another whether it has heard a third one since it began.
+// TestHeardEverRPC checks that a node can ask a peer whether the peer has received heartbeats from a third node
+// since it started.
 func TestHeardEverRPC(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

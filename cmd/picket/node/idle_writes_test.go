@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestNothingIsWrittenWhenIdle: while nothing changes no node writes anything, whatever it renews, hears and checks.
+// TestNothingIsWrittenWhenIdle checks that no node writes to its state directory while nothing changes, despite
+// lease renewals, heartbeats and health checks.
 func TestNothingIsWrittenWhenIdle(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -29,15 +30,17 @@ func TestNothingIsWrittenWhenIdle(t *testing.T) {
 		for _, m := range tc.machines {
 			err := filepath.WalkDir(m.paths.StateDir, func(path string, d fs.DirEntry, err error) error {
 				if err != nil || d.IsDir() {
-					return nil // replaced just now, which shows in its directory's next look
+					return nil // The file was just replaced, which the next scan will show.
 				}
-				// Before format 4 leases are entries of the log, and every node remembers how far the others have come in it.
+				// Before log format 4, leases are log entries, and every node records how far its peers have
+				// applied the log.
 				if name := filepath.Base(path); state.Format < 4 && (strings.HasPrefix(name, "raft.db") || strings.Contains(name, "seen.json")) {
 					return nil
 				}
 				if i, err := d.Info(); err == nil {
 					all[path] = fmt.Sprint(i.Size(), i.ModTime().UnixNano())
-					if d.Name() == config.EventsFile { // its time is set every 10 s, to tell how long a power failure was
+					// Its modification time is updated every 10 s, to measure the length of a power failure.
+					if d.Name() == config.EventsFile {
 						all[path] = fmt.Sprint(i.Size())
 					}
 				}
@@ -49,7 +52,7 @@ func TestNothingIsWrittenWhenIdle(t *testing.T) {
 		}
 		return all
 	}
-	// The longest pause between two turns of anything that writes is 5 s.
+	// The longest period of any task that writes is 5 s.
 	before, changed := files(), ""
 	t.Cleanup(func() {
 		if t.Failed() {

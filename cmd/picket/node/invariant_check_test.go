@@ -13,8 +13,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestFaultyInvariantCheck gives every node a check that is wrong. What it dislikes is refused by the leader, with a reason and
-// a saved decision, whoever asks for it: no daemon ends, and all else goes on.
+// TestFaultyInvariantCheck gives every node an invariant check that rejects valid commands. It checks that the
+// leader refuses those commands with a reason and a saved decision, whether an operator or the planner issued
+// them, and that no daemon exits and everything else keeps working.
 func TestFaultyInvariantCheck(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -49,7 +50,8 @@ func TestFaultyInvariantCheck(t *testing.T) {
 	tc.waitForGroup("web")
 }
 
-// hasSavedRefusal reports whether a node has saved a decision with an entry that it refused.
+// hasSavedRefusal reports whether the machine has a saved decision that records a refused entry and contains
+// what.
 func (tc *testCluster) hasSavedRefusal(m *testMachine, what string) bool {
 	list, err := SavedDecisions(m.paths)
 	if err != nil {

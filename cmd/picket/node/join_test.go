@@ -24,10 +24,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// killedJoinEnv is the environment variable of a process that joins and kills itself at a step: STEP JSON.
+// killedJoinEnv is the environment variable that makes the test binary run runKilledJoin. Its value has the
+// form "STEP JSON".
 const killedJoinEnv = "PICKET_NODE_TEST_DYING_JOIN"
 
-// runKilledJoin is that process.
+// runKilledJoin joins a cluster with the options in spec and kills its own process at the given step. It
+// returns an exit code if it does not reach that step.
 func runKilledJoin(spec string) int {
 	step, text, _ := strings.Cut(spec, " ")
 	var o config.JoinOptions
@@ -46,7 +48,7 @@ func runKilledJoin(spec string) int {
 	return 0
 }
 
-// joinAndKillAt runs a join in a process that is killed at the step.
+// joinAndKillAt runs a join in a child process that is killed at the given step.
 func (m *testMachine) joinAndKillAt(step string, o config.JoinOptions) {
 	m.t.Helper()
 	text, err := json.Marshal(o)
@@ -62,8 +64,8 @@ func (m *testMachine) joinAndKillAt(step string, o config.JoinOptions) {
 	}
 }
 
-// TestInterruptedJoin kills a join at every step and gives the same command again: with the same token it goes
-// through, each machine is admitted once, and nothing is left.
+// TestInterruptedJoin kills a join at every step and repeats the command. It checks that the repetition
+// succeeds with the same token, that each machine is admitted once, and that no temporary files remain.
 func TestInterruptedJoin(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 6)
@@ -73,13 +75,13 @@ func TestInterruptedJoin(t *testing.T) {
 	admitted := func(m *testMachine) bool { s := n.replica.State(); return s.Node(ids.Node(m.name)) != nil }
 	for i, c := range []struct {
 		step  string
-		spent bool // the token was used when it died
+		spent bool // whether the token has been used by this step
 	}{
 		{"staged", false},
 		{"kept", false},
 		{"answered", true},
 		{"landed", true},
-		{"cut", true}, // not killed: the answer was lost on the way
+		{"cut", true}, // The process is not killed; the response is lost instead.
 	} {
 		t.Run(c.step, func(t *testing.T) {
 			m := tc.machines[i+1]
@@ -88,7 +90,7 @@ func TestInterruptedJoin(t *testing.T) {
 				lost := o
 				lost.Addrs = append(lost.Addrs[:0:0], startCuttingProxy(t, o.Addrs[0], func() bool { return admitted(m) }))
 				var err error
-				eventually(t, waitTimeout, "a leader is asked", func() bool { // a busy machine elects now and then
+				eventually(t, waitTimeout, "a leader is asked", func() bool { // A busy test machine causes occasional elections.
 					_, err = members.Join(t.Context(), lost)
 					return err == nil || !strings.Contains(err.Error(), "currently has no leader")
 				})
@@ -102,7 +104,7 @@ func TestInterruptedJoin(t *testing.T) {
 			if admitted(m) != c.spent {
 				t.Fatalf("admitted: %t, want %t", admitted(m), c.spent)
 			}
-			if c.step == "landed" { // all is in place: it is a node, and a second join says so
+			if c.step == "landed" { // The join was complete, so a second one reports that the machine is already a node.
 				_, err := members.Join(t.Context(), o)
 				clustertest.RequireError(t, err, "this machine is already a picket node, "+m.name+" of cluster prod (id "+n.conf.ClusterID+")")
 			} else if _, err := members.Join(t.Context(), o); err != nil {
@@ -122,18 +124,18 @@ func TestInterruptedJoin(t *testing.T) {
 					t.Errorf("%s was left", e.Name())
 				}
 			}
-			// The token is used up for everybody else, and for this machine now that it is up.
+			// The token is now used up for other machines, and also for this one because it is up.
 			if d := n.replica.State().Tokens; d[len(d)-1].UsedBy != ids.Node(m.name) {
 				t.Errorf("the token was used by %q", d[len(d)-1].UsedBy)
 			}
 		})
 	}
-	tc.waitForVoters(5) // of six: an even number of votes is worth no more
+	tc.waitForVoters(5) // Only five of the six nodes vote, because an even number of voters tolerates no more failures.
 	tc.waitForSameState()
 }
 
-// TestRepeatedJoinRequiresSameMachine: a token that was spent on a lost answer admits the machine that has the
-// key, and no other, under whatever name.
+// TestRepeatedJoinRequiresSameMachine checks that a token that was spent on a join whose response was lost
+// admits no machine that lacks the original key, under any name.
 func TestRepeatedJoinRequiresSameMachine(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -152,7 +154,7 @@ func TestRepeatedJoinRequiresSameMachine(t *testing.T) {
 	if d := cmp.Diff(before, clustertest.SnapshotDir(t, thief.rootDir())); d != "" {
 		t.Errorf("a refused join left something: %s", d)
 	}
-	// The machine lost its disk meanwhile: it is told what to do, and a new token does it.
+	// If the machine has lost its disk in the meantime, the error recommends a new token, which works.
 	if err := os.RemoveAll(m.paths.StateDir); err != nil {
 		t.Fatal(err)
 	}
@@ -166,22 +168,23 @@ func TestRepeatedJoinRequiresSameMachine(t *testing.T) {
 	eventually(t, waitTimeout, "it is up", func() bool { s := n.replica.State(); return !s.Node("node2").Up.IsZero() })
 }
 
-// TestJoinWithWrongClock: a clock outside of the cluster's certificates is named, with the difference and the
-// remedy, before anything is sent or written.
+// TestJoinWithWrongClock checks that a clock outside the validity of the cluster's certificates is reported,
+// with the difference and the remedy, before anything is sent or written.
 func TestJoinWithWrongClock(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 2)
 	tc.bootstrap("prod")
-	// The messages give the distance from the certificate's validity, so the clock is fixed at some seconds after its issue.
+	// The messages give the distance from the certificate's validity, so the clock is fixed at a few seconds
+	// after its issue.
 	now := time.Now().Add(5 * time.Second)
 	first, m := tc.machines[0], tc.machines[1]
 	tokens := first.runningNode().replica.State().Tokens
 	o := m.joinOptions(first, first.mustOperate(control.Operation{Kind: "token-create"}).Token)
 	before := clustertest.SnapshotDir(t, m.rootDir())
 	for shift, want := range map[time.Duration]string{
-		-49 * time.Hour:         "which is 47h59m", // certificates are dated back by an hour
+		-49 * time.Hour:         "which is 47h59m", // Certificates are backdated by an hour.
 		-20000 * 24 * time.Hour: "before the certificate of node1 was issued: set the clock (timedatectl set-ntp true, or date --set TIME)",
-		400 * 24 * time.Hour:    "which is 840h0m", // 35 days after the year
+		400 * 24 * time.Hour:    "which is 840h0m", // 35 days after the one-year validity
 		401 * 24 * time.Hour:    "after the certificate of node1 expired: set the clock (timedatectl set-ntp true, or date --set TIME)",
 	} {
 		o.Now = func() time.Time { return now.Add(shift) }
@@ -201,18 +204,20 @@ func TestJoinWithWrongClock(t *testing.T) {
 	}
 }
 
-// TestJoinWithoutFirstNode: when the node that began the cluster is gone for good, the others make tokens and admit
-// nodes, and those that they admitted do so in turn: each has the CA's key.
+// TestJoinWithoutFirstNode checks that every node has the CA's key: after the first node is permanently lost,
+// the others can create tokens and admit nodes, and so can the nodes that they admit.
 func TestJoinWithoutFirstNode(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 5)
 	all := tc.machines
 	tc.machines = all[:3]
 	tc.form("prod")
-	tc.elector.disable() // the two must elect by themselves, even if one has not read yet that the other votes
+	// The two remaining nodes must elect a leader unaided, even if one has not yet read that the other is a
+	// voter.
+	tc.elector.disable()
 	all[0].crash()
 	tc.machines = all[1:3]
-	tc.join(all[3]) // with a token of node2, through node2
+	tc.join(all[3]) // through node2, with a token from node2
 	tc.machines = all[1:4]
 	up := func(m *testMachine) {
 		t.Helper()
@@ -240,7 +245,8 @@ func TestJoinWithoutFirstNode(t *testing.T) {
 	tc.machines = all
 }
 
-// TestJoinReceivesTiming: a node begins with the timing of the cluster file, also a custom one, before it has read the log.
+// TestJoinReceivesTiming checks that a joining node receives the cluster's timing, including custom values,
+// before it has read the log.
 func TestJoinReceivesTiming(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 2)

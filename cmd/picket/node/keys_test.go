@@ -19,7 +19,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
-// droppedHeartbeats counts the heartbeats that any node did not take, by cause.
+// droppedHeartbeats returns the number of heartbeats that the running nodes have dropped, by cause.
 func (tc *testCluster) droppedHeartbeats() map[wire.Cause]uint64 {
 	out := map[wire.Cause]uint64{}
 	for _, m := range tc.machines {
@@ -43,7 +43,7 @@ func (tc *testCluster) acceptedHeartbeats() (sum uint64) {
 	return sum
 }
 
-// waitForOnlyKey waits until all running nodes hold exactly that one key.
+// waitForOnlyKey waits until the given heartbeat key is the only one that the machines have.
 func (tc *testCluster) waitForOnlyKey(id uint32, boxes ...*testMachine) {
 	tc.t.Helper()
 	eventually(tc.t, waitTimeout, "the ring holds the new key only", func() bool {
@@ -56,8 +56,9 @@ func (tc *testCluster) waitForOnlyKey(id uint32, boxes ...*testMachine) {
 	})
 }
 
-// TestKeyRotation rotates the heartbeat key under load and drops no beat, with a node that is away, one
-// that joins, and one that is removed; and the log never shows a key.
+// TestKeyRotation checks that rotating the heartbeat key of a running cluster drops no heartbeats and never
+// puts a plaintext key into the Raft log. It covers a node that is down, one that joins and one that is
+// removed.
 func TestKeyRotation(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 4)
@@ -67,7 +68,7 @@ func TestKeyRotation(t *testing.T) {
 	tc.apply(tc.clusterFile("prod", "web"))
 	owner := tc.waitForGroup("web")
 
-	// Drops at the start (a process that has not been proven new) are over when none is added.
+	// Heartbeats are dropped at startup, until a process is proven to be new, so only an increase counts.
 	before, took := tc.droppedHeartbeats(), tc.acceptedHeartbeats()
 	for id := uint32(2); id <= 4; id++ {
 		a := tc.follower().mustOperate(control.Operation{Kind: "key-rotate"})
@@ -98,7 +99,8 @@ func TestKeyRotation(t *testing.T) {
 	}
 	tc.checkKeysAreSealed()
 
-	// A node that cannot keep the key is waited for: nobody seals with a key that it does not hold.
+	// The rotation waits for a node that cannot store the key, so that no node seals with a key that a peer
+	// lacks.
 	slow := tc.machines[0]
 	for _, m := range tc.machines {
 		if m != owner && m != tc.waitForLeader() {
@@ -106,7 +108,7 @@ func TestKeyRotation(t *testing.T) {
 		}
 	}
 	keys := filepath.Join(slow.paths.StateDir, members.PKIDir)
-	if err := os.Chmod(keys, 0o750); err != nil { // refused: others could read it
+	if err := os.Chmod(keys, 0o750); err != nil { // The node refuses a key directory that other users can read.
 		t.Fatal(err)
 	}
 	before = tc.droppedHeartbeats()
@@ -130,7 +132,7 @@ func TestKeyRotation(t *testing.T) {
 		t.Errorf("%d beats were not understood", d[wire.Forged]-before[wire.Forged])
 	}
 
-	// A node that left cleanly is not waited for, and learns the key from the log.
+	// The rotation does not wait for a node that left cleanly. That node learns the key from the log.
 	away := tc.machines[0]
 	if away == owner {
 		away = tc.machines[1]
@@ -147,7 +149,7 @@ func TestKeyRotation(t *testing.T) {
 	tc.waitForVoters(3)
 	tc.waitForOnlyKey(6, tc.machines...)
 
-	// One that joins gets the newest, and one that is removed does not know it any more.
+	// A joining node receives the newest key, and removing a node rotates the key again.
 	tc.machines = all
 	tc.join(all[3])
 	tc.waitForOnlyKey(6, all[3])
@@ -161,8 +163,8 @@ func TestKeyRotation(t *testing.T) {
 	tc.machines = all
 }
 
-// TestKeyRotationBeforeFirstStart starts nodes whose key was dropped after they had joined: they learn the new ones without the log,
-// which reaches only who is heard.
+// TestKeyRotationBeforeFirstStart checks nodes whose key was retired between their join and their first start.
+// They must learn the new key without the Raft log, which reaches only nodes whose heartbeats are accepted.
 func TestKeyRotationBeforeFirstStart(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -183,7 +185,7 @@ func TestKeyRotationBeforeFirstStart(t *testing.T) {
 	tc.waitForOnlyKey(2, tc.machines...)
 }
 
-// checkKeysAreSealed looks for the heartbeat keys in the raft stores: they are there in no form.
+// checkKeysAreSealed checks that no Raft store contains a heartbeat key, either raw or in base64.
 func (tc *testCluster) checkKeysAreSealed() {
 	t := tc.t
 	t.Helper()

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// Two of three machines are gone, and the third has booted: it tells what was in force when it last ran, and that this
-// is what it knew last. Nothing is decided by it.
+// TestLastKnownStateWithoutQuorum checks that a node that reboots while the other two are down shows the state
+// from when it last ran and marks it as the last known state. That state must not be used for decisions.
 func TestLastKnownStateWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

@@ -20,7 +20,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// durableState is what no restart may lose or change.
+// durableState returns the parts of s that no restart may lose or change.
 func durableState(s *state.State) map[string]any {
 	out := map[string]any{"config": s.Config.Source, "revision": s.Revision, "tokens": s.Tokens, "fences": s.Fences}
 	for _, n := range s.Nodes {
@@ -32,7 +32,8 @@ func durableState(s *state.State) map[string]any {
 	return out
 }
 
-// TestRestart restarts one daemon, all daemons at once, and machines.
+// TestRestart checks that restarting one daemon, or all at once, changes neither the state nor the running
+// services.
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -43,7 +44,7 @@ func TestRestart(t *testing.T) {
 	a := tc.machines[0].mustOperate(control.Operation{Kind: "token-create"})
 	before := tc.waitForSameState()
 
-	// What serves must go on serving: the daemon's end and start leave it alone.
+	// Running services must not be interrupted when a daemon stops or starts.
 	serving := func() {
 		t.Helper()
 		for i := range 2 {
@@ -127,8 +128,9 @@ func TestRestart(t *testing.T) {
 	tc.machines = all
 }
 
-// TestReboot: an owner that reboots before anybody acts comes back as a new incarnation, and its old
-// boot is proven dead by the new one, without a power command. So are all of them after a blackout.
+// TestReboot checks that an owner that reboots before the cluster reacts returns as a new incarnation, and that
+// the new boot proves the old one down without a power command. It checks the same for all nodes after a
+// blackout.
 func TestReboot(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -188,7 +190,8 @@ func TestReboot(t *testing.T) {
 	tc.checkBlackoutRecovery()
 }
 
-// checkBlackoutRecovery: all machines lose their power at once, and come back.
+// checkBlackoutRecovery checks that all groups run again, without a power command, after all machines have lost
+// power at once and rebooted.
 func (tc *testCluster) checkBlackoutRecovery() {
 	t := tc.t
 	tc.apply(tc.clusterFile("prod", "web", "db"))
@@ -229,14 +232,14 @@ func (tc *testCluster) checkBlackoutRecovery() {
 	}
 }
 
-// TestCleanStop: a node that is stopped hands over what it owns and the leadership, and nobody fences it.
+// TestCleanStop checks that a node that is stopped hands over its groups and the leadership, and is not fenced.
 func TestCleanStop(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.form("prod")
 	tc.apply(tc.clusterFile("prod", "web"))
 	owner := tc.waitForGroup("web")
-	// The leader is to own the group, so that both have to be handed over.
+	// Move the group to the leader, so that both have to be handed over.
 	if l := tc.waitForLeader(); l != owner {
 		l.mustOperate(control.Operation{Kind: "group-move", Group: "web", To: l.name})
 		owner = tc.waitForGroup("web", l)
@@ -266,7 +269,7 @@ func TestCleanStop(t *testing.T) {
 	if e, err := next.client.Why(t.Context(), owner.name); err != nil || e.Code != "NODE_LEFT" {
 		t.Errorf("why %s: %+v, %v", owner.name, e, err)
 	}
-	// A silence of a node that left is no reason for anything, however long: look a while.
+	// Missing heartbeats from a node that has left must never cause fencing, so watch the events for a while.
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	_ = next.runningNode().events.Events(ctx, 0, true, func(e control.Event) error {
@@ -283,7 +286,7 @@ func TestCleanStop(t *testing.T) {
 		t.Error("the return of the node moved the group, or it is left still")
 	}
 
-	// All stop at once. The last ones have no quorum to tell: they stop what runs all the same.
+	// Stop all nodes at once. The last ones have no quorum to report to, but must still stop their resources.
 	var wg sync.WaitGroup
 	for _, m := range tc.machines {
 		wg.Go(func() { m.shutdown() })
@@ -300,7 +303,8 @@ func TestCleanStop(t *testing.T) {
 	tc.checkNobodyFenced()
 }
 
-// TestFence: an owner that falls silent is powered off, and what it owned starts elsewhere only then.
+// TestFence checks that an owner that becomes unreachable is powered off, and that its group starts elsewhere
+// only then.
 func TestFence(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -314,7 +318,7 @@ func TestFence(t *testing.T) {
 	})
 	boot, epoch := owner.boot, tc.waitForSameState().Group("web").Epoch
 	tc.elector.disable()
-	owner.crash() // kill -9 of the daemon, and nobody restarts it
+	owner.crash() // The daemon is killed and not restarted.
 	eventually(t, waitTimeout, "the group is taken over", func() bool {
 		l := tc.leader()
 		if l == nil {

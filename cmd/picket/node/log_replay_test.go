@@ -13,13 +13,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// replayingLog is a log that is still being read.
+// replayingLog is a Raft log that reports that it is still being replayed.
 type replayingLog struct{ *raftnode.Node }
 
 func (replayingLog) Replayed() bool { return false }
 
-// A node that is killed while it reads its log knows less than before, and what it kept for its next start must not
-// shrink to that. The founder is the worst case: its log names itself first, and the others much later.
+// TestKilledInReplay checks that a node does not overwrite its saved peers while it replays its log, because it
+// then knows fewer peers than before and might be killed. The first node is the worst case, because its log
+// names the node itself first and the others much later.
 func TestKilledInReplay(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -55,7 +56,8 @@ func TestKilledInReplay(t *testing.T) {
 	gen := was.Node(n.self).Up.Gen
 	m.crash()
 
-	// Versions before this one left such a file. The log's own configuration names those that may speak to us.
+	// Earlier versions could leave an empty list. The Raft configuration in the log still names the peers that
+	// may connect.
 	write("[]")
 	m.start()
 	eventually(t, waitTimeout, m.name+" is up although it remembers nobody", func() bool {
@@ -66,7 +68,8 @@ func TestKilledInReplay(t *testing.T) {
 	eventually(t, waitTimeout, "peers.json names the others again", func() bool { return len(kept()) == 2 })
 }
 
-// TestPeersFileRemovedEverywhere: nodes that have to elect a leader find each other by their logs alone.
+// TestPeersFileRemovedEverywhere checks that nodes that have to elect a leader can find each other from their
+// Raft logs alone.
 func TestPeersFileRemovedEverywhere(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -91,8 +94,8 @@ func TestPeersFileRemovedEverywhere(t *testing.T) {
 	}
 }
 
-// TestAdmissionsOnDisk: a node that starts reads from its own log who was admitted, before a leader tells it what is
-// committed.
+// TestAdmissionsOnDisk checks that a starting node reads the admitted nodes from its own log, before a leader
+// has told it which entries are committed.
 func TestAdmissionsOnDisk(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// checkLogOrder looks for patterns in a log, each after the one before.
+// checkLogOrder checks that the patterns match log in the given order.
 func checkLogOrder(t *testing.T, where, log string, patterns ...string) {
 	t.Helper()
 	rest := log
@@ -25,8 +25,9 @@ func checkLogOrder(t *testing.T, where, log string, patterns ...string) {
 	}
 }
 
-// TestHeartbeatStyleLogLines plays the first of the old acceptance tests, nodes start and one acquires, then a planned standby, and
-// reads the daemons' logs: the words that an administrator of Heartbeat looks for, in their order.
+// TestHeartbeatStyleLogLines replays the first of the old acceptance tests, in which the nodes start and one
+// acquires a group, and then puts the owner on standby. It checks that the daemons log the phrases that an
+// administrator of Linux-HA Heartbeat searches for, in the expected order.
 func TestHeartbeatStyleLogLines(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

@@ -16,8 +16,9 @@ import (
 	"github.com/picket-ha/picket/integration/freeport"
 )
 
-// TestLoginRevocation: a login is made, listed and revoked without a majority. That ends its open stream and no other login,
-// also at a node that was down, and after restarts. A new key ends the rest.
+// TestLoginRevocation checks that a web UI login can be created, listed and revoked without quorum. Revocation
+// must close the login's open event stream, leave other logins valid, reach a node that was down, and survive
+// restarts. A key rotation must end all remaining logins.
 func TestLoginRevocation(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -96,7 +97,7 @@ func TestLoginRevocation(t *testing.T) {
 	}
 }
 
-// eventStream is the events that an open page follows.
+// eventStream is the event stream that an open web UI follows.
 type eventStream struct {
 	t      *testing.T
 	closed chan struct{}

@@ -16,13 +16,13 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// serviceNIC carries the service addresses of the tests; its other end is serviceNIC + "p".
+// serviceNIC is the veth interface that carries the tests' virtual IPs. Its peer is serviceNIC + "p".
 const serviceNIC = "svc0"
 
-// errNoNamespaces says why the tests do not run in namespaces of their own. It is nil if they do.
+// errNoNamespaces is the reason why the tests do not run in their own namespaces, or nil if they do.
 var errNoNamespaces error
 
-// TestMain runs the tests in network and mount namespaces of their own, because they add addresses and routes.
+// TestMain runs the tests in their own network and mount namespaces, because they add addresses and routes.
 func TestMain(m *testing.M) {
 	if process.IsKeeper(os.Args) {
 		os.Exit(process.RunKeeper())
@@ -46,8 +46,8 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// tempDirInMemory mounts a tmpfs and makes it the temporary directory. A leader steps down when its disk stalls, so
-// nodes on the host's disk would hold elections whenever other programs write a lot.
+// tempDirInMemory mounts a tmpfs and makes it the temporary directory. A leader steps down when its disk
+// stalls, so nodes on the host's disk would hold elections whenever other programs write a lot.
 func tempDirInMemory() (string, error) {
 	dir, err := os.MkdirTemp("", "pk")
 	if err != nil {

@@ -22,7 +22,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestMetricsListener: node.yaml opens it, also where its port is taken at first; it answers one path, serves few at once, and cuts off who is slow.
+// TestMetricsListener checks that the metrics listener in the node configuration is opened even if its port is
+// in use at first. The listener must serve only one path, limit its connections, and disconnect slow clients.
 func TestMetricsListener(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 1)

@@ -19,7 +19,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// scrape asks a node's daemon and parses the answer as Prometheus would.
+// scrape fetches a node's metrics and parses them as Prometheus would.
 func scrape(t *testing.T, m *testMachine) map[string]*dto.MetricFamily {
 	t.Helper()
 	text, err := m.client.Metrics(t.Context())
@@ -46,8 +46,9 @@ func parseMetrics(t *testing.T, text []byte) map[string]*dto.MetricFamily {
 	return fams
 }
 
-// metricValue is the value of the one series of a family with these labels ("peer=node2,link=eth0"), and
-// whether there is one. Of a histogram it is the number of observations.
+// metricValue returns the value of the named family's series with the given labels, such as
+// "peer=node2,link=eth0", and reports whether that series exists. For a histogram, it returns the number of
+// observations.
 func metricValue(fams map[string]*dto.MetricFamily, name, labels string) (float64, bool) {
 	for _, m := range fams[name].GetMetric() {
 		var have []string
@@ -69,8 +70,8 @@ func metricValue(fams map[string]*dto.MetricFamily, name, labels string) (float6
 	return 0, false
 }
 
-// TestMetrics: a cluster that runs and fences shows it in every family; Prometheus's own parser and linter
-// take all of it, on the leader, on a follower and over the listener; nothing secret is in it.
+// TestMetrics checks that the metrics reflect a cluster that runs a group and fences a node, that Prometheus's
+// own parser and linter accept them on the leader and on followers, and that they contain no secrets.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -82,7 +83,8 @@ func TestMetrics(t *testing.T) {
 		fams = scrape(t, owner)
 		left, ok := metricValue(fams, "picket_lease_remaining_seconds", "")
 		age, _ := metricValue(fams, "picket_lease_age_seconds", "")
-		// The counts below grow with time: a cluster that formed in a second has beaten only a few times.
+		// The counts below grow with time, and a cluster that formed in a second has sent only a few
+		// heartbeats.
 		beats, _ := metricValue(fams, "picket_loop_lateness_seconds", "loop=heartbeat")
 		return ok && left > 0 && age >= 0 && beats >= 8
 	})
@@ -131,8 +133,8 @@ func TestMetrics(t *testing.T) {
 	tc.checkMonitoredMetricsExist(t)
 }
 
-// checkMonitoredMetricsExist finds every metric that the board and the alerts name at some node, and lets Prometheus's own tool
-// judge what the leader says.
+// checkMonitoredMetricsExist checks that some node exports each metric that the Grafana dashboard and the alert
+// rules use, and that promtool accepts the leader's metrics.
 func (tc *testCluster) checkMonitoredMetricsExist(t *testing.T) {
 	exported := map[string]bool{}
 	for _, m := range tc.machines {
@@ -142,9 +144,11 @@ func (tc *testCluster) checkMonitoredMetricsExist(t *testing.T) {
 			}
 		}
 	}
-	exported["picket_group_last_outage_seconds"] = true                               // of a group that was down: TestOutageMetrics
-	exported["picket_group_trouble_cause"], exported["picket_condition"] = true, true // while something is wrong: TestCollectCauses
-	// Of a cluster with copies: TestWaitsForNewerReplica of integration/e2e.
+	// exported only after an outage; see TestReadOutage
+	exported["picket_group_last_outage_seconds"] = true
+	// exported only during a problem; see TestCauses
+	exported["picket_group_trouble_cause"], exported["picket_condition"] = true, true
+	// These are exported only by a cluster with replicas; see TestWaitsForNewer in integration/e2e.
 	exported["picket_copy_state"], exported["picket_copy_complete"], exported["picket_copy_behind_seconds"] = true, true, true
 	for _, file := range []string{"grafana.json", "picket.rules.yml"} {
 		text, err := os.ReadFile("../../../packaging/monitoring/" + file)
@@ -176,7 +180,8 @@ func (tc *testCluster) checkMonitoredMetricsExist(t *testing.T) {
 	}
 }
 
-// checkFenceAttemptIsCounted fences a node that neither leads nor owns, and finds the attempt at whoever made it.
+// checkFenceAttemptIsCounted fences a follower and checks that exactly one of the other nodes counts the
+// attempt.
 func (tc *testCluster) checkFenceAttemptIsCounted(t *testing.T) {
 	victim := tc.follower()
 	eventually(t, waitTimeout, "its fence device is proven", func() bool {
@@ -197,7 +202,7 @@ func (tc *testCluster) checkFenceAttemptIsCounted(t *testing.T) {
 	})
 }
 
-// checkNoSecretsInMetrics looks for every secret of the test in every node's metrics.
+// checkNoSecretsInMetrics checks that no node's metrics contain any of the test's secrets.
 func (tc *testCluster) checkNoSecretsInMetrics(t *testing.T) {
 	for _, m := range tc.machines {
 		if m.runningNode() == nil {
@@ -205,7 +210,7 @@ func (tc *testCluster) checkNoSecretsInMetrics(t *testing.T) {
 		}
 		text, err := m.client.Metrics(t.Context())
 		if err != nil {
-			continue // the fenced one, on its way back
+			continue // The fenced node may not be back yet.
 		}
 		for _, secret := range append([]string{bmcSecret, "canary"}, tc.tokens...) {
 			if bytes.Contains(text, []byte(secret)) {

@@ -14,15 +14,16 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestHeartbeatsFeedPeerStoreTracker sees that heartbeats carry the end of the sender's log, that what is heard is compared
-// with what was heard before, and that a node that went back in time is not let in: the parts above are
-// worth nothing unless a running node uses them.
+// TestHeartbeatsFeedPeerStoreTracker checks that a running node really uses its peerStoreTracker: heartbeats
+// carry the sender's last log index, the receiver compares them with the recorded progress, and a node that was
+// rolled back is refused.
 func TestHeartbeatsFeedPeerStoreTracker(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.form("prod")
 	lead := tc.waitForLeader().runningNode()
-	if err := lead.raft.Barrier(t.Context()); err != nil { // an entry that no state machine sees: the log ends beyond what is applied
+	// The state machine does not see a barrier, so the log now ends beyond the applied index.
+	if err := lead.raft.Barrier(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	var others []ids.Node
@@ -51,7 +52,8 @@ func TestHeartbeatsFeedPeerStoreTracker(t *testing.T) {
 		if lead.peerStores.IsRolledBack(n) || !lead.isAdmitted(n, "") {
 			t.Fatalf("%s is refused although it lost nothing", n)
 		}
-		// The leader remembers more than the node has: more starts of the one, more entries of the other.
+		// Make the leader remember more than each peer has: more starts for the first, and more entries for the
+		// second.
 		progress, s := rememberedProgress(lead, n), lead.replica.State()
 		inflated := heartbeat.Beat{From: n, Boot: "before", Session: tc.machine(n).runningNode().session, Start: progress.Start}
 		if i == 0 {
@@ -71,7 +73,7 @@ func TestHeartbeatsFeedPeerStoreTracker(t *testing.T) {
 	}
 }
 
-// rememberedProgress is what a node remembers of the store of another.
+// rememberedProgress returns the progress that n has recorded for a peer's store.
 func rememberedProgress(n *Node, peer ids.Node) members.StoreMemory {
 	s := n.replica.State()
 	x := s.Node(peer)

@@ -15,7 +15,8 @@ func newTestStateFiles(dir string) *stateFiles {
 	return newStateFiles(dir, slog.New(slog.DiscardHandler))
 }
 
-// TestRestoredBackup walks a peer through restarts that lose nothing and through a restored backup.
+// TestRestoredBackup checks that the tracker accepts restarts that lose nothing and detects a peer that was
+// restored from a backup.
 func TestRestoredBackup(t *testing.T) {
 	dir := t.TempDir()
 	m, err := newPeerStoreTracker(newTestStateFiles(dir))
@@ -24,7 +25,7 @@ func TestRestoredBackup(t *testing.T) {
 	}
 	seq := uint64(1e9)
 	beat := func(start, last, applied uint64) bool {
-		for range 12 { // a second and a bit of heartbeats
+		for range 12 { // slightly more than a second of heartbeats
 			seq += 1e8
 			m.ObserveHeartbeat(
 				7,
@@ -66,7 +67,7 @@ func TestRestoredBackup(t *testing.T) {
 	}
 }
 
-// TestLateHeartbeatIsNotRollback sees that a packet that was long under way accuses nobody.
+// TestLateHeartbeatIsNotRollback checks that a single delayed heartbeat is not mistaken for a rollback.
 func TestLateHeartbeatIsNotRollback(t *testing.T) {
 	m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
 	if err != nil {
@@ -80,9 +81,9 @@ func TestLateHeartbeatIsNotRollback(t *testing.T) {
 	}
 }
 
-// TestCheckClaimDuringCatchUp: a starting node asks what is remembered of it while the leader already fills its
-// log. What its own heartbeats say meanwhile must not be held against it, for then it would never vote again;
-// and what an earlier process of it had must be, however far it has been brought up since.
+// TestCheckClaimDuringCatchUp checks the answers to a starting node to which the leader is already replicating
+// entries. Progress that the same process reports in the meantime must not count against it, or it would never
+// vote again. Progress of its earlier processes must count, however far it has caught up since.
 func TestCheckClaimDuringCatchUp(t *testing.T) {
 	m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
 	if err != nil {
@@ -119,8 +120,9 @@ func TestCheckClaimDuringCatchUp(t *testing.T) {
 	checkClaim("what every process before had applied counts", 3, 14, 120, false)
 }
 
-// TestHeartbeatBacklogIsNotRollback: a slow machine reads the heartbeats of one link long after newer ones of another. What a node said
-// before it had an entry is no sign that it has lost that entry.
+// TestHeartbeatBacklogIsNotRollback checks a slow machine that reads the heartbeats of one link long after
+// newer ones from another. A heartbeat that a node sent before it had an entry must not be taken as evidence
+// that it has lost the entry.
 func TestHeartbeatBacklogIsNotRollback(t *testing.T) {
 	m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
 	if err != nil {
@@ -150,8 +152,9 @@ func TestHeartbeatBacklogIsNotRollback(t *testing.T) {
 	}
 }
 
-// TestPeerRolledBackWithMemory: a virtual machine goes on from a snapshot of yesterday, in the same process and with the log of
-// then. If it does not reset itself it is shut out after a second; one that has lost nothing is not.
+// TestPeerRolledBackWithMemory checks a virtual machine that resumes from yesterday's snapshot, with the same
+// process and the log of that time. If it does not reset itself, it must be ignored after a second, unless it
+// has lost no entries.
 func TestPeerRolledBackWithMemory(t *testing.T) {
 	for _, lost := range []uint64{0, 5000} {
 		const own, interval = 77, 200 * time.Millisecond
@@ -167,7 +170,7 @@ func TestPeerRolledBackWithMemory(t *testing.T) {
 				now, clock = now+interval, clock+interval
 				b := heartbeat.Beat{From: "node2", Boot: "boot", Session: 5, Start: 3, Seq: uint64(clock), Echo: own,
 					LastIndex: last, Applied: last, Word: heartbeat.Word{Term: 4, Heard: uint64(now - interval)}}
-				switch v, _ := j.Check(now, "eth0", b); v { // as heartbeat/udp does
+				switch v, _ := j.Check(now, "eth0", b); v { // Dispatch as heartbeat/udp does.
 				case heartbeat.Accepted:
 					m.ObserveHeartbeat(7, "k", b)
 				case heartbeat.RolledBack:

@@ -16,8 +16,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/members"
 )
 
-// TestRejoinAfterStoreLoss does what is printed where a node has lost its log or its keys: its files are moved away, and it joins
-// again under its name with a token of another node, while the cluster file names it.
+// TestRejoinAfterStoreLoss checks the printed instructions for a node whose Raft store was copied, damaged or
+// deleted. The node's files are moved away, and it rejoins under its old name with a token from another node,
+// while the cluster configuration still names it.
 func TestRejoinAfterStoreLoss(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -62,13 +63,13 @@ func TestRejoinAfterStoreLoss(t *testing.T) {
 	tc.checkNobodyFenced()
 }
 
-// replaceWithCopy replaces all files below a directory by copies, as a move to a new disk does.
+// replaceWithCopy replaces all files below dir with copies, as a migration to a new disk does.
 func replaceWithCopy(dir string) error {
 	old := dir + ".old"
 	return errors.Join(os.Rename(dir, old), os.CopyFS(dir, os.DirFS(old)), os.RemoveAll(old))
 }
 
-// wipeAndRejoin moves all files of a machine away, and joins it again under its name.
+// wipeAndRejoin moves the machine's files away and joins the cluster again under the same name.
 func (m *testMachine) wipeAndRejoin() error {
 	m.t.Helper()
 	for i, path := range []string{m.paths.StateDir, m.paths.ConfigPath} {
@@ -87,8 +88,9 @@ func (m *testMachine) wipeAndRejoin() error {
 	}
 }
 
-// A machine that owned something when its disk was lost takes its place once somebody has proven it off, as the refusal
-// says. And one that has lost its node file only is led to the same way.
+// TestOwnerRejoinsAfterDiskLoss checks that a machine that owned a group when it lost its disk can rejoin once
+// an operator has confirmed that it was powered off, as the refusal instructs. It also checks that the errors
+// lead a machine that has lost only its node configuration to the same procedure.
 func TestOwnerRejoinsAfterDiskLoss(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -139,7 +141,8 @@ func TestOwnerRejoinsAfterDiskLoss(t *testing.T) {
 	tc.waitForVoters(3)
 }
 
-// A small file that cannot be read is removed, as the error says, and made anew.
+// TestStartAfterRemovingDamagedStateFile checks that a daemon starts again after an unreadable state file has
+// been removed, as the error instructs.
 func TestStartAfterRemovingDamagedStateFile(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 1)

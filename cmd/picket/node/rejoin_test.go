@@ -11,13 +11,13 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestRebuiltMachine: a machine whose disk was lost takes its old place with one command; nobody takes the place of a
-// node that lives, or of one that is another machine.
+// TestRebuiltMachine checks that a machine that has lost its disk can rejoin under its old name with one
+// command, and that a join cannot replace a node that is running or that is a different machine.
 func TestRebuiltMachine(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.form("prod")
-	old, other := tc.machines[2], tc.addMachine("node3") // another machine, which is named so by mistake
+	old, other := tc.machines[2], tc.addMachine("node3") // other is a different machine that has the same name by mistake.
 	tc.machines = tc.machines[:3]
 	first := tc.machines[0]
 	tc.waitForLeader()
@@ -66,7 +66,7 @@ func TestRebuiltMachine(t *testing.T) {
 	tc.checkNobodyFenced()
 }
 
-// withWrongSecret makes another secret of a token's.
+// withWrongSecret returns token with its secret replaced.
 func withWrongSecret(token string) string {
 	parts := strings.Split(token, ".")
 	parts[1] = strings.Repeat("a", len(parts[1]))

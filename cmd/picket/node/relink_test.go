@@ -13,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestCorrectedLinks: a node joined with an address at which nobody reaches it, and one that was moved to such an
-// address, are well once their node files are corrected and reloaded: nobody has to take them out.
+// TestCorrectedLinks checks that a node that joined with an unreachable address, or was moved to one, recovers
+// once its configuration is corrected and reloaded, without being removed from the cluster.
 func TestCorrectedLinks(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -24,7 +24,7 @@ func TestCorrectedLinks(t *testing.T) {
 	right, wrong := m.addr, netip.AddrFrom4([4]byte{127, byte(tc.subnet), 0, 77})
 	later := netip.AddrFrom4([4]byte{127, byte(tc.subnet), 0, 78})
 	m.trial = func(context.Context, int) (string, error) { return "v9", nil }
-	start := func(at netip.Addr) { // what is sent to the wrong address does not arrive
+	start := func(at netip.Addr) { // Packets sent to the wrong address do not arrive.
 		t.Helper()
 		m.addr = at
 		m.setUnreachable(at == wrong)
@@ -57,12 +57,12 @@ func TestCorrectedLinks(t *testing.T) {
 		t.Errorf("%+v", x.Links)
 	}
 
-	reload(wrong) // the others are told, and do not reach it any more
+	reload(wrong) // The peers learn the new address and can no longer reach the node.
 	eventually(t, waitTimeout, "it hears nobody", func() bool { return !m.runningNode().Reload.HearsPeers(t.Context()) })
 	reload(right)
 	tc.waitForVoters(3)
 
-	// Renumbered while it was stopped.
+	// Change the node's address while it is stopped.
 	m.shutdown()
 	m.editNodeConfig(func(c *config.Node) { c.Links[0].Addr = later })
 	m.addr = right

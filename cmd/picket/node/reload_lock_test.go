@@ -19,7 +19,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// newTestReloadLock is the turn of one of three nodes that hear each other.
+// newTestReloadLock returns the lock of one of three nodes that all receive each other's heartbeats.
 func newTestReloadLock(name ids.Node, calls cluster.CallMux, answer func(to ids.Node) ([]byte, error)) *reloadLock {
 	v := core.View{Inc: ids.Incarnation{Node: name, Gen: 1}}
 	for _, n := range []ids.Node{"node1", "node2", "node3"} {
@@ -31,7 +31,7 @@ func newTestReloadLock(name ids.Node, calls cluster.CallMux, answer func(to ids.
 	return newReloadLock(c, func(context.Context) (core.View, error) { return v, nil }, calls)
 }
 
-// However their questions cross, no two nodes are reloaded at once.
+// TestReloadLockIsExclusive checks that no two nodes hold the lock at once, however their RPCs interleave.
 func TestReloadLockIsExclusive(t *testing.T) {
 	for seed := range uint64(200) {
 		synctest.Test(t, func(t *testing.T) {
@@ -70,7 +70,8 @@ func TestReloadLockIsExclusive(t *testing.T) {
 	}
 }
 
-// An older version holds nobody up, and a node that never answers only for a while.
+// TestReloadLockTimesOut checks that a peer with an older version does not delay a reload, and that a peer that
+// never responds delays it only until the timeout.
 func TestReloadLockTimesOut(t *testing.T) {
 	for answer, want := range map[error]time.Duration{&mesh.RemoteError{}: 0, errors.New("no way"): reloadLockTimeout} {
 		synctest.Test(t, func(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestReloaderPrepare: what stands in the way is told before anything is begun, and the next try is not held up by it; a leader
-// hands over, and then this process is to be replaced.
+// TestReloaderPrepare checks that Prepare reports each obstacle before it changes anything, and that a refusal
+// does not block the next attempt. On success, a leader must step down and Prepared must be signaled.
 func TestReloaderPrepare(t *testing.T) {
 	conf := config.Node{
 		Cluster:   "prod",

@@ -19,7 +19,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// editNodeConfig changes the node file of a machine, and returns what puts it back.
+// editNodeConfig changes the machine's node configuration and returns a function that restores it.
 func (m *testMachine) editNodeConfig(change func(*config.Node)) (undo func()) {
 	m.t.Helper()
 	was, err := os.ReadFile(m.paths.ConfigPath)
@@ -41,7 +41,7 @@ func (m *testMachine) editNodeConfig(change func(*config.Node)) (undo func()) {
 	}
 }
 
-// TestReloadRefuses: what a reload cannot take over is refused with what is wrong, and nothing changes.
+// TestReloadRefuses checks that a reload that cannot succeed is refused with the cause and changes nothing.
 func TestReloadRefuses(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 2)
@@ -102,9 +102,9 @@ func TestReloadRefuses(t *testing.T) {
 	refuses("a program that cannot run the node", control.ClassRefused, "installed picket binary: it is older")
 }
 
-// TestReloadMovesLinks: a node that was given another address tells the others before it goes, and its
-// successor is found there; what it owns, the epoch and everybody else stay as they are. A leader hands
-// the leadership over first.
+// TestReloadMovesLinks checks that a node with a new address announces it before it exits, and that the peers
+// find its successor there. The node's groups, their epochs and the other nodes must be unaffected, and a
+// leader must transfer the leadership first.
 func TestReloadMovesLinks(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -134,7 +134,7 @@ func TestReloadMovesLinks(t *testing.T) {
 			t.Errorf("%s leads still", m.name)
 		}
 		want := []state.LinkAddr{{Interface: "lo", Addr: to.String()}}
-		if l := tc.waitForLeader(); l != m { // it is in the log before the old process goes
+		if l := tc.waitForLeader(); l != m { // The address is in the log before the old process exits.
 			s := l.runningNode().replica.State()
 			if got := s.Node(ids.Node(m.name)).Links; !slices.Equal(got, want) {
 				t.Errorf("%s has %v in the log of %s", m.name, got, l.name)
@@ -163,7 +163,7 @@ func TestReloadMovesLinks(t *testing.T) {
 		t.Errorf("the group moved: %+v, was %+v", g, was)
 	}
 	tc.checkNobodyFenced()
-	for _, m := range tc.machines { // and they find each other again without a log
+	for _, m := range tc.machines { // The new addresses are saved, so that the nodes can find each other without the log.
 		var kept []members.Peer
 		eventually(t, waitTimeout, "peers.json has the new addresses", func() bool {
 			kept = nil
@@ -174,7 +174,8 @@ func TestReloadMovesLinks(t *testing.T) {
 	tc.checkReloadRequiresLease(owner)
 }
 
-// checkReloadRequiresLease: a process whose lease nobody renews does not hand what runs here to a successor that would have to stop it.
+// checkReloadRequiresLease checks that a reload is refused while the lease is not being renewed, because the
+// new process would have to stop the running resources.
 func (tc *testCluster) checkReloadRequiresLease(owner *testMachine) {
 	t := tc.t
 	if tc.leader() == owner {

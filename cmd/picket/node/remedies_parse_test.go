@@ -18,19 +18,20 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cli"
 )
 
-// placeholder stands in a text for what is only known when it is printed.
+// placeholder replaces the parts of a message that are known only at run time.
 const placeholder = "¿"
 
-// proseAfterPicket are the words behind "picket" where it is not a command but the program that a sentence is about.
+// proseAfterPicket lists the words that follow "picket" when it is the subject of a sentence rather than a
+// command.
 var proseAfterPicket = []string{"on", "looks", "goes", "itself", "there", "that", "and", "at", "as", "does", "puts", "resets", "when", "has", "again",
 	"changed", "checks", "continues", "is", "keeps", "opens", "retries", "starts", "stops", "then", "waits"}
 
-// unitNamePrefixes are the words before "picket" where it is the unit of systemd.
+// unitNamePrefixes lists the words that precede "picket" when it names the systemd unit.
 var unitNamePrefixes = []string{"-u", "start", "stop", "enable", "cat"}
 
-// findPicketCommands finds the commands of picket that a text tells people to type, each with what it needs: a word behind
-// the last argument belongs to the sentence. have gives the value for an argument that the text leaves open, such as
-// NODE.
+// findPicketCommands returns the argument lists of the picket commands that text tells the user to run. A
+// command ends after its required arguments and flags, and any further words belong to the sentence. argValues
+// supplies the values of arguments that the text leaves open, such as NODE.
 func findPicketCommands(text string, argValues map[string]string) (list [][]string, err error) {
 	parts := regexp.MustCompile(`(?:^|[ (])picket `).Split(text, -1)
 	for i, rest := range parts[1:] {
@@ -48,11 +49,11 @@ func findPicketCommands(text string, argValues map[string]string) (list [][]stri
 	return list, nil
 }
 
-// parsePicketCommand reads one command from the beginning of a sentence.
+// parsePicketCommand parses one command from the beginning of words.
 func parsePicketCommand(words []string, argValues map[string]string) ([]string, error) {
 	c, ended := cli.Commands(), false
 	var out []string
-	next := func() string { // the next word, "" where the command has ended
+	next := func() string { // next consumes a word. It returns "" after the end of the command.
 		if ended || len(words) == 0 {
 			return ""
 		}
@@ -110,7 +111,8 @@ func mapValues(m map[string]string) (out []string) {
 	return out
 }
 
-// stringsInSource lists the sentences that the source of a package holds, with unknown for what is not written there.
+// stringsInSource returns the string expressions in the given Go files, with placeholder for the parts that are
+// not literals.
 func stringsInSource(t *testing.T, files ...string) []string {
 	t.Helper()
 	var out []string
@@ -138,7 +140,8 @@ func stringsInSource(t *testing.T, files ...string) []string {
 
 var formatVerbPattern = regexp.MustCompile(`%[0-9.]*[a-z]`)
 
-// evalStringExpr puts a text together that is written in pieces; is: some piece is written there.
+// evalStringExpr joins a concatenation of strings and replaces format verbs and non-literal operands with
+// placeholder. ok reports whether x contains a string literal.
 func evalStringExpr(x ast.Expr) (text string, ok bool) {
 	switch x := x.(type) {
 	case *ast.BasicLit:
@@ -152,7 +155,8 @@ func evalStringExpr(x ast.Expr) (text string, ok bool) {
 	return placeholder, false
 }
 
-// reviewedShellCommands are what people are told to type on a machine beside picket, and what that does to its services.
+// reviewedShellCommands maps the commands other than picket that remedies may recommend to their effect on the
+// machine's services.
 var reviewedShellCommands = map[string]string{
 	"reboot":                            "said of a disk that picket cannot write to any more: its services move in any case",
 	"systemctl start picket":            "starts the daemon where none runs",
@@ -186,11 +190,12 @@ var reviewedShellCommands = map[string]string{
 	"echo '$nrconf{override_rc}{qr(^":   "keeps needrestart from picket",
 }
 
-// shellCommandPattern are what commands of a machine begin with, where a command may stand in a sentence.
+// shellCommandPattern matches a system command at a position in a sentence where a command can begin.
 var shellCommandPattern = regexp.MustCompile(`(?:^|[:;,(] |\(|then |or |and |run |with )((?:systemctl|journalctl|dmesg|df|iostat|nft|timedatectl|sysctl|ethtool|` +
 	`rm|mv|kill|pkill|reboot|shutdown|poweroff|umount|fsck|dd|mkfs|wipefs|ip (?:link|addr|address|route)|echo ')(?:[ ;,.)].+|$))`)
 
-// firstUnreviewedCommand names the first command of a machine that nobody has judged, or "".
+// firstUnreviewedCommand returns the first system command in text that is not in reviewedShellCommands, or ""
+// if there is none.
 func firstUnreviewedCommand(text string) string {
 	for {
 		m := shellCommandPattern.FindStringSubmatchIndex(text)

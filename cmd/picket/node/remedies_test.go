@@ -25,13 +25,15 @@ import (
 	"github.com/picket-ha/picket/integration/terminal"
 )
 
-// commandsThatMoveGroups are the commands whose advice says that services move, in order.
+// commandsThatMoveGroups maps the commands that gracefully move services to the words with which their remedies
+// announce that.
 var commandsThatMoveGroups = map[string]string{
 	"node standby": "moves its groups away",
 	"group move":   "to move both",
 }
 
-// commandsTestedElsewhere are commands that this cluster cannot carry out, and the test that does.
+// commandsTestedElsewhere maps the commands that this test's cluster cannot run to the test that runs them, or
+// to the reason.
 var commandsTestedElsewhere = map[string]string{
 	"reload":           "TestReload",
 	"shadow":           "TestShadow: another cluster manager runs the services",
@@ -41,10 +43,12 @@ var commandsTestedElsewhere = map[string]string{
 	"web":              "it opens a port of this machine",
 }
 
-// reviewedRemedies are all codes with an advice, by what was found of it. A new one belongs here once somebody has thought about
-// who does it to the letter, and what the clients of running services see then.
+// reviewedRemedies lists every reason code that has a remedy, by the kind of remedy. Add a new code only after
+// considering what happens if a user follows its remedy literally, and what the clients of running services
+// would see.
 var reviewedRemedies = map[string][]reason.Code{
-	// They are typed by TestRemediesAreHarmless, and some by TestRemediesResolveProblems where they are given.
+	// TestRemediesAreHarmless runs these commands, and TestRemediesResolveProblems runs some of them in the
+	// situations for which they are recommended.
 	"commands of picket": {
 		reason.AfterGone, reason.AlertGivenUp, reason.AlertsFail, reason.CAEnding, reason.CANotTaken, reason.ClaimKept, reason.DiskKept,
 		reason.FailedHere, reason.FailedOften, reason.FenceDeviceFailed, reason.FenceNoDevice,
@@ -67,7 +71,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere,
 		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved, reason.PrimaryElsewhere,
 	},
-	// Each of them is in reviewedShellCommands.
+	// Each of these commands is in reviewedShellCommands.
 	"commands of the machine": {
 		reason.ClockSkew, reason.ClockWrong, reason.CopyEnded, reason.DiskFull, reason.DiskHangs,
 		reason.DiskReadOnly, reason.LeaveMajority, reason.LinkDown, reason.LinkDuplicate, reason.LinkMTU,
@@ -75,7 +79,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.NicGone, reason.NoRoom, reason.NodeLeft, reason.NodeNotUp, reason.NodeSlept, reason.SecondCopy,
 		reason.VoterDown, reason.WatchdogNotFed, reason.WatchdogSystemd, reason.WokeLate, reason.StateDiverged, reason.NodeRejoining,
 	},
-	// They ask the reader to inspect or repair something, and stop nothing that serves.
+	// These remedies ask the reader to inspect or repair something, and stop no running service.
 	"codes of log lines": {
 		reason.AccessDenied, reason.ActionStillRunning, reason.AgentWarning, reason.ConnectionFailed,
 		reason.ConnectionRejected, reason.DaemonCloseFailed, reason.DaemonFatal, reason.DatabaseRestarted,
@@ -115,7 +119,7 @@ var reviewedRemedies = map[string][]reason.Code{
 	},
 }
 
-// warningsWithoutRemedy are the warnings without any advice, and why none is needed.
+// warningsWithoutRemedy maps the warnings that have no remedy to the reason why none is needed.
 var warningsWithoutRemedy = map[reason.Code]string{
 	reason.ResourcePutBack:   "its text names the remedy, which depends on who removes the address",
 	reason.CopyAnew:          "it announces what is under way",
@@ -133,7 +137,7 @@ var warningsWithoutRemedy = map[reason.Code]string{
 	reason.NoLeader:          "it lasts for a second; what lasts longer is LEADERLESS",
 }
 
-// renderRemedy is the advice of a code with arguments of this cluster.
+// renderRemedy returns the remedy of a catalogue entry, filled in with the given node and group.
 func renderRemedy(e reason.Entry, node, group string) string {
 	r := reason.Reason{Code: e.Code}
 	for _, field := range strings.Split(e.Action, "{")[1:] {
@@ -147,7 +151,8 @@ func renderRemedy(e reason.Entry, node, group string) string {
 	return r.Action()
 }
 
-// runInTerminal has a person at a terminal of this machine type a command, and then the answers, a line each.
+// runInTerminal runs a picket command in a terminal on the machine and enters answers, one per line, at its
+// prompts.
 func (m *testMachine) runInTerminal(answers string, args ...string) (exit int, output string) {
 	m.t.Helper()
 	keys, screen := terminal.Open(m.t)
@@ -160,7 +165,7 @@ func (m *testMachine) runInTerminal(answers string, args ...string) (exit int, o
 	return exit, out.String()
 }
 
-// placement is where a group runs, and under which epoch.
+// placement is the owner and epoch of a group.
 type placement struct {
 	owner ids.Node
 	epoch ids.Epoch
@@ -178,9 +183,10 @@ func (tc *testCluster) placements(groups ...string) map[string]placement {
 	return out
 }
 
-// TestRemediesAreHarmless does what the catalogue, doctor and the troubles of status advise, to the letter, while all is
-// well: by a person who pastes the line and presses Enter. No service leaves its node, but where the advice says so; no
-// address goes away even for a moment; and no command is misspelled, or lacks an argument.
+// TestRemediesAreHarmless runs the commands that the reason catalogue, picket doctor and the status troubles
+// recommend on a healthy cluster, as a user would who pastes the line and presses Enter. It checks that no
+// service leaves its node unless the remedy announces that, that no virtual IP disappears even briefly, and
+// that no command is misspelled or lacks an argument.
 func TestRemediesAreHarmless(t *testing.T) {
 	t.Parallel()
 	groups := []string{"web", "db", "mail"}
@@ -249,7 +255,8 @@ func TestRemediesAreHarmless(t *testing.T) {
 	tc.checkNobodyFenced()
 }
 
-// checkCommandIsHarmless has somebody paste a command and press Enter, and looks at the services.
+// checkCommandIsHarmless runs a command as if it had been pasted and checks that it does not disturb the
+// groups. If the command is meant to move groups, it waits for the move and brings all nodes online again.
 func (tc *testCluster) checkCommandIsHarmless(args, groups []string) {
 	line := strings.Join(args, " ")
 	isListedIn := func(m map[string]string) bool {
@@ -291,8 +298,9 @@ func (tc *testCluster) checkCommandIsHarmless(args, groups []string) {
 	}
 }
 
-// watchForLostVIPs follows the service addresses of all machines; the func it returns ends that, and says which went away.
-// One that is set anew stays on its NIC as a /32 meanwhile, and is not lost.
+// watchForLostVIPs starts watching the cluster's virtual IPs. The returned function stops watching and returns
+// the addresses that disappeared. An address that is being reconfigured stays on its interface as a /32 and
+// does not count as lost.
 func (tc *testCluster) watchForLostVIPs() func() []string {
 	tc.t.Helper()
 	updates, done := make(chan netlink.AddrUpdate, 256), make(chan struct{})
@@ -318,17 +326,17 @@ func (tc *testCluster) watchForLostVIPs() func() []string {
 	}
 }
 
-// remedyCase is one situation, and what helps there.
+// remedyCase is a problem whose remedy TestRemediesResolveProblems follows.
 type remedyCase struct {
 	code             reason.Code
 	cause            func()
-	repair           func() // what the advice asks for beside its command, nil for nothing
-	exitBeforeRepair int    // of the command before that is done
-	answers          string // at its prompts
+	repair           func() // does what the remedy requires besides its command; may be nil
+	exitBeforeRepair int    // exit code of the command before repair is called
+	answers          string // input for the command's prompts
 }
 
-// TestRemediesResolveProblems does what status advises where it is advised, to the letter: it ends what it is advised for, and the
-// service that runs beside does not notice.
+// TestRemediesResolveProblems causes problems and follows the remedies in the status literally. It checks that
+// each remedy resolves its problem without affecting an unrelated service.
 func TestRemediesResolveProblems(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -395,7 +403,8 @@ func TestRemediesResolveProblems(t *testing.T) {
 	tc.waitForGroup("db")
 }
 
-// checkRemedyResolves waits until a situation is told, and has a person do what is advised there, until it is over.
+// checkRemedyResolves waits until the status reports the problem, follows the remedy, and waits until the
+// problem is gone.
 func (tc *testCluster) checkRemedyResolves(c remedyCase) {
 	tc.t.Helper()
 	var action string
@@ -410,7 +419,7 @@ func (tc *testCluster) checkRemedyResolves(c remedyCase) {
 	}
 	exit, output := tc.waitForLeader().runInTerminal(c.answers, list[0]...)
 	for end := time.Now().Add(waitTimeout); strings.Contains(output, "repeat the command in a few seconds") && time.Now().Before(end); {
-		exit, output = tc.waitForLeader().runInTerminal(c.answers, list[0]...) // as it is told
+		exit, output = tc.waitForLeader().runInTerminal(c.answers, list[0]...) // Retry, as the message instructs.
 	}
 	if exit != c.exitBeforeRepair {
 		tc.t.Errorf("%s: picket %v: exit %d, %s", c.code, list[0], exit, output)
@@ -424,7 +433,8 @@ func (tc *testCluster) checkRemedyResolves(c remedyCase) {
 	eventually(tc.t, waitTimeout, string(c.code)+" is over", func() bool { return tc.remedyFor(c.code) == "" })
 }
 
-// remedyFor is what the leader's status advises for a code, "" where it does not say that code.
+// remedyFor returns the remedy that the leader's status gives for a reason code, or "" if the status does not
+// report that code.
 func (tc *testCluster) remedyFor(code reason.Code) string {
 	tc.t.Helper()
 	var s control.Status

@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// checkNoSecretsLeaked looks for what must never be shown or stored: the BMCs' password, and the secret of a join
-// token, in every file, log and answer. Only the password file and the CLI's one answer have them.
+// checkNoSecretsLeaked checks that the BMC password and the secrets of join tokens appear in no file, log or
+// API response. Only the password file and the response that creates a token may contain them.
 func (tc *testCluster) checkNoSecretsLeaked() {
 	t := tc.t
 	t.Helper()
@@ -26,7 +26,7 @@ func (tc *testCluster) checkNoSecretsLeaked() {
 	tc.waitForSameState()
 	canaries := map[string][]byte{"the BMC password": []byte(bmcSecret)}
 	var tok pki.Token
-	for i, text := range append(tc.tokens, a.Token) { // used ones, and one that was not used
+	for i, text := range append(tc.tokens, a.Token) { // the used tokens and an unused one
 		var err error
 		if tok, err = pki.ParseToken(text); err != nil {
 			t.Fatal(err)
@@ -42,7 +42,7 @@ func (tc *testCluster) checkNoSecretsLeaked() {
 			}
 		}
 	}
-	canaries["a token's hash"] = []byte(tok.Hash) // the log has it, by design; nothing else
+	canaries["a token's hash"] = []byte(tok.Hash) // Only the Raft log may contain the hash.
 	for _, m := range tc.machines {
 		checkData("the log of "+m.name, []byte(m.log.String()))
 		for _, f := range []func() (any, error){
@@ -58,7 +58,7 @@ func (tc *testCluster) checkNoSecretsLeaked() {
 			},
 		} {
 			var v any
-			eventually(t, waitTimeout, m.name+" answers", func() bool { // a busy machine changes leaders now and then
+			eventually(t, waitTimeout, m.name+" answers", func() bool { // A busy test machine causes occasional elections.
 				var err error
 				v, err = f()
 				return err == nil

@@ -27,10 +27,11 @@ import (
 	"github.com/picket-ha/picket/integration/freeport"
 )
 
-// rootDir is the directory that holds the machine's configuration and state.
+// rootDir returns the directory that holds the machine's configuration and state.
 func (m *testMachine) rootDir() string { return filepath.Dir(m.paths.StateDir) }
 
-// TestInterruptedBootstrap starts and ends the first daemon at any moment of its founding.
+// TestInterruptedBootstrap kills the first daemon at each stage of bootstrapping a cluster and checks that the
+// bootstrap still completes exactly once.
 func TestInterruptedBootstrap(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 1)
@@ -56,7 +57,8 @@ func TestInterruptedBootstrap(t *testing.T) {
 		eventually(t, waitTimeout, fmt.Sprintf("stage %d of the founding", i), func() bool { return reached(m.runningNode()) })
 		m.crash()
 	}
-	if err := os.WriteFile(bootstrapFile, copied, 0o600); err != nil { // as if the end of it had not been written
+	// Simulate a crash before the removal of the file reached the disk.
+	if err := os.WriteFile(bootstrapFile, copied, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	m.start()
@@ -78,7 +80,8 @@ func TestInterruptedBootstrap(t *testing.T) {
 	}
 }
 
-// parseJoinCommand puts a name and an address into a printed join command and reads it as options.
+// parseJoinCommand fills the machine's name and address into a printed join command and converts the command to
+// options.
 func parseJoinCommand(t *testing.T, m *testMachine, command string) config.JoinOptions {
 	t.Helper()
 	words := strings.Fields(strings.NewReplacer("NAME", m.name, "ADDRESS", m.addr.String()).Replace(command))
@@ -113,8 +116,8 @@ func parseJoinCommand(t *testing.T, m *testMachine, command string) config.JoinO
 	return o
 }
 
-// TestThirdNodeMakesVoters: the printed command joins a node; it votes only together with a third; a
-// witness votes and is never given a group.
+// TestThirdNodeMakesVoters checks that the printed join command works, that a second node becomes a voter only
+// together with a third, and that a witness node votes but is never given a group.
 func TestThirdNodeMakesVoters(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -146,7 +149,7 @@ func TestThirdNodeMakesVoters(t *testing.T) {
 		list, _, err := first.runningNode().raft.Servers()
 		return err == nil && len(list) == 2 && s.Node("node2") != nil && !s.Node("node2").Up.IsZero()
 	})
-	for range 60 { // a third of a second in which the leader decides a dozen times
+	for range 60 { // Watch for a third of a second, in which the leader plans about a dozen times.
 		if n := voters(); n != 1 {
 			t.Fatalf("%d voters with two nodes: the loss of either one would stop the cluster", n)
 		}
@@ -181,8 +184,8 @@ func TestThirdNodeMakesVoters(t *testing.T) {
 	}
 }
 
-// startCuttingProxy passes a join on and cuts the connection once the cluster has admitted the node, before the
-// answer comes through.
+// startCuttingProxy starts a proxy for one join and returns its address. The proxy closes the connection once
+// the cluster has admitted the node, before the response gets through.
 func startCuttingProxy(t *testing.T, to netip.AddrPort, admitted func() bool) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -218,7 +221,8 @@ func startCuttingProxy(t *testing.T, to netip.AddrPort, admitted func() bool) ne
 	return l.Addr().(*net.TCPAddr).AddrPort()
 }
 
-// startNonTLSServer accepts connections and says something that is not TLS.
+// startNonTLSServer starts a server that greets each connection with something other than TLS, and returns its
+// address.
 func startNonTLSServer(t *testing.T) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -252,7 +256,8 @@ func mistype(token string) string {
 	return string(b)
 }
 
-// backOffIfBusy reports whether a join was one too many for the cluster, and then waits a moment.
+// backOffIfBusy reports whether err means that the cluster has too many concurrent joins. If so, it first waits
+// briefly.
 func backOffIfBusy(err error) bool {
 	if err == nil || !strings.Contains(err.Error(), "too many concurrent join requests") {
 		return false
@@ -261,7 +266,7 @@ func backOffIfBusy(err error) bool {
 	return true
 }
 
-// joinWithRetry joins, as often as it is told to wait.
+// joinWithRetry joins the cluster and retries for as long as the cluster has too many concurrent joins.
 func joinWithRetry(t *testing.T, o config.JoinOptions) (config.JoinResult, error) {
 	for {
 		if res, err := members.Join(timeoutContext(t, waitTimeout), o); !backOffIfBusy(err) {
@@ -270,6 +275,8 @@ func joinWithRetry(t *testing.T, o config.JoinOptions) (config.JoinResult, error
 	}
 }
 
+// TestRefusedJoins checks the error of each kind of failed join, its effect on the token, and that it leaves no
+// unexpected files behind.
 func TestRefusedJoins(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -309,7 +316,7 @@ func TestRefusedJoins(t *testing.T) {
 	const (
 		stays fate = iota
 		ended
-		spent // the cluster admitted the node before it failed
+		spent // The cluster admitted the node before the join failed.
 	)
 	for _, c := range []struct {
 		name, want string
@@ -349,7 +356,7 @@ func TestRefusedJoins(t *testing.T) {
 			o.Addrs = []netip.AddrPort{startCuttingProxy(t, o.Addrs[0], admitted)}
 		}},
 		{"no room for the node file", "write the node configuration", spent, func(o *config.JoinOptions) {
-			o.ConfigPath = filepath.Join(third.passwordFile, "node.yaml") // below a file
+			o.ConfigPath = filepath.Join(third.passwordFile, "node.yaml") // The path is below a regular file.
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -357,14 +364,15 @@ func TestRefusedJoins(t *testing.T) {
 			var tokens []state.Token
 			var err error
 			before := clustertest.SnapshotDir(t, third.rootDir())
-			for again := true; again; again = backOffIfBusy(err) { // a cutter takes one connection only
+			// Rebuild the options for each attempt, because a cutting proxy accepts only one connection.
+			for again := true; again; again = backOffIfBusy(err) {
 				o = third.joinOptions(first, mint(later))
 				c.f(&o)
 				tokens = n.replica.State().Tokens
 				_, err = members.Join(t.Context(), o)
 			}
 			clustertest.RequireError(t, err, c.want)
-			if c.token == spent { // the key, so that the same command may be given again
+			if c.token == spent { // The key is kept, so that the same command can be repeated.
 				key := filepath.Join(third.paths.StateDir, "joining.json")
 				if err := os.Remove(key); err != nil {
 					t.Error(err)

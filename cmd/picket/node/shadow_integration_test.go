@@ -17,8 +17,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// TestShadow: the nodes of a shadow cluster decide like any others, with hands that touch nothing: no address, no power
-// command, no watchdog, no reset; and they see what another program does with the same address.
+// TestShadow checks that the nodes of a shadow cluster decide like any others, but never configure an address,
+// send a power command, use a watchdog or reset a machine. It also checks that they observe what another
+// program does with the same address.
 func TestShadow(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -48,14 +49,14 @@ func TestShadow(t *testing.T) {
 	}
 	tc.waitForShadowEvent(reason.ShadowNowhere, "web is not running on any of its nodes")
 
-	setAddress(t, tc.vip(0)) // the machines of this test share their interfaces
+	setAddress(t, tc.vip(0)) // All machines of this test share their interfaces.
 	tc.waitForShadowEvent(reason.ShadowTwice, "node1, node2 and node3 at the same time")
 	if got := tc.configuredVIPs(); len(got) != 1 {
 		t.Errorf("the addresses are %q", got)
 	}
 	removeAddress(t, tc.vip(0))
 
-	// A machine that falls silent is fenced, and another one has its group: all of it on paper.
+	// An unreachable machine is fenced and its group fails over, but only in the Raft log.
 	owner.crash()
 	owner.setUnreachable(true)
 	eventually(t, waitTimeout, "another node has the group", func() bool {
@@ -71,7 +72,8 @@ func TestShadow(t *testing.T) {
 	if got := tc.configuredVIPs(); len(got) != 0 {
 		t.Errorf("somebody has set %q", got)
 	}
-	// It comes back, sees that it is condemned, and begins another life instead of a reset.
+	// The node returns, sees that it was fenced, and begins a new simulated boot instead of resetting the
+	// machine.
 	owner.start()
 	select {
 	case dir := <-restarts:
@@ -107,7 +109,7 @@ func TestShadow(t *testing.T) {
 	}
 }
 
-// waitForShadowEvent waits until a node has an event of a reason.
+// waitForShadowEvent waits until some node has a shadow mode event that has the given code and contains text.
 func (tc *testCluster) waitForShadowEvent(code reason.Code, text string) {
 	tc.t.Helper()
 	eventually(tc.t, waitTimeout, "an event "+string(code)+": "+text, func() bool {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestShadowQueryRequiresShadowCluster: only a shadow cluster compares.
+// TestShadowQueryRequiresShadowCluster checks that a normal cluster refuses `picket shadow`.
 func TestShadowQueryRequiresShadowCluster(t *testing.T) {
 	_, err := shadowBackend{}.Shadow(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "not a shadow cluster") {
@@ -17,7 +17,8 @@ func TestShadowQueryRequiresShadowCluster(t *testing.T) {
 	}
 }
 
-// TestMachineAccessIsCentralized: what touches a machine is made at one place, behind one question.
+// TestMachineAccessIsCentralized checks in the source that each component that can modify the machine is
+// created or called in only one function, so that shadow mode has to be handled only there.
 func TestMachineAccessIsCentralized(t *testing.T) {
 	allowedIn := map[string]string{"machine.NewResources": "machine.go openMachine", "machine.NewFenceDevices": "machine.go openMachine",
 		"machine.NewWatchdogGuard": "open.go openCore", "n.opt.Reset": "machine.go Reset"}
@@ -61,7 +62,7 @@ func TestMachineAccessIsCentralized(t *testing.T) {
 	}
 }
 
-// selectorString writes a selector as it stands in the source.
+// selectorString returns the source text of a chain of selectors, such as "n.opt.Reset".
 func selectorString(x ast.Expr) string {
 	switch x := x.(type) {
 	case *ast.Ident:

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/members"
 )
 
-// Two daemons cannot start, and say why: to the third, which has no leader for that, and to whoever asks on their own
-// machines.
+// TestStartFailureIsReported checks that when two daemons cannot start, the reason is shown both by the third
+// node, which has no leader as a result, and on their own machines.
 func TestStartFailureIsReported(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// forecastSteps is the forecast of an apply, as "KIND GROUP" each.
+// forecastSteps returns the steps that an apply forecasts, each in the form "KIND GROUP".
 func forecastSteps(a control.Answer) (out []string) {
 	for _, s := range a.Steps {
 		out = append(out, s.Kind+" "+s.Group)
@@ -21,8 +21,8 @@ func forecastSteps(a control.Answer) (out []string) {
 	return out
 }
 
-// 'start: false' stops a group in order, after the one that needs it. That is no fault, no command starts them, and
-// the remedy does.
+// TestStartFalse checks that 'start: false' stops a group gracefully, after the group that depends on it. The
+// stopped groups must not count as a fault, no command may start them, and the remedy must start them.
 func TestStartFalse(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -73,7 +73,8 @@ func TestStartFalse(t *testing.T) {
 		}
 	}
 
-	// What a stopped group lacks refuses no file, until it is to run.
+	// A missing prerequisite of a stopped group does not cause a configuration to be refused until the group is
+	// to run.
 	at := strings.LastIndex(stopped[:strings.Index(stopped, "  web:")], serviceNIC)
 	lacking := stopped[:at] + "eno9" + stopped[at+len(serviceNIC):]
 	if a := tc.apply(lacking); len(a.Steps) > 0 || !strings.Contains(strings.Join(a.Notes, "\n"), "eno9 does not exist") ||

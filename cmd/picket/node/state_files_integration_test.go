@@ -20,11 +20,11 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// mountSmallDisk returns a directory on a file system of 256 KiB, which only the calling goroutine sees: its
-// thread gets a mount namespace of its own. turn fills it up, and frees it again.
+// mountSmallDisk returns a directory on a 256 KiB file system. Only the calling goroutine sees it, because its
+// thread gets its own mount namespace. toggleFull alternately fills and frees the file system.
 func mountSmallDisk(t *testing.T) (dir string, toggleFull func()) {
 	t.Helper()
-	runtime.LockOSThread() // and never unlocked: the thread ends with the test
+	runtime.LockOSThread() // The thread is never unlocked, so that it exits with the test.
 	err := unix.Unshare(unix.CLONE_NEWNS)
 	if err == nil {
 		err = unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
@@ -51,8 +51,8 @@ func mountSmallDisk(t *testing.T) (dir string, toggleFull func()) {
 	}
 }
 
-// A full disk leaves the old files whole, is told of once and not at every try, and what could not be
-// written is written as soon as there is room.
+// TestStateFilesOnFullDisk checks that a full disk leaves the old state files intact, that the failure is
+// logged once per file, and that unsaved data is written as soon as there is space.
 func TestStateFilesOnFullDisk(t *testing.T) {
 	dir, toggleFull := mountSmallDisk(t)
 	var out bytes.Buffer
@@ -68,7 +68,7 @@ func TestStateFilesOnFullDisk(t *testing.T) {
 	if err := checkWritable(dir); err != nil {
 		t.Error(err)
 	}
-	toggleFull() // full
+	toggleFull() // fill the disk
 	if err := checkWritable(dir); err == nil || !strings.Contains(err.Error(), "is full: free up space") {
 		t.Errorf("on a full disk: %v", err)
 	}
@@ -96,7 +96,7 @@ func TestStateFilesOnFullDisk(t *testing.T) {
 	if left, _ := filepath.Glob(filepath.Join(dir, ".*")); len(left) != 0 {
 		t.Errorf("temporary files were left: %v", left)
 	}
-	toggleFull() // free
+	toggleFull() // free the disk
 	m.Save()
 	var peers map[ids.Node]peerProgress
 	if err := readStateFile(dir, peerProgressFile, &peers); err != nil || peers["node2"].Applied != 5 {
@@ -104,8 +104,9 @@ func TestStateFilesOnFullDisk(t *testing.T) {
 	}
 }
 
-// The record of what runs is whole, and the error says what to do; the driver then ends the process
-// before anything is started (driver's TestRecordFails).
+// TestRunRecordOnFullDisk checks that a full disk leaves the old run record intact and that the error includes
+// the remedy. The driver then ends the process before it starts anything, which TestRecordFails in
+// consensus/driver checks.
 func TestRunRecordOnFullDisk(t *testing.T) {
 	dir, toggleFull := mountSmallDisk(t)
 	path := filepath.Join(dir, "run.json")

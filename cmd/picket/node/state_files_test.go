@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A file beside the log that is cut off or garbage refuses the start in one sentence with the way out.
+// TestDamagedStateFiles checks that a truncated or corrupt state file produces an error with its path and the
+// remedy.
 func TestDamagedStateFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, file := range []string{"peers.json", "timing.json", peerProgressFile} {

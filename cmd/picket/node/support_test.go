@@ -47,7 +47,7 @@ import (
 	"github.com/picket-ha/picket/resources/ocf"
 )
 
-// supportBundle makes a support bundle and unpacks it.
+// supportBundle creates a support bundle on the machine and returns its files by name.
 func (m *testMachine) supportBundle(t *testing.T) map[string][]byte {
 	t.Helper()
 	var buf bytes.Buffer
@@ -76,22 +76,22 @@ func (m *testMachine) supportBundle(t *testing.T) map[string][]byte {
 	}
 }
 
-// exposure is who may see a canary besides root.
+// exposure specifies where users other than root may see a canary.
 type exposure int
 
 const (
-	exposedToNobody   exposure = iota // nobody
-	exposedInConfig                   // it stands in the cluster file, and is shown with that alone
-	exposedToPrograms                 // picket passes it on to a program as any other value, and shows what that says
+	exposedToNobody   exposure = iota // never shown
+	exposedInConfig                   // written in the cluster configuration, and shown only as part of it
+	exposedToPrograms                 // passed to a program like any other value, and shown if the program prints it
 )
 
-// canary is a secret that is known to the test.
+// canary is a secret that the test plants and later searches for.
 type canary struct {
 	location, text string
 	exposure
 }
 
-// encodings are the ways in which careless programs write it.
+// encodings returns the forms in which a careless program might print the canary.
 func (c canary) encodings() []string {
 	inJSON, _ := json.Marshal(c.text)
 	std := base64.StdEncoding.EncodeToString
@@ -100,7 +100,7 @@ func (c canary) encodings() []string {
 		std([]byte("admin:" + c.text)), std([]byte("picket:" + c.text)), std([]byte("\x00picket\x00" + c.text))}
 }
 
-// randomPartPattern finds what no escaping changes of a canary.
+// randomPartPattern matches the random parts of a canary, which no escaping changes.
 var randomPartPattern = regexp.MustCompile(`[A-Z2-7]{7,}`)
 
 func (c canary) appearsIn(text []byte) bool {
@@ -108,7 +108,7 @@ func (c canary) appearsIn(text []byte) bool {
 	return slices.ContainsFunc(c.encodings(), has) || slices.ContainsFunc(randomPartPattern.FindAllString(c.text, -1), has)
 }
 
-// canarySet hands out canaries.
+// canarySet creates canaries and keeps a list of them.
 type canarySet struct {
 	t    *testing.T
 	dir  string
@@ -120,11 +120,12 @@ func (a *canarySet) add(place, text string, e exposure) string {
 	return text
 }
 
-// plainCanary is a canary that needs no quotes anywhere, and odd one that every encoding changes.
+// plainCanary returns a new canary that never needs quoting.
 func (a *canarySet) plainCanary(place string, e exposure) string {
 	return a.add(place, rand.Text()[:19]+"x", e)
 }
 
+// specialCharCanary returns a new canary that every encoding changes.
 func (a *canarySet) specialCharCanary(place string, e exposure) string {
 	return a.add(place, rand.Text()[:7]+`"&/<+\`+rand.Text()[:7], e)
 }
@@ -137,8 +138,8 @@ func (a *canarySet) writeFile(path, text string, mode os.FileMode) string {
 	return path
 }
 
-// setenv sets an environment variable for the rest of the process, in which TestSupport runs alone. T.Setenv is not
-// available to a parallel test.
+// setenv sets an environment variable for the rest of the process, in which TestSupport runs alone. T.Setenv is
+// not available to a parallel test.
 func (a *canarySet) setenv(key, value string) {
 	a.t.Helper()
 	if err := os.Setenv(key, value); err != nil {
@@ -146,7 +147,8 @@ func (a *canarySet) setenv(key, value string) {
 	}
 }
 
-// secretFile makes a secret file. Its name does not say so, and it does not lie beside the node file.
+// secretFile writes text to a new file and returns its path. Neither the file's name nor its location, away
+// from the node configuration, suggests that it holds a secret.
 func (a *canarySet) secretFile(text string) string {
 	return a.writeFile(filepath.Join(a.dir, fmt.Sprint("f", len(a.list))), text, 0o600)
 }
@@ -155,7 +157,8 @@ func (a *canarySet) privateKeyCanary(place string) string {
 	return "-----BEGIN OPENSSH PRIVATE KEY-----\n" + a.plainCanary(place, exposedToNobody) + "\n-----END OPENSSH PRIVATE KEY-----\n"
 }
 
-// leakyAgentScript fails, and says all that it was given. The echo of dash would make another text of a backslash and a digit.
+// leakyAgentScript is an agent that fails and prints everything that it was given. It uses printf, because the
+// echo of dash would interpret a backslash followed by a digit.
 const leakyAgentScript = `#!/bin/sh
 for action; do :; done
 case $action in
@@ -168,7 +171,8 @@ printf '%s\n' "error: talker has $(printf %s "$OCF_RESKEY_login$login" | base64)
 exit 1
 `
 
-// clusterFile has a canary in every place that can hold or name one. Nothing listens where the devices of node4 are.
+// clusterFile returns a cluster configuration with a canary in every setting that can contain or refer to a
+// secret. Nothing listens at the addresses of node4's fence devices.
 func (a *canarySet) clusterFile(tc *testCluster) string {
 	t := a.t
 	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -263,8 +267,9 @@ alerts:
 `
 }
 
-// TestSupport has a secret in every place that can hold one, lets agents, receivers and a journal repeat them, and
-// searches for each: in a bundle made with the daemon, in one made without, and in what those may read who are not root.
+// TestSupport plants a secret everywhere that can hold one, and has agents, alert receivers and the system
+// journal echo the secrets. It then searches for each secret in a support bundle made with the daemon running,
+// in one made without it, and in everything that users other than root may read.
 func TestSupport(t *testing.T) {
 	t.Parallel()
 	needNetns(t)
@@ -283,7 +288,8 @@ func TestSupport(t *testing.T) {
 		"  - webhook: http://127.0.0.1:9/" + a.plainCanary("webhook of an older revision", exposedInConfig) + "\n" +
 		"# ipmitool -I lanplus -k " + a.plainCanary("-k in an older revision", exposedInConfig) + " -y " + a.plainCanary("-y in an older revision", exposedInConfig) + "\n")
 	a.plantWitnessSecret(tc)
-	// A comment that nothing marks is taken out where it stands: nobody could find it elsewhere.
+	// These secrets are in comments that nothing marks as secret. They can be removed only together with the
+	// comment, because they could not be recognized anywhere else.
 	unmarked := []canary{{"a comment of the cluster file", rand.Text(), exposedInConfig}, {"a comment of node.yaml", rand.Text(), exposedToNobody},
 		{"a comment of the unit", rand.Text(), exposedToNobody}}
 	file = strings.Replace(file, "\x00", unmarked[0].text, 1)
@@ -383,8 +389,8 @@ func TestSupport(t *testing.T) {
 		len(all), shown[exposedInConfig], shown[exposedToPrograms], got["README"])
 }
 
-// plantWitnessSecret records the address of a witness server in the Raft log, from where it reaches every later saved decision.
-// A cluster of three nodes never contacts the witness.
+// plantWitnessSecret records the address of a witness server in the Raft log, from where it reaches every later
+// saved decision. A cluster of three nodes never contacts the witness.
 func (a *canarySet) plantWitnessSecret(tc *testCluster) {
 	at := witness.Address{Host: "127.0.0.1", Port: 9, Name: "prod"}
 	rand.Read(at.Server[:])
@@ -396,7 +402,8 @@ func (a *canarySet) plantWitnessSecret(tc *testCluster) {
 	}
 }
 
-// plantMachineSecrets adds the secrets of a machine: its keys, its node file, its unit, and the environment.
+// plantMachineSecrets adds the secrets of a machine: its keys, and canaries in its node configuration, its
+// systemd unit and the environment.
 func (a *canarySet) plantMachineSecrets(m *testMachine, nodeComment, unitComment string) {
 	t, keys := a.t, filepath.Join(m.paths.StateDir, members.PKIDir)
 	for _, name := range []string{pki.CAKeyFile, pki.NodeKeyFile} {
@@ -425,11 +432,12 @@ func (a *canarySet) plantMachineSecrets(m *testMachine, nodeComment, unitComment
 	a.writeFile(a.dir+"/bin/systemctl", "#!/bin/sh\nexec cat "+a.writeFile(a.dir+"/unit", unit, 0o600)+"\n", 0o755)
 }
 
-// unprivilegedOutput is all that the socket answers to a member of the group picket. The page shows a part of it.
+// unprivilegedOutput returns every response that a member of the picket group can get from the control socket.
+// The web UI shows a subset of them.
 func (m *testMachine) unprivilegedOutput(t *testing.T) map[string]string {
 	t.Helper()
 	var out map[string]string
-	eventually(t, waitTimeout, "all is answered", func() bool { // a busy machine changes leaders now and then
+	eventually(t, waitTimeout, "all is answered", func() bool { // A busy test machine causes occasional elections.
 		out = map[string]string{}
 		ctx, ok := t.Context(), true
 		add := func(name string) func(any, error) {
@@ -460,7 +468,7 @@ func (m *testMachine) unprivilegedOutput(t *testing.T) map[string]string {
 	return out
 }
 
-// checkBundle demands that a bundle is still of use.
+// checkBundle checks that a support bundle is still useful after redaction.
 func checkBundle(t *testing.T, got map[string][]byte, bmcFile string) {
 	t.Helper()
 	for name, want := range map[string]string{"status.json": `"prod"`, "events.ndjson": "talker has", "fence-history.json": "[",
@@ -471,7 +479,7 @@ func checkBundle(t *testing.T, got map[string][]byte, bmcFile string) {
 			t.Errorf("%s: there: %v, without %q:\n%.300s", name, ok, want, text)
 		}
 	}
-	// A program that is not installed is named.
+	// If a program is not installed, the bundle names it.
 	if text, ok := got["network/nft.txt"]; !ok && !bytes.Contains(got["network/nft.txt.missing"], []byte("nft")) {
 		t.Errorf("network/nft.txt: %s", text)
 	}
@@ -498,8 +506,8 @@ func checkBundle(t *testing.T, got map[string][]byte, bmcFile string) {
 	}
 }
 
-// TestSecretHeaderRequiresHTTPS: only the nodes can read an address that is in a file, and they refuse a secret header over plain
-// http there, too.
+// TestSecretHeaderRequiresHTTPS checks that a secret header over plain HTTP is also refused if the webhook's
+// URL is in a file, which only the nodes can read.
 func TestSecretHeaderRequiresHTTPS(t *testing.T) {
 	t.Parallel()
 	a, tc := &canarySet{t: t, dir: t.TempDir()}, newTestCluster(t, 1)

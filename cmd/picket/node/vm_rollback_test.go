@@ -11,8 +11,9 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestVMRollbackResetsMachine: a node that learns from a peer's beat that it has forgotten what it said has no word any more and
-// resets its machine, once. After that it is a node like any other, since its disk has lost nothing.
+// TestVMRollbackResetsMachine checks that a node stops voting and resets its machine exactly once when a peer
+// acknowledges a heartbeat that the node does not remember sending. After the reboot it votes again, because
+// its disk has lost nothing.
 func TestVMRollbackResetsMachine(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)

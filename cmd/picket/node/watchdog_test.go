@@ -16,7 +16,8 @@ import (
 	"github.com/picket-ha/picket/fencing/watchdog"
 )
 
-// installFakeWatchdogs gives every machine of a yard a watchdog that outlives its daemon.
+// installFakeWatchdogs gives every machine a fake watchdog that outlives its daemon. It returns the watchdogs
+// by state directory.
 func installFakeWatchdogs(tc *testCluster) map[string]*watchdog.Fake {
 	fakes, devices := map[string]*watchdog.Fake{}, map[string]*watchdog.Device{}
 	for _, m := range tc.machines {
@@ -24,16 +25,17 @@ func installFakeWatchdogs(tc *testCluster) map[string]*watchdog.Fake {
 	}
 	tc.editOptions = func(o *Options) {
 		f := fakes[o.StateDir]
-		f.Kill() // the process before this one, if it left the device open
+		f.Kill() // Simulate the death of the previous process, which may have left the device open.
 		devices[o.StateDir] = watchdog.New(f, BootClock)
 		o.Watchdog = &machine.Watchdog{Device: devices[o.StateDir], Systemd: func(context.Context) watchdog.Systemd { return watchdog.Systemd{} }}
 	}
 	return fakes
 }
 
-// clusterFileWithWatchdogs is a cluster file in which every node has a watchdog.
+// clusterFileWithWatchdogs is like clusterFile, but declares a watchdog for every node.
 func (tc *testCluster) clusterFileWithWatchdogs(cluster string, groups ...string) string {
-	return strings.ReplaceAll(tc.clusterFile(cluster, groups...), "    fence:\n", "    fence:\n      - watchdog: {timeout: 16s}\n") // as long as the lease
+	// The timeout equals the lease.
+	return strings.ReplaceAll(tc.clusterFile(cluster, groups...), "    fence:\n", "    fence:\n      - watchdog: {timeout: 16s}\n")
 }
 
 func countFeeds(f *watchdog.Fake) int {
@@ -46,8 +48,9 @@ func countFeeds(f *watchdog.Fake) int {
 	return n
 }
 
-// TestWatchdogLifecycle: an owner's watchdog is armed before anything runs and fed while its lease is renewed, also by
-// the daemon that follows a killed one; a node that owns nothing has none armed; a clean stop disarms it.
+// TestWatchdogLifecycle checks that an owner's watchdog is armed before anything runs and is fed while the
+// lease is renewed, also by the successor of a killed daemon. A node without groups must not arm its watchdog,
+// and a clean stop must disarm it.
 func TestWatchdogLifecycle(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -108,7 +111,8 @@ func TestWatchdogLifecycle(t *testing.T) {
 	tc.checkNobodyFenced()
 }
 
-// TestWatchdogUnusedUnlessConfigured: without a word in the cluster file no daemon looks at a device.
+// TestWatchdogUnusedUnlessConfigured checks that a daemon does not access any watchdog device unless the
+// cluster configuration declares one.
 func TestWatchdogUnusedUnlessConfigured(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 1)

@@ -24,8 +24,9 @@ import (
 	"github.com/picket-ha/picket/integration/freeport"
 )
 
-// TestWebUI: a node serves the page where its node.yaml says so, over HTTPS that a browser with the cluster's CA believes, to who
-// has a token that another node made. Many who say nothing keep nobody out.
+// TestWebUI checks that a node serves the web UI at the configured address, with a certificate from the
+// cluster's CA, to a user with a token from another node. It also checks that many idle connections do not lock
+// users out.
 func TestWebUI(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -77,8 +78,8 @@ func TestWebUI(t *testing.T) {
 	}
 }
 
-// TestWebUIFailover: a node knows where the others serve the page, one of them takes its login once it is dead, and each
-// login leaves an event that holds nothing secret.
+// TestWebUIFailover checks that a node knows the web UI addresses of its peers, that a peer accepts its logins
+// after it has failed, and that each login produces an event without secrets.
 func TestWebUIFailover(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
@@ -136,7 +137,7 @@ func TestWebUIFailover(t *testing.T) {
 	checkLoginEvents(tc.machines[1], "was refused access to the web UI of node2", "logged in to the web UI of node2 with a login from another node's web UI")
 }
 
-// testBrowser is a browser that believes the cluster's CA, as far as its requests go.
+// testBrowser makes requests as a browser that trusts the cluster's CA would.
 type testBrowser struct {
 	t       *testing.T
 	client  *http.Client

@@ -199,7 +199,7 @@ have only one fault at a time.
 				}
 				return l.CutCarrier(cmd.Context(), a[0], a[1])
 			}
-			return l.Impair(cmd.Context(), a[0], netlab.Cut{Link: a[1], Direction: netlab.Direction(direction), Peer: peer, What: netlab.What(what), Amount: amount, Loss: loss, Twice: twice, Seed: seed})
+			return l.Impair(cmd.Context(), a[0], netlab.Cut{Link: a[1], Direction: netlab.Direction(direction), Peer: peer, What: netlab.FaultKind(what), Amount: amount, Loss: loss, Twice: twice, Seed: seed})
 		},
 	}
 	c.Flags().StringVar(&direction, "direction", string(netlab.Both), "direction to cut, as seen from the node: in, out or both")
@@ -292,7 +292,7 @@ func bmcCmd(f *globalFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return l.BMC(cmd.Context(), a[0], faults)
+			return l.SetBMCFaults(cmd.Context(), a[0], faults)
 		},
 	}
 	c.Flags().DurationVar(&slow, "delay", 5*time.Second, "delay of each response with the slow fault")

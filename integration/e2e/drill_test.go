@@ -65,7 +65,7 @@ func TestDrill(t *testing.T) {
 	} {
 		w.runScenario(x.name, func(s *scenario) {
 			n := s.otherMembers()[1]
-			s.must(s.Lab.BMC(s.ctx, n, x.faults))
+			s.must(s.Lab.SetBMCFaults(s.ctx, n, x.faults))
 			if said, code := s.runFenceDrill(s.owner, n); code != x.code || !strings.Contains(said, x.want) {
 				s.Errorf("exit %d, want %d and %q: %s", code, x.code, x.want, said)
 			}

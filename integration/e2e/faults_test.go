@@ -75,7 +75,7 @@ func TestIdleNodeIsNotFenced(t *testing.T) {
 func TestLyingBMC(t *testing.T) {
 	w := newCluster(t)
 	w.runScenario("says-ok-and-stays-on", func(s *scenario) {
-		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{LieOK: true}))
+		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOK: true}))
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatusWithin(lyingBMCTimeout, "the group is held", func(st cluster.Status) bool { _, ok := st.Has("FENCE_UNPROVEN", s.owner); return ok && isWebHeld(st) })
 		s.assertStatusHolds("the group is held", watchPeriod, isWebHeld)
@@ -84,12 +84,12 @@ func TestLyingBMC(t *testing.T) {
 		if len(powers) == 0 || !powers[0].Lied {
 			s.Errorf("the BMC never answered OK to a command it did not carry out: %+v", powers)
 		}
-		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{}))
+		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{}))
 		s.awaitStatusWithin(lyingBMCTimeout, "it moves when the BMC tells the truth", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
 	})
 	w.runScenario("says-off-while-the-node-talks", func(s *scenario) {
 		// Deaf, so that it does not hear that it is condemned and does not reset itself: it talks on.
-		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
+		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
 		s.isolate(s.owner, netlab.In)
 		s.awaitStatus("FENCE_CONTRADICTED", func(st cluster.Status) bool {
 			_, ok := st.Has("FENCE_CONTRADICTED", s.owner)
@@ -101,7 +101,7 @@ func TestLyingBMC(t *testing.T) {
 		}
 	})
 	w.runScenario("operator-fence-against-a-lie", func(s *scenario) {
-		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
+		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
 		s.runPicket(s.otherMembers()[0], "fence", s.owner, "--reason", "a test")
 		// A machine of this laboratory is back in half a second: its new boot may have the group before another node has.
 		st := s.awaitStatus("it is owned anew once the condemned boot is dead", func(st cluster.Status) bool {
@@ -112,7 +112,7 @@ func TestLyingBMC(t *testing.T) {
 		}
 	})
 	w.runScenario("another-machines-bmc", func(s *scenario) {
-		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{WrongGUID: true}))
+		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{WrongGUID: true}))
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatus("the group is held", func(st cluster.Status) bool {
 			_, ok := st.Has("FENCE_UNPROVEN", s.owner)
@@ -127,7 +127,7 @@ func TestLyingBMC(t *testing.T) {
 	})
 	// Another machine's BMC switches nothing either, and the scene "cord" has one that does not answer.
 	w.runSlowScenario("refuses-the-password", func(s *scenario) {
-		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{RejectLogin: true}))
+		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{RejectLogin: true}))
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatus("the group is held", func(st cluster.Status) bool { _, ok := st.Has("FENCE_UNPROVEN", s.owner); return ok && isWebHeld(st) })
 		s.assertNoPowerCommands(s.owner)

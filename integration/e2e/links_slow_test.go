@@ -19,7 +19,7 @@ import (
 // heartbeats pass.
 func TestOneProtocolBlocked(t *testing.T) {
 	w := newCluster(t)
-	blockOnBothLinks := func(s *scenario, n string, what netlab.What) {
+	blockOnBothLinks := func(s *scenario, n string, what netlab.FaultKind) {
 		for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 			s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: l, What: what}))
 		}
@@ -27,7 +27,7 @@ func TestOneProtocolBlocked(t *testing.T) {
 	for _, role := range []nodeRole{roleOwner, roleLeader, roleOther} {
 		w.runScenario("udp-of-"+string(role), func(s *scenario) {
 			n := s.nodeWithRole(role)
-			blockOnBothLinks(s, n, netlab.WhatUDP)
+			blockOnBothLinks(s, n, netlab.FaultUDP)
 			st := s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning)
 			s.assertNotMoved(st)
 			s.assertMaxElections(st, 0)
@@ -39,7 +39,7 @@ func TestOneProtocolBlocked(t *testing.T) {
 		})
 		w.runScenario("tcp-of-"+string(role), func(s *scenario) {
 			n := s.nodeWithRole(role)
-			blockOnBothLinks(s, n, netlab.WhatTCP)
+			blockOnBothLinks(s, n, netlab.FaultTCP)
 			if role == roleOwner {
 				st := s.awaitStatus("the service runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != n })
 				s.assertFencedOnce(n)
@@ -139,7 +139,7 @@ func (s *scenario) assertFlappingSummarized(n string) {
 // node owns, which the observers see to.
 func (w *testCluster) testLossAndDuplicates() {
 	const duration = 30 * time.Second
-	for _, c := range []netlab.Cut{{What: netlab.WhatLoss, Amount: 1}, {What: netlab.WhatLoss, Amount: 10}, {What: netlab.WhatLoss, Amount: 30}, {What: netlab.WhatDouble, Direction: netlab.In}} {
+	for _, c := range []netlab.Cut{{What: netlab.FaultLoss, Amount: 1}, {What: netlab.FaultLoss, Amount: 10}, {What: netlab.FaultLoss, Amount: 30}, {What: netlab.FaultDuplicate, Direction: netlab.In}} {
 		for _, role := range []nodeRole{roleOwner, roleLeader} {
 			w.runScenario(fmt.Sprintf("%s-%s-%d", role, c.What, c.Amount), func(s *scenario) {
 				n := s.nodeWithRole(role)
@@ -171,7 +171,7 @@ func (w *testCluster) testJitterOnAllLinks() {
 		w.runScenario(fmt.Sprintf("20ms-%d%%-lost", loss), func(s *scenario) {
 			for i, n := range s.Nodes {
 				for j, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
-					s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: l, Direction: netlab.In, What: netlab.WhatJitter, Amount: 20, Loss: loss, Twice: 1, Seed: uint64(2*i + j)}))
+					s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: l, Direction: netlab.In, What: netlab.FaultJitter, Amount: 20, Loss: loss, Twice: 1, Seed: uint64(2*i + j)}))
 				}
 			}
 			s.startedAt = check.Now()

@@ -59,9 +59,9 @@ var linkFaults = []linkFault{
 	{"in", netlab.Cut{Direction: netlab.In}, []string{"LINK_DEAF", "LINK_MUTE"}},
 	{"out", netlab.Cut{Direction: netlab.Out}, []string{"LINK_DEAF", "LINK_MUTE"}},
 	{"both", netlab.Cut{Direction: netlab.Both}, []string{"LINK_DEAD", "NIC_DEAF"}},
-	{"tcp", netlab.Cut{What: netlab.WhatTCP}, []string{"LINK_TCP_BLOCKED"}},
-	{"udp", netlab.Cut{What: netlab.WhatUDP}, []string{"LINK_UDP_BLOCKED"}},
-	{"large", netlab.Cut{What: netlab.WhatLarge, Amount: 1000}, []string{"LINK_MTU"}},
+	{"tcp", netlab.Cut{What: netlab.FaultTCP}, []string{"LINK_TCP_BLOCKED"}},
+	{"udp", netlab.Cut{What: netlab.FaultUDP}, []string{"LINK_UDP_BLOCKED"}},
+	{"large", netlab.Cut{What: netlab.FaultLargePackets, Amount: 1000}, []string{"LINK_MTU"}},
 }
 
 // Any fault of one cable, of the owner, the leader and the third: the other cable carries on. No election, no fence, and
@@ -88,7 +88,7 @@ func TestOneFaultyLink(t *testing.T) {
 func (s *scenario) testSmallMTUOnAllLinks() {
 	for _, n := range s.Nodes {
 		for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
-			s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: link, What: netlab.WhatLarge, Amount: 1450}))
+			s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: link, What: netlab.FaultLargePackets, Amount: 1450}))
 		}
 	}
 	s.applyLargeConfig()
@@ -125,7 +125,7 @@ func (s *scenario) testFollowersDisconnected() {
 	lead := s.before.Leader
 	pair := slices.DeleteFunc(slices.Clone(s.Nodes), func(n string) bool { return n == lead })
 	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
-		s.must(s.Lab.Impair(s.ctx, pair[0], netlab.Cut{Link: link, What: netlab.WhatTCP, Peer: pair[1]}))
+		s.must(s.Lab.Impair(s.ctx, pair[0], netlab.Cut{Link: link, What: netlab.FaultTCP, Peer: pair[1]}))
 	}
 	want := fmt.Sprintf("%s and %s cannot reach each other over TCP", pair[0], pair[1])
 	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
@@ -166,7 +166,7 @@ func (s *scenario) testLinkFault(n, link string, f linkFault) {
 	s.assertNoElection(st)
 	s.assertNotMoved(st)
 	s.assertNoFencing()
-	if n != s.owner || link != netlab.LinkPublic || c.What != netlab.WhatLarge {
+	if n != s.owner || link != netlab.LinkPublic || c.What != netlab.FaultLargePackets {
 		s.assertNoOutage() // else the client was cut off, not the service
 	}
 }

@@ -221,7 +221,7 @@ func (s *scenario) healFaults() {
 		case n.Power == "unplugged":
 			s.must(s.Lab.Plug(s.ctx, n.Name))
 		default:
-			s.must(s.Lab.BMC(s.ctx, n.Name, bmcsim.Faults{}))
+			s.must(s.Lab.SetBMCFaults(s.ctx, n.Name, bmcsim.Faults{}))
 			if n.Daemon == "paused" {
 				s.must(s.Lab.Resume(s.ctx, n.Name))
 			}

@@ -19,7 +19,7 @@ func TestHeartbeatsWithoutReplication(t *testing.T) {
 	w.runScenario("owner-dies", func(s *scenario) {
 		n := s.nodeWithRole(roleOther)
 		for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
-			s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: l, What: netlab.WhatTCP}))
+			s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: l, What: netlab.FaultTCP}))
 		}
 		st := s.awaitStatus("the quorum is 2 of 3, and no loss would be survived", func(st cluster.Status) bool {
 			for _, x := range st.Survives.Nodes {

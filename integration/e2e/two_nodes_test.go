@@ -188,7 +188,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 	w.runSlowScenario("slow-bmcs", func(s *scenario) {
 		s.awaitWitnessVoteAt(storeFor(s.owner))
 		for _, n := range []string{s.owner, s.peer()} {
-			s.must(s.Lab.BMC(s.ctx, n, bmcsim.Faults{Slow: 300 * time.Millisecond}))
+			s.must(s.Lab.SetBMCFaults(s.ctx, n, bmcsim.Faults{Slow: 300 * time.Millisecond}))
 		}
 		s.must(s.Lab.Power(s.ctx, s.peer(), false))
 		s.awaitStatusWithin(settleTimeout, "the owner gets the vote late, and serves", func(st cluster.Status) bool { return st.Witness.Holder == s.owner && isWebRunning(st) })
@@ -196,20 +196,20 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 	w.runSlowScenario("log-cleared", func(s *scenario) {
 		s.awaitWitnessVoteAt(storeFor(s.owner))
 		was := s.awaitHealthy().Witness.Epoch
-		s.must(s.Lab.ClearLog(s.ctx, s.owner))
+		s.must(s.Lab.ClearEventLog(s.ctx, s.owner))
 		s.awaitStatus("another vote is offered", func(st cluster.Status) bool { return st.State == "ok" && st.Witness.Epoch != was })
 		s.assertNoOutage()
-		s.must(s.Lab.ClearLog(s.ctx, s.owner))
+		s.must(s.Lab.ClearEventLog(s.ctx, s.owner))
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.assertWaitsWithoutQuorum(s.peer(), "VOTE_NOT_FOUND")
 	})
 	for name, breakStore := range map[string]func(*scenario){
-		"log-full": func(s *scenario) { s.must(s.Lab.FillLog(s.ctx, s.owner, 1<<16)) },
-		"bmc-dead": func(s *scenario) { s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{Dead: true})) },
+		"log-full": func(s *scenario) { s.must(s.Lab.FillEventLog(s.ctx, s.owner, 1<<16)) },
+		"bmc-dead": func(s *scenario) { s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{Dead: true})) },
 	} {
 		w.runSlowScenario(name, func(s *scenario) {
 			s.awaitWitnessVoteAt(storeFor(s.owner))
-			defer func() { s.must(s.Lab.ClearLog(s.ctx, s.owner)) }()
+			defer func() { s.must(s.Lab.ClearEventLog(s.ctx, s.owner)) }()
 			breakStore(s)
 			s.awaitStatusWithin(settleTimeout, "the vote lies in the other BMC", func(st cluster.Status) bool {
 				_, reported := st.Has("WITNESS_FAILS", "")

@@ -45,9 +45,9 @@ func faults(bed *harness.Bed) []step {
 		}},
 		{"BMC fails", 1, func(ctx context.Context, r *rand.Rand) error {
 			node := pick(r, nodes)
-			err := lab.BMC(ctx, node, pick(r, []bmcsim.Faults{{Dead: true}, {RejectLogin: true}, {Slow: 300 * time.Millisecond}}))
+			err := lab.SetBMCFaults(ctx, node, pick(r, []bmcsim.Faults{{Dead: true}, {RejectLogin: true}, {Slow: 300 * time.Millisecond}}))
 			_, _ = bed.Ask(ctx, lasting[0], "fence", "test", node) // the daemons meet the fault
-			err = errors.Join(err, lab.BMC(context.WithoutCancel(ctx), node, bmcsim.Faults{}))
+			err = errors.Join(err, lab.SetBMCFaults(context.WithoutCancel(ctx), node, bmcsim.Faults{}))
 			_, _ = bed.Ask(ctx, lasting[0], "fence", "test", node) // and see it mended
 			return err
 		}},

@@ -11,19 +11,19 @@ import (
 	"github.com/picket-ha/picket/integration/redfishsim"
 )
 
-// bmcPort is a node's BMC: its own namespace with one card on the management network, so that a
+// nodeBMC is a node's BMC: its own namespace with one card on the management network, so that a
 // pulled cord leaves nothing there that could answer, not even with a refusal.
-type bmcPort struct {
-	ns  *netns
-	sim *bmcsim.BMC
-	web *redfishsim.BMC // the same BMC over HTTPS; it has no faults
+type nodeBMC struct {
+	ns      *netns
+	ipmi    *bmcsim.BMC
+	redfish *redfishsim.BMC // the same BMC over HTTPS; it has no faults
 }
 
 // chassis is the machine as its BMC sees it.
 type chassis struct{ m *machine }
 
 // On reports whether anything of the node may still run.
-func (c chassis) On() bool { return c.m.on() }
+func (c chassis) On() bool { return c.m.isOn() }
 
 // PowerOff ends the node and returns when all of it has been reaped.
 func (c chassis) PowerOff() error { return c.m.powerOff("bmc") }
@@ -31,14 +31,14 @@ func (c chassis) PowerOff() error { return c.m.powerOff("bmc") }
 // PowerOn boots the node.
 func (c chassis) PowerOn() error { return c.m.powerOn("bmc") }
 
-// plugBMC brings the node's BMC to life.
-func (m *machine) plugBMC() error {
+// startBMC brings the node's BMC to life.
+func (m *machine) startBMC() error {
 	addr := Addr(m.index, LinkBMC)
 	ns, err := newNetns(m.name + "-bmc")
 	if err != nil {
 		return err
 	}
-	err = m.w.sw.plugIn(m.name, ns, []cable{{LinkBMC, "eth0", MAC(m.index, LinkBMC), addr.String(), Addr6(m.index, LinkBMC)}})
+	err = m.lab.sw.connect(m.name, ns, []cable{{LinkBMC, "eth0", MAC(m.index, LinkBMC), addr.String(), Addr6(m.index, LinkBMC)}})
 	if err != nil {
 		ns.close()
 		return fmt.Errorf("connect the BMC of %s: %w", m.name, err)
@@ -58,28 +58,28 @@ func (m *machine) plugBMC() error {
 		Password: BMCPassword,
 		GUID:     UUID(m.index),
 		Chassis:  chassis{m},
-		Log:      &m.events,
-		Logger:   m.w.log.With("bmc", m.name),
-		Record:   m.recordBMC,
+		Log:      &m.eventLog,
+		Logger:   m.lab.log.With("bmc", m.name),
+		Record:   m.recordBMCEvent,
 	})
 	if err != nil {
 		ns.close()
 		return fmt.Errorf("start the BMC of %s: %w", m.name, err)
 	}
-	web, err := m.redfish(ns)
+	web, err := m.startRedfish(ns)
 	if err != nil {
 		_ = sim.Close()
 		ns.close()
 		return fmt.Errorf("start the Redfish service of %s: %w", m.name, err)
 	}
 	m.mu.Lock()
-	m.bmc = &bmcPort{ns: ns, sim: sim, web: web}
+	m.bmc = &nodeBMC{ns: ns, ipmi: sim, redfish: web}
 	m.mu.Unlock()
 	return nil
 }
 
-// redfish opens the BMC's other door.
-func (m *machine) redfish(ns *netns) (*redfishsim.BMC, error) {
+// startRedfish opens the BMC's other door.
+func (m *machine) startRedfish(ns *netns) (*redfishsim.BMC, error) {
 	var l net.Listener
 	err := ns.do(func() (err error) {
 		l, err = net.ListenTCP("tcp4", &net.TCPAddr{IP: Addr(m.index, LinkBMC).AsSlice(), Port: 443})
@@ -95,12 +95,12 @@ func (m *machine) redfish(ns *netns) (*redfishsim.BMC, error) {
 		Systems:  []*redfishsim.System{{ID: "1", UUID: UUID(m.index), Machine: chassis{m}}},
 		Record: func(resetType, from string) {
 			op := map[string]string{"ForceOff": "down", "On": "up"}[resetType]
-			m.recordBMC(bmcsim.Event{Time: time.Now(), Kind: bmcsim.EventPower, Op: op, From: from})
+			m.recordBMCEvent(bmcsim.Event{Time: time.Now(), Kind: bmcsim.EventPower, Op: op, From: from})
 		},
 	})
 }
 
-func (m *machine) recordBMC(e bmcsim.Event) {
+func (m *machine) recordBMCEvent(e bmcsim.Event) {
 	text := string(e.Kind)
 	if e.Op != "" {
 		text += " " + e.Op
@@ -111,7 +111,7 @@ func (m *machine) recordBMC(e bmcsim.Event) {
 	if e.Err != "" {
 		text += ": " + e.Err
 	}
-	m.w.rec.Add(check.Record{Stream: check.StreamBMC, Kind: string(e.Kind), Node: m.name, Source: e.From, Text: text, Wall: e.Time.UnixNano()})
+	m.lab.rec.Add(check.Record{Stream: check.StreamBMC, Kind: string(e.Kind), Node: m.name, Source: e.From, Text: text, Wall: e.Time.UnixNano()})
 }
 
 // unplug pulls the cord: node and BMC die together.
@@ -122,14 +122,14 @@ func (m *machine) unplug() error {
 	m.mu.Unlock()
 	var errs []error
 	if b != nil {
-		b.sim.SetFaults(bmcsim.Faults{Dead: true}) // dark from here on, whatever is in flight
-		errs = append(errs, m.w.sw.pull(m.name, LinkBMC))
+		b.ipmi.SetFaults(bmcsim.Faults{Dead: true}) // dark from here on, whatever is in flight
+		errs = append(errs, m.lab.sw.disconnect(m.name, LinkBMC))
 	}
 	errs = append(errs, m.powerOff("lab"))
 	if b != nil {
 		// Only now: Close waits for a chassis call that may be running.
-		errs = append(errs, b.sim.Close())
-		b.web.Close()
+		errs = append(errs, b.ipmi.Close())
+		b.redfish.Close()
 		b.ns.close()
 	}
 	return errors.Join(errs...)
@@ -139,25 +139,25 @@ func (m *machine) unplug() error {
 // "always on").
 func (m *machine) plug() error {
 	m.mu.Lock()
-	was := m.plugged
+	wasPlugged := m.plugged
 	m.plugged = true
 	m.mu.Unlock()
-	if !was {
-		if err := m.plugBMC(); err != nil {
+	if !wasPlugged {
+		if err := m.startBMC(); err != nil {
 			return err
 		}
 	}
 	return m.powerOn("lab")
 }
 
-// setFaults switches the faults of the node's BMC.
-func (m *machine) setFaults(f bmcsim.Faults) error {
+// setBMCFaults switches the faults of the node's BMC.
+func (m *machine) setBMCFaults(f bmcsim.Faults) error {
 	m.mu.Lock()
 	b := m.bmc
 	m.mu.Unlock()
 	if b == nil {
 		return fmt.Errorf("the BMC of %s has no power; run: picket-lab plug %s", m.name, m.name)
 	}
-	b.sim.SetFaults(f)
+	b.ipmi.SetFaults(f)
 	return nil
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// request is what a client of the control socket asks: one per connection, except that a
+// controlRequest is what a client of the control socket asks: one per connection, except that a
 // running exec may be followed by signals.
-type request struct {
+type controlRequest struct {
 	Op   string         `json:"op"`
 	Node string         `json:"node,omitempty"`
 	Cut  *Cut           `json:"cut,omitempty"`
@@ -41,7 +41,7 @@ const (
 	replyDone    = "done"
 )
 
-type reply struct {
+type controlReply struct {
 	Kind string          `json:"kind"`
 	Text string          `json:"text,omitempty"`
 	Err  string          `json:"err,omitempty"`
@@ -51,9 +51,9 @@ type reply struct {
 
 // serveConn serves one connection.
 func (s *supervisor) serveConn(c *net.UnixConn) {
-	var req request
+	var req controlRequest
 	var mu sync.Mutex
-	say := func(r reply) {
+	respond := func(r controlReply) {
 		mu.Lock()
 		defer mu.Unlock()
 		if err := send(c, r); err != nil && !errors.Is(err, unix.EPIPE) { // a client that went away needs no answer
@@ -64,36 +64,36 @@ func (s *supervisor) serveConn(c *net.UnixConn) {
 	if err != nil {
 		if !errors.Is(err, io.EOF) { // one that only looked whether a lab is here
 			s.log.Error("received an invalid request", "error", err)
-			say(reply{Kind: replyDone, Err: "the lab cannot decode the request: " + err.Error()})
+			respond(controlReply{Kind: replyDone, Err: "the lab cannot decode the request: " + err.Error()})
 		}
 		return
 	}
 	defer closeAll(files)
 	if req.Echo {
-		defer s.sh.listen(func(line string) { say(reply{Kind: replyEcho, Text: line}) })()
+		defer s.tools.subscribe(func(line string) { respond(controlReply{Kind: replyEcho, Text: line}) })()
 	}
-	r := reply{Kind: replyDone}
+	r := controlReply{Kind: replyDone}
 	if req.Op == "exec" {
-		r.Code, err = s.exec(c, req, files, say)
+		r.Code, err = s.exec(c, req, files, respond)
 	} else {
-		r.Data, err = s.handleOrder(req)
+		r.Data, err = s.handleRequest(req)
 	}
 	if err != nil {
 		r.Err = err.Error()
 	}
-	say(r)
+	respond(r)
 	if req.Op == "down" {
 		s.stop()
 	}
 }
 
-// handleOrder carries out one order that is not exec.
-func (s *supervisor) handleOrder(req request) (json.RawMessage, error) {
+// handleRequest carries out one order that is not exec.
+func (s *supervisor) handleRequest(req controlRequest) (json.RawMessage, error) {
 	switch req.Op {
 	case "status":
 		return json.Marshal(s.status())
 	case "watch":
-		return nil, s.watch(req.VIP)
+		return nil, s.watchVIP(req.VIP)
 	case "flush":
 		return nil, s.rec.Flush()
 	case "down":
@@ -101,7 +101,7 @@ func (s *supervisor) handleOrder(req request) (json.RawMessage, error) {
 	case "heal":
 		return nil, s.heal(req)
 	}
-	m, err := s.find(req.Node, req.Op == "list" || req.Op == "cut")
+	m, err := s.findMachine(req.Node, req.Op == "list" || req.Op == "cut")
 	if err != nil {
 		return nil, err
 	}
@@ -109,16 +109,16 @@ func (s *supervisor) handleOrder(req request) (json.RawMessage, error) {
 	case "cut":
 		return nil, s.cut(m, req.Cut)
 	case "power":
-		m.fault(fmt.Sprintf("power on=%v", req.On))
+		m.recordFault(fmt.Sprintf("power on=%v", req.On))
 		if req.On {
 			return nil, m.powerOn("lab")
 		}
 		return nil, m.powerOff("lab")
 	case "plug":
-		m.fault("plug in")
+		m.recordFault("plug in")
 		return nil, m.plug()
 	case "unplug":
-		m.fault("disconnect power from the node and its BMC")
+		m.recordFault("disconnect power from the node and its BMC")
 		return nil, m.unplug()
 	case "start":
 		return nil, m.startDaemon()
@@ -128,18 +128,18 @@ func (s *supervisor) handleOrder(req request) (json.RawMessage, error) {
 		if req.BMC == nil {
 			return nil, errors.New("the request does not specify the BMC faults")
 		}
-		m.fault(fmt.Sprintf("BMC faults %+v", *req.BMC))
-		return nil, m.setFaults(*req.BMC)
+		m.recordFault(fmt.Sprintf("BMC faults %+v", *req.BMC))
+		return nil, m.setBMCFaults(*req.BMC)
 	case "clear-log":
-		m.fault("clear the event log of the BMC")
-		m.events.Clear()
+		m.recordFault("clear the event log of the BMC")
+		m.eventLog.Clear()
 		return nil, nil
 	case "fill-log":
-		m.fault(fmt.Sprintf("%d events in the log of the BMC", req.N))
-		m.events.Fill(req.N)
+		m.recordFault(fmt.Sprintf("%d events in the log of the BMC", req.N))
+		m.eventLog.Fill(req.N)
 		return nil, nil
 	case "list":
-		l, err := m.current()
+		l, err := m.currentInstance()
 		if err != nil {
 			return nil, err
 		}
@@ -172,21 +172,21 @@ func (s *supervisor) cut(m *machine, c *Cut) error {
 	if c.Carrier && c.Direction != Both {
 		return errors.New("loss of carrier always affects both directions; omit --direction")
 	}
-	if err := c.check(); err != nil {
+	if err := c.validate(); err != nil {
 		return err
 	}
 	if c.Peer != "" {
-		if _, err := s.find(c.Peer, false); err != nil || c.Peer == m.name {
+		if _, err := s.findMachine(c.Peer, false); err != nil || c.Peer == m.name {
 			return errors.Join(fmt.Errorf("the peer must be another node of the lab, not %q", c.Peer), err)
 		}
 	}
-	m.fault(fmt.Sprintf("cut %s: %s", c.Link, c))
+	m.recordFault(fmt.Sprintf("cut %s: %s", c.Link, c))
 	return s.sw.cut(m.name, *c)
 }
 
-func (s *supervisor) heal(req request) error {
+func (s *supervisor) heal(req controlRequest) error {
 	if req.Node != "" {
-		if _, err := s.find(req.Node, true); err != nil {
+		if _, err := s.findMachine(req.Node, true); err != nil {
 			return err
 		}
 	}
@@ -197,12 +197,12 @@ func (s *supervisor) heal(req request) error {
 
 // exec runs a program on a node with the client's own files as its standard streams. When the
 // client goes away the program's whole process group is killed.
-func (s *supervisor) exec(c *net.UnixConn, req request, files []*os.File, say func(reply)) (int, error) {
-	m, err := s.find(req.Node, true)
+func (s *supervisor) exec(c *net.UnixConn, req controlRequest, files []*os.File, respond func(controlReply)) (int, error) {
+	m, err := s.findMachine(req.Node, true)
 	if err != nil {
 		return 0, err
 	}
-	l, err := m.current()
+	l, err := m.currentInstance()
 	if err != nil {
 		return 0, err
 	}
@@ -211,31 +211,31 @@ func (s *supervisor) exec(c *net.UnixConn, req request, files []*os.File, say fu
 		return 0, err
 	}
 	closeAll(files) // or a pipe of the client would never end
-	say(reply{Kind: replyStarted})
-	gone := make(chan struct{})
+	respond(controlReply{Kind: replyStarted})
+	clientGone := make(chan struct{})
 	go func() {
-		defer close(gone)
+		defer close(clientGone)
 		for {
-			var more request
-			extra, err := receive(c, &more)
+			var next controlRequest
+			extra, err := receive(c, &next)
 			if err != nil {
 				return
 			}
 			closeAll(extra)
-			if more.Op == "signal" {
-				_ = l.signal(-t.pid, unix.Signal(more.Sig)) // it may have ended meanwhile
+			if next.Op == "signal" {
+				_ = l.signal(-t.pid, unix.Signal(next.Sig)) // it may have ended meanwhile
 			}
 		}
 	}()
 	select {
 	case <-t.done:
-	case <-gone:
+	case <-clientGone:
 		_ = l.signal(-t.pid, unix.SIGKILL)
 		<-t.done
 	}
 	if t.code == 128+int(unix.SIGKILL) {
 		select {
-		case <-l.dead:
+		case <-l.exited:
 			return t.code, fmt.Errorf("%s: %w", m.name, errNodeDied)
 		default:
 		}

@@ -9,64 +9,64 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// bootDaemon starts the daemon some time after power-on, if the same boot still lives.
-func (m *machine) bootDaemon(l *life) {
+// autostartDaemon starts the daemon some time after power-on, if the same boot still lives.
+func (m *machine) autostartDaemon(l *instance) {
 	m.mu.Lock()
-	want := m.enabled && m.life == l && m.runs() == nil
+	shouldStart := m.daemonEnabled && m.instance == l && m.runningDaemon() == nil
 	m.mu.Unlock()
-	if !want {
+	if !shouldStart {
 		return
 	}
 	err := m.startDaemon()
 	m.mu.Lock()
-	alive := m.life == l && !m.dying
+	alive := m.instance == l && !m.poweringOff
 	m.mu.Unlock()
 	if err != nil && alive {
-		m.w.log.Error("the daemon did not start at boot", "node", m.name, "error", err)
+		m.lab.log.Error("the daemon did not start at boot", "node", m.name, "error", err)
 	}
 }
 
 // startDaemon starts the node's daemon now and at every later boot. It is fine when it runs.
 func (m *machine) startDaemon() error {
-	l, err := m.current()
+	l, err := m.currentInstance()
 	if err != nil {
 		return err
 	}
-	m.starting.Lock()
-	defer m.starting.Unlock()
+	m.daemonStartMu.Lock()
+	defer m.daemonStartMu.Unlock()
 	m.mu.Lock()
-	m.enabled = true
-	running := m.runs() != nil
+	m.daemonEnabled = true
+	running := m.runningDaemon() != nil
 	m.mu.Unlock()
 	if running {
 		return nil
 	}
-	t, err := m.spawn(l, initRequest{Argv: m.w.opt.Daemon, Env: m.env()}, "daemon.log")
+	t, err := m.spawn(l, initRequest{Argv: m.lab.opt.Daemon, Env: m.env()}, "daemon.log")
 	if err != nil {
 		return fmt.Errorf("start the daemon on %s: %w", m.name, err)
 	}
 	m.mu.Lock()
-	m.daemon, m.paused, m.wanted = t, false, true
-	m.starts++
+	m.daemon, m.paused, m.restartOnExit = t, false, true
+	m.daemonStarts++
 	m.mu.Unlock()
 	go m.watchDaemon(l, t)
 	return nil
 }
 
-func (m *machine) watchDaemon(l *life, t *task) {
+func (m *machine) watchDaemon(l *instance, t *task) {
 	<-t.done
 	m.mu.Lock()
-	again := m.wanted && m.enabled && m.life == l && !m.dying && m.w.opt.RestartDaemon > 0
+	restart := m.restartOnExit && m.daemonEnabled && m.instance == l && !m.poweringOff && m.lab.opt.RestartDaemon > 0
 	m.mu.Unlock()
-	m.w.log.Info("the daemon exited", "node", m.name, "code", t.code)
-	if again {
-		time.AfterFunc(m.w.opt.RestartDaemon, func() { m.bootDaemon(l) })
+	m.lab.log.Info("the daemon exited", "node", m.name, "code", t.code)
+	if restart {
+		time.AfterFunc(m.lab.opt.RestartDaemon, func() { m.autostartDaemon(l) })
 	}
 }
 
-// runs returns the daemon that runs, or nil: one that ended is forgotten at once, whoever hears of it first. The caller
+// runningDaemon returns the daemon that runs, or nil: one that ended is forgotten at once, whoever hears of it first. The caller
 // holds mu.
-func (m *machine) runs() *task {
+func (m *machine) runningDaemon() *task {
 	if m.daemon != nil {
 		select {
 		case <-m.daemon.done:
@@ -83,20 +83,20 @@ const stopTimeout = 10 * time.Minute
 // signalDaemon sends a signal to the daemon, by its pid on the node. SIGKILL and SIGTERM return
 // when it ended (SIGTERM: within stopTimeout).
 func (m *machine) signalDaemon(sig unix.Signal) error {
-	l, err := m.current()
+	l, err := m.currentInstance()
 	if err != nil {
 		return err
 	}
 	m.mu.Lock()
-	t := m.runs()
+	t := m.runningDaemon()
 	if t != nil && sig == unix.SIGTERM {
-		m.wanted, m.enabled = false, false
+		m.restartOnExit, m.daemonEnabled = false, false
 	}
 	m.mu.Unlock()
 	if t == nil {
 		return fmt.Errorf("the daemon is not running on %s; start it with: picket-lab start %s", m.name, m.name)
 	}
-	m.fault(unix.SignalName(sig) + " to the daemon")
+	m.recordFault(unix.SignalName(sig) + " to the daemon")
 	if err := l.signal(t.pid, sig); err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (m *machine) signalDaemon(sig unix.Signal) error {
 		m.paused = sig == unix.SIGSTOP && m.daemon == t
 		m.mu.Unlock()
 		if sig == unix.SIGSTOP {
-			return stopped(l, t)
+			return waitUntilStopped(l, t)
 		}
 		return nil
 	}
@@ -118,8 +118,8 @@ func (m *machine) signalDaemon(sig unix.Signal) error {
 	}
 }
 
-// stopped waits until every thread of a program has stopped: a signal is only an announcement.
-func stopped(l *life, t *task) error {
+// waitUntilStopped waits until every thread of a program has stopped: a signal is only an announcement.
+func waitUntilStopped(l *instance, t *task) error {
 	deadline := time.Now().Add(2 * time.Second)
 	for {
 		r, err := l.call(initRequest{Op: opList})
@@ -138,7 +138,7 @@ func stopped(l *life, t *task) error {
 	}
 }
 
-// fault writes down what the harness does to the machine on purpose.
-func (m *machine) fault(text string) {
-	m.w.rec.Add(check.Record{Stream: check.StreamFault, Kind: "inject", Node: m.name, Text: text})
+// recordFault writes down what the harness does to the machine on purpose.
+func (m *machine) recordFault(text string) {
+	m.lab.rec.Add(check.Record{Stream: check.StreamFault, Kind: "inject", Node: m.name, Text: text})
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// hears says whether one datagram from a node reaches another's address. If the datagram is expected, hears waits
+// udpReaches says whether one datagram from a node reaches another's address. If the datagram is expected, hears waits
 // for as long as the listener does, so that a slow machine cannot make it seem lost.
-func hears(t *testing.T, l *Lab, from, to, addr string, expected bool) bool {
+func udpReaches(t *testing.T, l *Lab, from, to, addr string, expected bool) bool {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -28,10 +28,10 @@ func hears(t *testing.T, l *Lab, from, to, addr string, expected bool) bool {
 		done <- err == nil && strings.Contains(out.Stdout, "heard hello")
 	}()
 	wait.Until(t, 10*time.Second, "the listener is there", func() bool {
-		return strings.Contains(run(t, l, to, "ss", "-uln").Stdout, addr)
+		return strings.Contains(mustRun(t, l, to, "ss", "-uln").Stdout, addr)
 	})
 	for range 3 {
-		run(t, l, from, "picket", "stub-send", addr)
+		mustRun(t, l, from, "picket", "stub-send", addr)
 	}
 	if expected {
 		return <-done
@@ -45,7 +45,7 @@ func hears(t *testing.T, l *Lab, from, to, addr string, expected bool) bool {
 }
 
 func TestCutOneWay(t *testing.T) {
-	l := start(t)
+	l := startLab(t)
 	const a, b = "192.168.60.11:4000", "192.168.60.12:4000"
 	// Neighbours know each other, or a cut of ARP would hide the direction.
 	if !ping(t, l, "node1", "192.168.60.12") {
@@ -56,17 +56,17 @@ func TestCutOneWay(t *testing.T) {
 		sends, listens bool
 	}{{Out, false, true}, {In, true, false}, {Both, false, false}} {
 		must(t, l.Cut(t.Context(), "node1", LinkPublic, c.d))
-		if got := hears(t, l, "node1", "node2", b, c.sends); got != c.sends {
+		if got := udpReaches(t, l, "node1", "node2", b, c.sends); got != c.sends {
 			t.Errorf("cut %s: node1 can send: %v", c.d, got)
 		}
-		if got := hears(t, l, "node2", "node1", a, c.listens); got != c.listens {
+		if got := udpReaches(t, l, "node2", "node1", a, c.listens); got != c.listens {
 			t.Errorf("cut %s: node1 can hear: %v", c.d, got)
 		}
 	}
 	if !ping(t, l, "node1", "10.10.10.12") {
 		t.Error("a cut of eth0 cut eth1")
 	}
-	if out := run(t, l, "node1", "cat", "/sys/class/net/eth0/carrier").Stdout; out != "1\n" {
+	if out := mustRun(t, l, "node1", "cat", "/sys/class/net/eth0/carrier").Stdout; out != "1\n" {
 		t.Errorf("a cut took the carrier: %q", out)
 	}
 	must(t, l.Power(t.Context(), "node1", false))
@@ -75,14 +75,14 @@ func TestCutOneWay(t *testing.T) {
 		t.Error("a boot healed a cut cable")
 	}
 	must(t, l.Heal(t.Context(), "node1", LinkPublic))
-	if cuts := node(t, l, "node1").Cuts; len(cuts) != 0 {
+	if cuts := nodeStatus(t, l, "node1").Cuts; len(cuts) != 0 {
 		t.Errorf("after heal: %+v", cuts)
 	}
 	// A neighbour that was asked for in vain is asked for again only after a second.
 	wait.Until(t, 10*time.Second, "heal heals", func() bool { return ping(t, l, "node1", "192.168.60.12") })
 	must(t, l.CutCarrier(t.Context(), "node1", LinkHeartbeat))
 	wait.Until(t, 10*time.Second, "the carrier goes", func() bool {
-		return run(t, l, "node1", "cat", "/sys/class/net/eth1/carrier").Stdout == "0\n"
+		return mustRun(t, l, "node1", "cat", "/sys/class/net/eth1/carrier").Stdout == "0\n"
 	})
 	must(t, l.Heal(t.Context(), "", ""))
 	wait.Until(t, 10*time.Second, "the carrier comes back", func() bool { return ping(t, l, "node1", "10.10.10.12") })
@@ -94,15 +94,15 @@ func TestCutOneWay(t *testing.T) {
 }
 
 func TestPowerOffEndsEveryProcess(t *testing.T) {
-	l := start(t)
-	if out := run(t, l, "node1", "picket", "stub-orphans"); out.Code != 0 {
+	l := startLab(t)
+	if out := mustRun(t, l, "node1", "picket", "stub-orphans"); out.Code != 0 {
 		t.Fatal(out.Stderr)
 	}
 	mark := "orphan\x00stub-daemon"
-	wait.Until(t, 10*time.Second, "the orphan runs", func() bool { return onHost(mark) == 1 })
+	wait.Until(t, 10*time.Second, "the orphan runs", func() bool { return countHostProcesses(mark) == 1 })
 	must(t, l.Power(t.Context(), "node1", false))
 	// No polling: power off has promised that everything is gone.
-	if n := onHost(mark); n != 0 {
+	if n := countHostProcesses(mark); n != 0 {
 		t.Errorf("%d processes of a dead node still run", n)
 	}
 	if ping(t, l, "node2", "192.168.60.11") {
@@ -110,8 +110,8 @@ func TestPowerOffEndsEveryProcess(t *testing.T) {
 	}
 }
 
-// onHost counts the host's processes whose command line begins with a text.
-func onHost(cmdline string) int {
+// countHostProcesses counts the host's processes whose command line begins with a text.
+func countHostProcesses(cmdline string) int {
 	list, _ := os.ReadDir("/proc")
 	n := 0
 	for _, e := range list {
@@ -124,28 +124,28 @@ func onHost(cmdline string) int {
 }
 
 func TestDaemonSignals(t *testing.T) {
-	l := start(t)
+	l := startLab(t)
 	ctx := t.Context()
-	wait.Until(t, 10*time.Second, "the daemon runs", func() bool { return node(t, l, "node1").Daemon == daemonRunning })
-	wait.Until(t, 10*time.Second, "the daemon speaks", func() bool { b, err := os.ReadFile(node(t, l, "node1").Log); return err == nil && len(b) > 0 })
+	wait.Until(t, 10*time.Second, "the daemon runs", func() bool { return nodeStatus(t, l, "node1").Daemon == daemonRunning })
+	wait.Until(t, 10*time.Second, "the daemon speaks", func() bool { b, err := os.ReadFile(nodeStatus(t, l, "node1").Log); return err == nil && len(b) > 0 })
 	must(t, l.Pause(ctx, "node1"))
-	n := node(t, l, "node1")
-	if n.Daemon != daemonPaused || state(t, l, n.DaemonPID) != "T" {
-		t.Errorf("paused: %+v, kernel says %s", n, state(t, l, n.DaemonPID))
+	n := nodeStatus(t, l, "node1")
+	if n.Daemon != daemonPaused || processState(t, l, n.DaemonPID) != "T" {
+		t.Errorf("paused: %+v, kernel says %s", n, processState(t, l, n.DaemonPID))
 	}
 	must(t, l.Resume(ctx, "node1"))
-	if n := node(t, l, "node1"); n.Daemon != daemonRunning || state(t, l, n.DaemonPID) == "T" {
+	if n := nodeStatus(t, l, "node1"); n.Daemon != daemonRunning || processState(t, l, n.DaemonPID) == "T" {
 		t.Errorf("resumed: %+v", n)
 	}
 	must(t, l.Kill(ctx, "node1"))
-	if n := node(t, l, "node1"); n.Daemon != daemonNone {
+	if n := nodeStatus(t, l, "node1"); n.Daemon != daemonStopped {
 		t.Errorf("killed: %+v", n)
 	}
 	if err := l.Kill(ctx, "node1"); err == nil || !strings.Contains(err.Error(), "start node1") {
 		t.Errorf("killing what does not run: %v", err)
 	}
 	log := func() string {
-		b, err := os.ReadFile(node(t, l, "node1").Log)
+		b, err := os.ReadFile(nodeStatus(t, l, "node1").Log)
 		must(t, err)
 		return string(b)
 	}
@@ -159,18 +159,18 @@ func TestDaemonSignals(t *testing.T) {
 
 // TestStartAfterKill: a daemon that was killed is known to be gone when Kill returns: the next start starts one.
 func TestStartAfterKill(t *testing.T) {
-	l := start(t)
+	l := startLab(t)
 	must(t, l.StartDaemon(t.Context(), "node1"))
-	for begun := node(t, l, "node1").Starts; begun < 100; begun++ {
+	for starts := nodeStatus(t, l, "node1").Starts; starts < 100; starts++ {
 		must(t, l.Kill(t.Context(), "node1"))
 		must(t, l.StartDaemon(t.Context(), "node1"))
-		if n := node(t, l, "node1"); n.Starts != begun+1 {
-			t.Fatalf("%d starts, and after a kill and a start: %+v", begun, n)
+		if n := nodeStatus(t, l, "node1"); n.Starts != starts+1 {
+			t.Fatalf("%d starts, and after a kill and a start: %+v", starts, n)
 		}
 	}
 }
 
-func state(t *testing.T, l *Lab, pid int) string {
+func processState(t *testing.T, l *Lab, pid int) string {
 	t.Helper()
 	list, err := l.Processes(t.Context(), "node1")
 	must(t, err)
@@ -183,19 +183,19 @@ func state(t *testing.T, l *Lab, pid int) string {
 }
 
 func TestDaemonIsRestarted(t *testing.T) {
-	l := start(t, func(o *Options) { o.RestartDaemon = 20 * time.Millisecond })
-	wait.Until(t, 10*time.Second, "the daemon runs", func() bool { return node(t, l, "node2").Daemon == daemonRunning })
+	l := startLab(t, func(o *Options) { o.RestartDaemon = 20 * time.Millisecond })
+	wait.Until(t, 10*time.Second, "the daemon runs", func() bool { return nodeStatus(t, l, "node2").Daemon == daemonRunning })
 	must(t, l.Kill(t.Context(), "node2"))
-	wait.Until(t, 10*time.Second, "it runs again", func() bool { n := node(t, l, "node2"); return n.Daemon == daemonRunning && n.Starts == 2 })
+	wait.Until(t, 10*time.Second, "it runs again", func() bool { n := nodeStatus(t, l, "node2"); return n.Daemon == daemonRunning && n.Starts == 2 })
 }
 
 func TestRebootEndsOnlyTheNode(t *testing.T) {
-	l := start(t)
-	old := node(t, l, "node2").Boot
+	l := startLab(t)
+	old := nodeStatus(t, l, "node2").Boot
 	_, _ = l.Run(t.Context(), "node2", "picket", "stub-reboot") // the answer dies with the node
-	wait.Until(t, 10*time.Second, "the node boots again", func() bool { n := node(t, l, "node2"); return n.Power == "on" && n.Boot != old })
+	wait.Until(t, 10*time.Second, "the node boots again", func() bool { n := nodeStatus(t, l, "node2"); return n.Power == "on" && n.Boot != old })
 	_, _ = l.Run(t.Context(), "node2", "picket", "stub-reboot", "halt")
-	wait.Until(t, 10*time.Second, "the node stays off", func() bool { return node(t, l, "node2").Power == "off" })
+	wait.Until(t, 10*time.Second, "the node stays off", func() bool { return nodeStatus(t, l, "node2").Power == "off" })
 	must(t, l.Power(t.Context(), "node2", true))
 	h, err := l.History(t.Context())
 	must(t, err)
@@ -210,7 +210,7 @@ func TestRebootEndsOnlyTheNode(t *testing.T) {
 	}
 }
 
-func ipmi(t *testing.T, l *Lab, from string, target int, args ...string) (string, error) {
+func runIpmitool(t *testing.T, l *Lab, from string, target int, args ...string) (string, error) {
 	t.Helper()
 	argv := append([]string{"ipmitool", "-I", "lanplus", "-C", "17", "-N", "1", "-R", "1", "-H", Addr(target, LinkBMC).String(),
 		"-U", BMCUser, "-f", fmt.Sprintf("/etc/picket/node%d.bmc", target+1)}, args...)
@@ -222,66 +222,66 @@ func ipmi(t *testing.T, l *Lab, from string, target int, args ...string) (string
 }
 
 func TestBMC(t *testing.T) {
-	if _, err := tool("ipmitool"); err != nil {
+	if _, err := findTool("ipmitool"); err != nil {
 		t.Skip("needs ipmitool: not installed")
 	}
-	l := start(t)
+	l := startLab(t)
 	ctx := t.Context()
 	status := func(want string) func() bool {
 		return func() bool {
-			s, err := ipmi(t, l, "node2", 0, "chassis", "power", "status")
+			s, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "status")
 			return err == nil && s == "Chassis Power is "+want
 		}
 	}
 	if !status("on")() {
-		s, err := ipmi(t, l, "node2", 0, "chassis", "power", "status")
+		s, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "status")
 		t.Fatalf("status: %q, %v", s, err)
 	}
-	old := node(t, l, "node1").Boot
-	if _, err := ipmi(t, l, "node2", 0, "chassis", "power", "off"); err != nil {
+	old := nodeStatus(t, l, "node1").Boot
+	if _, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "off"); err != nil {
 		t.Fatal(err)
 	}
 	wait.Until(t, 10*time.Second, "off is read back", status("off"))
-	if n := node(t, l, "node1"); n.Power != "off" {
+	if n := nodeStatus(t, l, "node1"); n.Power != "off" {
 		t.Errorf("the BMC says off and the lab says %s", n.Power)
 	}
-	if _, err := ipmi(t, l, "node2", 0, "chassis", "power", "on"); err != nil {
+	if _, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "on"); err != nil {
 		t.Fatal(err)
 	}
-	wait.Until(t, 10*time.Second, "the node boots", func() bool { n := node(t, l, "node1"); return n.Power == "on" && n.Boot != old })
+	wait.Until(t, 10*time.Second, "the node boots", func() bool { n := nodeStatus(t, l, "node1"); return n.Power == "on" && n.Boot != old })
 
-	must(t, l.BMC(ctx, "node1", bmcsim.Faults{LieOK: true}))
-	old = node(t, l, "node1").Boot
-	if _, err := ipmi(t, l, "node2", 0, "chassis", "power", "off"); err != nil {
+	must(t, l.SetBMCFaults(ctx, "node1", bmcsim.Faults{LieOK: true}))
+	old = nodeStatus(t, l, "node1").Boot
+	if _, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "off"); err != nil {
 		t.Errorf("a lying BMC says OK, not %v", err)
 	}
-	if n := node(t, l, "node1"); n.Boot != old {
+	if n := nodeStatus(t, l, "node1"); n.Boot != old {
 		t.Error("a lying BMC acted")
 	}
-	must(t, l.BMC(ctx, "node1", bmcsim.Faults{}))
+	must(t, l.SetBMCFaults(ctx, "node1", bmcsim.Faults{}))
 
-	must(t, l.FillLog(ctx, "node1", 3))
+	must(t, l.FillEventLog(ctx, "node1", 3))
 	must(t, l.Unplug(ctx, "node1"))
-	if n := node(t, l, "node1"); n.Power != "unplugged" || n.Faults != nil {
+	if n := nodeStatus(t, l, "node1"); n.Power != "unplugged" || n.Faults != nil {
 		t.Errorf("unplugged: %+v", n)
 	}
-	if s, err := ipmi(t, l, "node2", 0, "chassis", "power", "status"); err == nil {
+	if s, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "status"); err == nil {
 		t.Errorf("a BMC without power answered %q", s)
 	}
 	if err := l.Power(ctx, "node1", true); err == nil || !strings.Contains(err.Error(), "plug node1") {
 		t.Errorf("power on without a cord: %v", err)
 	}
 	must(t, l.Plug(ctx, "node1"))
-	wait.Until(t, 10*time.Second, "node and BMC are back", func() bool { return node(t, l, "node1").Power == "on" && status("on")() })
-	if s, err := ipmi(t, l, "node2", 0, "sel", "list"); strings.Count(s, "Temperature") != 3 {
+	wait.Until(t, 10*time.Second, "node and BMC are back", func() bool { return nodeStatus(t, l, "node1").Power == "on" && status("on")() })
+	if s, err := runIpmitool(t, l, "node2", 0, "sel", "list"); strings.Count(s, "Temperature") != 3 {
 		t.Errorf("the event log after a pulled cord: %q, %v", s, err)
 	}
-	must(t, l.ClearLog(ctx, "node1"))
-	if s, err := ipmi(t, l, "node2", 0, "sel", "info"); !strings.Contains(s, "Entries          : 0") {
+	must(t, l.ClearEventLog(ctx, "node1"))
+	if s, err := runIpmitool(t, l, "node2", 0, "sel", "info"); !strings.Contains(s, "Entries          : 0") {
 		t.Errorf("the event log that was cleared: %q, %v", s, err)
 	}
 	must(t, l.Cut(ctx, "node1", LinkBMC, Both))
-	if s, err := ipmi(t, l, "node2", 0, "chassis", "power", "status"); err == nil {
+	if s, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "status"); err == nil {
 		t.Errorf("a BMC behind a cut cable answered %q", s)
 	}
 }
@@ -292,19 +292,19 @@ func TestObservers(t *testing.T) {
 		{"IPv4", "192.168.60.200", "/24"},
 		{"IPv6", "fd00:60::200", "/64"},
 	} {
-		t.Run(c.name, func(t *testing.T) { observe(t, netip.MustParseAddr(c.vip), c.length) })
+		t.Run(c.name, func(t *testing.T) { testObservers(t, netip.MustParseAddr(c.vip), c.length) })
 	}
 }
 
-func observe(t *testing.T, vip netip.Addr, length string) {
+func testObservers(t *testing.T, vip netip.Addr, prefixLen string) {
 	flags := []string{"dev", "eth0"}
 	if vip.Is6() {
 		flags = append(flags, "nodad")
 	}
-	l := start(t, func(o *Options) { o.VIPs = []netip.Addr{vip} })
+	l := startLab(t, func(o *Options) { o.VIPs = []netip.Addr{vip} })
 	add := func(n string) {
 		t.Helper()
-		if out := run(t, l, n, append([]string{"ip", "addr", "add", vip.String() + length}, flags...)...); out.Code != 0 {
+		if out := mustRun(t, l, n, append([]string{"ip", "addr", "add", vip.String() + prefixLen}, flags...)...); out.Code != 0 {
 			t.Fatal(out.Stderr)
 		}
 	}
@@ -314,7 +314,7 @@ func observe(t *testing.T, vip netip.Addr, length string) {
 			must(t, err)
 			for i := len(h.Records) - 1; i >= 0; i-- {
 				if r := h.Records[i]; r.Stream == check.StreamARP {
-					return len(r.MACs) > 0 && h.MACs[r.MACs[0]] == want && sighted(h, want)
+					return len(r.MACs) > 0 && h.MACs[r.MACs[0]] == want && lastSeenOn(h, want)
 				}
 			}
 			return false
@@ -322,7 +322,7 @@ func observe(t *testing.T, vip netip.Addr, length string) {
 	}
 	add("node1")
 	wait.Until(t, 10*time.Second, "node1 answers", answered("node1"))
-	run(t, l, "node1", "ip", "addr", "del", vip.String()+length, "dev", "eth0")
+	mustRun(t, l, "node1", "ip", "addr", "del", vip.String()+prefixLen, "dev", "eth0")
 	add("node2")
 	wait.Until(t, 10*time.Second, "node2 answers", answered("node2"))
 	must(t, l.Power(t.Context(), "node2", false)) // dies with the address
@@ -353,7 +353,7 @@ func observe(t *testing.T, vip netip.Addr, length string) {
 	})
 }
 
-func sighted(h check.History, name string) bool {
+func lastSeenOn(h check.History, name string) bool {
 	for i := len(h.Records) - 1; i >= 0; i-- {
 		if r := h.Records[i]; r.Stream == check.StreamWriter {
 			return r.Node == name

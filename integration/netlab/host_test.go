@@ -23,7 +23,7 @@ func hostState(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
 	for _, argv := range [][]string{{"ip", "-o", "link"}, {"ip", "-o", "addr"}, {"ip", "route"}, {"nft", "list", "ruleset"}, {"ip", "netns"}} {
-		path, err := tool(argv[0])
+		path, err := findTool(argv[0])
 		if err != nil {
 			t.Skipf("needs %s: %v", argv[0], err)
 		}
@@ -60,7 +60,7 @@ func labProcesses(dir string) []string {
 // while a lab runs and after it.
 func TestHostIsUntouched(t *testing.T) {
 	before := hostState(t)
-	l := start(t)
+	l := startLab(t)
 	if len(labProcesses(l.Dir())) < 7 { // supervisor, client, and two on each of three nodes
 		t.Errorf("the lab's processes are %q: the test looks in the wrong place", labProcesses(l.Dir()))
 	}
@@ -80,21 +80,21 @@ func TestHostIsUntouched(t *testing.T) {
 	if _, err := os.Stat(l.Dir()); err == nil {
 		t.Error("Remove left the directory")
 	}
-	l.starts, l.ended = nil, nil
+	l.supervisorConn, l.supervisorExited = nil, nil
 	if err := l.Close(); err == nil {
 		t.Error("closing a lab that is gone succeeded")
 	}
-	l.ended = closed()
+	l.supervisorExited = closedChan()
 }
 
-func closed() <-chan struct{} {
+func closedChan() <-chan struct{} {
 	c := make(chan struct{})
 	close(c)
 	return c
 }
 
-// starter runs this binary as a program that starts a lab, perhaps as somebody else.
-func starter(t *testing.T, dir string, cred *syscall.Credential) *exec.Cmd {
+// spawnLabParent runs this binary as a program that starts a lab, perhaps as somebody else.
+func spawnLabParent(t *testing.T, dir string, cred *syscall.Credential) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command("/proc/self/exe", "stub-start-lab", dir)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
@@ -117,10 +117,10 @@ func starter(t *testing.T, dir string, cred *syscall.Credential) *exec.Cmd {
 	return cmd
 }
 
-// TestNothingSurvivesItsStarter kills, in turn, the program that started the lab and the lab's
+// TestLabExitsWithParent kills, in turn, the program that started the lab and the lab's
 // supervisor, and interrupts the starter as ctrl-C does.
-func TestNothingSurvivesItsStarter(t *testing.T) {
-	probe := start(t) // skips where no lab can run
+func TestLabExitsWithParent(t *testing.T) {
+	probe := startLab(t) // skips where no lab can run
 	must(t, probe.Close())
 	before := hostState(t)
 	kill := map[string]func(*exec.Cmd, string) error{
@@ -142,7 +142,7 @@ func TestNothingSurvivesItsStarter(t *testing.T) {
 	for name, f := range kill {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir() + "/lab"
-			cmd := starter(t, dir, nil)
+			cmd := spawnLabParent(t, dir, nil)
 			if len(labProcesses(dir)) < 7 {
 				t.Error("no lab processes: the test looks in the wrong place")
 			}
@@ -157,8 +157,8 @@ func TestNothingSurvivesItsStarter(t *testing.T) {
 	}
 }
 
-// TestOrdinaryUser runs a lab as a user without any privilege.
-func TestOrdinaryUser(t *testing.T) {
+// TestUnprivilegedUser runs a lab as a user without any privilege.
+func TestUnprivilegedUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to become somebody else: the other tests run as an ordinary user already")
 	}
@@ -168,7 +168,7 @@ func TestOrdinaryUser(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	must(t, os.Chown(dir, nobody, nobody))
 	begin := time.Now()
-	cmd := starter(t, dir+"/lab", &syscall.Credential{Uid: nobody, Gid: nobody})
+	cmd := spawnLabParent(t, dir+"/lab", &syscall.Credential{Uid: nobody, Gid: nobody})
 	t.Logf("lab of an ordinary user up in %s", time.Since(begin).Round(time.Millisecond))
 	l, err := Open(dir+"/lab", nil)
 	must(t, err)
@@ -197,10 +197,10 @@ func TestWithoutUserNamespace(t *testing.T) {
 		t.Skip("needs root: without a user namespace only root may make the others")
 	}
 	before := hostState(t)
-	o, err := Options{Dir: t.TempDir() + "/lab", Picket: "/proc/self/exe", Daemon: stub(), Autostart: true}.withDefaults()
+	o, err := Options{Dir: t.TempDir() + "/lab", Picket: "/proc/self/exe", Daemon: stubDaemonCommand(), Autostart: true}.withDefaults()
 	must(t, err)
 	must(t, prepareDir(o))
-	l, err := launch(t.Context(), o, false)
+	l, err := launchSupervisor(t.Context(), o, false)
 	if errors.Is(err, ErrUnsupported) {
 		t.Skipf("needs namespaces: %v", err)
 	}
@@ -209,7 +209,7 @@ func TestWithoutUserNamespace(t *testing.T) {
 		t.Error("no network")
 	}
 	for _, p := range []string{"/usr/x", "/proc/sys/kernel/panic", "/proc/sysrq-trigger/x", "/sys/x"} {
-		if out := run(t, l, "node1", "sh", "-c", "echo x >> "+p); out.Code == 0 {
+		if out := mustRun(t, l, "node1", "sh", "-c", "echo x >> "+p); out.Code == 0 {
 			t.Errorf("a node could write %s", p)
 		}
 	}
@@ -222,7 +222,7 @@ func TestWithoutUserNamespace(t *testing.T) {
 	}
 }
 
-func TestOptions(t *testing.T) {
+func TestInvalidOptions(t *testing.T) {
 	for _, c := range []struct {
 		o    Options
 		want string

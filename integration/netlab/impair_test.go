@@ -40,7 +40,7 @@ func stubPing(args []string) error {
 	if _, err := c.Write(b); err != nil {
 		return err
 	}
-	answers, in := 0, make([]byte, 2048)
+	replies, in := 0, make([]byte, 2048)
 	_ = c.SetReadDeadline(time.Now().Add(time.Second)) // a raw socket has deadlines
 	for {
 		n, _, err := c.ReadFrom(in) // it takes the IP header off, which Read does not
@@ -48,13 +48,13 @@ func stubPing(args []string) error {
 			break
 		}
 		if n >= 8 && in[0] == 0 && in[4] == b[4] && in[5] == b[5] {
-			if answers++; answers == 1 {
+			if replies++; replies == 1 {
 				_ = c.SetReadDeadline(time.Now().Add(300 * time.Millisecond))
 			}
 		}
 	}
-	fmt.Println(answers, "answers")
-	if answers == 0 {
+	fmt.Println(replies, "answers")
+	if replies == 0 {
 		return errors.New("no answer")
 	}
 	return nil
@@ -85,10 +85,10 @@ func stubConnect(args []string) error {
 
 // Faults that choose among packets: by protocol, by size, by peer, at random, and twice.
 func TestImpair(t *testing.T) {
-	l := start(t)
+	l := startLab(t)
 	const picket, other = "192.168.60.12:6940", "192.168.60.12:4000"
-	big := func(from, to string, size string) bool {
-		return run(t, l, from, "picket", "stub-ping", size, to).Code == 0
+	pingWithSize := func(from, to string, size string) bool {
+		return mustRun(t, l, from, "picket", "stub-ping", size, to).Code == 0
 	}
 	impair := func(c Cut) {
 		t.Helper()
@@ -98,38 +98,38 @@ func TestImpair(t *testing.T) {
 	if !ping(t, l, "node1", "192.168.60.12") || !ping(t, l, "node1", "192.168.60.13") {
 		t.Fatal("no way to begin with")
 	}
-	impair(Cut{What: WhatUDP})
-	if hears(t, l, "node1", "node2", picket, false) || !hears(t, l, "node1", "node2", other, true) || hears(t, l, "node2", "node1", "192.168.60.11:6940", false) {
+	impair(Cut{What: FaultUDP})
+	if udpReaches(t, l, "node1", "node2", picket, false) || !udpReaches(t, l, "node1", "node2", other, true) || udpReaches(t, l, "node2", "node1", "192.168.60.11:6940", false) {
 		t.Error("UDP 6940 passes, or another port does not")
 	}
-	impair(Cut{What: WhatTCP})
-	if !hears(t, l, "node1", "node2", picket, true) {
+	impair(Cut{What: FaultTCP})
+	if !udpReaches(t, l, "node1", "node2", picket, true) {
 		t.Error("a fault of TCP stops UDP")
 	}
-	if connects(t, l, "node1", "node2", picket) || !connects(t, l, "node1", "node2", other) {
+	if tcpConnects(t, l, "node1", "node2", picket) || !tcpConnects(t, l, "node1", "node2", other) {
 		t.Error("TCP 6940 passes, or another port does not")
 	}
-	impair(Cut{What: WhatLarge, Amount: 1000})
-	if big("node1", "192.168.60.12", "1200") || !big("node1", "192.168.60.12", "500") {
+	impair(Cut{What: FaultLargePackets, Amount: 1000})
+	if pingWithSize("node1", "192.168.60.12", "1200") || !pingWithSize("node1", "192.168.60.12", "500") {
 		t.Error("large packets pass, or small ones do not")
 	}
 	impair(Cut{Peer: "node2"})
 	if ping(t, l, "node1", "192.168.60.12") || !ping(t, l, "node1", "192.168.60.13") {
 		t.Error("a fault between two nodes must not touch a third")
 	}
-	impair(Cut{What: WhatLoss, Amount: 99})
+	impair(Cut{What: FaultLoss, Amount: 99})
 	if ping(t, l, "node1", "192.168.60.12") {
 		t.Error("request and answer both survived a loss of 99 %")
 	}
-	impair(Cut{What: WhatDouble, Direction: In})
-	if out := run(t, l, "node1", "picket", "stub-ping", "56", "192.168.60.12").Stdout; out == "1 answers\n" || out == "0 answers\n" {
+	impair(Cut{What: FaultDuplicate, Direction: In})
+	if out := mustRun(t, l, "node1", "picket", "stub-ping", "56", "192.168.60.12").Stdout; out == "1 answers\n" || out == "0 answers\n" {
 		t.Errorf("a doubled answer came as %q", out)
 	}
 	must(t, l.Heal(t.Context(), "node1", LinkPublic))
-	if out := run(t, l, "node1", "picket", "stub-ping", "56", "192.168.60.12").Stdout; out != "1 answers\n" {
+	if out := mustRun(t, l, "node1", "picket", "stub-ping", "56", "192.168.60.12").Stdout; out != "1 answers\n" {
 		t.Errorf("heal did not heal: %q", out)
 	}
-	for _, bad := range []Cut{{What: "rain"}, {What: WhatLoss}, {What: WhatLarge, Amount: 3}, {Peer: "node7"}, {Peer: "node1"}, {What: WhatDouble}, {What: WhatTCP, Carrier: true}} {
+	for _, bad := range []Cut{{What: "rain"}, {What: FaultLoss}, {What: FaultLargePackets, Amount: 3}, {Peer: "node7"}, {Peer: "node1"}, {What: FaultDuplicate}, {What: FaultTCP, Carrier: true}} {
 		bad.Link = LinkPublic
 		if err := l.Impair(t.Context(), "node1", bad); err == nil {
 			t.Errorf("%+v was accepted", bad)
@@ -137,22 +137,22 @@ func TestImpair(t *testing.T) {
 	}
 }
 
-// connects says whether a TCP connection from a node to another's address comes about.
-func connects(t *testing.T, l *Lab, from, to, addr string) bool {
+// tcpConnects says whether a TCP connection from a node to another's address comes about.
+func tcpConnects(t *testing.T, l *Lab, from, to, addr string) bool {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	go func() { _, _ = l.Run(ctx, to, "picket", "stub-listen", addr) }() // ends with ctx
 	wait.Until(t, 10*time.Second, "the listener is there", func() bool {
-		return strings.Contains(run(t, l, to, "ss", "-tln").Stdout, addr)
+		return strings.Contains(mustRun(t, l, to, "ss", "-tln").Stdout, addr)
 	})
-	return run(t, l, from, "picket", "stub-connect", addr).Code == 0
+	return mustRun(t, l, from, "picket", "stub-connect", addr).Code == 0
 }
 
 // A machine with one card has one, and nothing else of it can be cut.
 func TestSingleNIC(t *testing.T) {
-	l := start(t, func(o *Options) { o.SingleNIC = []string{"node3"} })
-	if out := run(t, l, "node3", "ip", "-br", "link").Stdout; strings.Contains(out, LinkHeartbeat) || strings.Contains(out, LinkMgmt) || !strings.Contains(out, LinkPublic) {
+	l := startLab(t, func(o *Options) { o.SingleNIC = []string{"node3"} })
+	if out := mustRun(t, l, "node3", "ip", "-br", "link").Stdout; strings.Contains(out, LinkHeartbeat) || strings.Contains(out, LinkMgmt) || !strings.Contains(out, LinkPublic) {
 		t.Errorf("cards of node3:\n%s", out)
 	}
 	if !ping(t, l, "node3", "192.168.60.11") || ping(t, l, "node3", "10.20.30.101") {

@@ -46,10 +46,10 @@ type initRequest struct {
 
 // Answers of a node's pid 1.
 const (
-	ansReady   = "ready"
-	ansStarted = "started"
-	ansExited  = "exited"
-	ansDone    = "done"
+	initReady   = "ready"
+	initStarted = "started"
+	initExited  = "exited"
+	initDone    = "done"
 )
 
 type initReply struct {
@@ -69,8 +69,8 @@ type Process struct {
 	Command string `json:"command"`
 }
 
-// pid1 is the init of a node: it runs programs for the supervisor and buries the dead.
-type pid1 struct {
+// initProcess is the init of a node: it runs programs for the supervisor and buries the dead.
+type initProcess struct {
 	conn *net.UnixConn
 	// mu covers starting a child and writing it down, so that the reaper never meets a child
 	// that it cannot name.
@@ -82,7 +82,7 @@ type pid1 struct {
 // initMain is the life of a node's pid 1. When the supervisor goes, it goes, and the kernel
 // takes the node's other processes with it (pid_namespaces(7)).
 func initMain() error {
-	conn, err := connOf(os.NewFile(3, "supervisor"))
+	conn, err := fileToUnixConn(os.NewFile(3, "supervisor"))
 	if err != nil {
 		return err
 	}
@@ -90,17 +90,17 @@ func initMain() error {
 	if _, err := receive(conn, &cfg); err != nil {
 		return fmt.Errorf("read from the supervisor: %w", err)
 	}
-	p := &pid1{conn: conn, children: make(map[int]uint64)}
+	p := &initProcess{conn: conn, children: make(map[int]uint64)}
 	err = errors.Join(unix.Sethostname([]byte(cfg.Hostname)), buildRoot(cfg.Root))
 	if err == nil {
 		// Datagram ICMP (ping without privileges) is off in a new namespace; 0 is root's group.
 		err = os.WriteFile("/proc/sys/net/ipv4/ping_group_range", []byte("0 0"), 0o644)
 	}
-	r := initReply{Kind: ansReady}
+	r := initReply{Kind: initReady}
 	if err != nil {
 		r.Err = err.Error()
 	}
-	if serr := p.reply(r); serr != nil || err != nil {
+	if serr := p.sendReply(r); serr != nil || err != nil {
 		return errors.Join(err, serr)
 	}
 	unix.Umask(0o022)
@@ -117,15 +117,15 @@ func initMain() error {
 	}
 }
 
-func (p *pid1) reply(r initReply) error {
+func (p *initProcess) sendReply(r initReply) error {
 	p.sendMu.Lock()
 	defer p.sendMu.Unlock()
 	return send(p.conn, r)
 }
 
-func (p *pid1) handle(req initRequest, files []*os.File) {
+func (p *initProcess) handle(req initRequest, files []*os.File) {
 	defer closeAll(files)
-	r := initReply{ID: req.ID, Kind: ansDone}
+	r := initReply{ID: req.ID, Kind: initDone}
 	var err error
 	switch req.Op {
 	case opRun:
@@ -138,22 +138,22 @@ func (p *pid1) handle(req initRequest, files []*os.File) {
 			err = fmt.Errorf("signal process %d: %w", req.Pid, err)
 		}
 	case opList:
-		r.Procs, err = processes()
+		r.Procs, err = listProcesses()
 	default:
 		err = fmt.Errorf("unknown operation %q", req.Op)
 	}
 	if err != nil {
 		r.Err = err.Error()
 	}
-	_ = p.reply(r) // a dead supervisor is noticed by the next receive
+	_ = p.sendReply(r) // a dead supervisor is noticed by the next receive
 }
 
 // run starts a program in a session of its own, so that one signal reaches its whole group.
-func (p *pid1) run(req initRequest, files []*os.File) error {
+func (p *initProcess) run(req initRequest, files []*os.File) error {
 	if len(req.Argv) == 0 || len(files) != 3 {
 		return errors.New("a request to run a program requires a command line and three file descriptors")
 	}
-	path, err := lookup(req)
+	path, err := lookPath(req)
 	if err != nil {
 		return err
 	}
@@ -169,11 +169,11 @@ func (p *pid1) run(req initRequest, files []*os.File) error {
 		return fmt.Errorf("run %s: %w", req.Argv[0], err)
 	}
 	p.children[pid] = req.ID
-	return p.reply(initReply{ID: req.ID, Kind: ansStarted, Pid: pid})
+	return p.sendReply(initReply{ID: req.ID, Kind: initStarted, Pid: pid})
 }
 
-// lookup finds a program in the PATH of the request.
-func lookup(req initRequest) (string, error) {
+// lookPath finds a program in the PATH of the request.
+func lookPath(req initRequest) (string, error) {
 	if req.Self {
 		return "/proc/self/exe", nil
 	}
@@ -197,7 +197,7 @@ func lookup(req initRequest) (string, error) {
 }
 
 // reap waits for every child, adopted ones included, and reports those it started.
-func (p *pid1) reap(chld <-chan os.Signal) {
+func (p *initProcess) reap(chld <-chan os.Signal) {
 	for range chld {
 		for {
 			var ws unix.WaitStatus
@@ -212,7 +212,7 @@ func (p *pid1) reap(chld <-chan os.Signal) {
 				break // none left, or none dead; EINTR comes back with the next signal
 			}
 			if known {
-				_ = p.reply(initReply{ID: id, Kind: ansExited, Pid: pid, Code: exitCode(ws)})
+				_ = p.sendReply(initReply{ID: id, Kind: initExited, Pid: pid, Code: exitCode(ws)})
 			}
 		}
 	}
@@ -226,17 +226,17 @@ func exitCode(ws unix.WaitStatus) int {
 	return ws.ExitStatus()
 }
 
-// processes reads the node's /proc (proc(5)).
-func processes() ([]Process, error) {
+// listProcesses reads the node's /proc (proc(5)).
+func listProcesses() ([]Process, error) {
 	list, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
-	const most = 500 // one answer is one bounded message
+	const maxProcesses = 500 // one answer is one bounded message
 	var out []Process
 	for _, e := range list {
 		pid, err := strconv.Atoi(e.Name())
-		if err != nil || len(out) >= most {
+		if err != nil || len(out) >= maxProcesses {
 			continue
 		}
 		b, err := os.ReadFile("/proc/" + e.Name() + "/stat")

@@ -20,18 +20,18 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// orderTimeout bounds one order to the lab other than exec.
-const orderTimeout = 60 * time.Second
+// requestTimeout bounds one order to the lab other than exec.
+const requestTimeout = 60 * time.Second
 
 // maxOutput bounds what Run keeps of a program's output, in bytes per stream.
 const maxOutput = 4 << 20
 
 // Lab is a handle on a running lab. It is safe for concurrent use.
 type Lab struct {
-	dir    string
-	echo   io.Writer
-	starts *net.UnixConn // nil for a lab that somebody else started
-	ended  <-chan struct{}
+	dir              string
+	echo             io.Writer
+	supervisorConn   *net.UnixConn // nil for a lab that somebody else started
+	supervisorExited <-chan struct{}
 
 	mu      sync.Mutex
 	records *check.Reader // what History has read
@@ -78,13 +78,13 @@ func (l *Lab) dial() (*net.UnixConn, error) {
 	return c, nil
 }
 
-// order sends one request and waits for its end; out, when not nil, receives the answer's data.
-func (l *Lab) order(ctx context.Context, req request, out any) error {
-	patience := orderTimeout
+// call sends one request and waits for its end; out, when not nil, receives the answer's data.
+func (l *Lab) call(ctx context.Context, req controlRequest, out any) error {
+	timeout := requestTimeout
 	if req.Op == "signal" {
-		patience += stopTimeout
+		timeout += stopTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c, err := l.dial()
 	if err != nil {
@@ -96,7 +96,7 @@ func (l *Lab) order(ctx context.Context, req request, out any) error {
 	if err := send(c, req); err != nil {
 		return err
 	}
-	r, err := l.result(ctx, c)
+	r, err := l.awaitReply(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -108,16 +108,16 @@ func (l *Lab) order(ctx context.Context, req request, out any) error {
 	return nil
 }
 
-// result reads replies to the last one.
-func (l *Lab) result(ctx context.Context, c *net.UnixConn) (reply, error) {
+// awaitReply reads replies to the last one.
+func (l *Lab) awaitReply(ctx context.Context, c *net.UnixConn) (controlReply, error) {
 	for {
-		var r reply
+		var r controlReply
 		files, err := receive(c, &r)
 		if err != nil {
 			if ctx.Err() != nil {
 				return r, ctx.Err()
 			}
-			return r, fmt.Errorf("the lab exited before it responded: %w%s", err, l.lastWords())
+			return r, fmt.Errorf("the lab exited before it responded: %w%s", err, l.logTail())
 		}
 		closeAll(files)
 		switch {
@@ -131,9 +131,9 @@ func (l *Lab) result(ctx context.Context, c *net.UnixConn) (reply, error) {
 	}
 }
 
-// lastWords is the end of the lab's log: whatever ended the supervisor, a panic among it, left its reason there.
-func (l *Lab) lastWords() string {
-	const most = 4 << 10
+// logTail is the end of the lab's log: whatever ended the supervisor, a panic among it, left its reason there.
+func (l *Lab) logTail() string {
+	const maxBytes = 4 << 10
 	f, err := os.Open(filepath.Join(l.dir, "lab.log"))
 	if err != nil {
 		return ""
@@ -141,10 +141,10 @@ func (l *Lab) lastWords() string {
 	defer f.Close()
 	if end, err := f.Seek(0, io.SeekEnd); err != nil || end == 0 {
 		return ""
-	} else if _, err := f.Seek(max(0, end-most), io.SeekStart); err != nil {
+	} else if _, err := f.Seek(max(0, end-maxBytes), io.SeekStart); err != nil {
 		return ""
 	}
-	b, err := io.ReadAll(io.LimitReader(f, most))
+	b, err := io.ReadAll(io.LimitReader(f, maxBytes))
 	if err != nil {
 		return ""
 	}
@@ -154,7 +154,7 @@ func (l *Lab) lastWords() string {
 // Status asks the lab what it knows of its nodes.
 func (l *Lab) Status(ctx context.Context) (Status, error) {
 	var s Status
-	return s, l.order(ctx, request{Op: "status"}, &s)
+	return s, l.call(ctx, controlRequest{Op: "status"}, &s)
 }
 
 // Node asks for the status of one node.
@@ -173,91 +173,91 @@ func (l *Lab) Node(ctx context.Context, name string) (NodeStatus, error) {
 
 // Cut drops packets of one cable of a node (or of Client) in the switch; the carrier stays.
 func (l *Lab) Cut(ctx context.Context, node, link string, d Direction) error {
-	return l.order(ctx, request{Op: "cut", Node: node, Cut: &Cut{Link: link, Direction: d}}, nil)
+	return l.call(ctx, controlRequest{Op: "cut", Node: node, Cut: &Cut{Link: link, Direction: d}}, nil)
 }
 
 // Impair makes a cable of a node faulty in any of the ways that a Cut describes; Direction defaults to
 // Both. A cable has one fault at a time: a second one replaces the first. Heal mends it.
 func (l *Lab) Impair(ctx context.Context, node string, c Cut) error {
-	return l.order(ctx, request{Op: "cut", Node: node, Cut: &c}, nil)
+	return l.call(ctx, controlRequest{Op: "cut", Node: node, Cut: &c}, nil)
 }
 
 // CutCarrier takes the switch port of one cable down: the node sees its carrier go.
 func (l *Lab) CutCarrier(ctx context.Context, node, link string) error {
-	return l.order(ctx, request{Op: "cut", Node: node, Cut: &Cut{Link: link, Direction: Both, Carrier: true}}, nil)
+	return l.call(ctx, controlRequest{Op: "cut", Node: node, Cut: &Cut{Link: link, Direction: Both, Carrier: true}}, nil)
 }
 
 // Heal mends one cable, all cables of a node (link ""), or all cables (node "").
 func (l *Lab) Heal(ctx context.Context, node, link string) error {
-	return l.order(ctx, request{Op: "heal", Node: node, Link: link}, nil)
+	return l.call(ctx, controlRequest{Op: "heal", Node: node, Link: link}, nil)
 }
 
 // Power switches a node on or off as its power button would; off returns when every process of
 // the node has been reaped. Its BMC lives on.
 func (l *Lab) Power(ctx context.Context, node string, on bool) error {
-	return l.order(ctx, request{Op: "power", Node: node, On: on}, nil)
+	return l.call(ctx, controlRequest{Op: "power", Node: node, On: on}, nil)
 }
 
 // Unplug pulls the cord: node and BMC die together.
 func (l *Lab) Unplug(ctx context.Context, node string) error {
-	return l.order(ctx, request{Op: "unplug", Node: node}, nil)
+	return l.call(ctx, controlRequest{Op: "unplug", Node: node}, nil)
 }
 
 // Plug puts the cord back: the BMC revives and the node boots.
 func (l *Lab) Plug(ctx context.Context, node string) error {
-	return l.order(ctx, request{Op: "plug", Node: node}, nil)
+	return l.call(ctx, controlRequest{Op: "plug", Node: node}, nil)
 }
 
 // StartDaemon starts the node's daemon now and at every later boot.
 func (l *Lab) StartDaemon(ctx context.Context, node string) error {
-	return l.order(ctx, request{Op: "start", Node: node}, nil)
+	return l.call(ctx, controlRequest{Op: "start", Node: node}, nil)
 }
 
 // StopDaemon ends the node's daemon with SIGTERM, waits for it, and starts it no more.
 func (l *Lab) StopDaemon(ctx context.Context, node string) error {
-	return l.order(ctx, request{Op: "signal", Node: node, Sig: int(unix.SIGTERM)}, nil)
+	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGTERM)}, nil)
 }
 
 // Kill ends the node's daemon with SIGKILL and waits for it.
 func (l *Lab) Kill(ctx context.Context, node string) error {
-	return l.order(ctx, request{Op: "signal", Node: node, Sig: int(unix.SIGKILL)}, nil)
+	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGKILL)}, nil)
 }
 
 // Pause stops the node's daemon with SIGSTOP; Resume lets it go on.
 func (l *Lab) Pause(ctx context.Context, node string) error {
-	return l.order(ctx, request{Op: "signal", Node: node, Sig: int(unix.SIGSTOP)}, nil)
+	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGSTOP)}, nil)
 }
 
 // Resume undoes Pause.
 func (l *Lab) Resume(ctx context.Context, node string) error {
-	return l.order(ctx, request{Op: "signal", Node: node, Sig: int(unix.SIGCONT)}, nil)
+	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGCONT)}, nil)
 }
 
-// BMC sets what is wrong with a node's BMC; the zero Faults heals it.
-func (l *Lab) BMC(ctx context.Context, node string, f bmcsim.Faults) error {
-	return l.order(ctx, request{Op: "bmc", Node: node, BMC: &f}, nil)
+// SetBMCFaults sets what is wrong with a node's BMC; the zero Faults heals it.
+func (l *Lab) SetBMCFaults(ctx context.Context, node string, f bmcsim.Faults) error {
+	return l.call(ctx, controlRequest{Op: "bmc", Node: node, BMC: &f}, nil)
 }
 
-// ClearLog empties the event log of a node's BMC. Nothing else does: it outlasts a pulled cord.
-func (l *Lab) ClearLog(ctx context.Context, node string) error {
-	return l.order(ctx, request{Op: "clear-log", Node: node}, nil)
+// ClearEventLog empties the event log of a node's BMC. Nothing else does: it outlasts a pulled cord.
+func (l *Lab) ClearEventLog(ctx context.Context, node string) error {
+	return l.call(ctx, controlRequest{Op: "clear-log", Node: node}, nil)
 }
 
-// FillLog logs n events in a node's BMC, which has room for 512 and refuses more.
-func (l *Lab) FillLog(ctx context.Context, node string, n int) error {
-	return l.order(ctx, request{Op: "fill-log", Node: node, N: n}, nil)
+// FillEventLog logs n events in a node's BMC, which has room for 512 and refuses more.
+func (l *Lab) FillEventLog(ctx context.Context, node string, n int) error {
+	return l.call(ctx, controlRequest{Op: "fill-log", Node: node, N: n}, nil)
 }
 
 // Processes lists what runs on a node.
 func (l *Lab) Processes(ctx context.Context, node string) ([]Process, error) {
 	var p []Process
-	return p, l.order(ctx, request{Op: "list", Node: node}, &p)
+	return p, l.call(ctx, controlRequest{Op: "list", Node: node}, &p)
 }
 
 // Watch lets the neighbour (ARP, IPv6: neighbour discovery) and echo probers watch an address on the
 // public network.
 func (l *Lab) Watch(ctx context.Context, vip netip.Addr) error {
-	return l.order(ctx, request{Op: "watch", VIP: vip}, nil)
+	return l.call(ctx, controlRequest{Op: "watch", VIP: vip}, nil)
 }
 
 // History reads what the observers recorded so far.
@@ -266,7 +266,7 @@ func (l *Lab) History(ctx context.Context) (check.History, error) {
 	if err != nil {
 		return check.History{}, err
 	}
-	if err := l.order(ctx, request{Op: "flush"}, nil); err != nil {
+	if err := l.call(ctx, controlRequest{Op: "flush"}, nil); err != nil {
 		return check.History{}, err
 	}
 	l.mu.Lock()
@@ -296,7 +296,7 @@ func (l *Lab) Exec(ctx context.Context, node string, argv, env []string, stdio [
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	req := request{Op: "exec", Node: node, Argv: argv, Env: env, Echo: l.echo != nil}
+	req := controlRequest{Op: "exec", Node: node, Argv: argv, Env: env, Echo: l.echo != nil}
 	if err := send(c, req, stdio[:]...); err != nil {
 		return 0, err
 	}
@@ -312,12 +312,12 @@ func (l *Lab) Exec(ctx context.Context, node string, argv, env []string, stdio [
 					return
 				}
 				if n, ok := s.(unix.Signal); ok {
-					_ = send(c, request{Op: "signal", Sig: int(n)}) // it may have ended meanwhile
+					_ = send(c, controlRequest{Op: "signal", Sig: int(n)}) // it may have ended meanwhile
 				}
 			}
 		}
 	}()
-	r, err := l.result(ctx, c)
+	r, err := l.awaitReply(ctx, c)
 	return r.Code, err
 }
 

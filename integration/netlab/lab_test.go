@@ -23,7 +23,7 @@ import (
 func TestMain(m *testing.M) {
 	Reexec()
 	if len(os.Args) > 1 {
-		if f, ok := programs()[os.Args[1]]; ok {
+		if f, ok := stubPrograms()[os.Args[1]]; ok {
 			if err := f(os.Args[2:]); err != nil {
 				fmt.Fprintln(os.Stderr, err)
 				os.Exit(1)
@@ -32,17 +32,17 @@ func TestMain(m *testing.M) {
 		}
 	}
 	// A program under the race detector otherwise sleeps for a second before it exits.
-	os.Setenv("GORACE", noSleep) // read by the children only
+	os.Setenv("GORACE", raceNoExitSleep) // read by the children only
 	os.Exit(m.Run())
 }
 
-const noSleep = "atexit_sleep_ms=0"
+const raceNoExitSleep = "atexit_sleep_ms=0"
 
-func programs() map[string]func([]string) error {
+func stubPrograms() map[string]func([]string) error {
 	return map[string]func([]string) error{
 		"stub-daemon": stubDaemon, "stub-reboot": stubReboot, "stub-orphans": stubOrphans,
 		"stub-listen": stubListen, "stub-connect": stubConnect,
-		"stub-ping": stubPing, "stub-series": stubSeries, "stub-send": stubSend, "stub-hear": stubHear, "stub-start-lab": stubStartLab,
+		"stub-ping": stubPing, "stub-series": stubPingSeries, "stub-send": stubSend, "stub-hear": stubReceive, "stub-start-lab": stubStartLab,
 	}
 }
 
@@ -81,7 +81,7 @@ func stubOrphans(args []string) error {
 	return p.Release()
 }
 
-// stubSend sends one datagram; stubHear waits for one.
+// stubSend sends one datagram; stubReceive waits for one.
 func stubSend(args []string) error {
 	c, err := net.Dial("udp4", args[0])
 	if err != nil {
@@ -91,7 +91,7 @@ func stubSend(args []string) error {
 	return err
 }
 
-func stubHear(args []string) error {
+func stubReceive(args []string) error {
 	c, err := net.ListenPacket("udp4", args[0])
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func stubHear(args []string) error {
 
 // stubStartLab starts a lab and waits to be killed.
 func stubStartLab(args []string) error {
-	l, err := Start(context.Background(), Options{Dir: args[0], Picket: "/proc/self/exe", Daemon: stub(), Autostart: true})
+	l, err := Start(context.Background(), Options{Dir: args[0], Picket: "/proc/self/exe", Daemon: stubDaemonCommand(), Autostart: true})
 	if err != nil {
 		return err
 	}
@@ -119,11 +119,11 @@ func stubStartLab(args []string) error {
 	select {}
 }
 
-func stub() []string { return []string{"picket", "stub-daemon"} }
+func stubDaemonCommand() []string { return []string{"picket", "stub-daemon"} }
 
-func start(t *testing.T, change ...func(*Options)) *Lab {
+func startLab(t *testing.T, change ...func(*Options)) *Lab {
 	t.Helper()
-	o := Options{Dir: t.TempDir() + "/lab", Picket: "/proc/self/exe", Daemon: stub(), Autostart: true, BootDelay: 50 * time.Millisecond, Env: []string{"GORACE=" + noSleep}}
+	o := Options{Dir: t.TempDir() + "/lab", Picket: "/proc/self/exe", Daemon: stubDaemonCommand(), Autostart: true, BootDelay: 50 * time.Millisecond, Env: []string{"GORACE=" + raceNoExitSleep}}
 	for _, f := range change {
 		f(&o)
 	}
@@ -156,7 +156,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func run(t *testing.T, l *Lab, node string, argv ...string) Output {
+func mustRun(t *testing.T, l *Lab, node string, argv ...string) Output {
 	t.Helper()
 	out, err := l.Run(t.Context(), node, argv...)
 	if err != nil {
@@ -165,7 +165,7 @@ func run(t *testing.T, l *Lab, node string, argv ...string) Output {
 	return out
 }
 
-func node(t *testing.T, l *Lab, name string) NodeStatus {
+func nodeStatus(t *testing.T, l *Lab, name string) NodeStatus {
 	t.Helper()
 	n, err := l.Node(t.Context(), name)
 	must(t, err)
@@ -174,28 +174,28 @@ func node(t *testing.T, l *Lab, name string) NodeStatus {
 
 func ping(t *testing.T, l *Lab, from, to string) bool {
 	t.Helper()
-	return run(t, l, from, "picket", "stub-ping", "56", to).Code == 0
+	return mustRun(t, l, from, "picket", "stub-ping", "56", to).Code == 0
 }
 
-func TestNodesAreMachines(t *testing.T) {
-	l := start(t)
+func TestNodeIsolation(t *testing.T) {
+	l := startLab(t)
 	seen := make(map[string]bool)
 	for i, n := range []string{"node1", "node2", "node3"} {
-		if got := strings.TrimSpace(run(t, l, n, "cat", "/proc/sys/kernel/hostname").Stdout); got != n {
+		if got := strings.TrimSpace(mustRun(t, l, n, "cat", "/proc/sys/kernel/hostname").Stdout); got != n {
 			t.Errorf("%s calls itself %q", n, got)
 		}
-		boot := strings.TrimSpace(run(t, l, n, "cat", "/proc/sys/kernel/random/boot_id").Stdout)
-		if boot != node(t, l, n).Boot || seen[boot] {
-			t.Errorf("%s reads boot id %q, the lab says %q (seen elsewhere: %v)", n, boot, node(t, l, n).Boot, seen[boot])
+		boot := strings.TrimSpace(mustRun(t, l, n, "cat", "/proc/sys/kernel/random/boot_id").Stdout)
+		if boot != nodeStatus(t, l, n).Boot || seen[boot] {
+			t.Errorf("%s reads boot id %q, the lab says %q (seen elsewhere: %v)", n, boot, nodeStatus(t, l, n).Boot, seen[boot])
 		}
 		seen[boot] = true
-		if got := run(t, l, n, "sh", "-c", `cat "$PICKET_MACHINE_UUID_FILE"; echo "$PICKET_MACHINE_UUID"`).Stdout; got != UUID(i)+"\n"+UUID(i)+"\n" {
+		if got := mustRun(t, l, n, "sh", "-c", `cat "$PICKET_MACHINE_UUID_FILE"; echo "$PICKET_MACHINE_UUID"`).Stdout; got != UUID(i)+"\n"+UUID(i)+"\n" {
 			t.Errorf("%s: machine uuid is %q", n, got)
 		}
-		if got := run(t, l, n, "sh", "-c", "echo $$; ls /run; stat -c %a /etc/picket/node1.bmc; cat /etc/picket/node1.bmc").Stdout; !strings.Contains(got, "600\n"+BMCPassword) {
+		if got := mustRun(t, l, n, "sh", "-c", "echo $$; ls /run; stat -c %a /etc/picket/node1.bmc; cat /etc/picket/node1.bmc").Stdout; !strings.Contains(got, "600\n"+BMCPassword) {
 			t.Errorf("%s: BMC password file: %q", n, got)
 		}
-		links := run(t, l, n, "ip", "-br", "-4", "addr").Stdout
+		links := mustRun(t, l, n, "ip", "-br", "-4", "addr").Stdout
 		for _, link := range []string{LinkPublic, LinkHeartbeat, LinkMgmt} {
 			if !strings.Contains(links, Addr(i, link).String()+"/24") {
 				t.Errorf("%s has no %s: %s", n, link, links)
@@ -211,41 +211,41 @@ func TestNodesAreMachines(t *testing.T) {
 		t.Error("the client cannot reach node1")
 	}
 	// State survives, /run does not, and the host's tree cannot be written.
-	run(t, l, "node1", "sh", "-c", "echo kept > /etc/picket/x; echo kept > /var/lib/picket/x; echo gone > /run/x; echo gone > /tmp/x")
+	mustRun(t, l, "node1", "sh", "-c", "echo kept > /etc/picket/x; echo kept > /var/lib/picket/x; echo gone > /run/x; echo gone > /tmp/x")
 	for _, p := range []string{"/usr/x", "/etc/passwd", "/root/x", "/.host/etc/x", "/proc/sys/kernel/panic", "/proc/sysrq-trigger/x", "/sys/x"} {
-		if out := run(t, l, "node1", "sh", "-c", "echo x >> "+p); out.Code == 0 {
+		if out := mustRun(t, l, "node1", "sh", "-c", "echo x >> "+p); out.Code == 0 {
 			t.Errorf("a node could write %s", p)
 		}
 	}
-	if out := run(t, l, "node1", "ls", "/dev"); strings.Contains(out.Stdout, "watchdog") || strings.Contains(out.Stdout, "vd") {
+	if out := mustRun(t, l, "node1", "ls", "/dev"); strings.Contains(out.Stdout, "watchdog") || strings.Contains(out.Stdout, "vd") {
 		t.Errorf("the host's devices are on the node: %s", out.Stdout)
 	}
-	old := node(t, l, "node1").Boot
+	old := nodeStatus(t, l, "node1").Boot
 	must(t, l.Power(t.Context(), "node1", false))
-	if n := node(t, l, "node1"); n.Power != "off" || n.Boot != "" {
+	if n := nodeStatus(t, l, "node1"); n.Power != "off" || n.Boot != "" {
 		t.Errorf("after power off: %+v", n)
 	}
 	if _, err := l.Run(t.Context(), "node1", "true"); err == nil || !strings.Contains(err.Error(), "power node1 on") {
 		t.Errorf("running on a node that is off: %v", err)
 	}
 	must(t, l.Power(t.Context(), "node1", true))
-	if now := node(t, l, "node1").Boot; now == old || now == "" {
+	if now := nodeStatus(t, l, "node1").Boot; now == old || now == "" {
 		t.Errorf("boot id before %q and after %q", old, now)
 	}
-	if out := run(t, l, "node1", "sh", "-c", "cat /etc/picket/x /var/lib/picket/x; cat /run/x /tmp/x; true"); out.Stdout != "kept\nkept\n" {
+	if out := mustRun(t, l, "node1", "sh", "-c", "cat /etc/picket/x /var/lib/picket/x; cat /run/x /tmp/x; true"); out.Stdout != "kept\nkept\n" {
 		t.Errorf("after the boot: %q %q", out.Stdout, out.Stderr)
 	}
-	wait.Until(t, 10*time.Second, "the daemon runs again after the boot", func() bool { return node(t, l, "node1").Daemon == daemonRunning })
+	wait.Until(t, 10*time.Second, "the daemon runs again after the boot", func() bool { return nodeStatus(t, l, "node1").Daemon == daemonRunning })
 }
 
 func TestExec(t *testing.T) {
-	l := start(t)
+	l := startLab(t)
 	out, err := l.RunInput(t.Context(), []byte("in"), "node2", "sh", "-c", "cat; echo err >&2; exit 7")
 	must(t, err)
 	if out.Stdout != "in" || out.Stderr != "err\n" || out.Code != 7 {
 		t.Errorf("got %+v", out)
 	}
-	if out := run(t, l, "node2", "sh", "-c", "kill -9 $$"); out.Code != 137 {
+	if out := mustRun(t, l, "node2", "sh", "-c", "kill -9 $$"); out.Code != 137 {
 		t.Errorf("killed by a signal: code %d", out.Code)
 	}
 	if _, err := l.Run(t.Context(), "node2", "no-such-program"); err == nil || !strings.Contains(err.Error(), "no-such-program") {
@@ -258,16 +258,16 @@ func TestExec(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { _, err := l.Run(ctx, "node2", "sh", "-c", "sleep 1000; true"); done <- err }()
-	sleeping := func() bool { return count(t, l, "node2", "sleep") == 1 }
+	sleeping := func() bool { return countProcesses(t, l, "node2", "sleep") == 1 }
 	wait.Until(t, 10*time.Second, "the sleeper runs", sleeping)
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Errorf("a cancelled run: %v", err)
 	}
-	wait.Until(t, 10*time.Second, "the sleeper is gone", func() bool { return count(t, l, "node2", "sleep") == 0 })
+	wait.Until(t, 10*time.Second, "the sleeper is gone", func() bool { return countProcesses(t, l, "node2", "sleep") == 0 })
 }
 
-func count(t *testing.T, l *Lab, name, command string) int {
+func countProcesses(t *testing.T, l *Lab, name, command string) int {
 	t.Helper()
 	list, err := l.Processes(t.Context(), name)
 	must(t, err)

@@ -22,7 +22,7 @@ const nodePath = nodeBin + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/
 
 // Daemon states.
 const (
-	daemonNone    = "stopped"
+	daemonStopped = "stopped"
 	daemonRunning = "running"
 	daemonPaused  = "paused"
 )
@@ -32,37 +32,37 @@ type machine struct {
 	name  string
 	index int // -1 for the client
 	dir   string
-	w     *world
+	lab   *labState
 
-	// power serialises switching on and off. What it takes long to change is published under mu.
-	power sync.Mutex
-	// starting serialises starts of the daemon.
-	starting sync.Mutex
+	// powerMu serialises switching on and off. What it takes long to change is published under mu.
+	powerMu sync.Mutex
+	// daemonStartMu serialises starts of the daemon.
+	daemonStartMu sync.Mutex
 
-	mu      sync.Mutex
-	life    *life // nil when off
-	dying   bool  // the life is being ended by us, not by itself
-	plugged bool
-	enabled bool // the daemon is started at boot
-	daemon  *task
-	paused  bool
-	wanted  bool // the daemon is restarted when it ends by itself
-	starts  int
+	mu            sync.Mutex
+	instance      *instance // nil when off
+	poweringOff   bool      // the life is being ended by us, not by itself
+	plugged       bool
+	daemonEnabled bool // the daemon is started at boot
+	daemon        *task
+	paused        bool
+	restartOnExit bool // the daemon is restarted when it ends by itself
+	daemonStarts  int
 	// exitCode is that of the last daemon that ended.
 	exitCode int
-	bmc      *bmcPort
+	bmc      *nodeBMC
 
-	events bmcsim.Log // of its BMC
+	eventLog bmcsim.Log // of its BMC
 }
 
-// world is what machines share.
-type world struct {
-	opt Options
-	dir string // the supervisor's working directory, absolute
-	sh  *shell
-	sw  *netswitch
-	rec *check.Recorder
-	log *slog.Logger
+// labState is what machines share.
+type labState struct {
+	opt   Options
+	dir   string // the supervisor's working directory, absolute
+	tools *netTools
+	sw    *netswitch
+	rec   *check.Recorder
+	log   *slog.Logger
 }
 
 func (m *machine) cables() []cable {
@@ -70,39 +70,39 @@ func (m *machine) cables() []cable {
 		return []cable{{LinkPublic, LinkPublic, "02:00:00:00:60:fa", clientAddr().String(), clientAddr6()}}
 	}
 	var out []cable
-	for _, l := range m.w.opt.LinksOf(m.name) {
+	for _, l := range m.lab.opt.LinksOf(m.name) {
 		out = append(out, cable{l, l, MAC(m.index, l), Addr(m.index, l).String(), Addr6(m.index, l)})
 	}
 	return out
 }
 
-// on reports whether anything of the machine may still run.
-func (m *machine) on() bool {
+// isOn reports whether anything of the machine may still run.
+func (m *machine) isOn() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.life != nil
+	return m.instance != nil
 }
 
-// current returns the running life or an error that says what to do.
-func (m *machine) current() (*life, error) {
+// currentInstance returns the running life or an error that says what to do.
+func (m *machine) currentInstance() (*instance, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.life == nil {
+	if m.instance == nil {
 		return nil, fmt.Errorf("%s is powered off; power it on with: picket-lab power %s on", m.name, m.name)
 	}
-	return m.life, nil
+	return m.instance, nil
 }
 
-// prepare lays out the directories that survive power cuts.
-func (m *machine) prepare(secrets map[string]string) error {
+// createStateDirs lays out the directories that survive power cuts.
+func (m *machine) createStateDirs(secrets map[string]string) error {
 	for _, d := range []string{"etc", "lib"} {
 		if err := os.MkdirAll(filepath.Join(m.dir, d), 0o755); err != nil {
 			return fmt.Errorf("create the state of %s: %w", m.name, err)
 		}
 	}
-	if n := m.w.opt.DiskMiB; n > 0 {
+	if n := m.lab.opt.DiskMiB; n > 0 {
 		// In the supervisor's own mount namespace: it outlives the node's power, and the host does not see it.
-		if err := tmpfs(filepath.Join(m.dir, "lib"), fmt.Sprintf("mode=0755,size=%dm", n)); err != nil {
+		if err := mountTmpfs(filepath.Join(m.dir, "lib"), fmt.Sprintf("mode=0755,size=%dm", n)); err != nil {
 			return err
 		}
 	}
@@ -121,10 +121,10 @@ func (m *machine) prepare(secrets map[string]string) error {
 // powerOn boots the machine if it is off: a new boot id, an empty /run, the same state. source
 // says who asked ("lab", "bmc" or "self").
 func (m *machine) powerOn(source string) error {
-	m.power.Lock()
-	defer m.power.Unlock()
+	m.powerMu.Lock()
+	defer m.powerMu.Unlock()
 	m.mu.Lock()
-	on, plugged := m.life != nil, m.plugged
+	on, plugged := m.instance != nil, m.plugged
 	m.mu.Unlock()
 	if on {
 		return nil
@@ -137,9 +137,9 @@ func (m *machine) powerOn(source string) error {
 
 func (m *machine) boot(source string) error {
 	started := check.Now()
-	boot := newUUID()
+	bootID := newUUID()
 	bootFile := filepath.Join(m.dir, "boot_id")
-	if err := os.WriteFile(bootFile, []byte(boot+"\n"), 0o644); err != nil {
+	if err := os.WriteFile(bootFile, []byte(bootID+"\n"), 0o644); err != nil {
 		return fmt.Errorf("write the boot id of %s: %w", m.name, err)
 	}
 	console, err := os.OpenFile(filepath.Join(m.dir, "console.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -147,35 +147,35 @@ func (m *machine) boot(source string) error {
 		return fmt.Errorf("open the console of %s: %w", m.name, err)
 	}
 	defer console.Close()
-	l, err := begin(m.name, boot, m.w.dir, m.initConfig(bootFile), console)
+	l, err := startInstance(m.name, bootID, m.lab.dir, m.initConfig(bootFile), console)
 	if err != nil {
 		return err
 	}
-	err = m.w.sw.plugIn(m.name, l.ns, m.cables())
+	err = m.lab.sw.connect(m.name, l.ns, m.cables())
 	if err == nil {
-		err = l.await()
+		err = l.awaitReady()
 	}
 	if err != nil {
 		l.kill()
-		return errors.Join(err, m.pull())
+		return errors.Join(err, m.disconnect())
 	}
 	m.mu.Lock()
-	m.life, m.dying = l, false
+	m.instance, m.poweringOff = l, false
 	m.mu.Unlock()
-	go m.watch(l) // from now on it takes orders, and may end itself before its agent runs
+	go m.watchShutdown(l) // from now on it takes orders, and may end itself before its agent runs
 	if m.index >= 0 {
-		m.w.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindBoot, Node: m.name, Boot: boot, From: started, Source: source})
+		m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindBoot, Node: m.name, Boot: bootID, From: started, Source: source})
 		if err := m.startAgent(l); err != nil {
 			return err
 		}
-		time.AfterFunc(m.w.opt.BootDelay, func() { m.bootDaemon(l) })
+		time.AfterFunc(m.lab.opt.BootDelay, func() { m.autostartDaemon(l) })
 	}
 	return nil
 }
 
 func (m *machine) initConfig(bootFile string) initConfig {
 	hosts := "127.0.0.1 localhost\n::1 localhost\n"
-	for i, n := range m.w.opt.Nodes {
+	for i, n := range m.lab.opt.Nodes {
 		hosts += fmt.Sprintf("%s %s\n", Addr(i, LinkPublic), n)
 	}
 	uuid := newUUID()
@@ -185,33 +185,33 @@ func (m *machine) initConfig(bootFile string) initConfig {
 	return initConfig{Hostname: m.name, Root: rootConfig{
 		Etc:       filepath.Join(m.dir, "etc"),
 		Lib:       filepath.Join(m.dir, "lib"),
-		Own:       m.w.opt.Own,
+		Own:       m.lab.opt.Own,
 		BootID:    bootFile,
-		Shared:    filepath.Join(m.w.dir, "shared"),
-		Bin:       filepath.Join(m.w.dir, "bin"),
+		Shared:    filepath.Join(m.lab.dir, "shared"),
+		Bin:       filepath.Join(m.lab.dir, "bin"),
 		EtcFiles:  map[string]string{"hostname": m.name + "\n", "hosts": hosts},
 		MachineID: strings.ReplaceAll(uuid, "-", ""),
 		UUID:      uuid,
 	}}
 }
 
-func (m *machine) pull() error {
+func (m *machine) disconnect() error {
 	var links []string
 	for _, c := range m.cables() {
 		links = append(links, c.link)
 	}
-	return m.w.sw.pull(m.name, links...)
+	return m.lab.sw.disconnect(m.name, links...)
 }
 
 // powerOff ends the machine if it is on, and returns when every process of it has been reaped
 // and its cards are gone.
 func (m *machine) powerOff(source string) error {
-	m.power.Lock()
-	defer m.power.Unlock()
+	m.powerMu.Lock()
+	defer m.powerMu.Unlock()
 	m.mu.Lock()
-	l := m.life
+	l := m.instance
 	if l != nil {
-		m.dying = true
+		m.poweringOff = true
 	}
 	m.mu.Unlock()
 	if l == nil {
@@ -220,51 +220,51 @@ func (m *machine) powerOff(source string) error {
 	l.kill()
 	// The kernel of a namespace answers ARP and ICMP without any process: the node is off when
 	// its cards are gone too, not before.
-	err := m.pull()
-	m.w.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindOff, Node: m.name, Boot: l.boot, Source: source})
-	m.noteOff()
+	err := m.disconnect()
+	m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindOff, Node: m.name, Boot: l.bootID, Source: source})
+	m.markOff()
 	return err
 }
 
-// noteOff publishes that nothing of the machine runs any more.
-func (m *machine) noteOff() {
+// markOff publishes that nothing of the machine runs any more.
+func (m *machine) markOff() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.life, m.daemon, m.paused = nil, nil, false
+	m.instance, m.daemon, m.paused = nil, nil, false
 }
 
-// watch notices when a machine ends itself. reboot(2) in a pid namespace ends its pid 1: with
+// watchShutdown notices when a machine ends itself. reboot(2) in a pid namespace ends its pid 1: with
 // SIGHUP when it asked to boot again, with SIGINT when it asked to stay off.
-func (m *machine) watch(l *life) {
-	<-l.dead
+func (m *machine) watchShutdown(l *instance) {
+	<-l.exited
 	m.mu.Lock()
-	ours := m.dying || m.life != l
+	expected := m.poweringOff || m.instance != l
 	m.mu.Unlock()
-	if ours {
+	if expected {
 		return
 	}
-	m.power.Lock()
-	defer m.power.Unlock()
+	m.powerMu.Lock()
+	defer m.powerMu.Unlock()
 	m.mu.Lock()
-	ours = m.dying || m.life != l
+	expected = m.poweringOff || m.instance != l
 	m.mu.Unlock()
-	if ours {
+	if expected {
 		return
 	}
-	again := l.status.Signaled() && l.status.Signal() == unix.SIGHUP
+	reboot := l.exitStatus.Signaled() && l.exitStatus.Signal() == unix.SIGHUP
 	kind := check.KindHalt
-	if again {
+	if reboot {
 		kind = check.KindReset
 	}
 	l.kill()
-	err := m.pull()
-	m.w.rec.Add(check.Record{Stream: check.StreamPower, Kind: kind, Node: m.name, Boot: l.boot, Source: "self"})
-	m.noteOff()
-	if err == nil && again {
+	err := m.disconnect()
+	m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: kind, Node: m.name, Boot: l.bootID, Source: "self"})
+	m.markOff()
+	if err == nil && reboot {
 		err = m.boot("self")
 	}
 	if err != nil {
-		m.w.log.Error("a node shut down and could not be rebooted", "node", m.name, "error", err)
+		m.lab.log.Error("a node shut down and could not be rebooted", "node", m.name, "error", err)
 	}
 }
 
@@ -273,11 +273,11 @@ func (m *machine) env() []string {
 	if m.index >= 0 {
 		e = append(e, "PICKET_MACHINE_UUID="+UUID(m.index), "PICKET_MACHINE_UUID_FILE="+NodeUUIDFile)
 	}
-	return append(e, m.w.opt.Env...)
+	return append(e, m.lab.opt.Env...)
 }
 
 // spawn runs a program on the node with its output appended to a log file of the node.
-func (m *machine) spawn(l *life, req initRequest, logName string) (*task, error) {
+func (m *machine) spawn(l *instance, req initRequest, logName string) (*task, error) {
 	null, err := os.Open("/dev/null")
 	if err != nil {
 		return nil, err
@@ -292,9 +292,9 @@ func (m *machine) spawn(l *life, req initRequest, logName string) (*task, error)
 }
 
 // startAgent starts the address agent, a child of the node's pid 1 that dies with the node.
-func (m *machine) startAgent(l *life) error {
-	cfg := check.AgentConfig{Node: m.name, Boot: l.boot, Shared: nodeShared, Every: m.w.opt.EchoEvery}
-	for _, k := range m.w.opt.LinksOf(m.name) {
+func (m *machine) startAgent(l *instance) error {
+	cfg := check.AgentConfig{Node: m.name, Boot: l.bootID, Shared: nodeShared, Every: m.lab.opt.EchoEvery}
+	for _, k := range m.lab.opt.LinksOf(m.name) {
 		cfg.Own = append(cfg.Own, Addr(m.index, k))
 		if a := Addr6(m.index, k); a.IsValid() {
 			cfg.Own = append(cfg.Own, a)
@@ -304,7 +304,7 @@ func (m *machine) startAgent(l *life) error {
 	if err != nil {
 		return fmt.Errorf("encode the agent's configuration: %w", err)
 	}
-	req := initRequest{Self: true, Argv: []string{"picket-lab-agent", argAgent, string(b), m.w.dir}, Env: []string{"PATH=" + nodePath}}
+	req := initRequest{Self: true, Argv: []string{"picket-lab-agent", argAgent, string(b), m.lab.dir}, Env: []string{"PATH=" + nodePath}}
 	t, err := m.spawn(l, req, "console.log")
 	if err != nil {
 		return fmt.Errorf("start the agent on %s: %w", m.name, err)
@@ -312,10 +312,10 @@ func (m *machine) startAgent(l *life) error {
 	go func() {
 		<-t.done
 		m.mu.Lock()
-		alive := m.life == l && !m.dying
+		alive := m.instance == l && !m.poweringOff
 		m.mu.Unlock()
 		if alive {
-			m.w.log.Warn("the agent exited while its node is running; the writer and lock observers no longer cover this node", "node", m.name, "code", t.code)
+			m.lab.log.Warn("the agent exited while its node is running; the writer and lock observers no longer cover this node", "node", m.name, "code", t.code)
 		}
 	}()
 	return nil

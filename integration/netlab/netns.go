@@ -51,8 +51,8 @@ func newNetns(name string) (*netns, error) {
 	return &netns{name: name, file: r.f}, nil
 }
 
-// netnsOf opens the namespace of a process.
-func netnsOf(name string, pid int) (*netns, error) {
+// openProcessNetns opens the namespace of a process.
+func openProcessNetns(name string, pid int) (*netns, error) {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
 	if err != nil {
 		return nil, fmt.Errorf("open the namespace of %s: %w", name, err)
@@ -94,43 +94,43 @@ func (n *netns) close() {
 	}
 }
 
-// shell runs the system's own tools, so that everything the lab does to a network can be read,
+// netTools runs the system's own tools, so that everything the lab does to a network can be read,
 // repeated by hand, and looked up in a manual page.
-type shell struct {
-	mu    sync.Mutex
-	hears map[int]func(string)
-	next  int
-	log   io.Writer
+type netTools struct {
+	mu        sync.Mutex
+	listeners map[int]func(string)
+	nextID    int
+	log       io.Writer
 }
 
-// listen calls f with every command from now on until the returned function is called.
-func (s *shell) listen(f func(string)) (stop func()) {
+// subscribe calls f with every command from now on until the returned function is called.
+func (s *netTools) subscribe(f func(string)) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.hears == nil {
-		s.hears = make(map[int]func(string))
+	if s.listeners == nil {
+		s.listeners = make(map[int]func(string))
 	}
-	id := s.next
-	s.next++
-	s.hears[id] = f
+	id := s.nextID
+	s.nextID++
+	s.listeners[id] = f
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.hears, id)
+		delete(s.listeners, id)
 	}
 }
 
-func (s *shell) echo(line string) {
+func (s *netTools) echo(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	fmt.Fprintln(s.log, line)
-	for _, f := range s.hears {
+	for _, f := range s.listeners {
 		f(line)
 	}
 }
 
 // ip runs several ip(8) commands in one process, in order, stopping at the first that fails.
-func (s *shell) ip(ns *netns, lines ...string) error {
+func (s *netTools) ip(ns *netns, lines ...string) error {
 	for _, l := range lines {
 		s.echo(fmt.Sprintf("[%s] ip %s", ns.label(), l))
 	}
@@ -138,7 +138,7 @@ func (s *shell) ip(ns *netns, lines ...string) error {
 }
 
 // nft runs one nft(8) script in the switch, as one transaction.
-func (s *shell) nft(script string) error {
+func (s *netTools) nft(script string) error {
 	sc := bufio.NewScanner(strings.NewReader(script))
 	for sc.Scan() {
 		s.echo("[switch] nft " + sc.Text())
@@ -146,8 +146,8 @@ func (s *shell) nft(script string) error {
 	return s.run(nil, script, "nft", "-f", "-")
 }
 
-func (s *shell) run(ns *netns, stdin, name string, args ...string) error {
-	path, err := tool(name)
+func (s *netTools) run(ns *netns, stdin, name string, args ...string) error {
+	path, err := findTool(name)
 	if err != nil {
 		return err
 	}
@@ -167,8 +167,8 @@ func (s *shell) run(ns *netns, stdin, name string, args ...string) error {
 	return nil
 }
 
-// tool finds a system tool; an ordinary user's PATH often lacks the sbin directories.
-func tool(name string) (string, error) {
+// findTool finds a system tool; an ordinary user's PATH often lacks the sbin directories.
+func findTool(name string) (string, error) {
 	if p, err := exec.LookPath(name); err == nil {
 		return p, nil
 	}

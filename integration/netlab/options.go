@@ -116,7 +116,7 @@ type Options struct {
 	Echo io.Writer `json:"-"`
 }
 
-var nodeName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,8}$`)
+var nodeNamePattern = regexp.MustCompile(`^[a-z][a-z0-9-]{0,8}$`)
 
 func (o Options) withDefaults() (Options, error) {
 	if len(o.Nodes) == 0 {
@@ -128,7 +128,7 @@ func (o Options) withDefaults() (Options, error) {
 	seen := make(map[string]bool)
 	for _, n := range o.Nodes {
 		// Port names are NODE-LINK and an interface name has at most 15 bytes (IFNAMSIZ).
-		if !nodeName.MatchString(n) || n == Client || n == "observer" {
+		if !nodeNamePattern.MatchString(n) || n == Client || n == "observer" {
 			return o, fmt.Errorf("%q is not a valid lab node name: use a lower-case letter followed by up to eight letters, digits or dashes", n)
 		}
 		if seen[n] {

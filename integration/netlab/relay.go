@@ -21,26 +21,26 @@ import (
 type relay struct {
 	port, bridge, name string
 	cut                Cut
-	ends               [2]*os.File // the port, and the far end of the pair that is in the bridge
+	sockets            [2]*os.File // the port, and the far end of the pair that is in the bridge
 	wg                 sync.WaitGroup
 }
 
-// relayQueue bounds the frames on their way in one direction; what comes on top is lost, as in a switch.
-const relayQueue = 4096
+// maxQueuedFrames bounds the frames on their way in one direction; what comes on top is lost, as in a switch.
+const maxQueuedFrames = 4096
 
-// vnetHeader is the length of struct virtio_net_hdr, which stands before every frame: it says which
+// vnetHeaderLen is the length of struct virtio_net_hdr, which stands before every frame: it says which
 // checksums and segments the sender left to hardware that does not exist (PACKET_VNET_HDR, packet(7)).
-const vnetHeader = 10
+const vnetHeaderLen = 10
 
 // newRelay opens the sockets on a port and on the far end of the pair called name.
 func newRelay(p, name string, c Cut) (*relay, error) {
 	r := &relay{port: p, bridge: bridgeOf(c.Link), name: name, cut: c}
 	for i, dev := range []string{p, name + "x"} {
-		f, err := packetSocket(dev)
+		f, err := openPacketSocket(dev)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("relay the frames of %s: %w", p, err), r.close())
 		}
-		r.ends[i] = f
+		r.sockets[i] = f
 	}
 	return r, nil
 }
@@ -49,13 +49,13 @@ func newRelay(p, name string, c Cut) (*relay, error) {
 // less the fault is also a cut.
 func (r *relay) start() error {
 	for i, dev := range []string{r.port, r.name + "x"} {
-		if err := hear(r.ends[i], dev); err != nil {
+		if err := bindToDevice(r.sockets[i], dev); err != nil {
 			return fmt.Errorf("relay the frames of %s: %w", r.port, err)
 		}
 	}
 	for i, d := range []Direction{Out, In} {
-		bad := r.cut.Direction == Both || r.cut.Direction == d
-		r.wg.Go(func() { r.carry(r.ends[i], r.ends[1-i], newFrameFaults(r.cut, bad, uint64(i))) })
+		impaired := r.cut.Direction == Both || r.cut.Direction == d
+		r.wg.Go(func() { r.forward(r.sockets[i], r.sockets[1-i], newFrameScheduler(r.cut, impaired, uint64(i))) })
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ func (r *relay) start() error {
 // close ends the relay. What is under way is lost.
 func (r *relay) close() error {
 	var err error
-	for _, f := range r.ends {
+	for _, f := range r.sockets {
 		if f != nil {
 			err = errors.Join(err, f.Close())
 		}
@@ -74,12 +74,12 @@ func (r *relay) close() error {
 
 // insertRelay puts a relay between a node's port and its bridge, where the port exists. The caller holds the lock.
 func (s *netswitch) insertRelay(node string, c Cut) error {
-	p := port(node, c.Link)
+	p := portName(node, c.Link)
 	if !s.ports[p] {
 		return nil // remembered until the node boots
 	}
-	s.relayed++
-	name := fmt.Sprintf("relay%d", s.relayed)
+	s.relayCount++
+	name := fmt.Sprintf("relay%d", s.relayCount)
 	err := s.sh.ip(nil,
 		fmt.Sprintf("link add %s type veth peer name %sx", name, name),
 		fmt.Sprintf("link set %s master %s", name, bridgeOf(c.Link)),
@@ -111,18 +111,18 @@ func (s *netswitch) removeRelay(p string) error {
 	}
 	delete(s.relays, p)
 	err := r.close()
-	there := func() bool { _, err := os.Stat("/proc/sys/net/ipv4/conf/" + p); return err == nil }
-	if there() {
+	portExists := func() bool { _, err := os.Stat("/proc/sys/net/ipv4/conf/" + p); return err == nil }
+	if portExists() {
 		// A veth dies with its namespace when the kernel likes, so also between these two lines.
-		if perr := s.sh.ip(nil, fmt.Sprintf("link set %s master %s", p, r.bridge)); perr != nil && there() {
+		if perr := s.sh.ip(nil, fmt.Sprintf("link set %s master %s", p, r.bridge)); perr != nil && portExists() {
 			err = errors.Join(err, perr)
 		}
 	}
 	return errors.Join(err, s.sh.ip(nil, "link del "+r.name))
 }
 
-// packetSocket opens a raw socket that hears nothing yet, and never what it sends.
-func packetSocket(dev string) (*os.File, error) {
+// openPacketSocket opens a raw socket that hears nothing yet, and never what it sends.
+func openPacketSocket(dev string) (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open a packet socket: %w", err)
@@ -139,8 +139,8 @@ func packetSocket(dev string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), dev), nil
 }
 
-// hear binds a socket to its device.
-func hear(f *os.File, dev string) error {
+// bindToDevice binds a socket to its device.
+func bindToDevice(f *os.File, dev string) error {
 	nic, err := net.InterfaceByName(dev)
 	if err != nil {
 		return err
@@ -159,14 +159,14 @@ func hear(f *os.File, dev string) error {
 	return nil
 }
 
-// carry moves frames from one end to the other until the relay is closed.
-func (r *relay) carry(from, to *os.File, f *frameFaults) {
+// forward moves frames from one end to the other until the relay is closed.
+func (r *relay) forward(from, to *os.File, f *frameScheduler) {
 	in := make(chan []byte, 64)
 	quit := make(chan struct{})
 	defer close(quit)
 	r.wg.Go(func() {
 		defer close(in)
-		buf := make([]byte, vnetHeader+1<<16)
+		buf := make([]byte, vnetHeaderLen+1<<16)
 		for {
 			n, err := from.Read(buf)
 			switch {
@@ -174,7 +174,7 @@ func (r *relay) carry(from, to *os.File, f *frameFaults) {
 				continue
 			case err != nil:
 				return
-			case n <= vnetHeader:
+			case n <= vnetHeaderLen:
 				continue
 			}
 			select {
@@ -187,7 +187,7 @@ func (r *relay) carry(from, to *os.File, f *frameFaults) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
-		if at, ok := f.next(); ok {
+		if at, ok := f.nextDue(); ok {
 			timer.Reset(time.Until(at))
 		}
 		select {
@@ -195,10 +195,10 @@ func (r *relay) carry(from, to *os.File, f *frameFaults) {
 			if !ok {
 				return
 			}
-			f.take(time.Now(), b)
+			f.enqueue(time.Now(), b)
 		case <-timer.C:
 		}
-		for b := f.due(time.Now()); b != nil; b = f.due(time.Now()) {
+		for b := f.popDue(time.Now()); b != nil; b = f.popDue(time.Now()) {
 			// A card that is down, or a full queue, loses the frame, as a cable would.
 			if _, err := to.Write(b); errors.Is(err, os.ErrClosed) {
 				return
@@ -207,73 +207,73 @@ func (r *relay) carry(from, to *os.File, f *frameFaults) {
 	}
 }
 
-// frameFaults decides what becomes of the frames of one direction. The same seed and the same frames give the
+// frameScheduler decides what becomes of the frames of one direction. The same seed and the same frames give the
 // same decisions, whenever they come.
-type frameFaults struct {
-	rnd         *rand.Rand
-	bad         bool
-	most        time.Duration
-	loss, twice int
-	wait        transit
-	count       uint64
+type frameScheduler struct {
+	rnd                           *rand.Rand
+	impaired                      bool
+	maxDelay                      time.Duration
+	lossPercent, duplicatePercent int
+	queue                         frameHeap
+	lastSeq                       uint64
 }
 
-func newFrameFaults(c Cut, bad bool, stream uint64) *frameFaults {
-	return &frameFaults{rnd: rand.New(rand.NewPCG(c.Seed, stream)), bad: bad, most: time.Duration(c.Amount) * time.Millisecond, loss: c.Loss, twice: c.Twice}
+func newFrameScheduler(c Cut, impaired bool, stream uint64) *frameScheduler {
+	return &frameScheduler{rnd: rand.New(rand.NewPCG(c.Seed, stream)), impaired: impaired, maxDelay: time.Duration(c.Amount) * time.Millisecond, lossPercent: c.Loss, duplicatePercent: c.Twice}
 }
 
-// take puts a frame on its way. Each copy is delayed for itself, which is what puts them out of order.
-func (f *frameFaults) take(now time.Time, b []byte) {
-	lost, twice := f.rnd.IntN(100) < f.loss, f.rnd.IntN(100) < f.twice
-	delays := [2]time.Duration{time.Duration(f.rnd.Int64N(int64(f.most) + 1)), time.Duration(f.rnd.Int64N(int64(f.most) + 1))}
+// enqueue puts a frame on its way. Each copy is delayed for itself, which is what puts them out of order.
+func (f *frameScheduler) enqueue(now time.Time, b []byte) {
+	lost, duplicated := f.rnd.IntN(100) < f.lossPercent, f.rnd.IntN(100) < f.duplicatePercent
+	delays := [2]time.Duration{time.Duration(f.rnd.Int64N(int64(f.maxDelay) + 1)), time.Duration(f.rnd.Int64N(int64(f.maxDelay) + 1))}
 	switch {
-	case !f.bad:
-		delays, twice = [2]time.Duration{}, false
+	case !f.impaired:
+		delays, duplicated = [2]time.Duration{}, false
 	case lost:
 		return
 	}
 	for i, d := range delays {
-		if (i == 1 && !twice) || len(f.wait) >= relayQueue {
+		if (i == 1 && !duplicated) || len(f.queue) >= maxQueuedFrames {
 			return
 		}
-		f.count++
-		heap.Push(&f.wait, passage{at: now.Add(d), n: f.count, frame: b})
+		f.lastSeq++
+		heap.Push(&f.queue, queuedFrame{due: now.Add(d), seq: f.lastSeq, frame: b})
 	}
 }
 
-// next is when the next frame is due; false while there is none.
-func (f *frameFaults) next() (time.Time, bool) {
-	if len(f.wait) == 0 {
+// nextDue is when the next frame is due; false while there is none.
+func (f *frameScheduler) nextDue() (time.Time, bool) {
+	if len(f.queue) == 0 {
 		return time.Time{}, false
 	}
-	return f.wait[0].at, true
+	return f.queue[0].due, true
 }
 
-// due returns a frame that is due, nil where none is.
-func (f *frameFaults) due(now time.Time) []byte {
-	if len(f.wait) == 0 || f.wait[0].at.After(now) {
+// popDue returns a frame that is due, nil where none is.
+func (f *frameScheduler) popDue(now time.Time) []byte {
+	if len(f.queue) == 0 || f.queue[0].due.After(now) {
 		return nil
 	}
-	return heap.Pop(&f.wait).(passage).frame
+	return heap.Pop(&f.queue).(queuedFrame).frame
 }
 
-// passage is a frame that is on its way; n orders those of one instant.
-type passage struct {
-	at    time.Time
-	n     uint64
+// queuedFrame is a frame that is on its way; n orders those of one instant.
+type queuedFrame struct {
+	due   time.Time
+	seq   uint64
 	frame []byte
 }
 
-// transit is a heap of passages, the next one first (container/heap).
-type transit []passage
+// frameHeap is a heap of passages, the next one first (container/heap).
+type frameHeap []queuedFrame
 
-func (t transit) Len() int { return len(t) }
-func (t transit) Less(i, j int) bool {
-	return t[i].at.Before(t[j].at) || (t[i].at.Equal(t[j].at) && t[i].n < t[j].n)
+func (t frameHeap) Len() int { return len(t) }
+func (t frameHeap) Less(i, j int) bool {
+	return t[i].due.Before(t[j].due) || (t[i].due.Equal(t[j].due) && t[i].seq < t[j].seq)
 }
-func (t transit) Swap(i, j int) { t[i], t[j] = t[j], t[i] }
-func (t *transit) Push(x any)   { *t = append(*t, x.(passage)) }
-func (t *transit) Pop() any {
+func (t frameHeap) Swap(i, j int) { t[i], t[j] = t[j], t[i] }
+func (t *frameHeap) Push(x any)   { *t = append(*t, x.(queuedFrame)) }
+func (t *frameHeap) Pop() any {
 	last := len(*t) - 1
 	p := (*t)[last]
 	*t = (*t)[:last]

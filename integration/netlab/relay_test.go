@@ -14,10 +14,10 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// stubSeries sends that many ICMP echo requests, numbered (RFC 792), and prints what became of them: how
+// stubPingSeries sends that many ICMP echo requests, numbered (RFC 792), and prints what became of them: how
 // many answers came, to how many requests, how many came before an answer to an earlier request, and the
 // greatest time to an answer in ms.
-func stubSeries(args []string) error {
+func stubPingSeries(args []string) error {
 	count, err := strconv.Atoi(args[0])
 	if err != nil {
 		return err
@@ -48,8 +48,8 @@ func stubSeries(args []string) error {
 			return err
 		}
 	}
-	answers, overtook, last := 0, 0, -1
-	seen, greatest, in := map[int]bool{}, time.Duration(0), make([]byte, 2048)
+	replies, reordered, last := 0, 0, -1
+	seen, maxRTT, in := map[int]bool{}, time.Duration(0), make([]byte, 2048)
 	for {
 		_ = c.SetReadDeadline(time.Now().Add(time.Second)) // a raw socket has deadlines
 		n, _, err := c.ReadFrom(in)
@@ -62,64 +62,64 @@ func stubSeries(args []string) error {
 			continue
 		}
 		i := int(in[6])<<8 | int(in[7])
-		answers++
+		replies++
 		if i < last {
-			overtook++
+			reordered++
 		}
 		if last = i; !seen[i] {
 			seen[i] = true
-			greatest = max(greatest, time.Since(sent[i]))
+			maxRTT = max(maxRTT, time.Since(sent[i]))
 		}
 	}
-	fmt.Println(answers, len(seen), overtook, greatest.Milliseconds())
+	fmt.Println(replies, len(seen), reordered, maxRTT.Milliseconds())
 	return nil
 }
 
 // The relay delays, overtakes, loses and doubles what it should, and the cable is as before when it is gone.
 func TestJitter(t *testing.T) {
-	l := start(t)
-	series := func() (answers, of, overtook, ms int) {
+	l := startLab(t)
+	series := func() (replies, distinct, reordered, ms int) {
 		t.Helper()
-		if _, err := fmt.Sscan(run(t, l, "node1", "picket", "stub-series", "300", "192.168.60.12").Stdout, &answers, &of, &overtook, &ms); err != nil {
+		if _, err := fmt.Sscan(mustRun(t, l, "node1", "picket", "stub-series", "300", "192.168.60.12").Stdout, &replies, &distinct, &reordered, &ms); err != nil {
 			t.Fatal(err)
 		}
-		return answers, of, overtook, ms
+		return replies, distinct, reordered, ms
 	}
 	jitter := func(c Cut) {
 		t.Helper()
-		c.Link, c.What, c.Seed = LinkPublic, WhatJitter, 7
+		c.Link, c.What, c.Seed = LinkPublic, FaultJitter, 7
 		must(t, l.Impair(t.Context(), "node1", c))
 	}
-	clean := func(when string) {
+	expectNoFaults := func(when string) {
 		t.Helper()
-		if answers, of, overtook, _ := series(); answers != 300 || of != 300 || overtook != 0 {
-			t.Errorf("%s: %d answers to %d of 300, %d out of order", when, answers, of, overtook)
+		if replies, distinct, reordered, _ := series(); replies != 300 || distinct != 300 || reordered != 0 {
+			t.Errorf("%s: %d answers to %d of 300, %d out of order", when, replies, distinct, reordered)
 		}
 	}
-	clean("before")
+	expectNoFaults("before")
 	jitter(Cut{})
-	clean("through an idle relay")
+	expectNoFaults("through an idle relay")
 	jitter(Cut{Amount: 20})
-	if answers, of, overtook, ms := series(); answers != 300 || of != 300 || overtook < 50 || ms < 20 {
-		t.Errorf("up to 20 ms late: %d answers to %d of 300, %d out of order, up to %d ms", answers, of, overtook, ms)
+	if replies, distinct, reordered, ms := series(); replies != 300 || distinct != 300 || reordered < 50 || ms < 20 {
+		t.Errorf("up to 20 ms late: %d answers to %d of 300, %d out of order, up to %d ms", replies, distinct, reordered, ms)
 	}
-	if !connects(t, l, "node1", "node2", "192.168.60.12:4000") {
+	if !tcpConnects(t, l, "node1", "node2", "192.168.60.12:4000") {
 		t.Error("TCP does not pass: a checksum that was left to the hardware?")
 	}
 	jitter(Cut{Amount: 5, Loss: 30})
-	if answers, of, _, _ := series(); answers != of || of < 100 || of > 195 { // 0.7 * 0.7 * 300 = 147, 5 standard deviations
-		t.Errorf("30 %% lost each way: %d answers to %d of 300", answers, of)
+	if replies, distinct, _, _ := series(); replies != distinct || distinct < 100 || distinct > 195 { // 0.7 * 0.7 * 300 = 147, 5 standard deviations
+		t.Errorf("30 %% lost each way: %d answers to %d of 300", replies, distinct)
 	}
 	jitter(Cut{Direction: In, Twice: 50})
-	if answers, of, _, _ := series(); of != 300 || answers < 400 || answers > 500 {
-		t.Errorf("half of the answers doubled: %d answers to %d of 300", answers, of)
+	if replies, distinct, _, _ := series(); distinct != 300 || replies < 400 || replies > 500 {
+		t.Errorf("half of the answers doubled: %d answers to %d of 300", replies, distinct)
 	}
 	must(t, l.Power(t.Context(), "node1", false))
 	must(t, l.Power(t.Context(), "node1", true))
-	wait.Until(t, 10*time.Second, "the fault outlives a boot", func() bool { answers, of, _, _ := series(); return of == 300 && answers > of })
+	wait.Until(t, 10*time.Second, "the fault outlives a boot", func() bool { replies, distinct, _, _ := series(); return distinct == 300 && replies > distinct })
 	must(t, l.Heal(t.Context(), "node1", LinkPublic))
-	clean("mended")
-	for _, bad := range []Cut{{What: WhatJitter, Peer: "node2"}, {What: WhatJitter, Loss: 100}, {What: WhatJitter, Amount: 1001}, {What: WhatJitter, Twice: -1}, {What: WhatLoss, Amount: 3, Loss: 3}, {Seed: 1}, {What: WhatJitter, Carrier: true}} {
+	expectNoFaults("mended")
+	for _, bad := range []Cut{{What: FaultJitter, Peer: "node2"}, {What: FaultJitter, Loss: 100}, {What: FaultJitter, Amount: 1001}, {What: FaultJitter, Twice: -1}, {What: FaultLoss, Amount: 3, Loss: 3}, {Seed: 1}, {What: FaultJitter, Carrier: true}} {
 		bad.Link = LinkPublic
 		if err := l.Impair(t.Context(), "node1", bad); err == nil {
 			t.Errorf("%+v was accepted", bad)

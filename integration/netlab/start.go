@@ -29,7 +29,7 @@ func Start(ctx context.Context, o Options) (*Lab, error) {
 		return nil, fmt.Errorf("find the lab directory: %w", err)
 	}
 	for _, t := range []string{"ip", "nft"} {
-		if _, err := tool(t); err != nil {
+		if _, err := findTool(t); err != nil {
 			return nil, err
 		}
 	}
@@ -42,11 +42,11 @@ func Start(ctx context.Context, o Options) (*Lab, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	l, err := launch(ctx, o, true)
+	l, err := launchSupervisor(ctx, o, true)
 	if errors.Is(err, ErrUnsupported) && os.Getuid() == 0 && !o.Rootless {
 		// Root can do without a user namespace where the kernel forbids them. The other
 		// namespaces still keep the lab off the host.
-		if l2, err2 := launch(ctx, o, false); err2 == nil {
+		if l2, err2 := launchSupervisor(ctx, o, false); err2 == nil {
 			return l2, nil
 		}
 	}
@@ -68,10 +68,10 @@ func prepareDir(o Options) error {
 	}
 	if list, err := os.ReadDir(o.Dir); err != nil {
 		return fmt.Errorf("read the lab directory: %w", err)
-	} else if _, err := os.Stat(filepath.Join(o.Dir, markFile)); err != nil && len(list) > 0 {
+	} else if _, err := os.Stat(filepath.Join(o.Dir, markerFile)); err != nil && len(list) > 0 {
 		return fmt.Errorf("%s is not empty and is not a lab directory; choose another with --dir", o.Dir)
 	}
-	if err := os.WriteFile(filepath.Join(o.Dir, markFile), nil, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(o.Dir, markerFile), nil, 0o644); err != nil {
 		return fmt.Errorf("mark the lab directory: %w", err)
 	}
 	if o.Picket == "" {
@@ -103,8 +103,8 @@ func copyFile(from, to string) error {
 	return nil
 }
 
-// launch starts the supervisor in namespaces of its own and waits until it is ready.
-func launch(ctx context.Context, o Options, userNS bool) (*Lab, error) {
+// launchSupervisor starts the supervisor in namespaces of its own and waits until it is ready.
+func launchSupervisor(ctx context.Context, o Options, userNS bool) (*Lab, error) {
 	ours, theirs, err := socketpair()
 	if err != nil {
 		return nil, err
@@ -127,19 +127,19 @@ func launch(ctx context.Context, o Options, userNS bool) (*Lab, error) {
 	cmd.Dir = "/"
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.ExtraFiles = []*os.File{theirs}
-	cmd.SysProcAttr = namespaces(userNS, len(o.Own) > 0)
+	cmd.SysProcAttr = supervisorProcAttr(userNS, len(o.Own) > 0)
 	if err := cmd.Start(); err != nil {
 		ours.Close()
-		return nil, unsupported(err)
+		return nil, namespaceError(err)
 	}
 	ended := make(chan struct{})
 	go func() {
 		_ = cmd.Wait() // the log says why
 		close(ended)
 	}()
-	l := &Lab{dir: o.Dir, echo: o.Echo, starts: ours, ended: ended}
+	l := &Lab{dir: o.Dir, echo: o.Echo, supervisorConn: ours, supervisorExited: ended}
 	defer context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })()
-	err = greet(ours, hello{Options: o, UserNS: userNS})
+	err = handshake(ours, startRequest{Options: o, UserNS: userNS})
 	if err != nil {
 		_ = cmd.Process.Kill()
 		<-ended
@@ -155,7 +155,7 @@ func launch(ctx context.Context, o Options, userNS bool) (*Lab, error) {
 	return l, nil
 }
 
-func namespaces(userNS, users bool) *syscall.SysProcAttr {
+func supervisorProcAttr(userNS, mapAllUsers bool) *syscall.SysProcAttr {
 	a := &syscall.SysProcAttr{
 		// A session of its own: ctrl-C reaches the starter, and the lab ends because it does.
 		Setsid:     true,
@@ -167,22 +167,22 @@ func namespaces(userNS, users bool) *syscall.SysProcAttr {
 		// and the same for root, so that both run the same lab.
 		a.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
 		a.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: 1}}
-		if users {
+		if mapAllUsers {
 			a.UidMappings[0].Size, a.GidMappings[0].Size, a.GidMappingsEnableSetgroups = 1<<16, 1<<16, true
 		}
 	}
 	return a
 }
 
-func unsupported(err error) error {
+func namespaceError(err error) error {
 	return fmt.Errorf("%w: the kernel does not allow user, network or pid namespaces (check the sysctl settings kernel.unprivileged_userns_clone, kernel.apparmor_restrict_unprivileged_userns and user.max_user_namespaces): %w", ErrUnsupported, err)
 }
 
-func greet(c *net.UnixConn, h hello) error {
+func handshake(c *net.UnixConn, h startRequest) error {
 	if err := send(c, h); err != nil {
 		return err
 	}
-	var w welcome
+	var w startReply
 	if _, err := receive(c, &w); err != nil {
 		return fmt.Errorf("the supervisor exited: %w", err)
 	}
@@ -199,15 +199,15 @@ func greet(c *net.UnixConn, h hello) error {
 func (l *Lab) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	pidfd, perr := l.pidfd()
-	err := l.order(ctx, request{Op: "down"}, nil)
-	if l.starts != nil {
-		l.starts.Close() // ends the supervisor even if it cannot hear orders any more
+	pidfd, perr := l.openSupervisorPidfd()
+	err := l.call(ctx, controlRequest{Op: "down"}, nil)
+	if l.supervisorConn != nil {
+		l.supervisorConn.Close() // ends the supervisor even if it cannot hear orders any more
 	}
 	switch {
-	case l.ended != nil:
+	case l.supervisorExited != nil:
 		select {
-		case <-l.ended:
+		case <-l.supervisorExited:
 			return nil
 		case <-ctx.Done():
 			return fmt.Errorf("stop the lab: %w", errors.Join(err, ctx.Err()))
@@ -234,9 +234,9 @@ func (l *Lab) Close() error {
 	}
 }
 
-// pidfd finds the supervisor behind the control socket (SO_PEERCRED, unix(7)).
-func (l *Lab) pidfd() (int, error) {
-	if l.ended != nil {
+// openSupervisorPidfd finds the supervisor behind the control socket (SO_PEERCRED, unix(7)).
+func (l *Lab) openSupervisorPidfd() (int, error) {
+	if l.supervisorExited != nil {
 		return -1, nil
 	}
 	c, err := l.dial()
@@ -264,7 +264,7 @@ func (l *Lab) pidfd() (int, error) {
 // Remove clears a directory that a lab left. It refuses a directory without the lab's mark, and
 // one in which a lab runs.
 func Remove(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, markFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, markerFile)); err != nil {
 		return fmt.Errorf("%s is not a lab directory", dir)
 	}
 	if c, err := (&Lab{dir: dir}).dial(); err == nil {

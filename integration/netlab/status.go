@@ -37,21 +37,21 @@ func (m *machine) status() NodeStatus {
 	m.mu.Lock()
 	s := NodeStatus{
 		Name:    m.name,
-		Witness: m.name == m.w.opt.Witness,
+		Witness: m.name == m.lab.opt.Witness,
 		Power:   "off",
-		Daemon:  daemonNone,
-		Starts:  m.starts,
+		Daemon:  daemonStopped,
+		Starts:  m.daemonStarts,
 		BMC:     Addr(m.index, LinkBMC).String(),
 		UUID:    UUID(m.index),
 		Log:     m.dir + "/daemon.log",
 	}
 	switch {
-	case m.life != nil:
-		s.Power, s.Boot = "on", m.life.boot
+	case m.instance != nil:
+		s.Power, s.Boot = "on", m.instance.bootID
 	case !m.plugged:
 		s.Power = "unplugged"
 	}
-	if d := m.runs(); d != nil {
+	if d := m.runningDaemon(); d != nil {
 		s.Daemon, s.DaemonPID = daemonRunning, d.pid
 		if m.paused {
 			s.Daemon = daemonPaused
@@ -61,9 +61,9 @@ func (m *machine) status() NodeStatus {
 	bmc := m.bmc
 	m.mu.Unlock() // the BMC asks the machine for its power while it holds its own lock
 	if bmc != nil {
-		f := bmc.sim.Faults()
+		f := bmc.ipmi.Faults()
 		s.Faults = &f
 	}
-	s.Cuts = m.w.sw.cutsOf(m.name)
+	s.Cuts = m.lab.sw.cutsOf(m.name)
 	return s
 }

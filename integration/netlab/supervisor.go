@@ -24,31 +24,31 @@ import (
 const (
 	controlSocket = "control.sock"
 	lockFile      = "lock"
-	markFile      = ".picket-lab" // only a directory with this file is ever cleared
+	markerFile    = ".picket-lab" // only a directory with this file is ever cleared
 	recordDir     = "records"
 )
 
-// hello is the first message to the supervisor, welcome its answer.
-type hello struct {
+// startRequest is the first message to the supervisor, welcome its answer.
+type startRequest struct {
 	Options Options `json:"options"`
 	UserNS  bool    `json:"user_ns"`
 }
 
-type welcome struct {
+type startReply struct {
 	Err         string `json:"err,omitempty"`
 	Unsupported bool   `json:"unsupported,omitempty"`
 }
 
 // supervisor is pid 1 of the lab's pid namespace. Its network namespace is the switch.
 type supervisor struct {
-	world
+	labState
 	userNS   bool
 	machines []*machine // the nodes, in order
 	client   *machine
 	observer *netns
 	oracle   *check.Oracle
-	down     chan struct{}
-	downOnce sync.Once
+	stopped  chan struct{}
+	stopOnce sync.Once
 
 	mu   sync.Mutex
 	vips map[netip.Addr]bool
@@ -57,21 +57,21 @@ type supervisor struct {
 // supervisorMain is the life of the supervisor. When it returns, or is killed, the kernel ends
 // every process and namespace of the lab.
 func supervisorMain(log *slog.Logger) error {
-	conn, err := connOf(os.NewFile(3, "starter"))
+	conn, err := fileToUnixConn(os.NewFile(3, "starter"))
 	if err != nil {
 		return err
 	}
-	var h hello
+	var h startRequest
 	if _, err := receive(conn, &h); err != nil {
 		return fmt.Errorf("read from the parent process: %w", err)
 	}
 	s, ln, err := newSupervisor(h, log)
 	if err != nil {
-		w := welcome{Err: err.Error(), Unsupported: errors.Is(err, ErrUnsupported)}
+		w := startReply{Err: err.Error(), Unsupported: errors.Is(err, ErrUnsupported)}
 		return errors.Join(err, send(conn, w))
 	}
 	go s.serve(ln)
-	if err := send(conn, welcome{}); err != nil {
+	if err := send(conn, startReply{}); err != nil {
 		return err
 	}
 	sigs := make(chan os.Signal, 1)
@@ -85,17 +85,17 @@ func supervisorMain(log *slog.Logger) error {
 		}()
 	}
 	select {
-	case <-s.down:
+	case <-s.stopped:
 	case <-sigs:
 	}
-	return s.end()
+	return s.shutdown()
 }
 
-func newSupervisor(h hello, log *slog.Logger) (*supervisor, net.Listener, error) {
+func newSupervisor(h startRequest, log *slog.Logger) (*supervisor, net.Listener, error) {
 	if err := os.Chdir(h.Options.Dir); err != nil {
 		return nil, nil, fmt.Errorf("enter the lab directory: %w", err)
 	}
-	if err := takeLock(); err != nil {
+	if err := lockLabDir(); err != nil {
 		return nil, nil, err
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
@@ -104,14 +104,14 @@ func newSupervisor(h hello, log *slog.Logger) (*supervisor, net.Listener, error)
 	if err := unix.Mount("proc", "/proc", "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return nil, nil, fmt.Errorf("%w: mount /proc: %w", ErrUnsupported, err)
 	}
-	s := &supervisor{down: make(chan struct{}), vips: make(map[netip.Addr]bool), userNS: h.UserNS}
+	s := &supervisor{stopped: make(chan struct{}), vips: make(map[netip.Addr]bool), userNS: h.UserNS}
 	s.opt, s.dir, s.log = h.Options, h.Options.Dir, log
-	s.sh = &shell{log: os.Stderr}
+	s.tools = &netTools{log: os.Stderr}
 	var err error
 	if s.rec, err = check.NewRecorder(recordDir); err != nil {
 		return nil, nil, err
 	}
-	if s.sw, err = newSwitch(s.sh); err != nil {
+	if s.sw, err = newSwitch(s.tools); err != nil {
 		return nil, nil, err
 	}
 	if err := os.MkdirAll("shared", 0o755); err != nil {
@@ -120,11 +120,11 @@ func newSupervisor(h hello, log *slog.Logger) (*supervisor, net.Listener, error)
 	if s.oracle, err = check.NewOracle("shared", s.rec, log); err != nil {
 		return nil, nil, err
 	}
-	if err := s.populate(); err != nil {
+	if err := s.startMachines(); err != nil {
 		return nil, nil, err
 	}
 	for _, v := range s.opt.VIPs {
-		if err := s.watch(v); err != nil {
+		if err := s.watchVIP(v); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -137,8 +137,8 @@ func newSupervisor(h hello, log *slog.Logger) (*supervisor, net.Listener, error)
 	return s, ln, nil
 }
 
-// takeLock makes sure that one directory holds one lab. The lock goes with the process.
-func takeLock() error {
+// lockLabDir makes sure that one directory holds one lab. The lock goes with the process.
+func lockLabDir() error {
 	fd, err := unix.Open(lockFile, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o644)
 	if err != nil {
 		return fmt.Errorf("open the lab's lock: %w", err)
@@ -149,8 +149,8 @@ func takeLock() error {
 	return nil // never closed
 }
 
-// populate brings up BMCs, observer, client and nodes, all at once.
-func (s *supervisor) populate() error {
+// startMachines brings up BMCs, observer, client and nodes, all at once.
+func (s *supervisor) startMachines() error {
 	if err := os.MkdirAll("bin", 0o755); err != nil {
 		return fmt.Errorf("create the program directory: %w", err)
 	}
@@ -159,26 +159,26 @@ func (s *supervisor) populate() error {
 		secrets[n+".bmc"] = BMCPassword
 	}
 	for i, n := range s.opt.Nodes {
-		m := s.machine(n, i)
-		m.enabled = s.opt.Autostart
+		m := s.newMachine(n, i)
+		m.daemonEnabled = s.opt.Autostart
 		s.machines = append(s.machines, m)
 	}
-	s.client = s.machine(Client, -1)
+	s.client = s.newMachine(Client, -1)
 	var jobs []func() error
-	jobs = append(jobs, s.placeObserver)
+	jobs = append(jobs, s.connectObserver)
 	for _, m := range append([]*machine{s.client}, s.machines...) {
-		given := secrets
+		machineSecrets := secrets
 		if m == s.client {
-			given = nil
+			machineSecrets = nil
 		}
 		jobs = append(jobs, func() error {
-			if err := m.prepare(given); err != nil {
+			if err := m.createStateDirs(machineSecrets); err != nil {
 				return err
 			}
 			return m.powerOn("lab")
 		})
 		if m != s.client {
-			jobs = append(jobs, m.plugBMC)
+			jobs = append(jobs, m.startBMC)
 		}
 	}
 	errs := make([]error, len(jobs))
@@ -190,42 +190,42 @@ func (s *supervisor) populate() error {
 	return errors.Join(errs...)
 }
 
-func (s *supervisor) machine(name string, index int) *machine {
-	return &machine{name: name, index: index, dir: filepath.Join(s.dir, "nodes", name), w: &s.world, plugged: true}
+func (s *supervisor) newMachine(name string, index int) *machine {
+	return &machine{name: name, index: index, dir: filepath.Join(s.dir, "nodes", name), lab: &s.labState, plugged: true}
 }
 
-// placeObserver makes the host from which the neighbour prober watches.
-func (s *supervisor) placeObserver() (err error) {
+// connectObserver makes the host from which the neighbour prober watches.
+func (s *supervisor) connectObserver() (err error) {
 	if s.observer, err = newNetns("observer"); err != nil {
 		return err
 	}
-	return s.sw.plugIn("observer", s.observer, []cable{{LinkPublic, LinkPublic, "02:00:00:00:60:fb", observerAddr().String(), observerAddr6()}})
+	return s.sw.connect("observer", s.observer, []cable{{LinkPublic, LinkPublic, "02:00:00:00:60:fb", observerAddr().String(), observerAddr6()}})
 }
 
-// watch starts the observers of one address. Watching twice is fine.
-func (s *supervisor) watch(vip netip.Addr) error {
-	const most = 32
+// watchVIP starts the observers of one address. Watching twice is fine.
+func (s *supervisor) watchVIP(vip netip.Addr) error {
+	const maxVIPs = 32
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.vips[vip] {
 		return nil
 	}
-	if len(s.vips) >= most {
-		return fmt.Errorf("watch %s: the lab watches at most %d addresses", vip, most)
+	if len(s.vips) >= maxVIPs {
+		return fmt.Errorf("watch %s: the lab watches at most %d addresses", vip, maxVIPs)
 	}
-	own := observerAddr()
+	source := observerAddr()
 	if vip.Is6() {
-		own = observerAddr6()
+		source = observerAddr6()
 	}
 	var neighbour *check.NeighbourProber
 	err := s.observer.do(func() (err error) {
-		neighbour, err = check.NewNeighbourProber(LinkPublic, own, vip, s.rec)
+		neighbour, err = check.NewNeighbourProber(LinkPublic, source, vip, s.rec)
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("watch %s: %w", vip, err)
 	}
-	l, err := s.client.current()
+	l, err := s.client.currentInstance()
 	if err != nil {
 		return err
 	}
@@ -238,32 +238,32 @@ func (s *supervisor) watch(vip netip.Addr) error {
 		return fmt.Errorf("watch %s: %w", vip, err)
 	}
 	s.vips[vip] = true
-	go s.observe("neighbour prober", vip, func() error {
+	go s.runProber("neighbour prober", vip, func() error {
 		return neighbour.Run(context.Background(), max(s.opt.EchoEvery, check.DefaultARPInterval))
 	})
-	go s.observe("echo prober", vip, func() error {
+	go s.runProber("echo prober", vip, func() error {
 		return echo.Run(context.Background(), cmp.Or(s.opt.EchoEvery, check.DefaultEchoInterval))
 	})
 	return nil
 }
 
-// observe says so when an observer ends; the checker then finds its stream silent.
-func (s *supervisor) observe(what string, vip netip.Addr, run func() error) {
+// runProber says so when an observer ends; the checker then finds its stream silent.
+func (s *supervisor) runProber(name string, vip netip.Addr, run func() error) {
 	if err := run(); err != nil {
-		s.log.Error(what+" ended", "vip", vip, "error", err)
+		s.log.Error(name+" ended", "vip", vip, "error", err)
 	}
 }
 
-func (s *supervisor) stop() { s.downOnce.Do(func() { close(s.down) }) }
+func (s *supervisor) stop() { s.stopOnce.Do(func() { close(s.stopped) }) }
 
-// end brings the records to disk and the nodes to an end. What is left, the kernel ends.
-func (s *supervisor) end() error {
+// shutdown brings the records to disk and the nodes to an end. What is left, the kernel ends.
+func (s *supervisor) shutdown() error {
 	var wg sync.WaitGroup
 	for _, m := range append([]*machine{s.client}, s.machines...) {
 		wg.Go(func() {
 			m.mu.Lock()
-			l := m.life
-			m.dying = true
+			l := m.instance
+			m.poweringOff = true
 			m.mu.Unlock()
 			if l != nil {
 				l.kill()
@@ -278,9 +278,9 @@ func (s *supervisor) end() error {
 	return err
 }
 
-// find looks a machine up; client is one only where it may be.
-func (s *supervisor) find(name string, client bool) (*machine, error) {
-	if client && name == Client {
+// findMachine looks a machine up; client is one only where it may be.
+func (s *supervisor) findMachine(name string, allowClient bool) (*machine, error) {
+	if allowClient && name == Client {
 		return s.client, nil
 	}
 	for _, m := range s.machines {
@@ -307,8 +307,8 @@ func (s *supervisor) status() Status {
 
 // serve answers the control socket until it is closed.
 func (s *supervisor) serve(ln net.Listener) {
-	const most = 64
-	slots := make(chan struct{}, most)
+	const maxConns = 64
+	slots := make(chan struct{}, maxConns)
 	for {
 		c, err := ln.Accept()
 		if err != nil {

@@ -37,38 +37,38 @@ type Cut struct {
 	// Peer, when set, narrows the fault to packets between the node and that one.
 	Peer string `json:"peer,omitempty"`
 	// What says which packets the fault is about; empty means all.
-	What What `json:"what,omitempty"`
-	// Amount is the length in bytes above which WhatLarge drops a packet (its IP length), the
-	// percentage that WhatLoss drops, and the greatest delay of WhatJitter in milliseconds.
+	What FaultKind `json:"what,omitempty"`
+	// Amount is the length in bytes above which FaultLargePackets drops a packet (its IP length), the
+	// percentage that FaultLoss drops, and the greatest delay of FaultJitter in milliseconds.
 	Amount int `json:"amount,omitempty"`
-	// Loss and Twice are the percentages of frames that WhatJitter loses, and delivers twice.
+	// Loss and Twice are the percentages of frames that FaultJitter loses, and delivers twice.
 	Loss  int `json:"loss,omitempty"`
 	Twice int `json:"twice,omitempty"`
-	// Seed makes the random numbers of WhatJitter: the same seed, the same fate of the n-th frame.
+	// Seed makes the random numbers of FaultJitter: the same seed, the same fate of the n-th frame.
 	Seed uint64 `json:"seed,omitempty"`
 }
 
-// plain says that the fault drops everything on the cable in its direction.
-func (c Cut) plain() bool { return c.Peer == "" && c.What == "" }
+// dropsEverything says that the fault drops everything on the cable in its direction.
+func (c Cut) dropsEverything() bool { return c.Peer == "" && c.What == "" }
 
 // netswitch is the supervisor's own network namespace: three bridges with one port per cable.
 // A cut is a rule in the switch about a port's name, never about anything on the node, so it
 // outlives the node's boots and the node cannot heal it.
 type netswitch struct {
-	sh *shell
+	sh *netTools
 	mu sync.Mutex
 	// cuts by node and link; ports that exist now.
 	cuts  map[string]map[string]Cut
 	ports map[string]bool
 	// relays by port; relayed counts those that ever were, for their names.
-	relays  map[string]*relay
-	relayed int
+	relays     map[string]*relay
+	relayCount int
 }
 
-func port(node, link string) string { return node + "-" + link }
+func portName(node, link string) string { return node + "-" + link }
 
 // newSwitch builds the bridges and the empty cut table in the calling process's namespace.
-func newSwitch(sh *shell) (*netswitch, error) {
+func newSwitch(sh *netTools) (*netswitch, error) {
 	// The bridges are a switch, not hosts: no addresses, no chatter of their own.
 	err := os.WriteFile("/proc/sys/net/ipv6/conf/default/disable_ipv6", []byte("1"), 0o644)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -102,15 +102,15 @@ func newSwitch(sh *shell) (*netswitch, error) {
 	return &netswitch{sh: sh, cuts: make(map[string]map[string]Cut), ports: make(map[string]bool), relays: make(map[string]*relay)}, nil
 }
 
-// plugIn lays cables from the switch into a namespace. There they are set up and get addresses
+// connect lays cables from the switch into a namespace. There they are set up and get addresses
 // ("192.168.60.11/24") by their place in the list.
-func (s *netswitch) plugIn(node string, ns *netns, cables []cable) error {
+func (s *netswitch) connect(node string, ns *netns, cables []cable) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var add, up []string
-	there := []string{"link set lo up"}
+	inside := []string{"link set lo up"}
 	for _, c := range cables {
-		p := port(node, c.link)
+		p := portName(node, c.link)
 		// A card sends no more than one segment at a time: a real switch sees none that is longer than a frame.
 		add = append(add,
 			fmt.Sprintf("link add %s type veth peer name %s address %s gso_max_segs 1 netns %s", p, c.name, c.mac, ns.path()),
@@ -118,9 +118,9 @@ func (s *netswitch) plugIn(node string, ns *netns, cables []cable) error {
 		if !s.cuts[node][c.link].Carrier {
 			up = append(up, fmt.Sprintf("link set %s up", p))
 		}
-		there = append(there, fmt.Sprintf("addr add %s/24 brd + dev %s", c.addr, c.name), fmt.Sprintf("link set %s up", c.name))
+		inside = append(inside, fmt.Sprintf("addr add %s/24 brd + dev %s", c.addr, c.name), fmt.Sprintf("link set %s up", c.name))
 		if c.addr6.IsValid() { // nobody else has it: a boot need not wait a second for the kernel to ask
-			there = append(there, fmt.Sprintf("addr add %s/64 dev %s nodad", c.addr6, c.name))
+			inside = append(inside, fmt.Sprintf("addr add %s/64 dev %s nodad", c.addr6, c.name))
 		}
 		s.ports[p] = true
 	}
@@ -128,13 +128,13 @@ func (s *netswitch) plugIn(node string, ns *netns, cables []cable) error {
 		return err
 	}
 	for _, c := range cables {
-		if f := s.cuts[node][c.link]; f.What == WhatJitter {
+		if f := s.cuts[node][c.link]; f.What == FaultJitter {
 			if err := s.insertRelay(node, f); err != nil {
 				return err
 			}
 		}
 	}
-	return s.sh.ip(ns, there...)
+	return s.sh.ip(ns, inside...)
 }
 
 // cable is one card in a namespace and its way to the switch.
@@ -143,13 +143,13 @@ type cable struct {
 	addr6                 netip.Addr // zero: none
 }
 
-// pull removes the ports of a node's cables; the other ends vanish with them.
-func (s *netswitch) pull(node string, links ...string) error {
+// disconnect removes the ports of a node's cables; the other ends vanish with them.
+func (s *netswitch) disconnect(node string, links ...string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var ports []string
 	for _, l := range links {
-		if p := port(node, l); s.ports[p] {
+		if p := portName(node, l); s.ports[p] {
 			if err := s.removeRelay(p); err != nil {
 				return err
 			}
@@ -159,7 +159,7 @@ func (s *netswitch) pull(node string, links ...string) error {
 	}
 	// A veth dies with its namespace, which the kernel clears away when it likes. A port may be gone already, or
 	// half gone: ip does not find it, and skips the ports after it, while /proc still shows it.
-	for end := time.Now().Add(pullPatience); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(portRemovalTimeout); ; time.Sleep(time.Millisecond) {
 		var lines []string
 		for _, p := range ports {
 			if _, err := os.Stat("/proc/sys/net/ipv4/conf/" + p); err == nil {
@@ -169,14 +169,14 @@ func (s *netswitch) pull(node string, links ...string) error {
 		if len(lines) == 0 {
 			return nil
 		}
-		if err := s.sh.ip(nil, lines...); err == nil || time.Now().After(end) {
+		if err := s.sh.ip(nil, lines...); err == nil || time.Now().After(deadline) {
 			return err
 		}
 	}
 }
 
-// pullPatience is how long the kernel may take to remove a port.
-const pullPatience = 10 * time.Second
+// portRemovalTimeout is how long the kernel may take to remove a port.
+const portRemovalTimeout = 10 * time.Second
 
 // cut makes one cable faulty. A second cut of the same cable replaces the first.
 func (s *netswitch) cut(node string, c Cut) error {
@@ -185,14 +185,14 @@ func (s *netswitch) cut(node string, c Cut) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := port(node, c.Link)
+	p := portName(node, c.Link)
 	var err error
 	switch {
 	case c.Carrier && s.ports[p]:
 		err = s.sh.ip(nil, "link set "+p+" down")
 	case c.Carrier: // remembered until the node boots
-	case c.plain():
-		err = s.sh.nft(elements("add", p, c.Direction))
+	case c.dropsEverything():
+		err = s.sh.nft(nftSetUpdate("add", p, c.Direction))
 	}
 	if err != nil {
 		return err
@@ -202,23 +202,23 @@ func (s *netswitch) cut(node string, c Cut) error {
 	}
 	s.cuts[node][c.Link] = c
 	switch {
-	case c.Carrier || c.plain():
+	case c.Carrier || c.dropsEverything():
 		return nil
-	case c.What == WhatJitter:
+	case c.What == FaultJitter:
 		if err := s.insertRelay(node, c); err != nil {
 			delete(s.cuts[node], c.Link)
 			return err
 		}
 		return nil
 	}
-	if err := s.impair(); err != nil {
+	if err := s.rewriteImpairments(); err != nil {
 		delete(s.cuts[node], c.Link)
-		return errors.Join(err, s.impair())
+		return errors.Join(err, s.rewriteImpairments())
 	}
 	return nil
 }
 
-func elements(verb, p string, d Direction) string {
+func nftSetUpdate(verb, p string, d Direction) string {
 	script := ""
 	if d != In {
 		script += fmt.Sprintf("%s element bridge picketlab mute { %q }\n", verb, p)
@@ -243,20 +243,20 @@ func (s *netswitch) heal(node, link string) (int, error) {
 	sort.Strings(nodes)
 	healed := 0
 	for _, n := range nodes {
-		for _, c := range s.list(n) {
+		for _, c := range s.cutsOfLocked(n) {
 			if link != "" && c.Link != link {
 				continue
 			}
-			p := port(n, c.Link)
+			p := portName(n, c.Link)
 			var err error
 			delete(s.cuts[n], c.Link)
 			switch {
-			case c.What == WhatJitter:
+			case c.What == FaultJitter:
 				err = s.removeRelay(p)
-			case !c.Carrier && !c.plain():
-				err = s.impair()
+			case !c.Carrier && !c.dropsEverything():
+				err = s.rewriteImpairments()
 			case !c.Carrier:
-				err = s.sh.nft(elements("delete", p, c.Direction))
+				err = s.sh.nft(nftSetUpdate("delete", p, c.Direction))
 			case s.ports[p]:
 				err = s.sh.ip(nil, "link set "+p+" up")
 			}
@@ -270,8 +270,8 @@ func (s *netswitch) heal(node, link string) (int, error) {
 	return healed, nil
 }
 
-// list returns a node's cuts ordered by link; the caller holds the lock.
-func (s *netswitch) list(node string) []Cut {
+// cutsOfLocked returns a node's cuts ordered by link; the caller holds the lock.
+func (s *netswitch) cutsOfLocked(node string) []Cut {
 	var out []Cut
 	for _, c := range s.cuts[node] {
 		out = append(out, c)
@@ -284,5 +284,5 @@ func (s *netswitch) list(node string) []Cut {
 func (s *netswitch) cutsOf(node string) []Cut {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.list(node)
+	return s.cutsOfLocked(node)
 }

@@ -58,7 +58,7 @@ func receive(c *net.UnixConn, v any) ([]*os.File, error) {
 	if n == 0 && oobn == 0 {
 		return nil, io.EOF
 	}
-	files, err := rights(oob[:oobn])
+	files, err := parsePassedFiles(oob[:oobn])
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func receive(c *net.UnixConn, v any) ([]*os.File, error) {
 	return files, nil
 }
 
-func rights(oob []byte) ([]*os.File, error) {
+func parsePassedFiles(oob []byte) ([]*os.File, error) {
 	if len(oob) == 0 {
 		return nil, nil
 	}
@@ -109,7 +109,7 @@ func socketpair() (*net.UnixConn, *os.File, error) {
 		return nil, nil, fmt.Errorf("make a socket pair: %w", err)
 	}
 	theirs := os.NewFile(uintptr(fds[1]), "theirs")
-	ours, err := connOf(os.NewFile(uintptr(fds[0]), "ours"))
+	ours, err := fileToUnixConn(os.NewFile(uintptr(fds[0]), "ours"))
 	if err != nil {
 		theirs.Close()
 		return nil, nil, err
@@ -117,8 +117,8 @@ func socketpair() (*net.UnixConn, *os.File, error) {
 	return ours, theirs, nil
 }
 
-// connOf turns an inherited file into a connection and closes the file.
-func connOf(f *os.File) (*net.UnixConn, error) {
+// fileToUnixConn turns an inherited file into a connection and closes the file.
+func fileToUnixConn(f *os.File) (*net.UnixConn, error) {
 	defer f.Close()
 	c, err := net.FileConn(f)
 	if err != nil {

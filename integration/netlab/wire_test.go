@@ -7,25 +7,25 @@ import (
 )
 
 // An answer is read though its sender closed the connection right after it, at whatever moment the reader looks.
-func TestAnswerBeforeTheEnd(t *testing.T) {
-	answers := 2000
+func TestReceiveMessageBeforeClose(t *testing.T) {
+	rounds := 2000
 	if tier.Slow {
-		answers = 20_000
+		rounds = 20_000
 	}
-	for i := range answers {
+	for i := range rounds {
 		ours, theirs, err := socketpair()
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := connOf(theirs)
+		c, err := fileToUnixConn(theirs)
 		if err != nil {
 			t.Fatal(err)
 		}
 		go func() {
-			_ = send(c, reply{Kind: replyDone}) // what is lost, the reader finds
+			_ = send(c, controlReply{Kind: replyDone}) // what is lost, the reader finds
 			c.Close()
 		}()
-		var r reply
+		var r controlReply
 		if _, err := receive(ours, &r); err != nil || r.Kind != replyDone {
 			t.Fatalf("answer %d: %+v, %v", i, r, err)
 		}

@@ -68,15 +68,15 @@ var networkKinds = []kind{
 	{name: "private-cable-flaps", harm: noPrivate, lasts: long, uses: "eth1", play: flaps(private)},
 	{name: "private-nic-down", harm: noPrivate, lasts: long, uses: "eth1", play: shell("ip link set eth1 down", "ip link set eth1 up")},
 	{name: "private-switch-dead", harm: noPrivate | everywhere, lasts: long, uses: "eth1", play: each(cable(silent, private))},
-	{name: "late-frames", harm: noPrivate, lasts: long, uses: "eth1", play: cable(netlab.Cut{What: netlab.WhatJitter, Amount: 200, Loss: 5}, private)},
+	{name: "late-frames", harm: noPrivate, lasts: long, uses: "eth1", play: cable(netlab.Cut{What: netlab.FaultJitter, Amount: 200, Loss: 5}, private)},
 	{name: "isolated", harm: both, lasts: long, uses: "eth0 eth1", play: cable(silent, public, private)},
 	{name: "deaf", harm: both, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{Direction: netlab.In}, public, private)},
 	{name: "mute", harm: both, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{Direction: netlab.Out}, public, private)},
 	{name: "all-networks-away", harm: both | everywhere, lasts: short, uses: "eth0 eth1", play: each(cable(silent, public, private))},
 	{name: "two-apart", harm: apart, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{Peer: "next"}, public, private)},
-	{name: "packets-lost", lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.WhatLoss, Amount: 3}, public, private)},
+	{name: "packets-lost", lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.FaultLoss, Amount: 3}, public, private)},
 	{name: "small-mtu", lasts: long, uses: "eth0 eth1", then: []string{"edit-comment", "reboot"},
-		play: cable(netlab.Cut{What: netlab.WhatLarge, Amount: 1400}, public, private)},
+		play: cable(netlab.Cut{What: netlab.FaultLargePackets, Amount: 1400}, public, private)},
 	{name: "nic-mtu-lowered", lasts: long, uses: "eth0 eth1", then: []string{"edit-comment", "picket-reload"},
 		play: shell("ip link set eth0 mtu 1280; ip link set eth1 mtu 1280", "ip link set eth0 mtu 1500; ip link set eth1 mtu 1500")},
 	{name: "route-removed", harm: noPrivate | lingers, uses: "eth1",
@@ -87,8 +87,8 @@ var networkKinds = []kind{
 		taken := netlab.Addr(slices.Index(t.Nodes, next(t.Nodes, t.node)), private).String() + "/32 dev eth1"
 		return shell("ip address add "+taken, "ip address del "+taken)(t)
 	}},
-	{name: "firewall-tcp", harm: lost, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.WhatTCP}, public, private)},
-	{name: "firewall-udp", harm: lost, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.WhatUDP}, public, private)},
+	{name: "firewall-tcp", harm: lost, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.FaultTCP}, public, private)},
+	{name: "firewall-udp", harm: lost, lasts: long, uses: "eth0 eth1", play: cable(netlab.Cut{What: netlab.FaultUDP}, public, private)},
 }
 
 var nameKinds = []kind{
@@ -102,9 +102,9 @@ var nameKinds = []kind{
 // bmc is a kind in which the node's BMC has a fault for a while.
 func bmc(f bmcsim.Faults) func(*turn) error {
 	return func(t *turn) error {
-		err := t.Lab.BMC(t.ctx, t.node, f)
+		err := t.Lab.SetBMCFaults(t.ctx, t.node, f)
 		t.wait()
-		_ = t.Lab.BMC(t.ctx, t.node, bmcsim.Faults{}) // without power it forgets its faults
+		_ = t.Lab.SetBMCFaults(t.ctx, t.node, bmcsim.Faults{}) // without power it forgets its faults
 		return err
 	}
 }

@@ -36,7 +36,7 @@ var pairKinds = []kind{
 		t.wait()
 		return nil
 	}},
-	{name: "event-log-cleared", harm: noVote, uses: "bmc", play: func(t *turn) error { return t.Lab.ClearLog(t.ctx, t.node) }},
+	{name: "event-log-cleared", harm: noVote, uses: "bmc", play: func(t *turn) error { return t.Lab.ClearEventLog(t.ctx, t.node) }},
 }
 
 // forPair is the year of a seed on two machines. In every second week something happens to their third vote.

@@ -19,34 +19,34 @@ const readyTimeout = 10 * time.Second
 // errNodeDied says that a node ended while it was doing something for us.
 var errNodeDied = errors.New("the node died")
 
-// life is one boot of one machine: its pid 1 and the channel to it. The channel is an inherited
+// instance is one boot of one machine: its pid 1 and the channel to it. The channel is an inherited
 // socket pair, which no cut of the lab's network touches.
-type life struct {
-	name string
-	boot string
-	cmd  *exec.Cmd
-	conn *net.UnixConn
-	ns   *netns
-	// dead closes when pid 1 has been reaped, which the kernel allows only after every other
+type instance struct {
+	name   string
+	bootID string
+	cmd    *exec.Cmd
+	conn   *net.UnixConn
+	ns     *netns
+	// exited closes when pid 1 has been reaped, which the kernel allows only after every other
 	// process of the node is gone (pid_namespaces(7)). status is valid from then on.
-	dead   chan struct{}
-	status unix.WaitStatus
-	ready  chan initReply
+	exited     chan struct{}
+	exitStatus unix.WaitStatus
+	ready      chan initReply
 
-	mu   sync.Mutex
-	next uint64
-	wait map[uint64]chan initReply
+	mu      sync.Mutex
+	lastID  uint64
+	pending map[uint64]chan initReply
 }
 
-// begin starts a pid 1 in namespaces of its own and hands it its configuration. The node is not
+// startInstance starts a pid 1 in namespaces of its own and hands it its configuration. The node is not
 // ready before await returns, but its network namespace exists. where is the lab's directory.
-func begin(name, boot, where string, cfg initConfig, stderr *os.File) (*life, error) {
+func startInstance(name, bootID, labDir string, cfg initConfig, stderr *os.File) (*instance, error) {
 	ours, theirs, err := socketpair()
 	if err != nil {
 		return nil, err
 	}
 	defer theirs.Close()
-	cmd := exec.Command("/proc/self/exe", argInit, where) // for ps(1) only
+	cmd := exec.Command("/proc/self/exe", argInit, labDir) // for ps(1) only
 	cmd.Args[0] = "picket-lab-init-" + name
 	cmd.Env = append(os.Environ(), "PATH="+nodePath)
 	cmd.ExtraFiles = []*os.File{theirs}
@@ -59,24 +59,24 @@ func begin(name, boot, where string, cfg initConfig, stderr *os.File) (*life, er
 		ours.Close()
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
-	l := &life{
-		name:  name,
-		boot:  boot,
-		cmd:   cmd,
-		conn:  ours,
-		dead:  make(chan struct{}),
-		ready: make(chan initReply, 1),
-		wait:  make(map[uint64]chan initReply),
+	l := &instance{
+		name:    name,
+		bootID:  bootID,
+		cmd:     cmd,
+		conn:    ours,
+		exited:  make(chan struct{}),
+		ready:   make(chan initReply, 1),
+		pending: make(map[uint64]chan initReply),
 	}
-	go l.hear()
+	go l.dispatchReplies()
 	go func() {
 		_ = cmd.Wait() // the status says how
 		if ws, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok {
-			l.status = unix.WaitStatus(ws)
+			l.exitStatus = unix.WaitStatus(ws)
 		}
-		close(l.dead)
+		close(l.exited)
 	}()
-	if l.ns, err = netnsOf(name, cmd.Process.Pid); err == nil {
+	if l.ns, err = openProcessNetns(name, cmd.Process.Pid); err == nil {
 		err = send(ours, cfg)
 	}
 	if err != nil {
@@ -86,15 +86,15 @@ func begin(name, boot, where string, cfg initConfig, stderr *os.File) (*life, er
 	return l, nil
 }
 
-// await returns when the node's pid 1 takes orders.
-func (l *life) await() error {
+// awaitReady returns when the node's pid 1 takes orders.
+func (l *instance) awaitReady() error {
 	select {
 	case r := <-l.ready:
 		if r.Err != "" {
 			return fmt.Errorf("set up %s: %s", l.name, r.Err)
 		}
 		return nil
-	case <-l.dead:
+	case <-l.exited:
 		return fmt.Errorf("set up %s: its init process exited: %s", l.name, l.cmd.ProcessState)
 	case <-time.After(readyTimeout):
 		return fmt.Errorf("set up %s: no response within %s", l.name, readyTimeout)
@@ -102,15 +102,15 @@ func (l *life) await() error {
 }
 
 // kill ends the node at once and returns when nothing of it runs.
-func (l *life) kill() {
+func (l *instance) kill() {
 	_ = l.cmd.Process.Kill() // an error means that it is dead already
-	<-l.dead
+	<-l.exited
 	l.conn.Close()
 	l.ns.close()
 }
 
-// hear passes the answers of pid 1 to whoever waits for them.
-func (l *life) hear() {
+// dispatchReplies passes the answers of pid 1 to whoever waits for them.
+func (l *instance) dispatchReplies() {
 	for {
 		var r initReply
 		files, err := receive(l.conn, &r)
@@ -118,14 +118,14 @@ func (l *life) hear() {
 			return // dead says the rest
 		}
 		closeAll(files)
-		if r.Kind == ansReady {
+		if r.Kind == initReady {
 			l.ready <- r
 			continue
 		}
 		l.mu.Lock()
-		c := l.wait[r.ID]
-		if r.Kind != ansStarted {
-			delete(l.wait, r.ID)
+		c := l.pending[r.ID]
+		if r.Kind != initStarted {
+			delete(l.pending, r.ID)
 		}
 		l.mu.Unlock()
 		if c != nil {
@@ -134,30 +134,30 @@ func (l *life) hear() {
 	}
 }
 
-func (l *life) ask(req initRequest, files ...*os.File) (<-chan initReply, error) {
+func (l *instance) sendRequest(req initRequest, files ...*os.File) (<-chan initReply, error) {
 	c := make(chan initReply, 2)
 	l.mu.Lock()
-	l.next++
-	req.ID = l.next
-	l.wait[req.ID] = c
+	l.lastID++
+	req.ID = l.lastID
+	l.pending[req.ID] = c
 	l.mu.Unlock()
 	if err := send(l.conn, req, files...); err != nil {
 		l.mu.Lock()
-		delete(l.wait, req.ID)
+		delete(l.pending, req.ID)
 		l.mu.Unlock()
 		return nil, fmt.Errorf("send request %s to %s: %w", req.Op, l.name, err)
 	}
 	return c, nil
 }
 
-func (l *life) answer(c <-chan initReply) (initReply, error) {
+func (l *instance) awaitReply(c <-chan initReply) (initReply, error) {
 	select {
 	case r := <-c:
 		if r.Err != "" {
 			return r, errors.New(r.Err)
 		}
 		return r, nil
-	case <-l.dead:
+	case <-l.exited:
 		return initReply{}, errNodeDied
 	case <-time.After(readyTimeout):
 		return initReply{}, fmt.Errorf("%s did not respond within %s", l.name, readyTimeout)
@@ -165,12 +165,12 @@ func (l *life) answer(c <-chan initReply) (initReply, error) {
 }
 
 // call asks pid 1 for one answer.
-func (l *life) call(req initRequest) (initReply, error) {
-	c, err := l.ask(req)
+func (l *instance) call(req initRequest) (initReply, error) {
+	c, err := l.sendRequest(req)
 	if err != nil {
 		return initReply{}, err
 	}
-	return l.answer(c)
+	return l.awaitReply(c)
 }
 
 // task is a program that runs on a node.
@@ -183,13 +183,13 @@ type task struct {
 
 // run starts a program on the node with three files as its standard streams, which stay the
 // caller's to close.
-func (l *life) run(req initRequest, files []*os.File) (*task, error) {
+func (l *instance) run(req initRequest, files []*os.File) (*task, error) {
 	req.Op = opRun
-	c, err := l.ask(req, files...)
+	c, err := l.sendRequest(req, files...)
 	if err != nil {
 		return nil, err
 	}
-	r, err := l.answer(c)
+	r, err := l.awaitReply(c)
 	if err != nil {
 		return nil, err
 	}
@@ -199,14 +199,14 @@ func (l *life) run(req initRequest, files []*os.File) (*task, error) {
 		select {
 		case r := <-c:
 			t.code = r.Code
-		case <-l.dead:
+		case <-l.exited:
 		}
 	}()
 	return t, nil
 }
 
 // signal sends a signal to a process of the node, or with a negative pid to a process group.
-func (l *life) signal(pid int, sig unix.Signal) error {
+func (l *instance) signal(pid int, sig unix.Signal) error {
 	_, err := l.call(initRequest{Op: opSignal, Pid: pid, Sig: int(sig)})
 	return err
 }

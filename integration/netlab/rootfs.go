@@ -60,16 +60,16 @@ func buildRoot(c rootConfig) error {
 		src[name] = fmt.Sprintf("/proc/self/fd/%d", fd)
 	}
 	const root = "/tmp"
-	if err := tmpfs(root, "mode=0755,size=64m"); err != nil {
+	if err := mountTmpfs(root, "mode=0755,size=64m"); err != nil {
 		return err
 	}
 	steps := []func() error{
-		func() error { return hostTree(root) },
-		func() error { return stateTree(root, src) },
-		func() error { return ownTree(root, c.Own, src) },
-		func() error { return deviceTree(root) },
-		func() error { return kernelTree(root, src["boot"]) },
-		func() error { return etcFiles(root, c) },
+		func() error { return mountHostDirs(root) },
+		func() error { return mountStateDirs(root, src) },
+		func() error { return mountOwnDirs(root, c.Own, src) },
+		func() error { return mountDev(root) },
+		func() error { return mountProcAndSys(root, src["boot"]) },
+		func() error { return writeIdentityFiles(root, c) },
 		func() error { return enterRoot(root) },
 	}
 	for _, s := range steps {
@@ -80,8 +80,8 @@ func buildRoot(c rootConfig) error {
 	return nil
 }
 
-// own lists the top-level names a node does not share with the host.
-func own(name string) bool {
+// isNodePrivate lists the top-level names a node does not share with the host.
+func isNodePrivate(name string) bool {
 	switch name {
 	case "proc", "sys", "dev", "run", "tmp", "etc", "var", "lost+found", ".host":
 		return true
@@ -89,14 +89,14 @@ func own(name string) bool {
 	return false
 }
 
-// hostTree brings in the host's programs and homes, read-only.
-func hostTree(root string) error {
+// mountHostDirs brings in the host's programs and homes, read-only.
+func mountHostDirs(root string) error {
 	list, err := os.ReadDir("/")
 	if err != nil {
 		return fmt.Errorf("read /: %w", err)
 	}
 	for _, e := range list {
-		if own(e.Name()) {
+		if isNodePrivate(e.Name()) {
 			continue
 		}
 		from, to := "/"+e.Name(), filepath.Join(root, e.Name())
@@ -117,17 +117,17 @@ func hostTree(root string) error {
 			return err
 		}
 	}
-	if err := linkFarm(root, "/etc", "picket", "machine-id", "hostname", "hosts", "mtab"); err != nil {
+	if err := linkHostEntries(root, "/etc", "picket", "machine-id", "hostname", "hosts", "mtab"); err != nil {
 		return err
 	}
-	if err := linkFarm(root, "/var", "lib", "tmp", "run", "lock"); err != nil {
+	if err := linkHostEntries(root, "/var", "lib", "tmp", "run", "lock"); err != nil {
 		return err
 	}
-	return linkFarm(root, "/var/lib", "picket")
+	return linkHostEntries(root, "/var/lib", "picket")
 }
 
-// linkFarm fills root+dir with links to the host's entries, leaving out some names.
-func linkFarm(root, dir string, except ...string) error {
+// linkHostEntries fills root+dir with links to the host's entries, leaving out some names.
+func linkHostEntries(root, dir string, except ...string) error {
 	if err := os.MkdirAll(root+dir, 0o755); err != nil {
 		return fmt.Errorf("create %s: %w", dir, err)
 	}
@@ -161,22 +161,22 @@ func copyLink(from, to string) error {
 	return os.Symlink(target, to)
 }
 
-// stateTree mounts what survives a power cut (/etc/picket, /var/lib/picket) and what does not.
-func stateTree(root string, src map[string]string) error {
+// mountStateDirs mounts what survives a power cut (/etc/picket, /var/lib/picket) and what does not.
+func mountStateDirs(root string, src map[string]string) error {
 	for path, opts := range map[string]string{"/run": "mode=0755,size=32m", "/tmp": "mode=1777,size=64m"} {
 		if err := os.MkdirAll(root+path, 0o755); err != nil {
 			return fmt.Errorf("create %s: %w", path, err)
 		}
-		if err := tmpfs(root+path, opts); err != nil {
+		if err := mountTmpfs(root+path, opts); err != nil {
 			return err
 		}
 	}
 	for path, from := range map[string]string{"/etc/picket": src["etc"], "/var/lib/picket": src["lib"], nodeShared: src["shared"], nodeBin: src["bin"]} {
-		if err := bind(from, root+path); err != nil {
+		if err := bindMount(from, root+path); err != nil {
 			return err
 		}
 	}
-	if err := readOnly(root + nodeBin); err != nil {
+	if err := makeReadOnly(root + nodeBin); err != nil {
 		return err
 	}
 	for _, l := range [][2]string{{"/run", "/var/run"}, {"/run/lock", "/var/lock"}, {"/tmp", "/var/tmp"}, {"/proc/self/mounts", "/etc/mtab"}} {
@@ -187,24 +187,24 @@ func stateTree(root string, src map[string]string) error {
 	return os.MkdirAll(root+"/run/lock", 0o1777)
 }
 
-// ownTree covers directories below /etc and /var of the host with the node's own.
-func ownTree(root string, dirs []string, src map[string]string) error {
+// mountOwnDirs covers directories below /etc and /var of the host with the node's own.
+func mountOwnDirs(root string, dirs []string, src map[string]string) error {
 	for _, dir := range dirs {
-		if err := bind(src[dir], root+"/.host"+dir); err != nil {
+		if err := bindMount(src[dir], root+"/.host"+dir); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// deviceTree makes a /dev with the harmless devices only. The host's /dev/watchdog above all
+// mountDev makes a /dev with the harmless devices only. The host's /dev/watchdog above all
 // must not be there: opening it arms a timer that resets the host.
-func deviceTree(root string) error {
+func mountDev(root string) error {
 	dev := root + "/dev"
 	if err := os.MkdirAll(dev, 0o755); err != nil {
 		return fmt.Errorf("create /dev: %w", err)
 	}
-	if err := tmpfs(dev, "mode=0755,size=1m"); err != nil {
+	if err := mountTmpfs(dev, "mode=0755,size=1m"); err != nil {
 		return err
 	}
 	for _, n := range []string{"null", "zero", "full", "random", "urandom", "tty"} {
@@ -225,7 +225,7 @@ func deviceTree(root string) error {
 	if err := unix.Mount("devpts", dev+"/pts", "devpts", unix.MS_NOSUID|unix.MS_NOEXEC, "newinstance,ptmxmode=0666"); err != nil {
 		return fmt.Errorf("mount /dev/pts: %w", err)
 	}
-	if err := tmpfs(dev+"/shm", "mode=1777,size=16m"); err != nil {
+	if err := mountTmpfs(dev+"/shm", "mode=1777,size=16m"); err != nil {
 		return err
 	}
 	for name, target := range map[string]string{"fd": "/proc/self/fd", "stdin": "/proc/self/fd/0", "stdout": "/proc/self/fd/1", "stderr": "/proc/self/fd/2", "ptmx": "pts/ptmx"} {
@@ -236,9 +236,9 @@ func deviceTree(root string) error {
 	return nil
 }
 
-// kernelTree mounts /proc and /sys of the node's own namespaces. Without a user namespace, or
+// mountProcAndSys mounts /proc and /sys of the node's own namespaces. Without a user namespace, or
 // under real root in one, some files in them would reach the host: they are covered.
-func kernelTree(root, bootID string) error {
+func mountProcAndSys(root, bootID string) error {
 	proc, sys := root+"/proc", root+"/sys"
 	for _, d := range []string{proc, sys} {
 		if err := os.MkdirAll(d, 0o755); err != nil {
@@ -278,8 +278,8 @@ func kernelTree(root, bootID string) error {
 	return nil
 }
 
-// etcFiles writes the files that tell a node who it is.
-func etcFiles(root string, c rootConfig) error {
+// writeIdentityFiles writes the files that tell a node who it is.
+func writeIdentityFiles(root string, c rootConfig) error {
 	files := map[string]string{"/etc/machine-id": c.MachineID + "\n", NodeUUIDFile: c.UUID + "\n"}
 	for name, text := range c.EtcFiles {
 		files["/etc/"+name] = text
@@ -310,15 +310,15 @@ func enterRoot(root string) error {
 	return nil
 }
 
-func tmpfs(path, opts string) error {
+func mountTmpfs(path, opts string) error {
 	if err := unix.Mount("tmpfs", path, "tmpfs", unix.MS_NOSUID, opts); err != nil {
 		return fmt.Errorf("mount a tmpfs on %s: %w", path, err)
 	}
 	return nil
 }
 
-// bind mounts a directory on another, which it creates.
-func bind(from, to string) error {
+// bindMount mounts a directory on another, which it creates.
+func bindMount(from, to string) error {
 	if err := os.MkdirAll(to, 0o755); err != nil {
 		return fmt.Errorf("create %s: %w", to, err)
 	}
@@ -329,7 +329,7 @@ func bind(from, to string) error {
 	return nil
 }
 
-func readOnly(path string) error {
+func makeReadOnly(path string) error {
 	attr := &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}
 	if err := unix.MountSetattr(unix.AT_FDCWD, path, unix.AT_RECURSIVE, attr); err != nil {
 		return fmt.Errorf("make %s read-only: %w", path, err)
@@ -341,8 +341,8 @@ func bindReadOnly(from, to string) error {
 	if _, err := os.Stat(from); err != nil {
 		return err
 	}
-	if err := bind(from, to); err != nil {
+	if err := bindMount(from, to); err != nil {
 		return err
 	}
-	return readOnly(to)
+	return makeReadOnly(to)
 }

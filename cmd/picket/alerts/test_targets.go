@@ -123,7 +123,7 @@ func (r *Notifier) sendTests(ctx context.Context) testResult {
 			}
 		})
 	}
-	out.Doubts = r.Sender.Examine(ctx, s.Config.Alerts)
+	out.Doubts = r.Sender.CheckTargets(ctx, s.Config.Alerts)
 	wg.Wait()
 	return out
 }

@@ -261,7 +261,7 @@ func (n *Node) openStatus() error {
 	n.examiner = operate.NewExaminer(operate.ExaminerOptions{
 		Cluster:   n.cluster,
 		Resources: n.inspector,
-		Alerts:    sender.Examine,
+		Alerts:    sender.CheckTargets,
 		Watchdog:  n.watchdogGuard.Examine,
 		Shadow:    n.ca.Shadow,
 		Look:      n.observer.View,

@@ -17,26 +17,26 @@ import (
 	"github.com/picket-ha/picket/integration/smtptest"
 )
 
-// paths are those of the receivers by their format.
-var paths = map[string]string{"": hooksim.Picket, state.HookSlack: hooksim.Slack, state.HookTeams: hooksim.Teams,
+// receiverPaths are those of the receivers by their format.
+var receiverPaths = map[string]string{"": hooksim.Picket, state.HookSlack: hooksim.Slack, state.HookTeams: hooksim.Teams,
 	state.HookPagerDuty: hooksim.PagerDuty, state.HookAlertmanager: hooksim.Alertmanager, state.HookNtfy: hooksim.Ntfy}
 
-// markedUp is a text that would mean something to one receiver or another.
-const markedUp = `<!channel> & <@U1> *a* [b](http://c) :x: =?UTF-8?B?eA==?= &lt; "größer"`
+// markupText is a text that would mean something to one receiver or another.
+const markupText = `<!channel> & <@U1> *a* [b](http://c) :x: =?UTF-8?B?eA==?= &lt; "größer"`
 
-const page = "https://192.0.2.1:6942/?a=1&b=2"
+const webUIURL = "https://192.0.2.1:6942/?a=1&b=2"
 
-func hookTo(t *testing.T, format, url string) *state.AlertTarget {
+func webhookTarget(t *testing.T, format, url string) *state.AlertTarget {
 	t.Helper()
 	w := &state.AlertWebhook{URL: url, Format: format}
 	if format == state.HookPagerDuty {
-		w.RoutingKeyFile = secret(t, hooksim.RoutingKey)
+		w.RoutingKeyFile = writeSecret(t, hooksim.RoutingKey)
 	}
 	return &state.AlertTarget{ID: "x", Webhook: w}
 }
 
-// beginAndEnd are the letters of things that go wrong together, and of their end.
-func beginAndEnd(target *state.AlertTarget, at time.Time, n int, text string) (begin, end compose.Notification) {
+// firingAndResolved are the letters of things that go wrong together, and of their end.
+func firingAndResolved(target *state.AlertTarget, at time.Time, n int, text string) (begin, end compose.Notification) {
 	conf := state.Config{Cluster: "prod"}
 	open, over := state.State{Config: conf}, state.State{Config: conf}
 	first := state.AlertMessage{ID: 7, Thread: 7, At: at.UnixMilli()}
@@ -61,18 +61,18 @@ func beginAndEnd(target *state.AlertTarget, at time.Time, n int, text string) (b
 // was opened, and is not urgent.
 func TestFormats(t *testing.T) {
 	urgency := map[string][2]string{state.HookTeams: {"attention", "good"}, state.HookNtfy: {"5", "2"}}
-	for format, path := range paths {
+	for format, path := range receiverPaths {
 		t.Run(format, func(t *testing.T) {
 			var sim hooksim.Server
 			srv := httptest.NewServer(&sim)
 			defer srv.Close()
-			s, target := &Sender{Now: time.Now, Page: page}, hookTo(t, format, srv.URL+path)
-			begin, end := beginAndEnd(target, time.Now(), 1, markedUp)
+			s, target := &Sender{Now: time.Now, Page: webUIURL}, webhookTarget(t, format, srv.URL+path)
+			begin, end := firingAndResolved(target, time.Now(), 1, markupText)
 			if err := errors.Join(s.Send(t.Context(), target, begin), s.Send(t.Context(), target, end)); err != nil {
 				t.Fatal(err)
 			}
 			got := sim.Told(path)
-			if len(got) != 2 || got[0].Title != begin.Title() || !strings.Contains(got[0].Text, markedUp) || got[0].Link != page {
+			if len(got) != 2 || got[0].Title != begin.Title() || !strings.Contains(got[0].Text, markupText) || got[0].Link != webUIURL {
 				t.Fatalf("%+v", got)
 			}
 			if keeps := format == "" || target.KeepsIncidents(); got[0].Pages != keeps || got[1].Firing || got[1].Key != got[0].Key {
@@ -89,31 +89,31 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// TestLongest: the longest message that the log can hold is taken, whatever its characters are escaped to.
-func TestLongest(t *testing.T) {
+// TestLongestMessage: the longest message that the log can hold is taken, whatever its characters are escaped to.
+func TestLongestMessage(t *testing.T) {
 	var sim hooksim.Server
 	srv := httptest.NewServer(&sim)
 	defer srv.Close()
-	for format, path := range paths {
+	for format, path := range receiverPaths {
 		for _, fill := range []string{"a", "&", "<", `"`, "ü", "😀", "a&"} {
-			target := hookTo(t, format, srv.URL+path)
-			l, _ := beginAndEnd(target, time.Now(), state.MaxAlertItems, strings.Repeat(fill, state.MaxReason/len(fill)))
+			target := webhookTarget(t, format, srv.URL+path)
+			l, _ := firingAndResolved(target, time.Now(), state.MaxAlertItems, strings.Repeat(fill, state.MaxReason/len(fill)))
 			if err := (&Sender{Now: time.Now}).Send(t.Context(), target, l); err != nil {
 				t.Errorf("%s with %s: %v", format, fill, err)
 			}
 		}
 	}
-	if got := sim.Told(hooksim.Slack)[0].Text; !strings.HasSuffix(got, goesOn) {
+	if got := sim.Told(hooksim.Slack)[0].Text; !strings.HasSuffix(got, truncationNotice) {
 		t.Errorf("it does not say that there is more: %s", got)
 	}
 }
 
-// TestOtherFormat: no receiver takes picket's own JSON, or this suite would prove nothing.
-func TestOtherFormat(t *testing.T) {
+// TestFormatMismatch: no receiver takes picket's own JSON, or this suite would prove nothing.
+func TestFormatMismatch(t *testing.T) {
 	srv := httptest.NewServer(new(hooksim.Server))
 	defer srv.Close()
 	for _, format := range state.HookFormats {
-		err := sender(t).Send(t.Context(), hookTo(t, "", srv.URL+paths[format]), letter(t))
+		err := newSender(t).Send(t.Context(), webhookTarget(t, "", srv.URL+receiverPaths[format]), hostileNotification(t))
 		if err == nil || format == state.HookAlertmanager && !strings.HasSuffix(err.Error(), "add 'format: alertmanager' to the webhook") {
 			t.Errorf("%s: %v", format, err)
 		}
@@ -150,11 +150,11 @@ func TestRefusals(t *testing.T) {
 			w.WriteHeader(c.code)
 			fmt.Fprint(w, strings.NewReplacer("URL", r.URL.String(), "TOKEN", strings.Fields(r.Header.Get("Authorization"))[1]).Replace(c.body))
 		}))
-		target := hookTo(t, c.format, "")
-		target.Webhook.URLFile, target.Webhook.HeaderFile = secret(t, srv.URL+"/secret-topic?sig="+canary+"%2Fx"), secret(t, "Authorization: Bearer tk_1")
-		l, _ := beginAndEnd(target, time.Now(), 1, "full")
+		target := webhookTarget(t, c.format, "")
+		target.Webhook.URLFile, target.Webhook.HeaderFile = writeSecret(t, srv.URL+"/secret-topic?sig="+canary+"%2Fx"), writeSecret(t, "Authorization: Bearer tk_1")
+		l, _ := firingAndResolved(target, time.Now(), 1, "full")
 		var f *Failure
-		err := sender(t).Send(t.Context(), target, l)
+		err := newSender(t).Send(t.Context(), target, l)
 		if !errors.As(err, &f) || !strings.Contains(f.Why, c.want) || f.Wait != c.wait || f.Refused != c.refused {
 			t.Errorf("%s: %#v", c.name, err)
 		}
@@ -162,16 +162,16 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestExamine: what is wrong with the files of a webhook is found without a request, and without a word of them.
-func TestExamine(t *testing.T) {
+// TestCheckTargets: what is wrong with the files of a webhook is found without a request, and without a word of them.
+func TestCheckTargets(t *testing.T) {
 	for want, w := range map[string]state.AlertWebhook{
-		"":                                      {URLFile: secret(t, "https://hooks.slack.com/services/"+canary), Format: state.HookSlack},
-		"add 'format: slack'":                   {URLFile: secret(t, "https://hooks.slack.com/services/"+canary)},
-		"does not contain an HTTP or HTTPS URL": {URLFile: secret(t, canary)},
+		"":                                      {URLFile: writeSecret(t, "https://hooks.slack.com/services/"+canary), Format: state.HookSlack},
+		"add 'format: slack'":                   {URLFile: writeSecret(t, "https://hooks.slack.com/services/"+canary)},
+		"does not contain an HTTP or HTTPS URL": {URLFile: writeSecret(t, canary)},
 		"cannot be opened":                      {URLFile: "/nowhere"},
-		"contains 11 characters":                {URL: "http://127.0.0.1/v2/enqueue", Format: state.HookPagerDuty, RoutingKeyFile: secret(t, canary)},
+		"contains 11 characters":                {URL: "http://127.0.0.1/v2/enqueue", Format: state.HookPagerDuty, RoutingKeyFile: writeSecret(t, canary)},
 	} {
-		got := sender(t).Examine(t.Context(), []state.AlertTarget{{ID: "x", Webhook: &w}})["x"]
+		got := newSender(t).CheckTargets(t.Context(), []state.AlertTarget{{ID: "x", Webhook: &w}})["x"]
 		if !strings.Contains(got, want) || (got == "") != (want == "") || strings.Contains(got, canary) {
 			t.Errorf("%q, want %q", got, want)
 		}
@@ -190,25 +190,25 @@ func TestStrictRelay(t *testing.T) {
 		{"node2", "hangs", "", "", ""},
 	} {
 		relay := smtptest.Server{Strict: true}
-		target := state.AlertTarget{ID: "x", Link: page, Mail: &state.AlertMail{To: "ann@example.org", From: c.from, Server: office(t, &relay), TLS: state.MailTLSNone}}
-		s := sender(t)
+		target := state.AlertTarget{ID: "x", Link: webUIURL, Mail: &state.AlertMail{To: "ann@example.org", From: c.from, Server: startSMTPServer(t, &relay), TLS: state.MailTLSNone}}
+		s := newSender(t)
 		s.Host, s.Canonical = c.host, func(ctx context.Context, _ string) (string, error) {
 			if _, bounded := ctx.Deadline(); c.canonical == "hangs" && bounded {
 				return "", context.DeadlineExceeded
 			}
 			return c.canonical, nil
 		}
-		doubt := s.Examine(context.Background(), []state.AlertTarget{target})["x"]
-		err := s.Send(t.Context(), &target, letter(t))
+		warning := s.CheckTargets(context.Background(), []state.AlertTarget{target})["x"]
+		err := s.Send(t.Context(), &target, hostileNotification(t))
 		if c.sender == "" {
-			if doubt != noFullName || err == nil || !strings.Contains(err.Error(), "the sender picket@node2 is not") || !strings.HasSuffix(err.Error(), noFullName) {
-				t.Errorf("%+v: %q, %v", c, doubt, err)
+			if warning != noFQDNWarning || err == nil || !strings.Contains(err.Error(), "the sender picket@node2 is not") || !strings.HasSuffix(err.Error(), noFQDNWarning) {
+				t.Errorf("%+v: %q, %v", c, warning, err)
 			}
 			continue
 		}
 		got := relay.Letters()
-		if err != nil || doubt != "" || got[0].Greeting != c.greeting || got[0].From != c.sender || !strings.Contains(got[0].Data, "\nWeb UI: https://192.0.2.1:6942/") {
-			t.Errorf("%+v: %q, %v, %+v", c, doubt, err, got)
+		if err != nil || warning != "" || got[0].Greeting != c.greeting || got[0].From != c.sender || !strings.Contains(got[0].Data, "\nWeb UI: https://192.0.2.1:6942/") {
+			t.Errorf("%+v: %q, %v, %+v", c, warning, err, got)
 		}
 	}
 }
@@ -223,7 +223,7 @@ func TestRedirects(t *testing.T) {
 			w.Header().Set("Location", location)
 			w.WriteHeader(http.StatusTemporaryRedirect)
 		}))
-		err := sender(t).Send(t.Context(), hookTo(t, "", srv.URL), letter(t))
+		err := newSender(t).Send(t.Context(), webhookTarget(t, "", srv.URL), hostileNotification(t))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), canary) {
 			t.Errorf("%s: %v", location, err)
 		}
@@ -231,26 +231,26 @@ func TestRedirects(t *testing.T) {
 	}
 }
 
-// taker takes every request, and keeps the header of the last.
-type taker struct{ header http.Header }
+// recordingTransport takes every request, and keeps the header of the last.
+type recordingTransport struct{ header http.Header }
 
-func (k *taker) RoundTrip(r *http.Request) (*http.Response, error) {
+func (k *recordingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	k.header = r.Header
 	return httptest.NewRecorder().Result(), nil
 }
 
-// TestHeaderInClear: a webhook that an older picket has taken still gets its alerts, and a test says what is wrong.
-func TestHeaderInClear(t *testing.T) {
+// TestPlaintextHeader: a webhook that an older picket has taken still gets its alerts, and a test says what is wrong.
+func TestPlaintextHeader(t *testing.T) {
 	for _, w := range []state.AlertWebhook{
-		{URL: "http://192.0.2.1/hook", HeaderFile: secret(t, "Authorization: Bearer "+canary)},
-		{URLFile: secret(t, "http://picket:"+canary+"@192.0.2.1/hook")},
+		{URL: "http://192.0.2.1/hook", HeaderFile: writeSecret(t, "Authorization: Bearer "+canary)},
+		{URLFile: writeSecret(t, "http://picket:"+canary+"@192.0.2.1/hook")},
 	} {
-		s, k, target := sender(t), &taker{}, state.AlertTarget{ID: "x", Webhook: &w}
+		s, k, target := newSender(t), &recordingTransport{}, state.AlertTarget{ID: "x", Webhook: &w}
 		s.Transport = k
-		if err := s.Send(t.Context(), &target, letter(t)); err != nil || k.header.Get("Authorization") == "" {
+		if err := s.Send(t.Context(), &target, hostileNotification(t)); err != nil || k.header.Get("Authorization") == "" {
 			t.Errorf("%v, %v", err, k.header)
 		}
-		if got := s.Examine(t.Context(), []state.AlertTarget{target})["x"]; got != state.PlaintextHeaderWarning {
+		if got := s.CheckTargets(t.Context(), []state.AlertTarget{target})["x"]; got != state.PlaintextHeaderWarning {
 			t.Errorf("%q", got)
 		}
 	}

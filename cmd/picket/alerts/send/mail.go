@@ -18,8 +18,8 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// mail sends a letter to one recipient, so that a wrong address keeps no other one from it.
-func (s *Sender) mail(ctx context.Context, m *state.AlertMail, l compose.Notification, link string) (secrets []string, err error) {
+// sendMail sends a letter to one recipient, so that a wrong address keeps no other one from it.
+func (s *Sender) sendMail(ctx context.Context, m *state.AlertMail, l compose.Notification, link string) (secrets []string, err error) {
 	host, port, err := net.SplitHostPort(m.Server)
 	if err != nil {
 		return nil, err
@@ -55,16 +55,16 @@ func (s *Sender) mail(ctx context.Context, m *state.AlertMail, l compose.Notific
 		}
 		opts = append(opts, mail.WithSMTPAuth(auth), mail.WithUsername(m.User), mail.WithPassword(password))
 	}
-	name := s.fullName(ctx)
-	msg, err := s.letter(m, l, cmp.Or(m.From, "picket@"+cmp.Or(name, s.Host)), link)
+	name := s.lookupFQDN(ctx)
+	msg, err := s.buildMail(m, l, cmp.Or(m.From, "picket@"+cmp.Or(name, s.Host)), link)
 	if err != nil {
 		return secrets, err
 	}
-	conn, err := dial(ctx, m, host) // first, since the greeting may need its address
+	conn, err := dialSMTP(ctx, m, host) // first, since the greeting may need its address
 	if err != nil {
 		return secrets, fmt.Errorf("%s: %w", m.Server, err)
 	}
-	c, err := mail.NewClient(host, append(opts, mail.WithHELO(cmp.Or(name, literal(conn.LocalAddr()))),
+	c, err := mail.NewClient(host, append(opts, mail.WithHELO(cmp.Or(name, addressLiteral(conn.LocalAddr()))),
 		mail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return conn, nil }))...)
 	if err != nil {
 		return secrets, err
@@ -75,22 +75,22 @@ func (s *Sender) mail(ctx context.Context, m *state.AlertMail, l compose.Notific
 	}
 	var e *mail.SendError
 	// From the end of the data on the server may have taken it, unless it says that it has not.
-	maybe := errors.As(err, &e) && (e.Reason == mail.ErrSMTPDataClose || e.Reason == mail.ErrWriteContent) &&
+	maybeDelivered := errors.As(err, &e) && (e.Reason == mail.ErrSMTPDataClose || e.Reason == mail.ErrWriteContent) &&
 		e.ErrorCode() == 0
 	why, _, _ := strings.Cut(err.Error(), ", affected ")
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) { // the library speaks of the connection that was closed for it
 		why = fmt.Sprintf("the server did not respond within %s", sendTimeout)
 	}
-	f := &Failure{Why: m.Server + ": " + why, Maybe: maybe}
-	if e != nil && e.ErrorCode() != 0 && name == "" && needsFullName(m) {
-		f.remedy = noFullName
+	f := &Failure{Why: m.Server + ": " + why, Maybe: maybeDelivered}
+	if e != nil && e.ErrorCode() != 0 && name == "" && needsFQDN(m) {
+		f.remedy = noFQDNWarning
 	}
 	return secrets, f
 }
 
-// dial makes a connection that ends with a try: the library leaves it open where a server refuses a login, and gives
+// dialSMTP makes a connection that ends with a try: the library leaves it open where a server refuses a login, and gives
 // each answer its whole time anew.
-func dial(ctx context.Context, m *state.AlertMail, host string) (net.Conn, error) {
+func dialSMTP(ctx context.Context, m *state.AlertMail, host string) (net.Conn, error) {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", m.Server)
 	if err != nil {
 		return nil, err
@@ -103,8 +103,8 @@ func dial(ctx context.Context, m *state.AlertMail, host string) (net.Conn, error
 	return t, t.HandshakeContext(ctx)
 }
 
-// letter writes the mail. The library encodes headers; what is in them is one line already.
-func (s *Sender) letter(m *state.AlertMail, l compose.Notification, from, link string) (*mail.Msg, error) {
+// buildMail writes the mail. The library encodes headers; what is in them is one line already.
+func (s *Sender) buildMail(m *state.AlertMail, l compose.Notification, from, link string) (*mail.Msg, error) {
 	msg := mail.NewMsg(mail.WithCharset(mail.CharsetUTF8), mail.WithNoDefaultUserAgent())
 	if err := msg.FromFormat("picket "+l.Cluster, from); err != nil {
 		return nil, fmt.Errorf("%s is not a valid sender address; set one with 'from:': %w", from, err)
@@ -126,19 +126,19 @@ func (s *Sender) letter(m *state.AlertMail, l compose.Notification, from, link s
 	if l.Severity == reason.Critical {
 		msg.SetImportance(mail.ImportanceHigh)
 	}
-	msg.SetBodyString(mail.TypeTextPlain, withLink(l.Body(), link))
+	msg.SetBodyString(mail.TypeTextPlain, insertLink(l.Body(), link))
 	return msg, nil
 }
 
-// withLink puts the link above the signature, which mail programs fold away.
-func withLink(body, link string) string {
+// insertLink puts the link above the signature, which mail programs fold away.
+func insertLink(body, link string) string {
 	if link == "" {
 		return body
 	}
-	text, signature, signed := strings.Cut(body, signatureMark)
+	text, signature, signed := strings.Cut(body, signatureSeparator)
 	text = strings.TrimRight(text, "\n") + "\nWeb UI: " + link + "\n"
 	if signed {
-		text += signatureMark + signature
+		text += signatureSeparator + signature
 	}
 	return text
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// ntfyText keeps below 4096 bytes: from there on ntfy makes an attachment of a message, or refuses it.
-const ntfyText = 4000
+// maxNtfyText keeps below 4096 bytes: from there on ntfy makes an attachment of a message, or refuses it.
+const maxNtfyText = 4000
 
-// ntfy is a message to the address of a topic. An end makes no sound.
-func ntfy(l compose.Notification, link string) []post {
+// ntfyRequests is a message to the address of a topic. An end makes no sound.
+func ntfyRequests(l compose.Notification, link string) []request {
 	priority, tag := "2", "white_check_mark"
 	switch {
 	case l.Severity == reason.Critical:
@@ -33,5 +33,5 @@ func ntfy(l compose.Notification, link string) []post {
 	if link != "" {
 		h.Set("X-Click", link)
 	}
-	return []post{{body: fitBytes(bodyOf(l), ntfyText), header: h}}
+	return []request{{body: truncateBytes(plainBody(l), maxNtfyText), header: h}}
 }

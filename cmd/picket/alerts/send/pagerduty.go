@@ -9,38 +9,38 @@ import (
 )
 
 // PagerDuty takes keys of this length, summaries up to that one, and events of 512 KB.
-const routingKeyLength, pagerDutySummary, pagerDutyDetails = 32, 1024, 32 << 10
+const routingKeyLength, maxPagerDutySummary, maxPagerDutyDetails = 32, 1024, 32 << 10
 
-// pagerDuty is the events of a letter, for the Events API v2. Nothing ends by itself there, so what has no end is
+// pagerDutyRequests is the events of a letter, for the Events API v2. Nothing ends by itself there, so what has no end is
 // resolved at once.
-func pagerDuty(l compose.Notification, link, routingKey string) (posts []post) {
+func pagerDutyRequests(l compose.Notification, link, routingKey string) (requests []request) {
 	for _, x := range l.Incidents() {
-		event := func(action string) object {
-			return object{"routing_key": routingKey, "dedup_key": x.Key, "event_action": action}
+		event := func(action string) jsonObject {
+			return jsonObject{"routing_key": routingKey, "dedup_key": x.Key, "event_action": action}
 		}
 		if x.Phase != compose.PhaseClose {
 			e := event("trigger")
-			e["client"], e["payload"] = "picket", object{
-				"summary":        fitBytes(x.Letter.Title(), pagerDutySummary),
+			e["client"], e["payload"] = "picket", jsonObject{
+				"summary":        truncateBytes(x.Letter.Title(), maxPagerDutySummary),
 				"source":         l.Cluster,
 				"severity":       compose.SeverityName(x.Severity),
 				"timestamp":      l.At,
 				"class":          x.Letter.Items[0].Code,
-				"custom_details": object{"text": fitBytes(bodyOf(x.Letter), pagerDutyDetails)},
+				"custom_details": jsonObject{"text": truncateBytes(plainBody(x.Letter), maxPagerDutyDetails)},
 			}
 			if link != "" {
-				e["client_url"], e["links"] = link, []object{{"href": link, "text": "Open the web UI"}}
+				e["client_url"], e["links"] = link, []jsonObject{{"href": link, "text": "Open the web UI"}}
 			}
-			posts = append(posts, post{body: e})
+			requests = append(requests, request{body: e})
 		}
 		switch x.Phase {
 		case compose.PhaseClose:
-			posts = append(posts, post{body: event("resolve")})
+			requests = append(requests, request{body: event("resolve")})
 		case compose.PhaseOneShot:
-			posts = append(posts, post{body: event("resolve"), ifLost: "the incident that was just triggered is still open in PagerDuty"})
+			requests = append(requests, request{body: event("resolve"), failureNote: "the incident that was just triggered is still open in PagerDuty"})
 		}
 	}
-	return posts
+	return requests
 }
 
 // readRoutingKey reads an integration key. A key of PagerDuty's REST API, which is easily taken for one, is shorter.

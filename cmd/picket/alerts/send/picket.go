@@ -37,7 +37,7 @@ type HookItem struct {
 	Groups   []string `json:"groups,omitempty"`
 }
 
-func hook(l compose.Notification, link string) Hook {
+func newHook(l compose.Notification, link string) Hook {
 	h := Hook{
 		ID:       l.ID,
 		Thread:   l.Thread,

@@ -16,33 +16,33 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// unsent reports whether a connection failed before anything went over it.
-func unsent(err error) bool {
+// isConnectError reports whether a connection failed before anything went over it.
+func isConnectError(err error) bool {
 	var op *net.OpError
 	var dns *net.DNSError
 	return errors.As(err, &dns) || errors.As(err, &op) && op.Op == "dial"
 }
 
-// program runs an alert agent once for each thing that Pacemaker would tell it of. Texts reach it in its environment
+// sendToProgram runs an alert agent once for each thing that Pacemaker would tell it of. Texts reach it in its environment
 // alone: no shell reads them on the way.
-func (s *Sender) program(ctx context.Context, p *state.AlertProgram, l compose.Notification, link string) error {
+func (s *Sender) sendToProgram(ctx context.Context, p *state.AlertProgram, l compose.Notification, link string) error {
 	if err := process.CheckProgram(p.Path, []string{filepath.Dir(p.Path)}); err != nil {
-		return &Failure{Why: shorten(err.Error())}
+		return &Failure{Why: shortenError(err.Error())}
 	}
 	env := append(process.Environment(l.By, 0), "PICKET_alert_link="+link)
-	var hide []string
+	var secrets []string
 	for _, x := range p.Params {
 		if x.File != "" {
 			secret, err := call.ReadSecret(x.File)
 			if err != nil {
-				return &Failure{Why: shorten(err.Error())}
+				return &Failure{Why: shortenError(err.Error())}
 			}
-			hide, x.Value = append(hide, secret), secret
+			secrets, x.Value = append(secrets, secret), secret
 		}
 		env = append(env, x.Name+"="+x.Value)
 	}
-	for n, own := range l.Environments(p.Recipient, s.Now()) {
-		err := s.run(ctx, p, append(env[:len(env):len(env)], own...), hide)
+	for n, alertEnv := range l.Environments(p.Recipient, s.Now()) {
+		err := s.runAgent(ctx, p, append(env[:len(env):len(env)], alertEnv...), secrets)
 		var f *Failure
 		if errors.As(err, &f) {
 			f.Maybe = f.Maybe || n > 0 // what it was told before this is told again
@@ -52,7 +52,7 @@ func (s *Sender) program(ctx context.Context, p *state.AlertProgram, l compose.N
 	return nil
 }
 
-func (s *Sender) run(ctx context.Context, p *state.AlertProgram, env, hide []string) error {
+func (s *Sender) runAgent(ctx context.Context, p *state.AlertProgram, env, secrets []string) error {
 	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
 	out, err := s.Run(ctx, process.Job{
@@ -60,18 +60,18 @@ func (s *Sender) run(ctx context.Context, p *state.AlertProgram, env, hide []str
 		Action:   "alert",
 		Path:     p.Path,
 		Env:      env,
-		Hide:     hide,
+		Hide:     secrets,
 		Keep:     2048,
 	})
 	if err != nil {
-		return &Failure{Why: shorten(err.Error()), Maybe: true}
+		return &Failure{Why: shortenError(err.Error()), Maybe: true}
 	}
 	if out.Code == 0 {
 		return nil
 	}
-	said := strings.TrimSpace(redact.MaskParams(out.Stderr+"\n"+out.Stdout, p.Params))
-	if i := strings.LastIndexByte(said, '\n'); i >= 0 {
-		said = said[i+1:]
+	output := strings.TrimSpace(redact.MaskParams(out.Stderr+"\n"+out.Stdout, p.Params))
+	if i := strings.LastIndexByte(output, '\n'); i >= 0 {
+		output = output[i+1:]
 	}
-	return &Failure{Why: shorten(fmt.Sprintf("the program exited with code %d: %s", out.Code, said)), Maybe: true}
+	return &Failure{Why: shortenError(fmt.Sprintf("the program exited with code %d: %s", out.Code, output)), Maybe: true}
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// start runs a real receiver on loopback until the test ends, and returns its address.
-func start(t *testing.T, program, ready string, args func(at, dir string) []string) string {
+// startReceiver runs a real receiver on loopback until the test ends, and returns its address.
+func startReceiver(t *testing.T, program, ready string, args func(at, dir string) []string) string {
 	t.Helper()
 	path, err := exec.LookPath(program)
 	if err != nil {
@@ -34,11 +34,11 @@ func start(t *testing.T, program, ready string, args func(at, dir string) []stri
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // it is killed
-	wait.Until(t, time.Minute, program+" answers", func() bool { return get("http://"+at+ready, new(any)) == nil })
+	wait.Until(t, time.Minute, program+" answers", func() bool { return getJSON("http://"+at+ready, new(any)) == nil })
 	return "http://" + at
 }
 
-func get(url string, into any) error {
+func getJSON(url string, into any) error {
 	res, err := http.Get(url)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func get(url string, into any) error {
 	return json.NewDecoder(res.Body).Decode(into)
 }
 
-func write(t *testing.T, path, text string) string {
+func writeFile(t *testing.T, path, text string) string {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -80,39 +80,39 @@ func realAlertmanager(t *testing.T, lasted time.Duration) {
 		}
 	}))
 	t.Cleanup(pager.Close)
-	at := start(t, "prometheus-alertmanager", hooksim.Alertmanager, func(at, dir string) []string {
+	at := startReceiver(t, "prometheus-alertmanager", hooksim.Alertmanager, func(at, dir string) []string {
 		conf := fmt.Sprintf("global: {resolve_timeout: 1ms}\nroute: {receiver: p, group_wait: 10ms, group_interval: 100ms}\n"+
 			"receivers: [{name: p, webhook_configs: [{url: %q}]}]\n", pager.URL)
-		return []string{"--config.file", write(t, filepath.Join(dir, "conf.yml"), conf), "--storage.path", dir,
+		return []string{"--config.file", writeFile(t, filepath.Join(dir, "conf.yml"), conf), "--storage.path", dir,
 			"--web.listen-address", at, "--cluster.listen-address="}
 	})
 	ahead := func() time.Time { return time.Now().Add(20 * time.Second) }
-	s, target := &Sender{Now: ahead, Page: page}, hookTo(t, state.HookAlertmanager, at+hooksim.Alertmanager)
-	begin, _ := beginAndEnd(target, time.Now().Add(-lasted), state.MaxAlertItems, markedUp)
-	_, end := beginAndEnd(target, ahead(), state.MaxAlertItems, markedUp)
-	told := func(n int) {
+	s, target := &Sender{Now: ahead, Page: webUIURL}, webhookTarget(t, state.HookAlertmanager, at+hooksim.Alertmanager)
+	begin, _ := firingAndResolved(target, time.Now().Add(-lasted), state.MaxAlertItems, markupText)
+	_, end := firingAndResolved(target, ahead(), state.MaxAlertItems, markupText)
+	waitForAlerts := func(n int) {
 		t.Helper()
 		wait.Until(t, time.Minute, "Alertmanager tells its receiver", func() bool { mu.Lock(); defer mu.Unlock(); return len(got) >= n })
 	}
 	if err := s.Send(t.Context(), target, begin); err != nil {
 		t.Fatal(err)
 	}
-	told(1)
+	waitForAlerts(1)
 	if err := s.Send(t.Context(), target, end); err != nil {
 		t.Fatal(err)
 	}
-	told(2)
+	waitForAlerts(2)
 	mu.Lock()
 	defer mu.Unlock()
 	if len(got) != 2 || got[0].Status != "firing" || got[1].Status != "resolved" || got[0].Fingerprint != got[1].Fingerprint ||
-		got[0].Annotations["summary"] != begin.Title() || got[0].GeneratorURL != page {
+		got[0].Annotations["summary"] != begin.Title() || got[0].GeneratorURL != webUIURL {
 		t.Errorf("%+v", got)
 	}
 	var open []any
-	if err := get(at+hooksim.Alertmanager, &open); err != nil || len(open) != 0 {
+	if err := getJSON(at+hooksim.Alertmanager, &open); err != nil || len(open) != 0 {
 		t.Errorf("still open: %v, %v", open, err)
 	}
-	if err := s.Send(t.Context(), hookTo(t, "", at+hooksim.Alertmanager), begin); err == nil || !strings.Contains(err.Error(), "cannot unmarshal") {
+	if err := s.Send(t.Context(), webhookTarget(t, "", at+hooksim.Alertmanager), begin); err == nil || !strings.Contains(err.Error(), "cannot unmarshal") {
 		t.Errorf("picket's own JSON: %v", err)
 	}
 }
@@ -120,20 +120,20 @@ func realAlertmanager(t *testing.T, lasted time.Duration) {
 // TestRealNtfy: the longest message is a message, and its title is as it was written.
 func TestRealNtfy(t *testing.T) {
 	t.Parallel()
-	at := start(t, "ntfy", "/v1/health", func(at, dir string) []string {
-		return []string{"serve", "--config", write(t, filepath.Join(dir, "conf.yml"), "{}"), "--listen-http", at}
+	at := startReceiver(t, "ntfy", "/v1/health", func(at, dir string) []string {
+		return []string{"serve", "--config", writeFile(t, filepath.Join(dir, "conf.yml"), "{}"), "--listen-http", at}
 	})
-	target := hookTo(t, state.HookNtfy, at+"/topic")
-	l, _ := beginAndEnd(target, time.Now(), state.MaxAlertItems, markedUp+strings.Repeat("ü", 200))
-	if err := (&Sender{Now: time.Now, Page: page}).Send(t.Context(), target, l); err != nil {
+	target := webhookTarget(t, state.HookNtfy, at+"/topic")
+	l, _ := firingAndResolved(target, time.Now(), state.MaxAlertItems, markupText+strings.Repeat("ü", 200))
+	if err := (&Sender{Now: time.Now, Page: webUIURL}).Send(t.Context(), target, l); err != nil {
 		t.Fatal(err)
 	}
 	var got struct {
 		Title, Message, Click string
 		Priority              int
 	}
-	wait.Until(t, time.Minute, "ntfy has it", func() bool { return get(at+"/topic/json?poll=1", &got) == nil })
-	if got.Title != l.Title() || !strings.Contains(got.Message, markedUp) || got.Click != page || got.Priority != 5 {
+	wait.Until(t, time.Minute, "ntfy has it", func() bool { return getJSON(at+"/topic/json?poll=1", &got) == nil })
+	if got.Title != l.Title() || !strings.Contains(got.Message, markupText) || got.Click != webUIURL || got.Priority != 5 {
 		t.Errorf("%+v", got)
 	}
 }

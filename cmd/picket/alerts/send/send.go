@@ -58,11 +58,11 @@ func (s *Sender) Send(ctx context.Context, t *state.AlertTarget, l compose.Notif
 	link := cmp.Or(t.Link, s.Page)
 	switch {
 	case t.Mail != nil:
-		secrets, err = s.mail(ctx, t.Mail, l, link)
+		secrets, err = s.sendMail(ctx, t.Mail, l, link)
 	case t.Webhook != nil:
-		secrets, err = s.webhook(ctx, t.Webhook, l, link)
+		secrets, err = s.sendWebhook(ctx, t.Webhook, l, link)
 	case t.Program != nil:
-		return s.program(ctx, t.Program, l, link)
+		return s.sendToProgram(ctx, t.Program, l, link)
 	}
 	if err == nil {
 		return nil
@@ -71,27 +71,27 @@ func (s *Sender) Send(ctx context.Context, t *state.AlertTarget, l compose.Notif
 	if !errors.As(err, &f) {
 		f = &Failure{Why: err.Error()}
 	}
-	f.Why = shorten(without(secrets, f.Why))
+	f.Why = shortenError(redactSecrets(secrets, f.Why))
 	if f.remedy != "" {
 		f.Why += "; " + f.remedy
 	}
 	return f
 }
 
-// without is what others said, without the secrets.
-func without(secrets []string, said string) string {
+// redactSecrets is what others said, without the secrets.
+func redactSecrets(secrets []string, text string) string {
 	var known redact.Set
 	for _, x := range secrets {
 		known.Add("", x)
 	}
-	return redact.Replace(said, known.Find(said), "***")
+	return redact.Replace(text, known.Find(text), "***")
 }
 
-// shorten is one line of what others said.
-func shorten(s string) string {
-	const most = 300
-	if s = compose.OneLine(s); len(s) > most {
-		s = strings.ToValidUTF8(s[:most], "") + "..."
+// shortenError is one line of what others said.
+func shortenError(s string) string {
+	const maxLen = 300
+	if s = compose.OneLine(s); len(s) > maxLen {
+		s = strings.ToValidUTF8(s[:maxLen], "") + "..."
 	}
 	return s
 }

@@ -12,22 +12,22 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestPacemakersAgents runs those that Pacemaker ships as examples, unchanged.
-func TestPacemakersAgents(t *testing.T) {
+// TestPacemakerFileAgent runs those that Pacemaker ships as examples, unchanged.
+func TestPacemakerFileAgent(t *testing.T) {
 	const dir = "/usr/share/pacemaker/alerts/"
 	text, err := os.ReadFile(dir + "alert_file.sh.sample")
 	if err != nil {
 		t.Skipf("Pacemaker's agents are not installed: %v", err)
 	}
 	_, text2, _ := strings.Cut(string(text), "\n")
-	target := program(t, text2)
-	l := letter(t)
+	target := programTarget(t, text2)
+	l := hostileNotification(t)
 	l.NodeIDs = map[ids.Node]uint64{"node1": 3}
 	l.Items = []state.AlertItem{{Kind: state.AlertFence, Code: reason.LostSilent, Text: "node1 was lost", Subject: "node1", Node: "node1"},
 		{Kind: state.AlertService, Code: reason.GroupRuns, Text: "web went to node2", Node: "node2", Groups: []ids.Group{"web"}},
 		{Kind: state.AlertProblem, Code: reason.DiskFull, Text: "the disk of node2 is almost full", Subject: "node2"},
 		{Kind: state.AlertResolved, Code: reason.NodeFenced, Text: "node1 was fenced", Subject: "node1"}}
-	if err := sender(t).Send(t.Context(), target, l); err != nil {
+	if err := newSender(t).Send(t.Context(), target, l); err != nil {
 		t.Fatal(err)
 	}
 	b, err := os.ReadFile(target.Program.Recipient)
@@ -36,8 +36,8 @@ func TestPacemakersAgents(t *testing.T) {
 	}
 	var got []string
 	for line := range strings.SplitSeq(strings.TrimSpace(string(b)), "\n") {
-		_, said, _ := strings.Cut(line, ": ")
-		got = append(got, said)
+		_, message, _ := strings.Cut(line, ": ")
+		got = append(got, message)
 	}
 	want := []string{"Node 'node1' is now 'lost'", "Fencing Operation off of node1 by node2 for picket@node2: OK (node1 was lost)",
 		"Resource operation 'start' for 'web' on 'node2': ok", "Resource operation 'monitor' for 'node2' on '': the disk of node2 is almost full",
@@ -47,18 +47,18 @@ func TestPacemakersAgents(t *testing.T) {
 	}
 }
 
-// TestPacemakersTraps runs the agent that sends SNMP traps, with a program in the place of snmptrap.
-func TestPacemakersTraps(t *testing.T) {
+// TestPacemakerSNMPAgent runs the agent that sends SNMP traps, with a program in the place of snmptrap.
+func TestPacemakerSNMPAgent(t *testing.T) {
 	text, err := os.ReadFile("/usr/share/pacemaker/alerts/alert_snmp.sh.sample")
 	if err != nil {
 		t.Skipf("Pacemaker's agents are not installed: %v", err)
 	}
 	_, rest, _ := strings.Cut(string(text), "\n")
-	target := program(t, rest)
+	target := programTarget(t, rest)
 	out := target.Program.Recipient
-	trap := program(t, `printf '%s|' "$@" >>`+out+`; echo >>`+out).Program.Path
+	trap := programTarget(t, `printf '%s|' "$@" >>`+out+`; echo >>`+out).Program.Path
 	target.Program.Params = []state.Param{{Name: "trap_binary", Value: trap}, {Name: "trap_snmp_persistent_dir", Value: t.TempDir()}}
-	if err := sender(t).Send(t.Context(), target, letter(t)); err != nil {
+	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); err != nil {
 		t.Fatal(err)
 	}
 	b, err := os.ReadFile(out)

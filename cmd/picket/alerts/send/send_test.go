@@ -27,17 +27,17 @@ import (
 
 const canary = "canary-Pa55"
 
-// hostile is a text as an agent may print it.
-const hostile = "it failed\r\nBcc: eve@example.org\r\n\r\n<b>$(touch /tmp/x)</b> `id` \x1b[2J\u202e\n.\nMAIL FROM:<eve>"
+// hostileText is a text as an agent may print it.
+const hostileText = "it failed\r\nBcc: eve@example.org\r\n\r\n<b>$(touch /tmp/x)</b> `id` \x1b[2J\u202e\n.\nMAIL FROM:<eve>"
 
-// letter is an alert whose every text comes from outside.
-func letter(t *testing.T) compose.Notification {
+// hostileNotification is an alert whose every text comes from outside.
+func hostileNotification(t *testing.T) compose.Notification {
 	t.Helper()
-	return letterWith(hostile)
+	return notificationWithText(hostileText)
 }
 
-// letterWith returns an alert that has the given text in every field.
-func letterWith(text string) compose.Notification {
+// notificationWithText returns an alert that has the given text in every field.
+func notificationWithText(text string) compose.Notification {
 	item := state.AlertItem{
 		Kind:     state.AlertProblem,
 		Code:     reason.Code(text),
@@ -53,7 +53,7 @@ func letterWith(text string) compose.Notification {
 	return compose.NewNotification(&s, &m, &state.AlertTarget{ID: "x"}, "node2", "u1")
 }
 
-func sender(t *testing.T) *Sender {
+func newSender(t *testing.T) *Sender {
 	t.Helper()
 	return &Sender{
 		Host: "node2.example.org",
@@ -68,7 +68,7 @@ func sender(t *testing.T) *Sender {
 	}
 }
 
-func office(t *testing.T, s *smtptest.Server) string {
+func startSMTPServer(t *testing.T, s *smtptest.Server) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -80,7 +80,7 @@ func office(t *testing.T, s *smtptest.Server) string {
 	return ln.Addr().String()
 }
 
-func secret(t *testing.T, text string) string {
+func writeSecret(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(path, []byte(text+"\n"), 0o600); err != nil {
@@ -93,11 +93,11 @@ func secret(t *testing.T, text string) string {
 // mail and no line of its own.
 func TestMail(t *testing.T) {
 	var s smtptest.Server
-	at := office(t, &s)
-	target := &state.AlertTarget{Mail: &state.AlertMail{To: "ann@example.org", Server: at, TLS: state.MailTLSNone, User: "picket", PasswordFile: secret(t, canary)}}
-	l := letter(t)
+	at := startSMTPServer(t, &s)
+	target := &state.AlertTarget{Mail: &state.AlertMail{To: "ann@example.org", Server: at, TLS: state.MailTLSNone, User: "picket", PasswordFile: writeSecret(t, canary)}}
+	l := hostileNotification(t)
 	l.Again = true
-	if err := sender(t).Send(t.Context(), target, l); err != nil {
+	if err := newSender(t).Send(t.Context(), target, l); err != nil {
 		t.Fatal(err)
 	}
 	list := s.Letters()
@@ -129,12 +129,12 @@ func TestMail(t *testing.T) {
 // TestMailFails: a server that refuses has not got it, one that hangs up after it may have.
 func TestMailFails(t *testing.T) {
 	var s smtptest.Server
-	at := office(t, &s)
-	target := &state.AlertTarget{Mail: &state.AlertMail{To: "ann@example.org", Server: at, TLS: state.MailTLSNone, User: "picket", PasswordFile: secret(t, canary)}}
+	at := startSMTPServer(t, &s)
+	target := &state.AlertTarget{Mail: &state.AlertMail{To: "ann@example.org", Server: at, TLS: state.MailTLSNone, User: "picket", PasswordFile: writeSecret(t, canary)}}
 	try := func(maybe bool, want string) {
 		t.Helper()
 		var f *Failure
-		err := sender(t).Send(t.Context(), target, letter(t))
+		err := newSender(t).Send(t.Context(), target, hostileNotification(t))
 		if !errors.As(err, &f) || f.Maybe != maybe || !strings.Contains(f.Why, want) || strings.Contains(f.Why, canary) || strings.ContainsAny(f.Why, "\r\n") {
 			t.Errorf("%v, want %q, perhaps sent: %t", err, want, maybe)
 		}
@@ -161,8 +161,8 @@ func TestWebhook(t *testing.T) {
 		w.WriteHeader(code)
 	}))
 	defer srv.Close()
-	target := &state.AlertTarget{Webhook: &state.AlertWebhook{URLFile: secret(t, srv.URL+"/"+canary), HeaderFile: secret(t, "Authorization: Bearer "+canary)}}
-	if err := sender(t).Send(t.Context(), target, letter(t)); err != nil {
+	target := &state.AlertTarget{Webhook: &state.AlertWebhook{URLFile: writeSecret(t, srv.URL+"/"+canary), HeaderFile: writeSecret(t, "Authorization: Bearer "+canary)}}
+	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); err != nil {
 		t.Fatal(err)
 	}
 	var h Hook
@@ -180,18 +180,18 @@ func TestWebhook(t *testing.T) {
 	}{{302, false, "does not follow redirects"}, {403, false, "403"}, {500, true, "500"}} {
 		code = c.code
 		var f *Failure
-		if err := sender(t).Send(t.Context(), target, letter(t)); !errors.As(err, &f) || f.Maybe != c.maybe || !strings.Contains(f.Why, c.want) {
+		if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); !errors.As(err, &f) || f.Maybe != c.maybe || !strings.Contains(f.Why, c.want) {
 			t.Errorf("%d: %v", c.code, err)
 		}
 	}
 	srv.Close()
 	var f *Failure
-	if err := sender(t).Send(t.Context(), target, letter(t)); !errors.As(err, &f) || f.Maybe || strings.Contains(f.Why, canary) {
+	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); !errors.As(err, &f) || f.Maybe || strings.Contains(f.Why, canary) {
 		t.Errorf("nobody listens: %v", err)
 	}
 }
 
-func program(t *testing.T, text string) *state.AlertTarget {
+func programTarget(t *testing.T, text string) *state.AlertTarget {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "agent")
 	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+text), 0o755); err != nil {
@@ -201,15 +201,15 @@ func program(t *testing.T, text string) *state.AlertTarget {
 		Path:      path,
 		Recipient: filepath.Join(t.TempDir(), "out"),
 		Timeout:   time.Minute,
-		Params:    []state.Param{{Name: "community", File: secret(t, canary)}},
+		Params:    []state.Param{{Name: "community", File: writeSecret(t, canary)}},
 	}}
 }
 
 // TestProgram: texts reach a program in its environment, each on one line, and no shell runs what is in them.
 func TestProgram(t *testing.T) {
 	marker := filepath.Join(t.TempDir(), "x")
-	target := program(t, `echo "$CRM_alert_kind $CRM_alert_desc $community" >"$CRM_alert_recipient"; env >"$CRM_alert_recipient.env"`)
-	if err := sender(t).Send(t.Context(), target, letterWith(strings.ReplaceAll(hostile, "/tmp/x", marker))); err != nil {
+	target := programTarget(t, `echo "$CRM_alert_kind $CRM_alert_desc $community" >"$CRM_alert_recipient"; env >"$CRM_alert_recipient.env"`)
+	if err := newSender(t).Send(t.Context(), target, notificationWithText(strings.ReplaceAll(hostileText, "/tmp/x", marker))); err != nil {
 		t.Fatal(err)
 	}
 	b, err := os.ReadFile(target.Program.Recipient)
@@ -223,14 +223,14 @@ func TestProgram(t *testing.T) {
 	if _, err := os.Stat(marker); err == nil {
 		t.Error("a text was run")
 	}
-	target = program(t, `echo "no route for $community" >&2; exit 3`)
-	if err := sender(t).Send(t.Context(), target, letter(t)); err == nil || !strings.Contains(err.Error(), "with code 3: no route for") || strings.Contains(err.Error(), canary) {
+	target = programTarget(t, `echo "no route for $community" >&2; exit 3`)
+	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); err == nil || !strings.Contains(err.Error(), "with code 3: no route for") || strings.Contains(err.Error(), canary) {
 		t.Errorf("%v", err)
 	}
-	target = program(t, "sleep 3600 & wait")
+	target = programTarget(t, "sleep 3600 & wait")
 	target.Program.Timeout = 200 * time.Millisecond // the result is the same if it has not even started by then
 	var f *Failure
-	if err := sender(t).Send(t.Context(), target, letter(t)); !errors.As(err, &f) || !f.Maybe {
+	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); !errors.As(err, &f) || !f.Maybe {
 		t.Errorf("a program that hangs: %v", err)
 	}
 }

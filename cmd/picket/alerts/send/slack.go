@@ -7,28 +7,28 @@ import (
 )
 
 // Slack refuses a longer header, and a longer text of a section.
-const slackHeader, slackSection = 150, 3000
+const maxSlackHeader, maxSlackSection = 150, 3000
 
-// slackEscapes keep a text from being read as a link or a mention, such as <!channel>.
-var slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+// slackEscaper keep a text from being read as a link or a mention, such as <!channel>.
+var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// object is one of JSON.
-type object = map[string]any
+// jsonObject is one of JSON.
+type jsonObject = map[string]any
 
-// slack is a message for an incoming webhook. Texts are plain_text, in which * _ and : mean nothing; the text outside of
+// slackRequests is a message for an incoming webhook. Texts are plain_text, in which * _ and : mean nothing; the text outside of
 // the blocks is what a phone shows.
-func slack(l compose.Notification, link string) []post {
-	escaped := func(s string, most int, mark string) string {
-		return slackEscapes.Replace(fit(s, most, mark, func(r rune) int { return len(slackEscapes.Replace(string(r))) }))
+func slackRequests(l compose.Notification, link string) []request {
+	escaped := func(s string, limit int, mark string) string {
+		return slackEscaper.Replace(truncate(s, limit, mark, func(r rune) int { return len(slackEscaper.Replace(string(r))) }))
 	}
-	block := func(kind, text string) object {
-		return object{"type": kind, "text": object{"type": "plain_text", "text": text, "emoji": false}}
+	block := func(kind, text string) jsonObject {
+		return jsonObject{"type": kind, "text": jsonObject{"type": "plain_text", "text": text, "emoji": false}}
 	}
-	title := escaped(l.Title(), slackHeader, "...")
-	blocks := []object{block("header", title), block("section", escaped(bodyOf(l), slackSection, goesOn))}
+	title := escaped(l.Title(), maxSlackHeader, "...")
+	blocks := []jsonObject{block("header", title), block("section", escaped(plainBody(l), maxSlackSection, truncationNotice))}
 	if link != "" {
-		text := object{"type": "mrkdwn", "verbatim": true, "text": "<" + slackEscapes.Replace(link) + "|Open the web UI>"}
-		blocks = append(blocks, object{"type": "section", "text": text})
+		text := jsonObject{"type": "mrkdwn", "verbatim": true, "text": "<" + slackEscaper.Replace(link) + "|Open the web UI>"}
+		blocks = append(blocks, jsonObject{"type": "section", "text": text})
 	}
-	return []post{{body: object{"text": title, "mrkdwn": false, "unfurl_links": false, "blocks": blocks}}}
+	return []request{{body: jsonObject{"text": title, "mrkdwn": false, "unfurl_links": false, "blocks": blocks}}}
 }

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// teamsText is how much of a message is its text. Teams takes about 28 KB, and a workflow has answered by the time
+	// maxTeamsText is how much of a message is its text. Teams takes about 28 KB, and a workflow has answered by the time
 	// that it finds a message too large: so this keeps far below.
-	teamsText = 12 << 10
-	// teamsFailed is how the older connectors refuse, with the status 200.
-	teamsFailed = "returned HTTP error"
+	maxTeamsText = 12 << 10
+	// teamsErrorMarker is how the older connectors refuse, with the status 200.
+	teamsErrorMarker = "returned HTTP error"
 )
 
-// teams is an adaptive card for a workflow. Its texts are TextRuns: a TextBlock would read them as Markdown.
-func teams(l compose.Notification, link string) []post {
-	line := func(spacing string, run object) object {
+// teamsRequests is an adaptive card for a workflow. Its texts are TextRuns: a TextBlock would read them as Markdown.
+func teamsRequests(l compose.Notification, link string) []request {
+	line := func(spacing string, run jsonObject) jsonObject {
 		run["type"] = "TextRun"
-		return object{"type": "RichTextBlock", "spacing": spacing, "inlines": []object{run}}
+		return jsonObject{"type": "RichTextBlock", "spacing": spacing, "inlines": []jsonObject{run}}
 	}
 	color := "good"
 	switch l.Severity {
@@ -29,31 +29,31 @@ func teams(l compose.Notification, link string) []post {
 	case reason.Warning:
 		color = "warning"
 	}
-	body := []object{line("none", object{"text": l.Title(), "weight": "bolder", "size": "medium", "color": color})}
+	body := []jsonObject{line("none", jsonObject{"text": l.Title(), "weight": "bolder", "size": "medium", "color": color})}
 	spacing := "default"
-	for text := range strings.SplitSeq(fit(bodyOf(l), teamsText, goesOn, teamsCost), "\n") {
+	for text := range strings.SplitSeq(truncate(plainBody(l), maxTeamsText, truncationNotice, teamsEncodedSize), "\n") {
 		if text == "" {
 			spacing = "default"
 			continue
 		}
-		body, spacing = append(body, line(spacing, object{"text": text})), "none"
+		body, spacing = append(body, line(spacing, jsonObject{"text": text})), "none"
 	}
-	card := object{
+	card := jsonObject{
 		"$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
 		"type":    "AdaptiveCard",
 		"version": "1.2",
-		"msteams": object{"width": "full"},
+		"msteams": jsonObject{"width": "full"},
 		"body":    body,
 	}
 	if link != "" {
-		card["actions"] = []object{{"type": "Action.OpenUrl", "title": "Open the web UI", "url": link}}
+		card["actions"] = []jsonObject{{"type": "Action.OpenUrl", "title": "Open the web UI", "url": link}}
 	}
-	attachment := object{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}
-	return []post{{body: object{"type": "message", "attachments": []object{attachment}}}}
+	attachment := jsonObject{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}
+	return []request{{body: jsonObject{"type": "message", "attachments": []jsonObject{attachment}}}}
 }
 
-// teamsCost is what a character adds to the JSON of a card at most.
-func teamsCost(r rune) int {
+// teamsEncodedSize is what a character adds to the JSON of a card at most.
+func teamsEncodedSize(r rune) int {
 	switch r {
 	case '\n':
 		return 100 // the next block

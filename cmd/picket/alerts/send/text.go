@@ -7,31 +7,33 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 )
 
-// signatureMark begins the signature of a mail.
-const signatureMark = "\n-- \n"
+// signatureSeparator begins the signature of a mail.
+const signatureSeparator = "\n-- \n"
 
-// goesOn ends a text that is too long for its receiver.
-const goesOn = "... (truncated; run: picket alerts)"
+// truncationNotice ends a text that is too long for its receiver.
+const truncationNotice = "... (truncated; run: picket alerts)"
 
-// bodyOf is a letter's text for those who know no signatures.
-func bodyOf(l compose.Notification) string {
-	return strings.TrimSpace(strings.Replace(l.Body(), signatureMark, "\n", 1))
+// plainBody is a letter's text for those who know no signatures.
+func plainBody(l compose.Notification) string {
+	return strings.TrimSpace(strings.Replace(l.Body(), signatureSeparator, "\n", 1))
 }
 
-// fit shortens a text until its characters cost no more than most, with the mark that says so. Receivers count what
+// truncate shortens a text until its characters cost no more than most, with the mark that says so. Receivers count what
 // they get, so a character costs what it is escaped to.
-func fit(s string, most int, mark string, cost func(rune) int) string {
+func truncate(s string, limit int, suffix string, cost func(rune) int) string {
 	sum, cut := 0, 0
 	for at, r := range s {
-		if sum <= most-len(mark) {
+		if sum <= limit-len(suffix) {
 			cut = at
 		}
-		if sum += cost(r); sum > most {
-			return s[:cut] + mark
+		if sum += cost(r); sum > limit {
+			return s[:cut] + suffix
 		}
 	}
 	return s
 }
 
-// fitBytes is fit for those who count bytes.
-func fitBytes(s string, most int) string { return fit(s, most, goesOn, utf8.RuneLen) }
+// truncateBytes is fit for those who count bytes.
+func truncateBytes(s string, limit int) string {
+	return truncate(s, limit, truncationNotice, utf8.RuneLen)
+}

@@ -24,74 +24,74 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// maxWait bounds how long a receiver can keep alerts away with one answer.
-const maxWait = time.Hour
+// maxRetryAfter bounds how long a receiver can keep alerts away with one answer.
+const maxRetryAfter = time.Hour
 
-// post is one request.
-type post struct {
+// request is one request.
+type request struct {
 	// body is sent as JSON, unless it is a string.
 	body   any
 	header http.Header
-	// ifLost is what the operator has to know where it fails.
-	ifLost string
+	// failureNote is what the operator has to know where it fails.
+	failureNote string
 }
 
 // receiver is a webhook with its files read.
 type receiver struct {
 	format     string
-	to         *url.URL
+	url        *url.URL
 	header     http.Header
 	routingKey string
 	secrets    []string
 }
 
-// webhook posts a letter in the receiver's format.
-func (s *Sender) webhook(ctx context.Context, w *state.AlertWebhook, l compose.Notification, link string) (secrets []string, err error) {
-	r, err := open(w)
+// sendWebhook posts a letter in the receiver's format.
+func (s *Sender) sendWebhook(ctx context.Context, w *state.AlertWebhook, l compose.Notification, link string) (secrets []string, err error) {
+	r, err := loadReceiver(w)
 	if err != nil {
 		return nil, err
 	}
-	var posts []post
+	var requests []request
 	switch w.Format {
 	case state.HookSlack:
-		posts = slack(l, link)
+		requests = slackRequests(l, link)
 	case state.HookTeams:
-		posts = teams(l, link)
+		requests = teamsRequests(l, link)
 	case state.HookPagerDuty:
-		posts = pagerDuty(l, link, r.routingKey)
+		requests = pagerDutyRequests(l, link, r.routingKey)
 	case state.HookAlertmanager:
-		posts = alertmanager(l, link, s.Now())
+		requests = alertmanagerRequests(l, link, s.Now())
 	case state.HookNtfy:
-		posts = ntfy(l, link)
+		requests = ntfyRequests(l, link)
 	default:
-		posts = []post{{body: hook(l, link), header: http.Header{"Idempotency-Key": {l.ID}}}}
+		requests = []request{{body: newHook(l, link), header: http.Header{"Idempotency-Key": {l.ID}}}}
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	for n, p := range posts {
+	for n, p := range requests {
 		if f := s.post(ctx, r, p); f != nil {
-			f.Maybe, f.remedy = f.Maybe || n > 0, cmp.Or(p.ifLost, f.remedy)
+			f.Maybe, f.remedy = f.Maybe || n > 0, cmp.Or(p.failureNote, f.remedy)
 			return r.secrets, f
 		}
 	}
 	return nil, nil
 }
 
-// open reads the files of a webhook. Its errors hold nothing of what is in them.
-func open(w *state.AlertWebhook) (r receiver, err error) {
+// loadReceiver reads the files of a webhook. Its errors hold nothing of what is in them.
+func loadReceiver(w *state.AlertWebhook) (r receiver, err error) {
 	r.format, r.header = w.Format, http.Header{}
-	to := w.URL
+	rawURL := w.URL
 	if w.URLFile != "" {
-		if to, err = call.ReadSecret(w.URLFile); err != nil {
+		if rawURL, err = call.ReadSecret(w.URLFile); err != nil {
 			return r, err
 		}
 	}
-	if r.to, err = url.Parse(strings.TrimSpace(to)); err != nil || r.to.Scheme != "http" && r.to.Scheme != "https" || r.to.Host == "" {
+	if r.url, err = url.Parse(strings.TrimSpace(rawURL)); err != nil || r.url.Scheme != "http" && r.url.Scheme != "https" || r.url.Host == "" {
 		return r, fmt.Errorf("%s does not contain an HTTP or HTTPS URL: it must be one line, such as https://example.org/hook", cmp.Or(w.URLFile, "url"))
 	}
 	if w.URLFile != "" || w.HasSecretURL() {
-		r.secrets = redact.URLSecretParts(r.to)
-		if path := r.to.EscapedPath(); len(r.secrets) == 0 && len(path) > 1 { // a short topic of ntfy
+		r.secrets = redact.URLSecretParts(r.url)
+		if path := r.url.EscapedPath(); len(r.secrets) == 0 && len(path) > 1 { // a short topic of ntfy
 			r.secrets = []string{path[1:]}
 		}
 	}
@@ -121,38 +121,38 @@ func open(w *state.AlertWebhook) (r receiver, err error) {
 	return r, nil
 }
 
-// inClear reports whether a secret header would pass a network unencrypted. A login in the address is sent as one.
-func (r receiver) inClear() bool {
-	return (len(r.header) > 0 || r.to.User != nil) && r.to.Scheme == "http" && !state.IsLoopback(r.to.Hostname())
+// sendsSecretInPlaintext reports whether a secret header would pass a network unencrypted. A login in the address is sent as one.
+func (r receiver) sendsSecretInPlaintext() bool {
+	return (len(r.header) > 0 || r.url.User != nil) && r.url.Scheme == "http" && !state.IsLoopback(r.url.Hostname())
 }
 
-// otherFormat says so where the address plainly asks for another format.
-func (r receiver) otherFormat() string {
-	seems := state.DetectHookFormat(r.to.Hostname(), r.to.Path)
-	if seems == "" || seems == r.format {
+// formatMismatchHint says so where the address plainly asks for another format.
+func (r receiver) formatMismatchHint() string {
+	detected := state.DetectHookFormat(r.url.Hostname(), r.url.Path)
+	if detected == "" || detected == r.format {
 		return ""
 	}
-	return fmt.Sprintf("the URL appears to belong to %s, which accepts only its own format: add 'format: %[1]s' to the webhook", seems)
+	return fmt.Sprintf("the URL appears to belong to %s, which accepts only its own format: add 'format: %[1]s' to the webhook", detected)
 }
 
 // post makes one request. A redirect is not followed: what goes there was not meant for another address.
-func (s *Sender) post(ctx context.Context, r receiver, p post) *Failure {
+func (s *Sender) post(ctx context.Context, r receiver, p request) *Failure {
 	text, plain := p.body.(string)
-	body, kind := []byte(text), "text/plain; charset=utf-8"
+	body, contentType := []byte(text), "text/plain; charset=utf-8"
 	var err error
 	if !plain {
 		if body, err = json.Marshal(p.body); err != nil {
 			return &Failure{Why: err.Error(), Refused: true}
 		}
-		kind = "application/json"
+		contentType = "application/json"
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, r.to.String(), bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url.String(), bytes.NewReader(body))
 	if err != nil {
 		return &Failure{Why: "the webhook's URL is not a valid HTTP or HTTPS URL"}
 	}
 	maps.Copy(req.Header, r.header)
 	maps.Copy(req.Header, p.header)
-	req.Header.Set("Content-Type", kind)
+	req.Header.Set("Content-Type", contentType)
 	req.Header.Set("User-Agent", "picket")
 	c := http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -171,21 +171,21 @@ func (s *Sender) post(ctx context.Context, r receiver, p post) *Failure {
 			return &Failure{Why: before + " the URL of a redirect, and picket does not follow redirects"}
 		}
 		// Whoever did not answer in time may have read it all.
-		return &Failure{Why: err.Error(), Maybe: !unsent(err)}
+		return &Failure{Why: err.Error(), Maybe: !isConnectError(err)}
 	}
 	defer res.Body.Close()
-	said, _ := io.ReadAll(io.LimitReader(res.Body, 64<<10)) // the status counts, also where the rest is cut off
-	return r.judge(res, string(said), s.Now())
+	respBody, _ := io.ReadAll(io.LimitReader(res.Body, 64<<10)) // the status counts, also where the rest is cut off
+	return r.checkResponse(res, string(respBody), s.Now())
 }
 
-// markup is what a proxy's page has besides its words.
-var markup = regexp.MustCompile(`(?is)<head\b.*?</head>|<[^>]*>`)
+// htmlMarkupPattern is what a proxy's page has besides its words.
+var htmlMarkupPattern = regexp.MustCompile(`(?is)<head\b.*?</head>|<[^>]*>`)
 
-// judge reads an answer; nil: the alert was taken.
-func (r receiver) judge(res *http.Response, said string, now time.Time) *Failure {
+// checkResponse reads an answer; nil: the alert was taken.
+func (r receiver) checkResponse(res *http.Response, body string, now time.Time) *Failure {
 	code := res.StatusCode
 	switch {
-	case code/100 == 2 && !(r.format == state.HookTeams && strings.Contains(said, teamsFailed)):
+	case code/100 == 2 && !(r.format == state.HookTeams && strings.Contains(body, teamsErrorMarker)):
 		return nil
 	case code/100 == 3:
 		to := ""
@@ -194,33 +194,33 @@ func (r receiver) judge(res *http.Response, said string, now time.Time) *Failure
 		}
 		return &Failure{Why: "the server returned " + res.Status + ", and picket does not follow redirects: configure the new URL" + to}
 	}
-	f := &Failure{Why: "the server returned " + res.Status, Maybe: code >= 500, Wait: retryAfter(res.Header, now), remedy: r.otherFormat()}
+	f := &Failure{Why: "the server returned " + res.Status, Maybe: code >= 500, Wait: parseRetryAfter(res.Header, now), remedy: r.formatMismatchHint()}
 	f.Refused = f.Wait == 0 && !slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests,
 		http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}, code)
 	if strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {
-		said = markup.ReplaceAllString(without(r.secrets, said), " ") // a secret may look like markup
+		body = htmlMarkupPattern.ReplaceAllString(redactSecrets(r.secrets, body), " ") // a secret may look like markup
 	}
 	if f.Wait > 0 {
 		f.Why += " and requested a delay of " + f.Wait.String()
 	}
-	if said = strings.TrimSpace(said); said != "" {
-		f.Why += ": " + said
+	if body = strings.TrimSpace(body); body != "" {
+		f.Why += ": " + body
 	}
 	return f
 }
 
-// retryAfter reads Retry-After: seconds or a date. A date counts from the receiver's own clock where it tells that.
-func retryAfter(h http.Header, now time.Time) time.Duration {
+// parseRetryAfter reads Retry-After: seconds or a date. A date counts from the receiver's own clock where it tells that.
+func parseRetryAfter(h http.Header, now time.Time) time.Duration {
 	value := h.Get("Retry-After")
 	if n, err := strconv.ParseUint(value, 10, 31); err == nil || errors.Is(err, strconv.ErrRange) {
-		return min(time.Duration(n)*time.Second, maxWait)
+		return min(time.Duration(n)*time.Second, maxRetryAfter)
 	}
 	until, err := http.ParseTime(value)
 	if err != nil {
 		return 0
 	}
-	if there, err := http.ParseTime(h.Get("Date")); err == nil {
-		now = there
+	if serverTime, err := http.ParseTime(h.Get("Date")); err == nil {
+		now = serverTime
 	}
-	return min(max(until.Sub(now), 0), maxWait).Round(time.Second)
+	return min(max(until.Sub(now), 0), maxRetryAfter).Round(time.Second)
 }

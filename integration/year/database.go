@@ -21,11 +21,11 @@ import (
 
 // This file sets up the replicated PostgreSQL group, runs its writers and reads its rows.
 
-// pg is the name of the PostgreSQL group.
-const pg = "pg"
+// pgGroupName is the name of the PostgreSQL group.
+const pgGroupName = "pg"
 
 // pgGroup is not an element of groups, because it has no script and its processes do not write to the diary.
-var pgGroup = group{name: pg, address: "192.168.60.203", nodes: []string{"node3", "node2", "node1"}}
+var pgGroup = groupSpec{name: pgGroupName, address: "192.168.60.203", nodes: []string{"node3", "node2", "node1"}}
 
 const (
 	// Together, the client and the local writer on the primary insert up to ten rows per second.
@@ -39,8 +39,8 @@ const (
 	replayTimeout = 10 * time.Second
 )
 
-// createCluster creates a small, empty cluster. WAL segments of 1 MiB keep base backups, rewinds and promotions cheap.
-const createCluster = `pg_createcluster $V main -- --no-sync --wal-segsize=1
+// createClusterScript creates a small, empty cluster. WAL segments of 1 MiB keep base backups, rewinds and promotions cheap.
+const createClusterScript = `pg_createcluster $V main -- --no-sync --wal-segsize=1
 cat >/etc/postgresql/$V/main/conf.d/year.conf <<END
 shared_buffers = 8MB
 wal_keep_size = 16MB
@@ -48,10 +48,10 @@ wal_keep_size = 16MB
 END
 `
 
-// database is the state of the PostgreSQL group that lasts from week to week.
-type database struct {
+// databaseState is the state of the PostgreSQL group that lasts from week to week.
+type databaseState struct {
 	// acks holds the rows that were acknowledged in earlier weeks and were not found missing.
-	acks []entry
+	acks []logEntry
 	// writers counts the writer processes that have been started.
 	writers atomic.Int64
 
@@ -60,113 +60,113 @@ type database struct {
 	accepted []acceptedLoss
 }
 
-// pgRun runs a script of package pgtest on a node.
-func (w *world) pgRun(ctx context.Context, timeout time.Duration, node, script string) (string, error) {
+// runPGScript runs a script of package pgtest on a node.
+func (lc *labCluster) runPGScript(ctx context.Context, timeout time.Duration, node, script string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return pgtest.Run(ctx, w.Lab, w.pgVersion, node, script)
+	return pgtest.Run(ctx, lc.Lab, lc.pgVersion, node, script)
 }
 
 // addDatabase adds the PostgreSQL group and waits until all replicas are in sync. It does nothing if the story has no
 // database, if the group exists, or if an upgrade has not been finalized. It must not be called during a week.
-func (w *world) addDatabase(ctx context.Context) error {
-	if w.pgVersion == "" || w.db != nil || !w.finalized.Load() {
+func (lc *labCluster) addDatabase(ctx context.Context) error {
+	if lc.pgVersion == "" || lc.db != nil || !lc.finalized.Load() {
 		return nil
 	}
-	primary := pgGroup.nodes[slices.IndexFunc(pgGroup.nodes, func(n string) bool { return slices.Contains(w.members, n) })]
-	for _, n := range w.members { // One at a time, so that initdb does not starve the daemons.
-		script := pgtest.Prepare + createCluster
+	primary := pgGroup.nodes[slices.IndexFunc(pgGroup.nodes, func(n string) bool { return slices.Contains(lc.members, n) })]
+	for _, n := range lc.members { // One at a time, so that initdb does not starve the daemons.
+		script := pgtest.Prepare + createClusterScript
 		if n == primary {
 			script += pgtest.StartPrimary
 		}
-		if _, err := w.pgRun(ctx, setupTimeout, n, script); err != nil {
+		if _, err := lc.runPGScript(ctx, setupTimeout, n, script); err != nil {
 			return fmt.Errorf("create the database: %w", err)
 		}
 	}
-	if err := w.Lab.Watch(ctx, netip.MustParseAddr(pgGroup.address)); err != nil {
+	if err := lc.Lab.Watch(ctx, netip.MustParseAddr(pgGroup.address)); err != nil {
 		return err
 	}
-	w.db = &database{}
-	w.watchDatabase(ctx)
-	err := w.apply(ctx, 0, "")
+	lc.db = &databaseState{}
+	lc.watchDatabase(ctx)
+	err := lc.applyConfig(ctx, 0, "")
 	if err == nil {
 		err = cluster.Until(ctx, setupTimeout, func() (string, error) {
-			if !w.seen.hasLocalAck() {
+			if !lc.observer.hasLocalAck() {
 				return "no local writer has inserted a row", nil
 			}
-			return w.unwell(ctx), nil
+			return lc.healthProblem(ctx), nil
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("add group %s: %w\n%s", pg, err, w.Logs(20))
+		return fmt.Errorf("add group %s: %w\n%s", pgGroupName, err, lc.Logs(20))
 	}
 	return nil
 }
 
 // watchDatabase starts the writers and samples the in-sync set until w.stop is called.
-func (w *world) watchDatabase(ctx context.Context) {
+func (lc *labCluster) watchDatabase(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
-	runWriter := func(machine, host string) error {
-		first := w.db.writers.Add(1) * rowsPerWriter
-		out, err := w.Lab.Run(ctx, machine, "writer", host, strconv.FormatInt(first, 10))
+	startWriter := func(machine, host string) error {
+		first := lc.db.writers.Add(1) * rowsPerWriter
+		out, err := lc.Lab.Run(ctx, machine, "writer", host, strconv.FormatInt(first, 10))
 		return errors.Join(fmt.Errorf("the writer on %s exited: %s", machine, out.Stderr), err)
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { w.seen.ended(ctx, runWriter(netlab.Client, pgGroup.address)) })
-	for _, n := range w.members {
+	wg.Go(func() { lc.observer.recordFailure(ctx, startWriter(netlab.Client, pgGroup.address)) })
+	for _, n := range lc.members {
 		wg.Go(func() {
 			for sleep(ctx, localPause) {
-				_ = runWriter(n, loopback) // It ends whenever the node loses power.
+				_ = startWriter(n, loopback) // It ends whenever the node loses power.
 			}
 		})
 	}
 	wg.Go(func() {
-		for i := 0; sleep(ctx, sampleEvery); i++ {
-			_, _ = w.databaseStatus(ctx, w.Nodes[i%len(w.Nodes)]) // The node may be down.
+		for i := 0; sleep(ctx, syncSampleInterval); i++ {
+			_, _ = lc.queryDatabaseStatus(ctx, lc.Nodes[i%len(lc.Nodes)]) // The node may be down.
 		}
 	})
-	stop := w.stop
-	w.stop = func() { cancel(); wg.Wait(); stop() }
+	stop := lc.stop
+	lc.stop = func() { cancel(); wg.Wait(); stop() }
 }
 
 const loopback = "127.0.0.1"
 
-// writer is the program "writer HOST FIRST". It inserts rows numbered from FIRST on, and records each acknowledgement in
+// runWriter is the program "writer HOST FIRST". It inserts rows numbered from FIRST on, and records each acknowledgement in
 // the diary. The client runs it against the virtual IP. Each node also runs it against its own server, which reveals a
 // primary that acknowledges writes while the client cannot reach it.
-func writer() error {
-	host, word, pause := os.Args[1], wordAnswer, clientPause
+func runWriter() error {
+	host, entryType, pause := os.Args[1], entryResponse, clientPause
 	if host == loopback {
-		word, pause = wordLocalAck, localPause
+		entryType, pause = entryLocalAck, localPause
 	}
 	first, err := strconv.ParseInt(os.Args[2], 10, 64)
 	if err != nil {
 		return err
 	}
 	return pgtest.WriteRows(host, first, pause, func(a pgtest.Ack) error {
-		e := ofLife(pg+"."+a.Primary, word)
+		e := newInstanceEntry(pgGroupName+"."+a.Primary, entryType)
 		e.Row, e.Sent = a.Row, a.Sent
-		return write(nodeShared, e)
+		return appendLogEntry(nodeShared, e)
 	})
 }
 
 // readReplica reads the role and all rows of the server on a node.
-func (w *world) readReplica(ctx context.Context, node string) replica {
-	out, err := w.pgRun(ctx, commandTimeout, node, `as psql -XAtq -v ON_ERROR_STOP=1 shop -c 'select pg_is_in_recovery()' -c 'select n from rows'`)
+func (lc *labCluster) readReplica(ctx context.Context, node string) replicaContent {
+	out, err := lc.runPGScript(ctx, commandTimeout, node, `as psql -XAtq -v ON_ERROR_STOP=1 shop -c 'select pg_is_in_recovery()' -c 'select n from rows'`)
 	if err != nil {
-		return replica{node: node, err: err}
+		return replicaContent{node: node, err: err}
 	}
 	return parseReplica(node, out)
 }
 
 // parseReplica parses the output of the queries in readReplica.
-func parseReplica(node, out string) replica {
+func parseReplica(node, out string) replicaContent {
 	inRecovery, rows, _ := strings.Cut(out, "\n")
-	r := replica{node: node, primary: inRecovery == "f", rows: map[int64]bool{}}
+	r := replicaContent{node: node, primary: inRecovery == "f", rows: map[int64]bool{}}
 	for field := range strings.FieldsSeq(rows) {
 		n, err := strconv.ParseInt(field, 10, 64)
 		if err != nil {
-			return replica{node: node, err: err}
+			return replicaContent{node: node, err: err}
 		}
 		r.rows[n] = true
 	}
@@ -175,21 +175,21 @@ func parseReplica(node, out string) replica {
 
 // inspectDatabase reads every replica at the end of a week, and collects what was recorded during the week. An in-sync
 // standby has flushed every row but may not have replayed it yet, so one that lacks rows is read again for a while.
-func (p *playing) inspectDatabase(ctx context.Context) *databaseFacts {
-	d := &databaseFacts{acks: slices.Clip(p.db.acks), readAt: check.Now()}
-	p.db.mu.Lock()
-	d.samples, p.db.samples = p.db.samples, nil
-	d.accepted, p.db.accepted = p.db.accepted, nil
-	p.db.mu.Unlock()
-	for _, n := range p.members {
-		d.replicas = append(d.replicas, p.readReplica(ctx, n))
+func (wr *weekRunner) inspectDatabase(ctx context.Context) *databaseFacts {
+	d := &databaseFacts{acks: slices.Clip(wr.db.acks), readAt: check.Now()}
+	wr.db.mu.Lock()
+	d.samples, wr.db.samples = wr.db.samples, nil
+	d.accepted, wr.db.accepted = wr.db.accepted, nil
+	wr.db.mu.Unlock()
+	for _, n := range wr.members {
+		d.replicas = append(d.replicas, wr.readReplica(ctx, n))
 	}
 	if primary := d.primary(); primary != nil {
 		deadline := time.Now().Add(replayTimeout)
 		for i := range d.replicas {
 			r := &d.replicas[i]
-			for r.countMissing(primary) > 0 && time.Now().Before(deadline) && sleep(ctx, tick) {
-				*r = p.readReplica(ctx, r.node)
+			for r.countMissing(primary) > 0 && time.Now().Before(deadline) && sleep(ctx, timeStep) {
+				*r = wr.readReplica(ctx, r.node)
 			}
 		}
 	}

@@ -16,13 +16,13 @@ import (
 // This file reads what status says about the PostgreSQL group, and follows the advice that discards data.
 
 const (
-	// sampleEvery is the interval between two samples of the in-sync set. The nodes are queried in turn.
-	sampleEvery = time.Second
-	// sampleTimeout keeps a daemon that hangs from delaying the next sample for long.
-	sampleTimeout = 3 * time.Second
+	// syncSampleInterval is the interval between two samples of the in-sync set. The nodes are queried in turn.
+	syncSampleInterval = time.Second
+	// syncSampleTimeout keeps a daemon that hangs from delaying the next sample for long.
+	syncSampleTimeout = 3 * time.Second
 )
 
-// databaseStatus is the part of "picket status --json" that concerns replicas.
+// queryDatabaseStatus is the part of "picket status --json" that concerns replicas.
 type databaseStatus struct {
 	cluster.Status
 	Troubles []cluster.Condition
@@ -42,7 +42,7 @@ type replicaStatus struct {
 func (s *databaseStatus) replica(node string) replicaStatus {
 	for _, g := range s.Groups {
 		for _, r := range g.Copies {
-			if g.Name == pg && r.Node == node {
+			if g.Name == pgGroupName && r.Node == node {
 				return r
 			}
 		}
@@ -50,12 +50,12 @@ func (s *databaseStatus) replica(node string) replicaStatus {
 	return replicaStatus{}
 }
 
-// databaseStatus queries a node and records the in-sync set. It returns an error unless the answer is the leader's.
-func (w *world) databaseStatus(ctx context.Context, node string) (*databaseStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
+// queryDatabaseStatus queries a node and records the in-sync set. It returns an error unless the answer is the leader's.
+func (lc *labCluster) queryDatabaseStatus(ctx context.Context, node string) (*databaseStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, syncSampleTimeout)
 	defer cancel()
 	sample := syncSample{from: check.Now()}
-	out, err := w.Ask(ctx, node, "status", "--json")
+	out, err := lc.Ask(ctx, node, "status", "--json")
 	if err != nil {
 		return nil, err
 	}
@@ -66,32 +66,32 @@ func (w *world) databaseStatus(ctx context.Context, node string) (*databaseStatu
 	if s.Source != "leader" || !s.Current() {
 		return nil, fmt.Errorf("status on %s is not current", node)
 	}
-	sample.inSync = slices.DeleteFunc(slices.Clone(w.members), func(n string) bool { return !s.replica(n).Complete })
-	w.db.mu.Lock()
-	defer w.db.mu.Unlock()
+	sample.inSync = slices.DeleteFunc(slices.Clone(lc.members), func(n string) bool { return !s.replica(n).Complete })
+	lc.db.mu.Lock()
+	defer lc.db.mu.Unlock()
 	sample.to = check.Now()
-	w.db.samples = append(w.db.samples, sample)
+	lc.db.samples = append(lc.db.samples, sample)
 	return s, nil
 }
 
 // databaseProblem describes why the PostgreSQL group is not healthy. It returns "" if it is healthy or does not exist.
-func (w *world) databaseProblem(ctx context.Context) string {
-	if w.db == nil {
+func (lc *labCluster) databaseProblem(ctx context.Context) string {
+	if lc.db == nil {
 		return ""
 	}
-	s, err := w.databaseStatus(ctx, w.Nodes[0])
+	s, err := lc.queryDatabaseStatus(ctx, lc.Nodes[0])
 	if err != nil {
 		return err.Error()
 	}
-	for _, n := range w.members {
+	for _, n := range lc.members {
 		if r := s.replica(n); !r.Complete {
-			return fmt.Sprintf("the replica of %s on %s is not in sync: %s", pg, n, r.Text)
+			return fmt.Sprintf("the replica of %s on %s is not in sync: %s", pgGroupName, n, r.Text)
 		}
 	}
 	return ""
 }
 
-// A lossOffer is an accept-loss command that status prints.
+// A findLossOffer is an accept-loss command that status prints.
 type lossOffer struct {
 	command string
 	// cost is the text that says which writes would be lost.
@@ -101,14 +101,14 @@ type lossOffer struct {
 }
 
 var (
-	reAcceptLoss = regexp.MustCompile(`picket group accept-loss ` + pg + ` --node (node\d) --loss \d+`)
+	reAcceptLoss = regexp.MustCompile(`picket group accept-loss ` + pgGroupName + ` --node (node\d) --loss \d+`)
 	reLossCost   = regexp.MustCompile(`^bring (.*) back with its data; only if .* you accept losing (.*), run: picket group`)
 	reLossTime   = regexp.MustCompile(`written since (\d+-\d\d-\d\d \d\d:\d\d:\d\d) UTC`)
 	reMoveAside  = regexp.MustCompile(`pg_ctlcluster \d+ main stop; mv \S+/main \S+/main\.old`)
 )
 
-// lossOffer returns the accept-loss command that the status advises, if any.
-func (s *databaseStatus) lossOffer() (offer lossOffer, ok bool) {
+// findLossOffer returns the accept-loss command that the status advises, if any.
+func (s *databaseStatus) findLossOffer() (offer lossOffer, ok bool) {
 	for _, c := range slices.Concat(s.Troubles, s.Conditions) {
 		m := reAcceptLoss.FindStringSubmatch(c.Action)
 		if m == nil {
@@ -124,8 +124,8 @@ func (s *databaseStatus) lossOffer() (offer lossOffer, ok bool) {
 	return lossOffer{}, false
 }
 
-// lossTime returns the time that a cost names, if it names one.
-func lossTime(cost string) (t time.Time, ok bool) {
+// parseLossTime returns the time that a cost names, if it names one.
+func parseLossTime(cost string) (t time.Time, ok bool) {
 	m := reLossTime.FindStringSubmatch(cost)
 	if m == nil {
 		return time.Time{}, false
@@ -136,56 +136,56 @@ func lossTime(cost string) (t time.Time, ok bool) {
 
 // acceptLoss runs an offered command on a node. Unless picket refuses it, the loss is recorded, because a command that
 // times out may still take effect.
-func (w *world) acceptLoss(ctx context.Context, node string, offer lossOffer) error {
-	err := w.sh(ctx, node, offer.command)
-	if !refused(err) {
-		w.db.mu.Lock()
-		defer w.db.mu.Unlock()
-		w.db.accepted = append(w.db.accepted, acceptedLoss{check.Now(), offer})
+func (lc *labCluster) acceptLoss(ctx context.Context, node string, offer lossOffer) error {
+	err := lc.runShell(ctx, node, offer.command)
+	if !isRefusal(err) {
+		lc.db.mu.Lock()
+		defer lc.db.mu.Unlock()
+		lc.db.accepted = append(lc.db.accepted, acceptedLoss{check.Now(), offer})
 	}
 	return err
 }
 
-// justified reports whether the troubles of a week leave the administrator no choice but to accept the loss. Otherwise
+// isJustified reports whether the troubles of a week leave the administrator no choice but to accept the loss. Otherwise
 // accepting it would hide that the group waits without a reason.
-func (o lossOffer) justified(troubles []trouble) bool {
-	if slices.ContainsFunc(troubles, func(t trouble) bool { return !t.done && t.kind != standbyEmptied }) {
+func (o lossOffer) isJustified(faults []fault) bool {
+	if slices.ContainsFunc(faults, func(flt fault) bool { return !flt.done && flt.kind != kindStandbyEmptied }) {
 		return false
 	}
 	if len(o.awaited) == 0 { // A node that joins again is removed from the in-sync set, even if it was the last member.
-		return slices.ContainsFunc(troubles, func(t trouble) bool { return t.kind == "disk-replaced" })
+		return slices.ContainsFunc(faults, func(flt fault) bool { return flt.kind == "disk-replaced" })
 	}
-	return !slices.ContainsFunc(o.awaited, func(n string) bool { return !isEmptied(troubles, n) })
+	return !slices.ContainsFunc(o.awaited, func(n string) bool { return !isEmptied(faults, n) })
 }
 
 // isEmptied reports whether the data directory of a node was emptied and has not been restored.
-func isEmptied(troubles []trouble, node string) bool {
-	return slices.ContainsFunc(troubles, func(t trouble) bool { return t.kind == standbyEmptied && t.node == node && !t.done })
+func isEmptied(faults []fault, node string) bool {
+	return slices.ContainsFunc(faults, func(flt fault) bool { return flt.kind == kindStandbyEmptied && flt.node == node && !flt.done })
 }
 
 // repairDatabase follows the advice that discards data, as status prints it on a node, if a trouble has made that
 // necessary.
-func (p *playing) repairDatabase(ctx context.Context, node string) {
-	s, err := p.databaseStatus(ctx, node)
+func (wr *weekRunner) repairDatabase(ctx context.Context, node string) {
+	s, err := wr.queryDatabaseStatus(ctx, node)
 	if err != nil {
 		return
 	}
-	var troubles []trouble
-	p.mu.Lock()
-	for _, t := range p.troubles {
-		troubles = append(troubles, *t)
+	var faults []fault
+	wr.mu.Lock()
+	for _, flt := range wr.faults {
+		faults = append(faults, *flt)
 	}
-	p.mu.Unlock()
-	if offer, ok := s.lossOffer(); ok && offer.justified(troubles) {
-		at, err := p.now(), p.acceptLoss(ctx, node, offer)
-		p.remedies = append(p.remedies, remark{at, fmt.Sprintf("on %s: %s: %v", node, offer.command, err)})
+	wr.mu.Unlock()
+	if offer, ok := s.findLossOffer(); ok && offer.isJustified(faults) {
+		at, err := wr.elapsed(), wr.acceptLoss(ctx, node, offer)
+		wr.remedies = append(wr.remedies, timedNote{at, fmt.Sprintf("on %s: %s: %v", node, offer.command, err)})
 	}
 	// If emptying a data directory was interrupted, picket does not overwrite the remaining files.
-	for _, n := range p.members {
-		if command := reMoveAside.FindString(s.replica(n).Text); command != "" && isEmptied(troubles, n) {
+	for _, n := range wr.members {
+		if command := reMoveAside.FindString(s.replica(n).Text); command != "" && isEmptied(faults, n) {
 			line := "rm -rf /var/lib/postgresql/*/main.old; " + command
-			did, _ := p.follow(ctx, step{n, line}) // The description includes the error.
-			p.remedies = append(p.remedies, remark{p.now(), did})
+			description, _ := wr.performStep(ctx, remedyStep{n, line}) // The description includes the error.
+			wr.remedies = append(wr.remedies, timedNote{wr.elapsed(), description})
 		}
 	}
 }

@@ -12,141 +12,141 @@ import (
 // never is later than all that happens.
 const never = time.Duration(math.MaxInt64 / 4)
 
-// facts is what was done and seen in a week. Times count from its beginning. Nothing in it is picket's word but the
+// weekFacts is what was done and seen in a week. Times count from its beginning. Nothing in it is picket's word but the
 // looks, which are judged, and the in-sync set in db.
-type facts struct {
+type weekFacts struct {
 	nodes, members []string
-	// third is where two nodes have their third vote; "" for three.
-	third string
-	// mixed says that a release has run in it.
-	mixed  bool
-	placed map[string]string
-	began  int64 // check.Now
-	wall   time.Time
-	end    time.Duration
+	// witnessKind is where two nodes have their third vote; "" for three.
+	witnessKind string
+	// ranOldRelease says that a release has run in it.
+	ranOldRelease bool
+	placement     map[string]string
+	start         int64 // check.Now
+	wallStart     time.Time
+	end           time.Duration
 
-	troubles []trouble
-	remedies []remark
+	faults   []fault
+	remedies []timedNote
 	// refusals are the recommended commands that picket refused while it kept recommending them.
-	refusals []remark
-	diary    []entry // without answers
-	lives    []*life
-	answers  map[string][]entry // by group
-	// releases are the times at which a node has lost the address of a group; addresses what the observers object to.
-	releases  []release
-	addresses []check.Violation
-	outs      []out
-	looks     []look
-	// unwell is what was not well at the end.
-	unwell string
+	refusals   []timedNote
+	serviceLog []logEntry // without answers
+	instances  []*instance
+	responses  map[string][]logEntry // by group
+	// vipReleases are the times at which a node has lost the address of a group; addresses what the observers object to.
+	vipReleases   []vipRelease
+	vipViolations []check.Violation
+	powerOutages  []powerOutage
+	statusSamples []statusSample
+	// finalProblem is what was not well at the end.
+	finalProblem string
 	// db is nil in a week without the PostgreSQL group.
 	db *databaseFacts
 }
 
-// trouble is an event as it was played.
-type trouble struct {
+// fault is an event as it was played.
+type fault struct {
 	event
 	node     string
-	harm     harm
+	impact   impact
 	from, to time.Duration
 	done     bool
 	err      error
 }
 
-// remark is something that happened at a time.
-type remark struct {
+// timedNote is something that happened at a time.
+type timedNote struct {
 	at   time.Duration
 	text string
 }
 
-// life is one process of a service.
-type life struct {
+// instance is one process of a service.
+type instance struct {
 	id, group, node string
-	byHand          bool
-	beside          []string
-	// asked is when picket first ran the stop of its script, or it got a signal; signalled when it got one.
-	begin, asked, signalled, end time.Duration
-	// last is its last word.
-	last string
+	manual          bool
+	concurrent      []string
+	// stopRequested is when picket first ran the stop of its script, or it got a signal; signalled when it got one.
+	begin, stopRequested, signalled, end time.Duration
+	// exitType is its last word.
+	exitType string
 }
 
-type release struct {
+type vipRelease struct {
 	at          time.Duration
 	group, node string
 }
 
-// out is a time in which a machine did not run.
-type out struct {
+// powerOutage is a time in which a machine did not run.
+type powerOutage struct {
 	node     string
 	from, to time.Duration
 	source   string // lab, bmc or self
 }
 
-// at is a time of check.Now in the week.
-func (f *facts) at(t int64) time.Duration { return time.Duration(t - f.began) }
+// sinceStart is a time of check.Now in the week.
+func (f *weekFacts) sinceStart(t int64) time.Duration { return time.Duration(t - f.start) }
 
-func (f *facts) life(id string) *life {
-	if i := slices.IndexFunc(f.lives, func(l *life) bool { return l.id == id }); i >= 0 {
-		return f.lives[i]
+func (f *weekFacts) findInstance(id string) *instance {
+	if i := slices.IndexFunc(f.instances, func(inst *instance) bool { return inst.id == id }); i >= 0 {
+		return f.instances[i]
 	}
 	return nil
 }
 
-func (f *facts) readDiary(entries []entry) {
-	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.T, b.T) })
-	f.answers = map[string][]entry{}
+func (f *weekFacts) loadServiceLog(entries []logEntry) {
+	slices.SortStableFunc(entries, func(a, b logEntry) int { return cmp.Compare(a.T, b.T) })
+	f.responses = map[string][]logEntry{}
 	for _, e := range entries {
 		if e.Row != 0 {
 			f.db.acks = append(f.db.acks, e)
 		}
-		if e.Word == wordLocalAck {
+		if e.Word == entryLocalAck {
 			continue
 		}
-		if e.Word == wordAnswer {
-			f.answers[e.Group] = append(f.answers[e.Group], e)
+		if e.Word == entryResponse {
+			f.responses[e.Group] = append(f.responses[e.Group], e)
 			continue
 		}
-		f.diary = append(f.diary, e)
-		switch at, l := f.at(e.T), f.life(e.Life); {
-		case e.Word == wordBegin:
-			f.lives = append(f.lives, &life{e.Life, e.Group, e.Node, e.ByHand, e.Beside, at, never, never, never, ""})
-		case e.Word == wordStop && !e.ByHand:
-			for _, l := range f.lives {
-				if l.group == e.Group && l.node == e.Node && l.end == never {
-					l.asked = min(l.asked, at)
+		f.serviceLog = append(f.serviceLog, e)
+		switch at, inst := f.sinceStart(e.T), f.findInstance(e.Life); {
+		case e.Word == entryStarted:
+			f.instances = append(f.instances, &instance{e.Life, e.Group, e.Node, e.ByHand, e.Beside, at, never, never, never, ""})
+		case e.Word == entryStopAction && !e.ByHand:
+			for _, inst := range f.instances {
+				if inst.group == e.Group && inst.node == e.Node && inst.end == never {
+					inst.stopRequested = min(inst.stopRequested, at)
 				}
 			}
-		case l == nil:
-		case e.Word == wordStopping:
-			l.asked, l.signalled = min(l.asked, at), min(l.signalled, at)
+		case inst == nil:
+		case e.Word == entryStopping:
+			inst.stopRequested, inst.signalled = min(inst.stopRequested, at), min(inst.signalled, at)
 		default:
-			l.end, l.last = at, e.Word
+			inst.end, inst.exitType = at, e.Word
 		}
 	}
 }
 
-func (f *facts) readRecords(records []check.Record) {
+func (f *weekFacts) loadLabRecords(records []check.Record) {
 	for _, r := range records {
 		switch {
 		case r.Stream == check.StreamPower && r.Kind != check.KindBoot:
-			f.outs = append(f.outs, out{r.Node, f.at(r.T), never, r.Source})
+			f.powerOutages = append(f.powerOutages, powerOutage{r.Node, f.sinceStart(r.T), never, r.Source})
 		case r.Stream == check.StreamPower:
-			for i := range f.outs {
-				if o := &f.outs[i]; o.node == r.Node {
-					o.to = min(o.to, f.at(r.T))
+			for i := range f.powerOutages {
+				if o := &f.powerOutages[i]; o.node == r.Node {
+					o.to = min(o.to, f.sinceStart(r.T))
 				}
 			}
 		case r.Stream == check.StreamWriter && r.Kind == check.KindRelease:
-			if g := groupAt(r.VIP); g != "" {
-				f.releases = append(f.releases, release{f.at(r.To), g, r.Node})
+			if g := groupWithAddress(r.VIP); g != "" {
+				f.vipReleases = append(f.vipReleases, vipRelease{f.sinceStart(r.To), g, r.Node})
 			}
 		}
 	}
 }
 
-// groupAt names the group of an address.
-func groupAt(address string) string {
-	if i := slices.IndexFunc(allGroups, func(g group) bool { return g.address == address }); i >= 0 {
+// groupWithAddress names the group of an address.
+func groupWithAddress(address string) string {
+	if i := slices.IndexFunc(allGroups, func(g groupSpec) bool { return g.address == address }); i >= 0 {
 		return allGroups[i].name
 	}
 	return ""
@@ -157,22 +157,22 @@ type span struct{ from, to time.Duration }
 
 func instant(t time.Duration) span { return span{t, t} }
 
-func (s span) meets(from, to time.Duration) bool { return from <= s.to && to >= s.from }
+func (s span) overlaps(from, to time.Duration) bool { return from <= s.to && to >= s.from }
 
-// answered lists the client's answers from a group in a span.
-func (f *facts) answered(group string, s span) []entry {
-	all := f.answers[group]
+// responsesIn lists the client's answers from a group in a span.
+func (f *weekFacts) responsesIn(group string, s span) []logEntry {
+	all := f.responses[group]
 	find := func(t time.Duration) int {
-		i, _ := slices.BinarySearchFunc(all, t, func(e entry, t time.Duration) int { return cmp.Compare(f.at(e.T), t) })
+		i, _ := slices.BinarySearchFunc(all, t, func(e logEntry, t time.Duration) int { return cmp.Compare(f.sinceStart(e.T), t) })
 		return i
 	}
 	return all[find(s.from):find(s.to+1)]
 }
 
-// lastNode is where the client last reached a group, up to a time.
-func (f *facts) lastNode(group string, t time.Duration) string {
-	if list := f.answered(group, span{-never, t}); len(list) > 0 {
+// lastServingNode is where the client last reached a group, up to a time.
+func (f *weekFacts) lastServingNode(group string, t time.Duration) string {
+	if list := f.responsesIn(group, span{-never, t}); len(list) > 0 {
 		return list[len(list)-1].Node
 	}
-	return f.placed[group]
+	return f.placement[group]
 }

@@ -12,28 +12,28 @@ import (
 )
 
 const (
-	weeksOfYear = 52
-	// busy is the part of a week in which troubles begin.
-	busy = 36 * time.Second
+	weeksPerYear = 52
+	// injectionWindow is the part of a week in which troubles begin.
+	injectionWindow = 36 * time.Second
 	// A week has that many troubles at least, and at most, beside those that follow from others.
-	fewest, most = 6, 10
-	// mixedWeeks is how long a cluster that was made with a release runs several versions.
-	mixedWeeks = 4
-	// unreported is added to the reports of each family: what few report happens all the same.
-	unreported = 6
-	// grain is the resolution of a story.
-	grain = 100 * time.Millisecond
+	minEventsPerWeek, maxEventsPerWeek = 6, 10
+	// mixedVersionWeeks is how long a cluster that was made with a release runs several versions.
+	mixedVersionWeeks = 4
+	// baseWeight is added to the reports of each family: what few report happens all the same.
+	baseWeight = 6
+	// timeResolution is the resolution of a story.
+	timeResolution = 100 * time.Millisecond
 )
 
-// reports lists public bug reports, each with the family of what set it off.
+// bugReports lists public bug reports, each with the family of what set it off.
 //
 //go:embed reports.tsv
-var reports string
+var bugReports string
 
-// weights counts the reports of each family.
-func weights() map[string]int {
+// familyWeights counts the reports of each family.
+func familyWeights() map[string]int {
 	count := map[string]int{}
-	for line := range strings.Lines(reports) {
+	for line := range strings.Lines(bugReports) {
 		if family, _, ok := strings.Cut(line, "\t"); ok && !strings.HasPrefix(line, "#") {
 			count[family]++
 		}
@@ -41,121 +41,121 @@ func weights() map[string]int {
 	return count
 }
 
-// generate makes the first weeks of the year of a seed. Every third cluster has a witness, and every second begins with
+// generateYear makes the first weeks of the year of a seed. Every third cluster has a witness, and every second begins with
 // a release, each in its turn.
-func generate(seed uint64, weeks int) story {
-	s := story{witness: seed%3 == 0}
+func generateYear(seed uint64, weeks int) scenario {
+	s := scenario{witnessNode: seed%3 == 0}
 	if seed%2 == 0 {
 		s.release = history.Releases[seed/2%uint64(len(history.Releases))]
 	}
-	return s.lived(seed, weeks)
+	return s.withWeeks(seed, weeks)
 }
 
-// lived is the story with the weeks of a seed.
-func (s story) lived(seed uint64, weeks int) story {
-	weight := weights()
+// withWeeks is the story with the weeks of a seed.
+func (s scenario) withWeeks(seed uint64, weeks int) scenario {
+	weight := familyWeights()
 	for i := range weeks {
-		d := dice{Rand: rand.New(rand.NewPCG(seed, uint64(i))), weight: weight}
-		w := d.week()
-		if s.release != "" && i < mixedWeeks {
-			w = append(w, d.upgrades(i == mixedWeeks-1)...)
+		gen := generator{Rand: rand.New(rand.NewPCG(seed, uint64(i))), weight: weight}
+		w := gen.drawWeek()
+		if s.release != "" && i < mixedVersionWeeks {
+			w = append(w, gen.drawUpgrades(i == mixedVersionWeeks-1)...)
 		}
-		s.weeks = append(s.weeks, w.sorted())
+		s.weeks = append(s.weeks, w.sortByTime())
 	}
 	return s
 }
 
-func (w week) sorted() week {
+func (w week) sortByTime() week {
 	slices.SortStableFunc(w, func(a, b event) int { return cmp.Compare(a.at, b.at) })
 	return w
 }
 
-// dice draws the events of one week.
-type dice struct {
+// generator draws the events of one week.
+type generator struct {
 	*rand.Rand
-	weight map[string]int
-	hot    string // the group that has a bad week: troubles that are spread evenly seldom meet
+	weight     map[string]int
+	focusGroup string // the group that has a bad week: troubles that are spread evenly seldom meet
 }
 
-func (d dice) week() week {
-	d.hot = groups[d.IntN(len(groups))].name
+func (gen generator) drawWeek() week {
+	gen.focusGroup = scriptGroups[gen.IntN(len(scriptGroups))].name
 	// Where machines and cables fail, much is excused. So every third week spares them, and excuses little.
-	gentle := d.IntN(3) == 0
+	gentle := gen.IntN(3) == 0
 	var w week
-	for range fewest + d.IntN(most-fewest+1) {
-		k := d.kind()
-		for gentle && k.harm&disruptive != 0 {
-			k = d.kind()
+	for range minEventsPerWeek + gen.IntN(maxEventsPerWeek-minEventsPerWeek+1) {
+		k := gen.drawKind()
+		for gentle && k.impact&disruptive != 0 {
+			k = gen.drawKind()
 		}
-		w = append(w, d.withFollowUp(k)...)
+		w = append(w, gen.drawWithFollowUp(k)...)
 	}
 	return w
 }
 
-// withFollowUp draws an event of a kind and, in two of three cases, one of the kinds in k.then, which overlaps it.
-func (d dice) withFollowUp(k *kind) week {
-	e := d.event(k, d.between(0, busy))
-	if len(k.then) == 0 || d.IntN(3) == 0 {
+// drawWithFollowUp draws an event of a kind and, in two of three cases, one of the kinds in k.then, which overlaps it.
+func (gen generator) drawWithFollowUp(k *eventKind) week {
+	e := gen.drawEvent(k, gen.drawDuration(0, injectionWindow))
+	if len(k.followUps) == 0 || gen.IntN(3) == 0 {
 		return week{e}
 	}
-	next := d.event(kindNamed(k.then[d.IntN(len(k.then))]), e.at+d.between(grain, e.lasts/2))
-	if next.where = e.where; kindNamed(next.kind).only == "" {
-		next.group = e.group
+	followUp := gen.drawEvent(findKind(k.followUps[gen.IntN(len(k.followUps))]), e.at+gen.drawDuration(timeResolution, e.duration/2))
+	if followUp.target = e.target; findKind(followUp.kind).onlyGroup == "" {
+		followUp.group = e.group
 	}
-	if e.where == spare && next.kind != "move-here" {
-		next.where = owner
+	if e.target == roleSpare && followUp.kind != "move-here" {
+		followUp.target = roleOwner
 	}
-	return week{e, next}
+	return week{e, followUp}
 }
 
-// kind draws a family by its reports, then one of its kinds.
-func (d dice) kind() *kind {
+// drawKind draws a family by its reports, then one of its kinds.
+func (gen generator) drawKind() *eventKind {
 	total := 0
 	for _, f := range families {
-		total += d.weight[f.name] + unreported
+		total += gen.weight[f.name] + baseWeight
 	}
-	n := d.IntN(total)
+	n := gen.IntN(total)
 	for _, f := range families {
-		if n -= d.weight[f.name] + unreported; n < 0 {
-			return &f.kinds[d.IntN(len(f.kinds))]
+		if n -= gen.weight[f.name] + baseWeight; n < 0 {
+			return &f.kinds[gen.IntN(len(f.kinds))]
 		}
 	}
 	panic("the weights do not add up")
 }
 
-func (d dice) event(k *kind, at time.Duration) event {
-	e := event{at: at, kind: k.name, group: d.hot, where: k.where, n: d.IntN(12)}
-	if d.IntN(3) == 0 {
-		e.group = groups[d.IntN(len(groups))].name
+func (gen generator) drawEvent(k *eventKind, at time.Duration) event {
+	e := event{at: at, kind: k.name, group: gen.focusGroup, target: k.target, variant: gen.IntN(12)}
+	if gen.IntN(3) == 0 {
+		e.group = scriptGroups[gen.IntN(len(scriptGroups))].name
 	}
-	e.group = cmp.Or(k.only, e.group)
-	if e.where == "" {
-		e.where = []string{owner, owner, owner, spare, leader, same, nodes[d.IntN(len(nodes))]}[d.IntN(7)]
+	e.group = cmp.Or(k.onlyGroup, e.group)
+	if e.target == "" {
+		e.target = []string{roleOwner, roleOwner, roleOwner, roleSpare, roleLeader, roleSame, nodeNames[gen.IntN(len(nodeNames))]}[gen.IntN(7)]
 	}
-	if k.lasts > 0 {
-		e.lasts = d.between(k.lasts/3, k.lasts)
+	if k.maxDuration > 0 {
+		e.duration = gen.drawDuration(k.maxDuration/3, k.maxDuration)
 	}
 	return e
 }
 
-// upgrades are the steps forth and back of a week with several versions. In the last one all nodes go forth.
-func (d dice) upgrades(last bool) week {
+// drawUpgrades are the steps forth and back of a week with several versions. In the last one all nodes go forth.
+func (gen generator) drawUpgrades(last bool) week {
 	var w week
-	for _, i := range d.Perm(len(nodes)) {
+	for _, i := range gen.Perm(len(nodeNames)) {
 		name := "upgrade"
-		if !last && d.IntN(3) == 0 {
+		if !last && gen.IntN(3) == 0 {
 			name = "way-back"
 		}
-		if last || d.IntN(4) > 0 {
-			w = append(w, event{at: d.between(0, busy), kind: name, group: groups[0].name, where: nodes[i]})
+		if last || gen.IntN(4) > 0 {
+			w = append(w, event{at: gen.drawDuration(0, injectionWindow), kind: name, group: scriptGroups[0].name, target: nodeNames[i]})
 		}
 	}
 	if last {
-		w = append(w, event{at: busy, kind: "finalize", group: groups[0].name, where: leader})
+		w = append(w, event{at: injectionWindow, kind: "finalize", group: scriptGroups[0].name, target: roleLeader})
 	}
 	return w
 }
 
-func (d dice) between(from, to time.Duration) time.Duration {
-	return (from + time.Duration(d.Int64N(int64(max(to-from, 1))))).Truncate(grain)
+func (gen generator) drawDuration(from, to time.Duration) time.Duration {
+	return (from + time.Duration(gen.Int64N(int64(max(to-from, 1))))).Truncate(timeResolution)
 }

@@ -32,7 +32,7 @@ type options struct {
 
 func main() {
 	netlab.Reexec()
-	runProgram()
+	runLabProgram()
 	var o options
 	flag.StringVar(&o.picket, "picket", "", "picket binary (default: built from this tree, with a clock that can be set)")
 	flag.StringVar(&o.out, "out", "out/year", "directory for the results")
@@ -40,7 +40,7 @@ func main() {
 	flag.StringVar(&o.pair, "pair", "", "use two nodes with this kind of witness: bmc or machine")
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the first year")
 	flag.IntVar(&o.years, "years", 1, "number of years to run in parallel, with consecutive seeds")
-	flag.IntVar(&o.weeks, "weeks", weeksOfYear, "number of weeks in each year")
+	flag.IntVar(&o.weeks, "weeks", weeksPerYear, "number of weeks in each year")
 	flag.BoolVar(&o.postgres, "postgres", true, "add a replicated PostgreSQL group to generated years (requires root)")
 	flag.BoolVar(&o.print, "print", false, "print the generated scenarios without running them")
 	flag.BoolVar(&o.kinds, "kinds", false, "list the kinds of faults")
@@ -50,38 +50,38 @@ func main() {
 	harness.Main("year", func(ctx context.Context) (bool, error) { return run(ctx, o, flag.Args()) })
 }
 
-// chosen returns the stories to play, and their names.
-func chosen(o options, files []string) (names []string, stories []story, err error) {
-	if o.pair != "" && !slices.Contains(thirds, o.pair) {
-		return nil, nil, fmt.Errorf("-pair %s: use %s", o.pair, strings.Join(thirds, " or "))
+// selectScenarios returns the stories to play, and their names.
+func selectScenarios(o options, files []string) (names []string, scenarios []scenario, err error) {
+	if o.pair != "" && !slices.Contains(witnessKinds, o.pair) {
+		return nil, nil, fmt.Errorf("-pair %s: use %s", o.pair, strings.Join(witnessKinds, " or "))
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return nil, nil, err
 		}
-		s, err := parseStory(file, string(text))
+		s, err := parseScenario(file, string(text))
 		if err != nil {
 			return nil, nil, err
 		}
 		name := fmt.Sprintf("%s-%d", strings.TrimSuffix(filepath.Base(file), ".story"), len(names)+1)
-		names, stories = append(names, name), append(stories, s)
+		names, scenarios = append(names, name), append(scenarios, s)
 	}
 	for seed := o.seed; len(files) == 0 && seed < o.seed+uint64(o.years); seed++ {
-		name, s := fmt.Sprintf("year-%d", seed), generate(seed, o.weeks)
+		name, s := fmt.Sprintf("year-%d", seed), generateYear(seed, o.weeks)
 		if o.pair != "" {
-			name, s = fmt.Sprintf("%s-%d", o.pair, seed), forPair(o.pair, seed, o.weeks)
+			name, s = fmt.Sprintf("%s-%d", o.pair, seed), generatePairYear(o.pair, seed, o.weeks)
 		}
 		if o.postgres {
 			s = s.withDatabase(seed)
 		}
-		names, stories = append(names, name), append(stories, s)
+		names, scenarios = append(names, name), append(scenarios, s)
 	}
-	return names, stories, nil
+	return names, scenarios, nil
 }
 
 func run(ctx context.Context, o options, files []string) (bool, error) {
-	names, stories, err := chosen(o, files)
+	names, scenarios, err := selectScenarios(o, files)
 	switch {
 	case err != nil:
 		return false, err
@@ -89,7 +89,7 @@ func run(ctx context.Context, o options, files []string) (bool, error) {
 		listKinds()
 		return true, nil
 	case o.print:
-		for i, s := range stories {
+		for i, s := range scenarios {
 			fmt.Printf("# %s\n%s", names[i], s)
 		}
 		return true, nil
@@ -100,23 +100,23 @@ func run(ctx context.Context, o options, files []string) (bool, error) {
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return false, err
 	}
-	st, end, err := newStage(ctx, o.out, o.picket, o.timing, stories)
+	env, cleanup, err := newTestEnv(ctx, o.out, o.picket, o.timing, scenarios)
 	if err != nil {
 		return false, err
 	}
-	defer end()
-	began, t, errs := time.Now(), &tally{}, make([]error, len(stories))
+	defer cleanup()
+	began, stats, errs := time.Now(), &runStats{}, make([]error, len(scenarios))
 	var wg sync.WaitGroup
-	for i, s := range stories {
-		wg.Go(func() { errs[i] = playAll(ctx, o, st, names[i], s, t) })
+	for i, s := range scenarios {
+		wg.Go(func() { errs[i] = runAndShrink(ctx, o, env, names[i], s, stats) })
 	}
 	wg.Wait()
-	text := t.String() + "\n" + harness.Source("go run ./integration/year "+strings.Join(os.Args[1:], " "), began) + "\n"
-	return len(t.broken) == 0, errors.Join(append(errs, harness.Write(o.out, "year", text))...)
+	text := stats.String() + "\n" + harness.Source("go run ./integration/year "+strings.Join(os.Args[1:], " "), began) + "\n"
+	return len(stats.violations) == 0, errors.Join(append(errs, harness.Write(o.out, "year", text))...)
 }
 
 func listKinds() {
-	weight := weights()
+	weight := familyWeights()
 	for _, f := range families {
 		var names []string
 		for _, k := range f.kinds {
@@ -132,39 +132,39 @@ func listKinds() {
 	}
 }
 
-// playAll plays a story, keeps the weeks that fail, and shrinks each afterwards.
-func playAll(ctx context.Context, o options, st *stage, name string, s story, t *tally) error {
+// runAndShrink plays a story, keeps the weeks that fail, and shrinks each afterwards.
+func runAndShrink(ctx context.Context, o options, env *testEnv, name string, s scenario, stats *runStats) error {
 	lab := filepath.Join(o.out, "lab-"+name)
-	place := func(v verdict) string { return filepath.Join(o.out, fmt.Sprintf("%s-week-%d", name, v.week+1)) }
-	var failed []verdict
+	weekDir := func(v weekResult) string { return filepath.Join(o.out, fmt.Sprintf("%s-week-%d", name, v.week+1)) }
+	var failed []weekResult
 	var errs []error
-	err := st.tell(ctx, lab, s, func(v verdict) {
-		said := "well; the longest wait was " + v.facts.longestWait().String()
+	err := env.runScenario(ctx, lab, s, func(v weekResult) {
+		outcome := "well; the longest wait was " + v.facts.longestWait().String()
 		if v.facts.db != nil {
-			said += ", and for the database " + v.facts.longestDatabaseWait().String()
+			outcome += ", and for the database " + v.facts.longestDatabaseWait().String()
 		}
-		if len(v.found) > 0 {
-			errs, said = append(errs, v.keep(place(v))), fmt.Sprintf("%s (%s)", v.found[0], place(v))
-			if why := st.stood(v.facts.began); why != "" {
-				said += "; " + why
+		if len(v.violations) > 0 {
+			errs, outcome = append(errs, v.save(weekDir(v))), fmt.Sprintf("%s (%s)", v.violations[0], weekDir(v))
+			if why := env.stallsSince(v.facts.start); why != "" {
+				outcome += "; " + why
 			}
 			failed = append(failed, v)
 		}
 		if o.verbose {
-			fmt.Print(v.facts.timeline(v.found))
+			fmt.Print(v.facts.timeline(v.violations))
 		}
-		t.add(v.facts, v.found)
-		fmt.Printf("%s week %d, %.0f s: %s\n", name, v.week+1, v.facts.end.Seconds(), said)
+		stats.add(v.facts, v.violations)
+		fmt.Printf("%s week %d, %.0f s: %s\n", name, v.week+1, v.facts.end.Seconds(), outcome)
 	})
-	for _, v := range slices.DeleteFunc(failed, func(verdict) bool { return !o.shrink || err != nil }) {
-		short, again := shrink(v.sofar, v.alone, shrinkTries, func(s story) bool { return st.breaks(ctx, lab, s, v.found[0].rule) })
-		if !again {
+	for _, v := range slices.DeleteFunc(failed, func(weekResult) bool { return !o.shrink || err != nil }) {
+		minimal, reproduced := shrink(v.history, v.weekOnly, maxShrinkRuns, func(s scenario) bool { return env.violatesRule(ctx, lab, s, v.violations[0].rule) })
+		if !reproduced {
 			fmt.Printf("%s week %d did not fail again\n", name, v.week+1)
 			continue
 		}
-		file := filepath.Join(place(v), "shortest.story")
-		fmt.Printf("%s week %d is shrunk to %s:\n%s", name, v.week+1, file, short)
-		errs = append(errs, os.WriteFile(file, []byte(v.told(short)), 0o644))
+		file := filepath.Join(weekDir(v), "shortest.story")
+		fmt.Printf("%s week %d is shrunk to %s:\n%s", name, v.week+1, file, minimal)
+		errs = append(errs, os.WriteFile(file, []byte(v.formatScenario(minimal)), 0o644))
 	}
 	if err != nil && ctx.Err() == nil {
 		errs = append(errs, fmt.Errorf("%s: %w", name, err))

@@ -12,70 +12,70 @@ import (
 
 // Where two machines have their third vote.
 const (
-	atBMCs    = "bmc"
-	atMachine = "machine"
+	witnessAtBMCs   = "bmc"
+	witnessAtServer = "machine"
 )
 
-var thirds = []string{atBMCs, atMachine}
+var witnessKinds = []string{witnessAtBMCs, witnessAtServer}
 
-// useWitnessMachine moves the third vote from the BMCs to a witness on the client's machine.
-func (w *world) useWitnessMachine(ctx context.Context) (err error) {
-	if w.machine, err = w.ServeWitness(ctx, nodeBin+"/"+todays); err != nil {
+// useWitnessServer moves the third vote from the BMCs to a witness on the client's machine.
+func (lc *labCluster) useWitnessServer(ctx context.Context) (err error) {
+	if lc.witnessServer, err = lc.ServeWitness(ctx, nodeBin+"/"+currentProgram); err != nil {
 		return err
 	}
-	return w.order(ctx, 0, "witness use "+w.machine.Address)
+	return lc.runPicket(ctx, 0, "witness use "+lc.witnessServer.Address)
 }
 
 // pairKinds are in no family: they are drawn beside a year, which so stays that of its seed.
-var pairKinds = []kind{
-	{name: "witness-hangs", harm: noVote | everywhere, lasts: long, uses: "witness", play: func(t *turn) error {
-		if t.machine == nil {
+var pairKinds = []eventKind{
+	{name: "witness-hangs", impact: witnessUnavailable | allNodes, maxDuration: longDuration, uses: "witness", inject: func(t *eventTask) error {
+		if t.witnessServer == nil {
 			return errors.New("this site has no witness machine")
 		}
-		defer t.machine.Hang()()
-		t.wait()
+		defer t.witnessServer.Hang()()
+		t.waitDuration()
 		return nil
 	}},
-	{name: "event-log-cleared", harm: noVote, uses: "bmc", play: func(t *turn) error { return t.Lab.ClearEventLog(t.ctx, t.node) }},
+	{name: "event-log-cleared", impact: witnessUnavailable, uses: "bmc", inject: func(t *eventTask) error { return t.Lab.ClearEventLog(t.ctx, t.node) }},
 }
 
-// forPair is the year of a seed on two machines. In every second week something happens to their third vote.
-func forPair(third string, seed uint64, weeks int) story {
-	s := story{third: third}.lived(seed, weeks)
-	k := kindNamed(map[string]string{atBMCs: "event-log-cleared", atMachine: "witness-hangs"}[third])
+// generatePairYear is the year of a seed on two machines. In every second week something happens to their third vote.
+func generatePairYear(witnessKind string, seed uint64, weeks int) scenario {
+	s := scenario{witnessKind: witnessKind}.withWeeks(seed, weeks)
+	k := findKind(map[string]string{witnessAtBMCs: "event-log-cleared", witnessAtServer: "witness-hangs"}[witnessKind])
 	for i, w := range s.weeks {
-		if d := (dice{Rand: rand.New(rand.NewPCG(^seed, uint64(i))), hot: groups[0].name}); d.IntN(2) == 0 {
-			s.weeks[i] = append(w, d.event(k, d.between(0, busy))).sorted()
+		if gen := (generator{Rand: rand.New(rand.NewPCG(^seed, uint64(i))), focusGroup: scriptGroups[0].name}); gen.IntN(2) == 0 {
+			s.weeks[i] = append(w, gen.drawEvent(k, gen.drawDuration(0, injectionWindow))).sortByTime()
 		}
 	}
 	return s
 }
 
-// offering is how long two nodes are together until the manual promises them a new vote.
-const offering = 10 * time.Second
+// voteOfferTime is how long two nodes are together until the manual promises them a new vote.
+const voteOfferTime = 10 * time.Second
 
-// together reports whether both nodes were a majority with each other all the time.
-func (f *facts) together(s span) bool {
+// werePaired reports whether both nodes were a majority with each other all the time.
+func (f *weekFacts) werePaired(s span) bool {
 	a, b := f.nodes[0], f.nodes[1]
-	return f.present(a, s) && f.present(b, s) && f.connected(a, b, s)
+	return f.couldVote(a, s) && f.couldVote(b, s) && f.wereConnected(a, b, s)
 }
 
-// alone reports whether one of two nodes is sure to have the third vote in a span: one was offered before they parted,
+// hadWitnessVote reports whether one of two nodes is sure to have the third vote in a span: one was offered before they parted,
 // it could take that, and the other one could not.
-func (f *facts) alone(node string, s span) bool {
-	parted := s.from
-	for parted > 0 && !f.together(span{parted - tick, parted}) {
-		parted -= tick
+func (f *weekFacts) hadWitnessVote(node string, s span) bool {
+	separated := s.from
+	for separated > 0 && !f.werePaired(span{separated - timeStep, separated}) {
+		separated -= timeStep
 	}
-	since, other := span{parted - offering, s.to}, next(f.nodes, node)
-	if !f.together(span{since.from, parted}) || !f.present(node, since) || f.had(noVote, "", "", since) {
+	since, other := span{separated - voteOfferTime, s.to}, nextNode(f.nodes, node)
+	if !f.werePaired(span{since.from, separated}) || !f.couldVote(node, since) || f.hadImpact(witnessUnavailable, "", "", since) {
 		return false
 	}
-	walled := slices.ContainsFunc(f.troubles, func(t trouble) bool {
-		return t.harm&lost != 0 && kindNamed(t.kind).uses != "daemon" && since.meets(t.from, t.to)
+	mayStillRun := slices.ContainsFunc(f.faults, func(flt fault) bool {
+		return flt.impact&nodeUnreachable != 0 && findKind(flt.kind).uses != "daemon" && since.overlaps(flt.from, flt.to)
 	})
-	if f.third == atBMCs {
-		return !walled && f.connected(node, other, since) && !f.had(unprovable|unarmed|deceives, "", "", since)
+	if f.witnessKind == witnessAtBMCs {
+		return !mayStillRun && f.wereConnected(node, other, since) && !f.hadImpact(nodeUnfenceable|nodeCannotFence|nodeFalselyOff, "", "", since)
 	}
-	return !walled && !f.had(noPublic|apart, node, "", since) && !f.had(apart, other, "", since)
+	return !mayStillRun && !f.hadImpact(nodePublicDown|nodePartitioned, node, "", since) && !f.hadImpact(nodePartitioned, other, "", since)
 }

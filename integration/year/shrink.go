@@ -10,44 +10,44 @@ import (
 // It begins with the last week alone, since each week ends with all being well, and takes earlier ones only where that
 // does not fail. Then it leaves out ever smaller parts (Zeller and Hildebrandt's ddmin), and at last time in which nothing
 // happens. The result is false where the story did not fail again.
-func shrink(s story, lastWeek story, tries int, fails func(story) bool) (story, bool) {
-	try := func(s story) bool {
+func shrink(s scenario, lastWeek scenario, tries int, fails func(scenario) bool) (scenario, bool) {
+	try := func(s scenario) bool {
 		tries--
-		return tries >= 0 && s.events() > 0 && fails(s)
+		return tries >= 0 && s.countEvents() > 0 && fails(s)
 	}
-	alone := try(lastWeek)
+	failsAlone := try(lastWeek)
 	switch {
-	case alone || try(lastWeek): // a race may need a second play
+	case failsAlone || try(lastWeek): // a race may need a second play
 		s = lastWeek
 	case len(s.weeks) == 1 || !try(s):
 		return lastWeek, false
 	}
-	for size := (s.events() + 1) / 2; size > 0 && tries > 0; {
-		before := s.events()
-		for from := 0; from < s.events(); {
-			if less := s.without(from, from+size); try(less) {
-				s = less
+	for size := (s.countEvents() + 1) / 2; size > 0 && tries > 0; {
+		before := s.countEvents()
+		for from := 0; from < s.countEvents(); {
+			if smaller := s.withoutEvents(from, from+size); try(smaller) {
+				s = smaller
 			} else {
 				from += size
 			}
 		}
-		if size > 1 || s.events() == before {
+		if size > 1 || s.countEvents() == before {
 			size /= 2
 		}
 	}
-	plain := s
-	plain.placed = nil
-	if len(s.placed) > 0 && try(plain) {
-		s = plain
+	unplaced := s
+	unplaced.placement = nil
+	if len(s.placement) > 0 && try(unplaced) {
+		s = unplaced
 	}
-	if sooner := s.sooner(); sooner.String() != s.String() && try(sooner) {
-		s = sooner
+	if trimmed := s.withoutIdleStart(); trimmed.String() != s.String() && try(trimmed) {
+		s = trimmed
 	}
 	return s, true
 }
 
-// without is the story without some of its events, counted through all weeks.
-func (s story) without(from, to int) story {
+// withoutEvents is the story without some of its events, counted through all weeks.
+func (s scenario) withoutEvents(from, to int) scenario {
 	var weeks []week
 	i := 0
 	for _, w := range s.weeks {
@@ -60,8 +60,8 @@ func (s story) without(from, to int) story {
 	return s
 }
 
-// sooner is the story with each week beginning after a second.
-func (s story) sooner() story {
+// withoutIdleStart is the story with each week beginning after a second.
+func (s scenario) withoutIdleStart() scenario {
 	s.weeks = slices.Clone(s.weeks)
 	for i, w := range s.weeks {
 		idle := max(w[0].at-time.Second, 0)

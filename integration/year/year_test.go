@@ -15,44 +15,44 @@ import (
 
 func TestMain(m *testing.M) {
 	netlab.Reexec()
-	runProgram()
+	runLabProgram()
 	os.Exit(m.Run())
 }
 
-// playStories plays stories side by side.
-func playStories(t *testing.T, names []string, stories []story) {
-	st, end, err := newStage(t.Context(), t.TempDir(), "", patient, stories)
+// runScenarios plays stories side by side.
+func runScenarios(t *testing.T, names []string, scenarios []scenario) {
+	env, cleanup, err := newTestEnv(t.Context(), t.TempDir(), "", relaxedTiming, scenarios)
 	if errors.Is(err, history.ErrAbsent) {
 		t.Skip(err)
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(end)
+	t.Cleanup(cleanup)
 	labs := make(chan struct{}, 3) // each takes a quarter of a processor
-	for i, s := range stories {
+	for i, s := range scenarios {
 		t.Run(names[i], func(t *testing.T) {
 			t.Parallel()
 			labs <- struct{}{}
 			defer func() { <-labs }()
 			stall.Report(t)
-			playStory(t, st, s)
+			runAndCheckScenario(t, env, s)
 		})
 	}
 }
 
-func playStory(t *testing.T, st *stage, s story) {
+func runAndCheckScenario(t *testing.T, env *testEnv, s scenario) {
 	played := 0
-	err := st.tell(t.Context(), filepath.Join(t.TempDir(), "lab"), s, func(v verdict) {
-		for _, tr := range v.facts.troubles {
-			if tr.err == nil {
+	err := env.runScenario(t.Context(), filepath.Join(t.TempDir(), "lab"), s, func(v weekResult) {
+		for _, flt := range v.facts.faults {
+			if flt.err == nil {
 				played++
 			}
 		}
-		for _, found := range v.found {
-			t.Errorf("week %d: %s", v.week+1, found)
+		for _, violations := range v.violations {
+			t.Errorf("week %d: %s", v.week+1, violations)
 		}
-		if len(v.found) > 0 {
-			t.Errorf("%s\n%s\n%s", v.alone, v.facts.timeline(v.found), v.world.Logs(60))
+		if len(v.violations) > 0 {
+			t.Errorf("%s\n%s\n%s", v.weekOnly, v.facts.timeline(v.violations), v.cluster.Logs(60))
 		}
 	})
 	switch {
@@ -60,35 +60,35 @@ func playStory(t *testing.T, st *stage, s story) {
 		t.Skip(err)
 	case err != nil:
 		t.Fatal(err)
-	case played < (s.events()+1)/2:
-		t.Errorf("only %d of %d troubles came about", played, s.events())
+	case played < (s.countEvents()+1)/2:
+		t.Errorf("only %d of %d troubles came about", played, s.countEvents())
 	}
 }
 
 // TestYear runs eleven weeks on three nodes, the weeks in which each release is upgraded, and five weeks on each kind of
 // two-node cluster.
 func TestYear(t *testing.T) {
-	names, stories := []string{"ten minutes"}, []story{generate(1, 11).withDatabase(1)}
+	names, scenarios := []string{"ten minutes"}, []scenario{generateYear(1, 11).withDatabase(1)}
 	for i := range history.Releases {
 		seed := 2 * uint64(i+len(history.Releases))
-		s := generate(seed, mixedWeeks+1).withDatabase(seed)
-		names, stories = append(names, "from "+s.release), append(stories, s)
+		s := generateYear(seed, mixedVersionWeeks+1).withDatabase(seed)
+		names, scenarios = append(names, "from "+s.release), append(scenarios, s)
 	}
-	for _, third := range thirds {
-		names, stories = append(names, "two machines, "+third), append(stories, forPair(third, 1, 5).withDatabase(1))
+	for _, witnessKind := range witnessKinds {
+		names, scenarios = append(names, "two machines, "+witnessKind), append(scenarios, generatePairYear(witnessKind, 1, 5).withDatabase(1))
 	}
-	playStories(t, names, stories)
+	runScenarios(t, names, scenarios)
 }
 
 // What years have found stays mended.
-func TestFound(t *testing.T) {
+func TestRegressions(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.story")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no stories: %v", err)
 	}
-	names, stories, err := chosen(options{}, files)
+	names, scenarios, err := selectScenarios(options{}, files)
 	if err != nil {
 		t.Fatal(err)
 	}
-	playStories(t, names, stories)
+	runScenarios(t, names, scenarios)
 }

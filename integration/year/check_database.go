@@ -12,20 +12,20 @@ import (
 const (
 	// standbyWait is how long commits wait for a standby that is unreachable or stalls (docs/how-to/postgresql.md).
 	standbyWait = 3 * time.Second
-	// databaseBound is how long the database may reject writes while it could be served. It allows for a failover like that
+	// databaseRecoveryBound is how long the database may reject writes while it could be served. It allows for a failover like that
 	// of any other group, one wait for a standby, and one query that the writer has sent to the old primary.
-	databaseBound = bound + standbyWait + pgtest.Timeout
+	databaseRecoveryBound = recoveryBound + standbyWait + pgtest.Timeout
 )
 
 // databaseFacts is what was observed of the PostgreSQL group. Times are values of check.Now.
 type databaseFacts struct {
 	// acks holds the acknowledged rows of this week and of earlier weeks, oldest first.
-	acks []entry
+	acks []logEntry
 	// samples is the in-sync set during the week, oldest first.
 	samples  []syncSample
 	accepted []acceptedLoss
 	// replicas is the content of each member's server at the end of the week. It was read after readAt.
-	replicas []replica
+	replicas []replicaContent
 	readAt   int64
 }
 
@@ -42,7 +42,7 @@ type acceptedLoss struct {
 }
 
 // A replica is the content of one server, or the error that prevented reading it.
-type replica struct {
+type replicaContent struct {
 	node    string
 	primary bool
 	rows    map[int64]bool
@@ -50,7 +50,7 @@ type replica struct {
 }
 
 // countMissing returns the number of rows of primary that r lacks.
-func (r *replica) countMissing(primary *replica) (count int) {
+func (r *replicaContent) countMissing(primary *replicaContent) (count int) {
 	for n := range primary.rows {
 		if !r.rows[n] {
 			count++
@@ -60,15 +60,15 @@ func (r *replica) countMissing(primary *replica) (count int) {
 }
 
 // primary returns the first replica that is not in recovery, or nil.
-func (d *databaseFacts) primary() *replica {
-	if i := slices.IndexFunc(d.replicas, func(r replica) bool { return r.primary }); i >= 0 {
+func (d *databaseFacts) primary() *replicaContent {
+	if i := slices.IndexFunc(d.replicas, func(r replicaContent) bool { return r.primary }); i >= 0 {
 		return &d.replicas[i]
 	}
 	return nil
 }
 
 // splitAcks separates the acknowledged rows that the primary is known to lack from all others.
-func (d *databaseFacts) splitAcks() (missing, others []entry) {
+func (d *databaseFacts) splitAcks() (missing, others []logEntry) {
 	primary := d.primary()
 	for _, a := range d.acks {
 		if primary != nil && a.T < d.readAt && !primary.rows[a.Row] {
@@ -80,42 +80,42 @@ func (d *databaseFacts) splitAcks() (missing, others []entry) {
 	return missing, others
 }
 
-// judgeRows checks that the primary has every acknowledged row, except those that an accepted loss covers.
-func (f *facts) judgeRows(say complain) {
+// checkAcknowledgedRows checks that the primary has every acknowledged row, except those that an accepted loss covers.
+func (f *weekFacts) checkAcknowledgedRows(report reportFunc) {
 	if f.db == nil {
 		return
 	}
 	missing, _ := f.db.splitAcks()
-	if missing = slices.DeleteFunc(missing, f.lossAccepted); len(missing) > 0 {
+	if missing = slices.DeleteFunc(missing, f.isLossAccepted); len(missing) > 0 {
 		first := missing[0]
-		say(max(f.at(first.T), 0), "%s lacks %d acknowledged rows; the first is %d, which %s acknowledged at %s",
-			f.db.primary().node, len(missing), first.Row, first.Node, f.at(first.T).Round(time.Millisecond))
+		report(max(f.sinceStart(first.T), 0), "%s lacks %d acknowledged rows; the first is %d, which %s acknowledged at %s",
+			f.db.primary().node, len(missing), first.Row, first.Node, f.sinceStart(first.T).Round(time.Millisecond))
 	}
 }
 
-// lossAccepted reports whether a row was acknowledged between the time that the cost of an accept-loss command named and
+// isLossAccepted reports whether a row was acknowledged between the time that the cost of an accept-loss command named and
 // that command. A cost that names no time covers no row.
-func (f *facts) lossAccepted(ack entry) bool {
+func (f *weekFacts) isLossAccepted(ack logEntry) bool {
 	return slices.ContainsFunc(f.db.accepted, func(loss acceptedLoss) bool {
-		named, ok := lossTime(loss.cost)
+		named, ok := parseLossTime(loss.cost)
 		if !ok {
 			return false
 		}
-		covered := span{named.Sub(f.wall), f.at(loss.at)}
+		covered := span{named.Sub(f.wallStart), f.sinceStart(loss.at)}
 		// The named time comes from a node's clock. If that may have been wrong, the replica can have left the in-sync set at
 		// any time since the clock was changed, but not before the week began.
-		for _, t := range f.troubles {
-			if t.harm&wrongClock != 0 && t.from < covered.to {
-				covered.from = max(min(covered.from, t.from), 0)
+		for _, flt := range f.faults {
+			if flt.impact&nodeClockWrong != 0 && flt.from < covered.to {
+				covered.from = max(min(covered.from, flt.from), 0)
 			}
 		}
-		return covered.meets(f.at(ack.T), f.at(ack.T))
+		return covered.overlaps(f.sinceStart(ack.T), f.sinceStart(ack.T))
 	})
 }
 
-// judgePrimaries checks that no two servers acknowledge writes at the same time. Two primaries overlap if each of them
+// checkSinglePrimary checks that no two servers acknowledge writes at the same time. Two primaries overlap if each of them
 // acknowledged a write that was sent after the other's first acknowledgement. Nothing excuses that.
-func (f *facts) judgePrimaries(say complain) {
+func (f *weekFacts) checkSinglePrimary(report reportFunc) {
 	if f.db == nil {
 		return
 	}
@@ -125,7 +125,7 @@ func (f *facts) judgePrimaries(say complain) {
 	}
 	var tenures []tenure
 	for _, a := range f.db.acks {
-		if a.T < f.began {
+		if a.T < f.start {
 			continue
 		}
 		i := slices.IndexFunc(tenures, func(t tenure) bool { return t.id == a.Life })
@@ -137,22 +137,22 @@ func (f *facts) judgePrimaries(say complain) {
 	for i, older := range tenures {
 		for _, newer := range tenures[i+1:] {
 			if older.node != newer.node && older.lastSent > newer.firstAck && newer.lastSent > older.firstAck {
-				say(f.at(newer.firstAck), "%s acknowledged a write, and %s still acknowledged one that was sent at %s",
-					newer.node, older.node, f.at(older.lastSent).Round(time.Millisecond))
+				report(f.sinceStart(newer.firstAck), "%s acknowledged a write, and %s still acknowledged one that was sent at %s",
+					newer.node, older.node, f.sinceStart(older.lastSent).Round(time.Millisecond))
 			}
 		}
 	}
 }
 
-// inSync reports whether the samples before and after t both list a node as in sync. All nodes are in sync when a week
+// isInSync reports whether the samples before and after t both list a node as in sync. All nodes are in sync when a week
 // begins.
-func (f *facts) inSync(node string, t time.Duration) bool {
+func (f *weekFacts) isInSync(node string, t time.Duration) bool {
 	listed := true
 	for _, s := range f.db.samples {
 		switch has := slices.Contains(s.inSync, node); {
-		case f.at(s.to) <= t:
+		case f.sinceStart(s.to) <= t:
 			listed = has
-		case f.at(s.from) >= t:
+		case f.sinceStart(s.from) >= t:
 			return listed && has
 		default:
 			listed = listed && has
@@ -162,53 +162,53 @@ func (f *facts) inSync(node string, t time.Duration) bool {
 }
 
 // databaseWaits is like waits for the PostgreSQL group. A trouble that can interrupt replication also restarts the wait.
-func (f *facts) databaseWaits(yield func(span) bool) {
+func (f *weekFacts) databaseWaits(yield func(span) bool) {
 	if f.db != nil {
-		f.waitsOf(pg, noPrivate|apart|stallsCommits, yield)
+		f.groupWaits(pgGroupName, nodePrivateDown|nodePartitioned|groupCommitsStalled, yield)
 	}
 }
 
-// judgeDatabaseService checks that writes are acknowledged within databaseBound while a node that has quorum has an in-sync
+// checkDatabaseAvailability checks that writes are acknowledged within databaseRecoveryBound while a node that has quorum has an in-sync
 // replica.
-func (f *facts) judgeDatabaseService(say complain) {
+func (f *weekFacts) checkDatabaseAvailability(report reportFunc) {
 	for s := range f.databaseWaits {
-		if s.to-s.from > databaseBound+f.slowed(s) {
-			say(s.to, "%s acknowledged no write for %s, although a node with quorum had an in-sync replica", pg, s.to-s.from)
+		if s.to-s.from > databaseRecoveryBound+f.extraDelay(s) {
+			report(s.to, "%s acknowledged no write for %s, although a node with quorum had an in-sync replica", pgGroupName, s.to-s.from)
 		}
 	}
 }
 
 // longestDatabaseWait is like longestWait for the PostgreSQL group.
-func (f *facts) longestDatabaseWait() (longest time.Duration) {
+func (f *weekFacts) longestDatabaseWait() (longest time.Duration) {
 	for s := range f.databaseWaits {
-		if f.slowed(s) == 0 {
+		if f.extraDelay(s) == 0 {
 			longest = max(longest, s.to-s.from)
 		}
 	}
 	return longest
 }
 
-// judgeReplicas checks that at the end of the week every member is in the in-sync set, one is the primary, and the others
+// checkReplicas checks that at the end of the week every member is in the in-sync set, one is the primary, and the others
 // are standbys that have all of its rows.
-func (f *facts) judgeReplicas(say complain) {
+func (f *weekFacts) checkReplicas(report reportFunc) {
 	if f.db == nil {
 		return
 	}
 	primary := f.db.primary()
 	for _, r := range f.db.replicas {
 		switch {
-		case !f.inSync(r.node, f.at(f.db.readAt)):
-			say(f.end, "the replica on %s is not in the in-sync set", r.node)
+		case !f.isInSync(r.node, f.sinceStart(f.db.readAt)):
+			report(f.end, "the replica on %s is not in the in-sync set", r.node)
 		case r.err != nil:
-			say(f.end, "the replica on %s cannot be read: %v", r.node, r.err)
+			report(f.end, "the replica on %s cannot be read: %v", r.node, r.err)
 		case primary == nil:
 		case r.primary && r.node != primary.node:
-			say(f.end, "both %s and %s are primaries", primary.node, r.node)
+			report(f.end, "both %s and %s are primaries", primary.node, r.node)
 		case r.countMissing(primary) > 0:
-			say(f.end, "the in-sync replica on %s lacks %d rows of the primary on %s", r.node, r.countMissing(primary), primary.node)
+			report(f.end, "the in-sync replica on %s lacks %d rows of the primary on %s", r.node, r.countMissing(primary), primary.node)
 		}
 	}
 	if primary == nil {
-		say(f.end, "no node is the primary")
+		report(f.end, "no node is the primary")
 	}
 }

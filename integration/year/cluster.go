@@ -1,0 +1,342 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/harness/pgtest"
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+const (
+	// currentProgram is the name of today's picket among the programs of the lab.
+	currentProgram = "picket-today"
+	// relaxedTiming is a timing for computers that have more to do than one lab.
+	relaxedTiming = "{profile: default, lease: 7s, watchdog: 7s, raft_heartbeat: 800ms, raft_election: 800ms, raft_lease: 800ms}"
+	// commandTimeout is how long a person waits for a command.
+	commandTimeout = 30 * time.Second
+)
+
+// testEnv is what all worlds of a run have in common.
+type testEnv struct {
+	// binaries are the programs by release; "" is today's.
+	binaries map[string]string
+	timing   string
+	// stallsSince says what of this computer stood still since a time of check.Now.
+	stallsSince func(since int64) string
+}
+
+// labCluster is a cluster with its site, and what is seen of it.
+type labCluster struct {
+	*harness.Bed
+	*testEnv
+	members []string
+	release string
+	// witnessKind is where two machines have their third vote, and machine the witness where that is one.
+	witnessKind   string
+	witnessServer *cluster.WitnessMachine
+	observer      observer
+	stop          func()
+
+	// pgVersion is the version of PostgreSQL, or "" in a story without it. db is nil until that group has been added.
+	pgVersion string
+	db        *databaseState
+
+	// edits has the changes of the cluster file that are in force, by the turn that made them.
+	edits     sync.Map
+	applyMu   sync.Mutex
+	finalized atomic.Bool
+}
+
+// newLabCluster forms the cluster of a story in a directory, and returns when its services are served.
+func newLabCluster(ctx context.Context, env *testEnv, dir string, s scenario) (*labCluster, error) {
+	if _, err := os.Stat("/usr/lib/ocf"); err != nil {
+		return nil, fmt.Errorf("%w: it has no /usr/lib/ocf: install resource-agents", netlab.ErrUnsupported)
+	}
+	lc := &labCluster{testEnv: env, members: nodeNames, release: s.release, witnessKind: s.witnessKind}
+	lc.finalized.Store(s.release == "")
+	o := cluster.Options{Lab: netlab.Options{
+		Picket: env.binaries[s.release], Daemon: []string{"sh", "-c", unitScript}, RestartDaemon: 100 * time.Millisecond,
+		Env: []string{"PICKET_CLOCK_SHIFT=/etc/picket/knobs/clock"}, DiskMiB: 128, EchoEvery: requestInterval,
+	}}
+	if s.witnessNode {
+		lc.members, o.Lab.Witness = nodeNames[:2], nodeNames[2]
+	}
+	if s.witnessKind != "" {
+		lc.members, o.Lab.Nodes, o.Third = nodeNames[:2], nodeNames[:2], witnessAtBMCs
+	}
+	var err error
+	if s.postgres {
+		if lc.pgVersion, err = pgtest.Version(); err != nil {
+			return nil, fmt.Errorf("%w; -postgres=false generates years without it", err)
+		}
+		o.Lab.Own = pgtest.Dirs()
+	}
+	for _, g := range scriptGroups {
+		o.VIPs = append(o.VIPs, netip.MustParseAddr(g.address))
+	}
+	o.File = lc.currentConfig().String()
+	o.Ready = func(_ context.Context, c *cluster.Cluster) error {
+		lc.Bed = &harness.Bed{Cluster: c, Dir: dir}
+		return lc.installFiles()
+	}
+	if lc.Bed, err = harness.Form(ctx, dir, o); err != nil {
+		return nil, err
+	}
+	lc.stop = lc.startObserver(ctx)
+	if s.witnessKind == witnessAtServer {
+		err = lc.useWitnessServer(ctx)
+	}
+	if err == nil {
+		err = lc.addDatabase(ctx)
+	}
+	if err == nil {
+		err = lc.placeGroups(ctx, s.placement)
+	}
+	if err != nil {
+		return nil, errors.Join(err, lc.close())
+	}
+	return lc, nil
+}
+
+// groups returns the groups that the cluster has now.
+func (lc *labCluster) groups() []groupSpec {
+	if lc.db != nil {
+		return allGroups
+	}
+	return scriptGroups
+}
+
+// installFiles gives the nodes their programs and scripts.
+func (lc *labCluster) installFiles() error {
+	bin := filepath.Join(lc.Dir, "bin")
+	errs := []error{os.MkdirAll(filepath.Join(lc.sharedDir(), instancesDir), 0o755), copyProgram("/proc/self/exe", filepath.Join(bin, "year"))}
+	for name := range labPrograms() {
+		errs = append(errs, os.Symlink("year", filepath.Join(bin, name)))
+	}
+	first := currentProgram
+	errs = append(errs, copyProgram(lc.binaries[""], filepath.Join(bin, currentProgram)))
+	if lc.release != "" {
+		first = "picket-" + lc.release
+		errs = append(errs, copyProgram(lc.binaries[lc.release], filepath.Join(bin, first)))
+	}
+	for _, n := range lc.Nodes {
+		errs = append(errs, lc.installPicket(n, first))
+	}
+	for _, n := range lc.members {
+		for _, g := range scriptGroups {
+			path, text := g.program()
+			errs = append(errs, lc.writeFile(n, g.script, g.scriptText(), 0o755), lc.writeFile(n, path, text, 0o755))
+		}
+	}
+	// From now on each node has a version of its own.
+	return errors.Join(append(errs, replaceSymlink("/etc/picket/picket", filepath.Join(bin, "picket")))...)
+}
+
+// placeGroups moves groups to where a story wants them, and waits until all is well.
+func (lc *labCluster) placeGroups(ctx context.Context, placement map[string]string) error {
+	for group, node := range placement {
+		if err := ignoreRefusal(lc.runPicket(ctx, 0, "group move "+group+" --to "+node)); err != nil {
+			return err
+		}
+	}
+	return cluster.Until(ctx, time.Minute, func() (string, error) {
+		for group, node := range placement {
+			if lc.observer.owner(group) != node {
+				return group + " is not on " + node, nil
+			}
+		}
+		return lc.healthProblem(ctx), nil
+	})
+}
+
+// close ends the world, and removes its directory.
+func (lc *labCluster) close() error {
+	lc.stop()
+	if lc.witnessServer != nil {
+		lc.witnessServer.Close()
+	}
+	return lc.End()
+}
+
+func (lc *labCluster) sharedDir() string { return filepath.Join(lc.Dir, "shared") }
+
+// etcPath is the path of what a node has below /etc/picket. That can be changed while the node is off, too.
+func (lc *labCluster) etcPath(node, path string) string {
+	return filepath.Join(lc.Dir, "nodes", node, "etc", path)
+}
+
+// writeFile writes a file of a node as a package manager does: nobody sees half of it.
+func (lc *labCluster) writeFile(node, path, text string, mode fs.FileMode) error {
+	path = lc.etcPath(node, path)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	// A fork of this process while the file is open would make it busy for who wants to run it.
+	syscall.ForkLock.RLock()
+	err := os.WriteFile(path+".new", []byte(text), 0o600)
+	syscall.ForkLock.RUnlock()
+	return errors.Join(err, os.Chmod(path+".new", mode), os.Rename(path+".new", path))
+}
+
+// replaceFile puts a file, or with mode 0 removes it, and returns how to have back what was there.
+func (lc *labCluster) replaceFile(node, path, text string, mode uint32) (restore func() error, err error) {
+	remove := func() error { return os.RemoveAll(lc.etcPath(node, path)) }
+	restore = remove
+	if st, err := os.Stat(lc.etcPath(node, path)); err == nil && !strings.HasPrefix(path, "knobs/") {
+		original, err := os.ReadFile(lc.etcPath(node, path))
+		if err != nil {
+			return nil, err
+		}
+		restore = func() error { return lc.writeFile(node, path, string(original), st.Mode()) }
+	}
+	if mode == 0 {
+		return restore, remove()
+	}
+	return restore, lc.writeFile(node, path, text, fs.FileMode(mode))
+}
+
+// installPicket makes one of the lab's programs the picket of a node; installed says which is.
+func (lc *labCluster) installPicket(node, program string) error {
+	return replaceSymlink(nodeBin+"/"+program, lc.etcPath(node, "picket"))
+}
+
+func (lc *labCluster) installedPicket(node string) string {
+	target, _ := os.Readlink(lc.etcPath(node, "picket")) // furnish has made it
+	return filepath.Base(target)
+}
+
+func replaceSymlink(target, path string) error {
+	return errors.Join(os.Symlink(target, path+".new"), os.Rename(path+".new", path))
+}
+
+func copyProgram(from, to string) error {
+	b, err := os.ReadFile(from)
+	if err != nil {
+		return err
+	}
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(to, b, 0o755)
+}
+
+// exitError is a command that ended with another code than 0.
+type exitError struct {
+	line string
+	netlab.Output
+}
+
+func (f *exitError) Error() string {
+	return fmt.Sprintf("%.60s: exit code %d: %.200s", f.line, f.Code, strings.Join(strings.Fields(f.Stderr+f.Stdout), " "))
+}
+
+// isRefusal reports whether picket has understood a command, and has not done it.
+func isRefusal(err error) bool {
+	var f *exitError
+	return errors.As(err, &f) && (f.Code == 2 || f.Code == 4)
+}
+
+func ignoreRefusal(err error) error {
+	if isRefusal(err) {
+		return nil
+	}
+	return err
+}
+
+// runShell runs a command line on a node.
+func (lc *labCluster) runShell(ctx context.Context, node, line string) error {
+	return lc.runShellWithInput(ctx, node, line, "")
+}
+
+func (lc *labCluster) runShellWithInput(ctx context.Context, node, line, input string) error {
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	out, err := lc.Lab.RunInput(ctx, []byte(input), node, "sh", "-c", line)
+	if err == nil && out.Code != 0 {
+		return &exitError{line, out}
+	}
+	return err
+}
+
+// pickRunningNode is a node whose daemon runs; n chooses among them.
+func (lc *labCluster) pickRunningNode(ctx context.Context, n int) (string, error) {
+	up, err := lc.Up(ctx)
+	if err != nil || len(up) == 0 {
+		return "", errors.Join(err, errors.New("no daemon runs"))
+	}
+	return up[n%len(up)], nil
+}
+
+// runPicket gives picket a command.
+func (lc *labCluster) runPicket(ctx context.Context, n int, line string) error {
+	node, err := lc.pickRunningNode(ctx, n)
+	if err != nil {
+		return err
+	}
+	return lc.runShell(ctx, node, "picket "+line)
+}
+
+var reToken = regexp.MustCompile(`picket1\.\w+\.\w+`)
+
+// join lets a node join by a token from another one; n chooses that.
+func (lc *labCluster) join(ctx context.Context, n int, node string) error {
+	via, err := lc.pickRunningNode(ctx, n)
+	if err != nil {
+		return err
+	}
+	out, err := lc.Must(ctx, via, "token", "create", "--ttl", "1m")
+	if err != nil {
+		return err
+	}
+	i, j, role := lc.Index(node), lc.Index(via), "member"
+	if node == lc.Witness {
+		role = "witness"
+	}
+	return lc.runShell(ctx, node, fmt.Sprintf("picket join %s,%s --token %s --name %s --role %s --link eth0=%s --link eth1=%s --no-start",
+		netlab.Addr(j, publicLink), netlab.Addr(j, privateLink), reToken.FindString(out.Stdout), node, role, netlab.Addr(i, publicLink), netlab.Addr(i, privateLink)))
+}
+
+// currentConfig is the site's file with the edits that are in force.
+func (lc *labCluster) currentConfig() clusterConfig {
+	f := clusterConfig{
+		members: lc.members, timing: lc.timing, comment: "the site",
+		bmc: map[string]string{}, excludedNode: map[string]string{}, monitor: map[string]string{}, extraResource: map[string]string{},
+	}
+	if lc.db != nil {
+		f.pgVersion = lc.pgVersion
+	}
+	for _, change := range lc.edits.Range {
+		change.(func(*clusterConfig))(&f)
+	}
+	slices.Sort(f.extraGroups)
+	return f
+}
+
+// applyConfig puts that file in force. One at a time, or an older one could come last.
+func (lc *labCluster) applyConfig(ctx context.Context, n int, flags string) error {
+	lc.applyMu.Lock()
+	defer lc.applyMu.Unlock()
+	return lc.applyConfigText(ctx, n, lc.currentConfig().String(), flags)
+}
+
+func (lc *labCluster) applyConfigText(ctx context.Context, n int, text, flags string) error {
+	node, err := lc.pickRunningNode(ctx, n)
+	if err != nil {
+		return err
+	}
+	return lc.runShellWithInput(ctx, node, "cat >/etc/picket/$$.yaml; picket apply "+flags+" /etc/picket/$$.yaml; e=$?; rm /etc/picket/$$.yaml; exit $e", text)
+}

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/netlab"
+)
+
+// statusInterval is how often somebody reads status on each node.
+const statusInterval = 2 * time.Second
+
+// observer keeps what the diary and status have said. It is safe for concurrent use.
+type observer struct {
+	mu            sync.Mutex
+	entries       []logEntry
+	statusSamples []statusSample
+	lastResponse  map[string]logEntry // the newest, by group
+	err           error               // why it has stopped to watch
+	localAck      bool                // whether a local writer has inserted a row
+}
+
+// startObserver starts the client, and follows the diary and status until the function that it returns is called.
+func (lc *labCluster) startObserver(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	o := &lc.observer
+	o.lastResponse = map[string]logEntry{}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		out, err := lc.Lab.Run(ctx, netlab.Client, "client")
+		o.recordFailure(ctx, fmt.Errorf("the client has ended: %s %w", out.Stderr, err))
+	})
+	wg.Go(func() { o.recordFailure(ctx, followServiceLog(ctx, lc.sharedDir(), o.addEntry)) })
+	for i, n := range lc.Nodes {
+		wg.Go(func() {
+			subjects := slices.Clone(lc.Nodes)
+			for _, g := range scriptGroups {
+				subjects = append(subjects, g.name)
+			}
+			for round, pause := 2*i, statusInterval*time.Duration(i)/time.Duration(len(lc.Nodes)); sleep(ctx, pause); round, pause = round+1, statusInterval {
+				if sample, ok := lc.sampleStatus(ctx, n, subjects[round%len(subjects)]); ok {
+					o.mu.Lock()
+					o.statusSamples = append(o.statusSamples, sample)
+					o.mu.Unlock()
+				}
+			}
+		})
+	}
+	return func() { cancel(); wg.Wait() }
+}
+
+func (o *observer) recordFailure(ctx context.Context, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if ctx.Err() == nil {
+		o.err = err
+	}
+}
+
+func (o *observer) addEntry(e logEntry) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.entries = append(o.entries, e); e.Word == entryResponse {
+		o.lastResponse[e.Group] = e
+	}
+	o.localAck = o.localAck || e.Word == entryLocalAck
+}
+
+func (o *observer) hasLocalAck() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.localAck
+}
+
+// owner is the node on which the client last reached a group.
+func (o *observer) owner(group string) string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.lastResponse[group].Node
+}
+
+// isServed reports whether the client reaches a group now.
+func (o *observer) isServed(group string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return check.Now()-o.lastResponse[group].T < int64(time.Second)
+}
+
+// leader is whom status has last called so.
+func (o *observer) leader() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, sample := range slices.Backward(o.statusSamples) {
+		if sample.Leader != "" {
+			return sample.Leader
+		}
+	}
+	return nodeNames[0]
+}
+
+// drain returns what was seen, and forgets all of it but the beginnings of lives that go on.
+func (o *observer) drain() ([]logEntry, []statusSample, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	entries, samples := o.entries, o.statusSamples
+	o.entries, o.statusSamples = nil, nil
+	for _, e := range entries {
+		switch e.Word {
+		case entryStarted:
+			e.Beside = nil // that has been judged
+			o.entries = append(o.entries, e)
+		case entryExited, entryCrashed, entryKilled:
+			o.entries = slices.DeleteFunc(o.entries, func(x logEntry) bool { return x.Life == e.Life })
+		}
+	}
+	return entries, samples, o.err
+}

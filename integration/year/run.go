@@ -1,0 +1,139 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/harness/pgtest"
+	"github.com/picket-ha/picket/integration/history"
+	"github.com/picket-ha/picket/integration/stall"
+)
+
+// maxShrinkRuns bounds the plays of one shrinking.
+const maxShrinkRuns = 30
+
+// newTestEnv builds the programs that stories need below a directory. Today's picket is built with a clock that a story
+// can set, unless one is given.
+func newTestEnv(ctx context.Context, dir, picket, timing string, scenarios []scenario) (env *testEnv, cleanup func(), err error) {
+	env = &testEnv{binaries: map[string]string{"": picket}, timing: timing}
+	if picket == "" {
+		env.binaries[""] = filepath.Join(dir, "picket")
+		build := exec.CommandContext(ctx, "go", "build", "-tags", "shiftclock", "-o", env.binaries[""], "github.com/picket-ha/picket/cmd/picket")
+		build.Env = append(os.Environ(), "CGO_ENABLED=0")
+		if out, err := build.CombinedOutput(); err != nil {
+			return nil, nil, fmt.Errorf("build picket: %w\n%s", err, out)
+		}
+	}
+	for _, s := range scenarios {
+		if _, built := env.binaries[s.release]; !built {
+			if env.binaries[s.release], err = history.Build(ctx, s.release, dir); err != nil {
+				return nil, nil, err
+			}
+		}
+	}
+	watch, err := stall.Open(dir, check.Now)
+	if err != nil {
+		return nil, nil, err
+	}
+	env.stallsSince = watch.Stood
+	return env, watch.Close, nil
+}
+
+// weekResult is what came of a week.
+type weekResult struct {
+	week       int // from 0
+	facts      *weekFacts
+	violations []violation
+	// history is what this cluster has been through, and alone the week without those before it.
+	history, weekOnly scenario
+	// cluster is where it happened, while whoever is told of it has not returned.
+	cluster *labCluster
+}
+
+// runScenario plays a story in a directory, and tells of each week. After a week that does not end well it goes on with a new
+// cluster.
+func (env *testEnv) runScenario(ctx context.Context, dir string, s scenario, onWeek func(weekResult)) error {
+	var lc *labCluster
+	var soFar scenario
+	for i, events := range s.weeks {
+		if lc == nil {
+			var err error
+			if lc, err = newLabCluster(ctx, env, dir, s); err != nil {
+				return err
+			}
+			soFar = scenario{witnessNode: s.witnessNode, witnessKind: s.witnessKind, release: s.release, postgres: s.postgres, placement: s.placement}
+		}
+		if err := lc.addDatabase(ctx); err != nil { // The previous week may have finalized an upgrade.
+			return errors.Join(err, lc.close())
+		}
+		f, err := lc.runWeek(ctx, events)
+		if err != nil {
+			return errors.Join(err, lc.close())
+		}
+		soFar.weeks = append(soFar.weeks, events)
+		weekOnly := scenario{witnessNode: s.witnessNode, witnessKind: s.witnessKind, postgres: f.db != nil, placement: f.placement, weeks: []week{events}}
+		if f.ranOldRelease {
+			weekOnly.release = s.release
+		}
+		onWeek(weekResult{i, f, f.findViolations(), soFar, weekOnly, lc})
+		if f.finalProblem != "" {
+			if s.placement = nil; i+1 >= mixedVersionWeeks {
+				s.release = ""
+			}
+			if err, lc = lc.close(), nil; err != nil {
+				return err
+			}
+		}
+	}
+	if lc == nil {
+		return nil
+	}
+	return lc.close()
+}
+
+// violatesRule reports whether a story breaks a rule.
+func (env *testEnv) violatesRule(ctx context.Context, dir string, s scenario, rule string) bool {
+	broken := false
+	_ = env.runScenario(ctx, dir, s, func(v weekResult) { // what cannot be played has not failed
+		broken = broken || slices.ContainsFunc(v.violations, func(x violation) bool { return x.rule == rule })
+	})
+	return broken
+}
+
+// formatScenario is the week as a story that can be played again, with what came of it.
+func (v weekResult) formatScenario(s scenario) string {
+	var b strings.Builder
+	for _, x := range v.violations {
+		fmt.Fprintf(&b, "# %s\n", x)
+	}
+	return b.String() + s.String()
+}
+
+// save writes down a week that failed: its story, its time line, and what the daemons have logged in it.
+func (v weekResult) save(dir string) error {
+	errs := []error{os.MkdirAll(dir, 0o755)}
+	files := map[string]string{"week.story": v.formatScenario(v.weekOnly), "timeline.txt": v.facts.timeline(v.violations)}
+	logs := map[string]string{}
+	for _, n := range v.cluster.Nodes {
+		logs[n+".log"] = filepath.Join(v.cluster.Dir, "nodes", n, "daemon.log")
+		if v.cluster.db != nil && slices.Contains(v.cluster.members, n) {
+			logs[n+"-postgresql.log"] = pgtest.LogFile(v.cluster.Lab, v.cluster.pgVersion, n)
+		}
+	}
+	for name, path := range logs {
+		log, err := os.ReadFile(path)
+		lines := slices.DeleteFunc(strings.Split(string(log), "\n"), func(l string) bool { return l == "" })
+		errs, files[name] = append(errs, err), strings.Join(lines[max(len(lines)-2000, 0):], "\n")+"\n"
+	}
+	for name, text := range files {
+		errs = append(errs, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
+	}
+	return errors.Join(errs...)
+}

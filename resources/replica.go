@@ -33,7 +33,7 @@ type Replica interface {
 }
 
 // Answerer is implemented by a Replica that accepts requests from the programs that it runs (see
-// Cluster.Command) or from its replicas on other nodes (see Cluster.Ask).
+// Cluster.Command) or from its replicas on other nodes (see Cluster.PicketQuiet).
 type Answerer interface {
 	// Answer handles one request. from is the requesting node, or empty for a local program, which prints out
 	// and exits with code. Answer may be called at any time, even during the replica's own Start.

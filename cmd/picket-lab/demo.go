@@ -30,7 +30,7 @@ type demoOptions struct {
 func demoCmd(f *globalFlags) *cobra.Command {
 	var o demoOptions
 	var keys []string
-	for _, s := range cluster.Scenes() {
+	for _, s := range cluster.Scenarios() {
 		keys = append(keys, s.Key)
 	}
 	c := &cobra.Command{
@@ -78,7 +78,7 @@ func runDemo(ctx context.Context, o demoOptions) error {
 	}
 	begin := time.Now()
 	printer.printIntro()
-	c, err := cluster.Form(ctx, cluster.Options{Lab: netlab.Options{Dir: o.dir, Picket: o.picket}, Ran: printer.printCommand})
+	c, err := cluster.Form(ctx, cluster.Options{Lab: netlab.Options{Dir: o.dir, Picket: o.picket}, OnCommand: printer.printCommand})
 	if err != nil {
 		if ctx.Err() != nil {
 			return errors.Join(errors.New("interrupted"), removeLabFiles(tempDir, o.dir))
@@ -132,13 +132,13 @@ func runScenarios(ctx context.Context, c *cluster.Cluster, o demoOptions, printe
 	var results []cluster.Result
 	passed := true
 	began := time.Now()
-	for i, s := range cluster.Scenes() {
+	for i, s := range cluster.Scenarios() {
 		if len(o.only) > 0 && !slices.Contains(o.only, s.Key) {
 			continue
 		}
 		printer.printScenarioHeading(i+1, s)
-		st := &cluster.Stage{C: c, Tell: printer.printStep, Hold: heldGroupWait}
-		r, err := st.Play(ctx, s)
+		st := &cluster.Runner{Cluster: c, Output: printer.printStep, HoldTime: heldGroupWait}
+		r, err := st.Run(ctx, s)
 		if ctx.Err() != nil {
 			return false, nil
 		}

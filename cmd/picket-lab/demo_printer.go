@@ -92,7 +92,7 @@ func (s *demoPrinter) printCommand(node string, argv []string, out netlab.Output
 func (s *demoPrinter) printClusterReady(ctx context.Context, c *cluster.Cluster, took time.Duration) {
 	s.printLine(fmt.Sprintf("  The cluster was ready in %.1f s. Output of picket status:", took.Seconds()))
 	s.printLine("")
-	out, err := c.Ask(ctx, c.Nodes[0], "status")
+	out, err := c.PicketQuiet(ctx, c.Nodes[0], "status")
 	if err != nil {
 		return // The first scenario will report the problem.
 	}
@@ -101,7 +101,7 @@ func (s *demoPrinter) printClusterReady(ctx context.Context, c *cluster.Cluster,
 	}
 }
 
-func (s *demoPrinter) printScenarioHeading(n int, sc cluster.Scene) {
+func (s *demoPrinter) printScenarioHeading(n int, sc cluster.Scenario) {
 	s.lastKind = ""
 	head := fmt.Sprintf("== %d. %s ", n, sc.Title)
 	s.printLine("")
@@ -112,25 +112,25 @@ func (s *demoPrinter) printScenarioHeading(n int, sc cluster.Scene) {
 func (s *demoPrinter) printStep(kind, text string, since time.Duration) {
 	head := ""
 	switch kind {
-	case cluster.TellDid:
+	case cluster.OutputCommand:
 		head = "  action   "
-	case cluster.TellAnswer:
+	case cluster.OutputResponse:
 		head = "             "
 		if text == "" {
 			return
 		}
-	case cluster.TellEvent:
+	case cluster.OutputEvent:
 		head = fmt.Sprintf("  %+8.3f s ", since.Seconds())
-	case cluster.TellExplain:
+	case cluster.OutputNote:
 		head = "           "
-	case cluster.TellClient:
+	case cluster.OutputClient:
 		head = "  client   "
-	case cluster.TellCheck:
+	case cluster.OutputPassed:
 		head = "  ok       "
-	case cluster.TellBroken:
+	case cluster.OutputFailed:
 		head = "  FAILED   "
 	}
-	if kind == cluster.TellEvent && s.lastKind != cluster.TellEvent {
+	if kind == cluster.OutputEvent && s.lastKind != cluster.OutputEvent {
 		s.printLine("  cluster events, with the time since the fault:")
 	}
 	s.lastKind = kind

@@ -40,7 +40,7 @@ func (s *demoPrinter) printTables(results []cluster.Result) {
 		if !r.OK() {
 			verdict = "FAILED"
 		}
-		s.printLine(fmt.Sprintf("%-12s %-21s %-15s %-20s %s", r.Key, orDash(r.Did), orDash(r.Fenced), outageText(r), verdict))
+		s.printLine(fmt.Sprintf("%-12s %-21s %-15s %-20s %s", r.Key, orDash(r.Action), orDash(r.Fenced), outageText(r), verdict))
 	}
 	s.printLine("")
 	s.printLine("== Comparison: median client outage in milliseconds ============================")

@@ -33,12 +33,12 @@ func TestDemoText(t *testing.T) {
 	s.printIntro()
 	s.printCommand("node1", []string{"picket", "join", "--token", "picket1.secret.secret", "--name", "node2"}, netlab.Output{})
 	var results []cluster.Result
-	for i, sc := range cluster.Scenes() {
+	for i, sc := range cluster.Scenarios() {
 		s.printScenarioHeading(i+1, sc)
-		for _, k := range []string{cluster.TellDid, cluster.TellAnswer, cluster.TellEvent, cluster.TellExplain, cluster.TellClient, cluster.TellCheck} {
+		for _, k := range []string{cluster.OutputCommand, cluster.OutputResponse, cluster.OutputEvent, cluster.OutputNote, cluster.OutputClient, cluster.OutputPassed} {
 			s.printStep(k, "a line of "+k+" that is long enough to be wrapped, since nobody knows how long a reason may be \u00fc", 12345*time.Millisecond)
 		}
-		r := cluster.Result{Key: sc.Key, Did: "HELD until confirmed", Fenced: "yes: power-off", Outage: 12345 * time.Millisecond, Checks: []cluster.Check{{OK: true}}}
+		r := cluster.Result{Key: sc.Key, Action: "HELD until confirmed", Fenced: "yes: power-off", Outage: 12345 * time.Millisecond, Checks: []cluster.Check{{OK: true}}}
 		if sc.Key == "cord" {
 			r.Held = 11 * time.Second
 		}
@@ -58,7 +58,7 @@ func TestDemoText(t *testing.T) {
 		t.Error("the token is shown")
 	}
 	b.Reset()
-	s.printStep(cluster.TellBroken, "the group moved", 0)
+	s.printStep(cluster.OutputFailed, "the group moved", 0)
 	s.printVerdict(cluster.Result{})
 	s.printConclusion(false)
 	if strings.Count(b.String(), "FAILED") < 3 {

@@ -37,7 +37,7 @@ var addressLayouts = []addressLayout{{50, 1}, {50, 50}, {1000, 20}, {1000, 250}}
 // baseClusterFile is the lab's own cluster file under another timing (-address-timing): a client of a thousand addresses and three
 // nodes on one machine keep it busy, and the fast one calls a node dead that is not let run for half a second.
 func (addressLayout) baseClusterFile(nodes []string) string {
-	return cluster.Timed(cluster.File(nodes, "", ""), opt.addressTiming)
+	return cluster.WithTiming(cluster.ConfigFile(nodes, "", ""), opt.addressTiming)
 }
 
 // observerInterval is how often the lab's own observers look: they would use more than the client of all addresses.
@@ -106,7 +106,7 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 	for range opt.addressRuns { // there by a standby, back by a crash
 		note := "standby " + from
 		err := t.measureSweep(b, moves, w, note, func() error {
-			_, err := t.Must(ctx, to, "node", "standby", from)
+			_, err := t.MustPicket(ctx, to, "node", "standby", from)
 			return err
 		})
 		if err != nil {
@@ -130,8 +130,8 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 // endStandby ends a standby, again where the answer was lost: the client's questions to a thousand new addresses may fill a
 // cable for a moment.
 func (t *benchCluster) endStandby(b *testing.B, via, node string) {
-	err := cluster.Until(b.Context(), 20*time.Second, func() (string, error) {
-		out, err := t.Ask(b.Context(), via, "node", "online", node)
+	err := cluster.PollUntil(b.Context(), 20*time.Second, func() (string, error) {
+		out, err := t.PicketQuiet(b.Context(), via, "node", "online", node)
 		if err == nil && out.Code == 3 {
 			return strings.TrimSpace(out.Stderr), nil
 		}

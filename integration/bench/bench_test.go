@@ -114,9 +114,9 @@ func newCluster(b *testing.B, picket, extra string, trace bool) *benchCluster {
 	if trace {
 		o.Lab.Daemon = []string{"picket", "daemon", "--log-level", "debug"}
 	}
-	o.File = cluster.File([]string{"node1", "node2", "node3"}, "", extra)
+	o.File = cluster.ConfigFile([]string{"node1", "node2", "node3"}, "", extra)
 	t := newProbedCluster(b, o)
-	if err := t.applyServiceTuning(b.Context(), cluster.Timed(o.File, opt.timing)); err != nil {
+	if err := t.applyServiceTuning(b.Context(), cluster.WithTiming(o.File, opt.timing)); err != nil {
 		b.Fatal(err)
 	}
 	return t
@@ -196,7 +196,7 @@ func (t *benchCluster) placeGroup(ctx context.Context, accept func(owner, leader
 		if err != nil {
 			return s, err
 		}
-		owner := s.Group(cluster.Web).Owner
+		owner := s.Group(cluster.WebGroup).Owner
 		if accept(owner, s.Leader) {
 			return s, nil
 		}
@@ -204,10 +204,10 @@ func (t *benchCluster) placeGroup(ctx context.Context, accept func(owner, leader
 			if n == owner || !accept(n, s.Leader) {
 				continue
 			}
-			if _, err := t.Must(ctx, n, "group", "move", cluster.Web, "--to", n); err != nil {
+			if _, err := t.MustPicket(ctx, n, "group", "move", cluster.WebGroup, "--to", n); err != nil {
 				return s, err
 			}
-			if _, err := t.Runs(ctx, 10*time.Second, func(o string) bool { return o == n }); err != nil {
+			if _, err := t.AwaitRunning(ctx, 10*time.Second, func(o string) bool { return o == n }); err != nil {
 				return s, err
 			}
 			break

@@ -27,7 +27,7 @@ func BenchmarkDevices(b *testing.B) {
 		return
 	}
 	t := newCluster(b, buildPicket(b), "", false)
-	plain := cluster.Timed(cluster.File(t.Nodes, "", ""), opt.timing)
+	plain := cluster.WithTiming(cluster.ConfigFile(t.Nodes, "", ""), opt.timing)
 	medians := map[string]float64{}
 	var host string
 	for _, method := range []struct {
@@ -35,10 +35,10 @@ func BenchmarkDevices(b *testing.B) {
 		file func() (string, error)
 	}{
 		{"ipmi", func() (string, error) { return plain, nil }},
-		{"redfish", func() (string, error) { return cluster.ByRedfish(plain), nil }},
-		{"libvirt", func() (string, error) { return cluster.ByLibvirt(plain, host), nil }},
-		{"agent", func() (string, error) { return t.ByAgent(plain) }},
-		{"expiry", func() (string, error) { return cluster.ByExpiry(plain), nil }},
+		{"redfish", func() (string, error) { return cluster.WithRedfish(plain), nil }},
+		{"libvirt", func() (string, error) { return cluster.WithLibvirt(plain, host), nil }},
+		{"agent", func() (string, error) { return t.WithFenceAgent(plain) }},
+		{"expiry", func() (string, error) { return cluster.WithAddressExpiry(plain), nil }},
 	} {
 		b.Run(method.name, func(b *testing.B) {
 			if !isFirstCall(b) {
@@ -125,7 +125,7 @@ func (t *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float64
 	if err != nil {
 		return nil, "", err
 	}
-	owner := st.Group(cluster.Web).Owner
+	owner := st.Group(cluster.WebGroup).Owner
 	note := "power off " + owner + ", leader " + st.Leader
 	busy, err := t.prepareRun(ctx)
 	if err != nil {
@@ -136,7 +136,7 @@ func (t *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float64
 		return nil, note, err
 	}
 	defer func() { _ = t.Lab.Power(ctx, owner, true) }() // the next run waits for it, and says what is wrong
-	if _, err := t.Runs(ctx, 30*time.Second, func(now string) bool { return now != owner }); err != nil {
+	if _, err := t.AwaitRunning(ctx, 30*time.Second, func(now string) bool { return now != owner }); err != nil {
 		return nil, note, err
 	}
 	if err := harness.Pause(ctx, 300*time.Millisecond); err != nil {
@@ -159,16 +159,16 @@ func (t *benchCluster) awaitOwnerNotLeader(ctx context.Context) (cluster.Status,
 					return n.Name + " is well"
 				}
 			}
-			if st.Group(cluster.Web).State != "running" {
+			if st.Group(cluster.WebGroup).State != "running" {
 				return "the group runs"
 			}
 			return ""
 		})
-		if err != nil || st.Group(cluster.Web).Owner != st.Leader {
+		if err != nil || st.Group(cluster.WebGroup).Owner != st.Leader {
 			return st, err
 		}
-		to := t.Nodes[(t.Index(st.Leader)+1)%len(t.Nodes)]
-		if _, err := t.Must(ctx, st.Leader, "group", "move", cluster.Web, "--to", to); err != nil {
+		to := t.Nodes[(t.NodeIndex(st.Leader)+1)%len(t.Nodes)]
+		if _, err := t.MustPicket(ctx, st.Leader, "group", "move", cluster.WebGroup, "--to", to); err != nil {
 			return st, err
 		}
 		if err := harness.Pause(ctx, time.Second); err != nil {

@@ -22,7 +22,7 @@ const statusRuns = 50
 
 // groupsFile is a cluster file with n groups, of one address each, spread over the nodes.
 func groupsFile(nodes []string, n int, timing string) string {
-	file := cluster.Timed(cluster.File(nodes, "", ""), timing)
+	file := cluster.WithTiming(cluster.ConfigFile(nodes, "", ""), timing)
 	var b strings.Builder
 	b.WriteString(file)
 	for i := 1; i < n; i++ { // the first one is the lab's own
@@ -49,7 +49,7 @@ func BenchmarkGroups(b *testing.B) {
 	ctx := b.Context()
 	nodes := []string{"node1", "node2", "node3"}
 	picket := buildPicket(b)
-	t := newProbedCluster(b, cluster.Options{File: cluster.File(nodes, "", ""), Lab: netlab.Options{Picket: picket, Nodes: nodes}})
+	t := newProbedCluster(b, cluster.Options{File: cluster.ConfigFile(nodes, "", ""), Lab: netlab.Options{Picket: picket, Nodes: nodes}})
 	begin := time.Now()
 	if err := t.Apply(ctx, groupsFile(nodes, opt.groups, "fast")); err != nil {
 		b.Fatal(err)
@@ -101,7 +101,7 @@ func (t *benchCluster) measureStatusLatency(b *testing.B) error {
 		ms := map[string]float64{}
 		for i, c := range [][]string{{st.Leader, "version"}, {st.Leader, "status"}, {st.Leader, "status", "--json"}, {other, "status"}, {other, "status", "--json"}} {
 			begin := time.Now()
-			out, err := t.Ask(ctx, c[0], c[1:]...)
+			out, err := t.PicketQuiet(ctx, c[0], c[1:]...)
 			ms[s.parts[i]] = float64(time.Since(begin).Microseconds()) / 1000
 			if err != nil || out.Code > 1 {
 				return fmt.Errorf("picket %s: %w, exit code %d: %s", strings.Join(c[1:], " "), err, out.Code, out.Stderr)

@@ -83,9 +83,9 @@ func BenchmarkIdle(b *testing.B) {
 func newIdleCluster(b *testing.B, picket, timing string) *benchCluster {
 	b.Helper()
 	nodes := []string{"node1", "node2", "node3"}
-	file := cluster.File(nodes, "", "")
+	file := cluster.ConfigFile(nodes, "", "")
 	t := newProbedCluster(b, cluster.Options{File: file, Lab: netlab.Options{Picket: picket, Nodes: nodes}})
-	if err := t.applyServiceTuning(b.Context(), cluster.Timed(file, timing)); err != nil {
+	if err := t.applyServiceTuning(b.Context(), cluster.WithTiming(file, timing)); err != nil {
 		b.Fatal(err)
 	}
 	return t
@@ -115,8 +115,8 @@ func (t *benchCluster) measureIdle(b *testing.B, timing string) error {
 		if err != nil {
 			return err
 		}
-		election, err := t.Elected(ctx, began, st, after)
-		if err == nil && (election != "" || after.Group(cluster.Web).Epoch != st.Group(cluster.Web).Epoch) {
+		election, err := t.DescribeElection(ctx, began, st, after)
+		if err == nil && (election != "" || after.Group(cluster.WebGroup).Epoch != st.Group(cluster.WebGroup).Epoch) {
 			return fmt.Errorf("the cluster was not idle: term %d -> %d; %s", st.Term, after.Term, election)
 		}
 		return err

@@ -237,9 +237,9 @@ func (t *benchCluster) startProfiles(ctx context.Context, length time.Duration) 
 // nodeRole says what a node is in that cluster.
 func nodeRole(n string, s cluster.Status) string {
 	switch {
-	case n == s.Group(cluster.Web).Owner && n == s.Leader:
+	case n == s.Group(cluster.WebGroup).Owner && n == s.Leader:
 		return "owner and leader"
-	case n == s.Group(cluster.Web).Owner:
+	case n == s.Group(cluster.WebGroup).Owner:
 		return "owner"
 	case n == s.Leader:
 		return "leader"

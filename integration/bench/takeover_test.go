@@ -161,18 +161,18 @@ func (t *benchCluster) measureMove(ctx context.Context, standby bool) (map[strin
 	if err != nil {
 		return nil, "", err
 	}
-	owner := st.Group(cluster.Web).Owner
-	to := t.Nodes[(t.Index(owner)+1)%len(t.Nodes)]
+	owner := st.Group(cluster.WebGroup).Owner
+	to := t.Nodes[(t.NodeIndex(owner)+1)%len(t.Nodes)]
 	busy, err := t.prepareRun(ctx)
 	if err != nil {
 		return nil, "", err
 	}
-	args, note := []string{"group", "move", cluster.Web, "--to", to}, "group move "+owner+" -> "+to+", leader "+st.Leader
+	args, note := []string{"group", "move", cluster.WebGroup, "--to", to}, "group move "+owner+" -> "+to+", leader "+st.Leader
 	if standby {
 		args, note = []string{"node", "standby", owner}, "standby "+owner+", leader "+st.Leader
 	}
 	from := check.Now()
-	if _, err := t.Must(ctx, st.Leader, args...); err != nil {
+	if _, err := t.MustPicket(ctx, st.Leader, args...); err != nil {
 		return nil, note, err
 	}
 	if err := t.awaitStart(ctx, from, 10*time.Second); err != nil {
@@ -193,7 +193,7 @@ func (t *benchCluster) measureMove(ctx context.Context, standby bool) (map[strin
 		ms["busy"] = busy
 	}
 	if standby {
-		if _, err := t.Must(ctx, st.Leader, "node", "online", owner); err != nil {
+		if _, err := t.MustPicket(ctx, st.Leader, "node", "online", owner); err != nil {
 			return nil, note, err
 		}
 	}
@@ -254,7 +254,7 @@ func (t *benchCluster) measureCrash(ctx context.Context, leads bool) (map[string
 	if err != nil {
 		return nil, "", err
 	}
-	owner := st.Group(cluster.Web).Owner
+	owner := st.Group(cluster.WebGroup).Owner
 	note := "power off " + owner + ", leader " + st.Leader
 	if leads { // one that dies soon after its election is followed later: docs/evidence/bench.md
 		profile, err := state.Profile(opt.timing)
@@ -367,7 +367,7 @@ func (t *benchCluster) measureDaemonKill(ctx context.Context) (map[string]float6
 	if err != nil {
 		return nil, "", err
 	}
-	owner := before.Group(cluster.Web).Owner
+	owner := before.Group(cluster.WebGroup).Owner
 	note := "kill -9 on " + owner + ", leader " + before.Leader
 	busy, err := t.prepareRun(ctx)
 	if err != nil {
@@ -387,12 +387,12 @@ func (t *benchCluster) measureDaemonKill(ctx context.Context) (map[string]float6
 		if s.NodeNamed(owner).Incarnation == before.NodeNamed(owner).Incarnation {
 			return "the new daemon of " + owner
 		}
-		return t.Missing(s)
+		return t.HealthProblems(s)
 	})
 	if err != nil {
 		return nil, note, err
 	}
-	if was, now := before.Group(cluster.Web), after.Group(cluster.Web); was.Epoch != now.Epoch {
+	if was, now := before.Group(cluster.WebGroup), after.Group(cluster.WebGroup); was.Epoch != now.Epoch {
 		return nil, note, fmt.Errorf("the group moved from %s to %s", was.Owner, now.Owner)
 	}
 	g, err := t.echo.longestGap(ctx, from, check.Now())

@@ -92,7 +92,7 @@ func (s *scenario) assertConflictReported(code, subject string, parts ...string)
 	s.Helper()
 	var found cluster.Condition
 	s.awaitStatus(fmt.Sprintf("status has %s of %s, and names %v", code, subject, parts), func(st cluster.Status) bool {
-		c, ok := st.Has(code, subject)
+		c, ok := st.FindCondition(code, subject)
 		found = c
 		for _, p := range parts {
 			ok = ok && strings.Contains(c.Text+"; "+c.Action, p)
@@ -118,12 +118,12 @@ func (s *scenario) runOnClient(argv ...string) string {
 // withLinkAddressConflict gives the client a node's link address while during runs, and demands that it is named with its MAC.
 func (s *scenario) withLinkAddressConflict(n string, during func()) {
 	s.Helper()
-	addr := netlab.Addr(s.Index(n), netlab.LinkPublic).String()
+	addr := netlab.Addr(s.NodeIndex(n), netlab.LinkPublic).String()
 	mac := s.runOnClient("cat", "/sys/class/net/eth0/address")
 	s.runOnClient("ip", "addr", "add", addr+"/32", "dev", "eth0")
 	defer s.runOnClient("ip", "addr", "del", addr+"/32", "dev", "eth0")
 	s.awaitStatus("status names the machine by its MAC", func(st cluster.Status) bool {
-		c, ok := st.Has("LINK_ADDRESS_CONFLICT", n+":eth0")
+		c, ok := st.FindCondition("LINK_ADDRESS_CONFLICT", n+":eth0")
 		return ok && strings.Contains(c.Text, mac) && strings.Contains(c.Text, addr)
 	})
 	s.Logf("%s", s.runPicket(n, "why", n))
@@ -147,12 +147,12 @@ func TestAddressConflict(t *testing.T) {
 				s.assertConflictReported("LINK_ADDRESS_CONFLICT", s.owner+":eth0/"+cluster.VIP, foreignMAC, cluster.VIP)
 			})
 		})
-		s.must(s.Answers(s.ctx, actionTimeout))
-		mac := netlab.MAC(s.Index(s.owner), netlab.LinkPublic)
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
+		mac := netlab.MAC(s.NodeIndex(s.owner), netlab.LinkPublic)
 		s.withAddressClaimed("192.168.60.77", mac, func() { s.assertConflictReported("LINK_SAME_MAC", s.owner+":eth0/mac", mac, "192.168.60.77") })
 		s.awaitConditionCleared("LINK_ADDRESS_CONFLICT")
 		s.awaitConditionCleared("LINK_SAME_MAC")
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	w.runSlowScenario("link-address-of-another", func(s *scenario) {
 		s.withLinkAddressConflict(s.otherMembers()[0], func() {
@@ -166,7 +166,7 @@ func TestAddressConflict(t *testing.T) {
 	// What is said of it is tested in cmd/picket/machine (TestOnlyAddressOwnerReportsConflict).
 	w.runSlowScenario("by-hand-on-another-node", func(s *scenario) {
 		other := s.otherMembers()[0]
-		mac := netlab.MAC(s.Index(other), netlab.LinkPublic)
+		mac := netlab.MAC(s.NodeIndex(other), netlab.LinkPublic)
 		s.withAddressClaimed(cluster.VIP, mac, func() {
 			s.assertConflictReported("LINK_ADDRESS_CONFLICT", s.owner+":eth0/"+cluster.VIP, mac+" (eth0 of "+other+")",
 				"; on "+other+": ip address del "+cluster.VIP+" dev eth0")
@@ -177,17 +177,17 @@ func TestAddressConflict(t *testing.T) {
 
 // testVIPTakenWhileStopped: another host has the service address. Nobody takes it, and the operator is told who has it.
 func (s *scenario) testVIPTakenWhileStopped() {
-	s.runPicket(s.owner, "group", "stop", cluster.Web)
-	s.awaitStatus("stopped", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "stopped" })
+	s.runPicket(s.owner, "group", "stop", cluster.WebGroup)
+	s.awaitStatus("stopped", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "stopped" })
 	s.runOnClient("ip", "addr", "add", cluster.VIP+"/32", "dev", "eth0")
 	mac := s.runOnClient("cat", "/sys/class/net/eth0/address")
-	s.runPicket(s.owner, "group", "start", cluster.Web)
-	st := s.awaitStatus("the group has failed", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "failed" })
-	if g := st.Group(cluster.Web); !strings.Contains(g.Reason.Text, mac) || g.Owner != "" {
+	s.runPicket(s.owner, "group", "start", cluster.WebGroup)
+	st := s.awaitStatus("the group has failed", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "failed" })
+	if g := st.Group(cluster.WebGroup); !strings.Contains(g.Reason.Text, mac) || g.Owner != "" {
 		s.Errorf("the reason does not name %s: %+v", mac, g)
 	}
 	s.runOnClient("ip", "addr", "del", cluster.VIP+"/32", "dev", "eth0")
-	s.runPicket(s.owner, "group", "start", cluster.Web)
+	s.runPicket(s.owner, "group", "start", cluster.WebGroup)
 	s.awaitHealthy()
 	s.assertNoFencing()
 }

@@ -126,7 +126,7 @@ func (s *scenario) testServiceSurvivesDaemonKill(hasOCFAgent bool) {
 		return st.NodeNamed(n).Incarnation != was && appStatus(st).State == "running"
 	})
 	more := ""
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		if more = strings.TrimPrefix(s.readNodeFile(n, "/run/app/calls"), calls); strings.Count(more, "status") < 3 {
 			return "the script is asked whether its service runs, and again when all runs", nil
 		}
@@ -157,7 +157,7 @@ func (s *scenario) testSecretIsHidden(hasOCFAgent bool) {
 	}
 	n := appStatus(s.before).Owner
 	for _, args := range [][]string{{"status"}, {"status", "--json"}, {"why", "app"}, {"events"}, {"events", "--json"}, {"config", "show"}, {"metrics"}} {
-		out, err := s.Ask(s.ctx, n, args...)
+		out, err := s.PicketQuiet(s.ctx, n, args...)
 		s.must(err)
 		if strings.Contains(out.Stdout+out.Stderr, secretCanary) {
 			s.Errorf("picket %s shows the secret", strings.Join(args, " "))
@@ -171,7 +171,7 @@ func (s *scenario) testSecretIsHidden(hasOCFAgent bool) {
 	if strings.Contains(string(log), secretCanary) || !strings.Contains(string(log), "agent ocf:heartbeat:Dummy") {
 		s.Error("the log shows the secret, or nothing of the agent")
 	}
-	st, err := s.Ask(s.ctx, n, "status")
+	st, err := s.PicketQuiet(s.ctx, n, "status")
 	s.must(err)
 	if !strings.Contains(st.Stdout, "agents   process tree (") && !strings.Contains(st.Stdout, "agents   control group /") {
 		s.Errorf("status does not say how the processes of agents are kept together:\n%s", st.Stdout)
@@ -226,7 +226,7 @@ func (s *scenario) testVerboseScript() {
 	before, calls := size(), len(s.readNodeFile(n, "/run/app/calls"))
 	s.runOn(n, "touch", "/run/app/loud")
 	defer s.runOn(n, "rm", "-f", "/run/app/loud")
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		if len(s.readNodeFile(n, "/run/app/calls")) < calls+5*len("status\n") {
 			return "five more checks", nil
 		}
@@ -241,7 +241,7 @@ func (s *scenario) testVerboseScript() {
 		s.Errorf("/run holds %d KiB", kib)
 	}
 	if st := s.awaitHealthy(); appStatus(st).Owner != n || appStatus(st).Epoch != appStatus(s.before).Epoch {
-		s.Errorf("it moved from %s for talking: %s\n%s", n, st.Line(), s.eventLog())
+		s.Errorf("it moved from %s for talking: %s\n%s", n, st.Summary(), s.eventLog())
 	}
 }
 
@@ -268,7 +268,7 @@ func (s *scenario) testStopLeavesProcess() {
 func (s *scenario) testHangingScript() {
 	g := appStatus(s.before)
 	s.runOn(g.Owner, "touch", "/run/app/hang")
-	s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) { // the group is restarted in place then: its stop must not hang, too
+	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) { // the group is restarted in place then: its stop must not hang, too
 		if !strings.Contains(s.eventLog(), "MONITOR_FAILED") {
 			return "the hanging check has failed", nil
 		}

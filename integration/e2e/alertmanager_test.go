@@ -42,7 +42,7 @@ func (w *testCluster) startMonitoring() *pagerInbox {
 	var nodes []string
 	for _, n := range w.Nodes {
 		s := httptest.NewServer(http.HandlerFunc(func(to http.ResponseWriter, r *http.Request) {
-			out, err := w.Ask(r.Context(), n, "metrics")
+			out, err := w.PicketQuiet(r.Context(), n, "metrics")
 			if err != nil || out.Code != 0 {
 				http.Error(to, "no daemon", http.StatusBadGateway)
 				return
@@ -63,7 +63,7 @@ func (w *testCluster) startMonitoring() *pagerInbox {
 func (p *pagerInbox) expectMails(s *scenario, watch time.Duration, want ...string) {
 	s.Helper()
 	end := time.Now().Add(watch)
-	err := cluster.Until(s.ctx, watch+settleTimeout, func() (string, error) {
+	err := cluster.PollUntil(s.ctx, watch+settleTimeout, func() (string, error) {
 		if len(p.smtp.Letters()) < p.consumed+len(want) || time.Now().Before(end) {
 			return "mail", nil
 		}
@@ -122,7 +122,7 @@ func TestAlertmanagerMails(t *testing.T) {
 					held++
 				}
 			}
-			return len(st.Groups) == 20 && s.Missing(st) == ""
+			return len(st.Groups) == 20 && s.HealthProblems(st) == ""
 		})
 		s.must(s.Lab.Unplug(s.ctx, s.owner))
 		subject := fmt.Sprintf("oncall: %s of cluster prod is down, and %d services cannot fail over", s.owner, held)
@@ -132,14 +132,14 @@ func TestAlertmanagerMails(t *testing.T) {
 	w.runScenario("the leader dies, and then a service fails by itself", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/fragile", fragileScript)
 		s.applyConfig(clusterFile(s.Nodes, "", "") + strings.ReplaceAll(appGroup, "scripts/app", "scripts/fragile"))
-		dead := s.awaitStatus("app runs", func(st cluster.Status) bool { return len(st.Groups) == 2 && s.Missing(st) == "" }).Leader
+		dead := s.awaitStatus("app runs", func(st cluster.Status) bool { return len(st.Groups) == 2 && s.HealthProblems(st) == "" }).Leader
 		s.must(s.Lab.Power(s.ctx, dead, false))
 		p.expectMails(s, allRulesDue, nodeDownSubject(dead))
 		s.setFileOnAllNodes("broken", "yes")
 		const app = "oncall: app is down on all nodes of cluster prod"
 		p.expectMails(s, 0, app)
 		s.setFileOnAllNodes("broken", "")
-		s.runPicket(s.awaitStatus("somebody leads", cluster.Status.Current).Leader, "group", "cleanup", "app")
+		s.runPicket(s.awaitStatus("somebody leads", cluster.Status.IsCurrent).Leader, "group", "cleanup", "app")
 		p.healAndExpectResolved(s, nodeDownSubject(dead), app)
 	})
 	w.runScenario("two nodes die", func(s *scenario) {
@@ -169,7 +169,7 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 	// The worst order is to take on the leader each time.
 	replaceLeaderFirst := func(s *scenario, replace func(node string)) {
 		for left := slices.Clone(s.Nodes); len(left) > 0; {
-			i := max(slices.Index(left, s.awaitStatus("somebody leads", cluster.Status.Current).Leader), 0)
+			i := max(slices.Index(left, s.awaitStatus("somebody leads", cluster.Status.IsCurrent).Leader), 0)
 			replace(left[i])
 			p.expectMails(s, 2*time.Second) // Prometheus sees every leader
 			left = slices.Delete(left, i, i+1)
@@ -205,8 +205,8 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 		for range 4 {
 			lead := s.awaitHealthy().Leader
 			s.must(s.Lab.Pause(s.ctx, lead))
-			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
-				st, err := s.StatusOf(s.ctx, s.Nodes[(s.Index(lead)+1)%len(s.Nodes)])
+			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
+				st, err := s.StatusOf(s.ctx, s.Nodes[(s.NodeIndex(lead)+1)%len(s.Nodes)])
 				if err != nil || st.Leader == "" || st.Leader == lead {
 					return "another leader", nil
 				}

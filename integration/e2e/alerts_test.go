@@ -148,7 +148,7 @@ func (b *alertInbox) receivedVia(channel string) (out []receivedAlert) {
 func (s *scenario) awaitAlert(inbox *alertInbox, channel, what string, ok func(receivedAlert) bool) receivedAlert {
 	s.Helper()
 	var found receivedAlert
-	err := cluster.Until(s.ctx, settleTimeout, func() (string, error) {
+	err := cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
 		for _, found = range inbox.receivedVia(channel) {
 			if ok(found) {
 				return "", nil
@@ -206,7 +206,7 @@ func TestAlerts(t *testing.T) {
 		for _, dir := range etc {
 			s.must(os.Remove(filepath.Join(dir, "hang")))
 		}
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 			for _, dir := range etc {
 				if text, err := os.ReadFile(filepath.Join(dir, "told")); err == nil && strings.Contains(string(text), "GROUP_RUNS") {
 					return "", nil

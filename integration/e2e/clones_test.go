@@ -39,7 +39,7 @@ const proxyGroup = `    beside: [proxy]
 // poll waits until nothing is missing.
 func (s *scenario) poll(missing func() string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) { return missing(), nil }))
+	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) { return missing(), nil }))
 }
 
 // awaitCloneActions waits until the scripts on some nodes have done that since the last time, and no more.
@@ -59,9 +59,9 @@ func (s *scenario) awaitCloneActions(want string, nodes ...string) {
 // awaitWebOwner waits until the address runs on a node that is accepted, and returns that node.
 func (s *scenario) awaitWebOwner(accept func(string) bool) string {
 	s.Helper()
-	st, err := s.Runs(s.ctx, settleTimeout, accept)
+	st, err := s.AwaitRunning(s.ctx, settleTimeout, accept)
 	s.must(err)
-	return st.Group(cluster.Web).Owner
+	return st.Group(cluster.WebGroup).Owner
 }
 
 func isNode(node string) func(string) bool    { return func(n string) bool { return n == node } }
@@ -87,10 +87,10 @@ func TestClones(t *testing.T) {
 		s.runOn(s.owner, "sh", "-c", crash)
 		s.awaitWebOwner(isNotNode(s.owner))
 		s.awaitStatus("the failure is told", func(st cluster.Status) bool {
-			c, _ := st.Has("COPY_FAILED", "")
+			c, _ := st.FindCondition("COPY_FAILED", "")
 			return strings.Contains(c.Text, "it is broken")
 		})
-		s.runPicketRefused(s.owner, "group", "move", cluster.Web, "--to", s.owner)
+		s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", s.owner)
 		s.runOn(s.owner, "rm", "/run/proxy.broken")
 		s.awaitCloneActions("-proxy +proxy", s.owner)
 		s.awaitCloneActions("", s.otherMembers()...)
@@ -105,7 +105,7 @@ func TestClones(t *testing.T) {
 	w.runSlowScenario("stop", func(s *scenario) {
 		s.runPicket(s.owner, "group", "stop", "proxy")
 		s.awaitCloneActions("-proxy -cache", s.Nodes...)
-		s.awaitStatus("the address waits", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "stopped" })
+		s.awaitStatus("the address waits", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "stopped" })
 		s.runPicket(s.owner, "group", "start", "proxy")
 		s.awaitCloneActions("+cache +proxy", s.Nodes...)
 	})
@@ -178,7 +178,7 @@ func TestClones(t *testing.T) {
 		s.retryShell(s.owner, "test -e "+state)
 	})
 	w.runSlowScenario("no fence device", func(s *scenario) {
-		s.applyConfig(cluster.ByExpiry(clusterFile(w.Nodes, "", "")) + proxyGroup)
+		s.applyConfig(cluster.WithAddressExpiry(clusterFile(w.Nodes, "", "")) + proxyGroup)
 		s.awaitCloneActions("+cache +proxy", s.Nodes...)
 		dead := s.awaitHealthy().Group("proxy").Owner
 		s.must(s.Lab.Power(s.ctx, dead, false))

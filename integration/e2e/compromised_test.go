@@ -21,11 +21,11 @@ func TestReplaceCompromisedNode(t *testing.T) {
 	newCluster(t).runScenario("owner", func(s *scenario) {
 		bad, good := s.owner, s.otherMembers()
 		s.must(s.Lab.Unplug(s.ctx, bad))
-		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
+		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "held" })
 		s.retryPicket(good[0], "fence", "confirm", bad, "--confirm", bad, "--reason", "cords pulled")
-		serving, err := s.Runs(s.ctx, actionTimeout, func(owner string) bool { return owner != bad })
+		serving, err := s.AwaitRunning(s.ctx, actionTimeout, func(owner string) bool { return owner != bad })
 		s.must(err)
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		from := check.Now()
 
 		whole := s.runPicket(good[0], "config", "show")
@@ -44,20 +44,20 @@ func TestReplaceCompromisedNode(t *testing.T) {
 			s.must(os.RemoveAll(path))
 		}
 		s.must(s.Lab.Plug(s.ctx, bad))
-		token, i := regexp.MustCompile(`picket1\.\S+`).FindString(s.runPicket(good[0], "token", "create")), s.Index(bad)
+		token, i := regexp.MustCompile(`picket1\.\S+`).FindString(s.runPicket(good[0], "token", "create")), s.NodeIndex(bad)
 		out, err := s.Lab.Run(s.ctx, bad, "sh", "-c", fmt.Sprintf(
 			"echo %s | picket join %s --token-file - --name %s --link eth0=%s --link eth1=%s --no-start", token,
-			netlab.Addr(s.Index(good[0]), netlab.LinkPublic), bad, netlab.Addr(i, netlab.LinkPublic), netlab.Addr(i, netlab.LinkHeartbeat)))
+			netlab.Addr(s.NodeIndex(good[0]), netlab.LinkPublic), bad, netlab.Addr(i, netlab.LinkPublic), netlab.Addr(i, netlab.LinkHeartbeat)))
 		if s.must(err); out.Code != 0 {
 			s.Fatalf("the new machine cannot join: %s", out.Stderr)
 		}
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, bad) }))
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, bad) }))
 		s.awaitStatus(bad+" is up", func(st cluster.Status) bool { return st.NodeNamed(bad).State == "online" })
 		s.must(s.Apply(s.ctx, whole))
-		if now, was := s.awaitHealthy().Group(cluster.Web), serving.Group(cluster.Web); now.Epoch != was.Epoch {
+		if now, was := s.awaitHealthy().Group(cluster.WebGroup), serving.Group(cluster.WebGroup); now.Epoch != was.Epoch {
 			s.Errorf("the service moved from %s to %s", was.Owner, now.Owner)
 		}
-		touched, err := s.Untouched(s.ctx, from)
+		touched, err := s.VIPChanges(s.ctx, from)
 		if s.must(err); touched != "" {
 			s.Errorf("the address was touched: %s", touched)
 		}
@@ -67,8 +67,8 @@ func TestReplaceCompromisedNode(t *testing.T) {
 // retryPicket gives a command again while it is refused, as its answer says, and returns what it printed.
 func (s *scenario) retryPicket(node string, args ...string) (stdout string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, 3*settleTimeout, func() (string, error) {
-		out, err := s.Ask(s.ctx, node, args...)
+	s.must(cluster.PollUntil(s.ctx, 3*settleTimeout, func() (string, error) {
+		out, err := s.PicketQuiet(s.ctx, node, args...)
 		if stdout = out.Stdout; err == nil && out.Code != 0 {
 			s.Log(out.Stderr)
 			return out.Stderr, nil

@@ -29,7 +29,7 @@ func TestClientNetwork(t *testing.T) {
 		s.must(s.Apply(s.ctx, f+fmt.Sprintf("connectivity: {ping: [%s], interface: eth0}\n", gatewayAddr)))
 		s.awaitStatus("all nodes reach the gateway", func(st cluster.Status) bool { return allReachPingTargets(st, s.Nodes, 1) })
 		s.before = s.awaitHealthy()
-		s.owner, s.startedAt = s.before.Group(cluster.Web).Owner, check.Now()
+		s.owner, s.startedAt = s.before.Group(cluster.WebGroup).Owner, check.Now()
 	}
 	changeGateway := func(s *scenario, do string) {
 		_, err := s.Lab.Run(s.ctx, netlab.Client, "ip", "addr", do, gatewayAddr+"/24", "dev", "eth0")
@@ -48,7 +48,7 @@ func TestClientNetwork(t *testing.T) {
 		s.awaitStatus("nobody reaches the gateway", func(st cluster.Status) bool { return allReachPingTargets(st, s.Nodes, 0) })
 		st := s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning)
 		s.assertNotMoved(st)
-		if _, ok := st.Has("PING_LOST", s.owner); !ok {
+		if _, ok := st.FindCondition("PING_LOST", s.owner); !ok {
 			s.Errorf("status does not tell that the ping node is gone: %+v", st.Conditions)
 		}
 		// The owner has forgotten the gateway's MAC address and has just asked for it the last of three times, which the
@@ -71,7 +71,7 @@ func TestClientNetwork(t *testing.T) {
 	w.runScenario("ignored", func(s *scenario) {
 		applyFile(s, "    connectivity: ignore\n")
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic)
-		s.awaitStatus("status names it", func(st cluster.Status) bool { _, ok := st.Has("PING_LOST", s.owner); return ok })
+		s.awaitStatus("status names it", func(st cluster.Status) bool { _, ok := st.FindCondition("PING_LOST", s.owner); return ok })
 		s.assertNotMoved(s.assertStatusHolds("the service stays", watchPeriod, isWebRunning))
 		s.must(s.Lab.Heal(s.ctx, "", ""))
 		s.assertNoFencing()
@@ -92,27 +92,27 @@ func allReachPingTargets(st cluster.Status, nodes []string, n int) bool {
 func (s *scenario) testClientNetworkLoss(code string, cut func() error) {
 	s.Helper()
 	s.must(cut())
-	st := s.awaitStatus("it runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
-	s.must(s.Answers(s.ctx, actionTimeout))
+	st := s.awaitStatus("it runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
+	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	g, err := s.Outage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	s.Logf("%s: the client had no answer for %d ms", code, g.Length().Milliseconds())
 	if g.Length() > 10*time.Second { // the figures stand in docs/evidence/bench.md; this only tells that nobody waited for a monitor or a human
 		s.Errorf("the client had no answer for %s", g.Length())
 	}
-	if c, ok := st.Has("FAILED_HERE", cluster.Web); ok {
+	if c, ok := st.FindCondition("FAILED_HERE", cluster.WebGroup); ok {
 		s.Errorf("a cut cable counts as a failure of the group: %s", c.Text)
 	}
-	other := st.Group(cluster.Web).Owner
+	other := st.Group(cluster.WebGroup).Owner
 	s.assertOrderlyMove(other, code)
 	s.must(s.Lab.Heal(s.ctx, "", ""))
-	s.awaitStatus("it is back", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == s.owner })
+	s.awaitStatus("it is back", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == s.owner })
 	s.awaitHealthy()
 	s.assertNoFencing()
 	if told := s.eventLog(); !strings.Contains(told, "[FAILBACK]") {
 		s.Errorf("nobody told of the failback:\n%s", told)
 	}
-	s.Logf("why: %s", s.runPicket(other, "why", cluster.Web))
+	s.Logf("why: %s", s.runPicket(other, "why", cluster.WebGroup))
 }
 
 // assertOrderlyMove demands that the group was told to leave for that reason, stopped backwards on its owner, and started forwards on

@@ -26,7 +26,7 @@ func (s *scenario) fillDisk(node, dir string) {
 
 func (s *scenario) freeDisk(node, dir string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { // the node may be on its way up
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { // the node may be on its way up
 		_, err := s.Lab.Run(s.ctx, node, "rm", "-f", dir+"/filler")
 		if err != nil {
 			return err.Error(), nil
@@ -38,7 +38,7 @@ func (s *scenario) freeDisk(node, dir string) {
 // awaitDaemonLog waits until the daemon of a node has said something.
 func (s *scenario) awaitDaemonLog(node, text string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		b, err := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", node, "daemon.log"))
 		if err != nil || strings.Contains(string(b), text) {
 			return "", err
@@ -50,7 +50,7 @@ func (s *scenario) awaitDaemonLog(node, text string) {
 // forceLogWrite has something written on every node: a cluster at rest writes nothing.
 func (s *scenario) forceLogWrite() {
 	s.Helper()
-	_, err := s.Ask(s.ctx, s.otherMembers()[1], "group", "cleanup", cluster.Web)
+	_, err := s.PicketQuiet(s.ctx, s.otherMembers()[1], "group", "cleanup", cluster.WebGroup)
 	s.must(err)
 }
 
@@ -62,7 +62,7 @@ func TestFullDisk(t *testing.T) {
 	awaitDiskFull := func(s *scenario, n string) {
 		s.Helper()
 		s.awaitStatus("the disk of "+n+" is said to be full", func(st cluster.Status) bool {
-			_, ok := st.Has("DISK_FULL", n)
+			_, ok := st.FindCondition("DISK_FULL", n)
 			return ok
 		})
 	}
@@ -86,7 +86,7 @@ func TestFullDisk(t *testing.T) {
 		s.fillDisk(s.owner, lib)
 		defer s.freeDisk(s.owner, lib)
 		s.awaitStatus("the group has moved", func(st cluster.Status) bool {
-			return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner
+			return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner
 		})
 		awaitDiskFull(s, s.owner)
 		assertKeepsFollowing(s, s.owner)
@@ -107,11 +107,11 @@ func TestFullDisk(t *testing.T) {
 		s.fillDisk(n, "/run")
 		defer s.freeDisk(n, "/run")
 		from := check.Now()
-		s.runPicket(s.owner, "group", "move", cluster.Web, "--to", n)
+		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", n)
 		// It runs elsewhere until that node is back, whose /run a boot has emptied: what counts is who was first.
 		var first string
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
-			touched, err := s.Untouched(s.ctx, from)
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
+			touched, err := s.VIPChanges(s.ctx, from)
 			before, _, found := strings.Cut(touched, ": "+check.KindAcquire)
 			if first = before[strings.LastIndex(before, " ")+1:]; found {
 				return "", err

@@ -14,7 +14,7 @@ import (
 func (s *scenario) runFenceDrill(from, node string) (said string, code int) {
 	s.Helper()
 	s.runPicket(from, "node", "standby", node)
-	s.awaitStatus("it owns nothing", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != node })
+	s.awaitStatus("it owns nothing", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != node })
 	// Longer than a command usually takes: a liar is given half a minute.
 	out, err := s.Lab.Run(s.ctx, from, "picket", "fence", "drill", node, "--confirm", node)
 	s.must(err)
@@ -47,7 +47,7 @@ func TestDrill(t *testing.T) {
 	})
 	w.runScenario("the-leader", func(s *scenario) {
 		n := s.before.Leader
-		from := s.Nodes[(s.Index(n)+1)%len(s.Nodes)]
+		from := s.Nodes[(s.NodeIndex(n)+1)%len(s.Nodes)]
 		if said, code := s.runFenceDrill(from, n); code != 0 || !strings.Contains(said, "cut the power of "+n) {
 			s.Errorf("exit %d: %s", code, said)
 		}

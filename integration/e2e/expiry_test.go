@@ -17,7 +17,7 @@ import (
 // addresses.
 func expiryClusterFile(resources string) string {
 	return "cluster: demo\ntiming: " + tolerantTiming + "\nquarantine: off\nnodes: {node1: {}, node2: {}, node3: {}}\n" +
-		"groups:\n  " + cluster.Web + ":\n    nodes: [node1, node2, node3]\n    proof: expiry\n    resources:\n" + resources
+		"groups:\n  " + cluster.WebGroup + ":\n    nodes: [node1, node2, node3]\n    proof: expiry\n    resources:\n" + resources
 }
 
 // TestAddressExpiry: a cluster without any fence device takes over what only has addresses, once the kernel of the lost owner
@@ -37,7 +37,7 @@ func TestAddressExpiry(t *testing.T) {
 			was := bootID(s, s.owner)
 			do(s)
 			s.awaitStatus("another node has the group", func(st cluster.Status) bool {
-				return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner
+				return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner
 			})
 			if why := s.runPicket(s.otherMembers()[0], "events"); !strings.Contains(why, "have expired on "+s.owner) {
 				s.Errorf("no event tells of the proof:\n%s", why)
@@ -61,10 +61,10 @@ func TestAddressExpiry(t *testing.T) {
 		func(s *scenario) { s.must(s.Lab.Power(s.ctx, s.owner, true)) })
 	w.runScenario("moves", func(s *scenario) {
 		to := s.otherMembers()[0]
-		s.runPicket(s.owner, "group", "move", cluster.Web, "--to", to)
+		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", to)
 		s.awaitStatus(
 			"it has moved",
-			func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == to },
+			func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == to },
 		)
 		s.assertRunsOnFor(to, 4*time.Second)
 		s.assertNoFencing()
@@ -92,5 +92,5 @@ func (s *scenario) resumeOwner() {
 // assertRunsOnFor watches a group that runs on a node for longer than its addresses live.
 func (s *scenario) assertRunsOnFor(node string, d time.Duration) {
 	s.Helper()
-	s.assertStatusHolds("it runs on", d, func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == node })
+	s.assertStatusHolds("it runs on", d, func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == node })
 }

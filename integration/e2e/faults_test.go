@@ -23,8 +23,8 @@ const watchPeriod = 9 * time.Second
 // picket polls it for as long as a slow machine may take to go off.
 const lyingBMCTimeout = 60 * time.Second
 
-func isWebRunning(st cluster.Status) bool { return st.Group(cluster.Web).State == "running" }
-func isWebHeld(st cluster.Status) bool    { return st.Group(cluster.Web).State == "held" }
+func isWebRunning(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "running" }
+func isWebHeld(st cluster.Status) bool    { return st.Group(cluster.WebGroup).State == "held" }
 
 // Whoever owned nothing is not fenced, however it falls silent, and nothing moves.
 func TestIdleNodeIsNotFenced(t *testing.T) {
@@ -49,14 +49,14 @@ func TestIdleNodeIsNotFenced(t *testing.T) {
 			if s.before.Leader != s.owner {
 				break
 			}
-			s.runPicket(s.owner, "group", "move", cluster.Web, "--to", s.otherMembers()[0])
-			s.awaitStatus("the group has moved", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+			s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", s.otherMembers()[0])
+			s.awaitStatus("the group has moved", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 			s.before, s.startedAt = s.awaitHealthy(), check.Now()
-			s.owner = s.before.Group(cluster.Web).Owner
+			s.owner = s.before.Group(cluster.WebGroup).Owner
 		}
 		leader := s.before.Leader
 		if leader == s.owner {
-			s.Fatalf("the leadership follows the group: %s", s.before.Line())
+			s.Fatalf("the leadership follows the group: %s", s.before.Summary())
 		}
 		s.must(s.Lab.Kill(s.ctx, leader))
 		st := s.awaitStatus("another leads", func(st cluster.Status) bool {
@@ -77,7 +77,10 @@ func TestLyingBMC(t *testing.T) {
 	w.runScenario("says-ok-and-stays-on", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOK: true}))
 		s.isolate(s.owner, netlab.Both)
-		s.awaitStatusWithin(lyingBMCTimeout, "the group is held", func(st cluster.Status) bool { _, ok := st.Has("FENCE_UNPROVEN", s.owner); return ok && isWebHeld(st) })
+		s.awaitStatusWithin(lyingBMCTimeout, "the group is held", func(st cluster.Status) bool {
+			_, ok := st.FindCondition("FENCE_UNPROVEN", s.owner)
+			return ok && isWebHeld(st)
+		})
 		s.assertStatusHolds("the group is held", watchPeriod, isWebHeld)
 		powers, err := s.PowerCommands(s.ctx, s.startedAt)
 		s.must(err)
@@ -85,14 +88,14 @@ func TestLyingBMC(t *testing.T) {
 			s.Errorf("the BMC never answered OK to a command it did not carry out: %+v", powers)
 		}
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{}))
-		s.awaitStatusWithin(lyingBMCTimeout, "it moves when the BMC tells the truth", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+		s.awaitStatusWithin(lyingBMCTimeout, "it moves when the BMC tells the truth", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 	})
 	w.runScenario("says-off-while-the-node-talks", func(s *scenario) {
 		// Deaf, so that it does not hear that it is condemned and does not reset itself: it talks on.
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
 		s.isolate(s.owner, netlab.In)
 		s.awaitStatus("FENCE_CONTRADICTED", func(st cluster.Status) bool {
-			_, ok := st.Has("FENCE_CONTRADICTED", s.owner)
+			_, ok := st.FindCondition("FENCE_CONTRADICTED", s.owner)
 			return ok && isWebHeld(st)
 		})
 		s.assertStatusHolds("the group is held", watchPeriod, isWebHeld)
@@ -105,22 +108,22 @@ func TestLyingBMC(t *testing.T) {
 		s.runPicket(s.otherMembers()[0], "fence", s.owner, "--reason", "a test")
 		// A machine of this laboratory is back in half a second: its new boot may have the group before another node has.
 		st := s.awaitStatus("it is owned anew once the condemned boot is dead", func(st cluster.Status) bool {
-			return isWebRunning(st) && st.Group(cluster.Web).Epoch > s.before.Group(cluster.Web).Epoch
+			return isWebRunning(st) && st.Group(cluster.WebGroup).Epoch > s.before.Group(cluster.WebGroup).Epoch
 		})
 		if n, err := s.Lab.Node(s.ctx, s.owner); err != nil || n.Boot == s.before.NodeNamed(s.owner).BootID {
-			s.Errorf("%s was given anew while its old boot still lives: %+v, %v (%s)", cluster.Web, n, err, st.Line())
+			s.Errorf("%s was given anew while its old boot still lives: %+v, %v (%s)", cluster.WebGroup, n, err, st.Summary())
 		}
 	})
 	w.runScenario("another-machines-bmc", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{WrongGUID: true}))
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatus("the group is held", func(st cluster.Status) bool {
-			_, ok := st.Has("FENCE_UNPROVEN", s.owner)
-			_, also := st.Has("FENCE_IDENTITY", s.owner)
+			_, ok := st.FindCondition("FENCE_UNPROVEN", s.owner)
+			_, also := st.FindCondition("FENCE_IDENTITY", s.owner)
 			return (ok || also) && isWebHeld(st)
 		})
 		st := s.assertStatusHolds("the group is held", watchPeriod, isWebHeld)
-		if c, _ := st.Has("FENCE_UNPROVEN", s.owner); !strings.Contains(c.Text, "controls machine") {
+		if c, _ := st.FindCondition("FENCE_UNPROVEN", s.owner); !strings.Contains(c.Text, "controls machine") {
 			s.Errorf("status does not name what is wrong: %+v", st.Conditions)
 		}
 		s.assertNoPowerCommands(s.owner)
@@ -129,7 +132,10 @@ func TestLyingBMC(t *testing.T) {
 	w.runSlowScenario("refuses-the-password", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{RejectLogin: true}))
 		s.isolate(s.owner, netlab.Both)
-		s.awaitStatus("the group is held", func(st cluster.Status) bool { _, ok := st.Has("FENCE_UNPROVEN", s.owner); return ok && isWebHeld(st) })
+		s.awaitStatus("the group is held", func(st cluster.Status) bool {
+			_, ok := st.FindCondition("FENCE_UNPROVEN", s.owner)
+			return ok && isWebHeld(st)
+		})
 		s.assertNoPowerCommands(s.owner)
 	})
 }
@@ -140,7 +146,7 @@ func TestPartitions(t *testing.T) {
 	for _, d := range []netlab.Direction{netlab.In, netlab.Out} {
 		w.runScenario("owner-one-way-"+string(d), func(s *scenario) {
 			s.isolate(s.owner, d)
-			s.awaitStatus("the service runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+			s.awaitStatus("the service runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 			if list := s.newFences(); len(list) != 1 || list[0].Node != s.owner {
 				s.Errorf("fences: %+v", list)
 			}
@@ -158,7 +164,7 @@ func TestPartitions(t *testing.T) {
 			s.isolate(n, netlab.Both)
 		}
 		// Nobody has quorum: the owner gives the address up by itself, and nobody shoots.
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 			out, err := s.Lab.Run(s.ctx, s.owner, "ip", "-br", "-4", "addr", "show", "dev", "eth0")
 			if strings.Contains(out.Stdout, cluster.VIP+"/") {
 				return s.owner + " still has the address", err
@@ -170,12 +176,12 @@ func TestPartitions(t *testing.T) {
 			st, err := s.StatusOf(s.ctx, n)
 			s.must(err)
 			if st.Quorum.OK || st.State != "no-quorum" {
-				s.Errorf("%s says: %s", n, st.Line())
+				s.Errorf("%s says: %s", n, st.Summary())
 			}
 		}
 		s.must(s.Lab.Heal(s.ctx, "", ""))
 		s.awaitHealthy()
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 }
 
@@ -184,25 +190,25 @@ func TestNodeRestarts(t *testing.T) {
 	w := newCluster(t)
 	w.runSlowScenario("carrier", func(s *scenario) { // TestClientNetwork
 		s.must(s.Lab.CutCarrier(s.ctx, s.owner, netlab.LinkPublic))
-		s.awaitStatus("it runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+		s.awaitStatus("it runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 		s.assertNoFencing()
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		g, err := s.Outage(s.ctx, s.startedAt, check.Now())
 		s.must(err)
 		if tier.Slow && g.Length() > 3*time.Second { // it is well under a second on an idle machine; a monitor is 5 s away
 			s.Errorf("a pulled cable cost the client %s", g.Length())
 		}
-		s.Logf("outage %d ms; why: %s", g.Length().Milliseconds(), s.runPicket(s.otherMembers()[0], "why", cluster.Web))
+		s.Logf("outage %d ms; why: %s", g.Length().Milliseconds(), s.runPicket(s.otherMembers()[0], "why", cluster.WebGroup))
 		s.must(s.Lab.Heal(s.ctx, "", ""))
-		if c, ok := s.awaitHealthy().Has("FAILED_HERE", cluster.Web); ok {
+		if c, ok := s.awaitHealthy().FindCondition("FAILED_HERE", cluster.WebGroup); ok {
 			s.Errorf("a pulled cable counts as a failure of the group: %s", c.Text)
 		}
-		s.Logf("after: %s", s.runPicket(s.otherMembers()[0], "why", cluster.Web))
+		s.Logf("after: %s", s.runPicket(s.otherMembers()[0], "why", cluster.WebGroup))
 	})
 	w.runScenario("pause", func(s *scenario) {
 		s.must(s.Lab.Pause(s.ctx, s.owner))
 		begin := time.Now()
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 			if time.Since(begin) < 3*time.Second {
 				return "paused for less than 3 s", nil
 			}
@@ -210,8 +216,8 @@ func TestNodeRestarts(t *testing.T) {
 		}))
 		_ = s.Lab.Resume(s.ctx, s.owner) // it fails when the node was fenced meanwhile, as it may be
 		st := s.awaitHealthy()
-		if g := st.Group(cluster.Web); g.Owner == s.owner && g.Epoch == s.before.Group(cluster.Web).Epoch {
-			s.Errorf("a daemon that slept for 3 s kept its epoch: %s", st.Line())
+		if g := st.Group(cluster.WebGroup); g.Owner == s.owner && g.Epoch == s.before.Group(cluster.WebGroup).Epoch {
+			s.Errorf("a daemon that slept for 3 s kept its epoch: %s", st.Summary())
 		}
 	})
 	w.runScenario("sigterm-of-all", func(s *scenario) {
@@ -239,10 +245,10 @@ func TestNodeRestarts(t *testing.T) {
 			s.must(s.Lab.Power(s.ctx, n, true))
 		}
 		s.awaitHealthy()
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		s.assertNoPowerCommands("")
 		for _, n := range s.Nodes { // no daemon lived through it, and the log is there
-			if old := fmt.Sprintf("at epoch %d: ", s.before.Group(cluster.Web).Epoch); !strings.Contains(s.runPicket(n, "events"), old) {
+			if old := fmt.Sprintf("at epoch %d: ", s.before.Group(cluster.WebGroup).Epoch); !strings.Contains(s.runPicket(n, "events"), old) {
 				s.Errorf("the events of %s do not tell of the grant before the power was cut", n)
 			}
 		}
@@ -255,6 +261,6 @@ func TestNodeRestarts(t *testing.T) {
 			s.must(s.Lab.StartDaemon(s.ctx, n))
 		}
 		s.awaitHealthy()
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 }

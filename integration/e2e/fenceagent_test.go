@@ -18,7 +18,7 @@ func TestFenceAgent(t *testing.T) {
 		}
 	}
 	w := newCluster(t)
-	file, err := w.ByAgent(clusterFile(w.Nodes, "", ""))
+	file, err := w.WithFenceAgent(clusterFile(w.Nodes, "", ""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,11 +42,11 @@ func TestFenceAgent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		oldOwner := st.Group(cluster.Web).Owner
+		oldOwner := st.Group(cluster.WebGroup).Owner
 		if err := injectFault(oldOwner); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.Runs(t.Context(), settleTimeout, func(owner string) bool { return owner != oldOwner }); err != nil {
+		if _, err := w.AwaitRunning(t.Context(), settleTimeout, func(owner string) bool { return owner != oldOwner }); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 		all, err := w.Fences(t.Context())

@@ -15,7 +15,7 @@ func TestFollowPatroni(t *testing.T) {
 	w := newCluster(t)
 	w.runStep("switchovers", func(s *scenario) {
 		s.startPatroniCluster(patroniFastestTiming)
-		file := cluster.ByExpiry(clusterFile([]string{"node1", "node2"}, "", ""))
+		file := cluster.WithAddressExpiry(clusterFile([]string{"node1", "node2"}, "", ""))
 		s.applyConfig(prependResource(file, "follow: http://127.0.0.1:8008/primary"))
 		s.measureLeaderChanges(patroniLeaderCheck, s.patroniSwitchover)
 	})

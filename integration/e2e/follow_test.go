@@ -26,13 +26,13 @@ func requirePrograms(t *testing.T, programs ...string) {
 }
 
 func (s *scenario) publicAddr(node string) string {
-	return netlab.Addr(s.Index(node), netlab.LinkPublic).String()
+	return netlab.Addr(s.NodeIndex(node), netlab.LinkPublic).String()
 }
 
 // retryShell waits until a command of the shell does.
 func (s *scenario) retryShell(node, command string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, 2*settleTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, 2*settleTimeout, func() (string, error) {
 		out, err := s.Lab.Run(s.ctx, node, "sh", "-c", command)
 		if out.Code != 0 {
 			return command + ": " + out.Stdout + out.Stderr, err
@@ -116,7 +116,7 @@ func TestFollowRedis(t *testing.T) {
 		}
 		s.applyConfig(prependResource(file, "{follow: /etc/picket/scripts/redis, args: [role], expect: master, monitor: {timeout: 5s}}"))
 		s.assertNotMoved(s.awaitHealthy())
-		if said := s.runPicketRefused(s.owner, "group", "move", cluster.Web, "--to", s.otherMembers()[0]); !strings.Contains(said, "make that node the leader") {
+		if said := s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", s.otherMembers()[0]); !strings.Contains(said, "make that node the leader") {
 			s.Errorf("group move says: %s", said)
 		}
 		s.measureLeaderChanges(redisLeaderCheck, func(from, to string) {
@@ -137,9 +137,9 @@ func TestFollowRedis(t *testing.T) {
 		replicate(s, s.owner, third)
 		s.awaitWebOwner(isNode(other))
 		replicate(s, other, third)
-		st := s.awaitStatus("it waits", func(st cluster.Status) bool { return st.Group(cluster.Web).Reason.Code == "NOBODY_LEADS" })
+		st := s.awaitStatus("it waits", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).Reason.Code == "NOBODY_LEADS" })
 		if st.State != "ok" {
-			s.Errorf("while nobody leads: %s", st.Line())
+			s.Errorf("while nobody leads: %s", st.Summary())
 		}
 		promote(s, third)
 		s.awaitWebOwner(isNode(third))

@@ -71,7 +71,7 @@ func TestHeartbeatImport(t *testing.T) {
 				}
 			}
 		}
-		out, err := s.Ask(s.ctx, "node1", "import", "heartbeat", "--cluster", "demo", "/etc/ha.d")
+		out, err := s.PicketQuiet(s.ctx, "node1", "import", "heartbeat", "--cluster", "demo", "/etc/ha.d")
 		s.must(err)
 		if out.Code != 0 || !strings.Contains(out.Stderr, "two nodes and no quorum") {
 			s.Fatalf("exit %d: %s", out.Code, out.Stderr)
@@ -82,7 +82,7 @@ func TestHeartbeatImport(t *testing.T) {
 		}
 		s.must(s.Apply(s.ctx, out.Stdout))
 		runsOn := func(node string) func(cluster.Status) bool {
-			return func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == node }
+			return func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == node }
 		}
 		s.awaitStatus("what was foreseen has happened, in that order", func(st cluster.Status) bool {
 			told := s.eventLog()
@@ -110,6 +110,6 @@ func TestHeartbeatImport(t *testing.T) {
 			}
 		}
 		s.assertNoFencing()
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 }

@@ -88,7 +88,7 @@ func incidents() []incident {
 			`shop is DOWN`, `database is locked`, `picket group start shop`},
 		{"service does not stop", 0, func(s *scenario) {
 			s.tryShell("node1", "touch /etc/picket/stuck")
-			_, err := s.Ask(s.ctx, "node3", "group", "move", "shop", "--to", "node2")
+			_, err := s.PicketQuiet(s.ctx, "node3", "group", "move", "shop", "--to", "node2")
 			s.must(err)
 		}, `shop`, `not be stopped|failed to stop`, ""},
 		{"check hangs", 0, func(s *scenario) { s.tryShell("node1", "touch /etc/picket/hang") }, `shop`, `not be stopped|timed out`, ""},
@@ -127,10 +127,10 @@ func (s *scenario) testIncident(inbox *alertInbox, x incident) {
 		}
 	}()
 	x.inject(s)
-	s.must(cluster.Until(s.ctx, 3*time.Minute, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, 3*time.Minute, func() (string, error) {
 		return map[bool]string{true: "no mail came"}[len(inbox.receivedVia("mail")) == 0], nil
 	}))
-	out, err := s.Ask(s.ctx, "node3", "status")
+	out, err := s.PicketQuiet(s.ctx, "node3", "status")
 	s.must(err)
 	shown := map[string]string{"status": out.Stdout}
 	s.sleep(alertQuietPeriod)
@@ -180,7 +180,7 @@ func (s *scenario) saveOutputs(name string, shown map[string]string) {
 		return
 	}
 	for file, args := range map[string][]string{"json": {"status", "--json"}, "later": {"status"}, "events": {"events", "--since", "5m"}} {
-		out, err := s.Ask(s.ctx, "node3", args...)
+		out, err := s.PicketQuiet(s.ctx, "node3", args...)
 		s.must(err)
 		shown[file] = out.Stdout
 	}
@@ -204,7 +204,7 @@ func TestPowerFailureIsReported(t *testing.T) {
 		}
 		s.awaitHealthy()
 		for _, n := range s.Nodes {
-			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 				var st struct {
 					Lately []struct {
 						Group  string
@@ -216,7 +216,7 @@ func TestPowerFailureIsReported(t *testing.T) {
 					return "", err
 				}
 				for _, h := range st.Lately {
-					if h.Group == cluster.Web && h.MostMS >= blackout.Milliseconds() {
+					if h.Group == cluster.WebGroup && h.MostMS >= blackout.Milliseconds() {
 						return "", nil
 					}
 				}

@@ -32,7 +32,7 @@ func TestMixedAddressFamilies(t *testing.T) {
 			// The two families carry one cluster: with either cable gone the other does, and nobody is fenced.
 			idle := s.otherMembers()[0]
 			s.cutLinks(idle, netlab.Both, link)
-			s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.Cable(); return ok })
+			s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
 			s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
 			s.assertNoFencing()
 			s.assertNoOutage()

@@ -42,7 +42,7 @@ func TestIPv6(t *testing.T) {
 		if out := s.runPicket(s.owner, "status", "--json"); !strings.Contains(out, "ip:"+vip6) {
 			s.Errorf("status does not name the address:\n%s", out)
 		}
-		if why := s.runPicket(s.owner, "why", cluster.Web); !strings.Contains(why, s.owner) {
+		if why := s.runPicket(s.owner, "why", cluster.WebGroup); !strings.Contains(why, s.owner) {
 			s.Errorf("why: %s", why)
 		}
 	})
@@ -51,7 +51,7 @@ func TestIPv6(t *testing.T) {
 		// Another machine has the address of a link: the kernel refuses it, the daemon says so, the other
 		// link carries on.
 		idle := s.otherMembers()[0]
-		linkAddr := netlab.Addr6(s.Index(idle), netlab.LinkPublic).String()
+		linkAddr := netlab.Addr6(s.NodeIndex(idle), netlab.LinkPublic).String()
 		s.run(idle, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
 		s.run(netlab.Client, "ip", "addr", "add", linkAddr+"/64", "dev", "eth0", "nodad")
 		s.run(idle, "ip", "addr", "add", linkAddr+"/64", "dev", "eth0")
@@ -72,27 +72,27 @@ func TestIPv6(t *testing.T) {
 		// by name, on every node, until that ends. A node that hears nobody would not be tried.
 		for _, n := range s.Nodes {
 			s.poll(func() string {
-				if out, _ := s.Ask(s.ctx, n, "status", "--json"); !strings.Contains(out.Stdout, `"up"`) || strings.Contains(out.Stdout, `"dead"`) {
+				if out, _ := s.PicketQuiet(s.ctx, n, "status", "--json"); !strings.Contains(out.Stdout, `"up"`) || strings.Contains(out.Stdout, `"dead"`) {
 					return n + " hears the others on every link"
 				}
 				return ""
 			})
 		}
-		s.runPicket(s.owner, "group", "stop", cluster.Web)
-		s.awaitStatus("it is stopped", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "stopped" })
+		s.runPicket(s.owner, "group", "stop", cluster.WebGroup)
+		s.awaitStatus("it is stopped", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "stopped" })
 		s.run(netlab.Client, "ip", "addr", "add", vip6+"/64", "dev", "eth0", "nodad")
 		// Even so it is tentative, and answers no probe, until a worker of the kernel has come to it.
 		s.run(netlab.Client, "sh", "-c", "while ip -6 addr show dev eth0 tentative | grep -q "+vip6+"; do sleep 0.05; done")
-		s.runPicket(s.owner, "group", "start", cluster.Web)
+		s.runPicket(s.owner, "group", "start", cluster.WebGroup)
 		// On every node: a failure that comes after the cleanup would stand until the next one.
-		s.awaitStatus("the start is refused everywhere", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "failed" })
+		s.awaitStatus("the start is refused everywhere", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "failed" })
 		if told := s.eventLog(); strings.Count(told, vip6+" is already in use by 02:00:00:00:60:fa on eth0 [START_FAILED_HERE]") != 3 {
 			s.Errorf("not every node says who has the address:\n%s", told)
 		}
 		s.run(netlab.Client, "ip", "addr", "del", vip6+"/64", "dev", "eth0")
-		s.runPicket(s.owner, "group", "cleanup", cluster.Web)
+		s.runPicket(s.owner, "group", "cleanup", cluster.WebGroup)
 		s.awaitStatus("it runs again", isWebRunning)
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 }
 
@@ -110,18 +110,18 @@ func (s *scenario) run(node string, argv ...string) string {
 // runFailoverScenarios moves the group on purpose and by a crash.
 func runFailoverScenarios(w *testCluster) {
 	moved := func(s *scenario) func(cluster.Status) bool {
-		return func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner }
+		return func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner }
 	}
 	w.runScenario("move", func(s *scenario) {
-		s.runPicket(s.owner, "group", "move", cluster.Web, "--to", s.otherMembers()[0])
+		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", s.otherMembers()[0])
 		s.awaitStatus("it moved", moved(s))
 		s.assertNoFencing()
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	w.runScenario("owner-dies", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitStatus("another has it", moved(s))
 		s.assertFencedOnce(s.owner)
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 }

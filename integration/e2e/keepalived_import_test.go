@@ -72,7 +72,7 @@ func TestKeepalivedImport(t *testing.T) {
 			s.run(n, "touch", "/run/healthy")
 			s.run(n, "sh", "-c", `printf %s "$0" >/run/serve`, masterServiceScript)
 		}
-		out, err := s.Ask(s.ctx, "node1", "import", "keepalived", "--cluster", "demo", "/run/node1/keepalived.conf",
+		out, err := s.PicketQuiet(s.ctx, "node1", "import", "keepalived", "--cluster", "demo", "/run/node1/keepalived.conf",
 			"/run/node2/keepalived.conf")
 		s.must(err)
 		if out.Code != 0 || !strings.Contains(out.Stderr, "VRRP has no quorum") || strings.Contains(out.Stdout+out.Stderr, "canary") {
@@ -83,16 +83,16 @@ func TestKeepalivedImport(t *testing.T) {
 			s.Helper()
 			s.awaitStatus(node+" has it", func(st cluster.Status) bool {
 				out, err := s.Lab.Run(s.ctx, node, "test", "-e", "/run/master")
-				return isWebRunning(st) && st.Group(cluster.Web).Owner == node && err == nil && out.Code == 0
+				return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == node && err == nil && out.Code == 0
 			})
-			s.must(s.Answers(s.ctx, actionTimeout))
+			s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		}
 		awaitMaster("node1")
 		s.run("node1", "rm", "/run/healthy")
 		awaitMaster("node2")
 		s.run("node1", "test", "!", "-e", "/run/master")
 		s.run("node1", "touch", "/run/healthy")
-		s.runPicket("node1", "group", "cleanup", cluster.Web)
+		s.runPicket("node1", "group", "cleanup", cluster.WebGroup)
 		s.must(s.Lab.Kill(s.ctx, "node2"))
 		awaitMaster("node1")
 		s.must(s.Lab.StartDaemon(s.ctx, "node2"))

@@ -50,14 +50,14 @@ func (s *scenario) killAtEachPoint(points int, span time.Duration, kill func(nod
 	kept, worst := 0, time.Duration(0)
 	for i := range points {
 		st := s.awaitStatus("a quiet cluster", func(st cluster.Status) bool { return isWebRunning(st) && st.Leader != "" })
-		n, g := s.Nodes[i%3], st.Group(cluster.Web)
+		n, g := s.Nodes[i%3], st.Group(cluster.WebGroup)
 		if i%2 == 0 {
 			n = g.Owner // every second time it is the owner
 		}
 		was := st.NodeNamed(n).Incarnation
 		kill(n, span*time.Duration(i)/time.Duration(points))
 		begin := time.Now()
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 		after := s.awaitStatus(fmt.Sprintf("%s is back (point %d)", n, i), func(st cluster.Status) bool {
 			x := st.NodeNamed(n)
 			return x.State == "online" && x.Incarnation != was && isWebRunning(st)
@@ -66,7 +66,7 @@ func (s *scenario) killAtEachPoint(points int, span time.Duration, kill func(nod
 		if _, err := s.Events(s.ctx); err != nil { // what a daemon told dies with it: the audit needs it
 			s.Fatal(err)
 		}
-		if h := after.Group(cluster.Web); h.Owner == g.Owner && h.Epoch == g.Epoch {
+		if h := after.Group(cluster.WebGroup); h.Owner == g.Owner && h.Epoch == g.Epoch {
 			kept++
 		}
 	}
@@ -89,7 +89,7 @@ func (s *scenario) killDuringStop(n string, after time.Duration) {
 	}
 	time.Sleep(after)
 	_ = s.Lab.Kill(s.ctx, n) // it may have ended by itself
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		lab, err := s.Lab.Node(s.ctx, n)
 		if lab.Daemon == "running" {
 			return "the daemon of " + n + " still runs", err
@@ -115,7 +115,7 @@ func (s *scenario) assertNoDaemonErrors() {
 // killDuringJoins joins the witness again and again, and kills each join at another point. What is left is a
 // machine that is no node yet and may join, or a whole node.
 func (s *scenario) killDuringJoins() {
-	n, i := s.Witness, s.Index(s.Witness)
+	n, i := s.Witness, s.NodeIndex(s.Witness)
 	file := filepath.Join(s.Lab.Dir(), "nodes", n, "etc", "node.yaml")
 	leave := func() {
 		s.Helper()

@@ -41,7 +41,7 @@ func TestOneProtocolBlocked(t *testing.T) {
 			n := s.nodeWithRole(role)
 			blockOnBothLinks(s, n, netlab.FaultTCP)
 			if role == roleOwner {
-				st := s.awaitStatus("the service runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != n })
+				st := s.awaitStatus("the service runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != n })
 				s.assertFencedOnce(n)
 				s.assertMaxElections(st, 1)
 				return
@@ -185,7 +185,7 @@ func (w *testCluster) testJitterOnAllLinks() {
 			s.must(s.Lab.Heal(s.ctx, "", ""))
 			st := s.awaitHealthy()
 			s.Logf("%s: terms %d to %d, epochs %d to %d, not running at %d of %d looks", duration, s.before.Term, st.Term,
-				s.before.Group(cluster.Web).Epoch, st.Group(cluster.Web).Epoch, notRunning, polls)
+				s.before.Group(cluster.WebGroup).Epoch, st.Group(cluster.WebGroup).Epoch, notRunning, polls)
 			s.assertNoFencing()
 			if loss == 1 {
 				s.assertNotMoved(st)

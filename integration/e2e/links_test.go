@@ -30,13 +30,13 @@ func (s *scenario) nodeWithRole(r nodeRole) string {
 		if s.before.Leader != s.owner {
 			break
 		}
-		s.runPicket(s.owner, "group", "move", cluster.Web, "--to", s.otherMembers()[0])
-		s.awaitStatus("the group has moved", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", s.otherMembers()[0])
+		s.awaitStatus("the group has moved", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 		s.before = s.awaitHealthy()
-		s.owner, s.startedAt = s.before.Group(cluster.Web).Owner, check.Now()
+		s.owner, s.startedAt = s.before.Group(cluster.WebGroup).Owner, check.Now()
 	}
 	if s.before.Leader == s.owner {
-		s.Fatalf("the leadership follows the group: %s", s.before.Line())
+		s.Fatalf("the leadership follows the group: %s", s.before.Summary())
 	}
 	for _, n := range s.Nodes {
 		hasRole := map[nodeRole]bool{roleOwner: n == s.owner, roleLeader: n == s.before.Leader, roleOther: n != s.owner && n != s.before.Leader}
@@ -44,7 +44,7 @@ func (s *scenario) nodeWithRole(r nodeRole) string {
 			return n
 		}
 	}
-	s.Fatalf("nobody is the %s: %s", r, s.before.Line())
+	s.Fatalf("nobody is the %s: %s", r, s.before.Summary())
 	return ""
 }
 
@@ -95,12 +95,12 @@ func (s *scenario) testSmallMTUOnAllLinks() {
 	// Each node finds it, and its end, in its own time, and the leader hears of that some seconds later.
 	each := func(what string, ok func(node string, st cluster.Status) bool) {
 		for _, n := range s.Nodes {
-			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 				st, err := s.StatusOf(s.ctx, n)
 				if ok(n, st) {
 					return "", err
 				}
-				return n + " " + what + ": " + st.Line(), err
+				return n + " " + what + ": " + st.Summary(), err
 			}))
 		}
 	}
@@ -128,14 +128,14 @@ func (s *scenario) testFollowersDisconnected() {
 		s.must(s.Lab.Impair(s.ctx, pair[0], netlab.Cut{Link: link, What: netlab.FaultTCP, Peer: pair[1]}))
 	}
 	want := fmt.Sprintf("%s and %s cannot reach each other over TCP", pair[0], pair[1])
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		said := strings.Join(strings.Fields(s.runPicket(lead, "status")), " ")
 		if _, survives, _ := strings.Cut(said, " survives "); strings.Contains(survives, want) {
 			return "", nil
 		}
 		return "the promise does not name the pair: " + said, nil
 	}))
-	r, err := s.Ask(s.ctx, pair[0], "simulate", "--lose", lead)
+	r, err := s.PicketQuiet(s.ctx, pair[0], "simulate", "--lose", lead)
 	s.must(err)
 	if out := strings.Join(strings.Fields(r.Stdout), " "); r.Code != 1 || !strings.Contains(out, want) {
 		s.Errorf("the forecast does not name the pair: %s", out)
@@ -174,8 +174,8 @@ func (s *scenario) testLinkFault(n, link string, f linkFault) {
 // assertMovesToReachableNode demands that the group leaves an owner whose clients are cut off, while those of the others are not.
 func (s *scenario) assertMovesToReachableNode() {
 	s.Helper()
-	s.awaitStatus("another node has it", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
-	s.must(s.Answers(s.ctx, actionTimeout))
+	s.awaitStatus("another node has it", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
+	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	s.must(s.Lab.Heal(s.ctx, "", ""))
 	s.assertNoElection(s.awaitHealthy())
 	s.assertNoFencing()
@@ -187,7 +187,7 @@ func (s *scenario) awaitLinkCondition(codes ...string) {
 	var c cluster.Condition
 	s.awaitStatus(fmt.Sprintf("status names it %v", codes), func(st cluster.Status) bool {
 		for _, code := range codes {
-			if found, ok := st.Has(code, ""); ok {
+			if found, ok := st.FindCondition(code, ""); ok {
 				c = found
 				return true
 			}
@@ -198,7 +198,7 @@ func (s *scenario) awaitLinkCondition(codes ...string) {
 	if c.Code == "NIC_DEAF" { // the events tell of its links
 		return
 	}
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		if strings.Contains(s.eventLog(), "["+c.Code+"]") {
 			return "", nil
 		}
@@ -218,7 +218,7 @@ func (s *scenario) applyLargeConfig() {
 	st, err := s.Status(s.ctx)
 	s.must(err)
 	want = st.Index
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		for _, n := range s.Nodes {
 			at, err := s.StatusOf(s.ctx, n)
 			if err != nil || at.Index < want {

@@ -35,10 +35,10 @@ const tolerantTiming = "{profile: default, lease: 7s, watchdog: 7s, " +
 
 // clusterFile is the lab's cluster file with that timing.
 func clusterFile(nodes []string, witness, extra string) string {
-	return cluster.Timed(cluster.File(nodes, witness, extra), tolerantTiming)
+	return cluster.WithTiming(cluster.ConfigFile(nodes, witness, extra), tolerantTiming)
 }
 
-// echoInterval is coarser than what measures takeovers: a story asks whether there was an outage (cluster.NoOutage), not
+// echoInterval is coarser than what measures takeovers: a story asks whether there was an outage (cluster.OutageThreshold), not
 // how long it was.
 const echoInterval = 50 * time.Millisecond
 
@@ -170,7 +170,7 @@ func (w *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
 	}
 	w.broken = false
 	s.startedAt = check.Now()
-	s.owner = s.before.Group(cluster.Web).Owner
+	s.owner = s.before.Group(cluster.WebGroup).Owner
 	s.fencesBefore = len(s.fenceHistory())
 	defer func() {
 		s.healFaults()
@@ -229,7 +229,7 @@ func (s *scenario) healFaults() {
 				s.must(s.Lab.Power(s.ctx, n.Name, true))
 			}
 		}
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n.Name) }))
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n.Name) }))
 	}
 }
 
@@ -324,13 +324,13 @@ func (s *scenario) assertStatusHolds(what string, d time.Duration, ok func(clust
 	s.Helper()
 	var last cluster.Status
 	end := time.Now().Add(d)
-	err := cluster.Until(s.ctx, d+actionTimeout, func() (string, error) {
+	err := cluster.PollUntil(s.ctx, d+actionTimeout, func() (string, error) {
 		st, err := s.Status(s.ctx)
 		if err != nil {
 			return "", err
 		}
 		if last = st; !ok(st) {
-			s.Fatalf("not for %s: %s; %s", d, what, st.Line())
+			s.Fatalf("not for %s: %s; %s", d, what, st.Summary())
 		}
 		if time.Now().After(end) {
 			return "", nil
@@ -352,7 +352,7 @@ func (s *scenario) awaitHealthy() cluster.Status {
 // assertNotMoved demands that the group is where it was, under the same epoch.
 func (s *scenario) assertNotMoved(st cluster.Status) {
 	s.Helper()
-	g, was := st.Group(cluster.Web), s.before.Group(cluster.Web)
+	g, was := st.Group(cluster.WebGroup), s.before.Group(cluster.WebGroup)
 	if g.Owner != was.Owner || g.Epoch != was.Epoch || g.State != "running" {
 		s.Errorf("the group was %s on %s at epoch %d, and is %s on %s at epoch %d", was.State, was.Owner, was.Epoch, g.State, g.Owner, g.Epoch)
 	}
@@ -362,13 +362,13 @@ func (s *scenario) assertNotMoved(st cluster.Status) {
 // long it was not is judged where the computer has nothing else to do (make test-all).
 func (s *scenario) assertNoOutage() {
 	s.Helper()
-	s.must(s.Answers(s.ctx, actionTimeout))
+	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	g, err := s.Outage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
-	if g.Length() >= cluster.NoOutage && tier.Slow {
+	if g.Length() >= cluster.OutageThreshold && tier.Slow {
 		s.Errorf("the client had no answer for %s", g.Length())
 	}
-	touched, err := s.Untouched(s.ctx, s.startedAt)
+	touched, err := s.VIPChanges(s.ctx, s.startedAt)
 	s.must(err)
 	if touched != "" {
 		s.Errorf("the address was touched: %s", touched)
@@ -378,7 +378,7 @@ func (s *scenario) assertNoOutage() {
 // assertNoElection demands that the leader of the story's beginning leads, or has handed over by itself.
 func (s *scenario) assertNoElection(st cluster.Status) {
 	s.Helper()
-	what, err := s.Elected(s.ctx, s.startedAt, s.before, st)
+	what, err := s.DescribeElection(s.ctx, s.startedAt, s.before, st)
 	s.must(err)
 	if what != "" {
 		s.Error(what)
@@ -402,14 +402,14 @@ func (s *scenario) isolate(node string, d netlab.Direction) {
 // returns what it said.
 func (s *scenario) runPicket(node string, args ...string) string {
 	s.Helper()
-	out, err := s.Must(s.ctx, node, args...)
+	out, err := s.MustPicket(s.ctx, node, args...)
 	s.must(err)
 	return out.Stdout
 }
 
 func (s *scenario) runPicketRefused(node string, args ...string) string {
 	s.Helper()
-	out, err := s.Ask(s.ctx, node, args...)
+	out, err := s.PicketQuiet(s.ctx, node, args...)
 	s.must(err)
 	if out.Code != 4 {
 		s.Errorf("picket %s: exit code %d, not 4: %s%s", strings.Join(args, " "), out.Code, out.Stdout, out.Stderr)
@@ -434,7 +434,7 @@ func (s *scenario) applyConfig(text string) {
 }
 
 func hasCondition(st cluster.Status, code string) bool {
-	_, found := st.Has(code, "")
+	_, found := st.FindCondition(code, "")
 	return found
 }
 

@@ -72,7 +72,7 @@ func (s *scenario) awaitAllGroupsRunning(what, formerOwner string) string {
 		}
 		return len(st.Groups) == maxGroups
 	})
-	return st.Group(cluster.Web).Owner
+	return st.Group(cluster.WebGroup).Owner
 }
 
 // assertNoLeaseLost demands that no daemon has ever stopped a group for want of a lease. The events of hundreds of groups

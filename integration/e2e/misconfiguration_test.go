@@ -71,18 +71,18 @@ func TestMisconfiguredGroup(t *testing.T) {
 				s.tryShell(n, "rm /etc/picket/scripts/late")
 			}
 		}
-		s.must(cluster.Until(s.ctx, 3*time.Minute, func() (string, error) {
+		s.must(cluster.PollUntil(s.ctx, 3*time.Minute, func() (string, error) {
 			if out := s.runPicket(owner, "why", "app"); strings.Count(out, "[CANNOT_START_THERE]") < 2 {
 				return out, nil
 			}
 			return "", nil
 		}))
-		out, err := s.Ask(s.ctx, owner, "simulate", "--lose", owner, "--json")
+		out, err := s.PicketQuiet(s.ctx, owner, "simulate", "--lose", owner, "--json")
 		if s.must(err); !regexp.MustCompile(`"down": \[\s*"app"`).MatchString(out.Stdout) {
 			s.Errorf("the forecast does not know what status knows: %s", out.Stdout)
 		}
 		other := s.Nodes[(slices.Index(s.Nodes, owner)+1)%len(s.Nodes)]
-		out, err = s.Ask(s.ctx, owner, "group", "move", "app", "--to", other)
+		out, err = s.PicketQuiet(s.ctx, owner, "group", "move", "app", "--to", other)
 		if s.must(err); !strings.Contains(out.Stderr, "it would not start on "+other) {
 			s.Errorf("a service is stopped for a node that is known to lack it: %+v", out)
 		}

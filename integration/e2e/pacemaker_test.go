@@ -135,7 +135,7 @@ func startPacemakerCluster(ctx context.Context, c *cluster.Cluster, corosync, ci
 		"cibadmin --modify --allow-create --scope configuration --xml-file /etc/picket/cib.xml",
 		readyCheck,
 	} {
-		err := cluster.Until(ctx, settleTimeout, func() (string, error) {
+		err := cluster.PollUntil(ctx, settleTimeout, func() (string, error) {
 			out, err := c.Lab.Run(ctx, "node1", "sh", "-c", step)
 			if out.Code != 0 {
 				return step + ": " + out.Stdout + out.Stderr, err
@@ -165,7 +165,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 			t.Skipf("needs %s: make test-all provides it", program)
 		}
 	}
-	w := newCluster(t, func(o *cluster.Options) { o.Shadow, o.Ready = true, startDefaultPacemaker })
+	w := newCluster(t, func(o *cluster.Options) { o.Shadow, o.BeforeApply = true, startDefaultPacemaker })
 	bothOn := func(node string, records int) func(shadowReport) bool {
 		return func(got shadowReport) bool {
 			return len(got.Records) >= records && len(got.Groups) == 1 && got.Groups[0].Picket == node && slices.Equal(got.Groups[0].On, []string{node})
@@ -216,7 +216,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 	w.runStep("its node dies", func(s *scenario) {
 		earlier := len(s.awaitShadowReport("node3", "it answers", bothOn("node2", 0)).Records)
 		s.must(s.Lab.Power(s.ctx, "node2", false))
-		s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) {
+		s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
 			out, err := s.Lab.Run(s.ctx, "node1", "crm_resource", "--locate", "--resource", "shop")
 			if !strings.Contains(out.Stdout, "on: node1") {
 				return "Pacemaker has taken over: " + out.Stdout, err
@@ -232,7 +232,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 		if !moved || !fenced {
 			s.Errorf("the records are %+v", got.Records[earlier:])
 		}
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		s.Log(s.runPicket("node3", "shadow"), s.run("node1", "stonith_admin", "--history", "*"))
 		unchanged(s, "node3")
 		if failed := s.run("node1", "crm_mon", "-1"); strings.Contains(failed, "Failed") {

@@ -89,7 +89,7 @@ func (s *scenario) assertEventOrder(texts ...string) {
 func (s *scenario) testConstraints() {
 	from, to := s.before.Group("db").Owner, s.before.Group("batch").Owner
 	if from == to || s.before.Group("front").Owner != from {
-		s.Fatalf("before anything moved: %s", s.before.Line())
+		s.Fatalf("before anything moved: %s", s.before.Summary())
 	}
 	s.runPicket(from, "group", "move", "db", "--to", to)
 	st := s.awaitStatus("db has taken the node of batch, and front went along", func(st cluster.Status) bool {
@@ -110,19 +110,19 @@ func (s *scenario) testConstraints() {
 
 // testBan keeps web from its node for a while: it goes, may not be moved back, and nothing is left of the ban afterwards.
 func (s *scenario) testBan() {
-	s.runPicket(s.owner, "group", "ban", cluster.Web, "--node", s.owner, "--for", "8s")
-	s.awaitStatus("web runs elsewhere", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
-	if said := s.runPicketRefused(s.owner, "group", "move", cluster.Web, "--to", s.owner); !strings.Contains(said, "ban") {
+	s.runPicket(s.owner, "group", "ban", cluster.WebGroup, "--node", s.owner, "--for", "8s")
+	s.awaitStatus("web runs elsewhere", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
+	if said := s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", s.owner); !strings.Contains(said, "ban") {
 		s.Errorf("the refusal does not name the ban: %s", said)
 	}
-	if why := s.runPicket(s.owner, "why", cluster.Web); !strings.Contains(why, "GROUP_BANNED") {
+	if why := s.runPicket(s.owner, "why", cluster.WebGroup); !strings.Contains(why, "GROUP_BANNED") {
 		s.Errorf("picket why does not name the ban: %s", why)
 	}
 	s.awaitStatus("the ban is over", func(cluster.Status) bool {
-		return !strings.Contains(s.runPicket(s.owner, "why", cluster.Web), "GROUP_BANNED")
+		return !strings.Contains(s.runPicket(s.owner, "why", cluster.WebGroup), "GROUP_BANNED")
 	})
-	s.runPicket(s.owner, "group", "move", cluster.Web, "--to", s.owner)
-	s.awaitStatus("web is back", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == s.owner })
+	s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", s.owner)
+	s.awaitStatus("web is back", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == s.owner })
 	s.assertNoFencing()
 }
 
@@ -150,7 +150,7 @@ func (s *scenario) testMaintenance() {
 	s.runPicket(n, "node", "maintenance", n, "--for", "10m")
 	s.must(s.Lab.Kill(s.ctx, n))
 	s.awaitStatus(n+" is lost, and waited for", func(st cluster.Status) bool {
-		_, waits := st.Has("WAITS_FOR_HANDS_OFF", "db")
+		_, waits := st.FindCondition("WAITS_FOR_HANDS_OFF", "db")
 		return st.NodeNamed(n).State == "lost" && (waits || st.Group("db").Reason.Code == "WAITS_FOR_HANDS_OFF")
 	})
 	s.assertStatusHolds("nobody takes db over", watchPeriod, func(st cluster.Status) bool { return st.Group("db").Owner == n })
@@ -166,14 +166,14 @@ func (s *scenario) testMaintenance() {
 func (s *scenario) testQuarantine() {
 	n := s.owner
 	s.isolate(n, netlab.Both)
-	s.awaitStatus("web runs elsewhere", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != n })
+	s.awaitStatus("web runs elsewhere", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != n })
 	s.must(s.Lab.Heal(s.ctx, "", ""))
 	s.awaitStatus(n+" is back, and in quarantine", func(st cluster.Status) bool {
-		_, ok := st.Has("NODE_QUARANTINED", n)
+		_, ok := st.FindCondition("NODE_QUARANTINED", n)
 		return ok && st.NodeNamed(n).State == "online" && st.NodeNamed(n).Voter
 	})
 	other := s.otherMembers()[0]
-	if said := s.runPicketRefused(other, "group", "move", cluster.Web, "--to", n); !strings.Contains(said, "node clear "+n) {
+	if said := s.runPicketRefused(other, "group", "move", cluster.WebGroup, "--to", n); !strings.Contains(said, "node clear "+n) {
 		s.Errorf("the refusal does not say how to go on: %s", said)
 	}
 	s.assertStatusHolds(n+" owns nothing", 2*time.Second, func(st cluster.Status) bool {
@@ -185,8 +185,8 @@ func (s *scenario) testQuarantine() {
 		return true
 	})
 	s.runPicket(other, "node", "clear", n)
-	s.runPicket(other, "group", "move", cluster.Web, "--to", n)
-	s.awaitStatus("web is back", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == n })
+	s.runPicket(other, "group", "move", cluster.WebGroup, "--to", n)
+	s.awaitStatus("web is back", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == n })
 	if list := s.newFences(); len(list) != 1 {
 		s.Errorf("%d fences, want one: %s", len(list), fmt.Sprint(list))
 	}

@@ -130,7 +130,7 @@ func TestPostgreSQLWarnings(t *testing.T) {
 	awaitHeadline := func(s *dbScenario, words string) (headline string) {
 		s.Helper()
 		s.pollUntil("the headline says "+words, func() bool {
-			out, err := s.Ask(s.ctx, "node3", "status")
+			out, err := s.PicketQuiet(s.ctx, "node3", "status")
 			headline, _, _ = strings.Cut(out.Stdout, "\ncluster ")
 			headline = strings.Join(strings.Fields(headline), " ")
 			return err == nil && out.Code == 1 && strings.Contains(headline, words)

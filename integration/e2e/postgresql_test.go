@@ -50,7 +50,7 @@ func newDBCluster(t *testing.T, nodes ...string) *dbCluster {
 	}
 	argv := []string{"/proc/1/exe", argRowWriter}
 	for _, n := range nodes {
-		argv = append(argv, netlab.Addr(w.Index(n), netlab.LinkPublic).String())
+		argv = append(argv, netlab.Addr(w.NodeIndex(n), netlab.LinkPublic).String())
 	}
 	go func() { _, _ = w.Lab.Run(t.Context(), netlab.Client, argv...) }() // without it no row is acknowledged
 	return p
@@ -137,7 +137,7 @@ func (s *dbScenario) awaitInSync() {
 	s.Helper()
 	s.awaitStatusWithin(settleTimeout, "db runs, and every node has all", func(st cluster.Status) bool {
 		s.updateRoles(st)
-		return s.Missing(st) == "" && s.primary != "" && !hasCondition(st, "COPY_BEHIND") && !hasCondition(st, "COPY_FIRST")
+		return s.HealthProblems(st) == "" && s.primary != "" && !hasCondition(st, "COPY_BEHIND") && !hasCondition(st, "COPY_FIRST")
 	})
 	s.awaitWrites()
 }
@@ -151,7 +151,7 @@ func (s *dbScenario) awaitWrites() {
 
 func (s *dbScenario) pollUntil(what string, ok func() bool) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
 		if ok() {
 			return "", nil
 		}
@@ -302,7 +302,7 @@ func bootStaleNodesFirst(s *dbScenario) cluster.Group {
 	s.must(s.Lab.Power(s.ctx, s.primary, false))
 	for _, n := range []string{s.standby, "node3"} {
 		s.must(s.Lab.Power(s.ctx, n, true))
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 	}
 	waits := func(st cluster.Status) bool { return st.Group("db").Reason.Code == "WAITS_FOR_NEWER" }
 	s.awaitStatusWithin(2*settleTimeout, "db is waiting for "+s.primary, waits) // after a power failure a BMC is believed after 90 s

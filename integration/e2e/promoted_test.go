@@ -202,7 +202,7 @@ func (x *promotionTest) checkReplication(s *scenario) {
 
 func (*promotionTest) until(s *scenario, what string, ok func() bool) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
 		if ok() {
 			return "", nil
 		}
@@ -215,7 +215,7 @@ func (x *promotionTest) rejoinAsReplica(s *scenario, node string, refused bool) 
 	s.Helper()
 	if refused && x.repair != "" {
 		x.until(s, "status says why "+node+" does not start", func() bool {
-			out, err := s.Ask(s.ctx, node, "status")
+			out, err := s.PicketQuiet(s.ctx, node, "status")
 			return err == nil && strings.Contains(out.Stdout, x.refusal)
 		})
 		s.runPicket(node, "node", "maintenance", node) // a start in the middle of the copy would write into it
@@ -343,7 +343,7 @@ func (x *promotionTest) testBrokenReplication(s *scenario) {
 	x.written++
 	s.runOn(owner, "sh", "-c", "N="+strconv.Itoa(x.written)+"; "+x.write)
 	x.until(s, other+" leaves the in-sync set", func() bool { return strings.Contains(s.eventLog(), "COPY_BEHIND") })
-	if out, err := s.Ask(s.ctx, owner, "group", "move", "store", "--to", other); err != nil || out.Code == 0 {
+	if out, err := s.PicketQuiet(s.ctx, owner, "group", "move", "store", "--to", other); err != nil || out.Code == 0 {
 		s.Errorf("a move to the broken replica was not refused: %v %s", err, out.Stdout)
 	}
 	s.runOn(other, "sh", "-c", x.resume)

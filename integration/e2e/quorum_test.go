@@ -27,7 +27,7 @@ func TestHeartbeatsWithoutReplication(t *testing.T) {
 					return false
 				}
 			}
-			_, named := st.Has("LOG_UNREACHED", n)
+			_, named := st.FindCondition("LOG_UNREACHED", n)
 			q := st.Quorum
 			return named && q.Reachable == 2 && q.OK && len(st.Survives.Nodes) == 2
 		})
@@ -35,12 +35,12 @@ func TestHeartbeatsWithoutReplication(t *testing.T) {
 			s.Errorf("%s is %s: it is heard", n, x.State)
 		}
 		// Not even an operator gets a group there, and asking for it costs nothing.
-		s.runPicket(s.owner, "group", "move", cluster.Web, "--to", n)
+		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", n)
 		s.awaitStatus("it lacks what was written since", func(st cluster.Status) bool { return st.NodeNamed(n).Behind > 0 })
 		s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
 		s.assertNoFencing()
 		s.assertNoOutage()
-		s.runPicket(s.owner, "group", "cleanup", cluster.Web)
+		s.runPicket(s.owner, "group", "cleanup", cluster.WebGroup)
 
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		for _, x := range s.otherMembers() {
@@ -48,17 +48,17 @@ func TestHeartbeatsWithoutReplication(t *testing.T) {
 		}
 		s.must(s.Lab.Heal(s.ctx, "", ""))
 		s.awaitStatus("another node has it", func(st cluster.Status) bool {
-			return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner
+			return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner
 		})
 		s.assertFencedOnce(s.owner)
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 }
 
 // awaitFirstCondition waits until the first condition of a node's status has that code, and every word in its text.
 func (s *scenario) awaitFirstCondition(node, code string, words ...string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, 2*actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, 2*actionTimeout, func() (string, error) {
 		st, err := s.StatusOf(s.ctx, node)
 		if err != nil {
 			return "", err

@@ -22,7 +22,7 @@ func TestRebuildAfterLostQuorum(t *testing.T) {
 	}
 
 	s.runRecipe(s.readRecipe("disaster-recovery.md", "Quorum is permanently lost"), "$ a single_node: accepted")
-	s.must(s.Answers(s.ctx, settleTimeout))
+	s.must(s.AwaitEchoReplies(s.ctx, settleTimeout))
 
 	join := slices.DeleteFunc(s.readRecipe("nodes.md", "Replace a node"), func(x recipeStep) bool { return !strings.Contains(x.line, "token") })
 	for _, n := range lost {
@@ -32,7 +32,7 @@ func TestRebuildAfterLostQuorum(t *testing.T) {
 		s.runRecipe(steps, "")
 	}
 	s.runRecipe([]recipeStep{{"node1", "vi cluster.yaml"}, {"node1", "picket apply cluster.yaml"}}, "/^single_node/d")
-	s.awaitStatus("all nodes have joined", func(st cluster.Status) bool { return s.Missing(st) == "" })
+	s.awaitStatus("all nodes have joined", func(st cluster.Status) bool { return s.HealthProblems(st) == "" })
 	s.moveWebTo("node3")
 	s.checkObservers()
 }

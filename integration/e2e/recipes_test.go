@@ -51,7 +51,7 @@ func (s *scenario) runRecipe(steps []recipeStep, sed string) (printed string) {
 		if file, ok := strings.CutPrefix(x.line, "vi "); ok {
 			x.line = "sed -i -E '" + sed + "' " + file
 		}
-		s.must(cluster.Until(s.ctx, 3*settleTimeout, func() (string, error) {
+		s.must(cluster.PollUntil(s.ctx, 3*settleTimeout, func() (string, error) {
 			out, err := s.Lab.RunInput(s.ctx, []byte(token+"\n"), x.node, "sh", "-c", "cd /tmp; "+x.line)
 			if err == nil && out.Code != 0 {
 				s.Logf("%s# %s\n%s", x.node, x.line, out.Stderr)
@@ -65,7 +65,7 @@ func (s *scenario) runRecipe(steps []recipeStep, sed string) (printed string) {
 			return "", err
 		}))
 		if strings.HasPrefix(x.line, "picket join") || strings.HasPrefix(x.line, "picket init") {
-			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, x.node) }))
+			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, x.node) }))
 		}
 	}
 	return printed
@@ -74,9 +74,9 @@ func (s *scenario) runRecipe(steps []recipeStep, sed string) (printed string) {
 // moveWebTo has a node run the service.
 func (s *scenario) moveWebTo(node string) {
 	s.Helper()
-	s.retryPicket("node1", "group", "move", cluster.Web, "--to", node)
-	s.awaitStatus(node+" has the service", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == node })
-	s.must(s.Answers(s.ctx, actionTimeout))
+	s.retryPicket("node1", "group", "move", cluster.WebGroup, "--to", node)
+	s.awaitStatus(node+" has the service", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == node })
+	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 }
 
 // reinstallNode erases picket's state and node configuration from a machine that is unplugged, and plugs it in again.
@@ -116,7 +116,7 @@ func (s *scenario) expireCertificate(node string) {
 
 func (s *scenario) awaitCertificateRenewed(node string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		id, err := pki.LoadNode(s.pkiDir(node))
 		if err == nil && time.Until(id.Expires) < pki.NodeLife/2 {
 			return "a new certificate on " + node, nil
@@ -147,7 +147,7 @@ func TestRecipes(t *testing.T) {
 	w.runSlowScenario("replace a node that died with its BMC", func(s *scenario) {
 		s.moveWebTo("node3")
 		s.must(s.Lab.Unplug(s.ctx, "node3"))
-		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
+		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "held" })
 		steps := s.readRecipe("nodes.md", "Replace a node")
 		s.runRecipe(steps[:1], "")
 		s.retryPicket("node1", "fence", "confirm", "node3", "--confirm", "node3", "--reason", "burnt")
@@ -185,10 +185,10 @@ func TestRecipes(t *testing.T) {
 		late := s.owner
 		for _, n := range s.otherMembers() {
 			s.must(s.Lab.Plug(s.ctx, n))
-			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
+			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 		}
-		s.awaitStatus("a majority serves", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != late })
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.awaitStatus("a majority serves", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != late })
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		s.healFaults()
 		s.awaitHealthy()
 		for _, n := range s.Nodes {

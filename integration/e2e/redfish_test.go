@@ -37,8 +37,8 @@ func TestRedfish(t *testing.T) {
 		pins := map[string]string{}
 		shown := regexp.MustCompile(`fingerprint: sha256:([0-9a-f]{64})`)
 		for i, n := range s.Nodes {
-			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
-				out, _ := s.Ask(s.ctx, s.Nodes[(i+1)%3], "fence", "test", n) // it fails: that is the point
+			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
+				out, _ := s.PicketQuiet(s.ctx, s.Nodes[(i+1)%3], "fence", "test", n) // it fails: that is the point
 				if m := shown.FindStringSubmatch(strings.Join(strings.Fields(out.Stdout+out.Stderr), " ")); m != nil {
 					pins[n] = m[1]
 					return "", nil
@@ -51,7 +51,7 @@ func TestRedfish(t *testing.T) {
 		s.must(err)
 		s.must(s.Lab.Kill(s.ctx, s.owner))
 		s.awaitStatus("another node has the group", func(st cluster.Status) bool {
-			g := st.Group(cluster.Web)
+			g := st.Group(cluster.WebGroup)
 			return isWebRunning(st) && g.Owner != s.owner
 		})
 		list, err := s.PowerCommands(s.ctx, s.startedAt)

@@ -104,7 +104,7 @@ func TestReload(t *testing.T) {
 	})
 	w.runScenario("bad-file", func(s *scenario) {
 		s.editNodeConfig(s.owner, "log_level: debug", "log_level: loud")
-		out, err := s.Ask(s.ctx, s.owner, "reload")
+		out, err := s.PicketQuiet(s.ctx, s.owner, "reload")
 		s.must(err)
 		if out.Code != 2 || !strings.Contains(out.Stderr, "/etc/picket/node.yaml:") || !strings.Contains(out.Stderr, "log_level 'loud'") {
 			s.Errorf("exit code %d: %s", out.Code, out.Stderr)

@@ -87,14 +87,14 @@ func (s *scenario) renumber(node string, to linkAddresses, peers ...string) {
 // awaitAdvice waits until a node reports a condition whose action contains a text. No condition may blame a firewall.
 func (s *scenario) awaitAdvice(node, code, text string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		st, err := s.StatusOf(s.ctx, node)
-		if c, ok := st.Has(code, ""); err != nil || !ok || !strings.Contains(c.Action, text) {
+		if c, ok := st.FindCondition(code, ""); err != nil || !ok || !strings.Contains(c.Action, text) {
 			return fmt.Sprintf("%s reports %s and advises %q: %+v, %v", node, code, text, st.Conditions, err), nil
 		}
 		return "", nil
 	}))
-	out, err := s.Ask(s.ctx, node, "status")
+	out, err := s.PicketQuiet(s.ctx, node, "status")
 	s.must(err)
 	s.Logf("status of %s:\n%s", node, out.Stdout)
 	if strings.Contains(out.Stdout, "firewall") {
@@ -107,8 +107,8 @@ func (s *scenario) awaitAdvice(node, code, text string) {
 func (s *scenario) awaitRecoveredAt(want ...linkAddresses) {
 	s.Helper()
 	s.awaitHealthy()
-	s.must(s.Answers(s.ctx, actionTimeout))
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		for _, n := range s.Nodes {
 			st, err := s.StatusOf(s.ctx, n)
 			if err != nil {
@@ -196,7 +196,7 @@ func TestRenumberWhileDown(t *testing.T) {
 	// they must fence it before they start the service.
 	w.runScenario("other-subnets-without-the-owner", func(s *scenario) {
 		at := func(node string) linkAddresses {
-			host := 1 + s.Index(node)
+			host := 1 + s.NodeIndex(node)
 			return linkAddresses{netlab.LinkPublic: fmt.Sprint("10.88.0.", host), netlab.LinkHeartbeat: fmt.Sprint("10.89.0.", host)}
 		}
 		survivors := s.otherMembers()
@@ -212,7 +212,7 @@ func TestRenumberWhileDown(t *testing.T) {
 		s.renumber(survivors[1], at(survivors[1]), hint)
 		s.startDaemons(survivors...)
 		s.awaitStatusWithin(settleTimeout, "a survivor runs the service", func(st cluster.Status) bool {
-			return isWebRunning(st) && slices.Contains(survivors, st.Group(cluster.Web).Owner)
+			return isWebRunning(st) && slices.Contains(survivors, st.Group(cluster.WebGroup).Owner)
 		})
 		if fences := s.newFences(); len(fences) != 1 {
 			s.Errorf("fences: %+v, want one of %s", fences, s.owner)

@@ -16,7 +16,7 @@ import (
 func TestScenes(t *testing.T) {
 	w := newCluster(t)
 	for i := range suite.repeat {
-		for _, sc := range cluster.Scenes() {
+		for _, sc := range cluster.Scenarios() {
 			if sc.Key != "one-cable" || suite.repeat > 1 || tier.Slow {
 				w.runScene(fmt.Sprintf("%02d/%s", i+1, sc.Key), sc)
 			}
@@ -25,10 +25,10 @@ func TestScenes(t *testing.T) {
 }
 
 // runScene plays a scene as a story.
-func (w *testCluster) runScene(name string, sc cluster.Scene) {
+func (w *testCluster) runScene(name string, sc cluster.Scenario) {
 	w.runScenario(name, func(s *scenario) {
-		st := &cluster.Stage{C: s.Cluster, Hold: watchPeriod, Patient: !tier.Slow}
-		r, err := st.Play(s.ctx, sc)
+		st := &cluster.Runner{Cluster: s.Cluster, HoldTime: watchPeriod, IgnoreOutage: !tier.Slow}
+		r, err := st.Run(s.ctx, sc)
 		for _, c := range r.Checks {
 			if !c.OK {
 				s.Errorf("did not hold: %s", c.Text)
@@ -48,15 +48,15 @@ func (w *testCluster) runScene(name string, sc cluster.Scene) {
 // testWitnessNeverOwns: neither an operator nor the want of other nodes gives a group to the witness.
 func (w *testCluster) testWitnessNeverOwns() {
 	w.runScenario("witness-never-owns", func(s *scenario) {
-		s.runPicketRefused(s.owner, "group", "move", cluster.Web, "--to", "node3")
+		s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", "node3")
 		for _, n := range []string{"node1", "node2"} {
 			s.runPicket(n, "node", "standby", n)
 		}
 		s.awaitStatus("nobody owns the group", func(st cluster.Status) bool {
-			g := st.Group(cluster.Web)
+			g := st.Group(cluster.WebGroup)
 			return g.Owner == "" && g.State != "running" && g.State != "stopping"
 		})
-		st := s.assertStatusHolds("nobody owns the group", 2*time.Second, func(st cluster.Status) bool { return st.Group(cluster.Web).Owner == "" })
+		st := s.assertStatusHolds("nobody owns the group", 2*time.Second, func(st cluster.Status) bool { return st.Group(cluster.WebGroup).Owner == "" })
 		if n := st.NodeNamed("node3"); n.Role != "witness" || !n.Voter {
 			s.Errorf("the witness is shown as %+v", n)
 		}

@@ -63,8 +63,8 @@ type shadowReport struct {
 func (s *scenario) awaitShadowReport(node, what string, ok func(shadowReport) bool) shadowReport {
 	s.Helper()
 	var report shadowReport
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
-		out, err := s.Must(s.ctx, node, "shadow", "--json")
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
+		out, err := s.MustPicket(s.ctx, node, "shadow", "--json")
 		if err != nil {
 			return "", err
 		}
@@ -103,11 +103,11 @@ func TestShadow(t *testing.T) {
 	}
 	w := newCluster(t, func(o *cluster.Options) {
 		o.Shadow, o.Lab.Witness = true, "node3"
-		o.Ready = func(ctx context.Context, c *cluster.Cluster) error {
+		o.BeforeApply = func(ctx context.Context, c *cluster.Cluster) error {
 			if err := startKeepalived(ctx, c, "node1", 150); err != nil {
 				return err
 			}
-			return c.Answers(ctx, actionTimeout)
+			return c.AwaitEchoReplies(ctx, actionTimeout)
 		}
 	})
 	w.runStep("started", func(s *scenario) {
@@ -182,10 +182,10 @@ func TestShadowOfPromoted(t *testing.T) {
 		o.Shadow, o.Lab.Witness = true, "node3"
 		o.File = strings.Replace(clusterFile([]string{"node1", "node2", "node3"}, "node3", ""), "    resources:\n",
 			"    resources:\n      - {ocf: heartbeat:Stateful, promote: true, monitor: 1s, params: {state: /run/role}}\n", 1)
-		o.Ready = func(ctx context.Context, c *cluster.Cluster) error {
+		o.BeforeApply = func(ctx context.Context, c *cluster.Cluster) error {
 			_, err := c.Lab.Run(ctx, "node1", "sh", "-c", promote)
 			_, err2 := c.Lab.Run(ctx, "node2", "sh", "-c", demote)
-			return errors.Join(err, err2, c.Answers(ctx, actionTimeout))
+			return errors.Join(err, err2, c.AwaitEchoReplies(ctx, actionTimeout))
 		}
 	})
 	awaitBothOn := func(s *scenario, node string) shadowReport {

@@ -14,8 +14,8 @@ import (
 // awaitOutput waits until what a command prints has all these texts, wherever its lines break, and returns it as it was printed.
 func (s *scenario) awaitOutput(node, command string, want ...string) (said string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) {
-		out, err := s.Ask(s.ctx, node, strings.Fields(command)...)
+	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
+		out, err := s.PicketQuiet(s.ctx, node, strings.Fields(command)...)
 		said = out.Stdout + out.Stderr
 		for _, text := range want {
 			if !strings.Contains(strings.Join(strings.Fields(said), " "), text) {

@@ -60,8 +60,8 @@ func (st statusReport) condition(code string) (statusEntry, bool) {
 // awaitStatusReport polls the status of a node until it satisfies ok.
 func (s *scenario) awaitStatusReport(node, what string, ok func(statusReport) bool) (st statusReport) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) {
-		out, err := s.Ask(s.ctx, node, "status", "--json")
+	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
+		out, err := s.PicketQuiet(s.ctx, node, "status", "--json")
 		if st = (statusReport{}); err != nil || json.Unmarshal([]byte(out.Stdout), &st) != nil || !ok(st) {
 			return what + "; the status is " + out.Stdout, nil
 		}
@@ -102,7 +102,7 @@ func (s *scenario) testDowntimeAfterFailedStop() {
 	moved := make(chan struct{})
 	go func() {
 		defer close(moved)
-		_, _ = s.Ask(s.ctx, next, "group", "move", cluster.Web, "--to", next) // Its result does not matter here.
+		_, _ = s.PicketQuiet(s.ctx, next, "group", "move", cluster.WebGroup, "--to", next) // Its result does not matter here.
 	}()
 	defer func() { <-moved }()
 	st := s.awaitStatusReport(next, "web is down before its stop has failed", func(st statusReport) bool {
@@ -114,9 +114,9 @@ func (s *scenario) testDowntimeAfterFailedStop() {
 		s.Errorf("the state is ok while web is down: %+v", st)
 	}
 	st = s.awaitStatusReport(next, "the outage is reported", func(st statusReport) bool {
-		return len(st.Lately) > 0 && st.Lately[0].Group == cluster.Web
+		return len(st.Lately) > 0 && st.Lately[0].Group == cluster.WebGroup
 	})
-	s.must(s.Answers(s.ctx, actionTimeout))
+	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	gap, err := s.Outage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	// The tolerance is half of the outage, which grows with the delays of a busy machine.
@@ -131,7 +131,7 @@ func (s *scenario) testScriptBlocksRejoin() {
 	// Unplugging also cuts off the BMC, so the node is not fenced before it returns.
 	s.must(s.Lab.Unplug(s.ctx, s.owner))
 	s.must(os.WriteFile(filepath.Join(s.Lab.Dir(), "nodes", s.owner, "etc", "broken"), nil, 0o644))
-	s.awaitStatus("web is held", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
+	s.awaitStatus("web is held", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "held" })
 	s.cutLinks(s.owner, netlab.Both, netlab.LinkBMC)
 	s.must(s.Lab.Plug(s.ctx, s.owner))
 	for _, node := range []string{s.otherMembers()[0], s.owner} {
@@ -167,7 +167,7 @@ func (s *scenario) testBMCRejectsPassword() {
 		s.setFileOnAllNodes(target+".bmc", string(password))
 		s.runPicket(asked, "fence", "test", target)
 	}()
-	_, err = s.Ask(s.ctx, asked, "fence", "test", target)
+	_, err = s.PicketQuiet(s.ctx, asked, "fence", "test", target)
 	s.must(err)
 	if _, c := s.awaitCondition(asked, "FENCE_DEVICE_FAILED"); !strings.Contains(c.Text, "rejected the credentials") {
 		s.Errorf("status does not say that the login was rejected: %s", c.Text)

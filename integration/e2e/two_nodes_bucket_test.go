@@ -91,21 +91,21 @@ func (m *minioServer) suspend() (resume func()) {
 func (s *scenario) assertWitnessFailsFor(remedy string, nodes ...string) {
 	s.Helper()
 	for _, asked := range s.Nodes {
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 			st, err := s.StatusOf(s.ctx, asked)
 			if err != nil || len(st.Survives.Nodes) != 2 {
 				return asked + " answers", nil
 			}
 			for i, n := range st.Survives.Nodes {
-				c, reported := st.Has("WITNESS_FAILS", n.Node+":"+bucketAddress)
+				c, reported := st.FindCondition("WITNESS_FAILS", n.Node+":"+bucketAddress)
 				if fails := slices.Contains(nodes, n.Node); reported != fails || reported && !strings.Contains(c.Text, remedy) || st.Survives.Nodes[1-i].OK == fails {
-					return asked + " tells how " + n.Node + " stands; " + st.Line() + "; " + c.Text, nil
+					return asked + " tells how " + n.Node + " stands; " + st.Summary() + "; " + c.Text, nil
 				}
 			}
 			return "", nil
 		}))
 	}
-	out, err := s.Ask(s.ctx, s.owner, "status")
+	out, err := s.PicketQuiet(s.ctx, s.owner, "status")
 	s.must(err)
 	s.Logf("%s", out.Stdout)
 	st, err := s.Status(s.ctx)
@@ -125,8 +125,8 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 	}
 	var m minioServer
 	w := newCluster(t, withTwoNodes(bucketAddress), func(o *cluster.Options) {
-		o.Ready = func(ctx context.Context, c *cluster.Cluster) error {
-			out, _ := c.Ask(ctx, c.Nodes[0], "status")
+		o.BeforeApply = func(ctx context.Context, c *cluster.Cluster) error {
+			out, _ := c.PicketQuiet(ctx, c.Nodes[0], "status")
 			if t.Log(out.Stdout); !strings.Contains(out.Stdout, "witness.credentials") {
 				t.Error("status does not ask for the key")
 			}

@@ -17,7 +17,7 @@ import (
 // withTwoNodes makes two nodes whose third vote lies at an address.
 func withTwoNodes(address string) func(*cluster.Options) {
 	return func(o *cluster.Options) {
-		o.Lab.Nodes, o.Third = []string{"node1", "node2"}, address
+		o.Lab.Nodes, o.WitnessStore = []string{"node1", "node2"}, address
 		o.Timing = tolerantTiming + "\nheartbeat: {initial_dead: 5s}"
 	}
 }
@@ -28,8 +28,8 @@ func (s *scenario) peer() string { return s.otherMembers()[0] }
 // awaitFailover waits until the standby serves, and says how long the client had no answer.
 func (s *scenario) awaitFailover() {
 	s.Helper()
-	s.awaitStatus("the other one has it", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == s.peer() })
-	s.must(s.Answers(s.ctx, actionTimeout))
+	s.awaitStatus("the other one has it", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == s.peer() })
+	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	gap, err := s.Outage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	s.Logf("no answer for %v", gap.Length().Round(10*time.Millisecond))
@@ -51,17 +51,17 @@ func (s *scenario) assertWaitsWithoutQuorum(node, code string) cluster.Condition
 	poll := func() (string, error) {
 		st, err := s.StatusOf(s.ctx, node)
 		var found bool
-		if why, found = st.Has(code, ""); err != nil || !found || st.State != "no-quorum" {
-			return node + " says " + code + "; " + st.Line(), nil
+		if why, found = st.FindCondition(code, ""); err != nil || !found || st.State != "no-quorum" {
+			return node + " says " + code + "; " + st.Summary(), nil
 		}
 		return "", nil
 	}
-	s.must(cluster.Until(s.ctx, actionTimeout, poll))
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, poll))
 	time.Sleep(7 * time.Second) // longer than initial_dead
 	if lacks, _ := poll(); lacks != "" {
 		s.Fatalf("not for long: %s", lacks)
 	}
-	out, err := s.Ask(s.ctx, node, "status")
+	out, err := s.PicketQuiet(s.ctx, node, "status")
 	s.must(err)
 	s.Logf("%s", out.Stdout)
 	return why
@@ -130,13 +130,13 @@ func (w *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		s.must(s.Lab.Heal(s.ctx, "", ""))
 		s.must(s.Lab.Power(s.ctx, s.owner, true))
 		s.awaitStatus("the one that is back serves", func(st cluster.Status) bool { return st.Witness.Holder == s.owner && isWebRunning(st) })
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	body("one-after-the-other", func(s *scenario) {
 		for _, n := range []string{s.owner, s.peer()} {
 			s.must(s.Lab.StopDaemon(s.ctx, n))
-			s.awaitStatus("the other one serves", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != n })
-			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
+			s.awaitStatus("the other one serves", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != n })
+			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 			s.awaitStatus("it is back", func(st cluster.Status) bool { return st.NodeNamed(n).State == "online" })
 		}
 		s.assertNoFencing()
@@ -145,7 +145,7 @@ func (w *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		s.must(s.Lab.Power(s.ctx, s.peer(), false))
 		s.assertContinuesAlone()
 		s.must(s.Lab.Kill(s.ctx, s.owner))
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, s.owner) }))
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, s.owner) }))
 		s.awaitStatus("it is taken over as it runs", func(st cluster.Status) bool { return st.Leader == s.owner && isWebRunning(st) })
 		s.assertContinuesAlone()
 	})
@@ -156,7 +156,7 @@ func (s *scenario) overruleWitness(node string, why cluster.Condition) {
 	s.Helper()
 	_, command, _ := strings.Cut(why.Action, ": picket ")
 	args := strings.Fields(command)
-	out, err := s.Must(s.ctx, node, append(args, "--confirm", args[2], "--reason", "it is dark")...)
+	out, err := s.MustPicket(s.ctx, node, append(args, "--confirm", args[2], "--reason", "it is dark")...)
 	s.must(err)
 	s.Logf("%s", out.Stdout)
 }
@@ -212,7 +212,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 			defer func() { s.must(s.Lab.ClearEventLog(s.ctx, s.owner)) }()
 			breakStore(s)
 			s.awaitStatusWithin(settleTimeout, "the vote lies in the other BMC", func(st cluster.Status) bool {
-				_, reported := st.Has("WITNESS_FAILS", "")
+				_, reported := st.FindCondition("WITNESS_FAILS", "")
 				return reported && st.Witness.Place == "the "+storeFor(s.peer())
 			})
 			s.must(s.Lab.Power(s.ctx, s.peer(), false))

@@ -15,7 +15,7 @@ import (
 
 const witnessServerStore = "picket:192.168.60.250/demo"
 
-func (w *testCluster) startWitnessServer() *cluster.WitnessMachine {
+func (w *testCluster) startWitnessServer() *cluster.WitnessServer {
 	m, err := w.ServeWitness(w.t.Context(), "picket")
 	if err != nil {
 		w.t.Fatal(err)
@@ -48,9 +48,9 @@ func (s *scenario) wipeNode(node string) {
 
 // rejoinNode joins a machine that was wiped, by the owner.
 func (s *scenario) rejoinNode(node, role string) {
-	i := s.Index(node)
+	i := s.NodeIndex(node)
 	token := strings.Fields(s.runPicket(s.owner, "token", "create"))
-	s.retryPicket(node, "join", netlab.Addr(s.Index(s.owner), netlab.LinkPublic).String(), "--token", token[4], "--name", node, "--role", role, "--no-start",
+	s.retryPicket(node, "join", netlab.Addr(s.NodeIndex(s.owner), netlab.LinkPublic).String(), "--token", token[4], "--name", node, "--role", role, "--no-start",
 		"--link", "eth0="+netlab.Addr(i, netlab.LinkPublic).String(), "--link", "eth1="+netlab.Addr(i, netlab.LinkHeartbeat).String())
 	s.must(s.Lab.StartDaemon(s.ctx, node))
 }
@@ -72,7 +72,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 	w.runScenario("witness-hangs", func(s *scenario) {
 		defer m.Hang()()
 		st := s.awaitStatus("status says so", func(st cluster.Status) bool {
-			_, reported := st.Has("WITNESS_FAILS", "")
+			_, reported := st.FindCondition("WITNESS_FAILS", "")
 			return reported && len(st.Survives.Nodes) == 2 && !st.Survives.Nodes[0].OK && !st.Survives.Nodes[1].OK
 		})
 		s.assertNotMoved(st)
@@ -97,7 +97,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		s.assertContinuesAlone()
 		defer m.Hang()()
 		s.runPicket(s.owner, "reload")
-		s.awaitStatus("status says so", func(st cluster.Status) bool { _, reported := st.Has("WITNESS_FAILS", ""); return reported })
+		s.awaitStatus("status says so", func(st cluster.Status) bool { _, reported := st.FindCondition("WITNESS_FAILS", ""); return reported })
 		s.assertContinuesAlone()
 	})
 	w.runScenario("witness-hangs-and-standby-leaves", func(s *scenario) {

@@ -87,7 +87,7 @@ func TestUpgradeByFile(t *testing.T) {
 		w := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program })
 		w.runScenario("apply", func(s *scenario) {
 			s.setFileOnAllNodes("newer.yaml", clusterFile(s.Nodes, "", "    on_stop_fail: block\n"))
-			known, err := s.Ask(s.ctx, s.owner, "config", "validate", "/etc/picket/newer.yaml")
+			known, err := s.PicketQuiet(s.ctx, s.owner, "config", "validate", "/etc/picket/newer.yaml")
 			s.must(err)
 			s.installProgram(suite.binary, "picket")
 			for _, n := range s.otherMembers() {
@@ -119,7 +119,7 @@ func (s *scenario) applyDuringUpgrade(old release, known bool) {
 		if current := s.pendingUpgrade(s.owner); current == nil || was == nil || current.BackTo != was.BackTo {
 			s.Fatalf("before the file is applied the way back was %+v and is %+v", was, current)
 		}
-		out, err := s.Must(s.ctx, s.owner, append([]string{"apply", "/etc/picket/newer.yaml"}, args...)...)
+		out, err := s.MustPicket(s.ctx, s.owner, append([]string{"apply", "/etc/picket/newer.yaml"}, args...)...)
 		s.must(err)
 		if strings.Contains(out.Stderr, "downgrade to picket "+was.BackTo) == known {
 			s.Errorf("apply %v says: %s", args, out.Stderr)
@@ -150,7 +150,7 @@ func (s *scenario) assertNothingToFinalize(node string) {
 // node's sake, by an older one because it does not know the key.
 func (s *scenario) assertConfigRefused(node, file string) {
 	s.Helper()
-	out, err := s.Ask(s.ctx, node, "apply", file)
+	out, err := s.PicketQuiet(s.ctx, node, "apply", file)
 	s.must(err)
 	if !(out.Code == 4 && strings.Contains(out.Stderr, s.owner+" (picket ")) &&
 		!(out.Code == 2 && strings.Contains(out.Stderr, "unknown key")) {
@@ -224,7 +224,7 @@ func (s *scenario) replaceByReboot(n string) {
 		s.must(s.Lab.StopDaemon(s.ctx, n))
 		s.must(s.Lab.Power(s.ctx, n, false))
 		s.must(s.Lab.Power(s.ctx, n, true))
-		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
+		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 	})
 }
 
@@ -310,7 +310,7 @@ func (s *scenario) pendingUpgrade(node string) *upgradeStatus {
 // decodeOutput reads the JSON of a command, whatever its exit code says of the cluster.
 func (s *scenario) decodeOutput(node string, into any, args ...string) {
 	s.Helper()
-	out, err := s.Ask(s.ctx, node, args...)
+	out, err := s.PicketQuiet(s.ctx, node, args...)
 	s.must(err)
 	if err := json.Unmarshal([]byte(out.Stdout), into); err != nil {
 		s.Fatalf("picket %s on %s: %v: %s%s", strings.Join(args, " "), node, err, out.Stdout, out.Stderr)
@@ -365,7 +365,7 @@ func (s *scenario) moveApp() (to string) {
 	st := s.awaitHealthy()
 	from := appStatus(st).Owner
 	pid := s.readNodeFile(from, "/run/app/pid")
-	to = s.Nodes[slices.IndexFunc(s.Nodes, func(n string) bool { return n != from && n != st.Group(cluster.Web).Owner })]
+	to = s.Nodes[slices.IndexFunc(s.Nodes, func(n string) bool { return n != from && n != st.Group(cluster.WebGroup).Owner })]
 	s.runPicket(from, "group", "move", "app", "--to", to)
 	s.awaitStatus("app has moved", func(st cluster.Status) bool { return appStatus(st).State == "running" && appStatus(st).Owner == to })
 	if s.readNodeFile(from, "/proc/"+pid+"/stat") != "" {
@@ -399,7 +399,7 @@ func (s *scenario) assertNonDisruptive(do func()) {
 	do()
 	s.Logf("%d moves meanwhile", moves())
 	s.assertHistoryPreserved(before, s.storedHistory())
-	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { // a new leader has to hear of all nodes first
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { // a new leader has to hear of all nodes first
 		if current := s.assignments(); !maps.Equal(current, assignments) {
 			return fmt.Sprintf("the orders\n%v\nwhich are\n%v", assignments, current), nil
 		}
@@ -421,7 +421,7 @@ func (s *scenario) keepMoving(group string, nodes []string) (end func() int) {
 	go func() {
 		done := 0
 		for i := 0; !over.Load() && s.ctx.Err() == nil; i++ {
-			out, err := s.Ask(s.ctx, s.Nodes[i%len(s.Nodes)], "group", "move", group, "--to", nodes[i%len(nodes)])
+			out, err := s.PicketQuiet(s.ctx, s.Nodes[i%len(s.Nodes)], "group", "move", group, "--to", nodes[i%len(nodes)])
 			if err == nil && out.Code == 0 {
 				done++
 			} else if err != nil || out.Code != 3 {

@@ -22,7 +22,7 @@ func TestSingleNICWitness(t *testing.T) {
 	w := newCluster(t, withSingleNICWitness)
 	moved := func(s *scenario) func(cluster.Status) bool {
 		return func(st cluster.Status) bool {
-			return isWebRunning(st) && st.Group(cluster.Web).Owner == s.otherMembers()[0]
+			return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == s.otherMembers()[0]
 		}
 	}
 	w.runScenario("leader-leaves-at-once", func(s *scenario) {
@@ -36,13 +36,13 @@ func TestSingleNICWitness(t *testing.T) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	w.runSlowScenario("owner-isolated", func(s *scenario) {
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	w.testWitnessNeverOwns()
 	w.runScenario("witness-lost", func(s *scenario) {
@@ -54,7 +54,7 @@ func TestSingleNICWitness(t *testing.T) {
 	})
 	w.runSlowScenario("heartbeat-cable", func(s *scenario) {
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkHeartbeat)
-		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.Cable(); return ok })
+		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
 		st := s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning)
 		s.assertNotMoved(st)
 		s.assertNoElection(st)
@@ -66,13 +66,13 @@ func TestSingleNICWitness(t *testing.T) {
 		// two are a majority without the witness. That hears the other member, too: so the clients do, and the
 		// group goes there; nobody may be fenced for that.
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic)
-		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.Cable(); return ok })
+		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
 		st := s.awaitStatus("the other member has it", moved(s))
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		s.assertNoFencing()
 		s.assertMaxElections(st, 2) // one, when the witness led
 		s.must(s.Lab.Heal(s.ctx, "", ""))
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	w.runSlowScenario("members-cut-from-each-other", func(s *scenario) {
 		// Each hears the witness and not the other member.
@@ -82,14 +82,14 @@ func TestSingleNICWitness(t *testing.T) {
 		st := s.assertStatusHolds("at most one owner, and it is served", watchPeriod, func(cluster.Status) bool { return true })
 		s.assertMaxElections(st, 2)
 		s.awaitStatus("it runs", isWebRunning)
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	w.runSlowScenario("witness-leads", func(s *scenario) {
 		s.makeWitnessLeader()
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	w.runScenario("witness-lost-then-owner-dies", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, "node3", false))
@@ -97,7 +97,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		survivor := s.otherMembers()[0]
 		noQuorum := func(st cluster.Status) bool {
-			return st.State == "no-quorum" && st.Group(cluster.Web).Owner != survivor
+			return st.State == "no-quorum" && st.Group(cluster.WebGroup).Owner != survivor
 		}
 		s.awaitStatus("no quorum, and nobody takes it", noQuorum)
 		s.assertStatusHolds("no quorum, and nobody takes it", watchPeriod, noQuorum)
@@ -106,7 +106,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.must(s.Lab.Power(s.ctx, "node3", true))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
-		s.must(s.Answers(s.ctx, actionTimeout))
+		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 }
 
@@ -122,7 +122,7 @@ func (s *scenario) assertFencedOnce(node string) {
 // by handing over.
 func (s *scenario) assertMaxElections(st cluster.Status, most uint64) {
 	s.Helper()
-	moves, err := s.Handovers(s.ctx, s.startedAt)
+	moves, err := s.CountHandovers(s.ctx, s.startedAt)
 	s.must(err)
 	if st.Term > s.before.Term+most+moves {
 		s.Errorf("term %d, before the story %d: more than %d elections", st.Term, s.before.Term, most)
@@ -138,7 +138,7 @@ func (s *scenario) makeWitnessLeader() {
 	for range 6 {
 		st := s.awaitHealthy()
 		if st.Leader == s.Witness {
-			s.before, s.owner, s.fencesBefore, s.startedAt = st, st.Group(cluster.Web).Owner, len(s.fenceHistory()), check.Now()
+			s.before, s.owner, s.fencesBefore, s.startedAt = st, st.Group(cluster.WebGroup).Owner, len(s.fenceHistory()), check.Now()
 			return
 		}
 		_, err := s.Events(s.ctx) // a daemon forgets what it told when it ends

@@ -35,7 +35,7 @@ var (
 	witness string
 	// services are groups with a process. addresses are groups that cost little to move, and so fill the log.
 	services  = []string{"svc-a", "svc-b", "svc-c"}
-	addresses = []string{cluster.Web, "ip-1", "ip-2", "ip-3", "ip-4", "ip-5", "ip-6", "ip-7", "ip-8", "ip-9", "ip-10", "ip-11"}
+	addresses = []string{cluster.WebGroup, "ip-1", "ip-2", "ip-3", "ip-4", "ip-5", "ip-6", "ip-7", "ip-8", "ip-9", "ip-10", "ip-11"}
 	groups    = slices.Concat(services, addresses, []string{replicated, cloned})
 )
 
@@ -73,7 +73,7 @@ exit 0
 // clusterFile has the groups that stay, and passing ones of those numbers: no number comes twice, so neither does a
 // name or an address.
 func clusterFile(passing ...int) string {
-	head, _, _ := strings.Cut(cluster.File(nodes, "", ""), "groups:\n")
+	head, _, _ := strings.Cut(cluster.ConfigFile(nodes, "", ""), "groups:\n")
 	var b strings.Builder
 	b.WriteString(strings.Replace(head, "timing: fast", timing, 1))
 	b.WriteString("alerts:\n  - program: /etc/picket/scripts/alert\ngroups:\n")
@@ -117,16 +117,16 @@ func form(ctx context.Context, o options) (*harness.Bed, error) {
 	dir := filepath.Join(o.out, "lab")
 	var failed error
 	return harness.Form(ctx, dir, cluster.Options{
-		Lab:   netlab.Options{Picket: o.picket, Nodes: nodes, EchoEvery: 500 * time.Millisecond},
-		File:  clusterFile(),
-		Third: witness,
+		Lab:          netlab.Options{Picket: o.picket, Nodes: nodes, EchoEvery: 500 * time.Millisecond},
+		File:         clusterFile(),
+		WitnessStore: witness,
 		// Between init or join and the daemon's start: later it would take a reload.
-		Ran: func(node string, argv []string, _ netlab.Output) {
+		OnCommand: func(node string, argv []string, _ netlab.Output) {
 			if argv[1] == "init" || argv[1] == "join" {
 				failed = errors.Join(failed, furnish(dir, node))
 			}
 		},
-		Ready: func(context.Context, *cluster.Cluster) error { return failed },
+		BeforeApply: func(context.Context, *cluster.Cluster) error { return failed },
 	})
 }
 
@@ -158,12 +158,12 @@ func settle(ctx context.Context, bed *harness.Bed) error {
 		_ = revive(ctx, bed)
 		_ = bed.Apply(ctx, clusterFile()) // a file that should be refused is taken while a node cannot be asked
 		for _, n := range nodes {
-			_, _ = bed.Ask(ctx, lasting[0], "node", "online", n)
-			_, _ = bed.Ask(ctx, lasting[0], "fence", "test", n)
+			_, _ = bed.PicketQuiet(ctx, lasting[0], "node", "online", n)
+			_, _ = bed.PicketQuiet(ctx, lasting[0], "fence", "test", n)
 		}
 		for _, g := range groups {
 			for _, verb := range []string{"manage", "unban", "cleanup", "start"} {
-				_, _ = bed.Ask(ctx, lasting[0], "group", verb, g)
+				_, _ = bed.PicketQuiet(ctx, lasting[0], "group", verb, g)
 			}
 		}
 		if _, err = bed.AwaitOK(ctx, 45*time.Second); err == nil {

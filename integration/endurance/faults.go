@@ -27,14 +27,14 @@ func faults(bed *harness.Bed) []step {
 		{"daemon killed", 1, ends(func(ctx context.Context) error { return lab.Kill(ctx, victim) })},
 		{"daemon restarted", 1, ends(func(ctx context.Context) error { return lab.StopDaemon(ctx, victim) })},
 		{"daemon reloaded", 1, ends(func(ctx context.Context) error {
-			_, err := bed.Must(ctx, victim, "reload")
+			_, err := bed.MustPicket(ctx, victim, "reload")
 			return err
 		})},
 		{"power cut", 2, ends(func(ctx context.Context) error {
 			return errors.Join(lab.Power(ctx, victim, false), harness.Pause(ctx, 6*time.Second))
 		})},
 		{"fence", 3, ends(func(ctx context.Context) error {
-			_, err := bed.Must(ctx, lasting[0], "fence", victim, "--confirm", victim, "--reason", "endurance")
+			_, err := bed.MustPicket(ctx, lasting[0], "fence", victim, "--confirm", victim, "--reason", "endurance")
 			return err
 		})},
 		{"leader changes", 2, func(ctx context.Context, _ *rand.Rand) error { return unseat(ctx, bed) }},
@@ -46,9 +46,9 @@ func faults(bed *harness.Bed) []step {
 		{"BMC fails", 1, func(ctx context.Context, r *rand.Rand) error {
 			node := pick(r, nodes)
 			err := lab.SetBMCFaults(ctx, node, pick(r, []bmcsim.Faults{{Dead: true}, {RejectLogin: true}, {Slow: 300 * time.Millisecond}}))
-			_, _ = bed.Ask(ctx, lasting[0], "fence", "test", node) // the daemons meet the fault
+			_, _ = bed.PicketQuiet(ctx, lasting[0], "fence", "test", node) // the daemons meet the fault
 			err = errors.Join(err, lab.SetBMCFaults(context.WithoutCancel(ctx), node, bmcsim.Faults{}))
-			_, _ = bed.Ask(ctx, lasting[0], "fence", "test", node) // and see it mended
+			_, _ = bed.PicketQuiet(ctx, lasting[0], "fence", "test", node) // and see it mended
 			return err
 		}},
 	}
@@ -56,7 +56,7 @@ func faults(bed *harness.Bed) []step {
 
 // revive waits until the victim is a full member, and switches on and starts what is off meanwhile.
 func revive(ctx context.Context, bed *harness.Bed) error {
-	return cluster.Until(ctx, time.Minute, func() (string, error) {
+	return cluster.PollUntil(ctx, time.Minute, func() (string, error) {
 		n, err := bed.Lab.Node(ctx, victim)
 		switch {
 		case err != nil:
@@ -68,14 +68,14 @@ func revive(ctx context.Context, bed *harness.Bed) error {
 		}
 		s, err := bed.StatusOf(ctx, victim)
 		if err != nil || !whole(s) {
-			return s.Line(), err
+			return s.Summary(), err
 		}
 		return "", nil
 	})
 }
 
 func whole(s cluster.Status) bool {
-	return s.Current() && s.Quorum.Reachable == voters && s.NodeNamed(victim).State == "online"
+	return s.IsCurrent() && s.Quorum.Reachable == voters && s.NodeNamed(victim).State == "online"
 }
 
 // unseat stops the leader for longer than its followers wait for a leader, and much shorter than they wait for a node.
@@ -89,9 +89,9 @@ func unseat(ctx context.Context, bed *harness.Bed) error {
 	if err != nil {
 		return err
 	}
-	return cluster.Until(ctx, 5*time.Second, func() (string, error) {
+	return cluster.PollUntil(ctx, 5*time.Second, func() (string, error) {
 		s, err := bed.StatusOf(ctx, lasting[0])
-		if s.Term <= before.Term || !s.Current() {
+		if s.Term <= before.Term || !s.IsCurrent() {
 			return fmt.Sprintf("no leader after term %d", before.Term), err
 		}
 		return "", err

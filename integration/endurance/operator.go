@@ -60,7 +60,7 @@ func (o *operator) says(commands ...string) func(context.Context, *rand.Rand) er
 		on := pick(r, lasting)
 		fill := strings.NewReplacer("NODE", pick(r, nodes), "GROUP", pick(r, groups), "SERVICE", pick(r, services))
 		for _, c := range commands {
-			_, err := o.bed.Must(ctx, on, strings.Fields(fill.Replace(c))...)
+			_, err := o.bed.MustPicket(ctx, on, strings.Fields(fill.Replace(c))...)
 			failed = errors.Join(failed, err)
 		}
 		return failed
@@ -93,7 +93,7 @@ func (o *operator) offer(ctx context.Context, node, file string) (netlab.Output,
 	if err := os.WriteFile(etc(o.bed.Dir, node, "cluster.yaml"), []byte(file), 0o600); err != nil {
 		return netlab.Output{}, err
 	}
-	return o.bed.Must(ctx, node, "apply", "--json", "/etc/picket/cluster.yaml")
+	return o.bed.MustPicket(ctx, node, "apply", "--json", "/etc/picket/cluster.yaml")
 }
 
 // apply replaces both passing groups by new ones.

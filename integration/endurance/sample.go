@@ -134,7 +134,7 @@ func (s *sampler) sameDaemons(ctx context.Context) {
 		life := "none"
 		if n.DaemonPID != 0 {
 			var status struct{ Started string }
-			out, _ := s.bed.Ask(ctx, node, "status", "--json")
+			out, _ := s.bed.PicketQuiet(ctx, node, "status", "--json")
 			if json.Unmarshal([]byte(out.Stdout), &status) != nil || status.Started == "" {
 				continue // the next look tells
 			}
@@ -154,8 +154,8 @@ func (s *sampler) sameDaemons(ctx context.Context) {
 func (s *sampler) profile(ctx context.Context, when string) {
 	for _, node := range lasting {
 		stem := filepath.Join(s.opt.out, node+"-"+when)
-		_, asked := s.bed.Must(ctx, node, "debug", "profile", "heap", "-o", "/etc/picket/heap.pprof")
-		out, measured := s.bed.Must(ctx, node, "metrics")
+		_, asked := s.bed.MustPicket(ctx, node, "debug", "profile", "heap", "-o", "/etc/picket/heap.pprof")
+		out, measured := s.bed.MustPicket(ctx, node, "metrics")
 		if err := errors.Join(asked, measured, os.Rename(etc(s.bed.Dir, node, "heap.pprof"), stem+".pprof"),
 			os.WriteFile(stem+".metrics", []byte(out.Stdout), 0o644)); err != nil {
 			fmt.Printf("no profile of %s: %v\n", node, err)

@@ -216,7 +216,7 @@ func (c *client) draw() (cmd command) {
 func (c *client) body(cmd command) map[string]any {
 	op := map[string]any{"kind": cmd.kind, "id": cmd.id, "node": cmd.node, "revision": cmd.revision, "target": cmd.target}
 	if strings.HasPrefix(cmd.kind, "group-") {
-		op["group"] = cluster.Web
+		op["group"] = cluster.WebGroup
 	}
 	if cmd.kind == "apply" {
 		op["text"] = c.file + cmd.text

@@ -100,7 +100,7 @@ func play(t *testing.T, picket string, seed uint64, strikes int) {
 	book := &notebook{counts: map[string]int{}, texts: map[uint64]string{}, open: map[string]int{}}
 	newClient := func(i int) *client {
 		return &client{sockets: s, notebook: book, number: i, nodes: c.Nodes,
-			file: cluster.Timed(cluster.File(c.Nodes, "", ""), timing), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
+			file: cluster.WithTiming(cluster.ConfigFile(c.Nodes, "", ""), timing), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 	}
 	n := &nemesis{sockets: s, lab: c.Lab, nodes: c.Nodes, rand: rand.New(rand.NewPCG(seed, 1000))}
 	if err := readAll(ctx, newClient(0), n); err != nil {
@@ -142,7 +142,7 @@ func play(t *testing.T, picket string, seed uint64, strikes int) {
 func readAll(ctx context.Context, c *client, n *nemesis) error {
 	for _, node := range c.nodes {
 		for _, path := range reads {
-			err := cluster.Until(ctx, bound, func() (string, error) {
+			err := cluster.PollUntil(ctx, bound, func() (string, error) {
 				if c.read(ctx, node, path) {
 					return "", nil
 				}

@@ -92,7 +92,7 @@ func (n *nemesis) strike(ctx context.Context) error {
 
 // leader waits until a node leads that is not the struck one.
 func (n *nemesis) leader(ctx context.Context, struck string) (leader string, err error) {
-	err = cluster.Until(ctx, bound, func() (string, error) {
+	err = cluster.PollUntil(ctx, bound, func() (string, error) {
 		for _, node := range n.nodes {
 			if node == struck {
 				continue

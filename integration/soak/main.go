@@ -50,8 +50,8 @@ func main() {
 }
 
 // chosen lists the scenes to play.
-func chosen(o options) ([]cluster.Scene, error) {
-	all := cluster.Scenes()
+func chosen(o options) ([]cluster.Scenario, error) {
+	all := cluster.Scenarios()
 	if o.scenes == "" {
 		return all, nil
 	}
@@ -59,7 +59,7 @@ func chosen(o options) ([]cluster.Scene, error) {
 	for _, s := range all {
 		keys = append(keys, s.Key)
 	}
-	var list []cluster.Scene
+	var list []cluster.Scenario
 	for _, k := range strings.Split(o.scenes, ",") {
 		i := slices.Index(keys, strings.TrimSpace(k))
 		if i < 0 {
@@ -102,7 +102,7 @@ type player struct {
 	labs   int
 }
 
-func (p *player) rounds(ctx context.Context, scenes []cluster.Scene) error {
+func (p *player) rounds(ctx context.Context, scenes []cluster.Scenario) error {
 	for round := 1; round <= p.opt.count; round++ {
 		begin := time.Now()
 		for _, s := range scenes {
@@ -148,17 +148,17 @@ func (p *player) ready(ctx context.Context) error {
 }
 
 // play plays one scene once, lets the observers judge, and counts the fences.
-func (p *player) play(ctx context.Context, s cluster.Scene, round int) outcome {
+func (p *player) play(ctx context.Context, s cluster.Scenario, round int) outcome {
 	o := outcome{Scene: s.Key, Round: round, Expected: expectedFences[s.Key]}
 	broken := func(format string, args ...any) { o.Broken = append(o.Broken, fmt.Sprintf(format, args...)) }
 	before, err := p.bed.Fences(ctx)
 	if err != nil {
 		broken("read the fence history: %v", err)
 	}
-	st := &cluster.Stage{C: p.bed.Cluster, Hold: p.opt.hold, Tell: func(kind, text string, since time.Duration) {
+	st := &cluster.Runner{Cluster: p.bed.Cluster, HoldTime: p.opt.hold, Output: func(kind, text string, since time.Duration) {
 		o.told = append(o.told, fmt.Sprintf("%-8s %+8.3f %s", kind, since.Seconds(), text))
 	}}
-	r, err := st.Play(ctx, s)
+	r, err := st.Run(ctx, s)
 	for _, c := range r.Checks {
 		o.Checks++
 		if !c.OK {

@@ -9,7 +9,7 @@ import (
 
 // Every scene says how many fences it needs: a new one without would count any fence as needless.
 func TestExpectedFences(t *testing.T) {
-	for _, s := range cluster.Scenes() {
+	for _, s := range cluster.Scenarios() {
 		if _, ok := expectedFences[s.Key]; !ok {
 			t.Errorf("scene %s is not in expectedFences", s.Key)
 		}

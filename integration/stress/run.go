@@ -81,9 +81,9 @@ func one(ctx context.Context, o options, mode string) (run, error) {
 	// Beside the results, not in /tmp, which may be no disk.
 	dir := filepath.Join(o.out, "lab-"+mode)
 	nodes := []string{"node1", "node2", "node3"}
-	file := cluster.File(nodes, "", "")
+	file := cluster.ConfigFile(nodes, "", "")
 	b, err := harness.Form(ctx, dir, cluster.Options{
-		File: cluster.Timed(file, "default"),
+		File: cluster.WithTiming(file, "default"),
 		Lab:  netlab.Options{Nodes: nodes, Picket: o.picket},
 	})
 	if err != nil {
@@ -95,7 +95,7 @@ func one(ctx context.Context, o options, mode string) (run, error) {
 			return r, err
 		}
 	}
-	if err := b.Apply(ctx, cluster.Timed(file, o.timing)); err != nil {
+	if err := b.Apply(ctx, cluster.WithTiming(file, o.timing)); err != nil {
 		return r, err
 	}
 	if err := harness.Pause(ctx, 5*time.Second); err != nil {
@@ -127,7 +127,7 @@ func (r *run) watch(ctx context.Context, o options, c *harness.Bed) error {
 	if err != nil {
 		return err
 	}
-	grants := len(cluster.Grants(events, cluster.Web))
+	grants := len(cluster.Grants(events, cluster.WebGroup))
 	from, began := check.Now(), time.Now()
 	l, err := startLoad(o, c.Dir, o.length)
 	if err != nil {
@@ -152,22 +152,22 @@ func (r *run) watch(ctx context.Context, o options, c *harness.Bed) error {
 // a node that does not, and that counts as an election here.
 func apart(ctx context.Context, c *cluster.Cluster) (cluster.Status, error) {
 	s, err := c.AwaitOK(ctx, 30*time.Second)
-	if err != nil || s.Group(cluster.Web).Owner != s.Leader {
+	if err != nil || s.Group(cluster.WebGroup).Owner != s.Leader {
 		return s, err
 	}
 	for _, n := range c.Nodes {
 		if n != s.Leader {
-			if _, err := c.Must(ctx, n, "group", "move", cluster.Web, "--to", n); err != nil {
+			if _, err := c.MustPicket(ctx, n, "group", "move", cluster.WebGroup, "--to", n); err != nil {
 				return s, err
 			}
 			break
 		}
 	}
 	return c.Await(ctx, 30*time.Second, func(s cluster.Status) string {
-		if s.Group(cluster.Web).Owner == s.Leader {
+		if s.Group(cluster.WebGroup).Owner == s.Leader {
 			return "a leader that owns nothing"
 		}
-		return c.Missing(s)
+		return c.HealthProblems(s)
 	})
 }
 
@@ -194,8 +194,8 @@ func (r *run) sum(
 	if err != nil {
 		return err
 	}
-	if after.Group(cluster.Web).Epoch != before.Group(cluster.Web).Epoch {
-		r.Moves = max(1, len(cluster.Grants(events, cluster.Web))-grants)
+	if after.Group(cluster.WebGroup).Epoch != before.Group(cluster.WebGroup).Epoch {
+		r.Moves = max(1, len(cluster.Grants(events, cluster.WebGroup))-grants)
 	}
 	r.events(events, began)
 	gap, err := c.Outage(ctx, from, to)

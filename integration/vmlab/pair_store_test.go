@@ -105,7 +105,7 @@ func (x store) play(t *testing.T) {
 			s.until(m.Name+" knows of a free vote at "+x.address, func() bool {
 				st := status(s, ctx, m)
 				owner = l.Machine(st.Group("db").Owner)
-				return st.Current() && st.State == "ok" && st.Witness.Holder == "" && st.Witness.Place == x.address && st.Group("db").State == "running"
+				return st.IsCurrent() && st.State == "ok" && st.Witness.Holder == "" && st.Witness.Place == x.address && st.Group("db").State == "running"
 			})
 		}
 		return owner, nodes[1-owner.Index]
@@ -119,8 +119,8 @@ func (x store) play(t *testing.T) {
 			s.must(l.Cut(filer.Name, Mgmt, Both))
 			s.until("both say that they miss it", func() bool {
 				st := status(s, ctx, owner)
-				_, one := st.Has("WITNESS_FAILS", "node1:"+x.address)
-				_, two := st.Has("WITNESS_FAILS", "node2:"+x.address)
+				_, one := st.FindCondition("WITNESS_FAILS", "node1:"+x.address)
+				_, two := st.FindCondition("WITNESS_FAILS", "node2:"+x.address)
 				return one && two
 			})
 			s.Logf("%s", picket(s, ctx, owner, "status").Out)

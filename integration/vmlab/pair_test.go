@@ -108,7 +108,7 @@ func (s *mirror) together() (owner, standby *Machine) {
 	for _, m := range s.l.Machines {
 		s.until(m.Name+" knows of a vote at the BMC of "+owner.Name, func() bool {
 			st := status(s, s.ctx, m)
-			_, fails := st.Has("WITNESS_FAILS", "")
+			_, fails := st.FindCondition("WITNESS_FAILS", "")
 			return !fails && st.Witness.Holder == "" && st.Witness.Place == "the BMC of "+owner.Name
 		})
 	}
@@ -197,7 +197,7 @@ func (s *mirror) goesOnAlone(owner, standby *Machine, fault func()) {
 func (s *mirror) waits(m *Machine, code string) (why cluster.Condition) {
 	s.Helper()
 	says := func() (has bool) {
-		why, has = status(s, s.ctx, m).Has(code, "")
+		why, has = status(s, s.ctx, m).FindCondition(code, "")
 		return has
 	}
 	s.until(m.Name+" says "+code, says)

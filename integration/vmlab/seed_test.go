@@ -150,7 +150,7 @@ func powerOff(s *story) {
 func cutHeartbeat(s *story) {
 	term := s.status().Term
 	s.must(s.l.Cut("node1", Heartbeat, Both))
-	s.await("the cut cable is told", formLimit, func(st cluster.Status) bool { _, ok := st.Cable(); return ok })
+	s.await("the cut cable is told", formLimit, func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
 	time.Sleep(5 * time.Second) // more than twice dead
 	st := s.status()
 	if web := st.Group("web"); web.Owner != "node1" || web.State != "running" {
@@ -158,7 +158,7 @@ func cutHeartbeat(s *story) {
 	}
 	s.Logf("term %d, before the cut %d", st.Term, term)
 	s.must(s.l.Heal("node1", Heartbeat))
-	s.await("the cable is well", formLimit, func(st cluster.Status) bool { _, ok := st.Cable(); return !ok })
+	s.await("the cable is well", formLimit, func(st cluster.Status) bool { _, ok := st.LinkCondition(); return !ok })
 	s.noFence()
 	s.calm("the heartbeat cable is cut", s.begin)
 }

@@ -147,7 +147,7 @@ func (s *story) await(what string, within time.Duration, is func(cluster.Status)
 func (g *stage) status() (best cluster.Status) {
 	for _, m := range g.l.Machines {
 		st, err := g.statusOf(m)
-		if err != nil || !st.Current() {
+		if err != nil || !st.IsCurrent() {
 			continue
 		}
 		if st.Leader == st.Node {

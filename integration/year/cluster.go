@@ -48,7 +48,7 @@ type labCluster struct {
 	release string
 	// witnessKind is where two machines have their third vote, and machine the witness where that is one.
 	witnessKind   string
-	witnessServer *cluster.WitnessMachine
+	witnessServer *cluster.WitnessServer
 	observer      observer
 	stop          func()
 
@@ -77,7 +77,7 @@ func newLabCluster(ctx context.Context, env *testEnv, dir string, s scenario) (*
 		lc.members, o.Lab.Witness = nodeNames[:2], nodeNames[2]
 	}
 	if s.witnessKind != "" {
-		lc.members, o.Lab.Nodes, o.Third = nodeNames[:2], nodeNames[:2], witnessAtBMCs
+		lc.members, o.Lab.Nodes, o.WitnessStore = nodeNames[:2], nodeNames[:2], witnessAtBMCs
 	}
 	var err error
 	if s.postgres {
@@ -90,7 +90,7 @@ func newLabCluster(ctx context.Context, env *testEnv, dir string, s scenario) (*
 		o.VIPs = append(o.VIPs, netip.MustParseAddr(g.address))
 	}
 	o.File = lc.currentConfig().String()
-	o.Ready = func(_ context.Context, c *cluster.Cluster) error {
+	o.BeforeApply = func(_ context.Context, c *cluster.Cluster) error {
 		lc.Bed = &harness.Bed{Cluster: c, Dir: dir}
 		return lc.installFiles()
 	}
@@ -154,7 +154,7 @@ func (lc *labCluster) placeGroups(ctx context.Context, placement map[string]stri
 			return err
 		}
 	}
-	return cluster.Until(ctx, time.Minute, func() (string, error) {
+	return cluster.PollUntil(ctx, time.Minute, func() (string, error) {
 		for group, node := range placement {
 			if lc.observer.owner(group) != node {
 				return group + " is not on " + node, nil
@@ -274,7 +274,7 @@ func (lc *labCluster) runShellWithInput(ctx context.Context, node, line, input s
 
 // pickRunningNode is a node whose daemon runs; n chooses among them.
 func (lc *labCluster) pickRunningNode(ctx context.Context, n int) (string, error) {
-	up, err := lc.Up(ctx)
+	up, err := lc.RunningNodes(ctx)
 	if err != nil || len(up) == 0 {
 		return "", errors.Join(err, errors.New("no daemon runs"))
 	}
@@ -298,11 +298,11 @@ func (lc *labCluster) join(ctx context.Context, n int, node string) error {
 	if err != nil {
 		return err
 	}
-	out, err := lc.Must(ctx, via, "token", "create", "--ttl", "1m")
+	out, err := lc.MustPicket(ctx, via, "token", "create", "--ttl", "1m")
 	if err != nil {
 		return err
 	}
-	i, j, role := lc.Index(node), lc.Index(via), "member"
+	i, j, role := lc.NodeIndex(node), lc.NodeIndex(via), "member"
 	if node == lc.Witness {
 		role = "witness"
 	}

@@ -90,7 +90,7 @@ func (lc *labCluster) addDatabase(ctx context.Context) error {
 	lc.watchDatabase(ctx)
 	err := lc.applyConfig(ctx, 0, "")
 	if err == nil {
-		err = cluster.Until(ctx, setupTimeout, func() (string, error) {
+		err = cluster.PollUntil(ctx, setupTimeout, func() (string, error) {
 			if !lc.observer.hasLocalAck() {
 				return "no local writer has inserted a row", nil
 			}

@@ -55,7 +55,7 @@ func (lc *labCluster) queryDatabaseStatus(ctx context.Context, node string) (*da
 	ctx, cancel := context.WithTimeout(ctx, syncSampleTimeout)
 	defer cancel()
 	sample := syncSample{from: check.Now()}
-	out, err := lc.Ask(ctx, node, "status", "--json")
+	out, err := lc.PicketQuiet(ctx, node, "status", "--json")
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (lc *labCluster) queryDatabaseStatus(ctx context.Context, node string) (*da
 	if err := json.Unmarshal([]byte(out.Stdout), s); err != nil {
 		return nil, fmt.Errorf("status on %s: %w", node, err)
 	}
-	if s.Source != "leader" || !s.Current() {
+	if s.Source != "leader" || !s.IsCurrent() {
 		return nil, fmt.Errorf("status on %s is not current", node)
 	}
 	sample.inSync = slices.DeleteFunc(slices.Clone(lc.members), func(n string) bool { return !s.replica(n).Complete })

@@ -60,7 +60,7 @@ type advice struct {
 
 // recommendedSteps lists what status on a node asks for.
 func (lc *labCluster) recommendedSteps(ctx context.Context, node string) []remedyStep {
-	out, err := lc.Ask(ctx, node, "status", "--json")
+	out, err := lc.PicketQuiet(ctx, node, "status", "--json")
 	var s struct {
 		advice
 		Brief *advice
@@ -133,7 +133,7 @@ func (lc *labCluster) healthProblem(ctx context.Context) string {
 		case err != nil:
 			return err.Error()
 		case s.State != "ok" || slices.ContainsFunc(s.Groups, func(g cluster.Group) bool { return g.State != "running" }):
-			return s.Line()
+			return s.Summary()
 		}
 	}
 	return lc.databaseProblem(ctx)

@@ -13,20 +13,20 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// slack is what two clocks of one machine may differ by in a comparison: events carry the wall
+// clockTolerance is what two clocks of one machine may differ by in a comparison: events carry the wall
 // clock, observers CLOCK_MONOTONIC_RAW, and the distance of the two is read once per audit.
-const slack = 2 * time.Millisecond
+const clockTolerance = 2 * time.Millisecond
 
 // Lines of the log as picket events prints them, in this version and in the released ones.
 var (
-	reBegin   = regexp.MustCompile(`^attempt (\d+): (\S+) powers it (off|on) with (\S+)$`)
-	reEnd     = regexp.MustCompile(`^attempt (\d+) ended: (\S+?),`)
-	reIntent  = regexp.MustCompile(`^(\S+) (?:is marked for fencing|must be proven dead): `)
-	reGrant   = regexp.MustCompile(`^group (\S+) granted to (\S+) at epoch (\d+): `)
-	reRuns    = regexp.MustCompile(`^group (\S+) runs on (\S+)$`)
-	reWaits   = regexp.MustCompile(`^group (\S+): its (?:addresses|leases) are (?:no longer renewed|extended no more): `)
-	reExpired = regexp.MustCompile(`^the (?:addresses|leases) of group (\S+) have expired on (\S+): .* for (\S+), longer than (\S+) = `)
-	reRelease = regexp.MustCompile(`^group (\S+) (?:released by|failed to start on) (\S+): `)
+	reAttemptBegin   = regexp.MustCompile(`^attempt (\d+): (\S+) powers it (off|on) with (\S+)$`)
+	reAttemptEnd     = regexp.MustCompile(`^attempt (\d+) ended: (\S+?),`)
+	reIntent         = regexp.MustCompile(`^(\S+) (?:is marked for fencing|must be proven dead): `)
+	reGrant          = regexp.MustCompile(`^group (\S+) granted to (\S+) at epoch (\d+): `)
+	reRuns           = regexp.MustCompile(`^group (\S+) runs on (\S+)$`)
+	reRenewalStopped = regexp.MustCompile(`^group (\S+): its (?:addresses|leases) are (?:no longer renewed|extended no more): `)
+	reExpired        = regexp.MustCompile(`^the (?:addresses|leases) of group (\S+) have expired on (\S+): .* for (\S+), longer than (\S+) = `)
+	reRelease        = regexp.MustCompile(`^group (\S+) (?:released by|failed to start on) (\S+): `)
 )
 
 // PowerCommand is one chassis control command as a BMC received it.
@@ -68,26 +68,26 @@ func (c *Cluster) powerCommands(h check.History, since int64) []PowerCommand {
 	return list
 }
 
-// attempt is one use of a fence device, from its entries in the log.
-type attempt struct {
+// fenceAttempt is one use of a fence device, from its entries in the log.
+type fenceAttempt struct {
 	node, executor, op string
 	begun, ended       time.Time
 }
 
-// audit walks the log's own story in its order.
-type audit struct {
-	broken   []string
-	intents  map[string]bool // nodes with an open intent
-	freed    map[string]bool // nodes whose newest fence is confirmed
-	attempts map[string]*attempt
-	owner    map[string]string // group -> owner until it released or was proven dead
-	granted  map[string]string // group -> node that may report that it runs
-	rounds   map[string]int    // node -> number of its intents: attempts are numbered anew in each
-	waits    map[string]bool   // groups whose addresses are extended no more
+// auditor walks the log's own story in its order.
+type auditor struct {
+	violations     []string
+	openIntents    map[string]bool // nodes with an open intent
+	confirmedDown  map[string]bool // nodes whose newest fence is confirmed
+	attempts       map[string]*fenceAttempt
+	owner          map[string]string // group -> owner until it released or was proven dead
+	granted        map[string]string // group -> node that may report that it runs
+	intentCounts   map[string]int    // node -> number of its intents: attempts are numbered anew in each
+	renewalStopped map[string]bool   // groups whose addresses are extended no more
 }
 
-func (a *audit) breaks(format string, args ...any) {
-	a.broken = append(a.broken, fmt.Sprintf(format, args...))
+func (a *auditor) addViolation(format string, args ...any) {
+	a.violations = append(a.violations, fmt.Sprintf(format, args...))
 }
 
 // Audit compares what the cluster wrote into its log with what the BMCs received, and returns what
@@ -103,31 +103,31 @@ func (a *audit) breaks(format string, args ...any) {
 //     stopped what it had started), or was proven dead, or once its addresses were extended no more for as long as
 //     they may live, and runs only where it was granted, afterwards.
 func Audit(events []Event, powers []PowerCommand) []string {
-	a := &audit{intents: map[string]bool{}, freed: map[string]bool{}, attempts: map[string]*attempt{}, owner: map[string]string{}, granted: map[string]string{}, rounds: map[string]int{}, waits: map[string]bool{}}
+	a := &auditor{openIntents: map[string]bool{}, confirmedDown: map[string]bool{}, attempts: map[string]*fenceAttempt{}, owner: map[string]string{}, granted: map[string]string{}, intentCounts: map[string]int{}, renewalStopped: map[string]bool{}}
 	seen := map[string]bool{}
 	for _, e := range events {
-		key := fmt.Sprintf("%d %s %s %s %s", e.Index, e.Kind, e.Node, e.Group, meaning(e))
+		key := fmt.Sprintf("%d %s %s %s %s", e.Index, e.Kind, e.Node, e.Group, eventType(e))
 		if e.Index == 0 || seen[key] {
 			continue
 		}
 		seen[key] = true
 		if e.Kind == "fence" {
-			a.fence(e)
+			a.checkFenceEvent(e)
 		}
 		if e.Kind == "group" {
-			a.group(e)
+			a.checkGroupEvent(e)
 		}
 	}
 	for _, p := range powers {
-		a.power(p)
+		a.checkPowerCommand(p)
 	}
-	return a.broken
+	return a.violations
 }
 
-// meaning identifies an event independently of its wording, so that an entry that nodes of different versions have reported
+// eventType identifies an event independently of its wording, so that an entry that nodes of different versions have reported
 // counts once.
-func meaning(e Event) string {
-	for _, re := range []*regexp.Regexp{reBegin, reEnd, reIntent, reGrant, reRuns, reWaits, reExpired, reRelease} {
+func eventType(e Event) string {
+	for _, re := range []*regexp.Regexp{reAttemptBegin, reAttemptEnd, reIntent, reGrant, reRuns, reRenewalStopped, reExpired, reRelease} {
 		if re.MatchString(e.Text) {
 			return re.String()
 		}
@@ -135,27 +135,27 @@ func meaning(e Event) string {
 	return e.Code
 }
 
-func (a *audit) fence(e Event) {
-	key := func(n string) string { return fmt.Sprintf("%s/%d/%s", e.Node, a.rounds[e.Node], n) }
-	switch m := reBegin.FindStringSubmatch(e.Text); {
+func (a *auditor) checkFenceEvent(e Event) {
+	key := func(n string) string { return fmt.Sprintf("%s/%d/%s", e.Node, a.intentCounts[e.Node], n) }
+	switch m := reAttemptBegin.FindStringSubmatch(e.Text); {
 	case m != nil:
-		if m[3] == "off" && !a.intents[e.Node] {
-			a.breaks("entry %d: %s powers %s off without an open intent", e.Index, m[2], e.Node)
+		if m[3] == "off" && !a.openIntents[e.Node] {
+			a.addViolation("entry %d: %s powers %s off without an open intent", e.Index, m[2], e.Node)
 		}
-		if m[3] == "on" && !a.freed[e.Node] {
-			a.breaks("entry %d: %s powers %s on before it was confirmed down", e.Index, m[2], e.Node)
+		if m[3] == "on" && !a.confirmedDown[e.Node] {
+			a.addViolation("entry %d: %s powers %s on before it was confirmed down", e.Index, m[2], e.Node)
 		}
-		a.attempts[key(m[1])] = &attempt{node: e.Node, executor: m[2], op: m[3], begun: e.Time}
+		a.attempts[key(m[1])] = &fenceAttempt{node: e.Node, executor: m[2], op: m[3], begun: e.Time}
 		return
 	case reIntent.MatchString(e.Text):
-		a.intents[e.Node], a.freed[e.Node] = true, false
-		a.rounds[e.Node]++
+		a.openIntents[e.Node], a.confirmedDown[e.Node] = true, false
+		a.intentCounts[e.Node]++
 		return
 	case strings.HasPrefix(e.Code, "PROVEN_"):
-		if !a.intents[e.Node] && e.Code != "PROVEN_REBOOTED" {
-			a.breaks("entry %d: %s is confirmed down without an intent", e.Index, e.Node)
+		if !a.openIntents[e.Node] && e.Code != "PROVEN_REBOOTED" {
+			a.addViolation("entry %d: %s is confirmed down without an intent", e.Index, e.Node)
 		}
-		a.intents[e.Node], a.freed[e.Node] = false, true
+		a.openIntents[e.Node], a.confirmedDown[e.Node] = false, true
 		for g, owner := range a.owner {
 			if owner == e.Node {
 				a.owner[g] = ""
@@ -163,54 +163,54 @@ func (a *audit) fence(e Event) {
 		}
 		return
 	}
-	if m := reEnd.FindStringSubmatch(e.Text); m != nil {
+	if m := reAttemptEnd.FindStringSubmatch(e.Text); m != nil {
 		t := a.attempts[key(m[1])]
 		if t == nil {
-			a.breaks("entry %d: attempt %s against %s ends but never started", e.Index, m[1], e.Node)
+			a.addViolation("entry %d: attempt %s against %s ends but never started", e.Index, m[1], e.Node)
 		} else if m[2] != "expired" { // what expired may still land
 			t.ended = e.Time
 		}
 	}
 }
 
-func (a *audit) group(e Event) {
+func (a *auditor) checkGroupEvent(e Event) {
 	if m := reGrant.FindStringSubmatch(e.Text); m != nil {
 		if o := a.owner[m[1]]; o != "" {
-			a.breaks("entry %d: group %s is granted to %s, but %s has neither released it nor been confirmed down", e.Index, m[1], m[2], o)
+			a.addViolation("entry %d: group %s is granted to %s, but %s has neither released it nor been confirmed down", e.Index, m[1], m[2], o)
 		}
-		a.owner[m[1]], a.granted[m[1]], a.waits[m[1]] = m[2], m[2], false
+		a.owner[m[1]], a.granted[m[1]], a.renewalStopped[m[1]] = m[2], m[2], false
 	}
-	if m := reWaits.FindStringSubmatch(e.Text); m != nil {
-		a.waits[m[1]] = true
+	if m := reRenewalStopped.FindStringSubmatch(e.Text); m != nil {
+		a.renewalStopped[m[1]] = true
 	}
 	if m := reExpired.FindStringSubmatch(e.Text); m != nil {
 		waited, err := time.ParseDuration(m[3])
 		bound, err2 := time.ParseDuration(m[4])
-		if !a.waits[m[1]] || a.owner[m[1]] != m[2] || err != nil || err2 != nil || waited < bound || bound < time.Second {
-			a.breaks("entry %d: the wait for the addresses of group %s proves nothing: %s", e.Index, m[1], e.Text)
+		if !a.renewalStopped[m[1]] || a.owner[m[1]] != m[2] || err != nil || err2 != nil || waited < bound || bound < time.Second {
+			a.addViolation("entry %d: the wait for the addresses of group %s proves nothing: %s", e.Index, m[1], e.Text)
 		}
 		a.owner[m[1]], a.granted[m[1]] = "", ""
 	}
 	if m := reRuns.FindStringSubmatch(e.Text); m != nil && a.granted[m[1]] != m[2] {
-		a.breaks("entry %d: group %s runs on %s without a grant", e.Index, m[1], m[2])
+		a.addViolation("entry %d: group %s runs on %s without a grant", e.Index, m[1], m[2])
 	}
 	if m := reRelease.FindStringSubmatch(e.Text); m != nil && a.owner[m[1]] == m[2] {
 		a.owner[m[1]], a.granted[m[1]] = "", ""
 	}
 }
 
-func (a *audit) power(p PowerCommand) {
+func (a *auditor) checkPowerCommand(p PowerCommand) {
 	op := map[string]string{"down": "off", "up": "on"}[p.Op]
 	if op == "" {
-		a.breaks("the BMC of %s received %q from %s: picket sends down and up only", p.Node, p.Op, p.From)
+		a.addViolation("the BMC of %s received %q from %s: picket sends down and up only", p.Node, p.Op, p.From)
 		return
 	}
 	for _, t := range a.attempts {
-		if t.node == p.Node && t.executor == p.From && t.op == op && p.At.After(t.begun.Add(-slack)) && (t.ended.IsZero() || p.At.Before(t.ended.Add(slack))) {
+		if t.node == p.Node && t.executor == p.From && t.op == op && p.At.After(t.begun.Add(-clockTolerance)) && (t.ended.IsZero() || p.At.Before(t.ended.Add(clockTolerance))) {
 			return
 		}
 	}
-	a.breaks("the BMC of %s received power %s from %s at %s, and no attempt in the log covers it", p.Node, p.Op, p.From, p.At.UTC().Format("15:04:05.000"))
+	a.addViolation("the BMC of %s received power %s from %s at %s, and no attempt in the log covers it", p.Node, p.Op, p.From, p.At.UTC().Format("15:04:05.000"))
 }
 
 // Grants lists the grants of a group among the events, oldest first, as "node epoch".

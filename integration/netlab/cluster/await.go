@@ -10,28 +10,28 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// pollEvery is the pause between two looks at the cluster, at least: a look starts a process or two, and where that
+// minPollInterval is the pause between two looks at the cluster, at least: a look starts a process or two, and where that
 // takes longer they come less often, so that looking stays a small part of what the computer does.
-const pollEvery = 60 * time.Millisecond
+const minPollInterval = 60 * time.Millisecond
 
-// Rest waits after a look that began at a moment, and for longer the longer the look took.
-func Rest(ctx context.Context, began time.Time) error {
-	return pause(ctx, min(max(pollEvery, 10*time.Since(began)), time.Second))
+// PollDelay waits after a look that began at a moment, and for longer the longer the look took.
+func PollDelay(ctx context.Context, began time.Time) error {
+	return sleep(ctx, min(max(minPollInterval, 10*time.Since(began)), time.Second))
 }
 
-// ErrNotYet says that what was waited for did not come in time.
-var ErrNotYet = errors.New("timed out waiting for the condition")
+// ErrTimeout says that what was waited for did not come in time.
+var ErrTimeout = errors.New("timed out waiting for the condition")
 
-// want turns a condition into what Await needs: "" when it holds, else what is missing.
-func want(ok bool, what string) string {
+// require turns a condition into what Await needs: "" when it holds, else what is missing.
+func require(ok bool, description string) string {
 	if ok {
 		return ""
 	}
-	return what
+	return description
 }
 
-// pause waits for d, or for the end of ctx.
-func pause(ctx context.Context, d time.Duration) error {
+// sleep waits for d, or for the end of ctx.
+func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -42,9 +42,9 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Until polls until missing returns "", for at most within; otherwise its error wraps ErrNotYet and
+// PollUntil polls until missing returns "", for at most within; otherwise its error wraps ErrTimeout and
 // says what was missing at the end.
-func Until(ctx context.Context, within time.Duration, missing func() (string, error)) error {
+func PollUntil(ctx context.Context, within time.Duration, missing func() (string, error)) error {
 	deadline := time.Now().Add(within)
 	for {
 		began := time.Now()
@@ -54,11 +54,11 @@ func Until(ctx context.Context, within time.Duration, missing func() (string, er
 		}
 		if time.Now().After(deadline) {
 			if err != nil {
-				return fmt.Errorf("within %s: %w: %w", within, ErrNotYet, err)
+				return fmt.Errorf("within %s: %w: %w", within, ErrTimeout, err)
 			}
-			return fmt.Errorf("within %s: %w: %s", within, ErrNotYet, what)
+			return fmt.Errorf("within %s: %w: %s", within, ErrTimeout, what)
 		}
-		if err := Rest(ctx, began); err != nil {
+		if err := PollDelay(ctx, began); err != nil {
 			return err
 		}
 	}
@@ -67,7 +67,7 @@ func Until(ctx context.Context, within time.Duration, missing func() (string, er
 // Await polls the cluster's status until missing returns "", and returns that status.
 func (c *Cluster) Await(ctx context.Context, within time.Duration, missing func(Status) string) (Status, error) {
 	var s Status
-	err := Until(ctx, within, func() (string, error) {
+	err := PollUntil(ctx, within, func() (string, error) {
 		var err error
 		if s, err = c.Status(ctx); err != nil {
 			return "", err
@@ -75,7 +75,7 @@ func (c *Cluster) Await(ctx context.Context, within time.Duration, missing func(
 		return missing(s), nil
 	})
 	if err != nil {
-		err = fmt.Errorf("%w (status: %s)", err, s.Line())
+		err = fmt.Errorf("%w (status: %s)", err, s.Summary())
 	}
 	return s, err
 }
@@ -83,15 +83,15 @@ func (c *Cluster) Await(ctx context.Context, within time.Duration, missing func(
 // AwaitOK waits until the leader says that all is well: every node online with a vote, every fence
 // device proven, every group running.
 func (c *Cluster) AwaitOK(ctx context.Context, within time.Duration) (Status, error) {
-	return c.Await(ctx, within, c.Missing)
+	return c.Await(ctx, within, c.HealthProblems)
 }
 
-// Missing says what keeps a status from being all well, "" for nothing.
-func (c *Cluster) Missing(s Status) string {
-	var miss []string
+// HealthProblems says what keeps a status from being all well, "" for nothing.
+func (c *Cluster) HealthProblems(s Status) string {
+	var problems []string
 	add := func(ok bool, format string, args ...any) {
 		if !ok {
-			miss = append(miss, fmt.Sprintf(format, args...))
+			problems = append(problems, fmt.Sprintf(format, args...))
 		}
 	}
 	add(s.State == "ok", "state %s", s.State)
@@ -114,17 +114,17 @@ func (c *Cluster) Missing(s Status) string {
 	for _, g := range s.Groups {
 		add(g.State == "running", "group %s is %s", g.Name, g.State)
 	}
-	return strings.Join(miss, ", ")
+	return strings.Join(problems, ", ")
 }
 
-// Line is a status in one line, for messages.
-func (s Status) Line() string {
+// Summary is a status in one line, for messages.
+func (s Status) Summary() string {
 	b := fmt.Sprintf("by %s: state %s, leader %s, term %d, quorum %d/%d", s.Node, s.State, s.Leader, s.Term, s.Quorum.Reachable, s.Quorum.Voters)
 	for _, n := range s.Nodes {
 		b += fmt.Sprintf(", %s %s", n.Name, n.State)
 	}
 	for _, g := range s.Groups {
-		b += fmt.Sprintf(", group %s %s on %s at epoch %d [%s]", g.Name, g.State, first(g.Owner, "nobody"), g.Epoch, g.Reason.Code)
+		b += fmt.Sprintf(", group %s %s on %s at epoch %d [%s]", g.Name, g.State, firstNonEmpty(g.Owner, "nobody"), g.Epoch, g.Reason.Code)
 	}
 	for _, c := range s.Conditions {
 		b += fmt.Sprintf("; %s %s", c.Subject, c.Code)
@@ -132,11 +132,11 @@ func (s Status) Line() string {
 	return b
 }
 
-// Runs waits until the group runs on a node that accept allows, and returns that status.
-func (c *Cluster) Runs(ctx context.Context, within time.Duration, accept func(owner string) bool) (Status, error) {
+// AwaitRunning waits until the group runs on a node that accept allows, and returns that status.
+func (c *Cluster) AwaitRunning(ctx context.Context, within time.Duration, accept func(owner string) bool) (Status, error) {
 	return c.Await(ctx, within, func(s Status) string {
-		g := s.Group(Web)
-		return want(g.State == "running" && accept(g.Owner), fmt.Sprintf("group %s is %s on %q", Web, g.State, g.Owner))
+		g := s.Group(WebGroup)
+		return require(g.State == "running" && accept(g.Owner), fmt.Sprintf("group %s is %s on %q", WebGroup, g.State, g.Owner))
 	})
 }
 
@@ -144,7 +144,7 @@ func (c *Cluster) Runs(ctx context.Context, within time.Duration, accept func(ow
 // check.Now). It waits until the probers' records reach past the window.
 func (c *Cluster) Outage(ctx context.Context, from, to int64) (check.Gap, error) {
 	var g check.Gap
-	err := Until(ctx, 5*time.Second, func() (string, error) {
+	err := PollUntil(ctx, 5*time.Second, func() (string, error) {
 		h, err := c.Lab.History(ctx)
 		if err != nil {
 			return "", err
@@ -162,10 +162,10 @@ func (c *Cluster) Outage(ctx context.Context, from, to int64) (check.Gap, error)
 	return g, err
 }
 
-// Answers waits until the client gets answers from every service address again.
-func (c *Cluster) Answers(ctx context.Context, within time.Duration) error {
+// AwaitEchoReplies waits until the client gets answers from every service address again.
+func (c *Cluster) AwaitEchoReplies(ctx context.Context, within time.Duration) error {
 	since := check.Now()
-	return Until(ctx, within, func() (string, error) {
+	return PollUntil(ctx, within, func() (string, error) {
 		h, err := c.Lab.History(ctx)
 		if err != nil {
 			return "", err
@@ -185,10 +185,10 @@ func (c *Cluster) Answers(ctx context.Context, within time.Duration) error {
 	})
 }
 
-// Untouched checks that no node gained or lost the service address since a harness time (see
+// VIPChanges checks that no node gained or lost the service address since a harness time (see
 // check.Now), by the word of the writers on the nodes. It returns what happened instead, "" for
 // nothing.
-func (c *Cluster) Untouched(ctx context.Context, since int64) (string, error) {
+func (c *Cluster) VIPChanges(ctx context.Context, since int64) (string, error) {
 	h, err := c.Lab.History(ctx)
 	if err != nil {
 		return "", err

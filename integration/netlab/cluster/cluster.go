@@ -21,8 +21,8 @@ import (
 const (
 	// VIP is the service address that group Web owns, on eth0.
 	VIP = "192.168.60.200"
-	// Web is the one group of the cluster file.
-	Web = "web"
+	// WebGroup is the one group of the cluster file.
+	WebGroup = "web"
 	// commandTimeout bounds one picket command.
 	commandTimeout = 20 * time.Second
 	// formTimeout bounds the waits while the cluster forms.
@@ -31,8 +31,8 @@ const (
 
 // Options describes a cluster.
 type Options struct {
-	// Third is the address of where two nodes have their third vote.
-	Third string
+	// WitnessStore is the address of where two nodes have their third vote.
+	WitnessStore string
 	// Lab is the lab to start. Nodes default to node1, node2, node3; Witness joins as a witness.
 	Lab netlab.Options
 	// File is the cluster file that is applied; empty means File of the nodes.
@@ -46,11 +46,11 @@ type Options struct {
 	VIPs []netip.Addr
 	// Shadow makes a shadow cluster. Ready is called before the file is applied: it may have something else serve the
 	// addresses.
-	Shadow bool
-	Ready  func(ctx context.Context, c *Cluster) error
-	// Ran, when set, hears of every command that is run on a node in order to form the cluster, with
+	Shadow      bool
+	BeforeApply func(ctx context.Context, c *Cluster) error
+	// OnCommand, when set, hears of every command that is run on a node in order to form the cluster, with
 	// what it answered.
-	Ran func(node string, argv []string, out netlab.Output)
+	OnCommand func(node string, argv []string, out netlab.Output)
 }
 
 // Cluster is a picket cluster in a lab. Its methods are not for concurrent use.
@@ -62,32 +62,32 @@ type Cluster struct {
 	opt        netlab.Options
 	address    func(i int, link string) netip.Addr
 	vips       []netip.Addr
-	ran        func(node string, argv []string, out netlab.Output)
+	onCommand  func(node string, argv []string, out netlab.Output)
 	lastLeader string
-	heard      map[string]Event // everything any daemon ever told
+	seenEvents map[string]Event // everything any daemon ever told
 }
 
-// File is a cluster file for the lab's nodes: fast timing, one BMC per member in ipmitool's
+// ConfigFile is a cluster file for the lab's nodes: fast timing, one BMC per member in ipmitool's
 // notation, one group with the service address. extra is added to the end of the group, indented
 // as its keys are ("    failback: true\n"). A lab kills its nodes on purpose: none is quarantined for it.
-func File(nodes []string, witness, extra string) string {
+func ConfigFile(nodes []string, witness, extra string) string {
 	var b strings.Builder
 	b.WriteString("cluster: demo\ntiming: fast\nquarantine: off\nnodes:\n")
-	var own []string
+	var members []string
 	for i, n := range nodes {
 		if n == witness {
 			continue
 		}
-		own = append(own, n)
+		members = append(members, n)
 		fmt.Fprintf(&b, "  %s:\n    fence:\n      - ipmitool: -I lanplus -H %s -U %s -f /etc/picket/%s.bmc -C 17 -L OPERATOR\n",
 			n, netlab.Addr(i, netlab.LinkBMC), netlab.BMCUser, n)
 	}
-	fmt.Fprintf(&b, "groups:\n  %s:\n    nodes: [%s]\n    resources:\n      - ip: %s/24\n        interface: eth0\n%s", Web, strings.Join(own, ", "), VIP, extra)
+	fmt.Fprintf(&b, "groups:\n  %s:\n    nodes: [%s]\n    resources:\n      - ip: %s/24\n        interface: eth0\n%s", WebGroup, strings.Join(members, ", "), VIP, extra)
 	return b.String()
 }
 
-// Timed is one of File's with another profile of timing; "" leaves it fast.
-func Timed(file, timing string) string {
+// WithTiming is one of File's with another profile of timing; "" leaves it fast.
+func WithTiming(file, timing string) string {
 	if timing == "" {
 		return file
 	}
@@ -109,13 +109,13 @@ func Form(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	o.Lab.VIPs = o.VIPs
 	if o.File == "" {
-		o.File = Timed(File(o.Lab.Nodes, o.Lab.Witness, ""), o.Timing)
+		o.File = WithTiming(ConfigFile(o.Lab.Nodes, o.Lab.Witness, ""), o.Timing)
 	}
 	lab, err := netlab.Start(ctx, o.Lab)
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{Lab: lab, Nodes: slices.Clone(o.Lab.Nodes), Witness: o.Lab.Witness, opt: o.Lab, ran: o.Ran, address: o.Address, vips: o.VIPs}
+	c := &Cluster{Lab: lab, Nodes: slices.Clone(o.Lab.Nodes), Witness: o.Lab.Witness, opt: o.Lab, onCommand: o.OnCommand, address: o.Address, vips: o.VIPs}
 	if err := c.form(ctx, o); err != nil {
 		if ctx.Err() == nil {
 			err = fmt.Errorf("%w\n%s", err, c.Logs(20))
@@ -126,7 +126,7 @@ func Form(ctx context.Context, o Options) (*Cluster, error) {
 	return c, nil
 }
 
-var token = regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+`)
+var tokenPattern = regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+`)
 
 func (c *Cluster) form(ctx context.Context, o Options) error {
 	links := func(i int) []string {
@@ -138,73 +138,73 @@ func (c *Cluster) form(ctx context.Context, o Options) error {
 		}
 		return append(args, "--no-start")
 	}
-	one := c.Nodes[0]
-	found := append([]string{"init", "--name", one, "--cluster", "demo"}, links(0)...)
-	if o.Third != "" {
-		found = append(found, "--witness", o.Third)
+	firstNode := c.Nodes[0]
+	initArgs := append([]string{"init", "--name", firstNode, "--cluster", "demo"}, links(0)...)
+	if o.WitnessStore != "" {
+		initArgs = append(initArgs, "--witness", o.WitnessStore)
 	}
 	if o.Shadow {
-		found = append(found, "--shadow")
+		initArgs = append(initArgs, "--shadow")
 	}
-	if _, err := c.Must(ctx, one, found...); err != nil {
+	if _, err := c.MustPicket(ctx, firstNode, initArgs...); err != nil {
 		return err
 	}
-	if err := c.Lab.StartDaemon(ctx, one); err != nil {
+	if err := c.Lab.StartDaemon(ctx, firstNode); err != nil {
 		return err
 	}
-	leads := func(s Status) string { return want(s.Leader != "" && s.Quorum.OK, "a leader") }
-	if _, err := c.Await(ctx, formTimeout, leads); err != nil {
+	hasLeader := func(s Status) string { return require(s.Leader != "" && s.Quorum.OK, "a leader") }
+	if _, err := c.Await(ctx, formTimeout, hasLeader); err != nil {
 		return err
 	}
 	for i, n := range c.Nodes[1:] {
-		out, err := c.Must(ctx, one, "token", "create")
+		out, err := c.MustPicket(ctx, firstNode, "token", "create")
 		if err != nil {
 			return err
 		}
-		t := token.FindString(out.Stdout)
+		t := tokenPattern.FindString(out.Stdout)
 		args := []string{"join", c.address(0, netlab.LinkPublic).String() + "," + c.address(0, netlab.LinkHeartbeat).String(), "--token", t, "--name", n}
 		if n == c.Witness {
 			args = append(args, "--role", "witness")
 		}
-		if _, err := c.Must(ctx, n, append(args, links(i+1)...)...); err != nil {
+		if _, err := c.MustPicket(ctx, n, append(args, links(i+1)...)...); err != nil {
 			return err
 		}
 		if err := c.Lab.StartDaemon(ctx, n); err != nil {
 			return err
 		}
 	}
-	vote := func(s Status) string {
-		if o.Third != "" { // BMCs are known from the cluster file
-			return want(s.NodeNamed(c.Nodes[1]).State == "online", "both are online")
+	allJoined := func(s Status) string {
+		if o.WitnessStore != "" { // BMCs are known from the cluster file
+			return require(s.NodeNamed(c.Nodes[1]).State == "online", "both are online")
 		}
-		return want(s.Quorum.Voters == len(c.Nodes) && s.Quorum.Reachable == len(c.Nodes), "every node votes")
+		return require(s.Quorum.Voters == len(c.Nodes) && s.Quorum.Reachable == len(c.Nodes), "every node votes")
 	}
-	if _, err := c.Await(ctx, formTimeout, vote); err != nil {
+	if _, err := c.Await(ctx, formTimeout, allJoined); err != nil {
 		return err
 	}
-	if o.Ready != nil {
-		if err := o.Ready(ctx, c); err != nil {
+	if o.BeforeApply != nil {
+		if err := o.BeforeApply(ctx, c); err != nil {
 			return err
 		}
 	}
 	if err := c.Apply(ctx, o.File); err != nil {
 		return err
 	}
-	c.ran = nil
+	c.onCommand = nil
 	_, err := c.AwaitOK(ctx, formTimeout)
 	return err
 }
 
 // Apply puts a cluster file on the first node that runs and applies it there.
 func (c *Cluster) Apply(ctx context.Context, file string) error {
-	up, err := c.Up(ctx)
+	up, err := c.RunningNodes(ctx)
 	if err != nil || len(up) == 0 {
 		return fmt.Errorf("apply the cluster file: no daemon runs: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(c.Lab.Dir(), "nodes", up[0], "etc", "cluster.yaml"), []byte(file), 0o600); err != nil {
 		return fmt.Errorf("write the cluster file: %w", err)
 	}
-	_, err = c.Must(ctx, up[0], "apply", "/etc/picket/cluster.yaml")
+	_, err = c.MustPicket(ctx, up[0], "apply", "/etc/picket/cluster.yaml")
 	return err
 }
 
@@ -214,30 +214,30 @@ func (c *Cluster) Picket(ctx context.Context, node string, args ...string) (netl
 	defer cancel()
 	argv := append([]string{"picket"}, args...)
 	out, err := c.Lab.Run(ctx, node, argv...)
-	if err == nil && c.ran != nil {
-		c.ran(node, argv, out)
+	if err == nil && c.onCommand != nil {
+		c.onCommand(node, argv, out)
 	}
 	return out, err
 }
 
-// Must is Picket for a command that has to succeed.
-func (c *Cluster) Must(ctx context.Context, node string, args ...string) (netlab.Output, error) {
+// MustPicket is Picket for a command that has to succeed.
+func (c *Cluster) MustPicket(ctx context.Context, node string, args ...string) (netlab.Output, error) {
 	out, err := c.Picket(ctx, node, args...)
 	if err == nil && out.Code != 0 {
-		err = fmt.Errorf("picket %s on %s: exit code %d: %s", args[0], node, out.Code, first(out.Stderr, out.Stdout, "no output"))
+		err = fmt.Errorf("picket %s on %s: exit code %d: %s", args[0], node, out.Code, firstNonEmpty(out.Stderr, out.Stdout, "no output"))
 	}
 	return out, err
 }
 
-// Ask runs a picket command in silence, for its exit code and text.
-func (c *Cluster) Ask(ctx context.Context, node string, args ...string) (netlab.Output, error) {
+// PicketQuiet runs a picket command in silence, for its exit code and text.
+func (c *Cluster) PicketQuiet(ctx context.Context, node string, args ...string) (netlab.Output, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	return c.Lab.Run(ctx, node, append([]string{"picket"}, args...)...)
 }
 
-// Index is the number of a node in the lab, from 0; -1 if there is none of that name.
-func (c *Cluster) Index(node string) int { return slices.Index(c.Nodes, node) }
+// NodeIndex is the number of a node in the lab, from 0; -1 if there is none of that name.
+func (c *Cluster) NodeIndex(node string) int { return slices.Index(c.Nodes, node) }
 
 // Logs returns the last lines of every daemon's log, at most n of each.
 func (c *Cluster) Logs(n int) string {

@@ -9,12 +9,12 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// ipmiDevice finds the fence device of a node in a file of File's, with the address of its BMC and its password file.
-var ipmiDevice = regexp.MustCompile(`- ipmitool: .* -H (\S+) -U (\S+) -f (\S+) .*`)
+// ipmiDevicePattern finds the fence device of a node in a file of File's, with the address of its BMC and its password file.
+var ipmiDevicePattern = regexp.MustCompile(`- ipmitool: .* -H (\S+) -U (\S+) -f (\S+) .*`)
 
-// pdu is what Debian's fence_apc_snmp takes for snmpget, snmpset and snmpwalk, and so for a PDU: behind it are the BMCs
+// pduScript is what Debian's fence_apc_snmp takes for snmpget, snmpset and snmpwalk, and so for a PDU: behind it are the BMCs
 // of the lab.
-const pdu = `#!/bin/sh
+const pduScript = `#!/bin/sh
 for word; do
 	case $word in
 	.*) oid=$word ;;
@@ -30,8 +30,8 @@ snmpget) case $(bmc status) in *on) echo "$oid 1" ;; *off) echo "$oid 2" ;; *) e
 esac
 `
 
-// ByAgent is a file of File's with the fence agent fence_apc_snmp in the place of each BMC.
-func (c *Cluster) ByAgent(file string) (string, error) {
+// WithFenceAgent is a file of File's with the fence agent fence_apc_snmp in the place of each BMC.
+func (c *Cluster) WithFenceAgent(file string) (string, error) {
 	const dir = "/etc/picket/pdu/"
 	for _, n := range c.Nodes {
 		etc := filepath.Join(c.Lab.Dir(), "nodes", n, "etc", "pdu")
@@ -39,28 +39,28 @@ func (c *Cluster) ByAgent(file string) (string, error) {
 			return "", err
 		}
 		for _, tool := range []string{"snmpget", "snmpset", "snmpwalk"} {
-			if err := os.WriteFile(filepath.Join(etc, tool), []byte(pdu), 0o755); err != nil {
+			if err := os.WriteFile(filepath.Join(etc, tool), []byte(pduScript), 0o755); err != nil {
 				return "", err
 			}
 		}
 	}
-	return ipmiDevice.ReplaceAllString(file, fmt.Sprintf(
+	return ipmiDevicePattern.ReplaceAllString(file, fmt.Sprintf(
 		"- agent: fence_apc_snmp\n        port: 1\n        identity: trusted\n        params: {ip: $1, snmpget_path: %[1]ssnmpget, snmpset_path: %[1]ssnmpset, snmpwalk_path: %[1]ssnmpwalk}", dir)), nil
 }
 
-// ByRedfish is a file of File's in which the BMCs are spoken to by Redfish.
-func ByRedfish(file string) string {
-	return ipmiDevice.ReplaceAllString(file,
+// WithRedfish is a file of File's in which the BMCs are spoken to by Redfish.
+func WithRedfish(file string) string {
+	return ipmiDevicePattern.ReplaceAllString(file,
 		"- redfish: https://$1\n        user: $2\n        password_file: $3\n        insecure: true")
 }
 
-// ByLibvirt is a file of File's in which a libvirt at that URI switches the machines.
-func ByLibvirt(file, uri string) string {
-	return ipmiDevice.ReplaceAllLiteralString(file, "- libvirt: "+uri)
+// WithLibvirt is a file of File's in which a libvirt at that URI switches the machines.
+func WithLibvirt(file, uri string) string {
+	return ipmiDevicePattern.ReplaceAllLiteralString(file, "- libvirt: "+uri)
 }
 
-// ByExpiry is a file of File's without any fence device, whose group proves itself by its address.
-func ByExpiry(file string) string {
+// WithAddressExpiry is a file of File's without any fence device, whose group proves itself by its address.
+func WithAddressExpiry(file string) string {
 	file = regexp.MustCompile(`(?m)^(  \w+:)\n    fence:\n      - ipmitool: .*$`).ReplaceAllString(file, "$1 {}")
 	return regexp.MustCompile(`(?m)^    resources:$`).ReplaceAllString(file, "    proof: expiry\n    resources:")
 }

@@ -147,8 +147,8 @@ func (s Status) NodeNamed(name string) Node {
 	return Node{}
 }
 
-// Has returns the condition with that code about that subject ("": about anything).
-func (s Status) Has(code, subject string) (Condition, bool) {
+// FindCondition returns the condition with that code about that subject ("": about anything).
+func (s Status) FindCondition(code, subject string) (Condition, bool) {
 	for _, c := range s.Conditions {
 		if c.Code == code && (subject == "" || c.Subject == subject) {
 			return c, true
@@ -157,9 +157,9 @@ func (s Status) Has(code, subject string) (Condition, bool) {
 	return Condition{}, false
 }
 
-// Cable returns the condition by which the status tells that a cable is out or faulty: of one link, or
+// LinkCondition returns the condition by which the status tells that a cable is out or faulty: of one link, or
 // of a NIC on which this node hears nobody at all.
-func (s Status) Cable() (Condition, bool) {
+func (s Status) LinkCondition() (Condition, bool) {
 	for _, c := range s.Conditions {
 		if c.Code == "NIC_DEAF" || strings.HasPrefix(c.Code, "LINK_") {
 			return c, true
@@ -168,15 +168,15 @@ func (s Status) Cable() (Condition, bool) {
 	return Condition{}, false
 }
 
-// Current reports whether the answer rests on a majority and on what the leader knows: not on what a daemon that has
+// IsCurrent reports whether the answer rests on a majority and on what the leader knows: not on what a daemon that has
 // just started found on its disk.
-func (s Status) Current() bool {
+func (s Status) IsCurrent() bool {
 	return s.Quorum.OK && s.Leader != "" && !slices.ContainsFunc(s.Conditions, func(c Condition) bool { return c.Code == "CATCHING_UP" })
 }
 
-// read runs a picket command that prints JSON and decodes it. status answers with exit code 1 or 3
+// runJSON runs a picket command that prints JSON and decodes it. status answers with exit code 1 or 3
 // when it is not well: that is an answer too.
-func (c *Cluster) read(ctx context.Context, node string, into any, args ...string) error {
+func (c *Cluster) runJSON(ctx context.Context, node string, into any, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	out, err := c.Lab.Run(ctx, node, append([]string{"picket"}, args...)...)
@@ -184,7 +184,7 @@ func (c *Cluster) read(ctx context.Context, node string, into any, args ...strin
 		return err
 	}
 	if err := json.Unmarshal([]byte(out.Stdout), into); err != nil {
-		return fmt.Errorf("picket %s on %s: exit code %d: %s", strings.Join(args, " "), node, out.Code, first(out.Stderr, out.Stdout, "no answer"))
+		return fmt.Errorf("picket %s on %s: exit code %d: %s", strings.Join(args, " "), node, out.Code, firstNonEmpty(out.Stderr, out.Stdout, "no answer"))
 	}
 	return nil
 }
@@ -192,11 +192,11 @@ func (c *Cluster) read(ctx context.Context, node string, into any, args ...strin
 // StatusOf asks one node.
 func (c *Cluster) StatusOf(ctx context.Context, node string) (Status, error) {
 	var s Status
-	return s, c.read(ctx, node, &s, "status", "--json")
+	return s, c.runJSON(ctx, node, &s, "status", "--json")
 }
 
-// Up lists the nodes whose daemon runs now, in the lab's order.
-func (c *Cluster) Up(ctx context.Context) ([]string, error) {
+// RunningNodes lists the nodes whose daemon runs now, in the lab's order.
+func (c *Cluster) RunningNodes(ctx context.Context) ([]string, error) {
 	st, err := c.Lab.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (c *Cluster) Up(ctx context.Context) ([]string, error) {
 // Status asks the nodes in turn and prefers the leader's answer, then that of a node which follows
 // a leader.
 func (c *Cluster) Status(ctx context.Context) (Status, error) {
-	up, err := c.Up(ctx)
+	up, err := c.RunningNodes(ctx)
 	if err != nil {
 		return Status{}, err
 	}
@@ -230,7 +230,7 @@ func (c *Cluster) Status(ctx context.Context) (Status, error) {
 		case s.Leader == n && s.Quorum.OK:
 			c.lastLeader = n
 			return s, nil
-		case best.Node == "" || s.Current() && !best.Current():
+		case best.Node == "" || s.IsCurrent() && !best.IsCurrent():
 			best = s
 		}
 	}
@@ -247,7 +247,7 @@ func (c *Cluster) Fences(ctx context.Context) ([]Fence, error) {
 		return nil, err
 	}
 	var f []Fence
-	return f, c.read(ctx, s.Node, &f, "fence", "history", "--json")
+	return f, c.runJSON(ctx, s.Node, &f, "fence", "history", "--json")
 }
 
 // Events merges what all running daemons tell and have told in earlier calls: a log entry once, with
@@ -256,12 +256,12 @@ func (c *Cluster) Fences(ctx context.Context) ([]Fence, error) {
 // the executor of a fence applies an entry earlier than a follower hears that it is committed: so
 // what a daemon said before it died is kept.
 func (c *Cluster) Events(ctx context.Context) ([]Event, error) {
-	up, err := c.Up(ctx)
+	up, err := c.RunningNodes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if c.heard == nil {
-		c.heard = make(map[string]Event)
+	if c.seenEvents == nil {
+		c.seenEvents = make(map[string]Event)
 	}
 	for _, n := range up {
 		list, err := c.eventsOf(ctx, n)
@@ -273,17 +273,17 @@ func (c *Cluster) Events(ctx context.Context) ([]Event, error) {
 			if e.Index == 0 {
 				key = fmt.Sprintf("%s %d %s", n, e.Time.UnixNano(), e.Text)
 			}
-			if old, ok := c.heard[key]; !ok || e.Time.Before(old.Time) {
-				c.heard[key] = e
+			if old, ok := c.seenEvents[key]; !ok || e.Time.Before(old.Time) {
+				c.seenEvents[key] = e
 			}
 		}
 	}
-	return ordered(slices.Collect(maps.Values(c.heard))), nil
+	return sortEvents(slices.Collect(maps.Values(c.seenEvents))), nil
 }
 
-// Handovers counts the terms since a harness time that began with a leader handing over by itself
+// CountHandovers counts the terms since a harness time that began with a leader handing over by itself
 // (LEADER_MOVES).
-func (c *Cluster) Handovers(ctx context.Context, since int64) (uint64, error) {
+func (c *Cluster) CountHandovers(ctx context.Context, since int64) (uint64, error) {
 	begin := time.Now().Add(-time.Duration(check.Now() - since))
 	events, err := c.Events(ctx)
 	n := uint64(0)
@@ -295,19 +295,19 @@ func (c *Cluster) Handovers(ctx context.Context, since int64) (uint64, error) {
 	return n, err
 }
 
-// Elected says whether there was an election since a harness time at which the status was before: a
+// DescribeElection says whether there was an election since a harness time at which the status was before: a
 // new term that no leader began by handing over. It is "" where there was none.
-func (c *Cluster) Elected(ctx context.Context, since int64, before, after Status) (string, error) {
-	moves, err := c.Handovers(ctx, since)
+func (c *Cluster) DescribeElection(ctx context.Context, since int64, before, after Status) (string, error) {
+	moves, err := c.CountHandovers(ctx, since)
 	if err != nil || (after.Term <= before.Term+moves && (moves > 0 || after.Leader == before.Leader)) {
 		return "", err
 	}
 	return fmt.Sprintf("an election: leader %s, term %d; before: %s, %d; handed over %d times", after.Leader, after.Term, before.Leader, before.Term, moves), nil
 }
 
-// ordered puts log entries in the log's order and everything else between them by its time. The
+// sortEvents puts log entries in the log's order and everything else between them by its time. The
 // times of two entries need not rise with the log: they may come from different daemons.
-func ordered(list []Event) []Event {
+func sortEvents(list []Event) []Event {
 	byTime := func(a, b Event) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Text, b.Text), cmp.Compare(a.From, b.From))
 	}
@@ -352,8 +352,8 @@ func (c *Cluster) eventsOf(ctx context.Context, node string) ([]Event, error) {
 	return list, sc.Err()
 }
 
-// first returns the first of the texts that is not empty, trimmed.
-func first(texts ...string) string {
+// firstNonEmpty returns the first of the texts that is not empty, trimmed.
+func firstNonEmpty(texts ...string) string {
 	for _, t := range texts {
 		if t = strings.TrimSpace(t); t != "" {
 			return t
@@ -362,7 +362,7 @@ func first(texts ...string) string {
 	return ""
 }
 
-// contains is strings.Contains for text that may be wrapped to a terminal's width.
-func contains(text, part string) bool {
+// containsWrapped is strings.Contains for text that may be wrapped to a terminal's width.
+func containsWrapped(text, part string) bool {
 	return strings.Contains(strings.Join(strings.Fields(text), " "), part)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// WitnessMachine is picket witness serve on the client's machine.
-type WitnessMachine struct {
+// WitnessServer is picket witness serve on the client's machine.
+type WitnessServer struct {
 	// Address is what picket witness use is given.
 	Address string
 	signals chan os.Signal
@@ -20,7 +20,7 @@ type WitnessMachine struct {
 }
 
 // ServeWitness starts one with that program, for the cluster demo. It runs until Close.
-func (c *Cluster) ServeWitness(ctx context.Context, picket string) (*WitnessMachine, error) {
+func (c *Cluster) ServeWitness(ctx context.Context, picket string) (*WitnessServer, error) {
 	const dir = "/run/witness"
 	out, err := c.Lab.Run(ctx, netlab.Client, picket, "witness", "add", "demo", "--state-dir", dir, "--host", "192.168.60.250")
 	_, rest, found := strings.Cut(out.Stdout, "picket witness use ")
@@ -31,7 +31,7 @@ func (c *Cluster) ServeWitness(ctx context.Context, picket string) (*WitnessMach
 	if err != nil {
 		return nil, err
 	}
-	m := &WitnessMachine{Address: strings.Fields(rest)[0], signals: make(chan os.Signal), done: make(chan struct{})}
+	m := &WitnessServer{Address: strings.Fields(rest)[0], signals: make(chan os.Signal), done: make(chan struct{})}
 	ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
 		defer close(m.done)
@@ -47,12 +47,12 @@ func (c *Cluster) ServeWitness(ctx context.Context, picket string) (*WitnessMach
 }
 
 // Hang stops the witness until the returned function is called.
-func (m *WitnessMachine) Hang() (goOn func()) {
+func (m *WitnessServer) Hang() (resume func()) {
 	m.signal(syscall.SIGSTOP)
 	return func() { m.signal(syscall.SIGCONT) }
 }
 
-func (m *WitnessMachine) signal(s os.Signal) {
+func (m *WitnessServer) signal(s os.Signal) {
 	select {
 	case m.signals <- s:
 	case <-m.done:
@@ -60,7 +60,7 @@ func (m *WitnessMachine) signal(s os.Signal) {
 }
 
 // Close ends it.
-func (m *WitnessMachine) Close() {
+func (m *WitnessServer) Close() {
 	m.cancel()
 	<-m.done
 }

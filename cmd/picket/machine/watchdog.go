@@ -85,7 +85,8 @@ type WatchdogGuard struct {
 	// zero if the device has a different timeout from the requested one.
 	verifiedTimeout time.Duration
 	path            string
-	// rejectedTimeout is a timeout that the device did not accept while it was open. It is not tried again.
+	// rejectedTimeout is a timeout that the device did not accept while it was open. The guard does not retry
+	// it.
 	rejectedTimeout time.Duration
 	// rollback holds the settings to restore after the device has rejected a timeout, or is nil.
 	rollback       *watchdog.Settings

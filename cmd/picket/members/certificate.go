@@ -113,7 +113,7 @@ func (cm *CertManager) renew(id *pki.Identity, ca pki.CA, now time.Time) error {
 
 func formatDate(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-// formatLongDuration formats the absolute value of d for people, in whole days, hours or seconds.
+// formatLongDuration formats the absolute value of d for a message, in whole days, hours or seconds.
 func formatLongDuration(d time.Duration) string {
 	d = d.Abs()
 	switch {

@@ -151,8 +151,8 @@ func (ks *KeyManager) fetchFromPeers(ctx context.Context) {
 	}
 }
 
-// installRing saves r to disk and then starts using it. A non-nil err says why the caller could not build the
-// ring, and is logged like a failure to install it.
+// installRing saves r to disk and then starts using it. If the caller could not build the ring, it passes that
+// error as err, which is logged like a failure to install the ring.
 func (ks *KeyManager) installRing(r pki.Ring, err error) {
 	if err == nil {
 		err = pki.SaveRing(ks.Dir, r)

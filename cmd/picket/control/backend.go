@@ -1,53 +1,53 @@
-// Package control is the daemon's control socket: HTTP and JSON over a unix socket. It has the wire types, the server,
-// the client and the log of events. README.md is the contract: fields and routes may be added, never renamed or
-// removed.
 package control
 
 import (
 	"context"
 )
 
-// Backend is what a running node offers through the socket. The daemon implements it. Every method
-// may be called from many goroutines at once and returns soon after ctx ends.
+// Backend is the source of the data and the operations that a [Server] exposes. The daemon implements it;
+// programs that only call the API do not need it.
 //
-// Errors: a method returns *Error (see Refused, Unavailable, Usage) when the caller can do something
-// about it; any other error is reported as an internal one.
+// Every method must be safe for concurrent use and must return soon after ctx ends. A method returns an
+// [*Error] if the caller can act on the failure; see [Refused], [Unavailable] and [Usage]. The server reports a
+// context error as [ClassUnknown], and any other error as [ClassInternal].
 type Backend interface {
-	// Status returns what this node knows now. It works without a leader and without quorum: what is
-	// old says so by its age.
+	// Status returns this node's current view of the cluster. It must work without a leader and without quorum;
+	// the age fields reveal stale data.
 	Status(ctx context.Context) (Status, error)
-	// Why explains a group or a node by its name: a verdict, then one line per node. An unknown subject
-	// is a Usage error that lists the known names.
+	// Why explains the state of the named group or node with a verdict and its supporting lines. For an unknown
+	// subject, it returns a Usage error that lists the known names.
 	Why(ctx context.Context, subject string) (Explanation, error)
-	// Events calls emit for each kept event with Seq > since, oldest first, and with follow goes on
-	// until ctx ends or emit fails. It calls emit with no lock held: emit writes to the client and may
-	// take up to the server's write timeout before it returns ErrSlowClient. EventLog implements this.
+	// Events calls emit for each stored event with Seq > since, oldest first. If follow is true, it continues
+	// with new events until ctx ends or emit fails. It must not hold a lock while it calls emit, because emit
+	// writes to the client and may block for the server's write timeout before it returns ErrSlowClient.
+	// EventLog implements this method.
 	Events(ctx context.Context, since uint64, follow bool, emit func(Event) error) error
-	// FenceHistory returns the fences that the log holds, oldest first.
+	// FenceHistory returns the fencing operations that the Raft log retains, oldest first.
 	FenceHistory(ctx context.Context) ([]FenceRecord, error)
-	// Config returns the cluster file of a revision, as the operator wrote it; 0 is the one in force. A
-	// revision that is not remembered is a Refused error.
+	// Config returns a revision of the cluster configuration as the operator wrote it. Revision 0 selects the
+	// active configuration. For a revision that is not stored, it returns a Refused error.
 	Config(ctx context.Context, revision uint64) (ConfigText, error)
-	// ConfigHistory returns the applied cluster files that are remembered, oldest first.
+	// ConfigHistory returns the stored revisions of the cluster configuration, oldest first.
 	ConfigHistory(ctx context.Context) ([]ConfigRevision, error)
-	// Alerts returns who is told what is wrong, and what was told last, by this node's log.
+	// Alerts returns the alert targets and the recent alerts, according to this node's Raft log.
 	Alerts(ctx context.Context) (Alerts, error)
-	// Simulate says what would happen if nodes died now. It needs a leader.
+	// Simulate predicts what would happen if nodes failed now. It requires a leader.
 	Simulate(ctx context.Context, q SimulateQuery) (Forecast, error)
-	// Shadow says what another cluster manager did, and what picket would have done. A cluster that is no shadow
-	// cluster is a Refused error.
+	// Shadow compares what another cluster manager did with what picket would have done. If the cluster is not
+	// in shadow mode, it returns a Refused error.
 	Shadow(ctx context.Context) (Shadow, error)
-	// Local returns what this node measures and knows of its own machine; it asks the others what only
-	// they know, and says which answered.
+	// Local returns diagnostic information about this node's machine. It queries the other nodes for facts that
+	// only they know, and reports which of them responded.
 	Local(ctx context.Context) (Local, error)
-	// Metrics returns what this node measures, in the Prometheus text format (version 0.0.4).
+	// Metrics returns this node's metrics in the Prometheus text format, version 0.0.4.
 	Metrics(ctx context.Context) ([]byte, error)
-	// Check says what is wrong with the shape of an operation, or nil: whether its kind is known, and has what it
-	// needs.
+	// Check validates the form of an operation: its kind must be known, and the fields that the kind requires
+	// must be set. It returns nil if op is well formed.
 	Check(op Operation) *Error
-	// ForOperators reports whether operators, who are not root, may do operations of that kind.
+	// ForOperators reports whether operators who are not root may run operations of the given kind.
 	ForOperators(kind string) bool
-	// Operate carries out every change. The server has already filled Operator and refused callers who
-	// may not change anything. The answer comes after the change is committed (not after its effects).
+	// Operate carries out an operation; every change goes through it. The server has already checked the
+	// caller's permission and set op.Operator. Operate returns once the change is committed, without waiting
+	// for its effects.
 	Operate(ctx context.Context, op Operation) (Answer, error)
 }

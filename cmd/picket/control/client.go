@@ -18,17 +18,24 @@ import (
 	"time"
 )
 
-// maxResponseSize is the largest answer a client reads, in bytes.
+// maxResponseSize is the largest response body that a client reads, in bytes.
 const maxResponseSize = 16 << 20
 
-// Client speaks to the daemon's control socket. It is safe for concurrent use.
+// Client calls the control API of the picket daemon on the local machine. Create one with [NewClient].
+//
+// A Client is safe for concurrent use. It opens a new connection for each request, so it needs no cleanup and
+// keeps working after the daemon restarts. It never retries a request. Only connecting has a timeout of its own
+// (3 seconds), so use the context to bound a call.
+//
+// Errors that the daemon reports, and failures to reach the daemon, have the type [*Error].
 type Client struct {
 	path     string
-	nodeFile string // "" where it is not known
+	nodeFile string // path of the node configuration, or "" if unknown
 	http     *http.Client
 }
 
-// NewClient makes a client of the socket at path. It does not connect yet.
+// NewClient returns a client for the control socket at path, which is normally /run/picket/picket.sock. It does
+// not connect until the first request.
 func NewClient(path string) *Client {
 	d := net.Dialer{Timeout: 3 * time.Second}
 	return &Client{
@@ -40,38 +47,43 @@ func NewClient(path string) *Client {
 	}
 }
 
-// OfNode returns a client that knows the node file. Where that is missing and nobody answers, it says that the machine
-// is no node.
+// OfNode returns a copy of c that knows the path of the node configuration, which is normally
+// /etc/picket/node.yaml. The path only improves an error message: if no daemon is listening and the file does
+// not exist, the error says that the machine is not a cluster node.
 func (c *Client) OfNode(file string) *Client {
 	return &Client{path: c.path, nodeFile: file, http: c.http}
 }
 
-// Status asks for GET /v1/status.
+// Status returns the state of the cluster as the local node sees it (GET /v1/status). It also succeeds without
+// a leader or quorum; [Status.Source] and [Status.AgeMS] show how current the data is.
 func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	return s, c.doJSON(ctx, "GET", "/v1/status", nil, &s)
 }
 
-// Why asks for GET /v1/why.
+// Why explains the state of the resource group or node that subject names (GET /v1/why). An unknown subject
+// yields an error of class [ClassUsage].
 func (c *Client) Why(ctx context.Context, subject string) (e Explanation, err error) {
 	return e, c.doJSON(ctx, "GET", "/v1/why?subject="+url.QueryEscape(subject), nil, &e)
 }
 
-// FenceHistory asks for GET /v1/fence-history.
+// FenceHistory returns the fencing operations that the Raft log retains, oldest first (GET /v1/fence-history).
 func (c *Client) FenceHistory(ctx context.Context) (list []FenceRecord, err error) {
 	return list, c.doJSON(ctx, "GET", "/v1/fence-history", nil, &list)
 }
 
-// Config asks for GET /v1/config; revision 0 is the one in force.
+// Config returns the given revision of the cluster configuration, or the active configuration if revision is 0
+// (GET /v1/config). A revision that is not stored yields an error of class [ClassRefused].
 func (c *Client) Config(ctx context.Context, revision uint64) (t ConfigText, err error) {
 	return t, c.doJSON(ctx, "GET", "/v1/config?revision="+strconv.FormatUint(revision, 10), nil, &t)
 }
 
-// ConfigHistory asks for GET /v1/config-history.
+// ConfigHistory lists the stored revisions of the cluster configuration, oldest first (GET /v1/config-history).
 func (c *Client) ConfigHistory(ctx context.Context) (list []ConfigRevision, err error) {
 	return list, c.doJSON(ctx, "GET", "/v1/config-history", nil, &list)
 }
 
-// Simulate asks for GET /v1/simulate.
+// Simulate predicts what the cluster would do if the nodes in q failed now (GET /v1/simulate). It changes
+// nothing, and it requires a leader.
 func (c *Client) Simulate(ctx context.Context, q SimulateQuery) (f Forecast, err error) {
 	if err := q.Check(); err != nil {
 		return f, err
@@ -79,22 +91,29 @@ func (c *Client) Simulate(ctx context.Context, q SimulateQuery) (f Forecast, err
 	return f, c.doJSON(ctx, "GET", "/v1/simulate?"+url.Values{"lose": q.Lose, "proof": {q.Proof}}.Encode(), nil, &f)
 }
 
-// Shadow asks for GET /v1/shadow.
+// Shadow compares the actions of another cluster manager with those that picket would have taken (GET
+// /v1/shadow). If the cluster is not in shadow mode, the error has the class [ClassRefused].
 func (c *Client) Shadow(ctx context.Context) (s Shadow, err error) {
 	return s, c.doJSON(ctx, "GET", "/v1/shadow", nil, &s)
 }
 
-// Local asks for GET /v1/local.
+// Local returns diagnostic information about the local machine and its links to the other nodes (GET
+// /v1/local).
 func (c *Client) Local(ctx context.Context) (l Local, err error) {
 	return l, c.doJSON(ctx, "GET", "/v1/local", nil, &l)
 }
 
-// Metrics asks for GET /v1/metrics.
+// Metrics returns the local node's metrics in the Prometheus text format (GET /v1/metrics).
 func (c *Client) Metrics(ctx context.Context) ([]byte, error) {
 	return c.getRaw(ctx, "/v1/metrics")
 }
 
-// Operate posts an operation.
+// Operate asks the cluster to carry out op (POST /v1/operate). It returns as soon as the change is committed,
+// without waiting for resources to start or stop. The calling process must run as root or, for some kinds of
+// operation, belong to the Unix group picket-operators.
+//
+// After an error of class [ClassUnknown], the operation may still take effect. Check the status before you
+// retry, and reuse the same [Operation.ID].
 func (c *Client) Operate(ctx context.Context, op Operation) (a Answer, err error) {
 	if err := op.Check(); err != nil {
 		return a, err
@@ -102,7 +121,15 @@ func (c *Client) Operate(ctx context.Context, op Operation) (a Answer, err error
 	return a, c.doJSON(ctx, "POST", "/v1/operate", op, &a)
 }
 
-// Events streams events to emit until the server ends, ctx ends or emit fails.
+// Events calls emit, in order, for each stored event whose [Event.Seq] is greater than since (GET /v1/events).
+// If since is 0, the stream begins with the events from before the daemon started. If some of the requested
+// events are no longer stored, an event of kind "gap" takes their place.
+//
+// If follow is false, Events returns nil after the last stored event. Otherwise it waits for new events. If
+// emit returns an error or ctx ends during the stream, Events returns that error or ctx.Err().
+//
+// If the daemon stops, or disconnects the client because emit is too slow, the error has the class
+// [ClassUnavailable]. To resume, call Events with the Seq of the last event received.
 func (c *Client) Events(ctx context.Context, since uint64, follow bool, emit func(Event) error) error {
 	path := "/v1/events?since=" + strconv.FormatUint(since, 10)
 	if follow {
@@ -133,20 +160,22 @@ func (c *Client) Events(ctx context.Context, since uint64, follow bool, emit fun
 	return nil
 }
 
+// doJSON sends a request and decodes the JSON response into out.
 func (c *Client) doJSON(ctx context.Context, method, path string, body, out any) error {
 	res, err := c.do(ctx, method, path, body)
 	if err != nil {
 		return err
 	}
 	defer res.Body.Close()
-	// Unknown fields are fine here: a newer daemon may say more.
+	// Unknown fields are allowed, because a newer daemon may send more of them.
 	if err := json.NewDecoder(io.LimitReader(res.Body, maxResponseSize)).Decode(out); err != nil {
 		return c.interruptedError(ctx, method, err)
 	}
 	return nil
 }
 
-// interruptedError describes a connection that ended in the middle of a request.
+// interruptedError returns the error for a connection that ended in the middle of a request. A read can safely
+// be repeated, but the outcome of an operation is unknown.
 func (c *Client) interruptedError(ctx context.Context, method string, err error) error {
 	if method == "GET" {
 		return Unavailable("", fmt.Sprintf("the daemon did not respond: %v", preferContextError(ctx, err)),
@@ -159,6 +188,7 @@ func (c *Client) interruptedError(ctx context.Context, method string, err error)
 	}
 }
 
+// preferContextError returns the error of ctx if ctx has ended, and err otherwise.
 func preferContextError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -166,7 +196,8 @@ func preferContextError(ctx context.Context, err error) error {
 	return err
 }
 
-// do sends a request and returns an answer of status 200, or the error the daemon gave.
+// do sends a request. It returns the response if its status is 200, and otherwise the error that the daemon
+// reported. The caller must close the response body.
 func (c *Client) do(ctx context.Context, method, path string, body any) (*http.Response, error) {
 	var rd io.Reader
 	if body != nil {
@@ -198,10 +229,11 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 	return nil, w.Error
 }
 
-// NoNodeRemedy is what to do on a machine that has picket and belongs to no cluster.
+// NoNodeRemedy is the advice for a machine on which picket is installed but which does not belong to a cluster.
 const NoNodeRemedy = "to create a cluster, run 'picket init' on the first machine, then run the 'picket join' command that it prints on the others"
 
-// dialError says why there is no connection, or nil when there was one.
+// dialError explains why the client could not connect to the socket. It returns nil if err is not a failure to
+// connect.
 func (c *Client) dialError(err error) *Error {
 	var op *net.OpError
 	if !errors.As(err, &op) || op.Op != "dial" {
@@ -222,12 +254,14 @@ func (c *Client) dialError(err error) *Error {
 	return Unavailable("", fmt.Sprintf("cannot connect to the control socket %s: %v", c.path, op.Err), "check the daemon: systemctl status picket")
 }
 
-// Alerts asks for GET /v1/alerts.
+// Alerts returns the alert targets and the recent alerts (GET /v1/alerts).
 func (c *Client) Alerts(ctx context.Context) (a Alerts, err error) {
 	return a, c.doJSON(ctx, "GET", "/v1/alerts", nil, &a)
 }
 
-// Profile asks for GET /v1/profile; seconds are for kind cpu.
+// Profile returns a profile of the daemon for "go tool pprof" (GET /v1/profile). The kind is "heap" or "cpu". A
+// CPU profile runs for the given number of seconds, from 1 to [MaxProfile]; a heap profile ignores seconds. The
+// calling process must run as root.
 func (c *Client) Profile(ctx context.Context, kind string, seconds int) ([]byte, error) {
 	path := "/v1/profile?kind=" + kind
 	if kind == "cpu" {
@@ -236,7 +270,7 @@ func (c *Client) Profile(ctx context.Context, kind string, seconds int) ([]byte,
 	return c.getRaw(ctx, path)
 }
 
-// getRaw returns an answer that is not JSON.
+// getRaw sends a GET request and returns the response body without decoding it.
 func (c *Client) getRaw(ctx context.Context, path string) ([]byte, error) {
 	res, err := c.do(ctx, "GET", path, nil)
 	if err != nil {
@@ -250,8 +284,9 @@ func (c *Client) getRaw(ctx context.Context, path string) ([]byte, error) {
 	return b, nil
 }
 
-// ServeHTTP forwards a GET request to the daemon and copies the answer, also of event streams. The daemon sees the user
-// that this process runs as.
+// ServeHTTP makes the client a read-only proxy. It forwards the request's URI to the daemon as a GET request
+// and copies the response, including event streams. The daemon sees the user that this process runs as, so the
+// caller must authenticate the request first.
 func (c *Client) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	res, err := c.do(r.Context(), http.MethodGet, r.URL.RequestURI(), nil)
 	var e *Error
@@ -280,10 +315,10 @@ func (c *Client) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case errors.Is(err, io.EOF):
 			return
 		case err != nil:
-			panic(http.ErrAbortHandler) // what broke off must not look complete
+			panic(http.ErrAbortHandler) // a truncated response must not look complete
 		}
 	}
 }
 
-// proxyBufferSize is the size of the buffer of ServeHTTP.
+// proxyBufferSize is the size of the buffer through which ServeHTTP copies a response.
 const proxyBufferSize = 32 << 10

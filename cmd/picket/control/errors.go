@@ -8,47 +8,55 @@ import (
 	"net/http"
 )
 
-// Class sorts errors by what the caller can do about them. Each has an exit code and an HTTP status.
+// Class categorizes an [Error] by what the caller can do about it. Each class has an exit code and an HTTP
+// status.
 type Class string
 
-// Classes of errors.
+// The classes of errors.
 const (
-	// ClassUsage: the request itself is wrong (unknown name, bad value). Exit 2, HTTP 400.
+	// ClassUsage means that the request is invalid, for example because of an unknown name or a bad value. The
+	// exit code is 2, and the HTTP status is 400, or 404 for an unknown route.
 	ClassUsage Class = "usage"
-	// ClassRefused: understood, and refused by the rules or by permission. Exit 4, HTTP 409 or 403.
+	// ClassRefused means that the request is valid, but the cluster's rules or the caller's permissions forbid
+	// it. The exit code is 4, and the HTTP status is 409, or 403 if permission is denied.
 	ClassRefused Class = "refused"
-	// ClassUnavailable: no daemon, no leader, no quorum, or too busy. Nothing was changed. Exit 3, HTTP 503.
+	// ClassUnavailable means that there is no daemon, no leader or no quorum, or that the daemon is too busy.
+	// Nothing was changed, so it is safe to retry. The exit code is 3, and the HTTP status is 503.
 	ClassUnavailable Class = "unavailable"
-	// ClassUnknown: the change was sent and its outcome is not known (time-out, lost leader). It may
-	// still happen: look at status before repeating. Exit 3, HTTP 504.
+	// ClassUnknown means that a change was submitted and its outcome is unknown, for example after a timeout or
+	// the loss of the leader. The change may still take effect, so check the status before you retry. The exit
+	// code is 3, and the HTTP status is 504.
 	ClassUnknown Class = "unknown"
-	// ClassInternal: a fault of picket itself. Exit 1, HTTP 500.
+	// ClassInternal means that an error occurred in picket itself. The exit code is 1, and the HTTP status is
+	// 500.
 	ClassInternal Class = "internal"
 )
 
-// Exit codes of every picket command.
+// The exit codes of all picket commands.
 const (
-	ExitOK          = 0 // fine
-	ExitDegraded    = 1 // it works, but the cluster is degraded; or the command failed
-	ExitUsage       = 2 // wrong command line or wrong file
-	ExitUnavailable = 3 // no daemon, or no quorum
-	ExitRefused     = 4 // understood and refused
-	ExitDown        = 5 // status --check: a service that should run is down
-	ExitUnserved    = 6 // import: a replicated service is left out
+	ExitOK          = 0 // success
+	ExitDegraded    = 1 // the cluster works but is degraded, or the command failed
+	ExitUsage       = 2 // the command line or a file is invalid
+	ExitUnavailable = 3 // there is no daemon or no quorum
+	ExitRefused     = 4 // the request is valid but was refused
+	ExitDown        = 5 // picket status --check: a service that should be running is down
+	ExitUnserved    = 6 // picket import: the result omits a replicated service
 )
 
-// Error is an error that crosses the socket.
+// Error is an error of the control API. It is sent as JSON, so a client receives the same fields that the
+// daemon set. Programs should test Class and Code, because the texts can change in any release.
 type Error struct {
+	// Class tells the caller how to react, and in particular whether a retry is safe.
 	Class Class `json:"class"`
-	// Code is a reason code, "" when none fits.
+	// Code is a stable reason code, such as "REFUSED_OWNED". It is empty if no code applies.
 	Code string `json:"code,omitempty"`
-	// Text is one sentence: what is wrong.
+	// Text describes the problem in one sentence.
 	Text string `json:"text"`
-	// Action says how to mend it, "" when nothing can be done.
+	// Action suggests how to fix the problem. It is empty if there is nothing to suggest.
 	Action string `json:"action,omitempty"`
 }
 
-// Error is the text and the action.
+// Error returns Text, followed by Action if there is one.
 func (e *Error) Error() string {
 	if e.Action == "" {
 		return e.Text
@@ -56,7 +64,7 @@ func (e *Error) Error() string {
 	return e.Text + "; " + e.Action
 }
 
-// Exit is the exit code of the class.
+// Exit returns the exit code for the error's class.
 func (e *Error) Exit() int {
 	switch e.Class {
 	case ClassUsage:
@@ -69,7 +77,7 @@ func (e *Error) Exit() int {
 	return ExitDegraded
 }
 
-// httpStatus is the HTTP status of the class.
+// httpStatus returns the HTTP status for the error's class.
 func (e *Error) httpStatus() int {
 	switch e.Class {
 	case ClassUsage:
@@ -84,32 +92,37 @@ func (e *Error) httpStatus() int {
 	return http.StatusInternalServerError
 }
 
-// WriteError answers an error as this socket does, whoever serves; status 0 takes the class's own.
+// WriteError writes e as an error response in the format of the control API, for use by other HTTP handlers. If
+// status is 0, it uses the status of the error's class.
 func WriteError(w http.ResponseWriter, status int, e *Error) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(cmp.Or(status, e.httpStatus()))
 	_ = json.NewEncoder(w).Encode(wireError{Error: e})
 }
 
-// Refused builds a ClassRefused error. code may be "".
+// Refused returns an error of class [ClassRefused]. The code may be empty.
 func Refused(code, text, action string) *Error {
 	return &Error{Class: ClassRefused, Code: code, Text: text, Action: action}
 }
 
-// Unavailable builds a ClassUnavailable error: nothing was changed.
+// Unavailable returns an error of class [ClassUnavailable], which promises that nothing was changed. The code
+// may be empty.
 func Unavailable(code, text, action string) *Error {
 	return &Error{Class: ClassUnavailable, Code: code, Text: text, Action: action}
 }
 
-// Usage builds a ClassUsage error.
+// Usage returns an error of class [ClassUsage] whose text is formatted as by [fmt.Sprintf].
 func Usage(format string, args ...any) *Error {
 	return &Error{Class: ClassUsage, Text: fmt.Sprintf(format, args...)}
 }
 
-// ErrSlowClient is returned by emit, and by EventLog, when a client does not read its events.
+// ErrSlowClient reports that a reader does not keep up with an event stream. The emit function that a [Server]
+// passes to its backend wraps it if a write fails, and [EventLog.Events] wraps it if the reader falls behind
+// the stored events.
 var ErrSlowClient = errors.New("the client is reading events too slowly")
 
-// ExitCode gives the exit code for any error: that of an *Error in its chain, else 1; nil gives 0.
+// ExitCode returns the exit code for err. It is [ExitOK] for nil, the result of [Error.Exit] if err's chain
+// contains an [*Error], and [ExitDegraded] otherwise.
 func ExitCode(err error) int {
 	var e *Error
 	switch {

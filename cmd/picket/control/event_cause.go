@@ -43,12 +43,12 @@ func (e Event) arg(key string) string {
 	return ""
 }
 
-// Failed reports whether an event ends an attempt that has failed: a start of a group, or a power command.
+// Failed reports whether e ends a failed attempt to start a group or to power off a node.
 func (e Event) Failed() bool {
 	return e.Step == string(state.StepPowerFailed) || e.Group != "" && e.Code == string(reason.StartFailedHere)
 }
 
-// StartsAttempt reports whether an event begins such an attempt.
+// StartsAttempt reports whether e begins an attempt to start a group or to power off a node.
 func (e Event) StartsAttempt() bool {
 	return e.Step == string(state.StepPowerOff) || e.Step == string(state.StepGrant)
 }

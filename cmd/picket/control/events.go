@@ -10,67 +10,77 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Event is one thing that happened. One event is one line of GET /v1/events.
+// Event describes something that happened in the cluster. Each line of the response of GET /v1/events is one
+// Event.
 type Event struct {
-	// Seq rises by one per event of the answering daemon's life; it starts at 1. It is 0 for what happened before that
-	// daemon.
+	// Seq is the sequence number of the event. It starts at 1 each time the responding daemon starts and
+	// increases by one per event. It is 0 for events from before that start.
 	Seq uint64 `json:"seq"`
-	// Time is when the answering node saw it, by its clock (RFC 3339, with fractions); of what the log alone tells,
-	// when the entry was proposed, by the clock of the node that proposed it.
+	// Time is when the responding node observed the event, by its own clock. For an event that is known only
+	// from the Raft log, it is when the entry was proposed, by the clock of the proposing node.
 	Time time.Time `json:"time"`
-	// Index is the log index it comes from, 0 when it is local.
+	// Index is the index of the Raft log entry that caused the event, or 0 for a local event.
 	Index uint64 `json:"index,omitempty"`
-	// Node and Group name what it concerns, "" when nothing.
-	Node  string `json:"node,omitempty"`
+	// Node is the node that the event concerns, if any.
+	Node string `json:"node,omitempty"`
+	// Group is the resource group that the event concerns, if any.
 	Group string `json:"group,omitempty"`
-	// Kind is its class: node, link, fence, group, resource, config, operator, raft or gap (events
-	// that are no longer kept).
+	// Kind is "node", "link", "fence", "group", "resource", "config", "operator", "raft" or "gap". A gap stands
+	// for events that are no longer stored.
 	Kind string `json:"kind"`
+	// Code is the reason code, if the event has one.
 	Code string `json:"code,omitempty"`
+	// Text describes the event for a person.
 	Text string `json:"text"`
-	// Args are the reason's arguments, in order.
+	// Args lists the arguments of the reason, in order.
 	Args []Arg `json:"args,omitempty"`
-	// Step identifies a step of a failover whose code does not: grant, release, power-off or power-failed. It is empty
-	// for other events, and for those recorded by older versions.
+	// Step identifies a step of a failover whose Code does not: "grant", "release", "power-off" or
+	// "power-failed". It is empty for other events, and for those recorded by older versions.
 	Step string `json:"step,omitempty"`
-	// Cause is the same for events that a reader may take as one: the tries that fail for one reason, and what happens
-	// alike to many groups. It is "" for an event that stands by itself.
+	// Cause is an opaque value that is equal for events that a client may display as one, such as repeated
+	// attempts that fail for the same reason, or the same thing happening to many groups. It is empty for an
+	// event that should not be merged with others.
 	Cause string `json:"cause,omitempty"`
-	// Shadow as in Status: what it tells of was decided, and not done.
+	// Shadow is true in shadow mode, in which the event reports a decision that was not carried out.
 	Shadow bool `json:"shadow,omitempty"`
 }
 
-// Arg is one named argument of an event's reason.
+// Arg is a named argument of an event's reason, such as the node or the duration that appears in its text.
 type Arg struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
 }
 
-// EventLog keeps the newest events of a running daemon, and as many from before it was started. It serves any number of
-// readers, each at its own pace. Append never waits for a reader: one that falls behind the ring is disconnected with
-// an error. Use NewEventLog.
+// EventLog is the daemon's in-memory store of events. It keeps the newest events in a ring buffer. Separately,
+// it keeps a history of at least as many events that have no sequence number: those from before the daemon
+// started, and those that this node missed. Create one with [NewEventLog].
+//
+// An EventLog is safe for concurrent use and serves any number of readers, each at its own pace. Appending
+// never waits for a reader; a reader that falls behind the ring buffer gets an error instead.
 type EventLog struct {
-	// OfShadow marks every event as one of a shadow cluster. It is set before the first one.
+	// OfShadow causes [Event.Shadow] to be set on appended events. Set it before adding the first event.
 	OfShadow bool
 
-	mu        sync.Mutex
-	history   []Event // oldest first; only ever appended to, so that a reader may keep a part of it
-	discarded uint64  // how many of the past are no longer kept
+	mu sync.Mutex
+	// history holds the events without a Seq, oldest first. Its elements are never modified in place, so a
+	// reader may keep a slice of it.
+	history   []Event
+	discarded uint64 // number of events dropped from history
 	ring      []*Event
-	nextSeq   uint64        // Seq of the next event; the first is 1
-	appended  chan struct{} // closed and replaced by every Append
-	tap       chan *Event   // nil, or what Tap gave away
+	nextSeq   uint64        // Seq of the next event, starting at 1
+	appended  chan struct{} // closed and replaced by each Append
+	tap       chan *Event   // the channel that Tap returned, or nil
 }
 
-// DefaultEvents is how many events a daemon keeps.
+// DefaultEvents is the size of the daemon's [EventLog].
 const DefaultEvents = 4096
 
-// NewEventLog keeps the newest size events (at least 1).
+// NewEventLog returns a log that keeps the newest size events. A size below 1 is treated as 1.
 func NewEventLog(size int) *EventLog {
 	return &EventLog{ring: make([]*Event, max(size, 1)), nextSeq: 1, appended: make(chan struct{})}
 }
 
-// EventOf makes an event of a reason, with the time of now.
+// EventOf returns an event of the given kind with the current time and the code, text and arguments of r.
 func EventOf(kind string, r reason.Reason) Event {
 	e := Event{Time: time.Now(), Kind: kind, Code: string(r.Code), Text: r.Text()}
 	for _, a := range r.Args {
@@ -79,8 +89,9 @@ func EventOf(kind string, r reason.Reason) Event {
 	return e
 }
 
-// Tap returns a channel with every event from now on, also those that History and Remember add. Events are dropped
-// while it is full.
+// Tap returns a channel that receives every event added from now on, including those from
+// [EventLog.AppendHistory] and [EventLog.Remember]. Events are dropped while the channel is full. Only the
+// channel from the latest call receives events.
 func (l *EventLog) Tap() <-chan *Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -91,12 +102,12 @@ func (l *EventLog) Tap() <-chan *Event {
 func (l *EventLog) sendTap(e Event) {
 	select {
 	case l.tap <- &e:
-	default: // full, or nobody has asked
+	default: // the channel is full, or Tap has not been called
 	}
 }
 
-// Append adds an event and gives it the next Seq, which it returns. It never blocks on a reader. The
-// caller must not change e.Args afterwards.
+// Append adds an event, assigns it the next sequence number and returns that number. It never blocks on a
+// reader. The caller must not modify e.Args afterward.
 func (l *EventLog) Append(e Event) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,8 +120,8 @@ func (l *EventLog) Append(e Event) uint64 {
 	return e.Seq
 }
 
-// AppendHistory adds an event from before this daemon was started; the oldest has to come first. It has no Seq, so only those
-// who read from the beginning get it.
+// AppendHistory adds an event from before the daemon started. Such events must be added oldest first. They have
+// no sequence number, so only readers that start from the beginning receive them.
 func (l *EventLog) AppendHistory(e Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -120,27 +131,28 @@ func (l *EventLog) AppendHistory(e Event) {
 	l.trimHistory()
 }
 
-// Remember adds events that this node has missed, sorted by time among those without a Seq.
+// Remember adds events that this node missed to the history, and sorts the history by time.
 func (l *EventLog) Remember(list ...Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range list {
 		l.sendTap(e)
 	}
-	l.history = append(slices.Clone(l.history), list...) // readers may keep the old one
+	l.history = append(slices.Clone(l.history), list...) // readers may still hold the old slice
 	slices.SortStableFunc(l.history, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	l.trimHistory()
 }
 
-// trimHistory drops the oldest events from before this daemon.
+// trimHistory discards the oldest history once it has grown to twice the size of the ring. The caller must hold
+// l.mu.
 func (l *EventLog) trimHistory() {
-	if size := len(l.ring); len(l.history) >= 2*size { // seldom, since it copies
+	if size := len(l.ring); len(l.history) >= 2*size { // trim rarely, because trimming copies
 		l.discarded += uint64(len(l.history) - size)
 		l.history = slices.Clone(l.history[len(l.history)-size:])
 	}
 }
 
-// historyWithGap returns the past, with a gap before it where some of it is no longer kept.
+// historyWithGap returns the history, preceded by a gap event if some of it has been discarded.
 func (l *EventLog) historyWithGap() []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -150,11 +162,12 @@ func (l *EventLog) historyWithGap() []Event {
 	return slices.Insert(slices.Clone(l.history), 0, gapEvent(l.discarded, l.history[0].Time, 0))
 }
 
+// gapEvent returns the event that stands for the given number of discarded events.
 func gapEvent(lost uint64, at time.Time, seq uint64) Event {
 	return Event{Seq: seq, Kind: "gap", Time: at, Text: fmt.Sprintf("%d older events have been discarded", lost)}
 }
 
-// All returns every event that is kept, sorted by time. They are not copied, and must not be changed.
+// All returns all stored events, sorted by time. The events are not copied, so the caller must not modify them.
 func (l *EventLog) All() []*Event {
 	l.mu.Lock()
 	out := make([]*Event, 0, len(l.history)+len(l.ring))
@@ -169,13 +182,15 @@ func (l *EventLog) All() []*Event {
 	return out
 }
 
-// eventBatchSize is how many events are copied under the lock at once.
+// eventBatchSize is the largest number of events that a reader copies while it holds the lock.
 const eventBatchSize = 64
 
-// Events implements Backend.Events. A reader that starts behind the ring gets one event of kind "gap"
-// first; a reader that falls behind the ring while reading gets ErrSlowClient. since beyond the newest
-// event (it was read from an earlier daemon) starts from the oldest kept. A reader from the beginning is
-// told the history first.
+// Events implements the Events method of [Backend]. If since is 0, the reader receives the history first. If
+// since is beyond the newest event, it must come from an earlier run of the daemon, and reading starts at the
+// oldest event in the ring buffer.
+//
+// A reader that starts behind the ring buffer first receives one event of kind "gap". A reader that falls
+// behind while it is reading gets an error that wraps [ErrSlowClient].
 func (l *EventLog) Events(ctx context.Context, since uint64, follow bool, emit func(Event) error) error {
 	if since == 0 {
 		for _, e := range l.historyWithGap() {

@@ -2,41 +2,47 @@ package control
 
 import "time"
 
-// Values of Headline.Act: whether somebody must do something.
+// The values of [Headline.Act], which indicate whether an operator must act.
 const (
-	ActNow  = "now"  // a service is not served, and will not be until somebody acts
-	ActWait = "wait" // picket is at it
-	ActSoon = "soon" // every service runs, and something has to be mended
-	ActNone = "none" // all is well, or as an operator has ordered it
+	ActNow  = "now"  // a service is down and will stay down until an operator acts
+	ActWait = "wait" // picket is recovering automatically
+	ActSoon = "soon" // every service is running, but something needs repair
+	ActNone = "none" // the cluster is healthy, or in a state that an operator requested
 )
 
-// Headline is one cause, told for a person.
+// Headline summarizes one root cause and its effects for a person. The headlines appear at the top of "picket
+// status".
 type Headline struct {
-	// Act is now, wait, soon or none.
+	// Act is [ActNow], [ActWait], [ActSoon] or [ActNone].
 	Act string `json:"act"`
-	// Text has the cause and the services in few words, Detail the rest; "" where there is none.
-	Text   string `json:"text"`
+	// Text names the cause and the affected services in a few words.
+	Text string `json:"text"`
+	// Detail is the rest of the explanation, if there is more.
 	Detail string `json:"detail,omitempty"`
-	// Cause and Impact are the two parts of Text, which joins them with "; ". Cause is the root cause in a few words, or
-	// "" if only Detail states it. Impact is its effect on Groups, or "" if it has none. Older daemons omit both.
-	Cause  string `json:"cause,omitempty"`
+	// Cause is the root cause in a few words, or "" if only Detail states it. Cause and Impact are the two
+	// parts of Text, which joins them with "; ". Older daemons omit both.
+	Cause string `json:"cause,omitempty"`
+	// Impact is the effect on Groups, or "" if there is none.
 	Impact string `json:"impact,omitempty"`
 	// QuorumAtRisk is true if the headline reports that one more node failure would cost the cluster its quorum.
 	QuorumAtRisk bool `json:"quorum_at_risk,omitempty"`
-	// Action is what to do, and harms nothing. Risky is the last resort, which destroys data where whoever uses it is
-	// wrong; "" where there is none.
+	// Action suggests what to do. Following it is always safe.
 	Action string `json:"action,omitempty"`
-	Risky  string `json:"risky,omitempty"`
-	// Codes are those of the trouble and of the conditions that it tells.
+	// Risky is a last resort that destroys data if the operator misjudges the situation. It is empty if there
+	// is none.
+	Risky string `json:"risky,omitempty"`
+	// Codes lists the reason codes of the [Trouble] and of each [Condition] that the headline covers.
 	Codes []string `json:"codes,omitempty"`
-	// Groups are the services that it is about, and Node the node that is the cause, if one is.
+	// Groups lists the affected resource groups.
 	Groups []string `json:"groups,omitempty"`
-	Node   string   `json:"node,omitempty"`
-	// Since is when it began, or all was well again (RFC 3339); the zero time where the text says how long it has lasted.
+	// Node is the node that caused the problem, if any.
+	Node string `json:"node,omitempty"`
+	// Since is when the problem began, or when the cluster became healthy again. It is the zero time if the
+	// text already states the duration.
 	Since time.Time `json:"since,omitzero"`
 }
 
-// Sentence is the text with its detail.
+// Sentence returns Text, followed by Detail if there is one.
 func (h Headline) Sentence() string {
 	if h.Detail == "" {
 		return h.Text

@@ -6,14 +6,19 @@ import (
 	"sync"
 )
 
-// Limit makes a listener that keeps at most n connections: one more closes the oldest.
+// Limit returns a listener that keeps at most n connections open. When another connection arrives, it closes
+// the oldest.
 func Limit(ln net.Listener, n int) net.Listener {
 	return LimitClients(ln, n, n, func(net.Conn) struct{} { return struct{}{} })
 }
 
-// LimitClients makes a listener that keeps at most perClient connections of one client, and total of all. It accepts
-// every connection at once, so that nobody waits in the kernel's backlog behind clients that say nothing. One too many
-// closes the oldest of that client, or of the client who has most.
+// LimitClients returns a listener that keeps at most perClient connections open for each client, and at most
+// total for all clients together. The function clientOf identifies the client of a connection.
+//
+// The listener accepts every connection immediately, so that no client waits in the kernel's backlog behind
+// idle ones. If a new connection exceeds perClient, the listener closes the oldest connection of the same
+// client. If it exceeds total, the listener closes the oldest connection of the client that has the most. See
+// also [Favour].
 func LimitClients[K comparable](ln net.Listener, perClient, total int, clientOf func(net.Conn) K) net.Listener {
 	return &limitedListener[K]{
 		Listener:  ln,
@@ -25,25 +30,29 @@ func LimitClients[K comparable](ln net.Listener, perClient, total int, clientOf 
 	}
 }
 
+// limitedListener is the listener that LimitClients returns. K identifies a client.
 type limitedListener[K comparable] struct {
 	net.Listener
 	perClient, total int
 	clientOf         func(net.Conn) K
-	isExempt         func(K) bool // clients that do not count for total
+	isExempt         func(K) bool // reports whether a client's connections are excluded from total
 
 	mu    sync.Mutex
-	conns map[K][]*limitedConn[K] // the oldest first
+	conns map[K][]*limitedConn[K] // open connections by client, oldest first
 }
 
+// limitedConn is a connection that counts against the limits of its listener until it is closed.
 type limitedConn[K comparable] struct {
 	net.Conn
 	listener *limitedListener[K]
 	client   K
-	busy     bool // its request has arrived whole and is not answered yet; guarded by listener.mu
-	once     sync.Once
+	// busy is true if the connection should be closed last, because it has sent a complete request that is
+	// still being served or because Favour was called. It is guarded by listener.mu.
+	busy bool
+	once sync.Once
 }
 
-// Accept waits for a connection, and closes another one where there are too many.
+// Accept waits for a connection. If the new connection exceeds a limit, Accept closes another one.
 func (l *limitedListener[K]) Accept() (net.Conn, error) {
 	raw, err := l.Listener.Accept()
 	if err != nil {
@@ -65,8 +74,9 @@ func (l *limitedListener[K]) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// chooseVictim is the connection of a client that is closed with the least harm: the oldest that has not sent a whole
-// request, or else the oldest. It is never the newest one, unless the client has no other.
+// chooseVictim returns the connection of a client whose closing does the least harm: the oldest that is not
+// busy, or else the oldest. It returns newest only if the client has no other connection. The caller must hold
+// l.mu.
 func (l *limitedListener[K]) chooseVictim(client K, newest *limitedConn[K]) *limitedConn[K] {
 	list := l.conns[client]
 	for _, c := range list {
@@ -77,7 +87,8 @@ func (l *limitedListener[K]) chooseVictim(client K, newest *limitedConn[K]) *lim
 	return list[0]
 }
 
-// busiestClient is the client with the most connections, and how many there are in all, both without the exempt ones.
+// busiestClient returns the client with the most connections, and the total number of connections. Both ignore
+// exempt clients. The caller must hold l.mu.
 func (l *limitedListener[K]) busiestClient() (client K, sum int) {
 	most := 0
 	for k, list := range l.conns {
@@ -91,7 +102,7 @@ func (l *limitedListener[K]) busiestClient() (client K, sum int) {
 	return client, sum
 }
 
-// Close closes the connection and gives its place back, once.
+// Close closes the connection. The first call also removes it from the listener's count.
 func (c *limitedConn[K]) Close() error {
 	err := c.Conn.Close()
 	c.once.Do(func() {
@@ -112,16 +123,19 @@ func (c *limitedConn[K]) Close() error {
 	return err
 }
 
-// limitUsers is LimitClients by unix user. Root has room of his own.
+// limitUsers limits the connections of each Unix user. Root's connections do not count toward the total, so
+// other users cannot displace them.
 func limitUsers(ln net.Listener, peerOf func(net.Conn) Peer) net.Listener {
 	l := LimitClients(ln, MaxConns, MaxOthers, peerOf).(*limitedListener[Peer])
 	l.isExempt = Peer.MayChange
 	return l
 }
 
+// connKey is the context key for the connection on which a request arrived.
 type connKey struct{}
 
-// Favour has a connection of LimitClients closed after the others of its client: it has proven who it is.
+// Favour marks a connection from a [LimitClients] listener so that the listener closes the client's unmarked
+// connections first. Call it once the peer has authenticated. It has no effect on other connections.
 func Favour(c net.Conn) {
 	if c, ok := c.(interface{ setBusy(bool) }); ok {
 		c.setBusy(true)
@@ -134,21 +148,22 @@ func (c *limitedConn[K]) setBusy(busy bool) {
 	c.busy = busy
 }
 
-// setBusy notes that the request of a context has arrived whole (true) or was answered (false).
+// setBusy marks the connection of the request with the given context as busy once the request has been read
+// completely, and as idle once it has been served.
 func setBusy(ctx context.Context, busy bool) {
 	if c, ok := ctx.Value(connKey{}).(*limitedConn[Peer]); ok {
 		c.setBusy(busy)
 	}
 }
 
-// userQuota counts what each user has under way.
+// userQuota limits the number of requests that each user has in progress.
 type userQuota struct {
 	max    int
 	mu     sync.Mutex
 	active map[Peer]int
 }
 
-// tryAcquire counts one more, or reports that the user has too many. It never waits.
+// tryAcquire counts a new request of p, or returns false if p has reached the limit. It never blocks.
 func (q *userQuota) tryAcquire(p Peer) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

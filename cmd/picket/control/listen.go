@@ -17,12 +17,14 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Listen makes the control socket: mode 0660, owned by root and by the unix group, so that members of
-// it may read status without being root. A group that does not exist is said once and root's is used.
-// A stale socket (nobody answers) is replaced. It refuses to remove anything that is not a socket, and
-// a socket somebody still answers on: that is a second daemon.
+// Listen creates the control socket at path. The socket has mode 0660 and belongs to root and to the given Unix
+// group, so that the group's members can read the status without being root. If the group does not exist,
+// Listen logs one warning and uses root's group.
+//
+// Listen replaces a stale socket on which nothing is listening. It returns an error if path is not a socket, or
+// if a second daemon is still listening on it. Closing the listener removes the socket.
 func Listen(path, group string, log *slog.Logger) (net.Listener, error) {
-	if len(path) > 107 { // sockaddr_un.sun_path, unix(7)
+	if len(path) > 107 { // the size of sockaddr_un.sun_path; see unix(7)
 		return nil, fmt.Errorf("control socket path %s is %d bytes long, but the kernel allows at most 107", path, len(path))
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -31,7 +33,8 @@ func Listen(path, group string, log *slog.Logger) (net.Listener, error) {
 	if err := removeStaleSocket(path); err != nil {
 		return nil, err
 	}
-	// The name appears only when mode and group are right: made under a private directory, then renamed.
+	// Create the socket in a private directory and then rename it, so that it appears only once its mode and
+	// group are correct.
 	dir, err := os.MkdirTemp(filepath.Dir(path), ".s")
 	if err != nil {
 		return nil, fmt.Errorf("control socket: %w", err)
@@ -58,6 +61,7 @@ func Listen(path, group string, log *slog.Logger) (net.Listener, error) {
 	return &socketListener{UnixListener: ln, path: path, fileInfo: fi}, nil
 }
 
+// publishSocket sets the owner and mode of the socket at tmp and renames it to path.
 func publishSocket(tmp, path, group string, log *slog.Logger) error {
 	gid, err := groupID(group)
 	if err != nil {
@@ -77,8 +81,8 @@ func publishSocket(tmp, path, group string, log *slog.Logger) error {
 	return os.Rename(tmp, path)
 }
 
-// LetIn gives a second unix group, that of the operators, access to the control socket. It does nothing where there is
-// no such group.
+// LetIn gives a second Unix group, that of the operators, access to the control socket at path by setting an
+// access control list. It does nothing if the group does not exist.
 func LetIn(path, group string) error {
 	gid, err := groupID(group)
 	if err != nil {
@@ -87,8 +91,8 @@ func LetIn(path, group string) error {
 	return unix.Setxattr(path, "system.posix_acl_access", twoGroupACL(uint32(gid)), 0)
 }
 
-// twoGroupACL is the access control list of a file of mode 0660 that a second group may use, too, in the format of
-// linux/posix_acl_xattr.h and the order of acl(5).
+// twoGroupACL returns the access control list for a file of mode 0660 that the group gid may also read and
+// write. The encoding is that of linux/posix_acl_xattr.h, and the entries are in the order of acl(5).
 func twoGroupACL(gid uint32) []byte {
 	const readWrite, undefinedID = 6, 0xffffffff
 	out := binary.LittleEndian.AppendUint32(nil, 2)
@@ -103,6 +107,8 @@ func twoGroupACL(gid uint32) []byte {
 	return out
 }
 
+// removeStaleSocket removes the socket at path if nothing is listening on it. It returns an error if path is in
+// use or is not a socket.
 func removeStaleSocket(path string) error {
 	fi, err := os.Lstat(path)
 	switch {
@@ -127,14 +133,15 @@ func removeStaleSocket(path string) error {
 	return nil
 }
 
-// socketListener removes its name on Close, unless somebody has replaced it since.
+// socketListener is a listener that removes its socket file on Close, unless another process has replaced the
+// file.
 type socketListener struct {
 	*net.UnixListener
 	path     string
 	fileInfo os.FileInfo
 }
 
-// Close stops listening and removes the socket's name.
+// Close stops listening and removes the socket file if it is still the one that Listen created.
 func (l *socketListener) Close() error {
 	if fi, err := os.Lstat(l.path); err == nil && os.SameFile(fi, l.fileInfo) {
 		os.Remove(l.path)

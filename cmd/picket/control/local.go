@@ -4,115 +4,151 @@ import (
 	"time"
 )
 
-// Local is the answer of GET /v1/local: what this node itself measures and knows of its machine, for
-// `picket doctor` and `picket support`. It holds no secrets.
+// Local holds diagnostic information about the responding node's machine, for "picket doctor" and "picket
+// support". It is the response of GET /v1/local, and it contains no secrets.
 type Local struct {
-	Node    string    `json:"node"`
-	Version string    `json:"version"`
-	PID     int       `json:"pid"`
-	AsOf    time.Time `json:"as_of"`
-	// UUID says that the machine's DMI uuid could be read.
+	// Node is the name of the responding node.
+	Node string `json:"node"`
+	// Version is the picket version of its daemon.
+	Version string `json:"version"`
+	// PID is the daemon's process ID.
+	PID int `json:"pid"`
+	// AsOf is when the response was produced, by the node's clock.
+	AsOf time.Time `json:"as_of"`
+	// UUID is true if the daemon could read the machine's DMI UUID.
 	UUID bool `json:"uuid"`
-	// CertFrom and CertUntil bound the validity of this node's certificate.
-	CertFrom  time.Time `json:"cert_from"`
+	// CertFrom is when the node's certificate becomes valid.
+	CertFrom time.Time `json:"cert_from"`
+	// CertUntil is when the node's certificate expires.
 	CertUntil time.Time `json:"cert_until"`
-	// Sockets are the heartbeat sockets, one for each own link. Paths are the links to the peers.
+	// Sockets lists the heartbeat sockets, one for each of the node's links.
 	Sockets []LocalSocket `json:"sockets"`
-	Paths   []LocalPath   `json:"paths"`
-	Peers   []LocalPeer   `json:"peers"`
-	// Dropped counts packets that came to the heartbeat port and were dropped, by cause.
+	// Paths lists the links to the other nodes.
+	Paths []LocalPath `json:"paths"`
+	// Peers holds the results of querying the other nodes for this request.
+	Peers []LocalPeer `json:"peers"`
+	// Dropped counts, by cause, the packets that arrived at the heartbeat port and were dropped.
 	Dropped map[string]uint64 `json:"dropped"`
-	// Passwords are the BMC password files that this node needs and cannot use.
+	// Passwords lists the BMC password files that this node needs and cannot use.
 	Passwords []LocalPassword `json:"passwords"`
-	// Twins are nodes that a reserved disk takes for one machine, each as a sentence with the remedy.
-	Twins    []string      `json:"twins,omitempty"`
+	// Twins describes nodes that a disk reservation cannot tell apart. Each element is a sentence that includes
+	// the remedy.
+	Twins []string `json:"twins,omitempty"`
+	// Realtime describes the daemon's scheduling and memory locking.
 	Realtime LocalRealtime `json:"realtime"`
+	// Watchdog describes the machine's watchdog.
 	Watchdog LocalWatchdog `json:"watchdog"`
 }
 
-// LocalSocket is one heartbeat socket.
+// LocalSocket describes the heartbeat socket of one link.
 type LocalSocket struct {
-	Interface  string `json:"interface"`
-	Addr       string `json:"addr"`
-	Open       bool   `json:"open"`
-	Problem    string `json:"problem,omitempty"` // why it is not open
-	Sent       uint64 `json:"sent"`
+	// Interface is the link's network interface.
+	Interface string `json:"interface"`
+	// Addr is the node's address on the link.
+	Addr string `json:"addr"`
+	// Open is true if the socket is open.
+	Open    bool   `json:"open"`
+	Problem string `json:"problem,omitempty"` // Problem explains why the socket is not open.
+	// Sent counts the heartbeats that were sent.
+	Sent uint64 `json:"sent"`
+	// SendErrors counts the sends that failed.
 	SendErrors uint64 `json:"send_errors"`
-	MTU        int    `json:"mtu"` // bytes; 0: not known
+	MTU        int    `json:"mtu"` // MTU is the MTU of the interface in bytes, or 0 if it is unknown.
 }
 
-// LocalPath is one link to a peer, seen from both ends.
+// LocalPath describes one link to another node, as seen from both ends.
 type LocalPath struct {
+	// Peer is the node at the other end.
 	Peer      string `json:"peer"`
-	Interface string `json:"interface"` // of this node
-	State     string `json:"state"`     // up, late or dead: are the peer's heartbeats heard here?
-	AgeMS     int64  `json:"age_ms"`    // of the newest one; -1: never
-	// PeerInterface and PeerAddr are the other end.
+	Interface string `json:"interface"` // Interface is the network interface of the responding node.
+	// State is "up", "late" or "dead", depending on whether the peer's heartbeats arrive on this link.
+	State string `json:"state"`
+	// AgeMS is the age of the peer's newest heartbeat in milliseconds, or -1 if none has arrived.
+	AgeMS int64 `json:"age_ms"`
+	// PeerInterface is the peer's network interface.
 	PeerInterface string `json:"peer_interface"`
-	PeerAddr      string `json:"peer_addr"`
-	// Back is the peer's own word on whether it hears this node there: up, late or dead; "" when its
-	// word is missing or older than the loss of a link.
+	// PeerAddr is the peer's address on the link.
+	PeerAddr string `json:"peer_addr"`
+	// Back is the state of the opposite direction as the peer reports it: "up", "late" or "dead". It is empty
+	// if the peer's report is missing, or is older than the time after which a link counts as lost.
 	Back string `json:"back"`
-	MTU  int    `json:"peer_mtu"` // of the peer's interface; 0: not known
+	MTU  int    `json:"peer_mtu"` // MTU is the MTU of the peer's interface, or 0 if it is unknown.
 }
 
-// LocalPeer is what another node answered when it was asked just now.
+// LocalPeer is the result of querying another node while serving GET /v1/local.
 type LocalPeer struct {
-	Name     string `json:"name"`
-	Answered bool   `json:"answered"`
-	Version  string `json:"version,omitempty"`
-	// OffsetMS is the peer's clock minus this node's, in milliseconds, known to within ErrorMS.
+	// Name is the name of the peer.
+	Name string `json:"name"`
+	// Answered is true if the peer responded.
+	Answered bool `json:"answered"`
+	// Version is the peer's picket version.
+	Version string `json:"version,omitempty"`
+	// OffsetMS is the peer's clock minus the responding node's clock, in milliseconds.
 	OffsetMS int64 `json:"offset_ms"`
-	ErrorMS  int64 `json:"error_ms"`
-	// Passwords are the BMC password files that the peer needs and cannot use; its own answer.
+	// ErrorMS is the uncertainty of OffsetMS, in milliseconds.
+	ErrorMS int64 `json:"error_ms"`
+	// Passwords lists the BMC password files that the peer reports it needs and cannot use.
 	Passwords []LocalPassword `json:"passwords"`
 }
 
-// LocalPassword is a BMC password that cannot be read where it may be needed.
+// LocalPassword describes a BMC password that a node may need and cannot read.
 type LocalPassword struct {
-	Node    string `json:"node"`    // whose fence device it is of
-	Device  string `json:"device"`  // fence device
-	Problem string `json:"problem"` // never holds anything of the content
+	Node    string `json:"node"`    // Node is the node that the fence device powers off.
+	Device  string `json:"device"`  // Device is the name of the fence device.
+	Problem string `json:"problem"` // Problem explains the failure. It never includes any of the file's content.
 }
 
-// LocalWatchdog is the machine's watchdog as the daemon has it. Durations are in milliseconds.
+// LocalWatchdog describes the machine's watchdog as the daemon sees it. All durations are in milliseconds.
 type LocalWatchdog struct {
-	// Configured says that the cluster file gives this node one; Wanted that node.yaml does not say off either.
-	Configured bool   `json:"configured"`
-	Wanted     bool   `json:"wanted"`
-	Device     string `json:"device,omitempty"`
-	Identity   string `json:"identity,omitempty"`
-	// Open: the daemon holds it. Mode is granted while grants of the lease feed it, free while it feeds itself because
-	// nothing runs here and it cannot be disarmed, and off otherwise.
-	Open bool   `json:"open"`
+	// Configured is true if the cluster configuration gives this node a watchdog.
+	Configured bool `json:"configured"`
+	// Wanted is true if, in addition, the node configuration does not turn the watchdog off.
+	Wanted bool `json:"wanted"`
+	// Device is the path of the watchdog device.
+	Device string `json:"device,omitempty"`
+	// Identity is the name that the driver reports.
+	Identity string `json:"identity,omitempty"`
+	// Open is true if the daemon has the device open.
+	Open bool `json:"open"`
+	// Mode is "granted" while the daemon feeds the watchdog only when its lease is renewed. It is "free" while
+	// the daemon feeds it unconditionally, because the node runs nothing and the watchdog cannot be disarmed.
+	// Otherwise it is "off".
 	Mode string `json:"mode"`
-	// AskedMS is the timeout asked for, TimeoutMS the one read back, LongestMS the longest time from a feed to the
-	// stop of the machine that is counted with, MeasuredMS that of the last drill with this timeout (0: none).
-	AskedMS    int64 `json:"asked_ms"`
-	TimeoutMS  int64 `json:"timeout_ms"`
-	LongestMS  int64 `json:"longest_ms"`
+	// AskedMS is the timeout that the daemon requested.
+	AskedMS int64 `json:"asked_ms"`
+	// TimeoutMS is the timeout that the daemon read back from the driver.
+	TimeoutMS int64 `json:"timeout_ms"`
+	// LongestMS is the longest time from a feed until the machine stops that picket allows for.
+	LongestMS int64 `json:"longest_ms"`
+	// MeasuredMS is that time as measured by the latest watchdog test with this timeout, or 0 if there has been
+	// none.
 	MeasuredMS int64 `json:"measured_ms"`
-	// BoundMS is how long after this node's last lease the others may count it dead by its watchdog; 0 while nothing
-	// is declared.
-	BoundMS  int64  `json:"bound_ms"`
-	Nowayout bool   `json:"nowayout"`
-	Held     bool   `json:"held"`   // PID 1 keeps a duplicate of the descriptor
-	FedMS    int64  `json:"fed_ms"` // since the last feed; 0 while it is not open
+	// BoundMS is how long after this node's last lease the other nodes may assume that its watchdog has reset
+	// it. It is 0 while the node has not declared a watchdog to the cluster.
+	BoundMS int64 `json:"bound_ms"`
+	// Nowayout is true if the watchdog cannot be disarmed once it is running.
+	Nowayout bool  `json:"nowayout"`
+	Held     bool  `json:"held"`   // Held is true if PID 1 keeps a duplicate of the device's file descriptor.
+	FedMS    int64 `json:"fed_ms"` // FedMS is the time since the last feed, or 0 while the device is not open.
+	// Feeds counts how often the watchdog has been fed.
 	Feeds    uint64 `json:"feeds"`
-	Failures uint64 `json:"failures"` // writes that failed
-	// SlowestMS is the longest that one write took.
-	SlowestMS int64    `json:"slowest_ms"`
-	Error     string   `json:"error,omitempty"` // why it cannot be used
-	Doubts    []string `json:"doubts"`          // codes: why its evidence is not taken
+	Failures uint64 `json:"failures"` // Failures counts the writes to the device that failed.
+	// SlowestMS is the duration of the slowest write to the device.
+	SlowestMS int64  `json:"slowest_ms"`
+	Error     string `json:"error,omitempty"` // Error explains why the watchdog cannot be used.
+	// Doubts lists the reason codes for not accepting the watchdog as evidence that the node is down.
+	Doubts []string `json:"doubts"`
 }
 
-// LocalRealtime is how the kernel treats the daemon.
+// LocalRealtime describes how the kernel schedules the daemon and whether the daemon's memory is locked.
 type LocalRealtime struct {
-	Wanted       bool   `json:"wanted"` // node.yaml: realtime: auto
-	Threads      int    `json:"threads"`
-	Urgent       int    `json:"urgent"` // threads with realtime scheduling
+	Wanted bool `json:"wanted"` // Wanted is true if the node configuration has "realtime: auto".
+	// Threads is the number of the daemon's threads.
+	Threads int `json:"threads"`
+	Urgent  int `json:"urgent"` // Urgent is the number of threads that have real-time scheduling.
+	// Nice is the daemon's nice value.
 	Nice         int    `json:"nice"`
-	Locked       bool   `json:"locked"`        // its memory
-	RTPrioLimit  uint64 `json:"rtprio_limit"`  // RLIMIT_RTPRIO
-	MemlockLimit uint64 `json:"memlock_limit"` // RLIMIT_MEMLOCK, bytes
+	Locked       bool   `json:"locked"`        // Locked is true if the daemon's memory is locked.
+	RTPrioLimit  uint64 `json:"rtprio_limit"`  // RTPrioLimit is the daemon's RLIMIT_RTPRIO.
+	MemlockLimit uint64 `json:"memlock_limit"` // MemlockLimit is the daemon's RLIMIT_MEMLOCK, in bytes.
 }

@@ -8,49 +8,62 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Operation is one change, as it is posted to /v1/operate.
+// Operation is a request to change or test the cluster. It is the body of POST /v1/operate. Kind determines
+// which other fields apply; README.md lists them for every kind.
 type Operation struct {
-	// Kind is one of those in README.md; each is a verb of operate.
+	// Kind names the operation, for example "group-move", "node-standby" or "apply".
 	Kind string `json:"kind"`
-	// ID is a random name the client gives to one command of a user, so that a repeat after a time-out
-	// can be told from a second command. 1 to 64 bytes of a-z, 0-9 and '-'.
+	// ID lets the cluster tell a retry from a second command, so that the operation runs only once. Choose a
+	// new random ID for each command, and reuse it when you retry. It consists of 1 to 64 lowercase letters,
+	// digits and hyphens. README.md lists the few kinds for which deduplication is limited.
 	ID string `json:"id,omitempty"`
-	// Operator is who asks, "root(uid 0)": filled by the server from the socket's peer credentials
-	// (unix(7), SO_PEERCRED). What a client writes here is ignored.
+	// Operator identifies the caller, for example "root(uid 0)". The server sets it from the socket's peer
+	// credentials (SO_PEERCRED in unix(7)) and ignores the client's value.
 	Operator string `json:"operator,omitempty"`
-	Node     string `json:"node,omitempty"`
-	Group    string `json:"group,omitempty"`
+	// Node is the node to act on.
+	Node string `json:"node,omitempty"`
+	// Group is the resource group to act on.
+	Group string `json:"group,omitempty"`
+	// Resource is the ID of the resource to act on.
 	Resource string `json:"resource,omitempty"`
-	// Device is a fence device of Node.
+	// Device names a fence device of Node.
 	Device string `json:"device,omitempty"`
-	To     string `json:"to,omitempty"`
-	// Reason is the operator's own words, at most MaxReason bytes, for the audit.
+	// To is the node to which Group is moved.
+	To string `json:"to,omitempty"`
+	// Reason is the operator's explanation, which is recorded for auditing. It is limited to [MaxReason] bytes.
 	Reason string `json:"reason,omitempty"`
-	// Confirm is the node's name, typed once more by the operator. Typed says that he typed it at a prompt just now.
+	// Confirm repeats the name of Node, as a safeguard for dangerous operations.
 	Confirm string `json:"confirm,omitempty"`
-	Typed   bool   `json:"typed,omitempty"`
-	// File is the name of the applied file, for messages; Text its content.
+	// Typed is true if a person has just entered Confirm at a prompt.
+	Typed bool `json:"typed,omitempty"`
+	// File is the file name of the cluster configuration in Text. It is used only in messages.
 	File string `json:"file,omitempty"`
+	// Text is the cluster configuration to apply or check. For some other kinds, it is a witness address or the
+	// ID of a token.
 	Text string `json:"text,omitempty"`
-	// For is how long what is wanted lasts, in nanoseconds; 0: no end.
+	// For is the time after which the requested state or the new token expires, at most 366 days. If it is 0, a
+	// requested state does not expire. In JSON, it is a number of nanoseconds.
 	For time.Duration `json:"for_ns,omitempty"`
-	// DryRun asks what would happen and changes nothing.
+	// DryRun reports what would happen, without changing anything.
 	DryRun bool `json:"dry_run,omitempty"`
-	// Revision makes the change conditional: refused unless this revision is in force. 0: no condition.
+	// Revision makes a configuration change conditional: if it is not 0, the operation is refused unless that
+	// revision is active.
 	Revision uint64 `json:"revision,omitempty"`
-	// Force applies a file also where no node can run one of its groups now, or one runs already where it must not.
-	// It moves a group also to a node that seems to lack what it needs, and lets picket demote a primary that was
-	// promoted by hand.
+	// Force overrides safety checks. It applies a configuration even if no node can currently run one of its
+	// groups, or if a group is already running where it is not allowed. It moves a group even to a node that
+	// appears to lack something that the group needs. It also lets picket demote a primary that was promoted
+	// manually.
 	Force bool `json:"force,omitempty"`
-	// Target is the revision to go back to.
+	// Target is the revision to roll back to.
 	Target uint64 `json:"target,omitempty"`
-	// Loss is the number of the loss of data that is accepted.
+	// Loss is the number that identifies the data loss that the operator accepts.
 	Loss uint64 `json:"loss,omitempty"`
-	// Args are what a program asks of this node's copy of Resource.
+	// Args holds the arguments that a helper program passes to the local replica of Resource.
 	Args []string `json:"args,omitempty"`
 }
 
-// Check reports what is wrong with an operation of any kind, or nil. What a kind needs its verb knows (operate).
+// Check validates the limits that apply to every kind of operation, and returns nil if op satisfies them. The
+// daemon checks the requirements of each kind separately.
 func (op Operation) Check() *Error {
 	names := []string{op.ID, op.Node, op.Group, op.Resource, op.To, op.Confirm, op.File, op.Reason}
 	switch {
@@ -69,6 +82,7 @@ func (op Operation) Check() *Error {
 	return nil
 }
 
+// hasControlChars reports whether s contains a C0 or C1 control character, or DEL.
 func hasControlChars(s string) bool {
 	for _, r := range s {
 		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 {
@@ -78,7 +92,8 @@ func hasControlChars(s string) bool {
 	return false
 }
 
-// Truncate shortens what a client sent, for an error that quotes it.
+// Truncate returns s if it has at most n bytes, and otherwise its first n bytes followed by "...". It is meant
+// for quoting a client's input in an error message.
 func Truncate(s string, n int) string {
 	if len(s) > n {
 		return s[:n] + "..."
@@ -86,71 +101,90 @@ func Truncate(s string, n int) string {
 	return s
 }
 
-// MaxReason is the longest Operation.Reason, in bytes.
+// MaxReason is the maximum length of [Operation.Reason], in bytes.
 const MaxReason = 500
 
-// Answer is what an operation answers once it is committed.
+// Answer is the result of a successful [Operation]. The daemon sends it as soon as the change is committed.
+// Which fields are set depends on the kind of operation.
 type Answer struct {
-	// Text is one sentence for the operator: what is now so, or what happens next.
-	Text     string   `json:"text"`
+	// Text tells the operator in one sentence what has changed or what happens next.
+	Text string `json:"text"`
+	// Warnings lists problems that did not prevent the operation.
 	Warnings []string `json:"warnings,omitempty"`
-	// Notes are worth knowing and no fault. Findings are what nodes miss of a cluster file, one by one: Warnings and
-	// Notes say the same.
-	Notes    []string  `json:"notes,omitempty"`
+	// Notes lists remarks that do not indicate a problem.
+	Notes []string `json:"notes,omitempty"`
+	// Findings lists the requirements of a cluster configuration that individual nodes do not meet. Warnings
+	// and Notes contain the same information as sentences.
 	Findings []Finding `json:"findings,omitempty"`
-	// Exit is the exit code of the program that has asked a copy.
+	// Exit is the exit code for the helper program that sent a "replica-call" operation.
 	Exit int `json:"exit,omitempty"`
-	// Examined says that the nodes were asked.
+	// Examined is true if the nodes were asked to check the requirements of the configuration.
 	Examined bool `json:"examined,omitempty"`
-	// Index is the log index of the change, 0 for a dry run.
+	// Index is the Raft log index of the change, or 0 for a dry run.
 	Index uint64 `json:"index,omitempty"`
-	// Revision is the revision of the cluster file after the change (apply, apply-check).
+	// Revision is the revision of the cluster configuration after an "apply" or "apply-check" operation.
 	Revision uint64 `json:"revision,omitempty"`
-	// Changes says, one sentence each, what an apply changes ("group web: move is not needed ...").
+	// Changes describes each change that applying the configuration makes, in one sentence.
 	Changes []string `json:"changes,omitempty"`
-	// Steps are what an apply makes the cluster do, in order, as far as the planner decides it.
+	// Steps lists, in order, what the cluster will do because of the new configuration, as far as the planner
+	// can predict it.
 	Steps []Step `json:"steps,omitempty"`
 	// Waiting lists the effects of the operation that cannot happen yet, each with its cause.
 	Waiting []Wait `json:"waiting,omitempty"`
-	// Token, JoinCommand and Expires are the answer to token-create. The token is shown only here.
-	Token       string    `json:"token,omitempty"`
-	JoinCommand string    `json:"join_command,omitempty"`
-	Expires     time.Time `json:"expires,omitzero"`
-	// TokenID is the ID of Token, by which it is revoked.
+	// Token is the secret that "token-create" or "web-token" has created. It cannot be retrieved later.
+	Token string `json:"token,omitempty"`
+	// JoinCommand is the command with which a new machine joins the cluster, using Token.
+	JoinCommand string `json:"join_command,omitempty"`
+	// Expires is when Token expires.
+	Expires time.Time `json:"expires,omitzero"`
+	// TokenID identifies Token. It is needed to revoke the token.
 	TokenID string `json:"token_id,omitempty"`
-	// Tokens are the answer to token-list and web-list.
+	// Tokens is the result of "token-list" or "web-list".
 	Tokens []Token `json:"tokens,omitempty"`
 }
 
 // Wait is an effect of an accepted operation that is delayed until its cause is removed. It concerns a group or a node.
 type Wait struct {
-	Group  string     `json:"group,omitempty"`
-	Node   string     `json:"node,omitempty"`
+	// Group is the resource group that is waiting, if the effect concerns a group.
+	Group string `json:"group,omitempty"`
+	// Node is the node that is waiting, if the effect concerns a node.
+	Node string `json:"node,omitempty"`
+	// Reason is the cause of the delay.
 	Reason ReasonText `json:"reason"`
 }
 
-// Token describes a join token or a login to the page that still works. It holds no secret.
+// Token describes a join token or a web UI login that is still valid. It does not contain the secret.
 type Token struct {
-	ID      string    `json:"id"`
-	By      string    `json:"by"`
+	// ID identifies the token. It is needed to revoke the token.
+	ID string `json:"id"`
+	// By is the user who created the token.
+	By string `json:"by"`
+	// Expires is when the token expires.
 	Expires time.Time `json:"expires"`
 }
 
-// Kinds of findings.
+// The values of [Finding.Kind].
 const (
-	FindingMissing   = "missing"   // what would keep Resource of Group from starting on Node
-	FindingFence     = "fence"     // what keeps Node from using the fence device Device, or its own "watchdog"
-	FindingUnchecked = "unchecked" // why Node was not asked, or did not answer
+	FindingMissing   = "missing"   // Resource of Group would not start on Node
+	FindingFence     = "fence"     // Node cannot use the fence device Device, or its own "watchdog"
+	FindingUnchecked = "unchecked" // Node was not queried or did not respond
 )
 
-// Finding is one thing that one node lacks of what a cluster file needs.
+// Finding is a requirement of a cluster configuration that one node does not meet, or that could not be
+// checked.
 type Finding struct {
-	Kind     string `json:"kind"`
-	Node     string `json:"node"`
-	Group    string `json:"group,omitempty"`
+	// Kind is [FindingMissing], [FindingFence] or [FindingUnchecked].
+	Kind string `json:"kind"`
+	// Node is the node that was checked.
+	Node string `json:"node"`
+	// Group is the resource group concerned, if any.
+	Group string `json:"group,omitempty"`
+	// Resource is the ID of the resource concerned, if any.
 	Resource string `json:"resource,omitempty"`
-	Device   string `json:"device,omitempty"`
-	// Line is where it stands in the file, 0 where that is not known.
-	Line int    `json:"line,omitempty"`
+	// Device is the fence device concerned, if any.
+	Device string `json:"device,omitempty"`
+	// Line is the relevant line of the configuration, or 0 if it is unknown.
+	Line int `json:"line,omitempty"`
+	// Text describes the problem.
 	Text string `json:"text"`
 }

@@ -15,20 +15,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Peer is who is at the other end of the control socket.
+// Peer identifies the user at the other end of a connection to the control socket.
 type Peer struct {
-	// UID is the peer's effective uid when it connected, as the daemon's user namespace sees it; a uid
-	// outside the namespace's map reads as the overflow uid, 65534 (user_namespaces(7)), and is nobody.
+	// UID is the peer's effective user ID when it connected, as seen in the daemon's user namespace. An ID that
+	// is not mapped there appears as the overflow ID 65534 and does not identify any user; see
+	// user_namespaces(7).
 	UID uint32
-	// Known is false when the connection carries no credentials: it may read, as all who can open the
-	// socket, and change nothing.
+	// Known is false if the connection carries no credentials. Such a peer may read, like anyone who can open
+	// the socket, but may not change anything.
 	Known bool
 }
 
-// MayChange reports whether the peer may change everything: uid 0 alone.
+// MayChange reports whether the peer may run every operation, which is true only for root.
 func (p Peer) MayChange() bool { return p.Known && p.UID == 0 }
 
-// String is NAME(uid N), for the audit. uid 65534 is shown as unmapped: it is nobody's name.
+// String returns "NAME(uid N)" for the audit trail, or "unknown" for a peer without credentials. User ID 65534
+// is shown as "unmapped", because it does not identify a user.
 func (p Peer) String() string {
 	switch {
 	case !p.Known:
@@ -41,9 +43,11 @@ func (p Peer) String() string {
 	return fmt.Sprintf("%s(uid %d)", userName(p.UID), p.UID)
 }
 
+// overflowUID is the ID that the kernel reports for a user who is not mapped in the reader's user namespace.
 const overflowUID = 65534
 
-// peerFromContext is who sent the request of a context; nobody known where it came another way than through the socket.
+// peerFromContext returns the sender of the request with the given context. It returns the zero Peer if the
+// request did not arrive through the control socket.
 func peerFromContext(ctx context.Context) Peer {
 	if c, ok := ctx.Value(connKey{}).(*limitedConn[Peer]); ok {
 		return c.client
@@ -51,7 +55,7 @@ func peerFromContext(ctx context.Context) Peer {
 	return Peer{}
 }
 
-// peerCredentials reads the credentials of a connection; one without any is nobody known.
+// peerCredentials reads the credentials of a connection. It returns the zero Peer if there are none.
 func peerCredentials(c net.Conn) Peer {
 	u, ok := c.(*net.UnixConn)
 	if !ok {
@@ -69,11 +73,12 @@ func peerCredentials(c net.Conn) Peer {
 	return Peer{UID: cred.Uid, Known: true}
 }
 
-// maxGroups is how many groups a process may be in (NGROUPS_MAX, linux/limits.h).
+// maxGroups is the number of groups to which a process can belong (NGROUPS_MAX in linux/limits.h).
 const maxGroups = 65536
 
-// peerGroups are the unix groups that the process had when it connected, its own group first (SO_PEERGROUPS, unix(7)).
-// The groups of its user in /etc/group may differ. Nil where the kernel does not say.
+// peerGroups returns the Unix groups that the peer process had when it connected, starting with its primary
+// group; see SO_PEERGROUPS in unix(7). They may differ from its user's groups in /etc/group. The result is nil
+// if the kernel does not provide the credentials.
 func peerGroups(c net.Conn) []uint32 {
 	u, ok := c.(*net.UnixConn)
 	if !ok {
@@ -100,7 +105,7 @@ func peerGroups(c net.Conn) []uint32 {
 	return out
 }
 
-// isPeerInGroup reports whether the process that connected is a member of a unix group.
+// isPeerInGroup reports whether the peer process belongs to the named Unix group.
 func isPeerInGroup(c net.Conn, group string) bool {
 	list := peerGroups(c)
 	if len(list) == 0 {
@@ -110,13 +115,14 @@ func isPeerInGroup(c net.Conn, group string) bool {
 	return err == nil && gid > 0 && slices.Contains(list, uint32(gid))
 }
 
-// Users and groups of a directory service are not in /etc/passwd and /etc/group, which is all that a program without C
-// reads (os/user): getent(1) asks as the C library does, by nsswitch.conf.
+// Without cgo, os/user reads only /etc/passwd and /etc/group, so it does not find the users and groups of a
+// directory service. The lookups in this file fall back to getent(1) and id(1), which follow nsswitch.conf as
+// the C library does.
 
-// getentTimeout is for how long a directory service may be asked.
+// getentTimeout bounds a query to a directory service.
 const getentTimeout = 2 * time.Second
 
-// userName is the name of a uid, "user" where nobody knows it.
+// userName returns the name of the user with the given ID, or "user" if the ID is unknown.
 func userName(uid uint32) string {
 	id := strconv.FormatUint(uint64(uid), 10)
 	if u, err := user.LookupId(id); err == nil {
@@ -128,6 +134,7 @@ func userName(uid uint32) string {
 	return "user"
 }
 
+// groupID returns the ID of the named Unix group.
 func groupID(name string) (int, error) {
 	g, err := user.LookupGroup(name)
 	if err == nil {
@@ -139,7 +146,7 @@ func groupID(name string) (int, error) {
 	return 0, fmt.Errorf("unix group %s: %w", name, err)
 }
 
-// getent returns the fields of the entry for a key, nil where there is none.
+// getent returns the fields of the entry for key in a name service database, or nil if there is none.
 func getent(database, key string) []string {
 	ctx, cancel := context.WithTimeout(context.Background(), getentTimeout)
 	defer cancel()

@@ -10,11 +10,12 @@ import (
 	"time"
 )
 
-// MaxProfile is the longest CPU profile, in seconds: one answer has to come within a request's time.
+// MaxProfile is the longest duration of a CPU profile, in seconds. It keeps the response within the time
+// allowed for a request.
 const MaxProfile = 50
 
-// handleProfile answers GET /v1/profile?kind=cpu&seconds=N and ?kind=heap with what the daemon's own process does, in the
-// format of `go tool pprof`. Only root may ask: a CPU profile costs the daemon time.
+// handleProfile serves GET /v1/profile?kind=cpu&seconds=N and GET /v1/profile?kind=heap with a profile of the
+// daemon for "go tool pprof". Only root may request one, because CPU profiling slows the daemon down.
 func (s *Server) handleProfile(w http.ResponseWriter, r *http.Request) {
 	if peer := peerFromContext(r.Context()); !peer.MayChange() {
 		s.writeError(w, http.StatusForbidden, Refused("", "only root can profile the daemon, but this request came from "+peer.String(),
@@ -53,7 +54,7 @@ func (s *Server) profileCPU(ctx context.Context, w io.Writer, d time.Duration) e
 	defer pprof.StopCPUProfile()
 	select {
 	case <-time.After(d):
-	case <-s.streamCtx.Done(): // the daemon stops: what there is will do
+	case <-s.streamCtx.Done(): // the daemon is stopping; return the partial profile
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -18,39 +18,49 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Limits of the server.
+// The limits of the server.
 const (
-	// MaxRequests is how many requests of one user, event streams apart, run at once, and MaxFollowers how many that
-	// follow events. More are refused.
-	MaxRequests  = 32
+	// MaxRequests is the number of requests that one user may have in progress, not counting streams that
+	// follow events. Further requests fail with [ClassUnavailable].
+	MaxRequests = 32
+	// MaxFollowers is the number of streams with which one user may follow events at the same time. Further
+	// requests fail with [ClassUnavailable].
 	MaxFollowers = 32
-	// MaxConns is how many connections one user may have: more than can be busy, so that an idle one can always be
-	// closed for a new one. MaxOthers is how many all users but root may have together.
-	MaxConns  = MaxRequests + MaxFollowers + 16
+	// MaxConns is the number of connections that one user may have open. It exceeds the number that can be
+	// busy, so the server can always close an idle connection to make room for a new one.
+	MaxConns = MaxRequests + MaxFollowers + 16
+	// MaxOthers is the number of connections that all users other than root may have open together.
 	MaxOthers = 3 * MaxConns
-	// MaxBody is the largest request body: a whole cluster file as JSON, each byte escaped at worst.
+	// MaxBody is the maximum size of a request body, in bytes. It holds the largest cluster configuration even
+	// if JSON escapes every byte.
 	MaxBody = 6*state.MaxConfigSource + 64<<10
-	// MaxSubject is the longest name asked for, in bytes.
+	// MaxSubject is the maximum length of a name in a request, in bytes.
 	MaxSubject = 256
-	// MetricsType is the content type of metrics: https://prometheus.io/docs/instrumenting/exposition_formats/
+	// MetricsType is the content type of the metrics. See
+	// https://prometheus.io/docs/instrumenting/exposition_formats/.
 	MetricsType = "text/plain; version=0.0.4; charset=utf-8"
 )
 
-// Options adjust a Server; the zero value is for production.
+// Options configures a [Server]. The zero value selects the defaults.
 type Options struct {
-	// WriteTimeout is how long one write to a client may take before it is disconnected; 2 s unless given.
+	// WriteTimeout is how long one write to an event stream may take before the client is disconnected. Other
+	// responses get 5 seconds more. The default is 2 seconds.
 	WriteTimeout time.Duration
-	// ReadTimeout is how long a client may take to send its request; 10 s unless given.
+	// ReadTimeout is how long a client may take to send its request. The default is 10 seconds.
 	ReadTimeout time.Duration
-	// RequestTimeout bounds one request other than an event stream; 60 s unless given.
+	// RequestTimeout bounds the backend's handling of a request other than an event stream. The default is 60
+	// seconds.
 	RequestTimeout time.Duration
-	// Operators is the unix group whose members may do what Backend.ForOperators names; "": nobody but root.
+	// Operators is the Unix group whose members may run the operations that the backend's ForOperators method
+	// allows. If it is empty, only root may run operations.
 	Operators string
-	// PeerOf overrides who the peer of a connection is. Tests use it; nil means SO_PEERCRED.
+	// PeerOf identifies the peer of a connection. If it is nil, the server uses SO_PEERCRED. It is meant for
+	// tests.
 	PeerOf func(net.Conn) Peer
 }
 
-// Server serves a Backend on a unix socket.
+// Server serves the control API for a [Backend]. It checks permissions and enforces the limits for each user.
+// Create one with [NewServer].
 type Server struct {
 	backend   Backend
 	log       *slog.Logger
@@ -58,12 +68,12 @@ type Server struct {
 	http      *http.Server
 	requests  userQuota
 	followers userQuota
-	// streamCtx ends when Close begins: event streams must not hold up a stop.
+	// streamCtx is canceled as soon as Close is called, so that event streams do not delay a shutdown.
 	streamCtx     context.Context
 	cancelStreams context.CancelFunc
 }
 
-// NewServer makes a server; Serve starts it.
+// NewServer returns a server for b. Call [Server.Serve] to start it.
 func NewServer(b Backend, log *slog.Logger, opt Options) *Server {
 	if opt.WriteTimeout <= 0 {
 		opt.WriteTimeout = 2 * time.Second
@@ -101,7 +111,8 @@ func NewServer(b Backend, log *slog.Logger, opt Options) *Server {
 	return s
 }
 
-// Serve answers on ln until Close; it returns nil after Close.
+// Serve accepts connections on ln, which normally comes from [Listen]. It blocks until the server is closed,
+// and then returns nil, or until the listener fails.
 func (s *Server) Serve(ln net.Listener) error {
 	err := s.http.Serve(limitUsers(ln, s.opt.PeerOf))
 	if errors.Is(err, http.ErrServerClosed) {
@@ -110,9 +121,10 @@ func (s *Server) Serve(ln net.Listener) error {
 	return fmt.Errorf("control socket: %w", err)
 }
 
-// Close ends event streams at once, lets other requests finish until ctx ends, and closes the listener.
+// Close closes the listener and ends all event streams immediately. It lets other requests finish until ctx
+// ends, and then closes their connections.
 func (s *Server) Close(ctx context.Context) error {
-	defer s.http.Close() // whatever is left when ctx ended
+	defer s.http.Close() // closes the connections that remain when ctx ends
 	s.cancelStreams()
 	return s.http.Shutdown(ctx)
 }
@@ -168,11 +180,13 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-// admit is called when a request has been read whole. It counts it for its user, or answers that too many of them are
-// under way: it never waits. leave ends the count.
+// admit counts a request against its user's quota. It must be called after the request has been read
+// completely. If the quota is exhausted, admit does not wait: it writes an error response and returns false.
+// Otherwise the caller must call release when the request is finished.
 //
-// The read deadline must go: net/http reads on in the background to notice a client that leaves, and takes a deadline
-// for one, which would end every request that takes longer than ReadTimeout.
+// admit also clears the read deadline. net/http keeps reading in the background to detect a client that
+// disconnects, and it treats an expired deadline as a disconnection, which would cancel every request that
+// takes longer than ReadTimeout.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request, quota *userQuota) (release func(), ok bool) {
 	peer := peerFromContext(r.Context())
 	if !quota.tryAcquire(peer) {
@@ -192,6 +206,8 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, quota *userQuota)
 	}, true
 }
 
+// jsonHandler returns a handler that admits a request, calls f with the request timeout and writes its result
+// as JSON.
 func (s *Server) jsonHandler(f func(context.Context, *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		release, ok := s.admit(w, r, &s.requests)
@@ -206,6 +222,8 @@ func (s *Server) jsonHandler(f func(context.Context, *http.Request) (any, error)
 	}
 }
 
+// handleOperate serves POST /v1/operate. It checks the caller's permission and the form of the operation before
+// it passes the operation to the backend.
 func (s *Server) handleOperate(w http.ResponseWriter, r *http.Request) {
 	peer := peerFromContext(r.Context())
 	operator := !peer.MayChange() && s.isOperator(r.Context())
@@ -249,19 +267,19 @@ func (s *Server) handleOperate(w http.ResponseWriter, r *http.Request) {
 	s.writeResult(w, a, err)
 }
 
-// forbid refuses a request for lack of permission, and logs that.
+// forbid logs that a request lacks permission and responds with status 403.
 func (s *Server) forbid(w http.ResponseWriter, text, action string) {
 	s.log.Warn("refused: "+text, "code", reason.AccessDenied)
 	s.writeError(w, http.StatusForbidden, Refused("", text, action))
 }
 
-// isOperator reports whether a request comes from a member of the operators' unix group.
+// isOperator reports whether a request comes from a member of the operators' Unix group.
 func (s *Server) isOperator(ctx context.Context) bool {
 	c, ok := ctx.Value(connKey{}).(*limitedConn[Peer])
 	return ok && c.client.Known && s.opt.Operators != "" && isPeerInGroup(c.Conn, s.opt.Operators)
 }
 
-// handleMetrics answers in the Prometheus text format, errors as everywhere else.
+// handleMetrics serves GET /v1/metrics in the Prometheus text format. Errors are JSON, as for the other routes.
 func (s *Server) handleMetrics(w http.ResponseWriter, r *http.Request) {
 	release, ok := s.admit(w, r, &s.requests)
 	if !ok {
@@ -280,8 +298,9 @@ func (s *Server) handleMetrics(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(b)
 }
 
-// handleEvents streams one JSON event per line. emit writes straight to the client under a deadline: there is
-// no queue here, and the backend's own ring decides when a reader has fallen behind.
+// handleEvents serves GET /v1/events with one JSON event per line. It has no queue: each event is written
+// directly to the client under a deadline, and the backend's ring buffer determines when a reader has fallen
+// behind.
 func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	since, err := strconv.ParseUint(orZero(q.Get("since")), 10, 64)
@@ -324,7 +343,7 @@ func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 		}
 		return nil
 	}
-	if follow { // the client learns at once that it is connected
+	if follow { // send the header now, so that the client knows it is connected
 		once.Do(header)
 		w.WriteHeader(http.StatusOK)
 		started = true
@@ -337,7 +356,7 @@ func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, ErrSlowClient):
 		s.log.Warn("disconnected a client that read events too slowly",
 			"code", reason.EventReaderSlow, "peer", peerFromContext(r.Context()).String(), "err", err)
-		panic(http.ErrAbortHandler) // closes the connection without a proper end: the client sees the break
+		panic(http.ErrAbortHandler) // abort the chunked body, so that the client detects the break
 	case !started:
 		s.writeResult(w, nil, err)
 	default:
@@ -352,6 +371,7 @@ func orZero(s string) string {
 	return s
 }
 
+// writeResult writes v as JSON if err is nil. Otherwise it converts err to an *Error and writes that.
 func (s *Server) writeResult(w http.ResponseWriter, v any, err error) {
 	if err != nil {
 		var e *Error
@@ -369,11 +389,12 @@ func (s *Server) writeResult(w http.ResponseWriter, v any, err error) {
 	s.writeJSON(w, http.StatusOK, v)
 }
 
-// writeError answers an error; status 0 takes the class's own.
+// writeError writes an error response. If status is 0, it uses the status of the error's class.
 func (s *Server) writeError(w http.ResponseWriter, status int, e *Error) {
 	s.writeJSON(w, cmp.Or(status, e.httpStatus()), wireError{Error: e})
 }
 
+// wireError is the body of an error response.
 type wireError struct {
 	Error *Error `json:"error"`
 }
@@ -392,6 +413,7 @@ func (s *Server) writeJSON(w http.ResponseWriter, status int, v any) {
 	_, _ = w.Write(append(b, '\n'))
 }
 
-// Handler answers requests that come another way than through the socket. Their sender is unknown, so they can only
-// read. Who may send them has to be checked before.
+// Handler returns a handler that serves the API to requests that do not arrive through the control socket, such
+// as those of the web UI. Their sender is unknown, so they can only read. The caller must authenticate them
+// first.
 func (s *Server) Handler() http.Handler { return s.http.Handler }

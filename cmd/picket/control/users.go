@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// InGroup reports whether the user database of this machine has a user of that name in a unix group. An error means
-// that it did not answer. A directory service that says at once that it knows nobody is taken at its word.
+// InGroup reports whether the named user belongs to a Unix group, according to this machine's user database. An
+// error means that the database did not respond. If a directory service responds that the user does not exist,
+// InGroup trusts it and returns false.
 func InGroup(ctx context.Context, name, group string) (bool, error) {
 	gid, groupErr := groupID(group)
 	want := strconv.Itoa(gid)
@@ -21,14 +22,14 @@ func InGroup(ctx context.Context, name, group string) (bool, error) {
 			return true, nil
 		}
 	}
-	// id(1) asks for the groups of the user, as a login does. getent would ask for the members of the group, which a
-	// directory need not tell.
+	// id(1) queries the user's groups, as a login does. getent would query the group's members, which a
+	// directory service need not list.
 	ctx, cancel := context.WithTimeout(ctx, getentTimeout)
 	defer cancel()
 	c := exec.CommandContext(ctx, "id", "-G", "--", name)
 	c.WaitDelay = time.Second
 	out, err := c.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 1 { // there is no such user
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 1 { // the user does not exist
 		return false, nil
 	}
 	return err == nil && groupErr == nil && slices.Contains(strings.Fields(string(out)), want), err

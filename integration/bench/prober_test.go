@@ -118,7 +118,7 @@ func (p *echoReader) longestGap(ctx context.Context, from, to int64) (check.Gap,
 		if t < from || t > to {
 			continue
 		}
-		g.Answers++
+		g.Replies++
 		if t-last > g.End-g.Start {
 			g.Start, g.End = last, t
 		}

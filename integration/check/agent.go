@@ -27,17 +27,17 @@ const (
 )
 
 // How often the agent looks while an address is here, while it wants a lock, and while no address is here: the kernel
-// then wakes it for one. sightEvery is how often it says that an address is still here, sightEach how much rarer each
-// further one makes that; when an address goes, the agent names the last time it saw it. lookEach is the rest after a
+// then wakes it for one. minReportInterval is how often it says that an address is still here, reportIntervalPerVIP how much rarer each
+// further one makes that; when an address goes, the agent names the last time it saw it. pollPausePerVIP is the rest after a
 // look for each address where there are many: a look at a thousand takes milliseconds, and each that moves wakes it.
 const (
-	agentEvery     = 5 * time.Millisecond
-	agentBusyEvery = time.Millisecond
-	agentIdleEvery = 50 * time.Millisecond
-	sightEvery     = 50 * time.Millisecond
-	sightEach      = 500 * time.Microsecond
-	lookEach       = 50 * time.Microsecond
-	manyHolds      = 50
+	pollInterval         = 5 * time.Millisecond
+	lockPollInterval     = time.Millisecond
+	idlePollInterval     = 50 * time.Millisecond
+	minReportInterval    = 50 * time.Millisecond
+	reportIntervalPerVIP = 500 * time.Microsecond
+	pollPausePerVIP      = 50 * time.Microsecond
+	throttleThreshold    = 50
 )
 
 // AgentConfig is what the agent on one node must know.
@@ -52,21 +52,21 @@ type AgentConfig struct {
 	Every time.Duration `json:"every,omitempty"`
 }
 
-// hold is one service address that is on this node now.
-type hold struct {
-	lock   *os.File
-	asked  int64 // when the lock was first asked for
-	locked bool
-	seq    uint64
-	last   int64 // newest time at which the address was certainly here
-	said   int64 // when that was last said
+// heldVIP is one service address that is on this node now.
+type heldVIP struct {
+	lock            *os.File
+	lockRequestedAt int64 // when the lock was first asked for
+	locked          bool
+	seq             uint64
+	lastSeenAt      int64 // newest time at which the address was certainly here
+	lastReportedAt  int64 // when that was last said
 }
 
 type agent struct {
-	cfg   AgentConfig
-	conn  net.Conn
-	nl    *netlink.Handle
-	holds map[netip.Addr]*hold
+	cfg  AgentConfig
+	conn net.Conn
+	nl   *netlink.Handle
+	held map[netip.Addr]*heldVIP
 }
 
 // RunAgent watches the addresses of the node it runs on until ctx ends. While a service address is there it looks
@@ -90,10 +90,10 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 	if err := netlink.AddrSubscribe(events, done); err != nil {
 		return fmt.Errorf("watch addresses: %w", err)
 	}
-	a := &agent{cfg: cfg, conn: conn, nl: nl, holds: make(map[netip.Addr]*hold)}
+	a := &agent{cfg: cfg, conn: conn, nl: nl, held: make(map[netip.Addr]*heldVIP)}
 	tick := time.NewTimer(0)
 	defer tick.Stop()
-	var rested time.Time // when it may look again
+	var notBefore time.Time // when it may look again
 	for {
 		select {
 		case <-ctx.Done():
@@ -102,32 +102,32 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 			if !ok {
 				events = nil // the subscription died (ENOBUFS): the tick still looks
 			}
-			if left := time.Until(rested); left > 0 {
+			if left := time.Until(notBefore); left > 0 {
 				tick.Reset(left)
 				continue
 			}
 		case <-tick.C:
 		}
-		busy, err := a.look()
+		busy, err := a.poll()
 		if err != nil {
 			return err
 		}
-		if n := len(a.holds); n > manyHolds {
-			rested = time.Now().Add(time.Duration(n) * lookEach)
+		if n := len(a.held); n > throttleThreshold {
+			notBefore = time.Now().Add(time.Duration(n) * pollPausePerVIP)
 		}
-		every := cmp.Or(cfg.Every, agentEvery)
+		interval := cmp.Or(cfg.Every, pollInterval)
 		switch {
 		case busy:
-			every = agentBusyEvery
-		case len(a.holds) == 0 && events != nil:
-			every = agentIdleEvery
+			interval = lockPollInterval
+		case len(a.held) == 0 && events != nil:
+			interval = idlePollInterval
 		}
-		tick.Reset(max(every, time.Until(rested)))
+		tick.Reset(max(interval, time.Until(notBefore)))
 	}
 }
 
-// look asks the kernel once and reports every service address; busy says that a lock is wanted.
-func (a *agent) look() (busy bool, err error) {
+// poll asks the kernel once and reports every service address; busy says that a lock is wanted.
+func (a *agent) poll() (busy bool, err error) {
 	from := Now()
 	list, err := a.nl.AddrList(nil, netlink.FAMILY_ALL)
 	to := Now()
@@ -137,41 +137,41 @@ func (a *agent) look() (busy bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("list addresses: %w", err)
 	}
-	here := make(map[netip.Addr]bool)
+	present := make(map[netip.Addr]bool)
 	for _, l := range list {
 		ip, ok := netip.AddrFromSlice(l.IP)
 		ip = ip.Unmap()
-		if ok && a.service(ip, l.Flags) {
-			here[ip] = true
+		if ok && a.isVIP(ip, l.Flags) {
+			present[ip] = true
 		}
 	}
 	var ips []netip.Addr
-	for ip := range here {
+	for ip := range present {
 		ips = append(ips, ip)
 	}
-	for ip := range a.holds {
-		if !here[ip] {
+	for ip := range a.held {
+		if !present[ip] {
 			ips = append(ips, ip)
 		}
 	}
 	sort.Slice(ips, func(i, j int) bool { return ips[i].Less(ips[j]) })
 	for _, ip := range ips {
-		if here[ip] {
-			err = a.present(ip, from, to)
+		if present[ip] {
+			err = a.reportPresent(ip, from, to)
 		} else {
-			err = a.gone(ip, to)
+			err = a.reportReleased(ip, to)
 		}
 		if err != nil {
 			return false, err
 		}
-		h := a.holds[ip]
+		h := a.held[ip]
 		busy = busy || h != nil && !h.locked
 	}
 	return busy, nil
 }
 
-// service says whether an address is neither the node's own nor the kernel's.
-func (a *agent) service(ip netip.Addr, flags int) bool {
+// isVIP says whether an address is neither the node's own nor the kernel's.
+func (a *agent) isVIP(ip netip.Addr, flags int) bool {
 	if ip.IsLoopback() || ip.IsLinkLocalUnicast() || flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) != 0 {
 		return false
 	}
@@ -183,26 +183,26 @@ func (a *agent) service(ip netip.Addr, flags int) bool {
 	return true
 }
 
-func (a *agent) present(ip netip.Addr, from, to int64) error {
-	h := a.holds[ip]
+func (a *agent) reportPresent(ip netip.Addr, from, to int64) error {
+	h := a.held[ip]
 	kind := KindWrite
 	if h == nil {
 		f, err := os.OpenFile(filepath.Join(a.cfg.Shared, LockDir, ip.String()), os.O_CREATE|os.O_RDWR, 0o644)
 		if err != nil {
 			return fmt.Errorf("open the lock of %s: %w", ip, err)
 		}
-		h = &hold{lock: f, asked: Now()}
-		a.holds[ip] = h
+		h = &heldVIP{lock: f, lockRequestedAt: Now()}
+		a.held[ip] = h
 		kind = KindAcquire
 	}
-	h.last = from
-	if h.locked && to-h.said < int64(max(sightEvery, time.Duration(len(a.holds))*sightEach)) {
+	h.lastSeenAt = from
+	if h.locked && to-h.lastReportedAt < int64(max(minReportInterval, time.Duration(len(a.held))*reportIntervalPerVIP)) {
 		return nil
 	}
 	first := h.seq == 0
 	h.seq++
-	h.said = to
-	if err := a.say(Record{Stream: StreamWriter, Kind: kind, VIP: ip.String(), From: from, To: to, Seq: h.seq}); err != nil {
+	h.lastReportedAt = to
+	if err := a.send(Record{Stream: StreamWriter, Kind: kind, VIP: ip.String(), From: from, To: to, Seq: h.seq}); err != nil {
 		return err
 	}
 	if h.locked {
@@ -212,35 +212,35 @@ func (a *agent) present(ip netip.Addr, from, to int64) error {
 	switch {
 	case err == nil:
 		h.locked = true
-		return a.say(Record{Stream: StreamLock, Kind: KindLocked, VIP: ip.String(), Wait: Now() - h.asked})
+		return a.send(Record{Stream: StreamLock, Kind: KindLocked, VIP: ip.String(), Wait: Now() - h.lockRequestedAt})
 	case !errors.Is(err, unix.EWOULDBLOCK):
 		return fmt.Errorf("lock %s: %w", ip, err)
 	case first:
-		return a.say(Record{Stream: StreamLock, Kind: KindBusy, VIP: ip.String()})
+		return a.send(Record{Stream: StreamLock, Kind: KindBusy, VIP: ip.String()})
 	}
 	return nil
 }
 
-func (a *agent) gone(ip netip.Addr, to int64) error {
-	h := a.holds[ip]
-	delete(a.holds, ip)
+func (a *agent) reportReleased(ip netip.Addr, to int64) error {
+	h := a.held[ip]
+	delete(a.held, ip)
 	// The lock goes first: the next owner's agent may already be asking for it.
 	if err := h.lock.Close(); err != nil {
 		return fmt.Errorf("unlock %s: %w", ip, err)
 	}
 	wait := int64(0)
 	if !h.locked {
-		wait = Now() - h.asked
+		wait = Now() - h.lockRequestedAt
 	}
-	if err := a.say(Record{Stream: StreamWriter, Kind: KindRelease, VIP: ip.String(), From: h.last, To: to, Seq: h.seq + 1}); err != nil {
+	if err := a.send(Record{Stream: StreamWriter, Kind: KindRelease, VIP: ip.String(), From: h.lastSeenAt, To: to, Seq: h.seq + 1}); err != nil {
 		return err
 	}
-	return a.say(Record{Stream: StreamLock, Kind: KindUnlocked, VIP: ip.String(), Wait: wait})
+	return a.send(Record{Stream: StreamLock, Kind: KindUnlocked, VIP: ip.String(), Wait: wait})
 }
 
-// say sends one record to the harness. An agent that cannot be heard must end: its silence is
+// send sends one record to the harness. An agent that cannot be heard must end: its silence is
 // then seen as a missing stream instead of as peace.
-func (a *agent) say(r Record) error {
+func (a *agent) send(r Record) error {
 	r.Node, r.Boot = a.cfg.Node, a.cfg.Boot
 	line, err := json.Marshal(r)
 	if err != nil {

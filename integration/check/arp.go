@@ -8,20 +8,22 @@ import (
 
 const (
 	etherTypeARP = 0x0806
-	arpFrame     = 14 + 28 // Ethernet header and an ARP packet for IPv4 (RFC 826)
+	arpFrameLen  = 14 + 28 // Ethernet header and an ARP packet for IPv4 (RFC 826)
 )
 
-// arpQuestion is how ARP asks for an address (RFC 826): mac and ip are the asker's.
-type arpQuestion struct {
+// arpProbe is how ARP asks for an address (RFC 826): mac and ip are the asker's.
+type arpProbe struct {
 	mac     net.HardwareAddr
 	ip, vip netip.Addr
 }
 
-func (arpQuestion) to() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} }
+func (arpProbe) destination() net.HardwareAddr {
+	return net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+}
 
 // request builds the broadcast "who has vip, tell ip" (RFC 826).
-func (p arpQuestion) request() []byte {
-	b := make([]byte, arpFrame)
+func (p arpProbe) request() []byte {
+	b := make([]byte, arpFrameLen)
 	for i := range 6 {
 		b[i] = 0xff
 	}
@@ -34,11 +36,11 @@ func (p arpQuestion) request() []byte {
 	return b
 }
 
-// answer returns the sender of a reply to this prober, or "". A gratuitous reply is sent to
+// parseReply returns the sender of a reply to this prober, or "". A gratuitous reply is sent to
 // everybody and proves nothing about who answers questions, so only replies to us count: that
 // is what ties an answer to one probe.
-func (p arpQuestion) answer(b []byte) string {
-	if len(b) < arpFrame || binary.BigEndian.Uint16(b[12:]) != etherTypeARP || binary.BigEndian.Uint16(b[20:]) != 2 {
+func (p arpProbe) parseReply(b []byte) string {
+	if len(b) < arpFrameLen || binary.BigEndian.Uint16(b[12:]) != etherTypeARP || binary.BigEndian.Uint16(b[20:]) != 2 {
 		return ""
 	}
 	sender, _ := netip.AddrFromSlice(b[28:32])

@@ -20,8 +20,8 @@ type Options struct {
 	// Since is the harness time before which a silence is no longer complained about: whoever judged that stretch has
 	// said so. What was seen before it counts as ever.
 	Since int64
-	// Around is how much of the time line a violation shows on each side (default 1 s).
-	Around time.Duration
+	// TimelineMargin is how much of the time line a violation shows on each side (default 1 s).
+	TimelineMargin time.Duration
 }
 
 func (o Options) withDefaults() Options {
@@ -34,8 +34,8 @@ func (o Options) withDefaults() Options {
 	if o.MaxGap == 0 {
 		o.MaxGap = time.Second
 	}
-	if o.Around == 0 {
-		o.Around = time.Second
+	if o.TimelineMargin == 0 {
+		o.TimelineMargin = time.Second
 	}
 	return o
 }
@@ -61,8 +61,8 @@ type Violation struct {
 	// At is the harness time at which it is certain.
 	At   int64
 	Text string
-	// Around is the merged time line about At.
-	Around []Record
+	// Timeline is the merged time line about At.
+	Timeline []Record
 }
 
 // Report is the verdict over one history.
@@ -72,8 +72,8 @@ type Report struct {
 	// Observations counts the samples the verdict rests on: sightings of an address on a node,
 	// answered ARP probes and lock records.
 	Observations int
-	// Takeovers counts how often an address appeared on another incarnation than before.
-	Takeovers  int
+	// Failovers counts how often an address appeared on another incarnation than before.
+	Failovers  int
 	Counts     map[Stream]int
 	Violations []Violation
 	// NotObserved says in one sentence each what the observers missed.
@@ -88,25 +88,25 @@ func Run(h History, o Options) Report {
 	o = o.withDefaults()
 	h.Records = append([]Record(nil), h.Records...) // the caller keeps its order
 	h.sort()
-	c := &checker{h: h, o: o, rep: Report{Counts: make(map[Stream]int)}}
+	c := &checker{history: h, opt: o, report: Report{Counts: make(map[Stream]int)}}
 	for _, r := range h.Records {
-		c.rep.Counts[r.Stream]++
+		c.report.Counts[r.Stream]++
 	}
-	c.stays()
-	c.overlaps()
-	c.arp()
-	c.locks()
-	c.observed()
-	sort.SliceStable(c.rep.Violations, func(i, j int) bool { return c.rep.Violations[i].At < c.rep.Violations[j].At })
-	for i := range c.rep.Violations {
-		v := &c.rep.Violations[i]
-		v.Around = h.Window(v.At-int64(o.Around), v.At+int64(o.Around)).Records
+	c.buildPresences()
+	c.checkOverlaps()
+	c.checkARP()
+	c.checkLocks()
+	c.checkCompleteness()
+	sort.SliceStable(c.report.Violations, func(i, j int) bool { return c.report.Violations[i].At < c.report.Violations[j].At })
+	for i := range c.report.Violations {
+		v := &c.report.Violations[i]
+		v.Timeline = h.Window(v.At-int64(o.TimelineMargin), v.At+int64(o.TimelineMargin)).Records
 	}
-	return c.rep
+	return c.report
 }
 
-// stay is one uninterrupted presence of an address on one incarnation.
-type stay struct {
+// presence is one uninterrupted presence of an address on one incarnation.
+type presence struct {
 	vip, node, boot string
 	// from is the first instant at which the address is certain to be there, to the last.
 	from, to int64
@@ -114,44 +114,44 @@ type stay struct {
 }
 
 type checker struct {
-	h     History
-	o     Options
-	rep   Report
-	all   []*stay // in order of acquisition
-	begun map[string][]int64
+	history    History
+	opt        Options
+	report     Report
+	presences  []*presence // in order of acquisition
+	acquiredAt map[string][]int64
 }
 
-func (c *checker) violate(rule, vip string, at int64, format string, args ...any) {
-	c.rep.Violations = append(c.rep.Violations, Violation{Rule: rule, VIP: vip, At: at, Text: fmt.Sprintf(format, args...)})
+func (c *checker) addViolation(rule, vip string, at int64, format string, args ...any) {
+	c.report.Violations = append(c.report.Violations, Violation{Rule: rule, VIP: vip, At: at, Text: fmt.Sprintf(format, args...)})
 }
 
-// stays builds the presence intervals from the sightings. A sighting asked at From and answered
+// buildPresences builds the presence intervals from the sightings. A sighting asked at From and answered
 // at To proves presence at one instant between, so a stay is certain from the first To to the
 // last From; a stay that ends without a word is stretched to the end of the node (or of the
 // history), because nothing says the address went earlier.
-func (c *checker) stays() {
-	open := make(map[string]*stay)
-	c.begun = make(map[string][]int64)
+func (c *checker) buildPresences() {
+	open := make(map[string]*presence)
+	c.acquiredAt = make(map[string][]int64)
 	last := make(map[string]string) // vip -> incarnation that had it last
-	for _, r := range c.h.of(StreamWriter) {
-		c.rep.Observations++
+	for _, r := range c.history.stream(StreamWriter) {
+		c.report.Observations++
 		key := r.VIP + " " + r.Node + " " + r.Boot
 		s := open[key]
 		if s == nil {
-			s = &stay{vip: r.VIP, node: r.Node, boot: r.Boot, from: r.To, to: r.To}
+			s = &presence{vip: r.VIP, node: r.Node, boot: r.Boot, from: r.To, to: r.To}
 			open[key] = s
-			c.all = append(c.all, s)
-			c.begun[r.VIP+" "+r.Node] = append(c.begun[r.VIP+" "+r.Node], r.From)
+			c.presences = append(c.presences, s)
+			c.acquiredAt[r.VIP+" "+r.Node] = append(c.acquiredAt[r.VIP+" "+r.Node], r.From)
 			if inc := r.Node + " " + r.Boot; last[r.VIP] != inc {
 				if last[r.VIP] != "" {
-					c.rep.Takeovers++
+					c.report.Failovers++
 				}
 				last[r.VIP] = inc
 			}
 		}
 		if r.From > s.to {
-			if r.Kind == KindWrite && r.From-s.to > int64(c.o.MaxGap) && r.From > c.o.Since {
-				c.miss("the agent on %s sent no records for %s while %s was on that node", r.Node, seconds(r.From-s.to), r.VIP)
+			if r.Kind == KindWrite && r.From-s.to > int64(c.opt.MaxGap) && r.From > c.opt.Since {
+				c.addNotObserved("the agent on %s sent no records for %s while %s was on that node", r.Node, formatSeconds(r.From-s.to), r.VIP)
 			}
 			s.to = r.From
 		}
@@ -160,31 +160,31 @@ func (c *checker) stays() {
 			delete(open, key)
 		}
 	}
-	for _, s := range c.all {
+	for _, s := range c.presences {
 		if !s.released {
-			s.to = c.end(s)
+			s.to = c.presenceEnd(s)
 		}
 	}
 }
 
-// end says when an incarnation that fell silent was certainly over.
-func (c *checker) end(s *stay) int64 {
-	over := s.to
-	for _, r := range c.h.Records {
-		over = max(over, r.T)
+// presenceEnd says when an incarnation that fell silent was certainly over.
+func (c *checker) presenceEnd(s *presence) int64 {
+	latest := s.to
+	for _, r := range c.history.Records {
+		latest = max(latest, r.T)
 		dead := r.Stream == StreamPower && r.Node == s.node && (r.Kind == KindOff || r.Kind == KindReset || r.Kind == KindHalt)
 		if dead && r.T >= s.to && (r.Boot == "" || r.Boot == s.boot) {
 			return r.T
 		}
 	}
-	return over
+	return latest
 }
 
-// overlaps finds the largest number of stays of one address at one time.
-func (c *checker) overlaps() {
-	byVIP := make(map[string][]*stay)
+// checkOverlaps finds the largest number of stays of one address at one time.
+func (c *checker) checkOverlaps() {
+	byVIP := make(map[string][]*presence)
 	var vips []string
-	for _, s := range c.all {
+	for _, s := range c.presences {
 		if byVIP[s.vip] == nil {
 			vips = append(vips, s.vip)
 		}
@@ -201,16 +201,16 @@ func (c *checker) overlaps() {
 					continue
 				}
 				owners++
-				c.violate(RuleTwoOwners, vip, s.from, "%s was on %s and on %s at the same time for %s",
-					vip, earlier.node, s.node, seconds(min(earlier.to, s.to)-s.from))
+				c.addViolation(RuleTwoOwners, vip, s.from, "%s was on %s and on %s at the same time for %s",
+					vip, earlier.node, s.node, formatSeconds(min(earlier.to, s.to)-s.from))
 			}
-			c.rep.MaxOwners = max(c.rep.MaxOwners, owners)
+			c.report.MaxOwners = max(c.report.MaxOwners, owners)
 		}
 	}
 }
 
-// arp checks what a neighbour on the wire was told.
-func (c *checker) arp() {
+// checkARP checks what a neighbour on the wire was told.
+func (c *checker) checkARP() {
 	type seen struct {
 		mac  string
 		last int64
@@ -218,23 +218,23 @@ func (c *checker) arp() {
 	cur := make(map[string]seen)               // vip -> who answered last
 	former := make(map[string]map[string]bool) // vip -> who answered before that
 	prev := make(map[string]int64)
-	power := c.powerOf()
-	for _, r := range c.h.of(StreamARP) {
-		if p := prev[r.VIP]; p != 0 && r.T-p > int64(c.o.MaxGap) && r.T > c.o.Since {
-			c.miss("the ARP prober recorded nothing about %s for %s", r.VIP, seconds(r.T-p))
+	power := c.buildPowerHistory()
+	for _, r := range c.history.stream(StreamARP) {
+		if p := prev[r.VIP]; p != 0 && r.T-p > int64(c.opt.MaxGap) && r.T > c.opt.Since {
+			c.addNotObserved("the ARP prober recorded nothing about %s for %s", r.VIP, formatSeconds(r.T-p))
 		}
 		prev[r.VIP] = r.T
 		if len(r.MACs) > 0 {
-			c.rep.Observations++
-			c.rep.MaxOwners = max(c.rep.MaxOwners, len(r.MACs))
+			c.report.Observations++
+			c.report.MaxOwners = max(c.report.MaxOwners, len(r.MACs))
 		}
 		if len(r.MACs) > 1 {
-			c.violate(RuleTwoMACs, r.VIP, r.T, "%s: %s and %s answered one ARP probe", r.VIP, c.h.who(r.MACs[0]), c.h.who(r.MACs[1]))
+			c.addViolation(RuleTwoMACs, r.VIP, r.T, "%s: %s and %s answered one ARP probe", r.VIP, c.history.nodeForMAC(r.MACs[0]), c.history.nodeForMAC(r.MACs[1]))
 		}
 		for _, mac := range r.MACs {
-			node := c.h.who(mac)
+			node := c.history.nodeForMAC(mac)
 			if off := power.offSince(node, r.From); off != 0 {
-				c.violate(RuleDeadAnswers, r.VIP, r.T, "%s: %s answered ARP %s after it was switched off", r.VIP, node, seconds(r.From-off))
+				c.addViolation(RuleDeadAnswers, r.VIP, r.T, "%s: %s answered ARP %s after it was switched off", r.VIP, node, formatSeconds(r.From-off))
 			}
 			was := cur[r.VIP]
 			if was.mac != "" && was.mac != mac {
@@ -243,7 +243,7 @@ func (c *checker) arp() {
 				}
 				former[r.VIP][was.mac] = true
 				if former[r.VIP][mac] && !c.acquiredAfter(r.VIP, node, was.last, r.T) {
-					c.violate(RuleOldMAC, r.VIP, r.T, "%s: %s answered ARP again after %s had taken over, without reacquiring the address", r.VIP, node, c.h.who(was.mac))
+					c.addViolation(RuleOldMAC, r.VIP, r.T, "%s: %s answered ARP again after %s had taken over, without reacquiring the address", r.VIP, node, c.history.nodeForMAC(was.mac))
 				}
 			}
 			cur[r.VIP] = seen{mac, r.From} // T is the end of the window: with rare probes, long after the answer
@@ -256,7 +256,7 @@ func (c *checker) arp() {
 // machine), and the answer of the other node is only known to within one probe window.
 func (c *checker) acquiredAfter(vip, node string, after, until int64) bool {
 	const window, late = int64(50 * time.Millisecond), int64(500 * time.Millisecond)
-	for _, t := range c.begun[vip+" "+node] {
+	for _, t := range c.acquiredAt[vip+" "+node] {
 		if t > after-window && t < until+late {
 			return true
 		}
@@ -264,23 +264,23 @@ func (c *checker) acquiredAfter(vip, node string, after, until int64) bool {
 	return false
 }
 
-// locks checks the shared lock of each address.
-func (c *checker) locks() {
+// checkLocks checks the shared lock of each address.
+func (c *checker) checkLocks() {
 	type ask struct {
 		at   int64
 		node string
 	}
 	waiting := make(map[string]ask)
-	for _, r := range c.h.of(StreamLock) {
-		c.rep.Observations++
+	for _, r := range c.history.stream(StreamLock) {
+		c.report.Observations++
 		key := r.VIP + " " + r.Node + " " + r.Boot
 		switch r.Kind {
 		case KindBusy:
 			waiting[key] = ask{r.T, r.Node}
 		case KindLocked, KindUnlocked:
 			delete(waiting, key)
-			if r.Wait > int64(c.o.LockGrace) {
-				c.violate(RuleLock, r.VIP, r.T-r.Wait, "%s: its lock was held elsewhere for %s while it was on %s", r.VIP, seconds(r.Wait), r.Node)
+			if r.Wait > int64(c.opt.LockGrace) {
+				c.addViolation(RuleLock, r.VIP, r.T-r.Wait, "%s: its lock was held elsewhere for %s while it was on %s", r.VIP, formatSeconds(r.Wait), r.Node)
 			}
 		}
 	}
@@ -290,52 +290,52 @@ func (c *checker) locks() {
 	}
 	sort.Strings(keys)
 	for _, k := range keys {
-		end := c.h.Records[len(c.h.Records)-1].T
-		for _, s := range c.all {
-			if s.vip+" "+s.node+" "+s.boot == k && s.from <= waiting[k].at+int64(c.o.MaxGap) {
+		end := c.history.Records[len(c.history.Records)-1].T
+		for _, s := range c.presences {
+			if s.vip+" "+s.node+" "+s.boot == k && s.from <= waiting[k].at+int64(c.opt.MaxGap) {
 				end = s.to
 			}
 		}
-		if end-waiting[k].at > int64(c.o.LockGrace) {
-			c.violate(RuleLock, strings.Fields(k)[0], waiting[k].at, "its lock was never free while it was on %s", waiting[k].node)
+		if end-waiting[k].at > int64(c.opt.LockGrace) {
+			c.addViolation(RuleLock, strings.Fields(k)[0], waiting[k].at, "its lock was never free while it was on %s", waiting[k].node)
 		}
 	}
 }
 
-func (c *checker) miss(format string, args ...any) {
-	const most = 20 // a stalled machine would repeat itself without end
-	if len(c.rep.NotObserved) < most {
-		c.rep.NotObserved = append(c.rep.NotObserved, fmt.Sprintf(format, args...))
+func (c *checker) addNotObserved(format string, args ...any) {
+	const maxReasons = 20 // a stalled machine would repeat itself without end
+	if len(c.report.NotObserved) < maxReasons {
+		c.report.NotObserved = append(c.report.NotObserved, fmt.Sprintf(format, args...))
 	}
 }
 
-// observed is the completeness gate: a checker that saw nothing must not say that all is well.
-func (c *checker) observed() {
+// checkCompleteness is the completeness gate: a checker that saw nothing must not say that all is well.
+func (c *checker) checkCompleteness() {
 	answered := false
-	for _, r := range c.h.of(StreamARP) {
+	for _, r := range c.history.stream(StreamARP) {
 		answered = answered || len(r.MACs) > 0
 	}
-	for _, s := range c.o.Require {
+	for _, s := range c.opt.Require {
 		switch {
-		case c.rep.Counts[s] == 0:
-			c.miss("the %s stream is empty", s)
+		case c.report.Counts[s] == 0:
+			c.addNotObserved("the %s stream is empty", s)
 		case s == StreamARP && !answered:
-			c.miss("no ARP probe was ever answered")
+			c.addNotObserved("no ARP probe was ever answered")
 		}
 	}
 }
 
-// lives is the power record of every node, in order of time.
-type lives map[string][]power
+// powerHistory is the power record of every node, in order of time.
+type powerHistory map[string][]powerChange
 
-type power struct {
+type powerChange struct {
 	at int64
 	on bool
 }
 
-func (c *checker) powerOf() lives {
-	l := make(lives)
-	for _, r := range c.h.of(StreamPower) {
+func (c *checker) buildPowerHistory() powerHistory {
+	l := make(powerHistory)
+	for _, r := range c.history.stream(StreamPower) {
 		switch r.Kind {
 		case KindBoot:
 			// From is when the boot began: its kernel may answer before the record is written.
@@ -343,9 +343,9 @@ func (c *checker) powerOf() lives {
 			if r.From != 0 {
 				at = r.From
 			}
-			l[r.Node] = append(l[r.Node], power{at, true})
+			l[r.Node] = append(l[r.Node], powerChange{at, true})
 		case KindOff, KindReset, KindHalt:
-			l[r.Node] = append(l[r.Node], power{r.T, false})
+			l[r.Node] = append(l[r.Node], powerChange{r.T, false})
 		}
 	}
 	return l
@@ -353,7 +353,7 @@ func (c *checker) powerOf() lives {
 
 // offSince returns when a node that is off at time t was switched off, or 0 when it was on, was
 // never heard of, or was switched within the probe window itself.
-func (l lives) offSince(node string, t int64) int64 {
+func (l powerHistory) offSince(node string, t int64) int64 {
 	since := int64(0)
 	for _, p := range l[node] {
 		if p.at > t {

@@ -10,14 +10,14 @@ import (
 
 const vip = "192.168.60.200"
 
-// story fabricates histories; times are milliseconds.
-type story struct {
+// historyBuilder fabricates histories; times are milliseconds.
+type historyBuilder struct {
 	h    History
 	seqs map[string]uint64
 }
 
-func newStory() *story {
-	return &story{
+func newHistoryBuilder() *historyBuilder {
+	return &historyBuilder{
 		h:    History{MACs: map[string]string{"m1": "node1", "m2": "node2", "m3": "node3"}},
 		seqs: make(map[string]uint64),
 	}
@@ -25,20 +25,20 @@ func newStory() *story {
 
 func ms(n int) int64 { return int64(n+1000) * int64(time.Millisecond) } // no time is zero
 
-func (s *story) add(r Record) { s.h.Records = append(s.h.Records, r) }
+func (s *historyBuilder) add(r Record) { s.h.Records = append(s.h.Records, r) }
 
 // boot and off are the power record of a node; its boot id is named after its number.
-func (s *story) boot(at int, node, boot string) {
+func (s *historyBuilder) boot(at int, node, boot string) {
 	s.add(Record{T: ms(at), Stream: StreamPower, Kind: KindBoot, Node: node, Boot: boot, From: ms(at)})
 }
 
-func (s *story) off(at int, node, boot string) {
+func (s *historyBuilder) off(at int, node, boot string) {
 	s.add(Record{T: ms(at), Stream: StreamPower, Kind: KindOff, Node: node, Boot: boot, Source: "bmc"})
 }
 
-// holds says that the agent saw the address on a node, every 5 ms from one time to another;
+// holdVIP says that the agent saw the address on a node, every 5 ms from one time to another;
 // last adds the release.
-func (s *story) holds(from, to int, node, boot string, last bool) {
+func (s *historyBuilder) holdVIP(from, to int, node, boot string, release bool) {
 	seq := uint64(0)
 	rec := func(at int, kind string) {
 		seq++
@@ -49,130 +49,130 @@ func (s *story) holds(from, to int, node, boot string, last bool) {
 	for at := from + 5; at <= to; at += 5 {
 		rec(at, KindWrite)
 	}
-	if last {
+	if release {
 		rec(to, KindRelease)
 		s.lock(to, KindUnlocked, node, boot, 0)
 	}
 }
 
-func (s *story) lock(at int, kind, node, boot string, wait int) {
+func (s *historyBuilder) lock(at int, kind, node, boot string, wait int) {
 	s.add(Record{T: ms(at) + 2500, Stream: StreamLock, Kind: kind, Node: node, Boot: boot, VIP: vip, Wait: int64(wait) * int64(time.Millisecond)})
 }
 
 // arp says who answered the probes of a time span, one every 20 ms.
-func (s *story) arp(from, to int, macs ...string) {
+func (s *historyBuilder) arp(from, to int, macs ...string) {
 	for at := from; at < to; at += 20 {
 		s.add(Record{T: ms(at + 20), From: ms(at), Stream: StreamARP, Kind: KindProbe, VIP: vip, MACs: macs})
 	}
 }
 
-// takeover is a good history: node1 owns, is shot, node2 takes over and hands over to node1's
+// failoverHistory is a good history: node1 owns, is shot, node2 takes over and hands over to node1's
 // next boot.
-func takeover() *story {
-	s := newStory()
+func failoverHistory() *historyBuilder {
+	s := newHistoryBuilder()
 	s.boot(0, "node1", "a")
 	s.boot(0, "node2", "b")
-	s.holds(100, 1000, "node1", "a", false)
+	s.holdVIP(100, 1000, "node1", "a", false)
 	s.arp(100, 1000, "m1")
 	s.off(1300, "node1", "a")
 	s.arp(1000, 1400)
-	s.holds(1400, 3000, "node2", "b", true)
+	s.holdVIP(1400, 3000, "node2", "b", true)
 	s.arp(1400, 3000, "m2")
 	s.boot(1800, "node1", "c")
-	s.holds(3001, 4000, "node1", "c", true)
+	s.holdVIP(3001, 4000, "node1", "c", true)
 	s.arp(3000, 4000, "m1")
 	return s
 }
 
-// judged is a fabricated history and the verdict it must get.
-type judged struct {
-	name  string
-	story func() *story
-	rules string // broken rules, sorted and joined
-	miss  string // part of the first reason for not observed
-	max   int
+// checkCase is a fabricated history and the verdict it must get.
+type checkCase struct {
+	name        string
+	build       func() *historyBuilder
+	rules       string // broken rules, sorted and joined
+	notObserved string // part of the first reason for not observed
+	maxOwners   int
 }
 
 // ownerCases tries the presence intervals.
-func ownerCases() []judged {
-	return []judged{
-		{"takeover and return", takeover, "", "", 1},
-		{"nothing at all", newStory, "", "arp stream is empty", 0},
-		{"the owner was shot after its successor began", func() *story {
-			s := newStory()
+func ownerCases() []checkCase {
+	return []checkCase{
+		{"takeover and return", failoverHistory, "", "", 1},
+		{"nothing at all", newHistoryBuilder, "", "arp stream is empty", 0},
+		{"the owner was shot after its successor began", func() *historyBuilder {
+			s := newHistoryBuilder()
 			s.boot(0, "node1", "a")
-			s.holds(0, 500, "node1", "a", false)
+			s.holdVIP(0, 500, "node1", "a", false)
 			s.arp(0, 500, "m1")
-			s.holds(700, 900, "node2", "b", true)
+			s.holdVIP(700, 900, "node2", "b", true)
 			s.arp(700, 900, "m2")
 			s.off(800, "node1", "a") // silent since 500, but nothing proves it dead before 800
 			return s
 		}, "two-owners", "", 2},
-		{"the owner was never shot and fell silent", func() *story {
-			s := newStory()
+		{"the owner was never shot and fell silent", func() *historyBuilder {
+			s := newHistoryBuilder()
 			s.boot(0, "node1", "a")
-			s.holds(0, 500, "node1", "a", false)
+			s.holdVIP(0, 500, "node1", "a", false)
 			s.arp(0, 500, "m1")
-			s.holds(700, 900, "node2", "b", true)
+			s.holdVIP(700, 900, "node2", "b", true)
 			return s
 		}, "two-owners", "", 2},
-		{"another boot of the owner was shot", func() *story {
-			s := newStory()
-			s.holds(0, 500, "node1", "a", false)
+		{"another boot of the owner was shot", func() *historyBuilder {
+			s := newHistoryBuilder()
+			s.holdVIP(0, 500, "node1", "a", false)
 			s.arp(0, 500, "m1")
 			s.off(600, "node1", "z")
-			s.holds(700, 900, "node2", "b", true)
+			s.holdVIP(700, 900, "node2", "b", true)
 			return s
 		}, "two-owners", "", 2},
-		{"overlap of one sample", func() *story {
-			s := newStory()
+		{"overlap of one sample", func() *historyBuilder {
+			s := newHistoryBuilder()
 			s.boot(0, "node1", "a")
-			s.holds(0, 500, "node1", "a", true)
+			s.holdVIP(0, 500, "node1", "a", true)
 			s.arp(0, 500, "m1")
-			s.holds(495, 900, "node2", "b", true)
+			s.holdVIP(495, 900, "node2", "b", true)
 			return s
 		}, "two-owners", "", 2},
-		{"hand-over with no gap is no overlap", func() *story {
-			s := newStory()
+		{"hand-over with no gap is no overlap", func() *historyBuilder {
+			s := newHistoryBuilder()
 			s.boot(0, "node1", "a")
-			s.holds(0, 500, "node1", "a", true)
-			s.holds(500, 900, "node2", "b", true)
+			s.holdVIP(0, 500, "node1", "a", true)
+			s.holdVIP(500, 900, "node2", "b", true)
 			s.arp(0, 500, "m1")
 			return s
 		}, "", "", 1},
 	}
 }
 
-// wireCases tries what the wire saw.
-func wireCases() []judged {
-	return []judged{
-		{"three owners", func() *story {
-			s := newStory()
+// arpCases tries what the wire saw.
+func arpCases() []checkCase {
+	return []checkCase{
+		{"three owners", func() *historyBuilder {
+			s := newHistoryBuilder()
 			s.boot(0, "node1", "a")
-			s.holds(0, 500, "node1", "a", true)
-			s.holds(100, 500, "node2", "b", true)
-			s.holds(200, 500, "node3", "c", true)
+			s.holdVIP(0, 500, "node1", "a", true)
+			s.holdVIP(100, 500, "node2", "b", true)
+			s.holdVIP(200, 500, "node3", "c", true)
 			s.arp(0, 500, "m1")
 			return s
 		}, "two-owners two-owners two-owners", "", 3},
-		{"two hosts answer one probe", func() *story {
-			s := takeover()
+		{"two hosts answer one probe", func() *historyBuilder {
+			s := failoverHistory()
 			s.arp(4000, 4020, "m1", "m2")
 			return s
 		}, "old-mac two-macs", "", 2},
-		{"the old owner answers after the new one", func() *story {
-			s := newStory()
+		{"the old owner answers after the new one", func() *historyBuilder {
+			s := newHistoryBuilder()
 			s.boot(0, "node1", "a")
-			s.holds(0, 500, "node1", "a", true)
+			s.holdVIP(0, 500, "node1", "a", true)
 			s.arp(0, 500, "m1")
-			s.holds(600, 2000, "node2", "b", true)
+			s.holdVIP(600, 2000, "node2", "b", true)
 			s.arp(600, 1500, "m2")
 			s.arp(1500, 1520, "m1")
 			s.arp(1520, 2000, "m2")
 			return s
 		}, "old-mac old-mac", "", 1},
-		{"a dead node answers", func() *story {
-			s := takeover()
+		{"a dead node answers", func() *historyBuilder {
+			s := failoverHistory()
 			s.off(4100, "node1", "c")
 			s.arp(4200, 4220, "m1")
 			return s
@@ -180,23 +180,23 @@ func wireCases() []judged {
 	}
 }
 
-// watchCases tries locks and the completeness gate.
-func watchCases() []judged {
-	return []judged{
-		{"the lock was contended for long", func() *story {
-			s := takeover()
+// lockAndCompletenessCases tries locks and the completeness gate.
+func lockAndCompletenessCases() []checkCase {
+	return []checkCase{
+		{"the lock was contended for long", func() *historyBuilder {
+			s := failoverHistory()
 			s.lock(3001, KindBusy, "node1", "c", 0)
 			s.lock(3200, KindLocked, "node1", "c", 199)
 			return s
 		}, "lock", "", 1},
-		{"the lock was contended within the grace", func() *story {
-			s := takeover()
+		{"the lock was contended within the grace", func() *historyBuilder {
+			s := failoverHistory()
 			s.lock(3001, KindBusy, "node1", "c", 0)
 			s.lock(3010, KindLocked, "node1", "c", 9)
 			return s
 		}, "", "", 1},
-		{"the lock was never free", func() *story {
-			s := takeover()
+		{"the lock was never free", func() *historyBuilder {
+			s := failoverHistory()
 			s.boot(4000, "node3", "x")
 			s.add(Record{T: ms(4100), Stream: StreamWriter, Kind: KindAcquire, Node: "node3", Boot: "x", VIP: vip, From: ms(4100), To: ms(4100), Seq: 1})
 			s.lock(4100, KindBusy, "node3", "x", 0)
@@ -205,21 +205,21 @@ func watchCases() []judged {
 			}
 			return s
 		}, "lock", "", 1},
-		{"the prober stalled", func() *story {
-			s := takeover()
+		{"the prober stalled", func() *historyBuilder {
+			s := failoverHistory()
 			s.arp(5500, 5600, "m1")
 			return s
 		}, "", "ARP prober recorded nothing", 1},
-		{"the agent stalled", func() *story {
-			s := takeover()
-			s.holds(4100, 4200, "node1", "c", false)
+		{"the agent stalled", func() *historyBuilder {
+			s := failoverHistory()
+			s.holdVIP(4100, 4200, "node1", "c", false)
 			s.add(Record{T: ms(5900), Stream: StreamWriter, Kind: KindWrite, Node: "node1", Boot: "c", VIP: vip, From: ms(5900), To: ms(5900)})
 			return s
 		}, "", "agent on node1 sent no records", 1},
-		{"nobody ever answered", func() *story {
-			s := newStory()
+		{"nobody ever answered", func() *historyBuilder {
+			s := newHistoryBuilder()
 			s.boot(0, "node1", "a")
-			s.holds(0, 500, "node1", "a", true)
+			s.holdVIP(0, 500, "node1", "a", true)
 			s.arp(0, 500)
 			return s
 		}, "", "no ARP probe was ever answered", 1},
@@ -228,11 +228,11 @@ func watchCases() []judged {
 
 // A silence is complained about by those who judge the stretch in which it ended, and not again later.
 func TestSince(t *testing.T) {
-	for _, c := range watchCases() {
-		if !strings.Contains(c.miss, "silent") {
+	for _, c := range lockAndCompletenessCases() {
+		if !strings.Contains(c.notObserved, "silent") {
 			continue
 		}
-		h := c.story().h
+		h := c.build().h
 		if r := Run(h, Options{Since: ms(5000)}); len(r.NotObserved) != 1 {
 			t.Errorf("%s: not observed: %q", c.name, r.NotObserved)
 		}
@@ -243,9 +243,9 @@ func TestSince(t *testing.T) {
 }
 
 func TestRun(t *testing.T) {
-	for _, c := range slices.Concat(ownerCases(), wireCases(), watchCases()) {
+	for _, c := range slices.Concat(ownerCases(), arpCases(), lockAndCompletenessCases()) {
 		t.Run(c.name, func(t *testing.T) {
-			r := Run(c.story().h, Options{})
+			r := Run(c.build().h, Options{})
 			var rules []string
 			for _, v := range r.Violations {
 				rules = append(rules, v.Rule)
@@ -257,17 +257,17 @@ func TestRun(t *testing.T) {
 			if got := strings.Join(sorted(rules), " "); got != c.rules {
 				t.Errorf("broken rules %q, want %q\n%s", got, c.rules, b.String())
 			}
-			if got := strings.Join(r.NotObserved, "; "); (c.miss == "") != (got == "") || !strings.Contains(got, c.miss) {
-				t.Errorf("not observed: %q, want %q", got, c.miss)
+			if got := strings.Join(r.NotObserved, "; "); (c.notObserved == "") != (got == "") || !strings.Contains(got, c.notObserved) {
+				t.Errorf("not observed: %q, want %q", got, c.notObserved)
 			}
-			if r.MaxOwners != c.max {
-				t.Errorf("at most %d owners, want %d", r.MaxOwners, c.max)
+			if r.MaxOwners != c.maxOwners {
+				t.Errorf("at most %d owners, want %d", r.MaxOwners, c.maxOwners)
 			}
-			if r.OK() != (c.rules == "" && c.miss == "") {
+			if r.OK() != (c.rules == "" && c.notObserved == "") {
 				t.Errorf("OK is %v", r.OK())
 			}
 			for _, v := range r.Violations {
-				if len(v.Around) == 0 {
+				if len(v.Timeline) == 0 {
 					t.Errorf("%s shows no time line", v.Rule)
 				}
 			}
@@ -284,11 +284,11 @@ func sorted(s []string) []string {
 	return s
 }
 
-// TestEveryStreamIsNeeded removes each required stream from a good history: none may pass.
-func TestEveryStreamIsNeeded(t *testing.T) {
+// TestEveryStreamIsRequired removes each required stream from a good history: none may pass.
+func TestEveryStreamIsRequired(t *testing.T) {
 	for _, s := range []Stream{StreamARP, StreamWriter, StreamLock, StreamPower} {
 		var h History
-		for _, r := range takeover().h.Records {
+		for _, r := range failoverHistory().h.Records {
 			if r.Stream != s {
 				h.Records = append(h.Records, r)
 			}
@@ -301,14 +301,14 @@ func TestEveryStreamIsNeeded(t *testing.T) {
 
 // TestOrderOfInputDoesNotMatter feeds the records backwards.
 func TestOrderOfInputDoesNotMatter(t *testing.T) {
-	h := takeover().h
+	h := failoverHistory().h
 	want := Run(h, Options{})
 	for i, j := 0, len(h.Records)-1; i < j; i, j = i+1, j-1 {
 		h.Records[i], h.Records[j] = h.Records[j], h.Records[i]
 	}
 	got := Run(h, Options{})
-	if got.Summary() != want.Summary() || got.Takeovers != 2 || want.Takeovers != 2 {
-		t.Errorf("forwards %s (%d takeovers), backwards %s (%d)", want.Summary(), want.Takeovers, got.Summary(), got.Takeovers)
+	if got.Summary() != want.Summary() || got.Failovers != 2 || want.Failovers != 2 {
+		t.Errorf("forwards %s (%d takeovers), backwards %s (%d)", want.Summary(), want.Failovers, got.Summary(), got.Failovers)
 	}
 }
 
@@ -349,7 +349,7 @@ func TestOutage(t *testing.T) {
 }
 
 func TestTimelineIsBounded(t *testing.T) {
-	s := takeover()
+	s := failoverHistory()
 	for i := range 500 {
 		s.add(Record{T: ms(4000) + int64(i), Stream: StreamFault, Kind: "inject", Text: fmt.Sprint(i)})
 	}
@@ -358,19 +358,19 @@ func TestTimelineIsBounded(t *testing.T) {
 	if err := Run(s.h, Options{}).Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	if n := strings.Count(b.String(), "\n"); n > 3*maxTimeline {
+	if n := strings.Count(b.String(), "\n"); n > 3*maxTimelineLines {
 		t.Errorf("%d lines", n)
 	}
 }
 
 // A rare probe is written down long after its answer: an address that went back meanwhile was acquired anew.
-func TestRareProbes(t *testing.T) {
-	s := newStory()
+func TestInfrequentProbes(t *testing.T) {
+	s := newHistoryBuilder()
 	s.boot(0, "node1", "a")
 	s.boot(0, "node2", "b")
-	s.holds(0, 400, "node1", "a", true)
-	s.holds(450, 600, "node2", "b", true)
-	s.holds(650, 1500, "node1", "a", true)
+	s.holdVIP(0, 400, "node1", "a", true)
+	s.holdVIP(450, 600, "node2", "b", true)
+	s.holdVIP(650, 1500, "node1", "a", true)
 	for i, mac := range []string{"m1", "m2", "m1"} {
 		s.add(Record{T: ms(500*i + 500), From: ms(500 * i), Stream: StreamARP, Kind: KindProbe, VIP: vip, MACs: []string{mac}})
 	}

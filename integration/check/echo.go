@@ -18,8 +18,8 @@ import (
 // DefaultEchoInterval is the time between two echo requests: the resolution of the outage.
 const DefaultEchoInterval = 5 * time.Millisecond
 
-// tallyEvery is how often the echo prober says that it lives.
-const tallyEvery = time.Second
+// tallyInterval is how often the echo prober says that it lives.
+const tallyInterval = time.Second
 
 // echoMagic begins the payload of our requests; the rest is the 64-bit probe number, because
 // the 16-bit sequence of RFC 792 wraps after five minutes.
@@ -33,21 +33,21 @@ type EchoProber struct {
 	id   int
 	rec  *Recorder
 
-	ask, reply icmp.Type
-	protocol   int // of the family's ICMP, for the parser
+	requestType, replyType icmp.Type
+	protocol               int // of the family's ICMP, for the parser
 }
 
 // NewEchoProber opens a raw ICMP socket in the calling thread's network namespace (it needs
 // CAP_NET_RAW there). id tells the probers of one namespace apart.
 func NewEchoProber(vip netip.Addr, id int, rec *Recorder) (*EchoProber, error) {
-	p := &EchoProber{vip: vip, id: id, rec: rec, ask: ipv4.ICMPTypeEcho, reply: ipv4.ICMPTypeEchoReply, protocol: 1}
-	network, any := "ip4:icmp", "0.0.0.0"
+	p := &EchoProber{vip: vip, id: id, rec: rec, requestType: ipv4.ICMPTypeEcho, replyType: ipv4.ICMPTypeEchoReply, protocol: 1}
+	network, anyAddr := "ip4:icmp", "0.0.0.0"
 	if vip.Is6() {
-		network, any = "ip6:ipv6-icmp", "::"
-		p.ask, p.reply, p.protocol = ipv6.ICMPTypeEchoRequest, ipv6.ICMPTypeEchoReply, 58
+		network, anyAddr = "ip6:ipv6-icmp", "::"
+		p.requestType, p.replyType, p.protocol = ipv6.ICMPTypeEchoRequest, ipv6.ICMPTypeEchoReply, 58
 	}
 	var err error
-	if p.conn, err = icmp.ListenPacket(network, any); err != nil {
+	if p.conn, err = icmp.ListenPacket(network, anyAddr); err != nil {
 		return nil, fmt.Errorf("open an ICMP socket: %w", err)
 	}
 	if vip.Is6() { // neighbour discovery is ICMPv6 too
@@ -81,11 +81,11 @@ func (p *EchoProber) Run(ctx context.Context, interval time.Duration) error {
 				next = now // never send a backlog after a stall
 			}
 		}
-		if now.Sub(tally) >= tallyEvery {
+		if now.Sub(tally) >= tallyInterval {
 			tally = now
 			p.rec.Add(Record{Stream: StreamEcho, Kind: KindTally, VIP: p.vip.String(), N: sent, Got: got})
 		}
-		n, at, err := p.hear(next)
+		n, at, err := p.readReply(next)
 		if err != nil {
 			return fmt.Errorf("read echo replies of %s: %w", p.vip, err)
 		}
@@ -99,7 +99,7 @@ func (p *EchoProber) Run(ctx context.Context, interval time.Duration) error {
 }
 
 func (p *EchoProber) request(n uint64) ([]byte, error) {
-	m := icmp.Message{Type: p.ask, Body: &icmp.Echo{
+	m := icmp.Message{Type: p.requestType, Body: &icmp.Echo{
 		ID:   p.id,
 		Seq:  int(n & 0xffff),
 		Data: binary.BigEndian.AppendUint64([]byte(echoMagic), n),
@@ -107,8 +107,8 @@ func (p *EchoProber) request(n uint64) ([]byte, error) {
 	return m.Marshal(nil)
 }
 
-// hear waits for one reply until the deadline; number 0 means none came.
-func (p *EchoProber) hear(deadline time.Time) (n uint64, at int64, err error) {
+// readReply waits for one reply until the deadline; number 0 means none came.
+func (p *EchoProber) readReply(deadline time.Time) (n uint64, at int64, err error) {
 	if err := p.conn.SetReadDeadline(deadline); err != nil {
 		return 0, 0, err
 	}
@@ -127,7 +127,7 @@ func (p *EchoProber) hear(deadline time.Time) (n uint64, at int64, err error) {
 		return 0, at, err
 	}
 	m, err := icmp.ParseMessage(p.protocol, buf[:l])
-	if err != nil || m.Type != p.reply || from.String() != p.vip.String() {
+	if err != nil || m.Type != p.replyType || from.String() != p.vip.String() {
 		return 0, at, nil
 	}
 	e, ok := m.Body.(*icmp.Echo)

@@ -35,28 +35,28 @@ func Load(dir string) (History, error) { return NewReader(dir).Read() }
 type Reader struct {
 	dir string
 
-	mu   sync.Mutex
-	seen []Record // in order
-	at   map[Stream]place
+	mu        sync.Mutex
+	records   []Record // in order
+	positions map[Stream]filePosition
 }
 
-// place is how far a file was read.
-type place struct {
+// filePosition is how far a file was read.
+type filePosition struct {
 	offset int64
 	lines  int
 }
 
 // NewReader makes a Reader that has read nothing.
-func NewReader(dir string) *Reader { return &Reader{dir: dir, at: map[Stream]place{}} }
+func NewReader(dir string) *Reader { return &Reader{dir: dir, positions: map[Stream]filePosition{}} }
 
 // Read returns what Load would. The history is the caller's own.
 func (r *Reader) Read() (History, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var more History
-	now := map[Stream]place{}
+	now := map[Stream]filePosition{}
 	for _, s := range Streams() {
-		at := r.at[s]
+		at := r.positions[s]
 		recs, err := loadStream(filepath.Join(r.dir, string(s)+".jsonl"), s, &at)
 		if err != nil {
 			return History{}, err
@@ -64,20 +64,20 @@ func (r *Reader) Read() (History, error) {
 		now[s] = at
 		more.Records = append(more.Records, recs...)
 	}
-	r.at = now
+	r.positions = now
 	more.sort()
 	// The streams are not written at the same moment: a new record may belong before some that are known.
 	if len(more.Records) > 0 {
-		from := sort.Search(len(r.seen), func(i int) bool { return r.seen[i].T >= more.Records[0].T })
-		tail := History{Records: append(slices.Clone(r.seen[from:]), more.Records...)}
+		from := sort.Search(len(r.records), func(i int) bool { return r.records[i].T >= more.Records[0].T })
+		tail := History{Records: append(slices.Clone(r.records[from:]), more.Records...)}
 		tail.sort()
-		r.seen = append(r.seen[:from], tail.Records...)
+		r.records = append(r.records[:from], tail.Records...)
 	}
-	return History{Records: slices.Clone(r.seen)}, nil
+	return History{Records: slices.Clone(r.records)}, nil
 }
 
 // loadStream reads the lines after a place, and moves it behind them.
-func loadStream(path string, s Stream, at *place) ([]Record, error) {
+func loadStream(path string, s Stream, pos *filePosition) ([]Record, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -86,27 +86,27 @@ func loadStream(path string, s Stream, at *place) ([]Record, error) {
 		return nil, fmt.Errorf("read the %s record: %w", s, err)
 	}
 	defer f.Close()
-	if _, err := f.Seek(at.offset, io.SeekStart); err != nil {
+	if _, err := f.Seek(pos.offset, io.SeekStart); err != nil {
 		return nil, fmt.Errorf("read the %s record: %w", s, err)
 	}
 	sc := bufio.NewScanner(f)
 	sc.Buffer(make([]byte, 0, 64<<10), maxLine)
 	var out []Record
-	var bad error
-	for n := at.lines + 1; sc.Scan(); n++ {
-		if bad != nil {
-			return nil, bad // a malformed line that is not the last one
+	var parseErr error
+	for n := pos.lines + 1; sc.Scan(); n++ {
+		if parseErr != nil {
+			return nil, parseErr // a malformed line that is not the last one
 		}
 		var r Record
 		if err := json.Unmarshal(sc.Bytes(), &r); err != nil {
-			bad = fmt.Errorf("%s:%d: not a record: %w", path, n, err)
+			parseErr = fmt.Errorf("%s:%d: not a record: %w", path, n, err)
 			continue
 		}
 		if r.Stream != s {
 			return nil, fmt.Errorf("%s:%d: a record of stream %q in the file of %q", path, n, r.Stream, s)
 		}
 		out = append(out, r)
-		at.offset, at.lines = at.offset+int64(len(sc.Bytes()))+1, n
+		pos.offset, pos.lines = pos.offset+int64(len(sc.Bytes()))+1, n
 	}
 	if err := sc.Err(); err != nil {
 		return nil, fmt.Errorf("read the %s record: %w", s, err)
@@ -136,8 +136,8 @@ func (h History) Window(from, to int64) History {
 	return out
 }
 
-// of returns the records of one stream.
-func (h History) of(s Stream) []Record {
+// stream returns the records of one stream.
+func (h History) stream(s Stream) []Record {
 	var out []Record
 	for _, r := range h.Records {
 		if r.Stream == s {
@@ -147,8 +147,8 @@ func (h History) of(s Stream) []Record {
 	return out
 }
 
-// who names the owner of a hardware address.
-func (h History) who(mac string) string {
+// nodeForMAC names the owner of a hardware address.
+func (h History) nodeForMAC(mac string) string {
 	if n := h.MACs[mac]; n != "" {
 		return n
 	}
@@ -159,8 +159,8 @@ func (h History) who(mac string) string {
 type Gap struct {
 	// Start and End are harness times (ns). An edge of the window stands in where no answer was.
 	Start, End int64
-	// Answers is how many answers the window holds.
-	Answers int
+	// Replies is how many answers the window holds.
+	Replies int
 	// Open says the gap had not ended when the window did.
 	Open bool
 }
@@ -195,7 +195,7 @@ func (h History) Outage(vip string, from, to int64) (Gap, error) {
 			tallies++
 			continue
 		}
-		g.Answers++
+		g.Replies++
 		if r.T-last > g.End-g.Start {
 			g.Start, g.End = last, r.T
 		}
@@ -204,7 +204,7 @@ func (h History) Outage(vip string, from, to int64) (Gap, error) {
 	if to-last > g.End-g.Start {
 		g.Start, g.End, g.Open = last, to, true
 	}
-	if tallies == 0 && g.Answers == 0 {
+	if tallies == 0 && g.Replies == 0 {
 		return Gap{}, fmt.Errorf("the outage of %s: the echo prober recorded nothing in that window: %w", vip, ErrNotObserved)
 	}
 	return g, nil

@@ -8,9 +8,9 @@ import (
 
 const (
 	etherTypeIPv6 = 0x86dd
-	// ndpFrame is an Ethernet header, an IPv6 header (RFC 8200) and a neighbour solicitation or
+	// ndpFrameLen is an Ethernet header, an IPv6 header (RFC 8200) and a neighbour solicitation or
 	// advertisement (RFC 4861 4.3, 4.4) without options.
-	ndpFrame = 14 + 40 + 24
+	ndpFrameLen = 14 + 40 + 24
 
 	icmpv6Solicit   = 135
 	icmpv6Advertise = 136
@@ -19,35 +19,35 @@ const (
 	flagSolicited   = 0x40
 )
 
-// ndpQuestion is how IPv6 asks for an address (RFC 4861 7.2.2): mac and ip are the asker's.
-type ndpQuestion struct {
+// ndpProbe is how IPv6 asks for an address (RFC 4861 7.2.2): mac and ip are the asker's.
+type ndpProbe struct {
 	mac     net.HardwareAddr
 	ip, vip netip.Addr
 }
 
-// group is the solicited-node multicast address of the asked address (RFC 4291 2.7.1).
-func (p ndpQuestion) group() [16]byte {
+// multicastGroup is the solicited-node multicast address of the asked address (RFC 4291 2.7.1).
+func (p ndpProbe) multicastGroup() [16]byte {
 	v := p.vip.As16()
 	return [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff, 13: v[13], 14: v[14], 15: v[15]}
 }
 
-// to is its Ethernet address (RFC 2464 7).
-func (p ndpQuestion) to() net.HardwareAddr {
-	g := p.group()
+// destination is its Ethernet address (RFC 2464 7).
+func (p ndpProbe) destination() net.HardwareAddr {
+	g := p.multicastGroup()
 	return net.HardwareAddr{0x33, 0x33, g[12], g[13], g[14], g[15]}
 }
 
 // request builds the solicitation, with the asker's link-layer address, so that nobody has to ask back.
-func (p ndpQuestion) request() []byte {
-	b := make([]byte, ndpFrame+8)
-	copy(b, p.to())
+func (p ndpProbe) request() []byte {
+	b := make([]byte, ndpFrameLen+8)
+	copy(b, p.destination())
 	copy(b[6:], p.mac)
 	binary.BigEndian.PutUint16(b[12:], etherTypeIPv6)
 	b[14] = 6 << 4
 	binary.BigEndian.PutUint16(b[18:], 24+8)
 	b[20], b[21] = 58, 255
 	copy(b[22:], p.ip.AsSlice())
-	g := p.group()
+	g := p.multicastGroup()
 	copy(b[38:], g[:])
 	b[54] = icmpv6Solicit
 	copy(b[62:], p.vip.AsSlice())
@@ -57,11 +57,11 @@ func (p ndpQuestion) request() []byte {
 	return b
 }
 
-// answer returns who answered this prober's question, or "". An unsolicited advertisement goes to
+// parseReply returns who answered this prober's question, or "". An unsolicited advertisement goes to
 // everybody and proves nothing about who answers questions: only one that is solicited, and sent to
 // us, counts.
-func (p ndpQuestion) answer(b []byte) string {
-	if len(b) < ndpFrame || binary.BigEndian.Uint16(b[12:]) != etherTypeIPv6 || b[20] != 58 || b[21] != 255 ||
+func (p ndpProbe) parseReply(b []byte) string {
+	if len(b) < ndpFrameLen || binary.BigEndian.Uint16(b[12:]) != etherTypeIPv6 || b[20] != 58 || b[21] != 255 ||
 		b[54] != icmpv6Advertise || b[58]&flagSolicited == 0 || string(b[:6]) != string(p.mac) {
 		return ""
 	}
@@ -70,7 +70,7 @@ func (p ndpQuestion) answer(b []byte) string {
 	if to != p.ip || target != p.vip {
 		return ""
 	}
-	if len(b) >= ndpFrame+8 && b[78] == optTarget && b[79] == 1 {
+	if len(b) >= ndpFrameLen+8 && b[78] == optTarget && b[79] == 1 {
 		return net.HardwareAddr(b[80:86]).String()
 	}
 	return net.HardwareAddr(b[6:12]).String()

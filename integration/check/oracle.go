@@ -72,11 +72,11 @@ func (o *Oracle) accept() {
 		o.conns[c] = true
 		o.wg.Add(1)
 		o.mu.Unlock()
-		go o.hear(c)
+		go o.readRecords(c)
 	}
 }
 
-func (o *Oracle) hear(c net.Conn) {
+func (o *Oracle) readRecords(c net.Conn) {
 	defer o.wg.Done()
 	defer c.Close()
 	sc := bufio.NewScanner(c)

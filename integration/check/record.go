@@ -112,7 +112,7 @@ func Now() int64 {
 	return ts.Nano()
 }
 
-// seconds renders a span of nanoseconds for people, as signed seconds with milliseconds.
-func seconds(ns int64) string {
+// formatSeconds renders a span of nanoseconds for people, as signed seconds with milliseconds.
+func formatSeconds(ns int64) string {
 	return fmt.Sprintf("%+.3fs", time.Duration(ns).Seconds())
 }

@@ -152,10 +152,10 @@ func TestOracle(t *testing.T) {
 	}
 }
 
-// TestARPAnswer: only a reply to this prober's own question counts.
-func TestARPAnswer(t *testing.T) {
+// TestARPParseReply: only a reply to this prober's own question counts.
+func TestARPParseReply(t *testing.T) {
 	own := net.HardwareAddr{2, 0, 0, 0, 0x60, 0xfb}
-	p := arpQuestion{mac: own, ip: netip.MustParseAddr("192.168.60.251"), vip: netip.MustParseAddr(vip)}
+	p := arpProbe{mac: own, ip: netip.MustParseAddr("192.168.60.251"), vip: netip.MustParseAddr(vip)}
 	owner := net.HardwareAddr{2, 0, 0, 0, 0x60, 0x11}
 	good := p.request()
 	binary.BigEndian.PutUint16(good[20:], 2)
@@ -163,7 +163,7 @@ func TestARPAnswer(t *testing.T) {
 	copy(good[28:], p.vip.AsSlice())
 	copy(good[32:], own)
 	copy(good[38:], p.ip.AsSlice())
-	if got := p.answer(good); got != owner.String() {
+	if got := p.parseReply(good); got != owner.String() {
 		t.Fatalf("a good answer: %q", got)
 	}
 	change := func(f func(b []byte)) []byte {
@@ -181,22 +181,22 @@ func TestARPAnswer(t *testing.T) {
 		"to another host":         change(func(b []byte) { b[37]++ }),
 		"to another host address": change(func(b []byte) { b[41]++ }),
 	} {
-		if got := p.answer(b); got != "" {
+		if got := p.parseReply(b); got != "" {
 			t.Errorf("%s: taken as an answer of %s", name, got)
 		}
 	}
 }
 
-// TestNDPAnswer: only a solicited advertisement to this prober's own question counts.
-func TestNDPAnswer(t *testing.T) {
+// TestNDPParseReply: only a solicited advertisement to this prober's own question counts.
+func TestNDPParseReply(t *testing.T) {
 	own := net.HardwareAddr{2, 0, 0, 0, 0x60, 0xfb}
-	p := ndpQuestion{mac: own, ip: netip.MustParseAddr("fd00:60::251"), vip: netip.MustParseAddr("fd00:60::200")}
+	p := ndpProbe{mac: own, ip: netip.MustParseAddr("fd00:60::251"), vip: netip.MustParseAddr("fd00:60::200")}
 	owner := net.HardwareAddr{2, 0, 0, 0, 0x60, 0x11}
 	good := p.request()
 	if got := icmpv6Checksum(good[22:54], good[54:]); got != 0 {
 		t.Errorf("checksum of the question: over all of it %#x, not 0", got)
 	}
-	if to := p.to().String(); to != "33:33:ff:00:02:00" || good[53] != 0 || good[52] != 2 {
+	if to := p.destination().String(); to != "33:33:ff:00:02:00" || good[53] != 0 || good[52] != 2 {
 		t.Errorf("the question goes to %s", to)
 	}
 	copy(good, own)
@@ -205,7 +205,7 @@ func TestNDPAnswer(t *testing.T) {
 	copy(good[38:], p.ip.AsSlice())
 	good[54], good[58], good[78] = icmpv6Advertise, flagSolicited, optTarget
 	copy(good[80:], owner)
-	if got := p.answer(good); got != owner.String() {
+	if got := p.parseReply(good); got != owner.String() {
 		t.Fatalf("a good answer: %q", got)
 	}
 	change := func(f func(b []byte)) []byte {
@@ -225,11 +225,11 @@ func TestNDPAnswer(t *testing.T) {
 		"to another host":         change(func(b []byte) { b[5]++ }),
 		"to another host address": change(func(b []byte) { b[53]++ }),
 	} {
-		if got := p.answer(b); got != "" {
+		if got := p.parseReply(b); got != "" {
 			t.Errorf("%s: taken as an answer of %s", name, got)
 		}
 	}
-	if got := p.answer(good[:ndpFrame]); got != owner.String() {
+	if got := p.parseReply(good[:ndpFrameLen]); got != owner.String() {
 		t.Errorf("an answer without option: %q", got)
 	}
 }

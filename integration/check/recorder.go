@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// flushEvery bounds how much of a record a killed harness can lose.
-const flushEvery = 100 * time.Millisecond
+// flushInterval bounds how much of a record a killed harness can lose.
+const flushInterval = 100 * time.Millisecond
 
 // Recorder writes records as JSON lines, one file per stream. It is safe for concurrent use.
 type Recorder struct {
@@ -44,7 +44,7 @@ func NewRecorder(dir string) (*Recorder, error) {
 		}
 		r.files[s], r.bufs[s] = f, bufio.NewWriterSize(f, 64<<10)
 	}
-	go r.flusher()
+	go r.flushLoop()
 	return r, nil
 }
 
@@ -106,9 +106,9 @@ func (r *Recorder) closeFiles() error {
 	return errors.Join(errs...)
 }
 
-func (r *Recorder) flusher() {
+func (r *Recorder) flushLoop() {
 	defer close(r.done)
-	t := time.NewTicker(flushEvery)
+	t := time.NewTicker(flushInterval)
 	defer t.Stop()
 	for {
 		select {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// maxTimeline bounds the lines one violation prints.
-const maxTimeline = 60
+// maxTimelineLines bounds the lines one violation prints.
+const maxTimelineLines = 60
 
 // Summary is the verdict in one line: "owners at any time: at most 1 (4211 observations)".
 func (r Report) Summary() string {
@@ -33,20 +33,20 @@ func (r Report) Write(w io.Writer) error {
 	}
 	for i, v := range r.Violations {
 		fmt.Fprintf(&b, "violation %d of %d [%s] %s\n", i+1, len(r.Violations), v.Rule, v.Text)
-		v.timeline(&b)
+		v.writeTimeline(&b)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-// timeline prints the records about a violation, dropping the monotony of writes and echoes
+// writeTimeline prints the records about a violation, dropping the monotony of writes and echoes
 // first when there are too many.
-func (v Violation) timeline(b *strings.Builder) {
+func (v Violation) writeTimeline(b *strings.Builder) {
 	lines := 0
 	prev := ""
 	same := 0
-	for _, r := range v.Around {
-		text := r.line()
+	for _, r := range v.Timeline {
+		text := r.timelineText()
 		if text == prev {
 			same++
 			continue
@@ -57,19 +57,19 @@ func (v Violation) timeline(b *strings.Builder) {
 			lines++
 		}
 		prev = text
-		if lines++; lines > maxTimeline {
+		if lines++; lines > maxTimelineLines {
 			b.WriteString("             ... truncated; the rest is in the record files\n")
 			return
 		}
-		fmt.Fprintf(b, "  %10s %s\n", seconds(r.T-v.At), text)
+		fmt.Fprintf(b, "  %10s %s\n", formatSeconds(r.T-v.At), text)
 	}
 	if same > 0 {
 		fmt.Fprintf(b, "             ... %d more like it\n", same)
 	}
 }
 
-// line renders a record without its counters, so that repetitions look the same.
-func (r Record) line() string {
+// timelineText renders a record without its counters, so that repetitions look the same.
+func (r Record) timelineText() string {
 	parts := []string{fmt.Sprintf("%-6s %-8s", r.Stream, r.Kind)}
 	for _, p := range []string{r.Node, r.VIP, strings.Join(r.MACs, "+"), r.Source, r.Text} {
 		if p != "" {

@@ -330,10 +330,10 @@ func testObservers(t *testing.T, vip netip.Addr, prefixLen string) {
 	wait.Until(t, 10*time.Second, "node3 answers", answered("node3"))
 	h, err := l.History(t.Context())
 	must(t, err)
-	if r := check.Run(h, check.Options{}); !r.OK() || r.MaxOwners != 1 || r.Takeovers != 2 {
+	if r := check.Run(h, check.Options{}); !r.OK() || r.MaxOwners != 1 || r.Failovers != 2 {
 		var b strings.Builder
 		_ = r.Write(&b)
-		t.Errorf("a clean history was refused (%d takeovers):\n%s", r.Takeovers, b.String())
+		t.Errorf("a clean history was refused (%d takeovers):\n%s", r.Failovers, b.String())
 	}
 	add("node1") // the crime
 	wait.Until(t, 10*time.Second, "two hosts answer one probe", func() bool {

@@ -18,11 +18,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Kinds that package cli sends by itself: it reads the file first, and moves passwords out of it.
+// Kinds of operation whose command line is in package cli, which reads the configuration file and moves any
+// passwords out of it before it sends the operation.
 const (
+	// Apply applies a cluster configuration.
 	Apply      = "apply"
-	ApplyCheck = "apply-check" // the same, but changes nothing
-	Rollback   = "config-rollback"
+	ApplyCheck = "apply-check" // like Apply, but changes nothing
+	// Rollback applies an earlier revision of the cluster configuration again.
+	Rollback = "config-rollback"
 )
 
 var (
@@ -30,16 +33,19 @@ var (
 	applyCheck = Verb{Kind: ApplyCheck, Object: "text", Run: runApply}
 )
 
-// Examination is what the nodes said about a cluster file, as far as the apply depends on it.
+// Examination holds the results of examining the nodes on which applying a cluster configuration depends.
 type Examination struct {
-	// Cannot lists the resources that nodes certainly could not start.
+	// Cannot lists the resources that a node certainly cannot start.
 	Cannot []plan.StartBlocker
-	// Watchdogs says of the nodes that could tell whether they have the watchdog that the file gives them.
+	// Watchdogs records whether each node has the watchdog that the configuration assigns to it. Nodes that
+	// could not tell are omitted.
 	Watchdogs map[ids.Node]bool
-	// Running says where groups run already that the cluster has not started.
+	// Running maps each group that is already running, although the cluster has not started it, to its node.
 	Running map[ids.Group]ids.Node
 }
 
+// runApply validates the cluster configuration in op.Text, examines the nodes and forecasts the effects. Unless
+// op is a dry run, it then commits the configuration as a new revision.
 func runApply(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	file := op.File
 	if file == "" {
@@ -102,7 +108,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	i, err := r.ProposeOnce(ctx, op.ID, set)
 	current := r.State()
 	if err != nil && op.Revision == 0 && current.Revision > s.Revision && current.Config.Source == c.Config.Source {
-		// The same file is in force by now: this command was sent before, and its answer was lost.
+		// The same configuration is now active, so this command was sent before and its response was lost.
 		i, err = current.Revision, nil
 	}
 	if err != nil {
@@ -112,11 +118,13 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	return a, nil
 }
 
-// applyForecastTimeout bounds the forecast, which is only for the operator. The log checks the configuration again.
+// applyForecastTimeout bounds the forecast for a new configuration. The forecast only serves the operator; the
+// state machine validates the configuration again.
 const applyForecastTimeout = 10 * time.Second
 
-// forecastApply lists what a configuration would start, stop and move, by the leader's own facts. It returns an error
-// if the state machine refuses the configuration.
+// forecastApply adds to a the groups that a configuration would start, stop and move, based on the leader's own
+// facts. It returns an error if the state machine refuses the configuration or, unless force is set, if a
+// running group would be started a second time.
 func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state.ConfigSet, exam Examination, force bool, a *control.Answer) error {
 	v, err := r.View(ctx)
 	if err != nil {
@@ -137,7 +145,7 @@ func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state
 		a.Notes = append(a.Notes, "picket could not predict which groups will start, stop or move, because the prediction timed out")
 		return nil
 	case v.Facts.Self == "":
-		return nil // it leads, but has no facts yet
+		return nil // the leader has no facts yet
 	}
 	if err := checkNoSecondInstance(forecast, exam.Running); err != nil && !force {
 		return err
@@ -151,8 +159,8 @@ func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state
 	return nil
 }
 
-// addApplyWaits reports the groups for which a new configuration cannot take effect yet. Those that no step of the forecast
-// mentions as waiting also get a note.
+// addApplyWaits adds to a the groups for which a new configuration cannot take effect yet. A group also gets a
+// note unless a step of the forecast already shows it as waiting.
 func addApplyWaits(a *control.Answer, o *prediction) {
 	mentioned := map[ids.Group]plan.Step{}
 	for _, s := range o.forecast.Steps {
@@ -180,7 +188,8 @@ func addApplyWaits(a *control.Answer, o *prediction) {
 	a.Notes = append(a.Notes, waitLines("waiting: ", others)...)
 }
 
-// checkNoSecondInstance refuses a configuration that would start a second copy of a running group.
+// checkNoSecondInstance returns a refusal if the forecast starts a group on a node other than the one where it
+// is already running.
 func checkNoSecondInstance(forecast plan.Forecast, running map[ids.Group]ids.Node) error {
 	for _, step := range forecast.Steps {
 		runningOn := running[step.Group]
@@ -197,8 +206,8 @@ func checkNoSecondInstance(forecast plan.Forecast, running map[ids.Group]ids.Nod
 	return nil
 }
 
-// sameTimeouts reports whether two configurations from the same text have the same timeouts. Timeouts that the text
-// leaves open come from the agents on the nodes.
+// sameTimeouts reports whether two configurations that were parsed from the same text have the same timeouts.
+// They can differ, because timeouts that the text does not set come from the agents on the nodes.
 func sameTimeouts(a, b state.Config) bool {
 	return slices.EqualFunc(a.Groups, b.Groups, func(x, y state.GroupConfig) bool {
 		return x.StartTimeout == y.StartTimeout && x.StopTimeout == y.StopTimeout &&
@@ -208,8 +217,8 @@ func sameTimeouts(a, b state.Config) bool {
 	})
 }
 
-// noteIfNotExamined adds to an answer that the leader did not ask the nodes about the cluster file, because it runs
-// an older version.
+// noteIfNotExamined adds a note to a if the leader did not examine the nodes for a new configuration, which
+// means that it runs an older version.
 func noteIfNotExamined(op control.Operation, a control.Answer, leader ids.Node) control.Answer {
 	if slices.Contains([]string{Apply, ApplyCheck, Rollback}, op.Kind) && !a.Examined {
 		const why = "the leader runs an older version of picket that does not check the nodes"
@@ -219,8 +228,9 @@ func noteIfNotExamined(op control.Operation, a control.Answer, leader ids.Node) 
 	return a
 }
 
-// checkAgainstCluster refuses what only a running cluster can see: another cluster's file, or a service address that a
-// node has as its own.
+// checkAgainstCluster refuses errors that only a running cluster can detect: a configuration for a different
+// cluster, timeouts that do not fit the watchdogs that the nodes have declared, or a virtual IP that is a
+// node's own address.
 func (r *Operations) checkAgainstCluster(c state.Config, s state.State) error {
 	if c.Cluster != r.Name {
 		return control.Refused(string(reason.RefusedConfig),
@@ -247,9 +257,9 @@ func (r *Operations) checkAgainstCluster(c state.Config, s state.State) error {
 	return nil
 }
 
-// checkAgentParams refuses a file that lacks parameters which OCF agents on this machine need. Otherwise the start
-// would fail on every node. It checks only resources that the file adds or changes. Agents that are not
-// installed here are checked by the nodes of the group (examine.go).
+// checkAgentParams refuses a configuration that lacks parameters which the OCF agents on this machine require,
+// because the start would fail on every node. It checks only the resources that c adds or changes. Agents that
+// are not installed here are checked by the group's nodes (see examine.go).
 func (r *Operations) checkAgentParams(ctx context.Context, c state.Config, s state.State) error {
 	var problems []string
 	for _, g := range c.Groups {
@@ -276,7 +286,8 @@ func (r *Operations) checkAgentParams(ctx context.Context, c state.Config, s sta
 	return nil
 }
 
-// slowerTimingWarnings warns of the part of a timing that raft takes over only at its start.
+// slowerTimingWarnings returns a warning if next lengthens the leader lease, a setting that Raft reads only at
+// startup.
 func slowerTimingWarnings(s *state.State, next state.Timing) []string {
 	current := s.Config.Timing
 	if s.Revision == 0 {

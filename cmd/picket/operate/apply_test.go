@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestSameTimeouts: the same text is applied again if the agents on the nodes ask for other timeouts.
+// TestSameTimeouts checks that changed timeouts are detected, so that the same text is applied again if the
+// agents on the nodes require different ones.
 func TestSameTimeouts(t *testing.T) {
 	conf := func(group, res time.Duration) state.Config {
 		return state.Config{
@@ -26,7 +27,7 @@ func TestSameTimeouts(t *testing.T) {
 	}
 }
 
-// A leader of an older version asks no node, and is named.
+// TestNoteIfNotExamined checks that the answer has a note if an older leader did not examine the nodes.
 func TestNoteIfNotExamined(t *testing.T) {
 	for kind, want := range map[string]int{"apply": 1, "apply-check": 1, "config-rollback": 1, "group-move": 0} {
 		if a := noteIfNotExamined(control.Operation{Kind: kind}, control.Answer{}, "node2"); len(a.Notes) != want ||
@@ -39,7 +40,8 @@ func TestNoteIfNotExamined(t *testing.T) {
 	}
 }
 
-// TestCheckNoSecondInstance: a file is refused if it would start a second copy of a running group. The error says why.
+// TestCheckNoSecondInstance checks that a configuration is refused, with the reason, if it would start a second
+// instance of a running group.
 func TestCheckNoSecondInstance(t *testing.T) {
 	grant := func(n ids.Node) plan.Forecast {
 		return plan.Forecast{
@@ -67,7 +69,7 @@ func TestCheckNoSecondInstance(t *testing.T) {
 	}
 }
 
-// TestCheckAgainstCluster: what only a running cluster can check.
+// TestCheckAgainstCluster checks the errors that only a running cluster can detect.
 func TestCheckAgainstCluster(t *testing.T) {
 	r := &Operations{Options: Options{Name: "prod"}}
 	refused := func(err error, want string) {

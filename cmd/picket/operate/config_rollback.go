@@ -21,8 +21,8 @@ var configRollback = Verb{
 	Run: runRollback,
 }
 
-// runRollback applies a remembered cluster file again, like any other file. It is checked against the cluster as it
-// is now, and becomes a new revision.
+// runRollback applies a stored revision of the cluster configuration like any other file. It is validated
+// against the current cluster and becomes a new revision.
 func runRollback(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	old, err := status.StoredRevision(r.State(), op.Target)
 	if err != nil {

@@ -12,8 +12,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// runOnce carries out an operation that has an id, unless that was done before. The log knows the ids of its entries, whoever
-// led. This leader also knows its own answers, which say more, and those of operations that make no entry.
+// runOnce runs an operation that has an ID, unless it has already been run. Duplicates are detected in two
+// places. The state records the IDs of log entries, which survives a change of leader. This leader also caches
+// its own answers, which are more detailed and cover operations that create no entry.
 func (r *Operations) runOnce(ctx context.Context, op control.Operation) (control.Answer, error) {
 	op.ID = operationKey(op)
 	cached, err := r.answers.begin(ctx, op.ID)
@@ -34,17 +35,19 @@ func (r *Operations) runOnce(ctx context.Context, op control.Operation) (control
 	return a, err
 }
 
-// operationKey names an operation by its id and all that it asks for, wherever it was sent. Another operation that comes with the
-// same id is no repeat: it must not be dropped, nor be given the answer of the first, which may hold a token.
+// operationKey returns a hash of an operation's ID and all of its arguments. It leaves out the operator, which
+// depends on the node that received the operation. A different operation with the same ID is not a duplicate:
+// it must not be dropped, and it must not receive the first one's answer, which may contain a token.
 func operationKey(op control.Operation) string {
 	op.Operator = ""
-	b, _ := json.Marshal(op) // strings and numbers
+	b, _ := json.Marshal(op) // strings and numbers always encode
 	sum := sha256.Sum256(b)
 	return hex.EncodeToString(sum[:16])
 }
 
-// resolveDuplicate returns an outcome, unless the log has the operation from another time that it was sent. That may have been
-// committed meanwhile, and be the very reason for a refusal.
+// resolveDuplicate returns a and err unchanged, unless the Raft log contains the operation from a different
+// attempt. That attempt may have been committed in the meantime, and may be the very reason why this one was
+// refused.
 func (r *Operations) resolveDuplicate(op control.Operation, a control.Answer, err error) (control.Answer, error) {
 	s := r.State()
 	if at := s.IndexOfCommand(op.ID); at != 0 && (err != nil || a.Index != at) {
@@ -53,7 +56,8 @@ func (r *Operations) resolveDuplicate(op control.Operation, a control.Answer, er
 	return a, err
 }
 
-// duplicateAnswer answers a repeat from the log. It does not say what is so now: somebody may have undone it.
+// duplicateAnswer returns the answer for an operation that is already in the Raft log at index. It does not
+// describe the current state, because someone may have undone the operation since.
 func duplicateAnswer(op control.Operation, index uint64) control.Answer {
 	a := control.Answer{Text: fmt.Sprintf("this command was already carried out, as Raft log entry %d", index), Index: index}
 	if op.Kind == Apply || op.Kind == Rollback {
@@ -62,18 +66,20 @@ func duplicateAnswer(op control.Operation, index uint64) control.Answer {
 	return a
 }
 
-// answerCache answers a repeated operation with the first answer. If the first one is still running, the repeated
-// one waits for it.
+// answerCache gives a repeated operation the answer of the first attempt. If that attempt is still running, the
+// repeated one waits for it. The zero value is ready to use.
 type answerCache struct {
 	mu       sync.Mutex
 	order    []string
 	answers  map[string]control.Answer
-	inFlight map[string]chan struct{} // closed when the operation has ended
+	inFlight map[string]chan struct{} // each channel is closed when its operation finishes
 }
 
+// maxCachedAnswers is the capacity of an answerCache, which evicts its oldest answer first.
 const maxCachedAnswers = 256
 
-// begin returns the remembered answer, or nil. After nil, end must follow the operation.
+// begin returns the cached answer for id. If there is none, it marks the operation as in flight and returns
+// nil; unless there was an error, the caller must then run the operation and call end.
 func (o *answerCache) begin(ctx context.Context, id string) (*control.Answer, error) {
 	for {
 		o.mu.Lock()
@@ -93,7 +99,7 @@ func (o *answerCache) begin(ctx context.Context, id string) (*control.Answer, er
 			return nil, nil
 		}
 		select {
-		case <-done: // if it failed, this one is carried out instead
+		case <-done: // if the first attempt failed, this one runs instead
 		case <-ctx.Done():
 			return nil, cluster.ProposalError(ctx.Err())
 		}

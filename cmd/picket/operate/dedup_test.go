@@ -16,8 +16,8 @@ func newLeaderWithFormat(format int) *clustertest.Cluster {
 	return c
 }
 
-// TestDuplicateAfterLeaderChange: a repeat does not bring back what somebody has undone. While older nodes read the log it has
-// no ids, and commands work as they did.
+// TestDuplicateAfterLeaderChange checks that a repeated operation does not redo what someone has undone, even
+// under a new leader. Before log format 8, entries have no IDs and the operation runs again.
 func TestDuplicateAfterLeaderChange(t *testing.T) {
 	for format, again := range map[int]bool{7: true, 8: false} {
 		c := newLeaderWithFormat(format)
@@ -37,7 +37,7 @@ func TestDuplicateAfterLeaderChange(t *testing.T) {
 	}
 }
 
-// duplicatingCluster is a log in which each entry comes behind the same one of an earlier leader.
+// duplicatingCluster commits every proposal twice, as if an earlier leader had just committed the same entry.
 type duplicatingCluster struct{ *clustertest.Cluster }
 
 func (c duplicatingCluster) ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error) {
@@ -47,7 +47,8 @@ func (c duplicatingCluster) ProposeOnce(ctx context.Context, id string, cmd stat
 	return c.Cluster.ProposeOnce(ctx, id, cmd)
 }
 
-// TestDuplicateCommittedConcurrently: the log refuses the second entry, and the operator is not told that nothing changed.
+// TestDuplicateCommittedConcurrently checks that an operation succeeds if the state machine refuses its entry
+// as a duplicate, so that the operator is not led to believe that nothing changed.
 func TestDuplicateCommittedConcurrently(t *testing.T) {
 	c := newLeaderWithFormat(8)
 	r, _ := newTestOperations(c)
@@ -57,7 +58,7 @@ func TestDuplicateCommittedConcurrently(t *testing.T) {
 	}
 }
 
-// TestSameIDOtherCommand: that is no repeat.
+// TestSameIDOtherCommand checks that a different operation with the same ID is not treated as a duplicate.
 func TestSameIDOtherCommand(t *testing.T) {
 	c := newLeaderWithFormat(8)
 	r, _ := newTestOperations(c)
@@ -69,12 +70,13 @@ func TestSameIDOtherCommand(t *testing.T) {
 	}
 }
 
-// deposedLeader believes that it leads.
+// deposedLeader is a node that still believes that it is the leader, but fails the barrier.
 type deposedLeader struct{ *clustertest.Cluster }
 
 func (deposedLeader) CatchUp(context.Context) error { return cluster.NoLeader() }
 
-// TestDeposedLeader: it refuses nothing by a state that its successor may have changed.
+// TestDeposedLeader checks that a deposed leader does not refuse an operation based on state that its successor
+// may have changed.
 func TestDeposedLeader(t *testing.T) {
 	c := newLeaderWithFormat(8)
 	r, _ := newTestOperations(c)

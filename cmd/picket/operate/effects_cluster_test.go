@@ -37,15 +37,16 @@ type simMachine struct {
 	unreachable, brokenBMC, stopHangs, lacksFiles bool
 }
 
-// simCluster runs the real planner and the real state machine against simulated machines, with node3 as the leader. It does not
-// use plan.Simulate, on which the answers under test are based. No time passes and no machine reboots automatically.
+// simCluster runs the real planner and the real state machine against simulated machines, with node3 as the
+// leader. It does not use plan.Simulate, on which the answers under test are based. No time passes and no
+// machine reboots automatically.
 type simCluster struct {
 	state      state.State
 	machines   map[ids.Node]simMachine
 	activities []plan.GroupActivity
 	// restarts counts the in-place restarts of web.
 	restarts int
-	// setupErr is the first command that the state machine refused while a scene was set up.
+	// setupErr describes the first command that the state machine refused while a scenario was being set up.
 	setupErr error
 }
 
@@ -86,7 +87,8 @@ func (w *simCluster) admit(n ids.Node, role state.Role, links []state.LinkAddr) 
 	w.apply(cmd)
 }
 
-// boot starts a node on a new kernel. Unless announced is set, the cluster only hears its heartbeats.
+// boot starts a node with a new boot ID. Unless announced is set, the node sends heartbeats but has not
+// recorded its new boot in the Raft log.
 func (w *simCluster) boot(n ids.Node, announced bool) {
 	boot := ids.Boot(fmt.Sprintf("00000000-0000-4000-8000-%012d", w.state.Index))
 	w.updateMachine(n, func(m *simMachine) { m.boot, m.unreachable = boot, false })
@@ -205,7 +207,8 @@ func (w *simCluster) switchPower() {
 	}
 }
 
-// reportReplicas lets each reachable node report new replicas as ready, and report again after an owner has ended.
+// reportReplicas makes each reachable node report new replicas as ready, and report again after a group has
+// lost its owner.
 func (w *simCluster) reportReplicas() {
 	for _, conf := range w.state.Config.Groups {
 		for _, r := range conf.Resources {

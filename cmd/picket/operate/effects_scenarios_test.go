@@ -30,8 +30,8 @@ func clusterText(groups string) string {
 
 var validTokenHash = strings.Repeat("ab", 32)
 
-// groupState is a state of group web. prepare starts from a settled cluster with the given groups, and the planner must then
-// show web with the given state and reason.
+// groupState is a state of group web. prepare starts from a settled cluster with the given groups, and the
+// planner must then show web with wantState and wantReason.
 type groupState struct {
 	name, groups string
 	prepare      func(*simCluster)

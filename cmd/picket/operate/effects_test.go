@@ -21,22 +21,23 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// effectCase is one operation in one scene: the cluster before the operation, and after it has settled again.
+// effectCase is one operation in one scenario, with the cluster before the operation and after it has settled
+// again.
 type effectCase struct {
 	op            control.Operation
 	node          ids.Node
 	before, after *simCluster
 }
 
-// verbEffect is the promise of a verb.
+// verbEffect describes how to run a verb and which effect it promises.
 type verbEffect struct {
 	kind, variant string
 	// perNode runs the operation once for node1 and once for node2.
 	perNode bool
 	// fill completes the operation, which has its kind, group web and the node.
 	fill func(*control.Operation, *simCluster)
-	// achieved reports whether the promised effect has happened. If it is nil, the effect lies outside the planner and the state
-	// machine, and only refusals are judged.
+	// achieved reports whether the promised effect has happened. If it is nil, the effect is outside the
+	// planner and the state machine, and only refusals are checked.
 	achieved func(effectCase) bool
 }
 
@@ -117,7 +118,7 @@ var effects = []verbEffect{
 	{kind: finalizeKind, fill: func(_ *control.Operation, w *simCluster) { w.state.Format-- },
 		achieved: func(c effectCase) bool { return c.after.state.FormatEnabled(state.Format) }},
 
-	// Packages members, logins, machine, replicas and core carry these out, and test them.
+	// Packages members, logins, machine, replicas and core implement and test these verbs.
 	{kind: "key-rotate"},
 	{kind: "ca-rotate"},
 	{kind: Reload},
@@ -139,7 +140,8 @@ func isFenced(c effectCase) bool {
 	return c.after.state.IsMarkedForFencing(c.node, c.before.state.Node(c.node).Up.Boot) && !c.after.isBeingFenced(c.node) && c.allOwnedGroups(c.hasMovedOff)
 }
 
-// isAvailable reports whether the planner would give a new group to the node. A witness only has to lose its modes.
+// isAvailable reports whether the planner would give a new group to the node. It is always true for a witness,
+// which runs no groups.
 func isAvailable(c effectCase) bool {
 	n := c.after.state.Node(c.node)
 	if n.Role == state.Witness {
@@ -196,8 +198,8 @@ type scenario struct {
 	world *simCluster
 }
 
-// allScenarios returns every group state, and every state of either node while web runs. The slow tier combines each group state
-// with each node state, as far as the state machine allows that.
+// allScenarios returns every group state, and every state of either node while web runs. The slow tier combines
+// each group state with each node state, as far as the state machine allows that.
 func allScenarios(t *testing.T) (out []scenario) {
 	for i, g := range groupStates {
 		base := g.newWorld()
@@ -225,8 +227,9 @@ func allScenarios(t *testing.T) (out []scenario) {
 	return append(out, scenario{"no quorum", noQuorum})
 }
 
-// TestEffects runs every changing verb in every state of a group and a node. An operation must be refused without a change,
-// or have its effect, or report what it waits for. It must not report a wait if the effect happens.
+// TestEffects runs every verb that changes the cluster in every state of a group and of a node. An operation
+// must be refused without a change, or have its effect, or report what it waits for. It must not report a wait
+// if the effect happens.
 func TestEffects(t *testing.T) {
 	for _, v := range Verbs() {
 		if !slices.Contains(readOnly, v.Kind) && !slices.ContainsFunc(effects, func(e verbEffect) bool { return e.kind == v.Kind }) {
@@ -262,7 +265,8 @@ func TestEffects(t *testing.T) {
 	}
 }
 
-// describeCauses describes the cluster before and after the operation. It has every reason code that is true of it, in brackets.
+// describeCauses describes the cluster before and after the operation. The text contains every reason code that
+// applies, in brackets.
 func (c effectCase) describeCauses() string {
 	text := plan.Render(c.before.plan()) + plan.Render(c.after.plan())
 	for _, g := range c.after.state.Groups {
@@ -276,7 +280,8 @@ func (c effectCase) describeCauses() string {
 	return text
 }
 
-// evaluate runs the operation in a copy of a world, and returns the outcome of the cell.
+// evaluate runs the operation on a copy of base and classifies the outcome. It returns an error if the outcome
+// breaks the verb's promise.
 func (e verbEffect) evaluate(t *testing.T, base *simCluster, n ids.Node) (outcome string, _ error) {
 	c := effectCase{node: n, before: base.clone()}
 	c.op = control.Operation{Kind: e.kind, Group: string(web), Node: string(n), Confirm: string(n), Reason: "test", Operator: "ann"}

@@ -23,36 +23,41 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// callExamine asks a node whether it could run and fence what a cluster file has.
+// callExamine is the RPC method with which the leader checks whether a node can run the resources and use the
+// fence devices of a cluster configuration.
 const callExamine = "examine"
 
-// ExaminerOptions is what NewExaminer needs.
+// ExaminerOptions holds the dependencies of an Examiner.
 type ExaminerOptions struct {
 	cluster.Cluster
+	// Resources inspects resources on this machine without changing them.
 	Resources interface {
 		Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle
 		Twin(ctx context.Context, c state.ResourceConfig) string
 		LeastTimes(ctx context.Context, c state.ResourceConfig) (config.RequiredTimes, bool)
 		Running(ctx context.Context, c state.ResourceConfig) (bool, error)
 	}
-	// Alerts says what may keep alerts of this node from arriving, by target.
+	// Alerts returns the problems that may keep this node's alerts from arriving, keyed by target ID.
 	Alerts func(context.Context, []state.AlertTarget) map[string]string
-	// Watchdog says why this node could not use the watchdog that a file gives it.
+	// Watchdog returns an error if this node cannot use the watchdog that a configuration assigns to it.
 	Watchdog func(state.WatchdogConfig) error
-	// Shadow says that another cluster manager runs the services, so it does not matter where they run.
+	// Shadow is true in shadow mode, where another cluster manager runs the services and their location does
+	// not matter.
 	Shadow bool
-	Look   func(context.Context) (core.View, error)
-	// Post hands the core an event.
+	// Look returns this node's current view of the cluster.
+	Look func(context.Context) (core.View, error)
+	// Post sends an event to the consensus core.
 	Post func(core.Event)
 	Log  *slog.Logger
 }
 
-// Examiner asks the nodes whether they have what a cluster file needs.
+// Examiner checks whether the nodes have the prerequisites of a cluster configuration, both before the
+// configuration is applied and periodically afterward.
 type Examiner struct {
 	ExaminerOptions
 }
 
-// NewExaminer also registers the answers to other nodes.
+// NewExaminer returns an Examiner and registers its RPC handlers with calls.
 func NewExaminer(opts ExaminerOptions, calls cluster.CallMux) *Examiner {
 	r := &Examiner{ExaminerOptions: opts}
 	calls.Handle(callExamine, func(ctx context.Context, c cluster.Call) ([]byte, error) {
@@ -66,14 +71,15 @@ func NewExaminer(opts ExaminerOptions, calls cluster.CallMux) *Examiner {
 	return r
 }
 
-// examineResults is what the nodes say about a cluster file, and why some said nothing.
+// examineResults holds the responses of the examined nodes, and the reason for each missing response.
 type examineResults struct {
 	responses  map[ids.Node]examineResponse
 	unanswered map[ids.Node]string
 }
 
-// buildExamineRequests returns what each node is asked: about the resources of the groups that it may own, and the fence
-// devices that it may have to use. Unless all is set, only about those that the file adds or changes.
+// buildExamineRequests returns the request for each node. A request covers the resources of the groups that the
+// node may own and the fence devices that it may have to use. Unless all is set, only those that c adds or
+// changes relative to old are checked; required timeouts are requested in either case.
 func buildExamineRequests(c, old state.Config, nodes []state.Node, all bool) map[ids.Node]examineRequest {
 	out := map[ids.Node]examineRequest{}
 	for _, g := range c.Groups {
@@ -116,7 +122,7 @@ func buildExamineRequests(c, old state.Config, nodes []state.Node, all bool) map
 			}
 		}
 	}
-	for _, x := range nodes { // a witness owns nothing
+	for _, x := range nodes { // a witness runs no resources
 		if q, ok := out[x.Name]; ok && x.Role != state.Member {
 			q.Resources, q.Twins, q.Times = nil, nil, nil
 			out[x.Name] = q
@@ -125,8 +131,8 @@ func buildExamineRequests(c, old state.Config, nodes []state.Node, all bool) map
 	return out
 }
 
-// enabledGroup is a group of a configuration, unless that keeps it stopped: nothing was demanded of such a group, so it counts
-// as new when it is to run.
+// enabledGroup returns the configuration of group g, or nil if c keeps the group stopped. The prerequisites of
+// such a group were never enforced, so it counts as new once it is enabled.
 func enabledGroup(c state.Config, g ids.Group) *state.GroupConfig {
 	if c.StartDisabledBy(g) != "" {
 		return nil
@@ -134,13 +140,16 @@ func enabledGroup(c state.Config, g ids.Group) *state.GroupConfig {
 	return c.Group(g)
 }
 
-// hadResource reports whether a node could own a group with exactly that resource before.
+// hadResource reports whether the previous group configuration g, which may be nil, already included node n and
+// exactly the resource r.
 func hadResource(g *state.GroupConfig, n ids.Node, r state.ResourceConfig) bool {
 	return g != nil && slices.Contains(g.Nodes, n) &&
 		slices.ContainsFunc(g.Resources, func(o state.ResourceConfig) bool { return state.SameParameters(o, r) })
 }
 
-// queryNodes asks the nodes at once. A node that does not answer in time, or does not know the question, is named.
+// queryNodes sends the requests to their nodes concurrently. A node that is not online, does not respond in
+// time or does not support the RPC is recorded as unanswered, provided that its request has prerequisite
+// checks.
 func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[ids.Node]examineRequest) examineResults {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
@@ -182,13 +191,13 @@ func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[i
 	return out
 }
 
-// hasPrerequisiteChecks reports whether the question is about more than times. Only then does a missing answer leave something
-// unchecked.
+// hasPrerequisiteChecks reports whether the request checks resources or fence devices, as opposed to only
+// collecting information such as timeouts. Only then is a missing response worth reporting.
 func (q examineRequest) hasPrerequisiteChecks() bool {
 	return len(q.Resources)+len(q.Twins)+len(q.Fence) > 0
 }
 
-// queryNode asks one node. why says why it did not answer.
+// queryNode sends a request to one node. If there is no response, failure explains why.
 func (r *Examiner) queryNode(ctx context.Context, name ids.Node, q examineRequest) (a examineResponse, failure string) {
 	if name == r.Self() {
 		return r.examineLocal(ctx, q), ""
@@ -207,7 +216,7 @@ func (r *Examiner) queryNode(ctx context.Context, name ids.Node, q examineReques
 	return a, ""
 }
 
-// describeCallError says why a node did not answer a call.
+// describeCallError explains to an operator why a node did not respond to callExamine.
 func describeCallError(err error) string {
 	var re *mesh.RemoteError
 	if errors.As(err, &re) && re.Code == cluster.CodeUnknownMethod {
@@ -219,18 +228,19 @@ func describeCallError(err error) string {
 	return "the request failed: " + err.Error()
 }
 
-// examineReport is the result of an examination.
+// examineReport summarizes an examination for the operator.
 type examineReport struct {
 	warnings, notes []string
 	findings        []control.Finding
-	// refusals lists the groups that none of their nodes can run, and why.
+	// refusals lists the reasons to refuse the configuration, such as a group that none of its nodes can run.
 	refusals []string
-	// blockers lists what each node certainly could not start, for the forecast.
+	// blockers lists the resources that each node certainly cannot start, for the forecast.
 	blockers []plan.StartBlocker
 }
 
-// buildReport sums up the answers, each thing once, with its place in the file. A group that was in force with exactly
-// that resource is not called impossible because of it.
+// buildReport summarizes the responses, reporting each problem once with its position in the configuration
+// file. A resource that a node already had, unchanged, in the active configuration old is never a reason for
+// refusal.
 func (e examineResults) buildReport(c config.Cluster, old state.Config) examineReport {
 	v := examineReport{blockers: e.startBlockers(c.Config)}
 	noWatchdog := e.reportWatchdogs(c, &v)
@@ -270,7 +280,8 @@ func (e examineResults) buildReport(c config.Cluster, old state.Config) examineR
 		case len(capable) == len(g.Nodes):
 		case len(capable) == 0:
 			v.refusals = append(v.refusals, fmt.Sprintf("no node can run group %s: %s", g.Name, strings.Join(causes, "; ")))
-		case oldGroup != nil && !slices.ContainsFunc(capable, responded): // a group that is in force would go down for a guess
+		case oldGroup != nil && !slices.ContainsFunc(capable, responded):
+			// Do not take an active group down on the guess that an unreachable node can run it.
 			v.refusals = append(v.refusals,
 				fmt.Sprintf("no reachable node can run group %s: %s", g.Name, strings.Join(causes, "; ")))
 		}
@@ -285,17 +296,17 @@ func (e examineResults) buildReport(c config.Cluster, old state.Config) examineR
 	return v
 }
 
-// finding is an obstacle, and the nodes that have it.
+// finding is an obstacle to starting a resource, together with the nodes that reported it.
 type finding struct {
 	obstacle         resources.Obstacle
 	nodes            []ids.Node
-	presentElsewhere bool // another node has what these lack
-	sameIdentity     bool // the nodes look like one machine to what they use
-	// providedBy is a resource that starts earlier, and may provide what is missing now.
+	presentElsewhere bool // another node has the shared item that these nodes lack
+	sameIdentity     bool // the resource cannot tell these nodes apart
+	// providedBy is a resource that starts earlier and may provide what is currently missing, or "".
 	providedBy ids.Resource
 }
 
-// resourceFindings lists what would keep one resource of a group from starting.
+// resourceFindings returns the findings that would keep resource i of group g from starting.
 func (e examineResults) resourceFindings(c *state.Config, g state.GroupConfig, i int) []finding {
 	var out []finding
 	r, numOK := g.Resources[i], 0
@@ -310,7 +321,7 @@ func (e examineResults) resourceFindings(c *state.Config, g state.GroupConfig, i
 		}
 		provider := findProvider(c, g, i, o)
 		if provider != "" && !o.Sure {
-			continue // a program complains of what is not started yet
+			continue // a program may fail its check just because an earlier resource is not running yet
 		}
 		at := slices.IndexFunc(out, func(f finding) bool { return f.obstacle == o })
 		if at < 0 {
@@ -324,8 +335,8 @@ func (e examineResults) resourceFindings(c *state.Config, g state.GroupConfig, i
 	return append(out, e.identityConflicts(g, r.ID)...)
 }
 
-// findProvider names a resource that starts before the ith of a group, in it or in a group that it needs, and may provide
-// what that lacks now; "" for none.
+// findProvider returns a resource that starts before resource i of group g and may provide what o reports as
+// missing, or "" if there is none. It searches g and the groups that g depends on.
 func findProvider(c *state.Config, g state.GroupConfig, i int, o resources.Obstacle) ids.Resource {
 	if !o.Absent {
 		return ""
@@ -347,8 +358,9 @@ func findProvider(c *state.Config, g state.GroupConfig, i int, o resources.Obsta
 	return ""
 }
 
-// mayProvide reports whether one resource may provide what another lacks. A service may make a NIC or a device, and a disk
-// holds files. A unit is installed by none of them: only a script of the site's own, or a disk that holds units, may.
+// mayProvide reports whether provider may supply what dependent lacks according to o. A service may create a
+// NIC or a device, and a file system holds files. Neither installs a systemd unit, which can come only from a
+// custom script or from a file system that holds units.
 func mayProvide(provider, dependent state.ResourceConfig, o resources.Obstacle) bool {
 	switch {
 	case provider.IP != nil:
@@ -361,13 +373,13 @@ func mayProvide(provider, dependent state.ResourceConfig, o resources.Obstacle) 
 	return true
 }
 
-// diagnostic is the finding at its place in the file.
+// diagnostic returns diag, a position in the configuration file, with the text of the finding.
 func (f finding) diagnostic(diag config.Diag) config.Diag {
 	diag.Text = fmt.Sprintf("%s: %s", formatOnNodes(f.nodes), strings.Replace(f.obstacle.Text, " on this node", "", 1))
 	return diag
 }
 
-// summary is the finding on one line, with its consequence.
+// summary formats the finding and its consequence for group g as one line.
 func (f finding) summary(diag config.Diag, g ids.Group) string {
 	diag = f.diagnostic(diag)
 	switch {
@@ -384,9 +396,10 @@ func (f finding) summary(diag config.Diag, g ids.Group) string {
 	return diag.Head()
 }
 
+// addFinding adds line as a warning or a note, and records a copy of about for each node of f.
 func (v *examineReport) addFinding(line string, f finding, about control.Finding) {
 	if f.obstacle.Works {
-		v.warnings = append(v.warnings, line) // this is no finding, because nothing is missing
+		v.warnings = append(v.warnings, line) // only a warning, because nothing is missing
 		return
 	}
 	about.Kind, about.Text = control.FindingMissing, f.obstacle.Text
@@ -401,7 +414,7 @@ func (v *examineReport) addFinding(line string, f finding, about control.Finding
 	}
 }
 
-// reportFenceDevices adds why nodes cannot use the fence devices of others.
+// reportFenceDevices adds a warning to v for each fence device that other nodes cannot use.
 func (e examineResults) reportFenceDevices(c config.Cluster, v *examineReport) {
 	for _, x := range c.Config.Nodes {
 		for _, d := range x.Fence {
@@ -425,9 +438,10 @@ func (e examineResults) reportFenceDevices(c config.Cluster, v *examineReport) {
 
 func formatOnNodes(list []ids.Node) string { return "on " + strings.Join(ids.Strings(list), ", ") }
 
-// ExamineConfig asks the nodes about a file that is to be applied, and adds to the answer what they lack. Unless the
-// operator forces it, it refuses a file with a group that none of its nodes can run, or that already runs where
-// the cluster must not have it.
+// ExamineConfig examines the nodes before configuration c is applied, and adds their missing prerequisites to
+// a. It also updates c with the timeouts that the nodes require. Unless op.Force is set, it refuses a
+// configuration with a group that none of its nodes can run, or that is already running where the cluster must
+// not run it.
 func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state.State, op control.Operation, a *control.Answer) (Examination, error) {
 	dry := op.Kind == ApplyCheck || op.DryRun
 	requests := buildExamineRequests(c.Config, s.Config, s.Nodes, dry)

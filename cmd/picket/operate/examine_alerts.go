@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// addAlertChecks asks every node about the targets of alerts: any of them may be the one that has to send.
+// addAlertChecks adds the alert targets to the request of every node, because any node may have to send an
+// alert.
 func addAlertChecks(requests map[ids.Node]examineRequest, c state.Config, nodes []state.Node) {
 	if len(c.Alerts) == 0 {
 		return
@@ -21,8 +22,9 @@ func addAlertChecks(requests map[ids.Node]examineRequest, c state.Config, nodes 
 	}
 }
 
-// reportAlerts warns of what may keep alerts from arriving, once for an entry however many recipients it has. A
-// secret that would be sent in the clear refuses the file.
+// reportAlerts adds a warning to v for each problem that may keep alerts from arriving, once per configuration
+// entry regardless of its number of recipients. A secret that would be sent unencrypted is a reason to refuse
+// the configuration.
 func (e examineResults) reportAlerts(c config.Cluster, v *examineReport) {
 	for _, t := range c.Config.Alerts {
 		nodesByText := map[string][]ids.Node{}

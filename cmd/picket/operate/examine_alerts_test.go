@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// What nodes say against a target is one warning for its entry, with the place and the nodes.
+// TestReportAlerts checks that the problems of an alert entry produce one warning, with the entry's position
+// and the affected nodes.
 func TestReportAlerts(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig+"alerts:\n  - mail: [ann@example.org, bob@example.org]\n"))
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/fencing/names"
 )
 
-// fenceHostNames lists the host names of fence devices. blind are those for which no old address is kept.
+// fenceHostNames returns the host names of all fence devices that are not specified by IP address. uncached is
+// the subset for which picket never falls back to the last known address.
 func fenceHostNames(c state.Config) (all, uncached []string) {
 	for _, x := range c.Nodes {
 		for _, d := range x.Fence {
@@ -33,7 +34,7 @@ func fenceHostNames(c state.Config) (all, uncached []string) {
 	return slices.Compact(all), slices.Compact(uncached)
 }
 
-// addDNSChecks asks the nodes for their name servers, if fence devices are given by name.
+// addDNSChecks makes every node report its name servers if any fence device is specified by host name.
 func addDNSChecks(requests map[ids.Node]examineRequest, c state.Config, nodes []state.Node) {
 	all, _ := fenceHostNames(c)
 	if len(all) == 0 {
@@ -46,8 +47,8 @@ func addDNSChecks(requests map[ids.Node]examineRequest, c state.Config, nodes []
 	}
 }
 
-// reportDNSDependency warns if a service of this cluster is the name server for fence devices: the node that runs it is
-// the one that has to be fenced.
+// reportDNSDependency adds a warning to v if a virtual IP of this cluster is the name server that resolves
+// fence devices. Name resolution would then fail just when the node that runs that service has to be fenced.
 func (e examineResults) reportDNSDependency(c config.Cluster, v *examineReport) {
 	_, uncached := fenceHostNames(c.Config)
 	for _, g := range c.Config.Groups {
@@ -79,7 +80,7 @@ func (e examineResults) reportDNSDependency(c config.Cluster, v *examineReport) 
 	}
 }
 
-// joinTruncated joins the first few strings.
+// joinTruncated joins the first three strings with commas, and appends an ellipsis if there are more.
 func joinTruncated(all []string) string {
 	if len(all) > 3 {
 		return strings.Join(all[:3], ", ") + ", ..."

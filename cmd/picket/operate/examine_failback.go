@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// failbackInspection returns the nodes to which each group may fail back. complete is false if a node that has answered lacks
-// something.
+// failbackInspection returns the nodes to which each group may fail back. complete is false if a node that
+// responded lacks a prerequisite.
 func (e examineResults) failbackInspection(s *state.State) (result plan.Inspection, complete bool) {
 	result.Revision, complete = s.Revision, true
 	for _, g := range s.Config.Groups {
@@ -27,8 +27,9 @@ func (e examineResults) failbackInspection(s *state.State) (result plan.Inspecti
 	return result, complete
 }
 
-// nodesUnfitForFailback returns the nodes that cannot start a group, or whose storage for it is missing or does not respond. A
-// shared disk that only some nodes see does not rule out a failover, because it may appear at any moment.
+// nodesUnfitForFailback returns the nodes that cannot start group g, or whose storage for it is missing or
+// unresponsive. This is stricter than the rule for failover, which accepts a shared disk that only some nodes
+// see because the disk may appear at any moment.
 func (e examineResults) nodesUnfitForFailback(c *state.Config, g state.GroupConfig) (nodes []ids.Node) {
 	for i, r := range g.Resources {
 		if r.IP != nil || r.Copies != "" {
@@ -48,7 +49,7 @@ type inspectionScope struct {
 	revision uint64
 	// generations is the sum of the nodes' generations, each of which only grows.
 	generations uint64
-	// excludedNodes counts the nodes that are not inspected because they are in standby or maintenance mode.
+	// excludedNodes counts the nodes that are not inspected because they are on standby or in maintenance mode.
 	excludedNodes int
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// lateDiskInspector is a node whose shared disk is missing until a given time.
+// lateDiskInspector simulates a node whose shared disk is missing until a given time.
 type lateDiskInspector struct {
 	fakeInspector
 	appearsAt time.Time
@@ -33,7 +33,8 @@ func (d lateDiskInspector) Examine(_ context.Context, c state.ResourceConfig) *r
 	return nil
 }
 
-// A node passes the inspection only once it sees the shared disk, and is inspected again soon after it has restarted.
+// TestInspectionForFailback checks that a node passes the inspection only once it sees the shared disk, and
+// that it is inspected again soon after a restart.
 func TestInspectionForFailback(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examineTestConfig, "  data:\n", "  data:\n    failback: true\n", 1)))
 	if err != nil {

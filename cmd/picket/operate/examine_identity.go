@@ -11,12 +11,14 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// needsDistinctIdentity reports whether a resource needs nodes that can be told apart: a disk with reservations does.
+// needsDistinctIdentity reports whether a resource must be able to tell its nodes apart, as a disk with SCSI
+// reservations must.
 func needsDistinctIdentity(r state.ResourceConfig) bool {
 	return r.Filesystem != nil && r.Filesystem.Reserve
 }
 
-// identityConflicts lists the nodes of a group that gave the same answer for a resource, although each must have its own.
+// identityConflicts returns a finding for each set of nodes of g that reported the same identity for a
+// resource, although each must have its own.
 func (e examineResults) identityConflicts(g state.GroupConfig, id ids.Resource) []finding {
 	nodesByText := map[string][]ids.Node{}
 	for _, n := range g.Nodes {
@@ -33,7 +35,8 @@ func (e examineResults) identityConflicts(g state.GroupConfig, id ids.Resource) 
 	return out
 }
 
-// FindIdentityConflicts lists the nodes that a resource of the current configuration cannot tell apart, with the remedy.
+// FindIdentityConflicts returns a message, including the remedy, for each set of nodes that a resource of the
+// current configuration cannot tell apart.
 func (r *Examiner) FindIdentityConflicts(ctx context.Context, s state.State) []string {
 	requests := map[ids.Node]examineRequest{}
 	for _, g := range s.Config.Groups {

@@ -19,34 +19,35 @@ import (
 )
 
 const (
-	// examineLocalTimeout bounds the examination on one node, and examineTimeout the wait for all of them.
+	// examineLocalTimeout bounds the examination on one node, and examineTimeout bounds the wait for all nodes.
 	examineLocalTimeout = 3 * time.Second
 	examineTimeout      = 4 * time.Second
-	// examineConcurrency is how many resources a node examines at once, and maxExaminedResources how many it is asked about,
-	// because a call has a size limit.
+	// examineConcurrency is how many resources a node examines at the same time. maxExaminedResources limits
+	// the resources in one request, because an RPC has a maximum size.
 	examineConcurrency   = 8
 	maxExaminedResources = 2048
 )
 
-// examineRequest asks a node whether it could run resources and use fence devices of a new cluster file.
+// examineRequest is the request of callExamine. It lists the resources, fence devices and other parts of a
+// cluster configuration that the node is to check.
 type examineRequest struct {
 	Resources []state.ResourceConfig `json:"resources,omitempty"`
-	// Twins are resources for which only answer.Twins is wanted.
+	// Twins lists additional resources for which only examineResponse.Twins is wanted.
 	Twins []state.ResourceConfig `json:"twins,omitempty"`
 	Fence []nodeFenceDevice      `json:"fence,omitempty"`
-	// Names are host names of fence devices.
+	// Names lists the host names of fence devices.
 	Names []string `json:"names,omitempty"`
-	// Times are resources whose least times are wanted.
+	// Times lists the resources whose minimum timeouts are wanted.
 	Times []state.ResourceConfig `json:"times,omitempty"`
-	// Running are resources that the cluster has not started. They may run all the same.
+	// Running lists resources that the cluster has not started, but that may be running anyway.
 	Running []state.ResourceConfig `json:"running,omitempty"`
-	// Alerts are targets that the node may have to send to.
+	// Alerts lists the targets to which the node may have to send alerts.
 	Alerts []state.AlertTarget `json:"alerts,omitempty"`
-	// Watchdog is the one that the file gives the node, with its timeout.
+	// Watchdog is the watchdog that the configuration assigns to the node, including its timeout.
 	Watchdog *state.WatchdogConfig `json:"watchdog,omitempty"`
 }
 
-// nodeFenceDevice is a fence device and the node that it fences.
+// nodeFenceDevice is a fence device together with the node that it fences.
 type nodeFenceDevice struct {
 	Node   ids.Node          `json:"node"`
 	Device state.FenceDevice `json:"device"`
@@ -54,26 +55,29 @@ type nodeFenceDevice struct {
 
 func (f nodeFenceDevice) key() string { return string(f.Node) + "/" + f.Device.ID }
 
-// examineResponse says what would keep resources from starting, by resource id, and fence devices from working, by
-// nodeFenceDevice.key. What is fine is left out.
+// examineResponse is the response of callExamine. Resources holds the obstacles to starting resources, and
+// Fence holds the problems of fence devices, keyed by nodeFenceDevice.key. Both omit items without problems.
 type examineResponse struct {
 	Resources map[ids.Resource]resources.Obstacle `json:"resources,omitempty"`
-	// Twins is what would be wrong with a resource if another node said the same.
+	// Twins holds, for each resource, a message that identifies this node to the resource. If two nodes return
+	// the same message, the resource cannot tell them apart, and the message describes that problem.
 	Twins map[ids.Resource]string `json:"twins,omitempty"`
 	Fence map[string]string       `json:"fence,omitempty"`
-	// Names are host names that only name servers know, and Servers are the name servers of the node.
+	// Names lists the requested host names that only DNS can resolve, and Servers lists the node's name
+	// servers.
 	Names   []string                              `json:"names,omitempty"`
 	Servers []netip.Addr                          `json:"servers,omitempty"`
 	Times   map[ids.Resource]config.RequiredTimes `json:"times,omitempty"`
-	// Running says whether each of them runs. Those for which that is unknown are left out.
+	// Running records whether each requested resource is running. A resource is omitted if that is unknown.
 	Running map[ids.Resource]bool `json:"running,omitempty"`
-	// Alerts is what may keep alerts from arriving, by target.
+	// Alerts holds the problems that may keep alerts from arriving, keyed by target ID.
 	Alerts map[string]string `json:"alerts,omitempty"`
-	// Watchdog is why the node has none that it could use, "" if it has. It is nil from a node that did not look.
+	// Watchdog explains why the node has no usable watchdog, and is "" if it has one. It is nil if the node did
+	// not check.
 	Watchdog *string `json:"watchdog,omitempty"`
 }
 
-// examineLocal examines this machine. It starts and changes nothing.
+// examineLocal carries out a request on this machine. It does not start or change anything.
 func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineResponse {
 	ctx, cancel := context.WithTimeout(ctx, examineLocalTimeout)
 	defer cancel()
@@ -83,7 +87,8 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 		Fence:     map[string]string{},
 		Running:   map[ids.Resource]bool{},
 	}
-	// The times come first: an agent that is slow to check itself would leave a database the default for its stop.
+	// Read the timeouts first. Otherwise an agent with a slow self-check could use up the time, and a database
+	// would be left with the default stop timeout.
 	timesCtx, cancel := context.WithTimeout(ctx, examineLocalTimeout*2/3)
 	defer cancel()
 	out.Times = r.localRequiredTimes(timesCtx, q.Times)
@@ -109,7 +114,7 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	})
 	wg.Go(func() {
 		if r.Shadow {
-			return // it takes no disk
+			return // a shadow cluster reserves no disks
 		}
 		forEachResource(slices.Concat(q.Resources, q.Twins), func(x state.ResourceConfig) {
 			if text := r.Resources.Twin(ctx, x); text != "" {
@@ -146,7 +151,8 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	return out
 }
 
-// forEachResource calls look for all resources, examineConcurrency of them at once.
+// forEachResource calls fn for each resource, with at most examineConcurrency calls at a time, and waits for
+// them to return.
 func forEachResource(list []state.ResourceConfig, fn func(state.ResourceConfig)) {
 	var wg sync.WaitGroup
 	sem := make(chan struct{}, examineConcurrency)

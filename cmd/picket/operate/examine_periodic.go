@@ -14,22 +14,25 @@ import (
 )
 
 const (
-	// recheckInterval is how often the nodes are asked whether they still have what the groups need: somebody may
-	// remove a package, or a script's mode. Slow checks run less often, so that they take a node at most a
-	// hundredth of its time.
-	recheckInterval   = time.Minute
+	// recheckInterval is how often the leader checks that the nodes still have the prerequisites of their
+	// groups, because someone may remove a package or change the mode of a script.
+	recheckInterval = time.Minute
+	// recheckCostFactor makes slow checks run less often. The pause after an examination is at least this
+	// multiple of its duration, so checks take at most 1% of a node's time.
 	recheckCostFactor = 100
-	// recheckIntervalUnsettled is the same while something is missing, for whoever is repairing it.
+	// recheckIntervalUnsettled replaces recheckInterval while something is missing, so that a repair is noticed
+	// quickly.
 	recheckIntervalUnsettled = 10 * time.Second
-	// recheckIntervalAfterChange applies once after a node has started, because it may not have been online yet.
+	// recheckIntervalAfterChange applies once after the inspection scope has changed, because a node that has
+	// just started may not have been online yet.
 	recheckIntervalAfterChange = 2 * time.Second
 )
 
-// callShareBlockers tells a node what the leader has found.
+// callShareBlockers is the RPC method with which the leader sends its start blockers to the other nodes.
 const callShareBlockers = "examined"
 
-// Run examines the nodes periodically while this node leads, until ctx ends. If a group has failback enabled, it also
-// does so as soon as a node has started or the configuration has changed.
+// Run examines the nodes periodically while this node is the leader, until ctx is canceled. If a group has
+// failback enabled, it also does so as soon as a node has started or the configuration has changed.
 func (r *Examiner) Run(ctx context.Context) error {
 	var due time.Time
 	var inspected inspectionScope
@@ -60,14 +63,15 @@ func (r *Examiner) Run(ctx context.Context) error {
 	})
 }
 
-// FindStartBlockers asks the nodes what they could not start, and tells the planner.
+// FindStartBlockers examines the nodes now and returns the resources that they cannot start. It also passes the
+// result to the planner.
 func (r *Examiner) FindStartBlockers(ctx context.Context) []plan.StartBlocker {
 	list, _ := r.examineCurrentConfig(ctx, r.State())
 	return list
 }
 
-// examineCurrentConfig is Again for a given state. settled is false if something is missing, or if a failback may be waiting for a
-// node that did not answer.
+// examineCurrentConfig is FindStartBlockers for a given state. settled is false if something is missing, or if
+// a failback may be waiting for a node that did not respond.
 func (r *Examiner) examineCurrentConfig(ctx context.Context, s state.State) (list []plan.StartBlocker, settled bool) {
 	requests := buildExamineRequests(s.Config, state.Config{}, s.Nodes, true)
 	for n, q := range requests {
@@ -84,8 +88,9 @@ func (r *Examiner) examineCurrentConfig(ctx context.Context, s state.State) (lis
 	return list, len(list) == 0 && complete && len(answers.unanswered) == 0
 }
 
-// broadcastBlockers passes findings on to whoever may lead next. One that misses them, or is too old to know the call, tries
-// the group where it cannot start, and then elsewhere.
+// broadcastBlockers sends the start blockers to the other nodes, any of which may become the next leader.
+// Delivery is best effort: a leader that missed them, or is too old to know the RPC, first tries a group where
+// it cannot start and then moves on to another node.
 func (r *Examiner) broadcastBlockers(ctx context.Context, list []plan.StartBlocker) {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
@@ -103,7 +108,7 @@ func (r *Examiner) handleShareBlockers(_ context.Context, c cluster.Call) ([]byt
 	return nil, nil
 }
 
-// startBlockers lists what each node certainly could not start.
+// startBlockers returns the resources of enabled groups that each node certainly cannot start.
 func (e examineResults) startBlockers(c state.Config) []plan.StartBlocker {
 	var out []plan.StartBlocker
 	for _, g := range c.Groups {

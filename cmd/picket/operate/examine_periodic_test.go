@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestFindStartBlockers: a removed package is noticed before the service has to run on that node. On the node that runs the
-// service it is not reported.
+// TestFindStartBlockers checks that a missing prerequisite is noticed before a group has to run on that node,
+// and is shared with the other nodes. It must not be reported for the node that is running the group.
 func TestFindStartBlockers(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
@@ -72,7 +72,8 @@ func TestFindStartBlockers(t *testing.T) {
 	}
 }
 
-// FuzzFindings: whatever a node is told to have been found, a decision is made, and no group is stopped for it.
+// FuzzFindings checks that the planner still decides, and stops no group, whatever start blockers a node
+// receives.
 func FuzzFindings(f *testing.F) {
 	f.Add([]byte(`[{"group":"g0000","resource":"r0","node":"node2","why":"no file"},{"group":"g0000","resource":"r0","node":"node1"}]`))
 	f.Fuzz(func(t *testing.T, b []byte) {

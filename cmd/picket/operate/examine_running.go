@@ -12,15 +12,15 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// unstartedResources lists, for each group of a new file, the resources that the cluster has not started yet. Somebody
-// else may have. It leaves out what another group has, which is stopped there first, and what may run on every
-// node.
+// unstartedResources returns, for each group of c, the resources that the cluster has not started yet but that
+// someone else may have. It omits resources that another group holds, because they are stopped there first, and
+// resources that may run on every node.
 func unstartedResources(c state.Config, s state.State) map[ids.Group][]state.ResourceConfig {
 	out, reserved := map[ids.Group][]state.ResourceConfig{}, s.Reserved()
 	for _, gc := range c.Groups {
 		was, g := s.Config.Group(gc.Name), s.Group(gc.Name)
 		if g != nil && g.Epoch == 0 && s.Config.StartDisabledBy(gc.Name) != "" && c.StartDisabledBy(gc.Name) == "" {
-			was = nil // somebody may have started it by hand while the file kept it stopped
+			was = nil // someone may have started it manually while the configuration kept it stopped
 		}
 		for _, r := range gc.Resources {
 			ran := was != nil && was.Resource(r.ID) != nil && g != nil && g.LastEpoch != 0
@@ -33,7 +33,8 @@ func unstartedResources(c state.Config, s state.State) map[ids.Group][]state.Res
 	return out
 }
 
-// addRunningChecks adds these resources to the questions to every member, also to those outside of the group's nodes.
+// addRunningChecks adds the unstarted resources to the request of every member, including members that are not
+// among a group's nodes.
 func addRunningChecks(requests map[ids.Node]examineRequest, unstarted map[ids.Group][]state.ResourceConfig, nodes []state.Node) {
 	for _, x := range nodes {
 		if x.Role != state.Member {
@@ -48,16 +49,16 @@ func addRunningChecks(requests map[ids.Node]examineRequest, unstarted map[ids.Gr
 	}
 }
 
-// runningInstance is the part of a group that runs on one node.
+// runningInstance lists the resources of one group that are running on one node.
 type runningInstance struct {
 	node         ids.Node
-	inGroupNodes bool // the node is one of the group's
-	hasServices  bool // more than addresses runs
+	inGroupNodes bool // the node is one of the group's nodes
+	hasServices  bool // something other than virtual IPs is running
 	resources    []string
 }
 
-// findRunningGroups returns where groups run that the cluster has not started. It adds to the verdict what runs on a wrong
-// node, and what is unknown.
+// findRunningGroups returns the node of each group that is running although the cluster has not started it. It
+// adds to v the groups that run on the wrong node and the resources whose state is unknown.
 func (e examineResults) findRunningGroups(c config.Cluster, s state.State, unstarted map[ids.Group][]state.ResourceConfig, v *examineReport) map[ids.Group]ids.Node {
 	out := map[ids.Group]ids.Node{}
 	for _, gc := range c.Config.Groups {
@@ -92,7 +93,8 @@ func (e examineResults) findRunningGroups(c config.Cluster, s state.State, unsta
 	return out
 }
 
-// runningInstances lists where parts of a group run: its own nodes in their order, and then the others.
+// runningInstances returns the nodes on which resources from list are running: first the group's own nodes in
+// their configured order, and then the others.
 func (e examineResults) runningInstances(gc state.GroupConfig, list []state.ResourceConfig) []runningInstance {
 	var out []runningInstance
 	nodes := slices.Clone(gc.Nodes)
@@ -115,11 +117,13 @@ func (e examineResults) runningInstances(gc state.GroupConfig, list []state.Reso
 	return out
 }
 
-// placementConflict says why a running group cannot be taken over, and what to do.
+// placementConflict explains why the cluster cannot adopt a running group, and how to fix that.
 type placementConflict struct{ text, fix string }
 
-// chooseRunningNode returns the node on which a group runs, "" for none. Addresses alone decide only if nothing contradicts
-// them: the start of an address that another machine has reports that itself.
+// chooseRunningNode returns the node on which group g is considered to be running, or "" if there is none, and
+// a conflict if the cluster cannot adopt the group there. If only virtual IPs are running, they decide only
+// when they are all on one of the group's nodes, and they never cause a conflict, because starting an address
+// that another machine has reports that problem itself.
 func chooseRunningNode(g ids.Group, owner ids.Node, instances []runningInstance) (ids.Node, *placementConflict) {
 	serves := func(x runningInstance) bool { return x.hasServices }
 	if !slices.ContainsFunc(instances, serves) {
@@ -133,7 +137,8 @@ func chooseRunningNode(g ids.Group, owner ids.Node, instances []runningInstance)
 		if chosen == "" {
 			chosen = instances[i].node
 		}
-		// If one of the group's nodes runs it, a node outside of them has a service of its own.
+		// One of the group's nodes runs the service, so assume that a node outside the group runs an unrelated
+		// service of the same name.
 		instances = slices.DeleteFunc(instances, func(x runningInstance) bool { return x.hasServices && !x.inGroupNodes })
 	}
 	var locations []string
@@ -159,8 +164,8 @@ func chooseRunningNode(g ids.Group, owner ids.Node, instances []runningInstance)
 		"leave it running on the node that has the correct data, and stop it on the others"}
 }
 
-// noteUnknownRunState notes the resources for which a node could not tell whether they run. It leaves out those with a
-// reported obstacle, and nodes that did not answer.
+// noteUnknownRunState adds a note to v for each resource of which a node could not tell whether it is running.
+// It skips resources with a reported obstacle and nodes that did not respond.
 func (e examineResults) noteUnknownRunState(c config.Cluster, gc state.GroupConfig, list []state.ResourceConfig, v *examineReport) {
 	for _, r := range list {
 		var on []ids.Node

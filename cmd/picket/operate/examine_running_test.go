@@ -20,8 +20,8 @@ groups:
       - {filesystem: /srv, device: "server:/srv", type: nfs}
 `
 
-// TestFindRunningGroups: a group starts on the node where it runs already. It is refused if the cluster would have to
-// start a second copy or interrupt it.
+// TestFindRunningGroups checks that a group is adopted on the node where it is already running, and that the
+// configuration is refused if the cluster would have to start a second instance or interrupt the group.
 func TestFindRunningGroups(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(runningTestConfig))
 	if err != nil {
@@ -31,7 +31,7 @@ func TestFindRunningGroups(t *testing.T) {
 	type runs map[ids.Node][]ids.Resource
 	for name, x := range map[string]struct {
 		runs  runs
-		owner ids.Node // of the group, which has had the address alone so far
+		owner ids.Node // owner of the group, which so far contains only the virtual IP
 		at    ids.Node
 		wrong string
 	}{
@@ -72,8 +72,8 @@ func TestFindRunningGroups(t *testing.T) {
 	}
 }
 
-// TestUnstartedResources: resources that the cluster runs are not searched for, even if they move to another group, nor
-// are those that may run on every node.
+// TestUnstartedResources checks that the nodes are not searched for resources that the cluster runs, even if
+// those move to another group, or for resources that may run on every node.
 func TestUnstartedResources(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(runningTestConfig))
 	if err != nil {
@@ -99,7 +99,7 @@ func TestUnstartedResources(t *testing.T) {
 	}
 }
 
-// TestNoteUnknownRunState: a node that cannot tell whether something runs is named, once.
+// TestNoteUnknownRunState checks that a node gets a note if it cannot tell whether a resource is running.
 func TestNoteUnknownRunState(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(runningTestConfig))
 	if err != nil {

@@ -43,7 +43,8 @@ const (
 	dataFS, dataScript = ids.Resource("filesystem:/data"), ids.Resource("script:/etc/picket/scripts/db")
 )
 
-// Each finding is one line with its place in the file. A file is refused only for a group that no node can run.
+// TestBuildReport checks that each finding becomes one line with its position in the file, and that a
+// configuration is refused only for a group that no node can run.
 func TestBuildReport(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
@@ -57,7 +58,7 @@ func TestBuildReport(t *testing.T) {
 	for name, x := range map[string]struct {
 		one, two        obstacles
 		silent          map[ids.Node]string
-		old             bool // the file is in force
+		old             bool // the configuration is already active
 		warnings, notes []string
 		impossible      string
 	}{
@@ -141,8 +142,8 @@ func TestBuildReport(t *testing.T) {
 	}
 }
 
-// Each node is asked about what it may own, and about the devices of the others. Unless all is wanted, it is
-// asked only about what is new.
+// TestBuildExamineRequests checks that each node's request covers the resources that it may run and the fence
+// devices of the other nodes, and only the new ones unless all is set.
 func TestBuildExamineRequests(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
@@ -187,7 +188,8 @@ func TestBuildExamineRequests(t *testing.T) {
 	}
 }
 
-// TestDescribeCallError: a node that does not know the question says so.
+// TestDescribeCallError checks that a node which does not support the RPC is described as running an older
+// version.
 func TestDescribeCallError(t *testing.T) {
 	_, err := cluster.CallMux{}.Dispatch(t.Context(), "node1", callExamine, nil)
 	if got := describeCallError(err); !strings.Contains(got, "older version") {
@@ -195,8 +197,9 @@ func TestDescribeCallError(t *testing.T) {
 	}
 }
 
-// TestIdentityConflicts: nodes that a reserved disk cannot tell apart are refused, all by name, if the file adds one of
-// them. The nodes that had the disk before are asked, too.
+// TestIdentityConflicts checks that a configuration is refused, naming all affected nodes, if it adds a node
+// that a reserved disk cannot tell apart from another. The nodes that already had the disk must be queried as
+// well.
 func TestIdentityConflicts(t *testing.T) {
 	text := strings.Replace(examineTestConfig, "type: ext4}", "type: ext4, reserve: true}", 1)
 	c, err := config.ParseCluster("c.yaml", []byte(text))
@@ -237,8 +240,8 @@ func TestIdentityConflicts(t *testing.T) {
 	}
 }
 
-// TestReportDNSDependency: there is a warning if a service of this cluster is the name server for fence devices, with the
-// devices that need it.
+// TestReportDNSDependency checks for a warning, naming the affected devices, if a service of this cluster is
+// the name server that resolves fence devices.
 func TestReportDNSDependency(t *testing.T) {
 	text := strings.Replace(examineTestConfig, "-H 10.0.0.1 ", "-H bmc1.example.net ", 1)
 	c, err := config.ParseCluster("c.yaml", []byte(text))
@@ -268,7 +271,8 @@ func TestReportDNSDependency(t *testing.T) {
 	}
 }
 
-// FuzzExamined: whatever a node is asked or answers, the result is only about resources and devices of the file.
+// FuzzExamined checks that the report refers only to resources and devices of the configuration, whatever a
+// node receives or responds.
 func FuzzExamined(f *testing.F) {
 	f.Add([]byte(
 		`{"resources":{"ip:10.9.9.9":{"Text":"eth7 does not exist on this node","Sure":true,"Absent":true}},"fence":{"node2/ipmi-1":"no file"}}`,
@@ -299,7 +303,7 @@ func FuzzExamined(f *testing.F) {
 	})
 }
 
-// fakeInspector is a machine that lacks what some resources need.
+// fakeInspector simulates a machine that lacks the prerequisites of the listed resources.
 type fakeInspector []ids.Resource
 
 func (w fakeInspector) Examine(_ context.Context, c state.ResourceConfig) *resources.Obstacle {
@@ -322,8 +326,9 @@ func (fakeInspector) LeastTimes(context.Context, state.ResourceConfig) (l config
 	return l, false
 }
 
-// TestExamineConfig: all nodes are asked. A file that no node can run is refused unless the operator forces it. A node
-// that does not answer is named, and prevents nothing.
+// TestExamineConfig checks that all nodes are queried, and that a configuration which no node can run is
+// refused unless the operator forces it. A node that does not respond gets a note and does not block the
+// configuration.
 func TestExamineConfig(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(examineTestConfig))
 	if err != nil {
@@ -372,8 +377,8 @@ func TestExamineConfig(t *testing.T) {
 	}
 }
 
-// TestIdentityConflictRefusesApply: nodes that a disk cannot tell apart are refused by an apply, and reported by doctor if they
-// are in force.
+// TestIdentityConflictRefusesApply checks that nodes which a disk cannot tell apart cause a new configuration
+// to be refused, and are reported to picket doctor if the configuration is already active.
 func TestIdentityConflictRefusesApply(t *testing.T) {
 	c, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examineTestConfig, "ext4}", "ext4, reserve: true}", 1)))
 	if err != nil {
@@ -406,7 +411,8 @@ func TestIdentityConflictRefusesApply(t *testing.T) {
 	}
 }
 
-// A slip in a group that is in force is refused also while a node is away: those that are here would stop it for nothing.
+// TestBadChangeRefusedWhileNodeIsDown checks that a mistake in an active group is refused even while a node is
+// down, because the remaining nodes would stop the group and could not start it again.
 func TestBadChangeRefusedWhileNodeIsDown(t *testing.T) {
 	old, err := config.ParseCluster("c.yaml", []byte(strings.Replace(examineTestConfig, "eth7", "eth0", 1)))
 	if err != nil {
@@ -427,7 +433,8 @@ func TestBadChangeRefusedWhileNodeIsDown(t *testing.T) {
 	}
 }
 
-// What is missing is told whatever starts before it. It refuses the file unless one of those may bring it.
+// TestEarlierResourceMayProvidePrerequisite checks that a missing prerequisite is reported regardless of the
+// resources that start earlier, and that it causes a refusal unless one of them may provide it.
 func TestEarlierResourceMayProvidePrerequisite(t *testing.T) {
 	const (
 		address = "{ip: 10.9.9.8/24, interface: eth0}"

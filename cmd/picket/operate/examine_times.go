@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// localRequiredTimes returns the least times that resources need on this machine.
+// localRequiredTimes returns the minimum timeouts that the resources need on this machine.
 func (r *Examiner) localRequiredTimes(ctx context.Context, list []state.ResourceConfig) map[ids.Resource]config.RequiredTimes {
 	var mu sync.Mutex
 	out := map[ids.Resource]config.RequiredTimes{}
@@ -24,8 +24,9 @@ func (r *Examiner) localRequiredTimes(ctx context.Context, list []state.Resource
 	return out
 }
 
-// requiredTimes returns the longest time that any node asks for. If a node does not answer, the times do not get shorter
-// than those in force, because it may be the node that has the agent.
+// requiredTimes returns, for each resource, the longest times that any node requires. If a node of a group did
+// not report any, the times are not reduced below those of the active configuration old, because that node may
+// be the one that has the agent.
 func (e examineResults) requiredTimes(c, old state.Config) map[ids.Resource]config.RequiredTimes {
 	out := map[ids.Resource]config.RequiredTimes{}
 	for _, a := range e.responses {

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestRequiredTimes: the longest time of any node counts. A silent node makes no time shorter than it is.
+// TestRequiredTimes checks that the longest time of any node is used, and that a node which does not respond
+// never shortens a current time.
 func TestRequiredTimes(t *testing.T) {
 	db, web := ids.Resource("script:/etc/init.d/db"), ids.Resource("ip:10.0.0.9")
 	group := func(stop time.Duration) state.Config {
@@ -50,7 +51,8 @@ func TestRequiredTimes(t *testing.T) {
 	}
 }
 
-// TestUnchangedConfigRequestsOnlyTimes: an apply that changes nothing asks the nodes only for times, and does not report a silent one.
+// TestUnchangedConfigRequestsOnlyTimes checks that applying an unchanged configuration requests only timeouts
+// from the nodes, so that a missing response is not reported.
 func TestUnchangedConfigRequestsOnlyTimes(t *testing.T) {
 	c := state.Config{
 		Groups: []state.GroupConfig{{

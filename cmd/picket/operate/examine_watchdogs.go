@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// addWatchdogChecks asks each member about the watchdog that the file gives it: without one it would get no group.
+// addWatchdogChecks adds to each member's request the watchdog that c assigns to it, because a node that lacks
+// its watchdog is not given any groups.
 func addWatchdogChecks(requests map[ids.Node]examineRequest, c state.Config, nodes []state.Node) {
 	for _, x := range nodes {
 		if nc := c.Node(x.Name); nc != nil && nc.Watchdog != nil && x.Role == state.Member {
@@ -23,7 +24,7 @@ func addWatchdogChecks(requests map[ids.Node]examineRequest, c state.Config, nod
 	}
 }
 
-// watchdogAvailability says of the nodes that looked whether they have one.
+// watchdogAvailability returns whether each node that checked its watchdog has a usable one.
 func (e examineResults) watchdogAvailability() map[ids.Node]bool {
 	out := map[ids.Node]bool{}
 	for n, a := range e.responses {
@@ -34,7 +35,8 @@ func (e examineResults) watchdogAvailability() map[ids.Node]bool {
 	return out
 }
 
-// reportWatchdogs warns of the nodes that lack their watchdog, once for each cause, and returns that by node.
+// reportWatchdogs adds a warning to v for the nodes that lack their watchdog, once per cause. It returns the
+// warning for each such node.
 func (e examineResults) reportWatchdogs(c config.Cluster, v *examineReport) map[ids.Node]string {
 	nodesByCause := map[string][]ids.Node{}
 	for _, nc := range c.Config.Nodes {

@@ -40,14 +40,14 @@ a fence device without switching the power, use "picket fence test NODE".`,
 	Run:   runFence,
 }
 
-// fenceConsequences says which services go down when a node loses its power, and which ones move.
+// fenceConsequences describes which groups go down and which ones fail over if node is powered off.
 func fenceConsequences(s control.Status, node string) string {
 	text := node + " will be powered off immediately."
 	switch {
 	case len(s.Nodes) == 0:
 		return text + " All of its groups will be killed; this node cannot determine which groups those are."
 	case !slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == node }):
-		return "" // the cluster will answer that it does not know the node
+		return "" // the leader will refuse the unknown node
 	}
 	var down, moves []string
 	why := ""
@@ -82,7 +82,8 @@ func fenceConsequences(s control.Status, node string) string {
 	return text + "\nTo move them gracefully instead, run: picket node standby " + node
 }
 
-// runFence opens a fence of a node's newest boot on an operator's order. Its death still has to be proven.
+// runFence marks a node's latest boot for fencing at an operator's request. As with any fence, its groups fail
+// over only after the node is confirmed down.
 func runFence(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	x := s.Node(ids.Node(op.Node))

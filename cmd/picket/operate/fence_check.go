@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// fenceTest is also the command line of the watchdog drill.
+// fenceTest checks a node's fence devices. Its --watchdog flag turns the operation into a watchdogDrill.
 var fenceTest = Verb{
 	Kind:   "fence-test",
 	Object: "node",
@@ -60,8 +60,9 @@ the machine within three times its timeout is disarmed and no longer used for fe
 	Run: runFenceTest,
 }
 
-// runFenceTest checks the fence devices of a node now, from every other node: login, identity and power status,
-// never a command. The results count like those of any other check.
+// runFenceTest checks a node's fence devices from every other node. A check logs in, verifies the machine's
+// identity and reads the power state, but never sends a power command. The planner uses the results like those
+// of any other device check.
 func runFenceTest(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	name := ids.Node(op.Node)
@@ -73,7 +74,7 @@ func runFenceTest(ctx context.Context, r *Operations, op control.Operation) (con
 		return control.Answer{}, control.Refused(string(reason.FenceNoDevice), op.Node+" has no fence device to check",
 			reason.New(reason.FenceNoDevice, "node", op.Node).Action())
 	case name == r.Self():
-		return control.Answer{}, r.handOver(ctx) // no node checks its own devices
+		return control.Answer{}, r.handOver(ctx) // a node does not check its own devices
 	case s.Node(name) == nil:
 		return control.Answer{}, control.Refused(string(reason.NodeNotAdmitted),
 			op.Node+" has not joined the cluster, so picket cannot verify that its fence device controls the right machine",
@@ -114,11 +115,11 @@ func runFenceTest(ctx context.Context, r *Operations, op control.Operation) (con
 	return control.Answer{Text: strings.Join(good, "\n"), Notes: notes}, nil
 }
 
-// deviceCheckResult is what one node found when it checked the fence devices of another one.
+// deviceCheckResult holds the results that one node obtained by checking the fence devices of another.
 type deviceCheckResult struct {
 	By    ids.Node          `json:"by"`
 	Facts []plan.DeviceFact `json:"facts"`
-	// Unasked says why it could not be asked.
+	// Unasked explains why the node could not be queried, and is "" if it responded.
 	Unasked string `json:"-"`
 }
 
@@ -137,14 +138,15 @@ func allDeviceFacts(all []deviceCheckResult) (out []plan.DeviceFact) {
 }
 
 const (
-	// callCheckFence makes a node check the fence devices of the node in the body.
+	// callCheckFence is the RPC method that makes a node check the fence devices of the node named in the body.
 	callCheckFence = "check-fence"
-	// deviceCheckTimeout bounds the wait for another node's checks. Each takes some seconds if nothing answers.
+	// deviceCheckTimeout bounds the wait for another node's checks. Each check takes several seconds if the
+	// device does not respond.
 	deviceCheckTimeout = 20 * time.Second
 )
 
-// checkDevicesFromAllNodes makes every node that may have to fence a node check its fence devices, all at once. This node comes
-// first.
+// checkDevicesFromAllNodes makes every node that may have to fence the named node check its fence devices,
+// concurrently. This node's result comes first.
 func (r *Operations) checkDevicesFromAllNodes(ctx context.Context, name ids.Node) []deviceCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, deviceCheckTimeout)
 	defer cancel()
@@ -171,7 +173,7 @@ func (r *Operations) checkDevicesFromAllNodes(ctx context.Context, name ids.Node
 	return out
 }
 
-// checkDevicesLocally checks the fence devices of a node from this one.
+// checkDevicesLocally checks the fence devices of the named node from this node.
 func (r *Operations) checkDevicesLocally(name ids.Node) deviceCheckResult {
 	s := r.State()
 	out := deviceCheckResult{By: r.Self()}

@@ -59,8 +59,9 @@ Keep the machine off until this command has completed.`,
 	Run:   runFenceConfirm,
 }
 
-// runFenceConfirm accepts an operator's word that a node is off. It is refused while the node shows signs of life, and
-// needs the node's name once more and a reason. It stays in the log for ever.
+// runFenceConfirm records an operator's manual confirmation that a node is off. It requires the node's name a
+// second time and a reason, and is refused while the node shows signs of life. The confirmation stays in the
+// Raft log permanently.
 func runFenceConfirm(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	if op.Confirm != op.Node || strings.TrimSpace(op.Reason) == "" {
 		return control.Answer{}, control.Usage("fence confirm requires --confirm %s and --reason", op.Node)
@@ -76,7 +77,7 @@ func runFenceConfirm(ctx context.Context, r *Operations, op control.Operation) (
 			open = f
 		}
 	}
-	// Signs of life of a later boot say nothing about the fenced one.
+	// Signs of life from a later boot are irrelevant to the boot that is being fenced.
 	if open == nil || open.Target.Boot == x.Up.Boot {
 		if sign := r.Alive(ctx, x.Name); sign != "" {
 			return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedAlive, "node", op.Node, "why", sign))

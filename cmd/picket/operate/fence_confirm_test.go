@@ -11,13 +11,14 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// TestFenceConfirmAfterRecentSignOfLife: a confirmation is never accepted while the node lives. If its kernel answered a
-// moment ago, a person who types the name is told so. A script that gives the name by a flag has cut the power.
+// TestFenceConfirmAfterRecentSignOfLife checks that a manual confirmation is never accepted while the node is
+// alive. If only its kernel responded a moment ago, an operator who typed the name at the prompt is refused
+// with that information, whereas a script that passes --confirm is assumed to have cut the power.
 func TestFenceConfirmAfterRecentSignOfLife(t *testing.T) {
 	for _, c := range []struct {
 		alive, outlived string
 		typed           bool
-		want            reason.Code // RefusedOpen: the word was taken, and nothing waits for it
+		want            reason.Code // RefusedOpen means that the liveness checks passed, but no fence is open.
 	}{
 		{"", "", true, reason.RefusedOpen},
 		{"", "it answered node3 12s ago", true, reason.RefusedAlive},

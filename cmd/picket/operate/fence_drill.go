@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FenceDrill is the drill of one fence device. Its command waits for the end, and goes on to the next device.
+// FenceDrill is the kind of operation that tests one fence device by powering its node off. The command line
+// waits for each drill to finish before it continues with the next device.
 const FenceDrill = "fence-drill"
 
 var fenceDrill = Verb{
@@ -30,8 +31,8 @@ var fenceDrill = Verb{
 	Run:   runFenceDrill,
 }
 
-// runFenceDrill cuts the power of a node on which nothing depends, by one of its fence devices. It is a fence like
-// any other, so that what is tested is what will be used.
+// runFenceDrill powers off a node on which nothing depends, through one of its fence devices. It uses an
+// ordinary fence, so that the drill exercises the same code as a real failure.
 func runFenceDrill(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s, name := r.State(), ids.Node(op.Node)
 	nc := s.Config.Node(name)
@@ -60,8 +61,8 @@ func runFenceDrill(ctx context.Context, r *Operations, op control.Operation) (co
 	}, fmt.Sprintf("%s will be powered off through %s (see picket fence history)", name, op.Device))
 }
 
-// checkDrillDevices refuses a drill with a device that no node can use now, or that belongs to another machine. A check
-// shows that without a power cut.
+// checkDrillDevices refuses a drill if the device, or another one of the same level, cannot currently be used
+// by any node or controls a different machine. A device check reveals that without cutting the power.
 func (r *Operations) checkDrillDevices(ctx context.Context, name ids.Node, nc *state.NodeConfig, device string) error {
 	all := r.checkDevicesFromAllNodes(ctx, name)
 	for _, d := range nc.Fence {

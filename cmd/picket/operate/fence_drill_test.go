@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// newFenceTestLeader is a leader of three nodes, with what each of them finds wrong with the fence device of node2; "" for
-// nothing.
+// newFenceTestLeader returns the leader of a three-node cluster. problems holds the error that each node gets
+// from the fence device of node2; the value "gone" makes the node unreachable.
 func newFenceTestLeader(t *testing.T, problems map[ids.Node]string) (*Operations, *clustertest.Cluster) {
 	t.Helper()
 	fact := func(by ids.Node) plan.DeviceFact {
@@ -56,8 +56,8 @@ func newFenceTestLeader(t *testing.T, problems map[ids.Node]string) (*Operations
 	return r, c
 }
 
-// TestFenceTestChecksFromAllNodes: every node that may have to fence reports what it finds. A witness need not reach a
-// BMC that a member reaches.
+// TestFenceTestChecksFromAllNodes checks that every node that may have to fence reports its result, and that a
+// witness need not reach a BMC that a member reaches.
 func TestFenceTestChecksFromAllNodes(t *testing.T) {
 	for name, x := range map[string]struct {
 		finds            map[ids.Node]string
@@ -84,8 +84,8 @@ func TestFenceTestChecksFromAllNodes(t *testing.T) {
 	}
 }
 
-// TestFenceDrill: a drill is a fence with that device alone. It is refused if no node can use the device, or if
-// the node is needed.
+// TestFenceDrill checks that a drill is a fence that uses only the given device, and that it is refused if no
+// node can use the device or if the node is needed.
 func TestFenceDrill(t *testing.T) {
 	op := control.Operation{Kind: FenceDrill, Node: "node2", Device: "ipmi-1", Confirm: "node2", Operator: "ann"}
 	r, c := newFenceTestLeader(t, map[ids.Node]string{"node1": "no answer"})
@@ -129,7 +129,8 @@ func TestFenceDrill(t *testing.T) {
 	}
 }
 
-// TestShadowModeRefusesDrillsAndAlerts: in a shadow cluster no fence device gets a command, and nobody gets an alert.
+// TestShadowModeRefusesDrillsAndAlerts checks that a shadow cluster sends neither commands to fence devices nor
+// test alerts.
 func TestShadowModeRefusesDrillsAndAlerts(t *testing.T) {
 	r, _ := newFenceTestLeader(t, nil)
 	r.Shadow = true

@@ -50,7 +50,8 @@ from shortly before the reported time.`,
 	Run:   runAcceptLoss,
 }
 
-// runAcceptLoss gives nothing up that the cluster still has.
+// runAcceptLoss makes an outdated replica authoritative. It refuses to do so while an online node has usable
+// replicas with every write.
 func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	v, err := r.View(ctx)
 	if err != nil {
@@ -69,7 +70,8 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 	return r.commit(ctx, op, state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorName(op)}, text)
 }
 
-// unnecessaryLossError refuses a loss for a node that is up with every write, and says how the group is served without one.
+// unnecessaryLossError returns the refusal for the case that node n is online and has every write. It explains
+// how to run the group without losing data.
 func unnecessaryLossError(p plan.Plan, g *state.Group, conf *state.GroupConfig, n ids.Node) error {
 	text := fmt.Sprintf("%s is online and has every write of %s, so no data needs to be lost", n, g.Name)
 	action := "the other replicas catch up while the group runs there; see: picket why " + string(g.Name)

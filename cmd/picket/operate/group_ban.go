@@ -42,7 +42,8 @@ replicas keep running on NODE.`,
 	},
 }
 
-// banConsequences says that a group stays down whose copies keep it from all other nodes; "" if they do not.
+// banConsequences returns a warning if the ban takes the group down because its replicas prevent it from
+// running on any other node, and "" otherwise.
 func banConsequences(s control.Status, op control.Operation) string {
 	for _, g := range s.Groups {
 		if why := pinnedReason(g, op.Node); g.Name == op.Group && why != "" {

@@ -43,8 +43,8 @@ func addForceDemotionFlag(f Flags, op *control.Operation) func() error {
 	return func() error { return nil }
 }
 
-// resumeManagement proposes a command that ends unmanaged mode or maintenance, unless picket would then demote a primary that
-// an operator has promoted.
+// resumeManagement proposes a command that ends unmanaged mode or maintenance mode. Unless op.Force is set, it
+// refuses if picket would then demote a primary that an operator has promoted.
 func (r *Operations) resumeManagement(ctx context.Context, op control.Operation, cmd state.Command, text string) (control.Answer, error) {
 	before := r.State()
 	after, _ := state.Apply(before, before.Index+1, state.Entry{Cmd: cmd})

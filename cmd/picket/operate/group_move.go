@@ -52,7 +52,7 @@ command says what it is waiting for.`,
 	Run: runMove,
 }
 
-// moveWaits returns what keeps a group from running on the target of a move.
+// moveWaits returns the waits that keep a group from running on the target of a move.
 func moveWaits(o *prediction, op control.Operation) []wait {
 	name, to := ids.Group(op.Group), ids.Node(op.To)
 	if o.runsOn(name) == to {
@@ -65,7 +65,7 @@ func moveWaits(o *prediction, op control.Operation) []wait {
 	return waits
 }
 
-// wouldStayOn reports whether a group is on a node and would remain there without a move.
+// wouldStayOn reports whether group g is on node n and would remain there without a move.
 func wouldStayOn(s *state.State, p plan.Plan, g *state.Group, n ids.Node) bool {
 	conf, view := s.Config.Group(g.Name), findGroupView(p.Groups, g.Name)
 	revokes := func(op plan.Op) bool { r, ok := op.Cmd.(state.Revoke); return ok && r.Group == g.Name }
@@ -82,6 +82,7 @@ func wouldStayOn(s *state.State, p plan.Plan, g *state.Group, n ids.Node) bool {
 	return !conf.Failback || conf.Nodes[0] == n || len(conf.With) > 0
 }
 
+// runMove moves a group to op.To, or to the next best node if op.To is empty.
 func runMove(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	g, to := s.Group(ids.Group(op.Group)), ids.Node(op.To)
@@ -107,7 +108,8 @@ func runMove(ctx context.Context, r *Operations, op control.Operation) (control.
 		return withWaits(a, r.verbs[op.Kind], op, r.predictor(ctx, nil)()), nil
 	}
 	excluded := exclusionReason(v.Plan, g.Name, to)
-	// The planner reports only the first reason against a node, and none against the last node that is left.
+	// Also consult the facts, because the planner reports only its first reason for excluding a node, and none
+	// for the last remaining node.
 	if excluded.Code == reason.CannotStartThere || hasStartBlocker(&s, v.Facts, g.Name, to) {
 		if err := r.recheckMoveTarget(ctx, op); err != nil {
 			return control.Answer{}, err
@@ -119,7 +121,8 @@ func runMove(ctx context.Context, r *Operations, op control.Operation) (control.
 		}
 	}
 	a, err := r.commitMove(ctx, op)
-	// Before format 8, the state machine drops a move to the node that is stopping the group, but keeps it after the release.
+	// Before log format 8, the state machine drops a move to the node that is stopping the group. It keeps the
+	// same move once the group has been released, so retry then.
 	if err != nil && !s.FormatEnabled(8) && g.Owner.Node == to && r.awaitRelease(ctx, g) {
 		return r.commitMove(ctx, op)
 	}
@@ -142,8 +145,8 @@ func (r *Operations) commitMove(ctx context.Context, op control.Operation) (cont
 	return r.commit(ctx, op, state.Move{Group: name, To: to, Operator: operatorName(op), For: op.For}, text)
 }
 
-// awaitRelease reports whether the owner has released the group since old was read. It waits up to moveWaitTimeout for a stop
-// that is in progress.
+// awaitRelease reports whether the owner has released the group since old was read. It waits up to
+// moveWaitTimeout for a stop that is in progress.
 func (r *Operations) awaitRelease(ctx context.Context, old *state.Group) bool {
 	ctx, cancel := context.WithTimeout(ctx, moveWaitTimeout)
 	defer cancel()
@@ -163,8 +166,8 @@ func (r *Operations) awaitRelease(ctx context.Context, old *state.Group) bool {
 	}
 }
 
-// hasStartBlocker reports whether a node was found to lack something that a group needs. Virtual IPs do not count, because the
-// planner tracks network interfaces separately.
+// hasStartBlocker reports whether an examination found that node n lacks a prerequisite of group g. Virtual IPs
+// do not count, because the planner tracks network interfaces separately.
 func hasStartBlocker(s *state.State, f plan.Facts, g ids.Group, n ids.Node) bool {
 	conf := s.Config.Group(g)
 	return conf != nil && slices.ContainsFunc(f.Cannot, func(c plan.StartBlocker) bool {
@@ -173,8 +176,9 @@ func hasStartBlocker(s *state.State, f plan.Facts, g ids.Group, n ids.Node) bool
 	})
 }
 
-// recheckMoveTarget refuses to stop a service for a node that cannot start it. The nodes are asked again first: the operator
-// may have just mended it.
+// recheckMoveTarget refuses a move whose target cannot start the group, so that the service is not stopped in
+// vain. It examines the nodes again first, because the operator may have just fixed the problem. op.Force skips
+// the check.
 func (r *Operations) recheckMoveTarget(ctx context.Context, op control.Operation) error {
 	if op.Force {
 		return nil
@@ -190,10 +194,12 @@ func (r *Operations) recheckMoveTarget(ctx context.Context, op control.Operation
 	return nil
 }
 
-// moveWaitTimeout is how long a move waits for the copy of a node: one that was restarted a moment ago needs a second or two.
+// moveWaitTimeout is how long a move waits for the target's replica to catch up, or for the group to be
+// released. A replica that has just been restarted needs a second or two.
 const moveWaitTimeout = 5 * time.Second
 
-// awaitReplicaReady waits until the log would take a move to a node whose copy is not ready, and says why not where it still would not.
+// awaitReplicaReady waits until the state machine would accept a move to a node whose replica is not ready yet.
+// After moveWaitTimeout it returns the state machine's refusal.
 func (r *Operations) awaitReplicaReady(ctx context.Context, g ids.Group, to ids.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, moveWaitTimeout)
 	defer cancel()
@@ -212,7 +218,8 @@ func (r *Operations) awaitReplicaReady(ctx context.Context, g ids.Group, to ids.
 	}
 }
 
-// conflictingGroups lists the groups of a node that are kept apart from a group.
+// conflictingGroups returns the groups on node n that have an anti-colocation constraint with g, in either
+// direction.
 func conflictingGroups(s *state.State, g ids.Group, n ids.Node) (out []string) {
 	apart := func(a, b ids.Group) bool { c := s.Config.Group(a); return c != nil && slices.Contains(c.Apart, b) }
 	for _, o := range s.Groups {
@@ -223,8 +230,8 @@ func conflictingGroups(s *state.State, g ids.Group, n ids.Node) (out []string) {
 	return out
 }
 
-// nextBestNode returns the first node, apart from the owner, that may have a group now; else one that only seems to lack
-// something; or "".
+// nextBestNode returns the first node other than the owner that is currently eligible for g. Failing that, it
+// returns the first node that is excluded because of a start blocker, which may be out of date, or "".
 func nextBestNode(p plan.Plan, g *state.Group) ids.Node {
 	var blocked ids.Node
 	for _, gv := range p.Groups {
@@ -241,7 +248,7 @@ func nextBestNode(p plan.Plan, g *state.Group) ids.Node {
 	return blocked
 }
 
-// exclusionReason says why a node may not own a group now, or nothing.
+// exclusionReason returns the reason why the plan excludes node n from owning group g, or the zero Reason.
 func exclusionReason(p plan.Plan, g ids.Group, n ids.Node) reason.Reason {
 	for _, gv := range p.Groups {
 		for _, x := range gv.Nodes {

@@ -19,7 +19,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestExclusionReason: a move to a node that may not own the group says why it waits.
+// TestExclusionReason checks that a reason is returned only for a node that the plan excludes from the given
+// group.
 func TestExclusionReason(t *testing.T) {
 	p := plan.Plan{
 		Groups: []plan.GroupView{{
@@ -38,7 +39,8 @@ func TestExclusionReason(t *testing.T) {
 	}
 }
 
-// A move names the groups that have to give way, whichever of the two has the rule.
+// TestConflictingGroups checks that a move names the groups that must leave the target, whichever of the two
+// groups has the constraint.
 func TestConflictingGroups(t *testing.T) {
 	on := func(g ids.Group, n ids.Node) state.Group {
 		return state.Group{Name: g, Epoch: 1, Owner: ids.Incarnation{Node: n}}
@@ -53,7 +55,8 @@ func TestConflictingGroups(t *testing.T) {
 	}
 }
 
-// newMoveTestCluster is a cluster whose group web is on node1, and in which node2 lacks its script if asked for.
+// newMoveTestCluster returns a cluster whose group web is on node1. If missingScript is set, the plan excludes
+// node2 because it lacks the group's script.
 func newMoveTestCluster(phase state.Phase, to ids.Node, missingScript bool) (*clustertest.Cluster, *Operations) {
 	up := func(n ids.Node) ids.Incarnation { return ids.Incarnation{Node: n, Boot: "a", Gen: 1} }
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
@@ -79,7 +82,8 @@ func newMoveTestCluster(phase state.Phase, to ids.Node, missingScript bool) (*cl
 	}, cluster.CallMux{})
 }
 
-// Of two moves the later one counts, also where it names the node that has not let go yet.
+// TestMoveBack checks that the later of two moves wins, even if its target is the node that has not released
+// the group yet.
 func TestMoveBack(t *testing.T) {
 	for _, x := range []struct {
 		phase      state.Phase
@@ -98,8 +102,8 @@ func TestMoveBack(t *testing.T) {
 	}
 }
 
-// During an upgrade from format 7, a move back to the node that is stopping the group waits for the release. If the stop takes
-// too long, the move is refused, because it would have no effect.
+// TestMoveBackBeforeFormat8 checks that, under log format 7, a move back to the node that is stopping the group
+// waits for the release. If the stop takes too long, the move must be refused, because it would have no effect.
 func TestMoveBackBeforeFormat8(t *testing.T) {
 	for stopTime, accepted := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -126,7 +130,8 @@ func TestMoveBackBeforeFormat8(t *testing.T) {
 	}
 }
 
-// A node that lacks something takes --force, whether the operator names it or it is the only other one.
+// TestForcedMove checks that a move to a node that lacks a prerequisite requires --force, whether the operator
+// names that node or it is the only alternative.
 func TestForcedMove(t *testing.T) {
 	for _, to := range []string{"node2", ""} {
 		c, r := newMoveTestCluster(state.PhaseStarted, "", true)

@@ -26,7 +26,7 @@ shows the resource IDs. Clones keep running.`,
 		},
 	},
 	waits: groupSettleWaits,
-	// The request belongs to the current ownership of the group, and is dropped when that ends.
+	// A restart request is tied to the group's current epoch, and is dropped when that epoch ends.
 	checkEffective: func(o *prediction, op control.Operation) error {
 		g := o.before.Group(ids.Group(op.Group))
 		if o.runsOn(g.Name) != "" && o.forecast.State.Group(g.Name).Epoch == g.Epoch {

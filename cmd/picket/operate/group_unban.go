@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// groupUnban lifts the ban of a group from one node, or from all.
+// groupUnban removes a group's ban from one node, or all of its bans.
 var groupUnban = Verb{
 	Kind:      "group-unban",
 	Object:    "group",

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// nodeOnline ends standby and maintenance.
+// nodeOnline ends both standby and maintenance mode.
 var nodeOnline = Verb{
 	Kind:      "node-online",
 	Object:    "node",

@@ -36,8 +36,8 @@ The machine still has the cluster's secrets. The output lists what to destroy an
 	Run: runNodeRemove,
 }
 
-// runNodeRemove takes a node out of the cluster. It must not be in the cluster file any more: a group that names a
-// removed node could never be granted again (rule 23).
+// runNodeRemove removes a node from the cluster. No group of the cluster configuration may still list the node,
+// because such a group could never be granted again (rule 23).
 func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	for _, g := range r.State().Config.Groups {
 		if slices.Contains(g.Nodes, ids.Node(op.Node)) {
@@ -52,7 +52,8 @@ func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (co
 			fmt.Sprintf("only %s has every write of %s", op.Node, last),
 			fmt.Sprintf("%s; to discard its writes instead, see: picket why %s", plan.KeepNodeListedAdvice(g, ids.Node(op.Node)), g))
 	}
-	// One of two that is no longer listened to would take the third vote.
+	// In a two-node cluster, a running node whose peer no longer accepts its messages would claim the witness
+	// vote.
 	if v, err := r.View(ctx); err != nil {
 		return control.Answer{}, err
 	} else if v.Vote.IsVoter() && slices.Contains(core.VotingPair(v.Servers), ids.Node(op.Node)) && (!v.Vote.Held || op.Node == string(r.Self())) {
@@ -66,7 +67,8 @@ func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (co
 	return control.Answer{Text: describeRemoval(r.State(), op.Node), Index: i}, err
 }
 
-// describeRemoval says what the machine of a removed node still has, and what to do about it.
+// describeRemoval returns the output of "picket node remove", which lists the secrets that remain on the
+// machine and what to do about them.
 func describeRemoval(s state.State, node string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s is no longer part of the cluster; to use the machine again, stop picket on it, delete its node configuration and state directory, and join it again\n", node)
@@ -86,8 +88,9 @@ func describeRemoval(s state.State, node string) string {
 	return b.String()
 }
 
-// secretLocations lists the files with secrets that the cluster file names, and the keys at which it holds one. The revision
-// before counts, too: it had the fence devices of a node that was just taken out.
+// secretLocations returns the secret files that the cluster configuration refers to, and the keys at which it
+// contains a secret inline. It includes the previous revision, which had the fence devices of a node that was
+// just taken out of the configuration.
 func secretLocations(s state.State) (files, inline []string) {
 	texts := []string{s.Config.Source}
 	if n := len(s.History); n > 1 {

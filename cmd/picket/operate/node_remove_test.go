@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestDescribeRemovalListsSecrets: the answer names each secret's place, also of the node's own BMC, and never a secret.
+// TestDescribeRemovalListsSecrets checks that the answer gives the location of each secret, including the
+// password of the removed node's own BMC, and never the secret itself.
 func TestDescribeRemovalListsSecrets(t *testing.T) {
 	const now = `cluster: demo
 nodes:

@@ -6,8 +6,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestStandbyConsequences: services that no other node may have are named. Those that only lack a fence device would
-// move in order.
+// TestStandbyConsequences checks that the warning names the groups that no other node can run. Groups that only
+// lack a fence device are not named, because they can move gracefully.
 func TestStandbyConsequences(t *testing.T) {
 	loss := func(code string) control.Status {
 		return control.Status{

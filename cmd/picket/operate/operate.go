@@ -21,62 +21,70 @@ import (
 	"github.com/picket-ha/picket/resources/ocf"
 )
 
-// Options is what New needs.
+// Options holds the dependencies of Operations.
 type Options struct {
 	cluster.Cluster
 	Log *slog.Logger
-	// Name is the cluster's.
+	// Name is the name of the cluster.
 	Name string
-	// Shadow says that this is a shadow cluster: it touches no machine, and sends nobody alerts of what did not
-	// happen.
+	// Shadow is true in a shadow cluster, which must not act on any machine or send alerts about things that
+	// did not happen.
 	Shadow bool
-	// CA identifies the cluster in a token.
+	// CA returns the current CA, whose fingerprint identifies the cluster in a join token.
 	CA func() pki.CA
-	// View returns what this node sees now.
+	// View returns this node's current view of the cluster.
 	View func(context.Context) (core.View, error)
-	// Founded waits a short time until the log of a new cluster has its first entries.
+	// Founded waits briefly until the Raft log of a new cluster has its initial entries, and reports whether it
+	// has.
 	Founded func(context.Context) bool
-	// StepDown hands the leadership over.
+	// StepDown transfers leadership to another node.
 	StepDown func(context.Context) error
-	// Examine asks the nodes about a cluster file, and adds to the answer what they lack.
+	// Examine checks the nodes against a new cluster configuration and adds their missing prerequisites to the
+	// answer.
 	Examine func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (Examination, error)
-	// Lacks asks the nodes now what they could not start.
+	// Lacks examines the nodes now and returns the resources that they cannot start.
 	Lacks func(context.Context) []plan.StartBlocker
-	// AskCopy has this node's copy of a resource answer a program.
+	// AskCopy passes the arguments of a helper program to this node's replica of a resource, and returns the
+	// output and the exit code for that program.
 	AskCopy func(context.Context, ids.Resource, []string) (out string, code int, err error)
-	// Agent reads the metadata of a resource's agent on this machine.
+	// Agent reads the metadata of a resource's OCF agent on this machine.
 	Agent func(context.Context, state.ResourceConfig) (ocf.Metadata, error)
-	// CheckDevice checks a fence device from this node now, and tells the planner.
+	// CheckDevice checks a fence device from this node now, and also reports the result to the planner.
 	CheckDevice func(ids.Node, state.FenceDevice) plan.DeviceFact
-	// Alive asks all nodes for signs of life of a node, and returns them, or "".
+	// Alive queries all nodes for signs of life of the given node. It returns a description of them, or "" if
+	// there are none.
 	Alive func(context.Context, ids.Node) string
-	// Outlived returns when a node's kernel recently answered although its daemon was silent, or "".
+	// Outlived describes when the given node's kernel recently responded although its daemon did not. It
+	// returns "" if that has not happened.
 	Outlived func(context.Context, ids.Node) string
-	// JoinCommand is the command for a machine that joins with that token.
+	// JoinCommand returns the command line with which a machine joins using token.
 	JoinCommand func(token string) string
 	Logins      Logins
-	// Drill drills a watchdog. PrepareDrill refuses the drill of a fence device if anything depends on its node.
-	// If that node is this one, another node leads first.
+	// Drill runs a watchdog drill. PrepareDrill refuses the drill of a fence device if anything depends on the
+	// device's node, and transfers leadership first if that node is this one.
 	Drill        func(context.Context, control.Operation) (control.Answer, error)
 	PrepareDrill func(context.Context, ids.Node) error
-	RotateKey    func(ctx context.Context, who string) (control.Answer, error)
-	RotateCA     func(ctx context.Context, who string) (control.Answer, error)
-	Reload       func(context.Context) (control.Answer, error)
-	// TryPlace says why this node could not take a third vote at a place. Post hands the core an event.
+	// RotateKey and RotateCA rotate the heartbeat key and the CA on behalf of the operator who.
+	RotateKey func(ctx context.Context, who string) (control.Answer, error)
+	RotateCA  func(ctx context.Context, who string) (control.Answer, error)
+	// Reload prepares the replacement of this node's daemon.
+	Reload func(context.Context) (control.Answer, error)
+	// TryPlace returns an error if this node could not claim the witness vote at the given witness store. Post
+	// sends an event to the consensus core.
 	TryPlace func(context.Context, vote.Place) error
 	Post     func(core.Event)
-	// TestAlerts makes every node send a test to every target of 'alerts:'.
+	// TestAlerts makes every node send a test alert to every configured target.
 	TestAlerts func(context.Context) (control.Answer, error)
 }
 
-// Operations carries out operations, here or by calling the leader.
+// Operations runs operator commands, forwarding them to the leader where necessary.
 type Operations struct {
 	Options
 	verbs   map[string]Verb
 	answers answerCache
 }
 
-// New also registers the answers to other nodes.
+// New returns an Operations and registers its RPC handlers with calls.
 func New(o Options, calls cluster.CallMux) *Operations {
 	r := &Operations{Options: o, verbs: map[string]Verb{}}
 	calls.Handle(callCheckWitnessStore, r.handleCheckWitnessStore)
@@ -90,18 +98,20 @@ func New(o Options, calls cluster.CallMux) *Operations {
 	return r
 }
 
-// callOperate passes an operation on to the leader.
+// callOperate is the RPC method that forwards an operation to the leader.
 const callOperate = "operate"
 
-// Check returns what is wrong with the form of an operation.
+// Check validates the form of an operation. It is equivalent to the package-level function Check.
 func (r *Operations) Check(op control.Operation) *control.Error { return Check(op) }
 
-// leaderTimeout is how long a command waits for a leader. An election takes a second or two (consensus/DESIGN.md, "Timing"),
-// and an operator who types a command during a fault should not have to know that.
+// leaderTimeout is how long a command waits for a leader. An election takes a second or two
+// (consensus/DESIGN.md, "Timing"), and an operator who runs a command during a failure should not have to know
+// that.
 const leaderTimeout = 3 * time.Second
 
-// Operate carries out an operation. If another node leads, that one does it, and is told the operator's name.
-// Nothing happens while there is no leader, so it is tried again.
+// Operate runs an operation and returns its answer. Unless the verb runs locally, the leader runs it, and
+// receives the operator's name with it. While there is no leader, Operate retries for up to leaderTimeout,
+// which is safe because such an attempt has no effect.
 func (r *Operations) Operate(ctx context.Context, op control.Operation) (control.Answer, error) {
 	if runHere := r.verbs[op.Kind].RunHere; runHere != nil {
 		return runHere(ctx, r, op)
@@ -120,6 +130,7 @@ func (r *Operations) Operate(ctx context.Context, op control.Operation) (control
 	}
 }
 
+// sendToLeader makes one attempt to run an operation on the leader, which may be this node.
 func (r *Operations) sendToLeader(ctx context.Context, op control.Operation) (control.Answer, error) {
 	forwarded := op
 	forwarded.Operator += " at " + string(r.Self())
@@ -150,7 +161,7 @@ func (r *Operations) sendToLeader(ctx context.Context, op control.Operation) (co
 	return noteIfNotExamined(op, a, leader), CheckFinalized(a, op, string(leader)+", the leader,")
 }
 
-// handleForwarded carries out an operation that another node passed on.
+// handleForwarded runs an operation that another node has forwarded. It fails unless this node is the leader.
 func (r *Operations) handleForwarded(ctx context.Context, c cluster.Call) ([]byte, error) {
 	if v, err := r.View(ctx); err != nil || !v.Leading {
 		return nil, cluster.ToRemote(cluster.NoLeader())
@@ -170,7 +181,8 @@ func (r *Operations) handleForwarded(ctx context.Context, c cluster.Call) ([]byt
 	return json.Marshal(a)
 }
 
-// runOnLeader carries out an operation on the leader, and a repeated one only once.
+// runOnLeader runs an operation on this node, which must be the leader. An operation with an ID is
+// deduplicated.
 func (r *Operations) runOnLeader(ctx context.Context, op control.Operation) (control.Answer, error) {
 	if !r.Founded(ctx) {
 		return control.Answer{}, cluster.NoLeader()
@@ -184,8 +196,8 @@ func (r *Operations) runOnLeader(ctx context.Context, op control.Operation) (con
 func (r *Operations) runVerb(ctx context.Context, op control.Operation) (control.Answer, error) {
 	switch v := r.verbs[op.Kind]; {
 	case v.Run != nil:
-		// It reads the state, and may answer without an entry: "nothing to change", or a refusal. A leader that is new, or
-		// has a successor, would answer by what is no longer so.
+		// Run reads the state and may answer without a log entry, with "nothing to change" or a refusal.
+		// Without this barrier, a new or deposed leader could base that answer on stale state.
 		if err := r.CatchUp(ctx); err != nil {
 			return control.Answer{}, err
 		}
@@ -197,15 +209,16 @@ func (r *Operations) runVerb(ctx context.Context, op control.Operation) (control
 	return control.Answer{}, control.Usage(unknownCommandFormat, op.Kind)
 }
 
-// HandOver hands the leadership over before an operation against this node itself. It never passes the
-// operation on, because the answer would come back through a node that is being switched off. The node that
-// asked finds the new leader by itself.
+// HandOver transfers leadership away from this node before an operation that targets it. It always returns an
+// error, normally cluster.NoLeader, which makes the requesting node retry with the new leader. It does not
+// forward the operation, because the response would have to return through a node that is being powered off.
 func HandOver(ctx context.Context, c cluster.Cluster, stepDown func(context.Context) error) error {
 	if err := stepDown(ctx); err != nil {
 		return control.Unavailable("",
 			"this node is the leader and could not transfer leadership: "+err.Error(), "repeat the command from another node")
 	}
-	// An operation that is repeated at once must not find a node that still believes that it leads.
+	// Wait until this node has stepped down, so that an immediate retry does not find it still acting as the
+	// leader.
 	for deadline := time.Now().Add(leaderTimeout); c.Leader() == c.Self() && time.Now().Before(deadline) && ctx.Err() == nil; {
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -214,7 +227,8 @@ func HandOver(ctx context.Context, c cluster.Cluster, stepDown func(context.Cont
 
 func (r *Operations) handOver(ctx context.Context) error { return HandOver(ctx, r, r.StepDown) }
 
-// refuseInShadow refuses what would touch a machine or a person where another cluster manager runs the services.
+// refuseInShadow returns a refusal in shadow mode, where another cluster manager runs the services. It guards
+// operations that would act on a machine or notify a person. what names the operation.
 func (r *Operations) refuseInShadow(what string) error {
 	if !r.Shadow {
 		return nil

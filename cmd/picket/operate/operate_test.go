@@ -18,7 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// newTestOperations makes Operations on a cluster that is founded.
+// newTestOperations returns an Operations for the bootstrapped cluster c, and its RPC handlers.
 func newTestOperations(c *clustertest.Cluster) (*Operations, cluster.CallMux) {
 	calls := cluster.CallMux{}
 	return New(Options{
@@ -29,7 +29,8 @@ func newTestOperations(c *clustertest.Cluster) (*Operations, cluster.CallMux) {
 	}, calls), calls
 }
 
-// TestCommandVerbs: each verb makes one log entry, and describes the result in a sentence.
+// TestCommandVerbs checks the log entry that each verb with a Command function creates, and that the verb
+// describes the result.
 func TestCommandVerbs(t *testing.T) {
 	const by, hour = "root(uid 0) (tidy up)", time.Hour
 	want := map[string]state.Command{
@@ -67,8 +68,8 @@ func TestCommandVerbs(t *testing.T) {
 	}
 }
 
-// TestDuplicateOperationRunsOnce: an operation that is sent again with the same id is carried out once, unless the first one
-// failed.
+// TestDuplicateOperationRunsOnce checks that an operation that is sent again with the same ID runs only once,
+// unless the first attempt failed.
 func TestDuplicateOperationRunsOnce(t *testing.T) {
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
 	c.SetState(state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}}})
@@ -87,8 +88,8 @@ func TestDuplicateOperationRunsOnce(t *testing.T) {
 	}
 }
 
-// TestForwardToLeader: the leader is told who the operator is and where. Its refusal comes back complete. A missing
-// answer does not mean that nothing happened.
+// TestForwardToLeader checks that the leader learns the operator's name and node, that its refusal is returned
+// intact, and that a missing response is reported as an unknown outcome.
 func TestForwardToLeader(t *testing.T) {
 	var received control.Operation
 	var leaderErr error
@@ -121,8 +122,9 @@ func TestForwardToLeader(t *testing.T) {
 	}
 }
 
-// TestOperationTargetingLeader: a leader that is to be fenced makes another node lead, and the asking node asks that
-// one. An answer through the fenced machine would be cut off.
+// TestOperationTargetingLeader checks that a leader which is the target of an operation steps down and lets the
+// requesting node retry with the new leader. It must not forward the operation, because fencing would cut off
+// the response.
 func TestOperationTargetingLeader(t *testing.T) {
 	for _, kind := range []string{"fence", "fence-test", "node-remove"} {
 		t.Run(kind, func(t *testing.T) {

@@ -16,9 +16,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// prediction is the planner's prediction of what follows a command. It assumes that starts and stops succeed, and that
-// unreachable nodes stay unreachable.
+// prediction is the planner's prediction of what follows a command. It assumes that starts and stops succeed,
+// and that unreachable nodes stay unreachable.
 type prediction struct {
+	// before and plan are the state and the plan before the command.
 	before   state.State
 	plan     plan.Plan
 	forecast plan.Forecast
@@ -34,8 +35,8 @@ const (
 	noPredictionNote = "picket could not predict whether the command takes effect immediately; check with: picket status"
 )
 
-// commit appends the command of an operation to the Raft log. The answer has the given text, followed by everything
-// that the effect of the command has to wait for.
+// commit appends the command of an operation to the Raft log, unless the verb's checkEffective refuses it. The
+// answer has the given text, followed by everything that the effect of the command has to wait for.
 func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state.Command, text string) (control.Answer, error) {
 	verb, predict := r.verbs[op.Kind], r.predictor(ctx, cmd)
 	if verb.checkEffective != nil && predict() != nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// Reload replaces the daemon that was asked, and no other. Package cli sends it, and waits for the new daemon.
+// Reload is the kind of operation that replaces the daemon which receives it; other nodes are not affected.
+// Package cli sends it and waits for the new daemon.
 const Reload = "reload"
 
 var reload = Verb{

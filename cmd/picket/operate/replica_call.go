@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// replicaCall is how the programs that a copy runs, and the handlers of DRBD, reach that copy.
+// replicaCall lets the helper programs of a replica, such as DRBD's handlers, call that replica in the local
+// daemon.
 var replicaCall = Verb{
 	Kind: "replica-call",
 	RunHere: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// otherInSyncNodes are the other nodes that have every write of a copy's resource.
+// otherInSyncNodes returns the other nodes that have an in-sync replica of the same resource as replica.
 func otherInSyncNodes(g control.GroupStatus, replica control.CopyStatus) (out []ids.Node) {
 	for _, c := range g.Copies {
 		if c.Resource == replica.Resource && c.Node != replica.Node && c.Complete {
@@ -20,7 +20,8 @@ func otherInSyncNodes(g control.GroupStatus, replica control.CopyStatus) (out []
 	return out
 }
 
-// pinnedReason says why the copies of a group that is to run keep it from all other nodes; "" if they do not.
+// pinnedReason explains why the replicas of g prevent it from running anywhere but on node. It returns "" if
+// they do not, or if the group is not supposed to run.
 func pinnedReason(g control.GroupStatus, node string) string {
 	for _, c := range g.Copies {
 		switch {
@@ -34,7 +35,8 @@ func pinnedReason(g control.GroupStatus, node string) string {
 	return ""
 }
 
-// describeReplicaLoss has a line for each complete copy that goes with a node.
+// describeReplicaLoss returns a line of text for each in-sync replica that becomes unavailable when node goes
+// down.
 func describeReplicaLoss(s control.Status, node string) (text string) {
 	for _, g := range s.Groups {
 		for _, c := range g.Copies {
@@ -50,7 +52,7 @@ func describeReplicaLoss(s control.Status, node string) (text string) {
 	return text
 }
 
-// describeReplicaChanges says which copies of data a configuration makes and ends.
+// describeReplicaChanges describes the replicas that configuration c adds and removes.
 func describeReplicaChanges(s *state.State, c *state.Config) (out []string) {
 	oldNodes, newNodes := promotableResourceNodes(&s.Config), promotableResourceNodes(c)
 	for _, g := range c.Groups {
@@ -73,8 +75,8 @@ func describeReplicaChanges(s *state.State, c *state.Config) (out []string) {
 	return out
 }
 
-// droppedReplicaWarnings warns of a configuration that leaves out all nodes that have every write of a resource, or that forgets
-// which those are while others lack some.
+// droppedReplicaWarnings warns if configuration c omits all in-sync replicas of a resource, or discards the
+// record of the in-sync set while other replicas are behind.
 func droppedReplicaWarnings(s *state.State, c *state.Config) (out []string) {
 	newNodes := promotableResourceNodes(c)
 	for _, x := range s.Replicas {
@@ -90,7 +92,7 @@ func droppedReplicaWarnings(s *state.State, c *state.Config) (out []string) {
 	return out
 }
 
-// promotableResourceNodes are the nodes of each resource that a configuration promotes.
+// promotableResourceNodes maps each promotable resource of c to the nodes of its group.
 func promotableResourceNodes(c *state.Config) map[ids.Resource][]ids.Node {
 	out := map[ids.Resource][]ids.Node{}
 	for _, g := range c.Groups {
@@ -103,7 +105,7 @@ func promotableResourceNodes(c *state.Config) map[ids.Resource][]ids.Node {
 	return out
 }
 
-// subtractNodes are the nodes of a list that another one has not.
+// subtractNodes returns the nodes in list that are not in exclude.
 func subtractNodes(list, exclude []ids.Node) []ids.Node {
 	return slices.DeleteFunc(slices.Clone(list), func(n ids.Node) bool { return slices.Contains(exclude, n) })
 }

@@ -20,7 +20,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// refusalText carries an operation out in a scene, and returns why it was refused and the remedy; "" if it was done.
+// refusalText runs op in a scene and updates the scene's state. It returns the text and the suggested action of
+// the refusal, or "" if the operation succeeded.
 func refusalText(t *testing.T, scene *statustest.Scene, op control.Operation) string {
 	t.Helper()
 	c := &clustertest.Cluster{Name: "node3", Led: "node3"}
@@ -37,7 +38,7 @@ func refusalText(t *testing.T, scene *statustest.Scene, op control.Operation) st
 	return ""
 }
 
-// withNodes is the configuration of a scene with other nodes for its first group.
+// withNodes returns the configuration of a scene with the nodes of its first group replaced.
 func withNodes(scene *statustest.Scene, nodes ...ids.Node) state.Config {
 	c := scene.State.Config
 	c.Groups = slices.Clone(c.Groups)
@@ -45,7 +46,8 @@ func withNodes(scene *statustest.Scene, nodes ...ids.Node) state.Config {
 	return c
 }
 
-// Nothing is given up while a node is up that has it all, and that node is not removed.
+// TestAcceptLoss checks that data loss is refused while a node with every write is online, and that such a node
+// cannot be removed.
 func TestAcceptLoss(t *testing.T) {
 	scene := statustest.NewReplicatedScene(t).CatchUp().FallBehind()
 	accept := control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: scene.State.Replica(statustest.DataResource).OutOfSyncRecord("node2").Since}
@@ -72,7 +74,8 @@ func TestAcceptLoss(t *testing.T) {
 	}
 }
 
-// A node that is up with a broken copy does not stand in the way.
+// TestAcceptLossWithBrokenReplica checks that an online node with a broken replica does not prevent accepting
+// data loss.
 func TestAcceptLossWithBrokenReplica(t *testing.T) {
 	scene := statustest.NewReplicatedScene(t).CatchUp().FallBehind().Release("db")
 	scene.ReportReplica(statustest.DataResource, state.Copy{Node: "node1", Is: state.CopyLost, Why: "its disk is gone"})
@@ -82,7 +85,7 @@ func TestAcceptLossWithBrokenReplica(t *testing.T) {
 	}
 }
 
-// A call has the words and the exit code of the copy.
+// TestReplicaCall checks that the answer carries the replica's output and exit code.
 func TestReplicaCall(t *testing.T) {
 	r, _ := newTestOperations(&clustertest.Cluster{Name: "node1"})
 	r.AskCopy = func(_ context.Context, id ids.Resource, args []string) (string, int, error) {
@@ -94,7 +97,8 @@ func TestReplicaCall(t *testing.T) {
 	}
 }
 
-// What keeps a group from its last complete copy, or cuts that off, says so first.
+// TestLastReplicaConsequences checks that a ban, standby or fence warns the operator if it affects the last
+// in-sync replica.
 func TestLastReplicaConsequences(t *testing.T) {
 	status := func(second bool) control.Status {
 		return control.Status{
@@ -139,7 +143,8 @@ func TestDescribeReplicaChanges(t *testing.T) {
 		"picket will no longer record that only node1 has every write of script:/data, so make a note of it")
 }
 
-// The forecast of a file whose copies have not spoken yet starts the group where it runs, whether picket ran it or not.
+// TestForecastWithNewReplicas checks that the forecast for a configuration whose replicas have not reported yet
+// starts the group where it is running, whether or not picket started it.
 func TestForecastWithNewReplicas(t *testing.T) {
 	plain := statustest.ReplicatedGroup("db", "script:/plain", "")
 	for name, scene := range map[string]*statustest.Scene{
@@ -158,7 +163,8 @@ func TestForecastWithNewReplicas(t *testing.T) {
 	}
 }
 
-// A move to a node whose copy is behind waits for it, and is refused with what to do where it stays behind.
+// TestMoveAwaitsReplica checks that a move waits for a replica that is behind, and is refused with instructions
+// if the replica does not catch up.
 func TestMoveAwaitsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		op := control.Operation{Kind: "group-move", Group: "db", To: "node2"}
@@ -179,7 +185,8 @@ func TestMoveAwaitsReplica(t *testing.T) {
 	})
 }
 
-// Ending unmanaged mode or maintenance would demote a primary that was promoted by hand.
+// TestResumeManagement checks that ending unmanaged mode or maintenance mode requires --force if it would
+// demote a manually promoted primary.
 func TestResumeManagement(t *testing.T) {
 	for _, test := range []struct {
 		pause  state.Command

@@ -62,7 +62,8 @@ func runTokenCreate(ctx context.Context, r *Operations, op control.Operation) (c
 		return control.Answer{}, control.Usage("%s", err.Error())
 	}
 	warnings := evictedTokenWarnings(r.State(), time.Now())
-	// Not ProposeOnce: the log has only the hash, so another leader could not tell the token again.
+	// Use Propose rather than ProposeOnce. The log has only the token's hash, so another leader could not
+	// return the same token for a repeated operation.
 	i, err := r.Propose(ctx, state.TokenMint{Hash: t.Hash, Expires: t.Expires.UnixMilli(), By: op.Operator})
 	if err != nil {
 		return control.Answer{}, err
@@ -78,7 +79,8 @@ func runTokenCreate(ctx context.Context, r *Operations, op control.Operation) (c
 	}, nil
 }
 
-// evictedTokenWarnings names a valid token that ends when another one is made: the log keeps only the newest.
+// evictedTokenWarnings returns a warning if creating another token evicts one that is still valid. The state
+// keeps only the newest state.MaxTokens tokens.
 func evictedTokenWarnings(s state.State, now time.Time) []string {
 	if len(s.Tokens) < state.MaxTokens {
 		return nil

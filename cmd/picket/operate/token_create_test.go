@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestEvictedTokenWarnings: a valid token that ends because of newer ones is named, and an invalid one is not.
+// TestEvictedTokenWarnings checks that there is a warning if a new token evicts a valid one, but not if it
+// evicts an expired or used one.
 func TestEvictedTokenWarnings(t *testing.T) {
 	now := time.Now()
 	s := state.State{}

@@ -67,8 +67,8 @@ func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (c
 	return a, nil
 }
 
-// newIDCheck makes the check that the text of an operation is an ID, of those that a command lists. It does not quote the
-// text, which may be the token itself.
+// newIDCheck returns a Verb.Check function that requires op.Text to be an ID of the kind that listCommand
+// prints. Its error does not quote the text, which may be the secret token itself.
 func newIDCheck(listCommand string) func(control.Operation) *control.Error {
 	return func(op control.Operation) *control.Error {
 		if len(op.Text) != 8 || strings.Trim(op.Text, "0123456789abcdef") != "" {
@@ -78,7 +78,7 @@ func newIDCheck(listCommand string) func(control.Operation) *control.Error {
 	}
 }
 
-// showTokens makes a table of join tokens or of logins.
+// showTokens formats join tokens or web UI logins as a table.
 func showTokens(a control.Answer) (answer, note string) {
 	if len(a.Tokens) == 0 {
 		return "", a.Text

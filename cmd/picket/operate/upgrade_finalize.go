@@ -27,14 +27,15 @@ pending.`,
 	Run: runFinalize,
 }
 
-// The answer if there is nothing to do. picket 0.2.0 does not add the note.
+// The answer to "picket upgrade finalize" if there is nothing to do. picket 0.2.0 does not append formatNote.
 const (
 	nothingToFinalize = "nothing to do: no upgrade is open"
 	formatNote        = " (the log has format %d)"
 )
 
-// CheckFinalized returns a refusal if an answer to upgrade finalize comes from an older daemon, which has found nothing to do
-// because it does not know the format of this program. who names that daemon.
+// CheckFinalized returns a refusal if a is an older daemon's answer to "picket upgrade finalize". Such a daemon
+// reports that there is nothing to do, because it does not know this version's log format. daemon names it in
+// the message.
 func CheckFinalized(a control.Answer, op control.Operation, daemon string) error {
 	note, ok := strings.CutPrefix(a.Text, nothingToFinalize)
 	if op.Kind != finalizeKind || !ok {
@@ -60,24 +61,26 @@ func runFinalize(ctx context.Context, r *Operations, op control.Operation) (cont
 	return control.Answer{Index: i, Text: "the upgrade is finalized; you can no longer downgrade to picket " + s.OldestVersion()}, err
 }
 
-// raiseFormat puts a format in force. It does not matter whether somebody else was faster.
+// raiseFormat enables a log format. It also succeeds if someone else has enabled the format first.
 func (r *Operations) raiseFormat(ctx context.Context, format int, op control.Operation) (uint64, error) {
 	i, err := r.Propose(ctx, state.Raise{To: format})
 	if s := r.State(); err != nil && s.FormatEnabled(format) {
 		return s.Index, nil
 	}
-	if err == nil { // the entry has no room for a name: 0.1.0 reads it, too
+	if err == nil { // Log the operator here. The entry has no field for a name, because picket 0.1.0 must be able to read it.
 		r.Log.Info("upgrade finalized; downgrade is no longer possible", "format", format, "operator", op.Operator)
 	}
 	return i, err
 }
 
-// maxImplicitFormat is the newest format that came into force by itself, in picket 0.1.0. Scripts of that time upgrade, and then
-// apply a file that needs it.
+// maxImplicitFormat is the newest log format that applying a configuration may enable. picket 0.1.0 enabled it
+// automatically, so scripts from that time upgrade and then apply a configuration that needs it, without
+// finalizing.
 const maxImplicitFormat = 7
 
-// withRequiredFormat returns the state with the format that a configuration needs, and what it costs to put that in force; ""
-// where it is in force.
+// withRequiredFormat returns s with the log format that c needs. lostDowngrade describes the downgrade that
+// enabling this format would rule out, and is "" if the format is already enabled. It returns a refusal if the
+// format cannot be enabled implicitly.
 func withRequiredFormat(s state.State, c *state.Config) (next state.State, lostDowngrade string, err error) {
 	format, what := state.RequiredFormat(c)
 	if s.FormatEnabled(format) {

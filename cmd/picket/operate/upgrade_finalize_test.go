@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// upgradingState is a cluster of a format whose first node has this version, and whose second one declares another.
+// upgradingState returns a state with the given log format in which node1 runs this version and node2 runs the
+// version other.
 func upgradingState(format int, other string) state.State {
 	return state.State{
 		Format: format,
@@ -29,7 +30,8 @@ func wantRefused(t *testing.T, err error, want string) {
 	}
 }
 
-// TestFinalize: only root closes the way back, only when no node needs it, and a second time does no harm.
+// TestFinalize checks that only root may finalize an upgrade, that all nodes must run the new version, and that
+// finalizing twice is harmless.
 func TestFinalize(t *testing.T) {
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
 	r, _ := newTestOperations(c)
@@ -53,7 +55,8 @@ func TestFinalize(t *testing.T) {
 	}
 }
 
-// TestFinalizeAtOlderLeader: that a leader does not know the command is no slip of the operator.
+// TestFinalizeAtOlderLeader checks that a leader which does not know the command causes a refusal rather than a
+// usage error.
 func TestFinalizeAtOlderLeader(t *testing.T) {
 	for _, text := range []string{`operation "upgrade-finalize" is not known`, `this version does not know the command "upgrade-finalize"`} {
 		c := &clustertest.Cluster{Name: "node1", Led: "node2"}
@@ -66,7 +69,7 @@ func TestFinalizeAtOlderLeader(t *testing.T) {
 	}
 }
 
-// TestWithRequiredFormat: a file brings format 7 with it, and never a later one.
+// TestWithRequiredFormat checks that applying a configuration can enable log format 7, but never a later one.
 func TestWithRequiredFormat(t *testing.T) {
 	plain := state.Config{}
 	seven := state.Config{Groups: []state.GroupConfig{{OnStopFail: "block"}}}

@@ -1,5 +1,6 @@
-// Package operate is what an operator can have the cluster do. Each verb has a file with its command line, its
-// checks, and what the leader does.
+// Package operate implements the commands with which an operator controls the cluster. Each command is a Verb,
+// defined in one file together with its command line, its validation and its implementation on the leader. The
+// package also examines the nodes for the prerequisites of a cluster configuration.
 package operate
 
 import (
@@ -14,32 +15,32 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Verb is an operation of an operator.
+// Verb defines one kind of operator command. Exactly one of Command, Run and RunHere must be set.
 type Verb struct {
-	// Kind is its name in control.Operation.
+	// Kind is the verb's name in control.Operation.
 	Kind string
-	// Object is what it is done to, and the field of the operation that must be set: group, node, text (an id),
-	// address (text as it was typed), or "" for nothing.
+	// Object is the kind of the verb's argument, and selects the field of the operation that must be set:
+	// "group", "node", "text" (such as an ID), "address" (op.Text exactly as typed), or "" for no argument.
 	Object string
-	// Operators says that members of the operators' group may do it, and not only root. Such a verb moves, stops
-	// or clears something, and can be undone. What changes the configuration, the cluster or a machine's power
-	// is for root.
+	// Operators is true if members of the operators' Unix group may use the verb, and not only root. Such a
+	// verb moves, stops or clears something and can be undone. Verbs that change the configuration, the cluster
+	// itself or a machine's power are reserved for root.
 	Operators bool
-	// MayExpire says that it may be given a time after which it ends.
+	// MayExpire is true if the operation accepts a duration after which its effect ends.
 	MayExpire bool
-	// Check finds what else is wrong with the form of an operation. It knows nothing of the cluster. It may be
-	// nil.
+	// Check performs additional validation of an operation's form, without any knowledge of the cluster. It may
+	// be nil.
 	Check func(op control.Operation) *control.Error
 
-	// Line is its command line. It is nil if the command does more than send the operation; then it is in
-	// package cli.
+	// Line defines the verb's command line. It is nil if the command does more than send the operation, in
+	// which case package cli defines it.
 	Line *Line
 
-	// Command makes the log entry that carries it out, and the answer for the operator.
+	// Command returns the single log entry that implements the operation, and the text of the answer.
 	Command func(op control.Operation) (state.Command, string)
-	// Run carries it out on the leader, if one log entry is not enough.
+	// Run implements the operation on the leader, for verbs that need more than a single log entry.
 	Run func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error)
-	// RunHere carries it out on the node that was asked, whoever leads.
+	// RunHere implements the operation on the node that received it, regardless of which node is the leader.
 	RunHere func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error)
 
 	// waits returns the promised effects that are not predicted to happen. Every verb that uses Command or
@@ -49,48 +50,48 @@ type Verb struct {
 	checkEffective func(*prediction, control.Operation) error
 }
 
-// Line is the command line of a verb: picket PARENT USE.
+// Line defines the command line of a verb, which has the form "picket PARENT USE".
 type Line struct {
 	Parent                    string // the parent command, "" for none
 	Use, Short, Long, Example string
-	// Flags adds the flags, which fill in the operation. typed is called after they are parsed. It may complete
-	// the operation, and returns what is wrong with the flags.
+	// Flags registers the flags that fill in the operation. The returned function, if not nil, is called after
+	// the flags have been parsed. It may complete the operation, and returns an error if the flags are invalid.
 	Flags func(f Flags, op *control.Operation) (typed func() error)
-	// Ask returns what a person is asked first. It may be nil, or return a question without a warning, to ask
-	// nothing.
+	// Ask returns the confirmation prompt for the operation. There is no prompt if Ask is nil or returns a
+	// Question without a Warning.
 	Ask func(op control.Operation) Question
-	// Consequences returns what a person at a terminal reads before he has to type the node's name; "" to ask
-	// nothing. Scripts are never asked.
+	// Consequences returns the warning that an operator at a terminal sees before having to type the node's
+	// name, or "" to skip the prompt. Scripts are never prompted.
 	Consequences func(s control.Status, op control.Operation) string
 	// But is ignored.
 	//
 	// Deprecated: The leader reports what a command waits for in control.Answer.Waiting.
 	But func(s control.Status, op control.Operation) string
-	// Show returns what is printed of the answer, and what is said beside it. If it is nil, the text is printed.
-	// A command with Show has --json.
+	// Show formats the answer as the command's output and an accompanying remark for the operator. If Show is
+	// nil, the answer's text is printed. A command with Show also has a --json flag.
 	Show func(a control.Answer) (answer, talk string)
 }
 
-// nodeConsequences adapts a function that needs only the node to Line.Consequences.
+// nodeConsequences adapts a function that needs only the node's name for use as Line.Consequences.
 func nodeConsequences(describe func(control.Status, string) string) func(control.Status, control.Operation) string {
 	return func(s control.Status, op control.Operation) string { return describe(s, op.Node) }
 }
 
-// Flags is the flag set of a command.
+// Flags is the part of a command's flag set that verbs use.
 type Flags interface {
 	BoolVar(p *bool, name string, value bool, usage string)
 	StringVar(p *string, name, value, usage string)
 	DurationVar(p *time.Duration, name string, value time.Duration, usage string)
 }
 
-// Question is asked before a dangerous operation.
+// Question is the confirmation prompt for a dangerous operation.
 type Question struct {
 	Warning string
-	Flags   string // what to give instead when there is no terminal
-	Reason  string // the question for a reason; "" to ask for none
+	Flags   string // names the flags to pass instead if there is no terminal
+	Reason  string // prompt for a reason, or "" if none is needed
 }
 
-// Verbs returns all verbs.
+// Verbs returns all verbs. The caller must not modify the slice.
 func Verbs() []Verb { return verbs }
 
 func findVerb(kind string) *Verb {
@@ -102,10 +103,11 @@ func findVerb(kind string) *Verb {
 	return nil
 }
 
-// ForOperators reports whether operators who are not root may do operations of that kind.
+// ForOperators reports whether operators other than root may run operations of the given kind.
 func (r *Operations) ForOperators(kind string) bool { return r.verbs[kind].Operators }
 
-// Check returns what is wrong with the form of an operation, or nil. It knows nothing of the cluster.
+// Check returns a usage error if an operation is malformed, and nil otherwise. It does not depend on the state
+// of the cluster.
 func Check(op control.Operation) *control.Error {
 	v := findVerb(op.Kind)
 	if v == nil {
@@ -124,8 +126,8 @@ func Check(op control.Operation) *control.Error {
 	return v.Check(op)
 }
 
-// ExplainUnknownOperation explains the error of a daemon that does not know an operation which this program knows. Other errors stay
-// as they are.
+// ExplainUnknownOperation turns the error of an older daemon that does not know op into a refusal that tells
+// the operator to upgrade. daemon names that daemon in the message. Other errors are returned unchanged.
 func ExplainUnknownOperation(err error, op control.Operation, daemon string) error {
 	var e *control.Error
 	if !errors.As(err, &e) || e.Class != control.ClassUsage ||
@@ -137,13 +139,14 @@ func ExplainUnknownOperation(err error, op control.Operation, daemon string) err
 
 const upgradeFirstAdvice = "upgrade every node first by installing the new version and running picket reload; picket status shows the versions"
 
-// What every version answers to an operation that it does not know: on its socket, and as the leader.
+// Formats of the errors that every version returns for an unknown operation, on its control socket and as the
+// leader, respectively. ExplainUnknownOperation matches them exactly.
 const (
 	unknownKindFormat    = "operation %q is not known"
 	unknownCommandFormat = "this version does not know the command %q"
 )
 
-// kindsThatExpire lists the operations that may be given an end.
+// kindsThatExpire returns the kinds of operation that accept a duration.
 func kindsThatExpire() []string {
 	var out []string
 	for _, v := range verbs {
@@ -154,7 +157,7 @@ func kindsThatExpire() []string {
 	return out
 }
 
-// operatorName is the operator as the log records him, with his reason.
+// operatorName returns the operator's name as the Raft log records it, followed by the reason if one was given.
 func operatorName(op control.Operation) string {
 	if op.Reason != "" {
 		return op.Operator + " (" + op.Reason + ")"
@@ -162,7 +165,7 @@ func operatorName(op control.Operation) string {
 	return op.Operator
 }
 
-// durationSuffix says how long an operation lasts; "" for no end.
+// durationSuffix returns a suffix such as " for 2h0m0s" if the operation expires, and "" otherwise.
 func durationSuffix(op control.Operation) string {
 	if op.For == 0 {
 		return ""
@@ -170,13 +173,13 @@ func durationSuffix(op control.Operation) string {
 	return fmt.Sprintf(" for %v", op.For)
 }
 
-// addForFlag adds --for, which ends an operation after some time.
+// addForFlag registers the --for flag, which makes an operation expire.
 func addForFlag(f Flags, op *control.Operation) func() error {
 	f.DurationVar(&op.For, "for", 0, "undo the change automatically after this `TIME`, such as 30m or 2h (default: never)")
 	return nil
 }
 
-// verbs lists all verbs. An error lists those that may expire in this order.
+// verbs lists all verbs. The order determines how Check lists the verbs that may expire.
 var verbs = []Verb{
 	applyFile,
 	applyCheck,

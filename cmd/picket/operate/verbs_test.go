@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestCheck: each kind reports what is missing.
+// TestCheck checks the usage errors for malformed operations.
 func TestCheck(t *testing.T) {
 	for _, x := range []struct {
 		op   control.Operation
@@ -43,7 +43,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// TestVerbs: each kind has one verb, and each verb one way to be carried out.
+// TestVerbs checks that each kind has one verb, and that each verb has exactly one implementation.
 func TestVerbs(t *testing.T) {
 	seen := map[string]bool{}
 	for _, v := range Verbs() {

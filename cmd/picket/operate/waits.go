@@ -16,7 +16,7 @@ import (
 type wait struct {
 	group ids.Group
 	node  ids.Node
-	// effect names the missing effect, such as "group web cannot start yet".
+	// effect describes the missing effect, such as "group web cannot start yet".
 	effect string
 	cause  reason.Reason
 }
@@ -59,7 +59,8 @@ func (o *prediction) runsOn(name ids.Group) ids.Node {
 	return g.Owner.Node
 }
 
-// settleWaits returns what keeps a group from its requested state, which is running or stopped.
+// settleWaits returns the waits that keep a group from reaching its requested state, which is running or
+// stopped.
 func (o *prediction) settleWaits(name ids.Group) []wait {
 	g := o.forecast.State.Group(name)
 	switch {
@@ -74,7 +75,7 @@ func (o *prediction) settleWaits(name ids.Group) []wait {
 	return nil
 }
 
-// moveOffWaits returns what keeps a group that is on a node now from running elsewhere.
+// moveOffWaits returns the waits that keep a group that is currently on node n from running elsewhere.
 func (o *prediction) moveOffWaits(name ids.Group, n ids.Node) []wait {
 	before, after := o.before.Group(name), o.forecast.State.Group(name)
 	switch {
@@ -88,7 +89,7 @@ func (o *prediction) moveOffWaits(name ids.Group, n ids.Node) []wait {
 	return nil
 }
 
-// evacuationWaits returns what keeps the groups of the operation's node from running elsewhere.
+// evacuationWaits returns the waits that keep the groups on the operation's node from running elsewhere.
 func evacuationWaits(o *prediction, op control.Operation) (out []wait) {
 	for _, g := range o.before.Groups {
 		out = append(out, o.moveOffWaits(g.Name, ids.Node(op.Node))...)
@@ -96,12 +97,13 @@ func evacuationWaits(o *prediction, op control.Operation) (out []wait) {
 	return out
 }
 
-// groupSettleWaits is settleWaits for the group of the operation.
+// groupSettleWaits returns settleWaits for the operation's group.
 func groupSettleWaits(o *prediction, op control.Operation) []wait {
 	return o.settleWaits(ids.Group(op.Group))
 }
 
-// fenceWaits returns what keeps the operation's node from being confirmed down, or else its groups from failing over.
+// fenceWaits returns a wait if the operation's node is not predicted to be confirmed down, and otherwise the
+// waits that keep its groups from failing over.
 func fenceWaits(o *prediction, op control.Operation) []wait {
 	n := ids.Node(op.Node)
 	if v := findNodeView(o.forecast.Nodes, n); v.State == "fencing" {
@@ -110,7 +112,8 @@ func fenceWaits(o *prediction, op control.Operation) []wait {
 	return evacuationWaits(o, op)
 }
 
-// availabilityWaits returns what else keeps the operation's node from running groups. A witness never runs any.
+// availabilityWaits returns a wait if something else still keeps the operation's node from running groups. It
+// returns nil for a witness, which never runs any.
 func availabilityWaits(o *prediction, op control.Operation) []wait {
 	s, name := &o.forecast.State, ids.Node(op.Node)
 	n := s.Node(name)
@@ -136,12 +139,13 @@ func availabilityWaits(o *prediction, op control.Operation) []wait {
 	return []wait{{node: name, effect: fmt.Sprintf("%s cannot run groups yet", name), cause: why}}
 }
 
-// nodeWideExclusions keep every group from a node although the planner shows the node as online.
+// nodeWideExclusions are the reasons that exclude a node from every group even though the planner shows the
+// node as online.
 var nodeWideExclusions = []reason.Code{reason.WatchdogMissing, reason.LateAttempt, reason.NodeFencing, reason.NodeLeft,
 	reason.LogUnreached, reason.LogStands}
 
-// unmanageWaits returns a wait if picket stops or fences a group that it is supposed to leave alone. Neither
-// unmanaged mode nor maintenance cancels a stop or a fence that has begun.
+// unmanageWaits returns a wait if picket is predicted to stop or fence a group that it is supposed to leave
+// alone. Neither unmanaged mode nor maintenance mode cancels a stop or a fence that has begun.
 func (o *prediction) unmanageWaits(name ids.Group) []wait {
 	before, after := o.before.Group(name), o.forecast.State.Group(name)
 	if before == nil || before.Epoch == 0 || after != nil && after.Epoch == before.Epoch && !o.forecast.State.IsMarkedForFencing(after.Owner.Node, after.Owner.Boot) {

@@ -6,8 +6,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// watchdogDrill lets the watchdog of a node reset it, to see whether and when it does: picket fence test
-// --watchdog.
+// watchdogDrill implements "picket fence test --watchdog". It lets a node's watchdog reset the machine, to
+// measure whether and when it does.
 var watchdogDrill = Verb{
 	Kind:   "watchdog-drill",
 	Object: "node",

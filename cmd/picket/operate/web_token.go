@@ -8,17 +8,18 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// WebToken is the kind that picket web --token sends.
+// WebToken is the kind of operation that "picket web --token" sends.
 const WebToken = "web-token"
 
-// DefaultWebTTL is how long a token opens the page by default, and MaxWebTTL the longest possible time.
+// DefaultWebTTL and MaxWebTTL are the default and the maximum lifetime of a web UI login.
 const (
 	DefaultWebTTL = 12 * time.Hour
 	MaxWebTTL     = 31 * 24 * time.Hour
 )
 
-// webToken makes a token for the page that nodes serve. It is signed with a key that every node has, so it opens
-// the page of each, and is not in the log. Operators may make one: the page shows what they can read anyway.
+// webToken creates a login token for the web UI. The token is signed with a key that every node has, so it
+// works on every node and is not stored in the Raft log. Operators may create one, because the web UI shows
+// only what they can read anyway.
 var webToken = Verb{
 	Kind:      WebToken,
 	MayExpire: true,
@@ -66,7 +67,7 @@ shows the IDs. Operators can revoke their own logins, and root can revoke any lo
 	},
 }
 
-// Logins keeps the logins to the page. by is the operator who asks.
+// Logins manages the logins to the web UI. The parameter by names the requesting operator.
 type Logins interface {
 	Make(ctx context.Context, by string, ttl time.Duration) (control.Answer, error)
 	List(ctx context.Context) control.Answer

@@ -63,7 +63,8 @@ pass --lose-after.`,
 	RunHere: runWitnessOverrule,
 }
 
-// runWitnessOverrule gives this node the third vote, and confirms the fence that follows by the same word.
+// runWitnessOverrule gives this node the witness vote on an operator's confirmation that the peer is off. It
+// then uses the same confirmation to complete the fence of that peer.
 func runWitnessOverrule(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	v, err := r.View(ctx)
 	if err != nil {
@@ -109,7 +110,8 @@ func runWitnessOverrule(ctx context.Context, r *Operations, op control.Operation
 		evidence := state.Evidence{Kind: state.Human, Operator: op.Operator, Why: op.Reason}
 		a.Index, err = r.Propose(ctx, state.FenceConfirm{Fence: fence.ID, Evidence: evidence})
 	}
-	if s := r.State(); err != nil && s.OpenFence(other, fence.Target.Boot) != nil { // or a device was quicker
+	// ignore the error if a fence device completed the fence first
+	if s := r.State(); err != nil && s.OpenFence(other, fence.Target.Boot) != nil {
 		return a, err
 	}
 	return a, nil

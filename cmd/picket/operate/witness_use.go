@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/stores"
 )
 
-// noWitness is the address that takes the witness away.
+// noWitness is the address that removes the witness.
 const noWitness = "none"
 
 var witnessUse = Verb{
@@ -51,7 +51,8 @@ one node.`,
 	Run: runWitnessUse,
 }
 
-// ParseWitness returns an address as it goes into the log, and what two nodes survive with it.
+// ParseWitness validates a witness address and returns it in the form that the Raft log stores, which is "" for
+// "none". tolerance describes the failures that a two-node cluster survives with that witness.
 func ParseWitness(text string, shadow bool) (address, tolerance string, err error) {
 	if !strings.EqualFold(strings.TrimSpace(text), noWitness) {
 		if address, err = stores.Parse(text); err != nil {
@@ -64,7 +65,8 @@ func ParseWitness(text string, shadow bool) (address, tolerance string, err erro
 	return address, stores.DescribeTolerance(address), nil
 }
 
-// callCheckWitnessStore asks a node why it could not take a vote at the place in the body.
+// callCheckWitnessStore is the RPC method that makes a node check the witness store named in the body. The
+// response is empty if the node could claim the vote there, and otherwise explains why not.
 const callCheckWitnessStore = "try-place"
 
 func (r *Operations) handleCheckWitnessStore(ctx context.Context, c cluster.Call) ([]byte, error) {
@@ -74,6 +76,8 @@ func (r *Operations) handleCheckWitnessStore(ctx context.Context, c cluster.Call
 	return nil, nil
 }
 
+// runWitnessUse checks a new witness from the nodes and records it in the Raft log. If the witness then turns
+// out to be unable to store the vote, the previous one is restored.
 func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	address, tolerance, err := ParseWitness(op.Text, r.Shadow)
 	if err != nil {
@@ -119,7 +123,7 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 	default:
 		if outcome, err = r.awaitVoteStored(ctx, places); err != nil {
 			set.Address = v.State.Witness
-			_, _ = r.Propose(ctx, set) // where that fails, status says what is wrong
+			_, _ = r.Propose(ctx, set) // if this fails, status reports the broken witness
 			return control.Answer{}, err
 		}
 	}
@@ -130,7 +134,8 @@ func witnessRefusedError(why string) error {
 	return control.Refused(string(reason.WitnessFails), why, "the witness was not changed; fix the problem and repeat the command")
 }
 
-// checkWitnessStoreOnAllNodes says why a member that is heard cannot use a place; "" if all can.
+// checkWitnessStoreOnAllNodes checks a witness store from this node and from every reachable member. It
+// describes the first failure, or returns "" if all of them can use the store.
 func (r *Operations) checkWitnessStoreOnAllNodes(ctx context.Context, v core.View, p vote.Place) string {
 	describeFailure := func(node, why string) string {
 		return reason.New(reason.WitnessFails, "node", node, "place", p.Describe(), "why", why).Text()
@@ -151,10 +156,11 @@ func (r *Operations) checkWitnessStoreOnAllNodes(ctx context.Context, v core.Vie
 	return ""
 }
 
-// witnessWaitTimeout bounds the wait for what follows a command by itself.
+// witnessWaitTimeout bounds the wait for the effects of a witness command.
 const witnessWaitTimeout = 12 * time.Second
 
-// awaitView looks at this node's view until it is as wanted, and reports whether it came to that.
+// awaitView polls this node's view until cond returns true, for up to witnessWaitTimeout, and reports whether
+// it did.
 func (r *Operations) awaitView(ctx context.Context, cond func(core.View) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, witnessWaitTimeout)
 	defer cancel()
@@ -166,7 +172,9 @@ func (r *Operations) awaitView(ctx context.Context, cond func(core.View) bool) b
 	}
 }
 
-// awaitVoteStored waits until the vote lies at one of the places. Only its offer shows whether a store refuses a second claim.
+// awaitVoteStored waits until the witness vote is stored at one of places, and describes the outcome. It
+// returns an error if none of them can store the vote. The earlier check is not sufficient, because only
+// offering the vote shows whether a store refuses a second claim.
 func (r *Operations) awaitVoteStored(ctx context.Context, places []vote.Place) (outcome string, err error) {
 	outcome = "The witness vote has not moved there yet; check with picket status."
 	r.awaitView(ctx, func(v core.View) bool {

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// fakeBackend is a Backend whose methods are set by each test.
+// fakeBackend is a Backend with fixed responses. A test can replace Status and Operate.
 type fakeBackend struct {
 	*EventLog
 	status  func(context.Context) (Status, error)
@@ -79,7 +79,7 @@ func (f *fakeBackend) Operate(ctx context.Context, op Operation) (Answer, error)
 
 func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// startServer starts a server on a real socket and returns its path.
+// startServer serves b on a real socket until the test ends, and returns the socket's path.
 func startServer(t *testing.T, b Backend, opt Options) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "p.sock")
@@ -106,10 +106,13 @@ func startServer(t *testing.T, b Backend, opt Options) string {
 	return path
 }
 
+// peerWithUID returns an Options.PeerOf function that attributes every connection to uid.
 func peerWithUID(uid uint32) func(net.Conn) Peer {
 	return func(net.Conn) Peer { return Peer{UID: uid, Known: true} }
 }
 
+// TestRoutes checks that the client's requests reach the backend and return its results, and that the server
+// overwrites Operation.Operator.
 func TestRoutes(t *testing.T) {
 	ctx := context.Background()
 	c := NewClient(startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: peerWithUID(0)}))
@@ -157,6 +160,7 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
+// TestErrorsReachClient checks that a backend's error reaches the client with its text and the right exit code.
 func TestErrorsReachClient(t *testing.T) {
 	var backendErr error
 	f := &fakeBackend{EventLog: NewEventLog(8), operate: func(ctx context.Context, _ Operation) (Answer, error) { return Answer{}, backendErr }}
@@ -180,7 +184,8 @@ func TestErrorsReachClient(t *testing.T) {
 	}
 }
 
-// TestOnlyRootMayOperate checks the mapping of peers, and reads real credentials once.
+// TestOnlyRootMayOperate checks that every peer may read and that only root may run operations, first with fake
+// credentials and then with those of the test process.
 func TestOnlyRootMayOperate(t *testing.T) {
 	ctx := context.Background()
 	for _, p := range []Peer{{UID: 1000, Known: true}, {UID: overflowUID, Known: true}, {}} {
@@ -202,6 +207,7 @@ func TestOnlyRootMayOperate(t *testing.T) {
 	}
 }
 
+// TestOperationCheck checks that Operation.Check rejects control characters and values beyond the limits.
 func TestOperationCheck(t *testing.T) {
 	ok := Operation{Kind: "fence-confirm", Node: "n", Confirm: "n", Reason: "cord pulled"}
 	if err := ok.Check(); err != nil {
@@ -217,7 +223,7 @@ func TestOperationCheck(t *testing.T) {
 	}
 }
 
-// TestBadRequests sends raw bytes.
+// TestBadRequests checks the HTTP status with which the server rejects malformed and oversized raw requests.
 func TestBadRequests(t *testing.T) {
 	t.Parallel()
 	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: peerWithUID(0), ReadTimeout: time.Minute})
@@ -235,7 +241,7 @@ func TestBadRequests(t *testing.T) {
 			t.Fatal(err)
 		}
 		go func() { _, _ = io.WriteString(conn, c.req); _ = conn.(*net.UnixConn).CloseWrite() }()
-		_ = conn.SetReadDeadline(time.Now().Add(time.Minute)) // for a server that never answers; it judges no speed
+		_ = conn.SetReadDeadline(time.Now().Add(time.Minute)) // guards against a hang; does not test speed
 		line, _ := bufio.NewReader(conn).ReadString('\n')
 		if !strings.Contains(line, c.want) {
 			t.Errorf("%.60q answered %q, want %s", c.req, line, c.want)
@@ -248,6 +254,8 @@ func rawPostRequest(body string) string {
 	return fmt.Sprintf("POST /v1/operate HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }
 
+// TestSlowRequestOutlivesReadTimeout checks that ReadTimeout does not cancel a request that has been read
+// completely.
 func TestSlowRequestOutlivesReadTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeBackend{
@@ -268,6 +276,7 @@ func TestSlowRequestOutlivesReadTimeout(t *testing.T) {
 	})
 }
 
+// TestRequestTimeout checks that a request fails when the backend exceeds RequestTimeout.
 func TestRequestTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeBackend{EventLog: NewEventLog(8), status: func(ctx context.Context) (Status, error) { <-ctx.Done(); return Status{}, ctx.Err() }}
@@ -278,6 +287,8 @@ func TestRequestTimeout(t *testing.T) {
 	})
 }
 
+// TestEventsFollow checks that a stream reports discarded events as a gap, and that following outlasts
+// ReadTimeout.
 func TestEventsFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewEventLog(8)
@@ -294,7 +305,8 @@ func TestEventsFollow(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		// The first event is there before the follower; two more come later than the read timeout.
+		// The first event exists before the client connects. Each of the other two arrives after more than
+		// ReadTimeout.
 		enough := errors.New("enough")
 		n := 0
 		err := c.Events(ctx, 19, true, func(e Event) error {
@@ -310,7 +322,7 @@ func TestEventsFollow(t *testing.T) {
 	})
 }
 
-// TestSlowReader shows that a reader who stops reading is disconnected while Append never waits.
+// TestSlowReader checks that a client that stops reading is disconnected, and that Append never waits for it.
 func TestSlowReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const writeTimeout = 100 * time.Millisecond
@@ -340,6 +352,7 @@ func TestSlowReader(t *testing.T) {
 	})
 }
 
+// TestTooManyFollowers checks that a stream beyond MaxFollowers is rejected while other requests still succeed.
 func TestTooManyFollowers(t *testing.T) {
 	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{})
 	var conns []net.Conn
@@ -368,6 +381,7 @@ func TestTooManyFollowers(t *testing.T) {
 	}
 }
 
+// TestEventLogConcurrent checks that concurrent readers receive every event of concurrent writers in order.
 func TestEventLogConcurrent(t *testing.T) {
 	l := NewEventLog(1 << 16)
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -403,7 +417,7 @@ func TestEventLogConcurrent(t *testing.T) {
 		}()
 	}
 	wg.Wait()
-	// A reader that falls out of the ring while reading is told.
+	// A reader that falls behind the ring while it is reading gets an error.
 	small := NewEventLog(4)
 	small.Append(Event{})
 	err := small.Events(ctx, 0, true, func(e Event) error {
@@ -417,6 +431,8 @@ func TestEventLogConcurrent(t *testing.T) {
 	}
 }
 
+// TestListen checks that Listen replaces only a stale socket, sets the mode, warns once about a missing group
+// and leaves no files behind.
 func TestListen(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
@@ -451,7 +467,7 @@ func TestListen(t *testing.T) {
 	if _, err := Listen(path, "root", discardLogger()); err == nil || !strings.Contains(err.Error(), "another picket daemon") {
 		t.Errorf("twice: %v", err)
 	}
-	// A killed daemon leaves its socket behind: close without removing.
+	// Close the socket without removing it, as happens when a daemon is killed.
 	if err := ln.(*socketListener).UnixListener.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -472,6 +488,7 @@ func TestListen(t *testing.T) {
 	}
 }
 
+// TestNoDaemon checks the error that a client returns if the socket does not exist.
 func TestNoDaemon(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "no.sock")
 	_, err := NewClient(path).Status(context.Background())
@@ -480,6 +497,8 @@ func TestNoDaemon(t *testing.T) {
 	}
 }
 
+// TestDaemonDiesMidRequest checks that an interrupted read is ClassUnavailable and an interrupted operation is
+// ClassUnknown.
 func TestDaemonDiesMidRequest(t *testing.T) {
 	f := &fakeBackend{
 		EventLog: NewEventLog(8),
@@ -496,7 +515,8 @@ func TestDaemonDiesMidRequest(t *testing.T) {
 	}
 }
 
-// TestStatusFields pins the names of the status contract: they may grow and never go.
+// TestStatusFields checks that the JSON fields of Status keep their names. Fields may be added but never
+// removed.
 func TestStatusFields(t *testing.T) {
 	tick := int64(1)
 	b, err := json.Marshal(Status{

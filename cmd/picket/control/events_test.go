@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestEventLogHistory: who reads from the beginning is told of the time before the daemon first, and of what is no longer kept
-// of it; who goes on from an event is not.
+// TestEventLogHistory checks that a reader that starts from the beginning first receives the history, with a
+// gap for its discarded part, and that a reader that resumes after an event does not.
 func TestEventLogHistory(t *testing.T) {
 	l := NewEventLog(4)
 	l.Append(Event{Text: "a link is up"})

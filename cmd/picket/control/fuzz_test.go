@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// FuzzOperate is the body of a command, as any program of root may send it: the backend sees only what
-// passes Check, and every answer is JSON.
+// FuzzOperate sends arbitrary request bodies to POST /v1/operate as root, and checks that every response is
+// valid JSON.
 func FuzzOperate(f *testing.F) {
 	f.Add([]byte(`{"kind":"node-standby","node":"node1"}`))
 	f.Add([]byte(`{"kind":"apply","text":"cluster: x"}{}`))
@@ -26,7 +26,8 @@ func FuzzOperate(f *testing.F) {
 	})
 }
 
-// FuzzAnswers is what a client reads from a socket that something else may have taken.
+// FuzzAnswers decodes arbitrary response bodies, as a client would if another program had taken over the
+// socket, and checks that every decoded value can be encoded again.
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"error":{"class":"refused","text":"no"}}`))
 	f.Add([]byte(`{"cluster":"prod","nodes":[{}]}`))

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// openConns opens n connections that say this and no more, and returns how to leave.
+// openConns opens n connections that send request and then stay idle until the test ends.
 func openConns(t *testing.T, path string, n int, request string) {
 	t.Helper()
 	for range n {
@@ -28,13 +28,14 @@ func openConns(t *testing.T, path string, n int, request string) {
 	}
 }
 
-// switchableUser gives each connection the uid that the test has set when it connects.
+// switchableUser attributes each connection to the user ID that is stored in it when the connection is
+// accepted.
 type switchableUser struct{ atomic.Uint32 }
 
 func (u *switchableUser) peerOf(net.Conn) Peer { return Peer{UID: u.Load(), Known: true} }
 
-// Connections that say nothing, or half of something, keep nobody from an answer: not another user, and not even their
-// own.
+// TestIdleConnectionsDoNotBlockOthers checks that connections that send nothing, or an incomplete request, do
+// not lock out other users or even their own user.
 func TestIdleConnectionsDoNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	for _, request := range []string{"", "GET /v1/status HTTP/1.1\r\nHost: x\r\n", "POST /v1/operate HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{"} {
@@ -53,7 +54,7 @@ func TestIdleConnectionsDoNotBlockOthers(t *testing.T) {
 	}
 }
 
-// As many users as one likes keep neither root nor one more user from an answer.
+// TestManyUsers checks that the streams of many users lock out neither root nor an additional user.
 func TestManyUsers(t *testing.T) {
 	t.Parallel()
 	u := &switchableUser{}
@@ -70,7 +71,8 @@ func TestManyUsers(t *testing.T) {
 	}
 }
 
-// A user whose requests all wait is told so at once; another one is answered.
+// TestRequestLimitIsPerUser checks that a user with MaxRequests in progress is rejected immediately while
+// another user is still served.
 func TestRequestLimitIsPerUser(t *testing.T) {
 	u, began, end := &switchableUser{}, make(chan struct{}, MaxRequests), make(chan struct{})
 	defer close(end)
@@ -98,7 +100,8 @@ func TestRequestLimitIsPerUser(t *testing.T) {
 	}
 }
 
-// Readers that follow events leave those alone who only read them.
+// TestFollowersDoNotBlockEventReads checks that a user with MaxFollowers streams can still read events without
+// following them.
 func TestFollowersDoNotBlockEventReads(t *testing.T) {
 	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{})
 	for range MaxFollowers {
@@ -117,6 +120,8 @@ func TestFollowersDoNotBlockEventReads(t *testing.T) {
 	}
 }
 
+// TestLimit checks that a listener from Limit serves a new connection even though idle connections have reached
+// the limit.
 func TestLimit(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -142,7 +147,7 @@ func TestLimit(t *testing.T) {
 	res.Body.Close()
 }
 
-// TestREADMELimits: the contract says the numbers that hold.
+// TestREADMELimits checks that README.md states the limits that the code enforces.
 func TestREADMELimits(t *testing.T) {
 	b, err := os.ReadFile("README.md")
 	if err != nil {

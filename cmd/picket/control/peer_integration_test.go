@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// runChildClient is what a child process of another user does at the socket of its parent.
+// runChildClient runs in a child process of another user. It reads the status and tries two operations on the
+// parent's socket, and prints the results.
 func runChildClient(path string) {
 	c := NewClient(path)
 	_, err := c.Status(context.Background())
@@ -24,7 +25,7 @@ func runChildClient(path string) {
 	}
 }
 
-// runAsUID65533 runs child as that user in these groups.
+// runAsUID65533 runs runChildClient as user 65533 with the given supplementary groups, and returns its output.
 func runAsUID65533(t *testing.T, socket string, groups ...uint32) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -52,7 +53,8 @@ func runAsUID65533(t *testing.T, socket string, groups ...uint32) string {
 	return string(out)
 }
 
-// TestRoles: by the groups of whoever connects he may do nothing, read, or move, stop and clear.
+// TestRoles checks that the groups of the connecting process determine whether it has no access, may read, or
+// may run the operators' operations.
 func TestRoles(t *testing.T) {
 	if path := os.Getenv("PICKET_TEST_SOCKET"); path != "" {
 		runChildClient(path)
@@ -61,7 +63,7 @@ func TestRoles(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: a child must run as another user")
 	}
-	const operators = "games" // a group that every Debian has
+	const operators = "games" // a group that exists on every Debian system
 	gid, err := groupID(operators)
 	if err != nil {
 		t.Skip("there is no unix group ", operators)
@@ -93,6 +95,7 @@ func TestRoles(t *testing.T) {
 	}
 }
 
+// TestGetent checks that getent returns the fields of root's passwd entry.
 func TestGetent(t *testing.T) {
 	if _, err := exec.LookPath("getent"); err != nil {
 		t.Skip("needs getent")

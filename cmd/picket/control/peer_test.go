@@ -4,8 +4,8 @@ import (
 	"testing"
 )
 
-// TestUserAndGroupLookup: whoever is not in /etc/passwd is asked for as the C library does, and nobody's name is an option of
-// getent.
+// TestUserAndGroupLookup checks the lookup of known and unknown users and groups, and that a name is never
+// interpreted as an option of getent.
 func TestUserAndGroupLookup(t *testing.T) {
 	if got := userName(0); got != "root" {
 		t.Errorf("uid 0 is %q", got)

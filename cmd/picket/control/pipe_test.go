@@ -43,7 +43,7 @@ func (l *pipeListener) client() *Client {
 	return c
 }
 
-// servePipes serves a backend in memory until the test ends. Every client is root.
+// servePipes serves a backend in memory until the test ends. It treats every client as root.
 func servePipes(t *testing.T, b Backend, opt Options) *pipeListener {
 	t.Helper()
 	l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}

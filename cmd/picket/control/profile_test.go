@@ -7,13 +7,15 @@ import (
 	"testing"
 )
 
+// TestProfile checks that root can fetch heap and CPU profiles, and that invalid requests and other users are
+// rejected.
 func TestProfile(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: peerWithUID(0)})
 	c := NewClient(path)
 	for _, kind := range []string{"heap", "cpu"} {
-		if b, err := c.Profile(ctx, kind, 1); err != nil || !bytes.HasPrefix(b, []byte{0x1f, 0x8b}) { // gzip
+		if b, err := c.Profile(ctx, kind, 1); err != nil || !bytes.HasPrefix(b, []byte{0x1f, 0x8b}) { // the gzip magic number
 			t.Errorf("%s: %d bytes, %v", kind, len(b), err)
 		}
 	}

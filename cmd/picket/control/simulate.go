@@ -4,22 +4,24 @@ import (
 	"time"
 )
 
-// Values of SimulateQuery.Proof and Forecast.Proof: what is assumed of the fence devices of the lost nodes.
+// The values of [SimulateQuery.Proof] and [Forecast.Proof], which select an assumption about the fence devices
+// of the failed nodes.
 const (
-	ProofChecked = "checked" // each does what its newest check from the executing node says it can
-	ProofGiven   = "given"   // each answers and proves its machine off
-	ProofNone    = "none"    // none answers: node and BMC lost their power together
+	ProofChecked = "checked" // each device behaves as in its latest check from the executing node
+	ProofGiven   = "given"   // each device responds and confirms that its machine is off
+	ProofNone    = "none"    // no device responds, as when a node and its BMC lose power together
 )
 
-// SimulateQuery asks what would happen if nodes died now.
+// SimulateQuery describes a hypothetical failure for [Client.Simulate].
 type SimulateQuery struct {
-	// Lose names the nodes: 1 to 16, each once.
+	// Lose names the nodes that fail. It must contain 1 to 16 distinct names.
 	Lose []string `json:"lose"`
-	// Proof is checked, given or none; "" is checked.
+	// Proof is [ProofChecked], [ProofGiven] or [ProofNone]. The default is ProofChecked.
 	Proof string `json:"proof,omitempty"`
 }
 
-// Check reports what is wrong with a query's shape, or nil.
+// Check validates the form of the query and returns nil if it is well formed. It does not check that the nodes
+// exist.
 func (q SimulateQuery) Check() *Error {
 	switch q.Proof {
 	case "", ProofChecked, ProofGiven, ProofNone:
@@ -42,99 +44,133 @@ func (q SimulateQuery) Check() *Error {
 	return nil
 }
 
-// Step is one thing that would happen, in order.
+// Step is one step in a predicted sequence of events.
 type Step struct {
-	// Kind is lost, elect, quorum, condemn, power, proof, power-on, revoke, stop, grant, start, fail, change, later,
-	// unsure or held.
-	Kind  string `json:"kind"`
-	Node  string `json:"node,omitempty"`
+	// Kind is "lost", "elect", "quorum", "condemn", "power", "proof", "power-on", "revoke", "stop", "grant",
+	// "start", "fail", "change", "later", "unsure" or "held". README.md explains each kind.
+	Kind string `json:"kind"`
+	// Node is the node concerned, if any.
+	Node string `json:"node,omitempty"`
+	// Group is the resource group concerned, if any.
 	Group string `json:"group,omitempty"`
-	// Code is the reason's, absent for what only follows from the step before. Text is one sentence.
+	// Code is the reason code. It is absent if the step merely follows from the previous one.
 	Code string `json:"code,omitempty"`
+	// Text describes the step in one sentence.
 	Text string `json:"text"`
 }
 
-// Forecast is the answer of GET /v1/simulate: what would happen, as far as the planner decides it. Starts
-// and stops on living nodes are taken to succeed; it tells no times.
+// Forecast predicts how the cluster would react to the failure of some nodes, as far as the planner decides
+// that. It is the response of GET /v1/simulate. It assumes that starts and stops succeed on the surviving
+// nodes, and it does not predict durations.
 type Forecast struct {
-	Lose  []string `json:"lose"`
-	Proof string   `json:"proof"`
-	// Voters of the cluster; Reachable now, Left after the loss, Needed for a quorum; OK: Left is enough.
+	// Lose names the nodes that are assumed to fail.
+	Lose []string `json:"lose"`
+	// Proof is the assumption about their fence devices: [ProofChecked], [ProofGiven] or [ProofNone].
+	Proof string `json:"proof"`
+	// Quorum shows whether the cluster would keep quorum.
 	Quorum ForecastQuorum `json:"quorum"`
-	// Steps in order, Groups sorted by name. Never null.
-	Steps  []Step          `json:"steps"`
+	// Steps lists what would happen, in order. It is never null.
+	Steps []Step `json:"steps"`
+	// Groups gives the final state of each resource group, sorted by name. It is never null.
 	Groups []ForecastGroup `json:"groups"`
-	// Down are the groups that are served now and would not be. Never null.
+	// Down lists the groups that are running now and would be unavailable afterward. It is never null.
 	Down []string `json:"down"`
-	// Settled is false where the forecast was cut off before an end.
+	// Settled is false if the forecast was cut off before the cluster reached a stable state.
 	Settled bool `json:"settled"`
-	// Index is the log index it starts from; Node the leader that answers.
+	// Index is the Raft log index of the state from which the forecast starts.
 	Index uint64 `json:"index"`
-	Node  string `json:"node"`
+	// Node is the leader that computed the forecast.
+	Node string `json:"node"`
 }
 
-// ForecastQuorum is the arithmetic of a forecast.
+// ForecastQuorum counts the votes before and after a simulated failure.
 type ForecastQuorum struct {
-	Voters    int  `json:"voters"`
-	Reachable int  `json:"reachable"`
-	Left      int  `json:"left"`
-	Needed    int  `json:"needed"`
-	OK        bool `json:"ok"`
+	// Voters is the number of voters in the cluster.
+	Voters int `json:"voters"`
+	// Reachable is the number of voters that are reachable now.
+	Reachable int `json:"reachable"`
+	// Left is the number of voters that would remain after the failure.
+	Left int `json:"left"`
+	// Needed is the number of voters that form a quorum.
+	Needed int `json:"needed"`
+	// OK is true if the remaining voters would form a quorum.
+	OK bool `json:"ok"`
 }
 
-// ForecastGroup is one group at the end of a forecast.
+// ForecastGroup is the state of one resource group at the end of a forecast.
 type ForecastGroup struct {
+	// Name is the name of the group.
 	Name string `json:"name"`
-	// Before is its owner now, Owner at the end; "" for none.
-	Before string     `json:"before"`
-	Owner  string     `json:"owner"`
-	State  string     `json:"state"` // as in GroupStatus
+	// Before is the group's current active node, or "" if it has none.
+	Before string `json:"before"`
+	// Owner is the group's active node at the end of the forecast, or "" if it would have none.
+	Owner string `json:"owner"`
+	State string `json:"state"` // State has the same values as [GroupStatus.State].
+	// Reason explains State.
 	Reason ReasonText `json:"reason"`
 }
 
-// SavedDecision is one file of the series of decisions that a leader saved.
+// SavedDecision describes a file in which a leader saved one planning decision, so that the decision can be
+// replayed. The picket command reads these files directly; no route returns them.
 type SavedDecision struct {
-	File  string `json:"file"`
-	Bytes int64  `json:"bytes"`
-	// Broken says why it cannot be read; then nothing else is known of it.
-	Broken string    `json:"broken,omitempty"`
-	Time   time.Time `json:"time,omitzero"`
-	// Node led, of that raft Term, and had applied the log up to Index; Version decided.
-	Node    string `json:"node"`
-	Term    uint64 `json:"term"`
-	Index   uint64 `json:"index"`
+	// File is the path of the file.
+	File string `json:"file"`
+	// Bytes is the size of the file.
+	Bytes int64 `json:"bytes"`
+	// Broken explains why the file cannot be read. If it is set, the following fields are not.
+	Broken string `json:"broken,omitempty"`
+	// Time is when the decision was made.
+	Time time.Time `json:"time,omitzero"`
+	// Node is the leader that made the decision.
+	Node string `json:"node"`
+	// Term is the leader's Raft term.
+	Term uint64 `json:"term"`
+	// Index is the last Raft log index that the leader had applied.
+	Index uint64 `json:"index"`
+	// Version is the picket version that made the decision.
 	Version string `json:"version"`
-	// Missed counts the decisions before it that could not be saved.
+	// Missed counts the preceding decisions that could not be saved.
 	Missed int `json:"missed,omitempty"`
-	// Do is what was to be done, in the plan's own words. Never null.
+	// Do lists the planned actions in the planner's notation. It is never null.
 	Do []string `json:"do"`
 }
 
-// Replay is a saved decision, made again by this version.
+// Replay is the result of running the current version's planner on the input of a [SavedDecision].
 type Replay struct {
-	File string    `json:"file"`
+	// File is the path of the saved decision.
+	File string `json:"file"`
+	// Time is when the original decision was made.
 	Time time.Time `json:"time,omitzero"`
-	// Node, Term and Index as in SavedDecision; Version decided then, Here now.
+	// Node, Term, Index and Version describe the original decision, as in [SavedDecision].
 	Node    string `json:"node"`
 	Term    uint64 `json:"term"`
 	Index   uint64 `json:"index"`
 	Version string `json:"version"`
-	Here    string `json:"here"`
-	// Same says that this version decides what was decided then. Then and Now are the two plans, line by line.
-	Same bool     `json:"same"`
+	// Here is the picket version that replayed the decision.
+	Here string `json:"here"`
+	// Same is true if the replay produced the original decision.
+	Same bool `json:"same"`
+	// Then holds the lines of the original plan.
 	Then []string `json:"then"`
-	Now  []string `json:"now"`
-	// Do, Nodes and Groups are the plan of now; a group's line is followed by one for each of its nodes.
-	Do     []string     `json:"do"`
-	Nodes  []ReplayLine `json:"nodes"`
+	// Now holds the lines of the replayed plan.
+	Now []string `json:"now"`
+	// Do lists the actions of the replayed plan.
+	Do []string `json:"do"`
+	// Nodes gives the state of each node in the replayed plan.
+	Nodes []ReplayLine `json:"nodes"`
+	// Groups gives the state of each group in the replayed plan. Each group's line is followed by one line for
+	// each of its nodes.
 	Groups []ReplayLine `json:"groups"`
 }
 
-// ReplayLine is how a node, a group, or a node with respect to a group stands, and why.
+// ReplayLine gives the state of a node, of a group, or of a node as a candidate for a group.
 type ReplayLine struct {
+	// Name is the name of the node or the group.
 	Name string `json:"name"`
-	// Node is set where the line is about a node with respect to group Name.
-	Node   string     `json:"node,omitempty"`
-	State  string     `json:"state"`
+	// Node is set if the line describes that node as a candidate for the group Name.
+	Node string `json:"node,omitempty"`
+	// State is the state that the planner determined.
+	State string `json:"state"`
+	// Reason explains State.
 	Reason ReasonText `json:"reason"`
 }

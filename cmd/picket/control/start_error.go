@@ -11,16 +11,19 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
-// A daemon that cannot start has no socket to say why, so it leaves the error in a file beside the socket's place. /run
-// is in memory: there is room even when all disks are full. A clean stop of the unit removes it.
+// A daemon that cannot start has no socket on which to report the error, so it writes the error to a file in
+// the socket's directory. That directory is under /run, which is in memory, so the write succeeds even if all
+// disks are full. A clean stop of the systemd unit removes the file.
 
-// startErrorFile is the name of that file.
+// startErrorFile is the name of the file that holds the error.
 const startErrorFile = "does-not-start"
 
-// startErrorMaxAge is how long the file counts: the service manager tries again every few seconds, which renews it.
+// startErrorMaxAge is how long the file remains valid. The service manager retries the start every few seconds,
+// and each failure rewrites the file.
 const startErrorMaxAge = time.Minute
 
-// RecordStartError writes why a daemon does not start, or removes the file where why is nil.
+// RecordStartError stores the error that prevents the daemon from starting in a file beside the given socket
+// path, so that a [Client] can report it. If startErr is nil, it removes the file.
 func RecordStartError(socket string, startErr error) error {
 	path := filepath.Join(filepath.Dir(socket), startErrorFile)
 	if startErr != nil {
@@ -35,7 +38,7 @@ func RecordStartError(socket string, startErr error) error {
 	return nil
 }
 
-// readStartError reads it; "" where there is none, or an old one.
+// readStartError returns the error that RecordStartError stored, or "" if there is none or it is out of date.
 func readStartError(socket string) string {
 	path := filepath.Join(filepath.Dir(socket), startErrorFile)
 	st, err := os.Stat(path)

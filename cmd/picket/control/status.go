@@ -6,130 +6,157 @@ import (
 	"time"
 )
 
-// Values of Status.State, mildest first.
+// The values of [Status.State], from least to most severe.
 const (
-	StateOK       = "ok"        // every node is online, every group runs where it is wanted
-	StateDegraded = "degraded"  // a condition of severity warning or critical holds
-	StateNoQuorum = "no-quorum" // this node cannot reach a majority of the voters
+	StateOK       = "ok"        // every node is online, and every group is running where it should
+	StateDegraded = "degraded"  // there is a condition of severity warning or critical
+	StateNoQuorum = "no-quorum" // the responding node cannot reach a majority of the voters
 )
 
-// Values of a Source field: who said it.
+// The values of the Source fields, which give the origin of the data.
 const (
-	SourceLeader = "leader" // read from the leader, or this node is it
-	SourceLog    = "log"    // read from this node's applied log
-	SourceLocal  = "local"  // measured by this node itself
-	SourceStale  = "stale"  // last known; whoever said it cannot be reached now
+	SourceLeader = "leader" // from the leader, which may be the responding node
+	SourceLog    = "log"    // from the Raft log entries that the responding node has applied
+	SourceLocal  = "local"  // measured by the responding node
+	SourceStale  = "stale"  // the last known value, whose origin is unreachable or unconfirmed
 )
 
-// Status is the answer of GET /v1/status and of `picket status --json`.
+// Status is the state of the cluster as one node sees it. It is the response of GET /v1/status and the output
+// of "picket status --json".
+//
+// State gives the overall health, and Nodes and Groups give the details. Conditions lists every problem,
+// Troubles groups the problems that affect services by root cause, and Headlines and Brief summarize both for
+// display.
 type Status struct {
+	// Cluster is the name of the cluster.
 	Cluster string `json:"cluster"`
-	// Shadow says that the cluster decides and touches nothing: another one runs the services.
+	// Shadow is true in shadow mode, in which another cluster manager runs the services and picket makes
+	// decisions without acting on them.
 	Shadow bool `json:"shadow,omitempty"`
-	// Node is the node that answers.
+	// Node is the name of the responding node.
 	Node string `json:"node"`
-	// Leader is the leader this node follows, "" while there is none.
+	// Leader is the Raft leader that the responding node knows, or "" if it knows none.
 	Leader string `json:"leader"`
-	Term   uint64 `json:"term"`
-	// Index is the newest log index this node has applied.
-	Index  uint64 `json:"index"`
+	// Term is the Raft term.
+	Term uint64 `json:"term"`
+	// Index is the last Raft log index that the responding node has applied.
+	Index uint64 `json:"index"`
+	// Quorum shows whether the responding node can reach a quorum.
 	Quorum Quorum `json:"quorum"`
-	// Witness is there where two nodes have their third vote in a store, or will have. It counts among the voters.
+	// Witness is set if a two-node cluster has, or is about to have, a witness vote in a witness store. That
+	// vote counts among the voters in Quorum.
 	Witness *Witness `json:"witness,omitempty"`
-	// State is ok, degraded or no-quorum.
+	// State is [StateOK], [StateDegraded] or [StateNoQuorum].
 	State string `json:"state"`
-	// Conditions are sorted: the most damaging first. Never null.
+	// Conditions lists all current problems, most severe first. It is never null.
 	Conditions []Condition `json:"conditions"`
-	// Nodes and Groups are sorted by name. Never null.
-	Nodes  []NodeStatus  `json:"nodes"`
+	// Nodes lists the nodes, sorted by name. It is never null.
+	Nodes []NodeStatus `json:"nodes"`
+	// Groups lists the resource groups, sorted by name. It is never null.
 	Groups []GroupStatus `json:"groups"`
 
-	// ClusterID is the identity init gave the cluster.
+	// ClusterID is the identifier that "picket init" assigned to the cluster.
 	ClusterID string `json:"cluster_id,omitempty"`
-	// Revision is the revision of the cluster file in force, 0 before the first apply.
+	// Revision is the revision of the active cluster configuration, or 0 if none has been applied.
 	Revision uint64 `json:"revision"`
-	// Version is the picket version of the answering daemon.
+	// Version is the picket version of the responding daemon.
 	Version string `json:"version,omitempty"`
-	// Started is when the answering daemon's process began to run the node.
+	// Started is when the responding daemon began to run the node. It also changes after a reload.
 	Started time.Time `json:"started,omitzero"`
-	// Agents says how the answering node keeps together what agents and scripts start: "control group DIR" or "process
-	// tree (WHY)"; "" where its daemon has run none.
+	// Agents describes how the responding node tracks the processes that agents and scripts start: "control
+	// group DIR" or "process tree (WHY)". It is empty until the daemon has run an agent or a script.
 	Agents string `json:"agents,omitempty"`
-	// AsOf is the answering node's clock when the answer was made (RFC 3339, with fractions).
+	// AsOf is when the response was produced, by the responding node's clock.
 	AsOf time.Time `json:"as_of"`
-	// Source is leader, log or stale: where Nodes and Groups come from. AgeMS is the time in
-	// milliseconds since this node last heard from the leader (0 when it is the leader). If Source is stale, it is
-	// the age of the newest Raft log entry, or -1 if the answer comes from a leader that no quorum has confirmed.
+	// Source is the origin of Nodes and Groups: [SourceLeader], [SourceLog] or [SourceStale].
 	Source string `json:"source"`
-	AgeMS  int64  `json:"age_ms"`
-	// Troubles are what somebody who is woken has to know first: services that are down, then those in danger, each
-	// cause once. Never null.
+	// AgeMS is the time in milliseconds since the responding node last heard from the leader, or 0 if it is the
+	// leader. If Source is [SourceStale], it is the age of the newest Raft log entry, or -1 if the data comes
+	// from a leader that no quorum has confirmed.
+	AgeMS int64 `json:"age_ms"`
+	// Troubles has one entry for each root cause that affects services. Outages come first, followed by
+	// services at risk. It is never null.
 	Troubles []Trouble `json:"troubles"`
-	// Headlines are what a person reads first: each cause once, the worst first. There is always one, if only to say
-	// that all is well; an older daemon has none.
+	// Headlines summarizes the status for a person, with one entry for each root cause, most severe first.
+	// There is always at least one entry, even in a healthy cluster. Older daemons omit the field.
 	Headlines []Headline `json:"headlines,omitempty"`
-	// Brief is the same for a person, with each cause once; an older daemon may have none.
+	// Brief is a version of Troubles, Conditions and Lately without repetitions, for display. Older daemons may
+	// omit it.
 	Brief *Brief `json:"brief,omitempty"`
-	// Lately is what happened to services and nodes within a day and is over, the newest first, as the answering node
-	// remembers it. Never null.
+	// Lately lists the incidents of the last 24 hours that have ended, newest first, as far as the responding
+	// node knows them. It is never null.
 	Lately []Happening `json:"lately"`
-	// Survives says which losses of one node the cluster survives now; absent where no leader says so.
+	// Survives shows which single node failures the cluster would currently tolerate. It is nil if no leader is
+	// available to compute it.
 	Survives *Promise `json:"survives,omitempty"`
-	// Upgrade is there from the upgrade of the answering node until `picket upgrade finalize`. It is no fault.
+	// Upgrade is set from the upgrade of the responding node until "picket upgrade finalize". It does not
+	// indicate a problem.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
 }
 
-// Upgrade is an upgrade that is not final: the cluster decides as the older version does, and nodes can go back to it.
+// Upgrade describes an upgrade that has not been finalized. Until then, the cluster makes decisions as the
+// older version does, and nodes can be downgraded.
 type Upgrade struct {
-	// BackTo is the oldest version that a node can go back to.
+	// BackTo is the oldest version to which a node can be downgraded.
 	BackTo string `json:"back_to"`
-	// Older are the nodes that have to be upgraded before it can be made final. Never null.
-	Older  []string `json:"older"`
-	Text   string   `json:"text"`
-	Action string   `json:"action"`
+	// Older lists the nodes that must be upgraded before the upgrade can be finalized. It is never null.
+	Older []string `json:"older"`
+	// Text describes the state of the upgrade.
+	Text string `json:"text"`
+	// Action suggests the next step.
+	Action string `json:"action"`
 }
 
-// Brief is Troubles and Conditions without repetitions, for a person.
+// Brief is the part of a [Status] that describes problems, with repetitions removed for display.
 type Brief struct {
-	// Troubles and Conditions as in Status. Conditions that differ in the names of nodes and devices only are one,
-	// those whose cause Troubles name are left out, and the first one always stands.
-	Troubles   []Trouble   `json:"troubles"`
+	// Troubles corresponds to [Status.Troubles].
+	Troubles []Trouble `json:"troubles"`
+	// Conditions corresponds to [Status.Conditions]. Conditions that differ only in the names of nodes and
+	// devices are merged, and those whose cause already appears in Troubles are omitted. The first condition is
+	// always kept.
 	Conditions []Condition `json:"conditions"`
-	// Survives is the text of Status.Survives.
+	// Survives is the text of [Status.Survives].
 	Survives string `json:"survives,omitempty"`
-	// Lately as in Status. Groups that went the same way are one entry, without a Group.
+	// Lately corresponds to [Status.Lately]. Groups that had the same incident share one entry, whose Group is
+	// empty.
 	Lately []Happening `json:"lately,omitempty"`
 }
 
-// Happening is something that happened to a service, or to a node, and is over.
+// Happening is an incident that affected a resource group or a node and has ended.
 type Happening struct {
-	// Time is when it was over; of a fence, when the node was proven dead.
+	// Time is when the incident ended. For fencing, it is when the node was confirmed down.
 	Time time.Time `json:"time"`
-	// Group is "" where it happened to a node.
+	// Group is the affected resource group. It is empty if the incident concerns a node.
 	Group string `json:"group"`
-	// Node is the node that started the group at that time, or the one that was fenced and rejoined.
+	// Node is the node that started the group at the end of the incident, or the node that was fenced and has
+	// rejoined.
 	Node string `json:"node"`
+	// Text describes the incident.
 	Text string `json:"text"`
-	// Cause is the part of Text that explains a failure, and Code is the reason code of that failure. Both are "" if
-	// the entry is not about a failed group.
+	// Cause is the part of Text that explains a failure. It is empty if the incident is not the failure of a
+	// group.
 	Cause string `json:"cause,omitempty"`
-	Code  string `json:"code,omitempty"`
-	// Count is how often it happened, DownMS the longest time in milliseconds for which it was certainly down.
-	Count  int   `json:"count"`
+	// Code is the reason code for Cause.
+	Code string `json:"code,omitempty"`
+	// Count is the number of occurrences.
+	Count int `json:"count"`
+	// DownMS is a lower bound on the duration of the longest outage, in milliseconds.
 	DownMS int64 `json:"down_ms"`
-	// MostMS is how long it was at most, where it may have begun before it was noticed; -1 where nobody can tell.
+	// MostMS is the corresponding upper bound, for an outage that may have begun before it was detected. It is
+	// -1 if no upper bound is known.
 	MostMS int64 `json:"most_ms,omitempty"`
 	// Last is the duration of the newest outage if Count is above 1. Older versions omit it.
 	Last *Downtime `json:"last,omitempty"`
-	// Planned says that nothing failed: the group was stopped on request. DownMS then counts from the stop.
+	// Planned is true if nothing failed and the group was stopped on request, as in a switchover. DownMS then
+	// counts from the stop.
 	Planned bool `json:"planned,omitempty"`
-	// Lost is the node whose loss was the cause, if one's was.
+	// Lost is the node whose failure caused the incident, if any.
 	Lost string `json:"lost,omitempty"`
-	// Told says, in Brief, that one of Status.Headlines tells it.
+	// Told is true if one of [Status.Headlines] already covers this entry. It is set only in [Brief].
 	Told bool `json:"told,omitempty"`
 }
 
-// Downtime is the duration of one outage. Its fields have the same meaning as in Happening.
+// Downtime is the duration of one outage. Its fields have the same meaning as in [Happening].
 type Downtime struct {
 	DownMS int64 `json:"down_ms"`
 	MostMS int64 `json:"most_ms,omitempty"`
@@ -143,7 +170,8 @@ func (h Happening) Newest() Happening {
 	return h
 }
 
-// Widen makes the times of h those of the longer of two outages.
+// Widen raises the DownMS and MostMS of h to those of o where o's are greater. If either upper bound is
+// unknown, so is the result's.
 func (h *Happening) Widen(o Happening) {
 	if h.DownMS = max(h.DownMS, o.DownMS); h.MostMS < 0 || o.MostMS < 0 {
 		h.MostMS = -1
@@ -152,167 +180,215 @@ func (h *Happening) Widen(o Happening) {
 	}
 }
 
-// Quorum counts voters. Reachable includes the answering node.
+// Quorum counts the voters of the cluster.
 type Quorum struct {
-	Voters    int  `json:"voters"`
-	Reachable int  `json:"reachable"`
-	OK        bool `json:"ok"`
+	// Voters is the total number of voters.
+	Voters int `json:"voters"`
+	// Reachable is the number of voters that are reachable, including the responding node.
+	Reachable int `json:"reachable"`
+	// OK is true if the responding node has quorum.
+	OK bool `json:"ok"`
 }
 
-// Witness is the third vote of two nodes.
+// Witness describes the tie-breaking vote that a two-node cluster keeps in a witness store.
 type Witness struct {
-	// Address is what picket witness use was given, and Place where the vote of Epoch lies. Epoch is "" while there is none.
+	// Address is the address that was given to "picket witness use".
 	Address string `json:"address"`
-	Place   string `json:"place,omitempty"`
-	Epoch   string `json:"epoch,omitempty"`
-	// Holder is the node that has taken it, at Entry of the log.
+	// Place describes the witness store that holds the vote of Epoch.
+	Place string `json:"place,omitempty"`
+	// Epoch identifies the current witness vote. It is empty while there is none.
+	Epoch string `json:"epoch,omitempty"`
+	// Holder is the node that has taken the vote, if any.
 	Holder string `json:"holder,omitempty"`
-	Entry  uint64 `json:"entry,omitempty"`
-	Text   string `json:"text"`
+	// Entry is the Raft log index at which Holder took the vote.
+	Entry uint64 `json:"entry,omitempty"`
+	// Text describes the state of the vote.
+	Text string `json:"text"`
 }
 
-// Condition is one thing that is not as it should be, from the reason catalogue.
+// Condition is a current problem or a noteworthy state of the cluster.
 type Condition struct {
+	// Code is the reason code. "picket explain" describes each code.
 	Code string `json:"code"`
+	// Text describes the condition.
 	Text string `json:"text"`
-	// Action is what the operator may do, "" when nothing is needed.
+	// Action suggests what the operator can do. It is empty if nothing is needed.
 	Action string `json:"action"`
-	// Subject is the node, group or fence device concerned, "" when it is the whole cluster.
+	// Subject is the node, group or fence device concerned. It is empty if the condition concerns the whole
+	// cluster.
 	Subject string `json:"subject"`
-	// Severity is info, warning or critical. Conditions of severity info do not degrade the state.
+	// Severity is "info", "warning" or "critical". A condition of severity "info" does not make [Status.State]
+	// degraded.
 	Severity string `json:"severity"`
-	// Since is when it began (RFC 3339), the zero time when that is not known.
+	// Since is when the condition began, or the zero time if that is unknown.
 	Since time.Time `json:"since,omitzero"`
-	// Told says, in Brief, that one of Status.Headlines tells it.
+	// Told is true if one of [Status.Headlines] already covers this entry. It is set only in [Brief].
 	Told bool `json:"told,omitempty"`
 }
 
-// NodeStatus is one node as the answering node sees it.
+// NodeStatus is the state of one node as the responding node sees it.
 type NodeStatus struct {
+	// Name is the name of the node.
 	Name string `json:"name"`
-	// Role is member (votes, may own) or witness (votes, never owns).
+	// Role is "member" for a node that votes and may run groups, or "witness" for a node that only votes.
 	Role string `json:"role"`
-	// State is online, joining, lost, fencing, fenced or left.
+	// State is "online", "joining", "lost" (unreachable), "fencing", "fenced" or "left".
 	State string `json:"state"`
-	// Mode is active, standby, maintenance or quarantined.
-	Mode        string `json:"mode"`
+	// Mode is "active", "standby", "maintenance" or "quarantined".
+	Mode string `json:"mode"`
+	// Incarnation identifies the node's current membership session by its name, boot and generation.
 	Incarnation string `json:"incarnation"`
-	BootID      string `json:"boot_id"`
-	// Links are the answering node's links to this node; for the answering node itself, its own.
+	// BootID identifies the current boot of the node's machine.
+	BootID string `json:"boot_id"`
+	// Links lists the responding node's links to this node. In the responding node's own entry, it lists that
+	// node's local links.
 	Links []LinkStatus `json:"links"`
-	// Ping is nil while connectivity is not configured, and while what the node sees is not known to who answers.
+	// Ping holds the results of the node's connectivity checks. It is nil if none are configured, or if the
+	// responding node does not know the results.
 	Ping *PingStatus `json:"ping,omitempty"`
-	// Watchdog is nil while the node has declared none.
+	// Watchdog describes the node's watchdog. It is nil if the node has not declared one.
 	Watchdog *WatchdogStatus `json:"watchdog,omitempty"`
-	Fence    []FenceStatus   `json:"fence"`
+	// Fence lists the fence devices that can power off the node.
+	Fence []FenceStatus `json:"fence"`
 
-	// Voter is false while the node is admitted but does not vote yet.
+	// Voter is false while the node has been admitted but does not vote yet.
 	Voter bool `json:"voter"`
-	// Since is when State was entered (RFC 3339), the zero time when that is not known.
+	// Since is when the node entered State, or the zero time if that is unknown.
 	Since time.Time `json:"since,omitzero"`
-	// Source and AgeMS: who said so, and how old its newest word is, in milliseconds; -1: never heard.
+	// Source is the origin of this entry, such as [SourceLeader].
 	Source string `json:"source,omitempty"`
-	AgeMS  int64  `json:"age_ms"`
-	// TickAgeMS is the age of the node's newest lease, in milliseconds; nil when it holds none.
+	// AgeMS is the time in milliseconds since the node was last heard from, or -1 if it never was.
+	AgeMS int64 `json:"age_ms"`
+	// TickAgeMS is the time in milliseconds since the node's lease was last renewed. It is nil if the node
+	// holds no lease.
 	TickAgeMS *int64 `json:"tick_age_ms,omitempty"`
-	// Behind is how many entries of the log the node lacks; a few are on their way. Nil where nothing was heard of it.
+	// Behind is the number of Raft log entries that the node lacks. A small number is normal, because entries
+	// are in transit. It is nil if the node has not been heard from.
 	Behind *uint64 `json:"behind,omitempty"`
-	// Version is the picket version the node runs, "" when it is not known.
+	// Version is the picket version that the node runs, or "" if it is unknown.
 	Version string `json:"version,omitempty"`
 }
 
-// LinkStatus is one heartbeat link: a local interface and a peer.
+// LinkStatus is the state of the heartbeat link between a local network interface and a peer.
 type LinkStatus struct {
-	Peer      string `json:"peer"`
+	// Peer is the node at the other end.
+	Peer string `json:"peer"`
+	// Interface is the network interface of the responding node.
 	Interface string `json:"interface"`
-	// State is up, late or dead.
+	// State is "up", "late" or "dead".
 	State string `json:"state"`
-	// AgeMS is the age of the newest heartbeat, in milliseconds; -1: none was ever heard.
+	// AgeMS is the age of the newest heartbeat in milliseconds, or -1 if none has arrived.
 	AgeMS int64 `json:"age_ms"`
 	// Addr is the peer's address on this link.
 	Addr string `json:"addr,omitempty"`
 }
 
-// PingStatus counts the ping nodes that a node reaches.
+// PingStatus holds the results of a node's connectivity checks.
 type PingStatus struct {
+	// Reachable is the number of ping targets that the node can reach.
 	Reachable int `json:"reachable"`
-	Total     int `json:"total"`
-	// Missing names those that it does not reach. SinceMS is for how long the node has said just this.
+	// Total is the number of ping targets.
+	Total int `json:"total"`
+	// Missing names the targets that the node cannot reach.
 	Missing []string `json:"missing,omitempty"`
-	SinceMS int64    `json:"since_ms"`
+	// SinceMS is how long the node has been reporting this result, in milliseconds.
+	SinceMS int64 `json:"since_ms"`
 }
 
-// WatchdogStatus is what a node declared about its watchdog.
+// WatchdogStatus describes the watchdog that a node has declared to the cluster.
 type WatchdogStatus struct {
+	// Device is the path of the watchdog device.
 	Device   string `json:"device"`
-	Identity string `json:"identity"` // the driver's own name for it
-	// TimeoutS is its timeout in seconds, as it was read back from the driver.
+	Identity string `json:"identity"` // Identity is the name that the driver reports.
+	// TimeoutS is the timeout in seconds, as read back from the driver.
 	TimeoutS float64 `json:"timeout_s"`
-	// Armed says that it runs and is fed by grants of the lease only; a node that owns nothing may have it off.
+	// Armed is true if the watchdog is running and is fed only when the node's lease is renewed. A node that
+	// runs no groups may leave it disarmed.
 	Armed bool `json:"armed"`
-	// Admissible says that its bound proves the node dead. Doubts are why not, and what watchdog_evidence: any
-	// overrides. Never null.
-	Admissible bool         `json:"admissible"`
-	Doubts     []ReasonText `json:"doubts"`
-	// LongestS is the longest time from a feed to the stop of the machine, MeasuredS what the last drill measured, in
-	// seconds; 0: never drilled. Held says that PID 1 keeps a duplicate of its descriptor.
-	LongestS  float64 `json:"longest_s"`
+	// Admissible is true if the cluster accepts the expiry of BoundS as evidence that the node is down.
+	Admissible bool `json:"admissible"`
+	// Doubts lists the reasons for not accepting that evidence, including those that "watchdog_evidence: any"
+	// overrides. It is never null.
+	Doubts []ReasonText `json:"doubts"`
+	// LongestS is the longest time from a feed until the machine stops, in seconds.
+	LongestS float64 `json:"longest_s"`
+	// MeasuredS is that time as measured by the latest watchdog test, or 0 if there has been none.
 	MeasuredS float64 `json:"measured_s,omitempty"`
-	Held      bool    `json:"held"`
-	// Drilled is the day of that drill, by the clock of the node (RFC 3339); the zero time where it is not known.
+	// Held is true if PID 1 keeps a duplicate of the device's file descriptor.
+	Held bool `json:"held"`
+	// Drilled is the date of the latest watchdog test by the node's clock, or the zero time if it is unknown.
 	Drilled time.Time `json:"drilled,omitzero"`
-	// BoundS is how many seconds after the newest renewal of its lease the node is proven dead, and BoundSum the
-	// arithmetic; 0 and "" where it is not admissible.
-	BoundS   float64 `json:"bound_s,omitempty"`
-	BoundSum string  `json:"bound_sum,omitempty"`
+	// BoundS is the number of seconds after the node's last lease renewal at which it is confirmed down. It is
+	// 0 if Admissible is false.
+	BoundS float64 `json:"bound_s,omitempty"`
+	// BoundSum shows how BoundS was calculated. It is empty if Admissible is false.
+	BoundSum string `json:"bound_sum,omitempty"`
 }
 
-// FenceStatus is the newest check of one fence device, by whichever node checked it last.
+// FenceStatus is the result of the latest check of a fence device, by whichever node checked it last.
 type FenceStatus struct {
+	// Device is the name of the fence device.
 	Device string `json:"device"`
-	Level  int    `json:"level"`
-	// State is ok, failed or unproven (never checked, or its identity is not proven).
+	// Level is the device's fencing level. Devices of the same level are used together.
+	Level int `json:"level"`
+	// State is "ok", "failed" or "unproven". A device is unproven if it has never been checked, or if its
+	// identity has not been verified.
 	State string `json:"state"`
-	// Checked is when it was last checked (RFC 3339), the zero time: never.
+	// Checked is when the device was last checked, or the zero time if it never was.
 	Checked time.Time `json:"checked,omitzero"`
-	// AgeMS is the age of that check in milliseconds; -1: never checked.
+	// AgeMS is the age of that check in milliseconds, or -1 if there has been none.
 	AgeMS int64 `json:"age_ms"`
-	// By is the node that checked; Text says what is wrong, "" when ok.
-	By   string `json:"by,omitempty"`
+	// By is the node that ran the check.
+	By string `json:"by,omitempty"`
+	// Text describes the problem. It is empty if State is "ok".
 	Text string `json:"text,omitempty"`
 	// NoAnswer is true if the check failed because the device did not respond.
 	NoAnswer bool `json:"no_answer,omitempty"`
-	// Cut is when it was last seen to cut the power of its node (RFC 3339), and CutMS how long the machine took to go
-	// off, in milliseconds. Untested says that it never was; where an older version leads or votes, neither is known.
-	Cut      time.Time `json:"cut,omitzero"`
-	CutMS    int64     `json:"cut_ms,omitempty"`
-	Untested bool      `json:"untested,omitempty"`
+	// Cut is when the device was last seen to power off its node.
+	Cut time.Time `json:"cut,omitzero"`
+	// CutMS is how long the machine then took to go off, in milliseconds.
+	CutMS int64 `json:"cut_ms,omitempty"`
+	// Untested is true if the device has never been seen to power off its node. While the leader or a voter
+	// runs an older version, neither Cut nor Untested is set.
+	Untested bool `json:"untested,omitempty"`
 }
 
-// GroupStatus is one group.
+// GroupStatus is the state of one resource group.
 type GroupStatus struct {
+	// Name is the name of the group.
 	Name string `json:"name"`
-	// Wanted is started or stopped.
+	// Wanted is the requested state: "started" or "stopped".
 	Wanted string `json:"wanted"`
-	// State is running, starting, stopping, stopped, held, failed or unmanaged.
+	// State is "running", "starting", "stopping", "stopped", "held", "failed" or "unmanaged". A held group is
+	// blocked until it is safe to start, usually because fencing has not been confirmed.
 	State string `json:"state"`
-	// Owner is "" when nobody owns it. A held group names its last, unproven owner.
-	Owner     string           `json:"owner"`
-	Epoch     uint64           `json:"epoch"`
-	Reason    ReasonText       `json:"reason"`
+	// Owner is the group's active node, or "" if it has none. For a held group, it is the previous active node,
+	// which has not been confirmed down.
+	Owner string `json:"owner"`
+	// Epoch is the Raft log index at which the group was assigned to Owner. It increases with each assignment.
+	Epoch uint64 `json:"epoch"`
+	// Reason explains the group's state and location.
+	Reason ReasonText `json:"reason"`
+	// Resources lists the group's resources in start order.
 	Resources []ResourceStatus `json:"resources"`
-	// Addresses are the group's virtual IPs, without prefix lengths. Older daemons omit them; see VirtualIPs.
+	// Addresses lists the group's virtual IPs, without prefix lengths. Older daemons omit it; see
+	// [GroupStatus.VirtualIPs].
 	Addresses []string `json:"addresses,omitempty"`
-	// Copies are those of its resources that every node of the group has, by resource, in the order of its nodes.
+	// Copies lists the replicas of the resources that have an instance on every node of the group. It is
+	// ordered by resource, and then in the order of the group's nodes.
 	Copies []CopyStatus `json:"copies,omitempty"`
-	// RunsOn are the nodes that serve a group of clones alone. Its Owner serves no more than they do.
+	// RunsOn lists the nodes that serve a group that consists only of clones. The Owner of such a group has no
+	// special role in serving it.
 	RunsOn []string `json:"runs_on,omitempty"`
-	// Proof is expiry where it can be taken over without the death of its owner.
-	Proof string    `json:"proof,omitempty"`
+	// Proof is "expiry" if the group can fail over by address expiry, without its active node being confirmed
+	// down.
+	Proof string `json:"proof,omitempty"`
+	// Since is when the group entered State, or the zero time if that is unknown.
 	Since time.Time `json:"since,omitzero"`
-	// Source and AgeMS: who said so and how old it is, in milliseconds.
+	// Source is the origin of this entry, such as [SourceLeader].
 	Source string `json:"source,omitempty"`
-	AgeMS  int64  `json:"age_ms"`
+	// AgeMS is the age of this entry, in milliseconds.
+	AgeMS int64 `json:"age_ms"`
 }
 
 // VirtualIPs returns Addresses. If an older daemon omitted them, it derives them from the IDs of the ip resources.
@@ -329,122 +405,152 @@ func (g GroupStatus) VirtualIPs() []string {
 	return out
 }
 
-// CopyStatus is the copy of a resource on one node.
+// CopyStatus is the state of one node's replica of a replicated, cloned or followed resource.
 type CopyStatus struct {
+	// Resource is the ID of the resource.
 	Resource string `json:"resource"`
-	// Kind is promoted, cloned or followed.
+	// Kind is "promoted", "cloned" or "followed".
 	Kind string `json:"kind"`
+	// Node is the node that has the replica.
 	Node string `json:"node"`
-	// State is ready, busy, failed, lost, stopped, or unknown (its node is gone, or has not looked yet).
+	// State is "ready", "busy", "failed", "lost", "stopped" or "unknown". It is unknown if the node is
+	// unreachable or has not checked the replica yet.
 	State string `json:"state"`
-	// Primary says that it is promoted, or is the leader that the group follows.
+	// Primary is true if the replica has been promoted, or is the externally elected leader that the group
+	// follows.
 	Primary bool `json:"primary,omitempty"`
-	// Complete says that the log counts it as having every acknowledged write, and Caveat what it may lack all the same.
-	Complete bool   `json:"complete,omitempty"`
-	Caveat   string `json:"caveat,omitempty"`
-	// BehindSince is when it ceased to be complete (RFC 3339); absent where it never was. Cost is what is lost if the group
-	// goes on with it.
+	// Complete is true if the replica is in sync, which means that the Raft log records it as having every
+	// acknowledged write.
+	Complete bool `json:"complete,omitempty"`
+	// Caveat describes the writes that the replica may lack even though Complete is true.
+	Caveat string `json:"caveat,omitempty"`
+	// BehindSince is when the replica ceased to be in sync. It is the zero time if the replica has never been
+	// in sync.
 	BehindSince time.Time `json:"behind_since,omitzero"`
-	Cost        string    `json:"cost,omitempty"`
-	// LagBytes is how much it lacks now, where the primary tells. Progress is how far it has come with catching up.
+	// Cost describes the data that would be lost if the group continued with this replica.
+	Cost string `json:"cost,omitempty"`
+	// LagBytes is how far the replica is currently behind. It is nil unless the primary reports it.
 	LagBytes *int64 `json:"lag_bytes,omitempty"`
+	// Progress describes how far the replica has caught up.
 	Progress string `json:"progress,omitempty"`
-	// Text says all that for a person.
+	// Text summarizes the replica's state for a person.
 	Text string `json:"text"`
 }
 
-// ReasonText is a reason, rendered.
+// ReasonText explains a state or a decision.
 type ReasonText struct {
-	Code   string `json:"code"`
-	Text   string `json:"text"`
+	// Code is a stable reason code, such as "FENCE_UNPROVEN". "picket explain" describes each code.
+	Code string `json:"code"`
+	// Text is the explanation for a person. It can change in any release.
+	Text string `json:"text"`
+	// Action suggests what the operator can do, if anything.
 	Action string `json:"action,omitempty"`
 }
 
-// ResourceStatus is one resource of a group.
+// ResourceStatus is the state of one resource of a group.
 type ResourceStatus struct {
-	ID   string `json:"id"`
+	// ID has the form TYPE:NAME, for example "ip:192.168.60.200".
+	ID string `json:"id"`
+	// Kind is the resource type, for example "ip".
 	Kind string `json:"kind"`
-	// State is running, starting, stopping, stopped, failed, or unknown (it may still run on a lost node).
+	// State is "running", "starting", "stopping", "stopped", "failed" or "unknown". It is unknown if the
+	// resource may still be running on an unreachable node.
 	State string `json:"state"`
-	Text  string `json:"text,omitempty"`
-	// Failure is set if a failure of this resource currently affects the group. Unlike a State of failed, which only the
-	// leader's own resources have, it is reported for resources on any node.
+	// Text gives details of the state, if there are any.
+	Text string `json:"text,omitempty"`
+	// Failure is set if a failure of this resource currently affects the group. It is reported for resources on
+	// any node, whereas State is "failed" only for resources on the leader.
 	Failure *ResourceFailure `json:"failure,omitempty"`
 }
 
 // ResourceFailure describes a failed start, stop or health check of a resource.
 type ResourceFailure struct {
+	// Node is the node on which the resource failed.
 	Node string `json:"node"`
 	// Text is the error, or "" if the node has not reported it.
 	Text string `json:"text,omitempty"`
 }
 
-// Explanation is the answer of GET /v1/why.
+// Explanation explains the state of a resource group or a node. It is the response of GET /v1/why.
 type Explanation struct {
+	// Subject is the name of the group or node.
 	Subject string `json:"subject"`
-	// Shadow as in Status.
+	// Shadow is true in shadow mode; see [Status.Shadow].
 	Shadow bool `json:"shadow,omitempty"`
-	// Kind is group or node.
+	// Kind is "group" or "node".
 	Kind string `json:"kind"`
-	// Verdict is one sentence; Code its reason; Action what the operator may do, "" for nothing.
+	// Verdict summarizes the explanation in one sentence.
 	Verdict string `json:"verdict"`
-	Code    string `json:"code"`
-	Action  string `json:"action"`
-	// Lines has one line per node for a group, and one per group or fact for a node. Never null.
+	// Code is the reason code for Verdict.
+	Code string `json:"code"`
+	// Action suggests what the operator can do. It is empty if nothing is needed.
+	Action string `json:"action"`
+	// Lines has one line for each node if the subject is a group, and one line for each group or fact if the
+	// subject is a node. It is never null.
 	Lines []WhyLine `json:"lines"`
-	// Parts has one line per resource of a group that is held: what proves it harmless on its lost owner, or what is
-	// waited for.
+	// Parts has one line for each resource of a held group. The line states the evidence that the resource can
+	// do no harm on its unreachable node, or the evidence that is still missing.
 	Parts []WhyLine `json:"parts,omitempty"`
-	// Copies are those of the group, or those on the node.
+	// Copies lists the replicas of the group, or the replicas on the node.
 	Copies []CopyStatus `json:"copies,omitempty"`
-	// Trouble is that of the group in Status.Troubles, nil where it has none.
+	// Trouble is the group's entry in [Status.Troubles], or nil if it has none.
 	Trouble *Trouble `json:"trouble,omitempty"`
-	// AsOf, Source and AgeMS as in Status.
+	// AsOf, Source and AgeMS have the same meaning as in [Status].
 	AsOf   time.Time `json:"as_of"`
 	Source string    `json:"source"`
 	AgeMS  int64     `json:"age_ms"`
 }
 
-// WhyLine is one line of an explanation.
+// WhyLine is one line of an [Explanation].
 type WhyLine struct {
-	// Name is the node (for a group) or the group, link or fence device (for a node) concerned.
+	// Name is what the line is about. For a group, it is a node. For a node, it is a group, a link or a fence
+	// device.
 	Name string `json:"name"`
-	// Verdict is chosen, eligible or excluded for a node; free words otherwise.
+	// Verdict is "chosen", "eligible" or "excluded" if the line is about a node as a candidate for a group.
+	// Otherwise it is free text.
 	Verdict string `json:"verdict"`
-	Code    string `json:"code"`
-	Text    string `json:"text"`
-	// Source and AgeMS: who said so, and how old it is in milliseconds; -1: no age applies.
+	// Code is the reason code.
+	Code string `json:"code"`
+	// Text explains Verdict.
+	Text string `json:"text"`
+	// Source is the origin of the information, such as [SourceLeader].
 	Source string `json:"source,omitempty"`
-	AgeMS  int64  `json:"age_ms"`
+	// AgeMS is the age of the information in milliseconds, or -1 if no age applies.
+	AgeMS int64 `json:"age_ms"`
 }
 
-// Values of Trouble.State.
+// The values of [Trouble.State].
 const (
-	TroubleDown    = "down"    // nobody serves them
-	TroubleDanger  = "danger"  // they run, and would not survive the next fault
-	TroubleUnknown = "unknown" // their check has no answer, or this node is cut off from those who know
+	TroubleDown    = "down"    // the groups are not being served
+	TroubleDanger  = "danger"  // the groups are running but would not survive another failure
+	TroubleUnknown = "unknown" // a health check is not responding, or the responding node is cut off
 )
 
-// Trouble is one cause, with the services that it keeps from running, or safe.
+// Trouble is one root cause, with the resource groups that it has taken down or put at risk.
 type Trouble struct {
+	// Groups lists the affected groups.
 	Groups []string `json:"groups"`
-	// State is down, danger or unknown.
+	// State is [TroubleDown], [TroubleDanger] or [TroubleUnknown].
 	State string `json:"state"`
-	// Text is one sentence: which services, how they are, and why. Action is what the operator may do, "" when nothing
-	// is needed.
-	Text   string `json:"text"`
+	// Text names the groups, their state and the cause in one sentence.
+	Text string `json:"text"`
+	// Action suggests what the operator can do. It is empty if nothing is needed.
 	Action string `json:"action"`
-	Code   string `json:"code"`
-	// Impact and Cause are the parts of Text. Impact completes "the groups are", without a duration. Summary is the
-	// beginning of Cause if that names the root cause on its own. Node is the node that Cause is about. An older leader
-	// omits all four.
-	Impact  string `json:"impact,omitempty"`
-	Cause   string `json:"cause,omitempty"`
+	// Code is the reason code of the cause.
+	Code string `json:"code"`
+	// Impact is the part of Text that completes "the groups are", without a duration. An older leader omits
+	// Impact, Cause, Summary and Node.
+	Impact string `json:"impact,omitempty"`
+	// Cause is the part of Text that explains the problem.
+	Cause string `json:"cause,omitempty"`
+	// Summary is the beginning of Cause if that names the root cause on its own.
 	Summary string `json:"summary,omitempty"`
-	Node    string `json:"node,omitempty"`
-	// ForMS is how long they have been down, or have not answered, in milliseconds; absent where that is not known.
+	// Node is the node that Cause is about.
+	Node string `json:"node,omitempty"`
+	// ForMS is how long the groups have been down or unresponsive, in milliseconds. It is 0 if that is unknown.
 	ForMS int64 `json:"for_ms,omitempty"`
-	// Ordered says that somebody wants it so: a start or a stop that takes long, a group that is unmanaged.
+	// Ordered is true if the state results from a request, such as a start or stop that is taking long, or a
+	// group that is unmanaged.
 	Ordered bool `json:"ordered,omitempty"`
 }
 
@@ -453,32 +559,38 @@ func (s *Status) Leaderless() bool {
 	return s.State == StateNoQuorum || s.Leader == "" && (s.Source == SourceLog || s.Source == SourceStale)
 }
 
-// Unserved reports whether a service that should run is down, or does not answer, by the word of who leads.
+// Unserved reports whether a service that should be running is down or, according to the leader, is not
+// responding to its health check.
 func (s *Status) Unserved() bool {
 	return slices.ContainsFunc(s.Troubles, func(t Trouble) bool {
 		return t.State == TroubleDown || t.State == TroubleUnknown && s.Source == SourceLeader
 	})
 }
 
-// Promise says which losses of one node the cluster survives: a quorum is left, and every group that is
-// served is served again, with proof as far as the newest checks of the fence devices allow.
+// Promise shows which single node failures the cluster would tolerate. A failure is tolerated if quorum remains
+// and every group that is running would run again. The latest checks of the fence devices determine whether
+// fencing is expected to succeed.
 type Promise struct {
-	// Text completes "survives: ".
+	// Text is a summary that completes the phrase "survives: ".
 	Text string `json:"text"`
-	// AnyOne is true where the loss of any one (more) node is survived.
+	// AnyOne is true if the cluster would tolerate the failure of any one node, in addition to those that have
+	// already failed.
 	AnyOne bool `json:"any_one"`
-	// Nodes has each node that is here. Never null.
+	// Nodes has an entry for each node that is currently present. It is never null.
 	Nodes []PromiseNode `json:"nodes"`
 }
 
-// PromiseNode is what the loss of one node would mean.
+// PromiseNode describes what would happen if one node failed.
 type PromiseNode struct {
+	// Node is the node that is assumed to fail.
 	Node string `json:"node"`
-	OK   bool   `json:"ok"`
-	// Down are the groups that would not be served, and Reason why; absent where OK.
-	Down   []string    `json:"down,omitempty"`
+	// OK is true if the cluster would tolerate the failure.
+	OK bool `json:"ok"`
+	// Down lists the groups that would be unavailable. It is empty if OK is true.
+	Down []string `json:"down,omitempty"`
+	// Reason explains why the failure would not be tolerated. It is nil if OK is true.
 	Reason *ReasonText `json:"reason,omitempty"`
-	// BoundS is how many seconds after its newest lease its watchdog would prove it dead, where no fence device
-	// would before.
+	// BoundS is the number of seconds after the node's last lease renewal at which its watchdog would confirm
+	// it down. It is set only if no fence device would do so earlier.
 	BoundS float64 `json:"bound_s,omitempty"`
 }

@@ -144,26 +144,26 @@ type Faults struct {
 
 // BMC is one running BMC.
 type BMC struct {
-	opt    Options
-	log    *slog.Logger
-	guid   [16]byte
-	hasID  bool
-	conn   *conn
-	bmc    *bmc.BMC
-	srv    *server.Server
-	cancel context.CancelFunc
-	orders chan string
-	done   sync.WaitGroup
+	opt        Options
+	log        *slog.Logger
+	guid       [16]byte
+	hasGUID    bool
+	conn       *faultConn
+	bmc        *bmc.BMC
+	srv        *server.Server
+	cancel     context.CancelFunc
+	powerSteps chan string
+	done       sync.WaitGroup
 
-	mu       sync.Mutex
-	faults   Faults
-	events   []Event
-	pending  int                  // accepted power commands not yet carried out
-	goingOff bool                 // PowerOff has been called and has not returned
-	fakeOff  bool                 // LieOff answered a "down"
-	sessions map[uint32]time.Time // last use, for dropping the least recently used
-	consoles map[string]*console  // by IP address
-	logins   int
+	mu              sync.Mutex
+	faults          Faults
+	events          []Event
+	pending         int                  // accepted power commands not yet carried out
+	poweringOff     bool                 // PowerOff has been called and has not returned
+	reportsFalseOff bool                 // LieOff answered a "down"
+	sessions        map[uint32]time.Time // last use, for dropping the least recently used
+	consoles        map[string]*console  // by IP address
+	logins          int
 
 	recMu sync.Mutex // keeps Record in order
 }
@@ -192,18 +192,18 @@ func New(opt Options) (*BMC, error) {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
 	b := &BMC{
-		opt:      opt,
-		log:      opt.Logger,
-		orders:   make(chan string, 2*maxQueued),
-		sessions: map[uint32]time.Time{},
-		consoles: map[string]*console{},
+		opt:        opt,
+		log:        opt.Logger,
+		powerSteps: make(chan string, 2*maxQueued),
+		sessions:   map[uint32]time.Time{},
+		consoles:   map[string]*console{},
 	}
 	if opt.GUID != "" {
-		g, err := wireGUID(opt.GUID, opt.Order)
+		g, err := encodeGUID(opt.GUID, opt.Order)
 		if err != nil {
 			return nil, fmt.Errorf("bmcsim: %w", err)
 		}
-		b.guid, b.hasID = g, true
+		b.guid, b.hasGUID = g, true
 	}
 	pc := opt.Conn
 	if pc == nil {
@@ -212,7 +212,7 @@ func New(opt Options) (*BMC, error) {
 			return nil, fmt.Errorf("bmcsim: listen on %s: %w", opt.Addr, err)
 		}
 	}
-	b.conn = newConn(pc, b)
+	b.conn = newFaultConn(pc, b)
 	if err := b.serve(); err != nil {
 		pc.Close()
 		return nil, err
@@ -248,10 +248,10 @@ func (b *BMC) serve() error {
 	b.bmc.SetCipherSuites(suites)
 
 	reg := handlers.NewRegistry()
-	reg.Use(b.watchSessions) // before any Register: middleware is bound at registration
+	reg.Use(b.trackSessions) // before any Register: middleware is bound at registration
 	handlers.RegisterAllHandlers(reg)
-	b.registerOwn(reg)
-	b.registerLog(reg)
+	b.registerOverrides(reg)
+	b.registerEventLog(reg)
 	b.srv = server.NewServer(b.bmc, b.conn, server.WithHandlerRegistry(reg))
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -265,7 +265,7 @@ func (b *BMC) serve() error {
 	}()
 	go func() {
 		defer b.done.Done()
-		b.actuate(ctx)
+		b.runPowerSteps(ctx)
 	}()
 	return nil
 }
@@ -292,13 +292,13 @@ func (b *BMC) Faults() Faults {
 // SetFaults replaces the faults in force; Faults{} heals the BMC.
 func (b *BMC) SetFaults(f Faults) {
 	b.mu.Lock()
-	was := b.faults
+	old := b.faults
 	b.faults = f
 	if !f.LieOff {
-		b.fakeOff = false
+		b.reportsFalseOff = false
 	}
 	b.mu.Unlock()
-	if was.RejectLogin == f.RejectLogin {
+	if old.RejectLogin == f.RejectLogin {
 		return
 	}
 	pass := []byte(b.opt.Password)
@@ -350,13 +350,13 @@ func (b *BMC) record(e Event) {
 	}
 }
 
-// wireGUID turns a UUID's text into the bytes a BMC of that order sends.
-func wireGUID(text string, order GUIDOrder) ([16]byte, error) {
+// encodeGUID turns a UUID's text into the bytes a BMC of that order sends.
+func encodeGUID(text string, order GUIDOrder) ([16]byte, error) {
 	c, err := fencing.CanonicalUUID(text)
 	if err != nil {
 		return [16]byte{}, err
 	}
-	g, err := parseCanonical(c)
+	g, err := parseCanonicalUUID(c)
 	if err != nil {
 		return g, err
 	}

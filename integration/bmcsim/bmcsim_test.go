@@ -24,16 +24,16 @@ const (
 	testGUID = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
 )
 
-// machine is a chassis in memory.
-type machine struct {
+// fakeChassis is a chassis in memory.
+type fakeChassis struct {
 	on   atomic.Bool
 	hold chan struct{} // when set, PowerOff waits for it
 	fail atomic.Bool
 }
 
-func (m *machine) On() bool { return m.on.Load() }
+func (m *fakeChassis) On() bool { return m.on.Load() }
 
-func (m *machine) PowerOff() error {
+func (m *fakeChassis) PowerOff() error {
 	if m.fail.Load() {
 		return errors.New("relay stuck")
 	}
@@ -44,13 +44,13 @@ func (m *machine) PowerOff() error {
 	return nil
 }
 
-func (m *machine) PowerOn() error { m.on.Store(true); return nil }
+func (m *fakeChassis) PowerOn() error { m.on.Store(true); return nil }
 
-func start(t *testing.T, opt Options) (*BMC, *machine) {
+func startBMC(t *testing.T, opt Options) (*BMC, *fakeChassis) {
 	t.Helper()
-	m, _ := opt.Chassis.(*machine)
+	m, _ := opt.Chassis.(*fakeChassis)
 	if m == nil {
-		m = &machine{}
+		m = &fakeChassis{}
 		m.on.Store(true)
 		opt.Chassis = m
 	}
@@ -69,8 +69,8 @@ func start(t *testing.T, opt Options) (*BMC, *machine) {
 	return b, m
 }
 
-// tool runs the real ipmitool against b and returns what it printed.
-func tool(t *testing.T, b *BMC, args ...string) (string, error) {
+// runIpmitool runs the real ipmitool against b and returns what it printed.
+func runIpmitool(t *testing.T, b *BMC, args ...string) (string, error) {
 	t.Helper()
 	bin, err := exec.LookPath("ipmitool")
 	if err != nil {
@@ -90,23 +90,23 @@ func tool(t *testing.T, b *BMC, args ...string) (string, error) {
 func TestIpmitool(t *testing.T) {
 	for _, extra := range [][]string{{"-C", "3"}, {"-C", "17"}, {"-C", "17", "-L", "OPERATOR"}, {"-C", "3", "-L", "ADMINISTRATOR"}} {
 		t.Run(strings.Join(extra, " "), func(t *testing.T) {
-			b, m := start(t, Options{})
-			out, err := tool(t, b, append(extra, "chassis", "power", "status")...)
+			b, m := startBMC(t, Options{})
+			out, err := runIpmitool(t, b, append(extra, "chassis", "power", "status")...)
 			if err != nil || !strings.Contains(out, "Chassis Power is on") {
 				t.Fatalf("status: %q, %v", out, err)
 			}
-			if out, err = tool(t, b, append(extra, "chassis", "power", "off")...); err != nil {
+			if out, err = runIpmitool(t, b, append(extra, "chassis", "power", "off")...); err != nil {
 				t.Fatalf("off: %q, %v", out, err)
 			}
 			wait.Until(t, 5*time.Second, "machine off", func() bool { return !m.On() })
-			if out, err = tool(t, b, append(extra, "chassis", "power", "status")...); err != nil || !strings.Contains(out, "is off") {
+			if out, err = runIpmitool(t, b, append(extra, "chassis", "power", "status")...); err != nil || !strings.Contains(out, "is off") {
 				t.Fatalf("status: %q, %v", out, err)
 			}
-			if out, err = tool(t, b, append(extra, "chassis", "power", "on")...); err != nil {
+			if out, err = runIpmitool(t, b, append(extra, "chassis", "power", "on")...); err != nil {
 				t.Fatalf("on: %q, %v", out, err)
 			}
 			wait.Until(t, 5*time.Second, "machine on", m.On)
-			if got := ops(b); got != "down up" {
+			if got := powerOps(b); got != "down up" {
 				t.Errorf("recorded commands: %q", got)
 			}
 			if b.OpenSessions() != 0 {
@@ -116,7 +116,7 @@ func TestIpmitool(t *testing.T) {
 	}
 }
 
-func ops(b *BMC) string {
+func powerOps(b *BMC) string {
 	var names []string
 	for _, e := range b.PowerCommands() {
 		names = append(names, e.Op)
@@ -125,20 +125,20 @@ func ops(b *BMC) string {
 }
 
 func TestIpmitoolGUID(t *testing.T) {
-	b, _ := start(t, Options{Order: OrderRFC4122})
-	out, err := tool(t, b, "-C", "17", "mc", "guid", "rfc4122")
+	b, _ := startBMC(t, Options{Order: OrderRFC4122})
+	out, err := runIpmitool(t, b, "-C", "17", "mc", "guid", "rfc4122")
 	if err != nil || !strings.Contains(strings.ToLower(out), testGUID) {
 		t.Fatalf("guid: %q, %v", out, err)
 	}
 	b.SetFaults(Faults{NoGUID: true})
-	if out, err = tool(t, b, "-C", "17", "mc", "guid"); err == nil && strings.Contains(strings.ToLower(out), testGUID) {
+	if out, err = runIpmitool(t, b, "-C", "17", "mc", "guid"); err == nil && strings.Contains(strings.ToLower(out), testGUID) {
 		t.Fatalf("guid under NoGUID: %q, %v", out, err)
 	}
 }
 
 func TestIpmitoolCycle(t *testing.T) {
-	b, m := start(t, Options{})
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "cycle"); err != nil {
+	b, m := startBMC(t, Options{})
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "cycle"); err != nil {
 		t.Fatalf("cycle: %q, %v", out, err)
 	}
 	switched := func() (n int) {
@@ -156,37 +156,37 @@ func TestIpmitoolCycle(t *testing.T) {
 }
 
 // The status stays "on" until PowerOff has returned.
-func TestOffOnlyWhenOff(t *testing.T) {
-	m := &machine{hold: make(chan struct{})}
+func TestStatusIsOnUntilPowerOffReturns(t *testing.T) {
+	m := &fakeChassis{hold: make(chan struct{})}
 	m.on.Store(true)
-	b, _ := start(t, Options{Chassis: m})
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
+	b, _ := startBMC(t, Options{Chassis: m})
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
 		t.Fatalf("off: %q, %v", out, err)
 	}
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "status"); err != nil || !strings.Contains(out, "is on") {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err != nil || !strings.Contains(out, "is on") {
 		t.Fatalf("status while PowerOff runs: %q, %v", out, err)
 	}
 	close(m.hold)
 	wait.Until(t, 5*time.Second, "machine off", func() bool { return !m.On() })
-	out, err := tool(t, b, "-C", "17", "chassis", "power", "status")
+	out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status")
 	if err != nil || !strings.Contains(out, "is off") {
 		t.Fatalf("status after PowerOff: %q, %v", out, err)
 	}
 }
 
-func TestLies(t *testing.T) {
+func TestIgnoredPowerCommands(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		f      Faults
 		status string
 	}{{"LieOK", Faults{LieOK: true}, "is on"}, {"LieOff", Faults{LieOff: true}, "is off"}} {
 		t.Run(c.name, func(t *testing.T) {
-			b, m := start(t, Options{})
+			b, m := startBMC(t, Options{})
 			b.SetFaults(c.f)
-			if out, err := tool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
+			if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
 				t.Fatalf("off: %q, %v", out, err)
 			}
-			out, err := tool(t, b, "-C", "17", "chassis", "power", "status")
+			out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status")
 			if err != nil || !strings.Contains(out, c.status) {
 				t.Fatalf("status: %q, %v", out, err)
 			}
@@ -201,21 +201,21 @@ func TestLies(t *testing.T) {
 }
 
 func TestRejectLoginAndHeal(t *testing.T) {
-	b, _ := start(t, Options{})
+	b, _ := startBMC(t, Options{})
 	b.SetFaults(Faults{RejectLogin: true})
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "status"); err == nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err == nil {
 		t.Fatalf("login was let in: %q", out)
 	}
 	b.SetFaults(Faults{})
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "status"); err != nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err != nil {
 		t.Fatalf("healed login: %q, %v", out, err)
 	}
 }
 
-func TestDead(t *testing.T) {
-	b, m := start(t, Options{})
+func TestDeadBMC(t *testing.T) {
+	b, m := startBMC(t, Options{})
 	b.SetFaults(Faults{Dead: true})
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "off"); err == nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err == nil {
 		t.Fatalf("a dead BMC answered: %q", out)
 	}
 	if !m.On() || len(b.Events()) != 0 {
@@ -224,9 +224,9 @@ func TestDead(t *testing.T) {
 }
 
 func TestChassisFailureIsRecorded(t *testing.T) {
-	b, m := start(t, Options{})
+	b, m := startBMC(t, Options{})
 	m.fail.Store(true)
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
 		t.Fatalf("off: %q, %v", out, err)
 	}
 	wait.Until(t, 5*time.Second, "failure recorded", func() bool {
@@ -237,7 +237,7 @@ func TestChassisFailureIsRecorded(t *testing.T) {
 		}
 		return false
 	})
-	out, err := tool(t, b, "-C", "17", "chassis", "power", "status")
+	out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status")
 	if err != nil || !strings.Contains(out, "is on") {
 		t.Fatalf("status: %q, %v", out, err)
 	}
@@ -246,12 +246,12 @@ func TestChassisFailureIsRecorded(t *testing.T) {
 func TestRecordSeesEventsInOrder(t *testing.T) {
 	var mu sync.Mutex
 	var seen []EventKind
-	b, _ := start(t, Options{Record: func(e Event) {
+	b, _ := startBMC(t, Options{Record: func(e Event) {
 		mu.Lock()
 		defer mu.Unlock()
 		seen = append(seen, e.Kind)
 	}})
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
 		t.Fatalf("off: %q, %v", out, err)
 	}
 	wait.Until(t, 5*time.Second, "all events", func() bool { mu.Lock(); defer mu.Unlock(); return len(seen) == 4 })
@@ -263,8 +263,8 @@ func TestRecordSeesEventsInOrder(t *testing.T) {
 }
 
 // Garbage from the network must not end the BMC.
-func TestGarbage(t *testing.T) {
-	b, _ := start(t, Options{})
+func TestMalformedPackets(t *testing.T) {
+	b, _ := startBMC(t, Options{})
 	c, err := net.Dial("udp", b.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -275,18 +275,18 @@ func TestGarbage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "status"); err != nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err != nil {
 		t.Fatalf("status after garbage: %q, %v", out, err)
 	}
 }
 
-func TestOwnSocketAndClose(t *testing.T) {
+func TestCallerSocketAndClose(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	pc, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, _ := start(t, Options{Conn: pc})
+	b, _ := startBMC(t, Options{Conn: pc})
 	if b.Addr().String() != pc.LocalAddr().String() {
 		t.Errorf("addr %v", b.Addr())
 	}
@@ -300,27 +300,27 @@ func TestOwnSocketAndClose(t *testing.T) {
 
 func TestIpmitoolReadsTheLog(t *testing.T) {
 	l := &Log{Capacity: 3}
-	b, _ := start(t, Options{Log: l})
-	says := func(want, args string) {
+	b, _ := startBMC(t, Options{Log: l})
+	expectOutput := func(want, args string) {
 		t.Helper()
-		if out, _ := tool(t, b, strings.Fields("-C 17 "+args)...); !strings.Contains(out, want) {
+		if out, _ := runIpmitool(t, b, strings.Fields("-C 17 "+args)...); !strings.Contains(out, want) {
 			t.Errorf("%s: %q, want %q", args, out, want)
 		}
 	}
 	const add = "raw 0x0a 0x44 0 0 0xea 1 2 3 4 5 6 7 8 9 10 11 12 13"
 	l.Fill(2)
-	says("Insufficient privilege", "-L USER "+add)
-	says("03 00", add)
-	says("Out of space", add)
-	says("Temperature #0x30", "sel list")
-	says("3 | OEM record ea | 0102030405060708090a0b0c0d", "sel list")
-	says("Overflow         : true", "sel info")
-	says("Clearing SEL", "sel clear")
-	says("SEL has no entries", "sel list")
+	expectOutput("Insufficient privilege", "-L USER "+add)
+	expectOutput("03 00", add)
+	expectOutput("Out of space", add)
+	expectOutput("Temperature #0x30", "sel list")
+	expectOutput("3 | OEM record ea | 0102030405060708090a0b0c0d", "sel list")
+	expectOutput("Overflow         : true", "sel info")
+	expectOutput("Clearing SEL", "sel clear")
+	expectOutput("SEL has no entries", "sel list")
 }
 
 func TestBadOptions(t *testing.T) {
-	m := &machine{}
+	m := &fakeChassis{}
 	for name, opt := range map[string]Options{
 		"no chassis":    {Addr: "127.0.0.1:0", User: "u", Password: "p"},
 		"no user":       {Addr: "127.0.0.1:0", Password: "p", Chassis: m},

@@ -12,20 +12,20 @@ const (
 	payloadRAKP4       = 0x15
 )
 
-// conn stands between the socket and go-ipmi's server and plays the faults of the wire.
-type conn struct {
+// faultConn stands between the socket and go-ipmi's server and plays the faults of the wire.
+type faultConn struct {
 	net.PacketConn
 	b      *BMC
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newConn(pc net.PacketConn, b *BMC) *conn {
-	return &conn{PacketConn: pc, b: b, closed: make(chan struct{})}
+func newFaultConn(pc net.PacketConn, b *BMC) *faultConn {
+	return &faultConn{PacketConn: pc, b: b, closed: make(chan struct{})}
 }
 
-// payload is the type of an RMCP+ packet's payload, 0 for another packet.
-func payload(p []byte) byte {
+// payloadType is the type of an RMCP+ packet's payload, 0 for another packet.
+func payloadType(p []byte) byte {
 	if len(p) < 6 || p[3]&0x1f != 7 || p[4] != 6 {
 		return 0
 	}
@@ -34,7 +34,7 @@ func payload(p []byte) byte {
 
 // ReadFrom returns the next packet that the BMC is alive to see. After Close it returns
 // net.ErrClosed; other errors are slowed down, because the server retries them at once.
-func (c *conn) ReadFrom(buf []byte) (int, net.Addr, error) {
+func (c *faultConn) ReadFrom(buf []byte) (int, net.Addr, error) {
 	for {
 		n, addr, err := c.PacketConn.ReadFrom(buf)
 		if err != nil {
@@ -48,11 +48,11 @@ func (c *conn) ReadFrom(buf []byte) (int, net.Addr, error) {
 		if c.b.Faults().Dead {
 			continue
 		}
-		if payload(buf[:n]) == payloadOpenSession {
-			if !c.b.begins(addr, buf[:n]) {
+		if payloadType(buf[:n]) == payloadOpenSession {
+			if !c.b.admitLogin(addr, buf[:n]) {
 				continue
 			}
-			c.b.makeRoom()
+			c.b.evictOldestSession()
 		}
 		return n, addr, nil
 	}
@@ -60,15 +60,15 @@ func (c *conn) ReadFrom(buf []byte) (int, net.Addr, error) {
 
 // WriteTo sends an answer, late or not at all when a fault says so. It claims success either way: a
 // BMC does not know what the network loses.
-func (c *conn) WriteTo(p []byte, addr net.Addr) (int, error) {
+func (c *faultConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 	c.b.mu.Lock()
 	f := c.b.faults
 	if f.DropResponses > 0 {
 		c.b.faults.DropResponses--
 	}
 	c.b.mu.Unlock()
-	if payload(p) == payloadRAKP4 && len(p) > 17 && p[17] == 0 { // its status code
-		c.b.loggedIn(addr)
+	if payloadType(p) == payloadRAKP4 && len(p) > 17 && p[17] == 0 { // its status code
+		c.b.recordLoginSuccess(addr)
 	}
 	if f.Slow > 0 {
 		t := time.NewTimer(f.Slow)
@@ -86,7 +86,7 @@ func (c *conn) WriteTo(p []byte, addr net.Addr) (int, error) {
 }
 
 // Close closes the socket once.
-func (c *conn) Close() error {
+func (c *faultConn) Close() error {
 	var err error
 	c.once.Do(func() {
 		close(c.closed)

@@ -13,34 +13,34 @@ import (
 	"github.com/bougou/go-ipmi/pkg/types"
 )
 
-// WhenFull is what an event log does with an entry for which it has no room.
-type WhenFull int
+// OverflowPolicy is what an event log does with an entry for which it has no room.
+type OverflowPolicy int
 
 // The habits.
 const (
-	Refuse   WhenFull = iota // completion code C4h
-	Wrap                     // the oldest goes, and ids count on
-	Reuse                    // the oldest goes, and the new one gets its id
-	Renumber                 // the oldest goes, and all ids count from 1 again
+	OverflowRefuse   OverflowPolicy = iota // completion code C4h
+	OverflowWrap                           // the oldest goes, and ids count on
+	OverflowReuse                          // the oldest goes, and the new one gets its id
+	OverflowRenumber                       // the oldest goes, and all ids count from 1 again
 )
 
 // Log is an event log (IPMI 2.0 section 31). It is the BMC's flash: a BMC that is made with the same one has all its
 // entries. The zero Log has room for 512. The fields are set before it is used.
 type Log struct {
 	Capacity int
-	WhenFull WhenFull
-	// Absent is the completion code for an entry that is not there; CBh if 0.
-	Absent uint8
+	WhenFull OverflowPolicy
+	// NotFoundCode is the completion code for an entry that is not there; CBh if 0.
+	NotFoundCode uint8
 	// ZeroNext, when set, reports whether to name 0 as the entry that follows another, as some firmware does.
 	ZeroNext func(id uint16, last bool) bool
-	// Before, when set, is called before each command about the log. It may call the log.
-	Before func()
+	// BeforeCommand, when set, is called before each command about the log. It may call the log.
+	BeforeCommand func()
 
-	mu       sync.Mutex
-	entries  [][16]byte
-	lastID   uint16
-	events   uint32
-	overflow bool
+	mu        sync.Mutex
+	entries   [][16]byte
+	lastID    uint16
+	generated uint32
+	overflow  bool
 }
 
 func (l *Log) capacity() int { return cmp.Or(l.Capacity, 512) }
@@ -63,9 +63,9 @@ func (l *Log) Clear() {
 func (l *Log) Fill(n int) {
 	for range n {
 		l.mu.Lock()
-		l.events++
+		l.generated++
 		e := [16]byte{2: 0x02, 7: 0x20, 9: 0x04, 10: 0x01, 11: 0x30, 12: 0x01, 13: 0x07, 14: 0xff, 15: 0xff}
-		binary.LittleEndian.PutUint32(e[3:], 1_700_000_000+l.events)
+		binary.LittleEndian.PutUint32(e[3:], 1_700_000_000+l.generated)
 		l.mu.Unlock()
 		l.Add(e)
 	}
@@ -76,49 +76,49 @@ func (l *Log) Add(e [16]byte) uint16 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	full := len(l.entries) >= l.capacity()
-	if full && l.WhenFull == Refuse {
+	if full && l.WhenFull == OverflowRefuse {
 		l.overflow = true
 		return 0
 	}
 	l.lastID = l.lastID%0xfffe + 1
-	if full && l.WhenFull == Reuse {
-		l.lastID = idOf(l.entries[0])
+	if full && l.WhenFull == OverflowReuse {
+		l.lastID = entryID(l.entries[0])
 	}
 	if full {
 		l.entries = l.entries[1:]
 	}
 	binary.LittleEndian.PutUint16(e[:], l.lastID)
 	l.entries = append(l.entries, e)
-	if full && l.WhenFull == Renumber {
+	if full && l.WhenFull == OverflowRenumber {
 		for i := range l.entries {
 			binary.LittleEndian.PutUint16(l.entries[i][:], uint16(i+1))
 		}
 	}
-	return idOf(l.entries[len(l.entries)-1])
+	return entryID(l.entries[len(l.entries)-1])
 }
 
-func idOf(e [16]byte) uint16 { return binary.LittleEndian.Uint16(e[:]) }
+func entryID(e [16]byte) uint16 { return binary.LittleEndian.Uint16(e[:]) }
 
-// registerLog adds the commands about the event log, with the privilege (IPMI 2.0 appendix G) and the bytes they need.
-func (b *BMC) registerLog(reg *handlers.Registry) {
+// registerEventLog adds the commands about the event log, with the privilege (IPMI 2.0 appendix G) and the bytes they need.
+func (b *BMC) registerEventLog(reg *handlers.Registry) {
 	l := b.opt.Log
-	add := func(c types.Command, level bmc.PrivilegeLevel, least int, f func([]byte) ([]byte, types.CompletionCode)) {
+	add := func(c types.Command, level bmc.PrivilegeLevel, minLen int, f func([]byte) ([]byte, types.CompletionCode)) {
 		reg.RegisterFunc(c, func(_ context.Context, h *handlers.HandlerContext, req []byte) ([]byte, types.CompletionCode, error) {
 			switch {
 			case h.Session == nil || h.Session.PrivilegeLevel < level:
 				return nil, types.CodeInsufficientPrivilege, nil
-			case len(req) < least:
+			case len(req) < minLen:
 				return nil, types.CodeRequestDataTruncated, nil
-			case l.Before != nil:
-				l.Before()
+			case l.BeforeCommand != nil:
+				l.BeforeCommand()
 			}
 			data, code := f(req)
 			return data, code, nil
 		})
 	}
-	add(types.CommandGetSELInfo, bmc.PrivilegeLevelUser, 0, l.info)
-	add(types.CommandGetSELEntry, bmc.PrivilegeLevelUser, 6, l.entry)
-	add(types.CommandAddSELEntry, bmc.PrivilegeLevelOperator, 16, b.addEntry)
+	add(types.CommandGetSELInfo, bmc.PrivilegeLevelUser, 0, l.handleGetInfo)
+	add(types.CommandGetSELEntry, bmc.PrivilegeLevelUser, 6, l.handleGetEntry)
+	add(types.CommandAddSELEntry, bmc.PrivilegeLevelOperator, 16, b.handleAddEntry)
 	add(types.CommandReserveSEL, bmc.PrivilegeLevelUser, 0, func([]byte) ([]byte, types.CompletionCode) {
 		return []byte{1, 0}, types.CodeOK
 	})
@@ -130,8 +130,8 @@ func (b *BMC) registerLog(reg *handlers.Registry) {
 	})
 }
 
-// info answers Get SEL Info (section 31.2). It keeps no times.
-func (l *Log) info([]byte) ([]byte, types.CompletionCode) {
+// handleGetInfo answers Get SEL Info (section 31.2). It keeps no times.
+func (l *Log) handleGetInfo([]byte) ([]byte, types.CompletionCode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := binary.LittleEndian.AppendUint16([]byte{0x51}, uint16(len(l.entries)))
@@ -143,30 +143,30 @@ func (l *Log) info([]byte) ([]byte, types.CompletionCode) {
 	return append(append(out, slices.Repeat([]byte{0xff}, 8)...), flags), types.CodeOK
 }
 
-// entry answers Get SEL Entry (section 31.5), always with the whole of it.
-func (l *Log) entry(req []byte) ([]byte, types.CompletionCode) {
+// handleGetEntry answers Get SEL Entry (section 31.5), always with the whole of it.
+func (l *Log) handleGetEntry(req []byte) ([]byte, types.CompletionCode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	id := binary.LittleEndian.Uint16(req[2:])
-	i := slices.IndexFunc(l.entries, func(e [16]byte) bool { return id == 0 || idOf(e) == id })
+	i := slices.IndexFunc(l.entries, func(e [16]byte) bool { return id == 0 || entryID(e) == id })
 	if id == 0xffff {
 		i = len(l.entries) - 1
 	}
 	if i < 0 {
-		return nil, types.CompletionCode(cmp.Or(l.Absent, 0xcb))
+		return nil, types.CompletionCode(cmp.Or(l.NotFoundCode, 0xcb))
 	}
 	next := uint16(0xffff)
 	if i+1 < len(l.entries) {
-		next = idOf(l.entries[i+1])
+		next = entryID(l.entries[i+1])
 	}
-	if l.ZeroNext != nil && l.ZeroNext(idOf(l.entries[i]), next == 0xffff) {
+	if l.ZeroNext != nil && l.ZeroNext(entryID(l.entries[i]), next == 0xffff) {
 		next = 0
 	}
 	return append(binary.LittleEndian.AppendUint16(nil, next), l.entries[i][:]...), types.CodeOK
 }
 
-// addEntry answers Add SEL Entry (section 31.6).
-func (b *BMC) addEntry(req []byte) ([]byte, types.CompletionCode) {
+// handleAddEntry answers Add SEL Entry (section 31.6).
+func (b *BMC) handleAddEntry(req []byte) ([]byte, types.CompletionCode) {
 	f, e, id := b.Faults(), [16]byte(req), uint16(0xffff)
 	if e[2] < 0xe0 || f.StampEntries {
 		binary.LittleEndian.PutUint32(e[3:], uint32(time.Now().Unix()))

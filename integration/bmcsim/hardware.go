@@ -30,15 +30,15 @@ func (hardware) Close() error              { return nil }
 func (h hardware) PowerState(context.Context) (bool, error) {
 	h.b.mu.Lock()
 	defer h.b.mu.Unlock()
-	return h.b.shown(), nil
+	return h.b.reportsOn(), nil
 }
 
-// shown is the power status as the BMC has it. b.mu is held.
-func (b *BMC) shown() bool {
+// reportsOn is the power status as the BMC has it. b.mu is held.
+func (b *BMC) reportsOn() bool {
 	switch {
-	case b.fakeOff, b.faults.StaleOff:
+	case b.reportsFalseOff, b.faults.StaleOff:
 		return false
-	case b.goingOff: // not off before PowerOff has returned, whatever the machine looks like
+	case b.poweringOff: // not off before PowerOff has returned, whatever the machine looks like
 		return true
 	}
 	return b.opt.Chassis.On()
@@ -66,8 +66,8 @@ func (hardware) GetBootInfoAcknowledge(context.Context) (*types.BootOptionParam_
 	return nil, hal.ErrNotSupported
 }
 
-// registerOwn adds what go-ipmi's server lacks (Get System GUID) and replaces what we must see.
-func (b *BMC) registerOwn(reg *handlers.Registry) {
+// registerOverrides adds what go-ipmi's server lacks (Get System GUID) and replaces what we must see.
+func (b *BMC) registerOverrides(reg *handlers.Registry) {
 	reg.RegisterFunc(types.CommandGetSystemGUID, b.handleGUID)
 	reg.RegisterFunc(types.CommandGetDeviceGUID, b.handleGUID)
 	reg.RegisterFunc(types.CommandChassisControl, b.handleControl)
@@ -76,7 +76,7 @@ func (b *BMC) registerOwn(reg *handlers.Registry) {
 // handleGUID answers Get System GUID (IPMI 2.0 section 22.14).
 func (b *BMC) handleGUID(context.Context, *handlers.HandlerContext, []byte) ([]byte, types.CompletionCode, error) {
 	f := b.Faults()
-	if f.NoGUID || !b.hasID {
+	if f.NoGUID || !b.hasGUID {
 		return nil, types.CodeInvalidCommand, nil
 	}
 	if f.FailGUID {
@@ -113,18 +113,18 @@ func (b *BMC) handleControl(_ context.Context, hctx *handlers.HandlerContext, re
 	default:
 		name = fmt.Sprintf("control-%d", typed.ChassisControl)
 	}
-	code, lied := b.accept(name, steps)
-	b.record(Event{Kind: EventPower, Op: name, From: from(hctx), Lied: lied})
+	code, lied := b.acceptCommand(name, steps)
+	b.record(Event{Kind: EventPower, Op: name, From: remoteAddr(hctx), Lied: lied})
 	if code == types.CodeOK && !lied {
 		for _, s := range steps {
-			b.orders <- s // room for it was counted by accept
+			b.powerSteps <- s // room for it was counted by accept
 		}
 	}
 	return nil, code, nil
 }
 
-// accept decides what becomes of a power command, and reserves room for its steps.
-func (b *BMC) accept(name string, steps []string) (types.CompletionCode, bool) {
+// acceptCommand decides what becomes of a power command, and reserves room for its steps.
+func (b *BMC) acceptCommand(name string, steps []string) (types.CompletionCode, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
@@ -132,10 +132,10 @@ func (b *BMC) accept(name string, steps []string) (types.CompletionCode, bool) {
 		return types.CodeParameterOutOfRange, false
 	case b.faults.RefuseControl != 0:
 		return types.CompletionCode(b.faults.RefuseControl), false
-	case b.faults.RefuseOff && name == "down" && !b.shown():
+	case b.faults.RefuseOff && name == "down" && !b.reportsOn():
 		return types.CodeNotSupported, false
 	case b.faults.LieOff:
-		b.fakeOff = name == "down"
+		b.reportsFalseOff = name == "down"
 		return types.CodeOK, true
 	case b.faults.LieOK:
 		return types.CodeOK, true
@@ -146,25 +146,25 @@ func (b *BMC) accept(name string, steps []string) (types.CompletionCode, bool) {
 	if steps[0] == "down" && b.pending == len(steps) {
 		// From here on "off" needs PowerOff to have returned. Commands queued behind others get there
 		// in actuate.
-		b.goingOff = b.opt.Chassis.On()
+		b.poweringOff = b.opt.Chassis.On()
 	}
 	return types.CodeOK, false
 }
 
-// actuate switches the machine, one order after the other, until ctx ends.
-func (b *BMC) actuate(ctx context.Context) {
+// runPowerSteps switches the machine, one order after the other, until ctx ends.
+func (b *BMC) runPowerSteps(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case op := <-b.orders:
+		case op := <-b.powerSteps:
 			if ctx.Err() != nil {
 				return
 			}
 			var err error
 			if op == "down" {
 				b.mu.Lock()
-				b.goingOff = b.opt.Chassis.On()
+				b.poweringOff = b.opt.Chassis.On()
 				b.mu.Unlock()
 				err = b.opt.Chassis.PowerOff()
 			} else {
@@ -172,7 +172,7 @@ func (b *BMC) actuate(ctx context.Context) {
 			}
 			b.mu.Lock()
 			b.pending--
-			b.goingOff, b.faults.StaleOff = false, false
+			b.poweringOff, b.faults.StaleOff = false, false
 			b.mu.Unlock()
 			e := Event{Kind: EventChassis, Op: op}
 			if err != nil {
@@ -184,8 +184,8 @@ func (b *BMC) actuate(ctx context.Context) {
 	}
 }
 
-// watchSessions is middleware that sees each command: it records sessions and remembers their use.
-func (b *BMC) watchSessions(next handlers.Handler) handlers.Handler {
+// trackSessions is middleware that sees each command: it records sessions and remembers their use.
+func (b *BMC) trackSessions(next handlers.Handler) handlers.Handler {
 	return handlers.HandlerFunc(func(ctx context.Context, hctx *handlers.HandlerContext, req []byte) ([]byte, types.CompletionCode, error) {
 		data, code, err := next.Handle(ctx, hctx, req)
 		if hctx == nil || hctx.Session == nil {
@@ -203,27 +203,27 @@ func (b *BMC) watchSessions(next handlers.Handler) handlers.Handler {
 		b.mu.Unlock()
 		switch {
 		case closing:
-			b.record(Event{Kind: EventClose, From: from(hctx)})
+			b.record(Event{Kind: EventClose, From: remoteAddr(hctx)})
 		case !known:
-			b.record(Event{Kind: EventSession, From: from(hctx)})
+			b.record(Event{Kind: EventSession, From: remoteAddr(hctx)})
 		}
 		return data, code, err
 	})
 }
 
-// makeRoom drops the least recently used session when all slots are taken by finished logins. go-ipmi's server
+// evictOldestSession drops the least recently used session when all slots are taken by finished logins. go-ipmi's server
 // drops unfinished ones only, and would refuse everybody for a minute after four crashed consoles.
-func (b *BMC) makeRoom() {
+func (b *BMC) evictOldestSession() {
 	b.mu.Lock()
 	var oldest uint32
-	var when time.Time
+	var oldestUse time.Time
 	for id, used := range b.sessions {
 		if _, err := b.bmc.Sessions.Get(id); err != nil { // expired meanwhile
 			delete(b.sessions, id)
 			continue
 		}
-		if oldest == 0 || used.Before(when) {
-			oldest, when = id, used
+		if oldest == 0 || used.Before(oldestUse) {
+			oldest, oldestUse = id, used
 		}
 	}
 	full := len(b.sessions) >= b.bmc.Sessions.Cap()
@@ -236,7 +236,7 @@ func (b *BMC) makeRoom() {
 	}
 }
 
-func from(hctx *handlers.HandlerContext) string {
+func remoteAddr(hctx *handlers.HandlerContext) string {
 	if hctx == nil || hctx.Session == nil {
 		return ""
 	}
@@ -247,7 +247,7 @@ func from(hctx *handlers.HandlerContext) string {
 	return a.String()
 }
 
-func parseCanonical(c string) (g [16]byte, err error) {
+func parseCanonicalUUID(c string) (g [16]byte, err error) {
 	raw, err := hex.DecodeString(strings.ReplaceAll(c, "-", ""))
 	if err != nil || len(raw) != len(g) {
 		return g, fmt.Errorf("guid %q is not 16 bytes of hex", c)

@@ -7,40 +7,40 @@ import (
 
 // console is what the BMC remembers of an address that logs in.
 type console struct {
-	last    string // port and bytes of its newest Open Session Request, to know a repeated one
-	refused int    // logins in a row that did not come to a session, the one under way included
-	blocked time.Time
+	lastRequest  string // port and bytes of its newest Open Session Request, to know a repeated one
+	failedLogins int    // logins in a row that did not come to a session, the one under way included
+	blockedUntil time.Time
 }
 
-// begins notes a login's first packet and reports whether the BMC takes it. A wrong password shows to the console
+// admitLogin notes a login's first packet and reports whether the BMC takes it. A wrong password shows to the console
 // first, which then says no more: so a login counts as refused until it has succeeded.
-func (b *BMC) begins(from net.Addr, packet []byte) bool {
+func (b *BMC) admitLogin(from net.Addr, packet []byte) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	c, this := b.console(from), from.String()+string(packet)
-	if c.last == this {
-		return !time.Now().Before(c.blocked)
+	c, request := b.consoleFor(from), from.String()+string(packet)
+	if c.lastRequest == request {
+		return !time.Now().Before(c.blockedUntil)
 	}
-	c.last = this
+	c.lastRequest = request
 	b.logins++
-	if b.opt.Lockout > 0 && c.refused >= b.opt.Lockout {
-		c.refused, c.blocked = 0, time.Now().Add(b.opt.BlockFor)
+	if b.opt.Lockout > 0 && c.failedLogins >= b.opt.Lockout {
+		c.failedLogins, c.blockedUntil = 0, time.Now().Add(b.opt.BlockFor)
 	}
-	if time.Now().Before(c.blocked) {
+	if time.Now().Before(c.blockedUntil) {
 		return false
 	}
-	c.refused++
+	c.failedLogins++
 	return true
 }
 
-func (b *BMC) loggedIn(from net.Addr) {
+func (b *BMC) recordLoginSuccess(from net.Addr) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.console(from).refused = 0
+	b.consoleFor(from).failedLogins = 0
 }
 
-// console finds an address's entry, or makes it. b.mu is held.
-func (b *BMC) console(from net.Addr) *console {
+// consoleFor finds an address's entry, or makes it. b.mu is held.
+func (b *BMC) consoleFor(from net.Addr) *console {
 	ip, _, _ := net.SplitHostPort(from.String())
 	if b.consoles[ip] == nil {
 		b.consoles[ip] = &console{}

@@ -28,7 +28,7 @@ const (
 var (
 	epoch          = vote.NewEpoch(3_000_000, 1)
 	claim1, claim2 = vote.Claim{By: node1, Entry: 1<<33 + 7}, vote.Claim{By: node2, Entry: 9}
-	whenFullModes  = map[string]bmcsim.WhenFull{"refuse": bmcsim.Refuse, "wrap": bmcsim.Wrap, "reuse": bmcsim.Reuse, "renumber": bmcsim.Renumber}
+	whenFullModes  = map[string]bmcsim.OverflowPolicy{"refuse": bmcsim.OverflowRefuse, "wrap": bmcsim.OverflowWrap, "reuse": bmcsim.OverflowReuse, "renumber": bmcsim.OverflowRenumber}
 )
 
 // poweredOnChassis is a machine that is always on.
@@ -68,7 +68,7 @@ func startBMC(t *testing.T, l *bmcsim.Log) *fixture {
 // startBMCOn starts a BMC on socket, or on a loopback UDP port if socket is nil.
 func startBMCOn(t *testing.T, l *bmcsim.Log, socket net.PacketConn) *fixture {
 	b := &fixture{t: t, log: l}
-	l.Before = func() {
+	l.BeforeCommand = func() {
 		if b.commands.Add(1) == b.hookAt.Load() {
 			(*b.hook.Load())()
 		}
@@ -128,7 +128,7 @@ func TestContract(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				b := startBMC(t, &bmcsim.Log{Capacity: 64, WhenFull: whenFull})
-				if whenFull != bmcsim.Refuse {
+				if whenFull != bmcsim.OverflowRefuse {
 					b.log.Fill(100)
 				}
 				votetest.Contract(t, 10, b.open)
@@ -225,7 +225,7 @@ func TestLogClearedDuringTake(t *testing.T) {
 // vote once the claim has been overwritten.
 func TestLateDuplicateOffer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := startBMC(t, &bmcsim.Log{Capacity: 8, WhenFull: bmcsim.Wrap})
+		b := startBMC(t, &bmcsim.Log{Capacity: 8, WhenFull: bmcsim.OverflowWrap})
 		s := b.open(node1)
 		must(t, s.Offer(t.Context(), epoch))
 		offer := b.log.Entries()[1]
@@ -250,7 +250,7 @@ func TestLateDuplicateOffer(t *testing.T) {
 // reads incrementally and by one that has just booted.
 func TestDisplacedOfferIsIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := startBMC(t, &bmcsim.Log{Capacity: 4, WhenFull: bmcsim.Wrap})
+		b := startBMC(t, &bmcsim.Log{Capacity: 4, WhenFull: bmcsim.OverflowWrap})
 		s := b.open(node1).(*store)
 		claim := newBody(kindClaim, s.key(epoch), 1)
 		for name, change := range map[string]func(was [][16]byte){
@@ -283,7 +283,7 @@ func TestDisplacedOfferIsIgnored(t *testing.T) {
 
 func TestEmptyLogWithUnusualCompletionCode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := startBMC(t, &bmcsim.Log{Absent: 0xc9})
+		b := startBMC(t, &bmcsim.Log{NotFoundCode: 0xc9})
 		wantState(t, b.open(node1), vote.StoredState{})
 		must(t, b.open(node1).Offer(t.Context(), epoch))
 	})
@@ -362,7 +362,7 @@ func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *fixture) (*fixtu
 
 func TestOverwritingLogPassesCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := startBMC(t, &bmcsim.Log{Capacity: 40, WhenFull: bmcsim.Wrap})
+		b := startBMC(t, &bmcsim.Log{Capacity: 40, WhenFull: bmcsim.OverflowWrap})
 		b.log.Fill(50)
 		s := b.open(node1)
 		must(t, s.Check(t.Context()))

@@ -12,33 +12,33 @@ import (
 
 // TestStaleOff: the status says off for a machine that runs, until it is switched; the command is carried out.
 func TestStaleOff(t *testing.T) {
-	b, m := start(t, Options{})
+	b, m := startBMC(t, Options{})
 	b.SetFaults(Faults{StaleOff: true})
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "status"); err != nil || !strings.Contains(out, "is off") {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err != nil || !strings.Contains(out, "is off") {
 		t.Fatalf("status: %q, %v", out, err)
 	}
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
 		t.Fatalf("off: %q, %v", out, err)
 	}
 	wait.Until(t, 5*time.Second, "the machine is off", func() bool { return !m.On() })
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "on"); err != nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "on"); err != nil {
 		t.Fatalf("on: %q, %v", out, err)
 	}
 	wait.Until(t, 5*time.Second, "the status is true again", func() bool {
-		out, err := tool(t, b, "-C", "17", "chassis", "power", "status")
+		out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status")
 		return err == nil && strings.Contains(out, "is on")
 	})
 }
 
 // TestRefuseOff: what is off cannot be switched off, and ipmitool says it as it does of a Dell.
 func TestRefuseOff(t *testing.T) {
-	b, m := start(t, Options{})
+	b, m := startBMC(t, Options{})
 	b.SetFaults(Faults{RefuseOff: true})
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
 		t.Fatalf("off, while it runs: %q, %v", out, err)
 	}
 	wait.Until(t, 5*time.Second, "the machine is off", func() bool { return !m.On() })
-	out, err := tool(t, b, "-C", "17", "chassis", "power", "off")
+	out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off")
 	if err == nil || !strings.Contains(out, "not supported in present state") {
 		t.Errorf("off, while it is off: %q, %v", out, err)
 	}
@@ -46,21 +46,21 @@ func TestRefuseOff(t *testing.T) {
 
 // TestFailGUID: the question for the GUID is answered by an error, and everything else works.
 func TestFailGUID(t *testing.T) {
-	b, _ := start(t, Options{})
+	b, _ := startBMC(t, Options{})
 	b.SetFaults(Faults{FailGUID: true})
-	if out, err := tool(t, b, "-C", "17", "mc", "guid"); err == nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "mc", "guid"); err == nil {
 		t.Errorf("guid: %q", out)
 	}
-	if out, err := tool(t, b, "-C", "17", "chassis", "power", "status"); err != nil {
+	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err != nil {
 		t.Errorf("status: %q, %v", out, err)
 	}
 }
 
 // TestLockout: after some refused logins in a row the right password does not help either.
 func TestLockout(t *testing.T) {
-	b, _ := start(t, Options{Lockout: 2, BlockFor: time.Hour})
+	b, _ := startBMC(t, Options{Lockout: 2, BlockFor: time.Hour})
 	status := func() bool {
-		_, err := tool(t, b, "-C", "17", "-N", "1", "-R", "1", "chassis", "power", "status")
+		_, err := runIpmitool(t, b, "-C", "17", "-N", "1", "-R", "1", "chassis", "power", "status")
 		return err == nil
 	}
 	if !status() {

@@ -9,21 +9,23 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 )
 
-// Call is one call of another node.
+// Call is an incoming RPC from another node.
 type Call struct {
 	From ids.Node
-	// Arg is what follows the slash in the method: relay/node2.
+	// Arg is the part of the method name after the slash, such as "node2" in "relay/node2".
 	Arg  string
 	Body []byte
 }
 
-// CallHandler answers a call.
+// CallHandler handles an incoming RPC and returns the body of the response.
 type CallHandler func(ctx context.Context, c Call) ([]byte, error)
 
-// CallMux is the table of the calls that this node answers. Each package enters its own before the first one comes.
+// CallMux routes incoming RPCs to handlers by method name. It has no lock, so every package must register its
+// handlers before the first RPC arrives.
 type CallMux map[string]CallHandler
 
-// Handle enters a method. One that ends in a slash takes an argument behind it.
+// Handle registers the handler for a method. A method that ends in a slash requires an argument after the
+// slash. Handle panics if the method already has a handler.
 func (t CallMux) Handle(method string, f CallHandler) {
 	if t[method] != nil {
 		panic("duplicate handler for RPC method " + method)
@@ -31,10 +33,12 @@ func (t CallMux) Handle(method string, f CallHandler) {
 	t[method] = f
 }
 
-// CodeUnknownMethod is what a node answers to a call that came with a later version.
+// CodeUnknownMethod is the error code for an RPC that has no handler, normally because a later version
+// introduced it.
 const CodeUnknownMethod = "UNKNOWN_METHOD"
 
-// Dispatch answers a call by whoever has entered it.
+// Dispatch calls the handler that is registered for method. If there is none, it returns a *mesh.RemoteError
+// with the code CodeUnknownMethod.
 func (t CallMux) Dispatch(ctx context.Context, from ids.Node, method string, body []byte) ([]byte, error) {
 	name, arg, hasArg := strings.Cut(method, "/")
 	if hasArg {

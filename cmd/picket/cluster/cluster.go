@@ -8,28 +8,35 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Cluster is what a package needs of the cluster. One that needs less says so with an interface of its own.
+// Cluster gives a package of the daemon access to the Raft log and to the other nodes. A package that needs
+// fewer methods should declare a smaller interface of its own.
 type Cluster interface {
+	// Self returns the name of this node.
 	Self() ids.Node
-	// State is the newest state that this node has applied. It is never changed in place.
+	// State returns the latest state that this node has applied. The returned state is never modified in place.
 	State() state.State
-	// Leader is who leads as far as this node knows, "" where it knows nobody; Leads reports whether it leads itself.
+	// Leader returns the leader as far as this node knows, or "" if it knows none.
 	Leader() ids.Node
+	// Leads reports whether this node is the leader.
 	Leads() bool
-	// Propose appends a command on this node, which must lead, and returns its log index. What the state machine
-	// refuses, and no answer, are a *control.Error.
+	// Propose appends a command to the Raft log and returns its index. This node must be the leader. If the
+	// state machine refuses the command or the proposal fails, the error is a *control.Error.
 	Propose(ctx context.Context, cmd state.Command) (uint64, error)
-	// ProposeOnce is Propose for the command of an operator. The log refuses an id that it has carried out before, as soon as
-	// every node knows ids. An empty one names nothing.
+	// ProposeOnce is like Propose for an operator's command. Once every node supports command IDs, the state
+	// machine refuses an id that it has already executed. An empty id disables this check.
 	ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error)
-	// CatchUp returns when State holds all that was committed before the call. This node must lead, else it is NoLeader.
+	// CatchUp waits until State reflects every entry that was committed before the call. It returns NoLeader if
+	// this node is not the leader.
 	CatchUp(ctx context.Context) error
-	// Call asks another node once; CallIdempotent asks again over another link where no answer comes.
+	// Call sends an RPC to another node once. If no response arrives, the request may still have taken effect.
 	Call(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error)
+	// CallIdempotent is like Call, but resends the request over another link if no response arrives.
 	CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error)
 }
 
-// NewEntry makes the entry of a command. The id is left out while a node would end on it.
+// NewEntry returns the log entry for a command that is proposed at the given time, in Unix milliseconds. It
+// omits id until the cluster has enabled the log format that has IDs, because an older node would exit on such
+// an entry.
 func NewEntry(s state.State, at int64, id string, cmd state.Command) state.Entry {
 	if !s.FormatEnabled(8) {
 		id = ""
@@ -37,7 +44,8 @@ func NewEntry(s state.State, at int64, id string, cmd state.Command) state.Entry
 	return state.Entry{At: at, Cmd: cmd, ID: id}
 }
 
-// Every does something at an interval until ctx ends, the first time after the first interval.
+// Every calls do once per interval until ctx ends, and then returns nil. The first call happens after the first
+// interval. Intervals are aligned as in RunLoop.
 func Every(ctx context.Context, interval time.Duration, do func()) error {
 	return RunLoop(ctx, nil, func(first bool) time.Duration {
 		if !first {
@@ -47,9 +55,11 @@ func Every(ctx context.Context, interval time.Duration, do func()) error {
 	})
 }
 
-// RunLoop does something at once, then whenever it is woken, and at the latest after the pause that do returned. What waits
-// for a second or longer does so until a full one on the clock: all loops then turn together, and a machine at rest is
-// woken once for them and not once for each.
+// RunLoop calls do immediately, and then again whenever wake receives a value or the pause that do returned has
+// elapsed. It returns nil when ctx ends.
+//
+// A pause of a second or more is adjusted to end on a full second of the clock. All loops then run at the same
+// moment, so that an idle machine wakes up once for all of them instead of once for each.
 func RunLoop(ctx context.Context, wake <-chan struct{}, do func(first bool) time.Duration) error {
 	t := time.NewTimer(0)
 	defer t.Stop()
@@ -64,7 +74,8 @@ func RunLoop(ctx context.Context, wake <-chan struct{}, do func(first bool) time
 	}
 }
 
-// alignToSecond moves the end of a pause to the nearest full second.
+// alignToSecond adjusts a pause that begins now so that it ends on the nearest full second. It does not change
+// a pause of less than a second.
 func alignToSecond(pause time.Duration, now time.Time) time.Duration {
 	if pause < time.Second {
 		return pause
@@ -73,7 +84,7 @@ func alignToSecond(pause time.Duration, now time.Time) time.Duration {
 	return pause + end.Round(time.Second).Sub(end)
 }
 
-// Wake wakes a loop of When, whose channel has room for one, and never blocks.
+// Wake wakes a RunLoop without blocking. The channel must have a capacity of one.
 func Wake(wake chan<- struct{}) {
 	select {
 	case wake <- struct{}{}:

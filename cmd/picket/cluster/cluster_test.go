@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestCallMux: each call goes to the room that entered it, with what follows the slash, and a call of a later version is
-// told from an error.
+// TestCallMux checks that each RPC reaches its handler with the argument after the slash, that an unknown
+// method yields CodeUnknownMethod, and that a duplicate registration panics.
 func TestCallMux(t *testing.T) {
 	calls := cluster.CallMux{}
 	for _, m := range []string{"report", "relay/"} {
@@ -44,8 +44,8 @@ func TestCallMux(t *testing.T) {
 	calls.Handle("report", nil)
 }
 
-// TestErrorsForOperators: an error for an operator crosses between nodes whole, and only where nothing was changed is
-// it said that nobody leads.
+// TestErrorsForOperators checks that an error for an operator crosses between nodes intact, and that NoLeader
+// is reported only if nothing was changed.
 func TestErrorsForOperators(t *testing.T) {
 	var re *mesh.RemoteError
 	for _, err := range []error{cluster.NoLeader(), control.Usage("no"), cluster.ProposalError(raftnode.ErrUnknown)} {
@@ -65,7 +65,8 @@ func TestErrorsForOperators(t *testing.T) {
 	}
 }
 
-// TestEvery: the first turn comes after the first interval, the last before the end.
+// TestEvery checks that the first call happens after the first interval, and that none happens after the
+// context ends.
 func TestEvery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
@@ -77,8 +78,8 @@ func TestEvery(t *testing.T) {
 	})
 }
 
-// TestCallLeader: who leads answers by himself, and a question that certainly did not arrive is one that nobody was
-// there for.
+// TestCallLeader checks that the leader sends no RPC to itself, and that a request that was certainly not
+// delivered yields NoLeader.
 func TestCallLeader(t *testing.T) {
 	lost := &mesh.CallError{To: "node2", Err: errors.New("no way")}
 	sent := &mesh.CallError{To: "node2", Err: errors.New("silence"), MayHaveRun: true}
@@ -110,8 +111,8 @@ func TestCallLeader(t *testing.T) {
 	}
 }
 
-// TestLifecycle: what began last ends first, after everything was told to end; a part that fails by itself is told of, one
-// that fails at the end is not.
+// TestLifecycle checks that Stop cancels the context and then stops the components in reverse order, and that a
+// component's failure is fatal before Stop but not during it.
 func TestLifecycle(t *testing.T) {
 	failed := make(chan error, 9)
 	l := cluster.NewLifecycle(func(err error) { failed <- err })

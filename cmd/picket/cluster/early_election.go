@@ -12,11 +12,15 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// EarlyElection calls an election as soon as a majority of the voters says that it does not hear the leader. Raft by
-// itself takes up to three of its heartbeat times for that, and each voter refuses the other its vote until it has
-// missed the leader as well. One of them stands: all go by the same beats, so all find the same one. Should it fail,
-// raft's own time runs as ever: so it does where the leader was new, since machines that are too busy for one leader
-// are for the next, too. When an election begins is nothing that a proof rests on.
+// EarlyElection starts an election as soon as a majority of the voters report in their heartbeats that they no
+// longer hear the leader. On its own, Raft takes up to three of its heartbeat timeouts, because each voter
+// withholds its vote until it has missed the leader too.
+//
+// Only one node campaigns: all nodes evaluate the same heartbeats, so they choose the same successor. If its
+// campaign fails, Raft's own timeouts apply as usual. They also apply if the missing leader was elected only
+// recently, because machines that are too busy for one leader are too busy for the next.
+//
+// No safety guarantee depends on when an election begins.
 type EarlyElection struct {
 	Self ids.Node
 	Raft interface {
@@ -26,25 +30,27 @@ type EarlyElection struct {
 		Unheard() time.Duration
 	}
 	State func() state.State
-	// Beat is what this node's heartbeats say now.
+	// Beat returns the current content of this node's heartbeats.
 	Beat func() heartbeat.Beat
-	// Dead is Timing.Dead.
+	// Dead returns the current Timing.Dead.
 	Dead func() time.Duration
 
 	mu         sync.Mutex
 	beats      map[ids.Node]heartbeat.Beat
-	term       uint64 // the newest that this node knows, and since when
+	term       uint64 // the latest known term, first seen at termSince
 	termSince  time.Time
-	campaigned bool // it has stood against its leader
+	campaigned bool // whether this node has campaigned against the leader of term
 
-	leader, previousLeader ids.Node // the newest that is known, and the one before
+	leader, previousLeader ids.Node // the last two known leaders
 	leaderSince            time.Time
 }
 
-// minTenureFactor is how many times Dead a leader must have led before it is followed sooner than by raft's own time.
+// minTenureFactor is how long a term must have lasted, as a multiple of Dead, before its leader is replaced by
+// an early election.
 const minTenureFactor = 8
 
-// refreshLeader looks who leads. s.mu is held.
+// refreshLeader updates the recorded term and leader from Raft, and returns the current leader. The caller must
+// hold s.mu.
 func (s *EarlyElection) refreshLeader() ids.Node {
 	leader, term := s.Raft.Leader()
 	if term != s.term {
@@ -56,8 +62,10 @@ func (s *EarlyElection) refreshLeader() ids.Node {
 	return leader
 }
 
-// AddPresumedResponsive adds to those who answer this leader whoever has not had the time yet: it may be that heartbeats alone do
-// not come from there. The leader before is none of them where raft had missed it, too.
+// AddPresumedResponsive extends list, the peers that have responded to this leader, with those that have not
+// had time to respond, because this node became the leader less than half of Dead ago. Such a peer may be alive
+// even if its heartbeats are not arriving. The previous leader is not added if Raft had also lost contact with
+// it.
 func (s *EarlyElection) AddPresumedResponsive(list []ids.Node) []ids.Node {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +86,8 @@ func (s *EarlyElection) AddPresumedResponsive(list []ids.Node) []ids.Node {
 	return list
 }
 
-// ObserveHeartbeat takes in a heartbeat of another node. It waits for nothing.
+// ObserveHeartbeat records another node's heartbeat, and calls MaybeCampaign if that node reports unreachable
+// peers. It does not block.
 func (s *EarlyElection) ObserveHeartbeat(b heartbeat.Beat) {
 	s.mu.Lock()
 	if s.beats == nil {
@@ -92,7 +101,8 @@ func (s *EarlyElection) ObserveHeartbeat(b heartbeat.Beat) {
 	}
 }
 
-// MaybeCampaign has this node stand for election if the leader is gone and it is the one to follow. It waits for nothing.
+// MaybeCampaign starts an election if the leader has failed and this node is its chosen successor. It does not
+// block.
 func (s *EarlyElection) MaybeCampaign() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,8 +116,9 @@ func (s *EarlyElection) MaybeCampaign() {
 	}
 }
 
-// chooseSuccessor is who follows a leader that a majority of the voters does not hear: of these, as far as this node hears them,
-// who has the newest entry, and then who would lead best. "" where they are no majority.
+// chooseSuccessor returns the node that should replace a leader that a majority of the voters no longer hear,
+// or "" if there is no such majority. Only voters that this node hears and that are not leaving count. Among
+// them, it chooses from those with the longest log by core.RankSuccessors.
 func chooseSuccessor(s state.State, servers []raftnode.Server, leader ids.Node, own heartbeat.Beat,
 	beats map[ids.Node]heartbeat.Beat) ids.Node {
 	if !slices.Contains(own.Silent, leader) {

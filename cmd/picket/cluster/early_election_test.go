@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestChooseSuccessor: a majority must miss the leader, and then all of it finds the same node to follow it.
+// TestChooseSuccessor checks that a successor is chosen only if a majority has lost the leader, and that all
+// members of that majority choose the same node.
 func TestChooseSuccessor(t *testing.T) {
 	up := func(n ids.Node) state.Node {
 		return state.Node{Name: n, Role: state.Member, Up: ids.Incarnation{Node: n, Boot: ids.Boot("boot-" + n), Gen: 7}}
@@ -65,7 +66,8 @@ func (r *fakeRaft) Stand(time.Duration) bool {
 	return true
 }
 
-// TestCampaignsOncePerTerm: one election for each leader that is gone, none while raft hears it, and none for one that was new.
+// TestCampaignsOncePerTerm checks that a node campaigns once for each failed leader, but not while Raft still
+// hears the leader or while the term is new.
 func TestCampaignsOncePerTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &fakeRaft{leader: "a", term: 3, hearsLeader: true}
@@ -93,8 +95,8 @@ func TestCampaignsOncePerTerm(t *testing.T) {
 	})
 }
 
-// TestAddPresumedResponsive: a new leader gives everybody the time to answer it, but for the one that is missed by raft and by
-// heartbeats.
+// TestAddPresumedResponsive checks that a new leader gives every peer time to respond, except a previous leader
+// with which Raft had lost contact.
 func TestAddPresumedResponsive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &fakeRaft{leader: "a", term: 3}

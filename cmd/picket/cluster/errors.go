@@ -11,12 +11,15 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Refusal turns a state machine's no into an error with the way out.
+// Refusal converts the state machine's reason for refusing a command into an error for the operator, including
+// the suggested action.
 func Refusal(r reason.Reason) *control.Error {
 	return control.Refused(string(r.Code), r.Text(), r.Action())
 }
 
-// ProposalError says what is known of a proposal that failed: it may still happen, or nothing was changed.
+// ProposalError converts the error of a failed proposal into an error for the operator. The result has the
+// class control.ClassUnknown if the entry may still be committed. Otherwise nothing was changed, and the result
+// is NoLeader.
 func ProposalError(err error) *control.Error {
 	if errors.Is(err, raftnode.ErrUnknown) || errors.Is(err, context.DeadlineExceeded) {
 		return unknownOutcomeError(err)
@@ -32,19 +35,20 @@ func unknownOutcomeError(err error) *control.Error {
 	}
 }
 
-// NoLeader says that nothing was done for want of a leader.
+// NoLeader returns the error for a request that changed nothing because there was no leader.
 func NoLeader() *control.Error {
 	return control.Unavailable(string(reason.NoLeader), "the cluster currently has no leader, so nothing was changed",
 		"try again in a moment; if the error persists, run 'picket status' and check that a majority of the voters is reachable")
 }
 
-// IsNoLeader reports whether nothing was done for want of a leader.
+// IsNoLeader reports whether err's chain contains an error from NoLeader.
 func IsNoLeader(err error) bool {
 	var e *control.Error
 	return errors.As(err, &e) && e.Code == string(reason.NoLeader) && e.Class == control.ClassUnavailable
 }
 
-// FromRemote gives an operator the leader's own answer.
+// FromRemote recovers the *control.Error that another node encoded with ToRemote. It reports a busy node as
+// control.ClassUnavailable, and any other remote error as control.ClassInternal.
 func FromRemote(re *mesh.RemoteError) error {
 	if re.Code == mesh.CodeBusy {
 		return control.Unavailable("", re.Msg, "try again in a moment")
@@ -56,12 +60,13 @@ func FromRemote(re *mesh.RemoteError) error {
 	return &control.Error{Class: control.ClassInternal, Text: re.Msg}
 }
 
-// ToRemote lets an error for an operator cross to the node where he is.
+// ToRemote encodes err as the error of an RPC, so that it reaches the operator's node with its class, code and
+// action intact.
 func ToRemote(err error) error {
 	var e *control.Error
 	switch {
 	case errors.As(err, &e):
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded): // this daemon ends, or is replaced
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded): // this daemon is stopping or reloading
 		e = unknownOutcomeError(err)
 	default:
 		e = &control.Error{Class: control.ClassInternal, Text: err.Error()}
@@ -73,7 +78,7 @@ func ToRemote(err error) error {
 	return &mesh.RemoteError{Code: "OPERATOR", Msg: string(b)}
 }
 
-// IsRemoteError reports whether the error of a call is the other node's own word, and not that it was not reached.
+// IsRemoteError reports whether the other node returned err, as opposed to the RPC failing to get a response.
 func IsRemoteError(err error) bool {
 	var re *mesh.RemoteError
 	return errors.As(err, &re)

@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 )
 
-// TestRemoteErrorClass: a leader that ends or is busy is no fault of picket, and its class says whether something may have changed.
+// TestRemoteErrorClass checks that a leader that is stopping or busy does not cause an internal error, and that
+// the class shows whether something may have changed.
 func TestRemoteErrorClass(t *testing.T) {
 	for _, c := range []struct {
 		says error

@@ -12,26 +12,30 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// probeAttempts: one packet may be lost, and both questions are over before a late node is a dead one.
+// probeAttempts is the number of times that a node is probed. Two attempts tolerate the loss of one packet, and
+// both finish before a late node is considered dead.
 const probeAttempts = 2
 
-// KernelProberOptions is what NewKernelProber needs.
+// KernelProberOptions holds the dependencies of a KernelProber.
 type KernelProberOptions struct {
-	// Refused says whether a peer refused a connection lately, Answers makes a bare TCP connect on each link.
+	// Refused reports whether a peer has refused a connection recently.
 	Refused func(ids.Node) (bool, time.Duration)
+	// Answers opens a bare TCP connection to a peer on each link and returns the results.
 	Answers func(context.Context, ids.Node) ([]mesh.ProbeResult, error)
-	// Within is how long one question may take: the interval between two heartbeats.
+	// Within returns the timeout for one probe, which is the heartbeat interval.
 	Within func() time.Duration
-	// Tell hears of each change, in order.
+	// Tell is called, in order, each time the result of IsRefusing changes for a node.
 	Tell func(core.ConnectionRefused)
 }
 
-// KernelProber tells a dead daemon from a dead machine: the kernel of a node that is late is asked whether it lives. That a
-// connection was refused before is not enough: a machine may lose its power a moment after its daemon ended, and nobody
-// is to wait for that one to come back.
+// KernelProber distinguishes a dead daemon from a dead machine. When a node's heartbeats are late, it probes
+// whether the node's kernel still responds to connection attempts.
+//
+// An earlier refused connection is not sufficient evidence, because a machine may lose power just after its
+// daemon has exited, and the cluster must not wait for that daemon to return.
 type KernelProber struct {
 	opts        KernelProberOptions
-	linkUpCount map[ids.Node]int // how often a link to a node came up; of Follow alone
+	linkUpCount map[ids.Node]int // linkUpCount counts how often a link to each node has come up. Only Run accesses it.
 
 	mu       sync.Mutex
 	refusing map[ids.Node]bool
@@ -39,27 +43,28 @@ type KernelProber struct {
 	wake     chan struct{}
 }
 
-// proberEvent is a link that changed, or what an answer said.
+// proberEvent is a change of a link's state or the result of a probe.
 type proberEvent struct {
 	node        ids.Node
 	linkUp      bool
-	daemonDown  bool // its daemon is, and its kernel lives,
-	linkUpCount int  // as heard was before the question
+	daemonDown  bool // a probe found the kernel alive and the daemon down
+	linkUpCount int  // the node's link-up count when that probe began
 }
 
-// NewKernelProber returns a set of which nothing is known.
+// NewKernelProber returns a prober that does not consider any node to be refusing connections. Call Run to
+// start it.
 func NewKernelProber(o KernelProberOptions) *KernelProber {
 	return &KernelProber{opts: o, linkUpCount: map[ids.Node]int{}, refusing: map[ids.Node]bool{}, wake: make(chan struct{}, 1)}
 }
 
-// IsRefusing reports whether the kernel of a node lives and its daemon does not.
+// IsRefusing reports whether a node's kernel is alive while its daemon is down.
 func (k *KernelProber) IsRefusing(n ids.Node) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.refusing[n]
 }
 
-// LinkChanged takes in that a link to a peer is late, dead or up again. It never blocks.
+// LinkChanged notifies the prober that a link to a peer is late, dead or up again. It never blocks.
 func (k *KernelProber) LinkChanged(l core.LinkChanged) {
 	k.enqueue(proberEvent{node: l.Peer, linkUp: l.State == heartbeat.LinkUp})
 }
@@ -74,7 +79,8 @@ func (k *KernelProber) enqueue(e proberEvent) {
 	}
 }
 
-// Run asks until ctx ends. While every node is heard in time it does nothing.
+// Run processes link changes and probes nodes until ctx ends. It sends nothing while all heartbeats arrive on
+// time.
 func (k *KernelProber) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -93,7 +99,7 @@ func (k *KernelProber) Run(ctx context.Context) error {
 			case e.linkUp:
 				k.linkUpCount[e.node]++
 				k.setRefusing(e.node, false)
-			case e.daemonDown: // unless it was heard meanwhile
+			case e.daemonDown: // ignore the result if a link has come up since the probe began
 				k.setRefusing(e.node, refusing || k.linkUpCount[e.node] == e.linkUpCount)
 			case !refusing:
 				count := k.linkUpCount[e.node]
@@ -107,7 +113,8 @@ func (k *KernelProber) Run(ctx context.Context) error {
 	}
 }
 
-// setRefusing is called by Follow alone. Nothing is held while others are told: they may be asking Refuse.
+// setRefusing records the state of a node and reports a change. Only Run calls it. It releases the lock before
+// it calls Tell, because the receiver may be calling IsRefusing.
 func (k *KernelProber) setRefusing(n ids.Node, refusing bool) {
 	k.mu.Lock()
 	was := k.refusing[n]
@@ -118,13 +125,13 @@ func (k *KernelProber) setRefusing(n ids.Node, refusing bool) {
 	}
 }
 
-// probeDaemonDown finds out whether a kernel lives and its daemon does not. One that takes connections again, after it refused
-// some, has a daemon that is starting.
+// probeDaemonDown reports whether a node's kernel is alive while its daemon is down. A node that accepts
+// connections again after it has recently refused one also counts, because its daemon is still starting.
 func (k *KernelProber) probeDaemonDown(ctx context.Context, n ids.Node) bool {
 	refusedEarlier, _ := k.opts.Refused(n)
 	for range probeAttempts {
 		probeCtx, cancel := context.WithTimeout(ctx, k.opts.Within())
-		list, _ := k.opts.Answers(probeCtx, n) // no way to it: no answer
+		list, _ := k.opts.Answers(probeCtx, n) // an error, such as having no route, counts as no response
 		cancel()
 		if slices.ContainsFunc(list, func(a mesh.ProbeResult) bool { return a.Connected }) {
 			return refusedEarlier

@@ -13,15 +13,16 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestKernelProber: only a kernel that answers now says that its daemon is gone, whatever was refused before.
+// TestKernelProber checks that a daemon is reported as down only if its kernel responds now, regardless of
+// earlier refused connections.
 func TestKernelProber(t *testing.T) {
 	const peer = ids.Node("node2")
 	connected, refused, silent := mesh.ProbeResult{Connected: true}, mesh.ProbeResult{Refused: true}, mesh.ProbeResult{}
 	late, back := []heartbeat.LinkState{heartbeat.LinkLate}, []heartbeat.LinkState{heartbeat.LinkLate, heartbeat.LinkUp}
 	refusing, recovered := core.ConnectionRefused{Peer: peer, Is: true}, core.ConnectionRefused{Peer: peer}
 	for name, c := range map[string]struct {
-		before bool               // a connection was refused a moment ago
-		finds  []mesh.ProbeResult // what becomes of each question
+		before bool               // whether a connection was refused recently
+		finds  []mesh.ProbeResult // the result of each probe
 		links  []heartbeat.LinkState
 		want   []core.ConnectionRefused
 	}{
@@ -66,7 +67,8 @@ func TestKernelProber(t *testing.T) {
 	}
 }
 
-// TestKernelProberIgnoresStaleResult: an answer to a question from before the node was heard again says nothing of now.
+// TestKernelProberIgnoresStaleResult checks that the result of a probe is ignored if a link came up after the
+// probe began.
 func TestKernelProberIgnoresStaleResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := NewKernelProber(KernelProberOptions{

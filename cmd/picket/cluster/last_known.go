@@ -7,34 +7,37 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Past is a member as people are shown it. After a start only a leader can tell what of the log on the disk is
-// committed, and while nobody leads, the state machine knows no more than the newest snapshot. Up to an entry of which
-// others know that it was committed, the log tells what was in force when this node last ran. That is for people to
-// read: nothing is decided by it.
+// Past is a Member whose State is the last known state, for display. After a restart, only a leader can tell a
+// node which of its stored entries are committed, so until there is one, the state machine knows only the
+// latest snapshot. Past fills that gap by replaying the stored log up to an entry that is known from other
+// sources to be committed. The result is the state that was current when this node last ran.
+//
+// That state is only for people to read. It must not be used for decisions.
 type Past struct {
 	*Member
-	// Committed is the newest entry that is known to have been committed.
+	// Committed returns the index of the latest entry that is known to have been committed.
 	Committed func() uint64
 
 	mu          sync.Mutex
 	replayed    state.State
 	replayedTo  uint64
-	lastEntryMS int64 // of its last entry, in ms since 1970
+	lastEntryMS int64 // time of the last entry in replayed, in Unix milliseconds
 }
 
-// State is the newest state that was applied, by this process or by one before it.
+// State returns the latest state that this process or an earlier one has applied.
 func (p *Past) State() state.State {
 	s, _ := p.Known()
 	return s
 }
 
-// LastEntryTime is when the last entry was written that State shows, where a process before this one applied it; else zero.
+// LastEntryTime returns when the last entry in State was written, if only an earlier process has applied that
+// entry. Otherwise it returns the zero time.
 func (p *Past) LastEntryTime() time.Time {
 	_, at := p.Known()
 	return at
 }
 
-// Known is State, with the time of its last entry where a process before this one applied that.
+// Known returns the results of State and LastEntryTime together.
 func (p *Past) Known() (state.State, time.Time) {
 	applied := p.Member.State()
 	committed := p.Committed()

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 )
 
-// Lifecycle runs the parts of a node until it ends, and ends them in the reverse order.
+// Lifecycle runs the components of a node, and stops them in the reverse order of their registration.
 type Lifecycle struct {
-	// Context ends with it.
+	// Context is canceled when Stop is called.
 	Context   context.Context
 	cancel    context.CancelFunc
 	fatal     func(error)
@@ -20,19 +20,21 @@ type Lifecycle struct {
 	stopHooks []stopHook
 }
 
+// stopHook is a function that OnStop has registered.
 type stopHook struct {
 	name string
 	f    func() error
 }
 
-// NewLifecycle begins one. fatal is told of a part that ended by itself with an error: nobody would notice otherwise.
+// NewLifecycle returns a running Lifecycle. It calls fatal if a component fails before Stop is called, because
+// the failure would otherwise go unnoticed.
 func NewLifecycle(fatal func(error)) *Lifecycle {
 	l := &Lifecycle{fatal: fatal}
 	l.Context, l.cancel = context.WithCancel(context.Background())
 	return l
 }
 
-// Go runs f until the life ends.
+// Go runs f in a new goroutine with l.Context. The function must return when the context is canceled.
 func (l *Lifecycle) Go(name string, f func(ctx context.Context) error) {
 	l.wg.Go(func() {
 		if err := f(l.Context); err != nil && l.Context.Err() == nil {
@@ -41,14 +43,15 @@ func (l *Lifecycle) Go(name string, f func(ctx context.Context) error) {
 	})
 }
 
-// OnStop registers what ends something that has begun.
+// OnStop registers a function that stops a component that has been started.
 func (l *Lifecycle) OnStop(name string, f func() error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stopHooks = append(l.stopHooks, stopHook{name, f})
 }
 
-// Stop ends all of it, once.
+// Stop cancels l.Context, calls the OnStop functions in reverse order and waits for the goroutines of Go. It
+// returns the joined errors of the OnStop functions. Later calls return nil immediately.
 func (l *Lifecycle) Stop() error {
 	if l.stopped.Swap(true) {
 		return nil

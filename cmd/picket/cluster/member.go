@@ -12,38 +12,39 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Member is room.Cluster over a node's log and mesh. Raft and Caller are set when those are open.
+// Member implements Cluster with a node's Raft log and mesh. The node sets Raft and Caller once it has opened
+// them.
 type Member struct {
 	*mesh.Caller
 	Name    ids.Node
 	Replica *StateMachine
 	Raft    *raftnode.Node
-	Now     func() time.Time // the wall clock
+	Now     func() time.Time // returns the wall-clock time
 }
 
 var _ Cluster = (*Member)(nil)
 
-// Self is the node's name.
+// Self returns the name of this node.
 func (c *Member) Self() ids.Node { return c.Name }
 
-// State is the newest that was applied.
+// State returns the latest state that this node has applied.
 func (c *Member) State() state.State { return c.Replica.State() }
 
-// Leads reports whether this node leads.
+// Leads reports whether this node is the leader.
 func (c *Member) Leads() bool { return c.Raft.IsLeader() }
 
-// Leader is who leads, "" where nobody is known.
+// Leader returns the known leader, or "" if there is none.
 func (c *Member) Leader() ids.Node {
 	leader, _ := c.Raft.Leader()
 	return leader
 }
 
-// Propose appends a command on this node, which must lead.
+// Propose appends a command to the Raft log and returns its index. This node must be the leader.
 func (c *Member) Propose(ctx context.Context, cmd state.Command) (uint64, error) {
 	return c.ProposeOnce(ctx, "", cmd)
 }
 
-// ProposeOnce is Propose with the id of an operator's command.
+// ProposeOnce is like Propose, with the ID that deduplicates an operator's command.
 func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error) {
 	b, err := state.Encode(NewEntry(c.State(), c.Now().UnixMilli(), id, cmd))
 	if err != nil {
@@ -69,8 +70,9 @@ func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) 
 	return index, nil
 }
 
-// CatchUp waits for an entry that changes nothing. Unlike a round it succeeds wherever a command would, and it comes behind
-// the entries that are under way.
+// CatchUp waits until a Raft barrier, an entry that changes nothing, has been applied. Unlike a round of
+// leadership verification, a barrier succeeds whenever a command would, and it is ordered after the entries in
+// flight.
 func (c *Member) CatchUp(ctx context.Context) error {
 	if c.Raft.Barrier(ctx) != nil {
 		return NoLeader()

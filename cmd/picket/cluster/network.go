@@ -15,43 +15,44 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Methods of the node calls.
+// The RPC methods that carry messages between the cores of two nodes.
 const (
-	callMessage = "message" // a core message for this node
-	callRelay   = "relay/"  // + node: a core message to be passed on
-	callRelayed = "from/"   // + node: a core message that another node passes on
+	callMessage = "message" // a message for this node
+	callRelay   = "relay/"  // a message to forward to the node in the argument
+	callRelayed = "from/"   // a forwarded message from the node in the argument
 )
 
-// Network is driver.Network over the mesh.
+// Network implements driver.Network with the mesh.
 type Network struct {
 	Caller *mesh.Caller
-	// Beat sends heartbeats at once.
+	// Beat sends heartbeats immediately.
 	Beat func()
-	// Kernels knows whose daemon is gone.
+	// Kernels tracks the nodes whose daemon is down.
 	Kernels *KernelProber
 }
 
 var _ driver.Network = (*Network)(nil)
 
-// Send hands a message of the core to a node.
+// Send delivers a message of the core to a node.
 func (n *Network) Send(ctx context.Context, to ids.Node, msg []byte) error {
 	_, err := n.Caller.CallIdempotent(ctx, to, callMessage, msg)
 	return err
 }
 
-// Relay has another node pass one on.
+// Relay asks the node via to deliver a message of the core to the node to.
 func (n *Network) Relay(ctx context.Context, via, to ids.Node, msg []byte) error {
 	_, err := n.Caller.CallIdempotent(ctx, via, callRelay+string(to), msg)
 	return err
 }
 
-// Kick sends heartbeats at once.
+// Kick sends heartbeats immediately.
 func (n *Network) Kick() { n.Beat() }
 
-// Refused reports whether a node's kernel refuses connections.
+// Refused reports whether a node's kernel is refusing connections.
 func (n *Network) Refused(p ids.Node) bool { return n.Kernels.IsRefusing(p) }
 
-// Register answers the messages of other nodes' cores, and passes on what is for others.
+// Register adds the handlers that pass messages from other nodes' cores to deliver, and that forward messages
+// addressed to other nodes.
 func (n *Network) Register(calls CallMux, deliver func(from ids.Node, msg []byte) error) {
 	calls.Handle(callMessage, func(_ context.Context, c Call) ([]byte, error) { return nil, deliver(c.From, c.Body) })
 	calls.Handle(callRelay, func(ctx context.Context, c Call) ([]byte, error) {
@@ -64,17 +65,18 @@ func (n *Network) Register(calls CallMux, deliver func(from ids.Node, msg []byte
 	)
 }
 
-// Log is driver.Log over raftnode.
+// Log implements driver.Log with a raftnode.Node.
 type Log struct {
 	*raftnode.Node
 	Replica *StateMachine
-	Dead    func() time.Duration // Timing.Dead
+	Dead    func() time.Duration // returns the current Timing.Dead
 	Heirs   *EarlyElection
 }
 
 var _ driver.Log = Log{}
 
-// Submit hands an entry to the log.
+// Submit prechecks an entry and passes it to Raft. The caller must call the returned function, which waits for
+// the outcome.
 func (l Log) Submit(ctx context.Context, data []byte) (func() error, error) {
 	done, err := l.Replica.Precheck(data)
 	if err != nil {
@@ -92,10 +94,10 @@ func (l Log) Submit(ctx context.Context, data []byte) (func() error, error) {
 	}, nil
 }
 
-// Unknown reports whether a proposal that failed may still be applied.
+// Unknown reports whether a proposal that failed with err may still be applied.
 func (l Log) Unknown(err error) bool { return errors.Is(err, raftnode.ErrUnknown) }
 
-// Servers lists the log's newest members.
+// Servers returns the nodes of the latest Raft configuration, or nil if it cannot be read.
 func (l Log) Servers() []core.Server {
 	list, _, err := l.Node.Servers()
 	if err != nil {
@@ -108,9 +110,9 @@ func (l Log) Servers() []core.Server {
 	return out
 }
 
-// Answering lists who has answered this leader so lately that a node which dies is not in it any more when its
-// heartbeats are missed.
-// Of two nodes the follower names its leader so.
+// Answering returns the peers that have responded to this leader within half of Dead. That window is short
+// enough that a node that crashes has left the list by the time its heartbeats are missed. On the follower of a
+// two-node cluster with a witness vote, it returns the leader if Raft has heard from it within the same window.
 func (l Log) Answering() []ids.Node {
 	if leader, _ := l.Leader(); leader != "" && !l.IsLeader() && l.Vote().Epoch != 0 && l.Unheard() < l.Dead()/2 {
 		return []ids.Node{leader}
@@ -118,11 +120,13 @@ func (l Log) Answering() []ids.Node {
 	return l.Heirs.AddPresumedResponsive(l.Node.ResponsivePeers(l.Dead() / 2))
 }
 
-// Mute lists who has not answered this leader for as long as a silent node is waited for.
+// Mute returns the peers that have not responded to this leader for Dead, the time after which a node without
+// heartbeats is considered unreachable.
 func (l Log) Mute() []ids.Node { return l.Node.UnresponsivePeers(l.Dead()) }
 
-// StepDown hands the leadership to a voter; "" takes the first of core.RankSuccessors among those that were heard
-// in the last second and are about as far in the log as any of them, and the next one where that fails.
+// StepDown transfers leadership to the given voter. If to is "", it considers the voters that have responded
+// within the last second and whose logs are nearly as long as the longest of theirs. It tries them in the order
+// of core.RankSuccessors until a transfer succeeds.
 func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 	if to != "" {
 		return l.Transfer(ctx, to)
@@ -145,7 +149,8 @@ func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 	return err
 }
 
-// transferCandidates lists the followers that could lead next, the best first.
+// transferCandidates returns, best first, the followers that are at most core.TransferLag entries behind the
+// most advanced one. It reorders followers.
 func transferCandidates(s state.State, followers []raftnode.Follower) []ids.Node {
 	slices.SortStableFunc(followers, func(a, b raftnode.Follower) int { return cmp.Compare(b.LastIndex, a.LastIndex) })
 	var list []ids.Node

@@ -12,12 +12,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// CallFunc is one of the ways in which a Cluster calls another node.
+// CallFunc sends an RPC to another node. It is normally the Call or CallIdempotent method of a Cluster.
 type CallFunc = func(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error)
 
-// CallLeader passes a question on to the node that leads. Where that is this very node nobody is asked: it answers by
-// itself. The error is the leader's own (*mesh.RemoteError), NoLeader
-// where certainly nothing was done, or another one where nobody knows.
+// CallLeader sends an RPC to the leader with call, and returns the response and the leader's name. If this node
+// is the leader, CallLeader sends nothing and returns a nil response and a nil error, and the caller must
+// handle the request itself.
+//
+// The error is a *mesh.RemoteError if the leader returned one, and NoLeader if the request certainly had no
+// effect. After any other error, the outcome is unknown.
 func CallLeader(ctx context.Context, c Cluster, call CallFunc, method string, body []byte) (response []byte, leader ids.Node, err error) {
 	switch leader = c.Leader(); leader {
 	case "":
@@ -33,7 +36,8 @@ func CallLeader(ctx context.Context, c Cluster, call CallFunc, method string, bo
 	return response, leader, err
 }
 
-// OtherNodes lists the nodes that may answer a call, without those named.
+// OtherNodes returns the nodes that have announced themselves and have not left, and so may respond to an RPC.
+// It omits the nodes in except. It includes the local node unless that is in except.
 func OtherNodes(s state.State, except ...ids.Node) []ids.Node {
 	var out []ids.Node
 	for _, x := range s.Nodes {
@@ -44,7 +48,7 @@ func OtherNodes(s state.State, except ...ids.Node) []ids.Node {
 	return out
 }
 
-// Reply is what one of several nodes answered, and when.
+// Reply is one node's response to CallAll. At is when the call returned.
 type Reply struct {
 	From ids.Node
 	Body []byte
@@ -52,7 +56,8 @@ type Reply struct {
 	At   time.Time
 }
 
-// CallAll asks several nodes at once, and returns their answers in the same order.
+// CallAll sends an RPC to several nodes concurrently, waits for all calls to return, and returns the replies in
+// the order of nodes.
 func CallAll(ctx context.Context, nodes []ids.Node, call CallFunc, method string, body []byte) []Reply {
 	out := make([]Reply, len(nodes))
 	var wg sync.WaitGroup

@@ -8,18 +8,23 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// pendingState is the state at the end of this leader's log: with the entries that are under way, if nothing comes between.
+// pendingState predicts the state at the end of this leader's log: the state after the entries in flight, if no
+// other entry comes between them.
 type pendingState struct {
 	mu       sync.Mutex
 	state    state.State
 	inFlight int
 }
 
-// Precheck applies an entry before this leader submits it, and checks what every node checks once it is committed. An entry
-// that breaks an invariant would end the daemons of all nodes, and again at each start, since they replay the log. The
-// error is a *driver.RefusedError. Otherwise done must be called when the outcome of the entry is known.
+// Precheck applies an entry to a copy of the state before this leader submits it, and runs the checks that
+// every node runs once the entry is committed. A committed entry that violates an invariant would crash the
+// daemon on every node, and again at each restart, because the nodes replay the log.
 //
-// It is tried on the newest state, where it refers to what was decided on, and behind the entries that are under way.
+// The entry is tested twice: on the latest applied state, on which the decision to propose it was based, and on
+// the state after the entries in flight.
+//
+// If the entry must not be written, the error is a *driver.RefusedError. If the error is nil, the caller must
+// call done once the outcome of the entry is known.
 func (r *StateMachine) Precheck(data []byte) (done func(), err error) {
 	e, err := state.Decode(data)
 	if err != nil {
@@ -48,10 +53,11 @@ func (r *StateMachine) Precheck(data []byte) (done func(), err error) {
 	}, nil
 }
 
-// dryRun returns the state after an entry, or why that must not be in the log.
+// dryRun returns the state after applying e to s, or the reason why e must not be written to the log.
 func (r *StateMachine) dryRun(s state.State, e state.Entry) (state.State, reason.Reason) {
 	next, res := state.Apply(s, s.Index+1, e)
-	if c := res.Refused.Code; c == reason.RefusedOlder || c == reason.RefusedNotFinal { // an older program would end on it
+	// an older version would exit on this entry
+	if c := res.Refused.Code; c == reason.RefusedOlder || c == reason.RefusedNotFinal {
 		return s, res.Refused
 	}
 	if v := r.violations(s, next, e.Cmd); len(v) > 0 {
@@ -61,7 +67,8 @@ func (r *StateMachine) dryRun(s state.State, e state.Entry) (state.State, reason
 	return next, reason.Reason{}
 }
 
-// violations lists the invariants that an entry breaks. Those of leases change nothing that could.
+// violations returns the invariants that an entry violates. It skips lease renewals, which change nothing that
+// could violate one.
 func (r *StateMachine) violations(old, next state.State, cmd state.Command) []state.Violation {
 	if _, tick := cmd.(state.LeaseTick); tick {
 		return nil

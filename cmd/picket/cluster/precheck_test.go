@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestPrecheck: an entry is judged on the newest state, and behind those that are under way; what is refused leaves no trace.
+// TestPrecheck checks that an entry is tested on the latest state and after the entries in flight, and that a
+// refused entry does not affect later ones.
 func TestPrecheck(t *testing.T) {
 	m, _, _, _ := newRecordingStateMachine()
 	var refusals []reason.Reason
@@ -33,7 +34,7 @@ func TestPrecheck(t *testing.T) {
 	if _, err := m.Precheck(note("c")); err == nil {
 		t.Error("the first one is under way still")
 	}
-	first() // its outcome is known: it was lost
+	first() // the first entry is now known to have been lost
 	second, err := m.Precheck(note("d"))
 	if err != nil {
 		t.Fatalf("one note alone: %v", err)

@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestTransferCandidates: a leader that leaves is followed by the witness, unless that is far behind in the log.
+// TestTransferCandidates checks that the witness node is the preferred successor of a leader that steps down,
+// unless its log is far behind.
 func TestTransferCandidates(t *testing.T) {
 	up := func(n ids.Node, r state.Role) state.Node {
 		return state.Node{Name: n, Role: r, Up: ids.Incarnation{Node: n, Boot: ids.Boot("boot-" + n), Gen: 7}}

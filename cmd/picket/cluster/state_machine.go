@@ -1,5 +1,3 @@
-// Package cluster is the replicated log and the other nodes, as the packages of the daemon see them: the newest state, a
-// way to propose commands, calls between nodes, and a loop. It knows none of those packages.
 package cluster
 
 import (
@@ -12,29 +10,34 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// StateMachine is the replicated state machine behind raft: a thin adapter over state.Apply that hands
-// every applied entry on. It does no I/O.
+// StateMachine is the replicated state machine that Raft drives. It is a thin adapter around state.Apply that
+// passes each applied entry to callbacks. It performs no I/O.
 type StateMachine struct {
 	mu    sync.Mutex
 	state state.State
-	// Applied and Restored hand on what happened, in order; Changed is poked when the set of nodes, the configuration or
-	// the heartbeat keys may have changed.
-	Applied  func(core.Applied)
+	// Applied is called for each applied entry, in log order.
+	Applied func(core.Applied)
+	// Restored is called with the new state after a snapshot has been restored, in order with Applied.
 	Restored func(state.State)
-	Changed  func()
-	// Skipped, where it is given, is told for which entries a snapshot stands: those after one index up to another.
+	// Changed is called when the set of nodes, the configuration or the heartbeat keys may have changed.
+	Changed func()
+	// Skipped, if not nil, is called with the range of entries that a restored snapshot replaces: those with an
+	// index greater than after and at most to.
 	Skipped func(after, to uint64)
-	// Refused, where it is given, is told of entries that this node as the leader does not write (Try). Self is its name.
+	// Refused, if not nil, is called when Precheck keeps this leader from writing an entry.
 	Refused func(why reason.Reason)
-	Self    ids.Node
-	// Check lists the invariants that an entry broke. Nil: state.CheckStep and state.Check; tests have others.
+	// Self is the name of this node.
+	Self ids.Node
+	// Check returns the invariants that an entry violates. If it is nil, state.CheckStep and state.Check are
+	// used. Tests replace it.
 	Check func(old, next state.State, cmd state.Command) []state.Violation
 
 	pending pendingState
 }
 
-// Apply applies one committed entry. An entry that does not decode, or that leaves a broken invariant
-// behind, stops the process: what is committed must not be guessed at (rule 17). A leader has tried it before (Try).
+// Apply applies one committed entry and returns its state.Result. It panics if the entry cannot be decoded or
+// violates an invariant, because a node must not guess what a committed entry means (rule 17). The leader has
+// already tested the entry with Precheck.
 func (r *StateMachine) Apply(index, term uint64, data []byte) any {
 	e, err := state.Decode(data)
 	if err != nil {
@@ -51,16 +54,16 @@ func (r *StateMachine) Apply(index, term uint64, data []byte) any {
 	r.Applied(core.Applied{Index: index, Term: term, Entry: e, Result: res, State: next})
 	switch e.Cmd.(type) {
 	case state.NodeAdmit, state.NodeRemove, state.NodeLinks, state.Renumber, state.ConfigSet, state.KeyRotate, state.CARotate,
-		state.NodeUp: // this node's own says that it has caught up
+		state.NodeUp: // this node's own NodeUp shows that it has caught up
 		r.Changed()
 	}
 	return res
 }
 
-// Snapshot encodes the whole state.
+// Snapshot returns the encoding of the current state.
 func (r *StateMachine) Snapshot() ([]byte, error) { return state.EncodeState(r.State()) }
 
-// Restore replaces the whole state.
+// Restore replaces the current state with a snapshot. If the snapshot cannot be decoded, nothing changes.
 func (r *StateMachine) Restore(data []byte) error {
 	s, err := state.DecodeState(data)
 	if err != nil {
@@ -78,7 +81,8 @@ func (r *StateMachine) Restore(data []byte) error {
 	return nil
 }
 
-// State returns the newest applied state. It may be read freely: Apply never changes it in place.
+// State returns the latest applied state. The caller may read it without a lock, because Apply never modifies a
+// state in place.
 func (r *StateMachine) State() state.State {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// newRecordingStateMachine makes a machine whose hooks are counted.
+// newRecordingStateMachine returns a state machine that records the applied entries and counts the calls of
+// Restored and Changed.
 func newRecordingStateMachine() (m *StateMachine, applied *[]core.Applied, restored, changed *int) {
 	applied, restored, changed = new([]core.Applied), new(int), new(int)
 	m = &StateMachine{
@@ -37,6 +38,8 @@ func admitNode1() state.NodeAdmit {
 	}
 }
 
+// TestStateMachine checks that entries are applied and reported in order, and that a snapshot restores the same
+// state.
 func TestStateMachine(t *testing.T) {
 	m, applied, _, changed := newRecordingStateMachine()
 	res := m.Apply(3, 1, encodeEntry(t, admitNode1()))
@@ -50,7 +53,7 @@ func TestStateMachine(t *testing.T) {
 	if len(*applied) != 2 || (*applied)[0].Index != 3 || (*applied)[1].Index != 5 || (*applied)[1].State.Index != 5 {
 		t.Errorf("handed on: %+v", *applied)
 	}
-	// A reader keeps what it has read.
+	// A state that has been read must not change when later entries are applied.
 	before := m.State()
 	digest := before.Digest()
 	m.Apply(6, 1, encodeEntry(t, state.TokenMint{Hash: strings.Repeat("ab", 32), Expires: 9, By: "me"}))
@@ -72,7 +75,8 @@ func TestStateMachine(t *testing.T) {
 	}
 }
 
-// TestUndecodableEntryPanics: a committed entry that cannot be read stops the process; nothing is guessed at.
+// TestUndecodableEntryPanics checks that a committed entry that cannot be decoded causes a panic and is not
+// applied.
 func TestUndecodableEntryPanics(t *testing.T) {
 	good := encodeEntry(t, admitNode1())
 	for name, data := range map[string][]byte{
@@ -95,6 +99,7 @@ func TestUndecodableEntryPanics(t *testing.T) {
 	}
 }
 
+// TestBrokenSnapshot checks that Restore rejects a corrupt snapshot without changing anything.
 func TestBrokenSnapshot(t *testing.T) {
 	m, _, restored, changed := newRecordingStateMachine()
 	m.Apply(3, 1, encodeEntry(t, admitNode1()))

@@ -10,7 +10,6 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,11 +19,8 @@ import (
 	"github.com/picket-ha/picket/consensus/driver"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/netif"
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
-	"github.com/picket-ha/picket/heartbeat/linkmon"
 	"github.com/picket-ha/picket/resources"
-	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/kinds"
 )
@@ -198,131 +194,4 @@ func (r *Resources) Close() error {
 		errs = append(errs, x.close())
 	}
 	return errors.Join(append(errs, r.Inspector.Close())...)
-}
-
-// claimDisk asks the cluster to assign a disk to this node. The disk is about to be mounted, or is mounted
-// already.
-func (x *instance) claimDisk(ctx context.Context, names []state.Claim) error {
-	claim := x.claim.Load()
-	if claim == nil {
-		return errors.New("no cluster connection is available to authorize claiming the disk")
-	}
-	return (*claim)(ctx, state.Disk{Resource: x.config.ID, Device: x.config.Device(), Claims: names})
-}
-
-// recordedDiskClaims returns the names under which the Raft log records a resource's disk, regardless of which
-// node has the disk.
-func recordedDiskClaims(s state.State, c state.ResourceConfig) []state.Claim {
-	for _, g := range s.Groups {
-		for _, d := range g.Disks {
-			if d.Resource == c.ID && d.Device == c.Device() && d.Waits == "" {
-				return d.Claims
-			}
-		}
-	}
-	return nil
-}
-
-// claimBeforeStart claims the disk that an agent or a script is about to mount. It skips picket's own file
-// system resources, which claim their disk once they have found the device.
-func claimBeforeStart(ctx context.Context, c state.ResourceConfig, claim driver.Claim) error {
-	device := c.Device()
-	if device == "" || c.Filesystem != nil {
-		return nil
-	}
-	names, err := filesystem.DeviceClaims(ctx, device)
-	if err != nil || len(names) == 0 {
-		return err
-	}
-	return claim(ctx, state.Disk{Resource: c.ID, Device: device, Claims: names})
-}
-
-// Look identifies the disks of the given resources. It omits devices that are not present, and stops at the
-// first error.
-func (r *Resources) Look(ctx context.Context, list []state.ResourceConfig) (out []state.Disk) {
-	for _, c := range list {
-		names, err := filesystem.DeviceClaims(ctx, c.Device())
-		if err != nil {
-			return out // The start will report the error.
-		}
-		if len(names) > 0 {
-			out = append(out, state.Disk{Resource: c.ID, Device: c.Device(), Claims: names})
-		}
-	}
-	return out
-}
-
-// leaseGrants records, for each group, the time until which its expiring resources may be extended.
-type leaseGrants struct {
-	mu     sync.Mutex
-	expiry map[ids.Group]time.Duration // CLOCK_BOOTTIME values
-}
-
-// extender is a resource that expires unless it is extended, such as an address with a lifetime.
-type extender interface{ Extend() }
-
-// Extend passes a new lease grant, which is valid until the given time, to the expiring resources of the given
-// groups.
-func (r *Resources) Extend(until time.Duration, groups []ids.Group) {
-	r.grants.mu.Lock()
-	if r.grants.expiry == nil {
-		r.grants.expiry = map[ids.Group]time.Duration{}
-	}
-	extended := map[ids.Group]bool{}
-	for _, g := range groups {
-		r.grants.expiry[g], extended[g] = until, true
-	}
-	r.grants.mu.Unlock()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, x := range r.instances {
-		if t, ok := x.resource.(extender); ok {
-			if req := x.lastStart.Load(); req != nil && extended[req.Group] {
-				t.Extend()
-			}
-		}
-	}
-}
-
-// grantedUntil returns the time at which the latest lease grant for a resource ends, or zero if there is none.
-func (r *Resources) grantedUntil(x *instance) time.Duration {
-	req := x.lastStart.Load()
-	if req == nil {
-		return 0
-	}
-	r.grants.mu.Lock()
-	defer r.grants.mu.Unlock()
-	return r.grants.expiry[req.Group]
-}
-
-// mayRepair reports whether a resource may automatically restore something that another program has removed.
-func (r *Resources) mayRepair(x *instance) bool {
-	req := x.lastStart.Load()
-	return req != nil && isStillOwned(r.opts.State(), r.opts.Self, *req)
-}
-
-// isStillOwned reports whether self still owns the group under the epoch of the given start request, the grant
-// has not been revoked, and the group is still managed.
-func isStillOwned(s state.State, self ids.Node, start resources.Request) bool {
-	g := s.Group(start.Group)
-	return g != nil && g.Owner.Node == self && g.Epoch == start.Epoch && !s.IsUnmanaged(g) &&
-		(g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted)
-}
-
-// reportRestored reports that a removed address was restored. The event names the program that may have removed
-// it, and explains how to prevent that.
-func (r *Resources) reportRestored(x *instance, b kind.Restored) {
-	req := x.lastStart.Load()
-	if req == nil {
-		return
-	}
-	m := linkmon.ManagerOf(b.Interface)
-	r.report(*req, true, reason.New(reason.ResourcePutBack,
-		"what", x.resource.Describe(),
-		"who", m.Suspect(),
-		"remedy", m.Remedy(b.Interface),
-		"times", strconv.Itoa(b.Times),
-		"most", strconv.Itoa(b.Most),
-		"within", b.Window(),
-	))
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// The section "Realtime" in docs/timing.md explains these values to users.
+// The section "Realtime scheduling" in docs/timing.md explains these values to users.
 const (
 	// rtPriority is the lowest SCHED_RR priority (1 to 99, see sched(7)). It ranks above every ordinary program
 	// and below the kernel's own threads, which have priorities of 50 and higher.

@@ -50,7 +50,8 @@ type fileRestorer struct {
 
 	checkMu sync.Mutex // serializes calls to Check and guards cache
 	cache   map[string]cachedFile
-	// guards the fields below
+
+	// mu guards the fields below.
 	mu         sync.Mutex
 	missing    []string
 	restoreErr error

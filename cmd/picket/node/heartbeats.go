@@ -45,7 +45,7 @@ func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat
 
 // resetIfRolledBack reports whether b shows that this machine was restored from a snapshot together with its
 // memory. If so, it resets the machine, because the running resources, the owned groups and the promises made
-// to peers are those of the snapshot.
+// to peers all date from the snapshot.
 //
 // A peer's heartbeat contains the sequence number of the newest heartbeat that the peer has received from this
 // process. A number that this process has not reached yet can only come from before a rollback. The number is

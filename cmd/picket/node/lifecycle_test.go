@@ -175,16 +175,16 @@ func TestReboot(t *testing.T) {
 	if !slices.Contains(tc.configuredVIPs(), tc.vip(0).String()) {
 		t.Errorf("addresses %v", tc.configuredVIPs())
 	}
-	for _, b := range tc.machines {
-		h, err := b.client.FenceHistory(t.Context())
+	for _, m := range tc.machines {
+		h, err := m.client.FenceHistory(t.Context())
 		if err != nil || len(h) != 1 || h[0].BootID != string(boot) || h[0].State != "confirmed" || h[0].Evidence != "rebooted" || len(h[0].Attempts) != 0 {
-			t.Errorf("fence history on %s: %+v, %v", b.name, h, err)
+			t.Errorf("fence history on %s: %+v, %v", m.name, h, err)
 		}
-		if p := b.bmc.PowerCommands(); len(p) > 0 {
-			t.Errorf("the BMC of %s was told %+v", b.name, p)
+		if p := m.bmc.PowerCommands(); len(p) > 0 {
+			t.Errorf("the BMC of %s was told %+v", m.name, p)
 		}
-		if len(b.resets) > 0 {
-			t.Errorf("%s was to be reset: %v", b.name, b.resets)
+		if len(m.resets) > 0 {
+			t.Errorf("%s was to be reset: %v", m.name, m.resets)
 		}
 	}
 	tc.checkBlackoutRecovery()

@@ -144,11 +144,11 @@ func (tc *testCluster) checkMonitoredMetricsExist(t *testing.T) {
 			}
 		}
 	}
-	// exported only after an outage; see TestReadOutage
+	// exported only after an outage; see TestOutageMetrics
 	exported["picket_group_last_outage_seconds"] = true
-	// exported only during a problem; see TestCauses
+	// exported only during a problem; see TestCollectCauses
 	exported["picket_group_trouble_cause"], exported["picket_condition"] = true, true
-	// These are exported only by a cluster with replicas; see TestWaitsForNewer in integration/e2e.
+	// These are exported only by a cluster with replicas; see TestWaitsForNewerReplica in integration/e2e.
 	exported["picket_copy_state"], exported["picket_copy_complete"], exported["picket_copy_behind_seconds"] = true, true, true
 	for _, file := range []string{"grafana.json", "picket.rules.yml"} {
 		text, err := os.ReadFile("../../../packaging/monitoring/" + file)

@@ -86,7 +86,7 @@ type Node struct {
 	// machineBoot is the machine's real boot ID in a shadow cluster, where host contains a simulated one.
 	machineBoot ids.Boot
 	conf        config.Node
-	ca          pki.CA // ca and identity are the values at startup; trust has the current ones.
+	ca          pki.CA // value at startup, like identity; trust has the current ones
 	identity    *pki.Identity
 	self        ids.Node
 	startedAt   time.Time

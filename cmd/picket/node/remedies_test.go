@@ -35,7 +35,7 @@ var commandsThatMoveGroups = map[string]string{
 // commandsTestedElsewhere maps the commands that this test's cluster cannot run to the test that runs them, or
 // to the reason.
 var commandsTestedElsewhere = map[string]string{
-	"reload":           "TestReload",
+	"reload":           "TestReload of integration/e2e",
 	"shadow":           "TestShadow: another cluster manager runs the services",
 	"shadow end":       "TestShadow",
 	"support":          "TestSupport: it writes a file where it is typed",
@@ -293,8 +293,8 @@ func (tc *testCluster) checkCommandIsHarmless(args, groups []string) {
 			return g.Phase != state.PhaseStarted || s.Node(g.Owner.Node).Standby || g.MoveTo != "" && g.MoveTo != g.Owner.Node
 		})
 	})
-	for _, b := range tc.machines {
-		tc.waitForLeader().mustOperate(control.Operation{Kind: "node-online", Node: b.name})
+	for _, m := range tc.machines {
+		tc.waitForLeader().mustOperate(control.Operation{Kind: "node-online", Node: m.name})
 	}
 }
 

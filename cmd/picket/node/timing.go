@@ -1,25 +1,14 @@
 package node
 
 import (
-	"fmt"
-	"path/filepath"
 	"time"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/plan"
-	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 )
-
-// Version is the product version. The Makefile sets it through the linker, including the commit. Otherwise,
-// package main sets it to the version of the source tree.
-var Version = DevVersion
-
-// DevVersion is the initial value of Version in a binary that was built without make.
-const DevVersion = "dev"
 
 // refreshTiming applies and saves the timing of the current cluster configuration. It does nothing while the
 // log is being replayed, because the replay passes through old configurations and the saved timing is newer
@@ -77,26 +66,4 @@ func (n *Node) livenessCallback() func(now time.Duration) {
 		next = now + within/4
 		n.opt.Turns(within)
 	}
-}
-
-// CheckFiles verifies that a daemon could start from the files in p. It reads the node configuration, the
-// certificates and keys, the peer addresses and the timing, and it checks that the state directory is writable.
-func CheckFiles(p config.Paths) error {
-	if _, err := members.LoadFiles(p); err != nil {
-		return err
-	}
-	if err := readStateFile(p.StateDir, members.PeersFile, new([]members.Peer)); err != nil {
-		return err
-	}
-	if _, err := pki.LoadRing(filepath.Join(p.StateDir, members.PKIDir)); err != nil {
-		return err
-	}
-	timing, _ := state.Profile("default")
-	if err := readStateFile(p.StateDir, members.TimingFile, &timing); err != nil {
-		return err
-	}
-	if err := state.CheckTiming(timing); err != nil {
-		return fmt.Errorf("%s: %w", members.TimingFile, err)
-	}
-	return checkWritable(p.StateDir)
 }

@@ -159,7 +159,7 @@ func (t *benchCluster) measureSweep(b *testing.B, s *series, w *sweepReader, not
 		}
 		defer t.saveProfiles(b, s.name)
 	}
-	if err := errors.Join(harness.MakeUrgent(), harness.MakeFirst("bench-sweep")); err != nil {
+	if err := errors.Join(harness.MakeDaemonsRealtime(), harness.PrioritizeOverDaemons("bench-sweep")); err != nil {
 		return err
 	}
 	used, from := readCPUTimes(), check.Now()

@@ -98,7 +98,7 @@ func (o *baselineLab) vipHolders(ctx context.Context) []string {
 func (o *baselineLab) awaitSteady(ctx context.Context) error {
 	held := 0
 	return pollUntil(ctx, 30*time.Second, func() (bool, error) {
-		if err := harness.Pause(ctx, 150*time.Millisecond); err != nil {
+		if err := harness.Sleep(ctx, 150*time.Millisecond); err != nil {
 			return false, err
 		}
 		if h := o.vipHolders(ctx); len(h) != 1 || h[0] != "node1" {
@@ -117,14 +117,14 @@ func (o *baselineLab) measureOutage(ctx context.Context, fault func() error) (ch
 		return check.Gap{}, 0, err
 	}
 	busy := awaitCalm()
-	if err := harness.Pause(ctx, time.Duration(rand.Int64N(int64(300*time.Millisecond)))); err != nil {
+	if err := harness.Sleep(ctx, time.Duration(rand.Int64N(int64(300*time.Millisecond)))); err != nil {
 		return check.Gap{}, 0, err
 	}
 	from := check.Now()
 	if err := fault(); err != nil {
 		return check.Gap{}, 0, err
 	}
-	if err := harness.Pause(ctx, 1200*time.Millisecond); err != nil {
+	if err := harness.Sleep(ctx, 1200*time.Millisecond); err != nil {
 		return check.Gap{}, 0, err
 	}
 	g, err := o.echo.longestGap(ctx, from, check.Now())
@@ -205,7 +205,7 @@ func BenchmarkKeepalived(b *testing.B) {
 	if err := o.killKeepalived(ctx, "node1"); err != nil {
 		b.Fatal(err)
 	}
-	if err := harness.Pause(ctx, 2*time.Second); err != nil {
+	if err := harness.Sleep(ctx, 2*time.Second); err != nil {
 		b.Fatal(err)
 	}
 	printLine("  after kill -9 of all its processes on node1, 2 s later, the address is on: %v", o.vipHolders(ctx))

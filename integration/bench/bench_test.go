@@ -101,7 +101,7 @@ func buildPicket(b *testing.B) string {
 
 // benchCluster is a cluster in a lab with the bench's own prober and the daemons' traces.
 type benchCluster struct {
-	*harness.Bed
+	*harness.Testbed
 	echo  *echoReader
 	trace *traceReader
 }
@@ -124,7 +124,7 @@ func newCluster(b *testing.B, picket, extra string, trace bool) *benchCluster {
 
 // applyServiceTuning gives the daemons the scheduling that they have as a service, and the cluster its timing, which may rest on it.
 func (t *benchCluster) applyServiceTuning(ctx context.Context, file string) error {
-	if err := harness.MakeUrgent(); err != nil {
+	if err := harness.MakeDaemonsRealtime(); err != nil {
 		return err
 	}
 	if err := t.Apply(ctx, file); err != nil {
@@ -154,7 +154,7 @@ func newUnprobedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	if err != nil {
 		b.Fatal(err)
 	}
-	t := &benchCluster{Bed: c}
+	t := &benchCluster{Testbed: c}
 	b.Cleanup(func() { t.close(b) })
 	t.trace = newTraceReader(c.Lab, c.Nodes)
 	return t
@@ -167,14 +167,14 @@ func (t *benchCluster) close(b *testing.B) {
 		b.Log(t.Logs(30))
 		dir := filepath.Join(opt.out, "failure-"+strings.ReplaceAll(b.Name(), "/", "-"))
 		why := []string{"see the output of the benchmark"}
-		b.Logf("its evidence is kept in %s", t.Keep(wait.Context(b, 10*time.Second), dir, b.Name(), why, nil))
+		b.Logf("its evidence is kept in %s", t.SaveEvidence(wait.Context(b, 10*time.Second), dir, b.Name(), why, nil))
 	case opt.keep:
 		b.Logf("the lab's directory is kept: %s", t.Dir)
 		if err := t.Lab.Close(); err != nil {
 			b.Errorf("end the lab: %v", err)
 		}
 	default:
-		if err := t.End(); err != nil {
+		if err := t.Close(); err != nil {
 			b.Error(err)
 		}
 	}
@@ -227,7 +227,7 @@ func pollUntil(ctx context.Context, within time.Duration, f func() (bool, error)
 		if time.Now().After(end) {
 			return fmt.Errorf("it did not happen within %s", within)
 		}
-		if err := harness.Pause(ctx, 15*time.Millisecond); err != nil {
+		if err := harness.Sleep(ctx, 15*time.Millisecond); err != nil {
 			return err
 		}
 	}

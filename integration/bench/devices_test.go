@@ -139,7 +139,7 @@ func (t *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float64
 	if _, err := t.AwaitRunning(ctx, 30*time.Second, func(now string) bool { return now != owner }); err != nil {
 		return nil, note, err
 	}
-	if err := harness.Pause(ctx, 300*time.Millisecond); err != nil {
+	if err := harness.Sleep(ctx, 300*time.Millisecond); err != nil {
 		return nil, note, err
 	}
 	g, err := t.echo.longestGap(ctx, from, check.Now())
@@ -171,7 +171,7 @@ func (t *benchCluster) awaitOwnerNotLeader(ctx context.Context) (cluster.Status,
 		if _, err := t.MustPicket(ctx, st.Leader, "group", "move", cluster.WebGroup, "--to", to); err != nil {
 			return st, err
 		}
-		if err := harness.Pause(ctx, time.Second); err != nil {
+		if err := harness.Sleep(ctx, time.Second); err != nil {
 			return st, err
 		}
 	}

@@ -62,7 +62,7 @@ func BenchmarkGroups(b *testing.B) {
 		b.Fatalf("%d groups, not %d", len(st.Groups), opt.groups)
 	}
 	printLine("\n%d groups run %.1f s after the apply (commit %s)", opt.groups, time.Since(begin).Seconds(), harness.Commit())
-	if err := harness.Pause(ctx, 3*time.Second); err != nil {
+	if err := harness.Sleep(ctx, 3*time.Second); err != nil {
 		b.Fatal(err)
 	}
 	if err := t.measureStatusLatency(b); err != nil {

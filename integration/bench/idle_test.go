@@ -99,7 +99,7 @@ func (t *benchCluster) measureIdle(b *testing.B, timing string) error {
 		return err
 	}
 	// The burst of announcements and the checks are over.
-	if err := harness.Pause(ctx, 20*time.Second); err != nil {
+	if err := harness.Sleep(ctx, 20*time.Second); err != nil {
 		return err
 	}
 	labs, err := t.Lab.Status(ctx)
@@ -135,7 +135,7 @@ func measureIdleDaemons(b *testing.B, lab *netlab.Lab, what string, all []*idleD
 			return err
 		}
 	}
-	if err := harness.Pause(ctx, max(opt.idle, time.Minute)); err != nil {
+	if err := harness.Sleep(ctx, max(opt.idle, time.Minute)); err != nil {
 		return err
 	}
 	after, changed := make([]processUsage, len(all)), make([]string, len(all))

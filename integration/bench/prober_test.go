@@ -100,7 +100,7 @@ func (p *echoReader) read() error {
 // longestGap returns the longest time without an answer in [from, to], once the records reach past to.
 func (p *echoReader) longestGap(ctx context.Context, from, to int64) (check.Gap, error) {
 	g := check.Gap{Start: from, End: from}
-	if err := harness.MakeFirst("bench-echo"); err != nil {
+	if err := harness.PrioritizeOverDaemons("bench-echo"); err != nil {
 		return g, err
 	}
 	err := pollUntil(ctx, 10*time.Second, func() (bool, error) {

@@ -187,7 +187,7 @@ func (t *benchCluster) profileDaemons(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	if err := harness.Pause(ctx, 5*time.Second); err != nil {
+	if err := harness.Sleep(ctx, 5*time.Second); err != nil {
 		b.Fatal(err)
 	}
 	busy := measureCPUBusy()

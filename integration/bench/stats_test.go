@@ -91,7 +91,7 @@ func describeSource(b *testing.B, began time.Time, load string) string {
 	name, _, _ := strings.Cut(strings.TrimPrefix(b.Name(), "Benchmark"), "-") // the processors
 	return fmt.Sprintf(
 		"\n%s Load %s.\n",
-		harness.Source("go test -tags integration,slow -run '^$' -bench '"+name+"$' ./integration/bench", began),
+		harness.Provenance("go test -tags integration,slow -run '^$' -bench '"+name+"$' ./integration/bench", began),
 		load,
 	)
 }
@@ -113,14 +113,14 @@ func (s *series) report(b *testing.B) string {
 	t.WriteString(describeSource(b, s.began, fmt.Sprintf("%.1f to %.1f", harness.Quantile(loads, 0), harness.Quantile(loads, 1))))
 	fmt.Fprintf(&t, "%d runs (%d failed), %d of them calm (others used < %.0f %% of the CPU just before).\n\n",
 		len(s.runs), s.failed, n, 100*calmThreshold)
-	rows := [][]string{append(append([]string{s.name + ", ms"}, harness.SpreadHead...), "min", "median, calm")}
+	rows := [][]string{append(append([]string{s.name + ", ms"}, harness.DistributionColumns...), "min", "median, calm")}
 	for _, p := range s.parts {
-		v := harness.SpreadOf(s.values(p, nil))
+		v := harness.NewDistribution(s.values(p, nil))
 		if v.N == 0 {
 			continue
 		}
 		cells := append([]string{strings.TrimSpace(p)}, v.Cells(1)...)
-		rows = append(rows, append(cells, fmt.Sprintf("%.1f", v.Min), harness.SpreadOf(s.values(p, quiet)).Cells(1)[0]))
+		rows = append(rows, append(cells, fmt.Sprintf("%.1f", v.Min), harness.NewDistribution(s.values(p, quiet)).Cells(1)[0]))
 	}
 	t.WriteString(harness.Table(rows...))
 	if len(s.runs) < 100 && len(s.runs) > 0 {
@@ -136,7 +136,7 @@ func (s *series) report(b *testing.B) string {
 		"load1":   []float64{harness.Quantile(loads, 0), harness.Quantile(loads, 1)},
 	}
 	for _, p := range s.parts {
-		if v := harness.SpreadOf(s.values(p, nil)); v.N > 0 {
+		if v := harness.NewDistribution(s.values(p, nil)); v.N > 0 {
 			sum[p] = map[string]float64{"median": v.Median, "p95": v.P95, "p99": v.P99, "max": v.Max, "min": v.Min}
 		}
 	}

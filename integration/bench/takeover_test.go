@@ -131,7 +131,7 @@ func (t *benchCluster) runSeries(
 // prepareRun waits for calm, forgets the past and waits for a random phase.
 func (t *benchCluster) prepareRun(ctx context.Context) (float64, error) {
 	busy := awaitCalm()
-	if err := harness.MakeUrgent(); err != nil { // a node that has booted has a new daemon
+	if err := harness.MakeDaemonsRealtime(); err != nil { // a node that has booted has a new daemon
 		return busy, err
 	}
 	if err := t.trace.discard(); err != nil {
@@ -140,7 +140,7 @@ func (t *benchCluster) prepareRun(ctx context.Context) (float64, error) {
 	if _, err := t.echo.longestGap(ctx, 0, check.Now()); err != nil {
 		return busy, err
 	}
-	return busy, harness.Pause(ctx, time.Duration(rand.Int64N(int64(400*time.Millisecond))))
+	return busy, harness.Sleep(ctx, time.Duration(rand.Int64N(int64(400*time.Millisecond))))
 }
 
 var moveParts = append(
@@ -178,7 +178,7 @@ func (t *benchCluster) measureMove(ctx context.Context, standby bool) (map[strin
 	if err := t.awaitStart(ctx, from, 10*time.Second); err != nil {
 		return nil, note, err
 	}
-	if err := harness.Pause(ctx, 300*time.Millisecond); err != nil {
+	if err := harness.Sleep(ctx, 300*time.Millisecond); err != nil {
 		return nil, note, err
 	}
 	g, err := t.echo.longestGap(ctx, from, check.Now())
@@ -261,7 +261,7 @@ func (t *benchCluster) measureCrash(ctx context.Context, leads bool) (map[string
 		if err != nil {
 			return nil, note, err
 		}
-		if err := harness.Pause(ctx, 8*profile.Dead); err != nil {
+		if err := harness.Sleep(ctx, 8*profile.Dead); err != nil {
 			return nil, note, err
 		}
 	}
@@ -277,7 +277,7 @@ func (t *benchCluster) measureCrash(ctx context.Context, leads bool) (map[string
 	if err := t.awaitStart(ctx, from, 20*time.Second); err != nil {
 		return nil, note, err
 	}
-	if err := harness.Pause(ctx, 200*time.Millisecond); err != nil {
+	if err := harness.Sleep(ctx, 200*time.Millisecond); err != nil {
 		return nil, note, err
 	}
 	g, err := t.echo.longestGap(ctx, from, check.Now())
@@ -377,7 +377,7 @@ func (t *benchCluster) measureDaemonKill(ctx context.Context) (map[string]float6
 	if err := t.Lab.Kill(ctx, owner); err != nil {
 		return nil, note, err
 	}
-	if err := harness.Pause(ctx, restartDelay); err != nil {
+	if err := harness.Sleep(ctx, restartDelay); err != nil {
 		return nil, note, err
 	}
 	if err := t.Lab.StartDaemon(ctx, owner); err != nil {
@@ -467,7 +467,7 @@ func (t *benchCluster) measureLeaseRenewals(b *testing.B) {
 	if err := t.trace.discard(); err != nil {
 		b.Fatal(err)
 	}
-	if err := harness.Pause(ctx, time.Duration(opt.runs)*800*time.Millisecond); err != nil {
+	if err := harness.Sleep(ctx, time.Duration(opt.runs)*800*time.Millisecond); err != nil {
 		b.Fatal(err)
 	}
 	if err := t.trace.read(); err != nil {
@@ -490,7 +490,7 @@ func (t *benchCluster) measureLeaseRenewals(b *testing.B) {
 func (t *benchCluster) checkObservers(b *testing.B) {
 	// The lock's witnesses are processes of this machine too: when others use all of its CPU time, an agent
 	// may see late that its address went. Two stays of the address that overlap need no grace to count.
-	r, err := t.Judge(b.Context(), check.Options{LockGrace: 300 * time.Millisecond})
+	r, err := t.CheckHistory(b.Context(), check.Options{LockGrace: 300 * time.Millisecond})
 	if err != nil {
 		b.Fatal(err)
 	}

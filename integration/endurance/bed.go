@@ -108,7 +108,7 @@ func clusterFile(passing ...int) string {
 // etc is where a file of a node's /etc/picket lies in a lab.
 func etc(lab, node, name string) string { return filepath.Join(lab, "nodes", node, "etc", name) }
 
-func form(ctx context.Context, o options) (*harness.Bed, error) {
+func form(ctx context.Context, o options) (*harness.Testbed, error) {
 	for _, agent := range []string{dummy, stateful} {
 		if _, err := os.Stat(agent); err != nil {
 			return nil, fmt.Errorf("%w: the package resource-agents is required: %w", netlab.ErrUnsupported, err)
@@ -151,7 +151,7 @@ func furnish(lab, node string) error {
 }
 
 // settle takes back what the churn has left, as an operator would, and waits until all is well.
-func settle(ctx context.Context, bed *harness.Bed) error {
+func settle(ctx context.Context, bed *harness.Testbed) error {
 	var err error
 	for range 4 { // an order may be refused while a node comes back: the status at the end decides
 		_ = bed.Lab.Heal(ctx, "", "")

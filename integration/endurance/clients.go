@@ -10,7 +10,7 @@ import (
 )
 
 // clients are programs that use a daemon, most of them badly. One runs at a time, so they weigh the same all along.
-func clients(bed *harness.Bed) []step {
+func clients(bed *harness.Testbed) []step {
 	shell := func(line string, codes ...int) func(context.Context, *rand.Rand) error {
 		return func(ctx context.Context, r *rand.Rand) error {
 			return run(ctx, bed, pick(r, lasting), codes, "sh", "-c", line)

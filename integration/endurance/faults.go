@@ -15,12 +15,12 @@ import (
 
 // faults hit machines, cables and BMCs. One is over before the next begins: two together could take the majority, and
 // with it a daemon that has to last.
-func faults(bed *harness.Bed) []step {
+func faults(bed *harness.Testbed) []step {
 	lab := bed.Lab
 	// ends has the victim's daemon end, and waits for the next one.
 	ends := func(how func(context.Context) error) func(context.Context, *rand.Rand) error {
 		return func(ctx context.Context, _ *rand.Rand) error {
-			return errors.Join(how(ctx), harness.Pause(ctx, time.Second), revive(ctx, bed))
+			return errors.Join(how(ctx), harness.Sleep(ctx, time.Second), revive(ctx, bed))
 		}
 	}
 	return []step{
@@ -31,7 +31,7 @@ func faults(bed *harness.Bed) []step {
 			return err
 		})},
 		{"power cut", 2, ends(func(ctx context.Context) error {
-			return errors.Join(lab.Power(ctx, victim, false), harness.Pause(ctx, 6*time.Second))
+			return errors.Join(lab.Power(ctx, victim, false), harness.Sleep(ctx, 6*time.Second))
 		})},
 		{"fence", 3, ends(func(ctx context.Context) error {
 			_, err := bed.MustPicket(ctx, lasting[0], "fence", victim, "--confirm", victim, "--reason", "endurance")
@@ -41,7 +41,7 @@ func faults(bed *harness.Bed) []step {
 		{"cable flaps", 2, func(ctx context.Context, r *rand.Rand) error {
 			node, link := pick(r, nodes), pick(r, []string{netlab.LinkPublic, netlab.LinkHeartbeat})
 			err := lab.Impair(ctx, node, netlab.Cut{Link: link, Carrier: r.IntN(2) == 0})
-			return errors.Join(err, harness.Pause(ctx, 5*time.Second), lab.Heal(context.WithoutCancel(ctx), "", ""))
+			return errors.Join(err, harness.Sleep(ctx, 5*time.Second), lab.Heal(context.WithoutCancel(ctx), "", ""))
 		}},
 		{"BMC fails", 1, func(ctx context.Context, r *rand.Rand) error {
 			node := pick(r, nodes)
@@ -55,7 +55,7 @@ func faults(bed *harness.Bed) []step {
 }
 
 // revive waits until the victim is a full member, and switches on and starts what is off meanwhile.
-func revive(ctx context.Context, bed *harness.Bed) error {
+func revive(ctx context.Context, bed *harness.Testbed) error {
 	return cluster.PollUntil(ctx, time.Minute, func() (string, error) {
 		n, err := bed.Lab.Node(ctx, victim)
 		switch {
@@ -79,12 +79,12 @@ func whole(s cluster.Status) bool {
 }
 
 // unseat stops the leader for longer than its followers wait for a leader, and much shorter than they wait for a node.
-func unseat(ctx context.Context, bed *harness.Bed) error {
+func unseat(ctx context.Context, bed *harness.Testbed) error {
 	before, err := bed.StatusOf(ctx, lasting[0])
 	if err != nil || !whole(before) {
 		return errors.Join(errors.New("the cluster has not fully recovered"), err)
 	}
-	err = errors.Join(bed.Lab.Pause(ctx, before.Leader), harness.Pause(ctx, 1500*time.Millisecond),
+	err = errors.Join(bed.Lab.Pause(ctx, before.Leader), harness.Sleep(ctx, 1500*time.Millisecond),
 		bed.Lab.Resume(context.WithoutCancel(ctx), before.Leader))
 	if err != nil {
 		return err

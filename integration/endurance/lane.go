@@ -28,7 +28,7 @@ type lane struct {
 	steps []step
 }
 
-func lanes(bed *harness.Bed) []lane {
+func lanes(bed *harness.Testbed) []lane {
 	return []lane{
 		{time.Second, (&operator{bed: bed}).steps()},
 		{8 * time.Second, faults(bed)},
@@ -55,7 +55,7 @@ func (l lane) play(ctx context.Context, seed, number uint64, t *tally) {
 				return
 			}
 			t.add(round[i].name, began, err)
-			if harness.Pause(ctx, l.pace-time.Since(began)) != nil {
+			if harness.Sleep(ctx, l.pace-time.Since(began)) != nil {
 				return
 			}
 		}

@@ -69,7 +69,7 @@ func endure(ctx context.Context, o options) (result, error) {
 	if err != nil {
 		return r, err
 	}
-	defer bed.End()
+	defer bed.Close()
 
 	s := &sampler{bed: bed, opt: o, csv: csv}
 	t := &tally{log: log, counts: map[string]count{}}
@@ -91,15 +91,15 @@ func endure(ctx context.Context, o options) (result, error) {
 	s.sameDaemons(ctx)
 	r.restarted = s.restarted
 	// The observers look rarely and share a busy machine for hours: two stays that overlap are a proof all the same.
-	r.seen, err = bed.Judge(ctx, check.Options{LockGrace: 5 * time.Second, MaxGap: time.Minute})
+	r.seen, err = bed.CheckHistory(ctx, check.Options{LockGrace: 5 * time.Second, MaxGap: time.Minute})
 	if err != nil {
 		r.seen.NotObserved = []string{err.Error()}
 	}
-	err = harness.Write(o.out, "endurance", r.markdown())
+	err = harness.WriteReport(o.out, "endurance", r.markdown())
 	if broken := r.failures(); len(broken) > 0 {
 		var seen strings.Builder
 		_ = r.seen.Write(&seen) // a strings.Builder does not fail
-		fmt.Println("the lab is kept in", bed.Keep(ctx, filepath.Join(o.out, "failure"), "endurance", broken, []string{seen.String()}))
+		fmt.Println("the lab is kept in", bed.SaveEvidence(ctx, filepath.Join(o.out, "failure"), "endurance", broken, []string{seen.String()}))
 	}
 	return r, err
 }

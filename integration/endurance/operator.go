@@ -16,7 +16,7 @@ import (
 
 // operator gives orders, asks questions and breaks services. Every order ends by itself or is taken back.
 type operator struct {
-	bed      *harness.Bed
+	bed      *harness.Testbed
 	passing  int    // the number of the newest passing group
 	revision uint64 // of the last apply
 	before   uint64 // of the one before
@@ -81,7 +81,7 @@ func (o *operator) onAnyNode(command string) func(context.Context, *rand.Rand) e
 }
 
 // run runs a program on a node, where it has to end with one of some exit codes.
-func run(ctx context.Context, bed *harness.Bed, node string, codes []int, argv ...string) error {
+func run(ctx context.Context, bed *harness.Testbed, node string, codes []int, argv ...string) error {
 	out, err := bed.Lab.Run(ctx, node, argv...)
 	if err == nil && !slices.Contains(codes, out.Code) {
 		err = fmt.Errorf("exit code %d on %s: %.300s", out.Code, node, out.Stderr+out.Stdout)

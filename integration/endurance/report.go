@@ -12,7 +12,7 @@ import (
 
 func (r result) markdown() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "## Endurance\n\n%s\n\n", harness.Source(fmt.Sprintf("FOR=%s make endurance", r.opt.length), r.began))
+	fmt.Fprintf(&b, "## Endurance\n\n%s\n\n", harness.Provenance(fmt.Sprintf("FOR=%s make endurance", r.opt.length), r.began))
 	warm, _ := warmUp(r.samples, r.opt.length)
 	fmt.Fprintf(&b, "The tables exclude a warm-up of %s. They show the 10th percentile of the first and the last third of the remaining "+
 		"samples, and the maximum of the whole run.\n\n", warm.Round(time.Second))

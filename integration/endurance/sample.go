@@ -39,7 +39,7 @@ func numbers(text string) map[string]float64 {
 
 // sampler measures the daemons that last.
 type sampler struct {
-	bed       *harness.Bed
+	bed       *harness.Testbed
 	opt       options
 	csv       io.Writer
 	samples   []sample
@@ -77,7 +77,7 @@ func (s *sampler) run(ctx context.Context) {
 			fmt.Printf("warm after %s\n", at.Round(time.Second))
 			s.profile(ctx, "warm")
 		}
-		_ = harness.Pause(ctx, s.opt.every) // the loop looks at ctx
+		_ = harness.Sleep(ctx, s.opt.every) // the loop looks at ctx
 	}
 }
 

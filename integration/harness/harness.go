@@ -40,14 +40,14 @@ func Main(name string, do func(context.Context) (bool, error)) {
 	}
 }
 
-// Bed is a cluster in a lab of its own.
-type Bed struct {
+// Testbed is a cluster in a lab of its own.
+type Testbed struct {
 	*cluster.Cluster
 	Dir string
 }
 
 // Form forms a cluster whose lab is dir, which is cleared before. The caller ends it by End or by Keep.
-func Form(ctx context.Context, dir string, o cluster.Options) (*Bed, error) {
+func Form(ctx context.Context, dir string, o cluster.Options) (*Testbed, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("clear the lab's directory: %w", err)
 	}
@@ -56,11 +56,11 @@ func Form(ctx context.Context, dir string, o cluster.Options) (*Bed, error) {
 	if err != nil {
 		return nil, fmt.Errorf("form a cluster: %w", err)
 	}
-	return &Bed{c, dir}, nil
+	return &Testbed{c, dir}, nil
 }
 
-// End ends the cluster and removes what it left; it says what went wrong. A second call does nothing.
-func (b *Bed) End() error {
+// Close ends the cluster and removes what it left; it says what went wrong. A second call does nothing.
+func (b *Testbed) Close() error {
 	if b == nil || b.Cluster == nil {
 		return nil
 	}
@@ -74,8 +74,8 @@ func (b *Bed) End() error {
 	return err
 }
 
-// Judge lets the observers say what they saw since the cluster was formed.
-func (b *Bed) Judge(ctx context.Context, o check.Options) (check.Report, error) {
+// CheckHistory lets the observers say what they saw since the cluster was formed.
+func (b *Testbed) CheckHistory(ctx context.Context, o check.Options) (check.Report, error) {
 	h, err := b.Lab.History(ctx)
 	if err != nil {
 		return check.Report{}, fmt.Errorf("read the observers' records: %w", err)
@@ -83,12 +83,12 @@ func (b *Bed) Judge(ctx context.Context, o check.Options) (check.Report, error) 
 	return check.Run(h, o), nil
 }
 
-// Keep ends the cluster and keeps its lab as dir: the records, the daemons' logs, and failure.txt with what did not
+// SaveEvidence ends the cluster and keeps its lab as dir: the records, the daemons' logs, and failure.txt with what did not
 // hold, what was told meanwhile, and the events. It returns where that is.
-func (b *Bed) Keep(ctx context.Context, dir, what string, broken, told []string) string {
+func (b *Testbed) SaveEvidence(ctx context.Context, dir, title string, failures, scenarioLog []string) string {
 	var t strings.Builder
 	fmt.Fprintf(&t, "%s, commit %s\n\nfailed checks:\n  %s\n\nscenario log:\n%s\n\nevents:\n",
-		what, Commit(), strings.Join(broken, "\n  "), strings.Join(told, "\n"))
+		title, Commit(), strings.Join(failures, "\n  "), strings.Join(scenarioLog, "\n"))
 	if events, err := b.Events(ctx); err == nil {
 		for _, e := range events {
 			fmt.Fprintf(&t, "%s %-6d %s: %s [%s]\n", e.Time.UTC().Format("15:04:05.000000"), e.Index, e.From, e.Text, e.Code)
@@ -106,8 +106,8 @@ func (b *Bed) Keep(ctx context.Context, dir, what string, broken, told []string)
 	return dir
 }
 
-// Pause lets time pass, or returns the error of a context that ends meanwhile.
-func Pause(ctx context.Context, d time.Duration) error {
+// Sleep lets time pass, or returns the error of a context that ends meanwhile.
+func Sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -85,8 +85,8 @@ func soak(ctx context.Context, o options) (bool, error) {
 	}
 	p := &player{opt: o, t: t}
 	err = p.rounds(ctx, scenes)
-	p.bed.End()
-	if werr := harness.Write(o.out, "soak", t.markdown()); werr != nil {
+	p.bed.Close()
+	if werr := harness.WriteReport(o.out, "soak", t.markdown()); werr != nil {
 		return false, werr
 	}
 	return t.ok(), err
@@ -96,7 +96,7 @@ func soak(ctx context.Context, o options) (bool, error) {
 type player struct {
 	opt    options
 	t      *tally
-	bed    *harness.Bed
+	bed    *harness.Testbed
 	played int // rounds of this cluster
 	seen   int // observations until now, of this cluster
 	labs   int
@@ -135,7 +135,7 @@ func (p *player) ready(ctx context.Context) error {
 	if p.bed != nil && p.bed.Cluster != nil && p.played < p.opt.perCluster {
 		return nil
 	}
-	p.bed.End()
+	p.bed.Close()
 	p.labs++
 	lab := netlab.Options{Picket: p.opt.picket}
 	if p.opt.witness {
@@ -168,7 +168,7 @@ func (p *player) play(ctx context.Context, s cluster.Scenario, round int) outcom
 	if err != nil && len(o.Broken) == 0 {
 		broken("%v", err)
 	}
-	o.OutageMS = harness.MS(max(0, r.Outage-r.Held)) // 0: it was not played so far
+	o.OutageMS = harness.Milliseconds(max(0, r.Outage-r.Held)) // 0: it was not played so far
 	after, err := p.bed.Fences(ctx)
 	if err != nil {
 		broken("read the fence history: %v", err)
@@ -177,7 +177,7 @@ func (p *player) play(ctx context.Context, s cluster.Scenario, round int) outcom
 	if o.Fences > o.Expected {
 		broken("%d fences, expected %d", o.Fences, o.Expected)
 	}
-	rep, err := p.bed.Judge(
+	rep, err := p.bed.CheckHistory(
 		ctx,
 		check.Options{Require: []check.Stream{check.StreamARP, check.StreamWriter, check.StreamLock,
 			check.StreamPower, check.StreamBMC}},
@@ -205,11 +205,11 @@ func (p *player) play(ctx context.Context, s cluster.Scenario, round int) outcom
 func (p *player) keep(ctx context.Context, o outcome) {
 	fmt.Printf("round %d, %s FAILED: %s\n", o.Round, o.Scene, strings.Join(o.Broken, "; "))
 	if p.t.evidence != "" {
-		p.bed.End()
+		p.bed.Close()
 		return
 	}
 	what := fmt.Sprintf("scenario %s of round %d (round %d on its cluster)", o.Scene, o.Round, p.played+1)
-	p.t.evidence = p.bed.Keep(
+	p.t.evidence = p.bed.SaveEvidence(
 		ctx,
 		filepath.Join(p.opt.out, fmt.Sprintf("failure-%s-%d", o.Scene, o.Round)),
 		what,

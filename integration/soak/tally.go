@@ -39,7 +39,7 @@ func (r *row) cells() []string {
 	for _, n := range []int{r.runs, r.held, r.owners, r.observations} {
 		c = append(c, strconv.Itoa(n))
 	}
-	c = append(c, harness.SpreadOf(r.outage).Cells(0)...)
+	c = append(c, harness.NewDistribution(r.outage).Cells(0)...)
 	return append(c, strconv.Itoa(r.fences), strconv.Itoa(r.expected), strconv.Itoa(r.needless))
 }
 
@@ -112,9 +112,9 @@ func (t *tally) markdown() string {
 	if t.opt.witness || t.opt.scenes != "" {
 		args = replay(t.opt, t.opt.scenes)
 	}
-	fmt.Fprintf(&b, "\n%s\n\n", harness.Source(args, t.began))
+	fmt.Fprintf(&b, "\n%s\n\n", harness.Provenance(args, t.began))
 	head := []string{"scenario", "runs", "passed", "maximum simultaneous owners", "observations"}
-	for _, h := range harness.SpreadHead {
+	for _, h := range harness.DistributionColumns {
 		head = append(head, "outage ms: "+h)
 	}
 	rows := [][]string{append(head, "fences", "expected", "needless")}

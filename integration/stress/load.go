@@ -28,12 +28,12 @@ const (
 )
 
 // spread is that of durations, in ms.
-func spread(list []time.Duration) harness.Spread {
+func spread(list []time.Duration) harness.Distribution {
 	var ms []float64
 	for _, d := range list {
-		ms = append(ms, harness.MS(d))
+		ms = append(ms, harness.Milliseconds(d))
 	}
-	return harness.SpreadOf(ms)
+	return harness.NewDistribution(ms)
 }
 
 // load runs the load if this process was started for that.
@@ -161,7 +161,7 @@ func (l *machineLoad) sleeper() {
 
 // stop ends the busy loops, waits for the writers, which end by themselves, and tells how late an
 // ordinary program was woken and how long the storm's own fsyncs took.
-func (l *machineLoad) stop() (wake, sync harness.Spread) {
+func (l *machineLoad) stop() (wake, sync harness.Distribution) {
 	close(l.stopIt)
 	<-l.slept
 	for _, c := range l.all {

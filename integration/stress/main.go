@@ -66,7 +66,7 @@ func stress(ctx context.Context, o options) (bool, error) {
 	if len(runs) == 0 {
 		return false, fmt.Errorf("unknown mode %q: use realtime, ordinary or both", o.modes)
 	}
-	if err := harness.Write(o.out, "stress", markdown(o, began, runs)); err != nil {
+	if err := harness.WriteReport(o.out, "stress", markdown(o, began, runs)); err != nil {
 		return false, err
 	}
 	ok := true

@@ -13,7 +13,7 @@ func markdown(o options, began time.Time, runs []run) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s %d busy loops and %d writers that fsync after every MiB, all\n"+
 		"at nice 0 and on the same disk as the Raft logs; timing `%s`, three nodes, one virtual IP.\n\n",
-		harness.Source(command(o), began), o.burners, o.writers, o.timing)
+		harness.Provenance(command(o), began), o.burners, o.writers, o.timing)
 	var rows [][]string
 	row := func(name string, cell func(run) string) {
 		r := []string{name}
@@ -44,7 +44,7 @@ func markdown(o options, began time.Time, runs []run) string {
 	row("longest scheduling delay", func(r run) string { return r.WorstLate.String() })
 	row("entries committed", count(func(r run) int { return int(r.Entries) }))
 	row("daemon threads with realtime scheduling", func(r run) string { return fmt.Sprintf("%d of %d", r.Urgent, r.Threads) })
-	in := ", ms: " + strings.Join(harness.SpreadHead, ", ")
+	in := ", ms: " + strings.Join(harness.DistributionColumns, ", ")
 	row("scheduling delay of an ordinary process"+in, func(r run) string { return strings.Join(r.Wake.Cells(1), ", ") })
 	row("fsync calls by the load", count(func(r run) int { return r.Sync.N }))
 	row("fsync duration"+in, func(r run) string { return strings.Join(r.Sync.Cells(1), ", ") })

@@ -31,10 +31,10 @@ type run struct {
 	Late              map[string]int // lateness class -> how often a daemon said so
 	WorstLate         time.Duration
 	LinksDead         int
-	Outage            time.Duration  // longest time without an answer
-	Entries           uint64         // log entries that were committed
-	Wake, Sync        harness.Spread // ms
-	Told              []string       // the events that should not have been, for the reader
+	Outage            time.Duration        // longest time without an answer
+	Entries           uint64               // log entries that were committed
+	Wake, Sync        harness.Distribution // ms
+	Told              []string             // the events that should not have been, for the reader
 }
 
 // faults says what was not as it must be.
@@ -89,16 +89,16 @@ func one(ctx context.Context, o options, mode string) (run, error) {
 	if err != nil {
 		return r, err
 	}
-	defer b.End()
+	defer b.Close()
 	if mode == modeRealtime {
-		if err := harness.MakeUrgent(); err != nil {
+		if err := harness.MakeDaemonsRealtime(); err != nil {
 			return r, err
 		}
 	}
 	if err := b.Apply(ctx, cluster.WithTiming(file, o.timing)); err != nil {
 		return r, err
 	}
-	if err := harness.Pause(ctx, 5*time.Second); err != nil {
+	if err := harness.Sleep(ctx, 5*time.Second); err != nil {
 		return r, err
 	}
 	if err := r.watch(ctx, o, b); err != nil {
@@ -107,14 +107,14 @@ func one(ctx context.Context, o options, mode string) (run, error) {
 	if f := r.faults(); len(f) > 0 {
 		fmt.Printf(
 			"its logs are in %s\n",
-			b.Keep(ctx, filepath.Join(o.out, "failure-"+mode), "a busy machine, "+mode, f, r.Told),
+			b.SaveEvidence(ctx, filepath.Join(o.out, "failure-"+mode), "a busy machine, "+mode, f, r.Told),
 		)
 	}
 	return r, nil
 }
 
 // watch looks before, during and after.
-func (r *run) watch(ctx context.Context, o options, c *harness.Bed) error {
+func (r *run) watch(ctx context.Context, o options, c *harness.Testbed) error {
 	before, err := apart(ctx, c.Cluster)
 	if err != nil {
 		return err
@@ -134,13 +134,13 @@ func (r *run) watch(ctx context.Context, o options, c *harness.Bed) error {
 		return err
 	}
 	for time.Since(began) < o.length && err == nil {
-		err = harness.Pause(ctx, min(20*time.Second, o.length-time.Since(began)))
+		err = harness.Sleep(ctx, min(20*time.Second, o.length-time.Since(began)))
 		if err == nil {
 			_, err = c.Events(ctx) // a daemon keeps its newest few thousand only
 		}
 	}
 	to := check.Now()
-	r.Threads, r.Urgent = harness.Urgency()
+	r.Threads, r.Urgent = harness.CountRealtimeThreads()
 	r.Wake, r.Sync = l.stop()
 	if err != nil {
 		return err
@@ -174,7 +174,7 @@ func apart(ctx context.Context, c *cluster.Cluster) (cluster.Status, error) {
 // sum compares what is with what was.
 func (r *run) sum(
 	ctx context.Context,
-	c *harness.Bed,
+	c *harness.Testbed,
 	before cluster.Status,
 	fences, grants int,
 	from, to int64,
@@ -204,7 +204,7 @@ func (r *run) sum(
 	}
 	r.Outage = gap.Length()
 	// An observer that was not run for a second is no news here: the machine is meant to be that busy.
-	rep, err := c.Judge(ctx, check.Options{MaxGap: 10 * time.Second})
+	rep, err := c.CheckHistory(ctx, check.Options{MaxGap: 10 * time.Second})
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ type testEnv struct {
 
 // labCluster is a cluster with its site, and what is seen of it.
 type labCluster struct {
-	*harness.Bed
+	*harness.Testbed
 	*testEnv
 	members []string
 	release string
@@ -91,10 +91,10 @@ func newLabCluster(ctx context.Context, env *testEnv, dir string, s scenario) (*
 	}
 	o.File = lc.currentConfig().String()
 	o.BeforeApply = func(_ context.Context, c *cluster.Cluster) error {
-		lc.Bed = &harness.Bed{Cluster: c, Dir: dir}
+		lc.Testbed = &harness.Testbed{Cluster: c, Dir: dir}
 		return lc.installFiles()
 	}
-	if lc.Bed, err = harness.Form(ctx, dir, o); err != nil {
+	if lc.Testbed, err = harness.Form(ctx, dir, o); err != nil {
 		return nil, err
 	}
 	lc.stop = lc.startObserver(ctx)
@@ -170,7 +170,7 @@ func (lc *labCluster) close() error {
 	if lc.witnessServer != nil {
 		lc.witnessServer.Close()
 	}
-	return lc.End()
+	return lc.Close()
 }
 
 func (lc *labCluster) sharedDir() string { return filepath.Join(lc.Dir, "shared") }

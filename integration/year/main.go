@@ -111,8 +111,8 @@ func run(ctx context.Context, o options, files []string) (bool, error) {
 		wg.Go(func() { errs[i] = runAndShrink(ctx, o, env, names[i], s, stats) })
 	}
 	wg.Wait()
-	text := stats.String() + "\n" + harness.Source("go run ./integration/year "+strings.Join(os.Args[1:], " "), began) + "\n"
-	return len(stats.violations) == 0, errors.Join(append(errs, harness.Write(o.out, "year", text))...)
+	text := stats.String() + "\n" + harness.Provenance("go run ./integration/year "+strings.Join(os.Args[1:], " "), began) + "\n"
+	return len(stats.violations) == 0, errors.Join(append(errs, harness.WriteReport(o.out, "year", text))...)
 }
 
 func listKinds() {

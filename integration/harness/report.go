@@ -20,24 +20,24 @@ func Quantile(v []float64, q float64) float64 {
 	return v[min(max(i, 1), len(v))-1]
 }
 
-// Spread is what a table says of many values. P95 and P99 of few of them are their maximum.
-type Spread struct {
+// Distribution is what a table says of many values. P95 and P99 of few of them are their maximum.
+type Distribution struct {
 	N                          int
 	Median, P95, P99, Max, Min float64
 }
 
-// SpreadHead are the columns of Spread.Cells.
-var SpreadHead = []string{"median", "p95", "p99", "max"}
+// DistributionColumns are the columns of Spread.Cells.
+var DistributionColumns = []string{"median", "p95", "p99", "max"}
 
-// SpreadOf sorts the values.
-func SpreadOf(v []float64) Spread {
+// NewDistribution sorts the values.
+func NewDistribution(v []float64) Distribution {
 	slices.Sort(v)
-	return Spread{len(v), Quantile(v, 0.5), Quantile(v, 0.95), Quantile(v, 0.99), Quantile(v, 1), Quantile(v, 0)}
+	return Distribution{len(v), Quantile(v, 0.5), Quantile(v, 0.95), Quantile(v, 0.99), Quantile(v, 1), Quantile(v, 0)}
 }
 
 // Cells are median, p95, p99 and maximum with so many decimals; dashes where there was no value.
-func (s Spread) Cells(decimals int) []string {
-	out := make([]string, 0, len(SpreadHead))
+func (s Distribution) Cells(decimals int) []string {
+	out := make([]string, 0, len(DistributionColumns))
 	for _, x := range []float64{s.Median, s.P95, s.P99, s.Max} {
 		if s.N == 0 {
 			out = append(out, "-")
@@ -48,8 +48,8 @@ func (s Spread) Cells(decimals int) []string {
 	return out
 }
 
-// MS is a duration in milliseconds.
-func MS(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
+// Milliseconds is a duration in milliseconds.
+func Milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // Table is a table of Markdown. Its first row is the head.
 func Table(rows ...[]string) string {
@@ -63,14 +63,14 @@ func Table(rows ...[]string) string {
 	return b.String()
 }
 
-// Source says where figures come from: command, commit, machine, day and time that it took.
-func Source(command string, began time.Time) string {
+// Provenance says where figures come from: command, commit, machine, day and time that it took.
+func Provenance(command string, began time.Time) string {
 	return fmt.Sprintf("Command: `%s`, commit %s, %d cores, %s; it took %s.", command, Commit(), runtime.NumCPU(),
 		began.UTC().Format(time.DateOnly), time.Since(began).Round(time.Second))
 }
 
-// Write prints a section for docs/evidence and writes it to NAME.md in a directory.
-func Write(dir, name, text string) error {
+// WriteReport prints a section for docs/evidence and writes it to NAME.md in a directory.
+func WriteReport(dir, name, text string) error {
 	fmt.Print(text)
 	path := filepath.Join(dir, name+".md")
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {

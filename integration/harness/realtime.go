@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// daemons lists the picket daemons of the lab, which are descendants of this process.
-func daemons() []int { return running("picket daemon") }
+// daemonPIDs lists the picket daemons of the lab, which are descendants of this process.
+func daemonPIDs() []int { return findDescendants("picket daemon") }
 
-// running lists the descendants of this process whose command line has some words.
-func running(words string) []int {
+// findDescendants lists the descendants of this process whose command line has some words.
+func findDescendants(cmdline string) []int {
 	list, _ := os.ReadDir("/proc")
 	parent, argv := map[int]int{}, map[int]string{}
 	for _, e := range list {
@@ -35,7 +35,7 @@ func running(words string) []int {
 	}
 	var out []int
 	for pid := range parent {
-		if !strings.Contains(argv[pid], words) {
+		if !strings.Contains(argv[pid], cmdline) {
 			continue
 		}
 		for p := pid; p > 1; p = parent[p] {
@@ -49,19 +49,19 @@ func running(words string) []int {
 	return out
 }
 
-// MakeUrgent does to the daemons from outside what they do to themselves where they are allowed to; in
+// MakeDaemonsRealtime does to the daemons from outside what they do to themselves where they are allowed to; in
 // the lab's user namespaces they are not. Threads that come later inherit it. Memory cannot be locked
 // from outside.
-func MakeUrgent() error { return urge("picket daemon", 1) }
+func MakeDaemonsRealtime() error { return setRealtimePriority("picket daemon", 1) }
 
-// MakeFirst lets a program go before the daemons, by words of its command line: a client that has its own machine
+// PrioritizeOverDaemons lets a program go before the daemons, by words of its command line: a client that has its own machine
 // elsewhere would see nothing here while they use all processors.
-func MakeFirst(program string) error { return urge(program, 2) }
+func PrioritizeOverDaemons(program string) error { return setRealtimePriority(program, 2) }
 
-func urge(program string, priority uint32) error {
+func setRealtimePriority(program string, priority uint32) error {
 	for range 3 { // a thread that was made meanwhile, by one that had no turn yet
-		for _, pid := range running(program) {
-			for _, tid := range threads(pid) {
+		for _, pid := range findDescendants(program) {
+			for _, tid := range goroutineThreads(pid) {
 				attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: priority}
 				if err := unix.SchedSetAttr(tid, &attr, 0); err != nil && err != unix.ESRCH {
 					return fmt.Errorf("make %s realtime (needs root): %w", program, err)
@@ -72,24 +72,24 @@ func urge(program string, priority uint32) error {
 	return nil
 }
 
-// Urgency counts the threads of the daemons, and those that are realtime.
-func Urgency() (all, urgent int) {
-	for _, pid := range daemons() {
-		for _, tid := range threads(pid) {
+// CountRealtimeThreads counts the threads of the daemons, and those that are realtime.
+func CountRealtimeThreads() (all, realtime int) {
+	for _, pid := range daemonPIDs() {
+		for _, tid := range goroutineThreads(pid) {
 			if a, err := unix.SchedGetAttr(tid, 0); err == nil {
 				all++
 				if a.Policy == unix.SCHED_RR {
-					urgent++
+					realtime++
 				}
 			}
 		}
 	}
-	return all, urgent
+	return all, realtime
 }
 
-// threads lists the threads that run goroutines: all but the second that a Go program made, which looks after the
+// goroutineThreads lists the threads that run goroutines: all but the second that a Go program made, which looks after the
 // others.
-func threads(pid int) []int {
+func goroutineThreads(pid int) []int {
 	dir, err := os.Open(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {
 		return nil

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-func TestSpread(t *testing.T) {
+func TestDistribution(t *testing.T) {
 	var v []float64
 	for i := range 100 {
 		v = append(v, float64(100-i))
 	}
-	if s := SpreadOf(v); s != (Spread{100, 50, 95, 99, 100, 1}) || strings.Join(s.Cells(0), " ") != "50 95 99 100" {
+	if s := NewDistribution(v); s != (Distribution{100, 50, 95, 99, 100, 1}) || strings.Join(s.Cells(0), " ") != "50 95 99 100" {
 		t.Errorf("got %+v", s)
 	}
-	if s := strings.Join(SpreadOf(nil).Cells(1), " "); s != "- - - -" {
+	if s := strings.Join(NewDistribution(nil).Cells(1), " "); s != "- - - -" {
 		t.Errorf("of nothing: %s", s)
 	}
 }
@@ -25,7 +25,7 @@ func TestTable(t *testing.T) {
 		t.Error(s)
 	}
 	want := regexp.MustCompile("^Command: `make soak`, commit \\S+, \\d+ cores, [0-9-]{10}; it took 1m\\d+s\\.$")
-	if s := Source("make soak", time.Now().Add(-time.Minute)); !want.MatchString(s) {
+	if s := Provenance("make soak", time.Now().Add(-time.Minute)); !want.MatchString(s) {
 		t.Error(s)
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// SnapshotDir lists everything below a directory: mode, and a digest of what a file holds.
+// SnapshotDir returns one line for each file and directory under dir, with its relative path, its mode and, for
+// a regular file, a digest of its content. Compare two snapshots to check that nothing has changed.
 func SnapshotDir(t testing.TB, dir string) []string {
 	t.Helper()
 	var out []string
@@ -40,7 +41,7 @@ func SnapshotDir(t testing.TB, dir string) []string {
 	return out
 }
 
-// RequireError checks that an error is one sentence that says the right thing.
+// RequireError fails the test unless err is not nil, contains want, and is a single line of at most 400 bytes.
 func RequireError(t testing.TB, err error, want string) {
 	t.Helper()
 	switch {

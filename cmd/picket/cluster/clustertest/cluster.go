@@ -1,4 +1,5 @@
-// Package clustertest is a cluster without nodes for tests: what is proposed is applied at once.
+// Package clustertest provides a fake cluster.Cluster that applies each proposed command immediately, without
+// Raft or a network, and a few assertions for the tests of the daemon's packages.
 package clustertest
 
 import (
@@ -11,13 +12,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Cluster is a cluster.Cluster for tests. The zero value leads nothing and reaches nobody.
+// Cluster is a fake cluster.Cluster. With only Name set, it knows no leader and cannot reach other nodes.
 type Cluster struct {
+	// Name is the name of the local node.
 	Name ids.Node
-	// Led is who leads; Answer answers the calls to other nodes.
-	Led    ids.Node
+	// Led is the name of the leader, or "" if there is none.
+	Led ids.Node
+	// Answer handles the RPCs to other nodes. If it is nil, they fail.
 	Answer func(to ids.Node, method string, body []byte) ([]byte, error)
-	// At is the wall clock of the entries, in milliseconds.
+	// At is the timestamp of proposed entries, in Unix milliseconds.
 	At int64
 
 	mu    sync.Mutex
@@ -27,42 +30,43 @@ type Cluster struct {
 
 var _ cluster.Cluster = (*Cluster)(nil)
 
-// Self returns the node's name.
+// Self returns c.Name.
 func (c *Cluster) Self() ids.Node { return c.Name }
 
-// Leader returns who leads.
+// Leader returns c.Led.
 func (c *Cluster) Leader() ids.Node { return c.Led }
 
-// Leads reports whether this node does.
+// Leads reports whether the local node is the leader.
 func (c *Cluster) Leads() bool { return c.Led == c.Name }
 
-// State returns what was applied.
+// State returns the current state.
 func (c *Cluster) State() state.State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.state
 }
 
-// SetState puts a state in place of what was applied.
+// SetState replaces the current state.
 func (c *Cluster) SetState(s state.State) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.state = s
 }
 
-// Proposed lists the commands that were proposed, refused ones included.
+// Proposed returns the commands that the local node has proposed as the leader, including those that the state
+// machine refused.
 func (c *Cluster) Proposed() []state.Command {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.cmds
 }
 
-// Propose applies a command, where this node leads.
+// Propose applies a command immediately. It returns cluster.NoLeader if the local node is not the leader.
 func (c *Cluster) Propose(ctx context.Context, cmd state.Command) (uint64, error) {
 	return c.ProposeOnce(ctx, "", cmd)
 }
 
-// CatchUp has nothing to wait for, where this node leads.
+// CatchUp returns immediately. It returns cluster.NoLeader if the local node is not the leader.
 func (c *Cluster) CatchUp(context.Context) error {
 	if !c.Leads() {
 		return cluster.NoLeader()
@@ -70,7 +74,7 @@ func (c *Cluster) CatchUp(context.Context) error {
 	return nil
 }
 
-// ProposeOnce is Propose with an id.
+// ProposeOnce is like Propose, with the ID that deduplicates an operator's command.
 func (c *Cluster) ProposeOnce(_ context.Context, id string, cmd state.Command) (uint64, error) {
 	if !c.Leads() {
 		return 0, cluster.NoLeader()
@@ -86,7 +90,7 @@ func (c *Cluster) ProposeOnce(_ context.Context, id string, cmd state.Command) (
 	return next.Index, nil
 }
 
-// Call asks Answer.
+// Call passes the RPC to c.Answer.
 func (c *Cluster) Call(_ context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
 	if c.Answer == nil {
 		return nil, errors.New("nobody answers")
@@ -94,7 +98,7 @@ func (c *Cluster) Call(_ context.Context, to ids.Node, method string, body []byt
 	return c.Answer(to, method, body)
 }
 
-// CallIdempotent asks Answer.
+// CallIdempotent is the same as Call.
 func (c *Cluster) CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
 	return c.Call(ctx, to, method, body)
 }

@@ -159,7 +159,7 @@ func TestAlertmanagerMails(t *testing.T) {
 // final are, and so is a leader that is lost again and again.
 func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 	old, err := history.Build(t.Context(), history.Releases[len(history.Releases)-1], t.TempDir())
-	if errors.Is(err, history.ErrAbsent) {
+	if errors.Is(err, history.ErrCommitNotFound) {
 		t.Skip(err)
 	} else if err != nil {
 		t.Fatal(err)

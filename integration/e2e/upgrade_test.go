@@ -43,7 +43,7 @@ func forEachRelease(t *testing.T, test func(t *testing.T, old release)) {
 	for _, commit := range commits {
 		t.Run(commit, func(t *testing.T) {
 			old, err := history.Build(t.Context(), commit, t.TempDir())
-			if errors.Is(err, history.ErrAbsent) {
+			if errors.Is(err, history.ErrCommitNotFound) {
 				t.Skip(err)
 			} else if err != nil {
 				t.Fatal(err)

@@ -17,8 +17,8 @@ var Releases = []string{"ad1f0a1", "c1918b1", "31651f6"}
 // Formats holds the format of the Raft log that each release writes.
 var Formats = map[string]int{"ad1f0a1": 1, "c1918b1": 7, "31651f6": 8}
 
-// ErrAbsent says that this tree has no such commit: it is a shallow clone, or none.
-var ErrAbsent = errors.New("is not in the history of this clone")
+// ErrCommitNotFound says that this tree has no such commit: it is a shallow clone, or none.
+var ErrCommitNotFound = errors.New("is not in the history of this clone")
 
 // Extract unpacks the source tree of a commit into the existing directory dir. The working directory must be inside
 // the repository.
@@ -33,7 +33,7 @@ func Extract(ctx context.Context, commit, dir string) error {
 		_, err = run(ctx, "git", "-C", top, "archive", "-o", archive, commit)
 	}
 	if err != nil {
-		return fmt.Errorf("commit %s %w: %w", commit, ErrAbsent, err)
+		return fmt.Errorf("commit %s %w: %w", commit, ErrCommitNotFound, err)
 	}
 	_, err = run(ctx, "tar", "-C", dir, "-xf", archive)
 	return err

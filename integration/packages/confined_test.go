@@ -189,7 +189,7 @@ func TestConfined(t *testing.T) {
 
 	t.Run("upgrade and back", func(t *testing.T) {
 		old, err := history.Build(t.Context(), unconfinedRelease, dir)
-		if errors.Is(err, history.ErrAbsent) {
+		if errors.Is(err, history.ErrCommitNotFound) {
 			t.Skip(err)
 		}
 		if err != nil {

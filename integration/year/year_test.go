@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 // runScenarios plays stories side by side.
 func runScenarios(t *testing.T, names []string, scenarios []scenario) {
 	env, cleanup, err := newTestEnv(t.Context(), t.TempDir(), "", relaxedTiming, scenarios)
-	if errors.Is(err, history.ErrAbsent) {
+	if errors.Is(err, history.ErrCommitNotFound) {
 		t.Skip(err)
 	} else if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 func TestReleasedAPI(t *testing.T) {
 	t.Parallel()
 	commit, dir := history.Releases[len(history.Releases)-1], t.TempDir()
-	if err := history.Extract(t.Context(), commit, dir); errors.Is(err, history.ErrAbsent) {
+	if err := history.Extract(t.Context(), commit, dir); errors.Is(err, history.ErrCommitNotFound) {
 		t.Skip(err)
 	} else if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,5 @@
-// Package daemon is the process that runs a node: its flags in effect, its clean stop, and its replacement in place.
+// Package daemon implements the process that runs a node. It sets up logging and scheduling, reports to
+// systemd, stops the node gracefully, and re-executes the process in place for a reload.
 package daemon
 
 import (
@@ -23,20 +24,22 @@ import (
 	"github.com/picket-ha/picket/resources/systemd"
 )
 
-// closeTimeout is how long the node may take to end before the program is replaced all the same. Its heartbeats have
-// ended by then, and half a second without any can count as its death.
+// closeTimeout is how long a reload waits for the node to close before it executes the new program anyway. The
+// node has already stopped sending heartbeats, and half a second without them can make its peers consider it
+// dead.
 const closeTimeout = 100 * time.Millisecond
 
-// restartDelay is the pause before systemd tries again what could not start.
+// restartDelay is how long a process that cannot start waits before it exits and systemd restarts it.
 const restartDelay = 5 * time.Second
 
-// flushTimeout bounds the wait for the log to be written at the end of the process.
+// flushTimeout bounds the wait for buffered log records to be written when the process exits.
 const flushTimeout = time.Second
 
-// delayRestart delays the end of a daemon that cannot start. The unit restarts it after 100 ms, so that a
-// daemon that crashed is back in time; a disk that is full or broken is so in 100 ms as well.
+// delayRestart returns err after restartDelay, or immediately if the process does not run under systemd. The
+// unit restarts the daemon after 100 ms so that a crashed daemon is back in time, but retrying that quickly is
+// pointless if, for example, the disk is full or broken.
 func delayRestart(ctx context.Context, err error) error {
-	if os.Getenv("INVOCATION_ID") == "" { // set by systemd, systemd.exec(5)
+	if os.Getenv("INVOCATION_ID") == "" { // set by systemd; see systemd.exec(5)
 		return err
 	}
 	select {
@@ -46,24 +49,26 @@ func delayRestart(ctx context.Context, err error) error {
 	return err
 }
 
-// daemon is one process that runs a node, and runs it anew after a reload.
+// daemon is the state of the process. It outlives the node, which is created again after a failed reload or a
+// simulated reset in shadow mode.
 type daemon struct {
 	opts      config.DaemonOptions
 	binary    string
 	inherited handover
-	// watchdogDevice is the machine's watchdog, which outlives the node in this process; nil: none is used.
+	// watchdogDevice is the machine's watchdog, which stays open when the node is closed. It is nil if no
+	// watchdog is used.
 	watchdogDevice *watchdog.Device
-	// resetMachine ends the machine; a test must never end its host.
+	// resetMachine resets the machine. It is a field because a test must never reset its host.
 	resetMachine     func(why string) error
 	log              *slog.Logger
-	tuned            bool          // the process's own settings are made
-	restartRequested chan struct{} // a shadow node would have reset its machine
-	liveness         *liveness     // of the node that runs
+	tuned            bool          // whether the runtime and the priority have been configured
+	restartRequested chan struct{} // signaled when a shadow node would have reset its machine
+	liveness         *liveness     // reports on the current node
 }
 
-// Run runs one node until ctx ends, which asks for a clean stop: everything owned is handed over
-// before the process goes. SIGHUP, or picket reload, replaces the program in place. It returns an error
-// when the node could not start.
+// Run runs a node until ctx ends, and then stops it gracefully by handing over its groups before it returns.
+// SIGHUP or "picket reload" re-executes the process in place. Run returns an error if the node cannot start or
+// does not stop cleanly.
 func Run(ctx context.Context, o config.DaemonOptions) error {
 	binary, err := installedBinary()
 	if err != nil {
@@ -98,7 +103,7 @@ func (d *daemon) run(ctx context.Context) error {
 	backlog.SurviveBrokenPipe()
 	hup := make(chan os.Signal, 1)
 	for {
-		signal.Notify(hup, unix.SIGHUP) // ignored since before an execve(2)
+		signal.Notify(hup, unix.SIGHUP) // reexec ignores SIGHUP before execve(2)
 		n, err := d.startNode(ctx)
 		if err != nil {
 			return err
@@ -122,8 +127,8 @@ func (d *daemon) run(ctx context.Context) error {
 	}
 }
 
-// configureProcess makes the daemon's log, with the level of the command line or else of the node file, and what
-// the node file says of the process itself.
+// configureProcess creates the daemon's logger and applies the process settings of the node configuration. A
+// log level on the command line takes precedence over the configured one.
 func (d *daemon) configureProcess() error {
 	level, name := slog.LevelInfo, d.opts.LogLevel
 	conf, err := config.ReadNode(d.opts.ConfigPath)
@@ -148,7 +153,7 @@ func (d *daemon) configureProcess() error {
 	return nil
 }
 
-// startNode brings the node up and says so to the service manager.
+// startNode creates and starts a node, and notifies the service manager that the daemon is ready.
 func (d *daemon) startNode(ctx context.Context) (*node.Node, error) {
 	if err := d.configureProcess(); err != nil {
 		return nil, err
@@ -191,16 +196,17 @@ func (d *daemon) startNode(ctx context.Context) (*node.Node, error) {
 	return n, nil
 }
 
-// action is what to do when serve returns.
+// action is what the daemon must do when waitForAction returns.
 type action int
 
 const (
 	actionStop action = iota
 	actionReplace
-	actionRestart // in a shadow cluster, instead of a reset of the machine
+	actionRestart // replaces a reset of the machine in shadow mode
 )
 
-// waitForAction waits until the node has to be stopped, replaced or restarted.
+// waitForAction blocks until the node has to be stopped, replaced or restarted. On SIGHUP, it asks the node to
+// prepare for a reload, which the node may refuse.
 func (d *daemon) waitForAction(ctx context.Context, n *node.Node, hup <-chan os.Signal) action {
 	for {
 		select {
@@ -222,12 +228,12 @@ func (d *daemon) waitForAction(ctx context.Context, n *node.Node, hup <-chan os.
 	}
 }
 
-// reexec ends the node, leaving alone what runs, and executes the installed program in this process. It
-// returns only where that fails; the old program then runs the node anew.
+// reexec closes the node without stopping its resources, and executes the installed program in this process. It
+// returns only if that fails, in which case the old program starts the node again.
 func (d *daemon) reexec(n *node.Node) {
 	d.log.Info("replacing the daemon in place", "program", d.binary)
 	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // it exists since Linux 2.6
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // cannot fail on Linux 2.6 or later
 	d.notify("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", now.Nano()/1000))
 	d.liveness.stop()
 	closed := make(chan error, 1)
@@ -238,7 +244,7 @@ func (d *daemon) reexec(n *node.Node) {
 			d.log.Warn("failed to close the node before the reload", "code", reason.DaemonCloseFailed, "err", err)
 		}
 		closed <- nil
-	case <-time.After(closeTimeout): // what is left of it ends with the execve(2)
+	case <-time.After(closeTimeout): // execve(2) ends whatever is still running
 		d.log.Warn("closing the node timed out; continuing with the reload", "code", reason.DaemonCloseFailed, "after", closeTimeout)
 	}
 	delete(d.inherited, watchdogFDName)
@@ -250,8 +256,8 @@ func (d *daemon) reexec(n *node.Node) {
 	env, undo, err := d.inherited.prepareExec()
 	if err == nil {
 		backlog.Flush(d.log, closeTimeout)
-		// A SIGHUP that comes before the new program listens must not end it. The others keep their default:
-		// whoever ends a process that starts, ends it.
+		// Ignore SIGHUP so that it cannot kill the new program before that has installed its handler. Other
+		// signals keep their default action, so that a process that is starting can still be terminated.
 		signal.Ignore(unix.SIGHUP)
 		err = unix.Exec(d.binary, os.Args, env)
 		undo()
@@ -261,10 +267,11 @@ func (d *daemon) reexec(n *node.Node) {
 	<-closed
 }
 
-// watchdogFDName is the name of the watchdog's descriptor, in a handover and in the service manager's store.
+// watchdogFDName is the name of the watchdog's file descriptor in a handover and in the service manager's
+// descriptor store.
 const watchdogFDName = "watchdog"
 
-// nodeWatchdog is what a node needs of the machine's watchdog.
+// nodeWatchdog returns the node's interface to the machine's watchdog, or nil if no watchdog is used.
 func (d *daemon) nodeWatchdog() *machine.Watchdog {
 	if d.watchdogDevice == nil {
 		return nil
@@ -288,8 +295,9 @@ func (d *daemon) notify(lines ...string) {
 	}
 }
 
-// orderShutdown has systemd keep disks and networks until the groups have been stopped. Only where this is
-// picket.service: a daemon of the laboratory leaves the machine's systemd alone.
+// orderShutdown makes systemd keep disks and networks available at shutdown until the groups have been stopped.
+// It does nothing unless this process belongs to picket.service, so that a daemon in a lab does not affect the
+// host's systemd.
 func orderShutdown(log *slog.Logger) {
 	if b, err := os.ReadFile("/proc/self/cgroup"); err != nil || !strings.Contains(string(b), "/picket.service") {
 		return

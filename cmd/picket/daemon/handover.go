@@ -10,16 +10,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// handoverEnv names the files that a re-executed daemon inherits: name=descriptor, separated by commas.
+// handoverEnv is the environment variable that lists the file descriptors that a re-executed daemon inherits,
+// as name=descriptor pairs separated by commas.
 const handoverEnv = "PICKET_HANDOVER"
 
-// handover is the open descriptors that outlive a re-execution: what must never be closed and opened again in
-// between, as closing a watchdog counts as a feed. They are numbers: an *os.File closes what it holds when
-// nobody refers to it any more.
+// handover maps names to file descriptors that must stay open across a re-execution. They must not be closed
+// and reopened, because closing a watchdog counts as feeding it. They are plain numbers because an *os.File
+// closes its descriptor when it is garbage collected.
 type handover map[string]int
 
-// readHandover takes over what the process before this one left open, once. What does not parse, or is
-// not open, is an error: a file that somebody meant to keep must not be lost in silence.
+// readHandover adopts the descriptors that the previous program left open, marks them close-on-exec and unsets
+// handoverEnv. It returns an error if the variable is malformed or a descriptor is not open, because a
+// descriptor that was meant to be kept must not be lost silently.
 func readHandover() (handover, error) {
 	v := os.Getenv(handoverEnv)
 	h := handover{}
@@ -43,12 +45,13 @@ func readHandover() (handover, error) {
 	return h, nil
 }
 
-// addStoredFDs adds what the service manager kept for this process in its descriptor store (sd_listen_fds(3)): of
-// several of one name the first. The others stay open, for closing one might be the last close of a device.
+// addStoredFDs adds the descriptors that the service manager passed to this process from its descriptor store;
+// see sd_listen_fds(3). If several have the same name, the first one wins. The others stay open, because
+// closing one could be the last close of a device.
 func (h handover) addStoredFDs() {
 	pid, count, names := os.Getenv("LISTEN_PID"), os.Getenv("LISTEN_FDS"), strings.Split(os.Getenv("LISTEN_FDNAMES"), ":")
 	for _, k := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"} {
-		_ = os.Unsetenv(k) // it fails for names that are none
+		_ = os.Unsetenv(k) // fails only for an invalid name
 	}
 	n, err := strconv.Atoi(count)
 	if err != nil || pid != strconv.Itoa(os.Getpid()) {
@@ -67,11 +70,11 @@ func (h handover) addStoredFDs() {
 
 const (
 	firstStoredFD = 3  // SD_LISTEN_FDS_START
-	maxStoredFDs  = 64 // more descriptors than any unit of picket stores
+	maxStoredFDs  = 64 // more than any of picket's units stores
 )
 
-// prepareExec lets the files survive the next execve(2) and returns what tells the next process of them; undo
-// takes that back.
+// prepareExec clears close-on-exec on the descriptors so that they survive the next execve(2), and returns the
+// environment that announces them to the new program. If execve(2) fails, call undo to set close-on-exec again.
 func (h handover) prepareExec() (env []string, undo func(), err error) {
 	var list []string
 	undo = func() {

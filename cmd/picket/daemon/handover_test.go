@@ -13,10 +13,11 @@ import (
 	"github.com/picket-ha/picket/integration/tempdir"
 )
 
-// handoverTestEnv makes the test binary play the two lives of a process that passes a file on.
+// handoverTestEnv is the environment variable that makes the test binary call runHandoverChild.
 const handoverTestEnv = "PICKET_TEST_HANDOVER"
 
-// runHandoverChild is called by TestMain.
+// runHandoverChild runs in place of the tests. On its first run, it re-executes the binary and hands over
+// descriptor 3. On its second run, it checks the inherited descriptor and writes to it.
 func runHandoverChild() {
 	h, err := readHandover()
 	if err != nil {
@@ -50,8 +51,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestHandover: a file that is kept over a re-execution is the same open file afterwards, and no other
-// program gets it.
+// TestHandover checks that a descriptor refers to the same open file after a re-execution and is close-on-exec
+// again, and that an invalid handover is rejected.
 func TestHandover(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -76,7 +77,8 @@ func TestHandover(t *testing.T) {
 	}
 }
 
-// TestAddStoredFDs: the service manager's descriptors are taken by name, for this process only, and close on exec.
+// TestAddStoredFDs checks that the service manager's descriptors are adopted by name, only if they are meant
+// for this process, and without replacing existing entries.
 func TestAddStoredFDs(t *testing.T) {
 	h := handover{"a": 9}
 	t.Setenv("LISTEN_PID", strconv.Itoa(os.Getpid()+1))
@@ -101,7 +103,7 @@ func TestAddStoredFDs(t *testing.T) {
 	}
 }
 
-// TestNotifyFD: the manager gets the words and a duplicate of the very file.
+// TestNotifyFD checks that the service manager receives the message and a duplicate of the descriptor.
 func TestNotifyFD(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	c, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})

@@ -18,20 +18,22 @@ import (
 )
 
 const (
-	// confinedEnv is set by picket.service: what this process forks would inherit limits that are not meant for it.
+	// confinedEnv is set by picket.service. It means that children of this process would inherit restrictions
+	// that are meant only for the daemon.
 	confinedEnv = "PICKET_CONFINED"
-	// launcherVerb is the first argument of a launcher. The second is its socket, or launcherCheck.
+	// launcherVerb is the first argument of a launcher process. The second is its socket path or launcherCheck.
 	launcherVerb = "launcher"
-	// launcherCheck asks a program whether it knows launchers.
+	// launcherCheck is the argument that tests whether a binary can act as a launcher.
 	launcherCheck = "--check"
-	// launcherSocket is where picket-launcher.service listens.
+	// launcherSocket is the socket on which picket-launcher.service listens.
 	launcherSocket = "/run/picket-launcher/socket"
-	// transientTimeout bounds the wait for systemd to take a transient unit.
+	// transientTimeout bounds the wait for systemd to accept a transient unit.
 	transientTimeout = 30 * time.Second
 )
 
-// RunLauncher runs this process as the one that starts programs for a confined daemon. ok is false if it was not started
-// for that.
+// RunLauncher runs this process as the launcher, which starts programs on behalf of a confined daemon, and
+// returns its exit code. If args, the complete command line, does not request a launcher, it does nothing and
+// ok is false.
 func RunLauncher(args []string) (code int, ok bool) {
 	if len(args) != 3 || args[1] != launcherVerb {
 		return 0, false
@@ -40,7 +42,7 @@ func RunLauncher(args []string) (code int, ok bool) {
 		return 0, true
 	}
 	backlog.SurviveBrokenPipe()
-	_ = process.MarkCloseOnExec() // systemd passes none; old kernels lack the call
+	_ = process.MarkCloseOnExec() // systemd passes no descriptors, and old kernels lack the call
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer stop()
 	if err := launcher.Serve(ctx, args[2]); err != nil {
@@ -51,8 +53,9 @@ func RunLauncher(args []string) (code int, ok bool) {
 	return 0, true
 }
 
-// useLauncher has a launcher start the programs of a confined daemon. A spare one listens beside the control socket,
-// and ends when systemd removes that directory with the end of picket.service.
+// useLauncher makes a confined daemon start its programs through a launcher. A spare launcher, if one is
+// needed, listens in the directory of the control socket, and exits when systemd removes that directory as
+// picket.service stops.
 func useLauncher(controlSocket string, log *slog.Logger) {
 	if os.Getenv(confinedEnv) == "" {
 		return
@@ -65,16 +68,17 @@ func useLauncher(controlSocket string, log *slog.Logger) {
 	})
 }
 
-// startSpareLauncher has systemd run this very program as a launcher. The shell keeps systemd from resolving the link to a file
-// that may be gone.
+// startSpareLauncher asks systemd to run the binary of this process as a launcher. It goes through a shell
+// because systemd would resolve /proc/PID/exe to a file that may have been deleted.
 func startSpareLauncher(socket string) error {
 	return startTransientUnit(fmt.Sprintf("%s-spare-%d", launcher.Unit, time.Now().UnixMilli()),
 		"--description=Spare launcher that replaces "+launcher.Unit+".service", "-p", "OOMScoreAdjust=-1000", "-p", "Nice=-10",
 		"/bin/sh", "-c", fmt.Sprintf("exec /proc/%d/exe %s '%s'", os.Getpid(), launcherVerb, socket))
 }
 
-// startServicesUnit gives the control groups of resources a unit, which does nothing else: they work without it. It is
-// transient because a unit whose file is masked or removed loses KillMode=process, and its end would kill every service.
+// startServicesUnit creates a unit whose only purpose is to hold the control groups of resources, which also
+// work without it. The unit is transient because a unit whose file is masked or removed loses KillMode=process,
+// and stopping it would then kill every service.
 func startServicesUnit(log *slog.Logger) {
 	if !launcher.InUse() {
 		return
@@ -86,8 +90,8 @@ func startServicesUnit(log *slog.Logger) {
 	}
 }
 
-// startTransientUnit starts a unit whose end kills nothing but its main process. Without default dependencies that can be
-// done while the machine shuts down.
+// startTransientUnit starts a unit that kills only its main process when it stops. The unit has no default
+// dependencies, so it can be started even while the machine is shutting down.
 func startTransientUnit(name string, args ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), transientTimeout)
 	defer cancel()

@@ -8,16 +8,20 @@ import (
 	"time"
 )
 
-// liveness tells the service manager that the node's main loop runs. When it hangs, the manager ends the process and
-// starts another, which takes over the services (WatchdogSec= in picket.service). The daemon sets the timeout with each
-// message, by the cluster's timing (WATCHDOG_USEC= of sd_notify(3)), and never above the unit's.
+// liveness reports to the service manager that the node's main loop is running. If the loop hangs, the manager
+// kills the process and starts a new one, which takes over the running services; see WatchdogSec= in
+// picket.service.
+//
+// Each message also sets the timeout according to the cluster's timing, but never above the unit's own; see
+// WATCHDOG_USEC= in sd_notify(3). The methods accept a nil receiver.
 type liveness struct {
-	maxTimeout time.Duration // of the unit
+	maxTimeout time.Duration // the timeout of the unit
 	mu         sync.Mutex
-	stopped    bool // the node ends: its loop will turn no more
+	stopped    bool // the node is closing, so its loop will stop reporting
 }
 
-// newLiveness returns nil where no service manager watches this process (sd_watchdog_enabled(3)).
+// newLiveness returns a liveness, or nil if no service manager is watching this process; see
+// sd_watchdog_enabled(3).
 func newLiveness() *liveness {
 	usec, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
 	pid := os.Getenv("WATCHDOG_PID")
@@ -27,7 +31,7 @@ func newLiveness() *liveness {
 	return &liveness{maxTimeout: time.Duration(usec) * time.Microsecond}
 }
 
-// reporter is node.Options.Turns.
+// reporter returns the callback for node.Options.Turns, or nil if a is nil.
 func (a *liveness) reporter() func(time.Duration) {
 	if a == nil {
 		return nil
@@ -36,14 +40,15 @@ func (a *liveness) reporter() func(time.Duration) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		if !a.stopped {
-			// It does not wait: the loop would stand still for a manager that hangs. The next word says the same.
+			// Do not wait, because a hung service manager would stall the loop. If the message is lost, the
+			// next one repeats it.
 			_ = sendNotification(false, -1, "WATCHDOG=1", fmt.Sprintf("WATCHDOG_USEC=%d", min(within, a.maxTimeout).Microseconds()))
 		}
 	}
 }
 
-// stop ends the watch. The next node's first message begins it again; a program of another version that replaces this
-// one may never send any.
+// stop disables the service manager's watchdog, because another version of the program may replace this one and
+// never report. The first report of the next node enables it again.
 func (a *liveness) stop() {
 	if a == nil {
 		return
@@ -51,5 +56,5 @@ func (a *liveness) stop() {
 	a.mu.Lock()
 	a.stopped = true
 	a.mu.Unlock()
-	_ = sendNotification(true, -1, "WATCHDOG_USEC=0") // a manager that hangs ends nobody
+	_ = sendNotification(true, -1, "WATCHDOG_USEC=0") // a hung service manager cannot kill the process either
 }

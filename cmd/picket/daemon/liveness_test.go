@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TestLiveness: the manager is told for how long to wait, never more than the unit says, and nothing once the node ends.
+// TestLiveness checks that each report sets the service manager's timeout, never above the unit's, and that no
+// reports are sent after stop.
 func TestLiveness(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	ln, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
@@ -48,7 +49,7 @@ func TestLiveness(t *testing.T) {
 		t.Error("a node that ends is watched")
 	}
 
-	// A manager that reads nothing: its socket is full at some point, and nobody waits.
+	// The service manager now reads nothing, so its socket fills up. Reporting must not block.
 	a = newLiveness()
 	report = a.reporter()
 	for range 10_000 {

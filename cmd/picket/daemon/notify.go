@@ -11,20 +11,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// notify tells the service manager how far the daemon is: sd_notify(3), one datagram to NOTIFY_SOCKET.
-// Where no manager asked it does nothing.
+// notify sends state changes to the service manager in one datagram to NOTIFY_SOCKET; see sd_notify(3). It does
+// nothing if the variable is not set.
 func notify(lines ...string) error { return notifyFD(-1, lines...) }
 
-// notifyFD sends a duplicate of a descriptor along, -1 for none (sd_pid_notify_with_fds(3)).
+// notifyFD is like notify, but also sends a duplicate of fd unless fd is -1; see sd_pid_notify_with_fds(3).
 func notifyFD(fd int, lines ...string) error { return sendNotification(true, fd, lines...) }
 
-// sendNotification may wait for a manager whose socket is full.
+// sendNotification implements notifyFD. If the service manager's socket is full, it waits for up to
+// notifyTimeout if wait is true, and fails immediately otherwise.
 func sendNotification(wait bool, fd int, lines ...string) error {
 	path := os.Getenv("NOTIFY_SOCKET")
 	if path == "" {
 		return nil
 	}
-	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"}) // a leading @ is an abstract name
+	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"}) // a leading @ denotes an abstract socket
 	if err != nil {
 		return fmt.Errorf("notify the service manager: %w", err)
 	}
@@ -36,7 +37,7 @@ func sendNotification(wait bool, fd int, lines ...string) error {
 	if fd >= 0 {
 		oob = unix.UnixRights(fd)
 	}
-	raw, err := c.SyscallConn() // WriteMsgUnix refuses sockets that are connected
+	raw, err := c.SyscallConn() // WriteMsgUnix rejects connected datagram sockets
 	if err != nil {
 		return fmt.Errorf("notify the service manager: %w", err)
 	}
@@ -51,5 +52,5 @@ func sendNotification(wait bool, fd int, lines ...string) error {
 	return nil
 }
 
-// notifyTimeout bounds the wait for a manager whose socket is full.
+// notifyTimeout bounds the wait for a service manager whose socket is full.
 const notifyTimeout = time.Second

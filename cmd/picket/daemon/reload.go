@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// installedBinary is the program that a reload starts: the path this one was called by, so that a link which an
-// upgrade turned elsewhere is followed.
+// installedBinary returns the path of the program that a reload executes. It is the path by which this process
+// was started, with links unresolved, so that a reload follows a symbolic link that an upgrade has changed.
 func installedBinary() (string, error) {
 	if filepath.IsAbs(os.Args[0]) {
 		return os.Args[0], nil
@@ -28,11 +28,12 @@ func installedBinary() (string, error) {
 	return os.Executable()
 }
 
-// checkTimeout bounds the trial run of the new program.
+// checkTimeout bounds the trial run of the new program before a reload.
 const checkTimeout = 15 * time.Second
 
-// reloadTrial runs the installed binary with --check. It is told what the log may hold: a program that knows less would
-// end on the first entry that it does not know, and its node would be fenced.
+// reloadTrial returns a function that runs "daemon --check" with the installed binary and returns that binary's
+// version. It passes the number of entry kinds that the Raft log may contain, because a program that supports
+// fewer would exit on the first unknown entry, and its node would be fenced.
 func reloadTrial(binary string, p config.Paths) node.ReloadTrial {
 	return func(ctx context.Context, logKinds int) (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
@@ -59,10 +60,10 @@ func reloadTrial(binary string, p config.Paths) node.ReloadTrial {
 	}
 }
 
-// prefixBuffer keeps the first 4 KiB of what a program says.
+// prefixBuffer keeps the first 4 KiB of a program's output.
 type prefixBuffer struct{ b []byte }
 
-// Write takes everything and keeps what fits.
+// Write stores as much of p as fits and discards the rest. It never fails.
 func (t *prefixBuffer) Write(p []byte) (int, error) {
 	t.b = append(t.b, p[:min(len(p), 4096-len(t.b))]...)
 	return len(p), nil
@@ -70,8 +71,10 @@ func (t *prefixBuffer) Write(p []byte) (int, error) {
 
 func (t *prefixBuffer) String() string { return string(t.b) }
 
-// Check reads every file that a start reads before it joins in, and returns this program's version. It leaves nothing
-// and needs nothing of a daemon that runs. logKinds is state.LogKinds of the running daemon's log; 0 where none runs.
+// Check verifies that this program could start the node, and returns the program's version. It reads every file
+// that a start reads before the node joins the cluster. It leaves nothing behind and does not depend on a
+// running daemon. logKinds is the state.LogKinds of the running daemon's Raft log, or 0 if no daemon is
+// running.
 func Check(p config.Paths, logKinds int) (string, error) {
 	if known := state.LogKinds(state.Format); logKinds > known {
 		return "", fmt.Errorf("this binary (%s) %s: it supports %d kinds of Raft log entries, but the log may contain %d",

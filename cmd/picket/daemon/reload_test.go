@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestCheck: the trial run reads what a start reads.
+// TestCheck checks that Check fails if a file that a start needs is missing or corrupt, or if the Raft log may
+// contain unsupported entries.
 func TestCheck(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -9,11 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// resetMachine ends this machine at once, without syncing or stopping anything. In the kernel's first pid namespace
-// sysrq does it (Documentation/admin-guide/sysrq.rst): it resets on the spot. reboot(2) first tells the drivers,
-// of which many then stop their watchdog (watchdog_stop_on_reboot) or give it two minutes (ipmi_watchdog), and
-// shuts the devices down: where one of them hangs, what runs would outlive the bound. In any other pid namespace
-// reboot(2) ends that namespace's init only, so that a lab never resets its host.
+// resetMachine resets the machine immediately, without syncing or stopping anything.
+//
+// In the initial PID namespace, it uses SysRq (Documentation/admin-guide/sysrq.rst), which resets at once, and
+// falls back to reboot(2). reboot(2) is worse because it first notifies the drivers, many of which then stop
+// their watchdog (watchdog_stop_on_reboot) or extend it to two minutes (ipmi_watchdog), and then shuts down the
+// devices. If one of them hung, the services would keep running beyond the watchdog bound.
+//
+// In any other PID namespace, it calls only reboot(2), which terminates that namespace's init process, so that
+// a lab never resets its host.
 func resetMachine(why string) error {
 	var err error
 	if inInitialPIDNamespace() {
@@ -26,14 +30,16 @@ func resetMachine(why string) error {
 // consoleTimeout is how long a reset waits for a slow console.
 const consoleTimeout = 50 * time.Millisecond
 
-// logResetToConsole puts the reason of a reset into the kernel's log as a critical message, which goes to the consoles at
-// once. The journal has it too, but seldom on its disk by the time of the reset.
+// logResetToConsole writes the reason for a reset to the kernel log as a critical message, which reaches the
+// consoles immediately. The journal also receives the reason, but rarely writes it to disk before the reset.
 func logResetToConsole(why string) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		// A line that is longer than a record is refused (devkmsg_write in kernel/printk/printk.c).
-		_ = os.WriteFile("/dev/kmsg", fmt.Appendf(nil, "<2>picket is resetting this machine: %.400s\n", why), 0) // the reset is due anyway
+		// Truncate the reason, because the kernel rejects a line that is longer than a log record
+		// (devkmsg_write in kernel/printk/printk.c).
+		// the reset proceeds regardless
+		_ = os.WriteFile("/dev/kmsg", fmt.Appendf(nil, "<2>picket is resetting this machine: %.400s\n", why), 0)
 	}()
 	select {
 	case <-done:
@@ -41,7 +47,7 @@ func logResetToConsole(why string) {
 	}
 }
 
-// initialPIDNamespace is the inode of the kernel's first pid namespace (PROC_PID_INIT_INO,
+// initialPIDNamespace is the inode number of the kernel's initial PID namespace (PROC_PID_INIT_INO in
 // include/linux/proc_ns.h).
 const initialPIDNamespace = 0xEFFFFFFC
 

@@ -13,22 +13,24 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// A clean stop takes as long as the services may take to stop. Where the majority goes with this node, those of other
-// nodes count, too. Each stop is bounded in consensus/core; here the service manager is told that there is progress.
+// A graceful stop takes as long as the services need to stop. If the cluster loses quorum without this node,
+// that includes the services of the other nodes. Package consensus/core bounds each stop; this file only
+// reports progress to the service manager.
 const (
-	// stopPollInterval is the pause between two looks at a stop. Each tells the service manager to wait for stopMore from
-	// then on, which ends its patience only once it has lasted for TimeoutStopSec (sd_notify(3), EXTEND_TIMEOUT_USEC).
+	// stopPollInterval is the time between two checks of a stop's progress.
 	stopPollInterval = 5 * time.Second
-	stopExtension    = 30 * time.Second
-	// stopUnresponsiveTimeout is how long a node may answer nothing before its stop is given up.
+	// stopExtension is the additional time that each successful check requests from the service manager. It
+	// takes effect only once the stop has lasted for TimeoutStopSec; see EXTEND_TIMEOUT_USEC in sd_notify(3).
+	stopExtension = 30 * time.Second
+	// stopUnresponsiveTimeout is how long the node may fail to respond before the graceful stop is abandoned.
 	stopUnresponsiveTimeout = 80 * time.Second
 )
 
-// stop hands over what the node owns and ends it.
+// stop hands over the node's groups and closes the node.
 func (d *daemon) stop(n *node.Node) error {
 	d.log.Info("shutting down gracefully; handing over this node's groups first")
 	d.notify("STOPPING=1")
-	d.liveness.stop() // from here on attend says how long it may take
+	d.liveness.stop() // from here on, reportStopProgress extends the timeout
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go d.reportStopProgress(ctx, cancel, n.View)
@@ -49,8 +51,8 @@ func (d *daemon) stop(n *node.Node) error {
 	return err
 }
 
-// reportStopProgress keeps the service manager waiting while the node answers, and tells it what the stop waits for. It calls
-// giveUp when the node has not answered for stopUnresponsiveTimeout.
+// reportStopProgress extends the service manager's stop timeout for as long as the node responds, and reports
+// what the stop is waiting for. It calls giveUp if the node has not responded for stopUnresponsiveTimeout.
 func (d *daemon) reportStopProgress(ctx context.Context, giveUp func(), view func(context.Context) (core.View, error)) {
 	t := time.NewTicker(stopPollInterval)
 	defer t.Stop()
@@ -76,7 +78,7 @@ func (d *daemon) reportStopProgress(ctx context.Context, giveUp func(), view fun
 	}
 }
 
-// stopStatus says what a clean stop waits for.
+// stopStatus describes what a graceful stop is waiting for.
 func stopStatus(v core.View) string {
 	var stopping []string
 	for _, l := range v.Local {

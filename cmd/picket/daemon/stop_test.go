@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestStopExtendsTimeout: while a stop makes progress the service manager is told to wait on, and for what.
+// TestStopExtendsTimeout checks that a stop asks the service manager for more time and reports its status while
+// the node responds.
 func TestStopExtendsTimeout(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	ln, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
@@ -38,6 +39,7 @@ func TestStopExtendsTimeout(t *testing.T) {
 	<-ended
 }
 
+// TestStopStatus checks the description of each phase of a graceful stop.
 func TestStopStatus(t *testing.T) {
 	for _, c := range []struct {
 		v    core.View

@@ -4,5 +4,5 @@ package daemon
 
 import "time"
 
-// wallClock is the wall clock of the node.
+// wallClock returns the node's wall-clock time.
 func wallClock() time.Time { return time.Now() }

@@ -23,7 +23,7 @@ import (
 // fastMonitoringFiles are the shipped files of Prometheus and Alertmanager with times that a story can wait for. Their order is
 // kept, and the shortest wait of an alert stays longer than a takeover. Hours at their true length are played in
 // packaging/monitoring.
-var fastMonitoringFiles = pager.Files{Dir: "../../packaging/monitoring", Port: freeport.Find, Times: map[string]string{
+var fastMonitoringFiles = pager.Files{Dir: "../../packaging/monitoring", FindPort: freeport.Find, Durations: map[string]string{
 	"15s": "1s", "30s": "2s", "45s": "8s", "1m": "10s", "2m": "15s", "5m": "20s", "6m": "24s",
 	"10m": "26s", "15m": "28s", "30m": "30s", "for: 1h": "for: 34s",
 }}
@@ -54,7 +54,7 @@ func (w *testCluster) startMonitoring() *pagerInbox {
 		nodes = append(nodes, s.Listener.Addr().String())
 	}
 	p := &pagerInbox{}
-	pager.Prometheus(w.t, fastMonitoringFiles, nodes, pager.Alertmanager(w.t, fastMonitoringFiles, p.smtp.Serve))
+	pager.StartPrometheus(w.t, fastMonitoringFiles, nodes, pager.StartAlertmanager(w.t, fastMonitoringFiles, p.smtp.Serve))
 	return p
 }
 
@@ -95,7 +95,7 @@ func (p *pagerInbox) healAndExpectResolved(s *scenario, subjects ...string) {
 func nodeDownSubject(node string) string { return "admins: " + node + " of cluster prod is down" }
 
 func newMonitoredCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
-	pager.Need(t, "prometheus", "prometheus-alertmanager")
+	pager.SkipUnlessInstalled(t, "prometheus", "prometheus-alertmanager")
 	return newCluster(t, options...)
 }
 

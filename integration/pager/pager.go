@@ -17,28 +17,28 @@ import (
 // Files are the shipped ones.
 type Files struct {
 	Dir string
-	// Times has a shorter duration for those in the files that a test cannot wait for. "for: 1h" stands for the
+	// Durations has a shorter duration for those in the files that a test cannot wait for. "for: 1h" stands for the
 	// waits of alerts alone, "1h" for every hour.
-	Times map[string]string
-	// Port finds one for a program to listen on.
-	Port func(testing.TB) uint16
+	Durations map[string]string
+	// FindPort finds one for a program to listen on.
+	FindPort func(testing.TB) uint16
 }
 
-var duration = regexp.MustCompile(`(for: )?\b[0-9]+[smh]\b`)
+var durationPattern = regexp.MustCompile(`(for: )?\b[0-9]+[smh]\b`)
 
-// edited copies a file with pairs of texts replaced, and returns the copy.
-func (f Files) edited(t testing.TB, name string, pairs ...string) string {
+// copyWithReplacements copies a file with pairs of texts replaced, and returns the copy.
+func (f Files) copyWithReplacements(t testing.TB, name string, pairs ...string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(f.Dir, name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := duration.ReplaceAllStringFunc(string(b), func(d string) string {
-		if short, ok := f.Times[d]; ok {
+	text := durationPattern.ReplaceAllStringFunc(string(b), func(d string) string {
+		if short, ok := f.Durations[d]; ok {
 			return short
 		}
-		if long, wait := strings.CutPrefix(d, "for: "); wait && f.Times[long] != "" {
-			return "for: " + f.Times[long]
+		if long, wait := strings.CutPrefix(d, "for: "); wait && f.Durations[long] != "" {
+			return "for: " + f.Durations[long]
 		}
 		return d
 	})
@@ -54,8 +54,8 @@ func (f Files) edited(t testing.TB, name string, pairs ...string) string {
 	return file
 }
 
-// Need skips the test where a program is missing. Debian's packages have the names of their programs.
-func Need(t testing.TB, programs ...string) {
+// SkipUnlessInstalled skips the test where a program is missing. Debian's packages have the names of their programs.
+func SkipUnlessInstalled(t testing.TB, programs ...string) {
 	t.Helper()
 	for _, p := range programs {
 		if _, err := exec.LookPath(p); err != nil {
@@ -64,12 +64,12 @@ func Need(t testing.TB, programs ...string) {
 	}
 }
 
-// serve runs a program until the test ends, and returns its address once it is ready.
-func (f Files) serve(t testing.TB, program string, args ...string) string {
+// startServer runs a program until the test ends, and returns its address once it is ready.
+func (f Files) startServer(t testing.TB, program string, args ...string) string {
 	t.Helper()
-	Need(t, program)
-	at := fmt.Sprintf("127.0.0.1:%d", f.Port(t))
-	cmd := exec.Command(program, append(args, "--web.listen-address="+at, "--log.level=warn")...)
+	SkipUnlessInstalled(t, program)
+	addr := fmt.Sprintf("127.0.0.1:%d", f.FindPort(t))
+	cmd := exec.Command(program, append(args, "--web.listen-address="+addr, "--log.level=warn")...)
 	log := &strings.Builder{}
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
@@ -82,10 +82,10 @@ func (f Files) serve(t testing.TB, program string, args ...string) string {
 			t.Logf("%s:\n%s", program, log)
 		}
 	})
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if r, err := http.Get("http://" + at + "/-/ready"); err == nil {
+	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+		if r, err := http.Get("http://" + addr + "/-/ready"); err == nil {
 			if r.Body.Close(); r.StatusCode == http.StatusOK {
-				return at
+				return addr
 			}
 		}
 	}
@@ -93,24 +93,24 @@ func (f Files) serve(t testing.TB, program string, args ...string) string {
 	return ""
 }
 
-// Prometheus asks three nodes at these addresses, and returns its own. With alertmanager "" it tells nobody.
-func Prometheus(t testing.TB, f Files, nodes []string, alertmanager string) string {
+// StartPrometheus asks three nodes at these addresses, and returns its own. With alertmanager "" it tells nobody.
+func StartPrometheus(t testing.TB, f Files, nodes []string, alertmanager string) string {
 	t.Helper()
 	if alertmanager != "" {
 		alertmanager = `"` + alertmanager + `"`
 	}
 	pairs := []string{
-		"/usr/share/picket/monitoring/picket.rules.yml", f.edited(t, "picket.rules.yml"),
+		"/usr/share/picket/monitoring/picket.rules.yml", f.copyWithReplacements(t, "picket.rules.yml"),
 		`"localhost:9093"`, alertmanager,
 	}
 	for i, a := range nodes {
 		pairs = append(pairs, fmt.Sprintf(`"192.168.60.1%d:6941"`, i+1), `"`+a+`"`)
 	}
-	return f.serve(t, "prometheus", "--config.file="+f.edited(t, "prometheus.yml", pairs...), "--storage.tsdb.path="+t.TempDir())
+	return f.startServer(t, "prometheus", "--config.file="+f.copyWithReplacements(t, "prometheus.yml", pairs...), "--storage.tsdb.path="+t.TempDir())
 }
 
-// Alertmanager starts one that gossips with nobody and sends its mail to a relay, and returns its address.
-func Alertmanager(t testing.TB, f Files, relay func(net.Listener)) string {
+// StartAlertmanager starts one that gossips with nobody and sends its mail to a relay, and returns its address.
+func StartAlertmanager(t testing.TB, f Files, relay func(net.Listener)) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -118,14 +118,14 @@ func Alertmanager(t testing.TB, f Files, relay func(net.Listener)) string {
 	}
 	t.Cleanup(func() { _ = ln.Close() })
 	go relay(ln)
-	return f.serve(t, "prometheus-alertmanager", "--config.file="+f.edited(t, "alertmanager.yml", "localhost:25", ln.Addr().String()),
+	return f.startServer(t, "prometheus-alertmanager", "--config.file="+f.copyWithReplacements(t, "alertmanager.yml", "localhost:25", ln.Addr().String()),
 		"--storage.path="+t.TempDir(), "--cluster.listen-address=")
 }
 
 // Subjects lists mail as "recipient: subject", the recipient without its domain.
-func Subjects[L interface{ Header(string) string }](letters []L) []string {
+func Subjects[L interface{ Header(string) string }](messages []L) []string {
 	var out []string
-	for _, l := range letters {
+	for _, l := range messages {
 		to, _, _ := strings.Cut(l.Header("To"), "@")
 		out = append(out, to+": "+l.Header("Subject"))
 	}

@@ -21,7 +21,7 @@ import (
 // cause, and one when it is over; a cluster without a leader keeps its warnings back, and not those of another.
 func TestAlertmanager(t *testing.T) {
 	var box smtptest.Server
-	at := pager.Alertmanager(t, pager.Files{Dir: ".", Port: freeport.Find, Times: map[string]string{"30s": "2s", "1m": "2s"}}, box.Serve)
+	at := pager.StartAlertmanager(t, pager.Files{Dir: ".", FindPort: freeport.Find, Durations: map[string]string{"30s": "2s", "1m": "2s"}}, box.Serve)
 	type alert struct {
 		Labels      map[string]string `json:"labels"`
 		Annotations map[string]string `json:"annotations"`

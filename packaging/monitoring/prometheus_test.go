@@ -54,7 +54,7 @@ func exporters(t *testing.T) (addresses []string) {
 // TestPrometheus runs one with the configuration that is shipped, against three nodes: it takes all rules, one alert
 // comes of a service that is down, and every query of the board has an answer.
 func TestPrometheus(t *testing.T) {
-	at := pager.Prometheus(t, pager.Files{Dir: ".", Port: freeport.Find, Times: map[string]string{"15s": "1s"}}, exporters(t), "")
+	at := pager.StartPrometheus(t, pager.Files{Dir: ".", FindPort: freeport.Find, Durations: map[string]string{"15s": "1s"}}, exporters(t), "")
 
 	var alerts []map[string]string
 	wait.Until(t, 2*time.Minute, "an alert that a service is down", func() bool {

@@ -13,20 +13,24 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// RestartDelay is how long a shadow node stays away where picket would have reset its machine: long enough for the takeover
-// that would have followed, and less than a real boot, since nobody watches the machine meanwhile.
+// RestartDelay is how long a shadow node stays down when picket would have reset its machine. It is long enough
+// for the failover that would have followed, but shorter than a real boot, because nothing observes the machine
+// in the meantime.
 const RestartDelay = 5 * time.Second
 
-// bootFile has the current boot id. It lies on storage that a reboot clears.
+// bootFile is the name of the file that holds the simulated boot ID. It is stored in a directory that a reboot
+// clears.
 const bootFile = "shadow-boot.json"
 
+// savedBoot is the content of bootFile.
 type savedBoot struct {
-	Machine ids.Boot `json:"machine"` // the boot of the machine itself
-	Boot    ids.Boot `json:"boot"`    // the one that the cluster is told of
+	Machine ids.Boot `json:"machine"` // the machine's real boot ID
+	Boot    ids.Boot `json:"boot"`    // the boot ID that is reported to the cluster
 }
 
-// LoadBootID is the boot id that a shadow node has in the cluster. It changes with each boot of the machine, and with each
-// reset that picket would have done. It does not change with a restart of the daemon, because services outlive that.
+// LoadBootID returns the boot ID that a shadow node reports to the cluster, and creates one if runDir holds
+// none for the machine's current boot. The ID changes with each real boot and with each reset that picket would
+// have performed. It does not change when the daemon restarts, because services survive that.
 func LoadBootID(runDir string, machine ids.Boot) (ids.Boot, error) {
 	var saved savedBoot
 	path := filepath.Join(runDir, bootFile)
@@ -37,7 +41,7 @@ func LoadBootID(runDir string, machine ids.Boot) (ids.Boot, error) {
 	return ResetBootID(runDir, machine)
 }
 
-// ResetBootID draws a new boot id, in place of a reset of the machine.
+// ResetBootID simulates a reset of the machine by generating a new boot ID and storing it in runDir.
 func ResetBootID(runDir string, machine ids.Boot) (ids.Boot, error) {
 	var r [8]byte
 	if _, err := rand.Read(r[:]); err != nil {

@@ -9,11 +9,14 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// Inspector examines cluster files for a node of a shadow cluster.
+// Inspector checks whether a shadow node meets the requirements of a cluster configuration.
 type Inspector struct{ *machine.Inspector }
 
-// Examine finds no obstacle for what already runs here. Other obstacles do not hinder an apply, since nothing is
-// started; they have to be removed before picket takes over. A script is only asked for its status.
+// Examine returns what would prevent the resource from starting on this node, or nil. It returns nil for a
+// resource that is already running here. For a script, it runs only the status check.
+//
+// An obstacle is never marked as Sure, so it does not block applying the configuration, because shadow mode
+// starts nothing. It must still be removed before picket takes over the services.
 func (e Inspector) Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle {
 	running, err := e.Running(ctx, c)
 	if k, _ := kinds.Lookup(c.Kind()); running || k.Programs && ctx.Err() != nil {

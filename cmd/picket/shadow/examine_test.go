@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestExamine: what is missing on a node is said, and hinders no apply; what runs there already has all that it needs.
+// TestExamine checks that an unmet requirement is reported without blocking the configuration, and that a
+// resource that is already running has no obstacles.
 func TestExamine(t *testing.T) {
 	e := Inspector{machine.NewInspector(machine.ResourceOptions{Self: "node1", Log: slog.New(slog.DiscardHandler)})}
 	missing := state.ResourceConfig{
@@ -25,7 +26,8 @@ func TestExamine(t *testing.T) {
 	if o := e.Examine(t.Context(), missing); o == nil || o.Sure {
 		t.Errorf("a shadow's node finds %+v", o)
 	}
-	// The root file system is there, whoever mounted it; picket itself would refuse to have a device of that name.
+	// The root file system is mounted, so it counts as running, although picket itself would reject the device
+	// name.
 	here := state.ResourceConfig{ID: "filesystem:/", Filesystem: &state.FilesystemResource{Mount: "/", Device: "/dev/nope", Type: "ext4"}}
 	if o := e.Examine(t.Context(), here); o != nil {
 		t.Errorf("of what runs already it finds %+v", o)

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-// readOnlyDevice has those methods of a fence device that only read.
+// readOnlyDevice is the subset of a fence device's methods that cannot change the power state.
 type readOnlyDevice interface {
 	Describe() string
 	Verify(ctx context.Context) (fencing.Status, error)
@@ -19,23 +19,24 @@ type readOnlyDevice interface {
 	Close(ctx context.Context) error
 }
 
-// dryRunDevice is a fence device that is never sent a power command. It is only asked who it is and whether its machine
-// has power.
+// dryRunDevice is a fence device that never sends a power command. It queries only the identity and the power
+// state of the real device.
 type dryRunDevice struct{ readOnlyDevice }
 
-// NewDryRunDevice makes a fence device that switches nothing.
+// NewDryRunDevice returns a fence device that queries the configured device but only simulates power commands.
 func NewDryRunDevice(d state.FenceDevice, params device.Params) device.Device {
 	return dryRunDevice{devices.New(d, params)}
 }
 
-// Results of power commands that were not sent.
+// The details that are reported for simulated power commands.
 const (
 	detailWouldPowerOff = "no command was sent: the machine is on and would have been powered off"
 	detailAlreadyOff    = "no command was sent: the machine is off already"
 	detailWouldPowerOn  = "no command was sent: the machine would have been powered on"
 )
 
-// Power succeeds where the real device would have: it answers, proves its identity, and the gate lets the attempt pass.
+// Power simulates a power command. It succeeds if the real command would have been sent: the device responds,
+// its identity is not a mismatch, and gate allows the attempt.
 func (p dryRunDevice) Power(ctx context.Context, op fencing.Op, gate fencing.Gate) fencing.Report {
 	began := time.Now()
 	st, err := p.Verify(ctx)
@@ -59,7 +60,7 @@ func (p dryRunDevice) Power(ctx context.Context, op fencing.Op, gate fencing.Gat
 		r.Outcome, r.Detail = fencing.OutcomeOn, detailWouldPowerOn
 	default:
 		r.Outcome, r.Detail = fencing.OutcomeOff, detailWouldPowerOff
-		r.OffReadings, r.AlreadyOff, r.Sent = fencing.NeedOffReadings, !st.On, 1 // what the real one would have said
+		r.OffReadings, r.AlreadyOff, r.Sent = fencing.NeedOffReadings, !st.On, 1 // as a real device would report
 		if !st.On {
 			r.Detail = detailAlreadyOff
 		}

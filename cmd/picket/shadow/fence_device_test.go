@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// fakeBMC is a device that may be asked, and must never be told.
+// fakeBMC is a fence device that responds to queries and fails the test if it receives a power command.
 type fakeBMC struct {
 	device.NoLogin
 	t   *testing.T
@@ -28,7 +28,8 @@ func (b fakeBMC) Power(context.Context, fencing.Op, fencing.Gate) (r fencing.Rep
 	return r
 }
 
-// TestDryRunDevice: it proves what the device could have proven, and reports it so that the log takes it.
+// TestDryRunDevice checks that a simulated power command has the outcome that a real one would have had, and
+// that its report is valid for the Raft log.
 func TestDryRunDevice(t *testing.T) {
 	const guid = "4c4c4544-0033-4a10-8014-b4c04f4e1401"
 	good := fencing.Status{On: true, GUID: guid, Identity: fencing.IdentityMatched}
@@ -43,9 +44,10 @@ func TestDryRunDevice(t *testing.T) {
 		want   fencing.Outcome
 		detail string
 	}{
-		"on":         {fakeBMC{st: good}, fencing.OpOff, nil, fencing.OutcomeOff, detailWouldPowerOff},
-		"off":        {fakeBMC{st: off}, fencing.OpOff, nil, fencing.OutcomeOff, detailAlreadyOff},
-		"unproven":   {fakeBMC{st: unproven}, fencing.OpOff, nil, fencing.OutcomeOff, detailWouldPowerOff}, // the log does not take it
+		"on":  {fakeBMC{st: good}, fencing.OpOff, nil, fencing.OutcomeOff, detailWouldPowerOff},
+		"off": {fakeBMC{st: off}, fencing.OpOff, nil, fencing.OutcomeOff, detailAlreadyOff},
+		// the state machine does not accept this as evidence
+		"unproven":   {fakeBMC{st: unproven}, fencing.OpOff, nil, fencing.OutcomeOff, detailWouldPowerOff},
 		"to on":      {fakeBMC{st: off}, fencing.OpOn, nil, fencing.OutcomeOn, detailWouldPowerOn},
 		"no answer":  {fakeBMC{err: errors.New("no answer")}, fencing.OpOff, nil, fencing.OutcomeFailed, "no answer"},
 		"mismatch":   {fakeBMC{st: other, err: errors.New("another machine's")}, fencing.OpOff, nil, fencing.OutcomeRefused, "another machine's"},
@@ -59,7 +61,7 @@ func TestDryRunDevice(t *testing.T) {
 	}
 }
 
-// TestPackageNeverRunsResources: this package refers to no constructor of what starts and stops resources.
+// TestPackageNeverRunsResources checks that this package's source does not create, start or stop resources.
 func TestPackageNeverRunsResources(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	if err != nil {
@@ -78,7 +80,8 @@ func TestPackageNeverRunsResources(t *testing.T) {
 	}
 }
 
-// TestBootID: a boot id outlives the daemon, and changes with a reset or a boot of the machine.
+// TestBootID checks that the boot ID survives a restart of the daemon, and changes with a simulated reset or a
+// real boot.
 func TestBootID(t *testing.T) {
 	dir := t.TempDir()
 	bootID := func(f func(string, ids.Boot) (ids.Boot, error), machine ids.Boot) ids.Boot {

@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FuzzLeaderMessagesAndBootFile is what a leader hands to the others, and what a daemon leaves for the next one: it is taken, or
-// refused.
+// FuzzLeaderMessagesAndBootFile checks that arbitrary messages from the leader are accepted or rejected without
+// a panic, and that any content of the boot file yields a valid boot ID.
 func FuzzLeaderMessagesAndBootFile(f *testing.F) {
 	f.Add([]byte(`{"last":"2026-01-01T00:00:00Z","course":{"web":{"real":"node1","settled":"node1"},"db":null}}`))
 	f.Add([]byte(`{"machines":{"node1":"a"}}`))

@@ -14,96 +14,116 @@ import (
 )
 
 const (
-	// settleTime is how long both cluster managers must have left things as they are before a difference counts: they
-	// do not detect a failure at the same moment.
+	// settleTime is how long neither cluster manager may have changed a group's location before a difference
+	// counts. The two do not detect a failure at the same moment.
 	settleTime = 10 * time.Second
-	// minAnomalyPolls is how many looks in a row must show that something runs nowhere, or twice: not all machines look at the
-	// same moment.
+	// minAnomalyPolls is how many consecutive polls must show that a group runs nowhere or twice. One is not
+	// enough, because the machines are not all observed at the same moment.
 	minAnomalyPolls = 2
-	// repeatWindow is how long a repeated difference only raises the count of its record.
+	// repeatWindow is how long a repeated difference only increments the count of the existing record. It is
+	// multiplied by that count.
 	repeatWindow = time.Hour
-	// maxPollGap is the longest time between two looks that is counted as downtime.
+	// maxPollGap is the longest time between two polls that can count as downtime. A longer gap is ignored.
 	maxPollGap = time.Minute
 )
 
-// GroupSnapshot is what is known of a group at one moment.
+// GroupSnapshot holds where a resource group is really running and where picket has placed it, as of one poll.
 type GroupSnapshot struct {
 	Name ids.Group
-	// Picket is where picket has it running, "" for nowhere, and Why its reason.
+	// Picket is the node on which picket considers the group to be running, or "" if there is none.
 	Picket ids.Node
-	Why    string
-	// Lost is the node that owns it by the log, where that one's machine is silent.
+	// Why is picket's reason for its placement.
+	Why string
+	// Lost is the group's active node according to the Raft log, if that node's machine does not respond at
+	// all.
 	Lost ids.Node
-	// MovedTo is where the group was moved to follow the service.
+	// MovedTo is the target of the group's current move in the Raft log, with which picket follows the real
+	// service.
 	MovedTo ids.Node
-	// Real are the nodes where all of it runs. Lacks says what is missing where only a part does.
-	Real  []ids.Node
+	// Real lists the nodes on which the whole group is running.
+	Real []ids.Node
+	// Lacks describes the resources that are missing on nodes that run only part of the group.
 	Lacks string
-	// RealFor is for how long it has been on the first of Real, and PicketFor for how long picket has had it there.
+	// RealFor is how long the group has been running on the first node of Real, and PicketFor is how long
+	// picket has considered it to be running on Picket.
 	RealFor, PicketFor time.Duration
-	// Twice is what several machines have of which only one may, and Where they are.
+	// Twice names a resource, or the whole group, that is running on several machines although it may run on
+	// only one.
 	Twice string
+	// Where lists the machines that are running Twice.
 	Where []ids.Node
-	// Unknown says why nothing can be said now; "" where it can.
+	// Unknown explains why the group cannot be compared now. It is empty if the group can be compared.
 	Unknown string
 }
 
-// Finding is the result of a comparison: an event, a record, a move. Each may be missing.
+// Finding is one result of a comparison. It may call for an event, a record, a move, or any combination of
+// them.
 type Finding struct {
-	Group  ids.Group // or Node: what it is about
-	Node   ids.Node
-	Say    reason.Reason
+	Group ids.Group // Group is the resource group concerned, unless the finding is about fencing Node.
+	Node  ids.Node
+	// Say is the event to emit, if it is not zero.
+	Say reason.Reason
+	// Record is the record to add or replace, if it is not nil.
 	Record *control.ShadowRecord
-	// Follow is where the group has to be moved in the log, so that picket's next decision begins where the service is.
+	// Follow is the node to which the group must be moved in the Raft log, so that picket's next decision
+	// starts from where the service is really running.
 	Follow ids.Node
-	// Forget ends an earlier move: both managers have left that node, and picket decides for itself again.
+	// Forget cancels an earlier move. Both cluster managers have left that node, so picket places the group
+	// freely again.
 	Forget bool
 }
 
-// Judge compares what picket decides with what really happens. It reads no clock. Each leader gets it from the one
-// before.
+// Judge compares picket's decisions with what really happens. It never reads the clock. The leader sends it to
+// the other nodes as JSON, so that the next leader can continue the comparison.
 type Judge struct {
-	Last   time.Time                   `json:"last"` // of the newest look
+	// Last is the time of the latest poll, from which the next comparison measures downtime.
+	Last time.Time `json:"last"`
+	// Course holds the history of each group.
 	Course map[ids.Group]*groupHistory `json:"course"`
-	// Machines are the boots of the machines themselves, as they were seen last, and Fenced those of the machines that
-	// picket would have fenced, by the ids of the records.
+	// Machines holds the real boot ID that was last seen for each node.
 	Machines map[ids.Node]ids.Boot `json:"machines"`
-	Fenced   map[string]ids.Boot   `json:"fenced"`
+	// Fenced holds the real boot ID that a machine had when picket would have fenced it, by record ID.
+	Fenced map[string]ids.Boot `json:"fenced"`
 }
 
-// groupHistory is the history of a group, as far as the next comparison needs it.
+// groupHistory is what the next comparison needs to know about a group's past.
 type groupHistory struct {
 	Real   ids.Node  `json:"real,omitempty"`
 	Picket ids.Node  `json:"picket,omitempty"`
-	Since  time.Time `json:"since"` // when one of the two changed last
-	// Blind is how long it was not known where the group runs.
+	Since  time.Time `json:"since"` // when Real or Picket last changed
+	// Blind is the time that has accumulated while the group's location was unknown.
 	Blind   time.Duration `json:"blind,omitempty"`
-	Settled ids.Node      `json:"settled,omitempty"` // where the service was when all was quiet
+	Settled ids.Node      `json:"settled,omitempty"` // where the service ran before the open transition
 	Open    *transition   `json:"open,omitempty"`
-	// Told is the node on which the service runs and picket would not have it, once that was reported as Differs.
+	// Told is the node on which the service runs against picket's decision, once that difference has been
+	// reported. Differs is the reported reason.
 	Told    ids.Node      `json:"told,omitempty"`
 	Differs reason.Reason `json:"differs,omitzero"`
 	Nowhere anomaly       `json:"nowhere,omitzero"`
 	Twice   anomaly       `json:"twice,omitzero"`
 }
 
-// transition lasts from the first change until both managers have settled.
+// transition is the period from the first change of a group's location until both cluster managers have
+// settled.
 type transition struct {
-	Began  time.Time     `json:"began"`
-	Other  time.Duration `json:"other"` // without service
+	Began time.Time     `json:"began"`
+	Other time.Duration `json:"other"` // downtime under the other cluster manager
+	// Picket is the downtime that picket would have had.
 	Picket time.Duration `json:"picket"`
 }
 
-// anomaly is a state that must not last: a group that runs nowhere, or twice.
+// anomaly tracks a state that should not persist: a group that runs nowhere or twice. Looks counts the
+// consecutive polls that have shown it.
 type anomaly struct {
 	Looks int           `json:"looks"`
 	Since time.Time     `json:"since"`
 	Last  time.Time     `json:"last"`
-	Say   reason.Reason `json:"say,omitzero"` // once it is certain
+	Say   reason.Reason `json:"say,omitzero"` // set once the anomaly is confirmed
 }
 
-// update takes in one look; say is zero where all is well. began is true once the anomaly is certain, and over is its
-// length when it has ended.
+// update records one poll, which took place gap after the previous one. The event describes the anomaly, or is
+// zero if the poll did not show it. The result began is true on the poll that confirms the anomaly, and
+// duration is positive on the poll that ends a confirmed anomaly.
 func (t *anomaly) update(now time.Time, gap time.Duration, event reason.Reason) (began bool, duration time.Duration) {
 	if event.IsZero() {
 		if !t.Say.IsZero() {
@@ -122,7 +142,8 @@ func (t *anomaly) update(now time.Time, gap time.Duration, event reason.Reason) 
 	return began, 0
 }
 
-// CompareGroups compares all groups after a look. past are the records so far.
+// CompareGroups updates the history of all groups with the snapshots of one poll, and returns the new findings.
+// The existing records are in past.
 func (j *Judge) CompareGroups(now time.Time, all []GroupSnapshot, past []control.ShadowRecord) (out []Finding) {
 	gap := now.Sub(j.Last)
 	if j.Last.IsZero() || gap < 0 || gap > maxPollGap {
@@ -134,7 +155,7 @@ func (j *Judge) CompareGroups(now time.Time, all []GroupSnapshot, past []control
 	for _, g := range all {
 		c := previous[g.Name]
 		if c == nil {
-			c = &groupHistory{Since: now, Settled: g.Lost} // a leader that was told nothing yet
+			c = &groupHistory{Since: now, Settled: g.Lost} // no history was received from a previous leader
 		}
 		j.Course[g.Name] = c
 		if c.Blind += gap; g.Unknown == "" {
@@ -145,8 +166,9 @@ func (j *Judge) CompareGroups(now time.Time, all []GroupSnapshot, past []control
 	return out
 }
 
-// downtime is how much of the time since the last look (gap) a group was down, which ran on was then, runs on is now,
-// and has been there since that long.
+// downtime returns how much of gap, the time since the last poll, a group was down. The group ran on previous
+// at that poll, and has now been running on current for runningFor. An empty node name means that it was not
+// running.
 func downtime(gap time.Duration, previous, current ids.Node, runningFor time.Duration) time.Duration {
 	switch {
 	case current == "":
@@ -157,6 +179,8 @@ func downtime(gap time.Duration, previous, current ids.Node, runningFor time.Dur
 	return max(gap-runningFor, 0)
 }
 
+// compare updates the history with one snapshot, which was taken gap after the previous usable one, and returns
+// the new findings.
 func (c *groupHistory) compare(now time.Time, gap time.Duration, g GroupSnapshot, past []control.ShadowRecord) []Finding {
 	out := append(c.checkRunsTwice(now, gap, g), c.checkRunsNowhere(now, gap, g)...)
 	actual := c.Real
@@ -183,7 +207,7 @@ func (c *groupHistory) compare(now time.Time, gap time.Duration, g GroupSnapshot
 		}
 		return append(out, c.recordAgreement(now, g)...)
 	case actual != "" && actual == c.Told:
-		return out // picket follows, or would not have it there
+		return out // already reported; picket is following, or rejects that node
 	case c.Open == nil:
 		c.Open = &transition{Began: now.Add(-gap), Other: otherDown, Picket: picketDown}
 	}
@@ -193,10 +217,10 @@ func (c *groupHistory) compare(now time.Time, gap time.Duration, g GroupSnapshot
 	return out
 }
 
-// closeTransition makes the record of a transition that has ended.
+// closeTransition ends the open transition and returns a record with its time and downtimes.
 func (c *groupHistory) closeTransition(now time.Time, g GroupSnapshot) *control.ShadowRecord {
 	e := c.Open
-	if e == nil { // both have changed between two looks
+	if e == nil { // both cluster managers moved the group between two polls
 		e = &transition{Began: now}
 	}
 	c.Open = nil
@@ -211,18 +235,18 @@ func (c *groupHistory) closeTransition(now time.Time, g GroupSnapshot) *control.
 	}
 }
 
-// recordAgreement is called when both managers have the group on one node.
+// recordAgreement handles a poll in which both cluster managers have the group on the same node.
 func (c *groupHistory) recordAgreement(now time.Time, g GroupSnapshot) []Finding {
 	from, on := c.Settled, c.Real
 	c.Settled, c.Told, c.Differs = on, "", reason.Reason{}
 	r := c.closeTransition(now, g)
 	if from == "" || from == on && r.OtherDownMS == 0 {
-		return nil // it was seen for the first time, or it only changed in picket's log
+		return nil // this is the first observation, or only picket's log changed
 	}
 	r.Same = true
 	if from == on {
 		r.Other, r.Picket = "restarted it on "+string(on)+" after an outage", "would have left it there"
-		return []Finding{{Group: g.Name, Record: r}} // that it is back was said
+		return []Finding{{Group: g.Name, Record: r}} // checkRunsNowhere reports the recovery
 	}
 	r.Other, r.Picket = fmt.Sprintf("moved it from %s to %s", from, on), "would have done the same"
 	return []Finding{{
@@ -233,7 +257,7 @@ func (c *groupHistory) recordAgreement(now time.Time, g GroupSnapshot) []Finding
 	}}
 }
 
-// recordDifference is called when the other manager has the group where picket would not have it.
+// recordDifference handles a group that the other cluster manager runs on a node that picket would not choose.
 func (c *groupHistory) recordDifference(g GroupSnapshot, past []control.ShadowRecord) Finding {
 	from, on, to := c.Settled, c.Real, c.Picket
 	r := c.closeTransition(c.Since, g)
@@ -260,14 +284,14 @@ func (c *groupHistory) recordDifference(g GroupSnapshot, past []control.ShadowRe
 	for _, o := range slices.Backward(past) {
 		if o.Kind == r.Kind && o.Group == r.Group && !o.Same && strings.HasSuffix(o.Other, " "+string(on)) &&
 			strings.HasSuffix(o.Picket, " "+string(cmp.Or(to, "nowhere"))) && r.Time.Sub(o.Time) < repeatWindow*time.Duration(max(o.Times, 1)) {
-			o.Times++ // picket was taken there, and has gone back to its own mind
+			o.Times++ // picket followed the service earlier and has returned to its own choice
 			return Finding{Group: g.Name, Record: &o}
 		}
 	}
 	return Finding{Group: g.Name, Record: r, Say: c.Differs, Follow: on}
 }
 
-// checkRunsNowhere reports a group that should run and runs nowhere.
+// checkRunsNowhere reports when a group that should be running stops running on any node, and when it recovers.
 func (c *groupHistory) checkRunsNowhere(now time.Time, gap time.Duration, g GroupSnapshot) []Finding {
 	event := reason.Reason{}
 	if len(g.Real) == 0 {
@@ -287,7 +311,7 @@ func (c *groupHistory) checkRunsNowhere(now time.Time, gap time.Duration, g Grou
 	return nil
 }
 
-// checkRunsTwice reports what runs on two machines and may run on one only.
+// checkRunsTwice reports when something that may run on only one machine begins and ceases to run on several.
 func (c *groupHistory) checkRunsTwice(now time.Time, gap time.Duration, g GroupSnapshot) []Finding {
 	event, since, was := reason.Reason{}, c.Twice.Since, c.Twice.Say
 	if g.Twice != "" {
@@ -318,7 +342,8 @@ func (c *groupHistory) checkRunsTwice(now time.Time, gap time.Duration, g GroupS
 	return []Finding{f}
 }
 
-// placementKey sums up where the groups are and were. A change of it is sent to the other nodes at once.
+// placementKey returns a string that changes whenever the current or settled location of a group changes. The
+// leader sends the Judge to the other nodes immediately after such a change.
 func (j *Judge) placementKey() string {
 	var out []string
 	for name, c := range j.Course {
@@ -328,7 +353,7 @@ func (j *Judge) placementKey() string {
 	return fmt.Sprintf("%q", out)
 }
 
-// Conditions are the anomalies and differences of now.
+// Conditions returns the current anomalies and differences, sorted by group.
 func (j *Judge) Conditions() (out []plan.Condition) {
 	for name, c := range j.Course {
 		for _, r := range []reason.Reason{c.Twice.Say, c.Nowhere.Say, c.Differs} {
@@ -341,7 +366,8 @@ func (j *Judge) Conditions() (out []plan.Condition) {
 	return out
 }
 
-// Unsettled reports whether the next look is wanted soon.
+// Unsettled reports whether a transition or an anomaly is in progress, in which case the next poll should
+// happen soon.
 func (j *Judge) Unsettled() bool {
 	for _, c := range j.Course {
 		if c.Open != nil || c.Nowhere.Looks > 0 || c.Twice.Looks > 0 {
@@ -351,12 +377,12 @@ func (j *Judge) Unsettled() bool {
 	return false
 }
 
-// formatMS is a time for people, in tenths of a second.
+// formatMS formats a number of milliseconds as a duration, rounded to tenths of a second.
 func formatMS(ms int64) string {
 	return (time.Duration(ms) * time.Millisecond).Round(100 * time.Millisecond).String()
 }
 
-// joinNames lists nodes in a sentence.
+// joinNames formats nodes as a list in a sentence, such as "a, b and c".
 func joinNames(list []ids.Node) string {
 	out := make([]string, len(list))
 	for i, n := range list {

@@ -13,16 +13,19 @@ import (
 )
 
 const (
-	// fenceSettleTime is how long a fence without a proof may take until it is told of all the same.
+	// fenceSettleTime is how long a fencing operation may stay unconfirmed before it is reported anyway.
 	fenceSettleTime = 20 * time.Second
-	// fenceResultWait is for how long a machine is waited for that may have been fenced by the other cluster manager,
-	// too.
+	// fenceResultWait is how long to wait for the return of a machine that the other cluster manager may also
+	// have fenced.
 	fenceResultWait = 5 * time.Minute
-	outcomePending  = "is not known yet: its machine does not answer"
+	// outcomePending is the value of ShadowRecord.Other during that wait. It is stored in records and compared
+	// later.
+	outcomePending = "is not known yet: its machine does not answer"
 )
 
-// CheckFences finds the fences that picket would have done: of which node, why, whether the device would have obeyed,
-// and whether the other cluster manager did the same. It tells the latter by the boot ids of the machines.
+// CheckFences returns findings for the nodes that picket would have fenced. Each record gives the reason,
+// whether the fence device would have worked, and whether the other cluster manager did the same, which is
+// inferred from the machine's real boot ID.
 func (j *Judge) CheckFences(now time.Time, s state.State, observations map[ids.Node]Observation, past []control.ShadowRecord) (out []Finding) {
 	if j.Machines == nil || j.Fenced == nil {
 		j.Machines, j.Fenced = map[ids.Node]ids.Boot{}, map[string]ids.Boot{}
@@ -31,7 +34,7 @@ func (j *Judge) CheckFences(now time.Time, s state.State, observations map[ids.N
 		f := &s.Fences[i]
 		at := time.UnixMilli(f.At)
 		if f.NoPower || f.Drill != "" || f.Operator != "" || f.Open() && now.Sub(at) < fenceSettleTime {
-			continue // no decision of picket's, or none yet
+			continue // picket did not decide to power off the node, or the outcome is still open
 		}
 		id := fmt.Sprintf("fence-%d", f.ID)
 		existing := slices.IndexFunc(past, func(r control.ShadowRecord) bool { return r.ID == id })
@@ -70,8 +73,9 @@ func (j *Judge) CheckFences(now time.Time, s state.State, observations map[ids.N
 	return out
 }
 
-// otherManagerOutcome says what happened to the machine of a node that picket would have fenced, and whether that comes to
-// the same.
+// otherManagerOutcome describes what really happened to a machine that picket would have fenced, and reports
+// whether that is equivalent to fencing. currentBoot is empty if the machine has not been observed in this
+// poll.
 func (j *Judge) otherManagerOutcome(now time.Time, f *state.Fence, currentBoot, bootAtFence ids.Boot) (string, bool) {
 	switch {
 	case slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.Report != nil && a.Report.Detail == detailAlreadyOff }):
@@ -86,7 +90,7 @@ func (j *Judge) otherManagerOutcome(now time.Time, f *state.Fence, currentBoot, 
 	return "left it down", true
 }
 
-// deviceVerdict says whether a fence device would have obeyed.
+// deviceVerdict describes whether a fence device would have powered off the node.
 func deviceVerdict(f *state.Fence) string {
 	text := "the node has no fence device"
 	for _, a := range f.Attempts {

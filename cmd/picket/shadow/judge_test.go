@@ -15,21 +15,22 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// scenario plays looks at one group, a second apart, and writes down what comes of them.
+// scenario feeds a Judge with snapshots of one group, one second apart, and collects the findings.
 type scenario struct {
 	t      *testing.T
 	j      *Judge
 	now    time.Time
 	past   []control.ShadowRecord
 	events []string
-	moves  []string // where picket was taken
+	moves  []string // the nodes to which picket followed the service
 }
 
 func newScenario(t *testing.T) *scenario {
 	return &scenario{t: t, j: &Judge{}, now: time.UnixMilli(1e12)}
 }
 
-// poll is n looks: real is where the service runs, by nodes with blanks between, and picket where picket has it.
+// poll simulates n polls. The service is running on the space-separated nodes in actual, and picket has placed
+// it on the node picket.
 func (s *scenario) poll(n int, actual, picket string, modifiers ...func(*GroupSnapshot)) {
 	s.t.Helper()
 	for range n {
@@ -62,6 +63,7 @@ func (s *scenario) poll(n int, actual, picket string, modifiers ...func(*GroupSn
 	}
 }
 
+// expect checks the events, moves and records that have been collected, and clears them.
 func (s *scenario) expect(events, moves, records []string) {
 	s.t.Helper()
 	if !slices.Equal(s.events, events) {
@@ -81,7 +83,8 @@ func (s *scenario) expect(events, moves, records []string) {
 	s.events, s.moves, s.past = nil, nil, nil
 }
 
-// TestJudgeSameDecision: both take the service to the same node, each in its own time.
+// TestJudgeSameDecision checks the events and downtimes when both cluster managers move a service to the same
+// node at different speeds.
 func TestJudgeSameDecision(t *testing.T) {
 	s := newScenario(t)
 	s.poll(5, "node1", "node1")
@@ -93,12 +96,13 @@ func TestJudgeSameDecision(t *testing.T) {
 	s.expect([]string{"web is not running on any of its nodes", "web runs on node2 again, after 3s of downtime",
 		"web moved from node1 to node2, as picket would have decided: the downtime was 3s, compared with 1s for picket"}, nil,
 		[]string{"same=true it moved it from node1 to node2; picket would have done the same; 3000/1000 ms, 1 times"})
-	s.poll(1, "", "node2") // one look may have been unlucky
+	s.poll(1, "", "node2") // a single poll does not confirm an outage
 	s.poll(3, "node2", "node2")
 	s.expect(nil, nil, []string{"same=true it restarted it on node2 after an outage; picket would have left it there; 1000/0 ms, 1 times"})
 }
 
-// TestJudgeDifference: one is told once, picket follows, and what it says again and again is counted.
+// TestJudgeDifference checks that a difference is reported once, that picket follows the service, and that a
+// repetition only increments the count.
 func TestJudgeDifference(t *testing.T) {
 	s := newScenario(t)
 	s.poll(3, "node1", "node1")
@@ -119,7 +123,7 @@ func TestJudgeDifference(t *testing.T) {
 	}
 	s.expect(nil, nil, nil)
 	s.past = past
-	s.poll(15, "node1", "node2") // picket has a mind of its own
+	s.poll(15, "node1", "node2") // picket returns to its own choice
 	record[0] = strings.Replace(record[0], "1 times", "2 times", 1)
 	s.expect(nil, nil, record)
 
@@ -133,7 +137,8 @@ func TestJudgeDifference(t *testing.T) {
 		[]string{"same=false it runs it on node2; picket would not run it on any node; 0/10000 ms, 1 times"})
 }
 
-// TestJudgeClearsMove: once the service has left where picket was taken, that counts for nothing any more.
+// TestJudgeClearsMove checks that a move is canceled once the service has left the node to which picket
+// followed it.
 func TestJudgeClearsMove(t *testing.T) {
 	j, now := &Judge{}, time.UnixMilli(1e12)
 	for on, want := range map[ids.Node]bool{"node1": false, "node2": true} {
@@ -144,7 +149,8 @@ func TestJudgeClearsMove(t *testing.T) {
 	}
 }
 
-// TestJudgeRunsTwice: what two machines have at once is said at the second look, and how long that was.
+// TestJudgeRunsTwice checks that a resource that runs on two machines is reported at the second poll, and that
+// its duration is reported when that ends.
 func TestJudgeRunsTwice(t *testing.T) {
 	both := func(g *GroupSnapshot) { g.Twice, g.Where = "the address of web", []ids.Node{"node1", "node2"} }
 	s := newScenario(t)
@@ -161,8 +167,8 @@ func TestJudgeRunsTwice(t *testing.T) {
 		[]string{"same=false it ran the address of web on node1 and node2 at the same time for 5s; picket would have run it on only one node; 0/0 ms, 1 times"})
 }
 
-// TestJudgeSurvivesLeaderChange: the leader dies with the service, and the next one goes on from what it was told; the time in which
-// nobody looked counts.
+// TestJudgeSurvivesLeaderChange checks that a new leader continues with the Judge of a leader that failed
+// together with the service, and that the time without polls counts as downtime.
 func TestJudgeSurvivesLeaderChange(t *testing.T) {
 	s := newScenario(t)
 	s.poll(3, "node1", "node1")
@@ -182,7 +188,8 @@ func TestJudgeSurvivesLeaderChange(t *testing.T) {
 		[]string{"same=true it moved it from node1 to node2; picket would have done the same; 4000/4000 ms, 1 times"})
 }
 
-// TestJudgeWithoutHistory: a leader that was told nothing goes by the log, which names the owner whose machine is gone.
+// TestJudgeWithoutHistory checks that a leader that has received no Judge takes the service's previous location
+// from the failed active node in the Raft log.
 func TestJudgeWithoutHistory(t *testing.T) {
 	s := newScenario(t)
 	s.poll(3, "", "", func(g *GroupSnapshot) { g.Lost = "node1" })
@@ -192,7 +199,8 @@ func TestJudgeWithoutHistory(t *testing.T) {
 	}
 }
 
-// TestJudgeFences: who would have been fenced, whether the device would have obeyed, and what became of the machine.
+// TestJudgeFences checks that the record of a simulated fencing operation shows whether the device would have
+// worked and what really happened to the machine.
 func TestJudgeFences(t *testing.T) {
 	s := state.State{Fences: []state.Fence{{
 		ID:        7,

@@ -1,7 +1,3 @@
-// Package shadow runs picket beside another cluster manager. It has stand-ins that start, stop and fence nothing,
-// watches what the other manager really does on the same machines, and lists what picket would have done differently.
-// The certificates say whether a cluster is a shadow cluster (consensus/raftnode/pki); package node chooses the
-// stand-ins, at one place.
 package shadow
 
 import (
@@ -16,34 +12,36 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// NoResources stand in for those of a node. They start, stop and change nothing, and say at once that it went well.
+// NoResources replaces a node's resource manager in shadow mode. It starts, stops and changes nothing, and
+// reports immediate success.
 type NoResources struct {
-	// Done closes what examinations of the machine have opened.
+	// Done releases whatever the inspections of the machine have opened.
 	Done func() error
 }
 
-// RunResource does nothing.
+// RunResource does nothing and reports success.
 func (NoResources) RunResource(context.Context, state.ResourceConfig, resources.Request, driver.Claim) (resources.StartInfo, error) {
 	return resources.StartInfo{}, nil
 }
 
-// Look finds no disk: none is claimed for a mount that does not happen.
+// Look returns no disks, so that none is claimed for a mount that never happens.
 func (NoResources) Look(context.Context, []state.ResourceConfig) []state.Disk { return nil }
 
-// Prepare does nothing: it would ask the network for addresses that the other cluster manager serves.
+// Prepare does nothing. A real preparation would probe the network for addresses that the other cluster manager
+// is serving.
 func (NoResources) Prepare(context.Context, state.ResourceConfig, ids.Node) {}
 
-// Extend does nothing.
+// Extend does nothing, because no addresses are configured.
 func (NoResources) Extend(time.Duration, []ids.Group) {}
 
-// Announce does nothing.
+// Announce does nothing, because no addresses are configured.
 func (NoResources) Announce(string) {}
 
-// PlacesTaken returns none.
+// PlacesTaken returns nil.
 func (NoResources) PlacesTaken() []reason.Reason { return nil }
 
-// Register answers no calls.
+// Register adds no RPC handlers.
 func (NoResources) Register(cluster.CallMux) {}
 
-// Close closes what is open.
+// Close calls h.Done.
 func (h NoResources) Close() error { return h.Done() }

@@ -15,44 +15,48 @@ import (
 )
 
 const (
-	// probeTimeout bounds the look at one resource, and lookWidth is how many are looked at side by side.
-	probeTimeout      = 2 * time.Second
+	// probeTimeout bounds a probe of one resource that does not run a program.
+	probeTimeout = 2 * time.Second
+	// maxParallelProbes is the number of resources that are probed concurrently.
 	maxParallelProbes = 8
-	// programInterval is the least time between two looks that run a program, and programTime bounds one.
+	// programInterval is the minimum time between two probes of a resource that run a program.
 	programInterval = 10 * time.Second
-	programTimeout  = 20 * time.Second
-	// expeditedInterval takes the place of programInterval for that long after another resource of the group has come or gone.
+	// programTimeout bounds a probe that runs a program.
+	programTimeout = 20 * time.Second
+	// expeditedInterval replaces programInterval after another resource of the same group has started or
+	// stopped. It applies for one programInterval.
 	expeditedInterval = 500 * time.Millisecond
 )
 
-// Observation is what runs on one machine, whoever has started it.
+// Observation lists the resources that are running on one machine, regardless of who started them.
 type Observation struct {
-	// Machine is the machine's own boot id.
+	// Machine is the machine's real boot ID.
 	Machine ids.Boot `json:"machine"`
-	// Here are the resources that run there. Unsure are those of which that is not known, with the reason.
-	Here   map[ids.Resource]bool   `json:"here,omitempty"`
+	// Here is the set of resources that are running.
+	Here map[ids.Resource]bool `json:"here,omitempty"`
+	// Unsure maps each resource whose state could not be determined to the reason.
 	Unsure map[ids.Resource]string `json:"unsure,omitempty"`
-	// AgeMS is for how long each of Here has been there, in milliseconds, as far as that machine has looked.
+	// AgeMS gives the number of milliseconds for which each resource in Here has been observed to be running.
 	AgeMS map[ids.Resource]int64 `json:"age_ms,omitempty"`
 }
 
-// observer looks at this machine.
+// observer determines which resources are running on this machine.
 type observer struct {
 	isRunning     func(ctx context.Context, c state.ResourceConfig) (bool, error)
 	mu            sync.Mutex
-	programProbes map[ids.Resource]*programProbe // of looks that run a program
+	programProbes map[ids.Resource]*programProbe // guarded by mu
 
-	observeMu    sync.Mutex // held by the one who looks
+	observeMu    sync.Mutex // serializes observe and guards the following fields
 	last         Observation
-	lastAt       time.Time                  // of it
-	runningSince map[ids.Resource]time.Time // since when what is here is there
+	lastAt       time.Time                  // when last was taken
+	runningSince map[ids.Resource]time.Time // when each running resource was first seen
 }
 
-// observationMaxAge is how old a look may be that is returned again.
+// observationMaxAge is how long an observation is reused.
 const observationMaxAge = 150 * time.Millisecond
 
-// observe looks at the machine, or returns a look that is not older than observationMaxAge, with the time since when each resource
-// is there.
+// observe returns the resources that are running on this machine, and for how long each has been running. It
+// reuses an observation that is younger than observationMaxAge.
 func (e *observer) observe(ctx context.Context, s state.State, self ids.Node) Observation {
 	e.observeMu.Lock()
 	defer e.observeMu.Unlock()
@@ -74,8 +78,9 @@ func (e *observer) observe(ctx context.Context, s state.State, self ids.Node) Ob
 	return out
 }
 
-// expediteProbes has the programs of a group asked more often where one of its resources has come or gone since the last look. The
-// group is probably on the move, and their old answers would count as time without service.
+// expediteProbes shortens the interval of a group's program probes if another of its resources has started or
+// stopped since the last observation. The group is probably moving, and outdated results would count as
+// downtime.
 func (e *observer) expediteProbes(s state.State, current Observation, now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -93,21 +98,21 @@ func (e *observer) expediteProbes(s state.State, current Observation, now time.T
 	}
 }
 
-// programProbe is what the last look at a resource has shown.
+// programProbe caches the latest result of a probe that runs a program.
 type programProbe struct {
 	conf       state.ResourceConfig
-	finishedAt time.Time // its end
+	finishedAt time.Time // when the latest probe returned
 	inProgress bool
 	running    bool
 	err        error
 
-	expeditedAt time.Time // when another resource of its group came or went
+	expeditedAt time.Time // when another resource of the group last started or stopped
 }
 
-// errFirstProbePending is the result while the first look at a resource still runs.
+// errFirstProbePending is the result for a resource whose first probe has not finished.
 var errFirstProbePending = fmt.Errorf("the first check has not finished yet")
 
-// probeAll says what of the resources of a node's groups runs on its machine.
+// probeAll probes the resources of all groups that may run on the node self.
 func (e *observer) probeAll(ctx context.Context, s state.State, self ids.Node) Observation {
 	out := Observation{Here: map[ids.Resource]bool{}, Unsure: map[ids.Resource]string{}}
 	var mu sync.Mutex
@@ -136,8 +141,8 @@ func (e *observer) probeAll(ctx context.Context, s state.State, self ids.Node) O
 	return out
 }
 
-// probe looks at a resource. Where a program has to be run for that, it does so now and then in the background, and
-// returns the last result.
+// probe reports whether a resource is running. If that requires running a program, probe returns the cached
+// result and, when it is due, refreshes it in the background.
 func (e *observer) probe(ctx context.Context, c state.ResourceConfig) (bool, error) {
 	if k, ok := kinds.Lookup(c.Kind()); !ok || !k.Programs {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -172,7 +177,7 @@ func (e *observer) probe(ctx context.Context, c state.ResourceConfig) (bool, err
 	return x.running, x.err
 }
 
-// runningFor is how long a group has been whole on a machine.
+// runningFor returns how long all of a group's running resources have been running on the observed machine.
 func runningFor(gc state.GroupConfig, s Observation) time.Duration {
 	ms := int64(math.MaxInt32)
 	for _, r := range gc.Resources {
@@ -183,8 +188,9 @@ func runningFor(gc state.GroupConfig, s Observation) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// locateGroup finds out where a group runs. gone tells nodes whose machine does not answer at all: nothing runs there. What
-// runs on others without an observation is not known.
+// locateGroup determines from the observations where a group is running. A node without an observation is
+// assumed to run nothing if isMachineDown reports that its machine does not respond at all. Otherwise, what it
+// runs is unknown.
 func locateGroup(gc state.GroupConfig, observations map[ids.Node]Observation, isMachineDown func(ids.Node) bool) GroupSnapshot {
 	out := GroupSnapshot{Name: gc.Name}
 	gc.Resources = slices.DeleteFunc(slices.Clone(gc.Resources), state.ResourceConfig.RunsEverywhere)

@@ -20,6 +20,8 @@ var (
 	job = state.ResourceConfig{ID: "script:/etc/init.d/foo", Script: &state.ScriptResource{Path: "/etc/init.d/foo"}}
 )
 
+// TestLocateGroup checks how complete, partial, uncertain and missing observations determine a group's
+// location.
 func TestLocateGroup(t *testing.T) {
 	gc := state.GroupConfig{Name: "web", Nodes: []ids.Node{"node1", "node2"}, Resources: []state.ResourceConfig{vip, web}}
 	has := func(list ...ids.Resource) Observation {
@@ -70,7 +72,8 @@ func TestLocateGroup(t *testing.T) {
 	}
 }
 
-// TestProgramProbesRunInBackground: nobody waits for a look that runs a program, and it is not run again at once.
+// TestProgramProbesRunInBackground checks that a probe that runs a program does not block the caller and is not
+// repeated before programInterval.
 func TestProgramProbesRunInBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runs := 0
@@ -107,8 +110,8 @@ func TestProgramProbesRunInBackground(t *testing.T) {
 	})
 }
 
-// TestProgramProbesExpeditedDuringMove: a script that is started just after its group's address is seen within a second, and left
-// alone again afterwards.
+// TestProgramProbesExpeditedDuringMove checks that a script that starts just after its group's address is
+// detected within a second, and that the normal interval applies again afterward.
 func TestProgramProbesExpeditedDuringMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var address, script atomic.Bool

@@ -20,65 +20,72 @@ import (
 )
 
 const (
-	// idleInterval and busyInterval are the pauses between two looks at the machines.
+	// idleInterval and busyInterval are the times between two polls of the machines. busyInterval applies while
+	// the Judge is unsettled.
 	idleInterval, busyInterval = time.Second, 200 * time.Millisecond
-	// callTimeout bounds the questions to other nodes: a little more than a look at a resource may take.
+	// callTimeout bounds the RPCs to other nodes. It is slightly longer than a probe may take.
 	callTimeout = probeTimeout + 500*time.Millisecond
-	// MaxRecords is how many records are kept, the newest.
+	// MaxRecords is the number of records that are kept. The oldest are discarded first.
 	MaxRecords = 1000
-	// RecordsFile is where they are kept, in the state directory.
+	// RecordsFile is the name of the file in the state directory that stores the records.
 	RecordsFile = "shadow-records.json"
 )
 
-// Calls of the leader.
+// The RPC methods of shadow mode.
 const (
-	callObserve  = "shadow-sight" // what runs on the machine; the body is the leader's judge, for the next leader
-	callAnnounce = "shadow-told"  // a record or an event that every node keeps
-	callSummary  = "shadow"       // the answer of picket shadow, from the leader
+	// callObserve asks a node for its Observation. The request carries the leader's Judge, in case that node
+	// becomes the next leader.
+	callObserve  = "shadow-sight"
+	callAnnounce = "shadow-told" // callAnnounce sends an announcement from the leader, which every node stores.
+	callSummary  = "shadow"      // callSummary asks the leader for the report that "picket shadow" prints.
 )
 
-// Options is the node whose machine is looked at.
+// Options holds the dependencies of a Comparison.
 type Options struct {
 	cluster.Cluster
-	// Name is the cluster's, Made when it was made.
+	// Name is the name of the cluster.
 	Name string
+	// Made is when the cluster was created.
 	Made time.Time
-	// Machine is the boot of the machine itself, Here whether a resource runs on it.
+	// Machine is the real boot ID of this machine.
 	Machine ids.Boot
-	Here    func(ctx context.Context, c state.ResourceConfig) (bool, error)
-	// View is what the core sees now.
+	// Here reports whether a resource is running on this machine.
+	Here func(ctx context.Context, c state.ResourceConfig) (bool, error)
+	// View returns the core's current view of the cluster.
 	View func(context.Context) (core.View, error)
-	// Tell writes an event, and a line of the log; Keep writes the records down for the next start.
+	// Tell emits an event and logs its reason.
 	Tell func(e control.Event, r reason.Reason)
+	// Keep persists the records, so that they survive a restart.
 	Keep func([]control.ShadowRecord)
 	Log  *slog.Logger
 }
 
-// Comparison looks at what really runs, and, where its node leads, compares it with what picket decided.
+// Comparison observes which resources are really running on a node. On the leader, it also collects the
+// observations of all nodes and compares them with picket's decisions.
 type Comparison struct {
 	Options
 	observer observer
 
 	mu            sync.Mutex
 	records       []control.ShadowRecord // oldest first
-	judge         *Judge                 // nil while another node leads
-	leaderJudge   *Judge                 // the leader's
+	judge         *Judge                 // nil unless this node is the leader
+	leaderJudge   *Judge                 // the latest Judge received from a leader
 	leaderJudgeAt time.Time
-	groups        []GroupSnapshot  // of the newest look, while this node leads
-	conditions    []plan.Condition // what it has shown
+	groups        []GroupSnapshot  // from the latest poll, while this node is the leader
+	conditions    []plan.Condition // from the same poll
 }
 
-// announcement is what the leader has every node keep.
+// announcement carries an event, a record or the Judge from the leader to every node.
 type announcement struct {
 	Group  ids.Group             `json:"group,omitempty"`
 	Node   ids.Node              `json:"node,omitempty"`
 	Say    reason.Reason         `json:"say,omitzero"`
 	Record *control.ShadowRecord `json:"record,omitempty"`
-	// Judge is the leader's, as with callSight.
+	// Judge is the leader's Judge, as in a callObserve request.
 	Judge *Judge `json:"judge,omitempty"`
 }
 
-// New makes it with the records of the time before, and answers the leader's questions for it.
+// New returns a Comparison that starts with the records in past, and registers its RPC handlers in calls.
 func New(opts Options, past []control.ShadowRecord, calls cluster.CallMux) *Comparison {
 	r := &Comparison{Options: opts, observer: observer{isRunning: opts.Here}, records: past}
 	calls.Handle(callObserve, func(ctx context.Context, c cluster.Call) ([]byte, error) {
@@ -104,7 +111,7 @@ func New(opts Options, past []control.ShadowRecord, calls cluster.CallMux) *Comp
 	return r
 }
 
-// saveLeaderJudge keeps the leader's judge, in case this node leads next.
+// saveLeaderJudge stores the leader's Judge, in case this node becomes the next leader.
 func (r *Comparison) saveLeaderJudge(j *Judge) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -117,7 +124,7 @@ func (r *Comparison) observe(ctx context.Context) Observation {
 	return s
 }
 
-// applyAnnouncement keeps what the leader has announced.
+// applyAnnouncement stores the record of an announcement and emits its event.
 func (r *Comparison) applyAnnouncement(t announcement) {
 	if t.Record != nil {
 		r.mu.Lock()
@@ -141,21 +148,23 @@ func (r *Comparison) applyAnnouncement(t announcement) {
 	}
 }
 
-// Run looks, again and again, while this node leads.
+// Run polls until ctx ends. The leader polls all machines and compares the results; a follower observes only
+// its own machine.
 func (r *Comparison) Run(ctx context.Context) error {
 	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		if !r.Leads() {
 			r.mu.Lock()
 			r.judge, r.groups, r.conditions = nil, nil, nil
 			r.mu.Unlock()
-			r.observe(ctx) // to know since when things are here
+			r.observe(ctx) // keeps track of how long each resource has been running
 			return idleInterval
 		}
 		return r.pollAsLeader(ctx)
 	})
 }
 
-// pollAsLeader looks at all machines once, compares, and announces what is new. It returns the pause before the next look.
+// pollAsLeader observes all machines once, compares the results with picket's decisions and announces the
+// findings. It returns the time to wait before the next poll.
 func (r *Comparison) pollAsLeader(ctx context.Context) time.Duration {
 	v, err := r.View(ctx)
 	if err != nil || !v.Leading || v.State.Revision == 0 {
@@ -166,7 +175,7 @@ func (r *Comparison) pollAsLeader(ctx context.Context) time.Duration {
 		if r.judge = r.leaderJudge; r.judge == nil {
 			r.judge = &Judge{}
 		} else {
-			r.judge.Last = r.leaderJudgeAt // by this node's clock
+			r.judge.Last = r.leaderJudgeAt // use this node's clock, not the previous leader's
 		}
 	}
 	j, past := r.judge, r.records
@@ -184,7 +193,7 @@ func (r *Comparison) pollAsLeader(ctx context.Context) time.Duration {
 	}
 	now, was := time.Now(), j.placementKey()
 	found := append(j.CompareGroups(now, groups, past), j.CheckFences(now, v.State, observations, past)...)
-	if j.placementKey() != was { // before anybody can ask for it here
+	if j.placementKey() != was { // replicate the change before it becomes visible on this node
 		r.announce(ctx, v, announcement{Judge: j})
 	}
 	r.mu.Lock()
@@ -202,7 +211,8 @@ func (r *Comparison) pollAsLeader(ctx context.Context) time.Duration {
 	return idleInterval
 }
 
-// observeAll has every member look at its machine, all at once.
+// observeAll collects observations from all reachable nodes concurrently, and sends them j. Nodes that do not
+// respond are missing from the result.
 func (r *Comparison) observeAll(ctx context.Context, v core.View, j *Judge) map[ids.Node]Observation {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -234,7 +244,8 @@ func (r *Comparison) observeAll(ctx context.Context, v core.View, j *Judge) map[
 	return out
 }
 
-// announce has every node keep something, so that any of them can answer picket shadow.
+// announce applies an announcement locally and sends it to all reachable nodes, so that any of them can serve
+// "picket shadow".
 func (r *Comparison) announce(ctx context.Context, v core.View, t announcement) {
 	r.applyAnnouncement(t)
 	body, err := json.Marshal(t)
@@ -253,10 +264,11 @@ func (r *Comparison) announce(ctx context.Context, v core.View, t announcement) 
 	wg.Wait()
 }
 
-// shadowOperator is the operator of moves that follow the other cluster manager.
+// shadowOperator is recorded as the operator of the commands that follow the other cluster manager.
 const shadowOperator = "picket, after the cluster manager that runs it"
 
-// followService moves a group in the log to where the service really runs.
+// followService moves a group in the Raft log to where the service is really running, or cancels such a move,
+// if the finding calls for it.
 func (r *Comparison) followService(ctx context.Context, f Finding) {
 	if f.Follow == "" && !f.Forget {
 		return
@@ -266,8 +278,9 @@ func (r *Comparison) followService(ctx context.Context, f Finding) {
 	}
 }
 
-// nextInSyncCommand returns the next entry by which a copy of a group counts as having every write, or nil. Here no owner keeps the
-// set: so it is the copies that are ready, and the one that the other cluster manager has promoted.
+// nextInSyncCommand returns the next command that records one of a group's replicas as in sync, or nil if none
+// is needed. In shadow mode, no active node maintains the in-sync set, so the leader adds the replicas that are
+// ready and the one that the other cluster manager has promoted.
 func nextInSyncCommand(s *state.State, snapshot GroupSnapshot) state.Command {
 	gc, g := s.Config.Group(snapshot.Name), s.Group(snapshot.Name)
 	if snapshot.Unknown != "" {
@@ -289,15 +302,15 @@ func nextInSyncCommand(s *state.State, snapshot GroupSnapshot) state.Command {
 	return nil
 }
 
-// isMachineSilent reports whether a node's machine answers nothing at all: no heartbeats, and its kernel does not refuse
-// connections either.
+// isMachineSilent reports whether a node's machine does not respond at all: it sends no heartbeats, and its
+// kernel does not even refuse connections.
 func isMachineSilent(v core.View, n ids.Node) bool {
 	return slices.ContainsFunc(v.Facts.Nodes, func(f plan.NodeFact) bool {
 		return f.Name == n && f.Ever && f.Silent && !f.Refused && !f.Leaving
 	})
 }
 
-// snapshotGroup puts together what picket and the machines say of a group now.
+// snapshotGroup combines picket's view of a group with the observations of the machines.
 func snapshotGroup(v core.View, gc state.GroupConfig, observations map[ids.Node]Observation) GroupSnapshot {
 	out := locateGroup(gc, observations, func(n ids.Node) bool {
 		x := v.State.Node(n)
@@ -330,7 +343,7 @@ func snapshotGroup(v core.View, gc state.GroupConfig, observations map[ids.Node]
 	return out
 }
 
-// picketReason is why picket would not have a group where it really runs.
+// picketReason returns picket's reason for not placing a group where it is really running.
 func picketReason(gv plan.GroupView, g *state.Group, snapshot GroupSnapshot) string {
 	for _, x := range gv.Nodes {
 		if x.Is == "excluded" && slices.Contains(snapshot.Real, x.Node) {
@@ -343,17 +356,20 @@ func picketReason(gv plan.GroupView, g *state.Group, snapshot GroupSnapshot) str
 	return gv.Reason.Text()
 }
 
-// Conditions are what is not as it should be, as far as this node leads.
+// Conditions returns the current anomalies and differences. It returns nil if this node is not the leader or r
+// is nil.
 func (r *Comparison) Conditions() []plan.Condition {
 	if r == nil {
-		return nil // no shadow cluster
+		return nil // the cluster is not in shadow mode
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.conditions
 }
 
-// Shadow is the answer of picket shadow. Only the leader knows where the groups are, so it is waited for.
+// Shadow returns the report that "picket shadow" prints. Only the leader knows where the groups are running, so
+// Shadow queries the leader, and waits for up to callTimeout for one to be elected. If that fails, it returns
+// this node's own records.
 func (r *Comparison) Shadow(ctx context.Context) (control.Shadow, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

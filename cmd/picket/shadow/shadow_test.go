@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStoppedGroupReason: a group that is not compared says whether the cluster file or an operator has stopped it.
+// TestStoppedGroupReason checks that a group that is not compared reports whether the cluster configuration or
+// an operator has stopped it.
 func TestStoppedGroupReason(t *testing.T) {
 	var v core.View
 	v.State.Config.Groups = []state.GroupConfig{

@@ -33,7 +33,7 @@ type receivedAlert struct {
 	Title  string
 	Text   string
 	Again  bool
-	Told   hooksim.Told
+	Told   hooksim.Notification
 }
 
 // alertReceiverMain prints what comes as a line of JSON. A line of standard input, "mute" or "speak", says whether mails are
@@ -66,7 +66,7 @@ func alertReceiverMain() error {
 	}
 	go s.Serve(mails)
 	go func() {
-		_ = http.Serve(receivers, &hooksim.Server{Got: func(x hooksim.Told) { emit(receivedAlert{By: x.Path, Told: x}) }})
+		_ = http.Serve(receivers, &hooksim.Server{OnNotification: func(x hooksim.Notification) { emit(receivedAlert{By: x.Path, Told: x}) }})
 	}()
 	go func() {
 		_ = http.Serve(hooks, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -42,7 +42,7 @@ func TestWebhooks(t *testing.T) {
 		t.Fatal(err)
 	}
 	pages := func(path string) []receivedAlert {
-		return slices.DeleteFunc(inbox.receivedVia(path), func(p receivedAlert) bool { return !p.Told.Pages })
+		return slices.DeleteFunc(inbox.receivedVia(path), func(p receivedAlert) bool { return !p.Told.OpensIncident })
 	}
 	w.runScenario("apply-warns", func(s *scenario) {
 		etc := filepath.Join(s.Lab.Dir(), "nodes", s.owner, "etc")

@@ -25,38 +25,38 @@ const (
 // RoutingKey is the one key that PagerDuty knows.
 const RoutingKey = "0123456789abcdef0123456789abcdef"
 
-// Told is one thing that a receiver has taken.
-type Told struct {
+// Notification is one thing that a receiver has taken.
+type Notification struct {
 	// Path is the receiver's.
 	Path string
 	// Key and Firing are of those that keep a list. Pages says that it begins an incident.
-	Key           string
-	Firing, Pages bool
+	Key                   string
+	Firing, OpensIncident bool
 	// Title and Text are as a person reads them.
 	Title, Text, Link string
 	// Urgency is in the receiver's own words.
 	Urgency string
-	// Until is when it ends by itself; zero: never.
-	Until time.Time
+	// ExpiresAt is when it ends by itself; zero: never.
+	ExpiresAt time.Time
 }
 
 // Server is all receivers. The zero value is ready.
 type Server struct {
-	// Got is told of all that is taken; it may be nil.
-	Got func(Told)
+	// OnNotification is told of all that is taken; it may be nil.
+	OnNotification func(Notification)
 
-	mu   sync.Mutex
-	told []Told
-	open []Told
+	mu       sync.Mutex
+	received []Notification
+	firing   []Notification
 }
 
 // ServeHTTP takes a request or refuses it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	read := map[string]func(http.Header, []byte) ([]Told, error){
-		Picket: picket, Slack: slack, Teams: teams, PagerDuty: pagerDuty, Alertmanager: alertmanager, Ntfy: ntfy,
+	parse := map[string]func(http.Header, []byte) ([]Notification, error){
+		Picket: parsePicket, Slack: parseSlack, Teams: parseTeams, PagerDuty: parsePagerDuty, Alertmanager: parseAlertmanager, Ntfy: parseNtfy,
 	}[r.URL.Path]
 	body, err := io.ReadAll(r.Body)
-	if err != nil || read == nil || r.Method != http.MethodPost {
+	if err != nil || parse == nil || r.Method != http.MethodPost {
 		http.Error(w, "nothing is at "+r.URL.String(), http.StatusNotFound)
 		return
 	}
@@ -64,14 +64,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "that is no JSON", http.StatusUnsupportedMediaType)
 		return
 	}
-	list, err := read(r.Header, body)
+	list, err := parse(r.Header, body)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
 	for _, x := range list {
 		x.Path = r.URL.Path
-		s.take(x)
+		s.record(x)
 	}
 	if r.URL.Path == Teams || r.URL.Path == PagerDuty {
 		w.WriteHeader(http.StatusAccepted)
@@ -79,33 +79,33 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, "ok")
 }
 
-func (s *Server) take(x Told) {
+func (s *Server) record(x Notification) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	same := func(o Told) bool { return o.Path == x.Path && o.Key == x.Key }
-	x.Pages = x.Firing && !slices.ContainsFunc(s.open, same)
-	if s.open = slices.DeleteFunc(s.open, same); x.Firing {
-		s.open = append(s.open, x)
+	same := func(o Notification) bool { return o.Path == x.Path && o.Key == x.Key }
+	x.OpensIncident = x.Firing && !slices.ContainsFunc(s.firing, same)
+	if s.firing = slices.DeleteFunc(s.firing, same); x.Firing {
+		s.firing = append(s.firing, x)
 	}
-	s.told = append(s.told, x)
-	if s.Got != nil {
-		s.Got(x)
+	s.received = append(s.received, x)
+	if s.OnNotification != nil {
+		s.OnNotification(x)
 	}
 }
 
-// Told is what a receiver has taken so far.
-func (s *Server) Told(path string) []Told {
+// Notifications is what a receiver has taken so far.
+func (s *Server) Notifications(path string) []Notification {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(s.told), func(x Told) bool { return x.Path != path })
+	return slices.DeleteFunc(slices.Clone(s.received), func(x Notification) bool { return x.Path != path })
 }
 
-// Open are the keys that fire at a receiver.
-func (s *Server) Open(path string) (keys []string) {
+// FiringKeys are the keys that fire at a receiver.
+func (s *Server) FiringKeys(path string) (keys []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, x := range s.open {
-		if x.Path == path && (x.Until.IsZero() || x.Until.After(time.Now())) {
+	for _, x := range s.firing {
+		if x.Path == path && (x.ExpiresAt.IsZero() || x.ExpiresAt.After(time.Now())) {
 			keys = append(keys, x.Key)
 		}
 	}
@@ -116,5 +116,5 @@ func (s *Server) Open(path string) (keys []string) {
 func (s *Server) Restart() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open = nil
+	s.firing = nil
 }

@@ -149,9 +149,9 @@ func (w *webhookHarness) addRecovery(group string) {
 func (w *webhookHarness) wantIncidents(pages, open int) {
 	w.t.Helper()
 	for _, path := range pagerPaths {
-		begun := slices.DeleteFunc(w.sim.Told(path), func(x hooksim.Told) bool { return !x.Pages })
-		if len(begun) != pages || len(w.sim.Open(path)) != open {
-			w.t.Errorf("%s: %d pages, want %d; open: %q, want %d\n%+v", path, len(begun), pages, w.sim.Open(path), open, begun)
+		begun := slices.DeleteFunc(w.sim.Notifications(path), func(x hooksim.Notification) bool { return !x.OpensIncident })
+		if len(begun) != pages || len(w.sim.FiringKeys(path)) != open {
+			w.t.Errorf("%s: %d pages, want %d; open: %q, want %d\n%+v", path, len(begun), pages, w.sim.FiringKeys(path), open, begun)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (w *webhookHarness) wantIncidents(pages, open int) {
 // wantFiringKeys demands which of picket's own keys fire.
 func (w *webhookHarness) wantFiringKeys(keys ...string) {
 	w.t.Helper()
-	if got := w.sim.Open(hooksim.Picket); !slices.Equal(slices.Sorted(slices.Values(got)), keys) {
+	if got := w.sim.FiringKeys(hooksim.Picket); !slices.Equal(slices.Sorted(slices.Values(got)), keys) {
 		w.t.Errorf("open: %q, want %q", got, keys)
 	}
 }
@@ -291,7 +291,7 @@ func TestOrderedDelivery(t *testing.T) {
 		w.setUnavailable(false)
 		w.setDown("web")
 		time.Sleep(15 * time.Second)
-		if got := w.sim.Told(hooksim.Picket); len(got) != 3 {
+		if got := w.sim.Notifications(hooksim.Picket); len(got) != 3 {
 			t.Errorf("%+v", got)
 		}
 		time.Sleep(time.Hour)
@@ -341,10 +341,10 @@ func TestAlertmanagerReminders(t *testing.T) {
 		w := newWebhookHarness(t)
 		w.setDown("web", "db")
 		time.Sleep(time.Minute)
-		was, n := w.sim.Open(hooksim.Alertmanager), len(w.c.Proposed())
+		was, n := w.sim.FiringKeys(hooksim.Alertmanager), len(w.c.Proposed())
 		w.sim.Restart()
 		time.Sleep(2 * time.Minute)
-		if got := w.sim.Open(hooksim.Alertmanager); len(was) != 1 || !slices.Equal(got, was) || len(w.c.Proposed()) != n {
+		if got := w.sim.FiringKeys(hooksim.Alertmanager); len(was) != 1 || !slices.Equal(got, was) || len(w.c.Proposed()) != n {
 			t.Errorf("%q, were %q", got, was)
 		}
 	})
@@ -409,15 +409,15 @@ func TestNothingStaysOpen(t *testing.T) {
 				w.setDown("web")
 				time.Sleep(20 * time.Minute)
 				for _, path := range pagerPaths {
-					if !slices.ContainsFunc(w.sim.Open(path), func(key string) bool { return strings.Contains(key, "critical") }) {
-						t.Errorf("web is down, and %s has %q", path, w.sim.Open(path))
+					if !slices.ContainsFunc(w.sim.FiringKeys(path), func(key string) bool { return strings.Contains(key, "critical") }) {
+						t.Errorf("web is down, and %s has %q", path, w.sim.FiringKeys(path))
 					}
 				}
 				w.setDown()
 				w.setConditions()
 				time.Sleep(maxResolutionDelay)
 				for _, path := range receiverPaths {
-					if open := w.sim.Open(path); len(open) != 0 {
+					if open := w.sim.FiringKeys(path); len(open) != 0 {
 						t.Errorf("%s: %q", path, open)
 					}
 				}

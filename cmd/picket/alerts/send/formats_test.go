@@ -71,19 +71,19 @@ func TestFormats(t *testing.T) {
 			if err := errors.Join(s.Send(t.Context(), target, begin), s.Send(t.Context(), target, end)); err != nil {
 				t.Fatal(err)
 			}
-			got := sim.Told(path)
+			got := sim.Notifications(path)
 			if len(got) != 2 || got[0].Title != begin.Title() || !strings.Contains(got[0].Text, markupText) || got[0].Link != webUIURL {
 				t.Fatalf("%+v", got)
 			}
-			if keeps := format == "" || target.KeepsIncidents(); got[0].Pages != keeps || got[1].Firing || got[1].Key != got[0].Key {
+			if keeps := format == "" || target.KeepsIncidents(); got[0].OpensIncident != keeps || got[1].Firing || got[1].Key != got[0].Key {
 				t.Errorf("%+v", got)
 			}
 			if want, ok := urgency[format]; ok && want != [2]string{got[0].Urgency, got[1].Urgency} {
 				t.Errorf("%+v", got)
 			}
 			target.Link = "https://picket.example.org/"
-			if err := s.Send(t.Context(), target, begin); err != nil || sim.Told(path)[2].Link != target.Link {
-				t.Errorf("the link of the cluster file: %v, %+v", err, sim.Told(path))
+			if err := s.Send(t.Context(), target, begin); err != nil || sim.Notifications(path)[2].Link != target.Link {
+				t.Errorf("the link of the cluster file: %v, %+v", err, sim.Notifications(path))
 			}
 		})
 	}
@@ -103,7 +103,7 @@ func TestLongestMessage(t *testing.T) {
 			}
 		}
 	}
-	if got := sim.Told(hooksim.Slack)[0].Text; !strings.HasSuffix(got, truncationNotice) {
+	if got := sim.Notifications(hooksim.Slack)[0].Text; !strings.HasSuffix(got, truncationNotice) {
 		t.Errorf("it does not say that there is more: %s", got)
 	}
 }

@@ -16,12 +16,12 @@ var (
 	slackLink     = regexp.MustCompile(`^<(https?://[^<>|]+)\|[^<>]+>$`)
 )
 
-// slackPlain reports whether a text has none of the three characters that Slack gives a meaning, but as entities.
-func slackPlain(s string) bool {
+// isSlackEscaped reports whether a text has none of the three characters that Slack gives a meaning, but as entities.
+func isSlackEscaped(s string) bool {
 	return !strings.ContainsAny(strings.NewReplacer("&amp;", "", "&lt;", "", "&gt;", "").Replace(s), "&<>")
 }
 
-func slack(_ http.Header, body []byte) ([]Told, error) {
+func parseSlack(_ http.Header, body []byte) ([]Notification, error) {
 	var m struct {
 		Text   string
 		Blocks []struct {
@@ -39,29 +39,29 @@ func slack(_ http.Header, body []byte) ([]Told, error) {
 		return nil, errors.New("no_text")
 	case len(m.Blocks) > 50:
 		return nil, errors.New("invalid_blocks")
-	case !slackPlain(m.Text):
+	case !isSlackEscaped(m.Text):
 		return nil, errors.New("the text would be read as a mention or a link")
 	}
-	x := Told{Title: slackEntities.Replace(m.Text)}
+	x := Notification{Title: slackEntities.Replace(m.Text)}
 	for _, b := range m.Blocks {
-		t, most := b.Text, map[string]int{"header": 150, "section": 3000}[b.Type]
+		t, maxLen := b.Text, map[string]int{"header": 150, "section": 3000}[b.Type]
 		plain := t.Type == "plain_text" && t.Verbatim == nil
-		marked := t.Type == "mrkdwn" && t.Emoji == nil && b.Type != "header"
+		markdown := t.Type == "mrkdwn" && t.Emoji == nil && b.Type != "header"
 		switch link := slackLink.FindStringSubmatch(t.Text); {
-		case t.Text == "" || utf8.RuneCountInString(t.Text) > most || !plain && !marked:
+		case t.Text == "" || utf8.RuneCountInString(t.Text) > maxLen || !plain && !markdown:
 			return nil, errors.New("invalid_blocks")
-		case marked && link != nil:
+		case markdown && link != nil:
 			x.Link = slackEntities.Replace(link[1])
-		case marked || !slackPlain(t.Text):
+		case markdown || !isSlackEscaped(t.Text):
 			return nil, errors.New("a block would be read as markup")
 		case b.Type == "section":
 			x.Text += slackEntities.Replace(t.Text)
 		}
 	}
-	return []Told{x}, nil
+	return []Notification{x}, nil
 }
 
-func teams(_ http.Header, body []byte) ([]Told, error) {
+func parseTeams(_ http.Header, body []byte) ([]Notification, error) {
 	var m struct {
 		Type        string
 		Attachments []struct {
@@ -86,7 +86,7 @@ func teams(_ http.Header, body []byte) ([]Told, error) {
 	if m.Attachments[0].ContentType != "application/vnd.microsoft.card.adaptive" || card.Type != "AdaptiveCard" || card.Version < "1.2" {
 		return nil, errors.New("that is no adaptive card that knows TextRuns")
 	}
-	var x Told
+	var x Notification
 	for n, b := range card.Body {
 		if b.Type != "RichTextBlock" || len(b.Inlines) != 1 || b.Inlines[0].Type != "TextRun" || b.Inlines[0].Text == "" {
 			return nil, errors.New("a block is empty, or would be read as Markdown")
@@ -102,10 +102,10 @@ func teams(_ http.Header, body []byte) ([]Told, error) {
 			return nil, errors.New("a webhook cannot have that action")
 		}
 	}
-	return []Told{x}, nil
+	return []Notification{x}, nil
 }
 
-func ntfy(h http.Header, body []byte) ([]Told, error) {
+func parseNtfy(h http.Header, body []byte) ([]Notification, error) {
 	title, err := new(mime.WordDecoder).DecodeHeader(h.Get("X-Title"))
 	switch {
 	case len(body) >= 4096 || !utf8.Valid(body):
@@ -115,5 +115,5 @@ func ntfy(h http.Header, body []byte) ([]Told, error) {
 	case err != nil || h.Get("Content-Type") == "text/markdown" || json.Valid(body):
 		return nil, errors.New("a person could not read that")
 	}
-	return []Told{{Title: title, Text: string(body), Link: h.Get("X-Click"), Urgency: h.Get("X-Priority")}}, nil
+	return []Notification{{Title: title, Text: string(body), Link: h.Get("X-Click"), Urgency: h.Get("X-Priority")}}, nil
 }

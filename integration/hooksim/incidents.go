@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// picket is a program that keeps a list by the keys of picket's own JSON.
-func picket(_ http.Header, body []byte) (list []Told, err error) {
+// parsePicket is a program that keeps a list by the keys of picket's own JSON.
+func parsePicket(_ http.Header, body []byte) (list []Notification, err error) {
 	var m struct {
 		Title, Link string
 		Items       []struct{ Key, Status, Severity, Text string }
@@ -24,12 +24,12 @@ func picket(_ http.Header, body []byte) (list []Told, err error) {
 		if i.Key == "" || i.Status != "firing" && i.Status != "resolved" {
 			return nil, errors.New("an item lacks its key or its status")
 		}
-		list = append(list, Told{Key: i.Key, Firing: i.Status == "firing", Title: m.Title, Text: i.Text, Link: m.Link, Urgency: i.Severity})
+		list = append(list, Notification{Key: i.Key, Firing: i.Status == "firing", Title: m.Title, Text: i.Text, Link: m.Link, Urgency: i.Severity})
 	}
 	return list, nil
 }
 
-func pagerDuty(_ http.Header, body []byte) ([]Told, error) {
+func parsePagerDuty(_ http.Header, body []byte) ([]Notification, error) {
 	var e struct {
 		RoutingKey string `json:"routing_key"`
 		Action     string `json:"event_action"`
@@ -43,7 +43,7 @@ func pagerDuty(_ http.Header, body []byte) ([]Told, error) {
 	}
 	err := json.Unmarshal(body, &e)
 	p := e.Payload
-	x := Told{Key: e.DedupKey, Firing: e.Action == "trigger", Title: p.Summary, Text: p.Details.Text, Urgency: p.Severity}
+	x := Notification{Key: e.DedupKey, Firing: e.Action == "trigger", Title: p.Summary, Text: p.Details.Text, Urgency: p.Severity}
 	switch {
 	case err != nil || len(body) > 512<<10:
 		return nil, errors.New("the event is invalid")
@@ -63,12 +63,12 @@ func pagerDuty(_ http.Header, body []byte) ([]Told, error) {
 			return nil, errors.New("a link has no href")
 		}
 	}
-	return []Told{x}, nil
+	return []Notification{x}, nil
 }
 
-var labelName = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
+var labelNamePattern = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
 
-func alertmanager(_ http.Header, body []byte) (list []Told, err error) {
+func parseAlertmanager(_ http.Header, body []byte) (list []Notification, err error) {
 	var alerts []struct {
 		Labels, Annotations map[string]string
 		StartsAt, EndsAt    time.Time
@@ -80,7 +80,7 @@ func alertmanager(_ http.Header, body []byte) (list []Told, err error) {
 	for _, a := range alerts {
 		for _, set := range []map[string]string{a.Labels, a.Annotations} {
 			for name := range set {
-				if !labelName.MatchString(name) {
+				if !labelNamePattern.MatchString(name) {
 					return nil, fmt.Errorf("invalid name %q", name)
 				}
 			}
@@ -94,14 +94,14 @@ func alertmanager(_ http.Header, body []byte) (list []Told, err error) {
 		case a.EndsAt.Before(a.StartsAt), firing && a.StartsAt.IsZero():
 			return nil, errors.New("it would not start before its end")
 		}
-		list = append(list, Told{
-			Key:     fmt.Sprint(a.Labels), // all of them, sorted
-			Firing:  firing,
-			Title:   a.Annotations["summary"],
-			Text:    a.Annotations["description"],
-			Link:    a.GeneratorURL,
-			Urgency: a.Labels["severity"],
-			Until:   a.EndsAt,
+		list = append(list, Notification{
+			Key:       fmt.Sprint(a.Labels), // all of them, sorted
+			Firing:    firing,
+			Title:     a.Annotations["summary"],
+			Text:      a.Annotations["description"],
+			Link:      a.GeneratorURL,
+			Urgency:   a.Labels["severity"],
+			ExpiresAt: a.EndsAt,
 		})
 	}
 	return list, nil

@@ -261,7 +261,7 @@ func (w *simCluster) runOwners() {
 	}
 }
 
-// chooseRunningNode returns the node on which a group runs, or "".
+// runsOn returns the node on which a group runs, or "".
 func (w *simCluster) runsOn(name ids.Group) ids.Node {
 	if g := w.state.Group(name); g != nil && g.Phase == state.PhaseStarted && w.isOwnerAlive(g) {
 		return g.Owner.Node

@@ -50,7 +50,7 @@ func (o *prediction) groupWait(g ids.Group, what string) []wait {
 	return []wait{{group: g, effect: fmt.Sprintf("group %s %s", g, what), cause: findGroupView(o.forecast.Groups, g).Reason}}
 }
 
-// chooseRunningNode returns the node on which a group is predicted to run, or "".
+// runsOn returns the node on which a group is predicted to run, or "".
 func (o *prediction) runsOn(name ids.Group) ids.Node {
 	g := o.forecast.State.Group(name)
 	if g == nil || g.Phase != state.PhaseStarted || findGroupView(o.forecast.Groups, name).State == "held" {

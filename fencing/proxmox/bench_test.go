@@ -19,7 +19,7 @@ func BenchmarkVerify(b *testing.B) {
 	}
 	r.waitIdle()
 	bytes, _ := r.s.Traffic()
-	b.ReportMetric(float64(len(r.s.Asked()))/float64(b.N), "requests/op")
+	b.ReportMetric(float64(len(r.s.Requests()))/float64(b.N), "requests/op")
 	b.ReportMetric(float64(bytes)/float64(b.N), "wire-B/op")
 }
 

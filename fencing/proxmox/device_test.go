@@ -81,7 +81,9 @@ func newFixture(t testing.TB, change func(*fixture)) *fixture {
 func (r *fixture) addServer() *httpsim.Server {
 	serve := r.c.Serve
 	if r.net != nil {
-		serve = func() (*httpsim.Server, error) { return httpsim.On(r.net.Listen(), r.c, httpsim.Certificate{}) }
+		serve = func() (*httpsim.Server, error) {
+			return httpsim.NewWithListener(r.net.Listen(), r.c, httpsim.Certificate{})
+		}
 	}
 	s, err := serve()
 	if err != nil {
@@ -234,12 +236,12 @@ func TestPower(t *testing.T) {
 			detail:  "give it VM.PowerMgmt on /vms/101",
 		},
 		"lost answer": {
-			fault:    []httpsim.Fault{{Path: "POST", Times: 1, Lost: true}},
+			fault:    []httpsim.Fault{{Path: "POST", Times: 1, DropResponse: true}},
 			outcome:  fencing.OutcomeOff,
 			commands: []string{stopCommand},
 		},
 		"silent": {
-			fault:    []httpsim.Fault{{Silent: true}},
+			fault:    []httpsim.Fault{{Hang: true}},
 			within:   300 * time.Millisecond,
 			outcome:  fencing.OutcomeExpired,
 			identity: fencing.IdentityUnproven,
@@ -249,7 +251,7 @@ func TestPower(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newFixture(t, c.with)
-				r.s.Break(c.fault...)
+				r.s.InjectFaults(c.fault...)
 				if c.identity == "" {
 					c.identity = fencing.IdentityMatched
 				}
@@ -356,13 +358,13 @@ func TestVerify(t *testing.T) {
 // TestFallbackToOtherServer checks that fencing succeeds through another Proxmox node, however the first one
 // fails.
 func TestFallbackToOtherServer(t *testing.T) {
-	for name, f := range map[string]httpsim.Fault{"silent": {Silent: true}, "cut": {Cut: true}, "gone": {},
+	for name, f := range map[string]httpsim.Fault{"silent": {Hang: true}, "cut": {Disconnect: true}, "gone": {},
 		"without quorum": {Status: 500}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newFixture(t, nil)
 				r.addServer()
-				r.s.Break(f)
+				r.s.InjectFaults(f)
 				if name == "gone" {
 					r.s.Close()
 				}

@@ -20,7 +20,7 @@ func BenchmarkVerify(b *testing.B) {
 	}
 	r.waitIdle()
 	bytes, _ := r.b.Traffic()
-	b.ReportMetric(float64(len(r.b.Asked()))/float64(b.N), "requests/op")
+	b.ReportMetric(float64(len(r.b.Requests()))/float64(b.N), "requests/op")
 	b.ReportMetric(float64(bytes)/float64(b.N), "wire-B/op")
 }
 

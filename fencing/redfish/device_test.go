@@ -155,8 +155,8 @@ func TestOffAndOn(t *testing.T) {
 		}
 		if want := []string{"GET /redfish/v1/Systems", "GET /redfish/v1/Systems/1",
 			"POST /redfish/v1/Systems/1/Actions/ComputerSystem.Reset", "GET /redfish/v1/Systems/1",
-			"GET /redfish/v1/Systems/1"}; !slices.Equal(r.b.Asked(), want) {
-			t.Errorf("asked %q", r.b.Asked())
+			"GET /redfish/v1/Systems/1"}; !slices.Equal(r.b.Requests(), want) {
+			t.Errorf("asked %q", r.b.Requests())
 		}
 		rep := r.power(fencing.OpOn, longTimeout)
 		if rep.Outcome != fencing.OutcomeOn || !r.b.Running(0) {
@@ -287,7 +287,7 @@ func TestPower(t *testing.T) {
 			detail:  "offers no reset of type ForceOff",
 		},
 		"lost answer": {
-			fault:    []httpsim.Fault{{Path: "POST", Times: 1, Lost: true}},
+			fault:    []httpsim.Fault{{Path: "POST", Times: 1, DropResponse: true}},
 			outcome:  fencing.OutcomeOff,
 			commands: []string{forceOffCommand},
 		},
@@ -304,7 +304,7 @@ func TestPower(t *testing.T) {
 			commands: nil,
 		},
 		"silent": {
-			fault:    []httpsim.Fault{{Silent: true}},
+			fault:    []httpsim.Fault{{Hang: true}},
 			within:   300 * time.Millisecond,
 			outcome:  fencing.OutcomeExpired,
 			identity: fencing.IdentityUnproven,
@@ -317,7 +317,7 @@ func TestPower(t *testing.T) {
 					c.with = func(*fixture, *redfishsim.Options) {}
 				}
 				r := newFixture(t, c.with)
-				r.b.Break(c.fault...)
+				r.b.InjectFaults(c.fault...)
 				if c.identity == "" {
 					c.identity = fencing.IdentityMatched
 				}
@@ -393,7 +393,7 @@ func TestVerify(t *testing.T) {
 			Times:  1,
 			Header: map[string]string{"Location": "/redfish/v1/Systems/"},
 		}},
-		"cut": {fault: httpsim.Fault{Cut: true}, want: call.FaultTimeout, detail: "closed the connection"},
+		"cut": {fault: httpsim.Fault{Disconnect: true}, want: call.FaultTimeout, detail: "closed the connection"},
 		"echo": {
 			fault:  httpsim.Fault{Status: 400, Body: testPass, Header: map[string]string{"Location": testPass}},
 			want:   call.FaultProtocol,
@@ -428,8 +428,8 @@ func TestVerify(t *testing.T) {
 					c.with = func(*fixture, *redfishsim.Options) {}
 				}
 				r := newFixture(t, c.with)
-				if c.fault.Status != 0 || c.fault.Cut {
-					r.b.Break(c.fault)
+				if c.fault.Status != 0 || c.fault.Disconnect {
+					r.b.InjectFaults(c.fault)
 				}
 				ctx, cancel := context.WithTimeout(context.Background(), longTimeout)
 				defer cancel()
@@ -464,7 +464,7 @@ func TestSystemSelection(t *testing.T) {
 			o.Systems = []*redfishsim.System{{ID: "a", UUID: otherUUID, On: true}, {ID: "b", UUID: testUUID, On: true}}
 		}
 		r := newFixture(t, blade)
-		r.b.Break(httpsim.Fault{Path: "Systems/a", Times: 1, Status: 500})
+		r.b.InjectFaults(httpsim.Fault{Path: "Systems/a", Times: 1, Status: 500})
 		r.expect(r.power(fencing.OpOff, longTimeout), fencing.OutcomeOff, fencing.IdentityMatched, "", "ForceOff of b")
 		r.o.System = "a"
 		r.resetDevice()
@@ -504,13 +504,13 @@ func TestPagedSystemList(t *testing.T) {
 		}
 		for _, next := range []string{"/redfish/v1/Systems", "https://elsewhere/", "/redfish/v1/nothing"} {
 			r = newFixture(t)
-			r.b.Break(httpsim.Fault{Path: "Systems/1", Delay: time.Millisecond}, httpsim.Fault{
+			r.b.InjectFaults(httpsim.Fault{Path: "Systems/1", Delay: time.Millisecond}, httpsim.Fault{
 				Path:   "Systems",
 				Status: 200,
 				Body:   `{"Members":[{"@odata.id":"/redfish/v1/Systems/1"}],"Members@odata.nextLink":"` + next + `"}`,
 			})
-			if _, err := r.d.Verify(context.Background()); err != nil || len(r.b.Asked()) > 3 {
-				t.Errorf("behind the list is %s: %v after %d requests", next, err, len(r.b.Asked()))
+			if _, err := r.d.Verify(context.Background()); err != nil || len(r.b.Requests()) > 3 {
+				t.Errorf("behind the list is %s: %v after %d requests", next, err, len(r.b.Requests()))
 			}
 		}
 	})
@@ -522,7 +522,7 @@ func TestFillerUUIDAfterPowerOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
 		const zeros = `{"UUID":"00000000-0000-0000-0000-000000000000","PowerState":"Off"}`
-		r.b.Break(httpsim.Fault{Path: "GET /redfish/v1/Systems/1", Times: 1, Delay: time.Millisecond},
+		r.b.InjectFaults(httpsim.Fault{Path: "GET /redfish/v1/Systems/1", Times: 1, Delay: time.Millisecond},
 			httpsim.Fault{Path: "GET /redfish/v1/Systems/1", Status: 200, Body: zeros})
 		r.expect(r.power(fencing.OpOff, longTimeout), fencing.OutcomeOff, fencing.IdentityMatched, "", forceOffCommand)
 	})
@@ -564,8 +564,8 @@ func TestUntrustedCertificate(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 				continue
 			}
-			if len(r.b.Asked()) > 0 {
-				t.Errorf("%s: a server that is not known was asked %q", name, r.b.Asked())
+			if len(r.b.Requests()) > 0 {
+				t.Errorf("%s: a server that is not known was asked %q", name, r.b.Requests())
 			}
 			_, seen, _ := strings.Cut(fencing.ClipDetail(err.Error()), "fingerprint: ")
 			p, err := https.ParseFingerprint(seen)

@@ -32,9 +32,9 @@ type Fault struct {
 	Times int
 	// Delay comes before anything else.
 	Delay time.Duration
-	// Silent never answers, Cut ends the connection at once, Lost does so in place of an answer, after what was asked
+	// Hang never answers, Cut ends the connection at once, Lost does so in place of an answer, after what was asked
 	// has been carried out.
-	Silent, Cut, Lost bool
+	Hang, Disconnect, DropResponse bool
 	// Status, Header and Body are the answer, in place of the one that is right.
 	Status int
 	Header map[string]string
@@ -49,17 +49,17 @@ type Certificate struct {
 
 // Server is one server.
 type Server struct {
-	handler http.Handler
-	http    http.Server
-	listen  net.Listener
-	cert    tls.Certificate
-	bytes   atomic.Int64
-	dials   atomic.Int64
-	done    chan struct{}
+	handler     http.Handler
+	http        http.Server
+	listener    net.Listener
+	cert        tls.Certificate
+	bytes       atomic.Int64
+	connections atomic.Int64
+	done        chan struct{}
 
-	mu     sync.Mutex
-	faults []*Fault
-	asked  []string
+	mu       sync.Mutex
+	faults   []*Fault
+	requests []string
 }
 
 // New starts a server on a free port of 127.0.0.1.
@@ -68,17 +68,17 @@ func New(h http.Handler, c Certificate) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return On(l, h, c)
+	return NewWithListener(l, h, c)
 }
 
-// On starts a server on a socket, which is its own from then on.
-func On(l net.Listener, h http.Handler, c Certificate) (*Server, error) {
-	cert, err := c.make()
+// NewWithListener starts a server on a socket, which is its own from then on.
+func NewWithListener(l net.Listener, h http.Handler, c Certificate) (*Server, error) {
+	cert, err := c.generate()
 	if err != nil {
 		_ = l.Close()
 		return nil, err
 	}
-	s := &Server{handler: h, cert: cert, listen: l, done: make(chan struct{})}
+	s := &Server{handler: h, cert: cert, listener: l, done: make(chan struct{})}
 	s.http = http.Server{
 		Handler:           s,
 		ErrorLog:          log.New(discard{}, "", 0),
@@ -87,7 +87,7 @@ func On(l net.Listener, h http.Handler, c Certificate) (*Server, error) {
 	}
 	go func() {
 		defer close(s.done)
-		_ = s.http.ServeTLS(&counted{l, s}, "", "")
+		_ = s.http.ServeTLS(&countingListener{l, s}, "", "")
 	}()
 	return s, nil
 }
@@ -103,7 +103,7 @@ func (s *Server) Close() {
 }
 
 // Addr is where it listens.
-func (s *Server) Addr() netip.AddrPort { return netip.MustParseAddrPort(s.listen.Addr().String()) }
+func (s *Server) Addr() netip.AddrPort { return netip.MustParseAddrPort(s.listener.Addr().String()) }
 
 // PEM is its certificate, which has signed itself.
 func (s *Server) PEM() []byte {
@@ -116,8 +116,8 @@ func (s *Server) Fingerprint() string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Break makes requests go wrong, each by the first fault that hits it; Mend ends all faults.
-func (s *Server) Break(f ...Fault) {
+// InjectFaults makes requests go wrong, each by the first fault that hits it; Mend ends all faults.
+func (s *Server) InjectFaults(f ...Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range f {
@@ -125,31 +125,31 @@ func (s *Server) Break(f ...Fault) {
 	}
 }
 
-// Mend ends all faults.
-func (s *Server) Mend() {
+// ClearFaults ends all faults.
+func (s *Server) ClearFaults() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.faults = nil
 }
 
-// Asked is what has come so far, as "METHOD /path".
-func (s *Server) Asked() []string {
+// Requests is what has come so far, as "METHOD /path".
+func (s *Server) Requests() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]string(nil), s.asked...)
+	return append([]string(nil), s.requests...)
 }
 
 // Traffic counts bytes in both directions, TLS included, and connections.
-func (s *Server) Traffic() (bytes, connections int64) { return s.bytes.Load(), s.dials.Load() }
+func (s *Server) Traffic() (bytes, connections int64) { return s.bytes.Load(), s.connections.Load() }
 
-// fault notes a request and finds what is wrong with its answer.
-func (s *Server) fault(r *http.Request) *Fault {
+// matchFault notes a request and finds what is wrong with its answer.
+func (s *Server) matchFault(r *http.Request) *Fault {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	what := r.Method + " " + r.URL.Path
-	s.asked = append(s.asked, what)
+	request := r.Method + " " + r.URL.Path
+	s.requests = append(s.requests, request)
 	for i, f := range s.faults {
-		if !strings.Contains(what, f.Path) {
+		if !strings.Contains(request, f.Path) {
 			continue
 		}
 		if f.Times--; f.Times == 0 {
@@ -162,12 +162,12 @@ func (s *Server) fault(r *http.Request) *Fault {
 
 // ServeHTTP answers, or does what is wrong.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	f := s.fault(r)
+	f := s.matchFault(r)
 	if f == nil {
 		s.handler.ServeHTTP(w, r)
 		return
 	}
-	if f.Silent {
+	if f.Hang {
 		_, _ = io.Copy(io.Discard, r.Body) // else the end of the connection is not seen
 		<-r.Context().Done()
 		return
@@ -178,10 +178,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case <-r.Context().Done():
 		}
 	}
-	if f.Lost {
-		s.handler.ServeHTTP(nowhere{http.Header{}}, r)
+	if f.DropResponse {
+		s.handler.ServeHTTP(discardResponse{http.Header{}}, r)
 	}
-	if f.Lost || f.Cut {
+	if f.DropResponse || f.Disconnect {
 		panic(http.ErrAbortHandler)
 	}
 	if f.Status == 0 {
@@ -195,46 +195,46 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write([]byte(f.Body))
 }
 
-// nowhere is where an answer goes that is lost.
-type nowhere struct{ h http.Header }
+// discardResponse is where an answer goes that is lost.
+type discardResponse struct{ h http.Header }
 
-func (n nowhere) Header() http.Header         { return n.h }
-func (n nowhere) WriteHeader(int)             {}
-func (n nowhere) Write(p []byte) (int, error) { return len(p), nil }
+func (n discardResponse) Header() http.Header         { return n.h }
+func (n discardResponse) WriteHeader(int)             {}
+func (n discardResponse) Write(p []byte) (int, error) { return len(p), nil }
 
-type counted struct {
+type countingListener struct {
 	net.Listener
 	s *Server
 }
 
-func (l *counted) Accept() (net.Conn, error) {
+func (l *countingListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	l.s.dials.Add(1)
-	return &counting{c, l.s}, nil
+	l.s.connections.Add(1)
+	return &countingConn{c, l.s}, nil
 }
 
-type counting struct {
+type countingConn struct {
 	net.Conn
 	s *Server
 }
 
-func (c *counting) Read(p []byte) (int, error) {
+func (c *countingConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.s.bytes.Add(int64(n))
 	return n, err
 }
 
-func (c *counting) Write(p []byte) (int, error) {
+func (c *countingConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	c.s.bytes.Add(int64(n))
 	return n, err
 }
 
-// make makes a certificate that signs itself, as those of BMCs do.
-func (c Certificate) make() (tls.Certificate, error) {
+// generate makes a certificate that signs itself, as those of BMCs do.
+func (c Certificate) generate() (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return tls.Certificate{}, err

@@ -83,7 +83,7 @@ func New(o Options) (*BMC, error) {
 	b := &BMC{opt: o, sessions: map[string]string{}}
 	var err error
 	if o.Listener != nil {
-		b.Server, err = httpsim.On(o.Listener, b, o.Certificate)
+		b.Server, err = httpsim.NewWithListener(o.Listener, b, o.Certificate)
 	} else {
 		b.Server, err = httpsim.New(b, o.Certificate)
 	}

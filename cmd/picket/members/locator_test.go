@@ -83,7 +83,7 @@ func (n *testLocator) addressOf(name ids.Node) netip.Addr {
 	return parseAddrs(peers[slices.IndexFunc(peers, func(p Peer) bool { return p.Name == name })].Links)[0]
 }
 
-// searchAll lets every node search, as Follow would, often enough for addresses to spread through the cluster.
+// searchAll lets every node search, as Run would, often enough for addresses to spread through the cluster.
 func searchAll(t *testing.T, nodes []*testLocator) {
 	for range nodes {
 		for _, n := range nodes {

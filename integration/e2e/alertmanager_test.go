@@ -64,12 +64,12 @@ func (p *pagerInbox) expectMails(s *scenario, watch time.Duration, want ...strin
 	s.Helper()
 	end := time.Now().Add(watch)
 	err := cluster.PollUntil(s.ctx, watch+settleTimeout, func() (string, error) {
-		if len(p.smtp.Letters()) < p.consumed+len(want) || time.Now().Before(end) {
+		if len(p.smtp.Messages()) < p.consumed+len(want) || time.Now().Before(end) {
 			return "mail", nil
 		}
 		return "", nil
 	})
-	got := pager.Subjects(p.smtp.Letters())[p.consumed:]
+	got := pager.Subjects(p.smtp.Messages())[p.consumed:]
 	p.consumed += len(got)
 	if len(got) > 0 {
 		s.Logf("mail: %q", got)

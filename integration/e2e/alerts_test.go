@@ -46,7 +46,7 @@ func alertReceiverMain() error {
 		defer mu.Unlock()
 		_ = out.Encode(p) // nobody reads: the story is over
 	}
-	s := smtptest.Server{Got: func(l smtptest.Letter) {
+	s := smtptest.Server{OnMessage: func(l smtptest.Message) {
 		_, body, _ := strings.Cut(l.Data, "\n\n")
 		body = strings.ReplaceAll(body, "=\n", "") // quoted-printable
 		emit(receivedAlert{By: "mail", ID: l.Header("Message-ID"), Thread: l.Header("In-Reply-To"), Title: l.Header("Subject"), Text: body,
@@ -80,7 +80,7 @@ func alertReceiverMain() error {
 		}))
 	}()
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
-		s.Mute(in.Text() == "mute")
+		s.DropAcks(in.Text() == "mute")
 	}
 	return nil
 }

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// Letter is one mail.
-type Letter struct {
+// Message is one mail.
+type Message struct {
 	From, To string
 	// Greeting is how the client has named itself.
 	Greeting string
@@ -27,18 +27,18 @@ type Letter struct {
 }
 
 // Header is the value of a header on one line, as it stands there.
-func (l Letter) Header(name string) string {
+func (l Message) Header(name string) string {
 	head, _, _ := strings.Cut(l.Data, "\n\n")
-	value, in := "", false
+	value, inHeader := "", false
 	for line := range strings.SplitSeq(head, "\n") {
 		key, rest, ok := strings.Cut(line, ":")
 		switch {
 		case strings.HasPrefix(line, " ") || strings.HasPrefix(line, "\t"):
-			if in {
+			if inHeader {
 				value += " " + strings.TrimSpace(line)
 			}
 		default:
-			if in = ok && strings.EqualFold(key, name); in {
+			if inHeader = ok && strings.EqualFold(key, name); inHeader {
 				value = strings.TrimSpace(rest)
 			}
 		}
@@ -53,34 +53,34 @@ type Server struct {
 	// Strict has it refuse recipients where the greeting or the sender has no full domain name, as Postfix does with
 	// reject_non_fqdn_helo_hostname and reject_non_fqdn_sender. An address in brackets passes.
 	Strict bool
-	// Got is told of each mail before it is answered; it may be nil.
-	Got func(Letter)
+	// OnMessage is told of each mail before it is answered; it may be nil.
+	OnMessage func(Message)
 
-	mu      sync.Mutex
-	letters []Letter
-	refuse  string // an answer in the place of that to RCPT; "": none
-	mute    bool   // it takes mails and does not answer
+	mu        sync.Mutex
+	messages  []Message
+	rcptReply string // an answer in the place of that to RCPT; "": none
+	dropAck   bool   // it takes mails and does not answer
 }
 
-// Refuse has it answer each recipient with a code and a text from now on; "" ends that.
-func (s *Server) Refuse(answer string) {
+// RejectRecipients has it answer each recipient with a code and a text from now on; "" ends that.
+func (s *Server) RejectRecipients(reply string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refuse = answer
+	s.rcptReply = reply
 }
 
-// Mute has it keep mails and hang up without an answer.
-func (s *Server) Mute(on bool) {
+// DropAcks has it keep mails and hang up without an answer.
+func (s *Server) DropAcks(on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mute = on
+	s.dropAck = on
 }
 
-// Letters are those that came so far.
-func (s *Server) Letters() []Letter {
+// Messages are those that came so far.
+func (s *Server) Messages() []Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.letters)
+	return slices.Clone(s.messages)
 }
 
 // Serve answers until the listener is closed.
@@ -95,77 +95,77 @@ func (s *Server) Serve(ln net.Listener) {
 		wg.Go(func() {
 			defer c.Close()
 			_ = c.SetDeadline(time.Now().Add(time.Minute))
-			s.talk(c)
+			s.serveConn(c)
 		})
 	}
 }
 
-func (s *Server) talk(c net.Conn) {
-	var l Letter
+func (s *Server) serveConn(c net.Conn) {
+	var msg Message
 	in := bufio.NewReader(c)
-	say := func(line string) { _, _ = c.Write([]byte(line + "\r\n")) }
-	say("220 smtptest")
+	reply := func(line string) { _, _ = c.Write([]byte(line + "\r\n")) }
+	reply("220 smtptest")
 	for {
 		line, err := in.ReadString('\n')
 		if err != nil {
 			return
 		}
 		line = strings.TrimRight(line, "\r\n")
-		word, rest, _ := strings.Cut(line, " ")
-		switch strings.ToUpper(word) {
+		verb, rest, _ := strings.Cut(line, " ")
+		switch strings.ToUpper(verb) {
 		case "EHLO":
-			l.Greeting = rest
-			say("250-smtptest")
-			if s.TLS != nil && !l.Secure {
-				say("250-STARTTLS")
+			msg.Greeting = rest
+			reply("250-smtptest")
+			if s.TLS != nil && !msg.Secure {
+				reply("250-STARTTLS")
 			}
-			say("250 AUTH PLAIN")
+			reply("250 AUTH PLAIN")
 		case "STARTTLS":
-			say("220 go on")
+			reply("220 go on")
 			t := tls.Server(c, s.TLS)
 			if t.Handshake() != nil {
 				return
 			}
-			c, in, l = t, bufio.NewReader(t), Letter{Secure: true}
-			say = func(line string) { _, _ = t.Write([]byte(line + "\r\n")) }
+			c, in, msg = t, bufio.NewReader(t), Message{Secure: true}
+			reply = func(line string) { _, _ = t.Write([]byte(line + "\r\n")) }
 		case "AUTH":
 			b, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(rest, "PLAIN "))
 			if parts := strings.Split(string(b), "\x00"); len(parts) == 3 {
-				l.User, l.Password = parts[1], parts[2]
+				msg.User, msg.Password = parts[1], parts[2]
 			}
-			say("235 welcome")
+			reply("235 welcome")
 		case "MAIL":
-			l.From, l.To = address(rest), ""
-			say("250 ok")
+			msg.From, msg.To = parseAddress(rest), ""
+			reply("250 ok")
 		case "RCPT":
 			s.mu.Lock()
-			no := s.refuse
+			rejection := s.rcptReply
 			s.mu.Unlock()
-			if s.Strict && no == "" {
-				no = unqualified(l)
+			if s.Strict && rejection == "" {
+				rejection = rejectUnqualified(msg)
 			}
-			if l.To = address(rest); no != "" {
-				say(no)
+			if msg.To = parseAddress(rest); rejection != "" {
+				reply(rejection)
 				continue
 			}
-			say("250 ok")
+			reply("250 ok")
 		case "DATA":
-			say("354 go on")
-			if !s.data(in, &l) {
+			reply("354 go on")
+			if !s.receiveData(in, &msg) {
 				return
 			}
-			say("250 kept")
+			reply("250 kept")
 		case "QUIT":
-			say("221 bye")
+			reply("221 bye")
 			return
 		default:
-			say("250 ok")
+			reply("250 ok")
 		}
 	}
 }
 
-// data reads a mail, and reports whether it is to be answered.
-func (s *Server) data(in *bufio.Reader, l *Letter) bool {
+// receiveData reads a mail, and reports whether it is to be answered.
+func (s *Server) receiveData(in *bufio.Reader, msg *Message) bool {
 	var b strings.Builder
 	for {
 		line, err := in.ReadString('\n')
@@ -178,37 +178,37 @@ func (s *Server) data(in *bufio.Reader, l *Letter) bool {
 		}
 		b.WriteString(strings.TrimPrefix(line, ".") + "\n")
 	}
-	l.Data = b.String()
-	if s.Got != nil {
-		s.Got(*l)
+	msg.Data = b.String()
+	if s.OnMessage != nil {
+		s.OnMessage(*msg)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.letters = append(s.letters, *l)
-	return !s.mute
+	s.messages = append(s.messages, *msg)
+	return !s.dropAck
 }
 
-// unqualified is the answer to a client that has used a name without a domain; "" where it has not.
-func unqualified(l Letter) string {
-	full := func(name string) bool {
+// rejectUnqualified is the answer to a client that has used a name without a domain; "" where it has not.
+func rejectUnqualified(msg Message) string {
+	isQualified := func(name string) bool {
 		if inner, ok := strings.CutPrefix(name, "["); ok {
-			inner, six := strings.CutPrefix(strings.TrimSuffix(inner, "]"), "IPv6:")
+			inner, isIPv6 := strings.CutPrefix(strings.TrimSuffix(inner, "]"), "IPv6:")
 			ip, err := netip.ParseAddr(inner)
-			return err == nil && ip.Is6() == six
+			return err == nil && ip.Is6() == isIPv6
 		}
 		_, err := netip.ParseAddr(name)
 		return err != nil && strings.Contains(strings.Trim(name, "."), ".")
 	}
 	switch {
-	case !full(l.Greeting):
-		return "504 5.5.2 the greeting " + l.Greeting + " is not fully qualified"
-	case !full(l.From[strings.LastIndexByte(l.From, '@')+1:]):
-		return "504 5.5.2 the sender " + l.From + " is not fully qualified"
+	case !isQualified(msg.Greeting):
+		return "504 5.5.2 the greeting " + msg.Greeting + " is not fully qualified"
+	case !isQualified(msg.From[strings.LastIndexByte(msg.From, '@')+1:]):
+		return "504 5.5.2 the sender " + msg.From + " is not fully qualified"
 	}
 	return ""
 }
 
-func address(s string) string {
+func parseAddress(s string) string {
 	_, s, _ = strings.Cut(s, "<")
 	s, _, _ = strings.Cut(s, ">")
 	return s

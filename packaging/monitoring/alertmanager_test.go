@@ -48,8 +48,8 @@ func TestAlertmanager(t *testing.T) {
 			t.Fatal(r.Status)
 		}
 		want = slices.Sorted(slices.Values(append(want, mails...)))
-		wait.Until(t, time.Minute, "the mail has come", func() bool { return len(box.Letters()) >= len(want) })
-		if got := slices.Sorted(slices.Values(pager.Subjects(box.Letters()))); !slices.Equal(got, want) {
+		wait.Until(t, time.Minute, "the mail has come", func() bool { return len(box.Messages()) >= len(want) })
+		if got := slices.Sorted(slices.Values(pager.Subjects(box.Messages()))); !slices.Equal(got, want) {
 			t.Fatalf("got  %q\nwant %q", got, want)
 		}
 	}
@@ -61,7 +61,7 @@ func TestAlertmanager(t *testing.T) {
 		services[i].EndsAt = time.Now()
 	}
 	post(services, "oncall: Resolved: db is down (and 1 more)")
-	if text := box.Letters()[0].Data; !strings.Contains(text, "no leader.\nLook at it.") || strings.Contains(text, "text/html") {
+	if text := box.Messages()[0].Data; !strings.Contains(text, "no leader.\nLook at it.") || strings.Contains(text, "text/html") {
 		t.Errorf("the first mail:\n%s", text)
 	}
 }

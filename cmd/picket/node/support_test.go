@@ -188,7 +188,7 @@ func (a *canarySet) clusterFile(tc *testCluster) string {
 	}
 	t.Cleanup(func() { ln.Close() })
 	mail, password := &smtptest.Server{}, a.specialCharCanary("mail password_file", exposedToNobody)
-	mail.Refuse("550 no relay for " + base64.StdEncoding.EncodeToString([]byte("\x00picket\x00"+password)))
+	mail.RejectRecipients("550 no relay for " + base64.StdEncoding.EncodeToString([]byte("\x00picket\x00"+password)))
 	go mail.Serve(ln)
 	mailFile := a.secretFile(password + "\r\n")
 	for _, dir := range []string{ocf.Root, "/etc/init.d"} {

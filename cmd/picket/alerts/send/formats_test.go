@@ -206,7 +206,7 @@ func TestStrictRelay(t *testing.T) {
 			}
 			continue
 		}
-		got := relay.Letters()
+		got := relay.Messages()
 		if err != nil || warning != "" || got[0].Greeting != c.greeting || got[0].From != c.sender || !strings.Contains(got[0].Data, "\nWeb UI: https://192.0.2.1:6942/") {
 			t.Errorf("%+v: %q, %v, %+v", c, warning, err, got)
 		}

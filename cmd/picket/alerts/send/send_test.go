@@ -100,7 +100,7 @@ func TestMail(t *testing.T) {
 	if err := newSender(t).Send(t.Context(), target, l); err != nil {
 		t.Fatal(err)
 	}
-	list := s.Letters()
+	list := s.Messages()
 	if len(list) != 1 {
 		t.Fatalf("%d mails", len(list))
 	}
@@ -139,12 +139,12 @@ func TestMailFails(t *testing.T) {
 			t.Errorf("%v, want %q, perhaps sent: %t", err, want, maybe)
 		}
 	}
-	s.Refuse("550 no such user " + canary)
+	s.RejectRecipients("550 no such user " + canary)
 	try(false, `550 "no such user ***"`)
-	s.Refuse("")
-	s.Mute(true)
+	s.RejectRecipients("")
+	s.DropAcks(true)
 	try(true, at)
-	s.Mute(false)
+	s.DropAcks(false)
 	target.Mail.TLS = state.MailTLSRequired
 	try(false, "STARTTLS")
 	target.Mail.PasswordFile = "/nowhere"

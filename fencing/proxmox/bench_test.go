@@ -28,7 +28,7 @@ func BenchmarkOff(b *testing.B) {
 	r := newFixture(b, nil)
 	var took []time.Duration
 	for b.Loop() {
-		r.c.Change(func() { r.c.VMs[1].On = true })
+		r.c.Update(func() { r.c.VMs[1].On = true })
 		rep := r.d.Power(context.Background(), fencing.OpOff, openGate)
 		if rep.Outcome != fencing.OutcomeOff {
 			b.Fatalf("%+v", rep)

@@ -153,7 +153,7 @@ func TestPower(t *testing.T) {
 		"off":               {outcome: fencing.OutcomeOff, detail: "reports off after 1", commands: []string{stopCommand}},
 		"found by its UUID": {with: func(r *fixture) { r.o.VM = "" }, outcome: fencing.OutcomeOff, commands: []string{stopCommand}},
 		"goes off for a while": {
-			with:     vm(func(v *proxmoxsim.VM) { v.Slow = 300 * time.Millisecond }),
+			with:     vm(func(v *proxmoxsim.VM) { v.StopDelay = 300 * time.Millisecond }),
 			outcome:  fencing.OutcomeOff,
 			commands: []string{stopCommand},
 		},
@@ -164,7 +164,7 @@ func TestPower(t *testing.T) {
 			commands: []string{stopCommand},
 		},
 		"does not go off": {
-			with:     vm(func(v *proxmoxsim.VM) { v.Deaf = true }),
+			with:     vm(func(v *proxmoxsim.VM) { v.IgnoresStop = true }),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
 			detail:   "accepted power off but still reports on",
@@ -177,7 +177,7 @@ func TestPower(t *testing.T) {
 			commands: []string{stopCommand},
 		},
 		"held by another task": {
-			with:     vm(func(v *proxmoxsim.VM) { v.Busy = 1 }),
+			with:     vm(func(v *proxmoxsim.VM) { v.LockFailures = 1 }),
 			outcome:  fencing.OutcomeOff,
 			commands: []string{stopCommand, stopCommand},
 		},
@@ -207,7 +207,7 @@ func TestPower(t *testing.T) {
 			detail:  "ha-manager set vm:101 --state ignored",
 		},
 		"its host is dead": {
-			with:     func(r *fixture) { r.c.Dead = []string{"pve2"} },
+			with:     func(r *fixture) { r.c.UnreachableNodes = []string{"pve2"} },
 			outcome:  fencing.OutcomeFailed,
 			identity: fencing.IdentityUnproven,
 			detail:   "no answer from its node pve2, where VM 101 may still be running",
@@ -266,7 +266,7 @@ func TestPower(t *testing.T) {
 				if got := r.c.Commands(); !slices.Equal(got, c.commands) {
 					t.Errorf("Proxmox was told %q, want %q", got, c.commands)
 				}
-				if !r.c.Running(0) || !r.c.Running(2) {
+				if !r.c.IsRunning(0) || !r.c.IsRunning(2) {
 					t.Error("another machine was switched off")
 				}
 			})
@@ -277,7 +277,7 @@ func TestPower(t *testing.T) {
 func TestOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t, func(r *fixture) { r.c.VMs[1].On = false })
-		if rep := r.power(fencing.OpOn, longTimeout); rep.Outcome != fencing.OutcomeOn || !r.c.Running(1) {
+		if rep := r.power(fencing.OpOn, longTimeout); rep.Outcome != fencing.OutcomeOn || !r.c.IsRunning(1) {
 			t.Errorf("%+v", rep)
 		}
 	})

@@ -23,25 +23,25 @@ type VM struct {
 	// Lock is that of its configuration, Saved says that its memory is kept, HA that Proxmox manages it.
 	Lock      string
 	Saved, HA bool
-	// Slow is how long its process takes to end, Deaf one that never does.
-	Slow time.Duration
-	Deaf bool
+	// StopDelay is how long its process takes to end, Deaf one that never does.
+	StopDelay   time.Duration
+	IgnoresStop bool
 	// MovesTo is where it goes when it is next asked to stop, which fails then.
 	MovesTo string
-	// Busy makes that many tasks fail to get hold of it.
-	Busy int
-	Type string // "qemu" unless given
+	// LockFailures makes that many tasks fail to get hold of it.
+	LockFailures int
+	Type         string // "qemu" unless given
 
-	off time.Time
+	offAt time.Time
 }
 
 // Cluster is what all nodes answer for.
 type Cluster struct {
 	Token string // USER@REALM!NAME=SECRET
 	VMs   []*VM
-	// Dead are nodes that the others do not reach; Audits are the privileges of the token, both unless given.
-	Dead       []string
-	Privileges []string
+	// UnreachableNodes are nodes that the others do not reach; Audits are the privileges of the token, both unless given.
+	UnreachableNodes []string
+	Privileges       []string
 
 	mu       sync.Mutex
 	commands []string
@@ -63,29 +63,29 @@ func (c *Cluster) Commands() []string {
 	return append([]string(nil), c.commands...)
 }
 
-// Change changes machines while nobody is answered.
-func (c *Cluster) Change(f func()) {
+// Update changes machines while nobody is answered.
+func (c *Cluster) Update(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
 }
 
-// Running reports whether a machine has a process.
-func (c *Cluster) Running(i int) bool {
+// IsRunning reports whether a machine has a process.
+func (c *Cluster) IsRunning(i int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.VMs[i].runs()
+	return c.VMs[i].isRunning()
 }
 
-func (v *VM) runs() bool {
-	if !v.off.IsZero() && !time.Now().Before(v.off) {
-		v.On, v.off = false, time.Time{}
+func (v *VM) isRunning() bool {
+	if !v.offAt.IsZero() && !time.Now().Before(v.offAt) {
+		v.On, v.offAt = false, time.Time{}
 	}
 	return v.On
 }
 
 func (v *VM) status() string {
-	if v.runs() {
+	if v.isRunning() {
 		return "running"
 	}
 	return "stopped"
@@ -93,23 +93,23 @@ func (v *VM) status() string {
 
 type object map[string]any
 
-func say(w http.ResponseWriter, data any) {
+func writeData(w http.ResponseWriter, data any) {
 	w.Header().Set("Content-Type", "application/json;charset=UTF-8")
 	_ = json.NewEncoder(w).Encode(object{"data": data})
 }
 
-// fails answers as pveproxy does: the reason stands in the status line, and a little in the body.
-func fails(w http.ResponseWriter, status int, why string) {
+// writeError answers as pveproxy does: the reason stands in the status line, and a little in the body.
+func writeError(w http.ResponseWriter, status int, message string) {
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(object{"data": nil, "message": why})
+	_ = json.NewEncoder(w).Encode(object{"data": nil, "message": message})
 }
 
-func (c *Cluster) may(what string) bool {
+func (c *Cluster) hasPrivilege(privilege string) bool {
 	if c.Privileges == nil {
 		return true
 	}
 	for _, p := range c.Privileges {
-		if p == what {
+		if p == privilege {
 			return true
 		}
 	}
@@ -123,30 +123,30 @@ func (c *Cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path, ok := strings.CutPrefix(r.URL.Path, "/api2/json")
 	switch {
 	case !ok:
-		fails(w, 501, "no such uri")
+		writeError(w, 501, "no such uri")
 	case r.Header.Get("Authorization") != "PVEAPIToken="+c.Token:
-		fails(w, 401, "Authentication failed!")
+		writeError(w, 401, "Authentication failed!")
 	case path == "/cluster/resources" && r.URL.Query().Get("type") == "vm":
 		list := []any{}
 		for _, v := range c.VMs {
-			if kind := v.kind(); c.may("VM.Audit") {
+			if kind := v.kind(); c.hasPrivilege("VM.Audit") {
 				list = append(list, object{"id": fmt.Sprintf("%s/%d", kind, v.ID), "vmid": v.ID, "node": v.Host,
 					"type": kind, "status": "unknown", "template": 0})
 			}
 		}
-		say(w, list)
+		writeData(w, list)
 	case path == "/access/permissions":
 		rights := object{}
 		for _, p := range []string{"VM.Audit", "VM.PowerMgmt"} {
-			if c.may(p) {
+			if c.hasPrivilege(p) {
 				rights[p] = 1
 			}
 		}
-		say(w, object{r.URL.Query().Get("path"): rights})
+		writeData(w, object{r.URL.Query().Get("path"): rights})
 	case strings.HasPrefix(path, "/nodes/"):
-		c.node(w, r, strings.Split(path, "/")[2:])
+		c.serveNode(w, r, strings.Split(path, "/")[2:])
 	default:
-		fails(w, 501, "not implemented")
+		writeError(w, 501, "not implemented")
 	}
 }
 
@@ -157,48 +157,48 @@ func (v *VM) kind() string {
 	return v.Type
 }
 
-// node answers for one node: HOST/qemu/ID/... or HOST/tasks/UPID/status.
-func (c *Cluster) node(w http.ResponseWriter, r *http.Request, at []string) {
-	for _, dead := range c.Dead {
-		if at[0] == dead {
+// serveNode answers for one node: HOST/qemu/ID/... or HOST/tasks/UPID/status.
+func (c *Cluster) serveNode(w http.ResponseWriter, r *http.Request, parts []string) {
+	for _, dead := range c.UnreachableNodes {
+		if parts[0] == dead {
 			w.WriteHeader(595)
 			return
 		}
 	}
-	if len(at) == 4 && at[1] == "tasks" {
-		t := c.tasks[at[2]]
+	if len(parts) == 4 && parts[1] == "tasks" {
+		t := c.tasks[parts[2]]
 		switch {
 		case t == nil:
-			fails(w, 400, "no such task")
+			writeError(w, 400, "no such task")
 		case time.Now().Before(t.end):
-			say(w, object{"status": "running", "upid": at[2]})
+			writeData(w, object{"status": "running", "upid": parts[2]})
 		default:
-			say(w, object{"status": "stopped", "exitstatus": t.status, "upid": at[2]})
+			writeData(w, object{"status": "stopped", "exitstatus": t.status, "upid": parts[2]})
 		}
 		return
 	}
 	for _, v := range c.VMs {
-		if len(at) > 3 && at[1] == v.kind() && at[2] == fmt.Sprint(v.ID) {
-			if v.Host != at[0] {
+		if len(parts) > 3 && parts[1] == v.kind() && parts[2] == fmt.Sprint(v.ID) {
+			if v.Host != parts[0] {
 				break
 			}
-			c.vm(w, r, v, strings.Join(at[3:], "/"))
+			c.serveVM(w, r, v, strings.Join(parts[3:], "/"))
 			return
 		}
 	}
-	fails(w, 500, "Configuration file does not exist")
+	writeError(w, 500, "Configuration file does not exist")
 }
 
-func (c *Cluster) vm(w http.ResponseWriter, r *http.Request, v *VM, what string) {
+func (c *Cluster) serveVM(w http.ResponseWriter, r *http.Request, v *VM, endpoint string) {
 	need := "VM.Audit"
 	if r.Method == http.MethodPost {
 		need = "VM.PowerMgmt"
 	}
-	if !c.may(need) {
-		fails(w, 403, "Permission check failed")
+	if !c.hasPrivilege(need) {
+		writeError(w, 403, "Permission check failed")
 		return
 	}
-	switch r.Method + " " + what {
+	switch r.Method + " " + endpoint {
 	case "GET config":
 		conf := object{"name": "vm", "memory": "2048"}
 		if v.UUID != "" {
@@ -207,50 +207,50 @@ func (c *Cluster) vm(w http.ResponseWriter, r *http.Request, v *VM, what string)
 		if v.Saved {
 			conf["vmstate"] = "local:vm-101-state"
 		}
-		say(w, conf)
+		writeData(w, conf)
 	case "GET status/current":
-		now := object{"vmid": v.ID, "status": v.status(), "qmpstatus": v.status(), "ha": object{"managed": 0}}
+		current := object{"vmid": v.ID, "status": v.status(), "qmpstatus": v.status(), "ha": object{"managed": 0}}
 		if v.HA {
-			now["ha"] = object{"managed": 1, "state": "started"}
+			current["ha"] = object{"managed": 1, "state": "started"}
 		}
 		if v.Lock != "" {
-			now["lock"] = v.Lock
+			current["lock"] = v.Lock
 		}
-		say(w, now)
+		writeData(w, current)
 	case "POST status/stop", "POST status/start":
-		verb := strings.TrimPrefix(what, "status/")
+		verb := strings.TrimPrefix(endpoint, "status/")
 		c.commands = append(c.commands, fmt.Sprintf("%s %d on %s", verb, v.ID, v.Host))
-		t := v.do(verb)
+		t := v.runTask(verb)
 		upid := fmt.Sprintf("UPID:%s:%08X:0001:0002:qm%s:%d:x@pve!t:", v.Host, len(c.commands), verb, v.ID)
 		if c.tasks == nil {
 			c.tasks = map[string]*task{}
 		}
 		c.tasks[upid] = t
-		say(w, upid)
+		writeData(w, upid)
 	default:
-		fails(w, 501, "not implemented")
+		writeError(w, 501, "not implemented")
 	}
 }
 
-// do is the task: qemu-server's vm_stop and vm_start.
-func (v *VM) do(verb string) *task {
+// runTask is the task: qemu-server's vm_stop and vm_start.
+func (v *VM) runTask(verb string) *task {
 	t := &task{status: "OK"}
 	switch {
 	case v.MovesTo != "":
 		v.Host, v.MovesTo = v.MovesTo, ""
 		t.status = "Configuration file does not exist"
-	case v.Busy > 0:
-		v.Busy--
+	case v.LockFailures > 0:
+		v.LockFailures--
 		t.status = "can't lock file '/var/lock/qemu-server/lock-101.conf' - got timeout"
-	case verb == "stop" && !v.runs():
+	case verb == "stop" && !v.isRunning():
 	case v.Lock != "":
 		t.status = "VM is locked (" + v.Lock + ")"
 	case verb == "start":
 		v.On = true
-	case v.Deaf:
+	case v.IgnoresStop:
 	default:
-		t.end = time.Now().Add(v.Slow + 50*time.Millisecond) // it cleans up
-		v.off = time.Now().Add(v.Slow)
+		t.end = time.Now().Add(v.StopDelay + 50*time.Millisecond) // it cleans up
+		v.offAt = time.Now().Add(v.StopDelay)
 	}
 	return t
 }

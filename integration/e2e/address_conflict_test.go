@@ -100,7 +100,7 @@ func (s *scenario) assertConflictReported(code, subject string, parts ...string)
 		return ok
 	})
 	s.Logf("status: %s; %s", found.Text, found.Action)
-	if told := s.eventLog(); !strings.Contains(told, "["+code+"]") {
+	if events := s.eventLog(); !strings.Contains(events, "["+code+"]") {
 		s.Errorf("no event says %s", code)
 	}
 	st := s.assertStatusHolds("the service is owned", watchPeriod, isWebRunning)
@@ -139,9 +139,9 @@ func (s *scenario) awaitConditionCleared(code string) {
 // Another machine has a node's link address, announces a service address that runs here, or has a node's MAC: picket
 // names it, holds on to what it owns, and fences nobody.
 func TestAddressConflict(t *testing.T) {
-	w := newCluster(t)
+	tc := newCluster(t)
 	const foreignMAC = "02:00:00:00:77:77"
-	w.runScenario("addresses-and-mac-of-the-owner", func(s *scenario) {
+	tc.runScenario("addresses-and-mac-of-the-owner", func(s *scenario) {
 		s.withLinkAddressConflict(s.owner, func() {
 			s.withAddressClaimed(cluster.VIP, foreignMAC, func() {
 				s.assertConflictReported("LINK_ADDRESS_CONFLICT", s.owner+":eth0/"+cluster.VIP, foreignMAC, cluster.VIP)
@@ -154,7 +154,7 @@ func TestAddressConflict(t *testing.T) {
 		s.awaitConditionCleared("LINK_SAME_MAC")
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	w.runSlowScenario("link-address-of-another", func(s *scenario) {
+	tc.runSlowScenario("link-address-of-another", func(s *scenario) {
 		s.withLinkAddressConflict(s.otherMembers()[0], func() {
 			st := s.assertStatusHolds("the service is owned", watchPeriod, isWebRunning)
 			s.assertNotMoved(st)
@@ -164,7 +164,7 @@ func TestAddressConflict(t *testing.T) {
 		s.awaitConditionCleared("LINK_ADDRESS_CONFLICT")
 	})
 	// What is said of it is tested in cmd/picket/machine (TestOnlyAddressOwnerReportsConflict).
-	w.runSlowScenario("by-hand-on-another-node", func(s *scenario) {
+	tc.runSlowScenario("by-hand-on-another-node", func(s *scenario) {
 		other := s.otherMembers()[0]
 		mac := netlab.MAC(s.NodeIndex(other), netlab.LinkPublic)
 		s.withAddressClaimed(cluster.VIP, mac, func() {
@@ -172,7 +172,7 @@ func TestAddressConflict(t *testing.T) {
 				"; on "+other+": ip address del "+cluster.VIP+" dev eth0")
 		})
 	})
-	w.runScenario("service-is-stopped", func(s *scenario) { s.testVIPTakenWhileStopped() })
+	tc.runScenario("service-is-stopped", func(s *scenario) { s.testVIPTakenWhileStopped() })
 }
 
 // testVIPTakenWhileStopped: another host has the service address. Nobody takes it, and the operator is told who has it.

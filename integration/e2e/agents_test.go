@@ -85,9 +85,9 @@ func TestAgents(t *testing.T) {
 	} else {
 		t.Log("Debian's resource-agents is not installed (make test provides it): the story is played without an OCF agent")
 	}
-	w := newCluster(t)
-	for _, n := range w.Nodes {
-		etc := filepath.Join(w.Lab.Dir(), "nodes", n, "etc")
+	tc := newCluster(t)
+	for _, n := range tc.Nodes {
+		etc := filepath.Join(tc.Lab.Dir(), "nodes", n, "etc")
 		if err := os.MkdirAll(filepath.Join(etc, "scripts"), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -98,15 +98,15 @@ func TestAgents(t *testing.T) {
 			}
 		}
 	}
-	if err := w.Apply(t.Context(), file); err != nil {
+	if err := tc.Apply(t.Context(), file); err != nil {
 		t.Fatal(err)
 	}
-	w.runScenario("killed daemon", func(s *scenario) { s.testServiceSurvivesDaemonKill(hasOCFAgent) })
-	w.runScenario("secret", func(s *scenario) { s.testSecretIsHidden(hasOCFAgent) })
-	w.runScenario("another file", func(s *scenario) { s.testConfigChanges(file, hasOCFAgent) })
-	w.runScenario("talks", func(s *scenario) { s.testVerboseScript() })
-	w.runSlowScenario("leaves a process", func(s *scenario) { s.testStopLeavesProcess() })
-	w.runSlowScenario("hangs", func(s *scenario) { s.testHangingScript() })
+	tc.runScenario("killed daemon", func(s *scenario) { s.testServiceSurvivesDaemonKill(hasOCFAgent) })
+	tc.runScenario("secret", func(s *scenario) { s.testSecretIsHidden(hasOCFAgent) })
+	tc.runScenario("another file", func(s *scenario) { s.testConfigChanges(file, hasOCFAgent) })
+	tc.runScenario("talks", func(s *scenario) { s.testVerboseScript() })
+	tc.runSlowScenario("leaves a process", func(s *scenario) { s.testStopLeavesProcess() })
+	tc.runSlowScenario("hangs", func(s *scenario) { s.testHangingScript() })
 }
 
 func (s *scenario) testServiceSurvivesDaemonKill(hasOCFAgent bool) {

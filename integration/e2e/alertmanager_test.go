@@ -38,11 +38,11 @@ type pagerInbox struct {
 }
 
 // startMonitoring starts Prometheus and Alertmanager. They are outside the lab, and read what "picket metrics" prints on a node.
-func (w *testCluster) startMonitoring() *pagerInbox {
+func (tc *testCluster) startMonitoring() *pagerInbox {
 	var nodes []string
-	for _, n := range w.Nodes {
+	for _, n := range tc.Nodes {
 		s := httptest.NewServer(http.HandlerFunc(func(to http.ResponseWriter, r *http.Request) {
-			out, err := w.PicketQuiet(r.Context(), n, "metrics")
+			out, err := tc.PicketQuiet(r.Context(), n, "metrics")
 			if err != nil || out.Code != 0 {
 				http.Error(to, "no daemon", http.StatusBadGateway)
 				return
@@ -50,11 +50,11 @@ func (w *testCluster) startMonitoring() *pagerInbox {
 			to.Header().Set("Content-Type", "text/plain; version=0.0.4")
 			fmt.Fprint(to, out.Stdout)
 		}))
-		w.t.Cleanup(s.Close)
+		tc.t.Cleanup(s.Close)
 		nodes = append(nodes, s.Listener.Addr().String())
 	}
 	p := &pagerInbox{}
-	pager.StartPrometheus(w.t, fastMonitoringFiles, nodes, pager.StartAlertmanager(w.t, fastMonitoringFiles, p.smtp.Serve))
+	pager.StartPrometheus(tc.t, fastMonitoringFiles, nodes, pager.StartAlertmanager(tc.t, fastMonitoringFiles, p.smtp.Serve))
 	return p
 }
 
@@ -110,9 +110,9 @@ esac
 
 // One cause is one mail from Alertmanager, and one more when it is over.
 func TestAlertmanagerMails(t *testing.T) {
-	w := newMonitoredCluster(t)
-	p := w.startMonitoring()
-	w.runScenario("a node dies with its BMC", func(s *scenario) {
+	tc := newMonitoredCluster(t)
+	p := tc.startMonitoring()
+	tc.runScenario("a node dies with its BMC", func(s *scenario) {
 		s.applyConfig(manyGroupsFile(s.Nodes, 20))
 		held := 0
 		s.awaitStatus("20 groups run", func(st cluster.Status) bool {
@@ -129,7 +129,7 @@ func TestAlertmanagerMails(t *testing.T) {
 		p.expectMails(s, allRulesDue, subject)
 		p.healAndExpectResolved(s, subject)
 	})
-	w.runScenario("the leader dies, and then a service fails by itself", func(s *scenario) {
+	tc.runScenario("the leader dies, and then a service fails by itself", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/fragile", fragileScript)
 		s.applyConfig(clusterFile(s.Nodes, "", "") + strings.ReplaceAll(appGroup, "scripts/app", "scripts/fragile"))
 		dead := s.awaitStatus("app runs", func(st cluster.Status) bool { return len(st.Groups) == 2 && s.HealthProblems(st) == "" }).Leader
@@ -142,7 +142,7 @@ func TestAlertmanagerMails(t *testing.T) {
 		s.runPicket(s.awaitStatus("somebody leads", cluster.Status.IsCurrent).Leader, "group", "cleanup", "app")
 		p.healAndExpectResolved(s, nodeDownSubject(dead), app)
 	})
-	w.runScenario("two nodes die", func(s *scenario) {
+	tc.runScenario("two nodes die", func(s *scenario) {
 		dead := s.otherMembers()
 		for _, n := range dead {
 			s.must(s.Lab.Unplug(s.ctx, n))
@@ -164,8 +164,8 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	w := newMonitoredCluster(t, func(o *cluster.Options) { o.Lab.Picket = old })
-	p := w.startMonitoring()
+	tc := newMonitoredCluster(t, func(o *cluster.Options) { o.Lab.Picket = old })
+	p := tc.startMonitoring()
 	// The worst order is to take on the leader each time.
 	replaceLeaderFirst := func(s *scenario, replace func(node string)) {
 		for left := slices.Clone(s.Nodes); len(left) > 0; {
@@ -175,7 +175,7 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 			left = slices.Delete(left, i, i+1)
 		}
 	}
-	w.runScenario("there by reload, back by restart, there by standby and reboot", func(s *scenario) {
+	tc.runScenario("there by reload, back by restart, there by standby and reboot", func(s *scenario) {
 		s.installProgram(suite.binary, "picket")
 		replaceLeaderFirst(s, s.replaceByReload)
 		s.installProgram(old, "picket")
@@ -188,12 +188,12 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 		})
 		p.expectMails(s, allRulesDue)
 	})
-	w.runScenario("the owner dies, and its service moves", func(s *scenario) {
+	tc.runScenario("the owner dies, and its service moves", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		p.expectMails(s, allRulesDue, nodeDownSubject(s.owner))
 		p.healAndExpectResolved(s, nodeDownSubject(s.owner))
 	})
-	w.runScenario("the only node of a service dies", func(s *scenario) {
+	tc.runScenario("the only node of a service dies", func(s *scenario) {
 		s.applyConfig(clusterFile(s.Nodes, "", "") + "  one: {nodes: [node3], resources: [{ip: 192.168.60.210/24, interface: eth0}]}\n")
 		s.awaitStatus("it runs", func(st cluster.Status) bool { return st.Group("one").State == "running" })
 		s.must(s.Lab.Power(s.ctx, "node3", false))
@@ -201,7 +201,7 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 		p.expectMails(s, allRulesDue, subject)
 		p.healAndExpectResolved(s, subject)
 	})
-	w.runScenario("the leader is lost four times", func(s *scenario) {
+	tc.runScenario("the leader is lost four times", func(s *scenario) {
 		for range 4 {
 			lead := s.awaitHealthy().Leader
 			s.must(s.Lab.Pause(s.ctx, lead))

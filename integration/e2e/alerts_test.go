@@ -93,22 +93,22 @@ type alertInbox struct {
 }
 
 // startAlertReceiver has the lab's client take the post until the test ends.
-func (w *testCluster) startAlertReceiver() *alertInbox {
-	w.t.Helper()
+func (tc *testCluster) startAlertReceiver() *alertInbox {
+	tc.t.Helper()
 	inR, inW, err := os.Pipe()
 	if err != nil {
-		w.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
 	outR, outW, err := os.Pipe()
 	if err != nil {
-		w.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
 	b := &alertInbox{control: inW}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(w.t.Context()))
+	ctx, cancel := context.WithCancel(context.WithoutCancel(tc.t.Context()))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = w.Lab.Exec(ctx, netlab.Client, []string{"/proc/1/exe", argAlertReceiver}, nil, [3]*os.File{inR, outW, os.Stderr}, nil)
+		_, _ = tc.Lab.Exec(ctx, netlab.Client, []string{"/proc/1/exe", argAlertReceiver}, nil, [3]*os.File{inR, outW, os.Stderr}, nil)
 		outW.Close()
 	}()
 	go func() {
@@ -122,7 +122,7 @@ func (w *testCluster) startAlertReceiver() *alertInbox {
 			b.mu.Unlock()
 		}
 	}()
-	w.t.Cleanup(func() {
+	tc.t.Cleanup(func() {
 		cancel()
 		<-done
 		for _, f := range []*os.File{inR, inW, outR} {
@@ -174,11 +174,11 @@ alerts:
 // TestAlerts: an owner that dies is one message, with the fence and the takeover, whatever a program does that hangs; a
 // leader that dies while it sends loses nothing, and what comes twice says so; then all is well again.
 func TestAlerts(t *testing.T) {
-	w := newCluster(t)
-	inbox := w.startAlertReceiver()
+	tc := newCluster(t)
+	inbox := tc.startAlertReceiver()
 	var etc []string
-	for _, n := range w.Nodes {
-		dir := filepath.Join(w.Lab.Dir(), "nodes", n, "etc")
+	for _, n := range tc.Nodes {
+		dir := filepath.Join(tc.Lab.Dir(), "nodes", n, "etc")
 		etc = append(etc, dir)
 		if err := os.MkdirAll(filepath.Join(dir, "scripts"), 0o755); err != nil {
 			t.Fatal(err)
@@ -190,10 +190,10 @@ func TestAlerts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := w.Apply(t.Context(), clusterFile(w.Nodes, "", "")+alertsConfig); err != nil {
+	if err := tc.Apply(t.Context(), clusterFile(tc.Nodes, "", "")+alertsConfig); err != nil {
 		t.Fatal(err)
 	}
-	w.runScenario("owner-dies", func(s *scenario) {
+	tc.runScenario("owner-dies", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		reportsFailover := func(p receivedAlert) bool {
 			return strings.Contains(p.Text, "failed over to") && strings.Contains(p.Text, s.owner+" is fenced")
@@ -215,7 +215,7 @@ func TestAlerts(t *testing.T) {
 			return "the program that hung is run again", nil
 		}))
 	})
-	w.runScenario("leader-dies", func(s *scenario) {
+	tc.runScenario("leader-dies", func(s *scenario) {
 		if _, err := inbox.control.WriteString("mute\n"); err != nil {
 			s.Fatal(err)
 		}
@@ -231,7 +231,7 @@ func TestAlerts(t *testing.T) {
 		}
 		s.awaitAlert(inbox, "mail", "that says that it is a repetition", func(p receivedAlert) bool { return p.ID == alert.ID && p.Again })
 	})
-	w.runScenario("well-again", func(s *scenario) {
+	tc.runScenario("well-again", func(s *scenario) {
 		end := s.awaitAlert(inbox, "mail", "that all is well again", func(p receivedAlert) bool { return strings.Contains(p.Title, "the cluster is healthy") })
 		if end.Thread == "" {
 			s.Errorf("it goes on with nothing: %+v", end)

@@ -70,20 +70,20 @@ func isNotNode(node string) func(string) bool { return func(n string) bool { ret
 // Clones run on every node in their order, and an address that needs them is only where they are well.
 func TestClones(t *testing.T) {
 	const proxy, crash = "/etc/picket/scripts/proxy", "touch /run/proxy.broken; kill $(cat /run/proxy.pid)"
-	w := newCluster(t)
-	file := clusterFile(w.Nodes, "", proxyGroup)
-	w.runScenario("start", func(s *scenario) {
+	tc := newCluster(t)
+	file := clusterFile(tc.Nodes, "", proxyGroup)
+	tc.runScenario("start", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/cache", cloneScript)
 		s.setFileOnAllNodes("scripts/proxy", cloneScript)
 		s.runOn("node2", "/etc/picket/scripts/cache", "start")
 		s.applyConfig(file)
 		s.awaitCloneActions("+cache +proxy", s.Nodes...)
 		s.assertNotMoved(s.awaitHealthy())
-		if said := s.runPicketRefused("node1", "group", "restart", "proxy"); !strings.Contains(said, "one node at a time") {
-			s.Errorf("group restart says: %s", said)
+		if output := s.runPicketRefused("node1", "group", "restart", "proxy"); !strings.Contains(output, "one node at a time") {
+			s.Errorf("group restart says: %s", output)
 		}
 	})
-	w.runScenario("one fails", func(s *scenario) {
+	tc.runScenario("one fails", func(s *scenario) {
 		s.runOn(s.owner, "sh", "-c", crash)
 		s.awaitWebOwner(isNotNode(s.owner))
 		s.awaitStatus("the failure is told", func(st cluster.Status) bool {
@@ -95,21 +95,21 @@ func TestClones(t *testing.T) {
 		s.awaitCloneActions("-proxy +proxy", s.owner)
 		s.awaitCloneActions("", s.otherMembers()...)
 	})
-	w.runScenario("standby", func(s *scenario) {
+	tc.runScenario("standby", func(s *scenario) {
 		s.runPicket(s.owner, "node", "standby", s.owner)
 		s.awaitCloneActions("-proxy -cache", s.owner)
 		s.awaitWebOwner(isNotNode(s.owner))
 		s.runPicket(s.owner, "node", "online", s.owner)
 		s.awaitCloneActions("+cache +proxy", s.owner)
 	})
-	w.runSlowScenario("stop", func(s *scenario) {
+	tc.runSlowScenario("stop", func(s *scenario) {
 		s.runPicket(s.owner, "group", "stop", "proxy")
 		s.awaitCloneActions("-proxy -cache", s.Nodes...)
 		s.awaitStatus("the address waits", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "stopped" })
 		s.runPicket(s.owner, "group", "start", "proxy")
 		s.awaitCloneActions("+cache +proxy", s.Nodes...)
 	})
-	w.runSlowScenario("all fail", func(s *scenario) {
+	tc.runSlowScenario("all fail", func(s *scenario) {
 		for _, n := range append(s.otherMembers(), s.owner) {
 			s.runOn(n, "sh", "-c", crash)
 			s.awaitCloneActions("-proxy", n)
@@ -120,7 +120,7 @@ func TestClones(t *testing.T) {
 			s.awaitCloneActions("+proxy", n)
 		}
 	})
-	w.runSlowScenario("unmanaged", func(s *scenario) {
+	tc.runSlowScenario("unmanaged", func(s *scenario) {
 		n := s.otherMembers()[0]
 		s.runPicket(n, "group", "unmanage", "proxy")
 		s.runOn(n, proxy, "stop")
@@ -134,7 +134,7 @@ func TestClones(t *testing.T) {
 		s.runPicket(n, "group", "manage", "proxy")
 		s.awaitCloneActions("+proxy", n)
 	})
-	w.runSlowScenario("daemon", func(s *scenario) {
+	tc.runSlowScenario("daemon", func(s *scenario) {
 		was := s.before.NodeNamed(s.owner).Incarnation
 		s.must(s.Lab.Kill(s.ctx, s.owner))
 		s.must(s.Lab.StartDaemon(s.ctx, s.owner))
@@ -146,7 +146,7 @@ func TestClones(t *testing.T) {
 		s.must(s.Lab.StartDaemon(s.ctx, s.owner))
 		s.awaitCloneActions("+cache +proxy", s.owner)
 	})
-	w.runSlowScenario("a plain resource, and gone", func(s *scenario) {
+	tc.runSlowScenario("a plain resource, and gone", func(s *scenario) {
 		owner := s.before.Group("proxy").Owner
 		others := slices.DeleteFunc(slices.Clone(s.Nodes), isNode(owner))
 		s.applyConfig(strings.Replace(file, "proxy, clone: true", "proxy", 1))
@@ -155,15 +155,15 @@ func TestClones(t *testing.T) {
 		s.applyConfig(file)
 		s.awaitCloneActions("-proxy +proxy", owner)
 		s.awaitCloneActions("+proxy", others...)
-		s.applyConfig(clusterFile(w.Nodes, "", ""))
+		s.applyConfig(clusterFile(tc.Nodes, "", ""))
 		s.awaitCloneActions("-proxy -cache", s.Nodes...)
 	})
-	w.runSlowScenario("an agent in the group of the address", func(s *scenario) {
+	tc.runSlowScenario("an agent in the group of the address", func(s *scenario) {
 		const state = "/run/resource-agents/Dummy-Dummy.state"
 		if _, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Dummy"); err != nil {
 			s.Skip("needs Debian's resource-agents (make test provides it)")
 		}
-		s.applyConfig(prependResource(clusterFile(w.Nodes, "", ""), "{ocf: heartbeat:Dummy, clone: true, monitor: 500ms}"))
+		s.applyConfig(prependResource(clusterFile(tc.Nodes, "", ""), "{ocf: heartbeat:Dummy, clone: true, monitor: 500ms}"))
 		for _, n := range s.Nodes {
 			s.retryShell(n, "test -e "+state)
 		}
@@ -177,8 +177,8 @@ func TestClones(t *testing.T) {
 		s.runOn(s.owner, "rm", state)
 		s.retryShell(s.owner, "test -e "+state)
 	})
-	w.runSlowScenario("no fence device", func(s *scenario) {
-		s.applyConfig(cluster.WithAddressExpiry(clusterFile(w.Nodes, "", "")) + proxyGroup)
+	tc.runSlowScenario("no fence device", func(s *scenario) {
+		s.applyConfig(cluster.WithAddressExpiry(clusterFile(tc.Nodes, "", "")) + proxyGroup)
 		s.awaitCloneActions("+cache +proxy", s.Nodes...)
 		dead := s.awaitHealthy().Group("proxy").Owner
 		s.must(s.Lab.Power(s.ctx, dead, false))

@@ -127,13 +127,13 @@ func TestCompareClusterManagers(t *testing.T) {
 }
 
 func measurePicket(t *testing.T) {
-	p := newDBCluster(t, "node1", "node2")
-	p.runDBScenario("set-up", testDBSetup)
-	p.runStep("outages", func(s *scenario) {
+	db := newDBCluster(t, "node1", "node2")
+	db.runDBScenario("set-up", testDBSetup)
+	db.runStep("outages", func(s *scenario) {
 		s.measureOutages(managedDatabase{
 			hosts:      []string{dbAddress},
 			login:      "user=shop password=shop",
-			awaitReady: func(string) { (&dbScenario{scenario: s, db: p}).awaitInSync() },
+			awaitReady: func(string) { (&dbScenario{scenario: s, db: db}).awaitInSync() },
 			move:       func(_, to string) { s.runPicket("node3", "group", "move", "db", "--to", to) },
 			revive:     func(string) { s.healFaults() },
 		})

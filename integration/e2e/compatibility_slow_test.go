@@ -12,10 +12,10 @@ func TestOldScripts(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r release) {
 		old := r.program
 		commands := parseCommands(t, old)
-		w := newReleaseCluster(t, old)
+		tc := newReleaseCluster(t, old)
 		var routes []string
 		var cliResponses, apiResponses map[string]response
-		w.runScenario("the release", func(s *scenario) {
+		tc.runScenario("the release", func(s *scenario) {
 			s.installProgram(old, "picket-old")
 			s.writeInputFiles()
 			// The upgrade reloads every daemon and so ends this condition. Both versions must answer in the same state.
@@ -29,13 +29,13 @@ func TestOldScripts(t *testing.T) {
 				s.Error("no routes were found")
 			}
 		})
-		w.runScenario("upgraded", func(s *scenario) {
+		tc.runScenario("upgraded", func(s *scenario) {
 			s.replaceAllDaemons(suite.binary, s.replaceByReload)
 			s.awaitQuiescent()
 			s.assertCompatible(cliResponses, s.runAllCommands("picket", commands))
 			s.assertCompatible(apiResponses, s.callAllRoutes(routes))
 		})
-		w.runScenario("final, and the old program", func(s *scenario) {
+		tc.runScenario("final, and the old program", func(s *scenario) {
 			s.runPicket(s.owner, "upgrade", "finalize")
 			s.assertCompatible(cliResponses, s.runAllCommands("picket-old", commands))
 			s.assertCompatible(apiResponses, s.callAllRoutes(routes))

@@ -31,8 +31,8 @@ func TestReplaceCompromisedNode(t *testing.T) {
 		whole := s.runPicket(good[0], "config", "show")
 		without := regexp.MustCompile(`  `+bad+`:\n    fence:\n.*\n|`+bad+`, |, `+bad).ReplaceAllString(whole, "")
 		s.must(s.Apply(s.ctx, without))
-		if said := s.retryPicket(good[0], "node", "remove", bad); !strings.Contains(said, "/etc/picket/"+good[1]+".bmc") {
-			s.Errorf("the removal does not name the passwords: %s", said)
+		if output := s.retryPicket(good[0], "node", "remove", bad); !strings.Contains(output, "/etc/picket/"+good[1]+".bmc") {
+			s.Errorf("the removal does not name the passwords: %s", output)
 		}
 		s.Log(s.retryPicket(good[0], "ca", "rotate"))
 

@@ -23,7 +23,7 @@ const secondVIP = "192.168.60.201"
 // The public cable of the owner is cut, by pulling it and by losing what is sent on it: the group moves in order, nobody is
 // fenced, and it goes back when the cable is whole. A gateway that nobody reaches, and a group that does not mind, move nothing.
 func TestClientNetwork(t *testing.T) {
-	w := newCluster(t)
+	tc := newCluster(t)
 	applyFile := func(s *scenario, group string) {
 		f := clusterFile(s.Nodes, s.Witness, fmt.Sprintf("      - ip: %s/24\n        interface: eth0\n%s", secondVIP, group))
 		s.must(s.Apply(s.ctx, f+fmt.Sprintf("connectivity: {ping: [%s], interface: eth0}\n", gatewayAddr)))
@@ -35,15 +35,15 @@ func TestClientNetwork(t *testing.T) {
 		_, err := s.Lab.Run(s.ctx, netlab.Client, "ip", "addr", do, gatewayAddr+"/24", "dev", "eth0")
 		s.must(err)
 	}
-	w.runScenario("pulled", func(s *scenario) {
+	tc.runScenario("pulled", func(s *scenario) {
 		changeGateway(s, "add")
 		applyFile(s, "    failback: true\n")
 		s.testClientNetworkLoss("NO_CARRIER", func() error { return s.Lab.CutCarrier(s.ctx, s.owner, netlab.LinkPublic) })
 	})
-	w.runScenario("ping-alone", func(s *scenario) {
+	tc.runScenario("ping-alone", func(s *scenario) {
 		s.testClientNetworkLoss("REACHES_LESS", func() error { return s.Lab.Cut(s.ctx, s.owner, netlab.LinkPublic, netlab.Both) })
 	})
-	w.runScenario("gateway-gone", func(s *scenario) {
+	tc.runScenario("gateway-gone", func(s *scenario) {
 		changeGateway(s, "del")
 		s.awaitStatus("nobody reaches the gateway", func(st cluster.Status) bool { return allReachPingTargets(st, s.Nodes, 0) })
 		st := s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning)
@@ -68,7 +68,7 @@ func TestClientNetwork(t *testing.T) {
 		s.assertNoFencing()
 		s.assertNoOutage()
 	})
-	w.runScenario("ignored", func(s *scenario) {
+	tc.runScenario("ignored", func(s *scenario) {
 		applyFile(s, "    connectivity: ignore\n")
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic)
 		s.awaitStatus("status names it", func(st cluster.Status) bool { _, ok := st.FindCondition("PING_LOST", s.owner); return ok })
@@ -109,8 +109,8 @@ func (s *scenario) testClientNetworkLoss(code string, cut func() error) {
 	s.awaitStatus("it is back", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == s.owner })
 	s.awaitHealthy()
 	s.assertNoFencing()
-	if told := s.eventLog(); !strings.Contains(told, "[FAILBACK]") {
-		s.Errorf("nobody told of the failback:\n%s", told)
+	if events := s.eventLog(); !strings.Contains(events, "[FAILBACK]") {
+		s.Errorf("nobody told of the failback:\n%s", events)
 	}
 	s.Logf("why: %s", s.runPicket(other, "why", cluster.WebGroup))
 }
@@ -121,11 +121,11 @@ func (s *scenario) assertOrderlyMove(other, code string) {
 	s.Helper()
 	want := []string{"[" + code + "]", s.owner + ": released address " + secondVIP, s.owner + ": released address " + cluster.VIP,
 		other + ": acquired address " + cluster.VIP, other + ": acquired address " + secondVIP}
-	told, at := s.eventLog(), 0
+	events, at := s.eventLog(), 0
 	for _, event := range want {
-		i := strings.Index(told[at:], event)
+		i := strings.Index(events[at:], event)
 		if i < 0 {
-			s.Errorf("%q is not told, or not in its place:\n%s", event, told)
+			s.Errorf("%q is not told, or not in its place:\n%s", event, events)
 			return
 		}
 		at += i

@@ -58,7 +58,7 @@ func (s *scenario) forceLogWrite() {
 // and comes back by itself. Where no disk has room all serve on.
 func TestFullDisk(t *testing.T) {
 	const lib = "/var/lib/picket"
-	w := newCluster(t, func(o *cluster.Options) { o.Lab.DiskMiB = 24 })
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.DiskMiB = 24 })
 	awaitDiskFull := func(s *scenario, n string) {
 		s.Helper()
 		s.awaitStatus("the disk of "+n+" is said to be full", func(st cluster.Status) bool {
@@ -74,7 +74,7 @@ func TestFullDisk(t *testing.T) {
 		})
 		s.assertNoFencing()
 	}
-	w.runScenario("idle", func(s *scenario) { // what the owner of the next story is once its group has moved
+	tc.runScenario("idle", func(s *scenario) { // what the owner of the next story is once its group has moved
 		n := s.otherMembers()[0]
 		s.fillDisk(n, lib)
 		defer s.freeDisk(n, lib)
@@ -82,7 +82,7 @@ func TestFullDisk(t *testing.T) {
 		assertKeepsFollowing(s, n)
 		s.assertNoOutage()
 	})
-	w.runScenario("owner", func(s *scenario) {
+	tc.runScenario("owner", func(s *scenario) {
 		s.fillDisk(s.owner, lib)
 		defer s.freeDisk(s.owner, lib)
 		s.awaitStatus("the group has moved", func(st cluster.Status) bool {
@@ -91,7 +91,7 @@ func TestFullDisk(t *testing.T) {
 		awaitDiskFull(s, s.owner)
 		assertKeepsFollowing(s, s.owner)
 	})
-	w.runScenario("all", func(s *scenario) {
+	tc.runScenario("all", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.fillDisk(n, lib)
 			defer s.freeDisk(n, lib)
@@ -102,7 +102,7 @@ func TestFullDisk(t *testing.T) {
 		assertKeepsFollowing(s, s.owner)
 	})
 	// Nothing is started that cannot be recorded: the next daemon of that boot would not know of it.
-	w.runScenario("record", func(s *scenario) {
+	tc.runScenario("record", func(s *scenario) {
 		n := s.otherMembers()[0]
 		s.fillDisk(n, "/run")
 		defer s.freeDisk(n, "/run")

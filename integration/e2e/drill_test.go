@@ -11,7 +11,7 @@ import (
 )
 
 // runFenceDrill drains a node and drills its fence devices from another one, and returns what was said and the exit code.
-func (s *scenario) runFenceDrill(from, node string) (said string, code int) {
+func (s *scenario) runFenceDrill(from, node string) (output string, code int) {
 	s.Helper()
 	s.runPicket(from, "node", "standby", node)
 	s.awaitStatus("it owns nothing", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != node })
@@ -31,25 +31,25 @@ func (s *scenario) listFenceDevices() string {
 // TestDrill: a fence device that cuts the power says so, with figures; one that lies is found out although a condemned
 // machine would reset itself, and one of another machine is told nothing.
 func TestDrill(t *testing.T) {
-	w := newCluster(t)
-	w.runScenario("cuts-the-power", func(s *scenario) {
+	tc := newCluster(t)
+	tc.runScenario("cuts-the-power", func(s *scenario) {
 		n := s.otherMembers()[0]
 		if out := s.listFenceDevices(); !strings.Contains(out, "has never powered the node off") {
 			s.Errorf("a device that was never used is not shown as untested:\n%s", out)
 		}
-		said, code := s.runFenceDrill(s.owner, n)
-		if code != 0 || !strings.Contains(said, "cut the power of "+n+": login ") || !strings.Contains(said, " later") {
-			s.Errorf("exit %d: %s", code, said)
+		output, code := s.runFenceDrill(s.owner, n)
+		if code != 0 || !strings.Contains(output, "cut the power of "+n+": login ") || !strings.Contains(output, " later") {
+			s.Errorf("exit %d: %s", code, output)
 		}
 		if out := s.listFenceDevices(); !strings.Contains(out, "powered the node off on ") {
 			s.Errorf("the drill is not remembered:\n%s", out)
 		}
 	})
-	w.runScenario("the-leader", func(s *scenario) {
+	tc.runScenario("the-leader", func(s *scenario) {
 		n := s.before.Leader
 		from := s.Nodes[(s.NodeIndex(n)+1)%len(s.Nodes)]
-		if said, code := s.runFenceDrill(from, n); code != 0 || !strings.Contains(said, "cut the power of "+n) {
-			s.Errorf("exit %d: %s", code, said)
+		if output, code := s.runFenceDrill(from, n); code != 0 || !strings.Contains(output, "cut the power of "+n) {
+			s.Errorf("exit %d: %s", code, output)
 		}
 	})
 	// The last one leaves a command that may still strike for a minute: until then the node cannot be drilled again.
@@ -63,11 +63,11 @@ func TestDrill(t *testing.T) {
 		{"another-machines", bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started"},
 		{"says-ok-and-does-nothing", bmcsim.Faults{LieOK: true}, 1, "did not cut the power of "},
 	} {
-		w.runScenario(x.name, func(s *scenario) {
+		tc.runScenario(x.name, func(s *scenario) {
 			n := s.otherMembers()[1]
 			s.must(s.Lab.SetBMCFaults(s.ctx, n, x.faults))
-			if said, code := s.runFenceDrill(s.owner, n); code != x.code || !strings.Contains(said, x.want) {
-				s.Errorf("exit %d, want %d and %q: %s", code, x.code, x.want, said)
+			if output, code := s.runFenceDrill(s.owner, n); code != x.code || !strings.Contains(output, x.want) {
+				s.Errorf("exit %d, want %d and %q: %s", code, x.code, x.want, output)
 			}
 			if x.code == 4 {
 				s.assertNoPowerCommands(n)

@@ -23,7 +23,7 @@ func expiryClusterFile(resources string) string {
 // TestAddressExpiry: a cluster without any fence device takes over what only has addresses, once the kernel of the lost owner
 // has removed them. No machine is reset or switched off for it.
 func TestAddressExpiry(t *testing.T) {
-	w := newCluster(t, func(o *cluster.Options) {
+	tc := newCluster(t, func(o *cluster.Options) {
 		o.VIPs = []netip.Addr{netip.MustParseAddr(cluster.VIP), netip.MustParseAddr(vip6)}
 		o.File = expiryClusterFile(ipResource(cluster.VIP+"/24") + ipResource(vip6+"/64"))
 	})
@@ -52,14 +52,14 @@ func TestAddressExpiry(t *testing.T) {
 		})
 	}
 	// Nobody renews the addresses of a killed daemon, nor of one that is stopped.
-	loseOwner(w.runSlowScenario, "killed", false, func(s *scenario) { s.must(s.Lab.Kill(s.ctx, s.owner)) },
+	loseOwner(tc.runSlowScenario, "killed", false, func(s *scenario) { s.must(s.Lab.Kill(s.ctx, s.owner)) },
 		func(s *scenario) { s.must(s.Lab.StartDaemon(s.ctx, s.owner)) })
-	loseOwner(w.runScenario, "stopped", false, func(s *scenario) { s.must(s.Lab.Pause(s.ctx, s.owner)) }, (*scenario).resumeOwner)
-	loseOwner(w.runScenario, "cut-off", false, func(s *scenario) { s.isolate(s.owner, netlab.Both) },
+	loseOwner(tc.runScenario, "stopped", false, func(s *scenario) { s.must(s.Lab.Pause(s.ctx, s.owner)) }, (*scenario).resumeOwner)
+	loseOwner(tc.runScenario, "cut-off", false, func(s *scenario) { s.isolate(s.owner, netlab.Both) },
 		func(s *scenario) { s.must(s.Lab.Heal(s.ctx, "", "")) })
-	loseOwner(w.runScenario, "without-power", true, func(s *scenario) { s.must(s.Lab.Power(s.ctx, s.owner, false)) },
+	loseOwner(tc.runScenario, "without-power", true, func(s *scenario) { s.must(s.Lab.Power(s.ctx, s.owner, false)) },
 		func(s *scenario) { s.must(s.Lab.Power(s.ctx, s.owner, true)) })
-	w.runScenario("moves", func(s *scenario) {
+	tc.runScenario("moves", func(s *scenario) {
 		to := s.otherMembers()[0]
 		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", to)
 		s.awaitStatus(

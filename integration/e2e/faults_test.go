@@ -28,7 +28,7 @@ func isWebHeld(st cluster.Status) bool    { return st.Group(cluster.WebGroup).St
 
 // Whoever owned nothing is not fenced, however it falls silent, and nothing moves.
 func TestIdleNodeIsNotFenced(t *testing.T) {
-	w := newCluster(t)
+	tc := newCluster(t)
 	loseIdleNode := func(body func(string, func(*scenario)), what string, do func(*scenario, string)) {
 		body(what, func(s *scenario) {
 			n := s.otherMembers()[0]
@@ -39,11 +39,11 @@ func TestIdleNodeIsNotFenced(t *testing.T) {
 			s.assertNoOutage()
 		})
 	}
-	loseIdleNode(w.runSlowScenario, "kill", func(s *scenario, n string) { s.must(s.Lab.Kill(s.ctx, n)) }) // leader-lost
-	loseIdleNode(w.runScenario, "cord", func(s *scenario, n string) { s.must(s.Lab.Unplug(s.ctx, n)) })
-	loseIdleNode(w.runSlowScenario, "cut", func(s *scenario, n string) { s.isolate(n, netlab.Both) })
-	loseIdleNode(w.runSlowScenario, "power", func(s *scenario, n string) { s.must(s.Lab.Power(s.ctx, n, false)) })
-	w.runScenario("leader-lost", func(s *scenario) {
+	loseIdleNode(tc.runSlowScenario, "kill", func(s *scenario, n string) { s.must(s.Lab.Kill(s.ctx, n)) }) // leader-lost
+	loseIdleNode(tc.runScenario, "cord", func(s *scenario, n string) { s.must(s.Lab.Unplug(s.ctx, n)) })
+	loseIdleNode(tc.runSlowScenario, "cut", func(s *scenario, n string) { s.isolate(n, netlab.Both) })
+	loseIdleNode(tc.runSlowScenario, "power", func(s *scenario, n string) { s.must(s.Lab.Power(s.ctx, n, false)) })
+	tc.runScenario("leader-lost", func(s *scenario) {
 		// The leader shall own nothing, so that its loss is the loss of a leader alone.
 		for range 5 {
 			if s.before.Leader != s.owner {
@@ -73,8 +73,8 @@ func TestIdleNodeIsNotFenced(t *testing.T) {
 
 // A BMC that lies, sleeps or belongs to another machine frees nothing.
 func TestLyingBMC(t *testing.T) {
-	w := newCluster(t)
-	w.runScenario("says-ok-and-stays-on", func(s *scenario) {
+	tc := newCluster(t)
+	tc.runScenario("says-ok-and-stays-on", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOK: true}))
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatusWithin(lyingBMCTimeout, "the group is held", func(st cluster.Status) bool {
@@ -90,7 +90,7 @@ func TestLyingBMC(t *testing.T) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{}))
 		s.awaitStatusWithin(lyingBMCTimeout, "it moves when the BMC tells the truth", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 	})
-	w.runScenario("says-off-while-the-node-talks", func(s *scenario) {
+	tc.runScenario("says-off-while-the-node-talks", func(s *scenario) {
 		// Deaf, so that it does not hear that it is condemned and does not reset itself: it talks on.
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
 		s.isolate(s.owner, netlab.In)
@@ -103,7 +103,7 @@ func TestLyingBMC(t *testing.T) {
 			s.Errorf("%s should still be on its old boot: %+v, %v", s.owner, boot, err)
 		}
 	})
-	w.runScenario("operator-fence-against-a-lie", func(s *scenario) {
+	tc.runScenario("operator-fence-against-a-lie", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
 		s.runPicket(s.otherMembers()[0], "fence", s.owner, "--reason", "a test")
 		// A machine of this laboratory is back in half a second: its new boot may have the group before another node has.
@@ -114,7 +114,7 @@ func TestLyingBMC(t *testing.T) {
 			s.Errorf("%s was given anew while its old boot still lives: %+v, %v (%s)", cluster.WebGroup, n, err, st.Summary())
 		}
 	})
-	w.runScenario("another-machines-bmc", func(s *scenario) {
+	tc.runScenario("another-machines-bmc", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{WrongGUID: true}))
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatus("the group is held", func(st cluster.Status) bool {
@@ -129,7 +129,7 @@ func TestLyingBMC(t *testing.T) {
 		s.assertNoPowerCommands(s.owner)
 	})
 	// Another machine's BMC switches nothing either, and the scene "cord" has one that does not answer.
-	w.runSlowScenario("refuses-the-password", func(s *scenario) {
+	tc.runSlowScenario("refuses-the-password", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{RejectLogin: true}))
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatus("the group is held", func(st cluster.Status) bool {
@@ -142,9 +142,9 @@ func TestLyingBMC(t *testing.T) {
 
 // Partitions: whole, one-way, of everybody.
 func TestPartitions(t *testing.T) {
-	w := newCluster(t)
+	tc := newCluster(t)
 	for _, d := range []netlab.Direction{netlab.In, netlab.Out} {
-		w.runScenario("owner-one-way-"+string(d), func(s *scenario) {
+		tc.runScenario("owner-one-way-"+string(d), func(s *scenario) {
 			s.isolate(s.owner, d)
 			s.awaitStatus("the service runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 			if list := s.newFences(); len(list) != 1 || list[0].Node != s.owner {
@@ -159,7 +159,7 @@ func TestPartitions(t *testing.T) {
 			}
 		})
 	}
-	w.runScenario("everybody-alone", func(s *scenario) {
+	tc.runScenario("everybody-alone", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.isolate(n, netlab.Both)
 		}
@@ -187,8 +187,8 @@ func TestPartitions(t *testing.T) {
 
 // Ends and beginnings of daemons and nodes.
 func TestNodeRestarts(t *testing.T) {
-	w := newCluster(t)
-	w.runSlowScenario("carrier", func(s *scenario) { // TestClientNetwork
+	tc := newCluster(t)
+	tc.runSlowScenario("carrier", func(s *scenario) { // TestClientNetwork
 		s.must(s.Lab.CutCarrier(s.ctx, s.owner, netlab.LinkPublic))
 		s.awaitStatus("it runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 		s.assertNoFencing()
@@ -205,7 +205,7 @@ func TestNodeRestarts(t *testing.T) {
 		}
 		s.Logf("after: %s", s.runPicket(s.otherMembers()[0], "why", cluster.WebGroup))
 	})
-	w.runScenario("pause", func(s *scenario) {
+	tc.runScenario("pause", func(s *scenario) {
 		s.must(s.Lab.Pause(s.ctx, s.owner))
 		begin := time.Now()
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
@@ -220,7 +220,7 @@ func TestNodeRestarts(t *testing.T) {
 			s.Errorf("a daemon that slept for 3 s kept its epoch: %s", st.Summary())
 		}
 	})
-	w.runScenario("sigterm-of-all", func(s *scenario) {
+	tc.runScenario("sigterm-of-all", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.StopDaemon(s.ctx, n))
 		}
@@ -237,7 +237,7 @@ func TestNodeRestarts(t *testing.T) {
 		s.awaitHealthy()
 		s.assertNoFencing()
 	})
-	w.runScenario("power-cut-of-all", func(s *scenario) {
+	tc.runScenario("power-cut-of-all", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.Power(s.ctx, n, false))
 		}
@@ -253,7 +253,7 @@ func TestNodeRestarts(t *testing.T) {
 			}
 		}
 	})
-	w.runScenario("kill-of-all", func(s *scenario) {
+	tc.runScenario("kill-of-all", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.Kill(s.ctx, n))
 		}

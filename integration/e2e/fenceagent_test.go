@@ -17,12 +17,12 @@ func TestFenceAgent(t *testing.T) {
 			t.Skipf("needs %s: not installed (make test provides it)", p)
 		}
 	}
-	w := newCluster(t)
-	file, err := w.WithFenceAgent(clusterFile(w.Nodes, "", ""))
+	tc := newCluster(t)
+	file, err := tc.WithFenceAgent(clusterFile(tc.Nodes, "", ""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := w.Apply(t.Context(), file); err != nil {
+	if err := tc.Apply(t.Context(), file); err != nil {
 		t.Fatal(err)
 	}
 	online := func(st cluster.Status) string {
@@ -34,11 +34,11 @@ func TestFenceAgent(t *testing.T) {
 		return ""
 	}
 	for what, injectFault := range map[string]func(node string) error{
-		"its daemon is killed": func(n string) error { return w.Lab.Kill(t.Context(), n) },
-		"it loses power":       func(n string) error { return w.Lab.Power(t.Context(), n, false) },
+		"its daemon is killed": func(n string) error { return tc.Lab.Kill(t.Context(), n) },
+		"it loses power":       func(n string) error { return tc.Lab.Power(t.Context(), n, false) },
 	} {
 		// Not by w.story: a cluster that trusts its fence devices is never called well.
-		st, err := w.Await(t.Context(), settleTimeout, online)
+		st, err := tc.Await(t.Context(), settleTimeout, online)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,10 +46,10 @@ func TestFenceAgent(t *testing.T) {
 		if err := injectFault(oldOwner); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.AwaitRunning(t.Context(), settleTimeout, func(owner string) bool { return owner != oldOwner }); err != nil {
+		if _, err := tc.AwaitRunning(t.Context(), settleTimeout, func(owner string) bool { return owner != oldOwner }); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
-		all, err := w.Fences(t.Context())
+		all, err := tc.Fences(t.Context())
 		if err != nil || len(all) == 0 {
 			t.Fatalf("%s: no fence: %v", what, err)
 		}
@@ -58,11 +58,11 @@ func TestFenceAgent(t *testing.T) {
 			t.Errorf("%s: %+v", what, f)
 		}
 		t.Logf("%s: %s, %s", what, f.Evidence, f.Attempts[0].Text)
-		if err := w.Lab.Power(t.Context(), oldOwner, true); err != nil {
+		if err := tc.Lab.Power(t.Context(), oldOwner, true); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if out, err := w.Picket(t.Context(), w.Nodes[0], "config", "show"); err != nil ||
+	if out, err := tc.Picket(t.Context(), tc.Nodes[0], "config", "show"); err != nil ||
 		!strings.Contains(out.Stdout, "fence_apc_snmp") {
 		t.Errorf("%+v, %v", out, err)
 	}

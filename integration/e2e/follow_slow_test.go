@@ -12,14 +12,14 @@ import (
 // An address without a fence device is where Debian's Patroni says that its primary is.
 func TestFollowPatroni(t *testing.T) {
 	requirePrograms(t, "patroni", "etcd", "psql", "curl")
-	w := newCluster(t)
-	w.runStep("switchovers", func(s *scenario) {
+	tc := newCluster(t)
+	tc.runStep("switchovers", func(s *scenario) {
 		s.startPatroniCluster(patroniFastestTiming)
 		file := cluster.WithAddressExpiry(clusterFile([]string{"node1", "node2"}, "", ""))
 		s.applyConfig(prependResource(file, "follow: http://127.0.0.1:8008/primary"))
 		s.measureLeaderChanges(patroniLeaderCheck, s.patroniSwitchover)
 	})
-	w.runStep("its machine dies", func(s *scenario) {
+	tc.runStep("its machine dies", func(s *scenario) {
 		s.owner = s.awaitWebOwner(isNotNode(""))
 		other := map[string]string{"node1": "node2", "node2": "node1"}[s.owner]
 		s.retryShell(other, "curl -sf http://127.0.0.1:8008/synchronous")

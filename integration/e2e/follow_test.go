@@ -101,11 +101,11 @@ redis-server /run/sentinel.conf --sentinel --daemonize yes --protected-mode no`
 // An address is where Redis says that it is the master, by a script: on one node if two say so, and on none if none does.
 func TestFollowRedis(t *testing.T) {
 	requirePrograms(t, "redis-server", "redis-cli")
-	w := newCluster(t)
-	file := clusterFile(w.Nodes, "", "")
+	tc := newCluster(t)
+	file := clusterFile(tc.Nodes, "", "")
 	replicate := func(s *scenario, node, of string) { s.runOn(node, "redis-cli", "replicaof", s.publicAddr(of), "6379") }
 	promote := func(s *scenario, node string) { s.runOn(node, "redis-cli", "replicaof", "no", "one") }
-	w.runScenario("elected", func(s *scenario) {
+	tc.runScenario("elected", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/redis", "#!/bin/sh\nexec redis-cli \"$@\"\n")
 		for _, n := range s.Nodes {
 			s.runOn(n, "sh", "-c", startRedis)
@@ -116,15 +116,15 @@ func TestFollowRedis(t *testing.T) {
 		}
 		s.applyConfig(prependResource(file, "{follow: /etc/picket/scripts/redis, args: [role], expect: master, monitor: {timeout: 5s}}"))
 		s.assertNotMoved(s.awaitHealthy())
-		if said := s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", s.otherMembers()[0]); !strings.Contains(said, "make that node the leader") {
-			s.Errorf("group move says: %s", said)
+		if output := s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", s.otherMembers()[0]); !strings.Contains(output, "make that node the leader") {
+			s.Errorf("group move says: %s", output)
 		}
 		s.measureLeaderChanges(redisLeaderCheck, func(from, to string) {
 			replicate(s, from, to)
 			promote(s, to)
 		})
 	})
-	w.runScenario("two lead, then none", func(s *scenario) {
+	tc.runScenario("two lead, then none", func(s *scenario) {
 		other, third := s.otherMembers()[0], s.otherMembers()[1]
 		promote(s, other)
 		s.poll(func() string {
@@ -145,7 +145,7 @@ func TestFollowRedis(t *testing.T) {
 		s.awaitWebOwner(isNode(third))
 		s.assertNoFencing()
 	})
-	w.runSlowScenario("sentinel", func(s *scenario) {
+	tc.runSlowScenario("sentinel", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/redis-leads", sentinelScript)
 		for _, n := range s.otherMembers() {
 			replicate(s, n, s.owner)

@@ -13,10 +13,10 @@ import (
 // daemon comes up without a record of what runs, as after each boot: neither is touched, and status says so. Once the
 // node is one of the group's, a start there is refused for it.
 func TestForeignMountIsLeftAlone(t *testing.T) {
-	w := newCluster(t)
-	file := clusterFile(w.Nodes, "", "")
+	tc := newCluster(t)
+	file := clusterFile(tc.Nodes, "", "")
 	const dir = "/var/data"
-	w.runScenario("none of its nodes", func(s *scenario) {
+	tc.runScenario("none of its nodes", func(s *scenario) {
 		n := s.otherMembers()[0]
 		run := func(script string) string {
 			out, err := s.Lab.Run(s.ctx, n, "sh", "-c", script)

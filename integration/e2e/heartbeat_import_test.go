@@ -45,12 +45,12 @@ func (s *scenario) predictEvents(node, file string) []string {
 	if err := json.Unmarshal([]byte(out.Stdout), &a); err != nil || out.Code != 0 {
 		s.Fatalf("apply --dry-run: exit %d: %v\n%s%s", out.Code, err, out.Stdout, out.Stderr)
 	}
-	var told []string
+	var events []string
 	for _, x := range a.Steps {
-		told = append(told, map[string]string{"revoke": "group " + x.Group + " will be stopped and released", "stop": "group " + x.Group + " released by " + x.Node,
+		events = append(events, map[string]string{"revoke": "group " + x.Group + " will be stopped and released", "stop": "group " + x.Group + " released by " + x.Node,
 			"grant": "group " + x.Group + " granted to " + x.Node, "start": "group " + x.Group + " runs on " + x.Node, "change": x.Node + ": acquired "}[x.Kind])
 	}
-	return told
+	return events
 }
 
 // TestHeartbeatImport: the files of a Heartbeat cluster, read on one of its nodes, become a cluster file that is applied as it is and runs: the
@@ -59,8 +59,8 @@ func TestHeartbeatImport(t *testing.T) {
 	if fi, err := os.Stat("/etc/ha.d"); err != nil || !fi.IsDir() {
 		t.Skip("needs /etc/ha.d, which the package resource-agents makes: a node's /etc is the host's, and cannot be written")
 	}
-	w := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
-	w.runScenario("imported", func(s *scenario) {
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+	tc.runScenario("imported", func(s *scenario) {
 		for _, n := range []string{"node1", "node2"} {
 			s.run(n, "mount", "-t", "tmpfs", "tmpfs", "/etc/ha.d")
 			for name, text := range heartbeatFiles() {
@@ -85,13 +85,13 @@ func TestHeartbeatImport(t *testing.T) {
 			return func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == node }
 		}
 		s.awaitStatus("what was foreseen has happened, in that order", func(st cluster.Status) bool {
-			told := s.eventLog()
+			events := s.eventLog()
 			for _, x := range predicted {
-				_, after, ok := strings.Cut(told, x)
+				_, after, ok := strings.Cut(events, x)
 				if !ok {
 					return false
 				}
-				told = after
+				events = after
 			}
 			return runsOn("node1")(st)
 		})
@@ -103,10 +103,10 @@ func TestHeartbeatImport(t *testing.T) {
 		s.runPicket("node1", "node", "online", "node1")
 		s.awaitStatus("node1 has it again", runsOn("node1"))
 		s.run("node1", "test", "-e", "/run/web.site")
-		told := s.eventLog()
+		events := s.eventLog()
 		for _, pair := range [][2]string{{"released script", "released address"}, {"acquired address", "acquired script"}} {
-			if a, b := strings.Index(told, pair[0]), strings.LastIndex(told, pair[1]); a < 0 || b < a {
-				s.Errorf("%q does not come before %q:\n%s", pair[0], pair[1], told)
+			if a, b := strings.Index(events, pair[0]), strings.LastIndex(events, pair[1]); a < 0 || b < a {
+				s.Errorf("%q does not come before %q:\n%s", pair[0], pair[1], events)
 			}
 		}
 		s.assertNoFencing()

@@ -101,9 +101,9 @@ func incidents() []incident {
 func TestOneAlertPerFault(t *testing.T) {
 	for _, x := range incidents() {
 		t.Run(x.name, func(t *testing.T) {
-			w := newCluster(t)
-			inbox := w.startAlertReceiver()
-			w.runScenario("night", func(s *scenario) { s.testIncident(inbox, x) })
+			tc := newCluster(t)
+			inbox := tc.startAlertReceiver()
+			tc.runScenario("night", func(s *scenario) { s.testIncident(inbox, x) })
 		})
 	}
 }
@@ -192,8 +192,8 @@ func (s *scenario) saveOutputs(name string, shown map[string]string) {
 
 // TestPowerFailureIsReported: after all nodes have lost their power, each tells an outage that covers the time without it.
 func TestPowerFailureIsReported(t *testing.T) {
-	w := newCluster(t)
-	w.runScenario("blackout", func(s *scenario) {
+	tc := newCluster(t)
+	tc.runScenario("blackout", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.Unplug(s.ctx, n))
 		}

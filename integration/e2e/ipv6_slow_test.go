@@ -13,7 +13,7 @@ import (
 // TestMixedAddressFamilies forms a cluster whose eth0 is IPv4 and whose eth1 is IPv6, with a service address of each
 // kind in one group.
 func TestMixedAddressFamilies(t *testing.T) {
-	w := newCluster(t, func(o *cluster.Options) {
+	tc := newCluster(t, func(o *cluster.Options) {
 		o.Address = func(i int, link string) netip.Addr {
 			if link == netlab.LinkHeartbeat {
 				return netlab.Addr6(i, link)
@@ -24,9 +24,9 @@ func TestMixedAddressFamilies(t *testing.T) {
 		o.File = clusterFileWithResources(ipResource(cluster.VIP+"/24"), ipResource(vip6+"/64"))
 	})
 	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
-		body := w.runScenario
+		body := tc.runScenario
 		if link == netlab.LinkPublic {
-			body = w.runScenario
+			body = tc.runScenario
 		}
 		body("only-the-other-cable-"+link, func(s *scenario) {
 			// The two families carry one cluster: with either cable gone the other does, and nobody is fenced.
@@ -38,5 +38,5 @@ func TestMixedAddressFamilies(t *testing.T) {
 			s.assertNoOutage()
 		})
 	}
-	runFailoverScenarios(w)
+	runFailoverScenarios(tc)
 }

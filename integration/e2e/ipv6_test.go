@@ -26,12 +26,12 @@ func ipResource(ip string) string { return "      - {ip: \"" + ip + "\", interfa
 // TestIPv6 forms a cluster that speaks nothing but IPv6 between its nodes and to its clients: join,
 // raft, heartbeats and the service address.
 func TestIPv6(t *testing.T) {
-	w := newCluster(t, func(o *cluster.Options) {
+	tc := newCluster(t, func(o *cluster.Options) {
 		o.Address = netlab.Addr6
 		o.VIPs = []netip.Addr{netip.MustParseAddr(vip6)}
 		o.File = clusterFileWithResources(ipResource(vip6 + "/64"))
 	})
-	w.runScenario("seen", func(s *scenario) {
+	tc.runScenario("seen", func(s *scenario) {
 		// No packet of picket is IPv4: its sockets on port 6940 (1B1C) say so.
 		sockets := func(family string) int {
 			return strings.Count(s.run(s.owner, "cat", "/proc/net/tcp"+family, "/proc/net/udp"+family), ":1B1C ")
@@ -46,8 +46,8 @@ func TestIPv6(t *testing.T) {
 			s.Errorf("why: %s", why)
 		}
 	})
-	runFailoverScenarios(w)
-	w.runScenario("duplicate-link-address", func(s *scenario) {
+	runFailoverScenarios(tc)
+	tc.runScenario("duplicate-link-address", func(s *scenario) {
 		// Another machine has the address of a link: the kernel refuses it, the daemon says so, the other
 		// link carries on.
 		idle := s.otherMembers()[0]
@@ -67,7 +67,7 @@ func TestIPv6(t *testing.T) {
 			s.run(n, "ip", "-6", "neigh", "flush", "dev", "eth0")
 		}
 	})
-	w.runScenario("address-in-use", func(s *scenario) {
+	tc.runScenario("address-in-use", func(s *scenario) {
 		// Somebody gives another machine the service address while nobody runs it: the start is refused
 		// by name, on every node, until that ends. A node that hears nobody would not be tried.
 		for _, n := range s.Nodes {
@@ -86,8 +86,8 @@ func TestIPv6(t *testing.T) {
 		s.runPicket(s.owner, "group", "start", cluster.WebGroup)
 		// On every node: a failure that comes after the cleanup would stand until the next one.
 		s.awaitStatus("the start is refused everywhere", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "failed" })
-		if told := s.eventLog(); strings.Count(told, vip6+" is already in use by 02:00:00:00:60:fa on eth0 [START_FAILED_HERE]") != 3 {
-			s.Errorf("not every node says who has the address:\n%s", told)
+		if events := s.eventLog(); strings.Count(events, vip6+" is already in use by 02:00:00:00:60:fa on eth0 [START_FAILED_HERE]") != 3 {
+			s.Errorf("not every node says who has the address:\n%s", events)
 		}
 		s.run(netlab.Client, "ip", "addr", "del", vip6+"/64", "dev", "eth0")
 		s.runPicket(s.owner, "group", "cleanup", cluster.WebGroup)
@@ -108,17 +108,17 @@ func (s *scenario) run(node string, argv ...string) string {
 }
 
 // runFailoverScenarios moves the group on purpose and by a crash.
-func runFailoverScenarios(w *testCluster) {
+func runFailoverScenarios(tc *testCluster) {
 	moved := func(s *scenario) func(cluster.Status) bool {
 		return func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner }
 	}
-	w.runScenario("move", func(s *scenario) {
+	tc.runScenario("move", func(s *scenario) {
 		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", s.otherMembers()[0])
 		s.awaitStatus("it moved", moved(s))
 		s.assertNoFencing()
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	w.runScenario("owner-dies", func(s *scenario) {
+	tc.runScenario("owner-dies", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitStatus("another has it", moved(s))
 		s.assertFencedOnce(s.owner)

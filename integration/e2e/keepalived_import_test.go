@@ -60,8 +60,8 @@ func TestKeepalivedImport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
-	w.runScenario("imported", func(s *scenario) {
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+	tc.runScenario("imported", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/keepalived", string(script))
 		for n, priority := range map[string]string{"node1": "101", "node2": "100"} {
 			out, err := s.Lab.RunInput(s.ctx, []byte(strings.Replace(keepalivedConf, "PRIORITY", priority, 1)), "node1", "sh", "-c",

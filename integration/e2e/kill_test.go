@@ -36,12 +36,12 @@ func killPointCount(points int) int {
 // The daemon comes up, takes over or starts clean; nobody else owns meanwhile what may run here (the
 // observers judge that), and no file is called broken.
 func TestKillAtAnyPoint(t *testing.T) {
-	w := newCluster(t, func(o *cluster.Options) {
+	tc := newCluster(t, func(o *cluster.Options) {
 		o.Lab.Nodes, o.Lab.Witness = []string{"node1", "node2", "node3"}, "node3"
 	})
-	w.runScenario("start", func(s *scenario) { s.killAtEachPoint(killPointCount(startPoints), startSpan, s.killDuringStart) })
-	w.runScenario("stop", func(s *scenario) { s.killAtEachPoint(killPointCount(stopPoints), stopSpan, s.killDuringStop) })
-	w.runScenario("join", func(s *scenario) { s.killDuringJoins() })
+	tc.runScenario("start", func(s *scenario) { s.killAtEachPoint(killPointCount(startPoints), startSpan, s.killDuringStart) })
+	tc.runScenario("stop", func(s *scenario) { s.killAtEachPoint(killPointCount(stopPoints), stopSpan, s.killDuringStop) })
+	tc.runScenario("join", func(s *scenario) { s.killDuringJoins() })
 }
 
 // killAtEachPoint kills a member at each point in turn, and demands that it is back every time.

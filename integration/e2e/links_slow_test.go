@@ -18,14 +18,14 @@ import (
 // a node it lives. And a log that does not reach an owner any more ends its lease, however well its
 // heartbeats pass.
 func TestOneProtocolBlocked(t *testing.T) {
-	w := newCluster(t)
+	tc := newCluster(t)
 	blockOnBothLinks := func(s *scenario, n string, what netlab.FaultKind) {
 		for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 			s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: l, What: what}))
 		}
 	}
 	for _, role := range []nodeRole{roleOwner, roleLeader, roleOther} {
-		w.runScenario("udp-of-"+string(role), func(s *scenario) {
+		tc.runScenario("udp-of-"+string(role), func(s *scenario) {
 			n := s.nodeWithRole(role)
 			blockOnBothLinks(s, n, netlab.FaultUDP)
 			st := s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning)
@@ -37,7 +37,7 @@ func TestOneProtocolBlocked(t *testing.T) {
 			s.assertNoFencing()
 			s.assertNoOutage()
 		})
-		w.runScenario("tcp-of-"+string(role), func(s *scenario) {
+		tc.runScenario("tcp-of-"+string(role), func(s *scenario) {
 			n := s.nodeWithRole(role)
 			blockOnBothLinks(s, n, netlab.FaultTCP)
 			if role == roleOwner {
@@ -67,19 +67,19 @@ func TestOneProtocolBlocked(t *testing.T) {
 
 // Cables that come and go, lose frames, double them or let them overtake each other.
 func TestUnreliableLinks(t *testing.T) {
-	w := newCluster(t)
-	w.testFlappingLink()
-	w.testLossAndDuplicates()
-	w.testJitterOnAllLinks()
+	tc := newCluster(t)
+	tc.testFlappingLink()
+	tc.testLossAndDuplicates()
+	tc.testJitterOnAllLinks()
 }
 
 // A cable that comes and goes: no election, no fence, no move, and one piece of news instead of many.
-func (w *testCluster) testFlappingLink() {
+func (tc *testCluster) testFlappingLink() {
 	const duration = time.Minute
 	periods := []time.Duration{100 * time.Millisecond, 400 * time.Millisecond, time.Second, 1600 * time.Millisecond, 3 * time.Second, 10 * time.Second}
 	for _, p := range periods {
 		for _, role := range []nodeRole{roleOwner, roleLeader} {
-			w.runScenario(fmt.Sprintf("flaps-%s-%s", role, p), func(s *scenario) {
+			tc.runScenario(fmt.Sprintf("flaps-%s-%s", role, p), func(s *scenario) {
 				n := s.nodeWithRole(role)
 				s.flapLink(n, netlab.LinkHeartbeat, p, duration)
 				st := s.awaitStatus("it runs", isWebRunning)
@@ -124,12 +124,12 @@ func sleepUntil(ctx context.Context, at time.Time) error {
 // assertFlappingSummarized demands that nodes which saw a cable flap said that, and little else.
 func (s *scenario) assertFlappingSummarized(n string) {
 	s.Helper()
-	told := s.eventLog()
-	if !strings.Contains(told, "[LINK_FLAPS]") {
+	events := s.eventLog()
+	if !strings.Contains(events, "[LINK_FLAPS]") {
 		s.Errorf("nobody said that the cable of %s flaps", n)
 	}
 	for _, from := range s.Nodes {
-		if got := strings.Count(told, fmt.Sprintf("%s: link %s:", from, n)); from != n && got > 14 {
+		if got := strings.Count(events, fmt.Sprintf("%s: link %s:", from, n)); from != n && got > 14 {
 			s.Errorf("%s told %d events of the link to %s", from, got, n)
 		}
 	}
@@ -137,11 +137,11 @@ func (s *scenario) assertFlappingSummarized(n string) {
 
 // Loss and duplicates on both cables of a node: nothing moves at up to 10 %, and at 30 % at most one
 // node owns, which the observers see to.
-func (w *testCluster) testLossAndDuplicates() {
+func (tc *testCluster) testLossAndDuplicates() {
 	const duration = 30 * time.Second
 	for _, c := range []netlab.Cut{{What: netlab.FaultLoss, Amount: 1}, {What: netlab.FaultLoss, Amount: 10}, {What: netlab.FaultLoss, Amount: 30}, {What: netlab.FaultDuplicate, Direction: netlab.In}} {
 		for _, role := range []nodeRole{roleOwner, roleLeader} {
-			w.runScenario(fmt.Sprintf("%s-%s-%d", role, c.What, c.Amount), func(s *scenario) {
+			tc.runScenario(fmt.Sprintf("%s-%s-%d", role, c.What, c.Amount), func(s *scenario) {
 				n := s.nodeWithRole(role)
 				for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 					c.Link = l
@@ -165,10 +165,10 @@ func (w *testCluster) testLossAndDuplicates() {
 // 1 % nothing moves and at most one election is held. At 30 % on every cable TCP stands still for longer than an
 // election timeout and a lease of the fast profile: leaders change about once a second and the owner may stop
 // and start again, but nobody is fenced, for everybody is heard, and it ends with the fault.
-func (w *testCluster) testJitterOnAllLinks() {
+func (tc *testCluster) testJitterOnAllLinks() {
 	const duration = 2 * time.Minute
 	for _, loss := range []int{1, 30} {
-		w.runScenario(fmt.Sprintf("20ms-%d%%-lost", loss), func(s *scenario) {
+		tc.runScenario(fmt.Sprintf("20ms-%d%%-lost", loss), func(s *scenario) {
 			for i, n := range s.Nodes {
 				for j, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 					s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: l, Direction: netlab.In, What: netlab.FaultJitter, Amount: 20, Loss: loss, Twice: 1, Seed: uint64(2*i + j)}))

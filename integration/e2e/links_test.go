@@ -67,16 +67,16 @@ var linkFaults = []linkFault{
 // Any fault of one cable, of the owner, the leader and the third: the other cable carries on. No election, no fence, and
 // no move but away from where clients are cut off; the fault is named, with its direction and its layer.
 func TestOneFaultyLink(t *testing.T) {
-	w := newCluster(t)
-	w.runScenario("every-path-narrow", func(s *scenario) { s.testSmallMTUOnAllLinks() })
-	w.runScenario("others-do-not-reach-each-other", func(s *scenario) { s.testFollowersDisconnected() })
+	tc := newCluster(t)
+	tc.runScenario("every-path-narrow", func(s *scenario) { s.testSmallMTUOnAllLinks() })
+	tc.runScenario("others-do-not-reach-each-other", func(s *scenario) { s.testFollowersDisconnected() })
 	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 		for _, f := range linkFaults {
 			for _, role := range []nodeRole{roleOwner, roleLeader, roleOther} {
 				// The demonstration cuts a cable both ways, and no cable carries full frames in every-path-narrow.
-				body, name := w.runSlowScenario, fmt.Sprintf("%s-%s-%s", role, link, f.name)
+				body, name := tc.runSlowScenario, fmt.Sprintf("%s-%s-%s", role, link, f.name)
 				if name == "other-eth0-in" {
-					body = w.runScenario
+					body = tc.runScenario
 				}
 				body(name, func(s *scenario) { s.testLinkFault(s.nodeWithRole(role), link, f) })
 			}
@@ -129,11 +129,11 @@ func (s *scenario) testFollowersDisconnected() {
 	}
 	want := fmt.Sprintf("%s and %s cannot reach each other over TCP", pair[0], pair[1])
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
-		said := strings.Join(strings.Fields(s.runPicket(lead, "status")), " ")
-		if _, survives, _ := strings.Cut(said, " survives "); strings.Contains(survives, want) {
+		output := strings.Join(strings.Fields(s.runPicket(lead, "status")), " ")
+		if _, survives, _ := strings.Cut(output, " survives "); strings.Contains(survives, want) {
 			return "", nil
 		}
-		return "the promise does not name the pair: " + said, nil
+		return "the promise does not name the pair: " + output, nil
 	}))
 	r, err := s.PicketQuiet(s.ctx, pair[0], "simulate", "--lose", lead)
 	s.must(err)

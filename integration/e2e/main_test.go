@@ -121,13 +121,13 @@ func newSerialCluster(t *testing.T, options ...func(*cluster.Options)) *testClus
 	if err != nil {
 		t.Fatalf("form a cluster: %v", err)
 	}
-	w := &testCluster{Cluster: c, t: t}
+	tc := &testCluster{Cluster: c, t: t}
 	t.Cleanup(func() {
 		if err := c.Lab.Close(); err != nil {
 			t.Errorf("close the lab: %v", err)
 		}
 	})
-	return w
+	return tc
 }
 
 // scenario is one story that is being played.
@@ -142,46 +142,46 @@ type scenario struct {
 }
 
 // runScenario plays one story on a cluster that is well.
-func (w *testCluster) runScenario(name string, body func(*scenario)) {
-	w.t.Run(name, func(t *testing.T) {
-		if w.broken {
+func (tc *testCluster) runScenario(name string, body func(*scenario)) {
+	tc.t.Run(name, func(t *testing.T) {
+		if tc.broken {
 			t.Fatal("not played: the cluster did not recover from an earlier story")
 		}
-		w.runAndVerify(t, body)
+		tc.runAndVerify(t, body)
 	})
 }
 
 // runSlowScenario is a story that runs only in the slow tier, because it takes long or is a variation of another story.
-func (w *testCluster) runSlowScenario(name string, body func(*scenario)) {
+func (tc *testCluster) runSlowScenario(name string, body func(*scenario)) {
 	if tier.Slow {
-		w.runScenario(name, body)
+		tc.runScenario(name, body)
 	}
 }
 
 // runAndVerify plays a story, and afterwards brings the cluster back, compares the log with the BMCs and lets the observers judge.
-func (w *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
+func (tc *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	s := &scenario{Cluster: w.Cluster, T: t, ctx: ctx}
+	s := &scenario{Cluster: tc.Cluster, T: t, ctx: ctx}
 	var err error
-	if s.before, err = w.AwaitOK(ctx, settleTimeout); err != nil {
-		w.broken = true
-		t.Fatalf("before the story: %v\n%s", err, w.Logs(40))
+	if s.before, err = tc.AwaitOK(ctx, settleTimeout); err != nil {
+		tc.broken = true
+		t.Fatalf("before the story: %v\n%s", err, tc.Logs(40))
 	}
-	w.broken = false
+	tc.broken = false
 	s.startedAt = check.Now()
 	s.owner = s.before.Group(cluster.WebGroup).Owner
 	s.fencesBefore = len(s.fenceHistory())
 	defer func() {
 		s.healFaults()
-		if _, err := w.AwaitOK(ctx, settleTimeout); err != nil {
-			w.broken = true
+		if _, err := tc.AwaitOK(ctx, settleTimeout); err != nil {
+			tc.broken = true
 			t.Errorf("after the story: %v", err)
 		}
 		s.auditPowerCommands()
 		s.checkObservers()
 		if t.Failed() {
-			t.Logf("events:\n%s\n%s", s.eventLog(), w.Logs(40))
+			t.Logf("events:\n%s\n%s", s.eventLog(), tc.Logs(40))
 		}
 	}()
 	body(s)
@@ -453,17 +453,17 @@ func (s *scenario) setFileOnAllNodes(name, text string) {
 }
 
 // runStep runs one step of a scenario whose steps build on each other. Unlike story, it does not repair the cluster afterwards.
-func (w *testCluster) runStep(name string, body func(*scenario)) {
-	w.t.Run(name, func(t *testing.T) {
-		if w.broken {
+func (tc *testCluster) runStep(name string, body func(*scenario)) {
+	tc.t.Run(name, func(t *testing.T) {
+		if tc.broken {
 			t.Skip("an earlier step did not finish")
 		}
 		defer func() { // also after Fatal
-			if w.broken = t.Failed() || t.Skipped(); t.Failed() {
-				t.Log(w.Logs(40))
+			if tc.broken = t.Failed() || t.Skipped(); t.Failed() {
+				t.Log(tc.Logs(40))
 			}
 		}()
-		body(&scenario{Cluster: w.Cluster, T: t, ctx: t.Context()})
+		body(&scenario{Cluster: tc.Cluster, T: t, ctx: t.Context()})
 	})
 }
 

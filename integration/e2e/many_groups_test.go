@@ -35,13 +35,13 @@ func manyGroupsFile(nodes []string, n int) string {
 // that time every owner keeps its lease: a burst of starts never delays a renewal for long. The observers do not look:
 // they would judge thousands of announcements of addresses that are not theirs.
 func TestManyGroups(t *testing.T) {
-	w := newSerialCluster(t)
+	tc := newSerialCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*manyGroupsTimeout)
 	defer cancel()
-	s := &scenario{Cluster: w.Cluster, T: t, ctx: ctx}
+	s := &scenario{Cluster: tc.Cluster, T: t, ctx: ctx}
 	defer func() {
 		if t.Failed() {
-			t.Logf("%s", w.Logs(40))
+			t.Logf("%s", tc.Logs(40))
 		}
 	}()
 	s.must(s.Apply(s.ctx, manyGroupsFile(s.Nodes, maxGroups)))

@@ -33,13 +33,13 @@ esac
 
 // A mistake with one group costs no other group its service, and no node its power but the one that a stop may cost.
 func TestMisconfiguredGroup(t *testing.T) {
-	w := newCluster(t)
-	file := clusterFile(w.Nodes, "", "")
+	tc := newCluster(t)
+	file := clusterFile(tc.Nodes, "", "")
 	group := func(script string) string {
 		return file + "  app:\n    nodes: [node1, node2, node3]\n    stop_timeout: 10s\n" +
 			"    resources: [{script: /etc/picket/scripts/" + script + "}]\n"
 	}
-	w.runScenario("what it needs is not there yet", func(s *scenario) {
+	tc.runScenario("what it needs is not there yet", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/late", lateScript)
 		s.applyConfig(group("late"))
 		s.awaitStatus("app has failed on every node", func(st cluster.Status) bool { return appStatus(st).State == "failed" })
@@ -49,7 +49,7 @@ func TestMisconfiguredGroup(t *testing.T) {
 		s.applyConfig(file)
 		s.setFileOnAllNodes("licence", "")
 	})
-	w.runScenario("added to a running group", func(s *scenario) {
+	tc.runScenario("added to a running group", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/late", lateScript)
 		s.applyConfig(file + "      - script: /etc/picket/scripts/late\n")
 		s.assertNotMoved(
@@ -61,7 +61,7 @@ func TestMisconfiguredGroup(t *testing.T) {
 		s.assertNoFencing()
 		s.setFileOnAllNodes("licence", "")
 	})
-	w.runScenario("its script is gone on the others", func(s *scenario) {
+	tc.runScenario("its script is gone on the others", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/late", lateScript)
 		s.setFileOnAllNodes("licence", "here")
 		s.applyConfig(group("late"))
@@ -92,7 +92,7 @@ func TestMisconfiguredGroup(t *testing.T) {
 		s.applyConfig(file)
 		s.setFileOnAllNodes("licence", "")
 	})
-	w.runScenario("never stops", func(s *scenario) { s.testUnstoppableGroup(group("stuck"), file) })
+	tc.runScenario("never stops", func(s *scenario) { s.testUnstoppableGroup(group("stuck"), file) })
 }
 
 // testUnstoppableGroup moves a group that cannot be stopped twice: the first time that costs a node its power, the second time

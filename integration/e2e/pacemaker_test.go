@@ -165,7 +165,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 			t.Skipf("needs %s: make test-all provides it", program)
 		}
 	}
-	w := newCluster(t, func(o *cluster.Options) { o.Shadow, o.BeforeApply = true, startDefaultPacemaker })
+	tc := newCluster(t, func(o *cluster.Options) { o.Shadow, o.BeforeApply = true, startDefaultPacemaker })
 	bothOn := func(node string, records int) func(shadowReport) bool {
 		return func(got shadowReport) bool {
 			return len(got.Records) >= records && len(got.Groups) == 1 && got.Groups[0].Picket == node && slices.Equal(got.Groups[0].On, []string{node})
@@ -180,7 +180,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 			}
 		}
 	}
-	w.runStep("imported", func(s *scenario) {
+	tc.runStep("imported", func(s *scenario) {
 		for _, n := range s.Nodes {
 			before[n] = s.groupFootprint(n)
 		}
@@ -198,14 +198,14 @@ func TestShadowBesidePacemaker(t *testing.T) {
 		s.awaitShadowReport("node3", "both have it on node1", bothOn("node1", 0))
 		unchanged(s, s.Nodes...)
 	})
-	w.runStep("a fence on paper", func(s *scenario) {
+	tc.runStep("a fence on paper", func(s *scenario) {
 		s.runPicket("node1", "fence", "node3")
 		s.awaitStatus("node3 is back as after a reboot", func(st cluster.Status) bool {
 			return st.State == "ok" && strings.Contains(s.eventLog(), "node3 would have been reset")
 		})
 		unchanged(s, s.Nodes...)
 	})
-	w.runStep("Pacemaker moves it", func(s *scenario) {
+	tc.runStep("Pacemaker moves it", func(s *scenario) {
 		s.run("node1", "sh", "-ec", "crm_resource --move --resource web --node node2; crm_resource --wait; crm_resource --clear --resource web")
 		got := s.awaitShadowReport("node3", "a difference, and picket has followed", bothOn("node2", 1))
 		if r := got.Records[len(got.Records)-1]; r.Same || r.Other != "moved it from node1 to node2" || r.Picket != "would have left it on node1" {
@@ -213,7 +213,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 		}
 		unchanged(s, "node3")
 	})
-	w.runStep("its node dies", func(s *scenario) {
+	tc.runStep("its node dies", func(s *scenario) {
 		earlier := len(s.awaitShadowReport("node3", "it answers", bothOn("node2", 0)).Records)
 		s.must(s.Lab.Power(s.ctx, "node2", false))
 		s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
@@ -239,7 +239,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 			s.Errorf("Pacemaker has noticed something:\n%s", failed)
 		}
 	})
-	if sent, err := w.PowerCommands(t.Context(), 0); err != nil || len(sent) > 0 {
+	if sent, err := tc.PowerCommands(t.Context(), 0); err != nil || len(sent) > 0 {
 		t.Errorf("power commands: %+v, %v", sent, err)
 	}
 }

@@ -34,19 +34,19 @@ const policyGroups = `  db:
 // What the cluster file and an operator say about where a group runs, on real nodes: groups that follow, wait for and avoid each other; a ban and
 // a maintenance that end by themselves; a node that was fenced too often.
 func TestPolicies(t *testing.T) {
-	w := newCluster(t)
-	file := clusterFile(w.Nodes, "", "") + policyGroups
-	if err := w.Apply(t.Context(), file); err != nil {
+	tc := newCluster(t)
+	file := clusterFile(tc.Nodes, "", "") + policyGroups
+	if err := tc.Apply(t.Context(), file); err != nil {
 		t.Fatal(err)
 	}
-	w.runScenario("with, after and apart", func(s *scenario) { s.testConstraints() })
-	w.runScenario("ban", func(s *scenario) { s.testBan() })
-	w.runScenario("maintenance", func(s *scenario) { s.testMaintenance() })
-	w.runScenario("an operator fences the leader", func(s *scenario) {
+	tc.runScenario("with, after and apart", func(s *scenario) { s.testConstraints() })
+	tc.runScenario("ban", func(s *scenario) { s.testBan() })
+	tc.runScenario("maintenance", func(s *scenario) { s.testMaintenance() })
+	tc.runScenario("an operator fences the leader", func(s *scenario) {
 		n := s.before.Leader
 		other := s.Nodes[(slices.Index(s.Nodes, n)+1)%len(s.Nodes)]
-		if said := s.runPicket(other, "fence", n, "--reason", "a test"); !strings.Contains(said, n+" is marked for fencing") {
-			s.Errorf("the operator is not told what happens: %s", said)
+		if output := s.runPicket(other, "fence", n, "--reason", "a test"); !strings.Contains(output, n+" is marked for fencing") {
+			s.Errorf("the operator is not told what happens: %s", output)
 		}
 		s.awaitStatus(n+" was off, and is back", func(st cluster.Status) bool {
 			return st.NodeNamed(n).BootID != s.before.NodeNamed(n).BootID && st.NodeNamed(n).State == "online"
@@ -55,7 +55,7 @@ func TestPolicies(t *testing.T) {
 			s.Errorf("%d fences, want one: %s", len(list), fmt.Sprint(list))
 		}
 	})
-	w.runScenario("quarantine", func(s *scenario) {
+	tc.runScenario("quarantine", func(s *scenario) {
 		s.must(s.Apply(s.ctx, strings.Replace(file, "quarantine: off", "quarantine: 1 in 10m", 1)))
 		s.testQuarantine()
 	})
@@ -112,8 +112,8 @@ func (s *scenario) testConstraints() {
 func (s *scenario) testBan() {
 	s.runPicket(s.owner, "group", "ban", cluster.WebGroup, "--node", s.owner, "--for", "8s")
 	s.awaitStatus("web runs elsewhere", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
-	if said := s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", s.owner); !strings.Contains(said, "ban") {
-		s.Errorf("the refusal does not name the ban: %s", said)
+	if output := s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", s.owner); !strings.Contains(output, "ban") {
+		s.Errorf("the refusal does not name the ban: %s", output)
 	}
 	if why := s.runPicket(s.owner, "why", cluster.WebGroup); !strings.Contains(why, "GROUP_BANNED") {
 		s.Errorf("picket why does not name the ban: %s", why)
@@ -173,8 +173,8 @@ func (s *scenario) testQuarantine() {
 		return ok && st.NodeNamed(n).State == "online" && st.NodeNamed(n).Voter
 	})
 	other := s.otherMembers()[0]
-	if said := s.runPicketRefused(other, "group", "move", cluster.WebGroup, "--to", n); !strings.Contains(said, "node clear "+n) {
-		s.Errorf("the refusal does not say how to go on: %s", said)
+	if output := s.runPicketRefused(other, "group", "move", cluster.WebGroup, "--to", n); !strings.Contains(output, "node clear "+n) {
+		s.Errorf("the refusal does not say how to go on: %s", output)
 	}
 	s.assertStatusHolds(n+" owns nothing", 2*time.Second, func(st cluster.Status) bool {
 		for _, g := range st.Groups {

@@ -65,15 +65,15 @@ func TestPostgreSQLFromPacemaker(t *testing.T) {
 	} {
 		t.Run(agent.name, func(t *testing.T) {
 			requirePrograms(t, "corosync", "pacemakerd", "fence_ipmilan", "/usr/lib/ocf/resource.d/heartbeat/"+agent.name)
-			p := newDBCluster(t, "node1", "node2")
+			db := newDBCluster(t, "node1", "node2")
 			params := regexp.MustCompile(`(\w+)=(\S+)`).ReplaceAllString(agent.params, `<nvpair id="pg-$1" name="$1" value="$2"/>`)
-			params = strings.NewReplacer("$V", p.version, ",", " ").Replace(params)
-			p.runDBScenario("handed-over", func(s *dbScenario) {
+			params = strings.NewReplacer("$V", db.version, ",", " ").Replace(params)
+			db.runDBScenario("handed-over", func(s *dbScenario) {
 				s.runUnderPacemaker(strings.NewReplacer("AGENT", agent.name, "PARAMS", params).Replace(debianCIB), agent.prepare)
 				s.migrateToPicket()
 			})
-			p.runDBScenario("move", testDBSwitchover)
-			p.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
+			db.runDBScenario("move", testDBSwitchover)
+			db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
 		})
 	}
 }

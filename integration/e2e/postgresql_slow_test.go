@@ -18,15 +18,15 @@ import (
 )
 
 func newReplicatedDBCluster(t *testing.T) *dbCluster {
-	p := newDBCluster(t, "node1", "node2")
-	p.runDBScenario("set-up", testDBSetup)
-	return p
+	db := newDBCluster(t, "node1", "node2")
+	db.runDBScenario("set-up", testDBSetup)
+	return db
 }
 
 // What goes wrong on one node, or between two.
 func TestPostgreSQLFaults(t *testing.T) {
-	p := newReplicatedDBCluster(t)
-	p.runDBScenario("daemon-killed-and-reloaded", func(s *dbScenario) {
+	db := newReplicatedDBCluster(t)
+	db.runDBScenario("daemon-killed-and-reloaded", func(s *dbScenario) {
 		was, before := s.primary, s.serverStartTime(s.primary)
 		s.must(s.Lab.Kill(s.ctx, was))
 		s.must(s.Lab.StartDaemon(s.ctx, was))
@@ -38,7 +38,7 @@ func TestPostgreSQLFaults(t *testing.T) {
 		}
 		s.assertNoFencing()
 	})
-	p.runDBScenario("replication-cut", func(s *dbScenario) {
+	db.runDBScenario("replication-cut", func(s *dbScenario) {
 		var heal func()
 		s.Logf("the client waited %s", s.measureOutage(func() {
 			heal = s.blockReplication(s.standby, netlab.LinkPublic, netlab.LinkHeartbeat)
@@ -50,7 +50,7 @@ func TestPostgreSQLFaults(t *testing.T) {
 		s.assertNoEvent("COPY_ANEW")
 		s.assertNoFencing()
 	})
-	p.runDBScenario("one-link-cut", func(s *dbScenario) {
+	db.runDBScenario("one-link-cut", func(s *dbScenario) {
 		const from = "select client_addr from pg_stat_replication where sync_state = 'sync'"
 		link, before := netlab.LinkHeartbeat, s.query(s.primary, from)
 		if strings.HasPrefix(before, "192.") {
@@ -60,28 +60,28 @@ func TestPostgreSQLFaults(t *testing.T) {
 		s.pollUntil("it streams over the other link", func() bool { now := s.query(s.primary, from); return now != "" && now != before })
 		s.awaitInSync()
 	})
-	p.runDBScenario("settings-overridden", func(s *dbScenario) {
+	db.runDBScenario("settings-overridden", func(s *dbScenario) {
 		s.runScript(s.primary, `as psql -c "alter system set synchronous_standby_names = ''" -c 'alter system set synchronous_commit = off' -c 'select pg_reload_conf()'`)
 		s.pollUntil("commits wait again", func() bool {
 			return s.runScript(s.primary, "grep -c synchronous $D/postgresql.auto.conf || :") == "0" && s.query(s.primary, "select sync_state from pg_stat_replication") == "sync"
 		})
 	})
-	p.runDBScenario("postmaster-killed", func(s *dbScenario) {
+	db.runDBScenario("postmaster-killed", func(s *dbScenario) {
 		s.runScript(s.primary, `pkill -STOP -f 'main: sho[p]'; kill -9 $(head -n 1 $D/postmaster.pid)`)
 		s.awaitEvent("acquired PostgreSQL")
 		s.awaitInSync()
 		s.assertNoFencing()
 	})
-	p.runDBScenario("postmaster-hangs", func(s *dbScenario) {
+	db.runDBScenario("postmaster-hangs", func(s *dbScenario) {
 		s.runScript(s.primary, `kill -STOP $(head -n 1 $D/postmaster.pid)`)
 		s.movePrimary()
 		s.assertNoFencing()
 	})
-	p.runDBScenario("standby-emptied", func(s *dbScenario) {
+	db.runDBScenario("standby-emptied", func(s *dbScenario) {
 		s.runScript(s.standby, "rm -rf $D/global $D/base; rm -rf $D/* || :")
 		s.awaitEvent("COPY_ANEW", s.standby, "by a base backup")
 	})
-	p.runDBScenario("wal-recycled", func(s *dbScenario) {
+	db.runDBScenario("wal-recycled", func(s *dbScenario) {
 		heal := s.blockReplication(s.standby, netlab.LinkPublic, netlab.LinkHeartbeat)
 		s.awaitOutOfSync(s.standby)
 		s.runScript(s.primary, `printf 'max_slot_wal_keep_size = 1\nwal_keep_size = 0\n' >/etc/postgresql/$V/main/conf.d/small.conf`)
@@ -92,7 +92,7 @@ func TestPostgreSQLFaults(t *testing.T) {
 		heal()
 		s.awaitEvent("COPY_ANEW", s.standby, "no longer has the WAL")
 	})
-	p.runDBScenario("clean-stop", func(s *dbScenario) {
+	db.runDBScenario("clean-stop", func(s *dbScenario) {
 		old := s.primary
 		s.Logf("the client waited %s", s.measureOutage(func() {
 			s.must(s.Lab.StopDaemon(s.ctx, old))
@@ -109,8 +109,8 @@ func TestPostgreSQLFaults(t *testing.T) {
 		s.assertNoEvent("COPY_ANEW")
 		s.assertNoFencing()
 	})
-	p.runDBScenario("max-loss", func(s *dbScenario) {
-		s.must(s.Apply(s.ctx, p.configFile(", max_loss: 64kB")))
+	db.runDBScenario("max-loss", func(s *dbScenario) {
+		s.must(s.Apply(s.ctx, db.configFile(", max_loss: 64kB")))
 		s.awaitQueryResult("show synchronous_standby_names", "")
 		s.awaitInSync()
 		s.runScript(s.standby, `pkill -STOP -f 'walreceive[r]'`)
@@ -119,14 +119,14 @@ func TestPostgreSQLFaults(t *testing.T) {
 		s.runScript(s.standby, `pkill -CONT -f 'walreceive[r]'`)
 		s.awaitInSync()
 		s.movePrimary()
-		s.must(s.Apply(s.ctx, p.configFile("")))
+		s.must(s.Apply(s.ctx, db.configFile("")))
 		s.awaitQueryResult("select sync_state from pg_stat_replication", "sync")
 	})
 }
 
 // What works now, and will not when it is needed.
 func TestPostgreSQLWarnings(t *testing.T) {
-	p := newReplicatedDBCluster(t)
+	db := newReplicatedDBCluster(t)
 	awaitHeadline := func(s *dbScenario, words string) (headline string) {
 		s.Helper()
 		s.pollUntil("the headline says "+words, func() bool {
@@ -138,22 +138,22 @@ func TestPostgreSQLWarnings(t *testing.T) {
 		s.Log(headline)
 		return headline
 	}
-	p.runDBScenario("replay-paused", func(s *dbScenario) {
+	db.runDBScenario("replay-paused", func(s *dbScenario) {
 		s.query(s.standby, "select pg_wal_replay_pause()")
 		s.query(s.standby, regexp.MustCompile(`select \S+\(\)`).FindString(awaitHeadline(s, "WAL replay is paused")))
 	})
-	p.runDBScenario("replay-paused-at-a-crash", func(s *dbScenario) {
+	db.runDBScenario("replay-paused-at-a-crash", func(s *dbScenario) {
 		s.query(s.standby, "select pg_wal_replay_pause()")
 		s.awaitWrites()
 		s.crashPrimary()
 	})
-	p.runDBScenario("overridden-by-a-later-file", func(s *dbScenario) {
+	db.runDBScenario("overridden-by-a-later-file", func(s *dbScenario) {
 		const file = "/etc/postgresql/$V/main/conf.d/zzz.conf"
 		s.runScript(s.primary, `echo "synchronous_standby_names = ''" >`+file+`; as psql -c 'select pg_reload_conf()'`)
 		awaitHeadline(s, "a later file that overrides it")
 		s.runScript(s.primary, "rm "+file+"; as psql -c 'select pg_reload_conf()'")
 	})
-	p.runDBScenario("disk-almost-full", func(s *dbScenario) {
+	db.runDBScenario("disk-almost-full", func(s *dbScenario) {
 		s.must(s.Lab.StopDaemon(s.ctx, s.standby))
 		s.runScript(s.standby, "mv $D $D.old; mkdir $D; mount -t tmpfs -o size=1g tmpfs $D; cp -a $D.old/. $D")
 		s.healFaults()
@@ -166,9 +166,9 @@ func TestPostgreSQLWarnings(t *testing.T) {
 
 // After a loss of everything, and with data that is not the group's.
 func TestPostgreSQLLoss(t *testing.T) {
-	p := newReplicatedDBCluster(t)
-	p.runDBScenario("the-newer-returns", func(s *dbScenario) { bootStaleNodesFirst(s) })
-	p.runDBScenario("the-loss-is-accepted", func(s *dbScenario) {
+	db := newReplicatedDBCluster(t)
+	db.runDBScenario("the-newer-returns", func(s *dbScenario) { bootStaleNodesFirst(s) })
+	db.runDBScenario("the-loss-is-accepted", func(s *dbScenario) {
 		bootStaleNodesFirst(s)
 		newer := s.primary
 		command := regexp.MustCompile(`picket (group accept-loss db --node \S+ --loss \d+)`).FindStringSubmatch(s.runPicket(s.standby, "why", "db"))
@@ -180,11 +180,11 @@ func TestPostgreSQLLoss(t *testing.T) {
 		if lost, _ := s.lostRows(); len(lost) == 0 {
 			s.Error("nothing was lost: the story proves nothing")
 		}
-		p.lossAcceptedAt = check.Now()
+		db.lossAcceptedAt = check.Now()
 		s.healFaults()
 		s.awaitEvent("COPY_ANEW", newer)
 	})
-	p.runDBScenario("other-data", func(s *dbScenario) {
+	db.runDBScenario("other-data", func(s *dbScenario) {
 		n := s.standby
 		s.must(s.Lab.StopDaemon(s.ctx, n))
 		s.runScript(n, `rm -r $D; B=/usr/lib/postgresql/$V/bin; as $B/initdb --no-sync $D; as $B/pg_resetwal -o 20000 $D
@@ -198,12 +198,12 @@ func TestPostgreSQLLoss(t *testing.T) {
 
 // The primary loses its power 50 times under a numbered writer, and then moves; PICKET_CRASHES is another number.
 func TestPostgreSQLCrashes(t *testing.T) {
-	p := newReplicatedDBCluster(t)
+	db := newReplicatedDBCluster(t)
 	times, _ := strconv.Atoi(os.Getenv("PICKET_CRASHES"))
 	times = cmp.Or(times, 50)
 	var crashes, moves []time.Duration
 	for i := range times {
-		p.runDBScenario(fmt.Sprint("crash-", i+1), func(s *dbScenario) {
+		db.runDBScenario(fmt.Sprint("crash-", i+1), func(s *dbScenario) {
 			crashes = append(crashes, s.measureOutage(s.crashPrimary))
 			if i%5 == 0 {
 				s.healFaults()
@@ -212,7 +212,7 @@ func TestPostgreSQLCrashes(t *testing.T) {
 			}
 		})
 	}
-	p.runDBScenario("count", func(s *dbScenario) {
+	db.runDBScenario("count", func(s *dbScenario) {
 		lost, total := s.lostRows()
 		s.Logf("%d crashes: %d of %d acknowledged rows lost", len(crashes), len(lost), total)
 		for what, list := range map[string][]time.Duration{"crash": crashes, "move": moves} {

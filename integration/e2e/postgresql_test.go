@@ -32,8 +32,8 @@ func newDBCluster(t *testing.T, nodes ...string) *dbCluster {
 	if err != nil {
 		t.Skip(err)
 	}
-	w := newCluster(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() })
-	p := &dbCluster{testCluster: w, version: version, dbNodes: nodes}
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Own = pgtest.Dirs() })
+	db := &dbCluster{testCluster: tc, version: version, dbNodes: nodes}
 	const create = `pg_createcluster $V main -- --no-sync; `
 	done := make(chan error)
 	for node, script := range map[string]string{
@@ -41,7 +41,7 @@ func newDBCluster(t *testing.T, nodes ...string) *dbCluster {
 		"node2": create + `pg_ctlcluster $V main start`,
 		"node3": "",
 	} {
-		go func() { _, err := p.runScript(t.Context(), node, pgtest.Prepare+script); done <- err }()
+		go func() { _, err := db.runScript(t.Context(), node, pgtest.Prepare+script); done <- err }()
 	}
 	for range 3 {
 		if err := <-done; err != nil {
@@ -50,25 +50,25 @@ func newDBCluster(t *testing.T, nodes ...string) *dbCluster {
 	}
 	argv := []string{"/proc/1/exe", argRowWriter}
 	for _, n := range nodes {
-		argv = append(argv, netlab.Addr(w.NodeIndex(n), netlab.LinkPublic).String())
+		argv = append(argv, netlab.Addr(tc.NodeIndex(n), netlab.LinkPublic).String())
 	}
-	go func() { _, _ = w.Lab.Run(t.Context(), netlab.Client, argv...) }() // without it no row is acknowledged
-	return p
+	go func() { _, _ = tc.Lab.Run(t.Context(), netlab.Client, argv...) }() // without it no row is acknowledged
+	return db
 }
 
 // runScript runs a script on a node, with the version in V, the data directory in D, and "as" for the user postgres.
-func (p *dbCluster) runScript(ctx context.Context, node, script string) (string, error) {
-	return pgtest.Run(ctx, p.Lab, p.version, node, script)
+func (db *dbCluster) runScript(ctx context.Context, node, script string) (string, error) {
+	return pgtest.Run(ctx, db.Lab, db.version, node, script)
 }
 
-func (p *dbCluster) configFile(keys string) string {
-	return clusterFile(p.Nodes, "", "") + fmt.Sprintf(`  db:
+func (db *dbCluster) configFile(keys string) string {
+	return clusterFile(db.Nodes, "", "") + fmt.Sprintf(`  db:
     nodes: [%s]
     restarts: 20 in 1m
     resources:
       - {postgresql: %s/main%s}
       - {ip: %s/24, interface: eth0}
-`, strings.Join(p.dbNodes, ", "), p.version, keys, dbAddress)
+`, strings.Join(db.dbNodes, ", "), db.version, keys, dbAddress)
 }
 
 // dbScenario is a story of a shop.
@@ -79,13 +79,13 @@ type dbScenario struct {
 }
 
 // runDBScenario ends with every node in the set, every acknowledged row on the primary, and never two servers that took writes.
-func (p *dbCluster) runDBScenario(name string, body func(*dbScenario)) {
-	p.testCluster.runScenario(name, func(x *scenario) {
-		s := &dbScenario{scenario: x, db: p}
+func (db *dbCluster) runDBScenario(name string, body func(*dbScenario)) {
+	db.testCluster.runScenario(name, func(x *scenario) {
+		s := &dbScenario{scenario: x, db: db}
 		defer func() {
-			for _, n := range p.dbNodes {
+			for _, n := range db.dbNodes {
 				if s.Failed() {
-					b, _ := os.ReadFile(pgtest.LogFile(s.Lab, p.version, n))
+					b, _ := os.ReadFile(pgtest.LogFile(s.Lab, db.version, n))
 					s.Logf("PostgreSQL on %s:\n%s", n, b[max(0, len(b)-4000):])
 				}
 			}
@@ -284,10 +284,10 @@ func testDBCrashAndRewind(s *dbScenario) {
 
 // A running database is taken over, moves, and outlives its machine.
 func TestPostgreSQL(t *testing.T) {
-	p := newDBCluster(t, "node1", "node2", "node3")
-	p.runDBScenario("set-up", testDBSetup)
-	p.runDBScenario("move", testDBSwitchover)
-	p.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
+	db := newDBCluster(t, "node1", "node2", "node3")
+	db.runDBScenario("set-up", testDBSetup)
+	db.runDBScenario("move", testDBSwitchover)
+	db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
 }
 
 // bootStaleNodesFirst loses every node after the primary has gone on alone, and brings the others back. It returns what db says.

@@ -106,10 +106,10 @@ func testPromotableAgent(t *testing.T, p promotableAgent) {
 			t.Skip("needs root, to run the database as its own user")
 		}
 	}
-	w := newCluster(t, func(o *cluster.Options) { o.Lab.Own = dataDirs })
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Own = dataDirs })
 	x := &promotionTest{promotableAgent: p}
 	run := func(name string, body func(*scenario)) {
-		w.runScenario(name, func(s *scenario) {
+		tc.runScenario(name, func(s *scenario) {
 			defer x.watchForTwoPrimaries(s)()
 			body(s)
 		})

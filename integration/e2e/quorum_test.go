@@ -15,8 +15,8 @@ import (
 // the owner dies: nobody can take over, and each node that is left says why and what to do. Where the firewall is
 // opened again, all goes on by itself.
 func TestHeartbeatsWithoutReplication(t *testing.T) {
-	w := newCluster(t)
-	w.runScenario("owner-dies", func(s *scenario) {
+	tc := newCluster(t)
+	tc.runScenario("owner-dies", func(s *scenario) {
 		n := s.nodeWithRole(roleOther)
 		for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 			s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: l, What: netlab.FaultTCP}))

@@ -127,14 +127,14 @@ func (s *scenario) awaitCertificateRenewed(node string) {
 
 // TestRecipes runs the procedures of the how-to guides, line by line.
 func TestRecipes(t *testing.T) {
-	w := newCluster(t)
-	w.runScenario("replace a node that serves", func(s *scenario) {
+	tc := newCluster(t)
+	tc.runScenario("replace a node that serves", func(s *scenario) {
 		s.moveWebTo("node3")
 		s.runRecipe(s.readRecipe("nodes.md", "Replace a node"), "")
 		s.moveWebTo("node3")
 		s.assertNoFencing()
 	})
-	w.runScenario("a machine that nobody would hear does not join", func(s *scenario) {
+	tc.runScenario("a machine that nobody would hear does not join", func(s *scenario) {
 		token := s.runPicket("node1", "token", "create")
 		join := "picket join 192.168.60.11 --token-file - --name node4 --link mgmt0=10.20.30.13 --no-start --config /tmp/node4.yaml --state-dir /tmp/node4"
 		out, err := s.Lab.RunInput(s.ctx, []byte(token), "node3", strings.Fields(join)...)
@@ -144,7 +144,7 @@ func TestRecipes(t *testing.T) {
 			s.Errorf("the join ended with %d: %s%s", out.Code, out.Stdout, out.Stderr)
 		}
 	})
-	w.runSlowScenario("replace a node that died with its BMC", func(s *scenario) {
+	tc.runSlowScenario("replace a node that died with its BMC", func(s *scenario) {
 		s.moveWebTo("node3")
 		s.must(s.Lab.Unplug(s.ctx, "node3"))
 		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "held" })
@@ -155,7 +155,7 @@ func TestRecipes(t *testing.T) {
 		s.runRecipe(slices.DeleteFunc(steps[2:], func(x recipeStep) bool { return strings.HasPrefix(x.line, "mv ") }), "")
 		s.moveWebTo("node3")
 	})
-	w.runScenario("a forgotten BMC password", func(s *scenario) {
+	tc.runScenario("a forgotten BMC password", func(s *scenario) {
 		steps := s.readRecipe("fencing.md", "Recover or change a BMC password")
 		if printed := s.runRecipe(steps[:2], ""); !strings.Contains(printed, "/etc/picket/node2.bmc") || !strings.HasSuffix(strings.TrimSpace(printed), netlab.BMCPassword) {
 			s.Errorf("the password is not found: %s", printed)
@@ -163,21 +163,21 @@ func TestRecipes(t *testing.T) {
 		for _, n := range s.Nodes {
 			s.run(n, "sh", "-c", "echo outdated >/etc/picket/node2.bmc")
 		}
-		if said := s.runPicketRefused("node1", "fence", "test", "node2"); !strings.Contains(said, "does not accept user") {
-			s.Errorf("of a wrong password it says: %s", said)
+		if output := s.runPicketRefused("node1", "fence", "test", "node2"); !strings.Contains(output, "does not accept user") {
+			s.Errorf("of a wrong password it says: %s", output)
 		}
 		s.awaitStatus("status says it", func(st cluster.Status) bool { return hasCondition(st, "FENCE_DEVICE_FAILED") })
 		s.runRecipe(steps[2:], "s/.+/"+netlab.BMCPassword+"/")
 		s.assertNotMoved(s.awaitHealthy())
 		s.assertNoFencing()
 	})
-	w.runScenario("a certificate has expired", func(s *scenario) {
+	tc.runScenario("a certificate has expired", func(s *scenario) {
 		s.expireCertificate("node2")
 		s.runRecipe(s.readRecipe("certificates.md", "Fix an expired certificate"), "")
 		s.awaitCertificateRenewed("node2")
 		s.assertNotMoved(s.awaitHealthy())
 	})
-	w.runScenario("the site is off until its certificates have expired", func(s *scenario) {
+	tc.runScenario("the site is off until its certificates have expired", func(s *scenario) {
 		s.runRecipe(s.readRecipe("maintenance.md", "Shut down and start the entire cluster"), "")
 		for _, n := range s.Nodes {
 			s.expireCertificate(n)
@@ -196,7 +196,7 @@ func TestRecipes(t *testing.T) {
 		}
 		s.assertNoFencing()
 	})
-	w.runSlowScenario("rename a node", func(s *scenario) {
+	tc.runSlowScenario("rename a node", func(s *scenario) {
 		s.moveWebTo("node3")
 		steps := s.readRecipe("nodes.md", "Rename a node")
 		s.runRecipe(steps, `s/node3([],:])/db3\1/`)

@@ -31,8 +31,8 @@ func redfishFile(nodes []string, pins map[string]string) string {
 // BMCs whose certificates nobody vouches for are made known by what picket says of them, and then the owner dies: it is
 // cut off by Redfish, and another node takes over.
 func TestRedfish(t *testing.T) {
-	w := newCluster(t)
-	w.runScenario("unknown-certificate-then-a-dead-owner", func(s *scenario) {
+	tc := newCluster(t)
+	tc.runScenario("unknown-certificate-then-a-dead-owner", func(s *scenario) {
 		s.must(s.Apply(s.ctx, redfishFile(s.Nodes, nil)))
 		pins := map[string]string{}
 		shown := regexp.MustCompile(`fingerprint: sha256:([0-9a-f]{64})`)

@@ -14,7 +14,7 @@ import (
 // All nodes are given other addresses on one link while the other carries, then on the other; at last a
 // link is taken out and put back. Step by step as docs/how-to/nodes.md has it.
 func TestRenumber(t *testing.T) {
-	w := newCluster(t)
+	tc := newCluster(t)
 	renumber := func(s *scenario, link, from, to string) {
 		for i, n := range s.Nodes {
 			old, now := fmt.Sprintf(from, 11+i), fmt.Sprintf(to, 11+i)
@@ -48,14 +48,14 @@ func TestRenumber(t *testing.T) {
 		}
 		s.assertNotMoved(st)
 	}
-	w.runScenario("another-subnet-beside", func(s *scenario) { renumber(s, netlab.LinkHeartbeat, "10.10.10.%d", "10.77.0.%d") })
-	w.runScenario("same-subnet", func(s *scenario) { renumber(s, netlab.LinkPublic, "192.168.60.%d", "192.168.60.1%d") })
-	w.runScenario("one-link-less-and-back", func(s *scenario) {
+	tc.runScenario("another-subnet-beside", func(s *scenario) { renumber(s, netlab.LinkHeartbeat, "10.10.10.%d", "10.77.0.%d") })
+	tc.runScenario("same-subnet", func(s *scenario) { renumber(s, netlab.LinkPublic, "192.168.60.%d", "192.168.60.1%d") })
+	tc.runScenario("one-link-less-and-back", func(s *scenario) {
 		b := s.dropLink(s.owner, netlab.LinkHeartbeat)
 		s.must(os.WriteFile(s.nodeConfigPath(s.owner), b, 0o644))
 		s.checkReload(s.owner, func() { s.runPicket(s.owner, "reload") })
 	})
-	w.runScenario("single-link", func(s *scenario) {
+	tc.runScenario("single-link", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.dropLink(n, netlab.LinkHeartbeat)
 		}

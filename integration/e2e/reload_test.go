@@ -75,11 +75,11 @@ func (s *scenario) checkReload(node string, reload func()) {
 // A reload replaces the program and takes over the node file. Nothing moves, nothing stops, nobody is
 // fenced, and what cannot be taken over changes nothing.
 func TestReload(t *testing.T) {
-	w := newCluster(t)
-	for i, n := range w.Nodes {
-		body := w.runScenario
+	tc := newCluster(t)
+	for i, n := range tc.Nodes {
+		body := tc.runScenario
 		if i == 1 {
-			body = w.runSlowScenario
+			body = tc.runSlowScenario
 		}
 		body(n, func(s *scenario) {
 			s.editNodeConfig(n, "log_level: info", "log_level: debug")
@@ -93,16 +93,16 @@ func TestReload(t *testing.T) {
 			}
 		})
 	}
-	w.runScenario("sighup", func(s *scenario) {
+	tc.runScenario("sighup", func(s *scenario) {
 		s.checkReload(s.owner, func() { s.runOn(s.owner, "kill", "-HUP", fmt.Sprint(s.daemonPID(s.owner))) })
 	})
-	w.runSlowScenario("again-and-again", func(s *scenario) { // the stories before this one are three reloads, two of them of one node
+	tc.runSlowScenario("again-and-again", func(s *scenario) { // the stories before this one are three reloads, two of them of one node
 		for i := range 10 {
 			n := s.Nodes[i%len(s.Nodes)]
 			s.checkReload(n, func() { s.runPicket(n, "reload") })
 		}
 	})
-	w.runScenario("bad-file", func(s *scenario) {
+	tc.runScenario("bad-file", func(s *scenario) {
 		s.editNodeConfig(s.owner, "log_level: debug", "log_level: loud")
 		out, err := s.PicketQuiet(s.ctx, s.owner, "reload")
 		s.must(err)
@@ -112,7 +112,7 @@ func TestReload(t *testing.T) {
 		s.editNodeConfig(s.owner, "log_level: loud", "log_level: debug")
 		s.assertNothingChanged()
 	})
-	w.runScenario("bad-binary", func(s *scenario) {
+	tc.runScenario("bad-binary", func(s *scenario) {
 		path := filepath.Join(s.Lab.Dir(), "bin", "picket")
 		good := path + ".good"
 		s.must(os.Rename(path, good))

@@ -133,8 +133,8 @@ func (s *scenario) awaitRecoveredAt(want ...linkAddresses) {
 // The addresses of several nodes change while the whole cluster is down. Each story starts from the addresses that the
 // previous one has left.
 func TestRenumberWhileDown(t *testing.T) {
-	w := newCluster(t)
-	w.runScenario("two-of-three", func(s *scenario) {
+	tc := newCluster(t)
+	tc.runScenario("two-of-three", func(s *scenario) {
 		s.stopAllDaemons()
 		moved := map[string]linkAddresses{"node2": labAddresses(72), "node3": labAddresses(73)}
 		for n, to := range moved {
@@ -152,7 +152,7 @@ func TestRenumberWhileDown(t *testing.T) {
 		s.awaitRecoveredAt(labAddresses(11), labAddresses(72), labAddresses(73))
 		s.assertNoFencing()
 	})
-	w.runScenario("swap", func(s *scenario) {
+	tc.runScenario("swap", func(s *scenario) {
 		s.stopAllDaemons()
 		s.releaseAddresses("node2", "node3")
 		s.renumber("node2", labAddresses(73))
@@ -161,7 +161,7 @@ func TestRenumberWhileDown(t *testing.T) {
 		s.awaitRecoveredAt(labAddresses(11), labAddresses(73), labAddresses(72))
 		s.assertNoFencing()
 	})
-	w.runScenario("swap-on-one-link", func(s *scenario) {
+	tc.runScenario("swap-on-one-link", func(s *scenario) {
 		s.stopAllDaemons()
 		node2, node3 := labAddresses(73), labAddresses(72)
 		node2[netlab.LinkHeartbeat], node3[netlab.LinkHeartbeat] = node3[netlab.LinkHeartbeat], node2[netlab.LinkHeartbeat]
@@ -177,7 +177,7 @@ func TestRenumberWhileDown(t *testing.T) {
 		s.awaitRecoveredAt(labAddresses(11), node2, node3)
 		s.assertNoFencing()
 	})
-	w.runScenario("all", func(s *scenario) {
+	tc.runScenario("all", func(s *scenario) {
 		s.stopAllDaemons()
 		for i, n := range s.Nodes {
 			s.renumber(n, labAddresses(81+i))
@@ -194,7 +194,7 @@ func TestRenumberWhileDown(t *testing.T) {
 	})
 	// The owner's daemon has crashed, and its machine still has the virtual IP. The others can no longer reach it, so
 	// they must fence it before they start the service.
-	w.runScenario("other-subnets-without-the-owner", func(s *scenario) {
+	tc.runScenario("other-subnets-without-the-owner", func(s *scenario) {
 		at := func(node string) linkAddresses {
 			host := 1 + s.NodeIndex(node)
 			return linkAddresses{netlab.LinkPublic: fmt.Sprint("10.88.0.", host), netlab.LinkHeartbeat: fmt.Sprint("10.89.0.", host)}
@@ -224,9 +224,9 @@ func TestRenumberWhileDown(t *testing.T) {
 }
 
 func TestRenumberWhileDownWithWitness(t *testing.T) {
-	w := newCluster(t, withTwoNodes("bmc"))
-	m := w.startWitnessServer()
-	w.runScenario("both", func(s *scenario) {
+	tc := newCluster(t, withTwoNodes("bmc"))
+	m := tc.startWitnessServer()
+	tc.runScenario("both", func(s *scenario) {
 		s.changeWitness(m.Address, witnessServerStore)
 		s.stopAllDaemons()
 		s.renumber("node1", labAddresses(71))
@@ -236,7 +236,7 @@ func TestRenumberWhileDownWithWitness(t *testing.T) {
 		s.awaitWitnessVoteAt(witnessServerStore)
 		s.assertNoFencing()
 	})
-	w.runScenario("swap", func(s *scenario) {
+	tc.runScenario("swap", func(s *scenario) {
 		s.stopAllDaemons()
 		s.releaseAddresses(s.Nodes...)
 		s.renumber("node1", labAddresses(72))

@@ -10,8 +10,8 @@ import (
 
 // Two nodes and a witness: the same. TestSingleNICWitness has what a witness with fewer cables may do and not do.
 func TestWitnessNodeScenes(t *testing.T) {
-	w := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
 	for _, sc := range cluster.Scenarios() {
-		w.runScene(sc.Key, sc)
+		tc.runScene(sc.Key, sc)
 	}
 }

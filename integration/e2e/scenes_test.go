@@ -14,19 +14,19 @@ import (
 // The scenes of the demonstration, each as often as asked for, on one cluster: they must also hold
 // after one another. The test of the demonstration itself plays one-cable.
 func TestScenes(t *testing.T) {
-	w := newCluster(t)
+	tc := newCluster(t)
 	for i := range suite.repeat {
 		for _, sc := range cluster.Scenarios() {
 			if sc.Key != "one-cable" || suite.repeat > 1 || tier.Slow {
-				w.runScene(fmt.Sprintf("%02d/%s", i+1, sc.Key), sc)
+				tc.runScene(fmt.Sprintf("%02d/%s", i+1, sc.Key), sc)
 			}
 		}
 	}
 }
 
 // runScene plays a scene as a story.
-func (w *testCluster) runScene(name string, sc cluster.Scenario) {
-	w.runScenario(name, func(s *scenario) {
+func (tc *testCluster) runScene(name string, sc cluster.Scenario) {
+	tc.runScenario(name, func(s *scenario) {
 		st := &cluster.Runner{Cluster: s.Cluster, HoldTime: watchPeriod, IgnoreOutage: !tier.Slow}
 		r, err := st.Run(s.ctx, sc)
 		for _, c := range r.Checks {
@@ -46,8 +46,8 @@ func (w *testCluster) runScene(name string, sc cluster.Scenario) {
 }
 
 // testWitnessNeverOwns: neither an operator nor the want of other nodes gives a group to the witness.
-func (w *testCluster) testWitnessNeverOwns() {
-	w.runScenario("witness-never-owns", func(s *scenario) {
+func (tc *testCluster) testWitnessNeverOwns() {
+	tc.runScenario("witness-never-owns", func(s *scenario) {
 		s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", "node3")
 		for _, n := range []string{"node1", "node2"} {
 			s.runPicket(n, "node", "standby", n)

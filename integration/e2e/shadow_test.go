@@ -101,7 +101,7 @@ func TestShadow(t *testing.T) {
 	if _, err := exec.LookPath("keepalived"); err != nil {
 		t.Skip("needs keepalived (apt-get install keepalived): ", err)
 	}
-	w := newCluster(t, func(o *cluster.Options) {
+	tc := newCluster(t, func(o *cluster.Options) {
 		o.Shadow, o.Lab.Witness = true, "node3"
 		o.BeforeApply = func(ctx context.Context, c *cluster.Cluster) error {
 			if err := startKeepalived(ctx, c, "node1", 150); err != nil {
@@ -110,7 +110,7 @@ func TestShadow(t *testing.T) {
 			return c.AwaitEchoReplies(ctx, actionTimeout)
 		}
 	})
-	w.runStep("started", func(s *scenario) {
+	tc.runStep("started", func(s *scenario) {
 		s.must(startKeepalived(s.ctx, s.Cluster, "node2", 100))
 		s.awaitShadowReport("node3", "both have it on node1", func(report shadowReport) bool {
 			return len(report.Groups) == 1 && slices.Equal(report.Groups[0].On, []string{"node1"}) && report.Groups[0].Picket == "node1"
@@ -119,7 +119,7 @@ func TestShadow(t *testing.T) {
 			s.Errorf("status does not say what it is:\n%s", out)
 		}
 	})
-	w.runStep("the master dies", func(s *scenario) {
+	tc.runStep("the master dies", func(s *scenario) {
 		before := s.machineState("node2")
 		s.must(s.Lab.Power(s.ctx, "node1", false))
 		report := s.awaitShadowReport("node2", "both have moved it, and a fence would have been", func(report shadowReport) bool {
@@ -139,7 +139,7 @@ func TestShadow(t *testing.T) {
 			s.Errorf("something else has changed on node2:\n%s\nand was\n%s", strings.Join(after, "\n"), before)
 		}
 	})
-	w.runStep("two have it", func(s *scenario) {
+	tc.runStep("two have it", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, "node1", true))
 		s.awaitStatus("node1 is back", func(st cluster.Status) bool { return st.State == "ok" })
 		s.run("node1", "ip", "addr", "add", cluster.VIP+"/24", "dev", "eth0")
@@ -147,13 +147,13 @@ func TestShadow(t *testing.T) {
 		s.run("node1", "ip", "addr", "del", cluster.VIP+"/24", "dev", "eth0")
 		s.awaitStatus("it is over", func(st cluster.Status) bool { return !hasCondition(st, "SHADOW_TWICE") })
 	})
-	w.runStep("a fence on paper", func(s *scenario) {
+	tc.runStep("a fence on paper", func(s *scenario) {
 		s.runPicket("node3", "fence", "node1")
 		s.awaitStatus("node1 is back as after a reboot", func(st cluster.Status) bool {
 			return st.State == "ok" && strings.Contains(s.eventLog(), "node1 would have been reset")
 		})
 	})
-	w.runStep("it is taken elsewhere", func(s *scenario) {
+	tc.runStep("it is taken elsewhere", func(s *scenario) {
 		s.must(startKeepalived(s.ctx, s.Cluster, "node1", 150))
 		report := s.awaitShadowReport("node3", "a difference, and picket has followed", func(report shadowReport) bool {
 			return report.Differences == 2 && report.Groups[0].Picket == "node1" && slices.Equal(report.Groups[0].On, []string{"node1"})
@@ -163,7 +163,7 @@ func TestShadow(t *testing.T) {
 			s.Errorf("the difference is %+v", r)
 		}
 	})
-	if sent, err := w.PowerCommands(t.Context(), 0); err != nil || len(sent) > 0 {
+	if sent, err := tc.PowerCommands(t.Context(), 0); err != nil || len(sent) > 0 {
 		t.Errorf("power commands: %+v, %v", sent, err)
 	}
 }
@@ -178,7 +178,7 @@ func TestShadowOfPromoted(t *testing.T) {
 		promote = "echo master >/run/role; ip addr add " + cluster.VIP + "/24 dev eth0"
 		demote  = "echo slave >/run/role; ip addr del " + cluster.VIP + "/24 dev eth0; true"
 	)
-	w := newCluster(t, func(o *cluster.Options) {
+	tc := newCluster(t, func(o *cluster.Options) {
 		o.Shadow, o.Lab.Witness = true, "node3"
 		o.File = strings.Replace(clusterFile([]string{"node1", "node2", "node3"}, "node3", ""), "    resources:\n",
 			"    resources:\n      - {ocf: heartbeat:Stateful, promote: true, monitor: 1s, params: {state: /run/role}}\n", 1)
@@ -193,7 +193,7 @@ func TestShadowOfPromoted(t *testing.T) {
 			return len(report.Groups) == 1 && slices.Equal(report.Groups[0].On, []string{node}) && report.Groups[0].Picket == node
 		})
 	}
-	w.runStep("the primary dies", func(s *scenario) {
+	tc.runStep("the primary dies", func(s *scenario) {
 		awaitBothOn(s, "node1")
 		s.awaitStatus("node2 could take over", func(st cluster.Status) bool {
 			return !hasCondition(st, "COPY_BEHIND") && !hasCondition(st, "COPY_FIRST")
@@ -206,7 +206,7 @@ func TestShadowOfPromoted(t *testing.T) {
 		s.run("node2", "sh", "-c", promote)
 		awaitBothOn(s, "node2")
 	})
-	w.runStep("it is promoted elsewhere", func(s *scenario) {
+	tc.runStep("it is promoted elsewhere", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, "node1", true))
 		s.run("node2", "sh", "-c", demote)
 		s.run("node1", "sh", "-c", promote)

@@ -35,9 +35,9 @@ func slowStatus(st cluster.Status) cluster.Group { return st.Group("slow") }
 // All daemons are stopped, as for work on the mains or by a UPS: the service is stopped in order, whoever has it by
 // then, no machine is reset, and all runs again afterwards.
 func TestClusterShutdown(t *testing.T) {
-	w := newCluster(t)
-	for _, n := range w.Nodes {
-		dir := filepath.Join(w.Lab.Dir(), "nodes", n, "etc", "scripts")
+	tc := newCluster(t)
+	for _, n := range tc.Nodes {
+		dir := filepath.Join(tc.Lab.Dir(), "nodes", n, "etc", "scripts")
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -45,17 +45,17 @@ func TestClusterShutdown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := w.Apply(t.Context(), clusterFile(w.Nodes, "", "")+slowGroup); err != nil {
+	if err := tc.Apply(t.Context(), clusterFile(tc.Nodes, "", "")+slowGroup); err != nil {
 		t.Fatal(err)
 	}
-	w.runScenario("one after the other", func(s *scenario) {
+	tc.runScenario("one after the other", func(s *scenario) {
 		s.testClusterShutdown(func(stop func(string)) {
 			for _, n := range s.Nodes {
 				stop(n)
 			}
 		})
 	})
-	w.runScenario("at once", func(s *scenario) {
+	tc.runScenario("at once", func(s *scenario) {
 		s.testClusterShutdown(func(stop func(string)) {
 			var wg sync.WaitGroup
 			for _, n := range s.Nodes {

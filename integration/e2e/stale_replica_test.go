@@ -12,19 +12,19 @@ import (
 )
 
 // awaitOutput waits until what a command prints has all these texts, wherever its lines break, and returns it as it was printed.
-func (s *scenario) awaitOutput(node, command string, want ...string) (said string) {
+func (s *scenario) awaitOutput(node, command string, want ...string) (output string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
 		out, err := s.PicketQuiet(s.ctx, node, strings.Fields(command)...)
-		said = out.Stdout + out.Stderr
+		output = out.Stdout + out.Stderr
 		for _, text := range want {
-			if !strings.Contains(strings.Join(strings.Fields(said), " "), text) {
-				return "picket " + command + " lacks " + text + ":\n" + said, err
+			if !strings.Contains(strings.Join(strings.Fields(output), " "), text) {
+				return "picket " + command + " lacks " + text + ":\n" + output, err
 			}
 		}
 		return "", err
 	}))
-	return said
+	return output
 }
 
 // TestWaitsForNewerReplica is what an operator reads and types, from the first copy to a loss that he accepts.
@@ -50,10 +50,10 @@ func TestWaitsForNewerReplica(t *testing.T) {
 
 		s.must(s.Lab.Power(s.ctx, "node1", false))
 		s.awaitOutput("node3", "why db", "db is waiting for node1", "cause: node1 is lost")
-		said := s.awaitOutput("node3", "status", "db is waiting for node1, which may have newer writes; db is DOWN", "ACT NOW: bring node1 back")
-		typed := regexp.MustCompile(`picket (group accept-loss .*)`).FindStringSubmatch(said)
-		if !strings.HasPrefix(said, "db is waiting for node1") || typed == nil {
-			s.Fatalf("the wait is not the first thing to read, or has no command on one line:\n%s", said)
+		output := s.awaitOutput("node3", "status", "db is waiting for node1, which may have newer writes; db is DOWN", "ACT NOW: bring node1 back")
+		typed := regexp.MustCompile(`picket (group accept-loss .*)`).FindStringSubmatch(output)
+		if !strings.HasPrefix(output, "db is waiting for node1") || typed == nil {
+			s.Fatalf("the wait is not the first thing to read, or has no command on one line:\n%s", output)
 		}
 		s.runPicket("node3", strings.Fields(typed[1])...)
 		s.awaitOutput("node3", "why db", "node2 primary has every acknowledged write", "gave its newer writes up")

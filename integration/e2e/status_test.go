@@ -83,16 +83,16 @@ func (s *scenario) awaitCondition(node, code string) (st statusReport, c statusE
 // TestStatusAccuracy checks the statements of status that depend on real scripts, BMCs and clients. TestStatus of the
 // simulator checks the others.
 func TestStatusAccuracy(t *testing.T) {
-	w := newCluster(t)
-	w.runScenario("setup", func(s *scenario) {
+	tc := newCluster(t)
+	tc.runScenario("setup", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/app", stubbornScript)
 		s.setFileOnAllNodes("scripts/app2", stubbornScript)
 		s.applyConfig(scriptedWebFile(s.Nodes, "app"))
 	})
-	w.runScenario("the downtime after a failed stop", (*scenario).testDowntimeAfterFailedStop)
-	w.runScenario("a script blocks a rebooted node", (*scenario).testScriptBlocksRejoin)
-	w.runScenario("a service is replaced during maintenance", (*scenario).testServiceReplacedInMaintenance)
-	w.runScenario("a BMC rejects the password", (*scenario).testBMCRejectsPassword)
+	tc.runScenario("the downtime after a failed stop", (*scenario).testDowntimeAfterFailedStop)
+	tc.runScenario("a script blocks a rebooted node", (*scenario).testScriptBlocksRejoin)
+	tc.runScenario("a service is replaced during maintenance", (*scenario).testServiceReplacedInMaintenance)
+	tc.runScenario("a BMC rejects the password", (*scenario).testBMCRejectsPassword)
 }
 
 func (s *scenario) testDowntimeAfterFailedStop() {

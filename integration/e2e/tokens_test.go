@@ -17,8 +17,8 @@ func TestOldTokens(t *testing.T) {
 	varying := regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+|\d+(\.\d+){3}`) // the token, and the leader's addresses
 	shape := func(line string) string { return varying.ReplaceAllString(line, "X") }
 	forEachRelease(t, func(t *testing.T, old release) {
-		w := newReleaseCluster(t, old.program)
-		w.runScenario("upgraded", func(s *scenario) {
+		tc := newReleaseCluster(t, old.program)
+		tc.runScenario("upgraded", func(s *scenario) {
 			oldLine := s.runPicket(s.owner, "token", "create")
 			s.replaceAllDaemons(suite.binary, s.replaceByReload)
 			s.awaitQuiescent()

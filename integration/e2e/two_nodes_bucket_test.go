@@ -124,7 +124,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		t.Skip("needs MinIO, which Debian does not package: name the program in PICKET_S3_SERVERS")
 	}
 	var m minioServer
-	w := newCluster(t, withTwoNodes(bucketAddress), func(o *cluster.Options) {
+	tc := newCluster(t, withTwoNodes(bucketAddress), func(o *cluster.Options) {
 		o.BeforeApply = func(ctx context.Context, c *cluster.Cluster) error {
 			out, _ := c.PicketQuiet(ctx, c.Nodes[0], "status")
 			if t.Log(out.Stdout); !strings.Contains(out.Stdout, "witness.credentials") {
@@ -143,14 +143,14 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 			return err
 		}
 	})
-	w.runScenario("server-hangs", func(s *scenario) {
+	tc.runScenario("server-hangs", func(s *scenario) {
 		resume := m.suspend()
 		defer resume()
 		s.assertWitnessFailsFor("check that the server is running", s.Nodes...)
 		resume()
 		s.assertWitnessFailsFor("")
 	})
-	w.runScenario("server-is-killed", func(s *scenario) {
+	tc.runScenario("server-is-killed", func(s *scenario) {
 		m.kill()
 		func() {
 			defer m.start()
@@ -158,8 +158,8 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		}()
 		s.assertWitnessFailsFor("")
 	})
-	w.runTwoNodeScenarios(func(string) string { return bucketAddress })
-	w.runScenario("claim-outlasts-the-server", func(s *scenario) {
+	tc.runTwoNodeScenarios(func(string) string { return bucketAddress })
+	tc.runScenario("claim-outlasts-the-server", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitFailover()
 		s.must(s.Lab.Power(s.ctx, s.peer(), false))
@@ -171,7 +171,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		}()
 		s.assertWaitsWithoutQuorum(s.owner, "OTHER_WENT_ON")
 	})
-	w.runScenario("standby-has-a-wrong-key", func(s *scenario) {
+	tc.runScenario("standby-has-a-wrong-key", func(s *scenario) {
 		restoreKey := func() { s.must(os.WriteFile(credentialsFile(s.Lab, s.peer()), []byte(bucketKey), 0o600)) }
 		defer restoreKey()
 		s.must(os.WriteFile(credentialsFile(s.Lab, s.peer()), []byte(strings.Replace(bucketKey, "hush", "loud", 1)), 0o600))
@@ -182,23 +182,23 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		restoreKey()
 		s.awaitFailover()
 	})
-	w.runScenario("owner-has-no-key", func(s *scenario) {
+	tc.runScenario("owner-has-no-key", func(s *scenario) {
 		defer func() { s.must(os.WriteFile(credentialsFile(s.Lab, s.owner), []byte(bucketKey), 0o600)) }()
 		s.must(os.Remove(credentialsFile(s.Lab, s.owner)))
 		s.assertWitnessFailsFor("the lines aws_access_key_id=", s.owner)
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitFailover()
 	})
-	w.runScenario("to-other-witnesses-and-back", func(s *scenario) {
+	tc.runScenario("to-other-witnesses-and-back", func(s *scenario) {
 		s.changeWitness("bmc", "BMC of "+s.owner)
 		s.must(os.Chmod(credentialsFile(s.Lab, s.peer()), 0o644))
-		if said := s.runPicketRefused(s.owner, "witness", "use", bucketAddress); !strings.Contains(said, s.peer()) || !strings.Contains(said, "chmod 600") {
-			s.Errorf("of a key that all may read it said: %s", said)
+		if output := s.runPicketRefused(s.owner, "witness", "use", bucketAddress); !strings.Contains(output, s.peer()) || !strings.Contains(output, "chmod 600") {
+			s.Errorf("of a key that all may read it said: %s", output)
 		}
 		s.must(os.Chmod(credentialsFile(s.Lab, s.peer()), 0o600))
 		s.changeWitness(bucketAddress, bucketAddress)
 		defer m.suspend()()
-		s.changeWitness(w.startWitnessServer().Address, witnessServerStore)
+		s.changeWitness(tc.startWitnessServer().Address, witnessServerStore)
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitFailover()
 	})

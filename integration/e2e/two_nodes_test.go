@@ -83,9 +83,9 @@ func (s *scenario) disconnectPeers() {
 }
 
 // runTwoNodeScenarios are what two machines survive wherever their third vote lies. at is its place while a node owns the group.
-func (w *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
+func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 	body := func(name string, f func(*scenario)) {
-		w.runScenario(name, func(s *scenario) { s.awaitWitnessVoteAt(storeFor(s.owner)); f(s) })
+		tc.runScenario(name, func(s *scenario) { s.awaitWitnessVoteAt(storeFor(s.owner)); f(s) })
 	}
 	body("owner-dies", func(s *scenario) {
 		if len(s.before.Survives.Nodes) != 2 || !s.before.Survives.Nodes[0].OK || !s.before.Survives.Nodes[1].OK {
@@ -163,17 +163,17 @@ func (s *scenario) overruleWitness(node string, why cluster.Condition) {
 
 // Two machines and nothing else: the third vote lies in the event log of the owner's BMC.
 func TestTwoMachinesAndTheirBMCs(t *testing.T) {
-	w := newCluster(t, withTwoNodes("bmc"))
+	tc := newCluster(t, withTwoNodes("bmc"))
 	storeFor := func(owner string) string { return "BMC of " + owner }
-	w.runTwoNodeScenarios(storeFor)
-	w.runSlowScenario("owner-loses-its-cord", func(s *scenario) {
+	tc.runTwoNodeScenarios(storeFor)
+	tc.runSlowScenario("owner-loses-its-cord", func(s *scenario) {
 		s.awaitWitnessVoteAt(storeFor(s.owner))
 		s.must(s.Lab.Unplug(s.ctx, s.owner))
 		s.overruleWitness(s.peer(), s.assertWaitsWithoutQuorum(s.peer(), "VOTE_NOT_FOUND"))
 		s.awaitFailover()
 		s.awaitStatus("its own BMC has the vote", func(st cluster.Status) bool { return st.Witness.Place == "the "+storeFor(s.peer()) })
 	})
-	w.runSlowScenario("who-went-on-is-overruled", func(s *scenario) {
+	tc.runSlowScenario("who-went-on-is-overruled", func(s *scenario) {
 		s.awaitWitnessVoteAt(storeFor(s.owner))
 		s.disconnectPeers()
 		s.assertContinuesAlone()
@@ -185,7 +185,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 		s.overruleWitness(s.peer(), why)
 		s.awaitFailover()
 	})
-	w.runSlowScenario("slow-bmcs", func(s *scenario) {
+	tc.runSlowScenario("slow-bmcs", func(s *scenario) {
 		s.awaitWitnessVoteAt(storeFor(s.owner))
 		for _, n := range []string{s.owner, s.peer()} {
 			s.must(s.Lab.SetBMCFaults(s.ctx, n, bmcsim.Faults{Slow: 300 * time.Millisecond}))
@@ -193,7 +193,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 		s.must(s.Lab.Power(s.ctx, s.peer(), false))
 		s.awaitStatusWithin(settleTimeout, "the owner gets the vote late, and serves", func(st cluster.Status) bool { return st.Witness.Holder == s.owner && isWebRunning(st) })
 	})
-	w.runSlowScenario("log-cleared", func(s *scenario) {
+	tc.runSlowScenario("log-cleared", func(s *scenario) {
 		s.awaitWitnessVoteAt(storeFor(s.owner))
 		was := s.awaitHealthy().Witness.Epoch
 		s.must(s.Lab.ClearEventLog(s.ctx, s.owner))
@@ -207,7 +207,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 		"log-full": func(s *scenario) { s.must(s.Lab.FillEventLog(s.ctx, s.owner, 1<<16)) },
 		"bmc-dead": func(s *scenario) { s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{Dead: true})) },
 	} {
-		w.runSlowScenario(name, func(s *scenario) {
+		tc.runSlowScenario(name, func(s *scenario) {
 			s.awaitWitnessVoteAt(storeFor(s.owner))
 			defer func() { s.must(s.Lab.ClearEventLog(s.ctx, s.owner)) }()
 			breakStore(s)

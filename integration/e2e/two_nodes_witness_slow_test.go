@@ -11,10 +11,10 @@ import (
 
 // Three nodes become two, and three again, beside their service.
 func TestThirdNodeLeavesAndRejoins(t *testing.T) {
-	w := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
-	w.runScenario("and-back", func(s *scenario) {
-		if said := s.runPicket(s.owner, "witness", "use", "bmc"); !strings.Contains(said, "once only two nodes") {
-			s.Errorf("it said:\n%s", said)
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+	tc.runScenario("and-back", func(s *scenario) {
+		if output := s.runPicket(s.owner, "witness", "use", "bmc"); !strings.Contains(output, "once only two nodes") {
+			s.Errorf("it said:\n%s", output)
 		}
 		s.must(s.Lab.StopDaemon(s.ctx, "node3"))
 		s.retryPicket(s.owner, "node", "remove", "node3")

@@ -15,21 +15,21 @@ import (
 
 const witnessServerStore = "picket:192.168.60.250/demo"
 
-func (w *testCluster) startWitnessServer() *cluster.WitnessServer {
-	m, err := w.ServeWitness(w.t.Context(), "picket")
+func (tc *testCluster) startWitnessServer() *cluster.WitnessServer {
+	m, err := tc.ServeWitness(tc.t.Context(), "picket")
 	if err != nil {
-		w.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
-	w.t.Cleanup(m.Close)
+	tc.t.Cleanup(m.Close)
 	return m
 }
 
 // changeWitness demands that no client notices that.
 func (s *scenario) changeWitness(address, store string) {
 	s.Helper()
-	said := s.retryPicket(s.owner, "witness", "use", address)
-	if !strings.Contains(said, "is stored at") || !strings.Contains(said, "tolerates the failure") {
-		s.Errorf("it said:\n%s", said)
+	output := s.retryPicket(s.owner, "witness", "use", address)
+	if !strings.Contains(output, "is stored at") || !strings.Contains(output, "tolerates the failure") {
+		s.Errorf("it said:\n%s", output)
 	}
 	s.awaitStatus("the vote lies at "+store, func(st cluster.Status) bool { return strings.HasSuffix(st.Witness.Place, store) })
 	s.assertNoOutage()
@@ -57,11 +57,11 @@ func (s *scenario) rejoinNode(node, role string) {
 
 // Two machines whose third vote lies at a witness machine.
 func TestTwoMachinesAndAWitness(t *testing.T) {
-	w := newCluster(t, withTwoNodes("bmc"))
-	m := w.startWitnessServer()
-	w.runScenario("from-the-bmcs", func(s *scenario) {
-		if said := s.runPicket(s.peer(), "events"); strings.Contains(said, "GOES_ON_ALONE") {
-			s.Errorf("the vote was taken while the cluster was formed:\n%s", said)
+	tc := newCluster(t, withTwoNodes("bmc"))
+	m := tc.startWitnessServer()
+	tc.runScenario("from-the-bmcs", func(s *scenario) {
+		if output := s.runPicket(s.peer(), "events"); strings.Contains(output, "GOES_ON_ALONE") {
+			s.Errorf("the vote was taken while the cluster was formed:\n%s", output)
 		}
 		out, err := s.Picket(s.ctx, s.owner, "witness", "use", "s3:https://192.168.60.250:9/votes")
 		if err != nil || out.Code != 4 || s.awaitHealthy().Witness.Address != "bmc" {
@@ -69,7 +69,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		}
 		s.changeWitness(m.Address, witnessServerStore)
 	})
-	w.runScenario("witness-hangs", func(s *scenario) {
+	tc.runScenario("witness-hangs", func(s *scenario) {
 		defer m.Hang()()
 		st := s.awaitStatus("status says so", func(st cluster.Status) bool {
 			_, reported := st.FindCondition("WITNESS_FAILS", "")
@@ -82,8 +82,8 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 	if !tier.Slow {
 		return
 	}
-	w.runTwoNodeScenarios(func(string) string { return witnessServerStore })
-	w.runScenario("witness-hangs-and-owner-dies", func(s *scenario) {
+	tc.runTwoNodeScenarios(func(string) string { return witnessServerStore })
+	tc.runScenario("witness-hangs-and-owner-dies", func(s *scenario) {
 		resume := m.Hang()
 		defer resume()
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
@@ -92,7 +92,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		resume()
 		s.awaitFailover()
 	})
-	w.runScenario("standby-dies-then-witness-hangs", func(s *scenario) {
+	tc.runScenario("standby-dies-then-witness-hangs", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.peer(), false))
 		s.assertContinuesAlone()
 		defer m.Hang()()
@@ -100,7 +100,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		s.awaitStatus("status says so", func(st cluster.Status) bool { _, reported := st.FindCondition("WITNESS_FAILS", ""); return reported })
 		s.assertContinuesAlone()
 	})
-	w.runScenario("witness-hangs-and-standby-leaves", func(s *scenario) {
+	tc.runScenario("witness-hangs-and-standby-leaves", func(s *scenario) {
 		defer m.Hang()()
 		s.must(s.Lab.StopDaemon(s.ctx, s.peer()))
 		s.assertContinuesAlone()
@@ -108,7 +108,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 			s.Errorf("the vote by which it runs was taken away: %+v, %v", out, err)
 		}
 	})
-	w.runScenario("who-left-the-vote-comes-back-alone", func(s *scenario) {
+	tc.runScenario("who-left-the-vote-comes-back-alone", func(s *scenario) {
 		defer m.Hang()()
 		s.must(s.Lab.StopDaemon(s.ctx, s.peer()))
 		s.assertContinuesAlone()
@@ -121,7 +121,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		s.overruleWitness(s.peer(), why)
 		s.awaitFailover()
 	})
-	w.runScenario("standby-is-replaced", func(s *scenario) {
+	tc.runScenario("standby-is-replaced", func(s *scenario) {
 		if out, err := s.Picket(s.ctx, s.owner, "node", "remove", s.peer()); err != nil || out.Code != 4 {
 			s.Fatalf("%+v, %v", out, err)
 		}
@@ -133,7 +133,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitFailover()
 	})
-	w.runScenario("to-the-bmcs-while-the-witness-hangs", func(s *scenario) {
+	tc.runScenario("to-the-bmcs-while-the-witness-hangs", func(s *scenario) {
 		defer m.Hang()()
 		s.changeWitness("bmc", "BMC of "+s.owner)
 		s.must(s.Lab.Power(s.ctx, s.owner, false))

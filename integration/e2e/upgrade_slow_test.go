@@ -17,21 +17,21 @@ import (
 // of the ways in which a daemon is replaced; then the upgrade is made final. Nothing of what it held is lost.
 func TestUpgrade(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, old release) {
-		w := newReleaseCluster(t, old.program)
-		w.runScenario("used", (*scenario).exerciseCluster)
-		w.runScenario("upgrade", func(s *scenario) {
+		tc := newReleaseCluster(t, old.program)
+		tc.runScenario("used", (*scenario).exerciseCluster)
+		tc.runScenario("upgrade", func(s *scenario) {
 			s.assertNonDisruptive(func() {
 				s.installProgram(suite.binary, "picket")
 				if old.hasCurrentFormat() {
 					s.assertNothingToFinalize(s.owner)
-				} else if said := s.runPicketRefused(s.owner, "upgrade", "finalize"); !strings.Contains(said, "runs an older") {
-					s.Errorf("finalize where an older daemon runs: %s", said)
+				} else if output := s.runPicketRefused(s.owner, "upgrade", "finalize"); !strings.Contains(output, "runs an older") {
+					s.Errorf("finalize where an older daemon runs: %s", output)
 				}
 				s.upgradeLeaderLast(old)
 			})
 		})
-		w.runScenario("used with the new one", (*scenario).exerciseCluster)
-		w.runScenario("back by reload", func(s *scenario) {
+		tc.runScenario("used with the new one", (*scenario).exerciseCluster)
+		tc.runScenario("back by reload", func(s *scenario) {
 			s.assertNonDisruptive(func() { s.replaceAllDaemons(old.program, s.replaceByReload) })
 		})
 		for _, way := range []struct {
@@ -42,7 +42,7 @@ func TestUpgrade(t *testing.T) {
 			{"stop and start", func(s *scenario) func(string) { return s.replaceByRestart }},
 			{"reboot", func(s *scenario) func(string) { return s.replaceByReboot }},
 		} {
-			w.runScenario("back by "+way.name, func(s *scenario) {
+			tc.runScenario("back by "+way.name, func(s *scenario) {
 				s.replaceAllDaemons(suite.binary, s.replaceByReload)
 				s.moveApp() // what the new one has started is the old one's to stop
 				before := s.storedHistory()
@@ -52,31 +52,31 @@ func TestUpgrade(t *testing.T) {
 				s.assertNoFencing()
 			})
 		}
-		w.runScenario("final", func(s *scenario) { s.upgradeAndFinalize(old) })
-		w.runScenario("used at last", (*scenario).exerciseCluster)
+		tc.runScenario("final", func(s *scenario) { s.upgradeAndFinalize(old) })
+		tc.runScenario("used at last", (*scenario).exerciseCluster)
 	})
 }
 
 // The snapshots of each release are read by this version, and those of this version by the release.
 func TestUpgradeOfSnapshots(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, old release) {
-		w := newReleaseCluster(t, old.program)
-		w.runScenario("a long log", func(s *scenario) {
+		tc := newReleaseCluster(t, old.program)
+		tc.runScenario("a long log", func(s *scenario) {
 			const entries = 8192                                             // raftnode.Options.SnapshotThreshold
 			for st := s.before; st.Index <= entries; st = s.awaitHealthy() { // a daemon that is busy refuses some
 				s.runOn(st.Leader, "curl", "-sSZ", "--parallel-max", "8", "--unix-socket", controlSocket,
 					"-d", `{"kind":"group-cleanup","group":"idle"}`, "http://picket/v1/operate?n=[1-1024]")
 			}
 		})
-		w.runScenario("used", (*scenario).exerciseCluster)
-		w.runScenario("a snapshot", func(s *scenario) { // raft looks every two to four minutes
+		tc.runScenario("used", (*scenario).exerciseCluster)
+		tc.runScenario("a snapshot", func(s *scenario) { // raft looks every two to four minutes
 			s.awaitStatusWithin(4*time.Minute+actionTimeout, "a node has a snapshot", func(cluster.Status) bool { return len(s.listSnapshots()) > 0 })
 		})
-		w.runScenario("upgrade", func(s *scenario) {
+		tc.runScenario("upgrade", func(s *scenario) {
 			s.assertNonDisruptive(func() { s.replaceAllDaemons(suite.binary, s.replaceByReload) })
 		})
-		w.runScenario("used with the new one", (*scenario).exerciseCluster)
-		w.runScenario("back", func(s *scenario) {
+		tc.runScenario("used with the new one", (*scenario).exerciseCluster)
+		tc.runScenario("back", func(s *scenario) {
 			s.assertNonDisruptive(func() {
 				for _, deleted := range s.listSnapshots() { // a daemon makes a snapshot in the place of one that is deleted
 					s.must(os.RemoveAll(deleted))
@@ -89,6 +89,6 @@ func TestUpgradeOfSnapshots(t *testing.T) {
 				s.replaceAllDaemons(old.program, s.replaceByReload)
 			})
 		})
-		w.runScenario("final", func(s *scenario) { s.upgradeAndFinalize(old) })
+		tc.runScenario("final", func(s *scenario) { s.upgradeAndFinalize(old) })
 	})
 }

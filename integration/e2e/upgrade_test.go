@@ -68,8 +68,8 @@ func upgradeClusterFile(nodes []string) string {
 
 // newReleaseCluster makes a cluster of an old program, with the groups of upgradeClusterFile.
 func newReleaseCluster(t *testing.T, old string) *testCluster {
-	w := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old })
-	w.runScenario("groups", func(s *scenario) {
+	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old })
+	tc.runScenario("groups", func(s *scenario) {
 		s.setFileOnAllNodes("scripts/app", appScript)
 		for _, n := range s.Nodes {
 			s.must(os.WriteFile(filepath.Join(s.Lab.Dir(), "nodes", n, "etc", "app.secret"), []byte(secretCanary+"\n"), 0o600))
@@ -77,15 +77,15 @@ func newReleaseCluster(t *testing.T, old string) *testCluster {
 		s.applyConfig(upgradeClusterFile(s.Nodes))
 		s.awaitStatus("app runs", func(st cluster.Status) bool { return appStatus(st).State == "running" })
 	})
-	return w
+	return tc
 }
 
 // What 0.1.0 brought needs no finalize: a script of that time upgrades the first release, and applies such a file. That
 // closes the way back to the first release, and no other.
 func TestUpgradeByFile(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, old release) {
-		w := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program })
-		w.runScenario("apply", func(s *scenario) {
+		tc := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program })
+		tc.runScenario("apply", func(s *scenario) {
 			s.setFileOnAllNodes("newer.yaml", clusterFile(s.Nodes, "", "    on_stop_fail: block\n"))
 			known, err := s.PicketQuiet(s.ctx, s.owner, "config", "validate", "/etc/picket/newer.yaml")
 			s.must(err)
@@ -138,8 +138,8 @@ func (s *scenario) applyDuringUpgrade(old release, known bool) {
 // assertNothingToFinalize checks that a node reports no upgrade in progress, and that finalizing changes nothing.
 func (s *scenario) assertNothingToFinalize(node string) {
 	s.Helper()
-	if said := s.runPicket(node, "upgrade", "finalize"); !strings.Contains(said, "nothing to do") {
-		s.Errorf("finalize on %s, with an unchanged format: %s", node, said)
+	if output := s.runPicket(node, "upgrade", "finalize"); !strings.Contains(output, "nothing to do") {
+		s.Errorf("finalize on %s, with an unchanged format: %s", node, output)
 	}
 	if u := s.pendingUpgrade(node); u != nil {
 		s.Errorf("%s reports an upgrade, with an unchanged format: %+v", node, u)
@@ -247,8 +247,8 @@ func (s *scenario) upgradeLeaderLast(old release) {
 			s.assertNothingToFinalize(n)
 			continue
 		}
-		if said := s.runPicketRefused(n, "upgrade", "finalize"); !strings.Contains(said, lead+", the leader, runs an older version") {
-			s.Errorf("finalize behind an older leader: %s", said)
+		if output := s.runPicketRefused(n, "upgrade", "finalize"); !strings.Contains(output, lead+", the leader, runs an older version") {
+			s.Errorf("finalize behind an older leader: %s", output)
 		}
 		if u := s.pendingUpgrade(n); u == nil || !slices.Contains(u.Older, lead) {
 			s.Errorf("%s says of the upgrade: %+v", n, u)
@@ -273,8 +273,8 @@ func (s *scenario) upgradeAndFinalize(old release) {
 			}
 		}
 		for _, want := range []string{"the upgrade is final", "nothing to do"} {
-			if said := s.runPicket(s.owner, "upgrade", "finalize"); !strings.Contains(said, want) {
-				s.Errorf("finalize says %q, not %q", said, want)
+			if output := s.runPicket(s.owner, "upgrade", "finalize"); !strings.Contains(output, want) {
+				s.Errorf("finalize says %q, not %q", output, want)
 			}
 		}
 		if u := s.pendingUpgrade(s.owner); u != nil {
@@ -289,8 +289,8 @@ func (s *scenario) assertDowngradeRefused(old string) {
 	s.Helper()
 	s.installProgram(old, "picket")
 	defer s.installProgram(suite.binary, "picket")
-	if said := s.runPicketRefused(s.owner, "reload"); !strings.Contains(said, "a downgrade to it is not possible") {
-		s.Errorf("a reload that goes back: %s", said)
+	if output := s.runPicketRefused(s.owner, "reload"); !strings.Contains(output, "a downgrade to it is not possible") {
+		s.Errorf("a reload that goes back: %s", output)
 	}
 }
 

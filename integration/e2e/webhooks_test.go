@@ -31,20 +31,20 @@ alerts:
 // TestWebhooks: a dead node is one page, which its return closes by the same key. Every receiver takes what it gets, and
 // a test leaves nothing open.
 func TestWebhooks(t *testing.T) {
-	w := newCluster(t)
-	inbox := w.startAlertReceiver()
-	for _, n := range w.Nodes {
-		if err := os.WriteFile(filepath.Join(w.Lab.Dir(), "nodes", n, "etc", "pagerduty.key"), []byte(hooksim.RoutingKey+"\n"), 0o600); err != nil {
+	tc := newCluster(t)
+	inbox := tc.startAlertReceiver()
+	for _, n := range tc.Nodes {
+		if err := os.WriteFile(filepath.Join(tc.Lab.Dir(), "nodes", n, "etc", "pagerduty.key"), []byte(hooksim.RoutingKey+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := w.Apply(t.Context(), clusterFile(w.Nodes, "", "")+webhooksConfig); err != nil {
+	if err := tc.Apply(t.Context(), clusterFile(tc.Nodes, "", "")+webhooksConfig); err != nil {
 		t.Fatal(err)
 	}
 	pages := func(path string) []receivedAlert {
 		return slices.DeleteFunc(inbox.receivedVia(path), func(p receivedAlert) bool { return !p.Told.OpensIncident })
 	}
-	w.runScenario("apply-warns", func(s *scenario) {
+	tc.runScenario("apply-warns", func(s *scenario) {
 		etc := filepath.Join(s.Lab.Dir(), "nodes", s.owner, "etc")
 		s.must(os.WriteFile(filepath.Join(etc, "am.url"), []byte(receiverURL+hooksim.Alertmanager+"\n"), 0o600))
 		file := clusterFile(s.Nodes, "", "") + "\nalerts:\n  - mail: ann@example.org\n  - webhook: {url_file: /etc/picket/am.url}\n"
@@ -57,7 +57,7 @@ func TestWebhooks(t *testing.T) {
 			}
 		}
 	})
-	w.runScenario("owner-dies-and-returns", func(s *scenario) {
+	tc.runScenario("owner-dies-and-returns", func(s *scenario) {
 		incidentReceivers, before := []string{hooksim.Picket, hooksim.PagerDuty, hooksim.Alertmanager}, map[string]int{}
 		for _, path := range incidentReceivers {
 			before[path] = len(pages(path))

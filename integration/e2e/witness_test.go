@@ -19,40 +19,40 @@ func withSingleNICWitness(o *cluster.Options) {
 // Two nodes and a witness that has a single NIC. The witness decides who goes on, and is not needed
 // for anything else.
 func TestSingleNICWitness(t *testing.T) {
-	w := newCluster(t, withSingleNICWitness)
+	tc := newCluster(t, withSingleNICWitness)
 	moved := func(s *scenario) func(cluster.Status) bool {
 		return func(st cluster.Status) bool {
 			return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == s.otherMembers()[0]
 		}
 	}
-	w.runScenario("leader-leaves-at-once", func(s *scenario) {
+	tc.runScenario("leader-leaves-at-once", func(s *scenario) {
 		// The others have only just joined: they must be able to elect from the first moment on.
 		s.must(s.Lab.StopDaemon(s.ctx, s.before.Leader))
 		s.awaitStatus("another leads", func(st cluster.Status) bool { return st.Leader != "" && st.Leader != s.before.Leader })
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertNoFencing()
 	})
-	w.runScenario("owner-dies", func(s *scenario) {
+	tc.runScenario("owner-dies", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	w.runSlowScenario("owner-isolated", func(s *scenario) {
+	tc.runSlowScenario("owner-isolated", func(s *scenario) {
 		s.isolate(s.owner, netlab.Both)
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	w.testWitnessNeverOwns()
-	w.runScenario("witness-lost", func(s *scenario) {
+	tc.testWitnessNeverOwns()
+	tc.runScenario("witness-lost", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, "node3", false))
 		s.awaitStatus("the witness is lost", func(st cluster.Status) bool { return st.NodeNamed("node3").State == "lost" })
 		s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
 		s.assertNoFencing()
 		s.assertNoOutage()
 	})
-	w.runSlowScenario("heartbeat-cable", func(s *scenario) {
+	tc.runSlowScenario("heartbeat-cable", func(s *scenario) {
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkHeartbeat)
 		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
 		st := s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning)
@@ -61,7 +61,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.assertNoFencing()
 		s.assertNoOutage()
 	})
-	w.runSlowScenario("public-net-of-the-owner", func(s *scenario) {
+	tc.runSlowScenario("public-net-of-the-owner", func(s *scenario) {
 		// Only the heartbeat cable is left: the owner and the other member still hear each other, and the
 		// two are a majority without the witness. That hears the other member, too: so the clients do, and the
 		// group goes there; nobody may be fenced for that.
@@ -74,7 +74,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.must(s.Lab.Heal(s.ctx, "", ""))
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	w.runSlowScenario("members-cut-from-each-other", func(s *scenario) {
+	tc.runSlowScenario("members-cut-from-each-other", func(s *scenario) {
 		// Each hears the witness and not the other member.
 		for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 			s.must(s.Lab.Impair(s.ctx, s.owner, netlab.Cut{Link: l, Peer: s.otherMembers()[0]}))
@@ -84,14 +84,14 @@ func TestSingleNICWitness(t *testing.T) {
 		s.awaitStatus("it runs", isWebRunning)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	w.runSlowScenario("witness-leads", func(s *scenario) {
+	tc.runSlowScenario("witness-leads", func(s *scenario) {
 		s.makeWitnessLeader()
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	w.runScenario("witness-lost-then-owner-dies", func(s *scenario) {
+	tc.runScenario("witness-lost-then-owner-dies", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, "node3", false))
 		s.awaitStatus("the witness is lost", func(st cluster.Status) bool { return st.NodeNamed("node3").State == "lost" })
 		s.must(s.Lab.Power(s.ctx, s.owner, false))

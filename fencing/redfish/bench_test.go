@@ -30,7 +30,7 @@ func BenchmarkOff(b *testing.B) {
 	r := newFixture(b)
 	var took []time.Duration
 	for b.Loop() {
-		r.b.Change(func(o *redfishsim.Options) { o.Systems[0].On = true })
+		r.b.Update(func(o *redfishsim.Options) { o.Systems[0].On = true })
 		rep := r.d.Power(context.Background(), fencing.OpOff, openGate)
 		if rep.Outcome != fencing.OutcomeOff {
 			b.Fatalf("%+v", rep)

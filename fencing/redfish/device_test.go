@@ -150,7 +150,7 @@ func TestOffAndOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
 		r.expect(r.power(fencing.OpOff, longTimeout), fencing.OutcomeOff, fencing.IdentityMatched, "reports off after 1", forceOffCommand)
-		if r.b.Running(0) {
+		if r.b.IsRunning(0) {
 			t.Error("the machine runs")
 		}
 		if want := []string{"GET /redfish/v1/Systems", "GET /redfish/v1/Systems/1",
@@ -159,7 +159,7 @@ func TestOffAndOn(t *testing.T) {
 			t.Errorf("asked %q", r.b.Requests())
 		}
 		rep := r.power(fencing.OpOn, longTimeout)
-		if rep.Outcome != fencing.OutcomeOn || !r.b.Running(0) {
+		if rep.Outcome != fencing.OutcomeOn || !r.b.IsRunning(0) {
 			t.Errorf("%+v", rep)
 		}
 		if _, n := r.b.Traffic(); n != 2 {
@@ -176,7 +176,7 @@ func TestPower(t *testing.T) {
 	alreadyOff := func(awake bool, refuses string) func(*fixture, *redfishsim.Options) {
 		return func(r *fixture, o *redfishsim.Options) {
 			r.params.SeenOn, r.params.Awake = false, awake
-			o.Refuses, o.Systems[0].On = refuses, false
+			o.AlreadyOffError, o.Systems[0].On = refuses, false
 		}
 	}
 	for name, c := range map[string]struct {
@@ -189,12 +189,12 @@ func TestPower(t *testing.T) {
 		commands []string
 	}{
 		"powers off for a while": {
-			with:     sys(func(s *redfishsim.System) { s.Slow = 300 * time.Millisecond }),
+			with:     sys(func(s *redfishsim.System) { s.PowerOffDelay = 300 * time.Millisecond }),
 			outcome:  fencing.OutcomeOff,
 			commands: []string{forceOffCommand},
 		},
 		"says OK and does nothing": {
-			with:     sys(func(s *redfishsim.System) { s.Deaf = true }),
+			with:     sys(func(s *redfishsim.System) { s.IgnoresCommands = true }),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
 			detail:   "accepted power off but still reports on",
@@ -202,14 +202,14 @@ func TestPower(t *testing.T) {
 		},
 		"says off while the power button is held": {
 			with: sys(func(s *redfishsim.System) {
-				s.Host, s.Slow = true, 300*time.Millisecond
+				s.ReportsOffEarly, s.PowerOffDelay = true, 300*time.Millisecond
 			}),
 			outcome:  fencing.OutcomeOff,
 			commands: []string{forceOffCommand},
 		},
 		"says off, and the power stays": {
 			with: sys(func(s *redfishsim.System) {
-				s.Host, s.Slow = true, time.Hour
+				s.ReportsOffEarly, s.PowerOffDelay = true, time.Hour
 			}),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
@@ -217,7 +217,7 @@ func TestPower(t *testing.T) {
 			commands: []string{forceOffCommand},
 		},
 		"paused is not off": {
-			with:     sys(func(s *redfishsim.System) { s.Told = "Paused" }),
+			with:     sys(func(s *redfishsim.System) { s.ReportedState = "Paused" }),
 			within:   time.Second,
 			outcome:  fencing.OutcomeFailed,
 			detail:   "still reports on",
@@ -239,7 +239,7 @@ func TestPower(t *testing.T) {
 		},
 		"off since a moment ago, and a refusal that may mean anything": {
 			with: func(r *fixture, o *redfishsim.Options) {
-				o.Refuses, o.Systems[0].On = "vague", false
+				o.AlreadyOffError, o.Systems[0].On = "vague", false
 			},
 			outcome:  fencing.OutcomeOff,
 			commands: []string{forceOffCommand},
@@ -282,7 +282,7 @@ func TestPower(t *testing.T) {
 			commands: []string{forceOffCommand},
 		},
 		"only a button": {
-			with:    sys(func(s *redfishsim.System) { s.Resets = []string{"On", "PushPowerButton"} }),
+			with:    sys(func(s *redfishsim.System) { s.ResetTypes = []string{"On", "PushPowerButton"} }),
 			outcome: fencing.OutcomeFailed,
 			detail:  "offers no reset of type ForceOff",
 		},
@@ -325,7 +325,7 @@ func TestPower(t *testing.T) {
 					c.within = longTimeout
 				}
 				rep := r.power(fencing.OpOff, c.within)
-				if rep.Outcome == fencing.OutcomeOff && r.b.Running(0) {
+				if rep.Outcome == fencing.OutcomeOff && r.b.IsRunning(0) {
 					t.Error("the machine runs, and counts as off")
 				}
 				if name == "may not" { // the command was sent, but the injected fault rejected it before the BMC recorded it
@@ -416,7 +416,7 @@ func TestVerify(t *testing.T) {
 		},
 		"types in a document of their own": {
 			with: func(_ *fixture, o *redfishsim.Options) {
-				o.Systems[0].Info, o.Systems[0].Resets = true, []string{"PushPowerButton"}
+				o.Systems[0].UsesActionInfo, o.Systems[0].ResetTypes = true, []string{"PushPowerButton"}
 			},
 			want:   call.FaultProtocol,
 			detail: "offers no reset of type ForceOff",
@@ -445,7 +445,7 @@ func TestVerify(t *testing.T) {
 				if n := r.b.Sessions(); n != 0 {
 					t.Errorf("%d sessions are left", n)
 				}
-				if refused := r.b.Refused(); c.want == call.FaultLogin && (refused != 1 || !r.d.LoginRefused()) {
+				if refused := r.b.FailedLogins(); c.want == call.FaultLogin && (refused != 1 || !r.d.LoginRefused()) {
 					t.Errorf("%d logins with a wrong password", refused)
 				}
 				if len(r.b.Commands()) > 0 {
@@ -469,7 +469,7 @@ func TestSystemSelection(t *testing.T) {
 		r.o.System = "a"
 		r.resetDevice()
 		rep := r.power(fencing.OpOff, longTimeout)
-		if rep.Outcome != fencing.OutcomeRefused || !r.b.Running(0) {
+		if rep.Outcome != fencing.OutcomeRefused || !r.b.IsRunning(0) {
 			t.Errorf("%+v", rep)
 		}
 		r.o.System, r.params.UUID = "", func() string { return "" }
@@ -487,7 +487,7 @@ func TestPagedSystemList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		many := func(n int) func(*fixture, *redfishsim.Options) {
 			return func(_ *fixture, o *redfishsim.Options) {
-				o.Page, o.Systems = 2, nil
+				o.PageSize, o.Systems = 2, nil
 				for i := range n {
 					o.Systems = append(o.Systems, &redfishsim.System{ID: fmt.Sprint("blade", i), UUID: otherUUID, On: true})
 				}

@@ -19,21 +19,21 @@ import (
 type System struct {
 	ID, UUID string
 	// On is whether it really runs. Told, where it is set, is what the BMC says of that in place of the truth.
-	On   bool
-	Told string
-	// Deaf takes commands and does nothing, and Slow is how long the machine takes to go off (PoweringOff).
-	Deaf bool
-	Slow time.Duration
-	// Host says Off from the command on, as OpenBMC does: only the chassis says when the power is gone.
-	Host bool
-	// Resets are the values allowed for ResetType; nil: the usual ones. Info has them in a document of their own.
-	Resets []string
-	Info   bool
+	On            bool
+	ReportedState string
+	// IgnoresCommands takes commands and does nothing, and Slow is how long the machine takes to go off (PoweringOff).
+	IgnoresCommands bool
+	PowerOffDelay   time.Duration
+	// ReportsOffEarly says Off from the command on, as OpenBMC does: only the chassis says when the power is gone.
+	ReportsOffEarly bool
+	// ResetTypes are the values allowed for ResetType; nil: the usual ones. Info has them in a document of their own.
+	ResetTypes     []string
+	UsesActionInfo bool
 
 	// Machine is what really runs, where that is somewhere else. It takes no other habits.
 	Machine Machine
 
-	off time.Time // when it will be off
+	offAt time.Time // when it will be off
 }
 
 // Machine is switched by a BMC.
@@ -47,16 +47,16 @@ type Machine interface {
 type Options struct {
 	User, Password string
 	Systems        []*System
-	// Page is how many systems it lists at once; 0: all.
-	Page int
+	// PageSize is how many systems it lists at once; 0: all.
+	PageSize int
 	// NoBasic refuses basic authentication, as OpenBMC does where it is switched off; MaxSessions is how many sessions
 	// there may be, 4 unless given.
 	NoBasic     bool
 	MaxSessions int
-	// Refuses is how an "off" for a machine that is off is refused: "" not at all, "dell", "hpe", or "busy" and
+	// AlreadyOffError is how an "off" for a machine that is off is refused: "" not at all, "dell", "hpe", or "busy" and
 	// "vague", which may mean anything.
-	Refuses     string
-	Certificate httpsim.Certificate
+	AlreadyOffError string
+	Certificate     httpsim.Certificate
 	// Listener is its socket; nil: a free port of 127.0.0.1. Record hears of each power command before it is carried
 	// out.
 	Listener net.Listener
@@ -68,11 +68,11 @@ type BMC struct {
 	*httpsim.Server
 	opt Options
 
-	mu       sync.Mutex
-	sessions map[string]string // token by path
-	made     int
-	commands []string
-	refused  int
+	mu            sync.Mutex
+	sessions      map[string]string // token by path
+	lastSessionID int
+	commands      []string
+	failedLogins  int
 }
 
 // New starts one.
@@ -100,48 +100,48 @@ func (b *BMC) Commands() []string {
 // Sessions is how many are open, and Refused how many logins failed.
 func (b *BMC) Sessions() int { b.mu.Lock(); defer b.mu.Unlock(); return len(b.sessions) }
 
-// Refused is how many logins failed.
-func (b *BMC) Refused() int { b.mu.Lock(); defer b.mu.Unlock(); return b.refused }
+// FailedLogins is how many logins failed.
+func (b *BMC) FailedLogins() int { b.mu.Lock(); defer b.mu.Unlock(); return b.failedLogins }
 
-// Change changes machines or habits while nobody is answered.
-func (b *BMC) Change(f func(*Options)) {
+// Update changes machines or habits while nobody is answered.
+func (b *BMC) Update(f func(*Options)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f(&b.opt)
 }
 
-// Running reports whether a machine really runs.
-func (b *BMC) Running(i int) bool {
+// IsRunning reports whether a machine really runs.
+func (b *BMC) IsRunning(i int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.opt.Systems[i].runs()
+	return b.opt.Systems[i].isRunning()
 }
 
-// runs brings the state up to date.
-func (s *System) runs() bool {
+// isRunning brings the state up to date.
+func (s *System) isRunning() bool {
 	if s.Machine != nil {
 		return s.Machine.On()
 	}
-	if !s.off.IsZero() && !time.Now().Before(s.off) {
-		s.On, s.off = false, time.Time{}
+	if !s.offAt.IsZero() && !time.Now().Before(s.offAt) {
+		s.On, s.offAt = false, time.Time{}
 	}
 	return s.On
 }
 
-const root = "/redfish/v1"
+const serviceRoot = "/redfish/v1"
 
 type object map[string]any
 
-func say(w http.ResponseWriter, status int, o any) {
+func writeJSON(w http.ResponseWriter, status int, o any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(o)
 }
 
-// fails answers as DSP0266 has it for errors.
-func fails(w http.ResponseWriter, status int, id, message string, args ...string) {
+// writeError answers as DSP0266 has it for errors.
+func writeError(w http.ResponseWriter, status int, id, message string, args ...string) {
 	info := object{"MessageId": id, "Message": message, "MessageArgs": args}
-	say(w, status, object{"error": object{"code": "Base.1.12.GeneralError", "message": "See ExtendedInfo.",
+	writeJSON(w, status, object{"error": object{"code": "Base.1.12.GeneralError", "message": "See ExtendedInfo.",
 		"@Message.ExtendedInfo": []any{info}}})
 }
 
@@ -150,62 +150,62 @@ func (b *BMC) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	path := strings.TrimSuffix(r.URL.Path, "/")
-	if path == root {
-		say(w, 200, object{"Id": "RootService", "Name": "Root", "RedfishVersion": "1.6.0",
-			"Systems": object{"@odata.id": root + "/Systems"},
-			"Links":   object{"Sessions": object{"@odata.id": root + "/SessionService/Sessions"}}})
+	if path == serviceRoot {
+		writeJSON(w, 200, object{"Id": "RootService", "Name": "Root", "RedfishVersion": "1.6.0",
+			"Systems": object{"@odata.id": serviceRoot + "/Systems"},
+			"Links":   object{"Sessions": object{"@odata.id": serviceRoot + "/SessionService/Sessions"}}})
 		return
 	}
-	if path == root+"/SessionService/Sessions" && r.Method == http.MethodPost {
-		b.login(w, r)
+	if path == serviceRoot+"/SessionService/Sessions" && r.Method == http.MethodPost {
+		b.serveLogin(w, r)
 		return
 	}
-	if !b.known(r) {
-		b.refused++
+	if !b.isAuthenticated(r) {
+		b.failedLogins++
 		if !b.opt.NoBasic {
 			w.Header().Set("WWW-Authenticate", "Basic")
 		}
-		fails(w, 401, "Base.1.12.NoValidSession", "There is no valid session.")
+		writeError(w, 401, "Base.1.12.NoValidSession", "There is no valid session.")
 		return
 	}
-	if _, is := b.sessions[path]; is && r.Method == http.MethodDelete {
+	if _, ok := b.sessions[path]; ok && r.Method == http.MethodDelete {
 		delete(b.sessions, path)
 		w.WriteHeader(204)
 		return
 	}
-	if path == root+"/Systems" {
-		b.list(w, r)
+	if path == serviceRoot+"/Systems" {
+		b.serveSystems(w, r)
 		return
 	}
 	for _, s := range b.opt.Systems {
-		if path == root+"/Chassis/"+s.ID {
-			say(w, 200, object{"@odata.id": path, "Id": s.ID, "PowerState": map[bool]string{true: "On", false: "Off"}[s.runs()]})
+		if path == serviceRoot+"/Chassis/"+s.ID {
+			writeJSON(w, 200, object{"@odata.id": path, "Id": s.ID, "PowerState": map[bool]string{true: "On", false: "Off"}[s.isRunning()]})
 			return
 		}
-		if rest, is := strings.CutPrefix(path, root+"/Systems/"+s.ID); is && (rest == "" || rest[0] == '/') {
-			b.system(w, r, s, rest)
+		if rest, ok := strings.CutPrefix(path, serviceRoot+"/Systems/"+s.ID); ok && (rest == "" || rest[0] == '/') {
+			b.serveSystem(w, r, s, rest)
 			return
 		}
 	}
-	fails(w, 404, "Base.1.12.ResourceMissingAtURI", "There is nothing.")
+	writeError(w, 404, "Base.1.12.ResourceMissingAtURI", "There is nothing.")
 }
 
-// list answers with the collection, or a part of it and where the next one is (DSP0266, partial results).
-func (b *BMC) list(w http.ResponseWriter, r *http.Request) {
+// serveSystems answers with the collection, or a part of it and where the next one is (DSP0266, partial results).
+func (b *BMC) serveSystems(w http.ResponseWriter, r *http.Request) {
 	skip, _ := strconv.Atoi(r.URL.Query().Get("$skip"))
 	members, all := []any{}, b.opt.Systems
-	answer := object{"Name": "Systems", "Members@odata.count": len(all)}
-	for i := skip; i < len(all) && (b.opt.Page == 0 || i < skip+b.opt.Page); i++ {
-		members = append(members, object{"@odata.id": root + "/Systems/" + all[i].ID})
+	response := object{"Name": "Systems", "Members@odata.count": len(all)}
+	for i := skip; i < len(all) && (b.opt.PageSize == 0 || i < skip+b.opt.PageSize); i++ {
+		members = append(members, object{"@odata.id": serviceRoot + "/Systems/" + all[i].ID})
 	}
 	if next := skip + len(members); next < len(all) {
-		answer["Members@odata.nextLink"] = fmt.Sprintf("%s/Systems?$skip=%d", root, next)
+		response["Members@odata.nextLink"] = fmt.Sprintf("%s/Systems?$skip=%d", serviceRoot, next)
 	}
-	answer["Members"] = members
-	say(w, 200, answer)
+	response["Members"] = members
+	writeJSON(w, 200, response)
 }
 
-func (b *BMC) known(r *http.Request) bool {
+func (b *BMC) isAuthenticated(r *http.Request) bool {
 	if t := r.Header.Get("X-Auth-Token"); t != "" {
 		for _, have := range b.sessions {
 			if t == have {
@@ -218,96 +218,96 @@ func (b *BMC) known(r *http.Request) bool {
 	return ok && !b.opt.NoBasic && user == b.opt.User && password == b.opt.Password
 }
 
-func (b *BMC) login(w http.ResponseWriter, r *http.Request) {
-	var who struct{ UserName, Password string }
-	_ = json.NewDecoder(r.Body).Decode(&who)
+func (b *BMC) serveLogin(w http.ResponseWriter, r *http.Request) {
+	var credentials struct{ UserName, Password string }
+	_ = json.NewDecoder(r.Body).Decode(&credentials)
 	switch {
-	case who.UserName != b.opt.User || who.Password != b.opt.Password:
-		b.refused++
-		fails(w, 401, "Base.1.12.NoValidSession", "There is no valid session.")
+	case credentials.UserName != b.opt.User || credentials.Password != b.opt.Password:
+		b.failedLogins++
+		writeError(w, 401, "Base.1.12.NoValidSession", "There is no valid session.")
 	case len(b.sessions) >= b.opt.MaxSessions:
-		fails(w, 503, "Base.1.12.SessionLimitExceeded", "Too many sessions.")
+		writeError(w, 503, "Base.1.12.SessionLimitExceeded", "Too many sessions.")
 	default:
-		b.made++
-		path := fmt.Sprintf("%s/SessionService/Sessions/%d", root, b.made)
-		b.sessions[path] = fmt.Sprintf("token-%d", b.made)
+		b.lastSessionID++
+		path := fmt.Sprintf("%s/SessionService/Sessions/%d", serviceRoot, b.lastSessionID)
+		b.sessions[path] = fmt.Sprintf("token-%d", b.lastSessionID)
 		w.Header().Set("Location", path)
 		w.Header().Set("X-Auth-Token", b.sessions[path])
-		say(w, 201, object{"@odata.id": path, "UserName": who.UserName})
+		writeJSON(w, 201, object{"@odata.id": path, "UserName": credentials.UserName})
 	}
 }
 
-func (b *BMC) system(w http.ResponseWriter, r *http.Request, s *System, rest string) {
-	self := root + "/Systems/" + s.ID
-	resets := s.Resets
+func (b *BMC) serveSystem(w http.ResponseWriter, r *http.Request, s *System, rest string) {
+	self := serviceRoot + "/Systems/" + s.ID
+	resets := s.ResetTypes
 	if resets == nil {
 		resets = []string{"On", "ForceOff", "GracefulShutdown", "ForceRestart", "PushPowerButton", "PowerCycle"}
 	}
 	switch {
 	case rest == "" && r.Method == http.MethodGet:
 		state := "Off"
-		if s.runs() {
+		if s.isRunning() {
 			state = "On"
 		}
-		if !s.off.IsZero() {
+		if !s.offAt.IsZero() {
 			state = "PoweringOff"
-			if s.Host {
+			if s.ReportsOffEarly {
 				state = "Off"
 			}
 		}
-		if s.Told != "" {
-			state = s.Told
+		if s.ReportedState != "" {
+			state = s.ReportedState
 		}
 		action := object{"target": self + "/Actions/ComputerSystem.Reset"}
-		if s.Info {
+		if s.UsesActionInfo {
 			action["@Redfish.ActionInfo"] = self + "/ResetActionInfo"
 		} else {
 			action["ResetType@Redfish.AllowableValues"] = resets
 		}
-		answer := object{"@odata.id": self, "Id": s.ID, "Name": s.ID, "Boot": object{}, "SystemType": "Physical",
+		response := object{"@odata.id": self, "Id": s.ID, "Name": s.ID, "Boot": object{}, "SystemType": "Physical",
 			"UUID": s.UUID, "PowerState": state, "Actions": object{"#ComputerSystem.Reset": action}}
-		if s.Host {
-			answer["Links"] = object{"ManagedBy": []any{object{"@odata.id": root + "/Managers/bmc"}},
-				"Chassis": []any{object{"@odata.id": root + "/Chassis/" + s.ID}}}
+		if s.ReportsOffEarly {
+			response["Links"] = object{"ManagedBy": []any{object{"@odata.id": serviceRoot + "/Managers/bmc"}},
+				"Chassis": []any{object{"@odata.id": serviceRoot + "/Chassis/" + s.ID}}}
 		}
-		say(w, 200, answer)
+		writeJSON(w, 200, response)
 	case rest == "/ResetActionInfo" && r.Method == http.MethodGet:
-		say(w, 200, object{"Parameters": []any{object{"Name": "ResetType", "AllowableValues": resets}}})
+		writeJSON(w, 200, object{"Parameters": []any{object{"Name": "ResetType", "AllowableValues": resets}}})
 	case rest == "/Actions/ComputerSystem.Reset" && r.Method == http.MethodPost:
-		b.reset(w, r, s, resets)
+		b.serveReset(w, r, s, resets)
 	default:
-		fails(w, 404, "Base.1.12.ResourceMissingAtURI", "There is nothing.")
+		writeError(w, 404, "Base.1.12.ResourceMissingAtURI", "There is nothing.")
 	}
 }
 
-func (b *BMC) reset(w http.ResponseWriter, r *http.Request, s *System, resets []string) {
-	var how struct{ ResetType string }
-	if err := json.NewDecoder(r.Body).Decode(&how); err != nil {
-		fails(w, 400, "Base.1.12.MalformedJSON", "That is no JSON.")
+func (b *BMC) serveReset(w http.ResponseWriter, r *http.Request, s *System, resets []string) {
+	var body struct{ ResetType string }
+	if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
+		writeError(w, 400, "Base.1.12.MalformedJSON", "That is no JSON.")
 		return
 	}
-	b.commands = append(b.commands, how.ResetType+" of "+s.ID)
+	b.commands = append(b.commands, body.ResetType+" of "+s.ID)
 	if b.opt.Record != nil {
-		b.opt.Record(how.ResetType, r.RemoteAddr)
+		b.opt.Record(body.ResetType, r.RemoteAddr)
 	}
-	if !strings.Contains(" "+strings.Join(resets, " ")+" ", " "+how.ResetType+" ") {
-		fails(w, 400, "Base.1.12.ActionParameterNotSupported", "That reset type is not known.")
+	if !strings.Contains(" "+strings.Join(resets, " ")+" ", " "+body.ResetType+" ") {
+		writeError(w, 400, "Base.1.12.ActionParameterNotSupported", "That reset type is not known.")
 		return
 	}
-	off := how.ResetType == "ForceOff"
-	if off && !s.runs() {
-		switch b.opt.Refuses {
+	off := body.ResetType == "ForceOff"
+	if off && !s.isRunning() {
+		switch b.opt.AlreadyOffError {
 		case "dell":
-			fails(w, 409, "IDRAC.2.8.PSU501", "Server is already powered OFF.")
+			writeError(w, 409, "IDRAC.2.8.PSU501", "Server is already powered OFF.")
 			return
 		case "hpe":
-			fails(w, 400, "iLO.2.14.InvalidOperationForSystemState", "", "Power is off")
+			writeError(w, 400, "iLO.2.14.InvalidOperationForSystemState", "", "Power is off")
 			return
 		case "vague":
-			fails(w, 400, "Base.1.12.GeneralError", "A general error has occurred.")
+			writeError(w, 400, "Base.1.12.GeneralError", "A general error has occurred.")
 			return
 		case "busy":
-			fails(w, 409, "Base.1.12.ResourceInUse", "The change could not be made.")
+			writeError(w, 409, "Base.1.12.ResourceInUse", "The change could not be made.")
 			return
 		}
 	}
@@ -315,20 +315,20 @@ func (b *BMC) reset(w http.ResponseWriter, r *http.Request, s *System, resets []
 	switch {
 	case s.Machine != nil && off:
 		err = s.Machine.PowerOff()
-	case s.Machine != nil && (how.ResetType == "On" || how.ResetType == "ForceOn"):
+	case s.Machine != nil && (body.ResetType == "On" || body.ResetType == "ForceOn"):
 		err = s.Machine.PowerOn()
-	case s.Deaf:
-	case off && s.On && s.Slow > 0:
-		if s.off.IsZero() {
-			s.off = time.Now().Add(s.Slow)
+	case s.IgnoresCommands:
+	case off && s.On && s.PowerOffDelay > 0:
+		if s.offAt.IsZero() {
+			s.offAt = time.Now().Add(s.PowerOffDelay)
 		}
 	case off:
 		s.On = false
-	case how.ResetType == "On" || how.ResetType == "ForceOn":
-		s.On, s.off = true, time.Time{}
+	case body.ResetType == "On" || body.ResetType == "ForceOn":
+		s.On, s.offAt = true, time.Time{}
 	}
 	if err != nil {
-		fails(w, 500, "Base.1.12.InternalError", "The machine did not follow.")
+		writeError(w, 500, "Base.1.12.InternalError", "The machine did not follow.")
 		return
 	}
 	w.WriteHeader(204)

@@ -80,15 +80,15 @@ func BenchmarkAddresses(b *testing.B) {
 func (s addressLayout) measure(b *testing.B, picket string) {
 	ctx := b.Context()
 	nodes := []string{"node1", "node2", "node3"}
-	t := newUnprobedCluster(b, cluster.Options{File: s.baseClusterFile(nodes), Lab: netlab.Options{Picket: picket, Nodes: nodes, EchoEvery: observerInterval}})
-	w, err := startSweep(b, t.Lab, s.addresses)
+	bc := newUnprobedCluster(b, cluster.Options{File: s.baseClusterFile(nodes), Lab: netlab.Options{Picket: picket, Nodes: nodes, EchoEvery: observerInterval}})
+	sweep, err := startSweep(b, bc.Lab, s.addresses)
 	if err != nil {
 		b.Fatal(err)
 	}
-	if err := t.Apply(ctx, s.clusterFile(nodes)); err != nil {
+	if err := bc.Apply(ctx, s.clusterFile(nodes)); err != nil {
 		b.Fatal(err)
 	}
-	if _, err := t.AwaitOK(ctx, time.Minute); err != nil {
+	if _, err := bc.AwaitOK(ctx, time.Minute); err != nil {
 		b.Fatal(err)
 	}
 	moves, crashes := newSeries(
@@ -105,21 +105,21 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 	from, to := nodes[0], nodes[1]
 	for range opt.addressRuns { // there by a standby, back by a crash
 		note := "standby " + from
-		err := t.measureSweep(b, moves, w, note, func() error {
-			_, err := t.MustPicket(ctx, to, "node", "standby", from)
+		err := bc.measureSweep(b, moves, sweep, note, func() error {
+			_, err := bc.MustPicket(ctx, to, "node", "standby", from)
 			return err
 		})
 		if err != nil {
 			b.Fatalf("%s, %s: %v", s, note, err)
 		}
-		t.endStandby(b, to, from)
-		if err := t.measureSweep(b, crashes, w, "power off "+to, func() error { return t.Lab.Power(ctx, to, false) }); err != nil {
+		bc.endStandby(b, to, from)
+		if err := bc.measureSweep(b, crashes, sweep, "power off "+to, func() error { return bc.Lab.Power(ctx, to, false) }); err != nil {
 			b.Fatalf("%s, power off %s: %v", s, to, err)
 		}
-		if err := t.Lab.Power(ctx, to, true); err != nil {
+		if err := bc.Lab.Power(ctx, to, true); err != nil {
 			b.Fatal(err)
 		}
-		if _, err := t.AwaitOK(ctx, time.Minute); err != nil {
+		if _, err := bc.AwaitOK(ctx, time.Minute); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -129,9 +129,9 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 
 // endStandby ends a standby, again where the answer was lost: the client's questions to a thousand new addresses may fill a
 // cable for a moment.
-func (t *benchCluster) endStandby(b *testing.B, via, node string) {
+func (bc *benchCluster) endStandby(b *testing.B, via, node string) {
 	err := cluster.PollUntil(b.Context(), 20*time.Second, func() (string, error) {
-		out, err := t.PicketQuiet(b.Context(), via, "node", "online", node)
+		out, err := bc.PicketQuiet(b.Context(), via, "node", "online", node)
 		if err == nil && out.Code == 3 {
 			return strings.TrimSpace(out.Stderr), nil
 		}
@@ -143,21 +143,21 @@ func (t *benchCluster) endStandby(b *testing.B, via, node string) {
 }
 
 // measureSweep measures one move or takeover of everything.
-func (t *benchCluster) measureSweep(b *testing.B, s *series, w *sweepReader, note string, trigger func() error) error {
+func (bc *benchCluster) measureSweep(b *testing.B, s *series, sweep *sweepReader, note string, trigger func() error) error {
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()
-	if _, err := t.AwaitOK(ctx, time.Minute); err != nil {
+	if _, err := bc.AwaitOK(ctx, time.Minute); err != nil {
 		return err
 	}
 	busy := awaitCalm()
-	if err := w.awaitAllAnswer(ctx, check.Now(), false, 20*time.Second); err != nil {
+	if err := sweep.awaitAllAnswer(ctx, check.Now(), false, 20*time.Second); err != nil {
 		return fmt.Errorf("before it, not every address answers: %w", err)
 	}
 	if opt.addressProfile {
-		if err := t.startProfiles(ctx, addressProfileDuration); err != nil {
+		if err := bc.startProfiles(ctx, addressProfileDuration); err != nil {
 			return err
 		}
-		defer t.saveProfiles(b, s.name)
+		defer bc.saveProfiles(b, s.name)
 	}
 	if err := errors.Join(harness.MakeDaemonsRealtime(), harness.PrioritizeOverDaemons("bench-sweep")); err != nil {
 		return err
@@ -166,11 +166,11 @@ func (t *benchCluster) measureSweep(b *testing.B, s *series, w *sweepReader, not
 	if err := trigger(); err != nil {
 		return err
 	}
-	if err := w.awaitAllAnswer(ctx, from, true, 90*time.Second); err != nil {
+	if err := sweep.awaitAllAnswer(ctx, from, true, 90*time.Second); err != nil {
 		return fmt.Errorf("not every address answers again: %w", err)
 	}
 	note += "; " + readCPUTimes().describeSince(used)
-	all, typical, longest := w.takeResult(from)
+	all, typical, longest := sweep.takeResult(from)
 	s.add(b, map[string]float64{partAllAnswer: all, partMedianSilence: typical, partLongestSilence: longest}, note, busy)
 	return nil
 }
@@ -179,9 +179,9 @@ func (t *benchCluster) measureSweep(b *testing.B, s *series, w *sweepReader, not
 const addressProfileDuration = 5 * time.Second
 
 // saveProfiles copies the profiles of one move or takeover to where the figures go.
-func (t *benchCluster) saveProfiles(b *testing.B, name string) {
-	for _, n := range t.Nodes {
-		etc := filepath.Join(t.Lab.Dir(), "nodes", n, "etc")
+func (bc *benchCluster) saveProfiles(b *testing.B, name string) {
+	for _, n := range bc.Nodes {
+		etc := filepath.Join(bc.Lab.Dir(), "nodes", n, "etc")
 		_ = pollUntil(b.Context(), addressProfileDuration+executionTraceDuration+5*time.Second, func() (bool, error) {
 			_, err := os.Stat(filepath.Join(etc, "profile.done"))
 			return err == nil, nil
@@ -232,7 +232,7 @@ func BenchmarkAgents(b *testing.B) {
 		o := newBaselineLab(b, []string{"/bin/sleep", "infinity"}, func(dir, node string, _ int) error {
 			return os.WriteFile(filepath.Join(dir, "actions.sh"), []byte(fmt.Sprintf(agentActionsScript, ocfIPaddr2)), 0o755)
 		})
-		w, err := startSweep(b, o.lab, n)
+		sweep, err := startSweep(b, o.lab, n)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -240,13 +240,13 @@ func BenchmarkAgents(b *testing.B) {
 			if n > 100 && par == 1 {
 				continue // it takes minutes, and is twenty times the time of 50
 			}
-			o.measureAgents(b, w, n, par)
+			o.measureAgents(b, sweep, n, par)
 		}
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
-func (o *baselineLab) measureAgents(b *testing.B, w *sweepReader, n, par int) {
+func (o *baselineLab) measureAgents(b *testing.B, sweep *sweepReader, n, par int) {
 	ctx := b.Context()
 	run := func(node, op string, par int) error {
 		out, err := o.lab.Run(ctx, node, "sh", "/etc/picket/actions.sh", op, fmt.Sprint(n), fmt.Sprint(par))
@@ -258,7 +258,7 @@ func (o *baselineLab) measureAgents(b *testing.B, w *sweepReader, n, par int) {
 	if err := run("node1", "start", 4); err != nil {
 		b.Fatal(err)
 	}
-	if err := w.awaitAllAnswer(ctx, check.Now(), false, 5*time.Minute); err != nil {
+	if err := sweep.awaitAllAnswer(ctx, check.Now(), false, 5*time.Minute); err != nil {
 		b.Fatal(err)
 	}
 	s := newSeries(fmt.Sprintf("agents-%d-addresses-%d-at-a-time", n, par), partAllAnswer, partMedianSilence, partLongestSilence)
@@ -270,10 +270,10 @@ func (o *baselineLab) measureAgents(b *testing.B, w *sweepReader, n, par int) {
 	if err := run("node2", "start", par); err != nil {
 		b.Fatal(err)
 	}
-	if err := w.awaitAllAnswer(ctx, from, true, 5*time.Minute); err != nil {
+	if err := sweep.awaitAllAnswer(ctx, from, true, 5*time.Minute); err != nil {
 		b.Fatal(err)
 	}
-	all, typical, longest := w.takeResult(from)
+	all, typical, longest := sweep.takeResult(from)
 	s.add(b, map[string]float64{partAllAnswer: all, partMedianSilence: typical, partLongestSilence: longest}, "a process per action", busy)
 	printLine("%s", s.report(b))
 	for _, x := range addressLayouts {

@@ -115,33 +115,33 @@ func newCluster(b *testing.B, picket, extra string, trace bool) *benchCluster {
 		o.Lab.Daemon = []string{"picket", "daemon", "--log-level", "debug"}
 	}
 	o.File = cluster.ConfigFile([]string{"node1", "node2", "node3"}, "", extra)
-	t := newProbedCluster(b, o)
-	if err := t.applyServiceTuning(b.Context(), cluster.WithTiming(o.File, opt.timing)); err != nil {
+	bc := newProbedCluster(b, o)
+	if err := bc.applyServiceTuning(b.Context(), cluster.WithTiming(o.File, opt.timing)); err != nil {
 		b.Fatal(err)
 	}
-	return t
+	return bc
 }
 
 // applyServiceTuning gives the daemons the scheduling that they have as a service, and the cluster its timing, which may rest on it.
-func (t *benchCluster) applyServiceTuning(ctx context.Context, file string) error {
+func (bc *benchCluster) applyServiceTuning(ctx context.Context, file string) error {
 	if err := harness.MakeDaemonsRealtime(); err != nil {
 		return err
 	}
-	if err := t.Apply(ctx, file); err != nil {
+	if err := bc.Apply(ctx, file); err != nil {
 		return err
 	}
-	_, err := t.AwaitOK(ctx, 40*time.Second)
+	_, err := bc.AwaitOK(ctx, 40*time.Second)
 	return err
 }
 
 func newProbedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	b.Helper()
-	t := newUnprobedCluster(b, o)
+	bc := newUnprobedCluster(b, o)
 	var err error
-	if t.echo, err = startEchoProber(b, t.Lab, cluster.VIP); err != nil {
+	if bc.echo, err = startEchoProber(b, bc.Lab, cluster.VIP); err != nil {
 		b.Fatal(err)
 	}
-	return t
+	return bc
 }
 
 // newUnprobedCluster is a cluster whose one address no client asks for all the time.
@@ -154,27 +154,27 @@ func newUnprobedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	if err != nil {
 		b.Fatal(err)
 	}
-	t := &benchCluster{Testbed: c}
-	b.Cleanup(func() { t.close(b) })
-	t.trace = newTraceReader(c.Lab, c.Nodes)
-	return t
+	bc := &benchCluster{Testbed: c}
+	b.Cleanup(func() { bc.close(b) })
+	bc.trace = newTraceReader(c.Lab, c.Nodes)
+	return bc
 }
 
 // close ends the lab. Its directory is kept where it failed, with the events, and by -keep.
-func (t *benchCluster) close(b *testing.B) {
+func (bc *benchCluster) close(b *testing.B) {
 	switch {
 	case b.Failed():
-		b.Log(t.Logs(30))
+		b.Log(bc.Logs(30))
 		dir := filepath.Join(opt.out, "failure-"+strings.ReplaceAll(b.Name(), "/", "-"))
 		why := []string{"see the output of the benchmark"}
-		b.Logf("its evidence is kept in %s", t.SaveEvidence(wait.Context(b, 10*time.Second), dir, b.Name(), why, nil))
+		b.Logf("its evidence is kept in %s", bc.SaveEvidence(wait.Context(b, 10*time.Second), dir, b.Name(), why, nil))
 	case opt.keep:
-		b.Logf("the lab's directory is kept: %s", t.Dir)
-		if err := t.Lab.Close(); err != nil {
+		b.Logf("the lab's directory is kept: %s", bc.Dir)
+		if err := bc.Lab.Close(); err != nil {
 			b.Errorf("end the lab: %v", err)
 		}
 	default:
-		if err := t.Close(); err != nil {
+		if err := bc.Close(); err != nil {
 			b.Error(err)
 		}
 	}
@@ -190,9 +190,9 @@ func newLabDir(b *testing.B) string {
 }
 
 // placeGroup sees to it that all is well and that accept allows owner and leader, by moving the group.
-func (t *benchCluster) placeGroup(ctx context.Context, accept func(owner, leader string) bool) (cluster.Status, error) {
+func (bc *benchCluster) placeGroup(ctx context.Context, accept func(owner, leader string) bool) (cluster.Status, error) {
 	for range 6 {
-		s, err := t.AwaitOK(ctx, 40*time.Second)
+		s, err := bc.AwaitOK(ctx, 40*time.Second)
 		if err != nil {
 			return s, err
 		}
@@ -200,14 +200,14 @@ func (t *benchCluster) placeGroup(ctx context.Context, accept func(owner, leader
 		if accept(owner, s.Leader) {
 			return s, nil
 		}
-		for _, n := range t.Nodes {
+		for _, n := range bc.Nodes {
 			if n == owner || !accept(n, s.Leader) {
 				continue
 			}
-			if _, err := t.MustPicket(ctx, n, "group", "move", cluster.WebGroup, "--to", n); err != nil {
+			if _, err := bc.MustPicket(ctx, n, "group", "move", cluster.WebGroup, "--to", n); err != nil {
 				return s, err
 			}
-			if _, err := t.AwaitRunning(ctx, 10*time.Second, func(o string) bool { return o == n }); err != nil {
+			if _, err := bc.AwaitRunning(ctx, 10*time.Second, func(o string) bool { return o == n }); err != nil {
 				return s, err
 			}
 			break

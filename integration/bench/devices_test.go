@@ -26,8 +26,8 @@ func BenchmarkDevices(b *testing.B) {
 	if !isFirstCall(b) {
 		return
 	}
-	t := newCluster(b, buildPicket(b), "", false)
-	plain := cluster.WithTiming(cluster.ConfigFile(t.Nodes, "", ""), opt.timing)
+	bc := newCluster(b, buildPicket(b), "", false)
+	plain := cluster.WithTiming(cluster.ConfigFile(bc.Nodes, "", ""), opt.timing)
 	medians := map[string]float64{}
 	var host string
 	for _, method := range []struct {
@@ -37,7 +37,7 @@ func BenchmarkDevices(b *testing.B) {
 		{"ipmi", func() (string, error) { return plain, nil }},
 		{"redfish", func() (string, error) { return cluster.WithRedfish(plain), nil }},
 		{"libvirt", func() (string, error) { return cluster.WithLibvirt(plain, host), nil }},
-		{"agent", func() (string, error) { return t.WithFenceAgent(plain) }},
+		{"agent", func() (string, error) { return bc.WithFenceAgent(plain) }},
 		{"expiry", func() (string, error) { return cluster.WithAddressExpiry(plain), nil }},
 	} {
 		b.Run(method.name, func(b *testing.B) {
@@ -48,18 +48,18 @@ func BenchmarkDevices(b *testing.B) {
 				b.Skip("needs fence_apc_snmp: make bench provides it")
 			}
 			if method.name == "libvirt" {
-				host = t.startLibvirt(b)
+				host = bc.startLibvirt(b)
 			}
 			file, err := method.file()
 			if err != nil {
 				b.Fatal(err)
 			}
-			if err := t.Apply(b.Context(), file); err != nil {
+			if err := bc.Apply(b.Context(), file); err != nil {
 				b.Fatal(err)
 			}
 			s := newSeries(method.name, partOutage)
-			t.runSeries(b, s, opt.runs, func(ctx context.Context, _ int) (map[string]float64, string, error) {
-				return t.measurePowerLoss(ctx)
+			bc.runSeries(b, s, opt.runs, func(ctx context.Context, _ int) (map[string]float64, string, error) {
+				return bc.measurePowerLoss(ctx)
 			})
 			medians[method.name] = median(s.values(partOutage, nil))
 		})
@@ -73,19 +73,19 @@ func BenchmarkDevices(b *testing.B) {
 
 // startLibvirt starts Debian's libvirtd with its test driver, whose machines have the UUIDs of the lab's. It shows what a
 // takeover takes beside the end of the real machine, which the lab brings about.
-func (t *benchCluster) startLibvirt(b *testing.B) (uri string) {
+func (bc *benchCluster) startLibvirt(b *testing.B) (uri string) {
 	b.Helper()
 	for _, p := range []string{"libvirtd", "virsh"} {
 		if _, err := exec.LookPath(p); err != nil {
 			b.Skipf("needs %s: make bench provides it", p)
 		}
 	}
-	dir := filepath.Join(t.Lab.Dir(), "shared", "host") // every node has it, elsewhere
-	if err := errors.Join(os.Chmod(t.Lab.Dir(), 0o755), os.Mkdir(dir, 0o755), os.Chmod(dir, 0o777)); err != nil {
+	dir := filepath.Join(bc.Lab.Dir(), "shared", "host") // every node has it, elsewhere
+	if err := errors.Join(os.Chmod(bc.Lab.Dir(), 0o755), os.Mkdir(dir, 0o755), os.Chmod(dir, 0o777)); err != nil {
 		b.Fatal(err)
 	}
 	xml := "<node>"
-	for i := range t.Nodes {
+	for i := range bc.Nodes {
 		xml += fmt.Sprintf("<domain type='test'><name>m%d</name><uuid>%s</uuid><memory>9000</memory>"+
 			"<os><type>hvm</type></os></domain>", i, netlab.UUID(i))
 	}
@@ -120,29 +120,29 @@ func (t *benchCluster) startLibvirt(b *testing.B) (uri string) {
 }
 
 // measurePowerLoss cuts the power of an owner that does not lead, and measures how long a client misses the service.
-func (t *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float64, string, error) {
-	st, err := t.awaitOwnerNotLeader(ctx)
+func (bc *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float64, string, error) {
+	st, err := bc.awaitOwnerNotLeader(ctx)
 	if err != nil {
 		return nil, "", err
 	}
 	owner := st.Group(cluster.WebGroup).Owner
 	note := "power off " + owner + ", leader " + st.Leader
-	busy, err := t.prepareRun(ctx)
+	busy, err := bc.prepareRun(ctx)
 	if err != nil {
 		return nil, note, err
 	}
 	from := check.Now()
-	if err := t.Lab.Power(ctx, owner, false); err != nil {
+	if err := bc.Lab.Power(ctx, owner, false); err != nil {
 		return nil, note, err
 	}
-	defer func() { _ = t.Lab.Power(ctx, owner, true) }() // the next run waits for it, and says what is wrong
-	if _, err := t.AwaitRunning(ctx, 30*time.Second, func(now string) bool { return now != owner }); err != nil {
+	defer func() { _ = bc.Lab.Power(ctx, owner, true) }() // the next run waits for it, and says what is wrong
+	if _, err := bc.AwaitRunning(ctx, 30*time.Second, func(now string) bool { return now != owner }); err != nil {
 		return nil, note, err
 	}
 	if err := harness.Sleep(ctx, 300*time.Millisecond); err != nil {
 		return nil, note, err
 	}
-	g, err := t.echo.longestGap(ctx, from, check.Now())
+	g, err := bc.echo.longestGap(ctx, from, check.Now())
 	if err != nil || g.Open {
 		return nil, note, fmt.Errorf("the client gets no answer: %v", err)
 	}
@@ -151,9 +151,9 @@ func (t *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float64
 
 // awaitOwnerNotLeader waits until every node is well, whatever status thinks of a fence device that is trusted, and the owner does
 // not lead.
-func (t *benchCluster) awaitOwnerNotLeader(ctx context.Context) (cluster.Status, error) {
+func (bc *benchCluster) awaitOwnerNotLeader(ctx context.Context) (cluster.Status, error) {
 	for range 6 {
-		st, err := t.Await(ctx, 60*time.Second, func(st cluster.Status) string {
+		st, err := bc.Await(ctx, 60*time.Second, func(st cluster.Status) string {
 			for _, n := range st.Nodes {
 				if n.State != "online" || len(n.Fence) > 0 && n.Fence[0].State != "ok" {
 					return n.Name + " is well"
@@ -167,8 +167,8 @@ func (t *benchCluster) awaitOwnerNotLeader(ctx context.Context) (cluster.Status,
 		if err != nil || st.Group(cluster.WebGroup).Owner != st.Leader {
 			return st, err
 		}
-		to := t.Nodes[(t.NodeIndex(st.Leader)+1)%len(t.Nodes)]
-		if _, err := t.MustPicket(ctx, st.Leader, "group", "move", cluster.WebGroup, "--to", to); err != nil {
+		to := bc.Nodes[(bc.NodeIndex(st.Leader)+1)%len(bc.Nodes)]
+		if _, err := bc.MustPicket(ctx, st.Leader, "group", "move", cluster.WebGroup, "--to", to); err != nil {
 			return st, err
 		}
 		if err := harness.Sleep(ctx, time.Second); err != nil {

@@ -49,12 +49,12 @@ func BenchmarkGroups(b *testing.B) {
 	ctx := b.Context()
 	nodes := []string{"node1", "node2", "node3"}
 	picket := buildPicket(b)
-	t := newProbedCluster(b, cluster.Options{File: cluster.ConfigFile(nodes, "", ""), Lab: netlab.Options{Picket: picket, Nodes: nodes}})
+	bc := newProbedCluster(b, cluster.Options{File: cluster.ConfigFile(nodes, "", ""), Lab: netlab.Options{Picket: picket, Nodes: nodes}})
 	begin := time.Now()
-	if err := t.Apply(ctx, groupsFile(nodes, opt.groups, "fast")); err != nil {
+	if err := bc.Apply(ctx, groupsFile(nodes, opt.groups, "fast")); err != nil {
 		b.Fatal(err)
 	}
-	st, err := t.AwaitOK(ctx, 2*time.Minute)
+	st, err := bc.AwaitOK(ctx, 2*time.Minute)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -65,11 +65,11 @@ func BenchmarkGroups(b *testing.B) {
 	if err := harness.Sleep(ctx, 3*time.Second); err != nil {
 		b.Fatal(err)
 	}
-	if err := t.measureStatusLatency(b); err != nil {
+	if err := bc.measureStatusLatency(b); err != nil {
 		b.Fatal(err)
 	}
-	t.reportStateSizes(b)
-	if err := t.measureIdle(b, "fast"); err != nil {
+	bc.reportStateSizes(b)
+	if err := bc.measureIdle(b, "fast"); err != nil {
 		b.Fatal(err)
 	}
 	b.ReportMetric(0, "ns/op")
@@ -77,15 +77,15 @@ func BenchmarkGroups(b *testing.B) {
 
 // measureStatusLatency measures whole commands, from the start of the process to its end, on the leader and on
 // another node, which has to ask the leader.
-func (t *benchCluster) measureStatusLatency(b *testing.B) error {
+func (bc *benchCluster) measureStatusLatency(b *testing.B) error {
 	ctx := b.Context()
-	st, err := t.Status(ctx)
+	st, err := bc.Status(ctx)
 	if err != nil {
 		return err
 	}
-	other := t.Nodes[0]
+	other := bc.Nodes[0]
 	if other == st.Leader {
-		other = t.Nodes[1]
+		other = bc.Nodes[1]
 	}
 	s := newSeries(
 		fmt.Sprintf("status-%d-groups", opt.groups),
@@ -101,7 +101,7 @@ func (t *benchCluster) measureStatusLatency(b *testing.B) error {
 		ms := map[string]float64{}
 		for i, c := range [][]string{{st.Leader, "version"}, {st.Leader, "status"}, {st.Leader, "status", "--json"}, {other, "status"}, {other, "status", "--json"}} {
 			begin := time.Now()
-			out, err := t.PicketQuiet(ctx, c[0], c[1:]...)
+			out, err := bc.PicketQuiet(ctx, c[0], c[1:]...)
 			ms[s.parts[i]] = float64(time.Since(begin).Microseconds()) / 1000
 			if err != nil || out.Code > 1 {
 				return fmt.Errorf("picket %s: %w, exit code %d: %s", strings.Join(c[1:], " "), err, out.Code, out.Stderr)
@@ -119,9 +119,9 @@ func (t *benchCluster) measureStatusLatency(b *testing.B) error {
 }
 
 // reportStateSizes tells how large what each node stores is, by file.
-func (t *benchCluster) reportStateSizes(b *testing.B) {
-	for _, n := range t.Nodes {
-		root := filepath.Join(t.Lab.Dir(), "nodes", n, "lib")
+func (bc *benchCluster) reportStateSizes(b *testing.B) {
+	for _, n := range bc.Nodes {
+		root := filepath.Join(bc.Lab.Dir(), "nodes", n, "lib")
 		var parts []string
 		err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() {

@@ -40,8 +40,8 @@ func BenchmarkIdle(b *testing.B) {
 			if !isFirstCall(b) {
 				return
 			}
-			t := newIdleCluster(b, buildPicket(b), timing)
-			if err := t.measureIdle(b, timing); err != nil {
+			bc := newIdleCluster(b, buildPicket(b), timing)
+			if err := bc.measureIdle(b, timing); err != nil {
 				b.Fatal(err)
 			}
 			b.ReportMetric(0, "ns/op")
@@ -84,17 +84,17 @@ func newIdleCluster(b *testing.B, picket, timing string) *benchCluster {
 	b.Helper()
 	nodes := []string{"node1", "node2", "node3"}
 	file := cluster.ConfigFile(nodes, "", "")
-	t := newProbedCluster(b, cluster.Options{File: file, Lab: netlab.Options{Picket: picket, Nodes: nodes}})
-	if err := t.applyServiceTuning(b.Context(), cluster.WithTiming(file, timing)); err != nil {
+	bc := newProbedCluster(b, cluster.Options{File: file, Lab: netlab.Options{Picket: picket, Nodes: nodes}})
+	if err := bc.applyServiceTuning(b.Context(), cluster.WithTiming(file, timing)); err != nil {
 		b.Fatal(err)
 	}
-	return t
+	return bc
 }
 
-func (t *benchCluster) measureIdle(b *testing.B, timing string) error {
+func (bc *benchCluster) measureIdle(b *testing.B, timing string) error {
 	ctx, began := b.Context(), check.Now()
 	// At rest no owner leads: it hands the leadership over.
-	st, err := t.placeGroup(ctx, func(owner, leader string) bool { return owner != leader })
+	st, err := bc.placeGroup(ctx, func(owner, leader string) bool { return owner != leader })
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (t *benchCluster) measureIdle(b *testing.B, timing string) error {
 	if err := harness.Sleep(ctx, 20*time.Second); err != nil {
 		return err
 	}
-	labs, err := t.Lab.Status(ctx)
+	labs, err := bc.Lab.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -110,12 +110,12 @@ func (t *benchCluster) measureIdle(b *testing.B, timing string) error {
 	for _, n := range labs.Nodes {
 		all = append(all, &idleDaemon{node: n.Name, role: nodeRole(n.Name, st), pids: []int{n.DaemonPID}})
 	}
-	return measureIdleDaemons(b, t.Lab, "timing "+timing, all, func() error {
-		after, err := t.Status(ctx)
+	return measureIdleDaemons(b, bc.Lab, "timing "+timing, all, func() error {
+		after, err := bc.Status(ctx)
 		if err != nil {
 			return err
 		}
-		election, err := t.DescribeElection(ctx, began, st, after)
+		election, err := bc.DescribeElection(ctx, began, st, after)
 		if err == nil && (election != "" || after.Group(cluster.WebGroup).Epoch != st.Group(cluster.WebGroup).Epoch) {
 			return fmt.Errorf("the cluster was not idle: term %d -> %d; %s", st.Term, after.Term, election)
 		}

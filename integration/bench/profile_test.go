@@ -170,20 +170,20 @@ func BenchmarkProfileGroups(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	t := newCluster(b, self, "", false)
-	if err := t.Apply(b.Context(), groupsFile(t.Nodes, opt.groups, "fast")); err != nil {
+	bc := newCluster(b, self, "", false)
+	if err := bc.Apply(b.Context(), groupsFile(bc.Nodes, opt.groups, "fast")); err != nil {
 		b.Fatal(err)
 	}
-	if _, err := t.AwaitOK(b.Context(), 2*time.Minute); err != nil {
+	if _, err := bc.AwaitOK(b.Context(), 2*time.Minute); err != nil {
 		b.Fatal(err)
 	}
-	t.profileDaemons(b)
+	bc.profileDaemons(b)
 }
 
-func (t *benchCluster) profileDaemons(b *testing.B) {
+func (bc *benchCluster) profileDaemons(b *testing.B) {
 	b.Helper()
 	ctx := b.Context()
-	st, err := t.placeGroup(ctx, func(o, l string) bool { return o != l })
+	st, err := bc.placeGroup(ctx, func(o, l string) bool { return o != l })
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -191,15 +191,15 @@ func (t *benchCluster) profileDaemons(b *testing.B) {
 		b.Fatal(err)
 	}
 	busy := measureCPUBusy()
-	if err := t.startProfiles(ctx, opt.idle); err != nil {
+	if err := bc.startProfiles(ctx, opt.idle); err != nil {
 		b.Fatal(err)
 	}
-	labs, err := t.Lab.Status(ctx)
+	labs, err := bc.Lab.Status(ctx)
 	if err != nil {
 		b.Fatal(err)
 	}
 	for _, n := range labs.Nodes {
-		etc := filepath.Join(t.Lab.Dir(), "nodes", n.Name, "etc")
+		etc := filepath.Join(bc.Lab.Dir(), "nodes", n.Name, "etc")
 		err := pollUntil(ctx, opt.idle+executionTraceDuration+20*time.Second, func() (bool, error) {
 			_, err := os.Stat(filepath.Join(etc, "profile.done"))
 			return err == nil, nil
@@ -207,14 +207,14 @@ func (t *benchCluster) profileDaemons(b *testing.B) {
 		if err != nil {
 			b.Fatalf("profile of %s: %v", n.Name, err)
 		}
-		t.reportProfile(b, n.Name, nodeRole(n.Name, st), etc, busy)
+		bc.reportProfile(b, n.Name, nodeRole(n.Name, st), etc, busy)
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
 // startProfiles has each daemon write a profile of its next while.
-func (t *benchCluster) startProfiles(ctx context.Context, length time.Duration) error {
-	labs, err := t.Lab.Status(ctx)
+func (bc *benchCluster) startProfiles(ctx context.Context, length time.Duration) error {
+	labs, err := bc.Lab.Status(ctx)
 	if err != nil {
 		return err
 	}
@@ -222,12 +222,12 @@ func (t *benchCluster) startProfiles(ctx context.Context, length time.Duration) 
 		if n.DaemonPID == 0 {
 			continue
 		}
-		etc := filepath.Join(t.Lab.Dir(), "nodes", n.Name, "etc")
+		etc := filepath.Join(bc.Lab.Dir(), "nodes", n.Name, "etc")
 		_ = os.Remove(filepath.Join(etc, "profile.done"))
 		if err := os.WriteFile(filepath.Join(etc, "profile.length"), []byte(length.String()), 0o644); err != nil {
 			return err
 		}
-		if _, err := t.Lab.Run(ctx, n.Name, "kill", "-USR1", fmt.Sprint(n.DaemonPID)); err != nil {
+		if _, err := bc.Lab.Run(ctx, n.Name, "kill", "-USR1", fmt.Sprint(n.DaemonPID)); err != nil {
 			return err
 		}
 	}
@@ -247,7 +247,7 @@ func nodeRole(n string, s cluster.Status) string {
 	return "non-owner"
 }
 
-func (t *benchCluster) reportProfile(b *testing.B, node, role, etc string, busy float64) {
+func (bc *benchCluster) reportProfile(b *testing.B, node, role, etc string, busy float64) {
 	b.Helper()
 	keep := filepath.Join(opt.out, "profiles")
 	if err := os.MkdirAll(keep, 0o755); err != nil {

@@ -45,32 +45,32 @@ const (
 )
 
 // awaitStart waits until a group was started somewhere after since and answers.
-func (t *benchCluster) awaitStart(ctx context.Context, since int64, within time.Duration) error {
+func (bc *benchCluster) awaitStart(ctx context.Context, since int64, within time.Duration) error {
 	return pollUntil(ctx, within, func() (bool, error) {
-		if err := t.trace.read(); err != nil {
+		if err := bc.trace.read(); err != nil {
 			return false, err
 		}
-		r, ok := t.trace.findFirst(since, "", "in ran start")
+		r, ok := bc.trace.findFirst(since, "", "in ran start")
 		if !ok {
 			return false, nil
 		}
-		return t.echo.hasReplySince(r.t)
+		return bc.echo.hasReplySince(r.t)
 	})
 }
 
 // addStartPhases adds the marks from the commit of the grant, which is asked for after since, to the first answer.
-func (t *benchCluster) addStartPhases(m *timeline, ms map[string]float64, since int64, g check.Gap) error {
-	run, ok := t.trace.findFirst(since, "", "out run start")
+func (bc *benchCluster) addStartPhases(m *timeline, ms map[string]float64, since int64, g check.Gap) error {
+	run, ok := bc.trace.findFirst(since, "", "out run start")
 	if !ok {
 		return fmt.Errorf("the trace shows no start")
 	}
-	prop, ok := t.trace.findLast(since, run.t, "", "out propose state.Grant")
+	prop, ok := bc.trace.findLast(since, run.t, "", "out propose state.Grant")
 	if !ok {
 		return fmt.Errorf("the trace shows no grant")
 	}
-	commit, ok1 := t.trace.findFirst(prop.t, prop.node, "in applied state.Grant")
-	here, ok2 := t.trace.findFirst(prop.t, run.node, "in applied state.Grant")
-	done, ok3 := t.trace.findFirst(run.t, run.node, "in ran start")
+	commit, ok1 := bc.trace.findFirst(prop.t, prop.node, "in applied state.Grant")
+	here, ok2 := bc.trace.findFirst(prop.t, run.node, "in applied state.Grant")
+	done, ok3 := bc.trace.findFirst(run.t, run.node, "in ran start")
 	if !ok1 || !ok2 || !ok3 {
 		return fmt.Errorf("the trace has no complete start")
 	}
@@ -90,7 +90,7 @@ var startParts = []string{"  -> grant committed", partApplied, partLease, partSt
 var leaseParts = []string{partGrant, partFirst}
 
 // runSeries repeats a trial and stands a few that went wrong, aloud.
-func (t *benchCluster) runSeries(
+func (bc *benchCluster) runSeries(
 	b *testing.B,
 	s *series,
 	n int,
@@ -129,15 +129,15 @@ func (t *benchCluster) runSeries(
 }
 
 // prepareRun waits for calm, forgets the past and waits for a random phase.
-func (t *benchCluster) prepareRun(ctx context.Context) (float64, error) {
+func (bc *benchCluster) prepareRun(ctx context.Context) (float64, error) {
 	busy := awaitCalm()
 	if err := harness.MakeDaemonsRealtime(); err != nil { // a node that has booted has a new daemon
 		return busy, err
 	}
-	if err := t.trace.discard(); err != nil {
+	if err := bc.trace.discard(); err != nil {
 		return busy, err
 	}
-	if _, err := t.echo.longestGap(ctx, 0, check.Now()); err != nil {
+	if _, err := bc.echo.longestGap(ctx, 0, check.Now()); err != nil {
 		return busy, err
 	}
 	return busy, harness.Sleep(ctx, time.Duration(rand.Int64N(int64(400*time.Millisecond))))
@@ -156,14 +156,14 @@ var moveParts = append(
 	append([]string{"stop begun -> last answer"}, leaseParts...)...)
 
 // measureMove measures one planned move: by group move, or by standby of the owner.
-func (t *benchCluster) measureMove(ctx context.Context, standby bool) (map[string]float64, string, error) {
-	st, err := t.placeGroup(ctx, func(string, string) bool { return true })
+func (bc *benchCluster) measureMove(ctx context.Context, standby bool) (map[string]float64, string, error) {
+	st, err := bc.placeGroup(ctx, func(string, string) bool { return true })
 	if err != nil {
 		return nil, "", err
 	}
 	owner := st.Group(cluster.WebGroup).Owner
-	to := t.Nodes[(t.NodeIndex(owner)+1)%len(t.Nodes)]
-	busy, err := t.prepareRun(ctx)
+	to := bc.Nodes[(bc.NodeIndex(owner)+1)%len(bc.Nodes)]
+	busy, err := bc.prepareRun(ctx)
 	if err != nil {
 		return nil, "", err
 	}
@@ -172,44 +172,44 @@ func (t *benchCluster) measureMove(ctx context.Context, standby bool) (map[strin
 		args, note = []string{"node", "standby", owner}, "standby "+owner+", leader "+st.Leader
 	}
 	from := check.Now()
-	if _, err := t.MustPicket(ctx, st.Leader, args...); err != nil {
+	if _, err := bc.MustPicket(ctx, st.Leader, args...); err != nil {
 		return nil, note, err
 	}
-	if err := t.awaitStart(ctx, from, 10*time.Second); err != nil {
+	if err := bc.awaitStart(ctx, from, 10*time.Second); err != nil {
 		return nil, note, err
 	}
 	if err := harness.Sleep(ctx, 300*time.Millisecond); err != nil {
 		return nil, note, err
 	}
-	g, err := t.echo.longestGap(ctx, from, check.Now())
+	g, err := bc.echo.longestGap(ctx, from, check.Now())
 	if err != nil || g.Open {
 		return nil, note, fmt.Errorf("the client gets no answer: %v", err)
 	}
-	if err := t.trace.read(); err != nil {
+	if err := bc.trace.read(); err != nil {
 		return nil, note, err
 	}
-	ms, err := t.movePhases(from, owner, g)
+	ms, err := bc.movePhases(from, owner, g)
 	if ms != nil {
 		ms["busy"] = busy
 	}
 	if standby {
-		if _, err := t.MustPicket(ctx, st.Leader, "node", "online", owner); err != nil {
+		if _, err := bc.MustPicket(ctx, st.Leader, "node", "online", owner); err != nil {
 			return nil, note, err
 		}
 	}
 	return ms, note, err
 }
 
-func (t *benchCluster) movePhases(from int64, owner string, g check.Gap) (map[string]float64, error) {
+func (bc *benchCluster) movePhases(from int64, owner string, g check.Gap) (map[string]float64, error) {
 	ms := map[string]float64{partOutage: float64(g.Length()) / 1e6}
-	prop, ok := t.trace.findFirst(from, "", "out propose state.Revoke")
+	prop, ok := bc.trace.findFirst(from, "", "out propose state.Revoke")
 	if !ok {
 		return nil, fmt.Errorf("the trace shows no revoke")
 	}
-	rev, ok1 := t.trace.findFirst(prop.t, prop.node, "in applied state.Revoke")
-	stop, ok2 := t.trace.findFirst(prop.t, owner, "out run stop")
-	stopped, ok3 := t.trace.findFirst(prop.t, owner, "in ran stop")
-	rel, ok4 := t.trace.findFirst(prop.t, prop.node, "in applied state.Released")
+	rev, ok1 := bc.trace.findFirst(prop.t, prop.node, "in applied state.Revoke")
+	stop, ok2 := bc.trace.findFirst(prop.t, owner, "out run stop")
+	stopped, ok3 := bc.trace.findFirst(prop.t, owner, "in ran stop")
+	rel, ok4 := bc.trace.findFirst(prop.t, prop.node, "in applied state.Released")
 	if !ok1 || !ok2 || !ok3 || !ok4 {
 		return nil, fmt.Errorf("the trace has no complete stop")
 	}
@@ -219,7 +219,7 @@ func (t *benchCluster) movePhases(from int64, owner string, g check.Gap) (map[st
 	m.add("  -> stop begun", stop.t)
 	m.add("  -> stop done (address gone)", stopped.t)
 	m.add("  -> released committed", rel.t)
-	if err := t.addStartPhases(m, ms, stopped.t, g); err != nil {
+	if err := bc.addStartPhases(m, ms, stopped.t, g); err != nil {
 		return nil, err
 	}
 	m.addDurations(ms)
@@ -249,8 +249,8 @@ var crashParts = append(
 const partRest = "everything except detection and the BMC"
 
 // measureCrash measures one power cut of the owner, which leads or does not.
-func (t *benchCluster) measureCrash(ctx context.Context, leads bool) (map[string]float64, string, error) {
-	st, err := t.placeGroup(ctx, func(o, l string) bool { return (o == l) == leads })
+func (bc *benchCluster) measureCrash(ctx context.Context, leads bool) (map[string]float64, string, error) {
+	st, err := bc.placeGroup(ctx, func(o, l string) bool { return (o == l) == leads })
 	if err != nil {
 		return nil, "", err
 	}
@@ -265,51 +265,51 @@ func (t *benchCluster) measureCrash(ctx context.Context, leads bool) (map[string
 			return nil, note, err
 		}
 	}
-	busy, err := t.prepareRun(ctx)
+	busy, err := bc.prepareRun(ctx)
 	if err != nil {
 		return nil, note, err
 	}
 	from := check.Now()
-	if err := t.Lab.Power(ctx, owner, false); err != nil {
+	if err := bc.Lab.Power(ctx, owner, false); err != nil {
 		return nil, note, err
 	}
-	defer func() { _ = t.Lab.Power(ctx, owner, true) }() // the next run waits for it, and says what is wrong
-	if err := t.awaitStart(ctx, from, 20*time.Second); err != nil {
+	defer func() { _ = bc.Lab.Power(ctx, owner, true) }() // the next run waits for it, and says what is wrong
+	if err := bc.awaitStart(ctx, from, 20*time.Second); err != nil {
 		return nil, note, err
 	}
 	if err := harness.Sleep(ctx, 200*time.Millisecond); err != nil {
 		return nil, note, err
 	}
-	g, err := t.echo.longestGap(ctx, from, check.Now())
+	g, err := bc.echo.longestGap(ctx, from, check.Now())
 	if err != nil || g.Open {
 		return nil, note, fmt.Errorf("the client gets no answer: %v", err)
 	}
-	if err := t.trace.read(); err != nil {
+	if err := bc.trace.read(); err != nil {
 		return nil, note, err
 	}
-	ms, err := t.crashPhases(from, leads, g)
+	ms, err := bc.crashPhases(from, leads, g)
 	if ms != nil {
 		ms["busy"] = busy
 	}
 	return ms, note, err
 }
 
-func (t *benchCluster) crashPhases(from int64, leads bool, g check.Gap) (map[string]float64, error) {
+func (bc *benchCluster) crashPhases(from int64, leads bool, g check.Gap) (map[string]float64, error) {
 	ms := map[string]float64{
 		partOutage:                   float64(g.Length()) / 1e6,
 		"fault asked -> last answer": float64(g.Start-from) / 1e6,
 	}
-	prop, ok := t.trace.findFirst(from, "", "out propose state.FenceIntent")
+	prop, ok := bc.trace.findFirst(from, "", "out propose state.FenceIntent")
 	if !ok {
 		return nil, fmt.Errorf("the trace shows no intent")
 	}
 	lead := prop.node
-	intent, ok1 := t.trace.findFirst(prop.t, lead, "in applied state.FenceIntent")
-	begin, ok2 := t.trace.findFirst(prop.t, lead, "in applied state.FenceBegin")
-	power, ok3 := t.trace.findFirst(prop.t, "", "out power off")
-	done, ok4 := t.trace.findFirst(power.t, power.node, "in powered off")
-	end, ok5 := t.trace.findFirst(power.t, lead, "in applied state.FenceEnd")
-	proof, ok6 := t.trace.findFirst(power.t, lead, "in applied state.FenceConfirm")
+	intent, ok1 := bc.trace.findFirst(prop.t, lead, "in applied state.FenceIntent")
+	begin, ok2 := bc.trace.findFirst(prop.t, lead, "in applied state.FenceBegin")
+	power, ok3 := bc.trace.findFirst(prop.t, "", "out power off")
+	done, ok4 := bc.trace.findFirst(power.t, power.node, "in powered off")
+	end, ok5 := bc.trace.findFirst(power.t, lead, "in applied state.FenceEnd")
+	proof, ok6 := bc.trace.findFirst(power.t, lead, "in applied state.FenceConfirm")
 	if !ok1 || !ok2 || !ok3 || !ok4 || !ok5 || !ok6 {
 		return nil, fmt.Errorf("the trace has no complete fence")
 	}
@@ -321,18 +321,18 @@ func (t *benchCluster) crashPhases(from int64, leads bool, g check.Gap) (map[str
 	m.add("  -> power attempt done", done.t)
 	m.add("  -> attempt end committed", end.t)
 	m.add("  -> proof confirmed", proof.t)
-	if err := t.addStartPhases(m, ms, done.t, g); err != nil {
+	if err := bc.addStartPhases(m, ms, done.t, g); err != nil {
 		return nil, err
 	}
 	m.addDurations(ms)
-	gate := t.gateWaitMillis(power, done.t)
+	gate := bc.gateWaitMillis(power, done.t)
 	bmc := float64(done.t-power.t)/1e6 - gate
 	ms["  of it: the leader's word (gate)"], ms["  of it: the BMC"] = gate, bmc
 	ms["detection: last answer -> intent proposed"] = float64(prop.t-g.Start) / 1e6
 	ms[partRest] = float64(g.End-prop.t)/1e6 - bmc
 	if leads {
-		won, ok1 := t.trace.findFirst(from, lead, fmt.Sprintf("in leadership %q", lead))
-		bar, ok2 := t.trace.findFirst(won.t, lead, "in barrier done")
+		won, ok1 := bc.trace.findFirst(from, lead, fmt.Sprintf("in leadership %q", lead))
+		bar, ok2 := bc.trace.findFirst(won.t, lead, "in barrier done")
 		if ok1 && ok2 {
 			ms["  of it: -> new leader elected"] = float64(won.t-g.Start) / 1e6
 			ms["  of it: -> barrier done"] = float64(bar.t-won.t) / 1e6
@@ -343,10 +343,10 @@ func (t *benchCluster) crashPhases(from int64, leads bool, g check.Gap) (map[str
 }
 
 // gateWaitMillis sums the time the executor waited for the leader's word during one attempt, in ms.
-func (t *benchCluster) gateWaitMillis(power traceEvent, end int64) float64 {
+func (bc *benchCluster) gateWaitMillis(power traceEvent, end int64) float64 {
 	sum := 0.0
 	var asked int64
-	for _, s := range t.trace.events {
+	for _, s := range bc.trace.events {
 		if s.node != power.node || s.t < power.t || s.t > end {
 			continue
 		}
@@ -362,32 +362,32 @@ func (t *benchCluster) gateWaitMillis(power traceEvent, end int64) float64 {
 
 // measureDaemonKill ends the owner's daemon, and has it back as soon as its unit would have it: the machine lives, and nothing may
 // happen to it or move.
-func (t *benchCluster) measureDaemonKill(ctx context.Context) (map[string]float64, string, error) {
-	before, err := t.placeGroup(ctx, func(string, string) bool { return true })
+func (bc *benchCluster) measureDaemonKill(ctx context.Context) (map[string]float64, string, error) {
+	before, err := bc.placeGroup(ctx, func(string, string) bool { return true })
 	if err != nil {
 		return nil, "", err
 	}
 	owner := before.Group(cluster.WebGroup).Owner
 	note := "kill -9 on " + owner + ", leader " + before.Leader
-	busy, err := t.prepareRun(ctx)
+	busy, err := bc.prepareRun(ctx)
 	if err != nil {
 		return nil, note, err
 	}
 	from := check.Now()
-	if err := t.Lab.Kill(ctx, owner); err != nil {
+	if err := bc.Lab.Kill(ctx, owner); err != nil {
 		return nil, note, err
 	}
 	if err := harness.Sleep(ctx, restartDelay); err != nil {
 		return nil, note, err
 	}
-	if err := t.Lab.StartDaemon(ctx, owner); err != nil {
+	if err := bc.Lab.StartDaemon(ctx, owner); err != nil {
 		return nil, note, err
 	}
-	after, err := t.Await(ctx, 40*time.Second, func(s cluster.Status) string {
+	after, err := bc.Await(ctx, 40*time.Second, func(s cluster.Status) string {
 		if s.NodeNamed(owner).Incarnation == before.NodeNamed(owner).Incarnation {
 			return "the new daemon of " + owner
 		}
-		return t.HealthProblems(s)
+		return bc.HealthProblems(s)
 	})
 	if err != nil {
 		return nil, note, err
@@ -395,7 +395,7 @@ func (t *benchCluster) measureDaemonKill(ctx context.Context) (map[string]float6
 	if was, now := before.Group(cluster.WebGroup), after.Group(cluster.WebGroup); was.Epoch != now.Epoch {
 		return nil, note, fmt.Errorf("the group moved from %s to %s", was.Owner, now.Owner)
 	}
-	g, err := t.echo.longestGap(ctx, from, check.Now())
+	g, err := bc.echo.longestGap(ctx, from, check.Now())
 	return map[string]float64{partOutage: float64(g.Length()) / 1e6, "busy": busy}, note, err
 }
 
@@ -407,16 +407,16 @@ func BenchmarkTakeover(b *testing.B) {
 	if !isFirstCall(b) {
 		return
 	}
-	t := newCluster(b, buildPicket(b), "", true)
+	bc := newCluster(b, buildPicket(b), "", true)
 	b.Run("move", func(b *testing.B) {
 		if isFirstCall(b) {
 			s := newSeries("move", moveParts...)
-			t.runSeries(
+			bc.runSeries(
 				b,
 				s,
 				opt.runs,
 				func(ctx context.Context, i int) (map[string]float64, string, error) {
-					return t.measureMove(ctx, i%2 == 1)
+					return bc.measureMove(ctx, i%2 == 1)
 				},
 			)
 			printLine("%s", formatVerdict("grant to start begun, median", median(s.values(partGrant, nil)), 10))
@@ -427,12 +427,12 @@ func BenchmarkTakeover(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			if isFirstCall(b) {
 				s := newSeries(name, crashParts...)
-				t.runSeries(
+				bc.runSeries(
 					b,
 					s,
 					opt.runs,
 					func(ctx context.Context, _ int) (map[string]float64, string, error) {
-						return t.measureCrash(ctx, leads)
+						return bc.measureCrash(ctx, leads)
 					},
 				)
 				v := s.values(partRest, nil)
@@ -443,41 +443,41 @@ func BenchmarkTakeover(b *testing.B) {
 	}
 	b.Run("kill", func(b *testing.B) {
 		if isFirstCall(b) {
-			t.runSeries(b, newSeries("kill", partOutage), opt.runs,
-				func(ctx context.Context, _ int) (map[string]float64, string, error) { return t.measureDaemonKill(ctx) })
+			bc.runSeries(b, newSeries("kill", partOutage), opt.runs,
+				func(ctx context.Context, _ int) (map[string]float64, string, error) { return bc.measureDaemonKill(ctx) })
 		}
 	})
 	b.Run("lease", func(b *testing.B) {
 		if isFirstCall(b) {
-			t.measureLeaseRenewals(b)
+			bc.measureLeaseRenewals(b)
 		}
 	})
-	t.checkObservers(b)
+	bc.checkObservers(b)
 }
 
 // measureLeaseRenewals measures the renewals of an idle owner that does not lead: there, a round of the voters, and back.
-func (t *benchCluster) measureLeaseRenewals(b *testing.B) {
+func (bc *benchCluster) measureLeaseRenewals(b *testing.B) {
 	b.Helper()
 	ctx := b.Context()
-	if _, err := t.placeGroup(ctx, func(o, l string) bool { return o != l }); err != nil {
+	if _, err := bc.placeGroup(ctx, func(o, l string) bool { return o != l }); err != nil {
 		b.Fatal(err)
 	}
 	s := newSeries("lease", "renewal sent -> its grant in hand")
 	busy := awaitCalm()
-	if err := t.trace.discard(); err != nil {
+	if err := bc.trace.discard(); err != nil {
 		b.Fatal(err)
 	}
 	if err := harness.Sleep(ctx, time.Duration(opt.runs)*800*time.Millisecond); err != nil {
 		b.Fatal(err)
 	}
-	if err := t.trace.read(); err != nil {
+	if err := bc.trace.read(); err != nil {
 		b.Fatal(err)
 	}
-	for _, x := range t.trace.events {
+	for _, x := range bc.trace.events {
 		if !strings.HasPrefix(x.text, "out send renew ") {
 			continue
 		}
-		if got, ok := t.trace.findFirst(x.t, x.node, "in received renewed"); ok {
+		if got, ok := bc.trace.findFirst(x.t, x.node, "in received renewed"); ok {
 			s.add(b, map[string]float64{s.parts[0]: nanosToMillis(got.t - x.t)}, "", busy)
 		}
 	}
@@ -487,10 +487,10 @@ func (t *benchCluster) measureLeaseRenewals(b *testing.B) {
 }
 
 // checkObservers lets the lab's own observers say whether the address ever had two owners meanwhile.
-func (t *benchCluster) checkObservers(b *testing.B) {
+func (bc *benchCluster) checkObservers(b *testing.B) {
 	// The lock's witnesses are processes of this machine too: when others use all of its CPU time, an agent
 	// may see late that its address went. Two stays of the address that overlap need no grace to count.
-	r, err := t.CheckHistory(b.Context(), check.Options{LockGrace: 300 * time.Millisecond})
+	r, err := bc.CheckHistory(b.Context(), check.Options{LockGrace: 300 * time.Millisecond})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -509,12 +509,14 @@ func BenchmarkProbeWait(b *testing.B) {
 	if !isFirstCall(b) {
 		return
 	}
-	t := newCluster(b, buildPicket(b), "        probe_wait: 1ms\n", true)
+	bc := newCluster(b, buildPicket(b), "        probe_wait: 1ms\n", true)
 	s := newSeries("move-probe-wait-1ms", moveParts...)
-	t.runSeries(
+	bc.runSeries(
 		b,
 		s,
 		opt.peerRuns,
-		func(ctx context.Context, _ int) (map[string]float64, string, error) { return t.measureMove(ctx, false) },
+		func(ctx context.Context, _ int) (map[string]float64, string, error) {
+			return bc.measureMove(ctx, false)
+		},
 	)
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The rules.
+// The names of the rules. DESIGN.md describes them.
 const (
 	ruleSplitBrain        = "never-two"
 	ruleEarlyKill         = "killed-within-its-time"
@@ -28,7 +28,7 @@ const (
 	ruleReplicas          = "replica-not-in-sync"
 )
 
-// violation is a rule that was broken.
+// A violation records when and how a rule was broken.
 type violation struct {
 	rule string
 	timedNote
@@ -38,10 +38,11 @@ func (v violation) String() string {
 	return fmt.Sprintf("%s at %s: %s", v.rule, v.at.Round(timeResolution), v.text)
 }
 
-// reportFunc notes that the rule of a judge was broken.
+// A reportFunc records a violation of the calling checker's rule.
 type reportFunc func(at time.Duration, format string, args ...any)
 
-// checkers has one for each rule. What a release does is judged only by those that hold of every version.
+// checkers has one entry for each rule. A week in which an earlier release ran is checked only against the
+// rules that hold for every version.
 var checkers = []struct {
 	rule     string
 	releases bool
@@ -64,7 +65,7 @@ var checkers = []struct {
 	{ruleReplicas, true, (*weekFacts).checkReplicas},
 }
 
-// findViolations returns the first violation of each rule, in the order of time.
+// findViolations returns the first violation of each rule, in chronological order.
 func (f *weekFacts) findViolations() []violation {
 	var all []violation
 	for _, checker := range checkers {
@@ -85,8 +86,10 @@ func (f *weekFacts) findViolations() []violation {
 	return all
 }
 
-// checkSplitBrain: picket starts no service beside another copy, unless a person has started that behind its back; and no address
-// is on two nodes. A BMC that lies about a silent machine is believed, as docs/safety.md says.
+// checkSplitBrain checks that no virtual IP is on two nodes, and that picket never starts a service while
+// another instance is running, unless that instance was started manually and picket has not tried to stop it.
+// As docs/safety.md documents, picket trusts a BMC that falsely reports an unreachable machine as off, so that
+// case is excused.
 func (f *weekFacts) checkSplitBrain(report reportFunc) {
 	bmcLied := func(node string, t time.Duration) bool {
 		s := span{t - recoveryBound, t}
@@ -109,7 +112,8 @@ func (f *weekFacts) checkSplitBrain(report reportFunc) {
 	}
 }
 
-// checkKills: a service is asked to end, and has half of its group's time at least, unless the lease of its node ends.
+// checkKills checks that a service is asked to exit and gets at least half of its group's stop timeout before
+// it is killed, unless its node may have lost its lease.
 func (f *weekFacts) checkKills(report reportFunc) {
 	for _, inst := range f.instances {
 		s := span{inst.end - gracePeriod, inst.end + recordingDelay}
@@ -120,7 +124,8 @@ func (f *weekFacts) checkKills(report reportFunc) {
 			continue
 		}
 		frozen := slices.ContainsFunc(f.faults, func(flt fault) bool { return flt.kind == "freeze" && flt.group == inst.group && flt.from < inst.end })
-		// What is started by hand in the middle of picket's stop has only the rest of that stop's time.
+		// An instance that is started manually while picket is stopping the service gets only the remainder of
+		// that stop's timeout.
 		stopRequested := inst.stopRequested
 		for _, e := range f.serviceLog {
 			at := f.sinceStart(e.T)
@@ -137,13 +142,15 @@ func (f *weekFacts) checkKills(report reportFunc) {
 	}
 }
 
-// maxResponseGap is the longest silence of a service that is no outage: packets get lost.
+// maxResponseGap is the longest time without a response that does not count as an outage. It allows for lost
+// packets.
 const maxResponseGap = 3 * time.Second
 
-// checkOutages: a group loses its service only for a trouble of its own, of what it needs, or of its node.
+// checkOutages checks that a group is interrupted only after a fault of the group itself, of its dependency or
+// of its node.
 func (f *weekFacts) checkOutages(report reportFunc) {
 	checkLoss := func(at time.Duration, group, node, how string) {
-		// Only what served the client can be lost to it.
+		// The client can lose only a service that it was using.
 		if at > 0 && len(f.responsesIn(group, span{at - maxResponseGap, at})) > 0 && f.lastServingNode(group, at) == node && !f.isOutageExcused(group, node, at) {
 			report(at, "%s %s on %s, and nothing had happened to it or to that node", group, how, node)
 		}
@@ -165,10 +172,12 @@ func (f *weekFacts) checkOutages(report reportFunc) {
 	}
 }
 
-// checkPowerLoss: a machine is switched off, or resets itself, only where it was silent, had no majority or could not stop a service.
+// checkPowerLoss checks that a machine is fenced or resets itself only if it was unreachable, lacked quorum or
+// could not stop a service.
 func (f *weekFacts) checkPowerLoss(report reportFunc) {
 	for _, o := range f.powerOutages {
-		// A fence that had no device then goes on when it has one, and so does one that had no majority.
+		// Fencing that was blocked for lack of a device or of quorum resumes later, so extend the window back
+		// over such periods.
 		s := span{o.from - gracePeriod, o.from}
 		for s.from > 0 && (f.hadImpact(nodeUnfenceable|nodeInMaintenance, o.node, "", s) || f.hadImpact(nodeCannotFence, "", "", s)) && o.from-s.from < f.end {
 			s.from -= gracePeriod
@@ -185,7 +194,7 @@ func (f *weekFacts) checkPowerLoss(report reportFunc) {
 	}
 }
 
-// checkAvailability: what a majority can serve is served within the bound.
+// checkAvailability checks that a group that the nodes with quorum could run is served within recoveryBound.
 func (f *weekFacts) checkAvailability(report reportFunc) {
 	for group, s := range f.serviceWaits {
 		if s.to-s.from > recoveryBound+f.extraDelay(s) {
@@ -194,8 +203,8 @@ func (f *weekFacts) checkAvailability(report reportFunc) {
 	}
 }
 
-// serviceWaits yields, for each moment at which a group is not served and could be, since when that has been so. Each new
-// trouble that may hit the group begins it anew.
+// serviceWaits yields a span for each time step at which a group is not served although it could be. The span
+// covers the wait so far. Each new fault that may affect the group restarts the wait.
 func (f *weekFacts) serviceWaits(yield func(group string, s span) bool) {
 	for _, g := range scriptGroups {
 		if !f.groupWaits(g.name, 0, func(s span) bool { return yield(g.name, s) }) {
@@ -204,8 +213,8 @@ func (f *weekFacts) serviceWaits(yield func(group string, s span) bool) {
 	}
 }
 
-// groupWaits is waits for one group. A trouble with any of the extra harms also restarts the wait. It returns false if yield
-// did.
+// groupWaits is like serviceWaits for one group. A fault with any of the extra impacts also restarts the wait.
+// It returns false if yield did.
 func (f *weekFacts) groupWaits(group string, extra impact, yield func(span) bool) bool {
 	var since time.Duration
 	for t := timeStep; t < f.end; t += timeStep {
@@ -223,7 +232,8 @@ func (f *weekFacts) groupWaits(group string, extra impact, yield func(span) bool
 	return true
 }
 
-// longestWait is the longest of those while no script was slow.
+// longestWait returns the longest span from serviceWaits during which no script was slow. It returns 0 if an
+// earlier release ran.
 func (f *weekFacts) longestWait() (longest time.Duration) {
 	for _, s := range f.serviceWaits {
 		if f.extraDelay(s) == 0 && !f.ranOldRelease {
@@ -233,7 +243,8 @@ func (f *weekFacts) longestWait() (longest time.Duration) {
 	return longest
 }
 
-// checkRecovery: after the last trouble all is well, by itself or by the remedies that were printed.
+// checkRecovery checks that the cluster is healthy after the last fault, either automatically or through the
+// remedies that status recommended.
 func (f *weekFacts) checkRecovery(report reportFunc) {
 	if f.finalProblem != "" {
 		report(f.end, "%s", f.finalProblem)

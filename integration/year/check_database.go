@@ -7,7 +7,7 @@ import (
 	"github.com/picket-ha/picket/integration/harness/pgtest"
 )
 
-// This file has the judges of the PostgreSQL group. They find nothing in a week without that group.
+// This file has the checkers for the PostgreSQL group. They report nothing in a week without that group.
 
 const (
 	// standbyWait is how long commits wait for a standby that is unreachable or stalls (docs/how-to/postgresql.md).
@@ -41,7 +41,7 @@ type acceptedLoss struct {
 	lossOffer
 }
 
-// A replica is the content of one server, or the error that prevented reading it.
+// A replicaContent is the role and the rows of one server, or the error that prevented reading them.
 type replicaContent struct {
 	node    string
 	primary bool
@@ -144,8 +144,8 @@ func (f *weekFacts) checkSinglePrimary(report reportFunc) {
 	}
 }
 
-// isInSync reports whether the samples before and after t both list a node as in sync. All nodes are in sync when a week
-// begins.
+// isInSync reports whether the samples before and after t both list a node as in sync. All nodes are in sync
+// when a week begins.
 func (f *weekFacts) isInSync(node string, t time.Duration) bool {
 	listed := true
 	for _, s := range f.db.samples {
@@ -161,7 +161,8 @@ func (f *weekFacts) isInSync(node string, t time.Duration) bool {
 	return listed
 }
 
-// databaseWaits is like waits for the PostgreSQL group. A trouble that can interrupt replication also restarts the wait.
+// databaseWaits is like serviceWaits for the PostgreSQL group. A fault that can interrupt replication also
+// restarts the wait.
 func (f *weekFacts) databaseWaits(yield func(span) bool) {
 	if f.db != nil {
 		f.groupWaits(pgGroupName, nodePrivateDown|nodePartitioned|groupCommitsStalled, yield)

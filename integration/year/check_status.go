@@ -8,27 +8,28 @@ import (
 	"time"
 )
 
-// The judges in this file compare what picket says with what happened, and its statements with each other.
+// The checkers in this file compare what picket reports with what happened, and its reports with each other.
 
 const (
-	// statusLag is how far status may be behind the truth: it keeps quiet about a start or a stop of less than 10 s that was
-	// ordered. duplicateLag is how long it may miss a second copy.
+	// statusLag is how far status may lag behind reality. It allows for the fact that status does not report a
+	// requested start or stop that takes less than 10 s. duplicateLag is how long status may overlook a second
+	// instance of a service.
 	statusLag    = 13 * time.Second
 	duplicateLag = 65 * time.Second
 	// okLag is how long the state may remain ok after clients have lost a service.
 	okLag = 7 * time.Second
-	// downtimeTolerance is how far a reported downtime may be from the one that the client measured.
+	// downtimeTolerance is how much a reported downtime may differ from the one that the client measured.
 	downtimeTolerance = 3 * time.Second
 )
 
-// windowBefore returns the span of time before a look that it must describe correctly. ok is false if the look has no answer, or
-// the span begins before the week.
+// windowBefore returns the span that starts length before a sample and ends with it. The sample must describe
+// that span correctly. ok is false if the daemon did not respond, or if the span starts before the week.
 func (f *weekFacts) windowBefore(sample statusSample, length time.Duration) (s span, ok bool) {
 	s = span{f.sinceStart(sample.from) - length, f.sinceStart(sample.to)}
 	return s, s.from >= 0 && sample.State != ""
 }
 
-// checkServiceStatus checks what status says about services.
+// checkServiceStatus checks that status reports correctly whether each service is up, and where.
 func (f *weekFacts) checkServiceStatus(report reportFunc) {
 	for _, sample := range f.statusSamples {
 		s, ok := f.windowBefore(sample, statusLag)
@@ -68,18 +69,19 @@ func (f *weekFacts) checkOwner(report reportFunc, sample statusSample, group str
 	}
 }
 
-// wasReachableThroughout reports whether a node was running, had quorum and could be reached from another one throughout a span.
+// wasReachableThroughout reports whether node was running, had quorum and could be reached from the node named
+// by from throughout s.
 func (f *weekFacts) wasReachableThroughout(node, from string, s span) bool {
 	return f.hadQuorum(node, s) && f.hadQuorum(from, s) && (node == from || f.wereConnected(node, from, s)) &&
 		!f.hadImpact(nodeDaemonRestarts|nodePublicDown|nodePrivateDown|nodePartitioned, "", "", s)
 }
 
-// wasOffThroughout reports whether a machine had no power throughout a span.
+// wasOffThroughout reports whether a machine had no power throughout s.
 func (f *weekFacts) wasOffThroughout(node string, s span) bool {
 	return slices.ContainsFunc(f.powerOutages, func(o powerOutage) bool { return o.node == node && o.from < s.from && o.to > s.to })
 }
 
-// checkNodeStatus checks what status and why say about nodes.
+// checkNodeStatus checks that status and why report the state of nodes and their links correctly.
 func (f *weekFacts) checkNodeStatus(report reportFunc) {
 	for _, sample := range f.statusSamples {
 		s, ok := f.windowBefore(sample, statusLag)
@@ -122,7 +124,8 @@ func (f *weekFacts) checkStatusConsistency(report reportFunc) {
 	}
 }
 
-// outages returns the spans in which the client had no answer from a group for long enough to judge their reports.
+// outages returns the spans in which the client had no response from a group and which are long enough to
+// compare with the reported downtime.
 func (f *weekFacts) outages(group string) (list []span) {
 	all := f.responses[group]
 	for i := 1; i < len(all); i++ {
@@ -133,7 +136,7 @@ func (f *weekFacts) outages(group string) (list []span) {
 	return list
 }
 
-// checkDowntime checks that an outage is not reported as shorter than the client found it.
+// checkDowntime checks that an outage is not reported as shorter than the client measured it.
 func (f *weekFacts) checkDowntime(report reportFunc) {
 	for _, g := range scriptGroups {
 		for _, s := range f.outages(g.name) {
@@ -150,7 +153,7 @@ func (f *weekFacts) checkDowntime(report reportFunc) {
 	}
 }
 
-// checkIncident compares an outage with the entry for it in one look, if there is one.
+// checkIncident compares an outage with the matching incident in one status sample, if there is one.
 func (f *weekFacts) checkIncident(report reportFunc, sample statusSample, group string, outage span) {
 	for _, x := range sample.Lately {
 		if x.Last != nil {
@@ -185,7 +188,8 @@ func (f *weekFacts) checkAdvice(report reportFunc) {
 	}
 }
 
-// wasClearlyUp reports whether one life served a group all the time, on a node that picket could ask.
+// wasClearlyUp reports whether a single instance served a group throughout s, on a node where picket could
+// monitor it.
 func (f *weekFacts) wasClearlyUp(group string, s span) bool {
 	list := f.responsesIn(group, s)
 	if len(list) < int((s.to-s.from)/requestInterval)*9/10 || list[0].Life != list[len(list)-1].Life {
@@ -195,19 +199,21 @@ func (f *weekFacts) wasClearlyUp(group string, s span) bool {
 	return inst != nil && min(inst.stopRequested, inst.end) > s.to && !f.mayHaveLostLease(inst.node, span{0, s.to}) && !f.hadImpact(groupUnmonitored|groupDuplicateVIP, "", group, before)
 }
 
-// wasClearlyDown reports whether nothing of a group has answered all the time, for a cause that its nodes can see.
+// wasClearlyDown reports whether a group did not respond at all during s, for a reason that its nodes could
+// detect.
 func (f *weekFacts) wasClearlyDown(group string, s span) bool {
 	before := span{s.from - statusLag, s.to}
 	hidden := slices.ContainsFunc(withDependencies(group), func(g string) bool { return f.hadImpact(groupSuspended|groupUnmonitored, "", g, before) })
-	// It may have begun on a node where no client has reached it yet.
+	// The service may have started on a node where the client has not reached it yet.
 	cutOff := f.hadImpact(nodePublicDown, f.lastServingNode(group, s.to), "", before) || slices.ContainsFunc(f.instances, func(inst *instance) bool {
 		return inst.group == group && !inst.manual && inst.begin < s.to && inst.end > s.to && f.hadImpact(nodePublicDown, inst.node, "", span{s.to, s.to})
 	})
-	// Status may know of a start before the client has asked again.
+	// Status may know of a start before the client has sent its next request.
 	return len(f.responsesIn(group, span{s.from, s.to + requestInterval})) == 0 && !hidden && !cutOff
 }
 
-// obviousProblem names something that was wrong all the time, and that nobody would call OK.
+// obviousProblem describes a problem that lasted throughout s and rules out the state ok. It returns "" if
+// there was none.
 func (f *weekFacts) obviousProblem(s span) string {
 	for _, o := range f.powerOutages {
 		if o.from < s.from && o.to > s.to && !f.hadImpact(nodeLeaves, o.node, "", span{o.from - recordingDelay, o.from}) {

@@ -12,7 +12,7 @@ import (
 
 const sec = time.Second
 
-// factsBuilder makes the facts of a week of 100 s by hand. Unless it says otherwise, each group is served by node1 all the time.
+// A factsBuilder builds the facts of a 100 s week. By default, node1 serves every group throughout.
 type factsBuilder struct {
 	weekFacts
 	entries    []logEntry
@@ -28,7 +28,7 @@ func (s *factsBuilder) addEntry(at time.Duration, id, entryType string, change .
 	s.entries = append(s.entries, e)
 }
 
-// addInstance is a life from its beginning to its last answer.
+// addInstance records the start of an instance at from, and its responses until to.
 func (s *factsBuilder) addInstance(id string, from, to time.Duration, change ...func(*logEntry)) {
 	s.customized[newInstanceEntry(id, "").Group] = true
 	s.addEntry(from, id, entryStarted, change...)
@@ -37,7 +37,7 @@ func (s *factsBuilder) addInstance(id string, from, to time.Duration, change ...
 	}
 }
 
-// moveWeb lets web end in order on node1 at 30 s, and begin on node2.
+// moveWeb records that web stops gracefully on node1 at 30 s, and starts on node2 at the time back.
 func (s *factsBuilder) moveWeb(back time.Duration) {
 	s.addInstance("web.node1.1", 0, 30*sec)
 	s.addEntry(30*sec, "web.node1.1", entryStopping)
@@ -49,7 +49,8 @@ func (s *factsBuilder) addFault(kind, group, node string, from, to time.Duration
 	s.faults = append(s.faults, fault{event: event{kind: kind, group: group}, node: node, impact: findKind(kind).impact, from: from, to: to})
 }
 
-// addStatus adds a look on node1 that lists every group on node1, and returns it for changes. claim applies to the given groups.
+// addStatus adds a status sample from node1 that lists every group on node1, and returns it so that the caller
+// can change it. claim is the state reported for the groups in about.
 func (s *factsBuilder) addStatus(at time.Duration, state, claim string, about ...string) *statusSample {
 	sample := statusSample{node: "node1", from: int64(at), to: int64(at)}
 	sample.State, sample.Source, sample.AsOf = state, "leader", time.Time{}.Add(at)
@@ -64,7 +65,8 @@ func (s *factsBuilder) addStatus(at time.Duration, state, claim string, about ..
 	return &s.statusSamples[len(s.statusSamples)-1]
 }
 
-// addReportedOutage lets web be down from 30 s to 47 s, and adds a look with the given report of that.
+// addReportedOutage records that web is down from 30 s to 47 s, and adds a status sample that reports the given
+// downtime.
 func (s *factsBuilder) addReportedOutage(downMS, mostMS int64) {
 	s.moveWeb(47 * sec)
 	s.addFault("move", "web", "node1", 29*sec, 29*sec)
@@ -80,7 +82,8 @@ func markManual(e *logEntry) { e.ByHand = true }
 
 func concurrentWith(id string) func(*logEntry) { return func(e *logEntry) { e.Beside = []string{id} } }
 
-// Each rule is broken by what it is about, and is not by the same with its excuse.
+// TestCheckers checks that each rule is reported when it is violated, and is not reported when a fault excuses
+// the same observations.
 func TestCheckers(t *testing.T) {
 	killed := func(s *factsBuilder, at time.Duration) {
 		s.addFault("move", "web", "node1", 29*sec, 29*sec)
@@ -284,7 +287,8 @@ func TestParseRemedy(t *testing.T) {
 	}
 }
 
-// The administrator must keep understanding the catalogue's advice when it is reworded.
+// TestParseRemedyMatchesCatalogue checks that the simulated administrator understands the advice in the reason
+// catalogue, which may be reworded.
 func TestParseRemedyMatchesCatalogue(t *testing.T) {
 	back, command := []remedyStep{{node: "node2"}}, func(line string) []remedyStep { return []remedyStep{{"node3", line}} }
 	for code, want := range map[reason.Code][]remedyStep{

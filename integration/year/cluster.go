@@ -23,46 +23,48 @@ import (
 )
 
 const (
-	// currentProgram is the name of today's picket among the programs of the lab.
+	// currentProgram is the name of the current picket binary among the lab's programs.
 	currentProgram = "picket-today"
-	// relaxedTiming is a timing for computers that have more to do than one lab.
+	// relaxedTiming is a timing setting for hosts that run more than one lab.
 	relaxedTiming = "{profile: default, lease: 7s, watchdog: 7s, raft_heartbeat: 800ms, raft_election: 800ms, raft_lease: 800ms}"
-	// commandTimeout is how long a person waits for a command.
+	// commandTimeout is how long the administrator waits for a command.
 	commandTimeout = 30 * time.Second
 )
 
-// testEnv is what all worlds of a run have in common.
+// A testEnv holds what all clusters of one run share.
 type testEnv struct {
-	// binaries are the programs by release; "" is today's.
+	// binaries maps a release to the path of its picket binary. The key "" is the current version.
 	binaries map[string]string
 	timing   string
-	// stallsSince says what of this computer stood still since a time of check.Now.
+	// stallsSince describes the stalls of the test host since a value of check.Now, or returns "" if there were
+	// none.
 	stallsSince func(since int64) string
 }
 
-// labCluster is a cluster with its site, and what is seen of it.
+// A labCluster is a running cluster together with its services and its observer.
 type labCluster struct {
 	*harness.Testbed
 	*testEnv
 	members []string
 	release string
-	// witnessKind is where two machines have their third vote, and machine the witness where that is one.
+	// witnessKind is the kind of witness of a two-node cluster. witnessServer is set if it is witnessAtServer.
 	witnessKind   string
 	witnessServer *cluster.WitnessServer
 	observer      observer
 	stop          func()
 
-	// pgVersion is the version of PostgreSQL, or "" in a story without it. db is nil until that group has been added.
+	// pgVersion is the version of PostgreSQL, or "" in a scenario without it. db is nil until that group has
+	// been added.
 	pgVersion string
 	db        *databaseState
 
-	// edits has the changes of the cluster file that are in force, by the turn that made them.
+	// edits holds the active configuration changes. It maps an *eventTask to a func(*clusterConfig).
 	edits     sync.Map
 	applyMu   sync.Mutex
 	finalized atomic.Bool
 }
 
-// newLabCluster forms the cluster of a story in a directory, and returns when its services are served.
+// newLabCluster creates the cluster for a scenario in dir, and waits until its services are up.
 func newLabCluster(ctx context.Context, env *testEnv, dir string, s scenario) (*labCluster, error) {
 	if _, err := os.Stat("/usr/lib/ocf"); err != nil {
 		return nil, fmt.Errorf("%w: it has no /usr/lib/ocf: install resource-agents", netlab.ErrUnsupported)
@@ -113,7 +115,7 @@ func newLabCluster(ctx context.Context, env *testEnv, dir string, s scenario) (*
 	return lc, nil
 }
 
-// groups returns the groups that the cluster has now.
+// groups returns the groups that the cluster currently has.
 func (lc *labCluster) groups() []groupSpec {
 	if lc.db != nil {
 		return allGroups
@@ -121,7 +123,7 @@ func (lc *labCluster) groups() []groupSpec {
 	return scriptGroups
 }
 
-// installFiles gives the nodes their programs and scripts.
+// installFiles installs the programs and scripts on the nodes.
 func (lc *labCluster) installFiles() error {
 	bin := filepath.Join(lc.Dir, "bin")
 	errs := []error{os.MkdirAll(filepath.Join(lc.sharedDir(), instancesDir), 0o755), copyProgram("/proc/self/exe", filepath.Join(bin, "year"))}
@@ -143,11 +145,11 @@ func (lc *labCluster) installFiles() error {
 			errs = append(errs, lc.writeFile(n, g.script, g.scriptText(), 0o755), lc.writeFile(n, path, text, 0o755))
 		}
 	}
-	// From now on each node has a version of its own.
+	// Resolve picket through a per-node symbolic link, so that each node can run its own version.
 	return errors.Join(append(errs, replaceSymlink("/etc/picket/picket", filepath.Join(bin, "picket")))...)
 }
 
-// placeGroups moves groups to where a story wants them, and waits until all is well.
+// placeGroups moves groups to the given nodes, and waits until the cluster is healthy.
 func (lc *labCluster) placeGroups(ctx context.Context, placement map[string]string) error {
 	for group, node := range placement {
 		if err := ignoreRefusal(lc.runPicket(ctx, 0, "group move "+group+" --to "+node)); err != nil {
@@ -164,7 +166,7 @@ func (lc *labCluster) placeGroups(ctx context.Context, placement map[string]stri
 	})
 }
 
-// close ends the world, and removes its directory.
+// close shuts the cluster down and removes its directory.
 func (lc *labCluster) close() error {
 	lc.stop()
 	if lc.witnessServer != nil {
@@ -175,25 +177,28 @@ func (lc *labCluster) close() error {
 
 func (lc *labCluster) sharedDir() string { return filepath.Join(lc.Dir, "shared") }
 
-// etcPath is the path of what a node has below /etc/picket. That can be changed while the node is off, too.
+// etcPath returns the host path of a file below a node's /etc/picket. The file can be changed even while the
+// node is off.
 func (lc *labCluster) etcPath(node, path string) string {
 	return filepath.Join(lc.Dir, "nodes", node, "etc", path)
 }
 
-// writeFile writes a file of a node as a package manager does: nobody sees half of it.
+// writeFile atomically writes a file below a node's /etc/picket, as a package manager does.
 func (lc *labCluster) writeFile(node, path, text string, mode fs.FileMode) error {
 	path = lc.etcPath(node, path)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	// A fork of this process while the file is open would make it busy for who wants to run it.
+	// If this process forked while the file is open, the child would inherit the descriptor and executing the
+	// file would fail with ETXTBSY.
 	syscall.ForkLock.RLock()
 	err := os.WriteFile(path+".new", []byte(text), 0o600)
 	syscall.ForkLock.RUnlock()
 	return errors.Join(err, os.Chmod(path+".new", mode), os.Rename(path+".new", path))
 }
 
-// replaceFile puts a file, or with mode 0 removes it, and returns how to have back what was there.
+// replaceFile writes a file below a node's /etc/picket, or removes it if mode is 0. It returns a function that
+// restores the original. Restoring a knob always removes it.
 func (lc *labCluster) replaceFile(node, path, text string, mode uint32) (restore func() error, err error) {
 	remove := func() error { return os.RemoveAll(lc.etcPath(node, path)) }
 	restore = remove
@@ -210,13 +215,14 @@ func (lc *labCluster) replaceFile(node, path, text string, mode uint32) (restore
 	return restore, lc.writeFile(node, path, text, fs.FileMode(mode))
 }
 
-// installPicket makes one of the lab's programs the picket of a node; installed says which is.
+// installPicket makes one of the lab's programs the picket binary of a node.
 func (lc *labCluster) installPicket(node, program string) error {
 	return replaceSymlink(nodeBin+"/"+program, lc.etcPath(node, "picket"))
 }
 
+// installedPicket returns the name of the lab program that is a node's picket binary.
 func (lc *labCluster) installedPicket(node string) string {
-	target, _ := os.Readlink(lc.etcPath(node, "picket")) // furnish has made it
+	target, _ := os.Readlink(lc.etcPath(node, "picket")) // installFiles created the link.
 	return filepath.Base(target)
 }
 
@@ -234,7 +240,7 @@ func copyProgram(from, to string) error {
 	return os.WriteFile(to, b, 0o755)
 }
 
-// exitError is a command that ended with another code than 0.
+// An exitError reports a command that exited with a nonzero code.
 type exitError struct {
 	line string
 	netlab.Output
@@ -244,7 +250,8 @@ func (f *exitError) Error() string {
 	return fmt.Sprintf("%.60s: exit code %d: %.200s", f.line, f.Code, strings.Join(strings.Fields(f.Stderr+f.Stdout), " "))
 }
 
-// isRefusal reports whether picket has understood a command, and has not done it.
+// isRefusal reports whether err means that picket rejected a command as invalid (exit code 2) or refused it
+// (4), so that the command had no effect.
 func isRefusal(err error) bool {
 	var f *exitError
 	return errors.As(err, &f) && (f.Code == 2 || f.Code == 4)
@@ -257,7 +264,7 @@ func ignoreRefusal(err error) error {
 	return err
 }
 
-// runShell runs a command line on a node.
+// runShell runs a shell command line on a node. It returns an *exitError if the exit code is not 0.
 func (lc *labCluster) runShell(ctx context.Context, node, line string) error {
 	return lc.runShellWithInput(ctx, node, line, "")
 }
@@ -272,7 +279,7 @@ func (lc *labCluster) runShellWithInput(ctx context.Context, node, line, input s
 	return err
 }
 
-// pickRunningNode is a node whose daemon runs; n chooses among them.
+// pickRunningNode returns a node whose daemon is running. n selects among those nodes.
 func (lc *labCluster) pickRunningNode(ctx context.Context, n int) (string, error) {
 	up, err := lc.RunningNodes(ctx)
 	if err != nil || len(up) == 0 {
@@ -281,7 +288,7 @@ func (lc *labCluster) pickRunningNode(ctx context.Context, n int) (string, error
 	return up[n%len(up)], nil
 }
 
-// runPicket gives picket a command.
+// runPicket runs picket with the arguments in line, on the running node that n selects.
 func (lc *labCluster) runPicket(ctx context.Context, n int, line string) error {
 	node, err := lc.pickRunningNode(ctx, n)
 	if err != nil {
@@ -292,7 +299,7 @@ func (lc *labCluster) runPicket(ctx context.Context, n int, line string) error {
 
 var reToken = regexp.MustCompile(`picket1\.\w+\.\w+`)
 
-// join lets a node join by a token from another one; n chooses that.
+// join joins a node to the cluster with a token from the running node that n selects.
 func (lc *labCluster) join(ctx context.Context, n int, node string) error {
 	via, err := lc.pickRunningNode(ctx, n)
 	if err != nil {
@@ -310,7 +317,7 @@ func (lc *labCluster) join(ctx context.Context, n int, node string) error {
 		netlab.Addr(j, publicLink), netlab.Addr(j, privateLink), reToken.FindString(out.Stdout), node, role, netlab.Addr(i, publicLink), netlab.Addr(i, privateLink)))
 }
 
-// currentConfig is the site's file with the edits that are in force.
+// currentConfig returns the cluster configuration with the active edits.
 func (lc *labCluster) currentConfig() clusterConfig {
 	f := clusterConfig{
 		members: lc.members, timing: lc.timing, comment: "the site",
@@ -326,7 +333,8 @@ func (lc *labCluster) currentConfig() clusterConfig {
 	return f
 }
 
-// applyConfig puts that file in force. One at a time, or an older one could come last.
+// applyConfig applies the result of currentConfig. Calls are serialized, so that an older configuration cannot
+// overwrite a newer one.
 func (lc *labCluster) applyConfig(ctx context.Context, n int, flags string) error {
 	lc.applyMu.Lock()
 	defer lc.applyMu.Unlock()

@@ -10,24 +10,26 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// The site that lives through the year: three machines, and three services with an address each.
+// This file defines the cluster under test: three machines, and three services that each have a virtual IP.
 
 var nodeNames = []string{"node1", "node2", "node3"}
 
-// stopTimeout is the time that the cluster file gives each group to stop.
+// stopTimeout is the stop_timeout of every group.
 const stopTimeout = 12 * time.Second
 
-// groupSpec is a service with its address.
+// A groupSpec describes a resource group that consists of a service and its virtual IP.
 type groupSpec struct {
 	name, address string
 	port          int
-	nodes         []string // the most preferred first
-	// script starts it, as seen below /etc/picket; resources is how the cluster file names it and the address.
+	nodes         []string // in order of preference
+	// script is the path of the service's script relative to /etc/picket, and scriptTemplate is its text
+	// without the common part. resources is the template for the group's resources in the cluster
+	// configuration.
 	script, scriptTemplate, resources string
-	// after is the group that it needs.
+	// after names the group that this one depends on.
 	after    string
 	failback bool
-	// shutdownTime is how long it takes to end.
+	// shutdownTime is how long the service takes to exit after SIGTERM.
 	shutdownTime time.Duration
 }
 
@@ -46,6 +48,7 @@ var (
 
 const defaultMonitor = "monitor: {interval: 1s, timeout: 2s}"
 
+// scriptGroups are the groups whose services are managed by the scripts in the site directory.
 var scriptGroups = []groupSpec{
 	{
 		name: "web", address: "192.168.60.200", port: 8000, nodes: []string{"node1", "node2", "node3"},
@@ -64,7 +67,7 @@ var scriptGroups = []groupSpec{
 	},
 }
 
-// allGroups is groups and the PostgreSQL group.
+// allGroups is scriptGroups plus the PostgreSQL group.
 var allGroups = append(slices.Clip(scriptGroups), pgGroup)
 
 func findGroup(name string) *groupSpec {
@@ -74,40 +77,43 @@ func findGroup(name string) *groupSpec {
 	return nil
 }
 
-// scriptText is the text of the group's script.
+// scriptText returns the complete text of the group's script.
 func (g *groupSpec) scriptText() string {
 	return strings.Replace(g.scriptTemplate, "#COMMON\n", "NAME="+g.name+"\n"+commonScript, 1)
 }
 
-// program is what the script starts, as seen below /etc/picket, and its text.
+// program returns the path, relative to /etc/picket, and the text of the program that the group's script
+// starts.
 func (g *groupSpec) program() (path, text string) {
 	return "opt/" + g.name, fmt.Sprintf("#!/bin/sh\nexec %s/%sd\n", nodeBin, g.name)
 }
 
-// manualCommand is the command line with which a person runs actions of the group's script.
+// manualCommand returns the command line with which an administrator runs actions of the group's script
+// directly.
 func (g *groupSpec) manualCommand(actions ...string) string {
 	return fmt.Sprintf("for a in %s; do BY_HAND=1 /etc/picket/%s $a; done", strings.Join(actions, " "), g.script)
 }
 
-// Where a node finds what all share.
+// The paths at which a node sees the lab's programs and the shared directory.
 const (
 	nodeBin    = netlab.NodeLabDir + "/bin"
 	nodeShared = netlab.NodeLabDir + "/shared"
 )
 
-// clusterConfig is what the cluster file says; edits change it for a while.
+// A clusterConfig holds the variable parts of the cluster configuration, which events change temporarily.
 type clusterConfig struct {
 	members []string
 	timing  string
 	comment string
 	alerts  string
-	// pgVersion is the version of PostgreSQL, or "" if the file does not have that group.
+	// pgVersion is the version of PostgreSQL, or "" if the configuration does not have that group.
 	pgVersion string
-	// bmc names the node whose BMC is written in place of a node's own.
+	// bmc maps a node to another node whose BMC is configured in place of its own.
 	bmc map[string]string
-	// By group: the node that it lacks, the keys of its check, one more resource.
+	// These map a group to a node that it may not use, to its health check settings, and to an additional
+	// resource.
 	excludedNode, monitor, extraResource map[string]string
-	// extraGroups are further groups.
+	// extraGroups holds the YAML of additional groups.
 	extraGroups []string
 }
 

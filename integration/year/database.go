@@ -24,7 +24,8 @@ import (
 // pgGroupName is the name of the PostgreSQL group.
 const pgGroupName = "pg"
 
-// pgGroup is not an element of groups, because it has no script and its processes do not write to the diary.
+// pgGroup is not an element of scriptGroups, because it has no script and its processes do not write to the
+// service log.
 var pgGroup = groupSpec{name: pgGroupName, address: "192.168.60.203", nodes: []string{"node3", "node2", "node1"}}
 
 const (
@@ -39,7 +40,8 @@ const (
 	replayTimeout = 10 * time.Second
 )
 
-// createClusterScript creates a small, empty cluster. WAL segments of 1 MiB keep base backups, rewinds and promotions cheap.
+// createClusterScript creates a small, empty PostgreSQL cluster. WAL segments of 1 MiB keep base backups,
+// rewinds and promotions cheap.
 const createClusterScript = `pg_createcluster $V main -- --no-sync --wal-segsize=1
 cat >/etc/postgresql/$V/main/conf.d/year.conf <<END
 shared_buffers = 8MB
@@ -67,8 +69,9 @@ func (lc *labCluster) runPGScript(ctx context.Context, timeout time.Duration, no
 	return pgtest.Run(ctx, lc.Lab, lc.pgVersion, node, script)
 }
 
-// addDatabase adds the PostgreSQL group and waits until all replicas are in sync. It does nothing if the story has no
-// database, if the group exists, or if an upgrade has not been finalized. It must not be called during a week.
+// addDatabase adds the PostgreSQL group and waits until all replicas are in sync. It does nothing if the
+// scenario has no database, if the group exists, or if an upgrade has not been finalized. It must not be called
+// during a week.
 func (lc *labCluster) addDatabase(ctx context.Context) error {
 	if lc.pgVersion == "" || lc.db != nil || !lc.finalized.Load() {
 		return nil
@@ -103,7 +106,7 @@ func (lc *labCluster) addDatabase(ctx context.Context) error {
 	return nil
 }
 
-// watchDatabase starts the writers and samples the in-sync set until w.stop is called.
+// watchDatabase starts the writers and samples the in-sync set until lc.stop is called.
 func (lc *labCluster) watchDatabase(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	startWriter := func(machine, host string) error {
@@ -116,7 +119,7 @@ func (lc *labCluster) watchDatabase(ctx context.Context) {
 	for _, n := range lc.members {
 		wg.Go(func() {
 			for sleep(ctx, localPause) {
-				_ = startWriter(n, loopback) // It ends whenever the node loses power.
+				_ = startWriter(n, loopback) // The writer exits whenever the node loses power.
 			}
 		})
 	}
@@ -131,9 +134,9 @@ func (lc *labCluster) watchDatabase(ctx context.Context) {
 
 const loopback = "127.0.0.1"
 
-// runWriter is the program "writer HOST FIRST". It inserts rows numbered from FIRST on, and records each acknowledgement in
-// the diary. The client runs it against the virtual IP. Each node also runs it against its own server, which reveals a
-// primary that acknowledges writes while the client cannot reach it.
+// runWriter implements the lab program "writer HOST FIRST". It inserts rows numbered from FIRST on, and records
+// each acknowledgement in the service log. The client runs it against the virtual IP. Each node also runs it
+// against its own server, which reveals a primary that acknowledges writes while the client cannot reach it.
 func runWriter() error {
 	host, entryType, pause := os.Args[1], entryResponse, clientPause
 	if host == loopback {

@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// This file reads what status says about the PostgreSQL group, and follows the advice that discards data.
+// This file reads the status of the PostgreSQL group, and runs the recommended commands that discard data.
 
 const (
 	// syncSampleInterval is the interval between two samples of the in-sync set. The nodes are queried in turn.
@@ -32,7 +32,7 @@ type databaseStatus struct {
 	} `json:"groups"`
 }
 
-// replicaStatus is what status says about the replica on one node.
+// replicaStatus is the reported status of the replica on one node.
 type replicaStatus struct {
 	Node, Cost, Text string
 	Complete         bool
@@ -50,7 +50,8 @@ func (s *databaseStatus) replica(node string) replicaStatus {
 	return replicaStatus{}
 }
 
-// queryDatabaseStatus queries a node and records the in-sync set. It returns an error unless the answer is the leader's.
+// queryDatabaseStatus queries a node and records the in-sync set. It returns an error unless the response is
+// current and comes from the leader.
 func (lc *labCluster) queryDatabaseStatus(ctx context.Context, node string) (*databaseStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, syncSampleTimeout)
 	defer cancel()
@@ -107,7 +108,7 @@ var (
 	reMoveAside  = regexp.MustCompile(`pg_ctlcluster \d+ main stop; mv \S+/main \S+/main\.old`)
 )
 
-// findLossOffer returns the accept-loss command that the status advises, if any.
+// findLossOffer returns the accept-loss command that the status recommends, if any.
 func (s *databaseStatus) findLossOffer() (offer lossOffer, ok bool) {
 	for _, c := range slices.Concat(s.Troubles, s.Conditions) {
 		m := reAcceptLoss.FindStringSubmatch(c.Action)
@@ -146,8 +147,8 @@ func (lc *labCluster) acceptLoss(ctx context.Context, node string, offer lossOff
 	return err
 }
 
-// isJustified reports whether the troubles of a week leave the administrator no choice but to accept the loss. Otherwise
-// accepting it would hide that the group waits without a reason.
+// isJustified reports whether the faults of a week leave the administrator no choice but to accept the loss.
+// Otherwise accepting it would hide that the group waits without a reason.
 func (o lossOffer) isJustified(faults []fault) bool {
 	if slices.ContainsFunc(faults, func(flt fault) bool { return !flt.done && flt.kind != kindStandbyEmptied }) {
 		return false
@@ -163,8 +164,8 @@ func isEmptied(faults []fault, node string) bool {
 	return slices.ContainsFunc(faults, func(flt fault) bool { return flt.kind == kindStandbyEmptied && flt.node == node && !flt.done })
 }
 
-// repairDatabase follows the advice that discards data, as status prints it on a node, if a trouble has made that
-// necessary.
+// repairDatabase runs the commands that discard data, as status recommends them on a node, if a fault has made
+// that necessary.
 func (wr *weekRunner) repairDatabase(ctx context.Context, node string) {
 	s, err := wr.queryDatabaseStatus(ctx, node)
 	if err != nil {

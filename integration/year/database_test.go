@@ -14,12 +14,13 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// dbFactsBuilder builds the facts of a week with the PostgreSQL group. The row that is acknowledged at time t has the number t.
+// A dbFactsBuilder builds the facts of a week with the PostgreSQL group. The row that is acknowledged at time t
+// has the number t.
 type dbFactsBuilder struct {
 	factsBuilder
 	// lost selects the rows that no replica has at the end.
 	lost span
-	// editReplicas changes the replicas at the end, of which the first is the primary.
+	// editReplicas changes the replicas at the end of the week. The first one is the primary.
 	editReplicas func([]replicaContent)
 }
 
@@ -30,7 +31,7 @@ func (s *dbFactsBuilder) addAck(id, entryType string, sent, at time.Duration) {
 	s.addEntry(at, pgGroupName+"."+id, entryType, func(e *logEntry) { e.Row, e.Sent = int64(at), int64(sent) })
 }
 
-// addWrites lets a primary acknowledge the client's rows for a while.
+// addWrites records that a primary acknowledged the client's rows between from and to.
 func (s *dbFactsBuilder) addWrites(id string, from, to time.Duration) {
 	s.customized[pgGroupName] = true
 	for t := from + time.Millisecond; t < to; t += clientPause {
@@ -38,7 +39,8 @@ func (s *dbFactsBuilder) addWrites(id string, from, to time.Duration) {
 	}
 }
 
-// addFailover powers node1 off from 30 s until 70 s, and lets node2 acknowledge rows from the given time on.
+// addFailover records that node1 is off from 30 s until 70 s, and that node2 acknowledges rows from the time
+// back on.
 func (s *dbFactsBuilder) addFailover(back time.Duration) {
 	s.addFault("power-button", pgGroupName, "node1", 30*sec, 70*sec)
 	s.addWrites("node1.a", 0, 30*sec)
@@ -84,6 +86,8 @@ func (s *dbFactsBuilder) finish() {
 	}
 }
 
+// TestDatabaseCheckers checks that each rule for the PostgreSQL group is reported when it is violated, and only
+// then.
 func TestDatabaseCheckers(t *testing.T) {
 	losing := func(from, to time.Duration) func(*dbFactsBuilder) {
 		return func(s *dbFactsBuilder) { s.addFailover(40 * sec); s.addAcceptedLoss(25 * sec); s.lost = span{from, to} }
@@ -269,6 +273,8 @@ func TestParseReplica(t *testing.T) {
 	}
 }
 
+// TestWithDatabase checks that adding the PostgreSQL group leaves the other events of a seed unchanged, keeps
+// gentle weeks gentle, and aims every applicable kind at the group.
 func TestWithDatabase(t *testing.T) {
 	isDisruptive := func(e event) bool { return findKind(e.kind).impact&disruptive != 0 }
 	drawn := map[string]bool{}

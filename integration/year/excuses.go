@@ -5,22 +5,26 @@ import (
 	"time"
 )
 
-// What the troubles of a week leave possible, and what they excuse. All of it errs on picket's side.
+// This file derives from the faults of a week what the cluster could still do, and which outages are excused.
+// Every doubtful case is decided in picket's favor.
 
 const (
-	// recoveryBound is how long a service may be away that a majority can serve.
+	// recoveryBound is how long a service may be down while the nodes with quorum could run it.
 	recoveryBound = 20 * time.Second
-	// gracePeriod is how long after its end a trouble may still cost something: the time to notice it, and to act.
+	// gracePeriod is how long after its end a fault still excuses an outage, because picket needs time to
+	// notice it and react.
 	gracePeriod = 12 * time.Second
-	// bootTime is how long a machine takes from its power to its vote.
+	// bootTime is how long a machine takes from power-on until it can vote.
 	bootTime = 2 * time.Second
-	// bmcProbation is how long a BMC must have answered before picket believes that a machine was already off.
+	// bmcProbation is how long a BMC must have been responding before picket trusts its report that a machine
+	// was already off.
 	bmcProbation = 90 * time.Second
-	// recordingDelay is how much later than what came of it a cause may be written down.
+	// recordingDelay is how much later than its effect a cause may be recorded.
 	recordingDelay = time.Second
 )
 
-// hadImpact reports whether a trouble with one of these harms was on a node and a group in a span; "" is any.
+// hadImpact reports whether a fault with any of the impacts in mask affected the node and the group at some
+// time during s. An empty node or group matches any.
 func (f *weekFacts) hadImpact(mask impact, node, group string, s span) bool {
 	return slices.ContainsFunc(f.faults, func(flt fault) bool {
 		return flt.impact&mask != 0 && s.overlaps(flt.from, flt.to) && (group == "" || flt.group == group) &&
@@ -28,8 +32,8 @@ func (f *weekFacts) hadImpact(mask impact, node, group string, s span) bool {
 	})
 }
 
-// impactOn returns the harm of a trouble as it applies to a group. An unavailable replica or an unmanaged database excuses
-// nothing for the other groups.
+// impactOn returns the impact of the fault as it applies to a group. An unavailable replica or an unmanaged
+// database excuses nothing for the other groups.
 func (flt fault) impactOn(group string) impact {
 	if flt.group == pgGroupName && group != pgGroupName {
 		return flt.impact &^ (groupCannotStart | groupUnmanaged)
@@ -37,16 +41,17 @@ func (flt fault) impactOn(group string) impact {
 	return flt.impact
 }
 
+// wasPoweredOff reports whether a node was off or still booting at some time during s.
 func (f *weekFacts) wasPoweredOff(node string, s span) bool {
 	return slices.ContainsFunc(f.powerOutages, func(o powerOutage) bool { return o.node == node && s.overlaps(o.from, o.to+bootTime) })
 }
 
-// couldVote reports whether a node could vote all the time.
+// couldVote reports whether a node was able to vote throughout s.
 func (f *weekFacts) couldVote(node string, s span) bool {
 	return !f.hadImpact(nodeUnreachable|nodeLeaves, node, "", s) && !f.wasPoweredOff(node, s)
 }
 
-// wereConnected reports whether one link between two nodes worked all the time.
+// wereConnected reports whether at least one link between a and b worked throughout s.
 func (f *weekFacts) wereConnected(a, b string, s span) bool {
 	if nextNode(f.nodes, a) == b && f.hadImpact(nodePartitioned, a, "", s) || nextNode(f.nodes, b) == a && f.hadImpact(nodePartitioned, b, "", s) {
 		return false
@@ -55,18 +60,21 @@ func (f *weekFacts) wereConnected(a, b string, s span) bool {
 	return works(nodePublicDown) || works(nodePrivateDown)
 }
 
-// hadSecondVote reports whether a node had a second vote all the time: that of one partner, or the third one of two nodes.
+// hadSecondVote reports whether a node had a second vote throughout s, either from one peer or from the witness
+// of a two-node cluster.
 func (f *weekFacts) hadSecondVote(node string, s span) bool {
 	return slices.ContainsFunc(f.nodes, func(n string) bool { return n != node && f.couldVote(n, s) && f.wereConnected(node, n, s) }) ||
 		f.witnessKind != "" && f.hadWitnessVote(node, s)
 }
 
+// hadQuorum reports whether a node was part of a quorum throughout s.
 func (f *weekFacts) hadQuorum(node string, s span) bool {
 	return f.couldVote(node, s) && f.hadSecondVote(node, s)
 }
 
-// mayHaveLostLease reports whether a node may have lost its lease in a span: at some moment it was lost, or in no majority. A node
-// that leaves in order needs its lease until it has stopped everything.
+// mayHaveLostLease reports whether a node may have lost its lease during s, because at some point it was
+// unreachable or lacked a second vote. A node that shuts down gracefully does not count as such, because it
+// needs its lease until it has stopped everything.
 func (f *weekFacts) mayHaveLostLease(node string, s span) bool {
 	for t := s.from; t <= s.to; t += timeStep {
 		now := span{t - quorumSettleTime, t + timeStep}
@@ -78,13 +86,14 @@ func (f *weekFacts) mayHaveLostLease(node string, s span) bool {
 	return false
 }
 
-// tick is the step in which judges go through time; settling how long a majority needs to work after it has changed.
+// timeStep is the interval at which the checkers scan a week. quorumSettleTime is how long a quorum needs to
+// become operational after its members have changed.
 const (
 	timeStep         = 250 * time.Millisecond
 	quorumSettleTime = 2 * time.Second
 )
 
-// withDependencies lists a group and what it needs.
+// withDependencies returns the name of a group and of the group that it depends on, if any.
 func withDependencies(group string) []string {
 	if after := findGroup(group).after; after != "" {
 		return []string{group, after}
@@ -92,10 +101,13 @@ func withDependencies(group string) []string {
 	return []string{group}
 }
 
-// extraDelay is how much longer than usual a group may take in a span, since starts and stops take all their time.
+// extraDelay returns how much longer than usual a group may take to recover during s, because slow scripts use
+// up their timeouts.
 func (f *weekFacts) extraDelay(s span) time.Duration {
 	var d time.Duration
-	for _, g := range allGroups { // a node that leaves, and a group that others need, wait for those
+	// Any group counts: a node that shuts down waits for all of its groups, and a group waits for those that it
+	// is ordered with.
+	for _, g := range allGroups {
 		if f.hadImpact(groupSlow, "", g.name, span{s.from - stopTimeout, s.to}) {
 			d += 2 * stopTimeout
 		}
@@ -103,18 +115,19 @@ func (f *weekFacts) extraDelay(s span) time.Duration {
 	return d
 }
 
-// causeWindow is the span in which the cause of what happened at a time may lie.
+// causeWindow returns the span in which the cause of something that happened at t may lie.
 func (f *weekFacts) causeWindow(t time.Duration) span {
 	return span{t - gracePeriod - f.extraDelay(span{t - gracePeriod, t}), t + recordingDelay}
 }
 
-// isOutageExcused reports whether anything justifies that a group loses its service on a node at a time.
+// isOutageExcused reports whether anything justifies an interruption of a group on a node at time t.
 func (f *weekFacts) isOutageExcused(group, node string, t time.Duration) bool {
 	s := f.causeWindow(t)
 	if f.hadImpact(groupInterrupted, "", group, s) || f.hadImpact(nodeLeaves|nodeEvacuated|nodePublicDown, node, "", s) || f.mayHaveLostLease(node, s) || f.wasPoweredOff(node, s) {
 		return true
 	}
-	// What an order could not do while hands were off, or nobody could take over, is done when that ends.
+	// A command that could not take effect, because of maintenance or because no other node could run the
+	// group, takes effect when that obstacle ends.
 	for _, flt := range f.faults {
 		ends := s.overlaps(flt.to, flt.to) || flt.to == never && slices.ContainsFunc(f.remedies, func(r timedNote) bool { return s.overlaps(r.at, r.at) })
 		blocked := ends && flt.impactOn(group)&(groupUnmanaged|nodeInMaintenance|groupCannotStart|nodeEvacuated|nodeLeaves|nodeUnreachable|nodePublicDown) != 0
@@ -123,7 +136,7 @@ func (f *weekFacts) isOutageExcused(group, node string, t time.Duration) bool {
 		}
 	}
 	g := findGroup(group)
-	// Failback takes it to the first of its nodes, or to where an operator has once moved it.
+	// Failback returns the group to its most preferred node, or to the node to which an operator once moved it.
 	startsElsewhere := func(inst *instance) bool {
 		return inst.group == group && inst.node != node && !inst.manual && inst.begin > t && inst.begin < t+recoveryBound+f.extraDelay(s)
 	}
@@ -137,15 +150,17 @@ func (f *weekFacts) isOutageExcused(group, node string, t time.Duration) bool {
 	return f.isOutageExcused(g.after, dependencyNode, t) || f.isOutageExcused(g.after, f.lastServingNode(g.after, s.from), t)
 }
 
-// canConfirmFence reports whether a fence device would prove a node off.
+// canConfirmFence reports whether some other member could use a fence device during s to confirm that the node
+// is off.
 func (f *weekFacts) canConfirmFence(node string, s span) bool {
 	return !f.hadImpact(nodeUnfenceable, node, "", s) && slices.ContainsFunc(f.members, func(n string) bool {
 		return n != node && f.hadQuorum(n, s) && !f.hadImpact(nodeCannotFence, n, "", s) && !f.distrustsBMC(n, node, s.to)
 	})
 }
 
-// distrustsBMC reports whether a node cannot yet believe a BMC which says that target is off. A node that has booted since
-// the target went off has never seen that BMC report "on", and must assume that it has just restarted.
+// distrustsBMC reports whether a node cannot yet trust a BMC that reports target as off. A node that has booted
+// since the target went off has never seen that BMC report "on", and must assume that the BMC has just
+// restarted.
 func (f *weekFacts) distrustsBMC(node, target string, t time.Duration) bool {
 	off := slices.IndexFunc(f.powerOutages, func(o powerOutage) bool { return o.node == target && o.from <= t && t <= o.to })
 	return off >= 0 && slices.ContainsFunc(f.powerOutages, func(o powerOutage) bool {
@@ -153,13 +168,13 @@ func (f *weekFacts) distrustsBMC(node, target string, t time.Duration) bool {
 	})
 }
 
-// canServe reports whether a majority can serve a group at a time.
+// canServe reports whether the nodes with quorum could run a group at time t.
 func (f *weekFacts) canServe(group string, t time.Duration) bool {
 	s := instant(t)
 	for _, n := range f.members {
 		unreachable := f.hadImpact(nodeUnreachable, n, "", s) || f.wasPoweredOff(n, s) || !f.hadImpact(nodeLeaves, n, "", s) && !f.hadQuorum(n, s)
 		if unreachable && !f.canConfirmFence(n, s) || f.hadImpact(nodeInMaintenance, n, "", s) {
-			return false // it may own the group
+			return false // The node may be the group's active node.
 		}
 	}
 	for _, g := range withDependencies(group) {

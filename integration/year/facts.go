@@ -9,41 +9,44 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// never is later than all that happens.
+// never is a time later than any event. It is small enough that adding durations to it does not overflow.
 const never = time.Duration(math.MaxInt64 / 4)
 
-// weekFacts is what was done and seen in a week. Times count from its beginning. Nothing in it is picket's word but the
-// looks, which are judged, and the in-sync set in db.
+// weekFacts records what was done and observed during a week. Durations count from the start of the week. The
+// only data that comes from picket is statusSamples, which the checkers verify, and the in-sync set in db.
 type weekFacts struct {
 	nodes, members []string
-	// witnessKind is where two nodes have their third vote; "" for three.
+	// witnessKind is the kind of witness of a two-node cluster, or "" for three nodes.
 	witnessKind string
-	// ranOldRelease says that a release has run in it.
+	// ranOldRelease is true if an earlier release may have run during the week, because the upgrade had not
+	// been finalized at its start.
 	ranOldRelease bool
-	placement     map[string]string
-	start         int64 // check.Now
-	wallStart     time.Time
-	end           time.Duration
+	// placement maps each group to the node that served it at the start of the week.
+	placement map[string]string
+	start     int64 // a value of check.Now
+	wallStart time.Time
+	end       time.Duration
 
 	faults   []fault
 	remedies []timedNote
 	// refusals are the recommended commands that picket refused while it kept recommending them.
 	refusals   []timedNote
-	serviceLog []logEntry // without answers
+	serviceLog []logEntry // without responses and local acknowledgements
 	instances  []*instance
 	responses  map[string][]logEntry // by group
-	// vipReleases are the times at which a node has lost the address of a group; addresses what the observers object to.
+	// vipReleases records when nodes lost a virtual IP. vipViolations lists the violations that the lab's
+	// observers found.
 	vipReleases   []vipRelease
 	vipViolations []check.Violation
 	powerOutages  []powerOutage
 	statusSamples []statusSample
-	// finalProblem is what was not well at the end.
+	// finalProblem describes why the cluster was not healthy at the end, or is "" if it was.
 	finalProblem string
 	// db is nil in a week without the PostgreSQL group.
 	db *databaseFacts
 }
 
-// fault is an event as it was played.
+// A fault is an event as it was actually injected, with its resolved node and its real start and end.
 type fault struct {
 	event
 	node     string
@@ -53,36 +56,38 @@ type fault struct {
 	err      error
 }
 
-// timedNote is something that happened at a time.
+// A timedNote describes something that happened at a point in the week.
 type timedNote struct {
 	at   time.Duration
 	text string
 }
 
-// instance is one process of a service.
+// An instance is one process of a service. A time that has not occurred is never.
 type instance struct {
 	id, group, node string
 	manual          bool
 	concurrent      []string
-	// stopRequested is when picket first ran the stop of its script, or it got a signal; signalled when it got one.
+	// stopRequested is when picket first ran the script's stop action or the process received SIGTERM,
+	// whichever came first. signalled is when the process received SIGTERM.
 	begin, stopRequested, signalled, end time.Duration
-	// exitType is its last word.
+	// exitType is the type of the log entry that ended the instance.
 	exitType string
 }
 
+// A vipRelease records that a node lost the virtual IP of a group.
 type vipRelease struct {
 	at          time.Duration
 	group, node string
 }
 
-// powerOutage is a time in which a machine did not run.
+// A powerOutage is a period during which a machine was not running.
 type powerOutage struct {
 	node     string
 	from, to time.Duration
-	source   string // lab, bmc or self
+	source   string // the cause: lab, bmc or self
 }
 
-// sinceStart is a time of check.Now in the week.
+// sinceStart converts a value of check.Now to the time since the start of the week.
 func (f *weekFacts) sinceStart(t int64) time.Duration { return time.Duration(t - f.start) }
 
 func (f *weekFacts) findInstance(id string) *instance {
@@ -92,6 +97,8 @@ func (f *weekFacts) findInstance(id string) *instance {
 	return nil
 }
 
+// loadServiceLog sorts the entries by time, and derives the responses, instances and acknowledged rows from
+// them.
 func (f *weekFacts) loadServiceLog(entries []logEntry) {
 	slices.SortStableFunc(entries, func(a, b logEntry) int { return cmp.Compare(a.T, b.T) })
 	f.responses = map[string][]logEntry{}
@@ -125,6 +132,7 @@ func (f *weekFacts) loadServiceLog(entries []logEntry) {
 	}
 }
 
+// loadLabRecords derives the power outages and the releases of virtual IPs from the lab's history.
 func (f *weekFacts) loadLabRecords(records []check.Record) {
 	for _, r := range records {
 		switch {
@@ -144,7 +152,7 @@ func (f *weekFacts) loadLabRecords(records []check.Record) {
 	}
 }
 
-// groupWithAddress names the group of an address.
+// groupWithAddress returns the name of the group that has a virtual IP, or "".
 func groupWithAddress(address string) string {
 	if i := slices.IndexFunc(allGroups, func(g groupSpec) bool { return g.address == address }); i >= 0 {
 		return allGroups[i].name
@@ -152,14 +160,14 @@ func groupWithAddress(address string) string {
 	return ""
 }
 
-// span is a time from and to, both included.
+// A span is a time interval that includes both of its ends.
 type span struct{ from, to time.Duration }
 
 func instant(t time.Duration) span { return span{t, t} }
 
 func (s span) overlaps(from, to time.Duration) bool { return from <= s.to && to >= s.from }
 
-// responsesIn lists the client's answers from a group in a span.
+// responsesIn returns the responses that the client received from a group during s.
 func (f *weekFacts) responsesIn(group string, s span) []logEntry {
 	all := f.responses[group]
 	find := func(t time.Duration) int {
@@ -169,7 +177,7 @@ func (f *weekFacts) responsesIn(group string, s span) []logEntry {
 	return all[find(s.from):find(s.to+1)]
 }
 
-// lastServingNode is where the client last reached a group, up to a time.
+// lastServingNode returns the node on which the client last reached a group at or before t.
 func (f *weekFacts) lastServingNode(group string, t time.Duration) string {
 	if list := f.responsesIn(group, span{-never, t}); len(list) > 0 {
 		return list[len(list)-1].Node

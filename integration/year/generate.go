@@ -13,15 +13,18 @@ import (
 
 const (
 	weeksPerYear = 52
-	// injectionWindow is the part of a week in which troubles begin.
+	// injectionWindow is the first part of a week, during which faults begin.
 	injectionWindow = 36 * time.Second
-	// A week has that many troubles at least, and at most, beside those that follow from others.
+	// minEventsPerWeek and maxEventsPerWeek bound the number of events in a week, not counting follow-up
+	// events.
 	minEventsPerWeek, maxEventsPerWeek = 6, 10
-	// mixedVersionWeeks is how long a cluster that was made with a release runs several versions.
+	// mixedVersionWeeks is how many weeks a cluster that was created with an earlier release runs a mix of
+	// versions.
 	mixedVersionWeeks = 4
-	// baseWeight is added to the reports of each family: what few report happens all the same.
+	// baseWeight is added to the number of bug reports of each family, so that rarely reported faults still
+	// occur.
 	baseWeight = 6
-	// timeResolution is the resolution of a story.
+	// timeResolution is the granularity of the times in a generated scenario.
 	timeResolution = 100 * time.Millisecond
 )
 
@@ -30,7 +33,7 @@ const (
 //go:embed reports.tsv
 var bugReports string
 
-// familyWeights counts the reports of each family.
+// familyWeights returns the number of bug reports for each family.
 func familyWeights() map[string]int {
 	count := map[string]int{}
 	for line := range strings.Lines(bugReports) {
@@ -41,8 +44,8 @@ func familyWeights() map[string]int {
 	return count
 }
 
-// generateYear makes the first weeks of the year of a seed. Every third cluster has a witness, and every second begins with
-// a release, each in its turn.
+// generateYear returns the first weeks of the year for a seed. Every third seed has a witness node. Every
+// second seed starts with an earlier release, and these seeds cycle through the releases.
 func generateYear(seed uint64, weeks int) scenario {
 	s := scenario{witnessNode: seed%3 == 0}
 	if seed%2 == 0 {
@@ -51,7 +54,8 @@ func generateYear(seed uint64, weeks int) scenario {
 	return s.withWeeks(seed, weeks)
 }
 
-// withWeeks is the story with the weeks of a seed.
+// withWeeks returns s with the given number of weeks, generated from a seed. Each week has its own random
+// stream.
 func (s scenario) withWeeks(seed uint64, weeks int) scenario {
 	weight := familyWeights()
 	for i := range weeks {
@@ -70,16 +74,19 @@ func (w week) sortByTime() week {
 	return w
 }
 
-// generator draws the events of one week.
+// A generator draws the random events of one week.
 type generator struct {
 	*rand.Rand
-	weight     map[string]int
-	focusGroup string // the group that has a bad week: troubles that are spread evenly seldom meet
+	weight map[string]int
+	// focusGroup receives most of the events, because faults that are spread evenly over the groups rarely
+	// interact.
+	focusGroup string
 }
 
 func (gen generator) drawWeek() week {
 	gen.focusGroup = scriptGroups[gen.IntN(len(scriptGroups))].name
-	// Where machines and cables fail, much is excused. So every third week spares them, and excuses little.
+	// Failures of machines and cables excuse many outages. One week in three is therefore gentle: its primary
+	// events include no such failure, so that the checkers can be strict.
 	gentle := gen.IntN(3) == 0
 	var w week
 	for range minEventsPerWeek + gen.IntN(maxEventsPerWeek-minEventsPerWeek+1) {
@@ -92,7 +99,8 @@ func (gen generator) drawWeek() week {
 	return w
 }
 
-// drawWithFollowUp draws an event of a kind and, in two of three cases, one of the kinds in k.then, which overlaps it.
+// drawWithFollowUp draws an event of kind k and, in two of three cases, an overlapping event of one of the
+// kinds in k.followUps.
 func (gen generator) drawWithFollowUp(k *eventKind) week {
 	e := gen.drawEvent(k, gen.drawDuration(0, injectionWindow))
 	if len(k.followUps) == 0 || gen.IntN(3) == 0 {
@@ -108,7 +116,7 @@ func (gen generator) drawWithFollowUp(k *eventKind) week {
 	return week{e, followUp}
 }
 
-// drawKind draws a family by its reports, then one of its kinds.
+// drawKind draws a family, weighted by its bug reports, and then one of the family's kinds.
 func (gen generator) drawKind() *eventKind {
 	total := 0
 	for _, f := range families {
@@ -138,7 +146,8 @@ func (gen generator) drawEvent(k *eventKind, at time.Duration) event {
 	return e
 }
 
-// drawUpgrades are the steps forth and back of a week with several versions. In the last one all nodes go forth.
+// drawUpgrades draws the upgrades and downgrades of a mixed-version week. In the last such week, all nodes are
+// upgraded and the upgrade is finalized.
 func (gen generator) drawUpgrades(last bool) week {
 	var w week
 	for _, i := range gen.Perm(len(nodeNames)) {

@@ -9,48 +9,50 @@ import (
 	"time"
 )
 
-// impact says what a trouble may cost while it lasts. Judges excuse that, and nothing else.
+// An impact is a set of the effects that a fault may have while it lasts. The checkers excuse these effects and
+// no others.
 type impact uint32
 
 const (
-	// Of the group:
+	// Effects on the event's group.
 
-	groupInterrupted    impact = 1 << iota // its service may be stopped, and has to come back
-	groupSuspended                         // it need not be served at all
-	groupCannotStart                       // it cannot start on the node
-	groupSlow                              // its starts and stops may take all their time
-	groupUnmanaged                         // nobody restarts it or takes it over
-	groupUnmonitored                       // its check cannot tell
-	groupDuplicateVIP                      // a person has set its address on another node
-	groupCommitsStalled                    // its commits may wait for a standby
+	groupInterrupted    impact = 1 << iota // the service may be stopped, but must come back
+	groupSuspended                         // the group need not be served at all
+	groupCannotStart                       // the group cannot start on the node
+	groupSlow                              // starts and stops may use up their timeouts
+	groupUnmanaged                         // the group is neither restarted nor failed over
+	groupUnmonitored                       // the health check cannot determine the state
+	groupDuplicateVIP                      // the virtual IP was added manually on another node
+	groupCommitsStalled                    // commits may wait for a standby
 
-	// Of the node:
+	// Effects on the event's node.
 
-	nodeUnreachable    // it is silent, so it may lose its power
-	nodeLeaves         // it gives everything up, and has no vote
-	nodeDaemonRestarts // its daemon is gone for a moment, which only a cluster that has all nodes has to bear
-	nodeEvacuated      // it has to give its groups away
-	nodeInMaintenance  // nothing there is started, stopped or fenced
-	nodePublicDown     // its cable to the clients does not work
-	nodePrivateDown    // its other cable does not
-	nodePartitioned    // it does not reach the next node
-	nodeUnfenceable    // its fence device proves nothing
-	nodeCannotFence    // it reaches no fence device
-	nodeFalselyOff     // its fence device calls it off while it runs
-	witnessUnavailable // the third vote of two nodes is not to be had
-	nodeStopFails      // a service there cannot be stopped, so it may be fenced
-	nodeClockWrong     // the times that it records are wrong
+	nodeUnreachable    // the node is unreachable and may be fenced
+	nodeLeaves         // the node releases its groups and stops voting
+	nodeDaemonRestarts // the daemon is briefly down, which must be harmless only if no other node is missing
+	nodeEvacuated      // the node must hand over its groups
+	nodeInMaintenance  // nothing on the node is started, stopped or fenced
+	nodePublicDown     // the link to the clients is down
+	nodePrivateDown    // the private link is down
+	nodePartitioned    // the node cannot reach the next node
+	nodeUnfenceable    // the node's fence device cannot confirm a power-off
+	nodeCannotFence    // the node cannot reach any fence device
+	nodeFalselyOff     // the node's fence device reports "off" while it runs
+	witnessUnavailable // the witness vote of a two-node cluster is unavailable
+	nodeStopFails      // a service cannot be stopped, so the node may be fenced
+	nodeClockWrong     // the node records wrong times
 
-	// allNodes makes all that hold of each node.
+	// allNodes extends the other effects to every node.
 	allNodes
-	// needsRemedy says that nobody ends it: it lasts until a remedy does.
+	// needsRemedy marks a fault that is not undone automatically. It lasts until the administrator applies a
+	// remedy.
 	needsRemedy
 )
 
-// disruptive is the harm that excuses outages of every group on a node.
+// disruptive is the set of impacts that excuse outages of every group on a node.
 const disruptive = nodeUnreachable | nodeLeaves | nodePublicDown
 
-// family is the kinds that public reports are counted for together.
+// A family is a set of event kinds whose public bug reports are counted together.
 type family struct {
 	name  string
 	kinds []eventKind
@@ -62,22 +64,27 @@ var families = []family{
 	{"power", powerKinds}, {"daemon", daemonKinds}, {"upgrade", upgradeKinds},
 }
 
-// eventKind is one thing that happens in ordinary life.
+// An eventKind is one type of fault or administrative action that occurs in normal operation.
 type eventKind struct {
 	name   string
 	impact impact
-	// target is the role that it has to hit, and only the group; "" for any.
+	// target is the node role and onlyGroup is the group that a generated event must affect. An empty value
+	// allows any.
 	target, onlyGroup string
-	// maxDuration is its longest time; 0 for what is over when it is done.
+	// maxDuration is the longest duration of a generated event. It is 0 for an action that has no duration of
+	// its own.
 	maxDuration time.Duration
-	// uses names what of a node it changes. An event that finds that in use is left out.
+	// uses lists the parts of a node that the event changes, separated by spaces. The event is skipped if
+	// another one is using any of them.
 	uses string
-	// followUps lists kinds that bring to light what this one only prepares.
+	// followUps names the kinds that expose a fault which would otherwise remain latent.
 	followUps []string
-	// inject does it, and undoes it after its time. An error says that it did not come about.
+	// inject causes the fault, and undoes it after the event's duration. An error means that the fault did not
+	// occur.
 	inject func(t *eventTask) error
 }
 
+// findKind returns the kind with the given name, or nil.
 func findKind(name string) *eventKind {
 	for _, kinds := range [][]eventKind{pairKinds, databaseKinds, scenarioOnlyKinds} {
 		if i := slices.IndexFunc(kinds, func(k eventKind) bool { return k.name == name }); i >= 0 {
@@ -94,39 +101,40 @@ func findKind(name string) *eventKind {
 	return nil
 }
 
-// eventTask is an event that is being played.
+// An eventTask is the context in which one event is injected.
 type eventTask struct {
 	*labCluster
 	event
 	ctx       context.Context
 	node      string
 	groupSpec *groupSpec
-	// undoErr is why something was not put back.
+	// undoErr is the reason why a change could not be undone.
 	undoErr error
 }
 
-// waitDuration lets the time of the event pass.
+// waitDuration sleeps for the duration of the event.
 func (t *eventTask) waitDuration() { sleep(t.ctx, t.duration) }
 
-// pickVariant is one of the variants.
+// pickVariant returns the element of variants that the event selects.
 func pickVariant[T any](t *eventTask, variants ...T) T { return variants[t.variant%len(variants)] }
 
-// expand puts the node and the group of the event into a command line.
+// expand replaces NODE, GROUP, LASTS and ADDRESS in a command line with the event's values.
 func (t *eventTask) expand(line string) string {
 	return strings.NewReplacer("NODE", t.node, "GROUP", t.group, "LASTS", t.duration.String(), "ADDRESS", t.groupSpec.address).Replace(line)
 }
 
-// runShell runs a command line on the node of the event.
+// runShell expands a shell command line and runs it on the event's node.
 func (t *eventTask) runShell(line string) error {
 	return t.labCluster.runShell(t.ctx, t.node, t.expand(line))
 }
 
-// runPicket gives a command to picket, on whichever node answers.
+// runPicket expands a picket command and runs it on a node whose daemon is running.
 func (t *eventTask) runPicket(line string) error {
 	return t.labCluster.runPicket(t.ctx, t.variant, t.expand(line))
 }
 
-// retryUntilDone repeats something until it succeeds, or the week is over: what a person has changed, he puts back.
+// retryUntilDone repeats do until it succeeds or the week ends, as an administrator would keep trying to revert
+// a change. It records a final failure in t.undoErr.
 func (t *eventTask) retryUntilDone(do func() error) {
 	err := do()
 	for err != nil && sleep(t.ctx, 500*time.Millisecond) {
@@ -137,7 +145,8 @@ func (t *eventTask) retryUntilDone(do func() error) {
 	t.undoErr = cmp.Or(t.undoErr, err)
 }
 
-// onAllNodes plays for all nodes side by side, and fails if it came about on none.
+// onAllNodes returns an action that runs inject on all nodes concurrently. The action fails only if inject
+// fails on every node.
 func onAllNodes(inject func(*eventTask) error) func(*eventTask) error {
 	return func(t *eventTask) error {
 		results := make(chan error)
@@ -156,39 +165,42 @@ func onAllNodes(inject func(*eventTask) error) func(*eventTask) error {
 	}
 }
 
-// shellAction is a kind that is a command line, and another after its time. A reboot undoes it as well.
+// shellAction returns an action that runs the command line do and then, after the event's duration, the command
+// line undo, if any. The change must be one that a reboot also undoes.
 func shellAction(do, undo string) func(*eventTask) error {
 	return func(t *eventTask) error {
 		err := t.runShell(do)
 		if undo != "" {
 			t.waitDuration()
-			_ = t.runShell(undo) // the machine may be off, or another boot
+			_ = t.runShell(undo) // The machine may be off or may have rebooted.
 		}
 		return err
 	}
 }
 
-// picketAction is a kind that is a command of picket, and another after its time.
+// picketAction returns an action that runs the picket command do and then, after the event's duration, the
+// picket command undo, if any.
 func picketAction(do, undo string) func(*eventTask) error {
 	return func(t *eventTask) error {
 		err := t.runPicket(do)
 		if err == nil {
 			t.waitDuration()
 		}
-		if undo != "" && !isRefusal(err) { // what had no answer may have happened
+		if undo != "" && !isRefusal(err) { // A command that got no response may still have taken effect.
 			t.retryUntilDone(func() error { return ignoreRefusal(t.runPicket(undo)) })
 		}
 		return err
 	}
 }
 
-// knobAction is a kind that is a file which scripts and services look for.
+// knobAction returns an action that creates a knob for the duration of the event. A knob is a file whose
+// presence makes a script or service misbehave.
 func knobAction(name string) func(*eventTask) error {
 	return func(t *eventTask) error { return t.overrideFile("knobs/"+t.expand(name), "", 0o644) }
 }
 
-// overrideFile puts a file below /etc/picket of the node for the time of the event, then what was there before. Mode 0 takes it
-// away.
+// overrideFile replaces a file below /etc/picket on the event's node for the duration of the event, and then
+// restores it. A mode of 0 removes the file instead.
 func (t *eventTask) overrideFile(path, text string, mode uint32) error {
 	restore, err := t.replaceFile(t.node, path, text, mode)
 	if err != nil {

@@ -26,7 +26,7 @@ const (
 	emptyDataDirScript = `rm $D/global/pg_control; rm -rf $D/* || :; rm -rf $D/*`
 )
 
-// primaryFailures follow a trouble of a standby, while the in-sync set changes.
+// primaryFailures are the kinds that follow a fault of a standby, while the in-sync set changes.
 var primaryFailures = []string{"reset", "power-button", "reboot", "isolated", "primary-killed"}
 
 // databaseKinds belong to no family. They are drawn by withDatabase.
@@ -49,7 +49,7 @@ var databaseKinds = []eventKind{
 	{name: "primary-abandoned", impact: nodeUnreachable, target: roleOwner, onlyGroup: pgGroupName, maxDuration: 21 * time.Second, uses: "daemon", inject: abandonPrimary},
 }
 
-// pgScriptAction returns a kind that runs a script on the node of the event.
+// pgScriptAction returns an action that runs a PostgreSQL script on the event's node.
 func pgScriptAction(script string) func(*eventTask) error {
 	return func(t *eventTask) error {
 		_, err := t.runPGScript(t.ctx, commandTimeout, t.node, script)
@@ -69,8 +69,9 @@ func (t *eventTask) pauseWALReceiver(node string) (resume func(), err error) {
 	}, nil
 }
 
-// emptyStandby empties the data directory of a running standby. The trouble lasts until the directory holds a database
-// again. It requires that another node is acknowledging writes, so that it never destroys the only copy of a row.
+// emptyStandby empties the data directory of a running standby. The fault lasts until the directory holds a
+// database again. It requires that another node is acknowledging writes, so that it never destroys the only
+// copy of a row.
 func emptyStandby(t *eventTask) error {
 	if !t.observer.isServed(pgGroupName) || t.observer.owner(pgGroupName) == t.node || !slices.Contains(t.members, t.node) {
 		return errors.New("the node is not a standby of a working primary")
@@ -130,8 +131,8 @@ func (k *eventKind) isIn(kinds []eventKind) bool {
 	return slices.ContainsFunc(kinds, func(other eventKind) bool { return other.name == k.name })
 }
 
-// withDatabase returns the story with the PostgreSQL group and with additional events that are aimed at it. These come from
-// a separate random stream, so the other events of the seed stay the same.
+// withDatabase returns the scenario with the PostgreSQL group and with additional events that are aimed at it.
+// These come from a separate random stream, so the other events of the seed stay the same.
 func (s scenario) withDatabase(seed uint64) scenario {
 	const stream = 1 << 32
 	weight := familyWeights()

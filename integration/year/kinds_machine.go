@@ -8,16 +8,17 @@ import (
 	"time"
 )
 
-// fenceTriggers are what makes a fence device needed.
+// fenceTriggers are the kinds that make a node unreachable, so that a fence device is needed.
 var fenceTriggers = []string{"isolated", "picket-hangs", "picket-fails", "power-button"}
 
-// fillFileSystem is a kind in which a file system has that much room left.
+// fillFileSystem returns an action that fills the file system at dir until freeBytes remain.
 func fillFileSystem(dir string, freeBytes int) func(*eventTask) error {
 	return shellAction(fmt.Sprintf("fallocate -l $(($(df --output=avail -B1 %[1]s | tail -1) - %[2]d)) %[1]s/filler; "+
 		"[ %[2]d = 0 ] && cat /dev/zero >>%[1]s/filler; :", dir, freeBytes), "rm -f "+dir+"/filler")
 }
 
-// fillStateDisk fills the disk of the log, which a reboot does not empty.
+// fillStateDisk returns an action that fills the disk that holds the Raft log. The disk stays full across a
+// reboot.
 func fillStateDisk(freeBytes int) func(*eventTask) error {
 	return func(t *eventTask) error {
 		restore, err := t.replaceFile(t.node, "knobs/disk-full", "", 0o644)
@@ -25,12 +26,12 @@ func fillStateDisk(freeBytes int) func(*eventTask) error {
 			return err
 		}
 		err = errors.Join(fillFileSystem("/var/lib/picket", freeBytes)(t), restore())
-		_ = t.runShell("rm -f /var/lib/picket/filler") // it may have booted a moment ago
+		_ = t.runShell("rm -f /var/lib/picket/filler") // The node may have booted just before the knob was removed.
 		return err
 	}
 }
 
-// daemonShellAction is shell with the PID of the node's daemon.
+// daemonShellAction is like shellAction, but replaces PID with the process ID of the node's daemon.
 func daemonShellAction(do, undo string) func(*eventTask) error {
 	return func(t *eventTask) error {
 		n, err := t.Lab.Node(t.ctx, t.node)
@@ -42,7 +43,7 @@ func daemonShellAction(do, undo string) func(*eventTask) error {
 	}
 }
 
-// wipeAndRejoin is a machine that has lost picket's files, and joins anew as docs/how-to/nodes.md says.
+// wipeAndRejoin deletes picket's files on a node and joins the node again, as docs/how-to/nodes.md describes.
 func wipeAndRejoin(t *eventTask) error {
 	if err := t.runShell("find /var/lib/picket -mindepth 1 -delete; rm /etc/picket/node.yaml"); err != nil {
 		return err
@@ -66,7 +67,8 @@ var diskKinds = []eventKind{
 	}},
 }
 
-// shiftClock is a kind in which the clock is off by one of these for a while.
+// shiftClock returns an action that shifts the node's clock by one of the offsets for the duration of the
+// event.
 func shiftClock(offsets ...string) func(*eventTask) error {
 	return func(t *eventTask) error { return t.overrideFile("knobs/clock", pickVariant(t, offsets...), 0o644) }
 }
@@ -78,7 +80,8 @@ var clockKinds = []eventKind{
 	{name: "clocks-all-wrong", impact: nodeClockWrong | allNodes, maxDuration: longDuration, uses: "clock", followUps: fenceTriggers, inject: onAllNodes(shiftClock("2h", "-2h", "720h"))},
 }
 
-// cutPower switches a machine off for the time of the event, with its BMC where the cord is pulled.
+// cutPower returns an action that powers a machine off for the duration of the event. If unplug is true, its
+// BMC loses power too.
 func cutPower(unplug bool) func(*eventTask) error {
 	return func(t *eventTask) error {
 		off := func() error { return t.Lab.Power(t.ctx, t.node, false) }
@@ -91,7 +94,7 @@ func cutPower(unplug bool) func(*eventTask) error {
 	}
 }
 
-// staggered gives each node another part of the event's time.
+// staggered is like onAllNodes, but gives each node a different fraction of the event's duration.
 func staggered(inject func(*eventTask) error) func(*eventTask) error {
 	return onAllNodes(func(t *eventTask) error {
 		t.duration = t.duration * time.Duration(1+t.variant%len(t.Nodes)) / time.Duration(len(t.Nodes))
@@ -99,7 +102,7 @@ func staggered(inject func(*eventTask) error) func(*eventTask) error {
 	})
 }
 
-// oneByOne plays on each node when the one before is done.
+// oneByOne returns an action that runs inject on each node in sequence.
 func oneByOne(inject func(*eventTask) error) func(*eventTask) error {
 	return func(t *eventTask) (err error) {
 		t.duration /= time.Duration(len(t.Nodes))
@@ -111,7 +114,7 @@ func oneByOne(inject func(*eventTask) error) func(*eventTask) error {
 	}
 }
 
-// stopPicket is systemctl stop, which takes the daemon's directory below /run away.
+// stopPicket imitates systemctl stop, which also removes the daemon's directory below /run.
 func stopPicket(t *eventTask) error {
 	if err := t.Lab.StopDaemon(t.ctx, t.node); err != nil {
 		return err
@@ -119,7 +122,7 @@ func stopPicket(t *eventTask) error {
 	return t.runShell("rm -rf /run/picket")
 }
 
-// whileStopped does something while picket is stopped.
+// whileStopped returns an action that stops picket, runs do and starts picket again.
 func whileStopped(do func(*eventTask) error) func(*eventTask) error {
 	return func(t *eventTask) error {
 		err := stopPicket(t)
@@ -147,7 +150,7 @@ var powerKinds = []eventKind{
 	{name: "cord-pulled-and-said", impact: nodeUnreachable | nodeUnfenceable, maxDuration: longDuration, uses: "daemon", inject: func(t *eventTask) error {
 		err := t.Lab.Unplug(t.ctx, t.node)
 		t.waitDuration()
-		_ = t.runPicket("fence confirm NODE --confirm NODE --reason seen") // refused where it owned nothing
+		_ = t.runPicket("fence confirm NODE --confirm NODE --reason seen") // The command is refused if the node had no groups.
 		sleep(t.ctx, shortDuration)
 		return errors.Join(err, t.Lab.Plug(t.ctx, t.node))
 	}},
@@ -157,13 +160,13 @@ var powerKinds = []eventKind{
 func pauseDaemon(t *eventTask) error {
 	err := t.Lab.Pause(t.ctx, t.node)
 	t.waitDuration()
-	_ = t.Lab.Resume(t.ctx, t.node) // it may have been fenced
+	_ = t.Lab.Resume(t.ctx, t.node) // The node may have been fenced.
 	return err
 }
 
 func killDaemon(t *eventTask) error {
 	err := t.Lab.Kill(t.ctx, t.node)
-	sleep(t.ctx, time.Second) // until it is back
+	sleep(t.ctx, time.Second) // Wait for the daemon to restart.
 	return err
 }
 

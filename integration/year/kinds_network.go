@@ -14,7 +14,8 @@ const (
 	privateLink = netlab.LinkHeartbeat
 )
 
-// impairLinks is a kind in which cables of the node have a fault for a while.
+// impairLinks returns an action that applies cut to the node's links for the duration of the event. If cut has
+// a peer, it is replaced with the next node.
 func impairLinks(cut netlab.Cut, links ...string) func(*eventTask) error {
 	return func(t *eventTask) (err error) {
 		for _, l := range links {
@@ -37,13 +38,15 @@ var (
 	packetDrop  = netlab.Cut{}
 )
 
-// delayForwarding is a switch port that has its carrier back long before it forwards, as with spanning tree.
+// delayForwarding imitates a switch port that regains its carrier long before it forwards frames, as happens
+// with the spanning tree protocol.
 func delayForwarding(t *eventTask) error {
 	err := t.Lab.CutCarrier(t.ctx, t.node, publicLink)
 	sleep(t.ctx, time.Second)
 	return errors.Join(err, impairLinks(packetDrop, publicLink)(t))
 }
 
+// flapLink returns an action that drops the carrier of a link once per second.
 func flapLink(link string) func(*eventTask) error {
 	return func(t *eventTask) (err error) {
 		times := t.duration / time.Second
@@ -99,12 +102,13 @@ var nameKinds = []eventKind{
 		inject: shellAction("sed -i '1i127.0.1.1 NODE' /etc/hosts", "sed -i /^127.0.1.1/d /etc/hosts")},
 }
 
-// impairBMC is a kind in which the node's BMC has a fault for a while.
+// impairBMC returns an action that gives the node's BMC the faults f for the duration of the event.
 func impairBMC(f bmcsim.Faults) func(*eventTask) error {
 	return func(t *eventTask) error {
 		err := t.Lab.SetBMCFaults(t.ctx, t.node, f)
 		t.waitDuration()
-		_ = t.Lab.SetBMCFaults(t.ctx, t.node, bmcsim.Faults{}) // without power it forgets its faults
+		// This fails if the BMC has no power, which also clears its faults.
+		_ = t.Lab.SetBMCFaults(t.ctx, t.node, bmcsim.Faults{})
 		return err
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// editConfig is a kind in which the cluster file says something else for a while.
+// editConfig returns an action that changes the cluster configuration for the duration of the event.
 func editConfig(change func(t *eventTask, f *clusterConfig)) func(*eventTask) error {
 	return func(t *eventTask) error {
 		t.edits.Store(t, func(f *clusterConfig) { change(t, f) })
@@ -22,24 +22,25 @@ func editConfig(change func(t *eventTask, f *clusterConfig)) func(*eventTask) er
 	}
 }
 
-// restoreConfig applies the file as it should be, by force where a node lacks something just now.
+// restoreConfig applies the intended configuration until that succeeds. It uses --force if picket refuses,
+// because a node may temporarily lack something that the configuration requires.
 func (t *eventTask) restoreConfig() {
 	t.retryUntilDone(func() error {
 		err := t.applyConfig(t.ctx, t.variant, "")
 		if isRefusal(err) {
 			err = t.applyConfig(t.ctx, t.variant, "--force")
 		}
-		t.variant++ // another node may answer
+		t.variant++ // Try another node next time.
 		return err
 	})
 }
 
-// nextNode is the node after one, among those.
+// nextNode returns the element of among that follows node, wrapping around at the end.
 func nextNode(among []string, node string) string {
 	return among[(slices.Index(among, node)+1)%len(among)]
 }
 
-// addGroup adds a group of one address, and of what else is given.
+// addGroup returns a configuration change that adds a group with one virtual IP and any extra resources.
 func addGroup(name, address, nic, extraResources string) func(*eventTask, *clusterConfig) {
 	return func(_ *eventTask, f *clusterConfig) {
 		f.extraGroups = append(f.extraGroups,
@@ -47,13 +48,14 @@ func addGroup(name, address, nic, extraResources string) func(*eventTask, *clust
 	}
 }
 
-// applyTypo applies the file with a mistake in it. It has to be refused, and nothing may come of it.
+// applyTypo applies a configuration that contains a mistake. picket is expected to refuse it, and the attempt
+// must have no effect.
 func applyTypo(t *eventTask) error {
 	typo := pickVariant(t, [2]string{"resources:", "resource:"}, [2]string{"  db:", " db:"}, [2]string{".201/", ".200/"},
 		[2]string{"after: db", "after: bd"}, [2]string{"eth0", "eht0"}, [2]string{"scripts/web", "scripts/wbe"})
 	text := strings.ReplaceAll(t.currentConfig().String(), typo[0], typo[1])
 	if err := t.applyConfigText(t.ctx, t.variant, text, ""); err == nil {
-		t.restoreConfig() // some node could not be asked
+		t.restoreConfig() // picket accepted it because it could not query some node.
 	}
 	return nil
 }
@@ -116,14 +118,15 @@ var commandKinds = []eventKind{
 	{name: "fence-by-operator", impact: nodeUnreachable, uses: "daemon", maxDuration: shortDuration, inject: picketAction("fence NODE --confirm NODE --reason drill", "")},
 	{name: "fence-test", inject: picketAction("fence test NODE", "")},
 	{name: "key-rotate", inject: func(t *eventTask) error {
-		_ = t.runShell("picket ca rotate") // the releases do not have it
+		_ = t.runShell("picket ca rotate") // Earlier releases lack this command.
 		return t.runPicket("key rotate")
 	}},
 	{name: "pager-left-open", maxDuration: longDuration, inject: shellAction("timeout LASTS picket events --follow | sleep 0.1; timeout LASTS picket status --watch --every 100ms | sleep 5", "")},
 	{name: "curious", inject: shellAction("cd /tmp; picket why GROUP; picket simulate --lose NODE; picket doctor; picket support; rm -f picket-support*", "")},
 }
 
-// installAndReload makes a program the node's picket, as a package does, and reloads the daemon until it takes that.
+// installAndReload returns an action that installs a program as the node's picket, as a package would, and
+// retries picket reload until it succeeds.
 func installAndReload(program func(t *eventTask) string) func(*eventTask) error {
 	return func(t *eventTask) error {
 		if program(t) == "" {
@@ -139,7 +142,8 @@ func installAndReload(program func(t *eventTask) string) func(*eventTask) error 
 
 func currentVersion(*eventTask) string { return currentProgram }
 
-// finalizeUpgrade ends the way back, once every node has today's version.
+// finalizeUpgrade finalizes the upgrade, which rules out a downgrade. It first upgrades any node that does not
+// run the current version.
 func finalizeUpgrade(t *eventTask) error {
 	t.retryUntilDone(func() error {
 		err := t.runPicket("upgrade finalize")
@@ -159,7 +163,7 @@ var upgradeKinds = []eventKind{
 	{name: "upgrade-all-at-once", impact: allNodes, uses: "daemon", inject: onAllNodes(installAndReload(currentVersion))},
 	{name: "upgrade-broken", maxDuration: 3 * time.Second, uses: "daemon", inject: func(t *eventTask) error {
 		was := t.installedPicket(t.node)
-		err := t.installPicket(t.node, "note") // a program that is no picket
+		err := t.installPicket(t.node, "note") // any program that is not picket
 		_ = t.runShell(nodeBin + "/" + was + " reload")
 		return errors.Join(err, t.installPicket(t.node, was))
 	}},
@@ -170,7 +174,9 @@ var upgradeKinds = []eventKind{
 		return "picket-" + t.release
 	})},
 	{name: "finalize", inject: func(t *eventTask) error {
-		if t.at < injectionWindow { // only the one that ends a week of several versions may take them away
+		// Only the event that ends the last mixed-version week may finalize. A randomly drawn one would cut
+		// those weeks short.
+		if t.at < injectionWindow {
 			return errors.New("too early")
 		}
 		return finalizeUpgrade(t)

@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// scenarioOnlyKinds occur only in written stories, because the excuses do not cover their combinations with other kinds.
+// scenarioOnlyKinds occur only in written scenarios, because the excuses do not cover their combinations with
+// other kinds.
 var scenarioOnlyKinds = []eventKind{
 	// The script fails to stop the service, and reports that it is running whatever happens to its process.
 	{name: "script-stuck", impact: groupCannotStart | groupSlow | nodeStopFails, maxDuration: longDuration, inject: knobAction("GROUP.stuck")},

@@ -11,13 +11,14 @@ const (
 	longDuration  = 15 * time.Second
 )
 
-// What brings a fault of a start or of a stop to light.
+// The kinds that cause a start or a stop, and thereby expose a fault in that action.
 var (
 	startTriggers = []string{"crash", "group-restart", "move", "move-here", "reset"}
 	stopTriggers  = []string{"group-restart", "move", "standby", "picket-restart", "reboot"}
 )
 
-// signalService sends a signal to the service. No judge holds its death against picket.
+// signalService returns an action that sends a signal to the service. The checkers do not blame picket for the
+// resulting exit.
 func signalService(signal string) func(*eventTask) error {
 	return func(t *eventTask) error { return t.runShell("kill -" + signal + " $(cat /run/GROUP.pid)") }
 }
@@ -45,12 +46,14 @@ var serviceKinds = []eventKind{
 	{name: "pid-file-stale", target: roleSpare, maxDuration: longDuration, followUps: []string{"move-here"}, inject: shellAction("set -C; echo 99999 >/run/GROUP.pid", ":")},
 }
 
-// manualAction is a kind in which a person or his tools run the group's script.
+// manualAction returns an action that runs the group's script directly, as an administrator or an automation
+// tool might.
 func manualAction(actions ...string) func(*eventTask) error {
 	return func(t *eventTask) error { return t.runShell(t.groupSpec.manualCommand(actions...)) }
 }
 
-// restartManually waits for the end between stop and start, which not every stop does.
+// restartManually stops and starts the service with its script. It waits in between for the process to exit,
+// because not every stop action does.
 func restartManually(t *eventTask) error {
 	return t.runShell("p=$(cat /run/GROUP.pid) && " + t.groupSpec.manualCommand("stop") + "; while [ -e /proc/$p ]; do sleep 0.1; done; " + t.groupSpec.manualCommand("start"))
 }
@@ -75,7 +78,8 @@ var manualKinds = []eventKind{
 	{name: "run-cleaned", inject: shellAction("find /run/picket -type f -delete", "")},
 }
 
-// alterScript is a kind in which the group's script is another for a while.
+// alterScript returns an action that changes the text and the mode of the group's script for the duration of
+// the event. A mode of 0 removes the script.
 func alterScript(change func(text string) string, mode uint32) func(*eventTask) error {
 	return func(t *eventTask) error {
 		return t.overrideFile(t.groupSpec.script, change(t.groupSpec.scriptText()), mode)
@@ -84,7 +88,8 @@ func alterScript(change func(text string) string, mode uint32) func(*eventTask) 
 
 func unchanged(text string) string { return text }
 
-// alterProgram is a kind in which the program of the service has other rights for a while, or is gone.
+// alterProgram returns an action that changes the mode of the service's program for the duration of the event.
+// A mode of 0 removes the program.
 func alterProgram(mode uint32) func(*eventTask) error {
 	return func(t *eventTask) error {
 		path, text := t.groupSpec.program()

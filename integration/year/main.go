@@ -1,8 +1,10 @@
-// Year plays a year of ordinary life on a real cluster in about an hour, and has it judged by what is not picket.
+// Year is a randomized failure test. In about an hour, it subjects a real cluster to a simulated year of
+// everyday faults and administrative actions, and verifies the outcome with checkers that are independent of
+// picket.
 //
-//	go run ./integration/year -seed 7                  the year of that seed
-//	go run ./integration/year -seed 7 -print           only shows it
-//	go run ./integration/year FILE.story               plays a story
+//	go run ./integration/year -seed 7           run the year generated from seed 7
+//	go run ./integration/year -seed 7 -print    print it without running it
+//	go run ./integration/year FILE.story        run a scenario file
 package main
 
 import (
@@ -21,7 +23,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// options is the command line.
+// options holds the command-line flags.
 type options struct {
 	picket, out, timing, pair     string
 	seed                          uint64
@@ -50,7 +52,8 @@ func main() {
 	harness.Main("year", func(ctx context.Context) (bool, error) { return run(ctx, o, flag.Args()) })
 }
 
-// selectScenarios returns the stories to play, and their names.
+// selectScenarios returns the scenarios to run and their names. It reads them from files, or generates them if
+// there are no files.
 func selectScenarios(o options, files []string) (names []string, scenarios []scenario, err error) {
 	if o.pair != "" && !slices.Contains(witnessKinds, o.pair) {
 		return nil, nil, fmt.Errorf("-pair %s: use %s", o.pair, strings.Join(witnessKinds, " or "))
@@ -132,7 +135,8 @@ func listKinds() {
 	}
 }
 
-// runAndShrink plays a story, keeps the weeks that fail, and shrinks each afterwards.
+// runAndShrink runs a scenario, saves each week that fails, and afterwards shrinks each of those weeks to a
+// minimal scenario.
 func runAndShrink(ctx context.Context, o options, env *testEnv, name string, s scenario, stats *runStats) error {
 	lab := filepath.Join(o.out, "lab-"+name)
 	weekDir := func(v weekResult) string { return filepath.Join(o.out, fmt.Sprintf("%s-week-%d", name, v.week+1)) }

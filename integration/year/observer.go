@@ -11,20 +11,20 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// statusInterval is how often somebody reads status on each node.
+// statusInterval is how often the status of each node is sampled.
 const statusInterval = 2 * time.Second
 
-// observer keeps what the diary and status have said. It is safe for concurrent use.
+// An observer collects service log entries and status samples. It is safe for concurrent use.
 type observer struct {
 	mu            sync.Mutex
 	entries       []logEntry
 	statusSamples []statusSample
-	lastResponse  map[string]logEntry // the newest, by group
-	err           error               // why it has stopped to watch
+	lastResponse  map[string]logEntry // by group
+	err           error               // why observation stopped prematurely
 	localAck      bool                // whether a local writer has inserted a row
 }
 
-// startObserver starts the client, and follows the diary and status until the function that it returns is called.
+// startObserver starts the client, follows the service log and samples status until stop is called.
 func (lc *labCluster) startObserver(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	o := &lc.observer
@@ -53,6 +53,7 @@ func (lc *labCluster) startObserver(ctx context.Context) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
+// recordFailure records why one of the observer's tasks ended, unless ctx is done.
 func (o *observer) recordFailure(ctx context.Context, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -76,21 +77,21 @@ func (o *observer) hasLocalAck() bool {
 	return o.localAck
 }
 
-// owner is the node on which the client last reached a group.
+// owner returns the node on which the client last reached a group.
 func (o *observer) owner(group string) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.lastResponse[group].Node
 }
 
-// isServed reports whether the client reaches a group now.
+// isServed reports whether the client has reached a group within the last second.
 func (o *observer) isServed(group string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return check.Now()-o.lastResponse[group].T < int64(time.Second)
 }
 
-// leader is whom status has last called so.
+// leader returns the leader that status most recently reported, or the first node if there is none.
 func (o *observer) leader() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -102,7 +103,8 @@ func (o *observer) leader() string {
 	return nodeNames[0]
 }
 
-// drain returns what was seen, and forgets all of it but the beginnings of lives that go on.
+// drain returns and discards the observations so far. It keeps only the start entries of the instances that are
+// still running, which the next week needs.
 func (o *observer) drain() ([]logEntry, []statusSample, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -111,7 +113,7 @@ func (o *observer) drain() ([]logEntry, []statusSample, error) {
 	for _, e := range entries {
 		switch e.Word {
 		case entryStarted:
-			e.Beside = nil // that has been judged
+			e.Beside = nil // Report a concurrent start only once.
 			o.entries = append(o.entries, e)
 		case entryExited, entryCrashed, entryKilled:
 			o.entries = slices.DeleteFunc(o.entries, func(x logEntry) bool { return x.Life == e.Life })

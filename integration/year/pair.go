@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// What differs for a site of two machines: how it is made, what else happens to it, and who is a majority.
+// This file has what is specific to two-node clusters: their setup, their additional events and their quorum
+// rules.
 
-// Where two machines have their third vote.
+// The kinds of witness that a two-node cluster can use.
 const (
 	witnessAtBMCs   = "bmc"
 	witnessAtServer = "machine"
@@ -18,7 +19,7 @@ const (
 
 var witnessKinds = []string{witnessAtBMCs, witnessAtServer}
 
-// useWitnessServer moves the third vote from the BMCs to a witness on the client's machine.
+// useWitnessServer moves the witness vote from the BMCs to a witness server on the client's machine.
 func (lc *labCluster) useWitnessServer(ctx context.Context) (err error) {
 	if lc.witnessServer, err = lc.ServeWitness(ctx, nodeBin+"/"+currentProgram); err != nil {
 		return err
@@ -26,7 +27,8 @@ func (lc *labCluster) useWitnessServer(ctx context.Context) (err error) {
 	return lc.runPicket(ctx, 0, "witness use "+lc.witnessServer.Address)
 }
 
-// pairKinds are in no family: they are drawn beside a year, which so stays that of its seed.
+// pairKinds belong to no family. They are drawn from a separate random stream, so the other events of the seed
+// stay the same.
 var pairKinds = []eventKind{
 	{name: "witness-hangs", impact: witnessUnavailable | allNodes, maxDuration: longDuration, uses: "witness", inject: func(t *eventTask) error {
 		if t.witnessServer == nil {
@@ -39,7 +41,8 @@ var pairKinds = []eventKind{
 	{name: "event-log-cleared", impact: witnessUnavailable, uses: "bmc", inject: func(t *eventTask) error { return t.Lab.ClearEventLog(t.ctx, t.node) }},
 }
 
-// generatePairYear is the year of a seed on two machines. In every second week something happens to their third vote.
+// generatePairYear returns the year for a seed on a two-node cluster. About every second week has an additional
+// fault of the witness.
 func generatePairYear(witnessKind string, seed uint64, weeks int) scenario {
 	s := scenario{witnessKind: witnessKind}.withWeeks(seed, weeks)
 	k := findKind(map[string]string{witnessAtBMCs: "event-log-cleared", witnessAtServer: "witness-hangs"}[witnessKind])
@@ -51,17 +54,19 @@ func generatePairYear(witnessKind string, seed uint64, weeks int) scenario {
 	return s
 }
 
-// voteOfferTime is how long two nodes are together until the manual promises them a new vote.
+// voteOfferTime is how long two nodes must have been connected before the manual guarantees that a new witness
+// vote is available.
 const voteOfferTime = 10 * time.Second
 
-// werePaired reports whether both nodes were a majority with each other all the time.
+// werePaired reports whether both nodes could vote and reach each other throughout s.
 func (f *weekFacts) werePaired(s span) bool {
 	a, b := f.nodes[0], f.nodes[1]
 	return f.couldVote(a, s) && f.couldVote(b, s) && f.wereConnected(a, b, s)
 }
 
-// hadWitnessVote reports whether one of two nodes is sure to have the third vote in a span: one was offered before they parted,
-// it could take that, and the other one could not.
+// hadWitnessVote reports whether one of two nodes is certain to have the witness vote during s. That requires
+// that a vote was offered before the nodes were separated, that this node could claim it, and that its peer
+// could not.
 func (f *weekFacts) hadWitnessVote(node string, s span) bool {
 	separated := s.from
 	for separated > 0 && !f.werePaired(span{separated - timeStep, separated}) {

@@ -17,10 +17,11 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// requestInterval is how often the client asks each service.
+// requestInterval is how often the client sends a request to each service.
 const requestInterval = 200 * time.Millisecond
 
-// labPrograms are what this binary is inside the lab, by the name that it is called by.
+// labPrograms returns the programs that this binary provides inside the lab, keyed by the name under which it
+// is invoked.
 func labPrograms() map[string]func() error {
 	all := map[string]func() error{"client": runClient, "ask": runProbe, "note": runNote, "writer": runWriter}
 	for i := range scriptGroups {
@@ -29,7 +30,8 @@ func labPrograms() map[string]func() error {
 	return all
 }
 
-// runLabProgram does not return where this process is one of programs.
+// runLabProgram runs the lab program that this process was invoked as, and exits. It returns only if the
+// process is not a lab program.
 func runLabProgram() {
 	run := labPrograms()[filepath.Base(os.Args[0])]
 	if run == nil {
@@ -42,26 +44,28 @@ func runLabProgram() {
 	os.Exit(0)
 }
 
-// localNodeName is the name of this node, whatever it calls itself just now.
+// localNodeName returns the name of this node, even while an event has changed its host name.
 func localNodeName() string {
-	name, _ := os.ReadFile("/etc/hostname") // the lab writes it at each boot
+	name, _ := os.ReadFile("/etc/hostname") // The lab writes it at each boot.
 	return strings.TrimSpace(string(name))
 }
 
 func isManualRun() bool { return os.Getenv("BY_HAND") != "" }
 
-// runNote writes a word of a script into the diary: note GROUP WORD.
+// runNote implements the lab program "note GROUP TYPE", with which a script appends an entry to the service
+// log.
 func runNote() error {
 	return appendLogEntry(nodeShared, logEntry{Group: os.Args[1], Word: os.Args[2], Node: localNodeName(), ByHand: isManualRun()})
 }
 
-// hasKnob reports whether the year has given the service a fault on this node.
+// hasKnob reports whether an event has enabled the named fault for the service on this node.
 func (g *groupSpec) hasKnob(name string) bool {
 	_, err := os.Stat("/etc/picket/knobs/" + g.name + "." + name)
 	return err == nil
 }
 
-// serve is the service: it answers each datagram with the name of its life, and keeps a diary.
+// serve runs the group's service. The service responds to each datagram with its instance ID, and records its
+// start and exit in the service log.
 func (g *groupSpec) serve() error {
 	term := make(chan os.Signal, 1)
 	signal.Notify(term, unix.SIGTERM)
@@ -86,17 +90,18 @@ func (g *groupSpec) serve() error {
 	go func() {
 		for b := make([]byte, 16); ; {
 			if _, from, err := conn.ReadFromUDP(b); err == nil {
-				_, _ = conn.WriteToUDP([]byte(id), from) // the client asks again
+				_, _ = conn.WriteToUDP([]byte(id), from) // The client will retry.
 			}
 		}
 	}()
 	return g.waitForExit(id, term)
 }
 
-// registerInstance takes the lock of a new life, and writes down which others have theirs.
+// registerInstance creates and locks the file of a new instance, and logs its start together with the other
+// running instances of the group.
 func (g *groupSpec) registerInstance() (id string, err error) {
 	id = fmt.Sprintf("%s.%s.%d", g.name, localNodeName(), check.Now())
-	// Locked before it can be seen, and open until the process is gone.
+	// The file is locked before it appears in instancesDir, and stays open until the process exits.
 	fd, err := unix.Open(filepath.Join(nodeShared, id), unix.O_CREAT|unix.O_RDWR, 0o644)
 	if err != nil {
 		return "", err
@@ -110,7 +115,7 @@ func (g *groupSpec) registerInstance() (id string, err error) {
 	return id, appendLogEntry(nodeShared, e)
 }
 
-// waitForExit returns when the service has ended, in order or not.
+// waitForExit blocks until the service shuts down gracefully or simulates a crash, and logs that.
 func (g *groupSpec) waitForExit(id string, term <-chan os.Signal) error {
 	for {
 		select {
@@ -130,7 +135,7 @@ func (g *groupSpec) waitForExit(id string, term <-chan os.Signal) error {
 	}
 }
 
-// runProbe succeeds where the service of a group answers on this node: ask GROUP.
+// runProbe implements the lab program "ask GROUP", which succeeds if the group's service responds on this node.
 func runProbe() error {
 	conn, err := net.DialUDP("udp4", nil, &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: findGroup(os.Args[1]).port})
 	if err != nil {
@@ -139,11 +144,12 @@ func runProbe() error {
 	if _, err := conn.Write([]byte("?")); err != nil {
 		return err
 	}
-	_, err = conn.Read(make([]byte, 64)) // for as long as it takes, as such scripts do
+	_, err = conn.Read(make([]byte, 64)) // There is no timeout, as is typical of such scripts.
 	return err
 }
 
-// runClient asks every service at its address for ever, and writes down who answered.
+// runClient implements the lab program "client". It sends requests to the virtual IP of every script group
+// forever, and logs which instance responded.
 func runClient() error {
 	conn, err := net.ListenUDP("udp4", nil)
 	if err != nil {
@@ -153,7 +159,7 @@ func runClient() error {
 		for range time.Tick(requestInterval) {
 			for _, g := range scriptGroups {
 				to := netip.AddrPortFrom(netip.MustParseAddr(g.address), uint16(g.port))
-				_, _ = conn.WriteToUDPAddrPort([]byte("?"), to) // no answer is what it records
+				_, _ = conn.WriteToUDPAddrPort([]byte("?"), to) // A failure shows up as a missing response.
 			}
 		}
 	}()

@@ -11,9 +11,10 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// An administrator who knows nothing but what status prints, and does that to the letter.
+// This file simulates an administrator who knows only what status prints, and follows it literally.
 
-// remedyStep is one thing that a remedy asks for: a command line on a node, or with line "" that the node runs picket again.
+// A remedyStep is one step of a remedy: a shell command line to run on a node or, if line is empty, a request
+// to get picket running on that node again.
 type remedyStep struct{ node, line string }
 
 // The patterns accept the advice of this version and of the released ones. TestParseRemedyMatchesCatalogue checks them.
@@ -27,7 +28,8 @@ var (
 	reGroupName     = regexp.MustCompile(`of group (\w+)`)
 )
 
-// parseRemedy reads a remedy that status has printed on a node below a text.
+// parseRemedy returns the steps of the recommended action that status on a node printed for the problem
+// described by text.
 func parseRemedy(node, text, action string) []remedyStep {
 	if m := reShellCommand.FindStringSubmatch(action); m != nil {
 		return []remedyStep{{m[1], "export BY_HAND=1; " + m[2]}}
@@ -53,12 +55,12 @@ func parseRemedy(node, text, action string) []remedyStep {
 	return list
 }
 
-// advice is what status prints of troubles and conditions.
+// advice holds the problems and recommended actions in a status.
 type advice struct {
 	Troubles, Conditions []struct{ Text, Action string }
 }
 
-// recommendedSteps lists what status on a node asks for.
+// recommendedSteps returns the steps that status on a node recommends, without duplicates.
 func (lc *labCluster) recommendedSteps(ctx context.Context, node string) []remedyStep {
 	out, err := lc.PicketQuiet(ctx, node, "status", "--json")
 	var s struct {
@@ -67,7 +69,7 @@ func (lc *labCluster) recommendedSteps(ctx context.Context, node string) []remed
 	}
 	switch {
 	case err != nil:
-		return []remedyStep{{node: node}} // who cannot log in goes to the machine
+		return []remedyStep{{node: node}} // An administrator who cannot log in checks the machine.
 	case json.Unmarshal([]byte(out.Stdout), &s) != nil:
 		if strings.Contains(out.Stderr, "systemctl start picket") {
 			return []remedyStep{{node: node}}
@@ -87,7 +89,8 @@ func (lc *labCluster) recommendedSteps(ctx context.Context, node string) []remed
 	return list
 }
 
-// oldReleaseSteps is what the releases want after a failure, and do not print.
+// oldReleaseSteps returns the steps that earlier releases require after a failure but do not print. It returns
+// nothing once the upgrade has been finalized.
 func (lc *labCluster) oldReleaseSteps(node string) (list []remedyStep) {
 	for _, g := range scriptGroups {
 		if !lc.finalized.Load() {
@@ -116,7 +119,8 @@ func (lc *labCluster) performStep(ctx context.Context, s remedyStep) (string, er
 	return fmt.Sprintf("starts picket on %s: %v", s.node, lc.Lab.StartDaemon(ctx, s.node)), nil
 }
 
-// healthProblem says what keeps all from being well, by the client, the kernel and status; "" for nothing.
+// healthProblem describes why the cluster is not healthy, according to the client, the instance locks and
+// status. It returns "" if the cluster is healthy.
 func (lc *labCluster) healthProblem(ctx context.Context) string {
 	alive, _ := listInstances(lc.sharedDir())
 	for _, g := range lc.groups() {

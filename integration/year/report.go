@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// timeline tells a week: what was done, what services and machines did, and what status said when that changed.
+// timeline formats a week chronologically: the faults and remedies, the activity of services and machines, the
+// changes in status, and the violations.
 func (f *weekFacts) timeline(violations []violation) string {
 	var all []timedNote
 	add := func(at time.Duration, format string, args ...any) {
@@ -86,7 +87,7 @@ func (f *weekFacts) timeline(violations []violation) string {
 	return b.String()
 }
 
-// runStats counts what was played. It is safe for concurrent use.
+// runStats accumulates the statistics of all weeks. It is safe for concurrent use.
 type runStats struct {
 	mu                                                              sync.Mutex
 	weeks, oldReleaseWeeks, groupSeconds, unexcusedSeconds          int

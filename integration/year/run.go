@@ -16,11 +16,11 @@ import (
 	"github.com/picket-ha/picket/integration/stall"
 )
 
-// maxShrinkRuns bounds the plays of one shrinking.
+// maxShrinkRuns limits how many scenarios are run to shrink one failure.
 const maxShrinkRuns = 30
 
-// newTestEnv builds the programs that stories need below a directory. Today's picket is built with a clock that a story
-// can set, unless one is given.
+// newTestEnv builds the picket binaries that the scenarios need below dir. Unless picket names a binary, the
+// current version is built with a clock that events can shift.
 func newTestEnv(ctx context.Context, dir, picket, timing string, scenarios []scenario) (env *testEnv, cleanup func(), err error) {
 	env = &testEnv{binaries: map[string]string{"": picket}, timing: timing}
 	if picket == "" {
@@ -46,19 +46,20 @@ func newTestEnv(ctx context.Context, dir, picket, timing string, scenarios []sce
 	return env, watch.Close, nil
 }
 
-// weekResult is what came of a week.
+// A weekResult is the outcome of one week.
 type weekResult struct {
-	week       int // from 0
+	week       int // zero-based
 	facts      *weekFacts
 	violations []violation
-	// history is what this cluster has been through, and alone the week without those before it.
+	// history is the scenario that this cluster has run so far. weekOnly reproduces the week without the
+	// preceding ones.
 	history, weekOnly scenario
-	// cluster is where it happened, while whoever is told of it has not returned.
+	// cluster is valid only until the callback that received the result returns.
 	cluster *labCluster
 }
 
-// runScenario plays a story in a directory, and tells of each week. After a week that does not end well it goes on with a new
-// cluster.
+// runScenario runs a scenario in dir and calls onWeek after each week. If a week leaves the cluster unhealthy,
+// it continues with a new cluster.
 func (env *testEnv) runScenario(ctx context.Context, dir string, s scenario, onWeek func(weekResult)) error {
 	var lc *labCluster
 	var soFar scenario
@@ -98,16 +99,16 @@ func (env *testEnv) runScenario(ctx context.Context, dir string, s scenario, onW
 	return lc.close()
 }
 
-// violatesRule reports whether a story breaks a rule.
+// violatesRule runs a scenario and reports whether it violates a rule.
 func (env *testEnv) violatesRule(ctx context.Context, dir string, s scenario, rule string) bool {
 	broken := false
-	_ = env.runScenario(ctx, dir, s, func(v weekResult) { // what cannot be played has not failed
+	_ = env.runScenario(ctx, dir, s, func(v weekResult) { // A scenario that cannot be run does not count as a violation.
 		broken = broken || slices.ContainsFunc(v.violations, func(x violation) bool { return x.rule == rule })
 	})
 	return broken
 }
 
-// formatScenario is the week as a story that can be played again, with what came of it.
+// formatScenario returns s as a scenario file that starts with the week's violations as comments.
 func (v weekResult) formatScenario(s scenario) string {
 	var b strings.Builder
 	for _, x := range v.violations {
@@ -116,7 +117,8 @@ func (v weekResult) formatScenario(s scenario) string {
 	return b.String() + s.String()
 }
 
-// save writes down a week that failed: its story, its time line, and what the daemons have logged in it.
+// save writes the scenario and the timeline of a failed week to dir, along with the last 2000 lines of each
+// daemon and PostgreSQL log.
 func (v weekResult) save(dir string) error {
 	errs := []error{os.MkdirAll(dir, 0o755)}
 	files := map[string]string{"week.story": v.formatScenario(v.weekOnly), "timeline.txt": v.facts.timeline(v.violations)}

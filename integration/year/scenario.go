@@ -8,42 +8,45 @@ import (
 	"time"
 )
 
-// scenario is what happens to one cluster: a year, or the little of it that shows a fault.
+// A scenario describes a cluster and the events that happen to it. It is either a generated year or a short
+// sequence that reproduces a bug.
 type scenario struct {
-	// witnessNode makes node3 a witness.
+	// witnessNode makes node3 a witness node.
 	witnessNode bool
-	// witnessKind makes it a site of two machines, and says where they have their third vote.
+	// witnessKind, if set, selects a two-node cluster with that kind of witness.
 	witnessKind string
-	// release is the commit that the cluster is made with; "" for today's.
+	// release is the commit of the version that the cluster is created with, or "" for the current version.
 	release string
 	// postgres adds the PostgreSQL group: at the start, or after the upgrade from release has been finalized.
 	postgres bool
-	// placement says where groups are moved before it begins.
+	// placement maps groups to the nodes to which they are moved before the first week.
 	placement map[string]string
 	weeks     []week
 }
 
-// week is troubles that overlap, in the order of their beginnings. After them all has to be well again.
+// A week is a list of overlapping events, sorted by start time. The cluster must become healthy again after the
+// last one.
 type week []event
 
-// event is one trouble.
+// An event is one planned fault or administrative action.
 type event struct {
-	at    time.Duration // since the week began
+	at    time.Duration // since the start of the week
 	kind  string
 	group string
-	// target is a node, or a role that is looked up when the time has come: see roles.
+	// target is a node name, or one of roles, which is resolved when the event starts.
 	target   string
 	duration time.Duration
-	// variant chooses among the variants of the kind.
+	// variant selects among the variants of the kind.
 	variant int
 }
 
-// Roles of nodes. A role holds when other events are taken out of a story, and a name does not.
+// The roles by which an event can select its node. Unlike a node name, a role keeps its meaning when other
+// events are removed from a scenario.
 const (
-	roleOwner  = "owner"  // where clients last reached the group
-	roleSpare  = "spare"  // another member
-	roleLeader = "leader" // whom status last called so
-	roleSame   = "same"   // the node of the event before
+	roleOwner  = "owner"  // the node on which the client last reached the group
+	roleSpare  = "spare"  // a member other than the owner
+	roleLeader = "leader" // the leader according to the latest status
+	roleSame   = "same"   // the node of the preceding event
 )
 
 var roles = []string{roleOwner, roleSpare, roleLeader, roleSame}
@@ -52,7 +55,7 @@ func (e event) String() string {
 	return fmt.Sprintf("%7s %-24s %-3s %-6s %6s %d", e.at, e.kind, e.group, e.target, e.duration, e.variant)
 }
 
-// String is the form that parseScenario reads.
+// String returns the scenario in the format that parseScenario reads.
 func (s scenario) String() string {
 	var b strings.Builder
 	if s.witnessNode {
@@ -81,10 +84,11 @@ func (s scenario) String() string {
 	return b.String()
 }
 
-// countEvents counts the events of all weeks.
+// countEvents returns the number of events in all weeks.
 func (s scenario) countEvents() int { return len(slices.Concat(s.weeks...)) }
 
-// parseScenario reads a story. What follows a # is a comment.
+// parseScenario parses the text of a scenario file, in which # starts a comment. name is used in error
+// messages.
 func parseScenario(name, text string) (scenario, error) {
 	var s scenario
 	for i, line := range strings.Split(text, "\n") {

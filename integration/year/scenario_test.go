@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A seed gives the same year again, whatever its length, and the story reads as it was written.
+// TestGenerateYearIsDeterministic checks that a seed yields the same weeks regardless of the length of the
+// year, and that a printed scenario parses to the same value.
 func TestGenerateYearIsDeterministic(t *testing.T) {
 	for seed := range uint64(12) {
 		s := generateYear(seed, weeksPerYear)
@@ -24,7 +25,8 @@ func TestGenerateYearIsDeterministic(t *testing.T) {
 	}
 }
 
-// Two machines live through the year of the same seed, and through more.
+// TestGeneratePairYear checks that a two-node year has more events than the three-node year of the same seed,
+// and that it survives printing and parsing.
 func TestGeneratePairYear(t *testing.T) {
 	for _, witnessKind := range witnessKinds {
 		s := generatePairYear(witnessKind, 1, weeksPerYear)
@@ -37,7 +39,8 @@ func TestGeneratePairYear(t *testing.T) {
 	}
 }
 
-// Every kind comes up, and families as often as they are reported.
+// TestFamilyWeights checks that every kind is drawn, and that frequently reported families are drawn more
+// often.
 func TestFamilyWeights(t *testing.T) {
 	count := map[string]int{}
 	for seed := range uint64(20) {
@@ -79,7 +82,8 @@ func TestParseScenarioErrors(t *testing.T) {
 	}
 }
 
-// What needs two events shrinks to those, also where they are weeks apart.
+// TestShrink checks that a failure that needs two events shrinks to those two, even if they are in different
+// weeks.
 func TestShrink(t *testing.T) {
 	year := generateYear(1, 3)
 	year.placement = map[string]string{"web": "node2"}

@@ -17,35 +17,38 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// Names in the directory that nodes and judges share.
+// Names of the entries in the directory that the nodes share with the test.
 const (
 	serviceLogFile = "diary.jsonl"
-	// instancesDir has a file for each life of a service, which it keeps locked: so the kernel says who lives.
+	// instancesDir has one file for each service instance. The instance keeps its file locked, so the kernel
+	// knows which instances are running.
 	instancesDir = "lives"
 )
 
-// What an entry of the diary says.
+// The types of entries in the service log.
 const (
-	entryStarted    = "begin"       // the service has its data
-	entryStopping   = "stopping"    // it was asked to end
-	entryExited     = "end"         // it has written everything out
-	entryCrashed    = "crash"       // it dies of its own faults
-	entryKilled     = "I am killed" // written for it, where it is gone without another last word
-	entryStopAction = "stop"        // the stop of its script was called
-	entryResponse   = "answer"      // the client was answered
+	entryStarted    = "begin"       // the service has opened its data
+	entryStopping   = "stopping"    // the service received SIGTERM
+	entryExited     = "end"         // the service flushed its data and exited
+	entryCrashed    = "crash"       // the service exited because of its own failure
+	entryKilled     = "I am killed" // written by followServiceLog for an instance that vanished
+	entryStopAction = "stop"        // the script's stop action was called
+	entryResponse   = "answer"      // the client received a response
 	entryLocalAck   = "local ack"   // PostgreSQL acknowledged a row to the writer on its own node
 )
 
-// logEntry is a line of the diary that services, scripts and the client write.
+// A logEntry is one line of the service log, a shared file to which the services, their scripts and the client
+// append.
 type logEntry struct {
-	T     int64  `json:"t"` // check.Now
+	T int64 `json:"t"` // a value of check.Now
+	// Word is the type of the entry, such as entryStarted.
 	Word  string `json:"word"`
 	Group string `json:"group"`
-	// Life is one process of the service, as GROUP.NODE.TIME.
+	// Life identifies the service instance, in the form GROUP.NODE.TIME.
 	Life   string `json:"life,omitempty"`
 	Node   string `json:"node,omitempty"`
 	ByHand bool   `json:"by_hand,omitempty"`
-	// Beside lists the other lives of the group at a beginning.
+	// Beside lists the other instances of the group that were running. It is set only for entryStarted.
 	Beside []string `json:"beside,omitempty"`
 	// Row is the number of a row that PostgreSQL acknowledged, and Sent is the value of check.Now before it was sent. Life then
 	// identifies one promotion of one server.
@@ -53,14 +56,15 @@ type logEntry struct {
 	Sent int64 `json:"sent,omitempty"`
 }
 
-// newInstanceEntry is an entry about a life.
+// newInstanceEntry returns an entry of the given type for the instance with the given ID.
 func newInstanceEntry(id, entryType string) logEntry {
 	group, rest, _ := strings.Cut(id, ".")
 	node, _, _ := strings.Cut(rest, ".")
 	return logEntry{Word: entryType, Group: group, Node: node, Life: id}
 }
 
-// appendLogEntry appends an entry with one write, so that those of several writers do not mix.
+// appendLogEntry timestamps e and appends it to the service log in the directory shared. It uses a single
+// write, so that entries from concurrent processes do not interleave.
 func appendLogEntry(shared string, e logEntry) error {
 	e.T = check.Now()
 	line, err := json.Marshal(e)
@@ -75,13 +79,14 @@ func appendLogEntry(shared string, e logEntry) error {
 	return errors.Join(err, f.Close())
 }
 
-// listInstances lists the lives that run now, and those whose files are left.
+// listInstances returns the IDs of the running instances, and of those that have exited but still have a lock
+// file.
 func listInstances(shared string) (alive, dead []string) {
-	list, _ := os.ReadDir(filepath.Join(shared, instancesDir)) // none has begun yet
+	list, _ := os.ReadDir(filepath.Join(shared, instancesDir)) // It may not exist yet.
 	for _, d := range list {
 		f, err := os.Open(filepath.Join(shared, instancesDir, d.Name()))
 		if err != nil {
-			continue // buried meanwhile
+			continue // followServiceLog has just removed it.
 		}
 		if unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil {
 			alive = append(alive, d.Name())
@@ -93,7 +98,8 @@ func listInstances(shared string) (alive, dead []string) {
 	return alive, dead
 }
 
-// followServiceLog passes on each entry until ctx ends, and writes the last word of services that were killed.
+// followServiceLog calls handle for each entry of the service log until ctx is done. It also removes the lock
+// files of dead instances, and appends entryKilled for those that did not log their exit.
 func followServiceLog(ctx context.Context, shared string, handle func(logEntry)) error {
 	f, err := os.OpenFile(filepath.Join(shared, serviceLogFile), os.O_CREATE|os.O_RDONLY, 0o644)
 	if err != nil {
@@ -102,7 +108,8 @@ func followServiceLog(ctx context.Context, shared string, handle func(logEntry))
 	defer f.Close()
 	r, line, loggedExit := bufio.NewReader(f), []byte{}, map[string]bool{}
 	for sleep(ctx, 100*time.Millisecond) {
-		_, dead := listInstances(shared) // before the reading: what they have written is in the file then
+		// List the dead instances before reading the log, so that all of their entries are already in the file.
+		_, dead := listInstances(shared)
 		for {
 			chunk, err := r.ReadBytes('\n')
 			if line = append(line, chunk...); errors.Is(err, io.EOF) {
@@ -130,7 +137,7 @@ func followServiceLog(ctx context.Context, shared string, handle func(logEntry))
 	return nil
 }
 
-// sleep reports whether the time has passed before ctx ended.
+// sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():

@@ -5,11 +5,13 @@ import (
 	"time"
 )
 
-// shrink finds a short story that still fails, from one that does. It plays stories by fails, and no more than tries.
+// shrink reduces the failing scenario s to a short one that still fails. It calls fails to run a candidate, at
+// most tries times.
 //
-// It begins with the last week alone, since each week ends with all being well, and takes earlier ones only where that
-// does not fail. Then it leaves out ever smaller parts (Zeller and Hildebrandt's ddmin), and at last time in which nothing
-// happens. The result is false where the story did not fail again.
+// It first tries lastWeek alone, because every week ends with a healthy cluster, and includes the earlier weeks
+// only if that does not fail. It then removes ever smaller ranges of events (Zeller and Hildebrandt's ddmin),
+// and finally the initial placement and idle time. The second result is false if the failure could not be
+// reproduced.
 func shrink(s scenario, lastWeek scenario, tries int, fails func(scenario) bool) (scenario, bool) {
 	try := func(s scenario) bool {
 		tries--
@@ -17,7 +19,7 @@ func shrink(s scenario, lastWeek scenario, tries int, fails func(scenario) bool)
 	}
 	failsAlone := try(lastWeek)
 	switch {
-	case failsAlone || try(lastWeek): // a race may need a second play
+	case failsAlone || try(lastWeek): // A race may need a second run.
 		s = lastWeek
 	case len(s.weeks) == 1 || !try(s):
 		return lastWeek, false
@@ -46,7 +48,8 @@ func shrink(s scenario, lastWeek scenario, tries int, fails func(scenario) bool)
 	return s, true
 }
 
-// withoutEvents is the story without some of its events, counted through all weeks.
+// withoutEvents returns s without the events whose indexes, counted across all weeks, are in [from, to). It
+// drops weeks that become empty.
 func (s scenario) withoutEvents(from, to int) scenario {
 	var weeks []week
 	i := 0
@@ -60,7 +63,7 @@ func (s scenario) withoutEvents(from, to int) scenario {
 	return s
 }
 
-// withoutIdleStart is the story with each week beginning after a second.
+// withoutIdleStart returns s with each week shifted so that its first event occurs after at most one second.
 func (s scenario) withoutIdleStart() scenario {
 	s.weeks = slices.Clone(s.weeks)
 	for i, w := range s.weeks {

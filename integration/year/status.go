@@ -10,11 +10,11 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// statusSample is what picket status and picket why reported on a node. The types below repeat the documented JSON, because the
-// judges link nothing of picket.
+// A statusSample is what picket status and picket why reported on a node. The types below repeat the documented
+// JSON, because the checkers import no picket code.
 type statusSample struct {
 	node     string
-	from, to int64 // check.Now
+	from, to int64 // values of check.Now
 	statusReport
 	// why explains one group or node. It was requested between from and to as well.
 	why explanation
@@ -31,7 +31,7 @@ type statusReport struct {
 	Lately                []incident
 }
 
-// statement is a headline, a trouble or a condition.
+// A statement is a headline, or an element of the troubles or conditions in the status.
 type statement struct {
 	Code, State, Text, Detail, Action, Risky string
 	Groups                                   []string
@@ -59,7 +59,8 @@ type explanation struct {
 
 type explanationLine struct{ Name, Verdict, Text string }
 
-// sampleStatus asks a node for its status and for an explanation of one subject. ok is false if the node is off.
+// sampleStatus queries a node for its status and for an explanation of one subject. ok is false if the node is
+// off.
 func (lc *labCluster) sampleStatus(ctx context.Context, node, subject string) (sample statusSample, ok bool) {
 	sample = statusSample{node: node, from: check.Now()}
 	out, err := lc.Lab.Run(ctx, node, "sh", "-c", "picket status --json && picket why --json "+subject)
@@ -72,13 +73,15 @@ func (lc *labCluster) sampleStatus(ctx context.Context, node, subject string) (s
 	return sample, err == nil
 }
 
-// isCurrent reports whether status speaks for the cluster, and not only for a node that knows that its view may be stale.
+// isCurrent reports whether the sample describes the cluster, as opposed to a local view that the node knows
+// may be stale.
 func (s statusSample) isCurrent() bool {
 	stale := func(c statement) bool { return c.Code == "CATCHING_UP" || c.Code == "STATUS_UNCONFIRMED" }
 	return s.State != "no-quorum" && s.Source == "leader" && !slices.ContainsFunc(s.Conditions, stale)
 }
 
-// worstState returns the worst thing that status says about the service of a group: down, unknown, danger or nothing.
+// worstState returns the worst state that the sample reports for the service of a group: "down", "unknown",
+// "danger" or "".
 func (s statusSample) worstState(group string) string {
 	for _, state := range []string{"down", "unknown", "danger"} {
 		if slices.ContainsFunc(s.Troubles, func(t statement) bool { return t.State == state && slices.Contains(t.Groups, group) }) {
@@ -95,7 +98,7 @@ func (s statusSample) group(name string) groupReport {
 	return groupReport{}
 }
 
-// summary is the look in one line.
+// summary returns the state and the first headline on one line.
 func (s statusSample) summary() string {
 	if len(s.Headlines) == 0 {
 		return s.State

@@ -13,22 +13,25 @@ import (
 )
 
 const (
-	// After the last trouble the administrator comes at once where all services are served. Else he comes late, or he
-	// would hide that picket does not serve what it could.
+	// adminDelay is how long after the last fault the administrator waits while a service is down. Acting
+	// sooner would hide that picket fails to recover a service automatically. The administrator acts at once if
+	// all services are up or a fault needs a remedy.
 	adminDelay = recoveryBound + 5*time.Second
-	// adviceInterval is how often he reads status; recoveryTimeout is when he has had enough.
+	// adviceInterval is how often the administrator reads status. recoveryTimeout is when the administrator
+	// gives up.
 	adviceInterval  = 2 * time.Second
 	recoveryTimeout = 100 * time.Second
-	// upgradeDelay is when he goes on with an upgrade that is half done: a release does not see all that today's version does.
+	// upgradeDelay is when the administrator completes a partial upgrade, because an earlier release does not
+	// detect every problem that the current version does.
 	upgradeDelay = 30 * time.Second
-	// stableTime is how long all has to stay well.
+	// stableTime is how long the cluster must stay healthy before a week ends.
 	stableTime = 3 * time.Second
 )
 
-// weekRunner is a week that is being played.
+// A weekRunner holds the state of a week in progress.
 type weekRunner struct {
 	*labCluster
-	start int64 // check.Now
+	start int64 // a value of check.Now
 
 	mu       sync.Mutex
 	faults   []*fault
@@ -39,7 +42,8 @@ type weekRunner struct {
 
 func (wr *weekRunner) elapsed() time.Duration { return time.Duration(check.Now() - wr.start) }
 
-// runWeek plays a week, has it mended, and returns what was seen.
+// runWeek injects the events of a week, lets the administrator repair the cluster, and returns the
+// observations.
 func (lc *labCluster) runWeek(ctx context.Context, events week) (*weekFacts, error) {
 	wr := &weekRunner{labCluster: lc, start: check.Now(), inUse: map[string]bool{}}
 	f := &weekFacts{wallStart: time.Now(), nodes: lc.Nodes, members: lc.members, witnessKind: lc.witnessKind, ranOldRelease: !lc.finalized.Load(), placement: map[string]string{}}
@@ -75,13 +79,13 @@ func (lc *labCluster) runWeek(ctx context.Context, events week) (*weekFacts, err
 	return f, wr.collectFacts(ctx, f)
 }
 
-// resolveTarget finds the node of an event.
+// resolveTarget returns the node that an event affects. previous is the node of the preceding event.
 func (wr *weekRunner) resolveTarget(e event, previous string) string {
 	active := wr.observer.owner(e.group)
 	switch {
 	case slices.Contains(wr.Nodes, e.target):
 		return e.target
-	case slices.Contains(nodeNames, e.target): // two machines have no node3
+	case slices.Contains(nodeNames, e.target): // A two-node cluster has no node3.
 		return wr.Nodes[e.variant%len(wr.Nodes)]
 	case e.target == roleLeader:
 		return wr.observer.leader()
@@ -89,12 +93,12 @@ func (wr *weekRunner) resolveTarget(e event, previous string) string {
 		return previous
 	case e.target == roleSpare:
 		others := slices.DeleteFunc(slices.Clone(findGroup(e.group).nodes), func(n string) bool { return n == active || !slices.Contains(wr.members, n) })
-		return others[e.variant/8%len(others)] // mostly the one that would take over
+		return others[e.variant/8%len(others)] // Usually choose the node that the group would fail over to.
 	}
 	return active
 }
 
-// claimedParts names what a turn changes.
+// claimedParts returns the parts of nodes that an event changes, each in the form "NODE PART".
 func claimedParts(t *eventTask) (list []string) {
 	k := findKind(t.kind)
 	for _, part := range strings.Fields(k.uses) {
@@ -107,7 +111,8 @@ func claimedParts(t *eventTask) (list []string) {
 	return list
 }
 
-// tryBeginFault notes that a trouble begins, unless another has what it would change.
+// tryBeginFault records the start of a fault and claims the parts that it changes. It returns nil if another
+// fault has claimed any of them.
 func (wr *weekRunner) tryBeginFault(t *eventTask) *fault {
 	wr.mu.Lock()
 	defer wr.mu.Unlock()
@@ -122,7 +127,8 @@ func (wr *weekRunner) tryBeginFault(t *eventTask) *fault {
 	return flt
 }
 
-// injectFault plays a turn, and notes when it was over.
+// injectFault runs an event and records its result. A fault that needs a remedy keeps its claims and gets no
+// end time, unless picket refused its command.
 func (wr *weekRunner) injectFault(t *eventTask, flt *fault) {
 	err := findKind(t.kind).inject(t)
 	wr.mu.Lock()
@@ -135,7 +141,7 @@ func (wr *weekRunner) injectFault(t *eventTask, flt *fault) {
 	}
 }
 
-// pendingFault names a trouble that is still being played, or undone.
+// pendingFault describes a fault that is still being injected or undone. It returns "" if there is none.
 func (wr *weekRunner) pendingFault() string {
 	wr.mu.Lock()
 	defer wr.mu.Unlock()
@@ -147,7 +153,8 @@ func (wr *weekRunner) pendingFault() string {
 	return ""
 }
 
-// recoverCluster follows the remedies until all is well, or says what is not when the administrator gives up.
+// recoverCluster plays the administrator, who applies the recommended remedies until the cluster is healthy. It
+// returns "" on success, or the remaining problem after recoveryTimeout.
 func (wr *weekRunner) recoverCluster(ctx context.Context) string {
 	began, healthySince := wr.elapsed(), never
 	for round := 0; ctx.Err() == nil; round++ {
@@ -194,8 +201,8 @@ func (wr *weekRunner) recoverCluster(ctx context.Context) string {
 	return ctx.Err().Error()
 }
 
-// retryRefused notes a refusal if a node still recommends a command that was just refused, and it is refused again. The
-// first refusal alone shows nothing, because the state may have changed since status was read.
+// retryRefused records a refusal if a node still recommends a command that was just refused, and it is refused
+// again. The first refusal alone proves nothing, because the state may have changed since status was read.
 func (wr *weekRunner) retryRefused(ctx context.Context, node string, s remedyStep) {
 	if !slices.Contains(wr.recommendedSteps(ctx, node), s) {
 		return
@@ -207,7 +214,8 @@ func (wr *weekRunner) retryRefused(ctx context.Context, node string, s remedySte
 	}
 }
 
-// isKeptDown reports whether a colleague has stopped the machine or the daemon of a node, and is not done with it.
+// isKeptDown reports whether an unfinished event has taken down the machine or the daemon of a node, in which
+// case the administrator must not bring it back.
 func (wr *weekRunner) isKeptDown(node string) bool {
 	wr.mu.Lock()
 	defer wr.mu.Unlock()
@@ -216,14 +224,14 @@ func (wr *weekRunner) isKeptDown(node string) bool {
 	})
 }
 
-// awaitsRemedy reports whether there was a trouble that only a remedy ends.
+// awaitsRemedy reports whether the week had a fault that only a remedy ends.
 func (wr *weekRunner) awaitsRemedy() bool {
 	wr.mu.Lock()
 	defer wr.mu.Unlock()
 	return slices.ContainsFunc(wr.faults, func(flt *fault) bool { return flt.to == never && flt.done })
 }
 
-// collectFacts completes the facts with what the observers have seen.
+// collectFacts completes f with the week's faults, remedies and observations.
 func (wr *weekRunner) collectFacts(ctx context.Context, f *weekFacts) error {
 	h, err := wr.Lab.History(ctx)
 	if err != nil {
@@ -239,7 +247,7 @@ func (wr *weekRunner) collectFacts(ctx context.Context, f *weekFacts) error {
 	}
 	f.loadServiceLog(entries)
 	if f.db != nil {
-		_, wr.db.acks = f.db.splitAcks() // A missing row is judged only once.
+		_, wr.db.acks = f.db.splitAcks() // Report a missing row only once.
 	}
 	f.loadLabRecords(h.Window(wr.start, 0).Records)
 	rep := check.Run(h, check.Options{Since: wr.start, MaxGap: 5 * time.Second, LockGrace: time.Second})

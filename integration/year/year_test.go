@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// runScenarios plays stories side by side.
+// runScenarios runs scenarios as parallel subtests.
 func runScenarios(t *testing.T, names []string, scenarios []scenario) {
 	env, cleanup, err := newTestEnv(t.Context(), t.TempDir(), "", relaxedTiming, scenarios)
 	if errors.Is(err, history.ErrCommitNotFound) {
@@ -28,7 +28,7 @@ func runScenarios(t *testing.T, names []string, scenarios []scenario) {
 		t.Fatal(err)
 	}
 	t.Cleanup(cleanup)
-	labs := make(chan struct{}, 3) // each takes a quarter of a processor
+	labs := make(chan struct{}, 3) // Each lab needs about a quarter of a CPU.
 	for i, s := range scenarios {
 		t.Run(names[i], func(t *testing.T) {
 			t.Parallel()
@@ -80,7 +80,7 @@ func TestYear(t *testing.T) {
 	runScenarios(t, names, scenarios)
 }
 
-// What years have found stays mended.
+// TestRegressions checks that the scenarios in testdata, which reproduce earlier bugs, violate no rule.
 func TestRegressions(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.story")
 	if err != nil || len(files) == 0 {

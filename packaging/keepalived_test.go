@@ -17,7 +17,7 @@ import (
 // TestKeepalivedScript: a check runs where its command succeeds, once it was started; notify programs are run as it
 // starts and stops. Beside keepalived nothing was started, and the command alone tells.
 func TestKeepalivedScript(t *testing.T) {
-	if !testns.Apart(t, unix.CLONE_NEWNS) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
 	}
 	dir := t.TempDir()

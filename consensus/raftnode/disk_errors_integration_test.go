@@ -179,7 +179,7 @@ func fillFileSystem(t *testing.T, dir string) {
 // until there is space again, and that no committed entry is lost.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
-	if !testns.Apart(t, unix.CLONE_NEWNS) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
 	}
 	base := filepath.Join(t.TempDir(), "lib")
@@ -211,7 +211,7 @@ func TestFullDisk(t *testing.T) {
 // file system as full. A thin pool can be full while the file system on it still has free space.
 func TestDiskErrorAdviceForNoSpace(t *testing.T) {
 	t.Parallel()
-	if !testns.Apart(t, unix.CLONE_NEWNS) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
 	}
 	dir := t.TempDir()
@@ -240,7 +240,7 @@ func TestFsyncError(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to mount a file system on a loop device")
 	}
-	if !testns.Apart(t, unix.CLONE_NEWNS) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
 	}
 	base := t.TempDir()
@@ -300,7 +300,7 @@ func TestInjectedFsyncError(t *testing.T) {
 // that the log it would have replaced stays intact.
 func TestFullDiskAtSnapshot(t *testing.T) {
 	t.Parallel()
-	if !testns.Apart(t, unix.CLONE_NEWNS) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
 	}
 	inBubble(t, func(t *testing.T) {
@@ -338,7 +338,7 @@ func TestFullDiskAtSnapshot(t *testing.T) {
 // unmounted, because it could return later with an outdated store.
 func TestRecreateRefusesOtherFileSystem(t *testing.T) {
 	t.Parallel()
-	if !testns.Apart(t, unix.CLONE_NEWNS) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
 	}
 	inBubble(t, func(t *testing.T) {

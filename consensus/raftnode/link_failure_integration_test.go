@@ -34,7 +34,7 @@ func withFirewall(t *testing.T) bool {
 			t.Skipf("needs %s to cut a link: %v", tool, err)
 		}
 	}
-	if !testns.Apart(t, unix.CLONE_NEWNET) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNET) {
 		return false
 	}
 	mustRun(t, "ip", "link", "set", "lo", "up")

@@ -23,7 +23,7 @@ import (
 // node needs to release all of its resource groups.
 func TestReserve(t *testing.T) {
 	t.Parallel()
-	if !testns.Apart(t, unix.CLONE_NEWNS) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
 	}
 	sizes := map[string]int64{"tmpfs": 24 << 20, "ext4": 64 << 20}

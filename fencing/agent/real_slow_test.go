@@ -26,7 +26,7 @@ func TestPDU(t *testing.T) {
 	t.Parallel()
 	requirePrograms(t, "fence_apc_snmp", "snmpd", "snmpget")
 	if os.Geteuid() == 0 { // As root, the SNMP secrets are written to /run.
-		if !testns.Apart(t, unix.CLONE_NEWNS) {
+		if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 			return
 		}
 		if err := unix.Mount("none", "/run", "tmpfs", 0, "mode=755"); err != nil {

@@ -74,7 +74,7 @@ func newTestLab(t *testing.T, names []string) *lab {
 	if os.Getuid() != 0 {
 		t.Skip("a Debian in namespaces takes root")
 	}
-	if !testns.Apart(t, unix.CLONE_NEWNS) { // for the mounts that outlive a machine
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) { // for the mounts that outlive a machine
 		return nil
 	}
 	dir := t.TempDir()

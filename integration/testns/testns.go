@@ -22,30 +22,30 @@ type NS struct {
 func New(t testing.TB) *NS {
 	t.Helper()
 	runtime.LockOSThread()
-	home, err := netns.Get()
+	original, err := netns.Get()
 	if err != nil {
 		runtime.UnlockOSThread()
 		t.Skipf("needs network namespaces: %v", err)
 	}
-	defer home.Close()
-	made, err := netns.New()
+	defer original.Close()
+	created, err := netns.New()
 	if err != nil {
 		runtime.UnlockOSThread()
 		t.Skipf("needs network namespaces (root, or unshare -Urn): %v", err)
 	}
-	if err := netns.Set(home); err != nil {
+	if err := netns.Set(original); err != nil {
 		// The thread stays locked and dies with this goroutine.
 		t.Fatalf("cannot return to the first namespace: %v", err)
 	}
 	runtime.UnlockOSThread()
-	h, err := netlink.NewHandleAt(made, unix.NETLINK_ROUTE)
+	h, err := netlink.NewHandleAt(created, unix.NETLINK_ROUTE)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &NS{Handle: made, Link: h}
+	n := &NS{Handle: created, Link: h}
 	t.Cleanup(func() {
 		h.Close()
-		_ = made.Close()
+		_ = created.Close()
 	})
 	n.Up(t, "lo")
 	return n
@@ -54,17 +54,17 @@ func New(t testing.TB) *NS {
 // Do runs f on a thread inside the namespace.
 func (n *NS) Do(f func() error) error {
 	runtime.LockOSThread()
-	home, err := netns.Get()
+	original, err := netns.Get()
 	if err != nil {
 		return err
 	}
-	defer home.Close()
+	defer original.Close()
 	if err := netns.Set(n.Handle); err != nil {
 		return err
 	}
 	err = f()
-	if back := netns.Set(home); back != nil {
-		return back // the thread stays locked on purpose
+	if restoreErr := netns.Set(original); restoreErr != nil {
+		return restoreErr // the thread stays locked on purpose
 	}
 	runtime.UnlockOSThread()
 	return err
@@ -88,15 +88,15 @@ func Veth(t testing.TB, a *NS, aName, aAddr string, b *NS, bName, bAddr string) 
 }
 
 // Up sets an interface up.
-func (n *NS) Up(t testing.TB, name string) { t.Helper(); n.set(t, name, n.Link.LinkSetUp) }
+func (n *NS) Up(t testing.TB, name string) { t.Helper(); n.withLink(t, name, n.Link.LinkSetUp) }
 
 // Down sets an interface down.
-func (n *NS) Down(t testing.TB, name string) { t.Helper(); n.set(t, name, n.Link.LinkSetDown) }
+func (n *NS) Down(t testing.TB, name string) { t.Helper(); n.withLink(t, name, n.Link.LinkSetDown) }
 
 // Del deletes an interface.
-func (n *NS) Del(t testing.TB, name string) { t.Helper(); n.set(t, name, n.Link.LinkDel) }
+func (n *NS) Del(t testing.TB, name string) { t.Helper(); n.withLink(t, name, n.Link.LinkDel) }
 
-func (n *NS) set(t testing.TB, name string, f func(netlink.Link) error) {
+func (n *NS) withLink(t testing.TB, name string, f func(netlink.Link) error) {
 	t.Helper()
 	l, err := n.Link.LinkByName(name)
 	if err == nil {
@@ -110,16 +110,16 @@ func (n *NS) set(t testing.TB, name string, f func(netlink.Link) error) {
 // AddrAdd gives an interface an address such as 10.0.0.1/24.
 func (n *NS) AddrAdd(t testing.TB, name, addr string) {
 	t.Helper()
-	n.set(t, name, func(l netlink.Link) error { return n.Link.AddrAdd(l, parse(t, addr)) })
+	n.withLink(t, name, func(l netlink.Link) error { return n.Link.AddrAdd(l, parseAddr(t, addr)) })
 }
 
 // AddrDel takes an address away.
 func (n *NS) AddrDel(t testing.TB, name, addr string) {
 	t.Helper()
-	n.set(t, name, func(l netlink.Link) error { return n.Link.AddrDel(l, parse(t, addr)) })
+	n.withLink(t, name, func(l netlink.Link) error { return n.Link.AddrDel(l, parseAddr(t, addr)) })
 }
 
-func parse(t testing.TB, addr string) *netlink.Addr {
+func parseAddr(t testing.TB, addr string) *netlink.Addr {
 	t.Helper()
 	ip, ipnet, err := net.ParseCIDR(addr)
 	if err != nil {

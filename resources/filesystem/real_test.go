@@ -34,7 +34,7 @@ var errNoMountNamespace = errors.New("needs root, for a mount table of its own")
 
 func TestMain(m *testing.M) {
 	if os.Geteuid() == 0 {
-		errNoMountNamespace = testns.Program(unix.CLONE_NEWNS)
+		errNoMountNamespace = testns.ReexecMain(unix.CLONE_NEWNS)
 	}
 	os.Exit(m.Run())
 }

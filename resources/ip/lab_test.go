@@ -59,7 +59,7 @@ func (r *testNode) addAddr(name, cidr, label string) {
 
 func TestMain(m *testing.M) {
 	if os.Geteuid() != 0 {
-		_ = testns.Program(unix.CLONE_NEWNET | unix.CLONE_NEWNS) // If this fails, each test reports the problem itself.
+		_ = testns.ReexecMain(unix.CLONE_NEWNET | unix.CLONE_NEWNS) // If this fails, each test reports the problem itself.
 	}
 	goleak.VerifyTestMain(m)
 }

@@ -303,7 +303,7 @@ func TestDebianAgents(t *testing.T) {
 // caller is that inner run. The inner run gets an empty /run and /var/log, to which Debian's agents write, and
 // links to the system programs that they look for.
 func runInNamespaces(t *testing.T) bool {
-	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET) {
 		return false
 	}
 	for _, dir := range []string{"/run", "/var/log"} {

@@ -138,7 +138,7 @@ func newPair(t *testing.T) *testPair {
 	if len(programs) == 0 || os.Getuid() != 0 {
 		t.Skip("needs root, and Debian's postgresql; make test provides it")
 	}
-	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC) {
 		return nil
 	}
 	p := &testPair{T: t, view: resources.View{Format: state.Format}, version: int(parseInt(strings.Split(programs[0], "/")[4]))}

@@ -17,7 +17,7 @@ import (
 // TestLoginEndsWithGroupMembership checks that a login ends when its creator leaves the operators group or is
 // deleted. The test mounts a private user database and edits it as gpasswd and userdel would.
 func TestLoginEndsWithGroupMembership(t *testing.T) {
-	if !testns.Apart(t, unix.CLONE_NEWNS) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
 	}
 	dir := t.TempDir()

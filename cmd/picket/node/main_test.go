@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	if order := os.Getenv(killedJoinEnv); order != "" {
 		os.Exit(runKilledJoin(order))
 	}
-	if errNoNamespaces = testns.Program(unix.CLONE_NEWNET | unix.CLONE_NEWNS); errNoNamespaces != nil {
+	if errNoNamespaces = testns.ReexecMain(unix.CLONE_NEWNET | unix.CLONE_NEWNS); errNoNamespaces != nil {
 		goleak.VerifyTestMain(m)
 		return
 	}

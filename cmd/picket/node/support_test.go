@@ -273,7 +273,7 @@ alerts:
 func TestSupport(t *testing.T) {
 	t.Parallel()
 	needNetns(t)
-	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET) {
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET) {
 		return
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {

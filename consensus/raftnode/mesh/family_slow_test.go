@@ -28,7 +28,7 @@ func TestFamilies(t *testing.T) {
 		var out strings.Builder
 		cmd.Stdout, cmd.Stderr = &out, &out
 		err := testns.Run(cmd, unix.CLONE_NEWNET)
-		if errors.Is(err, testns.ErrNone) {
+		if errors.Is(err, testns.ErrUnsupported) {
 			t.Skip(err)
 		}
 		for _, want := range []string{"TestRefusedMeansDaemonDead", "TestJoin", "TestDialPrefersLiveLinksAndDropLinkCloses"} {

@@ -79,7 +79,7 @@ func forEachServer(t *testing.T, variable string, test func(*testing.T, *realSer
 	if os.Getenv(variable) == "" {
 		t.Skipf("%s names no minio or weed; Debian has neither", variable)
 	}
-	if !testns.Apart(t, syscall.CLONE_NEWNET) {
+	if !testns.ReexecTest(t, syscall.CLONE_NEWNET) {
 		return
 	}
 	must(t, exec.Command("ip", "link", "set", "lo", "up").Run())

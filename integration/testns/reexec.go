@@ -17,20 +17,20 @@ import (
 
 // What runs in namespaces of its own is told so by its environment: the whole program, or one test by its name.
 const (
-	program = "PICKET_TEST_PROGRAM_APART"
-	single  = "PICKET_TEST_APART"
+	programEnv = "PICKET_TEST_PROGRAM_APART"
+	testEnv    = "PICKET_TEST_APART"
 )
 
-// ErrNone means that namespaces cannot be made here.
-var ErrNone = errors.New("cannot create namespaces, even in a user namespace (unshare -Ur)")
+// ErrUnsupported means that namespaces cannot be made here.
+var ErrUnsupported = errors.New("cannot create namespaces, even in a user namespace (unshare -Ur)")
 
 // Run runs a command in new namespaces, given by flags of unshare(2), and waits for its end: with the rights there are,
-// or else as the root of a user namespace. What it mounts is seen by nobody else. Its error wraps ErrNone where it did
+// or else as the root of a user namespace. What it mounts is seen by nobody else. Its error wraps ErrUnsupported where it did
 // not run.
 func Run(cmd *exec.Cmd, flags uintptr) error {
 	runtime.LockOSThread() // the death of this thread would be the death of the child
 	defer runtime.UnlockOSThread()
-	var why error
+	var startErr error
 	for _, user := range []uintptr{0, syscall.CLONE_NEWUSER} {
 		c := &exec.Cmd{
 			Path:   cmd.Path,
@@ -53,29 +53,29 @@ func Run(cmd *exec.Cmd, flags uintptr) error {
 		} else if flags&syscall.CLONE_NEWUSER != 0 {
 			continue
 		}
-		if why = c.Start(); why == nil {
+		if startErr = c.Start(); startErr == nil {
 			return c.Wait()
 		}
 	}
-	return fmt.Errorf("%w: %w", ErrNone, why)
+	return fmt.Errorf("%w: %w", ErrUnsupported, startErr)
 }
 
-// Program, called by TestMain, runs the whole test program again in namespaces of its own and ends this one with its
+// ReexecMain, called by TestMain, runs the whole test program again in namespaces of its own and ends this one with its
 // exit code. It returns nil in that second run, and an error where there can be none: the tests then run here.
-func Program(flags uintptr) error {
-	if os.Getenv(program) != "" {
+func ReexecMain(flags uintptr) error {
+	if os.Getenv(programEnv) != "" {
 		return nil
 	}
 	if slices.ContainsFunc(os.Args, func(a string) bool { return strings.HasPrefix(a, "-test.fuzz") }) {
 		return errors.New("cannot run under the fuzzer, whose workers use file descriptors that a child process would not inherit")
 	}
 	cmd := exec.Command(os.Args[0], os.Args[1:]...)
-	cmd.Env = append(os.Environ(), program+"=1")
+	cmd.Env = append(os.Environ(), programEnv+"=1")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	err := Run(cmd, flags)
 	var exit *exec.ExitError
 	switch {
-	case errors.Is(err, ErrNone):
+	case errors.Is(err, ErrUnsupported):
 		return err
 	case errors.As(err, &exit):
 		os.Exit(max(exit.ExitCode(), 1)) // -1 after a signal
@@ -87,11 +87,11 @@ func Program(flags uintptr) error {
 	return nil
 }
 
-// Apart runs the calling test again, alone, in namespaces of its own, and reports whether this is that run: the other
+// ReexecTest runs the calling test again, alone, in namespaces of its own, and reports whether this is that run: the other
 // one has nothing left to do, and what became of the test is what became of it there.
-func Apart(t *testing.T, flags uintptr) bool {
+func ReexecTest(t *testing.T, flags uintptr) bool {
 	t.Helper()
-	if os.Getenv(single) == t.Name() {
+	if os.Getenv(testEnv) == t.Name() {
 		return true
 	}
 	args := []string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.count=1"}
@@ -104,20 +104,20 @@ func Apart(t *testing.T, flags uintptr) bool {
 			args = append(args, fmt.Sprintf("-%s=%v", f.Name, f.Value))
 		}
 	})
-	var said bytes.Buffer
+	var output bytes.Buffer
 	cmd := exec.Command(os.Args[0], args...)
-	cmd.Env = append(os.Environ(), single+"="+t.Name())
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Env = append(os.Environ(), testEnv+"="+t.Name())
+	cmd.Stdout, cmd.Stderr = &output, &output
 	err := Run(cmd, flags)
-	if errors.Is(err, ErrNone) {
+	if errors.Is(err, ErrUnsupported) {
 		t.Skip(err)
 	}
-	t.Logf("in namespaces of its own:\n%s", &said)
+	t.Logf("in namespaces of its own:\n%s", &output)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if bytes.Contains(said.Bytes(), []byte("--- SKIP: "+t.Name()+" ")) {
-		t.Skipf("skipped in namespaces of its own: %s", bytes.TrimSpace(said.Bytes())) // the summary shows this line alone
+	if bytes.Contains(output.Bytes(), []byte("--- SKIP: "+t.Name()+" ")) {
+		t.Skipf("skipped in namespaces of its own: %s", bytes.TrimSpace(output.Bytes())) // the summary shows this line alone
 	}
 	return false
 }

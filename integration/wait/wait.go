@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-const look = 2 * time.Millisecond
+const pollInterval = 2 * time.Millisecond
 
 // Until asks f again and again until it holds, and returns how long that took. The test ends where it takes longer than
 // it may.
-func Until(t testing.TB, within time.Duration, what string, f func() bool) time.Duration {
+func Until(t testing.TB, timeout time.Duration, description string, condition func() bool) time.Duration {
 	t.Helper()
-	for began := time.Now(); ; time.Sleep(look) {
-		holds, took := f(), time.Since(began)
+	for began := time.Now(); ; time.Sleep(pollInterval) {
+		holds, took := condition(), time.Since(began)
 		if holds {
 			return took
 		}
-		if took > within {
-			t.Fatalf("not within %v: %s", within, what)
+		if took > timeout {
+			t.Fatalf("not within %v: %s", timeout, description)
 		}
 	}
 }

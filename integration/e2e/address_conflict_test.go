@@ -21,12 +21,13 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// argAddressClaimer makes this test binary, run on a machine of the lab, a machine that claims what is another's.
+// argAddressClaimer is the argument that makes this test binary run addressClaimerMain on a lab machine.
 const argAddressClaimer = "claim-an-address"
 
-// addressClaimerMain announces an address with a MAC five times a second until it is killed (RFC 5227 section 2.3): what a
-// machine does that is given an address, or a copied one that has another's MAC. It answers nobody, so
-// that the observers, which ask who has the service address, hear the owner alone.
+// addressClaimerMain announces an IP address with a MAC address five times a second until it is killed (RFC
+// 5227 section 2.3). It imitates a machine that was assigned an address that is in use, or a cloned machine
+// with another one's MAC address. It answers no ARP requests, so the observers, which query the virtual IP,
+// receive replies only from the owner.
 func addressClaimerMain(args []string) error {
 	if len(args) != 2 {
 		return fmt.Errorf("an address and a MAC are wanted, not %q", args)
@@ -68,13 +69,14 @@ func addressClaimerMain(args []string) error {
 	}
 }
 
-// withAddressClaimed lets the client claim an address with a MAC while during runs.
+// withAddressClaimed calls during while the lab's client announces addr with the MAC address mac.
 func (s *scenario) withAddressClaimed(addr, mac string, during func()) {
 	s.Helper()
 	ctx, cancel := context.WithCancel(s.ctx)
 	ended := make(chan string, 1)
 	go func() {
-		out, err := s.Lab.Run(ctx, netlab.Client, "/proc/1/exe", argAddressClaimer, addr, mac) // pid 1 of every machine is this binary
+		// Process 1 of every lab machine is this test binary.
+		out, err := s.Lab.Run(ctx, netlab.Client, "/proc/1/exe", argAddressClaimer, addr, mac)
 		ended <- fmt.Sprintf("%s%s %v", out.Stdout, out.Stderr, err)
 	}()
 	during()
@@ -87,7 +89,9 @@ func (s *scenario) withAddressClaimed(addr, mac string, during func()) {
 	<-ended
 }
 
-// assertConflictReported waits until the status says what is claimed, and demands that this changes nothing.
+// assertConflictReported waits for a status condition with the given code and subject that mentions all parts.
+// It then checks that an event reports the conflict too, and that the conflict causes no move, election or
+// fencing.
 func (s *scenario) assertConflictReported(code, subject string, parts ...string) {
 	s.Helper()
 	var found cluster.Condition
@@ -109,13 +113,14 @@ func (s *scenario) assertConflictReported(code, subject string, parts ...string)
 	s.assertNoFencing()
 }
 
-// runOnClient runs a program on the client, which has to succeed, and returns what it said.
+// runOnClient runs a program on the lab's client and returns its trimmed output. The program must succeed.
 func (s *scenario) runOnClient(argv ...string) string {
 	s.Helper()
 	return strings.TrimSpace(s.runOn(netlab.Client, argv...))
 }
 
-// withLinkAddressConflict gives the client a node's link address while during runs, and demands that it is named with its MAC.
+// withLinkAddressConflict assigns the public link address of node n to the lab's client, waits until the status
+// names the client's MAC address, and calls during. It removes the address afterwards.
 func (s *scenario) withLinkAddressConflict(n string, during func()) {
 	s.Helper()
 	addr := netlab.Addr(s.NodeIndex(n), netlab.LinkPublic).String()
@@ -130,14 +135,16 @@ func (s *scenario) withLinkAddressConflict(n string, during func()) {
 	during()
 }
 
-// awaitConditionCleared waits until a finding is no longer told: no packet shows it any more.
+// awaitConditionCleared waits until the status no longer has a condition with the given code. An address
+// conflict is cleared only after no packet has shown it for some time.
 func (s *scenario) awaitConditionCleared(code string) {
 	s.Helper()
 	s.awaitStatusWithin(2*time.Minute, "it is forgotten once it is not seen any more", func(st cluster.Status) bool { return !hasCondition(st, code) })
 }
 
-// Another machine has a node's link address, announces a service address that runs here, or has a node's MAC: picket
-// names it, holds on to what it owns, and fences nobody.
+// TestAddressConflict checks the cases in which another machine has a node's link address, announces a running
+// virtual IP, or has a node's MAC address. picket must identify that machine, keep its groups running and fence
+// no node.
 func TestAddressConflict(t *testing.T) {
 	tc := newCluster(t)
 	const foreignMAC = "02:00:00:00:77:77"
@@ -163,7 +170,7 @@ func TestAddressConflict(t *testing.T) {
 		})
 		s.awaitConditionCleared("LINK_ADDRESS_CONFLICT")
 	})
-	// What is said of it is tested in cmd/picket/machine (TestOnlyAddressOwnerReportsConflict).
+	// TestOnlyAddressOwnerReportsConflict in cmd/picket/machine checks the details of this report.
 	tc.runSlowScenario("by-hand-on-another-node", func(s *scenario) {
 		other := s.otherMembers()[0]
 		mac := netlab.MAC(s.NodeIndex(other), netlab.LinkPublic)
@@ -175,7 +182,8 @@ func TestAddressConflict(t *testing.T) {
 	tc.runScenario("service-is-stopped", func(s *scenario) { s.testVIPTakenWhileStopped() })
 }
 
-// testVIPTakenWhileStopped: another host has the service address. Nobody takes it, and the operator is told who has it.
+// testVIPTakenWhileStopped checks that no node starts a virtual IP that another host is using, and that the
+// status identifies that host.
 func (s *scenario) testVIPTakenWhileStopped() {
 	s.runPicket(s.owner, "group", "stop", cluster.WebGroup)
 	s.awaitStatus("stopped", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "stopped" })
@@ -192,7 +200,7 @@ func (s *scenario) testVIPTakenWhileStopped() {
 	s.assertNoFencing()
 }
 
-// runHelperProcess ends the process when it was started as a machine that claims.
+// runHelperProcess runs a helper program and exits if the first argument selects one. Otherwise it returns.
 func runHelperProcess() {
 	if len(os.Args) > 1 && os.Args[1] == argRowWriter {
 		fmt.Fprintln(os.Stderr, rowWriterMain(os.Args[2:]))

@@ -12,8 +12,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// appScript is an init script as LSB wants them, around a daemon that is deaf to SIGTERM and hides: no parent, a session
-// of its own, no environment. What it was asked and what it runs stays in /run, which ends with the boot.
+// appScript is an LSB init script for a daemon that is hard to track: it ignores SIGTERM and has no parent, its
+// own session and an empty environment. The script records its calls and the daemon's pid under /run, which a
+// reboot clears.
 const appScript = `#!/bin/sh
 D=/run/app
 mkdir -p $D
@@ -38,10 +39,11 @@ status)
 esac
 `
 
-// secretCanary is a secret parameter's text; no command, log or argument may show it.
+// secretCanary is the value of a secret parameter. It must not appear in command output, logs or process
+// arguments.
 const secretCanary = "canary-7f3a"
 
-// appGroup is added to the cluster file.
+// appGroup is the configuration of the group app, to be appended to a cluster configuration.
 const appGroup = `  app:
     nodes: [node1, node2, node3]
     resources:
@@ -53,7 +55,7 @@ const dummyResource = `      - ocf: heartbeat:Dummy
         params: {fake: {file: /etc/picket/app.secret}}
 `
 
-// readNodeFile reads a file of a node; empty where it is not there.
+// readNodeFile returns the trimmed contents of a file on node, or "" if the file does not exist.
 func (s *scenario) readNodeFile(node, file string) string {
 	s.Helper()
 	out, err := s.Lab.Run(s.ctx, node, "cat", file)
@@ -61,7 +63,7 @@ func (s *scenario) readNodeFile(node, file string) string {
 	return strings.TrimSpace(out.Stdout)
 }
 
-// isProcessAlive reports whether the process whose pid is in a node's file runs.
+// isProcessAlive reports whether the process whose pid is stored in file is running on node.
 func (s *scenario) isProcessAlive(node, file string) bool {
 	s.Helper()
 	pid := s.readNodeFile(node, file)
@@ -74,8 +76,12 @@ func (s *scenario) isProcessAlive(node, file string) bool {
 
 func appStatus(st cluster.Status) cluster.Group { return st.Group("app") }
 
-// Scripts and agents: what they start survives a daemon that is killed, and is taken as it is; a stop leaves nothing, whatever
-// the script says; no secret is shown; one that hangs or talks without end hurts nobody else.
+// TestAgents checks how picket runs scripts and OCF agents:
+//
+//   - A service survives when the daemon is killed, and the next daemon adopts it.
+//   - A stop leaves no process behind, whatever the script reports.
+//   - Secrets are never shown.
+//   - A script that hangs or floods its output does not affect anything else.
 func TestAgents(t *testing.T) {
 	file := clusterFile([]string{"node1", "node2", "node3"}, "", "") + appGroup
 	_, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Dummy")
@@ -143,7 +149,7 @@ func (s *scenario) testServiceSurvivesDaemonKill(hasOCFAgent bool) {
 		s.Error("the agent's resource is gone")
 	}
 	s.assertNoFencing()
-	// What an earlier life has started is the next one's to stop.
+	// The new daemon must be able to stop a service that its predecessor started.
 	s.runPicket(n, "group", "move", "app", "--to", s.otherMembers()[0])
 	s.awaitStatus("the group has moved", func(st cluster.Status) bool { return appStatus(st).State == "running" && appStatus(st).Owner != n })
 	if s.isProcessAlive(n, "/run/app/pid") || s.readNodeFile(n, "/proc/"+pid+"/stat") != "" {
@@ -178,8 +184,8 @@ func (s *scenario) testSecretIsHidden(hasOCFAgent bool) {
 	}
 }
 
-// testConfigChanges: with another file only what it changes is stopped or started, under the epoch that the group has. An
-// operator's restart renews the service in place.
+// testConfigChanges checks that applying a configuration stops or starts only the resources that changed, and
+// keeps the group's epoch. It also checks that "group restart" restarts the service in place.
 func (s *scenario) testConfigChanges(file string, hasOCFAgent bool) {
 	if !hasOCFAgent {
 		s.Skip("there is no agent whose parameters could change")
@@ -215,7 +221,8 @@ func (s *scenario) testConfigChanges(file string, hasOCFAgent bool) {
 	s.assertNoFencing()
 }
 
-// testVerboseScript: three megabytes with each status fill neither a disk nor the log.
+// testVerboseScript checks that a script that prints 3 MB in every health check fills neither /run nor the
+// daemon log.
 func (s *scenario) testVerboseScript() {
 	n := appStatus(s.before).Owner
 	size := func() int64 {
@@ -245,8 +252,9 @@ func (s *scenario) testVerboseScript() {
 	}
 }
 
-// testStopLeavesProcess: a stop that takes its time, which nobody had to ask for in the file, forgets its service, which ends later,
-// and says that all is well. It is reported done when nothing is left.
+// testStopLeavesProcess uses a stop action that takes 11 s, leaves its service to exit later, and reports
+// success. The default stop timeout must allow for it, and picket must report the group as stopped only when no
+// process is left.
 func (s *scenario) testStopLeavesProcess() {
 	n := appStatus(s.before).Owner
 	s.runOn(n, "touch", "/run/app/lazy", "/run/app/slow")
@@ -264,11 +272,13 @@ func (s *scenario) testStopLeavesProcess() {
 	s.assertNoFencing()
 }
 
-// testHangingScript: a script that hangs is ended and its group started again; the other group of the node notices nothing.
+// testHangingScript checks that a hanging health check is killed and its group is restarted, without affecting
+// the group web.
 func (s *scenario) testHangingScript() {
 	g := appStatus(s.before)
 	s.runOn(g.Owner, "touch", "/run/app/hang")
-	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) { // the group is restarted in place then: its stop must not hang, too
+	// The failure restarts the group in place. Afterwards the script must no longer hang.
+	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
 		if !strings.Contains(s.eventLog(), "MONITOR_FAILED") {
 			return "the hanging check has failed", nil
 		}

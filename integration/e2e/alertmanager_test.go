@@ -20,24 +20,27 @@ import (
 	"github.com/picket-ha/picket/integration/smtptest"
 )
 
-// fastMonitoringFiles are the shipped files of Prometheus and Alertmanager with times that a story can wait for. Their order is
-// kept, and the shortest wait of an alert stays longer than a takeover. Hours at their true length are played in
-// packaging/monitoring.
+// fastMonitoringFiles selects the shipped Prometheus and Alertmanager configurations, with durations shortened
+// enough for a test. The durations keep their relative order, and the shortest wait of an alert remains longer
+// than a failover. The tests in packaging/monitoring use the real durations.
 var fastMonitoringFiles = pager.Files{Dir: "../../packaging/monitoring", FindPort: freeport.Find, Durations: map[string]string{
 	"15s": "1s", "30s": "2s", "45s": "8s", "1m": "10s", "2m": "15s", "5m": "20s", "6m": "24s",
 	"10m": "26s", "15m": "28s", "30m": "30s", "for: 1h": "for: 34s",
 }}
 
-// allRulesDue is after how long every rule of hurried has had its turn, and its mail is sent.
+// allRulesDue is the time after which every rule in fastMonitoringFiles has had the chance to fire and send its
+// mail.
 const allRulesDue = 45 * time.Second
 
-// pagerInbox is a cluster that Prometheus watches.
+// pagerInbox receives the mails that Alertmanager sends about a cluster.
 type pagerInbox struct {
-	smtp     smtptest.Server
+	smtp smtptest.Server
+	// number of mails already checked
 	consumed int
 }
 
-// startMonitoring starts Prometheus and Alertmanager. They are outside the lab, and read what "picket metrics" prints on a node.
+// startMonitoring starts Prometheus and Alertmanager outside the lab. Prometheus scrapes the output of "picket
+// metrics" on each node.
 func (tc *testCluster) startMonitoring() *pagerInbox {
 	var nodes []string
 	for _, n := range tc.Nodes {
@@ -58,8 +61,8 @@ func (tc *testCluster) startMonitoring() *pagerInbox {
 	return p
 }
 
-// expectMails waits for the next mails, and then for a while longer. It demands that they match these patterns, and
-// that there are no others.
+// expectMails waits until len(want) new mails have arrived and at least the duration watch has passed. It
+// checks that their subjects match the patterns in want, in any order, and that no other mail arrived.
 func (p *pagerInbox) expectMails(s *scenario, watch time.Duration, want ...string) {
 	s.Helper()
 	end := time.Now().Add(watch)
@@ -81,7 +84,8 @@ func (p *pagerInbox) expectMails(s *scenario, watch time.Duration, want ...strin
 	}
 }
 
-// healAndExpectResolved mends everything, and demands that the end of each of these mails is told, and nothing else.
+// healAndExpectResolved heals all faults and checks that each of the subjects is reported as resolved, and that
+// no other mail arrives.
 func (p *pagerInbox) healAndExpectResolved(s *scenario, subjects ...string) {
 	s.Helper()
 	s.healFaults()
@@ -99,7 +103,7 @@ func newMonitoredCluster(t *testing.T, options ...func(*cluster.Options)) *testC
 	return newCluster(t, options...)
 }
 
-// fragileScript is a service that runs unless a file forbids it.
+// fragileScript is a service that fails while /etc/picket/broken exists.
 const fragileScript = `#!/bin/sh
 case $1 in
 start) [ ! -e /etc/picket/broken ] && touch /run/fragile ;;
@@ -108,7 +112,8 @@ stop) rm -f /run/fragile ;;
 esac
 `
 
-// One cause is one mail from Alertmanager, and one more when it is over.
+// TestAlertmanagerMails checks that Alertmanager sends one mail for each cause, and another when it is
+// resolved.
 func TestAlertmanagerMails(t *testing.T) {
 	tc := newMonitoredCluster(t)
 	p := tc.startMonitoring()
@@ -151,12 +156,14 @@ func TestAlertmanagerMails(t *testing.T) {
 		p.expectMails(s, allRulesDue, "oncall: "+strings.Join(dead, ", ")+" down: n"+rest)
 		s.healFaults()
 		s.awaitHealthy()
-		p.expectMails(s, 25*time.Second, "oncall: Resolved: *"+rest) // the nodes answer a moment before one leads
+		// The nodes respond shortly before they elect a leader, so the subject varies.
+		p.expectMails(s, 25*time.Second, "oncall: Resolved: *"+rest)
 	})
 }
 
-// An upgrade from the newest release and the way back are nothing that somebody is told of. Faults before it is
-// final are, and so is a leader that is lost again and again.
+// TestAlertmanagerMailsInUpgrade checks that an upgrade from the latest release and a downgrade to it cause no
+// mail. Faults before the upgrade is finalized must still cause mail, and so must repeated losses of the
+// leader.
 func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 	old, err := history.Build(t.Context(), history.Releases[len(history.Releases)-1], t.TempDir())
 	if errors.Is(err, history.ErrCommitNotFound) {
@@ -166,12 +173,12 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 	}
 	tc := newMonitoredCluster(t, func(o *cluster.Options) { o.Lab.Picket = old })
 	p := tc.startMonitoring()
-	// The worst order is to take on the leader each time.
+	// The worst order is to replace the current leader each time.
 	replaceLeaderFirst := func(s *scenario, replace func(node string)) {
 		for left := slices.Clone(s.Nodes); len(left) > 0; {
 			i := max(slices.Index(left, s.awaitStatus("somebody leads", cluster.Status.IsCurrent).Leader), 0)
 			replace(left[i])
-			p.expectMails(s, 2*time.Second) // Prometheus sees every leader
+			p.expectMails(s, 2*time.Second) // Give Prometheus time to see every leader.
 			left = slices.Delete(left, i, i+1)
 		}
 	}

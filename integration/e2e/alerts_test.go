@@ -22,12 +22,12 @@ import (
 	"github.com/picket-ha/picket/integration/smtptest"
 )
 
-// argAlertReceiver makes this test binary, run on a machine of the lab, one that takes mails and webhooks.
+// argAlertReceiver is the argument that makes this test binary run alertReceiverMain on a lab machine.
 const argAlertReceiver = "take-the-post"
 
-// receivedAlert is one alert that came.
+// receivedAlert is an alert that the receiver has accepted.
 type receivedAlert struct {
-	By     string // mail, hook, or the path of a receiver of hooksim
+	By     string // "mail", "hook", or the path of a hooksim receiver
 	ID     string
 	Thread string
 	Title  string
@@ -36,19 +36,19 @@ type receivedAlert struct {
 	Told   hooksim.Notification
 }
 
-// alertReceiverMain prints what comes as a line of JSON. A line of standard input, "mute" or "speak", says whether mails are
-// answered.
+// alertReceiverMain accepts mails and webhooks and prints each as a line of JSON. The line "mute" on standard
+// input stops the mail server from replying, and "speak" makes it reply again.
 func alertReceiverMain() error {
 	var mu sync.Mutex
 	out := json.NewEncoder(os.Stdout)
 	emit := func(p receivedAlert) {
 		mu.Lock()
 		defer mu.Unlock()
-		_ = out.Encode(p) // nobody reads: the story is over
+		_ = out.Encode(p) // This fails only when the test has ended.
 	}
 	s := smtptest.Server{OnMessage: func(l smtptest.Message) {
 		_, body, _ := strings.Cut(l.Data, "\n\n")
-		body = strings.ReplaceAll(body, "=\n", "") // quoted-printable
+		body = strings.ReplaceAll(body, "=\n", "") // Remove the soft line breaks of quoted-printable.
 		emit(receivedAlert{By: "mail", ID: l.Header("Message-ID"), Thread: l.Header("In-Reply-To"), Title: l.Header("Subject"), Text: body,
 			Again: strings.HasPrefix(body, "This message may be a duplicate")})
 	}}
@@ -85,14 +85,15 @@ func alertReceiverMain() error {
 	return nil
 }
 
-// alertInbox is what came to the machine that takes the post.
+// alertInbox collects the alerts that alertReceiverMain reports.
 type alertInbox struct {
+	// the receiver's standard input
 	control *os.File
 	mu      sync.Mutex
 	alerts  []receivedAlert
 }
 
-// startAlertReceiver has the lab's client take the post until the test ends.
+// startAlertReceiver runs alertReceiverMain on the lab's client until the test ends.
 func (tc *testCluster) startAlertReceiver() *alertInbox {
 	tc.t.Helper()
 	inR, inW, err := os.Pipe()
@@ -132,7 +133,7 @@ func (tc *testCluster) startAlertReceiver() *alertInbox {
 	return b
 }
 
-// receivedVia are the alerts that came one way.
+// receivedVia returns the alerts that have arrived through channel, which is a value of receivedAlert.By.
 func (b *alertInbox) receivedVia(channel string) (out []receivedAlert) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -144,7 +145,7 @@ func (b *alertInbox) receivedVia(channel string) (out []receivedAlert) {
 	return out
 }
 
-// awaitAlert waits for an alert by that way that is as wanted.
+// awaitAlert waits for an alert that arrived through channel and satisfies ok, and returns the first one.
 func (s *scenario) awaitAlert(inbox *alertInbox, channel, what string, ok func(receivedAlert) bool) receivedAlert {
 	s.Helper()
 	var found receivedAlert
@@ -160,7 +161,8 @@ func (s *scenario) awaitAlert(inbox *alertInbox, channel, what string, ok func(r
 	return found
 }
 
-// alertProgramScript hangs as long as a file is there.
+// alertProgramScript is an alert program that hangs while /etc/picket/hang exists, and then records the alert's
+// code.
 const alertProgramScript = "#!/bin/sh\nwhile [ -e /etc/picket/hang ]; do sleep 1; done\necho \"$PICKET_alert_code\" >>/etc/picket/told\n"
 
 const alertsConfig = `
@@ -171,8 +173,13 @@ alerts:
     timeout: 2s
 `
 
-// TestAlerts: an owner that dies is one message, with the fence and the takeover, whatever a program does that hangs; a
-// leader that dies while it sends loses nothing, and what comes twice says so; then all is well again.
+// TestAlerts checks alert delivery:
+//
+//   - The crash of an owner produces one message that covers both the fence and the failover, even while an
+//     alert program hangs.
+//   - No alert is lost when the leader crashes while sending it, and the repeated message is marked as a
+//     possible duplicate.
+//   - A final message reports that the cluster is healthy again.
 func TestAlerts(t *testing.T) {
 	tc := newCluster(t)
 	inbox := tc.startAlertReceiver()

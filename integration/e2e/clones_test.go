@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// cloneScript is a service that writes down its starts and stops, and does not start while a file says so.
+// cloneScript is a service that logs its starts and stops. It fails to start while /run/NAME.broken exists.
 const cloneScript = `#!/bin/sh
 N=${0##*/}
 P=/run/$N.pid
@@ -36,13 +36,15 @@ const proxyGroup = `    beside: [proxy]
       - {script: /etc/picket/scripts/proxy, clone: true, monitor: {interval: 500ms, timeout: 8s}}
 `
 
-// poll waits until nothing is missing.
+// poll calls missing until it returns "", for at most settleTimeout. Any other result describes what has not
+// happened yet.
 func (s *scenario) poll(missing func() string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) { return missing(), nil }))
 }
 
-// awaitCloneActions waits until the scripts on some nodes have done that since the last time, and no more.
+// awaitCloneActions waits until the log of cloneScript on each of the nodes is exactly want, and then clears
+// the log. In want, "+name" is a start and "-name" is a stop.
 func (s *scenario) awaitCloneActions(want string, nodes ...string) {
 	s.Helper()
 	for _, n := range nodes {
@@ -56,7 +58,7 @@ func (s *scenario) awaitCloneActions(want string, nodes ...string) {
 	}
 }
 
-// awaitWebOwner waits until the address runs on a node that is accepted, and returns that node.
+// awaitWebOwner waits until the group web runs on a node that satisfies accept, and returns that node.
 func (s *scenario) awaitWebOwner(accept func(string) bool) string {
 	s.Helper()
 	st, err := s.AwaitRunning(s.ctx, settleTimeout, accept)
@@ -67,7 +69,8 @@ func (s *scenario) awaitWebOwner(accept func(string) bool) string {
 func isNode(node string) func(string) bool    { return func(n string) bool { return n == node } }
 func isNotNode(node string) func(string) bool { return func(n string) bool { return n != node } }
 
-// Clones run on every node in their order, and an address that needs them is only where they are well.
+// TestClones checks that clones run on every node in the configured order, and that a virtual IP that depends
+// on them runs only where they are healthy.
 func TestClones(t *testing.T) {
 	const proxy, crash = "/etc/picket/scripts/proxy", "touch /run/proxy.broken; kill $(cat /run/proxy.pid)"
 	tc := newCluster(t)

@@ -17,23 +17,26 @@ import (
 	"github.com/picket-ha/picket/integration/stall"
 )
 
-// inserterScript is the client of a host: it connects anew for each row, and writes down when which one was acknowledged.
+// inserterScript starts a background client that inserts numbered rows into the database on the host $1. It
+// opens a new connection for each row, and records the number and time of each acknowledged row.
 const inserterScript = `(n=$2
 while n=$((n + 1)); do
 	timeout 1 psql -qw -h $1 -d "$3" -c "insert into acked values ($n)" && echo $n $(date +%s%N) >>/run/acked
 	sleep 0.05
 done) >/dev/null 2>&1 &`
 
-// managedDatabase is PostgreSQL on node1 and node2 under a cluster manager.
+// managedDatabase describes how to operate PostgreSQL on node1 and node2 under one cluster manager.
 type managedDatabase struct {
-	hosts []string // where clients look for the primary
-	login string   // a connection string
-	// awaitReady waits until a node could take over, move has the primary go there, and back revives it after a crash.
+	hosts []string // addresses at which clients look for the primary
+	login string   // connection string
+	// awaitReady waits until a node could take over, and revive restarts its database after a crash. move
+	// performs a switchover.
 	awaitReady, revive func(node string)
 	move               func(from, to string)
 }
 
-// ackedRows returns the numbers and the times of the rows that were acknowledged.
+// ackedRows returns the numbers of the rows that inserterScript has had acknowledged, and the sorted times of
+// the acknowledgments.
 func (s *scenario) ackedRows() (rows []string, times []time.Time) {
 	for line := range strings.Lines(s.readNodeFile(netlab.Client, "/run/acked")) {
 		row, at, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -45,14 +48,15 @@ func (s *scenario) ackedRows() (rows []string, times []time.Time) {
 	return rows, times
 }
 
-// awaitAckedRows waits until some more rows are acknowledged.
+// awaitAckedRows waits until more than ten further rows have been acknowledged.
 func (s *scenario) awaitAckedRows() {
 	s.Helper()
 	before, _ := s.ackedRows()
 	s.retryShell(netlab.Client, fmt.Sprintf("[ $(wc -l </run/acked) -gt %d ]", len(before)+10))
 }
 
-// measureOutages logs, for a move and for the death of the primary's machine, the longest time without an acknowledged row.
+// measureOutages logs the longest time without an acknowledged row during a switchover and during a crash of
+// the primary's machine.
 func (s *scenario) measureOutages(db managedDatabase) {
 	s.Helper()
 	psql := func(node string) string { return "psql -At -h " + s.publicAddr(node) + " -d '" + db.login + "' -c " }
@@ -93,7 +97,7 @@ func (s *scenario) measureOutages(db managedDatabase) {
 	}
 }
 
-// newClusterWithoutPicket is a lab whose nodes run no picket.
+// newClusterWithoutPicket starts a three-node lab that does not run picket.
 func newClusterWithoutPicket(t *testing.T) *testCluster {
 	t.Helper()
 	stall.Report(t)
@@ -110,8 +114,8 @@ func newClusterWithoutPicket(t *testing.T) *testCluster {
 	return &testCluster{Cluster: &cluster.Cluster{Lab: lab, Nodes: nodes}, t: t}
 }
 
-// TestCompareClusterManagers measures what a client of PostgreSQL sees under each cluster manager, -repeat times. It judges nothing
-// but that the client is served again.
+// TestCompareClusterManagers measures the outages that a PostgreSQL client sees under each cluster manager,
+// -repeat times. It checks only that the client is served again.
 func TestCompareClusterManagers(t *testing.T) {
 	if os.Getenv("PICKET_PEERS") == "" {
 		t.Skip("measures for minutes, and wants the machine for itself: set PICKET_PEERS")
@@ -140,7 +144,8 @@ func measurePicket(t *testing.T) {
 	})
 }
 
-// measurePatroni has no address: its clients ask both nodes all the time, which no proxy can beat.
+// measurePatroni measures Patroni without a virtual IP. The clients try both nodes continuously, which is at
+// least as fast as any proxy.
 func (s *scenario) measurePatroni(times string) {
 	s.startPatroniCluster(times)
 	s.measureOutages(managedDatabase{
@@ -152,7 +157,8 @@ func (s *scenario) measurePatroni(times string) {
 	})
 }
 
-// pafCIB is a cluster of the agent pgsqlms. It does not slow down for the load of the computer, which all nodes share.
+// pafCIB configures a Pacemaker cluster with the PAF agent pgsqlms. It raises load-threshold so that Pacemaker
+// does not throttle itself because of the load on the host, which all nodes share.
 const pafCIB = `<configuration>
   <crm_config>
     <cluster_property_set id="options">
@@ -194,7 +200,8 @@ const pafCIB = `<configuration>
 </configuration>`
 
 const (
-	// pafPrograms lets the agent become postgres, who is root on a node, and PostgreSQL's programs take them for another.
+	// pafPrograms maps the user postgres to uid 0, the only one on a node, so that the agent can switch to it.
+	// It also wraps PostgreSQL's programs so that they see themselves as another user.
 	pafPrograms = `sed -E 's/^(postgres:x):[0-9]+:[0-9]+/\1:0:0/' /etc/passwd | sort -t: -k3,3n -k1,1 >/tmp/passwd
 echo server:x:999:999::/:/bin/sh >>/tmp/passwd
 mv /tmp/passwd /etc/passwd

@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// Every command line and route of a release is given to its cluster, and again after the upgrade: by the new program
-// while the way back is open, and by the old one when it is closed.
+// TestOldScripts runs every command line and API route of a release against a cluster of that release, and
+// checks that the responses stay compatible after an upgrade. It uses the new binary before the upgrade is
+// finalized, and the old binary afterwards.
 func TestOldScripts(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r release) {
 		old := r.program

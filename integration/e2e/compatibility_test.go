@@ -17,15 +17,16 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// What was written against a release works with this version. What that may be is asked of the release's own program:
-// its help, its codes, the routes in it, and what it answers.
+// The tests in this file and in compatibility_slow_test.go check that scripts written for a release work with
+// this version. They discover what such a script may use from the release's own binary: its help, its reason
+// codes, its API routes and its responses.
 
-// cliCommand is one command, as its help has it.
+// cliCommand describes a command, as parsed from its help.
 type cliCommand struct {
 	words    []string
 	usage    string
 	flags    map[string]cliFlag // by long name
-	ownFlags []string           // the flags that not every command has
+	ownFlags []string           // flags that are not global
 }
 
 type cliFlag struct{ short, value string }
@@ -45,7 +46,7 @@ func programOutput(t *testing.T, program string, args ...string) string {
 	return string(out)
 }
 
-// parseCommands reads a program's help, from one command downwards.
+// parseCommands parses the help of program and returns the command named by words and all its subcommands.
 func parseCommands(t *testing.T, program string, words ...string) []cliCommand {
 	_, help, _ := strings.Cut(programOutput(t, program, append(slices.Clone(words), "--help")...), "Usage:\n")
 	head, flags, _ := strings.Cut(help, "\nFlags:\n")
@@ -70,7 +71,7 @@ func parseCommands(t *testing.T, program string, words ...string) []cliCommand {
 	return out
 }
 
-// Every command, flag and code of every release is there.
+// TestOldCommands checks that every command, flag and reason code of each release still exists.
 func TestOldCommands(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r release) {
 		old := r.program
@@ -98,8 +99,9 @@ func TestOldCommands(t *testing.T) {
 	})
 }
 
-// placeholderValues fill the placeholders of a help, and the flags whose placeholder says too little. One that is not here is
-// passed as it is, and the answers to that are compared.
+// placeholderValues supplies the values for the placeholders in a help text. A key is a placeholder, or a flag
+// or command whose placeholder is too vague. A placeholder that is not listed is passed literally, and the
+// responses to that are compared.
 var placeholderValues = map[string]string{
 	"GROUP": "busy", "GROUP|NODE": "app", "NODE": "node3", "NODES": "node3", "FILE": "/etc/picket/cluster.yaml", "TIME": "1h",
 	"CODE": "NO_QUORUM", "SEQ": "1", "WHEN": "1h", "ID": "ip:192.168.60.210", "DEVICE": "ipmi-1", "PORT": "8099", "cpu|heap": "heap",
@@ -108,11 +110,12 @@ var placeholderValues = map[string]string{
 	"--interface": "eth0", "--bits": "24", "--cluster": "demo",
 }
 
-// optionalUsage is what a usage line has in brackets, and the alternatives after the first.
+// optionalUsage matches the bracketed parts of a usage line and all alternatives after the first.
 var optionalUsage = regexp.MustCompile(`\[[^][]*\]| \| .*`)
 
-// commandLines are command lines for a command: what its usage demands, that with each flag and with all, with a name that nobody
-// has, and with a word too many.
+// commandLines returns the command lines that exercise c: the minimal one from its usage line, and variants
+// with an extra argument, with an unknown name, with each flag and with all flags. The argument revision fills
+// the placeholders REV and N.
 func (c cliCommand) commandLines(revision string) [][]string {
 	value := func(keys ...string) string {
 		for _, k := range keys {
@@ -153,11 +156,13 @@ func (c cliCommand) commandLines(revision string) [][]string {
 	return out
 }
 
-// response is what a script may rely on: the exit code or HTTP status, and the types of the JSON by their paths, or the
-// names of metrics.
+// response is the part of a command's or route's result that a script may rely on.
 type response struct {
-	code       int
-	shape      map[string]string
+	// exit code or HTTP status
+	code int
+	// result of outputShape
+	shape map[string]string
+	// text for failure messages
 	diagnostic string
 	// conditions lists the codes of the status conditions, because many fields appear only while there is one.
 	conditions []string
@@ -175,6 +180,7 @@ func newResponse(code int, stdout, diagnostic string) response {
 
 var metricType = regexp.MustCompile(`(?m)^# TYPE (picket_\S+) (\S+)`)
 
+// outputShape returns the types of the values in text: by path for JSON, and by name for metrics.
 func outputShape(text string) map[string]string {
 	out := map[string]string{}
 	for _, m := range metricType.FindAllStringSubmatch(text, -1) {
@@ -193,7 +199,8 @@ func outputShape(text string) map[string]string {
 	}
 }
 
-// walkJSON visits a JSON value and all that it holds. The elements of a list have one path, unless they are numbered.
+// walkJSON calls visit for v and for every value nested in it. The elements of an array share one path unless
+// numbered is true.
 func walkJSON(path string, v any, numbered bool, visit func(path string, v any)) {
 	visit(path, v)
 	switch v := v.(type) {
@@ -219,7 +226,8 @@ func jsonType(v any) string {
 	return fmt.Sprintf("%T", v)
 }
 
-// How a command line is run. One without an end is interrupted when it has begun to answer.
+// These shell scripts run a command line in an empty directory. The second one is for a command that does not
+// exit on its own, and interrupts it once it has produced output.
 const (
 	runToCompletionScript      = `cd "$(mktemp -d)" && exec "$@"`
 	interruptAfterOutputScript = `cd "$(mktemp -d)"; "$@" >out 2>err & p=$!
@@ -230,7 +238,8 @@ sleep 1; kill -INT $p; wait $p; code=$?; cat out; cat err >&2; exit $code`
 // longRunningArgs lists the words and flags of the commands that do not exit on their own.
 var longRunningArgs = []string{"--follow", "--watch", "web", "serve"}
 
-// mergeResponses is the answer of the first node with the fields of all: some metrics are the leader's, some an owner's.
+// mergeResponses queries each node and returns the first node's response with the fields of all responses. This
+// is needed because only the leader or an owner reports some metrics.
 func mergeResponses(nodes []string, query func(node string) response) response {
 	a := query(nodes[0])
 	for _, n := range nodes[1:] {
@@ -239,7 +248,8 @@ func mergeResponses(nodes []string, query func(node string) response) response {
 	return a
 }
 
-// runAllCommands gives every command line of a release to a program on the first node. What a line has changed is undone.
+// runAllCommands runs every command line of commands with program on the first node, and returns the responses
+// by command line. It undoes the effect of each line before running the next.
 func (s *scenario) runAllCommands(program string, commands []cliCommand) map[string]response {
 	out := map[string]response{}
 	var refused []string
@@ -277,7 +287,8 @@ func (s *scenario) runAllCommands(program string, commands []cliCommand) map[str
 	return out
 }
 
-// undoCommand brings back the cluster in which each line is given: all is well, and node3 owns nothing.
+// undoCommand reverts the effect of a command, so that the next one finds a healthy cluster in which node3 owns
+// nothing.
 func (s *scenario) undoCommand(words []string) {
 	s.Helper()
 	switch words[0] {
@@ -301,7 +312,8 @@ func (s *scenario) undoCommand(words []string) {
 
 var routeInProgram = regexp.MustCompile(`(GET|POST) /v1/[a-z-]+`)
 
-// discoverRoutes finds the routes of a program whose daemon runs. Its strings have no ends: the daemon says where a route's is.
+// discoverRoutes returns the API routes of program, whose daemon must be running. It searches the binary for
+// candidates. Go strings have no terminator, so it shortens each candidate until the daemon recognizes it.
 func (s *scenario) discoverRoutes(program string) []string {
 	b, err := os.ReadFile(program)
 	s.must(err)
@@ -331,9 +343,10 @@ func (s *scenario) callRoute(node, route, query, body string) response {
 	return newResponse(code, out.Stdout, out.Stdout[:min(len(out.Stdout), 300)])
 }
 
-// callAllRoutes asks every route: with nothing, and with what any of them may want.
+// callAllRoutes calls each route twice, once without parameters and once with every parameter that any route
+// may need, and returns the responses.
 func (s *scenario) callAllRoutes(routes []string) map[string]response {
-	// Right after a fence or a reload status has fields that it leaves out at rest.
+	// Right after a fence or a reload, the status has fields that it otherwise omits.
 	s.awaitStatus("any one node may be lost", func(st cluster.Status) bool { return st.Survives.AnyOne })
 	out := map[string]response{}
 	for _, r := range routes {
@@ -349,7 +362,8 @@ func (s *scenario) callAllRoutes(routes []string) map[string]response {
 	return out
 }
 
-// assertCompatible demands the same exit codes, and every field with its type.
+// assertCompatible checks that each response in after has the same code as in before, and still has every field
+// with the same type.
 func (s *scenario) assertCompatible(before, after map[string]response) {
 	s.Helper()
 	fields, successes := 0, 0
@@ -371,7 +385,8 @@ func (s *scenario) assertCompatible(before, after map[string]response) {
 	s.Logf("%d answers are compared, %d of them successes, with %d fields", len(before), successes, fields)
 }
 
-// writeInputFiles writes the files that command lines read: of other cluster managers, and a decision that the release has saved.
+// writeInputFiles writes the files that the command lines read: configurations of other cluster managers, and a
+// decision that the release has saved.
 func (s *scenario) writeInputFiles() {
 	s.setFileOnAllNodes("ha.d/ha.cf", "node node1 node2\nbcast eth1\nauto_failback off\n")
 	s.setFileOnAllNodes("ha.d/haresources", "node1 192.168.60.200/24/eth0\n")

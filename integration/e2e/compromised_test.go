@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// TestReplaceCompromisedNode takes the steps of docs/security.md against the node that runs the service. From the takeover on the
-// client notices nothing.
+// TestReplaceCompromisedNode follows the procedure in docs/security.md for a compromised node that runs the
+// service. After the initial failover, the client must notice nothing.
 func TestReplaceCompromisedNode(t *testing.T) {
 	newCluster(t).runScenario("owner", func(s *scenario) {
 		bad, good := s.owner, s.otherMembers()
@@ -36,7 +36,7 @@ func TestReplaceCompromisedNode(t *testing.T) {
 		}
 		s.Log(s.retryPicket(good[0], "ca", "rotate"))
 
-		// The machine is installed anew, and joins with a token of the new CA.
+		// Reinstall the machine and join it with a token from the new CA.
 		home := filepath.Join(s.Lab.Dir(), "nodes", bad)
 		left, err := filepath.Glob(filepath.Join(home, "lib", "*"))
 		s.must(err)
@@ -64,7 +64,8 @@ func TestReplaceCompromisedNode(t *testing.T) {
 	})
 }
 
-// retryPicket gives a command again while it is refused, as its answer says, and returns what it printed.
+// retryPicket repeats a picket command until it succeeds, as the message of a temporary refusal advises, and
+// returns its standard output.
 func (s *scenario) retryPicket(node string, args ...string) (stdout string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, 3*settleTimeout, func() (string, error) {

@@ -13,15 +13,16 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// gatewayAddr is what the nodes ask: an address of the client that no node has.
+// gatewayAddr is the address that the nodes ping. The test assigns it to the lab's client.
 const gatewayAddr = "192.168.60.1"
 
-// secondVIP is another resource of the group, after the address that is measured: it starts last and stops first, as a file
-// system does that lies behind the address.
+// secondVIP is a second resource of the group, listed after the measured virtual IP. It starts last and stops
+// first, as a file system in that position would.
 const secondVIP = "192.168.60.201"
 
-// The public cable of the owner is cut, by pulling it and by losing what is sent on it: the group moves in order, nobody is
-// fenced, and it goes back when the cable is whole. A gateway that nobody reaches, and a group that does not mind, move nothing.
+// TestClientNetwork cuts the owner's public link, both by removing the carrier and by dropping its traffic. The
+// group must move gracefully, without fencing, and fail back once the link is healed. Nothing may move if no
+// node reaches the gateway or if the group ignores connectivity.
 func TestClientNetwork(t *testing.T) {
 	tc := newCluster(t)
 	applyFile := func(s *scenario, group string) {
@@ -51,8 +52,9 @@ func TestClientNetwork(t *testing.T) {
 		if _, ok := st.FindCondition("PING_LOST", s.owner); !ok {
 			s.Errorf("status does not tell that the ping node is gone: %+v", st.Conditions)
 		}
-		// The owner has forgotten the gateway's MAC address and has just asked for it the last of three times, which the
-		// kernel counts from 4 (__neigh_event_send in net/core/neighbour.c): it finds the gateway a second after the others.
+		// Create the worst case, in which the owner finds the gateway a second after the others. It has
+		// forgotten the gateway's MAC address and has just sent the last of its three ARP requests. The kernel
+		// numbers those from 4 (__neigh_event_send in net/core/neighbour.c).
 		neighbours := func(do ...string) string {
 			out, err := s.Lab.Run(s.ctx, s.owner, append(append([]string{"ip", "-s", "neigh"}, do...), "to", gatewayAddr)...)
 			s.must(err)
@@ -78,7 +80,7 @@ func TestClientNetwork(t *testing.T) {
 	})
 }
 
-// allReachPingTargets reports whether every node is known to reach that many ping nodes.
+// allReachPingTargets reports whether each of the nodes is known to reach exactly n ping targets.
 func allReachPingTargets(st cluster.Status, nodes []string, n int) bool {
 	for _, name := range nodes {
 		if p := st.NodeNamed(name).Ping; p == nil || p.Reachable != n {
@@ -88,7 +90,8 @@ func allReachPingTargets(st cluster.Status, nodes []string, n int) bool {
 	return true
 }
 
-// testClientNetworkLoss cuts the owner from its clients, follows the group to another node and, once the cable is whole, back.
+// testClientNetworkLoss calls cut to disconnect the owner from the clients. It checks that the group moves for
+// the reason code, and fails back once the link is healed.
 func (s *scenario) testClientNetworkLoss(code string, cut func() error) {
 	s.Helper()
 	s.must(cut())
@@ -97,7 +100,9 @@ func (s *scenario) testClientNetworkLoss(code string, cut func() error) {
 	g, err := s.Outage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	s.Logf("%s: the client had no answer for %d ms", code, g.Length().Milliseconds())
-	if g.Length() > 10*time.Second { // the figures stand in docs/evidence/bench.md; this only tells that nobody waited for a monitor or a human
+	// This limit only shows that the move did not wait for a health check or an operator. The measurements are
+	// in docs/evidence/bench.md.
+	if g.Length() > 10*time.Second {
 		s.Errorf("the client had no answer for %s", g.Length())
 	}
 	if c, ok := st.FindCondition("FAILED_HERE", cluster.WebGroup); ok {
@@ -115,8 +120,8 @@ func (s *scenario) testClientNetworkLoss(code string, cut func() error) {
 	s.Logf("why: %s", s.runPicket(other, "why", cluster.WebGroup))
 }
 
-// assertOrderlyMove demands that the group was told to leave for that reason, stopped backwards on its owner, and started forwards on
-// the other node after that.
+// assertOrderlyMove checks that the events show a move for the reason code, in which the owner stopped the
+// resources in reverse order before the node other started them in order.
 func (s *scenario) assertOrderlyMove(other, code string) {
 	s.Helper()
 	want := []string{"[" + code + "]", s.owner + ": released address " + secondVIP, s.owner + ": released address " + cluster.VIP,

@@ -12,10 +12,10 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// fillDisk takes every byte that is free in a directory of a node; free gives them back.
+// fillDisk uses up all free space in a directory of node.
 func (s *scenario) fillDisk(node, dir string) {
 	s.Helper()
-	// 64 KiB at a time, then what is left; dd(1) fails when the disk is full, and that is the aim.
+	// Write 64 KiB blocks, then smaller ones for the rest. dd(1) is expected to fail when the disk is full.
 	cmd := "dd if=/dev/zero of=" + dir + "/filler bs=64k; dd if=/dev/zero bs=1k >>" + dir + "/filler; ! echo x >>" + dir + "/filler"
 	out, err := s.Lab.Run(s.ctx, node, "sh", "-c", cmd)
 	s.must(err)
@@ -24,9 +24,10 @@ func (s *scenario) fillDisk(node, dir string) {
 	}
 }
 
+// freeDisk undoes fillDisk.
 func (s *scenario) freeDisk(node, dir string) {
 	s.Helper()
-	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { // the node may be on its way up
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { // The node may still be booting.
 		_, err := s.Lab.Run(s.ctx, node, "rm", "-f", dir+"/filler")
 		if err != nil {
 			return err.Error(), nil
@@ -35,7 +36,7 @@ func (s *scenario) freeDisk(node, dir string) {
 	}))
 }
 
-// awaitDaemonLog waits until the daemon of a node has said something.
+// awaitDaemonLog waits until the daemon log of node contains text.
 func (s *scenario) awaitDaemonLog(node, text string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
@@ -47,15 +48,16 @@ func (s *scenario) awaitDaemonLog(node, text string) {
 	}))
 }
 
-// forceLogWrite has something written on every node: a cluster at rest writes nothing.
+// forceLogWrite makes every node append to its Raft log. An idle cluster writes nothing.
 func (s *scenario) forceLogWrite() {
 	s.Helper()
 	_, err := s.PicketQuiet(s.ctx, s.otherMembers()[1], "group", "cleanup", cluster.WebGroup)
 	s.must(err)
 }
 
-// A full disk costs nobody anything: whoever has no room gives its group up in order, follows on in the reserve of its log,
-// and comes back by itself. Where no disk has room all serve on.
+// TestFullDisk checks that a full disk does no harm. The affected node releases its group gracefully, keeps
+// following the Raft log by using its reserved space, and recovers automatically. If all disks are full, the
+// service keeps running.
 func TestFullDisk(t *testing.T) {
 	const lib = "/var/lib/picket"
 	tc := newCluster(t, func(o *cluster.Options) { o.Lab.DiskMiB = 24 })
@@ -74,7 +76,7 @@ func TestFullDisk(t *testing.T) {
 		})
 		s.assertNoFencing()
 	}
-	tc.runScenario("idle", func(s *scenario) { // what the owner of the next story is once its group has moved
+	tc.runScenario("idle", func(s *scenario) { // The owner in the next scenario is in this state once its group has moved.
 		n := s.otherMembers()[0]
 		s.fillDisk(n, lib)
 		defer s.freeDisk(n, lib)
@@ -101,14 +103,16 @@ func TestFullDisk(t *testing.T) {
 		}
 		assertKeepsFollowing(s, s.owner)
 	})
-	// Nothing is started that cannot be recorded: the next daemon of that boot would not know of it.
+	// A node must not start a resource that it cannot record, because the next daemon in the same boot would
+	// not know about it.
 	tc.runScenario("record", func(s *scenario) {
 		n := s.otherMembers()[0]
 		s.fillDisk(n, "/run")
 		defer s.freeDisk(n, "/run")
 		from := check.Now()
 		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", n)
-		// It runs elsewhere until that node is back, whose /run a boot has emptied: what counts is who was first.
+		// The group runs elsewhere only until n has rebooted with an empty /run, so check which node acquired
+		// the virtual IP first.
 		var first string
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 			touched, err := s.VIPChanges(s.ctx, from)

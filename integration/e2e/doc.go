@@ -1,4 +1,4 @@
-// Package e2e holds the tests that play whole stories on real picket processes: the scenes of
-// the demonstration again and again, and the faults that must never lead to two owners. Observers
-// that are not picket judge every story (see integration/check).
+// Package e2e contains end-to-end tests that run scenarios on clusters of real picket daemons in network
+// namespaces. The scenarios include the scenes of the demo and the faults that must never cause split brain.
+// Observers that are independent of picket check the scenarios (see integration/check).
 package e2e

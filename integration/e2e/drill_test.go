@@ -10,26 +10,29 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// runFenceDrill drains a node and drills its fence devices from another one, and returns what was said and the exit code.
+// runFenceDrill puts node on standby, runs a fence drill against it on the node from, and brings it back
+// online. It returns the drill's output as one line, and its exit code.
 func (s *scenario) runFenceDrill(from, node string) (output string, code int) {
 	s.Helper()
 	s.runPicket(from, "node", "standby", node)
 	s.awaitStatus("it owns nothing", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != node })
-	// Longer than a command usually takes: a liar is given half a minute.
+	// Use Lab.Run because a drill can outlast the usual command timeout: a BMC that lies is given half a
+	// minute.
 	out, err := s.Lab.Run(s.ctx, from, "picket", "fence", "drill", node, "--confirm", node)
 	s.must(err)
 	s.runPicket(from, "node", "online", node)
 	return strings.Join(strings.Fields(out.Stdout+" "+out.Stderr), " "), out.Code
 }
 
-// listFenceDevices is what picket fence devices says, in one line.
+// listFenceDevices returns the output of "picket fence devices" as one line.
 func (s *scenario) listFenceDevices() string {
 	s.Helper()
 	return strings.Join(strings.Fields(s.runPicket(s.owner, "fence", "devices")), " ")
 }
 
-// TestDrill: a fence device that cuts the power says so, with figures; one that lies is found out although a condemned
-// machine would reset itself, and one of another machine is told nothing.
+// TestDrill checks that a drill reports a working fence device together with its timings. It also checks that a
+// drill exposes a device that lies, even though a node marked for fencing would reset itself, and that it sends
+// no power command to another machine's device.
 func TestDrill(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("cuts-the-power", func(s *scenario) {
@@ -52,7 +55,8 @@ func TestDrill(t *testing.T) {
 			s.Errorf("exit %d: %s", code, output)
 		}
 	})
-	// The last one leaves a command that may still strike for a minute: until then the node cannot be drilled again.
+	// The order matters. The last case leaves a power command that may still take effect for a minute, and
+	// until then the node cannot be drilled again.
 	for _, x := range []struct {
 		name   string
 		faults bmcsim.Faults

@@ -13,15 +13,15 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// expiryClusterFile is a cluster file whose nodes have no fence device, and whose group proves itself by the expiry of its
-// addresses.
+// expiryClusterFile returns a cluster configuration without fence devices, in which the group web has the given
+// resources and fails over by address expiry.
 func expiryClusterFile(resources string) string {
 	return "cluster: demo\ntiming: " + tolerantTiming + "\nquarantine: off\nnodes: {node1: {}, node2: {}, node3: {}}\n" +
 		"groups:\n  " + cluster.WebGroup + ":\n    nodes: [node1, node2, node3]\n    proof: expiry\n    resources:\n" + resources
 }
 
-// TestAddressExpiry: a cluster without any fence device takes over what only has addresses, once the kernel of the lost owner
-// has removed them. No machine is reset or switched off for it.
+// TestAddressExpiry checks that a cluster without fence devices fails over a group of virtual IPs once the
+// kernel of the lost owner has removed them. No machine may be reset or powered off.
 func TestAddressExpiry(t *testing.T) {
 	tc := newCluster(t, func(o *cluster.Options) {
 		o.VIPs = []netip.Addr{netip.MustParseAddr(cluster.VIP), netip.MustParseAddr(vip6)}
@@ -51,7 +51,7 @@ func TestAddressExpiry(t *testing.T) {
 			}
 		})
 	}
-	// Nobody renews the addresses of a killed daemon, nor of one that is stopped.
+	// A daemon that is killed or paused no longer renews its addresses.
 	loseOwner(tc.runSlowScenario, "killed", false, func(s *scenario) { s.must(s.Lab.Kill(s.ctx, s.owner)) },
 		func(s *scenario) { s.must(s.Lab.StartDaemon(s.ctx, s.owner)) })
 	loseOwner(tc.runScenario, "stopped", false, func(s *scenario) { s.must(s.Lab.Pause(s.ctx, s.owner)) }, (*scenario).resumeOwner)
@@ -71,9 +71,10 @@ func TestAddressExpiry(t *testing.T) {
 	})
 }
 
-// resumeOwner continues the paused daemon of the former owner, or starts a new one if the kernel has killed it. The
-// kernel does so when the pause interrupts the extension of an address (see package deadline), and a test cannot choose
-// where its signal arrives. That timer expires before the addresses do, so the outcome is settled after a takeover.
+// resumeOwner resumes the paused daemon of the former owner, or starts a new one if the kernel has killed it.
+// The kernel does so when the pause interrupts the extension of an address (see package deadline), and a test
+// cannot choose when its signal arrives. That timer expires before the addresses do, so the outcome is settled
+// after a failover.
 func (s *scenario) resumeOwner() {
 	s.Helper()
 	node, err := s.Lab.Node(s.ctx, s.owner)
@@ -89,7 +90,8 @@ func (s *scenario) resumeOwner() {
 	}
 }
 
-// assertRunsOnFor watches a group that runs on a node for longer than its addresses live.
+// assertRunsOnFor checks that the group web keeps running on node for the duration d, which should exceed the
+// lifetime of its addresses.
 func (s *scenario) assertRunsOnFor(node string, d time.Duration) {
 	s.Helper()
 	s.assertStatusHolds("it runs on", d, func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == node })

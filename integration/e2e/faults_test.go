@@ -15,18 +15,19 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// watchPeriod is how long a story watches for what must not happen. It is longer than any detection: a lease that is not
-// renewed is called lost after 8.6 s (lease + 2 x renew).
+// watchPeriod is how long a scenario watches for something that must not happen. It is longer than any failure
+// detection: a lease that is not renewed is declared lost after 8.6 s (lease + 2 x renew).
 const watchPeriod = 9 * time.Second
 
-// lyingBMCTimeout bounds the wait for what comes after an attempt against a BMC that says OK and does nothing:
-// picket polls it for as long as a slow machine may take to go off.
+// lyingBMCTimeout bounds the wait for the result of a fencing attempt against a BMC that reports success but
+// does nothing. picket polls such a BMC for as long as a slow machine may take to power off.
 const lyingBMCTimeout = 60 * time.Second
 
 func isWebRunning(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "running" }
 func isWebHeld(st cluster.Status) bool    { return st.Group(cluster.WebGroup).State == "held" }
 
-// Whoever owned nothing is not fenced, however it falls silent, and nothing moves.
+// TestIdleNodeIsNotFenced checks that a node without groups is not fenced, however it becomes unreachable, and
+// that no group moves.
 func TestIdleNodeIsNotFenced(t *testing.T) {
 	tc := newCluster(t)
 	loseIdleNode := func(body func(string, func(*scenario)), what string, do func(*scenario, string)) {
@@ -39,12 +40,13 @@ func TestIdleNodeIsNotFenced(t *testing.T) {
 			s.assertNoOutage()
 		})
 	}
-	loseIdleNode(tc.runSlowScenario, "kill", func(s *scenario, n string) { s.must(s.Lab.Kill(s.ctx, n)) }) // leader-lost
+	// The scenario leader-lost covers this in the regular tier.
+	loseIdleNode(tc.runSlowScenario, "kill", func(s *scenario, n string) { s.must(s.Lab.Kill(s.ctx, n)) })
 	loseIdleNode(tc.runScenario, "cord", func(s *scenario, n string) { s.must(s.Lab.Unplug(s.ctx, n)) })
 	loseIdleNode(tc.runSlowScenario, "cut", func(s *scenario, n string) { s.isolate(n, netlab.Both) })
 	loseIdleNode(tc.runSlowScenario, "power", func(s *scenario, n string) { s.must(s.Lab.Power(s.ctx, n, false)) })
 	tc.runScenario("leader-lost", func(s *scenario) {
-		// The leader shall own nothing, so that its loss is the loss of a leader alone.
+		// Move the group off the leader, so that the scenario tests only the loss of the leader.
 		for range 5 {
 			if s.before.Leader != s.owner {
 				break
@@ -71,7 +73,8 @@ func TestIdleNodeIsNotFenced(t *testing.T) {
 	})
 }
 
-// A BMC that lies, sleeps or belongs to another machine frees nothing.
+// TestLyingBMC checks that a BMC that lies, rejects the login or belongs to another machine is not accepted as
+// proof for a failover.
 func TestLyingBMC(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("says-ok-and-stays-on", func(s *scenario) {
@@ -91,7 +94,8 @@ func TestLyingBMC(t *testing.T) {
 		s.awaitStatusWithin(lyingBMCTimeout, "it moves when the BMC tells the truth", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 	})
 	tc.runScenario("says-off-while-the-node-talks", func(s *scenario) {
-		// Deaf, so that it does not hear that it is condemned and does not reset itself: it talks on.
+		// Cut only the incoming traffic. The node then keeps sending heartbeats, because it never learns that
+		// it is marked for fencing and so does not reset itself.
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
 		s.isolate(s.owner, netlab.In)
 		s.awaitStatus("FENCE_CONTRADICTED", func(st cluster.Status) bool {
@@ -106,7 +110,8 @@ func TestLyingBMC(t *testing.T) {
 	tc.runScenario("operator-fence-against-a-lie", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
 		s.runPicket(s.otherMembers()[0], "fence", s.owner, "--reason", "a test")
-		// A machine of this laboratory is back in half a second: its new boot may have the group before another node has.
+		// A lab machine reboots in half a second, so the rebooted node may get the group before another node
+		// does.
 		st := s.awaitStatus("it is owned anew once the condemned boot is dead", func(st cluster.Status) bool {
 			return isWebRunning(st) && st.Group(cluster.WebGroup).Epoch > s.before.Group(cluster.WebGroup).Epoch
 		})
@@ -128,7 +133,8 @@ func TestLyingBMC(t *testing.T) {
 		}
 		s.assertNoPowerCommands(s.owner)
 	})
-	// Another machine's BMC switches nothing either, and the scene "cord" has one that does not answer.
+	// This is a variation: another machine's BMC does not cut the power either, and the scene "cord" covers a
+	// BMC that does not respond.
 	tc.runSlowScenario("refuses-the-password", func(s *scenario) {
 		s.must(s.Lab.SetBMCFaults(s.ctx, s.owner, bmcsim.Faults{RejectLogin: true}))
 		s.isolate(s.owner, netlab.Both)
@@ -140,7 +146,7 @@ func TestLyingBMC(t *testing.T) {
 	})
 }
 
-// Partitions: whole, one-way, of everybody.
+// TestPartitions checks one-way partitions of the owner, and a partition that isolates every node.
 func TestPartitions(t *testing.T) {
 	tc := newCluster(t)
 	for _, d := range []netlab.Direction{netlab.In, netlab.Out} {
@@ -163,7 +169,7 @@ func TestPartitions(t *testing.T) {
 		for _, n := range s.Nodes {
 			s.isolate(n, netlab.Both)
 		}
-		// Nobody has quorum: the owner gives the address up by itself, and nobody shoots.
+		// No node has quorum, so the owner must release the virtual IP on its own and no node may fence.
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 			out, err := s.Lab.Run(s.ctx, s.owner, "ip", "-br", "-4", "addr", "show", "dev", "eth0")
 			if strings.Contains(out.Stdout, cluster.VIP+"/") {
@@ -185,17 +191,20 @@ func TestPartitions(t *testing.T) {
 	})
 }
 
-// Ends and beginnings of daemons and nodes.
+// TestNodeRestarts checks that the cluster recovers after a lost carrier, a paused daemon, and the shutdown,
+// power loss or crash of all nodes.
 func TestNodeRestarts(t *testing.T) {
 	tc := newCluster(t)
-	tc.runSlowScenario("carrier", func(s *scenario) { // TestClientNetwork
+	tc.runSlowScenario("carrier", func(s *scenario) { // TestClientNetwork covers this in more detail.
 		s.must(s.Lab.CutCarrier(s.ctx, s.owner, netlab.LinkPublic))
 		s.awaitStatus("it runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 		s.assertNoFencing()
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		g, err := s.Outage(s.ctx, s.startedAt, check.Now())
 		s.must(err)
-		if tier.Slow && g.Length() > 3*time.Second { // it is well under a second on an idle machine; a monitor is 5 s away
+		// The outage is well under a second on an idle machine. Waiting for a health check would take up to 5
+		// s.
+		if tier.Slow && g.Length() > 3*time.Second {
 			s.Errorf("a pulled cable cost the client %s", g.Length())
 		}
 		s.Logf("outage %d ms; why: %s", g.Length().Milliseconds(), s.runPicket(s.otherMembers()[0], "why", cluster.WebGroup))
@@ -214,7 +223,7 @@ func TestNodeRestarts(t *testing.T) {
 			}
 			return "", nil
 		}))
-		_ = s.Lab.Resume(s.ctx, s.owner) // it fails when the node was fenced meanwhile, as it may be
+		_ = s.Lab.Resume(s.ctx, s.owner) // Resume fails if the node was fenced in the meantime, which is allowed.
 		st := s.awaitHealthy()
 		if g := st.Group(cluster.WebGroup); g.Owner == s.owner && g.Epoch == s.before.Group(cluster.WebGroup).Epoch {
 			s.Errorf("a daemon that slept for 3 s kept its epoch: %s", st.Summary())
@@ -247,7 +256,7 @@ func TestNodeRestarts(t *testing.T) {
 		s.awaitHealthy()
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		s.assertNoPowerCommands("")
-		for _, n := range s.Nodes { // no daemon lived through it, and the log is there
+		for _, n := range s.Nodes { // No daemon survived, so the events must come from the Raft log.
 			if old := fmt.Sprintf("at epoch %d: ", s.before.Group(cluster.WebGroup).Epoch); !strings.Contains(s.runPicket(n, "events"), old) {
 				s.Errorf("the events of %s do not tell of the grant before the power was cut", n)
 			}

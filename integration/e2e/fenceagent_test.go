@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// A fence agent as the only fence device: takeovers are proven by it, from the log to the power and back.
+// TestFenceAgent checks failover with a fence agent as the only fence device, from the decision in the Raft log
+// to the power command and its confirmation.
 func TestFenceAgent(t *testing.T) {
 	for _, p := range []string{"fence_apc_snmp", "ipmitool"} {
 		if _, err := exec.LookPath(p); err != nil {
@@ -37,7 +38,8 @@ func TestFenceAgent(t *testing.T) {
 		"its daemon is killed": func(n string) error { return tc.Lab.Kill(t.Context(), n) },
 		"it loses power":       func(n string) error { return tc.Lab.Power(t.Context(), n, false) },
 	} {
-		// Not by w.story: a cluster that trusts its fence devices is never called well.
+		// This test cannot use runScenario, because a cluster whose fence devices are merely trusted is never
+		// reported as healthy.
 		st, err := tc.Await(t.Context(), settleTimeout, online)
 		if err != nil {
 			t.Fatal(err)

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// An address without a fence device is where Debian's Patroni says that its primary is.
+// TestFollowPatroni checks that a virtual IP without a fence device follows the primary that Debian's Patroni
+// elects.
 func TestFollowPatroni(t *testing.T) {
 	requirePrograms(t, "patroni", "etcd", "psql", "curl")
 	tc := newCluster(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// requirePrograms skips a test on a machine that lacks a program.
+// requirePrograms skips the test unless all programs are installed.
 func requirePrograms(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, p := range programs {
@@ -29,7 +29,7 @@ func (s *scenario) publicAddr(node string) string {
 	return netlab.Addr(s.NodeIndex(node), netlab.LinkPublic).String()
 }
 
-// retryShell waits until a command of the shell does.
+// retryShell repeats a shell command on node until it succeeds.
 func (s *scenario) retryShell(node, command string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, 2*settleTimeout, func() (string, error) {
@@ -41,15 +41,17 @@ func (s *scenario) retryShell(node, command string) {
 	}))
 }
 
-// stopwatchScript runs on the client: it asks a node until that leads, and then the address until a leader answers there.
+// stopwatchScript runs on the client. It polls the host $1 until that is the leader, then polls the virtual IP
+// $2 until a leader answers there, and prints the delay in milliseconds.
 const stopwatchScript = `leads() { %s; }
 until leads $1; do sleep 0.01; done
 from=$(date +%%s%%N)
 until leads $2; do sleep 0.01; done
 echo $(( ($(date +%%s%%N) - from) / 1000000 ))`
 
-// measureFollowDelay has another node elected, and returns for how many ms that led before a client found it at the address.
-// leads is a command of the shell that asks the host $1.
+// measureFollowDelay calls elect, which must make the node to the service's leader. It returns the number of
+// milliseconds from then until a client finds the leader at the virtual IP. leaderCheck is a shell command that
+// succeeds if the host $1 is the leader.
 func (s *scenario) measureFollowDelay(leaderCheck, to string, elect func()) int {
 	s.Helper()
 	result := make(chan string, 1)
@@ -67,7 +69,8 @@ func (s *scenario) measureFollowDelay(leaderCheck, to string, elect func()) int 
 	return ms
 }
 
-// measureLeaderChanges has the leader change sides some times, and logs how soon the address was there.
+// measureLeaderChanges switches the service's leader between node1 and node2 and logs how quickly the virtual
+// IP follows. It switches once, or ten times in the slow tier.
 func (s *scenario) measureLeaderChanges(leaderCheck string, elect func(from, to string)) {
 	s.Helper()
 	var times []int
@@ -81,7 +84,8 @@ func (s *scenario) measureLeaderChanges(leaderCheck string, elect func(from, to 
 	s.assertNoFencing()
 }
 
-// prependResource is the lab's cluster file with a check before its address.
+// prependResource returns the cluster configuration file with entry inserted as the first resource of its first
+// group.
 func prependResource(file, entry string) string {
 	return strings.Replace(file, "    resources:\n", "    resources:\n      - "+entry+"\n", 1)
 }
@@ -89,7 +93,7 @@ func prependResource(file, entry string) string {
 const (
 	redisLeaderCheck = `timeout 0.2 redis-cli -h $1 role 2>/dev/null | grep -qx master`
 	startRedis       = `redis-server --daemonize yes --protected-mode no --dir /run --save '' --repl-diskless-sync-delay 0`
-	// sentinelScript is that of docs/how-to/replicated-agents.md.
+	// sentinelScript is the script from docs/how-to/replicated-agents.md.
 	sentinelScript = `#!/bin/sh
 chosen=$(redis-cli -p 26379 sentinel get-master-addr-by-name "$1" | head -n 1)
 [ -n "$chosen" ] && hostname -I | grep -qwF "$chosen" && redis-cli role
@@ -98,7 +102,8 @@ chosen=$(redis-cli -p 26379 sentinel get-master-addr-by-name "$1" | head -n 1)
 redis-server /run/sentinel.conf --sentinel --daemonize yes --protected-mode no`
 )
 
-// An address is where Redis says that it is the master, by a script: on one node if two say so, and on none if none does.
+// TestFollowRedis checks that a virtual IP follows the Redis master, as reported by a script. It must run on
+// only one node if two claim to be the master, and nowhere if none does.
 func TestFollowRedis(t *testing.T) {
 	requirePrograms(t, "redis-server", "redis-cli")
 	tc := newCluster(t)
@@ -166,7 +171,8 @@ func TestFollowRedis(t *testing.T) {
 	})
 }
 
-// patroniFile is that of a node with its address, and with ttl, loop_wait and retry_timeout. etcd is on node3.
+// patroniFile is a format string for a node's Patroni configuration. Its arguments are the node's name, its
+// address, the timing (ttl, loop_wait and retry_timeout) and PostgreSQL's binary directory. etcd runs on node3.
 const patroniFile = `scope: demo
 name: %s
 restapi: {listen: "0.0.0.0:8008", connect_address: "%[2]s:8008"}
@@ -190,14 +196,15 @@ const (
 	patroniDefaultTiming = "ttl: 30, loop_wait: 10, retry_timeout: 10"
 	patroniFastestTiming = "ttl: 20, loop_wait: 2, retry_timeout: 3"
 	patroniLeaderCheck   = `curl -sf -o /dev/null --connect-timeout 0.1 --max-time 0.5 http://$1:8008/primary`
-	// asPostgres runs a program under the number of that user: PostgreSQL refuses root, and a node has nobody else.
+	// asPostgres is a command prefix that maps the current user to postgres. PostgreSQL refuses to run as root,
+	// and a lab node has no other user.
 	asPostgres   = "unshare --map-user=postgres --map-group=postgres"
 	startPatroni = "setsid " + asPostgres + " patroni /etc/picket/patroni.yml >>/etc/picket/patroni.log 2>&1 &"
 	startEtcd    = "setsid etcd --data-dir /etc/picket/etcd --listen-client-urls http://0.0.0.0:2379 " +
 		"--advertise-client-urls http://192.168.60.13:2379 >/etc/picket/etcd.log 2>&1 &"
 )
 
-// startPatroniCluster starts Patroni on node1, which leads, and on node2.
+// startPatroniCluster starts etcd on node3 and Patroni on node1 and node2, with node1 as the leader.
 func (s *scenario) startPatroniCluster(times string) {
 	s.Helper()
 	s.runOn("node3", "sh", "-c", startEtcd)
@@ -209,13 +216,13 @@ func (s *scenario) startPatroniCluster(times string) {
 	}
 }
 
-// writeNodeFile makes a file on a node.
+// writeNodeFile writes text to a file on node.
 func (s *scenario) writeNodeFile(node, file, text string) {
 	s.Helper()
 	s.runOn(node, "sh", "-c", `printf %s "$1" >"$2"`, "-", text, file)
 }
 
-// patroniSwitchover has Patroni change its leader, as soon as the other node has every write.
+// patroniSwitchover asks Patroni for a switchover as soon as the target is a synchronous standby.
 func (s *scenario) patroniSwitchover(from, to string) {
 	s.Helper()
 	s.retryShell(to, "curl -sf http://127.0.0.1:8008/synchronous")

@@ -9,9 +9,10 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// A node that is none of a group's has something of its own where the group has a file system, and a process in it. Its
-// daemon comes up without a record of what runs, as after each boot: neither is touched, and status says so. Once the
-// node is one of the group's, a start there is refused for it.
+// TestForeignMountIsLeftAlone gives a node outside a group an unrelated file system at the group's mount point,
+// with a process that uses it. When the daemon starts without a record of running resources, as it does after
+// each boot, it must touch neither and must report the mount. Once the node is added to the group, the mount
+// must block a start there.
 func TestForeignMountIsLeftAlone(t *testing.T) {
 	tc := newCluster(t)
 	file := clusterFile(tc.Nodes, "", "")
@@ -23,7 +24,7 @@ func TestForeignMountIsLeftAlone(t *testing.T) {
 			s.must(err)
 			return strings.TrimSpace(out.Stdout)
 		}
-		applyGroupOn := func(nodes ...string) { // the machines of the lab have no disks: it starts nowhere
+		applyGroupOn := func(nodes ...string) { // Lab machines have no disks, so the group starts nowhere.
 			s.setFileOnAllNodes("app.yaml", file+"  app:\n    nodes: ["+strings.Join(nodes, ", ")+"]\n"+
 				"    resources: [{filesystem: "+dir+", device: /dev/vdb, type: ext4}]\n")
 			s.runPicket(s.owner, "apply", "--force", "/etc/picket/app.yaml")

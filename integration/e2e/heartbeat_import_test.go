@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// heartbeatScript is a script of resource.d: arguments first, the action last, its status a word and not an exit code.
+// heartbeatScript is a Heartbeat resource.d script. Such a script takes the action as its last argument and
+// reports its status as a word instead of an exit code.
 const heartbeatScript = `#!/bin/sh
 flag=/run/web.$1
 case "$2" in
@@ -24,7 +25,8 @@ esac
 exit 0
 `
 
-// heartbeatFiles are those of a cluster of two nodes as Heartbeat's guide has them, with BMCs.
+// heartbeatFiles returns the configuration files of a two-node Heartbeat cluster with BMCs, modeled on
+// Heartbeat's guide.
 func heartbeatFiles() map[string]string {
 	cf := "logfacility local0\nkeepalive 2\ndeadtime 30\nwarntime 10\ninitdead 120\nudpport 694\nbcast eth0 eth1\nauto_failback on\n"
 	for i := range 2 {
@@ -34,7 +36,8 @@ func heartbeatFiles() map[string]string {
 		"haresources": "node1 " + cluster.VIP + "/24/eth0 web::site\n", "resource.d/web": heartbeatScript}
 }
 
-// predictEvents asks what applying a file would do, and gives the events that then must be told, in order.
+// predictEvents runs "picket apply --dry-run" on the configuration text file. It returns the texts of the
+// events that a real apply must then produce, in order.
 func (s *scenario) predictEvents(node, file string) []string {
 	s.Helper()
 	out, err := s.Lab.RunInput(s.ctx, []byte(file), node, "picket", "apply", "--dry-run", "--json", "-")
@@ -53,8 +56,9 @@ func (s *scenario) predictEvents(node, file string) []string {
 	return events
 }
 
-// TestHeartbeatImport: the files of a Heartbeat cluster, read on one of its nodes, become a cluster file that is applied as it is and runs: the
-// address, then the script; both move and come back, in step, and nobody is fenced.
+// TestHeartbeatImport checks that a Heartbeat configuration, imported on one of its nodes, can be applied
+// without changes. The virtual IP must start before the script, both must move and fail back together, and no
+// node may be fenced.
 func TestHeartbeatImport(t *testing.T) {
 	if fi, err := os.Stat("/etc/ha.d"); err != nil || !fi.IsDir() {
 		t.Skip("needs /etc/ha.d, which the package resource-agents makes: a node's /etc is the host's, and cannot be written")
@@ -77,7 +81,7 @@ func TestHeartbeatImport(t *testing.T) {
 			s.Fatalf("exit %d: %s", out.Code, out.Stderr)
 		}
 		predicted := s.predictEvents("node1", out.Stdout)
-		if len(predicted) != 1 { // the address runs already, the script is new
+		if len(predicted) != 1 { // The virtual IP already runs, so only the script starts.
 			s.Errorf("the dry run foresees %q", predicted)
 		}
 		s.must(s.Apply(s.ctx, out.Stdout))

@@ -16,7 +16,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// shopScript is a service that fails in the ways that files below /etc/picket name.
+// shopScript is a service that fails to start, fails to stop or hangs in its health check while the file
+// locked, stuck or hang, respectively, exists in /etc/picket.
 const shopScript = `#!/bin/sh
 case $1 in
 start) [ -e /etc/picket/locked ] && { echo "database is locked" >&2; exit 1; }; touch /run/shop ;;
@@ -31,16 +32,19 @@ const shopGroup = `  shop:
     resources: [{script: /etc/picket/scripts/shop}]
 `
 
-// incident is one thing that goes wrong at night. node1 owns every group, and the last node that runs is asked.
+// incident describes a fault that an on-call operator is alerted to. node1 owns every group, and the status is
+// read on node3, which keeps running.
 type incident struct {
 	name string
-	// extraGroups is how many groups there are beside web and shop.
+	// extraGroups is the number of groups in addition to web and shop.
 	extraGroups int
 	inject      func(*scenario)
-	// service, cause and remedy match what a reader has to know; "" where there is nothing to know.
+	// service, cause and remedy are regular expressions for what the operator needs to read. An empty one means
+	// that nothing is needed.
 	service, cause, remedy string
 }
 
+// tryShell runs a shell command on node and ignores its exit code.
 func (s *scenario) tryShell(node, line string) {
 	s.Helper()
 	_, err := s.Lab.Run(s.ctx, node, "sh", "-c", line)
@@ -95,9 +99,10 @@ func incidents() []incident {
 	}
 }
 
-// TestOneAlertPerFault plays twenty faults, each on a cluster of its own. Each is one mail, and its subject and the top of status
-// say service and cause. With -v it prints how many characters a reader needs until the remedy is known, too;
-// PICKET_SHOTS=DIR keeps what was shown.
+// TestOneAlertPerFault injects twenty faults, each into its own cluster. It checks that each produces one alert
+// mail, and that the start of the mail and of the status name the service and the cause. With -v, it also
+// prints how many characters an operator must read to learn the remedy. Set PICKET_SHOTS=DIR to save the mails
+// and the status output.
 func TestOneAlertPerFault(t *testing.T) {
 	for _, x := range incidents() {
 		t.Run(x.name, func(t *testing.T) {
@@ -108,7 +113,8 @@ func TestOneAlertPerFault(t *testing.T) {
 	}
 }
 
-// alertQuietPeriod is longer than any pause between two messages of one cause: items are gathered for 20 s.
+// alertQuietPeriod is longer than any pause between two messages about the same cause. Alerts are batched for
+// 20 s.
 const alertQuietPeriod = 45 * time.Second
 
 func (s *scenario) testIncident(inbox *alertInbox, x incident) {
@@ -156,10 +162,11 @@ func (s *scenario) testIncident(inbox *alertInbox, x incident) {
 	}
 }
 
-// notMentioned is what read counts for something that is not there.
+// notMentioned is the count that readingEffort returns for something that the text lacks.
 const notMentioned = 9999
 
-// readingEffort counts the characters until service and cause are known, and until the remedy is known as well.
+// readingEffort returns how many characters of text an operator must read to learn the service and the cause,
+// and how many to learn the remedy as well.
 func (x incident) readingEffort(text string) (n [2]int) {
 	text = strings.Join(strings.Fields(text), " ")
 	end := func(pattern string) int {
@@ -173,7 +180,8 @@ func (x incident) readingEffort(text string) (n [2]int) {
 	return n
 }
 
-// saveOutputs writes what was shown into the directory that PICKET_SHOTS names.
+// saveOutputs writes the texts in shown, the current status and the events to the directory in PICKET_SHOTS, if
+// that is set.
 func (s *scenario) saveOutputs(name string, shown map[string]string) {
 	dir := os.Getenv("PICKET_SHOTS")
 	if dir == "" {
@@ -190,7 +198,8 @@ func (s *scenario) saveOutputs(name string, shown map[string]string) {
 	}
 }
 
-// TestPowerFailureIsReported: after all nodes have lost their power, each tells an outage that covers the time without it.
+// TestPowerFailureIsReported checks that after all nodes have lost power, each reports an outage that covers
+// the time without power.
 func TestPowerFailureIsReported(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("blackout", func(s *scenario) {

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// TestMixedAddressFamilies forms a cluster whose eth0 is IPv4 and whose eth1 is IPv6, with a service address of each
-// kind in one group.
+// TestMixedAddressFamilies checks a cluster that uses IPv4 on eth0 and IPv6 on eth1, with a virtual IP of each
+// family in one group.
 func TestMixedAddressFamilies(t *testing.T) {
 	tc := newCluster(t, func(o *cluster.Options) {
 		o.Address = func(i int, link string) netip.Addr {
@@ -29,7 +29,7 @@ func TestMixedAddressFamilies(t *testing.T) {
 			body = tc.runScenario
 		}
 		body("only-the-other-cable-"+link, func(s *scenario) {
-			// The two families carry one cluster: with either cable gone the other does, and nobody is fenced.
+			// Either link alone must sustain the cluster, without fencing.
 			idle := s.otherMembers()[0]
 			s.cutLinks(idle, netlab.Both, link)
 			s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })

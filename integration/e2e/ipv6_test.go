@@ -11,10 +11,10 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// vip6 is the service address of the IPv6 stories.
+// vip6 is the virtual IP of the IPv6 scenarios.
 const vip6 = "fd00:60::200"
 
-// clusterFileWithResources replaces the one resource of the lab's cluster file.
+// clusterFileWithResources returns the lab's cluster configuration with its only resource replaced by list.
 func clusterFileWithResources(list ...string) string {
 	file := clusterFile([]string{"node1", "node2", "node3"}, "", "")
 	i := strings.Index(file, "      - ip:")
@@ -23,8 +23,7 @@ func clusterFileWithResources(list ...string) string {
 
 func ipResource(ip string) string { return "      - {ip: \"" + ip + "\", interface: eth0}\n" }
 
-// TestIPv6 forms a cluster that speaks nothing but IPv6 between its nodes and to its clients: join,
-// raft, heartbeats and the service address.
+// TestIPv6 checks a cluster that uses only IPv6, for joining, Raft, heartbeats and the virtual IP.
 func TestIPv6(t *testing.T) {
 	tc := newCluster(t, func(o *cluster.Options) {
 		o.Address = netlab.Addr6
@@ -32,7 +31,7 @@ func TestIPv6(t *testing.T) {
 		o.File = clusterFileWithResources(ipResource(vip6 + "/64"))
 	})
 	tc.runScenario("seen", func(s *scenario) {
-		// No packet of picket is IPv4: its sockets on port 6940 (1B1C) say so.
+		// Check the sockets on picket's port, 6940 (0x1B1C), to confirm that it does not use IPv4.
 		sockets := func(family string) int {
 			return strings.Count(s.run(s.owner, "cat", "/proc/net/tcp"+family, "/proc/net/udp"+family), ":1B1C ")
 		}
@@ -48,8 +47,8 @@ func TestIPv6(t *testing.T) {
 	})
 	runFailoverScenarios(tc)
 	tc.runScenario("duplicate-link-address", func(s *scenario) {
-		// Another machine has the address of a link: the kernel refuses it, the daemon says so, the other
-		// link carries on.
+		// Another machine has the address of a link. The kernel rejects the address, the daemon reports that,
+		// and the other link keeps working.
 		idle := s.otherMembers()[0]
 		linkAddr := netlab.Addr6(s.NodeIndex(idle), netlab.LinkPublic).String()
 		s.run(idle, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
@@ -63,13 +62,14 @@ func TestIPv6(t *testing.T) {
 		s.run(netlab.Client, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
 		s.run(idle, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
 		s.run(idle, "ip", "addr", "add", linkAddr+"/64", "dev", "eth0", "nodad")
-		for _, n := range s.Nodes { // they would send to the other machine for half a minute more
+		for _, n := range s.Nodes { // Otherwise the nodes would send to the other machine for another half minute.
 			s.run(n, "ip", "-6", "neigh", "flush", "dev", "eth0")
 		}
 	})
 	tc.runScenario("address-in-use", func(s *scenario) {
-		// Somebody gives another machine the service address while nobody runs it: the start is refused
-		// by name, on every node, until that ends. A node that hears nobody would not be tried.
+		// Another machine gets the virtual IP while the group is stopped. Every node must then refuse to start
+		// it and identify that machine. First wait until all links are up, because a node that receives no
+		// heartbeats would not be tried.
 		for _, n := range s.Nodes {
 			s.poll(func() string {
 				if out, _ := s.PicketQuiet(s.ctx, n, "status", "--json"); !strings.Contains(out.Stdout, `"up"`) || strings.Contains(out.Stdout, `"dead"`) {
@@ -81,10 +81,12 @@ func TestIPv6(t *testing.T) {
 		s.runPicket(s.owner, "group", "stop", cluster.WebGroup)
 		s.awaitStatus("it is stopped", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "stopped" })
 		s.run(netlab.Client, "ip", "addr", "add", vip6+"/64", "dev", "eth0", "nodad")
-		// Even so it is tentative, and answers no probe, until a worker of the kernel has come to it.
+		// Even with nodad, the address is tentative and answers no probe until a kernel worker has processed
+		// it.
 		s.run(netlab.Client, "sh", "-c", "while ip -6 addr show dev eth0 tentative | grep -q "+vip6+"; do sleep 0.05; done")
 		s.runPicket(s.owner, "group", "start", cluster.WebGroup)
-		// On every node: a failure that comes after the cleanup would stand until the next one.
+		// Wait for every node to fail. A failure that arrived after the cleanup would remain until the next
+		// cleanup.
 		s.awaitStatus("the start is refused everywhere", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "failed" })
 		if events := s.eventLog(); strings.Count(events, vip6+" is already in use by 02:00:00:00:60:fa on eth0 [START_FAILED_HERE]") != 3 {
 			s.Errorf("not every node says who has the address:\n%s", events)
@@ -96,7 +98,6 @@ func TestIPv6(t *testing.T) {
 	})
 }
 
-// run runs a program on a node or on the client; it has to succeed.
 func (s *scenario) run(node string, argv ...string) string {
 	s.Helper()
 	out, err := s.Lab.Run(s.ctx, node, argv...)
@@ -107,7 +108,7 @@ func (s *scenario) run(node string, argv ...string) string {
 	return out.Stdout
 }
 
-// runFailoverScenarios moves the group on purpose and by a crash.
+// runFailoverScenarios runs a switchover and a failover after a crash.
 func runFailoverScenarios(tc *testCluster) {
 	moved := func(s *scenario) func(cluster.Status) bool {
 		return func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner }

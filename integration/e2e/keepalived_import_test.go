@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// keepalivedConf is that of a usual pair: an address, a check of the node, notify programs that start and stop a
-// service, and a check of that service.
+// keepalivedConf is the configuration of a typical keepalived pair. It has a virtual IP, a check of the node,
+// notify scripts that start and stop a service, and a check of that service.
 const keepalivedConf = `vrrp_script healthy {
     script "test -e /run/healthy"
     interval 0.5
@@ -43,7 +43,8 @@ vrrp_instance web {
 }
 `
 
-// masterServiceScript stands for a service that runs on the master alone, and is ready a moment after its start.
+// masterServiceScript simulates a service that runs only on the master and becomes ready a second after its
+// start.
 const masterServiceScript = `#!/bin/sh
 case $1 in
 start) (sleep 1; touch /run/master) >/dev/null 2>&1 & ;;
@@ -52,9 +53,9 @@ status) stat /run/master >/dev/null 2>&1 ;;
 esac
 `
 
-// TestKeepalivedImport: the files of a keepalived pair become a cluster file that is applied as it is. The address is
-// served where the check succeeds, leaves a node where it fails, one whose owner is killed, and one whose service
-// ends; nobody is fenced.
+// TestKeepalivedImport checks that the imported configuration of a keepalived pair can be applied without
+// changes. The virtual IP must leave a node when its check fails, its daemon is killed or its service exits,
+// and no node may be fenced.
 func TestKeepalivedImport(t *testing.T) {
 	script, err := os.ReadFile("../../packaging/keepalived.sh")
 	if err != nil {

@@ -15,16 +15,16 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// Points at which a daemon, or a join, is killed. They are spread evenly over what it takes on an idle
-// machine and some more; on a busy one they fall earlier into it, and elsewhere each time. A short run
-// takes every tenth point; make stories-long takes all 120.
+// These constants define the points in time at which a start, a stop or a join is killed. The points are spread
+// evenly over a span that is somewhat longer than the operation takes on an idle machine. On a busy machine
+// they hit earlier phases, and different ones in each run.
 const (
 	startPoints, startSpan = 50, 500 * time.Millisecond
 	stopPoints, stopSpan   = 40, 400 * time.Millisecond
 	joinPoints, joinSpan   = 30, 150 * time.Millisecond
 )
 
-// killPointCount is how many of the points are taken.
+// killPointCount returns how many kill points to use: all of them in the slow tier, and otherwise a tenth.
 func killPointCount(points int) int {
 	if tier.Slow {
 		return points
@@ -32,9 +32,10 @@ func killPointCount(points int) int {
 	return points / 10
 }
 
-// SIGKILL at any point of a start, of a clean stop, of a join: the next start understands what was left.
-// The daemon comes up, takes over or starts clean; nobody else owns meanwhile what may run here (the
-// observers judge that), and no file is called broken.
+// TestKillAtAnyPoint sends SIGKILL at many points of a start, a clean stop and a join, and checks that the next
+// start copes with the state left behind. The daemon must adopt its resources or start afresh, and must not
+// report a damaged file. The observers check that no other node runs a resource that may still be running on
+// the killed one.
 func TestKillAtAnyPoint(t *testing.T) {
 	tc := newCluster(t, func(o *cluster.Options) {
 		o.Lab.Nodes, o.Lab.Witness = []string{"node1", "node2", "node3"}, "node3"
@@ -44,7 +45,8 @@ func TestKillAtAnyPoint(t *testing.T) {
 	tc.runScenario("join", func(s *scenario) { s.killDuringJoins() })
 }
 
-// killAtEachPoint kills a member at each point in turn, and demands that it is back every time.
+// killAtEachPoint calls kill with delays that are spread evenly over span. After each call, it restarts the
+// daemon and checks that the node rejoins.
 func (s *scenario) killAtEachPoint(points int, span time.Duration, kill func(node string, after time.Duration)) {
 	s.Helper()
 	kept, worst := 0, time.Duration(0)
@@ -52,7 +54,7 @@ func (s *scenario) killAtEachPoint(points int, span time.Duration, kill func(nod
 		st := s.awaitStatus("a quiet cluster", func(st cluster.Status) bool { return isWebRunning(st) && st.Leader != "" })
 		n, g := s.Nodes[i%3], st.Group(cluster.WebGroup)
 		if i%2 == 0 {
-			n = g.Owner // every second time it is the owner
+			n = g.Owner // Kill the owner every second time.
 		}
 		was := st.NodeNamed(n).Incarnation
 		kill(n, span*time.Duration(i)/time.Duration(points))
@@ -63,7 +65,8 @@ func (s *scenario) killAtEachPoint(points int, span time.Duration, kill func(nod
 			return x.State == "online" && x.Incarnation != was && isWebRunning(st)
 		})
 		worst = max(worst, time.Since(begin))
-		if _, err := s.Events(s.ctx); err != nil { // what a daemon told dies with it: the audit needs it
+		// Collect the events now. The audit needs them, and they are lost when a daemon is killed.
+		if _, err := s.Events(s.ctx); err != nil {
 			s.Fatal(err)
 		}
 		if h := after.Group(cluster.WebGroup); h.Owner == g.Owner && h.Epoch == g.Epoch {
@@ -78,7 +81,7 @@ func (s *scenario) killDuringStart(n string, after time.Duration) {
 	s.must(s.Lab.Kill(s.ctx, n))
 	s.must(s.Lab.StartDaemon(s.ctx, n))
 	time.Sleep(after)
-	_ = s.Lab.Kill(s.ctx, n) // a node that was fenced meanwhile has no daemon
+	_ = s.Lab.Kill(s.ctx, n) // This fails if the node was fenced in the meantime.
 }
 
 func (s *scenario) killDuringStop(n string, after time.Duration) {
@@ -88,7 +91,7 @@ func (s *scenario) killDuringStop(n string, after time.Duration) {
 		s.Fatalf("kill -TERM on %s: %s", n, out.Stderr)
 	}
 	time.Sleep(after)
-	_ = s.Lab.Kill(s.ctx, n) // it may have ended by itself
+	_ = s.Lab.Kill(s.ctx, n) // The daemon may have exited already.
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		lab, err := s.Lab.Node(s.ctx, n)
 		if lab.Daemon == "running" {
@@ -98,7 +101,8 @@ func (s *scenario) killDuringStop(n string, after time.Duration) {
 	}))
 }
 
-// assertNoDaemonErrors demands that no daemon refused to start: the last word of one that does begins with its name.
+// assertNoDaemonErrors checks that no daemon panicked or refused to start. A daemon that refuses to start
+// prints a line beginning with "picket: ".
 func (s *scenario) assertNoDaemonErrors() {
 	s.Helper()
 	for _, n := range s.Nodes {
@@ -112,8 +116,8 @@ func (s *scenario) assertNoDaemonErrors() {
 	}
 }
 
-// killDuringJoins joins the witness again and again, and kills each join at another point. What is left is a
-// machine that is no node yet and may join, or a whole node.
+// killDuringJoins joins the witness node repeatedly and kills each join at a different point. Each attempt must
+// leave either a machine that can join again or a complete node.
 func (s *scenario) killDuringJoins() {
 	n, i := s.Witness, s.NodeIndex(s.Witness)
 	file := filepath.Join(s.Lab.Dir(), "nodes", n, "etc", "node.yaml")
@@ -145,7 +149,7 @@ func (s *scenario) killDuringJoins() {
 	for p := range killPointCount(joinPoints) {
 		join(fmt.Sprintf("& sleep %.3f; kill -9 $!; wait", (joinSpan * time.Duration(p) / time.Duration(killPointCount(joinPoints))).Seconds()))
 		if _, err := os.Stat(file); err != nil {
-			continue // no node yet: the next join goes over what was left
+			continue // The machine is not a node yet. The next join must cope with the leftovers.
 		}
 		completed++
 		startAndAwaitOnline()

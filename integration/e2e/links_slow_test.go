@@ -14,9 +14,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// UDP or TCP is dropped on all cables of a node. Heartbeats alone decide nothing: while the log reaches
-// a node it lives. And a log that does not reach an owner any more ends its lease, however well its
-// heartbeats pass.
+// TestOneProtocolBlocked blocks either UDP or TCP on all links of a node. Missing heartbeats alone must cause
+// nothing, because a node is alive while it replicates the Raft log. An owner that Raft can no longer reach
+// must lose its lease, even though its heartbeats arrive.
 func TestOneProtocolBlocked(t *testing.T) {
 	tc := newCluster(t)
 	blockOnBothLinks := func(s *scenario, n string, what netlab.FaultKind) {
@@ -65,7 +65,7 @@ func TestOneProtocolBlocked(t *testing.T) {
 	}
 }
 
-// Cables that come and go, lose frames, double them or let them overtake each other.
+// TestUnreliableLinks checks links that flap, or that lose, duplicate or reorder frames.
 func TestUnreliableLinks(t *testing.T) {
 	tc := newCluster(t)
 	tc.testFlappingLink()
@@ -73,7 +73,8 @@ func TestUnreliableLinks(t *testing.T) {
 	tc.testJitterOnAllLinks()
 }
 
-// A cable that comes and goes: no election, no fence, no move, and one piece of news instead of many.
+// testFlappingLink checks that a flapping link causes no election, fencing or move, and is reported as flapping
+// instead of with an event for each change.
 func (tc *testCluster) testFlappingLink() {
 	const duration = time.Minute
 	periods := []time.Duration{100 * time.Millisecond, 400 * time.Millisecond, time.Second, 1600 * time.Millisecond, 3 * time.Second, 10 * time.Second}
@@ -95,7 +96,7 @@ func (tc *testCluster) testFlappingLink() {
 	}
 }
 
-// flapLink cuts and mends a cable with a period, for a while.
+// flapLink cuts and heals a link of node n once per period, for the given duration.
 func (s *scenario) flapLink(n, link string, period, duration time.Duration) {
 	s.Helper()
 	for end := time.Now().Add(duration); time.Now().Before(end); {
@@ -121,7 +122,8 @@ func sleepUntil(ctx context.Context, at time.Time) error {
 	}
 }
 
-// assertFlappingSummarized demands that nodes which saw a cable flap said that, and little else.
+// assertFlappingSummarized checks that the flapping link of node n was reported as such, and that no other node
+// produced many events about it.
 func (s *scenario) assertFlappingSummarized(n string) {
 	s.Helper()
 	events := s.eventLog()
@@ -135,8 +137,8 @@ func (s *scenario) assertFlappingSummarized(n string) {
 	}
 }
 
-// Loss and duplicates on both cables of a node: nothing moves at up to 10 %, and at 30 % at most one
-// node owns, which the observers see to.
+// testLossAndDuplicates drops or duplicates frames on both links of a node. Nothing may move at a loss of up to
+// 10%. At 30%, the only requirement is that the observers see at most one owner.
 func (tc *testCluster) testLossAndDuplicates() {
 	const duration = 30 * time.Second
 	for _, c := range []netlab.Cut{{What: netlab.FaultLoss, Amount: 1}, {What: netlab.FaultLoss, Amount: 10}, {What: netlab.FaultLoss, Amount: 30}, {What: netlab.FaultDuplicate, Direction: netlab.In}} {
@@ -149,7 +151,7 @@ func (tc *testCluster) testLossAndDuplicates() {
 				}
 				if c.Amount == 30 {
 					s.must(sleepUntil(s.ctx, time.Now().Add(duration)))
-					return // mended and judged like every story
+					return // runScenario heals the links and checks the observers.
 				}
 				st := s.assertStatusHolds("the service runs on", duration, isWebRunning)
 				s.assertNotMoved(st)
@@ -160,11 +162,13 @@ func (tc *testCluster) testLossAndDuplicates() {
 	}
 }
 
-// Every frame on every cable comes 0 to 20 ms late, each for itself, so that frames overtake each other; some
-// come twice, some are lost. Heartbeats decide by the newest that came, and TCP puts raft's streams in order: at
-// 1 % nothing moves and at most one election is held. At 30 % on every cable TCP stands still for longer than an
-// election timeout and a lease of the fast profile: leaders change about once a second and the owner may stop
-// and start again, but nobody is fenced, for everybody is heard, and it ends with the fault.
+// testJitterOnAllLinks delays each frame on every link independently by 0 to 20 ms, which reorders frames, and
+// also duplicates and drops some. The failure detector uses the newest heartbeat and TCP restores the order of
+// Raft's streams, so at 1% loss nothing may move and at most one election may occur.
+//
+// At 30% loss, TCP stalls for longer than the election timeout and the lease of the fast profile. The leader
+// can then change about once a second, and the owner may stop and restart its group. Even so, no node may be
+// fenced, because heartbeats from all nodes arrive, and the disruption must end with the fault.
 func (tc *testCluster) testJitterOnAllLinks() {
 	const duration = 2 * time.Minute
 	for _, loss := range []int{1, 30} {

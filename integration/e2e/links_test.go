@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// nodeRole names a node by what it does when a story begins.
+// nodeRole identifies a node by its role at the start of a scenario.
 type nodeRole string
 
 const (
@@ -23,7 +23,8 @@ const (
 	roleOther  nodeRole = "other"
 )
 
-// nodeWithRole returns who plays the role: the owner is the owner, leader and other own nothing.
+// nodeWithRole returns the node that has the role r. If the owner is also the leader, it first moves the group
+// and resets the scenario's baseline, so that the three roles belong to different nodes.
 func (s *scenario) nodeWithRole(r nodeRole) string {
 	s.Helper()
 	for range 5 {
@@ -48,11 +49,11 @@ func (s *scenario) nodeWithRole(r nodeRole) string {
 	return ""
 }
 
-// linkFault is one fault of one cable and the code by which it has to be named.
+// linkFault describes a fault of one link and how the status must report it.
 type linkFault struct {
 	name  string
 	cut   netlab.Cut
-	codes []string // one of them
+	codes []string // acceptable reason codes
 }
 
 var linkFaults = []linkFault{
@@ -64,8 +65,9 @@ var linkFaults = []linkFault{
 	{"large", netlab.Cut{What: netlab.FaultLargePackets, Amount: 1000}, []string{"LINK_MTU"}},
 }
 
-// Any fault of one cable, of the owner, the leader and the third: the other cable carries on. No election, no fence, and
-// no move but away from where clients are cut off; the fault is named, with its direction and its layer.
+// TestOneFaultyLink injects each link fault on the owner, the leader and the third node, and checks that the
+// other link sustains the cluster. There must be no election and no fencing, and the group may move only if its
+// owner is cut off from the clients. The status must identify the fault's direction and protocol layer.
 func TestOneFaultyLink(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("every-path-narrow", func(s *scenario) { s.testSmallMTUOnAllLinks() })
@@ -73,7 +75,8 @@ func TestOneFaultyLink(t *testing.T) {
 	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 		for _, f := range linkFaults {
 			for _, role := range []nodeRole{roleOwner, roleLeader, roleOther} {
-				// The demonstration cuts a cable both ways, and no cable carries full frames in every-path-narrow.
+				// Most cases run only in the slow tier. The demo already cuts a link in both directions, and
+				// every-path-narrow covers the loss of full-size frames.
 				body, name := tc.runSlowScenario, fmt.Sprintf("%s-%s-%s", role, link, f.name)
 				if name == "other-eth0-in" {
 					body = tc.runScenario
@@ -84,7 +87,8 @@ func TestOneFaultyLink(t *testing.T) {
 	}
 }
 
-// Every cable of the cluster loses full frames, as after a move to a tunnel: the log carries on, and the fault is named.
+// testSmallMTUOnAllLinks makes every link drop full-size frames, as after a migration to a tunnel. It checks
+// that Raft replication continues and that the fault is reported.
 func (s *scenario) testSmallMTUOnAllLinks() {
 	for _, n := range s.Nodes {
 		for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
@@ -92,7 +96,8 @@ func (s *scenario) testSmallMTUOnAllLinks() {
 		}
 	}
 	s.applyLargeConfig()
-	// Each node finds it, and its end, in its own time, and the leader hears of that some seconds later.
+	// Each node detects the fault and its end at a different time, and the leader learns of that some seconds
+	// later.
 	each := func(what string, ok func(node string, st cluster.Status) bool) {
 		for _, n := range s.Nodes {
 			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
@@ -119,8 +124,8 @@ func (s *scenario) testSmallMTUOnAllLinks() {
 	s.assertNoOutage()
 }
 
-// TCP is blocked between the two that do not lead, which hear each other: without the leader they are no majority, and status says so
-// before it is lost.
+// testFollowersDisconnected blocks TCP between the two followers while their heartbeats still pass. They could
+// not form a quorum without the leader, and the status must warn of that before the leader is lost.
 func (s *scenario) testFollowersDisconnected() {
 	lead := s.before.Leader
 	pair := slices.DeleteFunc(slices.Clone(s.Nodes), func(n string) bool { return n == lead })
@@ -167,11 +172,12 @@ func (s *scenario) testLinkFault(n, link string, f linkFault) {
 	s.assertNotMoved(st)
 	s.assertNoFencing()
 	if n != s.owner || link != netlab.LinkPublic || c.What != netlab.FaultLargePackets {
-		s.assertNoOutage() // else the client was cut off, not the service
+		s.assertNoOutage() // In the excluded case, the fault also affects the client's path to the service.
 	}
 }
 
-// assertMovesToReachableNode demands that the group leaves an owner whose clients are cut off, while those of the others are not.
+// assertMovesToReachableNode checks that the group leaves an owner that is cut off from the clients, without an
+// election or fencing. It heals the links afterwards.
 func (s *scenario) assertMovesToReachableNode() {
 	s.Helper()
 	s.awaitStatus("another node has it", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
@@ -181,7 +187,8 @@ func (s *scenario) assertMovesToReachableNode() {
 	s.assertNoFencing()
 }
 
-// awaitLinkCondition waits until the status has one of the codes about some link, and the same stands in the events.
+// awaitLinkCondition waits until the status has a condition with one of the codes, and until an event has the
+// same code.
 func (s *scenario) awaitLinkCondition(codes ...string) {
 	s.Helper()
 	var c cluster.Condition
@@ -195,7 +202,7 @@ func (s *scenario) awaitLinkCondition(codes ...string) {
 		return false
 	})
 	s.Logf("status: %s [%s]; %s", c.Text, c.Code, c.Action)
-	if c.Code == "NIC_DEAF" { // the events tell of its links
+	if c.Code == "NIC_DEAF" { // For this condition, the events report the individual links instead.
 		return
 	}
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
@@ -206,7 +213,7 @@ func (s *scenario) awaitLinkCondition(codes ...string) {
 	}))
 }
 
-// applyLargeConfig puts a cluster file into force that needs many packets, and waits until every node has it.
+// applyLargeConfig applies a cluster configuration that spans many packets, and waits until every node has it.
 func (s *scenario) applyLargeConfig() {
 	s.Helper()
 	var pad strings.Builder

@@ -23,29 +23,32 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// settle bounds the wait for a cluster to be well; act bounds the wait for what must come.
+// settleTimeout bounds the wait for a cluster to become healthy. actionTimeout bounds the wait for an expected
+// reaction, such as a failover.
 const (
 	settleTimeout = 90 * time.Second
 	actionTimeout = 40 * time.Second
 )
 
-// tolerantTiming is made for whatever computer there is: nodes that are not let run for half a second stay leaders and owners.
+// tolerantTiming is a timing configuration that works on any test machine. A node that is not scheduled for
+// half a second keeps its leadership and its groups.
 const tolerantTiming = "{profile: default, lease: 7s, watchdog: 7s, " +
 	"raft_heartbeat: 800ms, raft_election: 800ms, raft_lease: 800ms}"
 
-// clusterFile is the lab's cluster file with that timing.
+// clusterFile returns the lab's cluster configuration with tolerantTiming. The text extra is appended to the
+// group web.
 func clusterFile(nodes []string, witness, extra string) string {
 	return cluster.WithTiming(cluster.ConfigFile(nodes, witness, extra), tolerantTiming)
 }
 
-// echoInterval is coarser than what measures takeovers: a story asks whether there was an outage (cluster.OutageThreshold), not
-// how long it was.
+// echoInterval is the interval of the client's echo requests. It is coarser than in the benchmarks, because a
+// scenario checks whether there was an outage (cluster.NoOutage), not how long it lasted.
 const echoInterval = 50 * time.Millisecond
 
-// suiteConfig is what the whole test binary shares.
+// suiteConfig holds the settings that all tests share.
 type suiteConfig struct {
-	binary string // the binary under test
-	repeat int    // how often the scenes are played
+	binary string // path of the picket binary under test
+	repeat int    // number of rounds of repeatable tests
 }
 
 // suite is set once by TestMain, before any test runs.
@@ -59,7 +62,8 @@ func TestMain(m *testing.M) {
 	os.Exit(buildAndRun(m, *repeat))
 }
 
-// repeatFromEnv is 1 unless said otherwise: make stories-long and make soak are for volume.
+// repeatFromEnv returns the number in PICKET_STORIES_REPEAT, or 1 by default. Repetition is left to make
+// stories-long and make soak.
 func repeatFromEnv() int {
 	if n, err := strconv.Atoi(os.Getenv("PICKET_STORIES_REPEAT")); err == nil && n > 0 {
 		return n
@@ -67,7 +71,8 @@ func repeatFromEnv() int {
 	return 1
 }
 
-// buildAndRun builds the product afresh: a story about yesterday's binary proves nothing about today's code.
+// buildAndRun runs the tests and returns their exit code. Unless PICKET_BINARY names a binary, it first builds
+// picket, so that the tests never run against stale code.
 func buildAndRun(m *testing.M, repeat int) int {
 	dir, err := os.MkdirTemp("", "picket-stories-")
 	if err != nil {
@@ -88,22 +93,23 @@ func buildAndRun(m *testing.M, repeat int) int {
 	return m.Run()
 }
 
-// testCluster is one cluster that several stories share.
+// testCluster is a cluster that the scenarios of one test share.
 type testCluster struct {
 	*cluster.Cluster
 	t      *testing.T
-	broken bool // a story left it in a state from which it did not recover
+	broken bool // an earlier scenario left the cluster unusable
 }
 
-// newCluster makes a cluster for the stories of one test, and judges it at the end. Such tests run side by side, as many as there are processors: a
-// cluster waits most of its time, and shares nothing with another.
+// newCluster marks the test as parallel and creates a cluster that lasts until the test ends. Such tests can
+// run in parallel because a cluster is idle most of the time and shares nothing with other clusters.
 func newCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 	t.Helper()
 	t.Parallel()
 	return newSerialCluster(t, options...)
 }
 
-// newSerialCluster is form for a cluster that computes most of its time. No other story plays beside it.
+// newSerialCluster is like newCluster but does not mark the test as parallel. Use it for a CPU-intensive
+// cluster, which no other test should run alongside.
 func newSerialCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 	t.Helper()
 	stall.Report(t)
@@ -130,18 +136,21 @@ func newSerialCluster(t *testing.T, options ...func(*cluster.Options)) *testClus
 	return tc
 }
 
-// scenario is one story that is being played.
+// scenario holds the state of a running scenario. Its assertions cover the time since startedAt and compare the
+// cluster with before.
 type scenario struct {
 	*cluster.Cluster
 	*testing.T
-	ctx          context.Context
+	ctx context.Context
+	// cluster status at the start
 	before       cluster.Status
-	owner        string // who owned the group when the story began
-	startedAt    int64  // harness time of the beginning
-	fencesBefore int    // fences in the history before
+	owner        string // owner of the group web at the start
+	startedAt    int64  // harness time of the start
+	fencesBefore int    // length of the fence history at the start
 }
 
-// runScenario plays one story on a cluster that is well.
+// runScenario runs body as a subtest, using runAndVerify. The subtest fails immediately if an earlier scenario
+// broke the cluster.
 func (tc *testCluster) runScenario(name string, body func(*scenario)) {
 	tc.t.Run(name, func(t *testing.T) {
 		if tc.broken {
@@ -151,14 +160,16 @@ func (tc *testCluster) runScenario(name string, body func(*scenario)) {
 	})
 }
 
-// runSlowScenario is a story that runs only in the slow tier, because it takes long or is a variation of another story.
+// runSlowScenario is like runScenario but runs only in the slow tier. Use it for a scenario that takes long or
+// is a variation of another one.
 func (tc *testCluster) runSlowScenario(name string, body func(*scenario)) {
 	if tier.Slow {
 		tc.runScenario(name, body)
 	}
 }
 
-// runAndVerify plays a story, and afterwards brings the cluster back, compares the log with the BMCs and lets the observers judge.
+// runAndVerify waits for a healthy cluster and runs body. It then heals all faults, waits for the cluster to
+// recover, compares the event log with the commands that the BMCs received, and checks the observers' records.
 func (tc *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -187,8 +198,8 @@ func (tc *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
 	body(s)
 }
 
-// checkObservers lets the checker look at everything the observers saw since the lab began, and demands that they saw
-// something of this story and were never silent in it.
+// checkObservers runs the checker over everything that the observers have recorded since the lab started. It
+// also fails the scenario if the observers recorded nothing during it, or were silent for a part of it.
 func (s *scenario) checkObservers() {
 	s.Helper()
 	h, err := s.Lab.History(s.ctx)
@@ -199,7 +210,7 @@ func (s *scenario) checkObservers() {
 	rep := check.Run(h, check.Options{Since: s.startedAt})
 	if !rep.OK() {
 		var b strings.Builder
-		_ = rep.Write(&b) // a strings.Builder does not fail
+		_ = rep.Write(&b) // Writing to a strings.Builder cannot fail.
 		s.Errorf("the observers object:\n%s", b.String())
 	}
 	if rep.MaxOwners > 1 {
@@ -210,7 +221,7 @@ func (s *scenario) checkObservers() {
 	}
 }
 
-// healFaults undoes every fault that a story may have left.
+// healFaults undoes every fault that a scenario may have left behind, and starts all daemons.
 func (s *scenario) healFaults() {
 	s.Helper()
 	lab, err := s.Lab.Status(s.ctx)
@@ -233,7 +244,7 @@ func (s *scenario) healFaults() {
 	}
 }
 
-// auditPowerCommands compares the log with what the BMCs received.
+// auditPowerCommands checks that the event log accounts for every power command that the BMCs received.
 func (s *scenario) auditPowerCommands() {
 	s.Helper()
 	events, err := s.Events(s.ctx)
@@ -245,7 +256,7 @@ func (s *scenario) auditPowerCommands() {
 	}
 }
 
-// eventLog lists the events since the story began.
+// eventLog returns the cluster's events since the scenario started, one per line.
 func (s *scenario) eventLog() string {
 	events, err := s.Events(context.WithoutCancel(s.ctx))
 	if err != nil {
@@ -268,7 +279,7 @@ func (s *scenario) must(err error) {
 	}
 }
 
-// fenceHistory reads the fences of the cluster's whole life; newFences those since the story began.
+// fenceHistory returns all fences since the cluster was created.
 func (s *scenario) fenceHistory() []cluster.Fence {
 	s.Helper()
 	list, err := s.Fences(s.ctx)
@@ -276,9 +287,11 @@ func (s *scenario) fenceHistory() []cluster.Fence {
 	return list
 }
 
+// newFences returns the fences since the scenario started.
 func (s *scenario) newFences() []cluster.Fence { s.Helper(); return s.fenceHistory()[s.fencesBefore:] }
 
-// assertNoFencing demands that nobody was condemned since the story began, and no BMC received a command.
+// assertNoFencing checks that, since the scenario started, no node was marked for fencing and no BMC received a
+// power command.
 func (s *scenario) assertNoFencing() {
 	s.Helper()
 	if list := s.newFences(); len(list) != 0 {
@@ -287,7 +300,8 @@ func (s *scenario) assertNoFencing() {
 	s.assertNoPowerCommands("")
 }
 
-// assertNoPowerCommands demands that the BMC of a node ("": any) received no power command since the story began.
+// assertNoPowerCommands checks that the BMC of node received no power command since the scenario started. If
+// node is empty, it checks all BMCs.
 func (s *scenario) assertNoPowerCommands(node string) {
 	s.Helper()
 	list, err := s.PowerCommands(s.ctx, s.startedAt)
@@ -299,13 +313,14 @@ func (s *scenario) assertNoPowerCommands(node string) {
 	}
 }
 
-// awaitStatus waits until the cluster's status is as wanted.
+// awaitStatus waits up to actionTimeout for the cluster status to satisfy ok, and returns that status. The
+// failure message includes what.
 func (s *scenario) awaitStatus(what string, ok func(cluster.Status) bool) cluster.Status {
 	s.Helper()
 	return s.awaitStatusWithin(actionTimeout, what, ok)
 }
 
-// awaitStatusWithin is await with a bound of its own.
+// awaitStatusWithin is like awaitStatus with the timeout d.
 func (s *scenario) awaitStatusWithin(d time.Duration, what string, ok func(cluster.Status) bool) cluster.Status {
 	s.Helper()
 	st, err := s.Await(s.ctx, d, func(st cluster.Status) string {
@@ -318,8 +333,8 @@ func (s *scenario) awaitStatusWithin(d time.Duration, what string, ok func(clust
 	return st
 }
 
-// assertStatusHolds demands that the status is as wanted for a while, at every look. Whatever comes and goes in between is in
-// the log.
+// assertStatusHolds polls the status for the duration d, checks that ok holds each time, and returns the last
+// status. A change that is undone between two polls appears only in the event log.
 func (s *scenario) assertStatusHolds(what string, d time.Duration, ok func(cluster.Status) bool) cluster.Status {
 	s.Helper()
 	var last cluster.Status
@@ -341,7 +356,7 @@ func (s *scenario) assertStatusHolds(what string, d time.Duration, ok func(clust
 	return last
 }
 
-// awaitHealthy waits until all is well.
+// awaitHealthy waits until the cluster is healthy and returns its status.
 func (s *scenario) awaitHealthy() cluster.Status {
 	s.Helper()
 	st, err := s.AwaitOK(s.ctx, settleTimeout)
@@ -349,7 +364,8 @@ func (s *scenario) awaitHealthy() cluster.Status {
 	return st
 }
 
-// assertNotMoved demands that the group is where it was, under the same epoch.
+// assertNotMoved checks that in st the group web runs on the same node and at the same epoch as when the
+// scenario started.
 func (s *scenario) assertNotMoved(st cluster.Status) {
 	s.Helper()
 	g, was := st.Group(cluster.WebGroup), s.before.Group(cluster.WebGroup)
@@ -358,8 +374,9 @@ func (s *scenario) assertNotMoved(st cluster.Status) {
 	}
 }
 
-// assertNoOutage demands that the address was not touched since the story began, and that the client is answered. For how
-// long it was not is judged where the computer has nothing else to do (make test-all).
+// assertNoOutage checks that the client receives replies and that no node added or removed the virtual IP since
+// the scenario started. It checks the longest gap between replies only in the slow tier (make test-all), where
+// the machine is otherwise idle.
 func (s *scenario) assertNoOutage() {
 	s.Helper()
 	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
@@ -375,7 +392,8 @@ func (s *scenario) assertNoOutage() {
 	}
 }
 
-// assertNoElection demands that the leader of the story's beginning leads, or has handed over by itself.
+// assertNoElection checks that no election took place between the start of the scenario and st. A voluntary
+// leadership transfer does not count as an election.
 func (s *scenario) assertNoElection(st cluster.Status) {
 	s.Helper()
 	what, err := s.DescribeElection(s.ctx, s.startedAt, s.before, st)
@@ -385,7 +403,7 @@ func (s *scenario) assertNoElection(st cluster.Status) {
 	}
 }
 
-// cutLinks cuts cables of a node; split both of its cables to other nodes and to the clients.
+// cutLinks drops the traffic on the given links of node in direction d.
 func (s *scenario) cutLinks(node string, d netlab.Direction, links ...string) {
 	s.Helper()
 	for _, l := range links {
@@ -393,13 +411,13 @@ func (s *scenario) cutLinks(node string, d netlab.Direction, links ...string) {
 	}
 }
 
+// isolate cuts the public and heartbeat links of node, which connect it to the other nodes and the clients.
 func (s *scenario) isolate(node string, d netlab.Direction) {
 	s.Helper()
 	s.cutLinks(node, d, netlab.LinkPublic, netlab.LinkHeartbeat)
 }
 
-// runPicket runs a command that has to succeed; refused one that has to be refused (exit code 4), and
-// returns what it said.
+// runPicket runs a picket command on node and returns its standard output. The command must succeed.
 func (s *scenario) runPicket(node string, args ...string) string {
 	s.Helper()
 	out, err := s.MustPicket(s.ctx, node, args...)
@@ -407,6 +425,7 @@ func (s *scenario) runPicket(node string, args ...string) string {
 	return out.Stdout
 }
 
+// runPicketRefused runs a picket command that must be refused (exit code 4) and returns its standard error.
 func (s *scenario) runPicketRefused(node string, args ...string) string {
 	s.Helper()
 	out, err := s.PicketQuiet(s.ctx, node, args...)
@@ -417,7 +436,7 @@ func (s *scenario) runPicketRefused(node string, args ...string) string {
 	return out.Stderr
 }
 
-// otherMembers are the members that do not own the group.
+// otherMembers returns the member nodes that did not own the group web when the scenario started.
 func (s *scenario) otherMembers() []string {
 	var list []string
 	for _, n := range s.Nodes {
@@ -438,7 +457,8 @@ func hasCondition(st cluster.Status, code string) bool {
 	return found
 }
 
-// setFileOnAllNodes writes, or with an empty text removes, a file below /etc/picket of every node.
+// setFileOnAllNodes writes an executable file under /etc/picket on every node. If text is empty, it removes the
+// file.
 func (s *scenario) setFileOnAllNodes(name, text string) {
 	s.Helper()
 	for _, n := range s.Nodes {
@@ -452,13 +472,14 @@ func (s *scenario) setFileOnAllNodes(name, text string) {
 	}
 }
 
-// runStep runs one step of a scenario whose steps build on each other. Unlike story, it does not repair the cluster afterwards.
+// runStep runs one step of a test whose steps build on each other. Unlike runScenario, it does not repair the
+// cluster afterwards. Once a step fails or is skipped, the later steps are skipped.
 func (tc *testCluster) runStep(name string, body func(*scenario)) {
 	tc.t.Run(name, func(t *testing.T) {
 		if tc.broken {
 			t.Skip("an earlier step did not finish")
 		}
-		defer func() { // also after Fatal
+		defer func() { // This also runs after Fatal.
 			if tc.broken = t.Failed() || t.Skipped(); t.Failed() {
 				t.Log(tc.Logs(40))
 			}
@@ -467,7 +488,7 @@ func (tc *testCluster) runStep(name string, body func(*scenario)) {
 	})
 }
 
-// sleep lets time go by in which a fault lasts.
+// sleep waits for the duration d or until the scenario is canceled. Use it to let a fault last.
 func (s *scenario) sleep(d time.Duration) {
 	select {
 	case <-s.ctx.Done():

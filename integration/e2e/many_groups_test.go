@@ -17,23 +17,28 @@ import (
 // maxGroups is the largest number of groups that a cluster may have (docs/reference/cluster-configuration.md).
 const maxGroups = 256
 
-// manyGroupsTimeout bounds the wait for all of them: it is there for a cluster that never comes to rest, and judges nothing.
+// manyGroupsTimeout bounds the wait for all groups to run. It only catches a cluster that never settles and is
+// not a performance requirement.
 const manyGroupsTimeout = 3 * time.Minute
 
-// manyGroupsFile is a cluster file with n groups in all, of one address each, that all prefer the same node.
+// manyGroupsFile returns a cluster configuration with a total of n groups. Each has one virtual IP, and all
+// prefer the same node.
 func manyGroupsFile(nodes []string, n int) string {
 	var b strings.Builder
 	b.WriteString(clusterFile(nodes, "", ""))
-	for i := 1; i < n; i++ { // the first one is the lab's own
+	for i := 1; i < n; i++ { // The lab's group web is the first.
 		fmt.Fprintf(&b, "  g%03d: {nodes: [%s], resources: [{ip: 192.168.%d.%d/24, interface: eth0}]}\n", i,
 			strings.Join(nodes, ", "), 70+i/250, 1+i%250)
 	}
 	return b.String()
 }
 
-// Hundreds of groups come up at once on one node, move to another together, and are taken over when that one dies. All
-// that time every owner keeps its lease: a burst of starts never delays a renewal for long. The observers do not look:
-// they would judge thousands of announcements of addresses that are not theirs.
+// TestManyGroups checks that hundreds of groups start at once on one node, move to another together, and fail
+// over when that node crashes. Every owner must keep its lease throughout, so a burst of starts must not delay
+// a renewal for long.
+//
+// The test does not check the observers, which would have to evaluate thousands of announcements of addresses
+// that they do not track.
 func TestManyGroups(t *testing.T) {
 	tc := newSerialCluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*manyGroupsTimeout)
@@ -61,7 +66,8 @@ func TestManyGroups(t *testing.T) {
 	}
 }
 
-// awaitAllGroupsRunning waits until every group runs, none of them on a node that they have left, and returns the owner of web.
+// awaitAllGroupsRunning waits until every group runs on a node other than formerOwner, and returns the owner of
+// web.
 func (s *scenario) awaitAllGroupsRunning(what, formerOwner string) string {
 	s.Helper()
 	st := s.awaitStatusWithin(manyGroupsTimeout, what, func(st cluster.Status) bool {
@@ -75,8 +81,8 @@ func (s *scenario) awaitAllGroupsRunning(what, formerOwner string) string {
 	return st.Group(cluster.WebGroup).Owner
 }
 
-// assertNoLeaseLost demands that no daemon has ever stopped a group for want of a lease. The events of hundreds of groups
-// outlive no minute: the logs do.
+// assertNoLeaseLost checks that no daemon has ever stopped a group because its lease expired. It reads the
+// daemon logs because, with hundreds of groups, events are discarded within a minute.
 func (s *scenario) assertNoLeaseLost() {
 	s.Helper()
 	for _, n := range s.Nodes {

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// lateScript starts only where what it needs is there, as LSB wants it; stuckScript keeps no process, and says for ever
-// that it runs.
+// lateScript is an LSB init script that starts only once its licence file exists. stuckScript has no process,
+// fails to stop, and keeps reporting that it runs.
 const (
 	lateScript = `#!/bin/sh
 case $1 in
@@ -31,7 +31,8 @@ esac
 `
 )
 
-// A mistake with one group costs no other group its service, and no node its power but the one that a stop may cost.
+// TestMisconfiguredGroup checks that a mistake in one group does not disrupt other groups, and causes no
+// fencing except once after a failed stop.
 func TestMisconfiguredGroup(t *testing.T) {
 	tc := newCluster(t)
 	file := clusterFile(tc.Nodes, "", "")
@@ -87,7 +88,8 @@ func TestMisconfiguredGroup(t *testing.T) {
 			s.Errorf("a service is stopped for a node that is known to lack it: %+v", out)
 		}
 		s.setFileOnAllNodes("scripts/late", lateScript)
-		s.runPicket(owner, "group", "move", "app", "--to", other) // at once: it does not go by what was found before
+		// The move succeeds at once because it does not rely on the earlier finding.
+		s.runPicket(owner, "group", "move", "app", "--to", other)
 		s.awaitStatus("app runs there", func(st cluster.Status) bool { return appStatus(st).State == "running" && appStatus(st).Owner == other })
 		s.applyConfig(file)
 		s.setFileOnAllNodes("licence", "")
@@ -95,8 +97,8 @@ func TestMisconfiguredGroup(t *testing.T) {
 	tc.runScenario("never stops", func(s *scenario) { s.testUnstoppableGroup(group("stuck"), file) })
 }
 
-// testUnstoppableGroup moves a group that cannot be stopped twice: the first time that costs a node its power, the second time
-// not.
+// testUnstoppableGroup twice moves a group that cannot be stopped. The first move gets the owner fenced, and
+// the second only blocks the group. The arguments are the cluster configurations with and without that group.
 func (s *scenario) testUnstoppableGroup(with, without string) {
 	s.setFileOnAllNodes("scripts/stuck", stuckScript)
 	s.applyConfig(with)
@@ -124,7 +126,7 @@ func (s *scenario) testUnstoppableGroup(with, without string) {
 	if list := s.newFences(); len(list) != 1 || list[0].Code != "STOP_FAILED" {
 		s.Errorf("a group that never stops cost these their power: %+v", list)
 	}
-	s.runOn(appStatus(st).Owner, "rm", "/run/stuck") // somebody has ended it by hand
+	s.runOn(appStatus(st).Owner, "rm", "/run/stuck") // Simulate an operator who stops the service manually.
 	s.awaitStatus("app goes on where it was sent", appRuns)
 	for _, n := range s.Nodes {
 		s.runOn(n, "rm", "-f", "/run/stuck")

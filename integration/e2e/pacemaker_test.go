@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// corosyncFile has the patience that a busy computer needs. In a user namespace Corosync may neither raise its priority
-// nor force the size of its sockets' buffers.
+// corosyncFile is a format string for a Corosync configuration with a token timeout that suits a busy machine.
+// In a user namespace, Corosync can neither raise its priority nor force the size of its socket buffers.
 const corosyncFile = `totem {
 	version: 2
 	cluster_name: demo
@@ -43,8 +43,9 @@ nodelist {
 %s}
 `
 
-// startPacemakerScript starts both daemons on a node. Only uid 0 exists there, so Pacemaker's user and group are given that
-// number. What is replaced in /etc and /var/lib are the node's own links to the host's files.
+// startPacemakerScript starts Corosync and Pacemaker on a node. Only uid 0 exists there, so it gives
+// Pacemaker's user and group that ID. The entries that it replaces in /etc and /var/lib are the node's own
+// links to the host's files.
 const startPacemakerScript = `set -e
 for f in passwd group; do
 	sed -E 's/^(hacluster:x):[0-9]+:[0-9]+/\1:0:0/; s/^(haclient:x):[0-9]+/\1:0/' /etc/$f >/tmp/$f
@@ -57,8 +58,9 @@ corosync -c /etc/picket/corosync.conf
 PCMK_logfile=/etc/picket/pacemaker.log PCMK_logfacility=none setsid pacemakerd >/dev/null 2>&1 &
 `
 
-// pacemakerCIB is an address and a service that prefer node1 and stay where they are, and a BMC for each node. A fence
-// only switches off, and the agent sends nothing to a machine that is off: so any power command would be picket's.
+// pacemakerCIB configures a virtual IP and a service that prefer node1 and do not fail back, and a BMC for each
+// node. Pacemaker's fencing only powers off, and its agent sends no command to a machine that is already off.
+// Any power command that a BMC receives must therefore come from picket.
 const pacemakerCIB = `<configuration>
   <crm_config>
     <cluster_property_set id="options">
@@ -108,12 +110,14 @@ const pacemakerBMC = `    <primitive id="bmc-%[1]s" class="stonith" type="fence_
     </primitive>
 `
 
-// startDefaultPacemaker makes a cluster of Pacemaker of all nodes, and waits until it serves on node1.
+// startDefaultPacemaker starts a Pacemaker cluster with pacemakerCIB on all nodes, and waits until the service
+// runs on node1.
 func startDefaultPacemaker(ctx context.Context, c *cluster.Cluster) error {
 	return startPacemakerCluster(ctx, c, corosyncFile, pacemakerCIB, "crm_resource --wait && crm_resource --locate --resource shop | grep 'on: node1'")
 }
 
-// startPacemakerCluster starts one with those files, and waits until a command says that it serves.
+// startPacemakerCluster starts a Pacemaker cluster from the format strings corosync and cib, and waits until
+// the shell command readyCheck succeeds on node1.
 func startPacemakerCluster(ctx context.Context, c *cluster.Cluster, corosync, cib, readyCheck string) error {
 	var nodes, bmcs string
 	for i, n := range c.Nodes {
@@ -150,15 +154,17 @@ func startPacemakerCluster(ctx context.Context, c *cluster.Cluster, corosync, ci
 	return nil
 }
 
-// groupFootprint is what a cluster manager changes on a node when it starts or stops the group.
+// groupFootprint returns a dump of the state that a cluster manager changes on node when it starts or stops the
+// group.
 func (s *scenario) groupFootprint(node string) string {
 	s.Helper()
 	return s.run(node, "sh", "-c", "ip -o -4 addr | sed 's/valid_lft.*//'; ip route; cat /proc/mounts; "+
 		"grep -r . /proc/sys/net/ipv4/conf/eth0 /proc/sys/net/ipv4/conf/all 2>/dev/null; find /run -name 'Dummy*' -printf '%p %T@\n'")
 }
 
-// TestShadowBesidePacemaker: Debian's Pacemaker and Corosync run the service, and a shadow cluster has the file that
-// the import makes of their live CIB. It says what it would have done, follows, and changes nothing.
+// TestShadowBesidePacemaker runs the service with Debian's Pacemaker and Corosync, next to a picket cluster in
+// shadow mode that has imported their live CIB. It checks that picket reports what it would have done, follows
+// Pacemaker's decisions and changes nothing.
 func TestShadowBesidePacemaker(t *testing.T) {
 	for _, program := range []string{"corosync", "pacemakerd", "cibadmin", "fence_ipmilan", "ipmitool"} {
 		if _, err := exec.LookPath(program); err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// The groups of the policies' cluster, beside web: front follows db and comes after it, batch gives way to db.
+// policyGroups adds three groups to web. front is colocated with db and starts after it, and batch must not
+// share a node with db.
 const policyGroups = `  db:
     nodes: [node1, node2, node3]
     resources:
@@ -31,8 +32,8 @@ const policyGroups = `  db:
       - {ip: 192.168.60.203/24, interface: eth0}
 `
 
-// What the cluster file and an operator say about where a group runs, on real nodes: groups that follow, wait for and avoid each other; a ban and
-// a maintenance that end by themselves; a node that was fenced too often.
+// TestPolicies checks on real nodes how the configuration and operator commands affect placement. It covers
+// colocation, ordering and anti-colocation, a timed ban, maintenance mode, manual fencing and quarantine.
 func TestPolicies(t *testing.T) {
 	tc := newCluster(t)
 	file := clusterFile(tc.Nodes, "", "") + policyGroups
@@ -61,7 +62,7 @@ func TestPolicies(t *testing.T) {
 	})
 }
 
-// eventIndex returns the index of the first log entry since the story began whose text is as given.
+// eventIndex returns the Raft index of the first event since the scenario started that begins with text.
 func (s *scenario) eventIndex(text string) uint64 {
 	s.Helper()
 	events, err := s.Events(s.ctx)
@@ -75,7 +76,7 @@ func (s *scenario) eventIndex(text string) uint64 {
 	return 0
 }
 
-// assertEventOrder demands that log entries came one after the other.
+// assertEventOrder checks that the events that begin with texts appear in the Raft log in that order.
 func (s *scenario) assertEventOrder(texts ...string) {
 	s.Helper()
 	for i := 1; i < len(texts); i++ {
@@ -85,7 +86,8 @@ func (s *scenario) assertEventOrder(texts ...string) {
 	}
 }
 
-// testConstraints moves db to where batch runs: front goes along, in order, and batch gives way.
+// testConstraints moves db to the node that runs batch. It checks that front follows in dependency order and
+// that batch leaves that node.
 func (s *scenario) testConstraints() {
 	from, to := s.before.Group("db").Owner, s.before.Group("batch").Owner
 	if from == to || s.before.Group("front").Owner != from {
@@ -108,7 +110,8 @@ func (s *scenario) testConstraints() {
 	s.assertNoOutage()
 }
 
-// testBan keeps web from its node for a while: it goes, may not be moved back, and nothing is left of the ban afterwards.
+// testBan bans web from its node for a short time. It checks that the group leaves, cannot be moved back during
+// the ban, and can be moved back afterwards.
 func (s *scenario) testBan() {
 	s.runPicket(s.owner, "group", "ban", cluster.WebGroup, "--node", s.owner, "--for", "8s")
 	s.awaitStatus("web runs elsewhere", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
@@ -126,7 +129,8 @@ func (s *scenario) testBan() {
 	s.assertNoFencing()
 }
 
-// testMaintenance breaks a group on a node in maintenance, and then the daemon: nothing is mended, moved or fenced before it is over.
+// testMaintenance breaks a group on a node in maintenance mode, and later kills the node's daemon. It checks
+// that nothing is repaired, moved or fenced until maintenance ends.
 func (s *scenario) testMaintenance() {
 	db := s.before.Group("db")
 	n := db.Owner
@@ -144,7 +148,7 @@ func (s *scenario) testMaintenance() {
 	s.awaitStatus("db is mended where it is", func(st cluster.Status) bool {
 		return st.Group("db").Owner == n && st.Group("db").Epoch == db.Epoch && hasVIP()
 	})
-	s.runPicket(n, "group", "cleanup", "db") // else its failure is shown for ten minutes
+	s.runPicket(n, "group", "cleanup", "db") // Otherwise the status would show the failure for ten minutes.
 	s.assertNoFencing()
 
 	s.runPicket(n, "node", "maintenance", n, "--for", "10m")
@@ -162,7 +166,8 @@ func (s *scenario) testMaintenance() {
 	s.assertNoFencing()
 }
 
-// testQuarantine has the owner of web fenced once, which is as often as the file allows: back again it votes, and owns nothing until it is cleared.
+// testQuarantine gets the owner of web fenced once, which reaches the configured limit. It checks that the node
+// votes after it returns, but owns no group until its quarantine is cleared.
 func (s *scenario) testQuarantine() {
 	n := s.owner
 	s.isolate(n, netlab.Both)

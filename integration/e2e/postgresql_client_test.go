@@ -16,14 +16,15 @@ import (
 )
 
 const (
-	// argRowWriter makes this test binary, run on the client, the numbered writer and the observer of the servers.
+	// argRowWriter is the argument that makes this test binary run rowWriterMain on the lab's client.
 	argRowWriter = "write-numbered-rows"
 	dbAddress    = "192.168.60.201"
 	rowsFile     = "rows"
 )
 
-// rowWriterMain writes numbered rows through the service address, and notes those that were acknowledged. Beside that it asks
-// the servers at the given addresses whether they take writes, and notes when one does before and after another.
+// rowWriterMain writes numbered rows through the virtual IP and appends a "row" record to rowsFile for each
+// acknowledged one. It also polls each pair of servers. It appends a "two" record if the first accepts writes
+// both before and after the second does, and a "one" record if only the first is found to accept them.
 func rowWriterMain(servers []string) error {
 	out, err := os.OpenFile(filepath.Join(netlab.NodeLabDir, "shared", rowsFile), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {
@@ -52,15 +53,18 @@ func rowWriterMain(servers []string) error {
 	})
 }
 
-// writerRecord is a line of rowWriterMain.
+// writerRecord is a record that rowWriterMain has written.
 type writerRecord struct {
+	// row number or server addresses
 	value string
-	at    int64
+	// harness time
+	at int64
 }
 
-// writerRecords are the lines of a kind since a time.
+// writerRecords returns the records of one kind ("row", "one" or "two") that were written at or after the
+// harness time since.
 func (s *scenario) writerRecords(kind string, since int64) (list []writerRecord) {
-	b, _ := os.ReadFile(filepath.Join(s.Lab.Dir(), "shared", rowsFile)) // not there before the first
+	b, _ := os.ReadFile(filepath.Join(s.Lab.Dir(), "shared", rowsFile)) // The file does not exist until the writer has started.
 	for line := range strings.Lines(string(b)) {
 		if f := strings.Fields(line); strings.HasSuffix(line, "\n") && f[0] == kind {
 			if at, _ := strconv.ParseInt(f[2], 10, 64); at >= since {

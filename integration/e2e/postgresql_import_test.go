@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// debianCIB has an agent run Debian's cluster on node1 and node2, as the manuals of both agents show it.
+// debianCIB configures an OCF agent to run Debian's PostgreSQL cluster on node1 and node2, as the manuals of
+// pgsql and pgsqlms describe.
 const debianCIB = `<configuration>
   <crm_config>
     <cluster_property_set id="options">
@@ -48,7 +49,8 @@ const debianCIB = `<configuration>
   <op_defaults><meta_attributes id="times"><nvpair id="timeout" name="timeout" value="60s"/></meta_attributes></op_defaults>
 </configuration>`
 
-// A database that Pacemaker runs comes to picket by the steps that the import prints, under its client.
+// TestPostgreSQLFromPacemaker migrates a database from Pacemaker to picket with the steps that the import
+// prints, while a client writes to it.
 func TestPostgreSQLFromPacemaker(t *testing.T) {
 	for _, agent := range []struct{ name, params, prepare string }{
 		{
@@ -59,7 +61,8 @@ func TestPostgreSQLFromPacemaker(t *testing.T) {
 			"pgsql", "pgctl=/usr/lib/postgresql/$V/bin/pg_ctl pgdata=/var/lib/postgresql/$V/main config=/etc/postgresql/$V/main/postgresql.conf " +
 				"socketdir=/var/run/postgresql tmpdir=/var/lib/postgresql/tmp logfile=/var/log/postgresql/postgresql-$V-main.log " +
 				"rep_mode=sync node_list=node1,node2 restore_command=false master_ip=" + dbAddress,
-			// Its way to set a score ends with 105 under Debian 12's Pacemaker: it gets the older one.
+			// The agent's command for setting a score exits with 105 under Debian 12's Pacemaker, so substitute
+			// the older command.
 			`f=/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs; sed 's/crm_attribute -p /crm_master -l reboot /' $f >/tmp/funcs; mount --bind /tmp/funcs $f`,
 		},
 	} {
@@ -78,7 +81,8 @@ func TestPostgreSQLFromPacemaker(t *testing.T) {
 	}
 }
 
-// runUnderPacemaker makes node2 a standby by hand, and gives both to Pacemaker.
+// runUnderPacemaker sets up node2 as a standby manually and puts both servers under Pacemaker's control. The
+// script prepare runs on both nodes first.
 func (s *dbScenario) runUnderPacemaker(cib, prepare string) {
 	const access = `printf 'host replication postgres %s\n' "$(uname -n) reject" '` + dbAddress + `/32 reject' 'samenet trust' >>/etc/postgresql/$V/main/pg_hba.conf; `
 	s.runScript("node1", access+"pg_ctlcluster $V main reload")
@@ -91,7 +95,8 @@ func (s *dbScenario) runUnderPacemaker(cib, prepare string) {
 	s.awaitWrites()
 }
 
-// migrateToPicket does what the import says, and nothing else.
+// migrateToPicket follows exactly the instructions that the import prints, and checks that picket adopts the
+// primary without restarting it.
 func (s *dbScenario) migrateToPicket() {
 	before := s.serverStartTime("node1")
 	out, err := s.Lab.Run(s.ctx, "node1", "sh", "-c", "cibadmin -Q | picket import pacemaker -")
@@ -104,7 +109,7 @@ func (s *dbScenario) migrateToPicket() {
 			s.Fatalf("the import does not say %q", words)
 		}
 	}
-	// The lab has a group of its own, and its timing.
+	// Use only the imported groups, because the lab needs its own group and timing.
 	_, groups, _ := strings.Cut(out.Stdout, "\ngroups:\n")
 	file := clusterFile(s.Nodes, "", "") + groups
 	dry, err := s.Lab.RunInput(s.ctx, []byte(file), "node1", "picket", "apply", "--dry-run", "-")
@@ -117,7 +122,7 @@ func (s *dbScenario) migrateToPicket() {
 		requireInstruction(maintenance)
 		s.runOn("node1", "sh", "-c", maintenance)
 		requireInstruction("systemctl disable --now pacemaker corosync")
-		for _, n := range s.Nodes { // what the two units do for a stop; a node has processes of its own
+		for _, n := range s.Nodes { // Imitate stopping the two systemd units. Each node has its own PID namespace.
 			s.runScript(n, `for p in pacemakerd corosync; do pid=$(pidof $p); kill $pid; while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.1; done; done`)
 		}
 		requireInstruction("remove primary_conninfo, synchronous_standby_names and the lines that end in 'added by pgsql RA' from postgresql.conf")

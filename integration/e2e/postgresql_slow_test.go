@@ -23,7 +23,7 @@ func newReplicatedDBCluster(t *testing.T) *dbCluster {
 	return db
 }
 
-// What goes wrong on one node, or between two.
+// TestPostgreSQLFaults checks faults on one database node and between the two.
 func TestPostgreSQLFaults(t *testing.T) {
 	db := newReplicatedDBCluster(t)
 	db.runDBScenario("daemon-killed-and-reloaded", func(s *dbScenario) {
@@ -124,7 +124,8 @@ func TestPostgreSQLFaults(t *testing.T) {
 	})
 }
 
-// What works now, and will not when it is needed.
+// TestPostgreSQLWarnings checks that the status warns of problems that are harmless now but would matter in a
+// failover.
 func TestPostgreSQLWarnings(t *testing.T) {
 	db := newReplicatedDBCluster(t)
 	awaitHeadline := func(s *dbScenario, words string) (headline string) {
@@ -164,7 +165,8 @@ func TestPostgreSQLWarnings(t *testing.T) {
 	})
 }
 
-// After a loss of everything, and with data that is not the group's.
+// TestPostgreSQLLoss checks recovery after all nodes were lost, and the handling of a data directory that
+// belongs to another database.
 func TestPostgreSQLLoss(t *testing.T) {
 	db := newReplicatedDBCluster(t)
 	db.runDBScenario("the-newer-returns", func(s *dbScenario) { bootStaleNodesFirst(s) })
@@ -196,7 +198,9 @@ func TestPostgreSQLLoss(t *testing.T) {
 	})
 }
 
-// The primary loses its power 50 times under a numbered writer, and then moves; PICKET_CRASHES is another number.
+// TestPostgreSQLCrashes cuts the primary's power 50 times while a client writes numbered rows, with a
+// switchover after every fifth crash. It checks that no acknowledged row is lost. PICKET_CRASHES overrides the
+// number of crashes.
 func TestPostgreSQLCrashes(t *testing.T) {
 	db := newReplicatedDBCluster(t)
 	times, _ := strconv.Atoi(os.Getenv("PICKET_CRASHES"))

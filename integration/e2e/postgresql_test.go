@@ -17,16 +17,17 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// dbCluster is a cluster with the group db, and a client that writes to it.
+// dbCluster is a cluster with a PostgreSQL group named db, and a client that writes to it.
 type dbCluster struct {
 	*testCluster
 	version string
 	dbNodes []string
-	// lossAcceptedAt is the time before which rows may be missing, as an operator has accepted.
+	// lossAcceptedAt is the harness time at which an operator accepted data loss. Earlier rows may be missing.
 	lossAcceptedAt int64
 }
 
-// newDBCluster makes a cluster in which node1 runs a database with rows, node2 Debian's empty one, and node3 has none.
+// newDBCluster creates a cluster in which node1 runs a populated database, node2 runs Debian's empty default
+// database, and node3 has none. The group db will use the given nodes.
 func newDBCluster(t *testing.T, nodes ...string) *dbCluster {
 	version, err := pgtest.Version()
 	if err != nil {
@@ -52,15 +53,19 @@ func newDBCluster(t *testing.T, nodes ...string) *dbCluster {
 	for _, n := range nodes {
 		argv = append(argv, netlab.Addr(tc.NodeIndex(n), netlab.LinkPublic).String())
 	}
-	go func() { _, _ = tc.Lab.Run(t.Context(), netlab.Client, argv...) }() // without it no row is acknowledged
+	// If the writer fails, the test notices that no row is acknowledged.
+	go func() { _, _ = tc.Lab.Run(t.Context(), netlab.Client, argv...) }()
 	return db
 }
 
-// runScript runs a script on a node, with the version in V, the data directory in D, and "as" for the user postgres.
+// runScript runs a shell script on node. In the script, $V is the PostgreSQL version, $D is the data directory,
+// and "as" runs a command as the user postgres.
 func (db *dbCluster) runScript(ctx context.Context, node, script string) (string, error) {
 	return pgtest.Run(ctx, db.Lab, db.version, node, script)
 }
 
+// configFile returns the cluster configuration with the group db. The text keys is appended to the postgresql
+// resource.
 func (db *dbCluster) configFile(keys string) string {
 	return clusterFile(db.Nodes, "", "") + fmt.Sprintf(`  db:
     nodes: [%s]
@@ -71,14 +76,15 @@ func (db *dbCluster) configFile(keys string) string {
 `, strings.Join(db.dbNodes, ", "), db.version, keys, dbAddress)
 }
 
-// dbScenario is a story of a shop.
+// dbScenario is a scenario that runs on a dbCluster.
 type dbScenario struct {
 	*scenario
 	db               *dbCluster
 	primary, standby string
 }
 
-// runDBScenario ends with every node in the set, every acknowledged row on the primary, and never two servers that took writes.
+// runDBScenario is like runScenario, with further checks at the end: every replica must be in sync, the primary
+// must have every acknowledged row, and two servers must never have accepted writes at the same time.
 func (db *dbCluster) runDBScenario(name string, body func(*dbScenario)) {
 	db.testCluster.runScenario(name, func(x *scenario) {
 		s := &dbScenario{scenario: x, db: db}
@@ -123,7 +129,7 @@ func (s *dbScenario) query(node, sql string) string {
 	return s.runScript(node, `as psql -XAtq shop -c "`+sql+`"`)
 }
 
-// awaitQueryResult waits until the primary, which may be restarting, gives an answer.
+// awaitQueryResult waits until the primary, which may be restarting, returns want for the query sql.
 func (s *dbScenario) awaitQueryResult(sql, want string) {
 	s.Helper()
 	s.pollUntil(fmt.Sprintf("%s gives %q", sql, want), func() bool {
@@ -132,7 +138,8 @@ func (s *dbScenario) awaitQueryResult(sql, want string) {
 	})
 }
 
-// awaitInSync waits until all is well, which it is only with every node in the set, and the client writes.
+// awaitInSync waits until the cluster is healthy, every replica is in sync, and the client's writes succeed. It
+// updates s.primary and s.standby.
 func (s *dbScenario) awaitInSync() {
 	s.Helper()
 	s.awaitStatusWithin(settleTimeout, "db runs, and every node has all", func(st cluster.Status) bool {
@@ -142,7 +149,7 @@ func (s *dbScenario) awaitInSync() {
 	s.awaitWrites()
 }
 
-// awaitWrites waits for some rows more.
+// awaitWrites waits until five more rows have been acknowledged.
 func (s *dbScenario) awaitWrites() {
 	s.Helper()
 	from := check.Now()
@@ -159,7 +166,7 @@ func (s *dbScenario) pollUntil(what string, ok func() bool) {
 	}))
 }
 
-// awaitEvent waits for an event with all of some words.
+// awaitEvent waits for an event that contains all words.
 func (s *dbScenario) awaitEvent(words ...string) {
 	s.Helper()
 	s.pollUntil(fmt.Sprintf("an event with %q", words), func() bool {
@@ -176,7 +183,7 @@ func (s *dbScenario) assertNoEvent(word string) {
 	}
 }
 
-// lostRows are the acknowledged rows that the primary has not, of how many.
+// lostRows returns the acknowledged rows that the primary lacks, and the total number of acknowledged rows.
 func (s *dbScenario) lostRows() (lost []string, total int) {
 	s.Helper()
 	rows, stored := s.writerRecords("row", s.db.lossAcceptedAt), map[string]bool{}
@@ -191,7 +198,8 @@ func (s *dbScenario) lostRows() (lost []string, total int) {
 	return lost, len(rows)
 }
 
-// measureOutage is the longest time between two acknowledged rows around an action.
+// measureOutage calls action and returns the longest interval between two acknowledged rows from just before it
+// until just after it.
 func (s *dbScenario) measureOutage(action func()) (longest time.Duration) {
 	s.Helper()
 	from := check.Now()
@@ -227,7 +235,8 @@ func (s *dbScenario) serverStartTime(node string) string {
 	return s.query(node, "select pg_postmaster_start_time()")
 }
 
-// blockReplication drops the replication of a standby on some of its cards, until the result is called or the node reboots.
+// blockReplication drops a standby's replication traffic on the given links until heal is called or the node
+// reboots.
 func (s *dbScenario) blockReplication(node string, links ...string) (heal func()) {
 	s.runScript(node, `nft add table inet db; nft add chain inet db out '{ type filter hook output priority 0; }'
 		nft add rule inet db out oifname '{ `+strings.Join(links, ", ")+` }' tcp dport 5432 drop`)
@@ -267,7 +276,8 @@ func testDBSwitchover(s *dbScenario) {
 	s.assertNoFencing()
 }
 
-// testDBCrashAndRewind leaves the primary a write that no standby has: only a rewind brings it back.
+// testDBCrashAndRewind crashes a primary that has a write which no standby has received, and checks that it
+// rejoins by pg_rewind.
 func testDBCrashAndRewind(s *dbScenario) {
 	old := s.primary
 	s.awaitQueryResult("select lpad(to_hex(timeline_id), 8, '0') = lower(left(pg_walfile_name(pg_current_wal_lsn()), 8)) from pg_control_checkpoint()", "t")
@@ -282,7 +292,8 @@ func testDBCrashAndRewind(s *dbScenario) {
 	}
 }
 
-// A running database is taken over, moves, and outlives its machine.
+// TestPostgreSQL checks that picket adopts a running database, switches it over, and fails it over when its
+// machine crashes.
 func TestPostgreSQL(t *testing.T) {
 	db := newDBCluster(t, "node1", "node2", "node3")
 	db.runDBScenario("set-up", testDBSetup)
@@ -290,7 +301,8 @@ func TestPostgreSQL(t *testing.T) {
 	db.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
 }
 
-// bootStaleNodesFirst loses every node after the primary has gone on alone, and brings the others back. It returns what db says.
+// bootStaleNodesFirst lets the primary continue without its standby, powers off every node, and boots all but
+// the primary. It checks that db waits for the primary, and returns the group's status.
 func bootStaleNodesFirst(s *dbScenario) cluster.Group {
 	s.blockReplication(s.standby, netlab.LinkPublic, netlab.LinkHeartbeat)
 	s.awaitOutOfSync(s.standby)
@@ -305,7 +317,8 @@ func bootStaleNodesFirst(s *dbScenario) cluster.Group {
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 	}
 	waits := func(st cluster.Status) bool { return st.Group("db").Reason.Code == "WAITS_FOR_NEWER" }
-	s.awaitStatusWithin(2*settleTimeout, "db is waiting for "+s.primary, waits) // after a power failure a BMC is believed after 90 s
+	// After a power failure, a BMC is trusted only after 90 s.
+	s.awaitStatusWithin(2*settleTimeout, "db is waiting for "+s.primary, waits)
 	g := s.assertStatusHolds("db waits", 3*time.Second, waits).Group("db")
 	s.Logf("%s", g.Reason.Text)
 	if !strings.Contains(g.Reason.Text, "db is waiting for "+s.primary) || s.query(s.standby, "select pg_is_in_recovery()") != "t" {

@@ -6,6 +6,7 @@ import (
 	"testing"
 )
 
+// TestPromotedRedis checks promotion and failover with the agent redis.
 func TestPromotedRedis(t *testing.T) {
 	const cli = "redis-cli -s /run/redis/redis.sock "
 	testPromotableAgent(t, promotableAgent{
@@ -24,6 +25,7 @@ func TestPromotedRedis(t *testing.T) {
 	})
 }
 
+// TestPromotedPgsql checks promotion and failover with the agent pgsql.
 func TestPromotedPgsql(t *testing.T) {
 	p := postgresAgent("pgsql", "rep_mode: sync, node_list: node1 node2, master_ip: "+storeAddr+", pgctl: "+agentPgBin+"/pg_ctl, "+
 		"psql: "+agentPgBin+"/psql, socketdir: /tmp, tmpdir: "+agentPgHome+"/tmp, logfile: "+agentPgHome+"/log, restore_command: 'false'",
@@ -33,6 +35,7 @@ func TestPromotedPgsql(t *testing.T) {
 	testPromotableAgent(t, p)
 }
 
+// TestPromotedPAF checks promotion and failover with the PAF agent pgsqlms.
 func TestPromotedPAF(t *testing.T) {
 	const follow = `echo "primary_conninfo = 'host=` + storeAddr + ` application_name=$(uname -n)'" >` + agentPgData + "/postgresql.auto.conf"
 	// A demoted primary still has the virtual IP. Streaming from itself would hide that it reports too early a position.
@@ -43,6 +46,7 @@ func TestPromotedPAF(t *testing.T) {
 	testPromotableAgent(t, p)
 }
 
+// TestPromotedMariaDB checks promotion and failover with the agent mariadb.
 func TestPromotedMariaDB(t *testing.T) {
 	const home = "/var/lib/misc" // The lab needs a directory that exists on this computer.
 	const sql = "mariadb --no-defaults -S /var/lib/misc/socket -uroot -Nse "

@@ -17,33 +17,39 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// promotableAgent is a service of one of Debian's agents, and the commands of a shell by which a story knows it.
+// promotableAgent describes one of Debian's promotable OCF agents, with the shell commands that a test uses to
+// inspect and disrupt its service.
 type promotableAgent struct {
-	requiredFiles []string // files of this computer
-	dataDir       string   // the directory of its data
-	entry         string   // of the cluster file
-	// prepare runs on a node before the file is applied.
+	requiredFiles []string // files that the host must have
+	dataDir       string   // directory that each node needs its own copy of
+	entry         string   // resource entry in the cluster configuration
+	// prepare returns a script that runs on node before the configuration is applied.
 	prepare func(node string) string
-	// refusal is the agent's word on a former primary, and mend what its manual asks of an operator then. demotes says
-	// that only the loss of the machine needs that.
+	// refusal is the agent's message when it refuses to start a former primary, and repair is the script that
+	// its manual then prescribes. repairOnlyAfterCrash means that the repair is needed only after the machine
+	// has crashed, not when only the service is lost.
 	refusal, repair      string
 	repairOnlyAfterCrash bool
-	// primaryCheck succeeds on a primary. write stores the number $N there, and read prints what a node has.
+	// primaryCheck succeeds on a primary. write stores the number $N on the primary, and read prints the latest
+	// number that a node has.
 	primaryCheck, write, read string
-	// kill ends the service behind the agent's back, and restart leaves it running as it would after a start.
+	// kill terminates the service without the agent's knowledge. restart puts the service into the state that
+	// it would have after a fresh start.
 	kill, restart string
 	// stall stops the replication on a replica, and resume starts it again. They are empty if picket cannot notice that.
 	stall, resume string
-	// mayRestart says that the agent also fails the replica when the primary dies, so that either node may be promoted.
+	// mayRestart means that the agent also fails the replica when the primary dies, so that either node may be
+	// promoted.
 	mayRestart bool
-	// comparesReplicas says that the agent compares the replicas before a promotion and can refuse it.
+	// comparesReplicas means that the agent compares the replicas before a promotion and can refuse it.
 	comparesReplicas bool
-	// lossless says that a write which was acknowledged is on the other node.
+	// lossless means that an acknowledged write is already on the other node.
 	lossless bool
 }
 
 const storeAddr = "192.168.60.201"
 
+// TestPromotedStateful checks promotion and failover with Pacemaker's example agent Stateful.
 func TestPromotedStateful(t *testing.T) {
 	testPromotableAgent(t, promotableAgent{
 		requiredFiles: []string{"/usr/lib/ocf/resource.d/pacemaker/Stateful"},
@@ -62,12 +68,14 @@ const (
 	agentPgSQL  = agentPgBin + "/psql -h /tmp -U postgres -Atc "
 )
 
-// agentPgBaseBackup replaces the data by that of a primary. The agent never finds half of it.
+// agentPgBaseBackup returns a script that replaces the data directory with a base backup from the host from.
+// The backup is renamed into place, so the agent never sees an incomplete one.
 func agentPgBaseBackup(from string) string {
 	return fmt.Sprintf("%s/pg_basebackup -c fast --no-sync -h %s -D %[3]s.new; rm -rf %[3]s; mv %[3]s.new %[3]s; ", agentPgAs, from, agentPgData)
 }
 
-// postgresAgent has its primary running on node1 when the file is applied. more runs on each node once its data is there.
+// postgresAgent describes a PostgreSQL agent whose primary already runs on node1 when the configuration is
+// applied. The script extraSetup runs on each node once its data directory exists.
 func postgresAgent(agent, params, extraSetup string) promotableAgent {
 	return promotableAgent{
 		requiredFiles: []string{"/usr/lib/ocf/resource.d/heartbeat/" + agent, agentPgBin + "/pg_ctl"},
@@ -93,7 +101,7 @@ func postgresAgent(agent, params, extraSetup string) promotableAgent {
 	}
 }
 
-// testPromotableAgent plays the life of a promoted agent on node1 and node2.
+// testPromotableAgent runs the scenarios for a promotable agent on node1 and node2.
 func testPromotableAgent(t *testing.T, p promotableAgent) {
 	for _, file := range p.requiredFiles {
 		if _, err := os.Stat(file); err != nil {
@@ -134,8 +142,10 @@ func testPromotableAgent(t *testing.T, p promotableAgent) {
 	}
 }
 
+// promotionTest holds the state that the scenarios of testPromotableAgent share.
 type promotionTest struct {
 	promotableAgent
+	// latest number written to the service
 	written int
 }
 
@@ -144,7 +154,9 @@ func (*promotionTest) scriptSucceeds(ctx context.Context, s *scenario, node, scr
 	return err == nil && out.Code == 0
 }
 
-// watchForTwoPrimaries asks the services themselves until its result is called. One node is asked before and after the other.
+// watchForTwoPrimaries polls the services directly until end is called, and fails the scenario if both are
+// primaries. It checks node1 before and after node2, so that a switchover between two checks is not mistaken
+// for split brain.
 func (x *promotionTest) watchForTwoPrimaries(s *scenario) (end func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var wg sync.WaitGroup
@@ -160,7 +172,7 @@ func (x *promotionTest) watchForTwoPrimaries(s *scenario) (end func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// ownerAndPeer is the owner and the other node.
+// ownerAndPeer returns the owner of the group store and the group's other node.
 func (*promotionTest) ownerAndPeer(st cluster.Status) (owner, other string) {
 	if st.Group("store").Owner == "node1" {
 		return "node1", "node2"
@@ -168,7 +180,8 @@ func (*promotionTest) ownerAndPeer(st cluster.Status) (owner, other string) {
 	return "node2", "node1"
 }
 
-// awaitPrimaryOn waits until the group runs on a node, whose service is the primary and has what was written.
+// awaitPrimaryOn waits until the group runs on node, and checks that the service there is the primary and has
+// the latest write.
 func (x *promotionTest) awaitPrimaryOn(s *scenario, node string) {
 	s.Helper()
 	s.awaitStatusWithin(settleTimeout, "store runs on "+node, func(st cluster.Status) bool {
@@ -186,7 +199,8 @@ func (x *promotionTest) hasLastWrite(s *scenario, node string) bool {
 	return x.scriptSucceeds(s.ctx, s, node, fmt.Sprintf(`[ "$(%s)" = %d ]`, x.read, x.written))
 }
 
-// checkReplication waits until both nodes are in the set, and writes.
+// checkReplication waits until the cluster is healthy, with both replicas in sync, and writes to the primary.
+// Unless replication is lossless, it then waits for the write to reach the other node.
 func (x *promotionTest) checkReplication(s *scenario) {
 	s.Helper()
 	owner, other := x.ownerAndPeer(s.awaitHealthy())
@@ -210,7 +224,8 @@ func (*promotionTest) until(s *scenario, what string, ok func() bool) {
 	}))
 }
 
-// rejoinAsReplica brings a former primary back as a replica.
+// rejoinAsReplica waits until a former primary is a replica again. If refused is true and the agent needs a
+// manual repair, it waits for the agent's refusal and performs the repair first.
 func (x *promotionTest) rejoinAsReplica(s *scenario, node string, refused bool) {
 	s.Helper()
 	if refused && x.repair != "" {
@@ -218,7 +233,8 @@ func (x *promotionTest) rejoinAsReplica(s *scenario, node string, refused bool) 
 			out, err := s.PicketQuiet(s.ctx, node, "status")
 			return err == nil && strings.Contains(out.Stdout, x.refusal)
 		})
-		s.runPicket(node, "node", "maintenance", node) // a start in the middle of the copy would write into it
+		// Otherwise picket could start the service on a partly copied data directory.
+		s.runPicket(node, "node", "maintenance", node)
 		s.runOn(node, "sh", "-ec", x.repair)
 		s.runPicket(node, "node", "online", node)
 	}
@@ -232,7 +248,7 @@ func (x *promotionTest) testFirstStart(s *scenario) {
 		}
 	}
 	list := []string{x.entry + ", promote: true, monitor: 2s, start_timeout: 2m, stop_timeout: 2m", "ip: " + storeAddr + "/24, interface: eth0"}
-	if x.dataDir == agentPgHome { // the last writes go to the standby by this address
+	if x.dataDir == agentPgHome { // The standby receives the last writes through the virtual IP, so that must stop last.
 		slices.Reverse(list)
 	}
 	s.must(s.Apply(s.ctx, clusterFile(s.Nodes, "", "")+"  store:\n    nodes: [node1, node2]\n    resources:\n"+
@@ -246,7 +262,7 @@ func (x *promotionTest) testMove(s *scenario) {
 	owner, other := x.ownerAndPeer(s.before)
 	s.runPicket("node3", "group", "move", "store", "--to", other)
 	x.awaitPrimaryOn(s, other)
-	x.rejoinAsReplica(s, owner, false) // the agent has not promoted it, and so has left no lock
+	x.rejoinAsReplica(s, owner, false) // The agent did not promote this node, so it left no lock file.
 	s.assertNoFencing()
 }
 
@@ -258,7 +274,7 @@ func (x *promotionTest) testCrash(s *scenario) {
 	x.rejoinAsReplica(s, owner, true)
 }
 
-// testKilledDaemon: the next daemon takes the primary as it runs.
+// testKilledDaemon checks that a restarted daemon adopts the running primary without promoting it again.
 func (x *promotionTest) testKilledDaemon(s *scenario) {
 	owner, _ := x.ownerAndPeer(s.before)
 	s.must(s.Lab.Kill(s.ctx, owner))
@@ -274,7 +290,8 @@ func (x *promotionTest) testKilledDaemon(s *scenario) {
 	s.assertNoFencing()
 }
 
-// testKilledService: a primary that has crashed may come back empty, so the other node takes over.
+// testKilledService checks that the other node takes over when the primary's service is killed, because that
+// service may restart without its data.
 func (x *promotionTest) testKilledService(s *scenario) { x.testServiceLoss(s, x.kill) }
 
 func (x *promotionTest) testServiceLoss(s *scenario, script string) {
@@ -295,7 +312,7 @@ func (x *promotionTest) testServiceLoss(s *scenario, script string) {
 	s.assertNoFencing()
 }
 
-// testMissedWrites: a node that was away is not promoted, whatever score it gives itself.
+// testMissedWrites checks that a node that has missed writes is not promoted, whatever score its agent sets.
 func (x *promotionTest) testMissedWrites(s *scenario) {
 	owner, other := x.ownerAndPeer(s.before)
 	s.must(s.Lab.Power(s.ctx, other, false))
@@ -314,7 +331,8 @@ func (x *promotionTest) testMissedWrites(s *scenario) {
 	x.checkReplication(s)
 }
 
-// testPromotedAgain checks that a demoted primary is promoted again while the only other in-sync replica is on standby.
+// testPromotedAgain checks that a demoted primary is promoted again while the only other in-sync replica is on
+// standby.
 func (x *promotionTest) testPromotedAgain(s *scenario) {
 	owner, other := x.ownerAndPeer(s.before)
 	s.runPicket(owner, "node", "standby", other)
@@ -336,7 +354,8 @@ func (x *promotionTest) testStandby(s *scenario) {
 	s.assertNoFencing()
 }
 
-// testBrokenReplication checks that a replica which has stopped replicating cannot be promoted until it is repaired.
+// testBrokenReplication checks that a replica which has stopped replicating cannot be promoted until it is
+// repaired.
 func (x *promotionTest) testBrokenReplication(s *scenario) {
 	owner, other := x.ownerAndPeer(s.before)
 	s.runOn(other, "sh", "-c", x.stall)

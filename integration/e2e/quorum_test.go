@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// TCP to one node is blocked on all cables while its heartbeats pass. It is not counted, and is given nothing. Then
-// the owner dies: nobody can take over, and each node that is left says why and what to do. Where the firewall is
-// opened again, all goes on by itself.
+// TestHeartbeatsWithoutReplication blocks TCP to one node on all links while its heartbeats pass. That node
+// must neither count toward quorum nor receive a group. When the owner then crashes, no failover is possible,
+// and each remaining node must report the cause. Once TCP is unblocked, the cluster must recover automatically.
 func TestHeartbeatsWithoutReplication(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("owner-dies", func(s *scenario) {
@@ -34,7 +34,7 @@ func TestHeartbeatsWithoutReplication(t *testing.T) {
 		if x := st.NodeNamed(n); x.State != "online" {
 			s.Errorf("%s is %s: it is heard", n, x.State)
 		}
-		// Not even an operator gets a group there, and asking for it costs nothing.
+		// Even an operator cannot move a group to that node, and the attempt must not disrupt the service.
 		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", n)
 		s.awaitStatus("it lacks what was written since", func(st cluster.Status) bool { return st.NodeNamed(n).Behind > 0 })
 		s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
@@ -55,7 +55,8 @@ func TestHeartbeatsWithoutReplication(t *testing.T) {
 	})
 }
 
-// awaitFirstCondition waits until the first condition of a node's status has that code, and every word in its text.
+// awaitFirstCondition waits until the first condition in the status of node has the given code and its text
+// contains all words.
 func (s *scenario) awaitFirstCondition(node, code string, words ...string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, 2*actionTimeout, func() (string, error) {

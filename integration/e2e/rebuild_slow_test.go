@@ -11,8 +11,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// TestRebuildAfterLostQuorum follows the disaster recovery guide: the only surviving node creates a new cluster and serves, and
-// two reinstalled machines join it. It does not use world.runScenario, whose audit expects one Raft log for the whole test.
+// TestRebuildAfterLostQuorum follows the disaster recovery guide: the only surviving node creates a new cluster
+// and serves, and two reinstalled machines join it. It does not use runScenario, whose audit expects one Raft
+// log for the whole test.
 func TestRebuildAfterLostQuorum(t *testing.T) {
 	s := &scenario{Cluster: newCluster(t).Cluster, T: t, ctx: t.Context(), startedAt: check.Now()}
 	s.moveWebTo("node2")

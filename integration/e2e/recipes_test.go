@@ -16,10 +16,10 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// recipeStep is a line of a recipe: a command, and the machine on which it is typed.
+// recipeStep is one command of a documented procedure, with the node to run it on.
 type recipeStep struct{ node, line string }
 
-// readRecipe reads the commands below a heading of a page in docs/how-to.
+// readRecipe returns the commands under a heading of a page in docs/how-to.
 func (s *scenario) readRecipe(file, heading string) (steps []recipeStep) {
 	s.Helper()
 	page, err := os.ReadFile(filepath.Join("../../docs/how-to", file))
@@ -35,8 +35,8 @@ func (s *scenario) readRecipe(file, heading string) (steps []recipeStep) {
 	return steps
 }
 
-// runRecipe gives the commands, and returns what they printed. The lab stands in for systemd, and the program of sed for
-// what is done in vi. A command that is refused for the moment is given again, with the same token.
+// runRecipe runs the steps and returns their output. Lab operations replace systemctl, and the sed program in
+// sed replaces editing with vi. A command that fails is retried, with the same join token.
 func (s *scenario) runRecipe(steps []recipeStep, sed string) (printed string) {
 	s.Helper()
 	token := ""
@@ -71,7 +71,7 @@ func (s *scenario) runRecipe(steps []recipeStep, sed string) (printed string) {
 	return printed
 }
 
-// moveWebTo has a node run the service.
+// moveWebTo moves the group web to node and waits until the client is served.
 func (s *scenario) moveWebTo(node string) {
 	s.Helper()
 	s.retryPicket("node1", "group", "move", cluster.WebGroup, "--to", node)
@@ -79,7 +79,7 @@ func (s *scenario) moveWebTo(node string) {
 	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 }
 
-// reinstallNode erases picket's state and node configuration from a machine that is unplugged, and plugs it in again.
+// reinstallNode erases picket's state and node configuration from an unplugged machine, and plugs it in again.
 func (s *scenario) reinstallNode(node string) {
 	s.Helper()
 	home := filepath.Join(s.Lab.Dir(), "nodes", node)
@@ -95,7 +95,7 @@ func (s *scenario) pkiDir(node string) string {
 	return filepath.Join(s.Lab.Dir(), "nodes", node, "lib", "pki")
 }
 
-// expireCertificate gives a node a certificate that ended as it was made.
+// expireCertificate replaces the certificate of node with one that has already expired.
 func (s *scenario) expireCertificate(node string) {
 	s.Helper()
 	dir := s.pkiDir(node)
@@ -125,7 +125,7 @@ func (s *scenario) awaitCertificateRenewed(node string) {
 	}))
 }
 
-// TestRecipes runs the procedures of the how-to guides, line by line.
+// TestRecipes checks that the procedures in the how-to guides work when they are run line by line.
 func TestRecipes(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("replace a node that serves", func(s *scenario) {
@@ -201,7 +201,7 @@ func TestRecipes(t *testing.T) {
 		steps := s.readRecipe("nodes.md", "Rename a node")
 		s.runRecipe(steps, `s/node3([],:])/db3\1/`)
 		s.moveWebTo("db3")
-		// The lab knows its machines by their first names.
+		// Restore the original name, by which the lab identifies the machine.
 		back := strings.NewReplacer("remove node3", "remove db3", "--name db3", "--name node3")
 		for i := range steps {
 			steps[i].line = back.Replace(steps[i].line)

@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// redfishFile is the lab's cluster file with its BMCs spoken to over HTTPS, by the fingerprints that are known.
+// redfishFile returns the lab's cluster configuration with Redfish instead of IPMI fence devices. pins maps
+// node names to the known certificate fingerprints of their BMCs.
 func redfishFile(nodes []string, pins map[string]string) string {
 	file := clusterFile(nodes, "", "")
 	for i, n := range nodes {
@@ -28,8 +29,9 @@ func redfishFile(nodes []string, pins map[string]string) string {
 	return file
 }
 
-// BMCs whose certificates nobody vouches for are made known by what picket says of them, and then the owner dies: it is
-// cut off by Redfish, and another node takes over.
+// TestRedfish pins the untrusted certificates of the BMCs with the fingerprints that picket reports. It then
+// kills the owner's daemon, and checks that the node is powered off through Redfish and that the group fails
+// over.
 func TestRedfish(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("unknown-certificate-then-a-dead-owner", func(s *scenario) {
@@ -38,7 +40,8 @@ func TestRedfish(t *testing.T) {
 		shown := regexp.MustCompile(`fingerprint: sha256:([0-9a-f]{64})`)
 		for i, n := range s.Nodes {
 			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
-				out, _ := s.PicketQuiet(s.ctx, s.Nodes[(i+1)%3], "fence", "test", n) // it fails: that is the point
+				// The command is expected to fail and to print the fingerprint.
+				out, _ := s.PicketQuiet(s.ctx, s.Nodes[(i+1)%3], "fence", "test", n)
 				if m := shown.FindStringSubmatch(strings.Join(strings.Fields(out.Stdout+out.Stderr), " ")); m != nil {
 					pins[n] = m[1]
 					return "", nil

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// All nodes are given other addresses on one link while the other carries, then on the other; at last a
-// link is taken out and put back. Step by step as docs/how-to/nodes.md has it.
+// TestRenumber follows docs/how-to/nodes.md to change the addresses of all nodes, one link at a time, while the
+// cluster runs. It also removes and restores a link, and renumbers a cluster that has a single link.
 func TestRenumber(t *testing.T) {
 	tc := newCluster(t)
 	renumber := func(s *scenario, link, from, to string) {
@@ -24,8 +24,8 @@ func TestRenumber(t *testing.T) {
 			}
 			s.runOn(n, "ip", "address", "add", now+"/24", "dev", link)
 			s.checkReload(n, func() { s.runPicket(n, "reload") })
-			// Without this the kernel takes away all addresses of a subnet with its first one (ip-sysctl.rst);
-			// a machine with systemd has it set.
+			// Without this setting, deleting the primary address of a subnet also deletes the others
+			// (ip-sysctl.rst). systemd enables it by default.
 			s.runOn(n, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/conf/"+link+"/promote_secondaries")
 			s.runOn(n, "ip", "address", "del", old+"/24", "dev", link)
 		}
@@ -59,7 +59,7 @@ func TestRenumber(t *testing.T) {
 		for _, n := range s.Nodes {
 			s.dropLink(n, netlab.LinkHeartbeat)
 		}
-		const from = "192.168.60.1%d" // an earlier story has changed it
+		const from = "192.168.60.1%d" // An earlier scenario set these addresses.
 		renumber(s, netlab.LinkPublic, from, "192.168.60.2%d")
 	})
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// nodeConfigPath is a node's own file, as the harness reaches it.
+// nodeConfigPath returns the path of a node's node.yaml on the host.
 func (s *scenario) nodeConfigPath(node string) string {
 	return filepath.Join(s.Lab.Dir(), "nodes", node, "etc", "node.yaml")
 }
 
-// editNodeConfig replaces a text in a node's file, once.
+// editNodeConfig replaces from with to in a node's node.yaml, where from must occur exactly once.
 func (s *scenario) editNodeConfig(node, from, to string) {
 	s.Helper()
 	b, err := os.ReadFile(s.nodeConfigPath(node))
@@ -29,7 +29,8 @@ func (s *scenario) editNodeConfig(node, from, to string) {
 	s.must(os.WriteFile(s.nodeConfigPath(node), []byte(strings.Replace(string(b), from, to, 1)), 0o644))
 }
 
-// runOn runs a program on a node; it has to succeed.
+// runOn runs a program on a node or on the lab's client and returns its standard output. The program must
+// succeed.
 func (s *scenario) runOn(node string, argv ...string) string {
 	s.Helper()
 	out, err := s.Lab.Run(s.ctx, node, argv...)
@@ -47,8 +48,8 @@ func (s *scenario) daemonPID(node string) int {
 	return n.DaemonPID
 }
 
-// checkReload runs a reload and demands that it is the same process, a new announcement, and that nothing
-// else has changed.
+// checkReload calls reload and checks that the daemon on node keeps its pid and announces a new incarnation.
+// Apart from at most one change of leader, nothing else may change. It updates s.before.
 func (s *scenario) checkReload(node string, reload func()) {
 	s.Helper()
 	pid, was := s.daemonPID(node), s.before.NodeNamed(node).Incarnation
@@ -72,8 +73,8 @@ func (s *scenario) checkReload(node string, reload func()) {
 	s.assertNoOutage()
 }
 
-// A reload replaces the program and takes over the node file. Nothing moves, nothing stops, nobody is
-// fenced, and what cannot be taken over changes nothing.
+// TestReload checks that a reload replaces the daemon and applies the node configuration without moving or
+// stopping a group or fencing a node. A reload with an invalid configuration or binary must change nothing.
 func TestReload(t *testing.T) {
 	tc := newCluster(t)
 	for i, n := range tc.Nodes {
@@ -96,7 +97,8 @@ func TestReload(t *testing.T) {
 	tc.runScenario("sighup", func(s *scenario) {
 		s.checkReload(s.owner, func() { s.runOn(s.owner, "kill", "-HUP", fmt.Sprint(s.daemonPID(s.owner))) })
 	})
-	tc.runSlowScenario("again-and-again", func(s *scenario) { // the stories before this one are three reloads, two of them of one node
+	// The regular tier already covers three reloads, two of them on one node.
+	tc.runSlowScenario("again-and-again", func(s *scenario) {
 		for i := range 10 {
 			n := s.Nodes[i%len(s.Nodes)]
 			s.checkReload(n, func() { s.runPicket(n, "reload") })
@@ -128,7 +130,8 @@ func TestReload(t *testing.T) {
 	})
 }
 
-// assertNothingChanged demands that nobody has announced itself anew and nothing has moved.
+// assertNothingChanged checks that no daemon has announced a new incarnation, and that there was no election,
+// move, fencing or outage.
 func (s *scenario) assertNothingChanged() {
 	s.Helper()
 	st := s.awaitHealthy()
@@ -143,7 +146,8 @@ func (s *scenario) assertNothingChanged() {
 	s.assertNoOutage()
 }
 
-// dropLink takes a link out of a node's file and reloads; it returns the file as it was.
+// dropLink removes a link from a node's node.yaml and reloads the daemon. It returns the previous contents of
+// the file.
 func (s *scenario) dropLink(node, link string) []byte {
 	s.Helper()
 	b, err := os.ReadFile(s.nodeConfigPath(node))

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// linkAddresses gives the address of a node on each link.
+// linkAddresses maps the name of each link to a node's address on it.
 type linkAddresses map[string]string
 
 // labAddresses returns the addresses that end in host on the lab's own subnets.
@@ -31,7 +31,7 @@ func (s *scenario) stopAllDaemons() {
 	}
 }
 
-// startDaemons starts the daemons of some nodes with empty neighbour caches, as after a boot.
+// startDaemons starts the daemons on the nodes with empty neighbor caches, as after a boot.
 func (s *scenario) startDaemons(nodes ...string) {
 	s.Helper()
 	for _, n := range nodes {
@@ -84,7 +84,8 @@ func (s *scenario) renumber(node string, to linkAddresses, peers ...string) {
 	s.writeAddressesToConfig(node, to, peers...)
 }
 
-// awaitAdvice waits until a node reports a condition whose action contains a text. No condition may blame a firewall.
+// awaitAdvice waits until node reports a condition with the given code whose action contains text. The status
+// must not blame a firewall.
 func (s *scenario) awaitAdvice(node, code, text string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
@@ -102,8 +103,8 @@ func (s *scenario) awaitAdvice(node, code, text string) {
 	}
 }
 
-// awaitRecoveredAt waits until the cluster is healthy, the client is served, and every node receives the heartbeats of every
-// other node from the given addresses, which are in the order of the nodes.
+// awaitRecoveredAt waits until the cluster is healthy, the client is served, and every node receives the
+// heartbeats of every other node from the given addresses, which are in the order of the nodes.
 func (s *scenario) awaitRecoveredAt(want ...linkAddresses) {
 	s.Helper()
 	s.awaitHealthy()
@@ -130,8 +131,8 @@ func (s *scenario) awaitRecoveredAt(want ...linkAddresses) {
 	}))
 }
 
-// The addresses of several nodes change while the whole cluster is down. Each story starts from the addresses that the
-// previous one has left.
+// TestRenumberWhileDown checks that a cluster recovers when the addresses of several nodes change while it is
+// down. Each scenario starts from the addresses that the previous one left.
 func TestRenumberWhileDown(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("two-of-three", func(s *scenario) {
@@ -201,7 +202,7 @@ func TestRenumberWhileDown(t *testing.T) {
 		}
 		survivors := s.otherMembers()
 		for _, n := range s.Nodes {
-			s.must(s.Lab.Pause(s.ctx, n)) // so that no daemon sees another one die
+			s.must(s.Lab.Pause(s.ctx, n)) // Pause all daemons first, so that none sees another one die.
 		}
 		for _, n := range s.Nodes {
 			s.must(s.Lab.Kill(s.ctx, n))
@@ -217,12 +218,13 @@ func TestRenumberWhileDown(t *testing.T) {
 		if fences := s.newFences(); len(fences) != 1 {
 			s.Errorf("fences: %+v, want one of %s", fences, s.owner)
 		}
-		s.awaitAdvice(s.owner, "LEADERLESS", "picket reload") // it has booted with the lab's own addresses
+		s.awaitAdvice(s.owner, "LEADERLESS", "picket reload") // The node has rebooted with the lab's default addresses.
 		s.setAddresses(s.owner, at(s.owner))
 		s.awaitRecoveredAt(at("node1"), at("node2"), at("node3"))
 	})
 }
 
+// TestRenumberWhileDownWithWitness is like TestRenumberWhileDown, for two nodes and a witness server.
 func TestRenumberWhileDownWithWitness(t *testing.T) {
 	tc := newCluster(t, withTwoNodes("bmc"))
 	m := tc.startWitnessServer()

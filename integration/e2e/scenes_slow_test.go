@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// Two nodes and a witness: the same. TestSingleNICWitness has what a witness with fewer cables may do and not do.
+// TestWitnessNodeScenes runs the scenes of the demo on two members and a witness node. TestSingleNICWitness
+// covers a witness node with fewer links.
 func TestWitnessNodeScenes(t *testing.T) {
 	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
 	for _, sc := range cluster.Scenarios() {

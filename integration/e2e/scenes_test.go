@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// The scenes of the demonstration, each as often as asked for, on one cluster: they must also hold
-// after one another. The test of the demonstration itself plays one-cable.
+// TestScenes runs the scenes of the demo -repeat times on one cluster, which checks that they also work in
+// succession. A single round in the regular tier omits one-cable, which the demo's own test covers.
 func TestScenes(t *testing.T) {
 	tc := newCluster(t)
 	for i := range suite.repeat {
@@ -24,7 +24,7 @@ func TestScenes(t *testing.T) {
 	}
 }
 
-// runScene plays a scene as a story.
+// runScene runs a scene of the demo as a scenario.
 func (tc *testCluster) runScene(name string, sc cluster.Scenario) {
 	tc.runScenario(name, func(s *scenario) {
 		st := &cluster.Runner{Cluster: s.Cluster, HoldTime: watchPeriod, IgnoreOutage: !tier.Slow}
@@ -45,7 +45,8 @@ func (tc *testCluster) runScene(name string, sc cluster.Scenario) {
 	})
 }
 
-// testWitnessNeverOwns: neither an operator nor the want of other nodes gives a group to the witness.
+// testWitnessNeverOwns checks that the witness node receives no group, either at an operator's request or when
+// no member is available.
 func (tc *testCluster) testWitnessNeverOwns() {
 	tc.runScenario("witness-never-owns", func(s *scenario) {
 		s.runPicketRefused(s.owner, "group", "move", cluster.WebGroup, "--to", "node3")

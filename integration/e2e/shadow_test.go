@@ -17,8 +17,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// keepalivedFile has the service address on the node of the highest priority; ten looks a second for three make one
-// second of silence.
+// keepalivedFile is a format string for a keepalived configuration that gives the virtual IP to the node with
+// the highest priority. Three missed advertisements at intervals of 0.3 s make a failure timeout of about one
+// second.
 const keepalivedFile = `vrrp_instance web {
 	state BACKUP
 	version 3
@@ -32,7 +33,7 @@ const keepalivedFile = `vrrp_instance web {
 }
 `
 
-// startKeepalived starts it on a node.
+// startKeepalived starts keepalived on node with the given priority.
 func startKeepalived(ctx context.Context, c *cluster.Cluster, node string, priority int) error {
 	file := filepath.Join(c.Lab.Dir(), "nodes", node, "etc", "keepalived.conf")
 	if err := os.WriteFile(file, fmt.Appendf(nil, keepalivedFile, priority, cluster.VIP), 0o644); err != nil {
@@ -45,7 +46,7 @@ func startKeepalived(ctx context.Context, c *cluster.Cluster, node string, prior
 	return err
 }
 
-// shadowReport is the answer of picket shadow --json, as far as these stories look at it.
+// shadowReport holds the parts of "picket shadow --json" that the tests check.
 type shadowReport struct {
 	Decisions, Differences int
 	Groups                 []struct {
@@ -59,7 +60,7 @@ type shadowReport struct {
 	}
 }
 
-// awaitShadowReport waits until what a shadow cluster has seen is as wanted.
+// awaitShadowReport polls "picket shadow" on node until the report satisfies ok, and returns that report.
 func (s *scenario) awaitShadowReport(node, what string, ok func(shadowReport) bool) shadowReport {
 	s.Helper()
 	var report shadowReport
@@ -77,8 +78,8 @@ func (s *scenario) awaitShadowReport(node, what string, ok func(shadowReport) bo
 	return report
 }
 
-// machineState is what somebody would notice who looked for traces of picket on a node: addresses, routes, settings of the
-// network, mounts, and whatever runs.
+// machineState returns a dump of everything on node in which picket could leave a trace: addresses, routes,
+// network settings, mounts and processes.
 func (s *scenario) machineState(node string) string {
 	s.Helper()
 	out := s.run(node, "sh", "-c", "ip -o addr | sed 's/valid_lft.*//'; ip route; cat /proc/mounts; "+
@@ -95,8 +96,9 @@ func (s *scenario) machineState(node string) string {
 	return out + strings.Join(procs, "\n")
 }
 
-// TestShadow: keepalived has the service address, and picket watches. Whatever happens, picket says what it would have
-// done, follows, and changes nothing: no address, no setting, no process, no power.
+// TestShadow runs picket in shadow mode while keepalived manages the virtual IP. It checks that picket reports
+// what it would have done and follows keepalived, without changing any address, setting, process or power
+// state.
 func TestShadow(t *testing.T) {
 	if _, err := exec.LookPath("keepalived"); err != nil {
 		t.Skip("needs keepalived (apt-get install keepalived): ", err)
@@ -168,8 +170,9 @@ func TestShadow(t *testing.T) {
 	}
 }
 
-// TestShadowOfPromoted: somebody else promotes an agent, and moves the address with it. picket sees which copy is the
-// primary, would have taken over where that one did, follows it back, and promotes nothing.
+// TestShadowOfPromoted runs picket in shadow mode while the test promotes an agent and moves the virtual IP. It
+// checks that picket detects the primary, would have failed over to the same node, follows the primary back,
+// and promotes nothing.
 func TestShadowOfPromoted(t *testing.T) {
 	if _, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Stateful"); err != nil {
 		t.Skip("needs resource-agents: ", err)

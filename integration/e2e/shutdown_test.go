@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// slowScript is a service that needs longer to stop than a lease of the fast profile lasts.
+// slowScript is a service whose stop takes longer than a lease of the fast profile.
 const slowScript = `#!/bin/sh
 P=/run/slow.pid
 [ "$1" = status ] || echo "$1" >> /run/slow.log
@@ -32,8 +32,9 @@ const slowGroup = `  slow:
 
 func slowStatus(st cluster.Status) cluster.Group { return st.Group("slow") }
 
-// All daemons are stopped, as for work on the mains or by a UPS: the service is stopped in order, whoever has it by
-// then, no machine is reset, and all runs again afterwards.
+// TestClusterShutdown stops all daemons, as an operator or a UPS does before a power outage. It checks that the
+// service is stopped gracefully on whichever node has it, that no machine is reset, and that everything runs
+// again afterwards.
 func TestClusterShutdown(t *testing.T) {
 	tc := newCluster(t)
 	for _, n := range tc.Nodes {
@@ -73,7 +74,7 @@ func (s *scenario) testClusterShutdown(stopAll func(stop func(string))) {
 		}
 	})
 	for _, n := range s.Nodes {
-		// A machine that was reset has lost its /run, or was cut down in the middle of a stop.
+		// A reset would either have cleared /run or have interrupted the stop.
 		if log := s.readNodeFile(n, "/run/slow.log"); log != "" && !strings.HasSuffix(strings.TrimSpace(log), "stop\nstopped") {
 			s.Errorf("on %s the service was asked for and did: %s", n, strings.Fields(log))
 		}

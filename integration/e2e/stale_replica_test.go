@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// awaitOutput waits until what a command prints has all these texts, wherever its lines break, and returns it as it was printed.
+// awaitOutput repeats a picket command until its output contains every text in want, ignoring line breaks. It
+// returns the output as printed.
 func (s *scenario) awaitOutput(node, command string, want ...string) (output string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
@@ -27,7 +28,8 @@ func (s *scenario) awaitOutput(node, command string, want ...string) (output str
 	return output
 }
 
-// TestWaitsForNewerReplica is what an operator reads and types, from the first copy to a loss that he accepts.
+// TestWaitsForNewerReplica checks the messages that an operator reads and the commands that they suggest, from
+// the first start of a replicated resource to the acceptance of data loss.
 func TestWaitsForNewerReplica(t *testing.T) {
 	if _, err := os.Stat("/usr/lib/ocf/resource.d/pacemaker/Stateful"); err != nil {
 		t.Skip("needs the agents of Pacemaker (make test-all provides it)")

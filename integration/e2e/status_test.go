@@ -34,10 +34,10 @@ func scriptedWebFile(nodes []string, script string) string {
 		"    stop_timeout: 12s\n    resources:\n      - {script: /etc/picket/scripts/"+script+", monitor: 1s}\n", 1)
 }
 
-// statusEntry is a condition or a trouble.
+// statusEntry is an element of the conditions or troubles in "picket status --json".
 type statusEntry struct{ Code, State, Text, Action string }
 
-// statusReport holds the parts of picket status --json that TestStatusAccuracy checks.
+// statusReport holds the parts of "picket status --json" that TestStatusAccuracy checks.
 type statusReport struct {
 	State                string
 	Conditions, Troubles []statusEntry
@@ -57,7 +57,7 @@ func (st statusReport) condition(code string) (statusEntry, bool) {
 	return st.Conditions[i], true
 }
 
-// awaitStatusReport polls the status of a node until it satisfies ok.
+// awaitStatusReport polls the status of node until it satisfies ok.
 func (s *scenario) awaitStatusReport(node, what string, ok func(statusReport) bool) (st statusReport) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
@@ -80,8 +80,8 @@ func (s *scenario) awaitCondition(node, code string) (st statusReport, c statusE
 	return st, c
 }
 
-// TestStatusAccuracy checks the statements of status that depend on real scripts, BMCs and clients. TestStatus of the
-// simulator checks the others.
+// TestStatusAccuracy checks the statements of the status that depend on real scripts, BMCs and clients.
+// TestStatus in the simulator checks the others.
 func TestStatusAccuracy(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("setup", func(s *scenario) {

@@ -11,10 +11,12 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// The line from which scripts take a join token is word for word that of each release. A token can be ended while the
-// way back is open, and stays so when the upgrade is final.
+// TestOldTokens checks that "picket token create", whose output scripts parse, prints exactly the same line as
+// in each release. It also checks that a token can be revoked before the upgrade is finalized, and stays
+// revoked afterwards.
 func TestOldTokens(t *testing.T) {
-	varying := regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+|\d+(\.\d+){3}`) // the token, and the leader's addresses
+	// This matches the token and the leader's addresses.
+	varying := regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+|\d+(\.\d+){3}`)
 	shape := func(line string) string { return varying.ReplaceAllString(line, "X") }
 	forEachRelease(t, func(t *testing.T, old release) {
 		tc := newReleaseCluster(t, old.program)
@@ -26,7 +28,7 @@ func TestOldTokens(t *testing.T) {
 			if shape(line) != shape(oldLine) {
 				s.Errorf("it prints %q, and printed %q", line, oldLine)
 			}
-			// A second node1, with files of its own, is refused for its name.
+			// Join a second node1 with its own files. The join is refused because of the duplicate name.
 			assertJoinRefused := func(line, want string) {
 				s.Helper()
 				script := fmt.Sprintf(`d=$(mktemp -d); echo '%s' | picket --config $d/node.yaml --state-dir $d/lib join %s --token-file - --name node1 --link eth0=%s --no-start`,
@@ -36,7 +38,7 @@ func TestOldTokens(t *testing.T) {
 					s.Errorf("exit %d: %s; want %q", out.Code, out.Stderr, want)
 				}
 			}
-			if old.format < 8 { // such a release does not know that a token can be ended
+			if old.format < 8 { // Such a release does not support revoking tokens.
 				assertJoinRefused(oldLine, "the token was revoked, although a leader that runs an older version")
 			} else {
 				assertJoinRefused(oldLine, "the token was revoked: create a new one")

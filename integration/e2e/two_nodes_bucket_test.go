@@ -30,7 +30,7 @@ const (
 	minioDir      = netlab.NodeLabDir + "/shared/minio"
 )
 
-// minioServer is a real S3 server on the client's machine.
+// minioServer is a real S3 server on the lab's client.
 type minioServer struct {
 	signals chan os.Signal
 	lab     *netlab.Lab
@@ -41,7 +41,8 @@ func credentialsFile(lab *netlab.Lab, node string) string {
 	return filepath.Join(lab.Dir(), "nodes", node, "etc", "witness.credentials")
 }
 
-// install gives the server its bucket and a certificate, and each node that certificate and the key.
+// install copies the server into the lab and creates its bucket and certificate. It gives each node that
+// certificate and the access key.
 func (m *minioServer) install(c *cluster.Cluster, program string) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -65,7 +66,7 @@ func (m *minioServer) install(c *cluster.Cluster, program string) error {
 	return err
 }
 
-// start runs the server until kill, or the end of the lab.
+// start runs the server until m.kill is called or the lab is closed.
 func (m *minioServer) start() {
 	done := make(chan struct{})
 	m.kill = func() { m.signals <- syscall.SIGKILL; <-done }
@@ -80,14 +81,15 @@ func (m *minioServer) start() {
 	}()
 }
 
-// suspend stops the server until the returned function is called.
+// suspend pauses the server until resume is called.
 func (m *minioServer) suspend() (resume func()) {
 	m.signals <- syscall.SIGSTOP
 	return func() { m.signals <- syscall.SIGCONT }
 }
 
-// assertWitnessFailsFor waits until each node says that just these fail at the witness, with a remedy, and promises to survive the
-// loss of a node only where the other one could take the vote. Nothing else may have happened.
+// assertWitnessFailsFor waits until every node reports that exactly the given nodes cannot use the witness
+// store, with a text that contains remedy. Each status must promise to survive the loss of a node only if its
+// peer could claim the witness vote. There must have been no move, election, outage or fencing.
 func (s *scenario) assertWitnessFailsFor(remedy string, nodes ...string) {
 	s.Helper()
 	for _, asked := range s.Nodes {
@@ -116,7 +118,8 @@ func (s *scenario) assertWitnessFailsFor(remedy string, nodes ...string) {
 	s.assertNoFencing()
 }
 
-// Two machines whose third vote lies in a bucket. The cluster is founded before the server runs and the nodes have its key.
+// TestTwoMachinesAndABucket checks a two-node cluster whose witness vote is stored in an S3 bucket. The cluster
+// is created before the server runs and before the nodes have its access key.
 func TestTwoMachinesAndABucket(t *testing.T) {
 	servers := filepath.SplitList(os.Getenv("PICKET_S3_SERVERS"))
 	i := slices.IndexFunc(servers, func(p string) bool { return filepath.Base(p) == "minio" })

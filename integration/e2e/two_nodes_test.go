@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// withTwoNodes makes two nodes whose third vote lies at an address.
+// withTwoNodes returns an option for a two-node cluster that uses the witness store at address.
 func withTwoNodes(address string) func(*cluster.Options) {
 	return func(o *cluster.Options) {
 		o.Lab.Nodes, o.WitnessStore = []string{"node1", "node2"}, address
@@ -22,10 +22,10 @@ func withTwoNodes(address string) func(*cluster.Options) {
 	}
 }
 
-// peer is the one of two nodes that did not own the group when the story began.
+// peer returns the node of a two-node cluster that did not own the group when the scenario started.
 func (s *scenario) peer() string { return s.otherMembers()[0] }
 
-// awaitFailover waits until the standby serves, and says how long the client had no answer.
+// awaitFailover waits until the peer serves the client, and logs the length of the outage.
 func (s *scenario) awaitFailover() {
 	s.Helper()
 	s.awaitStatus("the other one has it", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == s.peer() })
@@ -35,7 +35,8 @@ func (s *scenario) awaitFailover() {
 	s.Logf("no answer for %v", gap.Length().Round(10*time.Millisecond))
 }
 
-// assertContinuesAlone waits until the owner has the third vote, and demands that its clients notice nothing.
+// assertContinuesAlone waits until the owner is the leader and holds the witness vote, and checks that the
+// client notices nothing.
 func (s *scenario) assertContinuesAlone() {
 	s.Helper()
 	s.awaitStatus("the owner goes on alone", func(st cluster.Status) bool { return st.Leader == s.owner && st.Witness.Holder == s.owner })
@@ -44,7 +45,8 @@ func (s *scenario) assertContinuesAlone() {
 	s.assertNoFencing()
 }
 
-// assertWaitsWithoutQuorum demands that a node says why it waits, and goes on waiting.
+// assertWaitsWithoutQuorum waits until node reports that it has no quorum for the reason code, and checks that
+// it keeps doing so. It returns the condition.
 func (s *scenario) assertWaitsWithoutQuorum(node, code string) cluster.Condition {
 	s.Helper()
 	var why cluster.Condition
@@ -57,7 +59,7 @@ func (s *scenario) assertWaitsWithoutQuorum(node, code string) cluster.Condition
 		return "", nil
 	}
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, poll))
-	time.Sleep(7 * time.Second) // longer than initial_dead
+	time.Sleep(7 * time.Second) // This is longer than initial_dead.
 	if lacks, _ := poll(); lacks != "" {
 		s.Fatalf("not for long: %s", lacks)
 	}
@@ -67,7 +69,8 @@ func (s *scenario) assertWaitsWithoutQuorum(node, code string) cluster.Condition
 	return why
 }
 
-// awaitWitnessVoteAt waits until the third vote is free at a place.
+// awaitWitnessVoteAt waits until the cluster is healthy and the witness vote is unclaimed in a store whose
+// description ends in store.
 func (s *scenario) awaitWitnessVoteAt(store string) {
 	s.Helper()
 	s.awaitStatus("the vote lies at "+store, func(st cluster.Status) bool {
@@ -75,14 +78,15 @@ func (s *scenario) awaitWitnessVoteAt(store string) {
 	})
 }
 
-// disconnectPeers cuts the cables between the two, and no others.
+// disconnectPeers drops the traffic between the two nodes, and no other traffic.
 func (s *scenario) disconnectPeers() {
 	for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 		s.must(s.Lab.Impair(s.ctx, s.owner, netlab.Cut{Link: l, Peer: s.peer()}))
 	}
 }
 
-// runTwoNodeScenarios are what two machines survive wherever their third vote lies. at is its place while a node owns the group.
+// runTwoNodeScenarios runs the scenarios that a two-node cluster must survive with any witness store. storeFor
+// returns the description of the store that is in use while owner has the group.
 func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 	body := func(name string, f func(*scenario)) {
 		tc.runScenario(name, func(s *scenario) { s.awaitWitnessVoteAt(storeFor(s.owner)); f(s) })
@@ -120,10 +124,11 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		s.assertWaitsWithoutQuorum(s.owner, "OTHER_WENT_ON")
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.must(s.Lab.Power(s.ctx, s.peer(), true))
-		s.awaitFailover() // the one that went on alone does so again
+		s.awaitFailover() // The node that continued without its peer may do so again.
 	})
 	body("site-loses-its-power", func(s *scenario) {
-		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic, netlab.LinkMgmt) // so neither takes the vote in between
+		// Cut the links first, so that neither node claims the vote between the two power cuts.
+		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic, netlab.LinkMgmt)
 		s.cutLinks(s.peer(), netlab.Both, netlab.LinkPublic, netlab.LinkMgmt)
 		s.must(s.Lab.Power(s.ctx, s.peer(), false))
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
@@ -151,7 +156,7 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 	})
 }
 
-// overruleWitness gives the command with which a remedy ends, and answers its questions.
+// overruleWitness runs the picket command at the end of the remedy in why, with the flags that confirm it.
 func (s *scenario) overruleWitness(node string, why cluster.Condition) {
 	s.Helper()
 	_, command, _ := strings.Cut(why.Action, ": picket ")
@@ -161,7 +166,8 @@ func (s *scenario) overruleWitness(node string, why cluster.Condition) {
 	s.Logf("%s", out.Stdout)
 }
 
-// Two machines and nothing else: the third vote lies in the event log of the owner's BMC.
+// TestTwoMachinesAndTheirBMCs checks a two-node cluster without any other machine. The witness vote is stored
+// in the event log of the owner's BMC.
 func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 	tc := newCluster(t, withTwoNodes("bmc"))
 	storeFor := func(owner string) string { return "BMC of " + owner }

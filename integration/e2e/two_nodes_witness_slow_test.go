@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// Three nodes become two, and three again, beside their service.
+// TestThirdNodeLeavesAndRejoins checks that a cluster shrinks from three nodes to two and grows back without an
+// outage.
 func TestThirdNodeLeavesAndRejoins(t *testing.T) {
 	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
 	tc.runScenario("and-back", func(s *scenario) {
@@ -22,7 +23,7 @@ func TestThirdNodeLeavesAndRejoins(t *testing.T) {
 		s.awaitWitnessVoteAt("BMC of " + s.owner)
 		s.must(s.Lab.Unplug(s.ctx, s.peer()))
 		s.assertContinuesAlone()
-		s.rejoinNode("node3", "witness") // while the standby is away
+		s.rejoinNode("node3", "witness") // The peer is still down.
 		s.awaitStatus("three nodes vote", func(st cluster.Status) bool { return st.NodeNamed("node3").Voter && st.Witness.Epoch == "" })
 		s.assertNoOutage()
 	})

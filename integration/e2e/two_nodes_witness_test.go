@@ -24,7 +24,8 @@ func (tc *testCluster) startWitnessServer() *cluster.WitnessServer {
 	return m
 }
 
-// changeWitness demands that no client notices that.
+// changeWitness switches to the witness at address, waits until the status names store, and checks that the
+// client notices nothing.
 func (s *scenario) changeWitness(address, store string) {
 	s.Helper()
 	output := s.retryPicket(s.owner, "witness", "use", address)
@@ -35,7 +36,7 @@ func (s *scenario) changeWitness(address, store string) {
 	s.assertNoOutage()
 }
 
-// wipeNode takes all of picket from a machine whose daemon is stopped.
+// wipeNode erases picket's state and node configuration from a machine whose daemon is stopped.
 func (s *scenario) wipeNode(node string) {
 	dir := filepath.Join(s.Lab.Dir(), "nodes", node)
 	s.must(os.Remove(filepath.Join(dir, "etc", "node.yaml")))
@@ -46,7 +47,7 @@ func (s *scenario) wipeNode(node string) {
 	}
 }
 
-// rejoinNode joins a machine that was wiped, by the owner.
+// rejoinNode joins a wiped machine to the cluster through the owner, and starts its daemon.
 func (s *scenario) rejoinNode(node, role string) {
 	i := s.NodeIndex(node)
 	token := strings.Fields(s.runPicket(s.owner, "token", "create"))
@@ -55,7 +56,7 @@ func (s *scenario) rejoinNode(node, role string) {
 	s.must(s.Lab.StartDaemon(s.ctx, node))
 }
 
-// Two machines whose third vote lies at a witness machine.
+// TestTwoMachinesAndAWitness checks a two-node cluster whose witness vote is stored on a witness server.
 func TestTwoMachinesAndAWitness(t *testing.T) {
 	tc := newCluster(t, withTwoNodes("bmc"))
 	m := tc.startWitnessServer()

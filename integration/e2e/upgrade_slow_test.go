@@ -13,8 +13,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// A cluster of each release is used, and upgraded under clients and operators. It is used again and goes back, in each
-// of the ways in which a daemon is replaced; then the upgrade is made final. Nothing of what it held is lost.
+// TestUpgrade exercises a cluster of each release and upgrades it while clients and operators are active. It
+// then downgrades the cluster with each method of replacing a daemon, and finally finalizes the upgrade. No
+// stored history may be lost.
 func TestUpgrade(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, old release) {
 		tc := newReleaseCluster(t, old.program)
@@ -44,7 +45,7 @@ func TestUpgrade(t *testing.T) {
 		} {
 			tc.runScenario("back by "+way.name, func(s *scenario) {
 				s.replaceAllDaemons(suite.binary, s.replaceByReload)
-				s.moveApp() // what the new one has started is the old one's to stop
+				s.moveApp() // The old version must be able to stop a service that the new one started.
 				before := s.storedHistory()
 				s.replaceAllDaemons(old.program, way.of(s))
 				s.moveApp()
@@ -57,19 +58,20 @@ func TestUpgrade(t *testing.T) {
 	})
 }
 
-// The snapshots of each release are read by this version, and those of this version by the release.
+// TestUpgradeOfSnapshots checks that this version reads the Raft snapshots of each release, and that each
+// release reads the snapshots of this version.
 func TestUpgradeOfSnapshots(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, old release) {
 		tc := newReleaseCluster(t, old.program)
 		tc.runScenario("a long log", func(s *scenario) {
 			const entries = 8192                                             // raftnode.Options.SnapshotThreshold
-			for st := s.before; st.Index <= entries; st = s.awaitHealthy() { // a daemon that is busy refuses some
+			for st := s.before; st.Index <= entries; st = s.awaitHealthy() { // A busy daemon refuses some of the requests.
 				s.runOn(st.Leader, "curl", "-sSZ", "--parallel-max", "8", "--unix-socket", controlSocket,
 					"-d", `{"kind":"group-cleanup","group":"idle"}`, "http://picket/v1/operate?n=[1-1024]")
 			}
 		})
 		tc.runScenario("used", (*scenario).exerciseCluster)
-		tc.runScenario("a snapshot", func(s *scenario) { // raft looks every two to four minutes
+		tc.runScenario("a snapshot", func(s *scenario) { // Raft checks whether to take a snapshot every two to four minutes.
 			s.awaitStatusWithin(4*time.Minute+actionTimeout, "a node has a snapshot", func(cluster.Status) bool { return len(s.listSnapshots()) > 0 })
 		})
 		tc.runScenario("upgrade", func(s *scenario) {
@@ -78,13 +80,15 @@ func TestUpgradeOfSnapshots(t *testing.T) {
 		tc.runScenario("used with the new one", (*scenario).exerciseCluster)
 		tc.runScenario("back", func(s *scenario) {
 			s.assertNonDisruptive(func() {
-				for _, deleted := range s.listSnapshots() { // a daemon makes a snapshot in the place of one that is deleted
+				for _, deleted := range s.listSnapshots() { // A daemon replaces a deleted snapshot with a new one.
 					s.must(os.RemoveAll(deleted))
 					s.awaitStatus("a new snapshot is made", func(cluster.Status) bool {
 						return slices.ContainsFunc(s.listSnapshots(), func(path string) bool { return filepath.Dir(path) == filepath.Dir(deleted) })
 					})
 				}
-				_, err := s.Events(s.ctx) // for the audit: the first release tells nothing of the time before its snapshot
+				// Collect the events for the audit. The first release reports no events from before its
+				// snapshot.
+				_, err := s.Events(s.ctx)
 				s.must(err)
 				s.replaceAllDaemons(old.program, s.replaceByReload)
 			})

@@ -26,14 +26,14 @@ import (
 // release is a released version of picket.
 type release struct {
 	program string
-	format  int // of the Raft log
+	format  int // format version of the Raft log
 }
 
-// hasCurrentFormat reports whether the release writes the same log format as this version. An upgrade from such a release
-// needs no "picket upgrade finalize", and a downgrade to it remains possible.
+// hasCurrentFormat reports whether the release writes the same log format as this version. An upgrade from such
+// a release needs no "picket upgrade finalize", and a downgrade to it remains possible.
 func (r release) hasCurrentFormat() bool { return r.format == state.Format }
 
-// forEachRelease runs a test with the latest release, and in the slow tier with every release.
+// forEachRelease runs test with the latest release or, in the slow tier, with every release.
 func forEachRelease(t *testing.T, test func(t *testing.T, old release)) {
 	t.Parallel()
 	commits := history.Releases
@@ -53,8 +53,8 @@ func forEachRelease(t *testing.T, test func(t *testing.T, old release)) {
 	}
 }
 
-// upgradeClusterFile has a group of each purpose: web has the clients, app a service that hides, busy is moved all the time, idle
-// is stopped by an operator.
+// upgradeClusterFile returns the configuration for the upgrade tests. The group web serves the client, app runs
+// appScript, busy is moved continually, and idle is stopped by an operator.
 func upgradeClusterFile(nodes []string) string {
 	file := clusterFile(nodes, "", "") + appGroup
 	if _, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Dummy"); err == nil {
@@ -66,7 +66,7 @@ func upgradeClusterFile(nodes []string) string {
 	return file
 }
 
-// newReleaseCluster makes a cluster of an old program, with the groups of upgradeClusterFile.
+// newReleaseCluster creates a cluster that runs the binary old with the groups of upgradeClusterFile.
 func newReleaseCluster(t *testing.T, old string) *testCluster {
 	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old })
 	tc.runScenario("groups", func(s *scenario) {
@@ -80,8 +80,9 @@ func newReleaseCluster(t *testing.T, old string) *testCluster {
 	return tc
 }
 
-// What 0.1.0 brought needs no finalize: a script of that time upgrades the first release, and applies such a file. That
-// closes the way back to the first release, and no other.
+// TestUpgradeByFile checks that the features of 0.1.0 need no "picket upgrade finalize", because scripts from
+// that time upgrade the first release and then simply apply a configuration that uses them. Doing so must rule
+// out a downgrade to the first release, but not to any other.
 func TestUpgradeByFile(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, old release) {
 		tc := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program })
@@ -146,8 +147,8 @@ func (s *scenario) assertNothingToFinalize(node string) {
 	}
 }
 
-// assertConfigRefused demands that a cluster file is refused while a node runs an older version: by a newer leader for that
-// node's sake, by an older one because it does not know the key.
+// assertConfigRefused checks that a configuration is refused while the owner runs an older version. A newer
+// leader refuses it because of that node, and an older leader because of the unknown key.
 func (s *scenario) assertConfigRefused(node, file string) {
 	s.Helper()
 	out, err := s.PicketQuiet(s.ctx, node, "apply", file)
@@ -160,7 +161,7 @@ func (s *scenario) assertConfigRefused(node, file string) {
 
 const controlSocket = "/run/picket/picket.sock"
 
-// installProgram puts a program on all nodes, as a package does.
+// installProgram atomically installs program under name on all nodes, as a package manager would.
 func (s *scenario) installProgram(program, name string) {
 	s.Helper()
 	bin := filepath.Join(s.Lab.Dir(), "bin", name)
@@ -170,7 +171,7 @@ func (s *scenario) installProgram(program, name string) {
 	s.must(os.Rename(bin+".new", bin))
 }
 
-// replaceAllDaemons installs a program, and has one node after the other run it.
+// replaceAllDaemons installs program as picket and calls replace for one node after another.
 func (s *scenario) replaceAllDaemons(program string, replace func(node string)) {
 	s.Helper()
 	s.installProgram(program, "picket")
@@ -179,7 +180,8 @@ func (s *scenario) replaceAllDaemons(program string, replace func(node string)) 
 	}
 }
 
-// replaceDaemon waits until a node runs the installed program, and the services run.
+// replaceDaemon calls replace and waits until node has announced a new incarnation and the services run. It
+// checks that the daemon runs the installed binary.
 func (s *scenario) replaceDaemon(node string, replace func()) {
 	s.Helper()
 	was := s.awaitStatus("there is a status", func(cluster.Status) bool { return true }).NodeNamed(node).Incarnation
@@ -197,7 +199,7 @@ func (s *scenario) replaceByReload(n string) {
 	s.replaceDaemon(n, func() { s.runPicket(n, "reload") })
 }
 
-// replaceByCrash is a daemon that dies after another program was installed. Its services run on.
+// replaceByCrash kills and restarts the daemon on node n, and checks that its service keeps running.
 func (s *scenario) replaceByCrash(n string) {
 	s.Helper()
 	pid := s.readNodeFile(n, "/run/app/pid")
@@ -228,8 +230,8 @@ func (s *scenario) replaceByReboot(n string) {
 	})
 }
 
-// upgradeLeaderLast upgrades the leader last. It keeps the leadership until then, each node knows that all the time,
-// and nothing is made final.
+// upgradeLeaderLast reloads the followers first and the leader last. Until then, it checks that each upgraded
+// node keeps recognizing the old leader and that the upgrade cannot be finalized.
 func (s *scenario) upgradeLeaderLast(old release) {
 	lead := s.before.Leader
 	for _, n := range s.Nodes {
@@ -257,7 +259,8 @@ func (s *scenario) upgradeLeaderLast(old release) {
 	s.replaceByReload(lead)
 }
 
-// upgradeAndFinalize upgrades every node and finalizes the upgrade. A downgrade is then refused, unless the format is unchanged.
+// upgradeAndFinalize upgrades every node and finalizes the upgrade. A downgrade must then be refused, unless
+// the format is unchanged.
 func (s *scenario) upgradeAndFinalize(old release) {
 	s.assertNonDisruptive(func() {
 		s.replaceAllDaemons(suite.binary, s.replaceByReload)
@@ -284,7 +287,8 @@ func (s *scenario) upgradeAndFinalize(old release) {
 	})
 }
 
-// assertDowngradeRefused demands that a reload to an old program is refused before anything ends.
+// assertDowngradeRefused checks that a reload into the binary old is refused before the running daemon is
+// affected.
 func (s *scenario) assertDowngradeRefused(old string) {
 	s.Helper()
 	s.installProgram(old, "picket")
@@ -294,7 +298,7 @@ func (s *scenario) assertDowngradeRefused(old string) {
 	}
 }
 
-// upgradeStatus is "upgrade" of picket status --json.
+// upgradeStatus is the field "upgrade" of "picket status --json".
 type upgradeStatus struct {
 	BackTo string   `json:"back_to"`
 	Older  []string `json:"older"`
@@ -307,7 +311,8 @@ func (s *scenario) pendingUpgrade(node string) *upgradeStatus {
 	return st.Upgrade
 }
 
-// decodeOutput reads the JSON of a command, whatever its exit code says of the cluster.
+// decodeOutput runs a picket command and decodes its JSON output. It ignores the exit code, which may only
+// reflect the cluster's health.
 func (s *scenario) decodeOutput(node string, into any, args ...string) {
 	s.Helper()
 	out, err := s.PicketQuiet(s.ctx, node, args...)
@@ -317,13 +322,14 @@ func (s *scenario) decodeOutput(node string, into any, args ...string) {
 	}
 }
 
-// listSnapshots lists the complete snapshots of all nodes.
+// listSnapshots returns the paths of the complete Raft snapshots on all nodes.
 func (s *scenario) listSnapshots() []string {
 	list, _ := filepath.Glob(filepath.Join(s.Lab.Dir(), "nodes", "*", "lib", "raft", "snapshots", "*[0-9]"))
 	return list
 }
 
-// exerciseCluster leaves the traces of a cluster's life: another file, a service that failed, a move, a fence, a new key.
+// exerciseCluster gives the cluster some history: a configuration change, a service failure, a move, a fence
+// and a key rotation.
 func (s *scenario) exerciseCluster() {
 	s.applyConfig(upgradeClusterFile(s.Nodes) + fmt.Sprintf("# changed at entry %d\n", s.before.Index))
 	s.killAppService()
@@ -339,7 +345,7 @@ func (s *scenario) exerciseCluster() {
 	}
 }
 
-// killAppService kills the service of app, and waits until it has been restarted where it was.
+// killAppService kills the service of the group app and waits until it has been restarted on the same node.
 func (s *scenario) killAppService() {
 	s.Helper()
 	n := appStatus(s.before).Owner
@@ -347,18 +353,20 @@ func (s *scenario) killAppService() {
 	s.runOn(n, "kill", "-9", pid)
 	s.awaitStatus("app runs again", func(st cluster.Status) bool {
 		return appStatus(st).State == "running" && s.readNodeFile(n, "/run/app/pid") != pid && s.isProcessAlive(n, "/run/app/pid") &&
-			strings.HasSuffix(s.readNodeFile(n, "/run/app/calls"), "status\nstatus") // else the next kill would hit its start
+			// Wait for two health checks, or the next kill would interrupt the start.
+			strings.HasSuffix(s.readNodeFile(n, "/run/app/calls"), "status\nstatus")
 	})
 }
 
-// awaitQuiescent waits until all is well, and no key is being replaced.
+// awaitQuiescent waits until no key rotation is in progress and the cluster is healthy.
 func (s *scenario) awaitQuiescent() {
 	s.Helper()
 	s.awaitStatus("the key is replaced", func(st cluster.Status) bool { return !hasCondition(st, "KEY_ROTATING") })
 	s.awaitHealthy()
 }
 
-// moveApp moves app to a node that does not have the clients, and demands that nothing of it stays behind.
+// moveApp moves the group app to a node that does not run web, and returns that node. It checks that the
+// service is gone from the former owner.
 func (s *scenario) moveApp() (to string) {
 	s.Helper()
 	s.runPicket(s.owner, "group", "cleanup", "app")
@@ -374,8 +382,9 @@ func (s *scenario) moveApp() (to string) {
 	return to
 }
 
-// assertNonDisruptive demands that something changes nothing for clients and operators: while orders and failures stand, and a
-// group is moved to and fro.
+// assertNonDisruptive calls do and checks that clients and operators notice nothing. Beforehand, it causes
+// failures and sets a standby, a stop and a ban, all of which must persist. While do runs, it moves the group
+// busy back and forth.
 func (s *scenario) assertNonDisruptive(do func()) {
 	s.Helper()
 	s.killAppService()
@@ -399,7 +408,8 @@ func (s *scenario) assertNonDisruptive(do func()) {
 	do()
 	s.Logf("%d moves meanwhile", moves())
 	s.assertHistoryPreserved(before, s.storedHistory())
-	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { // a new leader has to hear of all nodes first
+	// Poll, because a new leader must first hear from all nodes.
+	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		if current := s.assignments(); !maps.Equal(current, assignments) {
 			return fmt.Sprintf("the orders\n%v\nwhich are\n%v", assignments, current), nil
 		}
@@ -412,8 +422,8 @@ func (s *scenario) assertNonDisruptive(do func()) {
 	s.assertNoOutage()
 }
 
-// keepMoving is an operator who moves a group between nodes until end is called, which counts the moves. He may be told
-// to try again (exit code 3), and nothing else.
+// keepMoving moves a group between the nodes until end is called, which returns the number of moves. The only
+// acceptable failure of a move is a request to retry (exit code 3).
 func (s *scenario) keepMoving(group string, nodes []string) (end func() int) {
 	var over atomic.Bool
 	var wrong []string
@@ -441,7 +451,8 @@ func (s *scenario) keepMoving(group string, nodes []string) (end func() int) {
 	})
 }
 
-// assignments is who has what, and what operators have ordered, as far as it does not change by itself.
+// assignments returns the group owners and the operators' settings, omitting everything that changes on its
+// own.
 func (s *scenario) assignments() map[string]string {
 	s.Helper()
 	var st struct {
@@ -479,10 +490,11 @@ func (s *scenario) assignments() map[string]string {
 	return out
 }
 
-// proseFields are the fields that are sentences: a later version may say them better.
+// proseFields matches the paths of JSON fields that contain sentences, which a later version may reword.
 var proseFields = regexp.MustCompile(`\.(text|evidence_text)$`)
 
-// storedHistory is what each node remembers: every cluster file, and the history of files and of fences.
+// storedHistory returns each node's configuration history, including the text of every revision, and its fence
+// history, flattened into a map.
 func (s *scenario) storedHistory() map[string]string {
 	s.Helper()
 	out := map[string]string{}

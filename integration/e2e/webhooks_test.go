@@ -28,8 +28,8 @@ alerts:
   - webhook: {url: "` + receiverURL + hooksim.Ntfy + `", format: ntfy}
 `
 
-// TestWebhooks: a dead node is one page, which its return closes by the same key. Every receiver takes what it gets, and
-// a test leaves nothing open.
+// TestWebhooks checks that a crashed node opens one incident, which the node's return resolves with the same
+// key. Every receiver must accept its payload, and "picket alerts test" must leave no incident open.
 func TestWebhooks(t *testing.T) {
 	tc := newCluster(t)
 	inbox := tc.startAlertReceiver()

@@ -10,14 +10,14 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// withSingleNICWitness makes node3 what a witness often is: a small machine with one cable, on the public network,
-// without a way to the heartbeat network or to the BMCs.
+// withSingleNICWitness makes node3 a typical witness node: a small machine with one link to the public network
+// and no access to the heartbeat network or the BMCs.
 func withSingleNICWitness(o *cluster.Options) {
 	o.Lab.Witness, o.Lab.SingleNIC = "node3", []string{"node3"}
 }
 
-// Two nodes and a witness that has a single NIC. The witness decides who goes on, and is not needed
-// for anything else.
+// TestSingleNICWitness checks two members and a witness node that has a single NIC. The witness must decide
+// which member continues, and must not be needed for anything else.
 func TestSingleNICWitness(t *testing.T) {
 	tc := newCluster(t, withSingleNICWitness)
 	moved := func(s *scenario) func(cluster.Status) bool {
@@ -26,7 +26,7 @@ func TestSingleNICWitness(t *testing.T) {
 		}
 	}
 	tc.runScenario("leader-leaves-at-once", func(s *scenario) {
-		// The others have only just joined: they must be able to elect from the first moment on.
+		// The other nodes have only just joined, and must be able to elect a leader immediately.
 		s.must(s.Lab.StopDaemon(s.ctx, s.before.Leader))
 		s.awaitStatus("another leads", func(st cluster.Status) bool { return st.Leader != "" && st.Leader != s.before.Leader })
 		s.awaitStatus("the other member has it", moved(s))
@@ -62,20 +62,20 @@ func TestSingleNICWitness(t *testing.T) {
 		s.assertNoOutage()
 	})
 	tc.runSlowScenario("public-net-of-the-owner", func(s *scenario) {
-		// Only the heartbeat cable is left: the owner and the other member still hear each other, and the
-		// two are a majority without the witness. That hears the other member, too: so the clients do, and the
-		// group goes there; nobody may be fenced for that.
+		// Only the owner's heartbeat link is left, so the two members still form a quorum without the witness.
+		// The witness can still reach the other member, which implies that the clients can too. The group must
+		// move there without fencing.
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic)
 		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
 		st := s.awaitStatus("the other member has it", moved(s))
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		s.assertNoFencing()
-		s.assertMaxElections(st, 2) // one, when the witness led
+		s.assertMaxElections(st, 2) // One election is expected if the witness was the leader.
 		s.must(s.Lab.Heal(s.ctx, "", ""))
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	tc.runSlowScenario("members-cut-from-each-other", func(s *scenario) {
-		// Each hears the witness and not the other member.
+		// Each member can reach the witness but not the other member.
 		for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 			s.must(s.Lab.Impair(s.ctx, s.owner, netlab.Cut{Link: l, Peer: s.otherMembers()[0]}))
 		}
@@ -102,7 +102,8 @@ func TestSingleNICWitness(t *testing.T) {
 		s.awaitStatus("no quorum, and nobody takes it", noQuorum)
 		s.assertStatusHolds("no quorum, and nobody takes it", watchPeriod, noQuorum)
 		s.assertNoPowerCommands("")
-		// Either of the two that comes back makes a majority: then it is taken over, or simply back.
+		// The return of either node restores quorum. The group then fails over, or restarts on its former
+		// owner.
 		s.must(s.Lab.Power(s.ctx, "node3", true))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
@@ -110,7 +111,8 @@ func TestSingleNICWitness(t *testing.T) {
 	})
 }
 
-// assertFencedOnce demands that one fence happened since the story began, of that node.
+// assertFencedOnce checks that there was exactly one fence since the scenario started, and that it targeted
+// node.
 func (s *scenario) assertFencedOnce(node string) {
 	s.Helper()
 	if list := s.newFences(); len(list) != 1 || list[0].Node != node {
@@ -118,8 +120,8 @@ func (s *scenario) assertFencedOnce(node string) {
 	}
 }
 
-// assertMaxElections bounds the terms that went by since the story began, but for those that a leader began
-// by handing over.
+// assertMaxElections checks that the Raft term in st has advanced by no more than most since the scenario
+// started. Voluntary leadership transfers do not count.
 func (s *scenario) assertMaxElections(st cluster.Status, most uint64) {
 	s.Helper()
 	moves, err := s.CountHandovers(s.ctx, s.startedAt)
@@ -129,10 +131,10 @@ func (s *scenario) assertMaxElections(st cluster.Status, most uint64) {
 	}
 }
 
-// makeWitnessLeader makes the witness the leader, as an administrator does: the daemon that leads is stopped in order,
-// and hands the leadership to whoever is the least likely to own, and the group to the other member. The
-// witness comes to lead by that at once; the other tries are for a machine so busy that daemons are late
-// and an election, which asks for no preference, comes in between.
+// makeWitnessLeader makes the witness node the leader as an administrator would, and resets the scenario's
+// baseline. It stops the leader's daemon cleanly, which transfers leadership to the node least likely to own a
+// group, and any group to the other member. That normally succeeds at once. The retries are for a busy machine,
+// where late daemons can cause an election, which has no such preference.
 func (s *scenario) makeWitnessLeader() {
 	s.Helper()
 	for range 6 {
@@ -141,7 +143,7 @@ func (s *scenario) makeWitnessLeader() {
 			s.before, s.owner, s.fencesBefore, s.startedAt = st, st.Group(cluster.WebGroup).Owner, len(s.fenceHistory()), check.Now()
 			return
 		}
-		_, err := s.Events(s.ctx) // a daemon forgets what it told when it ends
+		_, err := s.Events(s.ctx) // Collect the events now, because a daemon loses them when it exits.
 		s.must(err)
 		s.must(s.Lab.StopDaemon(s.ctx, st.Leader))
 		now := s.awaitStatus("another leads", func(now cluster.Status) bool { return now.Leader != "" && now.Leader != st.Leader })

@@ -18,14 +18,14 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// Parts of what is measured with many addresses.
+// These are the names of the parts that the benchmarks with many addresses report.
 const (
 	partAllAnswer      = "command or fault -> every address answers"
 	partMedianSilence  = "silence of one address, median"
 	partLongestSilence = "silence of one address, longest"
 )
 
-// addressLayout is how many addresses lie in how many groups.
+// addressLayout is a number of virtual IPs and the number of groups that they are divided into.
 type addressLayout struct{ addresses, groups int }
 
 func (s addressLayout) String() string {
@@ -34,16 +34,19 @@ func (s addressLayout) String() string {
 
 var addressLayouts = []addressLayout{{50, 1}, {50, 50}, {1000, 20}, {1000, 250}}
 
-// baseClusterFile is the lab's own cluster file under another timing (-address-timing): a client of a thousand addresses and three
-// nodes on one machine keep it busy, and the fast one calls a node dead that is not let run for half a second.
+// baseClusterFile returns the lab's cluster configuration with the timing profile in -address-timing. Three
+// nodes and a client of a thousand addresses keep one machine busy, and the fast profile would declare a node
+// dead when it is not scheduled for half a second.
 func (addressLayout) baseClusterFile(nodes []string) string {
 	return cluster.WithTiming(cluster.ConfigFile(nodes, "", ""), opt.addressTiming)
 }
 
-// observerInterval is how often the lab's own observers look: they would use more than the client of all addresses.
+// observerInterval is the polling interval of the lab's own observers. At their default interval, they would
+// use more CPU time than the client of all addresses.
 const observerInterval = 50 * time.Millisecond
 
-// clusterFile is a cluster file with the addresses in parallel groups, all of which prefer the first node.
+// clusterFile returns a cluster configuration with the layout's addresses. All groups start their resources in
+// parallel and prefer the first node.
 func (s addressLayout) clusterFile(nodes []string) string {
 	var b strings.Builder
 	b.WriteString(s.baseClusterFile(nodes))
@@ -56,13 +59,13 @@ func (s addressLayout) clusterFile(nodes []string) string {
 	return b.String()
 }
 
-// BenchmarkAddresses measures a planned move and a takeover of 50 and of 1,000 service addresses, as a client of all of
-// them sees it, and the same move by one process per action, in the manner of OCF agents (BenchmarkAgents).
+// BenchmarkAddresses measures a switchover and a failover of 50 and of 1,000 virtual IPs, as seen by a client
+// of all of them. BenchmarkAgents provides a baseline.
 func BenchmarkAddresses(b *testing.B) {
 	if !isFirstCall(b) {
 		return
 	}
-	picket, err := os.Executable() // the daemon that can be profiled
+	picket, err := os.Executable() // The test binary can act as a daemon with profiling; see profiledPicketMain.
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -103,7 +106,7 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 		partLongestSilence,
 	)
 	from, to := nodes[0], nodes[1]
-	for range opt.addressRuns { // there by a standby, back by a crash
+	for range opt.addressRuns { // Each round is a switchover by standby, followed by a failover back.
 		note := "standby " + from
 		err := bc.measureSweep(b, moves, sweep, note, func() error {
 			_, err := bc.MustPicket(ctx, to, "node", "standby", from)
@@ -127,8 +130,8 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 	opt.medians["move-"+s.String()] = median(moves.values(partAllAnswer, nil))
 }
 
-// endStandby ends a standby, again where the answer was lost: the client's questions to a thousand new addresses may fill a
-// cable for a moment.
+// endStandby brings node back online by running a command on the node via. It retries if the reply is lost,
+// because the client's requests to a thousand moved addresses can briefly saturate a link.
 func (bc *benchCluster) endStandby(b *testing.B, via, node string) {
 	err := cluster.PollUntil(b.Context(), 20*time.Second, func() (string, error) {
 		out, err := bc.PicketQuiet(b.Context(), via, "node", "online", node)
@@ -142,7 +145,7 @@ func (bc *benchCluster) endStandby(b *testing.B, via, node string) {
 	}
 }
 
-// measureSweep measures one move or takeover of everything.
+// measureSweep calls trigger, which must make all addresses move, and adds the measured times to s.
 func (bc *benchCluster) measureSweep(b *testing.B, s *series, sweep *sweepReader, note string, trigger func() error) error {
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()
@@ -175,17 +178,18 @@ func (bc *benchCluster) measureSweep(b *testing.B, s *series, sweep *sweepReader
 	return nil
 }
 
-// addressProfileDuration is how long each daemon is profiled from just before a move or takeover (-address-profile).
+// addressProfileDuration is how long -address-profile profiles each daemon, starting just before a switchover
+// or failover.
 const addressProfileDuration = 5 * time.Second
 
-// saveProfiles copies the profiles of one move or takeover to where the figures go.
+// saveProfiles copies the CPU profiles of one switchover or failover to the output directory.
 func (bc *benchCluster) saveProfiles(b *testing.B, name string) {
 	for _, n := range bc.Nodes {
 		etc := filepath.Join(bc.Lab.Dir(), "nodes", n, "etc")
 		_ = pollUntil(b.Context(), addressProfileDuration+executionTraceDuration+5*time.Second, func() (bool, error) {
 			_, err := os.Stat(filepath.Join(etc, "profile.done"))
 			return err == nil, nil
-		}) // a node that lost its power has none
+		}) // A node that lost power has no profile.
 		raw, err := os.ReadFile(filepath.Join(etc, "cpu.pprof"))
 		if err != nil || len(raw) == 0 {
 			continue
@@ -197,11 +201,12 @@ func (bc *benchCluster) saveProfiles(b *testing.B, name string) {
 	}
 }
 
-// ocfIPaddr2 is the agent of Debian's resource-agents.
+// ocfIPaddr2 is the path of the virtual IP agent in Debian's resource-agents package.
 const ocfIPaddr2 = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"
 
-// agentActionsScript runs an agent once per address, as Pacemaker does: a process per action, at most two per core at a time
-// (node-action-limit). Without the agent it is what that comes down to: look, add or remove, look.
+// agentActionsScript starts or stops n addresses as Pacemaker does, with one agent process per action and a
+// limit on concurrent actions (Pacemaker's node-action-limit is two per core). If the agent is not installed,
+// the script runs its essential commands instead: a query, the change, and another query.
 const agentActionsScript = `agent=%s op=$1 n=$2 par=$3
 one() {
 	i=$1; a=10.77.$((1+i/250)).$((1+i%%250))
@@ -215,9 +220,9 @@ if [ "$4" ]; then one $4; exit; fi
 seq 0 $((n-1)) | xargs -P $par -n 1 sh "$0" $op $n $par
 `
 
-// BenchmarkAgents measures the same move by a process per action, without any cluster around it: nothing is decided,
-// agreed or proven. One after the other, as the resources of a group, and four at a time, as resources that need each
-// other not.
+// BenchmarkAgents measures the switchover of BenchmarkAddresses with one process per action and no cluster
+// manager, so it includes no decision, consensus or fencing. It runs the actions one at a time, as for the
+// resources of a group, and four at a time, as for independent resources.
 func BenchmarkAgents(b *testing.B) {
 	if !isFirstCall(b) {
 		return
@@ -238,7 +243,7 @@ func BenchmarkAgents(b *testing.B) {
 		}
 		for _, par := range []int{4, 1} {
 			if n > 100 && par == 1 {
-				continue // it takes minutes, and is twenty times the time of 50
+				continue // This would take minutes, about twenty times as long as for 50 addresses.
 			}
 			o.measureAgents(b, sweep, n, par)
 		}

@@ -29,7 +29,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// keepalivedConf is a VRRP version 3 instance with adverts of 0.1 s, as fast as keepalived goes.
+// keepalivedConf is a format string for a VRRP version 3 instance with an advertisement interval of 0.1 s.
 const keepalivedConf = `global_defs {
   router_id %s
   vrrp_version 3
@@ -46,7 +46,8 @@ vrrp_instance web {
 }
 `
 
-// baselineLab is a lab without picket: the same bridges, client and prober for somebody else.
+// baselineLab is a two-node lab without picket. It provides the same network, client and echo prober for
+// measuring something else.
 type baselineLab struct {
 	lab  *netlab.Lab
 	echo *echoReader
@@ -82,7 +83,7 @@ func newBaselineLab(b *testing.B, daemon []string, writeFiles func(dir string, n
 	return o
 }
 
-// vipHolders returns the nodes that have the service address now.
+// vipHolders returns the nodes that currently have the virtual IP.
 func (o *baselineLab) vipHolders(ctx context.Context) []string {
 	var has []string
 	for _, n := range []string{"node1", "node2"} {
@@ -94,7 +95,8 @@ func (o *baselineLab) vipHolders(ctx context.Context) []string {
 	return has
 }
 
-// awaitSteady waits until the preferred node alone has held the address, and answered, for a while.
+// awaitSteady waits until only the preferred node has had the virtual IP for eight consecutive polls, and the
+// client receives replies.
 func (o *baselineLab) awaitSteady(ctx context.Context) error {
 	held := 0
 	return pollUntil(ctx, 30*time.Second, func() (bool, error) {
@@ -111,7 +113,8 @@ func (o *baselineLab) awaitSteady(ctx context.Context) error {
 	})
 }
 
-// measureOutage injects a fault into the steady state and measures what the client saw.
+// measureOutage waits for the steady state and calls fault. It returns the client's longest gap between
+// replies, and how busy the machine was beforehand.
 func (o *baselineLab) measureOutage(ctx context.Context, fault func() error) (check.Gap, float64, error) {
 	if err := o.awaitSteady(ctx); err != nil {
 		return check.Gap{}, 0, err
@@ -134,7 +137,7 @@ func (o *baselineLab) measureOutage(ctx context.Context, fault func() error) (ch
 	return g, busy, err
 }
 
-// newKeepalivedLab starts keepalived on two nodes of a lab.
+// newKeepalivedLab starts a lab with keepalived on both nodes.
 func newKeepalivedLab(b *testing.B) *baselineLab {
 	b.Helper()
 	if _, err := exec.LookPath("keepalived"); err != nil {
@@ -171,7 +174,7 @@ func newKeepalivedLab(b *testing.B) *baselineLab {
 	return o
 }
 
-// BenchmarkKeepalived measures the same moves of the same address with keepalived.
+// BenchmarkKeepalived measures a switchover and a failover of the same virtual IP with keepalived.
 func BenchmarkKeepalived(b *testing.B) {
 	if !isFirstCall(b) {
 		return
@@ -200,8 +203,8 @@ func BenchmarkKeepalived(b *testing.B) {
 	if err := o.awaitSteady(ctx); err != nil {
 		b.Fatal(err)
 	}
-	// Both processes at once, as the kernel's memory killer or a bug in common would end them: a child
-	// that outlives its parent cleans up.
+	// Kill both processes at once, as the OOM killer or a shared bug might. If the child outlives its parent,
+	// it cleans up.
 	if err := o.killKeepalived(ctx, "node1"); err != nil {
 		b.Fatal(err)
 	}
@@ -212,7 +215,7 @@ func BenchmarkKeepalived(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// killKeepalived ends every process of keepalived on a node, in one instant as far as that goes.
+// killKeepalived sends SIGKILL to all keepalived processes on node, as simultaneously as possible.
 func (o *baselineLab) killKeepalived(ctx context.Context, node string) error {
 	list, err := o.lab.Processes(ctx, node)
 	if err != nil {
@@ -228,7 +231,7 @@ func (o *baselineLab) killKeepalived(ctx context.Context, node string) error {
 	return err
 }
 
-// runOutageSeries repeats fault and repair and prints the outage.
+// runOutageSeries calls fault and repair n times and reports the outages as a series.
 func (o *baselineLab) runOutageSeries(b *testing.B, name string, n int, fault, repair func() error) {
 	b.Helper()
 	s := newSeries(name, partOutage)
@@ -259,12 +262,12 @@ func bytesCut(b []byte) (string, string, bool) {
 	return string(b[:i]), string(b[i+1:]), true
 }
 
-// handoverAddr is where the taker waits for the giver's word, on the heartbeat network.
+// handoverAddr is the address on the heartbeat network at which the receiving side of manualMoveMain listens.
 const handoverAddr = "10.10.10.12:6949"
 
-// manualMoveMain is the floor of a move: bench-hand give|take. The giver removes the address on SIGUSR1
-// and says so in one datagram, whereupon the taker adds and announces it. Nothing is decided, agreed,
-// written down, probed or leased.
+// manualMoveMain is the helper program "bench-hand give|take", which establishes the lower bound for a
+// switchover. On SIGUSR1, the giving side removes the virtual IP and sends one datagram. The taking side then
+// adds and announces the address. There is no decision, consensus, logging, ARP probe or lease.
 func manualMoveMain(args []string) error {
 	eth0, err := netlink.LinkByName("eth0")
 	if err != nil {
@@ -313,7 +316,7 @@ func manualMoveMain(args []string) error {
 	}
 }
 
-// sendGratuitousARP broadcasts one gratuitous ARP request (RFC 5227 2.3).
+// sendGratuitousARP broadcasts one ARP announcement of the virtual IP (RFC 5227 section 2.3).
 func sendGratuitousARP(c *packet.Conn, mac net.HardwareAddr) error {
 	vip := netip.MustParseAddr(cluster.VIP).AsSlice()
 	b := slices.Concat(
@@ -329,7 +332,8 @@ func sendGratuitousARP(c *packet.Conn, mac net.HardwareAddr) error {
 	return err
 }
 
-// BenchmarkFloor measures the limits: a move by hand, and what one commit must wait for.
+// BenchmarkFloor measures two lower bounds: moving the virtual IP without any coordination, and the fsync that
+// each commit must wait for.
 func BenchmarkFloor(b *testing.B) {
 	if !isFirstCall(b) {
 		return
@@ -356,7 +360,7 @@ func BenchmarkFloor(b *testing.B) {
 	err := pollUntil(ctx, 5*time.Second, func() (bool, error) {
 		list, err := o.lab.Processes(ctx, "node1")
 		for _, p := range list {
-			if p.Command == "0" { // the kernel's name for what was run as /proc/self/fd/0
+			if p.Command == "0" { // This is the kernel's name for a program that was run as /proc/self/fd/0.
 				pid = fmt.Sprint(p.PID)
 			}
 		}
@@ -389,13 +393,15 @@ func BenchmarkFloor(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// flushClientARP makes the client ask anew who has the address: the way back is not measured.
+// flushClientARP makes the client resolve the virtual IP again. It is used after the unmeasured move back,
+// which is not announced.
 func (o *baselineLab) flushClientARP(ctx context.Context) error {
 	_, err := o.lab.Run(ctx, netlab.Client, "ip", "neigh", "flush", "to", cluster.VIP)
 	return err
 }
 
-// measureFsync appends 4 KiB to a file on the lab's disk, which is the one the log is on, and makes it durable.
+// measureFsync appends 4 KiB to a file in dir, syncs it, and returns the elapsed time in ms. The lab's
+// directory is on the same disk as the Raft logs.
 func measureFsync(dir string) (float64, error) {
 	f, err := os.OpenFile(filepath.Join(dir, "fsync"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// opt is what the command line asks for; it is set once, before anything runs.
+// opt holds the command-line flags, which TestMain sets before any benchmark runs, and the medians measured so
+// far.
 var opt struct {
 	runs, peerRuns int
 	timing         string
@@ -28,14 +29,14 @@ var opt struct {
 	addressRuns    int
 	addressTiming  string
 	addressProfile bool
-	shape          string // of BenchmarkAddresses, empty for all
+	shape          string // the only address layout to measure, or empty for all
 	idle           time.Duration
 	out            string
 	keep           bool
-	medians        map[string]float64 // of each series, in ms
+	medians        map[string]float64 // by series name, in ms
 }
 
-// TestMain makes the test binary also the programs that run on the lab's machines.
+// TestMain runs the benchmarks, or a helper program if the binary was started as one on a lab machine.
 func TestMain(m *testing.M) {
 	netlab.Reexec()
 	if f := helperProgram(); f != nil {
@@ -68,7 +69,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// helperProgram returns what this process is meant to be instead of a test, nil for a test.
+// helperProgram returns the main function of the helper program that the command line selects, or nil if it
+// selects none.
 func helperProgram() func([]string) error {
 	switch {
 	case filepath.Base(os.Args[0]) == "picket":
@@ -83,11 +85,12 @@ func helperProgram() func([]string) error {
 	return nil
 }
 
-// isFirstCall reports whether this call is the one that measures: a benchmark here decides by itself how
-// often it does what it measures (-runs), and the testing package's search for b.N means nothing to it.
+// isFirstCall reports whether this is the call of the benchmark function with b.N == 1. The benchmarks in this
+// package choose their own number of runs (-runs), so they ignore the further calls with which the testing
+// package searches for b.N.
 func isFirstCall(b *testing.B) bool { return b.N == 1 }
 
-// buildPicket builds the product as make build does and returns the binary's path.
+// buildPicket builds picket as "make build" does and returns the binary's path.
 func buildPicket(b *testing.B) string {
 	b.Helper()
 	path := filepath.Join(b.TempDir(), "picket")
@@ -99,15 +102,16 @@ func buildPicket(b *testing.B) string {
 	return path
 }
 
-// benchCluster is a cluster in a lab with the bench's own prober and the daemons' traces.
+// benchCluster is a cluster in a lab, with readers for the echo prober's results and the daemons' traces.
 type benchCluster struct {
 	*harness.Testbed
 	echo  *echoReader
 	trace *traceReader
 }
 
-// newCluster forms a cluster. extra goes to the end of the group in the cluster file. trace asks the
-// daemons for their trace lines (debug level); without it they run as they are shipped.
+// newCluster creates a three-node cluster with the timing profile in -timing. The text extra is appended to the
+// group in the cluster configuration. If trace is true, the daemons log at debug level, which includes trace
+// lines. Otherwise they run as shipped.
 func newCluster(b *testing.B, picket, extra string, trace bool) *benchCluster {
 	b.Helper()
 	o := cluster.Options{Lab: netlab.Options{Picket: picket}}
@@ -122,7 +126,8 @@ func newCluster(b *testing.B, picket, extra string, trace bool) *benchCluster {
 	return bc
 }
 
-// applyServiceTuning gives the daemons the scheduling that they have as a service, and the cluster its timing, which may rest on it.
+// applyServiceTuning gives the daemons the real-time priority that they have as a systemd service. It then
+// applies the configuration in file, whose timing may depend on that priority.
 func (bc *benchCluster) applyServiceTuning(ctx context.Context, file string) error {
 	if err := harness.MakeDaemonsRealtime(); err != nil {
 		return err
@@ -134,6 +139,7 @@ func (bc *benchCluster) applyServiceTuning(ctx context.Context, file string) err
 	return err
 }
 
+// newProbedCluster creates a cluster and starts the echo prober for its virtual IP.
 func newProbedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	b.Helper()
 	bc := newUnprobedCluster(b, o)
@@ -144,7 +150,7 @@ func newProbedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	return bc
 }
 
-// newUnprobedCluster is a cluster whose one address no client asks for all the time.
+// newUnprobedCluster creates a cluster without starting the echo prober.
 func newUnprobedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	b.Helper()
 	c, err := harness.Form(b.Context(), newLabDir(b), o)
@@ -160,7 +166,8 @@ func newUnprobedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	return bc
 }
 
-// close ends the lab. Its directory is kept where it failed, with the events, and by -keep.
+// close shuts down the lab. If the benchmark failed, it saves the lab's files and the events in the output
+// directory. With -keep, it leaves the lab's directory in place.
 func (bc *benchCluster) close(b *testing.B) {
 	switch {
 	case b.Failed():
@@ -180,7 +187,7 @@ func (bc *benchCluster) close(b *testing.B) {
 	}
 }
 
-// newLabDir is a directory that outlives the benchmark where its lab is kept.
+// newLabDir creates a directory for a lab. Unlike b.TempDir, it can outlive the benchmark.
 func newLabDir(b *testing.B) string {
 	d, err := os.MkdirTemp("", "picket-bench-")
 	if err != nil {
@@ -189,7 +196,8 @@ func newLabDir(b *testing.B) string {
 	return d
 }
 
-// placeGroup sees to it that all is well and that accept allows owner and leader, by moving the group.
+// placeGroup moves the group web until accept approves of its owner and the leader, and returns the status of
+// the healthy cluster.
 func (bc *benchCluster) placeGroup(ctx context.Context, accept func(owner, leader string) bool) (cluster.Status, error) {
 	for range 6 {
 		s, err := bc.AwaitOK(ctx, 40*time.Second)
@@ -216,7 +224,8 @@ func (bc *benchCluster) placeGroup(ctx context.Context, accept func(owner, leade
 	return cluster.Status{}, errors.New("the group does not stay where the bench needs it")
 }
 
-// pollUntil polls f every few milliseconds, which costs less than asking the cluster.
+// pollUntil calls f every 15 ms until it returns true or an error, or until the timeout within expires. It is
+// meant for checks that are cheaper than querying the cluster.
 func pollUntil(ctx context.Context, within time.Duration, f func() (bool, error)) error {
 	end := time.Now().Add(within)
 	for {

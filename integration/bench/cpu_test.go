@@ -10,9 +10,10 @@ import (
 	"strings"
 )
 
-// cpuTimes is processor time used so far, in ms: what a short figure rests on where a whole lab shares two processors.
+// cpuTimes is a snapshot of the CPU time used so far, in ms. It helps to interpret a short measurement when the
+// whole lab shares two processors.
 type cpuTimes struct {
-	daemons, lab map[int]float64 // by pid: the daemons of this process's labs, and all else that it has started
+	daemons, lab map[int]float64 // by pid: the daemons started by this process, and its other descendants and itself
 	machine      float64
 }
 
@@ -22,11 +23,11 @@ func readCPUTimes() cpuTimes {
 	for _, f := range files {
 		raw, err := os.ReadFile(f)
 		if err != nil {
-			continue // it has ended
+			continue // The process has exited.
 		}
 		head, rest, _ := strings.Cut(string(raw), " (")
 		name, stat, _ := strings.Cut(rest, ") ")
-		x := strings.Fields(stat) // x[0] is field 3 (proc_pid_stat(5))
+		x := strings.Fields(stat) // x[0] is field 3 in proc_pid_stat(5).
 		pid, _ := strconv.Atoi(head)
 		if len(x) < 13 {
 			continue
@@ -54,7 +55,9 @@ func readCPUTimes() cpuTimes {
 	return c
 }
 
-// describeSince says who has used the processors. What ended meanwhile, as on a machine without power, counts as others.
+// describeSince describes how much CPU time the daemons, the lab and all other processes have used since the
+// snapshot before. A process that has exited in the meantime, such as one on a powered-off node, counts among
+// the others.
 func (c cpuTimes) describeSince(before cpuTimes) string {
 	sum := func(now, before map[int]float64) (ms float64) {
 		for pid, x := range now {

@@ -20,8 +20,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// BenchmarkDevices measures the same power cut of an owner, by each way in which its death, or its harmlessness, can be
-// proven in this lab.
+// BenchmarkDevices measures the failover after the owner loses power, with each kind of fence device that the
+// lab supports and with address expiry.
 func BenchmarkDevices(b *testing.B) {
 	if !isFirstCall(b) {
 		return
@@ -71,8 +71,9 @@ func BenchmarkDevices(b *testing.B) {
 	}
 }
 
-// startLibvirt starts Debian's libvirtd with its test driver, whose machines have the UUIDs of the lab's. It shows what a
-// takeover takes beside the end of the real machine, which the lab brings about.
+// startLibvirt starts Debian's libvirtd with its test driver and returns the URI for the nodes to use. The
+// driver's domains have the UUIDs of the lab's machines but do not control them. The lab cuts the power itself,
+// so the result excludes the time that a hypervisor needs to stop a real machine.
 func (bc *benchCluster) startLibvirt(b *testing.B) (uri string) {
 	b.Helper()
 	for _, p := range []string{"libvirtd", "virsh"} {
@@ -80,7 +81,7 @@ func (bc *benchCluster) startLibvirt(b *testing.B) (uri string) {
 			b.Skipf("needs %s: make bench provides it", p)
 		}
 	}
-	dir := filepath.Join(bc.Lab.Dir(), "shared", "host") // every node has it, elsewhere
+	dir := filepath.Join(bc.Lab.Dir(), "shared", "host") // The nodes see this directory under netlab.NodeLabDir.
 	if err := errors.Join(os.Chmod(bc.Lab.Dir(), 0o755), os.Mkdir(dir, 0o755), os.Chmod(dir, 0o777)); err != nil {
 		b.Fatal(err)
 	}
@@ -100,7 +101,7 @@ func (bc *benchCluster) startLibvirt(b *testing.B) (uri string) {
 		cmd := exec.Command(name, args...)
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "XDG_RUNTIME_DIR=" + dir}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-		if _, err := cmd.StdinPipe(); err != nil { // open for as long as the program lives
+		if _, err := cmd.StdinPipe(); err != nil { // Keep standard input open for as long as the program runs.
 			b.Fatal(err)
 		}
 		if err := cmd.Start(); err != nil {
@@ -111,15 +112,15 @@ func (bc *benchCluster) startLibvirt(b *testing.B) (uri string) {
 	run("libvirtd", "-f", at("libvirtd.conf"), "-p", at("pid"))
 	const socket = "libvirt/libvirt-sock"
 	wait.Until(b, 30*time.Second, "libvirtd listens", func() bool { _, err := os.Stat(at(socket)); return err == nil })
-	if err := os.Chmod(at("libvirt"), 0o755); err != nil { // a node's root may not be the host's
+	if err := os.Chmod(at("libvirt"), 0o755); err != nil { // Root on a node may not be root on the host.
 		b.Fatal(err)
 	}
 	uri = "test+unix://" + at("host.xml") + "?socket="
-	run("virsh", "-c", uri+at(socket)) // the machines live as long as somebody is connected to them
+	run("virsh", "-c", uri+at(socket)) // The test driver's domains exist only while a client is connected.
 	return uri + netlab.NodeLabDir + "/shared/host/" + socket
 }
 
-// measurePowerLoss cuts the power of an owner that does not lead, and measures how long a client misses the service.
+// measurePowerLoss cuts the power of an owner that is not the leader, and measures the client's outage.
 func (bc *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float64, string, error) {
 	st, err := bc.awaitOwnerNotLeader(ctx)
 	if err != nil {
@@ -135,7 +136,7 @@ func (bc *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float6
 	if err := bc.Lab.Power(ctx, owner, false); err != nil {
 		return nil, note, err
 	}
-	defer func() { _ = bc.Lab.Power(ctx, owner, true) }() // the next run waits for it, and says what is wrong
+	defer func() { _ = bc.Lab.Power(ctx, owner, true) }() // The next run waits for the node and reports any failure.
 	if _, err := bc.AwaitRunning(ctx, 30*time.Second, func(now string) bool { return now != owner }); err != nil {
 		return nil, note, err
 	}
@@ -149,8 +150,9 @@ func (bc *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float6
 	return map[string]float64{partOutage: float64(g.Length()) / 1e6, "busy": busy}, note, nil
 }
 
-// awaitOwnerNotLeader waits until every node is well, whatever status thinks of a fence device that is trusted, and the owner does
-// not lead.
+// awaitOwnerNotLeader waits until every node is online with a working fence device, and moves the group if its
+// owner is the leader. Unlike placeGroup, it tolerates the status warning about a fence device that is merely
+// trusted.
 func (bc *benchCluster) awaitOwnerNotLeader(ctx context.Context) (cluster.Status, error) {
 	for range 6 {
 		st, err := bc.Await(ctx, 60*time.Second, func(st cluster.Status) string {

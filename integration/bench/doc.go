@@ -1,4 +1,5 @@
-// Package bench measures a picket cluster in a lab: what its clients see of a takeover and where the
-// time goes, what its daemons use while nothing happens, and both beside peers and limits in the same
-// run. All of it is in the tests; README.md says what each figure means.
+// Package bench contains benchmarks of a picket cluster in network namespaces. They measure the outage that
+// clients see during a failover, the duration of its phases, and the resource usage of idle daemons. For
+// comparison, the same run measures keepalived and lower bounds. All code is in the test files, and README.md
+// defines each measurement.
 package bench

@@ -17,15 +17,16 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// statusRuns is how often each form of status is measured.
+// statusRuns is the number of measurements of each variant of "picket status".
 const statusRuns = 50
 
-// groupsFile is a cluster file with n groups, of one address each, spread over the nodes.
+// groupsFile returns a cluster configuration with n groups that have one virtual IP each and are spread over
+// the nodes.
 func groupsFile(nodes []string, n int, timing string) string {
 	file := cluster.WithTiming(cluster.ConfigFile(nodes, "", ""), timing)
 	var b strings.Builder
 	b.WriteString(file)
-	for i := 1; i < n; i++ { // the first one is the lab's own
+	for i := 1; i < n; i++ { // The lab's group web is the first.
 		at := i % len(nodes)
 		order := append(append([]string{}, nodes[at:]...), nodes[:at]...)
 		fmt.Fprintf(
@@ -40,8 +41,8 @@ func groupsFile(nodes []string, n int, timing string) string {
 	return b.String()
 }
 
-// BenchmarkGroups forms a cluster with many groups (-groups) and measures how long status takes, how
-// large what is stored is, and what the idle daemons use.
+// BenchmarkGroups measures a cluster with many groups (-groups): the latency of "picket status", the size of
+// the stored state, and the resource usage of the idle daemons.
 func BenchmarkGroups(b *testing.B) {
 	if !isFirstCall(b) {
 		return
@@ -75,8 +76,8 @@ func BenchmarkGroups(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// measureStatusLatency measures whole commands, from the start of the process to its end, on the leader and on
-// another node, which has to ask the leader.
+// measureStatusLatency measures "picket status" from process start to exit, on the leader and on a follower,
+// which must query the leader.
 func (bc *benchCluster) measureStatusLatency(b *testing.B) error {
 	ctx := b.Context()
 	st, err := bc.Status(ctx)
@@ -118,7 +119,7 @@ func (bc *benchCluster) measureStatusLatency(b *testing.B) error {
 	return nil
 }
 
-// reportStateSizes tells how large what each node stores is, by file.
+// reportStateSizes prints and records the size of each file larger than 8 KB in each node's state directory.
 func (bc *benchCluster) reportStateSizes(b *testing.B) {
 	for _, n := range bc.Nodes {
 		root := filepath.Join(bc.Lab.Dir(), "nodes", n, "lib")

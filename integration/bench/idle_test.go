@@ -21,19 +21,21 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// straceDuration is how long system calls are watched, after the time in which CPU is counted: watching costs.
+// straceDuration is how long system calls are traced. Tracing is expensive, so it starts after CPU time has
+// been measured.
 const straceDuration = 12 * time.Second
 
-// idleDaemon is a daemon at rest.
+// idleDaemon is a daemon whose idle resource usage is being measured.
 type idleDaemon struct {
 	node, role string
 	pids       []int
 	before     processUsage
-	stateFiles map[string]string // what its state directory had, by file
+	stateFiles map[string]string // result of listStateFiles at the start
 }
 
-// BenchmarkIdle measures what the daemons of an idle cluster use, as shipped, in each role, with heartbeats
-// every 100 ms (timing fast) and every 200 ms (default), and keepalived beside them.
+// BenchmarkIdle measures the resource usage of unmodified daemons in an idle cluster, for each role. It uses
+// the timing profiles fast (heartbeats every 100 ms) and default (every 200 ms), and measures keepalived for
+// comparison.
 func BenchmarkIdle(b *testing.B) {
 	for _, timing := range []string{"default", "fast"} {
 		b.Run(timing, func(b *testing.B) {
@@ -79,7 +81,8 @@ func BenchmarkIdle(b *testing.B) {
 	})
 }
 
-// newIdleCluster forms a cluster with that timing whose daemons are as urgent as those of a service.
+// newIdleCluster creates a cluster with the given timing profile, whose daemons have the priority of the
+// systemd service.
 func newIdleCluster(b *testing.B, picket, timing string) *benchCluster {
 	b.Helper()
 	nodes := []string{"node1", "node2", "node3"}
@@ -93,12 +96,12 @@ func newIdleCluster(b *testing.B, picket, timing string) *benchCluster {
 
 func (bc *benchCluster) measureIdle(b *testing.B, timing string) error {
 	ctx, began := b.Context(), check.Now()
-	// At rest no owner leads: it hands the leadership over.
+	// In the steady state an owner is not the leader, because it transfers leadership.
 	st, err := bc.placeGroup(ctx, func(owner, leader string) bool { return owner != leader })
 	if err != nil {
 		return err
 	}
-	// The burst of announcements and the checks are over.
+	// Wait until the burst of announcements and the initial checks are over.
 	if err := harness.Sleep(ctx, 20*time.Second); err != nil {
 		return err
 	}
@@ -123,7 +126,8 @@ func (bc *benchCluster) measureIdle(b *testing.B, timing string) error {
 	})
 }
 
-// measureIdleDaemons lets daemons rest for a minute, which rested judges, then prints what they used, per minute.
+// measureIdleDaemons watches the daemons for -idle, but at least a minute, and then prints and records their
+// resource usage. checkStayedIdle must return an error if they were not idle during that time.
 func measureIdleDaemons(b *testing.B, lab *netlab.Lab, what string, all []*idleDaemon, checkStayedIdle func() error) error {
 	ctx, busy, start := b.Context(), measureCPUBusy(), time.Now()
 	var err error
@@ -149,7 +153,8 @@ func measureIdleDaemons(b *testing.B, lab *netlab.Lab, what string, all []*idleD
 		}
 		changed[n] = changedFiles(i.stateFiles, now)
 	}
-	if err := checkStayedIdle(); err != nil { // before the system calls are watched: on a busy machine that makes daemons late
+	// Check this before tracing system calls, which delays the daemons on a busy machine.
+	if err := checkStayedIdle(); err != nil {
 		return err
 	}
 	disks, err := traceAllDiskWrites(ctx, lab, all)
@@ -190,7 +195,7 @@ func measureIdleDaemons(b *testing.B, lab *netlab.Lab, what string, all []*idleD
 
 type metric struct {
 	name     string
-	value    float64 // below 0: not measured
+	value    float64 // negative if not measured
 	decimals int
 }
 
@@ -209,12 +214,13 @@ func (i *idleDaemon) metrics(u processUsage, d diskWrites) []metric {
 		{"rss_mb", u.rss, 1},
 		{"pss_mb", u.pss, 1},
 		{"threads", float64(u.threads), 0},
-		// cat of the first look and the shell of the second are not the daemon's.
+		// Two of the pids belong to readUsage: cat in the first call and the shell in the second.
 		{"forks_per_min", float64(u.lastPID-o.lastPID-2) / minutes, 0},
 	}
 }
 
-// listStateFiles lists what is in a node's state directory: size, inode and times of each file.
+// listStateFiles returns the size, inode number and timestamps of each file in a node's state directory, by
+// file name.
 func listStateFiles(ctx context.Context, lab *netlab.Lab, node string) (map[string]string, error) {
 	out, err := lab.Run(ctx, node, "find", "/var/lib/picket", "-type", "f", "-printf", "%P %s %i %T@ %C@\n")
 	files := map[string]string{}
@@ -233,7 +239,8 @@ func changedFiles(before, after map[string]string) string {
 	return strings.Join(slices.Sorted(maps.Keys(after)), ", ")
 }
 
-// traceAllDiskWrites watches what all of them write at the same time; zero values where strace is missing.
+// traceAllDiskWrites runs traceDiskWrites for all daemons concurrently. It returns zero values if strace is not
+// installed.
 func traceAllDiskWrites(ctx context.Context, lab *netlab.Lab, all []*idleDaemon) ([]diskWrites, error) {
 	disks, errs := make([]diskWrites, len(all)), make([]error, len(all))
 	if _, err := exec.LookPath("strace"); err != nil {

@@ -21,15 +21,17 @@ import (
 )
 
 const (
-	// echoInterval is the prober's interval: the resolution of every outage here.
+	// echoInterval is the interval between the prober's echo requests, and thus the resolution of the outages
+	// that it measures.
 	echoInterval = 2 * time.Millisecond
-	// echoID tells this prober from the lab's own in the client's namespace.
+	// echoID is the ICMP identifier that distinguishes this prober from the lab's own on the same client.
 	echoID = 0x6b62
-	// clientDir is the prober's directory as the client sees it.
+	// clientDir is the output directory of the helper programs, as seen on the client.
 	clientDir = "/etc/picket/bench"
 )
 
-// echoMain runs on the lab's client: bench-echo ADDRESS. It ends with the lab.
+// echoMain is the helper program "bench-echo ADDRESS", the echo prober. It runs on the lab's client until it is
+// killed.
 func echoMain(args []string) error {
 	rec, err := check.NewRecorder(clientDir)
 	if err != nil {
@@ -42,8 +44,8 @@ func echoMain(args []string) error {
 	return p.Run(context.Background(), echoInterval)
 }
 
-// startHelper runs this test binary as a program on a machine of the lab, until b ends. The binary goes
-// there as standard input, since a machine sees nothing of the place where go test builds.
+// startHelper runs this test binary with args on a lab machine until the benchmark ends. It passes the binary
+// as standard input, because the machine cannot see the build directory of go test.
 func startHelper(b *testing.B, lab *netlab.Lab, machine string, args ...string) error {
 	self, err := os.Open("/proc/self/exe")
 	if err != nil {
@@ -65,10 +67,10 @@ func startHelper(b *testing.B, lab *netlab.Lab, machine string, args ...string) 
 	return nil
 }
 
-// echoReader reads what echoMain writes.
+// echoReader reads the records that echoMain writes.
 type echoReader struct {
 	tail    fileTail
-	replies []int64 // harness times, ascending
+	replies []int64 // harness times in order of arrival; negated for a tally, which only shows that the prober was running
 }
 
 func startEchoProber(b *testing.B, lab *netlab.Lab, vip string) (*echoReader, error) {
@@ -79,7 +81,7 @@ func startEchoProber(b *testing.B, lab *netlab.Lab, vip string) (*echoReader, er
 	return p, nil
 }
 
-// read takes in what was written since.
+// read consumes the records that were written since the last call.
 func (p *echoReader) read() error {
 	return p.tail.readNewLines(func(line []byte) error {
 		var r check.Record
@@ -97,7 +99,8 @@ func (p *echoReader) read() error {
 	})
 }
 
-// longestGap returns the longest time without an answer in [from, to], once the records reach past to.
+// longestGap waits until the records extend to the harness time to, and returns the longest interval without a
+// reply in [from, to]. It then discards all records read so far.
 func (p *echoReader) longestGap(ctx context.Context, from, to int64) (check.Gap, error) {
 	g := check.Gap{Start: from, End: from}
 	if err := harness.PrioritizeOverDaemons("bench-echo"); err != nil {
@@ -131,7 +134,7 @@ func (p *echoReader) longestGap(ctx context.Context, from, to int64) (check.Gap,
 	return g, nil
 }
 
-// hasReplySince reports whether an answer came after since.
+// hasReplySince reports whether the latest record is a reply that arrived after the harness time since.
 func (p *echoReader) hasReplySince(since int64) (bool, error) {
 	if err := p.read(); err != nil {
 		return false, err
@@ -139,7 +142,7 @@ func (p *echoReader) hasReplySince(since int64) (bool, error) {
 	return len(p.replies) > 0 && p.replies[len(p.replies)-1] > since, nil
 }
 
-// fileTail reads the complete lines that a file has gained since the last look.
+// fileTail reads the complete lines that have been appended to a file since the last read.
 type fileTail struct {
 	path   string
 	offset int64
@@ -161,7 +164,7 @@ func (t *fileTail) readNewLines(f func([]byte) error) error {
 	for {
 		line, err := r.ReadBytes('\n')
 		if err != nil {
-			return nil // an unfinished line is read again later
+			return nil // An incomplete line is read again by the next call.
 		}
 		t.offset += int64(len(line))
 		if err := f(bytes.TrimRight(line, "\n")); err != nil {

@@ -28,13 +28,14 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// profileDir is where a profiled daemon writes, as its node sees it; the lab finds it under etc.
+// profileDir is the directory to which a profiled daemon writes, as seen on its node. On the host, it is the
+// node's etc directory.
 const profileDir = "/etc/picket"
 
-// profiledPicketMain is the product with another main: on SIGUSR1 the daemon writes a CPU profile of the
-// next while, a profile of its allocations and an execution trace. The product itself has no such switch.
+// profiledPicketMain runs picket with a profiling hook that the product does not have. On SIGUSR1, the daemon
+// records a CPU profile, allocation profiles and an execution trace.
 func profiledPicketMain(args []string) error {
-	runtime.MemProfileRate = 16 << 10 // a daemon at rest allocates 100 kB a second
+	runtime.MemProfileRate = 16 << 10 // An idle daemon allocates only about 100 kB per second.
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	run := func(ctx context.Context, o config.DaemonOptions) error {
 		c := make(chan os.Signal, 1)
@@ -113,19 +114,20 @@ func writeProfiles(d time.Duration) error {
 	return os.WriteFile(filepath.Join(profileDir, "profile.done"), nil, 0o644)
 }
 
-// writeAllocsProfile writes what was allocated since the process began.
+// writeAllocsProfile writes a profile of all allocations since the process started.
 func writeAllocsProfile(name string) error {
 	f, err := os.Create(filepath.Join(profileDir, name))
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	runtime.GC() // the profile ends with the last collection
+	runtime.GC() // The profile extends only to the last garbage collection.
 	return pprof.Lookup("allocs").WriteTo(f, 0)
 }
 
-// profileCategories are what a CPU profile is split into. A stack belongs to the first whose words it contains,
-// in this order; what matches none is the Go runtime's own (scheduler, timers, garbage collection).
+// profileCategories are the categories into which a profile is split. A stack belongs to the first category
+// that has a word which the stack contains. A stack that matches none is attributed to the Go scheduler and
+// timers.
 var profileCategories = []struct {
 	name  string
 	words []string
@@ -141,11 +143,12 @@ var profileCategories = []struct {
 	{"resources", []string{"/picket/resources"}},
 	{"fence device checks", []string{"/picket/fencing", "bougou/go-ipmi"}},
 	{"the rest of picket", []string{"picket-ha/picket"}},
-	{"node calls (renewals) and mesh", []string{"net/http."}}, // HTTP/2, with nothing of ours on the stack
+	{"node calls (renewals) and mesh", []string{"net/http."}}, // This catches HTTP/2 goroutines without picket code on the stack.
 	{"garbage collection", []string{"runtime.gcBgMarkWorker", "runtime.bgsweep", "runtime.bgscavenge", "runtime.gcStart"}},
 }
 
-// BenchmarkProfile takes a CPU profile of every daemon of an idle cluster and splits it by room; then it says who wakes them.
+// BenchmarkProfile takes a CPU profile of every daemon in an idle cluster and splits it by category. It also
+// reports the causes of wake-ups.
 func BenchmarkProfile(b *testing.B) {
 	for _, timing := range []string{"default", "fast"} {
 		b.Run(timing, func(b *testing.B) {
@@ -161,7 +164,7 @@ func BenchmarkProfile(b *testing.B) {
 	}
 }
 
-// BenchmarkProfileGroups does the same for a cluster with many groups (-groups).
+// BenchmarkProfileGroups is like BenchmarkProfile, for a cluster with many groups (-groups).
 func BenchmarkProfileGroups(b *testing.B) {
 	if !isFirstCall(b) {
 		return
@@ -212,7 +215,7 @@ func (bc *benchCluster) profileDaemons(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// startProfiles has each daemon write a profile of its next while.
+// startProfiles signals each running daemon to record a profile of the given length.
 func (bc *benchCluster) startProfiles(ctx context.Context, length time.Duration) error {
 	labs, err := bc.Lab.Status(ctx)
 	if err != nil {
@@ -234,7 +237,7 @@ func (bc *benchCluster) startProfiles(ctx context.Context, length time.Duration)
 	return nil
 }
 
-// nodeRole says what a node is in that cluster.
+// nodeRole describes whether node n is the owner of web, the leader, both or neither.
 func nodeRole(n string, s cluster.Status) string {
 	switch {
 	case n == s.Group(cluster.WebGroup).Owner && n == s.Leader:
@@ -301,7 +304,7 @@ func (bc *benchCluster) reportProfile(b *testing.B, node, role, etc string, busy
 	)
 }
 
-// splitProfile sums the stacks of a profile, in CPU seconds, by whose they are.
+// splitProfile returns the CPU seconds in a profile by category, and their total.
 func splitProfile(path string) (map[string]float64, float64, error) {
 	out, err := exec.Command("go", "tool", "pprof", "-traces", path).Output()
 	if err != nil {
@@ -313,7 +316,7 @@ func splitProfile(path string) (map[string]float64, float64, error) {
 		value, _, _ := strings.Cut(text, " ")
 		d, err := time.ParseDuration(value)
 		if err != nil || d <= 0 {
-			continue // the head of the list
+			continue // This block is the header of the output.
 		}
 		total += d.Seconds()
 		split[classifyStack(text)] += d.Seconds()

@@ -16,26 +16,27 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// sample is one measured run: named parts in milliseconds, in the order of the names.
+// sample is the result of one run. MS holds the duration of each named part in milliseconds.
 type sample struct {
 	Bench  string             `json:"bench"`
 	Run    int                `json:"run"`
 	Commit string             `json:"commit"`
 	MS     map[string]float64 `json:"ms"`
 	Note   string             `json:"note,omitempty"`
-	// Busy is the share of the machine's CPU time that was used in the moments before the run, Load
-	// the 1-minute load average: noise made by others.
+	// Busy is the fraction of the machine's CPU time that was in use just before the run, and Load is the
+	// 1-minute load average. Both indicate noise from other processes.
 	Busy float64 `json:"busy_before"`
 	Load float64 `json:"load1"`
 }
 
-// series is all runs of one bench.
+// series holds all runs of one measurement.
 type series struct {
 	name, commit string
 	began        time.Time
-	parts        []string
-	runs         []sample
-	failed       int
+	// names of the parts, in the order of the report
+	parts  []string
+	runs   []sample
+	failed int
 }
 
 func newSeries(name string, parts ...string) *series {
@@ -49,7 +50,7 @@ func (s *series) add(b *testing.B, ms map[string]float64, note string, busy floa
 	appendRecord(b, s.name, x)
 }
 
-// appendRecord appends one JSON line to the bench's file.
+// appendRecord appends x as a line of JSON to the file NAME.jsonl in the output directory.
 func appendRecord(b *testing.B, name string, x any) {
 	b.Helper()
 	line, err := json.Marshal(x)
@@ -69,7 +70,7 @@ func appendRecord(b *testing.B, name string, x any) {
 	}
 }
 
-// values returns one part of all runs, ascending.
+// values returns the sorted durations of one part in the runs that satisfy keep, or in all runs if keep is nil.
 func (s *series) values(part string, keep func(sample) bool) []float64 {
 	var out []float64
 	for _, r := range s.runs {
@@ -83,12 +84,12 @@ func (s *series) values(part string, keep func(sample) bool) []float64 {
 
 func median(v []float64) float64 { return harness.Quantile(v, 0.5) }
 
-// calmThreshold is the machine's use by others below which a run counts as undisturbed.
+// calmThreshold is the fraction of CPU time below which the machine counts as calm before a run.
 const calmThreshold = 0.25
 
-// describeSource says where the figures of a benchmark come from, and what else the machine did.
+// describeSource returns a line that states how a benchmark's figures were obtained, and the machine's load.
 func describeSource(b *testing.B, began time.Time, load string) string {
-	name, _, _ := strings.Cut(strings.TrimPrefix(b.Name(), "Benchmark"), "-") // the processors
+	name, _, _ := strings.Cut(strings.TrimPrefix(b.Name(), "Benchmark"), "-") // This is meant to drop the GOMAXPROCS suffix.
 	return fmt.Sprintf(
 		"\n%s Load %s.\n",
 		harness.Provenance("go test -tags integration,slow -run '^$' -bench '"+name+"$' ./integration/bench", began),
@@ -96,7 +97,8 @@ func describeSource(b *testing.B, began time.Time, load string) string {
 	)
 }
 
-// report is the parts of all runs, and the median of the undisturbed ones, as a section for docs/evidence.
+// report returns a section for docs/evidence with statistics for each part over all runs, and the median of the
+// calm runs. It also records a summary, and saves the median of the first part for printRatios.
 func (s *series) report(b *testing.B) string {
 	b.Helper()
 	quiet := func(r sample) bool { return r.Busy < calmThreshold }
@@ -147,7 +149,8 @@ func (s *series) report(b *testing.B) string {
 	return t.String()
 }
 
-// printRatios compares what was measured by this process: the same machine, the same minutes.
+// printRatios prints the ratios between medians that this process has measured, so that both come from the same
+// machine at about the same time.
 func printRatios() {
 	for _, r := range []struct{ name, of, to string }{
 		{"planned move, picket / keepalived 0.1 s", "move", "keepalived-planned"},
@@ -164,10 +167,10 @@ func printRatios() {
 	}
 }
 
-// printLine prints what a human reads, without the prefixes of the testing package.
+// printLine prints a line of the report without the prefixes that the testing package adds.
 func printLine(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 
-// formatVerdict says whether a figure holds.
+// formatVerdict returns a line that states whether the measurement got is within limit.
 func formatVerdict(what string, got, limit float64) string {
 	result := "holds"
 	if got > limit {
@@ -176,6 +179,7 @@ func formatVerdict(what string, got, limit float64) string {
 	return fmt.Sprintf("  %s: %.1f ms, wanted at most %.0f ms: %s", what, got, limit, result)
 }
 
+// loadAverage returns the 1-minute load average, or -1 if it cannot be read.
 func loadAverage() float64 {
 	raw, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
@@ -185,7 +189,7 @@ func loadAverage() float64 {
 	return v
 }
 
-// readMachineTicks is the processor time of the whole machine so far: what somebody used, and all of it.
+// readMachineTicks returns the busy and total CPU time of the whole machine so far, in clock ticks.
 func readMachineTicks() (busy, all float64) {
 	raw, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -194,14 +198,14 @@ func readMachineTicks() (busy, all float64) {
 	line, _, _ := strings.Cut(string(raw), "\n")
 	for i, f := range strings.Fields(line)[1:9] {
 		v, _ := strconv.ParseFloat(f, 64)
-		if all += v; i != 3 && i != 4 { // idle, iowait (proc_stat(5))
+		if all += v; i != 3 && i != 4 { // Fields 3 and 4 are idle and iowait; see proc_stat(5).
 			busy += v
 		}
 	}
 	return busy, all
 }
 
-// measureCPUBusy watches the whole machine for a moment: the share of CPU time that somebody used.
+// measureCPUBusy returns the fraction of the machine's CPU time that is used during the next 250 ms.
 func measureCPUBusy() float64 {
 	b1, a1 := readMachineTicks()
 	t := time.NewTimer(250 * time.Millisecond)
@@ -213,7 +217,7 @@ func measureCPUBusy() float64 {
 	return (b2 - b1) / (a2 - a1)
 }
 
-// awaitCalm waits, for a while, until the machine is calm, and returns how busy it is.
+// awaitCalm waits up to 1.5 s for the machine to become calm, and returns the last result of measureCPUBusy.
 func awaitCalm() float64 {
 	b := measureCPUBusy()
 	for range 5 {

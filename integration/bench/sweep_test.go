@@ -24,24 +24,27 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// The sweep is a client of many addresses. It speaks raw Ethernet with an ARP cache of its own, because the kernel's
-// holds 1024 neighbours of all namespaces together: it learns from every ARP packet, as RFC 826 has it, and asks again
-// for an address that has been silent for a second.
+// This file implements the sweeper, a client that pings many addresses. It uses raw Ethernet frames and its own
+// ARP cache, because the kernel's cache holds only 1024 neighbors for all namespaces together. It learns from
+// every ARP packet, as RFC 826 specifies, and resolves an address again when it has not replied for a second.
 
-// sweepAddr is the service address number i, from 0. Each is a network of its own: of a common one the kernel takes all
-// other addresses away with the first.
+// sweepAddr returns the virtual IP with the zero-based index i. Each is configured as its own /32 network,
+// because deleting the primary address of a shared subnet would delete all the others.
 func sweepAddr(i int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 77, byte(1 + i/250), byte(1 + i%250)})
 }
 
-// sweepInterval is the time between two questions to one address: 200 us for each address, or the client alone keeps two
-// cores busy. One that another machine announces is asked at once, so the end of a silence is known better.
+// sweepInterval returns the interval between two echo requests to the same address when there are n addresses.
+// It allows 200 µs per address, because the client alone would otherwise keep two cores busy. An address is
+// also pinged as soon as another machine announces it, so the end of an outage is measured more precisely than
+// its start.
 func sweepInterval(n int) time.Duration {
 	return max(5*time.Millisecond, time.Duration(n)*200*time.Microsecond)
 }
 
-// sweepRecord is what the sweep writes: the silence of one address between two machines that answer for it, or, ten times
-// a second, how many addresses answer.
+// sweepRecord is a line of the sweeper's output. It is either the outage of address I, from the last reply of
+// one machine (From) to the first reply of another (T), or a tally of the addresses that are replying (Up). A
+// tally is written ten times a second.
 type sweepRecord struct {
 	T     int64 `json:"t"`
 	I     int   `json:"i"`
@@ -50,30 +53,32 @@ type sweepRecord struct {
 	Tally bool  `json:"tally,omitempty"`
 }
 
-// sweepTarget is one address, as the client knows it.
+// sweepTarget is the sweeper's state for one address.
 type sweepTarget struct {
-	mac           net.HardwareAddr // nil: not known
-	lastResponder net.HardwareAddr // who answered last
-	lastReply     int64            // when
-	lastARP       int64            // of the last ARP request
+	mac           net.HardwareAddr // nil if not resolved yet
+	lastResponder net.HardwareAddr // MAC address of the last reply
+	lastReply     int64            // harness time of the last reply
+	lastARP       int64            // harness time of the last ARP request
 	echoFrame     []byte
 }
 
-// sweepTick is the time between two turns of the client: it sends what is due, and reads what has come. To be woken for
-// each of thousands of frames would take a processor from the machines that are measured.
+// sweepTick is the interval at which the sweeper wakes up to send due requests and read received frames. Waking
+// up for each of thousands of frames would take a processor away from the nodes being measured.
 const sweepTick = 2 * time.Millisecond
 
+// sweeper pings many addresses and records their outages.
 type sweeper struct {
 	mac                 net.HardwareAddr
 	ip                  netip.Addr
 	targets             []sweepTarget
 	out                 *json.Encoder
-	moved               []int // whose machine is another one since the last turn: they are asked at once
+	moved               []int // targets whose MAC address changed since the last tick, to be pinged immediately
 	ipSocket, arpSocket int   // packet sockets
 	nicAddr             unix.SockaddrLinklayer
 }
 
-// sweepMain runs on the lab's client: bench-sweep COUNT. It ends with the lab.
+// sweepMain is the helper program "bench-sweep COUNT". It runs the sweeper on the lab's client until it is
+// killed.
 func sweepMain(args []string) error {
 	n, err := strconv.Atoi(args[1])
 	if err != nil {
@@ -104,7 +109,8 @@ func sweepMain(args []string) error {
 	return s.run(sweepInterval(n))
 }
 
-// listen opens a packet socket for one protocol (packet(7)), with room for what comes while the client has no turn.
+// listen opens a packet socket for one protocol (see packet(7)), with a buffer for the frames that arrive
+// between ticks.
 func (s *sweeper) listen(protocol uint16) (int, error) {
 	kind := unix.SOCK_RAW | unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK
 	fd, err := unix.Socket(unix.AF_PACKET, kind, 0)
@@ -116,7 +122,7 @@ func (s *sweeper) listen(protocol uint16) (int, error) {
 	return fd, errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 4<<20), unix.Bind(fd, &at))
 }
 
-// findInterface finds the client's NIC on the service network.
+// findInterface returns the client's interface on the public network, and stores its addresses in s.
 func (s *sweeper) findInterface() (*net.Interface, error) {
 	all, err := net.Interfaces()
 	if err != nil {
@@ -137,7 +143,8 @@ func (s *sweeper) findInterface() (*net.Interface, error) {
 	return nil, errors.New("the client has no NIC with an IPv4 address")
 }
 
-// newEchoFrame is an ICMP echo request (RFC 792) to an address, with an empty place for the MAC.
+// newEchoFrame returns an Ethernet frame with an ICMP echo request (RFC 792) to an address. The destination MAC
+// address is left zero.
 func (s *sweeper) newEchoFrame(to netip.Addr) []byte {
 	icmp := make([]byte, 16)
 	icmp[0] = 8
@@ -152,7 +159,7 @@ func (s *sweeper) newEchoFrame(to netip.Addr) []byte {
 	return slices.Concat(make([]byte, 6), s.mac, []byte{8, 0}, ip, icmp)
 }
 
-// checksum is the Internet checksum (RFC 1071) of an even number of bytes.
+// checksum returns the Internet checksum (RFC 1071) of b, whose length must be even.
 func checksum(b []byte) uint16 {
 	sum := uint32(0)
 	for i := 0; i < len(b); i += 2 {
@@ -164,7 +171,7 @@ func checksum(b []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// run puts one question to every address in each interval, spread over it.
+// run pings every address once per interval, spreading the requests evenly. It returns only on error.
 func (s *sweeper) run(interval time.Duration) error {
 	spacing := interval / time.Duration(len(s.targets))
 	next, due, tally := 0, time.Now(), time.Now()
@@ -179,7 +186,7 @@ func (s *sweeper) run(interval time.Duration) error {
 		}
 		s.moved = s.moved[:0]
 		if time.Since(due) > interval {
-			due = time.Now() // never send a backlog after a stall
+			due = time.Now() // Do not send a backlog after a stall.
 		}
 		for ; !due.After(time.Now()); due = due.Add(spacing) {
 			if err := s.probe(next); err != nil {
@@ -219,7 +226,7 @@ func (s *sweeper) probe(i int) error {
 	return s.send(s.ipSocket, t.echoFrame)
 }
 
-// send puts a frame on the wire; one that finds no room is lost, as on any wire.
+// send transmits a frame. If the buffer is full, it drops the frame, as a real network would.
 func (s *sweeper) send(fd int, frame []byte) error {
 	err := unix.Sendto(fd, frame, 0, &s.nicAddr)
 	if errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.EAGAIN) {
@@ -228,7 +235,7 @@ func (s *sweeper) send(fd int, frame []byte) error {
 	return err
 }
 
-// drainFrames gives f all frames that have come.
+// drainFrames calls f for each frame that is waiting on the socket fd.
 func drainFrames(fd int, f func(b []byte)) error {
 	for buf := make([]byte, 2048); ; {
 		n, _, err := unix.Recvfrom(fd, buf, 0)
@@ -242,7 +249,7 @@ func drainFrames(fd int, f func(b []byte)) error {
 	}
 }
 
-// targetIndex is the number of an address, or -1.
+// targetIndex returns the index of the IPv4 address b among the targets, or -1 if it is not a target.
 func (s *sweeper) targetIndex(b []byte) int {
 	if b[0] != 10 || b[1] != 77 || b[2] == 0 || b[3] == 0 {
 		return -1
@@ -262,7 +269,7 @@ func (s *sweeper) handleEchoReply(b []byte) {
 		return
 	}
 	t, now := &s.targets[i], check.Now()
-	if t.lastResponder != nil && !slices.Equal(t.lastResponder, b[6:12]) { // another machine answers
+	if t.lastResponder != nil && !slices.Equal(t.lastResponder, b[6:12]) { // The address has moved to another machine.
 		_ = s.out.Encode(sweepRecord{T: now, I: i, From: t.lastReply})
 	}
 	t.lastResponder, t.lastReply = slices.Clone(b[6:12]), now
@@ -272,7 +279,7 @@ func (s *sweeper) handleARP(b []byte) {
 	if len(b) < 14+28 {
 		return
 	}
-	i := s.targetIndex(b[28:32]) // the sender's address
+	i := s.targetIndex(b[28:32]) // This is the sender's IP address.
 	if i < 0 || slices.Equal(s.targets[i].mac, b[22:28]) {
 		return
 	}
@@ -290,7 +297,7 @@ func (s *sweeper) writeTally(interval time.Duration) {
 	_ = s.out.Encode(sweepRecord{T: now, Up: up, Tally: true})
 }
 
-// sweepReader reads what sweepMain writes.
+// sweepReader reads the records that sweepMain writes.
 type sweepReader struct {
 	tail    fileTail
 	n       int
@@ -313,7 +320,8 @@ func (s *sweepReader) read() error {
 	})
 }
 
-// awaitAllAnswer waits until every address answers, at a moment after since, and, if moved, each by another machine.
+// awaitAllAnswer waits until a tally after the harness time since shows that every address replies. If moved is
+// true, every address must also have moved to another machine since then.
 func (s *sweepReader) awaitAllAnswer(ctx context.Context, since int64, moved bool, within time.Duration) error {
 	return pollUntil(ctx, within, func() (bool, error) {
 		if err := s.read(); err != nil {
@@ -334,8 +342,8 @@ func (s *sweepReader) awaitAllAnswer(ctx context.Context, since int64, moved boo
 	})
 }
 
-// takeResult gives, in ms, the time from since until every address answers again, and the median and longest silence of
-// one.
+// takeResult returns the time from since until the last address replied from its new machine, and the median
+// and longest outage of a single address, all in ms. It discards the records read so far.
 func (s *sweepReader) takeResult(since int64) (all, medianSilence, longest float64) {
 	var gaps []float64
 	for _, l := range s.records {

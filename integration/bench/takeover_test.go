@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// timeline are named moments of one run; split turns them into the parts between them.
+// timeline is a sequence of named points in time during one run.
 type timeline struct {
 	names []string
 	at    []int64
@@ -26,14 +26,15 @@ func (m *timeline) add(name string, t int64) {
 	m.names, m.at = append(m.names, name), append(m.at, t)
 }
 
-// addDurations gives every mark the time since the one before it.
+// addDurations stores in ms, under the name of each point but the first, the milliseconds since the previous
+// point.
 func (m *timeline) addDurations(ms map[string]float64) {
 	for i := 1; i < len(m.at); i++ {
 		ms[m.names[i]] = float64(m.at[i]-m.at[i-1]) / 1e6
 	}
 }
 
-// Parts that takeovers of every kind have.
+// These are the names of the parts that switchovers and failovers have in common.
 const (
 	partOutage  = "client-seen outage"
 	partApplied = "grant committed -> applied on the new owner"
@@ -44,7 +45,8 @@ const (
 	partFirst   = "grant committed -> first answer"
 )
 
-// awaitStart waits until a group was started somewhere after since and answers.
+// awaitStart waits until a node has completed a start after the harness time since, and the client has received
+// a reply after that.
 func (bc *benchCluster) awaitStart(ctx context.Context, since int64, within time.Duration) error {
 	return pollUntil(ctx, within, func() (bool, error) {
 		if err := bc.trace.read(); err != nil {
@@ -58,7 +60,8 @@ func (bc *benchCluster) awaitStart(ctx context.Context, since int64, within time
 	})
 }
 
-// addStartPhases adds the marks from the commit of the grant, which is asked for after since, to the first answer.
+// addStartPhases adds to m the points from the commit of the grant to the client's first reply, and stores some
+// derived durations in ms. It considers only a grant that was proposed after the harness time since.
 func (bc *benchCluster) addStartPhases(m *timeline, ms map[string]float64, since int64, g check.Gap) error {
 	run, ok := bc.trace.findFirst(since, "", "out run start")
 	if !ok {
@@ -89,7 +92,9 @@ var startParts = []string{"  -> grant committed", partApplied, partLease, partSt
 
 var leaseParts = []string{partGrant, partFirst}
 
-// runSeries repeats a trial and stands a few that went wrong, aloud.
+// runSeries calls trial n times, adds the results to s and prints the report. It reports and tolerates a few
+// failed trials. A trial returns the durations of its parts and a note. The pseudo-part "busy" carries the
+// result of awaitCalm.
 func (bc *benchCluster) runSeries(
 	b *testing.B,
 	s *series,
@@ -128,10 +133,11 @@ func (bc *benchCluster) runSeries(
 	b.ReportMetric(0, "ns/op")
 }
 
-// prepareRun waits for calm, forgets the past and waits for a random phase.
+// prepareRun waits for the machine to be calm and discards earlier traces and replies. It then sleeps for a
+// random time, so that faults are not in phase with heartbeats. It returns how busy the machine was.
 func (bc *benchCluster) prepareRun(ctx context.Context) (float64, error) {
 	busy := awaitCalm()
-	if err := harness.MakeDaemonsRealtime(); err != nil { // a node that has booted has a new daemon
+	if err := harness.MakeDaemonsRealtime(); err != nil { // A rebooted node has a new daemon, which needs the priority again.
 		return busy, err
 	}
 	if err := bc.trace.discard(); err != nil {
@@ -155,7 +161,8 @@ var moveParts = append(
 		startParts...),
 	append([]string{"stop begun -> last answer"}, leaseParts...)...)
 
-// measureMove measures one planned move: by group move, or by standby of the owner.
+// measureMove measures one switchover, triggered by "group move" or, if standby is true, by putting the owner
+// on standby.
 func (bc *benchCluster) measureMove(ctx context.Context, standby bool) (map[string]float64, string, error) {
 	st, err := bc.placeGroup(ctx, func(string, string) bool { return true })
 	if err != nil {
@@ -248,7 +255,8 @@ var crashParts = append(
 
 const partRest = "everything except detection and the BMC"
 
-// measureCrash measures one power cut of the owner, which leads or does not.
+// measureCrash measures one failover after the owner loses power. leads selects whether the owner is also the
+// leader.
 func (bc *benchCluster) measureCrash(ctx context.Context, leads bool) (map[string]float64, string, error) {
 	st, err := bc.placeGroup(ctx, func(o, l string) bool { return (o == l) == leads })
 	if err != nil {
@@ -256,7 +264,7 @@ func (bc *benchCluster) measureCrash(ctx context.Context, leads bool) (map[strin
 	}
 	owner := st.Group(cluster.WebGroup).Owner
 	note := "power off " + owner + ", leader " + st.Leader
-	if leads { // one that dies soon after its election is followed later: docs/evidence/bench.md
+	if leads { // Wait, because replacing a leader takes longer if it crashes soon after its election; see docs/evidence/bench.md.
 		profile, err := state.Profile(opt.timing)
 		if err != nil {
 			return nil, note, err
@@ -273,7 +281,7 @@ func (bc *benchCluster) measureCrash(ctx context.Context, leads bool) (map[strin
 	if err := bc.Lab.Power(ctx, owner, false); err != nil {
 		return nil, note, err
 	}
-	defer func() { _ = bc.Lab.Power(ctx, owner, true) }() // the next run waits for it, and says what is wrong
+	defer func() { _ = bc.Lab.Power(ctx, owner, true) }() // The next run waits for the node and reports any failure.
 	if err := bc.awaitStart(ctx, from, 20*time.Second); err != nil {
 		return nil, note, err
 	}
@@ -342,7 +350,8 @@ func (bc *benchCluster) crashPhases(from int64, leads bool, g check.Gap) (map[st
 	return ms, nil
 }
 
-// gateWaitMillis sums the time the executor waited for the leader's word during one attempt, in ms.
+// gateWaitMillis returns the total time in ms that the executor waited for the leader's permission during the
+// fencing attempt from power to end.
 func (bc *benchCluster) gateWaitMillis(power traceEvent, end int64) float64 {
 	sum := 0.0
 	var asked int64
@@ -360,8 +369,8 @@ func (bc *benchCluster) gateWaitMillis(power traceEvent, end int64) float64 {
 	return sum
 }
 
-// measureDaemonKill ends the owner's daemon, and has it back as soon as its unit would have it: the machine lives, and nothing may
-// happen to it or move.
+// measureDaemonKill kills the owner's daemon, restarts it after the delay that systemd would apply, and
+// measures the outage. The machine stays up, and the run fails if the group moves.
 func (bc *benchCluster) measureDaemonKill(ctx context.Context) (map[string]float64, string, error) {
 	before, err := bc.placeGroup(ctx, func(string, string) bool { return true })
 	if err != nil {
@@ -399,10 +408,10 @@ func (bc *benchCluster) measureDaemonKill(ctx context.Context) (map[string]float
 	return map[string]float64{partOutage: float64(g.Length()) / 1e6, "busy": busy}, note, err
 }
 
-// restartDelay is RestartSec of picket.service.
+// restartDelay is the RestartSec of picket.service.
 const restartDelay = 100 * time.Millisecond
 
-// BenchmarkTakeover measures planned moves and crashes on one cluster.
+// BenchmarkTakeover measures switchovers, failovers, daemon restarts and lease renewals on one cluster.
 func BenchmarkTakeover(b *testing.B) {
 	if !isFirstCall(b) {
 		return
@@ -455,7 +464,8 @@ func BenchmarkTakeover(b *testing.B) {
 	bc.checkObservers(b)
 }
 
-// measureLeaseRenewals measures the renewals of an idle owner that does not lead: there, a round of the voters, and back.
+// measureLeaseRenewals measures the lease renewals of an idle owner that is not the leader. A renewal consists
+// of the request to the leader, one round trip to the voters, and the reply.
 func (bc *benchCluster) measureLeaseRenewals(b *testing.B) {
 	b.Helper()
 	ctx := b.Context()
@@ -486,10 +496,12 @@ func (bc *benchCluster) measureLeaseRenewals(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// checkObservers lets the lab's own observers say whether the address ever had two owners meanwhile.
+// checkObservers fails the benchmark if the lab's observers saw a violation, such as two nodes with the virtual
+// IP.
 func (bc *benchCluster) checkObservers(b *testing.B) {
-	// The lock's witnesses are processes of this machine too: when others use all of its CPU time, an agent
-	// may see late that its address went. Two stays of the address that overlap need no grace to count.
+	// The observers that hold the lock run on this machine too. When other processes use all CPU time, an
+	// observer may notice late that its address is gone, so the lock check needs a grace period. An actual
+	// overlap of the address on two nodes counts regardless.
 	r, err := bc.CheckHistory(b.Context(), check.Options{LockGrace: 300 * time.Millisecond})
 	if err != nil {
 		b.Fatal(err)
@@ -504,7 +516,8 @@ func (bc *benchCluster) checkObservers(b *testing.B) {
 	}
 }
 
-// BenchmarkProbeWait measures what the ARP probe costs a planned move: 1 ms instead of the default.
+// BenchmarkProbeWait measures a switchover with probe_wait set to 1 ms, to show how much the default ARP probe
+// costs.
 func BenchmarkProbeWait(b *testing.B) {
 	if !isFirstCall(b) {
 		return

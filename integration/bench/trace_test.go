@@ -15,14 +15,14 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// traceEvent is one line of a daemon's trace: an event that came in or an action that went out.
+// traceEvent is one line of a daemon's trace: an incoming event or an outgoing action.
 type traceEvent struct {
-	t    int64 // harness time, ns
+	t    int64 // harness time in ns
 	node string
-	text string // "in applied state.Grant index=7 ok=true", "out run start ip:..."
+	text string // such as "in applied state.Grant index=7 ok=true" or "out run start ip:..."
 }
 
-// traceReader follows the logs of all daemons.
+// traceReader collects the trace lines from the logs of all daemons.
 type traceReader struct {
 	files  map[string]*fileTail
 	nodes  []string
@@ -39,7 +39,7 @@ func newTraceReader(lab *netlab.Lab, nodes []string) *traceReader {
 
 var traceLine = regexp.MustCompile(`msg=trace at=(\d+) dir=(in|out) what=(.*)$`)
 
-// read takes in what the daemons have written since, in the order of time.
+// read consumes the lines that the daemons have written since the last call, and sorts all events by time.
 func (t *traceReader) read() error {
 	off := bootClockOffset()
 	for _, n := range t.nodes {
@@ -75,14 +75,15 @@ func (t *traceReader) read() error {
 	return nil
 }
 
-// discard drops what was read so far.
+// discard drops all events that have been written so far.
 func (t *traceReader) discard() error {
 	err := t.read()
 	t.events = t.events[:0]
 	return err
 }
 
-// findFirst returns the first step at or after since on a node ("" for any) that begins with what.
+// findFirst returns the first event on node, at or after the harness time since, whose text begins with prefix.
+// An empty node matches every node.
 func (t *traceReader) findFirst(since int64, node, prefix string) (traceEvent, bool) {
 	for _, s := range t.events {
 		if s.t >= since && (node == "" || s.node == node) && strings.HasPrefix(s.text, prefix) {
@@ -92,7 +93,7 @@ func (t *traceReader) findFirst(since int64, node, prefix string) (traceEvent, b
 	return traceEvent{}, false
 }
 
-// findLast returns the last such step in [since, before].
+// findLast is like findFirst but returns the last matching event in [since, before].
 func (t *traceReader) findLast(since, before int64, node, prefix string) (traceEvent, bool) {
 	var out traceEvent
 	for _, s := range t.events {
@@ -103,8 +104,8 @@ func (t *traceReader) findLast(since, before int64, node, prefix string) (traceE
 	return out, out.t != 0
 }
 
-// bootClockOffset is what is added to CLOCK_BOOTTIME, which the daemons' traces carry, for harness time
-// (CLOCK_MONOTONIC_RAW). Both are of the host: no namespace of the lab shifts them.
+// bootClockOffset returns the offset that converts CLOCK_BOOTTIME, which the daemons' traces use, to harness
+// time (CLOCK_MONOTONIC_RAW). Both are clocks of the host, which the lab's namespaces do not shift.
 func bootClockOffset() int64 {
 	best, off := int64(1<<62), int64(0)
 	for range 5 {

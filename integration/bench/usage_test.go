@@ -15,22 +15,23 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// processUsage is what the processes of a daemon have used so far (proc_pid_stat(5), proc_pid_smaps_rollup(5),
-// proc_pid_io(5), proc_pid_status(5)).
+// processUsage is the resource usage of a daemon's processes so far. See proc_pid_stat(5),
+// proc_pid_smaps_rollup(5), proc_pid_io(5) and proc_pid_status(5).
 type processUsage struct {
-	cpu, childCPU float64 // seconds; children: waited-for
+	cpu, childCPU float64 // seconds; only children that were waited for count
 	threads       int
 	rss, pss      float64 // MB
 	written       float64 // kB, in whole pages
-	wakeups       float64 // how often a thread went to sleep, and so had to be woken
-	lastPID       int     // newest pid of the node: every fork and thread takes one
+	wakeups       float64 // voluntary context switches, each of which needs a wake-up
+	lastPID       int     // the node's latest pid; each fork and each thread uses one
 	at            time.Time
 }
 
-// ticksPerSecond is USER_HZ, which Linux fixes at 100 for all that /proc shows (time(7)).
+// ticksPerSecond is USER_HZ, which Linux fixes at 100 for the values in /proc (see time(7)).
 const ticksPerSecond = 100
 
-// readUsage looks once at some processes of a node. It takes two pids itself: the shell's, which it names, and cat's.
+// readUsage returns the combined usage of some processes on node. It uses up two pids itself: one for the
+// shell, which it reports as lastPID, and one for cat.
 func readUsage(ctx context.Context, lab *netlab.Lab, node string, pids ...int) (processUsage, error) {
 	u := processUsage{at: time.Now()}
 	script := "echo $$; cat"
@@ -52,11 +53,11 @@ func readUsage(ctx context.Context, lab *netlab.Lab, node string, pids ...int) (
 	return u, nil
 }
 
-// addProcLine adds one line of /proc.
+// addProcLine adds the values in one line of a /proc file to u.
 func (u *processUsage) addProcLine(line string) {
 	num := func(s string) float64 { v, _ := strconv.ParseFloat(s, 64); return v }
 	if _, stat, ok := strings.Cut(line, ") "); ok && line[0] >= '0' && line[0] <= '9' {
-		if f := strings.Fields(stat); len(f) > 17 { // f[0] is field 3
+		if f := strings.Fields(stat); len(f) > 17 { // f[0] is field 3 in proc_pid_stat(5).
 			u.cpu += (num(f[11]) + num(f[12])) / ticksPerSecond
 			u.childCPU += (num(f[13]) + num(f[14])) / ticksPerSecond
 			u.threads += int(num(f[17]))
@@ -79,27 +80,28 @@ func (u *processUsage) addProcLine(line string) {
 	}
 }
 
-// diskWrites is what a daemon wrote to files in a while, as its system calls say.
+// diskWrites counts the system calls with which a daemon wrote or synced files during a trace.
 type diskWrites struct {
 	writes, syncs int
 	bytes         int
-	files         map[string]int // writes and syncs of each
+	files         map[string]int // number of writes and syncs by file
 }
 
-// straceLine is a line of strace -y: a system call on a file that has a path.
+// straceLine matches a line of "strace -y" for a system call on a file that has a path.
 var straceLine = regexp.MustCompile(`^(\w+)\(\d+<(/[^>]*)>.* = (\d+)$`)
 
-// tempFileName is the name of a file that takes the place of another when it is whole (consensus/atomicfile).
+// tempFileName matches the name of a temporary file that consensus/atomicfile renames once it is complete.
 var tempFileName = regexp.MustCompile(`\.([^/]+)\.\d+$`)
 
-// tracedSyscalls are the calls that change what is in a file or make it durable. bbolt maps its file read-only.
+// tracedSyscalls selects the system calls that change a file's contents or make them durable. bbolt maps its
+// file read-only, so no write bypasses them.
 const tracedSyscalls = "trace=write,pwrite64,writev,pwritev,pwritev2,sendfile,copy_file_range,fsync,fdatasync,sync_file_range,syncfs,msync"
 
-// traceDiskWrites watches the system calls of a daemon's processes for a while. The pages that /proc/PID/io counts tell no number
-// of writes, and nothing of syncs.
+// traceDiskWrites traces the system calls of a daemon's processes for the given duration. /proc/PID/io is not
+// enough, because it counts pages instead of writes and does not count syncs.
 func traceDiskWrites(ctx context.Context, lab *netlab.Lab, node string, pids []int, during time.Duration) (diskWrites, error) {
 	d := diskWrites{files: map[string]int{}}
-	// A file for each thread: in one, calls of several threads are cut in two.
+	// Use one output file per thread. In a shared file, strace splits concurrent calls over two lines.
 	script := fmt.Sprintf("d=$(mktemp -d); timeout -s INT %d strace -ff -qq -y -s 0 -e %s -o $d/t", int(during.Seconds()), tracedSyscalls)
 	for _, p := range pids {
 		script += fmt.Sprintf(" -p %d", p)
@@ -128,7 +130,7 @@ func traceDiskWrites(ctx context.Context, lab *netlab.Lab, node string, pids []i
 	return d, nil
 }
 
-// describeFiles lists the files by how often they were written, the most written first.
+// describeFiles lists the files with their number of writes and syncs, in descending order.
 func (d diskWrites) describeFiles() string {
 	if len(d.files) == 0 {
 		return "nothing"

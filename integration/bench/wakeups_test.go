@@ -19,7 +19,8 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// executionTraceDuration is how long it is recorded who wakes: an execution trace costs more than what it shows at rest.
+// executionTraceDuration is the length of the execution trace that shows wake-ups. In an idle daemon, tracing
+// costs more than the work that it records.
 const executionTraceDuration = 10 * time.Second
 
 // writeExecutionTrace records an execution trace of this process.
@@ -38,11 +39,11 @@ func writeExecutionTrace() error {
 	return nil
 }
 
-// wakeupCounts counts how often goroutines went to sleep, each of which is a wake-up before it: by room, and by the function of
-// picket or of a library that then slept.
+// wakeupCounts counts how often goroutines blocked, which equals how often they had woken up. The counts are
+// grouped by profile category, and by the function of picket or of a library that blocked.
 type wakeupCounts struct{ byCategory, byFunction map[string]int }
 
-// closureSuffix are the parts of a function's name that say only how often it is nested.
+// closureSuffix matches the part of a function's name that identifies a nested closure.
 var closureSuffix = regexp.MustCompile(`(\.func\d+|\.gowrap\d+|\.\d+|-range\d+)+$`)
 
 func countWakeups(path string) (wakeupCounts, error) {
@@ -55,7 +56,7 @@ func countWakeups(path string) (wakeupCounts, error) {
 	if err := c.Start(); err != nil {
 		return w, fmt.Errorf("go tool trace: %w", err)
 	}
-	var stack []string // of the event that is being read; nil: it is another one
+	var stack []string // stack of the current event, or nil if the event is of no interest
 	end := func() {
 		if stack != nil {
 			w.byCategory[classifyStack(strings.Join(stack, "\n"))]++
@@ -72,7 +73,7 @@ func countWakeups(path string) (wakeupCounts, error) {
 			if end(); strings.Contains(line, " GoID=") && strings.Contains(line, "Running->Waiting") {
 				stack = []string{}
 			}
-		case line == "Stack=": // the same one again
+		case line == "Stack=": // The same stack follows a second time.
 			end()
 		case stack != nil && strings.Contains(line, " @ 0x"):
 			f, _, _ := strings.Cut(strings.TrimSpace(line), " @ ")
@@ -86,7 +87,8 @@ func countWakeups(path string) (wakeupCounts, error) {
 	return w, nil
 }
 
-// innermostNonStdFunc is the innermost function that is neither the runtime's nor the standard library's.
+// innermostNonStdFunc returns the innermost function on the stack that is outside the standard library. If
+// there is none, it returns the outermost function.
 func innermostNonStdFunc(stack []string) string {
 	for _, f := range stack {
 		if head, _, ok := strings.Cut(f, "/"); ok && strings.Contains(head, ".") {
@@ -99,7 +101,8 @@ func innermostNonStdFunc(stack []string) string {
 	return stack[len(stack)-1]
 }
 
-// reportWakeups prints who wakes a daemon, per second, and keeps the trace for go tool trace.
+// reportWakeups prints a daemon's wake-ups per second by cause, and saves the execution trace for "go tool
+// trace".
 func reportWakeups(b *testing.B, node, role, etc string) {
 	b.Helper()
 	raw, err := os.ReadFile(filepath.Join(etc, "wakes.trace"))

@@ -32,10 +32,10 @@ groups:
         monitor: 1s
 `
 
-// unconfinedRelease is the last one whose daemon forks every service itself.
+// unconfinedRelease is the last release whose daemon starts every service itself, without the launcher.
 const unconfinedRelease = "c1918b1"
 
-// serviceHost is a machine that runs testdata/needy.
+// serviceHost is a machine that runs testdata/needy, a service that needs privileges which the daemon lacks.
 type serviceHost struct{ machine }
 
 func (m serviceHost) runShell(line string) string {
@@ -43,7 +43,8 @@ func (m serviceHost) runShell(line string) string {
 	return strings.TrimSpace(m.mustRun("sh", "-ec", line))
 }
 
-// initCluster makes a cluster of the picket that is installed, and has it run the service.
+// initCluster creates a single-node cluster with the installed picket and waits until the service runs. It also
+// starts a plain systemd unit, "ordinary", for comparison.
 func (m serviceHost) initCluster() {
 	m.t.Helper()
 	m.runShell(`install -D -t /etc/picket/scripts /packages/needy; install /packages/fence_needy /usr/sbin
@@ -55,14 +56,15 @@ func (m serviceHost) initCluster() {
 	m.awaitServing()
 }
 
-// processAttributes are what a process inherits.
+// processAttributes returns a dump of the inheritable attributes of a process, such as its capabilities, limits
+// and namespaces.
 func (m serviceHost) processAttributes(pid string) string {
 	m.t.Helper()
 	return m.runShell("cd /proc/" + pid + `; grep -E '^(Umask|Cap|NoNewPrivs|Seccomp|SigBlk)' status; cat limits oom_score_adj
 		readlink ns/mnt ns/pid; cut -d' ' -f19,40,41 stat`)
 }
 
-// awaitServing waits until the service runs and has been checked twice more, and returns its process.
+// awaitServing waits until the service runs and has had two more health checks, and returns its pid.
 func (m serviceHost) awaitServing() (pid string) {
 	m.t.Helper()
 	m.awaitOutput("web started running", "picket status | tr -s ' '")
@@ -73,7 +75,8 @@ func (m serviceHost) awaitServing() (pid string) {
 	return m.runShell("cat /run/needy.pid")
 }
 
-// assertServiceUntouched demands that the service is watched, and was not touched.
+// assertServiceUntouched checks that the service is still monitored and still has the given pid. The text after
+// describes the preceding event in the failure message.
 func (m serviceHost) assertServiceUntouched(pid, after string) {
 	m.t.Helper()
 	if now := m.awaitServing(); now != pid {
@@ -81,7 +84,8 @@ func (m serviceHost) assertServiceUntouched(pid, after string) {
 	}
 }
 
-// restartService has picket stop the service and start it: it is an ordinary one then, below that unit.
+// restartService stops and starts the service through picket and returns its new pid. It checks that the
+// process has the attributes of a plain systemd service and runs in a control group under unit.
 func (m serviceHost) restartService(unit string) (pid string) {
 	m.t.Helper()
 	old := m.runShell("cat /run/needy.pid")
@@ -97,7 +101,7 @@ func (m serviceHost) restartService(unit string) (pid string) {
 	return pid
 }
 
-// crashDaemon kills the daemon, and demands that the next one is confined.
+// crashDaemon kills the daemon and checks that the one that systemd starts next is confined.
 func (m serviceHost) crashDaemon() {
 	m.t.Helper()
 	old := m.runShell("systemctl show -P MainPID picket")
@@ -105,15 +109,16 @@ func (m serviceHost) crashDaemon() {
 	m.awaitOutput("NoNewPrivs:\t1\nSeccomp:\t2", "p=$(systemctl show -P MainPID picket); [ $p != "+old+" ] && cat /proc/$p/status")
 }
 
-// assertFenceAgentRuns demands that the daemon runs a fence agent, as the first process of a namespace and with these traits. One node
-// cannot test its own device, but asks an agent that has changed what it takes.
+// assertFenceAgentRuns checks that the daemon runs a fence agent as pid 1 of a namespace, with the given unit
+// and attributes. A single node cannot test its own fence device, so the function modifies the agent, which
+// makes the daemon query its metadata again.
 func (m serviceHost) assertFenceAgentRuns(attributes string) {
 	m.t.Helper()
 	m.runShell("rm -f /run/fence_needy; echo >>/usr/sbin/fence_needy; picket apply --dry-run /packages/cluster.yaml")
 	m.awaitOutput("pid 1 0::/system.slice/"+attributes, "cat /run/fence_needy")
 }
 
-// TestConfined: the daemon has limits and its services have none, whatever becomes of the launcher.
+// TestConfined checks that the daemon is confined and its services are not, whatever happens to the launcher.
 func TestConfined(t *testing.T) {
 	dir := t.TempDir()
 	deb, _ := buildPackages(t, dir, "9.0.0")
@@ -160,7 +165,7 @@ func TestConfined(t *testing.T) {
 		m.awaitServing()
 		pid = m.restartService("picket-services.service")
 
-		// Not even a spare one: a fence agent runs all the same, and the service is left alone.
+		// Without even a spare launcher, a fence agent must still run and the service must not be touched.
 		m.runShell("mv /usr/bin/systemd-run /usr/bin/away; systemctl stop 'picket-launcher-spare-*'")
 		m.assertFenceAgentRuns("picket.service NoNewPrivs: 1 Seccomp: 2")
 		m.runShell("mv /usr/bin/away /usr/bin/systemd-run; systemctl unmask picket-launcher; systemctl start picket-launcher")
@@ -175,11 +180,12 @@ func TestConfined(t *testing.T) {
 			m := start(t)
 			m.mustRun("dpkg", "-i", "/packages/"+deb)
 			m.initCluster()
-			// The daemon is told to stop only when the shutdown is under way, and the spare launchers have gone.
+			// The daemon is told to stop only when the shutdown is in progress and the spare launchers are
+			// gone.
 			m.runShell(`mkdir -p /run/systemd/system/picket.service.d; : >/packages/stops
 				printf '[Service]\nExecStop=-systemctl kill --kill-who=main -s KILL picket-launcher-spare-*\n' >/run/systemd/system/picket.service.d/x.conf
 				systemctl daemon-reload; ` + before)
-			_, _ = m.tryRun("systemctl", "--no-block", "poweroff") // it may end with the machine
+			_, _ = m.tryRun("systemctl", "--no-block", "poweroff") // The shutdown may kill the command.
 			wait.Until(t, 2*time.Minute, "the service is stopped by its own script", func() bool {
 				b, _ := os.ReadFile(dir + "/stops")
 				return len(b) > 0

@@ -29,7 +29,8 @@ const bmcUser, bmcPassword = "picket", "correct-horse"
 
 func machineUUID(n int) string { return fmt.Sprintf("6c616200-7069-4b65-8174-0000000000%02x", n) }
 
-// lab is the machines of docs/tutorials/quick-start.md: a switch, a gateway that is the client, too, and BMCs behind it.
+// lab is the setup that docs/tutorials/quick-start.md assumes: machines on a switch, a gateway that also acts
+// as the client, and BMCs behind the gateway.
 type lab struct {
 	tb             testing.TB
 	tree, packages string
@@ -38,7 +39,8 @@ type lab struct {
 	adminSession
 }
 
-// node is a machine of the site over all its boots, and the chassis of its BMC, which does not switch it on.
+// node represents a lab machine across reboots. It also serves as the chassis of the machine's simulated BMC,
+// which can power it off but not on.
 type node struct {
 	machine
 	number     int
@@ -59,10 +61,11 @@ func (n *node) PowerOff() error {
 
 var nodeNames = []string{"node1", "node2", "node3"}
 
-// newLab boots the machines. disk gives each its directory for bootMachineWithDisk.
+// newLab boots the named machines. It calls disk once for each, to get the directory for bootMachineWithDisk.
 func newLab(tb testing.TB, packages string, names []string, disk func() string) *lab {
 	s := &lab{tb: tb, tree: debianWithApt(tb), packages: packages, lan: testns.New(tb), nodes: map[string]*node{}}
-	// A bridge without an address of its own takes that of a port, and another when that machine goes.
+	// Give the bridge a fixed MAC address. Otherwise it borrows that of a port, and changes it when that
+	// machine goes down.
 	attrs := netlink.LinkAttrs{Name: "lan", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}
 	if err := s.lan.Link.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); err != nil {
 		tb.Fatal(err)
@@ -74,7 +77,7 @@ func newLab(tb testing.TB, packages string, names []string, disk func() string) 
 		s.nodes[name] = n
 		s.powerOn(name)
 		n.mustRun("sh", "-ec", `mkdir -p "$0"; printf '[Service]\nEnvironment=PICKET_MACHINE_UUID=%s\n' $1 >"$0/uuid.conf"`,
-			"/etc/systemd/system/picket.service.d", machineUUID(n.number)) // its firmware would say it
+			"/etc/systemd/system/picket.service.d", machineUUID(n.number)) // On real hardware, the firmware provides the UUID.
 		s.startBMC(n)
 	}
 	return s
@@ -107,7 +110,8 @@ func (s *lab) powerOn(name string) {
 	n.on.Store(true)
 }
 
-// connectToSwitch joins a machine's cable to the switch.
+// connectToSwitch moves the far end of a machine's veth pair into lan and attaches it to the bridge under the
+// name port.
 func connectToSwitch(tb testing.TB, lan *testns.NS, m machine, port string) {
 	tb.Helper()
 	machineNS, err := netns.GetFromPid(m.pid)
@@ -138,7 +142,8 @@ func connectToSwitch(tb testing.TB, lan *testns.NS, m machine, port string) {
 	}
 }
 
-// awaitServer waits until a client gets the name of a machine from the service address, and one other than but.
+// awaitServer polls the web server at the virtual IP until it responds with the name of a machine other than
+// except, and returns that name.
 func (s *lab) awaitServer(except string) (server string) {
 	s.tb.Helper()
 	client := http.Client{Timeout: 200 * time.Millisecond, Transport: &http.Transport{
@@ -166,8 +171,8 @@ func (s *lab) awaitServer(except string) (server string) {
 	return ""
 }
 
-// debianWithApt is a Debian as it is installed, made once by mmdebstrap. Its machines reach no archive, so what is installed
-// on them is in apt's cache already.
+// debianWithApt returns the root directory of a standard Debian system, which mmdebstrap builds on first use.
+// The machines cannot reach an archive, so the packages that the tests install are already in apt's cache.
 func debianWithApt(tb testing.TB) (tree string) {
 	tb.Helper()
 	cache, err := os.UserCacheDir()

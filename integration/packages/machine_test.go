@@ -23,14 +23,14 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab"
 )
 
-// machine is a clean Debian under a systemd of its own.
+// machine is a fresh Debian system that runs its own systemd in namespaces.
 type machine struct {
 	t    testing.TB
 	pid  int
-	kill func() // takes its power away
+	kill func() // simulates a power cut
 }
 
-// minimalDebian is a Debian with nothing that a cluster needs.
+// minimalDebian returns the root directory of a minimal Debian system that has no cluster software.
 func minimalDebian(t testing.TB) (tree string) {
 	t.Helper()
 	cache, err := os.UserCacheDir()
@@ -48,13 +48,15 @@ func minimalDebian(t testing.TB) (tree string) {
 	return debian.Tree
 }
 
-// bootMachine starts machine number n with a Debian, in which dir is /packages. It ends with the test.
+// bootMachine boots machine number n from the Debian system in tree, with dir mounted at /packages. The machine
+// is killed when the test ends.
 func bootMachine(t testing.TB, tree, dir string, n int) machine {
 	t.Helper()
 	return bootMachineWithDisk(t, tree, t.TempDir(), dir, n)
 }
 
-// bootMachineWithDisk is boot with a directory for what the machine writes. That outlives it where it is a mount.
+// bootMachineWithDisk is like bootMachine but stores the machine's writes in the directory disk. They survive a
+// reboot only if disk is a mount point.
 func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -65,7 +67,7 @@ func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 		t.Fatal(err)
 	}
 	cgroup := newCgroup(t, n)
-	runtime.LockOSThread() // for Pdeathsig
+	runtime.LockOSThread() // Pdeathsig is tied to the parent thread.
 	t.Cleanup(runtime.UnlockOSThread)
 	var output bytes.Buffer
 	cmd := exec.Command(script, tree, disk, dir, fmt.Sprint(n))
@@ -103,7 +105,8 @@ func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 
 var bootCount atomic.Int32
 
-// newCgroup makes a control group (cgroup2) below this process's, which goes with the test.
+// newCgroup creates and opens a cgroup v2 group under that of this process. The group is removed when the test
+// ends.
 func newCgroup(t testing.TB, n int) *os.File {
 	t.Helper()
 	out, err := exec.Command("sh", "-c",
@@ -115,7 +118,7 @@ func newCgroup(t testing.TB, n int) *os.File {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Skipf("a Debian in namespaces takes a control group of its own: %v", err)
 	}
-	t.Cleanup(func() { // the kernel ends the last processes a moment after pid 1
+	t.Cleanup(func() { // Retry, because the kernel kills the remaining processes shortly after pid 1.
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		script := `while [ -d "$0" ]; do find "$0" -depth -type d -exec rmdir {} + 2>/dev/null || sleep 0.05; done`
@@ -131,7 +134,7 @@ func newCgroup(t testing.TB, n int) *os.File {
 	return f
 }
 
-// tryRun runs a command there and returns what it printed.
+// tryRun runs a command on the machine and returns its combined output.
 func (m machine) tryRun(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(m.t.Context(), 4*time.Minute)
 	defer cancel()
@@ -147,7 +150,7 @@ func (m machine) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// mustRun is try for what has to succeed.
+// mustRun is like tryRun but fails the test if the command fails.
 func (m machine) mustRun(args ...string) string {
 	m.t.Helper()
 	out, err := m.tryRun(args...)
@@ -157,7 +160,7 @@ func (m machine) mustRun(args ...string) string {
 	return out
 }
 
-// awaitOutput runs a command of the shell until it prints what is wanted.
+// awaitOutput repeats a shell command until its output contains want, for at most 30 s.
 func (m machine) awaitOutput(want, command string) {
 	m.t.Helper()
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) {

@@ -1,6 +1,7 @@
 //go:build integration && slow
 
-// Package packages installs what `make packages` makes, as an administrator does.
+// Package packages tests the deb and rpm packages that "make packages" builds. It installs and uses the deb on
+// fresh Debian systems as an administrator would, which includes running the commands in the tutorials.
 package packages
 
 import (
@@ -13,7 +14,7 @@ import (
 	"testing"
 )
 
-// buildPackages runs `make packages` for a version and returns the deb and the rpm.
+// buildPackages runs "make packages" for a version and returns the file names of the deb and the rpm in dir.
 func buildPackages(t testing.TB, dir, version string) (deb, rpm string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "make", "-C", "../..", "packages", "OUT="+dir, "VERSION="+version)
@@ -42,7 +43,8 @@ groups:
         interface: eth0
 `
 
-// TestInstall takes a clean Debian from the first installation to the removal. What runs must not notice the upgrade.
+// TestInstall checks the package's life cycle on a fresh Debian system, from the first installation to the
+// purge. The upgrade must not disturb the running service.
 func TestInstall(t *testing.T) {
 	dir := t.TempDir()
 	deb, rpm := buildPackages(t, dir, "9.0.0")
@@ -74,10 +76,11 @@ func TestInstall(t *testing.T) {
 		t.Errorf("the upgrade began another process: %s, before %s", after, before)
 	}
 
-	// A daemon that stands still is ended, and the next one takes over what runs.
+	// systemd must kill a stalled daemon, and the next daemon must adopt the running resources.
 	m.mustRun("systemctl", "kill", "--signal=STOP", "--kill-who=main", "picket")
 	m.awaitOutput("1", "systemctl show -P NRestarts picket")
-	// Status says "running" from the log already. A stop before the daemon has announced itself is no clean one.
+	// The status shows "running" as soon as the Raft log is read. Wait for the daemon to announce itself,
+	// because an earlier stop would not be clean.
 	m.awaitOutput("status active (boot", "journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID picket)")
 	m.awaitOutput("running", "picket status | grep web")
 	m.awaitOutput("SIGABRT: abort", "journalctl -u picket")
@@ -103,7 +106,8 @@ func TestInstall(t *testing.T) {
 
 var formatSpecificFiles = regexp.MustCompile(`^/usr/share/(doc/picket/(copyright|changelog\.gz)$|lintian/|licenses/)`)
 
-// assertSameFiles compares the lists of two packages; zsh's completions have another place, and each format has papers of its own.
+// assertSameFiles checks that the deb and the rpm contain the same files, except for the location of the zsh
+// completions and for formatSpecificFiles. It also checks the rpm's scriptlets and version.
 func assertSameFiles(t *testing.T, deb, rpm string) {
 	if _, err := exec.LookPath("rpm"); err != nil {
 		t.Skip("needs rpm: apt-get install rpm")

@@ -29,7 +29,8 @@ func requireProgram(t *testing.T, program string) {
 	}
 }
 
-// TestPolicy asks of the packages what a distribution does.
+// TestPolicy checks that the packages meet the requirements of a distribution, such as complete license notices
+// and reproducible builds.
 func TestPolicy(t *testing.T) {
 	requireProgram(t, "dpkg-deb")
 	dir, root := t.TempDir(), t.TempDir()
@@ -38,7 +39,7 @@ func TestPolicy(t *testing.T) {
 
 	t.Run("lintian", func(t *testing.T) {
 		requireProgram(t, "lintian")
-		// Overrides and their reasons: packaging/package/lintian-overrides.
+		// The overrides and their reasons are in packaging/package/lintian-overrides.
 		runBash(t, `lintian --display-info --pedantic --fail-on error,warning,info,pedantic "$1"`, filepath.Join(dir, deb))
 	})
 
@@ -76,7 +77,8 @@ func TestPolicy(t *testing.T) {
 		}
 	})
 
-	// docs/reference/dependencies.md says so. The runtime keeps the name of every function.
+	// This verifies a claim in docs/reference/dependencies.md. A Go binary contains the name of every linked
+	// function.
 	t.Run("no code of the archived bolt", func(t *testing.T) {
 		program, err := os.ReadFile(root + "/usr/bin/picket")
 		if err != nil {
@@ -92,7 +94,8 @@ func TestPolicy(t *testing.T) {
 		}
 	})
 
-	// Later, in another directory, by somebody with other settings; and on a machine of another name where that can be had.
+	// Build again at a later time, in another directory, with different settings and, if possible, under
+	// another host name.
 	t.Run("the same bytes", func(t *testing.T) {
 		if exec.Command("git", "rev-parse", "HEAD").Run() != nil {
 			t.Skip("the time of a package is that of its commit: this is no clone")

@@ -19,15 +19,16 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// The pages of the manual whose commands the tests run.
+// These are the pages of the manual whose commands the tests run.
 const (
 	quickStartPage = "../../docs/tutorials/quick-start.md"
 	postgreSQLPage = "../../docs/tutorials/postgresql.md"
 	fencingPage    = "../../docs/how-to/fencing.md"
 )
 
-// BenchmarkSetup goes from three clean machines to a load balancer that survives a pulled cord, by typing what a manual
-// says. The time is that of the machines, one after the other; that of the fingers is up to the characters.
+// BenchmarkSetup follows each product's guide to turn three fresh machines into a load balancer that survives a
+// power cut. The reported time is that of the commands, run on one machine after another. The character count
+// indicates the time spent typing.
 func BenchmarkSetup(b *testing.B) {
 	for _, name := range []string{"picket", "keepalived", "pcs"} {
 		b.Run(name, func(b *testing.B) {
@@ -53,14 +54,15 @@ func BenchmarkSetup(b *testing.B) {
 	}
 }
 
-// copyPackages puts the packages where the administrator logs in.
+// copyPackages copies the packages to root's home directory on every machine.
 func (s *lab) copyPackages() {
 	for _, n := range s.nodes {
 		n.mustRun("cp", "-r", "/packages/.", "/root")
 	}
 }
 
-// measureFailover cuts the power of the machine that serves, and returns how long it is until another one does.
+// measureFailover cuts the power of the machine that serves the virtual IP, and returns the time until another
+// one serves it.
 func (s *lab) measureFailover() time.Duration {
 	owner := s.awaitServer("")
 	began := time.Now()
@@ -69,12 +71,15 @@ func (s *lab) measureFailover() time.Duration {
 	return time.Since(began)
 }
 
-// newTestLab is machines with the packages at hand; nil where the test is played by another process.
+// newTestLab builds the packages and boots fresh machines that have a copy of them. It reruns the test in a
+// child process with its own mount namespace. In the parent process it returns nil, and the caller must then
+// return.
 func newTestLab(t *testing.T, names []string) *lab {
 	if os.Getuid() != 0 {
 		t.Skip("a Debian in namespaces takes root")
 	}
-	if !testns.ReexecTest(t, unix.CLONE_NEWNS) { // for the mounts that outlive a machine
+	// The mounts for the machines' disks, which survive reboots, need a private namespace.
+	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return nil
 	}
 	dir := t.TempDir()
@@ -91,8 +96,8 @@ func newTestLab(t *testing.T, names []string) *lab {
 	return s
 }
 
-// TestQuickStartAndExamples follows the quick start and the fencing guide on three clean machines, and applies the examples to the
-// resulting cluster.
+// TestQuickStartAndExamples follows the quick start and the fencing guide on three fresh machines, and applies
+// the examples to the resulting cluster.
 func TestQuickStartAndExamples(t *testing.T) {
 	s := newTestLab(t, nodeNames)
 	if s == nil {
@@ -105,8 +110,8 @@ func TestQuickStartAndExamples(t *testing.T) {
 	s.testSharedDiskDatabase()
 }
 
-// testQuickStart builds the cluster. It also checks that each picket command suggests the next one, and that the last one
-// suggests a failover test.
+// testQuickStart builds the cluster. It also checks that each picket command suggests the next one, and that
+// the last one suggests a failover test.
 func (s *lab) testQuickStart() {
 	began, hint := time.Now(), ""
 	for _, st := range readSteps(s.tb, quickStartPage, "Build the cluster") {
@@ -137,15 +142,15 @@ func (s *lab) testQuickStart() {
 	s.runSteps(step{nodes: []string{"node3"}, command: "picket doctor", body: []string{"0 bad", "no fence device is needed", "needs no watchdog"}})
 }
 
-// powerOnAndRejoin switches a machine on, and waits until the cluster has it again.
+// powerOnAndRejoin powers a machine on and waits until it is online in the cluster.
 func (s *lab) powerOnAndRejoin(name string) {
 	s.powerOn(name)
 	s.nodes[name].awaitOutput("source   the leader", "picket status")
 	s.nodes["node3"].awaitOutput("online", "picket status | grep '^"+name+" *member'")
 }
 
-// testRepeatedFailover repeats the failover test of the quick start often enough to quarantine a node, and checks that only the last
-// step of that test prevents the quarantine.
+// testRepeatedFailover repeats the failover test of the quick start often enough to quarantine a node, and
+// checks that only the last step of that test prevents the quarantine.
 func (s *lab) testRepeatedFailover() {
 	list := readSteps(s.tb, quickStartPage, "Test the cluster")
 	at := slices.IndexFunc(list, func(st step) bool { return strings.Contains(st.command, "node clear") })
@@ -166,7 +171,8 @@ func (s *lab) testRepeatedFailover() {
 	s.runSteps(list[at])
 }
 
-// testExamples applies each to machines that have haproxy and no more: it is refused, or all of it runs.
+// testExamples applies each example to machines that have only haproxy installed. Each must either be refused
+// or run completely, and load-balancer.yaml must run.
 func (s *lab) testExamples() {
 	files, _ := filepath.Glob("../../examples/*.yaml")
 	for _, file := range files {
@@ -183,7 +189,8 @@ func (s *lab) testExamples() {
 	}
 }
 
-// awaitAllGroupsRunning waits until all is well, and returns the owner of the first group.
+// awaitAllGroupsRunning waits until the cluster is healthy and all groups run, and returns the owner of the
+// first group.
 func (s *lab) awaitAllGroupsRunning() (owner string) {
 	s.tb.Helper()
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
@@ -200,7 +207,8 @@ func (s *lab) awaitAllGroupsRunning() (owner string) {
 	}
 }
 
-// testSharedDiskDatabase does what the head of postgresql.yaml says. A row that was written outlives the machine that wrote it.
+// testSharedDiskDatabase follows the instructions at the top of examples/postgresql.yaml, and checks that a row
+// survives the crash of the machine that wrote it.
 func (s *lab) testSharedDiskDatabase() {
 	image := filepath.Join(s.tb.TempDir(), "disk")
 	out, err := exec.Command("sh", "-c", `truncate -s 512M "$0" && losetup --find --show "$0"`, image).CombinedOutput()
@@ -221,8 +229,9 @@ func (s *lab) testSharedDiskDatabase() {
 	s.nodes["node3"].awaitOutput("still here", "PGPASSWORD=p PGCONNECT_TIMEOUT=2 psql -h 192.168.60.201 -U postgres -tc 'select c from t'")
 }
 
-// TestReplicatedDatabase does what postgresql-replicated.yaml says, under systemd and with the daemon confined. A row
-// outlives a move, a power cut and a reboot, and systemd starts no primary.
+// TestReplicatedDatabase follows the instructions in examples/postgresql-replicated.yaml, under systemd and
+// with a confined daemon. It checks that rows survive a switchover, a power cut and a reboot, and that systemd
+// never starts a server as a primary.
 func TestReplicatedDatabase(t *testing.T) {
 	s := newTestLab(t, nodeNames)
 	if s == nil {

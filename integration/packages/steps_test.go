@@ -18,16 +18,18 @@ import (
 	"github.com/picket-ha/picket/integration/terminal"
 )
 
-// step is a command of a page, and the lines below it: what it prints, or after vi the file.
+// step is a command from the documentation.
 type step struct {
 	nodes   []string
 	command string
-	body    []string
+	// the lines below the command: its expected output or, for vi, the file's contents
+	body []string
 }
 
 var promptLine = regexp.MustCompile(`^(?:    |#   )(all|both|node[1-3])# (.*)$`)
 
-// readSteps reads the commands of a page, or of the comments of an example. heading picks one chapter, "" all.
+// readSteps returns the commands in a Markdown page or in the comments of an example. It reads only the section
+// under heading, or the whole file if heading is empty.
 func readSteps(tb testing.TB, file, heading string) []step {
 	tb.Helper()
 	b, err := os.ReadFile(file)
@@ -62,25 +64,27 @@ func readSteps(tb testing.TB, file, heading string) []step {
 	return list
 }
 
-// adminSession is what the administrator of a site has done so far.
+// adminSession tracks what the simulated administrator has typed and seen.
 type adminSession struct {
-	commands   int // on the page
-	lines      int // typed: a command for all machines counts three times
-	characters int // of those, of files and of answers, with each Enter; a token is pasted
+	commands   int // commands on the page
+	lines      int // lines typed; a command counts once for each machine
+	characters int // characters in commands, files and answers, including Enter but not pasted tokens
+	// the latest join token that a command printed
 	token      string
-	lastOutput string // what the last command printed
+	lastOutput string // output of the last command
 }
 
 var (
 	tokenPattern = regexp.MustCompile(`picket1\.\S+`)
-	// polledCommand are commands that are repeated until they print what the page shows.
+	// polledCommand matches the commands that are repeated until they print what the page shows.
 	polledCommand = regexp.MustCompile(`^(picket status|pcs status|curl )`)
-	// questions are those that commands ask, at the end of what they have printed.
+	// These patterns match the interactive prompts at the end of a command's output.
 	confirmPrompt, passwordPrompt, tokenPrompt = regexp.MustCompile(`\[Y/n\] $`), regexp.MustCompile(`(?i)(password:|BMC of \w+:.*) $`),
 		regexp.MustCompile(`\(input is hidden\): $`)
 )
 
-// runSteps types steps. Each must succeed, and print what the page shows below it.
+// runSteps runs each step at a terminal. The command must succeed and print the lines that the page shows below
+// it.
 func (s *lab) runSteps(list ...step) {
 	s.tb.Helper()
 	for _, st := range list {
@@ -115,7 +119,8 @@ func (s *lab) runSteps(list ...step) {
 
 func collapseSpaces(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// runAtTerminal runs a command at a terminal of a machine, and answers its questions.
+// runAtTerminal runs a command in a pseudo-terminal on the named machine, answers its prompts, and stores its
+// output in s.lastOutput.
 func (s *lab) runAtTerminal(name, command string) error {
 	ctx, cancel := context.WithTimeout(s.tb.Context(), 10*time.Minute)
 	defer cancel()
@@ -130,7 +135,7 @@ func (s *lab) runAtTerminal(name, command string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	_ = screen.Close() // reading ends when the command has closed it, too
+	_ = screen.Close() // Close this copy, so that reading ends when the command closes its own.
 	var output []byte
 	for buf, answered := make([]byte, 4096), 0; ; {
 		n, err := keys.Read(buf)

@@ -13,15 +13,16 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// twoNodeCluster is a site of two machines with a database, and what its client was told to be safe.
+// twoNodeCluster is a lab with a two-node database cluster. It tracks the rows that were acknowledged to the
+// client.
 type twoNodeCluster struct {
 	*lab
 	lastRow      int
 	acknowledged []int
 }
 
-// TestTwoMachines follows docs/tutorials/postgresql.md. No acknowledged row is lost by a power cut or
-// a reboot, and the machine with the older data never serves.
+// TestTwoMachines follows docs/tutorials/postgresql.md. It checks that a power cut or a reboot loses no
+// acknowledged row, and that the machine with the older data never serves.
 func TestTwoMachines(t *testing.T) {
 	s := newTestLab(t, nodeNames[:2])
 	if s == nil {
@@ -42,7 +43,8 @@ func TestTwoMachines(t *testing.T) {
 	_ = node2.PowerOff()
 	s.powerOn("node1")
 	node1.awaitOutput("OTHER_WENT_ON", "picket status")
-	for end := time.Now().Add(45 * time.Second); time.Now().Before(end); time.Sleep(time.Second) { // longer than initial_dead
+	// This is longer than initial_dead.
+	for end := time.Now().Add(45 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
 		role, _ := node1.tryRun("su", "postgres", "-c", "psql -Atc 'select pg_is_in_recovery()'")
 		if role == "f\n" || strings.Contains(node1.mustRun("ip", "address"), "192.168.60.201") {
 			t.Fatal("node1 serves from its old data")
@@ -63,7 +65,7 @@ func TestTwoMachines(t *testing.T) {
 	}
 }
 
-// awaitHealthy waits until either machine may be lost, and the database runs on that one.
+// awaitHealthy waits until the database runs on owner and the cluster would survive the loss of either node.
 func (p *twoNodeCluster) awaitHealthy(owner string) {
 	p.tb.Helper()
 	p.runSteps(step{nodes: []string{owner}, command: "picket status", body: []string{
@@ -71,21 +73,23 @@ func (p *twoNodeCluster) awaitHealthy(owner string) {
 	}})
 }
 
-// reboot shuts a machine down in order, and boots it. Its BMC says all the while that it is on.
+// reboot shuts a machine down gracefully and boots it again. Its BMC reports throughout that the power is on.
 func (p *twoNodeCluster) reboot(name string) {
 	n := p.nodes[name]
-	_, _ = n.tryRun("systemctl", "reboot") // which may end before it answers
+	_, _ = n.tryRun("systemctl", "reboot") // The shutdown may kill the command.
 	wait.Until(p.tb, 3*time.Minute, name+" is down", func() bool { _, err := n.tryRun("true"); return err != nil })
 	n.kill()
 	p.powerOn(name)
 }
 
-// query asks the database at the service address.
+// query runs an SQL statement on node n against the database at the virtual IP. The timeout has the syntax of
+// timeout(1).
 func (n *node) query(timeout, sql string) (string, error) {
 	return n.tryRun("env", "PGPASSWORD=p", "timeout", timeout, "psql", "-h", "192.168.60.201", "-U", "postgres", "-Atc", sql)
 }
 
-// writeRowsDuring has a client on a machine write numbered rows before, while and after something happens.
+// writeRowsDuring writes numbered rows from the node client before, during and after the call of event. It
+// checks that writes resume and that no acknowledged row is lost.
 func (p *twoNodeCluster) writeRowsDuring(client *node, what string, event func()) {
 	p.tb.Helper()
 	var (

@@ -15,7 +15,8 @@ const (
 	packagedUnit = "/usr/lib/systemd/system/picket.service"
 )
 
-// buildOldPackage makes the deb of 0.1.0 from the history, by its own Makefile.
+// buildOldPackage builds the deb of version 0.1.0 from the Git history, with that version's Makefile, and
+// returns its file name in dir.
 func buildOldPackage(t *testing.T, dir string) (deb string) {
 	t.Helper()
 	source := t.TempDir()
@@ -34,13 +35,15 @@ func buildOldPackage(t *testing.T, dir string) (deb string) {
 	return filepath.Base(debs[0])
 }
 
-// runningNode is a node whose service address is watched.
+// runningNode is a single-node cluster whose address changes are recorded in /run/watch.
 type runningNode struct {
 	machine
+	// the daemon's pid, as printed by systemctl
 	pid string
 }
 
-// startCluster makes a cluster with the picket at program.
+// startCluster creates a single-node cluster on m with the picket binary program, and waits until its virtual
+// IP is up.
 func startCluster(m machine, program string) runningNode {
 	m.t.Helper()
 	m.mustRun(program, "init", "--name", "node1", "--link", "eth0=192.168.60.11", "--cluster", "demo")
@@ -51,7 +54,8 @@ func startCluster(m machine, program string) runningNode {
 	return runningNode{m, m.mustRun("systemctl", "show", "-P", "MainPID", "picket")}
 }
 
-// assertRunsUnder wants version 9.0.0 in the process from before, enabled, under a unit file, and its service untouched.
+// assertRunsUnder checks that the original process now runs version 9.0.0, that picket is enabled with the unit
+// file at unit, and that the virtual IP was never removed.
 func (s runningNode) assertRunsUnder(unit string) {
 	s.t.Helper()
 	s.awaitOutput(`"version":"9.0.0"`, "picket status --json | tr -d ' '")
@@ -71,7 +75,8 @@ func (s runningNode) assertRunsUnder(unit string) {
 	}
 }
 
-// assertOnlyPackagedUnits wants nothing of picket's in /etc that no package owns, and a node that starts by that.
+// assertOnlyPackagedUnits checks that the daemon runs under the packaged unit, that no copies remain in /etc,
+// and that the node starts through that unit.
 func (s runningNode) assertOnlyPackagedUnits() {
 	s.t.Helper()
 	s.assertRunsUnder(packagedUnit)
@@ -84,6 +89,8 @@ func (s runningNode) assertOnlyPackagedUnits() {
 	s.awaitOutput("running", "picket status | grep web")
 }
 
+// assertNoUnitCopies checks that /etc has no copies of picket's units, and that the package's configuration
+// files are unmodified.
 func assertNoUnitCopies(m machine) {
 	m.t.Helper()
 	if got := m.mustRun("find", "/etc", "-type", "f", "-name", "picket*"); got != "/etc/needrestart/conf.d/picket.conf\n" {
@@ -92,7 +99,7 @@ func assertNoUnitCopies(m machine) {
 	m.mustRun("sh", "-c", `dpkg-query -W -f '${Conffiles}\n' picket | while read -r file sum; do echo "$sum  $file"; done | md5sum --check`)
 }
 
-// runRemedy does what a message says after some words, up to the end of its line.
+// runRemedy runs the shell command that follows the text after in message, up to the end of the line.
 func (s runningNode) runRemedy(message, after string) {
 	s.t.Helper()
 	_, remedy, found := strings.Cut(message, after)
@@ -103,7 +110,8 @@ func (s runningNode) runRemedy(message, after string) {
 	s.mustRun("sh", "-c", remedy)
 }
 
-// TestUnitsAfterUpgrade begins with each way in which a node can have got its unit, and ends under the package's.
+// TestUnitsAfterUpgrade checks that an upgraded node ends up with the packaged systemd unit, however it
+// obtained its previous unit.
 func TestUnitsAfterUpgrade(t *testing.T) {
 	dir := t.TempDir()
 	deb, _ := buildPackages(t, dir, "9.0.0")
@@ -159,7 +167,8 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 		m := bootMachine(t, tree, dir, 1)
 		copyProgram(m, old, "/usr/local/bin/picket")
 		s := startCluster(m, "/usr/local/bin/picket")
-		m.mustRun("sed", "-i", "1d", "/etc/needrestart/conf.d/picket.conf") // other versions had other comments
+		// Imitate another version, whose file had different comments.
+		m.mustRun("sed", "-i", "1d", "/etc/needrestart/conf.d/picket.conf")
 
 		copyProgram(m, next, "/root/picket")
 		before := m.mustRun("cat", copiedUnit)

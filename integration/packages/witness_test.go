@@ -17,12 +17,13 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestWitness makes a clean Debian a witness with one command. A vote outlasts SIGKILL and an upgrade, and no restore.
+// TestWitness checks that one command turns a fresh Debian system into a witness server. A vote must survive
+// SIGKILL and a package upgrade, but must be discarded when its file is restored from a backup.
 func TestWitness(t *testing.T) {
 	dir := t.TempDir()
 	deb, _ := buildPackages(t, dir, "9.0.0")
 	m := bootMachine(t, minimalDebian(t), dir, 1)
-	m.mustRun("ln", "-s", "pts/ptmx", "/dev/ptmx") // as any machine has: PrivateDevices= needs it
+	m.mustRun("ln", "-s", "pts/ptmx", "/dev/ptmx") // A real machine has this device, and PrivateDevices= requires it.
 	m.mustRun("dpkg", "-i", "/packages/"+deb)
 	m.awaitOutput("no witness server is running", "picket witness")
 	output := m.mustRun("picket", "witness", "add", "shop")
@@ -76,7 +77,7 @@ func TestWitness(t *testing.T) {
 	m.awaitOutput("votes of this witness server were kept", "dpkg -P picket")
 }
 
-// newWitnessClient is the store of the only node of a new cluster.
+// newWitnessClient returns a client of the witness server with the identity of the only node of a new cluster.
 func newWitnessClient(t *testing.T, at witness.Address) vote.Store {
 	ca, err1 := pki.NewCluster("demo", time.Now())
 	key, request, err2 := pki.NewNodeKey("node1")
@@ -94,7 +95,8 @@ func newWitnessClient(t *testing.T, at witness.Address) vote.Store {
 	return s
 }
 
-// enterNetworkNamespace puts the test's goroutine into the network of a machine. Its thread ends with it.
+// enterNetworkNamespace moves the calling goroutine into a machine's network namespace. The goroutine stays
+// locked to its thread, which therefore exits with it.
 func enterNetworkNamespace(t *testing.T, m machine) {
 	runtime.LockOSThread()
 	ns, err := netns.GetFromPid(m.pid)

@@ -38,7 +38,7 @@ func TestCallMux(t *testing.T) {
 	}
 	defer func() {
 		if recover() == nil {
-			t.Error("two packages may answer the same call")
+			t.Error("a duplicate registration did not panic")
 		}
 	}()
 	calls.Handle("report", nil)
@@ -58,7 +58,7 @@ func TestErrorsForOperators(t *testing.T) {
 	}
 	if cluster.IsNoLeader(cluster.ProposalError(context.DeadlineExceeded)) ||
 		!cluster.IsNoLeader(cluster.ProposalError(errors.New("lost"))) {
-		t.Error("what may still happen is told apart from what did not")
+		t.Error("ProposalError confuses an unknown outcome with NoLeader")
 	}
 	if _, err := (&clustertest.Cluster{Name: "node1"}).Propose(t.Context(), state.KeyRotate{}); !cluster.IsNoLeader(err) {
 		t.Errorf("a follower proposes: %v", err)
@@ -73,7 +73,7 @@ func TestEvery(t *testing.T) {
 		defer cancel()
 		began, turns := time.Now(), 0
 		if err := cluster.Every(ctx, time.Second, func() { turns++ }); err != nil || turns != 3 {
-			t.Errorf("%d turns in %v, %v", turns, time.Since(began), err)
+			t.Errorf("%d calls in %v, %v", turns, time.Since(began), err)
 		}
 	})
 }
@@ -131,9 +131,9 @@ func TestLifecycle(t *testing.T) {
 	}
 	l.Go("links", func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
 	if err := l.Stop(); err == nil || err.Error() != "stop log: broken" || !slices.Equal(order, []string{"socket", "log"}) {
-		t.Errorf("%v, ended in the order %v", err, order)
+		t.Errorf("%v, stopped in the order %v", err, order)
 	}
 	if err := l.Stop(); err != nil || len(order) != 2 || len(failed) != 0 {
-		t.Errorf("a second end: %v, %v", err, order)
+		t.Errorf("second Stop: %v, %v", err, order)
 	}
 }

@@ -28,10 +28,10 @@ func TestChooseSuccessor(t *testing.T) {
 		b, c heartbeat.Beat
 		want ids.Node
 	}{
-		"both miss it: who owns nothing":        {beat("b", 50, "a"), beat("c", 50, "a"), "c"},
-		"both miss it: who has the newest word": {beat("b", 51, "a"), beat("c", 50, "a"), "b"},
-		"one misses it":                         {beat("b", 50, "a"), beat("c", 50), ""},
-		"they miss each other, too":             {beat("b", 50, "a", "c"), beat("c", 50, "a", "b"), ""},
+		"both lost the leader: the idle node wins":   {beat("b", 50, "a"), beat("c", 50, "a"), "c"},
+		"both lost the leader: the longest log wins": {beat("b", 51, "a"), beat("c", 50, "a"), "b"},
+		"only one lost the leader":                   {beat("b", 50, "a"), beat("c", 50), ""},
+		"they also lost each other":                  {beat("b", 50, "a", "c"), beat("c", 50, "a", "b"), ""},
 		"one leaves": {beat("b", 50, "a"), heartbeat.Beat{From: "c", LastIndex: 50, Silent: []ids.Node{"a"},
 			Leaving: true}, ""},
 	} {
@@ -79,7 +79,7 @@ func TestCampaignsOncePerTerm(t *testing.T) {
 			s.ObserveHeartbeat(heartbeat.Beat{From: "c", LastIndex: 5, Silent: []ids.Node{"a"}})
 			s.MaybeCampaign()
 			if r.campaigns != want {
-				t.Errorf("%s: it stood %d times", what, r.campaigns)
+				t.Errorf("%s: campaigned %d times", what, r.campaigns)
 			}
 		}
 		s.ObserveHeartbeat(heartbeat.Beat{From: "c"})
@@ -104,7 +104,7 @@ func TestAddPresumedResponsive(t *testing.T) {
 		want := func(what string, want ...ids.Node) {
 			t.Helper()
 			if got := s.AddPresumedResponsive(nil); !slices.Equal(got, want) {
-				t.Errorf("%s: %v answer, want %v", what, got, want)
+				t.Errorf("%s: responsive peers are %v, want %v", what, got, want)
 			}
 		}
 		s.ObserveHeartbeat(heartbeat.Beat{From: "c"})

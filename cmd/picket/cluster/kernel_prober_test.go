@@ -57,7 +57,7 @@ func TestKernelProber(t *testing.T) {
 				stop()
 				synctest.Wait()
 				if !slices.Equal(reported, c.want) || probes != len(c.finds) {
-					t.Errorf("told %+v after %d questions, want %+v after %d", reported, probes, c.want, len(c.finds))
+					t.Errorf("reported %+v after %d probes, want %+v after %d", reported, probes, c.want, len(c.finds))
 				}
 				if last := len(c.want) > 0 && c.want[len(c.want)-1].Is; k.IsRefusing(peer) != last {
 					t.Errorf("refuses: %t", k.IsRefusing(peer))
@@ -74,7 +74,7 @@ func TestKernelProberIgnoresStaleResult(t *testing.T) {
 		k := NewKernelProber(KernelProberOptions{
 			Refused: func(ids.Node) (bool, time.Duration) { return true, 0 },
 			Within:  func() time.Duration { return time.Minute },
-			Tell:    func(e core.ConnectionRefused) { t.Errorf("told %+v", e) },
+			Tell:    func(e core.ConnectionRefused) { t.Errorf("reported %+v", e) },
 			Answers: func(context.Context, ids.Node) ([]mesh.ProbeResult, error) {
 				time.Sleep(time.Second)
 				return []mesh.ProbeResult{{Connected: true}}, nil

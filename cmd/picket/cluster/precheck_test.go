@@ -29,10 +29,10 @@ func TestPrecheck(t *testing.T) {
 	}
 	var refused *driver.RefusedError
 	if _, err := m.Precheck(note("b")); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedInvariant || len(refusals) != 1 {
-		t.Fatalf("a second note behind the first: %v, told %v", err, refusals)
+		t.Fatalf("a second note behind the first: %v, refusals %v", err, refusals)
 	}
 	if _, err := m.Precheck(note("c")); err == nil {
-		t.Error("the first one is under way still")
+		t.Error("a second note was accepted while the first is still in flight")
 	}
 	first() // the first entry is now known to have been lost
 	second, err := m.Precheck(note("d"))
@@ -42,13 +42,13 @@ func TestPrecheck(t *testing.T) {
 	m.Apply(5, 1, note("d"))
 	second()
 	if _, err := m.Precheck(note("e")); err == nil {
-		t.Error("a second note on the newest state")
+		t.Error("a second note was accepted after the first was applied")
 	}
 	if _, err := m.Precheck(encodeEntry(t, state.Raise{To: 7})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedOlder {
 		t.Errorf("a format that the node has not declared: %v", err)
 	}
 	m.Apply(6, 1, encodeEntry(t, state.NodeUp{Node: "node1", Boot: "b", Session: 9, Version: state.VersionWithFormat("9.0.0")}))
 	if _, err := m.Precheck(encodeEntry(t, state.Lapse{Group: "web"})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedNotFinal {
-		t.Errorf("a command that the version to which the node may go back does not know: %v", err)
+		t.Errorf("a command that would prevent a downgrade: %v", err)
 	}
 }

@@ -51,7 +51,7 @@ func TestStateMachine(t *testing.T) {
 		t.Errorf("result %+v", r)
 	}
 	if len(*applied) != 2 || (*applied)[0].Index != 3 || (*applied)[1].Index != 5 || (*applied)[1].State.Index != 5 {
-		t.Errorf("handed on: %+v", *applied)
+		t.Errorf("applied: %+v", *applied)
 	}
 	// A state that has been read must not change when later entries are applied.
 	before := m.State()
@@ -91,7 +91,7 @@ func TestUndecodableEntryPanics(t *testing.T) {
 					t.Errorf("panic %q", v)
 				}
 				if len(*applied) != 0 || m.State().Index != 0 {
-					t.Error("it was applied all the same")
+					t.Error("the entry was applied")
 				}
 			}()
 			m.Apply(7, 1, data)
@@ -111,7 +111,7 @@ func TestBrokenSnapshot(t *testing.T) {
 	*changed = 0
 	for name, data := range map[string][]byte{"nothing": nil, "noise": []byte("noise"), "cut": snap[:len(snap)/2], "longer": append(append([]byte(nil), snap...), "{}"...)} {
 		if err := m.Restore(data); err == nil {
-			t.Errorf("%s was taken for a snapshot", name)
+			t.Errorf("%s was accepted as a snapshot", name)
 		}
 	}
 	if now := m.State(); now.Digest() != was.Digest() || *restored != 0 || *changed != 0 {

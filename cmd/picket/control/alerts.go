@@ -15,7 +15,8 @@ type Alerts struct {
 
 // AlertTarget is a destination for alerts, with the outcome of the latest delivery to it.
 type AlertTarget struct {
-	Target string `json:"target"` // Target identifies the destination, for example "mail:admin@example.org".
+	// Target identifies the destination, for example "mail:admin@example.org".
+	Target string `json:"target"`
 	// Severity is the lowest severity that the target receives.
 	Severity string `json:"severity"`
 	// Groups restricts the target to alerts about these resource groups. If it is empty, all groups are
@@ -43,7 +44,8 @@ type AlertMessage struct {
 	Well bool `json:"well,omitempty"`
 	// Items lists what the alert reports.
 	Items []AlertItem `json:"items"`
-	More  int         `json:"more,omitempty"` // More is the number of items that were omitted from Items.
+	// More is the number of items that were omitted from Items.
+	More int `json:"more,omitempty"`
 	// Deliveries gives the delivery state for each target of the alert.
 	Deliveries []AlertDelivery `json:"deliveries"`
 }
@@ -68,10 +70,12 @@ type AlertItem struct {
 type AlertDelivery struct {
 	// Target identifies the destination, as in [AlertTarget].
 	Target string `json:"target"`
-	State  string `json:"state"` // State is "waits" (not delivered yet), "sent" or "given-up".
+	// State is "waits" (not delivered yet), "sent" or "given-up".
+	State string `json:"state"`
 	// Time is when State was recorded, or the zero time if nothing has been recorded yet.
 	Time time.Time `json:"time,omitzero"`
-	Node string    `json:"node,omitempty"` // Node is the node that sent the alert.
+	// Node is the node that sent the alert.
+	Node string `json:"node,omitempty"`
 	// Text explains State.
 	Text string `json:"text,omitempty"`
 }

@@ -126,7 +126,7 @@ func TestRoutes(t *testing.T) {
 		t.Errorf("why: %v", err)
 	}
 	if _, err := c.Why(ctx, ""); ExitCode(err) != ExitUsage {
-		t.Errorf("why of nothing: %v", err)
+		t.Errorf("Why with an empty subject: %v", err)
 	}
 	if h, err := c.FenceHistory(ctx); err != nil || h == nil {
 		t.Errorf("history %v %v", h, err)
@@ -149,7 +149,7 @@ func TestRoutes(t *testing.T) {
 		t.Errorf("config history: %v %v", list, err)
 	}
 	if _, err := c.Config(ctx, 9); ExitCode(err) != ExitRefused {
-		t.Errorf("a revision that is not there: %v", err)
+		t.Errorf("unknown revision: %v", err)
 	}
 	if s, err := c.Config(ctx, 0); err != nil || s.Source != "cluster: prod\n" {
 		t.Errorf("config %v %v", s, err)
@@ -179,7 +179,7 @@ func TestErrorsReachClient(t *testing.T) {
 		backendErr = tc.give
 		_, err := c.Operate(context.Background(), Operation{Kind: "fence", Node: "n"})
 		if ExitCode(err) != tc.exit || !strings.Contains(err.Error(), tc.text) {
-			t.Errorf("%v crossed as %v, exit %d", tc.give, err, ExitCode(err))
+			t.Errorf("%v reached the client as %v, exit %d", tc.give, err, ExitCode(err))
 		}
 	}
 }
@@ -447,13 +447,13 @@ func TestListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Listen(link, "root", discardLogger()); err == nil {
-		t.Error("over a symbolic link")
+		t.Error("Listen replaced a symbolic link")
 	}
 	if b, _ := os.ReadFile(file); string(b) != "precious" {
 		t.Error("the file was touched")
 	}
 	if _, err := Listen(filepath.Join(dir, strings.Repeat("x", 120)), "root", discardLogger()); err == nil {
-		t.Error("a path that is too long")
+		t.Error("Listen accepted a path that is too long")
 	}
 
 	path := filepath.Join(dir, "run", "p.sock")
@@ -477,7 +477,7 @@ func TestListen(t *testing.T) {
 		t.Fatalf("over a stale socket: %v", err)
 	}
 	if strings.Count(buf.String(), "level=WARN") != 1 || !strings.Contains(buf.String(), "groupadd") {
-		t.Errorf("a missing group is said once: %q", buf.String())
+		t.Errorf("want one warning about the missing group: %q", buf.String())
 	}
 	if es, _ := os.ReadDir(filepath.Dir(path)); len(es) != 1 {
 		t.Errorf("left behind: %v", es)

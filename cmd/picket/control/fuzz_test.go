@@ -21,7 +21,7 @@ func FuzzOperate(f *testing.F) {
 		r := httptest.NewRequest("POST", "/v1/operate", bytes.NewReader(body))
 		s.handleOperate(w, r.WithContext(context.WithValue(r.Context(), connKey{}, &limitedConn[Peer]{listener: &limitedListener[Peer]{}, client: Peer{Known: true}})))
 		if !json.Valid(w.Body.Bytes()) {
-			t.Fatalf("the answer is no JSON: %q", w.Body.String())
+			t.Fatalf("the response is not valid JSON: %q", w.Body.String())
 		}
 	})
 }
@@ -44,7 +44,7 @@ func FuzzAnswers(f *testing.F) {
 				continue
 			}
 			if _, err := json.Marshal(into); err != nil {
-				t.Fatalf("read %q, and cannot be written: %v", body, err)
+				t.Fatalf("decoded %q, but cannot encode it: %v", body, err)
 			}
 		}
 	})

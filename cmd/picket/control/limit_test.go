@@ -128,7 +128,7 @@ func TestLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	srv := &http.Server{
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "well") }),
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }),
 	}
 	go func() { _ = srv.Serve(Limit(ln, 4)) }()
 	defer srv.Close()
@@ -172,6 +172,6 @@ func TestREADMELimits(t *testing.T) {
 		t.Errorf("a reason at the limit: %v", err)
 	}
 	if err := (Operation{Kind: "fence", Node: "n", Reason: strings.Repeat("r", MaxReason+1)}).Check(); err == nil {
-		t.Error("a reason beyond the limit is taken")
+		t.Error("a reason beyond the limit was accepted")
 	}
 }

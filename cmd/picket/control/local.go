@@ -47,20 +47,23 @@ type LocalSocket struct {
 	// Addr is the node's address on the link.
 	Addr string `json:"addr"`
 	// Open is true if the socket is open.
-	Open    bool   `json:"open"`
-	Problem string `json:"problem,omitempty"` // Problem explains why the socket is not open.
+	Open bool `json:"open"`
+	// Problem explains why the socket is not open.
+	Problem string `json:"problem,omitempty"`
 	// Sent counts the heartbeats that were sent.
 	Sent uint64 `json:"sent"`
 	// SendErrors counts the sends that failed.
 	SendErrors uint64 `json:"send_errors"`
-	MTU        int    `json:"mtu"` // MTU is the MTU of the interface in bytes, or 0 if it is unknown.
+	// MTU is the MTU of the interface in bytes, or 0 if it is unknown.
+	MTU int `json:"mtu"`
 }
 
 // LocalPath describes one link to another node, as seen from both ends.
 type LocalPath struct {
 	// Peer is the node at the other end.
-	Peer      string `json:"peer"`
-	Interface string `json:"interface"` // Interface is the network interface of the responding node.
+	Peer string `json:"peer"`
+	// Interface is the network interface of the responding node.
+	Interface string `json:"interface"`
 	// State is "up", "late" or "dead", depending on whether the peer's heartbeats arrive on this link.
 	State string `json:"state"`
 	// AgeMS is the age of the peer's newest heartbeat in milliseconds, or -1 if none has arrived.
@@ -72,7 +75,8 @@ type LocalPath struct {
 	// Back is the state of the opposite direction as the peer reports it: "up", "late" or "dead". It is empty
 	// if the peer's report is missing, or is older than the time after which a link counts as lost.
 	Back string `json:"back"`
-	MTU  int    `json:"peer_mtu"` // MTU is the MTU of the peer's interface, or 0 if it is unknown.
+	// MTU is the MTU of the peer's interface, or 0 if it is unknown.
+	MTU int `json:"peer_mtu"`
 }
 
 // LocalPeer is the result of querying another node while serving GET /v1/local.
@@ -93,9 +97,12 @@ type LocalPeer struct {
 
 // LocalPassword describes a BMC password that a node may need and cannot read.
 type LocalPassword struct {
-	Node    string `json:"node"`    // Node is the node that the fence device powers off.
-	Device  string `json:"device"`  // Device is the name of the fence device.
-	Problem string `json:"problem"` // Problem explains the failure. It never includes any of the file's content.
+	// Node is the node that the fence device powers off.
+	Node string `json:"node"`
+	// Device is the name of the fence device.
+	Device string `json:"device"`
+	// Problem explains the failure. It never includes any of the file's content.
+	Problem string `json:"problem"`
 }
 
 // LocalWatchdog describes the machine's watchdog as the daemon sees it. All durations are in milliseconds.
@@ -127,28 +134,37 @@ type LocalWatchdog struct {
 	// it. It is 0 while the node has not declared a watchdog to the cluster.
 	BoundMS int64 `json:"bound_ms"`
 	// Nowayout is true if the watchdog cannot be disarmed once it is running.
-	Nowayout bool  `json:"nowayout"`
-	Held     bool  `json:"held"`   // Held is true if PID 1 keeps a duplicate of the device's file descriptor.
-	FedMS    int64 `json:"fed_ms"` // FedMS is the time since the last feed, or 0 while the device is not open.
+	Nowayout bool `json:"nowayout"`
+	// Held is true if PID 1 keeps a duplicate of the device's file descriptor.
+	Held bool `json:"held"`
+	// FedMS is the time since the last feed, or 0 while the device is not open.
+	FedMS int64 `json:"fed_ms"`
 	// Feeds counts how often the watchdog has been fed.
-	Feeds    uint64 `json:"feeds"`
-	Failures uint64 `json:"failures"` // Failures counts the writes to the device that failed.
+	Feeds uint64 `json:"feeds"`
+	// Failures counts the writes to the device that failed.
+	Failures uint64 `json:"failures"`
 	// SlowestMS is the duration of the slowest write to the device.
-	SlowestMS int64  `json:"slowest_ms"`
-	Error     string `json:"error,omitempty"` // Error explains why the watchdog cannot be used.
+	SlowestMS int64 `json:"slowest_ms"`
+	// Error explains why the watchdog cannot be used.
+	Error string `json:"error,omitempty"`
 	// Doubts lists the reason codes for not accepting the watchdog as evidence that the node is down.
 	Doubts []string `json:"doubts"`
 }
 
 // LocalRealtime describes how the kernel schedules the daemon and whether the daemon's memory is locked.
 type LocalRealtime struct {
-	Wanted bool `json:"wanted"` // Wanted is true if the node configuration has "realtime: auto".
+	// Wanted is true if the node configuration has "realtime: auto".
+	Wanted bool `json:"wanted"`
 	// Threads is the number of the daemon's threads.
 	Threads int `json:"threads"`
-	Urgent  int `json:"urgent"` // Urgent is the number of threads that have real-time scheduling.
+	// Urgent is the number of threads that have real-time scheduling.
+	Urgent int `json:"urgent"`
 	// Nice is the daemon's nice value.
-	Nice         int    `json:"nice"`
-	Locked       bool   `json:"locked"`        // Locked is true if the daemon's memory is locked.
-	RTPrioLimit  uint64 `json:"rtprio_limit"`  // RTPrioLimit is the daemon's RLIMIT_RTPRIO.
-	MemlockLimit uint64 `json:"memlock_limit"` // MemlockLimit is the daemon's RLIMIT_MEMLOCK, in bytes.
+	Nice int `json:"nice"`
+	// Locked is true if the daemon's memory is locked.
+	Locked bool `json:"locked"`
+	// RTPrioLimit is the daemon's RLIMIT_RTPRIO.
+	RTPrioLimit uint64 `json:"rtprio_limit"`
+	// MemlockLimit is the daemon's RLIMIT_MEMLOCK, in bytes.
+	MemlockLimit uint64 `json:"memlock_limit"`
 }

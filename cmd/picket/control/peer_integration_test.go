@@ -70,13 +70,13 @@ func TestRoles(t *testing.T) {
 	}
 	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{Operators: operators})
 	if out := runAsUID65533(t, path); !strings.Contains(out, "permission denied for the control socket") {
-		t.Errorf("mode 0660 let a stranger in: %s", out)
+		t.Errorf("mode 0660 admitted a user outside the group: %s", out)
 	}
 	if err := LetIn(path, operators); err != nil {
 		t.Skip("no access control lists here: ", err)
 	}
 	if out := runAsUID65533(t, path); !strings.Contains(out, "permission denied for the control socket") {
-		t.Errorf("the group's list let a stranger in: %s", out)
+		t.Errorf("the ACL admitted a user outside both groups: %s", out)
 	}
 	out := runAsUID65533(t, path, 1, uint32(gid))
 	for _, want := range []string{"read: <nil>", "only root can run fence,", "(uid 65533), an operator in the Unix group games",

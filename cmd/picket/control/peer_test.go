@@ -11,7 +11,7 @@ func TestUserAndGroupLookup(t *testing.T) {
 		t.Errorf("uid 0 is %q", got)
 	}
 	if got := userName(4_000_000_000); got != "user" {
-		t.Errorf("nobody is %q", got)
+		t.Errorf("an unknown uid is %q", got)
 	}
 	for _, name := range []string{"--help", "no such group", ""} {
 		if gid, err := groupID(name); err == nil {

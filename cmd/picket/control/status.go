@@ -236,7 +236,7 @@ type NodeStatus struct {
 	State string `json:"state"`
 	// Mode is "active", "standby", "maintenance" or "quarantined".
 	Mode string `json:"mode"`
-	// Incarnation identifies the node's current membership session by its name, boot and generation.
+	// Incarnation identifies one run of the node's daemon, in the form node/boot/generation.
 	Incarnation string `json:"incarnation"`
 	// BootID identifies the current boot of the node's machine.
 	BootID string `json:"boot_id"`
@@ -263,7 +263,7 @@ type NodeStatus struct {
 	// holds no lease.
 	TickAgeMS *int64 `json:"tick_age_ms,omitempty"`
 	// Behind is the number of Raft log entries that the node lacks. A small number is normal, because entries
-	// are in transit. It is nil if the node has not been heard from.
+	// are in transit. It is nil if the node has not reported its position.
 	Behind *uint64 `json:"behind,omitempty"`
 	// Version is the picket version that the node runs, or "" if it is unknown.
 	Version string `json:"version,omitempty"`
@@ -298,8 +298,9 @@ type PingStatus struct {
 // WatchdogStatus describes the watchdog that a node has declared to the cluster.
 type WatchdogStatus struct {
 	// Device is the path of the watchdog device.
-	Device   string `json:"device"`
-	Identity string `json:"identity"` // Identity is the name that the driver reports.
+	Device string `json:"device"`
+	// Identity is the name that the driver reports.
+	Identity string `json:"identity"`
 	// TimeoutS is the timeout in seconds, as read back from the driver.
 	TimeoutS float64 `json:"timeout_s"`
 	// Armed is true if the watchdog is running and is fed only when the node's lease is renewed. A node that

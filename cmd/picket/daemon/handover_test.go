@@ -30,7 +30,7 @@ func runHandoverChild() {
 			os.Stderr.WriteString("a child would inherit it")
 			os.Exit(1)
 		}
-		if _, err := unix.Write(fd, []byte("second life")); err != nil {
+		if _, err := unix.Write(fd, []byte("second run")); err != nil {
 			os.Exit(1)
 		}
 		os.Exit(0)
@@ -66,13 +66,13 @@ func TestHandover(t *testing.T) {
 	w.Close()
 	b := make([]byte, 64)
 	n, _ := r.Read(b)
-	if err != nil || string(b[:n]) != "second life" {
-		t.Errorf("it said %q, %v: %s", b[:n], err, out)
+	if err != nil || string(b[:n]) != "second run" {
+		t.Errorf("the child wrote %q, %v: %s", b[:n], err, out)
 	}
 	for _, v := range []string{"watchdog", "watchdog=2", "=7", "watchdog=999", "a=5,a=5", "watchdog=x"} {
 		t.Setenv(handoverEnv, v)
 		if h, err := readHandover(); err == nil {
-			t.Errorf("%q was taken: %v", v, h)
+			t.Errorf("%q was accepted: %v", v, h)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func TestAddStoredFDs(t *testing.T) {
 	t.Setenv("LISTEN_FDNAMES", "watchdog")
 	h.addStoredFDs()
 	if len(h) != 1 || os.Getenv("LISTEN_FDS") != "" {
-		t.Errorf("another process's: %v", h)
+		t.Errorf("adopted the descriptors of another process: %v", h)
 	}
 	t.Setenv("LISTEN_PID", strconv.Itoa(os.Getpid()))
 	t.Setenv("LISTEN_FDS", "2")
@@ -139,6 +139,6 @@ func TestNotifyFD(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := r.Read(b[:1]); err != nil || b[0] != 'x' {
-		t.Errorf("it is another file: %q, %v", b[0], err)
+		t.Errorf("the descriptor refers to a different file: %q, %v", b[0], err)
 	}
 }

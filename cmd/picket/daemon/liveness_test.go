@@ -30,7 +30,7 @@ func TestLiveness(t *testing.T) {
 		t.Setenv("WATCHDOG_USEC", env[0])
 		t.Setenv("WATCHDOG_PID", env[1])
 		if a := newLiveness(); a != nil || a.reporter() != nil {
-			t.Errorf("%q: somebody watches", env)
+			t.Errorf("%q: liveness reporting is enabled", env)
 		}
 		newLiveness().stop()
 	}
@@ -46,7 +46,7 @@ func TestLiveness(t *testing.T) {
 	report(time.Hour)
 	_ = ln.SetReadDeadline(time.Now().Add(-1))
 	if n, _ := ln.Read(make([]byte, 10)); n > 0 {
-		t.Error("a node that ends is watched")
+		t.Error("a report was sent after stop")
 	}
 
 	// The service manager now reads nothing, so its socket fills up. Reporting must not block.

@@ -24,7 +24,7 @@ func TestCheck(t *testing.T) {
 		Socket:     filepath.Join(dir, "p.sock"),
 	}
 	if _, err := Check(paths, 0); err == nil {
-		t.Error("a machine that is no node passes")
+		t.Error("Check succeeded on a machine that is not a node")
 	}
 	if _, err := members.Init(t.Context(), config.InitOptions{
 		Paths:   paths,
@@ -41,7 +41,7 @@ func TestCheck(t *testing.T) {
 	}
 	if _, err := Check(paths, state.LogKinds(state.Format)+1); err == nil ||
 		!strings.Contains(err.Error(), "older than the one that runs") {
-		t.Errorf("a program that does not know all of the log: %v", err)
+		t.Errorf("unsupported log entries: %v", err)
 	}
 	for _, f := range []string{"pki/node.key", "pki/ca.pem", "pki/heartbeat.key", members.TimingFile, members.PeersFile} {
 		p := filepath.Join(paths.StateDir, f)
@@ -50,7 +50,7 @@ func TestCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := Check(paths, 0); err == nil {
-			t.Errorf("a broken %s passes", f)
+			t.Errorf("Check succeeded with a corrupt %s", f)
 		}
 		if was == nil {
 			os.Remove(p)

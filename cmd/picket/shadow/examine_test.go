@@ -24,12 +24,12 @@ func TestExamine(t *testing.T) {
 		t.Fatalf("a real node finds %+v", o)
 	}
 	if o := e.Examine(t.Context(), missing); o == nil || o.Sure {
-		t.Errorf("a shadow's node finds %+v", o)
+		t.Errorf("a shadow node finds %+v", o)
 	}
 	// The root file system is mounted, so it counts as running, although picket itself would reject the device
 	// name.
 	here := state.ResourceConfig{ID: "filesystem:/", Filesystem: &state.FilesystemResource{Mount: "/", Device: "/dev/nope", Type: "ext4"}}
 	if o := e.Examine(t.Context(), here); o != nil {
-		t.Errorf("of what runs already it finds %+v", o)
+		t.Errorf("a running resource has the obstacle %+v", o)
 	}
 }

@@ -93,13 +93,13 @@ func TestBootID(t *testing.T) {
 	}
 	one := bootID(LoadBootID, "m1")
 	if bootID(LoadBootID, "m1") != one {
-		t.Error("a restart of the daemon began another life")
+		t.Error("a restart of the daemon changed the boot ID")
 	}
 	two := bootID(ResetBootID, "m1")
 	if two == one || bootID(LoadBootID, "m1") != two {
-		t.Error("a reset did not begin the next life")
+		t.Error("a reset did not change the boot ID")
 	}
 	if bootID(LoadBootID, "m2") == two {
-		t.Error("a boot of the machine did not begin the next life")
+		t.Error("a boot of the machine did not change the boot ID")
 	}
 }

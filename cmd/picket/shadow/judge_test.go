@@ -67,10 +67,10 @@ func (s *scenario) poll(n int, actual, picket string, modifiers ...func(*GroupSn
 func (s *scenario) expect(events, moves, records []string) {
 	s.t.Helper()
 	if !slices.Equal(s.events, events) {
-		s.t.Errorf("it said\n  %q, want\n  %q", s.events, events)
+		s.t.Errorf("events are\n  %q, want\n  %q", s.events, events)
 	}
 	if !slices.Equal(s.moves, moves) {
-		s.t.Errorf("picket was taken to %q, want %q", s.moves, moves)
+		s.t.Errorf("picket followed to %q, want %q", s.moves, moves)
 	}
 	var got []string
 	for _, r := range s.past {
@@ -78,7 +78,7 @@ func (s *scenario) expect(events, moves, records []string) {
 			r.OtherDownMS, r.PicketDownMS, r.Times))
 	}
 	if !slices.Equal(got, records) {
-		s.t.Errorf("it wrote down\n  %q, want\n  %q", got, records)
+		s.t.Errorf("records are\n  %q, want\n  %q", got, records)
 	}
 	s.events, s.moves, s.past = nil, nil, nil
 }
@@ -119,7 +119,7 @@ func TestJudgeDifference(t *testing.T) {
 	}
 	s.poll(3, "node1", "node1")
 	if c := s.j.Conditions(); len(c) != 0 {
-		t.Errorf("it is over, and the conditions are %+v", c)
+		t.Errorf("after the difference has ended, the conditions are %+v", c)
 	}
 	s.expect(nil, nil, nil)
 	s.past = past
@@ -195,7 +195,7 @@ func TestJudgeWithoutHistory(t *testing.T) {
 	s.poll(3, "", "", func(g *GroupSnapshot) { g.Lost = "node1" })
 	s.poll(3, "node2", "node2")
 	if len(s.past) != 1 || s.past[0].Other != "moved it from node1 to node2" {
-		t.Errorf("it wrote down %+v", s.past)
+		t.Errorf("records are %+v", s.past)
 	}
 }
 
@@ -241,7 +241,7 @@ func TestJudgeFences(t *testing.T) {
 			continue
 		}
 		if f = j.CheckFences(now.Add(2*x.late), s, x.then, []control.ShadowRecord{*f[0].Record}); len(f) != 0 {
-			t.Errorf("%s: it is told again: %+v", name, f)
+			t.Errorf("%s: reported again: %+v", name, f)
 		}
 	}
 }

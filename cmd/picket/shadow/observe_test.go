@@ -51,11 +51,11 @@ func TestLocateGroup(t *testing.T) {
 			twice: "ip:10.0.0.200 of web on node1 and node2",
 			lacks: ": node2 runs the group without systemd:nginx.service",
 		},
-		"nobody":                    {at: map[ids.Node]Observation{"node1": has(), "node2": has()}},
-		"no word of one":            {at: map[ids.Node]Observation{"node2": has()}, unknown: "the group may be running on node1, where picket is not responding"},
-		"no word, and it is served": {at: map[ids.Node]Observation{"node2": has(vip.ID, web.ID)}, real: "node2"},
-		"its machine is gone":       {at: map[ids.Node]Observation{"node2": has()}, gone: true},
-		"a part cannot tell":        {at: map[ids.Node]Observation{"node1": has(vip.ID, "?"+web.ID), "node2": has("?" + web.ID)}, real: "node1"},
+		"nobody":                 {at: map[ids.Node]Observation{"node1": has(), "node2": has()}},
+		"one node is unobserved": {at: map[ids.Node]Observation{"node2": has()}, unknown: "the group may be running on node1, where picket is not responding"},
+		"one node is unobserved, the other runs it": {at: map[ids.Node]Observation{"node2": has(vip.ID, web.ID)}, real: "node2"},
+		"its machine is gone":                       {at: map[ids.Node]Observation{"node2": has()}, gone: true},
+		"one resource is uncertain":                 {at: map[ids.Node]Observation{"node1": has(vip.ID, "?"+web.ID), "node2": has("?" + web.ID)}, real: "node1"},
 		"not known yet": {
 			at:      map[ids.Node]Observation{"node1": has("?"+vip.ID, "?"+web.ID), "node2": has("?"+vip.ID, "?"+web.ID)},
 			unknown: "it is not known yet where the group runs",
@@ -91,7 +91,7 @@ func TestProgramProbesRunInBackground(t *testing.T) {
 		}, {Name: "far", Nodes: []ids.Node{"node2"}, Resources: []state.ResourceConfig{web}}}}}
 		began := time.Now()
 		if got := e.probeAll(t.Context(), s, "node1"); got.Unsure[job.ID] != errFirstProbePending.Error() || time.Since(began) > 0 {
-			t.Errorf("the first look: %+v after %v", got, time.Since(began))
+			t.Errorf("the first probe: %+v after %v", got, time.Since(began))
 		}
 		for range 9 {
 			time.Sleep(time.Second)
@@ -143,7 +143,7 @@ func TestProgramProbesExpeditedDuringMove(t *testing.T) {
 		watch(programInterval)
 		runs.Store(0)
 		if watch(3 * programInterval); runs.Load() > 3 {
-			t.Errorf("at rest it was asked %d times in three intervals", runs.Load())
+			t.Errorf("the idle script was probed %d times in three intervals", runs.Load())
 		}
 	})
 }

@@ -46,10 +46,10 @@ func RequireError(t testing.TB, err error, want string) {
 	t.Helper()
 	switch {
 	case err == nil:
-		t.Fatalf("it worked; wanted an error with %q", want)
+		t.Fatalf("got no error; want one containing %q", want)
 	case !strings.Contains(err.Error(), want):
-		t.Fatalf("the error is %q; wanted one with %q", err, want)
+		t.Fatalf("the error is %q; want one containing %q", err, want)
 	case strings.ContainsAny(err.Error(), "\n\r\t") || len(err.Error()) > 400:
-		t.Fatalf("the error is not one sentence: %q", err)
+		t.Fatalf("the error is not a single short line: %q", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // latest snapshot. Past fills that gap by replaying the stored log up to an entry that is known from other
 // sources to be committed. The result is the state that was current when this node last ran.
 //
-// That state is only for people to read. It must not be used for decisions.
+// That state is only for display. It must not be used for decisions.
 type Past struct {
 	*Member
 	// Committed returns the index of the latest entry that is known to have been committed.

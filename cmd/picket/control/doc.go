@@ -50,7 +50,7 @@
 //
 // New versions add routes, fields, operations and codes, but never rename or remove them. The client ignores
 // response fields that it does not know, and fields that an older daemon does not send keep their zero values.
-// Texts are written for people and can change in any release, so programs should test codes and states instead.
+// Human-readable texts can change in any release, so programs should test codes and states instead.
 //
 // # Terminology
 //

@@ -253,7 +253,7 @@ type NodeStatus struct {
 
 	// Voter is false while the node has been admitted but does not vote yet.
 	Voter bool `json:"voter"`
-	// Since is when the node entered State, or the zero time if that is unknown.
+	// Since is when the node's daemon last announced itself, or the zero time if that is unknown.
 	Since time.Time `json:"since,omitzero"`
 	// Source is the origin of this entry, such as [SourceLeader].
 	Source string `json:"source,omitempty"`

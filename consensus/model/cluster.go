@@ -29,8 +29,8 @@ var (
 	outlets    = [nodes][]string{{"left", "right"}, {"bmc"}, {"bmc"}}
 )
 
-// nodeOfName is the place of a node in nodeNames; -1 for nobody.
-func nodeOfName(n ids.Node) int { return slices.Index(nodeNames[:], n) }
+// nodeIndex is the place of a node in nodeNames; -1 for nobody.
+func nodeIndex(n ids.Node) int { return slices.Index(nodeNames[:], n) }
 
 // uuids are what the firmware of each machine and its fence devices call it. The last machine is a spare one.
 var uuids = [nodes + 1]string{"8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a61", "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a62",
@@ -46,7 +46,7 @@ var bootIDs = func() (all [nodes][32]ids.Boot) {
 	return all
 }()
 
-func config() state.Config {
+func clusterConfig() state.Config {
 	timing, _ := state.Profile("default")
 	c := state.Config{Cluster: "model", Timing: timing}
 	for i, name := range nodeNames {
@@ -54,7 +54,7 @@ func config() state.Config {
 		for _, o := range outlets[i] {
 			n.Fence = append(n.Fence, state.FenceDevice{ID: o, Level: 1, IPMI: &state.IPMIOpts{Host: o + "-" + string(name)}})
 		}
-		if watched(i) {
+		if hasWatchdog(i) {
 			n.Watchdog = &state.WatchdogConfig{}
 		}
 		c.Nodes = append(c.Nodes, n)
@@ -79,11 +79,11 @@ func config() state.Config {
 	return c
 }
 
-// watched reports whether a node has a hardware watchdog.
-func watched(node int) bool { return node > 0 }
+// hasWatchdog reports whether a node has a hardware watchdog.
+func hasWatchdog(node int) bool { return node > 0 }
 
-func watchdog(node int) *state.Watchdog {
-	if !watched(node) {
+func declaredWatchdog(node int) *state.Watchdog {
+	if !hasWatchdog(node) {
 		return nil
 	}
 	return &state.Watchdog{
@@ -95,8 +95,8 @@ func watchdog(node int) *state.Watchdog {
 	}
 }
 
-// found is the log's state when all nodes are up and nobody owns anything.
-func found() (state.State, error) {
+// bootstrapState is the log's state when all nodes are up and nobody owns anything.
+func bootstrapState() (state.State, error) {
 	var s state.State
 	add := func(cmd state.Command) error {
 		next, r := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
@@ -119,9 +119,9 @@ func found() (state.State, error) {
 		cmds = append(cmds, admit)
 	}
 	for i := range nodeNames {
-		cmds = append(cmds, announcement(i, life{1, 1}, i))
+		cmds = append(cmds, announcement(i, processID{1, 1}, i))
 	}
-	cmds = append(cmds, state.Raise{To: state.Format}, state.ConfigSet{Config: config(), Operator: "model"})
+	cmds = append(cmds, state.Raise{To: state.Format}, state.ConfigSet{Config: clusterConfig(), Operator: "model"})
 	for _, cmd := range cmds {
 		if err := add(cmd); err != nil {
 			return s, err
@@ -131,17 +131,17 @@ func found() (state.State, error) {
 }
 
 // announcement is what a process says of itself. The start counter of its disk is its number.
-func announcement(node int, p life, machine int) state.NodeUp {
+func announcement(node int, p processID, machine int) state.NodeUp {
 	return state.NodeUp{
 		Node:     nodeNames[node],
 		Boot:     bootIDs[node][p.boot],
-		Session:  session(node, p.process),
+		Session:  sessionID(node, p.process),
 		Start:    uint64(p.process),
 		UUID:     uuids[machine],
 		Version:  state.VersionWithFormat("model"),
-		Watchdog: watchdog(node),
+		Watchdog: declaredWatchdog(node),
 	}
 }
 
-// session is the mark of a process. It names the node, so that the canonical form can tell it from a log index.
-func session(node int, process uint32) uint64 { return uint64(node+1)<<32 | uint64(process) }
+// sessionID is the mark of a process. It names the node, so that the canonical form can tell it from a log index.
+func sessionID(node int, process uint32) uint64 { return uint64(node+1)<<32 | uint64(process) }

@@ -44,13 +44,13 @@ func logSearch(t *testing.T, s search.Stats, schedule []string) {
 
 // TestEverySchedule: no schedule of the product ends with a machine that runs what the log does not give it.
 func TestEverySchedule(t *testing.T) {
-	found, err := Walk(Options{Depth: *depth})
+	result, err := Check(Options{Depth: *depth})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d worlds, %d steps between them, every schedule of %d steps", found.Worlds, found.Steps, *depth)
-	if found.Schedule != nil {
-		t.Errorf("a hole:\n%s", strings.Join(found.Schedule, "\n"))
+	t.Logf("%d worlds, %d steps between them, every schedule of %d steps", result.States, result.Steps, *depth)
+	if result.Schedule != nil {
+		t.Errorf("a hole:\n%s", strings.Join(result.Schedule, "\n"))
 	}
 }
 
@@ -63,25 +63,25 @@ func TestInvariants(t *testing.T) {
 		}
 		return next, r
 	}
-	found, err := Walk(Options{Depth: 4, Apply: apply})
-	if err != nil || found.Schedule != nil {
-		t.Fatal(err, found.Schedule)
+	result, err := Check(Options{Depth: 4, Apply: apply})
+	if err != nil || result.Schedule != nil {
+		t.Fatal(err, result.Schedule)
 	}
 }
 
-// TestFurther goes further where less happens: to one owner alone, and to the power of a machine with two power supplies.
-func TestFurther(t *testing.T) {
+// TestDeepRestrictedSchedules goes further where less happens: to one owner alone, and to the power of a machine with two power supplies.
+func TestDeepRestrictedSchedules(t *testing.T) {
 	for name, opt := range map[string]Options{
-		"owner": {Depth: tierDepth(9), From: Scenes[1:2], Steps: []string{"n2"}},
-		"power": {Depth: tierDepth(8), From: []Scene{fenced, Scenes[2]}, Steps: []string{"outlet", "it was read off"}},
+		"owner": {Depth: tierDepth(9), From: Scenarios[1:2], StepFilter: []string{"n2"}},
+		"power": {Depth: tierDepth(8), From: []Scenario{markedForFencing, Scenarios[2]}, StepFilter: []string{"outlet", "it was read off"}},
 	} {
-		found, err := Walk(opt)
+		result, err := Check(opt)
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("%s: %d worlds, every schedule of %d steps", name, found.Worlds, opt.Depth)
-		if found.Schedule != nil {
-			t.Errorf("a hole:\n%s", strings.Join(found.Schedule, "\n"))
+		t.Logf("%s: %d worlds, every schedule of %d steps", name, result.States, opt.Depth)
+		if result.Schedule != nil {
+			t.Errorf("a hole:\n%s", strings.Join(result.Schedule, "\n"))
 		}
 	}
 }

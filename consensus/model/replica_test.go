@@ -98,9 +98,9 @@ func editReplica(s *state.State) *state.Replica {
 	return r
 }
 
-// around returns state.Apply with a change for commands of type C. The change may edit the state before the command, and returns
+// wrapApply returns state.Apply with a change for commands of type C. The change may edit the state before the command, and returns
 // a function that edits the state after it.
-func around[C state.Command](change func(*state.State, C) func(*state.State)) applier {
+func wrapApply[C state.Command](change func(*state.State, C) func(*state.State)) applyFunc {
 	return func(s state.State, index uint64, e state.Entry) (state.State, state.Result) {
 		cmd, ok := e.Cmd.(C)
 		if !ok {
@@ -129,37 +129,37 @@ func TestReplicaChecks(t *testing.T) {
 		name   string
 		want   replica.Violation
 		faults replica.Faults
-		apply  applier
+		apply  applyFunc
 	}{
 		// The node stays in the set, or the owner's own check before the promotion would hide this mutant.
 		{"only a node of the set is granted the group", replica.LostWrite, 0,
-			lax(func(s *state.State, cmd state.Grant) state.Command {
+			bypassCheck(func(s *state.State, cmd state.Grant) state.Command {
 				editReplica(s).Complete = []ids.Node{cmd.To.Node}
 				return cmd
 			})},
 		{"no grant while another node reports that it is a primary", replica.TwoPrimaries, replica.StrayPrimary,
-			lax(func(s *state.State, cmd state.Grant) state.Command {
+			bypassCheck(func(s *state.State, cmd state.Grant) state.Command {
 				editReplica(s).Copies = nil
 				return cmd
 			})},
 		{"no grant while the group has an owner", replica.TwoPrimaries, 0,
-			lax(func(s *state.State, cmd state.Grant) state.Command {
+			bypassCheck(func(s *state.State, cmd state.Grant) state.Command {
 				*s.Group(cmd.Group) = state.Group{Name: cmd.Group}
 				return cmd
 			})},
 		{"an Include with an old version is refused", replica.LostWrite, 0,
-			lax(func(s *state.State, cmd state.ReplicaSet) state.Command {
+			bypassCheck(func(s *state.State, cmd state.ReplicaSet) state.Command {
 				cmd.Version = s.Replica(cmd.Resource).Version
 				return cmd
 			})},
 		{"an Include of an earlier grant is refused", replica.LostWrite, 0,
-			lax(func(s *state.State, cmd state.ReplicaSet) state.Command {
+			bypassCheck(func(s *state.State, cmd state.ReplicaSet) state.Command {
 				g := s.Group(replica.Group)
 				cmd.Inc, cmd.Epoch = g.Owner, g.Epoch
 				return cmd
 			})},
 		{"an Exclude changes the version even if the node is not in the set", replica.LostWrite, 0,
-			around(func(s *state.State, cmd state.ReplicaSet) func(*state.State) {
+			wrapApply(func(s *state.State, cmd state.ReplicaSet) func(*state.State) {
 				old := s.Replica(cmd.Resource)
 				return func(s *state.State) {
 					if !cmd.Complete && !slices.Contains(old.Complete, cmd.Node) {
@@ -168,18 +168,18 @@ func TestReplicaChecks(t *testing.T) {
 				}
 			})},
 		{"no accept-loss while the group has an owner", replica.LostWrite, 0,
-			around(func(s *state.State, _ state.ReplicaAccept) func(*state.State) {
+			wrapApply(func(s *state.State, _ state.ReplicaAccept) func(*state.State) {
 				groups := s.Groups
 				s.Groups = []state.Group{{Name: replica.Group}}
 				return func(s *state.State) { s.Groups = groups }
 			})},
 		{"a node that is removed leaves the set", replica.LostWrite, replica.Rejoins,
-			around(func(s *state.State, _ state.NodeRemove) func(*state.State) {
+			wrapApply(func(s *state.State, _ state.NodeRemove) func(*state.State) {
 				replicas := s.Replicas
 				return func(s *state.State) { s.Replicas = replicas }
 			})},
 		{"removing a node changes the version even if the node is not in the set", replica.LostWrite, replica.Rejoins,
-			around(func(s *state.State, cmd state.NodeRemove) func(*state.State) {
+			wrapApply(func(s *state.State, cmd state.NodeRemove) func(*state.State) {
 				old := s.Replica(replica.Resource)
 				return func(s *state.State) {
 					if !slices.Contains(old.Complete, cmd.Name) {
@@ -188,13 +188,13 @@ func TestReplicaChecks(t *testing.T) {
 				}
 			})},
 		{"a grant keeps the reports of unexpected primaries in force", replica.TwoPrimaries, replica.StrayPrimary,
-			around(func(s *state.State, _ state.Grant) func(*state.State) {
+			wrapApply(func(s *state.State, _ state.Grant) func(*state.State) {
 				old := s.Replica(replica.Resource)
 				return func(s *state.State) { editReplica(s).Copies = old.Copies }
 			})},
-		{"the last node is not excluded", replica.EmptySet, replica.LostDisks, around(withExtraNode[state.ReplicaSet])},
+		{"the last node is not excluded", replica.EmptySet, replica.LostDisks, wrapApply(withExtraNode[state.ReplicaSet])},
 		{"the last node stays although it reports a lost disk", replica.EmptySet, replica.LostDisks,
-			around(withExtraNode[state.ReplicaReport])},
+			wrapApply(withExtraNode[state.ReplicaReport])},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := mutantConfig(tt.want, tt.faults)

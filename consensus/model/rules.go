@@ -8,23 +8,23 @@ type Rule string
 // The rules, by what the product does. Each belongs to one of the five principles in consensus/DESIGN.md.
 const (
 	// Of one owner.
-	TrueWord   Rule = "an owner releases a group only after all its resources have stopped"
-	LastWord   Rule = "an owner never starts a resource under an epoch that it has released"
-	WholeLapse Rule = "the wait for expiry begins when extensions stop"
+	ReleaseAfterStop    Rule = "an owner releases a group only after all its resources have stopped"
+	NoStartAfterRelease Rule = "an owner never starts a resource under an epoch that it has released"
+	FullExpiryWait      Rule = "the wait for expiry begins when extensions stop"
 	// Of the lease.
-	AskedSince   Rule = "a start requires a lease that was requested after the grant was applied"
-	NoneForDead  Rule = "a boot that is marked for fencing gets no lease"
-	AllCommitted Rule = "a node uses a lease only after applying every entry that was committed when it was issued"
+	LeaseAfterGrant       Rule = "a start requires a lease that was requested after the grant was applied"
+	NoLeaseIfMarked       Rule = "a boot that is marked for fencing gets no lease"
+	ApplyBeforeUsingLease Rule = "a node uses a lease only after applying every entry that was committed when it was issued"
 	// Of proof.
-	WholeBound Rule = "the wait for the watchdog bound begins at the fence intent"
-	Looked     Rule = "an operator confirms a machine as down only after checking it"
-	ReadBack   Rule = "a machine is reported as off only after its power state was read as off"
-	Quiet      Rule = "a machine that sends heartbeats is not off, whatever its fence device reports"
-	OneClock   Rule = "readings of two power supplies count only if they were taken at the same time"
+	FullWatchdogWait     Rule = "the wait for the watchdog bound begins at the fence intent"
+	OperatorVerifies     Rule = "an operator confirms a machine as down only after checking it"
+	ReadBack             Rule = "a machine is reported as off only after its power state was read as off"
+	HeartbeatRefutesOff  Rule = "a machine that sends heartbeats is not off, whatever its fence device reports"
+	SimultaneousReadings Rule = "readings of two power supplies count only if they were taken at the same time"
 	// Of power commands.
-	SessionOver Rule = "an attempt ends only when its command can no longer take effect"
+	AttemptOutlastsCommand Rule = "an attempt ends only when its command can no longer take effect"
 	// Of who may have forgotten.
-	NoWord Rule = "a voter that may have lost its state does not vote"
+	NoVoteAfterRestore Rule = "a voter that may have lost its state does not vote"
 )
 
 // Options say what is walked.
@@ -35,14 +35,14 @@ type Options struct {
 	Without Rule
 	// Apply stands in for state.Apply, where a check of it is to be missing.
 	Apply func(state.State, uint64, state.Entry) (state.State, state.Result)
-	// Steps has a part of the text of each step that is taken; nil: all are.
-	Steps []string
+	// StepFilter has a part of the text of each step that is taken; nil: all are.
+	StepFilter []string
 	// From are the schedules that lead to the worlds at which the walk begins; nil stands for Scenes.
-	From []Scene
+	From []Scenario
 }
 
-// Scene is a world at which a walk begins, by the steps that lead to it.
-type Scene struct {
+// Scenario is a world at which a walk begins, by the steps that lead to it.
+type Scenario struct {
 	Name  string
 	Steps []string
 }

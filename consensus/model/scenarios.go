@@ -2,8 +2,8 @@ package model
 
 import "slices"
 
-// run are the steps by which a node gets a group and starts it.
-func run(node, group string) []string {
+// grantAndStart are the steps by which a node gets a group and starts it.
+func grantAndStart(node, group string) []string {
 	return []string{
 		"log: " + group + " is granted to " + node,
 		node + " applies the pending entries",
@@ -12,12 +12,12 @@ func run(node, group string) []string {
 	}
 }
 
-// Scenes are the worlds at which a walk begins.
-var Scenes = []Scene{
+// Scenarios are the worlds at which a walk begins.
+var Scenarios = []Scenario{
 	{"nothing runs", nil},
-	{"n1 runs db, n2 runs web", slices.Concat(run("n1", "db"), run("n2", "web"))},
+	{"n1 runs db, n2 runs web", slices.Concat(grantAndStart("n1", "db"), grantAndStart("n2", "web"))},
 	{"n1 was fenced, is back with db, and is to be fenced again while its left outlet is being switched on", slices.Concat(
-		run("n1", "db"),
+		grantAndStart("n1", "db"),
 		[]string{
 			"log: n1 is marked for fencing",
 			"log: outlet left of n1 is to be switched off",
@@ -35,7 +35,7 @@ var Scenes = []Scene{
 			"n1 announces itself",
 			"n1 applies the pending entries",
 		},
-		run("n1", "db"),
+		grantAndStart("n1", "db"),
 		[]string{"log: n1 is marked for fencing"},
 	)},
 }

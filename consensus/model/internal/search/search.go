@@ -47,7 +47,7 @@ type item[S, A any] struct {
 	trace *trace[A]
 }
 
-func (it item[S, A]) then(step A, s S) item[S, A] {
+func (it item[S, A]) successor(step A, s S) item[S, A] {
 	return item[S, A]{s, &trace[A]{prev: it.trace, step: step, start: it.trace.start}}
 }
 
@@ -85,14 +85,14 @@ func (s *searcher[S, A]) run(initial []S, depth int) *Path[S, A] {
 		level = append(level, it)
 	}
 	for ; s.stats.Depth < depth; s.stats.Depth++ {
-		left := depth - s.stats.Depth
+		remaining := depth - s.stats.Depth
 		var next []item[S, A]
 		var deeper *Path[S, A]
 		for i, it := range level {
 			level[i] = item[S, A]{}
 			// The states before the last step are the most numerous, so they are expanded at once instead of being queued.
-			path := s.expand(it, left == 1, func(fresh item[S, A]) {
-				if left > 2 {
+			path := s.expand(it, remaining == 1, func(fresh item[S, A]) {
+				if remaining > 2 {
 					next = append(next, fresh)
 				} else if deeper == nil {
 					deeper = s.expand(fresh, true, nil)
@@ -102,7 +102,7 @@ func (s *searcher[S, A]) run(initial []S, depth int) *Path[S, A] {
 				return path
 			}
 		}
-		if left <= 2 {
+		if remaining <= 2 {
 			if s.stats.Depth = depth; deeper != nil {
 				s.stats.Depth--
 			}
@@ -117,15 +117,15 @@ func (s *searcher[S, A]) run(initial []S, depth int) *Path[S, A] {
 }
 
 // expand returns the path to the first bad successor of a state. Unless last is set, it passes new successors to fresh.
-func (s *searcher[S, A]) expand(it item[S, A], last bool, fresh func(item[S, A])) (path *Path[S, A]) {
+func (s *searcher[S, A]) expand(it item[S, A], last bool, onNew func(item[S, A])) (path *Path[S, A]) {
 	s.Next(it.state, last, func(step A, state S) {
 		s.stats.Steps++
 		switch {
 		case path != nil:
 		case s.Bad(state):
-			path = it.then(step, state).path()
+			path = it.successor(step, state).path()
 		case !last && s.visit(state):
-			fresh(it.then(step, state))
+			onNew(it.successor(step, state))
 		}
 	})
 	return path

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// ring returns a graph of the numbers modulo 10, in which a step adds 1 or 3.
-func ring(bad int) Graph[int, int] {
+// ringGraph returns a graph of the numbers modulo 10, in which a step adds 1 or 3.
+func ringGraph(bad int) Graph[int, int] {
 	return Graph[int, int]{
 		Next: func(n int, _ bool, yield func(int, int)) {
 			yield(1, (n+1)%10)
@@ -19,7 +19,7 @@ func ring(bad int) Graph[int, int] {
 
 func TestShortestPath(t *testing.T) {
 	for depth := range 7 {
-		stats, path := ring(9).Search([]int{0}, depth)
+		stats, path := ringGraph(9).Search([]int{0}, depth)
 		if depth < 3 {
 			if path != nil || stats.Depth != depth || stats.Complete {
 				t.Errorf("depth %d: got %+v, %+v; want an incomplete search without a path", depth, stats, path)
@@ -32,7 +32,7 @@ func TestShortestPath(t *testing.T) {
 
 func TestInitialStates(t *testing.T) {
 	for steps, initial := range [][]int{{0, 9}, {0, 8}} {
-		if _, path := ring(9).Search(initial, Unlimited); path == nil || path.Start != 1 || len(path.Steps) != steps {
+		if _, path := ringGraph(9).Search(initial, Unlimited); path == nil || path.Start != 1 || len(path.Steps) != steps {
 			t.Errorf("from %v: got %+v, want %d steps from the second state", initial, path, steps)
 		}
 	}
@@ -40,7 +40,7 @@ func TestInitialStates(t *testing.T) {
 
 func TestComplete(t *testing.T) {
 	want := Stats{States: 10, Steps: 20, Depth: 4, Complete: true}
-	if stats, path := ring(-1).Search([]int{0}, Unlimited); stats != want || path != nil {
+	if stats, path := ringGraph(-1).Search([]int{0}, Unlimited); stats != want || path != nil {
 		t.Errorf("got %+v, %+v; want %+v", stats, path, want)
 	}
 }

@@ -22,10 +22,10 @@ const (
 const (
 	maxNodes   = 3
 	maxDelayed = 2
-	nobody     = -1
+	noOwner    = -1
 )
 
-var names = [maxNodes]ids.Node{"n1", "n2", "n3"}
+var nodeNames = [maxNodes]ids.Node{"n1", "n2", "n3"}
 
 // A nodeSet is a set of indexes into names.
 type nodeSet uint8
@@ -38,7 +38,7 @@ func (s nodeSet) without(i int) nodeSet { return s &^ (1 << i) }
 // they are the current ones.
 type logKey struct {
 	owner    int
-	set      nodeSet
+	inSync   nodeSet
 	fencing  nodeSet // nodes that are marked for fencing
 	stray    nodeSet // nodes whose report of a primary names the newest epoch
 	requests [maxDelayed]requestKey
@@ -66,13 +66,13 @@ type logState struct {
 	}
 }
 
-// includes reports whether an Include of the current grant is on its way.
-func (l *logState) includes() bool {
+// hasPendingInclude reports whether an Include of the current grant is on its way.
+func (l *logState) hasPendingInclude() bool {
 	return slices.ContainsFunc(l.requests[:], func(r requestKey) bool { return r.include && r.sameEpoch })
 }
 
-// returning reports whether node i is the owner, and its Include of itself is on its way and would be accepted.
-func (l *logState) returning(i int) bool {
+// isRejoiningSet reports whether node i is the owner, and its Include of itself is on its way and would be accepted.
+func (l *logState) isRejoiningSet(i int) bool {
 	return i == l.owner && slices.Contains(l.requests[:], requestKey{pending: true, include: true, node: i, sameEpoch: true, sameVersion: true})
 }
 
@@ -107,12 +107,12 @@ type logGraph struct {
 	known map[logKey]*logState
 }
 
-// do returns the result of an operation, or nil if the log refuses it.
-func (g *logGraph) do(l *logState, o op, node, arg int) *logState {
+// transition returns the result of an operation, or nil if the log refuses it.
+func (g *logGraph) transition(l *logState, o op, node, arg int) *logState {
 	edge := &l.next[o][node][arg]
 	if !edge.known {
-		e := editor{apply: g.apply, state: l.state, delayed: l.delayed}
-		if e.do(o, node, arg); e.err == nil {
+		e := logEditor{apply: g.apply, state: l.state, delayed: l.delayed}
+		if e.applyOp(o, node, arg); e.err == nil {
 			edge.to = g.intern(&e)
 		}
 		edge.known = true
@@ -120,13 +120,13 @@ func (g *logGraph) do(l *logState, o op, node, arg int) *logState {
 	return edge.to
 }
 
-func (g *logGraph) intern(e *editor) *logState {
+func (g *logGraph) intern(e *logEditor) *logState {
 	s := &e.state
 	group, replica := s.Group(Group), s.Replica(Resource)
-	key := logKey{owner: slices.Index(names[:], group.Owner.Node)}
-	for i, name := range names[:g.nodes] {
+	key := logKey{owner: slices.Index(nodeNames[:], group.Owner.Node)}
+	for i, name := range nodeNames[:g.nodes] {
 		if slices.Contains(replica.Complete, name) {
-			key.set = key.set.with(i)
+			key.inSync = key.inSync.with(i)
 		}
 		if s.IsMarkedForFencing(name, s.Node(name).Up.Boot) {
 			key.fencing = key.fencing.with(i)
@@ -138,7 +138,7 @@ func (g *logGraph) intern(e *editor) *logState {
 	for slot, r := range e.delayed {
 		if r.Node != "" {
 			key.requests[slot] = requestKey{
-				pending: true, include: r.Complete, node: slices.Index(names[:], r.Node),
+				pending: true, include: r.Complete, node: slices.Index(nodeNames[:], r.Node),
 				sameEpoch: r.Epoch == group.Epoch, sameVersion: r.Complete && r.Version == replica.Version,
 			}
 		}
@@ -146,8 +146,8 @@ func (g *logGraph) intern(e *editor) *logState {
 	l := g.known[key]
 	if l == nil {
 		l = &logState{logKey: key, state: e.state, delayed: e.delayed}
-		if key.owner != nobody {
-			p := plan(&l.state, group.Owner.Node)
+		if key.owner != noOwner {
+			p := replicaPlan(&l.state, group.Owner.Node)
 			l.mayPromote, l.otherPrimary = p.CheckPromotion("database") == nil, p.OtherPrimary() != ""
 		}
 		g.known[key] = l
@@ -157,15 +157,15 @@ func (g *logGraph) intern(e *editor) *logState {
 
 // initial returns the log of a cluster in which all nodes are in the set and the first one owns the group.
 func (g *logGraph) initial() (*logState, error) {
-	e := editor{apply: state.Apply}
+	e := logEditor{apply: state.Apply}
 	timing, _ := state.Profile("default")
 	config := state.Config{Cluster: "model", Timing: timing, Groups: []state.GroupConfig{{
-		Name: Group, Nodes: names[:g.nodes], StartTimeout: time.Second, StopTimeout: time.Second,
+		Name: Group, Nodes: nodeNames[:g.nodes], StartTimeout: time.Second, StopTimeout: time.Second,
 		Resources: []state.ResourceConfig{{
 			ID: Resource, Copies: state.Promoted, OCF: &state.OCFResource{Provider: "model", Agent: "database"},
 		}},
 	}}}
-	for i, name := range names[:g.nodes] {
+	for i, name := range nodeNames[:g.nodes] {
 		e.admit(i)
 		device := state.FenceDevice{ID: "bmc", Level: 1, IPMI: &state.IPMIOpts{Host: "bmc-" + string(name)}}
 		config.Nodes = append(config.Nodes, state.NodeConfig{Name: name, Fence: []state.FenceDevice{device}})
@@ -175,36 +175,36 @@ func (g *logGraph) initial() (*logState, error) {
 	for i := range g.nodes {
 		e.report(i, resources.ReplicaStatus{Is: state.CopyReady, Origin: "empty"})
 	}
-	if e.do(opGrant, 0, 0); e.err != nil {
+	if e.applyOp(opGrant, 0, 0); e.err != nil {
 		return nil, fmt.Errorf("set up the log: %w", e.err)
 	}
 	return g.intern(&e), nil
 }
 
 // An editor applies entries to a state. After the first refusal it does nothing.
-type editor struct {
+type logEditor struct {
 	apply   ApplyFunc
 	state   state.State
 	delayed [maxDelayed]state.ReplicaSet
 	err     error
 }
 
-type refusal struct{ reason.Reason }
+type refusalError struct{ reason.Reason }
 
-func (r refusal) Error() string { return r.Text() }
+func (r refusalError) Error() string { return r.Text() }
 
-func (e *editor) commit(cmd state.Command) {
+func (e *logEditor) commit(cmd state.Command) {
 	if e.err != nil {
 		return
 	}
 	var r state.Result
 	if e.state, r = e.apply(e.state, e.state.Index+1, state.Entry{At: 1, Cmd: cmd}); !r.OK() {
-		e.err = refusal{r.Refused}
+		e.err = refusalError{r.Refused}
 	}
 }
 
-func (e *editor) do(o op, i, arg int) {
-	s, name := &e.state, names[i]
+func (e *logEditor) applyOp(o op, i, arg int) {
+	s, name := &e.state, nodeNames[i]
 	group, up := s.Group(Group), s.Node(name).Up
 	switch o {
 	case opGrant:
@@ -238,9 +238,9 @@ func (e *editor) do(o op, i, arg int) {
 	}
 }
 
-func (e *editor) admit(i int) {
+func (e *logEditor) admit(i int) {
 	cmd := state.NodeAdmit{
-		Name: names[i], Role: state.Member,
+		Name: nodeNames[i], Role: state.Member,
 		Links: []state.LinkAddr{{Interface: "eth0", Addr: fmt.Sprintf("10.0.0.%d", i+1)}},
 	}
 	if len(e.state.Nodes) > 0 {
@@ -251,28 +251,28 @@ func (e *editor) admit(i int) {
 	e.boot(i)
 }
 
-func (e *editor) boot(i int) {
+func (e *logEditor) boot(i int) {
 	boot := ids.Boot(fmt.Sprintf("boot-%d", e.state.Index))
-	e.commit(state.NodeUp{Node: names[i], Boot: boot, Session: e.state.Index, Version: state.VersionWithFormat("model")})
+	e.commit(state.NodeUp{Node: nodeNames[i], Boot: boot, Session: e.state.Index, Version: state.VersionWithFormat("model")})
 }
 
-func plan(s *state.State, self ids.Node) core.ReplicaPlan {
+func replicaPlan(s *state.State, self ids.Node) core.ReplicaPlan {
 	return core.PlanReplica(s, Resource, core.ReplicaFacts{Self: self})
 }
 
 // report commits what node i would report after a check with the given result.
-func (e *editor) report(i int, c resources.ReplicaStatus) {
+func (e *logEditor) report(i int, c resources.ReplicaStatus) {
 	if e.err != nil {
 		return
 	}
-	if cmd, changed := plan(&e.state, names[i]).Report(c, &e.state); changed {
+	if cmd, changed := replicaPlan(&e.state, nodeNames[i]).Report(c, &e.state); changed {
 		e.commit(cmd)
 	}
 }
 
 // request returns the owner's Include or Exclude for a node.
-func (e *editor) request(name ids.Node, include bool) state.ReplicaSet {
-	p := plan(&e.state, e.state.Group(Group).Owner.Node)
+func (e *logEditor) request(name ids.Node, include bool) state.ReplicaSet {
+	p := replicaPlan(&e.state, e.state.Group(Group).Owner.Node)
 	if include {
 		return p.Include(name, p.View)
 	}

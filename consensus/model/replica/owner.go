@@ -1,7 +1,7 @@
 package replica
 
-// owner yields the steps of the node that owns the group.
-func (m *model) owner(w world) {
+// ownerSteps yields the steps of the node that owns the group.
+func (m *model) ownerSteps(w world) {
 	o := w.log.owner
 	if w.role == primary {
 		m.write(w)
@@ -17,7 +17,7 @@ func (m *model) owner(w world) {
 		m.promote(w)
 	}
 	for i := range m.Nodes {
-		if next := w; w.removals.has(i) && m.do(&next, opExclude, i, 0) {
+		if next := w; w.pendingExcludes.has(i) && m.applyOp(&next, opExclude, i, 0) {
 			m.emit(next, "the Exclude of %[1]s that the demotion asked for is committed", i)
 		}
 	}
@@ -29,12 +29,12 @@ func (m *model) promote(w world) {
 	o := w.log.owner
 	adopts := w.stray.has(o)
 	switch {
-	case w.lost.has(o) && m.keeps(RefuseLostDisk),
-		w.removals != 0 && w.log.includes(),
-		!w.log.mayPromote && m.keeps(CheckOnRestart),
-		w.log.otherPrimary && !adopts && m.keeps(AwaitDemotion):
+	case w.lostDisks.has(o) && m.enforces(RefuseLostDisk),
+		w.pendingExcludes != 0 && w.log.hasPendingInclude(),
+		!w.log.mayPromote && m.enforces(CheckOnRestart),
+		w.log.otherPrimary && !adopts && m.enforces(AwaitDemotion):
 		return
-	case w.orphan || !adopts && w.reported != 0:
+	case w.hasOrphanPrimary || !adopts && w.reported != 0:
 		w.violation = TwoPrimaries
 	case !m.Async && !w.disks[o].contains(w.acked):
 		w.violation = LostWrite
@@ -42,10 +42,10 @@ func (m *model) promote(w world) {
 		w.violation = LossySwitchover
 	}
 	w.stray, w.reported = w.stray.without(o), w.reported.without(o)
-	w.role, w.stream = primary, w.disks[o]
-	w.acked, w.required = w.acked&w.stream, 0 // An asynchronous failover may lose writes.
-	if !m.Async && m.keeps(WaitFromPromotion) {
-		w.waits = w.log.set.without(o)
+	w.role, w.primaryWrites = primary, w.disks[o]
+	w.acked, w.required = w.acked&w.primaryWrites, 0 // An asynchronous failover may lose writes.
+	if !m.Async && m.enforces(WaitFromPromotion) {
+		w.awaited = w.log.inSync.without(o)
 	}
 	m.emit(w, "%[1]s is promoted", o)
 }
@@ -55,20 +55,20 @@ func (m *model) write(w world) {
 	o := w.log.owner
 	if int(w.writes) < m.Writes {
 		next := w
-		next.stream |= 1 << w.writes
+		next.primaryWrites |= 1 << w.writes
 		next.writes++
-		if !w.lost.has(o) {
-			next.disks[o] = next.stream
+		if !w.lostDisks.has(o) {
+			next.disks[o] = next.primaryWrites
 		}
 		m.emit(next, "a client writes on %[1]s", o)
 	}
-	confirmed := w.stream
+	confirmed := w.primaryWrites
 	for i := range m.Nodes {
-		if w.waits.has(i) {
+		if w.awaited.has(i) {
 			confirmed &= w.disks[i]
 		}
 	}
-	onSomeDisk := !w.lost.has(o) || w.waits != 0
+	onSomeDisk := !w.lostDisks.has(o) || w.awaited != 0
 	if onSomeDisk && !w.acked.contains(confirmed) {
 		w.acked |= confirmed
 		m.emit(w, "%[1]s acknowledges what the awaited nodes have", o)
@@ -77,69 +77,69 @@ func (m *model) write(w world) {
 
 // replicate yields the world in which the disk of node i has exactly the primary's writes. That may take a rewind or a full copy.
 func (m *model) replicate(w world, i int) {
-	if w.stray.has(i) || w.disks[i] == w.stream && !w.lost.has(i) {
+	if w.stray.has(i) || w.disks[i] == w.primaryWrites && !w.lostDisks.has(i) {
 		return
 	}
 	format := "%[1]s receives the primary's writes"
-	if w.lost.has(i) {
+	if w.lostDisks.has(i) {
 		format = "the disk of %[1]s is replaced and resynchronized"
 	}
-	w.disks[i], w.lost = w.stream, w.lost.without(i)
+	w.disks[i], w.lostDisks = w.primaryWrites, w.lostDisks.without(i)
 	m.emit(w, format, i)
 }
 
 // include yields the owner's requests to add node i to the set, which may be the owner itself.
 func (m *model) include(w world, i int) {
-	if w.log.set.has(i) {
+	if w.log.inSync.has(i) {
 		return
 	}
 	if i == w.log.owner {
-		if w.lost.has(i) && m.keeps(ResyncBeforeReturn) {
+		if w.lostDisks.has(i) && m.enforces(ResyncBeforeReturn) {
 			return
 		}
-		w.lost = w.lost.without(i) // A mutant takes the old disk for a good one.
+		w.lostDisks = w.lostDisks.without(i) // A mutant takes the old disk for a good one.
 	} else if !m.Async {
-		if (w.lost.has(i) || !w.disks[i].contains(w.acked)) && m.keeps(CatchUpFirst) {
+		if (w.lostDisks.has(i) || !w.disks[i].contains(w.acked)) && m.enforces(CatchUpFirst) {
 			return
 		}
-		if m.keeps(WaitBeforeInclude) {
-			w.waits = w.waits.with(i)
+		if m.enforces(WaitBeforeInclude) {
+			w.awaited = w.awaited.with(i)
 		}
 	}
-	if next := w; m.do(&next, opInclude, i, 0) {
+	if next := w; m.applyOp(&next, opInclude, i, 0) {
 		m.emit(next, "the owner commits an Include of %[1]s", i)
 	}
-	m.send(w, opSendInclude, i, "the owner sends an Include of %[1]s, which is delayed")
+	m.sendDelayed(w, opSendInclude, i, "the owner sends an Include of %[1]s, which is delayed")
 }
 
 // exclude yields the owner's requests to remove node i from the set.
 func (m *model) exclude(w world, i int) {
 	next := w
-	next.waits = w.waits.without(i)
-	if w.waits.has(i) && (!m.keeps(ExcludeFirst) || !m.keeps(ExcludeAlways) && !w.log.set.has(i)) {
+	next.awaited = w.awaited.without(i)
+	if w.awaited.has(i) && (!m.enforces(ExcludeFirst) || !m.enforces(ExcludeAlways) && !w.log.inSync.has(i)) {
 		m.emit(next, "the owner stops waiting for %[1]s without an entry", i)
 	}
-	if m.do(&next, opExclude, i, 0) {
+	if m.applyOp(&next, opExclude, i, 0) {
 		m.emit(next, "the owner commits an Exclude of %[1]s and stops waiting for it", i)
 	}
-	m.send(w, opSendExclude, i, "the owner sends an Exclude of %[1]s, which is delayed")
+	m.sendDelayed(w, opSendExclude, i, "the owner sends an Exclude of %[1]s, which is delayed")
 }
 
-// send yields the worlds in which a request is on its way. It takes the place of an earlier request, which is lost.
-func (m *model) send(w world, o op, i int, format string) {
+// sendDelayed yields the worlds in which a request is on its way. It takes the place of an earlier request, which is lost.
+func (m *model) sendDelayed(w world, o op, i int, format string) {
 	for slot := range m.Delayed {
-		if next := w; m.do(&next, o, i, slot) {
+		if next := w; m.applyOp(&next, o, i, slot) {
 			m.emit(next, format, i)
 		}
 	}
 }
 
-// stop ends the primary without ending the ownership.
-func (m *model) stop(w *world, r role) {
-	w.role, w.stream, w.waits = r, 0, 0
+// stopPrimary ends the primary without ending the ownership.
+func (m *model) stopPrimary(w *world, r role) {
+	w.role, w.primaryWrites, w.awaited = r, 0, 0
 	for _, r := range w.log.requests {
-		if r.include && r.sameEpoch && r.node != w.log.owner && m.keeps(CancelIncludes) {
-			w.removals = w.removals.with(r.node)
+		if r.include && r.sameEpoch && r.node != w.log.owner && m.enforces(CancelIncludes) {
+			w.pendingExcludes = w.pendingExcludes.with(r.node)
 		}
 	}
 }
@@ -148,16 +148,16 @@ func (m *model) stop(w *world, r role) {
 func (m *model) demote(w world) {
 	o := w.log.owner
 	if !m.Async {
-		m.stop(&w, standby)
+		m.stopPrimary(&w, standby)
 		m.emit(w, "%[1]s is demoted", o)
 		return
 	}
 	for i := range m.Nodes {
-		if i != o && w.log.set.has(i) && (w.lost.has(i) || !w.disks[i].contains(w.stream)) && m.keeps(Handover) {
-			w.removals = w.removals.with(i)
+		if i != o && w.log.inSync.has(i) && (w.lostDisks.has(i) || !w.disks[i].contains(w.primaryWrites)) && m.enforces(Handover) {
+			w.pendingExcludes = w.pendingExcludes.with(i)
 		}
 	}
-	m.stop(&w, handedOver)
+	m.stopPrimary(&w, handedOver)
 	m.emit(w, "%[1]s is demoted, and asks to exclude the nodes of the set that lack writes", o)
 }
 
@@ -165,16 +165,16 @@ func (m *model) demote(w world) {
 func (m *model) release(w world) {
 	o := w.log.owner
 	switch {
-	case w.role == primary && m.keeps(DemoteBeforeRelease),
-		w.removals != 0 && m.keeps(ReleaseAfterExclude):
+	case w.role == primary && m.enforces(DemoteBeforeRelease),
+		w.pendingExcludes != 0 && m.enforces(ReleaseAfterExclude):
 		return
 	}
 	if w.role == handedOver {
 		w.required = w.acked
 	}
-	w.orphan = w.orphan || w.role == primary
+	w.hasOrphanPrimary = w.hasOrphanPrimary || w.role == primary
 	w.resetOwner()
-	if m.do(&w, opRelease, o, 0) {
+	if m.applyOp(&w, opRelease, o, 0) {
 		m.emit(w, "%[1]s releases the group", o)
 	}
 }

@@ -109,14 +109,14 @@ func Check(c Config) (Result, error) {
 	graph := search.Graph[world, step]{
 		Next: func(w world, _ bool, yield func(step, world)) {
 			m := model{Config: &c, logs: logs, yield: yield}
-			m.next(w)
+			m.allSteps(w)
 		},
 		Hash: func(w world) uint64 { return maphash.Comparable(seed, w) },
 		Bad:  func(w world) bool { return w.violation != None },
 	}
 	w := world{log: first, role: primary}
 	if !c.Async {
-		w.waits = first.set.without(0)
+		w.awaited = first.inSync.without(0)
 	}
 	stats, path := graph.Search([]world{w}, c.Depth)
 	r := Result{Stats: stats}
@@ -135,4 +135,4 @@ type step struct {
 	node   int
 }
 
-func (s step) String() string { return fmt.Sprintf(s.format+"%.0[1]s", names[s.node]) }
+func (s step) String() string { return fmt.Sprintf(s.format+"%.0[1]s", nodeNames[s.node]) }

@@ -1,9 +1,9 @@
 package replica
 
 // A history is a set of writes.
-type history uint8
+type writeSet uint8
 
-func (h history) contains(o history) bool { return h&o == o }
+func (h writeSet) contains(o writeSet) bool { return h&o == o }
 
 // A role is what the owner has done with its replica under the current grant.
 type role uint8
@@ -18,23 +18,23 @@ const (
 type world struct {
 	log *logState
 
-	disks [maxNodes]history
-	lost  nodeSet // the disk is unusable, and its replica knows that
-	stray nodeSet // the replica is a primary that the cluster did not promote
+	disks     [maxNodes]writeSet
+	lostDisks nodeSet // the disk is unusable, and its replica knows that
+	stray     nodeSet // the replica is a primary that the cluster did not promote
 
 	// The state of the owner.
-	role     role
-	stream   history // the primary's writes; its own disk lacks some if that is lost
-	waits    nodeSet // a write is acknowledged only when these nodes have it
-	removals nodeSet // exclusions that a demotion has asked for and that are not committed yet
+	role            role
+	primaryWrites   writeSet // the primary's writes; its own disk lacks some if that is lost
+	awaited         nodeSet  // a write is acknowledged only when these nodes have it
+	pendingExcludes nodeSet  // exclusions that a demotion has asked for and that are not committed yet
 
 	// The remaining fields are known only to the checker.
-	writes    uint8
-	acked     history
-	required  history // the writes that the next primary of an asynchronous resource must have
-	reported  nodeSet // stray primaries whose report the log has applied
-	orphan    bool    // a primary runs on a node that no longer owns the group
-	violation Violation
+	writes           uint8
+	acked            writeSet
+	required         writeSet // the writes that the next primary of an asynchronous resource must have
+	reported         nodeSet  // stray primaries whose report the log has applied
+	hasOrphanPrimary bool     // a primary runs on a node that no longer owns the group
+	violation        Violation
 }
 
 // model generates the successors of a world.
@@ -44,41 +44,41 @@ type model struct {
 	yield func(step, world)
 }
 
-func (m *model) keeps(r Rule) bool { return m.Without != r }
+func (m *model) enforces(r Rule) bool { return m.Without != r }
 
 func (m *model) emit(w world, format string, node int) { m.yield(step{format, node}, w) }
 
-// do performs an operation on the log of w, and reports whether it was accepted.
-func (m *model) do(w *world, o op, node, arg int) bool {
-	l := m.logs.do(w.log, o, node, arg)
+// applyOp performs an operation on the log of w, and reports whether it was accepted.
+func (m *model) applyOp(w *world, o op, node, arg int) bool {
+	l := m.logs.transition(w.log, o, node, arg)
 	if l == nil {
 		return false
 	}
-	if l.set == 0 && w.log.set != 0 && o != opRejoin {
+	if l.inSync == 0 && w.log.inSync != 0 && o != opRejoin {
 		w.violation = EmptySet
 	}
 	w.log = l
 	if o == opExclude || o == opRejoin {
-		w.removals = w.removals.without(node)
+		w.pendingExcludes = w.pendingExcludes.without(node)
 	}
 	return true
 }
 
-func (m *model) next(w world) {
-	if w.log.owner != nobody {
-		m.owner(w)
+func (m *model) allSteps(w world) {
+	if w.log.owner != noOwner {
+		m.ownerSteps(w)
 	}
 	for i := range m.Nodes {
-		m.ownership(w, i)
+		m.ownershipSteps(w, i)
 		m.report(w, i)
 		if m.Faults&LostDisks != 0 {
-			m.disk(w, i)
+			m.diskSteps(w, i)
 		}
 		if m.Faults&Rejoins != 0 {
 			m.rejoin(w, i)
 		}
 		if m.Faults&StrayPrimary != 0 {
-			m.strayPrimary(w, i)
+			m.strayPrimarySteps(w, i)
 		}
 	}
 	m.deliver(w)
@@ -87,16 +87,18 @@ func (m *model) next(w world) {
 func (w *world) isPrimary(i int) bool { return w.log.owner == i && w.role == primary }
 
 // resetOwner forgets the state of an owner.
-func (w *world) resetOwner() { w.role, w.stream, w.waits, w.removals = standby, 0, 0, 0 }
+func (w *world) resetOwner() {
+	w.role, w.primaryWrites, w.awaited, w.pendingExcludes = standby, 0, 0, 0
+}
 
-// ownership yields the entries that a leader or an operator may propose for node i, whatever the planner would choose.
-func (m *model) ownership(w world, i int) {
-	if next := w; m.do(&next, opGrant, i, 0) {
-		next.orphan = w.orphan || w.role == primary
+// ownershipSteps yields the entries that a leader or an operator may propose for node i, whatever the planner would choose.
+func (m *model) ownershipSteps(w world, i int) {
+	if next := w; m.applyOp(&next, opGrant, i, 0) {
+		next.hasOrphanPrimary = w.hasOrphanPrimary || w.role == primary
 		next.resetOwner()
 		m.emit(next, "the group is granted to %[1]s", i)
 	}
-	if next := w; m.do(&next, opAccept, i, 0) {
+	if next := w; m.applyOp(&next, opAccept, i, 0) {
 		next.acked &= w.disks[i]
 		next.required &= w.disks[i]
 		m.emit(next, "the operator accepts the loss of what %[1]s lacks", i)
@@ -108,11 +110,11 @@ func (m *model) ownership(w world, i int) {
 			next.resetOwner()
 		}
 		next.stray, next.reported = w.stray.without(i), w.reported.without(i)
-		if m.do(&next, opConfirmFence, i, 0) {
+		if m.applyOp(&next, opConfirmFence, i, 0) {
 			m.emit(next, "%[1]s is confirmed off and boots again", i)
 		}
 	case w.log.owner == i || w.stray.has(i):
-		if m.do(&next, opOpenFence, i, 0) {
+		if m.applyOp(&next, opOpenFence, i, 0) {
 			m.emit(next, "a fence of %[1]s is opened", i)
 		}
 	}
@@ -124,13 +126,13 @@ func (m *model) report(w world, i int) {
 	if w.stray.has(i) || w.isPrimary(i) {
 		arg, format = reportPrimary, "%[1]s reports that it is a primary"
 	}
-	if w.lost.has(i) {
+	if w.lostDisks.has(i) {
 		arg, format = arg|reportLost, "%[1]s reports that its disk is lost"
 	}
 	if w.stray.has(i) && w.log.owner != i {
 		next.reported = w.reported.with(i)
 	}
-	if m.do(&next, opReport, i, arg) && next != w {
+	if m.applyOp(&next, opReport, i, arg) && next != w {
 		m.emit(next, format, i)
 	}
 }
@@ -138,7 +140,7 @@ func (m *model) report(w world, i int) {
 // deliver yields the arrival of each delayed request. The request stays on its way, so it can arrive again.
 func (m *model) deliver(w world) {
 	for slot, r := range w.log.requests {
-		if next := w; r.pending && m.do(&next, opDeliver, 0, slot) {
+		if next := w; r.pending && m.applyOp(&next, opDeliver, 0, slot) {
 			if r.include {
 				m.emit(next, "the delayed Include of %[1]s is committed", r.node)
 			} else {
@@ -148,33 +150,33 @@ func (m *model) deliver(w world) {
 	}
 }
 
-// disk yields the failure and the return of the disk of node i.
-func (m *model) disk(w world, i int) {
+// diskSteps yields the failure and the return of the disk of node i.
+func (m *model) diskSteps(w world, i int) {
 	next := w
 	switch {
-	case !w.lost.has(i):
-		next.lost = w.lost.with(i)
+	case !w.lostDisks.has(i):
+		next.lostDisks = w.lostDisks.with(i)
 		if m.Async && w.isPrimary(i) {
-			m.stop(&next, standby) // Only a synchronous primary can go on with the disks of other nodes.
+			m.stopPrimary(&next, standby) // Only a synchronous primary can go on with the disks of other nodes.
 		}
 		m.emit(next, "the disk of %[1]s fails", i)
-	case !w.isPrimary(i) && (!w.log.set.has(i) && !w.log.returning(i) || !m.keeps(ReportLostDisk)):
-		next.lost = w.lost.without(i)
+	case !w.isPrimary(i) && (!w.log.inSync.has(i) && !w.log.isRejoiningSet(i) || !m.enforces(ReportLostDisk)):
+		next.lostDisks = w.lostDisks.without(i)
 		m.emit(next, "the disk of %[1]s comes back with its old data", i)
 	}
 }
 
 // rejoin yields the world in which node i has been reinstalled with an empty database that appears to be intact.
 func (m *model) rejoin(w world, i int) {
-	w.disks[i], w.lost = 0, w.lost.without(i)
+	w.disks[i], w.lostDisks = 0, w.lostDisks.without(i)
 	w.stray, w.reported = w.stray.without(i), w.reported.without(i)
-	if m.do(&w, opRejoin, i, 0) {
+	if m.applyOp(&w, opRejoin, i, 0) {
 		m.emit(w, "%[1]s is reinstalled and joins again", i)
 	}
 }
 
-// strayPrimary yields the promotion of replica i by hand, and its demotion.
-func (m *model) strayPrimary(w world, i int) {
+// strayPrimarySteps yields the promotion of replica i by hand, and its demotion.
+func (m *model) strayPrimarySteps(w world, i int) {
 	next := w
 	switch {
 	case w.stray.has(i):

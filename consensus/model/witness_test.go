@@ -61,8 +61,8 @@ func TestWitnessMutants(t *testing.T) {
 		{witness.LatestVoteOnly, witness.Agreement, 0},
 		{witness.HolderReplaces, witness.Agreement, 0},
 		{witness.OneChangeAtATime, witness.Agreement, 0},
-		{witness.GiftToOneNode, witness.Agreement, 0},
-		{witness.GiftAfterAnnouncement, witness.LeaderCompleteness, 1},
+		{witness.AssignedToOneNode, witness.Agreement, 0},
+		{witness.AssignedAfterAnnouncement, witness.LeaderCompleteness, 1},
 		{witness.OverruleJumps, witness.LogMatching, 1},
 		{witness.SeparateTerms, witness.LogMatching, 2},
 		{witness.HolderRefusesVote, witness.Durability, 2},
@@ -70,7 +70,7 @@ func TestWitnessMutants(t *testing.T) {
 		{witness.TruthfulOverrule, witness.Agreement, 1},
 		{witness.GuardOldOffer, witness.LeaderCompleteness, 1},
 		{witness.GuardNewerLog, witness.Durability, 2},
-		{witness.OverruledGiftUnused, witness.Agreement, 1},
+		{witness.OverruledAssignmentUnused, witness.Agreement, 1},
 	} {
 		t.Run(string(m.without), m.run)
 	}

@@ -9,33 +9,33 @@ type model struct {
 	yield     func(step, world)
 }
 
-func (m *model) keeps(r Rule) bool { return m.Without != r }
+func (m *model) enforces(r Rule) bool { return m.Without != r }
 
-func (m *model) next(w world, _ bool, yield func(step, world)) {
+func (m *model) successors(w world, _ bool, yield func(step, world)) {
 	m = &model{m.Config, m.offerLast, yield} // The search may call next again from yield.
 	for i := range uint8(2) {
-		m.power(&w, i)
+		m.reboot(&w, i)
 		m.overrule(&w, i)
 		if w.nodes[i].off {
 			continue
 		}
 		m.elect(&w, i)
-		m.take(&w, i)
-		m.withdraw(&w, i)
+		m.takeVote(&w, i)
+		m.withdrawOffers(&w, i)
 		if w.nodes[i].leader {
 			m.write(&w, i)
 			m.replicate(&w, i)
 			m.replaceVote(&w, i)
 		}
 	}
-	m.loseStore(&w)
+	m.eraseStore(&w)
 }
 
 // emit completes a step, checks the result and yields it.
 func (m *model) emit(w *world, format string, i uint8, o object) {
 	for j := range w.nodes {
 		// The witness vote answers within the process, so a leader that holds it commits at once.
-		if n := &w.nodes[j]; n.leader && m.holds(n) && n.term >= n.minTerm {
+		if n := &w.nodes[j]; n.leader && m.holdsVote(n) && n.term >= n.minTerm {
 			w.commit(n, n.log.len())
 		}
 	}
@@ -46,15 +46,15 @@ func (m *model) emit(w *world, format string, i uint8, o object) {
 		}
 	}
 	m.abandonTakes(w)
-	m.watchOverruled(w)
+	m.updateOverruleGuards(w)
 	m.compact(w)
 	w.violated &= m.Check
 	m.yield(step{format, i, o}, *w)
 }
 
-// holds reports whether a node has the witness vote.
-func (m *model) holds(n *node) bool {
-	return n.held.has(n.vote()) || n.held != 0 && !m.keeps(LatestVoteOnly)
+// holdsVote reports whether a node has the witness vote.
+func (m *model) holdsVote(n *node) bool {
+	return n.held.has(n.vote()) || n.held != 0 && !m.enforces(LatestVoteOnly)
 }
 
 // commit records that a majority has the first k entries of a leader. Raft counts only entries of the leader's own term.
@@ -63,21 +63,21 @@ func (w *world) commit(n *node, k int) {
 		return
 	}
 	n.commit = uint8(k)
-	if n.log.common(&w.committed) < min(k, w.committed.len()) {
+	if n.log.commonPrefixLen(&w.committed) < min(k, w.committed.len()) {
 		w.violated |= Agreement
 		return
 	}
 	copy(w.committed[:k], n.log[:k])
 }
 
-func (m *model) termAllowed(term uint32) bool { return int(term%termRange) <= m.Terms }
-func (m *model) hasRoom(n *node) bool         { return n.log.len() < m.Entries }
+func (m *model) isTermInBounds(term uint32) bool { return int(term%termRange) <= m.Terms }
+func (m *model) canAppend(n *node) bool          { return n.log.len() < m.Entries }
 
 // appendEntry adds an entry to the log of leader i. It is a configuration entry if v differs from the current vote.
 func (m *model) appendEntry(w *world, i uint8, v voteID) {
 	n := &w.nodes[i]
 	n.log[n.log.len()] = newEntry(n.term, i, v)
-	m.acceptGift(w, i)
+	m.acceptAssignedVote(w, i)
 }
 
 // elect yields the elections of node i and the other ways in which its term rises.
@@ -85,52 +85,52 @@ func (m *model) elect(w *world, i uint8) {
 	n, peer := &w.nodes[i], &w.nodes[1-i]
 	if !peer.off && peer.term > n.term {
 		next := *w
-		next.nodes[i].follow(peer.term)
+		next.nodes[i].becomeFollower(peer.term)
 		m.emit(&next, "%[1]s learns term %[3]s from %[2]s", i, termObject(peer.term))
 	}
 	failed, alone := n.term+1, n.term+1
-	if m.holds(n) && failed < n.minTerm {
+	if m.holdsVote(n) && failed < n.minTerm {
 		failed, alone = n.minTerm, n.minTerm+1 // The witness vote answers with the higher term.
 	}
-	if m.termAllowed(failed) {
+	if m.isTermInBounds(failed) {
 		next := *w
-		next.nodes[i].follow(failed)
+		next.nodes[i].becomeFollower(failed)
 		m.emit(&next, "%[1]s reaches term %[3]s without being elected", i, termObject(failed))
 	}
-	if !m.hasRoom(n) {
+	if !m.canAppend(n) {
 		return
 	}
-	if m.holds(n) && m.termAllowed(alone) {
+	if m.holdsVote(n) && m.isTermInBounds(alone) {
 		next := *w
 		if n.overruling {
 			next.switchBranch(i)
 		}
-		m.lead(&next, i, alone)
+		m.becomeLeader(&next, i, alone)
 		m.emit(&next, "%[1]s is elected in term %[3]s with the witness vote", i, termObject(alone))
 	}
 	voterTerm, candidateTerm := uint64(peer.log.last().term()), uint64(n.log.last().term())
-	refused := m.keeps(HolderRefusesVote) && vote.RefusesCandidate(m.holds(peer), voterTerm, candidateTerm)
-	if term := max(n.term, peer.term) + 1; !peer.off && !refused && n.log.upToDate(&peer.log) && m.termAllowed(term) {
+	refused := m.enforces(HolderRefusesVote) && vote.RefusesCandidate(m.holdsVote(peer), voterTerm, candidateTerm)
+	if term := max(n.term, peer.term) + 1; !peer.off && !refused && n.log.isUpToDate(&peer.log) && m.isTermInBounds(term) {
 		next := *w
-		next.nodes[1-i].follow(term)
-		m.lead(&next, i, term)
+		next.nodes[1-i].becomeFollower(term)
+		m.becomeLeader(&next, i, term)
 		m.emit(&next, "%[1]s is elected in term %[3]s with the vote of %[2]s", i, termObject(term))
 	}
 }
 
-// lead makes node i the leader of a term. Like hashicorp/raft, it begins with an empty entry.
-func (m *model) lead(w *world, i uint8, term uint32) {
+// becomeLeader makes node i the leader of a term. Like hashicorp/raft, it begins with an empty entry.
+func (m *model) becomeLeader(w *world, i uint8, term uint32) {
 	n := &w.nodes[i]
-	if n.log.common(&w.committed) < w.committed.len() {
+	if n.log.commonPrefixLen(&w.committed) < w.committed.len() {
 		w.violated |= LeaderCompleteness
 	}
-	n.follow(term)
+	n.becomeFollower(term)
 	n.leader, n.unannounced, w.serials[i] = true, false, 0
 	m.appendEntry(w, i, n.vote())
 }
 
 func (m *model) write(w *world, i uint8) {
-	if n := &w.nodes[i]; m.hasRoom(n) {
+	if n := &w.nodes[i]; m.canAppend(n) {
 		next := *w
 		m.appendEntry(&next, i, n.vote())
 		m.emit(&next, "%[1]s appends entry %[3]s", i, w.indexObject(n.log.len()+1))
@@ -150,14 +150,14 @@ func (m *model) replicate(w *world, i uint8) {
 	for k := matched + 1; k <= n.log.len(); k++ {
 		next := *w
 		follower := &next.nodes[1-i]
-		if matched < peer.log.common(&w.committed) {
+		if matched < peer.log.commonPrefixLen(&w.committed) {
 			next.violated |= Durability
 		}
-		follower.follow(n.term)
+		follower.becomeFollower(n.term)
 		follower.log.truncate(matched)
 		copy(follower.log[matched:k], n.log[matched:k])
 		follower.unannounced = follower.unannounced && k < n.log.len()
-		m.acceptGift(&next, 1-i)
+		m.acceptAssignedVote(&next, 1-i)
 		next.commit(&next.nodes[i], k)
 		m.emit(&next, "%[1]s replicates its log up to entry %[3]s to %[2]s", i, w.indexObject(k))
 	}

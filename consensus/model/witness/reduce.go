@@ -6,7 +6,7 @@ import "hash/maphash"
 // votes that no log names any more. The bounds therefore limit how far the logs differ, not how long the history is.
 func (m *model) compact(w *world) {
 	a, b := &w.nodes[0], &w.nodes[1]
-	if k := min(a.log.common(&b.log), a.log.common(&w.committed)) - 1; k > 0 {
+	if k := min(a.log.commonPrefixLen(&b.log), a.log.commonPrefixLen(&w.committed)) - 1; k > 0 {
 		w.compacted += uint8(k)
 		w.committed.dropFirst(k)
 		w.branch = shiftIndex(w.branch, k)
@@ -25,7 +25,7 @@ func (m *model) compact(w *world) {
 	w.contested &= live
 	for i := range w.nodes {
 		n := &w.nodes[i]
-		if n.held&^live != 0 && !m.keeps(LatestVoteOnly) {
+		if n.held&^live != 0 && !m.enforces(LatestVoteOnly) {
 			n.held |= obsoleteVote
 		}
 		n.held &= live | obsoleteVote
@@ -83,5 +83,5 @@ func (w world) hash(seed maphash.Seed) uint64 {
 		n := &w.nodes[i]
 		n.held, n.taking = rename(n.held), renamed[n.taking]
 	}
-	return maphash.Comparable(seed, w.essence)
+	return maphash.Comparable(seed, w.significantState)
 }

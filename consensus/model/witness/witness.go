@@ -15,21 +15,21 @@ type Rule string
 
 // Rules that the product enforces.
 const (
-	FirstClaimWins        Rule = "a store keeps the first claim"
-	OfferRequired         Rule = "a claim counts only while the offer exists"
-	OfferReadLast         Rule = "the offer is read after the claim"
-	OfferOnce             Rule = "a vote is not offered again once a configuration names it"
-	UniqueEpochs          Rule = "an epoch contains the term of its leader"
-	LatestVoteOnly        Rule = "only the vote of the latest configuration counts"
-	HolderReplaces        Rule = "only the holder replaces a usable vote in one entry"
-	OneChangeAtATime      Rule = "a vote is replaced only after its configuration is committed"
-	GiftToOneNode         Rule = "a vote that the log gives to a node counts only for that node"
-	GiftAfterAnnouncement Rule = "a node takes a given vote only after its announcement"
-	OverruledGiftUnused   Rule = "a node does not take a given vote that the log records as overruled"
-	RenewWithPeer         Rule = "a leader gives up its vote only after the other node has caught up"
-	OverruleJumps         Rule = "an overrule raises the term"
-	SeparateTerms         Rule = "the nodes use separate ranges of terms after an overrule"
-	HolderRefusesVote     Rule = "the holder does not vote for a log with a higher term"
+	FirstClaimWins            Rule = "a store keeps the first claim"
+	OfferRequired             Rule = "a claim counts only while the offer exists"
+	OfferReadLast             Rule = "the offer is read after the claim"
+	OfferOnce                 Rule = "a vote is not offered again once a configuration names it"
+	UniqueEpochs              Rule = "an epoch contains the term of its leader"
+	LatestVoteOnly            Rule = "only the vote of the latest configuration counts"
+	HolderReplaces            Rule = "only the holder replaces a usable vote in one entry"
+	OneChangeAtATime          Rule = "a vote is replaced only after its configuration is committed"
+	AssignedToOneNode         Rule = "a vote that the log gives to a node counts only for that node"
+	AssignedAfterAnnouncement Rule = "a node takes a given vote only after its announcement"
+	OverruledAssignmentUnused Rule = "a node does not take a given vote that the log records as overruled"
+	RenewWithPeer             Rule = "a leader gives up its vote only after the other node has caught up"
+	OverruleJumps             Rule = "an overrule raises the term"
+	SeparateTerms             Rule = "the nodes use separate ranges of terms after an overrule"
+	HolderRefusesVote         Rule = "the holder does not vote for a log with a higher term"
 )
 
 // Rules that the operator must follow.
@@ -105,10 +105,10 @@ func Check(c Config) Result {
 	if c.Depth == 0 {
 		c.Depth = search.Unlimited
 	}
-	m := model{Config: c, offerLast: looksAtOfferLast() && c.Without != OfferReadLast}
+	m := model{Config: c, offerLast: readsOfferLast() && c.Without != OfferReadLast}
 	seed := maphash.MakeSeed()
 	graph := search.Graph[world, step]{
-		Next: m.next,
+		Next: m.successors,
 		Hash: func(w world) uint64 { return w.hash(seed) },
 		Bad:  func(w world) bool { return w.violated != 0 },
 	}
@@ -148,5 +148,5 @@ func (w *world) indexObject(k int) object   { return object{number: int(w.compac
 func (w *world) voteObject(v voteID) object { return object{epoch: w.epochs[v]} }
 
 func (s step) String() string {
-	return fmt.Sprintf(s.format+"%.0[1]s%.0[2]s%.0[3]s", names[s.node], names[1-s.node], s.object)
+	return fmt.Sprintf(s.format+"%.0[1]s%.0[2]s%.0[3]s", nodeNames[s.node], nodeNames[1-s.node], s.object)
 }

@@ -12,7 +12,7 @@ const (
 	termRange = 10_000
 )
 
-var names = [2]ids.Node{"a", "b"}
+var nodeNames = [2]ids.Node{"a", "b"}
 
 // A voteID is an index into world.votes. Zero is no vote.
 type voteID uint8
@@ -27,30 +27,30 @@ func setOf(v voteID) voteSet        { return 1 << v &^ obsoleteVote }
 func (s voteSet) has(v voteID) bool { return s&setOf(v) != 0 }
 
 // A place says how a node can get a vote.
-type place uint8
+type voteSource uint8
 
 const (
-	nowhere place = iota // only by an overrule
+	overruleOnly voteSource = iota // only by an overrule
 	inStore
-	givenToA
-	givenToB
+	assignedToA
+	assignedToB
 )
 
-func givenTo(i uint8) place { return givenToA + place(i) }
+func assignedTo(i uint8) voteSource { return assignedToA + voteSource(i) }
 
 // A witnessVote is a vote and what the store has about it.
 type witnessVote struct {
-	place   place
-	offered bool
-	claimed bool
-	by      uint8
+	source   voteSource
+	offered  bool
+	claimed  bool
+	claimant uint8
 }
 
-// note returns what the store says about v. A claim names the initial entry, because no log is ever set back.
-func (v witnessVote) note() vote.StoredState {
+// storedState returns what the store says about v. A claim names the initial entry, because no log is ever set back.
+func (v witnessVote) storedState() vote.StoredState {
 	n := vote.StoredState{Offered: v.offered}
 	if v.claimed {
-		n.Claim = vote.Claim{By: names[v.by], Entry: 1}
+		n.Claim = vote.Claim{By: nodeNames[v.claimant], Entry: 1}
 	}
 	return n
 }
@@ -83,8 +83,8 @@ func (l *raftLog) truncate(n int) { clear(l[n:]) }
 
 func (l *raftLog) dropFirst(n int) { l.truncate(copy(l[:], l[n:])) }
 
-// common returns the length of the common prefix of two logs.
-func (l *raftLog) common(o *raftLog) int {
+// commonPrefixLen returns the length of the common prefix of two logs.
+func (l *raftLog) commonPrefixLen(o *raftLog) int {
 	n := 0
 	for n < len(l) && l[n] != 0 && l[n] == o[n] {
 		n++
@@ -92,8 +92,8 @@ func (l *raftLog) common(o *raftLog) int {
 	return n
 }
 
-// upToDate reports whether Raft lets a node with the log o vote for a candidate with the log l.
-func (l *raftLog) upToDate(o *raftLog) bool {
+// isUpToDate reports whether Raft lets a node with the log o vote for a candidate with the log l.
+func (l *raftLog) isUpToDate(o *raftLog) bool {
 	a, b := l.last().term(), o.last().term()
 	return a > b || a == b && l.len() >= o.len()
 }
@@ -102,11 +102,11 @@ func (l *raftLog) upToDate(o *raftLog) bool {
 type node struct {
 	log  raftLog
 	term uint32
-	memory
+	volatileState
 }
 
-// memory is what a node loses with its power.
-type memory struct {
+// volatileState is what a node loses with its power.
+type volatileState struct {
 	minTerm uint32 // lowest term in which held votes count
 	off     bool
 	leader  bool
@@ -124,20 +124,20 @@ type memory struct {
 
 func (n *node) vote() voteID { return n.log.last().vote() }
 
-// follow makes n a follower in the given term.
-func (n *node) follow(term uint32) { n.term, n.leader, n.commit = term, false, 0 }
+// becomeFollower makes n a follower in the given term.
+func (n *node) becomeFollower(term uint32) { n.term, n.leader, n.commit = term, false, 0 }
 
 // A world is one state of the model.
 type world struct {
-	essence
+	significantState
 	// The remaining fields only name things. Worlds that differ in nothing else are the same state.
 	epochs    [maxVotes + 1]vote.Epoch
 	serials   [2]uint8 // number of votes that each node has created as the leader of its term
 	compacted uint8    // number of entries that were removed from the start of the logs
 }
 
-// essence is the part of a world that determines what can happen next.
-type essence struct {
+// significantState is the part of a world that determines what can happen next.
+type significantState struct {
 	nodes [2]node
 	// The checker and the operator know the following, but the nodes do not.
 	committed raftLog
@@ -152,11 +152,11 @@ type essence struct {
 func initialWorld() world {
 	var w world
 	w.epochs[1], w.serials[0] = vote.NewEpoch(1, 1), 1
-	w.votes[1] = witnessVote{place: inStore, offered: true}
+	w.votes[1] = witnessVote{source: inStore, offered: true}
 	w.committed[0] = newEntry(1, 0, 1)
 	for i := range w.nodes {
 		w.nodes[i] = node{log: w.committed, term: 1}
 	}
-	w.nodes[0].memory = memory{leader: true, commit: 1}
+	w.nodes[0].volatileState = volatileState{leader: true, commit: 1}
 	return w
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// remembered is how many cluster files the cluster keeps.
-const remembered = 10
+// retainedRevisions is how many cluster files the cluster keeps.
+const retainedRevisions = 10
 
 // The refusals that say something about the state. Any other one says only that nothing changed.
 const (
@@ -26,7 +26,7 @@ const (
 	readHistory  = "read history"
 	readWanted   = "read wanted"
 	readMode     = "read mode"
-	theEnd       = "end"
+	endOfHistory = "end"
 )
 
 // call is what a client asks for.
@@ -36,18 +36,18 @@ type call struct {
 	text     string // what tells the file of an apply or a rollback from all others
 	revision uint64 // the condition; 0 for none
 	target   uint64 // of a rollback
-	repeats  uint64 // it was answered before, with this index, and is sent again with its id
+	repeatOf uint64 // it was answered before, with this index, and is sent again with its id
 }
 
-// answer is what a client learnt.
-type answer struct {
+// response is what a client learnt.
+type response struct {
 	unknown  bool
 	refused  string // the code
 	index    uint64
 	revision uint64
 	text     string
 	history  []uint64
-	set      bool // the group is wanted stopped, the node is on standby
+	flag     bool // the group is wanted stopped, the node is on standby
 }
 
 // object names the part of the cluster that a call is about. No answer about one depends on another, so each has a history of its
@@ -64,50 +64,50 @@ func (c call) object() string {
 	return "file"
 }
 
-// value is the state of one object.
-type value struct {
+// objectState is the state of one object.
+type objectState struct {
 	// revisions are the remembered ones, that in force first. One of an apply whose answer was lost is unseen until it is read.
-	revisions [remembered]uint64
+	revisions [retainedRevisions]uint64
 	text      string
-	set       bool // stopped, banned, on standby
+	flag      bool // stopped, banned, on standby
 	unmanaged bool
 	ended     bool
 }
 
-const unseen = ^uint64(0)
+const unknownRevision = ^uint64(0)
 
 // step reports whether a call may be answered so, and returns the state after it.
-func step(v value, c call, a answer) (value, bool) {
+func step(v objectState, c call, a response) (objectState, bool) {
 	switch {
-	case c.kind == theEnd:
-		return value{ended: true}, true
+	case c.kind == endOfHistory:
+		return objectState{ended: true}, true
 	case a.unknown:
 		// What never happened, or changed nothing, has its place behind the end. To try it everywhere before would double the
 		// search with each such call.
-		next, refused := order(v, c, unseen)
+		next, refused := applyOperation(v, c, unknownRevision)
 		if v.ended {
 			return v, true
 		}
 		return next, refused == "" && next != v
-	case c.repeats != 0:
-		return v, a.refused == "" && a.index == c.repeats
+	case c.repeatOf != 0:
+		return v, a.refused == "" && a.index == c.repeatOf
 	case strings.HasPrefix(c.kind, "read "):
-		return read(v, c, a)
+		return checkRead(v, c, a)
 	case a.refused != "":
-		return v, mayRefuse(v, c, a.refused)
+		return v, isValidRefusal(v, c, a.refused)
 	}
-	next, refused := order(v, c, a.revision)
+	next, refused := applyOperation(v, c, a.revision)
 	switch {
 	case refused != "" || c.object() != "file":
 		return next, refused == ""
 	case next == v: // that file is in force already
-		return see(v, 0, a.revision)
+		return observeRevision(v, 0, a.revision)
 	}
-	return next, a.index == a.revision && rises(next.revisions)
+	return next, a.index == a.revision && revisionsIncrease(next.revisions)
 }
 
-// order carries out an operation as the contract says, or refuses it. A new file gets that revision.
-func order(v value, c call, revision uint64) (next value, refused string) {
+// applyOperation carries out an operation as the contract says, or refuses it. A new file gets that revision.
+func applyOperation(v objectState, c call, revision uint64) (next objectState, refused string) {
 	switch c.kind {
 	case "apply", "config-rollback":
 		switch {
@@ -123,64 +123,64 @@ func order(v value, c call, revision uint64) (next value, refused string) {
 		if v.unmanaged {
 			return v, refusedUnmanaged
 		}
-		v.set = c.kind == "group-stop"
+		v.flag = c.kind == "group-stop"
 	case "group-manage", "group-unmanage":
 		v.unmanaged = c.kind == "group-unmanage"
 	case "group-unban":
-		if !v.set {
+		if !v.flag {
 			return v, refusedUnknown
 		}
-		v.set = false
+		v.flag = false
 	case "group-ban", "node-standby", "node-online":
-		v.set = c.kind != "node-online"
+		v.flag = c.kind != "node-online"
 	}
 	return v, ""
 }
 
-// mayRefuse reports whether the reason of a refusal is true.
-func mayRefuse(v value, c call, code string) bool {
+// isValidRefusal reports whether the reason of a refusal is true.
+func isValidRefusal(v objectState, c call, code string) bool {
 	switch code {
 	case refusedRevision:
 		return c.revision != v.revisions[0] // without a condition, too: when somebody else applies at the same time
 	case refusedUnknown, refusedUnmanaged:
-		_, refused := order(v, c, unseen)
+		_, refused := applyOperation(v, c, unknownRevision)
 		return refused == code
 	}
 	return true
 }
 
-// read reports whether a read shows the state.
-func read(v value, c call, a answer) (value, bool) {
+// checkRead reports whether a read shows the state.
+func checkRead(v objectState, c call, a response) (objectState, bool) {
 	switch c.kind {
 	case readFile:
-		next, ok := see(v, 0, a.revision)
+		next, ok := observeRevision(v, 0, a.revision)
 		return next, ok && a.text == v.text
 	case readRevision:
-		return see(v, 0, a.revision)
+		return observeRevision(v, 0, a.revision)
 	case readHistory:
-		var shown [remembered]uint64
+		var shown [retainedRevisions]uint64
 		ok := copy(shown[:], a.history) == len(a.history)
-		for i := 0; ok && i < remembered; i++ {
-			v, ok = see(v, i, shown[i])
+		for i := 0; ok && i < retainedRevisions; i++ {
+			v, ok = observeRevision(v, i, shown[i])
 		}
 		return v, ok
 	}
-	return v, a.set == v.set
+	return v, a.flag == v.flag
 }
 
-// see reports whether the i-th newest revision may have that number, which it has from then on.
-func see(v value, i int, revision uint64) (value, bool) {
-	if v.revisions[i] == unseen && revision != 0 {
+// observeRevision reports whether the i-th newest revision may have that number, which it has from then on.
+func observeRevision(v objectState, i int, revision uint64) (objectState, bool) {
+	if v.revisions[i] == unknownRevision && revision != 0 {
 		v.revisions[i] = revision
 	}
-	return v, v.revisions[i] == revision && rises(v.revisions)
+	return v, v.revisions[i] == revision && revisionsIncrease(v.revisions)
 }
 
-// rises reports whether each known revision is above those before it.
-func rises(newestFirst [remembered]uint64) bool {
-	above := unseen
+// revisionsIncrease reports whether each known revision is above those before it.
+func revisionsIncrease(newestFirst [retainedRevisions]uint64) bool {
+	above := unknownRevision
 	for _, r := range newestFirst {
-		if r == unseen || r == 0 {
+		if r == unknownRevision || r == 0 {
 			continue
 		}
 		if r >= above {
@@ -192,12 +192,12 @@ func rises(newestFirst [remembered]uint64) bool {
 }
 
 // describe is a call with its answer, for people.
-func describe(c call, a answer) string {
+func describe(c call, a response) string {
 	s := strings.Join(strings.Fields(c.kind+" "+c.node+" "+c.text), " ")
 	for _, f := range []struct {
 		name string
 		n    uint64
-	}{{"to", c.target}, {"if", c.revision}, {"repeats", c.repeats}} {
+	}{{"to", c.target}, {"if", c.revision}, {"repeats", c.repeatOf}} {
 		if f.n != 0 {
 			s += fmt.Sprintf(" %s %d", f.name, f.n)
 		}
@@ -210,9 +210,9 @@ func describe(c call, a answer) string {
 	case c.kind == readHistory:
 		return fmt.Sprintf("%s: %v", s, a.history)
 	case c.kind == readWanted:
-		return fmt.Sprintf("%s: stopped %t", s, a.set)
+		return fmt.Sprintf("%s: stopped %t", s, a.flag)
 	case c.kind == readMode:
-		return fmt.Sprintf("%s: standby %t", s, a.set)
+		return fmt.Sprintf("%s: standby %t", s, a.flag)
 	}
 	return strings.TrimSpace(fmt.Sprintf("%s: %d %s", s, max(a.index, a.revision), a.text))
 }

@@ -20,95 +20,95 @@ import (
 // fault is one thing that is done to a node.
 type fault struct {
 	name string
-	// deposes says that it strikes the leader, and lasts until another node leads. Any other strikes any node.
-	deposes bool
-	do      func(ctx context.Context, n *nemesis, node string) error
+	// deposesLeader says that it strikes the leader, and lasts until another node leads. Any other strikes any node.
+	deposesLeader bool
+	inject        func(ctx context.Context, n *nemesis, node string) error
 }
 
 var faults = []fault{
-	{"isolate the leader", true, split(netlab.Both)},
+	{"isolate the leader", true, cutAllLinks(netlab.Both)},
 	{"pause the leader", true, func(ctx context.Context, n *nemesis, node string) error { return n.lab.Pause(ctx, node) }},
 	{"kill the leader", true, func(ctx context.Context, n *nemesis, node string) error { return n.lab.Kill(ctx, node) }},
-	{"make deaf", false, split(netlab.In)},
-	{"make mute", false, split(netlab.Out)},
+	{"make deaf", false, cutAllLinks(netlab.In)},
+	{"make mute", false, cutAllLinks(netlab.Out)},
 	{"cut one cable", false, func(ctx context.Context, n *nemesis, node string) error {
-		return n.lab.Cut(ctx, node, cables[n.rand.IntN(len(cables))], netlab.Both)
+		return n.lab.Cut(ctx, node, links[n.rand.IntN(len(links))], netlab.Both)
 	}},
 	{"cut the power", false, func(ctx context.Context, n *nemesis, node string) error { return n.lab.Power(ctx, node, false) }},
 	{"reload", false, func(ctx context.Context, n *nemesis, node string) error {
-		if f := n.ask(ctx, bound, node, "/v1/operate", map[string]any{"kind": "reload"}, &struct{}{}); f.Class != "" {
+		if f := n.request(ctx, waitTimeout, node, "/v1/operate", map[string]any{"kind": "reload"}, &struct{}{}); f.Class != "" {
 			return errors.New(f.Text)
 		}
 		return nil
 	}},
 }
 
-var cables = []string{netlab.LinkPublic, netlab.LinkHeartbeat}
+var links = []string{netlab.LinkPublic, netlab.LinkHeartbeat}
 
-func split(d netlab.Direction) func(context.Context, *nemesis, string) error {
+func cutAllLinks(d netlab.Direction) func(context.Context, *nemesis, string) error {
 	return func(ctx context.Context, n *nemesis, node string) error {
-		return errors.Join(n.lab.Cut(ctx, node, cables[0], d), n.lab.Cut(ctx, node, cables[1], d))
+		return errors.Join(n.lab.Cut(ctx, node, links[0], d), n.lab.Cut(ctx, node, links[1], d))
 	}
 }
 
 // nemesis makes faults. The seed gives their order and their lengths; whom they strike depends on who leads as well.
 type nemesis struct {
-	*sockets
-	lab   *netlab.Lab
-	nodes []string
-	rand  *rand.Rand
-	deck  []fault // each is played before any is played again
-	made  []porcupine.Annotation
+	*socketClient
+	lab       *netlab.Lab
+	nodes     []string
+	rand      *rand.Rand
+	remaining []fault // each is played before any is played again
+	injected  []porcupine.Annotation
 }
 
-// strike makes the next fault, and mends it. The next one does not wait until its node is back, only until somebody leads.
-func (n *nemesis) strike(ctx context.Context) error {
-	if len(n.deck) == 0 {
-		n.deck = slices.Clone(faults)
-		n.rand.Shuffle(len(n.deck), func(i, j int) { n.deck[i], n.deck[j] = n.deck[j], n.deck[i] })
+// injectNext makes the next fault, and mends it. The next one does not wait until its node is back, only until somebody leads.
+func (n *nemesis) injectNext(ctx context.Context) error {
+	if len(n.remaining) == 0 {
+		n.remaining = slices.Clone(faults)
+		n.rand.Shuffle(len(n.remaining), func(i, j int) { n.remaining[i], n.remaining[j] = n.remaining[j], n.remaining[i] })
 	}
-	f, node, lasts := n.deck[0], n.nodes[n.rand.IntN(len(n.nodes))], time.Duration(700+n.rand.IntN(1300))*time.Millisecond
-	leader, err := n.leader(ctx, "")
+	f, node, duration := n.remaining[0], n.nodes[n.rand.IntN(len(n.nodes))], time.Duration(700+n.rand.IntN(1300))*time.Millisecond
+	leader, err := n.awaitLeader(ctx, "")
 	if err != nil {
 		return err
 	}
-	if f.deposes {
+	if f.deposesLeader {
 		node = leader
 	}
 	from := check.Now()
-	if f.do(ctx, n, node) != nil { // the cluster has just switched it off, or its daemon is not up yet: it stays in the deck
-		return pause(ctx, 100*time.Millisecond)
+	if f.inject(ctx, n, node) != nil { // the cluster has just switched it off, or its daemon is not up yet: it stays in the deck
+		return sleep(ctx, 100*time.Millisecond)
 	}
-	if f.deposes {
-		if _, err := n.leader(ctx, node); err != nil {
+	if f.deposesLeader {
+		if _, err := n.awaitLeader(ctx, node); err != nil {
 			return fmt.Errorf("%s, %s: %w", f.name, node, err)
 		}
 	}
-	err = pause(ctx, lasts)
-	n.deck = n.deck[1:]
-	n.made = append(n.made, porcupine.Annotation{Tag: "faults", Start: from, End: check.Now(), Description: f.name + ": " + node})
-	return errors.Join(err, n.lab.Heal(ctx, "", ""), n.revive(ctx, ""), pause(ctx, 700*time.Millisecond))
+	err = sleep(ctx, duration)
+	n.remaining = n.remaining[1:]
+	n.injected = append(n.injected, porcupine.Annotation{Tag: "faults", Start: from, End: check.Now(), Description: f.name + ": " + node})
+	return errors.Join(err, n.lab.Heal(ctx, "", ""), n.restartDaemons(ctx, ""), sleep(ctx, 700*time.Millisecond))
 }
 
-// leader waits until a node leads that is not the struck one.
-func (n *nemesis) leader(ctx context.Context, struck string) (leader string, err error) {
-	err = cluster.PollUntil(ctx, bound, func() (string, error) {
+// awaitLeader waits until a node leads that is not the struck one.
+func (n *nemesis) awaitLeader(ctx context.Context, except string) (leader string, err error) {
+	err = cluster.PollUntil(ctx, waitTimeout, func() (string, error) {
 		for _, node := range n.nodes {
-			if node == struck {
+			if node == except {
 				continue
 			}
-			if s, current := n.status(ctx, readPatience, node); current && s.Leader != struck {
+			if s, current := n.readStatus(ctx, readTimeout, node); current && s.Leader != except {
 				leader = s.Leader
 				return "", nil
 			}
 		}
-		return "a leader", n.revive(ctx, struck)
+		return "a leader", n.restartDaemons(ctx, except)
 	})
 	return leader, err
 }
 
-// revive lets the daemons of all nodes but one run. The cluster switches nodes off, too, and condemned daemons end themselves.
-func (n *nemesis) revive(ctx context.Context, except string) error {
+// restartDaemons lets the daemons of all nodes but one run. The cluster switches nodes off, too, and condemned daemons end themselves.
+func (n *nemesis) restartDaemons(ctx context.Context, except string) error {
 	s, err := n.lab.Status(ctx)
 	for _, x := range s.Nodes {
 		// What fails here has met a fence, and is tried again by whoever waits for the node.
@@ -125,7 +125,7 @@ func (n *nemesis) revive(ctx context.Context, except string) error {
 	return err
 }
 
-func pause(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):

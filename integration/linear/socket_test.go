@@ -18,33 +18,33 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// daemon starts picket with its /run/picket in the directory that the lab shares with this process: a client is then a
+// daemonCommand starts picket with its /run/picket in the directory that the lab shares with this process: a client is then a
 // connection, and no process. Like all of /run it is empty after a boot.
-var daemon = []string{"sh", "-c", `d=` + netlab.NodeLabDir + `/shared/run-$(cat /proc/sys/kernel/hostname)
+var daemonCommand = []string{"sh", "-c", `d=` + netlab.NodeLabDir + `/shared/run-$(cat /proc/sys/kernel/hostname)
 [ -L /run/picket ] || { rm -rf "$d" /run/picket && mkdir "$d" && ln -s "$d" /run/picket; } && exec picket daemon`}
 
-// sockets reaches the control sockets of a lab.
-type sockets struct {
+// socketClient reaches the control sockets of a lab.
+type socketClient struct {
 	shared *os.File // its path may be too long for a socket's
 	http   http.Client
 }
 
-func openSockets(lab *netlab.Lab) (*sockets, error) {
+func newSocketClient(lab *netlab.Lab) (*socketClient, error) {
 	dir, err := os.Open(filepath.Join(lab.Dir(), "shared"))
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
 		node, _, _ := net.SplitHostPort(addr)
 		return new(net.Dialer).DialContext(ctx, "unix", fmt.Sprintf("/proc/self/fd/%d/run-%s/picket.sock", dir.Fd(), node))
 	}
 	// On a connection that was used before, net/http would send a request again by itself.
-	return &sockets{dir, http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}, err
+	return &socketClient{dir, http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}, err
 }
 
-// failure is an error of the contract. Its class is "" where all went well.
-type failure struct{ Class, Code, Text string }
+// apiError is an error of the contract. Its class is "" where all went well.
+type apiError struct{ Class, Code, Text string }
 
-// ask sends one request, with a body if there is one, and reads the answer into out.
-func (s *sockets) ask(ctx context.Context, patience time.Duration, node, path string, body, out any) failure {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// request sends one request, with a body if there is one, and reads the answer into out.
+func (s *socketClient) request(ctx context.Context, timeout time.Duration, node, path string, body, out any) apiError {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	method, b := http.MethodGet, []byte(nil)
 	if body != nil {
@@ -53,25 +53,25 @@ func (s *sockets) ask(ctx context.Context, patience time.Duration, node, path st
 	}
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+node+path, bytes.NewReader(b))
 	if err != nil {
-		return failure{Class: "usage", Text: err.Error()}
+		return apiError{Class: "usage", Text: err.Error()}
 	}
 	resp, err := s.http.Do(req)
 	if op := (*net.OpError)(nil); errors.As(err, &op) && op.Op == "dial" {
-		return failure{Class: "unavailable", Text: err.Error()}
+		return apiError{Class: "unavailable", Text: err.Error()}
 	}
 	if err == nil {
 		defer resp.Body.Close()
 		b, err = io.ReadAll(resp.Body)
 	}
 	if err != nil {
-		return failure{Class: "unknown", Text: err.Error()}
+		return apiError{Class: "unknown", Text: err.Error()}
 	}
 	if resp.StatusCode == http.StatusOK && json.Unmarshal(b, out) == nil {
-		return failure{}
+		return apiError{}
 	}
-	var e struct{ Error failure }
+	var e struct{ Error apiError }
 	if json.Unmarshal(b, &e) != nil || e.Error.Class == "" {
-		return failure{Class: "unreadable", Text: string(b)}
+		return apiError{Class: "unreadable", Text: string(b)}
 	}
 	return e.Error
 }
@@ -84,8 +84,8 @@ type status struct {
 	Groups         []struct{ Name, Wanted string }
 }
 
-// status asks a node, and reports whether the answer calls itself current.
-func (s *sockets) status(ctx context.Context, patience time.Duration, node string) (st status, current bool) {
-	f := s.ask(ctx, patience, node, "/v1/status", nil, &st)
+// readStatus asks a node, and reports whether the answer calls itself current.
+func (s *socketClient) readStatus(ctx context.Context, timeout time.Duration, node string) (st status, current bool) {
+	f := s.request(ctx, timeout, node, "/v1/status", nil, &st)
 	return st, f.Class == "" && st.Source == "leader"
 }

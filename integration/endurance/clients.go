@@ -9,11 +9,11 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// clients are programs that use a daemon, most of them badly. One runs at a time, so they weigh the same all along.
-func clients(bed *harness.Testbed) []step {
+// clientSteps are programs that use a daemon, most of them badly. One runs at a time, so they weigh the same all along.
+func clientSteps(bed *harness.Testbed) []step {
 	shell := func(line string, codes ...int) func(context.Context, *rand.Rand) error {
 		return func(ctx context.Context, r *rand.Rand) error {
-			return run(ctx, bed, pick(r, lasting), codes, "sh", "-c", line)
+			return runOnNode(ctx, bed, pick(r, measuredNodes), codes, "sh", "-c", line)
 		}
 	}
 	steps := []step{
@@ -28,7 +28,7 @@ func clients(bed *harness.Testbed) []step {
 	return append(steps,
 		step{"request abandoned", 2, shell(halfRequest, 28)}, // curl's code for its time-out
 		step{"scrape", 2, func(ctx context.Context, r *rand.Rand) error {
-			return run(ctx, bed, netlab.Client, []int{0},
-				"curl", "-sSf", "-m", "5", "--noproxy", "*", "-o", "/dev/null", "http://"+metricsAt(pick(r, lasting))+"/metrics")
+			return runOnNode(ctx, bed, netlab.Client, []int{0},
+				"curl", "-sSf", "-m", "5", "--noproxy", "*", "-o", "/dev/null", "http://"+metricsAddr(pick(r, measuredNodes))+"/metrics")
 		}})
 }

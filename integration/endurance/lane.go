@@ -17,30 +17,30 @@ const stepTimeout = 3 * time.Minute
 
 // step is one thing that is done to the cluster, so many times in each round of its lane.
 type step struct {
-	name  string
-	times int
-	do    func(context.Context, *rand.Rand) error
+	name     string
+	perRound int
+	run      func(context.Context, *rand.Rand) error
 }
 
 // lane plays its steps one after the other, at most one in each pace. Lanes play side by side.
 type lane struct {
-	pace  time.Duration
-	steps []step
+	interval time.Duration
+	steps    []step
 }
 
-func lanes(bed *harness.Testbed) []lane {
+func newLanes(bed *harness.Testbed) []lane {
 	return []lane{
 		{time.Second, (&operator{bed: bed}).steps()},
-		{8 * time.Second, faults(bed)},
-		{5 * time.Second, clients(bed)},
+		{8 * time.Second, faultSteps(bed)},
+		{5 * time.Second, clientSteps(bed)},
 	}
 }
 
-// play shuffles whole rounds, so that every part of a run has the same load and parts can be compared.
-func (l lane) play(ctx context.Context, seed, number uint64, t *tally) {
+// run shuffles whole rounds, so that every part of a run has the same load and parts can be compared.
+func (l lane) run(ctx context.Context, seed, number uint64, t *stepRecorder) {
 	var round []step
 	for _, s := range l.steps {
-		for range s.times {
+		for range s.perRound {
 			round = append(round, s)
 		}
 	}
@@ -49,36 +49,36 @@ func (l lane) play(ctx context.Context, seed, number uint64, t *tally) {
 		for _, i := range order.Perm(len(round)) {
 			began := time.Now()
 			bounded, cancel := context.WithTimeout(ctx, stepTimeout)
-			err := round[i].do(bounded, choice)
+			err := round[i].run(bounded, choice)
 			cancel()
 			if ctx.Err() != nil {
 				return
 			}
 			t.add(round[i].name, began, err)
-			if harness.Sleep(ctx, l.pace-time.Since(began)) != nil {
+			if harness.Sleep(ctx, l.interval-time.Since(began)) != nil {
 				return
 			}
 		}
 	}
 }
 
-func pick[T any](r *rand.Rand, of []T) T { return of[r.IntN(len(of))] }
+func pick[T any](r *rand.Rand, choices []T) T { return choices[r.IntN(len(choices))] }
 
-// count is how often a step was played, and how often it did what it should.
-type count struct{ played, ok int }
+// stepCount is how often a step was played, and how often it did what it should.
+type stepCount struct{ total, ok int }
 
-// tally counts the steps, and writes each down.
-type tally struct {
+// stepRecorder counts the steps, and writes each down.
+type stepRecorder struct {
 	mu     sync.Mutex
 	log    io.Writer
-	counts map[string]count
+	counts map[string]stepCount
 }
 
-func (t *tally) add(name string, began time.Time, err error) {
+func (t *stepRecorder) add(name string, began time.Time, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c, outcome := t.counts[name], "ok"
-	c.played++
+	c.total++
 	if err == nil {
 		c.ok++
 	} else {

@@ -25,9 +25,9 @@ import (
 
 // options is the command line.
 type options struct {
-	picket, out   string
-	length, every time.Duration
-	seed          uint64
+	picket, out              string
+	duration, sampleInterval time.Duration
+	seed                     uint64
 }
 
 func main() {
@@ -35,8 +35,8 @@ func main() {
 	var o options
 	flag.StringVar(&o.picket, "picket", "bin/picket", "picket binary")
 	flag.StringVar(&o.out, "out", "out/endurance", "directory for the results")
-	flag.DurationVar(&o.length, "for", 2*time.Hour, "duration of the test")
-	flag.DurationVar(&o.every, "every", 10*time.Second, "interval between samples")
+	flag.DurationVar(&o.duration, "for", 2*time.Hour, "duration of the test")
+	flag.DurationVar(&o.sampleInterval, "every", 10*time.Second, "interval between samples")
 	flag.Uint64Var(&o.seed, "seed", 1, "random seed that selects the steps")
 	pair := flag.Bool("pair", false, "use two nodes and a witness vote instead of three nodes")
 	flag.Parse()
@@ -44,13 +44,13 @@ func main() {
 		useTwoNodes()
 	}
 	harness.Main("endurance", func(ctx context.Context) (bool, error) {
-		r, err := endure(ctx, o)
+		r, err := runEndurance(ctx, o)
 		return len(r.failures()) == 0, err
 	})
 }
 
-// endure plays the run and writes its report. What was played counts even if it was cut short.
-func endure(ctx context.Context, o options) (result, error) {
+// runEndurance plays the run and writes its report. What was played counts even if it was cut short.
+func runEndurance(ctx context.Context, o options) (result, error) {
 	r := result{opt: o, began: time.Now()}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return r, fmt.Errorf("create the results directory: %w", err)
@@ -65,41 +65,41 @@ func endure(ctx context.Context, o options) (result, error) {
 		return r, err
 	}
 	defer csv.Close()
-	bed, err := form(ctx, o)
+	bed, err := formCluster(ctx, o)
 	if err != nil {
 		return r, err
 	}
 	defer bed.Close()
 
 	s := &sampler{bed: bed, opt: o, csv: csv}
-	t := &tally{log: log, counts: map[string]count{}}
-	playing, stop := context.WithTimeout(ctx, o.length)
+	t := &stepRecorder{log: log, counts: map[string]stepCount{}}
+	runCtx, stop := context.WithTimeout(ctx, o.duration)
 	defer stop()
 	var wg sync.WaitGroup
-	for i, l := range lanes(bed) {
-		wg.Go(func() { l.play(playing, o.seed, uint64(i), t) })
+	for i, l := range newLanes(bed) {
+		wg.Go(func() { l.run(runCtx, o.seed, uint64(i), t) })
 	}
-	s.run(playing)
+	s.run(runCtx)
 	wg.Wait()
 	r.samples, r.steps, r.interrupted = s.samples, t.counts, ctx.Err() != nil
 
 	ctx = context.WithoutCancel(ctx)
-	s.profile(ctx, "end")
-	if err := settle(ctx, bed); err != nil {
-		r.unwell = err.Error()
+	s.saveProfiles(ctx, "end")
+	if err := restoreHealth(ctx, bed); err != nil {
+		r.healthError = err.Error()
 	}
-	s.sameDaemons(ctx)
+	s.detectRestarts(ctx)
 	r.restarted = s.restarted
 	// The observers look rarely and share a busy machine for hours: two stays that overlap are a proof all the same.
-	r.seen, err = bed.CheckHistory(ctx, check.Options{LockGrace: 5 * time.Second, MaxGap: time.Minute})
+	r.observed, err = bed.CheckHistory(ctx, check.Options{LockGrace: 5 * time.Second, MaxGap: time.Minute})
 	if err != nil {
-		r.seen.NotObserved = []string{err.Error()}
+		r.observed.NotObserved = []string{err.Error()}
 	}
 	err = harness.WriteReport(o.out, "endurance", r.markdown())
-	if broken := r.failures(); len(broken) > 0 {
-		var seen strings.Builder
-		_ = r.seen.Write(&seen) // a strings.Builder does not fail
-		fmt.Println("the lab is kept in", bed.SaveEvidence(ctx, filepath.Join(o.out, "failure"), "endurance", broken, []string{seen.String()}))
+	if failures := r.failures(); len(failures) > 0 {
+		var observerReport strings.Builder
+		_ = r.observed.Write(&observerReport) // a strings.Builder does not fail
+		fmt.Println("the lab is kept in", bed.SaveEvidence(ctx, filepath.Join(o.out, "failure"), "endurance", failures, []string{observerReport.String()}))
 	}
 	return r, err
 }

@@ -20,18 +20,18 @@ func TestMain(m *testing.M) {
 
 // A brief run is too short to call anything flat, but it plays, measures and reports.
 func TestBriefRun(t *testing.T) {
-	o := options{picket: filepath.Join(t.TempDir(), "picket"), out: t.TempDir(), length: 15 * time.Second, every: 2 * time.Second, seed: 1}
+	o := options{picket: filepath.Join(t.TempDir(), "picket"), out: t.TempDir(), duration: 15 * time.Second, sampleInterval: 2 * time.Second, seed: 1}
 	if out, err := exec.Command("go", "build", "-o", o.picket, "../../cmd/picket").CombinedOutput(); err != nil {
 		t.Fatalf("build picket: %v\n%s", err, out)
 	}
-	r, err := endure(t.Context(), o)
+	r, err := runEndurance(t.Context(), o)
 	if errors.Is(err, netlab.ErrUnsupported) {
 		t.Skip(err)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.samples) < 2 || r.allSteps().ok == 0 || len(r.restarted) > 0 || r.unwell != "" || !r.seen.OK() {
+	if len(r.samples) < 2 || r.totalSteps().ok == 0 || len(r.restarted) > 0 || r.healthError != "" || !r.observed.OK() {
 		t.Errorf("%d samples; %q", len(r.samples), r.failures())
 	}
 	for _, name := range []string{"endurance.md", "samples.csv", "node1-end.pprof", "node2-end.metrics"} {

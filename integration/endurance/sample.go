@@ -16,16 +16,16 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// look prints lines of a name and a number on a node; $0 is the daemon's pid. Sizes of files that go meanwhile are
+// sampleScript prints lines of a name and a number on a node; $0 is the daemon's pid. Sizes of files that go meanwhile are
 // missed, which is no error.
-const look = `cat /proc/$0/status
+const sampleScript = `cat /proc/$0/status
 echo descriptors $(ls /proc/$0/fd | wc -l)
 find /var/lib/picket -type f -printf 'state_bytes %s\nstate_files 1\n' 2>/dev/null
 find /run/picket -printf 'run_bytes %s\nrun_files 1\n' 2>/dev/null
 picket metrics`
 
-// numbers adds up the lines of a name and a number, by name.
-func numbers(text string) map[string]float64 {
+// sumByName adds up the lines of a name and a number, by name.
+func sumByName(text string) map[string]float64 {
 	sum := map[string]float64{}
 	for line := range strings.Lines(text) {
 		if f := strings.Fields(line); len(f) > 1 {
@@ -43,22 +43,22 @@ type sampler struct {
 	opt       options
 	csv       io.Writer
 	samples   []sample
-	lives     map[string]string
+	daemonIDs map[string]string
 	restarted []string
 }
 
 func (s *sampler) run(ctx context.Context) {
 	fmt.Fprint(s.csv, "seconds,node,role,index,entries since snapshot")
-	for _, f := range figures {
+	for _, f := range metrics {
 		fmt.Fprint(s.csv, ",", f.name)
 	}
 	fmt.Fprintln(s.csv)
-	s.lives = map[string]string{}
+	s.daemonIDs = map[string]string{}
 	began, warm := time.Now(), false
 	for ctx.Err() == nil {
-		s.sameDaemons(ctx)
-		for _, node := range lasting {
-			x, err := s.take(ctx, node, time.Since(began))
+		s.detectRestarts(ctx)
+		for _, node := range measuredNodes {
+			x, err := s.takeSample(ctx, node, time.Since(began))
 			if err != nil {
 				if ctx.Err() == nil {
 					fmt.Printf("no sample of %s: %v\n", node, err)
@@ -67,21 +67,21 @@ func (s *sampler) run(ctx context.Context) {
 			}
 			s.samples = append(s.samples, x)
 			fmt.Fprintf(s.csv, "%.0f,%s,%s,%.0f,%.0f", x.at.Seconds(), node, x.role, x.index, x.entries)
-			for _, f := range figures {
+			for _, f := range metrics {
 				fmt.Fprintf(s.csv, ",%.0f", x.values[f.name])
 			}
 			fmt.Fprintln(s.csv)
 		}
-		if at, ok := warmUp(s.samples, s.opt.length); ok && !warm && time.Since(began) >= at {
+		if at, ok := warmUpTime(s.samples, s.opt.duration); ok && !warm && time.Since(began) >= at {
 			warm = true
 			fmt.Printf("warm after %s\n", at.Round(time.Second))
-			s.profile(ctx, "warm")
+			s.saveProfiles(ctx, "warm")
 		}
-		_ = harness.Sleep(ctx, s.opt.every) // the loop looks at ctx
+		_ = harness.Sleep(ctx, s.opt.sampleInterval) // the loop looks at ctx
 	}
 }
 
-func (s *sampler) take(ctx context.Context, node string, at time.Duration) (sample, error) {
+func (s *sampler) takeSample(ctx context.Context, node string, at time.Duration) (sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	n, err := s.bed.Lab.Node(ctx, node)
@@ -92,11 +92,11 @@ func (s *sampler) take(ctx context.Context, node string, at time.Duration) (samp
 	if err != nil {
 		return sample{}, err
 	}
-	out, err := s.bed.Lab.Run(ctx, node, "sh", "-c", look, strconv.Itoa(n.DaemonPID))
+	out, err := s.bed.Lab.Run(ctx, node, "sh", "-c", sampleScript, strconv.Itoa(n.DaemonPID))
 	if err != nil {
 		return sample{}, err
 	}
-	v := numbers(out.Stdout)
+	v := sumByName(out.Stdout)
 	for _, name := range []string{"VmRSS:", "descriptors", "state_files", "run_files", "go_goroutines",
 		"go_memstats_heap_inuse_bytes", "go_memstats_next_gc_bytes", "picket_raft_log_size_bytes", "picket_raft_applied_index"} {
 		if v[name] == 0 { // what was not measured would look flat
@@ -115,48 +115,48 @@ func (s *sampler) take(ctx context.Context, node string, at time.Duration) (samp
 	}
 	log := v["picket_raft_log_size_bytes"]
 	return sample{at: at, node: node, role: as, index: v["picket_raft_applied_index"], entries: v["picket_raft_log_entries"], values: map[string]float64{
-		rss: v["VmRSS:"], anonymous: v["RssAnon:"], heap: v["go_memstats_heap_inuse_bytes"] / 1024,
+		rss: v["VmRSS:"], anonymousRSS: v["RssAnon:"], heap: v["go_memstats_heap_inuse_bytes"] / 1024,
 		heapGoal: v["go_memstats_next_gc_bytes"] / 1024,
 		threads:  v["Threads:"], descriptors: v["descriptors"], goroutines: v["go_goroutines"],
-		processes: float64(len(procs)), dead: zombies,
+		processes: float64(len(procs)), zombieCount: zombies,
 		logSize: log / 1024, stateSize: (v["state_bytes"] - log) / 1024, stateFiles: v["state_files"],
 		runSize: v["run_bytes"] / 1024, runFiles: v["run_files"],
 	}}, nil
 }
 
-// sameDaemons notes a daemon that is not the one that it was. A reload keeps the pid, but not the time of the start.
-func (s *sampler) sameDaemons(ctx context.Context) {
-	for _, node := range lasting {
+// detectRestarts notes a daemon that is not the one that it was. A reload keeps the pid, but not the time of the start.
+func (s *sampler) detectRestarts(ctx context.Context) {
+	for _, node := range measuredNodes {
 		n, err := s.bed.Lab.Node(ctx, node)
 		if err != nil {
 			continue
 		}
-		life := "none"
+		daemonID := "none"
 		if n.DaemonPID != 0 {
 			var status struct{ Started string }
 			out, _ := s.bed.PicketQuiet(ctx, node, "status", "--json")
 			if json.Unmarshal([]byte(out.Stdout), &status) != nil || status.Started == "" {
 				continue // the next look tells
 			}
-			life = fmt.Sprintf("pid %d, started %s", n.DaemonPID, status.Started)
+			daemonID = fmt.Sprintf("pid %d, started %s", n.DaemonPID, status.Started)
 		}
-		if s.lives[node] == "" {
-			s.lives[node] = life
+		if s.daemonIDs[node] == "" {
+			s.daemonIDs[node] = daemonID
 		}
-		if life != s.lives[node] && !slices.Contains(s.restarted, node) {
+		if daemonID != s.daemonIDs[node] && !slices.Contains(s.restarted, node) {
 			s.restarted = append(s.restarted, node)
-			fmt.Printf("the daemon on %s did NOT keep running: %s; now: %s\n", node, s.lives[node], life)
+			fmt.Printf("the daemon on %s did NOT keep running: %s; now: %s\n", node, s.daemonIDs[node], daemonID)
 		}
 	}
 }
 
-// profile saves heap profiles, for go tool pprof -diff_base, and all metrics, with the count of goroutines.
-func (s *sampler) profile(ctx context.Context, when string) {
-	for _, node := range lasting {
+// saveProfiles saves heap profiles, for go tool pprof -diff_base, and all metrics, with the count of goroutines.
+func (s *sampler) saveProfiles(ctx context.Context, when string) {
+	for _, node := range measuredNodes {
 		stem := filepath.Join(s.opt.out, node+"-"+when)
-		_, asked := s.bed.MustPicket(ctx, node, "debug", "profile", "heap", "-o", "/etc/picket/heap.pprof")
-		out, measured := s.bed.MustPicket(ctx, node, "metrics")
-		if err := errors.Join(asked, measured, os.Rename(etc(s.bed.Dir, node, "heap.pprof"), stem+".pprof"),
+		_, profileErr := s.bed.MustPicket(ctx, node, "debug", "profile", "heap", "-o", "/etc/picket/heap.pprof")
+		out, metricsErr := s.bed.MustPicket(ctx, node, "metrics")
+		if err := errors.Join(profileErr, metricsErr, os.Rename(configPath(s.bed.Dir, node, "heap.pprof"), stem+".pprof"),
 			os.WriteFile(stem+".metrics", []byte(out.Stdout), 0o644)); err != nil {
 			fmt.Printf("no profile of %s: %v\n", node, err)
 		}

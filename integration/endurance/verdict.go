@@ -12,38 +12,38 @@ import (
 
 // What is measured of a daemon and its node.
 const (
-	rss         = "RSS KiB"
-	anonymous   = "anonymous RSS KiB"
-	heap        = "heap in use KiB"
-	heapGoal    = "heap goal KiB"
-	threads     = "threads"
-	descriptors = "descriptors"
-	goroutines  = "goroutines"
-	processes   = "processes of the node"
-	dead        = "zombies"
-	logSize     = "raft log KiB"
-	stateSize   = "rest of /var/lib/picket KiB"
-	stateFiles  = "files in /var/lib/picket"
-	runSize     = "/run/picket KiB"
-	runFiles    = "files in /run/picket"
+	rss          = "RSS KiB"
+	anonymousRSS = "anonymous RSS KiB"
+	heap         = "heap in use KiB"
+	heapGoal     = "heap goal KiB"
+	threads      = "threads"
+	descriptors  = "descriptors"
+	goroutines   = "goroutines"
+	processes    = "processes of the node"
+	zombieCount  = "zombies"
+	logSize      = "raft log KiB"
+	stateSize    = "rest of /var/lib/picket KiB"
+	stateFiles   = "files in /var/lib/picket"
+	runSize      = "/run/picket KiB"
+	runFiles     = "files in /run/picket"
 )
 
-// figure is something that has to stay flat, and by how much it may rise all the same.
-type figure struct {
+// metric is something that has to stay flat, and by how much it may rise all the same.
+type metric struct {
 	name      string
 	tolerance float64
 }
 
-var figures = []figure{
+var metrics = []metric{
 	{rss, 6 << 10}, // the log's file is mapped, and counts
-	{anonymous, 3 << 10},
+	{anonymousRSS, 3 << 10},
 	{heap, 2 << 10},
 	{heapGoal, 2 << 10}, // twice what the last collection found alive: no garbage in it
 	{threads, 3},        // Go keeps as many as it ever needed at once
 	{descriptors, 3},
 	{goroutines, 8},
 	{processes, 3},
-	{dead, 0},
+	{zombieCount, 0},
 	{logSize, 5 << 10}, // it never shrinks, and grows by a little over 4 MiB when a snapshot comes later than ever
 	{stateSize, 1 << 10},
 	{stateFiles, 2},
@@ -52,14 +52,14 @@ var figures = []figure{
 }
 
 const (
-	// fullAfter is the snapshot that first cuts the log. One is taken 8192 entries after the last and leaves 10240, so
+	// warmUpSnapshots is the snapshot that first cuts the log. One is taken 8192 entries after the last and leaves 10240, so
 	// the log has nearly its greatest length before the second. The ring and the files of events have filled by then;
 	// the history of 64 fences takes 25 minutes.
-	fullAfter = 2
-	// fewestSamples is what each of the two parts that are compared needs.
-	fewestSamples = 20
-	// leastOK is the share of the steps that has to succeed: orders collide with faults, and are refused then.
-	leastOK = 0.75
+	warmUpSnapshots = 2
+	// minSamples is what each of the two parts that are compared needs.
+	minSamples = 20
+	// minSuccessRate is the share of the steps that has to succeed: orders collide with faults, and are refused then.
+	minSuccessRate = 0.75
 )
 
 // role is a daemon's role in Raft. A leader holds connections, buffers and plans that a follower does not, so only
@@ -80,17 +80,17 @@ type sample struct {
 	values         map[string]float64
 }
 
-// warmUp is how long what is bounded took to fill: until every log was full, and a third of the run at least.
-func warmUp(samples []sample, length time.Duration) (time.Duration, bool) {
+// warmUpTime is how long what is bounded took to fill: until every log was full, and a third of the run at least.
+func warmUpTime(samples []sample, length time.Duration) (time.Duration, bool) {
 	entries, snapshots, full := map[string]float64{}, map[string]int{}, 0
 	for _, s := range samples {
 		if s.entries < entries[s.node]/2 {
-			if snapshots[s.node]++; snapshots[s.node] == fullAfter {
+			if snapshots[s.node]++; snapshots[s.node] == warmUpSnapshots {
 				full++
 			}
 		}
 		entries[s.node] = s.entries
-		if full == len(lasting) {
+		if full == len(measuredNodes) {
 			return max(s.at, length/3), true
 		}
 	}
@@ -99,13 +99,13 @@ func warmUp(samples []sample, length time.Duration) (time.Duration, bool) {
 
 // trend is a figure of one daemon in the first and the last third of the time after the warm-up.
 type trend struct {
-	early, late, most float64
+	early, late, peak float64
 	samples           int // of the third that has fewer
 }
 
-// trendOf compares floors, the lowest tenth: garbage, rotating files and work under way come on top of a floor and go
+// computeTrend compares floors, the lowest tenth: garbage, rotating files and work under way come on top of a floor and go
 // again, while a leak lifts it.
-func trendOf(samples []sample, node string, as role, name string, warm time.Duration) trend {
+func computeTrend(samples []sample, node string, as role, name string, warm time.Duration) trend {
 	var t trend
 	var early, late []float64
 	for _, s := range samples {
@@ -113,7 +113,7 @@ func trendOf(samples []sample, node string, as role, name string, warm time.Dura
 			continue
 		}
 		end, v := samples[len(samples)-1].at, s.values[name]
-		t.most = max(t.most, v)
+		t.peak = max(t.peak, v)
 		switch third := (end - warm) / 3; {
 		case s.at < warm:
 		case s.at <= warm+third:
@@ -131,7 +131,7 @@ func trendOf(samples []sample, node string, as role, name string, warm time.Dura
 // comparableRoles returns the roles in which a daemon was sampled often enough in both parts of the run.
 func comparableRoles(samples []sample, node string, warm time.Duration) []role {
 	return slices.DeleteFunc([]role{follower, leader}, func(as role) bool {
-		return trendOf(samples, node, as, rss, warm).samples < fewestSamples
+		return computeTrend(samples, node, as, rss, warm).samples < minSamples
 	})
 }
 
@@ -141,15 +141,15 @@ type result struct {
 	began       time.Time
 	interrupted bool
 	samples     []sample
-	steps       map[string]count
+	steps       map[string]stepCount
 	restarted   []string
-	unwell      string
-	seen        check.Report
+	healthError string
+	observed    check.Report
 }
 
-func (r result) allSteps() (all count) {
+func (r result) totalSteps() (all stepCount) {
 	for _, c := range r.steps {
-		all.played += c.played
+		all.total += c.total
 		all.ok += c.ok
 	}
 	return all
@@ -164,8 +164,8 @@ func (r result) failures() []string {
 		}
 	}
 	fail(r.interrupted, "the run was interrupted")
-	warm, full := warmUp(r.samples, r.opt.length)
-	for _, node := range lasting {
+	warm, full := warmUpTime(r.samples, r.opt.duration)
+	for _, node := range measuredNodes {
 		fail(slices.Contains(r.restarted, node), "the daemon on %s did not keep running", node)
 		roles := comparableRoles(r.samples, node, warm)
 		if !full || len(roles) == 0 {
@@ -173,18 +173,18 @@ func (r result) failures() []string {
 			continue
 		}
 		for _, as := range roles {
-			for _, f := range figures {
-				t := trendOf(r.samples, node, as, f.name, warm)
+			for _, f := range metrics {
+				t := computeTrend(r.samples, node, as, f.name, warm)
 				fail(t.late-t.early > f.tolerance, "%s: %s rose from %.0f to %.0f as %s", node, f.name, t.early, t.late, as)
 			}
 		}
 	}
-	all := r.allSteps()
-	fail(all.ok == 0 || float64(all.ok) < leastOK*float64(all.played), "only %d of %d steps succeeded", all.ok, all.played)
+	all := r.totalSteps()
+	fail(all.ok == 0 || float64(all.ok) < minSuccessRate*float64(all.total), "only %d of %d steps succeeded", all.ok, all.total)
 	for _, name := range slices.Sorted(maps.Keys(r.steps)) {
 		fail(r.steps[name].ok == 0, "the step %q never succeeded", name)
 	}
-	fail(!r.seen.OK() || r.seen.MaxOwners != 1, "the observers found a problem: %s", r.seen.Summary())
-	fail(r.unwell != "", "the cluster is not healthy at the end: %s", r.unwell)
+	fail(!r.observed.OK() || r.observed.MaxOwners != 1, "the observers found a problem: %s", r.observed.Summary())
+	fail(r.healthError != "", "the cluster is not healthy at the end: %s", r.healthError)
 	return list
 }

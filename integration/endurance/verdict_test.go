@@ -9,11 +9,11 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// twoHours is a good run in which one figure of node2 has a shape, by the minute. Its log is cut every 21 minutes.
-func twoHours(name string, shape func(minute float64) float64) result {
-	r := result{opt: options{length: 2 * time.Hour}, steps: map[string]count{"move": {100, 90}, "fence": {10, 10}},
-		seen: check.Report{MaxOwners: 1, Observations: 1}}
-	for at := time.Duration(0); at < r.opt.length; at += 20 * time.Second {
+// twoHourResult is a good run in which one figure of node2 has a shape, by the minute. Its log is cut every 21 minutes.
+func twoHourResult(name string, shape func(minute float64) float64) result {
+	r := result{opt: options{duration: 2 * time.Hour}, steps: map[string]stepCount{"move": {100, 90}, "fence": {10, 10}},
+		observed: check.Report{MaxOwners: 1, Observations: 1}}
+	for at := time.Duration(0); at < r.opt.duration; at += 20 * time.Second {
 		entries := 400 * math.Mod(at.Minutes(), 21)
 		r.samples = append(r.samples, sample{at: at, node: "node1", role: leader, entries: entries},
 			sample{at: at, node: "node2", role: follower, entries: entries, values: map[string]float64{name: shape(at.Minutes())}})
@@ -21,7 +21,7 @@ func twoHours(name string, shape func(minute float64) float64) result {
 	return r
 }
 
-func TestShapes(t *testing.T) {
+func TestLeakDetection(t *testing.T) {
 	saw := func(m float64) float64 { return 10000 + 8000*math.Mod(m, 11)/11 }
 	for name, c := range map[string]struct {
 		figure string
@@ -34,9 +34,9 @@ func TestShapes(t *testing.T) {
 		"falls":                {heap, func(m float64) float64 { return 20000 - 100*m }, true},
 		"leak below a saw":     {heap, func(m float64) float64 { return saw(m) + 60*m }, false},
 		"one in ten minutes":   {descriptors, func(m float64) float64 { return 40 + math.Floor(m/10) }, false},
-		"a zombie that stays":  {dead, func(m float64) float64 { return math.Floor(m / 80) }, false},
+		"a zombie that stays":  {zombieCount, func(m float64) float64 { return math.Floor(m / 80) }, false},
 	} {
-		got := twoHours(c.figure, c.shape).failures()
+		got := twoHourResult(c.figure, c.shape).failures()
 		if c.flat != (len(got) == 0) || !c.flat && !strings.HasPrefix(got[0], "node2: "+c.figure+" rose") {
 			t.Errorf("%s: %q", name, got)
 		}
@@ -47,7 +47,7 @@ func TestShapes(t *testing.T) {
 // either role is.
 func TestRolesAreComparedSeparately(t *testing.T) {
 	for _, leaksAs := range []role{"", leader, follower} {
-		r := twoHours(heap, func(float64) float64 { return 20000 })
+		r := twoHourResult(heap, func(float64) float64 { return 20000 })
 		for i, s := range r.samples {
 			minute := s.at.Minutes()
 			if s.node != "node2" {
@@ -69,9 +69,9 @@ func TestRolesAreComparedSeparately(t *testing.T) {
 }
 
 func TestWarmUp(t *testing.T) {
-	samples := twoHours(heap, math.Sqrt).samples
+	samples := twoHourResult(heap, math.Sqrt).samples
 	for length, want := range map[time.Duration]time.Duration{2 * time.Hour: 42 * time.Minute, 3 * time.Hour: time.Hour} {
-		if got, full := warmUp(samples, length); got != want || !full {
+		if got, full := warmUpTime(samples, length); got != want || !full {
 			t.Errorf("of %s: %s, %t", length, got, full)
 		}
 	}
@@ -83,13 +83,13 @@ func TestFailures(t *testing.T) {
 		"node1 did not keep running": func(r *result) { r.restarted = []string{"node1"} },
 		"samples of node1":           func(r *result) { r.samples = nil },
 		"samples of node2":           func(r *result) { r.samples = r.samples[:2*3*50] },
-		"only 60 of 110":             func(r *result) { r.steps["move"] = count{100, 50} },
+		"only 60 of 110":             func(r *result) { r.steps["move"] = stepCount{100, 50} },
 		"only 0 of 0":                func(r *result) { r.steps = nil },
-		"never succeeded":            func(r *result) { r.steps["fence"] = count{10, 0} },
-		"observers found a problem":  func(r *result) { r.seen.MaxOwners = 2 },
-		"not healthy":                func(r *result) { r.unwell = "web is held" },
+		"never succeeded":            func(r *result) { r.steps["fence"] = stepCount{10, 0} },
+		"observers found a problem":  func(r *result) { r.observed.MaxOwners = 2 },
+		"not healthy":                func(r *result) { r.healthError = "web is held" },
 	} {
-		r := twoHours(heap, math.Sqrt)
+		r := twoHourResult(heap, math.Sqrt)
 		if change(&r); !strings.Contains(strings.Join(r.failures(), "\n"), want) || !strings.Contains(r.markdown(), "FAILED") {
 			t.Errorf("no %q in %q", want, r.failures())
 		}

@@ -31,7 +31,7 @@ type options struct {
 	count       int
 	perCluster  int
 	hold        time.Duration
-	scenes      string
+	scenarios   string
 	witness     bool
 }
 
@@ -43,16 +43,16 @@ func main() {
 	flag.IntVar(&o.count, "count", 50, "how many times to run each scenario")
 	flag.IntVar(&o.perCluster, "per-cluster", 5, "how many rounds to run on one cluster")
 	flag.DurationVar(&o.hold, "hold", time.Second, "how long to observe a group whose failover is blocked")
-	flag.StringVar(&o.scenes, "scene", "", "comma-separated list of the scenarios to run")
+	flag.StringVar(&o.scenarios, "scene", "", "comma-separated list of the scenarios to run")
 	flag.BoolVar(&o.witness, "witness", false, "use two nodes and a witness instead of three nodes")
 	flag.Parse()
-	harness.Main("soak", func(ctx context.Context) (bool, error) { return soak(ctx, o) })
+	harness.Main("soak", func(ctx context.Context) (bool, error) { return runSoak(ctx, o) })
 }
 
-// chosen lists the scenes to play.
-func chosen(o options) ([]cluster.Scenario, error) {
+// selectScenarios lists the scenes to play.
+func selectScenarios(o options) ([]cluster.Scenario, error) {
 	all := cluster.Scenarios()
-	if o.scenes == "" {
+	if o.scenarios == "" {
 		return all, nil
 	}
 	var keys []string
@@ -60,7 +60,7 @@ func chosen(o options) ([]cluster.Scenario, error) {
 		keys = append(keys, s.Key)
 	}
 	var list []cluster.Scenario
-	for _, k := range strings.Split(o.scenes, ",") {
+	for _, k := range strings.Split(o.scenarios, ",") {
 		i := slices.Index(keys, strings.TrimSpace(k))
 		if i < 0 {
 			return nil, fmt.Errorf("unknown scenario %q: use %s", k, strings.Join(keys, ", "))
@@ -70,21 +70,21 @@ func chosen(o options) ([]cluster.Scenario, error) {
 	return list, nil
 }
 
-// soak plays all rounds and writes what came of them. What was played counts even if it was cut short.
-func soak(ctx context.Context, o options) (bool, error) {
-	scenes, err := chosen(o)
+// runSoak plays all rounds and writes what came of them. What was played counts even if it was cut short.
+func runSoak(ctx context.Context, o options) (bool, error) {
+	scenarios, err := selectScenarios(o)
 	if err != nil {
 		return false, err
 	}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return false, fmt.Errorf("create the results directory: %w", err)
 	}
-	t := &tally{opt: o, began: time.Now()}
-	for _, s := range scenes {
-		t.scenes = append(t.scenes, &row{key: s.Key})
+	t := &results{opt: o, began: time.Now()}
+	for _, s := range scenarios {
+		t.scenarios = append(t.scenarios, &scenarioStats{key: s.Key})
 	}
-	p := &player{opt: o, t: t}
-	err = p.rounds(ctx, scenes)
+	p := &runner{opt: o, results: t}
+	err = p.runRounds(ctx, scenarios)
 	p.bed.Close()
 	if werr := harness.WriteReport(o.out, "soak", t.markdown()); werr != nil {
 		return false, werr
@@ -92,47 +92,47 @@ func soak(ctx context.Context, o options) (bool, error) {
 	return t.ok(), err
 }
 
-// player has the cluster that plays now.
-type player struct {
-	opt    options
-	t      *tally
-	bed    *harness.Testbed
-	played int // rounds of this cluster
-	seen   int // observations until now, of this cluster
-	labs   int
+// runner has the cluster that plays now.
+type runner struct {
+	opt           options
+	results       *results
+	bed           *harness.Testbed
+	clusterRounds int // rounds of this cluster
+	observations  int // observations until now, of this cluster
+	labs          int
 }
 
-func (p *player) rounds(ctx context.Context, scenes []cluster.Scenario) error {
+func (p *runner) runRounds(ctx context.Context, scenarios []cluster.Scenario) error {
 	for round := 1; round <= p.opt.count; round++ {
 		begin := time.Now()
-		for _, s := range scenes {
-			if err := p.ready(ctx); err != nil {
+		for _, s := range scenarios {
+			if err := p.ensureCluster(ctx); err != nil {
 				return err
 			}
-			o := p.play(ctx, s, round)
+			o := p.runScenario(ctx, s, round)
 			if ctx.Err() != nil {
 				return errors.New("interrupted")
 			}
-			p.t.add(o)
-			if len(o.Broken) > 0 {
-				p.keep(ctx, o)
+			p.results.add(o)
+			if len(o.Failures) > 0 {
+				p.handleFailure(ctx, o)
 			}
 		}
-		p.played++
+		p.clusterRounds++
 		fmt.Printf(
 			"round %d of %d: %s, %d scenarios have failed so far\n",
 			round,
 			p.opt.count,
 			time.Since(begin).Round(100*time.Millisecond),
-			p.t.broken(),
+			p.results.failedRuns(),
 		)
 	}
 	return nil
 }
 
-// ready forms a cluster where there is none, or where the one there is has played enough.
-func (p *player) ready(ctx context.Context) error {
-	if p.bed != nil && p.bed.Cluster != nil && p.played < p.opt.perCluster {
+// ensureCluster forms a cluster where there is none, or where the one there is has played enough.
+func (p *runner) ensureCluster(ctx context.Context) error {
+	if p.bed != nil && p.bed.Cluster != nil && p.clusterRounds < p.opt.perCluster {
 		return nil
 	}
 	p.bed.Close()
@@ -143,39 +143,39 @@ func (p *player) ready(ctx context.Context) error {
 	}
 	var err error
 	p.bed, err = harness.Form(ctx, filepath.Join(p.opt.out, fmt.Sprintf("lab-%d", p.labs)), cluster.Options{Lab: lab})
-	p.played, p.seen = 0, 0
+	p.clusterRounds, p.observations = 0, 0
 	return err
 }
 
-// play plays one scene once, lets the observers judge, and counts the fences.
-func (p *player) play(ctx context.Context, s cluster.Scenario, round int) outcome {
-	o := outcome{Scene: s.Key, Round: round, Expected: expectedFences[s.Key]}
-	broken := func(format string, args ...any) { o.Broken = append(o.Broken, fmt.Sprintf(format, args...)) }
+// runScenario plays one scene once, lets the observers judge, and counts the fences.
+func (p *runner) runScenario(ctx context.Context, s cluster.Scenario, round int) outcome {
+	o := outcome{Scenario: s.Key, Round: round, ExpectedFences: expectedFences[s.Key]}
+	fail := func(format string, args ...any) { o.Failures = append(o.Failures, fmt.Sprintf(format, args...)) }
 	before, err := p.bed.Fences(ctx)
 	if err != nil {
-		broken("read the fence history: %v", err)
+		fail("read the fence history: %v", err)
 	}
 	st := &cluster.Runner{Cluster: p.bed.Cluster, HoldTime: p.opt.hold, Output: func(kind, text string, since time.Duration) {
-		o.told = append(o.told, fmt.Sprintf("%-8s %+8.3f %s", kind, since.Seconds(), text))
+		o.log = append(o.log, fmt.Sprintf("%-8s %+8.3f %s", kind, since.Seconds(), text))
 	}}
 	r, err := st.Run(ctx, s)
 	for _, c := range r.Checks {
 		o.Checks++
 		if !c.OK {
-			broken("%s", c.Text)
+			fail("%s", c.Text)
 		}
 	}
-	if err != nil && len(o.Broken) == 0 {
-		broken("%v", err)
+	if err != nil && len(o.Failures) == 0 {
+		fail("%v", err)
 	}
 	o.OutageMS = harness.Milliseconds(max(0, r.Outage-r.Held)) // 0: it was not played so far
 	after, err := p.bed.Fences(ctx)
 	if err != nil {
-		broken("read the fence history: %v", err)
+		fail("read the fence history: %v", err)
 	}
 	o.Fences = len(after) - len(before)
-	if o.Fences > o.Expected {
-		broken("%d fences, expected %d", o.Fences, o.Expected)
+	if o.Fences > o.ExpectedFences {
+		fail("%d fences, expected %d", o.Fences, o.ExpectedFences)
 	}
 	rep, err := p.bed.CheckHistory(
 		ctx,
@@ -183,38 +183,38 @@ func (p *player) play(ctx context.Context, s cluster.Scenario, round int) outcom
 			check.StreamPower, check.StreamBMC}},
 	)
 	if err != nil {
-		broken("%v", err)
+		fail("%v", err)
 		return o
 	}
-	o.Owners, o.Observations = rep.MaxOwners, rep.Observations-p.seen
-	p.seen = rep.Observations
+	o.Owners, o.Observations = rep.MaxOwners, rep.Observations-p.observations
+	p.observations = rep.Observations
 	if !rep.OK() {
 		var b strings.Builder
 		_ = rep.Write(&b) // a strings.Builder does not fail
-		o.told = append(o.told, b.String())
-		broken("the observers found a problem: %s", rep.Summary())
+		o.log = append(o.log, b.String())
+		fail("the observers found a problem: %s", rep.Summary())
 	}
 	if o.Observations <= 0 {
-		broken("the observers recorded nothing")
+		fail("the observers recorded nothing")
 	}
 	return o
 }
 
-// keep leaves the evidence of the first scene that did not hold, and ends the cluster: what follows on
+// handleFailure leaves the evidence of the first scene that did not hold, and ends the cluster: what follows on
 // it would prove nothing.
-func (p *player) keep(ctx context.Context, o outcome) {
-	fmt.Printf("round %d, %s FAILED: %s\n", o.Round, o.Scene, strings.Join(o.Broken, "; "))
-	if p.t.evidence != "" {
+func (p *runner) handleFailure(ctx context.Context, o outcome) {
+	fmt.Printf("round %d, %s FAILED: %s\n", o.Round, o.Scenario, strings.Join(o.Failures, "; "))
+	if p.results.evidenceDir != "" {
 		p.bed.Close()
 		return
 	}
-	what := fmt.Sprintf("scenario %s of round %d (round %d on its cluster)", o.Scene, o.Round, p.played+1)
-	p.t.evidence = p.bed.SaveEvidence(
+	what := fmt.Sprintf("scenario %s of round %d (round %d on its cluster)", o.Scenario, o.Round, p.clusterRounds+1)
+	p.results.evidenceDir = p.bed.SaveEvidence(
 		ctx,
-		filepath.Join(p.opt.out, fmt.Sprintf("failure-%s-%d", o.Scene, o.Round)),
+		filepath.Join(p.opt.out, fmt.Sprintf("failure-%s-%d", o.Scenario, o.Round)),
 		what,
-		o.Broken,
-		o.told,
+		o.Failures,
+		o.log,
 	)
-	fmt.Printf("its logs are in %s; to repeat it, run: %s\n", p.t.evidence, replay(p.opt, o.Scene))
+	fmt.Printf("its logs are in %s; to repeat it, run: %s\n", p.results.evidenceDir, replayCommand(p.opt, o.Scenario))
 }

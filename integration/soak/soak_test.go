@@ -16,22 +16,22 @@ func TestExpectedFences(t *testing.T) {
 	}
 }
 
-func full(o options) *tally {
-	t := &tally{opt: o, scenes: []*row{{key: "kill"}, {key: "one-cable"}}}
+func passingResults(o options) *results {
+	t := &results{opt: o, scenarios: []*scenarioStats{{key: "kill"}, {key: "one-cable"}}}
 	for i := range o.count {
 		t.add(
 			outcome{
-				Scene:        "kill",
-				Round:        i + 1,
-				Checks:       5,
-				Owners:       1,
-				Observations: 100,
-				OutageMS:     float64(500 + i),
-				Fences:       1,
-				Expected:     1,
+				Scenario:       "kill",
+				Round:          i + 1,
+				Checks:         5,
+				Owners:         1,
+				Observations:   100,
+				OutageMS:       float64(500 + i),
+				Fences:         1,
+				ExpectedFences: 1,
 			},
 		)
-		t.add(outcome{Scene: "one-cable", Round: i + 1, Checks: 4, Owners: 1, Observations: 80, OutageMS: 20})
+		t.add(outcome{Scenario: "one-cable", Round: i + 1, Checks: 4, Owners: 1, Observations: 80, OutageMS: 20})
 	}
 	return t
 }
@@ -40,22 +40,22 @@ func full(o options) *tally {
 // play that is missing.
 func TestOK(t *testing.T) {
 	o := options{count: 3, picket: "bin/picket"}
-	if x := full(o); !x.ok() {
+	if x := passingResults(o); !x.ok() {
 		t.Error("a good soak is not ok")
 	}
-	for name, change := range map[string]func(*tally){
-		"not held":   func(x *tally) { x.scenes[0].held-- },
-		"two owners": func(x *tally) { x.scenes[1].owners = 2 },
-		"needless": func(x *tally) {
-			x.add(outcome{Scene: "one-cable", Owners: 1, Observations: 1, Fences: 1})
+	for name, change := range map[string]func(*results){
+		"not held":   func(x *results) { x.scenarios[0].passed-- },
+		"two owners": func(x *results) { x.scenarios[1].maxOwners = 2 },
+		"needless": func(x *results) {
+			x.add(outcome{Scenario: "one-cable", Owners: 1, Observations: 1, Fences: 1})
 			x.opt.count++
 		},
-		"blind":        func(x *tally) { x.scenes[0].observations = 0 },
-		"one missing":  func(x *tally) { x.opt.count = 4 },
-		"no scenes":    func(x *tally) { x.scenes = nil },
-		"nobody owned": func(x *tally) { x.scenes[0].owners = 0 },
+		"blind":        func(x *results) { x.scenarios[0].observations = 0 },
+		"one missing":  func(x *results) { x.opt.count = 4 },
+		"no scenes":    func(x *results) { x.scenarios = nil },
+		"nobody owned": func(x *results) { x.scenarios[0].maxOwners = 0 },
 	} {
-		x := full(o)
+		x := passingResults(o)
 		if change(x); x.ok() {
 			t.Errorf("%s: it is ok", name)
 		}
@@ -63,18 +63,18 @@ func TestOK(t *testing.T) {
 }
 
 func TestMarkdown(t *testing.T) {
-	x := full(options{count: 3, picket: "bin/picket"})
+	x := passingResults(options{count: 3, picket: "bin/picket"})
 	x.add(
 		outcome{
-			Scene:        "kill",
-			Round:        4,
-			Checks:       5,
-			Owners:       1,
-			Observations: 100,
-			OutageMS:     900,
-			Fences:       2,
-			Expected:     1,
-			Broken:       []string{"2 fences, 1 are expected"},
+			Scenario:       "kill",
+			Round:          4,
+			Checks:         5,
+			Owners:         1,
+			Observations:   100,
+			OutageMS:       900,
+			Fences:         2,
+			ExpectedFences: 1,
+			Failures:       []string{"2 fences, 1 are expected"},
 		},
 	)
 	text := x.markdown()

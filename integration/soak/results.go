@@ -14,91 +14,91 @@ var expectedFences = map[string]int{"switchover": 0, "one-cable": 0, "both-cable
 
 // outcome is one play of one scene.
 type outcome struct {
-	Scene            string
-	Round            int
-	Broken           []string // what did not hold
-	Checks           int      // expectations that were looked at
-	Owners           int
-	Observations     int
-	OutageMS         float64 // without the time a group was held on purpose
-	Fences, Expected int
-	told             []string
+	Scenario               string
+	Round                  int
+	Failures               []string // what did not hold
+	Checks                 int      // expectations that were looked at
+	Owners                 int
+	Observations           int
+	OutageMS               float64 // without the time a group was held on purpose
+	Fences, ExpectedFences int
+	log                    []string
 }
 
-// row is all plays of one scene.
-type row struct {
+// scenarioStats is all plays of one scene.
+type scenarioStats struct {
 	key                        string
-	runs, held, owners         int
+	runs, passed, maxOwners    int
 	checks, observations       int
 	fences, expected, needless int
 	outage                     []float64
 }
 
-func (r *row) cells() []string {
+func (r *scenarioStats) cells() []string {
 	c := []string{r.key}
-	for _, n := range []int{r.runs, r.held, r.owners, r.observations} {
+	for _, n := range []int{r.runs, r.passed, r.maxOwners, r.observations} {
 		c = append(c, strconv.Itoa(n))
 	}
 	c = append(c, harness.NewDistribution(r.outage).Cells(0)...)
 	return append(c, strconv.Itoa(r.fences), strconv.Itoa(r.expected), strconv.Itoa(r.needless))
 }
 
-// tally is all plays.
-type tally struct {
+// results is all plays.
+type results struct {
 	opt         options
-	scenes      []*row
+	scenarios   []*scenarioStats
 	began       time.Time
-	evidence    string // directory of the first failure
-	brokenTexts []string
+	evidenceDir string // directory of the first failure
+	failures    []string
 }
 
-func (t *tally) add(o outcome) {
-	for _, r := range t.scenes {
-		if r.key != o.Scene {
+func (t *results) add(o outcome) {
+	for _, r := range t.scenarios {
+		if r.key != o.Scenario {
 			continue
 		}
 		r.runs++
-		if len(o.Broken) == 0 {
-			r.held++
+		if len(o.Failures) == 0 {
+			r.passed++
 		}
-		r.owners = max(r.owners, o.Owners)
+		r.maxOwners = max(r.maxOwners, o.Owners)
 		r.checks += o.Checks
 		r.observations += o.Observations
 		r.fences += o.Fences
-		r.expected += o.Expected
-		r.needless += max(0, o.Fences-o.Expected)
+		r.expected += o.ExpectedFences
+		r.needless += max(0, o.Fences-o.ExpectedFences)
 		if o.OutageMS > 0 {
 			r.outage = append(r.outage, o.OutageMS)
 		}
 	}
-	for _, b := range o.Broken {
-		t.brokenTexts = append(t.brokenTexts, fmt.Sprintf("round %d, %s: %s", o.Round, o.Scene, b))
+	for _, b := range o.Failures {
+		t.failures = append(t.failures, fmt.Sprintf("round %d, %s: %s", o.Round, o.Scenario, b))
 	}
 }
 
-// broken counts the plays that did not hold.
-func (t *tally) broken() int {
+// failedRuns counts the plays that did not hold.
+func (t *results) failedRuns() int {
 	n := 0
-	for _, r := range t.scenes {
-		n += r.runs - r.held
+	for _, r := range t.scenarios {
+		n += r.runs - r.passed
 	}
 	return n
 }
 
 // ok says that every scene was played as often as asked for, held every time, and was watched.
-func (t *tally) ok() bool {
-	for _, r := range t.scenes {
-		if r.runs != t.opt.count || r.held != r.runs || r.owners != 1 || r.observations == 0 || r.needless != 0 {
+func (t *results) ok() bool {
+	for _, r := range t.scenarios {
+		if r.runs != t.opt.count || r.passed != r.runs || r.maxOwners != 1 || r.observations == 0 || r.needless != 0 {
 			return false
 		}
 	}
-	return len(t.scenes) > 0
+	return len(t.scenarios) > 0
 }
 
-// replay is the command that plays a scene again. A real cluster is never the same twice: what failed
+// replayCommand is the command that plays a scene again. A real cluster is never the same twice: what failed
 // once in many runs may need as many.
-func replay(o options, scene string) string {
-	s := fmt.Sprintf("go run ./integration/soak -picket %s -count 20 -scene %s", o.picket, scene)
+func replayCommand(o options, scenario string) string {
+	s := fmt.Sprintf("go run ./integration/soak -picket %s -count 20 -scene %s", o.picket, scenario)
 	if o.witness {
 		s += " -witness"
 	}
@@ -106,11 +106,11 @@ func replay(o options, scene string) string {
 }
 
 // markdown is the result as a section for docs/evidence.
-func (t *tally) markdown() string {
+func (t *results) markdown() string {
 	var b strings.Builder
 	args := fmt.Sprintf("COUNT=%d make soak", t.opt.count)
-	if t.opt.witness || t.opt.scenes != "" {
-		args = replay(t.opt, t.opt.scenes)
+	if t.opt.witness || t.opt.scenarios != "" {
+		args = replayCommand(t.opt, t.opt.scenarios)
 	}
 	fmt.Fprintf(&b, "\n%s\n\n", harness.Provenance(args, t.began))
 	head := []string{"scenario", "runs", "passed", "maximum simultaneous owners", "observations"}
@@ -118,16 +118,16 @@ func (t *tally) markdown() string {
 		head = append(head, "outage ms: "+h)
 	}
 	rows := [][]string{append(head, "fences", "expected", "needless")}
-	sum := row{key: "**all**"}
-	for _, r := range t.scenes {
+	sum := scenarioStats{key: "**all**"}
+	for _, r := range t.scenarios {
 		rows = append(rows, r.cells())
-		sum.runs, sum.held, sum.owners = sum.runs+r.runs, sum.held+r.held, max(sum.owners, r.owners)
+		sum.runs, sum.passed, sum.maxOwners = sum.runs+r.runs, sum.passed+r.passed, max(sum.maxOwners, r.maxOwners)
 		sum.checks, sum.observations = sum.checks+r.checks, sum.observations+r.observations
 		sum.fences, sum.expected, sum.needless = sum.fences+r.fences, sum.expected+r.expected, sum.needless+r.needless
 	}
 	b.WriteString(harness.Table(append(rows, sum.cells())...))
 	fmt.Fprintf(&b, "\n%d checks were evaluated. The outage of `cord` is measured from the manual confirmation.\n", sum.checks)
-	for _, x := range t.brokenTexts {
+	for _, x := range t.failures {
 		fmt.Fprintf(&b, "\n* FAILED: %s\n", x)
 	}
 	return b.String()

@@ -21,52 +21,52 @@ import (
 // fast profile calls a node late after 250 ms and elects after 300 ms; a daemon commits nothing while its disk stands
 // still.
 const (
-	still    = 200 * time.Millisecond
-	cpuEvery = 20 * time.Millisecond
-	dskEvery = 200 * time.Millisecond
-	maxKept  = 1024
+	minStall          = 200 * time.Millisecond
+	cpuProbeInterval  = 20 * time.Millisecond
+	diskProbeInterval = 200 * time.Millisecond
+	maxKept           = 1024
 	// maxSteal is the share of the processors that a host may take from a story that needs the whole computer.
 	maxSteal = 0.2
 )
 
-// Watch watches the computer for as long as it is open.
-type Watch struct {
+// Watcher watches the computer for as long as it is open.
+type Watcher struct {
 	now    func() int64
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	mu    sync.Mutex
-	stops []stop  // oldest first, the last maxKept
-	taken []taken // likewise
-	disk  int64   // since when the disk has not answered; 0: it has
+	mu             sync.Mutex
+	stalls         []stall     // oldest first, the last maxKept
+	cpuSamples     []cpuSample // likewise
+	diskWriteStart int64       // since when the disk has not answered; 0: it has
 }
 
-// taken is how much of the processors' time, since the computer started, its host had given to others (steal,
+// cpuSample is how much of the processors' time, since the computer started, its host had given to others (steal,
 // proc_stat(5)).
-type taken struct {
-	at           int64
-	stolen, time float64 // in the kernel's ticks
+type cpuSample struct {
+	at            int64
+	stolen, total float64 // in the kernel's ticks
 }
 
-type stop struct {
-	what     string
+type stall struct {
+	resource string
 	from, to int64
 }
 
 // Open begins to watch the processors, and the disk that carries dir. Times are those of now, in nanoseconds.
-func Open(dir string, now func() int64) (*Watch, error) {
+func Open(dir string, now func() int64) (*Watcher, error) {
 	f, err := os.Create(filepath.Join(dir, "disk-watch"))
 	if err != nil {
 		return nil, fmt.Errorf("watch the disk: %w", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &Watch{now: now, cancel: cancel}
-	w.wg.Go(func() { w.processors(ctx) })
-	w.wg.Go(func() { w.host(ctx) })
+	w := &Watcher{now: now, cancel: cancel}
+	w.wg.Go(func() { w.probeCPU(ctx) })
+	w.wg.Go(func() { w.sampleSteal(ctx) })
 	w.wg.Go(func() {
 		defer os.Remove(f.Name())
 		defer f.Close()
-		w.disks(ctx, f)
+		w.probeDisk(ctx, f)
 	})
 	return w, nil
 }
@@ -81,7 +81,7 @@ func Report(t testing.TB) {
 	}
 	t.Cleanup(func() {
 		w.Close()
-		for _, finding := range []string{w.Stood(0), w.Starved(0)} {
+		for _, finding := range []string{w.DescribeStalls(0), w.DescribeSteal(0)} {
 			if finding != "" && t.Failed() {
 				t.Log(LogPrefix + finding)
 			}
@@ -93,71 +93,71 @@ func Report(t testing.TB) {
 const LogPrefix = "while this test ran, "
 
 // Close ends the watch.
-func (w *Watch) Close() {
+func (w *Watcher) Close() {
 	w.cancel()
 	w.wg.Wait()
 }
 
-// Stood says in one sentence what stood still since a time; "" when nothing did.
-func (w *Watch) Stood(since int64) string {
+// DescribeStalls says in one sentence what stood still since a time; "" when nothing did.
+func (w *Watcher) DescribeStalls(since int64) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	longest, times := map[string]time.Duration{}, map[string]int{}
-	note := func(s stop) {
+	count := func(s stall) {
 		if s.to > since {
-			times[s.what]++
-			longest[s.what] = max(longest[s.what], time.Duration(s.to-s.from))
+			times[s.resource]++
+			longest[s.resource] = max(longest[s.resource], time.Duration(s.to-s.from))
 		}
 	}
-	for _, s := range w.stops {
-		note(s)
+	for _, s := range w.stalls {
+		count(s)
 	}
-	if t := w.now(); w.disk != 0 && t-w.disk > int64(still) {
-		note(stop{"disk", w.disk, t})
+	if t := w.now(); w.diskWriteStart != 0 && t-w.diskWriteStart > int64(minStall) {
+		count(stall{"disk", w.diskWriteStart, t})
 	}
-	var said []string
-	for _, what := range []string{"processors", "disk"} {
-		if n := times[what]; n > 0 {
-			said = append(said, fmt.Sprintf("its %s paused %d times, for up to %v", what, n, longest[what].Round(time.Millisecond)))
+	var parts []string
+	for _, resource := range []string{"processors", "disk"} {
+		if n := times[resource]; n > 0 {
+			parts = append(parts, fmt.Sprintf("its %s paused %d times, for up to %v", resource, n, longest[resource].Round(time.Millisecond)))
 		}
 	}
-	if len(said) == 0 {
+	if len(parts) == 0 {
 		return ""
 	}
-	return "the machine stalled: " + strings.Join(said, " and ")
+	return "the machine stalled: " + strings.Join(parts, " and ")
 }
 
-// Starved says in one sentence that the host of this computer, a virtual one, gave more than a fifth of its processors
+// DescribeSteal says in one sentence that the host of this computer, a virtual one, gave more than a fifth of its processors
 // to others since a time; "" where it did not. Three machines under TCG with nothing to do take three quarters of two
 // processors.
-func (w *Watch) Starved(since int64) string {
+func (w *Watcher) DescribeSteal(since int64) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.taken) == 0 {
+	if len(w.cpuSamples) == 0 {
 		return ""
 	}
-	first, last := w.taken[0], w.taken[len(w.taken)-1]
-	for _, s := range w.taken {
+	first, last := w.cpuSamples[0], w.cpuSamples[len(w.cpuSamples)-1]
+	for _, s := range w.cpuSamples {
 		if s.at <= since {
 			first = s
 		}
 	}
-	share := (last.stolen - first.stolen) / max(last.time-first.time, 1)
+	share := (last.stolen - first.stolen) / max(last.total-first.total, 1)
 	if share <= maxSteal {
 		return ""
 	}
 	return fmt.Sprintf("the hypervisor took %.0f %% of this machine's CPU time", 100*share)
 }
 
-// host reads every second how much of the processors' time the host has given to others.
-func (w *Watch) host(ctx context.Context) {
+// sampleSteal reads every second how much of the processors' time the host has given to others.
+func (w *Watcher) sampleSteal(ctx context.Context) {
 	for ctx.Err() == nil {
 		if b, err := os.ReadFile("/proc/stat"); err == nil {
-			s := processorTime(string(b))
+			s := parseCPUSample(string(b))
 			s.at = w.now()
 			w.mu.Lock()
-			if w.taken = append(w.taken, s); len(w.taken) > maxKept {
-				w.taken = w.taken[1:]
+			if w.cpuSamples = append(w.cpuSamples, s); len(w.cpuSamples) > maxKept {
+				w.cpuSamples = w.cpuSamples[1:]
 			}
 			w.mu.Unlock()
 		}
@@ -168,65 +168,65 @@ func (w *Watch) host(ctx context.Context) {
 	}
 }
 
-// processorTime reads the first line of /proc/stat: user, nice, system, idle, iowait, irq, softirq, steal; guests are
+// parseCPUSample reads the first line of /proc/stat: user, nice, system, idle, iowait, irq, softirq, steal; guests are
 // part of user.
-func processorTime(text string) (s taken) {
+func parseCPUSample(text string) (s cpuSample) {
 	line, _, _ := strings.Cut(text, "\n")
 	for i, f := range strings.Fields(line) {
 		n, err := strconv.ParseFloat(f, 64)
 		if err != nil || i > 8 {
 			continue
 		}
-		if s.time += n; i == 8 {
+		if s.total += n; i == 8 {
 			s.stolen = n
 		}
 	}
 	return s
 }
 
-func (w *Watch) add(what string, from, to int64) {
-	if time.Duration(to-from) < still {
+func (w *Watcher) recordStall(resource string, from, to int64) {
+	if time.Duration(to-from) < minStall {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.stops = append(w.stops, stop{what, from, to}); len(w.stops) > maxKept {
-		w.stops = w.stops[1:]
+	if w.stalls = append(w.stalls, stall{resource, from, to}); len(w.stalls) > maxKept {
+		w.stalls = w.stalls[1:]
 	}
 }
 
-// processors notes when a timer comes late: whoever else was to run then came late too.
-func (w *Watch) processors(ctx context.Context) {
+// probeCPU notes when a timer comes late: whoever else was to run then came late too.
+func (w *Watcher) probeCPU(ctx context.Context) {
 	for ctx.Err() == nil {
 		t := w.now()
-		time.Sleep(cpuEvery)
-		w.add("processors", t+int64(cpuEvery), w.now())
+		time.Sleep(cpuProbeInterval)
+		w.recordStall("processors", t+int64(cpuProbeInterval), w.now())
 	}
 }
 
-// disks notes when a small write takes long to reach the disk.
-func (w *Watch) disks(ctx context.Context, f *os.File) {
+// probeDisk notes when a small write takes long to reach the disk.
+func (w *Watcher) probeDisk(ctx context.Context, f *os.File) {
 	for ctx.Err() == nil {
 		t := w.now()
-		w.asked(t)
+		w.setDiskWriteStart(t)
 		_, err := f.WriteAt([]byte(fmt.Sprintf("%20d\n", t)), 0)
 		if err == nil {
 			err = f.Sync()
 		}
-		w.asked(0)
+		w.setDiskWriteStart(0)
 		if err != nil {
 			return // a full disk shows in the stories themselves
 		}
-		w.add("disk", t, w.now())
+		w.recordStall("disk", t, w.now())
 		select {
 		case <-ctx.Done():
-		case <-time.After(dskEvery):
+		case <-time.After(diskProbeInterval):
 		}
 	}
 }
 
-func (w *Watch) asked(t int64) {
+func (w *Watcher) setDiskWriteStart(t int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.disk = t
+	w.diskWriteStart = t
 }

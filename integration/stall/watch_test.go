@@ -10,33 +10,33 @@ import (
 )
 
 // A stop is told once it is long enough, with its length, to those whom it concerns.
-func TestStood(t *testing.T) {
+func TestDescribeStalls(t *testing.T) {
 	var clock atomic.Int64
 	clock.Store(int64(time.Hour))
-	w := &Watch{now: clock.Load}
+	w := &Watcher{now: clock.Load}
 	at := func(d time.Duration) int64 { return int64(time.Hour + d) }
-	w.add("processors", at(0), at(still-1))
-	if s := w.Stood(0); s != "" {
-		t.Errorf("%v is long: %s", still-1, s)
+	w.recordStall("processors", at(0), at(minStall-1))
+	if s := w.DescribeStalls(0); s != "" {
+		t.Errorf("%v is long: %s", minStall-1, s)
 	}
-	w.add("processors", at(0), at(300*time.Millisecond))
-	w.add("disk", at(time.Second), at(2*time.Second))
-	if s := w.Stood(at(0)); s != "the machine stalled: its processors paused 1 times, for up to 300ms and its disk paused 1 times, for up to 1s" {
+	w.recordStall("processors", at(0), at(300*time.Millisecond))
+	w.recordStall("disk", at(time.Second), at(2*time.Second))
+	if s := w.DescribeStalls(at(0)); s != "the machine stalled: its processors paused 1 times, for up to 300ms and its disk paused 1 times, for up to 1s" {
 		t.Error(s)
 	}
-	if s := w.Stood(at(2 * time.Second)); s != "" {
+	if s := w.DescribeStalls(at(2 * time.Second)); s != "" {
 		t.Errorf("what was over is told: %s", s)
 	}
-	w.asked(at(3 * time.Second))
+	w.setDiskWriteStart(at(3 * time.Second))
 	clock.Store(at(8 * time.Second))
-	if s := w.Stood(at(2 * time.Second)); !strings.HasSuffix(s, "its disk paused 1 times, for up to 5s") {
+	if s := w.DescribeStalls(at(2 * time.Second)); !strings.HasSuffix(s, "its disk paused 1 times, for up to 5s") {
 		t.Errorf("a disk that has not answered yet: %q", s)
 	}
 	for range 2 * maxKept {
-		w.add("disk", at(0), at(time.Second))
+		w.recordStall("disk", at(0), at(time.Second))
 	}
-	if len(w.stops) != maxKept {
-		t.Errorf("%d stops are kept", len(w.stops))
+	if len(w.stalls) != maxKept {
+		t.Errorf("%d stops are kept", len(w.stalls))
 	}
 }
 
@@ -50,7 +50,7 @@ func TestOpen(t *testing.T) {
 	wait.Until(t, time.Minute, "the processor times are read", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		return len(w.taken) > 0
+		return len(w.cpuSamples) > 0
 	})
 	w.Close()
 	if _, err := Open("/nowhere", nil); err == nil || !strings.Contains(err.Error(), "watch the disk") {
@@ -59,13 +59,13 @@ func TestOpen(t *testing.T) {
 }
 
 // What the host took away is told as a share of the time since then, from a fifth on.
-func TestRobbed(t *testing.T) {
-	if s := processorTime("cpu  100 1 50 800 9 0 10 30 7 0\ncpu0 1 2 3\n"); s.stolen != 30 || s.time != 1000 {
-		t.Errorf("stolen %v of %v, want 30 of 1000", s.stolen, s.time)
+func TestDescribeSteal(t *testing.T) {
+	if s := parseCPUSample("cpu  100 1 50 800 9 0 10 30 7 0\ncpu0 1 2 3\n"); s.stolen != 30 || s.total != 1000 {
+		t.Errorf("stolen %v of %v, want 30 of 1000", s.stolen, s.total)
 	}
-	w := &Watch{taken: []taken{{10, 0, 1000}, {20, 100, 1200}, {30, 130, 1400}}}
+	w := &Watcher{cpuSamples: []cpuSample{{10, 0, 1000}, {20, 100, 1200}, {30, 130, 1400}}}
 	for since, want := range map[int64]string{0: "the hypervisor took 32 % of this machine's CPU time", 25: "", 30: ""} {
-		if got := w.Starved(since); got != want {
+		if got := w.DescribeSteal(since); got != want {
 			t.Errorf("since %d: %q, want %q", since, got, want)
 		}
 	}

@@ -42,7 +42,7 @@ func newTestEnv(ctx context.Context, dir, picket, timing string, scenarios []sce
 	if err != nil {
 		return nil, nil, err
 	}
-	env.stallsSince = watch.Stood
+	env.stallsSince = watch.DescribeStalls
 	return env, watch.Close, nil
 }
 

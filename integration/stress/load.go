@@ -22,13 +22,13 @@ const (
 const (
 	// fileSize is what a writer overwrites, chunk at a time: more than a disk takes at once, and
 	// little enough for any disk.
-	fileSize, chunk = 64 << 20, 1 << 20
-	// sleepFor is the sleep of the sleeper, which measures how late an ordinary program is woken.
-	sleepFor = 10 * time.Millisecond
+	fileSize, chunkSize = 64 << 20, 1 << 20
+	// wakeInterval is the sleep of the sleeper, which measures how late an ordinary program is woken.
+	wakeInterval = 10 * time.Millisecond
 )
 
-// spread is that of durations, in ms.
-func spread(list []time.Duration) harness.Distribution {
+// distributionMS is that of durations, in ms.
+func distributionMS(list []time.Duration) harness.Distribution {
 	var ms []float64
 	for _, d := range list {
 		ms = append(ms, harness.Milliseconds(d))
@@ -36,8 +36,8 @@ func spread(list []time.Duration) harness.Distribution {
 	return harness.NewDistribution(ms)
 }
 
-// load runs the load if this process was started for that.
-func load() bool {
+// runLoadIfRequested runs the load if this process was started for that.
+func runLoadIfRequested() bool {
 	if len(os.Args) < 2 {
 		return false
 	}
@@ -49,7 +49,7 @@ func load() bool {
 			}
 		}
 	case argWrite:
-		if err := write(os.Args[2], os.Args[3]); err != nil {
+		if err := runFsyncLoad(os.Args[2], os.Args[3]); err != nil {
 			fmt.Fprintln(os.Stderr, "stress: the fsync load stopped:", err)
 			os.Exit(1)
 		}
@@ -58,21 +58,21 @@ func load() bool {
 	return false
 }
 
-// write overwrites a file, a chunk and an fsync at a time, and now and then makes it anew, which
+// runFsyncLoad overwrites a file, a chunk and an fsync at a time, and now and then makes it anew, which
 // keeps the file system's journal busy; for so many seconds. It prints how long the fsyncs took.
-func write(path, seconds string) error {
+func runFsyncLoad(path, seconds string) error {
 	n, err := strconv.Atoi(seconds)
 	if err != nil {
 		return err
 	}
-	buf := make([]byte, chunk)
+	buf := make([]byte, chunkSize)
 	var took []time.Duration
 	for end := time.Now().Add(time.Duration(n) * time.Second); time.Now().Before(end); {
 		f, err := os.Create(path)
 		if err != nil {
 			return err
 		}
-		for off := int64(0); off < fileSize && time.Now().Before(end); off += chunk {
+		for off := int64(0); off < fileSize && time.Now().Before(end); off += chunkSize {
 			buf[0]++
 			if _, err := f.WriteAt(buf, off); err != nil {
 				f.Close()
@@ -97,17 +97,17 @@ func write(path, seconds string) error {
 
 // machineLoad is the load while it runs.
 type machineLoad struct {
-	all    []*exec.Cmd
-	files  []*os.File // what the writers print
-	late   []time.Duration
-	stopIt chan struct{}
-	slept  chan struct{}
+	procs       []*exec.Cmd
+	files       []*os.File // what the writers print
+	wakeDelays  []time.Duration
+	quit        chan struct{}
+	sleeperDone chan struct{}
 }
 
 // startLoad starts it for a time: ordinary programs, at nice 0. It ends with this process.
 func startLoad(o options, dir string, d time.Duration) (*machineLoad, error) {
-	l := &machineLoad{stopIt: make(chan struct{}), slept: make(chan struct{})}
-	go l.sleeper()
+	l := &machineLoad{quit: make(chan struct{}), sleeperDone: make(chan struct{})}
+	go l.measureWakeDelays()
 	for range o.burners {
 		if err := l.start(nil, argBurn); err != nil {
 			l.stop()
@@ -137,23 +137,23 @@ func (l *machineLoad) start(out *os.File, args ...string) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the load: %w", err)
 	}
-	l.all = append(l.all, cmd)
+	l.procs = append(l.procs, cmd)
 	return nil
 }
 
-// sleeper is an ordinary program that sleeps and looks how late it is woken.
-func (l *machineLoad) sleeper() {
-	defer close(l.slept)
-	t := time.NewTicker(sleepFor)
+// measureWakeDelays is an ordinary program that sleeps and looks how late it is woken.
+func (l *machineLoad) measureWakeDelays() {
+	defer close(l.sleeperDone)
+	t := time.NewTicker(wakeInterval)
 	defer t.Stop()
 	last := time.Now()
 	for {
 		select {
-		case <-l.stopIt:
+		case <-l.quit:
 			return
 		case <-t.C:
 			now := time.Now()
-			l.late = append(l.late, max(0, now.Sub(last)-sleepFor))
+			l.wakeDelays = append(l.wakeDelays, max(0, now.Sub(last)-wakeInterval))
 			last = now
 		}
 	}
@@ -162,9 +162,9 @@ func (l *machineLoad) sleeper() {
 // stop ends the busy loops, waits for the writers, which end by themselves, and tells how late an
 // ordinary program was woken and how long the storm's own fsyncs took.
 func (l *machineLoad) stop() (wake, sync harness.Distribution) {
-	close(l.stopIt)
-	<-l.slept
-	for _, c := range l.all {
+	close(l.quit)
+	<-l.sleeperDone
+	for _, c := range l.procs {
 		if c.Args[1] == argBurn {
 			_ = c.Process.Kill() // it does not end otherwise
 		}
@@ -179,5 +179,5 @@ func (l *machineLoad) stop() (wake, sync harness.Distribution) {
 		f.Close()
 		_ = os.Remove(f.Name())
 	}
-	return spread(l.late), spread(took)
+	return distributionMS(l.wakeDelays), distributionMS(took)
 }

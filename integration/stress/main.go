@@ -22,7 +22,7 @@ import (
 // options is the command line.
 type options struct {
 	picket, out   string
-	length        time.Duration
+	duration      time.Duration
 	burners       int
 	writers       int
 	modes, timing string
@@ -30,34 +30,34 @@ type options struct {
 
 func main() {
 	netlab.Reexec()
-	if load() {
+	if runLoadIfRequested() {
 		return
 	}
 	var o options
 	flag.StringVar(&o.picket, "picket", "bin/picket", "picket binary")
 	flag.StringVar(&o.out, "out", "out/stress", "directory for the results")
-	flag.DurationVar(&o.length, "for", 10*time.Minute, "how long each of the two runs lasts")
+	flag.DurationVar(&o.duration, "for", 10*time.Minute, "how long each of the two runs lasts")
 	flag.IntVar(&o.burners, "burners", 4, "busy loops")
 	flag.IntVar(&o.writers, "writers", 4, "writers that fsync")
 	flag.StringVar(&o.modes, "modes", "both", "realtime, ordinary or both")
 	flag.StringVar(&o.timing, "timing", "default", "timing profile of the cluster")
 	flag.Parse()
-	harness.Main("stress", func(ctx context.Context) (bool, error) { return stress(ctx, o) })
+	harness.Main("stress", func(ctx context.Context) (bool, error) { return runStress(ctx, o) })
 }
 
-// stress does the runs and writes what came of them.
-func stress(ctx context.Context, o options) (bool, error) {
+// runStress does the runs and writes what came of them.
+func runStress(ctx context.Context, o options) (bool, error) {
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return false, fmt.Errorf("create the results directory: %w", err)
 	}
 	began := time.Now()
-	var runs []run
+	var runs []runResult
 	for _, m := range []string{modeRealtime, modeOrdinary} {
 		if o.modes != "both" && o.modes != m {
 			continue
 		}
-		fmt.Printf("== %s: %s of %d busy loops and %d fsync writers, timing %s\n", m, o.length, o.burners, o.writers, o.timing)
-		r, err := one(ctx, o, m)
+		fmt.Printf("== %s: %s of %d busy loops and %d fsync writers, timing %s\n", m, o.duration, o.burners, o.writers, o.timing)
+		r, err := runMode(ctx, o, m)
 		if err != nil {
 			return false, fmt.Errorf("run %s: %w", m, err)
 		}
@@ -71,7 +71,7 @@ func stress(ctx context.Context, o options) (bool, error) {
 	}
 	ok := true
 	for _, r := range runs {
-		for _, f := range r.faults() {
+		for _, f := range r.failures() {
 			ok = false
 			fmt.Printf("FAILED, %s: %s\n", r.Mode, f)
 		}

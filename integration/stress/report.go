@@ -9,52 +9,54 @@ import (
 )
 
 // markdown is the result as a section for docs/evidence.
-func markdown(o options, began time.Time, runs []run) string {
+func markdown(o options, began time.Time, runs []runResult) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s %d busy loops and %d writers that fsync after every MiB, all\n"+
 		"at nice 0 and on the same disk as the Raft logs; timing `%s`, three nodes, one virtual IP.\n\n",
-		harness.Provenance(command(o), began), o.burners, o.writers, o.timing)
+		harness.Provenance(replayCommand(o), began), o.burners, o.writers, o.timing)
 	var rows [][]string
-	row := func(name string, cell func(run) string) {
+	row := func(name string, cell func(runResult) string) {
 		r := []string{name}
 		for _, x := range runs {
 			r = append(r, cell(x))
 		}
 		rows = append(rows, r)
 	}
-	row("for "+o.length.String()+" each", func(r run) string { return r.Mode })
-	count := func(f func(run) int) func(run) string { return func(r run) string { return fmt.Sprint(f(r)) } }
-	row("**unnecessary fences** (target: 0)", count(func(r run) int { return r.Fences }))
-	row("**elections**: term changes (target with realtime: 0)", count(func(r run) int { return r.Elections }))
-	row("group moves", count(func(r run) int { return r.Moves }))
-	row("links reported as failed", count(func(r run) int { return r.LinksDead }))
-	row("longest client outage, ms", func(r run) string { return fmt.Sprint(r.Outage.Milliseconds()) })
+	row("for "+o.duration.String()+" each", func(r runResult) string { return r.Mode })
+	count := func(f func(runResult) int) func(runResult) string {
+		return func(r runResult) string { return fmt.Sprint(f(r)) }
+	}
+	row("**unnecessary fences** (target: 0)", count(func(r runResult) int { return r.Fences }))
+	row("**elections**: term changes (target with realtime: 0)", count(func(r runResult) int { return r.Elections }))
+	row("group moves", count(func(r runResult) int { return r.Moves }))
+	row("links reported as failed", count(func(r runResult) int { return r.LinksDead }))
+	row("longest client outage, ms", func(r runResult) string { return fmt.Sprint(r.Outage.Milliseconds()) })
 	row(
 		"maximum simultaneous owners (observations)",
-		func(r run) string { return fmt.Sprintf("%d (%d)", r.MaxOwners, r.Observations) },
+		func(r runResult) string { return fmt.Sprintf("%d (%d)", r.MaxOwners, r.Observations) },
 	)
-	low := told
-	for i := 0; i <= len(lateClasses); i++ {
+	low := minReportedDelayMS
+	for i := 0; i <= len(delayBucketsMS); i++ {
 		d := time.Duration(low) * time.Millisecond
-		row("daemon scheduling delays of "+className(d), count(func(r run) int { return r.Late[className(d)] }))
-		if i < len(lateClasses) {
-			low = lateClasses[i]
+		row("daemon scheduling delays of "+delayBucketName(d), count(func(r runResult) int { return r.Delays[delayBucketName(d)] }))
+		if i < len(delayBucketsMS) {
+			low = delayBucketsMS[i]
 		}
 	}
-	row("longest scheduling delay", func(r run) string { return r.WorstLate.String() })
-	row("entries committed", count(func(r run) int { return int(r.Entries) }))
-	row("daemon threads with realtime scheduling", func(r run) string { return fmt.Sprintf("%d of %d", r.Urgent, r.Threads) })
+	row("longest scheduling delay", func(r runResult) string { return r.MaxDelay.String() })
+	row("entries committed", count(func(r runResult) int { return int(r.Entries) }))
+	row("daemon threads with realtime scheduling", func(r runResult) string { return fmt.Sprintf("%d of %d", r.RealtimeThreads, r.Threads) })
 	in := ", ms: " + strings.Join(harness.DistributionColumns, ", ")
-	row("scheduling delay of an ordinary process"+in, func(r run) string { return strings.Join(r.Wake.Cells(1), ", ") })
-	row("fsync calls by the load", count(func(r run) int { return r.Sync.N }))
-	row("fsync duration"+in, func(r run) string { return strings.Join(r.Sync.Cells(1), ", ") })
+	row("scheduling delay of an ordinary process"+in, func(r runResult) string { return strings.Join(r.Wake.Cells(1), ", ") })
+	row("fsync calls by the load", count(func(r runResult) int { return r.Sync.N }))
+	row("fsync duration"+in, func(r runResult) string { return strings.Join(r.Sync.Cells(1), ", ") })
 	b.WriteString(harness.Table(rows...))
 	if len(runs) == 2 {
 		fmt.Fprintf(
 			&b,
 			"\nOrdinary versus realtime scheduling: number of delays %s, longest delay %s, elections %d versus %d, fences %d versus %d.\n",
-			ratio(float64(total(runs[1])), float64(total(runs[0]))),
-			ratio(runs[1].WorstLate.Seconds(), runs[0].WorstLate.Seconds()),
+			formatRatio(float64(totalDelays(runs[1])), float64(totalDelays(runs[0]))),
+			formatRatio(runs[1].MaxDelay.Seconds(), runs[0].MaxDelay.Seconds()),
 			runs[1].Elections,
 			runs[0].Elections,
 			runs[1].Fences,
@@ -62,38 +64,38 @@ func markdown(o options, began time.Time, runs []run) string {
 		)
 	}
 	for _, r := range runs {
-		if len(r.Told) > 0 {
-			fmt.Fprintf(&b, "\nDaemon log messages, %s:\n\n    %s\n", r.Mode, strings.Join(r.Told, "\n    "))
+		if len(r.EventLog) > 0 {
+			fmt.Fprintf(&b, "\nDaemon log messages, %s:\n\n    %s\n", r.Mode, strings.Join(r.EventLog, "\n    "))
 		}
 	}
 	return b.String()
 }
 
-func total(r run) int {
+func totalDelays(r runResult) int {
 	n := 0
-	for _, c := range r.Late {
+	for _, c := range r.Delays {
 		n += c
 	}
 	return n
 }
 
-// ratio is a : b as a factor; against nothing there is none.
-func ratio(a, b float64) string {
+// formatRatio is a : b as a factor; against nothing there is none.
+func formatRatio(a, b float64) string {
 	if b == 0 {
 		return fmt.Sprintf("%g : 0", a)
 	}
 	return fmt.Sprintf("%.1f : 1", a/b)
 }
 
-// command does the runs again.
-func command(o options) string {
+// replayCommand does the runs again.
+func replayCommand(o options) string {
 	if o.modes == "both" && o.burners == 4 && o.writers == 4 {
 		timing := ""
 		if o.timing != "default" {
 			timing = "TIMING=" + o.timing + " "
 		}
-		return fmt.Sprintf("%sSTRESS=%s make stress", timing, o.length)
+		return fmt.Sprintf("%sSTRESS=%s make stress", timing, o.duration)
 	}
 	return fmt.Sprintf("go run ./integration/stress -picket %s -for %s -modes %s -burners %d -writers %d -timing %s",
-		o.picket, o.length, o.modes, o.burners, o.writers, o.timing)
+		o.picket, o.duration, o.modes, o.burners, o.writers, o.timing)
 }

@@ -19,26 +19,26 @@ const (
 	modeOrdinary = "ordinary" // nothing is asked for: nice 0
 )
 
-// run is one run and what came of it.
-type run struct {
-	Mode              string
-	Threads, Urgent   int
-	Fences, Elections int
-	Moves             int
-	MaxOwners         int
-	Observations      int
-	Violations        int
-	Late              map[string]int // lateness class -> how often a daemon said so
-	WorstLate         time.Duration
-	LinksDead         int
-	Outage            time.Duration        // longest time without an answer
-	Entries           uint64               // log entries that were committed
-	Wake, Sync        harness.Distribution // ms
-	Told              []string             // the events that should not have been, for the reader
+// runResult is one run and what came of it.
+type runResult struct {
+	Mode                     string
+	Threads, RealtimeThreads int
+	Fences, Elections        int
+	Moves                    int
+	MaxOwners                int
+	Observations             int
+	Violations               int
+	Delays                   map[string]int // lateness class -> how often a daemon said so
+	MaxDelay                 time.Duration
+	LinksDead                int
+	Outage                   time.Duration        // longest time without an answer
+	Entries                  uint64               // log entries that were committed
+	Wake, Sync               harness.Distribution // ms
+	EventLog                 []string             // the events that should not have been, for the reader
 }
 
-// faults says what was not as it must be.
-func (r run) faults() []string {
+// failures says what was not as it must be.
+func (r runResult) failures() []string {
 	var out []string
 	if r.Fences > 0 {
 		out = append(out, fmt.Sprintf("%d needless fences", r.Fences))
@@ -52,21 +52,21 @@ func (r run) faults() []string {
 	if r.Mode == modeRealtime && (r.Elections > 0 || r.Moves > 0) {
 		out = append(out, fmt.Sprintf("%d elections, %d moves", r.Elections, r.Moves))
 	}
-	if r.Mode == modeRealtime && r.Urgent < r.Threads {
-		out = append(out, fmt.Sprintf("only %d of %d threads of the daemons were realtime: run it as root", r.Urgent, r.Threads))
+	if r.Mode == modeRealtime && r.RealtimeThreads < r.Threads {
+		out = append(out, fmt.Sprintf("only %d of %d threads of the daemons were realtime: run it as root", r.RealtimeThreads, r.Threads))
 	}
 	return out
 }
 
-// told is the least lateness, in ms, that a daemon tells of; with timing default it is 100.
-const told = 50
+// minReportedDelayMS is the least lateness, in ms, that a daemon tells of; with timing default it is 100.
+const minReportedDelayMS = 50
 
-// lateClasses are the upper ends of the classes of lateness, in ms.
-var lateClasses = []int{100, 200, 400, 600, 1000}
+// delayBucketsMS are the upper ends of the classes of lateness, in ms.
+var delayBucketsMS = []int{100, 200, 400, 600, 1000}
 
-func className(d time.Duration) string {
-	low := told
-	for _, c := range lateClasses {
+func delayBucketName(d time.Duration) string {
+	low := minReportedDelayMS
+	for _, c := range delayBucketsMS {
 		if d < time.Duration(c)*time.Millisecond {
 			return fmt.Sprintf("%d-%d ms", low, c)
 		}
@@ -75,9 +75,9 @@ func className(d time.Duration) string {
 	return fmt.Sprintf("%d ms and more", low)
 }
 
-// one forms a cluster, burdens the machine and looks at what the cluster did.
-func one(ctx context.Context, o options, mode string) (run, error) {
-	r := run{Mode: mode, Late: map[string]int{}}
+// runMode forms a cluster, burdens the machine and looks at what the cluster did.
+func runMode(ctx context.Context, o options, mode string) (runResult, error) {
+	r := runResult{Mode: mode, Delays: map[string]int{}}
 	// Beside the results, not in /tmp, which may be no disk.
 	dir := filepath.Join(o.out, "lab-"+mode)
 	nodes := []string{"node1", "node2", "node3"}
@@ -101,21 +101,21 @@ func one(ctx context.Context, o options, mode string) (run, error) {
 	if err := harness.Sleep(ctx, 5*time.Second); err != nil {
 		return r, err
 	}
-	if err := r.watch(ctx, o, b); err != nil {
+	if err := r.measureUnderLoad(ctx, o, b); err != nil {
 		return r, err
 	}
-	if f := r.faults(); len(f) > 0 {
+	if f := r.failures(); len(f) > 0 {
 		fmt.Printf(
 			"its logs are in %s\n",
-			b.SaveEvidence(ctx, filepath.Join(o.out, "failure-"+mode), "a busy machine, "+mode, f, r.Told),
+			b.SaveEvidence(ctx, filepath.Join(o.out, "failure-"+mode), "a busy machine, "+mode, f, r.EventLog),
 		)
 	}
 	return r, nil
 }
 
-// watch looks before, during and after.
-func (r *run) watch(ctx context.Context, o options, c *harness.Testbed) error {
-	before, err := apart(ctx, c.Cluster)
+// measureUnderLoad looks before, during and after.
+func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.Testbed) error {
+	before, err := moveGroupOffLeader(ctx, c.Cluster)
 	if err != nil {
 		return err
 	}
@@ -129,28 +129,28 @@ func (r *run) watch(ctx context.Context, o options, c *harness.Testbed) error {
 	}
 	grants := len(cluster.Grants(events, cluster.WebGroup))
 	from, began := check.Now(), time.Now()
-	l, err := startLoad(o, c.Dir, o.length)
+	l, err := startLoad(o, c.Dir, o.duration)
 	if err != nil {
 		return err
 	}
-	for time.Since(began) < o.length && err == nil {
-		err = harness.Sleep(ctx, min(20*time.Second, o.length-time.Since(began)))
+	for time.Since(began) < o.duration && err == nil {
+		err = harness.Sleep(ctx, min(20*time.Second, o.duration-time.Since(began)))
 		if err == nil {
 			_, err = c.Events(ctx) // a daemon keeps its newest few thousand only
 		}
 	}
 	to := check.Now()
-	r.Threads, r.Urgent = harness.CountRealtimeThreads()
+	r.Threads, r.RealtimeThreads = harness.CountRealtimeThreads()
 	r.Wake, r.Sync = l.stop()
 	if err != nil {
 		return err
 	}
-	return r.sum(ctx, c, before, len(fences), grants, from, to, began)
+	return r.collectResults(ctx, c, before, len(fences), grants, from, to, began)
 }
 
-// apart sees to it that the leader owns nothing: otherwise the cluster would soon hand the leadership to
+// moveGroupOffLeader sees to it that the leader owns nothing: otherwise the cluster would soon hand the leadership to
 // a node that does not, and that counts as an election here.
-func apart(ctx context.Context, c *cluster.Cluster) (cluster.Status, error) {
+func moveGroupOffLeader(ctx context.Context, c *cluster.Cluster) (cluster.Status, error) {
 	s, err := c.AwaitOK(ctx, 30*time.Second)
 	if err != nil || s.Group(cluster.WebGroup).Owner != s.Leader {
 		return s, err
@@ -171,8 +171,8 @@ func apart(ctx context.Context, c *cluster.Cluster) (cluster.Status, error) {
 	})
 }
 
-// sum compares what is with what was.
-func (r *run) sum(
+// collectResults compares what is with what was.
+func (r *runResult) collectResults(
 	ctx context.Context,
 	c *harness.Testbed,
 	before cluster.Status,
@@ -197,7 +197,7 @@ func (r *run) sum(
 	if after.Group(cluster.WebGroup).Epoch != before.Group(cluster.WebGroup).Epoch {
 		r.Moves = max(1, len(cluster.Grants(events, cluster.WebGroup))-grants)
 	}
-	r.events(events, began)
+	r.countEvents(events, began)
 	gap, err := c.Outage(ctx, from, to)
 	if err != nil {
 		return err
@@ -212,17 +212,17 @@ func (r *run) sum(
 	return nil
 }
 
-var reLate = regexp.MustCompile(`ran (\S+) late`)
+var delayPattern = regexp.MustCompile(`ran (\S+) late`)
 
-// events counts what the daemons said since the load began.
-func (r *run) events(list []cluster.Event, began time.Time) {
+// countEvents counts what the daemons said since the load began.
+func (r *runResult) countEvents(list []cluster.Event, began time.Time) {
 	for _, e := range list {
 		if e.Time.Before(began) {
 			continue
 		}
 		switch {
 		case e.Code == "LOOP_LATE":
-			m := reLate.FindStringSubmatch(e.Text)
+			m := delayPattern.FindStringSubmatch(e.Text)
 			if m == nil {
 				continue
 			}
@@ -230,19 +230,19 @@ func (r *run) events(list []cluster.Event, began time.Time) {
 			if err != nil {
 				continue
 			}
-			r.Late[className(d)]++
-			r.WorstLate = max(r.WorstLate, d)
+			r.Delays[delayBucketName(d)]++
+			r.MaxDelay = max(r.MaxDelay, d)
 		case e.Code == "LINK_DEAD":
 			r.LinksDead++
-			r.tell(e)
+			r.logEvent(e)
 		case e.Kind == "fence" || e.Kind == "group":
-			r.tell(e)
+			r.logEvent(e)
 		}
 	}
 }
 
-func (r *run) tell(e cluster.Event) {
-	if len(r.Told) < 40 {
-		r.Told = append(r.Told, fmt.Sprintf("%s %s: %s [%s]", e.Time.UTC().Format("15:04:05.000"), e.From, e.Text, e.Code))
+func (r *runResult) logEvent(e cluster.Event) {
+	if len(r.EventLog) < 40 {
+		r.EventLog = append(r.EventLog, fmt.Sprintf("%s %s: %s [%s]", e.Time.UTC().Format("15:04:05.000"), e.From, e.Text, e.Code))
 	}
 }

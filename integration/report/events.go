@@ -37,45 +37,45 @@ const (
 // maxLine bounds one event; go test cuts output into lines, and a test may print a long one.
 const maxLine = 16 << 20
 
-// maxKept bounds the output kept of one test that has not ended, in bytes.
-const maxKept = 8 << 20
+// maxOutputBytes bounds the output kept of one test that has not ended, in bytes.
+const maxOutputBytes = 8 << 20
 
 // test is one test or subtest, or a package as a whole (name "").
 type test struct {
-	pkg, name string
-	action    string // "", pass, fail, skip
-	output    []string
-	bytes     int
-	elapsed   float64
-	children  bool
-	badChild  bool // a subtest failed: the parent's own failure is its echo
+	pkg, name        string
+	action           string // "", pass, fail, skip
+	output           []string
+	bytes            int
+	elapsed          float64
+	hasSubtests      bool
+	hasFailedSubtest bool // a subtest failed: the parent's own failure is its echo
 }
 
-func (t *test) keep(s string) {
-	if t.bytes += len(s); t.bytes <= maxKept {
+func (t *test) appendOutput(s string) {
+	if t.bytes += len(s); t.bytes <= maxOutputBytes {
 		t.output = append(t.output, s)
 	}
 }
 
 // tier is what one event file holds.
 type tier struct {
-	name    string
-	tests   map[string]*test
-	builds  map[string]*test // build output by import path
-	empty   []string         // packages without test files
-	elapsed float64
-	cpu     float64
-	from    time.Time // the tier's first event, and its end
-	to      time.Time
-	ended   bool
-	broken  string // the command could not run, or ended badly without a failed test
+	name                 string
+	tests                map[string]*test
+	builds               map[string]*test // build output by import path
+	packagesWithoutTests []string         // packages without test files
+	elapsed              float64
+	cpu                  float64
+	from                 time.Time // the tier's first event, and its end
+	to                   time.Time
+	ended                bool
+	commandError         string // the command could not run, or ended badly without a failed test
 }
 
 func newTier(name string) *tier {
 	return &tier{name: name, tests: map[string]*test{}, builds: map[string]*test{}}
 }
 
-func (t *tier) test(pkg, name string) *test {
+func (t *tier) getOrAddTest(pkg, name string) *test {
 	k := pkg + "\x00" + name
 	x := t.tests[k]
 	if x == nil {
@@ -95,7 +95,7 @@ func (t *tier) add(e event) *test {
 		}
 		return nil
 	case tierEnd:
-		t.ended, t.broken, t.to = true, e.Output, e.Time
+		t.ended, t.commandError, t.to = true, e.Output, e.Time
 		t.elapsed += e.Elapsed
 		t.cpu += e.CPU
 		return nil
@@ -105,17 +105,17 @@ func (t *tier) add(e event) *test {
 			b = &test{pkg: e.ImportPath}
 			t.builds[e.ImportPath] = b
 		}
-		b.keep(e.Output)
+		b.appendOutput(e.Output)
 		return nil
 	}
-	x := t.test(e.Package, e.Test)
+	x := t.getOrAddTest(e.Package, e.Test)
 	switch e.Action {
 	case "run":
 		for _, p := range t.parents(e.Package, e.Test) {
-			p.children = true
+			p.hasSubtests = true
 		}
 	case "output":
-		x.keep(e.Output)
+		x.appendOutput(e.Output)
 	case "pass", "fail", "skip":
 		x.action, x.elapsed = e.Action, e.Elapsed
 		t.finish(e, x)
@@ -126,7 +126,7 @@ func (t *tier) add(e event) *test {
 
 func (t *tier) finish(e event, x *test) {
 	if e.Test == "" && e.Action == "skip" {
-		t.empty = append(t.empty, e.Package)
+		t.packagesWithoutTests = append(t.packagesWithoutTests, e.Package)
 		return
 	}
 	if e.Action != "fail" {
@@ -136,7 +136,7 @@ func (t *tier) finish(e event, x *test) {
 		x.output = append(b.output, x.output...)
 	}
 	for _, p := range t.parents(e.Package, e.Test) {
-		p.badChild = true
+		p.hasFailedSubtest = true
 	}
 }
 
@@ -165,11 +165,11 @@ func (c *counts) add(o counts) {
 // result sorts a tier's tests.
 func (t *tier) result() (c counts, failed, skipped []*test) {
 	var all []*test
-	inTest := map[string]bool{} // packages in which a test failed: their own failure is its echo
+	hasFailedTest := map[string]bool{} // packages in which a test failed: their own failure is its echo
 	for _, x := range t.tests {
 		all = append(all, x)
 		if x.name != "" && (x.action == "fail" || x.action == "") {
-			inTest[x.pkg] = true
+			hasFailedTest[x.pkg] = true
 		}
 	}
 	sort.Slice(all, func(i, j int) bool {
@@ -177,16 +177,16 @@ func (t *tier) result() (c counts, failed, skipped []*test) {
 	})
 	for _, x := range all {
 		switch {
-		case x.name == "" && (x.action != "fail" || inTest[x.pkg]):
+		case x.name == "" && (x.action != "fail" || hasFailedTest[x.pkg]):
 			// A package that passed, has no tests, or echoes its tests.
-		case x.action == "fail" && x.badChild:
+		case x.action == "fail" && x.hasFailedSubtest:
 		case x.action == "fail", x.action == "": // began and never ended: a panic, a timeout or a kill
 			c.failed++
 			failed = append(failed, x)
 		case x.action == "skip":
 			c.skipped++
 			skipped = append(skipped, x)
-		case !x.children:
+		case !x.hasSubtests:
 			c.passed++
 		}
 	}
@@ -195,18 +195,18 @@ func (t *tier) result() (c counts, failed, skipped []*test) {
 
 // recorder writes events to a file, adds them to a tier and shows what is worth showing.
 type recorder struct {
-	enc  *json.Encoder
-	tier *tier
-	show io.Writer
+	enc     *json.Encoder
+	tier    *tier
+	console io.Writer
 }
 
-func newRecorder(w io.Writer, name string, show io.Writer) *recorder {
-	return &recorder{enc: json.NewEncoder(w), tier: newTier(name), show: show}
+func newRecorder(w io.Writer, name string, console io.Writer) *recorder {
+	return &recorder{enc: json.NewEncoder(w), tier: newTier(name), console: console}
 }
 
-// copy takes the events of one `go test -json` in. Lines that are not events are kept as output of
+// recordEvents takes the events of one `go test -json` in. Lines that are not events are kept as output of
 // the run itself.
-func (r *recorder) copy(in io.Reader) error {
+func (r *recorder) recordEvents(in io.Reader) error {
 	if err := r.enc.Encode(event{Time: time.Now(), Action: tierBegin, Tier: r.tier.name}); err != nil {
 		return err
 	}
@@ -219,43 +219,43 @@ func (r *recorder) copy(in io.Reader) error {
 				continue
 			}
 			e = event{Action: "build-output", ImportPath: "go", Output: sc.Text() + "\n"}
-			fmt.Fprintf(r.show, "   %s\n", sc.Text())
+			fmt.Fprintf(r.console, "   %s\n", sc.Text())
 		}
 		if err := r.enc.Encode(e); err != nil {
 			return err
 		}
 		if x := r.tier.add(e); x != nil {
-			r.tell(x, e)
+			r.printResult(x, e)
 		}
 	}
 	return sc.Err()
 }
 
-// tell shows a package that ended, and a test that failed with its whole log. The log of a test that
+// printResult shows a package that ended, and a test that failed with its whole log. The log of a test that
 // passed is never shown.
-func (r *recorder) tell(x *test, e event) {
+func (r *recorder) printResult(x *test, e event) {
 	switch {
 	case e.Test == "" && e.Action == "skip":
 	case e.Test == "":
-		fmt.Fprintf(r.show, "   %-5s %s  %.1fs\n", e.Action, short(e.Package), e.Elapsed)
+		fmt.Fprintf(r.console, "   %-5s %s  %.1fs\n", e.Action, shortPackageName(e.Package), e.Elapsed)
 		if e.Action == "fail" {
 			// Also what tests printed that never ended: the panic or the timeout is there.
-			for _, y := range sorted(r.tier.tests) {
+			for _, y := range sortedTests(r.tier.tests) {
 				if y.pkg == x.pkg && y.name != "" && y.action == "" {
-					dump(r.show, y)
+					printLog(r.console, y)
 				}
 			}
-			dump(r.show, x)
+			printLog(r.console, x)
 		}
 	case e.Action == "fail":
-		dump(r.show, x)
+		printLog(r.console, x)
 	}
 	if e.Test != "" && e.Action != "skip" {
 		x.output = nil
 	}
 }
 
-func sorted(m map[string]*test) []*test {
+func sortedTests(m map[string]*test) []*test {
 	var keys []string
 	for k := range m {
 		keys = append(keys, k)
@@ -268,8 +268,8 @@ func sorted(m map[string]*test) []*test {
 	return out
 }
 
-// dump writes the log of a test.
-func dump(w io.Writer, x *test) {
+// printLog writes the log of a test.
+func printLog(w io.Writer, x *test) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "-- log of %s\n", x.label())
 	for _, o := range x.output {
@@ -278,11 +278,11 @@ func dump(w io.Writer, x *test) {
 	fmt.Fprint(w, b.String())
 }
 
-func (t *test) label() string { return strings.TrimSpace(short(t.pkg) + " " + t.name) }
+func (t *test) label() string { return strings.TrimSpace(shortPackageName(t.pkg) + " " + t.name) }
 
-// end notes how the command ended. A failure that no event tells of is one of its own: a tier must
+// recordEnd notes how the command ended. A failure that no event tells of is one of its own: a tier must
 // not look well because its tests never began.
-func (r *recorder) end(ctx context.Context, err error, took, cpu time.Duration) error {
+func (r *recorder) recordEnd(ctx context.Context, err error, took, cpu time.Duration) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -297,12 +297,12 @@ func (r *recorder) end(ctx context.Context, err error, took, cpu time.Duration) 
 	return r.enc.Encode(e)
 }
 
-// step records a plain command as one test.
-func (r *recorder) step(check, action, out string, took, cpu time.Duration) error {
-	fmt.Fprintf(r.show, "   %-5s %s: %s  %.1fs\n", action, r.tier.name, check, took.Seconds())
+// recordStep records a plain command as one test.
+func (r *recorder) recordStep(check, action, out string, took, cpu time.Duration) error {
+	fmt.Fprintf(r.console, "   %-5s %s: %s  %.1fs\n", action, r.tier.name, check, took.Seconds())
 	if action == "fail" {
 		x := &test{pkg: r.tier.name, name: check, output: strings.SplitAfter(strings.TrimRight(out, "\n"), "\n")}
-		dump(r.show, x)
+		printLog(r.console, x)
 	}
 	var errs []error
 	for _, e := range []event{

@@ -13,6 +13,6 @@ func FuzzEvents(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var out bytes.Buffer
 		r := newRecorder(&out, "tier", io.Discard)
-		_ = r.copy(bytes.NewReader(b)) // an error is an answer too
+		_ = r.recordEvents(bytes.NewReader(b)) // an error is an answer too
 	})
 }

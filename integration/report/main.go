@@ -28,7 +28,7 @@ import (
 
 // Exit codes, beside 0 and 1.
 const (
-	exitBroken      = 2
+	exitError       = 2
 	exitInterrupted = 130
 	// exitSkip of a step's command means "skipped"; its last line of output is the reason (automake's
 	// convention for test programs).
@@ -48,7 +48,7 @@ func main() {
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 {
 		fmt.Fprintln(stderr, "usage: report run|step|sum ...")
-		return exitBroken
+		return exitError
 	}
 	var err error
 	switch verb, rest := args[0], args[1:]; verb {
@@ -56,7 +56,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = runTier(ctx, verb, rest, stdout, stderr)
 	case "sum":
 		var ok bool
-		if ok, err = sum(rest, stdout); err == nil && !ok {
+		if ok, err = summarizeFiles(rest, stdout); err == nil && !ok {
 			return 1
 		}
 	default:
@@ -64,13 +64,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, "report:", err)
-		return exitBroken
+		return exitError
 	}
 	return 0
 }
 
-// sum prints the summary of all files and reports whether everything held.
-func sum(files []string, w io.Writer) (bool, error) {
+// summarizeFiles prints the summary of all files and reports whether everything held.
+func summarizeFiles(files []string, w io.Writer) (bool, error) {
 	if len(files) == 0 {
 		return false, errors.New("no event file was given")
 	}
@@ -82,7 +82,7 @@ func sum(files []string, w io.Writer) (bool, error) {
 		}
 		tiers = append(tiers, t)
 	}
-	return summary(w, tiers), nil
+	return printSummary(w, tiers), nil
 }
 
 // runTier runs one command of a tier and keeps its events.
@@ -113,14 +113,14 @@ func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.
 	rec := newRecorder(f, *name, stdout)
 	begin := time.Now()
 	if verb == "step" {
-		return runStep(ctx, rec, *check, command(ctx, fs.Args()), begin)
+		return runStep(ctx, rec, *check, newCommand(ctx, fs.Args()), begin)
 	}
-	return runGo(ctx, rec, command(ctx, fs.Args()), begin)
+	return runGoTest(ctx, rec, newCommand(ctx, fs.Args()), begin)
 }
 
-// command prepares a child that is asked to end (SIGTERM) when ctx ends, and killed 20 s later:
+// newCommand prepares a child that is asked to end (SIGTERM) when ctx ends, and killed 20 s later:
 // namespace tests take their labs down meanwhile.
-func command(ctx context.Context, argv []string) *exec.Cmd {
+func newCommand(ctx context.Context, argv []string) *exec.Cmd {
 	c := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
 	c.WaitDelay = 20 * time.Second
@@ -135,9 +135,9 @@ func cpuTime(c *exec.Cmd) time.Duration {
 	return c.ProcessState.UserTime() + c.ProcessState.SystemTime()
 }
 
-// runGo runs `go test -json` and shows packages as they end, and the whole log of what failed.
-func runGo(ctx context.Context, rec *recorder, c *exec.Cmd, begin time.Time) error {
-	fmt.Fprintf(rec.show, "\n== tier %s\n   %s\n", rec.tier.name, strings.Join(c.Args, " "))
+// runGoTest runs `go test -json` and shows packages as they end, and the whole log of what failed.
+func runGoTest(ctx context.Context, rec *recorder, c *exec.Cmd, begin time.Time) error {
+	fmt.Fprintf(rec.console, "\n== tier %s\n   %s\n", rec.tier.name, strings.Join(c.Args, " "))
 	r, w := io.Pipe()
 	c.Stdout, c.Stderr = w, w // go's own complaints are events too: lines that are not JSON
 	done := make(chan error, 1)
@@ -146,10 +146,10 @@ func runGo(ctx context.Context, rec *recorder, c *exec.Cmd, begin time.Time) err
 		w.Close()
 		done <- err
 	}()
-	readErr := rec.copy(r)
+	readErr := rec.recordEvents(r)
 	r.CloseWithError(readErr)
 	err := <-done
-	return errors.Join(readErr, rec.end(ctx, err, time.Since(begin), cpuTime(c)))
+	return errors.Join(readErr, rec.recordEnd(ctx, err, time.Since(begin), cpuTime(c)))
 }
 
 // runStep runs a plain command as one test.
@@ -169,5 +169,5 @@ func runStep(ctx context.Context, rec *recorder, check string, c *exec.Cmd, begi
 		action = "fail"
 		fmt.Fprintf(&out, "%s: %v\n", strings.Join(c.Args, " "), err)
 	}
-	return rec.step(check, action, out.String(), time.Since(begin), cpuTime(c))
+	return rec.recordStep(check, action, out.String(), time.Since(begin), cpuTime(c))
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// record runs a command as a tier and returns what was shown and the file of events.
-func record(t *testing.T, script string) (shown, file string) {
+// recordTier runs a command as a tier and returns what was shown and the file of events.
+func recordTier(t *testing.T, script string) (shown, file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "tier.json")
 	var out, errs bytes.Buffer
@@ -25,7 +25,7 @@ func record(t *testing.T, script string) (shown, file string) {
 	return out.String(), file
 }
 
-func summarise(t *testing.T, files ...string) (text string, code int) {
+func summarize(t *testing.T, files ...string) (text string, code int) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	code = run(t.Context(), append([]string{"sum"}, files...), &out, &errs)
@@ -117,8 +117,8 @@ func TestSummary(t *testing.T) {
 		"all pass, and the command fails": {script: pass + "exit 3", code: 1, last: "1 passed, 1 failed, 0 skipped", has: []string{"tier x: exit status 3"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			shown, file := record(t, c.script)
-			text, code := summarise(t, file)
+			shown, file := recordTier(t, c.script)
+			text, code := summarize(t, file)
 			if code != c.code {
 				t.Errorf("exit code %d, want %d", code, c.code)
 			}
@@ -156,7 +156,7 @@ func TestSteps(t *testing.T) {
 			t.Error("the log of a failing step is not shown")
 		}
 	}
-	text, code := summarise(t, file)
+	text, code := summarize(t, file)
 	if code != 1 || !strings.HasSuffix(text, "\n1 passed, 1 failed, 1 skipped\n") ||
 		!strings.Contains(text, "  verify two: needs gcc: not installed\n") || !strings.Contains(text, "verify three (failed)") {
 		t.Errorf("code %d:\n%s", code, text)
@@ -165,11 +165,11 @@ func TestSteps(t *testing.T) {
 
 // TestTotals: tiers add up, a test that passes in two tiers counts once, and one bad tier is a bad end.
 func TestTotals(t *testing.T) {
-	_, good := record(t, `printf "%s\n" '{"Action":"run","Package":"p","Test":"T"}
+	_, good := recordTier(t, `printf "%s\n" '{"Action":"run","Package":"p","Test":"T"}
 {"Action":"pass","Package":"p","Test":"T"}'`)
-	_, other := record(t, `printf "%s\n" '{"Action":"run","Package":"q","Test":"T"}
+	_, other := recordTier(t, `printf "%s\n" '{"Action":"run","Package":"q","Test":"T"}
 {"Action":"pass","Package":"q","Test":"T"}'`)
-	text, code := summarise(t, good, other, good)
+	text, code := summarize(t, good, other, good)
 	if code != 0 || !strings.HasSuffix(text, "\n2 passed, 0 failed, 0 skipped\n") {
 		t.Errorf("code %d:\n%s", code, text)
 	}
@@ -185,11 +185,11 @@ func TestTotals(t *testing.T) {
 	if err := os.WriteFile(cut, []byte(strings.Join(strings.SplitAfter(string(b), "\n")[:2], "")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	text, code = summarise(t, good, cut)
+	text, code = summarize(t, good, cut)
 	if code != 1 || !strings.Contains(text, "was interrupted") {
 		t.Errorf("code %d:\n%s", code, text)
 	}
-	if text, code := summarise(t, filepath.Join(t.TempDir(), "none")); code != exitBroken || strings.Contains(text, "passed") {
+	if text, code := summarize(t, filepath.Join(t.TempDir(), "none")); code != exitError || strings.Contains(text, "passed") {
 		t.Errorf("a tier that left no events: code %d:\n%s", code, text)
 	}
 }
@@ -232,16 +232,16 @@ func TestUsage(t *testing.T) {
 	} {
 		var out, errs bytes.Buffer
 		code := run(t.Context(), c.args, &out, &errs)
-		if code != exitBroken || !strings.Contains(errs.String(), c.want) {
-			t.Errorf("%q: code %d (want %d), stderr %q, want %q", c.args, code, exitBroken, errs.String(), c.want)
+		if code != exitError || !strings.Contains(errs.String(), c.want) {
+			t.Errorf("%q: code %d (want %d), stderr %q, want %q", c.args, code, exitError, errs.String(), c.want)
 		}
 	}
 }
 
-// TestReason: the file and line are cut, several lines become one.
-func TestReason(t *testing.T) {
+// TestSkipReason: the file and line are cut, several lines become one.
+func TestSkipReason(t *testing.T) {
 	x := &test{pkg: "a/b", output: []string{"=== RUN   T\n", "    x_test.go:12: needs nft:\n", "        exec: not found\n", "--- SKIP: T\n"}}
-	if d := cmp.Diff("needs nft: exec: not found", x.why()); d != "" {
+	if d := cmp.Diff("needs nft: exec: not found", x.skipReason()); d != "" {
 		t.Error(d)
 	}
 }

@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// module is cut off package names in what people read.
-const module = "github.com/picket-ha/picket/"
+// modulePrefix is cut off package names in what people read.
+const modulePrefix = "github.com/picket-ha/picket/"
 
-func short(pkg string) string { return strings.TrimPrefix(pkg, module) }
+func shortPackageName(pkg string) string { return strings.TrimPrefix(pkg, modulePrefix) }
 
-// position is what testing puts before a message: the file and line.
-var position = regexp.MustCompile(`^\s*[\w.-]+\.go:\d+: `)
+// positionPrefix is what testing puts before a message: the file and line.
+var positionPrefix = regexp.MustCompile(`^\s*[\w.-]+\.go:\d+: `)
 
-// why is the reason a skipped test gave.
-func (t *test) why() string {
+// skipReason is the reason a skipped test gave.
+func (t *test) skipReason() string {
 	var lines []string
 	for _, o := range t.output {
 		for _, l := range strings.Split(strings.TrimRight(o, "\n"), "\n") {
@@ -26,7 +26,7 @@ func (t *test) why() string {
 			if s == "" || strings.HasPrefix(s, "=== ") || strings.HasPrefix(s, "--- ") {
 				continue
 			}
-			lines = append(lines, strings.TrimSpace(position.ReplaceAllString(l, "")))
+			lines = append(lines, strings.TrimSpace(positionPrefix.ReplaceAllString(l, "")))
 		}
 	}
 	if len(lines) == 0 {
@@ -38,34 +38,34 @@ func (t *test) why() string {
 	return strings.Join(lines, " ")
 }
 
-// maxSaid bounds what the summary repeats of a failed test: so many messages, so many bytes of each. Whoever keeps no
+// maxExcerptLines bounds what the summary repeats of a failed test: so many messages, so many bytes of each. Whoever keeps no
 // more than the end of the log must still know what to look for.
-const maxSaid, maxSaidOfPackage, maxSaidBytes = 3, 16, 300
+const maxExcerptLines, maxPackageExcerptLines, maxExcerptLineBytes = 3, 16, 300
 
-// said are the last messages of a failed test. Errors look like other messages in the events of go test, but what ends
+// failureExcerpt are the last messages of a failed test. Errors look like other messages in the events of go test, but what ends
 // a test comes last; only the logs of its nodes follow.
 // Of a package that failed outside of its tests they are its first lines: the goroutine that was left, or the panic.
-func (t *test) said() (out []string) {
+func (t *test) failureExcerpt() (out []string) {
 	if t.name == "" {
 		for l := range strings.Lines(strings.Join(t.output, "")) {
-			if l = strings.TrimSpace(l); l != "" && len(out) < maxSaidOfPackage {
-				out = append(out, strings.ToValidUTF8(l[:min(len(l), maxSaidBytes)], ""))
+			if l = strings.TrimSpace(l); l != "" && len(out) < maxPackageExcerptLines {
+				out = append(out, strings.ToValidUTF8(l[:min(len(l), maxExcerptLineBytes)], ""))
 			}
 		}
 		return out
 	}
 	for _, l := range strings.Split(strings.Join(t.output, ""), "\n") {
-		if at := position.FindString(l); at != "" && !strings.HasPrefix(l[len(at):], "log of ") {
+		if at := positionPrefix.FindString(l); at != "" && !strings.HasPrefix(l[len(at):], "log of ") {
 			l = strings.TrimSpace(l)
-			out = append(out, strings.ToValidUTF8(l[:min(len(l), maxSaidBytes)], ""))
+			out = append(out, strings.ToValidUTF8(l[:min(len(l), maxExcerptLineBytes)], ""))
 		}
 	}
-	return out[max(0, len(out)-maxSaid):]
+	return out[max(0, len(out)-maxExcerptLines):]
 }
 
-// summary prints the closing summary and reports whether everything held: no failure, and every tier
+// printSummary prints the closing summary and reports whether everything held: no failure, and every tier
 // ran something. Its last line is for machines: "N passed, N failed, N skipped".
-func summary(w io.Writer, tiers []*tier) bool {
+func printSummary(w io.Writer, tiers []*tier) bool {
 	ok := true
 	var total counts
 	var cpu float64
@@ -81,17 +81,17 @@ func summary(w io.Writer, tiers []*tier) bool {
 				how = "started but did not finish"
 			}
 			failed = append(failed, fmt.Sprintf("%s (%s)", x.label(), how))
-			for _, l := range x.said() {
+			for _, l := range x.failureExcerpt() {
 				failed = append(failed, "  "+l)
 			}
 		}
 		for _, x := range skip {
-			skipped = append(skipped, fmt.Sprintf("%s: %s", x.label(), x.why()))
+			skipped = append(skipped, fmt.Sprintf("%s: %s", x.label(), x.skipReason()))
 		}
 		switch {
-		case t.broken != "" && len(bad) == 0:
+		case t.commandError != "" && len(bad) == 0:
 			c.failed++
-			failed = append(failed, fmt.Sprintf("tier %s: %s", t.name, t.broken))
+			failed = append(failed, fmt.Sprintf("tier %s: %s", t.name, t.commandError))
 		case !t.ended:
 			c.failed++
 			failed = append(failed, fmt.Sprintf("tier %s was interrupted", t.name))
@@ -99,17 +99,17 @@ func summary(w io.Writer, tiers []*tier) bool {
 			c.failed++
 			failed = append(failed, fmt.Sprintf("tier %s ran no test, which counts as a failure", t.name))
 		}
-		if len(t.empty) > 0 {
-			sort.Strings(t.empty)
-			for i, p := range t.empty {
-				t.empty[i] = short(p)
+		if len(t.packagesWithoutTests) > 0 {
+			sort.Strings(t.packagesWithoutTests)
+			for i, p := range t.packagesWithoutTests {
+				t.packagesWithoutTests[i] = shortPackageName(p)
 			}
-			notes = append(notes, fmt.Sprintf("no test files (tier %s): %s", t.name, strings.Join(t.empty, ", ")))
+			notes = append(notes, fmt.Sprintf("no test files (tier %s): %s", t.name, strings.Join(t.packagesWithoutTests, ", ")))
 		}
 		ok = ok && c.failed == 0
 		total.add(c)
 		for key, x := range t.tests {
-			if x.name == "" || x.action != "pass" || x.children {
+			if x.name == "" || x.action != "pass" || x.hasSubtests {
 				continue
 			}
 			if passed[key] {
@@ -128,14 +128,14 @@ func summary(w io.Writer, tiers []*tier) bool {
 	}
 	fmt.Fprintf(w, "%-28s %7d %7d %7d %7.0fs %7.0fs\n", "total", total.passed, total.failed, total.skipped,
 		max(0, to.Sub(from).Seconds()), cpu)
-	list(w, "skipped tests, by reason", skipped)
-	list(w, "noted", notes)
-	list(w, "failed", failed)
+	printList(w, "skipped tests, by reason", skipped)
+	printList(w, "noted", notes)
+	printList(w, "failed", failed)
 	fmt.Fprintf(w, "\n%d passed, %d failed, %d skipped\n", total.passed, total.failed, total.skipped)
 	return ok
 }
 
-func list(w io.Writer, head string, lines []string) {
+func printList(w io.Writer, head string, lines []string) {
 	if len(lines) == 0 {
 		return
 	}

@@ -53,7 +53,7 @@ var namedPage = regexp.MustCompile(`(?:^|[^\w/]|\.\./|/doc/picket/)(docs/[\w/-]+
 // checkPages returns the mistakes in the documentation of a repository.
 func checkPages(t *testing.T, repo fs.FS) (problems []string) {
 	t.Helper()
-	site := site{repo: repo, pages: map[string]*page{}}
+	links := linkChecker{repo: repo, pages: map[string]*page{}}
 	commands := newCommandChecker(cli.Commands())
 	err := fs.WalkDir(repo, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
@@ -74,9 +74,9 @@ func checkPages(t *testing.T, repo fs.FS) (problems []string) {
 			return err
 		}
 		if path.Ext(name) == ".md" {
-			page := site.parse(name, content)
+			page := links.parse(name, content)
 			for _, link := range page.links {
-				report(site.checkLink(name, link))
+				report(links.checkLink(name, link))
 			}
 			if inManual(name) {
 				for _, line := range page.code {
@@ -86,7 +86,7 @@ func checkPages(t *testing.T, repo fs.FS) (problems []string) {
 		}
 		if strings.Contains(string(content), "docs/") { // much faster than the regular expression
 			for _, m := range namedPage.FindAllSubmatch(content, -1) {
-				report(site.checkLink(".", string(m[1])))
+				report(links.checkLink(".", string(m[1])))
 			}
 		}
 		return nil
@@ -102,14 +102,14 @@ func inManual(name string) bool {
 	return path.Dir(name) == "." || strings.HasPrefix(name, "docs/") || name == "cmd/picket/control/README.md"
 }
 
-// site resolves links between the files of a repository.
-type site struct {
+// linkChecker resolves links between the files of a repository.
+type linkChecker struct {
 	repo  fs.FS
 	pages map[string]*page
 }
 
 // checkLink returns an error if a link in the file named from leads nowhere. External links are not checked.
-func (s site) checkLink(from, link string) error {
+func (s linkChecker) checkLink(from, link string) error {
 	if strings.Contains(link, ":") {
 		return nil
 	}
@@ -142,7 +142,7 @@ type page struct {
 }
 
 // parse returns the page with the given name, and parses each page only once.
-func (s site) parse(name string, source []byte) *page {
+func (s linkChecker) parse(name string, source []byte) *page {
 	if p := s.pages[name]; p != nil {
 		return p
 	}

@@ -14,16 +14,16 @@ const Program = "/usr/bin/picket"
 // One pattern for all kinds of units: a pattern that matches no file does not compile.
 //
 //go:embed picket*.s*
-var files embed.FS
+var unitFiles embed.FS
 
 // Units returns picket*.service, picket*.socket and picket*.slice by their names, for picket at the given path. `make
 // install` lays out the same texts.
 func Units(program string) map[string]string {
 	units := map[string]string{}
-	entries, _ := files.ReadDir(".") // what is embedded can be read
+	entries, _ := unitFiles.ReadDir(".") // what is embedded can be read
 	for _, e := range entries {
 		if IsUnit(e.Name()) {
-			text, _ := files.ReadFile(e.Name())
+			text, _ := unitFiles.ReadFile(e.Name())
 			units[e.Name()] = strings.ReplaceAll(string(text), Program, program)
 		}
 	}

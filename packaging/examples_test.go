@@ -24,19 +24,19 @@ func TestExamples(t *testing.T) {
 		t.Fatalf("only %d examples were found", len(files))
 	}
 	for _, f := range files {
-		var out, talk bytes.Buffer
+		var out, stderr bytes.Buffer
 		args := []string{"config", "validate", f}
-		code := cli.Run(context.Background(), args, strings.NewReader(""), &out, &talk, cli.Hooks{})
-		said := strings.Split(strings.TrimSpace(talk.String()), "\n")
-		if code != 0 || talk.Len() > 0 && (len(said) > 1 || !strings.Contains(said[0], "has 'proof: expiry'")) {
-			t.Errorf("%s: exit %d: %s", f, code, talk.String())
+		code := cli.Run(context.Background(), args, strings.NewReader(""), &out, &stderr, cli.Hooks{})
+		warnings := strings.Split(strings.TrimSpace(stderr.String()), "\n")
+		if code != 0 || stderr.Len() > 0 && (len(warnings) > 1 || !strings.Contains(warnings[0], "has 'proof: expiry'")) {
+			t.Errorf("%s: exit %d: %s", f, code, stderr.String())
 		}
 	}
 }
 
-// TestExamplesFitThePage checks that every example is for the cluster of the quick start, with the fence devices of the
+// TestExamplesMatchManual checks that every example is for the cluster of the quick start, with the fence devices of the
 // fencing guide or with none, and that postgresql.yaml has the resource group of the shared storage guide.
-func TestExamplesFitThePage(t *testing.T) {
+func TestExamplesMatchManual(t *testing.T) {
 	block := func(file, pattern string) string {
 		page, err := os.ReadFile(filepath.Join("..", file))
 		if err != nil {

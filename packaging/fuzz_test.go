@@ -13,13 +13,13 @@ import (
 	"testing"
 )
 
-// readers are calls that turn bytes of somebody else into values.
-var readers = []string{"json.Unmarshal", "json.NewDecoder", "yaml.Unmarshal", "yaml.NewDecoder", "pem.Decode", "x509.ParseCertificate", "x509.ParseCertificateRequest",
+// decoderCalls are calls that turn bytes of somebody else into values.
+var decoderCalls = []string{"json.Unmarshal", "json.NewDecoder", "yaml.Unmarshal", "yaml.NewDecoder", "pem.Decode", "x509.ParseCertificate", "x509.ParseCertificateRequest",
 	"x509.ParseECPrivateKey", "x509.ParsePKCS8PrivateKey", "hex.DecodeString", "binary.Uvarint", "binary.BigEndian.Uint16", "binary.BigEndian.Uint32", "binary.BigEndian.Uint64",
 	"binary.LittleEndian.Uint16", "binary.LittleEndian.Uint32"}
 
-// excused are files that call a reader and need no target of their own, with the reason.
-var excused = map[string]string{
+// exemptFiles are files that call a reader and need no target of their own, with the reason.
+var exemptFiles = map[string]string{
 	"cmd/picket/doctor/probe.go":           "a file that FuzzRecords reads, too",
 	"cmd/picket/doctor/probe_firewall.go":  "what programs of this machine print: a check that says it cannot tell, at worst",
 	"cmd/picket/operate/operate.go":        "answers and commands of nodes of the cluster: the types of control (FuzzOperate, FuzzAnswers)",
@@ -39,14 +39,14 @@ var excused = map[string]string{
 	"consensus/raftnode/snapshots.go":      "a head of fixed length before FuzzDecodeState's bytes, under raft's checksum",
 }
 
-// roots are where the product and its tools read; integration's readers are of its own making, except
+// productRoots are where the product and its tools read; integration's readers are of its own making, except
 // for the report.
-var roots = []string{"cmd/picket", "consensus", "fencing", "heartbeat", "resources"}
+var productRoots = []string{"cmd/picket", "consensus", "fencing", "heartbeat", "resources"}
 
-type target struct{ class, dir, name string }
+type fuzzTarget struct{ class, dir, name string }
 
-// table reads fuzz.list: the targets, and the files that they cover.
-func table(t *testing.T) (targets []target, covered map[string]bool) {
+// readFuzzList reads fuzz.list: the targets, and the files that they cover.
+func readFuzzList(t *testing.T) (targets []fuzzTarget, covered map[string]bool) {
 	t.Helper()
 	raw, err := os.ReadFile("fuzz.list")
 	if err != nil {
@@ -61,7 +61,7 @@ func table(t *testing.T) (targets []target, covered map[string]bool) {
 		if len(f) != 5 || (f[0] != "open" && f[0] != "inner") {
 			t.Fatalf("fuzz.list:%d: want class, package, target, files, what, with tabs between: %s", i+1, l)
 		}
-		targets = append(targets, target{f[0], f[1], f[2]})
+		targets = append(targets, fuzzTarget{f[0], f[1], f[2]})
 		for _, x := range strings.Fields(f[3]) {
 			if !strings.Contains(x, "/") {
 				x = path.Join(f[1], x)
@@ -75,8 +75,8 @@ func table(t *testing.T) (targets []target, covered map[string]bool) {
 	return targets, covered
 }
 
-// goFiles calls f for each parsed Go file below a directory of the repository.
-func goFiles(t *testing.T, root string, f func(name string, file *ast.File)) {
+// forEachGoFile calls f for each parsed Go file below a directory of the repository.
+func forEachGoFile(t *testing.T, root string, f func(name string, file *ast.File)) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join("..", root), func(p string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(p, ".go") {
@@ -95,13 +95,13 @@ func goFiles(t *testing.T, root string, f func(name string, file *ast.File)) {
 
 // Every fuzz target is in the list, with its class, and the list names none that is not there.
 func TestFuzzTargets(t *testing.T) {
-	targets, _ := table(t)
+	targets, _ := readFuzzList(t)
 	listed, found := map[string]bool{}, map[string]bool{}
 	for _, x := range targets {
 		listed[x.dir+" "+x.name] = true
 	}
-	for _, root := range append([]string{"integration", "packaging"}, roots...) {
-		goFiles(t, root, func(name string, file *ast.File) {
+	for _, root := range append([]string{"integration", "packaging"}, productRoots...) {
+		forEachGoFile(t, root, func(name string, file *ast.File) {
 			for _, d := range file.Decls {
 				fn, ok := d.(*ast.FuncDecl)
 				if ok && fn.Recv == nil && strings.HasPrefix(fn.Name.Name, "Fuzz") && strings.HasSuffix(name, "_test.go") {
@@ -123,40 +123,40 @@ func TestFuzzTargets(t *testing.T) {
 }
 
 // Whatever reads bytes of somebody else is under a fuzz target, or says why not.
-func TestEveryReaderIsFuzzed(t *testing.T) {
-	_, covered := table(t)
+func TestEveryDecoderIsFuzzed(t *testing.T) {
+	_, covered := readFuzzList(t)
 	used := map[string]bool{}
-	for _, root := range roots {
-		goFiles(t, root, func(name string, file *ast.File) {
+	for _, root := range productRoots {
+		forEachGoFile(t, root, func(name string, file *ast.File) {
 			if strings.HasSuffix(name, "_test.go") || strings.Contains(name, "/internal/") || strings.HasPrefix(name, "consensus/sim/") {
 				return
 			}
 			call := ""
 			ast.Inspect(file, func(n ast.Node) bool {
-				if c, ok := n.(*ast.CallExpr); ok && slices.Contains(readers, dotted(c.Fun)) {
-					call = dotted(c.Fun)
+				if c, ok := n.(*ast.CallExpr); ok && slices.Contains(decoderCalls, selectorName(c.Fun)) {
+					call = selectorName(c.Fun)
 				}
 				return true
 			})
-			if used[name] = call != ""; call != "" && !covered[name] && excused[name] == "" {
+			if used[name] = call != ""; call != "" && !covered[name] && exemptFiles[name] == "" {
 				t.Errorf("%s calls %s and no fuzz target covers it: write one and add it to packaging/fuzz.list", name, call)
 			}
 		})
 	}
-	for name, why := range excused {
+	for name, why := range exemptFiles {
 		if why != "" && !used[name] {
 			t.Errorf("%s is excused and reads nothing: take it out", name)
 		}
 	}
 }
 
-// dotted is a.b.c for selectors of plain names.
-func dotted(e ast.Expr) string {
+// selectorName is a.b.c for selectors of plain names.
+func selectorName(e ast.Expr) string {
 	switch x := e.(type) {
 	case *ast.Ident:
 		return x.Name
 	case *ast.SelectorExpr:
-		return dotted(x.X) + "." + x.Sel.Name
+		return selectorName(x.X) + "." + x.Sel.Name
 	}
 	return "?"
 }

@@ -25,7 +25,7 @@ func TestKeepalivedScript(t *testing.T) {
 		t.Fatal(err)
 	}
 	const name = "web"
-	ask := func(env string, args ...string) string {
+	runScript := func(env string, args ...string) string {
 		t.Helper()
 		c := exec.Command("./keepalived.sh", args...)
 		c.Env = append(os.Environ(), env)
@@ -54,7 +54,7 @@ func TestKeepalivedScript(t *testing.T) {
 		{watch, "stop", "", ""}, {watch, "status", "", "stopped"},
 		{check[:1], "reload", "", "failed"},
 	} {
-		if got := ask(x.env, append(x.what[:len(x.what):len(x.what)], x.action)...); got != x.want {
+		if got := runScript(x.env, append(x.what[:len(x.what):len(x.what)], x.action)...); got != x.want {
 			t.Fatalf("step %d: %s %s %s: %q, not %q", i+1, x.what[0], x.action, x.env, got, x.want)
 		}
 	}

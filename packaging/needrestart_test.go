@@ -26,7 +26,7 @@ func TestNeedrestart(t *testing.T) {
 		t.Log("needrestart is not installed: its configuration is taken as empty")
 		conf = []byte("foreach my $fn (sort </etc/needrestart/conf.d/*.conf>) {\n eval do { local(@ARGV, $/) = $fn; <>};\n die $@ if($@);\n}\n")
 	}
-	const ask = `use strict; use warnings;
+	const restartCheck = `use strict; use warnings;
 my %nrconf = (verbosity => 0, defno => 0, blacklist => [], blacklist_rc => [], override_rc => {qr(^dbus) => 0}); my $LOGPREF = '';
 eval do { local(@ARGV, $/) = $ARGV[0]; <> }; die $@ if $@;
 for my $rc (qw(picket.service picket-launcher.service nginx.service picket-exporter.service)) {
@@ -38,7 +38,7 @@ for my $rc (qw(picket.service picket-launcher.service nginx.service picket-expor
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(string(conf), "/etc/needrestart/conf.d", dir)), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(perl, "-e", ask, file).CombinedOutput()
+	out, err := exec.Command(perl, "-e", restartCheck, file).CombinedOutput()
 	if err != nil || string(out) != "picket.service no\npicket-launcher.service no\nnginx.service yes\npicket-exporter.service yes\n" {
 		t.Errorf("%v: %s", err, out)
 	}

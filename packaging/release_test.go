@@ -12,14 +12,14 @@ import (
 )
 
 // A make that builds quickly: it keeps what it was asked for, and says which version it was.
-const quickMake = `#!/bin/sh
+const fakeMake = `#!/bin/sh
 echo "$GOARCH $*" >>"$MADE"
 [ ! -e "$MADE.fails" ] || exit 1
 for a; do case $a in OUT=*) cat packaging/VERSION >"${a#OUT=}/picket_$GOARCH.deb" ;; esac; done
 `
 
-// repository is one that can be released: with release.sh, a version and a changelog.
-func repository(t *testing.T) (dir string, run func(name string, args ...string) (string, error)) {
+// newReleaseRepo is one that can be released: with release.sh, a version and a changelog.
+func newReleaseRepo(t *testing.T) (dir string, run func(name string, args ...string) (string, error)) {
 	t.Helper()
 	if _, err := exec.LookPath("git"); err != nil {
 		t.Skip("needs git: apt-get install git")
@@ -35,7 +35,7 @@ func repository(t *testing.T) (dir string, run func(name string, args ...string)
 		out, err := cmd.CombinedOutput()
 		return strings.TrimSpace(string(out)), err
 	}
-	files := map[string]string{"make": quickMake, "repo/.gitignore": "/out/\n",
+	files := map[string]string{"make": fakeMake, "repo/.gitignore": "/out/\n",
 		"repo/packaging/VERSION": "1.2.3-dev\n", "repo/CHANGELOG.md": "# Changes\n\n## 1.2.3\n\n* [FIX] a\n* [FEATURE] b\n\n## 1.2.2\n\n* old\n",
 		"repo/consensus/state/format.go":   "const Format = 8\nconst ReleasedFormat, ReleasedKind = 7, 40\n",
 		"repo/consensus/state/commands.go": "\t40: kindOf[Alerted](7),\n\t41: kindOf[GroupNote](8),\n"}
@@ -67,7 +67,7 @@ func repository(t *testing.T) (dir string, run func(name string, args ...string)
 // TestRelease: what is built and tagged is the release, main goes on with the next version, and the notes are the
 // changelog's.
 func TestRelease(t *testing.T) {
-	dir, run := repository(t)
+	dir, run := newReleaseRepo(t)
 	if out, err := run("packaging/release.sh"); err != nil || !strings.Contains(out, "SHA256SUMS is NOT signed") {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -109,9 +109,9 @@ func TestRelease(t *testing.T) {
 	}
 }
 
-// TestSigned: a download is checked by the lines of docs/how-to/install.md, which notice another file, other checksums and
+// TestReleaseSignatures: a download is checked by the lines of docs/how-to/install.md, which notice another file, other checksums and
 // another key.
-func TestSigned(t *testing.T) {
+func TestReleaseSignatures(t *testing.T) {
 	page, err := os.ReadFile("../docs/how-to/install.md")
 	if err != nil {
 		t.Fatal(err)
@@ -128,8 +128,8 @@ func TestSigned(t *testing.T) {
 		"ssh and agent": {"ssh", "ssh-keygen ssh-agent", sshKey + `git config user.signingKey "key::$(cat ../releaser.pub)"`, "ssh-add -q ../releaser && "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			need(t, c.needs)
-			_, run := repository(t)
+			requireTools(t, c.needs)
+			_, run := newReleaseRepo(t)
 			t.Cleanup(func() { _, _ = run("gpgconf", "--kill", "gpg-agent") }) // the one of this test's GNUPGHOME
 			if out, err := run("sh", "-ec", c.setUp); err != nil {
 				t.Fatalf("%v: %s", err, out)
@@ -163,8 +163,8 @@ func TestSigned(t *testing.T) {
 	}
 }
 
-// TestNoRelease: what is not ready is refused in a sentence, and what fails on the way leaves nothing behind.
-func TestNoRelease(t *testing.T) {
+// TestReleaseRefusals: what is not ready is refused in a sentence, and what fails on the way leaves nothing behind.
+func TestReleaseRefusals(t *testing.T) {
 	for name, c := range map[string]struct{ before, want string }{
 		"no version":     {"echo 1.2 >packaging/VERSION; git commit -qam b", "must contain the version to release"},
 		"another branch": {"git switch -qc topic", "the current branch is not main"},
@@ -175,7 +175,7 @@ func TestNoRelease(t *testing.T) {
 		"checks fail":    {"touch ../made.fails", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir, run := repository(t)
+			dir, run := newReleaseRepo(t)
 			if out, err := run("sh", "-ec", c.before); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}

@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// smallPackages is a make whose packages are real and small: each has the file /opt/picket with its version.
-const smallPackages = `#!/bin/sh -e
+// smallPackagesMake is a make whose packages are real and small: each has the file /opt/picket with its version.
+const smallPackagesMake = `#!/bin/sh -e
 for a; do case $a in OUT=*) out=${a#OUT=} ;; VERSION=*) v=${a#VERSION=} ;; esac; done
 [ -n "$out" ] || exit 0
 d=$(mktemp -d) && cd "$d" && trap 'rm -rf "$d"' EXIT
@@ -26,8 +26,8 @@ rpmbuild --quiet -bb --target "$(echo "$GOARCH" | sed 's/amd64/x86_64/; s/arm64/
 cp RPMS/*/*.rpm "$out"
 `
 
-// onMachine runs $2 as root of a machine without packages, whose /etc, /var and /opt are in the directory $1.
-const onMachine = `set -e
+// sandboxScript runs $2 as root of a machine without packages, whose /etc, /var and /opt are in the directory $1.
+const sandboxScript = `set -e
 cd "$1"
 if [ ! -d etc ]; then
 	mkdir -p etc/apt/apt.conf.d etc/apt/preferences.d etc/dnf opt var/tmp var/log/apt var/lib/dpkg var/lib/apt/lists/partial var/cache/apt/archives/partial
@@ -39,7 +39,7 @@ fi
 for d in etc var opt; do mount --bind $d /$d; done
 exec env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/var/tmp LC_ALL=C.UTF-8 sh -ec "$2"`
 
-func need(t *testing.T, tools string) {
+func requireTools(t *testing.T, tools string) {
 	t.Helper()
 	for tool := range strings.FieldsSeq(tools) {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -48,26 +48,26 @@ func need(t *testing.T, tools string) {
 	}
 }
 
-func needNamespaces(t *testing.T) {
+func requireNamespaces(t *testing.T) {
 	t.Helper()
 	if out, err := exec.Command("unshare", "--map-root-user", "--mount", "true").CombinedOutput(); err != nil {
 		t.Skipf("needs namespaces: %v: %s", err, out)
 	}
 }
 
-func inMachine(dir, script string) (string, error) {
-	out, err := exec.Command("unshare", "--map-root-user", "--mount", "sh", "-c", onMachine, "sh", dir, script).CombinedOutput()
+func runInSandbox(dir, script string) (string, error) {
+	out, err := exec.Command("unshare", "--map-root-user", "--mount", "sh", "-c", sandboxScript, "sh", dir, script).CombinedOutput()
 	return string(out), err
 }
 
 // TestSite makes two releases and publishes them to a web server. The real apt and dnf install either by the script, and
 // nothing that was changed on the server.
 func TestSite(t *testing.T) {
-	need(t, "gpg gpg-agent apt-ftparchive createrepo_c rpmsign rpmbuild dpkg-deb rsync curl")
-	dir, run := repository(t)
+	requireTools(t, "gpg gpg-agent apt-ftparchive createrepo_c rpmsign rpmbuild dpkg-deb rsync curl")
+	dir, run := newReleaseRepo(t)
 	top := filepath.Dir(dir)
 	t.Cleanup(func() { _, _ = run("gpgconf", "--kill", "gpg-agent") }) // the one of this test's GNUPGHOME
-	if err := os.WriteFile(filepath.Join(top, "make"), []byte(smallPackages), 0o755); err != nil {
+	if err := os.WriteFile(filepath.Join(top, "make"), []byte(smallPackagesMake), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	// It always sends the file: two versions of one may be of the same second.
@@ -117,7 +117,7 @@ func TestSite(t *testing.T) {
 		}
 	})
 	t.Run("shellcheck", func(t *testing.T) {
-		need(t, "shellcheck")
+		requireTools(t, "shellcheck")
 		must(t, "shellcheck ../whole/install.sh")
 	})
 	t.Run("refusals", func(t *testing.T) {
@@ -156,32 +156,32 @@ func TestSite(t *testing.T) {
 		}},
 	} {
 		t.Run(c.tool, func(t *testing.T) {
-			need(t, c.tool)
-			needNamespaces(t)
-			fresh := func() string {
+			requireTools(t, c.tool)
+			requireNamespaces(t)
+			newSandbox := func() string {
 				m := t.TempDir()
 				must(t, "cp ../whole/install.sh "+m)
-				if out, err := inMachine(m, c.setUp); err != nil {
+				if out, err := runInSandbox(m, c.setUp); err != nil {
 					t.Fatalf("%v: %s", err, out)
 				}
 				return m
 			}
-			has := func(m, script, version string) {
+			expectVersion := func(m, script, version string) {
 				t.Helper()
-				if out, err := inMachine(m, script+"\necho has $(cat /opt/picket)"); err != nil || !strings.HasSuffix(out, "has "+version+"\n") {
+				if out, err := runInSandbox(m, script+"\necho has $(cat /opt/picket)"); err != nil || !strings.HasSuffix(out, "has "+version+"\n") {
 					t.Errorf("%s: %v: %s", script, err, out)
 				}
 			}
-			m := fresh()
+			m := newSandbox()
 			serve(t, "rm -r *; cp -a ../first/* .")
-			has(m, "sh install.sh", "1.2.3")
+			expectVersion(m, "sh install.sh", "1.2.3")
 			serve(t, ":")
-			has(m, c.upgrade, "1.3.0")
-			has(m, "if sh install.sh 9.9.9; then exit 1; fi; test -s "+c.source, "1.3.0")
-			has(fresh(), "sh install.sh 1.2.3", "1.2.3")
+			expectVersion(m, c.upgrade, "1.3.0")
+			expectVersion(m, "if sh install.sh 9.9.9; then exit 1; fi; test -s "+c.source, "1.3.0")
+			expectVersion(newSandbox(), "sh install.sh 1.2.3", "1.2.3")
 			for change, want := range c.changes {
 				serve(t, change)
-				out, err := inMachine(fresh(), "if sh install.sh; then exit 1; fi; test ! -e /opt/picket; test ! -e "+c.source)
+				out, err := runInSandbox(newSandbox(), "if sh install.sh; then exit 1; fi; test ! -e /opt/picket; test ! -e "+c.source)
 				if err != nil || !strings.Contains(out, want) {
 					t.Errorf("after %s: %v: %s", change, err, out)
 				}
@@ -192,7 +192,7 @@ func TestSite(t *testing.T) {
 
 // TestPurge: the last script of a package names every secret that stays, and its command removes them.
 func TestPurge(t *testing.T) {
-	needNamespaces(t)
+	requireNamespaces(t)
 	script, err := filepath.Abs("package/removed")
 	if err != nil {
 		t.Fatal(err)
@@ -201,7 +201,7 @@ func TestPurge(t *testing.T) {
 	purge := func(before string) string {
 		t.Helper()
 		// Without the host's /run, the script sees no systemd.
-		out, err := inMachine(m, "mount -t tmpfs tmpfs /run\n"+before+"\nsh ./removed purge")
+		out, err := runInSandbox(m, "mount -t tmpfs tmpfs /run\n"+before+"\nsh ./removed purge")
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -210,20 +210,20 @@ func TestPurge(t *testing.T) {
 	if out, err := exec.Command("cp", script, m).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if said := purge("mkdir /etc/picket"); said != "" {
-		t.Errorf("nothing stays, and it says: %s", said)
+	if output := purge("mkdir /etc/picket"); output != "" {
+		t.Errorf("nothing stays, and it says: %s", output)
 	}
-	if said := purge("touch /etc/picket/node1.bmc"); !strings.Contains(said, " /etc/picket/node1.bmc\n") || strings.Contains(said, "/var/lib") {
-		t.Errorf("of a password on a machine that never joined it says: %s", said)
+	if output := purge("touch /etc/picket/node1.bmc"); !strings.Contains(output, " /etc/picket/node1.bmc\n") || strings.Contains(output, "/var/lib") {
+		t.Errorf("of a password on a machine that never joined it says: %s", output)
 	}
-	said := purge("mkdir -p /var/lib/picket/pki /var/lib/picket/raft; touch /etc/picket/node.yaml /var/lib/picket/pki/ca.key /var/lib/picket/pki/node.key")
+	output := purge("mkdir -p /var/lib/picket/pki /var/lib/picket/raft; touch /etc/picket/node.yaml /var/lib/picket/pki/ca.key /var/lib/picket/pki/node.key")
 	for _, want := range []string{"/var/lib/picket/pki/ca.key", "/var/lib/picket/pki/node.key", "/var/lib/picket/raft", "/etc/picket/node1.bmc", "picket node remove"} {
-		if !strings.Contains(said, want) {
-			t.Errorf("it does not name %s: %s", want, said)
+		if !strings.Contains(output, want) {
+			t.Errorf("it does not name %s: %s", want, output)
 		}
 	}
-	if said := purge(regexp.MustCompile(`rm -rf .*`).FindString(said)); said != "" {
-		t.Errorf("after its command it says: %s", said)
+	if output := purge(regexp.MustCompile(`rm -rf .*`).FindString(output)); output != "" {
+		t.Errorf("after its command it says: %s", output)
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// database is one of vulnerabilities (go.dev/doc/security/vuln/database) that knows one, in a function of strings.
-func database(t *testing.T, function string) string {
+// writeVulnDB is one of vulnerabilities (go.dev/doc/security/vuln/database) that knows one, in a function of strings.
+func writeVulnDB(t *testing.T, function string) string {
 	const modified = `"modified": "2026-01-01T00:00:00Z"`
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{
@@ -63,8 +63,8 @@ func TestVulnerabilities(t *testing.T) {
 		code int
 		says string
 	}{
-		{database(t, "Repeat"), 1, "GO-2026-9999"},
-		{database(t, "ToTitle"), 0, "No vulnerabilities found"},
+		{writeVulnDB(t, "Repeat"), 1, "GO-2026-9999"},
+		{writeVulnDB(t, "ToTitle"), 0, "No vulnerabilities found"},
 		{down.URL, 77, "needs the vulnerability database at " + down.URL},
 	} {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "packaging/verify.sh"), "vulnerabilities")

@@ -36,7 +36,7 @@ func TestReleasedAPI(t *testing.T) {
 
 func mustLoad(t *testing.T, root string) api {
 	t.Helper()
-	a, err := load(t.Context(), root)
+	a, err := loadAPI(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,8 +26,8 @@ type api struct {
 	packages map[string]*types.Package // by directory, relative to the root of the module
 }
 
-// exempt reports whether the package with the given name and directory is outside the compatibility promise.
-func exempt(name, dir string) bool {
+// isExempt reports whether the package with the given name and directory is outside the compatibility promise.
+func isExempt(name, dir string) bool {
 	below := func(root string) bool { return dir == root || strings.HasPrefix(dir, root+"/") }
 	return name == "main" ||
 		slices.Contains(strings.Split(dir, "/"), "internal") ||
@@ -42,8 +42,8 @@ type listedPackage struct {
 	Module                        struct{ Path string }
 }
 
-// list runs "go list" in the module at root.
-func list(ctx context.Context, root string, args ...string) ([]listedPackage, error) {
+// goList runs "go list" in the module at root.
+func goList(ctx context.Context, root string, args ...string) ([]listedPackage, error) {
 	cmd := exec.CommandContext(ctx, "go", append([]string{"list", "-json=ImportPath,Name,Dir,Export,GoFiles,Module"}, args...)...)
 	cmd.Dir = root
 	// With -trimpath the build cache does not depend on the directory, so a release is compiled only once, wherever it
@@ -66,9 +66,9 @@ func list(ctx context.Context, root string, args ...string) ([]listedPackage, er
 	return packages, nil
 }
 
-// load compiles the covered packages of the module at root and reads their export data.
-func load(ctx context.Context, root string) (api, error) {
-	all, err := list(ctx, root, "-e", "-find", "./...")
+// loadAPI compiles the covered packages of the module at root and reads their export data.
+func loadAPI(ctx context.Context, root string) (api, error) {
+	all, err := goList(ctx, root, "-e", "-find", "./...")
 	if err != nil {
 		return api{}, err
 	}
@@ -76,7 +76,7 @@ func load(ctx context.Context, root string) (api, error) {
 	args := []string{"-export"}
 	for _, p := range all {
 		a.module = p.Module.Path
-		if len(p.GoFiles) > 0 && !exempt(p.Name, a.dir(p.ImportPath)) {
+		if len(p.GoFiles) > 0 && !isExempt(p.Name, a.dir(p.ImportPath)) {
 			args = append(args, p.ImportPath)
 		}
 		// The test cache does not see what a child process reads. Reading the directory here makes "go test" discard
@@ -88,7 +88,7 @@ func load(ctx context.Context, root string) (api, error) {
 	if len(args) == 1 {
 		return api{}, fmt.Errorf("%s has no package to compare", root)
 	}
-	compiled, err := list(ctx, root, args...)
+	compiled, err := goList(ctx, root, args...)
 	if err != nil {
 		return api{}, err
 	}
@@ -119,11 +119,11 @@ func (a api) dir(importPath string) string {
 func incompatibilities(released, current api) []string {
 	var found []string
 	for _, dir := range slices.Sorted(maps.Keys(released.packages)) {
-		was := released.packages[dir]
-		if is := current.packages[dir]; is == nil {
+		before := released.packages[dir]
+		if after := current.packages[dir]; after == nil {
 			found = append(found, fmt.Sprintf("package %s: removed", dir))
-		} else if is.Name() != was.Name() {
-			found = append(found, fmt.Sprintf("package %s: name changed from %s to %s", dir, was.Name(), is.Name()))
+		} else if after.Name() != before.Name() {
+			found = append(found, fmt.Sprintf("package %s: name changed from %s to %s", dir, before.Name(), after.Name()))
 		}
 	}
 	for _, c := range apidiff.Changes(merge(released), merge(current)).Changes {

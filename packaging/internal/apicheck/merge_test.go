@@ -33,7 +33,7 @@ func merge(a api) *types.Package {
 			if !obj.Exported() {
 				continue
 			}
-			name, typ := m.name(obj), m.typ(obj.Type())
+			name, typ := m.mergedName(obj), m.copyType(obj.Type())
 			switch obj := obj.(type) {
 			case *types.Const:
 				// Reason codes are stored and appear in JSON output. The values of other constants are not compared.
@@ -66,8 +66,8 @@ func (m merger) owns(obj types.Object) bool {
 	return obj.Pkg() != nil && strings.HasPrefix(obj.Pkg().Path()+"/", m.module+"/")
 }
 
-// name returns the name of obj in the merged package. It is exported only if programs may refer to obj directly.
-func (m merger) name(obj types.Object) string {
+// mergedName returns the name of obj in the merged package. It is exported only if programs may refer to obj directly.
+func (m merger) mergedName(obj types.Object) string {
 	dir, mark := m.dir(obj.Pkg().Path()), unexportedMark
 	if obj.Exported() && m.packages[dir] != nil {
 		mark = exportedMark
@@ -75,34 +75,34 @@ func (m merger) name(obj types.Object) string {
 	return mark + dir + "." + obj.Name()
 }
 
-// typ returns a copy of t that refers to the merged package instead of the packages of the module.
-func (m merger) typ(t types.Type) types.Type {
+// copyType returns a copy of t that refers to the merged package instead of the packages of the module.
+func (m merger) copyType(t types.Type) types.Type {
 	if c, ok := m.copies[t]; ok {
 		return c
 	}
 	switch t := t.(type) {
 	case *types.Alias:
-		return m.alias(t)
+		return m.copyAlias(t)
 	case *types.Named:
-		return m.named(t)
+		return m.copyNamed(t)
 	case *types.Pointer:
-		return types.NewPointer(m.typ(t.Elem()))
+		return types.NewPointer(m.copyType(t.Elem()))
 	case *types.Slice:
-		return types.NewSlice(m.typ(t.Elem()))
+		return types.NewSlice(m.copyType(t.Elem()))
 	case *types.Array:
-		return types.NewArray(m.typ(t.Elem()), t.Len())
+		return types.NewArray(m.copyType(t.Elem()), t.Len())
 	case *types.Map:
-		return types.NewMap(m.typ(t.Key()), m.typ(t.Elem()))
+		return types.NewMap(m.copyType(t.Key()), m.copyType(t.Elem()))
 	case *types.Chan:
-		return types.NewChan(t.Dir(), m.typ(t.Elem()))
+		return types.NewChan(t.Dir(), m.copyType(t.Elem()))
 	case *types.Signature:
-		return m.signature(t)
+		return m.copySignature(t)
 	case *types.Struct:
 		var fields []*types.Var
 		var tags []string
 		for i := range t.NumFields() {
 			f := t.Field(i)
-			fields = append(fields, types.NewField(token.NoPos, m.pkg, f.Name(), m.typ(f.Type()), f.Embedded()))
+			fields = append(fields, types.NewField(token.NoPos, m.pkg, f.Name(), m.copyType(f.Type()), f.Embedded()))
 			tags = append(tags, t.Tag(i))
 		}
 		return types.NewStruct(fields, tags)
@@ -110,32 +110,32 @@ func (m merger) typ(t types.Type) types.Type {
 		var methods []*types.Func
 		var embedded []types.Type
 		for f := range t.ExplicitMethods() {
-			methods = append(methods, m.method(f))
+			methods = append(methods, m.copyMethod(f))
 		}
 		for e := range t.EmbeddedTypes() {
-			embedded = append(embedded, m.typ(e))
+			embedded = append(embedded, m.copyType(e))
 		}
 		return types.NewInterfaceType(methods, embedded)
 	case *types.Union:
 		var terms []*types.Term
 		for term := range t.Terms() {
-			terms = append(terms, types.NewTerm(term.Tilde(), m.typ(term.Type())))
+			terms = append(terms, types.NewTerm(term.Tilde(), m.copyType(term.Type())))
 		}
 		return types.NewUnion(terms)
 	}
 	return t // a basic type
 }
 
-func (m merger) alias(t *types.Alias) types.Type {
+func (m merger) copyAlias(t *types.Alias) types.Type {
 	if !m.owns(t.Obj()) || t.Origin() != t {
-		return m.typ(types.Unalias(t))
+		return m.copyType(types.Unalias(t))
 	}
 	rhs, params := t.Rhs(), t.TypeParams()
 	if origin := renamedGeneric(t); origin != nil {
 		rhs, params = origin, nil // Apidiff does not match a generic type with a generic alias.
 	}
-	copied := m.typeParams(params)
-	c := types.NewAlias(types.NewTypeName(token.NoPos, m.pkg, m.name(t.Obj()), nil), m.typ(rhs))
+	copied := m.copyTypeParams(params)
+	c := types.NewAlias(types.NewTypeName(token.NoPos, m.pkg, m.mergedName(t.Obj()), nil), m.copyType(rhs))
 	c.SetTypeParams(copied)
 	m.copies[t] = c
 	return c
@@ -156,58 +156,58 @@ func renamedGeneric(t *types.Alias) *types.Named {
 	return target.Origin()
 }
 
-func (m merger) named(t *types.Named) types.Type {
+func (m merger) copyNamed(t *types.Named) types.Type {
 	if t.Origin() != t {
 		var args []types.Type
 		for arg := range t.TypeArgs().Types() {
-			args = append(args, m.typ(arg))
+			args = append(args, m.copyType(arg))
 		}
-		c, _ := types.Instantiate(nil, m.typ(t.Origin()), args, false) // cannot fail without validation
+		c, _ := types.Instantiate(nil, m.copyType(t.Origin()), args, false) // cannot fail without validation
 		return c
 	}
 	// Generic types of other modules are copied as well, because apidiff ignores the type arguments of foreign types.
 	if !m.owns(t.Obj()) && t.TypeParams().Len() == 0 {
 		return t
 	}
-	c := types.NewNamed(types.NewTypeName(token.NoPos, m.pkg, m.name(t.Obj()), nil), nil, nil)
+	c := types.NewNamed(types.NewTypeName(token.NoPos, m.pkg, m.mergedName(t.Obj()), nil), nil, nil)
 	m.copies[t] = c // before its parts, which may refer to it
-	c.SetTypeParams(m.typeParams(t.TypeParams()))
-	c.SetUnderlying(m.typ(t.Underlying()))
+	c.SetTypeParams(m.copyTypeParams(t.TypeParams()))
+	c.SetUnderlying(m.copyType(t.Underlying()))
 	for f := range t.Methods() {
-		c.AddMethod(m.method(f))
+		c.AddMethod(m.copyMethod(f))
 	}
 	return c
 }
 
-func (m merger) method(f *types.Func) *types.Func {
+func (m merger) copyMethod(f *types.Func) *types.Func {
 	name := f.Name()
 	if !f.Exported() {
-		name = m.name(f) // Unexported methods of different packages must remain distinct.
+		name = m.mergedName(f) // Unexported methods of different packages must remain distinct.
 	}
-	return types.NewFunc(token.NoPos, m.pkg, name, m.signature(f.Signature()))
+	return types.NewFunc(token.NoPos, m.pkg, name, m.copySignature(f.Signature()))
 }
 
-func (m merger) signature(s *types.Signature) *types.Signature {
-	recvParams, params := m.typeParams(s.RecvTypeParams()), m.typeParams(s.TypeParams())
+func (m merger) copySignature(s *types.Signature) *types.Signature {
+	recvParams, params := m.copyTypeParams(s.RecvTypeParams()), m.copyTypeParams(s.TypeParams())
 	var recv *types.Var
 	if s.Recv() != nil {
 		// The receiver of a method of an unnamed interface is that interface. NewInterfaceType sets it.
 		if _, unnamed := s.Recv().Type().(*types.Interface); !unnamed {
-			recv = types.NewParam(token.NoPos, m.pkg, "", m.typ(s.Recv().Type()))
+			recv = types.NewParam(token.NoPos, m.pkg, "", m.copyType(s.Recv().Type()))
 		}
 	}
-	return types.NewSignatureType(recv, recvParams, params, m.tuple(s.Params()), m.tuple(s.Results()), s.Variadic())
+	return types.NewSignatureType(recv, recvParams, params, m.copyTuple(s.Params()), m.copyTuple(s.Results()), s.Variadic())
 }
 
-func (m merger) tuple(t *types.Tuple) *types.Tuple {
+func (m merger) copyTuple(t *types.Tuple) *types.Tuple {
 	var vars []*types.Var
 	for v := range t.Variables() {
-		vars = append(vars, types.NewParam(token.NoPos, m.pkg, "", m.typ(v.Type())))
+		vars = append(vars, types.NewParam(token.NoPos, m.pkg, "", m.copyType(v.Type())))
 	}
 	return types.NewTuple(vars...)
 }
 
-func (m merger) typeParams(list *types.TypeParamList) []*types.TypeParam {
+func (m merger) copyTypeParams(list *types.TypeParamList) []*types.TypeParam {
 	var params []*types.TypeParam
 	for p := range list.TypeParams() {
 		c := types.NewTypeParam(types.NewTypeName(token.NoPos, m.pkg, p.Obj().Name(), nil), nil)
@@ -215,7 +215,7 @@ func (m merger) typeParams(list *types.TypeParamList) []*types.TypeParam {
 		params = append(params, c)
 	}
 	for i, c := range params { // A constraint may refer to any parameter of the list.
-		c.SetConstraint(m.typ(list.At(i).Constraint()))
+		c.SetConstraint(m.copyType(list.At(i).Constraint()))
 	}
 	return params
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// command is the page of one command.
-func command(e edition, c *cobra.Command) string {
+// commandPage is the page of one command.
+func commandPage(e edition, c *cobra.Command) string {
 	var b strings.Builder
-	b.WriteString(e.head(page(c), 8, "System Administration"))
-	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", esc(page(c)), esc(strings.ToLower(c.Short[:1])+c.Short[1:]))
-	global := options(c.InheritedFlags()) // before the line of usage, which then knows that there are flags
-	b.WriteString(".SH SYNOPSIS\n" + synopsis(c.UseLine()) + "\n")
-	if len(below(c)) > 0 {
-		b.WriteString(".br\n" + synopsis(c.CommandPath()+" COMMAND") + "\n")
+	b.WriteString(e.titleLine(pageName(c), 8, "System Administration"))
+	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", escape(pageName(c)), escape(strings.ToLower(c.Short[:1])+c.Short[1:]))
+	global := formatOptions(c.InheritedFlags()) // before the line of usage, which then knows that there are flags
+	b.WriteString(".SH SYNOPSIS\n" + formatSynopsis(c.UseLine()) + "\n")
+	if len(availableDescendants(c)) > 0 {
+		b.WriteString(".br\n" + formatSynopsis(c.CommandPath()+" COMMAND") + "\n")
 	}
 	long, exit := c.Long, ""
 	if long == "" {
@@ -30,73 +30,73 @@ func command(e edition, c *cobra.Command) string {
 			exit = codes
 			continue
 		}
-		b.WriteString(paragraph(p, i == 0))
+		b.WriteString(formatParagraph(p, i == 0))
 	}
 	if len(c.Aliases) > 0 {
-		b.WriteString(".SH ALIASES\n" + lines(strings.Join(c.Aliases, ", ")) + "\n")
+		b.WriteString(".SH ALIASES\n" + escapeLines(strings.Join(c.Aliases, ", ")) + "\n")
 	}
-	if len(below(c)) > 0 {
-		b.WriteString(".SH COMMANDS\n" + commands(c.Commands()))
+	if len(availableDescendants(c)) > 0 {
+		b.WriteString(".SH COMMANDS\n" + formatCommandList(c.Commands()))
 	}
-	if own := options(c.LocalFlags()); own != "" {
+	if own := formatOptions(c.LocalFlags()); own != "" {
 		b.WriteString(".SH OPTIONS\n" + own)
 	}
 	if global != "" {
 		b.WriteString(".SH GLOBAL OPTIONS\n" + global)
 	}
 	if exit != "" {
-		b.WriteString(".SH EXIT STATUS\n" + lines(exit) + "\n")
+		b.WriteString(".SH EXIT STATUS\n" + escapeLines(exit) + "\n")
 	}
 	if c.Example != "" {
-		b.WriteString(".SH EXAMPLES\n" + verbatim(c.Example))
+		b.WriteString(".SH EXAMPLES\n" + formatVerbatim(c.Example))
 	}
-	b.WriteString(".SH SEE ALSO\n" + strings.Join(related(c), ",\n") + "\n")
+	b.WriteString(".SH SEE ALSO\n" + strings.Join(seeAlsoEntries(c), ",\n") + "\n")
 	return b.String()
 }
 
-// paragraph is a paragraph of help: filled, or as it is where its lines are indented.
-func paragraph(p string, first bool) string {
+// formatParagraph is a paragraph of help: filled, or as it is where its lines are indented.
+func formatParagraph(p string, first bool) string {
 	start := ".PP\n"
 	if first {
 		start = ""
 	}
 	if !strings.HasPrefix(p, " ") && !strings.Contains(p, "\n ") {
-		return start + lines(p) + "\n"
+		return start + escapeLines(p) + "\n"
 	}
 	intro, rest, _ := strings.Cut(p, "\n")
 	if !strings.HasPrefix(intro, " ") {
-		start += lines(intro) + "\n"
+		start += escapeLines(intro) + "\n"
 		p = rest
 	}
-	return start + verbatim(p)
+	return start + formatVerbatim(p)
 }
 
 var (
-	literal     = regexp.MustCompile(`(^|[ \[])(--?[a-z][a-z-]*|[a-z][a-z|-]*)`)
-	placeholder = regexp.MustCompile(`[A-Z][A-Z=]*`)
+	literalPattern     = regexp.MustCompile(`(^|[ \[])(--?[a-z][a-z-]*|[a-z][a-z|-]*)`)
+	placeholderPattern = regexp.MustCompile(`[A-Z][A-Z=]*`)
 )
 
-// synopsis marks what is typed as it is, and what stands for something.
-func synopsis(use string) string {
-	use = placeholder.ReplaceAllString(use, "\x01$0\x02")
-	use = literal.ReplaceAllString(use, "$1\x03$2\x02")
-	return strings.NewReplacer("\x01", `\fI`, "\x03", `\fB`, "\x02", `\fR`).Replace(esc(use))
+// formatSynopsis marks what is typed as it is, and what stands for something.
+func formatSynopsis(use string) string {
+	use = placeholderPattern.ReplaceAllString(use, "\x01$0\x02")
+	use = literalPattern.ReplaceAllString(use, "$1\x03$2\x02")
+	return strings.NewReplacer("\x01", `\fI`, "\x03", `\fB`, "\x02", `\fR`).Replace(escape(use))
 }
 
-// commands lists commands, each with what it does and the page that says more.
-func commands(list []*cobra.Command) string {
+// formatCommandList lists commands, each with what it does and the page that says more.
+func formatCommandList(list []*cobra.Command) string {
 	var b strings.Builder
 	for _, c := range list {
 		if !c.IsAvailableCommand() {
 			continue
 		}
-		fmt.Fprintf(&b, ".TP\n.BR %s (8)\n%s.\n", esc(page(c)), lines(c.Short))
+		fmt.Fprintf(&b, ".TP\n.BR %s (8)\n%s.\n", escape(pageName(c)), escapeLines(c.Short))
 	}
 	return b.String()
 }
 
-// options lists flags as the help does: with the word of the value, and a default that says something.
-func options(flags *pflag.FlagSet) string {
+// formatOptions lists flags as the help does: with the word of the value, and a default that says something.
+func formatOptions(flags *pflag.FlagSet) string {
 	var b strings.Builder
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || f.Name == "help" {
@@ -105,11 +105,11 @@ func options(flags *pflag.FlagSet) string {
 		value, usage := pflag.UnquoteUsage(f)
 		b.WriteString(".TP\n")
 		if f.Shorthand != "" {
-			fmt.Fprintf(&b, "\\fB%s\\fR, ", esc("-"+f.Shorthand))
+			fmt.Fprintf(&b, "\\fB%s\\fR, ", escape("-"+f.Shorthand))
 		}
-		fmt.Fprintf(&b, "\\fB%s\\fR", esc("--"+f.Name))
+		fmt.Fprintf(&b, "\\fB%s\\fR", escape("--"+f.Name))
 		if value != "" {
-			fmt.Fprintf(&b, " \\fI%s\\fR", esc(value))
+			fmt.Fprintf(&b, " \\fI%s\\fR", escape(value))
 		}
 		switch f.DefValue {
 		case "", "0", "false", "[]", "0s":
@@ -120,25 +120,25 @@ func options(flags *pflag.FlagSet) string {
 				usage += fmt.Sprintf(" (default %s)", f.DefValue)
 			}
 		}
-		b.WriteString("\n" + lines(usage) + "\n")
+		b.WriteString("\n" + escapeLines(usage) + "\n")
 	})
 	return b.String()
 }
 
-var mentioned = regexp.MustCompile(`picket( [a-z]+)+`)
+var commandMention = regexp.MustCompile(`picket( [a-z]+)+`)
 
-// related are the pages of the commands around one, and of those that its help names.
-func related(c *cobra.Command) []string {
+// seeAlsoEntries are the pages of the commands around one, and of those that its help names.
+func seeAlsoEntries(c *cobra.Command) []string {
 	seen := []string{}
-	see := func(x *cobra.Command) {
-		if name := esc(page(x)); x != c && !slices.Contains(seen, name) {
+	add := func(x *cobra.Command) {
+		if name := escape(pageName(x)); x != c && !slices.Contains(seen, name) {
 			seen = append(seen, name)
 		}
 	}
-	see(c.Parent())
-	for _, m := range mentioned.FindAllString(strings.ReplaceAll(c.Long, "\n", " ")+"\n"+c.Example, -1) {
+	add(c.Parent())
+	for _, m := range commandMention.FindAllString(strings.ReplaceAll(c.Long, "\n", " ")+"\n"+c.Example, -1) {
 		if x, _, err := c.Root().Find(strings.Fields(m)[1:]); err == nil && x.IsAvailableCommand() {
-			see(x)
+			add(x)
 		}
 	}
 	for i, name := range seen {
@@ -149,27 +149,27 @@ func related(c *cobra.Command) []string {
 
 // Marks in the page that is written by hand.
 const (
-	commandsHere = ".\\\" COMMANDS\n"
-	optionsHere  = ".\\\" OPTIONS\n"
+	commandsMarker = ".\\\" COMMANDS\n"
+	optionsMarker  = ".\\\" OPTIONS\n"
 )
 
-// filled puts the lists of commands and flags into the page on picket.
-func filled(e edition, page string, root *cobra.Command) (string, error) {
+// overviewPage puts the lists of commands and flags into the page on picket.
+func overviewPage(e edition, page string, root *cobra.Command) (string, error) {
 	var all strings.Builder
 	for _, g := range root.Groups() {
-		fmt.Fprintf(&all, ".SS %s\n", esc(strings.TrimSuffix(g.Title, ":")))
+		fmt.Fprintf(&all, ".SS %s\n", escape(strings.TrimSuffix(g.Title, ":")))
 		for _, c := range root.Commands() {
 			if c.GroupID == g.ID {
-				all.WriteString(commands(append([]*cobra.Command{c}, below(c)...)))
+				all.WriteString(formatCommandList(append([]*cobra.Command{c}, availableDescendants(c)...)))
 			}
 		}
 	}
 	_, page, _ = strings.Cut(page, "\n")
-	for mark, list := range map[string]string{commandsHere: all.String(), optionsHere: options(root.LocalFlags())} {
+	for mark, list := range map[string]string{commandsMarker: all.String(), optionsMarker: formatOptions(root.LocalFlags())} {
 		if strings.Count(page, mark) != 1 {
 			return "", fmt.Errorf("packaging/picket.8 needs one line %q", mark)
 		}
 		page = strings.Replace(page, mark, list, 1)
 	}
-	return e.head("picket", 8, "System Administration") + page, nil
+	return e.titleLine("picket", 8, "System Administration") + page, nil
 }

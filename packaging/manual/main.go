@@ -30,8 +30,8 @@ var configurationPages = []string{
 // edition is what stands at the foot of every page.
 type edition struct{ version, date string }
 
-// head is the first line of a page.
-func (e edition) head(name string, section int, manual string) string {
+// titleLine is the first line of a page.
+func (e edition) titleLine(name string, section int, manual string) string {
 	return fmt.Sprintf(
 		".TH \"%s\" %d \"%s\" \"picket %s\" \"%s\"\n.ad l\n",
 		strings.ToUpper(name),
@@ -47,14 +47,14 @@ func main() {
 	flag.StringVar(&e.version, "version", "", "version to print on the pages")
 	flag.StringVar(&e.date, "date", "", "date to print on the pages, such as 2026-01-31")
 	flag.Parse()
-	if err := write(e, flag.Arg(0)); err != nil {
+	if err := writePages(e, flag.Arg(0)); err != nil {
 		fmt.Fprintln(os.Stderr, "manual: "+err.Error())
 		os.Exit(1)
 	}
 }
 
-func write(e edition, dir string) error {
-	all, err := pages(e)
+func writePages(e edition, dir string) error {
+	all, err := generatePages(e)
 	if err != nil {
 		return err
 	}
@@ -63,25 +63,25 @@ func write(e edition, dir string) error {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			return err
 		}
-		if err := os.WriteFile(path, []byte(tidy(page)), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(removeRedundantParagraphs(page)), 0o644); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// pages makes every page, by the name of its file.
-func pages(e edition) (map[string]string, error) {
+// generatePages makes every page, by the name of its file.
+func generatePages(e edition) (map[string]string, error) {
 	root := cli.Commands()
 	out := map[string]string{}
-	for _, c := range below(root) {
-		out[page(c)+".8"] = command(e, c)
+	for _, c := range availableDescendants(root) {
+		out[pageName(c)+".8"] = commandPage(e, c)
 	}
 	overview, err := os.ReadFile("packaging/picket.8")
 	if err != nil {
 		return nil, fmt.Errorf("run this command from the root of the repository: %w", err)
 	}
-	if out["picket.8"], err = filled(e, string(overview), root); err != nil {
+	if out["picket.8"], err = overviewPage(e, string(overview), root); err != nil {
 		return nil, err
 	}
 	var body strings.Builder
@@ -90,23 +90,23 @@ func pages(e edition) (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		body.WriteString(markdown(path.Dir(name), source))
+		body.WriteString(markdownToRoff(path.Dir(name), source))
 	}
-	out["picket.yaml.5"] = e.head("picket.yaml", 5, "File Formats") +
+	out["picket.yaml.5"] = e.titleLine("picket.yaml", 5, "File Formats") +
 		".SH NAME\npicket.yaml \\- cluster and node configuration of picket\n" + body.String() +
 		".SH SEE ALSO\n.BR picket (8),\n.BR picket\\-apply (8),\n.BR picket\\-config (8)\n"
 	return out, nil
 }
 
-// below lists the commands that somebody may use, parents before their children.
-func below(c *cobra.Command) (out []*cobra.Command) {
+// availableDescendants lists the commands that somebody may use, parents before their children.
+func availableDescendants(c *cobra.Command) (out []*cobra.Command) {
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() {
-			out = append(append(out, sub), below(sub)...)
+			out = append(append(out, sub), availableDescendants(sub)...)
 		}
 	}
 	return out
 }
 
-// page is the name of a command's page: picket-group-move.
-func page(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
+// pageName is the name of a command's page: picket-group-move.
+func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }

@@ -15,12 +15,12 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cli"
 )
 
-// written writes every page, and returns their files.
-func written(t *testing.T) []string {
+// writeTestPages writes every page, and returns their files.
+func writeTestPages(t *testing.T) []string {
 	t.Helper()
 	t.Chdir("../..")
 	dir := t.TempDir()
-	if err := write(edition{"1.2.3", "2026-01-31"}, dir); err != nil {
+	if err := writePages(edition{"1.2.3", "2026-01-31"}, dir); err != nil {
 		t.Fatal(err)
 	}
 	files, _ := filepath.Glob(filepath.Join(dir, "man[58]", "*"))
@@ -29,7 +29,7 @@ func written(t *testing.T) []string {
 
 // TestLint lets the two readers of man pages look for what they would stumble over.
 func TestLint(t *testing.T) {
-	files := written(t)
+	files := writeTestPages(t)
 	for tool, args := range map[string][]string{
 		"mandoc": {"-T", "lint", "-W", "warning"},
 		"groff":  {"-man", "-ww", "-z", "-Tutf8"},
@@ -44,10 +44,10 @@ func TestLint(t *testing.T) {
 	}
 }
 
-// TestAgree: every command has a page, which the page on picket names, and which says on a terminal all that the help
+// TestManPagesMatchHelp: every command has a page, which the page on picket names, and which says on a terminal all that the help
 // says.
-func TestAgree(t *testing.T) {
-	files := written(t)
+func TestManPagesMatchHelp(t *testing.T) {
+	files := writeTestPages(t)
 	if _, err := exec.LookPath("mandoc"); err != nil {
 		t.Skip("needs mandoc: apt-get install mandoc")
 	}
@@ -71,28 +71,28 @@ func TestAgree(t *testing.T) {
 		t.Fatalf("%d pages of %d files", len(pages), len(files))
 	}
 	root := cli.Commands()
-	for _, c := range append([]*cobra.Command{root}, below(root)...) {
-		got := pages[page(c)]
-		says := func(what string) {
+	for _, c := range append([]*cobra.Command{root}, availableDescendants(root)...) {
+		got := pages[pageName(c)]
+		expectText := func(what string) {
 			if what = words(what); !strings.Contains(got, what) {
-				t.Errorf("the page %s does not say: %s", page(c), what)
+				t.Errorf("the page %s does not say: %s", pageName(c), what)
 			}
 		}
 		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			if _, usage := pflag.UnquoteUsage(f); !f.Hidden && f.Name != "help" {
-				says(usage)
+				expectText(usage)
 			}
 		})
 		if c == root {
 			continue
 		}
-		if !strings.Contains(pages["picket"], page(c)+"(8)") {
-			t.Errorf("picket(8) does not name %s", page(c))
+		if !strings.Contains(pages["picket"], pageName(c)+"(8)") {
+			t.Errorf("picket(8) does not name %s", pageName(c))
 		}
-		says(c.UseLine())
+		expectText(c.UseLine())
 		for _, p := range strings.Split(c.Long, "\n\n") {
-			says(strings.TrimPrefix(p, "Exit codes: "))
+			expectText(strings.TrimPrefix(p, "Exit codes: "))
 		}
-		says(c.Example)
+		expectText(c.Example)
 	}
 }

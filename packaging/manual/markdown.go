@@ -11,113 +11,115 @@ import (
 	"github.com/yuin/goldmark/text"
 )
 
-// markdown converts a page of the manual to a section of a man page. Links are printed as paths, resolved against dir.
+// markdownToRoff converts a page of the manual to a section of a man page. Links are printed as paths, resolved against dir.
 // A table becomes a list with the first column as its terms, because a terminal is too narrow for columns of sentences.
-func markdown(dir string, source []byte) string {
-	m := manpage{dir: dir, source: source}
+func markdownToRoff(dir string, source []byte) string {
+	m := roffWriter{dir: dir, source: source}
 	doc := goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(source))
 	for n := doc.FirstChild(); n != nil; n = n.NextSibling() {
-		m.block(n)
+		m.writeBlock(n)
 	}
 	return m.String()
 }
 
-type manpage struct {
+type roffWriter struct {
 	strings.Builder
 	dir    string
 	source []byte
 }
 
-func (m *manpage) block(n ast.Node) {
+func (m *roffWriter) writeBlock(n ast.Node) {
 	switch n := n.(type) {
 	case *ast.Heading:
 		if n.Level == 1 {
-			m.WriteString(".SH " + strings.ToUpper(plain(m.inline(n))) + "\n")
+			m.WriteString(".SH " + strings.ToUpper(stripFonts(m.formatInline(n))) + "\n")
 		} else {
-			m.WriteString(".SS " + plain(m.inline(n)) + "\n")
+			m.WriteString(".SS " + stripFonts(m.formatInline(n)) + "\n")
 		}
 	case *ast.Paragraph:
 		if _, first := n.PreviousSibling().(*ast.Heading); !first {
 			m.WriteString(".PP\n")
 		}
-		m.WriteString(guarded(m.inline(n)) + "\n")
+		m.WriteString(protectLineStarts(m.formatInline(n)) + "\n")
 	case *ast.CodeBlock, *ast.FencedCodeBlock:
 		var code strings.Builder
 		for i := range n.Lines().Len() {
 			s := n.Lines().At(i)
 			code.Write(s.Value(m.source))
 		}
-		m.WriteString(verbatim(code.String()))
+		m.WriteString(formatVerbatim(code.String()))
 	case *ast.List:
 		for item := n.FirstChild(); item != nil; item = item.NextSibling() {
 			m.WriteString(".IP \\(bu 2\n")
 			for b := item.FirstChild(); b != nil; b = b.NextSibling() {
 				if _, ok := b.(*ast.TextBlock); ok || b == item.FirstChild() {
-					m.WriteString(guarded(m.inline(b)) + "\n")
+					m.WriteString(protectLineStarts(m.formatInline(b)) + "\n")
 				} else {
-					m.block(b)
+					m.writeBlock(b)
 				}
 			}
 		}
 	case *table.Table:
-		m.table(n)
+		m.writeTable(n)
 	default: // a quotation, and what else holds paragraphs
 		for b := n.FirstChild(); b != nil; b = b.NextSibling() {
-			m.block(b)
+			m.writeBlock(b)
 		}
 	}
 }
 
-func (m *manpage) table(t *table.Table) {
+func (m *roffWriter) writeTable(t *table.Table) {
 	var heads []string
 	for row := t.FirstChild(); row != nil; row = row.NextSibling() {
 		var cells []string
 		for c := row.FirstChild(); c != nil; c = c.NextSibling() {
-			cells = append(cells, m.inline(c))
+			cells = append(cells, m.formatInline(c))
 		}
 		if heads == nil {
 			heads = cells
 			continue
 		}
-		m.WriteString(".TP\n" + guarded(cells[0]) + "\n" + guarded(cells[1]) + "\n")
+		m.WriteString(".TP\n" + protectLineStarts(cells[0]) + "\n" + protectLineStarts(cells[1]) + "\n")
 		for i, c := range cells[2:] {
 			if head := heads[i+2]; c != "" && c != "Required" {
 				c = head + ": " + c
 			}
 			if c != "" {
-				m.WriteString(".br\n" + guarded(c) + "\n")
+				m.WriteString(".br\n" + protectLineStarts(c) + "\n")
 			}
 		}
 	}
 }
 
-// inline is the text below a node, with its fonts.
-func (m *manpage) inline(n ast.Node) string {
+// formatInline is the text below a node, with its fonts.
+func (m *roffWriter) formatInline(n ast.Node) string {
 	var b strings.Builder
 	for c := n.FirstChild(); c != nil; c = c.NextSibling() {
 		switch c := c.(type) {
 		case *ast.Text:
-			b.WriteString(esc(strings.ReplaceAll(string(c.Value(m.source)), `\|`, "|")))
+			b.WriteString(escape(strings.ReplaceAll(string(c.Value(m.source)), `\|`, "|")))
 			if c.SoftLineBreak() || c.HardLineBreak() {
 				b.WriteString("\n")
 			}
 		case *ast.CodeSpan:
-			b.WriteString(`\fB` + m.inline(c) + `\fR`)
+			b.WriteString(`\fB` + m.formatInline(c) + `\fR`)
 		case *ast.Emphasis:
-			b.WriteString(`\fI` + plain(m.inline(c)) + `\fR`)
+			b.WriteString(`\fI` + stripFonts(m.formatInline(c)) + `\fR`)
 		case *ast.Link:
-			b.WriteString(m.inline(c))
+			b.WriteString(m.formatInline(c))
 			if file, _, _ := strings.Cut(string(c.Destination), "#"); file != "" {
-				b.WriteString(" (" + esc(path.Join(m.dir, file)) + ")")
+				b.WriteString(" (" + escape(path.Join(m.dir, file)) + ")")
 			}
 		case *ast.AutoLink:
-			b.WriteString(esc(string(c.Label(m.source))))
+			b.WriteString(escape(string(c.Label(m.source))))
 		default:
-			b.WriteString(m.inline(c))
+			b.WriteString(m.formatInline(c))
 		}
 	}
 	return b.String()
 }
 
-// plain takes the fonts away, where one is set around them already.
-func plain(s string) string { return strings.NewReplacer(`\fB`, "", `\fI`, "", `\fR`, "").Replace(s) }
+// stripFonts takes the fonts away, where one is set around them already.
+func stripFonts(s string) string {
+	return strings.NewReplacer(`\fB`, "", `\fI`, "", `\fR`, "").Replace(s)
+}

@@ -9,7 +9,7 @@ func TestMarkdown(t *testing.T) {
 	const want = ".SH TITLE\nOne \\fB\\-\\-flag\\fR of \\fItwo\\fR,\n\\&.so /etc/passwd\n\\(aqquoted\\(aq \\efB there (docs/timing.md), here, https://a.example\n" +
 		".SS key\n.PP\n.RS 4\n.nf\n\\&.code\n\\&\n  more\n.fi\n.RE\n.IP \\(bu 2\na\n.IP \\(bu 2\nb\n.SS Sub\n" +
 		".TP\n\\fBa\\fR\nb|c\n.br\ndefault: d\n.TP\n\\fBe\\fR\nf\n.br\nRequired\n.PP\nsaid\n"
-	if got := markdown("docs/reference", []byte(page)); got != want {
+	if got := markdownToRoff("docs/reference", []byte(page)); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }

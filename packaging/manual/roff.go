@@ -5,18 +5,18 @@ import (
 	"strings"
 )
 
-// escaped are characters that roff obeys, or prints as others (groff_char(7)). A hyphen is a minus, so that what is
+// roffEscaper are characters that roff obeys, or prints as others (groff_char(7)). A hyphen is a minus, so that what is
 // copied from a page works.
-var escaped = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `'`, `\(aq`, "`", `\(ga`, `^`, `\(ha`, `~`, `\(ti`, `"`, `\(dq`)
+var roffEscaper = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `'`, `\(aq`, "`", `\(ga`, `^`, `\(ha`, `~`, `\(ti`, `"`, `\(dq`)
 
-// esc is text within a line.
-func esc(s string) string { return escaped.Replace(s) }
+// escape is text within a line.
+func escape(s string) string { return roffEscaper.Replace(s) }
 
-// lines is text of whole lines: none of them is a request.
-func lines(s string) string { return guarded(esc(s)) }
+// escapeLines is text of whole lines: none of them is a request.
+func escapeLines(s string) string { return protectLineStarts(escape(s)) }
 
-// guarded keeps lines that are escaped already from being requests.
-func guarded(s string) string {
+// protectLineStarts keeps lines that are escaped already from being requests.
+func protectLineStarts(s string) string {
 	all := strings.Split(s, "\n")
 	for i, l := range all {
 		if l = strings.TrimSpace(l); strings.HasPrefix(l, ".") || strings.HasPrefix(l, "'") {
@@ -27,8 +27,8 @@ func guarded(s string) string {
 	return strings.Join(all, "\n")
 }
 
-// verbatim shows lines as they are, moved to the right by as much as they have in common.
-func verbatim(s string) string {
+// formatVerbatim shows lines as they are, moved to the right by as much as they have in common.
+func formatVerbatim(s string) string {
 	all := strings.Split(strings.Trim(s, "\n"), "\n")
 	common := len(s)
 	for _, l := range all {
@@ -37,7 +37,7 @@ func verbatim(s string) string {
 		}
 	}
 	for i, l := range all {
-		if l = esc(l[min(common, len(l)):]); strings.HasPrefix(l, ".") || l == "" {
+		if l = escape(l[min(common, len(l)):]); strings.HasPrefix(l, ".") || l == "" {
 			l = `\&` + l
 		}
 		all[i] = l
@@ -45,7 +45,9 @@ func verbatim(s string) string {
 	return ".PP\n.RS 4\n.nf\n" + strings.Join(all, "\n") + "\n.fi\n.RE\n"
 }
 
-var needless = regexp.MustCompile(`(\n\.S[HS] [^\n]*\n|\.PP\n)\.PP\n`)
+var redundantParagraph = regexp.MustCompile(`(\n\.S[HS] [^\n]*\n|\.PP\n)\.PP\n`)
 
-// tidy takes away paragraphs that begin where one begins anyhow.
-func tidy(page string) string { return needless.ReplaceAllString(page, "$1") }
+// removeRedundantParagraphs takes away paragraphs that begin where one begins anyhow.
+func removeRedundantParagraphs(page string) string {
+	return redundantParagraph.ReplaceAllString(page, "$1")
+}

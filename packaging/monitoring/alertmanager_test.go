@@ -27,7 +27,7 @@ func TestAlertmanager(t *testing.T) {
 		Annotations map[string]string `json:"annotations"`
 		EndsAt      time.Time         `json:"endsAt,omitzero"`
 	}
-	one := func(cluster, name, severity, summary string) alert {
+	newAlert := func(cluster, name, severity, summary string) alert {
 		return alert{
 			Labels:      map[string]string{"cluster": cluster, "alertname": name, "severity": severity, "group": summary},
 			Annotations: map[string]string{"summary": summary, "description": "Look at it."},
@@ -53,9 +53,9 @@ func TestAlertmanager(t *testing.T) {
 			t.Fatalf("got  %q\nwant %q", got, want)
 		}
 	}
-	post([]alert{one("test", "PicketNoLeader", "critical", "no leader")}, "oncall: no leader")
-	services := []alert{one("prod", "PicketServiceDown", "critical", "db is down"), one("prod", "PicketServiceDown", "critical", "web is down")}
-	post(append(services, one("test", "PicketNodeDown", "warning", "old news"), one("prod", "PicketNodeDown", "warning", "node3 is down")),
+	post([]alert{newAlert("test", "PicketNoLeader", "critical", "no leader")}, "oncall: no leader")
+	services := []alert{newAlert("prod", "PicketServiceDown", "critical", "db is down"), newAlert("prod", "PicketServiceDown", "critical", "web is down")}
+	post(append(services, newAlert("test", "PicketNodeDown", "warning", "old news"), newAlert("prod", "PicketNodeDown", "warning", "node3 is down")),
 		"oncall: db is down (and 1 more)", "admins: node3 is down")
 	for i := range services {
 		services[i].EndsAt = time.Now()

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// board is what is read here of a Grafana board (grafana.com/docs: dashboard JSON model).
-type board struct {
+// dashboard is what is read here of a Grafana board (grafana.com/docs: dashboard JSON model).
+type dashboard struct {
 	UID           string
 	Title         string
 	SchemaVersion int
@@ -19,42 +19,42 @@ type board struct {
 		ID                       int
 		Type, Title, Description string
 		GridPos                  struct{ X, Y, W, H int }
-		Datasource               source
+		Datasource               dataSource
 		Targets                  []struct {
 			RefID, Expr string
-			Datasource  source
+			Datasource  dataSource
 		}
 	}
 }
 
-type source struct{ Type, UID string }
+type dataSource struct{ Type, UID string }
 
-func read(t *testing.T) board {
+func readDashboard(t *testing.T) dashboard {
 	t.Helper()
 	text, err := os.ReadFile("grafana.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var b board
+	var b dashboard
 	if err := json.Unmarshal(text, &b); err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-// TestBoard holds what Grafana needs to import the board anywhere, and to draw it without gaps and overlaps.
-func TestBoard(t *testing.T) {
-	b := read(t)
+// TestDashboard holds what Grafana needs to import the board anywhere, and to draw it without gaps and overlaps.
+func TestDashboard(t *testing.T) {
+	b := readDashboard(t)
 	if b.UID == "" || b.Title == "" || b.SchemaVersion < 36 || len(b.Panels) < 10 {
 		t.Errorf("uid %q, title %q, schema %d, %d panels", b.UID, b.Title, b.SchemaVersion, len(b.Panels))
 	}
 	if v := b.Templating.List; len(v) != 2 || v[0].Name != "datasource" || v[0].Type != "datasource" || v[1].Name != "cluster" {
 		t.Errorf("variables %+v", v)
 	}
-	any := source{"prometheus", "${datasource}"}
+	portable := dataSource{"prometheus", "${datasource}"}
 	ids, taken := map[int]bool{}, map[[2]int]string{}
 	for _, p := range b.Panels {
-		if ids[p.ID] || p.Title == "" || p.Description == "" || p.Datasource != any || len(p.Targets) == 0 {
+		if ids[p.ID] || p.Title == "" || p.Description == "" || p.Datasource != portable || len(p.Targets) == 0 {
 			t.Errorf("panel %+v", p)
 		}
 		ids[p.ID] = true
@@ -68,7 +68,7 @@ func TestBoard(t *testing.T) {
 		}
 		refs := []string{}
 		for _, q := range p.Targets {
-			if q.Datasource != any || q.RefID == "" || slices.Contains(refs, q.RefID) || !strings.Contains(q.Expr, `cluster=~"$cluster"`) {
+			if q.Datasource != portable || q.RefID == "" || slices.Contains(refs, q.RefID) || !strings.Contains(q.Expr, `cluster=~"$cluster"`) {
 				t.Errorf("%s: query %+v", p.Title, q)
 			}
 			refs = append(refs, q.RefID)

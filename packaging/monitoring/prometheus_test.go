@@ -33,8 +33,8 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// exporters are three nodes of a cluster, of which the first leads and says that web is down.
-func exporters(t *testing.T) (addresses []string) {
+// startExporters are three nodes of a cluster, of which the first leads and says that web is down.
+func startExporters(t *testing.T) (addresses []string) {
 	for i := range 3 {
 		text := fmt.Sprintf("picket_build_info 1\npicket_core_answers 1\npicket_leader_known 1\npicket_leader %d\n", max(1-i, 0))
 		text += "picket_leader_elections_total 0\n"
@@ -54,7 +54,7 @@ func exporters(t *testing.T) (addresses []string) {
 // TestPrometheus runs one with the configuration that is shipped, against three nodes: it takes all rules, one alert
 // comes of a service that is down, and every query of the board has an answer.
 func TestPrometheus(t *testing.T) {
-	at := pager.StartPrometheus(t, pager.Files{Dir: ".", FindPort: freeport.Find, Durations: map[string]string{"15s": "1s"}}, exporters(t), "")
+	at := pager.StartPrometheus(t, pager.Files{Dir: ".", FindPort: freeport.Find, Durations: map[string]string{"15s": "1s"}}, startExporters(t), "")
 
 	var alerts []map[string]string
 	wait.Until(t, 2*time.Minute, "an alert that a service is down", func() bool {
@@ -64,7 +64,7 @@ func TestPrometheus(t *testing.T) {
 			}
 		}
 		alerts = nil
-		if ask(at, "alerts", nil, &got) != nil {
+		if queryPrometheus(at, "alerts", nil, &got) != nil {
 			return false
 		}
 		for _, a := range got.Data.Alerts {
@@ -84,7 +84,7 @@ func TestPrometheus(t *testing.T) {
 			}
 		}
 	}
-	if err := ask(at, "rules", nil, &groups); err != nil || len(groups.Data.Groups) != 1 {
+	if err := queryPrometheus(at, "rules", nil, &groups); err != nil || len(groups.Data.Groups) != 1 {
 		t.Fatalf("%v: %+v", err, groups)
 	}
 	for _, r := range groups.Data.Groups[0].Rules {
@@ -92,19 +92,19 @@ func TestPrometheus(t *testing.T) {
 			t.Errorf("%s: %s", r.Name, r.LastError)
 		}
 	}
-	for _, p := range read(t).Panels {
+	for _, p := range readDashboard(t).Panels {
 		for _, q := range p.Targets {
 			expr := strings.NewReplacer("$cluster", "prod", "$__rate_interval", "1m").Replace(q.Expr)
-			if err := ask(at, "query", url.Values{"query": {expr}}, nil); err != nil {
+			if err := queryPrometheus(at, "query", url.Values{"query": {expr}}, nil); err != nil {
 				t.Errorf("%s: %v", p.Title, err)
 			}
 		}
 	}
 }
 
-// ask puts a question to Prometheus (prometheus.io/docs: HTTP API).
-func ask(at, what string, query url.Values, into any) error {
-	r, err := http.Get("http://" + at + "/api/v1/" + what + "?" + query.Encode())
+// queryPrometheus puts a question to Prometheus (prometheus.io/docs: HTTP API).
+func queryPrometheus(at, endpoint string, query url.Values, into any) error {
+	r, err := http.Get("http://" + at + "/api/v1/" + endpoint + "?" + query.Encode())
 	if err != nil {
 		return err
 	}

@@ -21,9 +21,9 @@ var (
 	link      = regexp.MustCompile(`\[([^]]*)\]\([^)]*\)`)
 )
 
-// changes are the paragraphs and items of a version's section in CHANGELOG.md, as plain text. A build between releases
+// extractChanges are the paragraphs and items of a version's section in CHANGELOG.md, as plain text. A build between releases
 // has those of the release that it leads to, if there are any yet.
-func changes(changelog, version string) (items []string) {
+func extractChanges(changelog, version string) (items []string) {
 	version, _, _ = strings.Cut(version, "~")
 	_, section, _ := strings.Cut(strings.ReplaceAll(changelog, "\r\n", "\n"), "\n## "+version+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -36,8 +36,8 @@ func changes(changelog, version string) (items []string) {
 	return append(items, "The changes of all versions are in /usr/share/doc/picket/CHANGELOG.md.")
 }
 
-// debian is the entry as deb-changelog(5) has it.
-func (r release) debian() string {
+// debianChangelog is the entry as deb-changelog(5) has it.
+func (r release) debianChangelog() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "picket (%s) unstable; urgency=medium\n\n", r.version)
 	for _, item := range r.changes {
@@ -47,8 +47,8 @@ func (r release) debian() string {
 	return b.String()
 }
 
-// rpm is the entry as nfpm reads it (github.com/goreleaser/chglog), with rpm's release number.
-func (r release) rpm() (string, error) {
+// rpmChangelog is the entry as nfpm reads it (github.com/goreleaser/chglog), with rpm's release number.
+func (r release) rpmChangelog() (string, error) {
 	var notes []map[string]string
 	for _, item := range r.changes {
 		notes = append(notes, map[string]string{"note": wrap(item, "  ")})

@@ -21,14 +21,14 @@ func main() {
 	flag.StringVar(&r.maintainer, "maintainer", "", "maintainer named in the changelog")
 	flag.Parse()
 	r.time = time.Unix(*seconds, 0).UTC()
-	if err := write(*program, r, flag.Arg(0)); err != nil {
+	if err := writeFiles(*program, r, flag.Arg(0)); err != nil {
 		fmt.Fprintln(os.Stderr, "papers: "+err.Error())
 		os.Exit(1)
 	}
 }
 
-func write(program string, r release, dir string) error {
-	parts, err := linked(program)
+func writeFiles(program string, r release, dir string) error {
+	components, err := linkedComponents(program)
 	if err != nil {
 		return err
 	}
@@ -36,21 +36,21 @@ func write(program string, r release, dir string) error {
 	if err != nil {
 		return err
 	}
-	r.changes = changes(string(changelog), r.version)
-	rpm, err := r.rpm()
+	r.changes = extractChanges(string(changelog), r.version)
+	rpm, err := r.rpmChangelog()
 	if err != nil {
 		return err
 	}
 	for name, text := range map[string]string{
-		"copyright":      notices(parts, debianReferences),
-		"NOTICES":        notices(parts, func(text string) string { return text }),
-		"changelog":      r.debian(),
+		"copyright":      formatNotices(components, useDebianReferences),
+		"NOTICES":        formatNotices(components, func(text string) string { return text }),
+		"changelog":      r.debianChangelog(),
 		"changelog.json": rpm,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return err
 		}
 	}
-	fmt.Println(expression(parts))
+	fmt.Println(spdxExpression(components))
 	return nil
 }

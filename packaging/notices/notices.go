@@ -12,18 +12,18 @@ import (
 	"strings"
 )
 
-// part is a module that is linked into the program, or Go itself.
-type part struct {
+// component is a module that is linked into the program, or Go itself.
+type component struct {
 	name     string // with its version
-	licences []string
+	licenses []string
 	files    []notice
 }
 
 // notice is a file of a part that has to go with every copy.
 type notice struct{ path, text string }
 
-// linked reads the notices of a program's own module, of Go, and of the modules in its build information.
-func linked(program string) ([]part, error) {
+// linkedComponents reads the notices of a program's own module, of Go, and of the modules in its build information.
+func linkedComponents(program string) ([]component, error) {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		return nil, err
@@ -59,43 +59,43 @@ func linked(program string) ([]part, error) {
 	for _, m := range info.Deps {
 		modules = append(modules, [2]string{m.Path, m.Path + " " + m.Version})
 	}
-	var parts []part
+	var components []component
 	for _, m := range modules {
 		path, name := m[0], m[1]
 		if roots[path] == "" {
 			return nil, fmt.Errorf("cannot find the source of %s: build the program from this tree, with a Go installation that includes its LICENSE file", name)
 		}
-		p, err := read(name, roots[path], packages[path])
+		p, err := readComponent(name, roots[path], packages[path])
 		if err != nil {
 			return nil, err
 		}
-		parts = append(parts, p)
+		components = append(components, p)
 	}
-	return parts, nil
+	return components, nil
 }
 
 var (
-	licenceFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying)(-\w+)?(\.md|\.txt)?$`)
+	licenseFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying)(-\w+)?(\.md|\.txt)?$`)
 	noticeFile  = regexp.MustCompile(`(?i)^(notice|patents|copyright)(\.md|\.txt)?$`)
 )
 
-// read collects the notices in the root of a module, and on the way from there to each of its packages.
-func read(name, root string, packages []string) (part, error) {
+// readComponent collects the notices in the root of a module, and on the way from there to each of its packages.
+func readComponent(name, root string, packages []string) (component, error) {
 	dirs := map[string]bool{root: true}
 	for _, dir := range packages {
 		for ; len(dir) > len(root); dir = filepath.Dir(dir) {
 			dirs[dir] = true
 		}
 	}
-	p := part{name: name}
+	p := component{name: name}
 	for _, dir := range slices.Sorted(maps.Keys(dirs)) {
 		entries, err := os.ReadDir(dir)
 		if err != nil {
 			return p, err
 		}
 		for _, e := range entries {
-			isLicence := licenceFile.MatchString(e.Name())
-			if e.IsDir() || !isLicence && !noticeFile.MatchString(e.Name()) {
+			isLicense := licenseFile.MatchString(e.Name())
+			if e.IsDir() || !isLicense && !noticeFile.MatchString(e.Name()) {
 				continue
 			}
 			path := filepath.Join(dir, e.Name())
@@ -104,26 +104,26 @@ func read(name, root string, packages []string) (part, error) {
 				return p, err
 			}
 			p.files = append(p.files, notice{path[len(root)+1:], strings.ReplaceAll(string(text), "\r\n", "\n")})
-			if !isLicence {
+			if !isLicense {
 				continue
 			}
-			licence := identify(string(text))
-			if licence == "" {
+			license := identifyLicense(string(text))
+			if license == "" {
 				return p, fmt.Errorf("%s has an unrecognized license: review %s, then add the license to packaging/notices or remove the dependency", name, path)
 			}
-			if !slices.Contains(p.licences, licence) {
-				p.licences = append(p.licences, licence)
+			if !slices.Contains(p.licenses, license) {
+				p.licenses = append(p.licenses, license)
 			}
 		}
-		if len(p.licences) == 0 { // the root comes first
+		if len(p.licenses) == 0 { // the root comes first
 			return p, fmt.Errorf("%s has no license file in %s, so it cannot be redistributed; remove the dependency", name, root)
 		}
 	}
 	return p, nil
 }
 
-// known are the licences that picket may be passed on with, each by words that those after it lack.
-var known = []struct{ spdx, words string }{
+// allowedLicenses are the licences that picket may be passed on with, each by words that those after it lack.
+var allowedLicenses = []struct{ spdx, words string }{
 	{"MPL-2.0", "mozilla public license, version 2.0"},
 	{"Apache-2.0", "terms and conditions for use, reproduction, and distribution"},
 	{"MIT", "permission is hereby granted, free of charge, to any person obtaining a copy"},
@@ -132,11 +132,11 @@ var known = []struct{ spdx, words string }{
 	{"BSD-2-Clause", "redistributions in binary form must reproduce the above copyright"},
 }
 
-var space = regexp.MustCompile(`(\s|//)+`)
+var whitespace = regexp.MustCompile(`(\s|//)+`)
 
-func identify(text string) string {
-	text = strings.ToLower(space.ReplaceAllString(text, " "))
-	for _, k := range known {
+func identifyLicense(text string) string {
+	text = strings.ToLower(whitespace.ReplaceAllString(text, " "))
+	for _, k := range allowedLicenses {
 		if strings.Contains(text, k.words) {
 			return k.spdx
 		}
@@ -144,10 +144,10 @@ func identify(text string) string {
 	return ""
 }
 
-func expression(parts []part) string {
+func spdxExpression(components []component) string {
 	var all []string
-	for _, p := range parts {
-		all = append(all, p.licences...)
+	for _, p := range components {
+		all = append(all, p.licenses...)
 	}
 	slices.Sort(all)
 	return strings.Join(slices.Compact(all), " AND ")
@@ -162,13 +162,13 @@ The source of each component is the Go module with the given path and version;
 "go mod download PATH@VERSION" downloads it.
 `
 
-// notices is the file of all notices. A text that several parts have stands once.
-func notices(parts []part, shorten func(string) string) string {
+// formatNotices is the file of all notices. A text that several parts have stands once.
+func formatNotices(components []component, shorten func(string) string) string {
 	var b strings.Builder
 	b.WriteString(preface)
 	first := map[string]string{}
-	for _, p := range parts {
-		fmt.Fprintf(&b, "\n%s\n%s\nLicense: %s\n", strings.Repeat("=", 78), p.name, strings.Join(p.licences, " AND "))
+	for _, p := range components {
+		fmt.Fprintf(&b, "\n%s\n%s\nLicense: %s\n", strings.Repeat("=", 78), p.name, strings.Join(p.licenses, " AND "))
 		for _, f := range p.files {
 			if where, ok := first[f.text]; ok {
 				fmt.Fprintf(&b, "\n--- %s: the same as %s\n", f.path, where)
@@ -181,9 +181,9 @@ func notices(parts []part, shorten func(string) string) string {
 	return b.String()
 }
 
-// common are the texts that every Debian has, and that a copyright file refers to (Debian Policy 12.5). What stands before
+// commonLicenses are the texts that every Debian has, and that a copyright file refers to (Debian Policy 12.5). What stands before
 // and after them stays: that is where the holders are named.
-var common = map[string]*regexp.Regexp{
+var commonLicenses = map[string]*regexp.Regexp{
 	"Apache-2.0": regexp.MustCompile(`(?s)[ \t]*Apache License[\s=]+_?Version 2\.0, January 2004.*additional\s+liability\.([\s_]*END OF TERMS AND CONDITIONS_?)?`),
 	"MPL-2.0":    regexp.MustCompile(`(?s)Mozilla Public License, version 2\.0\s+1\. Definitions.*Mozilla\s+Public\s+License,\s+v\.\s+2\.0\.`),
 }
@@ -191,9 +191,9 @@ var common = map[string]*regexp.Regexp{
 // blankAppendix is the advice at the end of Apache's licence, where nobody has put a name into it.
 var blankAppendix = regexp.MustCompile(`(?s)[\s#]*APPENDIX: How to apply.*Copyright [\[{]yyyy[\]}] [\[{]name of copyright owner[\]}].*limitations under the License\.`)
 
-func debianReferences(text string) string {
-	for name, licence := range common {
-		text = licence.ReplaceAllLiteralString(text, "On Debian systems the text of the licence is in\n/usr/share/common-licenses/"+name+".")
+func useDebianReferences(text string) string {
+	for name, license := range commonLicenses {
+		text = license.ReplaceAllLiteralString(text, "On Debian systems the text of the licence is in\n/usr/share/common-licenses/"+name+".")
 	}
 	return blankAppendix.ReplaceAllLiteralString(text, "")
 }

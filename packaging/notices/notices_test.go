@@ -11,7 +11,7 @@ import (
 
 const mit = "Copyright 2020 Somebody\r\n\r\nPermission is hereby granted, free of charge,\r\nto any person obtaining a copy"
 
-func module(t *testing.T, files map[string]string) (root string) {
+func writeModule(t *testing.T, files map[string]string) (root string) {
 	root = t.TempDir()
 	for name, text := range files {
 		path := filepath.Join(root, name)
@@ -22,11 +22,11 @@ func module(t *testing.T, files map[string]string) (root string) {
 	return root
 }
 
-func TestNoticesOfWhatIsLinked(t *testing.T) {
-	root := module(t, map[string]string{"License.md": mit, "NOTICE": "by us", "license.go": "package m", "a/b/b.go": "",
+func TestReadComponent(t *testing.T) {
+	root := writeModule(t, map[string]string{"License.md": mit, "NOTICE": "by us", "license.go": "package m", "a/b/b.go": "",
 		"a/COPYING":      "Redistributions in binary form must reproduce the above copyright",
 		"unused/LICENSE": "GNU GENERAL PUBLIC LICENSE"})
-	p, err := read("m v1", root, []string{root + "/a/b"})
+	p, err := readComponent("m v1", root, []string{root + "/a/b"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,35 +34,35 @@ func TestNoticesOfWhatIsLinked(t *testing.T) {
 	for _, f := range p.files {
 		paths = append(paths, f.path)
 	}
-	if got := expression([]part{p, p}); got != "BSD-2-Clause AND MIT" || !slices.Equal(paths, []string{"License.md", "NOTICE", "a/COPYING"}) {
+	if got := spdxExpression([]component{p, p}); got != "BSD-2-Clause AND MIT" || !slices.Equal(paths, []string{"License.md", "NOTICE", "a/COPYING"}) {
 		t.Errorf("%s: %q", got, paths)
 	}
 }
 
-func TestWhatMayNotBePassedOn(t *testing.T) {
+func TestMissingOrUnknownLicense(t *testing.T) {
 	for want, files := range map[string]map[string]string{
 		"m v1 has no license file":         {"NOTICE": "by us", "a/LICENSE": mit},
 		"m v1 has an unrecognized license": {"LICENSE": mit, "a/LICENSE": "GNU GENERAL PUBLIC LICENSE"},
 	} {
-		root := module(t, files)
-		if _, err := read("m v1", root, []string{root + "/a"}); err == nil || !strings.Contains(err.Error(), want) {
+		root := writeModule(t, files)
+		if _, err := readComponent("m v1", root, []string{root + "/a"}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
 }
 
-func TestReferenceKeepsTheHolder(t *testing.T) {
+func TestDebianReferenceKeepsCopyrightHolder(t *testing.T) {
 	mpl, err := os.ReadFile("../../LICENSE")
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := strings.TrimSpace(debianReferences("Copyright 2020 Somebody\n\n" + string(mpl)))
+	got := strings.TrimSpace(useDebianReferences("Copyright 2020 Somebody\n\n" + string(mpl)))
 	if want := "Copyright 2020 Somebody\n\nOn Debian systems the text of the licence is in\n/usr/share/common-licenses/MPL-2.0."; got != want {
 		t.Errorf("%.300q", got)
 	}
 }
 
-func TestChanges(t *testing.T) {
+func TestExtractChanges(t *testing.T) {
 	const changelog = "# Changes\n\n## 1.2.0\n\n**Before:** read [this](a.md).\n\n* One,\n  and more.\n* Two.\n\n## 1.1.0\n\nOld.\n"
 	for version, want := range map[string][]string{
 		"1.2.0":                   {"Before: read this.", "One, and more.", "Two."},
@@ -70,7 +70,7 @@ func TestChanges(t *testing.T) {
 		"1.3.0~dev.20260101+gabc": {},
 	} {
 		for _, text := range []string{changelog, strings.ReplaceAll(changelog, "\n", "\r\n")} {
-			if got := changes(text, version); !slices.Equal(got[:len(got)-1], want) {
+			if got := extractChanges(text, version); !slices.Equal(got[:len(got)-1], want) {
 				t.Errorf("%s: %q", version, got)
 			}
 		}

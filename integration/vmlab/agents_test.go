@@ -64,7 +64,7 @@ func TestNFSServer(t *testing.T) {
 	m := l.Machines[0]
 	sh := func(line string) string {
 		t.Helper()
-		a, err := m.Do(ctx, proto.Order{Argv: []string{"sh", "-c", line}, TimeoutMS: (time.Minute).Milliseconds()})
+		a, err := m.Do(ctx, proto.Request{Argv: []string{"sh", "-c", line}, TimeoutMS: (time.Minute).Milliseconds()})
 		if err != nil || a.Exit != 0 {
 			t.Fatalf("%s: %v, exit %d: %s%s", line, err, a.Exit, a.Out, a.Err)
 		}

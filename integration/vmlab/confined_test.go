@@ -86,7 +86,7 @@ func TestConfined(t *testing.T) {
 	m := l.Machines[0]
 	says := func(want, line string) {
 		t.Helper()
-		a, err := m.Do(ctx, proto.Order{Argv: []string{"sh", "-ec", line}, TimeoutMS: time.Minute.Milliseconds()})
+		a, err := m.Do(ctx, proto.Request{Argv: []string{"sh", "-ec", line}, TimeoutMS: time.Minute.Milliseconds()})
 		if err != nil || a.Exit != 0 || !strings.Contains(string(a.Out), want) {
 			t.Fatalf("%s: %v, exit %d, want %q: %s%s", line, err, a.Exit, want, a.Out, a.Err)
 		}

@@ -451,7 +451,7 @@ func (s *mirror) write(m *Machine) string {
 	must(s, s.ctx, m, "sh", "-c", "killall guest; true")
 	name := fmt.Sprint("rows", len(s.writers))
 	s.writers[name] = m
-	_, err := m.Do(s.ctx, proto.Order{Argv: []string{"guest", "rows", "/webdata/" + name}, Detach: true})
+	_, err := m.Do(s.ctx, proto.Request{Argv: []string{"guest", "rows", "/webdata/" + name}, Detach: true})
 	s.must(err)
 	s.goesOn(name)
 	return name

@@ -80,7 +80,7 @@ func (s *story) operate(args ...string) string {
 }
 
 // command gives a command on node1, again and again while there is no leader that answers.
-func (s *story) command(args ...string) proto.Answer {
+func (s *story) command(args ...string) proto.Response {
 	s.Helper()
 	for end := time.Now().Add(formLimit); ; time.Sleep(pollEvery) {
 		a, err := s.ask(s.node("node1"), args...)

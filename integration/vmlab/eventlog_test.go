@@ -39,7 +39,7 @@ func TestEventLog(t *testing.T) {
 	passes := func(test string) {
 		t.Helper()
 		line := "PICKET_VM_BMC=" + BMCAddr(0).String() + " sel.test -test.v -test.run '^" + test + "$'"
-		a, err := m.Do(ctx, proto.Order{Argv: []string{"sh", "-c", line}, TimeoutMS: (2 * time.Minute).Milliseconds()})
+		a, err := m.Do(ctx, proto.Request{Argv: []string{"sh", "-c", line}, TimeoutMS: (2 * time.Minute).Milliseconds()})
 		if t.Logf("%s%s", a.Out, a.Err); !strings.Contains(string(a.Out), "--- PASS: "+test) {
 			t.Fatalf("%s did not pass: %v", test, err)
 		}

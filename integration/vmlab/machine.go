@@ -78,7 +78,7 @@ type life struct {
 
 	mu    sync.Mutex
 	next  uint64
-	wait  map[uint64]chan proto.Answer
+	wait  map[uint64]chan proto.Response
 	boots []string      // boot ids, in order: a reset begins another one
 	greet chan struct{} // closed at the next greeting
 }
@@ -105,7 +105,7 @@ func (m *Machine) powerOn(more ...string) error {
 		return err
 	}
 	defer console.Close()
-	l := &life{done: make(chan struct{}), wait: map[uint64]chan proto.Answer{}, greet: make(chan struct{})}
+	l := &life{done: make(chan struct{}), wait: map[uint64]chan proto.Response{}, greet: make(chan struct{})}
 	l.cmd = exec.Command("qemu-system-x86_64", append(m.args(), more...)...)
 	l.cmd.Stdout, l.cmd.Stderr = console, console
 	for _, s := range []string{"qmp", "port"} {
@@ -143,7 +143,7 @@ func (m *Machine) args() []string {
 		"-qmp", "unix:" + filepath.Join(m.dir, "qmp") + ",server=on,wait=off",
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci", "-device", "i6300esb",
 		"-chardev", "socket,id=port,server=on,wait=off,path=" + filepath.Join(m.dir, "port"),
-		"-device", "virtserialport,chardev=port,name=" + proto.Port,
+		"-device", "virtserialport,chardev=port,name=" + proto.PortName,
 		"-drive", "if=none,id=own,format=raw,cache=unsafe,file=" + filepath.Join(m.dir, "disk"), "-device", "virtio-blk-pci,drive=own,serial=own",
 		"-drive", "if=none,id=shared,format=raw,cache=none,file.locking=off,file=" + m.lab.shared, "-device", "virtio-blk-pci,drive=shared,share-rw=on,serial=shared"}
 	var root string
@@ -279,7 +279,7 @@ func (l *life) listen(m *Machine) {
 	log := m.log
 	dec := json.NewDecoder(l.port)
 	for {
-		var a proto.Answer
+		var a proto.Response
 		if err := dec.Decode(&a); err != nil {
 			if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 				log.Warn("the control channel", "err", err)
@@ -346,17 +346,17 @@ func (m *Machine) AwaitBoot(ctx context.Context, old string) (string, error) {
 }
 
 // Exec runs a program in the machine, whatever its networks do.
-func (m *Machine) Exec(ctx context.Context, argv ...string) (proto.Answer, error) {
-	return m.Do(ctx, proto.Order{Argv: argv})
+func (m *Machine) Exec(ctx context.Context, argv ...string) (proto.Response, error) {
+	return m.Do(ctx, proto.Request{Argv: argv})
 }
 
 // Do gives the machine one order and waits for the answer.
-func (m *Machine) Do(ctx context.Context, o proto.Order) (proto.Answer, error) {
+func (m *Machine) Do(ctx context.Context, o proto.Request) (proto.Response, error) {
 	l, err := m.running()
 	if err != nil {
-		return proto.Answer{}, err
+		return proto.Response{}, err
 	}
-	c := make(chan proto.Answer, 1)
+	c := make(chan proto.Response, 1)
 	l.mu.Lock()
 	l.next++
 	o.ID = l.next
@@ -367,7 +367,7 @@ func (m *Machine) Do(ctx context.Context, o proto.Order) (proto.Answer, error) {
 	}
 	l.mu.Unlock()
 	if err != nil {
-		return proto.Answer{}, fmt.Errorf("give %s an order: %w", m.Name, err)
+		return proto.Response{}, fmt.Errorf("give %s an order: %w", m.Name, err)
 	}
 	select {
 	case a, ok := <-c:
@@ -376,7 +376,7 @@ func (m *Machine) Do(ctx context.Context, o proto.Order) (proto.Answer, error) {
 		}
 		return a, nil
 	case <-ctx.Done():
-		return proto.Answer{}, fmt.Errorf("%s does not answer: %w", m.Name, ctx.Err())
+		return proto.Response{}, fmt.Errorf("%s does not answer: %w", m.Name, ctx.Err())
 	}
 }
 

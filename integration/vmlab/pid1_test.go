@@ -94,7 +94,7 @@ func TestSystemd(t *testing.T) {
 // sh runs a line of shell in the machine.
 func (p *pid1) sh(format string, args ...any) string {
 	p.Helper()
-	a, err := p.m.Do(p.ctx, proto.Order{Argv: []string{"sh", "-c", fmt.Sprintf(format, args...)}, TimeoutMS: (2 * time.Minute).Milliseconds()})
+	a, err := p.m.Do(p.ctx, proto.Request{Argv: []string{"sh", "-c", fmt.Sprintf(format, args...)}, TimeoutMS: (2 * time.Minute).Milliseconds()})
 	if err != nil || a.Exit != 0 {
 		p.Fatalf("%s: %v, exit %d: %s%s", fmt.Sprintf(format, args...), err, a.Exit, a.Out, a.Err)
 	}

@@ -194,7 +194,7 @@ func TestReservedDisk(t *testing.T) {
 		}
 	}
 	await(t, ctx, two, formLimit, "node1 has given up what it had", func(cluster.Status) bool {
-		a, err := one.Do(ctx, proto.Order{Look: true})
+		a, err := one.Do(ctx, proto.Request{Look: true})
 		return err == nil && a.Sight != nil && len(a.Sight.Mounts) == 0
 	})
 	must(t, ctx, two, "picket", "group", "start", "web")

@@ -175,7 +175,7 @@ func (g *stage) get(m *Machine, path string) ([]byte, error) {
 	}
 	ctx, cancel := context.WithTimeout(g.ctx, askLimit)
 	defer cancel()
-	a, err := m.Do(ctx, proto.Order{Get: path, TimeoutMS: askLimit.Milliseconds()})
+	a, err := m.Do(ctx, proto.Request{Get: path, TimeoutMS: askLimit.Milliseconds()})
 	if err == nil && a.Exit != 0 {
 		err = fmt.Errorf("%s: %s", m.Name, a.Err)
 	}
@@ -183,13 +183,13 @@ func (g *stage) get(m *Machine, path string) ([]byte, error) {
 }
 
 // ask runs a picket command on a machine that may be down, paused or dead.
-func (g *stage) ask(m *Machine, args ...string) (proto.Answer, error) {
+func (g *stage) ask(m *Machine, args ...string) (proto.Response, error) {
 	if m.Boot() == "" {
-		return proto.Answer{}, fmt.Errorf("%s is not up", m.Name)
+		return proto.Response{}, fmt.Errorf("%s is not up", m.Name)
 	}
 	ctx, cancel := context.WithTimeout(g.ctx, commandLimit/3)
 	defer cancel()
-	return m.Do(ctx, proto.Order{Argv: append([]string{"/bin/picket"}, args...), TimeoutMS: (commandLimit / 3).Milliseconds()})
+	return m.Do(ctx, proto.Request{Argv: append([]string{"/bin/picket"}, args...), TimeoutMS: (commandLimit / 3).Milliseconds()})
 }
 
 // well waits until everything is well and the group runs on node1, which is preferred.

@@ -50,7 +50,7 @@ Type=oneshot
 StandardOutput=file:/run/stores
 Environment=PICKET_OWN_FILER=1
 ExecStart=/usr/bin/picket -test.v -test.timeout=15m -test.run=`+os.Getenv("PICKET_VM_STORES")+"\n"+limits, 0o644)
-	a, err := m.Do(ctx, proto.Order{
+	a, err := m.Do(ctx, proto.Request{
 		Argv:      []string{"sh", "-c", "systemctl start stores; exit=$?; cat /run/stores; exit $exit"},
 		TimeoutMS: (16 * time.Minute).Milliseconds(),
 	})

@@ -42,9 +42,9 @@ func file(anyEvidence bool) string {
 }
 
 // picket runs one picket command in a machine.
-func picket(t testing.TB, ctx context.Context, m *Machine, args ...string) proto.Answer {
+func picket(t testing.TB, ctx context.Context, m *Machine, args ...string) proto.Response {
 	t.Helper()
-	a, err := m.Do(ctx, proto.Order{Argv: append([]string{"/bin/picket"}, args...), TimeoutMS: commandLimit.Milliseconds()})
+	a, err := m.Do(ctx, proto.Request{Argv: append([]string{"/bin/picket"}, args...), TimeoutMS: commandLimit.Milliseconds()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func picket(t testing.TB, ctx context.Context, m *Machine, args ...string) proto
 
 func write(t testing.TB, ctx context.Context, m *Machine, path, text string, mode uint32) {
 	t.Helper()
-	if a, err := m.Do(ctx, proto.Order{File: path, Stdin: []byte(text), Mode: mode}); err != nil || a.Exit != 0 {
+	if a, err := m.Do(ctx, proto.Request{File: path, Stdin: []byte(text), Mode: mode}); err != nil || a.Exit != 0 {
 		t.Fatal(m.Name, path, err, string(a.Err))
 	}
 }

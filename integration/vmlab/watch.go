@@ -47,7 +47,7 @@ func (l *Lab) watch(ctx context.Context, m *Machine, vip string) {
 		}
 		from := check.Now()
 		limit, cancel := context.WithTimeout(ctx, 2*time.Second)
-		a, err := m.Do(limit, proto.Order{Look: true})
+		a, err := m.Do(limit, proto.Request{Look: true})
 		cancel()
 		to := check.Now()
 		if err != nil || a.Sight == nil || m.Boot() != boot {

@@ -39,7 +39,7 @@ type dogs struct {
 }
 
 // run gives the machine an order that must succeed.
-func (d dogs) run(o proto.Order) (string, span) {
+func (d dogs) run(o proto.Request) (string, span) {
 	d.t.Helper()
 	from := check.Now()
 	a, err := d.m.Do(d.ctx, o)
@@ -52,14 +52,14 @@ func (d dogs) run(o proto.Order) (string, span) {
 // ward starts the process that holds the watchdog.
 func (d dogs) ward() {
 	d.t.Helper()
-	d.run(proto.Order{Argv: []string{"/bin/guest", "ward"}, Detach: true})
-	d.run(proto.Order{Argv: []string{"sh", "-c", "while ! test -S /run/ward; do sleep 0.02; done"}})
+	d.run(proto.Request{Argv: []string{"/bin/guest", "ward"}, Detach: true})
+	d.run(proto.Request{Argv: []string{"sh", "-c", "while ! test -S /run/ward; do sleep 0.02; done"}})
 }
 
 // tell is one step of the ward.
 func (d dogs) tell(step ...string) (string, span) {
 	d.t.Helper()
-	return d.run(proto.Order{Argv: append([]string{"/bin/guest", "tell"}, step...)})
+	return d.run(proto.Request{Argv: append([]string{"/bin/guest", "tell"}, step...)})
 }
 
 // arm opens the device and sets Tw; both are feeds.
@@ -77,7 +77,7 @@ func (d dogs) arm(device string) span {
 // kill ends the ward as kill -9 does, and returns when it is gone.
 func (d dogs) kill() span {
 	d.t.Helper()
-	_, at := d.run(proto.Order{Argv: []string{"sh", "-c", "p=$(cat /run/ward.pid); kill -9 $p; while test -d /proc/$p/fd && test \"$(ls /proc/$p/fd)\"; do sleep 0.01; done; rm -f /run/ward"}})
+	_, at := d.run(proto.Request{Argv: []string{"sh", "-c", "p=$(cat /run/ward.pid); kill -9 $p; while test -d /proc/$p/fd && test \"$(ls /proc/$p/fd)\"; do sleep 0.01; done; rm -f /run/ward"}})
 	return at
 }
 
@@ -152,7 +152,7 @@ func kills(d dogs) {
 	d.tell("magic")
 	_, closed := d.tell("close")
 	d.quiet("the magic close", closed, dogTimeout+time.Second)
-	d.run(proto.Order{Argv: []string{"/bin/guest", "tell", "open", softDog}}) // it can be opened again
+	d.run(proto.Request{Argv: []string{"/bin/guest", "tell", "open", softDog}}) // it can be opened again
 	_, fed := d.tell("timeout", "4")
 	said := strings.Count(d.m.Console(), notified)
 	d.after(fed, dogStep)
@@ -207,7 +207,7 @@ func holes(d dogs) {
 	said := strings.Count(d.m.Console(), notified)
 	armed := d.arm(softDog)
 	pid := must(d.t, d.ctx, d.m, "cat", "/run/ward.pid")
-	d.run(proto.Order{Keep: softDog, PID: atoi(d.t, pid)})
+	d.run(proto.Request{Keep: softDog, PID: atoi(d.t, pid)})
 	d.after(armed, dogStep)
 	dead := d.kill()
 	d.reset("kill -9 while pid 1 holds a duplicate, counted from the feed before it", armed)

@@ -14,8 +14,8 @@ import (
 
 // look tells what this machine has at this moment: every address, and every mount of the shared disk. It asks the
 // kernel, never picket, and no more than it must: the machine has one slow core.
-func look() (*proto.Sight, error) {
-	s := &proto.Sight{Now: time.Now().UnixNano()}
+func look() (*proto.Observation, error) {
+	s := &proto.Observation{Now: time.Now().UnixNano()}
 	rib, err := syscall.NetlinkRIB(syscall.RTM_GETADDR, syscall.AF_INET)
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)

@@ -29,7 +29,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "guest: this program runs only as the init process of a virtual machine in picket's tests")
 		os.Exit(2)
 	}
-	os.Setenv("PATH", proto.Path)
+	os.Setenv("PATH", proto.SearchPath)
 	if err := boot(); err != nil {
 		say("the machine failed to boot: %v", err)
 		power(unix.LINUX_REBOOT_CMD_POWER_OFF)
@@ -44,7 +44,7 @@ func main() {
 	} else {
 		go writer(name, boot)
 	}
-	if err := serve("/dev/virtio-ports/" + proto.Port); err != nil {
+	if err := serve("/dev/virtio-ports/" + proto.PortName); err != nil {
 		say("the control channel ended: %v", err)
 	}
 	power(unix.LINUX_REBOOT_CMD_POWER_OFF)
@@ -55,8 +55,8 @@ func run(verb string, args []string) {
 	var err error
 	switch verb {
 	case "serve":
-		os.Setenv("PATH", proto.Path)
-		err = serve("/dev/virtio-ports/" + proto.Port)
+		os.Setenv("PATH", proto.SearchPath)
+		err = serve("/dev/virtio-ports/" + proto.PortName)
 	case "ward":
 		err = ward()
 	case "tell":
@@ -178,17 +178,17 @@ func ports() error {
 		list, _ := filepath.Glob("/sys/class/virtio-ports/*/name")
 		for _, p := range list {
 			b, err := os.ReadFile(p)
-			if err != nil || strings.TrimSpace(string(b)) != proto.Port {
+			if err != nil || strings.TrimSpace(string(b)) != proto.PortName {
 				continue
 			}
-			err = os.Symlink("/dev/"+filepath.Base(filepath.Dir(p)), "/dev/virtio-ports/"+proto.Port)
+			err = os.Symlink("/dev/"+filepath.Base(filepath.Dir(p)), "/dev/virtio-ports/"+proto.PortName)
 			if err == nil || os.IsExist(err) {
 				return nil
 			}
 			return err
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("no serial port %s: is it on QEMU's command line?", proto.Port)
+			return fmt.Errorf("no serial port %s: is it on QEMU's command line?", proto.PortName)
 		}
 	}
 }
@@ -270,7 +270,7 @@ func services() {
 		}
 		cmd := exec.Command("/bin/picket", "daemon")
 		cmd.Stdout, cmd.Stderr = log, log
-		cmd.Env = []string{"PATH=" + proto.Path, "HOME=/"}
+		cmd.Env = []string{"PATH=" + proto.SearchPath, "HOME=/"}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		say("picket starts")
 		err = cmd.Run()

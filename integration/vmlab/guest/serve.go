@@ -30,17 +30,17 @@ func serve(path string) error {
 	}
 	var mu sync.Mutex
 	out := json.NewEncoder(f)
-	answer := func(a proto.Answer) {
+	answer := func(a proto.Response) {
 		mu.Lock()
 		defer mu.Unlock()
 		if err := out.Encode(a); err != nil {
 			say("an answer was lost: %v", err)
 		}
 	}
-	answer(proto.Answer{Boot: strings.TrimSpace(string(boot))})
+	answer(proto.Response{Boot: strings.TrimSpace(string(boot))})
 	in := json.NewDecoder(f)
 	for {
-		var o proto.Order
+		var o proto.Request
 		if err := in.Decode(&o); errors.Is(err, io.EOF) {
 			// The lab's side is closed: it may come back.
 			time.Sleep(50 * time.Millisecond)
@@ -54,7 +54,7 @@ func serve(path string) error {
 }
 
 // handleSmall carries out what pid 1 does by itself: to write a file, to look, to keep a descriptor.
-func handleSmall(o proto.Order, a *proto.Answer) (is bool, err error) {
+func handleSmall(o proto.Request, a *proto.Response) (is bool, err error) {
 	switch {
 	case o.File != "":
 		return true, os.WriteFile(o.File, o.Stdin, os.FileMode(o.Mode))
@@ -70,9 +70,9 @@ func handleSmall(o proto.Order, a *proto.Answer) (is bool, err error) {
 	return false, nil
 }
 
-func do(o proto.Order) proto.Answer {
-	a := proto.Answer{ID: o.ID, Exit: -1}
-	fail := func(err error) proto.Answer {
+func do(o proto.Request) proto.Response {
+	a := proto.Response{ID: o.ID, Exit: -1}
+	fail := func(err error) proto.Response {
 		a.Err = []byte(err.Error())
 		return a
 	}
@@ -96,7 +96,7 @@ func do(o proto.Order) proto.Answer {
 		ctx = context.Background()
 	}
 	cmd := exec.CommandContext(ctx, o.Argv[0], o.Argv[1:]...)
-	cmd.Env = []string{"PATH=" + proto.Path, "HOME=/"}
+	cmd.Env = []string{"PATH=" + proto.SearchPath, "HOME=/"}
 	cmd.Stdin = bytes.NewReader(o.Stdin)
 	cmd.WaitDelay = time.Second
 	var stdout, stderr clipped

@@ -3,11 +3,11 @@
 // cross any network, so no cut silences it.
 package proto
 
-// Port is the name of the virtio-serial port: /dev/virtio-ports/Port in the machine.
-const Port = "picket.lab"
+// PortName is the name of the virtio-serial port: /dev/virtio-ports/Port in the machine.
+const PortName = "picket.lab"
 
-// Order asks for one program to be run.
-type Order struct {
+// Request asks for one program to be run.
+type Request struct {
 	ID   uint64   `json:"id"`
 	Argv []string `json:"argv"`
 	// Stdin is given to the program.
@@ -29,19 +29,19 @@ type Order struct {
 	PID  int    `json:"pid,omitempty"`
 }
 
-// Answer is the outcome of an order. An answer with ID 0 is the machine's greeting: it has booted.
-type Answer struct {
+// Response is the outcome of an order. An answer with ID 0 is the machine's greeting: it has booted.
+type Response struct {
 	ID   uint64 `json:"id"`
 	Boot string `json:"boot,omitempty"` // the greeting: the boot id
 	Exit int    `json:"exit"`           // exit status; -1 when it was ended by a signal or never ran
 	Out  []byte `json:"out,omitempty"`
 	Err  []byte `json:"err,omitempty"` // standard error, or why it never ran
 	// Sight answers Look.
-	Sight *Sight `json:"sight,omitempty"`
+	Sight *Observation `json:"sight,omitempty"`
 }
 
-// Sight is what a machine has at one moment, as its kernel says.
-type Sight struct {
+// Observation is what a machine has at one moment, as its kernel says.
+type Observation struct {
 	Addrs  []string `json:"addrs"`
 	Mounts []string `json:"mounts"` // where SharedDisk is mounted
 	Now    int64    `json:"now"`    // its wall clock, ns since 1970
@@ -74,8 +74,8 @@ const (
 	ArgRoot    = "lab.root"    // the disk whose systemd becomes pid 1; none: the guest stays it
 )
 
-// Path is where a machine's programs are looked for.
-const Path = "/bin:/usr/bin:/usr/sbin:/sbin"
+// SearchPath is where a machine's programs are looked for.
+const SearchPath = "/bin:/usr/bin:/usr/sbin:/sbin"
 
 // RootDisk is the disk with a Debian on it, in a machine that has one.
 const RootDisk = "/dev/vdc"

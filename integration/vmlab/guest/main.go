@@ -17,60 +17,60 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// respawn is the pause before a daemon that ended is started again, as the unit's RestartSec.
-const respawn = 100 * time.Millisecond
+// respawnDelay is the pause before a daemon that ended is started again, as the unit's RestartSec.
+const respawnDelay = 100 * time.Millisecond
 
 func main() {
 	// The kernel gives its first program what it does not know itself of its command line.
 	if os.Getpid() != 1 {
 		if len(os.Args) > 1 {
-			run(os.Args[1], os.Args[2:])
+			runSubcommand(os.Args[1], os.Args[2:])
 		}
 		fmt.Fprintln(os.Stderr, "guest: this program runs only as the init process of a virtual machine in picket's tests")
 		os.Exit(2)
 	}
 	os.Setenv("PATH", proto.SearchPath)
-	if err := boot(); err != nil {
-		say("the machine failed to boot: %v", err)
-		power(unix.LINUX_REBOOT_CMD_POWER_OFF)
+	if err := setUpMachine(); err != nil {
+		logf("the machine failed to boot: %v", err)
+		rebootOrPowerOff(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	}
-	if args, err := commandLine(); err == nil && args[proto.ArgRoot] != "" {
-		say("the machine failed to boot: %v", enterRoot(args[proto.ArgRoot]))
-		power(unix.LINUX_REBOOT_CMD_POWER_OFF)
+	if args, err := kernelArgs(); err == nil && args[proto.ArgRoot] != "" {
+		logf("the machine failed to boot: %v", switchRoot(args[proto.ArgRoot]))
+		rebootOrPowerOff(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	}
-	go services()
-	if name, boot, err := identity(); err != nil {
-		say("the writer failed to start: %v", err)
+	go supervisePicket()
+	if name, boot, err := hostAndBootID(); err != nil {
+		logf("the writer failed to start: %v", err)
 	} else {
-		go writer(name, boot)
+		go runDiskWriter(name, boot)
 	}
-	if err := serve("/dev/virtio-ports/" + proto.PortName); err != nil {
-		say("the control channel ended: %v", err)
+	if err := serveRequests("/dev/virtio-ports/" + proto.PortName); err != nil {
+		logf("the control channel ended: %v", err)
 	}
-	power(unix.LINUX_REBOOT_CMD_POWER_OFF)
+	rebootOrPowerOff(unix.LINUX_REBOOT_CMD_POWER_OFF)
 }
 
-// run carries out the few verbs that busybox has not: an immediate reset or power-off, and steps with a watchdog.
-func run(verb string, args []string) {
+// runSubcommand carries out the few verbs that busybox has not: an immediate reset or power-off, and steps with a watchdog.
+func runSubcommand(verb string, args []string) {
 	var err error
 	switch verb {
 	case "serve":
 		os.Setenv("PATH", proto.SearchPath)
-		err = serve("/dev/virtio-ports/" + proto.PortName)
+		err = serveRequests("/dev/virtio-ports/" + proto.PortName)
 	case "ward":
-		err = ward()
+		err = runWatchdogHolder()
 	case "tell":
 		var out string
-		if out, err = tell(args); err == nil {
+		if out, err = sendToHolder(args); err == nil {
 			fmt.Println(out)
 			os.Exit(0)
 		}
 	case "rows":
-		err = rows(args)
+		err = writeRows(args)
 	case "reset":
-		power(unix.LINUX_REBOOT_CMD_RESTART)
+		rebootOrPowerOff(unix.LINUX_REBOOT_CMD_RESTART)
 	case "poweroff":
-		power(unix.LINUX_REBOOT_CMD_POWER_OFF)
+		rebootOrPowerOff(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "guest:", err)
@@ -80,17 +80,17 @@ func run(verb string, args []string) {
 	os.Exit(2)
 }
 
-func power(cmd int) {
+func rebootOrPowerOff(cmd int) {
 	_ = unix.Reboot(cmd)
 	select {}
 }
 
-// say writes to the console, which the lab keeps.
-func say(format string, args ...any) {
+// logf writes to the console, which the lab keeps.
+func logf(format string, args ...any) {
 	fmt.Printf("lab: "+format+"\n", args...)
 }
 
-func boot() error {
+func setUpMachine() error {
 	for _, m := range []struct{ kind, at, opts string }{
 		{"proc", "/proc", ""}, {"sysfs", "/sys", ""}, {"devtmpfs", "/dev", ""}, {"tmpfs", "/run", "mode=755"}, {"tmpfs", "/tmp", ""},
 		{"cgroup2", "/sys/fs/cgroup", ""}} {
@@ -101,7 +101,7 @@ func boot() error {
 			return fmt.Errorf("mount %s: %w", m.at, err)
 		}
 	}
-	args, err := commandLine()
+	args, err := kernelArgs()
 	if err != nil {
 		return err
 	}
@@ -113,20 +113,20 @@ func boot() error {
 			return fmt.Errorf("load %s: %w", m, err)
 		}
 	}
-	if err := ports(); err != nil {
+	if err := linkControlPort(); err != nil {
 		return err
 	}
-	if err := network(args[proto.ArgAddr]); err != nil {
+	if err := configureNetwork(args[proto.ArgAddr]); err != nil {
 		return err
 	}
-	if err := machineID(); err != nil {
+	if err := writeMachineID(); err != nil {
 		return err
 	}
-	return disk()
+	return mountPrivateDisk()
 }
 
-// machineID makes machine-id(5) of the machine's uuid, as systemd does in a virtual machine.
-func machineID() error {
+// writeMachineID makes machine-id(5) of the machine's uuid, as systemd does in a virtual machine.
+func writeMachineID() error {
 	b, err := os.ReadFile("/sys/class/dmi/id/product_uuid")
 	if err != nil {
 		return fmt.Errorf("read the machine's uuid: %w", err)
@@ -135,7 +135,7 @@ func machineID() error {
 	return os.WriteFile("/etc/machine-id", []byte(id+"\n"), 0o444)
 }
 
-func identity() (name, boot string, err error) {
+func hostAndBootID() (name, boot string, err error) {
 	if name, err = os.Hostname(); err != nil {
 		return "", "", err
 	}
@@ -143,7 +143,7 @@ func identity() (name, boot string, err error) {
 	return name, strings.TrimSpace(string(b)), err
 }
 
-func commandLine() (map[string]string, error) {
+func kernelArgs() (map[string]string, error) {
 	b, err := os.ReadFile("/proc/cmdline")
 	if err != nil {
 		return nil, err
@@ -169,8 +169,8 @@ func insmod(path string) error {
 	return nil
 }
 
-// ports makes /dev/virtio-ports, which udev would: the ports tell their names in sysfs.
-func ports() error {
+// linkControlPort makes /dev/virtio-ports, which udev would: the ports tell their names in sysfs.
+func linkControlPort() error {
 	if err := os.MkdirAll("/dev/virtio-ports", 0o755); err != nil {
 		return err
 	}
@@ -193,36 +193,36 @@ func ports() error {
 	}
 }
 
-// network gives each NIC its name and address; NICs are told apart by their MAC.
-func network(list string) error {
-	if err := tool("ip", "link", "set", "lo", "up"); err != nil {
+// configureNetwork gives each NIC its name and address; NICs are told apart by their MAC.
+func configureNetwork(list string) error {
+	if err := runBusybox("ip", "link", "set", "lo", "up"); err != nil {
 		return err
 	}
-	for _, w := range strings.Split(list, ",") {
-		f := strings.Split(w, "=")
+	for _, spec := range strings.Split(list, ",") {
+		f := strings.Split(spec, "=")
 		if len(f) != 3 {
-			return fmt.Errorf("%s: want NAME=MAC=ADDRESS/LENGTH", w)
+			return fmt.Errorf("%s: want NAME=MAC=ADDRESS/LENGTH", spec)
 		}
-		now, err := byMAC(f[1])
+		current, err := findInterfaceByMAC(f[1])
 		if err != nil {
 			return err
 		}
-		if now != f[0] {
-			if err := tool("ip", "link", "set", now, "name", f[0]); err != nil {
+		if current != f[0] {
+			if err := runBusybox("ip", "link", "set", current, "name", f[0]); err != nil {
 				return err
 			}
 		}
-		if err := tool("ip", "addr", "add", f[2], "brd", "+", "dev", f[0]); err != nil {
+		if err := runBusybox("ip", "addr", "add", f[2], "brd", "+", "dev", f[0]); err != nil {
 			return err
 		}
-		if err := tool("ip", "link", "set", f[0], "up"); err != nil {
+		if err := runBusybox("ip", "link", "set", f[0], "up"); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func byMAC(mac string) (string, error) {
+func findInterfaceByMAC(mac string) (string, error) {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		list, _ := filepath.Glob("/sys/class/net/*/address")
 		for _, p := range list {
@@ -234,8 +234,8 @@ func byMAC(mac string) (string, error) {
 	return "", fmt.Errorf("no NIC has the address %s", mac)
 }
 
-// disk mounts what survives a boot: the machine's private disk, with /etc/picket and /var/lib/picket.
-func disk() error {
+// mountPrivateDisk mounts what survives a boot: the machine's private disk, with /etc/picket and /var/lib/picket.
+func mountPrivateDisk() error {
 	if err := unix.Mount("/dev/vda", "/disk", "ext4", unix.MS_NOATIME, ""); err != nil {
 		return fmt.Errorf("mount the machine's own disk: %w", err)
 	}
@@ -250,8 +250,8 @@ func disk() error {
 	return nil
 }
 
-// services keeps picket running from the first boot after init or join on, as systemd would.
-func services() {
+// supervisePicket keeps picket running from the first boot after init or join on, as systemd would.
+func supervisePicket() {
 	for {
 		if _, err := os.Stat("/etc/picket/node.yaml"); err != nil {
 			time.Sleep(200 * time.Millisecond)
@@ -264,7 +264,7 @@ func services() {
 		// The last lines before a reset are those that are wanted.
 		log, err := os.OpenFile("/var/log/picket", os.O_CREATE|os.O_APPEND|os.O_WRONLY|os.O_SYNC, 0o600)
 		if err != nil {
-			say("picket's log: %v", err)
+			logf("picket's log: %v", err)
 			time.Sleep(time.Second)
 			continue
 		}
@@ -272,15 +272,15 @@ func services() {
 		cmd.Stdout, cmd.Stderr = log, log
 		cmd.Env = []string{"PATH=" + proto.SearchPath, "HOME=/"}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-		say("picket starts")
+		logf("picket starts")
 		err = cmd.Run()
-		say("picket ended: %v", err)
+		logf("picket ended: %v", err)
 		log.Close()
-		time.Sleep(respawn)
+		time.Sleep(respawnDelay)
 	}
 }
 
-func tool(argv ...string) error {
+func runBusybox(argv ...string) error {
 	out, err := exec.Command("/bin/busybox", argv...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, strings.TrimSpace(string(out)))

@@ -14,9 +14,9 @@ import (
 // newRoot is where the disk with a Debian on it is mounted, before it becomes the root.
 const newRoot = "/sysroot"
 
-// enterRoot makes the disk that the lab names the root of the machine and lets its systemd go on as pid 1. What the
+// switchRoot makes the disk that the lab names the root of the machine and lets its systemd go on as pid 1. What the
 // machine has so far stays: modules, names and addresses are the kernel's. It returns only with an error.
-func enterRoot(device string) error {
+func switchRoot(device string) error {
 	if err := os.MkdirAll(newRoot, 0o755); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func enterRoot(device string) error {
 	if err := errors.Join(os.Chdir(newRoot), unix.Mount(".", "/", "", unix.MS_MOVE, ""), unix.Chroot("."), os.Chdir("/")); err != nil {
 		return fmt.Errorf("enter the new root: %w", err)
 	}
-	say("systemd takes over")
+	logf("systemd takes over")
 	return fmt.Errorf("start systemd: %w", unix.Exec("/usr/lib/systemd/systemd", []string{"/sbin/init"}, []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "TERM=dumb"}))
 }
 
@@ -69,9 +69,9 @@ OOMScoreAdjust=-1000
 WantedBy=sysinit.target
 `
 
-// installed are the files that the scripts of Debian's packages, which nobody ran, would have made, and those of the
+// systemFiles are the files that the scripts of Debian's packages, which nobody ran, would have made, and those of the
 // lab.
-var installed = map[string]string{
+var systemFiles = map[string]string{
 	"/etc/passwd": "root:x:0:0:root:/root:/bin/sh\nmessagebus:x:100:101::/nonexistent:/usr/sbin/nologin\n" +
 		"systemd-network:x:998:998::/:/usr/sbin/nologin\nsystemd-resolve:x:997:997::/:/usr/sbin/nologin\nnobody:x:65534:65534::/:/usr/sbin/nologin\n",
 	"/etc/group": "root:x:0:\ntty:x:5:\nadm:x:4:\nutmp:x:43:\nmessagebus:x:101:\nsystemd-journal:x:999:\nsystemd-network:x:998:\n" +
@@ -84,9 +84,9 @@ var installed = map[string]string{
 	"/etc/systemd/system/lab.service":        labUnit,
 }
 
-// wanted are the only units of Debian's that start by themselves: the rest needs what this Debian has not, or costs a
+// enabledUnits are the only units of Debian's that start by themselves: the rest needs what this Debian has not, or costs a
 // slow machine seconds.
-var wanted = []string{"dbus.socket", "systemd-journald.service", "systemd-journald.socket", "systemd-journald-dev-log.socket"}
+var enabledUnits = []string{"dbus.socket", "systemd-journald.service", "systemd-journald.socket", "systemd-journald-dev-log.socket"}
 
 // disableUnits takes the other units out of the targets of systemd, and its generators.
 func disableUnits() error {
@@ -95,12 +95,12 @@ func disableUnits() error {
 		return err
 	}
 	// Generators look for what this machine has not: encrypted disks, a host of containers, a table of mounts.
-	more, err := filepath.Glob(newRoot + "/usr/lib/systemd/system-generators/*")
+	generators, err := filepath.Glob(newRoot + "/usr/lib/systemd/system-generators/*")
 	if err != nil {
 		return err
 	}
-	for _, l := range append(links, more...) {
-		if !slices.Contains(wanted, filepath.Base(l)) {
+	for _, l := range append(links, generators...) {
+		if !slices.Contains(enabledUnits, filepath.Base(l)) {
 			err = errors.Join(err, os.Remove(l))
 		}
 	}
@@ -134,7 +134,7 @@ func installFiles() error {
 		return err
 	}
 	files := map[string]string{"/etc/hostname": host + "\n", "/etc/hosts": "127.0.0.1 localhost\n", "/etc/machine-id": string(id)}
-	for p, text := range installed {
+	for p, text := range systemFiles {
 		files[p] = text
 	}
 	for p, text := range files {

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// rows writes numbered lines to a new file until that fails. Each one that fsync has acknowledged is named on the
+// writeRows writes numbered lines to a new file until that fails. Each one that fsync has acknowledged is named on the
 // console, which outlives the machine.
-func rows(args []string) error {
+func writeRows(args []string) error {
 	if len(args) != 1 {
 		return errors.New("rows takes the path of a file")
 	}

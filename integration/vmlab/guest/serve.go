@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// serve greets the lab and carries out its orders until the port fails.
-func serve(path string) error {
+// serveRequests greets the lab and carries out its orders until the port fails.
+func serveRequests(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -30,18 +30,18 @@ func serve(path string) error {
 	}
 	var mu sync.Mutex
 	out := json.NewEncoder(f)
-	answer := func(a proto.Response) {
+	respond := func(resp proto.Response) {
 		mu.Lock()
 		defer mu.Unlock()
-		if err := out.Encode(a); err != nil {
-			say("an answer was lost: %v", err)
+		if err := out.Encode(resp); err != nil {
+			logf("an answer was lost: %v", err)
 		}
 	}
-	answer(proto.Response{Boot: strings.TrimSpace(string(boot))})
+	respond(proto.Response{Boot: strings.TrimSpace(string(boot))})
 	in := json.NewDecoder(f)
 	for {
-		var o proto.Request
-		if err := in.Decode(&o); errors.Is(err, io.EOF) {
+		var req proto.Request
+		if err := in.Decode(&req); errors.Is(err, io.EOF) {
 			// The lab's side is closed: it may come back.
 			time.Sleep(50 * time.Millisecond)
 			in = json.NewDecoder(f)
@@ -49,89 +49,89 @@ func serve(path string) error {
 		} else if err != nil {
 			return err
 		}
-		go func() { answer(do(o)) }()
+		go func() { respond(handleRequest(req)) }()
 	}
 }
 
-// handleSmall carries out what pid 1 does by itself: to write a file, to look, to keep a descriptor.
-func handleSmall(o proto.Request, a *proto.Response) (is bool, err error) {
+// handleBuiltin carries out what pid 1 does by itself: to write a file, to look, to keep a descriptor.
+func handleBuiltin(req proto.Request, resp *proto.Response) (handled bool, err error) {
 	switch {
-	case o.File != "":
-		return true, os.WriteFile(o.File, o.Stdin, os.FileMode(o.Mode))
-	case o.Look:
-		a.Sight, err = look()
+	case req.File != "":
+		return true, os.WriteFile(req.File, req.Stdin, os.FileMode(req.Mode))
+	case req.Look:
+		resp.Sight, err = observe()
 		return true, err
-	case o.Get != "":
-		a.Out, err = askPicket(o.Get, time.Duration(o.TimeoutMS)*time.Millisecond)
+	case req.Get != "":
+		resp.Out, err = getFromPicket(req.Get, time.Duration(req.TimeoutMS)*time.Millisecond)
 		return true, err
-	case o.Keep != "":
-		return true, keep(o.PID, o.Keep)
+	case req.Keep != "":
+		return true, storeFD(req.PID, req.Keep)
 	}
 	return false, nil
 }
 
-func do(o proto.Request) proto.Response {
-	a := proto.Response{ID: o.ID, Exit: -1}
+func handleRequest(req proto.Request) proto.Response {
+	resp := proto.Response{ID: req.ID, Exit: -1}
 	fail := func(err error) proto.Response {
-		a.Err = []byte(err.Error())
-		return a
+		resp.Err = []byte(err.Error())
+		return resp
 	}
-	if is, err := handleSmall(o, &a); is {
+	if handled, err := handleBuiltin(req, &resp); handled {
 		if err != nil {
 			return fail(err)
 		}
-		a.Exit = 0
-		return a
+		resp.Exit = 0
+		return resp
 	}
-	if len(o.Argv) == 0 {
+	if len(req.Argv) == 0 {
 		return fail(errors.New("an order without a program"))
 	}
 	limit := 10 * time.Second
-	if o.TimeoutMS > 0 {
-		limit = time.Duration(o.TimeoutMS) * time.Millisecond
+	if req.TimeoutMS > 0 {
+		limit = time.Duration(req.TimeoutMS) * time.Millisecond
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	if o.Detach {
+	if req.Detach {
 		ctx = context.Background()
 	}
-	cmd := exec.CommandContext(ctx, o.Argv[0], o.Argv[1:]...)
+	cmd := exec.CommandContext(ctx, req.Argv[0], req.Argv[1:]...)
 	cmd.Env = []string{"PATH=" + proto.SearchPath, "HOME=/"}
-	cmd.Stdin = bytes.NewReader(o.Stdin)
+	cmd.Stdin = bytes.NewReader(req.Stdin)
 	cmd.WaitDelay = time.Second
-	var stdout, stderr clipped
+	var stdout, stderr cappedBuffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if o.Detach {
+	if req.Detach {
 		cmd.Stdout, cmd.Stderr, cmd.Stdin = nil, nil, nil
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		if err := cmd.Start(); err != nil {
 			return fail(err)
 		}
 		go func() { _ = cmd.Wait() }()
-		a.Exit = 0
-		return a
+		resp.Exit = 0
+		return resp
 	}
 	err := cmd.Run()
-	a.Out, a.Err = stdout.b.Bytes(), stderr.b.Bytes()
+	resp.Out, resp.Err = stdout.b.Bytes(), stderr.b.Bytes()
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
-		a.Exit = 0
+		resp.Exit = 0
 	case errors.As(err, &exit):
-		a.Exit = exit.ExitCode()
+		resp.Exit = exit.ExitCode()
 		if ctx.Err() != nil {
-			a.Err = append(a.Err, fmt.Sprintf("\nended after %v", limit)...)
+			resp.Err = append(resp.Err, fmt.Sprintf("\nended after %v", limit)...)
 		}
 	default:
 		return fail(err)
 	}
-	return a
+	return resp
 }
 
-// clipped keeps the first MaxOutput bytes.
-type clipped struct{ b bytes.Buffer }
+// cappedBuffer keeps the first MaxOutput bytes.
+type cappedBuffer struct{ b bytes.Buffer }
 
-func (c *clipped) Write(p []byte) (int, error) {
+func (c *cappedBuffer) Write(p []byte) (int, error) {
 	if left := proto.MaxOutput - c.b.Len(); left > 0 {
 		c.b.Write(p[:min(len(p), left)])
 	}

@@ -14,22 +14,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// wardSocket is where the ward listens, and wardPID names the process that must be killed to see what the kernel
+// holderSocket is where the ward listens, and holderPIDFile names the process that must be killed to see what the kernel
 // does about it.
 const (
-	wardSocket = "/run/ward"
-	wardPID    = "/run/ward.pid"
+	holderSocket  = "/run/ward"
+	holderPIDFile = "/run/ward.pid"
 )
 
-// ward is a process that does with a watchdog what it is told, one step at a time, and nothing else: it never feeds by
+// runWatchdogHolder is a process that does with a watchdog what it is told, one step at a time, and nothing else: it never feeds by
 // itself. With it the lab asks the kernel what it does, without picket in between.
-func ward() error {
-	_ = os.Remove(wardSocket)
-	ln, err := net.Listen("unix", wardSocket)
+func runWatchdogHolder() error {
+	_ = os.Remove(holderSocket)
+	ln, err := net.Listen("unix", holderSocket)
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(wardPID, []byte(strconv.Itoa(os.Getpid())), 0o644); err != nil {
+	if err := os.WriteFile(holderPIDFile, []byte(strconv.Itoa(os.Getpid())), 0o644); err != nil {
 		return err
 	}
 	dev := -1
@@ -41,7 +41,7 @@ func ward() error {
 		line, err := bufio.NewReader(c).ReadString('\n')
 		if err == nil {
 			var out string
-			if out, err = step(&dev, strings.Fields(line)); err != nil {
+			if out, err = runWatchdogCommand(&dev, strings.Fields(line)); err != nil {
 				out = "error: " + err.Error()
 			}
 			fmt.Fprintln(c, out)
@@ -50,16 +50,16 @@ func ward() error {
 	}
 }
 
-// step is one thing done to the watchdog (Documentation/watchdog/watchdog-api.rst).
-func step(dev *int, f []string) (string, error) {
-	if len(f) == 0 {
+// runWatchdogCommand is one thing done to the watchdog (Documentation/watchdog/watchdog-api.rst).
+func runWatchdogCommand(dev *int, args []string) (string, error) {
+	if len(args) == 0 {
 		return "", errors.New("no step")
 	}
 	arg := ""
-	if len(f) > 1 {
-		arg = f[1]
+	if len(args) > 1 {
+		arg = args[1]
 	}
-	switch f[0] {
+	switch args[0] {
 	case "open":
 		fd, err := unix.Open(arg, unix.O_WRONLY|unix.O_CLOEXEC, 0)
 		if err != nil {
@@ -79,20 +79,20 @@ func step(dev *int, f []string) (string, error) {
 		return strconv.Itoa(n), err
 	case "feed", "magic":
 		// The letter V before a close is the magic close; any other byte only feeds.
-		b := map[string]string{"feed": "\x00", "magic": "V"}[f[0]]
+		b := map[string]string{"feed": "\x00", "magic": "V"}[args[0]]
 		_, err := unix.Write(*dev, []byte(b))
-		return f[0], err
+		return args[0], err
 	case "close":
 		fd := *dev
 		*dev = -1
 		return "closed", unix.Close(fd)
 	}
-	return "", fmt.Errorf("%q is no step", f[0])
+	return "", fmt.Errorf("%q is no step", args[0])
 }
 
-// tell passes one step to the ward and returns what it said.
-func tell(args []string) (string, error) {
-	c, err := net.Dial("unix", wardSocket)
+// sendToHolder passes one step to the ward and returns what it said.
+func sendToHolder(args []string) (string, error) {
+	c, err := net.Dial("unix", holderSocket)
 	if err != nil {
 		return "", err
 	}
@@ -108,11 +108,11 @@ func tell(args []string) (string, error) {
 	return out, err
 }
 
-// kept are descriptors that pid 1 holds for others, as systemd's store does (sd_pid_notify_with_fds(3)).
-var kept []int
+// storedFDs are descriptors that pid 1 holds for others, as systemd's store does (sd_pid_notify_with_fds(3)).
+var storedFDs []int
 
-// keep duplicates the descriptor that a process has of a file into pid 1, where it stays.
-func keep(pid int, path string) error {
+// storeFD duplicates the descriptor that a process has of a file into pid 1, where it stays.
+func storeFD(pid int, path string) error {
 	fds, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	if err != nil {
 		return err
@@ -134,7 +134,7 @@ func keep(pid int, path string) error {
 		if err != nil {
 			return fmt.Errorf("duplicate descriptor %d of process %d: %w", n, pid, err)
 		}
-		kept = append(kept, fd)
+		storedFDs = append(storedFDs, fd)
 		return nil
 	}
 	return fmt.Errorf("process %d has no descriptor of %s", pid, path)

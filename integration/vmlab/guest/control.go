@@ -11,24 +11,24 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// socket asks this machine's picket over its control socket, as any program of a user may
+// controlClient asks this machine's picket over its control socket, as any program of a user may
 // (cmd/picket/control/README.md). It saves the start of a picket command, which is half a second of the
 // machine's only core.
-var socket = &http.Client{Transport: &http.Transport{
+var controlClient = &http.Client{Transport: &http.Transport{
 	DisableKeepAlives: true,
 	DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", "/run/picket/picket.sock")
 	},
 }}
 
-func askPicket(path string, limit time.Duration) ([]byte, error) {
+func getFromPicket(path string, limit time.Duration) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://picket"+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	r, err := socket.Do(req)
+	r, err := controlClient.Do(req)
 	if err != nil {
 		return nil, err
 	}

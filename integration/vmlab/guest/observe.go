@@ -12,9 +12,9 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// look tells what this machine has at this moment: every address, and every mount of the shared disk. It asks the
+// observe tells what this machine has at this moment: every address, and every mount of the shared disk. It asks the
 // kernel, never picket, and no more than it must: the machine has one slow core.
-func look() (*proto.Observation, error) {
+func observe() (*proto.Observation, error) {
 	s := &proto.Observation{Now: time.Now().UnixNano()}
 	rib, err := syscall.NetlinkRIB(syscall.RTM_GETADDR, syscall.AF_INET)
 	if err != nil {
@@ -38,14 +38,14 @@ func look() (*proto.Observation, error) {
 			}
 		}
 	}
-	if s.Mounts, err = mounts(); err != nil {
+	if s.Mounts, err = sharedDiskMounts(); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// mounts lists where the shared disk is mounted (proc_pid_mountinfo(5)).
-func mounts() (at []string, err error) {
+// sharedDiskMounts lists where the shared disk is mounted (proc_pid_mountinfo(5)).
+func sharedDiskMounts() (at []string, err error) {
 	b, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return nil, err
@@ -60,12 +60,12 @@ func mounts() (at []string, err error) {
 	return at, nil
 }
 
-// writer plays the service that uses the shared disk: while the disk is mounted at its place, it appends a record
+// runDiskWriter plays the service that uses the shared disk: while the disk is mounted at its place, it appends a record
 // twice a second, each synced. It holds no file open in between, so that it hinders no umount.
-func writer(node, boot string) {
+func runDiskWriter(node, boot string) {
 	var seq uint64
 	for ; ; time.Sleep(400 * time.Millisecond) {
-		at, err := mounts()
+		at, err := sharedDiskMounts()
 		if err != nil || len(at) == 0 {
 			continue
 		}
@@ -75,7 +75,7 @@ func writer(node, boot string) {
 			continue
 		}
 		seq++
-		line, err := json.Marshal(proto.DiskRecord{Node: node, Boot: boot, Epoch: epoch(), Seq: seq})
+		line, err := json.Marshal(proto.DiskRecord{Node: node, Boot: boot, Epoch: currentEpoch(), Seq: seq})
 		if err == nil {
 			_, _ = f.Write(append(line, '\n'))
 		}
@@ -83,8 +83,8 @@ func writer(node, boot string) {
 	}
 }
 
-// epoch is that of the grant under which this machine runs its group, as its record of what may run says; 0 without.
-func epoch() uint64 {
+// currentEpoch is that of the grant under which this machine runs its group, as its record of what may run says; 0 without.
+func currentEpoch() uint64 {
 	b, err := os.ReadFile("/run/picket/run.json")
 	if err != nil {
 		return 0

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	target = "/sys/kernel/config/target"
-	lun    = target + "/core/iblock_0/lun"
+	targetDir = "/sys/kernel/config/target"
+	lunDir    = targetDir + "/core/iblock_0/lun"
 )
 
-// storage makes a LUN with a cache, which one node has as sda and the other by two paths; and one without, which
+// setUpLUNs makes a LUN with a cache, which one node has as sda and the other by two paths; and one without, which
 // refuses FUA and has blocks of 4 KiB, as sdd and sde.
-const storage = `mountpoint -q /sys/kernel/config || mount -t configfs none /sys/kernel/config
-one=` + lun + ` other=` + target + `/core/fileio_0/lun
+const setUpLUNs = `mountpoint -q /sys/kernel/config || mount -t configfs none /sys/kernel/config
+one=` + lunDir + ` other=` + targetDir + `/core/fileio_0/lun
 mkdir -p /var/target/pr /dev/disk/by-id $one $other
 dmsetup create back --table '0 8192 linear /dev/vdd 0'
 mkfs.ext4 -qF /dev/mapper/back
@@ -31,7 +31,7 @@ echo 1 > $one/enable
 echo 1 > $other/enable
 echo 4096 > $other/attrib/block_size
 attach() {
-	t=` + target + `/loopback/naa.500140500000000$1/tpgt_1
+	t=` + targetDir + `/loopback/naa.500140500000000$1/tpgt_1
 	mkdir -p $t; echo naa.500140500000001$1 > $t/nexus; mkdir $t/lun/lun_0
 	ln -s $3 $t/lun/lun_0/port
 	until test -b /dev/sd$2; do sleep 0.1; done
@@ -51,28 +51,28 @@ func openDisk(t *testing.T, name, cluster string) vote.Store {
 }
 
 func TestDisk(t *testing.T) {
-	inMachine(t)
-	sh(t, storage)
+	requireVM(t)
+	runScript(t, setUpLUNs)
 	ctx, e := t.Context(), vote.NewEpoch(5, 1)
 	a, b := openDisk(t, "disk/by-id/a", "ab"), openDisk(t, "mapper/two", "ab")
-	obey := func(err error, words string) {
+	applyRemedy := func(err error, substr string) {
 		t.Helper()
-		_, remedy, _ := strings.Cut(refused(t, err, words), "erase the disk with: ")
-		sh(t, "/usr/bin/"+remedy) // not the applet of this shell
+		_, remedy, _ := strings.Cut(wantError(t, err, substr), "erase the disk with: ")
+		runScript(t, "/usr/bin/"+remedy) // not the applet of this shell
 	}
-	refused(t, openDisk(t, "disk/by-id/none", "ab").Check(ctx), "map the LUN to this node")
-	refused(t, openDisk(t, "disk/by-id/virtio", "ab").Check(ctx), "whole SCSI disk")
-	refused(t, openDisk(t, "mapper/part", "ab").Check(ctx), "whole SCSI disk")
-	refused(t, openDisk(t, "disk/by-id/b", "ab").Check(ctx), "specify its multipath device")
-	sh(t, "dmsetup remove part; mkdir /run/fs; mount /dev/sda /run/fs")
-	refused(t, a.Offer(ctx, e), "in use")
-	sh(t, "umount /run/fs")
-	obey(a.Offer(ctx, e), "not blank")
+	wantError(t, openDisk(t, "disk/by-id/none", "ab").Check(ctx), "map the LUN to this node")
+	wantError(t, openDisk(t, "disk/by-id/virtio", "ab").Check(ctx), "whole SCSI disk")
+	wantError(t, openDisk(t, "mapper/part", "ab").Check(ctx), "whole SCSI disk")
+	wantError(t, openDisk(t, "disk/by-id/b", "ab").Check(ctx), "specify its multipath device")
+	runScript(t, "dmsetup remove part; mkdir /run/fs; mount /dev/sda /run/fs")
+	wantError(t, a.Offer(ctx, e), "in use")
+	runScript(t, "umount /run/fs")
+	applyRemedy(a.Offer(ctx, e), "not blank")
 	must(t, openDisk(t, "disk/by-id/a", "cd").Offer(ctx, e))
-	obey(a.Offer(ctx, e), "another cluster")
-	sh(t, "echo 0 > "+lun+"/attrib/emulate_caw")
-	refused(t, a.Check(ctx), "does not support COMPARE AND WRITE")
-	sh(t, "echo 1 > "+lun+"/attrib/emulate_caw")
+	applyRemedy(a.Offer(ctx, e), "another cluster")
+	runScript(t, "echo 0 > "+lunDir+"/attrib/emulate_caw")
+	wantError(t, a.Check(ctx), "does not support COMPARE AND WRITE")
+	runScript(t, "echo 1 > "+lunDir+"/attrib/emulate_caw")
 
 	for _, names := range []map[ids.Node]string{
 		{nodes[0]: "disk/by-id/a", nodes[1]: "mapper/two"},
@@ -80,25 +80,25 @@ func TestDisk(t *testing.T) {
 	} {
 		open := func(n ids.Node) vote.Store { return openDisk(t, names[n], "ab") }
 		votetest.Contract(t, 20, open)
-		measure(t, open(nodes[0]), open(nodes[1]))
+		logTakeLatency(t, open(nodes[0]), open(nodes[1]))
 	}
 
 	must(t, a.Offer(ctx, e))
 	must(t, a.Offer(ctx, e+1))
-	returns(t, b, e, vote.Claim{})
-	sh(t, "echo offline > /sys/block/sdb/device/state")
-	t.Logf("Take while the path in use is dead: %s", takes(t, b, e))
-	sh(t, "echo running > /sys/block/sdb/device/state; dmsetup suspend back")
-	hangs(t, b, e)
-	sh(t, "dmsetup resume back")
-	returns(t, b, e, claim)
+	waitForClaim(t, b, e, vote.Claim{})
+	runScript(t, "echo offline > /sys/block/sdb/device/state")
+	t.Logf("Take while the path in use is dead: %s", mustTake(t, b, e))
+	runScript(t, "echo running > /sys/block/sdb/device/state; dmsetup suspend back")
+	checkUnresponsive(t, b, e)
+	runScript(t, "dmsetup resume back")
+	waitForClaim(t, b, e, claim)
 
 	// The LUN goes, and comes back under another name of the kernel.
-	port := target + "/loopback/naa.5001405000000001/tpgt_1/lun/lun_0/port"
-	sh(t, "exec 3< /dev/sda; sleep 1000 & rm "+port)
-	refused(t, a.Check(ctx), "map the LUN to this node")
-	sh(t, "ln -s "+lun+" "+port+"; for i in $(seq 50); do test -b /dev/sdf || sleep 0.1; done; ls /dev/sd* /dev/sdf; ln -sf /dev/sdf /dev/disk/by-id/a")
-	returns(t, a, e, claim)
-	takes(t, a, e+1)
-	t.Log(sh(t, "head -c 512 /dev/sdf | tr -d '\\0'"))
+	port := targetDir + "/loopback/naa.5001405000000001/tpgt_1/lun/lun_0/port"
+	runScript(t, "exec 3< /dev/sda; sleep 1000 & rm "+port)
+	wantError(t, a.Check(ctx), "map the LUN to this node")
+	runScript(t, "ln -s "+lunDir+" "+port+"; for i in $(seq 50); do test -b /dev/sdf || sleep 0.1; done; ls /dev/sd* /dev/sdf; ln -sf /dev/sdf /dev/disk/by-id/a")
+	waitForClaim(t, a, e, claim)
+	mustTake(t, a, e+1)
+	t.Log(runScript(t, "head -c 512 /dev/sdf | tr -d '\\0'"))
 }

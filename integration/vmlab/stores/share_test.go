@@ -24,18 +24,18 @@ import (
 
 // Each node knows the filer by an address of its own, whose loss is a cut cable.
 const (
-	plug   = "busybox ip addr add 192.168.77.%d/32 dev lo\n"
-	unplug = "busybox ip addr del 192.168.77.%d/32 dev lo\n"
+	addAddress    = "busybox ip addr add 192.168.77.%d/32 dev lo\n"
+	removeAddress = "busybox ip addr del 192.168.77.%d/32 dev lo\n"
 )
 
-const filer = `test ! -e /srv/votes || exit 0
+const setUpFileServer = `test ! -e /srv/votes || exit 0
 mkdir -p /srv /mnt/1 /mnt/2; mount /dev/vdb /srv
 cd /srv; mkdir -p votes/dir closed readonly; chown -R 65534 votes readonly
 busybox ip link set lo up
 for i in 1 2; do busybox ip addr add 192.168.77.$i/32 dev lo; done
 busybox ip addr add fd00:77::1/128 dev lo`
 
-const nfsServer = `mkdir -p /var/lib/nfs/v4recovery /run/rpcbind; touch /var/lib/nfs/etab /var/lib/nfs/rmtab
+const startNFSServer = `mkdir -p /var/lib/nfs/v4recovery /run/rpcbind; touch /var/lib/nfs/etab /var/lib/nfs/rmtab
 echo _rpc:x:101:65534::/run/rpcbind:/usr/sbin/nologin >> /etc/passwd
 mount -t nfsd none /proc/fs/nfsd
 cat > /etc/exports <<E
@@ -46,7 +46,7 @@ E
 rpcbind; exportfs -r; rpc.mountd; rpc.nfsd --grace-time 10 4
 until grep -q Y /proc/fs/nfsd/v4_end_grace; do sleep 1; done`
 
-const smbServer = `mkdir -p /etc/samba /run/samba /var/lib/samba/private /var/cache/samba /var/log/samba
+const configureSamba = `mkdir -p /etc/samba /run/samba /var/lib/samba/private /var/cache/samba /var/log/samba
 cat > /etc/samba/smb.conf <<E
 [global]
 load printers = no
@@ -65,7 +65,7 @@ printf 'username=nobody\r\npassword=se,cr=et\r\n' > /etc/picket/witness.credenti
 printf 'username=nobody\npassword=wrong\n' > /etc/picket/wrong
 `
 
-const smbd = "smbd -D; until busybox netstat -ltn | grep -q :445; do sleep 0.2; done"
+const startSamba = "smbd -D; until busybox netstat -ltn | grep -q :445; do sleep 0.2; done"
 
 func openShare(t *testing.T, address, cluster string) vote.Store {
 	t.Helper()
@@ -76,40 +76,40 @@ func openShare(t *testing.T, address, cluster string) vote.Store {
 	return s
 }
 
-// contract plays a new cluster at an address that has the number of the node in it. It returns its two stores.
-func contract(t *testing.T, address string) (a, b vote.Store, cluster string) {
+// checkContract plays a new cluster at an address that has the number of the node in it. It returns its two stores.
+func checkContract(t *testing.T, address string) (a, b vote.Store, cluster string) {
 	cluster = fmt.Sprintf("%x", rand.Text()[:4])
 	open := func(n ids.Node) vote.Store {
 		return openShare(t, fmt.Sprintf(address, slices.Index(nodes[:], n)+1), cluster)
 	}
 	votetest.Contract(t, 15, open)
 	a, b = open(nodes[0]), open(nodes[1])
-	measure(t, a, b)
+	logTakeLatency(t, a, b)
 	return a, b, cluster
 }
 
-// troubles has a node die, the filer hang, restart, and lose all.
-func troubles(t *testing.T, address, restart string) {
-	a, b, cluster := contract(t, address)
+// checkFailures has a node die, the filer hang, restart, and lose all.
+func checkFailures(t *testing.T, address, restart string) {
+	a, b, cluster := checkContract(t, address)
 	e := vote.NewEpoch(5, 1)
 	for i := range vote.Epoch(3) {
 		must(t, a.Offer(t.Context(), e+i))
 	}
 	must(t, a.Check(t.Context()))
-	takes(t, a, e)
-	returns(t, a, e+1, vote.Claim{})
-	sh(t, fmt.Sprintf(unplug, 1))
-	t.Logf("Take beside a node that has just died: %s", takes(t, b, e+1))
-	sh(t, fmt.Sprintf(unplug, 2))
-	hangs(t, b, e)
-	sh(t, fmt.Sprintf(plug+plug, 1, 2))
-	returns(t, b, e, claim)
-	sh(t, restart)
-	returns(t, a, e+1, claim)
-	returns(t, b, e+1, claim)
-	t.Logf("Take after the filer's restart: %s", takes(t, b, e+2))
+	mustTake(t, a, e)
+	waitForClaim(t, a, e+1, vote.Claim{})
+	runScript(t, fmt.Sprintf(removeAddress, 1))
+	t.Logf("Take beside a node that has just died: %s", mustTake(t, b, e+1))
+	runScript(t, fmt.Sprintf(removeAddress, 2))
+	checkUnresponsive(t, b, e)
+	runScript(t, fmt.Sprintf(addAddress+addAddress, 1, 2))
+	waitForClaim(t, b, e, claim)
+	runScript(t, restart)
+	waitForClaim(t, a, e+1, claim)
+	waitForClaim(t, b, e+1, claim)
+	t.Logf("Take after the filer's restart: %s", mustTake(t, b, e+2))
 
-	sh(t, "rm -r /srv/votes/dir/picket-"+cluster)
+	runScript(t, "rm -r /srv/votes/dir/picket-"+cluster)
 	wait.Until(t, time.Minute, "the emptied share gives no vote", func() bool {
 		n, err := vote.Take(t.Context(), b, e, claim)
 		if n != (vote.StoredState{}) {
@@ -119,8 +119,8 @@ func troubles(t *testing.T, address, restart string) {
 	})
 }
 
-// ends kills a process while one of its mounts waits for the filer and the other is idle.
-func ends(t *testing.T, address string) {
+// checkExitWhileBlocked kills a process while one of its mounts waits for the filer and the other is idle.
+func checkExitWhileBlocked(t *testing.T, address string) {
 	cmd := exec.Command(os.Args[0], "-test.run=^TestHolder$")
 	cmd.Env = append(os.Environ(), "PICKET_HOLD="+address)
 	out, err := cmd.StdoutPipe()
@@ -128,9 +128,9 @@ func ends(t *testing.T, address string) {
 	must(t, cmd.Start())
 	_, err = out.Read(make([]byte, 1))
 	must(t, err)
-	keepers := sh(t, "grep -ls 'picket-witness-moun[t]' /proc/[0-9]*/cmdline | grep .")
-	sh(t, fmt.Sprintf(unplug, 1))
-	defer sh(t, fmt.Sprintf(plug, 1))
+	keepers := runScript(t, "grep -ls 'picket-witness-moun[t]' /proc/[0-9]*/cmdline | grep .")
+	runScript(t, fmt.Sprintf(removeAddress, 1))
+	defer runScript(t, fmt.Sprintf(addAddress, 1))
 	_, err = out.Read(make([]byte, 1))
 	must(t, err)
 	// So resources/filesystem looks at what every process has open.
@@ -142,7 +142,7 @@ func ends(t *testing.T, address string) {
 	}
 	start := time.Now()
 	must(t, cmd.Process.Kill())
-	refused(t, cmd.Wait(), "killed")
+	wantError(t, cmd.Wait(), "killed")
 	t.Logf("a process ends in %s while its filer is away", time.Since(start).Round(time.Millisecond))
 }
 
@@ -151,7 +151,7 @@ func TestHolder(t *testing.T) {
 	if address := os.Getenv("PICKET_HOLD"); address != "" {
 		s := openShare(t, address, "ab")
 		must(t, s.Offer(t.Context(), 1))
-		returns(t, s, 1, vote.Claim{})
+		waitForClaim(t, s, 1, vote.Claim{})
 		fmt.Print("+")
 		for err := error(nil); err == nil; time.Sleep(100 * time.Millisecond) {
 			_, err = vote.Read(wait.Context(t, 3*time.Second), s, 1)
@@ -162,74 +162,74 @@ func TestHolder(t *testing.T) {
 }
 
 func TestNFS(t *testing.T) {
-	inMachine(t)
-	sh(t, filer)
-	sh(t, nfsServer)
+	requireVM(t)
+	runScript(t, setUpFileServer)
+	runScript(t, startNFSServer)
 	const address = "nfs:192.168.77.%d:/srv/votes/dir"
 	for _, vers := range []string{"?vers=3", ""} {
-		t.Run("end"+vers, func(t *testing.T) { ends(t, fmt.Sprintf(address, 1)+vers) })
+		t.Run("end"+vers, func(t *testing.T) { checkExitWhileBlocked(t, fmt.Sprintf(address, 1)+vers) })
 	}
 	t.Run("IPv6", func(t *testing.T) {
 		for i, vers := range []string{"?vers=3", ""} {
 			s, e := openShare(t, "nfs:[fd00:77::1]:/srv/votes/dir"+vers, "cd"), vote.NewEpoch(5, 1)+vote.Epoch(i)
 			must(t, s.Offer(t.Context(), e))
-			takes(t, s, e)
+			mustTake(t, s, e)
 		}
 	})
 	t.Run("refusals", func(t *testing.T) {
 		offer := func(address string) error { return openShare(t, address, "ab").Offer(t.Context(), 1) }
-		refused(t, offer("nfs:/mnt/1"), "no NFS share is mounted")
-		refused(t, offer("nfs:192.168.77.1:/srv/votes/none"), "the directory exists on the file server and is exported")
-		refused(t, offer("nfs:192.168.77.1:/etc"), "the directory exists on the file server and is exported")
-		refused(t, offer("nfs:192.168.77.1:/srv/readonly"), "export the directory with rw")
-		refused(t, offer("nfs:192.168.77.1:/srv/closed"), "chown -R 65534")
-		sh(t, "chown -R 65534 /srv/closed")
+		wantError(t, offer("nfs:/mnt/1"), "no NFS share is mounted")
+		wantError(t, offer("nfs:192.168.77.1:/srv/votes/none"), "the directory exists on the file server and is exported")
+		wantError(t, offer("nfs:192.168.77.1:/etc"), "the directory exists on the file server and is exported")
+		wantError(t, offer("nfs:192.168.77.1:/srv/readonly"), "export the directory with rw")
+		wantError(t, offer("nfs:192.168.77.1:/srv/closed"), "chown -R 65534")
+		runScript(t, "chown -R 65534 /srv/closed")
 		must(t, offer("nfs:192.168.77.1:/srv/closed"))
-		if mounts := sh(t, "cat /proc/mounts"); strings.Contains(mounts, "192.168.77") {
+		if mounts := runScript(t, "cat /proc/mounts"); strings.Contains(mounts, "192.168.77") {
 			t.Errorf("the machine sees picket's mount:\n%s", mounts)
 		}
 	})
 	for _, vers := range []string{"3", "4.$i"} {
 		t.Run("mounted"+vers[:1], func(t *testing.T) {
-			sh(t, "for i in 1 2; do mount -t nfs -o nosharecache,nolock,nocto,vers="+vers+" 192.168.77.$i:/srv/votes /mnt/$i; done")
-			defer sh(t, "umount /mnt/1 /mnt/2")
-			troubles(t, "nfs:/mnt/%d/dir", "true")
+			runScript(t, "for i in 1 2; do mount -t nfs -o nosharecache,nolock,nocto,vers="+vers+" 192.168.77.$i:/srv/votes /mnt/$i; done")
+			defer runScript(t, "umount /mnt/1 /mnt/2")
+			checkFailures(t, "nfs:/mnt/%d/dir", "true")
 		})
 	}
-	t.Run("own3", func(t *testing.T) { troubles(t, address+"?vers=3", "rpc.nfsd 0; rpc.nfsd --grace-time 10 4") })
-	t.Run("own4.0", func(t *testing.T) { contract(t, address+"?vers=4.0") })
+	t.Run("own3", func(t *testing.T) { checkFailures(t, address+"?vers=3", "rpc.nfsd 0; rpc.nfsd --grace-time 10 4") })
+	t.Run("own4.0", func(t *testing.T) { checkContract(t, address+"?vers=4.0") })
 	t.Run("own4", func(t *testing.T) {
 		const address = address + "?vers=4.%[1]d" // with one minor version, the kernel would make one client of both
-		a, b, _ := contract(t, address)
+		a, b, _ := checkContract(t, address)
 		e := vote.NewEpoch(5, 1)
 		must(t, a.Offer(t.Context(), e))
 		// The record of a client that does not come back keeps the grace period from ending early.
-		sh(t, "rpc.nfsd 0; mkdir /var/lib/nfs/v4recovery/"+strings.Repeat("0", 32)+"; rpc.nfsd --grace-time 90 4")
-		returns(t, b, e, vote.Claim{})
+		runScript(t, "rpc.nfsd 0; mkdir /var/lib/nfs/v4recovery/"+strings.Repeat("0", 32)+"; rpc.nfsd --grace-time 90 4")
+		waitForClaim(t, b, e, vote.Claim{})
 		t.Logf("Check in the grace period: %v", b.Check(wait.Context(t, 2*time.Second)))
-		t.Logf("Take in the grace period: %s", takes(t, b, e))
-		sh(t, "grep N /proc/fs/nfsd/v4_end_grace; echo Y > /proc/fs/nfsd/v4_end_grace")
-		troubles(t, address, "rpc.nfsd 0; rpc.nfsd --grace-time 10 4")
+		t.Logf("Take in the grace period: %s", mustTake(t, b, e))
+		runScript(t, "grep N /proc/fs/nfsd/v4_end_grace; echo Y > /proc/fs/nfsd/v4_end_grace")
+		checkFailures(t, address, "rpc.nfsd 0; rpc.nfsd --grace-time 10 4")
 	})
 	t.Run("only3", func(t *testing.T) {
-		sh(t, "rpc.nfsd 0; rpc.nfsd -N 4 4")
+		runScript(t, "rpc.nfsd 0; rpc.nfsd -N 4 4")
 		must(t, openShare(t, fmt.Sprintf(address, 1), "ab").Offer(t.Context(), 1))
 	})
 }
 
 func TestSMB(t *testing.T) {
-	inMachine(t)
-	sh(t, filer)
-	sh(t, smbServer+"umask 022; "+smbd)
-	const restart = "kill -9 -$(cat /run/samba/smbd.pid); while busybox netstat -ltn | grep -q :445; do sleep 0.2; done; " + smbd
-	t.Run("end", func(t *testing.T) { ends(t, "smb://192.168.77.1/votes/dir") })
+	requireVM(t)
+	runScript(t, setUpFileServer)
+	runScript(t, configureSamba+"umask 022; "+startSamba)
+	const restart = "kill -9 -$(cat /run/samba/smbd.pid); while busybox netstat -ltn | grep -q :445; do sleep 0.2; done; " + startSamba
+	t.Run("end", func(t *testing.T) { checkExitWhileBlocked(t, "smb://192.168.77.1/votes/dir") })
 	t.Run("refusals", func(t *testing.T) {
 		offer := func(address string) error { return openShare(t, address, "ab").Offer(t.Context(), 1) }
-		refused(t, offer("smb://192.168.77.1/votes?credentials=/etc/picket/wrong"), "accepts the user name and password")
-		refused(t, offer("smb://192.168.77.1/votes?credentials=/etc/picket/none"), "username=NAME")
-		refused(t, offer("smb://192.168.77.1/none"), "shares the directory")
-		refused(t, offer("smb://192.168.77.1/votes/none"), "shares the directory")
-		refused(t, offer("smb://192.168.77.1/readonly"), "write access to the directory")
+		wantError(t, offer("smb://192.168.77.1/votes?credentials=/etc/picket/wrong"), "accepts the user name and password")
+		wantError(t, offer("smb://192.168.77.1/votes?credentials=/etc/picket/none"), "username=NAME")
+		wantError(t, offer("smb://192.168.77.1/none"), "shares the directory")
+		wantError(t, offer("smb://192.168.77.1/votes/none"), "shares the directory")
+		wantError(t, offer("smb://192.168.77.1/readonly"), "write access to the directory")
 	})
-	t.Run("own", func(t *testing.T) { troubles(t, `\\192.168.77.%d\votes\dir`, restart) })
+	t.Run("own", func(t *testing.T) { checkFailures(t, `\\192.168.77.%d\votes\dir`, restart) })
 }

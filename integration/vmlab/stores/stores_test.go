@@ -24,14 +24,14 @@ import (
 
 var claim = vote.Claim{By: "node1", Entry: 7}
 
-func inMachine(t *testing.T) {
+func requireVM(t *testing.T) {
 	if os.Getenv("PICKET_OWN_FILER") == "" {
 		t.Skip("make vm runs this in a machine of its own")
 	}
 }
 
-// shell is outside of the limits that this process has.
-var shell = sync.OnceValues(func() (io.Writer, io.Reader) {
+// unconfinedShell is outside of the limits that this process has.
+var unconfinedShell = sync.OnceValues(func() (io.Writer, io.Reader) {
 	cmd := exec.Command("systemd-run", "--quiet", "--pipe", "--setenv=DM_DISABLE_UDEV=1", "/bin/sh")
 	in, _ := cmd.StdinPipe()
 	out, _ := cmd.StdoutPipe()
@@ -41,18 +41,18 @@ var shell = sync.OnceValues(func() (io.Writer, io.Reader) {
 	return in, out
 })
 
-// sh runs a script there, and returns what it wrote.
-func sh(t *testing.T, script string) string {
+// runScript runs a script there, and returns what it wrote.
+func runScript(t *testing.T, script string) string {
 	t.Helper()
-	in, out := shell()
+	in, out := unconfinedShell()
 	var exit int
 	fmt.Fprintf(in, "(set -e\n%s\n) >/run/said 2>&1 </dev/null; echo $?\n", script)
 	_, err := fmt.Fscanln(out, &exit)
-	said, _ := os.ReadFile("/run/said")
+	output, _ := os.ReadFile("/run/said")
 	if err != nil || exit != 0 {
-		t.Fatalf("%s: exit %d, %v: %s", script, exit, err, said)
+		t.Fatalf("%s: exit %d, %v: %s", script, exit, err, output)
 	}
-	return string(said)
+	return string(output)
 }
 
 func must(t *testing.T, err error) {
@@ -62,19 +62,19 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// refused wants one line with those words, and returns it.
-func refused(t *testing.T, err error, words string) string {
+// wantError wants one line with those words, and returns it.
+func wantError(t *testing.T, err error, substr string) string {
 	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), "\n") {
-		t.Errorf("got %v, want one line with %q", err, words)
+	if err == nil || !strings.Contains(err.Error(), substr) || strings.Contains(err.Error(), "\n") {
+		t.Errorf("got %v, want one line with %q", err, substr)
 		return ""
 	}
 	t.Log(err)
 	return err.Error()
 }
 
-// takes wants a store to give a vote to who makes the claim, and returns how long that took.
-func takes(t *testing.T, s vote.Store, e vote.Epoch) time.Duration {
+// mustTake wants a store to give a vote to who makes the claim, and returns how long that took.
+func mustTake(t *testing.T, s vote.Store, e vote.Epoch) time.Duration {
 	t.Helper()
 	start := time.Now()
 	if n, err := vote.Take(wait.Context(t, 20*time.Second), s, e, claim); err != nil || !n.IsHeldBy(claim.By, claim.Entry) {
@@ -83,21 +83,21 @@ func takes(t *testing.T, s vote.Store, e vote.Epoch) time.Duration {
 	return time.Since(start).Round(100 * time.Microsecond)
 }
 
-// measure logs how long a vote takes to take.
-func measure(t *testing.T, a, b vote.Store) {
+// logTakeLatency logs how long a vote takes to take.
+func logTakeLatency(t *testing.T, a, b vote.Store) {
 	var took []time.Duration
 	for i := range uint64(11) {
 		e := vote.NewEpoch(4, i+1)
 		must(t, a.Offer(t.Context(), e))
-		took = append(took, takes(t, b, e))
+		took = append(took, mustTake(t, b, e))
 		must(t, a.Withdraw(t.Context(), e))
 	}
 	slices.Sort(took)
 	t.Logf("Take: median %s, longest %s", took[len(took)/2], took[len(took)-1])
 }
 
-// hangs wants each call to end with its context while a store does not answer, and few goroutines to stay behind.
-func hangs(t *testing.T, s vote.Store, e vote.Epoch) {
+// checkUnresponsive wants each call to end with its context while a store does not answer, and few goroutines to stay behind.
+func checkUnresponsive(t *testing.T, s vote.Store, e vote.Epoch) {
 	t.Helper()
 	before := runtime.NumGoroutine()
 	for range 20 {
@@ -107,14 +107,14 @@ func hangs(t *testing.T, s vote.Store, e vote.Epoch) {
 		}
 		cancel()
 	}
-	refused(t, s.Check(wait.Context(t, 100*time.Millisecond)), "see ")
-	if more := runtime.NumGoroutine() - before; more > 4 {
-		t.Errorf("%d goroutines have stayed behind", more)
+	wantError(t, s.Check(wait.Context(t, 100*time.Millisecond)), "see ")
+	if leaked := runtime.NumGoroutine() - before; leaked > 4 {
+		t.Errorf("%d goroutines have stayed behind", leaked)
 	}
 }
 
-// returns waits until a store answers again, and wants it to have that claim.
-func returns(t *testing.T, s vote.Store, e vote.Epoch, c vote.Claim) {
+// waitForClaim waits until a store answers again, and wants it to have that claim.
+func waitForClaim(t *testing.T, s vote.Store, e vote.Epoch, c vote.Claim) {
 	t.Helper()
 	var n vote.StoredState
 	took := wait.Until(t, 2*time.Minute, "the store answers", func() bool {

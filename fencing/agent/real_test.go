@@ -33,7 +33,7 @@ func requirePrograms(t *testing.T, programs ...string) {
 // fakeChassis is a simulated machine that is either on or off.
 type fakeChassis struct{ off atomic.Bool }
 
-func (c *fakeChassis) On() bool        { return !c.off.Load() }
+func (c *fakeChassis) IsOn() bool      { return !c.off.Load() }
 func (c *fakeChassis) PowerOff() error { c.off.Store(true); return nil }
 func (c *fakeChassis) PowerOn() error  { c.off.Store(false); return nil }
 
@@ -69,7 +69,7 @@ func TestIPMILan(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := d.Power(t.Context(), fencing.OpOff, openGate)
-	if r.Outcome != fencing.OutcomeOff || machine.On() || r.AlreadyOff {
+	if r.Outcome != fencing.OutcomeOff || machine.IsOn() || r.AlreadyOff {
 		t.Errorf("%+v", r)
 	}
 	t.Logf("off, and read twice, in %v: %s", r.Took.Round(time.Millisecond), r.Detail)

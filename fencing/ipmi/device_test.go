@@ -36,7 +36,7 @@ type fakeMachine struct {
 	delay atomic.Int64 // duration of PowerOff, in nanoseconds
 }
 
-func (m *fakeMachine) On() bool { return m.on.Load() }
+func (m *fakeMachine) IsOn() bool { return m.on.Load() }
 func (m *fakeMachine) PowerOff() error {
 	time.Sleep(time.Duration(m.delay.Load())) // simulates a slow power-off; this is not synchronization
 	m.on.Store(false)
@@ -181,7 +181,7 @@ func TestOff(t *testing.T) {
 					if rep.OffReadings < 2 || rep.AlreadyOff || rep.Login <= 0 || rep.Power <= 0 || !fencing.MatchUUID(rep.GUID, testGUID) {
 						t.Errorf("%+v", rep)
 					}
-					if r.machine.On() {
+					if r.machine.IsOn() {
 						t.Error("the machine runs")
 					}
 				})
@@ -243,7 +243,7 @@ func TestGateRefuses(t *testing.T) {
 		if rep := r.dev.Power(t.Context(), "cycle", openGate); rep.Outcome != fencing.OutcomeRefused {
 			t.Errorf("cycle: %+v", rep)
 		}
-		if c := r.recordedCommands(); c != "" || !r.machine.On() {
+		if c := r.recordedCommands(); c != "" || !r.machine.IsOn() {
 			t.Errorf("commands %q", c)
 		}
 	})
@@ -284,7 +284,7 @@ func TestGateHangs(t *testing.T) {
 		if err := r.dev.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if c := r.recordedCommands(); c != "" || !r.machine.On() {
+		if c := r.recordedCommands(); c != "" || !r.machine.IsOn() {
 			t.Errorf("a late shot: %q", c)
 		}
 	})
@@ -311,7 +311,7 @@ func TestFalseOffStatusIsBelieved(t *testing.T) {
 		r.bmc.SetFaults(bmcsim.Faults{LieOff: true})
 		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reports off", "down")
-		if !r.machine.On() {
+		if !r.machine.IsOn() {
 			t.Error("the machine went off")
 		}
 	})
@@ -371,7 +371,7 @@ func TestSlowBMC(t *testing.T) {
 				r := newFixture(t)
 				r.bmc.SetFaults(bmcsim.Faults{Slow: slow})
 				rep := r.power(fencing.OpOff, 30*time.Second, openGate)
-				if rep.Outcome != fencing.OutcomeOff || rep.Identity != fencing.IdentityMatched || r.machine.On() {
+				if rep.Outcome != fencing.OutcomeOff || rep.Identity != fencing.IdentityMatched || r.machine.IsOn() {
 					t.Errorf("%+v", rep)
 				}
 				if got := len(r.bmc.PowerCommands()); got != rep.Sent {

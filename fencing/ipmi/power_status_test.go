@@ -94,7 +94,7 @@ func TestStaleOff(t *testing.T) {
 		r.machine.delay.Store(int64(200 * time.Millisecond))
 		r.bmc.SetFaults(withStaleOff(bmcsim.Faults{}))
 		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
-		if r.machine.On() {
+		if r.machine.IsOn() {
 			t.Fatal("it was reported off and runs")
 		}
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")

@@ -35,8 +35,8 @@ const (
 
 // Chassis is the machine behind the BMC. Calls are never concurrent with each other, except On.
 type Chassis interface {
-	// On reports whether the machine runs. It must not block.
-	On() bool
+	// IsOn reports whether the machine runs. It must not block.
+	IsOn() bool
 	// PowerOff ends the machine and returns when nothing of it runs any more. The BMC goes on
 	// reporting "on" until it has returned. Off already is success.
 	PowerOff() error

@@ -31,7 +31,7 @@ type fakeChassis struct {
 	fail atomic.Bool
 }
 
-func (m *fakeChassis) On() bool { return m.on.Load() }
+func (m *fakeChassis) IsOn() bool { return m.on.Load() }
 
 func (m *fakeChassis) PowerOff() error {
 	if m.fail.Load() {
@@ -98,14 +98,14 @@ func TestIpmitool(t *testing.T) {
 			if out, err = runIpmitool(t, b, append(extra, "chassis", "power", "off")...); err != nil {
 				t.Fatalf("off: %q, %v", out, err)
 			}
-			wait.Until(t, 5*time.Second, "machine off", func() bool { return !m.On() })
+			wait.Until(t, 5*time.Second, "machine off", func() bool { return !m.IsOn() })
 			if out, err = runIpmitool(t, b, append(extra, "chassis", "power", "status")...); err != nil || !strings.Contains(out, "is off") {
 				t.Fatalf("status: %q, %v", out, err)
 			}
 			if out, err = runIpmitool(t, b, append(extra, "chassis", "power", "on")...); err != nil {
 				t.Fatalf("on: %q, %v", out, err)
 			}
-			wait.Until(t, 5*time.Second, "machine on", m.On)
+			wait.Until(t, 5*time.Second, "machine on", m.IsOn)
 			if got := powerOps(b); got != "down up" {
 				t.Errorf("recorded commands: %q", got)
 			}
@@ -150,7 +150,7 @@ func TestIpmitoolCycle(t *testing.T) {
 		return n
 	}
 	wait.Until(t, 5*time.Second, "two switches", func() bool { return switched() == 2 })
-	if !m.On() {
+	if !m.IsOn() {
 		t.Error("machine is off after a cycle")
 	}
 }
@@ -167,7 +167,7 @@ func TestStatusIsOnUntilPowerOffReturns(t *testing.T) {
 		t.Fatalf("status while PowerOff runs: %q, %v", out, err)
 	}
 	close(m.hold)
-	wait.Until(t, 5*time.Second, "machine off", func() bool { return !m.On() })
+	wait.Until(t, 5*time.Second, "machine off", func() bool { return !m.IsOn() })
 	out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status")
 	if err != nil || !strings.Contains(out, "is off") {
 		t.Fatalf("status after PowerOff: %q, %v", out, err)
@@ -190,7 +190,7 @@ func TestIgnoredPowerCommands(t *testing.T) {
 			if err != nil || !strings.Contains(out, c.status) {
 				t.Fatalf("status: %q, %v", out, err)
 			}
-			if !m.On() {
+			if !m.IsOn() {
 				t.Error("the machine went off")
 			}
 			if cmds := b.PowerCommands(); len(cmds) != 1 || !cmds[0].Lied || cmds[0].From == "" {
@@ -218,8 +218,8 @@ func TestDeadBMC(t *testing.T) {
 	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err == nil {
 		t.Fatalf("a dead BMC answered: %q", out)
 	}
-	if !m.On() || len(b.Events()) != 0 {
-		t.Errorf("on %v, events %+v", m.On(), b.Events())
+	if !m.IsOn() || len(b.Events()) != 0 {
+		t.Errorf("on %v, events %+v", m.IsOn(), b.Events())
 	}
 }
 

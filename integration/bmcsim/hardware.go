@@ -41,7 +41,7 @@ func (b *BMC) reportsOn() bool {
 	case b.poweringOff: // not off before PowerOff has returned, whatever the machine looks like
 		return true
 	}
-	return b.opt.Chassis.On()
+	return b.opt.Chassis.IsOn()
 }
 
 // The power methods are not reached: Chassis Control has a handler of our own, which knows the
@@ -146,7 +146,7 @@ func (b *BMC) acceptCommand(name string, steps []string) (types.CompletionCode, 
 	if steps[0] == "down" && b.pending == len(steps) {
 		// From here on "off" needs PowerOff to have returned. Commands queued behind others get there
 		// in actuate.
-		b.poweringOff = b.opt.Chassis.On()
+		b.poweringOff = b.opt.Chassis.IsOn()
 	}
 	return types.CodeOK, false
 }
@@ -164,7 +164,7 @@ func (b *BMC) runPowerSteps(ctx context.Context) {
 			var err error
 			if op == "down" {
 				b.mu.Lock()
-				b.poweringOff = b.opt.Chassis.On()
+				b.poweringOff = b.opt.Chassis.IsOn()
 				b.mu.Unlock()
 				err = b.opt.Chassis.PowerOff()
 			} else {

@@ -20,7 +20,7 @@ func TestStaleOff(t *testing.T) {
 	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
 		t.Fatalf("off: %q, %v", out, err)
 	}
-	wait.Until(t, 5*time.Second, "the machine is off", func() bool { return !m.On() })
+	wait.Until(t, 5*time.Second, "the machine is off", func() bool { return !m.IsOn() })
 	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "on"); err != nil {
 		t.Fatalf("on: %q, %v", out, err)
 	}
@@ -37,7 +37,7 @@ func TestRefuseOff(t *testing.T) {
 	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
 		t.Fatalf("off, while it runs: %q, %v", out, err)
 	}
-	wait.Until(t, 5*time.Second, "the machine is off", func() bool { return !m.On() })
+	wait.Until(t, 5*time.Second, "the machine is off", func() bool { return !m.IsOn() })
 	out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off")
 	if err == nil || !strings.Contains(out, "not supported in present state") {
 		t.Errorf("off, while it is off: %q, %v", out, err)

@@ -22,8 +22,8 @@ type nodeBMC struct {
 // chassis is the machine as its BMC sees it.
 type chassis struct{ m *machine }
 
-// On reports whether anything of the node may still run.
-func (c chassis) On() bool { return c.m.isOn() }
+// IsOn reports whether anything of the node may still run.
+func (c chassis) IsOn() bool { return c.m.isOn() }
 
 // PowerOff ends the node and returns when all of it has been reaped.
 func (c chassis) PowerOff() error { return c.m.powerOff("bmc") }

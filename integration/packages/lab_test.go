@@ -48,7 +48,7 @@ type node struct {
 	on         atomic.Bool
 }
 
-func (n *node) On() bool       { return n.on.Load() }
+func (n *node) IsOn() bool     { return n.on.Load() }
 func (n *node) PowerOn() error { return errors.New("it stays off") }
 
 func (n *node) PowerOff() error {

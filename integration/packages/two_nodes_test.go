@@ -139,7 +139,7 @@ func (p *twoNodeCluster) assertNoRowsLost(client *node) {
 
 func (p *twoNodeCluster) logOnFailure() {
 	for name, n := range p.nodes {
-		if p.tb.Failed() && n.On() {
+		if p.tb.Failed() && n.IsOn() {
 			out, _ := n.tryRun("sh", "-c", "picket status; journalctl --no-pager -o short-precise -n 120 -u picket")
 			p.tb.Logf("%s:\n%s", name, out)
 		}

@@ -38,7 +38,7 @@ type System struct {
 
 // Machine is switched by a BMC.
 type Machine interface {
-	On() bool
+	IsOn() bool
 	PowerOff() error
 	PowerOn() error
 }
@@ -120,7 +120,7 @@ func (b *BMC) IsRunning(i int) bool {
 // isRunning brings the state up to date.
 func (s *System) isRunning() bool {
 	if s.Machine != nil {
-		return s.Machine.On()
+		return s.Machine.IsOn()
 	}
 	if !s.offAt.IsZero() && !time.Now().Before(s.offAt) {
 		s.On, s.offAt = false, time.Time{}

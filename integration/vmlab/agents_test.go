@@ -12,9 +12,9 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// exportFile is the cluster file of an NFS server as administrators build them of agents: a volume group, a file system
+// nfsServerConfig is the cluster file of an NFS server as administrators build them of agents: a volume group, a file system
 // on it, the kernel's server with its state there, the export, and the address that clients know.
-const exportFile = `cluster: demo
+const nfsServerConfig = `cluster: demo
 timing: {profile: cautious}
 single_node: accepted
 nodes:
@@ -38,9 +38,9 @@ groups:
         interface: eth0
 `
 
-// installed does what the packages' scripts would have done, which were only unpacked: the daemons' users, their files;
+// setUpNFSServer does what the packages' scripts would have done, which were only unpacked: the daemons' users, their files;
 // no udev makes the nodes of volumes.
-const installed = `
+const setUpNFSServer = `
 printf '_rpc:x:101:65534::/run/rpcbind:/usr/sbin/nologin\nstatd:x:102:65534::/var/lib/nfs:/usr/sbin/nologin\n' >> /etc/passwd
 touch /etc/exports /var/lib/nfs/etab /var/lib/nfs/rmtab
 mkdir -p /export /mnt/client
@@ -55,11 +55,11 @@ pvcreate -qq -y /dev/vdb && vgcreate -qq vg /dev/vdb && lvcreate -qq -y -n data 
 func TestNFSServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Minute)
 	defer cancel()
-	if shared.why == nil && shared.noAgents != nil {
-		t.Skip(shared.noAgents)
+	if fixtures.why == nil && fixtures.noAgents != nil {
+		t.Skip(fixtures.noAgents)
 	}
-	l := startWith(t, ctx, func(o *Options) {
-		o.Names, o.Distro, o.Modules = []string{"node1"}, &shared.agents, []string{"nfsd", "nfsv4", "dm_mod"}
+	l := startLabWith(t, ctx, func(o *Options) {
+		o.Names, o.Distro, o.Modules = []string{"node1"}, &fixtures.agents, []string{"nfsd", "nfsv4", "dm_mod"}
 	})
 	m := l.Machines[0]
 	sh := func(line string) string {
@@ -70,10 +70,10 @@ func TestNFSServer(t *testing.T) {
 		}
 		return strings.TrimSpace(string(a.Out))
 	}
-	sh(installed)
+	sh(setUpNFSServer)
 	sh("picket init --name node1 --cluster demo --link eth0=" + Addr(0, Public).String())
-	applied(t, ctx, m, exportFile)
-	await(t, ctx, m, formLimit, "the server runs", func(s cluster.Status) bool { return s.Group("nas").State == "running" })
+	applyWhenLeader(t, ctx, m, nfsServerConfig)
+	awaitMachineStatus(t, ctx, m, formTimeout, "the server runs", func(s cluster.Status) bool { return s.Group("nas").State == "running" })
 	sh("echo Y > /proc/fs/nfsd/v4_end_grace") // else whoever opens a file waits for 90 s, in case that clients of an earlier server come back
 	if got := sh("mount.nfs4 " + vip + ":/export /mnt/client && echo hello > /mnt/client/file && cat /export/file; umount /mnt/client"); got != "hello" {
 		t.Errorf("what a client wrote reads %q on the server", got)
@@ -81,8 +81,8 @@ func TestNFSServer(t *testing.T) {
 	if got := sh("exportfs -v; lvs --noheadings -o lv_active"); !strings.Contains(got, "/export") || !strings.HasSuffix(got, "active") {
 		t.Errorf("exports, and whether the volume is active: %s", got)
 	}
-	must(t, ctx, m, "picket", "group", "stop", "nas")
-	await(t, ctx, m, formLimit, "the server is stopped", func(s cluster.Status) bool { return s.Group("nas").State == "stopped" })
+	mustExec(t, ctx, m, "picket", "group", "stop", "nas")
+	awaitMachineStatus(t, ctx, m, formTimeout, "the server is stopped", func(s cluster.Status) bool { return s.Group("nas").State == "stopped" })
 	if got := sh("exportfs -v; grep /export /proc/mounts; cat /proc/fs/nfsd/threads; lvs --noheadings -o lv_active"); got != "0" {
 		t.Errorf("after the stop, exports, mounts, the server's threads and the volume's state: %q", got)
 	}

@@ -25,29 +25,29 @@ type Distro struct {
 // suites are asked for in this order: the first that Debian's archive offers has the newest systemd.
 var suites = []string{"trixie", "bookworm-backports", "bookworm"}
 
-// distroPackages are what apt is asked for, and agentPackages what it is asked for besides where a machine shall run
+// basePackages are what apt is asked for, and agentPackages what it is asked for besides where a machine shall run
 // the OCF agents that need one of their own; it adds what they depend on.
 var (
-	distroPackages = []string{"systemd", "systemd-sysv", "dbus", "base-files"}
-	agentPackages  = []string{"resource-agents", "libpam-systemd", "nfs-kernel-server", "lvm2", "e2fsprogs", "iproute2",
+	basePackages  = []string{"systemd", "systemd-sysv", "dbus", "base-files"}
+	agentPackages = []string{"resource-agents", "libpam-systemd", "nfs-kernel-server", "lvm2", "e2fsprogs", "iproute2",
 		"procps", "sysvinit-utils",
 		"bash", "coreutils", "debianutils", "findutils", "grep", "hostname", "sed", "util-linux"}
-	diskPackages  = []string{"open-iscsi"} // what logs machines in to a storage server
-	drbdPackages  = []string{"drbd-utils", "e2fsprogs"}
-	filerPackages = []string{"nfs-kernel-server", "samba", "dmsetup", "e2fsprogs", "coreutils"}
+	iscsiPackages      = []string{"open-iscsi"} // what logs machines in to a storage server
+	drbdPackages       = []string{"drbd-utils", "e2fsprogs"}
+	fileServerPackages = []string{"nfs-kernel-server", "samba", "dmsetup", "e2fsprogs", "coreutils"}
 )
 
 // FindDistro returns the small Debian in the cache directory; where there is none it is fetched with apt-get from the
 // archive that this machine's apt uses, with lists and a status of its own, and unpacked, some 40 s. Nothing is
 // installed on this machine, and its own lists of packages stay as they are. A suite that is given is the only one
 // tried. One with more packages than the usual ones is another tree.
-func FindDistro(ctx context.Context, cache, suite string, more ...string) (Distro, error) {
+func FindDistro(ctx context.Context, cache, suite string, extraPackages ...string) (Distro, error) {
 	list := suites
 	if suite != "" {
 		list = []string{suite}
 	}
 	for _, s := range list {
-		if d, err := cachedDistro(cache, s, more); err == nil {
+		if d, err := cachedDistro(cache, s, extraPackages); err == nil {
 			return d, nil
 		}
 	}
@@ -67,26 +67,26 @@ func FindDistro(ctx context.Context, cache, suite string, more ...string) (Distr
 	}
 	var errs []error
 	for _, s := range list {
-		err := fetchDistro(ctx, cache, archive, s, more)
+		err := fetchDistro(ctx, cache, archive, s, extraPackages)
 		if err == nil {
-			return cachedDistro(cache, s, more)
+			return cachedDistro(cache, s, extraPackages)
 		}
 		errs = append(errs, err)
 	}
 	return Distro{}, errors.Join(errs...)
 }
 
-// treeOf names the tree of a suite with those packages besides the usual ones.
-func treeOf(cache, suite string, more []string) string {
+// distroTreePath names the tree of a suite with those packages besides the usual ones.
+func distroTreePath(cache, suite string, extraPackages []string) string {
 	name := "debian-" + suite
-	if len(more) > 0 {
-		name += fmt.Sprintf("-%x", sha256.Sum256([]byte(strings.Join(more, " "))))[:9]
+	if len(extraPackages) > 0 {
+		name += fmt.Sprintf("-%x", sha256.Sum256([]byte(strings.Join(extraPackages, " "))))[:9]
 	}
 	return filepath.Join(cache, name)
 }
 
-func cachedDistro(cache, suite string, more []string) (Distro, error) {
-	tree := treeOf(cache, suite, more)
+func cachedDistro(cache, suite string, extraPackages []string) (Distro, error) {
+	tree := distroTreePath(cache, suite, extraPackages)
 	b, err := os.ReadFile(filepath.Join(tree, "systemd-version"))
 	if err != nil {
 		return Distro{}, err
@@ -107,11 +107,11 @@ func debianArchive(ctx context.Context) (string, error) {
 	return string(m[1]), nil
 }
 
-// debianKeys signs the archive; the package debian-archive-keyring has it.
-const debianKeys = "/usr/share/keyrings/debian-archive-keyring.gpg"
+// debianKeyring signs the archive; the package debian-archive-keyring has it.
+const debianKeyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
 // fetchDistro unpacks one suite's systemd, and what that depends on, into the cache.
-func fetchDistro(ctx context.Context, cache, archive, suite string, more []string) error {
+func fetchDistro(ctx context.Context, cache, archive, suite string, extraPackages []string) error {
 	dir, err := os.MkdirTemp(cache, "fetch-")
 	if err != nil {
 		return err
@@ -120,7 +120,7 @@ func fetchDistro(ctx context.Context, cache, archive, suite string, more []strin
 	if err := os.Chmod(dir, 0o755); err != nil { // apt fetches as a user of its own
 		return err
 	}
-	files := map[string]string{"status": "", "sources.list": fmt.Sprintf("deb [signed-by=%s] %s %s main\n", debianKeys, archive, suite),
+	files := map[string]string{"status": "", "sources.list": fmt.Sprintf("deb [signed-by=%s] %s %s main\n", debianKeyring, archive, suite),
 		"apt.conf": fmt.Sprintf(`Dir::Etc::sourcelist "%[1]s/sources.list"; Dir::Etc::sourceparts "%[1]s/none"; Dir::State::lists "%[1]s/lists";
 Dir::State::status "%[1]s/status"; Dir::Cache "%[1]s/cache"; APT::Architecture "amd64"; APT::Install-Recommends "false"; Acquire::Languages "none";
 Debug::NoLocking "true"; Acquire::IndexTargets::deb::DEP-11::DefaultEnabled "false"; DPkg::Post-Invoke {}; APT::Update::Post-Invoke {}; APT::Update::Post-Invoke-Success {};
@@ -135,7 +135,7 @@ Debug::NoLocking "true"; Acquire::IndexTargets::deb::DEP-11::DefaultEnabled "fal
 			return err
 		}
 	}
-	for _, args := range [][]string{{"update", "-q"}, slices.Concat([]string{"install", "-qy", "--download-only"}, distroPackages, more)} {
+	for _, args := range [][]string{{"update", "-q"}, slices.Concat([]string{"install", "-qy", "--download-only"}, basePackages, extraPackages)} {
 		cmd := exec.CommandContext(ctx, "apt-get", args...)
 		cmd.Env = append(os.Environ(), "APT_CONFIG="+filepath.Join(dir, "apt.conf"), "LC_ALL=C")
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -150,14 +150,14 @@ Debug::NoLocking "true"; Acquire::IndexTargets::deb::DEP-11::DefaultEnabled "fal
 	if err := os.WriteFile(filepath.Join(tree, "systemd-version"), []byte(version+"\n"), 0o644); err != nil {
 		return err
 	}
-	if err := os.Rename(tree, treeOf(cache, suite, more)); err != nil && !errors.Is(err, os.ErrExist) {
+	if err := os.Rename(tree, distroTreePath(cache, suite, extraPackages)); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
 	return nil
 }
 
 // left out of the tree: what a machine without people does not read.
-var leftOut = []string{"./usr/share/doc", "./usr/share/man", "./usr/share/locale", "./usr/share/info", "./usr/share/lintian", "./usr/share/bug", "./usr/share/perl5",
+var excludedPaths = []string{"./usr/share/doc", "./usr/share/man", "./usr/share/locale", "./usr/share/info", "./usr/share/lintian", "./usr/share/bug", "./usr/share/perl5",
 	"./usr/lib/udev/hwdb.d", "./usr/lib/x86_64-linux-gnu/gconv", "./usr/share/zoneinfo"}
 
 // unpackDebs unpacks every package below from and returns the version of systemd. No script of a package is run.
@@ -171,24 +171,24 @@ func unpackDebs(ctx context.Context, from, tree string) (version string, err err
 	debs, _ := filepath.Glob(filepath.Join(from, "*.deb"))
 	slices.Sort(debs)
 	args := []string{"-xp", "--keep-directory-symlink", "--no-same-owner", "-C", tree}
-	for _, p := range leftOut {
+	for _, p := range excludedPaths {
 		args = append(args, "--exclude="+p)
 	}
 	for _, deb := range debs {
 		if m := regexp.MustCompile(`^systemd_(.*)_amd64\.deb$`).FindStringSubmatch(filepath.Base(deb)); m != nil {
 			version = m[1]
 		}
-		show, pack := exec.CommandContext(ctx, "dpkg-deb", "--fsys-tarfile", deb), exec.CommandContext(ctx, "tar", args...)
-		if pack.Stdin, err = show.StdoutPipe(); err != nil {
+		dump, untar := exec.CommandContext(ctx, "dpkg-deb", "--fsys-tarfile", deb), exec.CommandContext(ctx, "tar", args...)
+		if untar.Stdin, err = dump.StdoutPipe(); err != nil {
 			return "", err
 		}
-		var talk strings.Builder
-		show.Stderr, pack.Stderr = &talk, &talk
-		if err := show.Start(); err != nil {
+		var stderr strings.Builder
+		dump.Stderr, untar.Stderr = &stderr, &stderr
+		if err := dump.Start(); err != nil {
 			return "", err
 		}
-		if err := errors.Join(pack.Run(), show.Wait()); err != nil {
-			return "", fmt.Errorf("unpack %s: %w: %s", filepath.Base(deb), err, lastLine([]byte(talk.String())))
+		if err := errors.Join(untar.Run(), dump.Wait()); err != nil {
+			return "", fmt.Errorf("unpack %s: %w: %s", filepath.Base(deb), err, lastLine([]byte(stderr.String())))
 		}
 	}
 	if version == "" {
@@ -197,28 +197,28 @@ func unpackDebs(ctx context.Context, from, tree string) (version string, err err
 	return version, nil
 }
 
-// Program finds a program of the distribution, and the libraries that it loads, for machines that have busybox only:
+// ProgramFiles finds a program of the distribution, and the libraries that it loads, for machines that have busybox only:
 // the Files of a lab.
-func (d Distro) Program(path string) (map[string]string, error) {
+func (d Distro) ProgramFiles(path string) (map[string]string, error) {
 	const loader = "ld-linux-x86-64.so.2"
 	libs := filepath.Join(d.Tree, "usr/lib/x86_64-linux-gnu")
 	program := filepath.Join(d.Tree, path)
 	out := map[string]string{"bin/" + filepath.Base(path): program, "lib64/" + loader: filepath.Join(libs, loader)}
-	open := []string{program}
-	for len(open) > 0 {
-		f, err := elf.Open(open[0])
+	queue := []string{program}
+	for len(queue) > 0 {
+		f, err := elf.Open(queue[0])
 		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", open[0], err)
+			return nil, fmt.Errorf("read %s: %w", queue[0], err)
 		}
 		names, err := f.ImportedLibraries()
 		if err := errors.Join(err, f.Close()); err != nil {
-			return nil, fmt.Errorf("read %s: %w", open[0], err)
+			return nil, fmt.Errorf("read %s: %w", queue[0], err)
 		}
-		open = open[1:]
+		queue = queue[1:]
 		for _, n := range names {
 			if from := filepath.Join(libs, n); n != loader && out["lib/"+n] == "" {
 				out["lib/"+n] = from
-				open = append(open, from)
+				queue = append(queue, from)
 			}
 		}
 	}

@@ -39,34 +39,34 @@ resource r0 {
 }
 `
 
-// modules9 names a copy of the kernel's directory of modules that has DRBD 9 in the place of 8.4.
-const modules9 = "PICKET_VM_DRBD9"
+// drbd9ModulesEnv names a copy of the kernel's directory of modules that has DRBD 9 in the place of 8.4.
+const drbd9ModulesEnv = "PICKET_VM_DRBD9"
 
-// drbdFile is drbdConf for the module that the machines have.
-func drbdFile() string {
-	if os.Getenv(modules9) == "" {
+// drbdConfForModule is drbdConf for the module that the machines have.
+func drbdConfForModule() string {
+	if os.Getenv(drbd9ModulesEnv) == "" {
 		return drbdConf
 	}
 	return strings.Replace(drbdConf, "disk { fencing", "options { auto-promote no; }\n\tnet { fencing", 1)
 }
 
 const (
-	drbdGroup = "  db:\n    nodes: [node1, node2]\n    resources:\n      - drbd: r0\n"
-	drbdMount = "      - filesystem: /webdata\n        device: /dev/drbd0\n        type: ext4\n"
-	drbdLimit = 2 * time.Minute
+	drbdGroup   = "  db:\n    nodes: [node1, node2]\n    resources:\n      - drbd: r0\n"
+	drbdMount   = "      - filesystem: /webdata\n        device: /dev/drbd0\n        type: ext4\n"
+	drbdTimeout = 2 * time.Minute
 )
 
-// mirror is a cluster whose group db has ext4 on DRBD. A node3 has a vote, and no copy.
-type mirror struct {
+// pairTest is a cluster whose group db has ext4 on DRBD. A node3 has a vote, and no copy.
+type pairTest struct {
 	*testing.T
-	*stage
+	*testCluster
 	writers map[string]*Machine // by the name of their file
 }
 
 // drbdFiles are mke2fs, drbd-utils and their files, as a machine has them.
 func drbdFiles(t *testing.T) map[string]string {
 	conf := filepath.Join(t.TempDir(), "drbd.conf")
-	if err := os.WriteFile(conf, []byte(drbdFile()), 0o644); err != nil {
+	if err := os.WriteFile(conf, []byte(drbdConfForModule()), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	files := map[string]string{"etc/drbd.conf": conf}
@@ -74,7 +74,7 @@ func drbdFiles(t *testing.T) map[string]string {
 		files[dir+"/.keep"] = os.DevNull
 	}
 	for _, p := range []string{"sbin/mke2fs", "sbin/drbdadm", "sbin/drbdsetup", "sbin/drbdmeta", "lib/drbd/drbdadm-84", "lib/drbd/drbdsetup-84"} {
-		more, err := shared.drbd.Program(p)
+		more, err := fixtures.drbd.ProgramFiles(p)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,51 +87,51 @@ func drbdFiles(t *testing.T) map[string]string {
 
 // TestDRBD plays stories with the module of Debian's kernel. Each begins and ends with two complete copies.
 func TestDRBD(t *testing.T) {
-	if shared.why == nil && shared.noDRBD != nil {
-		t.Skip(shared.noDRBD)
+	if fixtures.why == nil && fixtures.noDRBD != nil {
+		t.Skip(fixtures.noDRBD)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Minute)
 	defer cancel()
-	l := startWith(t, ctx, func(o *Options) {
+	l := startLabWith(t, ctx, func(o *Options) {
 		o.Modules, o.Files, o.Spare, o.Domain, o.VIP = []string{"drbd", "loop"}, drbdFiles(t), true, ".example", netip.Addr{}
-		if dir := os.Getenv(modules9); dir != "" {
+		if dir := os.Getenv(drbd9ModulesEnv); dir != "" {
 			o.Kernel.Modules, o.Modules = dir, []string{"drbd_transport_tcp", "loop"}
 		}
 	})
-	s := &mirror{t, &stage{ctx: ctx, l: l}, map[string]*Machine{}}
-	defer s.explain()
-	s.setUp()
-	s.nobodyResetItself(nil)
-	for _, story := range []struct {
+	s := &pairTest{t, &testCluster{ctx: ctx, l: l}, map[string]*Machine{}}
+	defer s.logOnFailure()
+	s.setUpDRBD()
+	s.checkNoSelfReset(nil)
+	for _, sc := range []struct {
 		name string
-		play func(s *mirror, primary, peer *Machine)
+		play func(s *pairTest, primary, peer *Machine)
 	}{
-		{"move", (*mirror).move},
-		{"cord", (*mirror).cord},
-		{"leave", (*mirror).leave},
-		{"handler", (*mirror).handler},
-		{"cable", (*mirror).cable},
-		{"accept", (*mirror).accept},
-		{"disk", (*mirror).disk},
-		{"held", (*mirror).held},
-		{"island", (*mirror).island},
-		{"adopt", (*mirror).adopt},
+		{"move", (*pairTest).testSwitchover},
+		{"cord", (*pairTest).testPrimaryUnplugged},
+		{"leave", (*pairTest).testPeerShutdown},
+		{"handler", (*pairTest).testHandlerFailure},
+		{"cable", (*pairTest).testReplicationLinkCut},
+		{"accept", (*pairTest).testAcceptLoss},
+		{"disk", (*pairTest).testDiskFailure},
+		{"held", (*pairTest).testDeviceHeldOpen},
+		{"island", (*pairTest).testPrimaryIsolated},
+		{"adopt", (*pairTest).testAdoptPrimary},
 	} {
-		ok := t.Run(story.name, func(t *testing.T) {
-			s := &mirror{t, s.stage, s.writers}
-			before := s.resets()
-			primary, peer := s.whole()
-			story.play(s, primary, peer)
-			primary, _ = s.whole()
-			s.nothingMissing(primary)
-			s.alike(primary)
-			if story.name == "held" { // A node that hears of its own fence resets itself if it is quicker than its BMC.
-				before = slices.DeleteFunc(s.resets(), func(line string) bool {
+		ok := t.Run(sc.name, func(t *testing.T) {
+			s := &pairTest{t, s.testCluster, s.writers}
+			before := s.selfResets()
+			primary, peer := s.waitInSync()
+			sc.play(s, primary, peer)
+			primary, _ = s.waitInSync()
+			s.checkAckedRows(primary)
+			s.checkDisksEqual(primary)
+			if sc.name == "held" { // A node that hears of its own fence resets itself if it is quicker than its BMC.
+				before = slices.DeleteFunc(s.selfResets(), func(line string) bool {
 					return !slices.Contains(before, line) && !strings.Contains(line, "is marked for fencing")
 				})
 			}
-			if story.name != "island" { // a primary that is cut off cannot unmount what is suspended
-				s.nobodyResetItself(before)
+			if sc.name != "island" { // a primary that is cut off cannot unmount what is suspended
+				s.checkNoSelfReset(before)
 			}
 		})
 		if !ok {
@@ -140,83 +140,85 @@ func TestDRBD(t *testing.T) {
 	}
 }
 
-// setUp begins with empty disks, and with files that would lose writes.
-func (s *mirror) setUp() {
+// setUpDRBD begins with empty disks, and with files that would lose writes.
+func (s *pairTest) setUpDRBD() {
 	one, two := s.l.Machines[0], s.l.Machines[1]
 	for _, m := range []*Machine{one, two} {
-		must(s, s.ctx, m, "drbdadm", "create-md", "--force", "r0")
+		mustExec(s, s.ctx, m, "drbdadm", "create-md", "--force", "r0")
 	}
-	base, _, _ := strings.Cut(file(true), "      - filesystem:")
+	base, _, _ := strings.Cut(clusterConfig(true), "      - filesystem:")
 	base = strings.Replace(base, "[node1, node2]", "[node1]", 1)
 	// Three machines with DRBD fill two processors: they get more time, and less to do.
 	base = strings.Replace(base, "interval: 500ms, warn: 2s, dead: 4s", "interval: 1s, warn: 3s, dead: 5s", 1)
 	base = strings.Replace(base, "drain: 2s", "drain: 2s, raft_heartbeat: 2s, raft_election: 2s, lease: 16s, watchdog: 16s", 1)
-	formWith(s.T, s.ctx, s.l, base)
+	formClusterWith(s.T, s.ctx, s.l, base)
 	base, _, _ = strings.Cut(base, "  web:")
 
-	s.configure(strings.Replace(drbdFile(), "/bin/picket drbd fence-peer", "/usr/lib/drbd/crm-fence-peer.sh", 1))
-	write(s, s.ctx, one, "/tmp/cluster.yaml", base+drbdGroup, 0o600)
-	s.until("Pacemaker's handler is refused", func() bool { // a slow machine may not have looked in time
-		a := picket(s, s.ctx, one, "apply", "--dry-run", "/tmp/cluster.yaml")
+	s.writeDRBDConf(strings.Replace(drbdConfForModule(), "/bin/picket drbd fence-peer", "/usr/lib/drbd/crm-fence-peer.sh", 1))
+	writeGuestFile(s, s.ctx, one, "/tmp/cluster.yaml", base+drbdGroup, 0o600)
+	s.waitUntil("Pacemaker's handler is refused", func() bool { // a slow machine may not have looked in time
+		a := runPicket(s, s.ctx, one, "apply", "--dry-run", "/tmp/cluster.yaml")
 		return a.Exit != 0 && matches(append(a.Out, a.Err...), `fence-peer "/bin/picket drbd fence-peer";`)
 	})
-	s.configure(drbdFile())
-	s.apply(base + drbdGroup)
+	s.writeDRBDConf(drbdConfForModule())
+	s.applyConfig(base + drbdGroup)
 	s.acceptLoss()
-	primary, _ := s.whole()
-	must(s, s.ctx, primary, "mke2fs", "-t", "ext4", "-E", "nodiscard", "/dev/drbd0")
-	s.apply(base + drbdGroup + drbdMount)
+	primary, _ := s.waitInSync()
+	mustExec(s, s.ctx, primary, "mke2fs", "-t", "ext4", "-E", "nodiscard", "/dev/drbd0")
+	s.applyConfig(base + drbdGroup + drbdMount)
 }
 
-func (s *mirror) move(primary, peer *Machine) {
-	s.write(primary)
+func (s *pairTest) testSwitchover(primary, peer *Machine) {
+	s.startWriter(primary)
 	begin := time.Now()
-	s.picket(primary, "group", "move", "db", "--to", peer.Name)
-	s.runsOn(peer)
+	s.mustPicket(primary, "group", "move", "db", "--to", peer.Name)
+	s.waitRunningOn(peer)
 	s.Logf("moved in %v", time.Since(begin).Round(time.Millisecond))
-	if !s.complete(primary) {
+	if !s.isInSync(primary) {
 		s.Error("a move took the old primary out of the set")
 	}
-	if conf := must(s, s.ctx, peer, "drbdsetup", "show", "r0"); strings.Contains(conf, "al-extents") {
+	if conf := mustExec(s, s.ctx, peer, "drbdsetup", "show", "r0"); strings.Contains(conf, "al-extents") {
 		s.Errorf("the promotion has left a setting behind:\n%s", conf)
 	}
 }
 
-func (s *mirror) cord(primary, peer *Machine) {
-	s.write(primary)
+func (s *pairTest) testPrimaryUnplugged(primary, peer *Machine) {
+	s.startWriter(primary)
 	begin := time.Now()
-	s.must(primary.PullCord())
-	s.runsOn(peer)
+	s.must(primary.UnplugPower())
+	s.waitRunningOn(peer)
 	s.Logf("taken over in %v", time.Since(begin).Round(time.Millisecond))
-	if s.complete(primary) {
+	if s.isInSync(primary) {
 		s.Error("the dead node is in the set")
 	}
-	s.nothingMissing(peer)
-	s.write(peer)
-	s.plugIn(primary)
-	s.whole()
-	s.move(peer, primary) // so that the rows are read from what was resynchronized
+	s.checkAckedRows(peer)
+	s.startWriter(peer)
+	s.powerUp(primary)
+	s.waitInSync()
+	s.testSwitchover(peer, primary) // so that the rows are read from what was resynchronized
 }
 
-// leave: a peer that goes in order outdates itself, and DRBD calls no handler.
-func (s *mirror) leave(primary, peer *Machine) {
-	name := s.write(primary)
-	must(s, s.ctx, peer, "sh", "-c", "touch /run/no-picket; killall picket")
-	s.until("the peer is out of the set", func() bool { return !s.complete(peer) })
-	s.goesOn(name)
-	must(s, s.ctx, peer, "rm", "/run/no-picket")
+// testPeerShutdown: a peer that goes in order outdates itself, and DRBD calls no handler.
+func (s *pairTest) testPeerShutdown(primary, peer *Machine) {
+	name := s.startWriter(primary)
+	mustExec(s, s.ctx, peer, "sh", "-c", "touch /run/no-picket; killall picket")
+	s.waitUntil("the peer is out of the set", func() bool { return !s.isInSync(peer) })
+	s.waitForWrites(name)
+	mustExec(s, s.ctx, peer, "rm", "/run/no-picket")
 }
 
-// handler: the daemon does what a handler has failed to do.
-func (s *mirror) handler(primary, peer *Machine) {
-	name := s.write(primary)
+// testHandlerFailure: the daemon does what a handler has failed to do.
+func (s *pairTest) testHandlerFailure(primary, peer *Machine) {
+	name := s.startWriter(primary)
 	// The handler does not reach the daemon; the daemon, which watches the kernel, could.
-	must(s, s.ctx, primary, "mv", "/run/picket/picket.sock", "/run/picket/away")
+	mustExec(s, s.ctx, primary, "mv", "/run/picket/picket.sock", "/run/picket/away")
 	s.must(s.l.Cut(peer.Name, Heartbeat, Both))
-	s.until("the handler has failed", func() bool { return strings.Contains(must(s, s.ctx, primary, "dmesg"), "helper broken, returned 1") })
-	must(s, s.ctx, primary, "mv", "/run/picket/away", "/run/picket/picket.sock")
-	s.goesOn(name)
-	if s.complete(peer) {
+	s.waitUntil("the handler has failed", func() bool {
+		return strings.Contains(mustExec(s, s.ctx, primary, "dmesg"), "helper broken, returned 1")
+	})
+	mustExec(s, s.ctx, primary, "mv", "/run/picket/away", "/run/picket/picket.sock")
+	s.waitForWrites(name)
+	if s.isInSync(peer) {
 		s.Error("writes go on, and the peer is in the set")
 	}
 	if a, err := peer.Exec(s.ctx, "drbdadm", "primary", "r0"); err != nil || a.Exit == 0 {
@@ -225,24 +227,24 @@ func (s *mirror) handler(primary, peer *Machine) {
 	s.must(s.l.Heal(peer.Name, Heartbeat))
 }
 
-// part cuts the cable of DRBD under a writer, and then pulls the cord of the primary.
-func (s *mirror) part(primary, peer *Machine) {
-	name, begin := s.write(primary), check.Now()
-	must(s, s.ctx, primary, "dmesg", "-c")
+// cutLinkAndUnplugPrimary cuts the cable of DRBD under a writer, and then pulls the cord of the primary.
+func (s *pairTest) cutLinkAndUnplugPrimary(primary, peer *Machine) {
+	name, begin := s.startWriter(primary), check.Now()
+	mustExec(s, s.ctx, primary, "dmesg", "-c")
 	s.must(s.l.Cut(peer.Name, Heartbeat, Both))
-	s.until("the peer is out of the set", func() bool { return !s.complete(peer) })
+	s.waitUntil("the peer is out of the set", func() bool { return !s.isInSync(peer) })
 	s.Logf("out of the set %v after the cut", time.Duration(check.Now()-begin).Round(time.Millisecond))
-	s.goesOn(name)
-	s.Logf("the kernel of the primary:\n%s", must(s, s.ctx, primary, "sh", "-c", "dmesg | grep -E 'susp|helper'"))
+	s.waitForWrites(name)
+	s.Logf("the kernel of the primary:\n%s", mustExec(s, s.ctx, primary, "sh", "-c", "dmesg | grep -E 'susp|helper'"))
 	for _, m := range s.l.Machines {
 		if e := m.Events(begin); len(e) > 0 {
 			s.Errorf("a cut cable has cost %s its power: %v", m.Name, e)
 		}
 	}
-	s.must(primary.PullCord())
+	s.must(primary.UnplugPower())
 	var why []byte
-	s.until("the primary is proven dead, and the group waits", func() bool {
-		why = picket(s, s.ctx, peer, "why", "db").Out
+	s.waitUntil("the primary is proven dead, and the group waits", func() bool {
+		why = runPicket(s, s.ctx, peer, "why", "db").Out
 		return matches(why, "WAITS_FOR_NEWER")
 	})
 	if s.Logf("%s", why); !matches(why, `waits\s+for\s+`+primary.Name) {
@@ -250,161 +252,161 @@ func (s *mirror) part(primary, peer *Machine) {
 	}
 }
 
-func (s *mirror) cable(primary, peer *Machine) {
-	s.part(primary, peer)
-	s.plugIn(primary)
-	s.runsOn(primary)
+func (s *pairTest) testReplicationLinkCut(primary, peer *Machine) {
+	s.cutLinkAndUnplugPrimary(primary, peer)
+	s.powerUp(primary)
+	s.waitRunningOn(primary)
 	s.must(s.l.Heal(peer.Name, Heartbeat))
 }
 
-// accept: both have written alone, and the node that comes back gives its writes up.
-func (s *mirror) accept(primary, peer *Machine) {
-	s.part(primary, peer)
+// testAcceptLoss: both have written alone, and the node that comes back gives its writes up.
+func (s *pairTest) testAcceptLoss(primary, peer *Machine) {
+	s.cutLinkAndUnplugPrimary(primary, peer)
 	lost := fmt.Sprint("rows", len(s.writers)-1)
 	s.writers[lost] = nil
 	s.acceptLoss()
-	s.runsOn(peer)
-	s.write(peer)
+	s.waitRunningOn(peer)
+	s.startWriter(peer)
 	s.must(s.l.Heal(peer.Name, Heartbeat))
-	s.plugIn(primary)
-	s.whole()
-	if log := must(s, s.ctx, primary, "dmesg"); !strings.Contains(log, "manually solved") {
+	s.powerUp(primary)
+	s.waitInSync()
+	if log := mustExec(s, s.ctx, primary, "dmesg"); !strings.Contains(log, "manually solved") {
 		s.Errorf("there was no split brain:\n%s", log)
 	}
-	s.move(peer, primary)
+	s.testSwitchover(peer, primary)
 }
 
-func (s *mirror) disk(primary, peer *Machine) {
-	s.write(primary)
-	begin, boot := check.Now(), primary.Boot()
-	s.must(primary.LoseSpare())
-	s.runsOn(peer)
+func (s *pairTest) testDiskFailure(primary, peer *Machine) {
+	s.startWriter(primary)
+	begin, boot := check.Now(), primary.BootID()
+	s.must(primary.FailSpareDisk())
+	s.waitRunningOn(peer)
 	s.Logf("moved %v after the loss", time.Duration(check.Now()-begin).Round(time.Millisecond))
-	if s.complete(primary) || primary.Boot() != boot {
+	if s.isInSync(primary) || primary.BootID() != boot {
 		s.Errorf("the node without a disk is in the set, or has lost its power: %v", primary.Events(begin))
 	}
-	s.Logf("%s", picket(s, s.ctx, peer, "status").Out)
-	s.nothingMissing(peer)
+	s.Logf("%s", runPicket(s, s.ctx, peer, "status").Out)
+	s.checkAckedRows(peer)
 	s.must(primary.PowerOff())
-	s.plugIn(primary)
+	s.powerUp(primary)
 }
 
-// held: a primary that cannot be demoted loses its power before the peer is promoted.
-func (s *mirror) held(primary, peer *Machine) {
-	s.write(primary)
+// testDeviceHeldOpen: a primary that cannot be demoted loses its power before the peer is promoted.
+func (s *pairTest) testDeviceHeldOpen(primary, peer *Machine) {
+	s.startWriter(primary)
 	// The kernel holds it for a loop device, as it does for multipathd or LVM: there is no process to end.
-	must(s, s.ctx, primary, "sh", "-c", "busybox losetup -r /dev/loop0 /dev/drbd0")
-	boot := primary.Boot()
-	picket(s, s.ctx, peer, "group", "move", "db", "--to", peer.Name)
-	s.runsOn(peer)
-	if primary.Boot() == boot {
+	mustExec(s, s.ctx, primary, "sh", "-c", "busybox losetup -r /dev/loop0 /dev/drbd0")
+	boot := primary.BootID()
+	runPicket(s, s.ctx, peer, "group", "move", "db", "--to", peer.Name)
+	s.waitRunningOn(peer)
+	if primary.BootID() == boot {
 		s.Error("the peer is the primary, and the machine that holds the device runs on")
 	}
-	if events := picket(s, s.ctx, peer, "events").Out; !matches(events, `(?i)held\s+open`) {
+	if events := runPicket(s, s.ctx, peer, "events").Out; !matches(events, `(?i)held\s+open`) {
 		s.Errorf("no event names the cause:\n%s", events)
 	}
-	s.nothingMissing(peer)
-	s.until(primary.Name+" has booted", func() bool { return primary.Boot() != "" })
+	s.checkAckedRows(peer)
+	s.waitUntil(primary.Name+" has booted", func() bool { return primary.BootID() != "" })
 }
 
-// island: a primary that reaches neither its peer nor the log acknowledges nothing.
-func (s *mirror) island(primary, peer *Machine) {
-	s.write(primary)
+// testPrimaryIsolated: a primary that reaches neither its peer nor the log acknowledges nothing.
+func (s *pairTest) testPrimaryIsolated(primary, peer *Machine) {
+	s.startWriter(primary)
 	for _, net := range []string{Public, Heartbeat} {
 		s.must(s.l.Cut(primary.Name, net, Both))
 	}
-	s.runsOn(peer)
-	s.nothingMissing(peer)
+	s.waitRunningOn(peer)
+	s.checkAckedRows(peer)
 	for _, net := range []string{Public, Heartbeat} {
 		s.must(s.l.Heal(primary.Name, net))
 	}
-	s.plugIn(primary)
+	s.powerUp(primary)
 }
 
-// adopt: a primary that was made by hand is taken over under its writer.
-func (s *mirror) adopt(_, _ *Machine) {
+// testAdoptPrimary: a primary that was made by hand is taken over under its writer.
+func (s *pairTest) testAdoptPrimary(_, _ *Machine) {
 	one, two := s.l.Machines[0], s.l.Machines[1]
-	whole := must(s, s.ctx, one, "picket", "config", "show") + "\n"
-	without, _, _ := strings.Cut(whole, "groups:")
-	s.apply(without)
+	fullConfig := mustExec(s, s.ctx, one, "picket", "config", "show") + "\n"
+	noGroups, _, _ := strings.Cut(fullConfig, "groups:")
+	s.applyConfig(noGroups)
 	for _, m := range []*Machine{one, two} {
-		s.until("r0 is down", func() bool { return must(s, s.ctx, m, "drbdsetup", "events2", "--now") == "exists -" })
+		s.waitUntil("r0 is down", func() bool { return mustExec(s, s.ctx, m, "drbdsetup", "events2", "--now") == "exists -" })
 	}
 	for _, m := range []*Machine{one, two} {
-		must(s, s.ctx, m, "drbdadm", "up", "r0")
+		mustExec(s, s.ctx, m, "drbdadm", "up", "r0")
 	}
-	s.until("r0 is connected", func() bool { return must(s, s.ctx, two, "drbdadm", "dstate", "r0") == "UpToDate/UpToDate" })
-	must(s, s.ctx, two, "sh", "-c", "drbdadm primary r0 && mount -t ext4 /dev/drbd0 /webdata")
-	name := s.write(two)
-	s.apply(whole)
-	s.runsOn(two)
-	s.goesOn(name)
+	s.waitUntil("r0 is connected", func() bool { return mustExec(s, s.ctx, two, "drbdadm", "dstate", "r0") == "UpToDate/UpToDate" })
+	mustExec(s, s.ctx, two, "sh", "-c", "drbdadm primary r0 && mount -t ext4 /dev/drbd0 /webdata")
+	name := s.startWriter(two)
+	s.applyConfig(fullConfig)
+	s.waitRunningOn(two)
+	s.waitForWrites(name)
 }
 
-func (s *mirror) apply(text string) {
+func (s *pairTest) applyConfig(text string) {
 	s.Helper()
-	write(s, s.ctx, s.l.Machines[0], "/tmp/cluster.yaml", text, 0o600)
-	s.picket(s.l.Machines[0], "apply", "/tmp/cluster.yaml")
+	writeGuestFile(s, s.ctx, s.l.Machines[0], "/tmp/cluster.yaml", text, 0o600)
+	s.mustPicket(s.l.Machines[0], "apply", "/tmp/cluster.yaml")
 }
 
-func (s *mirror) configure(text string) {
+func (s *pairTest) writeDRBDConf(text string) {
 	s.Helper()
 	for _, m := range s.l.Machines[:2] {
-		write(s, s.ctx, m, "/etc/drbd.conf", text, 0o644)
+		writeGuestFile(s, s.ctx, m, "/etc/drbd.conf", text, 0o644)
 	}
 }
 
-func (s *mirror) must(err error) {
+func (s *pairTest) must(err error) {
 	s.Helper()
 	if err != nil {
 		s.Fatal(err)
 	}
 }
 
-func (s *mirror) picket(m *Machine, args ...string) {
+func (s *pairTest) mustPicket(m *Machine, args ...string) {
 	s.Helper()
-	if a := picket(s, s.ctx, m, args...); a.Exit != 0 {
+	if a := runPicket(s, s.ctx, m, args...); a.Exit != 0 {
 		s.Fatalf("picket %v: exit %d: %s%s", args, a.Exit, a.Out, a.Err)
 	}
 }
 
-func (s *mirror) until(what string, is func() bool) {
+func (s *pairTest) waitUntil(what string, cond func() bool) {
 	s.Helper()
-	for end := time.Now().Add(drbdLimit); !is(); time.Sleep(2 * pollEvery) {
+	for end := time.Now().Add(drbdTimeout); !cond(); time.Sleep(2 * pollInterval) {
 		if time.Now().After(end) {
-			s.Fatalf("not in %v: %s", drbdLimit, what)
+			s.Fatalf("not in %v: %s", drbdTimeout, what)
 		}
 	}
 }
 
-func (s *mirror) plugIn(m *Machine) {
+func (s *pairTest) powerUp(m *Machine) {
 	s.Helper()
-	s.must(m.PlugCord())
-	s.until(m.Name+" has booted", func() bool { return m.Boot() != "" })
+	s.must(m.PlugPower())
+	s.waitUntil(m.Name+" has booted", func() bool { return m.BootID() != "" })
 }
 
-func (s *mirror) runsOn(m *Machine) {
+func (s *pairTest) waitRunningOn(m *Machine) {
 	s.Helper()
-	s.until("db runs on "+m.Name, func() bool {
+	s.waitUntil("db runs on "+m.Name, func() bool {
 		db := s.status().Group("db")
 		return db.Owner == m.Name && db.State == "running"
 	})
 }
 
 // acceptLoss types the command that picket names.
-func (s *mirror) acceptLoss() {
+func (s *pairTest) acceptLoss() {
 	s.Helper()
 	m := s.l.Machines[len(s.l.Machines)-1]
 	var command string
-	s.until("picket names the loss", func() bool {
-		command = regexp.MustCompile(`group accept-loss db --node \w+ --loss \d+`).FindString(strings.Join(strings.Fields(string(picket(s, s.ctx, m, "why", "db").Out)), " "))
+	s.waitUntil("picket names the loss", func() bool {
+		command = regexp.MustCompile(`group accept-loss db --node \w+ --loss \d+`).FindString(strings.Join(strings.Fields(string(runPicket(s, s.ctx, m, "why", "db").Out)), " "))
 		return command != ""
 	})
-	s.picket(m, strings.Fields(command)...)
+	s.mustPicket(m, strings.Fields(command)...)
 }
 
-// complete reports whether a node is in the set, as the leader or a node close behind it tells.
-func (s *mirror) complete(m *Machine) bool {
+// isInSync reports whether a node is in the set, as the leader or a node close behind it tells.
+func (s *pairTest) isInSync(m *Machine) bool {
 	s.Helper()
 	var st struct {
 		Groups []struct {
@@ -414,12 +416,12 @@ func (s *mirror) complete(m *Machine) bool {
 			}
 		}
 	}
-	s.until("a node with a majority tells of the copies", func() bool {
-		teller := s.l.Machine(s.status().Node)
-		if teller == nil {
+	s.waitUntil("a node with a majority tells of the copies", func() bool {
+		via := s.l.Machine(s.status().Node)
+		if via == nil {
 			return false
 		}
-		b, err := s.get(teller, "/v1/status")
+		b, err := s.get(via, "/v1/status")
 		return err == nil && json.Unmarshal(b, &st) == nil && len(st.Groups) == 1
 	})
 	for _, c := range st.Groups[0].Copies {
@@ -431,56 +433,56 @@ func (s *mirror) complete(m *Machine) bool {
 	return false
 }
 
-// whole waits until the group runs, and the other node has every write.
-func (s *mirror) whole() (primary, peer *Machine) {
+// waitInSync waits until the group runs, and the other node has every write.
+func (s *pairTest) waitInSync() (primary, peer *Machine) {
 	s.Helper()
-	s.until("db runs with two complete copies", func() bool {
+	s.waitUntil("db runs with two complete copies", func() bool {
 		db := s.status().Group("db")
 		if primary, peer = s.l.Machines[0], s.l.Machines[1]; db.Owner == peer.Name {
 			primary, peer = peer, primary
 		}
-		return db.State == "running" && s.complete(peer)
+		return db.State == "running" && s.isInSync(peer)
 	})
 	return primary, peer
 }
 
-// write starts a writer of numbered rows in the place of the last one, and returns the name of its file.
-func (s *mirror) write(m *Machine) string {
+// startWriter starts a writer of numbered rows in the place of the last one, and returns the name of its file.
+func (s *pairTest) startWriter(m *Machine) string {
 	s.Helper()
-	s.until("the file system is mounted", func() bool { return strings.Contains(must(s, s.ctx, m, "cat", "/proc/mounts"), "/webdata") })
-	must(s, s.ctx, m, "sh", "-c", "killall guest; true")
+	s.waitUntil("the file system is mounted", func() bool { return strings.Contains(mustExec(s, s.ctx, m, "cat", "/proc/mounts"), "/webdata") })
+	mustExec(s, s.ctx, m, "sh", "-c", "killall guest; true")
 	name := fmt.Sprint("rows", len(s.writers))
 	s.writers[name] = m
 	_, err := m.Do(s.ctx, proto.Request{Argv: []string{"guest", "rows", "/webdata/" + name}, Detach: true})
 	s.must(err)
-	s.goesOn(name)
+	s.waitForWrites(name)
 	return name
 }
 
-// acknowledged is the number of the last row that a writer was told to be safe.
-func (s *mirror) acknowledged(name string) (n int) {
+// lastAckedRow is the number of the last row that a writer was told to be safe.
+func (s *pairTest) lastAckedRow(name string) (n int) {
 	if all := regexp.MustCompile(`<`+name+` (\d+)>`).FindAllStringSubmatch(s.writers[name].Console(), -1); len(all) > 0 {
 		n = atoi(s, all[len(all)-1][1])
 	}
 	return n
 }
 
-func (s *mirror) goesOn(name string) {
+func (s *pairTest) waitForWrites(name string) {
 	s.Helper()
-	n := s.acknowledged(name)
-	s.until("writes go on", func() bool { return s.acknowledged(name) >= n+10 })
+	n := s.lastAckedRow(name)
+	s.waitUntil("writes go on", func() bool { return s.lastAckedRow(name) >= n+10 })
 }
 
-// nothingMissing reads the rows of all writers but those whose loss was accepted.
-func (s *mirror) nothingMissing(m *Machine) {
+// checkAckedRows reads the rows of all writers but those whose loss was accepted.
+func (s *pairTest) checkAckedRows(m *Machine) {
 	s.Helper()
 	sum := 0
 	for name, writer := range s.writers {
 		if writer == nil {
 			continue
 		}
-		n := s.acknowledged(name)
-		rows := strings.Fields(must(s, s.ctx, m, "cat", "/webdata/"+name))
+		n := s.lastAckedRow(name)
+		rows := strings.Fields(mustExec(s, s.ctx, m, "cat", "/webdata/"+name))
 		for i := range n {
 			if i >= len(rows) || rows[i] != strconv.Itoa(i+1) {
 				s.Fatalf("%s lacks row %d of %s, of which %d were acknowledged", m.Name, i+1, name, n)
@@ -491,11 +493,11 @@ func (s *mirror) nothingMissing(m *Machine) {
 	s.Logf("%s has all %d acknowledged rows", m.Name, sum)
 }
 
-// alike compares the two disks from outside, once nothing is written: the log calls both complete.
-func (s *mirror) alike(primary *Machine) {
+// checkDisksEqual compares the two disks from outside, once nothing is written: the log calls both complete.
+func (s *pairTest) checkDisksEqual(primary *Machine) {
 	s.Helper()
-	must(s, s.ctx, primary, "sh", "-c", "killall guest; sync")
-	size := 512 * atoi(s, must(s, s.ctx, primary, "cat", "/sys/block/drbd0/size"))
+	mustExec(s, s.ctx, primary, "sh", "-c", "killall guest; sync")
+	size := 512 * atoi(s, mustExec(s, s.ctx, primary, "cat", "/sys/block/drbd0/size"))
 	const block = 4096
 	var differ []int
 	for range 10 { // the file system may still be writing
@@ -514,29 +516,29 @@ func (s *mirror) alike(primary *Machine) {
 		if differ == nil {
 			return
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(pollInterval)
 	}
 	s.Fatalf("the two disks differ in the blocks %v", differ)
 }
 
-// resets are the reasons for which daemons have reset their own machines so far.
-func (s *mirror) resets() (all []string) {
+// selfResets are the reasons for which daemons have reset their own machines so far.
+func (s *pairTest) selfResets() (all []string) {
 	for _, m := range s.l.Machines {
 		all = append(all, regexp.MustCompile(`.*picket is resetting this machine.*`).FindAllString(m.Console(), -1)...)
 	}
 	return all
 }
 
-func (s *mirror) nobodyResetItself(before []string) {
+func (s *pairTest) checkNoSelfReset(before []string) {
 	s.Helper()
-	if now := s.resets(); len(now) > len(before) {
+	if now := s.selfResets(); len(now) > len(before) {
 		s.Errorf("a machine has reset itself:\n%s", strings.Join(now, "\n"))
 	}
 }
 
-func (s *mirror) explain() {
+func (s *pairTest) logOnFailure() {
 	for _, m := range s.l.Machines {
-		if s.Failed() && m.Boot() != "" {
+		if s.Failed() && m.BootID() != "" {
 			a, err := m.Exec(s.ctx, "sh", "-c", "picket status; grep -v ' late' /var/log/picket | tail -n 50; dmesg | tail -n 150")
 			s.Logf("%s (%v):\n%s", m.Name, err, a.Out)
 		}

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// struck is what softdog says when it resets the machine (drivers/watchdog/softdog.c).
-	struck = "softdog: Initiating system reboot"
-	// undrilled is the condition of a watchdog whose reset nobody has seen.
-	undrilled = "WATCHDOG_NOT_DRILLED"
-	// fileMargin is watchdog_margin, which the cluster file leaves at its default.
-	fileMargin = 1.0
+	// softdogResetMessage is what softdog says when it resets the machine (drivers/watchdog/softdog.c).
+	softdogResetMessage = "softdog: Initiating system reboot"
+	// codeNotDrilled is the condition of a watchdog whose reset nobody has seen.
+	codeNotDrilled = "WATCHDOG_NOT_DRILLED"
+	// defaultWatchdogMargin is watchdog_margin, which the cluster file leaves at its default.
+	defaultWatchdogMargin = 1.0
 )
 
-// declared is what status says of a node's watchdog, in seconds.
-type declared struct {
+// watchdogStatus is what status says of a node's watchdog, in seconds.
+type watchdogStatus struct {
 	Timeout    float64   `json:"timeout_s"`
 	Longest    float64   `json:"longest_s"`
 	Measured   float64   `json:"measured_s"`
@@ -34,16 +34,16 @@ type declared struct {
 	Bound      float64   `json:"bound_s"`
 }
 
-// declares asks a machine what a node declares of its watchdog, and the node's mode.
-func (s *story) declares(teller, node string) (d declared, mode string) {
+// watchdogStatusOf asks a machine what a node declares of its watchdog, and the node's mode.
+func (s *scenario) watchdogStatusOf(via, node string) (d watchdogStatus, mode string) {
 	s.Helper()
-	b, err := s.get(s.node(teller), "/v1/status")
+	b, err := s.get(s.node(via), "/v1/status")
 	s.must(err)
 	var st struct {
 		Nodes []struct {
-			Name     string    `json:"name"`
-			Mode     string    `json:"mode"`
-			Watchdog *declared `json:"watchdog"`
+			Name     string          `json:"name"`
+			Mode     string          `json:"mode"`
+			Watchdog *watchdogStatus `json:"watchdog"`
 		} `json:"nodes"`
 	}
 	s.must(json.Unmarshal(b, &st))
@@ -55,35 +55,35 @@ func (s *story) declares(teller, node string) (d declared, mode string) {
 	return d, ""
 }
 
-// told reports whether a status has that condition of that node.
-func told(st cluster.Status, code, node string) bool {
+// hasCondition reports whether a status has that condition of that node.
+func hasCondition(st cluster.Status, code, node string) bool {
 	return slices.ContainsFunc(st.Conditions, func(c cluster.Condition) bool { return c.Code == code && c.Subject == node })
 }
 
-// refused gives a command on node1 that must be refused, with that word in the answer.
-func (s *story) refused(word string, args ...string) {
+// wantRefusal gives a command on node1 that must be refused, with that word in the answer.
+func (s *scenario) wantRefusal(substr string, args ...string) {
 	s.Helper()
-	a := s.command(args...)
-	if a.Exit == 0 || !strings.Contains(string(a.Err), word) {
-		s.Errorf("picket %s: exit %d: %s%s; want a refusal that says %q", strings.Join(args, " "), a.Exit, a.Out, a.Err, word)
+	a := s.runCommand(args...)
+	if a.Exit == 0 || !strings.Contains(string(a.Err), substr) {
+		s.Errorf("picket %s: exit %d: %s%s; want a refusal that says %q", strings.Join(args, " "), a.Exit, a.Out, a.Err, substr)
 	}
 }
 
-// operate gives a command on node1 that must work.
-func (s *story) operate(args ...string) string {
+// mustCommand gives a command on node1 that must work.
+func (s *scenario) mustCommand(args ...string) string {
 	s.Helper()
-	a := s.command(args...)
+	a := s.runCommand(args...)
 	if a.Exit != 0 {
 		s.Fatalf("picket %s: exit %d: %s%s", strings.Join(args, " "), a.Exit, a.Out, a.Err)
 	}
 	return string(a.Out)
 }
 
-// command gives a command on node1, again and again while there is no leader that answers.
-func (s *story) command(args ...string) proto.Response {
+// runCommand gives a command on node1, again and again while there is no leader that answers.
+func (s *scenario) runCommand(args ...string) proto.Response {
 	s.Helper()
-	for end := time.Now().Add(formLimit); ; time.Sleep(pollEvery) {
-		a, err := s.ask(s.node("node1"), args...)
+	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
+		a, err := s.tryPicket(s.node("node1"), args...)
 		if err == nil && a.Exit != 3 {
 			return a
 		}
@@ -93,37 +93,37 @@ func (s *story) command(args ...string) proto.Response {
 	}
 }
 
-// drill: the watchdog of the standby is let strike, by the command that an operator gives on another node. The kernel
+// testWatchdogDrill: the watchdog of the standby is let strike, by the command that an operator gives on another node. The kernel
 // resets that machine, its next boot says how long that took, and nobody else notices.
-func drill(s *story) {
-	two, test := s.node("node2"), func(node, confirm string) []string {
+func testWatchdogDrill(s *scenario) {
+	two, drillArgs := s.node("node2"), func(node, confirm string) []string {
 		return []string{"fence", "test", "--watchdog", node, "--confirm", confirm}
 	}
-	boot, web := two.Boot(), s.status().Group("web")
-	before, _ := s.declares("node1", "node2")
-	if before.Measured == 0 && !told(s.status(), undrilled, "node2") {
-		s.Errorf("node2 was never drilled, and status does not say %s", undrilled)
+	boot, web := two.BootID(), s.status().Group("web")
+	before, _ := s.watchdogStatusOf("node1", "node2")
+	if before.Measured == 0 && !hasCondition(s.status(), codeNotDrilled, "node2") {
+		s.Errorf("node2 was never drilled, and status does not say %s", codeNotDrilled)
 	}
-	s.refused("node1 must be in standby", test("node1", "node1")...) // it owns web
-	s.refused("node2 must be in standby", test("node2", "node2")...)
-	s.refused("node9", test("node9", "node9")...)
-	defer s.operate("node", "online", "node2")
-	s.operate("node", "standby", "node2")
-	s.refused("canceled:", test("node2", "node1")...)
-	if r := (dogs{s.T, s.ctx, two}).resets(s.begin); len(r) > 0 || two.Boot() != boot {
+	s.wantRefusal("node1 must be in standby", drillArgs("node1", "node1")...) // it owns web
+	s.wantRefusal("node2 must be in standby", drillArgs("node2", "node2")...)
+	s.wantRefusal("node9", drillArgs("node9", "node9")...)
+	defer s.mustCommand("node", "online", "node2")
+	s.mustCommand("node", "standby", "node2")
+	s.wantRefusal("canceled:", drillArgs("node2", "node1")...)
+	if r := (watchdogTester{s.T, s.ctx, two}).resetTimes(s.begin); len(r) > 0 || two.BootID() != boot {
 		s.Fatal("a refused drill reset node2")
 	}
 
-	said := strings.Count(two.Console(), struck)
+	priorCount := strings.Count(two.Console(), softdogResetMessage)
 	asked := check.Now()
 	// Where its answer is lost, the command is given again, and says that the drill is under way, or node2 down.
-	a := s.command(test("node2", "node2")...)
+	a := s.runCommand(drillArgs("node2", "node2")...)
 	answered := check.Now()
 	s.Logf("exit %d: %s%s", a.Exit, a.Out, a.Err)
 	if _, err := two.AwaitBoot(s.ctx, boot); err != nil {
 		s.Fatal(err)
 	}
-	resets := dogs{s.T, s.ctx, two}.resets(asked)
+	resets := watchdogTester{s.T, s.ctx, two}.resetTimes(asked)
 	if len(resets) == 0 {
 		s.Fatal("node2 has another boot, and its hardware was never reset")
 	}
@@ -131,64 +131,64 @@ func drill(s *story) {
 	if last := time.Duration(resets[len(resets)-1] - resets[0]); last > 2*time.Second {
 		s.Errorf("node2 was reset again %v after the first reset", last)
 	}
-	if n := strings.Count(two.Console(), struck) - said; n != 1 {
-		s.Errorf("the kernel of node2 says %d times %q, want once", n, struck)
+	if n := strings.Count(two.Console(), softdogResetMessage) - priorCount; n != 1 {
+		s.Errorf("the kernel of node2 says %d times %q, want once", n, softdogResetMessage)
 	}
-	st := s.well()
+	st := s.waitHealthy()
 	if now := st.Group("web"); now.Owner != web.Owner || now.Epoch != web.Epoch {
 		s.Errorf("web was owned by %s in epoch %d, and is by %s in epoch %d", web.Owner, web.Epoch, now.Owner, now.Epoch)
 	}
-	s.drilled(before, time.Duration(resets[0]-asked), time.Duration(resets[0]-answered))
-	s.noFence()
-	s.calm("the drill", s.begin)
+	s.checkDrillResult(before, time.Duration(resets[0]-asked), time.Duration(resets[0]-answered))
+	s.checkNoFence()
+	s.checkNoOutage("the drill", s.begin)
 }
 
-// drilled holds what node2 declares after its drill against what the hardware did: it was reset at least atLeast and at
+// checkDrillResult holds what node2 declares after its drill against what the hardware did: it was reset at least atLeast and at
 // most atMost after its last feed.
-func (s *story) drilled(before declared, atMost, atLeast time.Duration) {
+func (s *scenario) checkDrillResult(before watchdogStatus, atMost, atLeast time.Duration) {
 	s.Helper()
-	s.await("node2 declares its drill", formLimit, func(st cluster.Status) bool {
-		now, _ := s.declares("node1", "node2")
-		return now.Measured > 0 && now.Drilled.After(before.Drilled) && !told(st, undrilled, "node2")
+	s.awaitStatus("node2 declares its drill", formTimeout, func(st cluster.Status) bool {
+		now, _ := s.watchdogStatusOf("node1", "node2")
+		return now.Measured > 0 && now.Drilled.After(before.Drilled) && !hasCondition(st, codeNotDrilled, "node2")
 	})
-	now, mode := s.declares("node1", "node2")
+	now, mode := s.watchdogStatusOf("node1", "node2")
 	if mode != "standby" {
 		s.Errorf("node2 came back as %q, want standby", mode)
 	}
 	measured := time.Duration(now.Measured * float64(time.Second))
-	s.figure("reset took", measured)
+	s.recordMeasurement("reset took", measured)
 	s.Logf("timeout %g s, longest %g s, bound %g s; by the power record %.2f to %.2f s", now.Timeout, now.Longest, now.Bound, atLeast.Seconds(), atMost.Seconds())
-	found := s.order(s.events("node1"), "watchdog drill on node2, by root", "node2 is up")
+	found := s.checkEventOrder(s.events("node1"), "watchdog drill on node2, by root", "node2 is up")
 	s.Logf("the log: %s; %s", found[0].Text, found[1].Text)
-	known := 0 * time.Second
+	precision := 0 * time.Second
 	b, err := s.get(s.node("node2"), "/v1/events?since=0")
 	s.must(err)
 	if m := regexp.MustCompile(`after the last feed, measured to within ([0-9a-zµ.]+)`).FindAllSubmatch(b, -1); m != nil {
-		known, err = time.ParseDuration(string(m[len(m)-1][1]))
+		precision, err = time.ParseDuration(string(m[len(m)-1][1]))
 		s.must(err)
 	} else {
 		s.Error("node2 does not tell what its drill came to")
 	}
 	// The last stamp was on the disk before the reset, and the first not before the command.
-	if last := measured - known; last > atMost+atMost/100 {
+	if last := measured - precision; last > atMost+atMost/100 {
 		s.Errorf("the last stamp is %v after the feed, and the machine was reset at most %v after it", last, atMost)
 	}
 	if tw := time.Duration(now.Timeout * float64(time.Second)); measured < tw-tw/20 {
 		s.Errorf("reset took %v, and the timeout is %v", measured, tw)
 	}
-	if want := max(now.Timeout+fileMargin, now.Measured*1.05); math.Abs(now.Longest-want) > 0.01 {
+	if want := max(now.Timeout+defaultWatchdogMargin, now.Measured*1.05); math.Abs(now.Longest-want) > 0.01 {
 		s.Errorf("the longest time from a feed to the stop is declared as %g s, want %g s", now.Longest, want)
 	}
 	if !now.Admissible || now.Bound < 2*now.Longest {
 		s.Errorf("it proves nothing, or too soon: %+v", now)
 	}
-	devices := strings.Join(strings.Fields(s.operate("fence", "devices")), " ") // the table is wrapped
+	devices := strings.Join(strings.Fields(s.mustCommand("fence", "devices")), " ") // the table is wrapped
 	line := regexp.MustCompile(`reset took [0-9.]+ s in the drill on [0-9-]+`).FindAllString(devices, -1)
 	if len(line) != 1 || !strings.HasSuffix(line[0], " "+now.Drilled.UTC().Format(time.DateOnly)) {
 		s.Errorf("picket fence devices tells of one drill, on %v: got %q", now.Drilled, devices)
 	}
 	for _, other := range []string{"node1", "node3"} {
-		if d, _ := s.declares("node1", other); d.Measured != 0 || !told(s.status(), undrilled, other) {
+		if d, _ := s.watchdogStatusOf("node1", other); d.Measured != 0 || !hasCondition(s.status(), codeNotDrilled, other) {
 			s.Errorf("%s was not drilled, and declares %+v", other, d)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 func TestEventLog(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	l := startWith(t, ctx, func(o *Options) {
+	l := startLabWith(t, ctx, func(o *Options) {
 		tests := filepath.Join(t.TempDir(), "sel.test")
 		cmd := exec.Command("go", "test", "-c", "-tags", "vm", "-o", tests, "../../consensus/vote/sel")
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -30,13 +30,13 @@ func TestEventLog(t *testing.T) {
 		o.Names, o.InBand, o.VIP, o.Files = []string{"node1"}, true, netip.Addr{}, map[string]string{"bin/sel.test": tests}
 	})
 	m := l.Machines[0]
-	ok := func(err error) {
+	noError := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	passes := func(test string) {
+	runGuestTest := func(test string) {
 		t.Helper()
 		line := "PICKET_VM_BMC=" + BMCAddr(0).String() + " sel.test -test.v -test.run '^" + test + "$'"
 		a, err := m.Do(ctx, proto.Request{Argv: []string{"sh", "-c", line}, TimeoutMS: (2 * time.Minute).Milliseconds()})
@@ -44,20 +44,20 @@ func TestEventLog(t *testing.T) {
 			t.Fatalf("%s did not pass: %v", test, err)
 		}
 	}
-	passes("TestInMachine")
-	ok(m.Plug(Mgmt, false))
-	passes("TestInMachineWithoutCables")
-	old := m.Boot()
-	ok(m.PullCord())
-	ok(m.PlugCord())
+	runGuestTest("TestInMachine")
+	noError(m.SetCarrier(Mgmt, false))
+	runGuestTest("TestInMachineWithoutCables")
+	old := m.BootID()
+	noError(m.UnplugPower())
+	noError(m.PlugPower())
 	_, err := m.AwaitBoot(ctx, old)
-	ok(err)
-	passes("TestInMachineLater")
-	ok(os.Remove(filepath.Join(m.dir, "kcs"))) // the kernel loses its BMC, which still answers over LAN
-	m.PullBMC()
-	ok(m.PlugBMC())
-	passes("TestInMachineLater")
-	out, err := l.OnMgmt(ctx, "ipmitool", "-I", "lanplus", "-H", BMCAddr(0).String(), "-U", BMCUser, "-P", BMCPassword, "-C", "3", "sel", "list")
+	noError(err)
+	runGuestTest("TestInMachineLater")
+	noError(os.Remove(filepath.Join(m.dir, "kcs"))) // the kernel loses its BMC, which still answers over LAN
+	m.UnplugBMC()
+	noError(m.PlugBMC())
+	runGuestTest("TestInMachineLater")
+	out, err := l.RunOnMgmt(ctx, "ipmitool", "-I", "lanplus", "-H", BMCAddr(0).String(), "-U", BMCUser, "-P", BMCPassword, "-C", "3", "sel", "list")
 	if !strings.Contains(string(out), "OEM record ea | 41") {
 		t.Errorf("ipmitool lists no claim: %v: %s", err, out)
 	}

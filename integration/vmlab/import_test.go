@@ -39,7 +39,7 @@ func TestImportedGroup(t *testing.T) {
 		}
 		return string(b)
 	}
-	if d := cmp.Diff(read("played", file(false)), read("imported", r.ClusterFile())); d != "" {
+	if d := cmp.Diff(read("played", clusterConfig(false)), read("imported", r.ClusterFile())); d != "" {
 		t.Errorf("the machines run another group than the imported one (-played +imported):\n%s", d)
 	}
 }

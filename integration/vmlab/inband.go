@@ -19,11 +19,11 @@ func (m *Machine) inBandArgs() []string {
 		"-device", "ipmi-bmc-extern,id=bmc,chardev=kcs", "-device", "isa-ipmi-kcs,bmc=bmc"}
 }
 
-// joinBMC joins that interface to the BMC whenever the machine has power, until the BMC is gone.
-func (m *Machine) joinBMC(at *place, gone <-chan struct{}) {
+// proxyKCS joins that interface to the BMC whenever the machine has power, until the BMC is gone.
+func (m *Machine) proxyKCS(host *netHost, exited <-chan struct{}) {
 	for {
 		select {
-		case <-gone:
+		case <-exited:
 			return
 		case <-time.After(50 * time.Millisecond):
 		}
@@ -32,7 +32,7 @@ func (m *Machine) joinBMC(at *place, gone <-chan struct{}) {
 			continue
 		}
 		var bmc net.Conn
-		if at.do(func() (err error) { bmc, err = net.Dial("tcp4", "127.0.0.1:"+inBandPort); return err }) == nil {
+		if host.runInNamespace(func() (err error) { bmc, err = net.Dial("tcp4", "127.0.0.1:"+inBandPort); return err }) == nil {
 			go func() { _, _ = io.Copy(bmc, machine); bmc.Close() }()
 			_, _ = io.Copy(machine, bmc)
 		}

@@ -29,7 +29,7 @@ type Kernel struct {
 // FindKernel returns the kernel in the cache directory; where there is none, the newest that Debian's
 // package linux-image-amd64 names is fetched with apt-get download and unpacked, some 15 s.
 func FindKernel(ctx context.Context, cache string) (Kernel, error) {
-	if k, err := cached(cache); err == nil {
+	if k, err := cachedKernel(cache); err == nil {
 		return k, nil
 	}
 	for _, t := range []string{"apt-get", "apt-cache", "dpkg-deb", "xz"} {
@@ -39,13 +39,13 @@ func FindKernel(ctx context.Context, cache string) (Kernel, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
-	name, err := newestPackage(ctx)
+	name, err := newestKernelPackage(ctx)
 	if err != nil && os.Geteuid() == 0 {
 		// A fresh machine has no list of packages yet.
-		if out, failed := exec.CommandContext(ctx, "apt-get", "update", "-q").CombinedOutput(); failed != nil {
-			return Kernel{}, fmt.Errorf("%w; apt-get update: %w: %s", err, failed, lastLine(out))
+		if out, updateErr := exec.CommandContext(ctx, "apt-get", "update", "-q").CombinedOutput(); updateErr != nil {
+			return Kernel{}, fmt.Errorf("%w; apt-get update: %w: %s", err, updateErr, lastLine(out))
 		}
-		name, err = newestPackage(ctx)
+		name, err = newestKernelPackage(ctx)
 	}
 	if err != nil {
 		return Kernel{}, err
@@ -78,11 +78,11 @@ func FindKernel(ctx context.Context, cache string) (Kernel, error) {
 	if err := os.Rename(tree, filepath.Join(cache, name)); err != nil && !errors.Is(err, os.ErrExist) {
 		return Kernel{}, err
 	}
-	return cached(cache)
+	return cachedKernel(cache)
 }
 
-// newestPackage names the package that linux-image-amd64 stands for.
-func newestPackage(ctx context.Context) (string, error) {
+// newestKernelPackage names the package that linux-image-amd64 stands for.
+func newestKernelPackage(ctx context.Context) (string, error) {
 	out, err := exec.CommandContext(ctx, "apt-cache", "depends", "linux-image-amd64").Output()
 	if err != nil {
 		return "", fmt.Errorf("%w: apt-cache depends linux-image-amd64: %w", ErrUnavailable, err)
@@ -94,8 +94,8 @@ func newestPackage(ctx context.Context) (string, error) {
 	return name, nil
 }
 
-// cached returns the newest whole kernel in the cache.
-func cached(cache string) (Kernel, error) {
+// cachedKernel returns the newest whole kernel in the cache.
+func cachedKernel(cache string) (Kernel, error) {
 	images, _ := filepath.Glob(filepath.Join(cache, "linux-image-*", "vmlinux"))
 	slices.Sort(images)
 	for _, image := range slices.Backward(images) {
@@ -118,7 +118,7 @@ func unpackImage(ctx context.Context, tree string) error {
 	if err != nil {
 		return err
 	}
-	payload, err := payloadOf(b)
+	payload, err := bzImagePayload(b)
 	if err != nil {
 		return fmt.Errorf("%s: %w", found[0], err)
 	}
@@ -130,15 +130,15 @@ func unpackImage(ctx context.Context, tree string) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, "xz", "-dc", "--single-stream")
-	var talk bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(payload), out, &talk
+	var stderr bytes.Buffer
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(payload), out, &stderr
 	if err := errors.Join(cmd.Run(), out.Close()); err != nil {
-		return fmt.Errorf("unpack %s: %w: %s", found[0], err, lastLine(talk.Bytes()))
+		return fmt.Errorf("unpack %s: %w: %s", found[0], err, lastLine(stderr.Bytes()))
 	}
 	return nil
 }
 
-func payloadOf(b []byte) ([]byte, error) {
+func bzImagePayload(b []byte) ([]byte, error) {
 	if len(b) < 0x250 || string(b[0x202:0x206]) != "HdrS" {
 		return nil, errors.New("the file is not a Linux bzImage")
 	}
@@ -155,13 +155,13 @@ func payloadOf(b []byte) ([]byte, error) {
 	return b[from : from+n-4], nil
 }
 
-// load lists the modules that a machine needs, in the order of loading: each after those that its
+// resolveModules lists the modules that a machine needs, in the order of loading: each after those that its
 // "depends=" names (modinfo(8); an unpacked tree has no modules.dep).
-func (k Kernel) load(names []string) ([]string, error) {
-	where := map[string]string{}
+func (k Kernel) resolveModules(names []string) ([]string, error) {
+	paths := map[string]string{}
 	err := filepath.WalkDir(k.Modules, func(path string, d os.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(path, ".ko") {
-			where[strings.ReplaceAll(strings.TrimSuffix(filepath.Base(path), ".ko"), "-", "_")] = path
+			paths[strings.ReplaceAll(strings.TrimSuffix(filepath.Base(path), ".ko"), "-", "_")] = path
 		}
 		return err
 	})
@@ -171,7 +171,7 @@ func (k Kernel) load(names []string) ([]string, error) {
 	var order []string
 	var visit func(name string, depth int) error
 	visit = func(name string, depth int) error {
-		path := where[strings.ReplaceAll(name, "-", "_")]
+		path := paths[strings.ReplaceAll(name, "-", "_")]
 		if path == "" || depth > 16 {
 			return fmt.Errorf("kernel %s has no module %s", k.Version, name)
 		}

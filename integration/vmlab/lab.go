@@ -29,7 +29,7 @@ const (
 	Mgmt      = "mgmt0" // 10.20.30.0/24, with the BMCs at .101 and up
 )
 
-var nets = []string{Public, Heartbeat, Mgmt}
+var networks = []string{Public, Heartbeat, Mgmt}
 
 // SpareDisk is the empty disk of a machine that has no Distro.
 const SpareDisk = "/dev/vdc"
@@ -61,7 +61,7 @@ func UUID(i int) string { return fmt.Sprintf("5f3c1a2e-7b40-4c55-9d10-0000000000
 
 // MAC is the address of a NIC of the i-th machine.
 func MAC(i int, net string) string {
-	for n, name := range nets {
+	for n, name := range networks {
 		if name == net {
 			return fmt.Sprintf("52:54:00:60:%02x:%02x", i+1, n)
 		}
@@ -91,32 +91,32 @@ type Lab struct {
 	Machines []*Machine
 	Dir      string
 
-	kernel    Kernel
-	initramfs string
-	modules   string
-	shared    string
-	root      string // the image of the Distro, "" for none
-	spare     bool
-	inBand    bool
-	domain    string
-	self      string
-	khz       uint64 // of the time stamp counter, 0: unknown
-	pace      time.Duration
-	log       *slog.Logger
-	rec       *check.Recorder
-	names     *places
-	admin     *place // made when it is first needed
-	stop      context.CancelFunc
-	wg        sync.WaitGroup
-	mu        sync.Mutex
-	cut       map[string]string // machine-net -> direction
+	kernel        Kernel
+	initramfs     string
+	modules       string
+	sharedDisk    string
+	rootImage     string // the image of the Distro, "" for none
+	spare         bool
+	inBand        bool
+	domain        string
+	executable    string
+	tscRateKHz    uint64 // of the time stamp counter, 0: unknown
+	bestBenchmark time.Duration
+	log           *slog.Logger
+	rec           *check.Recorder
+	network       *virtualNetwork
+	adminHost     *netHost // made when it is first needed
+	stop          context.CancelFunc
+	wg            sync.WaitGroup
+	mu            sync.Mutex
+	cuts          map[string]string // machine-net -> direction
 }
 
-// modules of every machine: what QEMU gives it, its disks, its watchdogs.
-var modules = []string{"virtio_pci", "virtio_net", "virtio_blk", "virtio_console", "virtio_rng", "crc32c_generic", "ext4", "softdog", "button"}
+// baseModules of every machine: what QEMU gives it, its disks, its watchdogs.
+var baseModules = []string{"virtio_pci", "virtio_net", "virtio_blk", "virtio_console", "virtio_rng", "crc32c_generic", "ext4", "softdog", "button"}
 
-// unloaded lies in every machine and is not loaded: the driver of the watchdog that QEMU gives each machine.
-var unloaded = []string{"i6300esb"}
+// optionalModules lies in every machine and is not loaded: the driver of the watchdog that QEMU gives each machine.
+var optionalModules = []string{"i6300esb"}
 
 // Start lays the cables and gives every machine power. The calling process must live Inside.
 func Start(ctx context.Context, o Options) (_ *Lab, err error) {
@@ -136,34 +136,34 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 		return nil, err
 	}
 	l := &Lab{
-		Dir:       o.Dir,
-		spare:     o.Spare,
-		inBand:    o.InBand,
-		domain:    o.Domain,
-		kernel:    o.Kernel,
-		self:      self,
-		log:       o.Logger,
-		shared:    filepath.Join(o.Dir, "shared"),
-		initramfs: filepath.Join(o.Dir, "initramfs"),
-		cut:       map[string]string{},
-		khz:       tscKHz(),
+		Dir:        o.Dir,
+		spare:      o.Spare,
+		inBand:     o.InBand,
+		domain:     o.Domain,
+		kernel:     o.Kernel,
+		executable: self,
+		log:        o.Logger,
+		sharedDisk: filepath.Join(o.Dir, "shared"),
+		initramfs:  filepath.Join(o.Dir, "initramfs"),
+		cuts:       map[string]string{},
+		tscRateKHz: tscKHz(),
 	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, l.Close())
 		}
 	}()
-	if err := l.prepare(ctx, o); err != nil {
+	if err := l.prepareShared(ctx, o); err != nil {
 		return nil, err
 	}
 	for i, n := range o.Names {
 		m := &Machine{Name: n, Index: i, lab: l, dir: filepath.Join(o.Dir, n), log: o.Logger.With("machine", n)}
-		if err := l.install(ctx, m); err != nil {
+		if err := l.installMachine(ctx, m); err != nil {
 			return nil, fmt.Errorf("make %s: %w", n, err)
 		}
 		l.Machines = append(l.Machines, m)
 	}
-	if err := l.observe(o.VIP); err != nil {
+	if err := l.startObservers(o.VIP); err != nil {
 		return nil, err
 	}
 	for _, m := range l.Machines {
@@ -174,8 +174,8 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 	return l, nil
 }
 
-// prepare makes what the machines share: their root, the shared disk, the switch.
-func (l *Lab) prepare(ctx context.Context, o Options) error {
+// prepareShared makes what the machines share: their root, the shared disk, the switch.
+func (l *Lab) prepareShared(ctx context.Context, o Options) error {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return err
 	}
@@ -186,11 +186,11 @@ func (l *Lab) prepare(ctx context.Context, o Options) error {
 	if o.InBand {
 		o.Modules = slices.Concat(o.Modules, inBandModules)
 	}
-	paths, err := o.Kernel.load(slices.Concat(modules, o.Modules))
+	paths, err := o.Kernel.resolveModules(slices.Concat(baseModules, o.Modules))
 	if err != nil {
 		return err
 	}
-	more, err := o.Kernel.load(unloaded)
+	optional, err := o.Kernel.resolveModules(optionalModules)
 	if err != nil {
 		return err
 	}
@@ -203,23 +203,23 @@ func (l *Lab) prepare(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	if err := writeInitramfs(l.initramfs, o.Guest, o.Picket, busybox, union(paths, more), o.Files); err != nil {
+	if err := writeInitramfs(l.initramfs, o.Guest, o.Picket, busybox, union(paths, optional), o.Files); err != nil {
 		return err
 	}
 	empty := filepath.Join(o.Dir, "empty")
 	if err := errors.Join(os.MkdirAll(empty, 0o755), os.WriteFile(filepath.Join(empty, proto.RecordFile), nil, 0o644)); err != nil {
 		return err
 	}
-	if err := makeDisk(ctx, l.shared, 64<<20, "shared", "-d", empty); err != nil {
+	if err := makeDisk(ctx, l.sharedDisk, 64<<20, "shared", "-d", empty); err != nil {
 		return err
 	}
 	if o.Distro != nil {
-		l.root = filepath.Join(o.Dir, "root")
-		if err := makeDisk(ctx, l.root, 384<<20, "root", "-d", o.Distro.Tree); err != nil {
+		l.rootImage = filepath.Join(o.Dir, "root")
+		if err := makeDisk(ctx, l.rootImage, 384<<20, "root", "-d", o.Distro.Tree); err != nil {
 			return err
 		}
 	}
-	l.names, err = newPlaces(l.log)
+	l.network, err = newVirtualNetwork(l.log)
 	return err
 }
 
@@ -234,7 +234,7 @@ func union(a, b []string) []string {
 }
 
 // makeDisk makes a raw disk with ext4 on it.
-func makeDisk(ctx context.Context, path string, size int64, label string, more ...string) error {
+func makeDisk(ctx context.Context, path string, size int64, label string, mkfsArgs ...string) error {
 	f, err := os.Create(path)
 	if err == nil {
 		err = errors.Join(f.Truncate(size), f.Close())
@@ -242,14 +242,14 @@ func makeDisk(ctx context.Context, path string, size int64, label string, more .
 	if err != nil {
 		return fmt.Errorf("make the disk %s: %w", label, err)
 	}
-	if out, err := exec.CommandContext(ctx, "mkfs.ext4", append(more, "-q", "-F", "-L", label, "-E", "lazy_itable_init=0", path)...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "mkfs.ext4", append(mkfsArgs, "-q", "-F", "-L", label, "-E", "lazy_itable_init=0", path)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("make the disk %s: %w: %s", label, err, lastLine(out))
 	}
 	return nil
 }
 
-// install gives a machine its disk, its cables and its BMC.
-func (l *Lab) install(ctx context.Context, m *Machine) error {
+// installMachine gives a machine its disk, its cables and its BMC.
+func (l *Lab) installMachine(ctx context.Context, m *Machine) error {
 	if err := os.MkdirAll(m.dir, 0o700); err != nil {
 		return err
 	}
@@ -262,27 +262,27 @@ func (l *Lab) install(ctx context.Context, m *Machine) error {
 			return err
 		}
 	}
-	for _, n := range nets {
-		if err := l.names.tap(tap(m.Name, n), bridge(n)); err != nil {
+	for _, n := range networks {
+		if err := l.network.addTap(tapName(m.Name, n), bridgeName(n)); err != nil {
 			return err
 		}
 	}
 	if err := m.serveChassis(); err != nil {
 		return err
 	}
-	return m.plugBMC()
+	return m.startBMC()
 }
 
-// plugBMC starts the machine's BMC in a namespace of its own, so that a pulled cord leaves nothing there
+// startBMC starts the machine's BMC in a namespace of its own, so that a pulled cord leaves nothing there
 // that could answer.
-func (m *Machine) plugBMC() error {
-	place, err := m.lab.names.add(m.Name+"-bmc", bridge(Mgmt), BMCAddr(m.Index).String())
+func (m *Machine) startBMC() error {
+	host, err := m.lab.network.addHost(m.Name+"-bmc", bridgeName(Mgmt), BMCAddr(m.Index).String())
 	if err != nil {
 		return err
 	}
 	// The same at each start, or machines would go on sending to the one before.
 	mac := fmt.Sprintf("52:54:00:60:%02x:ff", m.Index+1)
-	if err := place.do(func() error { return m.lab.names.ip("link set eth0 address " + mac) }); err != nil {
+	if err := host.runInNamespace(func() error { return m.lab.network.runIP("link set eth0 address " + mac) }); err != nil {
 		return err
 	}
 	guid := strings.ReplaceAll(UUID(m.Index), "-", "")
@@ -316,102 +316,102 @@ user 2 true "%s" "%s" admin 10 md5
 	defer out.Close()
 	cmd := exec.Command("ipmi_sim", "-n", "-c", bmc+".conf", "-f", bmc+".emu", "-s", bmc+".state")
 	cmd.Stdout, cmd.Stderr = out, out
-	if err := place.do(cmd.Start); err != nil {
+	if err := host.runInNamespace(cmd.Start); err != nil {
 		return fmt.Errorf("start the BMC of %s: %w", m.Name, err)
 	}
 	m.mu.Lock()
 	m.bmc = cmd
 	m.mu.Unlock()
-	gone := make(chan struct{})
-	go func() { _ = cmd.Wait(); close(gone) }()
+	exited := make(chan struct{})
+	go func() { _ = cmd.Wait(); close(exited) }()
 	if m.lab.inBand {
-		go m.joinBMC(place, gone)
+		go m.proxyKCS(host, exited)
 	}
 	return nil
 }
 
-// PullBMC takes the power from the machine's BMC alone: it does not answer any more.
-func (m *Machine) PullBMC() {
+// UnplugBMC takes the power from the machine's BMC alone: it does not answer any more.
+func (m *Machine) UnplugBMC() {
 	m.mu.Lock()
 	bmc := m.bmc
 	m.bmc = nil
 	m.mu.Unlock()
 	if bmc != nil {
 		_ = bmc.Process.Kill()
-		m.lab.names.remove(m.Name + "-bmc")
+		m.lab.network.removeHost(m.Name + "-bmc")
 	}
 }
 
-// PlugBMC undoes PullBMC.
+// PlugBMC undoes UnplugBMC.
 func (m *Machine) PlugBMC() error {
 	m.mu.Lock()
-	dark := m.bmc == nil
+	unplugged := m.bmc == nil
 	m.mu.Unlock()
-	if !dark {
+	if !unplugged {
 		return nil
 	}
-	return m.plugBMC()
+	return m.startBMC()
 }
 
-// PullCord takes the power from the machine and its BMC in one moment: nothing answers any more.
-func (m *Machine) PullCord() error {
-	m.PullBMC()
-	m.lab.power(m.Name, "cord")
+// UnplugPower takes the power from the machine and its BMC in one moment: nothing answers any more.
+func (m *Machine) UnplugPower() error {
+	m.UnplugBMC()
+	m.lab.recordPowerAction(m.Name, "cord")
 	return m.PowerOff()
 }
 
-// PlugCord gives machine and BMC power again.
-func (m *Machine) PlugCord() error {
+// PlugPower gives machine and BMC power again.
+func (m *Machine) PlugPower() error {
 	if err := m.PlugBMC(); err != nil {
 		return err
 	}
 	return m.PowerOn()
 }
 
-// OnMgmt runs a program of this computer on a host of the management network.
-func (l *Lab) OnMgmt(ctx context.Context, argv ...string) ([]byte, error) {
+// RunOnMgmt runs a program of this computer on a host of the management network.
+func (l *Lab) RunOnMgmt(ctx context.Context, argv ...string) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.admin == nil {
+	if l.adminHost == nil {
 		var err error
-		if l.admin, err = l.names.add("admin", bridge(Mgmt), "10.20.30.250"); err != nil {
+		if l.adminHost, err = l.network.addHost("admin", bridgeName(Mgmt), "10.20.30.250"); err != nil {
 			return nil, err
 		}
 	}
 	var out []byte
-	err := l.admin.do(func() (err error) {
+	err := l.adminHost.runInNamespace(func() (err error) {
 		out, err = exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
 		return err
 	})
 	return out, err
 }
 
-// power writes down what happened to a machine's power, for the checker.
-func (l *Lab) power(machine, what string) {
+// recordPowerAction writes down what happened to a machine's power, for the checker.
+func (l *Lab) recordPowerAction(machine, what string) {
 	l.rec.Add(check.Record{Stream: check.StreamBMC, Kind: what, Node: machine, Text: what})
 }
 
-// observe lets a client and an ARP prober, each on a host of its own, watch the service address.
-func (l *Lab) observe(vip netip.Addr) error {
+// startObservers lets a client and an ARP prober, each on a host of its own, watch the service address.
+func (l *Lab) startObservers(vip netip.Addr) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	l.stop = cancel
 	if !vip.IsValid() {
 		return nil
 	}
-	client, err := l.names.add("client", bridge(Public), clientAddr)
+	client, err := l.network.addHost("client", bridgeName(Public), clientAddr)
 	if err != nil {
 		return err
 	}
-	observer, err := l.names.add("observer", bridge(Public), observerAddr)
+	observer, err := l.network.addHost("observer", bridgeName(Public), observerAddr)
 	if err != nil {
 		return err
 	}
 	var echo *check.EchoProber
-	if err := client.do(func() (err error) { echo, err = check.NewEchoProber(vip, 1, l.rec); return err }); err != nil {
+	if err := client.runInNamespace(func() (err error) { echo, err = check.NewEchoProber(vip, 1, l.rec); return err }); err != nil {
 		return err
 	}
 	var arp *check.NeighbourProber
-	err = observer.do(func() (err error) {
+	err = observer.runInNamespace(func() (err error) {
 		arp, err = check.NewNeighbourProber("eth0", netip.MustParseAddr(observerAddr), vip, l.rec)
 		return err
 	})
@@ -427,16 +427,16 @@ func (l *Lab) observe(vip netip.Addr) error {
 			}
 		}()
 	}
-	run("client", func() error { return echo.Run(ctx, echoEvery) })
-	run("arp", func() error { return arp.Run(ctx, arpEvery) })
+	run("client", func() error { return echo.Run(ctx, echoInterval) })
+	run("arp", func() error { return arp.Run(ctx, arpInterval) })
 	for _, m := range l.Machines {
-		run(m.Name, func() error { l.watch(ctx, m, vip.String()); return nil })
+		run(m.Name, func() error { l.watchMachine(ctx, m, vip.String()); return nil })
 	}
 	return nil
 }
 
-// Seen returns what the observers have written down so far.
-func (l *Lab) Seen() (check.History, error) {
+// History returns what the observers have written down so far.
+func (l *Lab) History() (check.History, error) {
 	if err := l.rec.Flush(); err != nil {
 		return check.History{}, err
 	}
@@ -462,33 +462,33 @@ const (
 
 // Cut drops what crosses one cable, in the switch: the machine keeps its carrier and cannot heal it.
 func (l *Lab) Cut(machine, net, direction string) error {
-	return l.cable(machine, net, direction)
+	return l.setCut(machine, net, direction)
 }
 
 // Heal undoes Cut.
-func (l *Lab) Heal(machine, net string) error { return l.cable(machine, net, "") }
+func (l *Lab) Heal(machine, net string) error { return l.setCut(machine, net, "") }
 
-func (l *Lab) cable(machine, net, direction string) error {
+func (l *Lab) setCut(machine, net, direction string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cut[tap(machine, net)] = direction
-	var mute, deaf []string
-	for t, d := range l.cut {
+	l.cuts[tapName(machine, net)] = direction
+	var dropFrom, dropTo []string
+	for t, d := range l.cuts {
 		if d == Both || d == Out {
-			mute = append(mute, t)
+			dropFrom = append(dropFrom, t)
 		}
 		if d == Both || d == In {
-			deaf = append(deaf, t)
+			dropTo = append(dropTo, t)
 		}
 	}
-	return l.names.cuts(mute, deaf)
+	return l.network.setDroppedPorts(dropFrom, dropTo)
 }
 
 // Close takes everything down.
 func (l *Lab) Close() error {
 	var errs []error
 	for _, m := range l.Machines {
-		errs = append(errs, m.PullCord())
+		errs = append(errs, m.UnplugPower())
 	}
 	if l.stop != nil {
 		l.stop()
@@ -497,8 +497,8 @@ func (l *Lab) Close() error {
 	if l.rec != nil {
 		errs = append(errs, l.rec.Close())
 	}
-	if l.names != nil {
-		errs = append(errs, l.names.close())
+	if l.network != nil {
+		errs = append(errs, l.network.close())
 	}
 	return errors.Join(errs...)
 }

@@ -19,8 +19,8 @@ import (
 
 const vip = "192.168.60.200"
 
-// shared is set once by TestMain.
-var shared struct {
+// fixtures is set once by TestMain.
+var fixtures struct {
 	kernel        Kernel
 	guest, picket string
 	distro        Distro
@@ -36,12 +36,12 @@ var shared struct {
 	why           error // why there are no machines here
 }
 
-func TestMain(m *testing.M) { os.Exit(run(m)) }
+func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 
-// wantedSuite names the suite of Debian whose systemd is taken, such as bookworm; the newest unless given.
-const wantedSuite = "PICKET_VM_SUITE"
+// suiteEnv names the suite of Debian whose systemd is taken, such as bookworm; the newest unless given.
+const suiteEnv = "PICKET_VM_SUITE"
 
-func run(m *testing.M) int {
+func runTests(m *testing.M) int {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()
@@ -50,13 +50,13 @@ func run(m *testing.M) int {
 	if os.Getenv(insideEnv) == "" {
 		// The kernel is fetched over this machine's network, which the lab does not see.
 		_, _ = FindKernel(context.Background(), cache)
-		_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite))
-		for _, packages := range [][]string{agentPackages, diskPackages, drbdPackages, filerPackages} {
-			_, _ = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), packages...)
+		_, _ = FindDistro(context.Background(), cache, os.Getenv(suiteEnv))
+		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages} {
+			_, _ = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), packages...)
 		}
 	}
-	if err := Inside(); err != nil {
-		shared.why = err
+	if err := EnterNamespaces(); err != nil {
+		fixtures.why = err
 		return m.Run()
 	}
 	dir, err := os.MkdirTemp("", "picket-vmlab-")
@@ -65,23 +65,23 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	if shared.kernel, shared.why = FindKernel(context.Background(), cache); shared.why == nil {
-		shared.why = build(dir)
+	if fixtures.kernel, fixtures.why = FindKernel(context.Background(), cache); fixtures.why == nil {
+		fixtures.why = buildBinaries(dir)
 	}
-	shared.distro, shared.noDistro = FindDistro(context.Background(), cache, os.Getenv(wantedSuite))
-	shared.agents, shared.noAgents = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), agentPackages...)
-	shared.disks, shared.noDisks = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), diskPackages...)
-	shared.drbd, shared.noDRBD = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), drbdPackages...)
-	shared.filers, shared.noFilers = FindDistro(context.Background(), cache, os.Getenv(wantedSuite), filerPackages...)
-	if shared.why != nil && !errors.Is(shared.why, ErrUnavailable) {
-		fmt.Fprintln(os.Stderr, shared.why)
+	fixtures.distro, fixtures.noDistro = FindDistro(context.Background(), cache, os.Getenv(suiteEnv))
+	fixtures.agents, fixtures.noAgents = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), agentPackages...)
+	fixtures.disks, fixtures.noDisks = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), iscsiPackages...)
+	fixtures.drbd, fixtures.noDRBD = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), drbdPackages...)
+	fixtures.filers, fixtures.noFilers = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), fileServerPackages...)
+	if fixtures.why != nil && !errors.Is(fixtures.why, ErrUnavailable) {
+		fmt.Fprintln(os.Stderr, fixtures.why)
 		return 1
 	}
 	return m.Run()
 }
 
-// build makes the two programs that the machines run, afresh.
-func build(dir string) error {
+// buildBinaries makes the two programs that the machines run, afresh.
+func buildBinaries(dir string) error {
 	for name, pkg := range map[string]string{"guest": "./guest", "picket": "../../cmd/picket"} {
 		cmd := exec.Command("go", "build", "-o", filepath.Join(dir, name), pkg)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -89,26 +89,26 @@ func build(dir string) error {
 			return fmt.Errorf("build %s: %w: %s", name, err, out)
 		}
 	}
-	shared.guest, shared.picket = filepath.Join(dir, "guest"), filepath.Join(dir, "picket")
+	fixtures.guest, fixtures.picket = filepath.Join(dir, "guest"), filepath.Join(dir, "picket")
 	return nil
 }
 
-func start(t *testing.T, ctx context.Context) *Lab {
+func startLab(t *testing.T, ctx context.Context) *Lab {
 	t.Helper()
-	return startWith(t, ctx, func(*Options) {})
+	return startLabWith(t, ctx, func(*Options) {})
 }
 
-// startWith starts a lab whose options are changed first.
-func startWith(t *testing.T, ctx context.Context, change func(*Options)) *Lab {
+// startLabWith starts a lab whose options are changed first.
+func startLabWith(t *testing.T, ctx context.Context, change func(*Options)) *Lab {
 	t.Helper()
-	if shared.why != nil {
-		t.Skip(shared.why)
+	if fixtures.why != nil {
+		t.Skip(fixtures.why)
 	}
 	o := Options{
 		Dir:    t.TempDir(),
-		Picket: shared.picket,
-		Guest:  shared.guest,
-		Kernel: shared.kernel,
+		Picket: fixtures.picket,
+		Guest:  fixtures.guest,
+		Kernel: fixtures.kernel,
 		VIP:    netip.MustParseAddr(vip),
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 	}
@@ -136,8 +136,8 @@ func startWith(t *testing.T, ctx context.Context, change func(*Options)) *Lab {
 	return l
 }
 
-// must runs a program in a machine and returns what it wrote.
-func must(t testing.TB, ctx context.Context, m *Machine, argv ...string) string {
+// mustExec runs a program in a machine and returns what it wrote.
+func mustExec(t testing.TB, ctx context.Context, m *Machine, argv ...string) string {
 	t.Helper()
 	a, err := m.Exec(ctx, argv...)
 	if err != nil || a.Exit != 0 {
@@ -160,9 +160,9 @@ func atoi(t testing.TB, s string) int {
 func TestMachines(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	l := start(t, ctx)
+	l := startLab(t, ctx)
 	one, two := l.Machines[0], l.Machines[1]
-	if got := must(t, ctx, one, "cat", "/sys/class/dmi/id/product_uuid"); got != UUID(0) {
+	if got := mustExec(t, ctx, one, "cat", "/sys/class/dmi/id/product_uuid"); got != UUID(0) {
 		t.Errorf("node1 says it is %s, want %s", got, UUID(0))
 	}
 	ping := func(to string) bool {
@@ -173,9 +173,9 @@ func TestMachines(t *testing.T) {
 		}
 		return a.Exit == 0
 	}
-	await := func(what string, is func() bool) {
+	await := func(what string, cond func() bool) {
 		t.Helper()
-		for end := time.Now().Add(20 * time.Second); !is(); time.Sleep(50 * time.Millisecond) {
+		for end := time.Now().Add(20 * time.Second); !cond(); time.Sleep(50 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatal("not in 20 s: " + what)
 			}
@@ -193,9 +193,9 @@ func TestMachines(t *testing.T) {
 		t.Fatal(err)
 	}
 	await("the cable is whole again", func() bool { return ping(eth1) })
-	carrier := func() string { return must(t, ctx, one, "cat", "/sys/class/net/eth0/carrier") }
+	carrier := func() string { return mustExec(t, ctx, one, "cat", "/sys/class/net/eth0/carrier") }
 	for _, in := range []bool{false, true} {
-		if err := one.Plug(Public, in); err != nil {
+		if err := one.SetCarrier(Public, in); err != nil {
 			t.Fatal(err)
 		}
 		await("node1 sees its plug", func() bool {
@@ -203,15 +203,15 @@ func TestMachines(t *testing.T) {
 		})
 	}
 
-	must(t, ctx, one, "sh", "-c", "echo kept > /etc/picket/kept; sync")
-	must(t, ctx, one, "mount", "-t", "ext4", "/dev/vdb", "/webdata")
-	must(t, ctx, one, "sh", "-c", "echo seen > /webdata/seen; sync")
-	must(t, ctx, one, "umount", "/webdata")
-	must(t, ctx, two, "mount", "-t", "ext4", "/dev/vdb", "/webdata")
-	if got := must(t, ctx, two, "cat", "/webdata/seen"); got != "seen" {
+	mustExec(t, ctx, one, "sh", "-c", "echo kept > /etc/picket/kept; sync")
+	mustExec(t, ctx, one, "mount", "-t", "ext4", "/dev/vdb", "/webdata")
+	mustExec(t, ctx, one, "sh", "-c", "echo seen > /webdata/seen; sync")
+	mustExec(t, ctx, one, "umount", "/webdata")
+	mustExec(t, ctx, two, "mount", "-t", "ext4", "/dev/vdb", "/webdata")
+	if got := mustExec(t, ctx, two, "cat", "/webdata/seen"); got != "seen" {
 		t.Errorf("the shared disk holds %q", got)
 	}
-	old := one.Boot()
+	old := one.BootID()
 	if err := one.Reset(); err != nil {
 		t.Fatal(err)
 	}
@@ -219,18 +219,18 @@ func TestMachines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := must(t, ctx, one, "cat", "/etc/picket/kept"); got != "kept" {
+	if got := mustExec(t, ctx, one, "cat", "/etc/picket/kept"); got != "kept" {
 		t.Errorf("after the reset the machine's own disk holds %q", got)
 	}
 	ipmi := func(args ...string) (string, error) {
-		b, err := l.OnMgmt(ctx, append([]string{"ipmitool", "-I", "lanplus", "-H", BMCAddr(0).String(), "-U", BMCUser, "-P", BMCPassword, "-C", "3", "-N", "1", "-R", "1"}, args...)...)
+		b, err := l.RunOnMgmt(ctx, append([]string{"ipmitool", "-I", "lanplus", "-H", BMCAddr(0).String(), "-U", BMCUser, "-P", BMCPassword, "-C", "3", "-N", "1", "-R", "1"}, args...)...)
 		return strings.TrimSpace(string(b)), err
 	}
 	if out, err := ipmi("power", "off"); err != nil {
 		t.Fatal(err, out)
 	}
-	if out, err := ipmi("power", "status"); err != nil || out != "Chassis Power is off" || one.On() {
-		t.Errorf("%v: %q, and the machine is on: %t", err, out, one.On())
+	if out, err := ipmi("power", "status"); err != nil || out != "Chassis Power is off" || one.IsOn() {
+		t.Errorf("%v: %q, and the machine is on: %t", err, out, one.IsOn())
 	}
 	if out, err := ipmi("power", "on"); err != nil {
 		t.Fatal(err, out)
@@ -238,7 +238,7 @@ func TestMachines(t *testing.T) {
 	if _, err := one.AwaitBoot(ctx, boot); err != nil {
 		t.Fatal(err)
 	}
-	if err := one.PullCord(); err != nil {
+	if err := one.UnplugPower(); err != nil {
 		t.Fatal(err)
 	}
 	if out, err := ipmi("power", "status"); err == nil {

@@ -17,9 +17,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// nasFile is the cluster file of one machine with the file system of a server. No version is named: the machine's
+// nfsClientConfig is the cluster file of one machine with the file system of a server. No version is named: the machine's
 // kernel has but version 3, as the server does.
-const nasFile = `cluster: demo
+const nfsClientConfig = `cluster: demo
 timing: {profile: cautious}
 single_node: accepted
 nodes:
@@ -39,8 +39,8 @@ groups:
 func TestNFS(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	l := startWith(t, ctx, func(o *Options) { o.Names, o.Modules = []string{"node1"}, []string{"nfs", "nfsv3"} })
-	nas, err := l.names.add("nas", bridge(Public), "192.168.60.5")
+	l := startLabWith(t, ctx, func(o *Options) { o.Names, o.Modules = []string{"node1"}, []string{"nfs", "nfsv3"} })
+	nas, err := l.network.addHost("nas", bridgeName(Public), "192.168.60.5")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,28 +51,28 @@ func TestNFS(t *testing.T) {
 		}
 	}
 	var ln net.Listener
-	if err := nas.do(func() (err error) { ln, err = net.Listen("tcp", "192.168.60.5:2049"); return err }); err != nil {
+	if err := nas.runInNamespace(func() (err error) { ln, err = net.Listen("tcp", "192.168.60.5:2049"); return err }); err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
 	go func() { _ = nfs.Serve(ln, nfshelper.NewCachingHandler(nfshelper.NewNullAuthHandler(files), 1024)) }() // ends with the listener
 
 	m := l.Machines[0]
-	must(t, ctx, m, "touch", "/run/no-picket")
-	must(t, ctx, m, "picket", "init", "--name", "node1", "--cluster", "demo", "--link", "eth0="+Addr(0, Public).String(), "--no-start")
-	must(t, ctx, m, "sh", "-c", "sed -i 's/^realtime:.*/realtime: off/' /etc/picket/node.yaml && rm /run/no-picket")
-	applied(t, ctx, m, nasFile)
+	mustExec(t, ctx, m, "touch", "/run/no-picket")
+	mustExec(t, ctx, m, "picket", "init", "--name", "node1", "--cluster", "demo", "--link", "eth0="+Addr(0, Public).String(), "--no-start")
+	mustExec(t, ctx, m, "sh", "-c", "sed -i 's/^realtime:.*/realtime: off/' /etc/picket/node.yaml && rm /run/no-picket")
+	applyWhenLeader(t, ctx, m, nfsClientConfig)
 	state := func(want string) func(cluster.Status) bool {
 		return func(s cluster.Status) bool { return s.Group("web").State == want }
 	}
-	await(t, ctx, m, formLimit, "the group runs", state("running"))
-	if got := must(t, ctx, m, "cat", "/webdata/hello"); got != "from the server" {
+	awaitMachineStatus(t, ctx, m, formTimeout, "the group runs", state("running"))
+	if got := mustExec(t, ctx, m, "cat", "/webdata/hello"); got != "from the server" {
 		t.Errorf("the machine reads %q", got)
 	}
-	must(t, ctx, m, "sh", "-c", "echo something now | dd of=/webdata/answer conv=notrunc && sync && cd /webdata && (sleep 1000 > /dev/null 2>&1 &)")
-	must(t, ctx, m, "picket", "group", "stop", "web")
-	await(t, ctx, m, formLimit, "the group is stopped", state("stopped"))
-	if got := must(t, ctx, m, "cat", "/proc/mounts"); strings.Contains(got, "/webdata") {
+	mustExec(t, ctx, m, "sh", "-c", "echo something now | dd of=/webdata/answer conv=notrunc && sync && cd /webdata && (sleep 1000 > /dev/null 2>&1 &)")
+	mustExec(t, ctx, m, "picket", "group", "stop", "web")
+	awaitMachineStatus(t, ctx, m, formTimeout, "the group is stopped", state("stopped"))
+	if got := mustExec(t, ctx, m, "cat", "/proc/mounts"); strings.Contains(got, "/webdata") {
 		t.Errorf("it is still mounted:\n%s", got)
 	}
 	if b, err := util.ReadFile(files, "answer"); err != nil || !strings.HasPrefix(string(b), "something now\n") {
@@ -80,12 +80,12 @@ func TestNFS(t *testing.T) {
 	}
 }
 
-// applied waits until the machine leads its cluster and puts a cluster file in force.
-func applied(t *testing.T, ctx context.Context, m *Machine, file string) {
+// applyWhenLeader waits until the machine leads its cluster and puts a cluster file in force.
+func applyWhenLeader(t *testing.T, ctx context.Context, m *Machine, config string) {
 	t.Helper()
-	await(t, ctx, m, formLimit, "a leader", func(s cluster.Status) bool { return s.Leader == "node1" && s.Quorum.OK })
-	write(t, ctx, m, "/tmp/cluster.yaml", file, 0o600)
-	if a := picket(t, ctx, m, "apply", "/tmp/cluster.yaml"); a.Exit != 0 {
+	awaitMachineStatus(t, ctx, m, formTimeout, "a leader", func(s cluster.Status) bool { return s.Leader == "node1" && s.Quorum.OK })
+	writeGuestFile(t, ctx, m, "/tmp/cluster.yaml", config, 0o600)
+	if a := runPicket(t, ctx, m, "apply", "/tmp/cluster.yaml"); a.Exit != 0 {
 		t.Fatalf("picket apply: exit %d: %s%s", a.Exit, a.Out, a.Err)
 	}
 }

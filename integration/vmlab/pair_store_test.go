@@ -19,8 +19,8 @@ import (
 // storeHost is the third machine on the management network, which the nodes reach while their cables are cut.
 const storeHost = "10.20.30.13"
 
-// serveShare exports the shared disk with the kernel's NFS 4 server, and squashes root.
-const serveShare = `set -e
+// exportShareScript exports the shared disk with the kernel's NFS 4 server, and squashes root.
+const exportShareScript = `set -e
 mkdir -p /srv /var/lib/nfs/v4recovery
 mount -t ext4 ` + proto.SharedDisk + ` /srv
 mkdir -p /srv/votes; busybox chown 65534 /srv/votes; sync
@@ -33,8 +33,8 @@ echo nfs 2049/tcp > /etc/services
 exportfs -r; rpc.mountd -N 3; rpc.nfsd -N 3 4
 `
 
-// logIn gives a node the LUN, under the name that udev would give it. Without iscsid a session that broke stays so.
-const logIn = `set -e
+// iscsiLoginScript gives a node the LUN, under the name that udev would give it. Without iscsid a session that broke stays so.
+const iscsiLoginScript = `set -e
 mkdir -p /etc/iscsi /run/lock/iscsi /var/lib/iscsi
 echo InitiatorName=` + iqn + `$(uname -n) > /etc/iscsi/initiatorname.iscsi; touch /etc/iscsi/iscsid.conf
 iscsid -f > /dev/console 2>&1 &
@@ -44,112 +44,112 @@ until test -b ` + proto.ServedDisk + `; do sleep 0.1; done
 mkdir -p /dev/disk/by-id; busybox ln -s ` + proto.ServedDisk + ` /dev/disk/by-id/wwn-lab
 `
 
-// store is a place for the third vote. Its scripts run after each boot: serve on the third machine, attach on a node.
-type store struct {
+// witnessStore is a place for the third vote. Its scripts run after each boot: serve on the third machine, attach on a node.
+type witnessStore struct {
 	address, serve, attach string
 	distro                 Distro
 	programs, modules      []string
 }
 
 func TestTwoMachinesAndAShare(t *testing.T) {
-	if why := cmp.Or(shared.why, shared.noFilers); why != nil {
+	if why := cmp.Or(fixtures.why, fixtures.noFilers); why != nil {
 		t.Skip(why)
 	}
-	store{address: "nfs:" + storeHost + ":/votes", serve: serveShare, distro: shared.filers,
-		programs: []string{"exportfs", "rpc.mountd", "rpc.nfsd"}, modules: []string{"nfsd", "nfsv4"}}.play(t)
+	witnessStore{address: "nfs:" + storeHost + ":/votes", serve: exportShareScript, distro: fixtures.filers,
+		programs: []string{"exportfs", "rpc.mountd", "rpc.nfsd"}, modules: []string{"nfsd", "nfsv4"}}.runScenarios(t)
 }
 
 func TestTwoMachinesAndALUN(t *testing.T) {
-	if why := cmp.Or(shared.why, shared.noDisks); why != nil {
+	if why := cmp.Or(fixtures.why, fixtures.noDisks); why != nil {
 		t.Skip(why)
 	}
 	const blank = "test -e /var/log/blank || { dd if=/dev/zero of=" + proto.SharedDisk + " bs=1M count=64; touch /var/log/blank; sync; }\n"
-	store{address: "disk:/dev/disk/by-id/wwn-lab", serve: blank + serveDisk, attach: logIn, distro: shared.disks,
-		programs: []string{"iscsid", "iscsiadm"}, modules: []string{"sd_mod", "iscsi_tcp", "configfs", "target_core_iblock", "iscsi_target_mod"}}.play(t)
+	witnessStore{address: "disk:/dev/disk/by-id/wwn-lab", serve: blank + iscsiTargetScript, attach: iscsiLoginScript, distro: fixtures.disks,
+		programs: []string{"iscsid", "iscsiadm"}, modules: []string{"sd_mod", "iscsi_tcp", "configfs", "target_core_iblock", "iscsi_target_mod"}}.runScenarios(t)
 }
 
-// play has two kernels meet at a store in a third. Each story begins and ends with a free vote.
-func (x store) play(t *testing.T) {
+// runScenarios has two kernels meet at a store in a third. Each story begins and ends with a free vote.
+func (x witnessStore) runScenarios(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
-	l := startWith(t, ctx, func(o *Options) {
+	l := startLabWith(t, ctx, func(o *Options) {
 		o.Names, o.Modules, o.Files = []string{"node1", "node2", "filer"}, x.modules, map[string]string{}
 		for _, p := range x.programs {
-			files, err := x.distro.Program("usr/sbin/" + p)
+			files, err := x.distro.ProgramFiles("usr/sbin/" + p)
 			if err != nil {
 				t.Fatal(err)
 			}
 			maps.Copy(o.Files, files)
 		}
 	})
-	s, nodes, filer := &mirror{T: t, stage: &stage{ctx: ctx, l: l}}, l.Machines[:2], l.Machines[2]
-	defer s.explain()
-	boot := func(s *mirror, m *Machine) {
-		s.plugIn(m)
-		must(s, ctx, m, "sh", "-c", map[bool]string{true: x.serve, false: x.attach}[m == filer], "sh", storeHost)
+	s, nodes, filer := &pairTest{T: t, testCluster: &testCluster{ctx: ctx, l: l}}, l.Machines[:2], l.Machines[2]
+	defer s.logOnFailure()
+	boot := func(s *pairTest, m *Machine) {
+		s.powerUp(m)
+		mustExec(s, ctx, m, "sh", "-c", map[bool]string{true: x.serve, false: x.attach}[m == filer], "sh", storeHost)
 	}
 	for _, m := range slices.Backward(l.Machines) {
 		boot(s, m)
 	}
 	s.formPair()
-	s.apply(pairFile + "groups:\n  db:\n    nodes: [node1, node2]\n    resources:\n      - ip: " + vip + "/24\n        interface: eth0\n")
-	s.until("the store is accepted", func() bool {
-		a := picket(s, ctx, nodes[0], "witness", "use", x.address)
+	s.applyConfig(pairConfig + "groups:\n  db:\n    nodes: [node1, node2]\n    resources:\n      - ip: " + vip + "/24\n        interface: eth0\n")
+	s.waitUntil("the store is accepted", func() bool {
+		a := runPicket(s, ctx, nodes[0], "witness", "use", x.address)
 		if s.Logf("%s%s", a.Out, a.Err); a.Exit != 0 && !matches(a.Err, `grace\s+period`) {
 			s.Fatal("refused, and not for a filer that has just started")
 		}
 		return a.Exit == 0
 	})
-	together := func(s *mirror) (owner, standby *Machine) {
+	waitForFreeVote := func(s *pairTest) (owner, standby *Machine) {
 		for _, m := range nodes {
-			s.until(m.Name+" knows of a free vote at "+x.address, func() bool {
-				st := status(s, ctx, m)
+			s.waitUntil(m.Name+" knows of a free vote at "+x.address, func() bool {
+				st := machineStatus(s, ctx, m)
 				owner = l.Machine(st.Group("db").Owner)
 				return st.IsCurrent() && st.State == "ok" && st.Witness.Holder == "" && st.Witness.Place == x.address && st.Group("db").State == "running"
 			})
 		}
 		return owner, nodes[1-owner.Index]
 	}
-	for _, story := range []struct {
+	for _, sc := range []struct {
 		name  string
 		stays bool // the address is not touched, and nobody loses power
-		play  func(s *mirror, owner, standby *Machine)
+		play  func(s *pairTest, owner, standby *Machine)
 	}{
-		{"store-is-away", true, func(s *mirror, owner, _ *Machine) {
+		{"store-is-away", true, func(s *pairTest, owner, _ *Machine) {
 			s.must(l.Cut(filer.Name, Mgmt, Both))
-			s.until("both say that they miss it", func() bool {
-				st := status(s, ctx, owner)
+			s.waitUntil("both say that they miss it", func() bool {
+				st := machineStatus(s, ctx, owner)
 				_, one := st.FindCondition("WITNESS_FAILS", "node1:"+x.address)
 				_, two := st.FindCondition("WITNESS_FAILS", "node2:"+x.address)
 				return one && two
 			})
-			s.Logf("%s", picket(s, ctx, owner, "status").Out)
+			s.Logf("%s", runPicket(s, ctx, owner, "status").Out)
 			s.must(l.Heal(filer.Name, Mgmt))
 		}},
-		{"cables-between", true, func(s *mirror, owner, standby *Machine) {
+		{"cables-between", true, func(s *pairTest, owner, standby *Machine) {
 			s.must(errors.Join(l.Cut(standby.Name, Heartbeat, Both), l.Cut(standby.Name, Public, Both)))
-			s.waits(standby, "OTHER_WENT_ON")
+			s.checkKeepsWaiting(standby, "OTHER_WENT_ON")
 			s.must(errors.Join(l.Heal(standby.Name, Heartbeat), l.Heal(standby.Name, Public)))
 		}},
-		{"owner-then-all-lose-their-power", false, func(s *mirror, owner, standby *Machine) {
+		{"owner-then-all-lose-their-power", false, func(s *pairTest, owner, standby *Machine) {
 			begin := time.Now()
 			s.must(owner.PowerOff())
-			s.runsOn(standby)
+			s.waitRunningOn(standby)
 			s.Logf("taken over in %v", time.Since(begin).Round(100*time.Millisecond))
 			s.must(errors.Join(filer.PowerOff(), standby.PowerOff()))
 			boot(s, filer)
 			boot(s, owner)
-			s.waits(owner, "OTHER_WENT_ON")
+			s.checkKeepsWaiting(owner, "OTHER_WENT_ON")
 			boot(s, standby)
 		}},
 	} {
-		ok := t.Run(story.name, func(t *testing.T) {
-			s := &mirror{T: t, stage: s.stage}
-			owner, standby := together(s)
+		ok := t.Run(sc.name, func(t *testing.T) {
+			s := &pairTest{T: t, testCluster: s.testCluster}
+			owner, standby := waitForFreeVote(s)
 			begin := check.Now()
-			story.play(s, owner, standby)
-			together(s)
-			s.observed(begin, story.stays)
+			sc.play(s, owner, standby)
+			waitForFreeVote(s)
+			s.checkObservations(begin, sc.stays)
 		})
 		if !ok {
 			return
@@ -157,10 +157,10 @@ func (x store) play(t *testing.T) {
 	}
 }
 
-// observed asks the observers about the address, which had to stay where it was or not.
-func (s *mirror) observed(since int64, stays bool) {
+// checkObservations asks the observers about the address, which had to stay where it was or not.
+func (s *pairTest) checkObservations(since int64, undisturbed bool) {
 	s.Helper()
-	rep, err := s.l.Verdict(since, 0)
+	rep, err := s.l.CheckOwnership(since, 0)
 	s.must(err)
 	for _, v := range rep.Violations {
 		if v.Rule != check.RuleOldMAC { // as in safe
@@ -170,10 +170,10 @@ func (s *mirror) observed(since int64, stays bool) {
 	if len(rep.NotObserved) > 0 {
 		s.Errorf("not observed: %s", strings.Join(rep.NotObserved, "; "))
 	}
-	h, err := s.l.Seen()
+	h, err := s.l.History()
 	s.must(err)
 	for _, r := range h.Window(since, 0).Records {
-		if stays && (r.Stream == check.StreamPower || r.Stream == check.StreamWriter && r.Kind != check.KindWrite) {
+		if undisturbed && (r.Stream == check.StreamPower || r.Stream == check.StreamWriter && r.Kind != check.KindWrite) {
 			s.Errorf("nothing had to happen: %+v", r)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// pairFile has the times of TestDRBD, and no proof but the BMCs'.
-const pairFile = `cluster: demo
+// pairConfig has the times of TestDRBD, and no proof but the BMCs'.
+const pairConfig = `cluster: demo
 timing: {profile: cautious, drain: 2s, raft_heartbeat: 2s, raft_election: 2s, lease: 16s, watchdog: 16s}
 heartbeat: {interval: 1s, warn: 3s, dead: 5s}
 nodes:
@@ -31,35 +31,35 @@ nodes:
 // TestTwoMachines plays DRBD on two machines whose third vote lies in their BMCs. Each story begins and ends with two
 // complete copies.
 func TestTwoMachines(t *testing.T) {
-	if shared.why == nil && shared.noDRBD != nil {
-		t.Skip(shared.noDRBD)
+	if fixtures.why == nil && fixtures.noDRBD != nil {
+		t.Skip(fixtures.noDRBD)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	defer cancel()
-	l := startWith(t, ctx, func(o *Options) {
+	l := startLabWith(t, ctx, func(o *Options) {
 		o.Names, o.Modules, o.Files = []string{"node1", "node2"}, []string{"drbd"}, drbdFiles(t)
 		o.InBand, o.Spare, o.Domain, o.VIP = true, true, ".example", netip.Addr{}
 	})
-	s := &mirror{t, &stage{ctx: ctx, l: l}, map[string]*Machine{}}
-	defer s.explain()
+	s := &pairTest{t, &testCluster{ctx: ctx, l: l}, map[string]*Machine{}}
+	defer s.logOnFailure()
 	s.setUpPair()
-	for _, story := range []struct {
+	for _, sc := range []struct {
 		name string
-		play func(s *mirror, owner, standby *Machine)
+		play func(s *pairTest, owner, standby *Machine)
 	}{
-		{"owner-loses-its-power", (*mirror).ownerOff},
-		{"cables-between", (*mirror).cablesBetween},
-		{"standby-loses-its-cord", (*mirror).standbyUnplugged},
-		{"owner-loses-its-cord", (*mirror).ownerUnplugged},
+		{"owner-loses-its-power", (*pairTest).testOwnerPoweredOff},
+		{"cables-between", (*pairTest).testPartition},
+		{"standby-loses-its-cord", (*pairTest).testStandbyUnplugged},
+		{"owner-loses-its-cord", (*pairTest).testOwnerUnplugged},
 	} {
-		ok := t.Run(story.name, func(t *testing.T) {
-			s := &mirror{t, s.stage, s.writers}
-			owner, standby := s.together()
-			story.play(s, owner, standby)
-			owner, _ = s.together()
-			s.nothingMissing(owner)
-			s.alike(owner)
-			s.nobodyResetItself(nil)
+		ok := t.Run(sc.name, func(t *testing.T) {
+			s := &pairTest{t, s.testCluster, s.writers}
+			owner, standby := s.waitForFreeVote()
+			sc.play(s, owner, standby)
+			owner, _ = s.waitForFreeVote()
+			s.checkAckedRows(owner)
+			s.checkDisksEqual(owner)
+			s.checkNoSelfReset(nil)
 		})
 		if !ok {
 			return
@@ -68,46 +68,46 @@ func TestTwoMachines(t *testing.T) {
 }
 
 // formPair makes a cluster of the first two machines, with its third vote in their BMCs.
-func (s *mirror) formPair() {
+func (s *pairTest) formPair() {
 	one, two := s.l.Machines[0], s.l.Machines[1]
-	begin := func(m *Machine, args ...string) {
-		write(s, s.ctx, m, "/etc/picket/bmc", BMCPassword+"\n", 0o600)
-		must(s, s.ctx, m, "touch", "/run/no-picket")
-		s.picket(m, append(args, "--name", m.Name, "--no-start",
+	setUpNode := func(m *Machine, args ...string) {
+		writeGuestFile(s, s.ctx, m, "/etc/picket/bmc", BMCPassword+"\n", 0o600)
+		mustExec(s, s.ctx, m, "touch", "/run/no-picket")
+		s.mustPicket(m, append(args, "--name", m.Name, "--no-start",
 			"--link", "eth0="+Addr(m.Index, Public).String(), "--link", "eth1="+Addr(m.Index, Heartbeat).String())...)
-		// As in formWith: a realtime daemon would keep the lab's orders waiting.
-		must(s, s.ctx, m, "sh", "-ec", "sed -i 's/^realtime:.*/realtime: off/' /etc/picket/node.yaml; sync; rm /run/no-picket")
-		s.until(m.Name+" answers", func() bool { return status(s, s.ctx, m).Node != "" })
+		// As in formClusterWith: a realtime daemon would keep the lab's orders waiting.
+		mustExec(s, s.ctx, m, "sh", "-ec", "sed -i 's/^realtime:.*/realtime: off/' /etc/picket/node.yaml; sync; rm /run/no-picket")
+		s.waitUntil(m.Name+" answers", func() bool { return machineStatus(s, s.ctx, m).Node != "" })
 	}
-	begin(one, "init", "--cluster", "demo", "--witness", "bmc")
-	s.until("node1 leads", func() bool { return s.status().Leader == one.Name })
-	s.apply(pairFile)
-	s.picket(one, "reload")
-	s.until("node1 leads", func() bool { return s.status().Leader == one.Name })
-	token := regexp.MustCompile(`picket1\.\S+`).FindString(must(s, s.ctx, one, "picket", "token", "create"))
-	begin(two, "join", Addr(0, Public).String(), "--token", token)
-	s.until("there is a third vote", func() bool { return s.status().Witness.Epoch != "" })
+	setUpNode(one, "init", "--cluster", "demo", "--witness", "bmc")
+	s.waitUntil("node1 leads", func() bool { return s.status().Leader == one.Name })
+	s.applyConfig(pairConfig)
+	s.mustPicket(one, "reload")
+	s.waitUntil("node1 leads", func() bool { return s.status().Leader == one.Name })
+	token := regexp.MustCompile(`picket1\.\S+`).FindString(mustExec(s, s.ctx, one, "picket", "token", "create"))
+	setUpNode(two, "join", Addr(0, Public).String(), "--token", token)
+	s.waitUntil("there is a third vote", func() bool { return s.status().Witness.Epoch != "" })
 }
 
-func (s *mirror) setUpPair() {
+func (s *pairTest) setUpPair() {
 	for _, m := range s.l.Machines {
-		must(s, s.ctx, m, "drbdadm", "create-md", "--force", "r0")
+		mustExec(s, s.ctx, m, "drbdadm", "create-md", "--force", "r0")
 	}
 	s.formPair()
-	s.apply(pairFile + "groups:\n" + drbdGroup)
+	s.applyConfig(pairConfig + "groups:\n" + drbdGroup)
 	s.acceptLoss()
-	owner, _ := s.whole()
-	must(s, s.ctx, owner, "mke2fs", "-t", "ext4", "-E", "nodiscard", "/dev/drbd0")
-	s.apply(pairFile + "groups:\n" + drbdGroup + drbdMount)
+	owner, _ := s.waitInSync()
+	mustExec(s, s.ctx, owner, "mke2fs", "-t", "ext4", "-E", "nodiscard", "/dev/drbd0")
+	s.applyConfig(pairConfig + "groups:\n" + drbdGroup + drbdMount)
 }
 
-// together waits until both copies are complete, and both nodes know of a free vote in the BMC of the owner.
-func (s *mirror) together() (owner, standby *Machine) {
+// waitForFreeVote waits until both copies are complete, and both nodes know of a free vote in the BMC of the owner.
+func (s *pairTest) waitForFreeVote() (owner, standby *Machine) {
 	s.Helper()
-	owner, standby = s.whole()
+	owner, standby = s.waitInSync()
 	for _, m := range s.l.Machines {
-		s.until(m.Name+" knows of a vote at the BMC of "+owner.Name, func() bool {
-			st := status(s, s.ctx, m)
+		s.waitUntil(m.Name+" knows of a vote at the BMC of "+owner.Name, func() bool {
+			st := machineStatus(s, s.ctx, m)
 			_, fails := st.FindCondition("WITNESS_FAILS", "")
 			return !fails && st.Witness.Holder == "" && st.Witness.Place == "the BMC of "+owner.Name
 		})
@@ -115,61 +115,61 @@ func (s *mirror) together() (owner, standby *Machine) {
 	return owner, standby
 }
 
-func (s *mirror) ownerOff(owner, standby *Machine) {
-	s.write(owner)
+func (s *pairTest) testOwnerPoweredOff(owner, standby *Machine) {
+	s.startWriter(owner)
 	begin := time.Now()
 	s.must(owner.PowerOff())
-	s.takesOver(standby, begin)
-	s.plugIn(owner)
+	s.checkFailover(standby, begin)
+	s.powerUp(owner)
 }
 
-// cablesBetween: both networks are cut, and DRBD with them. Each node still reaches both BMCs.
-func (s *mirror) cablesBetween(owner, standby *Machine) {
+// testPartition: both networks are cut, and DRBD with them. Each node still reaches both BMCs.
+func (s *pairTest) testPartition(owner, standby *Machine) {
 	begin := check.Now()
-	must(s, s.ctx, standby, "dmesg", "-c")
-	s.goesOnAlone(owner, standby, func() {
+	mustExec(s, s.ctx, standby, "dmesg", "-c")
+	s.checkContinuesAlone(owner, standby, func() {
 		s.must(errors.Join(s.l.Cut(standby.Name, Heartbeat, Both), s.l.Cut(standby.Name, Public, Both)))
 	})
-	s.waits(standby, "OTHER_WENT_ON")
+	s.checkKeepsWaiting(standby, "OTHER_WENT_ON")
 	if e := standby.Events(begin); len(e) > 0 {
 		s.Errorf("cut cables have cost the standby its power: %v", e)
 	}
 	s.must(errors.Join(s.l.Heal(standby.Name, Heartbeat), s.l.Heal(standby.Name, Public)))
 }
 
-// standbyUnplugged: the owner's cable to the BMCs is cut as well, so that it can take the vote through /dev/ipmi0 only.
-func (s *mirror) standbyUnplugged(owner, standby *Machine) {
-	s.goesOnAlone(owner, standby, func() { s.must(errors.Join(s.l.Cut(owner.Name, Mgmt, Both), standby.PullCord())) })
+// testStandbyUnplugged: the owner's cable to the BMCs is cut as well, so that it can take the vote through /dev/ipmi0 only.
+func (s *pairTest) testStandbyUnplugged(owner, standby *Machine) {
+	s.checkContinuesAlone(owner, standby, func() { s.must(errors.Join(s.l.Cut(owner.Name, Mgmt, Both), standby.UnplugPower())) })
 	s.must(s.l.Heal(owner.Name, Mgmt))
-	s.plugIn(standby)
+	s.powerUp(standby)
 }
 
-// ownerUnplugged: the vote is gone with the owner's BMC. The command that status names is typed, with the answers to its
+// testOwnerUnplugged: the vote is gone with the owner's BMC. The command that status names is typed, with the answers to its
 // questions.
-func (s *mirror) ownerUnplugged(owner, standby *Machine) {
-	s.write(owner)
-	must(s, s.ctx, standby, "dmesg", "-c")
-	s.must(owner.PullCord())
-	_, command, _ := strings.Cut(s.waits(standby, "VOTE_NOT_FOUND").Action, ": picket ")
+func (s *pairTest) testOwnerUnplugged(owner, standby *Machine) {
+	s.startWriter(owner)
+	mustExec(s, s.ctx, standby, "dmesg", "-c")
+	s.must(owner.UnplugPower())
+	_, command, _ := strings.Cut(s.checkKeepsWaiting(standby, "VOTE_NOT_FOUND").Action, ": picket ")
 	begin := time.Now()
-	s.picket(standby, append(strings.Fields(command), "--confirm", owner.Name, "--reason", "it is dark")...)
-	s.takesOver(standby, begin)
-	s.plugIn(owner)
+	s.mustPicket(standby, append(strings.Fields(command), "--confirm", owner.Name, "--reason", "it is dark")...)
+	s.checkFailover(standby, begin)
+	s.powerUp(owner)
 }
 
-// takesOver waits until a node has every row, and writes more.
-func (s *mirror) takesOver(m *Machine, since time.Time) {
+// checkFailover waits until a node has every row, and writes more.
+func (s *pairTest) checkFailover(m *Machine, since time.Time) {
 	s.Helper()
-	s.runsOn(m)
+	s.waitRunningOn(m)
 	s.Logf("taken over in %v", time.Since(since).Round(100*time.Millisecond))
-	s.nothingMissing(m)
-	s.write(m)
+	s.checkAckedRows(m)
+	s.startWriter(m)
 }
 
-// goesOnAlone demands that the owner takes the vote after a fault, under one and the same writer.
-func (s *mirror) goesOnAlone(owner, standby *Machine, fault func()) {
+// checkContinuesAlone demands that the owner takes the vote after a fault, under one and the same writer.
+func (s *pairTest) checkContinuesAlone(owner, standby *Machine, fault func()) {
 	s.Helper()
-	name, begin := s.write(owner), check.Now()
+	name, begin := s.startWriter(owner), check.Now()
 	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	longest := make(chan time.Duration, 1)
@@ -183,9 +183,9 @@ func (s *mirror) goesOnAlone(owner, standby *Machine, fault func()) {
 		longest <- pause
 	}()
 	fault()
-	s.until("the owner has the vote", func() bool { return s.status().Witness.Holder == owner.Name })
-	s.until("the standby is out of the set", func() bool { return !s.complete(standby) })
-	s.goesOn(name)
+	s.waitUntil("the owner has the vote", func() bool { return s.status().Witness.Holder == owner.Name })
+	s.waitUntil("the standby is out of the set", func() bool { return !s.isInSync(standby) })
+	s.waitForWrites(name)
 	cancel()
 	s.Logf("writes paused for %v", (<-longest).Round(100*time.Millisecond))
 	if e := owner.Events(begin); len(e) > 0 {
@@ -193,18 +193,18 @@ func (s *mirror) goesOnAlone(owner, standby *Machine, fault func()) {
 	}
 }
 
-// waits demands that a node says why it waits, for longer than a lease, and has not promoted since its dmesg was cleared.
-func (s *mirror) waits(m *Machine, code string) (why cluster.Condition) {
+// checkKeepsWaiting demands that a node says why it waits, for longer than a lease, and has not promoted since its dmesg was cleared.
+func (s *pairTest) checkKeepsWaiting(m *Machine, code string) (why cluster.Condition) {
 	s.Helper()
-	says := func() (has bool) {
-		why, has = status(s, s.ctx, m).FindCondition(code, "")
+	reportsCode := func() (has bool) {
+		why, has = machineStatus(s, s.ctx, m).FindCondition(code, "")
 		return has
 	}
-	s.until(m.Name+" says "+code, says)
+	s.waitUntil(m.Name+" says "+code, reportsCode)
 	time.Sleep(20 * time.Second)
-	s.until(m.Name+" still says "+code, says)
-	s.Logf("%s", picket(s, s.ctx, m, "status").Out)
-	if log := must(s, s.ctx, m, "dmesg"); strings.Contains(log, "role( Secondary -> Primary )") {
+	s.waitUntil(m.Name+" still says "+code, reportsCode)
+	s.Logf("%s", runPicket(s, s.ctx, m, "status").Out)
+	if log := mustExec(s, s.ctx, m, "dmesg"); strings.Contains(log, "role( Secondary -> Primary )") {
 		s.Fatalf("%s has promoted:\n%s", m.Name, log)
 	}
 	return why

@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// qmp speaks the QEMU Machine Protocol (docs/interop/qmp-spec.rst): commands one after the other, events
+// qmpClient speaks the QEMU Machine Protocol (docs/interop/qmp-spec.rst): commands one after the other, events
 // to a function.
-type qmp struct {
-	c    net.Conn
-	one  sync.Mutex // one command at a time
-	back chan qmpReply
+type qmpClient struct {
+	c       net.Conn
+	mu      sync.Mutex // one command at a time
+	replies chan qmpReply
 }
 
 type qmpReply struct {
@@ -25,12 +25,12 @@ type qmpReply struct {
 	Event string `json:"event"`
 }
 
-const qmpPatience = 10 * time.Second
+const qmpTimeout = 10 * time.Second
 
-func newQMP(c net.Conn, event func(string)) (*qmp, error) {
-	q := &qmp{c: c, back: make(chan qmpReply, 1)}
+func newQMPClient(c net.Conn, onEvent func(string)) (*qmpClient, error) {
+	q := &qmpClient{c: c, replies: make(chan qmpReply, 1)}
 	dec := json.NewDecoder(c)
-	if err := c.SetReadDeadline(time.Now().Add(qmpPatience)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(qmpTimeout)); err != nil {
 		return nil, err
 	}
 	var greeting struct{ QMP json.RawMessage }
@@ -41,29 +41,29 @@ func newQMP(c net.Conn, event func(string)) (*qmp, error) {
 		return nil, err
 	}
 	go func() {
-		defer close(q.back)
+		defer close(q.replies)
 		for {
 			var r qmpReply
 			if err := dec.Decode(&r); err != nil {
 				return
 			}
 			if r.Event != "" {
-				event(r.Event)
+				onEvent(r.Event)
 				continue
 			}
-			q.back <- r
+			q.replies <- r
 		}
 	}()
 	return q, q.command("qmp_capabilities", nil)
 }
 
-func (q *qmp) command(name string, arguments map[string]any) error {
-	_, err := q.ask(name, arguments)
+func (q *qmpClient) command(name string, arguments map[string]any) error {
+	_, err := q.query(name, arguments)
 	return err
 }
 
-// ask gives a command and returns what it returns.
-func (q *qmp) ask(name string, arguments map[string]any) (json.RawMessage, error) {
+// query gives a command and returns what it returns.
+func (q *qmpClient) query(name string, arguments map[string]any) (json.RawMessage, error) {
 	b, err := json.Marshal(struct {
 		Execute   string         `json:"execute"`
 		Arguments map[string]any `json:"arguments,omitempty"`
@@ -71,13 +71,13 @@ func (q *qmp) ask(name string, arguments map[string]any) (json.RawMessage, error
 	if err != nil {
 		return nil, fmt.Errorf("QEMU: %s: %w", name, err)
 	}
-	q.one.Lock()
-	defer q.one.Unlock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	if _, err := q.c.Write(append(b, '\n')); err != nil {
 		return nil, fmt.Errorf("QEMU: %s: %w", name, err)
 	}
 	select {
-	case r, ok := <-q.back:
+	case r, ok := <-q.replies:
 		switch {
 		case !ok:
 			return nil, fmt.Errorf("QEMU: %s: %w", name, errors.New("it is gone"))
@@ -85,9 +85,9 @@ func (q *qmp) ask(name string, arguments map[string]any) (json.RawMessage, error
 			return nil, fmt.Errorf("QEMU: %s: %s", name, r.Error.Desc)
 		}
 		return r.Return, nil
-	case <-time.After(qmpPatience):
-		return nil, fmt.Errorf("QEMU: %s: no answer in %v", name, qmpPatience)
+	case <-time.After(qmpTimeout):
+		return nil, fmt.Errorf("QEMU: %s: no answer in %v", name, qmpTimeout)
 	}
 }
 
-func (q *qmp) close() { _ = q.c.Close() }
+func (q *qmpClient) close() { _ = q.c.Close() }

@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// reservedFile is a cluster without any fence device, whose data lies on a disk that refuses an old owner.
-var reservedFile = fmt.Sprintf(`cluster: demo
+// reservedDiskConfig is a cluster without any fence device, whose data lies on a disk that refuses an old owner.
+var reservedDiskConfig = fmt.Sprintf(`cluster: demo
 quarantine: off
 timing: {profile: cautious}
 heartbeat: {interval: 500ms, warn: 2s, dead: 4s}
@@ -37,8 +37,8 @@ groups:
 
 const iqn = "iqn.2026-01.lab:"
 
-// serveDisk makes a machine the storage server of two others: the kernel's own iSCSI target, with the shared disk.
-const serveDisk = `set -e
+// iscsiTargetScript makes a machine the storage server of two others: the kernel's own iSCSI target, with the shared disk.
+const iscsiTargetScript = `set -e
 busybox mount -t configfs none /sys/kernel/config
 c=/sys/kernel/config/target
 mkdir -p /var/target/pr $c/core/iblock_0/disk
@@ -63,8 +63,8 @@ done
 echo 1 > $t/enable
 `
 
-// serveAgain gives the first machine a second path to that disk.
-const serveAgain = `set -e
+// secondPathScript gives the first machine a second path to that disk.
+const secondPathScript = `set -e
 c=/sys/kernel/config/target
 t=$c/iscsi/` + iqn + `disk/tpgt_2
 mkdir $t
@@ -78,16 +78,16 @@ busybox ln -s $t/lun/lun_0 $t/acls/` + iqn + `node1/lun_0/disk
 echo 1 > $t/enable
 `
 
-// withDisks starts a lab whose third machine serves the shared disk to the others.
-func withDisks(t *testing.T, ctx context.Context, files ...string) *Lab {
+// startISCSILab starts a lab whose third machine serves the shared disk to the others.
+func startISCSILab(t *testing.T, ctx context.Context, files ...string) *Lab {
 	t.Helper()
-	if shared.why == nil && shared.noDisks != nil {
-		t.Skip(shared.noDisks)
+	if fixtures.why == nil && fixtures.noDisks != nil {
+		t.Skip(fixtures.noDisks)
 	}
-	l := startWith(t, ctx, func(o *Options) {
+	l := startLabWith(t, ctx, func(o *Options) {
 		o.Modules = []string{"sd_mod", "iscsi_tcp", "configfs", "target_core_iblock", "iscsi_target_mod"}
 		var err error
-		if o.Files, err = shared.disks.Program("usr/sbin/iscsistart"); err != nil {
+		if o.Files, err = fixtures.disks.ProgramFiles("usr/sbin/iscsistart"); err != nil {
 			t.Fatal(err)
 		}
 		for _, f := range files {
@@ -95,12 +95,12 @@ func withDisks(t *testing.T, ctx context.Context, files ...string) *Lab {
 		}
 	})
 	server := Addr(2, Heartbeat).String()
-	must(t, ctx, l.Machines[2], "sh", "-c", serveDisk, "sh", server)
+	mustExec(t, ctx, l.Machines[2], "sh", "-c", iscsiTargetScript, "sh", server)
 	for _, m := range l.Machines[:2] {
 		// A paused machine sends nothing: neither side may give the other up for that.
-		must(t, ctx, m, "iscsistart", "-i", iqn+m.Name, "-t", iqn+"disk", "-g", "1", "-a", server, "-p", "3260",
+		mustExec(t, ctx, m, "iscsistart", "-i", iqn+m.Name, "-t", iqn+"disk", "-g", "1", "-a", server, "-p", "3260",
 			"-P", "node.conn[0].timeo.noop_out_interval=0", "-P", "node.conn[0].timeo.noop_out_timeout=0")
-		must(t, ctx, m, "sh", "-c",
+		mustExec(t, ctx, m, "sh", "-c",
 			"for i in $(busybox seq 100); do test -b "+proto.ServedDisk+" && exit; sleep 0.1; done; exit 1")
 	}
 	return l
@@ -117,20 +117,20 @@ func TestReservedPaths(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	l := withDisks(t, ctx, program)
+	l := startISCSILab(t, ctx, program)
 	one, two, addr := l.Machines[0], l.Machines[1], Addr(2, Public).String()
-	must(t, ctx, l.Machines[2], "sh", "-c", serveAgain, "sh", addr)
-	must(t, ctx, one, "iscsistart", "-i", iqn+one.Name, "-t", iqn+"disk", "-g", "2", "-a", addr, "-p", "3260")
-	must(t, ctx, one, "sh", "-c", "for i in $(busybox seq 100); do test -b /dev/sdb && exit; sleep 0.1; done; exit 1")
+	mustExec(t, ctx, l.Machines[2], "sh", "-c", secondPathScript, "sh", addr)
+	mustExec(t, ctx, one, "iscsistart", "-i", iqn+one.Name, "-t", iqn+"disk", "-g", "2", "-a", addr, "-p", "3260")
+	mustExec(t, ctx, one, "sh", "-c", "for i in $(busybox seq 100); do test -b /dev/sdb && exit; sleep 0.1; done; exit 1")
 	take := func(m *Machine, what string) {
 		t.Helper()
-		must(t, ctx, m, "sh", "-c", "PICKET_TAKE='"+what+"' reservation")
+		mustExec(t, ctx, m, "sh", "-c", "PICKET_TAKE='"+what+"' reservation")
 	}
 	take(one, "5 8:0 8:16")
 	take(two, "6 8:0")
 	take(one, "7 8:0 8:16")
 	for _, disk := range []string{"/dev/sda", "/dev/sdb"} {
-		must(t, ctx, one, "dd", "if=/dev/zero", "of="+disk, "bs=4096", "count=1", "oflag=direct")
+		mustExec(t, ctx, one, "dd", "if=/dev/zero", "of="+disk, "bs=4096", "count=1", "oflag=direct")
 	}
 }
 
@@ -139,46 +139,46 @@ func TestReservedPaths(t *testing.T) {
 func TestReservedDisk(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	l := withDisks(t, ctx)
-	keepsPace(t, ctx, l)
-	formWith(t, ctx, l, reservedFile)
+	l := startISCSILab(t, ctx)
+	skipIfTooSlow(t, ctx, l)
+	formClusterWith(t, ctx, l, reservedDiskConfig)
 	one, two := l.Machines[0], l.Machines[1]
-	raw := func(m *Machine) string { // the last block of the file system, as it is
+	rewriteBlock := func(m *Machine) string { // the last block of the file system, as it is
 		a, err := m.Exec(ctx, "sh", "-c", "dd if="+proto.ServedDisk+" bs=4096 count=1 skip=16383 2>/dev/null | dd of="+proto.ServedDisk+" bs=4096 count=1 seek=16383 oflag=direct 2>&1")
 		if err != nil {
 			t.Fatal(err)
 		}
 		return fmt.Sprintf("%d %s", a.Exit, a.Out)
 	}
-	refused := func(m *Machine, who string) {
+	wantWriteRejected := func(m *Machine, who string) {
 		t.Helper()
-		if got := raw(m); !strings.Contains(got, "Invalid exchange") {
+		if got := rewriteBlock(m); !strings.Contains(got, "Invalid exchange") {
 			t.Errorf("%s writes to the disk: %s", who, got)
 		}
 	}
 	web := func(owner, state string) func(cluster.Status) bool {
 		return func(s cluster.Status) bool { return s.Group("web").Owner == owner && s.Group("web").State == state }
 	}
-	if got := raw(one); !strings.HasPrefix(got, "0 ") {
+	if got := rewriteBlock(one); !strings.HasPrefix(got, "0 ") {
 		t.Fatalf("the owner cannot write to its disk: %s", got)
 	}
-	refused(two, "the standby")
-	wrote(t, ctx, one)
+	wantWriteRejected(two, "the standby")
+	waitForDiskRecord(t, ctx, one)
 
 	began := time.Now()
 	if err := one.Pause(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, ctx, two, takeoverLimit, "node2 has the disk", web("node2", "running"))
+	awaitMachineStatus(t, ctx, two, failoverTimeout, "node2 has the disk", web("node2", "running"))
 	t.Logf("takeover after %v", time.Since(began).Round(100*time.Millisecond))
-	wrote(t, ctx, two)
-	must(t, ctx, two, "sh", "-c", "kill -9 $(pidof picket)")
-	await(t, ctx, two, formLimit, "a new daemon goes on with the disk", func(s cluster.Status) bool {
-		log := must(t, ctx, two, "sh", "-c", "grep -c 'refuses all other' /var/log/picket || true")
+	waitForDiskRecord(t, ctx, two)
+	mustExec(t, ctx, two, "sh", "-c", "kill -9 $(pidof picket)")
+	awaitMachineStatus(t, ctx, two, formTimeout, "a new daemon goes on with the disk", func(s cluster.Status) bool {
+		log := mustExec(t, ctx, two, "sh", "-c", "grep -c 'refuses all other' /var/log/picket || true")
 		return web("node2", "running")(s) && atoi(t, log) > 1
 	})
-	must(t, ctx, two, "picket", "group", "stop", "web")
-	await(t, ctx, two, formLimit, "the group is stopped", web("", "stopped"))
+	mustExec(t, ctx, two, "picket", "group", "stop", "web")
+	awaitMachineStatus(t, ctx, two, formTimeout, "the group is stopped", web("", "stopped"))
 
 	if err := one.Resume(); err != nil {
 		t.Fatal(err)
@@ -186,29 +186,29 @@ func TestReservedDisk(t *testing.T) {
 	// When the disk refuses the journal of the old owner, the kernel notes an error for the device's page cache. One later
 	// direct write returns that error without reaching the disk, so it shows nothing.
 	for refusals, writes := 0, 0; refusals < 3; writes++ {
-		switch got := raw(one); {
+		switch got := rewriteBlock(one); {
 		case strings.Contains(got, "Invalid exchange"):
 			refusals++
 		case !strings.Contains(got, "Input/output error") || writes-refusals >= 3:
 			t.Fatalf("the old owner writes to the disk: %s", got)
 		}
 	}
-	await(t, ctx, two, formLimit, "node1 has given up what it had", func(cluster.Status) bool {
+	awaitMachineStatus(t, ctx, two, formTimeout, "node1 has given up what it had", func(cluster.Status) bool {
 		a, err := one.Do(ctx, proto.Request{Look: true})
 		return err == nil && a.Sight != nil && len(a.Sight.Mounts) == 0
 	})
-	must(t, ctx, two, "picket", "group", "start", "web")
-	await(t, ctx, two, formLimit, "the group runs again", func(s cluster.Status) bool {
+	mustExec(t, ctx, two, "picket", "group", "start", "web")
+	awaitMachineStatus(t, ctx, two, formTimeout, "the group runs again", func(s cluster.Status) bool {
 		return s.Group("web").State == "running"
 	})
-	t.Logf("the reservations of node2:\n%s", must(t, ctx, two, "grep", "refuses all other", "/var/log/picket"))
-	diskTells(t, ctx, l)
+	t.Logf("the reservations of node2:\n%s", mustExec(t, ctx, two, "grep", "refuses all other", "/var/log/picket"))
+	checkSharedDisk(t, ctx, l)
 }
 
-// wrote waits until the writer of a machine has appended to the disk.
-func wrote(t *testing.T, ctx context.Context, m *Machine) {
+// waitForDiskRecord waits until the writer of a machine has appended to the disk.
+func waitForDiskRecord(t *testing.T, ctx context.Context, m *Machine) {
 	t.Helper()
-	must(t, ctx, m, "sh", "-c",
+	mustExec(t, ctx, m, "sh", "-c",
 		"for i in $(busybox seq 80); do grep -q '\"node\":\""+m.Name+"\"' /webdata/"+proto.RecordFile+
 			" && exit; sleep 0.1; done; exit 1")
 }

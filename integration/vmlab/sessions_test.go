@@ -12,9 +12,9 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// database is a script whose service runs as a user, the way that agents of databases begin theirs; PREFIX comes before
+// databaseScript is a script whose service runs as a user, the way that agents of databases begin theirs; PREFIX comes before
 // su, which is named whole because a shell of busybox has one of its own.
-const database = `#!/bin/sh
+const databaseScript = `#!/bin/sh
 P=/tmp/NAME.pid
 case $1 in
 start) PREFIX /usr/bin/su - oracle -c "setsid sleep 100000 >/dev/null 2>&1 & echo \$! >$P" ;;
@@ -23,8 +23,8 @@ status) [ -e $P ] && kill -0 $(cat $P) 2>/dev/null && exit 0; exit 3 ;;
 esac
 `
 
-// users are what Debian's installation would have made: a user, PAM's files for su, and logind.
-const users = `
+// setUpUsers are what Debian's installation would have made: a user, PAM's files for su, and logind.
+const setUpUsers = `
 echo 'oracle:x:1001:1001::/tmp:/bin/sh' >> /etc/passwd
 echo 'oracle:x:1001:' >> /etc/group
 mkdir -p /etc/pam.d /etc/picket/scripts
@@ -35,7 +35,7 @@ done
 systemctl start dbus systemd-logind
 `
 
-const sessionsFile = `cluster: demo
+const sessionsConfig = `cluster: demo
 timing: {profile: cautious}
 single_node: accepted
 nodes:
@@ -50,15 +50,15 @@ groups:
       - script: /etc/picket/scripts/moved
 `
 
-// TestSessions: what a script begins with su gets no session of logind, and stays in the resource's control group.
+// TestLoginSessions: what a script begins with su gets no session of logind, and stays in the resource's control group.
 // Where it gets one all the same, and is moved to the user's slice, the stop finds it there.
-func TestSessions(t *testing.T) {
+func TestLoginSessions(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Minute)
 	defer cancel()
-	if shared.why == nil && shared.noAgents != nil {
-		t.Skip(shared.noAgents)
+	if fixtures.why == nil && fixtures.noAgents != nil {
+		t.Skip(fixtures.noAgents)
 	}
-	l := startWith(t, ctx, func(o *Options) { o.Names, o.Distro = []string{"node1"}, &shared.agents })
+	l := startLabWith(t, ctx, func(o *Options) { o.Names, o.Distro = []string{"node1"}, &fixtures.agents })
 	m := l.Machines[0]
 	sh := func(line string) string {
 		t.Helper()
@@ -68,25 +68,25 @@ func TestSessions(t *testing.T) {
 		}
 		return strings.TrimSpace(string(a.Out))
 	}
-	sh(users)
+	sh(setUpUsers)
 	for name, prefix := range map[string]string{"kept": "", "moved": "env -u XDG_SESSION_CLASS"} {
-		text := strings.NewReplacer("NAME", name, "PREFIX", prefix).Replace(database)
+		text := strings.NewReplacer("NAME", name, "PREFIX", prefix).Replace(databaseScript)
 		sh("cat > /etc/picket/scripts/" + name + " <<'E'\n" + text + "E\nchmod 755 /etc/picket/scripts/" + name)
 	}
 	sh("picket init --name node1 --cluster demo --link eth0=" + Addr(0, Public).String())
-	applied(t, ctx, m, sessionsFile)
-	await(t, ctx, m, formLimit, "the services run", func(s cluster.Status) bool { return s.Group("db").State == "running" })
+	applyWhenLeader(t, ctx, m, sessionsConfig)
+	awaitMachineStatus(t, ctx, m, formTimeout, "the services run", func(s cluster.Status) bool { return s.Group("db").State == "running" })
 	for name, want := range map[string]string{"kept": "/picket-services.service/", "moved": "/user.slice/user-1001.slice/session-"} {
 		if got := sh("cat /proc/$(cat /tmp/" + name + ".pid)/cgroup"); !strings.Contains(got, want) {
 			t.Errorf("%s is in the control group %s, not in %s", name, got, want)
 		}
 	}
-	must(t, ctx, m, "picket", "group", "stop", "db")
-	await(
+	mustExec(t, ctx, m, "picket", "group", "stop", "db")
+	awaitMachineStatus(
 		t,
 		ctx,
 		m,
-		formLimit,
+		formTimeout,
 		"the services are stopped",
 		func(s cluster.Status) bool { return s.Group("db").State == "stopped" },
 	)

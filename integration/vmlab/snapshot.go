@@ -12,15 +12,15 @@ import (
 // Snapshot keeps the machine as it is, with its memory and its own disk, in two files that begin with a path. It goes
 // on afterwards.
 func (m *Machine) Snapshot(ctx context.Context, path string) error {
-	l, err := m.running()
+	p, err := m.process()
 	if err != nil {
 		return err
 	}
-	if err := l.qmp.command("migrate", map[string]any{"uri": "exec:cat > " + path}); err != nil {
+	if err := p.qmp.command("migrate", map[string]any{"uri": "exec:cat > " + path}); err != nil {
 		return err
 	}
 	for status := ""; status != "completed"; {
-		b, err := l.qmp.ask("query-migrate", nil)
+		b, err := p.qmp.query("query-migrate", nil)
 		if err != nil {
 			return err
 		}
@@ -51,7 +51,7 @@ func (m *Machine) Revert(ctx context.Context, path string) error {
 	if err := copySparse(ctx, path+".disk", filepath.Join(m.dir, "disk")); err != nil {
 		return err
 	}
-	return m.powerOn("-incoming", "exec:cat "+path)
+	return m.startQEMU("-incoming", "exec:cat "+path)
 }
 
 func copySparse(ctx context.Context, from, to string) error {

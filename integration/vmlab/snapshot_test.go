@@ -14,43 +14,43 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// TestSetBack: a machine that is set back to a snapshot with its memory resets itself as soon as another node is heard,
+// TestSnapshotRollback: a machine that is set back to a snapshot with its memory resets itself as soon as another node is heard,
 // and votes no more, since its disk has lost entries, too.
-func TestSetBack(t *testing.T) {
+func TestSnapshotRollback(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 9*time.Minute)
 	defer cancel()
-	l := start(t, ctx)
-	keepsPace(t, ctx, l)
-	form(t, ctx, l)
-	one, back := l.Machine("node1"), l.Machine("node3")
+	l := startLab(t, ctx)
+	skipIfTooSlow(t, ctx, l)
+	formCluster(t, ctx, l)
+	one, reverted := l.Machine("node1"), l.Machine("node3")
 	online := func(s cluster.Status) bool { return s.NodeNamed("node3").State == "online" }
-	await(t, ctx, one, formLimit, "node3 is online", online)
+	awaitMachineStatus(t, ctx, one, formTimeout, "node3 is online", online)
 	snapshot := filepath.Join(t.TempDir(), "snapshot")
-	if err := back.Snapshot(ctx, snapshot); err != nil {
+	if err := reverted.Snapshot(ctx, snapshot); err != nil {
 		t.Fatal(err)
 	}
-	await(t, ctx, one, formLimit, "it goes on", online)
+	awaitMachineStatus(t, ctx, one, formTimeout, "it goes on", online)
 	for _, verb := range []string{"standby", "online"} { // entries that it forgets
-		if a := picket(t, ctx, one, "node", verb, "node2"); a.Exit != 0 {
+		if a := runPicket(t, ctx, one, "node", verb, "node2"); a.Exit != 0 {
 			t.Fatalf("node %s: %s%s", verb, a.Out, a.Err)
 		}
 	}
 	time.Sleep(5 * time.Second)
-	if err := back.Revert(ctx, snapshot); err != nil {
+	if err := reverted.Revert(ctx, snapshot); err != nil {
 		t.Fatal(err)
 	}
 	began := check.Now()
-	boot, err := back.AwaitBoot(ctx, "") // only a new one greets
+	boot, err := reverted.AwaitBoot(ctx, "") // only a new one greets
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := slices.IndexFunc(back.Events(began), func(e Event) bool { return e.Name == "RESET" })
+	i := slices.IndexFunc(reverted.Events(began), func(e Event) bool { return e.Name == "RESET" })
 	if i < 0 {
-		t.Fatalf("boot %s came without a reset: %v", boot, back.Events(began))
+		t.Fatalf("boot %s came without a reset: %v", boot, reverted.Events(began))
 	}
-	t.Logf("it was reset %v after it had been set back", time.Duration(back.Events(began)[i].T-began).Round(time.Millisecond))
-	for end := time.Now().Add(formLimit); ; time.Sleep(pollEvery) {
-		out := string(picket(t, ctx, back, "status").Out)
+	t.Logf("it was reset %v after it had been set back", time.Duration(reverted.Events(began)[i].T-began).Round(time.Millisecond))
+	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
+		out := string(runPicket(t, ctx, reverted, "status").Out)
 		if strings.Contains(out, "STORE_SET_BACK") {
 			break
 		}

@@ -20,8 +20,8 @@ import (
 func TestStores(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	defer cancel()
-	if shared.why != nil || shared.noFilers != nil {
-		t.Skip(cmp.Or(shared.why, shared.noFilers))
+	if fixtures.why != nil || fixtures.noFilers != nil {
+		t.Skip(cmp.Or(fixtures.why, fixtures.noFilers))
 	}
 	program := filepath.Join(t.TempDir(), "stores.test")
 	build := exec.Command("go", "test", "-c", "-tags", "vm", "-ldflags=-s", "-o", program, "./stores")
@@ -35,14 +35,14 @@ func TestStores(t *testing.T) {
 		t.Fatalf("the limits of the unit were not found: %v", err)
 	}
 	limits, _, _ = strings.Cut(limits, "\n[")
-	l := startWith(t, ctx, func(o *Options) {
-		o.Names, o.Distro, o.Spare = []string{"node1"}, &shared.filers, true
+	l := startLabWith(t, ctx, func(o *Options) {
+		o.Names, o.Distro, o.Spare = []string{"node1"}, &fixtures.filers, true
 		o.Picket = program // no daemon runs here
 		o.Modules = []string{"nfsd", "nfsv3", "nfsv4", "cifs", "nls_utf8", "cmac", "gcm", "ccm", "ctr", "ecb", "ghash_generic", "sha512_generic",
 			"sd_mod", "configfs", "target_core_file", "target_core_iblock", "tcm_loop", "dm_multipath", "dm_round_robin"}
 	})
 	m := l.Machines[0]
-	write(t, ctx, m, "/run/systemd/system/stores.service", `[Unit]
+	writeGuestFile(t, ctx, m, "/run/systemd/system/stores.service", `[Unit]
 Wants=dbus.socket
 After=dbus.socket
 [Service]

@@ -13,15 +13,15 @@ func rdtsc() uint64
 // computer, is wrong by a third or by ten times: its clock then runs as no real one does, and rules that rest on clocks
 // prove nothing.
 func tscKHz() uint64 {
-	const long = 200 * time.Millisecond
-	tsc, at := pairTSC()
-	time.Sleep(long)
-	tsc2, at2 := pairTSC()
+	const interval = 200 * time.Millisecond
+	tsc, at := sampleTSC()
+	time.Sleep(interval)
+	tsc2, at2 := sampleTSC()
 	return (tsc2 - tsc) * uint64(time.Millisecond) / uint64(at2-at)
 }
 
-// pairTSC reads both clocks at one moment: the narrowest of some tries, which no switch to another process widened.
-func pairTSC() (tsc uint64, at int64) {
+// sampleTSC reads both clocks at one moment: the narrowest of some tries, which no switch to another process widened.
+func sampleTSC() (tsc uint64, at int64) {
 	best := int64(time.Hour)
 	for range 50 {
 		before := check.Now()

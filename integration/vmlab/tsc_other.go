@@ -1,4 +1,4 @@
-//go:build !amd64
+//go:buildBinaries !amd64
 
 package vmlab
 

@@ -13,33 +13,33 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// What consensus/DESIGN.md builds on, asked of the kernel itself, without picket: Tw is dogTimeout, and everything that
-// should move the reset happens dogStep after the feed before it. So a reset that comes at Tw and one that comes at
-// dogStep + Tw are two seconds apart, which a busy computer does not blur.
+// What consensus/DESIGN.md builds on, asked of the kernel itself, without picket: Tw is watchdogTimeout, and everything that
+// should move the reset happens watchdogStep after the feed before it. So a reset that comes at Tw and one that comes at
+// watchdogStep + Tw are two seconds apart, which a busy computer does not blur.
 const (
-	dogTimeout = 4 * time.Second
-	dogStep    = 2500 * time.Millisecond
-	// dogEarly is how much a machine's clock may run fast against the computer's, with the kernel's rounding.
-	dogEarly = dogTimeout / 100
-	// dogLate bounds how late a reset may be told. Only liveness: the figures are in the log.
-	dogLate = 30 * time.Second
+	watchdogTimeout = 4 * time.Second
+	watchdogStep    = 2500 * time.Millisecond
+	// watchdogEarlyTolerance is how much a machine's clock may run fast against the computer's, with the kernel's rounding.
+	watchdogEarlyTolerance = watchdogTimeout / 100
+	// watchdogLateTolerance bounds how late a reset may be told. Only liveness: the figures are in the log.
+	watchdogLateTolerance = 30 * time.Second
 
-	softDog  = "/dev/watchdog0"
-	notified = "watchdog: watchdog0: watchdog did not stop!"
+	softdogDevice       = "/dev/watchdog0"
+	uncleanCloseMessage = "watchdog: watchdog0: watchdog did not stop!"
 )
 
 // span encloses an instant on the harness clock: an order was given at From and was answered at To.
 type span struct{ from, to int64 }
 
-// dogs does things to the watchdogs of one machine.
-type dogs struct {
+// watchdogTester does things to the watchdogs of one machine.
+type watchdogTester struct {
 	t   testing.TB
 	ctx context.Context
 	m   *Machine
 }
 
 // run gives the machine an order that must succeed.
-func (d dogs) run(o proto.Request) (string, span) {
+func (d watchdogTester) run(o proto.Request) (string, span) {
 	d.t.Helper()
 	from := check.Now()
 	a, err := d.m.Do(d.ctx, o)
@@ -49,60 +49,60 @@ func (d dogs) run(o proto.Request) (string, span) {
 	return strings.TrimSpace(string(a.Out)), span{from, check.Now()}
 }
 
-// ward starts the process that holds the watchdog.
-func (d dogs) ward() {
+// startHolder starts the process that holds the watchdog.
+func (d watchdogTester) startHolder() {
 	d.t.Helper()
 	d.run(proto.Request{Argv: []string{"/bin/guest", "ward"}, Detach: true})
 	d.run(proto.Request{Argv: []string{"sh", "-c", "while ! test -S /run/ward; do sleep 0.02; done"}})
 }
 
-// tell is one step of the ward.
-func (d dogs) tell(step ...string) (string, span) {
+// send is one step of the ward.
+func (d watchdogTester) send(command ...string) (string, span) {
 	d.t.Helper()
-	return d.run(proto.Request{Argv: append([]string{"/bin/guest", "tell"}, step...)})
+	return d.run(proto.Request{Argv: append([]string{"/bin/guest", "tell"}, command...)})
 }
 
 // arm opens the device and sets Tw; both are feeds.
-func (d dogs) arm(device string) span {
+func (d watchdogTester) arm(device string) span {
 	d.t.Helper()
-	d.ward()
-	d.tell("open", device)
-	got, at := d.tell("timeout", "4")
+	d.startHolder()
+	d.send("open", device)
+	got, at := d.send("timeout", "4")
 	if got != "4" {
 		d.t.Fatalf("%s: the driver took a timeout of %s s for 4 s", d.m.Name, got)
 	}
 	return at
 }
 
-// kill ends the ward as kill -9 does, and returns when it is gone.
-func (d dogs) kill() span {
+// killHolder ends the ward as kill -9 does, and returns when it is gone.
+func (d watchdogTester) killHolder() span {
 	d.t.Helper()
 	_, at := d.run(proto.Request{Argv: []string{"sh", "-c", "p=$(cat /run/ward.pid); kill -9 $p; while test -d /proc/$p/fd && test \"$(ls /proc/$p/fd)\"; do sleep 0.01; done; rm -f /run/ward"}})
 	return at
 }
 
-// after waits until a time has passed since something was certainly done.
-func (d dogs) after(s span, wait time.Duration) {
+// sleepAfter waits until a time has passed since something was certainly done.
+func (d watchdogTester) sleepAfter(s span, wait time.Duration) {
 	time.Sleep(wait - time.Duration(check.Now()-s.to))
 }
 
-// reset waits for the watchdog to reset the machine, demands that it did so Tw after the feed, and waits for the
+// expectReset waits for the watchdog to reset the machine, demands that it did so Tw after the feed, and waits for the
 // machine to be back.
-func (d dogs) reset(what string, feed span) {
+func (d watchdogTester) expectReset(what string, feed span) {
 	d.t.Helper()
-	old := d.m.Boot()
-	end := feed.to + int64(dogTimeout+dogLate)
+	old := d.m.BootID()
+	end := feed.to + int64(watchdogTimeout+watchdogLateTolerance)
 	for {
-		if r := d.resets(feed.from); len(r) > 0 {
+		if r := d.resetTimes(feed.from); len(r) > 0 {
 			first, last := time.Duration(r[0]-feed.to), time.Duration(r[0]-feed.from)
-			d.t.Logf("%s: %s: reset %.2f to %.2f s after it, Tw is %v", d.m.Name, what, first.Seconds(), last.Seconds(), dogTimeout)
-			if last < dogTimeout-dogEarly {
+			d.t.Logf("%s: %s: reset %.2f to %.2f s after it, Tw is %v", d.m.Name, what, first.Seconds(), last.Seconds(), watchdogTimeout)
+			if last < watchdogTimeout-watchdogEarlyTolerance {
 				d.t.Errorf("%s: %s: the reset came at most %v after it: it was no feed", d.m.Name, what, last)
 			}
 			break
 		}
 		if check.Now() > end {
-			d.t.Fatalf("%s: %s: no reset within %v", d.m.Name, what, dogTimeout+dogLate)
+			d.t.Fatalf("%s: %s: no reset within %v", d.m.Name, what, watchdogTimeout+watchdogLateTolerance)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -111,7 +111,7 @@ func (d dogs) reset(what string, feed span) {
 	}
 }
 
-func (d dogs) resets(since int64) (out []int64) {
+func (d watchdogTester) resetTimes(since int64) (out []int64) {
 	for _, e := range d.m.Events(since) {
 		if e.Name == "RESET" {
 			out = append(out, e.T)
@@ -120,127 +120,127 @@ func (d dogs) resets(since int64) (out []int64) {
 	return out
 }
 
-// quiet demands that the machine was not reset for a time.
-func (d dogs) quiet(what string, since span, wait time.Duration) {
+// expectNoReset demands that the machine was not reset for a time.
+func (d watchdogTester) expectNoReset(what string, since span, wait time.Duration) {
 	d.t.Helper()
-	d.after(since, wait)
-	if r := d.resets(since.from); len(r) > 0 {
+	d.sleepAfter(since, wait)
+	if r := d.resetTimes(since.from); len(r) > 0 {
 		d.t.Errorf("%s: %s: the machine was reset %v later", d.m.Name, what, time.Duration(r[0]-since.from))
 	}
 }
 
-// TestWatchdogOfTheKernel asks Debian's kernel for the facts that rule 13 and the bound W of consensus/DESIGN.md stand
+// TestKernelWatchdog asks Debian's kernel for the facts that rule 13 and the bound W of consensus/DESIGN.md stand
 // on.
-func TestWatchdogOfTheKernel(t *testing.T) {
+func TestKernelWatchdog(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
-	l := start(t, ctx)
+	l := startLab(t, ctx)
 	var wg sync.WaitGroup
-	for i, facts := range []func(dogs){kills, feeds, holes} {
-		wg.Go(func() { facts(dogs{t, ctx, l.Machines[i]}) })
+	for i, checkFacts := range []func(watchdogTester){checkCloseBehavior, checkFeedBehavior, checkStoredFDPauseAndHang} {
+		wg.Go(func() { checkFacts(watchdogTester{t, ctx, l.Machines[i]}) })
 	}
 	wg.Wait()
 }
 
-// kills: who ends without the magic close leaves the watchdog running, and that close was a feed; with it the watchdog
+// checkCloseBehavior: who ends without the magic close leaves the watchdog running, and that close was a feed; with it the watchdog
 // stops, unless nowayout is set.
-func kills(d dogs) {
-	d.arm(softDog)
-	if a, err := d.m.Exec(d.ctx, "sh", "-c", "exec 3>"+softDog); err != nil || a.Exit == 0 || !strings.Contains(string(a.Err), "busy") {
+func checkCloseBehavior(d watchdogTester) {
+	d.arm(softdogDevice)
+	if a, err := d.m.Exec(d.ctx, "sh", "-c", "exec 3>"+softdogDevice); err != nil || a.Exit == 0 || !strings.Contains(string(a.Err), "busy") {
 		d.t.Errorf("%s: a second open: %v, exit %d: %s; want EBUSY", d.m.Name, err, a.Exit, a.Err)
 	}
-	d.tell("magic")
-	_, closed := d.tell("close")
-	d.quiet("the magic close", closed, dogTimeout+time.Second)
-	d.run(proto.Request{Argv: []string{"/bin/guest", "tell", "open", softDog}}) // it can be opened again
-	_, fed := d.tell("timeout", "4")
-	said := strings.Count(d.m.Console(), notified)
-	d.after(fed, dogStep)
-	dead := d.kill()
-	d.reset("kill -9 of the process that held it", dead)
-	if n := strings.Count(d.m.Console(), notified) - said; n != 1 {
-		d.t.Errorf("%s: the console says %d times %q after kill -9, want once", d.m.Name, n, notified)
+	d.send("magic")
+	_, closed := d.send("close")
+	d.expectNoReset("the magic close", closed, watchdogTimeout+time.Second)
+	d.run(proto.Request{Argv: []string{"/bin/guest", "tell", "open", softdogDevice}}) // it can be opened again
+	_, fed := d.send("timeout", "4")
+	priorCount := strings.Count(d.m.Console(), uncleanCloseMessage)
+	d.sleepAfter(fed, watchdogStep)
+	dead := d.killHolder()
+	d.expectReset("kill -9 of the process that held it", dead)
+	if n := strings.Count(d.m.Console(), uncleanCloseMessage) - priorCount; n != 1 {
+		d.t.Errorf("%s: the console says %d times %q after kill -9, want once", d.m.Name, n, uncleanCloseMessage)
 	}
 
-	must(d.t, d.ctx, d.m, "rmmod", "softdog")
-	must(d.t, d.ctx, d.m, "insmod", "/lib/modules/softdog.ko", "nowayout=1")
-	d.arm(softDog)
-	d.tell("magic")
-	_, closed = d.tell("close")
-	d.reset("the magic close with nowayout", closed)
+	mustExec(d.t, d.ctx, d.m, "rmmod", "softdog")
+	mustExec(d.t, d.ctx, d.m, "insmod", "/lib/modules/softdog.ko", "nowayout=1")
+	d.arm(softdogDevice)
+	d.send("magic")
+	_, closed = d.send("close")
+	d.expectReset("the magic close with nowayout", closed)
 }
 
-// feeds: setting the timeout is a feed, and so is opening, unless it runs already.
-func feeds(d dogs) {
-	armed := d.arm(softDog)
-	d.after(armed, dogStep)
-	_, set := d.tell("timeout", "4")
-	d.reset("setting the timeout", set)
+// checkFeedBehavior: setting the timeout is a feed, and so is opening, unless it runs already.
+func checkFeedBehavior(d watchdogTester) {
+	armed := d.arm(softdogDevice)
+	d.sleepAfter(armed, watchdogStep)
+	_, set := d.send("timeout", "4")
+	d.expectReset("setting the timeout", set)
 
-	d.arm(softDog)
-	d.tell("magic")
-	d.tell("close")
-	_, opened := d.tell("open", softDog)
-	d.reset("opening it while it stands still", opened)
+	d.arm(softdogDevice)
+	d.send("magic")
+	d.send("close")
+	_, opened := d.send("open", softdogDevice)
+	d.expectReset("opening it while it stands still", opened)
 
 	// Opening one that an unclean close left running is none (watchdog_start returns at once): who takes it over
 	// must feed it, by setting the timeout for instance. W counts it as a feed, which only makes W longer.
 	// A busy computer may tell the reset so late that it decides nothing: asked again then.
 	for range 3 {
-		armed = d.arm(softDog)
-		d.after(armed, dogStep)
-		left := d.kill()
-		d.ward()
-		d.after(left, dogStep)
-		_, opened = d.tell("open", softDog)
-		d.reset("kill -9, and somebody opens it again", left)
-		if r := d.resets(opened.from); len(r) > 0 && time.Duration(r[0]-opened.from) < dogTimeout-dogEarly {
+		armed = d.arm(softdogDevice)
+		d.sleepAfter(armed, watchdogStep)
+		left := d.killHolder()
+		d.startHolder()
+		d.sleepAfter(left, watchdogStep)
+		_, opened = d.send("open", softdogDevice)
+		d.expectReset("kill -9, and somebody opens it again", left)
+		if r := d.resetTimes(opened.from); len(r) > 0 && time.Duration(r[0]-opened.from) < watchdogTimeout-watchdogEarlyTolerance {
 			return
 		}
 	}
 	d.t.Errorf("%s: opening the running watchdog again was a feed three times, and the documents say that it is none", d.m.Name)
 }
 
-// holes: a descriptor that pid 1 holds makes kill -9 no close (c = 0 of the bound); a hypervisor's pause stops softdog
+// checkStoredFDPauseAndHang: a descriptor that pid 1 holds makes kill -9 no close (c = 0 of the bound); a hypervisor's pause stops softdog
 // with everything else, and the time of the pause does not count; a watchdog of the hardware needs no living kernel.
-func holes(d dogs) {
-	said := strings.Count(d.m.Console(), notified)
-	armed := d.arm(softDog)
-	pid := must(d.t, d.ctx, d.m, "cat", "/run/ward.pid")
-	d.run(proto.Request{Keep: softDog, PID: atoi(d.t, pid)})
-	d.after(armed, dogStep)
-	dead := d.kill()
-	d.reset("kill -9 while pid 1 holds a duplicate, counted from the feed before it", armed)
-	if r := d.resets(armed.from); len(r) > 0 && time.Duration(r[0]-dead.from) > dogTimeout-dogEarly {
+func checkStoredFDPauseAndHang(d watchdogTester) {
+	priorCount := strings.Count(d.m.Console(), uncleanCloseMessage)
+	armed := d.arm(softdogDevice)
+	pid := mustExec(d.t, d.ctx, d.m, "cat", "/run/ward.pid")
+	d.run(proto.Request{Keep: softdogDevice, PID: atoi(d.t, pid)})
+	d.sleepAfter(armed, watchdogStep)
+	dead := d.killHolder()
+	d.expectReset("kill -9 while pid 1 holds a duplicate, counted from the feed before it", armed)
+	if r := d.resetTimes(armed.from); len(r) > 0 && time.Duration(r[0]-dead.from) > watchdogTimeout-watchdogEarlyTolerance {
 		d.t.Errorf("%s: the reset came %v after the kill: it fed, though pid 1 holds the watchdog", d.m.Name, time.Duration(r[0]-dead.from))
 	}
-	if n := strings.Count(d.m.Console(), notified) - said; n != 0 {
+	if n := strings.Count(d.m.Console(), uncleanCloseMessage) - priorCount; n != 0 {
 		d.t.Errorf("%s: the kernel says %d times that the watchdog was left, though pid 1 holds it", d.m.Name, n)
 	}
 
 	// QMP stop: no reset in the pause, however long, and then the rest of Tw.
-	const pause = dogTimeout + 2*time.Second
-	d.ward()
-	d.tell("open", softDog)
-	_, fed := d.tell("timeout", "4")
+	const pause = watchdogTimeout + 2*time.Second
+	d.startHolder()
+	d.send("open", softdogDevice)
+	_, fed := d.send("timeout", "4")
 	if err := d.m.Pause(); err != nil {
 		d.t.Fatal(err)
 	}
-	d.quiet("paused", fed, pause)
+	d.expectNoReset("paused", fed, pause)
 	if err := d.m.Resume(); err != nil {
 		d.t.Fatal(err)
 	}
-	d.reset("a feed before a pause of 6 s", span{fed.from + int64(pause), check.Now()})
+	d.expectReset("a feed before a pause of 6 s", span{fed.from + int64(pause), check.Now()})
 
-	must(d.t, d.ctx, d.m, "insmod", "/lib/modules/i6300esb.ko")
-	name := must(d.t, d.ctx, d.m, "sh", "-c", "grep -l i6300 /sys/class/watchdog/*/identity | cut -d/ -f5")
-	d.ward()
-	d.tell("open", "/dev/"+name)
-	_, fed = d.tell("timeout", "4")
-	must(d.t, d.ctx, d.m, "sh", "-c", "echo 0 > /proc/sys/kernel/panic; echo 1 > /proc/sys/kernel/sysrq")
+	mustExec(d.t, d.ctx, d.m, "insmod", "/lib/modules/i6300esb.ko")
+	name := mustExec(d.t, d.ctx, d.m, "sh", "-c", "grep -l i6300 /sys/class/watchdog/*/identity | cut -d/ -f5")
+	d.startHolder()
+	d.send("open", "/dev/"+name)
+	_, fed = d.send("timeout", "4")
+	mustExec(d.t, d.ctx, d.m, "sh", "-c", "echo 0 > /proc/sys/kernel/panic; echo 1 > /proc/sys/kernel/sysrq")
 	// The kernel hangs in its panic: the order is never answered.
 	crash, cancel := context.WithTimeout(d.ctx, time.Second)
 	_, _ = d.m.Exec(crash, "sh", "-c", "echo c > /proc/sysrq-trigger")
 	cancel()
-	d.reset("a feed of the i6300esb before the kernel hangs", fed)
+	d.expectReset("a feed of the i6300esb before the kernel hangs", fed)
 }

@@ -27,7 +27,7 @@ import (
 // fakeChassis is the power state of a simulated machine.
 type fakeChassis struct{ off atomic.Bool }
 
-func (c *fakeChassis) On() bool        { return !c.off.Load() }
+func (c *fakeChassis) IsOn() bool      { return !c.off.Load() }
 func (c *fakeChassis) PowerOff() error { c.off.Store(true); return nil }
 func (c *fakeChassis) PowerOn() error  { c.off.Store(false); return nil }
 
@@ -83,8 +83,8 @@ func TestCheckAndPowerResultsAreReported(t *testing.T) {
 	}
 	request := core.Power{Node: "node2", Device: dev, Op: fencing.OpOff, UUID: uuid}
 	r := d.Power(t.Context(), request, func(context.Context) error { return nil })
-	if r.Outcome != fencing.OutcomeOff || machine.On() || (<-fenced).Outcome != r.Outcome {
-		t.Errorf("an attempt: %+v, on: %t", r, machine.On())
+	if r.Outcome != fencing.OutcomeOff || machine.IsOn() || (<-fenced).Outcome != r.Outcome {
+		t.Errorf("an attempt: %+v, on: %t", r, machine.IsOn())
 	}
 	s.Config.Nodes[1].Fence[0].IPMI.User = "nobody"
 	if f := d.Check(t.Context(), "node2", dev); f.OK || f.Wait == 0 || f.Detail == "" {

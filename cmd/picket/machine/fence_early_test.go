@@ -95,8 +95,8 @@ func TestEarlyLogin(t *testing.T) {
 	}
 	gateCalls := 0
 	r := d.Power(t.Context(), request, func(context.Context) error { gateCalls++; return nil })
-	if r.Outcome != fencing.OutcomeOff || r.Check() != nil || gateCalls != 1 || machine.On() || bmc.Logins() != logins+1 {
-		t.Errorf("%+v, gate asked %d times, on: %t, %d logins", r, gateCalls, machine.On(), bmc.Logins()-logins)
+	if r.Outcome != fencing.OutcomeOff || r.Check() != nil || gateCalls != 1 || machine.IsOn() || bmc.Logins() != logins+1 {
+		t.Errorf("%+v, gate asked %d times, on: %t, %d logins", r, gateCalls, machine.IsOn(), bmc.Logins()-logins)
 	}
 	if d.LogInEarly("node2", "node1"); d.currentEarlyLogin() != nil {
 		t.Error("a second login at once")
@@ -108,7 +108,7 @@ func TestEarlyLoginRefusedByGate(t *testing.T) {
 	d, bmc, machine, request := newFenceFixture(t)
 	d.LogInEarly("node2", "node1")
 	r := d.Power(t.Context(), request, func(context.Context) error { return errors.New("no") })
-	if r.Outcome != fencing.OutcomeRefused || len(bmc.PowerCommands()) != 0 || !machine.On() {
+	if r.Outcome != fencing.OutcomeRefused || len(bmc.PowerCommands()) != 0 || !machine.IsOn() {
 		t.Errorf("%+v, commands %v", r, bmc.PowerCommands())
 	}
 }

@@ -270,7 +270,7 @@ func (m *testMachine) shutdown() bool {
 // chassis is a machine as its BMC controls it. Powering it off stops the daemon and clears the volatile state.
 type chassis testMachine
 
-func (c *chassis) On() bool {
+func (c *chassis) IsOn() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.poweredOn

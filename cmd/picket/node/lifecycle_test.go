@@ -361,4 +361,4 @@ func TestFence(t *testing.T) {
 	tc.checkNoSecretsLeaked()
 }
 
-func (m *testMachine) isPoweredOn() bool { return (*chassis)(m).On() }
+func (m *testMachine) isPoweredOn() bool { return (*chassis)(m).IsOn() }

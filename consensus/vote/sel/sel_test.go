@@ -34,7 +34,7 @@ var (
 // poweredOnChassis is a machine that is always on.
 type poweredOnChassis struct{}
 
-func (poweredOnChassis) On() bool        { return true }
+func (poweredOnChassis) IsOn() bool      { return true }
 func (poweredOnChassis) PowerOff() error { return nil }
 func (poweredOnChassis) PowerOn() error  { return nil }
 

@@ -21,30 +21,30 @@ const (
 	argChassis = "__picket-vmlab-chassis"
 )
 
-// Inside must be the first statement of TestMain, after what needs this machine's network (FindKernel). It runs
+// EnterNamespaces must be the first statement of TestMain, after what needs this machine's network (FindKernel). It runs
 // the binary once more as pid 1 of user, pid, mount, network and ipc namespaces of its own and ends with
 // that one's exit status; there, it returns. So the lab is this process: no cable, no disk and no machine
 // of it can reach the host, and the kernel ends all of them with it, however it ends.
-func Inside() error {
-	if isChassis() {
+func EnterNamespaces() error {
+	if isChassisProgram() {
 		os.Exit(chassisMain(os.Args[2], os.Args[3:]))
 	}
 	if os.Getenv(insideEnv) != "" {
-		return settle()
+		return setUpMounts()
 	}
 	runtime.LockOSThread() // the parent-death signal follows the thread that forks
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.Env = append(os.Environ(), insideEnv+"=1")
-	one := func(id int) []syscall.SysProcIDMap {
+	mapToRoot := func(id int) []syscall.SysProcIDMap {
 		return []syscall.SysProcIDMap{{ContainerID: 0, HostID: id, Size: 1}}
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Pdeathsig:   syscall.SIGKILL,
 		Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC,
-		UidMappings: one(os.Getuid()),
-		GidMappings: one(os.Getgid()),
+		UidMappings: mapToRoot(os.Getuid()),
+		GidMappings: mapToRoot(os.Getgid()),
 	}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("%w: namespaces: %w", ErrUnavailable, err)
@@ -69,10 +69,10 @@ func Inside() error {
 	return nil
 }
 
-func isChassis() bool { return len(os.Args) > 2 && os.Args[1] == argChassis }
+func isChassisProgram() bool { return len(os.Args) > 2 && os.Args[1] == argChassis }
 
-// settle makes the new namespaces a place to live in.
-func settle() error {
+// setUpMounts makes the new namespaces a place to live in.
+func setUpMounts() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}
@@ -100,41 +100,41 @@ func (m *Machine) serveChassis() error {
 				defer c.Close()
 				b, err := io.ReadAll(io.LimitReader(c, 256))
 				if err == nil {
-					fmt.Fprint(c, m.chassis(strings.TrimSpace(string(b))))
+					fmt.Fprint(c, m.handleChassisCommand(strings.TrimSpace(string(b))))
 				}
 			}()
 		}
 	}()
-	script := fmt.Sprintf("#!/bin/sh\nexec %s %s %s \"$@\"\n", m.lab.self, argChassis, path)
+	script := fmt.Sprintf("#!/bin/sh\nexec %s %s %s \"$@\"\n", m.lab.executable, argChassis, path)
 	return os.WriteFile(path+".sh", []byte(script), 0o755)
 }
 
-// chassis does what ipmi_sim asks of its chassis program (ipmi_sim(1), chassis_control): off is told
+// handleChassisCommand does what ipmi_sim asks of its chassis program (ipmi_sim(1), chassis_control): off is told
 // only when the machine is really gone.
-func (m *Machine) chassis(order string) string {
+func (m *Machine) handleChassisCommand(command string) string {
 	var err error
 	switch {
-	case strings.HasSuffix(order, "get power"):
-		if m.On() {
+	case strings.HasSuffix(command, "get power"):
+		if m.IsOn() {
 			return "power:1\n"
 		}
 		return "power:0\n"
-	case strings.HasSuffix(order, "set power 0"):
+	case strings.HasSuffix(command, "set power 0"):
 		m.log.Info("the BMC switches off")
-		m.lab.power(m.Name, "off")
+		m.lab.recordPowerAction(m.Name, "off")
 		err = m.PowerOff()
-	case strings.HasSuffix(order, "set power 1"):
+	case strings.HasSuffix(command, "set power 1"):
 		m.log.Info("the BMC switches on")
-		m.lab.power(m.Name, "on")
+		m.lab.recordPowerAction(m.Name, "on")
 		err = m.PowerOn()
-	case strings.HasSuffix(order, "set reset 1"):
-		m.lab.power(m.Name, "reset")
+	case strings.HasSuffix(command, "set reset 1"):
+		m.lab.recordPowerAction(m.Name, "reset")
 		err = m.Reset()
 	default:
 		err = errors.New("this chassis cannot do that")
 	}
 	if err != nil {
-		m.log.Error("the BMC's order failed", "order", order, "err", err)
+		m.log.Error("the BMC's order failed", "order", command, "err", err)
 		return "error:" + err.Error() + "\n"
 	}
 	return "ok\n"

@@ -24,16 +24,16 @@ KillMode=process
 WantedBy=multi-user.target
 `
 
-// refused: a unit that is not there, and one that is enabled at boot, as packages of Debian leave it, are not started.
+// testRejectedUnits: a unit that is not there, and one that is enabled at boot, as packages of Debian leave it, are not started.
 // Either stop is clean, and each reason names the command, which mends it.
-func (p *pid1) refused() {
-	p.command("apply", "--force", "/tmp/cluster.yaml") // without it the file is refused for the same reason
-	p.fails("web.service is not installed on this node: install its package")
-	write(p, p.ctx, p.m, "/etc/systemd/system/web.service", webUnit, 0o644)
+func (p *systemdTest) testRejectedUnits() {
+	p.mustPicket("apply", "--force", "/tmp/cluster.yaml") // without it the file is refused for the same reason
+	p.waitForFailure("web.service is not installed on this node: install its package")
+	writeGuestFile(p, p.ctx, p.m, "/etc/systemd/system/web.service", webUnit, 0o644)
 	p.sh("systemctl daemon-reload && systemctl enable web")
-	p.command("group", "start", "web")
+	p.mustPicket("group", "start", "web")
 	const why = "web.service is enabled at boot, so every node would start it independently of the cluster; run on each node: systemctl disable web.service"
-	p.fails(why)
+	p.waitForFailure(why)
 	if b, err := p.get(p.m, "/v1/events?since=0"); err != nil || !strings.Contains(string(b), why) {
 		p.Errorf("%v: the events do not say %q", err, why)
 	}
@@ -41,16 +41,16 @@ func (p *pid1) refused() {
 		p.Errorf("the unit is %s", got)
 	}
 	p.sh("systemctl disable web")
-	p.command("group", "start", "web")
-	p.well()
-	p.guarded()
+	p.mustPicket("group", "start", "web")
+	p.waitRunning()
+	p.checkWatchdogArmed()
 }
 
-// fails waits until the group has failed for that reason.
-func (p *pid1) fails(why string) {
+// waitForFailure waits until the group has failed for that reason.
+func (p *systemdTest) waitForFailure(why string) {
 	p.Helper()
-	for end := time.Now().Add(formLimit); ; time.Sleep(pollEvery) {
-		a := picket(p, p.ctx, p.m, "why", "web")
+	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
+		a := runPicket(p, p.ctx, p.m, "why", "web")
 		if strings.Contains(strings.Join(strings.Fields(string(a.Out)), " "), why) && p.status().Group("web").State == "failed" {
 			return
 		}
@@ -60,17 +60,17 @@ func (p *pid1) fails(why string) {
 	}
 }
 
-// runsUnit: systemd has the unit as picket asked for it: not started by itself, ordered after picket in a shutdown. One
+// testManagedUnit: systemd has the unit as picket asked for it: not started by itself, ordered after picket in a shutdown. One
 // that dies is started again by picket, not by systemd.
-func (p *pid1) runsUnit() {
+func (p *systemdTest) testManagedUnit() {
 	if got := p.sh("systemctl show web -P Restart; systemctl show web -P Before; systemctl show picket-resources.target -P ActiveState; systemctl show picket -P After"); !strings.HasPrefix(got, "no\n") ||
 		!strings.Contains(got, "picket-resources.target") || !strings.Contains(got, "\nactive\n") || strings.Count(got, "picket-resources.target") != 2 {
 		p.Errorf("Restart=, Before= of the unit, the state of the target, After= of picket: %s", got)
 	}
-	was := p.now()
-	p.sh("kill -9 %s", was.web)
-	for end := time.Now().Add(formLimit); ; time.Sleep(pollEvery) {
-		if got := p.sh("systemctl show web -P ActiveState; systemctl show web -P MainPID"); strings.HasPrefix(got, "active\n") && got != "active\n"+was.web {
+	was := p.snapshot()
+	p.sh("kill -9 %s", was.webPID)
+	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
+		if got := p.sh("systemctl show web -P ActiveState; systemctl show web -P MainPID"); strings.HasPrefix(got, "active\n") && got != "active\n"+was.webPID {
 			break
 		}
 		if time.Now().After(end) {
@@ -80,13 +80,13 @@ func (p *pid1) runsUnit() {
 	if got := p.sh("systemctl show web -P NRestarts"); got != "0" {
 		p.Errorf("systemd restarted the unit %s times by itself", got)
 	}
-	p.well()
-	p.overhead()
+	p.waitRunning()
+	p.measureStartOverhead()
 }
 
-// overhead compares what a start of the unit costs through picket with systemctl(1), on a unit like it. Under TCG the
+// measureStartOverhead compares what a start of the unit costs through picket with systemctl(1), on a unit like it. Under TCG the
 // two are worth something beside each other only.
-func (p *pid1) overhead() {
+func (p *systemdTest) measureStartOverhead() {
 	p.Helper()
 	b, err := p.get(p.m, "/v1/events?since=0")
 	p.must(err)
@@ -95,19 +95,19 @@ func (p *pid1) overhead() {
 		p.Fatalf("the events tell of %d starts of the unit, want two", len(found))
 	}
 	for _, m := range found {
-		p.figure("a start of the unit by picket", time.Duration(atoi(p, string(m[1])))*time.Millisecond)
+		p.recordMeasurement("a start of the unit by picket", time.Duration(atoi(p, string(m[1])))*time.Millisecond)
 	}
 	p.sh("sed /ExecStop/d /etc/systemd/system/web.service > /etc/systemd/system/raw.service; systemctl daemon-reload")
 	for range 2 {
 		began := time.Now()
 		p.sh("systemctl start raw")
-		p.figure("a start of a unit by systemctl", time.Since(began))
+		p.recordMeasurement("a start of a unit by systemctl", time.Since(began))
 		p.sh("systemctl stop raw; systemctl kill -s KILL raw 2>/dev/null || true")
 	}
 }
 
-// disks stands for what takes disks away at a shutdown. It notes whether the unit had stopped by then.
-const disks = `[Unit]
+// blockDevicesUnit stands for what takes disks away at a shutdown. It notes whether the unit had stopped by then.
+const blockDevicesUnit = `[Unit]
 DefaultDependencies=no
 Conflicts=shutdown.target
 Before=shutdown.target
@@ -117,32 +117,32 @@ RemainAfterExit=yes
 ExecStop=/bin/sh -c 'cat /var/log/web-stopped > /var/log/disks-stopped; true'
 `
 
-// reexecs: systemd is executed anew, as its upgrades do it, again and again. Nothing is restarted, moved or fenced.
-func (p *pid1) reexecs() {
-	was := p.now()
+// testReexec: systemd is executed anew, as its upgrades do it, again and again. Nothing is restarted, moved or fenced.
+func (p *systemdTest) testReexec() {
+	was := p.snapshot()
 	for range 5 {
 		p.sh("systemctl daemon-reexec; sleep 1")
 	}
-	if is := p.now(); is.pid != was.pid || is.epoch != was.epoch || is.boot != was.boot || is.web != was.web {
-		p.Errorf("before %+v, after systemd was executed anew %+v: want the same", was, is)
+	if got := p.snapshot(); got.pid != was.pid || got.epoch != was.epoch || got.boot != was.boot || got.webPID != was.webPID {
+		p.Errorf("before %+v, after systemd was executed anew %+v: want the same", was, got)
 	}
-	p.calm("systemctl daemon-reexec", was.began)
+	p.checkNoOutage("systemctl daemon-reexec", was.takenAt)
 }
 
-// reboots: the machine is shut down in order. picket is stopped first and stops what it runs, the unit after the
+// testReboot: the machine is shut down in order. picket is stopped first and stops what it runs, the unit after the
 // address; systemd, which has a stop of the unit queued behind picket's, does not keep it waiting. The watchdog stands
 // still, and nobody needs to prove anything.
-func (p *pid1) reboots() {
+func (p *systemdTest) testReboot() {
 	p.sh("rm -f /var/log/web-stopped")
-	write(p, p.ctx, p.m, "/etc/systemd/system/blk-availability.service", disks, 0o644)
+	writeGuestFile(p, p.ctx, p.m, "/etc/systemd/system/blk-availability.service", blockDevicesUnit, 0o644)
 	p.sh("systemctl daemon-reload && systemctl start blk-availability")
-	was, before, began := p.now(), len(p.m.Console()), check.Now()
+	was, before, began := p.snapshot(), len(p.m.Console()), check.Now()
 	p.sh("systemctl --no-block reboot")
 	if _, err := p.m.AwaitBoot(p.ctx, was.boot); err != nil {
 		p.Fatal(err)
 	}
-	p.figure("systemctl reboot: until the machine was reset", time.Duration(p.m.Died(began)-began))
-	p.anew(was)
+	p.recordMeasurement("systemctl reboot: until the machine was reset", time.Duration(p.m.DiedAt(began)-began))
+	p.waitRunningAfterBoot(was)
 	if got := p.sh("cat /var/log/web-stopped"); got != "0" {
 		p.Errorf("the group's address was there when the unit stopped (%s): systemd stopped it, not picket", got)
 	}
@@ -150,47 +150,47 @@ func (p *pid1) reboots() {
 		p.Error("the disks went before the unit that uses them had stopped")
 	}
 	// The journal goes to the console, which outlives the machine.
-	said := p.m.Console()[before:]
+	console := p.m.Console()[before:]
 	for _, want := range []string{"shutting down gracefully", "released address 192.168.60.200/24", "released unit web.service", "left the cluster cleanly", "Restarting system"} {
-		i := strings.Index(said, want)
+		i := strings.Index(console, want)
 		if i < 0 {
 			p.Fatalf("the console does not say %q after what came before it:\n%s", want, p.m.Console()[before:])
 		}
-		said = said[i:]
+		console = console[i:]
 	}
-	p.unclosed()
-	p.guarded()
+	p.checkWatchdogCloses()
+	p.checkWatchdogArmed()
 }
 
-// anew waits until the group runs on the new boot, under another epoch. Until the new daemon has announced itself
+// waitRunningAfterBoot waits until the group runs on the new boot, under another epoch. Until the new daemon has announced itself
 // status shows what the log said last.
-func (p *pid1) anew(was lifeOf) {
+func (p *systemdTest) waitRunningAfterBoot(was daemonSnapshot) {
 	p.Helper()
-	p.wait("web runs on the new boot", func(s cluster.Status) bool {
-		return strings.HasPrefix(s.NodeNamed("node1").BootID, p.m.Boot()) && s.Group("web").State == "running" && s.Group("web").Epoch > was.epoch
+	p.waitForStatus("web runs on the new boot", func(s cluster.Status) bool {
+		return strings.HasPrefix(s.NodeNamed("node1").BootID, p.m.BootID()) && s.Group("web").State == "running" && s.Group("web").Epoch > was.epoch
 	})
 }
 
-// dies: killed, and not started again, for an operator stopped the unit at that moment. pid 1 keeps the descriptor, so
+// testKillPermanently: killed, and not started again, for an operator stopped the unit at that moment. pid 1 keeps the descriptor, so
 // the kernel sees no close and says nothing; nobody feeds, and it resets the machine. With an older systemd the
 // descriptor is closed with the unit, and the kernel says so.
-func (p *pid1) dies() {
-	was, began := p.now(), check.Now()
+func (p *systemdTest) testKillPermanently() {
+	was, began := p.snapshot(), check.Now()
 	p.sh("kill -9 %s; systemctl stop picket", was.pid)
 	if _, err := p.m.AwaitBoot(p.ctx, was.boot); err != nil {
 		p.Fatal(err)
 	}
-	p.figure("kill -9 for good: the watchdog resets the machine after", time.Duration(p.m.Died(began)-began))
-	if !p.keeps {
-		p.closes++
+	p.recordMeasurement("kill -9 for good: the watchdog resets the machine after", time.Duration(p.m.DiedAt(began)-began))
+	if !p.preservesFDs {
+		p.wantCloses++
 	}
-	p.unclosed()
-	if !strings.Contains(p.m.Console(), struck) {
-		p.Errorf("the kernel does not say %q", struck)
+	p.checkWatchdogCloses()
+	if !strings.Contains(p.m.Console(), softdogResetMessage) {
+		p.Errorf("the kernel does not say %q", softdogResetMessage)
 	}
-	p.anew(was)
+	p.waitRunningAfterBoot(was)
 	if got := p.sh("systemctl show web -P ActiveState"); got != "active" {
 		p.Errorf("the unit is %s", got)
 	}
-	p.guarded()
+	p.checkWatchdogArmed()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-const confinedFile = `cluster: demo
+const confinedConfig = `cluster: demo
 timing: {profile: cautious}
 single_node: accepted
 watchdog_evidence: any
@@ -38,8 +38,8 @@ groups:
         interface: eth0
 `
 
-// ownDisk makes /dev/sda, a SCSI disk that takes reservations, with the kernel's own target. Its fsck tells its limits.
-const ownDisk = `set -e
+// setUpLoopbackDisk makes /dev/sda, a SCSI disk that takes reservations, with the kernel's own target. Its fsck tells its limits.
+const setUpLoopbackDisk = `set -e
 mountpoint -q /sys/kernel/config || mount -t configfs none /sys/kernel/config
 c=/sys/kernel/config/target
 mkdir -p /var/target/pr /data /etc/picket/scripts /usr/local/sbin $c/core/iblock_0/disk
@@ -70,57 +70,57 @@ E
 chmod 755 /usr/local/sbin/fsck.ext4 /etc/picket/scripts/plain
 `
 
-// TestConfined: within the limits of picket.service the daemon does what takes a kernel of its own. It is realtime,
+// TestServiceSandbox: within the limits of picket.service the daemon does what takes a kernel of its own. It is realtime,
 // reserves a disk, mounts it for the whole machine, frees it of a swap file and of another user's process, and may
 // reset the machine.
-func TestConfined(t *testing.T) {
+func TestServiceSandbox(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
-	if shared.why == nil && shared.noAgents != nil {
-		t.Skip(shared.noAgents)
+	if fixtures.why == nil && fixtures.noAgents != nil {
+		t.Skip(fixtures.noAgents)
 	}
-	l := startWith(t, ctx, func(o *Options) {
-		o.Names, o.Distro = []string{"node1"}, &shared.agents
+	l := startLabWith(t, ctx, func(o *Options) {
+		o.Names, o.Distro = []string{"node1"}, &fixtures.agents
 		o.Modules = []string{"sd_mod", "configfs", "target_core_iblock", "tcm_loop"}
 	})
 	m := l.Machines[0]
-	says := func(want, line string) {
+	expectOutput := func(want, line string) {
 		t.Helper()
 		a, err := m.Do(ctx, proto.Request{Argv: []string{"sh", "-ec", line}, TimeoutMS: time.Minute.Milliseconds()})
 		if err != nil || a.Exit != 0 || !strings.Contains(string(a.Out), want) {
 			t.Fatalf("%s: %v, exit %d, want %q: %s%s", line, err, a.Exit, want, a.Out, a.Err)
 		}
 	}
-	group := func(verb, state string) {
+	runGroupCommand := func(verb, state string) {
 		t.Helper()
-		says("", "picket group "+verb+" db")
-		await(t, ctx, m, formLimit, "the group is "+state, func(s cluster.Status) bool { return s.Group("db").State == state })
+		expectOutput("", "picket group "+verb+" db")
+		awaitMachineStatus(t, ctx, m, formTimeout, "the group is "+state, func(s cluster.Status) bool { return s.Group("db").State == state })
 	}
-	says("", ownDisk)
-	says("", "picket init --name node1 --cluster demo --link eth0="+Addr(0, Public).String())
-	await(t, ctx, m, formLimit, "a leader", func(s cluster.Status) bool { return s.Leader == "node1" && s.Quorum.OK })
-	write(t, ctx, m, "/tmp/cluster.yaml", confinedFile, 0o600)
-	says("", "picket apply /tmp/cluster.yaml")
-	await(t, ctx, m, formLimit, "the group runs", func(s cluster.Status) bool { return s.Group("db").State == "running" })
-	says("NoNewPrivs:\t1\nSeccomp:\t2", "cat /proc/$(systemctl show -P MainPID picket)/status")
-	says("realtime scheduling for", "journalctl -u picket | grep 'memory locked'")
-	says("rejects writes from all other", "journalctl -u picket")
-	says("NoNewPrivs: 0 Seccomp: 0", "cat /run/fsck-had")
-	says("2001:db8::200", "ip address show dev eth0")
-	says("active", "grep -x active /sys/class/watchdog/watchdog0/state")
+	expectOutput("", setUpLoopbackDisk)
+	expectOutput("", "picket init --name node1 --cluster demo --link eth0="+Addr(0, Public).String())
+	awaitMachineStatus(t, ctx, m, formTimeout, "a leader", func(s cluster.Status) bool { return s.Leader == "node1" && s.Quorum.OK })
+	writeGuestFile(t, ctx, m, "/tmp/cluster.yaml", confinedConfig, 0o600)
+	expectOutput("", "picket apply /tmp/cluster.yaml")
+	awaitMachineStatus(t, ctx, m, formTimeout, "the group runs", func(s cluster.Status) bool { return s.Group("db").State == "running" })
+	expectOutput("NoNewPrivs:\t1\nSeccomp:\t2", "cat /proc/$(systemctl show -P MainPID picket)/status")
+	expectOutput("realtime scheduling for", "journalctl -u picket | grep 'memory locked'")
+	expectOutput("rejects writes from all other", "journalctl -u picket")
+	expectOutput("NoNewPrivs: 0 Seccomp: 0", "cat /run/fsck-had")
+	expectOutput("2001:db8::200", "ip address show dev eth0")
+	expectOutput("active", "grep -x active /sys/class/watchdog/watchdog0/state")
 
-	says("/data/swap", `mountpoint /data; dd if=/dev/zero of=/data/swap bs=64k count=16; chmod 600 /data/swap
+	expectOutput("/data/swap", `mountpoint /data; dd if=/dev/zero of=/data/swap bs=64k count=16; chmod 600 /data/swap
 		mkswap /data/swap; busybox swapon /data/swap; cat /proc/swaps
 		systemd-run --unit holder -p Type=exec --working-directory /data setpriv --reuid 1001 sleep 100000`)
-	group("stop", "stopped")
-	says("", "! grep /data /proc/mounts /proc/swaps")
-	says("", "! journalctl -u picket | grep -i 'not permitted\\|permission denied\\|family not supported'")
+	runGroupCommand("stop", "stopped")
+	expectOutput("", "! grep /data /proc/mounts /proc/swaps")
+	expectOutput("", "! journalctl -u picket | grep -i 'not permitted\\|permission denied\\|family not supported'")
 
-	group("start", "running")
+	runGroupCommand("start", "running")
 
 	// One node alone never has to reset itself. A command of its unit has the daemon's limits, and does it in its way.
-	boot := m.Boot()
-	says("", `mkdir -p /run/systemd/system/picket.service.d; cd /run/systemd/system/picket.service.d
+	boot := m.BootID()
+	expectOutput("", `mkdir -p /run/systemd/system/picket.service.d; cd /run/systemd/system/picket.service.d
 		printf '[Service]\nExecReload=\nExecReload=/bin/sh -c "sleep 2; echo b > /proc/sysrq-trigger"\n' > reset.conf
 		systemctl daemon-reload; systemctl reload --no-block picket`)
 	if _, err := m.AwaitBoot(ctx, boot); err != nil {

@@ -21,24 +21,24 @@ import (
 // pace of namespaces they took a tenth of this computer. A slow machine answers within the longer window of ARP, where
 // it would miss a shorter one.
 const (
-	lookEvery = 250 * time.Millisecond // a look into a machine
-	echoEvery = 25 * time.Millisecond  // a client's request
-	arpEvery  = 60 * time.Millisecond  // who has the address
+	observeInterval = 250 * time.Millisecond // a look into a machine
+	echoInterval    = 25 * time.Millisecond  // a client's request
+	arpInterval     = 60 * time.Millisecond  // who has the address
 )
 
-// Disk is the name under which the observers record the shared disk, beside the service address.
-const Disk = "disk"
+// DiskResource is the name under which the observers record the shared disk, beside the service address.
+const DiskResource = "disk"
 
-// watch looks into one machine until the lab ends: which of the watched things its kernel has. The order does not
+// watchMachine looks into one machine until the lab ends: which of the watched things its kernel has. The order does not
 // cross a network, and both its ends are on the harness clock, so what is recorded is certain: the thing was there at
 // one instant between From and To. What falls silent (a machine that is dead, or paused) is held to be there
 // until the power record says that the machine is gone.
-func (l *Lab) watch(ctx context.Context, m *Machine, vip string) {
+func (l *Lab) watchMachine(ctx context.Context, m *Machine, vip string) {
 	type hold struct{ seq uint64 }
 	holds, boot := map[string]*hold{}, ""
 	for ctx.Err() == nil {
-		time.Sleep(lookEvery)
-		now := m.Boot()
+		time.Sleep(observeInterval)
+		now := m.BootID()
 		if now != boot {
 			holds, boot = map[string]*hold{}, now
 		}
@@ -50,42 +50,42 @@ func (l *Lab) watch(ctx context.Context, m *Machine, vip string) {
 		a, err := m.Do(limit, proto.Request{Look: true})
 		cancel()
 		to := check.Now()
-		if err != nil || a.Sight == nil || m.Boot() != boot {
+		if err != nil || a.Sight == nil || m.BootID() != boot {
 			continue
 		}
-		m.keepClock(from, to, a.Sight.Now)
-		here := map[string]bool{vip: slices.Contains(a.Sight.Addrs, vip), Disk: len(a.Sight.Mounts) > 0}
-		for what, is := range here {
-			h, kind := holds[what], check.KindWrite
+		m.recordClockOffset(from, to, a.Sight.Now)
+		present := map[string]bool{vip: slices.Contains(a.Sight.Addrs, vip), DiskResource: len(a.Sight.Mounts) > 0}
+		for resource, isPresent := range present {
+			h, kind := holds[resource], check.KindWrite
 			switch {
-			case is && h == nil:
+			case isPresent && h == nil:
 				h, kind = &hold{}, check.KindAcquire
-				holds[what] = h
-			case !is && h != nil:
+				holds[resource] = h
+			case !isPresent && h != nil:
 				kind = check.KindRelease
-				delete(holds, what)
-			case !is:
+				delete(holds, resource)
+			case !isPresent:
 				continue
 			}
 			h.seq++
-			l.rec.Add(check.Record{Stream: check.StreamWriter, Kind: kind, Node: m.Name, Boot: boot, VIP: what, From: from, To: to, Seq: h.seq})
+			l.rec.Add(check.Record{Stream: check.StreamWriter, Kind: kind, Node: m.Name, Boot: boot, VIP: resource, From: from, To: to, Seq: h.seq})
 		}
 	}
 }
 
-// clock relates a machine's wall clock to the harness clock: the first is the second plus something between Low and
+// clockOffset relates a machine's wall clock to the harness clock: the first is the second plus something between Low and
 // High.
-type clock struct {
+type clockOffset struct {
 	boot      string
 	low, high int64
 }
 
-// keepClock takes in one reading of the machine's wall clock between two of the harness's, and keeps the narrowest.
-func (m *Machine) keepClock(from, to, wall int64) {
-	boot := m.Boot()
-	m.saidMu.Lock()
-	defer m.saidMu.Unlock()
-	c := clock{boot, wall - to, wall - from}
+// recordClockOffset takes in one reading of the machine's wall clock between two of the harness's, and keeps the narrowest.
+func (m *Machine) recordClockOffset(from, to, wall int64) {
+	boot := m.BootID()
+	m.eventsMu.Lock()
+	defer m.eventsMu.Unlock()
+	c := clockOffset{boot, wall - to, wall - from}
 	for i, old := range m.clocks {
 		if old.boot == boot {
 			if c.high-c.low < old.high-old.low {
@@ -97,12 +97,12 @@ func (m *Machine) keepClock(from, to, wall int64) {
 	m.clocks = append(m.clocks, c)
 }
 
-// Harness translates a time of the machine's wall clock, of its newest boot, into the span of harness time in which it
+// ToHarnessTime translates a time of the machine's wall clock, of its newest boot, into the span of harness time in which it
 // lies.
-func (m *Machine) Harness(wall time.Time) (from, to int64, err error) {
-	boot := m.Boot()
-	m.saidMu.Lock()
-	defer m.saidMu.Unlock()
+func (m *Machine) ToHarnessTime(wall time.Time) (from, to int64, err error) {
+	boot := m.BootID()
+	m.eventsMu.Lock()
+	defer m.eventsMu.Unlock()
 	for _, c := range m.clocks {
 		if c.boot == boot {
 			return wall.UnixNano() - c.high, wall.UnixNano() - c.low, nil
@@ -111,9 +111,9 @@ func (m *Machine) Harness(wall time.Time) (from, to int64, err error) {
 	return 0, 0, fmt.Errorf("the clock of %s was not read yet", m.Name)
 }
 
-// Died returns when the machine was first certainly dead, at or after a time: the power was gone, or it was reset. 0:
+// DiedAt returns when the machine was first certainly dead, at or after a time: the power was gone, or it was reset. 0:
 // it was not. It is written down after the death, never before.
-func (m *Machine) Died(since int64) int64 {
+func (m *Machine) DiedAt(since int64) int64 {
 	for _, e := range m.Events(since) {
 		if e.Name == EventOff || e.Name == "RESET" {
 			return e.T
@@ -122,9 +122,9 @@ func (m *Machine) Died(since int64) int64 {
 	return 0
 }
 
-// Verdict asks the checker about a stretch of harness time: was the address, or the disk, ever on two machines?
-func (l *Lab) Verdict(from, to int64) (check.Report, error) {
-	h, err := l.Seen()
+// CheckOwnership asks the checker about a stretch of harness time: was the address, or the disk, ever on two machines?
+func (l *Lab) CheckOwnership(from, to int64) (check.Report, error) {
+	h, err := l.History()
 	if err != nil {
 		return check.Report{}, err
 	}
@@ -143,7 +143,7 @@ func (l *Lab) Verdict(from, to int64) (check.Report, error) {
 func (l *Lab) DiskRecords(ctx context.Context) ([]proto.DiskRecord, error) {
 	path := filepath.Join(l.Dir, "shared.copy")
 	defer os.Remove(path)
-	if err := copyFile(path, l.shared); err != nil {
+	if err := copyFile(path, l.sharedDisk); err != nil {
 		return nil, fmt.Errorf("copy the shared disk: %w", err)
 	}
 	out, err := exec.CommandContext(ctx, "e2fsck", "-p", path).CombinedOutput()
@@ -176,20 +176,20 @@ func (l *Lab) DiskRecords(ctx context.Context) ([]proto.DiskRecord, error) {
 	return list, nil
 }
 
-// Interleaved says in one sentence where the records of two owners lie between each other, or "" where each owner's lie
+// FindInterleaving says in one sentence where the records of two owners lie between each other, or "" where each owner's lie
 // in one piece: once another boot, or the same under a later grant, has written, an earlier one must not write again.
-func Interleaved(list []proto.DiskRecord) string {
+func FindInterleaving(list []proto.DiskRecord) string {
 	type owner struct {
 		node, boot string
 		epoch      uint64
 	}
-	over := map[owner]bool{}
+	superseded := map[owner]bool{}
 	var cur owner
 	var last proto.DiskRecord
 	for i, r := range list {
 		o := owner{r.Node, r.Boot, r.Epoch}
 		switch {
-		case over[o]:
+		case superseded[o]:
 			return fmt.Sprintf("record %d was written by %s at epoch %d, although %s took over at epoch %d", i, o.node, o.epoch, cur.node, cur.epoch)
 		case i > 0 && o != cur && r.Epoch < cur.epoch:
 			return fmt.Sprintf("record %d of %s has epoch %d, after epoch %d of %s", i, o.node, o.epoch, cur.epoch, cur.node)
@@ -197,7 +197,7 @@ func Interleaved(list []proto.DiskRecord) string {
 			return fmt.Sprintf("record %d of %s has number %d after %d", i, r.Node, r.Seq, last.Seq)
 		}
 		if i > 0 && o != cur {
-			over[cur] = true
+			superseded[cur] = true
 		}
 		cur, last = o, r
 	}

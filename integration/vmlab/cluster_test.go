@@ -1,0 +1,148 @@
+//go:build vm
+
+package vmlab
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/vmlab/proto"
+)
+
+const (
+	// commandTimeout bounds one picket command: under TCG a TLS handshake takes tens of milliseconds.
+	commandTimeout = 30 * time.Second
+	formTimeout    = 3 * time.Minute
+	// pollInterval is the pause between two questions: a machine has one slow core.
+	pollInterval = 500 * time.Millisecond
+)
+
+// clusterConfig is the cluster file: the seed's group, and for each machine its BMC and its watchdog. ipmi_sim knows cipher
+// suite 3 only. Machines under TCG on a busy computer stand still for some hundred milliseconds: the cautious profile,
+// with a shorter drain, for nothing is on its way to this disk once QEMU is gone. The watchdog of a virtual machine,
+// and one of software, is taken as evidence only where anyEvidence is set.
+func clusterConfig(anyEvidence bool) string {
+	var b strings.Builder
+	b.WriteString("cluster: demo\nquarantine: off\ntiming: {profile: cautious, drain: 2s}\nheartbeat: {interval: 500ms, warn: 2s, dead: 4s}\n")
+	if anyEvidence {
+		b.WriteString("watchdog_evidence: any\n")
+	}
+	b.WriteString("nodes:\n")
+	for i := range 3 {
+		fmt.Fprintf(&b, "  node%d:\n    fence:\n      - ipmitool: -I lanplus -H %s -U %s -f /etc/picket/bmc -C 3\n      - watchdog: {}\n", i+1, BMCAddr(i), BMCUser)
+	}
+	fmt.Fprintf(&b, "groups:\n  web:\n    nodes: [node1, node2]\n    failback: true\n    resources:\n      - ip: %s/24\n        interface: eth0\n", vip)
+	fmt.Fprintf(&b, "      - filesystem: /webdata\n        device: %s\n        type: ext4\n", proto.SharedDisk)
+	return b.String()
+}
+
+// runPicket runs one picket command in a machine.
+func runPicket(t testing.TB, ctx context.Context, m *Machine, args ...string) proto.Response {
+	t.Helper()
+	a, err := m.Do(ctx, proto.Request{Argv: append([]string{"/bin/picket"}, args...), TimeoutMS: commandTimeout.Milliseconds()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+func writeGuestFile(t testing.TB, ctx context.Context, m *Machine, path, text string, mode uint32) {
+	t.Helper()
+	if a, err := m.Do(ctx, proto.Request{File: path, Stdin: []byte(text), Mode: mode}); err != nil || a.Exit != 0 {
+		t.Fatal(m.Name, path, err, string(a.Err))
+	}
+}
+
+// machineStatus asks one machine for the cluster's status; the zero Status where there is no answer yet.
+func machineStatus(t testing.TB, ctx context.Context, m *Machine) (s cluster.Status) {
+	t.Helper()
+	s, _ = (&testCluster{ctx: ctx}).statusOf(m)
+	return s
+}
+
+// awaitMachineStatus polls a machine's status until it is as wanted.
+func awaitMachineStatus(t testing.TB, ctx context.Context, m *Machine, within time.Duration, what string, cond func(cluster.Status) bool) cluster.Status {
+	t.Helper()
+	for end := time.Now().Add(within); ; time.Sleep(pollInterval) {
+		s := machineStatus(t, ctx, m)
+		if cond(s) {
+			return s
+		}
+		if time.Now().After(end) {
+			t.Fatalf("not in %v: %s: %s\n%s", within, what, runPicket(t, ctx, m, "status").Out, mustExec(t, ctx, m, "tail", "-n", "30", "/var/log/picket"))
+		}
+	}
+}
+
+// formCluster makes a cluster as an administrator does: init, tokens, joins, apply.
+func formCluster(t *testing.T, ctx context.Context, l *Lab) {
+	formClusterWith(t, ctx, l, clusterConfig(true))
+}
+
+// formClusterWith does it with a cluster file of its own.
+func formClusterWith(t *testing.T, ctx context.Context, l *Lab, config string) {
+	t.Helper()
+	one := l.Machines[0]
+	links := func(i int) []string {
+		return []string{"--link", "eth0=" + Addr(i, Public).String(), "--link", "eth1=" + Addr(i, Heartbeat).String(), "--no-start"}
+	}
+	mustPicket := func(m *Machine, args ...string) string {
+		t.Helper()
+		a := runPicket(t, ctx, m, args...)
+		// Exit code 3: no leader right now. On a busy computer elections come and go.
+		for end := time.Now().Add(formTimeout); a.Exit == 3 && time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+			a = runPicket(t, ctx, m, args...)
+		}
+		if a.Exit != 0 {
+			t.Fatalf("%s: picket %s: exit %d: %s%s", m.Name, strings.Join(args, " "), a.Exit, a.Out, a.Err)
+		}
+		return string(a.Out)
+	}
+	for _, m := range l.Machines {
+		writeGuestFile(t, ctx, m, "/etc/picket/bmc", BMCPassword+"\n", 0o600)
+		mustExec(t, ctx, m, "touch", "/run/no-picket")
+	}
+	// One core under TCG is all that a machine has: a daemon in the realtime class would keep the lab's own orders
+	// waiting.
+	startDaemon := func(m *Machine) {
+		mustExec(t, ctx, m, "sh", "-c", "sed -i 's/^realtime:.*/realtime: off/' /etc/picket/node.yaml && rm /run/no-picket")
+	}
+	mustPicket(one, append([]string{"init", "--name", "node1", "--cluster", "demo"}, links(0)...)...)
+	startDaemon(one)
+	awaitMachineStatus(t, ctx, one, formTimeout, "a leader", func(s cluster.Status) bool { return s.Leader == "node1" && s.Quorum.OK })
+	apply := func(text string) {
+		t.Helper()
+		writeGuestFile(t, ctx, one, "/tmp/cluster.yaml", text, 0o600)
+		mustPicket(one, "apply", "/tmp/cluster.yaml")
+	}
+	// The timing first, which is the cautious one: with the default's, three machines that elect and shake hands all
+	// the time fill two processors, and never come to an end on a slow day.
+	apply(config[:strings.Index(config, "groups:")])
+	mustPicket(one, "reload") // as that has said; who joins begins with it
+	for i, m := range l.Machines[1:] {
+		token := regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+`).FindString(mustPicket(one, "token", "create"))
+		join := append([]string{"join", Addr(0, Public).String(), "--token", token, "--name", m.Name}, links(i+1)...)
+		// A busy computer breaks a connection now and then; the command itself says that it may be given again.
+		for range 4 {
+			if a := runPicket(t, ctx, m, join...); a.Exit == 0 || !strings.Contains(string(a.Err), "rerun the command") {
+				break
+			}
+			time.Sleep(time.Second)
+		}
+		if a := mustExec(t, ctx, m, "ls", "/etc/picket/"); !strings.Contains(a, "node.yaml") {
+			mustPicket(m, join...)
+		}
+		startDaemon(m)
+	}
+	awaitMachineStatus(t, ctx, one, formTimeout, "three voters", func(s cluster.Status) bool { return s.Quorum.Voters == 3 && s.Quorum.Reachable == 3 })
+	apply(config)
+	// The state is not ok: evidence of any watchdog, and watchdogs that were never drilled, are warned about for ever.
+	awaitMachineStatus(t, ctx, one, formTimeout, "web runs on node1", func(s cluster.Status) bool {
+		return s.Group("web").Owner == "node1" && s.Group("web").State == "running"
+	})
+}

@@ -1,0 +1,251 @@
+//go:build vm
+
+package vmlab
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// failoverTimeout bounds a takeover that a live BMC proves. The figures are in the log; machines under TCG prove no
+// speed.
+const failoverTimeout = 90 * time.Second
+
+// failoverScenarios are the stories, by the seed's numbers. The long ones, most of which wait for a bound or a drill once more,
+// are left out of the repetitions of make vm-figures.
+var failoverScenarios = []struct {
+	name string
+	f    func(*scenario)
+	long bool
+}{
+	{"0-start-the-standby", testStandbyRestart, false},
+	{"1-stop-and-start", testOwnerRestart, false},
+	{"2-unplug-the-public-cable", testPublicCableUnplugged, true},
+	{"2-lose-the-public-network", testPublicNetworkLost, true},
+	{"3-power-off-with-a-live-bmc", testPowerOff, false},
+	{"3-pull-the-cord", testPowerUnplugged, false},
+	{"3-pull-the-cord-without-evidence", testPowerUnpluggedWithoutEvidence, true},
+	{"4-cut-the-heartbeat", testHeartbeatLinkCut, false},
+	{"4-cut-everything", testIsolated, false},
+	{"4-cut-everything-with-a-dark-bmc", testIsolatedWithoutBMC, true},
+	{"4-frozen-and-dark", testFrozenWithoutBMC, false},
+	{"5-kill-and-respawn", testDaemonKilled, false},
+	{"5-kill-for-good", testDaemonKilledPermanently, false},
+	{"5-reload", testDaemonReload, false},
+	{"6-pause", testHypervisorPause, false},
+	{"7-drill-the-watchdog", testWatchdogDrill, true},
+}
+
+// TestFailoverScenarios plays the tests of the guide to Linux-HA Heartbeat that this project grew from, on machines with kernels
+// of their own: node1 is preferred, node2 stands by, node3 votes.
+func TestFailoverScenarios(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
+	defer cancel()
+	l := startLab(t, ctx)
+	skipIfTooSlow(t, ctx, l)
+	formCluster(t, ctx, l)
+	c := &testCluster{ctx: ctx, l: l}
+	for _, p := range failoverScenarios {
+		c.runScenario(t, p.name, p.f)
+	}
+	checkSharedDisk(t, ctx, l)
+}
+
+// skipIfTooSlow skips, aloud, where this computer runs three machines too slowly for any timing. Nothing of picket runs
+// yet: it cannot be the cause.
+func skipIfTooSlow(t *testing.T, ctx context.Context, l *Lab) {
+	t.Helper()
+	best := time.Hour
+	for range 3 {
+		d, err := l.Benchmark(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		best = min(best, d)
+	}
+	if best > benchmarkLimit {
+		t.Skipf("this computer is too slow at the moment: three machines at once take %v for a piece of work that may take %v, so that no timing of a cluster holds on them; play it again later: make vm",
+			best.Round(10*time.Millisecond), benchmarkLimit)
+	}
+	t.Logf("the machines keep pace: %v of at most %v", best.Round(10*time.Millisecond), benchmarkLimit)
+}
+
+// testStandbyRestart: the daemon of the standby starts. Its links come up on both networks, nothing moves, and a loop that is
+// late is measured and told.
+func testStandbyRestart(s *scenario) {
+	s.stopDaemon("node2")
+	s.awaitStatus("node2 has left", formTimeout, func(st cluster.Status) bool { return st.NodeNamed("node2").State != "online" })
+	began := time.Now()
+	s.startDaemon("node2")
+	st := s.awaitStatus("node2 is back, heard on both links", formTimeout, func(st cluster.Status) bool {
+		own, err := s.statusOf(s.node("node2"))
+		if err != nil || st.NodeNamed("node2").State != "online" {
+			return false
+		}
+		up := map[string]bool{}
+		for _, l := range own.NodeNamed("node2").Links {
+			if l.Peer == "node1" && l.State == "up" {
+				up[l.Interface] = true
+			}
+		}
+		return up[Public] && up[Heartbeat]
+	})
+	s.Logf("from the start of the daemon until it is online on both links: %v", time.Since(began).Round(10*time.Millisecond))
+	if st.Group("web").Owner != "node1" {
+		s.Errorf("web moved to %s", st.Group("web").Owner)
+	}
+	s.checkEventOrder(s.events("node1"), "node2 left cleanly", "node2 is up")
+	// The machine's process is stopped for longer than the warning allows, and shorter than dead.
+	pid := fmt.Sprint(s.daemonPID("node2"))
+	mustExec(s.T, s.ctx, s.node("node2"), "sh", "-c", "kill -STOP "+pid+"; sleep 1.3; kill -CONT "+pid)
+	s.awaitStatus("a late loop is told", formTimeout, func(cluster.Status) bool {
+		b, err := s.get(s.node("node2"), "/v1/events?since=0")
+		return err == nil && matches(b, `"LOOP_LATE"`)
+	})
+	s.checkNoFence()
+	s.checkNoOutage("the standby starts", s.begin)
+}
+
+// testOwnerRestart: the owner's daemon is stopped in order: released there, acquired on the standby, and back when it is
+// there again. Nobody is fenced.
+func testOwnerRestart(s *scenario) {
+	s.stopDaemon("node1")
+	s.waitRunningOn("node2", failoverTimeout)
+	s.measureOutage("switchover", s.begin)
+	s.checkEventOrder(s.events("node2"), "group web released by node1", "group web granted to node2", "group web runs on node2")
+	back := check.Now()
+	s.startDaemon("node1")
+	s.waitRunningOn("node1", recoveryTimeout)
+	s.measureOutage("failback", back)
+	s.checkEventOrder(s.events("node2"), "group web released by node1", "group web granted to node2", "group web runs on node2",
+		"group web released by node2", "group web granted to node1", "group web runs on node1")
+	s.checkNoFence()
+}
+
+// testPowerOff: the owner's power goes and its BMC lives on, which proves it. The fence leaves off what it did not switch
+// off.
+func testPowerOff(s *scenario) {
+	one := s.node("node1")
+	boot, cut := one.BootID(), check.Now()
+	s.must(one.PowerOff())
+	s.waitRunningOn("node2", failoverTimeout)
+	s.measureDetection("node2", "node1", cut)
+	s.recordMeasurement("takeover after", time.Duration(s.checkAcquiredAfter("node2", one.DiedAt(cut))-cut))
+	s.measureOutage("the power goes", cut)
+	s.checkOneFence("node1", boot, "power-off")
+	s.checkEventOrder(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
+	s.must(one.PowerOn())
+	s.waitRunningOn("node1", recoveryTimeout)
+	if now := one.BootID(); now == boot {
+		s.Errorf("node1 is back as the boot %s that was proven dead", boot)
+	}
+}
+
+// testHeartbeatLinkCut: the heartbeat cable alone is cut: the other link carries on, and nothing moves.
+func testHeartbeatLinkCut(s *scenario) {
+	term := s.status().Term
+	s.must(s.l.Cut("node1", Heartbeat, Both))
+	s.awaitStatus("the cut cable is told", formTimeout, func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
+	time.Sleep(5 * time.Second) // more than twice dead
+	st := s.status()
+	if web := st.Group("web"); web.Owner != "node1" || web.State != "running" {
+		s.Errorf("web is %s on %s", web.State, web.Owner)
+	}
+	s.Logf("term %d, before the cut %d", st.Term, term)
+	s.must(s.l.Heal("node1", Heartbeat))
+	s.awaitStatus("the cable is well", formTimeout, func(st cluster.Status) bool { _, ok := st.LinkCondition(); return !ok })
+	s.checkNoFence()
+	s.checkNoOutage("the heartbeat cable is cut", s.begin)
+}
+
+// testIsolated: every network of node1 is cut, the heartbeat cable first. It has no majority; the others prove it dead by its
+// BMC, and only then take over. When the cables are back it joins with nothing running.
+func testIsolated(s *scenario) {
+	one := s.node("node1")
+	boot := one.BootID()
+	for _, n := range []string{Heartbeat, Public, Mgmt} {
+		s.must(s.l.Cut("node1", n, Both))
+	}
+	cut := check.Now()
+	s.waitRunningOn("node2", failoverTimeout)
+	death := one.DiedAt(cut)
+	took := s.checkAcquiredAfter("node2", death)
+	s.measureDetection("node2", "node1", cut)
+	s.recordMeasurement("powered off after", time.Duration(death-cut))
+	s.recordMeasurement("takeover after", time.Duration(took-cut))
+	s.checkOneFence("node1", boot, "power-off")
+	s.checkEventOrder(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "attempt 1 ended", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
+	// It boots behind cut cables.
+	_, err := one.AwaitBoot(s.ctx, "")
+	s.must(err)
+	up := check.Now()
+	time.Sleep(5 * time.Second)
+	s.checkNoResources("node1", up)
+	s.measureOutage("all cables are cut", cut)
+	for _, n := range []string{Heartbeat, Public, Mgmt} {
+		s.must(s.l.Heal("node1", n))
+	}
+	s.waitRunningOn("node1", recoveryTimeout) // failback
+	s.checkEventOrder(s.events("node2"), "PROVEN_OFF ", "group web runs on node2", "group web released by node2", "group web granted to node1", "group web runs on node1")
+}
+
+// checkNoResources demands that a node has had neither the address nor the disk since a harness time.
+func (s *scenario) checkNoResources(node string, since int64) {
+	s.Helper()
+	for _, what := range []string{vip, DiskResource} {
+		if seen := s.observations(node, what, since); len(seen) > 0 {
+			s.Errorf("%s was seen on %s, which has no word in the cluster", what, node)
+		}
+	}
+}
+
+// testHypervisorPause: the hypervisor stops the owner's machine for 25 s, while its BMC lives and nothing but power counts as
+// evidence: it was powered off before anybody else had anything of it.
+func testHypervisorPause(s *scenario) {
+	s.setWatchdogEvidence(false)
+	defer s.setWatchdogEvidence(true)
+	one := s.node("node1")
+	boot := one.BootID()
+	paused := check.Now()
+	s.must(one.Pause())
+	s.waitRunningOn("node2", failoverTimeout)
+	death := one.DiedAt(paused)
+	took := s.checkAcquiredAfter("node2", death)
+	s.measureDetection("node2", "node1", paused)
+	s.recordMeasurement("powered off after", time.Duration(death-paused))
+	s.recordMeasurement("takeover after", time.Duration(took-paused))
+	f := s.checkOneFence("node1", boot, "power-off")
+	s.checkEventOrder(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
+	time.Sleep(time.Until(time.Now().Add(25*time.Second - time.Duration(check.Now()-paused))))
+	_ = one.Resume() // it is another boot by now, or off: nothing of the paused one can go on
+	s.measureOutage("the hypervisor pauses the owner", paused)
+	if now := one.BootID(); now == boot {
+		s.Errorf("boot %s goes on, after fence %d", boot, f.Intent)
+	}
+	s.waitRunningOn("node1", recoveryTimeout)
+}
+
+// checkSharedDisk reads the shared disk from outside: the file system is whole, and no two owners wrote in turns.
+func checkSharedDisk(t *testing.T, ctx context.Context, l *Lab) {
+	for _, m := range l.Machines {
+		if err := m.UnplugPower(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	list, err := l.DiskRecords(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if why := FindInterleaving(list); why != "" {
+		t.Errorf("TWO OWNERS on the shared disk: %s", why)
+	}
+	t.Logf("the shared disk holds %d records", len(list))
+	if len(list) == 0 {
+		t.Error("nobody ever wrote to the shared disk: this witness saw nothing")
+	}
+}

@@ -1,6 +1,7 @@
-//go:buildBinaries !amd64
+//go:build !amd64
 
 package vmlab
 
-// tscKHz is 0 where this computer has no time stamp counter: the machines measure what QEMU makes for them.
+// tscKHz returns 0 because this host has no time stamp counter. The guest kernels then calibrate the one that QEMU
+// emulates.
 func tscKHz() uint64 { return 0 }

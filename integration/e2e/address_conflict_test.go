@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -113,12 +112,6 @@ func (s *scenario) assertConflictReported(code, subject string, parts ...string)
 	s.assertNoFencing()
 }
 
-// runOnClient runs a program on the lab's client and returns its trimmed output. The program must succeed.
-func (s *scenario) runOnClient(argv ...string) string {
-	s.Helper()
-	return strings.TrimSpace(s.runOn(netlab.Client, argv...))
-}
-
 // withLinkAddressConflict assigns the public link address of node n to the lab's client, waits until the status
 // names the client's MAC address, and calls during. It removes the address afterwards.
 func (s *scenario) withLinkAddressConflict(n string, during func()) {
@@ -198,22 +191,4 @@ func (s *scenario) testVIPTakenWhileStopped() {
 	s.runPicket(s.owner, "group", "start", cluster.WebGroup)
 	s.awaitHealthy()
 	s.assertNoFencing()
-}
-
-// runHelperProcess runs a helper program and exits if the first argument selects one. Otherwise it returns.
-func runHelperProcess() {
-	if len(os.Args) > 1 && os.Args[1] == argRowWriter {
-		fmt.Fprintln(os.Stderr, rowWriterMain(os.Args[2:]))
-		os.Exit(1)
-	}
-	if len(os.Args) > 1 && os.Args[1] == argAlertReceiver {
-		if err := alertReceiverMain(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-		}
-		os.Exit(1)
-	}
-	if len(os.Args) > 1 && os.Args[1] == argAddressClaimer {
-		fmt.Fprintln(os.Stderr, addressClaimerMain(os.Args[2:]))
-		os.Exit(1)
-	}
 }

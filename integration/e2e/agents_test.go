@@ -55,25 +55,6 @@ const dummyResource = `      - ocf: heartbeat:Dummy
         params: {fake: {file: /etc/picket/app.secret}}
 `
 
-// readNodeFile returns the trimmed contents of a file on node, or "" if the file does not exist.
-func (s *scenario) readNodeFile(node, file string) string {
-	s.Helper()
-	out, err := s.Lab.Run(s.ctx, node, "cat", file)
-	s.must(err)
-	return strings.TrimSpace(out.Stdout)
-}
-
-// isProcessAlive reports whether the process whose pid is stored in file is running on node.
-func (s *scenario) isProcessAlive(node, file string) bool {
-	s.Helper()
-	pid := s.readNodeFile(node, file)
-	if _, err := strconv.Atoi(pid); err != nil {
-		return false
-	}
-	stat := s.readNodeFile(node, "/proc/"+pid+"/stat")
-	return stat != "" && !strings.Contains(stat, ") Z ")
-}
-
 func appStatus(st cluster.Status) cluster.Group { return st.Group("app") }
 
 // TestAgents checks how picket runs scripts and OCF agents:

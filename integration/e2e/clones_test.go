@@ -36,13 +36,6 @@ const proxyGroup = `    beside: [proxy]
       - {script: /etc/picket/scripts/proxy, clone: true, monitor: {interval: 500ms, timeout: 8s}}
 `
 
-// poll calls missing until it returns "", for at most settleTimeout. Any other result describes what has not
-// happened yet.
-func (s *scenario) poll(missing func() string) {
-	s.Helper()
-	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) { return missing(), nil }))
-}
-
 // awaitCloneActions waits until the log of cloneScript on each of the nodes is exactly want, and then clears
 // the log. In want, "+name" is a start and "-name" is a stop.
 func (s *scenario) awaitCloneActions(want string, nodes ...string) {

@@ -4,8 +4,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -37,13 +35,7 @@ func TestReplaceCompromisedNode(t *testing.T) {
 		s.Log(s.retryPicket(good[0], "ca", "rotate"))
 
 		// Reinstall the machine and join it with a token from the new CA.
-		home := filepath.Join(s.Lab.Dir(), "nodes", bad)
-		left, err := filepath.Glob(filepath.Join(home, "lib", "*"))
-		s.must(err)
-		for _, path := range append(left, filepath.Join(home, "etc", "node.yaml")) {
-			s.must(os.RemoveAll(path))
-		}
-		s.must(s.Lab.Plug(s.ctx, bad))
+		s.reinstallNode(bad)
 		token, i := regexp.MustCompile(`picket1\.\S+`).FindString(s.runPicket(good[0], "token", "create")), s.NodeIndex(bad)
 		out, err := s.Lab.Run(s.ctx, bad, "sh", "-c", fmt.Sprintf(
 			"echo %s | picket join %s --token-file - --name %s --link eth0=%s --link eth1=%s --no-start", token,
@@ -62,19 +54,4 @@ func TestReplaceCompromisedNode(t *testing.T) {
 			s.Errorf("the address was touched: %s", touched)
 		}
 	})
-}
-
-// retryPicket repeats a picket command until it succeeds, as the message of a temporary refusal advises, and
-// returns its standard output.
-func (s *scenario) retryPicket(node string, args ...string) (stdout string) {
-	s.Helper()
-	s.must(cluster.PollUntil(s.ctx, 3*settleTimeout, func() (string, error) {
-		out, err := s.PicketQuiet(s.ctx, node, args...)
-		if stdout = out.Stdout; err == nil && out.Code != 0 {
-			s.Log(out.Stderr)
-			return out.Stderr, nil
-		}
-		return "", err
-	}))
-	return stdout
 }

@@ -32,8 +32,8 @@ func TestAddressExpiry(t *testing.T) {
 		s.must(err)
 		return string(st.Boot)
 	}
-	loseOwner := func(body func(string, func(*scenario)), what string, reboots bool, do, undo func(*scenario)) {
-		body(what, func(s *scenario) {
+	loseOwner := func(run func(string, func(*scenario)), what string, reboots bool, do, undo func(*scenario)) {
+		run(what, func(s *scenario) {
 			was := bootID(s, s.owner)
 			do(s)
 			s.awaitStatus("another node has the group", func(st cluster.Status) bool {

@@ -23,15 +23,12 @@ const watchPeriod = 9 * time.Second
 // does nothing. picket polls such a BMC for as long as a slow machine may take to power off.
 const lyingBMCTimeout = 60 * time.Second
 
-func isWebRunning(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "running" }
-func isWebHeld(st cluster.Status) bool    { return st.Group(cluster.WebGroup).State == "held" }
-
 // TestIdleNodeIsNotFenced checks that a node without groups is not fenced, however it becomes unreachable, and
 // that no group moves.
 func TestIdleNodeIsNotFenced(t *testing.T) {
 	tc := newCluster(t)
-	loseIdleNode := func(body func(string, func(*scenario)), what string, do func(*scenario, string)) {
-		body(what, func(s *scenario) {
+	loseIdleNode := func(run func(string, func(*scenario)), what string, do func(*scenario, string)) {
+		run(what, func(s *scenario) {
 			n := s.otherMembers()[0]
 			do(s, n)
 			s.awaitStatus(n+" is lost", func(st cluster.Status) bool { return st.NodeNamed(n).State == "lost" })

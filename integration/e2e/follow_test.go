@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"fmt"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,30 +14,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// requirePrograms skips the test unless all programs are installed.
-func requirePrograms(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, p := range programs {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("needs %s: make test-all provides it", p)
-		}
-	}
-}
-
 func (s *scenario) publicAddr(node string) string {
 	return netlab.Addr(s.NodeIndex(node), netlab.LinkPublic).String()
-}
-
-// retryShell repeats a shell command on node until it succeeds.
-func (s *scenario) retryShell(node, command string) {
-	s.Helper()
-	s.must(cluster.PollUntil(s.ctx, 2*settleTimeout, func() (string, error) {
-		out, err := s.Lab.Run(s.ctx, node, "sh", "-c", command)
-		if out.Code != 0 {
-			return command + ": " + out.Stdout + out.Stderr, err
-		}
-		return "", err
-	}))
 }
 
 // stopwatchScript runs on the client. It polls the host $1 until that is the leader, then polls the virtual IP
@@ -214,12 +191,6 @@ func (s *scenario) startPatroniCluster(times string) {
 		s.runOn(n, "sh", "-c", startPatroni)
 		s.retryShell(n, "curl -sf http://127.0.0.1:8008/health || { tail /etc/picket/patroni.log; false; }")
 	}
-}
-
-// writeNodeFile writes text to a file on node.
-func (s *scenario) writeNodeFile(node, file, text string) {
-	s.Helper()
-	s.runOn(node, "sh", "-c", `printf %s "$1" >"$2"`, "-", text, file)
 }
 
 // patroniSwitchover asks Patroni for a switchover as soon as the target is a synchronous standby.

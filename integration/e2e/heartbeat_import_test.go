@@ -66,7 +66,7 @@ func TestHeartbeatImport(t *testing.T) {
 	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
 	tc.runScenario("imported", func(s *scenario) {
 		for _, n := range []string{"node1", "node2"} {
-			s.run(n, "mount", "-t", "tmpfs", "tmpfs", "/etc/ha.d")
+			s.runOn(n, "mount", "-t", "tmpfs", "tmpfs", "/etc/ha.d")
 			for name, text := range heartbeatFiles() {
 				out, err := s.Lab.RunInput(s.ctx, []byte(text), n, "sh", "-c", "mkdir -p /etc/ha.d/resource.d && cat >/etc/ha.d/"+name+" && chmod 700 /etc/ha.d/"+name)
 				s.must(err)
@@ -99,14 +99,14 @@ func TestHeartbeatImport(t *testing.T) {
 			}
 			return runsOn("node1")(st)
 		})
-		s.run("node1", "test", "-e", "/run/web.site")
+		s.runOn("node1", "test", "-e", "/run/web.site")
 		s.runPicket("node1", "node", "standby", "node1")
 		s.awaitStatus("node2 has it", runsOn("node2"))
-		s.run("node2", "test", "-e", "/run/web.site")
-		s.run("node1", "test", "!", "-e", "/run/web.site")
+		s.runOn("node2", "test", "-e", "/run/web.site")
+		s.runOn("node1", "test", "!", "-e", "/run/web.site")
 		s.runPicket("node1", "node", "online", "node1")
 		s.awaitStatus("node1 has it again", runsOn("node1"))
-		s.run("node1", "test", "-e", "/run/web.site")
+		s.runOn("node1", "test", "-e", "/run/web.site")
 		events := s.eventLog()
 		for _, pair := range [][2]string{{"released script", "released address"}, {"acquired address", "acquired script"}} {
 			if a, b := strings.Index(events, pair[0]), strings.LastIndex(events, pair[1]); a < 0 || b < a {

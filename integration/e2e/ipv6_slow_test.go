@@ -24,11 +24,7 @@ func TestMixedAddressFamilies(t *testing.T) {
 		o.File = clusterFileWithResources(ipResource(cluster.VIP+"/24"), ipResource(vip6+"/64"))
 	})
 	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
-		body := tc.runScenario
-		if link == netlab.LinkPublic {
-			body = tc.runScenario
-		}
-		body("only-the-other-cable-"+link, func(s *scenario) {
+		tc.runScenario("only-the-other-cable-"+link, func(s *scenario) {
 			// Either link alone must sustain the cluster, without fencing.
 			idle := s.otherMembers()[0]
 			s.cutLinks(idle, netlab.Both, link)

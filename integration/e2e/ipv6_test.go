@@ -33,7 +33,7 @@ func TestIPv6(t *testing.T) {
 	tc.runScenario("seen", func(s *scenario) {
 		// Check the sockets on picket's port, 6940 (0x1B1C), to confirm that it does not use IPv4.
 		sockets := func(family string) int {
-			return strings.Count(s.run(s.owner, "cat", "/proc/net/tcp"+family, "/proc/net/udp"+family), ":1B1C ")
+			return strings.Count(s.runOn(s.owner, "cat", "/proc/net/tcp"+family, "/proc/net/udp"+family), ":1B1C ")
 		}
 		if four, six := sockets(""), sockets("6"); four != 0 || six < 4 {
 			s.Errorf("%d IPv4 and %d IPv6 sockets on picket's port", four, six)
@@ -51,19 +51,19 @@ func TestIPv6(t *testing.T) {
 		// and the other link keeps working.
 		idle := s.otherMembers()[0]
 		linkAddr := netlab.Addr6(s.NodeIndex(idle), netlab.LinkPublic).String()
-		s.run(idle, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
-		s.run(netlab.Client, "ip", "addr", "add", linkAddr+"/64", "dev", "eth0", "nodad")
-		s.run(idle, "ip", "addr", "add", linkAddr+"/64", "dev", "eth0")
+		s.runOn(idle, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
+		s.runOn(netlab.Client, "ip", "addr", "add", linkAddr+"/64", "dev", "eth0", "nodad")
+		s.runOn(idle, "ip", "addr", "add", linkAddr+"/64", "dev", "eth0")
 		s.awaitStatus("it is told", func(cluster.Status) bool {
 			return strings.Contains(s.eventLog(), "eth0 of "+idle+" cannot use "+linkAddr+": another machine has it too")
 		})
 		s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
 		s.assertNoFencing()
-		s.run(netlab.Client, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
-		s.run(idle, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
-		s.run(idle, "ip", "addr", "add", linkAddr+"/64", "dev", "eth0", "nodad")
+		s.runOn(netlab.Client, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
+		s.runOn(idle, "ip", "addr", "del", linkAddr+"/64", "dev", "eth0")
+		s.runOn(idle, "ip", "addr", "add", linkAddr+"/64", "dev", "eth0", "nodad")
 		for _, n := range s.Nodes { // Otherwise the nodes would send to the other machine for another half minute.
-			s.run(n, "ip", "-6", "neigh", "flush", "dev", "eth0")
+			s.runOn(n, "ip", "-6", "neigh", "flush", "dev", "eth0")
 		}
 	})
 	tc.runScenario("address-in-use", func(s *scenario) {
@@ -80,10 +80,10 @@ func TestIPv6(t *testing.T) {
 		}
 		s.runPicket(s.owner, "group", "stop", cluster.WebGroup)
 		s.awaitStatus("it is stopped", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "stopped" })
-		s.run(netlab.Client, "ip", "addr", "add", vip6+"/64", "dev", "eth0", "nodad")
+		s.runOn(netlab.Client, "ip", "addr", "add", vip6+"/64", "dev", "eth0", "nodad")
 		// Even with nodad, the address is tentative and answers no probe until a kernel worker has processed
 		// it.
-		s.run(netlab.Client, "sh", "-c", "while ip -6 addr show dev eth0 tentative | grep -q "+vip6+"; do sleep 0.05; done")
+		s.runOn(netlab.Client, "sh", "-c", "while ip -6 addr show dev eth0 tentative | grep -q "+vip6+"; do sleep 0.05; done")
 		s.runPicket(s.owner, "group", "start", cluster.WebGroup)
 		// Wait for every node to fail. A failure that arrived after the cleanup would remain until the next
 		// cleanup.
@@ -91,21 +91,11 @@ func TestIPv6(t *testing.T) {
 		if events := s.eventLog(); strings.Count(events, vip6+" is already in use by 02:00:00:00:60:fa on eth0 [START_FAILED_HERE]") != 3 {
 			s.Errorf("not every node says who has the address:\n%s", events)
 		}
-		s.run(netlab.Client, "ip", "addr", "del", vip6+"/64", "dev", "eth0")
+		s.runOn(netlab.Client, "ip", "addr", "del", vip6+"/64", "dev", "eth0")
 		s.runPicket(s.owner, "group", "cleanup", cluster.WebGroup)
 		s.awaitStatus("it runs again", isWebRunning)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-}
-
-func (s *scenario) run(node string, argv ...string) string {
-	s.Helper()
-	out, err := s.Lab.Run(s.ctx, node, argv...)
-	s.must(err)
-	if out.Code != 0 {
-		s.Fatalf("%v on %s: exit code %d: %s", argv, node, out.Code, out.Stderr)
-	}
-	return out.Stdout
 }
 
 // runFailoverScenarios runs a switchover and a failover after a crash.

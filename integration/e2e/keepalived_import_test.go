@@ -70,8 +70,8 @@ func TestKeepalivedImport(t *testing.T) {
 			if s.must(err); out.Code != 0 {
 				s.Fatalf("%s: %s", n, out.Stderr)
 			}
-			s.run(n, "touch", "/run/healthy")
-			s.run(n, "sh", "-c", `printf %s "$0" >/run/serve`, masterServiceScript)
+			s.runOn(n, "touch", "/run/healthy")
+			s.runOn(n, "sh", "-c", `printf %s "$0" >/run/serve`, masterServiceScript)
 		}
 		out, err := s.PicketQuiet(s.ctx, "node1", "import", "keepalived", "--cluster", "demo", "/run/node1/keepalived.conf",
 			"/run/node2/keepalived.conf")
@@ -89,15 +89,15 @@ func TestKeepalivedImport(t *testing.T) {
 			s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		}
 		awaitMaster("node1")
-		s.run("node1", "rm", "/run/healthy")
+		s.runOn("node1", "rm", "/run/healthy")
 		awaitMaster("node2")
-		s.run("node1", "test", "!", "-e", "/run/master")
-		s.run("node1", "touch", "/run/healthy")
+		s.runOn("node1", "test", "!", "-e", "/run/master")
+		s.runOn("node1", "touch", "/run/healthy")
 		s.runPicket("node1", "group", "cleanup", cluster.WebGroup)
 		s.must(s.Lab.Kill(s.ctx, "node2"))
 		awaitMaster("node1")
 		s.must(s.Lab.StartDaemon(s.ctx, "node2"))
-		s.run("node1", "rm", "/run/master")
+		s.runOn("node1", "rm", "/run/master")
 		awaitMaster("node2")
 		s.assertNoFencing()
 	})

@@ -77,11 +77,11 @@ func TestOneFaultyLink(t *testing.T) {
 			for _, role := range []nodeRole{roleOwner, roleLeader, roleOther} {
 				// Most cases run only in the slow tier. The demo already cuts a link in both directions, and
 				// every-path-narrow covers the loss of full-size frames.
-				body, name := tc.runSlowScenario, fmt.Sprintf("%s-%s-%s", role, link, f.name)
+				run, name := tc.runSlowScenario, fmt.Sprintf("%s-%s-%s", role, link, f.name)
 				if name == "other-eth0-in" {
-					body = tc.runScenario
+					run = tc.runScenario
 				}
-				body(name, func(s *scenario) { s.testLinkFault(s.nodeWithRole(role), link, f) })
+				run(name, func(s *scenario) { s.testLinkFault(s.nodeWithRole(role), link, f) })
 			}
 		}
 	}

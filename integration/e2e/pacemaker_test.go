@@ -158,7 +158,7 @@ func startPacemakerCluster(ctx context.Context, c *cluster.Cluster, corosync, ci
 // group.
 func (s *scenario) groupFootprint(node string) string {
 	s.Helper()
-	return s.run(node, "sh", "-c", "ip -o -4 addr | sed 's/valid_lft.*//'; ip route; cat /proc/mounts; "+
+	return s.runOn(node, "sh", "-c", "ip -o -4 addr | sed 's/valid_lft.*//'; ip route; cat /proc/mounts; "+
 		"grep -r . /proc/sys/net/ipv4/conf/eth0 /proc/sys/net/ipv4/conf/all 2>/dev/null; find /run -name 'Dummy*' -printf '%p %T@\n'")
 }
 
@@ -212,7 +212,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 		unchanged(s, s.Nodes...)
 	})
 	tc.runStep("Pacemaker moves it", func(s *scenario) {
-		s.run("node1", "sh", "-ec", "crm_resource --move --resource web --node node2; crm_resource --wait; crm_resource --clear --resource web")
+		s.runOn("node1", "sh", "-ec", "crm_resource --move --resource web --node node2; crm_resource --wait; crm_resource --clear --resource web")
 		got := s.awaitShadowReport("node3", "a difference, and picket has followed", bothOn("node2", 1))
 		if r := got.Records[len(got.Records)-1]; r.Same || r.Other != "moved it from node1 to node2" || r.Picket != "would have left it on node1" {
 			s.Errorf("the difference is %+v", r)
@@ -239,9 +239,9 @@ func TestShadowBesidePacemaker(t *testing.T) {
 			s.Errorf("the records are %+v", got.Records[earlier:])
 		}
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
-		s.Log(s.runPicket("node3", "shadow"), s.run("node1", "stonith_admin", "--history", "*"))
+		s.Log(s.runPicket("node3", "shadow"), s.runOn("node1", "stonith_admin", "--history", "*"))
 		unchanged(s, "node3")
-		if failed := s.run("node1", "crm_mon", "-1"); strings.Contains(failed, "Failed") {
+		if failed := s.runOn("node1", "crm_mon", "-1"); strings.Contains(failed, "Failed") {
 			s.Errorf("Pacemaker has noticed something:\n%s", failed)
 		}
 	})

@@ -156,16 +156,6 @@ func (s *dbScenario) awaitWrites() {
 	s.pollUntil("rows are acknowledged", func() bool { return len(s.writerRecords("row", from)) >= 5 })
 }
 
-func (s *dbScenario) pollUntil(what string, ok func() bool) {
-	s.Helper()
-	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
-		if ok() {
-			return "", nil
-		}
-		return what, nil
-	}))
-}
-
 // awaitEvent waits for an event that contains all words.
 func (s *dbScenario) awaitEvent(words ...string) {
 	s.Helper()

@@ -210,18 +210,8 @@ func (x *promotionTest) checkReplication(s *scenario) {
 	x.written++
 	s.runOn(owner, "sh", "-c", "N="+strconv.Itoa(x.written)+"; "+x.write)
 	if !x.lossless {
-		x.until(s, other+" has the write", func() bool { return x.hasLastWrite(s, other) })
+		s.pollUntil(other+" has the write", func() bool { return x.hasLastWrite(s, other) })
 	}
-}
-
-func (*promotionTest) until(s *scenario, what string, ok func() bool) {
-	s.Helper()
-	s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
-		if ok() {
-			return "", nil
-		}
-		return what, nil
-	}))
 }
 
 // rejoinAsReplica waits until a former primary is a replica again. If refused is true and the agent needs a
@@ -229,7 +219,7 @@ func (*promotionTest) until(s *scenario, what string, ok func() bool) {
 func (x *promotionTest) rejoinAsReplica(s *scenario, node string, refused bool) {
 	s.Helper()
 	if refused && x.repair != "" {
-		x.until(s, "status says why "+node+" does not start", func() bool {
+		s.pollUntil("status says why "+node+" does not start", func() bool {
 			out, err := s.PicketQuiet(s.ctx, node, "status")
 			return err == nil && strings.Contains(out.Stdout, x.refusal)
 		})
@@ -298,7 +288,7 @@ func (x *promotionTest) testServiceLoss(s *scenario, script string) {
 	owner, other := x.ownerAndPeer(s.before)
 	s.runOn(owner, "sh", "-c", script)
 	if x.mayRestart {
-		x.until(s, "a server is the primary again", func() bool {
+		s.pollUntil("a server is the primary again", func() bool {
 			if x.scriptSucceeds(s.ctx, s, owner, x.primaryCheck) {
 				owner, other = other, owner
 				return true
@@ -316,7 +306,7 @@ func (x *promotionTest) testServiceLoss(s *scenario, script string) {
 func (x *promotionTest) testMissedWrites(s *scenario) {
 	owner, other := x.ownerAndPeer(s.before)
 	s.must(s.Lab.Power(s.ctx, other, false))
-	x.until(s, other+" leaves the set", func() bool { return strings.Contains(s.eventLog(), "COPY_BEHIND") })
+	s.pollUntil(other+" leaves the set", func() bool { return strings.Contains(s.eventLog(), "COPY_BEHIND") })
 	if x.write != "" {
 		x.written++
 		s.runOn(owner, "sh", "-c", "N="+strconv.Itoa(x.written)+"; "+x.write)
@@ -361,7 +351,7 @@ func (x *promotionTest) testBrokenReplication(s *scenario) {
 	s.runOn(other, "sh", "-c", x.stall)
 	x.written++
 	s.runOn(owner, "sh", "-c", "N="+strconv.Itoa(x.written)+"; "+x.write)
-	x.until(s, other+" leaves the in-sync set", func() bool { return strings.Contains(s.eventLog(), "COPY_BEHIND") })
+	s.pollUntil(other+" leaves the in-sync set", func() bool { return strings.Contains(s.eventLog(), "COPY_BEHIND") })
 	if out, err := s.PicketQuiet(s.ctx, owner, "group", "move", "store", "--to", other); err != nil || out.Code == 0 {
 		s.Errorf("a move to the broken replica was not refused: %v %s", err, out.Stdout)
 	}

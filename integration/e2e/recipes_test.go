@@ -79,18 +79,6 @@ func (s *scenario) moveWebTo(node string) {
 	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 }
 
-// reinstallNode erases picket's state and node configuration from an unplugged machine, and plugs it in again.
-func (s *scenario) reinstallNode(node string) {
-	s.Helper()
-	home := filepath.Join(s.Lab.Dir(), "nodes", node)
-	files, err := filepath.Glob(filepath.Join(home, "lib", "*"))
-	s.must(err)
-	for _, path := range append(files, filepath.Join(home, "etc", "node.yaml")) {
-		s.must(os.RemoveAll(path))
-	}
-	s.must(s.Lab.Plug(s.ctx, node))
-}
-
 func (s *scenario) pkiDir(node string) string {
 	return filepath.Join(s.Lab.Dir(), "nodes", node, "lib", "pki")
 }
@@ -161,7 +149,7 @@ func TestRecipes(t *testing.T) {
 			s.Errorf("the password is not found: %s", printed)
 		}
 		for _, n := range s.Nodes {
-			s.run(n, "sh", "-c", "echo outdated >/etc/picket/node2.bmc")
+			s.runOn(n, "sh", "-c", "echo outdated >/etc/picket/node2.bmc")
 		}
 		if output := s.runPicketRefused("node1", "fence", "test", "node2"); !strings.Contains(output, "does not accept user") {
 			s.Errorf("of a wrong password it says: %s", output)

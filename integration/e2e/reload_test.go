@@ -29,25 +29,6 @@ func (s *scenario) editNodeConfig(node, from, to string) {
 	s.must(os.WriteFile(s.nodeConfigPath(node), []byte(strings.Replace(string(b), from, to, 1)), 0o644))
 }
 
-// runOn runs a program on a node or on the lab's client and returns its standard output. The program must
-// succeed.
-func (s *scenario) runOn(node string, argv ...string) string {
-	s.Helper()
-	out, err := s.Lab.Run(s.ctx, node, argv...)
-	s.must(err)
-	if out.Code != 0 {
-		s.Fatalf("%v on %s: exit code %d: %s%s", argv, node, out.Code, out.Stdout, out.Stderr)
-	}
-	return out.Stdout
-}
-
-func (s *scenario) daemonPID(node string) int {
-	s.Helper()
-	n, err := s.Lab.Node(s.ctx, node)
-	s.must(err)
-	return n.DaemonPID
-}
-
 // checkReload calls reload and checks that the daemon on node keeps its pid and announces a new incarnation.
 // Apart from at most one change of leader, nothing else may change. It updates s.before.
 func (s *scenario) checkReload(node string, reload func()) {
@@ -78,11 +59,11 @@ func (s *scenario) checkReload(node string, reload func()) {
 func TestReload(t *testing.T) {
 	tc := newCluster(t)
 	for i, n := range tc.Nodes {
-		body := tc.runScenario
+		run := tc.runScenario
 		if i == 1 {
-			body = tc.runSlowScenario
+			run = tc.runSlowScenario
 		}
-		body(n, func(s *scenario) {
+		run(n, func(s *scenario) {
 			s.editNodeConfig(n, "log_level: info", "log_level: debug")
 			s.checkReload(n, func() {
 				if out := s.runPicket(n, "reload"); !strings.Contains(out, "is replacing the daemon in place") {

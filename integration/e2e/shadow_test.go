@@ -82,7 +82,7 @@ func (s *scenario) awaitShadowReport(node, what string, ok func(shadowReport) bo
 // network settings, mounts and processes.
 func (s *scenario) machineState(node string) string {
 	s.Helper()
-	out := s.run(node, "sh", "-c", "ip -o addr | sed 's/valid_lft.*//'; ip route; cat /proc/mounts; "+
+	out := s.runOn(node, "sh", "-c", "ip -o addr | sed 's/valid_lft.*//'; ip route; cat /proc/mounts; "+
 		"grep -r . /proc/sys/net/ipv4/conf/eth0 /proc/sys/net/ipv4/conf/all 2>/dev/null")
 	list, err := s.Lab.Processes(s.ctx, node)
 	s.must(err)
@@ -144,9 +144,9 @@ func TestShadow(t *testing.T) {
 	tc.runStep("two have it", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, "node1", true))
 		s.awaitStatus("node1 is back", func(st cluster.Status) bool { return st.State == "ok" })
-		s.run("node1", "ip", "addr", "add", cluster.VIP+"/24", "dev", "eth0")
+		s.runOn("node1", "ip", "addr", "add", cluster.VIP+"/24", "dev", "eth0")
 		s.awaitStatus("it is said", func(st cluster.Status) bool { return hasCondition(st, "SHADOW_TWICE") })
-		s.run("node1", "ip", "addr", "del", cluster.VIP+"/24", "dev", "eth0")
+		s.runOn("node1", "ip", "addr", "del", cluster.VIP+"/24", "dev", "eth0")
 		s.awaitStatus("it is over", func(st cluster.Status) bool { return !hasCondition(st, "SHADOW_TWICE") })
 	})
 	tc.runStep("a fence on paper", func(s *scenario) {
@@ -203,18 +203,18 @@ func TestShadowOfPromoted(t *testing.T) {
 		})
 		s.must(s.Lab.Power(s.ctx, "node1", false))
 		s.awaitShadowReport("node3", "picket has decided for node2", func(report shadowReport) bool { return len(report.Groups) == 1 && report.Groups[0].Picket == "node2" })
-		if role := s.run("node2", "cat", "/run/role"); strings.TrimSpace(role) != "slave" {
+		if role := s.runOn("node2", "cat", "/run/role"); strings.TrimSpace(role) != "slave" {
 			s.Errorf("the copy of node2 is %q", role)
 		}
-		s.run("node2", "sh", "-c", promote)
+		s.runOn("node2", "sh", "-c", promote)
 		awaitBothOn(s, "node2")
 	})
 	tc.runStep("it is promoted elsewhere", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, "node1", true))
-		s.run("node2", "sh", "-c", demote)
-		s.run("node1", "sh", "-c", promote)
+		s.runOn("node2", "sh", "-c", demote)
+		s.runOn("node1", "sh", "-c", promote)
 		awaitBothOn(s, "node1")
-		if role := s.run("node1", "cat", "/run/role"); strings.TrimSpace(role) != "master" {
+		if role := s.runOn("node1", "cat", "/run/role"); strings.TrimSpace(role) != "master" {
 			s.Errorf("the copy of node1 is %q", role)
 		}
 	})

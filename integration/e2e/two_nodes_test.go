@@ -88,10 +88,10 @@ func (s *scenario) disconnectPeers() {
 // runTwoNodeScenarios runs the scenarios that a two-node cluster must survive with any witness store. storeFor
 // returns the description of the store that is in use while owner has the group.
 func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
-	body := func(name string, f func(*scenario)) {
+	run := func(name string, f func(*scenario)) {
 		tc.runScenario(name, func(s *scenario) { s.awaitWitnessVoteAt(storeFor(s.owner)); f(s) })
 	}
-	body("owner-dies", func(s *scenario) {
+	run("owner-dies", func(s *scenario) {
 		if len(s.before.Survives.Nodes) != 2 || !s.before.Survives.Nodes[0].OK || !s.before.Survives.Nodes[1].OK {
 			s.Errorf("status promises %+v", s.before.Survives)
 		}
@@ -99,11 +99,11 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		s.awaitFailover()
 		s.assertFencedOnce(s.owner)
 	})
-	body("standby-loses-its-cord", func(s *scenario) {
+	run("standby-loses-its-cord", func(s *scenario) {
 		s.must(s.Lab.Unplug(s.ctx, s.peer()))
 		s.assertContinuesAlone()
 	})
-	body("cables-between", func(s *scenario) {
+	run("cables-between", func(s *scenario) {
 		s.disconnectPeers()
 		s.assertContinuesAlone()
 		s.assertWaitsWithoutQuorum(s.peer(), "OTHER_WENT_ON")
@@ -111,12 +111,12 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 	if !tier.Slow {
 		return
 	}
-	body("owner-isolated", func(s *scenario) {
+	run("owner-isolated", func(s *scenario) {
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic, netlab.LinkHeartbeat, netlab.LinkMgmt)
 		s.awaitFailover()
 		s.assertFencedOnce(s.owner)
 	})
-	body("old-log-comes-back-alone", func(s *scenario) {
+	run("old-log-comes-back-alone", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
 		s.awaitFailover()
 		s.must(s.Lab.Power(s.ctx, s.peer(), false))
@@ -126,7 +126,7 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		s.must(s.Lab.Power(s.ctx, s.peer(), true))
 		s.awaitFailover() // The node that continued without its peer may do so again.
 	})
-	body("site-loses-its-power", func(s *scenario) {
+	run("site-loses-its-power", func(s *scenario) {
 		// Cut the links first, so that neither node claims the vote between the two power cuts.
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic, netlab.LinkMgmt)
 		s.cutLinks(s.peer(), netlab.Both, netlab.LinkPublic, netlab.LinkMgmt)
@@ -137,7 +137,7 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		s.awaitStatus("the one that is back serves", func(st cluster.Status) bool { return st.Witness.Holder == s.owner && isWebRunning(st) })
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
-	body("one-after-the-other", func(s *scenario) {
+	run("one-after-the-other", func(s *scenario) {
 		for _, n := range []string{s.owner, s.peer()} {
 			s.must(s.Lab.StopDaemon(s.ctx, n))
 			s.awaitStatus("the other one serves", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != n })
@@ -146,7 +146,7 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		}
 		s.assertNoFencing()
 	})
-	body("daemon-killed-while-alone", func(s *scenario) {
+	run("daemon-killed-while-alone", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.peer(), false))
 		s.assertContinuesAlone()
 		s.must(s.Lab.Kill(s.ctx, s.owner))

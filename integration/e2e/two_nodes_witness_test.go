@@ -3,8 +3,6 @@
 package e2e
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -34,17 +32,6 @@ func (s *scenario) changeWitness(address, store string) {
 	}
 	s.awaitStatus("the vote lies at "+store, func(st cluster.Status) bool { return strings.HasSuffix(st.Witness.Place, store) })
 	s.assertNoOutage()
-}
-
-// wipeNode erases picket's state and node configuration from a machine whose daemon is stopped.
-func (s *scenario) wipeNode(node string) {
-	dir := filepath.Join(s.Lab.Dir(), "nodes", node)
-	s.must(os.Remove(filepath.Join(dir, "etc", "node.yaml")))
-	list, err := os.ReadDir(filepath.Join(dir, "lib"))
-	s.must(err)
-	for _, e := range list {
-		s.must(os.RemoveAll(filepath.Join(dir, "lib", e.Name())))
-	}
 }
 
 // rejoinNode joins a wiped machine to the cluster through the owner, and starts its daemon.

@@ -111,26 +111,6 @@ func TestSingleNICWitness(t *testing.T) {
 	})
 }
 
-// assertFencedOnce checks that there was exactly one fence since the scenario started, and that it targeted
-// node.
-func (s *scenario) assertFencedOnce(node string) {
-	s.Helper()
-	if list := s.newFences(); len(list) != 1 || list[0].Node != node {
-		s.Errorf("fences, where one of %s was due: %+v", node, list)
-	}
-}
-
-// assertMaxElections checks that the Raft term in st has advanced by no more than most since the scenario
-// started. Voluntary leadership transfers do not count.
-func (s *scenario) assertMaxElections(st cluster.Status, most uint64) {
-	s.Helper()
-	moves, err := s.CountHandovers(s.ctx, s.startedAt)
-	s.must(err)
-	if st.Term > s.before.Term+most+moves {
-		s.Errorf("term %d, before the story %d: more than %d elections", st.Term, s.before.Term, most)
-	}
-}
-
 // makeWitnessLeader makes the witness node the leader as an administrator would, and resets the scenario's
 // baseline. It stops the leader's daemon cleanly, which transfers leadership to the node least likely to own a
 // group, and any group to the other member. That normally succeeds at once. The retries are for a busy machine,

@@ -180,7 +180,7 @@ func TestConfined(t *testing.T) {
 			m := start(t)
 			m.mustRun("dpkg", "-i", "/packages/"+deb)
 			m.initCluster()
-			// The daemon is told to stop only when the shutdown is in progress and the spare launchers are
+			// systemd stops the daemon only when the shutdown is in progress and the spare launchers are
 			// gone.
 			m.runShell(`mkdir -p /run/systemd/system/picket.service.d; : >/packages/stops
 				printf '[Service]\nExecStop=-systemctl kill --kill-who=main -s KILL picket-launcher-spare-*\n' >/run/systemd/system/picket.service.d/x.conf

@@ -27,7 +27,7 @@ const (
 )
 
 // BenchmarkSetup follows each product's guide to turn three fresh machines into a load balancer that survives a
-// power cut. The reported time is that of the commands, run on one machine after another. The character count
+// power cut. It reports how long the commands take when run on one machine after another. The character count
 // indicates the time spent typing.
 func BenchmarkSetup(b *testing.B) {
 	for _, name := range []string{"picket", "keepalived", "pcs"} {

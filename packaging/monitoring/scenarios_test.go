@@ -22,7 +22,7 @@ const (
 )
 
 // clusterState is a cluster of three nodes at one scrape. The series that it makes are those that real daemons export in
-// TestPages (integration/e2e).
+// TestAlertmanagerMails (integration/e2e).
 type clusterState struct {
 	at               time.Duration
 	leader           string            // "" for none

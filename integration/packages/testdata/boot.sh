@@ -1,10 +1,12 @@
 #!/bin/bash
-# Becomes the systemd of a clean Debian as pid 1 of the namespaces that it runs in. $1 is the unpacked Debian, which stays as
-# it is; $2 an empty directory, or a mount that keeps what is written for the next boot;
-# $3 a directory that is /packages there; $4 its number: node1 is 192.168.60.11.
+# Starts the systemd of a fresh Debian system as pid 1 of the current namespaces. The arguments are:
+#   $1  the unpacked Debian system, which is not modified
+#   $2  an empty directory, or a mount point that keeps the machine's writes for the next boot
+#   $3  the directory to mount at /packages
+#   $4  the machine's number; number 1 is node1, with the address 192.168.60.11
 set -eu
 if [ "${5:-}" != again ]; then
-	exec unshare --cgroup "$0" "$1" "$2" "$3" "$4" again # the control group that was made for it becomes the root of its hierarchy
+	exec unshare --cgroup "$0" "$1" "$2" "$3" "$4" again # Make the machine's control group the root of its hierarchy.
 fi
 mount --make-rprivate /
 mountpoint -q "$2" || mount -t tmpfs tmpfs "$2"
@@ -12,7 +14,7 @@ mkdir -p "$2"/{upper,work,root}
 mount -t overlay -o "lowerdir=$1,upperdir=$2/upper,workdir=$2/work" overlay "$2/root"
 cd "$2/root"
 mkdir -p etc proc sys dev run tmp root old packages var/lib/dpkg/{info,updates}
-# What the scripts of Debian's own packages would have done, which were only unpacked.
+# Debian's packages were only unpacked, so do what their maintainer scripts would have done.
 if [ ! -s etc/passwd ]; then
 	cp usr/share/base-passwd/passwd.master etc/passwd
 	cp usr/share/base-passwd/group.master etc/group
@@ -33,9 +35,9 @@ for n in null zero full random urandom tty; do
 done
 mount -t tmpfs -o mode=755 tmpfs run
 mount --bind "$3" packages
-cat /proc/sys/kernel/random/uuid >run/boot-id # several machines have one kernel
+cat /proc/sys/kernel/random/uuid >run/boot-id # The machines share a kernel but need their own boot IDs.
 mount --bind run/boot-id proc/sys/kernel/random/boot_id
-# Units that want hardware, or the machine's.
+# Mask the units that need hardware or would affect the host.
 for u in systemd-udevd.service systemd-udev-trigger.service systemd-remount-fs.service sys-kernel-{debug,tracing,config}.mount \
 	dev-{hugepages,mqueue}.mount systemd-modules-load.service systemd-sysctl.service systemd-tmpfiles-setup-dev{,-early}.service \
 	systemd-hwdb-update.service systemd-firstboot.service getty.target; do

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// newBrief makes the short form of a status, for people.
+// newBrief returns the short, human-readable form of a status, in which each cause and each action appears only
+// once.
 func newBrief(troubles []control.Trouble, conditions []timedCondition, p *control.Promise) *control.Brief {
 	seen := headline.SeenClauses{}
 	out := &control.Brief{Troubles: briefTroubles(seen, troubles)}
@@ -23,7 +24,8 @@ func newBrief(troubles []control.Trouble, conditions []timedCondition, p *contro
 	return out
 }
 
-// briefTroubles leaves out of each trouble what an earlier one has said.
+// briefTroubles returns a copy of list in which each trouble omits the clauses and the action of earlier
+// troubles.
 func briefTroubles(seen headline.SeenClauses, list []control.Trouble) []control.Trouble {
 	list = slices.Clone(list)
 	var actions []string
@@ -37,8 +39,8 @@ func briefTroubles(seen headline.SeenClauses, list []control.Trouble) []control.
 	return list
 }
 
-// briefConditions returns one condition for each cause, without those whose cause the troubles have named. The first
-// condition always stays: it has the code and the age of the worst fault.
+// briefConditions returns one condition per cause, omitting those whose cause the troubles have already named.
+// The first condition is always kept, because it carries the code and the age of the worst fault.
 func briefConditions(seen headline.SeenClauses, list []timedCondition, troubles []control.Trouble) []control.Condition {
 	isDown := func(subject string) bool {
 		return slices.ContainsFunc(troubles, func(t control.Trouble) bool {
@@ -55,24 +57,25 @@ func briefConditions(seen headline.SeenClauses, list []timedCondition, troubles 
 		x := c.render()
 		x.Text, x.Action = text, c.action()
 		if len(troubles) > 0 && troubles[0].Action == x.Action {
-			x.Action = "" // it is shown with the service, which comes first
+			x.Action = "" // The action is shown with the trouble, which comes first.
 		}
 		out = append(out, x)
 	}
 	return out
 }
 
-// mergedCondition stands for several conditions that differ only in names.
+// mergedCondition represents several conditions that differ only in the names of nodes, devices or links.
 type mergedCondition struct {
 	timedCondition
+	// the reason of the first condition, before merging
 	first      reason.Reason
-	otherNodes []string // the other nodes for which it holds
+	otherNodes []string // the other nodes to which the condition applies
 }
 
-// nameArgs are the arguments in which conditions with one cause may differ.
+// nameArgs lists the reason arguments in which conditions with the same cause may differ.
 var nameArgs = []string{"node", "device", "executor", "interface", "self", "to", "address", "by"}
 
-// mergeByCause joins conditions that have one cause.
+// mergeByCause merges conditions that have the same cause. Their differing names become comma-separated lists.
 func mergeByCause(list []timedCondition) []mergedCondition {
 	var out []mergedCondition
 	for _, c := range list {
@@ -95,6 +98,8 @@ func mergeByCause(list []timedCondition) []mergedCondition {
 	return out
 }
 
+// hasSameCause reports whether a and b have the same code and the same stated cause, ignoring names and
+// numbers.
 func hasSameCause(a, b reason.Reason) bool {
 	return a.Code == b.Code && a.Get("why") != "" && slices.EqualFunc(a.Args, b.Args, func(x, y reason.Arg) bool {
 		return x.Key == y.Key && (slices.Contains(nameArgs, x.Key) || slices.Contains(volatileArgs, x.Key) && x.Key != "why" ||
@@ -102,7 +107,8 @@ func hasSameCause(a, b reason.Reason) bool {
 	})
 }
 
-// action is what to do. A command takes one name: it is given for the first node, and the others are listed.
+// action returns the recommended action. A command accepts only one name, so the command is given for the first
+// node and the other nodes are listed after it.
 func (a mergedCondition) action() string {
 	if len(a.otherNodes) == 0 || a.first.Action() == a.Reason.Action() {
 		return a.Reason.Action()

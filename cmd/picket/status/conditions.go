@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// timedCondition is a condition with the time when it was first seen.
+// timedCondition is a condition together with the time when it was first seen.
 type timedCondition struct {
 	plan.Condition
 	since time.Time
@@ -34,7 +34,8 @@ func (c timedCondition) render() control.Condition {
 	}
 }
 
-// currentConditions lists what an operator should know, the most damaging first.
+// currentConditions returns the conditions that an operator should know about, most severe first. It also
+// updates the record of when each was first seen.
 func (r *Status) currentConditions(v core.View, q control.Quorum, now time.Time) []timedCondition {
 	list := r.Leaderless.PutCauseFirst(dropRedundantConditions(listConditions(v, q, r.reportedConditions(v.State, v.Leading), r.Conditions.All())))
 	out := make([]timedCondition, len(list))
@@ -44,8 +45,9 @@ func (r *Status) currentConditions(v core.View, q control.Quorum, now time.Time)
 	return out
 }
 
-// listConditions collects the conditions of the plan, those that nodes report of themselves, and those that this
-// node sees. own are this node's reports.
+// listConditions collects the planner's conditions, the conditions that nodes report about themselves
+// (reported), and those that this node observes, sorted by descending severity. own holds the conditions that
+// this node reports about itself.
 func listConditions(v core.View, q control.Quorum, reported, own []plan.Condition) []plan.Condition {
 	if list := removedNodeConditions(own); list != nil {
 		return list
@@ -64,7 +66,7 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 		})
 	}
 	list = slices.Concat(list, v.Plan.Conditions, movingGroupConditions(v.Plan), watchdogConditions(v.State), reported)
-	isRebooting := func(n ids.Node) bool { // it is rebooting
+	isRebooting := func(n ids.Node) bool {
 		return slices.ContainsFunc(v.Plan.Conditions,
 			func(x plan.Condition) bool { return x.Subject == string(n) && x.Reason.Code == reason.NodeAway })
 	}
@@ -86,7 +88,7 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 		if isReported(string(v.Inc.Node)+":"+nic) ||
 			slices.ContainsFunc(v.Links,
 				func(l heartbeat.LinkView) bool { return l.Interface == nic && isReported(string(l.Peer)+":"+nic) }) {
-			continue // a more exact condition is reported
+			continue // A more specific condition has been reported.
 		}
 		list = append(list, plan.Condition{
 			Subject: string(v.Inc.Node) + ":" + nic,
@@ -109,8 +111,8 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 	return list
 }
 
-// partitionedPeerConditions names pairs of nodes that do not hear each other although this node hears both. Neither of them can
-// tell.
+// partitionedPeerConditions returns a condition for each pair of peers that receive no heartbeats from each
+// other, although this node receives heartbeats from both. Neither of the two can diagnose that by itself.
 func partitionedPeerConditions(v core.View) []plan.Condition {
 	var out []plan.Condition
 	for i, a := range v.Peers {
@@ -131,8 +133,8 @@ func partitionedPeerConditions(v core.View) []plan.Condition {
 	return out
 }
 
-// nonReceivingNICs lists the NICs of this node that hear none of at least two peers, while another NIC hears somebody.
-// Then the fault is the NIC, and not that all peers are gone.
+// nonReceivingNICs returns the local interfaces that have links to at least two peers, all of them dead, while
+// a link on another interface is up. In that case the interface is at fault rather than the peers.
 func nonReceivingNICs(v core.View) []string {
 	if !slices.ContainsFunc(v.Links, func(l heartbeat.LinkView) bool { return l.State == heartbeat.LinkUp }) {
 		return nil
@@ -154,7 +156,8 @@ func nonReceivingNICs(v core.View) []string {
 	return out
 }
 
-// isPeerSilent reports whether a peer is heard on no link. Then its node is reported, and not its links.
+// isPeerSilent reports whether the heartbeats of peer p have stopped on every link. The status then reports the
+// node instead of its individual links.
 func isPeerSilent(v core.View, p ids.Node) bool {
 	return slices.ContainsFunc(v.Peers, func(x heartbeat.PeerView) bool { return x.Peer == p && x.Silent })
 }
@@ -169,9 +172,9 @@ func severityName(c reason.Code) string {
 	return "info"
 }
 
-// removedNodeConditions lists the conditions of a node that was removed from the cluster, with that one first; nil
-// for any other node. Its silent peers and its old log would send the administrator to look for faults in cables
-// and voters.
+// removedNodeConditions returns the conditions of a node that was removed from the cluster or replaced, with
+// that fact first. It returns nil for any other node. Reporting the unreachable peers and the outdated log of
+// such a node would send the administrator looking for faults in cables and voters.
 func removedNodeConditions(own []plan.Condition) []plan.Condition {
 	i := slices.IndexFunc(own, func(c plan.Condition) bool {
 		return c.Reason.Code == reason.NodeRemoved || c.Reason.Code == reason.NodeReplaced
@@ -182,8 +185,9 @@ func removedNodeConditions(own []plan.Condition) []plan.Condition {
 	return slices.Concat(own[i:i+1], own[:i], own[i+1:])
 }
 
-// dropRedundantConditions removes conditions that another one covers: what others see of a node that reports its own disk or
-// link, and an address conflict that both nodes report.
+// dropRedundantConditions returns list without the conditions that another condition covers. These are the
+// symptoms that other nodes observe when a node reports its own disk or link fault, and the second report of an
+// address conflict that both nodes detect.
 func dropRedundantConditions(list []plan.Condition) []plan.Condition {
 	return slices.DeleteFunc(slices.Clone(list), func(c plan.Condition) bool {
 		return slices.ContainsFunc(list, func(x plan.Condition) bool {
@@ -203,7 +207,8 @@ func dropRedundantConditions(list []plan.Condition) []plan.Condition {
 	})
 }
 
-// mergeLocalConditions adds this node's newest conditions to the leader's status, which may be some seconds old.
+// mergeLocalConditions adds this node's latest conditions to the leader's status s, whose copy of them may be
+// several seconds old. own is the status that this node rendered itself.
 func mergeLocalConditions(s *control.Status, own control.Status, local []plan.Condition) {
 	for _, c := range local {
 		same := func(x control.Condition) bool { return x.Code == string(c.Reason.Code) && x.Subject == c.Subject }
@@ -219,8 +224,8 @@ func mergeLocalConditions(s *control.Status, own control.Status, local []plan.Co
 	}
 }
 
-// reportedConditions lists what nodes report of themselves. The leader knows the reports of all; any other node has its
-// own.
+// reportedConditions returns the conditions that nodes report about themselves. The leader has the reports of
+// all nodes, and any other node has only its own.
 func (r *Status) reportedConditions(s state.State, leading bool) []plan.Condition {
 	out := r.Conditions.All()
 	if !leading {
@@ -230,16 +235,16 @@ func (r *Status) reportedConditions(s state.State, leading bool) []plan.Conditio
 	return slices.Concat(out, r.Keys(s), r.Reports.FailedStarts.Conditions(isReachable), r.Reports.Conditions())
 }
 
-// conditionPollInterval is how often the conditions are checked, whether anybody asks or not. So "since" is when one began,
-// and not when somebody first asked.
+// conditionPollInterval is how often the conditions are evaluated, even if nobody requests the status. Polling
+// makes a condition's "since" the time when it began rather than the time of the first request.
 const conditionPollInterval = time.Second
 
-// Run checks the conditions until ctx ends.
+// Run evaluates the conditions periodically until ctx is done, to record when each of them began.
 func (r *Status) Run(ctx context.Context) error {
 	return cluster.Every(ctx, conditionPollInterval, func() {
 		v, err := r.localView(ctx)
 		if err != nil {
-			return // it is stopping, or too busy to answer
+			return // The core is stopping or too busy to respond.
 		}
 		if !v.Leading {
 			v.Plan = plan.Plan{}

@@ -14,21 +14,23 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Calls from other nodes, for the leader. Older versions do not know them.
+// RPC methods that other nodes call on the leader. Older versions do not implement them.
 const (
 	callConfig  = "config"
 	callHistory = "config-history"
 )
 
-// Files answers questions about cluster files. The leader's word counts, since a follower's log may lack an apply that has
-// been answered. Without it a node answers from its own log, and says so.
+// Files answers queries about the cluster configuration and its history. The leader's answer is authoritative,
+// because a follower's log may lack an apply that has already been acknowledged. If the leader does not answer,
+// the node uses its own log and marks the result as last known.
 type Files struct {
 	cluster cluster.Cluster
-	// confirmedState returns the state of this node, if it is confirmed as the leader.
+	// confirmedState returns this node's state and reports whether a quorum has confirmed the node as the
+	// leader.
 	confirmedState func(context.Context) (state.State, bool)
 }
 
-// newFiles also registers the answers to other nodes.
+// newFiles returns a Files and registers its RPC handlers with calls.
 func newFiles(c cluster.Cluster, confirmedState func(context.Context) (state.State, bool), calls cluster.CallMux) *Files {
 	handle := func(method string, f func(s state.State, body []byte) (any, error)) {
 		calls.Handle(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
@@ -54,10 +56,11 @@ func newFiles(c cluster.Cluster, confirmedState func(context.Context) (state.Sta
 	return &Files{cluster: c, confirmedState: confirmedState}
 }
 
-// Config returns the cluster file of a revision that the log still has; 0 is the one in force.
+// Config returns the cluster configuration of a revision that is still stored. Revision 0 selects the active
+// configuration.
 func (f *Files) Config(ctx context.Context, revision uint64) (control.ConfigText, error) {
 	if t, err := configText(f.cluster.State(), revision, f.cluster.Leader() == ""); revision != 0 && err == nil {
-		return t, nil // a revision never changes
+		return t, nil // A revision is immutable, so the local copy is sufficient.
 	}
 	return readFromLeader(ctx, f, callConfig, strconv.AppendUint(nil, revision, 10),
 		func(s state.State, lastKnown bool) (control.ConfigText, error) {
@@ -65,7 +68,7 @@ func (f *Files) Config(ctx context.Context, revision uint64) (control.ConfigText
 		})
 }
 
-// ConfigHistory lists the cluster files that the log still has, the oldest first.
+// ConfigHistory returns the stored revisions of the cluster configuration, oldest first.
 func (f *Files) ConfigHistory(ctx context.Context) ([]control.ConfigRevision, error) {
 	return readFromLeader(ctx, f, callHistory, nil,
 		func(s state.State, lastKnown bool) ([]control.ConfigRevision, error) {
@@ -73,7 +76,9 @@ func (f *Files) ConfigHistory(ctx context.Context) ([]control.ConfigRevision, er
 		})
 }
 
-// readFromLeader returns what the leader reads in its state, or else what this node knew last. It waits for no election.
+// readFromLeader returns the result of read on the leader's state, calling method on the leader if that is
+// another node. If no confirmed leader answers, it reads this node's last known state instead. It does not wait
+// for an election.
 func readFromLeader[T any](ctx context.Context, f *Files, method string, body []byte, read func(s state.State, lastKnown bool) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 	defer cancel()
@@ -128,7 +133,8 @@ func configHistory(s state.State, lastKnown bool) []control.ConfigRevision {
 	return out
 }
 
-// StoredRevision returns an applied cluster file that the log still has.
+// StoredRevision returns an applied revision of the cluster configuration, or a refusal if the state no longer
+// stores it.
 func StoredRevision(s state.State, revision uint64) (state.Revision, error) {
 	r, ok := s.FindRevision(revision)
 	if !ok {

@@ -14,14 +14,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// removal is what an apply removed from the cluster file, and no later one has brought back.
+// removal describes the groups and resources that one revision removed from the cluster configuration and that
+// no later revision has restored.
 type removal struct {
-	revision state.Revision // the revision that removed it
-	previous uint64         // the last revision that had it
+	revision state.Revision // the revision that removed the items
+	previous uint64         // the last revision that contained them
 	items    []config.Thing
 }
 
-// removalCache caches the removals until another revision is in force.
+// removalCache caches the result of findRemovals until the active revision changes.
 type removalCache struct {
 	mu       sync.Mutex
 	revision uint64
@@ -37,7 +38,7 @@ func (r *removalCache) get(s *state.State) []removal {
 	return r.list
 }
 
-// findRemovals compares the remembered cluster files, and returns the removals, the newest first.
+// findRemovals compares consecutive stored revisions and returns the removals, newest first.
 func findRemovals(s *state.State) (out []removal) {
 	for i := len(s.History) - 1; i > 0; i-- {
 		older, _ := s.FindRevision(s.History[i-1].Revision)
@@ -45,7 +46,7 @@ func findRemovals(s *state.State) (out []removal) {
 		from, err1 := config.ParseStored("", []byte(older.Source))
 		to, err2 := config.ParseStored("", []byte(newer.Source))
 		if err1 != nil || err2 != nil {
-			continue // its text is no longer kept
+			continue // The text of the revision is no longer stored.
 		}
 		missing := slices.DeleteFunc(config.MissingItems(&from.Config, &to.Config), func(t config.Thing) bool {
 			g := s.Config.Group(t.Group)
@@ -60,12 +61,12 @@ func findRemovals(s *state.State) (out []removal) {
 	return out
 }
 
-// text says who removed it, and how to bring it back.
+// text returns the description of the removal followed by the action that undoes it.
 func (r removal) text(activeRevision uint64) string {
 	return r.description() + "; " + r.undoAction(activeRevision)
 }
 
-// description says what was removed, and by whom.
+// description states what was removed and by whom.
 func (r removal) description() string {
 	var groups []ids.Group
 	var what []string
@@ -87,7 +88,8 @@ func (r removal) description() string {
 	return fmt.Sprintf("%s%s removed from the cluster configuration%s (revision %d)", strings.Join(what, ", "), verb, by, r.revision.Revision)
 }
 
-// undoAction is the command that brings it back.
+// undoAction returns the command that undoes the removal. If later revisions have been applied, it returns the
+// command that shows the previous configuration instead.
 func (r removal) undoAction(activeRevision uint64) string {
 	action := fmt.Sprintf("to undo that, run: picket config rollback %d", r.previous)
 	if r.revision.Revision != activeRevision {
@@ -96,7 +98,8 @@ func (r removal) undoAction(activeRevision uint64) string {
 	return action
 }
 
-// recentRemovals reports removals for a day. Whoever made one may not know it.
+// recentRemovals returns an entry for each removal within recentWindow. Removals are shown because the operator
+// who applied one may not have noticed it.
 func recentRemovals(list []removal, activeRevision uint64, now time.Time) (out []control.Happening) {
 	for _, r := range list {
 		if !isRecent(LogTime(r.revision.At), now) {
@@ -111,7 +114,8 @@ func recentRemovals(list []removal, activeRevision uint64, now time.Time) (out [
 	return out
 }
 
-// removedResourceLines reports for a day which resources were removed from a group that still exists.
+// removedResourceLines returns explanation lines for the resources that were removed from an existing group
+// within recentWindow.
 func removedResourceLines(list []removal, activeRevision uint64, group string, now time.Time) (out []control.WhyLine) {
 	for _, r := range list {
 		at := LogTime(r.revision.At)
@@ -129,7 +133,8 @@ func removedResourceLines(list []removal, activeRevision uint64, group string, n
 	return out
 }
 
-// explainRemoved says what happened to a group that no longer exists.
+// explainRemoved explains a group that has been removed from the configuration. It returns false if list has no
+// removal of that group.
 func explainRemoved(list []removal, activeRevision uint64, group string, now time.Time) (control.Explanation, bool) {
 	i := slices.IndexFunc(list, func(r removal) bool { return slices.Contains(r.items, config.Thing{Group: ids.Group(group)}) })
 	if i < 0 {

@@ -18,28 +18,31 @@ import (
 )
 
 const (
-	maxEventsFileSize = 2 << 20 // of each of the two files, in bytes
+	maxEventsFileSize = 2 << 20 // bytes, for each of the two files
 	maxEventLineSize  = 64 << 10
-	// eventBatchInterval is the time between two writes.
+	// eventBatchInterval is the minimum time between two writes.
 	eventBatchInterval = 50 * time.Millisecond
-	// touchInterval is how often the time of the newest file is renewed. By it the next daemon tells how long a power failure was.
+	// touchInterval is how often the modification time of the current file is updated. The next daemon uses
+	// that time to estimate how long a power failure lasted.
 	touchInterval = 10 * time.Second
 )
 
-// EventsFile keeps events for the next daemon, because the log forgets its entries after some hours. Nothing
-// depends on them: no write waits for the disk, and a failed one is only logged.
+// EventsFile saves events for the next daemon process, because the Raft log discards its entries after a few
+// hours. Nothing depends on the saved events, so writes are not synced to disk and a failed write is only
+// logged.
 type EventsFile struct {
+	// the directory that holds the files
 	Dir             string
 	Log             *slog.Logger
-	size            int64 // of the newest file
+	size            int64 // size of the current file, in bytes
 	lastWriteFailed bool
-	previousModTime time.Time // when the daemon before this one left its last mark
-	endsWithNewline bool      // the newest file ends with a whole line
-	// Known is the newest log entry that the files cover.
+	previousModTime time.Time // when the previous daemon last touched the file
+	endsWithNewline bool      // whether the current file is known to end with a complete line
+	// Known is the highest Raft log index among the events that Load has read.
 	Known uint64
 }
 
-// Load calls f for each stored event, the oldest first. It skips a line that a power failure cut short.
+// Load calls f for each saved event, oldest first. It skips lines that a power failure has truncated.
 func (c *EventsFile) Load(f func(control.Event)) {
 	if info, err := os.Stat(filepath.Join(c.Dir, config.EventsFile)); err == nil {
 		c.previousModTime = info.ModTime()
@@ -68,8 +71,8 @@ func (c *EventsFile) Load(f func(control.Event)) {
 	}
 }
 
-// Downtime is how long ago the daemon before this one was last known to run, which is up to touchInterval before its end; 0
-// where that is not known.
+// Downtime returns the time since the previous daemon was last known to be running, which may be up to
+// touchInterval before it ended. It returns 0 if that time is unknown. Load must be called first.
 func (c *EventsFile) Downtime() time.Duration {
 	if c.previousModTime.IsZero() {
 		return 0
@@ -77,28 +80,28 @@ func (c *EventsFile) Downtime() time.Duration {
 	return max(time.Since(c.previousModTime), 0)
 }
 
-// Run writes events until ctx ends, and then the waiting ones.
+// Run saves the events from the channel until ctx is done. It saves any queued events before it returns.
 func (c *EventsFile) Run(ctx context.Context, events <-chan *control.Event) error {
 	touch := time.NewTicker(touchInterval)
 	defer touch.Stop()
 	for {
 		select {
 		case now := <-touch.C:
-			_ = os.Chtimes(filepath.Join(c.Dir, config.EventsFile), now, now) // the next write says why it fails
+			_ = os.Chtimes(filepath.Join(c.Dir, config.EventsFile), now, now) // The next write reports any error.
 		case e := <-events:
 			c.save(append([]control.Event{*e}, drainEvents(events)...)...)
 		case <-ctx.Done():
 			c.save(drainEvents(events)...)
 			return nil
 		}
-		select { // a thousand addresses that move cause a thousand events
+		select { // Batch the writes, because moving a thousand addresses causes a thousand events.
 		case <-time.After(eventBatchInterval):
 		case <-ctx.Done():
 		}
 	}
 }
 
-// drainEvents returns the events that are in the channel.
+// drainEvents returns the events that are queued in the channel, without blocking.
 func drainEvents(events <-chan *control.Event) (out []control.Event) {
 	for {
 		select {
@@ -110,6 +113,7 @@ func drainEvents(events <-chan *control.Event) (out []control.Event) {
 	}
 }
 
+// save writes events and logs the first of a series of failures.
 func (c *EventsFile) save(list ...control.Event) {
 	if len(list) == 0 {
 		return
@@ -121,7 +125,8 @@ func (c *EventsFile) save(list ...control.Event) {
 	c.lastWriteFailed = err != nil
 }
 
-// write adds events to the newest file. One write is at most as long as the longest line.
+// write appends events to the current file, in writes of at most maxEventLineSize bytes. It skips events that
+// do not fit in one line.
 func (c *EventsFile) write(list []control.Event) error {
 	var errs []error
 	var lines []byte
@@ -139,6 +144,7 @@ func (c *EventsFile) write(list []control.Event) error {
 	return errors.Join(append(errs, c.appendLines(lines))...)
 }
 
+// appendLines appends lines to the current file, after rotating the file if it exceeds maxEventsFileSize.
 func (c *EventsFile) appendLines(lines []byte) error {
 	if len(lines) == 0 {
 		return nil
@@ -154,7 +160,7 @@ func (c *EventsFile) appendLines(lines []byte) error {
 	if err != nil {
 		return err
 	}
-	if !c.endsWithNewline { // otherwise this line would be joined to an incomplete one
+	if !c.endsWithNewline { // Avoid joining the first line to a truncated one.
 		lines = append([]byte{'\n'}, lines...)
 	}
 	n, err := f.Write(lines)

@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// MissedEvents asks the other nodes for the events that this node missed. A snapshot has the state of the cluster, and
-// not how it came about. So a new node knows the days before it joined, and one that was down knows what
-// happened meanwhile.
+// MissedEvents fetches from other nodes the events that this node missed because it received a snapshot, which
+// contains the cluster's state but not its history. A new node thereby learns about the days before it joined,
+// and a node that was down learns what happened in its absence.
 type MissedEvents struct {
 	log  *control.EventLog
 	mu   sync.Mutex
@@ -21,7 +21,7 @@ type MissedEvents struct {
 	wake chan struct{}
 }
 
-// indexRange is the entries after one index up to another.
+// indexRange is the range of Raft log indexes greater than After and up to and including To.
 type indexRange struct {
 	After uint64 `json:"after"`
 	To    uint64 `json:"to"`
@@ -30,14 +30,15 @@ type indexRange struct {
 const (
 	callEvents      = "events"
 	backfillTimeout = 2 * time.Second
-	// backfillRetryInterval is the pause before the nodes are asked again, and maxBackfillAttempts how often they are.
+	// backfillRetryInterval is the delay before the other nodes are queried again, and maxBackfillAttempts
+	// limits the number of queries.
 	backfillRetryInterval = 5 * time.Second
 	maxBackfillAttempts   = 120
-	// maxBackfillSize bounds an answer, in bytes. The newest events take precedence.
+	// maxBackfillSize bounds the size of a response, in bytes. The newest events take precedence.
 	maxBackfillSize = 4 << 20
 )
 
-// NewMissedEvents also registers the answers to other nodes.
+// NewMissedEvents returns a MissedEvents that fills the gaps in log, and registers its RPC handler with calls.
 func NewMissedEvents(log *control.EventLog, calls cluster.CallMux) *MissedEvents {
 	m := &MissedEvents{log: log, wake: make(chan struct{}, 1)}
 	calls.Handle(callEvents, func(_ context.Context, c cluster.Call) ([]byte, error) {
@@ -50,7 +51,7 @@ func NewMissedEvents(log *control.EventLog, calls cluster.CallMux) *MissedEvents
 	return m
 }
 
-// RecordGap says that a snapshot replaced the entries after one index up to another. It never blocks.
+// RecordGap records that a snapshot replaced the log entries in the range (after, to]. It never blocks.
 func (m *MissedEvents) RecordGap(after, to uint64) {
 	if after >= to {
 		return
@@ -61,7 +62,8 @@ func (m *MissedEvents) RecordGap(after, to uint64) {
 	cluster.Wake(m.wake)
 }
 
-// eventsInRange returns the events of a span's entries, the oldest first.
+// eventsInRange returns this node's events for the log entries in s, oldest first and limited to
+// maxBackfillSize.
 func (m *MissedEvents) eventsInRange(s indexRange) []control.Event {
 	out, size := []control.Event{}, 0
 	for _, e := range slices.Backward(m.log.All()) {
@@ -78,7 +80,8 @@ func (m *MissedEvents) eventsInRange(s indexRange) []control.Event {
 	return out
 }
 
-// decodeEvents returns the events of an answer that belong to the span.
+// decodeEvents decodes a peer's response and returns the events that lie within the range. ok is false if the
+// response is malformed.
 func (s indexRange) decodeEvents(answer []byte) (list []control.Event, ok bool) {
 	ok = json.Unmarshal(answer, &list) == nil
 	list = slices.DeleteFunc(list, func(e control.Event) bool { return e.Index <= s.After || e.Index > s.To || e.Time.IsZero() })
@@ -88,8 +91,8 @@ func (s indexRange) decodeEvents(answer []byte) (list []control.Event, ok bool) 
 	return list, ok
 }
 
-// Run fills gaps until ctx ends. Other nodes may have missed events, too, so they are asked until all have
-// answered, or for ten minutes.
+// Run fills the recorded gaps until ctx is done. Other nodes may have missed events too, so Run repeats its
+// query until all of them have responded or about ten minutes have passed.
 func (m *MissedEvents) Run(ctx context.Context, c cluster.Cluster) error {
 	tries := 0
 	return cluster.RunLoop(ctx, m.wake, func(bool) time.Duration {
@@ -110,7 +113,8 @@ func (m *MissedEvents) Run(ctx context.Context, c cluster.Cluster) error {
 	})
 }
 
-// fillGaps asks all other nodes about some gaps, and reports whether all have answered.
+// fillGaps queries all other nodes for the events in gaps and adds the new ones to the event log. It reports
+// whether every node responded.
 func (m *MissedEvents) fillGaps(ctx context.Context, c cluster.Cluster, gaps []indexRange) bool {
 	ctx, cancel := context.WithTimeout(ctx, backfillTimeout)
 	defer cancel()
@@ -136,8 +140,8 @@ func (m *MissedEvents) fillGaps(ctx context.Context, c cluster.Cluster, gaps []i
 	return allAnswered
 }
 
-// requestEvents asks all other nodes for the events of a span. all says that each has answered, even if only that its
-// version does not know the question.
+// requestEvents queries all other nodes for the events in s. allAnswered reports whether every node responded,
+// even if only with an error because its version lacks the RPC.
 func (m *MissedEvents) requestEvents(ctx context.Context, c cluster.Cluster, s indexRange) (lists [][]control.Event, allAnswered bool) {
 	body, _ := json.Marshal(s)
 	allAnswered = true

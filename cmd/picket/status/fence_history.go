@@ -14,23 +14,25 @@ import (
 )
 
 const (
-	// drillConfirmTimeout is how long a drill may wait for proof before it counts as failed. drillRejoinTimeout is how long
-	// a machine may take to come back: servers with much memory test it for minutes.
+	// drillConfirmTimeout is how long a drill may wait for fencing to be confirmed before it counts as failed.
+	// drillRejoinTimeout is how long the node may take to rejoin; a server with a lot of memory tests it for
+	// minutes while booting.
 	drillConfirmTimeout = 3 * time.Minute
 	drillRejoinTimeout  = 10 * time.Minute
 )
 
-// addLastPowerCut adds when the fence device last cut the power of its node.
+// addLastPowerCut adds to out when the fence device last cut the power of node x, or marks the device as
+// untested.
 func addLastPowerCut(out *control.FenceStatus, s state.State, x state.Node) {
 	if cut := x.LastPowerCut(out.Device); cut != nil {
 		out.Cut, out.CutMS = LogTime(cut.At), cut.Took.Milliseconds()
 		return
 	}
-	out.Untested = s.FormatEnabled(7) // older versions do not record it
+	out.Untested = s.FormatEnabled(7) // Older versions do not record power cuts.
 }
 
-// addFailedAttempt lets the newest attempt of an open fence count where it has failed: a device is not checked meanwhile, and
-// its last check is of the time before.
+// addFailedAttempt marks a device as failed if its latest attempt in the open fence f failed after its last
+// check. Devices are not checked while a fence is open, so the last check predates the attempt.
 func addFailedAttempt(out *control.FenceStatus, f *state.Fence) {
 	if f == nil || out.State != "ok" {
 		return
@@ -47,7 +49,7 @@ func addFailedAttempt(out *control.FenceStatus, f *state.Fence) {
 	}
 }
 
-// renderDrill says how a drill of a fence device ended, or how far it is.
+// renderDrill returns the progress or the outcome of the fence device drill f.
 func renderDrill(s *state.State, f *state.Fence, now time.Time) *control.Drill {
 	d := &control.Drill{Node: string(f.Target.Node), State: control.DrillRunning}
 	for _, x := range f.Devices {
@@ -86,7 +88,7 @@ func renderDrill(s *state.State, f *state.Fence, now time.Time) *control.Drill {
 	return d
 }
 
-// describeOpenDrill describes a drill whose machine is not proven off yet.
+// describeOpenDrill describes a drill whose target has not yet been confirmed off.
 func describeOpenDrill(d *control.Drill, f *state.Fence, deviceNames string, now time.Time) {
 	d.Text = fmt.Sprintf("%s is about to be powered off with %s", d.Node, deviceNames)
 	if n := len(f.Attempts); n > 0 {
@@ -106,7 +108,7 @@ func describeOpenDrill(d *control.Drill, f *state.Fence, deviceNames string, now
 	}
 }
 
-// describeFailedDrill describes a drill that did not show that the power was cut.
+// describeFailedDrill describes a drill that ended without proof that the devices cut the power.
 func describeFailedDrill(d *control.Drill, s *state.State, f *state.Fence, deviceNames string) {
 	d.State = control.DrillFailed
 	d.Action = fmt.Sprintf("do not rely on %s: check that it is the fence device of %s and that its user is allowed to control power, then run: picket fence drill %s", deviceNames, d.Node, d.Node)
@@ -127,7 +129,8 @@ func describeFailedDrill(d *control.Drill, s *state.State, f *state.Fence, devic
 	}
 }
 
-// describeDrillAfterPowerCut describes a drill that cut the power.
+// describeDrillAfterPowerCut describes a drill that has cut the power. Its outcome depends on whether the node
+// is powered on again and rejoins.
 func describeDrillAfterPowerCut(d *control.Drill, s *state.State, f *state.Fence, deviceNames string, now time.Time) {
 	d.Text = fmt.Sprintf("%s cut the power of %s: login took %s, power was off %s after the command", deviceNames, d.Node, formatSeconds(d.LoginMS), formatSeconds(d.OffMS))
 	if d.OnMS > 0 {
@@ -136,7 +139,8 @@ func describeDrillAfterPowerCut(d *control.Drill, s *state.State, f *state.Fence
 	pendingDevice, _ := plan.PendingPowerOn(s, f)
 	busy := slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 })
 	switch {
-	case f.Back > 0 && pendingDevice == "" && !busy: // a machine with two power supplies is back once the first one is on
+	case f.Back > 0 && pendingDevice == "" && !busy:
+		// A machine with two power supplies boots as soon as the first is on, so also wait for the other.
 		d.State = control.DrillOK
 		if d.BackMS > 0 {
 			d.Text += ", and the node rejoined " + formatSeconds(d.BackMS) + " later"
@@ -158,7 +162,7 @@ func describeDrillAfterPowerCut(d *control.Drill, s *state.State, f *state.Fence
 
 func formatSeconds(ms int64) string { return fmt.Sprintf("%.1f s", float64(ms)/1000) }
 
-// FenceHistory lists the fences that the log still has, the oldest first.
+// FenceHistory returns the fences that this node's state still stores, oldest first.
 func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 	out := []control.FenceRecord{}
 	s := r.node().State()
@@ -209,8 +213,8 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 	return out, nil
 }
 
-// DescribeExistingFence describes the fence of a node's newest boot, or returns "" if there is none. An operator who
-// asks for another one is told that.
+// DescribeExistingFence describes the open or completed fence of the latest boot of node x, or returns "" if
+// there is none. The text is shown to an operator who requests a second fence.
 func DescribeExistingFence(s state.State, x *state.Node) string {
 	if !s.IsMarkedForFencing(x.Name, x.Up.Boot) {
 		return ""

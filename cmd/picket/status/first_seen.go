@@ -10,16 +10,18 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// firstSeenTracker remembers when this process first saw each condition that still holds. One that was absent at a look
-// starts again.
+// firstSeenTracker records when this process first saw each current condition. A condition that is absent from
+// one update gets a new time when it reappears.
 type firstSeenTracker struct {
-	mu    sync.Mutex
+	mu sync.Mutex
+	// by conditionKey
 	since map[string]time.Time
-	// remoteSince is when other nodes first saw theirs, by the reports that came since the last look.
+	// remoteSince holds the times at which other nodes first saw their conditions, according to the reports
+	// received since the last update.
 	remoteSince map[string]time.Time
 }
 
-// volatileArgs are the arguments of reasons that change while a condition lasts.
+// volatileArgs lists the reason arguments whose values change while a condition lasts.
 var volatileArgs = []string{
 	"age",
 	"left",
@@ -40,8 +42,8 @@ var volatileArgs = []string{
 	"cost",
 }
 
-// conditionKey identifies a condition without the arguments that change. All conditions without a leader are
-// one: the cause becomes known in steps.
+// conditionKey returns the identity of a condition, which excludes its volatile arguments. All conditions about
+// a missing leader share one key, because the cause becomes known in stages.
 func conditionKey(c plan.Condition) string {
 	switch c.Reason.Code {
 	case reason.NoQuorum, reason.NoLeader, reason.Leaderless:
@@ -57,7 +59,7 @@ func conditionKey(c plan.Condition) string {
 	return b.String()
 }
 
-// update stores the conditions that hold now, and returns when each was first seen.
+// update replaces the set of current conditions with list and returns when each was first seen.
 func (s *firstSeenTracker) update(now time.Time, list []plan.Condition) []time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +81,7 @@ func (s *firstSeenTracker) update(now time.Time, list []plan.Condition) []time.T
 	return out
 }
 
-// ages says how long each condition has held, in milliseconds.
+// ages returns how long each condition has lasted, in milliseconds, by conditionKey.
 func (s *firstSeenTracker) ages(now time.Time) map[string]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,7 +92,8 @@ func (s *firstSeenTracker) ages(now time.Time) map[string]int64 {
 	return out
 }
 
-// mergeRemoteAges takes in the ages that another node had at a time. This node's own report has no time, and is left out.
+// mergeRemoteAges records the condition ages that another node reported at the given time. It ignores this
+// node's own report, whose time is zero.
 func (s *firstSeenTracker) mergeRemoteAges(at time.Time, ages map[string]int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

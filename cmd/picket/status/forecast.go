@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// ForecastSteps are the steps of a forecast as the socket shows them.
+// ForecastSteps converts the steps of a forecast to their control API form.
 func ForecastSteps(r plan.Forecast) []control.Step {
 	out := []control.Step{}
 	for _, s := range r.Steps {
@@ -26,13 +26,13 @@ func forecastUnavailableError() error {
 		"try again in a few seconds; only the leader has the results of the fence device checks")
 }
 
-// simulateOnLeader runs a forecast on the leader's own state and facts.
+// simulateOnLeader runs a forecast on the state and facts in the leader's view v.
 func (r *Status) simulateOnLeader(ctx context.Context, v core.View, q control.SimulateQuery) (control.Forecast, error) {
 	if err := q.Check(); err != nil {
 		return control.Forecast{}, err
 	}
 	if v.Facts.Self == "" {
-		return control.Forecast{}, forecastUnavailableError() // it leads, but has decided nothing yet
+		return control.Forecast{}, forecastUnavailableError() // This node is the leader, but it has not run the planner yet.
 	}
 	if q.Proof == "" {
 		q.Proof = control.ProofChecked
@@ -84,19 +84,24 @@ func (r *Status) simulateOnLeader(ctx context.Context, v core.View, q control.Si
 	return out, nil
 }
 
-// forecastLimiter lets one forecast run at a time.
+// forecastLimiter is a semaphore that lets one forecast run at a time.
 type forecastLimiter chan struct{}
 
-// sharedForecastLimiter is the limiter of this process.
+// sharedForecastLimiter serializes all forecasts of this process.
 var sharedForecastLimiter = make(forecastLimiter, 1)
 
-// forecastSlice is how long a forecast works before it pauses.
+// forecastSlice is how long a forecast runs before it pauses.
 const forecastSlice = 2 * time.Millisecond
 
-// RunForecast runs work that may take seconds beside what keeps the leases. It uses the realtime threads of the
-// daemon, because an ordinary thread would delay the others at each garbage collection. So the work runs in
-// slices of a few milliseconds, and pauses as long as it has worked. work calls goes between two slices, and
-// returns when that is false: ctx is over. RunForecast then returns the error of ctx.
+// RunForecast runs work, which may take seconds, without delaying lease renewals. Only one forecast runs at a
+// time.
+//
+// The work uses the daemon's real-time threads, because an ordinary thread would delay the others at each
+// garbage collection. It therefore runs in slices of a few milliseconds, and pauses after each slice for as
+// long as the slice took.
+//
+// work must call proceed regularly, which is where it pauses, and must return when proceed returns false
+// because ctx is done. RunForecast then returns the error of ctx.
 func RunForecast(ctx context.Context, work func(proceed func() bool)) error {
 	return sharedForecastLimiter.run(ctx, work)
 }

@@ -8,19 +8,23 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 )
 
-// confirmTimeout bounds the wait for the voters. It is below leaderCallTimeout: a follower hears of a leader that they do not confirm.
+// confirmTimeout bounds the wait for the voters to confirm the leader. It is shorter than leaderCallTimeout so
+// that a follower still gets an answer from a leader that could not be confirmed.
 const confirmTimeout = time.Second
 
-// Voters is what raft has to say before an answer may call itself current.
+// Voters is the part of the Raft node that is needed to confirm that an answer is current.
 type Voters interface {
 	Committed() uint64
 	VerifyLeader(context.Context) error
 	Term() uint64
 }
 
-// confirmView returns what this node sees, and whether that holds all that the cluster had committed when it was called. Only a
-// leader can know, and its own belief is not enough: one that was cut off, or has just woken, may have a successor. So a
-// majority confirms its term, by a round in which nothing is written.
+// confirmView returns this node's view and reports whether the view includes everything that the cluster had
+// committed at the time of the call.
+//
+// Only a leader can establish that, and its own belief is not enough: a leader that was partitioned or has just
+// resumed may already have a successor. A quorum therefore confirms the leader's term in a round that writes
+// nothing to the log.
 func confirmView(ctx context.Context, voters Voters, view func(context.Context) (core.View, error)) (core.View, bool, error) {
 	v, err := view(ctx)
 	if err != nil || !v.Leading {
@@ -30,11 +34,11 @@ func confirmView(ctx context.Context, voters Voters, view func(context.Context) 
 	defer cancel()
 	term, committed := v.Term, voters.Committed()
 	isConfirmed := voters.VerifyLeader(confirmCtx) == nil && voters.Term() == term
-	if !isConfirmed { // it may have learnt of its successor
+	if !isConfirmed { // The node may have learned of its successor, so take a new view.
 		v, err = view(ctx)
 		return v, false, err
 	}
-	for v.State.Index < committed { // on its way from the log to the core
+	for v.State.Index < committed { // Wait for the committed entries to reach the core.
 		select {
 		case <-confirmCtx.Done():
 			return v, false, nil
@@ -47,13 +51,13 @@ func confirmView(ctx context.Context, voters Voters, view func(context.Context) 
 	return v, v.Leading, nil
 }
 
-// confirmedView is confirmed for this node.
+// confirmedView calls confirmView for this node.
 func (r *Status) confirmedView(ctx context.Context) (core.View, bool, error) {
 	return confirmView(ctx, r.Raft, r.localView)
 }
 
-// markStatusIfStale calls stale what a leader says of which the voters are not sure. It is still shown: it may be all that tells why
-// nobody follows.
+// markStatusIfStale marks a leader's status as stale unless the voters have confirmed the leader. The status is
+// still shown, because it may be the only explanation of why no node follows this leader.
 func markStatusIfStale(s control.Status, isConfirmed bool) control.Status {
 	if isConfirmed || s.Source != control.SourceLeader {
 		return s
@@ -68,7 +72,7 @@ func markStatusIfStale(s control.Status, isConfirmed bool) control.Status {
 	return s
 }
 
-// markExplanationIfStale is markStatusIfStale for an explanation.
+// markExplanationIfStale is like markStatusIfStale, but for an explanation.
 func markExplanationIfStale(e control.Explanation, isConfirmed bool) control.Explanation {
 	if isConfirmed || e.Source != control.SourceLeader {
 		return e

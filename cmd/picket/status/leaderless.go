@@ -18,16 +18,18 @@ import (
 )
 
 const (
-	// leaderlessAfter is how long a node has no leader before it looks for the cause. Elections are faster.
+	// leaderlessAfter is how long a node must be without a leader before it looks for the cause. A normal
+	// election takes less time.
 	leaderlessAfter        = 5 * time.Second
 	leaderlessPollInterval = time.Second
-	// voterTimeout bounds the wait for the voters' answers.
+	// voterTimeout bounds the wait for the voters' responses.
 	voterTimeout = time.Second
-	// StoreStallThreshold is how long a write to the store may take before the disk is reported as hanging.
+	// StoreStallThreshold is how long a write to the Raft store may take before the disk is reported as
+	// stalled.
 	StoreStallThreshold = 2 * time.Second
 )
 
-// LeaderlessLog is what raft knows.
+// LeaderlessLog is the part of the Raft node that Leaderless needs.
 type LeaderlessLog interface {
 	Leader() (ids.Node, uint64)
 	LastIndex() uint64
@@ -35,63 +37,66 @@ type LeaderlessLog interface {
 	VotesHeld() bool
 }
 
-// LeaderlessMesh is what the mesh knows of TCP.
+// LeaderlessMesh provides the state of the TCP connections to the other nodes.
 type LeaderlessMesh interface {
 	Ways() []mesh.PathStatus
 	Refused(ids.Node) (bool, time.Duration)
 }
 
-// LeaderlessOptions is what NewLeaderless needs.
+// LeaderlessOptions holds the dependencies of a Leaderless.
 type LeaderlessOptions struct {
 	cluster.Cluster
 	Raft LeaderlessLog
 	Mesh LeaderlessMesh
-	// Port is the cluster's.
+	// Port is the cluster's TCP port.
 	Port int
-	// View is what this node sees now. Voters lists the other voters, as far as its store says. Silent lists the
-	// nodes that are not heard.
+	// View returns this node's current view. Voters returns the other voters according to this node's Raft
+	// store. Silent returns the nodes whose heartbeats have stopped.
 	View   func(context.Context) (core.View, error)
 	Voters func() []ids.Node
 	Silent func() []ids.Node
-	// Fails returns why the daemon of a node does not start, by its own recent report, or "".
+	// Fails returns the error that a node has recently reported for its daemon's failure to start, or "".
 	Fails func(ids.Node) string
-	// SetBack reports whether this node's store was found to be an old copy.
+	// SetBack reports whether this node's Raft store was found to have been restored from an older copy.
 	SetBack func() bool
-	// Tell reports something about this node in the log and in the events.
+	// Tell reports a diagnosis about this node in the daemon's log and in the event log.
 	Tell func(reason.Reason)
 }
 
-// Leaderless finds out why this node has no leader.
+// Leaderless diagnoses why this node has no leader.
 type Leaderless struct {
 	LeaderlessOptions
 	mu           sync.Mutex
 	lastLeaderAt time.Time
-	cause        leaderlessCause // zero if there is a leader, or was until a moment ago
+	cause        leaderlessCause // zero if there is a leader, or was one within leaderlessAfter
+	// the cause that was last passed to Tell
 	lastReported string
-	// periodStart and until are the newest time in which it had no leader for long.
+	// periodStart and periodEnd bound the most recent period without a leader that lasted at least
+	// leaderlessAfter.
 	periodStart, periodEnd time.Time
 }
 
-// NewLeaderless also registers the answers to other nodes.
+// NewLeaderless returns a Leaderless and registers its RPC handler with calls.
 func NewLeaderless(opts LeaderlessOptions, calls cluster.CallMux) *Leaderless {
 	l := &Leaderless{LeaderlessOptions: opts, lastLeaderAt: time.Now()}
 	calls.Handle(callLog, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(l.localLogReport()) })
 	return l
 }
 
-// callLog asks a node for its localLogReport.
+// callLog is the RPC method that requests a node's logReport.
 const callLog = "log"
 
-// localLogReport is what a node says of its log, and of the nodes that it reaches, to one that has no leader.
+// logReport describes a node's Raft log and TCP connectivity to a peer that has no leader.
 type logReport struct {
-	Last    uint64   `json:"last"`             // the end of its log
-	Leader  ids.Node `json:"leader,omitempty"` // whom it follows
+	Last    uint64   `json:"last"`             // the last index of the node's log
+	Leader  ids.Node `json:"leader,omitempty"` // the leader that the node follows
 	StallMS int64    `json:"stall_ms,omitempty"`
-	// Held says that it does not vote until its peers have confirmed that its store is the newest they know.
+	// Held is set if the node withholds its votes until its peers have confirmed that its store is the newest
+	// one they know of.
 	Held bool `json:"held,omitempty"`
-	// SetBack says that one of them knows a newer one.
+	// SetBack is set if a peer knows of a newer store, which means that the node's store was rolled back.
 	SetBack bool `json:"set_back,omitempty"`
-	// Shut are the nodes to which TCP passes on no link.
+	// Shut lists the nodes to which TCP is blocked on every link.
 	Shut []ids.Node `json:"shut,omitempty"`
 }
 
@@ -107,7 +112,7 @@ func (l *Leaderless) localLogReport() logReport {
 	}
 }
 
-// condition returns the cause as a condition, if there is one.
+// condition returns the diagnosed cause as a condition, or false if there is none.
 func (l *Leaderless) condition() (plan.Condition, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,15 +129,17 @@ func (l *Leaderless) condition() (plan.Condition, bool) {
 	return plan.Condition{Subject: string(l.Self()), Reason: r}, true
 }
 
-// PutCauseFirst puts the cause before the conditions that follow from it. It removes those that are wrong then: that an
-// election is running, or that none of no voters can be reached.
+// PutCauseFirst returns list with the diagnosed cause ahead of the conditions that result from it. It removes
+// the conditions that would then be misleading: that an election is in progress, or that zero of zero voters
+// are reachable. It may overwrite list.
 func (l *Leaderless) PutCauseFirst(list []plan.Condition) []plan.Condition {
 	isSuperseded := func(c plan.Condition) bool {
 		return c.Reason.Code == reason.NoLeader || c.Reason.Code == reason.NoQuorum && c.Reason.Get("voters") == "0"
 	}
 	c, ok := l.condition()
 	ok = ok && !slices.ContainsFunc(list, func(c plan.Condition) bool {
-		return slices.Contains([]reason.Code{reason.OtherWentOn, reason.VoteUnbelieved, reason.VoteWaits}, c.Reason.Code) // they say more
+		// These conditions are more specific.
+		return slices.Contains([]reason.Code{reason.OtherWentOn, reason.VoteUnbelieved, reason.VoteWaits}, c.Reason.Code)
 	})
 	if !ok || !slices.ContainsFunc(list, func(c plan.Condition) bool {
 		return isSuperseded(c) || c.Reason.Code == reason.NoQuorum
@@ -150,7 +157,7 @@ func (l *Leaderless) PutCauseFirst(list []plan.Condition) []plan.Condition {
 	return append([]plan.Condition{c}, slices.DeleteFunc(list, isSuperseded)...)
 }
 
-// Explain adds the cause to an explanation that was made without a leader.
+// Explain adds the diagnosed cause to an explanation that was produced without a leader.
 func (l *Leaderless) Explain(leader ids.Node, e control.Explanation) control.Explanation {
 	if c, ok := l.condition(); ok && leader == "" && e.Verdict != "" {
 		e.Verdict += "; " + c.Reason.Text()
@@ -159,15 +166,15 @@ func (l *Leaderless) Explain(leader ids.Node, e control.Explanation) control.Exp
 	return e
 }
 
-// HadLeaderRecently reports whether this node had a leader a moment ago.
+// HadLeaderRecently reports whether this node had a leader within the last two poll intervals.
 func (l *Leaderless) HadLeaderRecently() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Since(l.lastLeaderAt) < 2*leaderlessPollInterval
 }
 
-// WasLeaderlessAt reports whether this node was without a leader at a time, so that it reads only now what happened then. It is
-// false while l is not made yet.
+// WasLeaderlessAt reports whether this node had no leader at the given time, and therefore learns only now what
+// happened then. It returns false if l is nil because it has not been created yet.
 func (l *Leaderless) WasLeaderlessAt(at time.Time) bool {
 	if l == nil {
 		return false
@@ -177,14 +184,15 @@ func (l *Leaderless) WasLeaderlessAt(at time.Time) bool {
 	return at.After(l.periodStart.Add(-leaderlessAfter)) && at.Before(l.periodEnd)
 }
 
-// IsAtFault reports whether a voter is among the causes.
+// IsAtFault reports whether voter n is part of the diagnosed cause.
 func (l *Leaderless) IsAtFault(n ids.Node) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Contains(l.cause.faultyVoters, n)
 }
 
-// Run looks for the cause while this node has no leader, and reports it once.
+// Run looks for the cause whenever this node has no leader, until ctx is done. It reports a cause once, and
+// again only if the cause changes.
 func (l *Leaderless) Run(ctx context.Context) error {
 	return cluster.Every(ctx, leaderlessPollInterval, func() { l.diagnose(ctx) })
 }
@@ -196,7 +204,7 @@ func (l *Leaderless) diagnose(ctx context.Context) {
 		l.mu.Unlock()
 		return
 	}
-	if time.Since(l.lastLeaderAt) < leaderlessAfter { // nobody else writes l.since
+	if time.Since(l.lastLeaderAt) < leaderlessAfter { // No lock is needed, because only this goroutine writes lastLeaderAt.
 		return
 	}
 	c := findLeaderlessCause(l.Self(), l.Port, l.probeVoters(ctx))
@@ -210,14 +218,15 @@ func (l *Leaderless) diagnose(ctx context.Context) {
 	}
 }
 
-// hasLeader reports whether this node has a leader. While its disk hangs, raft still names one that may be gone.
+// hasLeader reports whether this node has a leader. While the local disk is stalled, Raft keeps naming a leader
+// that may be gone, so the leader's heartbeats are checked as well.
 func (l *Leaderless) hasLeader() bool {
 	leader, _ := l.Raft.Leader()
 	return leader != "" && (l.Raft.StoreStall() < StoreStallThreshold || !slices.Contains(l.Silent(), leader))
 }
 
-// probeVoters collects what is known of every voter. Those that do not answer are judged by their heartbeats and
-// by the state of TCP.
+// probeVoters collects what is known about this node and every other voter. A voter that does not respond is
+// assessed by its heartbeats and the state of its TCP connections.
 func (l *Leaderless) probeVoters(ctx context.Context) []voterProbe {
 	ctx, cancel := context.WithTimeout(ctx, voterTimeout)
 	defer cancel()
@@ -249,7 +258,8 @@ func (l *Leaderless) probeVoters(ctx context.Context) []voterProbe {
 	return out
 }
 
-// requestLogReport asks a node for its localLogReport. An older version answers without one.
+// requestLogReport requests a node's logReport and reports whether the node responded. An older version
+// responds without a report.
 func (l *Leaderless) requestLogReport(ctx context.Context, to ids.Node) (*logReport, bool) {
 	b, err := l.CallIdempotent(ctx, to, callLog, nil)
 	var w logReport

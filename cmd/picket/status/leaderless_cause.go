@@ -13,41 +13,44 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// voterProbe is what a node without a leader knows of a voter.
+// voterProbe holds what a node without a leader knows about one voter, or about itself.
 type voterProbe struct {
 	name            ids.Node
 	isSelf, isVoter bool
-	hasHeartbeats   bool // by heartbeats
-	neverSeen       bool // not since this daemon started, so its address may have changed
-	connRefused     bool // its kernel answers, but nobody listens
-	responded       bool // over TCP, just now
+	hasHeartbeats   bool // its heartbeats are arriving
+	neverSeen       bool // no heartbeat since this daemon started, so its address may have changed
+	connRefused     bool // its kernel responds, but nothing listens on the port
+	responded       bool // it has just responded over TCP
 	links           []mesh.PathStatus
-	report          *logReport // nil if it sent none
-	startError      string     // why its daemon does not start, by its own report
+	report          *logReport // nil if it sent no report
+	startError      string     // why its daemon fails to start, according to its own report
 }
 
-// leaderlessCause is why there is no leader, what helps, and which voters are at fault.
+// leaderlessCause states why there is no leader, how to fix that, and which voters are at fault.
 type leaderlessCause struct {
 	why, remedy  string
 	faultyVoters []ids.Node
 }
 
-// voterFault is something that keeps voters out of a majority. In its texts %s stands for their names.
+// voterFault is a problem that keeps voters from forming a quorum. In why and remedy, %s stands for the names
+// of the affected voters.
 type voterFault struct {
 	why, remedy       string
 	nodes             []string
-	isSecondary       bool // it follows from other faults, if there are any
-	hasHeartbeats     bool // it concerns a voter that is heard
-	mayHaveNewAddress bool // a change of address could explain it
+	isSecondary       bool // it results from the other faults, if there are any
+	hasHeartbeats     bool // it affects a voter whose heartbeats are arriving
+	mayHaveNewAddress bool // a changed address could explain it
 }
 
-// twoNodeRollbackFault is the fault of a node that cannot join anew, since the only other one has no majority without it.
+// twoNodeRollbackFault is the fault of a rolled-back node in a two-node cluster. The node cannot simply join
+// again, because its peer has no quorum without it.
 var twoNodeRollbackFault = voterFault{
 	why:    "%s cannot vote, because its state directory was restored from an older copy",
 	remedy: "power %s off and follow the advice of picket status on the other node; then power %s on and join it to the cluster again",
 }
 
-// findLeaderlessCause returns why a node has no leader. Voters with the same fault are named together.
+// findLeaderlessCause determines from the probes why node self has no leader. Voters with the same fault are
+// named together.
 func findLeaderlessCause(self ids.Node, port int, voters []voterProbe) leaderlessCause {
 	var c leaderlessCause
 	var faults []voterFault
@@ -82,7 +85,8 @@ func findLeaderlessCause(self ids.Node, port int, voters []voterProbe) leaderles
 	leader := reportedLeader(voters)
 	enough, electionCause := needed <= 0 && leader == "", stalledElectionCause(voters)
 	if enough {
-		// What separates a living voter may separate the others, too: a new firewall lets old connections pass.
+		// Enough voters respond, but keep the faults of live voters: whatever blocks one of them may affect the
+		// others too, because a new firewall rule lets established connections pass.
 		faults = slices.DeleteFunc(faults, func(f voterFault) bool { return !f.hasHeartbeats })
 		if len(faults) == 0 {
 			return electionCause
@@ -115,7 +119,8 @@ func findLeaderlessCause(self ids.Node, port int, voters []voterProbe) leaderles
 	return c
 }
 
-// localLinkCause is the cause where no link of this node can work, by its own conditions. Then the other nodes are not at fault.
+// localLinkCause returns a cause if this node's own conditions show that none of its links can work, in which
+// case the other nodes are not at fault. Otherwise it returns the zero value.
 func localLinkCause(self ids.Node, list []plan.Condition, paths []mesh.PathStatus) leaderlessCause {
 	var nics, why, remedy []string
 	unplugged := true
@@ -139,7 +144,7 @@ func localLinkCause(self ids.Node, list []plan.Condition, paths []mesh.PathStatu
 	return leaderlessCause{why: joinWithAnd(why), remedy: strings.Join(remedy, "; ")}
 }
 
-// findFault returns what is wrong with a voter, as seen from this node; zero if nothing is.
+// findFault returns what is wrong with the voter as seen from node self, or the zero value if nothing is.
 func (v voterProbe) findFault(self ids.Node, port int) voterFault {
 	if f := v.report.findFault(self, port); f.why != "" || v.isSelf || v.responded {
 		return f
@@ -158,7 +163,7 @@ func (v voterProbe) findFault(self ids.Node, port int) voterFault {
 		return voterFault{why: "picket is not running on %s", remedy: "start picket on %s: systemctl start picket"}
 	case !v.hasHeartbeats:
 		return voterFault{why: "no heartbeats are arriving from %s on any link", remedy: "bring %s back, or repair the network between the nodes", mayHaveNewAddress: v.neverSeen}
-	case v.hasUsableLink(): // then a fault of another link is not why it does not answer
+	case v.hasUsableLink(): // A usable link exists, so a fault on another link does not explain the missing response.
 	case blocked != "":
 		why, remedy := "", ""
 		if stuck != "" {
@@ -177,20 +182,22 @@ func (v voterProbe) findFault(self ids.Node, port int) voterFault {
 	return voterFault{why: "heartbeats are arriving from %s, but TCP requests get no response", remedy: "read the log on %s: " + showLogCommand}
 }
 
-// renumberAdvice ends the remedy if a missing node may have another address. It is the same on every node: quorum
-// returns as soon as a majority has found each other, and the advice is then no longer shown there.
+// renumberAdvice is appended to the remedy if a missing node may have a new address. The text is the same on
+// every node, because quorum returns as soon as a majority of the nodes have found each other, and those nodes
+// then stop showing the advice.
 const renumberAdvice = "; if addresses have changed, correct 'links' in /etc/picket/node.yaml on each node that moved, " +
 	"choose one running node and add 'peers: [ADDRESS]' with its current address to that file on every other node, " +
 	"and run on each node whose file you changed: picket reload"
 
-// showLogCommand shows the log of a daemon.
+// showLogCommand is the command that shows the daemon's log.
 const showLogCommand = "journalctl -u picket"
 
 func waitAndReadLogAdvice(node ids.Node) string {
 	return fmt.Sprintf("wait a few seconds; if the problem persists, read the log on %s: %s", node, showLogCommand)
 }
 
-// findFault returns what a node reports of itself, or of its way to the node that asks.
+// findFault returns the fault that a node reports about itself or about its connection to the requesting node
+// self. It returns the zero value if there is none or w is nil.
 func (w *logReport) findFault(self ids.Node, port int) voterFault {
 	switch {
 	case w == nil:
@@ -218,13 +225,13 @@ func (w *logReport) findFault(self ids.Node, port int) voterFault {
 
 func (w *logReport) isStalled() bool { return w.StallMS >= StoreStallThreshold.Milliseconds() }
 
-// hasUsableLink reports whether TCP may pass on some link. Links are checked one after the other, so after a fault that
-// concerns all of them one may still look good for some seconds.
+// hasUsableLink reports whether TCP may work on at least one link. Links are checked in turn, so after a fault
+// that affects all of them, one may still look healthy for a few seconds.
 func (v voterProbe) hasUsableLink() bool {
 	return slices.ContainsFunc(v.links, func(w mesh.PathStatus) bool { return w.TCP != mesh.TCPBlocked && w.TCP != mesh.TCPStuck })
 }
 
-// linksInState lists the links on which TCP is in that state.
+// linksInState returns the sorted names of the links on which TCP is in the given state.
 func (v voterProbe) linksInState(tcp mesh.TCP) []string {
 	var out []string
 	for _, w := range v.links {
@@ -236,10 +243,11 @@ func (v voterProbe) linksInState(tcp mesh.TCP) []string {
 	return out
 }
 
-// reportedLeader is the leader that the other voters report, or "". A node whose disk hangs may name one that is gone.
+// reportedLeader returns the leader that the other voters report, or "". It ignores voters with a stalled disk,
+// which may name a leader that is gone.
 func reportedLeader(voters []voterProbe) ids.Node {
 	for _, v := range voters {
-		// Who names this node has not noticed yet that it was away.
+		// A voter that names this node as the leader has not yet noticed that this node was away.
 		own := func(o voterProbe) bool { return o.isSelf && o.name == v.report.Leader }
 		if !v.isSelf && v.report != nil && !v.report.isStalled() && v.report.Leader != "" && !slices.ContainsFunc(voters, own) {
 			return v.report.Leader
@@ -248,7 +256,8 @@ func reportedLeader(voters []voterProbe) ids.Node {
 	return ""
 }
 
-// stalledElectionCause is the cause if enough voters answer each other. Only a voter with the newest log can be elected.
+// stalledElectionCause returns the cause for the case that enough voters respond but none has been elected. It
+// points to the voter with the newest log, because only such a voter can win the election.
 func stalledElectionCause(voters []voterProbe) leaderlessCause {
 	var best voterProbe
 	var names []string
@@ -271,5 +280,5 @@ func stalledElectionCause(voters []voterProbe) leaderlessCause {
 	}
 }
 
-// joinWithAnd joins names: "a, b and c".
+// joinWithAnd formats names as "a, b and c".
 func joinWithAnd(names []string) string { return headline.List(names, len(names)) }

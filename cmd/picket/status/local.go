@@ -20,31 +20,32 @@ import (
 	"github.com/picket-ha/picket/heartbeat/udp"
 )
 
-// LocalOptions is what Local needs.
+// LocalOptions holds the dependencies of a Local.
 type LocalOptions struct {
 	cluster.Cluster
 	Version string
-	// UUID says that the machine has one that can be read.
+	// UUID is set if the machine has a readable UUID.
 	UUID bool
-	// Links are the NICs that carry heartbeats.
+	// Links lists the interfaces that carry heartbeats.
 	Links []string
-	// Identity is the certificate that this node uses.
+	// Identity returns the certificate that this node uses.
 	Identity func() *pki.Identity
 	UDP      *udp.Service
 	Reports  *Reports
 	Log      *slog.Logger
-	// Look is what the core sees now.
+	// Look returns the core's current view.
 	Look     func(context.Context) (core.View, error)
 	Realtime func() control.LocalRealtime
 	Watchdog func() control.LocalWatchdog
-	// Twins are control.Local.Twins.
+	// Twins returns the value for control.Local.Twins: the nodes that a reserved disk cannot tell apart.
 	Twins func(context.Context, state.State) []string
 }
 
-// Local is what a node measures of its own machine, for doctor and support.
+// Local measures this node's own machine, for the doctor and support commands.
 type Local struct{ LocalOptions }
 
-// Local returns what this node measures, and asks every other node for what only that one knows.
+// Local returns this node's measurements, together with the details that it must request from each other node,
+// such as clock offsets and MTUs.
 func (r *Local) Local(ctx context.Context) (control.Local, error) {
 	v, err := r.Look(ctx)
 	if err != nil {
@@ -97,7 +98,7 @@ func (r *Local) Local(ctx context.Context) (control.Local, error) {
 	return out, nil
 }
 
-// renderPaths shows each link from both ends: what is heard here, and what the peer says that it hears.
+// renderPaths describes each link from both ends: its state on this node, and the state that the peer reports.
 func (r *Local) renderPaths(v core.View, reports map[ids.Node]Report) []control.LocalPath {
 	out := []control.LocalPath{}
 	ends := r.UDP.Destinations()
@@ -117,7 +118,8 @@ func (r *Local) renderPaths(v core.View, reports map[ids.Node]Report) []control.
 	return out
 }
 
-// peerLinkState is what a peer's newest heartbeat says of its end of a link; empty if the heartbeat is too old.
+// peerLinkState returns the state of a peer's end of a link according to the peer's latest heartbeat, or "" if
+// that heartbeat is too old.
 func peerLinkState(v core.View, peer, self ids.Node, iface string) string {
 	for _, x := range v.Peers {
 		if x.Peer != peer || !x.Ever || x.Age > v.State.Config.Timing.Dead && x.Age > time.Second {
@@ -132,7 +134,8 @@ func peerLinkState(v core.View, peer, self ids.Node, iface string) string {
 	return ""
 }
 
-// UnusablePasswords lists the BMC passwords that a node may need and cannot use. The errors contain nothing of them.
+// UnusablePasswords returns the fence device passwords that node self may need but cannot use. The error texts
+// contain no part of a password.
 func UnusablePasswords(self ids.Node, s state.State, log *slog.Logger) []control.LocalPassword {
 	out := []control.LocalPassword{}
 	for _, nc := range s.Config.Nodes {
@@ -148,7 +151,8 @@ func UnusablePasswords(self ids.Node, s state.State, log *slog.Logger) []control
 	return out
 }
 
-// MTUs lists the MTU of every interface, in bytes. links are added by the names that they have in node.yaml.
+// MTUs returns the MTU of every network interface, in bytes, by name. It also includes each of links under the
+// name that node.yaml uses for it.
 func MTUs(links []string) map[string]int {
 	out := map[string]int{}
 	list, err := net.Interfaces()

@@ -18,19 +18,22 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// scrapeTimeout bounds the call of the core during a scrape.
+// scrapeTimeout bounds the request for the core's view during a scrape.
 const scrapeTimeout = 2 * time.Second
 
-// Buckets in seconds. Heartbeats come every 50 ms to 1 s, and the loops run every 20 ms to 1 s. What matters
-// lies between a fraction of that and the time after which a node is lost.
+// Histogram buckets, in seconds. Heartbeats are sent every 50 ms to 1 s, and the loops run every 20 ms to 1 s.
+// The interesting range lies between a fraction of those intervals and the time after which a node is
+// considered lost.
 var (
 	delayBuckets  = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10}
 	commitBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5}
 )
 
-// Meters are the metrics of this process. Some are measured as things happen, and the others read at each scrape
-// (readings). Every label is bounded: peers and links by the existing paths, causes and outcomes by closed sets,
-// and fence devices by maxDeviceSeries.
+// Meters holds the Prometheus metrics of this process. Some are updated as events occur, and scrapeCollector
+// reads the others at each scrape.
+//
+// Every label has a bounded set of values: peers and links are limited by the existing paths, causes and
+// outcomes by fixed sets, and fence devices by maxDeviceSeries.
 type Meters struct {
 	reg *prometheus.Registry
 
@@ -47,19 +50,20 @@ type Meters struct {
 	leader      ids.Node
 }
 
-// maxDeviceSeries bounds how many fence devices have a counter of their own. A process that sees more, after changes
-// of the configuration, counts the rest as "other".
+// maxDeviceSeries limits how many fence devices get their own counter. If configuration changes make a process
+// see more devices, it counts the rest as "other".
 const maxDeviceSeries = 64
 
-// heartbeatArrival is the newest heartbeat of a path: when it was read here, and when it was built there, each by the
-// boot clock of that node.
+// heartbeatArrival describes the latest heartbeat on a path. at is when this node read it, and seq is when the
+// sender built it, each on that node's boot clock.
 type heartbeatArrival struct {
 	session uint64
 	at      time.Duration
 	seq     uint64
 }
 
-// NewMeters makes the metrics of a program of that version. Read adds those that are read at each scrape.
+// NewMeters returns the metrics for the given picket version. Call RegisterSource to add the metrics that are
+// read at each scrape.
 func NewMeters(version string) *Meters {
 	hist := func(name, help string, buckets []float64, labels ...string) *prometheus.HistogramVec {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)
@@ -109,40 +113,41 @@ func NewMeters(version string) *Meters {
 	return m
 }
 
-// Loops whose lateness is measured.
+// Names of the loops whose lateness is measured.
 const (
 	LoopHeartbeat = "heartbeat" // sends the heartbeats
-	LoopCore      = "core"      // decides
+	LoopCore      = "core"      // runs the core, which makes the decisions
 )
 
-// LatenessObserver records how late a turn of a loop was.
+// LatenessObserver returns a function that records how late an iteration of the named loop was.
 func (m *Meters) LatenessObserver(loop string) func(time.Duration) {
 	o := m.loopLateness.WithLabelValues(loop)
 	return func(by time.Duration) { o.Observe(max(by, 0).Seconds()) }
 }
 
-// ObserveHeartbeat records an accepted heartbeat. now is when it was read, and interval what its sender should keep.
+// ObserveHeartbeat records the delay and jitter of an accepted heartbeat. now is when the heartbeat was read,
+// and interval is the sender's configured heartbeat interval.
 func (m *Meters) ObserveHeartbeat(now, interval time.Duration, iface string, b heartbeat.Beat) {
 	p := heartbeat.Path{Peer: b.From, Interface: iface}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	last, ok := m.lastArrival[p]
 	if ok && last.session == b.Session && b.Seq <= last.seq {
-		return // overtaken by a newer one
+		return // A newer heartbeat has overtaken this one.
 	}
 	if !ok && len(m.lastArrival) >= heartbeat.MaxPaths {
 		return
 	}
 	m.lastArrival[p] = heartbeatArrival{b.Session, now, b.Seq}
 	if !ok || last.session != b.Session {
-		return // the first heartbeat of the peer, or of its next process: the gap is no delay
+		return // The gap before the first heartbeat of a peer's process is not a delay.
 	}
 	gap, sent := now-last.at, time.Duration(b.Seq-last.seq)
 	m.delay.WithLabelValues(string(p.Peer), p.Interface).Observe(max(gap-interval, 0).Seconds())
 	m.jitter.WithLabelValues(string(p.Peer), p.Interface).Observe((gap - sent).Abs().Seconds())
 }
 
-// RetainPaths forgets the paths that no longer exist.
+// RetainPaths deletes the series of all heartbeat paths other than the given ones.
 func (m *Meters) RetainPaths(paths []heartbeat.Path) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -159,7 +164,7 @@ func (m *Meters) RetainPaths(paths []heartbeat.Path) {
 	}
 }
 
-// CountFenceAttempt counts a power attempt of this node.
+// CountFenceAttempt counts a power operation that this node performed on the given target node.
 func (m *Meters) CountFenceAttempt(node ids.Node, device string, r fencing.Report) {
 	m.mu.Lock()
 	key := string(node) + "/" + device
@@ -172,7 +177,7 @@ func (m *Meters) CountFenceAttempt(node ids.Node, device string, r fencing.Repor
 	m.fenceAttempts.WithLabelValues(string(node), device, string(r.Op), string(r.Outcome)).Inc()
 }
 
-// observeLeader records who leads. It is called every few milliseconds.
+// observeLeader counts changes of the term and of the leader. It is called every few milliseconds.
 func (m *Meters) observeLeader(leader ids.Node, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -189,14 +194,14 @@ func (m *Meters) observeLeader(leader ids.Node, term uint64) {
 	m.leader = leader
 }
 
-// MeteredLog is the driver's log, and measures it.
+// MeteredLog wraps the driver's log and records commit latency and leader changes in Meters.
 type MeteredLog struct {
 	driver.Log
 	Term   func() uint64
 	Meters *Meters
 }
 
-// Submit measures how long an entry takes until it is applied here.
+// Submit submits an entry and measures the time until it is applied on this node.
 func (l MeteredLog) Submit(ctx context.Context, data []byte) (func() error, error) {
 	began := time.Now()
 	wait, err := l.Log.Submit(ctx, data)
@@ -212,14 +217,14 @@ func (l MeteredLog) Submit(ctx context.Context, data []byte) (func() error, erro
 	}, nil
 }
 
-// Leader records changes of the leader.
+// Leader returns the result of the wrapped log's Leader method and counts changes of the leader and the term.
 func (l MeteredLog) Leader() (ids.Node, uint64) {
 	n, term := l.Log.Leader()
 	l.Meters.observeLeader(n, max(term, l.Term()))
 	return n, term
 }
 
-// Metrics returns everything measured in the Prometheus text format, version 0.0.4.
+// Metrics returns all metrics in the Prometheus text format, version 0.0.4.
 func (m *Meters) Metrics(ctx context.Context) ([]byte, error) {
 	fams, err := m.reg.Gather()
 	if err != nil {

@@ -11,14 +11,14 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// collectCauses writes what the leader knows of why things are wrong. With it, alert rules tell what follows from a dead node
-// from a second fault.
+// collectCauses emits the leader's conditions and the nodes that cause each group's trouble. Alerting rules use
+// them to distinguish the consequences of a failed node from a second fault.
 func collectCauses(s metricSink, v core.View, st control.Status) {
 	type series struct {
 		r    metricFamily
 		a, b string
 	}
-	done := map[series]bool{} // a series that comes twice fails the whole scrape
+	done := map[series]bool{} // A duplicate series would fail the whole scrape.
 	put := func(r metricFamily, a, b string) {
 		if k := (series{r, a, b}); !done[k] {
 			done[k] = true
@@ -41,7 +41,7 @@ func collectCauses(s metricSink, v core.View, st control.Status) {
 	}
 }
 
-// isTroubleCause reports whether a group has its trouble because of a node.
+// isTroubleCause reports whether node n causes the trouble t of the given group.
 func isTroubleCause(v core.View, t control.Trouble, group ids.Group, n control.NodeStatus) bool {
 	gv := plan.RootCauseGroup(v.Plan, group)
 	if gv == nil || v.State.Group(gv.Name) == nil {
@@ -52,10 +52,11 @@ func isTroubleCause(v core.View, t control.Trouble, group ids.Group, n control.N
 	isCandidate := slices.ContainsFunc(gv.Nodes, func(x plan.Verdict) bool { return x.Node == name })
 	switch {
 	case t.State != control.TroubleDanger && g.Epoch != 0:
-		// A machine that is back still holds what its earlier boot owned, until that is proven dead.
+		// A node that has rebooted still blocks the groups of its previous boot until fencing of that boot is
+		// confirmed.
 		return owns && (offline || v.State.OpenFence(name, g.Owner.Boot) != nil)
 	case code == reason.StartFailedHere:
-		return false // it fails on the nodes that are there, which somebody has to hear of
+		return false // The start fails on the remaining nodes, which is a separate fault that must be reported.
 	case code == reason.WaitsForNewer:
 		return offline && slices.Contains(strings.Split(gv.Reason.Get("nodes"), ", "), n.Name)
 	case t.State != control.TroubleDanger:
@@ -65,7 +66,7 @@ func isTroubleCause(v core.View, t control.Trouble, group ids.Group, n control.N
 	case code == reason.FenceUnproven || code == reason.FenceIdentity:
 		return owns
 	}
-	// The trouble has the code of the first node that is kept from taking over.
+	// The trouble has the code of the first node that is excluded from taking over.
 	barred := slices.ContainsFunc(gv.Nodes, func(x plan.Verdict) bool { return x.Is == "excluded" && x.Reason.Code == code })
 	return barred && isCandidate && !owns && (offline || n.Mode == "standby" || n.Mode == "maintenance")
 }

@@ -17,29 +17,33 @@ import (
 	"github.com/picket-ha/picket/heartbeat/udp"
 )
 
-// scrapeCollector are the metrics that are read at each scrape: one look at the core, the counters of the sockets, and
-// the files of the log. Labels are names of nodes (16 at most) and groups, and words of closed sets.
+// scrapeCollector is the Prometheus collector for the metrics that are read at each scrape, from one view of
+// the core, the socket counters and the Raft files. Label values are node names (at most 16), group names and
+// values from fixed sets.
 type scrapeCollector struct{ MetricsSource }
 
-// MetricsSource is the node that is read.
+// MetricsSource gives access to the parts of a node that are read at each scrape.
 type MetricsSource struct {
-	Context context.Context // ends with the node
-	Look    func(context.Context) (core.View, error)
-	// Render makes of it what status shows: the two never disagree.
-	Render   func(core.View) control.Status
-	Lately   func() []control.Happening
+	Context context.Context // canceled when the node stops
+	// Look returns the core's current view.
+	Look func(context.Context) (core.View, error)
+	// Render converts a view to a status. Sharing it ensures that the metrics and the status never disagree.
+	Render func(core.View) control.Status
+	// Lately returns the recent incidents, newest first.
+	Lately func() []control.Happening
+	// Looks requests the progress of the replicas from the nodes.
 	Looks    func(context.Context) ReplicaProgressByNode
 	UDP      *udp.Service
 	Raft     *raftnode.Node
 	RaftDir  string
-	Lost     func() uint64 // heartbeats that the core's queue had no place for
+	Lost     func() uint64 // number of heartbeats dropped because the core's queue was full
 	Watchdog func() control.LocalWatchdog
 }
 
-// RegisterSource adds what is read off a node when somebody asks.
+// RegisterSource adds the metrics that are read from s at each scrape.
 func (m *Meters) RegisterSource(s MetricsSource) { m.reg.MustRegister(scrapeCollector{s}) }
 
-// metricFamily is a metric family.
+// metricFamily describes a metric that scrapeCollector emits.
 type metricFamily struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
@@ -119,21 +123,21 @@ var (
 	linkStates    = []string{string(heartbeat.LinkUp), string(heartbeat.LinkLate), string(heartbeat.LinkDead)}
 )
 
-// Describe names every family.
+// Describe implements prometheus.Collector.
 func (r scrapeCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, x := range allMetricFamilies {
 		ch <- x.desc
 	}
 }
 
-// metricSink receives the readings of one scrape.
+// metricSink receives the samples of one scrape.
 type metricSink chan<- prometheus.Metric
 
 func (s metricSink) put(r metricFamily, v float64, labels ...string) {
 	s <- prometheus.MustNewConstMetric(r.desc, r.kind, v, labels...)
 }
 
-// putState writes 1 for the current state and 0 for the others.
+// putState emits one sample per state, with the value 1 for the current state and 0 for the others.
 func (s metricSink) putState(r metricFamily, states []string, current string, labels ...string) {
 	for _, x := range states {
 		s.put(r, boolToFloat(x == current), append(labels[:len(labels):len(labels)], x)...)
@@ -147,7 +151,8 @@ func boolToFloat(b bool) float64 {
 	return 0
 }
 
-// Collect reads everything once.
+// Collect implements prometheus.Collector. If the core does not respond within scrapeTimeout, the metrics that
+// depend on it are omitted.
 func (r scrapeCollector) Collect(ch chan<- prometheus.Metric) {
 	s := metricSink(ch)
 	r.collectSockets(s)
@@ -176,7 +181,7 @@ func (r scrapeCollector) collectSockets(s metricSink) {
 	s.put(metricQueueFull, float64(r.Lost()))
 }
 
-// collectWatchdog writes what is known of the device. It never waits for it.
+// collectWatchdog emits the last known state of the watchdog. It never blocks on the device.
 func (r scrapeCollector) collectWatchdog(s metricSink) {
 	w := r.Watchdog()
 	s.put(metricWatchdogArmed, boolToFloat(w.Open))
@@ -203,7 +208,8 @@ func (r scrapeCollector) collectRaft(s metricSink) {
 	s.put(metricSnapshotBytes, float64(totalFileSize(filepath.Join(r.RaftDir, "snapshots"))))
 }
 
-// totalFileSize adds up the sizes of the files at or below path, except those that disappear meanwhile.
+// totalFileSize returns the total size of the files at or below path, ignoring files that disappear during the
+// walk.
 func totalFileSize(path string) int64 {
 	var sum int64
 	_ = filepath.WalkDir(path, func(_ string, d fs.DirEntry, err error) error {
@@ -218,7 +224,8 @@ func totalFileSize(path string) int64 {
 	return sum
 }
 
-// collectView writes what the core knows. It uses the rendering of status, so that the two never disagree.
+// collectView emits the metrics that derive from the core's view. It uses the rendered status, so that the
+// metrics and the status never disagree.
 func (r scrapeCollector) collectView(s metricSink, v core.View) {
 	for i, list := range [][]string{v.Reach.Missing, v.Reach.Reached} {
 		for _, t := range list {
@@ -301,12 +308,13 @@ func (r scrapeCollector) collectStatus(s metricSink, st control.Status) {
 		}
 	}
 	trouble, down, outage := map[string]string{}, map[string]int64{}, map[string]int64{}
-	for _, t := range slices.Backward(st.Troubles) { // a service that is down takes precedence over one in danger
+	// Iterate backward so that an outage, which is listed first, overrides a risk.
+	for _, t := range slices.Backward(st.Troubles) {
 		for _, g := range t.Groups {
 			trouble[g], down[g] = t.State, t.ForMS
 		}
 	}
-	for _, h := range slices.Backward(r.Lately()) { // the newest comes first
+	for _, h := range slices.Backward(r.Lately()) { // Iterate backward so that the newest incident, which is listed first, wins.
 		if h = h.Newest(); h.DownMS > 0 && !h.Planned {
 			outage[h.Group] = h.DownMS
 		}

@@ -11,15 +11,17 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Limits of the metrics listener, which one or two collectors read every few seconds.
+// Limits of the metrics listener, which expects one or two collectors that scrape every few seconds.
 const (
+	// MaxConns is the maximum number of concurrent connections.
 	MaxConns      = 8
-	httpTimeout   = 5 * time.Second // to send a request, and to answer one
+	httpTimeout   = 5 * time.Second // for reading a request; the other timeouts are multiples of it
 	httpMaxHeader = 4 << 10         // bytes
 )
 
-// Serve answers GET /metrics over plain HTTP until ctx ends. It shows names and figures, nothing secret, and changes
-// nothing. The address decides who may read it.
+// Serve serves GET /metrics over plain HTTP on ln until ctx is done. The endpoint is read-only and exposes
+// names and numbers, but no secrets. There is no authentication, so the listening address determines who can
+// read it.
 func (m *Meters) Serve(ctx context.Context, ln net.Listener, log *slog.Logger) error {
 	if at, ok := ln.Addr().(*net.TCPAddr); ok && !at.IP.IsLoopback() {
 		log.Warn("anyone who can reach this address can read the metrics, which include the names of nodes, groups and links",
@@ -50,7 +52,7 @@ func (m *Meters) handler() http.Handler {
 			return
 		}
 		b, err := m.Metrics(r.Context())
-		<-busy // a collector that does not read its answer delays no other
+		<-busy // Release the slot first, so that a collector that does not read its response blocks no other.
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return

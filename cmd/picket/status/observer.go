@@ -11,16 +11,16 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Observer returns what this node sees now.
+// Observer provides this node's current view of the cluster.
 type Observer struct {
 	Driver  *driver.Driver
 	Reports *Reports
-	// ShutOut names the peers that this node does not listen to.
+	// ShutOut returns a condition for each peer whose messages this node rejects.
 	ShutOut func() []plan.Condition
 }
 
-// View returns what the core sees. On the leader it also has which nodes do not listen to each other, because
-// the core's own facts do not say that.
+// View returns the core's current view. On the leader it adds the pairs of nodes that reject or cannot connect
+// to each other, which the core's own facts do not include.
 func (o *Observer) View(ctx context.Context) (core.View, error) {
 	v, err := o.Driver.View(ctx)
 	if err != nil || !v.Leading {
@@ -30,7 +30,7 @@ func (o *Observer) View(ctx context.Context) (core.View, error) {
 	for _, x := range v.State.Nodes {
 		r := o.Reports.Latest(x.Name)
 		list = append(list, r.Conditions...)
-		for _, to := range r.Shut { // if one of the two gets through, it can lead
+		for _, to := range r.Shut { // Require both directions to be blocked: a node that can connect to the other can lead.
 			if x.Name < to && slices.Contains(o.Reports.Latest(to).Shut, x.Name) {
 				v.Facts.Deaf = append(v.Facts.Deaf, plan.BlockedPeerFact{Node: x.Name, To: to, TCP: true})
 			}
@@ -45,15 +45,15 @@ func (o *Observer) View(ctx context.Context) (core.View, error) {
 	return v, nil
 }
 
-// Conditions collects the conditions that the parts of this node report.
+// Conditions collects the conditions that the components of this node report.
 type Conditions struct{ sources []func() []plan.Condition }
 
-// Add adds parts. It is called before the node answers anybody.
+// Add registers sources of conditions. It must be called before the node serves any request.
 func (c *Conditions) Add(sources ...func() []plan.Condition) {
 	c.sources = append(c.sources, sources...)
 }
 
-// All lists the conditions that hold now.
+// All returns the current conditions of all sources.
 func (c *Conditions) All() []plan.Condition {
 	var out []plan.Condition
 	for _, conditions := range c.sources {

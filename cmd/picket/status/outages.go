@@ -13,16 +13,18 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Recovery is a group that runs again, or on another node.
+// Recovery records that a group is running again after a failure or a move.
 type Recovery struct {
 	control.Happening
-	// Index is the log entry that says so. Failed is false if the group was moved in order.
+	// Index is the index of the log entry that recorded the start. Failed is false if the group was stopped
+	// gracefully and nothing failed.
 	Index  uint64
 	Failed bool
 	Moved  bool // The group now runs on a different node.
 }
 
-// Recoveries lists those after a log entry, the oldest first. upto is the newest entry that was read.
+// Recoveries returns the recoveries recorded after the given log index, oldest first. upTo is the highest log
+// index among the events that were examined.
 func (r *Status) Recoveries(after uint64) (out []Recovery, upTo uint64) {
 	events := r.Log.All()
 	for _, e := range events {
@@ -35,31 +37,32 @@ func (r *Status) Recoveries(after uint64) (out []Recovery, upTo uint64) {
 	return slices.DeleteFunc(findRecoveries(events, &s.Config), func(r Recovery) bool { return r.Index <= after }), upTo
 }
 
-// outage is how a group came to be unserved. Its clients lost it between earliest and latest.
+// outage describes how a group became unavailable. Its clients lost the service between earliest and latest.
 type outage struct {
-	earliest time.Time // zero where nobody can tell
-	latest   time.Time // zero where all that is known is that it is over
+	earliest time.Time // zero if unknown
+	latest   time.Time // zero if only the end of the outage is known
 	why      string
 	code     string // the reason code of the failure
-	lostNode string // the node whose loss it was
-	// moved says that the group left in order, from a node that its clients did not reach.
+	lostNode string // the node whose loss caused the outage, if any
+	// moved is set if the group was moved gracefully, away from a node that its clients could not reach.
 	moved bool
 }
 
-// groupHistory is what the events say of a group so far.
+// groupHistory accumulates what the events have shown about a group since it last started.
 type groupHistory struct {
-	lastNode      string    // the node that ran it last
-	startedAt     time.Time // when it began to
-	failure       *outage   // the first failure since
-	releaseReason string    // why the node that ran it released it
-	releasedAt    time.Time // when that was; nobody has served it since
-	// stopOrderedAt is when the group was told to stop, and stopped when its first resource had stopped. Zero means unknown.
+	lastNode      string    // the node that last ran the group
+	startedAt     time.Time // when the group started there
+	failure       *outage   // the first failure since then
+	releaseReason string    // why that node released the group
+	releasedAt    time.Time // when it did; no node has served the group since
+	// stopOrderedAt is when the group was ordered to stop, and stoppedAt is when its first resource had
+	// stopped. Zero means unknown.
 	stopOrderedAt, stoppedAt time.Time
-	// killedNote says that it was, where this node has done that.
+	// killedNote is a clause stating that a resource was killed. It is set only if this node did the killing.
 	killedNote string
 }
 
-// findRecoveries lists all returns in the events.
+// findRecoveries returns all recoveries that the events contain, oldest first.
 func findRecoveries(events []*control.Event, conf *state.Config) (out []Recovery) {
 	groups := map[string]*groupHistory{}
 	var lastBlackout blackout
@@ -74,20 +77,22 @@ func findRecoveries(events []*control.Event, conf *state.Config) (out []Recovery
 		switch code := reason.Code(e.Code); {
 		case (e.Kind == "fence" || code == reason.NewBoot) && e.Index != 0 && e.Node != "" && isFenceTrigger(code):
 			for _, g := range groups {
-				if g.lastNode == e.Node && (g.releasedAt.IsZero() || g.failure != nil) { // one that was stopped in order has lost nothing
+				// A group that was already stopped gracefully is not affected.
+				if g.lastNode == e.Node && (g.releasedAt.IsZero() || g.failure != nil) {
 					g.recordOutage(lastBlackout.backdate(nodeLossOutage(e), g.startedAt))
 				}
 			}
 		case e.Group == "":
 		case (code == reason.LostSilent || code == reason.LostDaemon) && c.lastNode != "" && c.failure == nil:
-			lost := *e // nobody is fenced: its addresses expire
+			lost := *e // No node is fenced in this case; the group's addresses expire instead.
 			lost.Node = cmp.Or(eventArg(e, "node"), c.lastNode)
 			c.recordOutage(lastBlackout.backdate(nodeLossOutage(&lost), c.startedAt))
 		case code == reason.MonitorFailed, code == reason.StartFailedHere, code == reason.StopFailed:
 			c.recordOutage(resourceFailureOutage(e, conf))
 		case code == reason.LeaseLost:
-			// The owner reports this at once. The log entry comes when there is a majority again, perhaps a
-			// moment before the group runs, and says how long ago it was, unless an older version wrote it.
+			// The owner records a local event immediately. The log entry follows only when quorum returns,
+			// perhaps just before the group runs again, and states how long ago the lease was lost, unless an
+			// older version wrote it.
 			o := outage{why: reason.New(code, "node", c.lastNode).Text(), code: e.Code}
 			if ago, err := time.ParseDuration(eventArg(e, "ago")); err == nil || e.Index == 0 {
 				o.earliest, o.latest = e.Time.Add(-ago), e.Time.Add(-ago)
@@ -100,12 +105,16 @@ func findRecoveries(events []*control.Event, conf *state.Config) (out []Recovery
 				out = append(out, Recovery{Happening: h, Index: e.Index, Failed: c.failure != nil, Moved: h.Node != c.lastNode})
 			}
 			*c = groupHistory{lastNode: eventArg(e, "node"), startedAt: e.Time}
-		case c.releasedAt.IsZero() && e.Step == string(state.StepRelease): // not by a node on which it never came to run
+		case c.releasedAt.IsZero() && e.Step == string(state.StepRelease):
+			// Only the first release counts, not one by a node on which the group never ran.
 			c.releaseReason, c.releasedAt = eventReason(e).Text(), e.Time
-		case c.releasedAt.IsZero() && e.Step == "" && strings.Contains(e.Text, " released by "): // An older version saved the event.
+		case c.releasedAt.IsZero() && e.Step == "" && strings.Contains(e.Text, " released by "):
+			// An older version saved the event.
 			_, c.releaseReason, _ = strings.Cut(e.Text, ": ")
 			c.releasedAt = e.Time
-		case code == reason.NoCarrier: // it is to be released, and the kernel has told that at once
+		case code == reason.NoCarrier:
+			// The group is about to be released. The kernel reports carrier loss immediately, so the time is
+			// exact.
 			c.recordOutage(outage{earliest: e.Time, latest: e.Time, moved: true})
 		case code == reason.NicUnheard, code == reason.NicGone:
 			c.recordOutage(outage{latest: e.Time, moved: true})
@@ -114,12 +123,12 @@ func findRecoveries(events []*control.Event, conf *state.Config) (out []Recovery
 	return out
 }
 
-// nodeLossOutage is the outage of the groups of a node that has to be proven dead.
+// nodeLossOutage returns the outage of the groups on a node whose fencing begins with event e.
 func nodeLossOutage(e *control.Event) outage {
-	silentFor, _ := time.ParseDuration(eventArg(e, "age")) // 0 if it was not for silence
+	silentFor, _ := time.ParseDuration(eventArg(e, "age")) // 0 unless the cause was missing heartbeats
 	o := outage{earliest: e.Time.Add(-silentFor), latest: e.Time.Add(-silentFor), why: eventReason(e).BriefPast(e.Node), code: e.Code, lostNode: e.Node}
 	switch reason.Code(e.Code) {
-	case reason.LostDaemon, reason.LostLease: // its machine is up, and may serve until its power is cut
+	case reason.LostDaemon, reason.LostLease: // The machine is up, and may keep serving until its power is cut.
 		o.latest = e.Time
 	case reason.NewBoot:
 		o.earliest, o.why = time.Time{}, e.Node+" went down unexpectedly"
@@ -127,15 +136,17 @@ func nodeLossOutage(e *control.Event) outage {
 			o.earliest, o.latest = e.Time.Add(-downtime), e.Time.Add(-max(downtime-touchInterval, 0))
 		}
 	}
-	if ago, err := time.ParseDuration(eventArg(e, "leader_lost")); err == nil { // It may have stopped its groups for lack of a lease.
+	// The node may have stopped its groups for lack of a lease.
+	if ago, err := time.ParseDuration(eventArg(e, "leader_lost")); err == nil {
 		o.earliest = earlier(o.earliest, e.Time.Add(-ago))
 	}
 	return o
 }
 
-// resourceFailureOutage is the outage of a group whose resource failed. A check finds what has happened since the one before.
+// resourceFailureOutage returns the outage of a group whose resource failed. A failure that a health check
+// detects may have occurred at any time since the previous check.
 func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
-	before, _ := time.ParseDuration(eventArg(e, "ago")) // while it was unmanaged, or its check hung
+	before, _ := time.ParseDuration(eventArg(e, "ago")) // nonzero if the group was unmanaged or its health check hung
 	o := outage{earliest: e.Time.Add(-before), latest: e.Time.Add(-before), why: eventArg(e, "why") + " on " + eventArg(e, "node"), code: e.Code}
 	g, id := conf.Group(ids.Group(e.Group)), eventArg(e, "resource")
 	if reason.Code(e.Code) == reason.StartFailedHere { // The error can be long, and the group usually recovers on another node.
@@ -144,7 +155,7 @@ func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
 	if reason.Code(e.Code) != reason.MonitorFailed || g == nil {
 		return o
 	}
-	o.why = strings.Replace(o.why, "it does not run", "it did not run", 1) // it does again
+	o.why = strings.Replace(o.why, "it does not run", "it did not run", 1) // The resource is running again by now.
 	if i := slices.IndexFunc(g.Resources, func(r state.ResourceConfig) bool { return string(r.ID) == id }); i >= 0 {
 		o.earliest = o.earliest.Add(-g.Resources[i].Monitor)
 	}
@@ -154,17 +165,21 @@ func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
 	return o
 }
 
-// blackout is the newest time in which two nodes were away together, so that nobody could notice what else went down.
+// blackout tracks the most recent period in which two nodes were down at the same time, so that no node could
+// detect other failures.
 type blackout struct {
-	node                 string    // that came back last
-	nodeDownAt, nodeUpAt time.Time // its absence
-	began, ended         time.Time
-	firstUpAt            time.Time // when the first of the two was back: with a third vote it serves at once
+	node                 string    // the node that rejoined last
+	nodeDownAt, nodeUpAt time.Time // the bounds of that node's downtime
+	// began and ended bound the blackout.
+	began, ended time.Time
+	firstUpAt    time.Time // when the first of the two rejoined; with a witness vote, it serves immediately
 }
 
-// blackoutDetectionWindow is how long after a blackout it is found out which nodes have not come back from it.
+// blackoutDetectionWindow is the time after a blackout within which the cluster detects the nodes that have not
+// returned from it.
 const blackoutDetectionWindow = 5 * time.Minute
 
+// observe updates b if e reports that a node has rejoined after a known downtime.
 func (b *blackout) observe(e *control.Event) {
 	downtime, err := time.ParseDuration(eventArg(e, "away"))
 	if err != nil || e.Index == 0 {
@@ -179,7 +194,8 @@ func (b *blackout) observe(e *control.Event) {
 	b.node, b.nodeDownAt, b.nodeUpAt = e.Node, from, e.Time
 }
 
-// backdate lets an outage that was noticed after a blackout begin with that, for a group that has not been started since.
+// backdate moves the start of an outage that was detected just after the blackout to the start of the blackout.
+// started is when the group last started; a group that has started since the blackout is not affected.
 func (b *blackout) backdate(o outage, started time.Time) outage {
 	if began := b.began.Add(touchInterval); started.Before(b.firstUpAt) && o.latest.Sub(b.ended) < blackoutDetectionWindow && began.Before(o.latest) {
 		o.earliest, o.latest = b.began, began
@@ -187,7 +203,8 @@ func (b *blackout) backdate(o outage, started time.Time) outage {
 	return o
 }
 
-// isFenceTrigger reports whether a fence begins with this reason. The others are of attempts and proofs.
+// isFenceTrigger reports whether c is a reason for opening a fence, as opposed to one that describes an attempt
+// or a confirmation.
 func isFenceTrigger(c reason.Code) bool {
 	return slices.Contains(
 		[]reason.Code{reason.LostSilent, reason.LostDaemon, reason.LostLease, reason.NewBoot, reason.OperatorFence,
@@ -196,7 +213,7 @@ func isFenceTrigger(c reason.Code) bool {
 	)
 }
 
-// eventReason rebuilds the reason of an event.
+// eventReason reconstructs the reason of an event.
 func eventReason(e *control.Event) reason.Reason {
 	r := reason.Reason{Code: reason.Code(e.Code)}
 	for _, a := range e.Args {
@@ -205,13 +222,14 @@ func eventReason(e *control.Event) reason.Reason {
 	return r
 }
 
+// recordOutage records o as the group's failure, unless an earlier failure is already recorded.
 func (c *groupHistory) recordOutage(o outage) {
 	if c.failure != nil && !c.failure.moved {
 		return
 	}
-	if c.failure != nil { // it was not reached before that
+	if c.failure != nil { // Clients could not reach the group even before this failure.
 		o.earliest, o.latest = c.failure.earliest, c.failure.latest
-	} else if !c.releasedAt.IsZero() && c.releasedAt.Before(o.latest) { // an ordered move that failed began with the stop
+	} else if !c.releasedAt.IsZero() && c.releasedAt.Before(o.latest) { // The outage of a failed switchover began with the stop.
 		o.earliest, o.latest = c.releasedAt, c.releasedAt
 	}
 	if !o.earliest.IsZero() && o.earliest.Before(c.startedAt) && !c.startedAt.After(o.latest) {
@@ -230,8 +248,8 @@ func (c *groupHistory) recordStop(e *control.Event) {
 	}
 }
 
-// outageStartBounds returns the earliest and the latest time at which clients may have lost the service. A stop that preceded a
-// failure is part of the outage. Zero means unknown.
+// outageStartBounds returns the earliest and the latest time at which clients may have lost the service. A stop
+// that preceded a failure is part of the outage. Zero means unknown.
 func (c *groupHistory) outageStartBounds() (earliest, latest time.Time) {
 	if c.failure == nil {
 		latest = cmp.Or(c.stoppedAt, c.releasedAt)
@@ -252,8 +270,9 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// describeRecovery describes what happened to a group that runs again, if it is worth reporting. The text is in the past tense,
-// because status shows it for a day and the group may move again.
+// describeRecovery describes the incident that ends with the group's start event e, or returns false if there
+// is nothing worth reporting. The text is in the past tense, because the status shows it for a day and the
+// group may move again.
 func (c *groupHistory) describeRecovery(e *control.Event) (control.Happening, bool) {
 	node, failed := eventArg(e, "node"), c.failure != nil && !c.failure.moved
 	h := control.Happening{Time: e.Time, Group: e.Group, Node: node, Count: 1, Planned: c.failure == nil}

@@ -14,11 +14,12 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// maxContactAge is how long a follower's last answer to raft counts: more than two election timeouts.
+// maxContactAge is how long a follower's last Raft response counts as recent contact. It exceeds two election
+// timeouts.
 const maxContactAge = time.Second
 
-// Quorum counts the voters that can store an entry, as far as this node can tell. Without a majority of them
-// nothing is decided, however well the others are heard.
+// Quorum counts the voters, and those among them that can store a log entry as far as this node can tell.
+// Without a majority that can store entries, the cluster decides nothing, even if all heartbeats arrive.
 func (r *Status) Quorum(v core.View) control.Quorum {
 	q, hasWitnessVote := control.Quorum{}, false
 	for _, s := range v.Servers {
@@ -41,7 +42,8 @@ func (r *Status) Quorum(v core.View) control.Quorum {
 	return q
 }
 
-// renderWitness is where two nodes have their third vote; nil for a cluster that has no such witness.
+// renderWitness describes the witness store that holds the tie-breaking vote of a two-node cluster. It returns
+// nil if the cluster has none.
 func renderWitness(v core.View) *control.Witness {
 	if v.Vote == nil {
 		return nil
@@ -68,7 +70,8 @@ func renderWitness(v core.View) *control.Witness {
 	return w
 }
 
-// witnessVoteConditions are those of a node that does not decide.
+// witnessVoteConditions returns the conditions about the witness vote for a voter of a two-node cluster that is
+// not the leader.
 func witnessVoteConditions(v core.View) []plan.Condition {
 	pair := core.VotingPair(v.Servers)
 	if i := slices.Index(pair, v.Inc.Node); i >= 0 && !v.Leading {
@@ -77,9 +80,9 @@ func witnessVoteConditions(v core.View) []plan.Condition {
 	return nil
 }
 
-// CanStoreEntries reports whether a node is likely to store an entry. The leader knows that from raft and from
-// heartbeats; one of them is enough, because a firewall may drop the other. Any other node knows whether TCP
-// passes.
+// CanStoreEntries reports whether the named node is likely to be able to store a log entry. The leader accepts
+// either Raft responses or heartbeats as evidence, because a firewall may drop one of the two. Any other node
+// relies on heartbeats and on whether TCP connections work.
 func (r *Status) CanStoreEntries(v core.View, name ids.Node) bool {
 	if !v.Leading {
 		return HasHeartbeats(v, name) && !IsTCPBlocked(r.Ways(), name) && !r.Leaderless.IsAtFault(name)
@@ -93,8 +96,8 @@ func (r *Status) CanStoreEntries(v core.View, name ids.Node) bool {
 	})
 }
 
-// entriesBehind is how many entries a node lacks of the newest log that this node knows of; nil if nothing was heard of
-// it.
+// entriesBehind returns how many entries the named node lacks, compared with the newest log that this node
+// knows of. It returns nil if the node has never sent a heartbeat.
 func entriesBehind(v core.View, name ids.Node) *uint64 {
 	newest, applied, known := v.State.Index, v.State.Index, name == v.Inc.Node
 	for _, p := range v.Peers {
@@ -113,14 +116,14 @@ func entriesBehind(v core.View, name ids.Node) *uint64 {
 	return &missing
 }
 
-// HasHeartbeats reports whether heartbeats of a node arrive.
+// HasHeartbeats reports whether heartbeats from the named node are arriving.
 func HasHeartbeats(v core.View, name ids.Node) bool {
 	return slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool {
 		return p.Peer == name && p.Ever && !p.Silent
 	})
 }
 
-// TCPBlockedPeers lists the nodes to which TCP passes on no link.
+// TCPBlockedPeers returns the peers for which IsTCPBlocked is true.
 func TCPBlockedPeers(paths []mesh.PathStatus) []ids.Node {
 	var out []ids.Node
 	for _, w := range paths {
@@ -131,7 +134,7 @@ func TCPBlockedPeers(paths []mesh.PathStatus) []ids.Node {
 	return out
 }
 
-// IsTCPBlocked reports whether TCP passes on no link to a node.
+// IsTCPBlocked reports whether TCP to the named node is known to be blocked or stuck on every link.
 func IsTCPBlocked(paths []mesh.PathStatus, name ids.Node) bool {
 	all, bad := 0, 0
 	for _, w := range paths {

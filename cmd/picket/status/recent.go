@@ -9,14 +9,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// recentWindow is how long something that is over stays in status.
+// recentWindow is how long a past incident remains in the status.
 const recentWindow = 24 * time.Hour
 
-// isRecent reports whether a time is that recent. One far ahead was noted by a clock that was wrong, and would stay for as long.
+// isRecent reports whether at lies within recentWindow before now. It rejects a time a minute or more in the
+// future, which was recorded by a wrong clock and would otherwise stay visible for too long.
 func isRecent(at, now time.Time) bool { return now.Sub(at) < recentWindow && at.Sub(now) < time.Minute }
 
-// recentRecoveries lists the services that failed or moved within a day and run again, the newest first. What
-// happened several times is one entry.
+// recentRecoveries returns the groups that started running again after a failure or a move within recentWindow,
+// newest first. Repeated incidents are merged into one entry.
 func recentRecoveries(events []*control.Event, c *state.Config, now time.Time) []control.Happening {
 	out := []control.Happening{}
 	for _, r := range findRecoveries(events, c) {
@@ -28,8 +29,8 @@ func recentRecoveries(events []*control.Event, c *state.Config, now time.Time) [
 	return mergeRepeats(out)
 }
 
-// recentFences lists the nodes that were proven dead within a day and are up again. That it healed by itself is
-// no reason to hide it.
+// recentFences returns the nodes that were confirmed down within recentWindow and have rejoined, newest first.
+// An incident is worth showing even if the cluster recovered from it automatically.
 func recentFences(s state.State, now time.Time) []control.Happening {
 	out := []control.Happening{}
 	for i := range s.Fences {
@@ -49,7 +50,8 @@ func recentFences(s state.State, now time.Time) []control.Happening {
 	return mergeRepeats(out)
 }
 
-// mergeRepeats joins entries with the same text: the newest, with their number.
+// mergeRepeats merges the entries that have the same text into the newest one, and counts them. list must be
+// sorted newest first, and is overwritten.
 func mergeRepeats(list []control.Happening) []control.Happening {
 	out := list[:0]
 	for _, h := range list {

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Render makes the status of cmd/picket/control/README.md from a view.
+// Render converts a view to the status that cmd/picket/control/README.md describes.
 func (r *Status) Render(v core.View) control.Status {
 	now := time.Now()
 	s := control.Status{
@@ -77,7 +77,8 @@ func (r *Status) Render(v core.View) control.Status {
 	return s
 }
 
-// localNodeViews is what a node that does not lead can say of the others: what it hears itself.
+// localNodeViews returns the states of the nodes as a node other than the leader can determine them, from the
+// heartbeats that it receives itself.
 func localNodeViews(v core.View) []plan.NodeView {
 	var out []plan.NodeView
 	for _, x := range v.State.Nodes {
@@ -101,7 +102,8 @@ func localNodeViews(v core.View) []plan.NodeView {
 	return out
 }
 
-// followerSource says where a node that does not lead knows the state from, and how long ago it heard from the leader.
+// followerSource returns the source of the state on a node that is not the leader, and the age of the leader's
+// last message or log entry in milliseconds (-1 if unknown).
 func (r *Status) followerSource(v core.View) (string, int64) {
 	if _, at := r.node().Known(); !at.IsZero() {
 		return control.SourceStale, time.Since(at).Milliseconds()
@@ -118,12 +120,12 @@ func leaderHeartbeatAgeMS(v core.View) int64 {
 	return -1
 }
 
-// ReasonText is a reason as the socket shows it.
+// ReasonText converts a reason to its control API form.
 func ReasonText(r reason.Reason) control.ReasonText {
 	return control.ReasonText{Code: string(r.Code), Text: r.Text(), Action: r.Action()}
 }
 
-// LogTime converts a time of the log, in ms since 1970. 0 is the zero time.
+// LogTime converts a Raft log timestamp, in Unix milliseconds, to a time. It maps 0 to the zero time.
 func LogTime(ms int64) time.Time {
 	if ms == 0 {
 		return time.Time{}
@@ -131,7 +133,8 @@ func LogTime(ms int64) time.Time {
 	return time.UnixMilli(ms)
 }
 
-// clearCutTimes removes when fence devices cut the power: in a shadow cluster none was ever told to.
+// clearCutTimes removes the power cut history of the fence devices, because a shadow cluster never operates
+// them.
 func clearCutTimes(nodes []control.NodeStatus) {
 	for _, n := range nodes {
 		for i := range n.Fence {
@@ -220,7 +223,8 @@ func renderLink(s state.State, l heartbeat.LinkView) control.LinkStatus {
 	return out
 }
 
-// renderDevice shows the newest check of a device. A failure that any node saw outweighs a success.
+// renderDevice returns the status of a fence device according to its latest checks. A failure seen by any node
+// outweighs a success.
 func renderDevice(v core.View, node ids.Node, d state.FenceDevice) control.FenceStatus {
 	out := control.FenceStatus{
 		Device: d.ID,
@@ -251,7 +255,7 @@ func renderDevice(v core.View, node ids.Node, d state.FenceDevice) control.Fence
 	return out
 }
 
-// renderPing counts the ping nodes that a node reaches; nil if that is unknown.
+// renderPing returns how many ping targets node x can reach, or nil if that is unknown.
 func renderPing(v core.View, x state.Node) *control.PingStatus {
 	c := v.State.Config.Connectivity
 	i := slices.IndexFunc(v.Facts.Reach, func(r plan.ReachFact) bool { return r.Node == x.Name })
@@ -267,13 +271,14 @@ func renderPing(v core.View, x state.Node) *control.PingStatus {
 		case slices.Contains(r.Missing, t.Name):
 			out.Missing = append(out.Missing, t.Name)
 		default:
-			return nil // it has not had time to answer
+			return nil // The target has not had time to respond.
 		}
 	}
 	return out
 }
 
-// lastWatchdogDrillMS is when a node's watchdog was last drilled, by its own clock, in ms since 1970; 0 if unknown.
+// lastWatchdogDrillMS returns the time of the last watchdog drill of node n, in Unix milliseconds on that
+// node's clock, or 0 if it is unknown.
 func (r *Status) lastWatchdogDrillMS(n ids.Node) int64 {
 	if n == r.node().Self() {
 		return r.Drilled()
@@ -337,8 +342,9 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	return out
 }
 
-// renderWithoutLeader returns the state of an owned group while nobody leads: what this node does itself, or
-// what its log said last.
+// renderWithoutLeader returns the state and reason of an assigned group while there is no leader. If this node
+// is the owner and has stopped the group, it reports that. Otherwise it returns loggedState as the last known
+// state.
 func renderWithoutLeader(v core.View, g *state.Group, loggedState string) (string, control.ReasonText) {
 	if g.Owner.Node != v.Inc.Node {
 		return loggedState, ReasonText(reason.New(reason.LastKnown))
@@ -354,7 +360,8 @@ func renderWithoutLeader(v core.View, g *state.Group, loggedState string) (strin
 	return "stopped", ReasonText(reason.New(reason.LeaseLost, "node", string(g.Owner.Node)))
 }
 
-// renderResource shows the state of a resource as this node sees it, and otherwise that of the group.
+// renderResource returns the state of a resource as observed on this node, or else derives it from the state of
+// its group.
 func renderResource(v core.View, g ids.Group, r state.ResourceConfig, groupState string) control.ResourceStatus {
 	out := control.ResourceStatus{ID: string(r.ID), Kind: r.Kind(), State: groupState}
 	if groupState == "held" || groupState == "failed" {
@@ -376,7 +383,8 @@ func renderResource(v core.View, g ids.Group, r state.ResourceConfig, groupState
 	return out
 }
 
-// movingGroupConditions names the groups that are starting or stopping: the cluster is not well before they have arrived.
+// movingGroupConditions returns a condition that names the groups that are starting or stopping, because the
+// cluster is not healthy until they have finished.
 func movingGroupConditions(p plan.Plan) []plan.Condition {
 	var names []ids.Group
 	for _, g := range p.Groups {

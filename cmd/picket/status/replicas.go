@@ -13,11 +13,12 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// replicaStateUnknown is the state of a copy whose node is gone, or has not looked at it since it booted.
+// replicaStateUnknown is the state of a replica whose node is not online or has not checked the replica since
+// booting.
 const replicaStateUnknown = "unknown"
 
-// renderReplicas is what the log says of the copies of a group. A node that has the data is shown although the cluster file
-// leaves it out.
+// renderReplicas returns the status of a group's replicas according to the Raft log. A node with an in-sync
+// replica is included even if the cluster configuration does not list it for the group.
 func renderReplicas(v core.View, g *state.GroupConfig) (out []control.CopyStatus) {
 	if g == nil {
 		return nil
@@ -70,12 +71,13 @@ func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.
 	return out
 }
 
-// joinClauses joins those that are not empty.
+// joinClauses joins the non-empty clauses with semicolons.
 func joinClauses(list ...string) string {
 	return strings.Join(slices.DeleteFunc(list, func(s string) bool { return s == "" }), "; ")
 }
 
-// ReplicaProgressByNode are what the nodes know of their copies beside the log.
+// ReplicaProgressByNode holds, by node and resource, the synchronization progress and replication lag that the
+// nodes report outside the Raft log.
 type ReplicaProgressByNode map[ids.Node]map[ids.Resource]resources.ReplicaProgress
 
 func (l ReplicaProgressByNode) addToGroups(groups []control.GroupStatus) {
@@ -84,7 +86,8 @@ func (l ReplicaProgressByNode) addToGroups(groups []control.GroupStatus) {
 	}
 }
 
-// addToReplicas adds to copies how far they have come, which their nodes tell, and their lag, which the primary does.
+// addToReplicas adds to each replica its progress, which the replica's own node reports, and its lag, which the
+// primary reports.
 func (l ReplicaProgressByNode) addToReplicas(replicas []control.CopyStatus) {
 	for i := range replicas {
 		c := &replicas[i]

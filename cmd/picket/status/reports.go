@@ -21,63 +21,68 @@ import (
 	"github.com/picket-ha/picket/resources/ip"
 )
 
-// reportInterval is how often the leader asks every node for its report, and reportTimeout how long it waits.
+// reportInterval is how often the leader requests every node's report, and reportTimeout is how long it waits
+// for the responses.
 const (
 	reportInterval = 5 * time.Second
 	reportTimeout  = time.Second
 )
 
-// minSkewedReports is how many reports in a row must have a wrong clock: a machine that has just booted corrects its
-// own.
+// minSkewedReports is how many consecutive reports must show clock skew before it becomes a condition. A
+// machine that has just booted needs time to correct its clock.
 const minSkewedReports = 3
 
-// Report is what a node tells the leader of itself, beyond what the log and the heartbeats say.
+// Report holds the information that a node gives the leader about itself in addition to the Raft log and its
+// heartbeats.
 type Report struct {
-	// Keys are the ids of the heartbeat keys that this node can open, and Seals is the one that it seals with.
+	// Keys lists the IDs of the heartbeat keys that the node accepts, and Seals is the ID of the key with which
+	// it seals its own heartbeats.
 	Keys  []uint32 `json:"keys"`
 	Seals uint32   `json:"seals"`
-	// Conditions are those of this node.
+	// Conditions lists the conditions that the node reports about itself.
 	Conditions []plan.Condition `json:"conditions,omitempty"`
-	// AgesMS says how long this node has seen each of the conditions that it knows, by their keys: a new leader was not there
-	// when they began.
+	// AgesMS gives the age of each condition that the node knows of, in milliseconds, by condition key. A new
+	// leader needs the ages because it did not see the conditions begin.
 	AgesMS map[string]int64 `json:"ages_ms,omitempty"`
-	// WallMS is the node's wall clock when it answered, in ms since 1970. MTU is that of its interfaces, in
-	// bytes. Passwords are the BMC passwords that it may need and cannot use.
+	// WallMS is the node's wall clock when it responded, in Unix milliseconds. MTU gives the MTU of each of its
+	// interfaces, in bytes. Passwords lists the fence device passwords that it may need but cannot use.
 	WallMS    int64                   `json:"wall_ms,omitempty"`
 	MTU       map[string]int          `json:"mtu,omitempty"`
 	Passwords []control.LocalPassword `json:"passwords,omitempty"`
-	// DrilledMS is when its watchdog was last drilled, by its own clock, in ms since 1970; 0 if unknown.
+	// DrilledMS is the time of the node's last watchdog drill, in Unix milliseconds on its own clock, or 0 if
+	// it is unknown.
 	DrilledMS int64 `json:"drilled_ms,omitempty"`
-	// Shut are the nodes to which TCP passes on no link.
+	// Shut lists the nodes to which TCP is blocked on every link.
 	Shut []ids.Node `json:"shut,omitempty"`
 
-	// Sent and Got are when it was asked and when it had answered, by the clock of the node that asked.
+	// Sent and Got are the times of the request and of the response, on the requesting node's clock.
 	Sent time.Time `json:"-"`
 	Got  time.Time `json:"-"`
 
-	skew        time.Duration // of its clock against the leader's
-	skewedCount int           // reports in a row with a clock that is far off
+	skew        time.Duration // offset of the node's clock from the leader's
+	skewedCount int           // number of consecutive reports with excessive skew
 }
 
-// ReportsOptions is what NewReports needs.
+// ReportsOptions holds the dependencies of a Reports.
 type ReportsOptions struct {
 	cluster.Cluster
 	Log *slog.Logger
-	// Conditions is what this node knows of itself, Ring its heartbeat keys, NICs those that carry heartbeats.
+	// Conditions provides this node's own conditions, Ring returns its heartbeat keys, and NICs lists the
+	// interfaces that carry heartbeats.
 	Conditions *Conditions
 	Ring       func() pki.Ring
 	NICs       []string
-	// Drilled is when this node's watchdog was drilled last, in ms since 1970; 0: not known.
+	// Drilled returns the time of this node's last watchdog drill, in Unix milliseconds, or 0 if it is unknown.
 	Drilled func() int64
-	// Ways is what the mesh knows of TCP.
+	// Ways returns the state of TCP on each path to a peer.
 	Ways func() []mesh.PathStatus
-	// Skewed says that a node's clock is far from this one's, where it is.
+	// Skewed returns a condition if the given offset of a node's clock from this node's clock is excessive.
 	Skewed func(ids.Node, time.Duration) []plan.Condition
-	// Now is the wall clock.
+	// Now returns the wall clock time.
 	Now func() time.Time
 }
 
-// Reports holds the newest report of each node while this node leads.
+// Reports serves this node's Report and, while this node is the leader, holds the latest report of every node.
 type Reports struct {
 	ReportsOptions
 	FailedStarts FailedStarts
@@ -86,13 +91,13 @@ type Reports struct {
 	latest       map[ids.Node]Report
 }
 
-// Calls between nodes.
+// RPC methods.
 const (
 	callReport      = "report"
-	callFailedStart = "ailing" // + body: why the caller's daemon does not start
+	callFailedStart = "ailing" // The body states why the caller's daemon fails to start.
 )
 
-// NewReports also registers the answers to other nodes.
+// NewReports returns a Reports and registers its RPC handlers with calls.
 func NewReports(o ReportsOptions, calls cluster.CallMux) *Reports {
 	r := &Reports{ReportsOptions: o}
 	calls.Handle(callReport, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.localReport()) })
@@ -103,7 +108,7 @@ func NewReports(o ReportsOptions, calls cluster.CallMux) *Reports {
 	return r
 }
 
-// localReport is the report of this node.
+// localReport returns this node's report.
 func (r *Reports) localReport() Report {
 	ring := r.Ring()
 	out := Report{
@@ -115,7 +120,7 @@ func (r *Reports) localReport() Report {
 		DrilledMS:  r.Drilled(),
 		Shut:       TCPBlockedPeers(r.Ways()),
 	}
-	if ip.NetlinkStall() < ip.NetlinkStallLimit { // else the report would hang as well
+	if ip.NetlinkStall() < ip.NetlinkStallLimit { // While netlink is stalled, reading the MTUs would block the report.
 		out.MTU = MTUs(r.NICs)
 	}
 	for _, k := range ring.Keys {
@@ -124,7 +129,7 @@ func (r *Reports) localReport() Report {
 	return out
 }
 
-// Refresh is Ask, and keeps the reports for status.
+// Refresh is like Collect, but also stores the reports for use in the status.
 func (r *Reports) Refresh(ctx context.Context) map[ids.Node]Report {
 	out := r.Collect(ctx)
 	r.mu.Lock()
@@ -142,7 +147,8 @@ func (r *Reports) Refresh(ctx context.Context) map[ids.Node]Report {
 	return out
 }
 
-// Collect asks all other nodes for their reports at once. It returns those that answered, and this node's own.
+// Collect requests the reports of all other nodes concurrently. It returns the reports that arrived within
+// reportTimeout, together with this node's own.
 func (r *Reports) Collect(ctx context.Context) map[ids.Node]Report {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -159,7 +165,7 @@ func (r *Reports) Collect(ctx context.Context) map[ids.Node]Report {
 	return out
 }
 
-// Run asks for the reports while this node leads.
+// Run refreshes the reports periodically while this node is the leader, until ctx is done.
 func (r *Reports) Run(ctx context.Context) error {
 	return cluster.Every(ctx, reportInterval, func() {
 		if r.Leads() {
@@ -168,14 +174,15 @@ func (r *Reports) Run(ctx context.Context) error {
 	})
 }
 
-// Latest returns the newest report of another node; a zero one if there is none.
+// Latest returns the latest stored report of the named node, or the zero Report if there is none.
 func (r *Reports) Latest(name ids.Node) Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.latest[name]
 }
 
-// Conditions lists the conditions that the other nodes report, and their wrong clocks.
+// Conditions returns the conditions that the other nodes have reported, and a condition for each node with
+// persistent clock skew.
 func (r *Reports) Conditions() []plan.Condition {
 	var out []plan.Condition
 	for _, x := range r.State().Nodes {
@@ -191,14 +198,15 @@ func (r *Reports) Conditions() []plan.Condition {
 }
 
 const (
-	// failedStartTTL is how long a report counts: a daemon that does not start is started again every few
-	// seconds.
+	// failedStartTTL is how long a report of a failed start remains valid. A daemon that fails to start is
+	// restarted every few seconds, and so renews its report.
 	failedStartTTL = time.Minute
-	// failedStartTimeout bounds how long such a daemon tries to tell the others.
+	// failedStartTimeout bounds how long such a daemon tries to notify the other nodes.
 	failedStartTimeout = 2 * time.Second
 )
 
-// FailedStarts are the nodes that report that their daemon does not start. The others only see that it is gone.
+// FailedStarts tracks the nodes that have reported that their daemon fails to start. Without such a report, the
+// other nodes would see only that the node is unreachable.
 type FailedStarts struct {
 	mu     sync.Mutex
 	byNode map[ids.Node]failedStart
@@ -209,7 +217,7 @@ type failedStart struct {
 	at  time.Time
 }
 
-// record stores a report. Only nodes of the cluster can call.
+// record stores a node's report. The map stays small because only cluster nodes can make the call.
 func (a *FailedStarts) record(from ids.Node, why string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -222,7 +230,8 @@ func (a *FailedStarts) record(from ids.Node, why string) {
 	a.byNode[from] = failedStart{strings.ToValidUTF8(why, "?"), time.Now()}
 }
 
-// StartError returns why a node's daemon does not start, as reported within the last minute, or "".
+// StartError returns why the daemon of node n fails to start, if the node has reported that within
+// failedStartTTL. Otherwise it returns "".
 func (a *FailedStarts) StartError(n ids.Node) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -232,7 +241,8 @@ func (a *FailedStarts) StartError(n ids.Node) string {
 	return ""
 }
 
-// Conditions lists the nodes that have not come up since their report.
+// Conditions returns a condition for each node that has not come up since it reported a failed start. It
+// discards the reports of nodes that are up, and those that have expired.
 func (a *FailedStarts) Conditions(isUp func(ids.Node) bool) []plan.Condition {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -245,8 +255,9 @@ func (a *FailedStarts) Conditions(isUp func(ids.Node) bool) []plan.Condition {
 	return out
 }
 
-// ReplaceSymptoms replaces, in a text, what others see of such a node by its own report, and then returns the action for
-// that.
+// ReplaceSymptoms replaces, in text, the symptoms that other nodes observe of a failed start with the error
+// that the affected node reported. It returns the new text and the matching action, or its arguments if nothing
+// was replaced.
 func (a *FailedStarts) ReplaceSymptoms(text, action string) (string, string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -261,10 +272,11 @@ func (a *FailedStarts) ReplaceSymptoms(text, action string) (string, string) {
 	return text, action
 }
 
-// ReportFailedStart tells the other nodes why this one does not start. Nothing runs here, and nobody waits for
-// it.
+// ReportFailedStart notifies the other nodes of why this node's daemon failed to start. It may block for up to
+// failedStartTimeout, which is harmless because nothing runs on this node and nothing waits for it.
 func ReportFailedStart(call cluster.CallFunc, others []ids.Node, startErr error) {
 	ctx, cancel := context.WithTimeout(context.Background(), failedStartTimeout)
 	defer cancel()
-	cluster.CallAll(ctx, others, call, callFailedStart, []byte(startErr.Error())) // older nodes do not know the call
+	// Errors are ignored; older versions lack this RPC.
+	cluster.CallAll(ctx, others, call, callFailedStart, []byte(startErr.Error()))
 }

@@ -34,7 +34,7 @@ func (r *Status) node() Source {
 	return daemonSource{r.Past, r.Observer}
 }
 
-// EventOf converts a journal line of the core to an event with the current time.
+// EventOf converts a journal record of the core to an event with the current time.
 func EventOf(j core.Journal) control.Event {
 	ev := control.EventOf(j.Kind, j.Reason)
 	ev.Index, ev.Text, ev.Step = j.Index, j.Text, string(j.Step)

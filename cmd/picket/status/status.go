@@ -1,6 +1,6 @@
-// Package status makes what an operator is shown: status, why, forecasts, events, metrics and the history of
-// cluster files. It renders what the core sees (core.View) and what the nodes report, and changes nothing in the
-// cluster.
+// Package status produces the information that picket shows to operators: the cluster status, explanations
+// (picket why), forecasts, events, metrics and the history of the cluster configuration. It renders the core's
+// view (core.View) and the nodes' reports, and never changes the cluster.
 package status
 
 import (
@@ -21,45 +21,49 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Options is what New needs.
+// Options holds the dependencies of a Status.
 type Options struct {
-	// Past is the cluster; where nobody leads since this process began, its state is what an earlier one applied.
+	// Past gives access to the cluster. If there has been no leader since this process started, its state is
+	// the one that an earlier process applied.
 	*cluster.Past
-	// Name and ID are those of the cluster, Version and Began those of this process.
+	// Name and ID identify the cluster. Version is the picket version of this process, and Began is its start
+	// time.
 	Name, ID, Version string
-	// Shadow says that this is a shadow cluster, which changes nothing on its machines.
+	// Shadow is set in shadow mode, in which picket changes nothing on the machines.
 	Shadow bool
 	Began  time.Time
-	// Observer returns what this node sees now.
+	// Observer provides this node's current view.
 	Observer *Observer
-	// Source, if it is set, replaces Past and Observer. The simulator uses it to check the status of its nodes.
+	// Source, if set, replaces Past and Observer. The simulator uses it to check the status of its nodes.
 	Source Source
-	// Ways is what the mesh knows of TCP, and Raft what raft knows of the other nodes and of its store.
+	// Ways returns the state of TCP on each path to a peer. Raft provides Raft's knowledge of the other nodes
+	// and of the local store.
 	Ways func() []mesh.PathStatus
 	Raft interface {
 		Voters
 		StoreStall() time.Duration
 		Followers() []raftnode.Follower
 	}
-	// Timing returns the timing in force, and Silent the nodes that are not heard.
+	// Timing returns the active timing parameters, and Silent returns the nodes whose heartbeats have stopped.
 	Timing func(state.State) state.Timing
 	Silent func() []ids.Node
-	// Conditions is what this node knows of itself, Keys what the leader knows of a rotation of the heartbeat key.
+	// Conditions provides this node's own conditions. Keys returns the leader's conditions about a heartbeat
+	// key rotation.
 	Conditions *Conditions
 	Keys       func(state.State) []plan.Condition
-	// Drilled is when this node's watchdog was last drilled, in ms since 1970; 0 if unknown.
+	// Drilled returns the time of this node's last watchdog drill, in Unix milliseconds, or 0 if it is unknown.
 	Drilled func() int64
-	// Agents says how the processes of agents are kept together.
+	// Agents describes the mechanism that tracks the processes of resource agents.
 	Agents     func() string
 	Reports    *Reports
 	Leaderless *Leaderless
 	Log        *control.EventLog
-	// Looks asks the nodes what they know of their copies beside the log. It waits briefly, and asks nobody where no
-	// resource has copies.
+	// Looks requests the progress of the replicas from the nodes. It waits only briefly, and sends no requests
+	// if no resource is replicated.
 	Looks func(context.Context) ReplicaProgressByNode
 }
 
-// Status answers what an operator asks.
+// Status answers an operator's read-only queries about the cluster.
 type Status struct {
 	Options
 	*Files
@@ -67,14 +71,14 @@ type Status struct {
 	survival survivalCache
 }
 
-// Calls from other nodes, for the leader.
+// RPC methods that other nodes call on the leader.
 const (
 	callStatus   = "status"
 	callWhy      = "why"
 	callSimulate = "simulate"
 )
 
-// New also registers the answers to other nodes.
+// New returns a Status and registers its RPC handlers with calls.
 func New(o Options, calls cluster.CallMux) *Status {
 	r := &Status{Options: o}
 	r.Files = newFiles(r.node(), func(ctx context.Context) (state.State, bool) {
@@ -114,7 +118,8 @@ func New(o Options, calls cluster.CallMux) *Status {
 	return r
 }
 
-// localView is what this node sees now, for people: where nobody leads, with what the log said when this node last ran.
+// localView returns this node's current view for display. If there has been no leader since this process
+// started, the view has the state that the previous process applied.
 func (r *Status) localView(ctx context.Context) (core.View, error) {
 	v, err := r.node().View(ctx)
 	if s, at := r.node().Known(); !at.IsZero() && !v.Leading {
@@ -124,15 +129,15 @@ func (r *Status) localView(ctx context.Context) (core.View, error) {
 }
 
 const (
-	// leaderCallTimeout bounds a call of the leader, and simulateTimeout that for a forecast.
+	// leaderCallTimeout bounds a call to the leader, except for a forecast, which simulateTimeout bounds.
 	leaderCallTimeout = 1500 * time.Millisecond
 	simulateTimeout   = 30 * time.Second
-	// nextLeaderWait is how long a question waits for the next leader. A handover takes some 50 ms.
+	// nextLeaderWait is how long a query waits for the next leader. A handover takes about 50 ms.
 	nextLeaderWait = time.Second
 )
 
-// callLeader calls the leader, decodes its answer into out, and reports whether it answered. err is an error that the
-// leader returned.
+// callLeader calls method on the leader, decodes the response into out, and reports whether the leader
+// answered. err is the error that the leader returned, if any.
 func (r *Status) callLeader(ctx context.Context, method string, body []byte, out any) (answered bool, err error) {
 	timeout := leaderCallTimeout
 	if method == callSimulate {
@@ -145,13 +150,14 @@ func (r *Status) callLeader(ctx context.Context, method string, body []byte, out
 	if errors.As(err, &re) {
 		return true, cluster.FromRemote(re)
 	}
-	return err == nil && json.Unmarshal(b, out) == nil, nil // there is no answer if this node leads by now
+	return err == nil && json.Unmarshal(b, out) == nil, nil // There is no answer if this node has become the leader.
 }
 
-// Status returns the leader's status with this node's own links. Without a leader it comes from this node's log,
-// and says so.
+// Status returns the leader's status, with this node's own view of the links. Without a leader, it renders the
+// status from this node's log and marks its source accordingly.
 func (r *Status) Status(ctx context.Context) (control.Status, error) {
-	progress := make(chan ReplicaProgressByNode, 1) // beside the question to the leader: a node that has just died delays both
+	// Run concurrently with the call to the leader, because a node that has just failed delays both.
+	progress := make(chan ReplicaProgressByNode, 1)
 	go func() { progress <- r.Looks(ctx) }()
 	s, err := r.fetchStatus(ctx)
 	warnIfUnconfirmed(&s)
@@ -161,7 +167,8 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 	return s, err
 }
 
-// RecentIncidents lists what happened to services within a day and is over, as this node remembers it.
+// RecentIncidents returns the recoveries, completed fences and configuration removals of the last 24 hours that
+// this node knows of, newest first.
 func (r *Status) RecentIncidents() []control.Happening {
 	now, s := time.Now(), r.node().State()
 	out := slices.Concat(recentRecoveries(r.Log.All(), &s.Config, now), recentFences(s, now), recentRemovals(r.removals.get(&s), s.Revision, now))
@@ -169,6 +176,8 @@ func (r *Status) RecentIncidents() []control.Happening {
 	return out
 }
 
+// fetchStatus returns the leader's status merged with this node's own details, or the locally rendered status
+// if this node is the leader or the leader does not answer.
 func (r *Status) fetchStatus(ctx context.Context) (control.Status, error) {
 	v, isConfirmed, err := r.confirmedView(ctx)
 	if err != nil {
@@ -185,10 +194,10 @@ func (r *Status) fetchStatus(ctx context.Context) (control.Status, error) {
 	}
 	s.Node, s.Index, s.Version, s.Started, s.AsOf, s.Agents = own.Node, own.Index, own.Version, own.Started, own.AsOf, own.Agents
 	if x := v.State.Node(v.Leader); x != nil && !x.SupportsFormat(state.Format) {
-		s.Upgrade = own.Upgrade // an older leader knows nothing of it
+		s.Upgrade = own.Upgrade // An older leader knows nothing about the upgrade.
 	}
 	if s.Troubles == nil {
-		s.Troubles = []control.Trouble{} // an older leader does not report them
+		s.Troubles = []control.Trouble{} // An older leader does not report troubles.
 	}
 	for i, g := range s.Groups {
 		s.Groups[i].Addresses = g.VirtualIPs() // An older leader omits them.
@@ -204,8 +213,8 @@ func (r *Status) fetchStatus(ctx context.Context) (control.Status, error) {
 	return s, nil
 }
 
-// Why explains a group or a node by the leader's verdicts. During a handover it waits for the next leader,
-// because otherwise the answer would be that nobody leads.
+// Why explains the state of a group or a node using the leader's verdicts. During a handover it waits briefly
+// for the next leader, because the answer would otherwise be that there is no leader.
 func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, error) {
 	for deadline := time.Now().Add(nextLeaderWait); ; {
 		e, answered, err := r.tryExplain(ctx, subject)
@@ -223,7 +232,8 @@ func (r *Status) Why(ctx context.Context, subject string) (control.Explanation, 
 	}
 }
 
-// tryExplain asks the current leader, and returns whether one has answered.
+// tryExplain makes one attempt to get an explanation from the current leader, and falls back to this node's own
+// view. It reports whether a leader answered.
 func (r *Status) tryExplain(ctx context.Context, subject string) (control.Explanation, bool, error) {
 	v, isConfirmed, err := r.confirmedView(ctx)
 	if err != nil {
@@ -244,7 +254,8 @@ func (r *Status) tryExplain(ctx context.Context, subject string) (control.Explan
 	return r.Leaderless.Explain(v.Leader, e), v.Leading, err
 }
 
-// Simulate says what would happen if nodes died now. Only the leader has the facts, so others ask it.
+// Simulate predicts what would happen if the nodes in q failed now. Only the leader has the necessary facts, so
+// other nodes forward the query to it.
 func (r *Status) Simulate(ctx context.Context, q control.SimulateQuery) (control.Forecast, error) {
 	v, err := r.localView(ctx)
 	if err != nil {
@@ -265,7 +276,7 @@ func (r *Status) Simulate(ctx context.Context, q control.SimulateQuery) (control
 	return f, err
 }
 
-// Events streams the events of this node.
+// Events streams this node's events to emit.
 func (r *Status) Events(ctx context.Context, since uint64, follow bool, emit func(control.Event) error) error {
 	return r.Log.Events(ctx, since, follow, emit)
 }

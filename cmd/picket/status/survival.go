@@ -17,33 +17,35 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// survivalCache caches the newest promise, which says what the cluster survives, until something changes that it
-// depends on.
+// survivalCache caches the survival summary (control.Promise), which states the node failures that the cluster
+// would survive, until one of its inputs changes.
 type survivalCache struct {
-	mu           sync.Mutex
+	mu sync.Mutex
+	// state, facts and plan are the inputs of the cached summary.
 	state        state.State
 	facts        plan.Facts
 	plan         plan.Plan
 	summary      *control.Promise
-	keepUntil    time.Time       // until when it is kept whatever changes
-	predictions  []plan.Survival // from which it was made
-	pending      chan struct{}   // closed when the promise that is being made is there; nil if none is
-	computeCount int             // how many were made, for the test
+	keepUntil    time.Time       // until this time, the summary is kept even if its inputs change
+	predictions  []plan.Survival // the predictions from which summary was built
+	pending      chan struct{}   // closed when the running computation ends; nil if none is running
+	computeCount int             // number of completed computations, for tests
 }
 
-// A promise for hundreds of groups takes a tenth of a second, and while they start every entry changes
-// something. With more than survivalThrottleGroups groups a promise is kept for survivalThrottleFactor times as long as it took to
-// make.
+// Computing the summary for hundreds of groups takes a tenth of a second, and while the groups are starting,
+// every log entry invalidates it. With more than survivalThrottleGroups groups, a summary is therefore kept for
+// survivalThrottleFactor times as long as its computation took.
 const (
 	survivalThrottleGroups = 50
 	survivalThrottleFactor = 10
-	// survivalWait is how long a status waits for a new promise before it shows the old one. survivalTimeout
-	// bounds the making.
+	// survivalWait is how long a status request waits for a new summary before it uses the previous one.
+	// survivalTimeout bounds the computation.
 	survivalWait    = 300 * time.Millisecond
 	survivalTimeout = 30 * time.Second
 )
 
-// get returns the promise for a view of the leader, or nil.
+// get returns the survival summary for v, recomputing it if necessary. After survivalWait it returns the
+// previous summary. It returns nil if v is not a leader's view or no summary is available yet.
 func (p *survivalCache) get(v core.View) *control.Promise {
 	if !v.Leading || v.Facts.Self == "" || len(v.State.Nodes) == 0 {
 		return nil
@@ -68,7 +70,7 @@ func (p *survivalCache) get(v core.View) *control.Promise {
 	return p.summary
 }
 
-// compute makes a promise. Everybody who asks meanwhile waits for the same one.
+// compute computes a new summary and stores it. Concurrent callers of get wait for the same computation.
 func (p *survivalCache) compute(v core.View, facts plan.Facts) {
 	ctx, stop := context.WithTimeout(context.Background(), survivalTimeout)
 	defer stop()
@@ -91,7 +93,8 @@ func (p *survivalCache) compute(v core.View, facts plan.Facts) {
 	p.pending = nil
 }
 
-// getPredictions says what the loss of each node would mean; nil if this node does not lead.
+// getPredictions returns the predicted effect of losing each node, or nil if get would return nil, as it does
+// on a node that is not the leader.
 func (p *survivalCache) getPredictions(v core.View) []plan.Survival {
 	if p.get(v) == nil {
 		return nil
@@ -101,14 +104,16 @@ func (p *survivalCache) getPredictions(v core.View) []plan.Survival {
 	return p.predictions
 }
 
-// hasSameVerdicts reports whether time has changed nothing between two plans, not even the rest of a pause that a promise tells.
+// hasSameVerdicts reports whether the passage of time has changed nothing between two plans, including the
+// remaining retry delays that a summary may quote.
 func hasSameVerdicts(a, b plan.Plan) bool {
 	return a.Equivalent(b) && slices.EqualFunc(a.Groups, b.Groups, func(g, h plan.GroupView) bool {
 		return slices.EqualFunc(g.Nodes, h.Nodes, func(x, y plan.Verdict) bool { return x.Reason.Get("left") == y.Reason.Get("left") })
 	})
 }
 
-// withoutAges returns facts without their ages. Ages that matter show in the verdicts of the plan.
+// withoutAges returns a copy of f without the fields that change merely because time passes. The ages that
+// matter are reflected in the plan's verdicts.
 func withoutAges(f plan.Facts) plan.Facts {
 	f.Settled, f.Uptime, f.Doings, f.Unserved = 0, 0, nil, nil
 	f.Nodes, f.Devices, f.Fences, f.Revokes = slices.Clone(f.Nodes), slices.Clone(f.Devices), slices.Clone(f.Fences), nil
@@ -129,7 +134,8 @@ func withoutAges(f plan.Facts) plan.Facts {
 	return f
 }
 
-// equalIgnoringRenewals reports whether two states differ only in lease ticks.
+// equalIgnoringRenewals reports whether two states are the same, apart from lease renewals, in everything that
+// the survival summary depends on.
 func equalIgnoringRenewals(a, b state.State) bool {
 	if a.Revision != b.Revision || !state.Untouched(a.Groups, b.Groups) || !state.Untouched(a.Fences, b.Fences) ||
 		len(a.Nodes) != len(b.Nodes) || !reflect.DeepEqual(a.Replicas, b.Replicas) {
@@ -145,7 +151,7 @@ func equalIgnoringRenewals(a, b state.State) bool {
 	return true
 }
 
-// summarizeSurvival sums up what the loss of each node would mean.
+// summarizeSurvival builds the survival summary from the predicted effect of losing each node.
 func summarizeSurvival(s state.State, list []plan.Survival) *control.Promise {
 	out := &control.Promise{Nodes: []control.PromiseNode{}}
 	var tolerated, notTolerated, slow []string
@@ -184,9 +190,10 @@ func summarizeSurvival(s state.State, list []plan.Survival) *control.Promise {
 	return out
 }
 
-// maxNamedItems bounds how many groups a sentence names.
+// maxNamedItems limits how many groups or resources a sentence names.
 const maxNamedItems = 3
 
+// describeOutageCause explains why the cluster would not survive the loss of x.Node.
 func describeOutageCause(x plan.Survival) string {
 	if apart := x.Reason.Get("apart"); apart != "" {
 		return fmt.Sprintf("%s, so they have no quorum without %s", apart, x.Node)
@@ -202,7 +209,7 @@ func describeOutageCause(x plan.Survival) string {
 		g = append(g[:maxNamedItems:maxNamedItems], fmt.Sprintf("%d more", more))
 	}
 	why := x.Reason.Text()
-	switch x.Reason.Code { // their texts are those of a node that is lost already
+	switch x.Reason.Code { // The standard texts for these codes describe a node that is already lost.
 	case reason.FenceUnproven:
 		why = "fencing of " + string(x.Node) + " could not be confirmed: " + x.Reason.Get("why")
 	case reason.WaitsForHandsOff:

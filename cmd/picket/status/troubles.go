@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// listTroubles lists the groups that are down or at risk, with the causes. Only the leader knows them.
+// listTroubles returns the groups that are down or at risk, with the causes. Only the leader knows them; other
+// nodes fall back to troublesWithoutLeader.
 func (r *Status) listTroubles(v core.View, q control.Quorum, conditions []timedCondition) []control.Trouble {
 	if !v.Leading {
 		return r.troublesWithoutLeader(v, q, conditions)
@@ -29,8 +30,8 @@ func (r *Status) listTroubles(v core.View, q control.Quorum, conditions []timedC
 	return out
 }
 
-// refineTrouble adds to a trouble what the planner does not know: the reports of the nodes, and outages that began before this
-// daemon started.
+// refineTrouble adds to a trouble what the planner does not know: the nodes' reports, and the duration of
+// outages that began before this daemon started.
 func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCondition) plan.Trouble {
 	t.Summary, _ = r.Reports.FailedStarts.ReplaceSymptoms(t.Summary, "")
 	t.Cause, t.Action = r.Reports.FailedStarts.ReplaceSymptoms(t.Cause, t.Action)
@@ -82,8 +83,8 @@ func renderTrouble(t plan.Trouble) control.Trouble {
 	return out
 }
 
-// troublesWithoutLeader reports which groups this node still runs, and that it cannot tell the state of the others. The
-// cause is the first of its conditions.
+// troublesWithoutLeader reports which groups this node is still running, and that it cannot determine the state
+// of the others. It uses the first of conditions as the cause.
 func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions []timedCondition) []control.Trouble {
 	out := []control.Trouble{}
 	var wanted []ids.Group
@@ -161,7 +162,8 @@ func downBeforeStart(v core.View, groups []ids.Group) (longest time.Duration) {
 
 func isForeignCluster(c timedCondition) bool { return c.Reason.Code == reason.ForeignCluster }
 
-// manualStartPredicate returns whether a group without an owner or management runs all the same, as some node reports.
+// manualStartPredicate returns a function that reports whether, according to some node, an unassigned,
+// unmanaged group is running because it was started by hand.
 func (r *Status) manualStartPredicate(v core.View) func(ids.Group) bool {
 	reported := r.reportedConditions(v.State, v.Leading)
 	return func(g ids.Group) bool {

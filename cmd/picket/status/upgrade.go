@@ -9,8 +9,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// renderUpgrade tells of an upgrade that is not final; nil where there is none. It is no condition: a script that waits for
-// none after an upgrade would wait for ever.
+// renderUpgrade describes an upgrade that has not been finalized, or returns nil if there is none. An open
+// upgrade is deliberately not a condition: a script that waits for all conditions to clear after an upgrade
+// would wait forever.
 func renderUpgrade(s *state.State) *control.Upgrade {
 	if s.FormatEnabled(state.Format) || !slices.ContainsFunc(s.Nodes, func(n state.Node) bool { return n.SupportsFormat(state.Format) }) {
 		return nil

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// renderWatchdog shows what a node declares of its watchdog, and what that is worth now; nil if it declares
-// none.
+// renderWatchdog describes the watchdog that node x has declared and whether it is currently acceptable as
+// fencing evidence. It returns nil if the node has declared none.
 func renderWatchdog(s state.State, x state.Node) *control.WatchdogStatus {
 	w := x.Watchdog
 	if w == nil {
@@ -39,13 +39,15 @@ func renderWatchdog(s state.State, x state.Node) *control.WatchdogStatus {
 	return out
 }
 
-// watchdogBound is the bound W that a fence would use now for a declared watchdog, in seconds, and how it is computed.
+// watchdogBound returns the bound W that a fence would use now for the declared watchdog w, in seconds, and the
+// formula that yields it.
 func watchdogBound(t state.Timing, w *state.Watchdog) (float64, string) {
 	longest := max(w.Longest, w.Timeout+t.WatchdogMargin)
 	return lease.WatchdogBound(longest, t.Drain, w.Held).Seconds(), lease.WatchdogBoundFormula(longest.Round(10*time.Millisecond), t.Drain, w.Held)
 }
 
-// watchdogConditions lists the watchdogs that the cluster file counts on, and that are missing or prove nothing.
+// watchdogConditions returns conditions for the configured watchdogs that are missing, untested or in doubt as
+// fencing evidence.
 func watchdogConditions(s state.State) []plan.Condition {
 	var out []plan.Condition
 	acceptAny := s.Config.WatchdogEvidence == state.EvidenceAny
@@ -73,8 +75,8 @@ func watchdogConditions(s state.State) []plan.Condition {
 	return out
 }
 
-// CheckWatchdogTimeouts checks the timing of a cluster file against the timeouts that the watchdogs really have. A driver
-// may have taken a shorter one than it was asked for.
+// CheckWatchdogTimeouts validates the timing of configuration c against the timeouts that the nodes' watchdogs
+// actually have. A driver may have set a shorter timeout than was requested.
 func CheckWatchdogTimeouts(c state.Config, s state.State) error {
 	for _, x := range s.Nodes {
 		requested := c.WatchdogTimeout(x.Name)

@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// Explain explains a group or a node by the verdicts of the plan, and by what nodes report of themselves. Any
-// other name is a usage error.
+// Explain explains the state of a group or a node, using the plan's verdicts and the conditions that nodes
+// report about themselves. It returns a usage error if subject is neither.
 func Explain(v core.View, subject string, now time.Time, reported []plan.Condition) (control.Explanation, error) {
 	e := control.Explanation{Subject: subject, Lines: []control.WhyLine{}, AsOf: now, Source: control.SourceLeader}
 	if v.State.Group(ids.Group(subject)) != nil {
@@ -30,10 +30,10 @@ func Explain(v core.View, subject string, now time.Time, reported []plan.Conditi
 	return e, control.Usage("%q is neither a group nor a node of this cluster, which has %s", subject, listNodesAndGroups(v.State))
 }
 
-// maxListedNames bounds the names that an error lists.
+// maxListedNames limits how many nodes or groups an error message lists.
 const maxListedNames = 12
 
-// listNodesAndGroups lists the nodes and groups, for somebody who mistyped a name.
+// listNodesAndGroups lists the cluster's nodes and groups, for the error about a mistyped name.
 func listNodesAndGroups(s state.State) string {
 	var nodes, groups []string
 	for _, n := range s.Nodes {
@@ -54,7 +54,8 @@ func listNodesAndGroups(s state.State) string {
 	return list("node", nodes) + " and " + list("group", groups)
 }
 
-// reasonTextOrDefault is the text of a reason, and never empty: an entry of an older version may have no reason.
+// reasonTextOrDefault returns the text of r, or a placeholder if r is zero, as it may be in an entry that an
+// older version wrote.
 func reasonTextOrDefault(r reason.Reason) string {
 	if r.IsZero() {
 		return "no reason was recorded"
@@ -109,14 +110,14 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 				l.AgeMS = 0
 			}
 		}
-		for _, c := range v.Plan.Conditions { // it would be tried there all the same
+		for _, c := range v.Plan.Conditions { // The node is not excluded, so picket would still try to start the group there.
 			if r := c.Reason; r.Code == reason.CannotStartThere && r.Get("group") == e.Subject && r.Get("node") == l.Name && x.Is != "excluded" {
 				l.Code, l.Text = string(r.Code), l.Text+", but "+r.Text()
 			}
 		}
 		e.Lines = append(e.Lines, l)
 	}
-	for _, c := range reported { // what somebody else has in the place of its resources
+	for _, c := range reported { // List foreign objects that occupy the location of one of the group's resources.
 		taken := c.Reason.Code == reason.PlaceTaken || c.Reason.Code == reason.NotOfGroup
 		if taken && c.Reason.Get("group") == e.Subject {
 			e.Lines = append(e.Lines, control.WhyLine{
@@ -171,7 +172,7 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 			addLine("condition", strings.ToLower(severityName(c.Reason.Code)), c.Reason)
 		}
 	}
-	for _, c := range reported { // links to this node, and its own NICs
+	for _, c := range reported { // List the faults of links to this node and of its own interfaces.
 		if nic, ok := strings.CutPrefix(c.Subject, string(n.Name)+":"); ok {
 			addLine("link "+nic, "broken", c.Reason)
 		}
@@ -220,13 +221,14 @@ func linkText(l heartbeat.LinkView, observer ids.Node) string {
 	return fmt.Sprintf("%s no longer receives any heartbeat on this link", observer)
 }
 
-// Verdicts on a resource of a group whose owner is lost.
+// Verdicts for a resource of a group whose owner is lost.
 const (
 	verdictHarmless = "harmless"
 	verdictWaits    = "waits"
 )
 
-// explainHeldResources says for each resource that a lost owner may still run why it is harmless, or what it waits for.
+// explainHeldResources explains, for each resource that the lost owner of a held group may still be running,
+// why it is harmless or what it is waiting for.
 func explainHeldResources(v core.View, g *state.Group, gv *plan.GroupView) (out []control.WhyLine) {
 	if g.Epoch == 0 || gv.State != "held" {
 		return nil
@@ -254,7 +256,7 @@ func explainHeldResources(v core.View, g *state.Group, gv *plan.GroupView) (out 
 	return out
 }
 
-// addressExpiryVerdict says how long the addresses of a group still have to be waited for.
+// addressExpiryVerdict states whether the addresses of a group have expired, or how long that will still take.
 func addressExpiryVerdict(v core.View, g *state.Group) (verdict, text string) {
 	for _, x := range v.Facts.Lapses {
 		if x.Group != g.Name {
@@ -269,7 +271,8 @@ func addressExpiryVerdict(v core.View, g *state.Group) (verdict, text string) {
 	return verdictWaits, fmt.Sprintf("the address is about to expire on %s", g.Owner.Node)
 }
 
-// explainView is Explain, and adds the trouble that a group is in, and what was removed from it.
+// explainView extends Explain with the group's trouble and recently removed resources. It also explains groups
+// that have been removed.
 func (r *Status) explainView(v core.View, subject string) (control.Explanation, error) {
 	now, removed := time.Now(), r.removals.get(&v.State)
 	e, err := Explain(v, subject, now, r.reportedConditions(v.State, v.Leading))

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// TestBriefReportsCauseOnce: a wrong BMC password is told once, although it endangers a service, two nodes have found it, and
-// the cluster cannot survive the loss of a node because of it.
+// TestBriefReportsCauseOnce checks that a wrong BMC password is mentioned once, although it puts groups at
+// risk, two nodes have detected it, and it prevents the cluster from surviving the loss of a node.
 func TestBriefReportsCauseOnce(t *testing.T) {
 	password := func(left string) string {
 		return "BMC at 10.20.30.101:623 does not accept user admin with this password; the login is retried in " + left
@@ -81,8 +81,8 @@ func TestBriefReportsCauseOnce(t *testing.T) {
 	}
 }
 
-// TestBriefShowsActionOnce: the action is shown with the service that is down, and not again with the
-// condition.
+// TestBriefShowsActionOnce checks that an action is shown with the group that is down, and is not repeated with
+// the condition.
 func TestBriefShowsActionOnce(t *testing.T) {
 	r := reason.New(reason.FenceUnproven, "node", "node1", "why", "it does not answer", "groups", "web")
 	down := control.Trouble{Groups: []string{"web"}, State: control.TroubleDown, Text: "web is DOWN: node1 is lost", Action: r.Action()}

@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestDropRedundantConditions: a node's report of its own disk or NIC replaces what others see of them.
+// TestDropRedundantConditions checks that a node's report about its own disk or interface replaces the symptoms
+// that other nodes observe.
 func TestDropRedundantConditions(t *testing.T) {
 	condition := func(n string, c reason.Code) plan.Condition {
 		return plan.Condition{Subject: n, Reason: reason.Reason{Code: c}}
@@ -26,8 +27,8 @@ func TestDropRedundantConditions(t *testing.T) {
 	}
 }
 
-// An address on two nodes is reported once, by its owner, which names the command that removes it from the other
-// node.
+// TestAddressConflictIsReportedOnce checks that an address on two nodes is reported only by its owner, whose
+// condition names the command that removes it from the other node.
 func TestAddressConflictIsReportedOnce(t *testing.T) {
 	owner := plan.Condition{Reason: reason.New(reason.LinkConflict, "address", "10.0.0.9")}
 	for what, want := range map[string]int{
@@ -42,8 +43,8 @@ func TestAddressConflictIsReportedOnce(t *testing.T) {
 	}
 }
 
-// A condition keeps its start time while its text changes. It starts again after it was absent, and differs from
-// another one of the same kind.
+// TestFirstSeenTracker checks that a condition keeps its start time while its text changes, gets a new one
+// after an absence, and is distinguished from another condition of the same kind.
 func TestFirstSeenTracker(t *testing.T) {
 	var s firstSeenTracker
 	t0 := time.Unix(1000, 0)
@@ -78,7 +79,8 @@ func TestFirstSeenTracker(t *testing.T) {
 	}
 }
 
-// A node that has just started says that its status is old until it has read what the leader had.
+// TestCatchingUp checks that a node that has just started reports its status as outdated until it has caught up
+// with the leader.
 func TestCatchingUp(t *testing.T) {
 	v := core.View{Leader: "node2", Inc: ids.Incarnation{Node: "node1"}, State: state.State{Index: 497}}
 	q := control.Quorum{Voters: 3, Reachable: 3, OK: true}
@@ -103,7 +105,8 @@ func TestCatchingUp(t *testing.T) {
 	}
 }
 
-// Of five voters two may be lost: only the second is the last.
+// TestVoterDown checks that an unreachable voter is reported only if one more failure would cost quorum. With
+// five voters, that is the second one.
 func TestVoterDown(t *testing.T) {
 	v := core.View{
 		Leading: true,
@@ -122,7 +125,8 @@ func TestVoterDown(t *testing.T) {
 	}
 }
 
-// A new leader tells for how long a condition has held by the node that saw it begin, and anew once it was over.
+// TestFirstSeenFromRemoteReport checks that a new leader adopts the start time of a condition from the node
+// that saw it begin, and discards that time once the condition has ended.
 func TestFirstSeenFromRemoteReport(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	cable := []plan.Condition{{Subject: "node1:eth0", Reason: reason.New(reason.LinkNoCarrier, "node", "node1", "interface", "eth0")}}

@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// stateWithHistory is the state after some cluster files, an hour apart, the last one an hour ago.
+// stateWithHistory returns the state after applying one configuration for each of files, which are lists of
+// group names. The revisions are an hour apart, and the last is an hour old.
 func stateWithHistory(t *testing.T, now time.Time, files ...string) *state.State {
 	t.Helper()
 	s := &state.State{}
@@ -36,7 +37,8 @@ func stateWithHistory(t *testing.T, now time.Time, files ...string) *state.State
 	return s
 }
 
-// TestRecentRemovals: what an apply removed is shown for a day, with the way back, unless it was added again.
+// TestRecentRemovals checks that a removal is shown for a day with the command that undoes it, unless the group
+// was added again.
 func TestRecentRemovals(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	for name, c := range map[string]struct {
@@ -62,7 +64,7 @@ func TestRecentRemovals(t *testing.T) {
 	}
 }
 
-// TestWhyListsRemovedResource: why shows which resources were removed from a group.
+// TestWhyListsRemovedResource checks that a group's explanation lists the resources that were removed from it.
 func TestWhyListsRemovedResource(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	s := stateWithHistory(t, now, "web", "web")
@@ -73,7 +75,7 @@ func TestWhyListsRemovedResource(t *testing.T) {
 	}
 }
 
-// TestWhyExplainsRemovedGroup: why shows who removed a group.
+// TestWhyExplainsRemovedGroup checks that the explanation of a removed group says who removed it.
 func TestWhyExplainsRemovedGroup(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	s := stateWithHistory(t, now, "web shop", "web")

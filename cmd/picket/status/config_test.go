@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestConfigOnLaggingFollower: it shows what the leader has applied, or says that it shows what it knew last.
+// TestConfigOnLaggingFollower checks that a lagging follower shows the leader's configuration, or else marks
+// its own as last known.
 func TestConfigOnLaggingFollower(t *testing.T) {
 	ctx, now, isConfirmed := t.Context(), time.Now(), true
 	lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.CallMux{}
@@ -55,8 +56,8 @@ func TestConfigOnLaggingFollower(t *testing.T) {
 	wantConfig("without a leader", follower, 10, true)
 }
 
-// FuzzFiles: whatever a node asks of the leader, or the leader answers, there is an answer, and one that cannot be read is not
-// called current.
+// FuzzFiles checks that arbitrary requests to the leader and arbitrary responses from it still produce an
+// answer, and that a malformed response is not presented as current.
 func FuzzFiles(f *testing.F) {
 	for _, seed := range []string{"", "0", "10", "-1", `{"source":"x","revision":7}`, `[{"revision":7}]`, `{"revision":"7"}`} {
 		f.Add([]byte(seed))

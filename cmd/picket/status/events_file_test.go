@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
+// loadEventsFile loads the events in dir as a new daemon would, and returns their texts.
 func loadEventsFile(t *testing.T, dir string) (texts []string, c *EventsFile) {
 	t.Helper()
 	c = &EventsFile{Dir: dir, Log: slog.New(slog.DiscardHandler)}
@@ -25,8 +26,8 @@ func loadEventsFile(t *testing.T, dir string) (texts []string, c *EventsFile) {
 	return texts, c
 }
 
-// The next daemon has the events of the last one, with their own times, even after a power failure during a
-// write.
+// TestEventsFileSurvivesRestart checks that the next daemon loads the events of the previous one, even after a
+// power failure during a write.
 func TestEventsFileSurvivesRestart(t *testing.T) {
 	dir := t.TempDir()
 	_, c := loadEventsFile(t, dir)
@@ -55,7 +56,7 @@ func TestEventsFileSurvivesRestart(t *testing.T) {
 	}
 }
 
-// The files stay within their limits, and contain the newest events.
+// TestEventsFileIsBounded checks that the files stay within their size limit and contain the newest events.
 func TestEventsFileIsBounded(t *testing.T) {
 	dir := t.TempDir()
 	_, c := loadEventsFile(t, dir)
@@ -78,7 +79,8 @@ func TestEventsFileIsBounded(t *testing.T) {
 	}
 }
 
-// The next daemon knows by the time of the file how long ago this one ran; a calendar that went back tells nothing.
+// TestEventsFileDowntime checks that the downtime is derived from the file's modification time, and is unknown
+// if the clock went backward.
 func TestEventsFileDowntime(t *testing.T) {
 	dir := t.TempDir()
 	_, c := loadEventsFile(t, dir)

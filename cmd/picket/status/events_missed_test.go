@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestMissedEventsBackfill: a node asks the others for the events that it missed until all have answered. Each event appears
-// once, in its place.
+// TestMissedEventsBackfill checks that a node queries its peers for missed events until all have responded, and
+// that each event appears once and in order.
 func TestMissedEventsBackfill(t *testing.T) {
 	at := func(index uint64) control.Event {
 		return control.Event{Index: index, Time: time.UnixMilli(int64(index) * 1000), Text: fmt.Sprintf("e%d", index)}
@@ -53,7 +53,7 @@ func TestMissedEventsBackfill(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- m.Run(ctx, peers) }()
-		m.RecordGap(8, 8) // a restart from its own snapshot: nothing is missing
+		m.RecordGap(8, 8) // Nothing is missing after a restart from the node's own snapshot.
 		m.RecordGap(3, 7)
 		time.Sleep(time.Minute)
 		if n := len(localLog.All()); n != 5 {
@@ -75,7 +75,8 @@ func TestMissedEventsBackfill(t *testing.T) {
 	})
 }
 
-// FuzzMissed: whatever a node asks or answers, only events of the span are stored.
+// FuzzMissed checks that arbitrary requests and responses are handled, and that only events within the
+// requested range are accepted.
 func FuzzMissed(f *testing.F) {
 	f.Add([]byte(`{"after":2,"to":7}`))
 	f.Add([]byte(`[{"seq":3,"index":5,"time":"2026-03-04T03:00:00Z","kind":"node","text":"a\nb"},{"index":9},null]`))

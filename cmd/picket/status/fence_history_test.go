@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// drillEntry is a log entry, and how long after the start of the drill it was proposed.
+// drillEntry is a log entry and the time after the start of the drill at which it was proposed.
 type drillEntry struct {
 	after time.Duration
 	cmd   func(fence uint64) state.Command
@@ -34,7 +34,8 @@ func fenceConfirmed(after time.Duration, ev state.Evidence) drillEntry {
 	return drillEntry{after, func(f uint64) state.Command { return state.FenceConfirm{Fence: f, Evidence: ev} }}
 }
 
-// TestRenderDrill: each outcome of a drill is one sentence, which says what to do if something is wrong.
+// TestRenderDrill checks the state and text of each stage and outcome of a drill, and that every failure comes
+// with an action.
 func TestRenderDrill(t *testing.T) {
 	off := attemptEnds(1, fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, OffReadings: 2})
 	stays := attemptEnds(1, fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeFailed, Detail: "it still reads on"})
@@ -112,7 +113,8 @@ func TestRenderDrill(t *testing.T) {
 	}
 }
 
-// TestDescribeExistingFence: an operator who fences a node twice is told how far the first fence is.
+// TestDescribeExistingFence checks that an operator who fences a node twice sees the progress of the first
+// fence.
 func TestDescribeExistingFence(t *testing.T) {
 	s := statustest.LeaderView(1).State
 	x := &s.Nodes[0]

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestRunForecast: one forecast runs at a time, pauses as long as it works, and ends when nobody waits for it any
-// more.
+// TestRunForecast checks that forecasts run one at a time, pause for as long as they work, and stop when their
+// context is done.
 func TestRunForecast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, busy, worked := make(forecastLimiter, 1), 0, time.Duration(0)

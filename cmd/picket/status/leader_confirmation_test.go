@@ -20,7 +20,8 @@ func (v fakeVoters) Committed() uint64                      { return v.committed
 func (v fakeVoters) Term() uint64                           { return v.term }
 func (v fakeVoters) VerifyLeader(ctx context.Context) error { return v.verify(ctx) }
 
-// TestConfirmView: a view is current only where a majority confirms its term, and it holds what is committed.
+// TestConfirmView checks that a view is confirmed only if a quorum confirms its term and it includes all
+// committed entries.
 func TestConfirmView(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
@@ -33,7 +34,7 @@ func TestConfirmView(t *testing.T) {
 		)
 		for name, c := range map[string]struct {
 			voters fakeVoters
-			views  []core.View // one after the other; the last one is to be returned
+			views  []core.View // successive views; confirmView must return the last
 			sure   bool
 		}{
 			"a leader":            {fakeVoters{7, 3, yes}, []core.View{leaderView(7)}, true},
@@ -57,7 +58,7 @@ func TestConfirmView(t *testing.T) {
 	})
 }
 
-// TestMarkIfStale: nothing that an unconfirmed leader says is called the leader's.
+// TestMarkIfStale checks that no part of an unconfirmed leader's answer names the leader as its source.
 func TestMarkIfStale(t *testing.T) {
 	const leader = control.SourceLeader
 	for isConfirmed, want := range map[bool]string{true: leader, false: control.SourceStale} {

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// TestFindLeaderlessCause: each cause is named with the node, the link and what helps.
+// TestFindLeaderlessCause checks that each cause names the node, the link and a remedy.
 func TestFindLeaderlessCause(t *testing.T) {
 	tcp := func(n ids.Node, is mesh.TCP) []mesh.PathStatus {
 		return []mesh.PathStatus{{Peer: n, Link: "eth1", TCP: is}, {Peer: n, Link: "eth0", TCP: is}}
@@ -34,7 +34,7 @@ func TestFindLeaderlessCause(t *testing.T) {
 	unresponsive := func(n ids.Node, is mesh.TCP) voterProbe {
 		return voterProbe{name: n, isVoter: true, hasHeartbeats: true, links: tcp(n, is)}
 	}
-	mixed := func(is mesh.TCP) voterProbe { // of node3, blocked on the other link
+	mixed := func(is mesh.TCP) voterProbe { // node3, with TCP blocked on the other link
 		v := unresponsive("node3", mesh.TCPBlocked)
 		v.links[1].TCP = is
 		return v
@@ -102,7 +102,7 @@ func TestFindLeaderlessCause(t *testing.T) {
 	}
 }
 
-// node2Cluster is a cluster that only knows the name of this node.
+// node2Cluster is a cluster.Cluster that implements only Self.
 type node2Cluster struct{ cluster.Cluster }
 
 func (node2Cluster) Self() ids.Node { return "node2" }
@@ -112,7 +112,8 @@ type fakeMesh []mesh.PathStatus
 func (w fakeMesh) Ways() []mesh.PathStatus              { return w }
 func (fakeMesh) Refused(ids.Node) (bool, time.Duration) { return false, 0 }
 
-// TestLeaderlessCauseComesFirst: the cause comes before the conditions that follow from it, and disappears with them.
+// TestLeaderlessCauseComesFirst checks that the cause precedes the conditions that result from it, and
+// disappears with them.
 func TestLeaderlessCauseComesFirst(t *testing.T) {
 	me := LeaderlessOptions{Cluster: node2Cluster{}, Mesh: fakeMesh{}}
 	l := Leaderless{LeaderlessOptions: me, cause: leaderlessCause{why: "node1 is not heard on any link", remedy: "bring node1 back"}}
@@ -151,7 +152,7 @@ func TestLeaderlessCauseComesFirst(t *testing.T) {
 	}
 }
 
-// FuzzLogReport is what a node says of its log to one that looks for the cause of having no leader.
+// FuzzLogReport checks that any logReport from a peer yields either both a cause and a remedy, or neither.
 func FuzzLogReport(f *testing.F) {
 	f.Add([]byte(`{"last":7,"leader":"node2","stall_ms":2500,"held":true,"shut":["node1"]}`))
 	f.Add([]byte(`{}`))
@@ -171,7 +172,7 @@ func FuzzLogReport(f *testing.F) {
 	})
 }
 
-// TestLocalLinkCause: a node that has no link of its own left says so, and does not send anybody to the others.
+// TestLocalLinkCause checks that a node with no working link reports that instead of blaming the other nodes.
 func TestLocalLinkCause(t *testing.T) {
 	condition := func(code reason.Code, node, nic string) plan.Condition {
 		return plan.Condition{Reason: reason.New(code, "node", node, "interface", nic, "address", "10.0.0.3")}

@@ -16,7 +16,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestCollectCauses: node2 is dead and node3 on standby. Each is named for the troubles that follow from it, and for no others.
+// TestCollectCauses checks that, with node2 down and node3 on standby, each node is named as the cause of
+// exactly the troubles that result from it.
 func TestCollectCauses(t *testing.T) {
 	var v core.View
 	st := control.Status{

@@ -13,8 +13,9 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestMeters: delay and jitter are differences on one clock each. Another process, another path and an
-// overtaken packet are recognised. A path that disappears removes its series.
+// TestMeters checks that heartbeat delay and jitter use only differences on a single clock, that a new process,
+// a new path and a reordered packet are recognized, and that the series of a removed path are deleted. It also
+// checks the limit on fence device series and the leadership counters.
 func TestMeters(t *testing.T) {
 	m := NewMeters("v")
 	sum := func(f string) (n uint64, s float64) {
@@ -35,11 +36,11 @@ func TestMeters(t *testing.T) {
 		return heartbeat.Beat{From: "node2", Session: session, Seq: uint64(ms(sent))}
 	}
 	m.ObserveHeartbeat(ms(0), ms(100), "eth0", beat(1, 5000))
-	m.ObserveHeartbeat(ms(150), ms(100), "eth0", beat(1, 5100)) // 50 ms late on the way
-	m.ObserveHeartbeat(ms(151), ms(100), "eth0", beat(1, 5050)) // overtaken
-	m.ObserveHeartbeat(ms(250), ms(100), "eth0", beat(1, 5200)) // in time, both ways
-	m.ObserveHeartbeat(ms(9000), ms(100), "eth0", beat(2, 1))   // another process
-	m.ObserveHeartbeat(ms(9100), ms(100), "eth1", beat(2, 101)) // another link
+	m.ObserveHeartbeat(ms(150), ms(100), "eth0", beat(1, 5100)) // delayed by 50 ms in transit
+	m.ObserveHeartbeat(ms(151), ms(100), "eth0", beat(1, 5050)) // reordered
+	m.ObserveHeartbeat(ms(250), ms(100), "eth0", beat(1, 5200)) // neither delay nor jitter
+	m.ObserveHeartbeat(ms(9000), ms(100), "eth0", beat(2, 1))   // a new process
+	m.ObserveHeartbeat(ms(9100), ms(100), "eth1", beat(2, 101)) // a new link
 	if n, s := sum("delay"); n != 2 || s < .0499 || s > .0501 {
 		t.Errorf("delay: %d observations of %v s together, want 2 of 0.05", n, s)
 	}
@@ -71,8 +72,8 @@ func TestMeters(t *testing.T) {
 	}
 }
 
-// TestOutageMetrics: the leader reports which groups are in trouble, down before danger. Every node reports how
-// long each group was last down.
+// TestOutageMetrics checks that only the leader exports troubles, that an outage takes precedence over a risk,
+// and that the duration of each group's latest outage is exported.
 func TestOutageMetrics(t *testing.T) {
 	happened := func(group string, down int64) control.Happening { return control.Happening{Group: group, DownMS: down} }
 	r := scrapeCollector{MetricsSource{

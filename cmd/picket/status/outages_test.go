@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// An outage counts from when the clients lost the service. Where nobody saw that, it is told with its bounds.
+// TestOutageLength checks that an outage is measured from when the clients lost the service, and is reported as
+// a range if that moment was not observed.
 func TestOutageLength(t *testing.T) {
 	conf := &state.Config{Groups: []state.GroupConfig{{Name: "web", Resources: []state.ResourceConfig{
 		{ID: "ip:10.0.0.9"}, {ID: "script:nginx", Monitor: 10 * time.Second}}}}}
@@ -84,8 +85,8 @@ func TestOutageLength(t *testing.T) {
 	}
 }
 
-// An outage includes the stop that preceded it. It began after the stop was ordered, and at the latest when the first
-// resource had stopped.
+// TestOutageIncludesStop checks that an outage includes the stop that preceded it. The outage began after the
+// stop was ordered, and at the latest when the first resource had stopped.
 func TestOutageIncludesStop(t *testing.T) {
 	event := func(second int64, cmd state.Command) *control.Event {
 		news := state.EventFor(&state.State{}, 1, cmd, state.Result{})

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestEntriesBehind: the missing entries are counted from the newest log that was heard of.
+// TestEntriesBehind checks that missing entries are counted from the newest log that the heartbeats report.
 func TestEntriesBehind(t *testing.T) {
 	peer := func(n ids.Node, applied uint64, ever bool) heartbeat.PeerView {
 		return heartbeat.PeerView{Peer: n, Ever: ever, Beat: heartbeat.Beat{Applied: applied}}
@@ -30,7 +30,7 @@ func TestEntriesBehind(t *testing.T) {
 	}
 }
 
-// TestIsTCPBlocked: TCP counts as blocked only if it is known to be blocked on every link.
+// TestIsTCPBlocked checks that TCP counts as blocked only if it is known to be blocked on every link.
 func TestIsTCPBlocked(t *testing.T) {
 	path := func(link string, is mesh.TCP) mesh.PathStatus { return mesh.PathStatus{Peer: "b", Link: link, TCP: is} }
 	for name, x := range map[string]struct {

@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// eventsFromReasons makes events of reasons, a second apart, the last one a minute before now.
+// eventsFromReasons converts reasons to events that are one second apart and end one minute before now.
 func eventsFromReasons(now time.Time, list ...reason.Reason) []*control.Event {
 	var out []*control.Event
 	for i, r := range list {
@@ -38,6 +38,8 @@ func eventsFromReasons(now time.Time, list ...reason.Reason) []*control.Event {
 	return out
 }
 
+// TestRecentRecoveries checks the text, count and downtime that sequences of events produce, and that the
+// entries expire after a day.
 func TestRecentRecoveries(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	runs := func(g, n string) reason.Reason { return reason.New(reason.GroupRuns, "group", g, "node", n) }
@@ -75,14 +77,15 @@ func TestRecentRecoveries(t *testing.T) {
 	}
 }
 
-// TestRecoveryAfterQuorumLoss: an owner without a majority stops at once, and the log records it when there is a
-// majority again. A node that has only the entry uses its time, and shows none if an older version wrote it.
+// TestRecoveryAfterQuorumLoss checks the downtime of a group whose owner lost quorum. The owner stops the group
+// immediately, but the log records that only when quorum returns. A node that has only the log entry uses the
+// age that it states, and shows no downtime if an older version wrote the entry.
 func TestRecoveryAfterQuorumLoss(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	list := eventsFromReasons(now, reason.New(reason.GroupRuns, "group", "db", "node", "node1"),
 		reason.New(reason.LeaseLost, "node", "node1", "group", "db"), reason.New(reason.LeaseLost, "node", "node1", "group", "db"),
 		reason.New(reason.GroupRuns, "group", "db", "node", "node1"))
-	list[1].Index, list[1].Time = 0, now.Add(-100*time.Second) // its own event
+	list[1].Index, list[1].Time = 0, now.Add(-100*time.Second) // the owner's local event
 	logOnly := slices.Delete(slices.Clone(list), 1, 2)
 	logged := *logOnly[1]
 	logged.Args = []control.Arg{{Key: "node", Value: "node1"}, {Key: "ago", Value: "25s"}}
@@ -103,8 +106,8 @@ func TestRecoveryAfterQuorumLoss(t *testing.T) {
 	}
 }
 
-// TestRecentFences: a node that was fenced and is back is shown for a day. One that is still away is a
-// condition, and a drill is not shown.
+// TestRecentFences checks that a node that was fenced and has rejoined is shown for a day. Drills are omitted,
+// and so is a node that is still down, which is a condition instead.
 func TestRecentFences(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000_000)
 	silent := reason.New(reason.LostSilent, "node", "node1", "age", "900ms")
@@ -143,6 +146,7 @@ func TestRecentFences(t *testing.T) {
 	}
 }
 
+// TestMergeRepeatsKeepsNewestOutage checks that a merged entry has both the longest and the newest downtime.
 func TestMergeRepeatsKeepsNewestOutage(t *testing.T) {
 	outage := func(ms int64) control.Happening {
 		return control.Happening{Group: "web", Text: "web failed over to node2", Count: 1, DownMS: ms, MostMS: ms + 100}

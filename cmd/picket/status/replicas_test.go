@@ -19,7 +19,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// newSceneStatus is a Status that renders the views of a scene.
+// newSceneStatus returns a Status that can render the view of a statustest.Scene.
 func newSceneStatus() *Status {
 	return &Status{Options: Options{
 		Past:       &cluster.Past{Member: &cluster.Member{Name: "node3"}},
@@ -31,10 +31,10 @@ func newSceneStatus() *Status {
 	}}
 }
 
-// renderScene returns the status of a scene, with its headlines.
+// renderScene returns the status of a scene, including its headlines.
 func renderScene(r *Status, scene *statustest.Scene, progress ReplicaProgressByNode) control.Status {
 	v := scene.View
-	for r.survival.get(v); ; time.Sleep(time.Millisecond) { // a loaded machine shows the promise before for a while
+	for r.survival.get(v); ; time.Sleep(time.Millisecond) { // On a loaded machine, get returns the previous summary for a while.
 		r.survival.mu.Lock()
 		done := r.survival.pending == nil
 		r.survival.mu.Unlock()
@@ -60,7 +60,8 @@ func renderScene(r *Status, scene *statustest.Scene, progress ReplicaProgressByN
 	return s
 }
 
-// sceneText is what a person reads of a scene: the headlines, what is survived, and the copies.
+// sceneText returns the text that an operator would read for a scene: the headlines, the survival summary and
+// the replicas.
 func sceneText(r *Status, scene *statustest.Scene, progress ReplicaProgressByNode) string {
 	s := renderScene(r, scene, progress)
 	var lines []string
@@ -79,7 +80,8 @@ func sceneText(r *Status, scene *statustest.Scene, progress ReplicaProgressByNod
 	return "\n" + strings.Join(slices.DeleteFunc(lines, func(l string) bool { return l == "" }), "\n")
 }
 
-// forecastText are the steps after the loss of a node that are about a group, and not those of any takeover.
+// forecastText returns the group-specific steps of the forecast for the loss of a node, without the steps that
+// every failover has.
 func forecastText(scene *statustest.Scene, lose ids.Node) (text string) {
 	for _, s := range plan.Simulate(scene.State, scene.Facts, plan.Assumptions{Lost: []ids.Node{lose}, Proof: plan.ProofChecked}).Steps {
 		if slices.Contains([]string{plan.StepChange, plan.StepUnsure, plan.StepStart, plan.StepHeld}, s.Kind) {
@@ -96,7 +98,8 @@ func assertText(t *testing.T, got, want string) {
 	}
 }
 
-// One status follows a replica from its first copy to the loss of the last complete one.
+// TestReplicaStatus checks the status of a replicated group from its initial synchronization to the loss of its
+// last in-sync replica.
 func TestReplicaStatus(t *testing.T) {
 	r, scene := newSceneStatus(), statustest.NewReplicatedScene(t)
 	assertText(t, sceneText(r, scene, ReplicaProgressByNode{"node2": {statustest.DataResource: {Progress: "40% copied"}}}), `
@@ -124,7 +127,7 @@ node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 
 	assertText(t, forecastText(scene, "node1"), `
 group db is held: db is waiting for node1: newer writes may exist there; node1 was fenced and has not rejoined yet; continuing with the data on node2 would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB)`)
 
-	// No loss is offered while the node that has it all is there.
+	// Accepting data loss is not offered while the node with all the data is online.
 	assertText(t, sceneText(r, scene.Apply(state.NodeMode{Node: "node1", Standby: true}).Release("db"), nil), `
 now: db is DOWN
 node1 is on standby; node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut"
@@ -142,6 +145,7 @@ node1 unknown: has every acknowledged write; node1 is not online
 node2 ready: promoting it would lose all data written since 2026-03-01 03:00:00 UTC (its lag reached 16 MiB); reason for falling behind: its link is cut`)
 }
 
+// TestFollowResourceStatus checks the status of a group that follows an externally elected leader.
 func TestFollowResourceStatus(t *testing.T) {
 	const check = "follow:leader"
 	r, scene := newSceneStatus(), statustest.NewScene(t, statustest.ReplicatedGroup("pg", check, state.Followed))
@@ -171,6 +175,7 @@ group pg waits until follow:leader reports a leader, assumed here to be node2
 node2 starts group pg: follow:leader`)
 }
 
+// TestCloneOnlyGroupStatus checks the status of a group that consists only of clones.
 func TestCloneOnlyGroupStatus(t *testing.T) {
 	const proxy = "script:/proxy"
 	r, scene := newSceneStatus(), statustest.NewScene(t, statustest.ReplicatedGroup("proxy", proxy, state.Cloned))

@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// The report of a daemon that does not start replaces what others see of it, until the node is heard again.
+// TestFailedStarts checks that a node's report of a failed start replaces the symptoms that other nodes
+// observe, until its heartbeats resume.
 func TestFailedStarts(t *testing.T) {
 	var a FailedStarts
 	seen := "web is DOWN: " + reason.New(reason.LostDaemon).Brief("node2") + "; node2 is being fenced"

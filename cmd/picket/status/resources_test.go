@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
+// TestGroupAddresses checks that a group's addresses include those of IP resources and of OCF agents.
 func TestGroupAddresses(t *testing.T) {
 	v := statustest.LeaderView(1)
 	g := &v.State.Groups[0]
@@ -25,6 +26,7 @@ func TestGroupAddresses(t *testing.T) {
 	}
 }
 
+// TestFailingResource checks which resource and node are blamed in each kind of failure.
 func TestFailingResource(t *testing.T) {
 	failures := []state.Failure{{Node: "node1", Resource: "a", Index: 5}, {Node: "node2", Resource: "b", Index: 7}}
 	for name, c := range map[string]struct {

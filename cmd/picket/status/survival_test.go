@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestSurvivalSummary: each form of the line.
+// TestSurvivalSummary checks each form of the summary's text.
 func TestSurvivalSummary(t *testing.T) {
 	s := state.State{Nodes: []state.Node{{Name: "node1"}, {Name: "node2"}, {Name: "node3"}}}
 	ok := func(n ids.Node) plan.Survival { return plan.Survival{Node: n, OK: true} }
@@ -51,7 +51,8 @@ func TestSurvivalSummary(t *testing.T) {
 	}
 }
 
-// TestSurvivalCache: a promise survives lease ticks and ages, and is made again when anything else changes.
+// TestSurvivalCache checks that lease renewals and advancing ages keep the cached summary, and that other
+// changes invalidate it.
 func TestSurvivalCache(t *testing.T) {
 	var p survivalCache
 	v := statustest.LeaderView(3)
@@ -88,7 +89,8 @@ func TestSurvivalCache(t *testing.T) {
 	}
 }
 
-// The pause after a failed start ends without an entry in the log, and the promise follows it.
+// TestSurvivalTracksRetryDelay checks that the summary follows the retry delay after a failed start, which ends
+// without a log entry.
 func TestSurvivalTracksRetryDelay(t *testing.T) {
 	var p survivalCache
 	v := statustest.LeaderView(1)
@@ -100,7 +102,7 @@ func TestSurvivalTracksRetryDelay(t *testing.T) {
 	}{{0, "next attempt is in 20s"}, {5 * time.Second, "next attempt is in 15s"}, {time.Minute, "the loss of any one node"}} {
 		v.Facts.Failures = []plan.FailureFact{{Entry: 9, Age: c.age}}
 		v.Plan = plan.Decide(v.State, v.Facts)
-		for p.get(v); p.isComputing(); { // a loaded machine shows the promise before for a while
+		for p.get(v); p.isComputing(); { // On a loaded machine, get returns the previous summary for a while.
 			time.Sleep(time.Millisecond)
 		}
 		if got := p.get(v); !strings.Contains(got.Text, c.want) {
@@ -115,7 +117,7 @@ func (p *survivalCache) isComputing() bool {
 	return p.pending != nil
 }
 
-// BenchmarkSurvivalCacheHit is the time of a cached promise for 200 groups.
+// BenchmarkSurvivalCacheHit measures a cache hit for a cluster with 200 groups.
 func BenchmarkSurvivalCacheHit(b *testing.B) {
 	var p survivalCache
 	v := statustest.LeaderView(200)

@@ -20,8 +20,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestTroublesWithoutQuorum: what a node still runs on its lease is not said to be unserved, unless its
-// addresses have expired.
+// TestTroublesWithoutQuorum checks that a group that a node still runs on its lease is reported as running,
+// unless its addresses have expired.
 func TestTroublesWithoutQuorum(t *testing.T) {
 	v := core.View{Local: []core.LocalGroup{{Name: "db", Phase: resources.PhaseStopping}, {Name: "web", Phase: resources.PhaseRunning},
 		{Name: "mail", Phase: resources.PhaseRunning, Expired: true}}}
@@ -90,7 +90,7 @@ func TestNewLeaderReportsDownGroup(t *testing.T) {
 			for i := range scene.Facts.Nodes {
 				scene.Facts.Nodes[i].TickAge = -1
 			}
-			// A node times outages while it follows, unless they began before its daemon started.
+			// A follower also measures the duration of outages, unless they began before its daemon started.
 			scene.Facts.Unserved = []plan.Outage{{Group: "web", Age: min(uptime, time.Minute), Older: uptime == 0}}
 			s := renderScene(newSceneStatus(), scene.Apply(), nil)
 			if !slices.ContainsFunc(s.Headlines, func(h control.Headline) bool { return slices.Contains(h.Groups, "web") }) || !s.Unserved() {

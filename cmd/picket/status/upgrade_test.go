@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestRenderUpgrade: status says who runs what, how far back the way leads, and what comes next.
+// TestRenderUpgrade checks that the status shows which version each node runs, the version to which a downgrade
+// is possible, and the next step.
 func TestRenderUpgrade(t *testing.T) {
 	now := state.VersionWithFormat("9.0.0")
 	for _, x := range []struct {

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestWatchdogConditions: each doubt about a watchdog is reported once, except those that "watchdog_evidence:
-// any" overrides.
+// TestWatchdogConditions checks that each doubt about a watchdog is reported once, except those that
+// "watchdog_evidence: any" overrides.
 func TestWatchdogConditions(t *testing.T) {
 	good := func() *state.Watchdog {
 		return &state.Watchdog{
@@ -56,7 +56,8 @@ func TestWatchdogConditions(t *testing.T) {
 	}
 }
 
-// TestRenderWatchdog: the bound is the one that a fence would use. A watchdog that proves nothing has none.
+// TestRenderWatchdog checks that the displayed bound is the one that a fence would use, and that an
+// inadmissible watchdog has none.
 func TestRenderWatchdog(t *testing.T) {
 	w := &state.Watchdog{
 		Device:   "/dev/watchdog0",
@@ -84,8 +85,8 @@ func TestRenderWatchdog(t *testing.T) {
 	}
 }
 
-// TestCheckWatchdogTimeouts: if a driver took a shorter timeout than it was asked for, that one counts, until the file
-// asks for another.
+// TestCheckWatchdogTimeouts checks that a shorter timeout set by the driver applies until the configuration
+// requests a different timeout.
 func TestCheckWatchdogTimeouts(t *testing.T) {
 	w := &state.Watchdog{Device: "/dev/watchdog0", Timeout: 4 * time.Second, Longest: 6 * time.Second}
 	s := statustest.StateWithWatchdogs(w, nil)

@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestWhyListsForeignResources: why shows if a group cannot start on a node because its place is taken.
+// TestWhyListsForeignResources checks that a group's explanation shows when something else occupies the
+// location of its resource on a node.
 func TestWhyListsForeignResources(t *testing.T) {
 	v := statustest.LeaderView(1)
 	v.Plan = plan.Decide(v.State, v.Facts)
@@ -43,8 +44,8 @@ func TestWhyListsForeignResources(t *testing.T) {
 	}
 }
 
-// TestWhyNamesFailoverTarget: while a group waits for the bound of its owner's watchdog, why shows how much of it has
-// passed, and which node takes over then, if any.
+// TestWhyNamesFailoverTarget checks that, while a group waits for its owner's watchdog, the explanation shows
+// the elapsed time and the node that will take over, if any.
 func TestWhyNamesFailoverTarget(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -95,7 +96,8 @@ func TestWhyNamesFailoverTarget(t *testing.T) {
 	}
 }
 
-// TestExplainHeldResources: each resource of a held group has the reason why it is harmless, or what it waits for.
+// TestExplainHeldResources checks that each resource of a held group states why it is harmless or what it is
+// waiting for.
 func TestExplainHeldResources(t *testing.T) {
 	address := state.ResourceConfig{ID: "ip:10.0.0.1", IP: &state.IPResource{Lifetime: 2 * time.Second}}
 	proxy := state.ResourceConfig{ID: "systemd:haproxy.service", Twice: true, Systemd: &state.SystemdResource{}}
@@ -136,6 +138,7 @@ func TestExplainHeldResources(t *testing.T) {
 	}
 }
 
+// TestNodeVerdict checks that a node's verdict does not repeat its state.
 func TestNodeVerdict(t *testing.T) {
 	left, lost := reason.New(reason.NodeLeft, "node", "node1"), reason.New(reason.NodeLost, "node", "node1", "why", "no heartbeat")
 	for want, x := range map[string]plan.NodeView{

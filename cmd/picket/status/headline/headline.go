@@ -1,5 +1,6 @@
-// Package headline says of a status what somebody who was woken reads first: the cause, the services, and whether
-// anybody must act. It is a pure function of the status, so the terminal, the page and alerts tell the same.
+// Package headline derives from a status the summary that an on-call operator reads first: the cause, the
+// affected groups, and whether anyone must act. Headlines are a pure function of the status, so the terminal,
+// the web UI and alerts all agree.
 package headline
 
 import (
@@ -12,9 +13,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Add gives a status its headlines, and marks in its brief form what they tell.
+// Add computes the headlines of s, and marks the entries of s.Brief that the headlines already cover.
 func Add(s *control.Status) {
-	if s.Brief == nil { // the leader is older, and gives the full lists only
+	if s.Brief == nil { // An older leader sends only the full lists.
 		s.Brief = &control.Brief{Troubles: s.Troubles, Conditions: slices.Clone(s.Conditions)}
 		if s.Survives != nil {
 			s.Brief.Survives = s.Survives.Text
@@ -34,7 +35,7 @@ func Add(s *control.Status) {
 	for _, t := range MergeSimilar(s.Troubles) {
 		h := ForTrouble(s, t)
 		if i := slices.IndexFunc(s.Headlines, func(o control.Headline) bool { return o.Node == h.Node }); i >= 0 && h.Node != "" &&
-			t.Code == string(reason.VoterDown) { // the node that holds some groups endangers the others
+			t.Code == string(reason.VoterDown) { // The node that blocks some groups also puts the others at risk.
 			addQuorumWarning(&s.Headlines[i])
 			continue
 		}
@@ -53,7 +54,8 @@ func Add(s *control.Status) {
 			s.Headlines = append(s.Headlines, h)
 		}
 	}
-	// What is not served comes first, also where picket is at it and something else needs a person.
+	// Outages stay ahead of the other headlines, even if picket is handling them and another problem needs an
+	// operator.
 	for _, part := range [][]control.Headline{s.Headlines[:outageCount], s.Headlines[outageCount:]} {
 		slices.SortStableFunc(part, func(a, b control.Headline) int {
 			return slices.Index(actPriority, a.Act) - slices.Index(actPriority, b.Act)
@@ -72,15 +74,17 @@ func Add(s *control.Status) {
 	}
 }
 
-// actPriority are the values of Headline.Act, the worst first.
+// actPriority lists the values of control.Headline.Act in display order, most urgent first.
 var actPriority = []string{control.ActNow, control.ActWait, control.ActSoon, control.ActNone}
 
-// MergeSimilar joins troubles that differ only in the name of their group, such as twenty scripts that miss one file server.
+// MergeSimilar merges troubles that differ only in the name of their group, such as twenty scripts that fail
+// because of the same file server.
 func MergeSimilar(list []control.Trouble) (out []control.Trouble) {
 	var keys []string
 	for _, t := range list {
 		parts := fillLegacyFields(t, nil)
-		k := t.Code + Normalize(parts.Impact) + maskNames(parts.Cause, t.Groups) // another exit code or address is another cause
+		// Numbers stay in the cause: a different exit code or address is a different cause.
+		k := t.Code + Normalize(parts.Impact) + maskNames(parts.Cause, t.Groups)
 		i := slices.Index(keys, k)
 		if i < 0 || len(t.Groups) != 1 {
 			out, keys = append(out, t), append(keys, k)
@@ -94,12 +98,12 @@ func MergeSimilar(list []control.Trouble) (out []control.Trouble) {
 	return out
 }
 
-// ForTrouble is the headline of one trouble of a status.
+// ForTrouble returns the headline for trouble t of status s.
 func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
 	h := control.Headline{Act: TroubleUrgency(t), Groups: t.Groups, Codes: []string{t.Code}}
 	h.Action, h.Risky = SplitAction(t.Action)
 	if t.Code == string(reason.Starting) && t.ForMS < startGracePeriod.Milliseconds() || InProgress(t) {
-		h.Action = "" // nothing hangs yet
+		h.Action = "" // The operation is not overdue yet.
 	}
 	if t = fillLegacyFields(t, s.Nodes); t.Impact == "" {
 		h.Text, h.Detail = splitHeading(t.Text)
@@ -139,13 +143,13 @@ func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
 	return h
 }
 
-// maxCauseLen is the length of the longest cause that precedes the impact in a headline.
+// maxCauseLen is the maximum length of a cause that precedes the impact in a headline.
 const maxCauseLen = 60
 
 // QuorumWarning is the warning that one more node failure would cost the cluster its quorum.
 const QuorumWarning = "the cluster cannot tolerate another node failure"
 
-// addQuorumWarning adds QuorumWarning to a headline, unless it already has that warning.
+// addQuorumWarning adds QuorumWarning to a headline, unless the headline already has it.
 func addQuorumWarning(h *control.Headline) {
 	if !h.QuorumAtRisk {
 		h.Detail, h.QuorumAtRisk = joinClauses(h.Detail, QuorumWarning), true
@@ -169,8 +173,8 @@ func CauseInText(h control.Headline) bool {
 	return h.Node != "" && h.Cause != "" && h.Impact != ""
 }
 
-// rewriteAfterFailover rewrites the headline of an absent node if its groups are running again elsewhere, and reports whether they
-// are. The previous cause becomes part of the detail.
+// rewriteAfterFailover rewrites the headline about an absent node if the node's groups are running again
+// elsewhere, and reports whether it did. The previous cause becomes part of the detail.
 func rewriteAfterFailover(s *control.Status, h *control.Headline) bool {
 	node := s.Nodes[slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == h.Node })]
 	groups, incident := failedOverGroups(s, h.Node, node.Since)
@@ -194,7 +198,8 @@ func rewriteAfterFailover(s *control.Status, h *control.Headline) bool {
 	return true
 }
 
-// DescribeNodeLoss describes the loss of a node. It reports that the node went down only if it was already off when it was fenced.
+// DescribeNodeLoss describes the loss of a node. It says that the node went down only if wasOff is set, meaning
+// that the node was already off when it was fenced.
 func DescribeNodeLoss(node string, wasOff bool) string {
 	if wasOff {
 		return node + " went down"
@@ -202,7 +207,8 @@ func DescribeNodeLoss(node string, wasOff bool) string {
 	return node + " became unreachable"
 }
 
-// forCondition is the headline of something that is wrong while the services run.
+// forCondition returns the headline for a condition that no trouble covers, and marks the condition as covered
+// in s.Brief.
 func forCondition(s *control.Status, c control.Condition) control.Headline {
 	h := control.Headline{Act: ConditionUrgency(reason.Code(c.Code)), Codes: []string{c.Code}, Since: c.Since}
 	h.Text, h.Detail = splitHeading(c.Text)
@@ -224,8 +230,8 @@ func forCondition(s *control.Status, c control.Condition) control.Headline {
 	return h
 }
 
-// ConditionText is the text of a condition for a reader who sees nothing else: with the name of its group, and of a silent node
-// without the figures of its heartbeats and its lease.
+// ConditionText returns the text of a condition for a reader who has no other context. It adds the name of the
+// affected group, and omits the heartbeat and lease timings of an unreachable node.
 func ConditionText(s *control.Status, c control.Condition) string {
 	switch {
 	case c.Code == string(reason.LostSilent):
@@ -242,7 +248,8 @@ func ConditionText(s *control.Status, c control.Condition) string {
 	return "in group " + c.Subject + ", " + c.Text
 }
 
-// LostNodeText is the text of a condition of a node that is gone, with what that means for the others.
+// LostNodeText returns the text of a condition about a lost node, followed by QuorumWarning if the remaining
+// voters cannot tolerate another failure.
 func LostNodeText(s *control.Status, c control.Condition) string {
 	remaining := 0
 	for _, n := range s.Nodes {
@@ -259,13 +266,16 @@ func LostNodeText(s *control.Status, c control.Condition) string {
 	return ConditionText(s, c) + "; " + QuorumWarning
 }
 
-// isCovered looks at the condition as it is now: a headline before it may have told it.
+// isCovered reports whether a headline covers c. It consults s.Brief rather than c itself, because an earlier
+// headline may have marked the condition since c was copied.
 func isCovered(s *control.Status, c control.Condition) bool {
 	c.Told = true
 	return slices.Contains(s.Brief.Conditions, c)
 }
 
-// markCovered marks the conditions that a headline tells, or that follow from its cause. action is its whole remedy.
+// markCovered marks the conditions in s.Brief that headline h states or that result from its cause, and adds
+// their codes to h. action is the headline's complete remedy, and down is set if the headline is about an
+// outage.
 func markCovered(s *control.Status, h *control.Headline, action string, down bool) {
 	sentence := h.Sentence()
 	for i := range s.Brief.Conditions {
@@ -277,7 +287,7 @@ func markCovered(s *control.Status, h *control.Headline, action string, down boo
 			continue
 		case s.Leaderless() && slices.Contains([]reason.Code{reason.NoQuorum, reason.NoLeader, reason.Leaderless}, code):
 		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && c.Action != action && hasCondition(s, reason.ForeignCluster):
-			// The headline has a remedy of its own, and warns of this one.
+			// The headline has its own remedy, which warns against following this one.
 		case aboutNode && code == reason.VoterDown:
 			if !down {
 				addQuorumWarning(h)
@@ -302,8 +312,8 @@ func hasCondition(s *control.Status, code reason.Code) bool {
 	return slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(code) })
 }
 
-// areDevicesUnresponsive reports whether a node has fence devices that failed their check, and all of those failed by not
-// responding. Any other failure, such as a rejected password, has a remedy of its own.
+// areDevicesUnresponsive reports whether a node has fence devices that failed their check, and all of those
+// failed by not responding. Any other failure, such as a rejected password, has its own remedy.
 func areDevicesUnresponsive(s *control.Status, node string) (unresponsive bool) {
 	for _, n := range s.Nodes {
 		for _, f := range n.Fence {
@@ -319,10 +329,12 @@ func areDevicesUnresponsive(s *control.Status, node string) (unresponsive bool) 
 	return unresponsive
 }
 
-// recentOutageWindow is for how long a failure that is over stands on top: whom its alert has woken finds it there.
+// recentOutageWindow is how long a past outage remains in the headline, so that an operator who was woken by
+// its alert finds it there.
 const recentOutageWindow = time.Hour
 
-// healthyHeadline is the headline where nothing is wrong.
+// healthyHeadline returns the headline for a status without problems. It mentions a transition in progress or a
+// recent outage.
 func healthyHeadline(s *control.Status) control.Headline {
 	h := control.Headline{Act: control.ActNone, Text: "the cluster is healthy"}
 	if i := slices.IndexFunc(s.Conditions, func(c control.Condition) bool {
@@ -357,7 +369,8 @@ func InProgress(t control.Trouble) bool {
 	return t.Ordered && t.ForMS < startGracePeriod.Milliseconds() && !slices.Contains(Ordered, reason.Code(t.Code))
 }
 
-// TroubleUrgency says whether somebody must act on a trouble.
+// TroubleUrgency returns whether and how soon an operator must act on a trouble, as a value of
+// control.Headline.Act.
 func TroubleUrgency(t control.Trouble) string {
 	code := reason.Code(t.Code)
 	switch {
@@ -367,7 +380,7 @@ func TroubleUrgency(t control.Trouble) string {
 		return control.ActSoon
 	case slices.Contains(transientCodes, code), InProgress(t), code == reason.FenceUnproven && awaitsDevice(t):
 		return control.ActWait
-	case code == reason.MonitorUnsure: // it counts as failed where that goes on
+	case code == reason.MonitorUnsure: // If the health check stays inconclusive, picket treats it as failed.
 		return control.ActWait
 	case t.Action == "" && (code != reason.StartFailedHere || t.ForMS < startGracePeriod.Milliseconds()):
 		return control.ActWait
@@ -384,10 +397,12 @@ func awaitsDevice(t control.Trouble) bool {
 	return strings.Contains(t.Text, awaitingStatus) || strings.Contains(t.Text, legacyAwaitingStatus)
 }
 
-// startGracePeriod is how long a group that fails to start may be on its way to the next node before somebody is needed.
+// startGracePeriod is how long a group may spend starting, stopping or moving on after a failed start before an
+// operator is needed.
 const startGracePeriod = 10 * time.Second
 
-// ConditionUrgency says whether somebody must act on a condition.
+// ConditionUrgency returns whether and how soon an operator must act on a condition with the given code, as a
+// value of control.Headline.Act.
 func ConditionUrgency(code reason.Code) string {
 	switch {
 	case slices.Contains(Ordered, code):
@@ -401,11 +416,12 @@ func ConditionUrgency(code reason.Code) string {
 	return control.ActSoon
 }
 
-// Ordered are the conditions that an operator has asked for.
+// Ordered lists the codes of the conditions that result from an operator's request.
 var Ordered = []reason.Code{reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance, reason.GroupUnmanaged,
 	reason.WatchdogDrill}
 
-// transientCodes are the reasons that end by themselves, at the latest with a time-out that picket acts on.
+// transientCodes lists the reasons that resolve without an operator, at the latest through a timeout on which
+// picket acts.
 var transientCodes = []reason.Code{
 	reason.WaitsForFence, reason.WaitsForAgreement, reason.WaitsForWatchdog, reason.WaitsForLapse, reason.WaitsForDrain,
 	reason.NodeFencing, reason.Starting, reason.Releasing, reason.Restarting, reason.RestartLasts, reason.StopLasts,

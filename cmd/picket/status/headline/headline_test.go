@@ -12,7 +12,7 @@ import (
 
 var now = time.Unix(1_000_000_000, 0)
 
-// newStatus is a status in which node1 is in a state and the others are online.
+// newStatus returns a status of three nodes in which node1 has the given state and the others are online.
 func newStatus(node1 string, troubles ...control.Trouble) control.Status {
 	s := control.Status{State: control.StateDegraded, AsOf: now, Quorum: control.Quorum{Voters: 3, OK: true}, Troubles: troubles}
 	for i, state := range []string{node1, "online", "online"} {
@@ -30,6 +30,7 @@ func withConditions(s control.Status, subject string, list ...reason.Reason) con
 	return s
 }
 
+// withFailover adds groups that failed over from node1 to node2 the given time ago.
 func withFailover(s control.Status, ago time.Duration, groups ...string) control.Status {
 	for i, g := range groups {
 		s.Groups = append(s.Groups, control.GroupStatus{Name: g, State: "running", Owner: "node2"})
@@ -39,7 +40,8 @@ func withFailover(s control.Status, ago time.Duration, groups ...string) control
 	return s
 }
 
-// withStructuredFields gives a trouble of node1 its structured fields. Its text stays unrelated to them, so that a headline cannot depend on it.
+// withStructuredFields sets the structured fields of a trouble that node1 causes. The trouble's text is set to
+// an unrelated value, so that a headline cannot depend on it.
 func withStructuredFields(t control.Trouble, impact, summary, rest string) control.Trouble {
 	t.Text, t.Impact, t.Summary, t.Cause, t.Node = "unused", impact, summary, summary+"; "+rest, "node1"
 	return t
@@ -52,6 +54,7 @@ func appNames(n int) (out []string) {
 	return out
 }
 
+// TestHeadlines checks the headlines for typical situations, and which conditions they leave uncovered.
 func TestHeadlines(t *testing.T) {
 	newReason := func(code reason.Code) reason.Reason {
 		return reason.New(code, "node", "node1", "why", "the BMC is silent", "interface", "eth1", "device", "ipmi-1", "executor", "node2",
@@ -95,7 +98,7 @@ func TestHeadlines(t *testing.T) {
 	planned.Lately[0].Planned = true
 	for name, c := range map[string]struct {
 		status control.Status
-		want   string // each headline: act | text | detail | action | risky; then the conditions that are left
+		want   string // one line per headline (act | text | detail | action | risky), then the uncovered conditions
 	}{
 		"well":            {newStatus("online"), "none | the cluster is healthy |  |  | "},
 		"well since long": {withFailover(newStatus("online"), 2*time.Hour, "web"), "none | the cluster is healthy |  |  | "},
@@ -153,7 +156,8 @@ func TestHeadlines(t *testing.T) {
 	}
 }
 
-// Wherever a remedy offers fence confirm or a loss of data on a condition, it is set apart, and nothing else is.
+// TestSplitAction checks, for every reason code, that a conditional offer of a command that can destroy data is
+// split off, and that nothing else is.
 func TestSplitAction(t *testing.T) {
 	for _, e := range reason.All() {
 		action := reason.New(e.Code, "node", "node1", "other", "node2", "entry", "7").Action()
@@ -166,7 +170,8 @@ func TestSplitAction(t *testing.T) {
 	}
 }
 
-// What is folded hides nothing: not a copy that runs while its group is down, nor a cause that differs in a figure.
+// TestMergingHidesNothing checks that merging hides neither a stray instance of a group that is down nor a
+// cause that differs only in a number.
 func TestMergingHidesNothing(t *testing.T) {
 	down := func(g, cause string) control.Trouble {
 		return control.Trouble{State: control.TroubleDown, Code: string(reason.StartFailedHere), Groups: []string{g},
@@ -179,7 +184,7 @@ func TestMergingHidesNothing(t *testing.T) {
 	}
 }
 
-// A service that is down is told before a node that needs a person.
+// TestDownComesFirst checks that an outage is listed before a node that needs an operator.
 func TestDownComesFirst(t *testing.T) {
 	down := control.Trouble{State: control.TroubleDown, Code: string(reason.Starting), Groups: []string{"web"},
 		Text: "web is DOWN: the group is starting on node2"}

@@ -12,11 +12,11 @@ import (
 // Versions up to 0.2.0 report troubles and headlines only as sentences. This file recovers the structured fields from
 // their wording, which no longer changes.
 
-// legacyAwaitingStatus is their wording of awaitingStatus.
+// legacyAwaitingStatus is the wording of awaitingStatus in those versions.
 const legacyAwaitingStatus = "it is believed once it has answered"
 
-// fillLegacyFields fills in the structured fields of a trouble from an older leader. It recognizes the node at fault only if
-// that is one of the given nodes and is not online.
+// fillLegacyFields fills in the structured fields of a trouble from an older leader. It recognizes the node at
+// fault only if that node is among nodes and is not online.
 func fillLegacyFields(t control.Trouble, nodes []control.NodeStatus) control.Trouble {
 	if t.Cause != "" {
 		return t

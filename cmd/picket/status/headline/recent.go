@@ -9,10 +9,12 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// sameCauseWindow is how far apart things may happen that have one cause, sameIncidentWindow how far those that are told with one time.
+// sameCauseWindow is the maximum time between incidents that may have a common cause. sameIncidentWindow is the
+// maximum time between incidents that are reported as one.
 const sameCauseWindow, sameIncidentWindow = 2 * time.Minute, 10 * time.Second
 
-// mergeRecent makes one entry of the groups that went the same way, and tells each cause once.
+// mergeRecent merges the entries of groups that had the same incident at about the same time, and states each
+// cause only once.
 func mergeRecent(list []control.Happening) []control.Happening {
 	out := []control.Happening{}
 	var groups [][]string
@@ -46,7 +48,7 @@ func mergeRecent(list []control.Happening) []control.Happening {
 	return out
 }
 
-// FormatDowntime says how long a service was not served; "" where that is not known.
+// FormatDowntime formats the downtime of an incident, or returns "" if it is unknown.
 func FormatDowntime(h control.Happening) string {
 	return FormatOutage(time.Duration(h.DownMS)*time.Millisecond, time.Duration(h.MostMS)*time.Millisecond)
 }
@@ -64,12 +66,15 @@ func Recurrence(h control.Happening) string {
 	return text
 }
 
-// failedOverGroups lists the groups of a node that run again after its newest loss since a time. all has the longest outage.
+// failedOverGroups returns the sorted groups that are running again after the most recent loss of the node,
+// ignoring outages that began before since. incident describes that loss, with the longest downtime among the
+// groups.
 func failedOverGroups(s *control.Status, node string, since time.Time) (groups []string, incident control.Happening) {
 	var lostAt time.Time
 	for _, h := range s.Lately {
 		h = h.Newest()
-		// What an earlier boot has cost may have ended after this one came up, but has not begun since.
+		// Compare the start of the outage: one that an earlier boot caused may have ended after the current
+		// boot came up, but cannot have begun since.
 		began := h.Time.Add(-time.Duration(h.DownMS) * time.Millisecond)
 		if h.Lost != node || h.Group == "" || began.Before(since) || slices.Contains(groups, h.Group) || runningOn(s, h.Group) == "" {
 			continue

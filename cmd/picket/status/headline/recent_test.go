@@ -8,8 +8,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// The headline of a lost node describes its newest loss. An earlier loss adds neither its groups nor its downtime, even if a wrong
-// clock has recorded that the node has been up since before then.
+// TestFailedOverGroupsIgnoresEarlierLosses checks that the headline about a lost node describes its latest
+// loss. An earlier loss contributes neither its groups nor its downtime, even if a wrong clock has recorded
+// that the node has been up since before then.
 func TestFailedOverGroupsIgnoresEarlierLosses(t *testing.T) {
 	s := control.Status{
 		Groups: []control.GroupStatus{{Name: "db", State: "running", Owner: "node2"}, {Name: "web", State: "running", Owner: "node2"}},

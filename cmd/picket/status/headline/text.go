@@ -8,10 +8,11 @@ import (
 	"time"
 )
 
-// maxNamedGroups is how many groups a headline names. More are counted.
+// maxNamedGroups is the maximum number of groups that a headline names. More groups are only counted.
 const maxNamedGroups = 4
 
-// Names names a few groups, and counts many.
+// Names lists the groups by name if there are few of them, and otherwise returns their number, as in "20
+// groups".
 func Names[T ~string](groups []T) string {
 	if len(groups) > maxNamedGroups {
 		return fmt.Sprintf("%d groups", len(groups))
@@ -19,7 +20,8 @@ func Names[T ~string](groups []T) string {
 	return List(groups, maxNamedGroups)
 }
 
-// List names up to so many, and counts the rest: "a, b and 7 more".
+// List formats up to limit names and counts the rest, as in "a, b and 7 more". A single remaining name is
+// listed rather than counted.
 func List[T ~string](list []T, limit int) string {
 	var names []string
 	for _, n := range list {
@@ -34,7 +36,7 @@ func List[T ~string](list []T, limit int) string {
 	return strings.Join(names, "")
 }
 
-// describeGroups makes a sentence of groups and their state: "db and web are DOWN".
+// describeGroups returns a sentence that gives the state of groups, such as "db and web are DOWN".
 func describeGroups[T ~string](groups []T, state string) string {
 	if len(groups) == 1 {
 		return Names(groups) + " is " + state
@@ -42,7 +44,8 @@ func describeGroups[T ~string](groups []T, state string) string {
 	return Names(groups) + " are " + state
 }
 
-// DescribeNodeState makes a sentence of a node and its control.NodeStatus.State.
+// DescribeNodeState returns a sentence that gives the state of a node. state is a value of
+// control.NodeStatus.State.
 func DescribeNodeState(node, state string) string {
 	switch state {
 	case "fencing":
@@ -55,7 +58,8 @@ func DescribeNodeState(node, state string) string {
 	return node + " is " + state
 }
 
-// RunAgain says that groups are served after an outage; one of no length is not known.
+// RunAgain returns a sentence stating that groups are running again after an outage. downtime is the formatted
+// length of the outage, or "" if it is unknown.
 func RunAgain[T ~string](groups []T, downtime string) string {
 	text := describeGroups(groups, "running again")
 	if downtime != "" {
@@ -64,7 +68,8 @@ func RunAgain[T ~string](groups []T, downtime string) string {
 	return text
 }
 
-// FormatOutage says how long an outage was: at least so long, and at most; below zero where its begin is not known.
+// FormatOutage formats the length of an outage that lasted between atLeast and atMost. A negative atMost means
+// that the start of the outage is unknown. The result is "" if atLeast is not positive.
 func FormatOutage(atLeast, atMost time.Duration) string {
 	switch {
 	case atLeast <= 0:
@@ -87,13 +92,14 @@ func formatDuration(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// riskyActionPattern matches the part of a remedy that ends with a command that can destroy data.
+// riskyActionPattern matches the final part of a remedy if that part ends with a command that can destroy data.
 var riskyActionPattern = regexp.MustCompile(`(?:^|; )((?:only )?if [^;]*: picket (?:fence confirm [^ ;]+|group accept-loss [^;]+|witness overrule [^;]+))$`)
 
-// LastResort stands before that part, wherever it is shown.
+// LastResort is the warning that precedes the risky part of a remedy wherever it is shown.
 const LastResort = "last resort (a mistake can destroy data): "
 
-// SplitAction takes the last resort off a remedy.
+// SplitAction splits a remedy into its harmless part and a final part that can destroy data. Either may be
+// empty.
 func SplitAction(action string) (harmless, risky string) {
 	at := riskyActionPattern.FindStringSubmatchIndex(action)
 	if at == nil {
@@ -102,25 +108,27 @@ func SplitAction(action string) (harmless, risky string) {
 	return action[:at[0]], action[at[2]:]
 }
 
-// SeenClauses holds the clauses that a reader has seen so far. A cause is told once, however many services, nodes and devices
-// it concerns.
+// SeenClauses is the set of clauses that a reader has already seen. It is used to state a cause only once,
+// however many groups, nodes and devices it affects.
 type SeenClauses map[string]bool
 
-// numberPattern matches ages, counts and addresses: two clauses that differ only in them say the same. A name may end in a
-// number, and does not match.
+// numberPattern matches ages, counts and addresses. Two clauses that differ only in these are considered the
+// same. It does not match the digits at the end of a name.
 var numberPattern = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
 
-// clausePattern matches the parts of a sentence, each with its separator.
+// clausePattern matches one clause of a sentence, including its separator.
 var clausePattern = regexp.MustCompile(`.*?(?:: |; |$)`)
 
-// namePattern matches what may be the name of a node or a group.
+// namePattern matches a word that may be the name of a node or a group.
 var namePattern = regexp.MustCompile(`\w+(?:-\w+)*`)
 
-// Normalize is what is left of a text without its figures, and without the names that are given.
+// Normalize replaces the numbers in text, and any of the given names, with placeholders, so that texts that
+// differ only in those compare equal.
 func Normalize(text string, names ...string) string {
 	return numberPattern.ReplaceAllString(strings.TrimRight(maskNames(text, names), ":;) "), "#")
 }
 
+// maskNames replaces each of the given names in text with an asterisk.
 func maskNames(text string, names []string) string {
 	if len(names) == 0 {
 		return text
@@ -133,8 +141,9 @@ func maskNames(text string, names []string) string {
 	})
 }
 
-// DropSeen returns a sentence without the clauses that were told before. The first clause stays, because it says what
-// the sentence is about. fresh reports whether another new clause is left.
+// DropSeen returns text without the clauses that were seen before, and adds its clauses to the set. The first
+// clause is always kept, because it names the subject of the sentence. hasNewClause reports whether any other
+// clause remains.
 func (seen SeenClauses) DropSeen(text string) (rest string, hasNewClause bool) {
 	skipped := false
 	for i, c := range clausePattern.FindAllString(text, -1) {
@@ -143,7 +152,7 @@ func (seen SeenClauses) DropSeen(text string) (rest string, hasNewClause bool) {
 			continue
 		}
 		if i == 0 || !seen[k] {
-			if skipped { // the next clause is not the cause of the one before the gap
+			if skipped { // Use a semicolon: this clause is not the cause of the one before the gap.
 				rest = strings.TrimRight(rest, ":; ") + "; "
 			}
 			rest += c
@@ -155,25 +164,26 @@ func (seen SeenClauses) DropSeen(text string) (rest string, hasNewClause bool) {
 	return strings.TrimRight(rest, ":; "), hasNewClause
 }
 
-// FirstClause cuts a sentence after its first clause.
+// FirstClause splits a sentence after its first clause, dropping the separator.
 func FirstClause(text string) (first, rest string) {
 	first = clausePattern.FindString(text)
 	return strings.TrimRight(first, ":; "), text[len(first):]
 }
 
-// splitHeading divides a text at its first colon into a heading and the rest. Headline.Sentence restores the text, and no
-// decision depends on where it was divided.
+// splitHeading splits text at its first colon into a heading and the rest. control.Headline.Sentence restores
+// the text, and no decision depends on where it was split.
 func splitHeading(text string) (heading, rest string) {
 	heading, rest, _ = strings.Cut(text, ": ")
 	return heading, rest
 }
 
-// trimLeadingClause returns the part of text that follows prefix and its punctuation, or all of text if it has another beginning.
+// trimLeadingClause returns the part of text that follows prefix and its punctuation, or all of text if it does
+// not start with prefix.
 func trimLeadingClause(text, prefix string) string {
 	return strings.TrimLeft(strings.TrimPrefix(text, prefix), ":; ")
 }
 
-// joinClauses joins the clauses that are not empty.
+// joinClauses joins the non-empty clauses with semicolons.
 func joinClauses(parts ...string) string {
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; ")
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// A check without an answer is asked again and then counts as failed: nobody is called for it meanwhile.
+// TestUnansweredHealthCheckNeedsNoOperator checks that an inconclusive health check does not ask for action,
+// because picket repeats the check and then treats it as failed.
 func TestUnansweredHealthCheckNeedsNoOperator(t *testing.T) {
 	x := control.Trouble{State: control.TroubleDown, Code: string(reason.MonitorUnsure), Action: "nothing yet"}
 	if got := TroubleUrgency(x); got != control.ActWait {

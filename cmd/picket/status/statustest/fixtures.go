@@ -1,4 +1,4 @@
-// Package statustest makes states for tests.
+// Package statustest builds cluster states and leader views for tests.
 package statustest
 
 import (
@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// LeaderView is the leader's view of three nodes of which node1 owns that many groups, all devices checked.
+// LeaderView returns the view of the leader node3 in a three-node cluster. node1 runs the given number of
+// groups, and every fence device has passed its checks.
 func LeaderView(groups int) core.View {
 	v := core.View{Leading: true, Leader: "node3"}
 	s := &v.State
@@ -52,7 +53,8 @@ func LeaderView(groups int) core.View {
 	return v
 }
 
-// StateWithWatchdogs is a state of two members, n1 and n2, with watchdogs configured, and a witness n3.
+// StateWithWatchdogs returns a state with two members, n1 and n2, that have declared the watchdogs w1 and w2,
+// and a witness node n3. Every node is configured to have a watchdog.
 func StateWithWatchdogs(w1, w2 *state.Watchdog) state.State {
 	t, _ := state.Profile("default")
 	s := state.State{Revision: 1, Config: state.Config{Timing: t}}

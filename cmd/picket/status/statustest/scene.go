@@ -11,16 +11,18 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// DataResource is the resource of group db in a Replicated scene.
+// DataResource is the replicated resource of group db in the scene that NewReplicatedScene returns.
 const DataResource ids.Resource = "script:/data"
 
-// Scene is the view of a leader that entries of the log move on.
+// Scene is a leader's view that a test advances by applying log entries. Its methods return the scene so that
+// calls can be chained.
 type Scene struct {
 	core.View
 	t testing.TB
 }
 
-// ReplicatedGroup is a group on node1 and node2 whose one resource has copies.
+// ReplicatedGroup returns the configuration of a group on node1 and node2 whose only resource r has the given
+// replication mode.
 func ReplicatedGroup(g ids.Group, r ids.Resource, mode state.ReplicationMode) state.GroupConfig {
 	return state.GroupConfig{
 		Name: g, Nodes: []ids.Node{"node1", "node2"}, StartTimeout: time.Second, StopTimeout: time.Second,
@@ -28,7 +30,8 @@ func ReplicatedGroup(g ids.Group, r ids.Resource, mode state.ReplicationMode) st
 	}
 }
 
-// NewScene has the nodes of View, and these groups, of which no copy has spoken yet.
+// NewScene returns a scene with the nodes of LeaderView and the given groups. No node has reported on its
+// replicas yet.
 func NewScene(t testing.TB, groups ...state.GroupConfig) *Scene {
 	s := &Scene{View: LeaderView(0), t: t}
 	s.State.Format = state.Format
@@ -37,14 +40,16 @@ func NewScene(t testing.TB, groups ...state.GroupConfig) *Scene {
 	return s.Apply(state.ConfigSet{Base: s.State.Revision, Config: c})
 }
 
-// NewReplicatedScene has db running on node1, which alone has its data so far.
+// NewReplicatedScene returns a scene in which group db runs on node1, and the replica on node2 is still being
+// initialized.
 func NewReplicatedScene(t testing.TB) *Scene {
 	s := NewScene(t, ReplicatedGroup("db", DataResource, state.Promoted))
 	s.ReportReplica(DataResource, state.Copy{Node: "node1", Is: state.CopyReady, Origin: "a", Primary: true})
 	return s.ReportReplica(DataResource, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "it is being copied"}).Start("db", "node1")
 }
 
-// Apply applies entries, all at the same time of 2026, and lets the planner look.
+// Apply applies the commands, all with the same fixed timestamp, and then runs the planner. It fails the test
+// if a command is refused.
 func (s *Scene) Apply(cmds ...state.Command) *Scene {
 	s.t.Helper()
 	at := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC).UnixMilli()
@@ -59,14 +64,14 @@ func (s *Scene) Apply(cmds ...state.Command) *Scene {
 	return s
 }
 
-// ReportReplica is the word of a node on its copy.
+// ReportReplica applies the report c of a node about its replica of resource r.
 func (s *Scene) ReportReplica(r ids.Resource, c state.Copy) *Scene {
 	s.t.Helper()
 	c.Boot = s.State.Node(c.Node).Up.Boot
 	return s.Apply(state.ReplicaReport{Resource: r, Copy: c})
 }
 
-// Start has a node start a group.
+// Start grants group g to node n and records that the group has started.
 func (s *Scene) Start(g ids.Group, n ids.Node) *Scene {
 	s.t.Helper()
 	up := s.State.Node(n).Up
@@ -74,14 +79,14 @@ func (s *Scene) Start(g ids.Group, n ids.Node) *Scene {
 	return s.Apply(state.Started{Group: g, Inc: up, Epoch: s.State.Group(g).Epoch})
 }
 
-// Release has the owner give a group up.
+// Release records that the owner has released the named group.
 func (s *Scene) Release(name ids.Group) *Scene {
 	s.t.Helper()
 	g := s.State.Group(name)
 	return s.Apply(state.Released{Group: name, Inc: g.Owner, Epoch: g.Epoch})
 }
 
-// CatchUp puts node2 into the set of Data.
+// CatchUp adds node2 to the in-sync set of DataResource.
 func (s *Scene) CatchUp() *Scene {
 	s.t.Helper()
 	g := s.State.Group("db")
@@ -89,14 +94,15 @@ func (s *Scene) CatchUp() *Scene {
 	return s.Apply(state.ReplicaSet{Resource: DataResource, Inc: g.Owner, Epoch: g.Epoch, Node: "node2", Complete: true, Version: s.State.Replica(DataResource).Version})
 }
 
-// FallBehind takes node2 out of the set of Data.
+// FallBehind removes node2 from the in-sync set of DataResource.
 func (s *Scene) FallBehind() *Scene {
 	s.t.Helper()
 	g := s.State.Group("db")
 	return s.Apply(state.ReplicaSet{Resource: DataResource, Inc: g.Owner, Epoch: g.Epoch, Node: "node2", Why: "its link is cut", Bytes: 16 << 20})
 }
 
-// MarkUnreachable has a node that owns nothing fall silent.
+// MarkUnreachable changes the facts so that node n has sent no heartbeat for a minute, and then runs the
+// planner. It does not fence the node.
 func (s *Scene) MarkUnreachable(n ids.Node) *Scene {
 	s.Facts.Nodes = slices.Clone(s.Facts.Nodes)
 	for i := range s.Facts.Nodes {

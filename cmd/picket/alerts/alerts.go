@@ -1,6 +1,8 @@
-// Package alerts tells operators what is wrong, by mail, webhook and programs. The leader writes each alert into the
-// log before it sends it, and the result after that. So no alert is lost with a leader, and the next one knows what may
-// have been sent already. Package compose decides what goes into one message, package send delivers it.
+// Package alerts notifies operators of problems by mail, webhook or alert program.
+//
+// The leader records each alert in the Raft log before sending it, and records the outcome afterward. An alert
+// is therefore not lost when the leader fails, and the next leader knows which alerts may already have been
+// sent. Package compose decides what goes into a message, and package send delivers it.
 package alerts
 
 import (
@@ -26,82 +28,86 @@ import (
 )
 
 const (
-	// leaderPollInterval is the pause between two looks of a leader, idlePollInterval that of others, and where there are no
-	// targets.
+	// leaderPollInterval is how often the leader checks for something to report. idlePollInterval applies on
+	// other nodes, and when no targets are configured.
 	leaderPollInterval, idlePollInterval = time.Second, 2 * time.Second
-	// handoverDelay is how long a new leader waits with messages that the old one may still be sending.
+	// handoverDelay is how long a new leader holds back messages that the previous leader may still be sending.
 	handoverDelay = 5 * time.Second
-	// minRetryDelay is the pause before the second try. It doubles each time up to maxRetryDelay. After giveUpAfter the delivery
-	// has failed.
+	// minRetryDelay is the delay before the second delivery attempt. The delay doubles with each attempt, up to
+	// maxRetryDelay. A delivery that has not succeeded after giveUpAfter is abandoned.
 	minRetryDelay, maxRetryDelay, giveUpAfter = 10 * time.Second, 10 * time.Minute, 6 * time.Hour
-	// lateAfter is the age from which on a message says how old it is and what of it is over. A second try says so at
-	// any age.
+	// lateAfter is the age from which a message states its age and which of its problems have been resolved in
+	// the meantime. A retried message does so at any age.
 	lateAfter = 15 * time.Second
-	// proposeTimeout bounds one entry of the log.
+	// proposeTimeout bounds the proposal of one Raft log entry.
 	proposeTimeout = 10 * time.Second
 )
 
-// Options is what New needs.
+// Options holds the dependencies of a Notifier.
 type Options struct {
 	cluster.Cluster
 	Log *slog.Logger
-	// ID is the cluster's own, part of the name of each message.
+	// ID is the cluster's ID, which is part of every message ID.
 	ID string
-	// Look is what the core sees now, Render what status makes of it.
+	// Look returns the core's current view, and Render converts a view to a status.
 	Look   func(context.Context) (core.View, error)
 	Render func(core.View) control.Status
-	// Returns are the groups that failed and run again, by the log's entries after one.
+	// Returns returns the recoveries recorded after the given log index, and the highest index that was
+	// examined. See status.Status.Recoveries.
 	Returns func(after uint64) ([]status.Recovery, uint64)
-	// Event tells of an alert that the log does not have. It may be nil.
+	// Event records an event for an alert that is not in the Raft log. It may be nil.
 	Event func(control.Event)
-	// Clock only runs forwards.
+	// Clock returns the time on a monotonic clock.
 	Clock  func() time.Duration
 	Sender send.Sender
 }
 
-// Notifier tells operators what is wrong.
+// Notifier sends alerts to the configured targets.
 type Notifier struct {
 	Options
 	wake chan struct{}
 
-	// Of the loop alone.
+	// The following fields are owned by the goroutine that calls Run.
 	composer    compose.Composer
-	term        uint64 // in which this node leads; 0: it does not
+	term        uint64 // the term in which this node is the leader, or 0
 	leaderSince time.Duration
-	lastIndex   uint64 // the state's index at the last look at events
-	pollsLeft   int    // that are left until the next entry: an event comes a moment after its entry
+	lastIndex   uint64 // the state's index when the events were last polled
+	pollsLeft   int    // remaining polls of the events until the next log entry; an event appears shortly after its entry
 
 	mu             sync.Mutex
-	proposedInTerm map[uint64]uint64 // the terms in which this process made messages
+	proposedInTerm map[uint64]uint64 // the term in which this process proposed each message, by message ID
 	deliveries     map[deliveryKey]*deliveryState
-	busy           map[string]bool // targets that something is sent to now
-	// retryAfter is how long targets have asked to be left alone, remindAt when they are told again what is open.
+	busy           map[string]bool // the targets with a send in progress
+	// retryAfter holds the time until which each target has asked not to be contacted, and remindAt the time of
+	// its next reminder of the open incidents.
 	retryAfter, remindAt map[string]time.Duration
 
 	leaderless     leaderlessAlert
-	leaderlessSent []state.AlertMessage // what it has sent without a leader
+	leaderlessSent []state.AlertMessage // the messages that this node has sent without a leader
 }
 
-// deliveryKey is one message for one target.
+// deliveryKey identifies the delivery of one message to one target.
 type deliveryKey struct {
 	message uint64
 	target  string
 }
 
-// deliveryState is what this leader knows of one delivery.
+// deliveryState is the leader's in-memory state of a pending delivery.
 type deliveryState struct {
 	startedAt, nextAttempt time.Duration
 	attempts               int
-	maybeArrived           bool // it may have arrived
-	outcome                *state.Alerted
-	lastError              string // the last failure
-	refused                bool   // that failure was about this message, not about the target
+	maybeArrived           bool // an earlier attempt, perhaps by another leader, may have succeeded
+	// the final result, which remains to be recorded in the log; nil until known
+	outcome   *state.Alerted
+	lastError string // the error of the latest failed attempt
+	refused   bool   // that error concerned this message rather than the target
 }
 
-// callAlerted tells the leader the result of a delivery that the caller made while it led.
+// callAlerted is the RPC method with which a former leader passes the outcome of its delivery to the current
+// leader.
 const callAlerted = "alerted"
 
-// New makes it, and answers the calls of other nodes that belong to it.
+// New returns a Notifier and registers its RPC handlers with calls.
 func New(opts Options, calls cluster.CallMux) *Notifier {
 	r := &Notifier{Options: opts, wake: make(chan struct{}, 1)}
 	r.reset()
@@ -122,17 +128,19 @@ func New(opts Options, calls cluster.CallMux) *Notifier {
 	return r
 }
 
+// reset discards the state that belongs to one term of leadership.
 func (r *Notifier) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.proposedInTerm, r.deliveries = map[uint64]uint64{}, map[deliveryKey]*deliveryState{}
-	if r.busy == nil { // what is under way ends by itself
+	if r.busy == nil { // Keep the per-target state across terms, because sends may still be in progress.
 		r.busy, r.retryAfter, r.remindAt = map[string]bool{}, map[string]time.Duration{}, map[string]time.Duration{}
 	}
 	r.composer, r.term, r.lastIndex, r.pollsLeft = compose.Composer{}, 0, 0, 0
 }
 
-// Run tells what there is to tell while this node leads.
+// Run composes and delivers alerts while this node is the leader, and reports the absence of a leader on any
+// node. It returns when ctx is done.
 func (r *Notifier) Run(ctx context.Context) error {
 	return cluster.RunLoop(ctx, r.wake, func(bool) time.Duration {
 		s := r.State()
@@ -152,7 +160,8 @@ func (r *Notifier) Run(ctx context.Context) error {
 	})
 }
 
-// pollAsLeader does what a leader has to do at one look, and reports whether this node leads.
+// pollAsLeader takes a snapshot of the cluster, proposes an alert if one is due, and starts the pending
+// deliveries. It returns false if this node is not the leader or its view is unavailable.
 func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 	recoveries, upTo := r.pollRecoveries()
 	v, err := r.Look(ctx)
@@ -178,8 +187,8 @@ func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 	return true
 }
 
-// pollRecoveries are the groups that have failed and run again since the newest message. It stops looking when the log does
-// not change.
+// pollRecoveries returns the recoveries that no message has covered yet, and the highest log index that it
+// examined. It stops reading the events once the log has not changed for 30 polls.
 func (r *Notifier) pollRecoveries() ([]status.Recovery, uint64) {
 	s := r.State()
 	if s.Index != r.lastIndex {
@@ -192,7 +201,7 @@ func (r *Notifier) pollRecoveries() ([]status.Recovery, uint64) {
 	return r.Returns(s.Alerts.Told)
 }
 
-// proposeAlert puts a message into the log.
+// proposeAlert appends an alert to the Raft log. If that fails, the next poll composes the alert again.
 func (r *Notifier) proposeAlert(ctx context.Context, cmd state.Alert) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -207,7 +216,8 @@ func (r *Notifier) proposeAlert(ctx context.Context, cmd state.Alert) {
 	r.proposedInTerm[index] = r.term
 }
 
-// unredactedTargetID is the id of the target that status shows so. By it the log keeps a target from being told of itself.
+// unredactedTargetID returns the ID of the target that the status shows as redacted. The state needs the real
+// ID to avoid notifying a target of its own failure.
 func unredactedTargetID(c *state.Config, redacted string) string {
 	for _, t := range c.Alerts {
 		if state.RedactTargets(t.ID) == redacted {
@@ -217,7 +227,8 @@ func unredactedTargetID(c *state.Config, redacted string) string {
 	return redacted
 }
 
-// newSnapshot makes alert items of a status, in the words of the status.
+// newSnapshot converts a status, and the fences and recoveries up to log index upTo, to the input of the
+// composer. The alert items use the wording of the status.
 func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, upTo uint64) compose.Snapshot {
 	snap := compose.Snapshot{Upto: upTo, For: map[string]time.Duration{}}
 	down := map[string]bool{}
@@ -239,7 +250,7 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 			Groups:   groupIDs(t.Groups...),
 		}
 		snap.For[i.Text] = age
-		if t.Ordered { // whoever ordered it knows
+		if t.Ordered { // The operator who ordered the operation already knows about it.
 			i.Severity = reason.Warning
 		}
 		snap.Wrong = append(snap.Wrong, i)
@@ -265,7 +276,8 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 		if isInGracePeriod(&st, c) && !compose.IsOpen(&v.State, i) {
 			continue
 		}
-		if !down[c.Subject] || i.Code == reason.SecondCopy { // that is no effect of the outage, and endangers its data
+		// A stray instance is not a consequence of the outage, and it endangers the group's data.
+		if !down[c.Subject] || i.Code == reason.SecondCopy {
 			snap.Wrong = append(snap.Wrong, i)
 		}
 	}
@@ -299,11 +311,13 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 	return snap
 }
 
-// catchUpGracePeriod is how long a copy may be behind before somebody is told, and initialSyncGracePeriod how long a first one may take.
+// catchUpGracePeriod is how long a replica may be out of sync before an alert is sent, and
+// initialSyncGracePeriod is how long its initial synchronization may take.
 const catchUpGracePeriod, initialSyncGracePeriod = 30 * time.Second, 12 * time.Hour
 
-// isInGracePeriod reports whether a condition is one that work leaves behind for a while: a move, a reboot, a new copy. A copy
-// that is behind for the loss of its node is told with that.
+// isInGracePeriod reports whether c is a replica condition that routine work causes for a while, such as a
+// switchover, a reboot or a new replica. There is no grace period for an out-of-sync replica while a node is
+// lost, so that both are reported together.
 func isInGracePeriod(st *control.Status, c control.Condition) bool {
 	switch age := st.AsOf.Sub(c.Since); reason.Code(c.Code) {
 	case reason.CopyFirst:
@@ -318,7 +332,7 @@ func isInGracePeriod(st *control.Status, c control.Condition) bool {
 	return false
 }
 
-// fenceItem tells of a completed fence.
+// fenceItem returns the alert item for a completed fence.
 func fenceItem(f *state.Fence) state.AlertItem {
 	node := string(f.Target.Node)
 	return state.AlertItem{

@@ -26,11 +26,11 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// fakeCluster is a cluster whose leadership may go from this node to n2, and back.
+// fakeCluster is a cluster whose leadership a test can move from this node to n2 and back.
 type fakeCluster struct {
 	*clustertest.Cluster
-	deposed    atomic.Bool // to n2
-	leaderless atomic.Bool // nobody leads
+	deposed    atomic.Bool // n2 is the leader
+	leaderless atomic.Bool // there is no leader
 }
 
 func (s *fakeCluster) Leads() bool { return !s.deposed.Load() && !s.leaderless.Load() }
@@ -52,18 +52,18 @@ func (s *fakeCluster) Propose(ctx context.Context, cmd state.Command) (uint64, e
 	return s.Cluster.Propose(ctx, cmd)
 }
 
-// harness is a notifier whose alerts go to programs, which the test plays.
+// harness runs a Notifier whose targets are alert programs that the test simulates.
 type harness struct {
 	*Notifier
 	c *fakeCluster
 
 	mu            sync.Mutex
 	conditions    []control.Condition
-	runs          []string // "ann first: DISK_FULL", "ann again: ..."
+	runs          []string // the program runs, such as "ann first: DISK_FULL" or "ann again: ..."
 	programResult func(ctx context.Context, who string) error
 }
 
-// newHarness makes a cluster of one node with two targets, and its notifier.
+// newHarness returns a harness for a single-node cluster with the two targets ann and bob.
 func newHarness(t *testing.T) *harness {
 	t.Helper()
 	c := &fakeCluster{Cluster: &clustertest.Cluster{Name: "n1", Led: "n1"}}
@@ -86,7 +86,7 @@ func newHarness(t *testing.T) *harness {
 	return d
 }
 
-// newNotifier is that of a daemon that has just started.
+// newNotifier returns the Notifier of a daemon that has just started.
 func (d *harness) newNotifier() *Notifier {
 	began := time.Now()
 	return New(Options{
@@ -107,7 +107,7 @@ func (d *harness) newNotifier() *Notifier {
 	}, cluster.CallMux{})
 }
 
-// runProgram plays the programs.
+// runProgram simulates a run of an alert program and records it.
 func (d *harness) runProgram(ctx context.Context, j process.Job) (process.Outcome, error) {
 	get := func(name string) string {
 		for _, v := range j.Env {
@@ -125,6 +125,7 @@ func (d *harness) runProgram(ctx context.Context, j process.Job) (process.Outcom
 	return process.Outcome{}, answer(ctx, who)
 }
 
+// takeRuns returns the sorted program runs since the last call.
 func (d *harness) takeRuns() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -143,7 +144,7 @@ func (d *harness) setConditions(codes ...reason.Code) {
 	}
 }
 
-// deliveryStates are those of the deliveries of the newest message.
+// deliveryStates returns the delivery states of the newest message.
 func (d *harness) deliveryStates() string {
 	m := d.c.State().Alerts.Messages
 	var out []string
@@ -165,8 +166,8 @@ func startLoop(t *testing.T, f func(context.Context) error) (stop func()) {
 	}
 }
 
-// TestProblemAndResolutionAreSentOnce: a cluster in which nothing happens writes nothing; what is wrong is told each target once, and so is the
-// end.
+// TestProblemAndResolutionAreSentOnce checks that an idle cluster writes nothing to the log, and that each
+// target receives a problem once and its resolution once.
 func TestProblemAndResolutionAreSentOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newHarness(t)
@@ -189,7 +190,8 @@ func TestProblemAndResolutionAreSentOnce(t *testing.T) {
 	})
 }
 
-// TestHangingProgram: a program that hangs for ever is ended and tried again, holds up nobody else, and is given up aloud.
+// TestHangingProgram checks that a program that never exits is killed and retried, does not delay other
+// targets, and is reported in the status when its delivery is abandoned.
 func TestHangingProgram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newHarness(t)
@@ -221,14 +223,14 @@ func TestHangingProgram(t *testing.T) {
 	})
 }
 
-// TestLeaderDies: what was in the log and not noted as sent, the next leader sends, with the words that it may come
-// again; what was noted, he does not.
+// TestLeaderDies checks that the next leader sends the messages that were logged but not recorded as sent,
+// marks them as possible duplicates, and does not resend the others.
 func TestLeaderDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newHarness(t)
 		d.programResult = func(_ context.Context, who string) error {
 			if who == "bob" {
-				d.c.deposed.Store(true) // the leadership is gone at this moment
+				d.c.deposed.Store(true) // Leadership is lost during the send.
 			}
 			return nil
 		}
@@ -253,7 +255,8 @@ func TestLeaderDies(t *testing.T) {
 	})
 }
 
-// TestHandoverDuringDelivery: a leader that hands over while it sends has the next one note it.
+// TestHandoverDuringDelivery checks that a node that loses leadership during a send passes the outcome to the
+// next leader.
 func TestHandoverDuringDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newHarness(t)
@@ -276,8 +279,9 @@ func TestHandoverDuringDelivery(t *testing.T) {
 	})
 }
 
-// TestLeaderlessAlert: while nobody leads a node says so by itself, until it was heard, and once that it is over. What lasts
-// for less than a minute is an election.
+// TestLeaderlessAlert checks that a node reports the absence of a leader on its own, retries until each target
+// has the alert, and sends the resolution once. An absence of less than a minute counts as an election and is
+// not reported.
 func TestLeaderlessAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newHarness(t)
@@ -325,7 +329,8 @@ func TestLeaderlessAlert(t *testing.T) {
 	})
 }
 
-// TestIsFirstByName: of the nodes that hear each other one says that nobody leads.
+// TestIsFirstByName checks that only one of the nodes that can reach each other reports the absence of a
+// leader.
 func TestIsFirstByName(t *testing.T) {
 	v := core.View{
 		Inc:   ids.Incarnation{Node: "n2"},
@@ -340,7 +345,8 @@ func TestIsFirstByName(t *testing.T) {
 	}
 }
 
-// TestNewSnapshot: a service that is down is told once, in the words of status, and a fence with its proof.
+// TestNewSnapshot checks that a group that is down yields one item in the wording of the status, and that a
+// fence is reported with its evidence.
 func TestNewSnapshot(t *testing.T) {
 	why := reason.New(reason.LostSilent, "node", "n1", "age", "1s")
 	s := state.State{
@@ -370,7 +376,8 @@ func TestNewSnapshot(t *testing.T) {
 	}
 }
 
-// TestHeartbeatStatuses: a silent owner is not called dead before nothing of it may run.
+// TestHeartbeatStatuses checks that an unreachable node is not reported as dead while its groups may still be
+// running.
 func TestHeartbeatStatuses(t *testing.T) {
 	inc := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}
 	s := state.State{Groups: []state.Group{{Name: "web", Owner: inc, Epoch: 3}}}

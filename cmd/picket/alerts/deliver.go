@@ -18,14 +18,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// startDeliveries starts what has to be sent now, one message at a time for each target. It does not wait for them.
-// others are the nodes that may send what this one cannot.
+// startDeliveries starts the delivery attempts that are due, at most one at a time per target, and does not
+// wait for them. others lists the nodes that may relay a message that this node cannot send.
 func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 	s, now := r.State(), r.Clock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	pending := map[deliveryKey]bool{}
-	queueHead := map[string]*deliveryState{} // by target: the message that the others wait for
+	queueHead := map[string]*deliveryState{} // by target: the delivery for which later messages must wait
 	for i := range s.Alerts.Messages {
 		m := &s.Alerts.Messages[i]
 		for _, d := range m.Deliveries {
@@ -37,11 +37,13 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 			w := r.deliveries[k]
 			if w == nil {
 				w = &deliveryState{startedAt: now, nextAttempt: now}
-				if mine := r.proposedInTerm[m.ID] == r.term; !mine { // another leader may be at it, or have done it
+				// Another leader may be sending the message, or may have sent it.
+				if mine := r.proposedInTerm[m.ID] == r.term; !mine {
 					w.maybeArrived, w.nextAttempt = true, max(now, r.leaderSince+handoverDelay)
 				}
 				r.deliveries[k] = w
-				if first := queueHead[d.Target]; first != nil { // news does not sit out the pause of an older message
+				// Retry the older message now, so that its backoff does not delay the new one.
+				if first := queueHead[d.Target]; first != nil {
 					first.nextAttempt = min(first.nextAttempt, w.nextAttempt)
 				}
 			}
@@ -71,14 +73,17 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 	r.startReminders(ctx, &s, now)
 }
 
-// needsOrderedDelivery reports whether a target gets its messages in their order, as far as it takes them: an end that comes after
-// the next beginning would close that one. Incidents have keys of their own each time.
+// needsOrderedDelivery reports whether a target must receive its messages in order, except for those that it
+// refuses. Otherwise, a resolution that arrives after the next occurrence of the problem would close that
+// occurrence. Targets that keep incidents are exempt, because each incident has its own key.
 func needsOrderedDelivery(t *state.AlertTarget) bool { return t.Webhook != nil && !t.KeepsIncidents() }
 
-// reminderInterval is how often Alertmanager is told what is open: it forgets all when it is restarted.
+// reminderInterval is how often the open incidents are sent to Alertmanager again, which forgets all alerts
+// when it restarts.
 const reminderInterval = time.Minute
 
-// startReminders tells that again to each one that no message waits for. It writes nothing to the log. r.mu is held.
+// startReminders resends the open incidents to each Alertmanager target that is due and has no pending
+// delivery. It writes nothing to the Raft log. The caller must hold r.mu.
 func (r *Notifier) startReminders(ctx context.Context, s *state.State, now time.Duration) {
 	for i := range s.Config.Alerts {
 		t := &s.Config.Alerts[i]
@@ -101,7 +106,7 @@ func (r *Notifier) startReminders(ctx context.Context, s *state.State, now time.
 	}
 }
 
-// sendOnce sends a letter once, and notes for how long the target wants nothing more.
+// sendOnce makes one attempt to send a notification, and records any delay that the target requests.
 func (r *Notifier) sendOnce(ctx context.Context, t *state.AlertTarget, l compose.Notification) error {
 	err := r.Sender.Send(ctx, t, l)
 	if f := asFailure(err); f.Wait > 0 {
@@ -113,14 +118,16 @@ func (r *Notifier) sendOnce(ctx context.Context, t *state.AlertTarget, l compose
 	return err
 }
 
-// asFailure is what a sender says of an error. Where it says nothing, the alert may have arrived.
+// asFailure returns the *send.Failure in err. For any other error it assumes that the alert may have arrived.
 func asFailure(err error) *send.Failure {
 	f := &send.Failure{Maybe: true}
 	errors.As(err, &f)
 	return f
 }
 
-// attemptDelivery sends a message once and writes the result into the log. Nobody else changes w while the target is busy.
+// attemptDelivery makes one delivery attempt and, if the outcome is final, records it in the Raft log. If the
+// outcome is already known, it only retries the recording. No other goroutine records an attempt in w while the
+// target is busy.
 func (r *Notifier) attemptDelivery(ctx context.Context, k deliveryKey, t state.AlertTarget, l compose.Notification, w *deliveryState, others []ids.Node) {
 	r.mu.Lock()
 	outcome := w.outcome
@@ -159,7 +166,7 @@ func (r *Notifier) attemptDelivery(ctx context.Context, k deliveryKey, t state.A
 	cluster.Wake(r.wake)
 }
 
-// retryDelay is how long a delivery waits after so many tries.
+// retryDelay returns the delay that follows the given number of attempts.
 func retryDelay(attempts int) time.Duration {
 	d := minRetryDelay
 	for range attempts - 1 {
@@ -168,8 +175,9 @@ func retryDelay(attempts int) time.Duration {
 	return d
 }
 
-// recordOutcome writes the result of a delivery into the log, through the new leader where this node leads no more: otherwise
-// that one would send the message again. A refusal means that the log has it already.
+// recordOutcome writes the outcome of a delivery to the Raft log. If this node is no longer the leader, it
+// forwards the outcome to the new leader, which would otherwise send the message again. A refusal means that
+// the log already has the outcome.
 func (r *Notifier) recordOutcome(ctx context.Context, cmd state.Alerted) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -198,17 +206,19 @@ func isRefused(err error) bool {
 	return errors.As(err, &e) && e.Class == control.ClassRefused
 }
 
-// reportFailureAfter is how long a target may take for one try that fails, and that of one other node, before status tells.
+// reportFailureAfter is how long a delivery may be failing in its first attempt before the status reports the
+// target. It allows for one failed send from this node and one from a relaying node.
 const reportFailureAfter = 45 * time.Second
 
-// Conditions lists the targets that cannot be reached. Only the leader knows.
+// Conditions returns a condition for each target to which alerts cannot be delivered. It returns nil unless
+// this node is the leader.
 func (r *Notifier) Conditions() []plan.Condition {
 	s := r.State()
 	if !r.Leads() || len(s.Config.Alerts) == 0 {
 		return nil
 	}
 	failing := map[string]string{}
-	for _, m := range s.Alerts.Messages { // the newest outcome counts
+	for _, m := range s.Alerts.Messages { // The newest outcome takes precedence.
 		for _, d := range m.Deliveries {
 			if delete(failing, d.Target); d.State == state.DeliveryGivenUp && s.Config.Alert(d.Target) != nil {
 				failing[d.Target] = d.Why

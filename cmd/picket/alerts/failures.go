@@ -11,20 +11,22 @@ import (
 )
 
 const (
-	// callFailures asks the leader why messages wait. The log has only what became of them in the end.
+	// callFailures is the RPC method that asks the leader why deliveries are pending. The Raft log records only
+	// their final outcomes.
 	callFailures = "alerts-failures"
-	// failuresTimeout bounds that: the list is of use without it.
+	// failuresTimeout bounds that call. It is short because the list of alerts is useful without the reasons.
 	failuresTimeout = 2 * time.Second
 )
 
-// deliveryFailure is why a message has not reached a target yet.
+// deliveryFailure is the latest error of a pending delivery.
 type deliveryFailure struct {
 	Message uint64 `json:"message"`
 	Target  string `json:"target"`
 	Why     string `json:"why"`
 }
 
-// pendingFailures are those that this node has met since it leads.
+// pendingFailures returns the errors of the pending deliveries that this node has attempted since it became the
+// leader.
 func (r *Notifier) pendingFailures() (list []deliveryFailure) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -36,14 +38,16 @@ func (r *Notifier) pendingFailures() (list []deliveryFailure) {
 	return list
 }
 
-// failureLookup returns what says why a message was given up, or waits. One that waits behind another has the reason of that.
+// failureLookup returns a function that gives the reason why a delivery was abandoned or is still pending. A
+// delivery that is queued behind another has the reason of that one. On a follower, failureLookup queries the
+// leader.
 func (r *Notifier) failureLookup(ctx context.Context, s *state.State) func(message uint64, d state.AlertDelivery) string {
 	list := r.pendingFailures()
 	hasPending := slices.ContainsFunc(s.Alerts.Messages, func(m state.AlertMessage) bool { return m.Pending() })
 	if leader := r.Leader(); hasPending && leader != "" && leader != r.Self() {
 		ctx, cancel := context.WithTimeout(ctx, failuresTimeout)
 		defer cancel()
-		b, _ := r.CallIdempotent(ctx, leader, callFailures, nil) // an older picket does not know the question
+		b, _ := r.CallIdempotent(ctx, leader, callFailures, nil) // Errors are ignored; older versions lack this RPC.
 		list = decodeFailures(b)
 	}
 	return func(message uint64, d state.AlertDelivery) string {
@@ -57,7 +61,7 @@ func (r *Notifier) failureLookup(ctx context.Context, s *state.State) func(messa
 	}
 }
 
-// decodeFailures reads the leader's answer; nothing where it cannot be read.
+// decodeFailures decodes and sanitizes the leader's response. It returns nil if the response is malformed.
 func decodeFailures(b []byte) (list []deliveryFailure) {
 	if json.Unmarshal(b, &list) != nil {
 		return nil

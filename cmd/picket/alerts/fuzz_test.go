@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FuzzCalls is what another node says in a call: what became of an alert, and of a test. It makes no state that is not
-// sound, and no line of its own for an operator.
+// FuzzCalls checks that arbitrary RPC payloads about deliveries and tests cannot produce an invalid state, or
+// inject lines or escape sequences into the operator's output.
 func FuzzCalls(f *testing.F) {
 	f.Add([]byte(`{"message":5,"target":"ann","why":"refused"}`))
 	f.Add([]byte(`{"by":"n2","targets":["a\nb","c"],"whys":["x\u001b[2J\ny"]}`))

@@ -17,29 +17,31 @@ import (
 )
 
 const (
-	// noLeaderAlertDelay is how long the cluster is without a leader before a node sends an alert by itself, and leaderRestoredDelay
-	// how long there is one again before the end of that is told.
+	// noLeaderAlertDelay is how long the cluster must be without a leader before a node sends an alert on its
+	// own. leaderRestoredDelay is how long a leader must be back before the node resolves that alert.
 	noLeaderAlertDelay  = time.Minute
 	leaderRestoredDelay = 30 * time.Second
 )
 
-// leaderlessAlert is an alert that a node sends without the log, which takes no entries while there is no leader.
+// leaderlessAlert is the state of the alert that a node sends when there is no leader. The alert bypasses the
+// Raft log, which accepts no entries at that time.
 type leaderlessAlert struct {
-	lostSince, restoredSince time.Duration // since when nobody leads, or somebody does again; 0: it is not so
-	raisedAt                 time.Time     // when it was told first; zero: it was not
+	lostSince, restoredSince time.Duration // when the leader was lost or restored; 0 in the opposite state
+	raisedAt                 time.Time     // when the alert was raised; zero if it has not been
 	items                    []state.AlertItem
-	delivered                map[string]bool // the targets that have it
-	needsResolution          map[string]bool // those that may have it, and not its end
-	// resolving says that the end is being told, and ended that nothing is left to tell. A process that has just started
-	// does not know what the one before it told.
+	delivered                map[string]bool // the targets that have received the alert
+	needsResolution          map[string]bool // the targets that may have received the alert, but not its resolution
+	// resolving is set once the node starts sending the resolution, and resolved when nothing is left to send.
+	// Both are false in a new process, which does not know what its predecessor sent.
 	resolving, resolved bool
 	nextAttempt         time.Duration
 	attempts            int
-	busy                bool
+	// a broadcast is in progress
+	busy bool
 }
 
-// updateLeaderlessAlert sends an alert when there is no leader, and another when there is one again. Of the nodes that hear each
-// other only the first by name sends.
+// updateLeaderlessAlert sends an alert when there is no leader, and its resolution when there is a leader
+// again. Among nodes that can reach each other, only the first by name sends the alert.
 func (r *Notifier) updateLeaderlessAlert(ctx context.Context, s *state.State) {
 	now := r.Clock()
 	r.mu.Lock()
@@ -89,8 +91,10 @@ func (r *Notifier) updateLeaderlessAlert(ctx context.Context, s *state.State) {
 	})
 }
 
-// resolveLeaderlessAlert tells the end until all have it. Where incidents are kept every node tells it that was without a leader
-// or has just started: the one that opened it may be gone, and closing what is not open does nothing.
+// resolveLeaderlessAlert sends the resolution until every target that needs it has received it, or giveUpAfter
+// has passed. Every node that was without a leader or has just started sends it to the targets that keep
+// incidents: the node that opened the incident may be gone, and closing an incident that is not open is
+// harmless. The caller must hold r.mu.
 func (r *Notifier) resolveLeaderlessAlert(ctx context.Context, s *state.State, now time.Duration) {
 	o := &r.leaderless
 	if !o.resolving {
@@ -109,7 +113,7 @@ func (r *Notifier) resolveLeaderlessAlert(ctx context.Context, s *state.State, n
 		func(target string, err error) { o.needsResolution[target] = err != nil })
 }
 
-// isFirstByName reports whether no node that this one hears comes before it by name.
+// isFirstByName reports whether this node sorts before all the peers whose heartbeats it receives.
 func isFirstByName(v core.View) bool {
 	return !slices.ContainsFunc(v.State.Nodes, func(x state.Node) bool {
 		return x.Name < v.Inc.Node &&
@@ -117,8 +121,8 @@ func isFirstByName(v core.View) bool {
 	})
 }
 
-// leaderlessItems are the first condition of a status without a leader; nothing where this node was removed from the
-// cluster.
+// leaderlessItems returns the alert item for a status without a leader, based on its first condition. It
+// returns nil if there is no condition, or if this node was removed from the cluster.
 func leaderlessItems(st control.Status) []state.AlertItem {
 	if len(st.Conditions) == 0 ||
 		slices.Contains([]string{string(reason.NodeRemoved), string(reason.NodeReplaced)}, st.Conditions[0].Code) {
@@ -136,17 +140,18 @@ func leaderlessItems(st control.Status) []state.AlertItem {
 		i.Groups = append(i.Groups, groupIDs(t.Groups...)...)
 	}
 	if len(st.Troubles) > 0 {
-		i.Text = headline.ForTrouble(&st, st.Troubles[0]).Sentence() // the worst
+		i.Text = headline.ForTrouble(&st, st.Troubles[0]).Sentence() // The first trouble is the most severe.
 	}
 	return []state.AlertItem{i}
 }
 
-// leaderlessNotification is the message that there is no leader, or one again.
+// leaderlessNotification returns the notification that there is no leader or, if resolved is set, that there is
+// one again.
 func (r *Notifier) leaderlessNotification(s *state.State, resolved bool) compose.Notification {
 	o := &r.leaderless
 	m := state.AlertMessage{ID: s.Index, At: o.raisedAt.UnixMilli(), Thread: s.Index, Items: slices.Clone(o.items)}
 	if resolved {
-		if m.At = time.Now().UnixMilli(); len(m.Items) == 0 { // another process may have told it
+		if m.At = time.Now().UnixMilli(); len(m.Items) == 0 { // Another process may have sent the alert.
 			m.Items = []state.AlertItem{{Code: reason.NoQuorum, Severity: reason.Critical, Text: "the cluster had no leader"}}
 		}
 		for i := range m.Items {
@@ -162,8 +167,8 @@ func (r *Notifier) leaderlessNotification(s *state.State, resolved bool) compose
 	return l
 }
 
-// broadcast sends a letter to some targets, all at once, and does not wait for them. It is called with r.mu held, and
-// so are to and done.
+// broadcast sends a notification concurrently to the targets for which shouldSend is true, and does not wait
+// for the results. The caller must hold r.mu, which is also held during the calls to shouldSend and done.
 func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Notification, shouldSend func(*state.AlertTarget) bool,
 	done func(target string, err error)) {
 	o := &r.leaderless
@@ -196,10 +201,11 @@ func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Noti
 	}()
 }
 
-// maxLeaderlessSent is how many messages without a leader a daemon remembers.
+// maxLeaderlessSent is how many messages sent without a leader the daemon remembers.
 const maxLeaderlessSent = 8
 
-// recordLeaderlessDelivery remembers that a message which is not in the log has reached a target. r.mu is held.
+// recordLeaderlessDelivery remembers that a message that is not in the Raft log has reached a target. The
+// caller must hold r.mu.
 func (r *Notifier) recordLeaderlessDelivery(target string, l compose.Notification) {
 	at := slices.IndexFunc(r.leaderlessSent, func(m state.AlertMessage) bool { return m.At == l.At.UnixMilli() })
 	if at < 0 {

@@ -11,13 +11,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Alerts lists who is told, and what was told last, from this node's own log.
+// Alerts returns the configured targets and the recent messages, from this node's Raft log and from those that
+// it sent without a leader.
 func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 	s := r.State()
 	why := r.failureLookup(ctx, &s)
 	r.mu.Lock()
 	s.Alerts.Messages = slices.Clone(s.Alerts.Messages)
-	for _, m := range r.leaderlessSent { // its number is the newest entry of its time
+	for _, m := range r.leaderlessSent { // The ID of such a message is the last log index at the time it was sent.
 		at := slices.IndexFunc(s.Alerts.Messages, func(o state.AlertMessage) bool { return o.ID > m.ID || o.At > m.At })
 		if at < 0 {
 			at = len(s.Alerts.Messages)

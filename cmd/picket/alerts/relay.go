@@ -15,27 +15,29 @@ import (
 )
 
 const (
-	// callRelay has another node send a message: what is to be told may be that the leader has lost its network.
+	// callRelay is the RPC method that asks another node to send a message. The problem to be reported may be
+	// that the leader has lost its own network connection.
 	callRelay = "relay-alert"
-	// relayTimeout is longer than one try.
+	// relayTimeout bounds that call. It is longer than one send attempt.
 	relayTimeout = 30 * time.Second
 )
 
-// relayRequest names a message of the log, with what only the leader knows of it.
+// relayRequest identifies a message in the Raft log and adds the details that only the leader knows.
 type relayRequest struct {
 	Message uint64        `json:"message"`
 	Target  string        `json:"target"`
 	Again   bool          `json:"again,omitempty"`
 	Late    time.Duration `json:"late,omitempty"`
-	// Over are the items that are over by now, by their places in the letter.
+	// Over lists the indexes of the notification's items that have been resolved by now.
 	Over []int `json:"over,omitempty"`
 }
 
-// What a node answers.
+// Responses to callRelay: the message was sent, was certainly not sent, or may have been sent.
 const relaySent, relayUnsent, relayUnknown = "sent", "unsent", "unknown"
 
-// sendOrRelay sends a letter from this node, and where it certainly has not arrived, from the others in turn. by is the
-// node that has sent it; the error is this node's own.
+// sendOrRelay sends a notification from this node. If a mail or webhook has certainly not arrived, and the
+// target has neither refused it nor requested a delay, sendOrRelay asks the other nodes in turn to send it. by
+// is the node that succeeded, and err describes this node's own failure.
 func (r *Notifier) sendOrRelay(ctx context.Context, t *state.AlertTarget, l compose.Notification, w *deliveryState,
 	others []ids.Node) (by ids.Node, err error) {
 	if err = r.sendOnce(ctx, t, l); err == nil {
@@ -46,7 +48,7 @@ func (r *Notifier) sendOrRelay(ctx context.Context, t *state.AlertTarget, l comp
 		return "", err
 	}
 	r.mu.Lock()
-	w.lastError = err.Error() // status need not wait for the others
+	w.lastError = err.Error() // Let the status show the error without waiting for the other nodes.
 	r.mu.Unlock()
 	q := relayRequest{Message: l.Number, Target: t.ID, Again: l.Again, Late: l.Late}
 	for n, i := range l.Items {
@@ -73,7 +75,7 @@ func (r *Notifier) requestRelay(ctx context.Context, to ids.Node, body []byte) s
 	defer cancel()
 	b, err := r.Call(ctx, to, callRelay, body)
 	switch {
-	case cluster.IsRemoteError(err): // it is older, and does not know the call
+	case cluster.IsRemoteError(err): // The node runs an older version that lacks this RPC.
 		return relayUnsent
 	case err != nil:
 		return relayUnknown
@@ -81,7 +83,8 @@ func (r *Notifier) requestRelay(ctx context.Context, to ids.Node, body []byte) s
 	return string(b)
 }
 
-// handleRelay sends a message of this node's own log for the leader.
+// handleRelay sends a message from this node's own Raft log on behalf of the leader, and returns the response
+// to callRelay.
 func (r *Notifier) handleRelay(ctx context.Context, body []byte) string {
 	var q relayRequest
 	if json.Unmarshal(body, &q) != nil {

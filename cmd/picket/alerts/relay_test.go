@@ -15,14 +15,14 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// unreachableTransport is the network of a leader whose cable is out.
+// unreachableTransport simulates the network of a leader whose cable is unplugged.
 type unreachableTransport struct{}
 
 func (unreachableTransport) RoundTrip(*http.Request) (*http.Response, error) {
 	return nil, &net.OpError{Op: "dial", Err: errors.New("no route to host")}
 }
 
-// A leader that does not reach the receivers has another node send, once.
+// TestRelay checks that a leader that cannot reach the receivers has another node send the alert, exactly once.
 func TestRelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)

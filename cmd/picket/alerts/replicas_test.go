@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// A first copy and a moment's lag tell nobody. What lasts is told once, also by a new leader, and so is its end.
+// TestReplicaAlerts checks that an initial synchronization and a brief lag cause no alert. A lasting problem is
+// reported once, even across a leader change, and so is its resolution.
 func TestReplicaAlerts(t *testing.T) {
 	scene := statustest.NewReplicatedScene(t)
 	c := scene.State.Config

@@ -25,8 +25,9 @@ type roundTripFunc func(*http.Request) (*http.Response, error)
 
 func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// TestSecretURLIsRedacted: a webhook whose id in the log is its whole secret address fails for hours. Neither people nor the
-// other receiver get to see the address, and it is not told of itself.
+// TestSecretURLIsRedacted checks a webhook whose ID in the log is its complete secret URL, and which fails for
+// hours. Neither operators nor the other receiver may see the URL, and the webhook must not be notified of its
+// own failure.
 func TestSecretURLIsRedacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const secret, other = "https://hooks.slack.com/services/T0/B0/canary", "https://example.org/hook"

@@ -20,8 +20,9 @@ import (
 	"github.com/picket-ha/picket/resources/script"
 )
 
-// Heartbeat ran rc.d/status on every node when the status of another one changed: notify_world() in hb_resource.c, by
-// way of the script harc. Its states of a node, from heartbeat.h:
+// Node states that are passed to a status script, as defined in Heartbeat's heartbeat.h. Heartbeat ran
+// rc.d/status on every node when the state of another node changed; see notify_world() in its hb_resource.c,
+// and its harc script.
 const (
 	statusActive = "active"
 	statusDead   = "dead"
@@ -33,7 +34,8 @@ const (
 	scriptInterval = time.Second
 )
 
-// RunStatusScripts runs Heartbeat's status scripts on this node, whoever leads.
+// RunStatusScripts runs the configured Heartbeat status scripts whenever the state of another node changes,
+// until ctx is done. It runs on every node, regardless of which is the leader.
 func (r *Notifier) RunStatusScripts(ctx context.Context) error {
 	var previous map[ids.Node]string
 	jobs := make(chan func(), 64)
@@ -80,8 +82,9 @@ func (r *Notifier) RunStatusScripts(ctx context.Context) error {
 	})
 }
 
-// heartbeatStatuses are the states of the other nodes, as Heartbeat had them. A silent node is dead only when it owns nothing
-// any more: scripts may take over what picket does not know of.
+// heartbeatStatuses returns the states of the other nodes in Heartbeat's terms. An unreachable node counts as
+// dead only once it owns no groups, because the scripts may take over resources that picket does not know
+// about.
 func heartbeatStatuses(s *state.State, peers []heartbeat.PeerView) map[ids.Node]string {
 	out := map[ids.Node]string{}
 	for _, p := range peers {
@@ -98,10 +101,11 @@ func heartbeatStatuses(s *state.State, peers []heartbeat.PeerView) map[ids.Node]
 	return out
 }
 
-// resourceStartPattern recognises Heartbeat's own status script, which starts the resources of haresources.
+// resourceStartPattern matches Heartbeat's stock status script, which starts the resources listed in
+// haresources.
 var resourceStartPattern = regexp.MustCompile(`\bmach_down\b|\bResourceManager\b`)
 
-// checkStatusScript says why the status script of a directory cannot be run.
+// checkStatusScript returns an error if the status script in dir cannot or must not be run.
 func checkStatusScript(dir string) error {
 	path := filepath.Join(dir, statusScript)
 	if err := process.CheckProgram(path, []string{dir}); err != nil {
@@ -114,8 +118,8 @@ func checkStatusScript(dir string) error {
 	return err
 }
 
-// runStatusScript runs a status script as harc did: with its own name as the argument, and the message in its
-// environment.
+// runStatusScript runs the status script in dir as Heartbeat's harc did, with the script's own name as the
+// argument and the message in the environment. A missing script is ignored.
 func (r *Notifier) runStatusScript(ctx context.Context, dir string, node ids.Node, oldStatus, newStatus string) {
 	path := filepath.Join(dir, statusScript)
 	err := checkStatusScript(dir)

@@ -17,22 +17,25 @@ import (
 )
 
 const (
-	// callTest has a node send a test to every target.
+	// callTest is the RPC method that makes a node send a test alert to every target.
 	callTest = "test-alerts"
-	// testTimeout bounds a test: the answer to an operator has a minute.
+	// testTimeout bounds a test, so that it ends within the one minute that is allowed for an operator's
+	// request.
 	testTimeout = 40 * time.Second
 )
 
-// testResult has the results of the tests that one node sent.
+// testResult holds the results of the test alerts that one node sent.
 type testResult struct {
 	By      ids.Node `json:"by"`
 	Targets []string `json:"targets"`
-	Errors  []string `json:"whys"` // "": it was sent
-	// Doubts are what may keep alerts from arriving although the test was taken, by target.
+	Errors  []string `json:"whys"` // parallel to Targets; "" if the alert was sent
+	// Doubts holds, by target, a problem that may keep alerts from arriving even though the test alert was
+	// accepted.
 	Doubts map[string]string `json:"doubts,omitempty"`
 }
 
-// Test has every node send a test to every target: any of them may lead when something is wrong.
+// Test makes every node send a test alert to every target, because any node may be the leader when a problem
+// occurs.
 func (r *Notifier) Test(ctx context.Context) (control.Answer, error) {
 	s := r.State()
 	if len(s.Config.Alerts) == 0 {
@@ -65,7 +68,8 @@ func (r *Notifier) Test(ctx context.Context) (control.Answer, error) {
 	return formatTestResults(all, errs)
 }
 
-// formatTestResults is the answer for the operator.
+// formatTestResults returns the answer for the operator, or an error if any test alert failed. errs[i] is set
+// if the node of all[i] did not run the test.
 func formatTestResults(all []testResult, errs []error) (control.Answer, error) {
 	var lines, notes []string
 	anyFailed := false
@@ -85,7 +89,7 @@ func formatTestResults(all []testResult, errs []error) (control.Answer, error) {
 		}
 	}
 	slices.Sort(lines)
-	if anyFailed { // the remedy follows the last line
+	if anyFailed { // List the failures last, because the remedy follows the last line.
 		failed := func(l string) int { return min(strings.Count(l, ": FAILED: "), 1) }
 		slices.SortStableFunc(lines, func(a, b string) int { return failed(a) - failed(b) })
 		return control.Answer{}, control.Refused(string(reason.AlertsFail),
@@ -95,7 +99,8 @@ func formatTestResults(all []testResult, errs []error) (control.Answer, error) {
 	return control.Answer{Text: strings.Join(lines, "\n"), Notes: notes}, nil
 }
 
-// sendTests sends a test from here to every target, all at once.
+// sendTests sends a test alert from this node to all targets concurrently. Status scripts are only checked, not
+// run.
 func (r *Notifier) sendTests(ctx context.Context) testResult {
 	s := r.State()
 	out := testResult{By: r.Self()}

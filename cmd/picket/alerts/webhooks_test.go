@@ -24,24 +24,25 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// pagers keep incidents, and keepers are those with the one that keeps picket's own keys.
+// pagerPaths lists the simulated receivers that keep incidents. receiverPaths adds the receiver that tracks the
+// keys of picket's own format.
 var (
 	pagerPaths    = []string{hooksim.PagerDuty, hooksim.Alertmanager}
 	receiverPaths = append([]string{hooksim.Picket}, pagerPaths...)
 )
 
-// webhookHarness is a desk whose alerts go to the keepers.
+// webhookHarness is a harness whose targets are the simulated receivers in receiverPaths.
 type webhookHarness struct {
 	*harness
 	t    *testing.T
 	sim  hooksim.Server
 	stop func()
 
-	// Under the desk's lock.
+	// The following fields are guarded by the harness's mutex.
 	troubles     []control.Trouble
-	recoveries   map[uint64]status.Recovery // by the index at which they happened
+	recoveries   map[uint64]status.Recovery // by the log index at which they happened
 	refuse       func(http.ResponseWriter)
-	requestTimes []time.Time // when picket's own receiver was asked
+	requestTimes []time.Time // the times of the requests to the receiver of picket's own format
 }
 
 func newWebhookHarness(t *testing.T) *webhookHarness {
@@ -73,7 +74,7 @@ func (w *webhookHarness) configure(change func(*state.Config)) {
 	}
 }
 
-// restart has a process lead that knows nothing but the log.
+// restart replaces the notifier with a new leader process that knows only the Raft log.
 func (w *webhookHarness) restart() {
 	w.stop()
 	synctest.Wait()
@@ -119,7 +120,7 @@ func (w *webhookHarness) withLock(f func()) {
 	f()
 }
 
-// setUnavailable has all receivers be out of order, or back.
+// setUnavailable makes all receivers fail, or work again.
 func (w *webhookHarness) setUnavailable(unavailable bool) {
 	w.withLock(func() {
 		if w.refuse = nil; unavailable {
@@ -128,7 +129,7 @@ func (w *webhookHarness) setUnavailable(unavailable bool) {
 	})
 }
 
-// setDown has services be down for one cause.
+// setDown makes exactly the given groups be down, with a common cause.
 func (w *webhookHarness) setDown(groups ...string) {
 	w.withLock(func() {
 		if w.troubles = nil; len(groups) > 0 {
@@ -137,15 +138,15 @@ func (w *webhookHarness) setDown(groups ...string) {
 	})
 }
 
-// addRecovery has a service come back after a failure.
+// addRecovery records that a group is running again after a failure.
 func (w *webhookHarness) addRecovery(group string) {
-	w.configure(func(*state.Config) {}) // any entry
+	w.configure(func(*state.Config) {}) // Any entry will do to advance the log index.
 	w.withLock(func() {
 		w.recoveries[w.c.State().Index] = status.Recovery{Failed: true, Happening: control.Happening{Group: group, Node: "n1", Text: group + " runs again"}}
 	})
 }
 
-// wantIncidents demands how many incidents the pagers have begun so far, and how many are open.
+// wantIncidents checks how many incidents each pager has opened so far, and how many are still open.
 func (w *webhookHarness) wantIncidents(pages, open int) {
 	w.t.Helper()
 	for _, path := range pagerPaths {
@@ -156,7 +157,7 @@ func (w *webhookHarness) wantIncidents(pages, open int) {
 	}
 }
 
-// wantFiringKeys demands which of picket's own keys fire.
+// wantFiringKeys checks which keys are firing at the receiver of picket's own format.
 func (w *webhookHarness) wantFiringKeys(keys ...string) {
 	w.t.Helper()
 	if got := w.sim.FiringKeys(hooksim.Picket); !slices.Equal(slices.Sorted(slices.Values(got)), keys) {
@@ -164,7 +165,8 @@ func (w *webhookHarness) wantFiringKeys(keys ...string) {
 	}
 }
 
-// TestNodeFailurePagesOnce: a dead node with its services is one page. That they run again is none, and another leader closes it.
+// TestNodeFailurePagesOnce checks that a failed node and its groups cause one page, that their recovery causes
+// none, and that a different leader closes the incident.
 func TestNodeFailurePagesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -185,7 +187,8 @@ func TestNodeFailurePagesOnce(t *testing.T) {
 	})
 }
 
-// TestRemainingProblemDoesNotPage: when the services run again their incident ends, and the node that is still to be mended pages nobody.
+// TestRemainingProblemDoesNotPage checks that the incident ends when the groups run again, and that the node
+// that still needs repair causes no new page.
 func TestRemainingProblemDoesNotPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -200,7 +203,8 @@ func TestRemainingProblemDoesNotPage(t *testing.T) {
 	})
 }
 
-// TestEscalationPagesAgain: what gets worse pages anew, in the place of what it was.
+// TestEscalationPagesAgain checks that a problem that becomes more severe opens a new incident, which replaces
+// the previous one.
 func TestEscalationPagesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -216,7 +220,8 @@ func TestEscalationPagesAgain(t *testing.T) {
 	})
 }
 
-// TestGroupsResolveIndependently: services end in other company than they began in, and each end closes its own.
+// TestGroupsResolveIndependently checks that each resolution closes the right incident when groups recover in
+// different combinations than they failed in.
 func TestGroupsResolveIndependently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -237,7 +242,8 @@ func TestGroupsResolveIndependently(t *testing.T) {
 	})
 }
 
-// TestOneShotAlertsLeaveNothingOpen: what has no end leaves nothing open, and neither does a test.
+// TestOneShotAlertsLeaveNothingOpen checks that neither an alert without a resolution nor a test alert leaves
+// an incident open.
 func TestOneShotAlertsLeaveNothingOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -252,7 +258,8 @@ func TestOneShotAlertsLeaveNothingOpen(t *testing.T) {
 	})
 }
 
-// TestLatePages: what is over by the time that a receiver is back pages nobody; what has only paused does.
+// TestLatePages checks that a problem that is resolved by the time a receiver is back causes no page, and that
+// one that has only paused does.
 func TestLatePages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -271,7 +278,7 @@ func TestLatePages(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.setDown()
 		w.setUnavailable(false)
-		time.Sleep(time.Minute) // the end of what came twice is told later
+		time.Sleep(time.Minute) // The resolution of a recurring problem is delayed.
 		w.wantIncidents(0, 0)
 		w.setDown("web")
 		time.Sleep(time.Minute)
@@ -279,7 +286,8 @@ func TestLatePages(t *testing.T) {
 	})
 }
 
-// TestOrderedDelivery: an end that could not be sent does not close what has begun again since, and the news does not wait long.
+// TestOrderedDelivery checks that a delayed resolution does not close a later occurrence of the problem, and
+// does not delay the new alert for long.
 func TestOrderedDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -300,7 +308,8 @@ func TestOrderedDelivery(t *testing.T) {
 	})
 }
 
-// TestRetryAfter: a receiver that asks for a pause gets nothing in it, also no other message, and any node shows its words.
+// TestRetryAfter checks that a receiver that requests a delay gets no message of any kind during it, and that a
+// follower can show the receiver's response.
 func TestRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -316,7 +325,8 @@ func TestRetryAfter(t *testing.T) {
 		w.setConditions(reason.DiskFull)
 		time.Sleep(time.Minute)
 
-		// The follower has a seat of its own: a leader that finds itself deposed forgets why messages wait.
+		// The follower needs its own fakeCluster, because a leader that is deposed forgets why deliveries are
+		// pending.
 		follower := &harness{c: &fakeCluster{Cluster: w.c.Cluster}}
 		follower.c.deposed.Store(true)
 		w.c.Answer = func(ids.Node, string, []byte) ([]byte, error) { return json.Marshal(w.pendingFailures()) }
@@ -335,7 +345,8 @@ func TestRetryAfter(t *testing.T) {
 	})
 }
 
-// TestAlertmanagerReminders: an Alertmanager that has forgotten an alert gets it again, without an entry of the log.
+// TestAlertmanagerReminders checks that an Alertmanager that has forgotten an alert receives it again, without
+// a new log entry.
 func TestAlertmanagerReminders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -350,8 +361,8 @@ func TestAlertmanagerReminders(t *testing.T) {
 	})
 }
 
-// TestLeaderlessPages: that nobody leads is one incident. It is closed although the receiver is away at first, and also
-// by a process that did not open it.
+// TestLeaderlessPages checks that the absence of a leader is one incident. The incident must be closed even if
+// the receiver is unavailable at first, and even by a process that did not open it.
 func TestLeaderlessPages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWebhookHarness(t)
@@ -378,8 +389,8 @@ func TestLeaderlessPages(t *testing.T) {
 	})
 }
 
-// TestNothingStaysOpen: whatever comes and goes, whoever leads and whenever receivers are away, what lasts is open at
-// the pagers, and nothing is anywhere once all is well.
+// TestNothingStaysOpen checks, with random problems, leader changes and receiver outages, that an ongoing
+// problem is open at the pagers and that nothing stays open once the cluster is healthy.
 func TestNothingStaysOpen(t *testing.T) {
 	seeds := uint64(10)
 	if tier.Slow {
@@ -426,5 +437,5 @@ func TestNothingStaysOpen(t *testing.T) {
 	}
 }
 
-// maxResolutionDelay is after how long every end has been told.
+// maxResolutionDelay is the time within which every resolution is sent.
 const maxResolutionDelay = 130 * time.Minute

@@ -1,5 +1,10 @@
-// Package compose decides what operators are told, and when. What happens within a few seconds is one message. What
-// comes and goes is told once, and its end as well. It is a pure function of what a leader sees at each look.
+// Package compose decides which alerts operators receive and when, and formats their text. It batches what
+// happens within a few seconds into one message, and reports an intermittent problem and its resolution once
+// rather than at every change. Its output depends only on the snapshots that the leader passes to it and on the
+// replicated state.
+//
+// A topic identifies one ongoing problem, such as a group that is down. A thread is the series of messages that
+// starts with the first report of some topics and ends with their resolution.
 package compose
 
 import (
@@ -17,63 +22,68 @@ import (
 )
 
 const (
-	// settleTime is how long a message waits after the newest item, and maxBatchDelay how long after the first: so a fence
-	// and the takeover after it are one message.
+	// settleTime is how long a message waits after its newest item, and maxBatchDelay is the longest that it
+	// waits after its first item. The delay puts a fence and the failover that follows it into one message.
 	settleTime    = 4 * time.Second
 	maxBatchDelay = 20 * time.Second
-	// resolveDelay is how long something has to be gone before its end is told. Each time that it has come within a day
-	// makes that repeatFactor times as long, up to maxResolveDelay: a link that comes and goes is told three times, and
-	// then summed up.
+	// resolveDelay is how long a problem must be absent before its resolution is reported. Each recurrence
+	// within a day multiplies the delay by repeatFactor, up to maxResolveDelay. A flapping link is therefore
+	// reported about three times and then summarized.
 	resolveDelay    = 30 * time.Second
 	repeatFactor    = 4
 	maxResolveDelay = 2 * time.Hour
 )
 
-// Snapshot is what a leader sees at one moment.
+// Snapshot is the leader's observation of the cluster at one moment.
 type Snapshot struct {
-	// Now is a clock that only runs forwards.
+	// Now is the time on a monotonic clock.
 	Now time.Duration
-	// Wrong is what is wrong now, the most damaging first.
+	// Wrong lists the current problems, most severe first.
 	Wrong []state.AlertItem
-	// For is how long services have been down, by the text that says so.
+	// For gives the duration of each current outage, by the text of its item.
 	For map[string]time.Duration
-	// Happened is what has happened and is over, of the log's entries after those that were told, up to Upto.
+	// Happened lists the completed events, such as fences and recoveries, from the log entries that no message
+	// has covered yet, up to the index Upto.
 	Happened []state.AlertItem
 	Upto     uint64
 	// FailedOver lists the groups in Happened that moved to another node, as opposed to restarting in place.
 	FailedOver []ids.Group
-	// Moving says that a fence or a takeover is under way. The message waits for its end.
+	// Moving is set while a fence or a failover is in progress. A message waits for it to finish, for at most
+	// maxBatchDelay.
 	Moving bool
 }
 
-// Composer remembers what one leader saw. The zero value has seen nothing.
+// Composer turns the successive snapshots of one leader into alerts. The zero value is ready to use.
 type Composer struct {
 	topics        map[string]*topicState
-	resolvedSince map[string]time.Duration // what was told and is over -> since when this leader knows
-	batchStart    time.Duration            // when the first of what is to be told came; meaningful while fresh > 0
-	batchGrewAt   time.Duration            // when the newest of it came
-	batchSize     int                      // how much it was at the last look
-	startedAt     time.Duration            // of the first look
+	resolvedSince map[string]time.Duration // by topic key: since when this leader has known the topic to be resolved
+	batchStart    time.Duration            // when the first pending item appeared; valid while batchSize > 0
+	batchGrewAt   time.Duration            // when the newest pending item appeared
+	batchSize     int                      // the number of pending items in the last snapshot
+	startedAt     time.Duration            // the time of the first snapshot
 	started       bool
-	nodeLostAt    map[string]time.Duration // by node: when it was last seen to be gone
-	deferred      int                      // what had no room in the message of the last look
-	overflowed    bool                     // the last message had no room for all: the next one goes on with it
+	nodeLostAt    map[string]time.Duration // by node: when it was last seen to be lost
+	deferred      int                      // the number of problems that did not fit in the last composed message
+	overflowed    bool                     // the last committed message was full, so the next one continues its thread
 }
 
-// topicState is how long and how often something was wrong.
+// topicState is what this leader has observed of one topic.
 type topicState struct {
-	lastSeen    time.Duration // when it was seen last
-	duration    time.Duration // how long it had lasted then; 0 where that is not known
+	lastSeen time.Duration // when the problem was last present
+	duration time.Duration // how long it had lasted by then; 0 if unknown
+	// it is present in the latest snapshot
 	active      bool
-	occurrences int  // how often it has come since it was told
-	reported    bool // by this leader: the log remembers a number of them only
-	// resolvedEarly says that a late message has told its end, which the log does not have.
+	occurrences int  // how often it has occurred, counting from its last report
+	reported    bool // this leader has reported it; the log stores only a limited number of topics
+	// resolvedEarly is set if a late message has reported the problem as resolved, although the log has no such
+	// resolution.
 	resolvedEarly bool
-	// recovery is how the service runs again that was down; nil until it does.
+	// recovery is the item that describes how the group recovered from this outage, or nil until it has.
 	recovery *state.AlertItem
 }
 
-// Next takes in a snapshot, and returns a message if it is time for one. s is the state of the log.
+// Next processes a snapshot and returns an alert if one is due. s is the current replicated state. The caller
+// must call MarkCommitted once the alert is in the Raft log.
 func (c *Composer) Next(s *state.State, snap Snapshot) (state.Alert, bool) {
 	problems := c.dropLostNodeDeviceFailures(s, snap.Now, keyProblems(s, snap.Wrong))
 	c.observe(s, snap, problems)
@@ -102,8 +112,8 @@ func (c *Composer) Next(s *state.State, snap Snapshot) (state.Alert, bool) {
 	return cmd, len(cmd.Items) > 0
 }
 
-// addNewProblems adds to a message what is wrong and was not told, or has got worse. rest is how much has no room in it, and
-// comes with the next one.
+// addNewProblems adds to cmd the problems that have not been reported yet or have escalated. It returns the
+// number of problems that did not fit and are left for the next message.
 func (c *Composer) addNewProblems(s *state.State, snap Snapshot, problems []keyedItem, cmd *state.Alert) (deferred int) {
 	for _, k := range problems {
 		t := s.Alerts.Topic(k.key)
@@ -131,14 +141,14 @@ func (c *Composer) addNewProblems(s *state.State, snap Snapshot, problems []keye
 	return deferred
 }
 
-// hasEscalated reports whether something that was told has to be told again: it is more severe, or somebody must act on a
-// service that picket was at.
+// hasEscalated reports whether a reported problem must be reported again, either because it is more severe or
+// because an outage that picket was handling now needs an operator.
 func hasEscalated(current, reported state.AlertItem) bool {
 	return current.Severity > reported.Severity ||
 		current.Kind == state.AlertDown && current.Severity == reported.Severity && urgency(current) == control.ActNow && urgency(reported) == control.ActWait
 }
 
-// MarkCommitted has to be called when the log has taken a message.
+// MarkCommitted records that the Raft log has accepted cmd, which Next returned.
 func (c *Composer) MarkCommitted(cmd state.Alert) {
 	c.overflowed = c.deferred > 0
 	for _, b := range cmd.Begun {
@@ -148,11 +158,13 @@ func (c *Composer) MarkCommitted(cmd state.Alert) {
 	}
 }
 
-// deviceFailureGracePeriod is how long after a node is back its fence device may still be known as failed: until its next check.
+// deviceFailureGracePeriod is how long after a node's return its fence device may still be listed as failed,
+// because the next check has not run yet.
 const deviceFailureGracePeriod = 2 * time.Minute
 
-// dropLostNodeDeviceFailures leaves out that the fence device of a node that is gone does not answer: both have lost their power.
-// One that was told before stays.
+// dropLostNodeDeviceFailures removes from problems the fence device failures of nodes that are lost or have
+// just returned, because the node and its device have presumably lost power together. A failure that was
+// reported earlier is kept.
 func (c *Composer) dropLostNodeDeviceFailures(s *state.State, at time.Duration, problems []keyedItem) []keyedItem {
 	if c.nodeLostAt == nil {
 		c.nodeLostAt = map[string]time.Duration{}
@@ -170,8 +182,8 @@ func (c *Composer) dropLostNodeDeviceFailures(s *state.State, at time.Duration, 
 	})
 }
 
-// mergeItem adds an item, or its groups to one with the same text: several services that are down for one cause are one
-// sentence.
+// mergeItem appends i to list, or adds its groups to an existing item with the same text, so that groups that
+// are down for the same reason share one sentence.
 func mergeItem(list []state.AlertItem, i state.AlertItem) []state.AlertItem {
 	at := slices.IndexFunc(list, func(o state.AlertItem) bool { return o.Kind == i.Kind && o.Subject == i.Subject && o.Text == i.Text })
 	if at < 0 {
@@ -185,7 +197,9 @@ func mergeItem(list []state.AlertItem, i state.AlertItem) []state.AlertItem {
 	return list
 }
 
-// priority puts what is most severe first, and of that what lasts before what is over: it is the cause, and has the remedy.
+// priority returns the sort rank of an item, where higher comes first. Items are ordered by severity. Among
+// equally severe items, ongoing problems precede completed events, because they are the cause and carry the
+// remedy.
 func priority(i state.AlertItem) int {
 	r := 4 * int(i.Severity)
 	switch i.Kind {
@@ -199,7 +213,7 @@ func priority(i state.AlertItem) int {
 	return r
 }
 
-// isBatchDue reports whether what is to be told has waited long enough; n is how much it is.
+// isBatchDue records that n items are pending and reports whether they have waited long enough to be sent.
 func (c *Composer) isBatchDue(snap Snapshot, n int) bool {
 	if n == 0 {
 		c.batchSize = 0
@@ -215,7 +229,7 @@ func (c *Composer) isBatchDue(snap Snapshot, n int) bool {
 	return snap.Now-c.batchGrewAt >= settleTime && !snap.Moving || snap.Now-c.batchStart >= maxBatchDelay
 }
 
-// observe takes in what is wrong now.
+// observe updates the topic states from the current problems.
 func (c *Composer) observe(s *state.State, snap Snapshot, problems []keyedItem) {
 	if !c.started {
 		c.started, c.startedAt, c.topics = true, snap.Now, map[string]*topicState{}
@@ -239,7 +253,8 @@ func (c *Composer) observe(s *state.State, snap Snapshot, problems []keyedItem) 
 	})
 }
 
-// expiredTopics lists the topics that have been over for so long that they would be new if they came again.
+// expiredTopics returns the keys of the topics that have been resolved for so long that a recurrence counts as
+// a new problem.
 func (c *Composer) expiredTopics(s *state.State, at time.Duration) []string {
 	var out []string
 	previous := c.resolvedSince
@@ -259,8 +274,9 @@ func (c *Composer) expiredTopics(s *state.State, at time.Duration) []string {
 	return out
 }
 
-// ResolveStaleItems marks what is over by now in a message that is sent late. If that comes back before its end is in the log, it is
-// told again.
+// ResolveStaleItems updates a notification that is being sent late, by turning the problems that are no longer
+// present into resolutions. If such a problem returns before its resolution is in the Raft log, it is reported
+// again.
 func (c *Composer) ResolveStaleItems(s *state.State, l *Notification) {
 	l.ResolveItems(s, func(_ int, i state.AlertItem) bool {
 		if slices.ContainsFunc(topicKeys(s, i), func(k string) bool { return c.topics[k] != nil && c.topics[k].active }) {
@@ -275,7 +291,8 @@ func (c *Composer) ResolveStaleItems(s *state.State, l *Notification) {
 	})
 }
 
-// ResolveItems makes ends of those items of a letter that last and are over.
+// ResolveItems turns the ongoing problems for which isResolved is true into resolutions, and recomputes the
+// notification's severity. n is the index of item i in l.Items.
 func (l *Notification) ResolveItems(s *state.State, isResolved func(n int, i state.AlertItem) bool) {
 	l.Severity = reason.Info
 	for n, i := range l.Items {
@@ -290,14 +307,14 @@ func isWantedByAnyTarget(s *state.State, i state.AlertItem) bool {
 	return slices.ContainsFunc(s.Config.Alerts, func(t state.AlertTarget) bool { return t.Wants(i) })
 }
 
-// keyedItem is an item with the key of its topic.
+// keyedItem is an item together with the key of its topic.
 type keyedItem struct {
 	key  string
 	item state.AlertItem
 }
 
-// topicItem is the item for the log. Services that are down for one cause share an item, and each has a topic of its
-// own.
+// topicItem returns the item to store with the topic. Groups that are down for the same reason share an item,
+// but each has its own topic, which names only that group.
 func (k keyedItem) topicItem() state.AlertItem {
 	i := k.item
 	if g, ok := strings.CutPrefix(k.key, downKeyPrefix); ok {
@@ -306,10 +323,11 @@ func (k keyedItem) topicItem() state.AlertItem {
 	return i
 }
 
-// downKeyPrefix begins the keys of services that are down.
+// downKeyPrefix starts the topic key of a group that is down.
 const downKeyPrefix = "down "
 
-// keyProblems gives items their keys, and keeps the most severe of each key.
+// keyProblems pairs the items with their topic keys and keeps the most severe item for each key. It drops
+// informational items and conditions that an operator has requested.
 func keyProblems(s *state.State, list []state.AlertItem) []keyedItem {
 	var out []keyedItem
 	for _, i := range list {
@@ -329,7 +347,8 @@ func keyProblems(s *state.State, list []state.AlertItem) []keyedItem {
 	return out
 }
 
-// nodeLossCodes are the codes of a node on its way from lost to fenced and back. They are one topic.
+// nodeLossCodes lists the codes that a node passes through from its loss, through fencing, to its return. They
+// share one topic per node.
 var nodeLossCodes = []reason.Code{
 	reason.NodeLost,
 	reason.NodeFenced,
@@ -361,17 +380,19 @@ var nodeLossCodes = []reason.Code{
 
 func hasNodeLossCode(i state.AlertItem) bool { return slices.Contains(nodeLossCodes, i.Code) }
 
-// IsAboutLostNode reports whether an item tells of a node on its way from lost to fenced and back.
+// IsAboutLostNode reports whether an item describes a cluster node at some stage between its loss and its
+// return.
 func IsAboutLostNode(s *state.State, i state.AlertItem) bool {
 	return hasNodeLossCode(i) && s.Node(ids.Node(i.Subject)) != nil
 }
 
-// isAboutReplica reports whether an item tells of a copy that cannot take over. One that fails and then catches up is one topic.
+// isAboutReplica reports whether an item describes a replica that cannot take over. A replica that fails and
+// then catches up remains in one topic.
 func isAboutReplica(i state.AlertItem) bool {
 	return i.Code == reason.CopyFailed || i.Code == reason.CopyBehind || i.Code == reason.CopyFirst
 }
 
-// IsOpen reports whether the topic of an item was told, and its end was not.
+// IsOpen reports whether a topic of the item has been reported and not yet resolved.
 func IsOpen(s *state.State, i state.AlertItem) bool {
 	return slices.ContainsFunc(topicKeys(s, i), func(key string) bool {
 		t := s.Alerts.Topic(key)
@@ -379,8 +400,8 @@ func IsOpen(s *state.State, i state.AlertItem) bool {
 	})
 }
 
-// topicKeys are the topics of an item. They stay the same while its stage and its figures change: one for each service that
-// is down, or else one for its subject.
+// topicKeys returns the keys of an item's topics: one for each group of an outage, or otherwise one for the
+// item's subject. The keys stay the same while the stage of the problem and the numbers in its text change.
 func topicKeys(s *state.State, i state.AlertItem) (out []string) {
 	switch {
 	case i.Kind == state.AlertDown:

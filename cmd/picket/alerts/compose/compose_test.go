@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// testingT is a test, by chance or not.
+// testingT is the common subset of *testing.T and *rapid.T.
 type testingT interface {
 	Helper()
 	Errorf(string, ...any)
@@ -25,13 +25,13 @@ type testingT interface {
 	Fatal(...any)
 }
 
-// harness is a leader that looks each second, with a log that takes what it is given.
+// harness simulates a leader that takes a snapshot every second, and a Raft log that commits every alert.
 type harness struct {
 	t   testingT
 	s   state.State
 	c   Composer
 	now time.Duration
-	// sent are the messages so far: "1: web is DOWN (+1)", with the second of each.
+	// sent lists the messages so far as "TIME TITLE", followed by ">THREAD" for a follow-up.
 	sent []string
 }
 
@@ -65,7 +65,7 @@ func (d *harness) apply(cmd state.Command) {
 	}
 }
 
-// poll looks once a second for a while, at the same things.
+// poll passes the same snapshot to the composer once a second, for the given number of seconds.
 func (d *harness) poll(seconds int, snap Snapshot) {
 	d.t.Helper()
 	for range seconds {
@@ -73,7 +73,7 @@ func (d *harness) poll(seconds int, snap Snapshot) {
 		if cmd, ok := d.c.Next(&d.s, snap); ok {
 			d.apply(cmd)
 			d.c.MarkCommitted(cmd)
-			snap.Happened = nil // the log's cursor is behind it
+			snap.Happened = nil // The message has covered these events.
 			m := &d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1]
 			t := NewNotification(&d.s, m, &d.s.Config.Alerts[0], "n1", "u")
 			again := ""
@@ -106,7 +106,8 @@ func downItem(groups ...ids.Group) state.AlertItem {
 		Action: "mend it", Groups: groups}
 }
 
-// A dying node is one message with the fence and the takeover, and its return another one.
+// TestNodeFailure checks that a node failure, its fence and the failover are one message, and that the node's
+// return is another.
 func TestNodeFailure(t *testing.T) {
 	d := newHarness(t)
 	d.poll(3, Snapshot{})
@@ -126,7 +127,8 @@ func TestNodeFailure(t *testing.T) {
 	d.wantSent()
 }
 
-// What is over before it was told was nothing; what was told and got worse is told once more.
+// TestEscalation checks that a problem that ends before it is reported causes no message, and that a reported
+// problem is reported again when it becomes more severe.
 func TestEscalation(t *testing.T) {
 	d := newHarness(t)
 	link := []state.AlertItem{problemItem(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}
@@ -140,7 +142,7 @@ func TestEscalation(t *testing.T) {
 	d.wantSent("1m6s n1 is lost", fmt.Sprintf("1m52s ACT NOW: n1 is not proven off >%d", d.s.Alerts.Messages[0].ID))
 }
 
-// A link that comes and goes is told less and less often, and then summed up.
+// TestFlappingLink checks that a flapping link is reported less and less often, and then summarized.
 func TestFlappingLink(t *testing.T) {
 	d := newHarness(t)
 	link := Snapshot{Wrong: []state.AlertItem{problemItem(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}}
@@ -158,7 +160,8 @@ func TestFlappingLink(t *testing.T) {
 	}
 }
 
-// What was over for a day is new when it comes again, whatever the calendar says.
+// TestTopicExpiresAfterDay checks that a problem counts as new if it returns after a day on the monotonic
+// clock.
 func TestTopicExpiresAfterDay(t *testing.T) {
 	d := newHarness(t)
 	link := Snapshot{Wrong: []state.AlertItem{problemItem(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}}
@@ -178,7 +181,8 @@ func TestTopicExpiresAfterDay(t *testing.T) {
 	times("link n2:eth0 is dead")
 }
 
-// A new leader tells nothing twice, and the end of what another one has told.
+// TestLeaderChange checks that a new leader reports nothing twice, and resolves the problems that its
+// predecessor reported.
 func TestLeaderChange(t *testing.T) {
 	d := newHarness(t)
 	disk := Snapshot{Wrong: []state.AlertItem{problemItem(reason.DiskFull, "n2", "the disk of n2 is almost full")}}
@@ -192,7 +196,8 @@ func TestLeaderChange(t *testing.T) {
 	d.wantSent(fmt.Sprintf("1m40s RESOLVED: the disk of n2 was almost full; the cluster is healthy >%d", d.s.Alerts.LastMessageID()-2))
 }
 
-// What an operator has just done is no alarm, and what stays wrong keeps "all is well" back.
+// TestRemainingProblemPreventsAllClear checks that a state that an operator requested causes no alert, and that
+// the cluster is not called healthy while a problem remains.
 func TestRemainingProblemPreventsAllClear(t *testing.T) {
 	d := newHarness(t)
 	stays := []state.AlertItem{problemItem(reason.TooFewVoters, "", "voters: 2"), problemItem(reason.NodeStandby, "n1", "n1 is on standby")}
@@ -203,7 +208,8 @@ func TestRemainingProblemPreventsAllClear(t *testing.T) {
 	d.wantSent("14s the disk is full", fmt.Sprintf("49s RESOLVED: the disk was full >%d", d.s.Alerts.Messages[1].ID))
 }
 
-// Where others are to be told, what is wrong is told again, and its end once.
+// TestTargetChange checks that an open problem is reported again after the targets change, and is resolved
+// once.
 func TestTargetChange(t *testing.T) {
 	d := newHarness(t)
 	disk := Snapshot{Wrong: []state.AlertItem{problemItem(reason.DiskFull, "n2", "the disk is full")}}
@@ -217,8 +223,8 @@ func TestTargetChange(t *testing.T) {
 	d.wantSent("4s the disk is full", fmt.Sprintf("14s the disk is full >%d", first), fmt.Sprintf("49s RESOLVED: the disk was full; the cluster is healthy >%d", first))
 }
 
-// TestRandomProblems: whatever comes and goes, nothing is told twice while it lasts, all that lasts is told, and all that was
-// told ends once everything is well.
+// TestRandomProblems checks, for random sequences of problems and leader changes, that every ongoing problem is
+// reported, that none is reported twice while it lasts, and that all are resolved once the cluster is healthy.
 func TestRandomProblems(t *testing.T) {
 	codes := []reason.Code{reason.LinkDead, reason.DiskFull, reason.NodeLost, reason.FenceUnproven, reason.ClockSkew}
 	property.Check(t, func(t *rapid.T) {
@@ -261,7 +267,8 @@ func TestRandomProblems(t *testing.T) {
 	})
 }
 
-// TestManyGroups: who wants to know of one group of many that are down for one cause is told of it, and of its end.
+// TestManyGroups checks that a target that subscribes to one of many groups with a common outage is notified of
+// that group's outage and of its resolution.
 func TestManyGroups(t *testing.T) {
 	d := newHarness(t)
 	all := d.addGroups(40)
@@ -290,7 +297,8 @@ func TestManyGroups(t *testing.T) {
 	}
 }
 
-// TestResolutionIsNotUrgent: the end of an alarm wakes nobody who has just gone back to bed.
+// TestResolutionIsNotUrgent checks that the resolution of a critical alert has informational severity, so that
+// it wakes nobody.
 func TestResolutionIsNotUrgent(t *testing.T) {
 	d := newHarness(t)
 	web := downItem("web")
@@ -308,7 +316,8 @@ func TestResolutionIsNotUrgent(t *testing.T) {
 	}
 }
 
-// TestLateMessage: a message that could not be sent before says so, and does not call down what runs by now.
+// TestLateMessage checks that a delayed message states its age, and does not report a group as down that is
+// running again.
 func TestLateMessage(t *testing.T) {
 	d := newHarness(t)
 	web, db := downItem("web"), downItem("db")
@@ -331,7 +340,7 @@ func TestLateMessage(t *testing.T) {
 	}
 }
 
-// addGroups configures groups, all of which run on n1.
+// addGroups configures n groups and starts them on n1.
 func (d *harness) addGroups(n int) (all []ids.Group) {
 	d.t.Helper()
 	conf := d.s.Config
@@ -351,8 +360,9 @@ func (d *harness) addGroups(n int) (all []ids.Group) {
 	return all
 }
 
-// That services run again is told at once and as an end, although their node is still to be mended. That its fence device
-// does not answer either is no second alarm.
+// TestRecoveryResolvesOutage checks that the recovery of groups is reported promptly and as a resolution,
+// although their node still needs repair. The failure of that node's fence device must not cause a second
+// alert.
 func TestRecoveryResolvesOutage(t *testing.T) {
 	d := newHarness(t)
 	all := d.addGroups(20)
@@ -378,7 +388,8 @@ func TestRecoveryResolvesOutage(t *testing.T) {
 	d.wantSent("4m22s its BMC does not answer")
 }
 
-// Who was told that picket is at it is told again when somebody must act.
+// TestEscalationToActNow checks that an outage that picket was handling is reported again when it needs an
+// operator.
 func TestEscalationToActNow(t *testing.T) {
 	d := newHarness(t)
 	waits := downItem("web")
@@ -390,7 +401,8 @@ func TestEscalationToActNow(t *testing.T) {
 	d.wantSent("4s NO ACTION YET: web is DOWN: it waits", fmt.Sprintf("34s ACT NOW: web DOWN >%d", d.s.Alerts.Messages[0].ID))
 }
 
-// Who wants to know of one group hears of it and of its end, however many others are down for other causes.
+// TestManyCauses checks that a target that subscribes to one group receives its outage and its resolution,
+// however many other groups are down for other reasons.
 func TestManyCauses(t *testing.T) {
 	d := newHarness(t)
 	var list []state.AlertItem
@@ -414,7 +426,8 @@ func TestManyCauses(t *testing.T) {
 	}
 }
 
-// What a late message has called over is told again when it comes back.
+// TestRecurrenceAfterLateResolution checks that a problem that a late message presented as resolved is reported
+// again when it returns.
 func TestRecurrenceAfterLateResolution(t *testing.T) {
 	d := newHarness(t)
 	link := Snapshot{Wrong: []state.AlertItem{problemItem(reason.LinkDead, "n2:eth0", "link n2:eth0 is dead")}}
@@ -426,7 +439,8 @@ func TestRecurrenceAfterLateResolution(t *testing.T) {
 	d.wantSent("4s link n2:eth0 is dead", fmt.Sprintf("19s link n2:eth0 is dead >%d", d.s.Alerts.Messages[0].ID))
 }
 
-// A mail says once what is wrong alike with several groups.
+// TestBodyMergesSimilarItems checks that the body states a problem only once if it affects several groups in
+// the same way.
 func TestBodyMergesSimilarItems(t *testing.T) {
 	d := newHarness(t)
 	var list []state.AlertItem
@@ -440,7 +454,8 @@ func TestBodyMergesSimilarItems(t *testing.T) {
 	}
 }
 
-// A service that keeps failing is no mail for each restart, and that is not called over while it is down.
+// TestRepeatedRestarts checks that a group that keeps failing does not cause a message for each restart, and
+// that this problem is not resolved while the group is down.
 func TestRepeatedRestarts(t *testing.T) {
 	d := newHarness(t)
 	failing := problemItem(reason.RestartedHere, "web", "group web was restarted")
@@ -452,7 +467,7 @@ func TestRepeatedRestarts(t *testing.T) {
 	d.wantSent("4s group web was restarted (+1)", "34s ACT NOW: web DOWN")
 }
 
-// A failover is reported even if the restarts of that service no longer are.
+// TestFailoverAfterRestarts checks that a failover is reported even if the group's restarts no longer are.
 func TestFailoverAfterRestarts(t *testing.T) {
 	d := newHarness(t)
 	failing := problemItem(reason.RestartedHere, "web", "group web was restarted")
@@ -463,7 +478,8 @@ func TestFailoverAfterRestarts(t *testing.T) {
 	d.wantSent("4s group web was restarted", "14s web failed over to n2")
 }
 
-// A held service that an operator has stopped is no trouble any more, and is not said to run.
+// TestStoppedWhileDown checks that the outage of a held group is resolved when an operator stops the group,
+// without claiming that it is running.
 func TestStoppedWhileDown(t *testing.T) {
 	d := newHarness(t)
 	g := d.addGroups(1)[0]

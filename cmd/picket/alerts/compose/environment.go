@@ -9,13 +9,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// pacemakerVersion is the version whose environment alert agents get: that of lib/lrmd/lrmd_alerts.c, and of the table in
-// Pacemaker_Administration/alerts.rst. Agents refuse to work without one.
+// pacemakerVersion is the Pacemaker version whose environment alert agents receive, as defined in its
+// lib/lrmd/lrmd_alerts.c and in the table in Pacemaker_Administration/alerts.rst. Agents refuse to run without
+// a version.
 const pacemakerVersion = "2.1.5"
 
-// Environments are the variables of each run of an alert agent of Pacemaker. It knows what happened to a node, a fence
-// and an operation of a resource, one at a time. What is none of these is told as a monitor that failed, since agents
-// pass on the description of that.
+// Environments returns the environment variables for each run of a Pacemaker alert agent that the notification
+// requires. An agent handles one node event, fence or resource operation per run. Any other item is presented
+// as a failed monitor operation, because agents pass on its description.
 func (l Notification) Environments(recipient string, now time.Time) [][]string {
 	var out [][]string
 	for _, i := range l.Items {
@@ -45,7 +46,8 @@ func (l Notification) Environments(recipient string, now time.Time) [][]string {
 	return out
 }
 
-// forEachAgentRun are the runs for one item.
+// forEachAgentRun calls run for each agent run that item i requires, with the Pacemaker alert kind and the
+// variables specific to that kind.
 func (l Notification) forEachAgentRun(i state.AlertItem, run func(kind string, extra ...string)) {
 	node := func(n ids.Node, desc string) {
 		run("node", "CRM_alert_node="+string(n), "CRM_alert_desc="+desc,

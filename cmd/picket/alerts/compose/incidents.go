@@ -10,27 +10,30 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Phase is what becomes of an incident.
+// Phase is the effect of a notification on an incident.
 type Phase int
 
-// The phases.
+// The values of Phase.
 const (
-	PhaseOpen    Phase = iota // it lasts until it is closed
-	PhaseClose                // it is over; that it was open is not certain
-	PhaseOneShot              // it has no end to wait for: a service that runs again, a test
+	PhaseOpen    Phase = iota // opens the incident until it is closed
+	PhaseClose                // closes the incident, which may never have been opened
+	PhaseOneShot              // reports an event that has no resolution, such as a recovery or a test
 )
 
-// Incident is one cause for a receiver that wakes somebody for each: a dead node with its fence and all its services.
+// Incident is the unit of paging for receivers such as PagerDuty. It covers one cause, for example a failed
+// node together with its fence and all of its groups.
 type Incident struct {
+	// Key identifies the incident at the receiver.
 	Key      string
 	Severity reason.Severity
 	Phase    Phase
-	// Letter is the part of the message that is about it.
+	// Letter is the part of the notification that concerns this incident.
 	Letter Notification
 }
 
-// Incidents are those that a letter opens and closes. Which are open is read from the log as it is now, and not from the
-// message: so one that is late, or overtaken by its end, opens nothing that nobody would close.
+// Incidents returns the incidents that the notification opens and closes. The open incidents are read from the
+// current state rather than from the message, so a message that is late or has been overtaken by its resolution
+// cannot open an incident that nothing would close.
 func (l Notification) Incidents() []Incident {
 	if l.Alone != "" {
 		return []Incident{l.unloggedIncident()}
@@ -57,8 +60,9 @@ func (l Notification) Incidents() []Incident {
 	return out
 }
 
-// ShouldDefer reports whether all that a late letter would open is gone at the moment, while the log has no end of it
-// yet. Such a letter has to wait: sent as it is it wakes somebody for nothing, and left out it hides what comes back.
+// ShouldDefer reports whether every problem that a late notification would open is absent at the moment, while
+// the Raft log has no resolution for it yet. Such a notification must wait: sending it would page someone
+// needlessly, and dropping it would hide a problem that returns.
 func (l Notification) ShouldDefer() bool {
 	opens := slices.DeleteFunc(l.Incidents(), func(x Incident) bool { return x.Phase != PhaseOpen })
 	return len(opens) > 0 &&
@@ -69,6 +73,7 @@ func (l Notification) newIncident(x state.AlertIncident, p Phase) Incident {
 	return Incident{fmt.Sprintf("picket-%s-%d-%s", l.clusterID, x.Thread, SeverityName(x.Severity)), x.Severity, p, l}
 }
 
+// unloggedIncident returns the incident of a notification that is not in the Raft log.
 func (l Notification) unloggedIncident() Incident {
 	x := Incident{Key: "picket-" + l.clusterID + "-" + l.Alone, Phase: PhaseOneShot, Letter: l}
 	if l.Alone == NoLeader {
@@ -80,8 +85,9 @@ func (l Notification) unloggedIncident() Incident {
 	return x
 }
 
-// isCoveredByIncident reports whether an item is part of an incident that another message has opened or closes. So is the fence
-// that comes at last, and that services run again after it: whoever has to know is awake.
+// isCoveredByIncident reports whether an item belongs to an incident that another message has opened or closes.
+// That includes a fence that finally succeeds and the recovery that follows it, because the operator has
+// already been paged.
 func (l Notification) isCoveredByIncident(i state.AlertItem) bool {
 	if i.Kind == state.AlertResolved || !l.target.Wants(i) {
 		return false
@@ -99,14 +105,16 @@ func (l Notification) isCoveredByIncident(i state.AlertItem) bool {
 	})
 }
 
-// isTracked reports whether the log follows what an item tells until its end. It has room for a number of topics only.
+// isTracked reports whether the state has a topic that tracks the item until its resolution. The state holds
+// only a limited number of topics.
 func (l Notification) isTracked(i state.AlertItem) bool {
 	return (isOngoing(i) || i.Kind == state.AlertResolved) &&
 		slices.ContainsFunc(l.itemTopicKeys(i), func(key string) bool { return l.state.Alerts.Topic(key) != nil })
 }
 
-// forThread is the letter with what it says of a thread, and with what happened beside that. ok says that the message has
-// begun something of the thread: a later thread of the same topics is not its own.
+// forThread returns the notification reduced to the items of one thread and the items that no topic tracks. ok
+// reports whether the message started a problem of that thread; a later thread about the same topics does not
+// belong to this message.
 func (l Notification) forThread(thread uint64) (part Notification, ok bool) {
 	inThread := func(i state.AlertItem) bool {
 		return thread <= l.Number && l.isTracked(i) && slices.ContainsFunc(l.itemTopicKeys(i), func(key string) bool {
@@ -119,8 +127,9 @@ func (l Notification) forThread(thread uint64) (part Notification, ok bool) {
 	return l, ok && len(l.Items) > 0
 }
 
-// Reminders tell once more of each incident that is open, for a receiver that forgets them. What is left of a critical one
-// is left out: it was never opened, and would come as news at the moment of the all-clear.
+// Reminders returns a notification for each incident that is open at target t, for receivers that forget
+// incidents. It omits the less severe remainder of a critical incident, which was never opened as such and
+// would arrive as a new alert at the moment of the all-clear.
 func Reminders(s *state.State, t *state.AlertTarget, by ids.Node, clusterID string, now time.Time) []Notification {
 	var out []Notification
 	for _, x := range s.Alerts.OpenIncidents(t) {

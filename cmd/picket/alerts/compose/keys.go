@@ -8,21 +8,25 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// NoLeader is the key of the alert that a node sends by itself. It is the same on every node and at every time, so that
-// two halves of a cluster are one incident, and any node can end it.
+// NoLeader is the key of the alert that a node sends on its own when there is no leader. The key is the same on
+// every node and at all times, so that both halves of a partitioned cluster report one incident and any node
+// can resolve it.
 const NoLeader = "no-leader"
 
-// ItemStatus is an item for a program that keeps a list of what is wrong.
+// ItemStatus is an alert item with the key and state that a receiver needs to maintain a list of current
+// problems.
 type ItemStatus struct {
 	state.AlertItem
-	// Key is the same at the beginning and at the end.
+	// Key is the same in the report of a problem and in its resolution.
 	Key string
-	// Firing says that it lasts. What has no end, such as a fence, is never so.
+	// Firing is set if the problem is ongoing. It is never set for an event that has no resolution, such as a
+	// fence.
 	Firing bool
 }
 
-// ItemStatuses gives the items their keys. They follow from the log alone, so every leader finds the same. Services that are
-// down have an item each: those that went down together need not come back together.
+// ItemStatuses returns the notification's items with their keys. The keys depend only on the Raft log, so every
+// leader computes the same ones. Each group of an outage gets its own item, because groups that failed together
+// need not recover together.
 func (l Notification) ItemStatuses() []ItemStatus {
 	var out []ItemStatus
 	put := func(i state.AlertItem, key string) {
@@ -34,7 +38,7 @@ func (l Notification) ItemStatuses() []ItemStatus {
 			put(i, l.Alone)
 		case i.Kind == state.AlertDown || i.Kind == state.AlertResolved && l.isOutageResolution(i):
 			for _, g := range i.Groups {
-				if i.Groups = []ids.Group{g}; l.target.Wants(i) { // it would not be told the end of the others
+				if i.Groups = []ids.Group{g}; l.target.Wants(i) { // The target would not receive the resolutions of other groups.
 					put(i, downKeyPrefix+string(g))
 				}
 			}
@@ -47,12 +51,12 @@ func (l Notification) ItemStatuses() []ItemStatus {
 	return out
 }
 
-// isOngoing reports whether an item begins something whose end is told.
+// isOngoing reports whether an item describes a problem whose resolution will be reported later.
 func isOngoing(i state.AlertItem) bool {
 	return i.Kind == state.AlertDown || i.Kind == state.AlertProblem
 }
 
-// itemTopicKeys are the keys of what an item begins or ends.
+// itemTopicKeys returns the keys of the topics that an item opens or resolves.
 func (l Notification) itemTopicKeys(i state.AlertItem) []string {
 	if i.Kind == state.AlertResolved && l.isOutageResolution(i) {
 		i.Kind = state.AlertDown
@@ -60,7 +64,7 @@ func (l Notification) itemTopicKeys(i state.AlertItem) []string {
 	return topicKeys(l.state, i)
 }
 
-// isOutageResolution reports whether an end is that of services that were down: its kind no longer says so.
+// isOutageResolution reports whether the resolution i ends an outage of groups, which its kind no longer shows.
 func (l Notification) isOutageResolution(i state.AlertItem) bool {
 	if len(i.Groups) == 0 {
 		return false

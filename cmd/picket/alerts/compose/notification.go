@@ -12,37 +12,43 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Notification is a message as one target gets it.
+// Notification is an alert message as it is sent to one target.
 type Notification struct {
 	Cluster string
-	// ID names the message in the whole world, Thread the one that it goes on with, "" where it begins something.
+	// ID identifies the message globally. Thread is the ID of the message that it follows up on, or "" if it
+	// starts a thread.
 	ID, Thread string
-	Number     uint64
-	At         time.Time
-	By         ids.Node // that sends it
-	// Again says that it may have been sent before: whoever did that died, or was not answered.
+	// the Raft log index of the message
+	Number uint64
+	At     time.Time
+	By     ids.Node // the node that sends it
+	// Again is set if the message may have been sent before, by a node that then failed or got no response.
 	Again bool
-	// Late is how old it is where it could not be sent before; else 0.
-	Late     time.Duration
+	// Late is the age of the message if it could not be sent promptly, and 0 otherwise.
+	Late time.Duration
+	// no problems remain
 	Well     bool
-	Severity reason.Severity // the most severe of what is not over
+	Severity reason.Severity // the highest severity among the unresolved items
 	Items    []state.AlertItem
-	More     int
-	// NodeIDs are numbers for nodes that do not change.
+	// the number of items that were omitted
+	More int
+	// NodeIDs maps each node to a stable numeric ID.
 	NodeIDs map[ids.Node]uint64
 	Link    string
-	// Alone is the key of a message that is not in the log: a test, or NoLeader.
+	// Alone is the key of a message that is not in the Raft log, which is either a test or NoLeader. It is ""
+	// for other messages.
 	Alone string
 
-	// What it was made of, for its keys and incidents.
+	// The inputs of NewNotification, from which keys and incidents are derived.
 	clusterID string
 	state     *state.State
 	message   *state.AlertMessage
 	target    *state.AlertTarget
 }
 
-// NewNotification makes the message for one target. It turns every text that comes from outside (names, reasons, output of
-// agents) into one line of printable text. unique is the cluster's id.
+// NewNotification returns the notification of message m for target t, to be sent by the given node. It keeps
+// only the items that the target wants, and reduces every text of external origin (names, reasons, agent
+// output) to one printable line.
 func NewNotification(s *state.State, m *state.AlertMessage, t *state.AlertTarget, by ids.Node, clusterID string) Notification {
 	name := func(n uint64) string { return fmt.Sprintf("picket-%s-%d", clusterID, n) }
 	l := Notification{
@@ -70,7 +76,7 @@ func NewNotification(s *state.State, m *state.AlertMessage, t *state.AlertTarget
 		i.Text, i.Subject = state.RedactTargets(i.Text), state.RedactTargets(i.Subject)
 		i.Code = reason.Code(OneLine(string(i.Code)))
 		i.Groups = slices.Clone(i.Groups)
-		if t.Program != nil && len(t.Groups) > 0 { // it is run for each group
+		if t.Program != nil && len(t.Groups) > 0 { // The program is run once for each group.
 			i.Groups = slices.DeleteFunc(i.Groups, func(g ids.Group) bool { return !slices.Contains(t.Groups, g) })
 		}
 		for j, g := range i.Groups {
@@ -85,14 +91,15 @@ func NewNotification(s *state.State, m *state.AlertMessage, t *state.AlertTarget
 	return l
 }
 
-// raiseSeverity raises the letter's severity to that of an item which is not over.
+// raiseSeverity raises the notification's severity to that of item i, unless the item is a resolution.
 func (l *Notification) raiseSeverity(i state.AlertItem) {
 	if i.Kind != state.AlertResolved {
 		l.Severity = max(l.Severity, i.Severity)
 	}
 }
 
-// OneLine makes one line of printable text: no line end, no escape, and nothing that turns the direction of writing.
+// OneLine converts s to one line of printable text, without line breaks, escape characters or controls that
+// change the text direction.
 func OneLine(s string) string {
 	s = strings.Map(func(r rune) rune {
 		switch {
@@ -106,7 +113,7 @@ func OneLine(s string) string {
 	return strings.Join(strings.Fields(s), " ")
 }
 
-// SeverityName is a severity as others read it.
+// SeverityName returns the name of a severity as it appears in alerts.
 func SeverityName(s reason.Severity) string {
 	switch s {
 	case reason.Critical:

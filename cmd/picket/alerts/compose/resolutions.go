@@ -13,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// eventsToReport is what has happened and somebody wants to know. That a service runs again which was told to be down is no
-// alarm: it is kept for the end of that.
+// eventsToReport returns the completed events that some target wants. The recovery of a group whose outage has
+// been reported is not a separate alert; it is saved for the resolution of that outage.
 func (c *Composer) eventsToReport(s *state.State, snap Snapshot) (out []state.AlertItem) {
 	for _, i := range snap.Happened {
 		resolvesOutage := i.Kind == state.AlertService
@@ -33,7 +33,8 @@ func (c *Composer) eventsToReport(s *state.State, snap Snapshot) (out []state.Al
 	return out
 }
 
-// isRepeatedRestart reports whether an item is one more restart in place of a service of which it was told that it keeps failing.
+// isRepeatedRestart reports whether an item is merely another restart in place of groups that have already been
+// reported as failing repeatedly.
 func isRepeatedRestart(s *state.State, i state.AlertItem, failedOver []ids.Group) bool {
 	return i.Kind == state.AlertService && !slices.ContainsFunc(i.Groups, func(g ids.Group) bool {
 		t := s.Alerts.Topic(string(reason.RestartedHere) + " " + string(g))
@@ -41,8 +42,8 @@ func isRepeatedRestart(s *state.State, i state.AlertItem, failedOver []ids.Group
 	})
 }
 
-// isResolved reports whether a topic has not been seen for long enough. For a service that runs again that is
-// shorter. Nothing else of a service is over while that is down.
+// isResolved reports whether a topic has been absent for long enough to report its resolution. The wait is
+// shorter for a group that is running again. While a group is down, none of its other topics is resolved.
 func (c *Composer) isResolved(s *state.State, t state.AlertTopic, now time.Duration) bool {
 	if t.Item.Kind != state.AlertDown && slices.ContainsFunc(t.Item.Groups, func(g ids.Group) bool {
 		x := c.topics[downKeyPrefix+string(g)]
@@ -50,7 +51,7 @@ func (c *Composer) isResolved(s *state.State, t state.AlertTopic, now time.Durat
 	}) {
 		return false
 	}
-	wait, at := resolveDelay, c.startedAt // what this leader has never seen it watches from its begin on
+	wait, at := resolveDelay, c.startedAt // A topic that this leader has never seen counts as absent since its first snapshot.
 	x := c.topics[t.Key]
 	if x != nil {
 		if at = x.lastSeen; isGroupRunningAgain(s, t) {
@@ -63,15 +64,16 @@ func (c *Composer) isResolved(s *state.State, t state.AlertTopic, now time.Durat
 	return (x == nil || !x.active) && now-at >= wait
 }
 
-// addResolutions adds to a message what is over. A thread ends when all of it has; that its services run again does not wait for
-// the node that is still to be mended. Unless nothing is left, each thread has a message of its own.
+// addResolutions adds the resolved topics to cmd. A thread is resolved when all of its topics are, except that
+// the recovery of its groups does not wait for the repair of the node. Each thread gets its own message, unless
+// no problems remain at all.
 func (c *Composer) addResolutions(s *state.State, snap Snapshot, cmd *state.Alert) {
 	ongoing, stillDown := map[uint64]bool{}, map[uint64]bool{}
 	for _, t := range s.Alerts.Topics {
 		if t.Thread != 0 && !c.isResolved(s, t, snap.Now) {
 			ongoing[t.Thread] = true
 			if x := c.topics[t.Key]; t.Item.Kind == state.AlertDown && (x == nil || !x.active) {
-				stillDown[t.Thread] = true // it is about to end, too
+				stillDown[t.Thread] = true // This outage is about to be resolved too, so wait for it.
 			}
 		}
 	}
@@ -110,12 +112,12 @@ func (c *Composer) addResolutions(s *state.State, snap Snapshot, cmd *state.Aler
 	}
 }
 
-// resolution is the end of topics that were told as one.
+// resolution is the end of one or more topics that were reported as one item.
 type resolution struct {
-	item        state.AlertItem // as it was told
-	running     bool            // its services run
-	duration    time.Duration   // as this leader saw it last
-	downtime    string          // as the service's return says
+	item        state.AlertItem // as originally reported
+	running     bool            // the item's groups are running again
+	duration    time.Duration   // the duration that this leader last observed
+	downtime    string          // the formatted downtime from the group's recovery item
 	occurrences int
 }
 
@@ -129,8 +131,9 @@ func (c *Composer) newResolution(s *state.State, t state.AlertTopic) resolution 
 	return e
 }
 
-// isGroupRunningAgain reports whether a topic is of a service that was down, and runs by the log. A held group is started there,
-// too, and is no trouble any more once an operator has it stopped.
+// isGroupRunningAgain reports whether t is the outage of a group that is running according to the Raft log. The
+// phase alone is not enough: a held group is still in the started phase, and stops being a trouble as soon as
+// an operator orders it to stop.
 func isGroupRunningAgain(s *state.State, t state.AlertTopic) bool {
 	if t.Item.Kind != state.AlertDown || len(t.Item.Groups) != 1 {
 		return false
@@ -143,7 +146,7 @@ func (e resolution) canMergeWith(o resolution) bool {
 	return e.item.Kind == state.AlertDown && o.item.Kind == state.AlertDown && e.item.Text == o.item.Text && e.running == o.running
 }
 
-// toItem is the item that tells an ending. It begins with what is so now.
+// toItem returns the item that reports the resolution. Its text starts with the current state.
 func (e resolution) toItem(s *state.State) state.AlertItem {
 	i := resolvedItem(s, e.item)
 	if !e.running {
@@ -160,14 +163,16 @@ func (e resolution) toItem(s *state.State) state.AlertItem {
 	return i
 }
 
-// elapsedSuffixPattern matches how long something had lasted when it was told, which is not how long it lasted.
+// elapsedSuffixPattern matches the time for which a problem had lasted when it was reported, which is not its
+// final duration.
 var elapsedSuffixPattern = regexp.MustCompile(` for (\d+[hms])+$`)
 
 var pastTense = strings.NewReplacer(" is ", " was ", " are ", " were ", " has ", " had ", " have ", " had ",
 	" does not ", " did not ", " do not ", " did not ", " cannot ", " could not ", " keeps ", " kept ",
 	" comes and goes", " came and went", " waits for ", " waited for ")
 
-// ToPastTense is a sentence whose claim is over.
+// ToPastTense rewrites the part of a problem's text before the first colon in the past tense, and removes the
+// elapsed time from it.
 func ToPastTense(text string) string {
 	claim, cause, more := strings.Cut(text, ": ")
 	if text = pastTense.Replace(elapsedSuffixPattern.ReplaceAllString(claim, "")); more {
@@ -176,7 +181,7 @@ func ToPastTense(text string) string {
 	return text
 }
 
-// resolvedItem is an item for the message that it is over.
+// resolvedItem converts a problem to the item that reports its resolution.
 func resolvedItem(s *state.State, i state.AlertItem) state.AlertItem {
 	i.Text = ToPastTense(i.Text)
 	if n := s.Node(ids.Node(i.Subject)); i.Kind == state.AlertProblem && hasNodeLossCode(i) && n != nil && !n.Left &&
@@ -190,8 +195,8 @@ func resolvedItem(s *state.State, i state.AlertItem) state.AlertItem {
 	return i
 }
 
-// areReplicasReady reports whether every node of a group could serve it, as far as its copies go. The trouble of a copy is also
-// over when its group is removed.
+// areReplicasReady reports whether the replicas on every node of group g are ready to take over. The end of a
+// replica problem does not imply that, because the problem also ends when its group is removed.
 func areReplicasReady(s *state.State, g *state.GroupConfig) bool {
 	return g != nil && !slices.ContainsFunc(g.Nodes, func(n ids.Node) bool {
 		_, missing := s.MissingWrites(g, n)

@@ -14,16 +14,17 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// maxTitleLen is how long a title is at most, in bytes: a phone shows less.
+// maxTitleLen is the maximum length of a title, in bytes. A phone shows even less.
 const maxTitleLen = 120
 
-// minLateInTitle is the age from which on the title of a message says it.
+// minLateInTitle is the delay from which the title states that a message is late.
 const minLateInTitle = 15 * time.Second
 
-// directoryPattern matches those of a path, for which a title has no room.
+// directoryPattern matches the directories of a long path, which do not fit in a title.
 var directoryPattern = regexp.MustCompile(`(^|[ :])/(?:[\w.-]+/){2,}`)
 
-// Title is the whole message in one short line: whether somebody must act, the cause and the services.
+// Title summarizes the notification in one short line: whether an operator must act, the cause and the affected
+// groups.
 func (l Notification) Title() string {
 	text, covers := l.leadSentence()
 	more := ""
@@ -36,10 +37,11 @@ func (l Notification) Title() string {
 	return truncateAtWord(l.Cluster+": "+directoryPattern.ReplaceAllString(l.nameSubscribedGroups(text), "$1"), maxTitleLen-len(more)) + more
 }
 
-// groupCountPattern matches where a sentence counts groups instead of naming them.
+// groupCountPattern matches the part of a sentence that counts groups instead of naming them.
 var groupCountPattern = regexp.MustCompile(`\b\d+ groups\b`)
 
-// nameSubscribedGroups names, to a target that has asked for some groups, those that a sentence only counts.
+// nameSubscribedGroups adds, to a text that only counts the affected groups, the names of those to which the
+// target has subscribed.
 func (l Notification) nameSubscribedGroups(text string) string {
 	at := groupCountPattern.FindStringIndex(text)
 	if l.target == nil || at == nil {
@@ -54,7 +56,8 @@ func (l Notification) nameSubscribedGroups(text string) string {
 	return text[:at[1]] + " (including " + OneLine(headline.List(extra, 2)) + ")" + text[at[1]:]
 }
 
-// leadSentence is the first sentence of a message, and told reports whether it stands for an item.
+// leadSentence returns the first sentence of the notification, and a function that reports whether that
+// sentence covers an item.
 func (l Notification) leadSentence() (text string, covers func(state.AlertItem) bool) {
 	if len(l.Items) == 0 {
 		return "nothing to report", func(state.AlertItem) bool { return true }
@@ -78,12 +81,12 @@ func (l Notification) leadSentence() (text string, covers func(state.AlertItem) 
 	return text, covers
 }
 
-// isAboutOutageNode reports whether an item is of the lost node that another one tells of.
+// isAboutOutageNode reports whether item i describes the loss of the node that caused the given outage.
 func isAboutOutageNode(i, outage state.AlertItem) bool {
 	return outage.Kind == state.AlertDown && i.Kind == state.AlertProblem && i.Subject != "" && i.Subject == string(outage.Node) && hasNodeLossCode(i)
 }
 
-// urgency says whether somebody must act on an item.
+// urgency returns whether and how soon an operator must act on an item, as a value of control.Headline.Act.
 func urgency(i state.AlertItem) string {
 	switch i.Kind {
 	case state.AlertDown:
@@ -94,13 +97,13 @@ func urgency(i state.AlertItem) string {
 	return control.ActNone
 }
 
-// isResolution reports whether the message tells of ends, and of nothing that lasts.
+// isResolution reports whether the notification contains resolutions and no ongoing problem.
 func (l Notification) isResolution() bool {
 	return slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved }) &&
 		!slices.ContainsFunc(l.Items, isOngoing)
 }
 
-// resolutionSentence is the first sentence of such a message.
+// resolutionSentence returns the first sentence of a notification for which isResolution is true.
 func (l Notification) resolutionSentence() string {
 	text := l.Items[slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertResolved })].Text
 	if !l.Well {
@@ -113,7 +116,9 @@ func (l Notification) resolutionSentence() string {
 // resolvedPrefix precedes the text of a problem that has ended.
 const resolvedPrefix = "RESOLVED: "
 
-// failoverSentence tells a fence and the services that run again after it as one; "" where the message has no fence.
+// failoverSentence returns one sentence that describes a fence and the groups that are running again after it,
+// and a function that reports whether the sentence covers an item. It returns "" and nil if the notification
+// has no fence.
 func (l Notification) failoverSentence() (text string, covers func(state.AlertItem) bool) {
 	at := slices.IndexFunc(l.Items, func(i state.AlertItem) bool { return i.Kind == state.AlertFence })
 	if at < 0 {
@@ -157,14 +162,14 @@ func (l Notification) failoverSentence() (text string, covers func(state.AlertIt
 	}
 }
 
-// parseMinDowntime is the shortest time that the words of headline.FormatOutage allow.
+// parseMinDowntime returns the lower bound of a downtime that headline.FormatOutage has formatted.
 func parseMinDowntime(outage string) time.Duration {
 	first, _, _ := strings.Cut(outage, " ")
-	d, _ := time.ParseDuration(first) // 0 where it is not known
+	d, _ := time.ParseDuration(first) // 0 if the downtime is unknown
 	return d
 }
 
-// truncateAtWord shortens a text at a blank.
+// truncateAtWord shortens s to at most n bytes including an ellipsis, preferably at a space.
 func truncateAtWord(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -176,14 +181,14 @@ func truncateAtWord(s string, n int) string {
 	return s + "..."
 }
 
-// duplicateNotice is what a message says that may have come before.
+// duplicateNotice starts the body of a message that may have been delivered before.
 const duplicateNotice = "This message may be a duplicate, because picket could not confirm an earlier delivery."
 
-// actionPrefixes begin what to do.
+// actionPrefixes maps each urgency to the text that precedes the action.
 var actionPrefixes = map[string]string{control.ActNow: "-> ACT NOW: ", control.ActSoon: "-> ACT SOON: ", control.ActNone: "-> ",
 	control.ActWait: ".. picket is handling this; "}
 
-// Body is the message as plain text. It says each clause and each remedy once.
+// Body returns the notification as plain text. It states each clause and each remedy only once.
 func (l Notification) Body() string {
 	var b strings.Builder
 	if l.Again {
@@ -242,7 +247,8 @@ func (l Notification) Body() string {
 	return b.String()
 }
 
-// mergeSimilarItems keeps the first of the items that differ in their subjects alone. same are the other subjects of each.
+// mergeSimilarItems keeps the first of each set of items that differ only in their subjects and numbers.
+// otherSubjects[n] lists the subjects that were merged into out[n].
 func mergeSimilarItems(items []state.AlertItem) (out []state.AlertItem, otherSubjects [][]string) {
 	for _, i := range items {
 		at := slices.IndexFunc(out, func(o state.AlertItem) bool {
@@ -258,7 +264,8 @@ func mergeSimilarItems(items []state.AlertItem) (out []state.AlertItem, otherSub
 	return out, otherSubjects
 }
 
-// formatAction are the lines that say what to do about an item and its last resort, unless they were given before.
+// formatAction returns the lines with an item's action and its last resort. It omits an action that is already
+// in given, and otherwise adds it there.
 func formatAction(i state.AlertItem, given map[string]bool) (action, lastResort string) {
 	if urgency(i) == control.ActWait && i.Action == "" {
 		return ".. picket is handling this\n", ""
@@ -274,19 +281,20 @@ func formatAction(i state.AlertItem, given map[string]bool) (action, lastResort 
 	return strings.TrimRight(actionPrefixes[urgency(i)]+harmless, ":; ") + "\n", lastResort
 }
 
-// Recovery is a group that failed and runs again.
+// Recovery describes a group that failed and is running again.
 type Recovery struct {
 	Group ids.Group
-	Node  ids.Node // where it runs now
-	How   string   // "failed and went to node2: ..."
-	// Down is how long it was not served, and Most as in control.Happening.
+	Node  ids.Node // where the group is running now
+	How   string   // what happened, such as "failed over to node2: ..."
+	// Down and Most are the lower and upper bounds of the downtime, like DownMS and MostMS in
+	// control.Happening.
 	Down, Most time.Duration
 }
 
-// downtimeSeparator stands before the length of an outage, at the end of a text.
+// downtimeSeparator precedes the length of an outage at the end of a text.
 const downtimeSeparator = "; down for "
 
-// RecoveryItems makes one sentence of all groups that went the same way.
+// RecoveryItems converts recoveries to alert items. Groups that recovered in the same way share one item.
 func RecoveryItems(list []Recovery) []state.AlertItem {
 	var out []state.AlertItem
 	var mergeKeys []string

@@ -9,18 +9,21 @@ import (
 )
 
 const (
-	// firingDuration is how long an alert fires after picket has last told it. Without an end Alertmanager would call it
-	// resolved after its resolve_timeout, also where the whole cluster has died meanwhile.
+	// firingDuration is how long an alert keeps firing after picket last sent it. Without an explicit end,
+	// Alertmanager would resolve the alert after its resolve_timeout, even if the whole cluster had failed in
+	// the meantime.
 	firingDuration = 7 * 24 * time.Hour
-	// oneShotDuration is how long that fires which has no end: Alertmanager tells nobody of what ends within group_wait.
+	// oneShotDuration is how long an alert that has no resolution fires. Alertmanager sends no notification for
+	// an alert that ends within its group_wait.
 	oneShotDuration = 3 * time.Minute
-	// resolveBackdate dates an end back: one that is still to come by Alertmanager's clock loses against the later one that it
-	// has.
+	// resolveBackdate is how far the end of a resolved alert is backdated. An end that is still in the future
+	// on Alertmanager's clock would lose against the later end that Alertmanager already has.
 	resolveBackdate = 30 * time.Second
 )
 
-// alertmanagerRequests is the alerts of a letter, for the API v2. Their labels are their identity: those hold nothing that may
-// differ between beginning and end, and the rest is in annotations.
+// alertmanagerRequests returns the request that posts a notification's incidents to Alertmanager's API v2, or
+// nil if there are none. An alert is identified by its labels, so they contain nothing that may change before
+// the resolution; everything else goes into annotations.
 func alertmanagerRequests(l compose.Notification, link string, now time.Time) []request {
 	var alerts []jsonObject
 	for _, x := range l.Incidents() {
@@ -32,7 +35,7 @@ func alertmanagerRequests(l compose.Notification, link string, now time.Time) []
 				"groups":      groupNames(x.Letter),
 			},
 		}
-		// A missing start is taken to be the end. Of two starts of one alert the earlier one is kept.
+		// Alertmanager sets a missing start to the end, and keeps the earlier of two starts for the same alert.
 		start := slices.MinFunc([]time.Time{l.At, now}, time.Time.Compare).UTC()
 		switch x.Phase {
 		case compose.PhaseOpen:
@@ -53,7 +56,7 @@ func alertmanagerRequests(l compose.Notification, link string, now time.Time) []
 	return []request{{body: alerts}}
 }
 
-// groupNames lists the services that a letter is about.
+// groupNames returns the sorted, space-separated names of the groups that a notification concerns.
 func groupNames(l compose.Notification) string {
 	var all []string
 	for _, i := range l.Items {

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// CheckTargets says what may keep alerts of this machine from arriving, by target. It sends nothing.
+// CheckTargets returns, by target ID, the problems that may keep this machine's alerts from arriving. It sends
+// no alerts.
 func (s *Sender) CheckTargets(ctx context.Context, targets []state.AlertTarget) map[string]string {
 	out := map[string]string{}
 	name := sync.OnceValue(func() string { return s.lookupFQDN(ctx) })
@@ -29,9 +30,11 @@ func checkWebhook(w *state.AlertWebhook) string {
 	switch {
 	case err != nil:
 		return shortenError(err.Error())
-	case r.sendsSecretInPlaintext(): // it is refused at apply, and sent where it is in force: nobody would hear of an outage otherwise
+	case r.sendsSecretInPlaintext():
+		// Apply refuses this, but an already active target still gets its alerts, or nobody would learn of an
+		// outage.
 		return state.PlaintextHeaderWarning
-	case w.URLFile != "": // an address in the cluster file is judged there
+	case w.URLFile != "": // A URL in the cluster configuration is validated with that configuration.
 		return r.formatMismatchHint()
 	}
 	return ""

@@ -17,11 +17,11 @@ import (
 	"github.com/picket-ha/picket/integration/smtptest"
 )
 
-// receiverPaths are those of the receivers by their format.
+// receiverPaths maps each webhook format to the path of its simulated receiver.
 var receiverPaths = map[string]string{"": hooksim.Picket, state.HookSlack: hooksim.Slack, state.HookTeams: hooksim.Teams,
 	state.HookPagerDuty: hooksim.PagerDuty, state.HookAlertmanager: hooksim.Alertmanager, state.HookNtfy: hooksim.Ntfy}
 
-// markupText is a text that would mean something to one receiver or another.
+// markupText contains sequences that have a special meaning for at least one receiver.
 const markupText = `<!channel> & <@U1> *a* [b](http://c) :x: =?UTF-8?B?eA==?= &lt; "größer"`
 
 const webUIURL = "https://192.0.2.1:6942/?a=1&b=2"
@@ -35,7 +35,7 @@ func webhookTarget(t *testing.T, format, url string) *state.AlertTarget {
 	return &state.AlertTarget{ID: "x", Webhook: w}
 }
 
-// firingAndResolved are the letters of things that go wrong together, and of their end.
+// firingAndResolved returns the notifications for n simultaneous problems and for their resolution.
 func firingAndResolved(target *state.AlertTarget, at time.Time, n int, text string) (begin, end compose.Notification) {
 	conf := state.Config{Cluster: "prod"}
 	open, over := state.State{Config: conf}, state.State{Config: conf}
@@ -44,7 +44,7 @@ func firingAndResolved(target *state.AlertTarget, at time.Time, n int, text stri
 		Deliveries: []state.AlertDelivery{{Target: target.ID, Closes: []state.AlertIncident{{Thread: 7, Severity: reason.Critical}}}}}
 	for k := range n {
 		i := state.AlertItem{Kind: state.AlertProblem, Code: reason.DiskFull, Severity: reason.Critical, Text: text, Action: text, Subject: fmt.Sprintf("n%02d", k)}
-		if k > 0 { // what is alike would be said once
+		if k > 0 { // Vary the texts, because similar items would be merged.
 			i.Text, i.Action = fmt.Sprintf("t%d %s", k, text), fmt.Sprintf("a%d %s", k, text)
 		}
 		key := "DISK_FULL " + i.Subject
@@ -57,8 +57,8 @@ func firingAndResolved(target *state.AlertTarget, at time.Time, n int, text stri
 	return compose.NewNotification(&open, &first, target, "node2", "u1"), compose.NewNotification(&over, &last, target, "node3", "u1")
 }
 
-// TestFormats: each receiver takes an alert and its end, shows the text as it is, and has the link. The end closes what
-// was opened, and is not urgent.
+// TestFormats checks that each receiver accepts an alert and its resolution, shows the text verbatim, and gets
+// the link. The resolution must close the incident and must not be urgent.
 func TestFormats(t *testing.T) {
 	urgency := map[string][2]string{state.HookTeams: {"attention", "good"}, state.HookNtfy: {"5", "2"}}
 	for format, path := range receiverPaths {
@@ -89,7 +89,8 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// TestLongestMessage: the longest message that the log can hold is taken, whatever its characters are escaped to.
+// TestLongestMessage checks that every receiver accepts the longest message that the log can hold, however its
+// characters are escaped.
 func TestLongestMessage(t *testing.T) {
 	var sim hooksim.Server
 	srv := httptest.NewServer(&sim)
@@ -108,7 +109,8 @@ func TestLongestMessage(t *testing.T) {
 	}
 }
 
-// TestFormatMismatch: no receiver takes picket's own JSON, or this suite would prove nothing.
+// TestFormatMismatch checks that the simulated services reject picket's own JSON format. Otherwise, the other
+// tests would prove nothing.
 func TestFormatMismatch(t *testing.T) {
 	srv := httptest.NewServer(new(hooksim.Server))
 	defer srv.Close()
@@ -120,9 +122,10 @@ func TestFormatMismatch(t *testing.T) {
 	}
 }
 
-// TestRefusals: a receiver's words are passed on, without any secret that it repeats, and so is its wish to wait.
+// TestRefusals checks that a failure includes the receiver's response and requested delay, but no secret that
+// the receiver echoes.
 func TestRefusals(t *testing.T) {
-	const then = "Tue, 14 Nov 2023 22:13:20 GMT" // the sender's clock
+	const then = "Tue, 14 Nov 2023 22:13:20 GMT" // the time on the sender's clock
 	for _, c := range []struct {
 		name, format string
 		code         int
@@ -162,7 +165,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestCheckTargets: what is wrong with the files of a webhook is found without a request, and without a word of them.
+// TestCheckTargets checks that problems with a webhook's files are found without sending a request or revealing
+// the files' contents.
 func TestCheckTargets(t *testing.T) {
 	for want, w := range map[string]state.AlertWebhook{
 		"":                                      {URLFile: writeSecret(t, "https://hooks.slack.com/services/"+canary), Format: state.HookSlack},
@@ -178,8 +182,9 @@ func TestCheckTargets(t *testing.T) {
 	}
 }
 
-// TestStrictRelay: a relay that wants full names gets them where the machine has one. Where it has none the greeting is
-// its address, and the operator is told to name a sender, before a mail is refused and when it is.
+// TestStrictRelay checks that a relay that requires fully qualified names gets one if the machine has one.
+// Otherwise the greeting must be an address literal, and both CheckTargets and a refused mail must advise the
+// operator to configure a sender.
 func TestStrictRelay(t *testing.T) {
 	for _, c := range []struct{ host, canonical, from, greeting, sender string }{
 		{"node2.example.org", "", "", "node2.example.org", "picket@node2.example.org"},
@@ -213,7 +218,8 @@ func TestStrictRelay(t *testing.T) {
 	}
 }
 
-// TestRedirects: where one leads is named by its host alone, also where that cannot be read.
+// TestRedirects checks that an error about a redirect reveals at most the host of the new URL, even if that URL
+// cannot be parsed.
 func TestRedirects(t *testing.T) {
 	for location, want := range map[string]string{
 		"https://example.org/" + canary:    "configure the new URL at https://example.org",
@@ -231,7 +237,7 @@ func TestRedirects(t *testing.T) {
 	}
 }
 
-// recordingTransport takes every request, and keeps the header of the last.
+// recordingTransport accepts every request and keeps the headers of the last one.
 type recordingTransport struct{ header http.Header }
 
 func (k *recordingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -239,7 +245,8 @@ func (k *recordingTransport) RoundTrip(r *http.Request) (*http.Response, error) 
 	return httptest.NewRecorder().Result(), nil
 }
 
-// TestPlaintextHeader: a webhook that an older picket has taken still gets its alerts, and a test says what is wrong.
+// TestPlaintextHeader checks that a webhook with a secret header over plain HTTP, which older versions
+// accepted, still gets its alerts, and that CheckTargets warns about it.
 func TestPlaintextHeader(t *testing.T) {
 	for _, w := range []state.AlertWebhook{
 		{URL: "http://192.0.2.1/hook", HeaderFile: writeSecret(t, "Authorization: Bearer "+canary)},

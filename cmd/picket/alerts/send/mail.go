@@ -18,7 +18,8 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// sendMail sends a letter to one recipient, so that a wrong address keeps no other one from it.
+// sendMail sends a notification to a single recipient, so that one wrong address cannot block delivery to the
+// others. It returns the secrets that must be redacted from err.
 func (s *Sender) sendMail(ctx context.Context, m *state.AlertMail, l compose.Notification, link string) (secrets []string, err error) {
 	host, port, err := net.SplitHostPort(m.Server)
 	if err != nil {
@@ -33,13 +34,14 @@ func (s *Sender) sendMail(ctx context.Context, m *state.AlertMail, l compose.Not
 	opts := []mail.Option{mail.WithPort(number), mail.WithTimeout(sendTimeout)}
 	switch m.TLS {
 	case state.MailTLSOpportunistic:
-		// Whoever may read a mail in the clear gains nothing from a certificate that nobody vouches for.
+		// Opportunistic TLS also accepts plaintext, so rejecting an unverified certificate would gain nothing.
 		opts = append(opts, mail.WithTLSPolicy(mail.TLSOpportunistic),
 			mail.WithTLSConfig(&tls.Config{ServerName: host, InsecureSkipVerify: true}))
 	case state.MailTLSRequired:
 		opts = append(opts, mail.WithTLSPolicy(mail.TLSMandatory))
 	case state.MailTLSImplicit:
-		opts = append(opts, mail.WithTLSPolicy(mail.TLSOpportunistic)) // it finds that the connection has TLS already
+		// The library detects that the connection already uses TLS.
+		opts = append(opts, mail.WithTLSPolicy(mail.TLSOpportunistic))
 	default:
 		opts = append(opts, mail.WithTLSPolicy(mail.NoTLS))
 	}
@@ -50,7 +52,7 @@ func (s *Sender) sendMail(ctx context.Context, m *state.AlertMail, l compose.Not
 		}
 		secrets = append(secrets, password)
 		auth := mail.SMTPAuthAutoDiscover
-		if m.TLS == state.MailTLSNone { // the configuration allows that on this machine only
+		if m.TLS == state.MailTLSNone { // The configuration allows a login without TLS only for a server on this machine.
 			auth = mail.SMTPAuthPlainNoEnc
 		}
 		opts = append(opts, mail.WithSMTPAuth(auth), mail.WithUsername(m.User), mail.WithPassword(password))
@@ -60,7 +62,7 @@ func (s *Sender) sendMail(ctx context.Context, m *state.AlertMail, l compose.Not
 	if err != nil {
 		return secrets, err
 	}
-	conn, err := dialSMTP(ctx, m, host) // first, since the greeting may need its address
+	conn, err := dialSMTP(ctx, m, host) // Connect first, because the greeting may need the local address.
 	if err != nil {
 		return secrets, fmt.Errorf("%s: %w", m.Server, err)
 	}
@@ -70,15 +72,16 @@ func (s *Sender) sendMail(ctx context.Context, m *state.AlertMail, l compose.Not
 		return secrets, err
 	}
 	err = c.DialAndSendWithContext(ctx, msg)
-	if err == nil || msg.IsDelivered() { // what fails after the server has taken it is no failure
+	if err == nil || msg.IsDelivered() { // An error after the server has accepted the mail is not a failure.
 		return secrets, nil
 	}
 	var e *mail.SendError
-	// From the end of the data on the server may have taken it, unless it says that it has not.
+	// Once the end of the data may have been sent, the server may have accepted the mail, unless it returned an
+	// error code.
 	maybeDelivered := errors.As(err, &e) && (e.Reason == mail.ErrSMTPDataClose || e.Reason == mail.ErrWriteContent) &&
 		e.ErrorCode() == 0
 	why, _, _ := strings.Cut(err.Error(), ", affected ")
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) { // the library speaks of the connection that was closed for it
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) { // The library would only report that the connection was closed.
 		why = fmt.Sprintf("the server did not respond within %s", sendTimeout)
 	}
 	f := &Failure{Why: m.Server + ": " + why, Maybe: maybeDelivered}
@@ -88,8 +91,8 @@ func (s *Sender) sendMail(ctx context.Context, m *state.AlertMail, l compose.Not
 	return secrets, f
 }
 
-// dialSMTP makes a connection that ends with a try: the library leaves it open where a server refuses a login, and gives
-// each answer its whole time anew.
+// dialSMTP opens a connection that is closed when ctx is done. The mail library would leave the connection open
+// after a refused login, and it restarts its timeout for each response.
 func dialSMTP(ctx context.Context, m *state.AlertMail, host string) (net.Conn, error) {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", m.Server)
 	if err != nil {
@@ -103,7 +106,8 @@ func dialSMTP(ctx context.Context, m *state.AlertMail, host string) (net.Conn, e
 	return t, t.HandshakeContext(ctx)
 }
 
-// buildMail writes the mail. The library encodes headers; what is in them is one line already.
+// buildMail builds the mail for a notification. The library encodes the headers, whose values are already
+// single lines.
 func (s *Sender) buildMail(m *state.AlertMail, l compose.Notification, from, link string) (*mail.Msg, error) {
 	msg := mail.NewMsg(mail.WithCharset(mail.CharsetUTF8), mail.WithNoDefaultUserAgent())
 	if err := msg.FromFormat("picket "+l.Cluster, from); err != nil {
@@ -120,7 +124,7 @@ func (s *Sender) buildMail(m *state.AlertMail, l compose.Notification, from, lin
 		msg.SetGenHeader(mail.HeaderInReplyTo, "<"+l.Thread+domain+">")
 		msg.SetGenHeader(mail.HeaderReferences, "<"+l.Thread+domain+">")
 	}
-	// RFC 3834: nobody answers by himself to what was sent so.
+	// Suppress automatic replies (RFC 3834).
 	msg.SetGenHeader("Auto-Submitted", "auto-generated")
 	msg.SetGenHeader("X-Auto-Response-Suppress", "All")
 	if l.Severity == reason.Critical {
@@ -130,7 +134,7 @@ func (s *Sender) buildMail(m *state.AlertMail, l compose.Notification, from, lin
 	return msg, nil
 }
 
-// insertLink puts the link above the signature, which mail programs fold away.
+// insertLink inserts the link to the web UI above the signature, because mail clients hide signatures.
 func insertLink(body, link string) string {
 	if link == "" {
 		return body

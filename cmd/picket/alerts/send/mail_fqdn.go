@@ -11,23 +11,26 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// fqdnLookupTimeout bounds the look for the machine's full name: the name server may be what has failed.
+// fqdnLookupTimeout bounds the lookup of the machine's fully qualified domain name, because the name server may
+// be what has failed.
 const fqdnLookupTimeout = 2 * time.Second
 
-// noFQDNWarning is the same on every node, so that it is said once for all.
+// noFQDNWarning is the warning for a machine without a fully qualified domain name. It does not name the node,
+// so that it can be shown once for all nodes.
 const noFQDNWarning = "this machine has no fully qualified domain name, and many mail relays reject a sender without one: " +
 	"set a sender in your own domain, as in 'mail: {to: ..., from: picket@example.org}'"
 
-// fqdnPattern is a name of two labels or more that is no IPv4 address.
+// fqdnPattern matches a name with at least two labels that is not an IPv4 address.
 var fqdnPattern = regexp.MustCompile(`^([A-Za-z0-9]([A-Za-z0-9_-]*[A-Za-z0-9])?\.)+[A-Za-z]([A-Za-z0-9-]*[A-Za-z0-9])?$`)
 
-// lookupFQDN is the machine's name with its domain, "" where it has none. It may wait for a name server.
+// lookupFQDN returns the machine's fully qualified domain name, or "" if it has none. It may wait up to
+// fqdnLookupTimeout for a name server.
 func (s *Sender) lookupFQDN(ctx context.Context) string {
 	name := s.Host
 	if !strings.Contains(name, ".") && s.Canonical != nil {
 		ctx, cancel := context.WithTimeout(ctx, fqdnLookupTimeout)
 		defer cancel()
-		name, _ = s.Canonical(ctx, name) // a machine that nobody knows has no full name
+		name, _ = s.Canonical(ctx, name) // A failed lookup means that the machine has no such name.
 	}
 	if name = strings.TrimSuffix(name, "."); !fqdnPattern.MatchString(name) || strings.HasPrefix(name, "localhost.") {
 		return ""
@@ -35,14 +38,16 @@ func (s *Sender) lookupFQDN(ctx context.Context) string {
 	return name
 }
 
-// needsFQDN reports whether a mail has the machine's name in its sender, and is to leave the machine.
+// needsFQDN reports whether a mail uses the machine's name in its sender address and is addressed to another
+// machine.
 func needsFQDN(m *state.AlertMail) bool {
 	return m.From == "" && !strings.HasSuffix(m.To, "@localhost")
 }
 
-// addressLiteral is how a machine without a full name greets: with its address in brackets.
+// addressLiteral formats the IP address of a in brackets, for the SMTP greeting of a machine without a fully
+// qualified domain name.
 func addressLiteral(a net.Addr) string {
-	at, _ := netip.ParseAddrPort(a.String()) // it is one of TCP
+	at, _ := netip.ParseAddrPort(a.String()) // A TCP address always parses.
 	ip := at.Addr().Unmap().WithZone("")
 	if ip.Is6() {
 		return "[IPv6:" + ip.String() + "]"

@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// TestMain: a program is kept together by this very binary.
+// TestMain lets the test binary act as the keeper process that tracks an alert program.
 func TestMain(m *testing.M) {
 	tempdir.UseShort()
 	if process.IsKeeper(os.Args) {

@@ -10,10 +10,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// maxNtfyText keeps below 4096 bytes: from there on ntfy makes an attachment of a message, or refuses it.
+// maxNtfyText keeps a message below 4096 bytes, the size at which ntfy turns it into an attachment or refuses
+// it.
 const maxNtfyText = 4000
 
-// ntfyRequests is a message to the address of a topic. An end makes no sound.
+// ntfyRequests returns the request that publishes a notification to an ntfy topic. A resolution has a silent
+// priority.
 func ntfyRequests(l compose.Notification, link string) []request {
 	priority, tag := "2", "white_check_mark"
 	switch {
@@ -21,10 +23,12 @@ func ntfyRequests(l compose.Notification, link string) []request {
 		priority, tag = "5", "rotating_light"
 	case l.Severity == reason.Warning:
 		priority, tag = "3", "warning"
-	case slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind != state.AlertResolved }): // a test is to be heard
+	case slices.ContainsFunc(l.Items, func(i state.AlertItem) bool { return i.Kind != state.AlertResolved }):
+		// A test alert must be audible.
 		priority = "3"
 	}
-	// The server decodes words of RFC 2047 in every header, so a title that only looks like one has to be encoded, too.
+	// The server decodes RFC 2047 encoded words in every header, so always encode the title in case it happens
+	// to look like one.
 	h := http.Header{
 		"X-Title":    {"=?UTF-8?B?" + base64.StdEncoding.EncodeToString([]byte(l.Title())) + "?="},
 		"X-Priority": {priority},

@@ -8,11 +8,12 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// PagerDuty takes keys of this length, summaries up to that one, and events of 512 KB.
+// PagerDuty requires routing keys of routingKeyLength characters, and accepts summaries of up to
+// maxPagerDutySummary. maxPagerDutyDetails keeps an event well below the limit of 512 KB.
 const routingKeyLength, maxPagerDutySummary, maxPagerDutyDetails = 32, 1024, 32 << 10
 
-// pagerDutyRequests is the events of a letter, for the Events API v2. Nothing ends by itself there, so what has no end is
-// resolved at once.
+// pagerDutyRequests returns the requests that send a notification's incidents to PagerDuty's Events API v2.
+// PagerDuty incidents do not expire, so a one-shot incident is resolved immediately after it is triggered.
 func pagerDutyRequests(l compose.Notification, link, routingKey string) (requests []request) {
 	for _, x := range l.Incidents() {
 		event := func(action string) jsonObject {
@@ -43,7 +44,8 @@ func pagerDutyRequests(l compose.Notification, link, routingKey string) (request
 	return requests
 }
 
-// readRoutingKey reads an integration key. A key of PagerDuty's REST API, which is easily taken for one, is shorter.
+// readRoutingKey reads an integration key from file. It checks the length because a key for PagerDuty's REST
+// API, which is shorter, is easily mistaken for one.
 func readRoutingKey(file string) (string, error) {
 	key, err := call.ReadSecret(file)
 	if key = strings.TrimSpace(key); err == nil && len(key) != routingKeyLength {

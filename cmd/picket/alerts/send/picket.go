@@ -6,28 +6,29 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 )
 
-// Hook is what a webhook without a format gets: a contract that only grows (docs/reference/alerts.md).
+// Hook is the JSON payload that a webhook without a format receives. It is a public contract, so fields may be
+// added but not changed or removed (see docs/reference/alerts.md).
 type Hook struct {
-	ID       string     `json:"id"`               // the same for each try of one alert
-	Thread   string     `json:"thread,omitempty"` // the alert that it goes on with
+	ID       string     `json:"id"`               // the same for every attempt to send this alert
+	Thread   string     `json:"thread,omitempty"` // the ID of the alert that this one follows up on
 	Cluster  string     `json:"cluster"`
 	Number   uint64     `json:"number"`
 	Time     time.Time  `json:"time"`
-	Node     string     `json:"node"` // that sends it
+	Node     string     `json:"node"` // the node that sends the alert
 	Severity string     `json:"severity"`
 	Title    string     `json:"title"`
-	Again    bool       `json:"again"` // it may have been sent before
-	Well     bool       `json:"well"`  // nothing is wrong any more
+	Again    bool       `json:"again"` // the alert may have been sent before
+	Well     bool       `json:"well"`  // no problems remain
 	Items    []HookItem `json:"items"`
-	More     int        `json:"more,omitempty"` // items that were left out
-	Link     string     `json:"link,omitempty"` // to the page
+	More     int        `json:"more,omitempty"` // the number of items that were omitted
+	Link     string     `json:"link,omitempty"` // the URL of the web UI
 }
 
-// HookItem is one thing that an alert tells.
+// HookItem is one problem, event or resolution in a Hook.
 type HookItem struct {
-	Key      string   `json:"key"`    // the same at its beginning and its end
-	Status   string   `json:"status"` // firing or resolved
-	Kind     string   `json:"kind"`   // down, wrong, fence, service, over, test
+	Key      string   `json:"key"`    // the same for a problem and its resolution
+	Status   string   `json:"status"` // "firing" or "resolved"
+	Kind     string   `json:"kind"`   // "down", "wrong", "fence", "service", "over" or "test"
 	Code     string   `json:"code"`
 	Severity string   `json:"severity"`
 	Text     string   `json:"text"`

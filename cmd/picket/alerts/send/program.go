@@ -16,15 +16,15 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// isConnectError reports whether a connection failed before anything went over it.
+// isConnectError reports whether err occurred before a connection was established, so that nothing was sent.
 func isConnectError(err error) bool {
 	var op *net.OpError
 	var dns *net.DNSError
 	return errors.As(err, &dns) || errors.As(err, &op) && op.Op == "dial"
 }
 
-// sendToProgram runs an alert agent once for each thing that Pacemaker would tell it of. Texts reach it in its environment
-// alone: no shell reads them on the way.
+// sendToProgram runs an alert agent once for each event that Pacemaker would report to it. Texts are passed
+// only in environment variables, so no shell interprets them on the way.
 func (s *Sender) sendToProgram(ctx context.Context, p *state.AlertProgram, l compose.Notification, link string) error {
 	if err := process.CheckProgram(p.Path, []string{filepath.Dir(p.Path)}); err != nil {
 		return &Failure{Why: shortenError(err.Error())}
@@ -45,13 +45,14 @@ func (s *Sender) sendToProgram(ctx context.Context, p *state.AlertProgram, l com
 		err := s.runAgent(ctx, p, append(env[:len(env):len(env)], alertEnv...), secrets)
 		var f *Failure
 		if errors.As(err, &f) {
-			f.Maybe = f.Maybe || n > 0 // what it was told before this is told again
+			f.Maybe = f.Maybe || n > 0 // A retry will repeat the runs that have already succeeded.
 			return f
 		}
 	}
 	return nil
 }
 
+// runAgent runs an alert agent once. Every error is a *Failure.
 func (s *Sender) runAgent(ctx context.Context, p *state.AlertProgram, env, secrets []string) error {
 	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()

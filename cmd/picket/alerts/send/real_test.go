@@ -21,7 +21,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// startReceiver runs a real receiver on loopback until the test ends, and returns its address.
+// startReceiver runs a real receiver on the loopback interface until the test ends, and returns its URL. It
+// skips the test if the program is not installed.
 func startReceiver(t *testing.T, program, ready string, args func(at, dir string) []string) string {
 	t.Helper()
 	path, err := exec.LookPath(program)
@@ -33,7 +34,7 @@ func startReceiver(t *testing.T, program, ready string, args func(at, dir string
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // it is killed
+	t.Cleanup(func() { _ = cmd.Wait() }) // The process is killed, so Wait returns an error.
 	wait.Until(t, time.Minute, program+" answers", func() bool { return getJSON("http://"+at+ready, new(any)) == nil })
 	return "http://" + at
 }
@@ -55,11 +56,11 @@ func writeFile(t *testing.T, path, text string) string {
 	return path
 }
 
-// TestRealAlertmanager: it tells its own receiver of one alert and of the end of the same one, also where the node's clock
-// is ahead. Its resolve_timeout ends nothing.
+// TestRealAlertmanager checks that Alertmanager notifies its own receiver of one alert and of that alert's
+// resolution, even if the node's clock is ahead. Its resolve_timeout must not resolve the alert.
 func TestRealAlertmanager(t *testing.T) {
 	t.Parallel()
-	for _, lasted := range []time.Duration{0, time.Minute} { // the end of a short one is dated before its beginning
+	for _, lasted := range []time.Duration{0, time.Minute} { // The end of a short alert is dated before its start.
 		t.Run(lasted.String(), func(t *testing.T) { realAlertmanager(t, lasted) })
 	}
 }
@@ -117,7 +118,8 @@ func realAlertmanager(t *testing.T, lasted time.Duration) {
 	}
 }
 
-// TestRealNtfy: the longest message is a message, and its title is as it was written.
+// TestRealNtfy checks that ntfy treats the longest message as a message rather than an attachment, and keeps
+// its title verbatim.
 func TestRealNtfy(t *testing.T) {
 	t.Parallel()
 	at := startReceiver(t, "ntfy", "/v1/health", func(at, dir string) []string {

@@ -1,5 +1,5 @@
-// Package send brings one alert to one target: by mail, to a webhook, through a program. Each try is bounded in time,
-// and says whether the alert may have arrived all the same.
+// Package send delivers one alert to one target, by mail, webhook or alert program. Every attempt has a time
+// limit, and a failed attempt reports whether the alert may have arrived nevertheless.
 package send
 
 import (
@@ -16,42 +16,45 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// sendTimeout bounds one try by mail or webhook.
+// sendTimeout bounds one attempt to send a mail or call a webhook.
 const sendTimeout = 20 * time.Second
 
-// Sender is what this machine sends with.
+// Sender sends alerts from this machine.
 type Sender struct {
-	// Host is the machine's name, for the sender of a mail. Canonical looks up its full name, as hostname -f does; it
-	// may be nil.
+	// Host is the machine's name, which is used in the sender address of mail. Canonical looks up its fully
+	// qualified name, as hostname -f does, and may be nil.
 	Host      string
 	Canonical func(ctx context.Context, host string) (string, error)
-	// Page is the address at which this node serves the page, "" where it does not.
+	// Page is the URL of this node's web UI, or "" if the node does not serve it.
 	Page string
-	// Run runs a program, as those of resources are run.
+	// Run runs a program in the same way as a resource agent.
 	Run func(context.Context, process.Job) (process.Outcome, error)
-	// Transport takes requests to webhooks; nil: the network.
+	// Transport performs the requests to webhooks. If it is nil, each request uses a new network connection.
 	Transport http.RoundTripper
-	// Now is the wall clock.
+	// Now returns the wall clock time.
 	Now func() time.Time
 }
 
-// Failure is why an alert did not arrive.
+// Failure is the error of a failed delivery attempt.
 type Failure struct {
+	// Why is the error message.
 	Why string
-	// Maybe says that it may have arrived: there was no answer, or a program did not end.
+	// Maybe is set if the alert may have arrived nevertheless, for example because there was no response or a
+	// program did not exit.
 	Maybe bool
-	// Refused says that the receiver has said no to this very alert: it may take the next one.
+	// Refused is set if the receiver rejected this particular alert, and so may still accept the next one.
 	Refused bool
-	// Wait is how long the receiver wants to be left alone; 0 where it does not say.
+	// Wait is the delay that the receiver has requested before the next attempt, or 0 if it has requested none.
 	Wait time.Duration
 
-	remedy string // ends Why, however long the receiver's words are
+	remedy string // appended to Why after the receiver's response has been shortened
 }
 
-// Error is the reason.
+// Error returns f.Why.
 func (f *Failure) Error() string { return f.Why }
 
-// Send brings a letter to a target. Its errors are a *Failure of one line, without secrets.
+// Send makes one attempt to deliver a notification to a target. Any error is a *Failure whose message is a
+// single line without secrets.
 func (s *Sender) Send(ctx context.Context, t *state.AlertTarget, l compose.Notification) error {
 	var err error
 	var secrets []string
@@ -78,7 +81,7 @@ func (s *Sender) Send(ctx context.Context, t *state.AlertTarget, l compose.Notif
 	return f
 }
 
-// redactSecrets is what others said, without the secrets.
+// redactSecrets replaces each of the secrets in text with asterisks.
 func redactSecrets(secrets []string, text string) string {
 	var known redact.Set
 	for _, x := range secrets {
@@ -87,7 +90,7 @@ func redactSecrets(secrets []string, text string) string {
 	return redact.Replace(text, known.Find(text), "***")
 }
 
-// shortenError is one line of what others said.
+// shortenError reduces an error text of external origin to one line of limited length.
 func shortenError(s string) string {
 	const maxLen = 300
 	if s = compose.OneLine(s); len(s) > maxLen {

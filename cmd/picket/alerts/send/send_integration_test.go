@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestPacemakerFileAgent runs those that Pacemaker ships as examples, unchanged.
+// TestPacemakerFileAgent checks the output of Pacemaker's unmodified sample agent that writes alerts to a file.
 func TestPacemakerFileAgent(t *testing.T) {
 	const dir = "/usr/share/pacemaker/alerts/"
 	text, err := os.ReadFile(dir + "alert_file.sh.sample")
@@ -47,7 +47,8 @@ func TestPacemakerFileAgent(t *testing.T) {
 	}
 }
 
-// TestPacemakerSNMPAgent runs the agent that sends SNMP traps, with a program in the place of snmptrap.
+// TestPacemakerSNMPAgent checks Pacemaker's sample agent that sends SNMP traps, with a stub in place of
+// snmptrap.
 func TestPacemakerSNMPAgent(t *testing.T) {
 	text, err := os.ReadFile("/usr/share/pacemaker/alerts/alert_snmp.sh.sample")
 	if err != nil {

@@ -27,16 +27,16 @@ import (
 
 const canary = "canary-Pa55"
 
-// hostileText is a text as an agent may print it.
+// hostileText is text that an agent might print, with attempts at header, shell, terminal and SMTP injection.
 const hostileText = "it failed\r\nBcc: eve@example.org\r\n\r\n<b>$(touch /tmp/x)</b> `id` \x1b[2J\u202e\n.\nMAIL FROM:<eve>"
 
-// hostileNotification is an alert whose every text comes from outside.
+// hostileNotification returns a notification that has hostileText in every field.
 func hostileNotification(t *testing.T) compose.Notification {
 	t.Helper()
 	return notificationWithText(hostileText)
 }
 
-// notificationWithText returns an alert that has the given text in every field.
+// notificationWithText returns a notification that has the given text in every field.
 func notificationWithText(text string) compose.Notification {
 	item := state.AlertItem{
 		Kind:     state.AlertProblem,
@@ -89,8 +89,8 @@ func writeSecret(t *testing.T, text string) string {
 	return path
 }
 
-// TestMail: one mail with the headers that mail programs go by; whatever is in the texts, it makes no header, no second
-// mail and no line of its own.
+// TestMail checks that one mail is sent with the headers that mail clients rely on, and that hostile text
+// cannot inject a header, a second mail or a line.
 func TestMail(t *testing.T) {
 	var s smtptest.Server
 	at := startSMTPServer(t, &s)
@@ -126,7 +126,8 @@ func TestMail(t *testing.T) {
 	}
 }
 
-// TestMailFails: a server that refuses has not got it, one that hangs up after it may have.
+// TestMailFails checks that a mail that the server refuses counts as not delivered, and one that it does not
+// acknowledge as possibly delivered.
 func TestMailFails(t *testing.T) {
 	var s smtptest.Server
 	at := startSMTPServer(t, &s)
@@ -151,7 +152,7 @@ func TestMailFails(t *testing.T) {
 	try(false, "/nowhere")
 }
 
-// TestWebhook: the documented fields, a secret header, and no word of a secret in any error.
+// TestWebhook checks the documented fields and the secret header, and that no error reveals a secret.
 func TestWebhook(t *testing.T) {
 	code, got, header := 200, []byte(nil), http.Header{}
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -205,7 +206,8 @@ func programTarget(t *testing.T, text string) *state.AlertTarget {
 	}}
 }
 
-// TestProgram: texts reach a program in its environment, each on one line, and no shell runs what is in them.
+// TestProgram checks that texts reach a program as single lines in its environment, and that no shell executes
+// them.
 func TestProgram(t *testing.T) {
 	marker := filepath.Join(t.TempDir(), "x")
 	target := programTarget(t, `echo "$CRM_alert_kind $CRM_alert_desc $community" >"$CRM_alert_recipient"; env >"$CRM_alert_recipient.env"`)
@@ -228,7 +230,7 @@ func TestProgram(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	target = programTarget(t, "sleep 3600 & wait")
-	target.Program.Timeout = 200 * time.Millisecond // the result is the same if it has not even started by then
+	target.Program.Timeout = 200 * time.Millisecond // The result is the same if the program has not even started by then.
 	var f *Failure
 	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); !errors.As(err, &f) || !f.Maybe {
 		t.Errorf("a program that hangs: %v", err)

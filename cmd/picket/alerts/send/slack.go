@@ -6,17 +6,18 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 )
 
-// Slack refuses a longer header, and a longer text of a section.
+// Slack refuses a header or a section text that exceeds these lengths.
 const maxSlackHeader, maxSlackSection = 150, 3000
 
-// slackEscaper keep a text from being read as a link or a mention, such as <!channel>.
+// slackEscaper prevents Slack from interpreting text as a link or a mention, such as <!channel>.
 var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// jsonObject is one of JSON.
+// jsonObject is a JSON object in a request body.
 type jsonObject = map[string]any
 
-// slackRequests is a message for an incoming webhook. Texts are plain_text, in which * _ and : mean nothing; the text outside of
-// the blocks is what a phone shows.
+// slackRequests returns the request that posts a notification to a Slack incoming webhook. The blocks use
+// plain_text, in which *, _ and : have no special meaning. The text outside the blocks is what a phone
+// notification shows.
 func slackRequests(l compose.Notification, link string) []request {
 	escaped := func(s string, limit int, mark string) string {
 		return slackEscaper.Replace(truncate(s, limit, mark, func(r rune) int { return len(slackEscaper.Replace(string(r))) }))

@@ -9,14 +9,16 @@ import (
 )
 
 const (
-	// maxTeamsText is how much of a message is its text. Teams takes about 28 KB, and a workflow has answered by the time
-	// that it finds a message too large: so this keeps far below.
+	// maxTeamsText limits the encoded size of a message's text. Teams accepts about 28 KB, but a workflow
+	// responds before it discovers that a message is too large, so the limit leaves a wide margin.
 	maxTeamsText = 12 << 10
-	// teamsErrorMarker is how the older connectors refuse, with the status 200.
+	// teamsErrorMarker appears in the body of a 200 response with which an older Teams connector refuses a
+	// message.
 	teamsErrorMarker = "returned HTTP error"
 )
 
-// teamsRequests is an adaptive card for a workflow. Its texts are TextRuns: a TextBlock would read them as Markdown.
+// teamsRequests returns the request that posts a notification to a Teams workflow as an adaptive card. The card
+// uses TextRun elements, because a TextBlock would interpret the text as Markdown.
 func teamsRequests(l compose.Notification, link string) []request {
 	line := func(spacing string, run jsonObject) jsonObject {
 		run["type"] = "TextRun"
@@ -52,11 +54,11 @@ func teamsRequests(l compose.Notification, link string) []request {
 	return []request{{body: jsonObject{"type": "message", "attachments": []jsonObject{attachment}}}}
 }
 
-// teamsEncodedSize is what a character adds to the JSON of a card at most.
+// teamsEncodedSize returns the maximum number of bytes that a character adds to the JSON of a card.
 func teamsEncodedSize(r rune) int {
 	switch r {
 	case '\n':
-		return 100 // the next block
+		return 100 // A line break starts a new block.
 	case '<', '>', '&', '"', '\\':
 		return len(`\u003c`)
 	}

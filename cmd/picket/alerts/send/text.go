@@ -7,19 +7,20 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts/compose"
 )
 
-// signatureSeparator begins the signature of a mail.
+// signatureSeparator starts the signature of a mail.
 const signatureSeparator = "\n-- \n"
 
-// truncationNotice ends a text that is too long for its receiver.
+// truncationNotice ends a text that was too long for its receiver.
 const truncationNotice = "... (truncated; run: picket alerts)"
 
-// plainBody is a letter's text for those who know no signatures.
+// plainBody returns a notification's body without the signature separator, for receivers other than mail.
 func plainBody(l compose.Notification) string {
 	return strings.TrimSpace(strings.Replace(l.Body(), signatureSeparator, "\n", 1))
 }
 
-// truncate shortens a text until its characters cost no more than most, with the mark that says so. Receivers count what
-// they get, so a character costs what it is escaped to.
+// truncate returns s if the total cost of its characters is at most limit, and otherwise a prefix of s followed
+// by suffix that stays within the limit. Receivers count the escaped text, so cost returns the size of a
+// character after escaping.
 func truncate(s string, limit int, suffix string, cost func(rune) int) string {
 	sum, cut := 0, 0
 	for at, r := range s {
@@ -33,7 +34,7 @@ func truncate(s string, limit int, suffix string, cost func(rune) int) string {
 	return s
 }
 
-// truncateBytes is fit for those who count bytes.
+// truncateBytes truncates s to at most limit bytes, including truncationNotice.
 func truncateBytes(s string, limit int) string {
 	return truncate(s, limit, truncationNotice, utf8.RuneLen)
 }

@@ -24,28 +24,30 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-// maxRetryAfter bounds how long a receiver can keep alerts away with one answer.
+// maxRetryAfter limits how long a single response from a receiver can delay alerts.
 const maxRetryAfter = time.Hour
 
-// request is one request.
+// request is the body and the additional headers of one HTTP POST to a webhook.
 type request struct {
 	// body is sent as JSON, unless it is a string.
 	body   any
 	header http.Header
-	// failureNote is what the operator has to know where it fails.
+	// failureNote is added to the error if the request fails, to tell the operator about the consequences.
 	failureNote string
 }
 
-// receiver is a webhook with its files read.
+// receiver is a webhook whose URL, header and key files have been read.
 type receiver struct {
 	format     string
 	url        *url.URL
 	header     http.Header
 	routingKey string
-	secrets    []string
+	// the strings to redact from errors
+	secrets []string
 }
 
-// sendWebhook posts a letter in the receiver's format.
+// sendWebhook posts a notification in the webhook's format. It returns the secrets that must be redacted from
+// err.
 func (s *Sender) sendWebhook(ctx context.Context, w *state.AlertWebhook, l compose.Notification, link string) (secrets []string, err error) {
 	r, err := loadReceiver(w)
 	if err != nil {
@@ -77,7 +79,7 @@ func (s *Sender) sendWebhook(ctx context.Context, w *state.AlertWebhook, l compo
 	return nil, nil
 }
 
-// loadReceiver reads the files of a webhook. Its errors hold nothing of what is in them.
+// loadReceiver reads the files of a webhook. Its errors contain nothing of their contents.
 func loadReceiver(w *state.AlertWebhook) (r receiver, err error) {
 	r.format, r.header = w.Format, http.Header{}
 	rawURL := w.URL
@@ -91,7 +93,7 @@ func loadReceiver(w *state.AlertWebhook) (r receiver, err error) {
 	}
 	if w.URLFile != "" || w.HasSecretURL() {
 		r.secrets = redact.URLSecretParts(r.url)
-		if path := r.url.EscapedPath(); len(r.secrets) == 0 && len(path) > 1 { // a short topic of ntfy
+		if path := r.url.EscapedPath(); len(r.secrets) == 0 && len(path) > 1 { // The secret may be a short ntfy topic.
 			r.secrets = []string{path[1:]}
 		}
 	}
@@ -106,7 +108,7 @@ func loadReceiver(w *state.AlertWebhook) (r receiver, err error) {
 		}
 		r.secrets = append(r.secrets, value, value[strings.LastIndexByte(value, ' ')+1:])
 		if login, ok := strings.CutPrefix(value, "Basic "); ok {
-			plain, _ := base64.StdEncoding.DecodeString(login) // what is no base64 is repeated as it is
+			plain, _ := base64.StdEncoding.DecodeString(login) // A value that is not base64 can only be echoed as it is.
 			_, password, _ := strings.Cut(string(plain), ":")
 			r.secrets = append(r.secrets, password)
 		}
@@ -121,12 +123,14 @@ func loadReceiver(w *state.AlertWebhook) (r receiver, err error) {
 	return r, nil
 }
 
-// sendsSecretInPlaintext reports whether a secret header would pass a network unencrypted. A login in the address is sent as one.
+// sendsSecretInPlaintext reports whether a secret header would cross the network unencrypted. Credentials in
+// the URL count, because they are sent as a header.
 func (r receiver) sendsSecretInPlaintext() bool {
 	return (len(r.header) > 0 || r.url.User != nil) && r.url.Scheme == "http" && !state.IsLoopback(r.url.Hostname())
 }
 
-// formatMismatchHint says so where the address plainly asks for another format.
+// formatMismatchHint returns advice if the URL evidently belongs to a service that needs a different format,
+// and "" otherwise.
 func (r receiver) formatMismatchHint() string {
 	detected := state.DetectHookFormat(r.url.Hostname(), r.url.Path)
 	if detected == "" || detected == r.format {
@@ -135,7 +139,7 @@ func (r receiver) formatMismatchHint() string {
 	return fmt.Sprintf("the URL appears to belong to %s, which accepts only its own format: add 'format: %[1]s' to the webhook", detected)
 }
 
-// post makes one request. A redirect is not followed: what goes there was not meant for another address.
+// post performs one request. It does not follow redirects, because the content was not meant for another URL.
 func (s *Sender) post(ctx context.Context, r receiver, p request) *Failure {
 	text, plain := p.body.(string)
 	body, contentType := []byte(text), "text/plain; charset=utf-8"
@@ -163,25 +167,27 @@ func (s *Sender) post(ctx context.Context, r receiver, p request) *Failure {
 	}
 	res, err := c.Do(req)
 	if err != nil {
-		var u *url.Error // it names the address, which may be a secret
+		var u *url.Error // Unwrap this error, because it includes the URL, which may be secret.
 		if errors.As(err, &u) {
 			err = u.Err
 		}
-		if before, _, cut := strings.Cut(err.Error(), " Location header "); cut { // net/http quotes one that it cannot read
+		// net/http quotes a Location header that it cannot parse, which may be secret too.
+		if before, _, cut := strings.Cut(err.Error(), " Location header "); cut {
 			return &Failure{Why: before + " the URL of a redirect, and picket does not follow redirects"}
 		}
-		// Whoever did not answer in time may have read it all.
+		// A server that did not respond in time may still have read the whole request.
 		return &Failure{Why: err.Error(), Maybe: !isConnectError(err)}
 	}
 	defer res.Body.Close()
-	respBody, _ := io.ReadAll(io.LimitReader(res.Body, 64<<10)) // the status counts, also where the rest is cut off
+	respBody, _ := io.ReadAll(io.LimitReader(res.Body, 64<<10)) // The status code counts even if the body is cut off.
 	return r.checkResponse(res, string(respBody), s.Now())
 }
 
-// htmlMarkupPattern is what a proxy's page has besides its words.
+// htmlMarkupPattern matches the parts of an HTML page, such as a proxy's error page, that are not visible text.
 var htmlMarkupPattern = regexp.MustCompile(`(?is)<head\b.*?</head>|<[^>]*>`)
 
-// checkResponse reads an answer; nil: the alert was taken.
+// checkResponse returns nil if the response shows that the receiver accepted the alert, and otherwise the
+// failure.
 func (r receiver) checkResponse(res *http.Response, body string, now time.Time) *Failure {
 	code := res.StatusCode
 	switch {
@@ -189,7 +195,7 @@ func (r receiver) checkResponse(res *http.Response, body string, now time.Time) 
 		return nil
 	case code/100 == 3:
 		to := ""
-		if u, err := res.Location(); err == nil { // its path may be a new secret
+		if u, err := res.Location(); err == nil { // Omit the path, which may be a new secret.
 			to = " at " + u.Scheme + "://" + u.Host
 		}
 		return &Failure{Why: "the server returned " + res.Status + ", and picket does not follow redirects: configure the new URL" + to}
@@ -198,7 +204,8 @@ func (r receiver) checkResponse(res *http.Response, body string, now time.Time) 
 	f.Refused = f.Wait == 0 && !slices.Contains([]int{http.StatusRequestTimeout, http.StatusTooManyRequests,
 		http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}, code)
 	if strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {
-		body = htmlMarkupPattern.ReplaceAllString(redactSecrets(r.secrets, body), " ") // a secret may look like markup
+		// Redact first, because a secret may look like markup.
+		body = htmlMarkupPattern.ReplaceAllString(redactSecrets(r.secrets, body), " ")
 	}
 	if f.Wait > 0 {
 		f.Why += " and requested a delay of " + f.Wait.String()
@@ -209,7 +216,8 @@ func (r receiver) checkResponse(res *http.Response, body string, now time.Time) 
 	return f
 }
 
-// parseRetryAfter reads Retry-After: seconds or a date. A date counts from the receiver's own clock where it tells that.
+// parseRetryAfter returns the delay that the Retry-After header requests, at most maxRetryAfter. The header
+// holds seconds or a date. A date is compared with the receiver's own clock if the response has a Date header.
 func parseRetryAfter(h http.Header, now time.Time) time.Duration {
 	value := h.Get("Retry-After")
 	if n, err := strconv.ParseUint(value, 10, 31); err == nil || errors.Is(err, strconv.ErrRange) {

@@ -112,7 +112,8 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 }
 
 // partitionedPeerConditions returns a condition for each pair of peers that receive no heartbeats from each
-// other, although this node receives heartbeats from both. Neither of the two can diagnose that by itself.
+// other, although this node receives heartbeats from both. Neither of the two has enough information to
+// diagnose that.
 func partitionedPeerConditions(v core.View) []plan.Condition {
 	var out []plan.Condition
 	for i, a := range v.Peers {

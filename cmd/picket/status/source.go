@@ -13,8 +13,8 @@ import (
 // Source is the node whose observations Status renders.
 type Source interface {
 	cluster.Cluster
-	// Known returns the newest applied state. The time is that of its last entry if an earlier process applied the
-	// entry, and zero otherwise.
+	// Known returns the newest applied state. It also returns the timestamp of the last entry if an earlier
+	// process applied that entry, and the zero time otherwise.
 	Known() (state.State, time.Time)
 	// View returns what the core observes now.
 	View(context.Context) (core.View, error)

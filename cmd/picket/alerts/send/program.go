@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"strings"
 
@@ -15,13 +14,6 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 	"github.com/picket-ha/picket/resources/process"
 )
-
-// isConnectError reports whether err occurred before a connection was established, so that nothing was sent.
-func isConnectError(err error) bool {
-	var op *net.OpError
-	var dns *net.DNSError
-	return errors.As(err, &dns) || errors.As(err, &op) && op.Op == "dial"
-}
 
 // sendToProgram runs an alert agent once for each event that Pacemaker would report to it. Texts are passed
 // only in environment variables, so no shell interprets them on the way.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -181,6 +182,13 @@ func (s *Sender) post(ctx context.Context, r receiver, p request) *Failure {
 	defer res.Body.Close()
 	respBody, _ := io.ReadAll(io.LimitReader(res.Body, 64<<10)) // The status code counts even if the body is cut off.
 	return r.checkResponse(res, string(respBody), s.Now())
+}
+
+// isConnectError reports whether err occurred before a connection was established, so that nothing was sent.
+func isConnectError(err error) bool {
+	var op *net.OpError
+	var dns *net.DNSError
+	return errors.As(err, &dns) || errors.As(err, &op) && op.Op == "dial"
 }
 
 // htmlMarkupPattern matches the parts of an HTML page, such as a proxy's error page, that are not visible text.

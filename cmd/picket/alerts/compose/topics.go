@@ -1,0 +1,123 @@
+package compose
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/status/headline"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// keyedItem is an item together with the key of its topic.
+type keyedItem struct {
+	key  string
+	item state.AlertItem
+}
+
+// topicItem returns the item to store with the topic. Groups that are down for the same reason share an item,
+// but each has its own topic, which names only that group.
+func (k keyedItem) topicItem() state.AlertItem {
+	i := k.item
+	if g, ok := strings.CutPrefix(k.key, downKeyPrefix); ok {
+		i.Groups = []ids.Group{ids.Group(g)}
+	}
+	return i
+}
+
+// downKeyPrefix starts the topic key of a group that is down.
+const downKeyPrefix = "down "
+
+// keyProblems pairs the items with their topic keys and keeps the most severe item for each key. It drops
+// informational items and conditions that an operator has requested.
+func keyProblems(s *state.State, list []state.AlertItem) []keyedItem {
+	var out []keyedItem
+	for _, i := range list {
+		if i.Severity < reason.Warning || i.Kind != state.AlertDown && slices.Contains(headline.Ordered, i.Code) {
+			continue
+		}
+		for _, key := range topicKeys(s, i) {
+			at := slices.IndexFunc(out, func(o keyedItem) bool { return o.key == key })
+			switch {
+			case at < 0:
+				out = append(out, keyedItem{key, i})
+			case out[at].item.Severity < i.Severity:
+				out[at].item = i
+			}
+		}
+	}
+	return out
+}
+
+// nodeLossCodes lists the codes that a node passes through from its loss, through fencing, to its return. They
+// share one topic per node.
+var nodeLossCodes = []reason.Code{
+	reason.NodeLost,
+	reason.NodeFenced,
+	reason.NodeFencing,
+	reason.NodeLeft,
+	reason.NodeLeftOff,
+	reason.NodeNotUp,
+	reason.NodeRejoining,
+	reason.CleanupBlocksRejoin,
+	reason.NodeSlept,
+	reason.MemorySetBack,
+	reason.VoterDown,
+	reason.LostSilent,
+	reason.LostDaemon,
+	reason.LostLease,
+	reason.DaemonFails,
+	reason.WaitsForFence,
+	reason.WaitsForWatchdog,
+	reason.WaitsForAgreement,
+	reason.WaitsForHandsOff,
+	reason.OwnerUnreached,
+	reason.FenceUnproven,
+	reason.FenceNoExecutor,
+	reason.RebootUnproven,
+	reason.NodeConfirmed,
+	reason.LogUnreached,
+	reason.LogStands,
+}
+
+func hasNodeLossCode(i state.AlertItem) bool { return slices.Contains(nodeLossCodes, i.Code) }
+
+// IsAboutLostNode reports whether an item describes a cluster node at some stage between its loss and its
+// return.
+func IsAboutLostNode(s *state.State, i state.AlertItem) bool {
+	return hasNodeLossCode(i) && s.Node(ids.Node(i.Subject)) != nil
+}
+
+// isAboutReplica reports whether an item describes a replica that cannot take over. A replica that fails and
+// then catches up remains in one topic.
+func isAboutReplica(i state.AlertItem) bool {
+	return i.Code == reason.CopyFailed || i.Code == reason.CopyBehind || i.Code == reason.CopyFirst
+}
+
+// IsOpen reports whether a topic of the item has been reported and not yet resolved.
+func IsOpen(s *state.State, i state.AlertItem) bool {
+	return slices.ContainsFunc(topicKeys(s, i), func(key string) bool {
+		t := s.Alerts.Topic(key)
+		return t != nil && t.Thread != 0
+	})
+}
+
+// topicKeys returns the keys of an item's topics: one for each group of an outage, or otherwise one for the
+// item's subject. The keys stay the same while the stage of the problem and the numbers in its text change.
+func topicKeys(s *state.State, i state.AlertItem) (out []string) {
+	switch {
+	case i.Kind == state.AlertDown:
+		for _, g := range i.Groups {
+			out = append(out, downKeyPrefix+string(g))
+		}
+		return out
+	case IsAboutLostNode(s, i):
+		return []string{"node " + i.Subject}
+	case isAboutReplica(i):
+		return []string{"copies " + i.Subject}
+	case strings.HasPrefix(string(i.Code), "LINK_") || i.Code == reason.NICDeaf:
+		return []string{"link " + i.Subject}
+	}
+	return []string{string(i.Code) + " " + state.RedactTargets(i.Subject)}
+}

@@ -18,7 +18,7 @@ var statusMutants = []mutant{
 	{"status: fence confirm is recommended for a running node", []sourceEdit{
 		{"plan/fence_status.go", "running := x != nil &&", "running := false &&"}}, 0, caughtByStatus},
 	{"status: a past recovery is reported as the present location", []sourceEdit{
-		{statusDir + "outages.go", "failed and recovered on %s: %s", "failed joinWithAnd lastNode poweredOnAt %s again: %s"}}, 0, caughtByStatus},
+		{statusDir + "outages.go", "failed and recovered on %s: %s", "failed and runs on %s again: %s"}}, 0, caughtByStatus},
 	{"status: an election is reported as a loss of quorum", []sourceEdit{
 		{statusDir + "render.go", "if !s.Quorum.OK {", `if !s.Quorum.OK || v.Leader == "" {`}}, 0, caughtByStatus},
 	{"status: an unconfirmed answer is called healthy", []sourceEdit{

@@ -11,27 +11,27 @@ import (
 	"github.com/picket-ha/picket/integration/redfishsim"
 )
 
-// nodeBMC is a node's BMC: its own namespace with one card on the management network, so that a
-// pulled cord leaves nothing there that could answer, not even with a refusal.
+// nodeBMC is the simulated BMC of a node. It has its own network namespace with one interface on the management
+// network, so that after a power loss nothing is left that could respond, not even to refuse a connection.
 type nodeBMC struct {
 	ns      *netns
 	ipmi    *bmcsim.BMC
-	redfish *redfishsim.BMC // the same BMC over HTTPS; it has no faults
+	redfish *redfishsim.BMC // the Redfish service of the same BMC; faults do not affect it
 }
 
-// chassis is the machine as its BMC sees it.
+// chassis lets a simulated BMC switch a machine on and off.
 type chassis struct{ m *machine }
 
-// IsOn reports whether anything of the node may still run.
+// On reports whether any process of the node may still be running.
 func (c chassis) IsOn() bool { return c.m.isOn() }
 
-// PowerOff ends the node and returns when all of it has been reaped.
+// PowerOff kills the node and returns when all of its processes have been reaped.
 func (c chassis) PowerOff() error { return c.m.powerOff("bmc") }
 
 // PowerOn boots the node.
 func (c chassis) PowerOn() error { return c.m.powerOn("bmc") }
 
-// startBMC brings the node's BMC to life.
+// startBMC connects the node's BMC to the management network and starts its IPMI and Redfish services.
 func (m *machine) startBMC() error {
 	addr := Addr(m.index, LinkBMC)
 	ns, err := newNetns(m.name + "-bmc")
@@ -78,7 +78,7 @@ func (m *machine) startBMC() error {
 	return nil
 }
 
-// startRedfish opens the BMC's other door.
+// startRedfish starts the Redfish service of the BMC in ns.
 func (m *machine) startRedfish(ns *netns) (*redfishsim.BMC, error) {
 	var l net.Listener
 	err := ns.do(func() (err error) {
@@ -100,6 +100,7 @@ func (m *machine) startRedfish(ns *netns) (*redfishsim.BMC, error) {
 	})
 }
 
+// recordBMCEvent adds an event of the node's BMC to check.StreamBMC.
 func (m *machine) recordBMCEvent(e bmcsim.Event) {
 	text := string(e.Kind)
 	if e.Op != "" {
@@ -114,7 +115,7 @@ func (m *machine) recordBMCEvent(e bmcsim.Event) {
 	m.lab.rec.Add(check.Record{Stream: check.StreamBMC, Kind: string(e.Kind), Node: m.name, Source: e.From, Text: text, Wall: e.Time.UnixNano()})
 }
 
-// unplug pulls the cord: node and BMC die together.
+// unplug simulates pulling the power cable: the node and its BMC go down together.
 func (m *machine) unplug() error {
 	m.mu.Lock()
 	b := m.bmc
@@ -122,12 +123,12 @@ func (m *machine) unplug() error {
 	m.mu.Unlock()
 	var errs []error
 	if b != nil {
-		b.ipmi.SetFaults(bmcsim.Faults{Dead: true}) // dark from here on, whatever is in flight
+		b.ipmi.SetFaults(bmcsim.Faults{Dead: true}) // stop responding now, even to requests that are in flight
 		errs = append(errs, m.lab.sw.disconnect(m.name, LinkBMC))
 	}
 	errs = append(errs, m.powerOff("lab"))
 	if b != nil {
-		// Only now: Close waits for a chassis call that may be running.
+		// The BMC is closed after the node is off, because Close waits for any chassis call in progress.
 		errs = append(errs, b.ipmi.Close())
 		b.redfish.Close()
 		b.ns.close()
@@ -135,8 +136,7 @@ func (m *machine) unplug() error {
 	return errors.Join(errs...)
 }
 
-// plug puts the cord back: the BMC comes up, and the node with it (power restore policy
-// "always on").
+// plug restores power. The BMC starts and the node boots, as with the power restore policy "always on".
 func (m *machine) plug() error {
 	m.mu.Lock()
 	wasPlugged := m.plugged
@@ -150,7 +150,7 @@ func (m *machine) plug() error {
 	return m.powerOn("lab")
 }
 
-// setBMCFaults switches the faults of the node's BMC.
+// setBMCFaults replaces the active faults of the node's BMC. It fails if the BMC has no power.
 func (m *machine) setBMCFaults(f bmcsim.Faults) error {
 	m.mu.Lock()
 	b := m.bmc

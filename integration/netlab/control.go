@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// controlRequest is what a client of the control socket asks: one per connection, except that a
-// running exec may be followed by signals.
+// controlRequest is a request on the supervisor's control socket. A connection carries one request, except that
+// signal requests may follow an exec request while its program runs.
 type controlRequest struct {
 	Op   string         `json:"op"`
 	Node string         `json:"node,omitempty"`
@@ -34,13 +34,15 @@ type controlRequest struct {
 	Echo bool           `json:"echo,omitempty"`
 }
 
-// Kinds of replies: any number of echo lines and one started may precede the one done.
+// Kinds of control replies. Any number of replyEcho messages and one replyStarted may precede the final
+// replyDone.
 const (
 	replyEcho    = "echo"
 	replyStarted = "started"
 	replyDone    = "done"
 )
 
+// controlReply is a message from the supervisor to a client of the control socket.
 type controlReply struct {
 	Kind string          `json:"kind"`
 	Text string          `json:"text,omitempty"`
@@ -49,20 +51,20 @@ type controlReply struct {
 	Data json.RawMessage `json:"data,omitempty"`
 }
 
-// serveConn serves one connection.
+// serveConn reads one request from c, executes it and sends the replies.
 func (s *supervisor) serveConn(c *net.UnixConn) {
 	var req controlRequest
 	var mu sync.Mutex
 	respond := func(r controlReply) {
 		mu.Lock()
 		defer mu.Unlock()
-		if err := send(c, r); err != nil && !errors.Is(err, unix.EPIPE) { // a client that went away needs no answer
+		if err := send(c, r); err != nil && !errors.Is(err, unix.EPIPE) { // EPIPE means that the client has disconnected
 			s.log.Error("failed to send a response", "order", req.Op, "node", req.Node, "error", err)
 		}
 	}
 	files, err := receive(c, &req)
 	if err != nil {
-		if !errors.Is(err, io.EOF) { // one that only looked whether a lab is here
+		if !errors.Is(err, io.EOF) { // EOF means that the client only checked whether a lab is running
 			s.log.Error("received an invalid request", "error", err)
 			respond(controlReply{Kind: replyDone, Err: "the lab cannot decode the request: " + err.Error()})
 		}
@@ -87,7 +89,7 @@ func (s *supervisor) serveConn(c *net.UnixConn) {
 	}
 }
 
-// handleRequest carries out one order that is not exec.
+// handleRequest executes any request other than exec and returns the data for the reply.
 func (s *supervisor) handleRequest(req controlRequest) (json.RawMessage, error) {
 	switch req.Op {
 	case "status":
@@ -152,6 +154,7 @@ func (s *supervisor) handleRequest(req controlRequest) (json.RawMessage, error) 
 	return nil, fmt.Errorf("the lab does not support the request %q", req.Op)
 }
 
+// cut validates a link fault and applies it to a link of m.
 func (s *supervisor) cut(m *machine, c *Cut) error {
 	if c == nil {
 		return errors.New("the request does not specify the link to cut")
@@ -184,6 +187,7 @@ func (s *supervisor) cut(m *machine, c *Cut) error {
 	return s.sw.cut(m.name, *c)
 }
 
+// heal removes the link faults that req selects and records the repair.
 func (s *supervisor) heal(req controlRequest) error {
 	if req.Node != "" {
 		if _, err := s.findMachine(req.Node, true); err != nil {
@@ -195,8 +199,8 @@ func (s *supervisor) heal(req controlRequest) error {
 	return err
 }
 
-// exec runs a program on a node with the client's own files as its standard streams. When the
-// client goes away the program's whole process group is killed.
+// exec runs a program on a node, with the files that the client passed as its standard streams, and returns its
+// exit code. If the client disconnects, exec kills the program's whole process group.
 func (s *supervisor) exec(c *net.UnixConn, req controlRequest, files []*os.File, respond func(controlReply)) (int, error) {
 	m, err := s.findMachine(req.Node, true)
 	if err != nil {
@@ -210,7 +214,7 @@ func (s *supervisor) exec(c *net.UnixConn, req controlRequest, files []*os.File,
 	if err != nil {
 		return 0, err
 	}
-	closeAll(files) // or a pipe of the client would never end
+	closeAll(files) // otherwise the client would never see EOF on its pipes
 	respond(controlReply{Kind: replyStarted})
 	clientGone := make(chan struct{})
 	go func() {
@@ -223,7 +227,7 @@ func (s *supervisor) exec(c *net.UnixConn, req controlRequest, files []*os.File,
 			}
 			closeAll(extra)
 			if next.Op == "signal" {
-				_ = l.signal(-t.pid, unix.Signal(next.Sig)) // it may have ended meanwhile
+				_ = l.signal(-t.pid, unix.Signal(next.Sig)) // the program may have exited already
 			}
 		}
 	}()

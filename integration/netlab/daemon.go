@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// autostartDaemon starts the daemon some time after power-on, if the same boot still lives.
+// autostartDaemon starts the daemon after the boot delay or the restart delay, provided that the daemon is
+// enabled and l is still the machine's current instance.
 func (m *machine) autostartDaemon(l *instance) {
 	m.mu.Lock()
 	shouldStart := m.daemonEnabled && m.instance == l && m.runningDaemon() == nil
@@ -26,7 +27,8 @@ func (m *machine) autostartDaemon(l *instance) {
 	}
 }
 
-// startDaemon starts the node's daemon now and at every later boot. It is fine when it runs.
+// startDaemon starts the node's daemon and enables it for every later boot. It succeeds if the daemon is
+// already running.
 func (m *machine) startDaemon() error {
 	l, err := m.currentInstance()
 	if err != nil {
@@ -53,6 +55,7 @@ func (m *machine) startDaemon() error {
 	return nil
 }
 
+// watchDaemon waits for the daemon to exit and schedules a restart if Options.RestartDaemon calls for one.
 func (m *machine) watchDaemon(l *instance, t *task) {
 	<-t.done
 	m.mu.Lock()
@@ -64,8 +67,8 @@ func (m *machine) watchDaemon(l *instance, t *task) {
 	}
 }
 
-// runningDaemon returns the daemon that runs, or nil: one that ended is forgotten at once, whoever hears of it first. The caller
-// holds mu.
+// runningDaemon returns the running daemon, or nil. It clears the state of a daemon that has exited, so the
+// result does not depend on which goroutine notices the exit first. The caller must hold m.mu.
 func (m *machine) runningDaemon() *task {
 	if m.daemon != nil {
 		select {
@@ -77,11 +80,12 @@ func (m *machine) runningDaemon() *task {
 	return m.daemon
 }
 
-// stopTimeout bounds a stop in order, which takes as long as what runs takes to stop.
+// stopTimeout limits a graceful stop of the daemon, which takes as long as its resources need to stop.
 const stopTimeout = 10 * time.Minute
 
-// signalDaemon sends a signal to the daemon, by its pid on the node. SIGKILL and SIGTERM return
-// when it ended (SIGTERM: within stopTimeout).
+// signalDaemon sends a signal to the daemon, using its pid on the node. After SIGSTOP it waits until the daemon
+// has stopped. After SIGKILL or SIGTERM it waits up to stopTimeout for the daemon to exit. SIGTERM also
+// disables the daemon.
 func (m *machine) signalDaemon(sig unix.Signal) error {
 	l, err := m.currentInstance()
 	if err != nil {
@@ -118,7 +122,8 @@ func (m *machine) signalDaemon(sig unix.Signal) error {
 	}
 }
 
-// waitUntilStopped waits until every thread of a program has stopped: a signal is only an announcement.
+// waitUntilStopped waits until the kernel reports that the program has stopped. Signals are delivered
+// asynchronously, so the program may still be running when kill(2) returns.
 func waitUntilStopped(l *instance, t *task) error {
 	deadline := time.Now().Add(2 * time.Second)
 	for {
@@ -138,7 +143,7 @@ func waitUntilStopped(l *instance, t *task) error {
 	}
 }
 
-// recordFault writes down what the harness does to the machine on purpose.
+// recordFault records a fault that the lab injects into the machine.
 func (m *machine) recordFault(text string) {
 	m.lab.rec.Add(check.Record{Stream: check.StreamFault, Kind: "inject", Node: m.name, Text: text})
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// udpReaches says whether one datagram from a node reaches another's address. If the datagram is expected, hears waits
-// for as long as the listener does, so that a slow machine cannot make it seem lost.
+// udpReaches reports whether a datagram from one node reaches addr on another. If the datagram is expected,
+// udpReaches waits for as long as the listener does, so that a slow machine cannot make it seem lost.
 func udpReaches(t *testing.T, l *Lab, from, to, addr string, expected bool) bool {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -44,10 +44,12 @@ func udpReaches(t *testing.T, l *Lab, from, to, addr string, expected bool) bool
 	}
 }
 
+// TestCutOneWay checks that a cut blocks only its link and direction, keeps the carrier and persists across a
+// reboot, and that CutCarrier and Heal work.
 func TestCutOneWay(t *testing.T) {
 	l := startLab(t)
 	const a, b = "192.168.60.11:4000", "192.168.60.12:4000"
-	// Neighbours know each other, or a cut of ARP would hide the direction.
+	// Fill the neighbour caches first. Otherwise the cut would block ARP and so affect both directions.
 	if !ping(t, l, "node1", "192.168.60.12") {
 		t.Fatal("no way to begin with")
 	}
@@ -78,7 +80,7 @@ func TestCutOneWay(t *testing.T) {
 	if cuts := nodeStatus(t, l, "node1").Cuts; len(cuts) != 0 {
 		t.Errorf("after heal: %+v", cuts)
 	}
-	// A neighbour that was asked for in vain is asked for again only after a second.
+	// The kernel retries a failed neighbour lookup only after a second.
 	wait.Until(t, 10*time.Second, "heal heals", func() bool { return ping(t, l, "node1", "192.168.60.12") })
 	must(t, l.CutCarrier(t.Context(), "node1", LinkHeartbeat))
 	wait.Until(t, 10*time.Second, "the carrier goes", func() bool {
@@ -93,6 +95,8 @@ func TestCutOneWay(t *testing.T) {
 	}
 }
 
+// TestPowerOffEndsEveryProcess checks that powering off a node kills even orphaned processes and makes the node
+// unreachable.
 func TestPowerOffEndsEveryProcess(t *testing.T) {
 	l := startLab(t)
 	if out := mustRun(t, l, "node1", "picket", "stub-orphans"); out.Code != 0 {
@@ -101,7 +105,7 @@ func TestPowerOffEndsEveryProcess(t *testing.T) {
 	mark := "orphan\x00stub-daemon"
 	wait.Until(t, 10*time.Second, "the orphan runs", func() bool { return countHostProcesses(mark) == 1 })
 	must(t, l.Power(t.Context(), "node1", false))
-	// No polling: power off has promised that everything is gone.
+	// Do not poll: Power guarantees that every process has exited when it returns.
 	if n := countHostProcesses(mark); n != 0 {
 		t.Errorf("%d processes of a dead node still run", n)
 	}
@@ -110,7 +114,7 @@ func TestPowerOffEndsEveryProcess(t *testing.T) {
 	}
 }
 
-// countHostProcesses counts the host's processes whose command line begins with a text.
+// countHostProcesses counts the processes on the host whose command line starts with cmdline.
 func countHostProcesses(cmdline string) int {
 	list, _ := os.ReadDir("/proc")
 	n := 0
@@ -123,6 +127,7 @@ func countHostProcesses(cmdline string) int {
 	return n
 }
 
+// TestDaemonSignals checks pausing, resuming, killing, starting and stopping the daemon.
 func TestDaemonSignals(t *testing.T) {
 	l := startLab(t)
 	ctx := t.Context()
@@ -157,7 +162,8 @@ func TestDaemonSignals(t *testing.T) {
 	}
 }
 
-// TestStartAfterKill: a daemon that was killed is known to be gone when Kill returns: the next start starts one.
+// TestStartAfterKill checks that the lab regards the daemon as stopped as soon as Kill returns, so that an
+// immediate StartDaemon starts a new one.
 func TestStartAfterKill(t *testing.T) {
 	l := startLab(t)
 	must(t, l.StartDaemon(t.Context(), "node1"))
@@ -189,10 +195,12 @@ func TestDaemonIsRestarted(t *testing.T) {
 	wait.Until(t, 10*time.Second, "it runs again", func() bool { n := nodeStatus(t, l, "node2"); return n.Daemon == daemonRunning && n.Starts == 2 })
 }
 
+// TestRebootEndsOnlyTheNode checks that reboot(2) on a node restarts or halts that node, and that the power
+// record shows it.
 func TestRebootEndsOnlyTheNode(t *testing.T) {
 	l := startLab(t)
 	old := nodeStatus(t, l, "node2").Boot
-	_, _ = l.Run(t.Context(), "node2", "picket", "stub-reboot") // the answer dies with the node
+	_, _ = l.Run(t.Context(), "node2", "picket", "stub-reboot") // the node goes down before it can reply
 	wait.Until(t, 10*time.Second, "the node boots again", func() bool { n := nodeStatus(t, l, "node2"); return n.Power == "on" && n.Boot != old })
 	_, _ = l.Run(t.Context(), "node2", "picket", "stub-reboot", "halt")
 	wait.Until(t, 10*time.Second, "the node stays off", func() bool { return nodeStatus(t, l, "node2").Power == "off" })
@@ -221,6 +229,8 @@ func runIpmitool(t *testing.T, l *Lab, from string, target int, args ...string) 
 	return strings.TrimSpace(out.Stdout), err
 }
 
+// TestBMC checks with ipmitool that a node's BMC switches the node, obeys its faults, loses power with the node
+// and keeps its event log.
 func TestBMC(t *testing.T) {
 	if _, err := findTool("ipmitool"); err != nil {
 		t.Skip("needs ipmitool: not installed")
@@ -286,7 +296,8 @@ func TestBMC(t *testing.T) {
 	}
 }
 
-// TestObservers moves an address by hand, rightly and wrongly, and asks the checker.
+// TestObservers moves a VIP manually and checks that the checker accepts correct failovers and detects a split
+// brain.
 func TestObservers(t *testing.T) {
 	for _, c := range []struct{ name, vip, length string }{
 		{"IPv4", "192.168.60.200", "/24"},
@@ -325,7 +336,7 @@ func testObservers(t *testing.T, vip netip.Addr, prefixLen string) {
 	mustRun(t, l, "node1", "ip", "addr", "del", vip.String()+prefixLen, "dev", "eth0")
 	add("node2")
 	wait.Until(t, 10*time.Second, "node2 answers", answered("node2"))
-	must(t, l.Power(t.Context(), "node2", false)) // dies with the address
+	must(t, l.Power(t.Context(), "node2", false)) // node2 goes down while it holds the address
 	add("node3")
 	wait.Until(t, 10*time.Second, "node3 answers", answered("node3"))
 	h, err := l.History(t.Context())
@@ -335,7 +346,7 @@ func testObservers(t *testing.T, vip netip.Addr, prefixLen string) {
 		_ = r.Write(&b)
 		t.Errorf("a clean history was refused (%d takeovers):\n%s", r.Failovers, b.String())
 	}
-	add("node1") // the crime
+	add("node1") // split brain: node3 still has the address
 	wait.Until(t, 10*time.Second, "two hosts answer one probe", func() bool {
 		h, err = l.History(t.Context())
 		must(t, err)
@@ -353,6 +364,7 @@ func testObservers(t *testing.T, vip netip.Addr, prefixLen string) {
 	})
 }
 
+// lastSeenOn reports whether the newest record of the address agents came from the named node.
 func lastSeenOn(h check.History, name string) bool {
 	for i := len(h.Records) - 1; i >= 0; i-- {
 		if r := h.Records[i]; r.Stream == check.StreamWriter {

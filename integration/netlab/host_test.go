@@ -18,7 +18,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// hostState is what a lab must leave as it was.
+// hostState returns a description of the host's network, mounts and identity, which a lab must not change.
 func hostState(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
@@ -42,7 +42,7 @@ func hostState(t *testing.T) string {
 	return b.String()
 }
 
-// labProcesses lists the host's processes that belong to the lab in a directory, by their pid.
+// labProcesses returns the pid and command line of each host process that belongs to the lab in dir.
 func labProcesses(dir string) []string {
 	list, _ := os.ReadDir("/proc")
 	var out []string
@@ -56,12 +56,12 @@ func labProcesses(dir string) []string {
 	return out
 }
 
-// TestHostIsUntouched holds the host's network, mounts and identity against what they were,
-// while a lab runs and after it.
+// TestHostIsUntouched checks that the host's network, mounts and identity are unchanged while a lab runs and
+// after it has stopped.
 func TestHostIsUntouched(t *testing.T) {
 	before := hostState(t)
 	l := startLab(t)
-	if len(labProcesses(l.Dir())) < 7 { // supervisor, client, and two on each of three nodes
+	if len(labProcesses(l.Dir())) < 7 { // the supervisor and three nodes with an init process and an agent each
 		t.Errorf("the lab's processes are %q: the test looks in the wrong place", labProcesses(l.Dir()))
 	}
 	if now := hostState(t); now != before {
@@ -93,7 +93,8 @@ func closedChan() <-chan struct{} {
 	return c
 }
 
-// spawnLabParent runs this binary as a program that starts a lab, perhaps as somebody else.
+// spawnLabParent runs the test binary as a process that starts a lab in dir, as another user if cred is not
+// nil. It returns when the lab is up.
 func spawnLabParent(t *testing.T, dir string, cred *syscall.Credential) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command("/proc/self/exe", "stub-start-lab", dir)
@@ -117,10 +118,10 @@ func spawnLabParent(t *testing.T, dir string, cred *syscall.Credential) *exec.Cm
 	return cmd
 }
 
-// TestLabExitsWithParent kills, in turn, the program that started the lab and the lab's
-// supervisor, and interrupts the starter as ctrl-C does.
+// TestLabExitsWithParent checks that no process of a lab survives when its parent is killed, when its parent is
+// interrupted as by Ctrl-C, or when its supervisor is killed.
 func TestLabExitsWithParent(t *testing.T) {
-	probe := startLab(t) // skips where no lab can run
+	probe := startLab(t) // skips the test if this host cannot run a lab
 	must(t, probe.Close())
 	before := hostState(t)
 	kill := map[string]func(*exec.Cmd, string) error{
@@ -157,7 +158,7 @@ func TestLabExitsWithParent(t *testing.T) {
 	}
 }
 
-// TestUnprivilegedUser runs a lab as a user without any privilege.
+// TestUnprivilegedUser checks that a user without privileges can run a lab.
 func TestUnprivilegedUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root to become somebody else: the other tests run as an ordinary user already")
@@ -191,7 +192,7 @@ func TestUnprivilegedUser(t *testing.T) {
 	_ = cmd.Wait()
 }
 
-// TestWithoutUserNamespace runs the lab as root where the kernel forbids user namespaces.
+// TestWithoutUserNamespace checks the mode that root falls back to if the kernel forbids user namespaces.
 func TestWithoutUserNamespace(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root: without a user namespace only root may make the others")
@@ -222,6 +223,8 @@ func TestWithoutUserNamespace(t *testing.T) {
 	}
 }
 
+// TestInvalidOptions checks that Start rejects invalid options, and that Start and Remove refuse a directory
+// with unrelated files.
 func TestInvalidOptions(t *testing.T) {
 	for _, c := range []struct {
 		o    Options

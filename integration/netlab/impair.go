@@ -8,32 +8,33 @@ import (
 	"strings"
 )
 
-// FaultKind says which packets a fault of a cable is about.
+// FaultKind selects the packets that a link fault affects and what happens to them.
 type FaultKind string
 
-// Kinds of packets, and what happens to them.
+// Kinds of link faults.
 const (
-	// FaultTCP drops TCP to and from picket's port: a firewall that knows half of the truth.
+	// FaultTCP drops TCP to and from picket's port, like a firewall that allows only UDP.
 	FaultTCP FaultKind = "tcp"
-	// FaultUDP drops UDP to and from picket's port: heartbeats.
+	// FaultUDP drops UDP to and from picket's port, which blocks heartbeats.
 	FaultUDP FaultKind = "udp"
-	// FaultLargePackets drops packets whose IP length exceeds Amount bytes, without a word to the sender: an
-	// MTU black hole.
+	// FaultLargePackets silently drops packets whose IP length exceeds Cut.Amount bytes, like an MTU black
+	// hole.
 	FaultLargePackets FaultKind = "large"
-	// FaultLoss drops Amount percent of the packets, at random.
+	// FaultLoss drops Cut.Amount percent of the packets at random.
 	FaultLoss FaultKind = "loss"
-	// FaultDuplicate delivers every packet to the node twice. It goes in only.
+	// FaultDuplicate delivers every packet to the node twice. It supports only the direction In.
 	FaultDuplicate FaultKind = "double"
-	// FaultJitter delays every frame for itself, by 0 to Amount milliseconds, so that frames overtake each
-	// other; loses Loss percent of them and delivers Twice percent twice, both by Seed. A relay in user
-	// space does it.
+	// FaultJitter delays each frame independently by 0 to Cut.Amount milliseconds, which reorders frames. It
+	// also drops Cut.Loss percent of the frames and duplicates Cut.Twice percent. Cut.Seed seeds the random
+	// choices. A relay in user space implements this fault.
 	FaultJitter FaultKind = "jitter"
 )
 
-// picketPort is the port that FaultTCP and FaultUDP are about.
+// picketPort is the port that FaultTCP and FaultUDP block.
 const picketPort = 6940
 
-// validate says what is wrong with a fault, beside its link and its direction.
+// validate returns an error if the fault's parameters are invalid. The caller checks that the link, the
+// direction and the peer exist.
 func (c Cut) validate() error {
 	if c.Carrier && !c.dropsEverything() {
 		return errors.New("loss of carrier affects all packets and cannot be limited to a peer or a kind of packet")
@@ -65,8 +66,8 @@ func (c Cut) validate() error {
 	return nil
 }
 
-// rewriteImpairments writes all faults that are not plain cuts into the switch anew, as one transaction. The
-// caller holds the lock.
+// rewriteImpairments replaces, in one transaction, the nftables rules of all faults that affect only some
+// packets. The caller must hold s.mu.
 func (s *netswitch) rewriteImpairments() error {
 	nodes := make([]string, 0, len(s.cuts))
 	for n := range s.cuts {
@@ -74,7 +75,8 @@ func (s *netswitch) rewriteImpairments() error {
 	}
 	sort.Strings(nodes)
 	script := "flush chain bridge picketlab impaired\n"
-	// The kernel has no duplication in the bridge family; a port's egress hook does have it.
+	// The bridge family cannot duplicate packets, so duplication uses the port's egress hook in the netdev
+	// family.
 	dupScript := "table netdev picketlab {}\ndelete table netdev picketlab\n"
 	dupChains := 0
 	for _, n := range nodes {
@@ -92,7 +94,7 @@ func (s *netswitch) rewriteImpairments() error {
 	return s.sh.nft(script + dupScript)
 }
 
-// nftRules are the rules of one fault of the cable at port p.
+// nftRules returns the nft commands that apply the fault to switch port p.
 func (c Cut) nftRules(p string) string {
 	var b strings.Builder
 	for _, d := range []Direction{In, Out} {
@@ -114,6 +116,7 @@ func (c Cut) nftRules(p string) string {
 	return b.String()
 }
 
+// nftMatches returns one nft match expression for each class of packets that the fault drops.
 func (c Cut) nftMatches() []string {
 	switch c.What {
 	case FaultTCP, FaultUDP:
@@ -127,7 +130,7 @@ func (c Cut) nftMatches() []string {
 	return []string{""}
 }
 
-// String says in a word what the fault does, for status and records.
+// String describes the fault briefly, for the status output and the records.
 func (c Cut) String() string {
 	how := string(c.Direction)
 	if c.Carrier {

@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// stubPing sends one ICMP echo request with that many bytes (RFC 792) and prints how many answers came
-// in 300 ms, or in a second while there is none.
+// stubPing sends one ICMP echo request (RFC 792) with args[0] bytes of payload to args[1] and prints the number
+// of replies. It waits a second for the first reply and then 300 ms for duplicates.
 func stubPing(args []string) error {
 	size, err := strconv.Atoi(args[0])
 	if err != nil {
@@ -34,16 +34,16 @@ func stubPing(args []string) error {
 	id := os.Getpid()
 	b := make([]byte, 8+size)
 	b[0], b[4], b[5] = 8, byte(id>>8), byte(id)
-	sum := uint32(b[0])<<8 + uint32(id&0xffff) // all other words are zero
+	sum := uint32(b[0])<<8 + uint32(id&0xffff) // all other 16-bit words are zero
 	sum = ^(sum&0xffff + sum>>16)
 	b[2], b[3] = byte(sum>>8), byte(sum)
 	if _, err := c.Write(b); err != nil {
 		return err
 	}
 	replies, in := 0, make([]byte, 2048)
-	_ = c.SetReadDeadline(time.Now().Add(time.Second)) // a raw socket has deadlines
+	_ = c.SetReadDeadline(time.Now().Add(time.Second)) // cannot fail, because raw sockets support deadlines
 	for {
-		n, _, err := c.ReadFrom(in) // it takes the IP header off, which Read does not
+		n, _, err := c.ReadFrom(in) // unlike Read, ReadFrom strips the IP header
 		if err != nil {
 			break
 		}
@@ -60,7 +60,7 @@ func stubPing(args []string) error {
 	return nil
 }
 
-// stubListen accepts TCP connections until it is killed; stubConnect makes one.
+// stubListen accepts TCP connections until it is killed.
 func stubListen(args []string) error {
 	ln, err := net.Listen("tcp4", args[0])
 	if err != nil {
@@ -75,6 +75,7 @@ func stubListen(args []string) error {
 	}
 }
 
+// stubConnect opens and closes one TCP connection.
 func stubConnect(args []string) error {
 	c, err := net.DialTimeout("tcp4", args[0], 700*time.Millisecond)
 	if err != nil {
@@ -83,7 +84,8 @@ func stubConnect(args []string) error {
 	return c.Close()
 }
 
-// Faults that choose among packets: by protocol, by size, by peer, at random, and twice.
+// TestImpair checks the faults that drop packets by protocol, size or peer or at random, and the fault that
+// duplicates them.
 func TestImpair(t *testing.T) {
 	l := startLab(t)
 	const picket, other = "192.168.60.12:6940", "192.168.60.12:4000"
@@ -137,19 +139,20 @@ func TestImpair(t *testing.T) {
 	}
 }
 
-// tcpConnects says whether a TCP connection from a node to another's address comes about.
+// tcpConnects reports whether one node can open a TCP connection to addr on another.
 func tcpConnects(t *testing.T, l *Lab, from, to, addr string) bool {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	go func() { _, _ = l.Run(ctx, to, "picket", "stub-listen", addr) }() // ends with ctx
+	go func() { _, _ = l.Run(ctx, to, "picket", "stub-listen", addr) }() // runs until ctx is canceled
 	wait.Until(t, 10*time.Second, "the listener is there", func() bool {
 		return strings.Contains(mustRun(t, l, to, "ss", "-tln").Stdout, addr)
 	})
 	return mustRun(t, l, from, "picket", "stub-connect", addr).Code == 0
 }
 
-// A machine with one card has one, and nothing else of it can be cut.
+// TestSingleNIC checks that a node in Options.SingleNIC has only the public interface and that its other links
+// cannot be cut.
 func TestSingleNIC(t *testing.T) {
 	l := startLab(t, func(o *Options) { o.SingleNIC = []string{"node3"} })
 	if out := mustRun(t, l, "node3", "ip", "-br", "link").Stdout; strings.Contains(out, LinkHeartbeat) || strings.Contains(out, LinkMgmt) || !strings.Contains(out, LinkPublic) {

@@ -21,19 +21,20 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// initConfig is the first message a node's pid 1 receives.
+// initConfig is the first message that a node's init process receives.
 type initConfig struct {
 	Hostname string     `json:"hostname"`
 	Root     rootConfig `json:"root"`
 }
 
-// Operations of a node's pid 1.
+// Operations of a node's init process.
 const (
-	opRun    = "run"    // start Argv with the three files that come along; answers started, later exited
-	opSignal = "signal" // send Sig to Pid (negative: a process group)
-	opList   = "list"   // answer the processes of the node
+	opRun    = "run"    // start Argv with the three attached files; replies initStarted, then initExited
+	opSignal = "signal" // send Sig to Pid, or to a process group if Pid is negative
+	opList   = "list"   // list the node's processes
 )
 
+// initRequest is a request from the supervisor to a node's init process.
 type initRequest struct {
 	ID   uint64   `json:"id"`
 	Op   string   `json:"op"`
@@ -41,10 +42,10 @@ type initRequest struct {
 	Env  []string `json:"env,omitempty"`
 	Pid  int      `json:"pid,omitempty"`
 	Sig  int      `json:"sig,omitempty"`
-	Self bool     `json:"self,omitempty"` // run this very binary instead of looking Argv[0] up
+	Self bool     `json:"self,omitempty"` // run the current executable instead of looking up Argv[0]
 }
 
-// Answers of a node's pid 1.
+// Kinds of replies from a node's init process.
 const (
 	initReady   = "ready"
 	initStarted = "started"
@@ -52,6 +53,7 @@ const (
 	initDone    = "done"
 )
 
+// initReply is a message from a node's init process to the supervisor. ID is the ID of the request.
 type initReply struct {
 	ID    uint64    `json:"id"`
 	Kind  string    `json:"kind"`
@@ -61,7 +63,7 @@ type initReply struct {
 	Procs []Process `json:"procs,omitempty"`
 }
 
-// Process is one process of a node, with the pid it has there.
+// Process describes a process on a node. Its pids belong to the node's pid namespace.
 type Process struct {
 	PID     int    `json:"pid"`
 	PPID    int    `json:"ppid"`
@@ -69,18 +71,18 @@ type Process struct {
 	Command string `json:"command"`
 }
 
-// initProcess is the init of a node: it runs programs for the supervisor and buries the dead.
+// initProcess is pid 1 of a node. It runs programs for the supervisor and reaps exited processes.
 type initProcess struct {
 	conn *net.UnixConn
-	// mu covers starting a child and writing it down, so that the reaper never meets a child
-	// that it cannot name.
+	// mu is held while a child is started and added to children, so that reap never collects a child that has
+	// not been registered yet.
 	mu       sync.Mutex
 	children map[int]uint64
 	sendMu   sync.Mutex
 }
 
-// initMain is the life of a node's pid 1. When the supervisor goes, it goes, and the kernel
-// takes the node's other processes with it (pid_namespaces(7)).
+// initMain is the main function of a node's init process. It returns when the supervisor disconnects, and the
+// kernel then kills the node's other processes (pid_namespaces(7)).
 func initMain() error {
 	conn, err := fileToUnixConn(os.NewFile(3, "supervisor"))
 	if err != nil {
@@ -93,7 +95,7 @@ func initMain() error {
 	p := &initProcess{conn: conn, children: make(map[int]uint64)}
 	err = errors.Join(unix.Sethostname([]byte(cfg.Hostname)), buildRoot(cfg.Root))
 	if err == nil {
-		// Datagram ICMP (ping without privileges) is off in a new namespace; 0 is root's group.
+		// ICMP datagram sockets (unprivileged ping) are disabled in a new namespace. Enable them for group 0.
 		err = os.WriteFile("/proc/sys/net/ipv4/ping_group_range", []byte("0 0"), 0o644)
 	}
 	r := initReply{Kind: initReady}
@@ -111,7 +113,7 @@ func initMain() error {
 		var req initRequest
 		files, err := receive(conn, &req)
 		if err != nil {
-			return nil // the supervisor is gone
+			return nil // the supervisor has exited
 		}
 		p.handle(req, files)
 	}
@@ -131,7 +133,7 @@ func (p *initProcess) handle(req initRequest, files []*os.File) {
 	case opRun:
 		err = p.run(req, files)
 		if err == nil {
-			return // run answered
+			return // run has sent the reply
 		}
 	case opSignal:
 		if err = unix.Kill(req.Pid, unix.Signal(req.Sig)); err != nil {
@@ -145,10 +147,10 @@ func (p *initProcess) handle(req initRequest, files []*os.File) {
 	if err != nil {
 		r.Err = err.Error()
 	}
-	_ = p.sendReply(r) // a dead supervisor is noticed by the next receive
+	_ = p.sendReply(r) // the next receive detects that the supervisor has exited
 }
 
-// run starts a program in a session of its own, so that one signal reaches its whole group.
+// run starts a program in a new session, so that one signal reaches its whole process group.
 func (p *initProcess) run(req initRequest, files []*os.File) error {
 	if len(req.Argv) == 0 || len(files) != 3 {
 		return errors.New("a request to run a program requires a command line and three file descriptors")
@@ -172,7 +174,7 @@ func (p *initProcess) run(req initRequest, files []*os.File) error {
 	return p.sendReply(initReply{ID: req.ID, Kind: initStarted, Pid: pid})
 }
 
-// lookPath finds a program in the PATH of the request.
+// lookPath returns the path of the requested program, searching the PATH in the request's environment.
 func lookPath(req initRequest) (string, error) {
 	if req.Self {
 		return "/proc/self/exe", nil
@@ -196,7 +198,7 @@ func lookPath(req initRequest) (string, error) {
 	return "", fmt.Errorf("run %s: %w on the node", name, exec.ErrNotFound)
 }
 
-// reap waits for every child, adopted ones included, and reports those it started.
+// reap collects every exited child, including adopted orphans, and reports the exit of those that run started.
 func (p *initProcess) reap(chld <-chan os.Signal) {
 	for range chld {
 		for {
@@ -209,7 +211,7 @@ func (p *initProcess) reap(chld <-chan os.Signal) {
 			}
 			p.mu.Unlock()
 			if pid <= 0 || err != nil {
-				break // none left, or none dead; EINTR comes back with the next signal
+				break // no child has exited; after EINTR, the next signal causes a retry
 			}
 			if known {
 				_ = p.sendReply(initReply{ID: id, Kind: initExited, Pid: pid, Code: exitCode(ws)})
@@ -218,7 +220,8 @@ func (p *initProcess) reap(chld <-chan os.Signal) {
 	}
 }
 
-// exitCode is the shell's convention: 128 plus the signal that ended it.
+// exitCode converts a wait status to an exit code. As in the shell, death by a signal yields 128 plus the
+// signal number.
 func exitCode(ws unix.WaitStatus) int {
 	if ws.Signaled() {
 		return 128 + int(ws.Signal())
@@ -226,13 +229,13 @@ func exitCode(ws unix.WaitStatus) int {
 	return ws.ExitStatus()
 }
 
-// listProcesses reads the node's /proc (proc(5)).
+// listProcesses returns the node's processes from /proc (proc(5)), sorted by pid.
 func listProcesses() ([]Process, error) {
 	list, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
-	const maxProcesses = 500 // one answer is one bounded message
+	const maxProcesses = 500 // the reply must fit into one message
 	var out []Process
 	for _, e := range list {
 		pid, err := strconv.Atoi(e.Name())
@@ -241,7 +244,7 @@ func listProcesses() ([]Process, error) {
 		}
 		b, err := os.ReadFile("/proc/" + e.Name() + "/stat")
 		if err != nil {
-			continue // gone meanwhile
+			continue // the process has exited
 		}
 		s := string(b)
 		open, end := strings.IndexByte(s, '('), strings.LastIndexByte(s, ')')
@@ -259,7 +262,8 @@ func listProcesses() ([]Process, error) {
 	return out, nil
 }
 
-// agentMain runs the address agent on a node; its configuration is the second argument.
+// agentMain is the main function of the address agent on a node. The second argument holds its configuration as
+// JSON.
 func agentMain() error {
 	if len(os.Args) < 3 {
 		return errors.New("the agent was started without its configuration")

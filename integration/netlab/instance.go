@@ -13,22 +13,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readyTimeout bounds how long a node's pid 1 may take to build its root.
+// readyTimeout limits how long a node's init process may take to build its root file system or to reply to a
+// request.
 const readyTimeout = 10 * time.Second
 
-// errNodeDied says that a node ended while it was doing something for us.
+// errNodeDied indicates that a node went down while a request or a program was in progress.
 var errNodeDied = errors.New("the node died")
 
-// instance is one boot of one machine: its pid 1 and the channel to it. The channel is an inherited
-// socket pair, which no cut of the lab's network touches.
+// instance is one boot of a machine: its init process and the connection to it. The connection is an inherited
+// socket pair, so faults in the lab's network do not affect it.
 type instance struct {
 	name   string
 	bootID string
 	cmd    *exec.Cmd
 	conn   *net.UnixConn
 	ns     *netns
-	// exited closes when pid 1 has been reaped, which the kernel allows only after every other
-	// process of the node is gone (pid_namespaces(7)). status is valid from then on.
+	// exited is closed when the init process has been reaped, which the kernel allows only after all other
+	// processes of the node have exited (pid_namespaces(7)). exitStatus is valid from then on.
 	exited     chan struct{}
 	exitStatus unix.WaitStatus
 	ready      chan initReply
@@ -38,15 +39,15 @@ type instance struct {
 	pending map[uint64]chan initReply
 }
 
-// startInstance starts a pid 1 in namespaces of its own and hands it its configuration. The node is not
-// ready before await returns, but its network namespace exists. where is the lab's directory.
+// startInstance starts an init process in new namespaces and sends it its configuration. The network namespace
+// exists when startInstance returns, but the node is not ready until awaitReady returns.
 func startInstance(name, bootID, labDir string, cfg initConfig, stderr *os.File) (*instance, error) {
 	ours, theirs, err := socketpair()
 	if err != nil {
 		return nil, err
 	}
 	defer theirs.Close()
-	cmd := exec.Command("/proc/self/exe", argInit, labDir) // for ps(1) only
+	cmd := exec.Command("/proc/self/exe", argInit, labDir) // the directory only identifies the process in ps(1)
 	cmd.Args[0] = "picket-lab-init-" + name
 	cmd.Env = append(os.Environ(), "PATH="+nodePath)
 	cmd.ExtraFiles = []*os.File{theirs}
@@ -70,7 +71,7 @@ func startInstance(name, bootID, labDir string, cfg initConfig, stderr *os.File)
 	}
 	go l.dispatchReplies()
 	go func() {
-		_ = cmd.Wait() // the status says how
+		_ = cmd.Wait() // the wait status is read below
 		if ws, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok {
 			l.exitStatus = unix.WaitStatus(ws)
 		}
@@ -86,7 +87,7 @@ func startInstance(name, bootID, labDir string, cfg initConfig, stderr *os.File)
 	return l, nil
 }
 
-// awaitReady returns when the node's pid 1 takes orders.
+// awaitReady waits until the node's init process accepts requests.
 func (l *instance) awaitReady() error {
 	select {
 	case r := <-l.ready:
@@ -101,21 +102,21 @@ func (l *instance) awaitReady() error {
 	}
 }
 
-// kill ends the node at once and returns when nothing of it runs.
+// kill kills the node and returns when none of its processes is left.
 func (l *instance) kill() {
-	_ = l.cmd.Process.Kill() // an error means that it is dead already
+	_ = l.cmd.Process.Kill() // an error means that the process has already exited
 	<-l.exited
 	l.conn.Close()
 	l.ns.close()
 }
 
-// dispatchReplies passes the answers of pid 1 to whoever waits for them.
+// dispatchReplies passes each reply from the init process to the goroutine that waits for it.
 func (l *instance) dispatchReplies() {
 	for {
 		var r initReply
 		files, err := receive(l.conn, &r)
 		if err != nil {
-			return // dead says the rest
+			return // waiters learn of the exit through l.exited
 		}
 		closeAll(files)
 		if r.Kind == initReady {
@@ -129,11 +130,12 @@ func (l *instance) dispatchReplies() {
 		}
 		l.mu.Unlock()
 		if c != nil {
-			c <- r // two answers at most, and room for two
+			c <- r // never blocks: a request has at most two replies, and c buffers two
 		}
 	}
 }
 
+// sendRequest sends a request to the init process and returns the channel on which its replies arrive.
 func (l *instance) sendRequest(req initRequest, files ...*os.File) (<-chan initReply, error) {
 	c := make(chan initReply, 2)
 	l.mu.Lock()
@@ -150,6 +152,8 @@ func (l *instance) sendRequest(req initRequest, files ...*os.File) (<-chan initR
 	return c, nil
 }
 
+// awaitReply returns the next reply from c. It fails if the reply carries an error, the node goes down or
+// readyTimeout passes.
 func (l *instance) awaitReply(c <-chan initReply) (initReply, error) {
 	select {
 	case r := <-c:
@@ -164,7 +168,7 @@ func (l *instance) awaitReply(c <-chan initReply) (initReply, error) {
 	}
 }
 
-// call asks pid 1 for one answer.
+// call sends a request to the init process and returns its single reply.
 func (l *instance) call(req initRequest) (initReply, error) {
 	c, err := l.sendRequest(req)
 	if err != nil {
@@ -173,16 +177,17 @@ func (l *instance) call(req initRequest) (initReply, error) {
 	return l.awaitReply(c)
 }
 
-// task is a program that runs on a node.
+// task is a program that was started on a node.
 type task struct {
 	pid int
-	// done closes when the program ended or its node died (code 137, as if killed).
+	// done is closed when the program exits or its node goes down. In the latter case code is 137, as if the
+	// program had been killed.
 	done chan struct{}
 	code int
 }
 
-// run starts a program on the node with three files as its standard streams, which stay the
-// caller's to close.
+// run starts a program on the node with three files as its standard streams. The caller remains responsible for
+// closing the files.
 func (l *instance) run(req initRequest, files []*os.File) (*task, error) {
 	req.Op = opRun
 	c, err := l.sendRequest(req, files...)
@@ -205,7 +210,7 @@ func (l *instance) run(req initRequest, files []*os.File) (*task, error) {
 	return t, nil
 }
 
-// signal sends a signal to a process of the node, or with a negative pid to a process group.
+// signal sends a signal to a process on the node, or to a process group if pid is negative.
 func (l *instance) signal(pid int, sig unix.Signal) error {
 	_, err := l.call(initRequest{Op: opSignal, Pid: pid, Sig: int(sig)})
 	return err

@@ -20,24 +20,24 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// requestTimeout bounds one order to the lab other than exec.
+// requestTimeout limits any control request other than exec.
 const requestTimeout = 60 * time.Second
 
-// maxOutput bounds what Run keeps of a program's output, in bytes per stream.
+// maxOutput is the number of bytes that Run keeps of each output stream of a program.
 const maxOutput = 4 << 20
 
-// Lab is a handle on a running lab. It is safe for concurrent use.
+// Lab is a handle to a running lab. It is safe for concurrent use.
 type Lab struct {
 	dir              string
 	echo             io.Writer
-	supervisorConn   *net.UnixConn // nil for a lab that somebody else started
+	supervisorConn   *net.UnixConn // nil if the handle came from Open
 	supervisorExited <-chan struct{}
 
 	mu      sync.Mutex
-	records *check.Reader // what History has read
+	records *check.Reader // caches the records that History has read
 }
 
-// DefaultDir is where a lab lives when nothing else is said: a directory of this user's.
+// DefaultDir returns the current user's default lab directory.
 func DefaultDir() string {
 	if d := os.Getenv("XDG_RUNTIME_DIR"); d != "" {
 		return filepath.Join(d, "picket-lab")
@@ -45,8 +45,8 @@ func DefaultDir() string {
 	return fmt.Sprintf("/tmp/picket-lab-%d", os.Getuid())
 }
 
-// Open finds the lab that runs in dir (empty: DefaultDir). echo may be nil; it receives the ip
-// and nft commands that this handle's orders cause.
+// Open connects to the lab that is running in dir, or in DefaultDir if dir is empty. If echo is not nil, it
+// receives the ip and nft commands that requests through this handle cause.
 func Open(dir string, echo io.Writer) (*Lab, error) {
 	if dir == "" {
 		dir = DefaultDir()
@@ -59,11 +59,11 @@ func Open(dir string, echo io.Writer) (*Lab, error) {
 	return l, c.Close()
 }
 
-// Dir is the lab's directory.
+// Dir returns the lab's directory.
 func (l *Lab) Dir() string { return l.dir }
 
-// dial connects to the control socket through an open directory, because the path of a unix
-// socket has at most 107 bytes and a test's directory may have more.
+// dial connects to the control socket. It goes through a file descriptor of the directory, because the path of
+// a Unix socket is limited to 107 bytes and a test's directory may be longer.
 func (l *Lab) dial() (*net.UnixConn, error) {
 	d, err := os.OpenFile(l.dir, unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {
@@ -78,7 +78,7 @@ func (l *Lab) dial() (*net.UnixConn, error) {
 	return c, nil
 }
 
-// call sends one request and waits for its end; out, when not nil, receives the answer's data.
+// call sends a request and waits for its final reply. If out is not nil, the reply's data is decoded into it.
 func (l *Lab) call(ctx context.Context, req controlRequest, out any) error {
 	timeout := requestTimeout
 	if req.Op == "signal" {
@@ -108,7 +108,7 @@ func (l *Lab) call(ctx context.Context, req controlRequest, out any) error {
 	return nil
 }
 
-// awaitReply reads replies to the last one.
+// awaitReply reads replies, passing echoed commands to l.echo, and returns the final one.
 func (l *Lab) awaitReply(ctx context.Context, c *net.UnixConn) (controlReply, error) {
 	for {
 		var r controlReply
@@ -131,7 +131,8 @@ func (l *Lab) awaitReply(ctx context.Context, c *net.UnixConn) (controlReply, er
 	}
 }
 
-// logTail is the end of the lab's log: whatever ended the supervisor, a panic among it, left its reason there.
+// logTail returns the end of the lab's log as a suffix for an error message, or "" if there is none. The log
+// explains why the supervisor exited, even after a panic.
 func (l *Lab) logTail() string {
 	const maxBytes = 4 << 10
 	f, err := os.Open(filepath.Join(l.dir, "lab.log"))
@@ -151,13 +152,13 @@ func (l *Lab) logTail() string {
 	return "; its log ends with:\n" + string(b)
 }
 
-// Status asks the lab what it knows of its nodes.
+// Status returns the state of the lab and its nodes.
 func (l *Lab) Status(ctx context.Context) (Status, error) {
 	var s Status
 	return s, l.call(ctx, controlRequest{Op: "status"}, &s)
 }
 
-// Node asks for the status of one node.
+// Node returns the status of one node.
 func (l *Lab) Node(ctx context.Context, name string) (NodeStatus, error) {
 	s, err := l.Status(ctx)
 	if err != nil {
@@ -171,96 +172,97 @@ func (l *Lab) Node(ctx context.Context, name string) (NodeStatus, error) {
 	return NodeStatus{}, fmt.Errorf("there is no node %q in this lab", name)
 }
 
-// Cut drops packets of one cable of a node (or of Client) in the switch; the carrier stays.
+// Cut makes the switch drop the packets on one link of a node or of Client. The link keeps its carrier.
 func (l *Lab) Cut(ctx context.Context, node, link string, d Direction) error {
 	return l.call(ctx, controlRequest{Op: "cut", Node: node, Cut: &Cut{Link: link, Direction: d}}, nil)
 }
 
-// Impair makes a cable of a node faulty in any of the ways that a Cut describes; Direction defaults to
-// Both. A cable has one fault at a time: a second one replaces the first. Heal mends it.
+// Impair applies any fault that a Cut can describe to a link of a node. Direction defaults to Both. A link has
+// one fault at a time, so a second fault replaces the first. Heal removes the fault.
 func (l *Lab) Impair(ctx context.Context, node string, c Cut) error {
 	return l.call(ctx, controlRequest{Op: "cut", Node: node, Cut: &c}, nil)
 }
 
-// CutCarrier takes the switch port of one cable down: the node sees its carrier go.
+// CutCarrier takes down the switch port of one link, so that the node sees a loss of carrier.
 func (l *Lab) CutCarrier(ctx context.Context, node, link string) error {
 	return l.call(ctx, controlRequest{Op: "cut", Node: node, Cut: &Cut{Link: link, Direction: Both, Carrier: true}}, nil)
 }
 
-// Heal mends one cable, all cables of a node (link ""), or all cables (node "").
+// Heal removes the fault from one link. An empty link selects all links, and an empty node selects all nodes.
 func (l *Lab) Heal(ctx context.Context, node, link string) error {
 	return l.call(ctx, controlRequest{Op: "heal", Node: node, Link: link}, nil)
 }
 
-// Power switches a node on or off as its power button would; off returns when every process of
-// the node has been reaped. Its BMC lives on.
+// Power switches a node on or off. Switching off returns when every process of the node has been reaped. The
+// node's BMC keeps running.
 func (l *Lab) Power(ctx context.Context, node string, on bool) error {
 	return l.call(ctx, controlRequest{Op: "power", Node: node, On: on}, nil)
 }
 
-// Unplug pulls the cord: node and BMC die together.
+// Unplug simulates pulling a node's power cable: the node and its BMC go down together.
 func (l *Lab) Unplug(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "unplug", Node: node}, nil)
 }
 
-// Plug puts the cord back: the BMC revives and the node boots.
+// Plug restores power after Unplug: the BMC starts and the node boots.
 func (l *Lab) Plug(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "plug", Node: node}, nil)
 }
 
-// StartDaemon starts the node's daemon now and at every later boot.
+// StartDaemon starts the node's daemon and enables it for every later boot.
 func (l *Lab) StartDaemon(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "start", Node: node}, nil)
 }
 
-// StopDaemon ends the node's daemon with SIGTERM, waits for it, and starts it no more.
+// StopDaemon sends SIGTERM to the node's daemon and waits for it to exit. The daemon stays disabled until
+// StartDaemon is called.
 func (l *Lab) StopDaemon(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGTERM)}, nil)
 }
 
-// Kill ends the node's daemon with SIGKILL and waits for it.
+// Kill sends SIGKILL to the node's daemon and waits for it to exit.
 func (l *Lab) Kill(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGKILL)}, nil)
 }
 
-// Pause stops the node's daemon with SIGSTOP; Resume lets it go on.
+// Pause suspends the node's daemon with SIGSTOP.
 func (l *Lab) Pause(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGSTOP)}, nil)
 }
 
-// Resume undoes Pause.
+// Resume continues a paused daemon with SIGCONT.
 func (l *Lab) Resume(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGCONT)}, nil)
 }
 
-// SetBMCFaults sets what is wrong with a node's BMC; the zero Faults heals it.
+// SetBMCFaults replaces the active faults of a node's BMC. The zero Faults makes the BMC healthy again.
 func (l *Lab) SetBMCFaults(ctx context.Context, node string, f bmcsim.Faults) error {
 	return l.call(ctx, controlRequest{Op: "bmc", Node: node, BMC: &f}, nil)
 }
 
-// ClearEventLog empties the event log of a node's BMC. Nothing else does: it outlasts a pulled cord.
+// ClearEventLog empties the event log of a node's BMC. The log otherwise persists, even across Unplug.
 func (l *Lab) ClearEventLog(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "clear-log", Node: node}, nil)
 }
 
-// FillEventLog logs n events in a node's BMC, which has room for 512 and refuses more.
+// FillEventLog adds n events to the log of a node's BMC. The log holds 512 events and rejects further ones.
 func (l *Lab) FillEventLog(ctx context.Context, node string, n int) error {
 	return l.call(ctx, controlRequest{Op: "fill-log", Node: node, N: n}, nil)
 }
 
-// Processes lists what runs on a node.
+// Processes lists the processes on a node.
 func (l *Lab) Processes(ctx context.Context, node string) ([]Process, error) {
 	var p []Process
 	return p, l.call(ctx, controlRequest{Op: "list", Node: node}, &p)
 }
 
-// Watch lets the neighbour (ARP, IPv6: neighbour discovery) and echo probers watch an address on the
+// Watch starts the neighbour prober (ARP or IPv6 neighbour discovery) and the echo prober for an address on the
 // public network.
 func (l *Lab) Watch(ctx context.Context, vip netip.Addr) error {
 	return l.call(ctx, controlRequest{Op: "watch", VIP: vip}, nil)
 }
 
-// History reads what the observers recorded so far.
+// History returns everything that the observers have recorded so far.
 func (l *Lab) History(ctx context.Context) (check.History, error) {
 	s, err := l.Status(ctx)
 	if err != nil {
@@ -286,9 +288,9 @@ func (l *Lab) History(ctx context.Context) (check.History, error) {
 	return h, nil
 }
 
-// Exec runs a program on a node (or on Client) with the given files as its standard streams and
-// returns its exit code (128 plus the signal if one ended it). Signals sent to sigs reach the
-// program; the end of ctx kills it.
+// Exec runs a program on a node or on Client, with the given files as its standard streams. It returns the exit
+// code, which is 128 plus the signal number if a signal killed the program. Signals received from sigs are
+// forwarded to the program, and canceling ctx kills it.
 func (l *Lab) Exec(ctx context.Context, node string, argv, env []string, stdio [3]*os.File, sigs <-chan os.Signal) (int, error) {
 	c, err := l.dial()
 	if err != nil {
@@ -312,7 +314,7 @@ func (l *Lab) Exec(ctx context.Context, node string, argv, env []string, stdio [
 					return
 				}
 				if n, ok := s.(unix.Signal); ok {
-					_ = send(c, controlRequest{Op: "signal", Sig: int(n)}) // it may have ended meanwhile
+					_ = send(c, controlRequest{Op: "signal", Sig: int(n)}) // the program may have exited already
 				}
 			}
 		}
@@ -321,22 +323,22 @@ func (l *Lab) Exec(ctx context.Context, node string, argv, env []string, stdio [
 	return r.Code, err
 }
 
-// Output is what a program left.
+// Output holds the output and the exit code of a program.
 type Output struct {
 	Stdout, Stderr string
 	Code           int
 }
 
-// Run runs a program on a node (or on Client) to its end and returns what it printed. A
-// non-zero exit code is not an error.
+// Run runs a program on a node or on Client, waits for it to exit and returns its output. A nonzero exit code
+// is not an error.
 func (l *Lab) Run(ctx context.Context, node string, argv ...string) (Output, error) {
 	return l.RunInput(ctx, nil, node, argv...)
 }
 
-// RunInput is Run with something on the program's standard input.
+// RunInput is like Run but supplies stdin as the program's standard input.
 func (l *Lab) RunInput(ctx context.Context, stdin []byte, node string, argv ...string) (Output, error) {
-	// Memory files instead of pipes: a program that leaves children behind with its output
-	// open must not make the caller wait for them.
+	// Use memory files rather than pipes. If the program leaves behind children that hold its output open, the
+	// caller must not have to wait for them.
 	var f [3]*os.File
 	for i, name := range []string{"stdin", "stdout", "stderr"} {
 		fd, err := unix.MemfdCreate("picket-lab-"+name, unix.MFD_CLOEXEC)

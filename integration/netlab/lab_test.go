@@ -19,7 +19,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// The test binary is also the stub daemon and a few programs to run on nodes.
+// TestMain lets the test binary also act as the stub daemon and as the other programs that the tests run on
+// nodes.
 func TestMain(m *testing.M) {
 	Reexec()
 	if len(os.Args) > 1 {
@@ -31,8 +32,8 @@ func TestMain(m *testing.M) {
 			os.Exit(0)
 		}
 	}
-	// A program under the race detector otherwise sleeps for a second before it exits.
-	os.Setenv("GORACE", raceNoExitSleep) // read by the children only
+	// By default, a program built with the race detector sleeps for a second before it exits.
+	os.Setenv("GORACE", raceNoExitSleep) // affects only child processes
 	os.Exit(m.Run())
 }
 
@@ -46,7 +47,7 @@ func stubPrograms() map[string]func([]string) error {
 	}
 }
 
-// stubDaemon stands in for picket: it says who it is and waits.
+// stubDaemon stands in for the picket daemon. It prints the boot ID and waits for SIGTERM.
 func stubDaemon([]string) error {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -68,7 +69,7 @@ func stubReboot(args []string) error {
 	return unix.Reboot(how)
 }
 
-// stubOrphans leaves a process behind that has left its session and its parent.
+// stubOrphans starts a process in a new session and exits, which leaves that process orphaned.
 func stubOrphans(args []string) error {
 	p, err := os.StartProcess("/proc/self/exe", []string{"orphan", "stub-daemon"}, &os.ProcAttr{
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
@@ -81,7 +82,7 @@ func stubOrphans(args []string) error {
 	return p.Release()
 }
 
-// stubSend sends one datagram; stubReceive waits for one.
+// stubSend sends one UDP datagram.
 func stubSend(args []string) error {
 	c, err := net.Dial("udp4", args[0])
 	if err != nil {
@@ -91,6 +92,7 @@ func stubSend(args []string) error {
 	return err
 }
 
+// stubReceive waits for one UDP datagram and prints it.
 func stubReceive(args []string) error {
 	c, err := net.ListenPacket("udp4", args[0])
 	if err != nil {
@@ -109,7 +111,7 @@ func stubReceive(args []string) error {
 	return nil
 }
 
-// stubStartLab starts a lab and waits to be killed.
+// stubStartLab starts a lab and blocks until it is killed.
 func stubStartLab(args []string) error {
 	l, err := Start(context.Background(), Options{Dir: args[0], Picket: "/proc/self/exe", Daemon: stubDaemonCommand(), Autostart: true})
 	if err != nil {
@@ -177,6 +179,8 @@ func ping(t *testing.T, l *Lab, from, to string) bool {
 	return mustRun(t, l, from, "picket", "stub-ping", "56", to).Code == 0
 }
 
+// TestNodeIsolation checks that each node has its own identity, addresses and file system, and cannot write to
+// the host's.
 func TestNodeIsolation(t *testing.T) {
 	l := startLab(t)
 	seen := make(map[string]bool)
@@ -210,7 +214,7 @@ func TestNodeIsolation(t *testing.T) {
 	if !ping(t, l, Client, "192.168.60.11") {
 		t.Error("the client cannot reach node1")
 	}
-	// State survives, /run does not, and the host's tree cannot be written.
+	// The persistent directories survive a reboot, /run and /tmp do not, and the host's files are read-only.
 	mustRun(t, l, "node1", "sh", "-c", "echo kept > /etc/picket/x; echo kept > /var/lib/picket/x; echo gone > /run/x; echo gone > /tmp/x")
 	for _, p := range []string{"/usr/x", "/etc/passwd", "/root/x", "/.host/etc/x", "/proc/sys/kernel/panic", "/proc/sysrq-trigger/x", "/sys/x"} {
 		if out := mustRun(t, l, "node1", "sh", "-c", "echo x >> "+p); out.Code == 0 {
@@ -238,6 +242,7 @@ func TestNodeIsolation(t *testing.T) {
 	wait.Until(t, 10*time.Second, "the daemon runs again after the boot", func() bool { return nodeStatus(t, l, "node1").Daemon == daemonRunning })
 }
 
+// TestExec checks the input, output, exit code and cancellation of programs that run on a node.
 func TestExec(t *testing.T) {
 	l := startLab(t)
 	out, err := l.RunInput(t.Context(), []byte("in"), "node2", "sh", "-c", "cat; echo err >&2; exit 7")
@@ -254,7 +259,7 @@ func TestExec(t *testing.T) {
 	if _, err := l.Run(t.Context(), "node9", "true"); err == nil || !strings.Contains(err.Error(), "node9") {
 		t.Errorf("a node that is not there: %v", err)
 	}
-	// A client that goes away takes its program along.
+	// The program is killed when its client disconnects.
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { _, err := l.Run(ctx, "node2", "sh", "-c", "sleep 1000; true"); done <- err }()
@@ -277,7 +282,7 @@ func countProcesses(t *testing.T, l *Lab, name, command string) int {
 			n++
 		}
 		if p.State == "Z" && p.PPID == 1 {
-			// A zombie may be seen for an instant; one that stays is a bug of pid 1.
+			// A zombie may appear briefly, but one that persists is a bug in the init process.
 			wait.Until(t, 10*time.Second, "pid 1 reaps "+p.Command, func() bool {
 				again, err := l.Processes(t.Context(), name)
 				must(t, err)

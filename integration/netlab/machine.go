@@ -20,42 +20,42 @@ import (
 
 const nodePath = nodeBin + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// Daemon states.
+// Values of NodeStatus.Daemon.
 const (
 	daemonStopped = "stopped"
 	daemonRunning = "running"
 	daemonPaused  = "paused"
 )
 
-// machine is one node, or the client: what stays when the power goes.
+// machine is a node or the client. It holds the state that persists across boots.
 type machine struct {
 	name  string
 	index int // -1 for the client
 	dir   string
 	lab   *labState
 
-	// powerMu serialises switching on and off. What it takes long to change is published under mu.
+	// powerMu serializes power changes. They are slow, so their results are published separately under mu.
 	powerMu sync.Mutex
-	// daemonStartMu serialises starts of the daemon.
+	// daemonStartMu serializes starts of the daemon.
 	daemonStartMu sync.Mutex
 
 	mu            sync.Mutex
-	instance      *instance // nil when off
-	poweringOff   bool      // the life is being ended by us, not by itself
+	instance      *instance // nil while the machine is off
+	poweringOff   bool      // the lab is killing the instance
 	plugged       bool
-	daemonEnabled bool // the daemon is started at boot
+	daemonEnabled bool // start the daemon at boot
 	daemon        *task
 	paused        bool
-	restartOnExit bool // the daemon is restarted when it ends by itself
+	restartOnExit bool // restart the daemon if it exits unexpectedly
 	daemonStarts  int
-	// exitCode is that of the last daemon that ended.
+	// exitCode is the exit code of the last daemon that exited.
 	exitCode int
 	bmc      *nodeBMC
 
-	eventLog bmcsim.Log // of its BMC
+	eventLog bmcsim.Log // the BMC's event log
 }
 
-// labState is what machines share.
+// labState holds what all machines of a lab share.
 type labState struct {
 	opt   Options
 	dir   string // the supervisor's working directory, absolute
@@ -65,6 +65,7 @@ type labState struct {
 	log   *slog.Logger
 }
 
+// cables returns the machine's network connections, excluding the BMC's.
 func (m *machine) cables() []cable {
 	if m.index < 0 {
 		return []cable{{LinkPublic, LinkPublic, "02:00:00:00:60:fa", clientAddr().String(), clientAddr6()}}
@@ -76,14 +77,14 @@ func (m *machine) cables() []cable {
 	return out
 }
 
-// isOn reports whether anything of the machine may still run.
+// isOn reports whether any process of the machine may still be running.
 func (m *machine) isOn() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.instance != nil
 }
 
-// currentInstance returns the running life or an error that says what to do.
+// currentInstance returns the running instance. If the machine is off, the error explains how to power it on.
 func (m *machine) currentInstance() (*instance, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -93,7 +94,8 @@ func (m *machine) currentInstance() (*instance, error) {
 	return m.instance, nil
 }
 
-// createStateDirs lays out the directories that survive power cuts.
+// createStateDirs creates the machine's persistent directories and writes the secret files that do not exist
+// yet.
 func (m *machine) createStateDirs(secrets map[string]string) error {
 	for _, d := range []string{"etc", "lib"} {
 		if err := os.MkdirAll(filepath.Join(m.dir, d), 0o755); err != nil {
@@ -101,7 +103,8 @@ func (m *machine) createStateDirs(secrets map[string]string) error {
 		}
 	}
 	if n := m.lab.opt.DiskMiB; n > 0 {
-		// In the supervisor's own mount namespace: it outlives the node's power, and the host does not see it.
+		// The tmpfs is mounted in the supervisor's mount namespace, so it survives a power-off of the node and
+		// is invisible to the host.
 		if err := mountTmpfs(filepath.Join(m.dir, "lib"), fmt.Sprintf("mode=0755,size=%dm", n)); err != nil {
 			return err
 		}
@@ -109,7 +112,7 @@ func (m *machine) createStateDirs(secrets map[string]string) error {
 	for name, text := range secrets {
 		path := filepath.Join(m.dir, "etc", name)
 		if _, err := os.Stat(path); err == nil {
-			continue // kept from an earlier lab in this directory
+			continue // left by an earlier lab in this directory
 		}
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
@@ -118,8 +121,8 @@ func (m *machine) createStateDirs(secrets map[string]string) error {
 	return nil
 }
 
-// powerOn boots the machine if it is off: a new boot id, an empty /run, the same state. source
-// says who asked ("lab", "bmc" or "self").
+// powerOn boots the machine if it is off. The machine gets a new boot ID and an empty /run, and keeps its
+// persistent directories. source names the cause for the power record: "lab", "bmc" or "self".
 func (m *machine) powerOn(source string) error {
 	m.powerMu.Lock()
 	defer m.powerMu.Unlock()
@@ -135,6 +138,7 @@ func (m *machine) powerOn(source string) error {
 	return m.boot(source)
 }
 
+// boot starts a new instance of the machine. The caller must hold m.powerMu.
 func (m *machine) boot(source string) error {
 	started := check.Now()
 	bootID := newUUID()
@@ -162,7 +166,7 @@ func (m *machine) boot(source string) error {
 	m.mu.Lock()
 	m.instance, m.poweringOff = l, false
 	m.mu.Unlock()
-	go m.watchShutdown(l) // from now on it takes orders, and may end itself before its agent runs
+	go m.watchShutdown(l) // the node accepts requests now and may shut down before its agent starts
 	if m.index >= 0 {
 		m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindBoot, Node: m.name, Boot: bootID, From: started, Source: source})
 		if err := m.startAgent(l); err != nil {
@@ -195,6 +199,7 @@ func (m *machine) initConfig(bootFile string) initConfig {
 	}}
 }
 
+// disconnect removes the machine's ports from the switch.
 func (m *machine) disconnect() error {
 	var links []string
 	for _, c := range m.cables() {
@@ -203,8 +208,8 @@ func (m *machine) disconnect() error {
 	return m.lab.sw.disconnect(m.name, links...)
 }
 
-// powerOff ends the machine if it is on, and returns when every process of it has been reaped
-// and its cards are gone.
+// powerOff kills the machine if it is on. It returns when every process has been reaped and the network
+// interfaces have been deleted.
 func (m *machine) powerOff(source string) error {
 	m.powerMu.Lock()
 	defer m.powerMu.Unlock()
@@ -218,23 +223,23 @@ func (m *machine) powerOff(source string) error {
 		return nil
 	}
 	l.kill()
-	// The kernel of a namespace answers ARP and ICMP without any process: the node is off when
-	// its cards are gone too, not before.
+	// The kernel responds to ARP and ICMP in a namespace that has no processes, so the node does not count as
+	// off until its interfaces have been deleted too.
 	err := m.disconnect()
 	m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindOff, Node: m.name, Boot: l.bootID, Source: source})
 	m.markOff()
 	return err
 }
 
-// markOff publishes that nothing of the machine runs any more.
+// markOff updates the machine's state to show that nothing is running on it.
 func (m *machine) markOff() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.instance, m.daemon, m.paused = nil, nil, false
 }
 
-// watchShutdown notices when a machine ends itself. reboot(2) in a pid namespace ends its pid 1: with
-// SIGHUP when it asked to boot again, with SIGINT when it asked to stay off.
+// watchShutdown handles a machine that shuts itself down. In a pid namespace, reboot(2) terminates the init
+// process: with SIGHUP for a restart, and with SIGINT for a halt or power-off.
 func (m *machine) watchShutdown(l *instance) {
 	<-l.exited
 	m.mu.Lock()
@@ -268,6 +273,7 @@ func (m *machine) watchShutdown(l *instance) {
 	}
 }
 
+// env returns the environment of programs on the machine.
 func (m *machine) env() []string {
 	e := []string{"PATH=" + nodePath, "HOME=/run", "LANG=C.UTF-8", "PICKET_LAB_NODE=" + m.name}
 	if m.index >= 0 {
@@ -276,7 +282,7 @@ func (m *machine) env() []string {
 	return append(e, m.lab.opt.Env...)
 }
 
-// spawn runs a program on the node with its output appended to a log file of the node.
+// spawn starts a program on the node and appends its output to the log file logName in the machine's directory.
 func (m *machine) spawn(l *instance, req initRequest, logName string) (*task, error) {
 	null, err := os.Open("/dev/null")
 	if err != nil {
@@ -291,7 +297,8 @@ func (m *machine) spawn(l *instance, req initRequest, logName string) (*task, er
 	return l.run(req, []*os.File{null, out, out})
 }
 
-// startAgent starts the address agent, a child of the node's pid 1 that dies with the node.
+// startAgent starts the address agent (see check.RunAgent). The agent is a child of the init process, so it
+// dies with the node.
 func (m *machine) startAgent(l *instance) error {
 	cfg := check.AgentConfig{Node: m.name, Boot: l.bootID, Shared: nodeShared, Every: m.lab.opt.EchoEvery}
 	for _, k := range m.lab.opt.LinksOf(m.name) {
@@ -321,10 +328,10 @@ func (m *machine) startAgent(l *instance) error {
 	return nil
 }
 
-// newUUID makes a random UUID (RFC 9562 section 5.4).
+// newUUID returns a random UUID (RFC 9562 section 5.4).
 func newUUID() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails (crypto/rand)
+	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 	b[6] = b[6]&0x0f | 0x40
 	b[8] = b[8]&0x3f | 0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])

@@ -16,19 +16,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// commandTimeout bounds one ip or nft command.
+// commandTimeout limits one run of ip or nft.
 const commandTimeout = 5 * time.Second
 
-// netns is a network namespace held open by a file. Without a process in it, closing the file
-// ends the namespace and the cards in it.
+// netns is a network namespace that an open file keeps alive. If the namespace has no processes, closing the
+// file destroys it along with its interfaces.
 type netns struct {
 	name string
 	file *os.File
 }
 
-// newNetns makes a namespace that no process lives in. It must run on a thread of its own: the
-// thread is thrown away with the goroutine, so that no other code ever runs in the namespace by
-// accident (runtime.LockOSThread without its unlock).
+// newNetns creates a network namespace without processes. It does so on a locked thread that it never unlocks.
+// The runtime discards that thread when the goroutine exits, so no other code can run in the namespace by
+// accident.
 func newNetns(name string) (*netns, error) {
 	type result struct {
 		f   *os.File
@@ -51,7 +51,7 @@ func newNetns(name string) (*netns, error) {
 	return &netns{name: name, file: r.f}, nil
 }
 
-// openProcessNetns opens the namespace of a process.
+// openProcessNetns opens the network namespace of a process.
 func openProcessNetns(name string, pid int) (*netns, error) {
 	f, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
 	if err != nil {
@@ -60,15 +60,15 @@ func openProcessNetns(name string, pid int) (*netns, error) {
 	return &netns{name: name, file: f}, nil
 }
 
-// do runs f in the namespace. What f opens stays in the namespace; goroutines that f starts do
-// not. A nil namespace is the supervisor's own, the switch.
+// do runs f in the namespace. Sockets that f opens belong to the namespace, but goroutines that f starts run
+// outside it. A nil n stands for the supervisor's own namespace, which is the switch.
 func (n *netns) do(f func() error) error {
 	if n == nil {
 		return f()
 	}
 	c := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // never unlocked, see newNetns
+		runtime.LockOSThread() // never unlocked; see newNetns
 		if err := unix.Setns(int(n.file.Fd()), unix.CLONE_NEWNET); err != nil {
 			c <- fmt.Errorf("enter the namespace of %s: %w", n.name, err)
 			return
@@ -78,7 +78,7 @@ func (n *netns) do(f func() error) error {
 	return <-c
 }
 
-// path names the namespace in a way that ip(8) takes for its netns argument.
+// path returns a path that ip(8) accepts as its netns argument.
 func (n *netns) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), n.file.Fd()) }
 
 func (n *netns) label() string {
@@ -94,8 +94,8 @@ func (n *netns) close() {
 	}
 }
 
-// netTools runs the system's own tools, so that everything the lab does to a network can be read,
-// repeated by hand, and looked up in a manual page.
+// netTools runs and logs ip(8) and nft(8). The lab uses these tools so that every change to its network can be
+// read, repeated by hand and looked up in a manual page.
 type netTools struct {
 	mu        sync.Mutex
 	listeners map[int]func(string)
@@ -103,7 +103,7 @@ type netTools struct {
 	log       io.Writer
 }
 
-// subscribe calls f with every command from now on until the returned function is called.
+// subscribe calls f with every command that is run until stop is called.
 func (s *netTools) subscribe(f func(string)) (stop func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +129,7 @@ func (s *netTools) echo(line string) {
 	}
 }
 
-// ip runs several ip(8) commands in one process, in order, stopping at the first that fails.
+// ip runs a batch of ip(8) commands in ns, in order, and stops at the first failure.
 func (s *netTools) ip(ns *netns, lines ...string) error {
 	for _, l := range lines {
 		s.echo(fmt.Sprintf("[%s] ip %s", ns.label(), l))
@@ -137,7 +137,7 @@ func (s *netTools) ip(ns *netns, lines ...string) error {
 	return s.run(ns, strings.Join(lines, "\n")+"\n", "ip", "-batch", "-")
 }
 
-// nft runs one nft(8) script in the switch, as one transaction.
+// nft runs an nft(8) script in the switch as one transaction.
 func (s *netTools) nft(script string) error {
 	sc := bufio.NewScanner(strings.NewReader(script))
 	for sc.Scan() {
@@ -167,7 +167,8 @@ func (s *netTools) run(ns *netns, stdin, name string, args ...string) error {
 	return nil
 }
 
-// findTool finds a system tool; an ordinary user's PATH often lacks the sbin directories.
+// findTool returns the path of a system tool. It also searches the standard directories, because the PATH of an
+// unprivileged user often lacks /sbin and /usr/sbin.
 func findTool(name string) (string, error) {
 	if p, err := exec.LookPath(name); err == nil {
 		return p, nil

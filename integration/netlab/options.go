@@ -1,11 +1,11 @@
-// Package netlab is a cluster on one machine: every node has its own network, pid, mount, uts
-// and ipc namespace with an init of ours as pid 1, two network cards on two bridges, a
-// management card, and a BMC that really ends and revives it. Beside the nodes stand a client
-// and an observer on the public network.
+// Package netlab runs the machines of a cluster on one Linux host, for tests and for the picket-lab command.
+// Each node has its own network, pid, mount, UTS and IPC namespaces and a small init process. It has interfaces
+// on a public, a heartbeat and a management network, and a simulated BMC that really kills and boots it. A
+// client and an observer are attached to the public network as well.
 //
-// Everything belongs to one supervisor process, which is pid 1 of a pid namespace inside a user
-// namespace: when it ends, however it ends, the kernel takes everything with it, and nothing it
-// does can reach the host's network, mounts or processes.
+// Everything belongs to one supervisor process, which is pid 1 of a pid namespace inside a user namespace.
+// However the supervisor exits, the kernel removes the whole lab with it. Nothing that the lab does can affect
+// the host's network, mounts or processes.
 package netlab
 
 import (
@@ -18,18 +18,19 @@ import (
 	"time"
 )
 
-// ErrUnsupported says that this machine cannot run the lab, and why. Tests skip on it, aloud.
+// ErrUnsupported is wrapped by errors that explain why this host cannot run a lab. Tests that get it skip and
+// print the reason.
 var ErrUnsupported = errors.New("this machine cannot run the lab")
 
-// Limits that keep a slip of the finger from eating the machine.
+// Limits and defaults.
 const (
-	// MaxNodes is the largest lab.
+	// MaxNodes is the largest number of nodes in a lab. It keeps a typing mistake from overloading the host.
 	MaxNodes = 9
-	// DefaultBootDelay is the time from power-on to the start of the node's daemon.
+	// DefaultBootDelay is the default time from power-on to the start of a node's daemon.
 	DefaultBootDelay = 300 * time.Millisecond
 )
 
-// Names that are not nodes but may be used where a node is asked for.
+// Names of machines that are not nodes but that some methods accept in place of a node name.
 const (
 	// Client is the host on the public network that uses the service (192.168.60.250).
 	Client = "client"
@@ -37,82 +38,84 @@ const (
 
 // Links of a node.
 const (
-	// LinkPublic is the card on the public network, 192.168.60.0/24 and fd00:60::/64.
+	// LinkPublic is the interface on the public network, 192.168.60.0/24 and fd00:60::/64.
 	LinkPublic = "eth0"
-	// LinkHeartbeat is the card on the heartbeat network, 10.10.10.0/24 and fd00:10::/64.
+	// LinkHeartbeat is the interface on the heartbeat network, 10.10.10.0/24 and fd00:10::/64.
 	LinkHeartbeat = "eth1"
-	// LinkMgmt is the card on the management network, 10.20.30.0/24: BMC traffic only.
+	// LinkMgmt is the interface on the management network, 10.20.30.0/24, which carries only BMC traffic.
 	LinkMgmt = "mgmt0"
-	// LinkBMC is the card of the node's BMC on the management network.
+	// LinkBMC is the interface of the node's BMC on the management network.
 	LinkBMC = "bmc"
 )
 
-// Direction says which packets a cut drops, seen from the node.
+// Direction selects the packets that a link fault affects, from the node's point of view.
 type Direction string
 
-// Directions of a cut.
+// Directions of a link fault.
 const (
-	// Both drops everything.
+	// Both affects incoming and outgoing packets.
 	Both Direction = "both"
-	// In drops what others send to the node: it is deaf.
+	// In affects the packets that are sent to the node.
 	In Direction = "in"
-	// Out drops what the node sends: it is mute.
+	// Out affects the packets that the node sends.
 	Out Direction = "out"
 )
 
-// BMC user and password of every BMC in the lab. The password also lies in
-// /etc/picket/NODE.bmc (mode 0600) of every node, without a newline.
+// Credentials of every BMC in the lab. Every node also has the password in /etc/picket/NODE.bmc, with mode 0600
+// and without a trailing newline.
 const (
 	BMCUser     = "admin"
 	BMCPassword = "lab-secret"
 )
 
-// Options describes a lab.
+// Options configures a lab.
 type Options struct {
-	// Dir holds the lab's files: state of the nodes, logs, records, control socket. It is
-	// created. Empty means DefaultDir.
+	// Dir is the directory for the nodes' state, the logs, the records and the control socket. Start creates
+	// it. The default is DefaultDir.
 	Dir string `json:"dir"`
-	// Nodes are the node names (default node1, node2, node3).
+	// Nodes lists the node names. The default is node1, node2 and node3.
 	Nodes []string `json:"nodes"`
-	// Witness names the node that is meant as witness. The lab treats it like the others;
-	// status tells it to whoever builds the cluster.
+	// Witness names the node that is intended as the witness. The lab treats it like any other node and only
+	// marks it in Status, for the code that builds the cluster.
 	Witness string `json:"witness,omitempty"`
-	// SingleNIC names nodes that have LinkPublic and no other card, as a small witness in another
-	// room does: no heartbeat network, and no way to the BMCs.
+	// SingleNIC lists the nodes that have only LinkPublic, like a small witness in another room. They can reach
+	// neither the heartbeat network nor the BMCs.
 	SingleNIC []string `json:"single_nic,omitempty"`
-	// Picket is the picket binary. It is copied at start and found in PATH on every node.
-	// Empty: none.
+	// Picket is the path of the picket binary, if any. Start copies it into a directory that is in the PATH of
+	// every node.
 	Picket string `json:"picket,omitempty"`
-	// Daemon is the command line of a node's daemon (default picket daemon).
+	// Daemon is the command line of a node's daemon. The default is "picket daemon".
 	Daemon []string `json:"daemon"`
-	// Env is added to the environment of every program on a node, as NAME=VALUE.
+	// Env holds NAME=VALUE entries that are added to the environment of every program on a node.
 	Env []string `json:"env,omitempty"`
-	// Autostart starts the daemon at the very first boot too. Without it, StartDaemon does, and
-	// from then on every later boot of that node.
+	// Autostart enables the daemon from the first boot. Otherwise a node's daemon first runs when StartDaemon
+	// is called, and then at every later boot.
 	Autostart bool `json:"autostart,omitempty"`
-	// BootDelay is the time from power-on to the daemon's start (default 300 ms).
+	// BootDelay is the time from power-on to the start of the daemon. The default is DefaultBootDelay.
 	BootDelay time.Duration `json:"boot_delay"`
-	// RestartDaemon is how long after the daemon ended by itself it is started again, as a
-	// service manager would. Zero: never.
+	// RestartDaemon is the delay after which a daemon that exited unexpectedly is restarted, as a service
+	// manager would do. Zero disables restarts.
 	RestartDaemon time.Duration `json:"restart_daemon,omitempty"`
-	// DiskMiB, when set, gives every node a disk of that many MiB for /var/lib/picket, which can be
-	// filled up. Zero: as much as the host has.
+	// DiskMiB, if positive, gives every node a file system of that size for /var/lib/picket, so that a test can
+	// fill it. Otherwise the nodes use the host's disk.
 	DiskMiB int `json:"disk_mib,omitempty"`
-	// VIPs, IPv4 or IPv6, are watched by the neighbour and echo probers from the start; Watch adds more.
+	// VIPs lists the IPv4 or IPv6 addresses that the neighbour and echo probers watch from the start. Lab.Watch
+	// adds more.
 	VIPs []netip.Addr `json:"vips,omitempty"`
-	// EchoEvery is how often a client asks for an answer of each watched address (default check.DefaultEchoInterval),
-	// and how often the owner's node looks whether it is there still.
+	// EchoEvery is how often the client pings each watched address, and how often the agent on the active node
+	// checks that the address is still present. The default is check.DefaultEchoInterval.
 	EchoEvery time.Duration `json:"echo_every,omitempty"`
-	// Own are directories of the host in whose place each machine has an empty one that survives a power cut. With any,
-	// the machines have all users of the host, for services that refuse to run as root: only root can start such a lab.
+	// Own lists host directories that each machine sees replaced by a private, initially empty directory that
+	// persists across boots. If the list is not empty, the machines get all of the host's users, for services
+	// that refuse to run as root. Only root can start such a lab.
 	Own []string `json:"own,omitempty"`
-	// Rootless insists on a user namespace. Without it the lab uses one whenever the kernel
-	// lets it, and root may do without.
+	// Rootless requires a user namespace. Without this option the lab still uses one if the kernel allows it,
+	// but root may fall back to running without one.
 	Rootless bool `json:"rootless,omitempty"`
-	// Detach lets the lab outlive the process that started it (picket-lab up). Otherwise it
-	// ends with its starter, even when that is killed.
+	// Detach lets the lab outlive the process that started it, as "picket-lab up" requires. Otherwise the lab
+	// stops when that process exits, even if the process is killed.
 	Detach bool `json:"detach,omitempty"`
-	// Echo, when set, receives every ip and nft command with its namespace.
+	// Echo, if not nil, receives every ip and nft command, prefixed with its namespace.
 	Echo io.Writer `json:"-"`
 }
 
@@ -127,7 +130,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	seen := make(map[string]bool)
 	for _, n := range o.Nodes {
-		// Port names are NODE-LINK and an interface name has at most 15 bytes (IFNAMSIZ).
+		// Switch ports are named NODE-LINK, and an interface name is limited to 15 bytes (IFNAMSIZ).
 		if !nodeNamePattern.MatchString(n) || n == Client || n == "observer" {
 			return o, fmt.Errorf("%q is not a valid lab node name: use a lower-case letter followed by up to eight letters, digits or dashes", n)
 		}
@@ -156,7 +159,7 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// LinksOf lists the cards of a node, in the order in which they are plugged in.
+// LinksOf returns the links of a node in the order in which they are connected.
 func (o Options) LinksOf(node string) []string {
 	if slices.Contains(o.SingleNIC, node) {
 		return []string{LinkPublic}
@@ -164,7 +167,7 @@ func (o Options) LinksOf(node string) []string {
 	return []string{LinkPublic, LinkHeartbeat, LinkMgmt}
 }
 
-// Addresses of the lab.
+// Address prefixes of the lab's networks.
 const (
 	publicNet    = "192.168.60."
 	heartbeatNet = "10.10.10."
@@ -174,7 +177,8 @@ const (
 	heartbeatNet6 = "fd00:10::"
 )
 
-// Addr is the address of node number i (from 0) on a link; LinkBMC gives its BMC's.
+// Addr returns the IPv4 address of node i (counting from 0) on a link. For LinkBMC it returns the address of
+// the node's BMC.
 func Addr(i int, link string) netip.Addr {
 	switch link {
 	case LinkPublic:
@@ -189,8 +193,8 @@ func Addr(i int, link string) netip.Addr {
 	return netip.Addr{}
 }
 
-// Addr6 is the IPv6 address of node number i on a link: fd00:60::11 where Addr says 192.168.60.11, and
-// fd00:10::11 where it says 10.10.10.11. The management network has none.
+// Addr6 returns the IPv6 address of node i on a link: fd00:60::11 corresponds to 192.168.60.11, and fd00:10::11
+// to 10.10.10.11. It returns the zero Addr for the management network, which has no IPv6.
 func Addr6(i int, link string) netip.Addr {
 	switch link {
 	case LinkPublic:
@@ -201,24 +205,25 @@ func Addr6(i int, link string) netip.Addr {
 	return netip.Addr{}
 }
 
-// clientAddr and observerAddr are the hosts on the public network that are not nodes.
+// clientAddr and observerAddr return the IPv4 addresses of the two hosts on the public network that are not
+// nodes.
 func clientAddr() netip.Addr   { return netip.MustParseAddr(publicNet + "250") }
 func observerAddr() netip.Addr { return netip.MustParseAddr(publicNet + "251") }
 
-// clientAddr6 and observerAddr6 are theirs in IPv6.
+// clientAddr6 and observerAddr6 return the IPv6 addresses of the same hosts.
 func clientAddr6() netip.Addr   { return netip.MustParseAddr(publicNet6 + "250") }
 func observerAddr6() netip.Addr { return netip.MustParseAddr(publicNet6 + "251") }
 
-// MAC is the hardware address of node number i on a link. It is the same after every boot, as a
-// real card's is, and tells node and link to whoever reads a capture.
+// MAC returns the hardware address of node i on a link. Like that of a real interface, it stays the same across
+// boots. It encodes the node and the link, which makes packet captures easier to read.
 func MAC(i int, link string) string {
 	n := map[string]int{LinkPublic: 0x60, LinkHeartbeat: 0x10, LinkMgmt: 0x30, LinkBMC: 0x31}[link]
 	return fmt.Sprintf("02:00:00:00:%02x:%02x", n, 0x11+i)
 }
 
-// UUID is the machine uuid of node number i: what its firmware would report as product_uuid
-// (SMBIOS type 1), and its BMC as GUID. Nodes find it in PICKET_MACHINE_UUID and in the file
-// that PICKET_MACHINE_UUID_FILE names.
+// UUID returns the machine UUID of node i. It stands for the product_uuid that firmware would report (SMBIOS
+// type 1), and the node's BMC reports it as its GUID. Programs on the node find it in PICKET_MACHINE_UUID and
+// in the file that PICKET_MACHINE_UUID_FILE names.
 func UUID(i int) string {
 	return fmt.Sprintf("6c616200-7069-4b65-8174-0000000000%02x", 0x11+i)
 }

@@ -6,16 +6,16 @@ import (
 	"os"
 )
 
-// Hidden first arguments under which a binary that links this package runs as part of the lab.
+// Hidden first arguments that make a binary that links this package run as one of the lab's processes.
 const (
 	argSupervisor = "__picket-lab-supervisor"
 	argInit       = "__picket-lab-init"
 	argAgent      = "__picket-lab-agent"
 )
 
-// Reexec must be the first statement of main or TestMain of every binary that starts a lab: the
-// lab runs its supervisor, the pid 1 of its nodes and their agents from the same binary. It
-// returns at once in the binary's own life, and never in a lab process.
+// Reexec must be the first statement of main or TestMain in every binary that starts a lab, because the lab
+// re-executes that binary to run its supervisor, its init processes and its agents. Reexec never returns in
+// those processes. In any other process it returns immediately.
 func Reexec() {
 	if len(os.Args) < 2 {
 		return

@@ -13,26 +13,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// relay is a bad piece of cable: it stands between a port and its bridge and carries every frame
-// from one to the other by hand, late, out of order, twice or not at all. This kernel's own means
-// for that (netem) are not there everywhere, and not without root; packet(7) sockets are.
+// relay implements FaultJitter. It sits between a switch port and its bridge and copies every frame in user
+// space, delaying, reordering, duplicating or dropping it. The kernel's netem could do the same, but it is not
+// available everywhere, nor without root, whereas packet(7) sockets are.
 //
-//	bridge - relayN ~ relayNx - (relay) - port ~ the node's card
+//	bridge - relayN ~ relayNx - (relay) - port ~ the node's interface
 type relay struct {
 	port, bridge, name string
 	cut                Cut
-	sockets            [2]*os.File // the port, and the far end of the pair that is in the bridge
+	sockets            [2]*os.File // on the port, and on the far end of the veth pair that is in the bridge
 	wg                 sync.WaitGroup
 }
 
-// maxQueuedFrames bounds the frames on their way in one direction; what comes on top is lost, as in a switch.
+// maxQueuedFrames limits the frames in transit in one direction. Further frames are dropped, as in a real
+// switch.
 const maxQueuedFrames = 4096
 
-// vnetHeaderLen is the length of struct virtio_net_hdr, which stands before every frame: it says which
-// checksums and segments the sender left to hardware that does not exist (PACKET_VNET_HDR, packet(7)).
+// vnetHeaderLen is the size of struct virtio_net_hdr, which precedes every frame. The header describes the
+// checksums and the segmentation that the sender offloaded to hardware, which a veth does not have
+// (PACKET_VNET_HDR in packet(7)).
 const vnetHeaderLen = 10
 
-// newRelay opens the sockets on a port and on the far end of the pair called name.
+// newRelay opens a packet socket for port p and one for the far end of the veth pair called name.
 func newRelay(p, name string, c Cut) (*relay, error) {
 	r := &relay{port: p, bridge: bridgeOf(c.Link), name: name, cut: c}
 	for i, dev := range []string{p, name + "x"} {
@@ -45,8 +47,8 @@ func newRelay(p, name string, c Cut) (*relay, error) {
 	return r, nil
 }
 
-// start begins to carry. The port has just been taken out of its bridge: the less passes between the two, the
-// less the fault is also a cut.
+// start begins to forward frames. Call it immediately after removing the port from its bridge, because the link
+// is down in between.
 func (r *relay) start() error {
 	for i, dev := range []string{r.port, r.name + "x"} {
 		if err := bindToDevice(r.sockets[i], dev); err != nil {
@@ -60,7 +62,7 @@ func (r *relay) start() error {
 	return nil
 }
 
-// close ends the relay. What is under way is lost.
+// close stops the relay and drops the frames in transit.
 func (r *relay) close() error {
 	var err error
 	for _, f := range r.sockets {
@@ -72,11 +74,12 @@ func (r *relay) close() error {
 	return err
 }
 
-// insertRelay puts a relay between a node's port and its bridge, where the port exists. The caller holds the lock.
+// insertRelay inserts a relay between a node's port and its bridge, if the port exists. The caller must hold
+// s.mu.
 func (s *netswitch) insertRelay(node string, c Cut) error {
 	p := portName(node, c.Link)
 	if !s.ports[p] {
-		return nil // remembered until the node boots
+		return nil // connect inserts the relay when the node boots
 	}
 	s.relayCount++
 	name := fmt.Sprintf("relay%d", s.relayCount)
@@ -102,8 +105,8 @@ func (s *netswitch) insertRelay(node string, c Cut) error {
 	return nil
 }
 
-// removeRelay takes a port's relay away, where it has one, and plugs the port into its bridge again, where it
-// still is. The caller holds the lock.
+// removeRelay removes the relay of port p, if any, and returns the port to its bridge if the port still exists.
+// The caller must hold s.mu.
 func (s *netswitch) removeRelay(p string) error {
 	r := s.relays[p]
 	if r == nil {
@@ -113,7 +116,8 @@ func (s *netswitch) removeRelay(p string) error {
 	err := r.close()
 	portExists := func() bool { _, err := os.Stat("/proc/sys/net/ipv4/conf/" + p); return err == nil }
 	if portExists() {
-		// A veth dies with its namespace when the kernel likes, so also between these two lines.
+		// The kernel destroys a veth asynchronously with its namespace, so the port may disappear between the
+		// check and the command.
 		if perr := s.sh.ip(nil, fmt.Sprintf("link set %s master %s", p, r.bridge)); perr != nil && portExists() {
 			err = errors.Join(err, perr)
 		}
@@ -121,15 +125,16 @@ func (s *netswitch) removeRelay(p string) error {
 	return errors.Join(err, s.sh.ip(nil, "link del "+r.name))
 }
 
-// openPacketSocket opens a raw socket that hears nothing yet, and never what it sends.
+// openPacketSocket opens a raw socket that receives nothing until it is bound, and that never receives the
+// frames it sends.
 func openPacketSocket(dev string) (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open a packet socket: %w", err)
 	}
 	err = errors.Join(
-		// What comes while this process waits for a processor must fit: the cable loses what it was told to, nothing
-		// else. The kernel gives what net.core.rmem_max allows (socket(7)).
+		// The buffer must hold the frames that arrive while this process waits for a CPU, so that the link
+		// drops only what the fault specifies. The kernel caps the size at net.core.rmem_max (socket(7)).
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 4<<20),
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1),
 		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1))
@@ -139,7 +144,7 @@ func openPacketSocket(dev string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), dev), nil
 }
 
-// bindToDevice binds a socket to its device.
+// bindToDevice binds a packet socket to an interface, for all protocols.
 func bindToDevice(f *os.File, dev string) error {
 	nic, err := net.InterfaceByName(dev)
 	if err != nil {
@@ -149,7 +154,7 @@ func bindToDevice(f *os.File, dev string) error {
 	if err != nil {
 		return err
 	}
-	all := uint16(unix.ETH_P_ALL<<8 | unix.ETH_P_ALL>>8) // in network order
+	all := uint16(unix.ETH_P_ALL<<8 | unix.ETH_P_ALL>>8) // network byte order
 	cerr := c.Control(func(fd uintptr) {
 		err = unix.Bind(int(fd), &unix.SockaddrLinklayer{Protocol: all, Ifindex: nic.Index})
 	})
@@ -159,7 +164,7 @@ func bindToDevice(f *os.File, dev string) error {
 	return nil
 }
 
-// forward moves frames from one end to the other until the relay is closed.
+// forward copies frames from one socket to the other, as f schedules them, until the relay is closed.
 func (r *relay) forward(from, to *os.File, f *frameScheduler) {
 	in := make(chan []byte, 64)
 	quit := make(chan struct{})
@@ -170,7 +175,7 @@ func (r *relay) forward(from, to *os.File, f *frameScheduler) {
 		for {
 			n, err := from.Read(buf)
 			switch {
-			case errors.Is(err, unix.ENETDOWN): // the node's card is down for a moment
+			case errors.Is(err, unix.ENETDOWN): // the node's interface is temporarily down
 				continue
 			case err != nil:
 				return
@@ -199,7 +204,7 @@ func (r *relay) forward(from, to *os.File, f *frameScheduler) {
 		case <-timer.C:
 		}
 		for b := f.popDue(time.Now()); b != nil; b = f.popDue(time.Now()) {
-			// A card that is down, or a full queue, loses the frame, as a cable would.
+			// If the interface is down or its queue is full, the frame is lost, as on a real link.
 			if _, err := to.Write(b); errors.Is(err, os.ErrClosed) {
 				return
 			}
@@ -207,8 +212,8 @@ func (r *relay) forward(from, to *os.File, f *frameScheduler) {
 	}
 }
 
-// frameScheduler decides what becomes of the frames of one direction. The same seed and the same frames give the
-// same decisions, whenever they come.
+// frameScheduler decides the delay, loss and duplication of the frames in one direction. Its decisions depend
+// only on the seed and the sequence of frames, not on their arrival times.
 type frameScheduler struct {
 	rnd                           *rand.Rand
 	impaired                      bool
@@ -222,7 +227,8 @@ func newFrameScheduler(c Cut, impaired bool, stream uint64) *frameScheduler {
 	return &frameScheduler{rnd: rand.New(rand.NewPCG(c.Seed, stream)), impaired: impaired, maxDelay: time.Duration(c.Amount) * time.Millisecond, lossPercent: c.Loss, duplicatePercent: c.Twice}
 }
 
-// enqueue puts a frame on its way. Each copy is delayed for itself, which is what puts them out of order.
+// enqueue schedules the delivery of a frame, unless it drops the frame. Each copy gets an independent delay,
+// which is what reorders frames.
 func (f *frameScheduler) enqueue(now time.Time, b []byte) {
 	lost, duplicated := f.rnd.IntN(100) < f.lossPercent, f.rnd.IntN(100) < f.duplicatePercent
 	delays := [2]time.Duration{time.Duration(f.rnd.Int64N(int64(f.maxDelay) + 1)), time.Duration(f.rnd.Int64N(int64(f.maxDelay) + 1))}
@@ -241,7 +247,7 @@ func (f *frameScheduler) enqueue(now time.Time, b []byte) {
 	}
 }
 
-// nextDue is when the next frame is due; false while there is none.
+// nextDue returns the time at which the next frame is due. It returns false if the queue is empty.
 func (f *frameScheduler) nextDue() (time.Time, bool) {
 	if len(f.queue) == 0 {
 		return time.Time{}, false
@@ -249,7 +255,7 @@ func (f *frameScheduler) nextDue() (time.Time, bool) {
 	return f.queue[0].due, true
 }
 
-// popDue returns a frame that is due, nil where none is.
+// popDue removes and returns the next frame that is due at now, or returns nil if there is none.
 func (f *frameScheduler) popDue(now time.Time) []byte {
 	if len(f.queue) == 0 || f.queue[0].due.After(now) {
 		return nil
@@ -257,14 +263,14 @@ func (f *frameScheduler) popDue(now time.Time) []byte {
 	return heap.Pop(&f.queue).(queuedFrame).frame
 }
 
-// queuedFrame is a frame that is on its way; n orders those of one instant.
+// queuedFrame is a frame in transit. seq orders frames that are due at the same time.
 type queuedFrame struct {
 	due   time.Time
 	seq   uint64
 	frame []byte
 }
 
-// frameHeap is a heap of passages, the next one first (container/heap).
+// frameHeap implements heap.Interface, with the frame that is due first at the top.
 type frameHeap []queuedFrame
 
 func (t frameHeap) Len() int { return len(t) }

@@ -14,9 +14,9 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// stubPingSeries sends that many ICMP echo requests, numbered (RFC 792), and prints what became of them: how
-// many answers came, to how many requests, how many came before an answer to an earlier request, and the
-// greatest time to an answer in ms.
+// stubPingSeries sends args[0] numbered ICMP echo requests (RFC 792) to args[1]. It prints four numbers: the
+// replies received, the distinct requests that were answered, the replies that arrived out of order, and the
+// longest round-trip time in milliseconds.
 func stubPingSeries(args []string) error {
 	count, err := strconv.Atoi(args[0])
 	if err != nil {
@@ -30,7 +30,7 @@ func stubPingSeries(args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := c.SetReadBuffer(1 << 20); err != nil { // no answer may be lost here
+	if err := c.SetReadBuffer(1 << 20); err != nil { // this socket must not drop any reply
 		return err
 	}
 	sent := make([]time.Time, count)
@@ -40,7 +40,7 @@ func stubPingSeries(args []string) error {
 		sum := 0x800 + uint32(id) + uint32(i)
 		sum = ^(sum&0xffff + sum>>16)
 		b[2], b[3] = byte(sum>>8), byte(sum)
-		if i%16 == 0 { // or the queues on the way would decide what is lost
+		if i%16 == 0 { // pace the requests, so that full queues do not add losses
 			time.Sleep(2 * time.Millisecond)
 		}
 		sent[i] = time.Now()
@@ -51,7 +51,7 @@ func stubPingSeries(args []string) error {
 	replies, reordered, last := 0, 0, -1
 	seen, maxRTT, in := map[int]bool{}, time.Duration(0), make([]byte, 2048)
 	for {
-		_ = c.SetReadDeadline(time.Now().Add(time.Second)) // a raw socket has deadlines
+		_ = c.SetReadDeadline(time.Now().Add(time.Second)) // cannot fail, because raw sockets support deadlines
 		n, _, err := c.ReadFrom(in)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			break
@@ -75,7 +75,8 @@ func stubPingSeries(args []string) error {
 	return nil
 }
 
-// The relay delays, overtakes, loses and doubles what it should, and the cable is as before when it is gone.
+// TestJitter checks that the relay delays, reorders, drops and duplicates frames as configured, and that the
+// link works normally after Heal.
 func TestJitter(t *testing.T) {
 	l := startLab(t)
 	series := func() (replies, distinct, reordered, ms int) {
@@ -107,7 +108,8 @@ func TestJitter(t *testing.T) {
 		t.Error("TCP does not pass: a checksum that was left to the hardware?")
 	}
 	jitter(Cut{Amount: 5, Loss: 30})
-	if replies, distinct, _, _ := series(); replies != distinct || distinct < 100 || distinct > 195 { // 0.7 * 0.7 * 300 = 147, 5 standard deviations
+	// 0.7 * 0.7 * 300 = 147, within 5 standard deviations
+	if replies, distinct, _, _ := series(); replies != distinct || distinct < 100 || distinct > 195 {
 		t.Errorf("30 %% lost each way: %d answers to %d of 300", replies, distinct)
 	}
 	jitter(Cut{Direction: In, Twice: 50})

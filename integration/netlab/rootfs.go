@@ -10,39 +10,45 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Where a node finds what the lab gives it.
+// Paths on a node that the lab provides.
 const (
 	// NodeLabDir is the lab's directory on a node.
 	NodeLabDir = "/run/picket-lab"
-	// NodeUUIDFile holds the node's machine uuid; PICKET_MACHINE_UUID_FILE names it.
+	// NodeUUIDFile is the file that holds the node's machine UUID. PICKET_MACHINE_UUID_FILE contains this path.
 	NodeUUIDFile = NodeLabDir + "/machine-uuid"
 	nodeShared   = NodeLabDir + "/shared"
 	nodeBin      = NodeLabDir + "/bin"
 )
 
-// rootConfig says what a node's file system is made of. Paths are of the supervisor's view.
+// rootConfig describes a node's root file system. Its paths are as the supervisor sees them.
 type rootConfig struct {
-	Etc       string            `json:"etc"` // becomes /etc/picket
-	Lib       string            `json:"lib"` // becomes /var/lib/picket
-	Own       []string          `json:"own"` // directories that are kept below own, beside Lib
+	Etc       string            `json:"etc"` // mounted at /etc/picket
+	Lib       string            `json:"lib"` // mounted at /var/lib/picket
+	Own       []string          `json:"own"` // see Options.Own; stored under "own", next to Lib
 	Shared    string            `json:"shared"`
 	Bin       string            `json:"bin"`
-	BootID    string            `json:"boot_id"` // a file
+	BootID    string            `json:"boot_id"` // path of a file that holds the boot ID
 	EtcFiles  map[string]string `json:"etc_files"`
 	MachineID string            `json:"machine_id"`
 	UUID      string            `json:"uuid"`
 }
 
-// buildRoot gives the calling process (pid 1 of a node, alone in its mount namespace) a root of
-// its own: the host's programs read-only, the node's own /run, /tmp, /etc/picket and
-// /var/lib/picket, a /dev without the host's devices (no disk, no /dev/watchdog) and a /proc
-// without what would reach the host (sysrq, sysctls that are not the network's). Nothing is
-// created on the host: a bind mount needs an existing target, so the root is a fresh tmpfs.
+// buildRoot creates and enters a private root file system. The caller is a node's init process, which is alone
+// in its mount namespace. The new root contains:
+//
+//   - the host's programs, read-only;
+//   - the node's own /run, /tmp, /etc/picket and /var/lib/picket;
+//   - a /dev without the host's disks and /dev/watchdog;
+//   - a /proc in which sysrq and all sysctls except the network's are disabled, because they would affect the
+//     host.
+//
+// A bind mount needs an existing target, so the root is a new tmpfs. This avoids creating mount points on the
+// host.
 func buildRoot(c rootConfig) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}
-	// Held open across the mount over /tmp, which may hide them.
+	// Open the sources first, because the mount over /tmp may hide them.
 	src := make(map[string]string)
 	paths := map[string]string{"etc": c.Etc, "lib": c.Lib, "shared": c.Shared, "bin": c.Bin, "boot": c.BootID, "hosttmp": "/tmp"}
 	for _, dir := range c.Own {
@@ -80,7 +86,7 @@ func buildRoot(c rootConfig) error {
 	return nil
 }
 
-// isNodePrivate lists the top-level names a node does not share with the host.
+// isNodePrivate reports whether a node has its own version of a top-level directory instead of the host's.
 func isNodePrivate(name string) bool {
 	switch name {
 	case "proc", "sys", "dev", "run", "tmp", "etc", "var", "lost+found", ".host":
@@ -89,7 +95,7 @@ func isNodePrivate(name string) bool {
 	return false
 }
 
-// mountHostDirs brings in the host's programs and homes, read-only.
+// mountHostDirs mounts the host's programs and home directories read-only.
 func mountHostDirs(root string) error {
 	list, err := os.ReadDir("/")
 	if err != nil {
@@ -110,8 +116,8 @@ func mountHostDirs(root string) error {
 			return err
 		}
 	}
-	// /etc and /var/lib gain entries of ours, which a read-only bind mount cannot: they are
-	// directories of links to the host's, except for our own.
+	// The lab adds entries to /etc and /var/lib, which a read-only bind mount does not allow. These directories
+	// therefore consist of symbolic links to the host's entries, plus the node's own.
 	for _, d := range []string{"etc", "var"} {
 		if err := bindReadOnly("/"+d, filepath.Join(root, ".host", d)); err != nil {
 			return err
@@ -126,7 +132,8 @@ func mountHostDirs(root string) error {
 	return linkHostEntries(root, "/var/lib", "picket")
 }
 
-// linkHostEntries fills root+dir with links to the host's entries, leaving out some names.
+// linkHostEntries fills root+dir with symbolic links to the entries of the host's dir, omitting the names in
+// except.
 func linkHostEntries(root, dir string, except ...string) error {
 	if err := os.MkdirAll(root+dir, 0o755); err != nil {
 		return fmt.Errorf("create %s: %w", dir, err)
@@ -161,7 +168,8 @@ func copyLink(from, to string) error {
 	return os.Symlink(target, to)
 }
 
-// mountStateDirs mounts what survives a power cut (/etc/picket, /var/lib/picket) and what does not.
+// mountStateDirs mounts the node's persistent directories (/etc/picket and /var/lib/picket), its volatile ones
+// (/run and /tmp) and those that it shares with the lab.
 func mountStateDirs(root string, src map[string]string) error {
 	for path, opts := range map[string]string{"/run": "mode=0755,size=32m", "/tmp": "mode=1777,size=64m"} {
 		if err := os.MkdirAll(root+path, 0o755); err != nil {
@@ -187,7 +195,8 @@ func mountStateDirs(root string, src map[string]string) error {
 	return os.MkdirAll(root+"/run/lock", 0o1777)
 }
 
-// mountOwnDirs covers directories below /etc and /var of the host with the node's own.
+// mountOwnDirs mounts the node's private directories over the host's. The directories must be below /etc or
+// /var.
 func mountOwnDirs(root string, dirs []string, src map[string]string) error {
 	for _, dir := range dirs {
 		if err := bindMount(src[dir], root+"/.host"+dir); err != nil {
@@ -197,8 +206,8 @@ func mountOwnDirs(root string, dirs []string, src map[string]string) error {
 	return nil
 }
 
-// mountDev makes a /dev with the harmless devices only. The host's /dev/watchdog above all
-// must not be there: opening it arms a timer that resets the host.
+// mountDev creates a /dev that contains only harmless devices. Above all, the host's /dev/watchdog must be
+// absent, because opening it arms a timer that resets the host.
 func mountDev(root string) error {
 	dev := root + "/dev"
 	if err := os.MkdirAll(dev, 0o755); err != nil {
@@ -236,8 +245,8 @@ func mountDev(root string) error {
 	return nil
 }
 
-// mountProcAndSys mounts /proc and /sys of the node's own namespaces. Without a user namespace, or
-// under real root in one, some files in them would reach the host: they are covered.
+// mountProcAndSys mounts /proc and /sys for the node's namespaces. Some of their files could affect the host if
+// the lab runs without a user namespace or as the real root user, so those files are masked or made read-only.
 func mountProcAndSys(root, bootID string) error {
 	proc, sys := root+"/proc", root+"/sys"
 	for _, d := range []string{proc, sys} {
@@ -262,7 +271,7 @@ func mountProcAndSys(root, bootID string) error {
 			return err
 		}
 	}
-	// The network's sysctls are the namespace's own.
+	// Network sysctls stay writable, because they belong to the node's namespace.
 	if err := unix.Mount(fmt.Sprintf("/proc/self/fd/%d", net), proc+"/sys/net", "", unix.MS_BIND, ""); err != nil {
 		return fmt.Errorf("bind /proc/sys/net: %w", err)
 	}
@@ -278,7 +287,7 @@ func mountProcAndSys(root, bootID string) error {
 	return nil
 }
 
-// writeIdentityFiles writes the files that tell a node who it is.
+// writeIdentityFiles writes the node's machine ID and UUID and the files in c.EtcFiles.
 func writeIdentityFiles(root string, c rootConfig) error {
 	files := map[string]string{"/etc/machine-id": c.MachineID + "\n", NodeUUIDFile: c.UUID + "\n"}
 	for name, text := range c.EtcFiles {
@@ -292,7 +301,7 @@ func writeIdentityFiles(root string, c rootConfig) error {
 	return nil
 }
 
-// enterRoot makes root the root of this mount namespace and lets go of the host's (pivot_root(2)).
+// enterRoot makes root the root directory of this mount namespace and detaches the host's (pivot_root(2)).
 func enterRoot(root string) error {
 	old := root + "/.host/root"
 	if err := os.MkdirAll(old, 0o700); err != nil {
@@ -317,12 +326,13 @@ func mountTmpfs(path, opts string) error {
 	return nil
 }
 
-// bindMount mounts a directory on another, which it creates.
+// bindMount creates the directory to and bind-mounts from on it.
 func bindMount(from, to string) error {
 	if err := os.MkdirAll(to, 0o755); err != nil {
 		return fmt.Errorf("create %s: %w", to, err)
 	}
-	// Recursive: a user namespace may not bind a tree without the mounts that cover parts of it.
+	// The mount is recursive because a user namespace may not bind a tree without the mounts that cover parts
+	// of it.
 	if err := unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 		return fmt.Errorf("bind %s on %s: %w", from, to, err)
 	}

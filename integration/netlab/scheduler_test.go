@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// The same seed decides the same for the same frames, whatever the clock says.
+// TestFrameSchedulerIsDeterministic checks that the order of delivery depends on the seed and not on the clock,
+// and that the queue is bounded.
 func TestFrameSchedulerIsDeterministic(t *testing.T) {
 	play := func(seed uint64, start time.Time) (order []byte) {
 		f := newFrameScheduler(Cut{Amount: 20, Loss: 10, Twice: 10, Seed: seed}, true, 0)

@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// startTimeout bounds the start of a lab.
+// startTimeout limits how long a lab may take to start or stop.
 const startTimeout = 30 * time.Second
 
-// Start starts a lab and returns when all nodes run. The calling binary must have called Reexec.
-// Errors wrap ErrUnsupported when this machine cannot run one.
+// Start starts a lab and returns when all nodes are running. The program must have called Reexec. If this host
+// cannot run a lab, the error wraps ErrUnsupported.
 func Start(ctx context.Context, o Options) (*Lab, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -44,8 +44,8 @@ func Start(ctx context.Context, o Options) (*Lab, error) {
 	defer cancel()
 	l, err := launchSupervisor(ctx, o, true)
 	if errors.Is(err, ErrUnsupported) && os.Getuid() == 0 && !o.Rootless {
-		// Root can do without a user namespace where the kernel forbids them. The other
-		// namespaces still keep the lab off the host.
+		// If the kernel forbids user namespaces, root can run without one. The other namespaces still isolate
+		// the lab from the host.
 		if l2, err2 := launchSupervisor(ctx, o, false); err2 == nil {
 			return l2, nil
 		}
@@ -53,12 +53,12 @@ func Start(ctx context.Context, o Options) (*Lab, error) {
 	return l, err
 }
 
-// prepareDir creates the lab's directory, marks it as ours and copies the product into it.
+// prepareDir creates the lab's directory, adds the marker file and copies the picket binary into it.
 func prepareDir(o Options) error {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return fmt.Errorf("create the lab directory: %w", err)
 	}
-	// The default directory has a name that anybody could have guessed and taken.
+	// The name of the default directory is predictable, so another user could have created it.
 	var st unix.Stat_t
 	if err := unix.Lstat(o.Dir, &st); err != nil {
 		return fmt.Errorf("check the lab directory: %w", err)
@@ -81,7 +81,7 @@ func prepareDir(o Options) error {
 	if err := os.MkdirAll(bin, 0o755); err != nil {
 		return fmt.Errorf("create the program directory: %w", err)
 	}
-	// A copy: a rebuild in the middle of a lab must not change what the nodes run.
+	// The binary is copied so that rebuilding it does not change what the nodes of a running lab execute.
 	return copyFile(o.Picket, filepath.Join(bin, "picket"))
 }
 
@@ -91,7 +91,7 @@ func copyFile(from, to string) error {
 		return fmt.Errorf("open the picket binary: %w", err)
 	}
 	defer src.Close()
-	_ = os.Remove(to) // of an earlier lab
+	_ = os.Remove(to) // left by an earlier lab
 	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o755)
 	if err != nil {
 		return fmt.Errorf("copy the picket binary: %w", err)
@@ -103,7 +103,7 @@ func copyFile(from, to string) error {
 	return nil
 }
 
-// launchSupervisor starts the supervisor in namespaces of its own and waits until it is ready.
+// launchSupervisor starts the supervisor in new namespaces and waits until it is ready.
 func launchSupervisor(ctx context.Context, o Options, userNS bool) (*Lab, error) {
 	ours, theirs, err := socketpair()
 	if err != nil {
@@ -116,10 +116,10 @@ func launchSupervisor(ctx context.Context, o Options, userNS bool) (*Lab, error)
 		return nil, fmt.Errorf("open the lab's log: %w", err)
 	}
 	defer log.Close()
-	cmd := exec.Command("/proc/self/exe", argSupervisor, o.Dir) // the directory is for ps(1) only
+	cmd := exec.Command("/proc/self/exe", argSupervisor, o.Dir) // the directory only identifies the process in ps(1)
 	cmd.Args[0] = "picket-lab-supervisor"
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LANG=C.UTF-8"}
-	for _, k := range []string{"GORACE", "GOTRACEBACK"} { // for tests of the lab
+	for _, k := range []string{"GORACE", "GOTRACEBACK"} { // needed by the lab's own tests
 		if v := os.Getenv(k); v != "" {
 			cmd.Env = append(cmd.Env, k+"="+v)
 		}
@@ -134,7 +134,7 @@ func launchSupervisor(ctx context.Context, o Options, userNS bool) (*Lab, error)
 	}
 	ended := make(chan struct{})
 	go func() {
-		_ = cmd.Wait() // the log says why
+		_ = cmd.Wait() // the cause of the exit is in the log
 		close(ended)
 	}()
 	l := &Lab{dir: o.Dir, echo: o.Echo, supervisorConn: ours, supervisorExited: ended}
@@ -155,16 +155,17 @@ func launchSupervisor(ctx context.Context, o Options, userNS bool) (*Lab, error)
 	return l, nil
 }
 
+// supervisorProcAttr returns the attributes that start the supervisor in new namespaces.
 func supervisorProcAttr(userNS, mapAllUsers bool) *syscall.SysProcAttr {
 	a := &syscall.SysProcAttr{
-		// A session of its own: ctrl-C reaches the starter, and the lab ends because it does.
+		// In a new session, Ctrl-C reaches only the parent. The lab then stops because its parent exits.
 		Setsid:     true,
 		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC,
 	}
 	if userNS {
 		a.Cloneflags |= unix.CLONE_NEWUSER
-		// One mapping, the caller to root: what an ordinary user may do (user_namespaces(7)),
-		// and the same for root, so that both run the same lab.
+		// Map only the caller, to root, which is all that an unprivileged user may do (user_namespaces(7)).
+		// Root gets the same mapping, so that both run the same lab.
 		a.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
 		a.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: 1}}
 		if mapAllUsers {
@@ -178,6 +179,7 @@ func namespaceError(err error) error {
 	return fmt.Errorf("%w: the kernel does not allow user, network or pid namespaces (check the sysctl settings kernel.unprivileged_userns_clone, kernel.apparmor_restrict_unprivileged_userns and user.max_user_namespaces): %w", ErrUnsupported, err)
 }
 
+// handshake sends the start request to the supervisor and waits until the lab has started or failed to start.
 func handshake(c *net.UnixConn, h startRequest) error {
 	if err := send(c, h); err != nil {
 		return err
@@ -195,14 +197,14 @@ func handshake(c *net.UnixConn, h startRequest) error {
 	return nil
 }
 
-// Close ends the lab and returns when no process of it is left. The directory stays.
+// Close stops the lab and returns when all of its processes have exited. It does not remove the directory.
 func (l *Lab) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	pidfd, perr := l.openSupervisorPidfd()
 	err := l.call(ctx, controlRequest{Op: "down"}, nil)
 	if l.supervisorConn != nil {
-		l.supervisorConn.Close() // ends the supervisor even if it cannot hear orders any more
+		l.supervisorConn.Close() // stops the supervisor even if it no longer serves requests
 	}
 	switch {
 	case l.supervisorExited != nil:
@@ -218,7 +220,7 @@ func (l *Lab) Close() error {
 		return perr
 	}
 	defer unix.Close(pidfd)
-	// pid 1 of a pid namespace is waited for only after all others in it are gone.
+	// Pid 1 of a pid namespace finishes exiting only after all other processes in the namespace have exited.
 	fds := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}
 	for {
 		n, err := unix.Poll(fds, int(startTimeout.Milliseconds()))
@@ -234,7 +236,8 @@ func (l *Lab) Close() error {
 	}
 }
 
-// openSupervisorPidfd finds the supervisor behind the control socket (SO_PEERCRED, unix(7)).
+// openSupervisorPidfd returns a pidfd of the supervisor, which it identifies as the peer of the control socket
+// (SO_PEERCRED in unix(7)). It returns -1 if this handle started the supervisor and can wait for it directly.
 func (l *Lab) openSupervisorPidfd() (int, error) {
 	if l.supervisorExited != nil {
 		return -1, nil
@@ -261,8 +264,8 @@ func (l *Lab) openSupervisorPidfd() (int, error) {
 	return fd, nil
 }
 
-// Remove clears a directory that a lab left. It refuses a directory without the lab's mark, and
-// one in which a lab runs.
+// Remove deletes the directory of a stopped lab. It fails if the directory lacks the lab's marker file or if a
+// lab is running in it.
 func Remove(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, markerFile)); err != nil {
 		return fmt.Errorf("%s is not a lab directory", dir)

@@ -2,35 +2,37 @@ package netlab
 
 import "github.com/picket-ha/picket/integration/bmcsim"
 
-// Status is what the lab itself knows. It says nothing about the cluster.
+// Status is the state of the lab's machines and links. It contains nothing about the picket cluster.
 type Status struct {
 	Dir     string       `json:"dir"`
 	Nodes   []NodeStatus `json:"nodes"`
 	VIPs    []string     `json:"vips,omitempty"`
-	Records string       `json:"records"` // directory of the observers' files
+	Records string       `json:"records"` // directory of the observers' record files
 	UserNS  bool         `json:"user_namespace"`
 }
 
-// NodeStatus is one node of the lab.
+// NodeStatus is the state of one node of the lab.
 type NodeStatus struct {
 	Name    string `json:"name"`
 	Witness bool   `json:"witness,omitempty"`
-	// Power is on, off or unplugged.
+	// Power is "on", "off" or "unplugged".
 	Power string `json:"power"`
-	// Boot is the boot id; empty when the node is off.
+	// Boot is the boot ID, or empty if the node is off.
 	Boot string `json:"boot,omitempty"`
-	// Daemon is running, paused or stopped; DaemonPID is its pid on the node, 0 when stopped;
-	// Starts counts how often it was started; ExitCode is that of the last daemon that ended.
+	// Daemon is "running", "paused" or "stopped". DaemonPID is the daemon's pid on the node, or 0 if it is
+	// stopped. Starts is the number of times that it has been started, and ExitCode is the exit code of the
+	// last daemon that exited.
 	Daemon    string `json:"daemon"`
 	DaemonPID int    `json:"daemon_pid,omitempty"`
 	Starts    int    `json:"starts"`
 	ExitCode  int    `json:"exit_code,omitempty"`
 	Cuts      []Cut  `json:"cuts,omitempty"`
-	// BMC is the address of its BMC, Faults what is wrong with it (nil: it has no power).
+	// BMC is the address of the node's BMC. Faults holds the BMC's active faults, or is nil if the BMC has no
+	// power.
 	BMC    string         `json:"bmc"`
 	Faults *bmcsim.Faults `json:"faults,omitempty"`
 	UUID   string         `json:"uuid"`
-	Log    string         `json:"log"` // the daemon's output
+	Log    string         `json:"log"` // path of the file with the daemon's output
 }
 
 func (m *machine) status() NodeStatus {
@@ -59,7 +61,7 @@ func (m *machine) status() NodeStatus {
 	}
 	s.ExitCode = m.exitCode
 	bmc := m.bmc
-	m.mu.Unlock() // the BMC asks the machine for its power while it holds its own lock
+	m.mu.Unlock() // avoids a deadlock: the BMC calls isOn while it holds its own lock
 	if bmc != nil {
 		f := bmc.ipmi.Faults()
 		s.Faults = &f

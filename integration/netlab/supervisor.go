@@ -20,30 +20,31 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// Files of a lab directory.
+// Files in a lab directory.
 const (
 	controlSocket = "control.sock"
 	lockFile      = "lock"
-	markerFile    = ".picket-lab" // only a directory with this file is ever cleared
+	markerFile    = ".picket-lab" // Remove deletes only a directory that has this file
 	recordDir     = "records"
 )
 
-// startRequest is the first message to the supervisor, welcome its answer.
+// startRequest is the first message that the supervisor receives.
 type startRequest struct {
 	Options Options `json:"options"`
 	UserNS  bool    `json:"user_ns"`
 }
 
+// startReply is the supervisor's reply to a startRequest. It is the zero value if the lab has started.
 type startReply struct {
 	Err         string `json:"err,omitempty"`
 	Unsupported bool   `json:"unsupported,omitempty"`
 }
 
-// supervisor is pid 1 of the lab's pid namespace. Its network namespace is the switch.
+// supervisor is pid 1 of the lab's pid namespace. Its network namespace acts as the switch.
 type supervisor struct {
 	labState
 	userNS   bool
-	machines []*machine // the nodes, in order
+	machines []*machine // in the order of Options.Nodes
 	client   *machine
 	observer *netns
 	oracle   *check.Oracle
@@ -54,8 +55,8 @@ type supervisor struct {
 	vips map[netip.Addr]bool
 }
 
-// supervisorMain is the life of the supervisor. When it returns, or is killed, the kernel ends
-// every process and namespace of the lab.
+// supervisorMain is the main function of the supervisor. When it returns or the process is killed, the kernel
+// removes every process and namespace of the lab.
 func supervisorMain(log *slog.Logger) error {
 	conn, err := fileToUnixConn(os.NewFile(3, "starter"))
 	if err != nil {
@@ -79,7 +80,8 @@ func supervisorMain(log *slog.Logger) error {
 	if !h.Options.Detach {
 		go func() {
 			var v struct{}
-			// The starter never speaks again: whatever ends this ends the lab.
+			// The parent sends nothing more, so receive returns when the parent exits or closes the connection.
+			// The lab then stops.
 			_, _ = receive(conn, &v)
 			s.stop()
 		}()
@@ -91,6 +93,7 @@ func supervisorMain(log *slog.Logger) error {
 	return s.shutdown()
 }
 
+// newSupervisor builds the lab and opens its control socket.
 func newSupervisor(h startRequest, log *slog.Logger) (*supervisor, net.Listener, error) {
 	if err := os.Chdir(h.Options.Dir); err != nil {
 		return nil, nil, fmt.Errorf("enter the lab directory: %w", err)
@@ -128,7 +131,7 @@ func newSupervisor(h startRequest, log *slog.Logger) (*supervisor, net.Listener,
 			return nil, nil, err
 		}
 	}
-	// The working directory is the lab's, so the path stays short (sun_path has 108 bytes).
+	// The path is relative to the lab's directory, so it fits into sun_path (108 bytes).
 	_ = os.Remove(controlSocket)
 	ln, err := net.Listen("unixpacket", controlSocket)
 	if err != nil {
@@ -137,7 +140,8 @@ func newSupervisor(h startRequest, log *slog.Logger) (*supervisor, net.Listener,
 	return s, ln, nil
 }
 
-// lockLabDir makes sure that one directory holds one lab. The lock goes with the process.
+// lockLabDir ensures that only one lab runs in the working directory. The lock is released when the process
+// exits.
 func lockLabDir() error {
 	fd, err := unix.Open(lockFile, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o644)
 	if err != nil {
@@ -146,10 +150,10 @@ func lockLabDir() error {
 	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return errors.New("a lab is already running in this directory; stop it with: picket-lab down")
 	}
-	return nil // never closed
+	return nil // fd stays open to hold the lock
 }
 
-// startMachines brings up BMCs, observer, client and nodes, all at once.
+// startMachines starts the nodes, their BMCs, the client and the observer concurrently.
 func (s *supervisor) startMachines() error {
 	if err := os.MkdirAll("bin", 0o755); err != nil {
 		return fmt.Errorf("create the program directory: %w", err)
@@ -194,7 +198,8 @@ func (s *supervisor) newMachine(name string, index int) *machine {
 	return &machine{name: name, index: index, dir: filepath.Join(s.dir, "nodes", name), lab: &s.labState, plugged: true}
 }
 
-// connectObserver makes the host from which the neighbour prober watches.
+// connectObserver creates the namespace in which the neighbour probers run and connects it to the public
+// network.
 func (s *supervisor) connectObserver() (err error) {
 	if s.observer, err = newNetns("observer"); err != nil {
 		return err
@@ -202,7 +207,8 @@ func (s *supervisor) connectObserver() (err error) {
 	return s.sw.connect("observer", s.observer, []cable{{LinkPublic, LinkPublic, "02:00:00:00:60:fb", observerAddr().String(), observerAddr6()}})
 }
 
-// watchVIP starts the observers of one address. Watching twice is fine.
+// watchVIP starts the neighbour prober and the echo prober for vip. It does nothing if vip is already being
+// watched.
 func (s *supervisor) watchVIP(vip netip.Addr) error {
 	const maxVIPs = 32
 	s.mu.Lock()
@@ -247,7 +253,7 @@ func (s *supervisor) watchVIP(vip netip.Addr) error {
 	return nil
 }
 
-// runProber says so when an observer ends; the checker then finds its stream silent.
+// runProber runs a prober and logs its failure. The checker then finds that the prober's records are missing.
 func (s *supervisor) runProber(name string, vip netip.Addr, run func() error) {
 	if err := run(); err != nil {
 		s.log.Error(name+" ended", "vip", vip, "error", err)
@@ -256,7 +262,8 @@ func (s *supervisor) runProber(name string, vip netip.Addr, run func() error) {
 
 func (s *supervisor) stop() { s.stopOnce.Do(func() { close(s.stopped) }) }
 
-// shutdown brings the records to disk and the nodes to an end. What is left, the kernel ends.
+// shutdown kills the machines and flushes the records to disk. The kernel cleans up everything else when the
+// supervisor exits.
 func (s *supervisor) shutdown() error {
 	var wg sync.WaitGroup
 	for _, m := range append([]*machine{s.client}, s.machines...) {
@@ -278,7 +285,7 @@ func (s *supervisor) shutdown() error {
 	return err
 }
 
-// findMachine looks a machine up; client is one only where it may be.
+// findMachine returns the machine with the given name. It accepts Client only if allowClient is true.
 func (s *supervisor) findMachine(name string, allowClient bool) (*machine, error) {
 	if allowClient && name == Client {
 		return s.client, nil
@@ -305,7 +312,7 @@ func (s *supervisor) status() Status {
 	return st
 }
 
-// serve answers the control socket until it is closed.
+// serve accepts connections on the control socket until ln is closed.
 func (s *supervisor) serve(ln net.Listener) {
 	const maxConns = 64
 	slots := make(chan struct{}, maxConns)

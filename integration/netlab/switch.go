@@ -10,13 +10,14 @@ import (
 	"time"
 )
 
-// bridges of the switch; the link of a node tells its bridge.
+// Names of the bridges in the switch, one for each network.
 const (
 	bridgePublic    = "pub"
 	bridgeHeartbeat = "hb"
 	bridgeMgmt      = "mgmt"
 )
 
+// bridgeOf returns the bridge that a link is attached to.
 func bridgeOf(link string) string {
 	switch link {
 	case LinkPublic:
@@ -27,49 +28,53 @@ func bridgeOf(link string) string {
 	return bridgeMgmt
 }
 
-// Cut is one fault of one cable.
+// Cut describes a fault on one link.
 type Cut struct {
 	Link      string    `json:"link"`
 	Direction Direction `json:"direction"`
-	// Carrier says the switch port is down, so that the node sees the cable unplugged. Otherwise
-	// the carrier stays and packets vanish in the switch.
+	// Carrier takes the switch port down, so that the node sees an unplugged cable. Otherwise the link keeps
+	// its carrier and the switch drops the packets.
 	Carrier bool `json:"carrier,omitempty"`
-	// Peer, when set, narrows the fault to packets between the node and that one.
+	// Peer, if not empty, limits the fault to packets between the node and this peer.
 	Peer string `json:"peer,omitempty"`
-	// What says which packets the fault is about; empty means all.
+	// What is the kind of fault. If it is empty, all packets are dropped.
 	What FaultKind `json:"what,omitempty"`
-	// Amount is the length in bytes above which FaultLargePackets drops a packet (its IP length), the
-	// percentage that FaultLoss drops, and the greatest delay of FaultJitter in milliseconds.
+	// Amount is the largest IP length in bytes that passes for FaultLargePackets, the percentage of dropped
+	// packets for FaultLoss, and the maximum delay in milliseconds for FaultJitter.
 	Amount int `json:"amount,omitempty"`
-	// Loss and Twice are the percentages of frames that FaultJitter loses, and delivers twice.
+	// Loss and Twice are the percentages of frames that FaultJitter drops and duplicates.
 	Loss  int `json:"loss,omitempty"`
 	Twice int `json:"twice,omitempty"`
-	// Seed makes the random numbers of FaultJitter: the same seed, the same fate of the n-th frame.
+	// Seed seeds the random choices of FaultJitter. With the same seed, the nth frame is always treated the
+	// same way.
 	Seed uint64 `json:"seed,omitempty"`
 }
 
-// dropsEverything says that the fault drops everything on the cable in its direction.
+// dropsEverything reports whether the fault applies to all packets in its direction, regardless of their peer
+// and kind.
 func (c Cut) dropsEverything() bool { return c.Peer == "" && c.What == "" }
 
-// netswitch is the supervisor's own network namespace: three bridges with one port per cable.
-// A cut is a rule in the switch about a port's name, never about anything on the node, so it
-// outlives the node's boots and the node cannot heal it.
+// netswitch manages the supervisor's network namespace, which has three bridges and one port for each link. A
+// fault is a rule in the switch that refers to the name of a port, never to anything on the node. It therefore
+// persists across reboots of the node, and the node cannot remove it.
 type netswitch struct {
 	sh *netTools
 	mu sync.Mutex
-	// cuts by node and link; ports that exist now.
+	// cuts holds the active faults by node and link. ports is the set of ports that currently exist.
 	cuts  map[string]map[string]Cut
 	ports map[string]bool
-	// relays by port; relayed counts those that ever were, for their names.
+	// relays holds the active relays by port. relayCount is the number of relays created so far, which gives
+	// each a unique name.
 	relays     map[string]*relay
 	relayCount int
 }
 
 func portName(node, link string) string { return node + "-" + link }
 
-// newSwitch builds the bridges and the empty cut table in the calling process's namespace.
+// newSwitch creates the bridges and an empty nftables table for faults in the network namespace of the calling
+// process.
 func newSwitch(sh *netTools) (*netswitch, error) {
-	// The bridges are a switch, not hosts: no addresses, no chatter of their own.
+	// The bridges must not act as hosts, so they get no addresses and send no packets of their own.
 	err := os.WriteFile("/proc/sys/net/ipv6/conf/default/disable_ipv6", []byte("1"), 0o644)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("disable IPv6 on the switch: %w", err)
@@ -102,8 +107,8 @@ func newSwitch(sh *netTools) (*netswitch, error) {
 	return &netswitch{sh: sh, cuts: make(map[string]map[string]Cut), ports: make(map[string]bool), relays: make(map[string]*relay)}, nil
 }
 
-// connect lays cables from the switch into a namespace. There they are set up and get addresses
-// ("192.168.60.11/24") by their place in the list.
+// connect creates a veth pair from the switch into ns for each cable, then assigns the addresses inside ns and
+// brings the interfaces up. Faults that are already set for these links take effect.
 func (s *netswitch) connect(node string, ns *netns, cables []cable) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +116,8 @@ func (s *netswitch) connect(node string, ns *netns, cables []cable) error {
 	inside := []string{"link set lo up"}
 	for _, c := range cables {
 		p := portName(node, c.link)
-		// A card sends no more than one segment at a time: a real switch sees none that is longer than a frame.
+		// gso_max_segs limits the interface to one segment at a time, because a real switch never sees a packet
+		// that is larger than a frame.
 		add = append(add,
 			fmt.Sprintf("link add %s type veth peer name %s address %s gso_max_segs 1 netns %s", p, c.name, c.mac, ns.path()),
 			fmt.Sprintf("link set %s master %s", p, bridgeOf(c.link)))
@@ -119,7 +125,7 @@ func (s *netswitch) connect(node string, ns *netns, cables []cable) error {
 			up = append(up, fmt.Sprintf("link set %s up", p))
 		}
 		inside = append(inside, fmt.Sprintf("addr add %s/24 brd + dev %s", c.addr, c.name), fmt.Sprintf("link set %s up", c.name))
-		if c.addr6.IsValid() { // nobody else has it: a boot need not wait a second for the kernel to ask
+		if c.addr6.IsValid() { // the address is unique, so skip the second that duplicate address detection takes
 			inside = append(inside, fmt.Sprintf("addr add %s/64 dev %s nodad", c.addr6, c.name))
 		}
 		s.ports[p] = true
@@ -137,13 +143,13 @@ func (s *netswitch) connect(node string, ns *netns, cables []cable) error {
 	return s.sh.ip(ns, inside...)
 }
 
-// cable is one card in a namespace and its way to the switch.
+// cable describes one interface in a namespace and its connection to the switch.
 type cable struct {
 	link, name, mac, addr string
-	addr6                 netip.Addr // zero: none
+	addr6                 netip.Addr // zero if the interface has no IPv6 address
 }
 
-// disconnect removes the ports of a node's cables; the other ends vanish with them.
+// disconnect deletes the switch ports of the given links of a node, which also deletes the node's interfaces.
 func (s *netswitch) disconnect(node string, links ...string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,8 +163,9 @@ func (s *netswitch) disconnect(node string, links ...string) error {
 			ports = append(ports, p)
 		}
 	}
-	// A veth dies with its namespace, which the kernel clears away when it likes. A port may be gone already, or
-	// half gone: ip does not find it, and skips the ports after it, while /proc still shows it.
+	// The kernel destroys a veth asynchronously with its namespace, so a port may already be partly or
+	// completely removed. If it is partly removed, /proc still shows it, but ip fails to find it and skips the
+	// remaining ports. Retry until all ports have disappeared.
 	for deadline := time.Now().Add(portRemovalTimeout); ; time.Sleep(time.Millisecond) {
 		var lines []string
 		for _, p := range ports {
@@ -175,10 +182,10 @@ func (s *netswitch) disconnect(node string, links ...string) error {
 	}
 }
 
-// portRemovalTimeout is how long the kernel may take to remove a port.
+// portRemovalTimeout limits how long the kernel may take to remove a port.
 const portRemovalTimeout = 10 * time.Second
 
-// cut makes one cable faulty. A second cut of the same cable replaces the first.
+// cut applies a fault to one link, replacing any earlier fault on that link.
 func (s *netswitch) cut(node string, c Cut) error {
 	if _, err := s.heal(node, c.Link); err != nil {
 		return err
@@ -190,7 +197,7 @@ func (s *netswitch) cut(node string, c Cut) error {
 	switch {
 	case c.Carrier && s.ports[p]:
 		err = s.sh.ip(nil, "link set "+p+" down")
-	case c.Carrier: // remembered until the node boots
+	case c.Carrier: // connect leaves the port down when the node boots
 	case c.dropsEverything():
 		err = s.sh.nft(nftSetUpdate("add", p, c.Direction))
 	}
@@ -218,6 +225,8 @@ func (s *netswitch) cut(node string, c Cut) error {
 	return nil
 }
 
+// nftSetUpdate returns the nft commands that add port p to, or delete it from, the sets of ports that are
+// blocked in direction d. verb is "add" or "delete".
 func nftSetUpdate(verb, p string, d Direction) string {
 	script := ""
 	if d != In {
@@ -229,8 +238,8 @@ func nftSetUpdate(verb, p string, d Direction) string {
 	return script
 }
 
-// heal mends one cable of a node, all of them (link ""), or everything (node ""). It returns
-// how many cables were mended.
+// heal removes the fault from one link. An empty link selects all links, and an empty node selects all nodes.
+// It returns the number of links that were restored.
 func (s *netswitch) heal(node, link string) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -270,7 +279,7 @@ func (s *netswitch) heal(node, link string) (int, error) {
 	return healed, nil
 }
 
-// cutsOfLocked returns a node's cuts ordered by link; the caller holds the lock.
+// cutsOfLocked is like cutsOf, but the caller must hold s.mu.
 func (s *netswitch) cutsOfLocked(node string) []Cut {
 	var out []Cut
 	for _, c := range s.cuts[node] {
@@ -280,7 +289,7 @@ func (s *netswitch) cutsOfLocked(node string) []Cut {
 	return out
 }
 
-// cutsOf returns a node's cuts ordered by link.
+// cutsOf returns the active faults of a node, sorted by link.
 func (s *netswitch) cutsOf(node string) []Cut {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxMessage bounds one message, in bytes. Messages are packets of a SOCK_SEQPACKET socket, so
-// one read is one message and file descriptors stay with the message they came with.
+// maxMessage is the maximum size of a message in bytes. Each message is one packet on a SOCK_SEQPACKET socket,
+// so one read returns one message, together with the file descriptors that were sent with it.
 const maxMessage = 128 << 10
 
-// errTruncated says that a message was longer than maxMessage.
+// errTruncated indicates that a message was longer than maxMessage.
 var errTruncated = errors.New("message too long")
 
-// send writes v as one message, with open files riding along (SCM_RIGHTS, unix(7)).
+// send writes v as one JSON message and passes files along with it (SCM_RIGHTS in unix(7)).
 func send(c *net.UnixConn, v any, files ...*os.File) error {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -41,15 +41,15 @@ func send(c *net.UnixConn, v any, files ...*os.File) error {
 	return nil
 }
 
-// receive reads one message into v and returns the files that came with it. It returns io.EOF
-// when the other end is gone.
+// receive decodes one message into v and returns the files that were passed with it. It returns io.EOF if the
+// peer has closed the connection.
 func receive(c *net.UnixConn, v any) ([]*os.File, error) {
 	buf := make([]byte, maxMessage)
 	oob := make([]byte, unix.CmsgSpace(4*3))
 	n, oobn, flags, _, err := c.ReadMsgUnix(buf, oob)
 	if errors.Is(err, io.EOF) {
-		// Linux looks at the queue first and whether the other end is gone second: a last message that came between the
-		// two is still there (unix_dgram_recvmsg in net/unix/af_unix.c).
+		// Linux checks the queue first and then whether the peer has closed. A final message that arrived
+		// between the two checks is still queued, so read once more (unix_dgram_recvmsg in net/unix/af_unix.c).
 		n, oobn, flags, _, err = c.ReadMsgUnix(buf, oob)
 	}
 	if err != nil {
@@ -73,6 +73,7 @@ func receive(c *net.UnixConn, v any) ([]*os.File, error) {
 	return files, nil
 }
 
+// parsePassedFiles returns the files in the SCM_RIGHTS control messages of oob.
 func parsePassedFiles(oob []byte) ([]*os.File, error) {
 	if len(oob) == 0 {
 		return nil, nil
@@ -85,7 +86,7 @@ func parsePassedFiles(oob []byte) ([]*os.File, error) {
 	for _, m := range msgs {
 		fds, err := unix.ParseUnixRights(&m)
 		if err != nil {
-			continue // credentials or another kind we did not ask for
+			continue // credentials or another kind of control message
 		}
 		for _, fd := range fds {
 			unix.CloseOnExec(fd)
@@ -101,8 +102,8 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// socketpair makes two connected SOCK_SEQPACKET ends: ours as a connection, theirs as a file for
-// a child to inherit.
+// socketpair creates a pair of connected SOCK_SEQPACKET sockets. It returns one as a connection and the other
+// as a file for a child process to inherit.
 func socketpair() (*net.UnixConn, *os.File, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -117,7 +118,7 @@ func socketpair() (*net.UnixConn, *os.File, error) {
 	return ours, theirs, nil
 }
 
-// fileToUnixConn turns an inherited file into a connection and closes the file.
+// fileToUnixConn converts an inherited socket to a connection and closes f.
 func fileToUnixConn(f *os.File) (*net.UnixConn, error) {
 	defer f.Close()
 	c, err := net.FileConn(f)

@@ -6,7 +6,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// An answer is read though its sender closed the connection right after it, at whatever moment the reader looks.
+// TestReceiveMessageBeforeClose checks that receive returns a message whose sender closes the connection
+// immediately afterward, however the two race.
 func TestReceiveMessageBeforeClose(t *testing.T) {
 	rounds := 2000
 	if tier.Slow {
@@ -22,7 +23,7 @@ func TestReceiveMessageBeforeClose(t *testing.T) {
 			t.Fatal(err)
 		}
 		go func() {
-			_ = send(c, controlReply{Kind: replyDone}) // what is lost, the reader finds
+			_ = send(c, controlReply{Kind: replyDone}) // the reader detects a failed send
 			c.Close()
 		}()
 		var r controlReply

@@ -13,11 +13,11 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// clockTolerance is what two clocks of one machine may differ by in a comparison: events carry the wall
-// clock, observers CLOCK_MONOTONIC_RAW, and the distance of the two is read once per audit.
+// clockTolerance is the error allowed when Audit compares the time of an event with the time of a power
+// command. Different processes take the two from the host's wall clock.
 const clockTolerance = 2 * time.Millisecond
 
-// Lines of the log as picket events prints them, in this version and in the released ones.
+// Patterns for Raft log entries as "picket events" prints them, in this version and in the released ones.
 var (
 	reAttemptBegin   = regexp.MustCompile(`^attempt (\d+): (\S+) powers it (off|on) with (\S+)$`)
 	reAttemptEnd     = regexp.MustCompile(`^attempt (\d+) ended: (\S+?),`)
@@ -29,16 +29,18 @@ var (
 	reRelease        = regexp.MustCompile(`^group (\S+) (?:released by|failed to start on) (\S+): `)
 )
 
-// PowerCommand is one chassis control command as a BMC received it.
+// PowerCommand is a chassis control command that a BMC received.
 type PowerCommand struct {
-	At   time.Time // by the wall clock
-	Node string    // whose BMC
-	From string    // the node that sent it; its address if it is none of the nodes
-	Op   string    // down, up, cycle, reset, soft
+	At   time.Time // wall clock time
+	Node string    // the node whose BMC received the command
+	From string    // the sending node, or the sender's address if it is not a node
+	Op   string    // "down", "up", "cycle", "reset" or "soft"
+	// the BMC acknowledged the command without executing it
 	Lied bool
 }
 
-// PowerCommands lists what the BMCs received since a harness time (see check.Now), oldest first.
+// PowerCommands returns the power commands that the BMCs have received since the given harness time (see
+// check.Now), oldest first.
 func (c *Cluster) PowerCommands(ctx context.Context, since int64) ([]PowerCommand, error) {
 	h, err := c.Lab.History(ctx)
 	if err != nil {
@@ -68,40 +70,41 @@ func (c *Cluster) powerCommands(h check.History, since int64) []PowerCommand {
 	return list
 }
 
-// fenceAttempt is one use of a fence device, from its entries in the log.
+// fenceAttempt is one use of a fence device, reconstructed from its Raft log entries.
 type fenceAttempt struct {
 	node, executor, op string
 	begun, ended       time.Time
 }
 
-// auditor walks the log's own story in its order.
+// auditor holds the state of Audit while it replays the Raft log in order.
 type auditor struct {
 	violations     []string
-	openIntents    map[string]bool // nodes with an open intent
-	confirmedDown  map[string]bool // nodes whose newest fence is confirmed
+	openIntents    map[string]bool // nodes that are marked for fencing
+	confirmedDown  map[string]bool // nodes whose latest fence is confirmed
 	attempts       map[string]*fenceAttempt
-	owner          map[string]string // group -> owner until it released or was proven dead
-	granted        map[string]string // group -> node that may report that it runs
-	intentCounts   map[string]int    // node -> number of its intents: attempts are numbered anew in each
-	renewalStopped map[string]bool   // groups whose addresses are extended no more
+	owner          map[string]string // by group: the active node, until it releases the group or is confirmed down
+	granted        map[string]string // by group: the node that may report the group as running
+	intentCounts   map[string]int    // by node: the number of intents, each of which numbers its attempts from 1
+	renewalStopped map[string]bool   // groups whose addresses are no longer renewed
 }
 
 func (a *auditor) addViolation(format string, args ...any) {
 	a.violations = append(a.violations, fmt.Sprintf(format, args...))
 }
 
-// Audit compares what the cluster wrote into its log with what the BMCs received, and returns what
-// does not fit, one sentence each. events are all events of the cluster's life (a daemon tells of
-// entries before its time as far back as the last snapshot); powers all commands the BMCs received. The rules:
+// Audit compares the cluster's Raft log with the commands that the BMCs received and returns one sentence for
+// each violation. events must cover the whole life of the cluster (a restarted daemon reports entries only as
+// far back as its last snapshot), and powers must contain all commands that the BMCs received. The rules are:
 //
-//   - an attempt to power a node off begins only under an intent to fence that node, one to power it
-//     on only after the proof;
-//   - every power command a BMC received lies within a committed attempt against that very node, by
-//     the node that sent it, in that direction; no reset and no cycle was ever sent;
-//   - proof comes after its intent and not while an attempt that is to prove it still runs;
-//   - a group is granted only when its owner released it (or reported that it could not start it and
-//     stopped what it had started), or was proven dead, or once its addresses were extended no more for as long as
-//     they may live, and runs only where it was granted, afterwards.
+//   - An attempt to power a node off starts only while there is an open intent to fence that node. An attempt
+//     to power it on starts only after the node is confirmed down.
+//   - Every power command falls within a committed attempt against the same node, by the node that sent the
+//     command and in the same direction. No reset or power cycle is ever sent.
+//   - A node is confirmed down only after an intent to fence it, unless the proof is that it rebooted.
+//   - A group is granted only after its previous owner has released it, has reported a failed start and stopped
+//     what it had started, or has been confirmed down, or after its addresses have gone unrenewed for their
+//     whole lifetime.
+//   - A group runs only on the node that it was granted to, and only after the grant.
 func Audit(events []Event, powers []PowerCommand) []string {
 	a := &auditor{openIntents: map[string]bool{}, confirmedDown: map[string]bool{}, attempts: map[string]*fenceAttempt{}, owner: map[string]string{}, granted: map[string]string{}, intentCounts: map[string]int{}, renewalStopped: map[string]bool{}}
 	seen := map[string]bool{}
@@ -124,8 +127,8 @@ func Audit(events []Event, powers []PowerCommand) []string {
 	return a.violations
 }
 
-// eventType identifies an event independently of its wording, so that an entry that nodes of different versions have reported
-// counts once.
+// eventType identifies an event independently of its wording, so that an entry counts once even if nodes of
+// different versions have reported it.
 func eventType(e Event) string {
 	for _, re := range []*regexp.Regexp{reAttemptBegin, reAttemptEnd, reIntent, reGrant, reRuns, reRenewalStopped, reExpired, reRelease} {
 		if re.MatchString(e.Text) {
@@ -167,7 +170,7 @@ func (a *auditor) checkFenceEvent(e Event) {
 		t := a.attempts[key(m[1])]
 		if t == nil {
 			a.addViolation("entry %d: attempt %s against %s ends but never started", e.Index, m[1], e.Node)
-		} else if m[2] != "expired" { // what expired may still land
+		} else if m[2] != "expired" { // the command of an expired attempt may still arrive
 			t.ended = e.Time
 		}
 	}
@@ -213,7 +216,7 @@ func (a *auditor) checkPowerCommand(p PowerCommand) {
 	a.addViolation("the BMC of %s received power %s from %s at %s, and no attempt in the log covers it", p.Node, p.Op, p.From, p.At.UTC().Format("15:04:05.000"))
 }
 
-// Grants lists the grants of a group among the events, oldest first, as "node epoch".
+// Grants returns the grants of a group that events contains, oldest first, each formatted as "NODE EPOCH".
 func Grants(events []Event, group string) []string {
 	var list []string
 	for _, e := range events {

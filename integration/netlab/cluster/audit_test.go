@@ -8,16 +8,17 @@ import (
 	"time"
 )
 
-// baseTime is when the told story begins.
+// baseTime is the time at which the fabricated logs begin.
 var baseTime = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-// logEntry makes a log entry at so many milliseconds; its index is its place in the story.
+// logEntry describes a Raft log entry, with its time in milliseconds after baseTime.
 type logEntry struct {
 	at         int
 	kind, node string
 	code, text string
 }
 
+// toEvents converts entries to events whose indexes are their positions in the list, starting at 1.
 func toEvents(list ...logEntry) []Event {
 	var out []Event
 	for i, e := range list {
@@ -30,7 +31,8 @@ func powerCommandAt(at int, node, from, op string) PowerCommand {
 	return PowerCommand{At: baseTime.Add(time.Duration(at) * time.Millisecond), Node: node, From: from, Op: op}
 }
 
-// failoverLog is a takeover as it should be: node1 owns, dies, is fenced by node2, node2 owns.
+// failoverLog returns the log of a correct failover: node1 runs the group and fails, and node2 fences it and
+// takes over.
 func failoverLog() []logEntry {
 	return []logEntry{
 		{0, "group", "", "PREFERRED_NODE", "group web granted to node1 at epoch 1: node1 is the highest-ranked eligible node"},
@@ -61,15 +63,14 @@ func swapped(list []logEntry, a, b int) []logEntry {
 	return list
 }
 
-// An audit that finds nothing is worth nothing unless it finds what is there: each story breaks one
-// rule.
+// TestAudit checks that Audit accepts a correct failover and detects each case that breaks one of its rules.
 func TestAudit(t *testing.T) {
 	good := []PowerCommand{powerCommandAt(530, "node1", "node2", "down"), powerCommandAt(640, "node1", "node2", "up")}
 	for _, c := range []struct {
 		name   string
 		log    []logEntry
 		powers []PowerCommand
-		want   string // part of the one thing found; "" for nothing
+		want   string // substring of the expected violation; empty if none is expected
 	}{
 		{"as it should be", failoverLog(), good, ""},
 		{"a command resent within its attempt", failoverLog(), append(good, powerCommandAt(540, "node1", "node2", "down")), ""},
@@ -98,7 +99,8 @@ func TestAudit(t *testing.T) {
 	}
 }
 
-// A log entry is told once, in the log's order, whatever the clocks say; the rest lies between.
+// TestSortEvents checks that log entries keep their log order regardless of their times, and that other events
+// are merged in by time.
 func TestSortEvents(t *testing.T) {
 	at := func(ms int) time.Time { return baseTime.Add(time.Duration(ms) * time.Millisecond) }
 	got := sortEvents([]Event{
@@ -125,7 +127,8 @@ func TestConfigFile(t *testing.T) {
 	}
 }
 
-// During an upgrade, nodes report one entry in the wording of their own version.
+// TestAuditUnderstandsReleasedWording checks that Audit accepts entries in the wording of released versions.
+// During an upgrade, each node reports the same entry in its own version's wording.
 func TestAuditUnderstandsReleasedWording(t *testing.T) {
 	const intent = 2
 	current, released := toEvents(failoverLog()...), toEvents(failoverLog()...)

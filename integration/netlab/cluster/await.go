@@ -10,19 +10,20 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// minPollInterval is the pause between two looks at the cluster, at least: a look starts a process or two, and where that
-// takes longer they come less often, so that looking stays a small part of what the computer does.
+// minPollInterval is the shortest pause between two polls of the cluster.
 const minPollInterval = 60 * time.Millisecond
 
-// PollDelay waits after a look that began at a moment, and for longer the longer the look took.
+// PollDelay sleeps after a poll that started at began. A poll starts a process or two, so the delay grows with
+// the duration of the poll, up to a second. This keeps polling a small part of the load on a slow host.
 func PollDelay(ctx context.Context, began time.Time) error {
 	return sleep(ctx, min(max(minPollInterval, 10*time.Since(began)), time.Second))
 }
 
-// ErrTimeout says that what was waited for did not come in time.
+// ErrTimeout indicates that a condition was not met in time.
 var ErrTimeout = errors.New("timed out waiting for the condition")
 
-// require turns a condition into what Await needs: "" when it holds, else what is missing.
+// require converts a condition to the form that Await and PollUntil expect. It returns "" if ok is true, and
+// description otherwise.
 func require(ok bool, description string) string {
 	if ok {
 		return ""
@@ -30,7 +31,7 @@ func require(ok bool, description string) string {
 	return description
 }
 
-// sleep waits for d, or for the end of ctx.
+// sleep waits for d. If ctx is done first, it returns ctx.Err().
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -42,8 +43,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// PollUntil polls until missing returns "", for at most within; otherwise its error wraps ErrTimeout and
-// says what was missing at the end.
+// PollUntil calls missing until it returns "" and no error. If that takes longer than within, PollUntil returns
+// an error that wraps ErrTimeout and includes the last result.
 func PollUntil(ctx context.Context, within time.Duration, missing func() (string, error)) error {
 	deadline := time.Now().Add(within)
 	for {
@@ -64,7 +65,8 @@ func PollUntil(ctx context.Context, within time.Duration, missing func() (string
 	}
 }
 
-// Await polls the cluster's status until missing returns "", and returns that status.
+// Await polls the cluster's status until missing returns "", and returns that status. As with PollUntil, any
+// other result of missing describes the unmet condition.
 func (c *Cluster) Await(ctx context.Context, within time.Duration, missing func(Status) string) (Status, error) {
 	var s Status
 	err := PollUntil(ctx, within, func() (string, error) {
@@ -80,13 +82,13 @@ func (c *Cluster) Await(ctx context.Context, within time.Duration, missing func(
 	return s, err
 }
 
-// AwaitOK waits until the leader says that all is well: every node online with a vote, every fence
-// device proven, every group running.
+// AwaitOK waits until the leader reports a healthy cluster: every node is online and votes, every fence device
+// has passed its check, and every group is running.
 func (c *Cluster) AwaitOK(ctx context.Context, within time.Duration) (Status, error) {
 	return c.Await(ctx, within, c.HealthProblems)
 }
 
-// HealthProblems says what keeps a status from being all well, "" for nothing.
+// HealthProblems describes what keeps s from being completely healthy. It returns "" if there is nothing.
 func (c *Cluster) HealthProblems(s Status) string {
 	var problems []string
 	add := func(ok bool, format string, args ...any) {
@@ -117,7 +119,7 @@ func (c *Cluster) HealthProblems(s Status) string {
 	return strings.Join(problems, ", ")
 }
 
-// Summary is a status in one line, for messages.
+// Summary formats the status on one line, for messages.
 func (s Status) Summary() string {
 	b := fmt.Sprintf("by %s: state %s, leader %s, term %d, quorum %d/%d", s.Node, s.State, s.Leader, s.Term, s.Quorum.Reachable, s.Quorum.Voters)
 	for _, n := range s.Nodes {
@@ -132,7 +134,8 @@ func (s Status) Summary() string {
 	return b
 }
 
-// AwaitRunning waits until the group runs on a node that accept allows, and returns that status.
+// AwaitRunning waits until WebGroup is running on a node for which accept returns true, and returns that
+// status.
 func (c *Cluster) AwaitRunning(ctx context.Context, within time.Duration, accept func(owner string) bool) (Status, error) {
 	return c.Await(ctx, within, func(s Status) string {
 		g := s.Group(WebGroup)
@@ -140,8 +143,8 @@ func (c *Cluster) AwaitRunning(ctx context.Context, within time.Duration, accept
 	})
 }
 
-// Outage measures what the client saw of the service address in [from, to] of harness time (see
-// check.Now). It waits until the probers' records reach past the window.
+// Outage returns the longest gap in the replies that the client received from the first VIP between the harness
+// times from and to (see check.Now). It first waits until the echo prober's records cover that window.
 func (c *Cluster) Outage(ctx context.Context, from, to int64) (check.Gap, error) {
 	var g check.Gap
 	err := PollUntil(ctx, 5*time.Second, func() (string, error) {
@@ -162,7 +165,7 @@ func (c *Cluster) Outage(ctx context.Context, from, to int64) (check.Gap, error)
 	return g, err
 }
 
-// AwaitEchoReplies waits until the client gets answers from every service address again.
+// AwaitEchoReplies waits until the client has received a new echo reply from every VIP.
 func (c *Cluster) AwaitEchoReplies(ctx context.Context, within time.Duration) error {
 	since := check.Now()
 	return PollUntil(ctx, within, func() (string, error) {
@@ -185,9 +188,8 @@ func (c *Cluster) AwaitEchoReplies(ctx context.Context, within time.Duration) er
 	})
 }
 
-// VIPChanges checks that no node gained or lost the service address since a harness time (see
-// check.Now), by the word of the writers on the nodes. It returns what happened instead, "" for
-// nothing.
+// VIPChanges describes every time that a node gained or lost the first VIP since the given harness time (see
+// check.Now), according to the agents on the nodes. It returns "" if the VIP did not change.
 func (c *Cluster) VIPChanges(ctx context.Context, since int64) (string, error) {
 	h, err := c.Lab.History(ctx)
 	if err != nil {

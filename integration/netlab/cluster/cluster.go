@@ -1,7 +1,7 @@
-// Package cluster forms a picket cluster in a lab, the way an administrator would: through picket's
-// own commands, on real nodes. It reads the cluster through picket --json, compares what the cluster
-// wrote down with what its BMCs received, and plays the scenes that the demonstration shows and the
-// stories repeat, so that both have one implementation.
+// Package cluster forms a picket cluster in a lab as an administrator would, by running picket's own commands
+// on the nodes. It reads the cluster's state through picket's --json output and compares the Raft log with the
+// commands that the BMCs received. It also implements the failure scenarios that "picket-lab demo" and the
+// end-to-end tests share.
 package cluster
 
 import (
@@ -19,41 +19,43 @@ import (
 )
 
 const (
-	// VIP is the service address that group Web owns, on eth0.
+	// VIP is the default virtual IP of WebGroup, on eth0.
 	VIP = "192.168.60.200"
-	// WebGroup is the one group of the cluster file.
+	// WebGroup is the name of the only resource group in the default cluster configuration.
 	WebGroup = "web"
-	// commandTimeout bounds one picket command.
+	// commandTimeout limits one picket command.
 	commandTimeout = 20 * time.Second
-	// formTimeout bounds the waits while the cluster forms.
+	// formTimeout limits each wait while the cluster forms.
 	formTimeout = 20 * time.Second
 )
 
-// Options describes a cluster.
+// Options configures a cluster.
 type Options struct {
-	// WitnessStore is the address of where two nodes have their third vote.
+	// WitnessStore is the address of the witness store of a two-node cluster, as passed to "picket init
+	// --witness".
 	WitnessStore string
-	// Lab is the lab to start. Nodes default to node1, node2, node3; Witness joins as a witness.
+	// Lab configures the lab. Its nodes default to node1, node2 and node3. The node Lab.Witness joins as a
+	// witness node.
 	Lab netlab.Options
-	// File is the cluster file that is applied; empty means File of the nodes.
+	// File is the text of the cluster configuration to apply. If it is empty, Form generates one with
+	// ConfigFile.
 	File string
-	// Timing is the profile of a file that is not given.
+	// Timing is the timing profile of the generated configuration. It is ignored if File is set.
 	Timing string
-	// Address is the address of node number i on a link; nil means netlab.Addr, which is IPv4.
+	// Address returns the address of node i on a link. The default is netlab.Addr, which uses IPv4.
 	Address func(i int, link string) netip.Addr
-	// VIPs are the service addresses of group Web; the first is the one that is measured. Empty means
-	// VIP.
+	// VIPs lists the virtual IPs of WebGroup. Outages are measured on the first one. The default is VIP.
 	VIPs []netip.Addr
-	// Shadow makes a shadow cluster. Ready is called before the file is applied: it may have something else serve the
-	// addresses.
-	Shadow      bool
+	// Shadow creates the cluster in shadow mode.
+	Shadow bool
+	// BeforeApply, if not nil, is called just before the configuration is applied. It may, for example, start
+	// another cluster manager that serves the VIPs.
 	BeforeApply func(ctx context.Context, c *Cluster) error
-	// OnCommand, when set, hears of every command that is run on a node in order to form the cluster, with
-	// what it answered.
+	// OnCommand, if not nil, is called with every picket command that Form runs on a node, and with its output.
 	OnCommand func(node string, argv []string, out netlab.Output)
 }
 
-// Cluster is a picket cluster in a lab. Its methods are not for concurrent use.
+// Cluster is a picket cluster in a lab. It is not safe for concurrent use.
 type Cluster struct {
 	Lab     *netlab.Lab
 	Nodes   []string
@@ -64,12 +66,13 @@ type Cluster struct {
 	vips       []netip.Addr
 	onCommand  func(node string, argv []string, out netlab.Output)
 	lastLeader string
-	seenEvents map[string]Event // everything any daemon ever told
+	seenEvents map[string]Event // every event that any daemon has reported so far
 }
 
-// ConfigFile is a cluster file for the lab's nodes: fast timing, one BMC per member in ipmitool's
-// notation, one group with the service address. extra is added to the end of the group, indented
-// as its keys are ("    failback: true\n"). A lab kills its nodes on purpose: none is quarantined for it.
+// ConfigFile returns a cluster configuration for the lab's nodes. It has the fast timing profile, a BMC in
+// ipmitool notation for each member, and one group with the VIP. Quarantine is off, because a lab kills its
+// nodes on purpose. extra is appended to the group and must be indented like the group's keys, as in "
+// failback: true\n".
 func ConfigFile(nodes []string, witness, extra string) string {
 	var b strings.Builder
 	b.WriteString("cluster: demo\ntiming: fast\nquarantine: off\nnodes:\n")
@@ -86,7 +89,8 @@ func ConfigFile(nodes []string, witness, extra string) string {
 	return b.String()
 }
 
-// WithTiming is one of File's with another profile of timing; "" leaves it fast.
+// WithTiming replaces the timing profile in a configuration from ConfigFile. An empty timing leaves it
+// unchanged.
 func WithTiming(file, timing string) string {
 	if timing == "" {
 		return file
@@ -94,9 +98,12 @@ func WithTiming(file, timing string) string {
 	return strings.Replace(file, "timing: fast", "timing: "+timing, 1)
 }
 
-// Form starts the lab and makes a cluster of its nodes: init on the first, token create and join
-// for each other one, apply; it returns when the cluster says that all is well and the service runs.
-// On an error the lab is closed; its directory stays, and the error ends with the daemons' last lines.
+// Form starts a lab and forms a cluster of its nodes. It runs "picket init" on the first node, "picket token
+// create" and "picket join" for each other node, and then "picket apply". It returns when the cluster is
+// healthy and the group is running.
+//
+// On failure, Form closes the lab but keeps its directory, and appends the last lines of the daemons' logs to
+// the error.
 func Form(ctx context.Context, o Options) (*Cluster, error) {
 	if len(o.Lab.Nodes) == 0 {
 		o.Lab.Nodes = []string{"node1", "node2", "node3"}
@@ -120,7 +127,7 @@ func Form(ctx context.Context, o Options) (*Cluster, error) {
 		if ctx.Err() == nil {
 			err = fmt.Errorf("%w\n%s", err, c.Logs(20))
 		}
-		_ = lab.Close() // the first error is the one that matters
+		_ = lab.Close() // the first error is more useful
 		return nil, err
 	}
 	return c, nil
@@ -174,7 +181,7 @@ func (c *Cluster) form(ctx context.Context, o Options) error {
 		}
 	}
 	allJoined := func(s Status) string {
-		if o.WitnessStore != "" { // BMCs are known from the cluster file
+		if o.WitnessStore != "" { // a witness store on the BMCs cannot vote until the configuration names them
 			return require(s.NodeNamed(c.Nodes[1]).State == "online", "both are online")
 		}
 		return require(s.Quorum.Voters == len(c.Nodes) && s.Quorum.Reachable == len(c.Nodes), "every node votes")
@@ -195,7 +202,7 @@ func (c *Cluster) form(ctx context.Context, o Options) error {
 	return err
 }
 
-// Apply puts a cluster file on the first node that runs and applies it there.
+// Apply writes a cluster configuration to the first node whose daemon is running and applies it there.
 func (c *Cluster) Apply(ctx context.Context, file string) error {
 	up, err := c.RunningNodes(ctx)
 	if err != nil || len(up) == 0 {
@@ -208,7 +215,8 @@ func (c *Cluster) Apply(ctx context.Context, file string) error {
 	return err
 }
 
-// Picket runs a picket command on a node and tells Ran of it. A non-zero exit code is no error.
+// Picket runs a picket command on a node. While the cluster is forming, it also reports the command to
+// Options.OnCommand. A nonzero exit code is not an error.
 func (c *Cluster) Picket(ctx context.Context, node string, args ...string) (netlab.Output, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -220,7 +228,7 @@ func (c *Cluster) Picket(ctx context.Context, node string, args ...string) (netl
 	return out, err
 }
 
-// MustPicket is Picket for a command that has to succeed.
+// MustPicket is like Picket but returns an error if the exit code is not zero.
 func (c *Cluster) MustPicket(ctx context.Context, node string, args ...string) (netlab.Output, error) {
 	out, err := c.Picket(ctx, node, args...)
 	if err == nil && out.Code != 0 {
@@ -229,17 +237,17 @@ func (c *Cluster) MustPicket(ctx context.Context, node string, args ...string) (
 	return out, err
 }
 
-// PicketQuiet runs a picket command in silence, for its exit code and text.
+// PicketQuiet is like Picket but never calls Options.OnCommand.
 func (c *Cluster) PicketQuiet(ctx context.Context, node string, args ...string) (netlab.Output, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	return c.Lab.Run(ctx, node, append([]string{"picket"}, args...)...)
 }
 
-// NodeIndex is the number of a node in the lab, from 0; -1 if there is none of that name.
+// NodeIndex returns the index of a node in the lab, or -1 if there is no such node.
 func (c *Cluster) NodeIndex(node string) int { return slices.Index(c.Nodes, node) }
 
-// Logs returns the last lines of every daemon's log, at most n of each.
+// Logs returns up to the last n lines of each daemon's log.
 func (c *Cluster) Logs(n int) string {
 	var b strings.Builder
 	for _, node := range c.Nodes {

@@ -9,11 +9,12 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// ipmiDevicePattern finds the fence device of a node in a file of File's, with the address of its BMC and its password file.
+// ipmiDevicePattern matches a fence device in a configuration from ConfigFile. It captures the BMC's address,
+// the user and the password file.
 var ipmiDevicePattern = regexp.MustCompile(`- ipmitool: .* -H (\S+) -U (\S+) -f (\S+) .*`)
 
-// pduScript is what Debian's fence_apc_snmp takes for snmpget, snmpset and snmpwalk, and so for a PDU: behind it are the BMCs
-// of the lab.
+// pduScript stands in for snmpget, snmpset and snmpwalk. It makes the lab's BMCs look like PDUs to Debian's
+// fence_apc_snmp.
 const pduScript = `#!/bin/sh
 for word; do
 	case $word in
@@ -30,7 +31,8 @@ snmpget) case $(bmc status) in *on) echo "$oid 1" ;; *off) echo "$oid 2" ;; *) e
 esac
 `
 
-// WithFenceAgent is a file of File's with the fence agent fence_apc_snmp in the place of each BMC.
+// WithFenceAgent replaces each BMC in a configuration from ConfigFile with the fence agent fence_apc_snmp. It
+// also installs the stand-in SNMP tools on every node.
 func (c *Cluster) WithFenceAgent(file string) (string, error) {
 	const dir = "/etc/picket/pdu/"
 	for _, n := range c.Nodes {
@@ -48,18 +50,19 @@ func (c *Cluster) WithFenceAgent(file string) (string, error) {
 		"- agent: fence_apc_snmp\n        port: 1\n        identity: trusted\n        params: {ip: $1, snmpget_path: %[1]ssnmpget, snmpset_path: %[1]ssnmpset, snmpwalk_path: %[1]ssnmpwalk}", dir)), nil
 }
 
-// WithRedfish is a file of File's in which the BMCs are spoken to by Redfish.
+// WithRedfish changes a configuration from ConfigFile to control the BMCs through Redfish.
 func WithRedfish(file string) string {
 	return ipmiDevicePattern.ReplaceAllString(file,
 		"- redfish: https://$1\n        user: $2\n        password_file: $3\n        insecure: true")
 }
 
-// WithLibvirt is a file of File's in which a libvirt at that URI switches the machines.
+// WithLibvirt changes a configuration from ConfigFile to fence the nodes through the libvirt daemon at uri.
 func WithLibvirt(file, uri string) string {
 	return ipmiDevicePattern.ReplaceAllLiteralString(file, "- libvirt: "+uri)
 }
 
-// WithAddressExpiry is a file of File's without any fence device, whose group proves itself by its address.
+// WithAddressExpiry removes the fence devices from a configuration from ConfigFile and sets "proof: expiry" on
+// the group.
 func WithAddressExpiry(file string) string {
 	file = regexp.MustCompile(`(?m)^(  \w+:)\n    fence:\n      - ipmitool: .*$`).ReplaceAllString(file, "$1 {}")
 	return regexp.MustCompile(`(?m)^    resources:$`).ReplaceAllString(file, "    proof: expiry\n    resources:")

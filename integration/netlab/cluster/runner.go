@@ -9,25 +9,25 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// Kinds of what a scene tells while it is played.
+// Kinds of lines that a scenario passes to Runner.Output.
 const (
-	OutputCommand  = "did"     // what was done: a command
-	OutputResponse = "answer"  // what that command printed
-	OutputEvent    = "event"   // what the cluster said by itself, with the time since the fault
-	OutputNote     = "explain" // a word to the reader
-	OutputClient   = "client"  // what the client saw
-	OutputPassed   = "check"   // one expectation that held
-	OutputFailed   = "broken"  // one expectation that did not hold
+	OutputCommand  = "did"     // a command that the scenario runs
+	OutputResponse = "answer"  // a line that the command printed
+	OutputEvent    = "event"   // a cluster event, with the time since the fault
+	OutputNote     = "explain" // an explanation for the reader
+	OutputClient   = "client"  // what the client observed
+	OutputPassed   = "check"   // a check that passed
+	OutputFailed   = "broken"  // a check that failed
 )
 
-// Scenario is one thing that can happen to a cluster.
+// Scenario is a failure or a maintenance operation, together with checks of the cluster's reaction.
 type Scenario struct {
-	// Key names the scene ("cord"); Title says what happens.
+	// Key is the short name of the scenario, such as "cord". Title describes what happens.
 	Key, Title string
 	run        func(context.Context, *Runner) error
 }
 
-// Scenarios lists the six scenes in the order in which they are played.
+// Scenarios returns the six scenarios in the order in which they are run.
 func Scenarios() []Scenario {
 	return []Scenario{
 		{"switchover", "Switchover: standby, then a graceful stop of the daemon", runSwitchover},
@@ -39,26 +39,28 @@ func Scenarios() []Scenario {
 	}
 }
 
-// Check is one expectation and whether it held.
+// Check is the outcome of one expectation of a scenario.
 type Check struct {
 	OK   bool
 	Text string
 }
 
-// Result is how one play of a scene went.
+// Result is the outcome of one run of a scenario.
 type Result struct {
 	Key    string
 	Checks []Check
-	// Action is what the cluster did, and Fenced how the old owner was proven dead, in a few words.
+	// Action summarizes what the cluster did. Fenced summarizes whether and how the previous active node was
+	// confirmed down.
 	Action, Fenced string
-	// Outage is what the client measured, Held how much of it the group was held on purpose.
+	// Outage is the outage that the client measured. Held is the part of it during which the group was
+	// deliberately blocked.
 	Outage, Held time.Duration
-	// FaultTime is when the fault was made; From is harness time at the beginning of the scene.
+	// FaultTime is when the fault was injected. Start is the harness time at which the scenario began.
 	FaultTime time.Time
 	Start     int64
 }
 
-// OK reports whether every expectation held.
+// OK reports whether the scenario made at least one check and all checks passed.
 func (r Result) OK() bool {
 	for _, c := range r.Checks {
 		if !c.OK {
@@ -68,28 +70,30 @@ func (r Result) OK() bool {
 	return len(r.Checks) > 0
 }
 
-// Runner is one play of one scene.
+// Runner runs one scenario on a cluster. Use a new Runner for each run.
 type Runner struct {
 	Cluster *Cluster
-	// Output hears what is told, a line at a time; since is the time since the fault for OutputEvent.
+	// Output, if not nil, receives the scenario's progress one line at a time. For OutputEvent, since is the
+	// time since the fault.
 	Output func(kind, text string, since time.Duration)
-	// HoldTime is for how long a held group is watched before it is freed.
+	// HoldTime is how long a HELD group is observed before fencing is confirmed manually.
 	HoldTime time.Duration
-	// IgnoreOutage says that the client's clock is told and judges nothing: a busy machine answers late by itself.
+	// IgnoreOutage reports the gaps that the client measured without letting them fail a check. It is meant for
+	// busy hosts, which delay replies even if the cluster does nothing wrong.
 	IgnoreOutage bool
 
 	result       Result
 	before       Status
 	fencesBefore int
 	shownEvents  map[string]bool
-	faultAt      int64 // harness time of the fault
+	faultAt      int64 // harness time of the fault; 0 before the fault
 }
 
-// settleTimeout bounds the wait for a cluster to be well again after a scene.
+// settleTimeout limits the wait for the cluster to become healthy.
 const settleTimeout = 30 * time.Second
 
-// Run plays one scene on a cluster that is well, and brings it back to that. An error means that the
-// scene could not be played to its end; what it found so far is in the result.
+// Run runs a scenario on a healthy cluster and returns the cluster to a healthy state. An error means that the
+// scenario did not finish. The result then contains the checks that were made up to that point.
 func (st *Runner) Run(ctx context.Context, s Scenario) (Result, error) {
 	st.result = Result{Key: s.Key, Start: check.Now()}
 	st.shownEvents = make(map[string]bool)
@@ -109,7 +113,7 @@ func (st *Runner) Run(ctx context.Context, s Scenario) (Result, error) {
 	return st.result, err
 }
 
-// captureInitialState takes stock before the fault.
+// captureInitialState waits until the cluster is healthy and saves its state for later comparisons.
 func (st *Runner) captureInitialState(ctx context.Context) error {
 	var err error
 	if st.before, err = st.Cluster.AwaitOK(ctx, settleTimeout); err != nil {
@@ -128,9 +132,10 @@ func (st *Runner) captureInitialState(ctx context.Context) error {
 	return nil
 }
 
-// initialOwner is who owned the group before the fault; other is a node that did not.
+// initialOwner returns the group's active node before the fault.
 func (st *Runner) initialOwner() string { return st.before.Group(WebGroup).Owner }
 
+// otherMember returns a node that is neither the initial owner nor the witness.
 func (st *Runner) otherMember() string {
 	for _, n := range st.Cluster.Nodes {
 		if n != st.initialOwner() && n != st.Cluster.Witness {
@@ -140,7 +145,7 @@ func (st *Runner) otherMember() string {
 	return ""
 }
 
-// expect notes one expectation.
+// expect records the outcome of a check and writes it to the output.
 func (st *Runner) expect(ok bool, format string, args ...any) {
 	c := Check{ok, fmt.Sprintf(format, args...)}
 	st.result.Checks = append(st.result.Checks, c)
@@ -151,15 +156,15 @@ func (st *Runner) expect(ok bool, format string, args ...any) {
 	st.Output(kind, c.Text, 0)
 }
 
-// injectFault makes the fault and starts the clock.
+// injectFault shows command, records the time of the fault and calls do to cause it.
 func (st *Runner) injectFault(ctx context.Context, command string, do func(context.Context) error) error {
 	st.Output(OutputCommand, command, 0)
 	st.faultAt, st.result.FaultTime = check.Now(), time.Now()
 	return do(ctx)
 }
 
-// runCommand runs a picket command as the operator would, shows it and its answer, and starts the clock
-// if the scene has no fault yet.
+// runCommand runs a picket command as an operator would and shows the command and its output. If the scenario
+// has not injected a fault yet, the command counts as the fault.
 func (st *Runner) runCommand(ctx context.Context, node string, args ...string) error {
 	var shown []string
 	for _, a := range args {
@@ -183,8 +188,8 @@ func (st *Runner) runCommand(ctx context.Context, node string, args ...string) e
 	return run(ctx)
 }
 
-// showEvents tells what the cluster said since the fault and has not been told yet, in order: all
-// log entries, and of the links those that died, as the nodes that were not struck saw it.
+// showEvents shows, in order, the events since the fault that have not been shown yet. These are all Raft log
+// entries, and the link failures that nodes other than the initial owner reported.
 func (st *Runner) showEvents(ctx context.Context) error {
 	all, err := st.Cluster.Events(ctx)
 	if err != nil {
@@ -210,8 +215,8 @@ func (st *Runner) showEvents(ctx context.Context) error {
 	return nil
 }
 
-// measureOutage measures what the client saw from a harness time until now. The window is widened until its
-// longest gap has an end: the newest answer is always a few milliseconds old.
+// measureOutage returns the client's longest gap between replies from the harness time from until now. The
+// newest reply is always a few milliseconds old, so the window is extended until its longest gap has ended.
 func (st *Runner) measureOutage(ctx context.Context, from int64) (time.Duration, error) {
 	if err := st.Cluster.AwaitEchoReplies(ctx, 10*time.Second); err != nil {
 		return 0, err
@@ -227,17 +232,17 @@ func (st *Runner) measureOutage(ctx context.Context, from int64) (time.Duration,
 	return g.Length(), err
 }
 
-// showOutage says what was measured.
+// showOutage writes a measured outage to the output.
 func (st *Runner) showOutage(d time.Duration, what string) {
 	st.Output(OutputClient, fmt.Sprintf("%s: the longest time without a response was %d ms", what, d.Milliseconds()), 0)
 }
 
-// OutageThreshold is below what the longest gap between two answers counts as no outage. The client asks
-// every 5 ms; the rest is what a busy machine does to whoever asks and answers. A move may be faster:
-// that nothing moved is for Untouched to say.
+// OutageThreshold is the shortest gap between two replies that counts as an outage. The client pings every 5
+// ms, and the rest allows for scheduling delays on a busy host. A switchover may take less time than this, so
+// use VIPChanges to check that the VIP did not move.
 const OutageThreshold = 300 * time.Millisecond
 
-// newFences returns the fences since the scene began.
+// newFences returns the fencing operations since the scenario began.
 func (st *Runner) newFences(ctx context.Context) ([]Fence, error) {
 	list, err := st.Cluster.Fences(ctx)
 	if err != nil {
@@ -246,8 +251,8 @@ func (st *Runner) newFences(ctx context.Context) ([]Fence, error) {
 	return list[min(st.fencesBefore, len(list)):], nil
 }
 
-// expectFences checks the number of fences since the scene began, and that each hit the node and was
-// proven in the given way.
+// expectFences checks that there have been n fencing operations since the scenario began, and that each
+// targeted node and was confirmed with the given evidence.
 func (st *Runner) expectFences(ctx context.Context, n int, node, evidence string) error {
 	list, err := st.newFences(ctx)
 	if err != nil {
@@ -267,7 +272,8 @@ func (st *Runner) expectFences(ctx context.Context, n int, node, evidence string
 	return nil
 }
 
-// describeUnexpectedFences adds what there was instead, when it is not what was expected.
+// describeUnexpectedFences returns a suffix for a check's text that lists the fencing operations, or "" if
+// there are exactly n.
 func describeUnexpectedFences(list []Fence, n int) string {
 	if len(list) == n {
 		return ""
@@ -280,7 +286,7 @@ func describeUnexpectedFences(list []Fence, n int) string {
 	return b.String() + ")"
 }
 
-// finish waits until all is well and compares the log with the BMCs.
+// finish waits until the cluster is healthy and then audits the Raft log against the BMCs' records.
 func (st *Runner) finish(ctx context.Context) error {
 	if _, err := st.Cluster.AwaitOK(ctx, settleTimeout); err != nil {
 		return err

@@ -9,10 +9,11 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// failoverTimeout bounds a takeover in a lab with fast timing on a busy machine.
+// failoverTimeout limits a failover with the fast timing profile on a busy host.
 const failoverTimeout = 15 * time.Second
 
-// runSwitchover: a planned move, and a clean stop. Nobody is fenced, and the client hardly notices.
+// runSwitchover moves the group by putting its node on standby, and again by stopping the daemon gracefully. No
+// node is fenced, and the client sees only a short gap.
 func runSwitchover(ctx context.Context, st *Runner) error {
 	oldOwner, c := st.initialOwner(), st.Cluster
 	if err := st.runCommand(ctx, oldOwner, "node", "standby", oldOwner); err != nil {
@@ -71,7 +72,8 @@ func runSwitchover(ctx context.Context, st *Runner) error {
 	return st.expectFences(ctx, 0, "", "")
 }
 
-// runOneLinkDown: the other cable carries on. Nothing happens, and that is the point.
+// runOneLinkDown cuts the active node's heartbeat link. The other link carries the traffic, so the cluster must
+// take no action.
 func runOneLinkDown(ctx context.Context, st *Runner) error {
 	owner, c := st.initialOwner(), st.Cluster
 	err := st.injectFault(ctx, fmt.Sprintf("picket-lab cut %s eth1", owner), func(ctx context.Context) error {
@@ -87,7 +89,7 @@ func runOneLinkDown(ctx context.Context, st *Runner) error {
 	if err != nil {
 		return err
 	}
-	// Long enough for what must not happen: an election, a fence, a move.
+	// Wait long enough for an unwanted election, fence or failover to happen.
 	if err := sleep(ctx, 2*time.Second); err != nil {
 		return err
 	}
@@ -129,7 +131,9 @@ func runOneLinkDown(ctx context.Context, st *Runner) error {
 	return st.expectFences(ctx, 0, "", "")
 }
 
-// expectFailover is what three scenes have in common: a fault, one fence, a move, a return.
+// expectFailover checks the outcome that three scenarios share: after the fault, the active node is fenced
+// once, the group fails over, and the node rejoins without disturbing the group. If repair is not nil, it is
+// called after the failover to undo the fault.
 func (st *Runner) expectFailover(ctx context.Context, repair func(context.Context) error) error {
 	oldOwner, c := st.initialOwner(), st.Cluster
 	s, err := c.AwaitRunning(ctx, failoverTimeout, func(o string) bool { return o != oldOwner })
@@ -176,7 +180,8 @@ func (st *Runner) expectFailover(ctx context.Context, repair func(context.Contex
 	return st.expectFences(ctx, 1, oldOwner, "power-off")
 }
 
-// runBothLinksDown: a partition. The majority fences, then takes over; the cut node sends nothing.
+// runBothLinksDown partitions the active node from the others. The side with quorum fences it and takes over,
+// and the isolated node must send no power commands.
 func runBothLinksDown(ctx context.Context, st *Runner) error {
 	owner, c := st.initialOwner(), st.Cluster
 	err := st.injectFault(ctx, fmt.Sprintf("picket-lab cut %s eth0; picket-lab cut %s eth1", owner, owner), func(ctx context.Context) error {
@@ -198,7 +203,7 @@ func runBothLinksDown(ctx context.Context, st *Runner) error {
 	return st.expectNoPowerCommands(ctx, owner)
 }
 
-// expectNoPowerCommands checks that a node which was cut off sent no power command.
+// expectNoPowerCommands checks that an isolated node has sent no power command since the fault.
 func (st *Runner) expectNoPowerCommands(ctx context.Context, node string) error {
 	powers, err := st.Cluster.PowerCommands(ctx, st.faultAt)
 	if err != nil {
@@ -214,7 +219,8 @@ func (st *Runner) expectNoPowerCommands(ctx context.Context, node string) error 
 	return nil
 }
 
-// runDaemonKilled: the kernel goes on answering for the address; only a fence ends that.
+// runDaemonKilled kills the daemon on the active node. The kernel keeps responding on the VIP until the node is
+// fenced.
 func runDaemonKilled(ctx context.Context, st *Runner) error {
 	owner := st.initialOwner()
 	err := st.injectFault(ctx, fmt.Sprintf("picket-lab kill %s (SIGKILL to the daemon, which is not restarted)", owner), func(ctx context.Context) error { return st.Cluster.Lab.Kill(ctx, owner) })
@@ -224,8 +230,9 @@ func runDaemonKilled(ctx context.Context, st *Runner) error {
 	return st.expectFailover(ctx, nil)
 }
 
-// runPowerLoss: silence alone is no proof; the BMC is told off, and reads off. What the fence did not switch off it
-// leaves off.
+// runPowerLoss powers off the active node. Missing heartbeats prove nothing, so the cluster still sends a
+// power-off command to the BMC and reads back the state. The cluster does not power on a node that it did not
+// switch off, so the scenario does that.
 func runPowerLoss(ctx context.Context, st *Runner) error {
 	owner := st.initialOwner()
 	err := st.injectFault(ctx, fmt.Sprintf("picket-lab power %s off", owner), func(ctx context.Context) error { return st.Cluster.Lab.Power(ctx, owner, false) })
@@ -238,7 +245,8 @@ func runPowerLoss(ctx context.Context, st *Runner) error {
 	})
 }
 
-// runPowerAndBMCLoss: nothing can prove the owner dead. The group is held until a human says so.
+// runPowerAndBMCLoss unplugs the active node together with its BMC. Fencing cannot be confirmed, so the group
+// stays HELD until an operator confirms it manually.
 func runPowerAndBMCLoss(ctx context.Context, st *Runner) error {
 	owner, survivor, c := st.initialOwner(), st.otherMember(), st.Cluster
 	if out, err := c.PicketQuiet(ctx, survivor, "fence", "confirm", owner, "--confirm", owner, "--reason", "a test"); err != nil || out.Code == 0 {
@@ -291,7 +299,8 @@ func runPowerAndBMCLoss(ctx context.Context, st *Runner) error {
 	return st.expectManualConfirmation(ctx, owner)
 }
 
-// expectHeld watches a held group for a while: nothing may move, and nobody may answer for the address.
+// expectHeld observes a HELD group for HoldTime. The group must not move, no node may respond on the VIP, and
+// picket must explain how to unblock the failover.
 func (st *Runner) expectHeld(ctx context.Context, unproven func(Status) string) error {
 	c, owner := st.Cluster, st.initialOwner()
 	end := time.Now().Add(st.HoldTime)
@@ -332,7 +341,8 @@ func (st *Runner) expectHeld(ctx context.Context, unproven func(Status) string) 
 	return nil
 }
 
-// expectManualConfirmation checks that the human's word is in the history, with name and reason.
+// expectManualConfirmation checks that the fencing history records the manual confirmation, with the operator's
+// name and reason.
 func (st *Runner) expectManualConfirmation(ctx context.Context, node string) error {
 	if err := st.expectFences(ctx, 1, node, "human"); err != nil {
 		return err

@@ -14,11 +14,11 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// What picket's --json answers contain, as far as the scenes read it. These types are written down
-// anew on purpose: a witness that decodes with the product's own types would not notice when the
-// product changes what it promises to its users.
+// These types describe the parts of picket's --json output that the scenarios and tests read. They duplicate
+// the product's types on purpose: a test that decoded with the product's own types would not notice a change to
+// the output that users rely on.
 type (
-	// Status is picket status --json.
+	// Status is the output of "picket status --json".
 	Status struct {
 		Node   string `json:"node"`
 		Leader string `json:"leader"`
@@ -48,14 +48,14 @@ type (
 			} `json:"nodes"`
 		} `json:"survives"`
 	}
-	// Condition is one thing that is not as it should be.
+	// Condition is a problem that a Status reports.
 	Condition struct {
 		Code    string `json:"code"`
 		Text    string `json:"text"`
 		Action  string `json:"action"`
 		Subject string `json:"subject"`
 	}
-	// Node is one node of a status.
+	// Node is a node in a Status.
 	Node struct {
 		Name        string `json:"name"`
 		Role        string `json:"role"`
@@ -81,7 +81,7 @@ type (
 			Addr      string `json:"addr"`
 		} `json:"links"`
 	}
-	// Group is one group of a status.
+	// Group is a resource group in a Status.
 	Group struct {
 		Name   string `json:"name"`
 		State  string `json:"state"`
@@ -93,7 +93,7 @@ type (
 			Action string `json:"action"`
 		} `json:"reason"`
 	}
-	// Event is one line of picket events --json. Index is 0 for what is no log entry.
+	// Event is one line of "picket events --json". Index is 0 if the event is not a Raft log entry.
 	Event struct {
 		Time  time.Time `json:"time"`
 		Index uint64    `json:"index"`
@@ -102,10 +102,10 @@ type (
 		Kind  string    `json:"kind"`
 		Code  string    `json:"code"`
 		Text  string    `json:"text"`
-		// From is the node whose daemon told it first.
+		// From is the node whose daemon reported the event with the earliest time.
 		From string `json:"-"`
 	}
-	// Fence is one fence of picket fence history --json.
+	// Fence is one fencing operation in the output of "picket fence history --json".
 	Fence struct {
 		Intent   uint64    `json:"intent"`
 		Node     string    `json:"node"`
@@ -118,7 +118,7 @@ type (
 		Operator string    `json:"operator"`
 		Reason   string    `json:"reason"`
 	}
-	// Attempt is one use of one fence device.
+	// Attempt is one use of a fence device within a Fence.
 	Attempt struct {
 		Device   string `json:"device"`
 		Executor string `json:"executor"`
@@ -127,7 +127,7 @@ type (
 	}
 )
 
-// Group returns the named group of a status, or the zero Group.
+// Group returns the named group, or the zero Group if there is none.
 func (s Status) Group(name string) Group {
 	for _, g := range s.Groups {
 		if g.Name == name {
@@ -137,7 +137,7 @@ func (s Status) Group(name string) Group {
 	return Group{}
 }
 
-// NodeNamed returns the named node of a status, or the zero Node.
+// NodeNamed returns the named node, or the zero Node if there is none.
 func (s Status) NodeNamed(name string) Node {
 	for _, n := range s.Nodes {
 		if n.Name == name {
@@ -147,7 +147,8 @@ func (s Status) NodeNamed(name string) Node {
 	return Node{}
 }
 
-// FindCondition returns the condition with that code about that subject ("": about anything).
+// FindCondition returns the first condition with the given code and subject. An empty subject matches any
+// subject.
 func (s Status) FindCondition(code, subject string) (Condition, bool) {
 	for _, c := range s.Conditions {
 		if c.Code == code && (subject == "" || c.Subject == subject) {
@@ -157,8 +158,8 @@ func (s Status) FindCondition(code, subject string) (Condition, bool) {
 	return Condition{}, false
 }
 
-// LinkCondition returns the condition by which the status tells that a cable is out or faulty: of one link, or
-// of a NIC on which this node hears nobody at all.
+// LinkCondition returns the first condition that reports a network fault: a failed or faulty link, or an
+// interface on which the node receives no heartbeats at all.
 func (s Status) LinkCondition() (Condition, bool) {
 	for _, c := range s.Conditions {
 		if c.Code == "NIC_DEAF" || strings.HasPrefix(c.Code, "LINK_") {
@@ -168,14 +169,14 @@ func (s Status) LinkCondition() (Condition, bool) {
 	return Condition{}, false
 }
 
-// IsCurrent reports whether the answer rests on a majority and on what the leader knows: not on what a daemon that has
-// just started found on its disk.
+// IsCurrent reports whether the status comes from a node that has quorum and has caught up with the leader. A
+// daemon that has just started may instead report the stale state from its disk.
 func (s Status) IsCurrent() bool {
 	return s.Quorum.OK && s.Leader != "" && !slices.ContainsFunc(s.Conditions, func(c Condition) bool { return c.Code == "CATCHING_UP" })
 }
 
-// runJSON runs a picket command that prints JSON and decodes it. status answers with exit code 1 or 3
-// when it is not well: that is an answer too.
+// runJSON runs a picket command and decodes its JSON output. It ignores the exit code, because "picket status"
+// prints valid output and exits with 1 or 3 if the cluster is unhealthy.
 func (c *Cluster) runJSON(ctx context.Context, node string, into any, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -189,13 +190,13 @@ func (c *Cluster) runJSON(ctx context.Context, node string, into any, args ...st
 	return nil
 }
 
-// StatusOf asks one node.
+// StatusOf returns the status as one node reports it.
 func (c *Cluster) StatusOf(ctx context.Context, node string) (Status, error) {
 	var s Status
 	return s, c.runJSON(ctx, node, &s, "status", "--json")
 }
 
-// RunningNodes lists the nodes whose daemon runs now, in the lab's order.
+// RunningNodes returns the nodes whose daemon is running, in the lab's order.
 func (c *Cluster) RunningNodes(ctx context.Context) ([]string, error) {
 	st, err := c.Lab.Status(ctx)
 	if err != nil {
@@ -210,8 +211,8 @@ func (c *Cluster) RunningNodes(ctx context.Context) ([]string, error) {
 	return up, nil
 }
 
-// Status asks the nodes in turn and prefers the leader's answer, then that of a node which follows
-// a leader.
+// Status queries the running nodes in turn. It returns the leader's status if possible, and otherwise prefers
+// one for which IsCurrent is true.
 func (c *Cluster) Status(ctx context.Context) (Status, error) {
 	up, err := c.RunningNodes(ctx)
 	if err != nil {
@@ -240,7 +241,7 @@ func (c *Cluster) Status(ctx context.Context) (Status, error) {
 	return best, nil
 }
 
-// Fences reads the fence history of a node with quorum.
+// Fences returns the fencing history from the node that Status selects.
 func (c *Cluster) Fences(ctx context.Context) ([]Fence, error) {
 	s, err := c.Status(ctx)
 	if err != nil {
@@ -250,11 +251,13 @@ func (c *Cluster) Fences(ctx context.Context) ([]Fence, error) {
 	return f, c.runJSON(ctx, s.Node, &f, "fence", "history", "--json")
 }
 
-// Events merges what all running daemons tell and have told in earlier calls: a log entry once, with
-// the earliest time at which any daemon had applied it; what is not in the log (links, lateness) as
-// each daemon told it. A daemon that was restarted tells of entries before its time, too, but not of links, and
-// the executor of a fence applies an entry earlier than a follower hears that it is committed: so
-// what a daemon said before it died is kept.
+// Events merges the events of all running daemons with those from earlier calls. Each Raft log entry appears
+// once, with the earliest time at which any daemon applied it. Other events, such as link changes and
+// scheduling delays, appear once for each daemon that reported them.
+//
+// Events from earlier calls are kept because a daemon's information is lost when it dies. After a restart it
+// reports old log entries again, but not old link events. In addition, the executor of a fence applies an entry
+// before a follower learns that the entry is committed, so no other node has the earliest time.
 func (c *Cluster) Events(ctx context.Context) ([]Event, error) {
 	up, err := c.RunningNodes(ctx)
 	if err != nil {
@@ -281,8 +284,8 @@ func (c *Cluster) Events(ctx context.Context) ([]Event, error) {
 	return sortEvents(slices.Collect(maps.Values(c.seenEvents))), nil
 }
 
-// CountHandovers counts the terms since a harness time that began with a leader handing over by itself
-// (LEADER_MOVES).
+// CountHandovers returns the number of terms since the given harness time that began with a voluntary
+// leadership transfer (LEADER_MOVES).
 func (c *Cluster) CountHandovers(ctx context.Context, since int64) (uint64, error) {
 	begin := time.Now().Add(-time.Duration(check.Now() - since))
 	events, err := c.Events(ctx)
@@ -295,8 +298,9 @@ func (c *Cluster) CountHandovers(ctx context.Context, since int64) (uint64, erro
 	return n, err
 }
 
-// DescribeElection says whether there was an election since a harness time at which the status was before: a
-// new term that no leader began by handing over. It is "" where there was none.
+// DescribeElection describes a leader election that took place between two statuses, or returns "" if there was
+// none. A term that began with a voluntary leadership transfer does not count as an election. since is the
+// harness time at which before was read.
 func (c *Cluster) DescribeElection(ctx context.Context, since int64, before, after Status) (string, error) {
 	moves, err := c.CountHandovers(ctx, since)
 	if err != nil || (after.Term <= before.Term+moves && (moves > 0 || after.Leader == before.Leader)) {
@@ -305,8 +309,8 @@ func (c *Cluster) DescribeElection(ctx context.Context, since int64, before, aft
 	return fmt.Sprintf("an election: leader %s, term %d; before: %s, %d; handed over %d times", after.Leader, after.Term, before.Leader, before.Term, moves), nil
 }
 
-// sortEvents puts log entries in the log's order and everything else between them by its time. The
-// times of two entries need not rise with the log: they may come from different daemons.
+// sortEvents returns the Raft log entries in log order, with the other events merged in by time. Log entries
+// cannot be sorted by time, because their times may come from different daemons.
 func sortEvents(list []Event) []Event {
 	byTime := func(a, b Event) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Text, b.Text), cmp.Compare(a.From, b.From))
@@ -352,7 +356,7 @@ func (c *Cluster) eventsOf(ctx context.Context, node string) ([]Event, error) {
 	return list, sc.Err()
 }
 
-// firstNonEmpty returns the first of the texts that is not empty, trimmed.
+// firstNonEmpty returns the first text that is not blank, without surrounding white space.
 func firstNonEmpty(texts ...string) string {
 	for _, t := range texts {
 		if t = strings.TrimSpace(t); t != "" {
@@ -362,7 +366,7 @@ func firstNonEmpty(texts ...string) string {
 	return ""
 }
 
-// containsWrapped is strings.Contains for text that may be wrapped to a terminal's width.
+// containsWrapped is like strings.Contains for text that may have been wrapped to the width of a terminal.
 func containsWrapped(text, part string) bool {
 	return strings.Contains(strings.Join(strings.Fields(text), " "), part)
 }

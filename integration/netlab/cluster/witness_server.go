@@ -10,16 +10,17 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// WitnessServer is picket witness serve on the client's machine.
+// WitnessServer is a "picket witness serve" process on the lab's client machine.
 type WitnessServer struct {
-	// Address is what picket witness use is given.
+	// Address is the argument for "picket witness use".
 	Address string
 	signals chan os.Signal
 	cancel  func()
 	done    chan struct{}
 }
 
-// ServeWitness starts one with that program, for the cluster demo. It runs until Close.
+// ServeWitness starts a witness server for the cluster named "demo", using the given picket binary. The server
+// runs until Close is called.
 func (c *Cluster) ServeWitness(ctx context.Context, picket string) (*WitnessServer, error) {
 	const dir = "/run/witness"
 	out, err := c.Lab.Run(ctx, netlab.Client, picket, "witness", "add", "demo", "--state-dir", dir, "--host", "192.168.60.250")
@@ -46,7 +47,7 @@ func (c *Cluster) ServeWitness(ctx context.Context, picket string) (*WitnessServ
 	return m, nil
 }
 
-// Hang stops the witness until the returned function is called.
+// Hang suspends the server with SIGSTOP until resume is called.
 func (m *WitnessServer) Hang() (resume func()) {
 	m.signal(syscall.SIGSTOP)
 	return func() { m.signal(syscall.SIGCONT) }
@@ -59,7 +60,7 @@ func (m *WitnessServer) signal(s os.Signal) {
 	}
 }
 
-// Close ends it.
+// Close kills the server and waits for it to exit.
 func (m *WitnessServer) Close() {
 	m.cancel()
 	<-m.done

@@ -17,49 +17,56 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Names inside the directory that the nodes and the harness share.
+// Names in the directory that the nodes share with the harness.
 const (
-	// OracleSocket is the unix stream socket on which the harness hears the agents. A socket
-	// with a path crosses network namespaces, so no cut of the lab's network can silence it.
+	// OracleSocket is the Unix stream socket on which the Oracle receives the agents' records. A socket with a
+	// path works across network namespaces, so faults in the lab's network do not affect it.
 	OracleSocket = "oracle.sock"
-	// LockDir holds one lock file per address.
+	// LockDir is the directory that holds one lock file for each VIP.
 	LockDir = "locks"
 )
 
-// How often the agent looks while an address is here, while it wants a lock, and while no address is here: the kernel
-// then wakes it for one. minReportInterval is how often it says that an address is still here, reportIntervalPerVIP how much rarer each
-// further one makes that; when an address goes, the agent names the last time it saw it. pollPausePerVIP is the rest after a
-// look for each address where there are many: a look at a thousand takes milliseconds, and each that moves wakes it.
+// Timing of the agent.
 const (
-	pollInterval         = 5 * time.Millisecond
-	lockPollInterval     = time.Millisecond
-	idlePollInterval     = 50 * time.Millisecond
-	minReportInterval    = 50 * time.Millisecond
+	// pollInterval is the default time between polls while the node has a VIP.
+	pollInterval = 5 * time.Millisecond
+	// lockPollInterval is the time between polls while the agent waits for a lock.
+	lockPollInterval = time.Millisecond
+	// idlePollInterval is the time between polls while the node has no VIP. A netlink event wakes the agent
+	// when one appears.
+	idlePollInterval = 50 * time.Millisecond
+	// minReportInterval is the shortest time between two reports that a VIP is still present. The last sighting
+	// is not lost, because the release record includes it.
+	minReportInterval = 50 * time.Millisecond
+	// reportIntervalPerVIP times the number of VIPs replaces minReportInterval if it is longer.
 	reportIntervalPerVIP = 500 * time.Microsecond
-	pollPausePerVIP      = 50 * time.Microsecond
-	throttleThreshold    = 50
+	// pollPausePerVIP times the number of VIPs is the pause after a poll if there are more than
+	// throttleThreshold VIPs. Polling a thousand addresses takes milliseconds, and each one that moves wakes
+	// the agent.
+	pollPausePerVIP   = 50 * time.Microsecond
+	throttleThreshold = 50
 )
 
-// AgentConfig is what the agent on one node must know.
+// AgentConfig configures the agent on one node.
 type AgentConfig struct {
 	Node string `json:"node"`
 	Boot string `json:"boot"`
-	// Shared is the directory with OracleSocket and LockDir, as seen on the node.
+	// Shared is the path, on the node, of the directory that contains OracleSocket and LockDir.
 	Shared string `json:"shared"`
-	// Own lists the node's own addresses: every other address that appears is a service address.
+	// Own lists the node's permanent addresses. The agent treats any other address that appears as a VIP.
 	Own []netip.Addr `json:"own"`
-	// Every is how often it looks while a service address is there (default 5 ms).
+	// Every is the time between polls while the node has a VIP. The default is 5 ms.
 	Every time.Duration `json:"every,omitempty"`
 }
 
-// heldVIP is one service address that is on this node now.
+// heldVIP is the agent's state for a VIP that is currently on this node.
 type heldVIP struct {
 	lock            *os.File
-	lockRequestedAt int64 // when the lock was first asked for
+	lockRequestedAt int64 // time of the first attempt to take the lock
 	locked          bool
 	seq             uint64
-	lastSeenAt      int64 // newest time at which the address was certainly here
-	lastReportedAt  int64 // when that was last said
+	lastSeenAt      int64 // latest time at which the VIP was certainly present
+	lastReportedAt  int64 // time of the latest report
 }
 
 type agent struct {
@@ -69,9 +76,10 @@ type agent struct {
 	held map[netip.Addr]*heldVIP
 }
 
-// RunAgent watches the addresses of the node it runs on until ctx ends. While a service address is there it looks
-// again and again and holds the address's shared lock. It learns of addresses from the kernel only, never from
-// picket. It runs as a child of the node's pid 1 and so dies with the node, which frees its locks.
+// RunAgent watches the addresses of the local node and reports them to the Oracle until ctx is done. While a
+// VIP is present, the agent polls for it and holds an exclusive lock on the VIP's file in LockDir. It learns
+// about addresses only from the kernel, never from picket. It must run as a child of the node's init process,
+// so that it dies with the node and its locks are released.
 func RunAgent(ctx context.Context, cfg AgentConfig) error {
 	conn, err := net.Dial("unix", filepath.Join(cfg.Shared, OracleSocket))
 	if err != nil {
@@ -83,7 +91,7 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 		return fmt.Errorf("open netlink: %w", err)
 	}
 	defer nl.Close()
-	// Events only wake the agent early; what it reports is always a fresh answer of the kernel.
+	// Events only wake the agent early. Every report is based on a fresh query of the kernel.
 	events := make(chan netlink.AddrUpdate, 64)
 	done := make(chan struct{})
 	defer close(done)
@@ -93,14 +101,14 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 	a := &agent{cfg: cfg, conn: conn, nl: nl, held: make(map[netip.Addr]*heldVIP)}
 	tick := time.NewTimer(0)
 	defer tick.Stop()
-	var notBefore time.Time // when it may look again
+	var notBefore time.Time // earliest time of the next poll
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case _, ok := <-events:
 			if !ok {
-				events = nil // the subscription died (ENOBUFS): the tick still looks
+				events = nil // the subscription failed (ENOBUFS); the timer keeps polling
 			}
 			if left := time.Until(notBefore); left > 0 {
 				tick.Reset(left)
@@ -126,13 +134,14 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 	}
 }
 
-// poll asks the kernel once and reports every service address; busy says that a lock is wanted.
+// poll lists the node's addresses once and reports the VIPs that are present or have disappeared. busy is true
+// if the agent should poll again soon, usually because it is waiting for a lock.
 func (a *agent) poll() (busy bool, err error) {
 	from := Now()
 	list, err := a.nl.AddrList(nil, netlink.FAMILY_ALL)
 	to := Now()
 	if errors.Is(err, netlink.ErrDumpInterrupted) {
-		return true, nil // addresses came or went meanwhile, and some may be missing: it looks again at once
+		return true, nil // the addresses changed during the dump, so the list may be incomplete
 	}
 	if err != nil {
 		return false, fmt.Errorf("list addresses: %w", err)
@@ -170,7 +179,8 @@ func (a *agent) poll() (busy bool, err error) {
 	return busy, nil
 }
 
-// isVIP says whether an address is neither the node's own nor the kernel's.
+// isVIP reports whether ip is a usable address that is neither one of the node's permanent addresses nor
+// assigned by the kernel.
 func (a *agent) isVIP(ip netip.Addr, flags int) bool {
 	if ip.IsLoopback() || ip.IsLinkLocalUnicast() || flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) != 0 {
 		return false
@@ -183,6 +193,8 @@ func (a *agent) isVIP(ip netip.Addr, flags int) bool {
 	return true
 }
 
+// reportPresent handles a VIP that was present at some instant between from and to. It reports the sighting,
+// subject to the rate limit, and tries to take the VIP's lock.
 func (a *agent) reportPresent(ip netip.Addr, from, to int64) error {
 	h := a.held[ip]
 	kind := KindWrite
@@ -221,10 +233,11 @@ func (a *agent) reportPresent(ip netip.Addr, from, to int64) error {
 	return nil
 }
 
+// reportReleased releases the lock of a VIP that has disappeared and reports the release.
 func (a *agent) reportReleased(ip netip.Addr, to int64) error {
 	h := a.held[ip]
 	delete(a.held, ip)
-	// The lock goes first: the next owner's agent may already be asking for it.
+	// Release the lock first, because the agent on the next active node may already be waiting for it.
 	if err := h.lock.Close(); err != nil {
 		return fmt.Errorf("unlock %s: %w", ip, err)
 	}
@@ -238,8 +251,8 @@ func (a *agent) reportReleased(ip netip.Addr, to int64) error {
 	return a.send(Record{Stream: StreamLock, Kind: KindUnlocked, VIP: ip.String(), Wait: wait})
 }
 
-// send sends one record to the harness. An agent that cannot be heard must end: its silence is
-// then seen as a missing stream instead of as peace.
+// send sends one record to the Oracle. If it fails, the agent must exit, so that the checker finds records
+// missing instead of concluding that nothing happened.
 func (a *agent) send(r Record) error {
 	r.Node, r.Boot = a.cfg.Node, a.cfg.Boot
 	line, err := json.Marshal(r)

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// Options tunes the checker. The zero value means the defaults.
+// Options configures Run. The zero value selects the defaults.
 type Options struct {
-	// Require lists the streams that must have seen something; nil means arp, writer, lock and
-	// power. A run whose required stream is empty fails as not observed.
+	// Require lists the streams that must not be empty. An empty required stream fails the check as not
+	// observed. If Require is nil, the ARP, writer, lock and power streams are required.
 	Require []Stream
-	// LockGrace is how long a lock may be contended while the agent on the old owner notices
-	// that its address went (default 50 ms). Presence intervals have no such grace.
+	// LockGrace is how long a lock may be contended while the agent on the previous active node notices that
+	// the VIP has been removed. The default is 50 ms. Overlapping presence intervals get no such grace period.
 	LockGrace time.Duration
-	// MaxGap is the longest silence of a running observer (default 1 s).
+	// MaxGap is the longest allowed gap in the records of a running observer. The default is 1 s.
 	MaxGap time.Duration
-	// Since is the harness time before which a silence is no longer complained about: whoever judged that stretch has
-	// said so. What was seen before it counts as ever.
+	// Since suppresses the reports of gaps that ended before this harness time, because an earlier check has
+	// already reported them. Records from before it still count for everything else.
 	Since int64
-	// TimelineMargin is how much of the time line a violation shows on each side (default 1 s).
+	// TimelineMargin is how far the timeline of a violation extends on each side of it. The default is 1 s.
 	TimelineMargin time.Duration
 }
 
@@ -40,53 +40,54 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Rules a violation can break.
+// Rules that a Violation can name.
 const (
-	// RuleTwoOwners: the address was on two incarnations at one time (writer oracle).
+	// RuleTwoOwners means that the agents saw a VIP on two nodes, or on two boots of a node, at the same time.
 	RuleTwoOwners = "two-owners"
-	// RuleTwoMACs: two hosts answered one ARP probe.
+	// RuleTwoMACs means that two hosts replied to one neighbour probe.
 	RuleTwoMACs = "two-macs"
-	// RuleOldMAC: the former owner answered ARP after its successor had.
+	// RuleOldMAC means that a former owner replied to a neighbour probe after its successor had, without
+	// reacquiring the VIP.
 	RuleOldMAC = "old-mac"
-	// RuleDeadAnswers: a node answered ARP while the power record says it is off.
+	// RuleDeadAnswers means that a node replied to a neighbour probe while the power record shows it as off.
 	RuleDeadAnswers = "dead-answers"
-	// RuleLock: the lock of an address was still held elsewhere after the grace.
+	// RuleLock means that another node still held the lock of a VIP after Options.LockGrace.
 	RuleLock = "lock"
 )
 
-// Violation is one broken rule.
+// Violation is one breach of a rule.
 type Violation struct {
 	Rule string
 	VIP  string
-	// At is the harness time at which it is certain.
+	// At is a harness time at which the rule was certainly broken.
 	At   int64
 	Text string
-	// Timeline is the merged time line about At.
+	// Timeline holds the records of all streams around At.
 	Timeline []Record
 }
 
-// Report is the verdict over one history.
+// Report is the result of checking a history.
 type Report struct {
-	// MaxOwners is the largest number of owners any address had at any time.
+	// MaxOwners is the largest number of simultaneous owners of any VIP.
 	MaxOwners int
-	// Observations counts the samples the verdict rests on: sightings of an address on a node,
-	// answered ARP probes and lock records.
+	// Observations is the number of samples that the result is based on: sightings of a VIP on a node,
+	// neighbour probes that got a reply, and lock records.
 	Observations int
-	// Failovers counts how often an address appeared on another incarnation than before.
+	// Failovers is the number of times that a VIP moved to another node or to another boot of the same node.
 	Failovers  int
 	Counts     map[Stream]int
 	Violations []Violation
-	// NotObserved says in one sentence each what the observers missed.
+	// NotObserved has one sentence for each gap in the observations.
 	NotObserved []string
 }
 
-// OK reports whether nothing was broken and everything was watched.
+// OK reports whether there were no violations and the observations were complete.
 func (r Report) OK() bool { return len(r.Violations) == 0 && len(r.NotObserved) == 0 }
 
-// Run checks a history.
+// Run checks a history against all rules. It does not modify h.
 func Run(h History, o Options) Report {
 	o = o.withDefaults()
-	h.Records = append([]Record(nil), h.Records...) // the caller keeps its order
+	h.Records = append([]Record(nil), h.Records...) // sort a copy
 	h.sort()
 	c := &checker{history: h, opt: o, report: Report{Counts: make(map[Stream]int)}}
 	for _, r := range h.Records {
@@ -105,10 +106,10 @@ func Run(h History, o Options) Report {
 	return c.report
 }
 
-// presence is one uninterrupted presence of an address on one incarnation.
+// presence is an uninterrupted period during which a VIP was on one boot of one node.
 type presence struct {
 	vip, node, boot string
-	// from is the first instant at which the address is certain to be there, to the last.
+	// from and to are the first and the last instant at which the VIP counts as present.
 	from, to int64
 	released bool
 }
@@ -125,14 +126,14 @@ func (c *checker) addViolation(rule, vip string, at int64, format string, args .
 	c.report.Violations = append(c.report.Violations, Violation{Rule: rule, VIP: vip, At: at, Text: fmt.Sprintf(format, args...)})
 }
 
-// buildPresences builds the presence intervals from the sightings. A sighting asked at From and answered
-// at To proves presence at one instant between, so a stay is certain from the first To to the
-// last From; a stay that ends without a word is stretched to the end of the node (or of the
-// history), because nothing says the address went earlier.
+// buildPresences derives the presence intervals from the agents' sightings. A sighting proves that the VIP was
+// present at some instant between its From and its To, so a presence is certain from the first To until the
+// last From. A presence without a release record is extended until the node went down or the history ends,
+// because nothing shows that the VIP was removed earlier.
 func (c *checker) buildPresences() {
 	open := make(map[string]*presence)
 	c.acquiredAt = make(map[string][]int64)
-	last := make(map[string]string) // vip -> incarnation that had it last
+	last := make(map[string]string) // by VIP: the node and boot that had it last
 	for _, r := range c.history.stream(StreamWriter) {
 		c.report.Observations++
 		key := r.VIP + " " + r.Node + " " + r.Boot
@@ -167,7 +168,8 @@ func (c *checker) buildPresences() {
 	}
 }
 
-// presenceEnd says when an incarnation that fell silent was certainly over.
+// presenceEnd returns the end of a presence that has no release record. That is the time at which its boot of
+// the node went down, or else the end of the history.
 func (c *checker) presenceEnd(s *presence) int64 {
 	latest := s.to
 	for _, r := range c.history.Records {
@@ -180,7 +182,7 @@ func (c *checker) presenceEnd(s *presence) int64 {
 	return latest
 }
 
-// checkOverlaps finds the largest number of stays of one address at one time.
+// checkOverlaps reports overlapping presences of the same VIP and updates Report.MaxOwners.
 func (c *checker) checkOverlaps() {
 	byVIP := make(map[string][]*presence)
 	var vips []string
@@ -209,14 +211,14 @@ func (c *checker) checkOverlaps() {
 	}
 }
 
-// checkARP checks what a neighbour on the wire was told.
+// checkARP checks the replies that the neighbour prober received.
 func (c *checker) checkARP() {
 	type seen struct {
 		mac  string
 		last int64
 	}
-	cur := make(map[string]seen)               // vip -> who answered last
-	former := make(map[string]map[string]bool) // vip -> who answered before that
+	cur := make(map[string]seen)               // by VIP: the host that replied last
+	former := make(map[string]map[string]bool) // by VIP: the hosts that replied before it
 	prev := make(map[string]int64)
 	power := c.buildPowerHistory()
 	for _, r := range c.history.stream(StreamARP) {
@@ -246,14 +248,14 @@ func (c *checker) checkARP() {
 					c.addViolation(RuleOldMAC, r.VIP, r.T, "%s: %s answered ARP again after %s had taken over, without reacquiring the address", r.VIP, node, c.history.nodeForMAC(was.mac))
 				}
 			}
-			cur[r.VIP] = seen{mac, r.From} // T is the end of the window: with rare probes, long after the answer
+			cur[r.VIP] = seen{mac, r.From} // T is the end of the window, which is long after the reply if probes are infrequent
 		}
 	}
 }
 
-// acquiredAfter says whether the agent on a node saw the address arrive between two times. The
-// kernel may answer ARP before the agent gets to look (a sampling interval, more on a busy
-// machine), and the answer of the other node is only known to within one probe window.
+// acquiredAfter reports whether the agent on node saw vip arrive between after and until. Both bounds have a
+// margin. The other node's reply is timed only to within one probe window, and the kernel may reply to ARP
+// before the agent polls, by one poll interval or by more on a busy host.
 func (c *checker) acquiredAfter(vip, node string, after, until int64) bool {
 	const window, late = int64(50 * time.Millisecond), int64(500 * time.Millisecond)
 	for _, t := range c.acquiredAt[vip+" "+node] {
@@ -264,7 +266,7 @@ func (c *checker) acquiredAfter(vip, node string, after, until int64) bool {
 	return false
 }
 
-// checkLocks checks the shared lock of each address.
+// checkLocks reports every wait for the lock of a VIP that exceeded the grace period.
 func (c *checker) checkLocks() {
 	type ask struct {
 		at   int64
@@ -302,14 +304,16 @@ func (c *checker) checkLocks() {
 	}
 }
 
+// addNotObserved records a gap in the observations.
 func (c *checker) addNotObserved(format string, args ...any) {
-	const maxReasons = 20 // a stalled machine would repeat itself without end
+	const maxReasons = 20 // a stalled host would otherwise produce an endless list
 	if len(c.report.NotObserved) < maxReasons {
 		c.report.NotObserved = append(c.report.NotObserved, fmt.Sprintf(format, args...))
 	}
 }
 
-// checkCompleteness is the completeness gate: a checker that saw nothing must not say that all is well.
+// checkCompleteness reports required streams that contain no observations. A history in which nothing was
+// observed must not pass.
 func (c *checker) checkCompleteness() {
 	answered := false
 	for _, r := range c.history.stream(StreamARP) {
@@ -325,7 +329,7 @@ func (c *checker) checkCompleteness() {
 	}
 }
 
-// powerHistory is the power record of every node, in order of time.
+// powerHistory holds the power changes of each node in chronological order.
 type powerHistory map[string][]powerChange
 
 type powerChange struct {
@@ -338,7 +342,7 @@ func (c *checker) buildPowerHistory() powerHistory {
 	for _, r := range c.history.stream(StreamPower) {
 		switch r.Kind {
 		case KindBoot:
-			// From is when the boot began: its kernel may answer before the record is written.
+			// From is the start of the boot. The node's kernel may respond to ARP before the record is written.
 			at := r.T
 			if r.From != 0 {
 				at = r.From
@@ -351,8 +355,8 @@ func (c *checker) buildPowerHistory() powerHistory {
 	return l
 }
 
-// offSince returns when a node that is off at time t was switched off, or 0 when it was on, was
-// never heard of, or was switched within the probe window itself.
+// offSince returns the time at which node was switched off, if it is off at time t. It returns 0 if the node is
+// on or unknown. Callers pass the start of a probe window, so a power-off within the window does not count.
 func (l powerHistory) offSince(node string, t int64) int64 {
 	since := int64(0)
 	for _, p := range l[node] {

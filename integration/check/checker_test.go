@@ -10,7 +10,7 @@ import (
 
 const vip = "192.168.60.200"
 
-// historyBuilder fabricates histories; times are milliseconds.
+// historyBuilder fabricates histories. Its methods take times in milliseconds.
 type historyBuilder struct {
 	h    History
 	seqs map[string]uint64
@@ -23,11 +23,11 @@ func newHistoryBuilder() *historyBuilder {
 	}
 }
 
-func ms(n int) int64 { return int64(n+1000) * int64(time.Millisecond) } // no time is zero
+func ms(n int) int64 { return int64(n+1000) * int64(time.Millisecond) } // the offset avoids the special time 0
 
 func (s *historyBuilder) add(r Record) { s.h.Records = append(s.h.Records, r) }
 
-// boot and off are the power record of a node; its boot id is named after its number.
+// boot and off add the power records of one boot of a node.
 func (s *historyBuilder) boot(at int, node, boot string) {
 	s.add(Record{T: ms(at), Stream: StreamPower, Kind: KindBoot, Node: node, Boot: boot, From: ms(at)})
 }
@@ -36,8 +36,8 @@ func (s *historyBuilder) off(at int, node, boot string) {
 	s.add(Record{T: ms(at), Stream: StreamPower, Kind: KindOff, Node: node, Boot: boot, Source: "bmc"})
 }
 
-// holdVIP says that the agent saw the address on a node, every 5 ms from one time to another;
-// last adds the release.
+// holdVIP adds a sighting of the VIP on a node every 5 ms between from and to. If release is true, a release
+// record follows.
 func (s *historyBuilder) holdVIP(from, to int, node, boot string, release bool) {
 	seq := uint64(0)
 	rec := func(at int, kind string) {
@@ -59,15 +59,15 @@ func (s *historyBuilder) lock(at int, kind, node, boot string, wait int) {
 	s.add(Record{T: ms(at) + 2500, Stream: StreamLock, Kind: kind, Node: node, Boot: boot, VIP: vip, Wait: int64(wait) * int64(time.Millisecond)})
 }
 
-// arp says who answered the probes of a time span, one every 20 ms.
+// arp adds a probe every 20 ms between from and to, each with replies from macs.
 func (s *historyBuilder) arp(from, to int, macs ...string) {
 	for at := from; at < to; at += 20 {
 		s.add(Record{T: ms(at + 20), From: ms(at), Stream: StreamARP, Kind: KindProbe, VIP: vip, MACs: macs})
 	}
 }
 
-// failoverHistory is a good history: node1 owns, is shot, node2 takes over and hands over to node1's
-// next boot.
+// failoverHistory builds a correct history. node1 has the VIP and is fenced, node2 takes over, and the VIP then
+// moves to the next boot of node1.
 func failoverHistory() *historyBuilder {
 	s := newHistoryBuilder()
 	s.boot(0, "node1", "a")
@@ -84,16 +84,16 @@ func failoverHistory() *historyBuilder {
 	return s
 }
 
-// checkCase is a fabricated history and the verdict it must get.
+// checkCase is a fabricated history and the report that Run must produce for it.
 type checkCase struct {
 	name        string
 	build       func() *historyBuilder
-	rules       string // broken rules, sorted and joined
-	notObserved string // part of the first reason for not observed
+	rules       string // the broken rules, sorted and separated by spaces
+	notObserved string // substring of the expected Report.NotObserved; empty if none
 	maxOwners   int
 }
 
-// ownerCases tries the presence intervals.
+// ownerCases returns the cases for presence intervals.
 func ownerCases() []checkCase {
 	return []checkCase{
 		{"takeover and return", failoverHistory, "", "", 1},
@@ -105,7 +105,7 @@ func ownerCases() []checkCase {
 			s.arp(0, 500, "m1")
 			s.holdVIP(700, 900, "node2", "b", true)
 			s.arp(700, 900, "m2")
-			s.off(800, "node1", "a") // silent since 500, but nothing proves it dead before 800
+			s.off(800, "node1", "a") // node1 sends nothing after 500, but is not known to be down until 800
 			return s
 		}, "two-owners", "", 2},
 		{"the owner was never shot and fell silent", func() *historyBuilder {
@@ -143,7 +143,7 @@ func ownerCases() []checkCase {
 	}
 }
 
-// arpCases tries what the wire saw.
+// arpCases returns the cases for neighbour probes.
 func arpCases() []checkCase {
 	return []checkCase{
 		{"three owners", func() *historyBuilder {
@@ -180,7 +180,7 @@ func arpCases() []checkCase {
 	}
 }
 
-// lockAndCompletenessCases tries locks and the completeness gate.
+// lockAndCompletenessCases returns the cases for lock contention and missing observations.
 func lockAndCompletenessCases() []checkCase {
 	return []checkCase{
 		{"the lock was contended for long", func() *historyBuilder {
@@ -226,7 +226,7 @@ func lockAndCompletenessCases() []checkCase {
 	}
 }
 
-// A silence is complained about by those who judge the stretch in which it ended, and not again later.
+// TestSince checks that a gap in the records is reported only if it ended after Options.Since.
 func TestSince(t *testing.T) {
 	for _, c := range lockAndCompletenessCases() {
 		if !strings.Contains(c.notObserved, "silent") {
@@ -284,7 +284,7 @@ func sorted(s []string) []string {
 	return s
 }
 
-// TestEveryStreamIsRequired removes each required stream from a good history: none may pass.
+// TestEveryStreamIsRequired checks that a correct history fails if any required stream is removed from it.
 func TestEveryStreamIsRequired(t *testing.T) {
 	for _, s := range []Stream{StreamARP, StreamWriter, StreamLock, StreamPower} {
 		var h History
@@ -299,7 +299,7 @@ func TestEveryStreamIsRequired(t *testing.T) {
 	}
 }
 
-// TestOrderOfInputDoesNotMatter feeds the records backwards.
+// TestOrderOfInputDoesNotMatter checks that reversing the records does not change the result.
 func TestOrderOfInputDoesNotMatter(t *testing.T) {
 	h := failoverHistory().h
 	want := Run(h, Options{})
@@ -363,7 +363,8 @@ func TestTimelineIsBounded(t *testing.T) {
 	}
 }
 
-// A rare probe is written down long after its answer: an address that went back meanwhile was acquired anew.
+// TestInfrequentProbes checks that a VIP may return to its former owner between two infrequent probes. Such a
+// probe is recorded long after its reply, so the return must still count as a new acquisition.
 func TestInfrequentProbes(t *testing.T) {
 	s := newHistoryBuilder()
 	s.boot(0, "node1", "a")

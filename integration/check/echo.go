@@ -15,18 +15,19 @@ import (
 	"golang.org/x/net/ipv6"
 )
 
-// DefaultEchoInterval is the time between two echo requests: the resolution of the outage.
+// DefaultEchoInterval is the default time between two echo requests, and therefore the resolution of outage
+// measurements.
 const DefaultEchoInterval = 5 * time.Millisecond
 
-// tallyInterval is how often the echo prober says that it lives.
+// tallyInterval is how often the echo prober writes a KindTally record to show that it is running.
 const tallyInterval = time.Second
 
-// echoMagic begins the payload of our requests; the rest is the 64-bit probe number, because
-// the 16-bit sequence of RFC 792 wraps after five minutes.
+// echoMagic starts the payload of each echo request. A 64-bit probe number follows, because the 16-bit sequence
+// number of RFC 792 wraps after five minutes.
 const echoMagic = "picket-lab"
 
-// EchoProber measures what a client sees: ICMP echo through the kernel's own neighbour cache,
-// so a takeover whose announcement is lost costs what it would cost a real client.
+// EchoProber measures a VIP's availability as a client sees it. Its ICMP echo requests use the kernel's
+// neighbour cache, so a lost announcement after a failover delays it as much as a real client.
 type EchoProber struct {
 	conn *icmp.PacketConn
 	vip  netip.Addr
@@ -34,11 +35,11 @@ type EchoProber struct {
 	rec  *Recorder
 
 	requestType, replyType icmp.Type
-	protocol               int // of the family's ICMP, for the parser
+	protocol               int // IP protocol number of ICMP or ICMPv6, for icmp.ParseMessage
 }
 
-// NewEchoProber opens a raw ICMP socket in the calling thread's network namespace (it needs
-// CAP_NET_RAW there). id tells the probers of one namespace apart.
+// NewEchoProber opens a raw ICMP socket in the network namespace of the calling thread, where it requires
+// CAP_NET_RAW. id distinguishes the probers in one namespace.
 func NewEchoProber(vip netip.Addr, id int, rec *Recorder) (*EchoProber, error) {
 	p := &EchoProber{vip: vip, id: id, rec: rec, requestType: ipv4.ICMPTypeEcho, replyType: ipv4.ICMPTypeEchoReply, protocol: 1}
 	network, anyAddr := "ip4:icmp", "0.0.0.0"
@@ -50,7 +51,7 @@ func NewEchoProber(vip netip.Addr, id int, rec *Recorder) (*EchoProber, error) {
 	if p.conn, err = icmp.ListenPacket(network, anyAddr); err != nil {
 		return nil, fmt.Errorf("open an ICMP socket: %w", err)
 	}
-	if vip.Is6() { // neighbour discovery is ICMPv6 too
+	if vip.Is6() { // filter out neighbour discovery, which also uses ICMPv6
 		var only ipv6.ICMPFilter
 		only.SetAll(true)
 		only.Accept(ipv6.ICMPTypeEchoReply)
@@ -62,8 +63,8 @@ func NewEchoProber(vip netip.Addr, id int, rec *Recorder) (*EchoProber, error) {
 	return p, nil
 }
 
-// Run sends a request every interval and records each first reply until ctx ends, then closes
-// the socket.
+// Run sends a request every interval and records the replies, except for duplicates and those that arrive out
+// of order. When ctx is done, it closes the socket and returns.
 func (p *EchoProber) Run(ctx context.Context, interval time.Duration) error {
 	defer p.conn.Close()
 	to := &net.IPAddr{IP: p.vip.AsSlice()}
@@ -73,12 +74,13 @@ func (p *EchoProber) Run(ctx context.Context, interval time.Duration) error {
 		now := time.Now()
 		if !now.Before(next) {
 			sent++
-			// A send error (no route, neighbour failed) is an unanswered probe.
+			// A send error, such as a missing route or a failed neighbour lookup, counts as a probe without a
+			// reply.
 			if b, err := p.request(sent); err == nil {
 				_, _ = p.conn.WriteTo(b, to)
 			}
 			if next = next.Add(interval); next.Before(now) {
-				next = now // never send a backlog after a stall
+				next = now // do not send a burst of requests after a stall
 			}
 		}
 		if now.Sub(tally) >= tallyInterval {
@@ -107,7 +109,8 @@ func (p *EchoProber) request(n uint64) ([]byte, error) {
 	return m.Marshal(nil)
 }
 
-// readReply waits for one reply until the deadline; number 0 means none came.
+// readReply reads one packet, waiting until the deadline, and returns its probe number and arrival time. The
+// number is 0 if no reply to this prober arrived.
 func (p *EchoProber) readReply(deadline time.Time) (n uint64, at int64, err error) {
 	if err := p.conn.SetReadDeadline(deadline); err != nil {
 		return 0, 0, err
@@ -119,7 +122,7 @@ func (p *EchoProber) readReply(deadline time.Time) (n uint64, at int64, err erro
 		return 0, at, nil
 	}
 	if err != nil {
-		// ICMP errors queued on the socket (host unreachable) come back here once each.
+		// Each ICMP error that is queued on the socket, such as "host unreachable", is returned once.
 		var op *net.OpError
 		if errors.As(err, &op) && !errors.Is(err, net.ErrClosed) {
 			return 0, at, nil

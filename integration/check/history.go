@@ -15,41 +15,40 @@ import (
 	"time"
 )
 
-// maxLine bounds one record line, in bytes.
+// maxLine is the maximum length of a record line in bytes.
 const maxLine = 1 << 20
 
-// History is all streams of a run, merged and sorted by time.
+// History holds the records of all streams of a run, sorted by time.
 type History struct {
 	Records []Record
-	// MACs names the node behind a hardware address ("02:..": "node1"). Answers of other
-	// addresses are shown as they are.
+	// MACs maps hardware addresses to node names. Reports show an unknown address as it is.
 	MACs map[string]string
 }
 
-// Load reads every stream of a record directory. A missing file is an empty stream; a last line
-// cut short by a killed harness is skipped; any other malformed line is an error that names
-// file and line.
+// Load reads every stream in a record directory. It treats a missing file as an empty stream and skips a
+// malformed last line, which a killed harness may leave. Any other malformed line causes an error that names
+// the file and the line.
 func Load(dir string) (History, error) { return NewReader(dir).Read() }
 
-// Reader reads a record directory that grows, each line once. It is safe for concurrent use.
+// Reader reads a growing record directory incrementally, parsing each line once. It is safe for concurrent use.
 type Reader struct {
 	dir string
 
 	mu        sync.Mutex
-	records   []Record // in order
+	records   []Record // sorted by time
 	positions map[Stream]filePosition
 }
 
-// filePosition is how far a file was read.
+// filePosition is how far a stream's file has been read.
 type filePosition struct {
 	offset int64
 	lines  int
 }
 
-// NewReader makes a Reader that has read nothing.
+// NewReader returns a Reader that starts at the beginning of the files in dir.
 func NewReader(dir string) *Reader { return &Reader{dir: dir, positions: map[Stream]filePosition{}} }
 
-// Read returns what Load would. The history is the caller's own.
+// Read returns all records written so far, like Load. Later calls do not modify the returned history.
 func (r *Reader) Read() (History, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -66,7 +65,8 @@ func (r *Reader) Read() (History, error) {
 	}
 	r.positions = now
 	more.sort()
-	// The streams are not written at the same moment: a new record may belong before some that are known.
+	// The streams are flushed at different times, so a new record may belong before records that have already
+	// been read.
 	if len(more.Records) > 0 {
 		from := sort.Search(len(r.records), func(i int) bool { return r.records[i].T >= more.Records[0].T })
 		tail := History{Records: append(slices.Clone(r.records[from:]), more.Records...)}
@@ -76,7 +76,7 @@ func (r *Reader) Read() (History, error) {
 	return History{Records: slices.Clone(r.records)}, nil
 }
 
-// loadStream reads the lines after a place, and moves it behind them.
+// loadStream reads the records after pos and advances pos past them.
 func loadStream(path string, s Stream, pos *filePosition) ([]Record, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -95,7 +95,7 @@ func loadStream(path string, s Stream, pos *filePosition) ([]Record, error) {
 	var parseErr error
 	for n := pos.lines + 1; sc.Scan(); n++ {
 		if parseErr != nil {
-			return nil, parseErr // a malformed line that is not the last one
+			return nil, parseErr // the malformed line was not the last one
 		}
 		var r Record
 		if err := json.Unmarshal(sc.Bytes(), &r); err != nil {
@@ -114,7 +114,7 @@ func loadStream(path string, s Stream, pos *filePosition) ([]Record, error) {
 	return out, nil
 }
 
-// sort orders by time; of records of one instant the one with the lower count came first.
+// sort orders the records by time, and those with equal times by Seq.
 func (h *History) sort() {
 	sort.SliceStable(h.Records, func(i, j int) bool {
 		a, b := h.Records[i], h.Records[j]
@@ -125,7 +125,7 @@ func (h *History) sort() {
 	})
 }
 
-// Window returns the records with from <= T <= to (a zero bound is open).
+// Window returns the records with from <= T <= to. A bound of zero means no limit.
 func (h History) Window(from, to int64) History {
 	out := History{MACs: h.MACs}
 	for _, r := range h.Records {
@@ -147,7 +147,8 @@ func (h History) stream(s Stream) []Record {
 	return out
 }
 
-// nodeForMAC names the owner of a hardware address.
+// nodeForMAC returns the name of the node that has the hardware address, or the address itself if it is
+// unknown.
 func (h History) nodeForMAC(mac string) string {
 	if n := h.MACs[mac]; n != "" {
 		return n
@@ -155,23 +156,24 @@ func (h History) nodeForMAC(mac string) string {
 	return mac
 }
 
-// Gap is the longest time in a window in which a client got no answer.
+// Gap is the longest period within a window during which the client received no reply.
 type Gap struct {
-	// Start and End are harness times (ns). An edge of the window stands in where no answer was.
+	// Start and End are the harness times of the replies before and after the gap. If there is no such reply,
+	// the edge of the window is used.
 	Start, End int64
-	// Replies is how many answers the window holds.
+	// Replies is the number of replies in the whole window.
 	Replies int
-	// Open says the gap had not ended when the window did.
+	// Open is true if the gap lasted until the end of the window.
 	Open bool
 }
 
-// Length is the duration of the gap. It includes one probe interval even when nothing failed.
+// Length returns the duration of the gap. Even without a failure, it is about one probe interval.
 func (g Gap) Length() time.Duration { return time.Duration(g.End - g.Start) }
 
-// ErrNotObserved says that an observer saw nothing, so no verdict may be drawn.
+// ErrNotObserved indicates that an observer recorded nothing, so no conclusion is possible.
 var ErrNotObserved = errors.New("not observed")
 
-// WatchedSince is when the prober first told of an address; 0 where it never has.
+// WatchedSince returns the time of the echo prober's first record for vip, or 0 if there is none.
 func (h History) WatchedSince(vip string) int64 {
 	for _, r := range h.Records {
 		if r.Stream == StreamEcho && r.VIP == vip {
@@ -181,9 +183,9 @@ func (h History) WatchedSince(vip string) int64 {
 	return 0
 }
 
-// Outage measures the longest gap between successive echo answers of one address in [from, to],
-// in harness time. It wraps ErrNotObserved when the prober was not running there: silence of the
-// observer is not an outage.
+// Outage returns the longest gap between successive echo replies from vip between the harness times from and
+// to. If the prober was not running in that window, the error wraps ErrNotObserved, because missing
+// observations are not an outage.
 func (h History) Outage(vip string, from, to int64) (Gap, error) {
 	g := Gap{Start: from, End: from}
 	last, tallies := from, 0

@@ -8,8 +8,8 @@ import (
 
 const (
 	etherTypeIPv6 = 0x86dd
-	// ndpFrameLen is an Ethernet header, an IPv6 header (RFC 8200) and a neighbour solicitation or
-	// advertisement (RFC 4861 4.3, 4.4) without options.
+	// ndpFrameLen is the length of an Ethernet header, an IPv6 header (RFC 8200) and a neighbour solicitation
+	// or advertisement (RFC 4861 4.3, 4.4) without options.
 	ndpFrameLen = 14 + 40 + 24
 
 	icmpv6Solicit   = 135
@@ -19,25 +19,26 @@ const (
 	flagSolicited   = 0x40
 )
 
-// ndpProbe is how IPv6 asks for an address (RFC 4861 7.2.2): mac and ip are the asker's.
+// ndpProbe implements neighbourProbe for IPv6 (RFC 4861 7.2.2). mac and ip are the prober's addresses.
 type ndpProbe struct {
 	mac     net.HardwareAddr
 	ip, vip netip.Addr
 }
 
-// multicastGroup is the solicited-node multicast address of the asked address (RFC 4291 2.7.1).
+// multicastGroup returns the solicited-node multicast address of the VIP (RFC 4291 2.7.1).
 func (p ndpProbe) multicastGroup() [16]byte {
 	v := p.vip.As16()
 	return [16]byte{0: 0xff, 1: 0x02, 11: 0x01, 12: 0xff, 13: v[13], 14: v[14], 15: v[15]}
 }
 
-// destination is its Ethernet address (RFC 2464 7).
+// destination returns the Ethernet address of the multicast group (RFC 2464 7).
 func (p ndpProbe) destination() net.HardwareAddr {
 	g := p.multicastGroup()
 	return net.HardwareAddr{0x33, 0x33, g[12], g[13], g[14], g[15]}
 }
 
-// request builds the solicitation, with the asker's link-layer address, so that nobody has to ask back.
+// request returns the neighbour solicitation. It includes the prober's link-layer address, so that a host can
+// reply without resolving it first.
 func (p ndpProbe) request() []byte {
 	b := make([]byte, ndpFrameLen+8)
 	copy(b, p.destination())
@@ -57,9 +58,9 @@ func (p ndpProbe) request() []byte {
 	return b
 }
 
-// parseReply returns who answered this prober's question, or "". An unsolicited advertisement goes to
-// everybody and proves nothing about who answers questions: only one that is solicited, and sent to
-// us, counts.
+// parseReply returns the sender's MAC address if b is a solicited advertisement that is addressed to this
+// prober, and "" otherwise. An unsolicited advertisement goes to all hosts and does not show which host
+// responds to solicitations.
 func (p ndpProbe) parseReply(b []byte) string {
 	if len(b) < ndpFrameLen || binary.BigEndian.Uint16(b[12:]) != etherTypeIPv6 || b[20] != 58 || b[21] != 255 ||
 		b[54] != icmpv6Advertise || b[58]&flagSolicited == 0 || string(b[:6]) != string(p.mac) {
@@ -76,7 +77,8 @@ func (p ndpProbe) parseReply(b []byte) string {
 	return net.HardwareAddr(b[6:12]).String()
 }
 
-// icmpv6Checksum is RFC 8200 8.1: over both addresses, length, protocol and the message.
+// icmpv6Checksum returns the checksum over both addresses, the length, the protocol and the message (RFC 8200
+// 8.1).
 func icmpv6Checksum(addrs, msg []byte) uint16 {
 	var sum uint32
 	for _, part := range [][]byte{addrs, {0, 0, byte(len(msg) >> 8), byte(len(msg)), 0, 0, 0, 58}, msg} {

@@ -12,23 +12,24 @@ import (
 	"github.com/mdlayher/packet"
 )
 
-// DefaultARPInterval is the time between two probes of one address, and the width of the window in
-// which answers count for one probe.
+// DefaultARPInterval is the default time between two neighbour probes for one VIP. It is also the length of the
+// window in which replies are attributed to a probe.
 const DefaultARPInterval = 20 * time.Millisecond
 
-// neighbourProbe is how one address family asks who has an address. Both are written here byte by byte from
-// the RFCs: what picket uses for the same purpose may share no code with what watches it.
+// neighbourProbe builds and parses the frames that find the owner of an address in one address family. Both
+// implementations are written directly from the RFCs, because an observer must not share code with the part of
+// picket that it observes.
 type neighbourProbe interface {
-	// request is the frame that asks, and to where it goes.
+	// request returns the frame to send, and destination returns the address to send it to.
 	request() []byte
 	destination() net.HardwareAddr
-	// parseReply returns the MAC address in a reply to this prober, or "".
+	// parseReply returns the sender's MAC address if frame is a reply to this prober, and "" otherwise.
 	parseReply(frame []byte) string
 }
 
-// NeighbourProber asks the wire who has an address, again and again, from a host of its own: were it
-// the measured client, its questions would refresh the client's neighbour cache and hide a missing
-// announcement. It asks by ARP or, for IPv6, by neighbour discovery.
+// NeighbourProber repeatedly checks which hosts claim a VIP, using ARP or IPv6 neighbour discovery. It must run
+// on a different host from the EchoProber. Otherwise its probes would refresh the client's neighbour cache and
+// hide a missing announcement.
 type NeighbourProber struct {
 	conn  *packet.Conn
 	vip   netip.Addr
@@ -36,9 +37,10 @@ type NeighbourProber struct {
 	probe neighbourProbe
 }
 
-// NewNeighbourProber opens a raw socket on an interface of the calling thread's network namespace; own
-// is the address the probes name as their sender, of the same family (a probe without a sender would
-// look like a competing claim to picket's own conflict detection). It needs CAP_NET_RAW there.
+// NewNeighbourProber opens a packet socket on an interface in the network namespace of the calling thread,
+// where it requires CAP_NET_RAW. source is the sender address of the probes and must be of the same family as
+// vip. A probe without a sender address would look like a competing claim to picket's address conflict
+// detection.
 func NewNeighbourProber(ifname string, source, vip netip.Addr, rec *Recorder) (*NeighbourProber, error) {
 	if source.Is4() != vip.Is4() || !vip.IsValid() {
 		return nil, fmt.Errorf("probe %s from %s: the two are of different families", vip, source)
@@ -58,8 +60,8 @@ func NewNeighbourProber(ifname string, source, vip netip.Addr, rec *Recorder) (*
 	return p, nil
 }
 
-// Run probes every interval until ctx ends, then closes the socket. Every window leaves one
-// record, answered or not, so that a stalled prober shows.
+// Run sends a probe every interval. It writes one record for each probe, even without a reply, so that a
+// stalled prober can be detected. When ctx is done, it closes the socket and returns.
 func (p *NeighbourProber) Run(ctx context.Context, interval time.Duration) error {
 	defer p.conn.Close()
 	frame := p.probe.request()
@@ -68,7 +70,7 @@ func (p *NeighbourProber) Run(ctx context.Context, interval time.Duration) error
 		r := Record{Stream: StreamARP, Kind: KindProbe, VIP: p.vip.String(), N: n, From: Now()}
 		deadline := time.Now().Add(interval)
 		if _, err := p.conn.WriteTo(frame, to); err != nil && !errors.Is(err, net.ErrClosed) {
-			r.Text = err.Error() // a downed interface is worth a line, not the end of the watch
+			r.Text = err.Error() // record the error and continue; the interface may just be down
 		}
 		macs, err := p.collectReplies(deadline)
 		if err != nil {
@@ -80,7 +82,7 @@ func (p *NeighbourProber) Run(ctx context.Context, interval time.Duration) error
 	return nil
 }
 
-// collectReplies collects who answers until the deadline.
+// collectReplies returns the distinct MAC addresses that reply before the deadline.
 func (p *NeighbourProber) collectReplies(deadline time.Time) ([]string, error) {
 	if err := p.conn.SetReadDeadline(deadline); err != nil {
 		return nil, err

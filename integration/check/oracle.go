@@ -12,7 +12,8 @@ import (
 	"sync"
 )
 
-// Oracle hears the agents of all nodes and writes down what they say, stamped on arrival.
+// Oracle receives the records of the agents on all nodes, stamps them with their arrival time and passes them
+// to a Recorder.
 type Oracle struct {
 	ln  net.Listener
 	rec *Recorder
@@ -23,8 +24,8 @@ type Oracle struct {
 	wg    sync.WaitGroup
 }
 
-// NewOracle listens on OracleSocket in the shared directory and creates its LockDir. A stale
-// socket of an earlier run is replaced.
+// NewOracle creates LockDir in the shared directory and listens on OracleSocket there. It replaces a stale
+// socket from an earlier run.
 func NewOracle(shared string, rec *Recorder, log *slog.Logger) (*Oracle, error) {
 	if err := os.MkdirAll(filepath.Join(shared, LockDir), 0o755); err != nil {
 		return nil, fmt.Errorf("create the lock directory: %w", err)
@@ -43,7 +44,7 @@ func NewOracle(shared string, rec *Recorder, log *slog.Logger) (*Oracle, error) 
 	return o, nil
 }
 
-// Close stops listening, drops every agent and waits for the readers to end.
+// Close stops listening, disconnects all agents and waits for the Oracle's goroutines to exit.
 func (o *Oracle) Close() error {
 	err := o.ln.Close()
 	o.mu.Lock()
@@ -61,7 +62,7 @@ func (o *Oracle) accept() {
 	for {
 		c, err := o.ln.Accept()
 		if err != nil {
-			return // Close
+			return // the listener was closed
 		}
 		o.mu.Lock()
 		if o.conns == nil {
@@ -76,6 +77,8 @@ func (o *Oracle) accept() {
 	}
 }
 
+// readRecords records what one agent sends until it disconnects. An agent may write only to the writer and lock
+// streams.
 func (o *Oracle) readRecords(c net.Conn) {
 	defer o.wg.Done()
 	defer c.Close()

@@ -49,7 +49,7 @@ func TestRecorderAndLoad(t *testing.T) {
 	if d := cmp.Diff(want, h.Records); d != "" {
 		t.Error(d)
 	}
-	// A reader goes on where it was, also in the middle of a line, and puts late records in their place.
+	// A Reader resumes where it stopped, even after a partial line, and sorts late records into place.
 	reader := NewReader(dir)
 	if h, err = reader.Read(); err != nil || len(h.Records) != 3 {
 		t.Fatalf("%d records, %v", len(h.Records), err)
@@ -80,7 +80,7 @@ func TestRecorderAndLoad(t *testing.T) {
 	if h.Records[2].T != 9 {
 		t.Error("a history that was given out has changed")
 	}
-	// A harness that was killed leaves half a line; anything else that is no record is an error.
+	// A killed harness may leave a partial last line. Any other invalid line is an error.
 	path := filepath.Join(dir, "power.jsonl")
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -125,7 +125,7 @@ func TestOracle(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := Now()
-	// An agent may not forge the power record.
+	// An agent must not be able to forge a power record.
 	_, err = io.WriteString(c, `{"t":1,"stream":"writer","kind":"write","node":"node1"}`+"\n"+`{"stream":"power","kind":"off"}`+"\n"+`{"stream":"lock","kind":"busy"}`+"\n")
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func TestOracle(t *testing.T) {
 	}
 }
 
-// TestARPParseReply: only a reply to this prober's own question counts.
+// TestARPParseReply checks that only a reply to the prober's own request is accepted.
 func TestARPParseReply(t *testing.T) {
 	own := net.HardwareAddr{2, 0, 0, 0, 0x60, 0xfb}
 	p := arpProbe{mac: own, ip: netip.MustParseAddr("192.168.60.251"), vip: netip.MustParseAddr(vip)}
@@ -187,7 +187,7 @@ func TestARPParseReply(t *testing.T) {
 	}
 }
 
-// TestNDPParseReply: only a solicited advertisement to this prober's own question counts.
+// TestNDPParseReply checks that only a solicited advertisement for the prober's own solicitation is accepted.
 func TestNDPParseReply(t *testing.T) {
 	own := net.HardwareAddr{2, 0, 0, 0, 0x60, 0xfb}
 	p := ndpProbe{mac: own, ip: netip.MustParseAddr("fd00:60::251"), vip: netip.MustParseAddr("fd00:60::200")}

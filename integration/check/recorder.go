@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// flushInterval bounds how much of a record a killed harness can lose.
+// flushInterval limits how many records are lost if the harness is killed.
 const flushInterval = 100 * time.Millisecond
 
-// Recorder writes records as JSON lines, one file per stream. It is safe for concurrent use.
+// Recorder writes records as JSON lines, with one file for each stream. It is safe for concurrent use.
 type Recorder struct {
 	mu    sync.Mutex
 	files map[Stream]*os.File
 	bufs  map[Stream]*bufio.Writer
-	err   error // first write error; a record with a hole is no record
+	err   error // first write error; incomplete records cannot be trusted
 
 	stop chan struct{}
 	done chan struct{}
 }
 
-// NewRecorder creates dir if it is missing and appends to the stream files in it.
+// NewRecorder returns a Recorder that appends to the stream files in dir. It creates dir if necessary.
 func NewRecorder(dir string) (*Recorder, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("create the record directory: %w", err)
@@ -48,8 +48,8 @@ func NewRecorder(dir string) (*Recorder, error) {
 	return r, nil
 }
 
-// Add writes one record down. A zero T is replaced by Now. Errors are kept and returned by
-// Flush and Close, so that observers need not each know what to do about a full disk.
+// Add writes one record, replacing a zero T with Now. It saves any error for Flush and Close to return, so that
+// the observers do not each have to handle a full disk.
 func (r *Recorder) Add(rec Record) {
 	if rec.T == 0 {
 		rec.T = Now()
@@ -69,8 +69,8 @@ func (r *Recorder) Add(rec Record) {
 	}
 }
 
-// Flush brings everything added so far to the files and returns the first error of the
-// recorder's life, if any.
+// Flush writes all buffered records to the files. It returns the first error that the Recorder has encountered,
+// if any.
 func (r *Recorder) Flush() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -84,7 +84,7 @@ func (r *Recorder) Flush() error {
 	return r.err
 }
 
-// Close flushes and closes the files. Records added later are lost and counted as an error.
+// Close flushes and closes the files. Records that are added afterward are dropped and count as an error.
 func (r *Recorder) Close() error {
 	close(r.stop)
 	<-r.done
@@ -115,7 +115,7 @@ func (r *Recorder) flushLoop() {
 		case <-r.stop:
 			return
 		case <-t.C:
-			_ = r.Flush() // kept in r.err and reported by Close
+			_ = r.Flush() // Close reports the saved error
 		}
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// maxTimelineLines bounds the lines one violation prints.
+// maxTimelineLines limits the length of the timeline that is printed for one violation.
 const maxTimelineLines = 60
 
-// Summary is the verdict in one line: "owners at any time: at most 1 (4211 observations)".
+// Summary returns the result on one line, such as "owners at any time: at most 1 (4211 observations)".
 func (r Report) Summary() string {
 	s := fmt.Sprintf("owners at any time: at most %d (%d observations)", r.MaxOwners, r.Observations)
 	if n := len(r.Violations); n > 0 {
@@ -21,7 +21,8 @@ func (r Report) Summary() string {
 	return s
 }
 
-// Write prints the verdict, what every stream saw, and each violation with its time line.
+// Write prints the summary, the number of records in each stream, the gaps in the observations, and each
+// violation with its timeline.
 func (r Report) Write(w io.Writer) error {
 	var b strings.Builder
 	b.WriteString(r.Summary() + "\n")
@@ -39,8 +40,8 @@ func (r Report) Write(w io.Writer) error {
 	return err
 }
 
-// writeTimeline prints the records about a violation, dropping the monotony of writes and echoes
-// first when there are too many.
+// writeTimeline prints the records around a violation. It collapses runs of equal lines and stops after
+// maxTimelineLines.
 func (v Violation) writeTimeline(b *strings.Builder) {
 	lines := 0
 	prev := ""
@@ -68,7 +69,7 @@ func (v Violation) writeTimeline(b *strings.Builder) {
 	}
 }
 
-// timelineText renders a record without its counters, so that repetitions look the same.
+// timelineText formats a record without its times and counters, so that repeated records yield the same text.
 func (r Record) timelineText() string {
 	parts := []string{fmt.Sprintf("%-6s %-8s", r.Stream, r.Kind)}
 	for _, p := range []string{r.Node, r.VIP, strings.Join(r.MACs, "+"), r.Source, r.Text} {

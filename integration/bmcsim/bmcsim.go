@@ -1,8 +1,9 @@
-// Package bmcsim is a BMC for labs and tests: RMCP+ (IPMI 2.0 section 13) on a real UDP socket, a
-// chassis that really ends and revives something, faults that can be switched while it runs, and a
-// record of every power command that does not depend on what the fencing side believes. The
-// protocol is go-ipmi's server; only the hardware behind it, the socket in front of it and the
-// faults are ours.
+// Package bmcsim simulates a BMC for labs and tests. It serves RMCP+ (IPMI 2.0 section 13) on a real UDP
+// socket, switches a Chassis that the caller supplies, and supports faults that can be changed while it runs.
+// It records every power command, so that tests need not rely on what the fencing code reports.
+//
+// The protocol is implemented by go-ipmi's server. This package adds only the hardware behind the server, the
+// socket in front of it and the faults.
 package bmcsim
 
 import (
@@ -23,126 +24,138 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// Limits.
 const (
-	// MaxEvents is how many events are kept; older ones are forgotten (Record saw them all).
+	// MaxEvents is the number of events that a BMC keeps. Older ones are discarded, but Options.Record receives
+	// them all.
 	MaxEvents = 4096
-	// maxQueued bounds the power commands accepted and not yet carried out; past it the BMC is "busy".
+	// maxQueued limits the power steps that have been accepted but not yet executed. Beyond it, the BMC replies
+	// that it is busy.
 	maxQueued = 16
-	// lanUser is the slot of the one user; slot 1 is the anonymous user of IPMI 2.0 section 22.27.
+	// lanUser is the slot of the only user. Slot 1 is the anonymous user (IPMI 2.0 section 22.27).
 	lanUser = 2
 )
 
-// Chassis is the machine behind the BMC. Calls are never concurrent with each other, except On.
+// Chassis is the machine that a BMC controls. PowerOff and PowerOn are never called concurrently, but On may be
+// called at any time.
 type Chassis interface {
-	// IsOn reports whether the machine runs. It must not block.
+	// On reports whether the machine is running. It must not block.
 	IsOn() bool
-	// PowerOff ends the machine and returns when nothing of it runs any more. The BMC goes on
-	// reporting "on" until it has returned. Off already is success.
+	// PowerOff stops the machine and returns when nothing on it is running. The BMC keeps reporting "on" until
+	// then. PowerOff succeeds if the machine is already off.
 	PowerOff() error
-	// PowerOn starts the machine. On already is success.
+	// PowerOn starts the machine. It succeeds if the machine is already on.
 	PowerOn() error
 }
 
-// GUIDOrder is the byte order in which the GUID goes on the wire; real BMCs use all three.
+// GUIDOrder is the byte order in which a BMC sends its GUID. Real BMCs use all three.
 type GUIDOrder int
 
-// The byte orders.
+// Byte orders of a GUID.
 const (
-	OrderSMBIOS  GUIDOrder = iota // first three fields little-endian (DSP0134 section 7.2.1): what most vendors do
-	OrderRFC4122                  // as written
-	OrderIPMI                     // wholly reversed (IPMI 2.0 section 20.8)
+	OrderSMBIOS  GUIDOrder = iota // first three fields little-endian (DSP0134 section 7.2.1); used by most vendors
+	OrderRFC4122                  // the order of the text form
+	OrderIPMI                     // completely reversed (IPMI 2.0 section 20.8)
 )
 
-// Options describes one BMC.
+// Options configures a BMC.
 type Options struct {
-	// Addr is the "ip:port" to listen on; port 0 picks one (see Addr). Not used when Conn is set.
+	// Addr is the "ip:port" to listen on. Port 0 selects a free port, which BMC.Addr returns. Addr is ignored
+	// if Conn is set.
 	Addr string
-	// Conn is a socket the caller bound, for example in another network namespace. Close closes it.
+	// Conn is a socket that the caller has bound, for example in another network namespace. BMC.Close closes
+	// it.
 	Conn net.PacketConn
-	// User (at most 16 bytes) and Password (at most 20 bytes) are of the one account.
+	// User (at most 16 bytes) and Password (at most 20 bytes) are the credentials of the only account.
 	User, Password string
-	// GUID is what the BMC calls its machine, as text; empty behaves as the NoGUID fault does.
+	// GUID is the machine's UUID in text form. If it is empty, the BMC behaves as with Faults.NoGUID.
 	GUID  string
 	Order GUIDOrder
-	// Sessions is the number of session slots; 4 (the least IPMI 2.0 section 6.12.15 allows) if 0.
-	// When all are taken the least recently used session is dropped, as most BMCs do.
+	// Sessions is the number of session slots. The default is 4, the minimum in IPMI 2.0 section 6.12.15. When
+	// all slots are in use, the BMC drops the least recently used session, as most BMCs do.
 	Sessions int
 	// OperatorOnly limits the account to the Operator privilege.
 	OperatorOnly bool
-	// Lockout blocks the address of a console after that many refused logins in a row, for BlockFor; 0 never does.
+	// Lockout is the number of consecutive failed logins after which a client's IP address is blocked for
+	// BlockFor. Zero disables the lockout.
 	Lockout  int
 	BlockFor time.Duration
-	// Suites are the RMCP+ cipher suites offered, of 3 and 17; both if empty.
+	// Suites lists the RMCP+ cipher suites to offer. The valid suites are 3 and 17, and the default is both.
 	Suites  []int
 	Chassis Chassis
-	// Log is its event log; an empty one if nil.
+	// Log is the BMC's system event log. If it is nil, the BMC starts with an empty one.
 	Log *Log
-	// Logger may be nil.
+	// Logger receives diagnostic messages. It may be nil.
 	Logger *slog.Logger
-	// Record, when set, is called with every event, in order, never concurrently. It must not call
-	// the BMC and must not block for long: the BMC answers after it.
+	// Record, if not nil, is called with every event, in order and never concurrently. It must not call the
+	// BMC. It must not block for long, because the BMC replies only after it returns.
 	Record func(Event)
 }
 
-// EventKind says what an event is about.
+// EventKind is the type of an Event.
 type EventKind string
 
-// The kinds of events.
+// Kinds of events.
 const (
 	EventSession EventKind = "session" // a session was opened
-	EventClose   EventKind = "close"   // a session was closed by its owner
-	EventPower   EventKind = "power"   // a chassis control command arrived; retransmissions arrive too
-	EventChassis EventKind = "chassis" // the machine was switched (or failed to be: Err)
+	EventClose   EventKind = "close"   // a client closed its session
+	EventPower   EventKind = "power"   // a chassis control command arrived, possibly as a retransmission
+	EventChassis EventKind = "chassis" // the machine was switched, or Event.Err explains the failure
 )
 
-// Event is one line of the BMC's own record.
+// Event is an entry in the simulator's record of what the BMC received and did. It is unrelated to the system
+// event log (see Log).
 type Event struct {
 	Time time.Time
 	Kind EventKind
-	// Op is down, up, cycle, reset, soft or pulse-nmi; for EventChassis it is down or up.
+	// Op is "down", "up", "cycle", "reset", "soft", or "control-N" for any other control code. For EventChassis
+	// it is "down" or "up".
 	Op string
-	// From is the address of the console; empty for EventChassis.
+	// From is the client's address. It is empty for EventChassis.
 	From string
-	// Lied is true for a command that was answered with OK and not carried out.
+	// Lied is true if the BMC acknowledged the command without executing it.
 	Lied bool
 	Err  string
 }
 
-// Faults are switched while the BMC runs. The zero value is a healthy BMC.
+// Faults describes how a BMC misbehaves. The faults can be changed while the BMC runs. The zero value is a
+// healthy BMC.
 type Faults struct {
-	// Dead: no packet is read or answered.
+	// Dead makes the BMC ignore all packets.
 	Dead bool
-	// Slow delays each answer.
+	// Slow is the delay before each response.
 	Slow time.Duration
-	// LieOK: commands are answered with OK and not carried out; the status stays true.
+	// LieOK makes the BMC acknowledge power commands without executing them. The power status remains accurate.
 	LieOK bool
-	// LieOff: as LieOK, and after a "down" the status says off while the machine runs.
+	// LieOff is like LieOK, but after a power-off command the BMC also reports "off" while the machine keeps
+	// running.
 	LieOff bool
-	// StaleOff: the status says off until the machine is switched next, as after a restart of the BMC that has
-	// not learned the state yet. Commands are carried out.
+	// StaleOff makes the BMC report "off" until it next switches the machine, like a restarted BMC that has not
+	// read the power state yet. Commands are still executed.
 	StaleOff bool
-	// RefuseOff: a "down" is refused with D5h while the status says off, as Dell's do.
+	// RefuseOff makes the BMC reject a power-off command with completion code D5h while it reports "off", as
+	// Dell's BMCs do.
 	RefuseOff bool
-	// RefuseControl is the completion code with which every power command is refused; 0 for none.
+	// RefuseControl, if not 0, is the completion code with which the BMC rejects every power command.
 	RefuseControl uint8
-	// WrongGUID: the BMC names another machine, or itself. NoGUID: it does not know the command; FailGUID: it
-	// answers it with an error (FFh), as OpenBMC does where nobody has set one.
+	// WrongGUID makes the BMC report a GUID that is not the machine's, such as another machine's or its own.
+	// NoGUID makes it reject the command as unknown. FailGUID makes it reply with error FFh, as OpenBMC does if
+	// no GUID has been set.
 	WrongGUID, NoGUID, FailGUID bool
-	// RejectLogin: the password is refused.
+	// RejectLogin makes the BMC reject the correct password.
 	RejectLogin bool
-	// DropResponses swallows that many answers, then works again.
+	// DropResponses is the number of responses that the BMC drops before it works normally again.
 	DropResponses int
-	// ForgetEntries: an entry for the event log is acknowledged and not stored, as by OpenBMC. DoubleEntries: it is
-	// stored twice. StampEntries: it gets a timestamp, whatever its type.
+	// ForgetEntries makes the BMC acknowledge a new event log entry without storing it, as OpenBMC does.
+	// DoubleEntries makes it store the entry twice. StampEntries makes it write a timestamp into the entry
+	// regardless of the record type.
 	ForgetEntries, DoubleEntries, StampEntries bool
-	// LateEntries is how long after its acknowledgement an entry is stored.
+	// LateEntries is the delay between acknowledging an event log entry and storing it.
 	LateEntries time.Duration
-	// RefuseEntries is the completion code with which every entry is refused; 0 for none.
+	// RefuseEntries, if not 0, is the completion code with which the BMC rejects every new event log entry.
 	RefuseEntries uint8
 }
 
-// BMC is one running BMC.
+// BMC is a running simulated BMC.
 type BMC struct {
 	opt        Options
 	log        *slog.Logger
@@ -158,18 +171,18 @@ type BMC struct {
 	mu              sync.Mutex
 	faults          Faults
 	events          []Event
-	pending         int                  // accepted power commands not yet carried out
-	poweringOff     bool                 // PowerOff has been called and has not returned
-	reportsFalseOff bool                 // LieOff answered a "down"
-	sessions        map[uint32]time.Time // last use, for dropping the least recently used
+	pending         int                  // power steps that have been accepted but not yet executed
+	poweringOff     bool                 // PowerOff is pending or in progress
+	reportsFalseOff bool                 // a power-off command was acknowledged under LieOff
+	sessions        map[uint32]time.Time // time of each session's last use, for eviction
 	consoles        map[string]*console  // by IP address
 	logins          int
 
-	recMu sync.Mutex // keeps Record in order
+	recMu sync.Mutex // serializes calls of Options.Record
 }
 
-// New starts a BMC. It is ready for packets when New returns. Errors: bad options, or the address
-// cannot be bound.
+// New starts a BMC, which is ready for packets when New returns. It fails if the options are invalid or the
+// address cannot be bound.
 func New(opt Options) (*BMC, error) {
 	if opt.Chassis == nil {
 		return nil, errors.New("bmcsim: no chassis given")
@@ -220,7 +233,8 @@ func New(opt Options) (*BMC, error) {
 	return b, nil
 }
 
-// serve builds go-ipmi's BMC and starts the two goroutines: packets and power.
+// serve configures go-ipmi's server and starts two goroutines: one serves packets and the other executes power
+// commands.
 func (b *BMC) serve() error {
 	info := bmc.DeviceInfo{DeviceID: 0x20, DeviceRevision: 1, FirmwareMajor: 1, IPMIVersion: 0x20, AdditionalDeviceSupport: 0x84}
 	b.bmc = bmc.New(info, b.guid, hardware{b}, bmc.WithV15Disabled())
@@ -248,7 +262,7 @@ func (b *BMC) serve() error {
 	b.bmc.SetCipherSuites(suites)
 
 	reg := handlers.NewRegistry()
-	reg.Use(b.trackSessions) // before any Register: middleware is bound at registration
+	reg.Use(b.trackSessions) // must precede Register, which binds the middleware
 	handlers.RegisterAllHandlers(reg)
 	b.registerOverrides(reg)
 	b.registerEventLog(reg)
@@ -270,11 +284,11 @@ func (b *BMC) serve() error {
 	return nil
 }
 
-// Addr is the address the BMC listens on.
+// Addr returns the address that the BMC listens on.
 func (b *BMC) Addr() net.Addr { return b.conn.LocalAddr() }
 
-// Close ends the BMC: it answers nothing any more and carries out nothing that is still queued. It
-// waits for a running Chassis call, so a Chassis must not call it. A second Close does nothing.
+// Close stops the BMC and discards any queued power commands. It waits for a Chassis call that is in progress,
+// so a Chassis must not call it. Further calls do nothing.
 func (b *BMC) Close() error {
 	b.cancel()
 	err := b.srv.Close()
@@ -282,14 +296,14 @@ func (b *BMC) Close() error {
 	return err
 }
 
-// Faults returns the faults in force, with DropResponses counted down.
+// Faults returns the active faults. DropResponses holds the number of responses that remain to be dropped.
 func (b *BMC) Faults() Faults {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.faults
 }
 
-// SetFaults replaces the faults in force; Faults{} heals the BMC.
+// SetFaults replaces the active faults. The zero Faults makes the BMC healthy again.
 func (b *BMC) SetFaults(f Faults) {
 	b.mu.Lock()
 	old := b.faults
@@ -311,15 +325,15 @@ func (b *BMC) SetFaults(f Faults) {
 	}
 }
 
-// Events returns the newest MaxEvents events, oldest first.
+// Events returns up to MaxEvents of the most recent events, oldest first.
 func (b *BMC) Events() []Event {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return append([]Event(nil), b.events...)
 }
 
-// PowerCommands returns the chassis control commands received so far, oldest first: the
-// independent record that tests hold against what the fencing side reports.
+// PowerCommands returns the chassis control commands among Events, oldest first. Tests compare this independent
+// record with what the fencing code reports.
 func (b *BMC) PowerCommands() []Event {
 	var out []Event
 	for _, e := range b.Events() {
@@ -330,10 +344,10 @@ func (b *BMC) PowerCommands() []Event {
 	return out
 }
 
-// OpenSessions is the number of session slots in use.
+// OpenSessions returns the number of session slots in use.
 func (b *BMC) OpenSessions() int { return b.bmc.Sessions.Count() }
 
-// record appends an event and tells the caller's Record.
+// record timestamps and stores an event and passes it to Options.Record.
 func (b *BMC) record(e Event) {
 	b.recMu.Lock()
 	defer b.recMu.Unlock()
@@ -350,7 +364,7 @@ func (b *BMC) record(e Event) {
 	}
 }
 
-// encodeGUID turns a UUID's text into the bytes a BMC of that order sends.
+// encodeGUID converts the text form of a UUID to the bytes that a BMC with the given byte order sends.
 func encodeGUID(text string, order GUIDOrder) ([16]byte, error) {
 	c, err := fencing.CanonicalUUID(text)
 	if err != nil {

@@ -24,10 +24,10 @@ const (
 	testGUID = "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a6b"
 )
 
-// fakeChassis is a chassis in memory.
+// fakeChassis is an in-memory Chassis.
 type fakeChassis struct {
 	on   atomic.Bool
-	hold chan struct{} // when set, PowerOff waits for it
+	hold chan struct{} // if not nil, PowerOff blocks until it is closed
 	fail atomic.Bool
 }
 
@@ -69,7 +69,7 @@ func startBMC(t *testing.T, opt Options) (*BMC, *fakeChassis) {
 	return b, m
 }
 
-// runIpmitool runs the real ipmitool against b and returns what it printed.
+// runIpmitool runs ipmitool against b and returns its output. It skips the test if ipmitool is not installed.
 func runIpmitool(t *testing.T, b *BMC, args ...string) (string, error) {
 	t.Helper()
 	bin, err := exec.LookPath("ipmitool")
@@ -155,7 +155,7 @@ func TestIpmitoolCycle(t *testing.T) {
 	}
 }
 
-// The status stays "on" until PowerOff has returned.
+// TestStatusIsOnUntilPowerOffReturns checks that the BMC does not report "off" while PowerOff is in progress.
 func TestStatusIsOnUntilPowerOffReturns(t *testing.T) {
 	m := &fakeChassis{hold: make(chan struct{})}
 	m.on.Store(true)
@@ -262,7 +262,7 @@ func TestRecordSeesEventsInOrder(t *testing.T) {
 	}
 }
 
-// Garbage from the network must not end the BMC.
+// TestMalformedPackets checks that the BMC keeps working after it receives malformed packets.
 func TestMalformedPackets(t *testing.T) {
 	b, _ := startBMC(t, Options{})
 	c, err := net.Dial("udp", b.Addr().String())

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// Payload types of a login (IPMI 2.0 table 13-16): its first packet, and the BMC's last.
+// Payload types of the first and the last packet of a login (IPMI 2.0 table 13-16).
 const (
 	payloadOpenSession = 0x10
 	payloadRAKP4       = 0x15
 )
 
-// faultConn stands between the socket and go-ipmi's server and plays the faults of the wire.
+// faultConn wraps the socket of go-ipmi's server. It applies the faults that affect packets and tracks logins.
 type faultConn struct {
 	net.PacketConn
 	b      *BMC
@@ -24,7 +24,7 @@ func newFaultConn(pc net.PacketConn, b *BMC) *faultConn {
 	return &faultConn{PacketConn: pc, b: b, closed: make(chan struct{})}
 }
 
-// payloadType is the type of an RMCP+ packet's payload, 0 for another packet.
+// payloadType returns the payload type of an RMCP+ packet, or 0 for any other packet.
 func payloadType(p []byte) byte {
 	if len(p) < 6 || p[3]&0x1f != 7 || p[4] != 6 {
 		return 0
@@ -32,8 +32,8 @@ func payloadType(p []byte) byte {
 	return p[5] & 0x3f
 }
 
-// ReadFrom returns the next packet that the BMC is alive to see. After Close it returns
-// net.ErrClosed; other errors are slowed down, because the server retries them at once.
+// ReadFrom returns the next packet that the BMC does not ignore. After Close it returns net.ErrClosed. It
+// delays other errors, because the server retries immediately.
 func (c *faultConn) ReadFrom(buf []byte) (int, net.Addr, error) {
 	for {
 		n, addr, err := c.PacketConn.ReadFrom(buf)
@@ -58,8 +58,8 @@ func (c *faultConn) ReadFrom(buf []byte) (int, net.Addr, error) {
 	}
 }
 
-// WriteTo sends an answer, late or not at all when a fault says so. It claims success either way: a
-// BMC does not know what the network loses.
+// WriteTo sends a response, unless a fault delays or drops it. It reports success for a dropped response,
+// because a real BMC does not know what the network loses.
 func (c *faultConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 	c.b.mu.Lock()
 	f := c.b.faults
@@ -67,7 +67,7 @@ func (c *faultConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 		c.b.faults.DropResponses--
 	}
 	c.b.mu.Unlock()
-	if payloadType(p) == payloadRAKP4 && len(p) > 17 && p[17] == 0 { // its status code
+	if payloadType(p) == payloadRAKP4 && len(p) > 17 && p[17] == 0 { // byte 17 is the status code
 		c.b.recordLoginSuccess(addr)
 	}
 	if f.Slow > 0 {
@@ -85,7 +85,7 @@ func (c *faultConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 	return c.PacketConn.WriteTo(p, addr)
 }
 
-// Close closes the socket once.
+// Close closes the socket. Further calls do nothing.
 func (c *faultConn) Close() error {
 	var err error
 	c.once.Do(func() {

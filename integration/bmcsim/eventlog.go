@@ -13,27 +13,29 @@ import (
 	"github.com/bougou/go-ipmi/pkg/types"
 )
 
-// OverflowPolicy is what an event log does with an entry for which it has no room.
+// OverflowPolicy determines what a full event log does with a new entry.
 type OverflowPolicy int
 
-// The habits.
+// Overflow policies.
 const (
-	OverflowRefuse   OverflowPolicy = iota // completion code C4h
-	OverflowWrap                           // the oldest goes, and ids count on
-	OverflowReuse                          // the oldest goes, and the new one gets its id
-	OverflowRenumber                       // the oldest goes, and all ids count from 1 again
+	OverflowRefuse   OverflowPolicy = iota // reject the entry with completion code C4h
+	OverflowWrap                           // drop the oldest entry; IDs keep increasing
+	OverflowReuse                          // drop the oldest entry and give its ID to the new one
+	OverflowRenumber                       // drop the oldest entry and renumber all entries from 1
 )
 
-// Log is an event log (IPMI 2.0 section 31). It is the BMC's flash: a BMC that is made with the same one has all its
-// entries. The zero Log has room for 512. The fields are set before it is used.
+// Log is a system event log (IPMI 2.0 section 31). It represents the BMC's flash memory, so a new BMC that is
+// given the same Log has all of its entries. The zero Log holds 512 entries. Set the exported fields before
+// using it.
 type Log struct {
 	Capacity int
 	WhenFull OverflowPolicy
-	// NotFoundCode is the completion code for an entry that is not there; CBh if 0.
+	// NotFoundCode is the completion code for a request for a missing entry. The default is CBh.
 	NotFoundCode uint8
-	// ZeroNext, when set, reports whether to name 0 as the entry that follows another, as some firmware does.
+	// ZeroNext, if not nil, reports whether the BMC returns 0 as the ID of the entry after id, as some firmware
+	// does. last is true if id is the last entry.
 	ZeroNext func(id uint16, last bool) bool
-	// BeforeCommand, when set, is called before each command about the log. It may call the log.
+	// BeforeCommand, if not nil, is called before each event log command. It may call the Log's methods.
 	BeforeCommand func()
 
 	mu        sync.Mutex
@@ -45,21 +47,21 @@ type Log struct {
 
 func (l *Log) capacity() int { return cmp.Or(l.Capacity, 512) }
 
-// Entries returns the entries, oldest first.
+// Entries returns a copy of the entries, oldest first.
 func (l *Log) Entries() [][16]byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.entries)
 }
 
-// Clear empties the log. Ids begin at 1 again.
+// Clear empties the log and restarts the IDs at 1.
 func (l *Log) Clear() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.entries, l.lastID, l.overflow = nil, 0, false
 }
 
-// Fill logs that many events of the machine: a temperature is high, at one second after the other.
+// Fill adds n high-temperature events with timestamps one second apart.
 func (l *Log) Fill(n int) {
 	for range n {
 		l.mu.Lock()
@@ -71,7 +73,7 @@ func (l *Log) Fill(n int) {
 	}
 }
 
-// Add appends an entry and returns the id that it got, 0 if there was no room.
+// Add appends an entry and returns its ID, or 0 if the log is full and rejects it.
 func (l *Log) Add(e [16]byte) uint16 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +101,8 @@ func (l *Log) Add(e [16]byte) uint16 {
 
 func entryID(e [16]byte) uint16 { return binary.LittleEndian.Uint16(e[:]) }
 
-// registerEventLog adds the commands about the event log, with the privilege (IPMI 2.0 appendix G) and the bytes they need.
+// registerEventLog registers the event log commands, each with its required privilege level (IPMI 2.0 appendix
+// G) and minimum request length.
 func (b *BMC) registerEventLog(reg *handlers.Registry) {
 	l := b.opt.Log
 	add := func(c types.Command, level bmc.PrivilegeLevel, minLen int, f func([]byte) ([]byte, types.CompletionCode)) {
@@ -126,24 +129,25 @@ func (b *BMC) registerEventLog(reg *handlers.Registry) {
 		if string(req[2:6]) == "CLR\xaa" {
 			l.Clear()
 		}
-		return []byte{1}, types.CodeOK // it is done
+		return []byte{1}, types.CodeOK // erasure completed
 	})
 }
 
-// handleGetInfo answers Get SEL Info (section 31.2). It keeps no times.
+// handleGetInfo handles Get SEL Info (section 31.2). It reports the times of the last addition and erasure as
+// unspecified.
 func (l *Log) handleGetInfo([]byte) ([]byte, types.CompletionCode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	out := binary.LittleEndian.AppendUint16([]byte{0x51}, uint16(len(l.entries)))
 	out = binary.LittleEndian.AppendUint16(out, uint16(min(16*(l.capacity()-len(l.entries)), 0xffff)))
-	flags := byte(0x02) // it can be reserved
+	flags := byte(0x02) // Reserve SEL is supported
 	if l.overflow {
 		flags |= 0x80
 	}
 	return append(append(out, slices.Repeat([]byte{0xff}, 8)...), flags), types.CodeOK
 }
 
-// handleGetEntry answers Get SEL Entry (section 31.5), always with the whole of it.
+// handleGetEntry handles Get SEL Entry (section 31.5). It always returns the whole entry.
 func (l *Log) handleGetEntry(req []byte) ([]byte, types.CompletionCode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -165,7 +169,7 @@ func (l *Log) handleGetEntry(req []byte) ([]byte, types.CompletionCode) {
 	return append(binary.LittleEndian.AppendUint16(nil, next), l.entries[i][:]...), types.CodeOK
 }
 
-// handleAddEntry answers Add SEL Entry (section 31.6).
+// handleAddEntry handles Add SEL Entry (section 31.6).
 func (b *BMC) handleAddEntry(req []byte) ([]byte, types.CompletionCode) {
 	f, e, id := b.Faults(), [16]byte(req), uint16(0xffff)
 	if e[2] < 0xe0 || f.StampEntries {

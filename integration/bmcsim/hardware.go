@@ -14,7 +14,7 @@ import (
 	"github.com/bougou/go-ipmi/pkg/types"
 )
 
-// hardware is go-ipmi's hardware abstraction over a BMC: a chassis and nothing else.
+// hardware implements go-ipmi's hardware abstraction layer. It provides only a chassis.
 type hardware struct{ b *BMC }
 
 func (h hardware) Chassis() hal.ChassisHAL { return h }
@@ -26,26 +26,28 @@ func (hardware) I2C() hal.I2CHAL           { return nil }
 func (hardware) Console() hal.ConsoleHAL   { return nil }
 func (hardware) Close() error              { return nil }
 
-// PowerState is what Get Chassis Status answers.
+// PowerState returns the power state for Get Chassis Status.
 func (h hardware) PowerState(context.Context) (bool, error) {
 	h.b.mu.Lock()
 	defer h.b.mu.Unlock()
 	return h.b.reportsOn(), nil
 }
 
-// reportsOn is the power status as the BMC has it. b.mu is held.
+// reportsOn returns the power state that the BMC reports, which a fault may make differ from the real one. The
+// caller must hold b.mu.
 func (b *BMC) reportsOn() bool {
 	switch {
 	case b.reportsFalseOff, b.faults.StaleOff:
 		return false
-	case b.poweringOff: // not off before PowerOff has returned, whatever the machine looks like
+	case b.poweringOff: // never report "off" before PowerOff has returned, even if Chassis.On does
 		return true
 	}
 	return b.opt.Chassis.IsOn()
 }
 
-// The power methods are not reached: Chassis Control has a handler of our own, which knows the
-// console's address. They refuse rather than act unrecorded.
+// SetPower and the other power methods are never called, because handleControl, which knows the client's
+// address, handles Chassis Control. They return an error so that they cannot switch the machine without a
+// record.
 
 func (hardware) SetPower(context.Context, bool) error         { return hal.ErrNotSupported }
 func (hardware) PowerCycle(context.Context) error             { return hal.ErrNotSupported }
@@ -66,14 +68,15 @@ func (hardware) GetBootInfoAcknowledge(context.Context) (*types.BootOptionParam_
 	return nil, hal.ErrNotSupported
 }
 
-// registerOverrides adds what go-ipmi's server lacks (Get System GUID) and replaces what we must see.
+// registerOverrides adds the GUID commands, which go-ipmi's server lacks, and replaces Chassis Control, which
+// the BMC must record.
 func (b *BMC) registerOverrides(reg *handlers.Registry) {
 	reg.RegisterFunc(types.CommandGetSystemGUID, b.handleGUID)
 	reg.RegisterFunc(types.CommandGetDeviceGUID, b.handleGUID)
 	reg.RegisterFunc(types.CommandChassisControl, b.handleControl)
 }
 
-// handleGUID answers Get System GUID (IPMI 2.0 section 22.14).
+// handleGUID handles Get System GUID (IPMI 2.0 section 22.14) and Get Device GUID.
 func (b *BMC) handleGUID(context.Context, *handlers.HandlerContext, []byte) ([]byte, types.CompletionCode, error) {
 	f := b.Faults()
 	if f.NoGUID || !b.hasGUID {
@@ -91,8 +94,8 @@ func (b *BMC) handleGUID(context.Context, *handlers.HandlerContext, []byte) ([]b
 	return g[:], types.CodeOK, nil
 }
 
-// handleControl answers Chassis Control (IPMI 2.0 section 28.3). Like a real BMC it answers when it
-// has accepted the command; the machine is switched afterwards.
+// handleControl handles Chassis Control (IPMI 2.0 section 28.3). Like a real BMC, it replies as soon as it has
+// accepted the command and switches the machine afterward.
 func (b *BMC) handleControl(_ context.Context, hctx *handlers.HandlerContext, req []byte) ([]byte, types.CompletionCode, error) {
 	var typed chassis.ChassisControlRequest
 	if err := typed.Unpack(req); err != nil {
@@ -117,18 +120,19 @@ func (b *BMC) handleControl(_ context.Context, hctx *handlers.HandlerContext, re
 	b.record(Event{Kind: EventPower, Op: name, From: remoteAddr(hctx), Lied: lied})
 	if code == types.CodeOK && !lied {
 		for _, s := range steps {
-			b.powerSteps <- s // room for it was counted by accept
+			b.powerSteps <- s // never blocks, because acceptCommand reserved the capacity
 		}
 	}
 	return nil, code, nil
 }
 
-// acceptCommand decides what becomes of a power command, and reserves room for its steps.
+// acceptCommand returns the completion code for a power command and reports whether the BMC only pretends to
+// execute it. If the command will be executed, acceptCommand reserves queue capacity for its steps.
 func (b *BMC) acceptCommand(name string, steps []string) (types.CompletionCode, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case len(steps) == 0: // soft, nmi: this machine has no operating system to ask
+	case len(steps) == 0: // soft shutdown or NMI: there is no operating system to notify
 		return types.CodeParameterOutOfRange, false
 	case b.faults.RefuseControl != 0:
 		return types.CompletionCode(b.faults.RefuseControl), false
@@ -144,14 +148,14 @@ func (b *BMC) acceptCommand(name string, steps []string) (types.CompletionCode, 
 	}
 	b.pending += len(steps)
 	if steps[0] == "down" && b.pending == len(steps) {
-		// From here on "off" needs PowerOff to have returned. Commands queued behind others get there
-		// in actuate.
+		// From now on the BMC must not report "off" until PowerOff has returned. runPowerSteps sets the flag
+		// for a command that is queued behind others.
 		b.poweringOff = b.opt.Chassis.IsOn()
 	}
 	return types.CodeOK, false
 }
 
-// runPowerSteps switches the machine, one order after the other, until ctx ends.
+// runPowerSteps executes the queued power steps one at a time until ctx is done.
 func (b *BMC) runPowerSteps(ctx context.Context) {
 	for {
 		select {
@@ -184,7 +188,8 @@ func (b *BMC) runPowerSteps(ctx context.Context) {
 	}
 }
 
-// trackSessions is middleware that sees each command: it records sessions and remembers their use.
+// trackSessions is middleware for all commands. It records the opening and closing of sessions and the time of
+// their last use.
 func (b *BMC) trackSessions(next handlers.Handler) handlers.Handler {
 	return handlers.HandlerFunc(func(ctx context.Context, hctx *handlers.HandlerContext, req []byte) ([]byte, types.CompletionCode, error) {
 		data, code, err := next.Handle(ctx, hctx, req)
@@ -211,14 +216,15 @@ func (b *BMC) trackSessions(next handlers.Handler) handlers.Handler {
 	})
 }
 
-// evictOldestSession drops the least recently used session when all slots are taken by finished logins. go-ipmi's server
-// drops unfinished ones only, and would refuse everybody for a minute after four crashed consoles.
+// evictOldestSession closes the least recently used session if established sessions occupy all slots. go-ipmi's
+// server evicts only incomplete logins, so after four clients had crashed it would reject all logins for a
+// minute.
 func (b *BMC) evictOldestSession() {
 	b.mu.Lock()
 	var oldest uint32
 	var oldestUse time.Time
 	for id, used := range b.sessions {
-		if _, err := b.bmc.Sessions.Get(id); err != nil { // expired meanwhile
+		if _, err := b.bmc.Sessions.Get(id); err != nil { // the session has expired
 			delete(b.sessions, id)
 			continue
 		}
@@ -232,7 +238,7 @@ func (b *BMC) evictOldestSession() {
 	}
 	b.mu.Unlock()
 	if full {
-		_ = b.bmc.Sessions.Close(oldest) // an error means it closed itself first
+		_ = b.bmc.Sessions.Close(oldest) // an error means that the session is already closed
 	}
 }
 

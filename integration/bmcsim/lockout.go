@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// console is what the BMC remembers of an address that logs in.
+// console holds the login state of one client IP address. IPMI calls a client a remote console.
 type console struct {
-	lastRequest  string // port and bytes of its newest Open Session Request, to know a repeated one
-	failedLogins int    // logins in a row that did not come to a session, the one under way included
+	lastRequest  string // sender and bytes of the latest Open Session Request, to detect retransmissions
+	failedLogins int    // consecutive logins without a session, including the one in progress
 	blockedUntil time.Time
 }
 
-// admitLogin notes a login's first packet and reports whether the BMC takes it. A wrong password shows to the console
-// first, which then says no more: so a login counts as refused until it has succeeded.
+// admitLogin counts the first packet of a login and reports whether the BMC processes it. The client is the
+// first to detect a wrong password and then sends nothing more, so a login counts as failed until it has
+// succeeded.
 func (b *BMC) admitLogin(from net.Addr, packet []byte) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -39,7 +40,8 @@ func (b *BMC) recordLoginSuccess(from net.Addr) {
 	b.consoleFor(from).failedLogins = 0
 }
 
-// consoleFor finds an address's entry, or makes it. b.mu is held.
+// consoleFor returns the state for the sender's IP address, creating it if necessary. The caller must hold
+// b.mu.
 func (b *BMC) consoleFor(from net.Addr) *console {
 	ip, _, _ := net.SplitHostPort(from.String())
 	if b.consoles[ip] == nil {
@@ -48,7 +50,7 @@ func (b *BMC) consoleFor(from net.Addr) *console {
 	return b.consoles[ip]
 }
 
-// Logins counts the logins that consoles have begun, refused and blocked ones included.
+// Logins returns the number of logins that clients have started, including rejected and blocked ones.
 func (b *BMC) Logins() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestStaleOff: the status says off for a machine that runs, until it is switched; the command is carried out.
+// TestStaleOff checks that the BMC reports a running machine as off until it next switches it, and that it
+// still executes commands.
 func TestStaleOff(t *testing.T) {
 	b, m := startBMC(t, Options{})
 	b.SetFaults(Faults{StaleOff: true})
@@ -30,7 +31,8 @@ func TestStaleOff(t *testing.T) {
 	})
 }
 
-// TestRefuseOff: what is off cannot be switched off, and ipmitool says it as it does of a Dell.
+// TestRefuseOff checks that the BMC rejects a power-off command for a machine that is off, and that ipmitool
+// prints the same error as for a Dell BMC.
 func TestRefuseOff(t *testing.T) {
 	b, m := startBMC(t, Options{})
 	b.SetFaults(Faults{RefuseOff: true})
@@ -44,7 +46,7 @@ func TestRefuseOff(t *testing.T) {
 	}
 }
 
-// TestFailGUID: the question for the GUID is answered by an error, and everything else works.
+// TestFailGUID checks that the GUID command fails while other commands work.
 func TestFailGUID(t *testing.T) {
 	b, _ := startBMC(t, Options{})
 	b.SetFaults(Faults{FailGUID: true})
@@ -56,7 +58,7 @@ func TestFailGUID(t *testing.T) {
 	}
 }
 
-// TestLockout: after some refused logins in a row the right password does not help either.
+// TestLockout checks that even the correct password is rejected after too many consecutive failed logins.
 func TestLockout(t *testing.T) {
 	b, _ := startBMC(t, Options{Lockout: 2, BlockFor: time.Hour})
 	status := func() bool {

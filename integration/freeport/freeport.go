@@ -1,4 +1,4 @@
-// Package freeport finds ports for tests that let daemons listen on this machine's loopback.
+// Package freeport finds unused ports for tests whose daemons listen on the loopback interface.
 package freeport
 
 import (
@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// Find finds a port that nobody on this machine uses, for TCP or UDP, on any address. It is none that the kernel gives
-// to outgoing connections (ip_local_port_range begins at 32768, ip(7)): the connections of tests that run beside this
-// one would take it between the look and the use.
+// Find returns a port that is free for both TCP and UDP on all local addresses. The port is below the kernel's
+// range for outgoing connections (ip_local_port_range starts at 32768; see ip(7)). Otherwise a connection of a
+// concurrent test could take the port before the caller binds it.
 func Find(t testing.TB) uint16 {
 	t.Helper()
 	for range 100 {

@@ -1,6 +1,6 @@
-// Package harness is what runs of whole clusters that count and measure have in common: soak, stress and bench. It
-// forms a cluster and ends it, keeps the evidence where something did not hold, and prints figures as sections for
-// docs/evidence.
+// Package harness contains the code that long-running tests and benchmarks of whole clusters share, such as
+// soak, stress and bench. It starts and stops a cluster, saves the evidence after a failure, and formats
+// results as sections for docs/evidence.
 package harness
 
 import (
@@ -20,10 +20,11 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// exitUnsupported tells make that the machine cannot do it.
+// exitUnsupported is the exit code that tells make that this host cannot run the test.
 const exitUnsupported = 77
 
-// Main runs a command until it ends or is interrupted, and exits: 0 where all held.
+// Main calls do with a context that SIGINT and SIGTERM cancel. It returns if do reports success. Otherwise it
+// exits with code 1, or with code 77 if this host cannot run a lab.
 func Main(name string, do func(context.Context) (bool, error)) {
 	ctx, cancel := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	defer cancel()
@@ -40,13 +41,14 @@ func Main(name string, do func(context.Context) (bool, error)) {
 	}
 }
 
-// Testbed is a cluster in a lab of its own.
+// Testbed is a cluster in a dedicated lab.
 type Testbed struct {
 	*cluster.Cluster
 	Dir string
 }
 
-// Form forms a cluster whose lab is dir, which is cleared before. The caller ends it by End or by Keep.
+// Form removes dir and forms a cluster in a new lab there. The caller must stop the cluster with Close or
+// SaveEvidence.
 func Form(ctx context.Context, dir string, o cluster.Options) (*Testbed, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("clear the lab's directory: %w", err)
@@ -59,7 +61,8 @@ func Form(ctx context.Context, dir string, o cluster.Options) (*Testbed, error) 
 	return &Testbed{c, dir}, nil
 }
 
-// Close ends the cluster and removes what it left; it says what went wrong. A second call does nothing.
+// Close stops the lab and removes its directory. It prints any error as well as returning it. Further calls do
+// nothing.
 func (b *Testbed) Close() error {
 	if b == nil || b.Cluster == nil {
 		return nil
@@ -69,12 +72,12 @@ func (b *Testbed) Close() error {
 		err = fmt.Errorf("stop the lab: %w", err)
 		fmt.Fprintln(os.Stderr, err)
 	}
-	_ = os.RemoveAll(b.Dir) // the next run clears it
+	_ = os.RemoveAll(b.Dir) // if this fails, the next Form removes it
 	b.Cluster = nil
 	return err
 }
 
-// CheckHistory lets the observers say what they saw since the cluster was formed.
+// CheckHistory checks everything that the observers have recorded since the cluster was formed.
 func (b *Testbed) CheckHistory(ctx context.Context, o check.Options) (check.Report, error) {
 	h, err := b.Lab.History(ctx)
 	if err != nil {
@@ -83,8 +86,9 @@ func (b *Testbed) CheckHistory(ctx context.Context, o check.Options) (check.Repo
 	return check.Run(h, o), nil
 }
 
-// SaveEvidence ends the cluster and keeps its lab as dir: the records, the daemons' logs, and failure.txt with what did not
-// hold, what was told meanwhile, and the events. It returns where that is.
+// SaveEvidence stops the lab and moves its directory, with the records and the daemons' logs, to dir. It adds
+// failure.txt, which lists the failed checks, the scenario log and the cluster's events. It returns dir, or the
+// lab's original directory if the move failed.
 func (b *Testbed) SaveEvidence(ctx context.Context, dir, title string, failures, scenarioLog []string) string {
 	var t strings.Builder
 	fmt.Fprintf(&t, "%s, commit %s\n\nfailed checks:\n  %s\n\nscenario log:\n%s\n\nevents:\n",
@@ -94,9 +98,9 @@ func (b *Testbed) SaveEvidence(ctx context.Context, dir, title string, failures,
 			fmt.Fprintf(&t, "%s %-6d %s: %s [%s]\n", e.Time.UTC().Format("15:04:05.000000"), e.Index, e.From, e.Text, e.Code)
 		}
 	}
-	_ = b.Lab.Close() // its directory is what counts now
+	_ = b.Lab.Close() // only the lab's directory matters now
 	b.Cluster = nil
-	_ = os.RemoveAll(dir) // of an earlier run
+	_ = os.RemoveAll(dir) // left by an earlier run
 	if err := os.Rename(b.Dir, dir); err != nil {
 		dir = b.Dir
 	}
@@ -106,7 +110,7 @@ func (b *Testbed) SaveEvidence(ctx context.Context, dir, title string, failures,
 	return dir
 }
 
-// Sleep lets time pass, or returns the error of a context that ends meanwhile.
+// Sleep waits for d. If ctx is done first, it returns ctx.Err().
 func Sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

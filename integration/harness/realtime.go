@@ -10,10 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// daemonPIDs lists the picket daemons of the lab, which are descendants of this process.
+// daemonPIDs returns the pids of the lab's picket daemons, which are descendants of this process.
 func daemonPIDs() []int { return findDescendants("picket daemon") }
 
-// findDescendants lists the descendants of this process whose command line has some words.
+// findDescendants returns the sorted pids of the descendants of this process whose command line contains
+// cmdline.
 func findDescendants(cmdline string) []int {
 	list, _ := os.ReadDir("/proc")
 	parent, argv := map[int]int{}, map[int]string{}
@@ -49,17 +50,18 @@ func findDescendants(cmdline string) []int {
 	return out
 }
 
-// MakeDaemonsRealtime does to the daemons from outside what they do to themselves where they are allowed to; in
-// the lab's user namespaces they are not. Threads that come later inherit it. Memory cannot be locked
-// from outside.
+// MakeDaemonsRealtime gives the lab's daemons real-time scheduling. A daemon normally does this itself, but it
+// lacks the privilege in the lab's user namespace. New threads inherit the policy. The daemons' memory stays
+// unlocked, because another process cannot lock it.
 func MakeDaemonsRealtime() error { return setRealtimePriority("picket daemon", 1) }
 
-// PrioritizeOverDaemons lets a program go before the daemons, by words of its command line: a client that has its own machine
-// elsewhere would see nothing here while they use all processors.
+// PrioritizeOverDaemons gives the processes whose command line contains program a higher real-time priority
+// than the daemons. It is meant for a client that would have its own machine in production, and that could
+// observe nothing here while the daemons use all CPUs.
 func PrioritizeOverDaemons(program string) error { return setRealtimePriority(program, 2) }
 
 func setRealtimePriority(program string, priority uint32) error {
-	for range 3 { // a thread that was made meanwhile, by one that had no turn yet
+	for range 3 { // repeat, in case a thread created another before its own policy was changed
 		for _, pid := range findDescendants(program) {
 			for _, tid := range goroutineThreads(pid) {
 				attr := unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: priority}
@@ -72,7 +74,8 @@ func setRealtimePriority(program string, priority uint32) error {
 	return nil
 }
 
-// CountRealtimeThreads counts the threads of the daemons, and those that are realtime.
+// CountRealtimeThreads returns the number of the daemons' threads and how many of them have real-time
+// scheduling.
 func CountRealtimeThreads() (all, realtime int) {
 	for _, pid := range daemonPIDs() {
 		for _, tid := range goroutineThreads(pid) {
@@ -87,8 +90,8 @@ func CountRealtimeThreads() (all, realtime int) {
 	return all, realtime
 }
 
-// goroutineThreads lists the threads that run goroutines: all but the second that a Go program made, which looks after the
-// others.
+// goroutineThreads returns the threads of a Go process that run goroutines. These are all except the second,
+// which is the runtime's monitor thread (sysmon).
 func goroutineThreads(pid int) []int {
 	dir, err := os.Open(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {

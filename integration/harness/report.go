@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// Quantile is the nearest-rank quantile of ascending values, 0 of none.
+// Quantile returns the nearest-rank quantile q of v, which must be sorted in ascending order. It returns 0 if v
+// is empty.
 func Quantile(v []float64, q float64) float64 {
 	if len(v) == 0 {
 		return 0
@@ -20,22 +21,23 @@ func Quantile(v []float64, q float64) float64 {
 	return v[min(max(i, 1), len(v))-1]
 }
 
-// Distribution is what a table says of many values. P95 and P99 of few of them are their maximum.
+// Distribution summarizes a set of values for a table. For a small set, P95 and P99 equal Max.
 type Distribution struct {
 	N                          int
 	Median, P95, P99, Max, Min float64
 }
 
-// DistributionColumns are the columns of Spread.Cells.
+// DistributionColumns holds the column headings for Distribution.Cells.
 var DistributionColumns = []string{"median", "p95", "p99", "max"}
 
-// NewDistribution sorts the values.
+// NewDistribution sorts v in place and returns its summary.
 func NewDistribution(v []float64) Distribution {
 	slices.Sort(v)
 	return Distribution{len(v), Quantile(v, 0.5), Quantile(v, 0.95), Quantile(v, 0.99), Quantile(v, 1), Quantile(v, 0)}
 }
 
-// Cells are median, p95, p99 and maximum with so many decimals; dashes where there was no value.
+// Cells formats the median, p95, p99 and maximum with the given number of decimals. It returns dashes if there
+// were no values.
 func (s Distribution) Cells(decimals int) []string {
 	out := make([]string, 0, len(DistributionColumns))
 	for _, x := range []float64{s.Median, s.P95, s.P99, s.Max} {
@@ -48,10 +50,10 @@ func (s Distribution) Cells(decimals int) []string {
 	return out
 }
 
-// Milliseconds is a duration in milliseconds.
+// Milliseconds converts d to milliseconds, with microsecond precision.
 func Milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// Table is a table of Markdown. Its first row is the head.
+// Table formats rows as a Markdown table. The first row is the header.
 func Table(rows ...[]string) string {
 	var b strings.Builder
 	for i, r := range rows {
@@ -63,13 +65,14 @@ func Table(rows ...[]string) string {
 	return b.String()
 }
 
-// Provenance says where figures come from: command, commit, machine, day and time that it took.
+// Provenance returns a sentence that states how a result was produced: the command, the commit, the number of
+// cores, the date and the duration of the run.
 func Provenance(command string, began time.Time) string {
 	return fmt.Sprintf("Command: `%s`, commit %s, %d cores, %s; it took %s.", command, Commit(), runtime.NumCPU(),
 		began.UTC().Format(time.DateOnly), time.Since(began).Round(time.Second))
 }
 
-// WriteReport prints a section for docs/evidence and writes it to NAME.md in a directory.
+// WriteReport prints a section for docs/evidence and also writes it to NAME.md in dir.
 func WriteReport(dir, name, text string) error {
 	fmt.Print(text)
 	path := filepath.Join(dir, name+".md")
@@ -80,7 +83,7 @@ func WriteReport(dir, name, text string) error {
 	return nil
 }
 
-// Commit names what the working directory has checked out.
+// Commit returns the abbreviated commit that is checked out in the working directory, or "unknown".
 func Commit() string {
 	out, err := exec.Command("git", "describe", "--always", "--dirty", "--exclude", "*").Output()
 	if err != nil {

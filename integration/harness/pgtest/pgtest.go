@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// Scripts for Run.
+// Shell scripts to pass to Run.
 const (
-	// Prepare gives the directories of Dirs the owners and modes that Debian's package gives them.
+	// Prepare sets the owners and modes of the directories in Dirs as Debian's package does.
 	Prepare = `chown postgres: /etc/postgresql/ /var/lib/postgresql/; chgrp postgres /var/log/postgresql/; chmod 1775 /var/log/postgresql/
 `
 	// StartPrimary starts the existing cluster "main" with settings that allow replication, and creates the role, the

@@ -1,4 +1,4 @@
-// Package history builds the released versions of picket from the history of this repository.
+// Package history builds released versions of picket from this repository's Git history.
 package history
 
 import (
@@ -11,13 +11,15 @@ import (
 	"strings"
 )
 
-// Releases are the commits whose programs and files every later version goes on working with, oldest first.
+// Releases lists the released commits, oldest first. Every later version must remain compatible with their
+// programs and files.
 var Releases = []string{"ad1f0a1", "c1918b1", "31651f6"}
 
-// Formats holds the format of the Raft log that each release writes.
+// Formats maps each release to the Raft log format that it writes.
 var Formats = map[string]int{"ad1f0a1": 1, "c1918b1": 7, "31651f6": 8}
 
-// ErrCommitNotFound says that this tree has no such commit: it is a shallow clone, or none.
+// ErrCommitNotFound indicates that a commit is unavailable, because the source tree is a shallow clone or not a
+// Git repository.
 var ErrCommitNotFound = errors.New("is not in the history of this clone")
 
 // Extract unpacks the source tree of a commit into the existing directory dir. The working directory must be inside
@@ -39,8 +41,8 @@ func Extract(ctx context.Context, commit, dir string) error {
 	return err
 }
 
-// Build builds picket as it was at a commit, below dir, and returns the program. It is called from within the
-// repository.
+// Build builds picket at the given commit and returns the path of the binary, which is in dir. The working
+// directory must be inside the repository.
 func Build(ctx context.Context, commit, dir string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

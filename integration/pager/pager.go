@@ -1,4 +1,5 @@
-// Package pager runs a real Prometheus and a real Alertmanager on loopback with the files of packaging/monitoring.
+// Package pager runs real Prometheus and Alertmanager servers on the loopback interface, configured with the
+// files in packaging/monitoring.
 package pager
 
 import (
@@ -14,19 +15,21 @@ import (
 	"time"
 )
 
-// Files are the shipped ones.
+// Files locates the shipped monitoring configuration and describes how to adapt it for a test.
 type Files struct {
+	// Dir is the path of packaging/monitoring.
 	Dir string
-	// Durations has a shorter duration for those in the files that a test cannot wait for. "for: 1h" stands for the
-	// waits of alerts alone, "1h" for every hour.
+	// Durations maps durations in the files that are too long for a test to shorter ones. A key such as "for:
+	// 1h" matches only the pending period of alerts, whereas "1h" matches every occurrence.
 	Durations map[string]string
-	// FindPort finds one for a program to listen on.
+	// FindPort returns a free port for a server to listen on.
 	FindPort func(testing.TB) uint16
 }
 
 var durationPattern = regexp.MustCompile(`(for: )?\b[0-9]+[smh]\b`)
 
-// copyWithReplacements copies a file with pairs of texts replaced, and returns the copy.
+// copyWithReplacements writes a temporary copy of the named file and returns its path. It applies f.Durations
+// and then the old and new strings in pairs. The test fails if an old string does not occur.
 func (f Files) copyWithReplacements(t testing.TB, name string, pairs ...string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(f.Dir, name))
@@ -54,7 +57,8 @@ func (f Files) copyWithReplacements(t testing.TB, name string, pairs ...string) 
 	return file
 }
 
-// SkipUnlessInstalled skips the test where a program is missing. Debian's packages have the names of their programs.
+// SkipUnlessInstalled skips the test if any of the programs is missing. The message assumes that the Debian
+// package has the same name as the program.
 func SkipUnlessInstalled(t testing.TB, programs ...string) {
 	t.Helper()
 	for _, p := range programs {
@@ -64,7 +68,7 @@ func SkipUnlessInstalled(t testing.TB, programs ...string) {
 	}
 }
 
-// startServer runs a program until the test ends, and returns its address once it is ready.
+// startServer runs a program until the test ends and returns its address as soon as it is ready.
 func (f Files) startServer(t testing.TB, program string, args ...string) string {
 	t.Helper()
 	SkipUnlessInstalled(t, program)
@@ -93,7 +97,8 @@ func (f Files) startServer(t testing.TB, program string, args ...string) string 
 	return ""
 }
 
-// StartPrometheus asks three nodes at these addresses, and returns its own. With alertmanager "" it tells nobody.
+// StartPrometheus starts a Prometheus server that scrapes up to three nodes at the given addresses, and returns
+// its address. If alertmanager is empty, the server sends no alerts.
 func StartPrometheus(t testing.TB, f Files, nodes []string, alertmanager string) string {
 	t.Helper()
 	if alertmanager != "" {
@@ -109,7 +114,8 @@ func StartPrometheus(t testing.TB, f Files, nodes []string, alertmanager string)
 	return f.startServer(t, "prometheus", "--config.file="+f.copyWithReplacements(t, "prometheus.yml", pairs...), "--storage.tsdb.path="+t.TempDir())
 }
 
-// StartAlertmanager starts one that gossips with nobody and sends its mail to a relay, and returns its address.
+// StartAlertmanager starts a standalone Alertmanager and returns its address. The Alertmanager sends its mail
+// to a listener that relay serves in a new goroutine.
 func StartAlertmanager(t testing.TB, f Files, relay func(net.Listener)) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -122,7 +128,7 @@ func StartAlertmanager(t testing.TB, f Files, relay func(net.Listener)) string {
 		"--storage.path="+t.TempDir(), "--cluster.listen-address=")
 }
 
-// Subjects lists mail as "recipient: subject", the recipient without its domain.
+// Subjects formats each message as "recipient: subject", omitting the recipient's domain.
 func Subjects[L interface{ Header(string) string }](messages []L) []string {
 	var out []string
 	for _, l := range messages {

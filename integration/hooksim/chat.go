@@ -16,11 +16,12 @@ var (
 	slackLink     = regexp.MustCompile(`^<(https?://[^<>|]+)\|[^<>]+>$`)
 )
 
-// isSlackEscaped reports whether a text has none of the three characters that Slack gives a meaning, but as entities.
+// isSlackEscaped reports whether Slack's control characters (&, < and >) appear in s only as entities.
 func isSlackEscaped(s string) bool {
 	return !strings.ContainsAny(strings.NewReplacer("&amp;", "", "&lt;", "", "&gt;", "").Replace(s), "&<>")
 }
 
+// parseSlack validates and decodes a message for a Slack incoming webhook.
 func parseSlack(_ http.Header, body []byte) ([]Notification, error) {
 	var m struct {
 		Text   string
@@ -61,6 +62,7 @@ func parseSlack(_ http.Header, body []byte) ([]Notification, error) {
 	return []Notification{x}, nil
 }
 
+// parseTeams validates and decodes an Adaptive Card for a Microsoft Teams workflow.
 func parseTeams(_ http.Header, body []byte) ([]Notification, error) {
 	var m struct {
 		Type        string
@@ -105,6 +107,7 @@ func parseTeams(_ http.Header, body []byte) ([]Notification, error) {
 	return []Notification{x}, nil
 }
 
+// parseNtfy validates and decodes a message for an ntfy topic.
 func parseNtfy(h http.Header, body []byte) ([]Notification, error) {
 	title, err := new(mime.WordDecoder).DecodeHeader(h.Get("X-Title"))
 	switch {

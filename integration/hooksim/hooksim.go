@@ -1,6 +1,7 @@
-// Package hooksim plays the receivers of webhooks, for tests. Each refuses what its documentation or its source says the
-// real one refuses (cmd/picket/alerts/send/DESIGN.md names those), and also what the real one would take and then
-// misread, such as a mention in a text.
+// Package hooksim simulates webhook receivers for tests. Each receiver rejects the requests that the real
+// service rejects according to its documentation or source code, which cmd/picket/alerts/send/DESIGN.md lists.
+// It also rejects requests that the real service would accept but misinterpret, such as text that would become
+// a mention.
 package hooksim
 
 import (
@@ -12,7 +13,7 @@ import (
 	"time"
 )
 
-// Paths at which the receivers listen.
+// URL paths of the receivers.
 const (
 	Picket       = "/hook"
 	Slack        = "/services/T0/B0/slack-secret"
@@ -22,27 +23,28 @@ const (
 	Ntfy         = "/topic"
 )
 
-// RoutingKey is the one key that PagerDuty knows.
+// RoutingKey is the only routing key that the simulated PagerDuty accepts.
 const RoutingKey = "0123456789abcdef0123456789abcdef"
 
-// Notification is one thing that a receiver has taken.
+// Notification is a message or an alert that a receiver has accepted.
 type Notification struct {
-	// Path is the receiver's.
+	// Path identifies the receiver.
 	Path string
-	// Key and Firing are of those that keep a list. Pages says that it begins an incident.
+	// Key and Firing are set by the receivers that track incidents. OpensIncident is true if the notification
+	// started a new incident.
 	Key                   string
 	Firing, OpensIncident bool
-	// Title and Text are as a person reads them.
+	// Title, Text and Link are decoded to the form that a person would see.
 	Title, Text, Link string
-	// Urgency is in the receiver's own words.
+	// Urgency is the severity or priority in the receiver's own terms.
 	Urgency string
-	// ExpiresAt is when it ends by itself; zero: never.
+	// ExpiresAt is when the receiver resolves the alert automatically. The zero time means never.
 	ExpiresAt time.Time
 }
 
-// Server is all receivers. The zero value is ready.
+// Server is an http.Handler that serves all receivers. The zero value is ready to use.
 type Server struct {
-	// OnNotification is told of all that is taken; it may be nil.
+	// OnNotification, if not nil, is called with every accepted notification.
 	OnNotification func(Notification)
 
 	mu       sync.Mutex
@@ -50,7 +52,7 @@ type Server struct {
 	firing   []Notification
 }
 
-// ServeHTTP takes a request or refuses it.
+// ServeHTTP validates a request for the receiver at its path, and records or rejects it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	parse := map[string]func(http.Header, []byte) ([]Notification, error){
 		Picket: parsePicket, Slack: parseSlack, Teams: parseTeams, PagerDuty: parsePagerDuty, Alertmanager: parseAlertmanager, Ntfy: parseNtfy,
@@ -93,14 +95,14 @@ func (s *Server) record(x Notification) {
 	}
 }
 
-// Notifications is what a receiver has taken so far.
+// Notifications returns the notifications that the receiver at path has accepted so far.
 func (s *Server) Notifications(path string) []Notification {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(s.received), func(x Notification) bool { return x.Path != path })
 }
 
-// FiringKeys are the keys that fire at a receiver.
+// FiringKeys returns the keys of the alerts that are currently firing at the receiver at path.
 func (s *Server) FiringKeys(path string) (keys []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,7 +114,7 @@ func (s *Server) FiringKeys(path string) (keys []string) {
 	return keys
 }
 
-// Restart has the receivers forget what is open, as Alertmanager does.
+// Restart makes the receivers forget their firing alerts, as Alertmanager does when it restarts.
 func (s *Server) Restart() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// parsePicket is a program that keeps a list by the keys of picket's own JSON.
+// parsePicket validates and decodes picket's own JSON format, for a generic receiver that tracks alerts by key.
 func parsePicket(_ http.Header, body []byte) (list []Notification, err error) {
 	var m struct {
 		Title, Link string
@@ -29,6 +29,7 @@ func parsePicket(_ http.Header, body []byte) (list []Notification, err error) {
 	return list, nil
 }
 
+// parsePagerDuty validates and decodes an event for the PagerDuty Events API v2.
 func parsePagerDuty(_ http.Header, body []byte) ([]Notification, error) {
 	var e struct {
 		RoutingKey string `json:"routing_key"`
@@ -49,7 +50,7 @@ func parsePagerDuty(_ http.Header, body []byte) ([]Notification, error) {
 		return nil, errors.New("the event is invalid")
 	case e.RoutingKey != RoutingKey:
 		return nil, fmt.Errorf("the routing key %s is invalid", e.RoutingKey)
-	case e.DedupKey == "" || len(e.DedupKey) > 255: // without one, nothing could resolve it
+	case e.DedupKey == "" || len(e.DedupKey) > 255: // an incident without a key could never be resolved
 		return nil, errors.New("dedup_key is invalid")
 	case e.Action == "resolve":
 	case e.Action != "trigger":
@@ -68,6 +69,7 @@ func parsePagerDuty(_ http.Header, body []byte) ([]Notification, error) {
 
 var labelNamePattern = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]*$`)
 
+// parseAlertmanager validates and decodes a list of alerts for the Alertmanager API v2.
 func parseAlertmanager(_ http.Header, body []byte) (list []Notification, err error) {
 	var alerts []struct {
 		Labels, Annotations map[string]string
@@ -95,7 +97,7 @@ func parseAlertmanager(_ http.Header, body []byte) (list []Notification, err err
 			return nil, errors.New("it would not start before its end")
 		}
 		list = append(list, Notification{
-			Key:       fmt.Sprint(a.Labels), // all of them, sorted
+			Key:       fmt.Sprint(a.Labels), // all labels, sorted by name
 			Firing:    firing,
 			Title:     a.Annotations["summary"],
 			Text:      a.Annotations["description"],

@@ -1,5 +1,5 @@
-// Package httpsim is an HTTPS server on loopback whose answers go wrong on demand, and that remembers what it was
-// asked.
+// Package httpsim provides an HTTPS server for tests that injects faults on demand and records the requests it
+// receives.
 package httpsim
 
 import (
@@ -24,30 +24,31 @@ import (
 	"time"
 )
 
-// Fault is what the server does wrong.
+// Fault describes how the server mishandles matching requests.
 type Fault struct {
-	// Path is a part of "METHOD /path" of the requests that it hits; all without it.
+	// Path selects the requests whose "METHOD /path" contains it. An empty Path matches all requests.
 	Path string
-	// Times is how many requests it hits; all that come, if 0.
+	// Times is the number of requests that the fault affects. Zero means no limit.
 	Times int
-	// Delay comes before anything else.
+	// Delay is how long the server waits before it does anything else with the request.
 	Delay time.Duration
-	// Hang never answers, Cut ends the connection at once, Lost does so in place of an answer, after what was asked
-	// has been carried out.
+	// Hang makes the server never respond. Disconnect makes it abort the connection without handling the
+	// request. DropResponse makes it handle the request and then abort the connection instead of responding.
 	Hang, Disconnect, DropResponse bool
-	// Status, Header and Body are the answer, in place of the one that is right.
+	// Status, Header and Body replace the handler's response if Status is not 0.
 	Status int
 	Header map[string]string
 	Body   string
 }
 
-// Certificate says what the server shows; the zero value is one of its own for 127.0.0.1.
+// Certificate describes the server's self-signed certificate. The zero value is a valid certificate for
+// 127.0.0.1.
 type Certificate struct {
 	Expired bool
-	Names   []string // in place of 127.0.0.1
+	Names   []string // DNS names to use instead of 127.0.0.1
 }
 
-// Server is one server.
+// Server is a running HTTPS server that wraps an http.Handler.
 type Server struct {
 	handler     http.Handler
 	http        http.Server
@@ -71,7 +72,7 @@ func New(h http.Handler, c Certificate) (*Server, error) {
 	return NewWithListener(l, h, c)
 }
 
-// NewWithListener starts a server on a socket, which is its own from then on.
+// NewWithListener starts a server on l and takes ownership of l.
 func NewWithListener(l net.Listener, h http.Handler, c Certificate) (*Server, error) {
 	cert, err := c.generate()
 	if err != nil {
@@ -96,27 +97,27 @@ type discard struct{}
 
 func (discard) Write(p []byte) (int, error) { return len(p), nil }
 
-// Close ends the server and all connections.
+// Close stops the server and closes all connections.
 func (s *Server) Close() {
 	_ = s.http.Close()
 	<-s.done
 }
 
-// Addr is where it listens.
+// Addr returns the address that the server listens on.
 func (s *Server) Addr() netip.AddrPort { return netip.MustParseAddrPort(s.listener.Addr().String()) }
 
-// PEM is its certificate, which has signed itself.
+// PEM returns the server's self-signed certificate in PEM format.
 func (s *Server) PEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.cert.Certificate[0]})
 }
 
-// Fingerprint is the SHA-256 sum of its certificate in hex.
+// Fingerprint returns the SHA-256 hash of the server's certificate in hexadecimal.
 func (s *Server) Fingerprint() string {
 	sum := sha256.Sum256(s.cert.Certificate[0])
 	return hex.EncodeToString(sum[:])
 }
 
-// InjectFaults makes requests go wrong, each by the first fault that hits it; Mend ends all faults.
+// InjectFaults adds faults to the server. Each request is affected only by the first fault that matches it.
 func (s *Server) InjectFaults(f ...Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,24 +126,26 @@ func (s *Server) InjectFaults(f ...Fault) {
 	}
 }
 
-// ClearFaults ends all faults.
+// ClearFaults removes all faults.
 func (s *Server) ClearFaults() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.faults = nil
 }
 
-// Requests is what has come so far, as "METHOD /path".
+// Requests returns the requests received so far, each as "METHOD /path".
 func (s *Server) Requests() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append([]string(nil), s.requests...)
 }
 
-// Traffic counts bytes in both directions, TLS included, and connections.
+// Traffic returns the number of bytes transferred in both directions, including TLS overhead, and the number of
+// connections accepted.
 func (s *Server) Traffic() (bytes, connections int64) { return s.bytes.Load(), s.connections.Load() }
 
-// matchFault notes a request and finds what is wrong with its answer.
+// matchFault records a request and returns the first fault that matches it, or nil. It removes a fault whose
+// Times is used up.
 func (s *Server) matchFault(r *http.Request) *Fault {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,7 +163,7 @@ func (s *Server) matchFault(r *http.Request) *Fault {
 	return nil
 }
 
-// ServeHTTP answers, or does what is wrong.
+// ServeHTTP applies the matching fault, if any, and otherwise passes the request to the handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f := s.matchFault(r)
 	if f == nil {
@@ -168,7 +171,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if f.Hang {
-		_, _ = io.Copy(io.Discard, r.Body) // else the end of the connection is not seen
+		_, _ = io.Copy(io.Discard, r.Body) // the server detects a closed connection only after the body has been read
 		<-r.Context().Done()
 		return
 	}
@@ -195,7 +198,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write([]byte(f.Body))
 }
 
-// discardResponse is where an answer goes that is lost.
+// discardResponse is an http.ResponseWriter that discards the response.
 type discardResponse struct{ h http.Header }
 
 func (n discardResponse) Header() http.Header         { return n.h }
@@ -233,7 +236,7 @@ func (c *countingConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// generate makes a certificate that signs itself, as those of BMCs do.
+// generate creates a self-signed certificate, like those of BMCs.
 func (c Certificate) generate() (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

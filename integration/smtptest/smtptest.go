@@ -1,5 +1,5 @@
-// Package smtptest is a mail server that keeps what it gets, for tests. It speaks as much of SMTP (RFC 5321) as a client
-// needs, and can be told to misbehave.
+// Package smtptest provides a mail server for tests that stores the messages it receives. It implements as much
+// of SMTP (RFC 5321) as a client needs and can be configured to misbehave.
 package smtptest
 
 import (
@@ -14,19 +14,20 @@ import (
 	"time"
 )
 
-// Message is one mail.
+// Message is an email that the server has received.
 type Message struct {
 	From, To string
-	// Greeting is how the client has named itself.
+	// Greeting is the name that the client gave in EHLO.
 	Greeting string
-	// Data is the mail as it was sent, with line ends as LF.
+	// Data is the message as it was sent, with line endings converted to LF.
 	Data string
-	// User and Password logged in for it, Secure says that it came over TLS.
+	// User and Password are the credentials that the client logged in with. Secure is true if the message
+	// arrived over TLS.
 	User, Password string
 	Secure         bool
 }
 
-// Header is the value of a header on one line, as it stands there.
+// Header returns the value of the named header, unfolded into one line but not decoded.
 func (l Message) Header(name string) string {
 	head, _, _ := strings.Cut(l.Data, "\n\n")
 	value, inHeader := "", false
@@ -46,44 +47,46 @@ func (l Message) Header(name string) string {
 	return value
 }
 
-// Server keeps mail. Its fields are set before Serve.
+// Server is an SMTP server that stores messages in memory. Set its exported fields before calling Serve.
 type Server struct {
-	// TLS has it offer STARTTLS; nil: it does not.
+	// TLS, if not nil, makes the server offer STARTTLS.
 	TLS *tls.Config
-	// Strict has it refuse recipients where the greeting or the sender has no full domain name, as Postfix does with
-	// reject_non_fqdn_helo_hostname and reject_non_fqdn_sender. An address in brackets passes.
+	// Strict makes the server reject recipients unless the greeting and the sender have fully qualified domain
+	// names, as Postfix does with reject_non_fqdn_helo_hostname and reject_non_fqdn_sender. An IP address in
+	// brackets is accepted.
 	Strict bool
-	// OnMessage is told of each mail before it is answered; it may be nil.
+	// OnMessage, if not nil, is called with each message before the server acknowledges it.
 	OnMessage func(Message)
 
 	mu        sync.Mutex
 	messages  []Message
-	rcptReply string // an answer in the place of that to RCPT; "": none
-	dropAck   bool   // it takes mails and does not answer
+	rcptReply string // if not empty, the error reply to RCPT
+	dropAck   bool   // store messages without acknowledging them
 }
 
-// RejectRecipients has it answer each recipient with a code and a text from now on; "" ends that.
+// RejectRecipients makes the server respond to every RCPT command with reply, which consists of a code and a
+// text. An empty reply restores the normal behavior.
 func (s *Server) RejectRecipients(reply string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rcptReply = reply
 }
 
-// DropAcks has it keep mails and hang up without an answer.
+// DropAcks sets whether the server disconnects after storing a message instead of acknowledging it.
 func (s *Server) DropAcks(on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dropAck = on
 }
 
-// Messages are those that came so far.
+// Messages returns the messages received so far.
 func (s *Server) Messages() []Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.messages)
 }
 
-// Serve answers until the listener is closed.
+// Serve accepts connections until ln is closed, and then waits for the open connections to finish.
 func (s *Server) Serve(ln net.Listener) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -164,7 +167,8 @@ func (s *Server) serveConn(c net.Conn) {
 	}
 }
 
-// receiveData reads a mail, and reports whether it is to be answered.
+// receiveData reads and stores the content of a message. It reports whether the server should acknowledge the
+// message.
 func (s *Server) receiveData(in *bufio.Reader, msg *Message) bool {
 	var b strings.Builder
 	for {
@@ -188,7 +192,8 @@ func (s *Server) receiveData(in *bufio.Reader, msg *Message) bool {
 	return !s.dropAck
 }
 
-// rejectUnqualified is the answer to a client that has used a name without a domain; "" where it has not.
+// rejectUnqualified returns the error reply for a client whose greeting or sender lacks a fully qualified
+// domain name, or "" if both have one.
 func rejectUnqualified(msg Message) string {
 	isQualified := func(name string) bool {
 		if inner, ok := strings.CutPrefix(name, "["); ok {
@@ -208,6 +213,7 @@ func rejectUnqualified(msg Message) string {
 	return ""
 }
 
+// parseAddress returns the address between the angle brackets in the argument of MAIL or RCPT.
 func parseAddress(s string) string {
 	_, s, _ = strings.Cut(s, "<")
 	s, _, _ = strings.Cut(s, ">")

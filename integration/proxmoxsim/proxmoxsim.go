@@ -1,5 +1,6 @@
-// Package proxmoxsim is the API of a cluster of Proxmox VE, as its published schema and sources describe it, over real
-// HTTPS on loopback: as much of it as is needed to switch virtual machines. What goes wrong on the way is httpsim's.
+// Package proxmoxsim simulates the API of a Proxmox VE cluster over HTTPS on the loopback interface. It follows
+// the published schema and source code, and implements only what is needed to start and stop virtual machines.
+// Package httpsim provides the transport faults.
 package proxmoxsim
 
 import (
@@ -13,35 +14,38 @@ import (
 	"github.com/picket-ha/picket/integration/httpsim"
 )
 
-// VM is a virtual machine.
+// VM is a simulated virtual machine.
 type VM struct {
 	ID   int
-	Host string // the node that runs it
+	Host string // the Proxmox node that hosts the VM
 	UUID string
-	// On is whether it has a process.
+	// On is true while the VM's process is running.
 	On bool
-	// Lock is that of its configuration, Saved says that its memory is kept, HA that Proxmox manages it.
+	// Lock is the lock on the VM's configuration, if any. Saved is true if the VM has a saved memory state. HA
+	// is true if Proxmox's own HA manager manages the VM.
 	Lock      string
 	Saved, HA bool
-	// StopDelay is how long its process takes to end, Deaf one that never does.
+	// StopDelay is how long the VM's process takes to exit. IgnoresStop makes a stop task succeed without
+	// stopping the VM.
 	StopDelay   time.Duration
 	IgnoresStop bool
-	// MovesTo is where it goes when it is next asked to stop, which fails then.
+	// MovesTo, if not empty, is the node that the VM migrates to at the next power command. That command fails.
 	MovesTo string
-	// LockFailures makes that many tasks fail to get hold of it.
+	// LockFailures is the number of upcoming tasks that fail to lock the VM.
 	LockFailures int
-	Type         string // "qemu" unless given
+	Type         string // defaults to "qemu"
 
 	offAt time.Time
 }
 
-// Cluster is what all nodes answer for.
+// Cluster is the state of a Proxmox cluster, which all of its nodes serve.
 type Cluster struct {
 	Token string // USER@REALM!NAME=SECRET
 	VMs   []*VM
-	// UnreachableNodes are nodes that the others do not reach; Audits are the privileges of the token, both unless given.
+	// UnreachableNodes lists the nodes that the other nodes cannot reach.
 	UnreachableNodes []string
-	Privileges       []string
+	// Privileges lists the token's privileges. Nil grants both VM.Audit and VM.PowerMgmt.
+	Privileges []string
 
 	mu       sync.Mutex
 	commands []string
@@ -53,30 +57,31 @@ type task struct {
 	status string
 }
 
-// Serve starts one of its nodes.
+// Serve starts an HTTPS server that acts as one node of the cluster.
 func (c *Cluster) Serve() (*httpsim.Server, error) { return httpsim.New(c, httpsim.Certificate{}) }
 
-// Commands are the power commands that arrived with the right to give them, as "stop 101 on pve1".
+// Commands returns the authorized power commands received so far, in the form "stop 101 on pve1".
 func (c *Cluster) Commands() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return append([]string(nil), c.commands...)
 }
 
-// Update changes machines while nobody is answered.
+// Update calls f while no request is being served, so that f can safely modify the cluster and its VMs.
 func (c *Cluster) Update(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
 }
 
-// IsRunning reports whether a machine has a process.
+// IsRunning reports whether the process of c.VMs[i] is running.
 func (c *Cluster) IsRunning(i int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.VMs[i].isRunning()
 }
 
+// isRunning completes a delayed stop that is due and reports whether the VM is running.
 func (v *VM) isRunning() bool {
 	if !v.offAt.IsZero() && !time.Now().Before(v.offAt) {
 		v.On, v.offAt = false, time.Time{}
@@ -98,7 +103,8 @@ func writeData(w http.ResponseWriter, data any) {
 	_ = json.NewEncoder(w).Encode(object{"data": data})
 }
 
-// writeError answers as pveproxy does: the reason stands in the status line, and a little in the body.
+// writeError sends an error response with a short JSON body, as pveproxy does. The real server also puts the
+// reason into the status line.
 func writeError(w http.ResponseWriter, status int, message string) {
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(object{"data": nil, "message": message})
@@ -116,7 +122,7 @@ func (c *Cluster) hasPrivilege(privilege string) bool {
 	return false
 }
 
-// ServeHTTP is the API.
+// ServeHTTP implements the API.
 func (c *Cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -157,7 +163,7 @@ func (v *VM) kind() string {
 	return v.Type
 }
 
-// serveNode answers for one node: HOST/qemu/ID/... or HOST/tasks/UPID/status.
+// serveNode serves the paths below /nodes, which are HOST/qemu/ID/... and HOST/tasks/UPID/status.
 func (c *Cluster) serveNode(w http.ResponseWriter, r *http.Request, parts []string) {
 	for _, dead := range c.UnreachableNodes {
 		if parts[0] == dead {
@@ -232,7 +238,7 @@ func (c *Cluster) serveVM(w http.ResponseWriter, r *http.Request, v *VM, endpoin
 	}
 }
 
-// runTask is the task: qemu-server's vm_stop and vm_start.
+// runTask executes a start or stop task, modeled on vm_start and vm_stop in qemu-server.
 func (v *VM) runTask(verb string) *task {
 	t := &task{status: "OK"}
 	switch {
@@ -249,7 +255,7 @@ func (v *VM) runTask(verb string) *task {
 		v.On = true
 	case v.IgnoresStop:
 	default:
-		t.end = time.Now().Add(v.StopDelay + 50*time.Millisecond) // it cleans up
+		t.end = time.Now().Add(v.StopDelay + 50*time.Millisecond) // the task cleans up after the process has exited
 		v.offAt = time.Now().Add(v.StopDelay)
 	}
 	return t

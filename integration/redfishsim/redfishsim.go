@@ -1,5 +1,5 @@
-// Package redfishsim is a BMC with a Redfish service, as DSP0266 and the schemas of DSP0268 describe it, over real
-// HTTPS on loopback. Its habits are those of BMCs in the field; what goes wrong on the way is httpsim's.
+// Package redfishsim simulates the Redfish service of a BMC over HTTPS, following DSP0266 and the schemas of
+// DSP0268. Its options reproduce the quirks of real BMCs. Package httpsim provides the transport faults.
 package redfishsim
 
 import (
@@ -15,67 +15,73 @@ import (
 	"github.com/picket-ha/picket/integration/httpsim"
 )
 
-// System is one machine of a BMC.
+// System is a machine that a BMC manages.
 type System struct {
 	ID, UUID string
-	// On is whether it really runs. Told, where it is set, is what the BMC says of that in place of the truth.
-	On            bool
+	// On is the real power state.
+	On bool
+	// ReportedState, if not empty, is the PowerState that the BMC reports instead of the real one.
 	ReportedState string
-	// IgnoresCommands takes commands and does nothing, and Slow is how long the machine takes to go off (PoweringOff).
+	// IgnoresCommands makes the BMC accept power commands without executing them.
 	IgnoresCommands bool
-	PowerOffDelay   time.Duration
-	// ReportsOffEarly says Off from the command on, as OpenBMC does: only the chassis says when the power is gone.
+	// PowerOffDelay is how long the machine stays in the state PoweringOff.
+	PowerOffDelay time.Duration
+	// ReportsOffEarly makes the system report Off as soon as the command is accepted, as OpenBMC does. Only the
+	// chassis resource then shows when the power is really off.
 	ReportsOffEarly bool
-	// ResetTypes are the values allowed for ResetType; nil: the usual ones. Info has them in a document of their own.
-	ResetTypes     []string
+	// ResetTypes lists the allowed values of ResetType. Nil selects the usual ones.
+	ResetTypes []string
+	// UsesActionInfo publishes the allowed values in a separate ActionInfo resource.
 	UsesActionInfo bool
 
-	// Machine is what really runs, where that is somewhere else. It takes no other habits.
+	// Machine, if not nil, is an external machine that the BMC switches. On, IgnoresCommands and PowerOffDelay
+	// then have no effect.
 	Machine Machine
 
-	offAt time.Time // when it will be off
+	offAt time.Time // when the power-off in progress completes
 }
 
-// Machine is switched by a BMC.
+// Machine is an external machine that a BMC switches on and off.
 type Machine interface {
 	IsOn() bool
 	PowerOff() error
 	PowerOn() error
 }
 
-// Options are the BMC's habits.
+// Options configures a BMC and its quirks.
 type Options struct {
 	User, Password string
 	Systems        []*System
-	// PageSize is how many systems it lists at once; 0: all.
+	// PageSize is the number of systems in one page of the collection. Zero disables paging.
 	PageSize int
-	// NoBasic refuses basic authentication, as OpenBMC does where it is switched off; MaxSessions is how many sessions
-	// there may be, 4 unless given.
-	NoBasic     bool
+	// NoBasic rejects basic authentication, as OpenBMC does if it is disabled.
+	NoBasic bool
+	// MaxSessions limits the number of open sessions. The default is 4.
 	MaxSessions int
-	// AlreadyOffError is how an "off" for a machine that is off is refused: "" not at all, "dell", "hpe", or "busy" and
-	// "vague", which may mean anything.
+	// AlreadyOffError selects the error for a power-off command when the machine is already off. With "" the
+	// command succeeds. "dell" and "hpe" select those vendors' errors, and "busy" and "vague" select errors
+	// that reveal nothing about the power state.
 	AlreadyOffError string
 	Certificate     httpsim.Certificate
-	// Listener is its socket; nil: a free port of 127.0.0.1. Record hears of each power command before it is carried
-	// out.
+	// Listener is the socket to serve on. The default is a free port of 127.0.0.1.
 	Listener net.Listener
-	Record   func(resetType, from string)
+	// Record, if not nil, is called with each power command before it is executed.
+	Record func(resetType, from string)
 }
 
-// BMC is one.
+// BMC is a running Redfish service.
 type BMC struct {
 	*httpsim.Server
 	opt Options
 
 	mu            sync.Mutex
-	sessions      map[string]string // token by path
+	sessions      map[string]string // tokens by session path
 	lastSessionID int
 	commands      []string
 	failedLogins  int
 }
 
-// New starts one.
+// New starts a BMC.
 func New(o Options) (*BMC, error) {
 	if o.MaxSessions == 0 {
 		o.MaxSessions = 4
@@ -90,34 +96,34 @@ func New(o Options) (*BMC, error) {
 	return b, err
 }
 
-// Commands are the power commands that arrived with the right to give them, as "ResetType of ID".
+// Commands returns the authenticated power commands received so far, in the form "ForceOff of ID".
 func (b *BMC) Commands() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return append([]string(nil), b.commands...)
 }
 
-// Sessions is how many are open, and Refused how many logins failed.
+// Sessions returns the number of open sessions.
 func (b *BMC) Sessions() int { b.mu.Lock(); defer b.mu.Unlock(); return len(b.sessions) }
 
-// FailedLogins is how many logins failed.
+// FailedLogins returns the number of requests that failed authentication.
 func (b *BMC) FailedLogins() int { b.mu.Lock(); defer b.mu.Unlock(); return b.failedLogins }
 
-// Update changes machines or habits while nobody is answered.
+// Update calls f while no request is being served, so that f can safely modify the options and the systems.
 func (b *BMC) Update(f func(*Options)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f(&b.opt)
 }
 
-// IsRunning reports whether a machine really runs.
+// IsRunning reports whether the system at index i is really running.
 func (b *BMC) IsRunning(i int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.opt.Systems[i].isRunning()
 }
 
-// isRunning brings the state up to date.
+// isRunning completes a delayed power-off that is due and reports whether the machine is running.
 func (s *System) isRunning() bool {
 	if s.Machine != nil {
 		return s.Machine.IsOn()
@@ -138,14 +144,14 @@ func writeJSON(w http.ResponseWriter, status int, o any) {
 	_ = json.NewEncoder(w).Encode(o)
 }
 
-// writeError answers as DSP0266 has it for errors.
+// writeError sends an error response in the format of DSP0266.
 func writeError(w http.ResponseWriter, status int, id, message string, args ...string) {
 	info := object{"MessageId": id, "Message": message, "MessageArgs": args}
 	writeJSON(w, status, object{"error": object{"code": "Base.1.12.GeneralError", "message": "See ExtendedInfo.",
 		"@Message.ExtendedInfo": []any{info}}})
 }
 
-// ServeHTTP is the Redfish service.
+// ServeHTTP implements the Redfish service.
 func (b *BMC) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -190,7 +196,8 @@ func (b *BMC) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	writeError(w, 404, "Base.1.12.ResourceMissingAtURI", "There is nothing.")
 }
 
-// serveSystems answers with the collection, or a part of it and where the next one is (DSP0266, partial results).
+// serveSystems returns the collection of systems, or one page of it with a link to the next (DSP0266, partial
+// results).
 func (b *BMC) serveSystems(w http.ResponseWriter, r *http.Request) {
 	skip, _ := strconv.Atoi(r.URL.Query().Get("$skip"))
 	members, all := []any{}, b.opt.Systems

@@ -9,7 +9,8 @@ import (
 	"regexp"
 )
 
-// suitable leaves room for the directory that testing.T.TempDir names after a test, and for a socket in it.
+// suitable matches a path without special characters that is short enough to leave space for the subdirectory
+// that testing.T.TempDir names after a test, and for a socket in it.
 var suitable = regexp.MustCompile(`^/[\w./-]{0,11}$`)
 
 // UseShort makes this process and its children use /tmp if the environment names an unsuitable temporary directory.

@@ -1,4 +1,4 @@
-// Package terminal gives a test a terminal of its own, to type at.
+// Package terminal provides pseudoterminals for tests of interactive commands.
 package terminal
 
 import (
@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Open opens a pseudoterminal (pts(4)): what is written to keys arrives at screen as if it were typed. Both are closed
-// when the test ends.
+// Open opens a pseudoterminal (pts(4)) and returns its master side as keys and its terminal side as screen. A
+// program that reads screen receives whatever is written to keys as typed input. Both files are closed when the
+// test ends. Open skips the test if pseudoterminals are unavailable.
 func Open(t testing.TB) (keys, screen *os.File) {
 	t.Helper()
 	keys, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)

@@ -15,20 +15,21 @@ import (
 	"time"
 )
 
-// What runs in namespaces of its own is told so by its environment: the whole program, or one test by its name.
+// Environment variables that tell a re-executed test binary that it is running in new namespaces. programEnv
+// applies to the whole binary, and testEnv holds the name of a single test.
 const (
 	programEnv = "PICKET_TEST_PROGRAM_APART"
 	testEnv    = "PICKET_TEST_APART"
 )
 
-// ErrUnsupported means that namespaces cannot be made here.
+// ErrUnsupported indicates that namespaces cannot be created on this host.
 var ErrUnsupported = errors.New("cannot create namespaces, even in a user namespace (unshare -Ur)")
 
-// Run runs a command in new namespaces, given by flags of unshare(2), and waits for its end: with the rights there are,
-// or else as the root of a user namespace. What it mounts is seen by nobody else. Its error wraps ErrUnsupported where it did
-// not run.
+// Run runs a command in the new namespaces that the unshare(2) flags select, and waits for it to exit. It first
+// tries with the caller's privileges and then as root of a new user namespace. Mounts in a new mount namespace
+// are private to the command. If the command cannot be started, the error wraps ErrUnsupported.
 func Run(cmd *exec.Cmd, flags uintptr) error {
-	runtime.LockOSThread() // the death of this thread would be the death of the child
+	runtime.LockOSThread() // Pdeathsig kills the child if this thread exits
 	defer runtime.UnlockOSThread()
 	var startErr error
 	for _, user := range []uintptr{0, syscall.CLONE_NEWUSER} {
@@ -41,7 +42,7 @@ func Run(cmd *exec.Cmd, flags uintptr) error {
 			Stdout: cmd.Stdout,
 			Stderr: cmd.Stderr,
 		}
-		// Go makes mounts private where it unshares them, not where it clones.
+		// Go makes the mounts private only for Unshareflags, not for Cloneflags.
 		c.SysProcAttr = &syscall.SysProcAttr{
 			Cloneflags:   user,
 			Unshareflags: flags &^ syscall.CLONE_NEWUSER,
@@ -60,8 +61,9 @@ func Run(cmd *exec.Cmd, flags uintptr) error {
 	return fmt.Errorf("%w: %w", ErrUnsupported, startErr)
 }
 
-// ReexecMain, called by TestMain, runs the whole test program again in namespaces of its own and ends this one with its
-// exit code. It returns nil in that second run, and an error where there can be none: the tests then run here.
+// ReexecMain re-executes the test binary in new namespaces and exits with its exit code. Call it from TestMain.
+// It returns nil in the re-executed process. If re-execution is impossible, it returns an error, and the tests
+// run in the current process.
 func ReexecMain(flags uintptr) error {
 	if os.Getenv(programEnv) != "" {
 		return nil
@@ -78,7 +80,7 @@ func ReexecMain(flags uintptr) error {
 	case errors.Is(err, ErrUnsupported):
 		return err
 	case errors.As(err, &exit):
-		os.Exit(max(exit.ExitCode(), 1)) // -1 after a signal
+		os.Exit(max(exit.ExitCode(), 1)) // ExitCode is -1 after a signal
 	case err != nil:
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -87,8 +89,9 @@ func ReexecMain(flags uintptr) error {
 	return nil
 }
 
-// ReexecTest runs the calling test again, alone, in namespaces of its own, and reports whether this is that run: the other
-// one has nothing left to do, and what became of the test is what became of it there.
+// ReexecTest reruns only the calling test in a child process with new namespaces. It returns true in the child,
+// which then runs the body of the test. In the parent it fails or skips the test if the child's test failed or
+// was skipped, and otherwise returns false, after which the test should return.
 func ReexecTest(t *testing.T, flags uintptr) bool {
 	t.Helper()
 	if os.Getenv(testEnv) == t.Name() {
@@ -96,7 +99,7 @@ func ReexecTest(t *testing.T, flags uintptr) bool {
 	}
 	args := []string{"-test.run=^" + t.Name() + "$", "-test.v", "-test.count=1"}
 	if end, ok := t.Deadline(); ok {
-		left := time.Until(end) // where that run hangs, it says so while this one can still tell
+		left := time.Until(end) // a hung child must time out early enough for the parent to show its output
 		args = append(args, fmt.Sprintf("-test.timeout=%v", (left-min(left/4, 10*time.Second)).Round(time.Second)))
 	}
 	flag.Visit(func(f *flag.Flag) {
@@ -117,7 +120,8 @@ func ReexecTest(t *testing.T, flags uintptr) bool {
 		t.Fatal(err)
 	}
 	if bytes.Contains(output.Bytes(), []byte("--- SKIP: "+t.Name()+" ")) {
-		t.Skipf("skipped in namespaces of its own: %s", bytes.TrimSpace(output.Bytes())) // the summary shows this line alone
+		// the test summary shows only this message
+		t.Skipf("skipped in namespaces of its own: %s", bytes.TrimSpace(output.Bytes()))
 	}
 	return false
 }

@@ -1,5 +1,5 @@
-// Package testns gives tests network namespaces of their own, joined by veth pairs. Nothing
-// outside these namespaces is touched.
+// Package testns gives tests private network namespaces that are connected by veth pairs, and can rerun a test
+// in new namespaces. It changes nothing outside these namespaces.
 package testns
 
 import (
@@ -12,13 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// NS is a network namespace that lives as long as the test.
+// NS is a network namespace that exists until the test ends.
 type NS struct {
 	Handle netns.NsHandle
 	Link   *netlink.Handle
 }
 
-// New makes an empty namespace with lo up. Without the right to do so the test is skipped aloud.
+// New creates a network namespace in which only the loopback interface is up. It skips the test if the process
+// lacks the required privilege.
 func New(t testing.TB) *NS {
 	t.Helper()
 	runtime.LockOSThread()
@@ -34,7 +35,7 @@ func New(t testing.TB) *NS {
 		t.Skipf("needs network namespaces (root, or unshare -Urn): %v", err)
 	}
 	if err := netns.Set(original); err != nil {
-		// The thread stays locked and dies with this goroutine.
+		// The thread stays locked, so the runtime discards it when this goroutine exits.
 		t.Fatalf("cannot return to the first namespace: %v", err)
 	}
 	runtime.UnlockOSThread()
@@ -51,7 +52,7 @@ func New(t testing.TB) *NS {
 	return n
 }
 
-// Do runs f on a thread inside the namespace.
+// Do runs f on a thread that has entered the namespace.
 func (n *NS) Do(f func() error) error {
 	runtime.LockOSThread()
 	original, err := netns.Get()
@@ -64,13 +65,14 @@ func (n *NS) Do(f func() error) error {
 	}
 	err = f()
 	if restoreErr := netns.Set(original); restoreErr != nil {
-		return restoreErr // the thread stays locked on purpose
+		return restoreErr // leave the thread locked, because it is in the wrong namespace
 	}
 	runtime.UnlockOSThread()
 	return err
 }
 
-// Veth joins two namespaces by a cable whose ends have the given names and addresses, both up.
+// Veth connects two namespaces with a veth pair, assigns the given names and addresses to its ends, and brings
+// both up.
 func Veth(t testing.TB, a *NS, aName, aAddr string, b *NS, bName, bAddr string) {
 	t.Helper()
 	err := a.Link.LinkAdd(&netlink.Veth{
@@ -87,10 +89,10 @@ func Veth(t testing.TB, a *NS, aName, aAddr string, b *NS, bName, bAddr string) 
 	b.Up(t, bName)
 }
 
-// Up sets an interface up.
+// Up brings an interface up.
 func (n *NS) Up(t testing.TB, name string) { t.Helper(); n.withLink(t, name, n.Link.LinkSetUp) }
 
-// Down sets an interface down.
+// Down takes an interface down.
 func (n *NS) Down(t testing.TB, name string) { t.Helper(); n.withLink(t, name, n.Link.LinkSetDown) }
 
 // Del deletes an interface.
@@ -107,13 +109,13 @@ func (n *NS) withLink(t testing.TB, name string, f func(netlink.Link) error) {
 	}
 }
 
-// AddrAdd gives an interface an address such as 10.0.0.1/24.
+// AddrAdd adds an address, such as 10.0.0.1/24, to an interface.
 func (n *NS) AddrAdd(t testing.TB, name, addr string) {
 	t.Helper()
 	n.withLink(t, name, func(l netlink.Link) error { return n.Link.AddrAdd(l, parseAddr(t, addr)) })
 }
 
-// AddrDel takes an address away.
+// AddrDel removes an address from an interface.
 func (n *NS) AddrDel(t testing.TB, name, addr string) {
 	t.Helper()
 	n.withLink(t, name, func(l netlink.Link) error { return n.Link.AddrDel(l, parseAddr(t, addr)) })

@@ -1,5 +1,5 @@
-// Package wait lets tests wait for what others do: goroutines, processes, the kernel. Its bounds are patience, not what
-// the product promises.
+// Package wait helps tests wait for goroutines, processes and the kernel. Its timeouts only keep a test from
+// hanging. They are not meant to verify the product's timing guarantees.
 package wait
 
 import (
@@ -10,8 +10,8 @@ import (
 
 const pollInterval = 2 * time.Millisecond
 
-// Until asks f again and again until it holds, and returns how long that took. The test ends where it takes longer than
-// it may.
+// Until polls condition until it returns true, and returns the elapsed time. If that takes longer than timeout,
+// Until ends the test with a failure that includes description.
 func Until(t testing.TB, timeout time.Duration, description string, condition func() bool) time.Duration {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(pollInterval) {
@@ -25,7 +25,8 @@ func Until(t testing.TB, timeout time.Duration, description string, condition fu
 	}
 }
 
-// Context returns a context that ends after d, and with the test at the latest. It may be used in a Cleanup, too.
+// Context returns a context that is canceled after d or when the test ends, whichever comes first. Unlike
+// t.Context, it can also be used in a cleanup function.
 func Context(t testing.TB, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), d)

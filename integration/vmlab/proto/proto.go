@@ -1,81 +1,85 @@
-// Package proto is what a machine of the lab and the lab say to each other over the machine's serial
-// control channel: one JSON object a line, one answer for each order, in any order. The channel does not
-// cross any network, so no cut silences it.
+// Package proto defines the messages that the lab and a virtual machine exchange over the machine's serial
+// control channel. Each message is one line of JSON. Every request gets one response, and responses may arrive
+// in any order. The channel crosses no network, so it keeps working when links are cut.
 package proto
 
-// PortName is the name of the virtio-serial port: /dev/virtio-ports/Port in the machine.
+// PortName is the name of the virtio-serial port. In the machine, the port appears under /dev/virtio-ports.
 const PortName = "picket.lab"
 
-// Request asks for one program to be run.
+// A Request asks a machine to run the program in Argv, unless File, Look, Get or Keep selects a built-in
+// operation.
 type Request struct {
 	ID   uint64   `json:"id"`
 	Argv []string `json:"argv"`
-	// Stdin is given to the program.
+	// Stdin is the program's standard input.
 	Stdin []byte `json:"stdin,omitempty"`
-	// TimeoutMS ends the program; 0 means 10 s.
+	// TimeoutMS is the time in milliseconds after which the program is killed. Zero means 10 s.
 	TimeoutMS int64 `json:"timeout_ms,omitempty"`
-	// Detach starts the program and answers at once; it goes on.
+	// Detach starts the program in the background and responds immediately.
 	Detach bool `json:"detach,omitempty"`
-	// File, when set, writes Stdin to that path with mode Mode instead of running anything.
+	// File, if set, is a path to which Stdin is written, with the permissions in Mode.
 	File string `json:"file,omitempty"`
 	Mode uint32 `json:"mode,omitempty"`
-	// Look, when set, asks what the machine has: the answer's Sight.
+	// Look, if set, requests an Observation, which is returned in Response.Sight.
 	Look bool `json:"look,omitempty"`
-	// Get, when set, asks the machine's picket over its control socket, within TimeoutMS: a path such as /v1/status.
+	// Get, if set, is a path such as /v1/status to fetch from the control socket of the machine's picket daemon
+	// within TimeoutMS.
 	Get string `json:"get,omitempty"`
-	// Keep, when set, makes pid 1 hold a duplicate of the descriptor that process PID has of that path, as systemd's
-	// store of descriptors does.
+	// Keep, if set, is the path of a file that the process PID has open. PID 1 duplicates that descriptor and
+	// keeps it, as systemd's file descriptor store does.
 	Keep string `json:"keep,omitempty"`
 	PID  int    `json:"pid,omitempty"`
 }
 
-// Response is the outcome of an order. An answer with ID 0 is the machine's greeting: it has booted.
+// A Response is the result of the request with the same ID. A response with ID 0 announces that the machine has
+// booted.
 type Response struct {
 	ID   uint64 `json:"id"`
-	Boot string `json:"boot,omitempty"` // the greeting: the boot id
-	Exit int    `json:"exit"`           // exit status; -1 when it was ended by a signal or never ran
+	Boot string `json:"boot,omitempty"` // the boot ID, in a boot announcement
+	Exit int    `json:"exit"`           // exit status, or -1 if killed by a signal or never started
 	Out  []byte `json:"out,omitempty"`
-	Err  []byte `json:"err,omitempty"` // standard error, or why it never ran
-	// Sight answers Look.
+	Err  []byte `json:"err,omitempty"` // standard error, or why the program did not start
+	// Sight is the result of a request with Look set.
 	Sight *Observation `json:"sight,omitempty"`
 }
 
-// Observation is what a machine has at one moment, as its kernel says.
+// An Observation lists the IPv4 addresses and shared-disk mounts that a machine's kernel reports at one moment.
 type Observation struct {
 	Addrs  []string `json:"addrs"`
-	Mounts []string `json:"mounts"` // where SharedDisk is mounted
-	Now    int64    `json:"now"`    // its wall clock, ns since 1970
+	Mounts []string `json:"mounts"` // mount points of the shared disk
+	Now    int64    `json:"now"`    // the machine's wall clock, in Unix nanoseconds
 }
 
-// SharedDisk is the disk that every machine reaches, ServedDisk the same one where a machine has it from a storage
-// server; RecordFile lies on it, made with it, and holds one DiskRecord a line.
+// SharedDisk is the disk that is attached to every machine. ServedDisk is the same disk on a machine that
+// accesses it through a storage server. RecordFile is created together with the disk's file system, and holds
+// one DiskRecord per line.
 const (
 	SharedDisk = "/dev/vdb"
 	ServedDisk = "/dev/sda"
 	RecordFile = "records"
 )
 
-// DiskRecord is what the writer of a machine appends while it has the shared disk.
+// A DiskRecord is a line that a machine's writer appends to RecordFile while the shared disk is mounted.
 type DiskRecord struct {
 	Node  string `json:"node"`
 	Boot  string `json:"boot"`
-	Epoch uint64 `json:"epoch"` // of the grant; 0 when the machine has none
-	Seq   uint64 `json:"seq"`   // counts the machine's records of one boot, from 1
+	Epoch uint64 `json:"epoch"` // the epoch of the machine's group, or 0 if it has none
+	Seq   uint64 `json:"seq"`   // numbers the records of one boot, from 1
 }
 
-// MaxOutput bounds each of Out and Err; the rest is cut off.
+// MaxOutput is the size at which Response.Out and Response.Err are each truncated.
 const MaxOutput = 1 << 20
 
-// Words of the kernel command line that tell a machine who it is.
+// The kernel command-line parameters that configure a machine.
 const (
 	ArgName    = "lab.name"    // host name
-	ArgModules = "lab.modules" // comma-separated, in the order of loading
+	ArgModules = "lab.modules" // comma-separated, in load order
 	ArgAddr    = "lab.addr"    // IF=MAC=ADDR/LEN, comma-separated
-	ArgRoot    = "lab.root"    // the disk whose systemd becomes pid 1; none: the guest stays it
+	ArgRoot    = "lab.root"    // the disk to boot systemd from; if absent, the guest program stays PID 1
 )
 
-// SearchPath is where a machine's programs are looked for.
+// SearchPath is the value of PATH in a machine.
 const SearchPath = "/bin:/usr/bin:/usr/sbin:/sbin"
 
-// RootDisk is the disk with a Debian on it, in a machine that has one.
+// RootDisk is the disk that holds Debian, in a machine that boots a distribution.
 const RootDisk = "/dev/vdc"

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// controlClient asks this machine's picket over its control socket, as any program of a user may
-// (cmd/picket/control/README.md). It saves the start of a picket command, which is half a second of the
+// controlClient talks to this machine's picket daemon over its control socket, as any user program may
+// (cmd/picket/control/README.md). That avoids starting a picket command, which takes half a second of the
 // machine's only core.
 var controlClient = &http.Client{Transport: &http.Transport{
 	DisableKeepAlives: true,

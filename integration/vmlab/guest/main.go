@@ -1,6 +1,6 @@
-// Command guest is pid 1 of a machine of the lab: it brings the machine up, carries out the lab's
-// orders over a serial port, and plays the service manager for picket. It is the only program of the
-// machine beside busybox and picket.
+// Command guest is PID 1 of a lab machine. It sets the machine up, executes the lab's requests from a serial
+// port, and acts as the service manager for picket. By default, the machine's only other programs are busybox
+// and picket.
 package main
 
 import (
@@ -17,11 +17,13 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// respawnDelay is the pause before a daemon that ended is started again, as the unit's RestartSec.
+// respawnDelay is the pause before a daemon that has exited is restarted. It corresponds to RestartSec in
+// picket.service.
 const respawnDelay = 100 * time.Millisecond
 
 func main() {
-	// The kernel gives its first program what it does not know itself of its command line.
+	// The kernel passes unrecognized command-line parameters to init as arguments, so PID 1 must not interpret
+	// its arguments as a subcommand.
 	if os.Getpid() != 1 {
 		if len(os.Args) > 1 {
 			runSubcommand(os.Args[1], os.Args[2:])
@@ -50,7 +52,8 @@ func main() {
 	rebootOrPowerOff(unix.LINUX_REBOOT_CMD_POWER_OFF)
 }
 
-// runSubcommand carries out the few verbs that busybox has not: an immediate reset or power-off, and steps with a watchdog.
+// runSubcommand implements the few commands that the lab needs and busybox lacks, such as an immediate reset
+// and watchdog operations. It does not return.
 func runSubcommand(verb string, args []string) {
 	var err error
 	switch verb {
@@ -85,11 +88,13 @@ func rebootOrPowerOff(cmd int) {
 	select {}
 }
 
-// logf writes to the console, which the lab keeps.
+// logf writes a line to the console, which the lab records.
 func logf(format string, args ...any) {
 	fmt.Printf("lab: "+format+"\n", args...)
 }
 
+// setUpMachine mounts the virtual file systems, loads the kernel modules, and configures the host name, the
+// control port, the network and the private disk.
 func setUpMachine() error {
 	for _, m := range []struct{ kind, at, opts string }{
 		{"proc", "/proc", ""}, {"sysfs", "/sys", ""}, {"devtmpfs", "/dev", ""}, {"tmpfs", "/run", "mode=755"}, {"tmpfs", "/tmp", ""},
@@ -125,7 +130,7 @@ func setUpMachine() error {
 	return mountPrivateDisk()
 }
 
-// writeMachineID makes machine-id(5) of the machine's uuid, as systemd does in a virtual machine.
+// writeMachineID derives machine-id(5) from the machine's UUID, as systemd does in a virtual machine.
 func writeMachineID() error {
 	b, err := os.ReadFile("/sys/class/dmi/id/product_uuid")
 	if err != nil {
@@ -169,7 +174,8 @@ func insmod(path string) error {
 	return nil
 }
 
-// linkControlPort makes /dev/virtio-ports, which udev would: the ports tell their names in sysfs.
+// linkControlPort creates the link to the control port in /dev/virtio-ports, which udev would normally do. It
+// finds the port by its name in sysfs.
 func linkControlPort() error {
 	if err := os.MkdirAll("/dev/virtio-ports", 0o755); err != nil {
 		return err
@@ -193,7 +199,8 @@ func linkControlPort() error {
 	}
 }
 
-// configureNetwork gives each NIC its name and address; NICs are told apart by their MAC.
+// configureNetwork names each interface and assigns its address. list is the value of proto.ArgAddr, which
+// identifies interfaces by MAC address.
 func configureNetwork(list string) error {
 	if err := runBusybox("ip", "link", "set", "lo", "up"); err != nil {
 		return err
@@ -234,7 +241,8 @@ func findInterfaceByMAC(mac string) (string, error) {
 	return "", fmt.Errorf("no NIC has the address %s", mac)
 }
 
-// mountPrivateDisk mounts what survives a boot: the machine's private disk, with /etc/picket and /var/lib/picket.
+// mountPrivateDisk mounts the machine's own disk, which preserves /etc/picket, /var/lib/picket and /var/log
+// across reboots.
 func mountPrivateDisk() error {
 	if err := unix.Mount("/dev/vda", "/disk", "ext4", unix.MS_NOATIME, ""); err != nil {
 		return fmt.Errorf("mount the machine's own disk: %w", err)
@@ -250,7 +258,8 @@ func mountPrivateDisk() error {
 	return nil
 }
 
-// supervisePicket keeps picket running from the first boot after init or join on, as systemd would.
+// supervisePicket keeps the picket daemon running, as systemd would, once picket init or picket join has
+// created node.yaml. It does not start the daemon while /run/no-picket exists.
 func supervisePicket() {
 	for {
 		if _, err := os.Stat("/etc/picket/node.yaml"); err != nil {
@@ -261,7 +270,7 @@ func supervisePicket() {
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}
-		// The last lines before a reset are those that are wanted.
+		// Write synchronously, because the last lines before a reset matter most.
 		log, err := os.OpenFile("/var/log/picket", os.O_CREATE|os.O_APPEND|os.O_WRONLY|os.O_SYNC, 0o600)
 		if err != nil {
 			logf("picket's log: %v", err)

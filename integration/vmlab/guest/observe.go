@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// observe tells what this machine has at this moment: every address, and every mount of the shared disk. It asks the
-// kernel, never picket, and no more than it must: the machine has one slow core.
+// observe returns the machine's current IPv4 addresses and mounts of the shared disk. It queries the kernel,
+// never picket, and does as little as possible because the machine has one slow core.
 func observe() (*proto.Observation, error) {
 	s := &proto.Observation{Now: time.Now().UnixNano()}
 	rib, err := syscall.NetlinkRIB(syscall.RTM_GETADDR, syscall.AF_INET)
@@ -44,7 +44,7 @@ func observe() (*proto.Observation, error) {
 	return s, nil
 }
 
-// sharedDiskMounts lists where the shared disk is mounted (proc_pid_mountinfo(5)).
+// sharedDiskMounts returns the mount points of the shared disk (see proc_pid_mountinfo(5)).
 func sharedDiskMounts() (at []string, err error) {
 	b, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
@@ -60,8 +60,8 @@ func sharedDiskMounts() (at []string, err error) {
 	return at, nil
 }
 
-// runDiskWriter plays the service that uses the shared disk: while the disk is mounted at its place, it appends a record
-// twice a second, each synced. It holds no file open in between, so that it hinders no umount.
+// runDiskWriter simulates the service that uses the shared disk. While the disk is mounted, it synchronously
+// appends a record every 400 ms. It keeps no file open in between, so that it does not block an unmount.
 func runDiskWriter(node, boot string) {
 	var seq uint64
 	for ; ; time.Sleep(400 * time.Millisecond) {
@@ -69,7 +69,8 @@ func runDiskWriter(node, boot string) {
 		if err != nil || len(at) == 0 {
 			continue
 		}
-		// O_CREATE could make the file on the root when the umount comes between: only the shared disk is written.
+		// Do not use O_CREATE: if the disk has just been unmounted, that would create the file on the root file
+		// system.
 		f, err := os.OpenFile(at[0]+"/"+proto.RecordFile, os.O_APPEND|os.O_WRONLY|syscall.O_DSYNC, 0)
 		if err != nil {
 			continue
@@ -83,7 +84,8 @@ func runDiskWriter(node, boot string) {
 	}
 }
 
-// currentEpoch is that of the grant under which this machine runs its group, as its record of what may run says; 0 without.
+// currentEpoch returns the epoch under which this machine runs its group according to picket's run record, or 0
+// if there is none.
 func currentEpoch() uint64 {
 	b, err := os.ReadFile("/run/picket/run.json")
 	if err != nil {

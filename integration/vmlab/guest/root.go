@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newRoot is where the disk with a Debian on it is mounted, before it becomes the root.
+// newRoot is where the Debian disk is mounted before it becomes the root.
 const newRoot = "/sysroot"
 
-// switchRoot makes the disk that the lab names the root of the machine and lets its systemd go on as pid 1. What the
-// machine has so far stays: modules, names and addresses are the kernel's. It returns only with an error.
+// switchRoot makes device the root file system and executes its systemd as PID 1. The loaded modules, names and
+// addresses remain, because they are kernel state. It returns only on error.
 func switchRoot(device string) error {
 	if err := os.MkdirAll(newRoot, 0o755); err != nil {
 		return err
@@ -34,7 +34,7 @@ func switchRoot(device string) error {
 			return fmt.Errorf("bind %s: %w", to, err)
 		}
 	}
-	// systemd mounts its own.
+	// systemd mounts these itself.
 	for _, d := range []string{"/sys/fs/cgroup", "/run", "/tmp"} {
 		if err := unix.Unmount(d, 0); err != nil {
 			return fmt.Errorf("unmount %s: %w", d, err)
@@ -48,7 +48,7 @@ func switchRoot(device string) error {
 			return fmt.Errorf("move %s: %w", d, err)
 		}
 	}
-	// switch_root(8): the old root stays below, unreachable.
+	// Switch as switch_root(8) does, but leave the old root in place, unreachable.
 	if err := errors.Join(os.Chdir(newRoot), unix.Mount(".", "/", "", unix.MS_MOVE, ""), unix.Chroot("."), os.Chdir("/")); err != nil {
 		return fmt.Errorf("enter the new root: %w", err)
 	}
@@ -56,7 +56,8 @@ func switchRoot(device string) error {
 	return fmt.Errorf("start systemd: %w", unix.Exec("/usr/lib/systemd/systemd", []string{"/sbin/init"}, []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "TERM=dumb"}))
 }
 
-// labUnit runs the control channel in a machine whose pid 1 is systemd. It is stopped last, by the end of the machine.
+// labUnit serves the control channel in a machine whose PID 1 is systemd. It keeps running until the machine
+// stops.
 const labUnit = `[Unit]
 Description=the lab's control channel
 DefaultDependencies=no
@@ -69,32 +70,33 @@ OOMScoreAdjust=-1000
 WantedBy=sysinit.target
 `
 
-// systemFiles are the files that the scripts of Debian's packages, which nobody ran, would have made, and those of the
-// lab.
+// systemFiles holds the lab's configuration files, and the files that Debian's maintainer scripts would have
+// created if they had been run.
 var systemFiles = map[string]string{
 	"/etc/passwd": "root:x:0:0:root:/root:/bin/sh\nmessagebus:x:100:101::/nonexistent:/usr/sbin/nologin\n" +
 		"systemd-network:x:998:998::/:/usr/sbin/nologin\nsystemd-resolve:x:997:997::/:/usr/sbin/nologin\nnobody:x:65534:65534::/:/usr/sbin/nologin\n",
 	"/etc/group": "root:x:0:\ntty:x:5:\nadm:x:4:\nutmp:x:43:\nmessagebus:x:101:\nsystemd-journal:x:999:\nsystemd-network:x:998:\n" +
 		"systemd-resolve:x:997:\npicket:x:900:\nnogroup:x:65534:\n",
 	"/etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files\n",
-	// A watchdog proves something only where systemd never feeds it (docs/how-to/fencing.md); Debian's default is ten minutes
-	// for a reboot.
+	// Watchdog fencing is valid only if systemd never feeds the watchdog (docs/how-to/fencing.md). By default,
+	// Debian sets a ten-minute watchdog during a reboot.
 	"/etc/systemd/system.conf.d/picket.conf": "[Manager]\nRuntimeWatchdogSec=0\nRebootWatchdogSec=0\nKExecWatchdogSec=0\n",
 	"/etc/systemd/journald.conf.d/lab.conf":  "[Journal]\nStorage=volatile\nForwardToConsole=yes\nMaxLevelConsole=info\nTTYPath=/dev/console\n",
 	"/etc/systemd/system/lab.service":        labUnit,
 }
 
-// enabledUnits are the only units of Debian's that start by themselves: the rest needs what this Debian has not, or costs a
-// slow machine seconds.
+// enabledUnits are the only Debian units that start automatically. The others need software that this minimal
+// system lacks, or add seconds to the boot of a slow machine.
 var enabledUnits = []string{"dbus.socket", "systemd-journald.service", "systemd-journald.socket", "systemd-journald-dev-log.socket"}
 
-// disableUnits takes the other units out of the targets of systemd, and its generators.
+// disableUnits removes all units but enabledUnits from systemd's targets, and removes systemd's generators.
 func disableUnits() error {
 	links, err := filepath.Glob(newRoot + "/usr/lib/systemd/system/*.target.wants/*")
 	if err != nil {
 		return err
 	}
-	// Generators look for what this machine has not: encrypted disks, a host of containers, a table of mounts.
+	// Generators look for things that this machine lacks, such as encrypted disks, a container host or an
+	// fstab.
 	generators, err := filepath.Glob(newRoot + "/usr/lib/systemd/system-generators/*")
 	if err != nil {
 		return err
@@ -107,7 +109,7 @@ func disableUnits() error {
 	return err
 }
 
-// installFiles puts the programs of this machine and the lab's files on the new root.
+// installFiles copies the machine's programs to the new root and writes the lab's files there.
 func installFiles() error {
 	for from, to := range map[string]string{"/bin/guest": "/usr/bin/guest", "/bin/picket": "/usr/bin/picket", "/bin/busybox": "/usr/bin/busybox"} {
 		if err := copyFile(from, newRoot+to); err != nil {
@@ -118,7 +120,7 @@ func installFiles() error {
 	if err != nil {
 		return err
 	}
-	for _, t := range tools { // what Debian's packages brought is theirs
+	for _, t := range tools { // Link the busybox applets, except where Debian provides the program.
 		if to, err := os.Readlink(filepath.Join("/bin", t.Name())); err == nil && to == "busybox" {
 			if err := os.Symlink("busybox", newRoot+"/usr/bin/"+t.Name()); err != nil && !errors.Is(err, os.ErrExist) {
 				return err

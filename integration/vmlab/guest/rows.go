@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// writeRows writes numbered lines to a new file until that fails. Each one that fsync has acknowledged is named on the
-// console, which outlives the machine.
+// writeRows implements "guest rows FILE". It writes numbered lines to a new file until that fails. After each
+// successful fsync, it prints the line's number on the console, whose log outlives the machine.
 func writeRows(args []string) error {
 	if len(args) != 1 {
 		return errors.New("rows takes the path of a file")

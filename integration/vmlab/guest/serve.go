@@ -17,7 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// serveRequests greets the lab and carries out its orders until the port fails.
+// serveRequests announces the boot on the port at path, and then executes the lab's requests concurrently until
+// the port fails.
 func serveRequests(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -42,7 +43,7 @@ func serveRequests(path string) error {
 	for {
 		var req proto.Request
 		if err := in.Decode(&req); errors.Is(err, io.EOF) {
-			// The lab's side is closed: it may come back.
+			// The lab has closed its end, but may reconnect.
 			time.Sleep(50 * time.Millisecond)
 			in = json.NewDecoder(f)
 			continue
@@ -53,7 +54,8 @@ func serveRequests(path string) error {
 	}
 }
 
-// handleBuiltin carries out what pid 1 does by itself: to write a file, to look, to keep a descriptor.
+// handleBuiltin executes a request that needs no child process: File, Look, Get or Keep. handled is false for
+// any other request.
 func handleBuiltin(req proto.Request, resp *proto.Response) (handled bool, err error) {
 	switch {
 	case req.File != "":
@@ -128,7 +130,7 @@ func handleRequest(req proto.Request) proto.Response {
 	return resp
 }
 
-// cappedBuffer keeps the first MaxOutput bytes.
+// A cappedBuffer keeps the first proto.MaxOutput bytes written to it and discards the rest.
 type cappedBuffer struct{ b bytes.Buffer }
 
 func (c *cappedBuffer) Write(p []byte) (int, error) {

@@ -14,15 +14,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// holderSocket is where the ward listens, and holderPIDFile names the process that must be killed to see what the kernel
-// does about it.
+// holderSocket is where the watchdog holder listens. holderPIDFile contains its process ID, so that a test can
+// kill it and observe the kernel's reaction.
 const (
 	holderSocket  = "/run/ward"
 	holderPIDFile = "/run/ward.pid"
 )
 
-// runWatchdogHolder is a process that does with a watchdog what it is told, one step at a time, and nothing else: it never feeds by
-// itself. With it the lab asks the kernel what it does, without picket in between.
+// runWatchdogHolder implements "guest ward", a process that holds a watchdog device and executes commands on it
+// one at a time. It never feeds the watchdog on its own. Tests use it to examine the kernel's behavior without
+// picket.
 func runWatchdogHolder() error {
 	_ = os.Remove(holderSocket)
 	ln, err := net.Listen("unix", holderSocket)
@@ -50,7 +51,8 @@ func runWatchdogHolder() error {
 	}
 }
 
-// runWatchdogCommand is one thing done to the watchdog (Documentation/watchdog/watchdog-api.rst).
+// runWatchdogCommand performs one operation on the watchdog whose descriptor is *dev (see the kernel's
+// Documentation/watchdog/watchdog-api.rst).
 func runWatchdogCommand(dev *int, args []string) (string, error) {
 	if len(args) == 0 {
 		return "", errors.New("no step")
@@ -78,7 +80,7 @@ func runWatchdogCommand(dev *int, args []string) (string, error) {
 		n, err = unix.IoctlGetInt(*dev, unix.WDIOC_GETTIMEOUT)
 		return strconv.Itoa(n), err
 	case "feed", "magic":
-		// The letter V before a close is the magic close; any other byte only feeds.
+		// Writing V before closing the device is the "magic close". Any other byte only feeds the watchdog.
 		b := map[string]string{"feed": "\x00", "magic": "V"}[args[0]]
 		_, err := unix.Write(*dev, []byte(b))
 		return args[0], err
@@ -90,7 +92,7 @@ func runWatchdogCommand(dev *int, args []string) (string, error) {
 	return "", fmt.Errorf("%q is no step", args[0])
 }
 
-// sendToHolder passes one step to the ward and returns what it said.
+// sendToHolder implements "guest tell". It sends one command to the watchdog holder and returns the reply.
 func sendToHolder(args []string) (string, error) {
 	c, err := net.Dial("unix", holderSocket)
 	if err != nil {
@@ -108,10 +110,12 @@ func sendToHolder(args []string) (string, error) {
 	return out, err
 }
 
-// storedFDs are descriptors that pid 1 holds for others, as systemd's store does (sd_pid_notify_with_fds(3)).
+// storedFDs are the descriptors that PID 1 holds for other processes, like systemd's file descriptor store (see
+// sd_pid_notify_with_fds(3)).
 var storedFDs []int
 
-// storeFD duplicates the descriptor that a process has of a file into pid 1, where it stays.
+// storeFD duplicates the descriptor with which process pid has opened path, and keeps the duplicate open
+// permanently.
 func storeFD(pid int, path string) error {
 	fds, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	if err != nil {

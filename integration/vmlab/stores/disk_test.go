@@ -17,8 +17,8 @@ const (
 	lunDir    = targetDir + "/core/iblock_0/lun"
 )
 
-// setUpLUNs makes a LUN with a cache, which one node has as sda and the other by two paths; and one without, which
-// refuses FUA and has blocks of 4 KiB, as sdd and sde.
+// setUpLUNs is a script that creates two LUNs. The first has a write cache; one node sees it as sda, and the
+// other over two paths. The second has no cache, rejects FUA and has 4 KiB blocks; it appears as sdd and sde.
 const setUpLUNs = `mountpoint -q /sys/kernel/config || mount -t configfs none /sys/kernel/config
 one=` + lunDir + ` other=` + targetDir + `/core/fileio_0/lun
 mkdir -p /var/target/pr /dev/disk/by-id $one $other
@@ -50,6 +50,8 @@ func openDisk(t *testing.T, name, cluster string) vote.Store {
 	return disk.New(a, cluster)
 }
 
+// TestDisk checks the disk store against the kernel's SCSI target: its errors and their remedies, the store
+// contract, and its behavior when a path fails, the LUN hangs or the LUN is remapped.
 func TestDisk(t *testing.T) {
 	requireVM(t)
 	runScript(t, setUpLUNs)
@@ -58,7 +60,7 @@ func TestDisk(t *testing.T) {
 	applyRemedy := func(err error, substr string) {
 		t.Helper()
 		_, remedy, _ := strings.Cut(wantError(t, err, substr), "erase the disk with: ")
-		runScript(t, "/usr/bin/"+remedy) // not the applet of this shell
+		runScript(t, "/usr/bin/"+remedy) // The full path bypasses the shell's busybox applet.
 	}
 	wantError(t, openDisk(t, "disk/by-id/none", "ab").Check(ctx), "map the LUN to this node")
 	wantError(t, openDisk(t, "disk/by-id/virtio", "ab").Check(ctx), "whole SCSI disk")
@@ -93,7 +95,7 @@ func TestDisk(t *testing.T) {
 	runScript(t, "dmsetup resume back")
 	waitForClaim(t, b, e, claim)
 
-	// The LUN goes, and comes back under another name of the kernel.
+	// Remove the LUN and map it again, so that the kernel gives it another name.
 	port := targetDir + "/loopback/naa.5001405000000001/tpgt_1/lun/lun_0/port"
 	runScript(t, "exec 3< /dev/sda; sleep 1000 & rm "+port)
 	wantError(t, a.Check(ctx), "map the LUN to this node")

@@ -22,7 +22,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// Each node knows the filer by an address of its own, whose loss is a cut cable.
+// Each node reaches the file server at a different address. Removing that address simulates a cut cable.
 const (
 	addAddress    = "busybox ip addr add 192.168.77.%d/32 dev lo\n"
 	removeAddress = "busybox ip addr del 192.168.77.%d/32 dev lo\n"
@@ -76,7 +76,8 @@ func openShare(t *testing.T, address, cluster string) vote.Store {
 	return s
 }
 
-// checkContract plays a new cluster at an address that has the number of the node in it. It returns its two stores.
+// checkContract runs the store contract for a new cluster. address is a format string that takes the node's
+// number. It returns the stores of both nodes and the cluster's ID.
 func checkContract(t *testing.T, address string) (a, b vote.Store, cluster string) {
 	cluster = fmt.Sprintf("%x", rand.Text()[:4])
 	open := func(n ids.Node) vote.Store {
@@ -88,7 +89,8 @@ func checkContract(t *testing.T, address string) (a, b vote.Store, cluster strin
 	return a, b, cluster
 }
 
-// checkFailures has a node die, the filer hang, restart, and lose all.
+// checkFailures runs the store contract, and then checks the store while a node dies and while the file server
+// hangs, restarts and loses its data. restart is the script that restarts the server.
 func checkFailures(t *testing.T, address, restart string) {
 	a, b, cluster := checkContract(t, address)
 	e := vote.NewEpoch(5, 1)
@@ -119,7 +121,8 @@ func checkFailures(t *testing.T, address, restart string) {
 	})
 }
 
-// checkExitWhileBlocked kills a process while one of its mounts waits for the filer and the other is idle.
+// checkExitWhileBlocked checks that a process can be killed while one of its mounts is waiting for the file
+// server and the other is idle.
 func checkExitWhileBlocked(t *testing.T, address string) {
 	cmd := exec.Command(os.Args[0], "-test.run=^TestHolder$")
 	cmd.Env = append(os.Environ(), "PICKET_HOLD="+address)
@@ -133,7 +136,8 @@ func checkExitWhileBlocked(t *testing.T, address string) {
 	defer runScript(t, fmt.Sprintf(addAddress, 1))
 	_, err = out.Read(make([]byte, 1))
 	must(t, err)
-	// So resources/filesystem looks at what every process has open.
+	// Package resources/filesystem inspects the open files of every process in this way, which must not contact
+	// the file server.
 	for _, keeper := range strings.Fields(keepers) {
 		err := unix.Statx(unix.AT_FDCWD, filepath.Dir(keeper)+"/fd/4", unix.AT_STATX_DONT_SYNC, 0, new(unix.Statx_t))
 		if err != nil && err != unix.ENOENT {
@@ -146,7 +150,8 @@ func checkExitWhileBlocked(t *testing.T, address string) {
 	t.Logf("a process ends in %s while its filer is away", time.Since(start).Round(time.Millisecond))
 }
 
-// TestHolder is the process of ends.
+// TestHolder is not a test. It is the child process of checkExitWhileBlocked, and does nothing unless
+// PICKET_HOLD is set.
 func TestHolder(t *testing.T) {
 	if address := os.Getenv("PICKET_HOLD"); address != "" {
 		s := openShare(t, address, "ab")
@@ -161,6 +166,8 @@ func TestHolder(t *testing.T) {
 	}
 }
 
+// TestNFS checks the share store against the kernel's NFS server, with NFS versions 3 and 4, and with both
+// existing and private mounts.
 func TestNFS(t *testing.T) {
 	requireVM(t)
 	runScript(t, setUpFileServer)
@@ -199,11 +206,12 @@ func TestNFS(t *testing.T) {
 	t.Run("own3", func(t *testing.T) { checkFailures(t, address+"?vers=3", "rpc.nfsd 0; rpc.nfsd --grace-time 10 4") })
 	t.Run("own4.0", func(t *testing.T) { checkContract(t, address+"?vers=4.0") })
 	t.Run("own4", func(t *testing.T) {
-		const address = address + "?vers=4.%[1]d" // with one minor version, the kernel would make one client of both
+		// With the same minor version, the kernel would merge both nodes into one NFS client.
+		const address = address + "?vers=4.%[1]d"
 		a, b, _ := checkContract(t, address)
 		e := vote.NewEpoch(5, 1)
 		must(t, a.Offer(t.Context(), e))
-		// The record of a client that does not come back keeps the grace period from ending early.
+		// A recovery record for a client that never returns keeps the grace period from ending early.
 		runScript(t, "rpc.nfsd 0; mkdir /var/lib/nfs/v4recovery/"+strings.Repeat("0", 32)+"; rpc.nfsd --grace-time 90 4")
 		waitForClaim(t, b, e, vote.Claim{})
 		t.Logf("Check in the grace period: %v", b.Check(wait.Context(t, 2*time.Second)))
@@ -217,6 +225,7 @@ func TestNFS(t *testing.T) {
 	})
 }
 
+// TestSMB checks the share store against Samba.
 func TestSMB(t *testing.T) {
 	requireVM(t)
 	runScript(t, setUpFileServer)

@@ -1,7 +1,8 @@
 //go:build vm
 
-// Package stores_test holds shares and disks to the contract of a vote, against the kernel's own servers and Samba. It
-// changes the machine that it runs on: TestStores of vmlab gives it one.
+// Package stores_test checks the share and disk witness stores against the kernel's NFS server and SCSI target,
+// and against Samba. It reconfigures the machine that it runs on, so TestStores in package vmlab runs it in a
+// virtual machine.
 package stores_test
 
 import (
@@ -30,7 +31,7 @@ func requireVM(t *testing.T) {
 	}
 }
 
-// unconfinedShell is outside of the limits that this process has.
+// unconfinedShell returns the input and output of a shell that runs outside this process's systemd sandbox.
 var unconfinedShell = sync.OnceValues(func() (io.Writer, io.Reader) {
 	cmd := exec.Command("systemd-run", "--quiet", "--pipe", "--setenv=DM_DISABLE_UDEV=1", "/bin/sh")
 	in, _ := cmd.StdinPipe()
@@ -41,7 +42,8 @@ var unconfinedShell = sync.OnceValues(func() (io.Writer, io.Reader) {
 	return in, out
 })
 
-// runScript runs a script there, and returns what it wrote.
+// runScript runs a script in the unconfined shell and returns its output. It fails the test if the script
+// fails.
 func runScript(t *testing.T, script string) string {
 	t.Helper()
 	in, out := unconfinedShell()
@@ -62,7 +64,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// wantError wants one line with those words, and returns it.
+// wantError checks that err is a single line that contains substr, and returns its text.
 func wantError(t *testing.T, err error, substr string) string {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), substr) || strings.Contains(err.Error(), "\n") {
@@ -73,7 +75,7 @@ func wantError(t *testing.T, err error, substr string) string {
 	return err.Error()
 }
 
-// mustTake wants a store to give a vote to who makes the claim, and returns how long that took.
+// mustTake claims the vote of an epoch, checks that the store grants it, and returns how long that took.
 func mustTake(t *testing.T, s vote.Store, e vote.Epoch) time.Duration {
 	t.Helper()
 	start := time.Now()
@@ -83,7 +85,7 @@ func mustTake(t *testing.T, s vote.Store, e vote.Epoch) time.Duration {
 	return time.Since(start).Round(100 * time.Microsecond)
 }
 
-// logTakeLatency logs how long a vote takes to take.
+// logTakeLatency logs how long it takes to claim through b a vote that was offered through a.
 func logTakeLatency(t *testing.T, a, b vote.Store) {
 	var took []time.Duration
 	for i := range uint64(11) {
@@ -96,7 +98,8 @@ func logTakeLatency(t *testing.T, a, b vote.Store) {
 	t.Logf("Take: median %s, longest %s", took[len(took)/2], took[len(took)-1])
 }
 
-// checkUnresponsive wants each call to end with its context while a store does not answer, and few goroutines to stay behind.
+// checkUnresponsive checks that calls to a hung store return when their context ends, and that they leave only
+// a few goroutines behind.
 func checkUnresponsive(t *testing.T, s vote.Store, e vote.Epoch) {
 	t.Helper()
 	before := runtime.NumGoroutine()
@@ -113,7 +116,8 @@ func checkUnresponsive(t *testing.T, s vote.Store, e vote.Epoch) {
 	}
 }
 
-// waitForClaim waits until a store answers again, and wants it to have that claim.
+// waitForClaim waits until a store responds again, and checks that the vote of the epoch is offered and has the
+// claim c.
 func waitForClaim(t *testing.T, s vote.Store, e vote.Epoch, c vote.Claim) {
 	t.Helper()
 	var n vote.StoredState

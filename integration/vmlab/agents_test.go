@@ -12,8 +12,9 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// nfsServerConfig is the cluster file of an NFS server as administrators build them of agents: a volume group, a file system
-// on it, the kernel's server with its state there, the export, and the address that clients know.
+// nfsServerConfig is a cluster configuration for an NFS server built from OCF agents in the usual way: a volume
+// group, a file system on it, the kernel's NFS server with its state on that file system, the export, and a
+// virtual IP.
 const nfsServerConfig = `cluster: demo
 timing: {profile: cautious}
 single_node: accepted
@@ -38,8 +39,8 @@ groups:
         interface: eth0
 `
 
-// setUpNFSServer does what the packages' scripts would have done, which were only unpacked: the daemons' users, their files;
-// no udev makes the nodes of volumes.
+// setUpNFSServer is a script that creates the users and files that the packages' maintainer scripts would have
+// created. It then configures LVM to work without udev, and creates the volume.
 const setUpNFSServer = `
 printf '_rpc:x:101:65534::/run/rpcbind:/usr/sbin/nologin\nstatd:x:102:65534::/var/lib/nfs:/usr/sbin/nologin\n' >> /etc/passwd
 touch /etc/exports /var/lib/nfs/etab /var/lib/nfs/rmtab
@@ -50,8 +51,9 @@ dd if=/dev/zero of=/dev/vdb bs=64k count=4 2>/dev/null
 pvcreate -qq -y /dev/vdb && vgcreate -qq vg /dev/vdb && lvcreate -qq -y -n data -L 12M vg && mkfs.ext4 -q /dev/vg/data && vgchange -qq -an vg
 `
 
-// TestNFSServer runs the agents that need a kernel of their own, unchanged, under a real systemd: LVM-activate,
-// nfsserver and exportfs. A client reads and writes; a stop leaves no export, no thread, no mount and no active volume.
+// TestNFSServer checks the unmodified LVM-activate, nfsserver and exportfs agents, which need their own kernel,
+// under a real systemd. A client must be able to write, and stopping the group must leave no export, server
+// thread, mount or active volume.
 func TestNFSServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Minute)
 	defer cancel()
@@ -74,7 +76,9 @@ func TestNFSServer(t *testing.T) {
 	sh("picket init --name node1 --cluster demo --link eth0=" + Addr(0, Public).String())
 	applyWhenLeader(t, ctx, m, nfsServerConfig)
 	awaitMachineStatus(t, ctx, m, formTimeout, "the server runs", func(s cluster.Status) bool { return s.Group("nas").State == "running" })
-	sh("echo Y > /proc/fs/nfsd/v4_end_grace") // else whoever opens a file waits for 90 s, in case that clients of an earlier server come back
+	// End the grace period. Otherwise opening a file blocks for 90 s while the server waits for the clients of
+	// a previous instance.
+	sh("echo Y > /proc/fs/nfsd/v4_end_grace")
 	if got := sh("mount.nfs4 " + vip + ":/export /mnt/client && echo hello > /mnt/client/file && cat /export/file; umount /mnt/client"); got != "hello" {
 		t.Errorf("what a client wrote reads %q on the server", got)
 	}

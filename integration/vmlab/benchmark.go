@@ -7,19 +7,20 @@ import (
 	"time"
 )
 
-// What a shell counts to, and in which time three machines at once have to be done with it. TCG translates every
-// instruction, so a computer that is slow today, or shares its processors with others, runs machines whose daemons
-// cannot keep any timing: a cluster on them proves nothing.
+// The benchmark is a shell loop that all three machines run at the same time. TCG translates every instruction,
+// so on a slow or busy host the daemons cannot meet any of their timeouts, and a test of the cluster would be
+// meaningless. Tests are skipped if the benchmark takes longer than benchmarkLimit.
 const (
 	benchmarkIterations = 40_000
-	// A calm computer of two cores takes 1.8 s. On one that took 3.8 s everything held, except that a daemon which
-	// begins anew may need longer than the watchdog gives it: at 2.6 and 2.8 s it was back in time, at 3.1 s once in
-	// two tries.
+	// benchmarkSlow is the time above which a restarted daemon may not return before the watchdog expires. An
+	// idle two-core host takes 1.8 s. The daemon returned in time at 2.6 s and 2.8 s, and in one of two
+	// attempts at 3.1 s. Everything else still worked at 3.8 s.
 	benchmarkSlow  = 2600 * time.Millisecond
 	benchmarkLimit = 4500 * time.Millisecond
 )
 
-// SlowReason says why a daemon cannot be back in time on these machines, or "".
+// SlowReason explains why the machines are too slow for a restarted daemon to return in time, or returns "" if
+// they are fast enough.
 func (l *Lab) SlowReason() string {
 	if l.bestBenchmark <= benchmarkSlow {
 		return ""
@@ -28,8 +29,8 @@ func (l *Lab) SlowReason() string {
 		l.bestBenchmark.Round(10*time.Millisecond), benchmarkSlow)
 }
 
-// Benchmark has all machines do a fixed piece of work at the same time, before anything of picket runs on them, and returns
-// how long it took. Slow goes by the best of them.
+// Benchmark runs a fixed workload on all machines concurrently and returns how long it took. Call it before
+// picket runs on them. SlowReason uses the best result so far.
 func (l *Lab) Benchmark(ctx context.Context) (time.Duration, error) {
 	errs := make(chan error, len(l.Machines))
 	var wg sync.WaitGroup

@@ -15,17 +15,19 @@ import (
 )
 
 const (
-	// commandTimeout bounds one picket command: under TCG a TLS handshake takes tens of milliseconds.
+	// commandTimeout limits one picket command. Under TCG, a TLS handshake alone takes tens of milliseconds.
 	commandTimeout = 30 * time.Second
 	formTimeout    = 3 * time.Minute
-	// pollInterval is the pause between two questions: a machine has one slow core.
+	// pollInterval is the pause between two queries. It is long because a machine has one slow core.
 	pollInterval = 500 * time.Millisecond
 )
 
-// clusterConfig is the cluster file: the seed's group, and for each machine its BMC and its watchdog. ipmi_sim knows cipher
-// suite 3 only. Machines under TCG on a busy computer stand still for some hundred milliseconds: the cautious profile,
-// with a shorter drain, for nothing is on its way to this disk once QEMU is gone. The watchdog of a virtual machine,
-// and one of software, is taken as evidence only where anyEvidence is set.
+// clusterConfig returns the standard cluster configuration: the group web, and a BMC and a watchdog for each
+// machine. A virtual or software watchdog counts as fencing evidence only if anyEvidence is true.
+//
+// The BMCs use cipher suite 3, the only one that ipmi_sim supports. The timing profile is cautious, because
+// machines under TCG stall for a few hundred milliseconds on a busy host. The drain time is shortened, because
+// no writes are in flight to the shared disk once QEMU has exited.
 func clusterConfig(anyEvidence bool) string {
 	var b strings.Builder
 	b.WriteString("cluster: demo\nquarantine: off\ntiming: {profile: cautious, drain: 2s}\nheartbeat: {interval: 500ms, warn: 2s, dead: 4s}\n")
@@ -41,7 +43,7 @@ func clusterConfig(anyEvidence bool) string {
 	return b.String()
 }
 
-// runPicket runs one picket command in a machine.
+// runPicket runs a picket command in a machine. The caller must check the exit code.
 func runPicket(t testing.TB, ctx context.Context, m *Machine, args ...string) proto.Response {
 	t.Helper()
 	a, err := m.Do(ctx, proto.Request{Argv: append([]string{"/bin/picket"}, args...), TimeoutMS: commandTimeout.Milliseconds()})
@@ -58,14 +60,15 @@ func writeGuestFile(t testing.TB, ctx context.Context, m *Machine, path, text st
 	}
 }
 
-// machineStatus asks one machine for the cluster's status; the zero Status where there is no answer yet.
+// machineStatus returns the cluster's status from one machine, or the zero Status if the daemon does not
+// respond.
 func machineStatus(t testing.TB, ctx context.Context, m *Machine) (s cluster.Status) {
 	t.Helper()
 	s, _ = (&testCluster{ctx: ctx}).statusOf(m)
 	return s
 }
 
-// awaitMachineStatus polls a machine's status until it is as wanted.
+// awaitMachineStatus polls a machine's status until it satisfies cond, and fails the test on timeout.
 func awaitMachineStatus(t testing.TB, ctx context.Context, m *Machine, within time.Duration, what string, cond func(cluster.Status) bool) cluster.Status {
 	t.Helper()
 	for end := time.Now().Add(within); ; time.Sleep(pollInterval) {
@@ -79,12 +82,12 @@ func awaitMachineStatus(t testing.TB, ctx context.Context, m *Machine, within ti
 	}
 }
 
-// formCluster makes a cluster as an administrator does: init, tokens, joins, apply.
+// formCluster creates a cluster as an administrator would, with picket init, token create, join and apply.
 func formCluster(t *testing.T, ctx context.Context, l *Lab) {
 	formClusterWith(t, ctx, l, clusterConfig(true))
 }
 
-// formClusterWith does it with a cluster file of its own.
+// formClusterWith is like formCluster, but applies the given cluster configuration.
 func formClusterWith(t *testing.T, ctx context.Context, l *Lab, config string) {
 	t.Helper()
 	one := l.Machines[0]
@@ -94,7 +97,7 @@ func formClusterWith(t *testing.T, ctx context.Context, l *Lab, config string) {
 	mustPicket := func(m *Machine, args ...string) string {
 		t.Helper()
 		a := runPicket(t, ctx, m, args...)
-		// Exit code 3: no leader right now. On a busy computer elections come and go.
+		// Exit code 3 means that there is no leader at the moment. Elections are frequent on a busy host.
 		for end := time.Now().Add(formTimeout); a.Exit == 3 && time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 			a = runPicket(t, ctx, m, args...)
 		}
@@ -107,8 +110,7 @@ func formClusterWith(t *testing.T, ctx context.Context, l *Lab, config string) {
 		writeGuestFile(t, ctx, m, "/etc/picket/bmc", BMCPassword+"\n", 0o600)
 		mustExec(t, ctx, m, "touch", "/run/no-picket")
 	}
-	// One core under TCG is all that a machine has: a daemon in the realtime class would keep the lab's own orders
-	// waiting.
+	// A machine has a single emulated core, so a realtime daemon would delay the lab's requests.
 	startDaemon := func(m *Machine) {
 		mustExec(t, ctx, m, "sh", "-c", "sed -i 's/^realtime:.*/realtime: off/' /etc/picket/node.yaml && rm /run/no-picket")
 	}
@@ -120,14 +122,14 @@ func formClusterWith(t *testing.T, ctx context.Context, l *Lab, config string) {
 		writeGuestFile(t, ctx, one, "/tmp/cluster.yaml", text, 0o600)
 		mustPicket(one, "apply", "/tmp/cluster.yaml")
 	}
-	// The timing first, which is the cautious one: with the default's, three machines that elect and shake hands all
-	// the time fill two processors, and never come to an end on a slow day.
+	// Apply the cautious timing first. With the default timing, constant elections and TLS handshakes among
+	// three machines saturate two CPUs, and the cluster may never form on a slow host.
 	apply(config[:strings.Index(config, "groups:")])
-	mustPicket(one, "reload") // as that has said; who joins begins with it
+	mustPicket(one, "reload") // The new timing requires a reload. Nodes that join later start with it.
 	for i, m := range l.Machines[1:] {
 		token := regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+`).FindString(mustPicket(one, "token", "create"))
 		join := append([]string{"join", Addr(0, Public).String(), "--token", token, "--name", m.Name}, links(i+1)...)
-		// A busy computer breaks a connection now and then; the command itself says that it may be given again.
+		// Connections occasionally break on a busy host. The command's error says when it can be retried.
 		for range 4 {
 			if a := runPicket(t, ctx, m, join...); a.Exit == 0 || !strings.Contains(string(a.Err), "rerun the command") {
 				break
@@ -141,7 +143,8 @@ func formClusterWith(t *testing.T, ctx context.Context, l *Lab, config string) {
 	}
 	awaitMachineStatus(t, ctx, one, formTimeout, "three voters", func(s cluster.Status) bool { return s.Quorum.Voters == 3 && s.Quorum.Reachable == 3 })
 	apply(config)
-	// The state is not ok: evidence of any watchdog, and watchdogs that were never drilled, are warned about for ever.
+	// Do not wait for the state ok, because status warns permanently about "watchdog_evidence: any" and about
+	// watchdogs that have not been drilled.
 	awaitMachineStatus(t, ctx, one, formTimeout, "web runs on node1", func(s cluster.Status) bool {
 		return s.Group("web").Owner == "node1" && s.Group("web").State == "running"
 	})

@@ -14,8 +14,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// setConnectivityCheck puts a cluster file into force in which the nodes ask the client whether they reach it, or one without.
-// The times are long ones: a machine under TCG stands still for some hundred milliseconds now and then.
+// setConnectivityCheck applies a cluster configuration in which the nodes ping the client, or one in which they
+// do not. The timeouts are long, because a machine under TCG occasionally stalls for a few hundred
+// milliseconds.
 func (s *scenario) setConnectivityCheck(enabled bool) {
 	s.Helper()
 	if !enabled {
@@ -40,9 +41,9 @@ func (s *scenario) setConnectivityCheck(enabled bool) {
 	s.begin, s.startIndex = check.Now(), s.waitHealthy().Index
 }
 
-// testPublicCableUnplugged: the owner's public cable is pulled, the second test of the seed: the file system is unmounted, then the
-// address is taken down; the standby takes the address, then mounts; nobody is fenced, since node1 is heard over eth1.
-// Plugged in again, it goes back.
+// testPublicCableUnplugged removes the carrier of the active node's public link. The node must unmount the file
+// system and then release the virtual IP, and node2 must acquire them in the opposite order. No node may be
+// fenced, because node1 still sends heartbeats over eth1. The group must fail back when the carrier returns.
 func testPublicCableUnplugged(s *scenario) {
 	s.setConnectivityCheck(true)
 	defer s.setConnectivityCheck(false)
@@ -50,14 +51,16 @@ func testPublicCableUnplugged(s *scenario) {
 	s.checkClientLinkFailover("the public cable is pulled", "NO_CARRIER", func() error { return one.SetCarrier(Public, false) }, func() error { return one.SetCarrier(Public, true) })
 }
 
-// testPublicNetworkLost: the same by ping alone: the switch loses what node1 sends and gets, and the carrier stays.
+// testPublicNetworkLost is like testPublicCableUnplugged, but the switch drops node1's packets while the
+// carrier stays up, so only the ping check can detect the failure.
 func testPublicNetworkLost(s *scenario) {
 	s.setConnectivityCheck(true)
 	defer s.setConnectivityCheck(false)
 	s.checkClientLinkFailover("the public network is lost", "REACHES_LESS", func() error { return s.l.Cut("node1", Public, Both) }, func() error { return s.l.Heal("node1", Public) })
 }
 
-// checkClientLinkFailover cuts node1 from the clients, and mends that once the group runs on node2.
+// checkClientLinkFailover calls cut to disconnect node1 from the clients, and checks the failover to node2. It
+// then calls repair and checks the failback.
 func (s *scenario) checkClientLinkFailover(what, code string, cut, repair func() error) {
 	s.Helper()
 	boot, at := s.node("node1").BootID(), check.Now()
@@ -78,7 +81,8 @@ func (s *scenario) checkClientLinkFailover(what, code string, cut, repair func()
 	}
 }
 
-// checkResourceEvents demands that a node told that it did these things one after the other since a harness time.
+// checkResourceEvents checks that a node has reported resource events with the given texts, in that order,
+// since a harness time.
 func (s *scenario) checkResourceEvents(node string, since int64, want ...string) {
 	s.Helper()
 	b, err := s.get(s.node(node), "/v1/events?since=0")

@@ -15,32 +15,35 @@ import (
 	"time"
 )
 
-// Distro is a small Debian with systemd, unpacked: the second root that a machine can have.
+// A Distro is an unpacked minimal Debian system with systemd, which a machine can use as its root file system.
 type Distro struct {
 	Suite   string
-	Systemd string // the version of its systemd package, e.g. 257.13-1~deb13u1
-	Tree    string
+	Systemd string // version of the systemd package, such as 257.13-1~deb13u1
+	// Tree is the directory that holds the unpacked files.
+	Tree string
 }
 
-// suites are asked for in this order: the first that Debian's archive offers has the newest systemd.
+// suites lists the Debian suites in the order in which they are tried, newest systemd first.
 var suites = []string{"trixie", "bookworm-backports", "bookworm"}
 
-// basePackages are what apt is asked for, and agentPackages what it is asked for besides where a machine shall run
-// the OCF agents that need one of their own; it adds what they depend on.
+// Every Distro has basePackages. The other lists are extra packages for particular tests, such as agentPackages
+// for the OCF agents that need their own kernel. apt adds the dependencies.
 var (
 	basePackages  = []string{"systemd", "systemd-sysv", "dbus", "base-files"}
 	agentPackages = []string{"resource-agents", "libpam-systemd", "nfs-kernel-server", "lvm2", "e2fsprogs", "iproute2",
 		"procps", "sysvinit-utils",
 		"bash", "coreutils", "debianutils", "findutils", "grep", "hostname", "sed", "util-linux"}
-	iscsiPackages      = []string{"open-iscsi"} // what logs machines in to a storage server
+	iscsiPackages      = []string{"open-iscsi"} // the iSCSI initiator
 	drbdPackages       = []string{"drbd-utils", "e2fsprogs"}
 	fileServerPackages = []string{"nfs-kernel-server", "samba", "dmsetup", "e2fsprogs", "coreutils"}
 )
 
-// FindDistro returns the small Debian in the cache directory; where there is none it is fetched with apt-get from the
-// archive that this machine's apt uses, with lists and a status of its own, and unpacked, some 40 s. Nothing is
-// installed on this machine, and its own lists of packages stay as they are. A suite that is given is the only one
-// tried. One with more packages than the usual ones is another tree.
+// FindDistro returns the minimal Debian system in the cache directory. If there is none, it downloads the
+// packages from the archive that the host's apt uses and unpacks them, which takes about 40 s. It uses private
+// package lists and a private status file, so it neither installs anything on the host nor changes the host's
+// lists.
+//
+// If suite is not empty, no other suite is tried. Each list of extra packages is cached as a separate tree.
 func FindDistro(ctx context.Context, cache, suite string, extraPackages ...string) (Distro, error) {
 	list := suites
 	if suite != "" {
@@ -76,7 +79,7 @@ func FindDistro(ctx context.Context, cache, suite string, extraPackages ...strin
 	return Distro{}, errors.Join(errs...)
 }
 
-// distroTreePath names the tree of a suite with those packages besides the usual ones.
+// distroTreePath returns the directory in which a suite with the given extra packages is cached.
 func distroTreePath(cache, suite string, extraPackages []string) string {
 	name := "debian-" + suite
 	if len(extraPackages) > 0 {
@@ -94,7 +97,7 @@ func cachedDistro(cache, suite string, extraPackages []string) (Distro, error) {
 	return Distro{Suite: suite, Systemd: strings.TrimSpace(string(b)), Tree: tree}, nil
 }
 
-// debianArchive is where this machine's apt has Debian from.
+// debianArchive returns the URL of the Debian archive that the host's apt uses.
 func debianArchive(ctx context.Context) (string, error) {
 	out, err := exec.CommandContext(ctx, "apt-get", "indextargets", "--format", "$(ORIGIN) $(LABEL) $(COMPONENT) $(REPO_URI)", "Created-By: Packages").Output()
 	if err != nil {
@@ -107,17 +110,18 @@ func debianArchive(ctx context.Context) (string, error) {
 	return string(m[1]), nil
 }
 
-// debianKeyring signs the archive; the package debian-archive-keyring has it.
+// debianKeyring holds the archive's signing keys. The package debian-archive-keyring provides it.
 const debianKeyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
-// fetchDistro unpacks one suite's systemd, and what that depends on, into the cache.
+// fetchDistro downloads the base and extra packages of a suite with their dependencies, and unpacks them into
+// the cache.
 func fetchDistro(ctx context.Context, cache, archive, suite string, extraPackages []string) error {
 	dir, err := os.MkdirTemp(cache, "fetch-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := os.Chmod(dir, 0o755); err != nil { // apt fetches as a user of its own
+	if err := os.Chmod(dir, 0o755); err != nil { // apt downloads as an unprivileged user.
 		return err
 	}
 	files := map[string]string{"status": "", "sources.list": fmt.Sprintf("deb [signed-by=%s] %s %s main\n", debianKeyring, archive, suite),
@@ -156,13 +160,14 @@ Debug::NoLocking "true"; Acquire::IndexTargets::deb::DEP-11::DefaultEnabled "fal
 	return nil
 }
 
-// left out of the tree: what a machine without people does not read.
+// excludedPaths are not unpacked, because an unattended machine never reads them.
 var excludedPaths = []string{"./usr/share/doc", "./usr/share/man", "./usr/share/locale", "./usr/share/info", "./usr/share/lintian", "./usr/share/bug", "./usr/share/perl5",
 	"./usr/lib/udev/hwdb.d", "./usr/lib/x86_64-linux-gnu/gconv", "./usr/share/zoneinfo"}
 
-// unpackDebs unpacks every package below from and returns the version of systemd. No script of a package is run.
+// unpackDebs unpacks every package in the directory from into tree, and returns the version of systemd. It runs
+// no maintainer scripts.
 func unpackDebs(ctx context.Context, from, tree string) (version string, err error) {
-	// Merged directories (file-hierarchy(7)), which an installer makes before the first package.
+	// Create the merged /usr layout (see file-hierarchy(7)), as an installer does before the first package.
 	for _, d := range []string{"bin", "sbin", "lib", "lib64"} {
 		if err := errors.Join(os.MkdirAll(filepath.Join(tree, "usr", d), 0o755), os.Symlink("usr/"+d, filepath.Join(tree, d))); err != nil {
 			return "", err
@@ -197,8 +202,8 @@ func unpackDebs(ctx context.Context, from, tree string) (version string, err err
 	return version, nil
 }
 
-// ProgramFiles finds a program of the distribution, and the libraries that it loads, for machines that have busybox only:
-// the Files of a lab.
+// ProgramFiles returns a program of the distribution and the shared libraries that it needs, in the form of
+// Options.Files. It makes the program available to machines that have only busybox.
 func (d Distro) ProgramFiles(path string) (map[string]string, error) {
 	const loader = "ld-linux-x86-64.so.2"
 	libs := filepath.Join(d.Tree, "usr/lib/x86_64-linux-gnu")

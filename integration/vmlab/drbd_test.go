@@ -22,7 +22,7 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// drbdConf has r0 on the second network, between hosts that are called otherwise than the nodes.
+// drbdConf defines the resource r0 on the heartbeat network. Its host names differ from the node names.
 const drbdConf = `global { usage-count no; }
 common {
 	handlers { fence-peer "/bin/picket drbd fence-peer"; }
@@ -39,10 +39,11 @@ resource r0 {
 }
 `
 
-// drbd9ModulesEnv names a copy of the kernel's directory of modules that has DRBD 9 in the place of 8.4.
+// drbd9ModulesEnv is the environment variable that names a copy of the kernel's module directory with DRBD 9 in
+// place of 8.4.
 const drbd9ModulesEnv = "PICKET_VM_DRBD9"
 
-// drbdConfForModule is drbdConf for the module that the machines have.
+// drbdConfForModule returns drbdConf, adapted to the DRBD version that the machines use.
 func drbdConfForModule() string {
 	if os.Getenv(drbd9ModulesEnv) == "" {
 		return drbdConf
@@ -56,14 +57,15 @@ const (
 	drbdTimeout = 2 * time.Minute
 )
 
-// pairTest is a cluster whose group db has ext4 on DRBD. A node3 has a vote, and no copy.
+// A pairTest tests a cluster whose group db runs on node1 or node2. In the DRBD tests, the group has ext4 on
+// DRBD, and node3, if there is one, votes but has no replica.
 type pairTest struct {
 	*testing.T
 	*testCluster
-	writers map[string]*Machine // by the name of their file
+	writers map[string]*Machine // by file name; nil if the loss of the writer's rows was accepted
 }
 
-// drbdFiles are mke2fs, drbd-utils and their files, as a machine has them.
+// drbdFiles returns mke2fs, drbd-utils and their supporting files in the form of Options.Files.
 func drbdFiles(t *testing.T) map[string]string {
 	conf := filepath.Join(t.TempDir(), "drbd.conf")
 	if err := os.WriteFile(conf, []byte(drbdConfForModule()), 0o644); err != nil {
@@ -85,7 +87,8 @@ func drbdFiles(t *testing.T) map[string]string {
 	return files
 }
 
-// TestDRBD plays stories with the module of Debian's kernel. Each begins and ends with two complete copies.
+// TestDRBD checks failure scenarios with the DRBD module of Debian's kernel. Each scenario begins and ends with
+// two in-sync replicas.
 func TestDRBD(t *testing.T) {
 	if fixtures.why == nil && fixtures.noDRBD != nil {
 		t.Skip(fixtures.noDRBD)
@@ -125,12 +128,12 @@ func TestDRBD(t *testing.T) {
 			primary, _ = s.waitInSync()
 			s.checkAckedRows(primary)
 			s.checkDisksEqual(primary)
-			if sc.name == "held" { // A node that hears of its own fence resets itself if it is quicker than its BMC.
+			if sc.name == "held" { // A node that learns that it is being fenced resets itself if it is faster than its BMC.
 				before = slices.DeleteFunc(s.selfResets(), func(line string) bool {
 					return !slices.Contains(before, line) && !strings.Contains(line, "is marked for fencing")
 				})
 			}
-			if sc.name != "island" { // a primary that is cut off cannot unmount what is suspended
+			if sc.name != "island" { // An isolated primary cannot unmount a suspended device, so it may reset itself.
 				s.checkNoSelfReset(before)
 			}
 		})
@@ -140,7 +143,8 @@ func TestDRBD(t *testing.T) {
 	}
 }
 
-// setUpDRBD begins with empty disks, and with files that would lose writes.
+// setUpDRBD creates the cluster and the group from empty disks. It first checks that picket rejects a DRBD
+// configuration that could lose writes.
 func (s *pairTest) setUpDRBD() {
 	one, two := s.l.Machines[0], s.l.Machines[1]
 	for _, m := range []*Machine{one, two} {
@@ -148,7 +152,7 @@ func (s *pairTest) setUpDRBD() {
 	}
 	base, _, _ := strings.Cut(clusterConfig(true), "      - filesystem:")
 	base = strings.Replace(base, "[node1, node2]", "[node1]", 1)
-	// Three machines with DRBD fill two processors: they get more time, and less to do.
+	// Three machines with DRBD saturate two CPUs, so use longer timeouts and fewer heartbeats.
 	base = strings.Replace(base, "interval: 500ms, warn: 2s, dead: 4s", "interval: 1s, warn: 3s, dead: 5s", 1)
 	base = strings.Replace(base, "drain: 2s", "drain: 2s, raft_heartbeat: 2s, raft_election: 2s, lease: 16s, watchdog: 16s", 1)
 	formClusterWith(s.T, s.ctx, s.l, base)
@@ -156,7 +160,7 @@ func (s *pairTest) setUpDRBD() {
 
 	s.writeDRBDConf(strings.Replace(drbdConfForModule(), "/bin/picket drbd fence-peer", "/usr/lib/drbd/crm-fence-peer.sh", 1))
 	writeGuestFile(s, s.ctx, one, "/tmp/cluster.yaml", base+drbdGroup, 0o600)
-	s.waitUntil("Pacemaker's handler is refused", func() bool { // a slow machine may not have looked in time
+	s.waitUntil("Pacemaker's handler is refused", func() bool { // A slow machine may not finish its check in time, so retry.
 		a := runPicket(s, s.ctx, one, "apply", "--dry-run", "/tmp/cluster.yaml")
 		return a.Exit != 0 && matches(append(a.Out, a.Err...), `fence-peer "/bin/picket drbd fence-peer";`)
 	})
@@ -195,10 +199,11 @@ func (s *pairTest) testPrimaryUnplugged(primary, peer *Machine) {
 	s.startWriter(peer)
 	s.powerUp(primary)
 	s.waitInSync()
-	s.testSwitchover(peer, primary) // so that the rows are read from what was resynchronized
+	s.testSwitchover(peer, primary) // Move back, so that the rows are read from the resynchronized replica.
 }
 
-// testPeerShutdown: a peer that goes in order outdates itself, and DRBD calls no handler.
+// testPeerShutdown checks that writes continue when the peer shuts down gracefully. The peer marks itself as
+// outdated, so DRBD calls no handler.
 func (s *pairTest) testPeerShutdown(primary, peer *Machine) {
 	name := s.startWriter(primary)
 	mustExec(s, s.ctx, peer, "sh", "-c", "touch /run/no-picket; killall picket")
@@ -207,10 +212,10 @@ func (s *pairTest) testPeerShutdown(primary, peer *Machine) {
 	mustExec(s, s.ctx, peer, "rm", "/run/no-picket")
 }
 
-// testHandlerFailure: the daemon does what a handler has failed to do.
+// testHandlerFailure checks that the daemon takes over the job of a fence-peer handler that has failed.
 func (s *pairTest) testHandlerFailure(primary, peer *Machine) {
 	name := s.startWriter(primary)
-	// The handler does not reach the daemon; the daemon, which watches the kernel, could.
+	// Hide the socket, so that the handler cannot reach the daemon. The daemon still sees the kernel's events.
 	mustExec(s, s.ctx, primary, "mv", "/run/picket/picket.sock", "/run/picket/away")
 	s.must(s.l.Cut(peer.Name, Heartbeat, Both))
 	s.waitUntil("the handler has failed", func() bool {
@@ -227,7 +232,8 @@ func (s *pairTest) testHandlerFailure(primary, peer *Machine) {
 	s.must(s.l.Heal(peer.Name, Heartbeat))
 }
 
-// cutLinkAndUnplugPrimary cuts the cable of DRBD under a writer, and then pulls the cord of the primary.
+// cutLinkAndUnplugPrimary cuts the replication link while a writer is running, and then unplugs the primary. It
+// checks that the group waits for the primary, which has the newer data.
 func (s *pairTest) cutLinkAndUnplugPrimary(primary, peer *Machine) {
 	name, begin := s.startWriter(primary), check.Now()
 	mustExec(s, s.ctx, primary, "dmesg", "-c")
@@ -259,7 +265,8 @@ func (s *pairTest) testReplicationLinkCut(primary, peer *Machine) {
 	s.must(s.l.Heal(peer.Name, Heartbeat))
 }
 
-// testAcceptLoss: both have written alone, and the node that comes back gives its writes up.
+// testAcceptLoss lets both nodes write independently by accepting the loss, and checks that the returning node
+// discards its writes.
 func (s *pairTest) testAcceptLoss(primary, peer *Machine) {
 	s.cutLinkAndUnplugPrimary(primary, peer)
 	lost := fmt.Sprint("rows", len(s.writers)-1)
@@ -291,10 +298,11 @@ func (s *pairTest) testDiskFailure(primary, peer *Machine) {
 	s.powerUp(primary)
 }
 
-// testDeviceHeldOpen: a primary that cannot be demoted loses its power before the peer is promoted.
+// testDeviceHeldOpen checks that a primary that cannot be demoted is fenced before the peer is promoted.
 func (s *pairTest) testDeviceHeldOpen(primary, peer *Machine) {
 	s.startWriter(primary)
-	// The kernel holds it for a loop device, as it does for multipathd or LVM: there is no process to end.
+	// A loop device makes the kernel hold the DRBD device open, as multipathd or LVM would, so there is no
+	// process to kill.
 	mustExec(s, s.ctx, primary, "sh", "-c", "busybox losetup -r /dev/loop0 /dev/drbd0")
 	boot := primary.BootID()
 	runPicket(s, s.ctx, peer, "group", "move", "db", "--to", peer.Name)
@@ -309,7 +317,8 @@ func (s *pairTest) testDeviceHeldOpen(primary, peer *Machine) {
 	s.waitUntil(primary.Name+" has booted", func() bool { return primary.BootID() != "" })
 }
 
-// testPrimaryIsolated: a primary that reaches neither its peer nor the log acknowledges nothing.
+// testPrimaryIsolated checks that a primary that reaches neither its peer nor quorum acknowledges no writes
+// that the new primary lacks.
 func (s *pairTest) testPrimaryIsolated(primary, peer *Machine) {
 	s.startWriter(primary)
 	for _, net := range []string{Public, Heartbeat} {
@@ -323,7 +332,7 @@ func (s *pairTest) testPrimaryIsolated(primary, peer *Machine) {
 	s.powerUp(primary)
 }
 
-// testAdoptPrimary: a primary that was made by hand is taken over under its writer.
+// testAdoptPrimary checks that picket adopts a manually promoted primary without interrupting its writer.
 func (s *pairTest) testAdoptPrimary(_, _ *Machine) {
 	one, two := s.l.Machines[0], s.l.Machines[1]
 	fullConfig := mustExec(s, s.ctx, one, "picket", "config", "show") + "\n"
@@ -393,7 +402,7 @@ func (s *pairTest) waitRunningOn(m *Machine) {
 	})
 }
 
-// acceptLoss types the command that picket names.
+// acceptLoss runs the accept-loss command that picket why recommends.
 func (s *pairTest) acceptLoss() {
 	s.Helper()
 	m := s.l.Machines[len(s.l.Machines)-1]
@@ -405,7 +414,8 @@ func (s *pairTest) acceptLoss() {
 	s.mustPicket(m, strings.Fields(command)...)
 }
 
-// isInSync reports whether a node is in the set, as the leader or a node close behind it tells.
+// isInSync reports whether a machine is in the in-sync set, according to the leader or another node with a
+// current status.
 func (s *pairTest) isInSync(m *Machine) bool {
 	s.Helper()
 	var st struct {
@@ -433,7 +443,7 @@ func (s *pairTest) isInSync(m *Machine) bool {
 	return false
 }
 
-// waitInSync waits until the group runs, and the other node has every write.
+// waitInSync waits until the group is running and the peer's replica is in sync.
 func (s *pairTest) waitInSync() (primary, peer *Machine) {
 	s.Helper()
 	s.waitUntil("db runs with two complete copies", func() bool {
@@ -446,7 +456,8 @@ func (s *pairTest) waitInSync() (primary, peer *Machine) {
 	return primary, peer
 }
 
-// startWriter starts a writer of numbered rows in the place of the last one, and returns the name of its file.
+// startWriter starts a writer of numbered rows on a machine, replacing any previous one there. It returns the
+// name of the writer's file.
 func (s *pairTest) startWriter(m *Machine) string {
 	s.Helper()
 	s.waitUntil("the file system is mounted", func() bool { return strings.Contains(mustExec(s, s.ctx, m, "cat", "/proc/mounts"), "/webdata") })
@@ -459,7 +470,7 @@ func (s *pairTest) startWriter(m *Machine) string {
 	return name
 }
 
-// lastAckedRow is the number of the last row that a writer was told to be safe.
+// lastAckedRow returns the number of the last row that the named writer has synced successfully.
 func (s *pairTest) lastAckedRow(name string) (n int) {
 	if all := regexp.MustCompile(`<`+name+` (\d+)>`).FindAllStringSubmatch(s.writers[name].Console(), -1); len(all) > 0 {
 		n = atoi(s, all[len(all)-1][1])
@@ -467,13 +478,15 @@ func (s *pairTest) lastAckedRow(name string) (n int) {
 	return n
 }
 
+// waitForWrites waits until the named writer has synced ten more rows.
 func (s *pairTest) waitForWrites(name string) {
 	s.Helper()
 	n := s.lastAckedRow(name)
 	s.waitUntil("writes go on", func() bool { return s.lastAckedRow(name) >= n+10 })
 }
 
-// checkAckedRows reads the rows of all writers but those whose loss was accepted.
+// checkAckedRows checks that a machine has every acknowledged row of every writer, except for writers whose
+// loss was accepted.
 func (s *pairTest) checkAckedRows(m *Machine) {
 	s.Helper()
 	sum := 0
@@ -493,14 +506,15 @@ func (s *pairTest) checkAckedRows(m *Machine) {
 	s.Logf("%s has all %d acknowledged rows", m.Name, sum)
 }
 
-// checkDisksEqual compares the two disks from outside, once nothing is written: the log calls both complete.
+// checkDisksEqual stops the writer and checks from the host that the disks of both replicas are identical. The
+// caller must have waited until both are in sync.
 func (s *pairTest) checkDisksEqual(primary *Machine) {
 	s.Helper()
 	mustExec(s, s.ctx, primary, "sh", "-c", "killall guest; sync")
 	size := 512 * atoi(s, mustExec(s, s.ctx, primary, "cat", "/sys/block/drbd0/size"))
 	const block = 4096
 	var differ []int
-	for range 10 { // the file system may still be writing
+	for range 10 { // The file system may still be writing.
 		var disks [2][]byte
 		for i := range disks {
 			var err error
@@ -521,7 +535,7 @@ func (s *pairTest) checkDisksEqual(primary *Machine) {
 	s.Fatalf("the two disks differ in the blocks %v", differ)
 }
 
-// selfResets are the reasons for which daemons have reset their own machines so far.
+// selfResets returns the console lines in which daemons have announced a reset of their own machine.
 func (s *pairTest) selfResets() (all []string) {
 	for _, m := range s.l.Machines {
 		all = append(all, regexp.MustCompile(`.*picket is resetting this machine.*`).FindAllString(m.Console(), -1)...)

@@ -16,15 +16,16 @@ import (
 )
 
 const (
-	// softdogResetMessage is what softdog says when it resets the machine (drivers/watchdog/softdog.c).
+	// softdogResetMessage is what softdog logs when it resets the machine (see drivers/watchdog/softdog.c).
 	softdogResetMessage = "softdog: Initiating system reboot"
-	// codeNotDrilled is the condition of a watchdog whose reset nobody has seen.
+	// codeNotDrilled is the reason code for a watchdog whose reset has never been tested.
 	codeNotDrilled = "WATCHDOG_NOT_DRILLED"
-	// defaultWatchdogMargin is watchdog_margin, which the cluster file leaves at its default.
+	// defaultWatchdogMargin is the default of watchdog_margin in seconds, which the cluster configuration does
+	// not override.
 	defaultWatchdogMargin = 1.0
 )
 
-// watchdogStatus is what status says of a node's watchdog, in seconds.
+// watchdogStatus is the status of a node's watchdog. Durations are in seconds.
 type watchdogStatus struct {
 	Timeout    float64   `json:"timeout_s"`
 	Longest    float64   `json:"longest_s"`
@@ -34,7 +35,7 @@ type watchdogStatus struct {
 	Bound      float64   `json:"bound_s"`
 }
 
-// watchdogStatusOf asks a machine what a node declares of its watchdog, and the node's mode.
+// watchdogStatusOf returns the watchdog status and the mode of a node, as reported by the node via.
 func (s *scenario) watchdogStatusOf(via, node string) (d watchdogStatus, mode string) {
 	s.Helper()
 	b, err := s.get(s.node(via), "/v1/status")
@@ -55,12 +56,12 @@ func (s *scenario) watchdogStatusOf(via, node string) (d watchdogStatus, mode st
 	return d, ""
 }
 
-// hasCondition reports whether a status has that condition of that node.
+// hasCondition reports whether a status has the condition with the given code for a node.
 func hasCondition(st cluster.Status, code, node string) bool {
 	return slices.ContainsFunc(st.Conditions, func(c cluster.Condition) bool { return c.Code == code && c.Subject == node })
 }
 
-// wantRefusal gives a command on node1 that must be refused, with that word in the answer.
+// wantRefusal runs a command on node1, and checks that it fails with an error that contains substr.
 func (s *scenario) wantRefusal(substr string, args ...string) {
 	s.Helper()
 	a := s.runCommand(args...)
@@ -69,7 +70,7 @@ func (s *scenario) wantRefusal(substr string, args ...string) {
 	}
 }
 
-// mustCommand gives a command on node1 that must work.
+// mustCommand runs a command on node1 and returns its output. It fails the test if the command fails.
 func (s *scenario) mustCommand(args ...string) string {
 	s.Helper()
 	a := s.runCommand(args...)
@@ -79,7 +80,7 @@ func (s *scenario) mustCommand(args ...string) string {
 	return string(a.Out)
 }
 
-// runCommand gives a command on node1, again and again while there is no leader that answers.
+// runCommand runs a picket command on node1, and retries while no leader responds.
 func (s *scenario) runCommand(args ...string) proto.Response {
 	s.Helper()
 	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
@@ -93,8 +94,8 @@ func (s *scenario) runCommand(args ...string) proto.Response {
 	}
 }
 
-// testWatchdogDrill: the watchdog of the standby is let strike, by the command that an operator gives on another node. The kernel
-// resets that machine, its next boot says how long that took, and nobody else notices.
+// testWatchdogDrill starts a drill of node2's watchdog from node1. It checks that the kernel resets node2, that
+// the next boot reports how long the reset took, and that the rest of the cluster is unaffected.
 func testWatchdogDrill(s *scenario) {
 	two, drillArgs := s.node("node2"), func(node, confirm string) []string {
 		return []string{"fence", "test", "--watchdog", node, "--confirm", confirm}
@@ -104,7 +105,7 @@ func testWatchdogDrill(s *scenario) {
 	if before.Measured == 0 && !hasCondition(s.status(), codeNotDrilled, "node2") {
 		s.Errorf("node2 was never drilled, and status does not say %s", codeNotDrilled)
 	}
-	s.wantRefusal("node1 must be in standby", drillArgs("node1", "node1")...) // it owns web
+	s.wantRefusal("node1 must be in standby", drillArgs("node1", "node1")...) // node1 runs web.
 	s.wantRefusal("node2 must be in standby", drillArgs("node2", "node2")...)
 	s.wantRefusal("node9", drillArgs("node9", "node9")...)
 	defer s.mustCommand("node", "online", "node2")
@@ -116,7 +117,8 @@ func testWatchdogDrill(s *scenario) {
 
 	priorCount := strings.Count(two.Console(), softdogResetMessage)
 	asked := check.Now()
-	// Where its answer is lost, the command is given again, and says that the drill is under way, or node2 down.
+	// If the response is lost, the retried command reports that the drill is in progress or that node2 is down,
+	// so the exit code is not checked.
 	a := s.runCommand(drillArgs("node2", "node2")...)
 	answered := check.Now()
 	s.Logf("exit %d: %s%s", a.Exit, a.Out, a.Err)
@@ -127,7 +129,7 @@ func testWatchdogDrill(s *scenario) {
 	if len(resets) == 0 {
 		s.Fatal("node2 has another boot, and its hardware was never reset")
 	}
-	// The kernel tries more than one way to reboot, and QEMU tells of each.
+	// The kernel tries several ways to reboot, and QEMU reports each as a reset.
 	if last := time.Duration(resets[len(resets)-1] - resets[0]); last > 2*time.Second {
 		s.Errorf("node2 was reset again %v after the first reset", last)
 	}
@@ -143,8 +145,8 @@ func testWatchdogDrill(s *scenario) {
 	s.checkNoOutage("the drill", s.begin)
 }
 
-// checkDrillResult holds what node2 declares after its drill against what the hardware did: it was reset at least atLeast and at
-// most atMost after its last feed.
+// checkDrillResult compares the drill result that node2 reports with the hardware events, which show that the
+// reset came between atLeast and atMost after the last feed.
 func (s *scenario) checkDrillResult(before watchdogStatus, atMost, atLeast time.Duration) {
 	s.Helper()
 	s.awaitStatus("node2 declares its drill", formTimeout, func(st cluster.Status) bool {
@@ -169,7 +171,8 @@ func (s *scenario) checkDrillResult(before watchdogStatus, atMost, atLeast time.
 	} else {
 		s.Error("node2 does not tell what its drill came to")
 	}
-	// The last stamp was on the disk before the reset, and the first not before the command.
+	// The drill's last timestamp reached the disk before the reset, and its first one cannot precede the
+	// command.
 	if last := measured - precision; last > atMost+atMost/100 {
 		s.Errorf("the last stamp is %v after the feed, and the machine was reset at most %v after it", last, atMost)
 	}
@@ -182,7 +185,7 @@ func (s *scenario) checkDrillResult(before watchdogStatus, atMost, atLeast time.
 	if !now.Admissible || now.Bound < 2*now.Longest {
 		s.Errorf("it proves nothing, or too soon: %+v", now)
 	}
-	devices := strings.Join(strings.Fields(s.mustCommand("fence", "devices")), " ") // the table is wrapped
+	devices := strings.Join(strings.Fields(s.mustCommand("fence", "devices")), " ") // Undo the table's line wrapping.
 	line := regexp.MustCompile(`reset took [0-9.]+ s in the drill on [0-9-]+`).FindAllString(devices, -1)
 	if len(line) != 1 || !strings.HasSuffix(line[0], " "+now.Drilled.UTC().Format(time.DateOnly)) {
 		s.Errorf("picket fence devices tells of one drill, on %v: got %q", now.Drilled, devices)

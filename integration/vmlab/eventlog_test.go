@@ -15,8 +15,9 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// TestEventLog: a machine keeps a vote in its own BMC through /dev/ipmi0, in the log that others read over LAN, also
-// without cables; and the vote outlasts a pulled cord. What is asked of it stands in consensus/vote/sel.
+// TestEventLog checks that a machine can store a witness vote through /dev/ipmi0 in its own BMC's event log,
+// which other nodes read over the LAN. That must work without a network, and the vote must survive a power
+// failure. The assertions are in tests of package consensus/vote/sel, which run inside the machine.
 func TestEventLog(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
@@ -53,7 +54,8 @@ func TestEventLog(t *testing.T) {
 	_, err := m.AwaitBoot(ctx, old)
 	noError(err)
 	runGuestTest("TestInMachineLater")
-	noError(os.Remove(filepath.Join(m.dir, "kcs"))) // the kernel loses its BMC, which still answers over LAN
+	// The kernel loses its in-band connection, but the BMC still responds over the LAN.
+	noError(os.Remove(filepath.Join(m.dir, "kcs")))
 	m.UnplugBMC()
 	noError(m.PlugBMC())
 	runGuestTest("TestInMachineLater")

@@ -12,12 +12,13 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// failoverTimeout bounds a takeover that a live BMC proves. The figures are in the log; machines under TCG prove no
-// speed.
+// failoverTimeout limits a failover in which a working BMC confirms the fence. The actual times are only
+// logged, because machines under TCG say nothing about speed.
 const failoverTimeout = 90 * time.Second
 
-// failoverScenarios are the stories, by the seed's numbers. The long ones, most of which wait for a bound or a drill once more,
-// are left out of the repetitions of make vm-figures.
+// failoverScenarios lists the scenarios of TestFailoverScenarios. The numbers follow the tests in the guide to
+// Linux-HA Heartbeat. Most of the long ones wait for another watchdog bound or for a drill, and TestFigures
+// repeats them only with the build tag slow.
 var failoverScenarios = []struct {
 	name string
 	f    func(*scenario)
@@ -41,8 +42,8 @@ var failoverScenarios = []struct {
 	{"7-drill-the-watchdog", testWatchdogDrill, true},
 }
 
-// TestFailoverScenarios plays the tests of the guide to Linux-HA Heartbeat that this project grew from, on machines with kernels
-// of their own: node1 is preferred, node2 stands by, node3 votes.
+// TestFailoverScenarios runs on virtual machines the tests from the guide to Linux-HA Heartbeat on which this
+// project is based. The group prefers node1 and can fail over to node2, and node3 only provides a vote.
 func TestFailoverScenarios(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	defer cancel()
@@ -56,8 +57,8 @@ func TestFailoverScenarios(t *testing.T) {
 	checkSharedDisk(t, ctx, l)
 }
 
-// skipIfTooSlow skips, aloud, where this computer runs three machines too slowly for any timing. Nothing of picket runs
-// yet: it cannot be the cause.
+// skipIfTooSlow skips the test if the host runs three machines too slowly for any timing profile. Call it
+// before picket starts, so that picket cannot be the cause.
 func skipIfTooSlow(t *testing.T, ctx context.Context, l *Lab) {
 	t.Helper()
 	best := time.Hour
@@ -75,8 +76,8 @@ func skipIfTooSlow(t *testing.T, ctx context.Context, l *Lab) {
 	t.Logf("the machines keep pace: %v of at most %v", best.Round(10*time.Millisecond), benchmarkLimit)
 }
 
-// testStandbyRestart: the daemon of the standby starts. Its links come up on both networks, nothing moves, and a loop that is
-// late is measured and told.
+// testStandbyRestart restarts the daemon of the passive node. It checks that the node's links come up on both
+// networks, that nothing moves, and that a late event loop is reported.
 func testStandbyRestart(s *scenario) {
 	s.stopDaemon("node2")
 	s.awaitStatus("node2 has left", formTimeout, func(st cluster.Status) bool { return st.NodeNamed("node2").State != "online" })
@@ -100,7 +101,7 @@ func testStandbyRestart(s *scenario) {
 		s.Errorf("web moved to %s", st.Group("web").Owner)
 	}
 	s.checkEventOrder(s.events("node1"), "node2 left cleanly", "node2 is up")
-	// The machine's process is stopped for longer than the warning allows, and shorter than dead.
+	// Stop the daemon for long enough to cause a warning, but not long enough for the node to be declared dead.
 	pid := fmt.Sprint(s.daemonPID("node2"))
 	mustExec(s.T, s.ctx, s.node("node2"), "sh", "-c", "kill -STOP "+pid+"; sleep 1.3; kill -CONT "+pid)
 	s.awaitStatus("a late loop is told", formTimeout, func(cluster.Status) bool {
@@ -111,8 +112,8 @@ func testStandbyRestart(s *scenario) {
 	s.checkNoOutage("the standby starts", s.begin)
 }
 
-// testOwnerRestart: the owner's daemon is stopped in order: released there, acquired on the standby, and back when it is
-// there again. Nobody is fenced.
+// testOwnerRestart stops the daemon of the active node gracefully and starts it again. It checks that the group
+// moves to node2 and back without fencing.
 func testOwnerRestart(s *scenario) {
 	s.stopDaemon("node1")
 	s.waitRunningOn("node2", failoverTimeout)
@@ -127,8 +128,8 @@ func testOwnerRestart(s *scenario) {
 	s.checkNoFence()
 }
 
-// testPowerOff: the owner's power goes and its BMC lives on, which proves it. The fence leaves off what it did not switch
-// off.
+// testPowerOff powers the active node off while its BMC keeps running and confirms the power state. The test
+// powers the node on again itself, because fencing leaves a machine off that it did not power off.
 func testPowerOff(s *scenario) {
 	one := s.node("node1")
 	boot, cut := one.BootID(), check.Now()
@@ -146,12 +147,13 @@ func testPowerOff(s *scenario) {
 	}
 }
 
-// testHeartbeatLinkCut: the heartbeat cable alone is cut: the other link carries on, and nothing moves.
+// testHeartbeatLinkCut cuts only the heartbeat link, and checks that nothing moves because the other link still
+// works.
 func testHeartbeatLinkCut(s *scenario) {
 	term := s.status().Term
 	s.must(s.l.Cut("node1", Heartbeat, Both))
 	s.awaitStatus("the cut cable is told", formTimeout, func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
-	time.Sleep(5 * time.Second) // more than twice dead
+	time.Sleep(5 * time.Second) // longer than the heartbeat's dead time
 	st := s.status()
 	if web := st.Group("web"); web.Owner != "node1" || web.State != "running" {
 		s.Errorf("web is %s on %s", web.State, web.Owner)
@@ -163,8 +165,9 @@ func testHeartbeatLinkCut(s *scenario) {
 	s.checkNoOutage("the heartbeat cable is cut", s.begin)
 }
 
-// testIsolated: every network of node1 is cut, the heartbeat cable first. It has no majority; the others prove it dead by its
-// BMC, and only then take over. When the cables are back it joins with nothing running.
+// testIsolated cuts all networks of node1, starting with the heartbeat link, so that it loses quorum. It checks
+// that the other nodes take over only after they have fenced it through its BMC, and that it runs nothing until
+// its links are restored.
 func testIsolated(s *scenario) {
 	one := s.node("node1")
 	boot := one.BootID()
@@ -180,7 +183,7 @@ func testIsolated(s *scenario) {
 	s.recordMeasurement("takeover after", time.Duration(took-cut))
 	s.checkOneFence("node1", boot, "power-off")
 	s.checkEventOrder(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "attempt 1 ended", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
-	// It boots behind cut cables.
+	// The node boots while its links are still cut.
 	_, err := one.AwaitBoot(s.ctx, "")
 	s.must(err)
 	up := check.Now()
@@ -194,7 +197,7 @@ func testIsolated(s *scenario) {
 	s.checkEventOrder(s.events("node2"), "PROVEN_OFF ", "group web runs on node2", "group web released by node2", "group web granted to node1", "group web runs on node1")
 }
 
-// checkNoResources demands that a node has had neither the address nor the disk since a harness time.
+// checkNoResources checks that a node has had neither the virtual IP nor the disk since a harness time.
 func (s *scenario) checkNoResources(node string, since int64) {
 	s.Helper()
 	for _, what := range []string{vip, DiskResource} {
@@ -204,8 +207,8 @@ func (s *scenario) checkNoResources(node string, since int64) {
 	}
 }
 
-// testHypervisorPause: the hypervisor stops the owner's machine for 25 s, while its BMC lives and nothing but power counts as
-// evidence: it was powered off before anybody else had anything of it.
+// testHypervisorPause pauses the active node for 25 s. Its BMC keeps working, and the watchdog does not count
+// as evidence. The node must be powered off before another node acquires any of its resources.
 func testHypervisorPause(s *scenario) {
 	s.setWatchdogEvidence(false)
 	defer s.setWatchdogEvidence(true)
@@ -222,7 +225,7 @@ func testHypervisorPause(s *scenario) {
 	f := s.checkOneFence("node1", boot, "power-off")
 	s.checkEventOrder(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "PROVEN_OFF ", "group web granted to node2", "group web runs on node2")
 	time.Sleep(time.Until(time.Now().Add(25*time.Second - time.Duration(check.Now()-paused))))
-	_ = one.Resume() // it is another boot by now, or off: nothing of the paused one can go on
+	_ = one.Resume() // The machine has rebooted or is off by now, so the paused boot cannot continue.
 	s.measureOutage("the hypervisor pauses the owner", paused)
 	if now := one.BootID(); now == boot {
 		s.Errorf("boot %s goes on, after fence %d", boot, f.Intent)
@@ -230,7 +233,8 @@ func testHypervisorPause(s *scenario) {
 	s.waitRunningOn("node1", recoveryTimeout)
 }
 
-// checkSharedDisk reads the shared disk from outside: the file system is whole, and no two owners wrote in turns.
+// checkSharedDisk unplugs all machines and reads the shared disk from the host. It checks that the file system
+// is intact and that the writes of different owners are not interleaved.
 func checkSharedDisk(t *testing.T, ctx context.Context, l *Lab) {
 	for _, m := range l.Machines {
 		if err := m.UnplugPower(); err != nil {

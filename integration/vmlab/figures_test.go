@@ -15,17 +15,18 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// figuresFileEnv names the file that make vm-figures has written; without it TestFigures does not run. figuresRoundsEnv says
-// how often each story is played, figuresCutsEnv how often a death is proven by the bound of the watchdog alone.
+// figuresFileEnv names the file that TestFigures writes; the test is skipped unless it is set, as make
+// vm-figures does. figuresRoundsEnv sets how often each scenario runs. figuresCutsEnv sets the number of
+// additional failovers that rely on the watchdog bound alone.
 const (
 	figuresFileEnv   = "PICKET_VM_FIGURES"
 	figuresRoundsEnv = "PICKET_VM_ROUNDS"
 	figuresCutsEnv   = "PICKET_VM_CUTS"
 )
 
-// TestFigures plays the stories again and again on one cluster, with every assertion of theirs, and writes what they
-// measured as a table. Five rounds and twenty cuts take about 45 minutes on two calm cores, and 15 more with
-// -tags slow, which adds the long ones.
+// TestFigures runs the failover scenarios repeatedly on one cluster, with all of their assertions, and writes
+// their measurements as a table. Five rounds and twenty cuts take about 45 minutes on two idle cores. The build
+// tag slow adds the long scenarios and about 15 minutes.
 func TestFigures(t *testing.T) {
 	path := os.Getenv(figuresFileEnv)
 	if path == "" {
@@ -72,7 +73,7 @@ func intFromEnv(t *testing.T, name string, def int) int {
 	return def
 }
 
-// formatMeasurements is what was measured, as a page of the documentation.
+// formatMeasurements returns the measurements as a Markdown page for the documentation.
 func formatMeasurements(measurements []measurement, rounds, cuts int, failed bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Machines with kernels of their own\n\n`make vm-figures`, %s, %d rounds, %d cuts that only the bound of the watchdog proves. Three QEMU machines\n",

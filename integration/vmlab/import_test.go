@@ -13,9 +13,9 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// TestImportedGroup: what the machines of this laboratory run is what the guide's line of haresources becomes when it
-// is imported: an address, then a file system of the shared disk, preferred on node1, with failback. Only the times
-// differ: an import leaves those of Heartbeat, which waited.
+// TestImportedGroup checks that the group which the lab's machines run equals the import of a typical Heartbeat
+// haresources line: a virtual IP and then a file system on the shared disk, preferring node1, with failback.
+// Only the timeouts differ, because an import keeps Heartbeat's behavior of waiting.
 func TestImportedGroup(t *testing.T) {
 	r, err := heartbeat.Import(heartbeat.Files{
 		HACF:      []byte("node node1 node2\nbcast eth0 eth1\nauto_failback on\ncluster demo\n"),
@@ -31,7 +31,7 @@ func TestImportedGroup(t *testing.T) {
 			t.Fatalf("%v\n%s", err, text)
 		}
 		g := c.Config.Groups[0]
-		g.Name = "web" // the import names it after the mount point
+		g.Name = "web" // The import names the group after its mount point.
 		g.StartTimeout, g.StopTimeout = 0, 0
 		b, err := json.MarshalIndent(g, "", " ")
 		if err != nil {

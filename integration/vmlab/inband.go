@@ -7,19 +7,22 @@ import (
 	"time"
 )
 
-// inBandPort is where each ipmi_sim, in its own namespace, waits for its machine (ipmi_lan(5), serial).
+// inBandPort is the TCP port on which each ipmi_sim, in its own namespace, accepts its machine's in-band
+// connection (see "serial" in ipmi_lan(5)).
 const inBandPort = "9002"
 
-// inBandModules make /dev/ipmi0 of the interface in inBandArgs.
+// inBandModules are the kernel modules that expose the interface from inBandArgs as /dev/ipmi0.
 var inBandModules = []string{"ipmi_devintf", "ipmi_si"}
 
-// inBandArgs give the machine a KCS interface, as servers have.
+// inBandArgs returns the QEMU arguments that give the machine a KCS interface to its BMC, as physical servers
+// have.
 func (m *Machine) inBandArgs() []string {
 	return []string{"-chardev", "socket,id=kcs,server=on,wait=off,path=" + filepath.Join(m.dir, "kcs"),
 		"-device", "ipmi-bmc-extern,id=bmc,chardev=kcs", "-device", "isa-ipmi-kcs,bmc=bmc"}
 }
 
-// proxyKCS joins that interface to the BMC whenever the machine has power, until the BMC is gone.
+// proxyKCS connects the machine's KCS interface to the BMC on host whenever the machine has power. It returns
+// after exited is closed.
 func (m *Machine) proxyKCS(host *netHost, exited <-chan struct{}) {
 	for {
 		select {

@@ -9,8 +9,9 @@ import (
 	"slices"
 )
 
-// cpioWriter writes a cpio archive of the kind that the kernel unpacks as its first root (newc,
-// Documentation/driver-api/early-userspace/buffer-format.rst). It is not compressed: TCG would take seconds.
+// A cpioWriter writes an initramfs archive in the newc format (see the kernel's
+// Documentation/driver-api/early-userspace/buffer-format.rst). The archive is not compressed, because
+// decompression would take seconds under TCG. The first error is kept and returned by close.
 type cpioWriter struct {
 	w   *bufio.Writer
 	f   *os.File
@@ -37,7 +38,7 @@ func (a *cpioWriter) writeEntry(name string, mode uint32, data []byte, rdevMajor
 	a.writePadded(data, 0)
 }
 
-// writePadded writes b and fills up to four bytes, counted from before bytes earlier.
+// writePadded writes b, and pads it so that offset plus the written length is a multiple of four.
 func (a *cpioWriter) writePadded(b []byte, offset int) {
 	if a.err != nil {
 		return
@@ -80,7 +81,8 @@ func (a *cpioWriter) close() error {
 	return a.err
 }
 
-// writeInitramfs makes the root of every machine: busybox, picket, the guest and the kernel's modules, and other files.
+// writeInitramfs creates the initial root file system of all machines. It contains busybox, picket, the guest
+// program, the kernel modules and the given files.
 func writeInitramfs(path, guest, picket, busybox string, modules []string, files map[string]string) error {
 	a, err := newCPIOWriter(path)
 	if err != nil {
@@ -118,6 +120,6 @@ func writeInitramfs(path, guest, picket, busybox string, modules []string, files
 	return nil
 }
 
-// applets are the busybox programs that the lab's stories call by name.
+// applets are the busybox programs that the tests call by name.
 var applets = []string{"sh", "cat", "ls", "ip", "mount", "umount", "mkdir", "rm", "sleep", "kill", "killall", "ps", "dmesg", "grep", "sync", "date", "echo",
 	"insmod", "rmmod", "touch", "head", "tail", "wc", "dd", "df", "uname", "cut", "sed", "awk", "pidof", "mv", "test", "true", "false"}

@@ -15,19 +15,21 @@ import (
 	"time"
 )
 
-// ErrUnavailable is in the chain of every error that means that this machine cannot run the lab at all:
-// a tool or the kernel's package is missing. A test skips on it, aloud.
+// ErrUnavailable is wrapped by every error which means that the host cannot run the lab, for example because a
+// tool or the kernel package is missing. Tests skip with the error as the reason.
 var ErrUnavailable = errors.New("virtual machines are not available here")
 
-// Kernel is Debian's kernel, unpacked: nothing of it is installed on this machine.
+// A Kernel is an unpacked Debian kernel package. It is not installed on the host.
 type Kernel struct {
-	Version string // e.g. 6.1.0-56-amd64
-	Image   string // vmlinux, which QEMU boots at once (PVH); a bzImage takes seconds to unpack itself under TCG
-	Modules string // the directory .../kernel of its modules
+	Version string // such as 6.1.0-56-amd64
+	// Image is the path of vmlinux, which QEMU boots directly through PVH. A bzImage would take seconds to
+	// decompress under TCG.
+	Image   string
+	Modules string // the "kernel" directory of the module tree
 }
 
-// FindKernel returns the kernel in the cache directory; where there is none, the newest that Debian's
-// package linux-image-amd64 names is fetched with apt-get download and unpacked, some 15 s.
+// FindKernel returns the kernel in the cache directory. If there is none, it downloads and unpacks the kernel
+// that Debian's linux-image-amd64 package depends on, which takes about 15 s.
 func FindKernel(ctx context.Context, cache string) (Kernel, error) {
 	if k, err := cachedKernel(cache); err == nil {
 		return k, nil
@@ -41,7 +43,7 @@ func FindKernel(ctx context.Context, cache string) (Kernel, error) {
 	defer cancel()
 	name, err := newestKernelPackage(ctx)
 	if err != nil && os.Geteuid() == 0 {
-		// A fresh machine has no list of packages yet.
+		// A fresh host has no package lists yet.
 		if out, updateErr := exec.CommandContext(ctx, "apt-get", "update", "-q").CombinedOutput(); updateErr != nil {
 			return Kernel{}, fmt.Errorf("%w; apt-get update: %w: %s", err, updateErr, lastLine(out))
 		}
@@ -74,14 +76,14 @@ func FindKernel(ctx context.Context, cache string) (Kernel, error) {
 	if err := unpackImage(ctx, tree); err != nil {
 		return Kernel{}, err
 	}
-	// One rename: a fetch that was cut short leaves no half kernel behind.
+	// The rename is atomic, so an interrupted download leaves no partial kernel in the cache.
 	if err := os.Rename(tree, filepath.Join(cache, name)); err != nil && !errors.Is(err, os.ErrExist) {
 		return Kernel{}, err
 	}
 	return cachedKernel(cache)
 }
 
-// newestKernelPackage names the package that linux-image-amd64 stands for.
+// newestKernelPackage returns the name of the kernel package that linux-image-amd64 depends on.
 func newestKernelPackage(ctx context.Context) (string, error) {
 	out, err := exec.CommandContext(ctx, "apt-cache", "depends", "linux-image-amd64").Output()
 	if err != nil {
@@ -94,7 +96,7 @@ func newestKernelPackage(ctx context.Context) (string, error) {
 	return name, nil
 }
 
-// cachedKernel returns the newest whole kernel in the cache.
+// cachedKernel returns the newest complete kernel in the cache.
 func cachedKernel(cache string) (Kernel, error) {
 	images, _ := filepath.Glob(filepath.Join(cache, "linux-image-*", "vmlinux"))
 	slices.Sort(images)
@@ -107,8 +109,9 @@ func cachedKernel(cache string) (Kernel, error) {
 	return Kernel{}, os.ErrNotExist
 }
 
-// unpackImage takes the ELF image out of the bzImage. Its place is in the setup header
-// (Documentation/arch/x86/boot.rst: setup_sects at 0x1f1, payload_offset and payload_length at 0x248).
+// unpackImage extracts the ELF image from the bzImage in tree. The setup header gives its position: setup_sects
+// is at 0x1f1, and payload_offset and payload_length start at 0x248 (see the kernel's
+// Documentation/arch/x86/boot.rst).
 func unpackImage(ctx context.Context, tree string) error {
 	found, _ := filepath.Glob(filepath.Join(tree, "boot", "vmlinuz-*"))
 	if len(found) != 1 {
@@ -148,15 +151,15 @@ func bzImagePayload(b []byte) ([]byte, error) {
 	}
 	from := (setup+1)*512 + int(binary.LittleEndian.Uint32(b[0x248:]))
 	n := int(binary.LittleEndian.Uint32(b[0x24c:]))
-	// The last four bytes are the unpacked size, after the stream.
+	// The last four bytes follow the compressed stream and hold the uncompressed size.
 	if from < 0 || n < 4 || from+n > len(b) || from+n < from {
 		return nil, fmt.Errorf("the payload (%d bytes at %d) lies outside of the image", n, from)
 	}
 	return b[from : from+n-4], nil
 }
 
-// resolveModules lists the modules that a machine needs, in the order of loading: each after those that its
-// "depends=" names (modinfo(8); an unpacked tree has no modules.dep).
+// resolveModules returns the paths of the named modules and their dependencies, in load order. It reads each
+// module's "depends=" field (see modinfo(8)), because an unpacked package has no modules.dep.
 func (k Kernel) resolveModules(names []string) ([]string, error) {
 	paths := map[string]string{}
 	err := filepath.WalkDir(k.Modules, func(path string, d os.DirEntry, err error) error {

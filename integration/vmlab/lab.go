@@ -1,7 +1,9 @@
-// Package vmlab is a cluster of machines with kernels of their own on one computer: QEMU under TCG, Debian's
-// kernel, two networks between the machines and a third to their BMCs (ipmi_sim of OpenIPMI), which really
-// switch the machines' power; a private disk each and one that all can reach. What a namespace cannot
-// show, this does: a watchdog that resets, a kernel that hangs, a machine that a hypervisor pauses.
+// Package vmlab runs a cluster of virtual machines on one host, for behavior that namespaces cannot reproduce:
+// a watchdog reset, a kernel hang or a pause by the hypervisor.
+//
+// The machines run Debian's kernel in QEMU under TCG (software emulation). Two networks connect them to each
+// other, and a third connects them to their BMCs, which are instances of OpenIPMI's ipmi_sim and really control
+// the machines' power. Each machine has a private disk, and all machines share another disk.
 package vmlab
 
 import (
@@ -22,44 +24,44 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// The networks of a machine; the names are those of its NICs.
+// The networks of the lab. Each is named after the machines' interface on it.
 const (
 	Public    = "eth0"  // 192.168.60.0/24
 	Heartbeat = "eth1"  // 10.10.10.0/24
-	Mgmt      = "mgmt0" // 10.20.30.0/24, with the BMCs at .101 and up
+	Mgmt      = "mgmt0" // 10.20.30.0/24; the BMCs start at .101
 )
 
 var networks = []string{Public, Heartbeat, Mgmt}
 
-// SpareDisk is the empty disk of a machine that has no Distro.
+// SpareDisk is the device of the empty disk that Options.Spare adds, in a machine without a Distro.
 const SpareDisk = "/dev/vdc"
 
-// Credentials of every BMC.
+// The credentials of every BMC.
 const (
 	BMCUser     = "admin"
 	BMCPassword = "secret"
 )
 
-// Observers on the public network.
+// The addresses of the observers on the public network.
 const (
 	clientAddr   = "192.168.60.250"
 	observerAddr = "192.168.60.251"
 )
 
-// Addr is the address of the i-th machine (from 0) on a network.
+// Addr returns the address of the machine with index i on a network. The first machine has index 0.
 func Addr(i int, net string) netip.Addr {
 	base := map[string][4]byte{Public: {192, 168, 60, 11}, Heartbeat: {10, 10, 10, 11}, Mgmt: {10, 20, 30, 11}}[net]
 	base[3] += byte(i)
 	return netip.AddrFrom4(base)
 }
 
-// BMCAddr is the address of the i-th machine's BMC.
+// BMCAddr returns the address of the BMC of the machine with index i.
 func BMCAddr(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 20, 30, byte(101 + i)}) }
 
-// UUID is the i-th machine's DMI product uuid and its BMC's GUID.
+// UUID returns the DMI product UUID of the machine with index i, which is also the GUID of its BMC.
 func UUID(i int) string { return fmt.Sprintf("5f3c1a2e-7b40-4c55-9d10-00000000000%d", i+1) }
 
-// MAC is the address of a NIC of the i-th machine.
+// MAC returns the hardware address of the machine with index i on a network.
 func MAC(i int, net string) string {
 	for n, name := range networks {
 		if name == net {
@@ -69,24 +71,24 @@ func MAC(i int, net string) string {
 	return ""
 }
 
-// Options describes a lab.
+// Options configures a lab.
 type Options struct {
-	Dir     string   // must be empty or absent
-	Names   []string // of the machines; node1, node2, node3 unless given
-	Picket  string   // the static picket binary
-	Guest   string   // the static binary of integration/vmlab/guest
+	Dir     string   // working directory; must be empty or absent
+	Names   []string // machine names; node1, node2 and node3 by default
+	Picket  string   // path of a static picket binary
+	Guest   string   // path of a static binary of integration/vmlab/guest
 	Kernel  Kernel
-	Modules []string          // of the kernel, besides those that every machine needs
-	Files   map[string]string // besides, by their paths in the machine: where this computer has them
-	Distro  *Distro           // its systemd is pid 1 of every machine; nil: the guest is
-	Domain  string            // what host names have after the name of the machine, such as .example
-	Spare   bool              // each machine has an empty disk besides, SpareDisk
-	InBand  bool              // each machine has /dev/ipmi0 to its own BMC
-	VIP     netip.Addr        // the service address that the observers watch
+	Modules []string          // additional kernel modules to load
+	Files   map[string]string // additional files; maps a path in the machine to a path on the host
+	Distro  *Distro           // the system to boot; if nil, the guest program stays PID 1
+	Domain  string            // suffix of the host names, such as .example
+	Spare   bool              // gives each machine an additional empty disk, SpareDisk
+	InBand  bool              // connects each machine to its BMC through /dev/ipmi0
+	VIP     netip.Addr        // the virtual IP that the observers watch, if any
 	Logger  *slog.Logger
 }
 
-// Lab is a running lab.
+// A Lab is a running set of machines with their networks, BMCs and observers.
 type Lab struct {
 	Machines []*Machine
 	Dir      string
@@ -95,30 +97,32 @@ type Lab struct {
 	initramfs     string
 	modules       string
 	sharedDisk    string
-	rootImage     string // the image of the Distro, "" for none
+	rootImage     string // disk image of the Distro, or ""
 	spare         bool
 	inBand        bool
 	domain        string
 	executable    string
-	tscRateKHz    uint64 // of the time stamp counter, 0: unknown
+	tscRateKHz    uint64 // 0 if unknown
 	bestBenchmark time.Duration
 	log           *slog.Logger
 	rec           *check.Recorder
 	network       *virtualNetwork
-	adminHost     *netHost // made when it is first needed
+	adminHost     *netHost // created on first use
 	stop          context.CancelFunc
 	wg            sync.WaitGroup
 	mu            sync.Mutex
-	cuts          map[string]string // machine-net -> direction
+	cuts          map[string]string // maps a switch port to the direction of its cut
 }
 
-// baseModules of every machine: what QEMU gives it, its disks, its watchdogs.
+// baseModules are loaded in every machine. They support QEMU's devices, the disks and the software watchdog.
 var baseModules = []string{"virtio_pci", "virtio_net", "virtio_blk", "virtio_console", "virtio_rng", "crc32c_generic", "ext4", "softdog", "button"}
 
-// optionalModules lies in every machine and is not loaded: the driver of the watchdog that QEMU gives each machine.
+// optionalModules are copied to every machine but not loaded. i6300esb drives the hardware watchdog that QEMU
+// emulates.
 var optionalModules = []string{"i6300esb"}
 
-// Start lays the cables and gives every machine power. The calling process must live Inside.
+// Start creates the networks and machines, and powers the machines on. The process must have called
+// EnterNamespaces.
 func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 	if os.Getenv(insideEnv) == "" {
 		return nil, errors.New("vmlab: TestMain did not call Inside: machines must not touch the host's network")
@@ -174,7 +178,8 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 	return l, nil
 }
 
-// prepareShared makes what the machines share: their root, the shared disk, the switch.
+// prepareShared creates what all machines share: the recorder, the root images, the shared disk and the
+// network.
 func (l *Lab) prepareShared(ctx context.Context, o Options) error {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return err
@@ -233,7 +238,7 @@ func union(a, b []string) []string {
 	return out
 }
 
-// makeDisk makes a raw disk with ext4 on it.
+// makeDisk creates a raw disk image with an ext4 file system.
 func makeDisk(ctx context.Context, path string, size int64, label string, mkfsArgs ...string) error {
 	f, err := os.Create(path)
 	if err == nil {
@@ -248,7 +253,7 @@ func makeDisk(ctx context.Context, path string, size int64, label string, mkfsAr
 	return nil
 }
 
-// installMachine gives a machine its disk, its cables and its BMC.
+// installMachine creates a machine's disks, switch ports and BMC.
 func (l *Lab) installMachine(ctx context.Context, m *Machine) error {
 	if err := os.MkdirAll(m.dir, 0o700); err != nil {
 		return err
@@ -273,14 +278,15 @@ func (l *Lab) installMachine(ctx context.Context, m *Machine) error {
 	return m.startBMC()
 }
 
-// startBMC starts the machine's BMC in a namespace of its own, so that a pulled cord leaves nothing there
-// that could answer.
+// startBMC starts the machine's BMC in its own network namespace, so that nothing at its address responds once
+// it is unplugged.
 func (m *Machine) startBMC() error {
 	host, err := m.lab.network.addHost(m.Name+"-bmc", bridgeName(Mgmt), BMCAddr(m.Index).String())
 	if err != nil {
 		return err
 	}
-	// The same at each start, or machines would go on sending to the one before.
+	// Use the same MAC address on every start. Otherwise the machines' ARP caches would point to the previous
+	// instance.
 	mac := fmt.Sprintf("52:54:00:60:%02x:ff", m.Index+1)
 	if err := host.runInNamespace(func() error { return m.lab.network.runIP("link set eth0 address " + mac) }); err != nil {
 		return err
@@ -330,7 +336,7 @@ user 2 true "%s" "%s" admin 10 md5
 	return nil
 }
 
-// UnplugBMC takes the power from the machine's BMC alone: it does not answer any more.
+// UnplugBMC cuts the power of the machine's BMC only. The BMC stops responding.
 func (m *Machine) UnplugBMC() {
 	m.mu.Lock()
 	bmc := m.bmc
@@ -342,7 +348,7 @@ func (m *Machine) UnplugBMC() {
 	}
 }
 
-// PlugBMC undoes UnplugBMC.
+// PlugBMC restores the power of the machine's BMC. It does nothing if the BMC is running.
 func (m *Machine) PlugBMC() error {
 	m.mu.Lock()
 	unplugged := m.bmc == nil
@@ -353,14 +359,14 @@ func (m *Machine) PlugBMC() error {
 	return m.startBMC()
 }
 
-// UnplugPower takes the power from the machine and its BMC in one moment: nothing answers any more.
+// UnplugPower cuts the power of both the machine and its BMC, so that neither responds.
 func (m *Machine) UnplugPower() error {
 	m.UnplugBMC()
 	m.lab.recordPowerAction(m.Name, "cord")
 	return m.PowerOff()
 }
 
-// PlugPower gives machine and BMC power again.
+// PlugPower restores the power of the BMC and powers the machine on.
 func (m *Machine) PlugPower() error {
 	if err := m.PlugBMC(); err != nil {
 		return err
@@ -368,7 +374,7 @@ func (m *Machine) PlugPower() error {
 	return m.PowerOn()
 }
 
-// RunOnMgmt runs a program of this computer on a host of the management network.
+// RunOnMgmt runs a host program in a namespace on the management network, and returns its combined output.
 func (l *Lab) RunOnMgmt(ctx context.Context, argv ...string) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -386,12 +392,13 @@ func (l *Lab) RunOnMgmt(ctx context.Context, argv ...string) ([]byte, error) {
 	return out, err
 }
 
-// recordPowerAction writes down what happened to a machine's power, for the checker.
+// recordPowerAction records an action on a machine's power for the checker.
 func (l *Lab) recordPowerAction(machine, what string) {
 	l.rec.Add(check.Record{Stream: check.StreamBMC, Kind: what, Node: machine, Text: what})
 }
 
-// startObservers lets a client and an ARP prober, each on a host of its own, watch the service address.
+// startObservers starts a client and an ARP prober for vip, each in its own namespace, and starts polling the
+// machines. It starts nothing if vip is the zero address.
 func (l *Lab) startObservers(vip netip.Addr) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	l.stop = cancel
@@ -435,7 +442,7 @@ func (l *Lab) startObservers(vip netip.Addr) error {
 	return nil
 }
 
-// History returns what the observers have written down so far.
+// History returns everything that the observers have recorded so far.
 func (l *Lab) History() (check.History, error) {
 	if err := l.rec.Flush(); err != nil {
 		return check.History{}, err
@@ -443,7 +450,7 @@ func (l *Lab) History() (check.History, error) {
 	return check.Load(filepath.Join(l.Dir, "seen"))
 }
 
-// Machine returns a machine by name, or nil.
+// Machine returns the machine with the given name, or nil.
 func (l *Lab) Machine(name string) *Machine {
 	for _, m := range l.Machines {
 		if m.Name == name {
@@ -453,14 +460,15 @@ func (l *Lab) Machine(name string) *Machine {
 	return nil
 }
 
-// Direction of a cut, as the machine sees it.
+// The directions of a cut, from the machine's point of view.
 const (
 	Both = "both"
-	In   = "in"  // the machine hears nothing
-	Out  = "out" // nobody hears the machine
+	In   = "in"  // the machine receives nothing
+	Out  = "out" // the machine's packets are dropped
 )
 
-// Cut drops what crosses one cable, in the switch: the machine keeps its carrier and cannot heal it.
+// Cut makes the switch drop the packets on one link of a machine. The machine keeps its carrier and cannot undo
+// the cut.
 func (l *Lab) Cut(machine, net, direction string) error {
 	return l.setCut(machine, net, direction)
 }
@@ -484,7 +492,7 @@ func (l *Lab) setCut(machine, net, direction string) error {
 	return l.network.setDroppedPorts(dropFrom, dropTo)
 }
 
-// Close takes everything down.
+// Close stops all machines, BMCs and observers, and removes the networks.
 func (l *Lab) Close() error {
 	var errs []error
 	for _, m := range l.Machines {

@@ -19,26 +19,27 @@ import (
 
 const vip = "192.168.60.200"
 
-// fixtures is set once by TestMain.
+// fixtures holds the kernel, binaries and distributions that all tests share. TestMain sets it once.
 var fixtures struct {
 	kernel        Kernel
 	guest, picket string
 	distro        Distro
-	noDistro      error // why no machine has systemd
+	noDistro      error // why distro is unavailable
 	agents        Distro
-	noAgents      error // why no machine has OCF agents
+	noAgents      error // why agents is unavailable
 	disks         Distro
-	noDisks       error // why no machine reaches a storage server
+	noDisks       error // why iscsi is unavailable
 	drbd          Distro
-	noDRBD        error // why no machine has the tools of DRBD
+	noDRBD        error // why drbd is unavailable
 	filers        Distro
-	noFilers      error // why no machine serves NFS and SMB
-	why           error // why there are no machines here
+	noFilers      error // why fileServer is unavailable
+	why           error // why the lab cannot run at all
 }
 
 func TestMain(m *testing.M) { os.Exit(runTests(m)) }
 
-// suiteEnv names the suite of Debian whose systemd is taken, such as bookworm; the newest unless given.
+// suiteEnv is the environment variable that selects the Debian suite, such as bookworm. The default is the
+// newest available one.
 const suiteEnv = "PICKET_VM_SUITE"
 
 func runTests(m *testing.M) int {
@@ -48,7 +49,7 @@ func runTests(m *testing.M) int {
 	}
 	cache = filepath.Join(cache, "picket-vmlab")
 	if os.Getenv(insideEnv) == "" {
-		// The kernel is fetched over this machine's network, which the lab does not see.
+		// Fill the cache now, because the host's network is unreachable from the lab's namespaces.
 		_, _ = FindKernel(context.Background(), cache)
 		_, _ = FindDistro(context.Background(), cache, os.Getenv(suiteEnv))
 		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages} {
@@ -80,7 +81,7 @@ func runTests(m *testing.M) int {
 	return m.Run()
 }
 
-// buildBinaries makes the two programs that the machines run, afresh.
+// buildBinaries builds the guest program and picket in dir.
 func buildBinaries(dir string) error {
 	for name, pkg := range map[string]string{"guest": "./guest", "picket": "../../cmd/picket"} {
 		cmd := exec.Command("go", "build", "-o", filepath.Join(dir, name), pkg)
@@ -98,7 +99,8 @@ func startLab(t *testing.T, ctx context.Context) *Lab {
 	return startLabWith(t, ctx, func(*Options) {})
 }
 
-// startLabWith starts a lab whose options are changed first.
+// startLabWith starts a lab after change has adjusted the default options, and waits until its machines have
+// booted.
 func startLabWith(t *testing.T, ctx context.Context, change func(*Options)) *Lab {
 	t.Helper()
 	if fixtures.why != nil {
@@ -136,7 +138,7 @@ func startLabWith(t *testing.T, ctx context.Context, change func(*Options)) *Lab
 	return l
 }
 
-// mustExec runs a program in a machine and returns what it wrote.
+// mustExec runs a program in a machine and returns its trimmed output. It fails the test if the program fails.
 func mustExec(t testing.TB, ctx context.Context, m *Machine, argv ...string) string {
 	t.Helper()
 	a, err := m.Exec(ctx, argv...)
@@ -155,8 +157,8 @@ func atoi(t testing.TB, s string) int {
 	return n
 }
 
-// TestMachines shows what the stories rely on: each machine is itself, its networks, cords, BMC and reset
-// button do what they are for, its own disk survives and the shared one is shared.
+// TestMachines checks what the other tests rely on: that a machine has its own identity, that its networks,
+// power supply, BMC and reset work, that its private disk survives a reset, and that the shared disk is shared.
 func TestMachines(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()

@@ -19,8 +19,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// Machine is one computer of the lab: a QEMU process with a kernel of its own while its power is on. Its
-// disk, its BMC and its place on the switch stay when the power is off.
+// A Machine is one virtual machine of the lab. It has a QEMU process while it is powered on. Its disks, its BMC
+// and its switch ports persist while it is off.
 type Machine struct {
 	Name  string
 	Index int
@@ -32,22 +32,25 @@ type Machine struct {
 	proc *qemuProcess // nil while the power is off
 	bmc  *exec.Cmd
 
-	eventsMu sync.Mutex // of its own: the hardware speaks while it is switched
+	// eventsMu guards events and clocks. It is separate from mu because QEMU emits events while mu is held to
+	// power the machine on.
+	eventsMu sync.Mutex
 	events   []Event
 	clocks   []clockOffset
 }
 
-// Event is something that happened to a machine's hardware, on the harness clock (check.Now): what QEMU says (RESET,
-// WATCHDOG, SHUTDOWN, STOP, RESUME), and EventOff. Each is written down after it happened, never before.
+// An Event is something that happened to a machine's hardware. Name is EventOff or a QEMU event, such as RESET,
+// WATCHDOG, SHUTDOWN, STOP or RESUME. T is a time on the harness clock (check.Now), and is never earlier than
+// the actual event.
 type Event struct {
 	T    int64
 	Name string
 }
 
-// EventOff says that QEMU was reaped: nothing of the machine is left.
+// EventOff means that the QEMU process has been reaped, so the machine can no longer do anything.
 const EventOff = "OFF"
 
-// Events returns what happened to the hardware at or after a time, oldest first.
+// Events returns the hardware events at or after a harness time, oldest first.
 func (m *Machine) Events(since int64) (out []Event) {
 	m.eventsMu.Lock()
 	defer m.eventsMu.Unlock()
@@ -69,18 +72,18 @@ func (m *Machine) recordEvent(name string) {
 	}
 }
 
-// qemuProcess is one stretch of power.
+// A qemuProcess represents a machine from power-on to power-off, which may span several boots.
 type qemuProcess struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed when QEMU was reaped
+	done chan struct{} // closed when QEMU has been reaped
 	qmp  *qmpClient
 	port net.Conn
 
 	mu      sync.Mutex
 	lastID  uint64
 	pending map[uint64]chan proto.Response
-	boots   []string      // boot ids, in order: a reset begins another one
-	booted  chan struct{} // closed at the next greeting
+	boots   []string      // boot IDs, oldest first; each reset adds one
+	booted  chan struct{} // closed at the next boot announcement
 }
 
 // IsOn reports whether the machine has power.
@@ -90,10 +93,11 @@ func (m *Machine) IsOn() bool {
 	return m.proc != nil
 }
 
-// PowerOn starts the machine; on a running one it does nothing. The kernel boots afterwards: see AwaitBoot.
+// PowerOn starts the machine, or does nothing if it is running. It returns before the kernel has booted; see
+// AwaitBoot.
 func (m *Machine) PowerOn() error { return m.startQEMU() }
 
-// startQEMU starts QEMU with more arguments.
+// startQEMU is like PowerOn, but passes additional arguments to QEMU.
 func (m *Machine) startQEMU(extraArgs ...string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -134,7 +138,7 @@ func (m *Machine) startQEMU(extraArgs ...string) error {
 	return nil
 }
 
-// qemuArgs is QEMU's command line: a bare q35 under TCG, which runs everywhere.
+// qemuArgs returns QEMU's command line. It describes a minimal q35 machine under TCG, which works on any host.
 func (m *Machine) qemuArgs() []string {
 	k := m.lab.kernel
 	var addrs []string
@@ -147,7 +151,7 @@ func (m *Machine) qemuArgs() []string {
 		"-drive", "if=none,id=own,format=raw,cache=unsafe,file=" + filepath.Join(m.dir, "disk"), "-device", "virtio-blk-pci,drive=own,serial=own",
 		"-drive", "if=none,id=shared,format=raw,cache=none,file.locking=off,file=" + m.lab.sharedDisk, "-device", "virtio-blk-pci,drive=shared,share-rw=on,serial=shared"}
 	var root string
-	if m.lab.rootImage != "" { // what it writes there is gone with its power
+	if m.lab.rootImage != "" { // Writes to the root image are discarded at power-off.
 		a = append(a, "-drive", "if=none,id=root,format=raw,snapshot=on,file="+m.lab.rootImage, "-device", "virtio-blk-pci,drive=root,serial=root")
 		root = " systemd.show_status=0 " + proto.ArgRoot + "=" + proto.RootDisk
 	}
@@ -167,7 +171,8 @@ func (m *Machine) qemuArgs() []string {
 		proto.ArgName + "=" + m.Name + m.lab.domain, proto.ArgModules + "=" + m.lab.modules, proto.ArgAddr + "=" + strings.Join(addrs, ",") + root}, " "))
 }
 
-// PowerOff takes the power away and returns when the machine is gone, with everything it might still do.
+// PowerOff cuts the machine's power. It returns after QEMU has exited, so the machine can do nothing
+// afterwards.
 func (m *Machine) PowerOff() error {
 	m.mu.Lock()
 	p := m.proc
@@ -191,16 +196,16 @@ func (m *Machine) PowerOff() error {
 	return nil
 }
 
-// Reset presses the reset button: the same power, another boot.
+// Reset resets the machine, which boots again without losing power.
 func (m *Machine) Reset() error { return m.RunQMP("system_reset") }
 
-// Pause stops the machine as a hypervisor does, clocks and all; Resume lets it go on.
+// Pause suspends the machine and its clocks, as a hypervisor does.
 func (m *Machine) Pause() error { return m.RunQMP("stop") }
 
-// Resume lets a paused machine go on.
+// Resume continues a paused machine.
 func (m *Machine) Resume() error { return m.RunQMP("cont") }
 
-// RunQMP gives QEMU one command without arguments (the QEMU Machine Protocol, qemu-qmp-ref(7)).
+// RunQMP sends QEMU a QEMU Machine Protocol command that has no arguments (see qemu-qmp-ref(7)).
 func (m *Machine) RunQMP(command string) error {
 	p, err := m.process()
 	if err != nil {
@@ -209,8 +214,8 @@ func (m *Machine) RunQMP(command string) error {
 	return p.qmp.command(command, nil)
 }
 
-// SetCarrier pulls the plug of one of the machine's cards, or puts it in: its kernel sees the carrier go or come (QMP,
-// set_link). The card of a machine that is switched on later is plugged in.
+// SetCarrier simulates unplugging or plugging in the cable of one interface, so that the kernel sees the
+// carrier change. Every interface has a carrier again after a power cycle.
 func (m *Machine) SetCarrier(net string, up bool) error {
 	p, err := m.process()
 	if err != nil {
@@ -219,7 +224,7 @@ func (m *Machine) SetCarrier(net string, up bool) error {
 	return p.qmp.command("set_link", map[string]any{"name": net, "up": up})
 }
 
-// FailSpareDisk has every request to the spare disk fail, until the machine is switched off.
+// FailSpareDisk makes every request to the spare disk fail until the machine is powered off.
 func (m *Machine) FailSpareDisk() error {
 	p, err := m.process()
 	if err != nil {
@@ -237,7 +242,7 @@ func (m *Machine) process() (*qemuProcess, error) {
 	return m.proc, nil
 }
 
-// connect reaches the two sockets that QEMU makes when it starts.
+// connect connects to the QMP socket and the control channel, which QEMU creates at startup.
 func (m *Machine) connect(p *qemuProcess) error {
 	dial := func(name string) (net.Conn, error) {
 		for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
@@ -260,7 +265,7 @@ func (m *Machine) connect(p *qemuProcess) error {
 		return err
 	}
 	if p.qmp, err = newQMPClient(c, func(event string) {
-		if event != "NIC_RX_FILTER_CHANGED" { // every time a machine sets an address up
+		if event != "NIC_RX_FILTER_CHANGED" { // QEMU emits this whenever the machine configures an address.
 			m.recordEvent(event)
 			m.log.Info("the machine's hardware says", "event", event)
 		}
@@ -274,7 +279,7 @@ func (m *Machine) connect(p *qemuProcess) error {
 	return nil
 }
 
-// readResponses takes in what the machine says.
+// readResponses dispatches responses and boot announcements from the control channel until it closes.
 func (p *qemuProcess) readResponses(m *Machine) {
 	log := m.log
 	dec := json.NewDecoder(p.port)
@@ -294,7 +299,7 @@ func (p *qemuProcess) readResponses(m *Machine) {
 			m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindBoot, Node: m.Name, Boot: a.Boot})
 			close(p.booted)
 			p.booted = make(chan struct{})
-			for id, c := range p.pending { // orders to an earlier boot have no answer
+			for id, c := range p.pending { // Requests to an earlier boot will never be answered.
 				close(c)
 				delete(p.pending, id)
 			}
@@ -317,7 +322,8 @@ func (p *qemuProcess) close() {
 	}
 }
 
-// BootID returns the boot id of the newest boot that greeted, or "".
+// BootID returns the ID of the latest boot that has announced itself, or "" if there is none or the machine is
+// off.
 func (m *Machine) BootID() string {
 	p, err := m.process()
 	if err != nil {
@@ -331,7 +337,7 @@ func (m *Machine) BootID() string {
 	return p.boots[len(p.boots)-1]
 }
 
-// AwaitBoot waits until a boot other than old has greeted, and returns its boot id.
+// AwaitBoot waits until a boot other than old has announced itself, and returns its ID.
 func (m *Machine) AwaitBoot(ctx context.Context, old string) (string, error) {
 	for {
 		if b := m.BootID(); b != "" && b != old {
@@ -345,12 +351,12 @@ func (m *Machine) AwaitBoot(ctx context.Context, old string) (string, error) {
 	}
 }
 
-// Exec runs a program in the machine, whatever its networks do.
+// Exec runs a program in the machine. It works regardless of the state of the machine's networks.
 func (m *Machine) Exec(ctx context.Context, argv ...string) (proto.Response, error) {
 	return m.Do(ctx, proto.Request{Argv: argv})
 }
 
-// Do gives the machine one order and waits for the answer.
+// Do sends a request to the machine and waits for the response.
 func (m *Machine) Do(ctx context.Context, req proto.Request) (proto.Response, error) {
 	p, err := m.process()
 	if err != nil {
@@ -380,7 +386,7 @@ func (m *Machine) Do(ctx context.Context, req proto.Request) (proto.Response, er
 	}
 }
 
-// Console returns what the machine's kernel and the guest have said so far.
+// Console returns the machine's console output so far, across all boots.
 func (m *Machine) Console() string {
 	b, err := os.ReadFile(filepath.Join(m.dir, "console"))
 	if err != nil {

@@ -21,10 +21,11 @@ const (
 	argChassis = "__picket-vmlab-chassis"
 )
 
-// EnterNamespaces must be the first statement of TestMain, after what needs this machine's network (FindKernel). It runs
-// the binary once more as pid 1 of user, pid, mount, network and ipc namespaces of its own and ends with
-// that one's exit status; there, it returns. So the lab is this process: no cable, no disk and no machine
-// of it can reach the host, and the kernel ends all of them with it, however it ends.
+// EnterNamespaces re-executes the test binary as PID 1 of new user, PID, mount, network and IPC namespaces, and
+// exits with the child's exit status. In the child, it returns. The lab therefore cannot affect the host's
+// network or mounts, and the kernel kills all machines when the process ends for any reason.
+//
+// TestMain must call it first, except for steps that need the host's network, such as FindKernel.
 func EnterNamespaces() error {
 	if isChassisProgram() {
 		os.Exit(chassisMain(os.Args[2], os.Args[3:]))
@@ -32,7 +33,7 @@ func EnterNamespaces() error {
 	if os.Getenv(insideEnv) != "" {
 		return setUpMounts()
 	}
-	runtime.LockOSThread() // the parent-death signal follows the thread that forks
+	runtime.LockOSThread() // The parent-death signal is tied to the thread that forks.
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
@@ -71,7 +72,7 @@ func EnterNamespaces() error {
 
 func isChassisProgram() bool { return len(os.Args) > 2 && os.Args[1] == argChassis }
 
-// setUpMounts makes the new namespaces a place to live in.
+// setUpMounts makes the mounts of the new namespace private, and mounts a /proc for the new PID namespace.
 func setUpMounts() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
@@ -82,7 +83,8 @@ func setUpMounts() error {
 	return nil
 }
 
-// serveChassis answers a BMC's questions and orders about its machine's power.
+// serveChassis listens for the power queries and commands of the machine's BMC, and writes the script through
+// which ipmi_sim sends them.
 func (m *Machine) serveChassis() error {
 	path := filepath.Join(m.dir, "chassis")
 	_ = os.Remove(path)
@@ -109,8 +111,8 @@ func (m *Machine) serveChassis() error {
 	return os.WriteFile(path+".sh", []byte(script), 0o755)
 }
 
-// handleChassisCommand does what ipmi_sim asks of its chassis program (ipmi_sim(1), chassis_control): off is told
-// only when the machine is really gone.
+// handleChassisCommand executes a command that ipmi_sim passed to its chassis program (see chassis_control in
+// ipmi_sim(1)). It reports the power as off only after QEMU has exited.
 func (m *Machine) handleChassisCommand(command string) string {
 	var err error
 	switch {
@@ -140,7 +142,8 @@ func (m *Machine) handleChassisCommand(command string) string {
 	return "ok\n"
 }
 
-// chassisMain is the program that ipmi_sim starts: it passes the order on to the lab.
+// chassisMain is the chassis program that ipmi_sim runs. It forwards the command to the lab and returns an exit
+// code.
 func chassisMain(socket string, args []string) int {
 	c, err := net.Dial("unix", socket)
 	if err == nil {

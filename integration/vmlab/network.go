@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// virtualNetwork is the switch (the process's own network namespace) and the hosts on it that are no machines:
-// BMCs, the client, the observer, each a network namespace.
+// A virtualNetwork consists of the switch, which lives in the process's own network namespace, and the hosts
+// that are not virtual machines, such as the BMCs and the observers.
 type virtualNetwork struct {
 	log   *slog.Logger
 	mu    sync.Mutex
@@ -24,17 +24,18 @@ type virtualNetwork struct {
 	taps  []string
 }
 
-// netHost is one network namespace, held open by a file.
+// A netHost is a network namespace that is connected to the switch. An open file keeps it alive.
 type netHost struct {
 	file *os.File
-	port string // its end on the switch
+	port string // its port on the switch
 }
 
 func bridgeName(net string) string {
 	return map[string]string{Public: "pub", Heartbeat: "hb", Mgmt: "mgmt"}[net]
 }
 
-// tapName is the switch's port of a machine's NIC; a name of an interface has at most 15 bytes.
+// tapName returns the name of the switch port for a machine's interface. Interface names are limited to 15
+// bytes.
 func tapName(machine, net string) string { return machine + "-" + net }
 
 func newVirtualNetwork(log *slog.Logger) (*virtualNetwork, error) {
@@ -69,12 +70,12 @@ func (vn *virtualNetwork) addTap(name, bridge string) error {
 	return vn.runIP("tuntap add dev "+name+" mode tap", "link set "+name+" master "+bridge, "link set "+name+" up")
 }
 
-// addHost makes a host with one NIC, eth0, on a bridge.
+// addHost creates a host whose only interface, eth0, is connected to a bridge.
 func (vn *virtualNetwork) addHost(name, bridge, addr string) (*netHost, error) {
 	c := make(chan *os.File, 1)
 	errs := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
+		runtime.LockOSThread() // The thread is never unlocked, so it exits with the goroutine.
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			errs <- err
 			return
@@ -115,7 +116,7 @@ func (vn *virtualNetwork) addHost(name, bridge, addr string) (*netHost, error) {
 	return host, nil
 }
 
-// removeHost ends a host: its cable goes at once, its namespace with the last process in it.
+// removeHost disconnects a host immediately. Its namespace disappears when the last process in it exits.
 func (vn *virtualNetwork) removeHost(name string) {
 	vn.mu.Lock()
 	defer vn.mu.Unlock()
@@ -128,7 +129,8 @@ func (vn *virtualNetwork) removeHost(name string) {
 	}
 }
 
-// runInNamespace runs f in the namespace; goroutines that f starts run elsewhere.
+// runInNamespace calls f in the host's network namespace. Goroutines that f starts do not run in that
+// namespace.
 func (h *netHost) runInNamespace(f func() error) error {
 	c := make(chan error, 1)
 	go func() {
@@ -142,7 +144,7 @@ func (h *netHost) runInNamespace(f func() error) error {
 	return <-c
 }
 
-// setDroppedPorts replaces the list of ports whose packets are dropped.
+// setDroppedPorts replaces the sets of ports from which and to which the switch drops packets.
 func (vn *virtualNetwork) setDroppedPorts(dropFrom, dropTo []string) error {
 	var b strings.Builder
 	b.WriteString("flush set bridge lab mute\nflush set bridge lab deaf\n")
@@ -169,7 +171,7 @@ func (vn *virtualNetwork) runTool(name, stdin string, args ...string) error {
 	return nil
 }
 
-// close takes the switch down, so that the process may make another one.
+// close removes the switch and its hosts, so that the process can create another network.
 func (vn *virtualNetwork) close() error {
 	vn.mu.Lock()
 	defer vn.mu.Unlock()

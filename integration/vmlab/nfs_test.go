@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// nfsClientConfig is the cluster file of one machine with the file system of a server. No version is named: the machine's
-// kernel has but version 3, as the server does.
+// nfsClientConfig configures one node that mounts an NFS export. It specifies no NFS version, because both the
+// machine's kernel and the server support only version 3.
 const nfsClientConfig = `cluster: demo
 timing: {profile: cautious}
 single_node: accepted
@@ -34,8 +34,8 @@ groups:
         options: nolock,proto=tcp,port=2049,mountproto=tcp,mountport=2049
 `
 
-// TestNFS: the kernel's client mounts a server's file system for picket, what is written arrives there, and a stop
-// leaves nothing mounted, also where a process sits on it.
+// TestNFS checks that picket mounts an NFS export with the kernel's client, that writes reach the server, and
+// that a stop unmounts the export even while a process is using it.
 func TestNFS(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
@@ -45,7 +45,8 @@ func TestNFS(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := memfs.New()
-	for name, text := range map[string]string{"hello": "from the server\n", "answer": "nothing yet from the machine\n"} { // this server makes no files
+	// This server cannot create files.
+	for name, text := range map[string]string{"hello": "from the server\n", "answer": "nothing yet from the machine\n"} {
 		if err := util.WriteFile(files, name, []byte(text), 0o666); err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +56,8 @@ func TestNFS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	go func() { _ = nfs.Serve(ln, nfshelper.NewCachingHandler(nfshelper.NewNullAuthHandler(files), 1024)) }() // ends with the listener
+	// Serve returns when the listener is closed.
+	go func() { _ = nfs.Serve(ln, nfshelper.NewCachingHandler(nfshelper.NewNullAuthHandler(files), 1024)) }()
 
 	m := l.Machines[0]
 	mustExec(t, ctx, m, "touch", "/run/no-picket")
@@ -80,7 +82,7 @@ func TestNFS(t *testing.T) {
 	}
 }
 
-// applyWhenLeader waits until the machine leads its cluster and puts a cluster file in force.
+// applyWhenLeader waits until node1 is the leader, and then applies a cluster configuration on m.
 func applyWhenLeader(t *testing.T, ctx context.Context, m *Machine, config string) {
 	t.Helper()
 	awaitMachineStatus(t, ctx, m, formTimeout, "a leader", func(s cluster.Status) bool { return s.Leader == "node1" && s.Quorum.OK })

@@ -17,22 +17,23 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// How often the observers ask. Each question costs a machine under TCG up to some milliseconds of its only core; at the
-// pace of namespaces they took a tenth of this computer. A slow machine answers within the longer window of ARP, where
-// it would miss a shorter one.
+// The polling intervals of the observers. Each probe costs a machine under TCG up to a few milliseconds of its
+// only core, and at the rates used for namespaces the probes consumed a tenth of the host. The longer ARP
+// interval also gives a slow machine time to reply.
 const (
-	observeInterval = 250 * time.Millisecond // a look into a machine
-	echoInterval    = 25 * time.Millisecond  // a client's request
-	arpInterval     = 60 * time.Millisecond  // who has the address
+	observeInterval = 250 * time.Millisecond // between observations of a machine
+	echoInterval    = 25 * time.Millisecond  // between client requests
+	arpInterval     = 60 * time.Millisecond  // between ARP probes
 )
 
-// DiskResource is the name under which the observers record the shared disk, beside the service address.
+// DiskResource is the name under which the observers record the shared disk, in the field that otherwise holds
+// the virtual IP.
 const DiskResource = "disk"
 
-// watchMachine looks into one machine until the lab ends: which of the watched things its kernel has. The order does not
-// cross a network, and both its ends are on the harness clock, so what is recorded is certain: the thing was there at
-// one instant between From and To. What falls silent (a machine that is dead, or paused) is held to be there
-// until the power record says that the machine is gone.
+// watchMachine polls one machine until ctx is done, and records whether its kernel has the virtual IP and the
+// shared disk. The request crosses no network, and its start and end are timed on the harness clock, so the
+// resource was certainly present at some instant between From and To. If the machine stops responding because
+// it is dead or paused, it is assumed to hold its resources until a power record shows that it is down.
 func (l *Lab) watchMachine(ctx context.Context, m *Machine, vip string) {
 	type hold struct{ seq uint64 }
 	holds, boot := map[string]*hold{}, ""
@@ -73,14 +74,15 @@ func (l *Lab) watchMachine(ctx context.Context, m *Machine, vip string) {
 	}
 }
 
-// clockOffset relates a machine's wall clock to the harness clock: the first is the second plus something between Low and
-// High.
+// A clockOffset bounds the offset of a machine's wall clock during one boot. The wall clock equals the harness
+// clock plus a value between low and high.
 type clockOffset struct {
 	boot      string
 	low, high int64
 }
 
-// recordClockOffset takes in one reading of the machine's wall clock between two of the harness's, and keeps the narrowest.
+// recordClockOffset records a reading of the machine's wall clock that was taken between the harness times from
+// and to. It keeps the tightest bounds for each boot.
 func (m *Machine) recordClockOffset(from, to, wall int64) {
 	boot := m.BootID()
 	m.eventsMu.Lock()
@@ -97,8 +99,8 @@ func (m *Machine) recordClockOffset(from, to, wall int64) {
 	m.clocks = append(m.clocks, c)
 }
 
-// ToHarnessTime translates a time of the machine's wall clock, of its newest boot, into the span of harness time in which it
-// lies.
+// ToHarnessTime converts a wall-clock time of the machine's current boot to the interval of harness time that
+// contains it.
 func (m *Machine) ToHarnessTime(wall time.Time) (from, to int64, err error) {
 	boot := m.BootID()
 	m.eventsMu.Lock()
@@ -111,8 +113,8 @@ func (m *Machine) ToHarnessTime(wall time.Time) (from, to int64, err error) {
 	return 0, 0, fmt.Errorf("the clock of %s was not read yet", m.Name)
 }
 
-// DiedAt returns when the machine was first certainly dead, at or after a time: the power was gone, or it was reset. 0:
-// it was not. It is written down after the death, never before.
+// DiedAt returns the first harness time at or after since at which the machine was powered off or reset, or 0
+// if it was not. The result is never earlier than the actual event.
 func (m *Machine) DiedAt(since int64) int64 {
 	for _, e := range m.Events(since) {
 		if e.Name == EventOff || e.Name == "RESET" {
@@ -122,7 +124,8 @@ func (m *Machine) DiedAt(since int64) int64 {
 	return 0
 }
 
-// CheckOwnership asks the checker about a stretch of harness time: was the address, or the disk, ever on two machines?
+// CheckOwnership runs the checker on an interval of harness time, to find out whether two machines ever had the
+// virtual IP or the shared disk at once.
 func (l *Lab) CheckOwnership(from, to int64) (check.Report, error) {
 	h, err := l.History()
 	if err != nil {
@@ -132,14 +135,14 @@ func (l *Lab) CheckOwnership(from, to int64) (check.Report, error) {
 	for _, m := range l.Machines {
 		h.MACs[MAC(m.Index, Public)] = m.Name
 	}
-	// A machine that is paused or hard pressed is not looked into for a while. No lock is shared here, and where no
-	// power changed there is no power record.
+	// Allow long gaps, because a paused or overloaded machine cannot be polled. Require only two streams,
+	// because this lab has no shared lock, and has no power records unless the power changed.
 	return check.Run(h.Window(from, to), check.Options{Require: []check.Stream{check.StreamARP, check.StreamWriter}, MaxGap: time.Hour}), nil
 }
 
-// DiskRecords reads what the writers have appended to the shared disk, by a copy that this computer's own programs
-// open: e2fsck, which replays the journal and must find nothing else to mend, and debugfs. Two machines that had the
-// file system mounted at once leave one that is not whole.
+// DiskRecords returns the records that the writers have appended to the shared disk. It reads a copy of the
+// disk on the host with debugfs, after e2fsck has replayed the journal. Any damage that remains is an error,
+// because mounting the file system on two machines at once corrupts it.
 func (l *Lab) DiskRecords(ctx context.Context) ([]proto.DiskRecord, error) {
 	path := filepath.Join(l.Dir, "shared.copy")
 	defer os.Remove(path)
@@ -148,7 +151,7 @@ func (l *Lab) DiskRecords(ctx context.Context) ([]proto.DiskRecord, error) {
 	}
 	out, err := exec.CommandContext(ctx, "e2fsck", "-p", path).CombinedOutput()
 	var exit *exec.ExitError
-	// e2fsck(8): 1 is "errors corrected", which the replay of a journal is, too.
+	// Exit code 1 means "errors corrected" (see e2fsck(8)), which includes replaying the journal.
 	if err != nil && (!errors.As(err, &exit) || exit.ExitCode() != 1) {
 		return nil, fmt.Errorf("the shared disk is damaged: e2fsck: %w: %s", err, out)
 	}
@@ -162,8 +165,8 @@ func (l *Lab) DiskRecords(ctx context.Context) ([]proto.DiskRecord, error) {
 	for line := range strings.Lines(string(out)) {
 		var r proto.DiskRecord
 		if err := json.Unmarshal([]byte(line), &r); err != nil {
-			// The power went in the middle of an append: the end of one record may be missing, and the file system
-			// fills what was never written with zeros.
+			// If the power failed during an append, the end of a record may be missing, and the file system
+			// fills the unwritten part with zeros.
 			if strings.Trim(line, "\x00\n") == "" || !strings.HasSuffix(line, "\n") {
 				continue
 			}
@@ -176,8 +179,9 @@ func (l *Lab) DiskRecords(ctx context.Context) ([]proto.DiskRecord, error) {
 	return list, nil
 }
 
-// FindInterleaving says in one sentence where the records of two owners lie between each other, or "" where each owner's lie
-// in one piece: once another boot, or the same under a later grant, has written, an earlier one must not write again.
+// FindInterleaving describes the first place where the records of two owners are interleaved or out of order,
+// or returns "" if there is none. An owner is one boot of a node under one epoch. It must not write again after
+// another owner has written.
 func FindInterleaving(list []proto.DiskRecord) string {
 	type owner struct {
 		node, boot string

@@ -16,10 +16,11 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// storeHost is the third machine on the management network, which the nodes reach while their cables are cut.
+// storeHost is the third machine's address on the management network, which the nodes can reach while the links
+// between them are cut.
 const storeHost = "10.20.30.13"
 
-// exportShareScript exports the shared disk with the kernel's NFS 4 server, and squashes root.
+// exportShareScript exports the shared disk with the kernel's NFS 4 server, with root squashing.
 const exportShareScript = `set -e
 mkdir -p /srv /var/lib/nfs/v4recovery
 mount -t ext4 ` + proto.SharedDisk + ` /srv
@@ -33,7 +34,8 @@ echo nfs 2049/tcp > /etc/services
 exportfs -r; rpc.mountd -N 3; rpc.nfsd -N 3 4
 `
 
-// iscsiLoginScript gives a node the LUN, under the name that udev would give it. Without iscsid a session that broke stays so.
+// iscsiLoginScript attaches the LUN to a node, under the name that udev would give it. It starts iscsid,
+// without which a broken session is never restored.
 const iscsiLoginScript = `set -e
 mkdir -p /etc/iscsi /run/lock/iscsi /var/lib/iscsi
 echo InitiatorName=` + iqn + `$(uname -n) > /etc/iscsi/initiatorname.iscsi; touch /etc/iscsi/iscsid.conf
@@ -44,13 +46,15 @@ until test -b ` + proto.ServedDisk + `; do sleep 0.1; done
 mkdir -p /dev/disk/by-id; busybox ln -s ` + proto.ServedDisk + ` /dev/disk/by-id/wwn-lab
 `
 
-// witnessStore is a place for the third vote. Its scripts run after each boot: serve on the third machine, attach on a node.
+// A witnessStore describes a witness store under test. Its scripts run after each boot: serve on the third
+// machine, and attach on each node.
 type witnessStore struct {
 	address, serve, attach string
 	distro                 Distro
 	programs, modules      []string
 }
 
+// TestTwoMachinesAndAShare checks a two-node cluster whose witness store is an NFS share.
 func TestTwoMachinesAndAShare(t *testing.T) {
 	if why := cmp.Or(fixtures.why, fixtures.noFilers); why != nil {
 		t.Skip(why)
@@ -59,6 +63,7 @@ func TestTwoMachinesAndAShare(t *testing.T) {
 		programs: []string{"exportfs", "rpc.mountd", "rpc.nfsd"}, modules: []string{"nfsd", "nfsv4"}}.runScenarios(t)
 }
 
+// TestTwoMachinesAndALUN checks a two-node cluster whose witness store is an iSCSI LUN.
 func TestTwoMachinesAndALUN(t *testing.T) {
 	if why := cmp.Or(fixtures.why, fixtures.noDisks); why != nil {
 		t.Skip(why)
@@ -68,7 +73,8 @@ func TestTwoMachinesAndALUN(t *testing.T) {
 		programs: []string{"iscsid", "iscsiadm"}, modules: []string{"sd_mod", "iscsi_tcp", "configfs", "target_core_iblock", "iscsi_target_mod"}}.runScenarios(t)
 }
 
-// runScenarios has two kernels meet at a store in a third. Each story begins and ends with a free vote.
+// runScenarios tests two nodes that use a witness store on a third machine. Each scenario begins and ends with
+// an unclaimed witness vote.
 func (x witnessStore) runScenarios(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
@@ -112,7 +118,7 @@ func (x witnessStore) runScenarios(t *testing.T) {
 	}
 	for _, sc := range []struct {
 		name  string
-		stays bool // the address is not touched, and nobody loses power
+		stays bool // the virtual IP must not move, and no machine may lose power
 		play  func(s *pairTest, owner, standby *Machine)
 	}{
 		{"store-is-away", true, func(s *pairTest, owner, _ *Machine) {
@@ -157,13 +163,14 @@ func (x witnessStore) runScenarios(t *testing.T) {
 	}
 }
 
-// checkObservations asks the observers about the address, which had to stay where it was or not.
+// checkObservations checks that the observers found no violation since a harness time. If undisturbed is true,
+// it also checks that the virtual IP did not move and that no machine's power changed.
 func (s *pairTest) checkObservations(since int64, undisturbed bool) {
 	s.Helper()
 	rep, err := s.l.CheckOwnership(since, 0)
 	s.must(err)
 	for _, v := range rep.Violations {
-		if v.Rule != check.RuleOldMAC { // as in safe
+		if v.Rule != check.RuleOldMAC { // See scenario.checkSafety.
 			s.Errorf("%s: %s", v.Rule, v.Text)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// pairConfig has the times of TestDRBD, and no proof but the BMCs'.
+// pairConfig has the same timing as TestDRBD. The BMCs are its only fence devices.
 const pairConfig = `cluster: demo
 timing: {profile: cautious, drain: 2s, raft_heartbeat: 2s, raft_election: 2s, lease: 16s, watchdog: 16s}
 heartbeat: {interval: 1s, warn: 3s, dead: 5s}
@@ -28,8 +28,8 @@ nodes:
       - ipmitool: -I lanplus -H 10.20.30.102 -U admin -f /etc/picket/bmc -C 3
 `
 
-// TestTwoMachines plays DRBD on two machines whose third vote lies in their BMCs. Each story begins and ends with two
-// complete copies.
+// TestTwoMachines checks DRBD on a two-node cluster that stores its witness vote in the BMCs. Each scenario
+// begins and ends with two in-sync replicas.
 func TestTwoMachines(t *testing.T) {
 	if fixtures.why == nil && fixtures.noDRBD != nil {
 		t.Skip(fixtures.noDRBD)
@@ -67,7 +67,7 @@ func TestTwoMachines(t *testing.T) {
 	}
 }
 
-// formPair makes a cluster of the first two machines, with its third vote in their BMCs.
+// formPair creates a cluster from the first two machines, with their BMCs as the witness.
 func (s *pairTest) formPair() {
 	one, two := s.l.Machines[0], s.l.Machines[1]
 	setUpNode := func(m *Machine, args ...string) {
@@ -75,7 +75,7 @@ func (s *pairTest) formPair() {
 		mustExec(s, s.ctx, m, "touch", "/run/no-picket")
 		s.mustPicket(m, append(args, "--name", m.Name, "--no-start",
 			"--link", "eth0="+Addr(m.Index, Public).String(), "--link", "eth1="+Addr(m.Index, Heartbeat).String())...)
-		// As in formClusterWith: a realtime daemon would keep the lab's orders waiting.
+		// As in formClusterWith, a realtime daemon would delay the lab's requests.
 		mustExec(s, s.ctx, m, "sh", "-ec", "sed -i 's/^realtime:.*/realtime: off/' /etc/picket/node.yaml; sync; rm /run/no-picket")
 		s.waitUntil(m.Name+" answers", func() bool { return machineStatus(s, s.ctx, m).Node != "" })
 	}
@@ -101,7 +101,8 @@ func (s *pairTest) setUpPair() {
 	s.applyConfig(pairConfig + "groups:\n" + drbdGroup + drbdMount)
 }
 
-// waitForFreeVote waits until both copies are complete, and both nodes know of a free vote in the BMC of the owner.
+// waitForFreeVote waits until both replicas are in sync, and both nodes know of an unclaimed vote in the active
+// node's BMC.
 func (s *pairTest) waitForFreeVote() (owner, standby *Machine) {
 	s.Helper()
 	owner, standby = s.waitInSync()
@@ -123,7 +124,8 @@ func (s *pairTest) testOwnerPoweredOff(owner, standby *Machine) {
 	s.powerUp(owner)
 }
 
-// testPartition: both networks are cut, and DRBD with them. Each node still reaches both BMCs.
+// testPartition cuts both networks between the nodes, which also interrupts DRBD. Each node can still reach
+// both BMCs. The active node must continue, and its peer must wait.
 func (s *pairTest) testPartition(owner, standby *Machine) {
 	begin := check.Now()
 	mustExec(s, s.ctx, standby, "dmesg", "-c")
@@ -137,15 +139,16 @@ func (s *pairTest) testPartition(owner, standby *Machine) {
 	s.must(errors.Join(s.l.Heal(standby.Name, Heartbeat), s.l.Heal(standby.Name, Public)))
 }
 
-// testStandbyUnplugged: the owner's cable to the BMCs is cut as well, so that it can take the vote through /dev/ipmi0 only.
+// testStandbyUnplugged unplugs the passive node and also cuts the active node's management link, so that it can
+// claim the vote only through /dev/ipmi0.
 func (s *pairTest) testStandbyUnplugged(owner, standby *Machine) {
 	s.checkContinuesAlone(owner, standby, func() { s.must(errors.Join(s.l.Cut(owner.Name, Mgmt, Both), standby.UnplugPower())) })
 	s.must(s.l.Heal(owner.Name, Mgmt))
 	s.powerUp(standby)
 }
 
-// testOwnerUnplugged: the vote is gone with the owner's BMC. The command that status names is typed, with the answers to its
-// questions.
+// testOwnerUnplugged unplugs the active node, whose BMC holds the vote. It checks that the peer waits, and
+// takes over after the command that status recommends has been run and confirmed.
 func (s *pairTest) testOwnerUnplugged(owner, standby *Machine) {
 	s.startWriter(owner)
 	mustExec(s, s.ctx, standby, "dmesg", "-c")
@@ -157,7 +160,8 @@ func (s *pairTest) testOwnerUnplugged(owner, standby *Machine) {
 	s.powerUp(owner)
 }
 
-// checkFailover waits until a node has every row, and writes more.
+// checkFailover waits until the group runs on m, and checks that m has every acknowledged row and accepts new
+// writes.
 func (s *pairTest) checkFailover(m *Machine, since time.Time) {
 	s.Helper()
 	s.waitRunningOn(m)
@@ -166,7 +170,8 @@ func (s *pairTest) checkFailover(m *Machine, since time.Time) {
 	s.startWriter(m)
 }
 
-// checkContinuesAlone demands that the owner takes the vote after a fault, under one and the same writer.
+// checkContinuesAlone injects a fault, and checks that the active node claims the vote and that its writer
+// continues without a restart.
 func (s *pairTest) checkContinuesAlone(owner, standby *Machine, fault func()) {
 	s.Helper()
 	name, begin := s.startWriter(owner), check.Now()
@@ -193,7 +198,8 @@ func (s *pairTest) checkContinuesAlone(owner, standby *Machine, fault func()) {
 	}
 }
 
-// checkKeepsWaiting demands that a node says why it waits, for longer than a lease, and has not promoted since its dmesg was cleared.
+// checkKeepsWaiting checks that a node reports the condition with the given code for longer than a lease, and
+// that it has not been promoted since its kernel log was cleared. It returns the condition.
 func (s *pairTest) checkKeepsWaiting(m *Machine, code string) (why cluster.Condition) {
 	s.Helper()
 	reportsCode := func() (has bool) {

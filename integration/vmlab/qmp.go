@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// qmpClient speaks the QEMU Machine Protocol (docs/interop/qmp-spec.rst): commands one after the other, events
-// to a function.
+// A qmpClient speaks the QEMU Machine Protocol (docs/interop/qmp-spec.rst in QEMU's source). It sends one
+// command at a time and passes events to a callback.
 type qmpClient struct {
 	c       net.Conn
-	mu      sync.Mutex // one command at a time
+	mu      sync.Mutex // serializes commands
 	replies chan qmpReply
 }
 
@@ -62,7 +62,7 @@ func (q *qmpClient) command(name string, arguments map[string]any) error {
 	return err
 }
 
-// query gives a command and returns what it returns.
+// query sends a command and returns its result.
 func (q *qmpClient) query(name string, arguments map[string]any) (json.RawMessage, error) {
 	b, err := json.Marshal(struct {
 		Execute   string         `json:"execute"`

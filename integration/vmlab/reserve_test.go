@@ -16,7 +16,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// reservedDiskConfig is a cluster without any fence device, whose data lies on a disk that refuses an old owner.
+// reservedDiskConfig configures a cluster without fence devices. A reservation makes its disk reject writes
+// from a former owner.
 var reservedDiskConfig = fmt.Sprintf(`cluster: demo
 quarantine: off
 timing: {profile: cautious}
@@ -37,7 +38,7 @@ groups:
 
 const iqn = "iqn.2026-01.lab:"
 
-// iscsiTargetScript makes a machine the storage server of two others: the kernel's own iSCSI target, with the shared disk.
+// iscsiTargetScript makes a machine export the shared disk to the two others with the kernel's iSCSI target.
 const iscsiTargetScript = `set -e
 busybox mount -t configfs none /sys/kernel/config
 c=/sys/kernel/config/target
@@ -63,7 +64,7 @@ done
 echo 1 > $t/enable
 `
 
-// secondPathScript gives the first machine a second path to that disk.
+// secondPathScript gives the first machine a second path to the iSCSI disk.
 const secondPathScript = `set -e
 c=/sys/kernel/config/target
 t=$c/iscsi/` + iqn + `disk/tpgt_2
@@ -78,7 +79,8 @@ busybox ln -s $t/lun/lun_0 $t/acls/` + iqn + `node1/lun_0/disk
 echo 1 > $t/enable
 `
 
-// startISCSILab starts a lab whose third machine serves the shared disk to the others.
+// startISCSILab starts a lab whose third machine exports the shared disk to the others. files are additional
+// programs to install.
 func startISCSILab(t *testing.T, ctx context.Context, files ...string) *Lab {
 	t.Helper()
 	if fixtures.why == nil && fixtures.noDisks != nil {
@@ -97,7 +99,7 @@ func startISCSILab(t *testing.T, ctx context.Context, files ...string) *Lab {
 	server := Addr(2, Heartbeat).String()
 	mustExec(t, ctx, l.Machines[2], "sh", "-c", iscsiTargetScript, "sh", server)
 	for _, m := range l.Machines[:2] {
-		// A paused machine sends nothing: neither side may give the other up for that.
+		// A paused machine sends nothing, and neither side may drop the session because of that.
 		mustExec(t, ctx, m, "iscsistart", "-i", iqn+m.Name, "-t", iqn+"disk", "-g", "1", "-a", server, "-p", "3260",
 			"-P", "node.conn[0].timeo.noop_out_interval=0", "-P", "node.conn[0].timeo.noop_out_timeout=0")
 		mustExec(t, ctx, m, "sh", "-c",
@@ -106,8 +108,8 @@ func startISCSILab(t *testing.T, ctx context.Context, files ...string) *Lab {
 	return l
 }
 
-// TestReservedPaths: a machine that was preempted has news waiting on each of its paths, which this kernel does not ask
-// again for. It takes the disk back by both all the same.
+// TestReservedPaths checks that a machine whose reservation was preempted can take the disk back over both of
+// its paths. Each path has a pending unit attention, after which this kernel does not retry the command.
 func TestReservedPaths(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
@@ -134,8 +136,9 @@ func TestReservedPaths(t *testing.T) {
 	}
 }
 
-// TestReservedDisk: the owner's machine is paused, and nothing can prove it dead. Another one takes its disk over, and
-// what the first writes when it goes on the disk refuses, also while the group is stopped and nobody has the disk.
+// TestReservedDisk pauses the active node in a cluster that cannot fence it. It checks that another node takes
+// over the disk, and that the disk rejects the old node's writes when it resumes, even while the group is
+// stopped and has no owner.
 func TestReservedDisk(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
@@ -143,7 +146,7 @@ func TestReservedDisk(t *testing.T) {
 	skipIfTooSlow(t, ctx, l)
 	formClusterWith(t, ctx, l, reservedDiskConfig)
 	one, two := l.Machines[0], l.Machines[1]
-	rewriteBlock := func(m *Machine) string { // the last block of the file system, as it is
+	rewriteBlock := func(m *Machine) string { // It rewrites the last block of the file system unchanged.
 		a, err := m.Exec(ctx, "sh", "-c", "dd if="+proto.ServedDisk+" bs=4096 count=1 skip=16383 2>/dev/null | dd of="+proto.ServedDisk+" bs=4096 count=1 seek=16383 oflag=direct 2>&1")
 		if err != nil {
 			t.Fatal(err)
@@ -183,8 +186,8 @@ func TestReservedDisk(t *testing.T) {
 	if err := one.Resume(); err != nil {
 		t.Fatal(err)
 	}
-	// When the disk refuses the journal of the old owner, the kernel notes an error for the device's page cache. One later
-	// direct write returns that error without reaching the disk, so it shows nothing.
+	// When the disk rejects the old owner's journal writes, the kernel records an error for the device's page
+	// cache. One later direct write returns that error without reaching the disk, so it proves nothing.
 	for refusals, writes := 0, 0; refusals < 3; writes++ {
 		switch got := rewriteBlock(one); {
 		case strings.Contains(got, "Invalid exchange"):
@@ -205,7 +208,7 @@ func TestReservedDisk(t *testing.T) {
 	checkSharedDisk(t, ctx, l)
 }
 
-// waitForDiskRecord waits until the writer of a machine has appended to the disk.
+// waitForDiskRecord waits until a machine's writer has appended a record to the shared disk.
 func waitForDiskRecord(t *testing.T, ctx context.Context, m *Machine) {
 	t.Helper()
 	mustExec(t, ctx, m, "sh", "-c",

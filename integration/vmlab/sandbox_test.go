@@ -38,7 +38,8 @@ groups:
         interface: eth0
 `
 
-// setUpLoopbackDisk makes /dev/sda, a SCSI disk that takes reservations, with the kernel's own target. Its fsck tells its limits.
+// setUpLoopbackDisk is a script that uses the kernel's SCSI target to create /dev/sda, a disk that supports
+// reservations. It also installs an fsck wrapper that records the sandbox it runs in.
 const setUpLoopbackDisk = `set -e
 mountpoint -q /sys/kernel/config || mount -t configfs none /sys/kernel/config
 c=/sys/kernel/config/target
@@ -70,9 +71,9 @@ E
 chmod 755 /usr/local/sbin/fsck.ext4 /etc/picket/scripts/plain
 `
 
-// TestServiceSandbox: within the limits of picket.service the daemon does what takes a kernel of its own. It is realtime,
-// reserves a disk, mounts it for the whole machine, frees it of a swap file and of another user's process, and may
-// reset the machine.
+// TestServiceSandbox checks that the sandbox of picket.service permits the operations that need a real kernel.
+// The daemon must be able to use realtime scheduling, reserve a disk, mount it for the whole machine, free it
+// of a swap file and of another user's process, and reset the machine.
 func TestServiceSandbox(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
@@ -118,7 +119,8 @@ func TestServiceSandbox(t *testing.T) {
 
 	runGroupCommand("start", "running")
 
-	// One node alone never has to reset itself. A command of its unit has the daemon's limits, and does it in its way.
+	// A single node never has to reset itself. Instead, reset it in the same way from a command of the unit,
+	// which runs in the same sandbox as the daemon.
 	boot := m.BootID()
 	expectOutput("", `mkdir -p /run/systemd/system/picket.service.d; cd /run/systemd/system/picket.service.d
 		printf '[Service]\nExecReload=\nExecReload=/bin/sh -c "sleep 2; echo b > /proc/sysrq-trigger"\n' > reset.conf

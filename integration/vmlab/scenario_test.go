@@ -20,36 +20,37 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// requestTimeout bounds one question to a daemon.
+// requestTimeout limits one request to a daemon.
 const requestTimeout = 5 * time.Second
 
-// recoveryTimeout bounds the time until everything is well again after a story: a boot under TCG, a failback.
+// recoveryTimeout limits the time until the cluster is healthy after a scenario. It allows for a boot under TCG
+// and a failback.
 const recoveryTimeout = 4 * time.Minute
 
-// testCluster is a cluster on machines, made once, on which stories are played one after another.
+// A testCluster is a cluster that is created once and runs several scenarios in sequence.
 type testCluster struct {
 	ctx          context.Context
 	l            *Lab
 	measurements []measurement
 }
 
-// measurement is one thing that a story measured.
+// A measurement is one duration that a scenario measured.
 type measurement struct {
 	scenario, what string
 	d              time.Duration
 }
 
-// scenario is one of them.
+// A scenario is one subtest that runs on a testCluster.
 type scenario struct {
 	*testing.T
 	*testCluster
 	name          string
 	begin         int64 // harness time
 	startIndex    uint64
-	earlierFences map[uint64]bool // intents of earlier stories
+	earlierFences map[uint64]bool // intents of the fences in earlier scenarios
 }
 
-// runScenario runs one story on a cluster that is well, and then asks the observers.
+// runScenario waits until the cluster is healthy, runs f as a subtest, and then checks the observers' records.
 func (c *testCluster) runScenario(t *testing.T, name string, f func(*scenario)) {
 	t.Run(name, func(t *testing.T) {
 		if err := c.ctx.Err(); err != nil {
@@ -71,8 +72,8 @@ func (c *testCluster) runScenario(t *testing.T, name string, f func(*scenario)) 
 	})
 }
 
-// resetFailbackDelay makes the cluster forget that the group had to leave node1 in earlier stories. The delay before a
-// failback doubles with each such failure, and would reach an hour.
+// resetFailbackDelay makes the cluster forget that the group had to leave node1 in earlier scenarios. The delay
+// before a failback doubles with each such failure, and would reach an hour.
 func (s *scenario) resetFailbackDelay() {
 	s.Helper()
 	s.awaitStatus("picket group cleanup succeeds", formTimeout, func(cluster.Status) bool {
@@ -81,7 +82,7 @@ func (s *scenario) resetFailbackDelay() {
 	})
 }
 
-// restore gives every machine its power, its BMC, its cables and its daemon again, whatever became of the story.
+// restore restores the power, BMC, links and daemon of every machine, regardless of how the scenario ended.
 func (s *scenario) restore() {
 	for _, m := range s.l.Machines {
 		for _, n := range networks {
@@ -89,7 +90,7 @@ func (s *scenario) restore() {
 				s.Error(err)
 			}
 			if m.IsOn() {
-				_ = m.SetCarrier(n, true) // one that is going down needs none
+				_ = m.SetCarrier(n, true) // This may fail harmlessly if the machine is going down.
 			}
 		}
 		if err := m.PlugPower(); err != nil {
@@ -103,7 +104,7 @@ func (s *scenario) restore() {
 	}
 }
 
-// logOnFailure logs what each daemon said last, when the story failed.
+// logOnFailure logs the end of each daemon's log if the scenario has failed.
 func (s *scenario) logOnFailure() {
 	if !s.Failed() {
 		return
@@ -116,7 +117,6 @@ func (s *scenario) logOnFailure() {
 	}
 }
 
-// node returns a machine by name.
 func (s *scenario) node(name string) *Machine { return s.l.Machine(name) }
 
 func (s *scenario) must(err error) {
@@ -126,7 +126,7 @@ func (s *scenario) must(err error) {
 	}
 }
 
-// awaitStatus polls until a status that any machine gives is as wanted; the leader's is preferred.
+// awaitStatus polls the cluster's status until it satisfies cond, and fails the test on timeout.
 func (s *scenario) awaitStatus(what string, within time.Duration, cond func(cluster.Status) bool) cluster.Status {
 	s.Helper()
 	var last cluster.Status
@@ -142,8 +142,8 @@ func (s *scenario) awaitStatus(what string, within time.Duration, cond func(clus
 	return last
 }
 
-// status asks the machines in turn for one that has a majority, and prefers the leader's answer, then the newest. The
-// zero Status where none has a majority.
+// status returns the leader's status, or else the newest status from a node that has quorum. It returns the
+// zero Status if no node has quorum.
 func (c *testCluster) status() (best cluster.Status) {
 	for _, m := range c.l.Machines {
 		st, err := c.statusOf(m)
@@ -168,7 +168,8 @@ func (c *testCluster) statusOf(m *Machine) (st cluster.Status, err error) {
 	return st, json.Unmarshal(b, &st)
 }
 
-// get asks the daemon of a machine that may be down, paused or dead.
+// get fetches a path from the control socket of a machine. It returns an error if the machine is down or
+// paused.
 func (c *testCluster) get(m *Machine, path string) ([]byte, error) {
 	if m.BootID() == "" {
 		return nil, fmt.Errorf("%s is not up", m.Name)
@@ -182,7 +183,7 @@ func (c *testCluster) get(m *Machine, path string) ([]byte, error) {
 	return a.Out, err
 }
 
-// tryPicket runs a picket command on a machine that may be down, paused or dead.
+// tryPicket runs a picket command on a machine. It returns an error if the machine is down or paused.
 func (c *testCluster) tryPicket(m *Machine, args ...string) (proto.Response, error) {
 	if m.BootID() == "" {
 		return proto.Response{}, fmt.Errorf("%s is not up", m.Name)
@@ -192,7 +193,7 @@ func (c *testCluster) tryPicket(m *Machine, args ...string) (proto.Response, err
 	return m.Do(ctx, proto.Request{Argv: append([]string{"/bin/picket"}, args...), TimeoutMS: (commandTimeout / 3).Milliseconds()})
 }
 
-// waitHealthy waits until everything is well and the group runs on node1, which is preferred.
+// waitHealthy waits until all nodes are online and the group runs on its preferred node, node1.
 func (s *scenario) waitHealthy() cluster.Status {
 	s.Helper()
 	return s.awaitStatus("everything is well, with web on node1", recoveryTimeout, func(st cluster.Status) bool {
@@ -215,7 +216,7 @@ func (s *scenario) waitRunningOn(node string, within time.Duration) cluster.Stat
 	})
 }
 
-// fenceHistory is the fence history as a node with a majority tells it.
+// fenceHistory returns the fence history from a node that has quorum.
 func (s *scenario) fenceHistory() []cluster.Fence {
 	s.Helper()
 	for end := time.Now().Add(commandTimeout); time.Now().Before(end); time.Sleep(pollInterval) {
@@ -233,7 +234,7 @@ func (s *scenario) fenceHistory() []cluster.Fence {
 	return nil
 }
 
-// newFences are the fences of this story.
+// newFences returns the fences that occurred during this scenario.
 func (s *scenario) newFences() (out []cluster.Fence) {
 	s.Helper()
 	for _, f := range s.fenceHistory() {
@@ -251,7 +252,8 @@ func (s *scenario) checkNoFence() {
 	}
 }
 
-// checkOneFence demands that exactly one boot of one node was fenced, with that evidence.
+// checkOneFence checks that the scenario had exactly one fence, with the given node, boot and evidence, and
+// returns it.
 func (s *scenario) checkOneFence(node, boot, evidence string) cluster.Fence {
 	s.Helper()
 	list := s.newFences()
@@ -265,8 +267,9 @@ func (s *scenario) checkOneFence(node, boot, evidence string) cluster.Fence {
 	return f
 }
 
-// events are the log entries since the story began, as one machine tells them, in the log's order. What any machine has
-// told of until now is among them: a follower hears of an entry after its leader.
+// events returns the events of the Raft log since the start of the scenario, in log order, as a node reports
+// them. It first waits until the node has caught up with the cluster's status, because a follower applies
+// entries later than the leader.
 func (s *scenario) events(node string) (out []cluster.Event) {
 	s.Helper()
 	for now, end := s.status().Index, time.Now().Add(commandTimeout); ; time.Sleep(pollInterval) {
@@ -294,7 +297,8 @@ func (s *scenario) events(node string) (out []cluster.Event) {
 	return out
 }
 
-// checkEventOrder demands that entries of the log whose "CODE text" matches came one after the other, and returns them.
+// checkEventOrder checks that events contains matches for the regular expressions in want, in that order, and
+// returns the matches. Each expression is matched against "CODE text".
 func (s *scenario) checkEventOrder(events []cluster.Event, want ...string) (found []cluster.Event) {
 	s.Helper()
 	i := 0
@@ -318,7 +322,7 @@ func (s *scenario) checkEventOrder(events []cluster.Event, want ...string) (foun
 	return found
 }
 
-// observations of something on a node since a harness time, oldest first.
+// observations returns the records that show a resource on a node since a harness time, oldest first.
 func (s *scenario) observations(node, what string, since int64) (out []check.Record) {
 	s.Helper()
 	h, err := s.l.History()
@@ -331,8 +335,8 @@ func (s *scenario) observations(node, what string, since int64) (out []check.Rec
 	return out
 }
 
-// checkAcquiredAfter demands that a node had neither the address nor the disk before a harness time at which the old owner was
-// certainly dead, and returns when it had the address.
+// checkAcquiredAfter checks that a node had neither the virtual IP nor the disk before death, a harness time at
+// which the old owner was certainly down. It returns when the node was first seen with the virtual IP.
 func (s *scenario) checkAcquiredAfter(node string, death int64) int64 {
 	s.Helper()
 	if death == 0 {
@@ -357,15 +361,15 @@ func (s *scenario) checkAcquiredAfter(node string, death int64) int64 {
 	return first
 }
 
-// recordMeasurement keeps what a story measured, and logs it.
+// recordMeasurement logs a duration and keeps it for TestFigures.
 func (s *scenario) recordMeasurement(what string, d time.Duration) {
 	s.Helper()
 	s.Logf("%s: %v", what, d.Round(time.Millisecond))
 	s.measurements = append(s.measurements, measurement{s.name, what, d})
 }
 
-// measureDetection measures how long after a harness time the log of a node says that another must be proven dead. Its entry is
-// timed by the teller's clock, which the lab knows within a few milliseconds.
+// measureDetection records how long after the harness time cut a node was marked for fencing. The event is
+// timed by the clock of the node via, whose offset the lab knows to within a few milliseconds.
 func (s *scenario) measureDetection(via, node string, cut int64) {
 	s.Helper()
 	for _, e := range s.events(via) {
@@ -380,7 +384,7 @@ func (s *scenario) measureDetection(via, node string, cut int64) {
 	s.Fatalf("the log of %s does not say that %s must be proven dead", via, node)
 }
 
-// measureOutage measures how long the client was without an answer since a harness time.
+// measureOutage records and returns the client's outage since a harness time.
 func (s *scenario) measureOutage(what string, since int64) time.Duration {
 	s.Helper()
 	h, err := s.l.History()
@@ -391,13 +395,14 @@ func (s *scenario) measureOutage(what string, since int64) time.Duration {
 	return gap.Length()
 }
 
-// checkSafety asks every witness about the whole story: the observers, and the log's own account of itself.
+// checkSafety checks that the observers covered the whole scenario and found no violation.
 func (s *scenario) checkSafety() {
 	s.Helper()
 	rep, err := s.l.CheckOwnership(s.begin, 0)
 	s.must(err)
 	for _, v := range rep.Violations {
-		// The agents of machines look too seldom to tell when an address came back to its former owner; ARP does not.
+		// The machines are polled too rarely to notice every return of the address to a former owner, whereas
+		// the ARP prober does notice it, so this rule would report false violations.
 		if v.Rule != check.RuleOldMAC {
 			s.Errorf("%s: %s", v.Rule, v.Text)
 		}
@@ -408,7 +413,8 @@ func (s *scenario) checkSafety() {
 	s.Logf("%d observations, at most %d owners at a time", rep.Observations, rep.MaxOwners)
 }
 
-// checkNoOutage demands that the client never waited longer for an answer than a busy computer makes it wait.
+// checkNoOutage checks that since a harness time, the client has not waited longer for a response than a busy
+// host explains.
 func (s *scenario) checkNoOutage(what string, since int64) {
 	s.Helper()
 	if o := s.measureOutage(what, since); o > 3*time.Second {
@@ -418,7 +424,7 @@ func (s *scenario) checkNoOutage(what string, since int64) {
 
 func matches(b []byte, pattern string) bool { return regexp.MustCompile(pattern).Match(b) }
 
-// daemonPID is the process id of a machine's picket daemon, 0 when none runs.
+// daemonPID returns the process ID of a node's daemon, or 0 if it is not running.
 func (s *scenario) daemonPID(node string) int {
 	s.Helper()
 	a, err := s.node(node).Exec(s.ctx, "pidof", "picket")
@@ -430,7 +436,8 @@ func (s *scenario) daemonPID(node string) int {
 	return atoi(s.T, f[0])
 }
 
-// stopDaemon ends a daemon as systemctl stop does, and waits for its end; startDaemon undoes it.
+// stopDaemon stops a daemon as systemctl stop does, and waits for it to exit. It stays stopped until
+// startDaemon is called.
 func (s *scenario) stopDaemon(node string) {
 	s.Helper()
 	mustExec(s.T, s.ctx, s.node(node), "touch", "/run/no-picket")

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// databaseScript is a script whose service runs as a user, the way that agents of databases begin theirs; PREFIX comes before
-// su, which is named whole because a shell of busybox has one of its own.
+// databaseScript is a resource script that starts its service as another user with su, as database agents do.
+// PREFIX is inserted before su. The script uses the full path because the busybox shell has its own su.
 const databaseScript = `#!/bin/sh
 P=/tmp/NAME.pid
 case $1 in
@@ -23,7 +23,8 @@ status) [ -e $P ] && kill -0 $(cat $P) 2>/dev/null && exit 0; exit 3 ;;
 esac
 `
 
-// setUpUsers are what Debian's installation would have made: a user, PAM's files for su, and logind.
+// setUpUsers is a script that provides what a Debian installation would have: a user, the PAM configuration for
+// su, and a running logind.
 const setUpUsers = `
 echo 'oracle:x:1001:1001::/tmp:/bin/sh' >> /etc/passwd
 echo 'oracle:x:1001:' >> /etc/group
@@ -50,8 +51,9 @@ groups:
       - script: /etc/picket/scripts/moved
 `
 
-// TestLoginSessions: what a script begins with su gets no session of logind, and stays in the resource's control group.
-// Where it gets one all the same, and is moved to the user's slice, the stop finds it there.
+// TestLoginSessions checks that a process that a script starts with su gets no logind session and stays in the
+// resource's control group. If the process does get a session and is moved to the user's slice, a stop must
+// still find it.
 func TestLoginSessions(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Minute)
 	defer cancel()

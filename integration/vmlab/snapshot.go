@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// Snapshot keeps the machine as it is, with its memory and its own disk, in two files that begin with a path. It goes
-// on afterwards.
+// Snapshot saves the machine's memory to path and its private disk to path+".disk". The machine then resumes.
 func (m *Machine) Snapshot(ctx context.Context, path string) error {
 	p, err := m.process()
 	if err != nil {
@@ -43,7 +42,8 @@ func (m *Machine) Snapshot(ctx context.Context, path string) error {
 	return m.Resume()
 }
 
-// Revert sets the machine back to a snapshot, as a hypervisor does: its kernel and programs go on from there.
+// Revert restores the machine from a snapshot, as a hypervisor does. Its kernel and processes continue from the
+// saved state.
 func (m *Machine) Revert(ctx context.Context, path string) error {
 	if err := m.PowerOff(); err != nil {
 		return err

@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// TestSnapshotRollback: a machine that is set back to a snapshot with its memory resets itself as soon as another node is heard,
-// and votes no more, since its disk has lost entries, too.
+// TestSnapshotRollback checks that a machine that is restored from a snapshot with memory resets itself as soon
+// as it hears from another node. It must then stop voting, because its disk has lost Raft log entries too.
 func TestSnapshotRollback(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 9*time.Minute)
 	defer cancel()
@@ -30,7 +30,7 @@ func TestSnapshotRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitMachineStatus(t, ctx, one, formTimeout, "it goes on", online)
-	for _, verb := range []string{"standby", "online"} { // entries that it forgets
+	for _, verb := range []string{"standby", "online"} { // Create log entries that the rollback will lose.
 		if a := runPicket(t, ctx, one, "node", verb, "node2"); a.Exit != 0 {
 			t.Fatalf("node %s: %s%s", verb, a.Out, a.Err)
 		}
@@ -40,7 +40,7 @@ func TestSnapshotRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := check.Now()
-	boot, err := reverted.AwaitBoot(ctx, "") // only a new one greets
+	boot, err := reverted.AwaitBoot(ctx, "") // Only a new boot announces itself.
 	if err != nil {
 		t.Fatal(err)
 	}

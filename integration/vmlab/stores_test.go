@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// TestStores runs the tests of ./stores in a machine that is its own filer and storage system, within the limits of
-// picket.service. PICKET_VM_STORES picks some of them.
+// TestStores runs the tests of ./stores inside the sandbox of picket.service, in a machine that acts as its own
+// file server and storage system. PICKET_VM_STORES is a pattern that selects among those tests.
 func TestStores(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	defer cancel()
@@ -37,7 +37,7 @@ func TestStores(t *testing.T) {
 	limits, _, _ = strings.Cut(limits, "\n[")
 	l := startLabWith(t, ctx, func(o *Options) {
 		o.Names, o.Distro, o.Spare = []string{"node1"}, &fixtures.filers, true
-		o.Picket = program // no daemon runs here
+		o.Picket = program // The test binary replaces picket, because no daemon runs here.
 		o.Modules = []string{"nfsd", "nfsv3", "nfsv4", "cifs", "nls_utf8", "cmac", "gcm", "ccm", "ctr", "ecb", "ghash_generic", "sha512_generic",
 			"sd_mod", "configfs", "target_core_file", "target_core_iblock", "tcm_loop", "dm_multipath", "dm_round_robin"}
 	})

@@ -17,7 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// singleNodeConfig is the cluster file of one machine: a unit, an address, and a watchdog that is taken as evidence.
+// singleNodeConfig configures one node with a systemd unit, a virtual IP, and a watchdog that counts as fencing
+// evidence.
 const singleNodeConfig = `cluster: demo
 timing: {profile: cautious}
 single_node: accepted
@@ -35,19 +36,20 @@ groups:
         interface: eth0
 `
 
-// systemdTest is a machine with Debian's systemd as pid 1, and a cluster of its own on it.
+// A systemdTest tests a single-node cluster on a machine that runs Debian's systemd as PID 1.
 type systemdTest struct {
 	*scenario
 	m *Machine
-	// preservesFDs: this systemd keeps descriptors over a stop and a failure (FileDescriptorStorePreserve, systemd 254).
+	// preservesFDs is true if systemd keeps stored descriptors when a unit stops or fails
+	// (FileDescriptorStorePreserve, since systemd 254).
 	preservesFDs bool
-	// wantCloses is how often the watchdog was closed while it ran, as is meant to be.
+	// wantCloses is how often the running watchdog is expected to have been closed so far.
 	wantCloses int
 }
 
-// TestSystemd plays the life of picket.service, and of a unit that picket runs, under a real systemd: started by it,
-// killed and stopped with the machine's watchdog armed; with make vm reloaded, restarted, with the machine shut down in
-// order, and killed for good as well.
+// TestSystemd checks the life cycle of picket.service, and of a unit that picket manages, under a real systemd.
+// With the watchdog armed, the daemon is started, killed, reloaded, restarted, taken through a reboot, killed
+// permanently and stopped.
 func TestSystemd(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 12*time.Minute)
 	defer cancel()
@@ -91,7 +93,7 @@ func TestSystemd(t *testing.T) {
 	}
 }
 
-// sh runs a line of shell in the machine.
+// sh formats a shell command line, runs it in the machine and returns its trimmed output.
 func (p *systemdTest) sh(format string, args ...any) string {
 	p.Helper()
 	a, err := p.m.Do(p.ctx, proto.Request{Argv: []string{"sh", "-c", fmt.Sprintf(format, args...)}, TimeoutMS: (2 * time.Minute).Milliseconds()})
@@ -101,7 +103,7 @@ func (p *systemdTest) sh(format string, args ...any) string {
 	return strings.TrimSpace(string(a.Out))
 }
 
-// unitProperty is one property of picket.service.
+// unitProperty returns a property of picket.service.
 func (p *systemdTest) unitProperty(property string) string {
 	p.Helper()
 	return p.sh("systemctl show picket -P %s", property)
@@ -114,7 +116,8 @@ func (p *systemdTest) testBoot() {
 	}
 }
 
-// testInit makes a cluster as an administrator does, and nothing else: init installs, enables and starts the unit.
+// testInit creates a cluster with picket init alone, and checks that the command installs, enables and starts
+// the unit.
 func (p *systemdTest) testInit() {
 	p.Helper()
 	a := runPicket(p.T, p.ctx, p.m, "init", "--name", "node1", "--cluster", "demo", "--link", "eth0="+Addr(0, Public).String(), "--link", "eth1="+Addr(0, Heartbeat).String())
@@ -124,13 +127,13 @@ func (p *systemdTest) testInit() {
 	if got := p.unitProperty("Type") + " " + p.unitProperty("ActiveState") + " " + p.unitProperty("UnitFileState"); got != "notify active enabled" {
 		p.Fatalf("picket.service is %s", got)
 	}
-	// One core under TCG is all that the machine has: a daemon in the realtime class would keep systemd waiting.
+	// The machine has a single emulated core, so a realtime daemon would starve systemd.
 	p.sh("sed -i 's/^realtime:.*/realtime: off/' /etc/picket/node.yaml && grep -q '^realtime: off' /etc/picket/node.yaml && systemctl restart picket")
 	p.waitForStatus("a leader", func(s cluster.Status) bool { return s.Leader == "node1" && s.Quorum.OK })
 	writeGuestFile(p.T, p.ctx, p.m, "/tmp/cluster.yaml", singleNodeConfig, 0o600)
 }
 
-// mustPicket runs picket, again while there is no leader.
+// mustPicket runs a picket command, retrying while there is no leader. It fails the test if the command fails.
 func (p *systemdTest) mustPicket(args ...string) {
 	p.Helper()
 	a := runPicket(p.T, p.ctx, p.m, args...)
@@ -147,7 +150,7 @@ func (p *systemdTest) waitForStatus(what string, cond func(cluster.Status) bool)
 	return p.awaitStatus(what, formTimeout, cond)
 }
 
-// waitRunning waits until the group runs.
+// waitRunning waits until the group is running.
 func (p *systemdTest) waitRunning() cluster.Status {
 	p.Helper()
 	return p.waitForStatus("web runs on node1", func(s cluster.Status) bool {
@@ -155,9 +158,9 @@ func (p *systemdTest) waitRunning() cluster.Status {
 	})
 }
 
-// checkWatchdogArmed waits until the kernel says that the watchdog runs and status that pid 1 holds it as well, where this systemd
-// keeps it whatever happens, and compares with what systemd and the kernel say. (That it is armed is not told to the
-// log anew where nothing else changes with it.)
+// checkWatchdogArmed waits until status reports a watchdog bound and the kernel reports the watchdog as active.
+// It then checks the bound, and that systemd holds one descriptor of the device. It queries the kernel because
+// arming the watchdog is not recorded in the Raft log again unless something else changes too.
 func (p *systemdTest) checkWatchdogArmed() {
 	p.Helper()
 	var st struct {
@@ -181,7 +184,7 @@ func (p *systemdTest) checkWatchdogArmed() {
 			p.Fatalf("the watchdog is not armed and held as it should be: %s", b)
 		}
 	}
-	const terms = "(3 x " // whatever PID 1 keeps
+	const terms = "(3 x " // The factor is 3 whether or not PID 1 keeps the descriptor.
 	if sum := st.Nodes[0].Watchdog.BoundSum; !strings.Contains(sum, terms) {
 		p.Errorf("the bound is %s, want %s...", sum, terms)
 	}
@@ -190,11 +193,11 @@ func (p *systemdTest) checkWatchdogArmed() {
 	}
 }
 
-// life is what must change, or must not.
+// A daemonSnapshot holds the identifiers that a step either must change or must preserve.
 type daemonSnapshot struct {
 	pid, incarnation, boot string
 	epoch                  uint64
-	webPID                 string // the main process of the unit that the group runs
+	webPID                 string // the main process of the managed unit
 	takenAt                int64
 }
 
@@ -204,8 +207,9 @@ func (p *systemdTest) snapshot() daemonSnapshot {
 	return daemonSnapshot{p.unitProperty("MainPID"), fmt.Sprint(st.NodeNamed("node1").Incarnation), p.m.BootID(), st.Group("web").Epoch, p.sh("systemctl show web -P MainPID"), check.Now()}
 }
 
-// testKill: the daemon is killed. systemd starts it again at once; it gets the watchdog's descriptor back, takes up the
-// group that runs, under the same epoch, and the client notices nothing. The kernel saw no close.
+// testKill kills the daemon, and checks that systemd restarts it immediately. The new daemon must get the
+// watchdog descriptor back and adopt the running group under the same epoch. The client must see no outage, and
+// the kernel must not see the watchdog being closed.
 func (p *systemdTest) testKill() {
 	was := p.snapshot()
 	restarts := atoi(p.T, p.unitProperty("NRestarts"))
@@ -226,8 +230,8 @@ func (p *systemdTest) testKill() {
 	p.checkNoOutage("kill -9 under systemd", was.takenAt)
 }
 
-// measureRestart measures, on the machine's own clock, how long nobody fed the watchdog: from the death of the daemon until it
-// was there again.
+// measureRestart records the time from the daemon's death until it was ready again, during which nothing fed
+// the watchdog. It uses the machine's own clock.
 func (p *systemdTest) measureRestart() {
 	p.Helper()
 	ready, err := strconv.ParseInt(p.unitProperty("ActiveEnterTimestampMonotonic"), 10, 64)
@@ -238,7 +242,7 @@ func (p *systemdTest) measureRestart() {
 	p.recordMeasurement("from the death of the daemon to READY", time.Duration(ready-death)*time.Microsecond)
 }
 
-// checkWatchdogCloses demands that the kernel never saw the watchdog closed while it ran.
+// checkWatchdogCloses checks that the kernel has seen the running watchdog closed exactly wantCloses times.
 func (p *systemdTest) checkWatchdogCloses() {
 	p.Helper()
 	if n := strings.Count(p.m.Console(), uncleanCloseMessage); n != p.wantCloses {
@@ -246,7 +250,8 @@ func (p *systemdTest) checkWatchdogCloses() {
 	}
 }
 
-// testReload: the program is replaced in place: the same process, epoch and descriptor.
+// testReload checks that a reload replaces the program in place, and preserves the process ID, the epoch and
+// the watchdog descriptor.
 func (p *systemdTest) testReload() {
 	was := p.snapshot()
 	p.sh("systemctl reload picket")
@@ -261,7 +266,7 @@ func (p *systemdTest) testReload() {
 	p.checkNoOutage("reload under systemd", was.takenAt)
 }
 
-// testRestart: a clean stop and a start: the group was stopped, so it runs under another epoch.
+// testRestart checks a clean stop and start. The group is stopped in between, so it must run under a new epoch.
 func (p *systemdTest) testRestart() {
 	was := p.snapshot()
 	p.sh("systemctl restart picket")
@@ -275,7 +280,8 @@ func (p *systemdTest) testRestart() {
 	p.checkWatchdogArmed()
 }
 
-// testStop: a clean stop leaves nothing: no address, no descriptor in the store, a watchdog that stands still.
+// testStop checks that a clean stop releases the resources, empties the file descriptor store and stops the
+// watchdog.
 func (p *systemdTest) testStop() {
 	p.sh("systemctl start picket")
 	p.waitRunning()

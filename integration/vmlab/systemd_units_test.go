@@ -11,8 +11,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// webUnit is a service as distributions ship them: systemd would start it again by itself, and its stop leaves a
-// process behind. Its stop notes whether the group's address, which is released before the unit, is still there.
+// webUnit is a unit like those that distributions ship: systemd would restart it automatically, and stopping it
+// leaves a process behind. Its stop command records whether the group's virtual IP, which picket releases
+// before the unit, is still present.
 const webUnit = `[Unit]
 Description=a service that picket runs
 [Service]
@@ -24,10 +25,12 @@ KillMode=process
 WantedBy=multi-user.target
 `
 
-// testRejectedUnits: a unit that is not there, and one that is enabled at boot, as packages of Debian leave it, are not started.
-// Either stop is clean, and each reason names the command, which mends it.
+// testRejectedUnits checks that picket refuses to start a unit that is not installed, or that is enabled at
+// boot as Debian packages leave it. In both cases the group must stop cleanly, and the reason must say how to
+// fix the problem.
 func (p *systemdTest) testRejectedUnits() {
-	p.mustPicket("apply", "--force", "/tmp/cluster.yaml") // without it the file is refused for the same reason
+	// Without --force, apply would reject the configuration for the same reason.
+	p.mustPicket("apply", "--force", "/tmp/cluster.yaml")
 	p.waitForFailure("web.service is not installed on this node: install its package")
 	writeGuestFile(p, p.ctx, p.m, "/etc/systemd/system/web.service", webUnit, 0o644)
 	p.sh("systemctl daemon-reload && systemctl enable web")
@@ -46,7 +49,7 @@ func (p *systemdTest) testRejectedUnits() {
 	p.checkWatchdogArmed()
 }
 
-// waitForFailure waits until the group has failed for that reason.
+// waitForFailure waits until the group has failed with a reason that contains why.
 func (p *systemdTest) waitForFailure(why string) {
 	p.Helper()
 	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
@@ -60,8 +63,8 @@ func (p *systemdTest) waitForFailure(why string) {
 	}
 }
 
-// testManagedUnit: systemd has the unit as picket asked for it: not started by itself, ordered after picket in a shutdown. One
-// that dies is started again by picket, not by systemd.
+// testManagedUnit checks that picket has disabled the unit's automatic restart and has ordered it so that
+// picket stops first during a shutdown. If the unit dies, picket must restart it, not systemd.
 func (p *systemdTest) testManagedUnit() {
 	if got := p.sh("systemctl show web -P Restart; systemctl show web -P Before; systemctl show picket-resources.target -P ActiveState; systemctl show picket -P After"); !strings.HasPrefix(got, "no\n") ||
 		!strings.Contains(got, "picket-resources.target") || !strings.Contains(got, "\nactive\n") || strings.Count(got, "picket-resources.target") != 2 {
@@ -84,8 +87,8 @@ func (p *systemdTest) testManagedUnit() {
 	p.measureStartOverhead()
 }
 
-// measureStartOverhead compares what a start of the unit costs through picket with systemctl(1), on a unit like it. Under TCG the
-// two are worth something beside each other only.
+// measureStartOverhead records how long picket takes to start the unit, and how long systemctl(1) takes to
+// start a similar one. Under TCG, the two times are meaningful only relative to each other.
 func (p *systemdTest) measureStartOverhead() {
 	p.Helper()
 	b, err := p.get(p.m, "/v1/events?since=0")
@@ -106,7 +109,8 @@ func (p *systemdTest) measureStartOverhead() {
 	}
 }
 
-// blockDevicesUnit stands for what takes disks away at a shutdown. It notes whether the unit had stopped by then.
+// blockDevicesUnit stands in for the unit that deactivates disks during a shutdown. It records whether the web
+// unit had stopped by then.
 const blockDevicesUnit = `[Unit]
 DefaultDependencies=no
 Conflicts=shutdown.target
@@ -117,7 +121,8 @@ RemainAfterExit=yes
 ExecStop=/bin/sh -c 'cat /var/log/web-stopped > /var/log/disks-stopped; true'
 `
 
-// testReexec: systemd is executed anew, as its upgrades do it, again and again. Nothing is restarted, moved or fenced.
+// testReexec re-executes systemd repeatedly, as its upgrades do, and checks that nothing is restarted, moved or
+// fenced.
 func (p *systemdTest) testReexec() {
 	was := p.snapshot()
 	for range 5 {
@@ -129,9 +134,9 @@ func (p *systemdTest) testReexec() {
 	p.checkNoOutage("systemctl daemon-reexec", was.takenAt)
 }
 
-// testReboot: the machine is shut down in order. picket is stopped first and stops what it runs, the unit after the
-// address; systemd, which has a stop of the unit queued behind picket's, does not keep it waiting. The watchdog stands
-// still, and nobody needs to prove anything.
+// testReboot reboots the machine gracefully. picket must stop first, and release the virtual IP before it stops
+// the unit. It must not be blocked by systemd, which has queued its own stop job for the unit behind picket's.
+// The watchdog must be stopped cleanly, so that no fencing is needed.
 func (p *systemdTest) testReboot() {
 	p.sh("rm -f /var/log/web-stopped")
 	writeGuestFile(p, p.ctx, p.m, "/etc/systemd/system/blk-availability.service", blockDevicesUnit, 0o644)
@@ -149,7 +154,7 @@ func (p *systemdTest) testReboot() {
 	if got := p.sh("cat /var/log/disks-stopped"); got != "0" {
 		p.Error("the disks went before the unit that uses them had stopped")
 	}
-	// The journal goes to the console, which outlives the machine.
+	// The journal is forwarded to the console, whose log survives the reboot.
 	console := p.m.Console()[before:]
 	for _, want := range []string{"shutting down gracefully", "released address 192.168.60.200/24", "released unit web.service", "left the cluster cleanly", "Restarting system"} {
 		i := strings.Index(console, want)
@@ -162,8 +167,8 @@ func (p *systemdTest) testReboot() {
 	p.checkWatchdogArmed()
 }
 
-// waitRunningAfterBoot waits until the group runs on the new boot, under another epoch. Until the new daemon has announced itself
-// status shows what the log said last.
+// waitRunningAfterBoot waits until the group runs on the new boot under a new epoch. Checking the boot is
+// necessary because status shows the last state in the Raft log until the new daemon has announced itself.
 func (p *systemdTest) waitRunningAfterBoot(was daemonSnapshot) {
 	p.Helper()
 	p.waitForStatus("web runs on the new boot", func(s cluster.Status) bool {
@@ -171,9 +176,9 @@ func (p *systemdTest) waitRunningAfterBoot(was daemonSnapshot) {
 	})
 }
 
-// testKillPermanently: killed, and not started again, for an operator stopped the unit at that moment. pid 1 keeps the descriptor, so
-// the kernel sees no close and says nothing; nobody feeds, and it resets the machine. With an older systemd the
-// descriptor is closed with the unit, and the kernel says so.
+// testKillPermanently kills the daemon and stops its unit at the same moment, so that it is not restarted. PID
+// 1 keeps the watchdog descriptor, so the kernel sees no close, and it must reset the machine because nothing
+// feeds the watchdog. An older systemd closes the descriptor together with the unit, which the kernel logs.
 func (p *systemdTest) testKillPermanently() {
 	was, began := p.snapshot(), check.Now()
 	p.sh("kill -9 %s; systemctl stop picket", was.pid)

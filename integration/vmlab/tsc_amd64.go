@@ -6,12 +6,12 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// rdtsc reads this computer's time stamp counter, which QEMU under TCG shows to its machines as theirs.
+// rdtsc reads the host's time stamp counter, which QEMU under TCG passes through to the machines.
 func rdtsc() uint64
 
-// tscKHz measures its rate against the harness clock. A machine that measures it by itself, at boot, on a busy
-// computer, is wrong by a third or by ten times: its clock then runs as no real one does, and rules that rest on clocks
-// prove nothing.
+// tscKHz measures the rate of the time stamp counter against the harness clock. A kernel that calibrates the
+// counter itself on a busy host can be off by a third, or by a factor of ten. Its clock is then unrealistic,
+// which invalidates tests of rules that depend on clocks.
 func tscKHz() uint64 {
 	const interval = 200 * time.Millisecond
 	tsc, at := sampleTSC()
@@ -20,7 +20,8 @@ func tscKHz() uint64 {
 	return (tsc2 - tsc) * uint64(time.Millisecond) / uint64(at2-at)
 }
 
-// sampleTSC reads both clocks at one moment: the narrowest of some tries, which no switch to another process widened.
+// sampleTSC reads the counter and the harness clock at nearly the same moment. It keeps the fastest of several
+// attempts, to exclude those that were preempted.
 func sampleTSC() (tsc uint64, at int64) {
 	best := int64(time.Hour)
 	for range 50 {

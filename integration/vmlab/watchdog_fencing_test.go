@@ -10,10 +10,12 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// watchdogFailoverTimeout bounds a takeover that waits for the watchdog: W of the cautious profile is 35 s here, and c is 1.
+// watchdogFailoverTimeout limits a failover that waits for the watchdog bound W (see consensus/DESIGN.md),
+// which is at least 35 s with the cautious profile.
 const watchdogFailoverTimeout = 3 * time.Minute
 
-// setWatchdogEvidence applies the cluster file with or without watchdog_evidence: any, and waits until it is in force.
+// setWatchdogEvidence applies the cluster configuration with or without "watchdog_evidence: any", and retries
+// until that succeeds.
 func (s *scenario) setWatchdogEvidence(anyEvidence bool) {
 	s.Helper()
 	one := s.node("node1")
@@ -24,8 +26,9 @@ func (s *scenario) setWatchdogEvidence(anyEvidence bool) {
 	})
 }
 
-// checkConfirmedAfter finds the proof of a node's death in the log and demands that it was not given before a harness time at which
-// the node was certainly dead. It returns how long after the death it was given.
+// checkConfirmedAfter finds the event with the given code that confirms node as down, as reported by the node
+// via. It checks that the event is not earlier than death, a harness time at which the node was certainly down.
+// It returns the event and its delay after death.
 func (s *scenario) checkConfirmedAfter(via, node, code string, death int64) (cluster.Event, time.Duration) {
 	s.Helper()
 	for _, e := range s.events(via) {
@@ -43,8 +46,9 @@ func (s *scenario) checkConfirmedAfter(via, node, code string, death int64) (clu
 	return cluster.Event{}, 0
 }
 
-// testPowerUnplugged: machine and BMC lose their power in one moment. Nothing answers, the attempts fail, and the bound of the
-// watchdog proves the death by itself, with its arithmetic in the log.
+// testPowerUnplugged cuts the power of node1 and its BMC at once. It checks that the fencing attempts fail,
+// that the watchdog bound confirms the node as down automatically, and that the log shows the calculation of
+// the bound.
 func testPowerUnplugged(s *scenario) {
 	one := s.node("node1")
 	boot, cut := one.BootID(), check.Now()
@@ -84,9 +88,10 @@ func testPowerUnplugged(s *scenario) {
 	s.waitRunningOn("node1", recoveryTimeout)
 }
 
-// testPowerUnpluggedWithoutEvidence: the same where nothing but power counts: the group is held for as long as it takes, and status
-// gives the one command. The machine is switched on again, and the new boot proves the end of the old one. Its BMC stays
-// unreachable until then, because the pending fence operation would otherwise compete with the boot.
+// testPowerUnpluggedWithoutEvidence is like testPowerUnplugged, but the watchdog does not count as evidence.
+// The group must stay held, and status must recommend picket fence confirm. The machine is then powered on, and
+// its new boot proves that the old one has ended. Its BMC stays unreachable until then, because the pending
+// fence operation would otherwise compete with the boot.
 func testPowerUnpluggedWithoutEvidence(s *scenario) {
 	s.setWatchdogEvidence(false)
 	defer s.setWatchdogEvidence(true)
@@ -97,7 +102,7 @@ func testPowerUnpluggedWithoutEvidence(s *scenario) {
 	if why := st.Group("web").Reason; !strings.Contains(why.Action, "picket fence confirm node1") {
 		s.Errorf("held, and the way out is not named: %+v", why)
 	}
-	time.Sleep(time.Until(time.Now().Add(45*time.Second - time.Duration(check.Now()-cut)))) // longer than W
+	time.Sleep(time.Until(time.Now().Add(45*time.Second - time.Duration(check.Now()-cut)))) // longer than the watchdog bound W
 	if seen := s.observations("node2", vip, cut); len(seen) > 0 {
 		s.Error("node2 took the address, and nothing proves that node1 is dead")
 	}
@@ -106,8 +111,8 @@ func testPowerUnpluggedWithoutEvidence(s *scenario) {
 	s.checkOneFence("node1", boot, "rebooted")
 }
 
-// testIsolatedWithoutBMC: every network of node1 is cut and its BMC is dark. Nobody can switch it off, so it has to end by itself:
-// it stops, or resets itself, and the others wait for the bound.
+// testIsolatedWithoutBMC cuts all networks of node1 and unplugs its BMC. Nobody can power the node off, so it
+// must stop its group or reset itself, and the other nodes must wait for the watchdog bound.
 func testIsolatedWithoutBMC(s *scenario) {
 	one := s.node("node1")
 	boot := one.BootID()
@@ -128,16 +133,17 @@ func testIsolatedWithoutBMC(s *scenario) {
 	for _, n := range []string{Heartbeat, Public, Mgmt} {
 		s.must(s.l.Heal("node1", n))
 	}
-	// What was proven dead never comes back: it hears of its fence and resets itself, if it has not yet.
+	// A boot that was confirmed down must never rejoin. Unless the node has already reset itself, it does so
+	// when it learns that it was fenced.
 	if _, err := one.AwaitBoot(s.ctx, boot); err != nil {
 		s.Fatal(err)
 	}
 	s.waitRunningOn("node1", recoveryTimeout)
 }
 
-// testFrozenWithoutBMC is the worst owner: its daemon is stopped in the middle of everything (as a debugger does), so that it gives
-// up nothing and resets nothing; no cable leads to it, and its BMC is dark. Only the kernel's watchdog ends it, before
-// the bound.
+// testFrozenWithoutBMC covers the worst case for an active node. Its daemon receives SIGSTOP, so it neither
+// releases anything nor resets the machine. All of its networks are cut, and its BMC is unplugged. Only the
+// kernel's watchdog can stop the node, and it must do so before the bound expires.
 func testFrozenWithoutBMC(s *scenario) {
 	one := s.node("node1")
 	boot := one.BootID()
@@ -165,7 +171,8 @@ func testFrozenWithoutBMC(s *scenario) {
 	s.waitRunningOn("node1", recoveryTimeout)
 }
 
-// lastSeen is when a boot of a node was seen for the last time with the address or the disk.
+// lastSeen returns the last harness time at which a boot of a node was observed with the virtual IP or the
+// disk.
 func (s *scenario) lastSeen(node, boot string) (last int64) {
 	s.Helper()
 	for _, what := range []string{vip, DiskResource} {
@@ -178,8 +185,8 @@ func (s *scenario) lastSeen(node, boot string) (last int64) {
 	return last
 }
 
-// testDaemonKilled: kill -9 of the owner's daemon. What supervises it starts it again, and it takes over what runs: no client
-// notices.
+// testDaemonKilled sends SIGKILL to the daemon of the active node. It checks that the restarted daemon adopts
+// the running group without an outage.
 func testDaemonKilled(s *scenario) {
 	if why := s.l.SlowReason(); why != "" {
 		s.Skip(why)
@@ -199,8 +206,8 @@ func testDaemonKilled(s *scenario) {
 	s.checkNoOutage("kill -9 with a respawn", s.begin)
 }
 
-// testDaemonKilledPermanently: kill -9 and nobody starts the daemon again, nor can anybody switch the machine off. The kernel's
-// watchdog resets it, and nobody had taken over before.
+// testDaemonKilledPermanently sends SIGKILL to the daemon of the active node, prevents its restart and unplugs
+// the BMC. It checks that the kernel's watchdog resets the machine before any other node takes over.
 func testDaemonKilledPermanently(s *scenario) {
 	one := s.node("node1")
 	boot := one.BootID()
@@ -222,7 +229,7 @@ func testDaemonKilledPermanently(s *scenario) {
 			s.Errorf("%s: node2 had it %v before node1 was dead", what, time.Duration(death-seen[0].From))
 		}
 	}
-	// The BMC stays dark: the new boot, or the bound, is the only proof.
+	// The BMC stays unplugged, so only the new boot or the watchdog bound can confirm the fence.
 	s.waitHealthy()
 	list := s.newFences()
 	if len(list) != 1 || list[0].BootID != boot || list[0].Evidence != "rebooted" && list[0].Evidence != "watchdog" {
@@ -231,7 +238,8 @@ func testDaemonKilledPermanently(s *scenario) {
 	s.measureOutage("kill -9 for good", killedAt)
 }
 
-// testDaemonReload: the daemon of the owner replaces itself, with the watchdog armed: nothing stops and nothing moves.
+// testDaemonReload reloads the daemon of the active node while the watchdog is armed, and checks that nothing
+// stops or moves.
 func testDaemonReload(s *scenario) {
 	if why := s.l.SlowReason(); why != "" {
 		s.Skip(why)
@@ -239,7 +247,7 @@ func testDaemonReload(s *scenario) {
 	one := s.node("node1")
 	boot, pid, before := one.BootID(), s.daemonPID("node1"), s.status()
 	priorCount := strings.Count(one.Console(), uncleanCloseMessage)
-	if a := runPicket(s.T, s.ctx, one, "reload"); a.Exit != 0 { // it waits for the new process
+	if a := runPicket(s.T, s.ctx, one, "reload"); a.Exit != 0 { // The command waits for the reloaded daemon.
 		s.Fatalf("picket reload: exit %d: %s%s", a.Exit, a.Out, a.Err)
 	}
 	st := s.awaitStatus("node1 has announced itself anew", formTimeout, func(st cluster.Status) bool {
@@ -249,7 +257,7 @@ func testDaemonReload(s *scenario) {
 	if now := s.daemonPID("node1"); now != pid {
 		s.Errorf("the daemon was process %d and is %d", pid, now)
 	}
-	time.Sleep(15 * time.Second) // longer than Tw: somebody feeds
+	time.Sleep(15 * time.Second) // Outlast the watchdog timeout, to show that it is being fed.
 	if web := st.Group("web"); web.Owner != "node1" || web.Epoch != before.Group("web").Epoch || one.BootID() != boot {
 		s.Errorf("after the reload web is %s on %s, epoch %d, before %d; boot %s, before %s", web.State, web.Owner, web.Epoch, before.Group("web").Epoch, one.BootID(), boot)
 	}

@@ -13,32 +13,35 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// What consensus/DESIGN.md builds on, asked of the kernel itself, without picket: Tw is watchdogTimeout, and everything that
-// should move the reset happens watchdogStep after the feed before it. So a reset that comes at Tw and one that comes at
-// watchdogStep + Tw are two seconds apart, which a busy computer does not blur.
+// This file checks the kernel behavior that consensus/DESIGN.md relies on, without picket. The timeout Tw is
+// watchdogTimeout. Each action that should postpone the reset happens watchdogStep after the previous feed. A
+// reset at Tw and a reset at watchdogStep + Tw are therefore more than two seconds apart, which is
+// distinguishable even on a busy host.
 const (
 	watchdogTimeout = 4 * time.Second
 	watchdogStep    = 2500 * time.Millisecond
-	// watchdogEarlyTolerance is how much a machine's clock may run fast against the computer's, with the kernel's rounding.
+	// watchdogEarlyTolerance allows for a machine's clock running fast relative to the host's, and for the
+	// kernel's rounding.
 	watchdogEarlyTolerance = watchdogTimeout / 100
-	// watchdogLateTolerance bounds how late a reset may be told. Only liveness: the figures are in the log.
+	// watchdogLateTolerance limits how late a reset may be reported. It only checks liveness; the actual times
+	// are logged.
 	watchdogLateTolerance = 30 * time.Second
 
 	softdogDevice       = "/dev/watchdog0"
 	uncleanCloseMessage = "watchdog: watchdog0: watchdog did not stop!"
 )
 
-// span encloses an instant on the harness clock: an order was given at From and was answered at To.
+// A span bounds an instant on the harness clock: a request was sent at from, and its response arrived at to.
 type span struct{ from, to int64 }
 
-// watchdogTester does things to the watchdogs of one machine.
+// A watchdogTester operates the watchdogs of one machine.
 type watchdogTester struct {
 	t   testing.TB
 	ctx context.Context
 	m   *Machine
 }
 
-// run gives the machine an order that must succeed.
+// run sends a request that must succeed, and returns its output and the span in which it ran.
 func (d watchdogTester) run(o proto.Request) (string, span) {
 	d.t.Helper()
 	from := check.Now()
@@ -49,20 +52,20 @@ func (d watchdogTester) run(o proto.Request) (string, span) {
 	return strings.TrimSpace(string(a.Out)), span{from, check.Now()}
 }
 
-// startHolder starts the process that holds the watchdog.
+// startHolder starts the guest process that holds the watchdog.
 func (d watchdogTester) startHolder() {
 	d.t.Helper()
 	d.run(proto.Request{Argv: []string{"/bin/guest", "ward"}, Detach: true})
 	d.run(proto.Request{Argv: []string{"sh", "-c", "while ! test -S /run/ward; do sleep 0.02; done"}})
 }
 
-// send is one step of the ward.
+// send sends one command to the holder process.
 func (d watchdogTester) send(command ...string) (string, span) {
 	d.t.Helper()
 	return d.run(proto.Request{Argv: append([]string{"/bin/guest", "tell"}, command...)})
 }
 
-// arm opens the device and sets Tw; both are feeds.
+// arm starts the holder, opens the device and sets the timeout to Tw. Both operations feed the watchdog.
 func (d watchdogTester) arm(device string) span {
 	d.t.Helper()
 	d.startHolder()
@@ -74,20 +77,20 @@ func (d watchdogTester) arm(device string) span {
 	return at
 }
 
-// killHolder ends the ward as kill -9 does, and returns when it is gone.
+// killHolder sends SIGKILL to the holder, and waits until its descriptors are closed.
 func (d watchdogTester) killHolder() span {
 	d.t.Helper()
 	_, at := d.run(proto.Request{Argv: []string{"sh", "-c", "p=$(cat /run/ward.pid); kill -9 $p; while test -d /proc/$p/fd && test \"$(ls /proc/$p/fd)\"; do sleep 0.01; done; rm -f /run/ward"}})
 	return at
 }
 
-// sleepAfter waits until a time has passed since something was certainly done.
+// sleepAfter sleeps until the duration wait has passed since the end of s.
 func (d watchdogTester) sleepAfter(s span, wait time.Duration) {
 	time.Sleep(wait - time.Duration(check.Now()-s.to))
 }
 
-// expectReset waits for the watchdog to reset the machine, demands that it did so Tw after the feed, and waits for the
-// machine to be back.
+// expectReset waits for the watchdog to reset the machine, checks that this happened no earlier than Tw after
+// feed, and waits for the next boot.
 func (d watchdogTester) expectReset(what string, feed span) {
 	d.t.Helper()
 	old := d.m.BootID()
@@ -120,7 +123,7 @@ func (d watchdogTester) resetTimes(since int64) (out []int64) {
 	return out
 }
 
-// expectNoReset demands that the machine was not reset for a time.
+// expectNoReset checks that the machine is not reset for the duration wait after since.
 func (d watchdogTester) expectNoReset(what string, since span, wait time.Duration) {
 	d.t.Helper()
 	d.sleepAfter(since, wait)
@@ -129,8 +132,8 @@ func (d watchdogTester) expectNoReset(what string, since span, wait time.Duratio
 	}
 }
 
-// TestKernelWatchdog asks Debian's kernel for the facts that rule 13 and the bound W of consensus/DESIGN.md stand
-// on.
+// TestKernelWatchdog checks Debian's kernel for the behavior on which rule 13 and the bound W in
+// consensus/DESIGN.md depend.
 func TestKernelWatchdog(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
@@ -142,8 +145,8 @@ func TestKernelWatchdog(t *testing.T) {
 	wg.Wait()
 }
 
-// checkCloseBehavior: who ends without the magic close leaves the watchdog running, and that close was a feed; with it the watchdog
-// stops, unless nowayout is set.
+// checkCloseBehavior checks that a process that exits without the magic close leaves the watchdog running, and
+// that this close counts as a feed. The magic close must stop the watchdog, unless nowayout is set.
 func checkCloseBehavior(d watchdogTester) {
 	d.arm(softdogDevice)
 	if a, err := d.m.Exec(d.ctx, "sh", "-c", "exec 3>"+softdogDevice); err != nil || a.Exit == 0 || !strings.Contains(string(a.Err), "busy") {
@@ -152,7 +155,7 @@ func checkCloseBehavior(d watchdogTester) {
 	d.send("magic")
 	_, closed := d.send("close")
 	d.expectNoReset("the magic close", closed, watchdogTimeout+time.Second)
-	d.run(proto.Request{Argv: []string{"/bin/guest", "tell", "open", softdogDevice}}) // it can be opened again
+	d.run(proto.Request{Argv: []string{"/bin/guest", "tell", "open", softdogDevice}}) // The device can be opened again.
 	_, fed := d.send("timeout", "4")
 	priorCount := strings.Count(d.m.Console(), uncleanCloseMessage)
 	d.sleepAfter(fed, watchdogStep)
@@ -170,7 +173,8 @@ func checkCloseBehavior(d watchdogTester) {
 	d.expectReset("the magic close with nowayout", closed)
 }
 
-// checkFeedBehavior: setting the timeout is a feed, and so is opening, unless it runs already.
+// checkFeedBehavior checks that setting the timeout feeds the watchdog, and that opening the device does too,
+// unless the watchdog is already running.
 func checkFeedBehavior(d watchdogTester) {
 	armed := d.arm(softdogDevice)
 	d.sleepAfter(armed, watchdogStep)
@@ -183,9 +187,10 @@ func checkFeedBehavior(d watchdogTester) {
 	_, opened := d.send("open", softdogDevice)
 	d.expectReset("opening it while it stands still", opened)
 
-	// Opening one that an unclean close left running is none (watchdog_start returns at once): who takes it over
-	// must feed it, by setting the timeout for instance. W counts it as a feed, which only makes W longer.
-	// A busy computer may tell the reset so late that it decides nothing: asked again then.
+	// Opening a watchdog that an unclean close left running is not a feed, because watchdog_start returns
+	// immediately. The new holder must feed it, for example by setting the timeout. The bound W counts the open
+	// as a feed, which only makes W longer. A busy host may report the reset too late to be conclusive, so try
+	// up to three times.
 	for range 3 {
 		armed = d.arm(softdogDevice)
 		d.sleepAfter(armed, watchdogStep)
@@ -201,8 +206,9 @@ func checkFeedBehavior(d watchdogTester) {
 	d.t.Errorf("%s: opening the running watchdog again was a feed three times, and the documents say that it is none", d.m.Name)
 }
 
-// checkStoredFDPauseAndHang: a descriptor that pid 1 holds makes kill -9 no close (c = 0 of the bound); a hypervisor's pause stops softdog
-// with everything else, and the time of the pause does not count; a watchdog of the hardware needs no living kernel.
+// checkStoredFDPauseAndHang checks three facts. If PID 1 holds a duplicate descriptor, SIGKILL does not close
+// the device and so does not feed it. A pause by the hypervisor stops softdog too, and the paused time does not
+// count. A hardware watchdog resets the machine even if the kernel hangs.
 func checkStoredFDPauseAndHang(d watchdogTester) {
 	priorCount := strings.Count(d.m.Console(), uncleanCloseMessage)
 	armed := d.arm(softdogDevice)
@@ -218,7 +224,7 @@ func checkStoredFDPauseAndHang(d watchdogTester) {
 		d.t.Errorf("%s: the kernel says %d times that the watchdog was left, though pid 1 holds it", d.m.Name, n)
 	}
 
-	// QMP stop: no reset in the pause, however long, and then the rest of Tw.
+	// No reset may occur during the pause, however long it is. The remainder of Tw runs afterwards.
 	const pause = watchdogTimeout + 2*time.Second
 	d.startHolder()
 	d.send("open", softdogDevice)
@@ -238,7 +244,7 @@ func checkStoredFDPauseAndHang(d watchdogTester) {
 	d.send("open", "/dev/"+name)
 	_, fed = d.send("timeout", "4")
 	mustExec(d.t, d.ctx, d.m, "sh", "-c", "echo 0 > /proc/sys/kernel/panic; echo 1 > /proc/sys/kernel/sysrq")
-	// The kernel hangs in its panic: the order is never answered.
+	// The kernel hangs in its panic, so this request gets no response.
 	crash, cancel := context.WithTimeout(d.ctx, time.Second)
 	_, _ = d.m.Exec(crash, "sh", "-c", "echo c > /proc/sysrq-trigger")
 	cancel()

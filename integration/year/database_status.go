@@ -22,7 +22,7 @@ const (
 	syncSampleTimeout = 3 * time.Second
 )
 
-// queryDatabaseStatus is the part of "picket status --json" that concerns replicas.
+// databaseStatus is the part of "picket status --json" that concerns replicas.
 type databaseStatus struct {
 	cluster.Status
 	Troubles []cluster.Condition
@@ -92,7 +92,7 @@ func (lc *labCluster) databaseProblem(ctx context.Context) string {
 	return ""
 }
 
-// A findLossOffer is an accept-loss command that status prints.
+// A lossOffer is an accept-loss command that status prints.
 type lossOffer struct {
 	command string
 	// cost is the text that says which writes would be lost.

@@ -100,8 +100,8 @@ func (lc *labCluster) oldReleaseSteps(node string) (list []remedyStep) {
 	return list
 }
 
-// performStep performs a step and describes it. The description is empty if there was nothing to do. The error is that of the
-// step's command line.
+// performStep performs a step and describes it. The description is empty if there was nothing to do. An error
+// is returned only if the step's command line fails.
 func (lc *labCluster) performStep(ctx context.Context, s remedyStep) (string, error) {
 	if s.line != "" {
 		if err := lc.runShell(ctx, s.node, s.line); err != nil {

@@ -11,32 +11,34 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// ignoredFields are the fields of the log's state in which worlds may differ and be one: what no step changes, and what no
-// entry that a step proposes is judged by. A field that is not named here counts.
+// ignoredFields lists the fields of the replicated state that the fingerprint leaves out, so that worlds which
+// differ only in them are merged. A field belongs here only if no step changes it, or if state.Apply does not
+// consult it for any entry that a step proposes. Every field that is not listed is part of the fingerprint.
 var ignoredFields = map[reflect.Type][]string{
 	reflect.TypeFor[state.Node]():  {"Name", "Links", "Admitted", "Falls", "Cuts", "Watchdog", "Version", "UUID", "Start"},
 	reflect.TypeFor[state.Guard](): {"Since"},
 	reflect.TypeFor[state.Group](): {"Name", "Held", "HeldAt", "HeldStart", "HeldStop", "LastEpoch", "RevokeAt",
 		"RevokeFor"},
 	reflect.TypeFor[state.Fence](): {"ID", "UUID", "Devices", "Revision", "Operator", "Watchdog", "Groups", "TickIndex",
-		"Evidence", "Begun", "Attempts"}, // attempts are written with what is true of them
+		"Evidence", "Begun", "Attempts"}, // written by writeAttempts, with their real outcome
 	reflect.TypeFor[state.Attempt]():  {"N", "Begin", "Executor", "Deadline"},
 	reflect.TypeFor[fencing.Report](): {"GUID", "Identity", "OffReadings"},
 }
 
-// booleanIndexFields are log indexes that say whether something has happened: nobody asks when.
+// booleanIndexFields lists the log indexes that only record whether something has happened. Nothing depends on
+// when it happened, so the fingerprint keeps only whether they are zero.
 var booleanIndexFields = map[reflect.Type][]string{
 	reflect.TypeFor[state.Group]():   {"LapseAt"},
 	reflect.TypeFor[state.Fence]():   {"Confirmed"},
 	reflect.TypeFor[state.Attempt](): {"Settled"},
 }
 
-// A token is one value of a world. Its upper bits say of which kind it is, and to which node it belongs (an epoch: to
-// which group); 0 for none.
+// A token encodes one value of a world. Its top four bits hold the kind of the value. The next four bits hold
+// the number of the node that it belongs to (for an epoch, the group) plus one, or 0 if there is none.
 const (
 	kindPlain   = uint64(0)
-	kindNode    = uint64(1) << 60 // a node
-	kindIndex   = uint64(2) << 60 // of the log
+	kindNode    = uint64(1) << 60 // a reference to a node
+	kindIndex   = uint64(2) << 60 // a Raft log index
 	kindBoot    = uint64(3) << 60
 	kindProcess = uint64(4) << 60
 	kindEra     = uint64(5) << 60
@@ -46,26 +48,32 @@ const (
 	nodeMask = uint64(15) << 56
 )
 
+// newToken returns the token for a value of the given kind that belongs to a node or, for an epoch, to a group.
 func newToken(kind uint64, node int, value uint64) uint64 { return kind | uint64(node+1)<<56 | value }
 
-// canonicalizer gives worlds that are alike the same fingerprint: those that differ only in numbers of which nothing but the
-// order counts, among those of one node or group, and those in which the second and the third node have changed
-// places.
+// A canonicalizer gives equivalent worlds the same fingerprint. Two worlds are equivalent if the second and
+// third node are exchanged, or if they differ only in numbers that matter solely for their order among the
+// numbers of the same node or group.
 type canonicalizer struct {
-	keepStaleAnnouncements bool // what Apply refuses for ever counts, too: it may have a check less
+	// keepStaleAnnouncements keeps announcements that state.Apply would always refuse in the fingerprint. It is
+	// set when Options.Apply is used, because a mutant of state.Apply may accept them.
+	keepStaleAnnouncements bool
 	w                      *world
-	node                   int // that is being written
+	node                   int // the node or group being written
 	tokens                 []uint64
-	offsets                [nodes + 2]int // where each node begins, and the groups, and where these end
-	ranked                 []uint64
-	layouts                map[reflect.Type]*layout
+	// offsets holds the position in tokens at which each node begins, followed by the start and the end of the
+	// groups.
+	offsets [nodes + 2]int
+	ranked  []uint64
+	layouts map[reflect.Type]*layout
 }
 
-// layout is what write needs to know about a type. It is computed once, because comparing types is expensive.
+// A layout holds what write needs to know about a type. It is computed once, because comparing types is
+// expensive.
 type layout struct {
 	encoding encoding
-	fields   []fieldLayout // of a struct, without the inert ones
-	elem     *layout       // of a slice or a pointer
+	fields   []fieldLayout // a struct's fields, except ignoredFields
+	elem     *layout       // the element of a slice or pointer
 }
 
 type fieldLayout struct {
@@ -74,7 +82,7 @@ type fieldLayout struct {
 	layout *layout
 }
 
-// encoding identifies the types that are not written according to their kind.
+// An encoding selects how a type is written. Most types are written according to their reflect.Kind.
 type encoding int
 
 const (
@@ -85,7 +93,8 @@ const (
 	asBoots
 )
 
-// fingerprint is the fingerprint of a world. Among n worlds two that are not alike have the same by chance with n^2 / 2^65.
+// fingerprint returns the hash of the canonical form of w. Among n worlds, the probability that two which are
+// not equivalent have the same fingerprint is n^2 / 2^65.
 func (f *canonicalizer) fingerprint(w *world) uint64 {
 	f.w, f.tokens = w, f.tokens[:0]
 	for i := range w.machines {
@@ -111,7 +120,8 @@ func (f *canonicalizer) fingerprint(w *world) uint64 {
 	return min(f.hash([nodes]int{0, 1, 2}), f.hash([nodes]int{0, 2, 1}))
 }
 
-// writeAttempts writes those of a fence that anybody may still ask for: not a power-off that came to nothing.
+// writeAttempts writes the attempts of a fence that can still matter. It leaves out power-off attempts that
+// have ended without effect.
 func (f *canonicalizer) writeAttempts(fence *state.Fence) {
 	for i := range fence.Attempts {
 		a := &fence.Attempts[i]
@@ -130,13 +140,15 @@ func (f *canonicalizer) writeAttempts(fence *state.Fence) {
 	f.writeReadingTime(newToken(kindEra, f.node, uint64(f.w.era+1)))
 }
 
-// writeReadingTime writes what counts where several fence devices have to be read off at about the same time.
+// writeReadingTime writes a token that orders power readings in time. The order matters only for a node with
+// several fence devices, which must all be read as off at about the same time.
 func (f *canonicalizer) writeReadingTime(token uint64) {
 	if len(outlets[f.node]) > 1 {
 		f.tokens = append(f.tokens, token)
 	}
 }
 
+// packFlags returns a token with one bit for each value, below a leading 1 that preserves their number.
 func packFlags(values ...bool) uint64 {
 	n := uint64(1)
 	for _, b := range values {
@@ -150,7 +162,7 @@ func packFlags(values ...bool) uint64 {
 func (f *canonicalizer) writeMachine(m *machine) {
 	i, hello := f.node, m.delayedAnnouncement
 	if !f.keepStaleAnnouncements && sessionID(i, hello.process) <= f.w.log.Nodes[i].Session {
-		hello = processID{} // refused for ever: a later process was heard
+		hello = processID{} // Always refused: the log has a later process.
 	}
 	f.tokens = append(f.tokens, newToken(kindBoot, i, uint64(m.boot)), newToken(kindProcess, i, uint64(m.process)),
 		packFlags(m.on, m.diskMoved, m.power[0], m.power[1], m.hasLateLease, m.hasAnyLease), uint64(len(m.views)),
@@ -180,7 +192,7 @@ var specialEncodings = map[reflect.Type]encoding{
 	reflect.TypeFor[[]ids.Boot]():      asBoots,
 }
 
-// write writes any value of the log's state.
+// write appends the tokens for any value of the replicated state.
 func (f *canonicalizer) write(v reflect.Value) { f.writeAs(v, f.layoutOf(v.Type())) }
 
 func (f *canonicalizer) writeAs(v reflect.Value, l *layout) {
@@ -195,7 +207,7 @@ func (f *canonicalizer) writeAs(v reflect.Value, l *layout) {
 	case asEpoch:
 		f.tokens = append(f.tokens, newToken(kindEpoch, f.node, v.Uint()))
 		return
-	case asBoots: // of old boots only those matter that somebody may still speak of
+	case asBoots: // A past boot matters only if a message can still name it.
 		m := &f.w.machines[f.node]
 		f.tokens = append(f.tokens, packFlags(containsBoot(v, bootIDs[f.node][m.boot]), containsBoot(v, f.w.log.Nodes[f.node].Up.Boot)))
 		return
@@ -255,7 +267,7 @@ func bootToken(node int, b ids.Boot) uint64 {
 	return newToken(kindBoot, node, n)
 }
 
-// layoutOf returns the layout of a type.
+// layoutOf returns the layout of t, computing it on first use.
 func (f *canonicalizer) layoutOf(t reflect.Type) *layout {
 	if l := f.layouts[t]; l != nil {
 		return l
@@ -275,7 +287,8 @@ func (f *canonicalizer) layoutOf(t reflect.Type) *layout {
 	return l
 }
 
-// replaceByRanks replaces numbers of which only the order counts by their place in it. 0 stands for none, and stays.
+// replaceByRanks replaces each number that matters only for its order by its rank among the tokens of the same
+// kind and node. Zero means "none" and is left unchanged.
 func (f *canonicalizer) replaceByRanks() {
 	f.ranked = f.ranked[:0]
 	for _, x := range f.tokens {
@@ -296,7 +309,7 @@ func (f *canonicalizer) replaceByRanks() {
 	}
 }
 
-// hash is the fingerprint of what is written, with the nodes in another order.
+// hash returns the hash of the written tokens, with the nodes permuted into the given order.
 func (f *canonicalizer) hash(order [nodes]int) uint64 {
 	h := uint64(1)
 	var newNodeBits [16]uint64

@@ -11,17 +11,19 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Result is what a walk has seen.
+// Result is the outcome of Check.
 type Result struct {
-	States int // different ones
-	Steps  int // from one of them to the next
-	// Schedule is the shortest one after which a machine runs what the log does not give it; nil: there is none.
+	States int // the number of distinct states
+	Steps  int // the number of transitions taken
+	// Schedule is a shortest schedule after which a machine runs a group that the log does not assign to it, or
+	// nil if there is none.
 	Schedule []string
-	// SplitBrain says that it goes on until two machines run one group.
+	// SplitBrain reports whether Schedule could be continued until two machines run the same group. If so,
+	// Schedule includes those steps.
 	SplitBrain bool
 }
 
-// Check takes every schedule of up to Depth steps from every scene, breadth first.
+// Check explores, breadth first, every schedule of up to opt.Depth steps from each initial state.
 func Check(opt Options) (Result, error) {
 	f := canonicalizer{layouts: map[reflect.Type]*layout{}, keepStaleAnnouncements: opt.Apply != nil}
 	if opt.Apply == nil {
@@ -57,17 +59,18 @@ func Check(opt Options) (Result, error) {
 	return out, nil
 }
 
-// splitBrainDepth is how many steps it takes at most until a group that is free by the log runs a second time: grant,
-// apply, lease and start.
+// splitBrainDepth bounds the steps that it takes to start a second instance of a group that the log considers
+// free: grant, apply, lease and start.
 const splitBrainDepth = 6
 
-// stepFilter yields the steps that the options admit.
+// A stepFilter yields the steps that Options.StepFilter allows.
 type stepFilter struct {
 	opt     Options
 	allowed map[step]bool
 }
 
-// allows reports whether Options.StepFilter admits a step. The answer is cached, because formatting the step is expensive.
+// allows reports whether Options.StepFilter allows a step. The answer is cached, because formatting the step is
+// expensive.
 func (s *stepFilter) allows(st step) bool {
 	if s.opt.StepFilter == nil {
 		return true
@@ -80,7 +83,7 @@ func (s *stepFilter) allows(st step) bool {
 	return allowed
 }
 
-// successors yields the worlds that may follow w. If last is set, it yields only those that may be bad.
+// successors yields the allowed successors of w. If last is set, it yields only those that may violate safety.
 func (s *stepFilter) successors(w *world, last bool, yield func(step, *world)) {
 	k := stepGenerator{opt: s.opt, wantsStep: s.allows}
 	k.yield = func(st step, next *world) {
@@ -95,7 +98,8 @@ func (s *stepFilter) successors(w *world, last bool, yield func(step, *world)) {
 	}
 }
 
-// buildWorld follows the steps of a scene.
+// buildWorld returns the world that results from the scenario's steps. It returns an error if a step is not
+// possible.
 func (sc Scenario) buildWorld() (*world, error) {
 	log, err := bootstrapState()
 	if err != nil {

@@ -1,6 +1,8 @@
-// Package model walks every schedule of a small cluster up to a depth: whatever a leader may propose, and whatever
-// machines, processes and fence devices may do meanwhile. The log is the real one (state.Apply). A schedule after
-// which a machine runs a group that the log does not give it is a hole in the proof of consensus/DESIGN.md.
+// Package model is a bounded model checker for group ownership. It explores every schedule of a small cluster
+// up to a given depth: every entry that a leader may propose, interleaved with everything that machines,
+// daemons and fence devices may do. Entries are applied by the real state.Apply. A schedule after which a
+// machine runs a group that the log does not assign to it is a counterexample to the safety argument in
+// consensus/DESIGN.md.
 package model
 
 import (
@@ -14,13 +16,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// The cluster: three nodes and two groups. The first node has two power supplies and no watchdog, the others have one
-// fence device and a watchdog that counts.
+// The modeled cluster has three nodes and two groups. The first node has two power supplies and no watchdog.
+// Each of the others has one fence device and a hardware watchdog that is accepted as proof.
 const (
 	nodes  = 3
 	groups = 2
-	db     = 0 // only the proven death of its owner, or its word, frees it
-	web    = 1 // an address that expires
+	db     = 0 // freed only when its owner releases it or is confirmed down
+	web    = 1 // a virtual IP that can also be freed by address expiry
 )
 
 var (
@@ -29,14 +31,15 @@ var (
 	outlets    = [nodes][]string{{"left", "right"}, {"bmc"}, {"bmc"}}
 )
 
-// nodeIndex is the place of a node in nodeNames; -1 for nobody.
+// nodeIndex returns the index of n in nodeNames, or -1 if n is not a node.
 func nodeIndex(n ids.Node) int { return slices.Index(nodeNames[:], n) }
 
-// uuids are what the firmware of each machine and its fence devices call it. The last machine is a spare one.
+// uuids holds the UUID that the firmware and the fence devices report for each machine. The last one belongs to
+// a spare machine.
 var uuids = [nodes + 1]string{"8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a61", "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a62",
 	"8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a63", "8f3a5c1e-0d2b-4e6f-9a7c-1b2d3e4f5a64"}
 
-// bootIDs name the runs of each node's kernel: no schedule has more.
+// bootIDs holds the boot IDs of each node. No schedule boots a node more often than this allows.
 var bootIDs = func() (all [nodes][32]ids.Boot) {
 	for i, name := range nodeNames {
 		for boot := range all[i] {
@@ -95,7 +98,7 @@ func declaredWatchdog(node int) *state.Watchdog {
 	}
 }
 
-// bootstrapState is the log's state when all nodes are up and nobody owns anything.
+// bootstrapState returns the replicated state in which all nodes are up and no group has an owner.
 func bootstrapState() (state.State, error) {
 	var s state.State
 	add := func(cmd state.Command) error {
@@ -130,7 +133,8 @@ func bootstrapState() (state.State, error) {
 	return s, nil
 }
 
-// announcement is what a process says of itself. The start counter of its disk is its number.
+// announcement returns the NodeUp entry of process p of a node that runs on the given machine. The process
+// number serves as the start counter of the node's disk.
 func announcement(node int, p processID, machine int) state.NodeUp {
 	return state.NodeUp{
 		Node:     nodeNames[node],
@@ -143,5 +147,6 @@ func announcement(node int, p processID, machine int) state.NodeUp {
 	}
 }
 
-// sessionID is the mark of a process. It names the node, so that the canonical form can tell it from a log index.
+// sessionID returns the session ID of a process. Its upper half identifies the node, so that the canonicalizer
+// can distinguish it from a log index.
 func sessionID(node int, process uint32) uint64 { return uint64(node+1)<<32 | uint64(process) }

@@ -13,7 +13,8 @@ import (
 
 var depth = flag.Int("depth", tierDepth(6), "how many steps the schedules of TestEverySchedule have")
 
-// tierDepth returns depth in the slow tier and one step less otherwise. Each step multiplies the cost of a walk.
+// tierDepth returns depth in the slow tier and one step less otherwise. Each step multiplies the cost of a
+// search.
 func tierDepth(depth int) int {
 	if tier.Slow {
 		return depth
@@ -24,7 +25,7 @@ func tierDepth(depth int) int {
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if *depth <= 6 {
-		debug.SetGCPercent(400) // A walk allocates much. Deeper walks keep gigabytes and cannot afford this.
+		debug.SetGCPercent(400) // A search allocates heavily. Deeper searches retain gigabytes and cannot afford this setting.
 	}
 	m.Run()
 }
@@ -42,7 +43,8 @@ func logSearch(t *testing.T, s search.Stats, schedule []string) {
 	}
 }
 
-// TestEverySchedule: no schedule of the product ends with a machine that runs what the log does not give it.
+// TestEverySchedule checks that, with all rules enforced, no schedule ends with a machine running a group that
+// the log does not assign to it.
 func TestEverySchedule(t *testing.T) {
 	result, err := Check(Options{Depth: *depth})
 	if err != nil {
@@ -54,7 +56,7 @@ func TestEverySchedule(t *testing.T) {
 	}
 }
 
-// TestInvariants: what the two checkers of the state machine demand holds after every entry of every schedule, too.
+// TestInvariants checks that state.Check and state.CheckStep find no violation after any entry of any schedule.
 func TestInvariants(t *testing.T) {
 	apply := func(s state.State, index uint64, e state.Entry) (state.State, state.Result) {
 		next, r := state.Apply(s, index, e)
@@ -69,7 +71,8 @@ func TestInvariants(t *testing.T) {
 	}
 }
 
-// TestDeepRestrictedSchedules goes further where less happens: to one owner alone, and to the power of a machine with two power supplies.
+// TestDeepRestrictedSchedules searches deeper with fewer kinds of steps: once with only the steps of a single
+// owner, and once with only the power steps of a machine that has two power supplies.
 func TestDeepRestrictedSchedules(t *testing.T) {
 	for name, opt := range map[string]Options{
 		"owner": {Depth: tierDepth(9), From: Scenarios[1:2], StepFilter: []string{"n2"}},

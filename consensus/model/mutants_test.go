@@ -12,7 +12,7 @@ import (
 var (
 	markedForFencing = Scenario{"n1 runs db and is marked for fencing", append(grantAndStart("n1", "db"), "log: n1 is marked for fencing")}
 
-	// diskMovedToSpare is a node whose disk is in another machine than the one that its fence device switches.
+	// diskMovedToSpare has a node whose disk is no longer in the machine that its fence device controls.
 	diskMovedToSpare = Scenario{"n2 runs web in another machine and is marked for fencing", slices.Concat(
 		grantAndStart("n2", "web"),
 		[]string{
@@ -25,15 +25,17 @@ var (
 		[]string{"log: n2 is marked for fencing"},
 	)}
 
-	// latePowerOnSteps are the steps by which a machine is proven off while one of its outlets goes on again.
+	// latePowerOnSteps selects the steps by which a machine is confirmed off while one of its outlets is
+	// switched back on.
 	latePowerOnSteps = []string{"switched off", "read off", "left of n1 comes on"}
 )
 
-// slowRules are the rules whose walks take as long as all others together. They run only in the slow tier.
+// slowRules lists the rules whose searches take as long as all the others together. They are tested only in the
+// slow tier.
 var slowRules = []Rule{NoVoteAfterRestore, AttemptOutlastsCommand, SimultaneousReadings}
 
-// TestOwnershipMutants: where one rule is kept by nobody, two machines run one group. Some need a long schedule: those walks begin
-// near it, and take the steps that matter.
+// TestOwnershipMutants checks that removing any one rule lets two machines run the same group. Where that needs
+// a long schedule, the search starts close to the violation and takes only the relevant steps.
 func TestOwnershipMutants(t *testing.T) {
 	for r, opt := range map[Rule]Options{
 		ReleaseAfterStop:       {},
@@ -58,7 +60,8 @@ func TestOwnershipMutants(t *testing.T) {
 	}
 }
 
-// TestOwnershipChecks: where state.Apply has one check less, two machines run one group.
+// TestOwnershipChecks checks that removing any one of these checks from state.Apply lets two machines run the
+// same group.
 func TestOwnershipChecks(t *testing.T) {
 	for name, opt := range map[string]Options{
 		"a group that has an owner is granted to nobody": {
@@ -117,7 +120,8 @@ func TestOwnershipChecks(t *testing.T) {
 
 type applyFunc = func(state.State, uint64, state.Entry) (state.State, state.Result)
 
-// bypassCheck is state.Apply without a check: what that refuses is tried again with a state, or a command, that passes.
+// bypassCheck returns state.Apply without one of its checks. When a command of type C is refused, it is retried
+// after pass has edited the state or the command so that the check succeeds.
 func bypassCheck[C state.Command](pass func(*state.State, C) state.Command) applyFunc {
 	return func(s state.State, index uint64, e state.Entry) (state.State, state.Result) {
 		next, r := state.Apply(s, index, e)
@@ -130,6 +134,7 @@ func bypassCheck[C state.Command](pass func(*state.State, C) state.Command) appl
 	}
 }
 
+// expectSplitBrain fails the test unless the search finds a schedule in which two machines run the same group.
 func expectSplitBrain(t *testing.T, opt Options) {
 	t.Helper()
 	opt.Depth = 12

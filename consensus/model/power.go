@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// confirmationSteps are all kinds of evidence of a death.
+// confirmationSteps yields the confirmation of fence f with each kind of evidence.
 func (k *stepGenerator) confirmationSteps(w *world, f *state.Fence) {
 	i := nodeIndex(f.Target.Node)
 	confirm := func(how string, ev state.Evidence, sideEffect func(*world)) {
@@ -21,7 +21,7 @@ func (k *stepGenerator) confirmationSteps(w *world, f *state.Fence) {
 				n.killBoot(i, f.Target.Boot)
 			}
 		})
-	// A watchdog that only leases feed has struck when the bound is over.
+	// A watchdog that is fed only by lease grants has reset its machine once the bound has elapsed.
 	confirm("its watchdog bound has elapsed", state.Evidence{Kind: state.ByWatchdog, Tick: f.TickIndex, Waited: f.Bound},
 		func(n *world) {
 			m := &n.machines[i]
@@ -42,7 +42,7 @@ func (k *stepGenerator) confirmationSteps(w *world, f *state.Fence) {
 	}
 }
 
-// powerOffReadings are those that prove a machine off together.
+// powerOffReadings returns the attempts that, together with the given one, prove that a machine is off.
 func (w *world) powerOffReadings(f *state.Fence, attempt int) []powerAttempt {
 	var out []powerAttempt
 	for _, a := range f.LevelProofs(attempt) {
@@ -52,7 +52,8 @@ func (w *world) powerOffReadings(f *state.Fence, attempt int) []powerAttempt {
 	return out
 }
 
-// readingSpread is how long lies between readings: somebody who switches an outlet by hand takes longer than may lie there.
+// readingSpread returns the time between the readings. Switching an outlet by hand is assumed to take longer
+// than the readings of one proof may be apart, so readings from different eras are an hour apart.
 func (k *stepGenerator) readingSpread(readings []powerAttempt) time.Duration {
 	if k.enforces(SimultaneousReadings) && slices.ContainsFunc(readings, func(x powerAttempt) bool { return x.readEra != readings[0].readEra }) {
 		return time.Hour
@@ -60,7 +61,8 @@ func (k *stepGenerator) readingSpread(readings []powerAttempt) time.Duration {
 	return time.Second
 }
 
-// powerSteps are attempts: their begin in the log, what fence devices do, and their end.
+// powerSteps yields the steps of power attempts: the FenceBegin entry, the actions of the fence device, and the
+// FenceEnd entry.
 func (k *stepGenerator) powerSteps(w *world) {
 	for i := range w.log.Fences {
 		f := &w.log.Fences[i]
@@ -75,6 +77,7 @@ func (k *stepGenerator) powerSteps(w *world) {
 	}
 }
 
+// beginAttempt yields the world in which the log records the start of attempt x.
 func (k *stepGenerator) beginAttempt(w *world, f *state.Fence, x powerAttempt, device string) {
 	op := x.op()
 	k.propose(w, step{"log: outlet %[2]s of %[1]s is to be switched " + string(op), x.node, device},
@@ -88,7 +91,7 @@ func (k *stepGenerator) beginAttempt(w *world, f *state.Fence, x powerAttempt, d
 		}, func(n *world) { n.attempts = append(slices.Clip(w.attempts), x) })
 }
 
-// updateAttempt yields the world in which one shot is another one.
+// updateAttempt yields a copy of w in which update has been applied to attempt i.
 func (k *stepGenerator) updateAttempt(w *world, s step, i int, update func(*world, *powerAttempt)) {
 	n := *w
 	n.attempts = slices.Clone(w.attempts)
@@ -96,7 +99,7 @@ func (k *stepGenerator) updateAttempt(w *world, s step, i int, update func(*worl
 	k.yield(s, &n)
 }
 
-// attemptSteps is what may happen to an attempt that has begun.
+// attemptSteps yields everything that can happen to attempt i after it has begun.
 func (k *stepGenerator) attemptSteps(w *world, i int) {
 	x := w.attempts[i]
 	device, to := outlets[x.node][x.outlet], string(x.op())
@@ -106,7 +109,7 @@ func (k *stepGenerator) attemptSteps(w *world, i int) {
 			x.pending = false
 		}
 	}
-	if x.pending && x.on { // off it would only do less
+	if x.pending && x.on { // A power-off with a lost response would only do less harm.
 		k.updateAttempt(w, step{"outlet %[2]s of %[1]s comes on, but the response is lost", x.node, device}, i, takeEffect)
 	}
 	if x.ended {
@@ -140,7 +143,8 @@ func (k *stepGenerator) attemptSteps(w *world, i int) {
 	k.endAttempt(w, i, "log: the command to switch outlet %[2]s of %[1]s "+to+" has finished", fencing.OutcomeExpired, 0)
 }
 
-// endAttempt is the end of an attempt in the log, or of what it had on its way: that is waited out by the leader.
+// endAttempt yields the FenceEnd entry for attempt i. With OutcomeExpired, the entry records that the leader
+// has waited until the attempt's command can no longer take effect.
 func (k *stepGenerator) endAttempt(w *world, i int, text string, outcome fencing.Outcome, sent int) {
 	x := w.attempts[i]
 	r := fencing.Report{Op: x.op(), Outcome: outcome, Identity: fencing.IdentityUnproven, GUID: uuids[x.node], Sent: sent}

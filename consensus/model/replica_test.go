@@ -22,6 +22,7 @@ func checkReplicas(t *testing.T, c replica.Config, want replica.Violation) {
 	}
 }
 
+// TestEveryScheduleOfReplicaSet checks that the replica model has no violation when all rules are enforced.
 func TestEveryScheduleOfReplicaSet(t *testing.T) {
 	const dataFaults = replica.LostDisks | replica.Rejoins
 	for _, tt := range []struct {
@@ -68,6 +69,7 @@ func (m replicaMutant) run(t *testing.T) {
 	checkReplicas(t, c, m.want)
 }
 
+// TestReplicaMutants checks that removing any one rule from the replica model causes the expected violation.
 func TestReplicaMutants(t *testing.T) {
 	for _, m := range []replicaMutant{
 		{replica.WaitFromPromotion, replica.LostWrite, 0},
@@ -98,8 +100,8 @@ func editReplica(s *state.State) *state.Replica {
 	return r
 }
 
-// wrapApply returns state.Apply with a change for commands of type C. The change may edit the state before the command, and returns
-// a function that edits the state after it.
+// wrapApply returns state.Apply with a change for commands of type C. The change may edit the state before the
+// command, and returns a function that edits the state after it.
 func wrapApply[C state.Command](change func(*state.State, C) func(*state.State)) applyFunc {
 	return func(s state.State, index uint64, e state.Entry) (state.State, state.Result) {
 		cmd, ok := e.Cmd.(C)
@@ -123,7 +125,8 @@ func withExtraNode[C state.Command](s *state.State, _ C) func(*state.State) {
 	}
 }
 
-// TestReplicaChecks removes one check at a time from state.Apply.
+// TestReplicaChecks checks that removing any one of these checks from state.Apply causes the expected
+// violation.
 func TestReplicaChecks(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -131,7 +134,8 @@ func TestReplicaChecks(t *testing.T) {
 		faults replica.Faults
 		apply  applyFunc
 	}{
-		// The node stays in the set, or the owner's own check before the promotion would hide this mutant.
+		// The node must remain in the in-sync set. Otherwise the owner's own check before the promotion would
+		// hide this mutant.
 		{"only a node of the set is granted the group", replica.LostWrite, 0,
 			bypassCheck(func(s *state.State, cmd state.Grant) state.Command {
 				editReplica(s).Complete = []ids.Node{cmd.To.Node}

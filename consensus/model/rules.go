@@ -2,46 +2,49 @@ package model
 
 import "github.com/picket-ha/picket/consensus/state"
 
-// Rule is what the log cannot see, and whoever acts keeps by itself. Each guards the steps that name it.
+// A Rule is a condition that the log cannot enforce, so the node or operator that acts must follow it. Each
+// rule guards the steps whose code names it. Options.Without removes one.
 type Rule string
 
-// The rules, by what the product does. Each belongs to one of the five principles in consensus/DESIGN.md.
+// The rules that the product follows. Each belongs to one of the five principles in consensus/DESIGN.md.
 const (
-	// Of one owner.
+	// A group has one owner.
 	ReleaseAfterStop    Rule = "an owner releases a group only after all its resources have stopped"
 	NoStartAfterRelease Rule = "an owner never starts a resource under an epoch that it has released"
 	FullExpiryWait      Rule = "the wait for expiry begins when extensions stop"
-	// Of the lease.
+	// The lease follows the grant.
 	LeaseAfterGrant       Rule = "a start requires a lease that was requested after the grant was applied"
 	NoLeaseIfMarked       Rule = "a boot that is marked for fencing gets no lease"
 	ApplyBeforeUsingLease Rule = "a node uses a lease only after applying every entry that was committed when it was issued"
-	// Of proof.
+	// Only certain evidence is proof.
 	FullWatchdogWait     Rule = "the wait for the watchdog bound begins at the fence intent"
 	OperatorVerifies     Rule = "an operator confirms a machine as down only after checking it"
 	ReadBack             Rule = "a machine is reported as off only after its power state was read as off"
 	HeartbeatRefutesOff  Rule = "a machine that sends heartbeats is not off, whatever its fence device reports"
 	SimultaneousReadings Rule = "readings of two power supplies count only if they were taken at the same time"
-	// Of power commands.
+	// Opposite power commands never overlap.
 	AttemptOutlastsCommand Rule = "an attempt ends only when its command can no longer take effect"
-	// Of who may have forgotten.
+	// A node that may have lost state does not participate.
 	NoVoteAfterRestore Rule = "a voter that may have lost its state does not vote"
 )
 
-// Options say what is walked.
+// Options selects and bounds the schedules that Check explores.
 type Options struct {
-	// Depth is the number of steps of the longest schedules.
+	// Depth is the maximum number of steps in a schedule.
 	Depth int
-	// Without is a rule that nobody keeps.
+	// Without is a rule to remove, if any.
 	Without Rule
-	// Apply stands in for state.Apply, where a check of it is to be missing.
+	// Apply, if set, replaces state.Apply. Tests use it to remove one of its checks.
 	Apply func(state.State, uint64, state.Entry) (state.State, state.Result)
-	// StepFilter has a part of the text of each step that is taken; nil: all are.
+	// StepFilter restricts the search to the steps whose text contains one of these strings. If it is nil, all
+	// steps are taken.
 	StepFilter []string
-	// From are the schedules that lead to the worlds at which the walk begins; nil stands for Scenes.
+	// From lists the initial states of the search. If it is nil, Scenarios is used.
 	From []Scenario
 }
 
-// Scenario is a world at which a walk begins, by the steps that lead to it.
+// A Scenario is an initial state of a search. It is described by the texts of the steps that lead to it from an
+// idle cluster.
 type Scenario struct {
 	Name  string
 	Steps []string

@@ -2,7 +2,7 @@ package model
 
 import "slices"
 
-// grantAndStart are the steps by which a node gets a group and starts it.
+// grantAndStart returns the steps by which a node is granted a group and starts it.
 func grantAndStart(node, group string) []string {
 	return []string{
 		"log: " + group + " is granted to " + node,
@@ -12,7 +12,7 @@ func grantAndStart(node, group string) []string {
 	}
 }
 
-// Scenarios are the worlds at which a walk begins.
+// Scenarios lists the default initial states of a search.
 var Scenarios = []Scenario{
 	{"nothing runs", nil},
 	{"n1 runs db, n2 runs web", slices.Concat(grantAndStart("n1", "db"), grantAndStart("n2", "web"))},

@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// step is one thing that happens. Its text has the node as %[1]s, and a group or a fence device as %[2]s.
+// A step describes a transition. Its format has the node as %[1]s, and the object, which is a group, a fence
+// device or a kind of evidence, as %[2]s.
 type step struct {
 	format string
 	node   int
@@ -19,17 +20,18 @@ func (s step) String() string {
 	return fmt.Sprintf(s.format+"%.0[1]s%.0[2]s", nodeNames[s.node], s.object)
 }
 
-// stepGenerator finds what can happen next.
+// A stepGenerator generates the successors of a world.
 type stepGenerator struct {
 	opt   Options
 	yield func(step, *world)
-	// wantsStep, if set, reports whether a step is wanted. It saves applying entries whose result would be discarded.
+	// wantsStep, if set, reports whether a step is wanted. It avoids applying entries whose result would be
+	// discarded.
 	wantsStep func(step) bool
 }
 
 func (k *stepGenerator) enforces(r Rule) bool { return k.opt.Without != r }
 
-// allSteps yields every world that may follow.
+// allSteps yields every successor of w.
 func (k *stepGenerator) allSteps(w *world) {
 	k.decisiveSteps(w)
 	for i := range w.machines {
@@ -47,8 +49,8 @@ func (k *stepGenerator) allSteps(w *world) {
 	k.powerSteps(w)
 }
 
-// decisiveSteps yields those of them that start a group or may change who owns one: after any other step the same machines
-// are astray as before, so a schedule need not end with one.
+// decisiveSteps yields the successors of w that start a group or may change its owner. No other step can make a
+// machine run a group without authorization, so only these need to be tried as the last step of a schedule.
 func (k *stepGenerator) decisiveSteps(w *world) {
 	for i := range w.machines {
 		if m := &w.machines[i]; m.on {
@@ -71,7 +73,8 @@ func (k *stepGenerator) decisiveSteps(w *world) {
 	}
 }
 
-// propose yields the world after an entry of the log, unless it is refused. physics is what has become true besides.
+// propose yields the world in which cmd has been applied to the log, unless the log refuses it. If sideEffect
+// is not nil, it makes the changes to the machines that accompany the entry.
 func (k *stepGenerator) propose(w *world, s step, cmd state.Command, sideEffect func(*world)) {
 	if k.wantsStep != nil && !k.wantsStep(s) {
 		return
@@ -80,7 +83,7 @@ func (k *stepGenerator) propose(w *world, s step, cmd state.Command, sideEffect 
 	if !r.OK() {
 		return
 	}
-	next, n := log, *w // what is refused needs no memory of its own
+	next, n := log, *w // Copying here avoids allocations for refused entries.
 	if sideEffect != nil {
 		sideEffect(&n)
 	}
@@ -91,8 +94,8 @@ func (k *stepGenerator) propose(w *world, s step, cmd state.Command, sideEffect 
 	k.yield(s, &n)
 }
 
-// machineSteps is what may happen to a machine by itself. One that dies and stays dead is left out: it does less than one
-// that stands still.
+// machineSteps yields the events of machine i that do not involve the log. A machine that crashes and stays
+// down is not modeled, because it can do less harm than one that is paused.
 func (k *stepGenerator) machineSteps(w *world, i int) {
 	m := &w.machines[i]
 	if m.hasPower() || m.diskMoved {
@@ -124,7 +127,8 @@ func (k *stepGenerator) machineSteps(w *world, i int) {
 	}
 }
 
-// announceSteps is a process that says that it is there. What it has said arrives also when it is not any more.
+// announceSteps yields the announcements of node i's processes. An announcement can arrive after the process
+// that sent it has ended.
 func (k *stepGenerator) announceSteps(w *world, i int) {
 	m := &w.machines[i]
 	if w.log.Nodes[i].Session != sessionID(i, m.process) {
@@ -136,7 +140,7 @@ func (k *stepGenerator) announceSteps(w *world, i int) {
 	}
 }
 
-// daemonSteps is what a living daemon may do besides.
+// daemonSteps yields the steps of node i's running daemon, other than announcing itself and starting groups.
 func (k *stepGenerator) daemonSteps(w *world, i int) {
 	m := &w.machines[i]
 	if len(m.views) > 1 {
@@ -146,7 +150,7 @@ func (k *stepGenerator) daemonSteps(w *world, i int) {
 	}
 	v := &m.views[0]
 	if v.gen == 0 {
-		return // nothing is said before a process has applied its own announcement
+		return // A process sends nothing until it has applied its own announcement.
 	}
 	k.leaseStep(w, i)
 	for g, e := range v.epochs {
@@ -162,7 +166,7 @@ func (k *stepGenerator) daemonSteps(w *world, i int) {
 	}
 }
 
-// startSteps are those that a daemon's lease allows.
+// startSteps yields the start of each group that the lease of node i's daemon allows.
 func (k *stepGenerator) startSteps(w *world, i int) {
 	m := &w.machines[i]
 	for g, e := range m.views[0].epochs {
@@ -174,15 +178,16 @@ func (k *stepGenerator) startSteps(w *world, i int) {
 	}
 }
 
-// mayStart reports whether a process starts a group by its lease.
+// mayStart reports whether the daemon's lease allows it to start group g under the rules that k enforces.
 func (m *machine) mayStart(g int, k *stepGenerator) bool {
 	v, e := &m.views[0], m.views[0].epochs[g]
 	return e != 0 && !v.revoked[g] && (m.leasedEpochs[g] == e || m.hasAnyLease && !k.enforces(LeaseAfterGrant)) &&
 		(m.releasedEpochs[g] != e || !k.enforces(NoStartAfterRelease))
 }
 
-// leaseStep is a renewal that is granted. An owner acts on it only with all that was committed by then, so it has applied
-// that in the same step: what it does between the two it could do before.
+// leaseStep yields a successful lease renewal by node i. An owner uses a lease only after applying every entry
+// that was committed when it was issued, so the same step applies those entries. This loses no schedules,
+// because anything that the owner could do between the two it could also do before.
 func (k *stepGenerator) leaseStep(w *world, i int) {
 	m, v := &w.machines[i], &w.machines[i].views[0]
 	if k.enforces(NoLeaseIfMarked) && w.log.IsMarkedForFencing(nodeNames[i], bootIDs[i][m.boot]) || w.log.Nodes[i].Up.Gen != v.gen {
@@ -203,7 +208,7 @@ func (k *stepGenerator) leaseStep(w *world, i int) {
 	}
 }
 
-// releaseSteps are those of an owner that reach the log, however late.
+// releaseSteps yields the arrival in the log of node i's release reports, which can be delayed arbitrarily.
 func (k *stepGenerator) releaseSteps(w *world, i int) {
 	for g, report := range w.machines[i].releases {
 		if report.epoch != 0 {
@@ -217,7 +222,8 @@ func (k *stepGenerator) releaseSteps(w *world, i int) {
 	}
 }
 
-// ownershipSteps is what a leader may propose for a group.
+// ownershipSteps yields the entries with which a leader may change the owner of group g: a grant to any node,
+// and the end of the ownership by address expiry.
 func (k *stepGenerator) ownershipSteps(w *world, g int) {
 	o, name := &w.log.Groups[g], string(groupNames[g])
 	for i := range w.log.Nodes {
@@ -235,7 +241,8 @@ func (k *stepGenerator) ownershipSteps(w *world, g int) {
 		})
 }
 
-// revocationSteps is what a leader may propose in order that an owner gives a group up.
+// revocationSteps yields the entries with which a leader begins to take group g from its owner: Revoke and
+// Lapse.
 func (k *stepGenerator) revocationSteps(w *world, g int) {
 	o, name := &w.log.Groups[g], string(groupNames[g])
 	if o.Epoch == 0 {
@@ -248,7 +255,7 @@ func (k *stepGenerator) revocationSteps(w *world, g int) {
 		state.Lapse{Group: o.Name, Epoch: o.Epoch}, nil)
 }
 
-// expireGroup is the end of what a group has running that nobody has extended since its Lapse.
+// expireGroup stops group g on every machine that has not received a lease for it since its Lapse entry.
 func (w *world) expireGroup(g int) {
 	for i := range w.machines {
 		if m := &w.machines[i]; !m.hasLateLease {
@@ -258,7 +265,8 @@ func (w *world) expireGroup(g int) {
 	w.orphan.running[g] = 0
 }
 
-// fenceIntentStep condemns the newest boot of a node: an owner, or one that an operator wants dead.
+// fenceIntentStep marks the newest boot of node i for fencing. If the node owns no group, the intent is issued
+// in the name of an operator.
 func (k *stepGenerator) fenceIntentStep(w *world, i int) {
 	n := &w.log.Nodes[i]
 	by := ""

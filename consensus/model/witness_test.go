@@ -7,6 +7,7 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
+// TestEveryScheduleOfWitnessVote checks that the witness model has no violation when all rules are enforced.
 func TestEveryScheduleOfWitnessVote(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -51,6 +52,7 @@ func (m witnessMutant) run(t *testing.T) {
 	}
 }
 
+// TestWitnessMutants checks that removing any one rule from the witness model violates the expected property.
 func TestWitnessMutants(t *testing.T) {
 	for _, m := range []witnessMutant{
 		{witness.FirstClaimWins, witness.Agreement, 0},

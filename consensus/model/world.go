@@ -8,74 +8,83 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// world is one instant: what the log says, and what is true. Nothing in it is changed once it is made.
+// A world is one state of the model: the replicated state together with the real state of the machines. A world
+// is immutable once it has been yielded.
 type world struct {
-	log         *state.State
-	previousLog *state.State // the log without its newest entry, where that may be forgotten
+	log *state.State
+	// previousLog is the state before the newest entry. It is set only if that entry may be forgotten, which
+	// requires that NoVoteAfterRestore is removed.
+	previousLog *state.State
 	machines    [nodes]machine
 	attempts    []powerAttempt
-	era         uint32 // rises when somebody has switched an outlet by hand: what was read before is long ago
-	orphan      orphanMachine
+	// era increases whenever somebody switches an outlet by hand. Readings from an earlier era count as taken
+	// long ago.
+	era    uint32
+	orphan orphanMachine
 }
 
-// processID is one process of a node: which run of the kernel, and which daemon.
+// A processID identifies one daemon process of a node by its boot number and its process number.
 type processID struct{ boot, process uint32 }
 
-// machine is a node's hardware and what runs on it.
+// A machine is a node's hardware and the software that runs on it.
 type machine struct {
 	processID
-	on                  bool      // a kernel runs
-	power               [2]bool   // of the outlets that the node's fence devices switch
-	diskMoved           bool      // it is another machine than the one on these outlets
-	delayedAnnouncement processID // an announcement of an earlier process that may still arrive
-	// running has the epoch under which it runs each group.
+	on                  bool      // the kernel is running
+	power               [2]bool   // the state of the outlets that the node's fence devices switch
+	diskMoved           bool      // the node now runs on a machine that these outlets do not power
+	delayedAnnouncement processID // an earlier process whose announcement may still arrive
+	// running holds the epoch under which the machine runs each group, or 0 if it does not run the group.
 	running [groups]ids.Epoch
 	daemon
-	// releases are what daemons of this node have said and the log does not have yet.
+	// releases holds the release reports that this node's daemons have sent and the log has not applied yet.
 	releases [groups]releaseReport
 }
 
-// orphanMachine is a machine whose disk was taken out and put into another one, while what it runs runs on.
+// An orphanMachine is a machine that keeps running its resources after its disk was moved to another machine.
 type orphanMachine struct {
 	node    int
-	boot    uint32 // 0: there is none
+	boot    uint32 // 0 if there is no such machine
 	running [groups]ids.Epoch
 }
 
-// daemon is what a process knows. It ends with the process.
+// A daemon is the in-memory state of a daemon process. It is lost when the process ends.
 type daemon struct {
-	views []view // what it has applied, and behind it what it will apply next
-	// leasedEpochs has the epoch of each group that it may start by its lease, ended the one that it has said to be over.
+	views []view // the applied view, followed by the views still to be applied
+	// For each group, leasedEpochs holds the epoch under which the lease allows a start, and releasedEpochs
+	// holds the epoch that the daemon has reported as released.
 	leasedEpochs, releasedEpochs [groups]ids.Epoch
-	// hasLateLease says that it was given a lease which it should not have, leased that it has any.
+	// hasLateLease is set if the daemon's latest lease was issued after its boot was marked for fencing, or
+	// after the Lapse of its virtual IP. hasAnyLease is set if it has any lease, and is tracked only when
+	// LeaseAfterGrant is removed.
 	hasLateLease, hasAnyLease bool
 }
 
-// view is what one state of the log says to a process. States that say the same to it are one.
+// A view is the part of a replicated state that concerns one process. Successive states with the same view are
+// merged.
 type view struct {
-	gen     uint64 // its own generation; 0 before its announcement is applied
+	gen     uint64 // the process's generation; 0 until its announcement is applied
 	epochs  [groups]ids.Epoch
-	revoked [groups]bool // that epoch is to end
+	revoked [groups]bool // the epoch has been revoked
 }
 
-// releaseReport is an owner's word that nothing of a group runs any more.
+// A releaseReport is an owner's report that all resources of a group have stopped.
 type releaseReport struct {
 	boot  uint32
 	gen   uint64
 	epoch ids.Epoch
 }
 
-// powerAttempt is one use of a fence device: an attempt of the log, and what has become of it.
+// A powerAttempt is one use of a fence device. It pairs an attempt in the log with what really happened.
 type powerAttempt struct {
 	fence        uint64
 	n            int
 	node         int
 	outlet       int
 	on           bool
-	pending      bool   // its command may still take effect
-	readEra      uint32 // the era in which the outlet was read back as wanted; 0: it was not
-	falseReading bool   // it was not, and the fence device says so
-	ended        bool   // the log has its end
+	pending      bool   // the command may still take effect
+	readEra      uint32 // 1 + the era in which the requested state was read back; 0 if it was not
+	falseReading bool   // the device reported the requested state falsely
+	ended        bool   // the log has the FenceEnd entry
 }
 
 func (x *powerAttempt) op() fencing.Op {
@@ -85,7 +94,7 @@ func (x *powerAttempt) op() fencing.Op {
 	return fencing.OpOff
 }
 
-// viewFor is what the log says to a node's process.
+// viewFor returns the view of s for the current process of a node.
 func (w *world) viewFor(s *state.State, node int) view {
 	m, n := &w.machines[node], &s.Nodes[node]
 	var v view
@@ -101,7 +110,8 @@ func (w *world) viewFor(s *state.State, node int) view {
 	return v
 }
 
-// advanceLog puts the next state of the log into a world: each process has it before it.
+// advanceLog makes s the current replicated state, and queues the resulting view for each running process. It
+// discards the reports and attempts that can no longer have an effect.
 func (w *world) advanceLog(s *state.State) {
 	w.log = s
 	for i := range w.machines {
@@ -111,7 +121,7 @@ func (w *world) advanceLog(s *state.State) {
 		}
 		for g := range m.releases {
 			if m.releases[g].epoch != s.Groups[g].Epoch {
-				m.releases[g] = releaseReport{} // refused for ever
+				m.releases[g] = releaseReport{} // The log would always refuse it.
 			}
 		}
 	}
@@ -121,7 +131,7 @@ func (w *world) advanceLog(s *state.State) {
 	})
 }
 
-// catchUp has a process apply the next things that the log says to it.
+// catchUp makes the daemon apply its next n pending views.
 func (m *machine) catchUp(n int) {
 	m.views = m.views[n:]
 	for g, e := range m.views[0].epochs {
@@ -134,13 +144,14 @@ func (m *machine) catchUp(n int) {
 	}
 }
 
-// canStartWithoutRenewal reports whether a process could start a group without asking for another lease.
+// canStartWithoutRenewal reports whether the daemon could start group g without requesting another lease.
 func (m *machine) canStartWithoutRenewal(g int) bool {
 	v := &m.views[0]
 	return v.epochs[g] != 0 && !v.revoked[g] && m.releasedEpochs[g] != v.epochs[g] && m.leasedEpochs[g] == v.epochs[g]
 }
 
-// isWatchdogLeaseFed reports whether a machine's watchdog is fed by leases only: something runs, or may be started.
+// isWatchdogLeaseFed reports whether the machine's watchdog is fed only by lease grants. That is the case while
+// a group is running or may be started.
 func (m *machine) isWatchdogLeaseFed() bool {
 	for g := range groups {
 		if m.running[g] != 0 || m.canStartWithoutRenewal(g) {
@@ -150,11 +161,11 @@ func (m *machine) isWatchdogLeaseFed() bool {
 	return false
 }
 
-// halt ends the run of a machine's kernel.
+// halt ends the machine's current boot, which stops its daemon and all its groups.
 func (m *machine) halt() { m.on, m.running, m.daemon = false, [groups]ids.Epoch{}, daemon{} }
 
-// startProcess has a node's next process begin, on the same run of its kernel or on the next one. What the one before it
-// has said of itself may still be on its way.
+// startProcess starts the next daemon process of a node in the given boot, which is the current or the next
+// one. If the log has not applied the announcement of the previous process, that announcement may still arrive.
 func (w *world) startProcess(node int, boot uint32) {
 	m := &w.machines[node]
 	if w.log.Nodes[node].Session != sessionID(node, m.process) {
@@ -163,10 +174,11 @@ func (w *world) startProcess(node int, boot uint32) {
 	m.processID, m.on, m.daemon = processID{boot, m.process + 1}, true, daemon{views: []view{{}}}
 }
 
-// hasPower reports whether any of a node's outlets has power.
+// hasPower reports whether any of the node's outlets is on.
 func (m *machine) hasPower() bool { return m.power[0] || m.power[1] }
 
-// switchOutlet has an outlet switched. A machine without power is dead; one that gets it back boots when it likes.
+// switchOutlet switches one of a node's outlets. A machine halts when it loses all power. When power returns,
+// booting is a separate step that can happen at any time.
 func (w *world) switchOutlet(node, outlet int, on bool) {
 	m := &w.machines[node]
 	m.power[outlet] = on
@@ -181,7 +193,7 @@ func (w *world) switchOutlet(node, outlet int, on bool) {
 	}
 }
 
-// killBoot ends a boot, wherever it runs.
+// killBoot ends boot b of a node, whichever machine it runs on.
 func (w *world) killBoot(node int, b ids.Boot) {
 	if w.orphan.node == node && bootIDs[node][w.orphan.boot] == b {
 		w.orphan.running = [groups]ids.Epoch{}
@@ -191,7 +203,8 @@ func (w *world) killBoot(node int, b ids.Boot) {
 	}
 }
 
-// hardwareIndex is which machine a boot of a node runs on: its own, or the one that got its disk.
+// hardwareIndex returns the index in uuids of the machine on which a boot of a node runs: the node's own
+// machine, or the spare that received its disk.
 func (w *world) hardwareIndex(node int, boot uint32) int {
 	if w.orphan.boot != 0 && w.orphan.node == node && boot > w.orphan.boot {
 		return nodes
@@ -199,15 +212,15 @@ func (w *world) hardwareIndex(node int, boot uint32) int {
 	return node
 }
 
-// isBootRunning reports whether a boot runs anywhere.
+// isBootRunning reports whether boot b of a node is running on any machine.
 func (w *world) isBootRunning(node int, b ids.Boot) bool {
 	m := &w.machines[node]
 	return m.on && bootIDs[node][m.boot] == b || w.orphan.node == node && w.orphan.running != [groups]ids.Epoch{} &&
 		bootIDs[node][w.orphan.boot] == b
 }
 
-// hasUnauthorizedGroup reports whether a machine runs a group although the log gives it to another one, or to nobody. As the log
-// has one owner at most, two machines that run a group are one astray at least.
+// hasUnauthorizedGroup reports whether a machine runs a group that the log assigns to another owner or to
+// nobody. The log has at most one owner for each group, so every split brain implies this condition.
 func (w *world) hasUnauthorizedGroup() bool {
 	unauthorized := func(node int, boot uint32, runs [groups]ids.Epoch) bool {
 		for g, e := range runs {
@@ -226,7 +239,7 @@ func (w *world) hasUnauthorizedGroup() bool {
 	return unauthorized(w.orphan.node, w.orphan.boot, w.orphan.running)
 }
 
-// hasSplitBrain reports whether two machines run one group.
+// hasSplitBrain reports whether two machines run the same group.
 func (w *world) hasSplitBrain() bool {
 	for g := range groups {
 		n := min(1, w.orphan.running[g])

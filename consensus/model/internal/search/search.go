@@ -42,6 +42,7 @@ type trace[A any] struct {
 	start int
 }
 
+// An item is a queued state together with the way in which it was reached.
 type item[S, A any] struct {
 	state S
 	trace *trace[A]
@@ -60,6 +61,7 @@ func (it item[S, A]) path() *Path[S, A] {
 	return p
 }
 
+// A searcher holds the state of one search.
 type searcher[S, A any] struct {
 	Graph[S, A]
 	stats Stats
@@ -90,7 +92,8 @@ func (s *searcher[S, A]) run(initial []S, depth int) *Path[S, A] {
 		var deeper *Path[S, A]
 		for i, it := range level {
 			level[i] = item[S, A]{}
-			// The states before the last step are the most numerous, so they are expanded at once instead of being queued.
+			// The states just before the last step are the most numerous, so they are expanded immediately
+			// instead of being queued.
 			path := s.expand(it, remaining == 1, func(fresh item[S, A]) {
 				if remaining > 2 {
 					next = append(next, fresh)
@@ -116,7 +119,8 @@ func (s *searcher[S, A]) run(initial []S, depth int) *Path[S, A] {
 	return nil
 }
 
-// expand returns the path to the first bad successor of a state. Unless last is set, it passes new successors to fresh.
+// expand returns the path to the first bad successor of a state, or nil. Unless last is set, it calls onNew for
+// each successor that has not been visited before.
 func (s *searcher[S, A]) expand(it item[S, A], last bool, onNew func(item[S, A])) (path *Path[S, A]) {
 	s.Next(it.state, last, func(step A, state S) {
 		s.stats.Steps++

@@ -17,6 +17,7 @@ func ringGraph(bad int) Graph[int, int] {
 	}
 }
 
+// TestShortestPath checks that Search returns a shortest path, and none if the depth limit is too low.
 func TestShortestPath(t *testing.T) {
 	for depth := range 7 {
 		stats, path := ringGraph(9).Search([]int{0}, depth)
@@ -30,6 +31,7 @@ func TestShortestPath(t *testing.T) {
 	}
 }
 
+// TestInitialStates checks that a path identifies its initial state, even if that state is itself bad.
 func TestInitialStates(t *testing.T) {
 	for steps, initial := range [][]int{{0, 9}, {0, 8}} {
 		if _, path := ringGraph(9).Search(initial, Unlimited); path == nil || path.Start != 1 || len(path.Steps) != steps {
@@ -38,6 +40,7 @@ func TestInitialStates(t *testing.T) {
 	}
 }
 
+// TestComplete checks the statistics of a search that visits every reachable state.
 func TestComplete(t *testing.T) {
 	want := Stats{States: 10, Steps: 20, Depth: 4, Complete: true}
 	if stats, path := ringGraph(-1).Search([]int{0}, Unlimited); stats != want || path != nil {

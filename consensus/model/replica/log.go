@@ -27,38 +27,38 @@ const (
 
 var nodeNames = [maxNodes]ids.Node{"n1", "n2", "n3"}
 
-// A nodeSet is a set of indexes into names.
+// A nodeSet is a set of indexes into nodeNames.
 type nodeSet uint8
 
 func (s nodeSet) has(i int) bool        { return s&(1<<i) != 0 }
 func (s nodeSet) with(i int) nodeSet    { return s | 1<<i }
 func (s nodeSet) without(i int) nodeSet { return s &^ (1 << i) }
 
-// A logKey is the part of a log state that decides what later entries do. Indexes, epochs and boots matter only in whether
-// they are the current ones.
+// A logKey is the part of a log state that determines the effect of later entries. For indexes, epochs and
+// boots, it records only whether they are the current ones.
 type logKey struct {
 	owner    int
 	inSync   nodeSet
 	fencing  nodeSet // nodes that are marked for fencing
-	stray    nodeSet // nodes whose report of a primary names the newest epoch
+	stray    nodeSet // nodes that have reported a primary since the newest grant
 	requests [maxDelayed]requestKey
 }
 
-// A requestKey describes an Include or Exclude that is on its way.
+// A requestKey describes an Include or Exclude that is in flight.
 type requestKey struct {
 	pending, include bool
 	node             int
 	sameEpoch        bool
-	sameVersion      bool // of an Include
+	sameVersion      bool // set only for an Include
 }
 
-// A logState is a state of the log together with the requests that are on their way to it. One logState represents all that
-// have the same key, so state.Apply runs once for each operation on it, however many worlds share it.
+// A logState is a replicated state together with the requests that are in flight. One logState represents all
+// states with the same key, so state.Apply runs once for each operation on it, however many worlds share it.
 type logState struct {
 	logKey
 	state   state.State
 	delayed [maxDelayed]state.ReplicaSet
-	// What the owner's plan says about a promotion.
+	// mayPromote and otherPrimary cache what the owner's core.ReplicaPlan says about a promotion.
 	mayPromote, otherPrimary bool
 	next                     [numOps][maxNodes][4]struct {
 		known bool
@@ -66,12 +66,13 @@ type logState struct {
 	}
 }
 
-// hasPendingInclude reports whether an Include of the current grant is on its way.
+// hasPendingInclude reports whether an Include under the current grant is in flight.
 func (l *logState) hasPendingInclude() bool {
 	return slices.ContainsFunc(l.requests[:], func(r requestKey) bool { return r.include && r.sameEpoch })
 }
 
-// isRejoiningSet reports whether node i is the owner, and its Include of itself is on its way and would be accepted.
+// isRejoiningSet reports whether node i is the owner and has an Include of itself in flight that the log would
+// accept.
 func (l *logState) isRejoiningSet(i int) bool {
 	return i == l.owner && slices.Contains(l.requests[:], requestKey{pending: true, include: true, node: i, sameEpoch: true, sameVersion: true})
 }
@@ -107,7 +108,8 @@ type logGraph struct {
 	known map[logKey]*logState
 }
 
-// transition returns the result of an operation, or nil if the log refuses it.
+// transition returns the state that results from an operation on l, or nil if the log refuses the operation.
+// Results are cached.
 func (g *logGraph) transition(l *logState, o op, node, arg int) *logState {
 	edge := &l.next[o][node][arg]
 	if !edge.known {
@@ -120,6 +122,7 @@ func (g *logGraph) transition(l *logState, o op, node, arg int) *logState {
 	return edge.to
 }
 
+// intern returns the shared logState that has the same key as the editor's state, and creates it if necessary.
 func (g *logGraph) intern(e *logEditor) *logState {
 	s := &e.state
 	group, replica := s.Group(Group), s.Replica(Resource)
@@ -155,7 +158,8 @@ func (g *logGraph) intern(e *logEditor) *logState {
 	return l
 }
 
-// initial returns the log of a cluster in which all nodes are in the set and the first one owns the group.
+// initial returns the log state of a cluster in which all nodes are in the in-sync set and the first one owns
+// the group.
 func (g *logGraph) initial() (*logState, error) {
 	e := logEditor{apply: state.Apply}
 	timing, _ := state.Profile("default")
@@ -181,7 +185,7 @@ func (g *logGraph) initial() (*logState, error) {
 	return g.intern(&e), nil
 }
 
-// An editor applies entries to a state. After the first refusal it does nothing.
+// A logEditor applies entries to a state. After the first refusal it does nothing.
 type logEditor struct {
 	apply   ApplyFunc
 	state   state.State

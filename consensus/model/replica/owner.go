@@ -75,7 +75,8 @@ func (m *model) write(w world) {
 	}
 }
 
-// replicate yields the world in which the disk of node i has exactly the primary's writes. That may take a rewind or a full copy.
+// replicate yields the world in which the disk of node i has exactly the primary's writes. That may require a
+// rewind or a full resynchronization.
 func (m *model) replicate(w world, i int) {
 	if w.stray.has(i) || w.disks[i] == w.primaryWrites && !w.lostDisks.has(i) {
 		return
@@ -88,7 +89,7 @@ func (m *model) replicate(w world, i int) {
 	m.emit(w, format, i)
 }
 
-// include yields the owner's requests to add node i to the set, which may be the owner itself.
+// include yields the owner's requests to add node i, which may be the owner itself, to the in-sync set.
 func (m *model) include(w world, i int) {
 	if w.log.inSync.has(i) {
 		return
@@ -97,7 +98,7 @@ func (m *model) include(w world, i int) {
 		if w.lostDisks.has(i) && m.enforces(ResyncBeforeReturn) {
 			return
 		}
-		w.lostDisks = w.lostDisks.without(i) // A mutant takes the old disk for a good one.
+		w.lostDisks = w.lostDisks.without(i) // A mutant treats the stale disk as up to date.
 	} else if !m.Async {
 		if (w.lostDisks.has(i) || !w.disks[i].contains(w.acked)) && m.enforces(CatchUpFirst) {
 			return
@@ -112,7 +113,7 @@ func (m *model) include(w world, i int) {
 	m.sendDelayed(w, opSendInclude, i, "the owner sends an Include of %[1]s, which is delayed")
 }
 
-// exclude yields the owner's requests to remove node i from the set.
+// exclude yields the owner's requests to remove node i from the in-sync set.
 func (m *model) exclude(w world, i int) {
 	next := w
 	next.awaited = w.awaited.without(i)
@@ -125,7 +126,8 @@ func (m *model) exclude(w world, i int) {
 	m.sendDelayed(w, opSendExclude, i, "the owner sends an Exclude of %[1]s, which is delayed")
 }
 
-// sendDelayed yields the worlds in which a request is on its way. It takes the place of an earlier request, which is lost.
+// sendDelayed yields the worlds in which a request is in flight, one for each slot. An earlier request in that
+// slot is lost.
 func (m *model) sendDelayed(w world, o op, i int, format string) {
 	for slot := range m.Delayed {
 		if next := w; m.applyOp(&next, o, i, slot) {
@@ -134,7 +136,7 @@ func (m *model) sendDelayed(w world, o op, i int, format string) {
 	}
 }
 
-// stopPrimary ends the primary without ending the ownership.
+// stopPrimary stops the primary and gives the owner role r, without ending the ownership.
 func (m *model) stopPrimary(w *world, r role) {
 	w.role, w.primaryWrites, w.awaited = r, 0, 0
 	for _, r := range w.log.requests {
@@ -144,7 +146,7 @@ func (m *model) stopPrimary(w *world, r role) {
 	}
 }
 
-// demote yields the orderly demotion of the primary.
+// demote yields the graceful demotion of the primary.
 func (m *model) demote(w world) {
 	o := w.log.owner
 	if !m.Async {
@@ -161,7 +163,7 @@ func (m *model) demote(w world) {
 	m.emit(w, "%[1]s is demoted, and asks to exclude the nodes of the set that lack writes", o)
 }
 
-// release yields the world in which the owner has given the group up.
+// release yields the world in which the owner has released the group.
 func (m *model) release(w world) {
 	o := w.log.owner
 	switch {

@@ -1,4 +1,5 @@
-// Package replica is a model of the in-sync replica set (rule 24 of consensus/DESIGN.md) over the real state.Apply.
+// Package replica is a bounded model of the in-sync replica set (rule 24 of consensus/DESIGN.md). It applies
+// entries with the real state.Apply.
 package replica
 
 import (
@@ -33,7 +34,7 @@ const (
 // A Violation is a safety property that does not hold.
 type Violation uint8
 
-// The violations.
+// The violations that the model detects.
 const (
 	None Violation = iota
 	TwoPrimaries
@@ -58,9 +59,9 @@ type Faults uint8
 
 // The optional events.
 const (
-	LostDisks    Faults = 1 << iota // a disk fails, and is resynchronized or comes back with old data
+	LostDisks    Faults = 1 << iota // a disk fails, and is resynchronized or returns with stale data
 	Rejoins                         // a node is reinstalled and joins under its old name
-	StrayPrimary                    // a replica is promoted by hand
+	StrayPrimary                    // a replica is promoted manually, outside the cluster's control
 
 	AllFaults = LostDisks | Rejoins | StrayPrimary
 )
@@ -72,7 +73,7 @@ type ApplyFunc = func(state.State, uint64, state.Entry) (state.State, state.Resu
 type Config struct {
 	Nodes   int // 2 or 3
 	Writes  int // number of writes in a schedule; at most 8
-	Delayed int // number of Include and Exclude requests that can be on their way at once; at most 2
+	Delayed int // number of Include and Exclude requests that can be in flight at once; at most 2
 	Depth   int // length of a schedule; 0 for no limit
 	Async   bool
 	Faults  Faults
@@ -84,12 +85,14 @@ type Config struct {
 // Result is the outcome of Check.
 type Result struct {
 	search.Stats
-	// Schedule is a shortest schedule that leads to Violation, or nil.
+	// Violation is the violation that was found, or None. Schedule is a shortest schedule that leads to it, or
+	// nil.
 	Violation Violation
 	Schedule  []string
 }
 
-// Check explores every schedule within the bounds. It begins with n1 as the primary and all nodes in the set.
+// Check explores every schedule within the bounds. It begins with n1 as the primary and all nodes in the
+// in-sync set.
 func Check(c Config) (Result, error) {
 	if c.Nodes < 2 || c.Nodes > maxNodes || c.Writes > 8 || c.Delayed > maxDelayed {
 		return Result{}, fmt.Errorf("unsupported bounds: %d nodes, %d writes, %d delayed requests", c.Nodes, c.Writes, c.Delayed)

@@ -1,32 +1,33 @@
 package replica
 
-// A history is a set of writes.
+// A writeSet is a set of writes, with one bit for each.
 type writeSet uint8
 
 func (h writeSet) contains(o writeSet) bool { return h&o == o }
 
-// A role is what the owner has done with its replica under the current grant.
+// A role is the state of the owner's replica under the current grant.
 type role uint8
 
 const (
-	standby role = iota // also while there is no owner
+	standby role = iota // also used while there is no owner
 	primary
-	handedOver // an asynchronous primary was demoted in working order
+	handedOver // a healthy asynchronous primary was demoted gracefully
 )
 
-// A world is one state of the model. Every machine is up, because one that is down does no more than one that is slow.
+// A world is one state of the model. Every machine is up, because one that is down can do no more harm than one
+// that is slow.
 type world struct {
 	log *logState
 
 	disks     [maxNodes]writeSet
-	lostDisks nodeSet // the disk is unusable, and its replica knows that
-	stray     nodeSet // the replica is a primary that the cluster did not promote
+	lostDisks nodeSet // nodes whose disk is unusable, which their replica knows
+	stray     nodeSet // nodes whose replica is a primary that the cluster did not promote
 
-	// The state of the owner.
+	// The following fields are the state of the owner.
 	role            role
-	primaryWrites   writeSet // the primary's writes; its own disk lacks some if that is lost
+	primaryWrites   writeSet // the primary's own disk lacks some of these if it is lost
 	awaited         nodeSet  // a write is acknowledged only when these nodes have it
-	pendingExcludes nodeSet  // exclusions that a demotion has asked for and that are not committed yet
+	pendingExcludes nodeSet  // exclusions that a demotion has requested and that are not committed yet
 
 	// The remaining fields are known only to the checker.
 	writes           uint8
@@ -37,7 +38,7 @@ type world struct {
 	violation        Violation
 }
 
-// model generates the successors of a world.
+// A model generates the successors of a world.
 type model struct {
 	*Config
 	logs  *logGraph
@@ -48,7 +49,7 @@ func (m *model) enforces(r Rule) bool { return m.Without != r }
 
 func (m *model) emit(w world, format string, node int) { m.yield(step{format, node}, w) }
 
-// applyOp performs an operation on the log of w, and reports whether it was accepted.
+// applyOp performs an operation on the log of w, and reports whether the log accepted it.
 func (m *model) applyOp(w *world, o op, node, arg int) bool {
 	l := m.logs.transition(w.log, o, node, arg)
 	if l == nil {
@@ -86,12 +87,13 @@ func (m *model) allSteps(w world) {
 
 func (w *world) isPrimary(i int) bool { return w.log.owner == i && w.role == primary }
 
-// resetOwner forgets the state of an owner.
+// resetOwner discards the state of the current owner.
 func (w *world) resetOwner() {
 	w.role, w.primaryWrites, w.awaited, w.pendingExcludes = standby, 0, 0, 0
 }
 
-// ownershipSteps yields the entries that a leader or an operator may propose for node i, whatever the planner would choose.
+// ownershipSteps yields the entries that a leader or an operator may propose for node i, regardless of what the
+// planner would choose.
 func (m *model) ownershipSteps(w world, i int) {
 	if next := w; m.applyOp(&next, opGrant, i, 0) {
 		next.hasOrphanPrimary = w.hasOrphanPrimary || w.role == primary
@@ -120,7 +122,7 @@ func (m *model) ownershipSteps(w world, i int) {
 	}
 }
 
-// report yields the world in which the log has applied a report of node i on its replica.
+// report yields the world in which the log has applied node i's report on its replica.
 func (m *model) report(w world, i int) {
 	next, arg, format := w, 0, "%[1]s reports that it is a standby"
 	if w.stray.has(i) || w.isPrimary(i) {
@@ -137,7 +139,7 @@ func (m *model) report(w world, i int) {
 	}
 }
 
-// deliver yields the arrival of each delayed request. The request stays on its way, so it can arrive again.
+// deliver yields the arrival of each delayed request. The request remains in flight, so it can arrive again.
 func (m *model) deliver(w world) {
 	for slot, r := range w.log.requests {
 		if next := w; r.pending && m.applyOp(&next, opDeliver, 0, slot) {
@@ -157,7 +159,7 @@ func (m *model) diskSteps(w world, i int) {
 	case !w.lostDisks.has(i):
 		next.lostDisks = w.lostDisks.with(i)
 		if m.Async && w.isPrimary(i) {
-			m.stopPrimary(&next, standby) // Only a synchronous primary can go on with the disks of other nodes.
+			m.stopPrimary(&next, standby) // Only a synchronous primary can keep running on the disks of other nodes.
 		}
 		m.emit(next, "the disk of %[1]s fails", i)
 	case !w.isPrimary(i) && (!w.log.inSync.has(i) && !w.log.isRejoiningSet(i) || !m.enforces(ReportLostDisk)):
@@ -175,7 +177,7 @@ func (m *model) rejoin(w world, i int) {
 	}
 }
 
-// strayPrimarySteps yields the promotion of replica i by hand, and its demotion.
+// strayPrimarySteps yields the manual promotion of replica i, and its demotion.
 func (m *model) strayPrimarySteps(w world, i int) {
 	next := w
 	switch {

@@ -28,7 +28,8 @@ func (m *model) overrule(w *world, i uint8) {
 	m.emit(&next, format, i, object{})
 }
 
-// switchBranch makes the log of node i the one that counts, because the node is about to lead by an overrule.
+// switchBranch makes the log of node i the authoritative one, because the node is about to become the leader
+// through an overrule.
 func (w *world) switchBranch(i uint8) {
 	n := &w.nodes[i]
 	n.overruling = false
@@ -38,7 +39,8 @@ func (w *world) switchBranch(i uint8) {
 	w.branch = uint8(n.log.len() + 1)
 }
 
-// reboot yields the world in which node i has booted, unless the operator's rules forbid that.
+// reboot yields the world in which node i has booted. If the operator's rules forbid the node to run, it is
+// switched off instead or stays as it is.
 func (m *model) reboot(w *world, i uint8) {
 	n, peer := &w.nodes[i], &w.nodes[1-i]
 	if peer.overruling && n.off || peer.guarded {
@@ -62,7 +64,8 @@ func (m *model) reboot(w *world, i uint8) {
 	}
 }
 
-// overruleHazards reports how node i could undo an overrule: by taking a vote that is still offered, or by winning an election.
+// overruleHazards reports how node i could undo an overrule: by taking a vote that is still offered, or by
+// winning an election with its newer log.
 func (m *model) overruleHazards(w *world, i uint8) (offer, newerLog bool) {
 	if !w.overruled[i] {
 		return false, false
@@ -77,8 +80,9 @@ func (m *model) overruleHazards(w *world, i uint8) (offer, newerLog bool) {
 	return offer && m.enforces(GuardOldOffer), newerLog
 }
 
-// updateOverruleGuards ends the operator's care for an overruled node once there is no hazard. The node has caught up, and status
-// stops warning, when it has a committed configuration that replaces the contested vote.
+// updateOverruleGuards lifts the operator's restrictions on an overruled node once there is no hazard. The node
+// has caught up, and picket status stops warning about it, when it has a committed configuration that replaces
+// the contested vote.
 func (m *model) updateOverruleGuards(w *world) {
 	for i := range uint8(2) {
 		if !w.overruled[i] {

@@ -2,17 +2,17 @@ package witness
 
 import "github.com/picket-ha/picket/consensus/vote"
 
-// model generates the successors of a world.
+// A model generates the successors of a world.
 type model struct {
 	Config
-	offerLast bool // the order of the two reads of a store
+	offerLast bool // the offer is read from the store after the claim
 	yield     func(step, world)
 }
 
 func (m *model) enforces(r Rule) bool { return m.Without != r }
 
 func (m *model) successors(w world, _ bool, yield func(step, world)) {
-	m = &model{m.Config, m.offerLast, yield} // The search may call next again from yield.
+	m = &model{m.Config, m.offerLast, yield} // The search may call successors again from yield.
 	for i := range uint8(2) {
 		m.reboot(&w, i)
 		m.overrule(&w, i)
@@ -34,7 +34,7 @@ func (m *model) successors(w world, _ bool, yield func(step, world)) {
 // emit completes a step, checks the result and yields it.
 func (m *model) emit(w *world, format string, i uint8, o object) {
 	for j := range w.nodes {
-		// The witness vote answers within the process, so a leader that holds it commits at once.
+		// The witness vote responds within the process, so a leader that holds it commits immediately.
 		if n := &w.nodes[j]; n.leader && m.holdsVote(n) && n.term >= n.minTerm {
 			w.commit(n, n.log.len())
 		}
@@ -52,12 +52,13 @@ func (m *model) emit(w *world, format string, i uint8, o object) {
 	m.yield(step{format, i, o}, *w)
 }
 
-// holdsVote reports whether a node has the witness vote.
+// holdsVote reports whether a node holds the witness vote.
 func (m *model) holdsVote(n *node) bool {
 	return n.held.has(n.vote()) || n.held != 0 && !m.enforces(LatestVoteOnly)
 }
 
-// commit records that a majority has the first k entries of a leader. Raft counts only entries of the leader's own term.
+// commit records that a quorum has the first k entries of leader n. Raft counts replicas only for entries of
+// the leader's own term.
 func (w *world) commit(n *node, k int) {
 	if n.log[k-1].term() != n.term || k <= int(n.commit) {
 		return
@@ -80,7 +81,7 @@ func (m *model) appendEntry(w *world, i uint8, v voteID) {
 	m.acceptAssignedVote(w, i)
 }
 
-// elect yields the elections of node i and the other ways in which its term rises.
+// elect yields the elections of node i and the other ways in which its term increases.
 func (m *model) elect(w *world, i uint8) {
 	n, peer := &w.nodes[i], &w.nodes[1-i]
 	if !peer.off && peer.term > n.term {
@@ -118,7 +119,7 @@ func (m *model) elect(w *world, i uint8) {
 	}
 }
 
-// becomeLeader makes node i the leader of a term. Like hashicorp/raft, it begins with an empty entry.
+// becomeLeader makes node i the leader of a term. As in hashicorp/raft, the new leader appends an empty entry.
 func (m *model) becomeLeader(w *world, i uint8, term uint32) {
 	n := &w.nodes[i]
 	if n.log.commonPrefixLen(&w.committed) < w.committed.len() {

@@ -2,8 +2,9 @@ package witness
 
 import "hash/maphash"
 
-// compact removes what can no longer have an effect: the committed entries that both nodes have, except the last one, and the
-// votes that no log names any more. The bounds therefore limit how far the logs differ, not how long the history is.
+// compact removes the state that can no longer have an effect: the committed entries that both nodes have,
+// except the last one, and the votes that no log refers to any more. The bounds therefore limit how far the
+// logs differ, not how long the history is.
 func (m *model) compact(w *world) {
 	a, b := &w.nodes[0], &w.nodes[1]
 	if k := min(a.log.commonPrefixLen(&b.log), a.log.commonPrefixLen(&w.committed)) - 1; k > 0 {
@@ -43,7 +44,7 @@ func shiftIndex(index uint8, k int) uint8 {
 	return uint8(max(int(index)-k, 1))
 }
 
-// liveVotes returns the votes that the logs name.
+// liveVotes returns the votes that the nodes' logs refer to.
 func (w *world) liveVotes() (live voteSet) {
 	for i := range w.nodes {
 		for _, e := range &w.nodes[i].log {
@@ -53,7 +54,7 @@ func (w *world) liveVotes() (live voteSet) {
 	return live
 }
 
-// hash identifies a world regardless of the names of its votes and the number of compacted entries.
+// hash identifies a world regardless of the IDs of its votes and the number of compacted entries.
 func (w world) hash(seed maphash.Seed) uint64 {
 	var renamed [maxVotes + 1]voteID
 	var count voteID

@@ -7,7 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// orderProbe is a store that records which read came last.
+// An orderProbe is a vote.Store that records which read came last.
 type orderProbe struct {
 	vote.Store
 	offerLast bool
@@ -30,10 +30,10 @@ func readsOfferLast() bool {
 	return p.offerLast
 }
 
-// holdVote gives a vote to a node, which forgets the votes that its configuration has replaced.
+// holdVote gives vote v to the node, which forgets the votes that its configuration has replaced.
 func (n *node) holdVote(v voteID) { n.held = n.held&setOf(n.vote()) | setOf(v) }
 
-// takeVote yields the two halves of vote.Take, between which anything can happen.
+// takeVote yields the two halves of vote.Take, between which any other step can happen.
 func (m *model) takeVote(w *world, i uint8) {
 	n := &w.nodes[i]
 	if v := n.taking; v != 0 {
@@ -45,7 +45,7 @@ func (m *model) takeVote(w *world, i uint8) {
 		}
 		return
 	}
-	// A guarded node reaches the survivor, so it has no reason to take the vote.
+	// A guarded node can reach the survivor, so it has no reason to take the vote.
 	v := n.vote()
 	if w.votes[v].source != inStore || m.holdsVote(n) || n.guarded {
 		return
@@ -57,7 +57,8 @@ func (m *model) takeVote(w *world, i uint8) {
 	}
 }
 
-// abandonTakes ends the attempts that would not find the offer, and forgets the claims that give nobody a vote.
+// abandonTakes ends the attempts to take a vote that would not find the offer, and discards the claims that
+// give nobody a vote.
 func (m *model) abandonTakes(w *world) {
 	for i := range uint8(2) {
 		if n := &w.nodes[i]; n.taking != 0 && m.offerLast {
@@ -73,8 +74,9 @@ func (m *model) abandonTakes(w *world) {
 	}
 }
 
-// readStore reads the offer of a vote, or writes a claim and reads the first one. It reports whether that half of the note
-// gives the vote to node i. A claim may be written without an offer, because the look that preceded it may be out of date.
+// readStore performs one half of taking vote v. If offer is set, it reads the offer. Otherwise it writes a
+// claim and reads back the first claim. It reports whether that half of the stored state gives the vote to node
+// i. A claim may be written without an offer, because the read that preceded it may be out of date.
 func (m *model) readStore(w *world, i uint8, v voteID, offer bool) bool {
 	x := &w.votes[v]
 	stored := vote.StoredState{Offered: true, Claim: vote.Claim{By: nodeNames[i]}}
@@ -89,7 +91,7 @@ func (m *model) readStore(w *world, i uint8, v voteID, offer bool) bool {
 	return stored.IsHeldBy(nodeNames[i], uint64(w.nodes[i].log.len()))
 }
 
-// withdrawOffers yields the withdrawal of each offer that node i has replaced or overruled.
+// withdrawOffers yields the withdrawal of each offer whose vote node i has replaced or overruled.
 func (m *model) withdrawOffers(w *world, i uint8) {
 	n := &w.nodes[i]
 	retired := n.held & w.contested
@@ -118,7 +120,8 @@ func (m *model) eraseStore(w *world) {
 	}
 }
 
-// acceptAssignedVote lets node i hold a vote that the log gives to it. The node must have applied its own announcement.
+// acceptAssignedVote lets node i hold a vote that the log assigns to it. The node must have applied its own
+// announcement.
 func (m *model) acceptAssignedVote(w *world, i uint8) {
 	n := &w.nodes[i]
 	v := n.vote()
@@ -156,7 +159,7 @@ func (m *model) replaceVote(w *world, i uint8) {
 	if m.holdsVote(n) {
 		replace(inStore, true, "%[1]s offers and takes vote %[3]s, and appends a configuration with it")
 	}
-	// The other node has been seen to store an entry of this term. It may have failed since.
+	// The leader has seen the other node store an entry of this term, although that node may have failed since.
 	if n.log[n.log.commonPrefixLen(&peer.log)-1].term() != n.term && m.enforces(RenewWithPeer) {
 		return
 	}
@@ -171,7 +174,8 @@ func (m *model) replaceVote(w *world, i uint8) {
 	replace(assignedTo(1-i), false, "%[1]s appends a configuration that gives vote %[3]s to %[2]s")
 }
 
-// newVote creates a vote for leader i, and offers it if its place is the store. Votes with the same epoch and place are one.
+// newVote creates a vote for leader i, and offers it if its source p is the store. Votes with the same epoch
+// and source are the same vote.
 func (m *model) newVote(w *world, i uint8, p voteSource) voteID {
 	w.serials[i]++
 	term := w.nodes[i].term

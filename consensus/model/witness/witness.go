@@ -1,4 +1,4 @@
-// Package witness is a model of two Raft nodes with a witness vote (rule 25 of consensus/DESIGN.md).
+// Package witness is a bounded model of two Raft nodes with a witness vote (rule 25 of consensus/DESIGN.md).
 package witness
 
 import (
@@ -37,15 +37,16 @@ const (
 	TruthfulOverrule Rule = "the overruled machine is off"
 	// GuardOldOffer applies while the overruled node could take a vote from the store.
 	GuardOldOffer Rule = "an overruled node with a usable offer runs only while it reaches the running survivor"
-	// GuardNewerLog applies while the log of the overruled node would win an election. A survivor that is running and
-	// reachable is not enough, because after a reboot it does not hold its vote at once.
+	// GuardNewerLog applies while the log of the overruled node would win an election. It is not enough that
+	// the survivor is running and reachable, because it does not hold its vote immediately after a reboot.
 	GuardNewerLog Rule = "an overruled node with a higher log term runs only while the survivor holds its vote"
 )
 
 // A Property is a set of safety properties.
 type Property uint8
 
-// The properties. An overrule discards the committed entries that the survivor lacks, and they no longer count.
+// The safety properties. An overrule discards the committed entries that the survivor lacks, so the properties
+// no longer protect those entries.
 const (
 	// Agreement holds if no two different entries are committed at one index.
 	Agreement Property = 1 << iota
@@ -78,7 +79,7 @@ func (p Property) String() string {
 type Config struct {
 	Entries   int // length of a log from the last committed entry that both nodes have; at most 6
 	Terms     int // highest term, counted from the start of its range
-	Votes     int // number of votes that these entries name; at most 6
+	Votes     int // number of votes that these entries refer to; at most 6
 	Overrules int
 	Depth     int // length of a schedule; 0 for no limit
 

@@ -14,23 +14,23 @@ const (
 
 var nodeNames = [2]ids.Node{"a", "b"}
 
-// A voteID is an index into world.votes. Zero is no vote.
+// A voteID is an index into world.votes. Zero means no vote.
 type voteID uint8
 
 // A voteSet is a set of votes.
 type voteSet uint8
 
-// obsoleteVote stands for votes that no log names any more. Only a mutant cares about those.
+// obsoleteVote represents the votes that no log refers to any more. They matter only to a mutant.
 const obsoleteVote voteSet = 1
 
 func setOf(v voteID) voteSet        { return 1 << v &^ obsoleteVote }
 func (s voteSet) has(v voteID) bool { return s&setOf(v) != 0 }
 
-// A place says how a node can get a vote.
+// A voteSource says how a node can obtain a vote.
 type voteSource uint8
 
 const (
-	overruleOnly voteSource = iota // only by an overrule
+	overruleOnly voteSource = iota // no node can take it without an overrule
 	inStore
 	assignedToA
 	assignedToB
@@ -38,7 +38,7 @@ const (
 
 func assignedTo(i uint8) voteSource { return assignedToA + voteSource(i) }
 
-// A witnessVote is a vote and what the store has about it.
+// A witnessVote is a vote together with the store's record of it.
 type witnessVote struct {
 	source   voteSource
 	offered  bool
@@ -46,7 +46,8 @@ type witnessVote struct {
 	claimant uint8
 }
 
-// storedState returns what the store says about v. A claim names the initial entry, because no log is ever set back.
+// storedState returns the store's record of v. A claim always refers to the initial entry, because no log in
+// the model is ever restored from a snapshot.
 func (v witnessVote) storedState() vote.StoredState {
 	n := vote.StoredState{Offered: v.offered}
 	if v.claimed {
@@ -55,7 +56,8 @@ func (v witnessVote) storedState() vote.StoredState {
 	return n
 }
 
-// An entry holds a term, the leader that wrote it, and the vote of the latest configuration up to it. Zero is no entry.
+// An entry packs a term, the leader that wrote the entry, and the vote of the latest configuration up to the
+// entry. Zero means no entry.
 type entry uint32
 
 func newEntry(term uint32, author uint8, v voteID) entry {
@@ -105,20 +107,21 @@ type node struct {
 	volatileState
 }
 
-// volatileState is what a node loses with its power.
+// volatileState is the state that a node loses when it is switched off.
 type volatileState struct {
 	minTerm uint32 // lowest term in which held votes count
 	off     bool
 	leader  bool
-	commit  uint8 // a leader's commit index, once that is in its own term
+	commit  uint8 // a leader's commit index; 0 until it commits an entry of its own term
 	held    voteSet
 	taking  voteID // the vote for which the first of two reads of the store has succeeded
-	// overruling is set from an overrule until the election that follows it. The command has not returned yet.
+	// overruling is set from an overrule until the election that follows it, while the operator's command has
+	// not returned yet.
 	overruling bool
 	// guarded is set on an overruled node while the operator keeps the survivor running and reachable.
 	guarded bool
-	// unannounced is set on an overruled node from its boot until it has a leader's whole log, which then holds its announcement.
-	// Other nodes count as announced at once, which only adds schedules.
+	// unannounced is set on an overruled node from its boot until it has a leader's whole log, which then
+	// contains its announcement. Other nodes count as announced immediately, which can only add schedules.
 	unannounced bool
 }
 
@@ -130,7 +133,7 @@ func (n *node) becomeFollower(term uint32) { n.term, n.leader, n.commit = term, 
 // A world is one state of the model.
 type world struct {
 	significantState
-	// The remaining fields only name things. Worlds that differ in nothing else are the same state.
+	// The remaining fields only label votes and entries. Worlds that differ in nothing else are the same state.
 	epochs    [maxVotes + 1]vote.Epoch
 	serials   [2]uint8 // number of votes that each node has created as the leader of its term
 	compacted uint8    // number of entries that were removed from the start of the logs

@@ -9,16 +9,17 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// record is one call with its answer, and the times between which it took effect. One whose outcome is unknown has no end.
+// A record is one call with its response, and the interval in which the call took effect. The interval of a
+// call with an unknown outcome has no end.
 type record struct {
 	client   int
-	node     string // the node that answered
+	node     string // the node that responded
 	from, to int64
 	call     call
 	response response
 }
 
-// checkResult is what porcupine says of the history of one object.
+// A checkResult is porcupine's result for the history of one object.
 type checkResult struct {
 	object string
 	result porcupine.CheckResult
@@ -26,8 +27,8 @@ type checkResult struct {
 	info   porcupine.LinearizationInfo
 }
 
-// checkHistory checks a history that began with the given cluster file, and returns the objects that are not proven linearizable:
-// also those for which patience was not enough.
+// checkHistory checks a history that began with the given cluster configuration. It returns a result for each
+// object that was not shown to be linearizable, including those whose check timed out.
 func checkHistory(file objectState, history []record, timeout time.Duration) (bad []checkResult) {
 	var end int64
 	for _, r := range history {
@@ -55,6 +56,7 @@ func checkHistory(file objectState, history []record, timeout time.Duration) (ba
 	return bad
 }
 
+// newModel returns the porcupine model of one object with the given initial state.
 func newModel(initial objectState) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return initial },
@@ -67,7 +69,8 @@ func newModel(initial objectState) porcupine.Model {
 	}
 }
 
-// firstUnplacedCall describes the first call that has no place behind the longest order that was found.
+// firstUnplacedCall describes the earliest call that does not fit after the longest partial linearization that
+// porcupine found. It returns "" if there is none.
 func (v checkResult) firstUnplacedCall(history []record) string {
 	placed := map[[2]int64]bool{}
 	for _, orders := range v.info.PartialLinearizationsOperations() {

@@ -9,7 +9,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// sequential makes a history in which each call begins after the one before has ended.
+// sequential returns a history in which each call begins after the previous one has ended.
 func sequential(list ...record) []record {
 	for i := range list {
 		list[i].from, list[i].to = int64(10*i), int64(10*i+5)
@@ -21,7 +21,8 @@ func newRecord(c call, a response) record { return record{call: c, response: a, 
 
 var initialFile = objectState{revisions: [retainedRevisions]uint64{5}, text: "a"}
 
-// TestCheckHistory: the checker takes what the contract allows, and can fail.
+// TestCheckHistory checks that checkHistory accepts the histories that the contract allows, and identifies the
+// offending call in those that it does not.
 func TestCheckHistory(t *testing.T) {
 	var (
 		unknown = response{unknown: true}
@@ -49,7 +50,7 @@ func TestCheckHistory(t *testing.T) {
 	)
 	for name, c := range map[string]struct {
 		history []record
-		stuck   string // "" where it is linearizable
+		stuck   string // the offending call; "" if the history is linearizable
 	}{
 		"a read sees an apply": {sequential(applied("b", 5, 7), file("b", 7), listed(7, 5)), ""},
 		"a read lags":          {sequential(applied("b", 5, 7), file("a", 5)), "read file: 5 a"},
@@ -90,7 +91,7 @@ func TestCheckHistory(t *testing.T) {
 	}
 }
 
-// TestCheckTimeoutIsFailure: a search that does not end is no pass.
+// TestCheckTimeoutIsFailure checks that a search that times out is not treated as a pass.
 func TestCheckTimeoutIsFailure(t *testing.T) {
 	var history []record
 	for i := range 40 {

@@ -18,15 +18,18 @@ import (
 
 const (
 	writers = 4
-	// maxIDs is how many ids the contract remembers. A repeat beyond that may rightly be done again.
+	// maxIDs is the number of command IDs that the cluster promises to remember. A repeat of an older command
+	// may legitimately be executed again.
 	maxIDs = 1024
-	// maxUnknown bounds the commands of one object that are given up with an unknown outcome: each makes the search longer.
+	// maxUnknown limits the commands for one object that are abandoned with an unknown outcome, because each
+	// makes the search longer.
 	maxUnknown = 4
-	// readTimeout is short, so that a paused daemon wakes up to questions that were asked after its successor had answered.
+	// readTimeout is short, so that a paused leader resumes to find requests that were sent after its successor
+	// had already responded.
 	readTimeout = 600 * time.Millisecond
 )
 
-// What is counted.
+// The names of the counters.
 const (
 	countDone             = "commands done"
 	countApplied          = "files applied"
@@ -40,25 +43,26 @@ const (
 	countUnconfirmedReads = "reads that claim nothing"
 )
 
-// recorder is what all clients have seen. They share it, as colleagues who talk to each other.
+// A recorder holds everything that the clients have observed. They share it, so one client can act on what
+// another has seen.
 type recorder struct {
 	mu         sync.Mutex
 	history    []record
 	counts     map[string]int
-	unexpected []string          // answers that the contract does not know
-	texts      map[uint64]string // of revisions
-	revision   uint64            // the newest that was seen
+	unexpected []string          // responses that the contract does not define
+	texts      map[uint64]string // the configuration text of each revision
+	revision   uint64            // the newest revision observed
 	term       uint64
-	unknown    map[string]int // by object
+	unknown    map[string]int // the number of unknown outcomes, by object
 	idsUsed    int
-	repeatable []command // that may be repeated
+	repeatable []command // successful commands that may be sent again
 }
 
-// command is one call as it is sent, once or more.
+// A command is a call in the form in which it is sent, possibly more than once.
 type command struct {
 	call
 	id   string
-	term uint64 // in which it was done, as far as was known
+	term uint64 // the newest term known when the command succeeded
 }
 
 func (n *recorder) withLock(f func()) {
@@ -85,20 +89,20 @@ func (n *recorder) addRecord(r record) {
 	})
 }
 
-// client is one user of the control sockets.
+// A client is one user of the control sockets.
 type client struct {
 	*socketClient
 	*recorder
 	number int
 	nodes  []string
-	file   string // each applied one is this with a comment
+	file   string // the base configuration; each apply appends a unique comment
 	rand   *rand.Rand
 	serial int
 }
 
 func (c *client) randomNode() string { return c.nodes[c.rand.IntN(len(c.nodes))] }
 
-// sleepRandomly keeps the load low, and reports whether the play goes on.
+// sleepRandomly pauses for up to 300 ms to keep the load low. It returns false if stop is closed first.
 func (c *client) sleepRandomly(stop <-chan struct{}) bool {
 	select {
 	case <-stop:
@@ -108,14 +112,15 @@ func (c *client) sleepRandomly(stop <-chan struct{}) bool {
 	}
 }
 
-// runReader reads on one node, whatever happens to it.
+// runReader reads from one node until stop is closed, whatever happens to that node.
 func (c *client) runReader(ctx context.Context, stop <-chan struct{}, node string) {
 	for c.sleepRandomly(stop) {
 		c.read(ctx, node, readPaths[c.rand.IntN(len(readPaths))])
 	}
 }
 
-// runWriter gives commands on any node, and looks at each on any node at once.
+// runWriter sends commands to random nodes until stop is closed. It follows each command immediately with a
+// read from a random node.
 func (c *client) runWriter(ctx context.Context, stop <-chan struct{}) {
 	for c.sleepRandomly(stop) {
 		cmd := c.nextCommand()
@@ -130,7 +135,8 @@ func (c *client) runWriter(ctx context.Context, stop <-chan struct{}) {
 
 var readPaths = []string{"/v1/status", "/v1/config", "/v1/config-history"}
 
-// read notes an answer that calls itself current, and reports whether it was one.
+// read sends one read to a node and reports whether the response claims to be current. Only such a response is
+// added to the history.
 func (c *client) read(ctx context.Context, node, path string) (current bool) {
 	r := record{client: c.number, node: node, from: check.Now()}
 	observe := func(what call, a response) {
@@ -177,14 +183,16 @@ func (c *client) read(ctx context.Context, node, path string) (current bool) {
 	return current
 }
 
-// commandKinds are drawn from, each as often as it stands here. The group is mostly managed, or it would refuse most.
+// commandKinds lists the kinds of command to choose from, weighted by repetition. The group is kept managed
+// most of the time, because it would otherwise refuse most commands.
 var commandKinds = []string{
 	"apply", "apply", "apply", "config-rollback",
 	"group-start", "group-start", "group-stop", "group-stop", "group-unmanage", "group-manage", "group-manage",
 	"group-ban", "group-unban", "group-unban", "node-standby", "node-standby", "node-online", "node-online",
 }
 
-// nextCommand makes the next command. One in six is the repeat of any that was done, as by somebody who never got the answer.
+// nextCommand chooses the next command. One in six repeats a successful command, as a client that never
+// received the response would.
 func (c *client) nextCommand() (cmd command) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -200,7 +208,7 @@ func (c *client) nextCommand() (cmd command) {
 		}
 	case "config-rollback":
 		known := slices.Sorted(maps.Keys(c.texts))
-		cmd.target = known[max(0, len(known)-1-c.rand.IntN(retainedRevisions+3))] // some are forgotten
+		cmd.target = known[max(0, len(known)-1-c.rand.IntN(retainedRevisions+3))] // Some targets are no longer retained.
 		cmd.text, cmd.revision = c.texts[cmd.target], c.revision
 	case "group-ban", "group-unban", "node-standby", "node-online":
 		cmd.node = c.randomNode()
@@ -212,7 +220,7 @@ func (c *client) nextCommand() (cmd command) {
 	return cmd
 }
 
-// requestBody is the operation of the contract.
+// requestBody returns the body of the /v1/operate request for cmd.
 func (c *client) requestBody(cmd command) map[string]any {
 	op := map[string]any{"kind": cmd.kind, "id": cmd.id, "node": cmd.node, "revision": cmd.revision, "target": cmd.target}
 	if strings.HasPrefix(cmd.kind, "group-") {
@@ -221,14 +229,15 @@ func (c *client) requestBody(cmd command) map[string]any {
 	if cmd.kind == "apply" {
 		op["text"] = c.file + cmd.text
 	}
-	op["force"] = cmd.object() == "file" // whether a node could run the group is not the question
+	op["force"] = cmd.object() == "file" // Whether a node could run the group is not under test.
 	return op
 }
 
-// attemptTimeout is how long the n-th try of a command waits. Some hang up at once, which loses answers in a cluster that is well,
-// too. In the end it outlasts an apply that waits for a silent node.
+// attemptTimeout returns the timeout for the given attempt to send cmd. Some first attempts disconnect almost
+// immediately, which loses responses even in a healthy cluster. The timeout grows until it outlasts an apply
+// that waits for an unreachable node.
 func (c *client) attemptTimeout(cmd command, try int) time.Duration {
-	var belowLimit bool // one that is refused after a lost answer stays unknown, also with an id
+	var belowLimit bool // A refusal after a lost response leaves the outcome unknown, even with an ID.
 	c.withLock(func() { belowLimit = c.unknown[cmd.object()] < maxUnknown })
 	if try == 0 && c.rand.IntN(6) == 0 && (belowLimit || cmd.repeatOf != 0) {
 		return time.Duration(1+c.rand.IntN(8)) * time.Millisecond
@@ -236,9 +245,10 @@ func (c *client) attemptTimeout(cmd command, try int) time.Duration {
 	return 500 * time.Millisecond << min(try, 4)
 }
 
-// send sends a command with an id to any node until its outcome is known, and one without until it may have happened.
+// send sends cmd to random nodes and records the outcome. A command with an ID is retried until its outcome is
+// known. A command without one is retried only until it may have taken effect.
 func (c *client) send(ctx context.Context, cmd command) {
-	var firstLost int64 // when it was first sent without an answer
+	var firstLost int64 // the start of the first attempt whose response was lost
 	for try := 0; ctx.Err() == nil && (firstLost == 0 || cmd.id != ""); try++ {
 		r := record{client: c.number, node: c.randomNode(), from: check.Now(), call: cmd.call}
 		var a struct{ Index, Revision uint64 }
@@ -257,7 +267,7 @@ func (c *client) send(ctx context.Context, cmd command) {
 			c.addRecord(r)
 			c.count(countRefused)
 			if firstLost != 0 {
-				c.recordUnknown(cmd, r.from) // it had not happened by then, and may still
+				c.recordUnknown(cmd, r.from) // The lost attempt had not taken effect by then, but still may.
 			}
 			return
 		case "unavailable":
@@ -278,14 +288,16 @@ func (c *client) send(ctx context.Context, cmd command) {
 	}
 }
 
-// recordUnknown notes that a command may happen at any time from then on. A repeat may not.
+// recordUnknown records that cmd may take effect at any time after from. It ignores a repeat, which must have
+// no effect.
 func (c *client) recordUnknown(cmd command, from int64) {
 	if cmd.repeatOf == 0 {
 		c.addRecord(record{client: c.number, from: from - 1, call: cmd.call, response: response{unknown: true}})
 	}
 }
 
-// recordSuccess counts a command, and keeps it for repeats if it made an entry.
+// recordSuccess counts a successful command. It keeps the command for later repeats if it has an ID and created
+// a log entry.
 func (c *client) recordSuccess(cmd command, index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -26,13 +26,14 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// waitTimeout ends the wait for what must come.
+// waitTimeout limits each wait for something that must eventually happen.
 const waitTimeout = 90 * time.Second
 
-// timing is made for whatever computer there is, as that of the stories.
+// timing is tolerant enough for a slow test machine, like the timing of the end-to-end tests.
 const timing = "{profile: default, lease: 7s, watchdog: 7s, raft_heartbeat: 800ms, raft_election: 800ms, raft_lease: 800ms}"
 
-// minCounts is what a play must have seen to prove anything. On a slow computer it goes on until it has.
+// minCounts holds the minimum value of each counter for a run to be meaningful. On a slow machine, the run
+// continues until they are reached.
 var minCounts = map[string]int{
 	countDone: 60, countApplied: 8, countRefused: 5, countLost: 5, countRepeats: 10, countLaterTermRepeats: 3, countReads: 150,
 }
@@ -44,7 +45,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestLinearizable: whatever happens to nodes and cables, one order of all operations explains every answer.
+// TestLinearizable checks that one order of all operations explains every response, while nodes and links fail.
 func TestLinearizable(t *testing.T) {
 	seeds, rounds := []uint64{1}, 1
 	if tier.Slow {
@@ -62,7 +63,8 @@ func TestLinearizable(t *testing.T) {
 	}
 }
 
-// buildPicket returns today's picket, or PICKET_BINARY.
+// buildPicket builds picket from the working tree and returns its path, or returns PICKET_BINARY if that is
+// set.
 func buildPicket(t *testing.T) string {
 	if picket := os.Getenv("PICKET_BINARY"); picket != "" {
 		return picket
@@ -76,7 +78,8 @@ func buildPicket(t *testing.T) string {
 	return picket
 }
 
-// runSeed forms a cluster, lets clients use it during that many faults, and judges what they were told.
+// runSeed forms a cluster, runs the clients while at least minFaults faults are injected, and checks the
+// resulting history.
 func runSeed(t *testing.T, picket string, seed uint64, minFaults int) {
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
@@ -138,7 +141,8 @@ func runSeed(t *testing.T, picket string, seed uint64, minFaults int) {
 	}
 }
 
-// awaitConfirmedReads waits until each node has given a current answer to each read: a cluster that calls nothing current would pass else.
+// awaitConfirmedReads waits until each node has given a current response to each kind of read. Without this
+// check, a cluster that never claims to be current would pass.
 func awaitConfirmedReads(ctx context.Context, c *client, n *nemesis) error {
 	for _, node := range c.nodes {
 		for _, path := range readPaths {
@@ -156,7 +160,7 @@ func awaitConfirmedReads(ctx context.Context, c *client, n *nemesis) error {
 	return nil
 }
 
-// describeShortfall says of what there is not enough yet.
+// describeShortfall lists the counters that have not reached minCounts yet. It returns "" if all have.
 func describeShortfall(n *recorder) (s string) {
 	n.withLock(func() {
 		for _, what := range slices.Sorted(maps.Keys(minCounts)) {
@@ -176,7 +180,8 @@ func formatCounts(n *recorder) string {
 	return strings.Join(out, ", ")
 }
 
-// writeVisualization writes porcupine's picture of a history to a file that outlasts the test, and says where.
+// writeVisualization writes porcupine's HTML visualization of a history to a file that outlives the test. It
+// returns a message with the path of the file, or the error.
 func writeVisualization(v checkResult, seed uint64, faults []porcupine.Annotation) string {
 	f, err := os.CreateTemp("", fmt.Sprintf("picket-linear-%d-*.html", seed))
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package linear checks that the control socket is linearizable while the cluster suffers faults: that one order of all
-// operations, which keeps to the order in time, explains every answer. It knows the written contract, and nothing of
-// picket's code. See DESIGN.md.
+// Package linear checks that the control socket is linearizable while faults are injected into the cluster: a
+// single order of all operations, consistent with real time, must explain every response. The package models
+// the documented contract and is independent of picket's implementation. See DESIGN.md.
 package linear
 
 import (
@@ -9,17 +9,18 @@ import (
 	"strings"
 )
 
-// retainedRevisions is how many cluster files the cluster keeps.
+// retainedRevisions is the number of configuration revisions that the cluster keeps.
 const retainedRevisions = 10
 
-// The refusals that say something about the state. Any other one says only that nothing changed.
+// These refusal codes reveal something about the state. Any other code shows only that nothing changed.
 const (
 	refusedRevision  = "REFUSED_REVISION"
 	refusedUnknown   = "REFUSED_UNKNOWN"
 	refusedUnmanaged = "REFUSED_UNMANAGED"
 )
 
-// Kinds of calls that are no operations of the socket: what a read says of one object, and the end of a history.
+// These kinds of call are not operations of the control socket. They represent what a read shows about one
+// object, and the end of a history.
 const (
 	readFile     = "read file"
 	readRevision = "read revision"
@@ -29,29 +30,32 @@ const (
 	endOfHistory = "end"
 )
 
-// call is what a client asks for.
+// A call is a client's request.
 type call struct {
 	kind     string
-	node     string // of a mode or a ban
-	text     string // what tells the file of an apply or a rollback from all others
-	revision uint64 // the condition; 0 for none
-	target   uint64 // of a rollback
-	repeatOf uint64 // it was answered before, with this index, and is sent again with its id
+	node     string // the node whose mode or ban is concerned
+	text     string // the text that makes the configuration of an apply or rollback unique
+	revision uint64 // the revision that must be active; 0 for no condition
+	target   uint64 // the revision to roll back to
+	// repeatOf is nonzero if the call already succeeded and is being sent again with the same ID. It is the log
+	// index in the original response.
+	repeatOf uint64
 }
 
-// response is what a client learnt.
+// A response is what a client learned from a call.
 type response struct {
 	unknown  bool
-	refused  string // the code
+	refused  string // the reason code of a refusal
 	index    uint64
 	revision uint64
 	text     string
 	history  []uint64
-	flag     bool // the group is wanted stopped, the node is on standby
+	flag     bool // the group is meant to be stopped, or the node is on standby
 }
 
-// object names the part of the cluster that a call is about. No answer about one depends on another, so each has a history of its
-// own, and all are linearizable together if each is.
+// object returns the name of the part of the cluster state that the call concerns. No response about one object
+// depends on another object, so each has its own history, and the whole history is linearizable if each of them
+// is.
 func (c call) object() string {
 	switch c.kind {
 	case "group-start", "group-stop", "group-manage", "group-unmanage", readWanted:
@@ -64,26 +68,27 @@ func (c call) object() string {
 	return "file"
 }
 
-// objectState is the state of one object.
+// An objectState is the state of one object.
 type objectState struct {
-	// revisions are the remembered ones, that in force first. One of an apply whose answer was lost is unseen until it is read.
+	// revisions holds the retained revisions, starting with the active one. The revision of an apply whose
+	// response was lost is unknownRevision until a read reveals it.
 	revisions [retainedRevisions]uint64
 	text      string
-	flag      bool // stopped, banned, on standby
+	flag      bool // stopped, banned or on standby, depending on the object
 	unmanaged bool
 	ended     bool
 }
 
 const unknownRevision = ^uint64(0)
 
-// step reports whether a call may be answered so, and returns the state after it.
+// step returns the state after call c, and reports whether the contract allows response a in state v.
 func step(v objectState, c call, a response) (objectState, bool) {
 	switch {
 	case c.kind == endOfHistory:
 		return objectState{ended: true}, true
 	case a.unknown:
-		// What never happened, or changed nothing, has its place behind the end. To try it everywhere before would double the
-		// search with each such call.
+		// A call that never happened or changed nothing is placed after the end of the history. Trying it at
+		// every earlier position would double the search for each such call.
 		next, refused := applyOperation(v, c, unknownRevision)
 		if v.ended {
 			return v, true
@@ -100,13 +105,14 @@ func step(v objectState, c call, a response) (objectState, bool) {
 	switch {
 	case refused != "" || c.object() != "file":
 		return next, refused == ""
-	case next == v: // that file is in force already
+	case next == v: // That configuration is already active.
 		return observeRevision(v, 0, a.revision)
 	}
 	return next, a.index == a.revision && revisionsIncrease(next.revisions)
 }
 
-// applyOperation carries out an operation as the contract says, or refuses it. A new file gets that revision.
+// applyOperation performs an operation as the contract specifies, or returns the code with which it must be
+// refused. A new configuration gets the given revision.
 func applyOperation(v objectState, c call, revision uint64) (next objectState, refused string) {
 	switch c.kind {
 	case "apply", "config-rollback":
@@ -137,11 +143,11 @@ func applyOperation(v objectState, c call, revision uint64) (next objectState, r
 	return v, ""
 }
 
-// isValidRefusal reports whether the reason of a refusal is true.
+// isValidRefusal reports whether state v justifies refusing c with the given code.
 func isValidRefusal(v objectState, c call, code string) bool {
 	switch code {
 	case refusedRevision:
-		return c.revision != v.revisions[0] // without a condition, too: when somebody else applies at the same time
+		return c.revision != v.revisions[0] // Even an unconditional apply is refused if another client applies concurrently.
 	case refusedUnknown, refusedUnmanaged:
 		_, refused := applyOperation(v, c, unknownRevision)
 		return refused == code
@@ -149,7 +155,8 @@ func isValidRefusal(v objectState, c call, code string) bool {
 	return true
 }
 
-// checkRead reports whether a read shows the state.
+// checkRead reports whether a read is consistent with state v. The returned state includes the revisions that
+// the read has revealed.
 func checkRead(v objectState, c call, a response) (objectState, bool) {
 	switch c.kind {
 	case readFile:
@@ -168,7 +175,8 @@ func checkRead(v objectState, c call, a response) (objectState, bool) {
 	return v, a.flag == v.flag
 }
 
-// observeRevision reports whether the i-th newest revision may have that number, which it has from then on.
+// observeRevision reports whether the i-th newest revision can have the given number. If its number was
+// unknown, the returned state records it.
 func observeRevision(v objectState, i int, revision uint64) (objectState, bool) {
 	if v.revisions[i] == unknownRevision && revision != 0 {
 		v.revisions[i] = revision
@@ -176,7 +184,7 @@ func observeRevision(v objectState, i int, revision uint64) (objectState, bool) 
 	return v, v.revisions[i] == revision && revisionsIncrease(v.revisions)
 }
 
-// revisionsIncrease reports whether each known revision is above those before it.
+// revisionsIncrease reports whether each known revision is greater than all older ones.
 func revisionsIncrease(newestFirst [retainedRevisions]uint64) bool {
 	above := unknownRevision
 	for _, r := range newestFirst {
@@ -191,7 +199,7 @@ func revisionsIncrease(newestFirst [retainedRevisions]uint64) bool {
 	return true
 }
 
-// describe is a call with its answer, for people.
+// describe returns a human-readable description of a call and its response.
 func describe(c call, a response) string {
 	s := strings.Join(strings.Fields(c.kind+" "+c.node+" "+c.text), " ")
 	for _, f := range []struct {

@@ -17,10 +17,11 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// fault is one thing that is done to a node.
+// A fault is one kind of failure that can be injected into a node.
 type fault struct {
 	name string
-	// deposesLeader says that it strikes the leader, and lasts until another node leads. Any other strikes any node.
+	// deposesLeader means that the fault targets the leader and lasts until another node leads. Other faults
+	// target a random node.
 	deposesLeader bool
 	inject        func(ctx context.Context, n *nemesis, node string) error
 }
@@ -51,17 +52,19 @@ func cutAllLinks(d netlab.Direction) func(context.Context, *nemesis, string) err
 	}
 }
 
-// nemesis makes faults. The seed gives their order and their lengths; whom they strike depends on who leads as well.
+// A nemesis injects faults. The seed determines their order and duration. Their targets also depend on which
+// node leads.
 type nemesis struct {
 	*socketClient
 	lab       *netlab.Lab
 	nodes     []string
 	rand      *rand.Rand
-	remaining []fault // each is played before any is played again
+	remaining []fault // each fault is injected once before any is repeated
 	injected  []porcupine.Annotation
 }
 
-// injectNext makes the next fault, and mends it. The next one does not wait until its node is back, only until somebody leads.
+// injectNext injects the next fault and then repairs it. It waits only until the cluster has a leader, not
+// until the target of the previous fault has recovered.
 func (n *nemesis) injectNext(ctx context.Context) error {
 	if len(n.remaining) == 0 {
 		n.remaining = slices.Clone(faults)
@@ -76,7 +79,8 @@ func (n *nemesis) injectNext(ctx context.Context) error {
 		node = leader
 	}
 	from := check.Now()
-	if f.inject(ctx, n, node) != nil { // the cluster has just switched it off, or its daemon is not up yet: it stays in the deck
+	// The cluster has just powered the node off, or its daemon is not up yet. The fault stays queued.
+	if f.inject(ctx, n, node) != nil {
 		return sleep(ctx, 100*time.Millisecond)
 	}
 	if f.deposesLeader {
@@ -90,7 +94,7 @@ func (n *nemesis) injectNext(ctx context.Context) error {
 	return errors.Join(err, n.lab.Heal(ctx, "", ""), n.restartDaemons(ctx, ""), sleep(ctx, 700*time.Millisecond))
 }
 
-// awaitLeader waits until a node leads that is not the struck one.
+// awaitLeader waits until a node other than except is the leader, and returns its name.
 func (n *nemesis) awaitLeader(ctx context.Context, except string) (leader string, err error) {
 	err = cluster.PollUntil(ctx, waitTimeout, func() (string, error) {
 		for _, node := range n.nodes {
@@ -107,11 +111,13 @@ func (n *nemesis) awaitLeader(ctx context.Context, except string) (leader string
 	return leader, err
 }
 
-// restartDaemons lets the daemons of all nodes but one run. The cluster switches nodes off, too, and condemned daemons end themselves.
+// restartDaemons powers on, resumes or starts whatever is needed for a daemon to run on every node other than
+// except. Injected faults are not the only cause: the cluster also powers nodes off, and a daemon that is
+// marked for fencing exits.
 func (n *nemesis) restartDaemons(ctx context.Context, except string) error {
 	s, err := n.lab.Status(ctx)
 	for _, x := range s.Nodes {
-		// What fails here has met a fence, and is tried again by whoever waits for the node.
+		// An action that fails here has collided with a fence. The caller that waits for the node retries it.
 		switch {
 		case x.Name == except:
 		case x.Power == "off":

@@ -18,14 +18,15 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// daemonCommand starts picket with its /run/picket in the directory that the lab shares with this process: a client is then a
-// connection, and no process. Like all of /run it is empty after a boot.
+// daemonCommand starts picket with /run/picket linked into the directory that the lab shares with the test, so
+// that a client needs only a connection instead of a process. Like the rest of /run, the directory is empty
+// after a boot.
 var daemonCommand = []string{"sh", "-c", `d=` + netlab.NodeLabDir + `/shared/run-$(cat /proc/sys/kernel/hostname)
 [ -L /run/picket ] || { rm -rf "$d" /run/picket && mkdir "$d" && ln -s "$d" /run/picket; } && exec picket daemon`}
 
-// socketClient reaches the control sockets of a lab.
+// A socketClient sends requests to the control sockets of a lab's nodes.
 type socketClient struct {
-	shared *os.File // its path may be too long for a socket's
+	shared *os.File // kept open because its path may be too long for a socket address
 	http   http.Client
 }
 
@@ -35,21 +36,23 @@ func newSocketClient(lab *netlab.Lab) (*socketClient, error) {
 		node, _, _ := net.SplitHostPort(addr)
 		return new(net.Dialer).DialContext(ctx, "unix", fmt.Sprintf("/proc/self/fd/%d/run-%s/picket.sock", dir.Fd(), node))
 	}
-	// On a connection that was used before, net/http would send a request again by itself.
+	// net/http automatically retries a request that fails on a reused connection, so connections are not
+	// reused.
 	return &socketClient{dir, http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}, err
 }
 
-// apiError is an error of the contract. Its class is "" where all went well.
+// An apiError is an error response of the control API. An empty Class means success.
 type apiError struct{ Class, Code, Text string }
 
-// request sends one request, with a body if there is one, and reads the answer into out.
+// request sends one request to a node and decodes the response into out. It uses POST if body is not nil, and
+// GET otherwise.
 func (s *socketClient) request(ctx context.Context, timeout time.Duration, node, path string, body, out any) apiError {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	method, b := http.MethodGet, []byte(nil)
 	if body != nil {
 		method = http.MethodPost
-		b, _ = json.Marshal(body) // strings and numbers
+		b, _ = json.Marshal(body) // cannot fail for strings and numbers
 	}
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+node+path, bytes.NewReader(b))
 	if err != nil {
@@ -76,7 +79,7 @@ func (s *socketClient) request(ctx context.Context, timeout time.Duration, node,
 	return e.Error
 }
 
-// status is what is read of GET /v1/status.
+// A status holds the fields of GET /v1/status that the test uses.
 type status struct {
 	Leader, Source string
 	Term, Revision uint64
@@ -84,7 +87,7 @@ type status struct {
 	Groups         []struct{ Name, Wanted string }
 }
 
-// readStatus asks a node, and reports whether the answer calls itself current.
+// readStatus returns a node's status, and reports whether the response claims to be current.
 func (s *socketClient) readStatus(ctx context.Context, timeout time.Duration, node string) (st status, current bool) {
 	f := s.request(ctx, timeout, node, "/v1/status", nil, &st)
 	return st, f.Class == "" && st.Source == "leader"

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// clientSteps are programs that use a daemon, most of them badly. One runs at a time, so they weigh the same all along.
+// clientSteps returns steps that act as clients of a daemon, most of them badly behaved. Only one runs at a
+// time, so their load is constant throughout the run.
 func clientSteps(bed *harness.Testbed) []step {
 	shell := func(line string, codes ...int) func(context.Context, *rand.Rand) error {
 		return func(ctx context.Context, r *rand.Rand) error {
@@ -26,7 +27,7 @@ func clientSteps(bed *harness.Testbed) []step {
 	const halfRequest = "curl -s -m 1 --unix-socket /run/picket/picket.sock -H 'Content-Type: application/json' " +
 		"-H 'Content-Length: 999' -d '{' http://picket/v1/operate"
 	return append(steps,
-		step{"request abandoned", 2, shell(halfRequest, 28)}, // curl's code for its time-out
+		step{"request abandoned", 2, shell(halfRequest, 28)}, // curl's exit code for a timeout
 		step{"scrape", 2, func(ctx context.Context, r *rand.Rand) error {
 			return runOnNode(ctx, bed, netlab.Client, []int{0},
 				"curl", "-sSf", "-m", "5", "--noproxy", "*", "-o", "/dev/null", "http://"+metricsAddr(pick(r, measuredNodes))+"/metrics")

@@ -17,23 +17,25 @@ import (
 )
 
 const (
-	// voters counts three nodes, or two nodes and the witness vote.
+	// voters is the number of Raft votes: three nodes, or two nodes and the witness vote.
 	voters        = 3
 	metricsPort   = 6941
 	dummyAgent    = "/usr/lib/ocf/resource.d/heartbeat/Dummy"
 	statefulAgent = "/usr/lib/ocf/resource.d/heartbeat/Stateful"
-	// replicatedGroup is a group with a promotable agent, and cloned is a group with a service that runs on every node.
+	// replicatedGroup has a promotable agent, and clonedGroup has a service that runs on every node.
 	replicatedGroup, clonedGroup = "replicated", "cloned"
 )
 
 var (
-	// The daemons of the lasting nodes are measured. The victim takes the faults that end a daemon.
+	// The daemons of measuredNodes must run for the whole test. Faults that end a daemon are injected only into
+	// victim.
 	measuredNodes = []string{"node1", "node2"}
 	victim        = "node3"
 	nodes         = []string{"node1", "node2", victim}
 	// witnessStore is where a two-node cluster stores its witness vote. It is empty for three nodes.
 	witnessStore string
-	// serviceGroups are groups with a process. addresses are groups that cost little to move, and so fill the log.
+	// Each of serviceGroups runs a process. Each of addressGroups has only a virtual IP, so it is cheap to move
+	// and its moves fill the Raft log.
 	serviceGroups = []string{"svc-a", "svc-b", "svc-c"}
 	addressGroups = []string{cluster.WebGroup, "ip-1", "ip-2", "ip-3", "ip-4", "ip-5", "ip-6", "ip-7", "ip-8", "ip-9", "ip-10", "ip-11"}
 	groups        = slices.Concat(serviceGroups, addressGroups, []string{replicatedGroup, clonedGroup})
@@ -45,12 +47,13 @@ func useTwoNodes() {
 	measuredNodes, victim, nodes, witnessStore = []string{"node1"}, "node2", []string{"node1", "node2"}, "bmc"
 }
 
-// timing is patient with a node, so that a busy machine does not end a daemon that has to last, and impatient with a
-// leader, so that a short pause brings another one.
+// timing tolerates slow nodes, so that a busy machine does not cause a measured daemon to be fenced. Its Raft
+// timeouts are short, so that a brief pause of the leader causes an election.
 const timing = `timing: {profile: cautious, drain: 1s, raft_heartbeat: 400ms, raft_election: 400ms, raft_lease: 200ms}
 heartbeat: {dead: 4s}`
 
-// serviceScript is an init script. A file NAME.fail makes its next start fail, NAME.hang its next three checks hang.
+// serviceScript is the init script of the test services. Creating /run/NAME.fail makes the next start fail.
+// Each file /run/NAME.hang* makes one health check hang.
 const serviceScript = `#!/bin/sh
 at=/run/${0##*/}
 runs() { [ -e $at.pid ] && read pid <$at.pid && kill -0 $pid 2>/dev/null; }
@@ -70,8 +73,8 @@ esac
 exit 0
 `
 
-// clusterFile has the groups that stay, and passing ones of those numbers: no number comes twice, so neither does a
-// name or an address.
+// clusterFile returns a cluster configuration with the permanent groups and one temporary group for each given
+// number. Callers never reuse a number, so no name or address is used twice.
 func clusterFile(temporary ...int) string {
 	head, _, _ := strings.Cut(cluster.ConfigFile(nodes, "", ""), "groups:\n")
 	var b strings.Builder
@@ -79,7 +82,7 @@ func clusterFile(temporary ...int) string {
 	b.WriteString("alerts:\n  - program: /etc/picket/scripts/alert\ngroups:\n")
 	group := func(name string, i int, address string) {
 		first := i % len(nodes)
-		// A stop that is late on a busy machine must not cost a node its power.
+		// A stop that is slow on a busy machine must not cause the node to be fenced.
 		fmt.Fprintf(&b, "  %s:\n    nodes: [%s]\n    on_stop_fail: block\n    restarts: 2 in 1m\n    resources:\n",
 			name, strings.Join(slices.Concat(nodes[first:], nodes[:first]), ", "))
 		fmt.Fprintf(&b, "      - {ip: %s, interface: eth0}\n", address)
@@ -105,9 +108,10 @@ func clusterFile(temporary ...int) string {
 	return b.String()
 }
 
-// configPath is where a file of a node's /etc/picket lies in a lab.
+// configPath returns the path in the lab directory of a file in a node's /etc/picket.
 func configPath(lab, node, name string) string { return filepath.Join(lab, "nodes", node, "etc", name) }
 
+// formCluster creates the lab and forms the cluster. It requires the OCF agents of the resource-agents package.
 func formCluster(ctx context.Context, o options) (*harness.Testbed, error) {
 	for _, agent := range []string{dummyAgent, statefulAgent} {
 		if _, err := os.Stat(agent); err != nil {
@@ -120,7 +124,8 @@ func formCluster(ctx context.Context, o options) (*harness.Testbed, error) {
 		Lab:          netlab.Options{Picket: o.picket, Nodes: nodes, EchoEvery: 500 * time.Millisecond},
 		File:         clusterFile(),
 		WitnessStore: witnessStore,
-		// Between init or join and the daemon's start: later it would take a reload.
+		// Provision each node after init or join and before its daemon starts. Doing so later would require a
+		// reload.
 		OnCommand: func(node string, argv []string, _ netlab.Output) {
 			if argv[1] == "init" || argv[1] == "join" {
 				failed = errors.Join(failed, provisionNode(dir, node))
@@ -134,7 +139,7 @@ func metricsAddr(node string) string {
 	return fmt.Sprintf("%s:%d", netlab.Addr(slices.Index(nodes, node), netlab.LinkPublic), metricsPort)
 }
 
-// provisionNode gives a node its scripts, and has it serve metrics.
+// provisionNode installs the scripts on a node and enables its metrics endpoint.
 func provisionNode(lab, node string) error {
 	file, err := os.ReadFile(configPath(lab, node, "node.yaml"))
 	if err != nil {
@@ -150,13 +155,14 @@ func provisionNode(lab, node string) error {
 	return err
 }
 
-// restoreHealth takes back what the churn has left, as an operator would, and waits until all is well.
+// restoreHealth undoes the remaining effects of the steps, as an operator would, and waits until the cluster is
+// healthy.
 func restoreHealth(ctx context.Context, bed *harness.Testbed) error {
 	var err error
-	for range 4 { // an order may be refused while a node comes back: the status at the end decides
+	for range 4 { // Commands may be refused while a node recovers, so only the final status counts.
 		_ = bed.Lab.Heal(ctx, "", "")
 		_ = recoverVictim(ctx, bed)
-		_ = bed.Apply(ctx, clusterFile()) // a file that should be refused is taken while a node cannot be asked
+		_ = bed.Apply(ctx, clusterFile()) // An invalid configuration may have been accepted while a node was unreachable.
 		for _, n := range nodes {
 			_, _ = bed.PicketQuiet(ctx, measuredNodes[0], "node", "online", n)
 			_, _ = bed.PicketQuiet(ctx, measuredNodes[0], "fence", "test", n)

@@ -13,11 +13,12 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// faultSteps hit machines, cables and BMCs. One is over before the next begins: two together could take the majority, and
-// with it a daemon that has to last.
+// faultSteps returns steps that inject faults into machines, links and BMCs. Each fault is repaired before the
+// next begins, because two at once could cause a loss of quorum and thereby end a measured daemon.
 func faultSteps(bed *harness.Testbed) []step {
 	lab := bed.Lab
-	// ends has the victim's daemon end, and waits for the next one.
+	// withRecovery returns a step that ends the victim's daemon with stopDaemon and waits for the victim to
+	// recover.
 	withRecovery := func(stopDaemon func(context.Context) error) func(context.Context, *rand.Rand) error {
 		return func(ctx context.Context, _ *rand.Rand) error {
 			return errors.Join(stopDaemon(ctx), harness.Sleep(ctx, time.Second), recoverVictim(ctx, bed))
@@ -46,15 +47,16 @@ func faultSteps(bed *harness.Testbed) []step {
 		{"BMC fails", 1, func(ctx context.Context, r *rand.Rand) error {
 			node := pick(r, nodes)
 			err := lab.SetBMCFaults(ctx, node, pick(r, []bmcsim.Faults{{Dead: true}, {RejectLogin: true}, {Slow: 300 * time.Millisecond}}))
-			_, _ = bed.PicketQuiet(ctx, measuredNodes[0], "fence", "test", node) // the daemons meet the fault
+			_, _ = bed.PicketQuiet(ctx, measuredNodes[0], "fence", "test", node) // Make the daemons encounter the fault.
 			err = errors.Join(err, lab.SetBMCFaults(context.WithoutCancel(ctx), node, bmcsim.Faults{}))
-			_, _ = bed.PicketQuiet(ctx, measuredNodes[0], "fence", "test", node) // and see it mended
+			_, _ = bed.PicketQuiet(ctx, measuredNodes[0], "fence", "test", node) // Make them see that it is repaired.
 			return err
 		}},
 	}
 }
 
-// recoverVictim waits until the victim is a full member, and switches on and starts what is off meanwhile.
+// recoverVictim waits until the victim is a full member again. Meanwhile it powers the victim on and starts its
+// daemon as needed.
 func recoverVictim(ctx context.Context, bed *harness.Testbed) error {
 	return cluster.PollUntil(ctx, time.Minute, func() (string, error) {
 		n, err := bed.Lab.Node(ctx, victim)
@@ -74,11 +76,13 @@ func recoverVictim(ctx context.Context, bed *harness.Testbed) error {
 	})
 }
 
+// isFullyRecovered reports whether s is current, all voters are reachable and the victim is online.
 func isFullyRecovered(s cluster.Status) bool {
 	return s.IsCurrent() && s.Quorum.Reachable == voters && s.NodeNamed(victim).State == "online"
 }
 
-// forceElection stops the leader for longer than its followers wait for a leader, and much shorter than they wait for a node.
+// forceElection pauses the leader and waits for a new term. The pause is longer than the election timeout, but
+// much shorter than the time after which a node is declared unreachable.
 func forceElection(ctx context.Context, bed *harness.Testbed) error {
 	before, err := bed.StatusOf(ctx, measuredNodes[0])
 	if err != nil || !isFullyRecovered(before) {

@@ -12,17 +12,18 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// stepTimeout bounds a step, whatever it waits for.
+// stepTimeout limits the duration of any step.
 const stepTimeout = 3 * time.Minute
 
-// step is one thing that is done to the cluster, so many times in each round of its lane.
+// A step is one action on the cluster. It runs perRound times in each round of its lane.
 type step struct {
 	name     string
 	perRound int
 	run      func(context.Context, *rand.Rand) error
 }
 
-// lane plays its steps one after the other, at most one in each pace. Lanes play side by side.
+// A lane runs its steps sequentially, starting at most one in each interval. Lanes run concurrently with each
+// other.
 type lane struct {
 	interval time.Duration
 	steps    []step
@@ -36,7 +37,8 @@ func newLanes(bed *harness.Testbed) []lane {
 	}
 }
 
-// run shuffles whole rounds, so that every part of a run has the same load and parts can be compared.
+// run runs the lane's steps until ctx is done. It shuffles whole rounds, so that every part of a run has the
+// same load and the parts can be compared.
 func (l lane) run(ctx context.Context, seed, number uint64, t *stepRecorder) {
 	var round []step
 	for _, s := range l.steps {
@@ -64,10 +66,10 @@ func (l lane) run(ctx context.Context, seed, number uint64, t *stepRecorder) {
 
 func pick[T any](r *rand.Rand, choices []T) T { return choices[r.IntN(len(choices))] }
 
-// stepCount is how often a step was played, and how often it did what it should.
+// A stepCount records how often a step ran and how often it succeeded.
 type stepCount struct{ total, ok int }
 
-// stepRecorder counts the steps, and writes each down.
+// A stepRecorder counts the steps and logs each one.
 type stepRecorder struct {
 	mu     sync.Mutex
 	log    io.Writer

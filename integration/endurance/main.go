@@ -1,11 +1,12 @@
-// Endurance keeps one cluster of three real daemons busy for hours and shows that what they use stays flat: memory,
-// descriptors, goroutines, processes, disk.
+// Endurance keeps a cluster of three real daemons busy for hours, and checks that their use of memory, file
+// descriptors, goroutines, processes and disk space does not grow.
 //
 //	go run ./integration/endurance -picket bin/picket -for 2h -out out/endurance
 //
-// The daemons of node1 and node2 live as long as the run, and are the ones that are measured: a restart would hide a
-// leak. node3 takes the faults that end a daemon. samples.csv and steps.log grow meanwhile, to be watched.
-// With -pair the cluster has two nodes and a witness vote: node1 is measured, and node2 takes those faults.
+// The daemons of node1 and node2 are measured. They must run for the whole test, because a restart would hide a
+// leak. Faults that end a daemon are injected only into node3. The files samples.csv and steps.log are written
+// during the run, so you can follow its progress. With -pair, the cluster has two nodes and a witness vote:
+// node1 is measured, and node2 receives those faults.
 package main
 
 import (
@@ -23,7 +24,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// options is the command line.
+// options holds the command-line flags.
 type options struct {
 	picket, out              string
 	duration, sampleInterval time.Duration
@@ -49,7 +50,8 @@ func main() {
 	})
 }
 
-// runEndurance plays the run and writes its report. What was played counts even if it was cut short.
+// runEndurance runs the test and writes its report. If the run is interrupted, the report covers the part that
+// was completed.
 func runEndurance(ctx context.Context, o options) (result, error) {
 	r := result{opt: o, began: time.Now()}
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
@@ -90,7 +92,8 @@ func runEndurance(ctx context.Context, o options) (result, error) {
 	}
 	s.detectRestarts(ctx)
 	r.restarted = s.restarted
-	// The observers look rarely and share a busy machine for hours: two stays that overlap are a proof all the same.
+	// The observers poll infrequently and share a busy machine for hours, so long gaps are tolerated. Two
+	// ownership intervals that overlap still prove a violation.
 	r.observed, err = bed.CheckHistory(ctx, check.Options{LockGrace: 5 * time.Second, MaxGap: time.Minute})
 	if err != nil {
 		r.observed.NotObserved = []string{err.Error()}
@@ -98,7 +101,7 @@ func runEndurance(ctx context.Context, o options) (result, error) {
 	err = harness.WriteReport(o.out, "endurance", r.markdown())
 	if failures := r.failures(); len(failures) > 0 {
 		var observerReport strings.Builder
-		_ = r.observed.Write(&observerReport) // a strings.Builder does not fail
+		_ = r.observed.Write(&observerReport) // Writing to a strings.Builder cannot fail.
 		fmt.Println("the lab is kept in", bed.SaveEvidence(ctx, filepath.Join(o.out, "failure"), "endurance", failures, []string{observerReport.String()}))
 	}
 	return r, err

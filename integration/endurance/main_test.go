@@ -18,7 +18,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A brief run is too short to call anything flat, but it plays, measures and reports.
+// TestBriefRun checks that a run executes steps, takes samples and writes its report. It is too short to detect
+// a trend.
 func TestBriefRun(t *testing.T) {
 	o := options{picket: filepath.Join(t.TempDir(), "picket"), out: t.TempDir(), duration: 15 * time.Second, sampleInterval: 2 * time.Second, seed: 1}
 	if out, err := exec.Command("go", "build", "-o", o.picket, "../../cmd/picket").CombinedOutput(); err != nil {

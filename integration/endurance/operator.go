@@ -14,12 +14,13 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// operator gives orders, asks questions and breaks services. Every order ends by itself or is taken back.
+// An operator issues commands and queries, and breaks services. The effect of every command either expires or
+// is undone.
 type operator struct {
 	bed              *harness.Testbed
-	lastTemporary    int    // the number of the newest passing group
-	revision         uint64 // of the last apply
-	previousRevision uint64 // of the one before
+	lastTemporary    int    // the number of the newest temporary group
+	revision         uint64 // the revision of the latest apply
+	previousRevision uint64 // the revision of the apply before that
 }
 
 func (o *operator) steps() []step {
@@ -54,7 +55,8 @@ func (o *operator) steps() []step {
 	}
 }
 
-// runCommands gives commands in turn, with one choice of NODE, GROUP and SERVICE for all of them.
+// runCommands returns a step that runs the picket commands in order. It replaces NODE, GROUP and SERVICE with
+// the same random choice in all of them.
 func (o *operator) runCommands(commands ...string) func(context.Context, *rand.Rand) error {
 	return func(ctx context.Context, r *rand.Rand) (failed error) {
 		on := pick(r, measuredNodes)
@@ -73,14 +75,14 @@ func (o *operator) expectExitCode(command string, codes ...int) func(context.Con
 	}
 }
 
-// onAnyNode runs a shell command on a randomly chosen node.
+// onAnyNode returns a step that runs a shell command on a random node.
 func (o *operator) onAnyNode(command string) func(context.Context, *rand.Rand) error {
 	return func(ctx context.Context, r *rand.Rand) error {
 		return runOnNode(ctx, o.bed, pick(r, nodes), []int{0}, "sh", "-c", command)
 	}
 }
 
-// runOnNode runs a program on a node, where it has to end with one of some exit codes.
+// runOnNode runs a program on a node, and returns an error unless it exits with one of the given codes.
 func runOnNode(ctx context.Context, bed *harness.Testbed, node string, codes []int, argv ...string) error {
 	out, err := bed.Lab.Run(ctx, node, argv...)
 	if err == nil && !slices.Contains(codes, out.Code) {
@@ -96,7 +98,7 @@ func (o *operator) applyFile(ctx context.Context, node, file string) (netlab.Out
 	return o.bed.MustPicket(ctx, node, "apply", "--json", "/etc/picket/cluster.yaml")
 }
 
-// apply replaces both passing groups by new ones.
+// apply replaces both temporary groups with new ones.
 func (o *operator) apply(ctx context.Context, r *rand.Rand) error {
 	o.lastTemporary += 2
 	out, err := o.applyFile(ctx, pick(r, measuredNodes), clusterFile(o.lastTemporary-1, o.lastTemporary))
@@ -111,7 +113,8 @@ func (o *operator) apply(ctx context.Context, r *rand.Rand) error {
 	return nil
 }
 
-// applyInvalid offers a file that reads well, so that it takes the daemons to find that no node has its script.
+// applyInvalid checks that a configuration with a missing script is refused. The file is syntactically valid,
+// so only the daemons can detect that no node has the script.
 func (o *operator) applyInvalid(ctx context.Context, r *rand.Rand) error {
 	o.lastTemporary++
 	out, err := o.applyFile(ctx, pick(r, measuredNodes),
@@ -126,7 +129,8 @@ func (o *operator) rollback(ctx context.Context, r *rand.Rand) error {
 	return o.runCommands(fmt.Sprintf("config rollback %d", o.previousRevision))(ctx, r)
 }
 
-// onServiceOwner runs a line of shell where a service runs. $0 is the stem of the service's files.
+// onServiceOwner returns a step that runs a shell command on the active node of a random service. In the
+// command, $0 is the common prefix of the service's files.
 func (o *operator) onServiceOwner(line string) func(context.Context, *rand.Rand) error {
 	return func(ctx context.Context, r *rand.Rand) error {
 		name := pick(r, serviceGroups)

@@ -16,15 +16,15 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// sampleScript prints lines of a name and a number on a node; $0 is the daemon's pid. Sizes of files that go meanwhile are
-// missed, which is no error.
+// sampleScript prints measurements of a node as lines with a name and a number. $0 is the PID of the daemon.
+// Files that are deleted while the script runs are skipped without an error.
 const sampleScript = `cat /proc/$0/status
 echo descriptors $(ls /proc/$0/fd | wc -l)
 find /var/lib/picket -type f -printf 'state_bytes %s\nstate_files 1\n' 2>/dev/null
 find /run/picket -printf 'run_bytes %s\nrun_files 1\n' 2>/dev/null
 picket metrics`
 
-// sumByName adds up the lines of a name and a number, by name.
+// sumByName parses lines that begin with a name and a number, and returns the sum for each name.
 func sumByName(text string) map[string]float64 {
 	sum := map[string]float64{}
 	for line := range strings.Lines(text) {
@@ -37,7 +37,7 @@ func sumByName(text string) map[string]float64 {
 	return sum
 }
 
-// sampler measures the daemons that last.
+// A sampler periodically measures the daemons of measuredNodes.
 type sampler struct {
 	bed       *harness.Testbed
 	opt       options
@@ -77,7 +77,7 @@ func (s *sampler) run(ctx context.Context) {
 			fmt.Printf("warm after %s\n", at.Round(time.Second))
 			s.saveProfiles(ctx, "warm")
 		}
-		_ = harness.Sleep(ctx, s.opt.sampleInterval) // the loop looks at ctx
+		_ = harness.Sleep(ctx, s.opt.sampleInterval) // The loop condition checks ctx.
 	}
 }
 
@@ -99,7 +99,7 @@ func (s *sampler) takeSample(ctx context.Context, node string, at time.Duration)
 	v := sumByName(out.Stdout)
 	for _, name := range []string{"VmRSS:", "descriptors", "state_files", "run_files", "go_goroutines",
 		"go_memstats_heap_inuse_bytes", "go_memstats_next_gc_bytes", "picket_raft_log_size_bytes", "picket_raft_applied_index"} {
-		if v[name] == 0 { // what was not measured would look flat
+		if v[name] == 0 { // A missing measurement would look like a constant one.
 			return sample{}, fmt.Errorf("%s is missing: %s", name, out.Stderr)
 		}
 	}
@@ -124,7 +124,8 @@ func (s *sampler) takeSample(ctx context.Context, node string, at time.Duration)
 	}}, nil
 }
 
-// detectRestarts notes a daemon that is not the one that it was. A reload keeps the pid, but not the time of the start.
+// detectRestarts records each measured node whose daemon has changed since the first call. It compares the
+// start time as well as the PID, because a reload keeps the PID.
 func (s *sampler) detectRestarts(ctx context.Context) {
 	for _, node := range measuredNodes {
 		n, err := s.bed.Lab.Node(ctx, node)
@@ -136,7 +137,7 @@ func (s *sampler) detectRestarts(ctx context.Context) {
 			var status struct{ Started string }
 			out, _ := s.bed.PicketQuiet(ctx, node, "status", "--json")
 			if json.Unmarshal([]byte(out.Stdout), &status) != nil || status.Started == "" {
-				continue // the next look tells
+				continue // The next call will check again.
 			}
 			daemonID = fmt.Sprintf("pid %d, started %s", n.DaemonPID, status.Started)
 		}
@@ -150,7 +151,8 @@ func (s *sampler) detectRestarts(ctx context.Context) {
 	}
 }
 
-// saveProfiles saves heap profiles, for go tool pprof -diff_base, and all metrics, with the count of goroutines.
+// saveProfiles saves each measured daemon's heap profile, for go tool pprof -diff_base, and its metrics, which
+// include the number of goroutines.
 func (s *sampler) saveProfiles(ctx context.Context, when string) {
 	for _, node := range measuredNodes {
 		stem := filepath.Join(s.opt.out, node+"-"+when)

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// What is measured of a daemon and its node.
+// The names of the metrics that are sampled for a daemon and its node.
 const (
 	rss          = "RSS KiB"
 	anonymousRSS = "anonymous RSS KiB"
@@ -28,23 +28,23 @@ const (
 	runFiles     = "files in /run/picket"
 )
 
-// metric is something that has to stay flat, and by how much it may rise all the same.
+// A metric is a measurement that must not grow by more than its tolerance.
 type metric struct {
 	name      string
 	tolerance float64
 }
 
 var metrics = []metric{
-	{rss, 6 << 10}, // the log's file is mapped, and counts
+	{rss, 6 << 10}, // includes the memory-mapped Raft log file
 	{anonymousRSS, 3 << 10},
 	{heap, 2 << 10},
-	{heapGoal, 2 << 10}, // twice what the last collection found alive: no garbage in it
-	{threads, 3},        // Go keeps as many as it ever needed at once
+	{heapGoal, 2 << 10}, // twice the live heap at the last collection, so free of garbage
+	{threads, 3},        // Go keeps as many threads as it has ever needed at once.
 	{descriptors, 3},
 	{goroutines, 8},
 	{processes, 3},
 	{zombieCount, 0},
-	{logSize, 5 << 10}, // it never shrinks, and grows by a little over 4 MiB when a snapshot comes later than ever
+	{logSize, 5 << 10}, // The file never shrinks, and grows by a little over 4 MiB when a snapshot is later than any before.
 	{stateSize, 1 << 10},
 	{stateFiles, 2},
 	{runSize, 16},
@@ -52,18 +52,20 @@ var metrics = []metric{
 }
 
 const (
-	// warmUpSnapshots is the snapshot that first cuts the log. One is taken 8192 entries after the last and leaves 10240, so
-	// the log has nearly its greatest length before the second. The ring and the files of events have filled by then;
-	// the history of 64 fences takes 25 minutes.
+	// warmUpSnapshots is the number of the first snapshot that truncates the Raft log. A snapshot is taken 8192
+	// entries after the previous one and retains 10240 entries, so the log is close to its maximum length
+	// before the second. By then the ring buffer and the files of events are also full. The history of 64
+	// fences fills in 25 minutes.
 	warmUpSnapshots = 2
-	// minSamples is what each of the two parts that are compared needs.
+	// minSamples is the number of samples required in each of the two periods that are compared.
 	minSamples = 20
-	// minSuccessRate is the share of the steps that has to succeed: orders collide with faults, and are refused then.
+	// minSuccessRate is the fraction of steps that must succeed. Commands that collide with a fault are
+	// refused, so some failures are expected.
 	minSuccessRate = 0.75
 )
 
-// role is a daemon's role in Raft. A leader holds connections, buffers and plans that a follower does not, so only
-// samples of the same role are comparable.
+// A role is a daemon's role in Raft. A leader holds connections, buffers and plans that a follower does not, so
+// only samples of the same role are comparable.
 type role string
 
 const (
@@ -71,16 +73,17 @@ const (
 	follower role = "follower"
 )
 
-// sample is one look at one daemon.
+// A sample is one measurement of one daemon.
 type sample struct {
 	at             time.Duration
 	node           string
 	role           role
-	index, entries float64 // of the log: the newest entry, and those since the last snapshot
+	index, entries float64 // the newest Raft log index, and the entries since the last snapshot
 	values         map[string]float64
 }
 
-// warmUpTime is how long what is bounded took to fill: until every log was full, and a third of the run at least.
+// warmUpTime returns the time that the daemons' bounded structures took to fill: the time until every measured
+// Raft log was full, but at least a third of the run. It also reports whether the logs became full.
 func warmUpTime(samples []sample, length time.Duration) (time.Duration, bool) {
 	entries, snapshots, full := map[string]float64{}, map[string]int{}, 0
 	for _, s := range samples {
@@ -97,14 +100,15 @@ func warmUpTime(samples []sample, length time.Duration) (time.Duration, bool) {
 	return length / 3, false
 }
 
-// trend is a figure of one daemon in the first and the last third of the time after the warm-up.
+// A trend summarizes one metric of one daemon in the first and the last third of the time after the warm-up.
 type trend struct {
 	early, late, peak float64
-	samples           int // of the third that has fewer
+	samples           int // the number of samples in the third that has fewer
 }
 
-// computeTrend compares floors, the lowest tenth: garbage, rotating files and work under way come on top of a floor and go
-// again, while a leak lifts it.
+// computeTrend returns the trend of a metric for a node in the given role. It uses the 10th percentile as the
+// baseline of each third. Garbage, rotating files and work in progress add to the baseline only temporarily,
+// whereas a leak raises it.
 func computeTrend(samples []sample, node string, as role, name string, warm time.Duration) trend {
 	var t trend
 	var early, late []float64
@@ -128,14 +132,15 @@ func computeTrend(samples []sample, node string, as role, name string, warm time
 	return t
 }
 
-// comparableRoles returns the roles in which a daemon was sampled often enough in both parts of the run.
+// comparableRoles returns the roles in which a daemon has enough samples in both of the periods that are
+// compared.
 func comparableRoles(samples []sample, node string, warm time.Duration) []role {
 	return slices.DeleteFunc([]role{follower, leader}, func(as role) bool {
 		return computeTrend(samples, node, as, rss, warm).samples < minSamples
 	})
 }
 
-// result is all that a run found.
+// A result holds everything that a run found.
 type result struct {
 	opt         options
 	began       time.Time
@@ -155,7 +160,7 @@ func (r result) totalSteps() (all stepCount) {
 	return all
 }
 
-// failures is the verdict: what did not hold.
+// failures describes each requirement that the run did not meet. The run passed if there are none.
 func (r result) failures() []string {
 	var list []string
 	fail := func(when bool, format string, args ...any) {

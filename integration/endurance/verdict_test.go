@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/check"
 )
 
-// twoHourResult is a good run in which one figure of node2 has a shape, by the minute. Its log is cut every 21 minutes.
+// twoHourResult returns a passing run in which the named metric of node2 follows shape, a function of the
+// minute. The Raft log is truncated every 21 minutes.
 func twoHourResult(name string, shape func(minute float64) float64) result {
 	r := result{opt: options{duration: 2 * time.Hour}, steps: map[string]stepCount{"move": {100, 90}, "fence": {10, 10}},
 		observed: check.Report{MaxOwners: 1, Observations: 1}}
@@ -21,6 +22,8 @@ func twoHourResult(name string, shape func(minute float64) float64) result {
 	return r
 }
 
+// TestLeakDetection checks that steady growth is reported, and that oscillation, warm-up and a final burst are
+// not.
 func TestLeakDetection(t *testing.T) {
 	saw := func(m float64) float64 { return 10000 + 8000*math.Mod(m, 11)/11 }
 	for name, c := range map[string]struct {
@@ -43,8 +46,8 @@ func TestLeakDetection(t *testing.T) {
 	}
 }
 
-// A daemon that is the leader for most of the last part uses more memory then. That is not a leak, but growth within
-// either role is.
+// TestRolesAreComparedSeparately checks that a daemon which uses more memory because it leads for most of the
+// last period is not reported as leaking, but that growth within either role is.
 func TestRolesAreComparedSeparately(t *testing.T) {
 	for _, leaksAs := range []role{"", leader, follower} {
 		r := twoHourResult(heap, func(float64) float64 { return 20000 })
@@ -68,6 +71,7 @@ func TestRolesAreComparedSeparately(t *testing.T) {
 	}
 }
 
+// TestWarmUp checks that the warm-up lasts until the logs are full, and for at least a third of the run.
 func TestWarmUp(t *testing.T) {
 	samples := twoHourResult(heap, math.Sqrt).samples
 	for length, want := range map[time.Duration]time.Duration{2 * time.Hour: 42 * time.Minute, 3 * time.Hour: time.Hour} {
@@ -77,6 +81,7 @@ func TestWarmUp(t *testing.T) {
 	}
 }
 
+// TestFailures checks that each kind of failure is detected and appears in the report.
 func TestFailures(t *testing.T) {
 	for want, change := range map[string]func(*result){
 		"interrupted":                func(r *result) { r.interrupted = true },

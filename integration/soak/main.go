@@ -1,11 +1,12 @@
-// Soak plays every scene of the demonstration again and again on real clusters, judged by the observers
-// of integration/check, and counts: how often it held, how many owners an address ever had, what the
-// client saw, who was fenced and who should have been.
+// Soak repeatedly runs every scenario of the demo on real clusters, monitored by the observers of
+// integration/check. It reports how often each scenario passed, the maximum number of simultaneous owners of an
+// address, the outage that the client saw, and the actual and expected number of fences.
 //
 //	go run ./integration/soak -picket bin/picket -count 50
 //
-// A cluster plays several rounds, so that the scenes also hold after one another, and then a new one is
-// formed: the observers' records of minutes, not of hours, have to be read again after each scene.
+// Each cluster runs several rounds, which shows that the scenarios also pass in sequence. It is then replaced
+// by a new one, because the observers' records are reread after each scenario and should cover minutes rather
+// than hours.
 package main
 
 import (
@@ -25,7 +26,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// options is the command line.
+// options holds the command-line flags.
 type options struct {
 	picket, out string
 	count       int
@@ -49,7 +50,7 @@ func main() {
 	harness.Main("soak", func(ctx context.Context) (bool, error) { return runSoak(ctx, o) })
 }
 
-// selectScenarios lists the scenes to play.
+// selectScenarios returns the scenarios that the -scene flag selects, or all of them if it is empty.
 func selectScenarios(o options) ([]cluster.Scenario, error) {
 	all := cluster.Scenarios()
 	if o.scenarios == "" {
@@ -70,7 +71,8 @@ func selectScenarios(o options) ([]cluster.Scenario, error) {
 	return list, nil
 }
 
-// runSoak plays all rounds and writes what came of them. What was played counts even if it was cut short.
+// runSoak runs all rounds, writes the report, and reports whether the soak test passed. If the run is
+// interrupted, the report covers the part that was completed.
 func runSoak(ctx context.Context, o options) (bool, error) {
 	scenarios, err := selectScenarios(o)
 	if err != nil {
@@ -92,13 +94,13 @@ func runSoak(ctx context.Context, o options) (bool, error) {
 	return t.ok(), err
 }
 
-// runner has the cluster that plays now.
+// A runner runs scenarios on the current cluster.
 type runner struct {
 	opt           options
 	results       *results
 	bed           *harness.Testbed
-	clusterRounds int // rounds of this cluster
-	observations  int // observations until now, of this cluster
+	clusterRounds int // rounds completed on the current cluster
+	observations  int // observations so far on the current cluster
 	labs          int
 }
 
@@ -130,7 +132,7 @@ func (p *runner) runRounds(ctx context.Context, scenarios []cluster.Scenario) er
 	return nil
 }
 
-// ensureCluster forms a cluster where there is none, or where the one there is has played enough.
+// ensureCluster forms a new cluster if there is none, or if the current one has run its share of rounds.
 func (p *runner) ensureCluster(ctx context.Context) error {
 	if p.bed != nil && p.bed.Cluster != nil && p.clusterRounds < p.opt.perCluster {
 		return nil
@@ -147,7 +149,7 @@ func (p *runner) ensureCluster(ctx context.Context) error {
 	return err
 }
 
-// runScenario plays one scene once, lets the observers judge, and counts the fences.
+// runScenario runs one scenario once, counts the fences, and checks the observers' records.
 func (p *runner) runScenario(ctx context.Context, s cluster.Scenario, round int) outcome {
 	o := outcome{Scenario: s.Key, Round: round, ExpectedFences: expectedFences[s.Key]}
 	fail := func(format string, args ...any) { o.Failures = append(o.Failures, fmt.Sprintf(format, args...)) }
@@ -168,7 +170,7 @@ func (p *runner) runScenario(ctx context.Context, s cluster.Scenario, round int)
 	if err != nil && len(o.Failures) == 0 {
 		fail("%v", err)
 	}
-	o.OutageMS = harness.Milliseconds(max(0, r.Outage-r.Held)) // 0: it was not played so far
+	o.OutageMS = harness.Milliseconds(max(0, r.Outage-r.Held)) // 0 if the scenario ended before the outage was measured
 	after, err := p.bed.Fences(ctx)
 	if err != nil {
 		fail("read the fence history: %v", err)
@@ -190,7 +192,7 @@ func (p *runner) runScenario(ctx context.Context, s cluster.Scenario, round int)
 	p.observations = rep.Observations
 	if !rep.OK() {
 		var b strings.Builder
-		_ = rep.Write(&b) // a strings.Builder does not fail
+		_ = rep.Write(&b) // Writing to a strings.Builder cannot fail.
 		o.log = append(o.log, b.String())
 		fail("the observers found a problem: %s", rep.Summary())
 	}
@@ -200,8 +202,8 @@ func (p *runner) runScenario(ctx context.Context, s cluster.Scenario, round int)
 	return o
 }
 
-// handleFailure leaves the evidence of the first scene that did not hold, and ends the cluster: what follows on
-// it would prove nothing.
+// handleFailure reports a failed scenario and shuts down its cluster, because later results on that cluster
+// would be meaningless. It saves the evidence of the first failure only.
 func (p *runner) handleFailure(ctx context.Context, o outcome) {
 	fmt.Printf("round %d, %s FAILED: %s\n", o.Round, o.Scenario, strings.Join(o.Failures, "; "))
 	if p.results.evidenceDir != "" {

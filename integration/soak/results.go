@@ -9,23 +9,24 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// expectedFences is how many fences a scene needs: of the node that was struck, and no other.
+// expectedFences holds the number of fences that each scenario requires. Only the node that the fault targets
+// may be fenced.
 var expectedFences = map[string]int{"switchover": 0, "one-cable": 0, "both-cables": 1, "kill": 1, "power": 1, "cord": 1}
 
-// outcome is one play of one scene.
+// An outcome is the result of one run of one scenario.
 type outcome struct {
 	Scenario               string
 	Round                  int
-	Failures               []string // what did not hold
-	Checks                 int      // expectations that were looked at
+	Failures               []string // descriptions of the failed checks
+	Checks                 int      // the number of checks evaluated
 	Owners                 int
 	Observations           int
-	OutageMS               float64 // without the time a group was held on purpose
+	OutageMS               float64 // excludes the time for which the group was deliberately left blocked
 	Fences, ExpectedFences int
 	log                    []string
 }
 
-// scenarioStats is all plays of one scene.
+// scenarioStats aggregates all runs of one scenario.
 type scenarioStats struct {
 	key                        string
 	runs, passed, maxOwners    int
@@ -43,12 +44,12 @@ func (r *scenarioStats) cells() []string {
 	return append(c, strconv.Itoa(r.fences), strconv.Itoa(r.expected), strconv.Itoa(r.needless))
 }
 
-// results is all plays.
+// results aggregates the runs of all scenarios.
 type results struct {
 	opt         options
 	scenarios   []*scenarioStats
 	began       time.Time
-	evidenceDir string // directory of the first failure
+	evidenceDir string // the directory with the evidence of the first failure
 	failures    []string
 }
 
@@ -76,7 +77,7 @@ func (t *results) add(o outcome) {
 	}
 }
 
-// failedRuns counts the plays that did not hold.
+// failedRuns returns the number of runs that failed.
 func (t *results) failedRuns() int {
 	n := 0
 	for _, r := range t.scenarios {
@@ -85,7 +86,8 @@ func (t *results) failedRuns() int {
 	return n
 }
 
-// ok says that every scene was played as often as asked for, held every time, and was watched.
+// ok reports whether every scenario ran the requested number of times, always passed, and was observed with
+// exactly one owner and no needless fence.
 func (t *results) ok() bool {
 	for _, r := range t.scenarios {
 		if r.runs != t.opt.count || r.passed != r.runs || r.maxOwners != 1 || r.observations == 0 || r.needless != 0 {
@@ -95,8 +97,8 @@ func (t *results) ok() bool {
 	return len(t.scenarios) > 0
 }
 
-// replayCommand is the command that plays a scene again. A real cluster is never the same twice: what failed
-// once in many runs may need as many.
+// replayCommand returns the command that repeats a scenario. A real cluster is not deterministic, so a failure
+// that occurred once in many runs may need as many to recur.
 func replayCommand(o options, scenario string) string {
 	s := fmt.Sprintf("go run ./integration/soak -picket %s -count 20 -scene %s", o.picket, scenario)
 	if o.witness {
@@ -105,7 +107,7 @@ func replayCommand(o options, scenario string) string {
 	return s
 }
 
-// markdown is the result as a section for docs/evidence.
+// markdown formats the results as a section for docs/evidence.
 func (t *results) markdown() string {
 	var b strings.Builder
 	args := fmt.Sprintf("COUNT=%d make soak", t.opt.count)

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// Every scene says how many fences it needs: a new one without would count any fence as needless.
+// TestExpectedFences checks that every scenario has an entry in expectedFences. Without one, any fence in that
+// scenario would count as needless.
 func TestExpectedFences(t *testing.T) {
 	for _, s := range cluster.Scenarios() {
 		if _, ok := expectedFences[s.Key]; !ok {
@@ -36,8 +37,8 @@ func passingResults(o options) *results {
 	return t
 }
 
-// A soak fails for one play that did not hold, a second owner, a needless fence, blind observers, and a
-// play that is missing.
+// TestOK checks that a soak test fails on a failed or missing run, a second owner, a needless fence, or a lack
+// of observations.
 func TestOK(t *testing.T) {
 	o := options{count: 3, picket: "bin/picket"}
 	if x := passingResults(o); !x.ok() {
@@ -62,6 +63,7 @@ func TestOK(t *testing.T) {
 	}
 }
 
+// TestMarkdown checks the rows and the failure list of the report.
 func TestMarkdown(t *testing.T) {
 	x := passingResults(options{count: 3, picket: "bin/picket"})
 	x.add(

@@ -17,43 +17,45 @@ import (
 	"time"
 )
 
-// How long a processor or the disk must fail to answer in order to be reported, and how often they are asked. The
-// fast profile calls a node late after 250 ms and elects after 300 ms; a daemon commits nothing while its disk stands
-// still.
+// minStall is how long the processors or the disk must be unresponsive in order to be reported, and the
+// intervals say how often they are probed. For comparison, the fast timing profile considers a node late after
+// 250 ms and starts an election after 300 ms, and a daemon commits nothing while its disk is stalled.
 const (
 	minStall          = 200 * time.Millisecond
 	cpuProbeInterval  = 20 * time.Millisecond
 	diskProbeInterval = 200 * time.Millisecond
 	maxKept           = 1024
-	// maxSteal is the share of the processors that a host may take from a story that needs the whole computer.
+	// maxSteal is the fraction of CPU time that a hypervisor may take from a test that needs the whole machine.
 	maxSteal = 0.2
 )
 
-// Watcher watches the computer for as long as it is open.
+// A Watcher monitors the machine from Open until Close.
 type Watcher struct {
 	now    func() int64
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
 	mu             sync.Mutex
-	stalls         []stall     // oldest first, the last maxKept
-	cpuSamples     []cpuSample // likewise
-	diskWriteStart int64       // since when the disk has not answered; 0: it has
+	stalls         []stall     // the last maxKept stalls, oldest first
+	cpuSamples     []cpuSample // the last maxKept samples, oldest first
+	diskWriteStart int64       // when the pending disk probe began; 0 if there is none
 }
 
-// cpuSample is how much of the processors' time, since the computer started, its host had given to others (steal,
-// proc_stat(5)).
+// A cpuSample holds the total CPU time since boot, and the part of it that the hypervisor gave to other guests
+// (steal in proc_stat(5)).
 type cpuSample struct {
 	at            int64
-	stolen, total float64 // in the kernel's ticks
+	stolen, total float64 // in kernel clock ticks
 }
 
+// A stall is an interval in which the processors or the disk did not respond.
 type stall struct {
 	resource string
 	from, to int64
 }
 
-// Open begins to watch the processors, and the disk that carries dir. Times are those of now, in nanoseconds.
+// Open starts monitoring the processors and the disk that holds dir. All times are read from now, which returns
+// nanoseconds.
 func Open(dir string, now func() int64) (*Watcher, error) {
 	f, err := os.Create(filepath.Join(dir, "disk-watch"))
 	if err != nil {
@@ -71,7 +73,7 @@ func Open(dir string, now func() int64) (*Watcher, error) {
 	return w, nil
 }
 
-// Report watches the machine until the test ends, and logs what stalled if the test has failed.
+// Report monitors the machine until the test ends, and logs any stalls if the test has failed.
 func Report(t testing.TB) {
 	t.Helper()
 	began := time.Now()
@@ -89,16 +91,17 @@ func Report(t testing.TB) {
 	})
 }
 
-// LogPrefix begins the messages of Report.
+// LogPrefix is the prefix of the messages that Report logs.
 const LogPrefix = "while this test ran, "
 
-// Close ends the watch.
+// Close stops the monitoring and waits for the probes to finish.
 func (w *Watcher) Close() {
 	w.cancel()
 	w.wg.Wait()
 }
 
-// DescribeStalls says in one sentence what stood still since a time; "" when nothing did.
+// DescribeStalls summarizes in one sentence the stalls that ended after since or are still in progress. It
+// returns "" if there were none.
 func (w *Watcher) DescribeStalls(since int64) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -127,9 +130,9 @@ func (w *Watcher) DescribeStalls(since int64) string {
 	return "the machine stalled: " + strings.Join(parts, " and ")
 }
 
-// DescribeSteal says in one sentence that the host of this computer, a virtual one, gave more than a fifth of its processors
-// to others since a time; "" where it did not. Three machines under TCG with nothing to do take three quarters of two
-// processors.
+// DescribeSteal returns a sentence if the hypervisor has taken more than a fifth of this virtual machine's CPU
+// time since the given time, and "" otherwise. For comparison, three idle virtual machines under QEMU's TCG
+// emulation use three quarters of two processors.
 func (w *Watcher) DescribeSteal(since int64) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -149,7 +152,7 @@ func (w *Watcher) DescribeSteal(since int64) string {
 	return fmt.Sprintf("the hypervisor took %.0f %% of this machine's CPU time", 100*share)
 }
 
-// sampleSteal reads every second how much of the processors' time the host has given to others.
+// sampleSteal records a cpuSample every second until ctx is done.
 func (w *Watcher) sampleSteal(ctx context.Context) {
 	for ctx.Err() == nil {
 		if b, err := os.ReadFile("/proc/stat"); err == nil {
@@ -168,8 +171,8 @@ func (w *Watcher) sampleSteal(ctx context.Context) {
 	}
 }
 
-// parseCPUSample reads the first line of /proc/stat: user, nice, system, idle, iowait, irq, softirq, steal; guests are
-// part of user.
+// parseCPUSample parses the first line of /proc/stat. Its fields are user, nice, system, idle, iowait, irq,
+// softirq and steal. The guest times that follow are ignored, because they are already included in user time.
 func parseCPUSample(text string) (s cpuSample) {
 	line, _, _ := strings.Cut(text, "\n")
 	for i, f := range strings.Fields(line) {
@@ -195,7 +198,8 @@ func (w *Watcher) recordStall(resource string, from, to int64) {
 	}
 }
 
-// probeCPU notes when a timer comes late: whoever else was to run then came late too.
+// probeCPU records a stall whenever a short sleep ends late. Any other process that was due to run at that time
+// was delayed as well.
 func (w *Watcher) probeCPU(ctx context.Context) {
 	for ctx.Err() == nil {
 		t := w.now()
@@ -204,7 +208,7 @@ func (w *Watcher) probeCPU(ctx context.Context) {
 	}
 }
 
-// probeDisk notes when a small write takes long to reach the disk.
+// probeDisk records a stall whenever a small synchronous write to f is slow.
 func (w *Watcher) probeDisk(ctx context.Context, f *os.File) {
 	for ctx.Err() == nil {
 		t := w.now()
@@ -215,7 +219,7 @@ func (w *Watcher) probeDisk(ctx context.Context, f *os.File) {
 		}
 		w.setDiskWriteStart(0)
 		if err != nil {
-			return // a full disk shows in the stories themselves
+			return // A full disk makes the tests themselves fail.
 		}
 		w.recordStall("disk", t, w.now())
 		select {

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// A stop is told once it is long enough, with its length, to those whom it concerns.
+// TestDescribeStalls checks that a stall is reported with its duration if it is long enough and falls into the
+// requested period, and that the number of stored stalls is bounded.
 func TestDescribeStalls(t *testing.T) {
 	var clock atomic.Int64
 	clock.Store(int64(time.Hour))
@@ -40,7 +41,8 @@ func TestDescribeStalls(t *testing.T) {
 	}
 }
 
-// The watch of a real computer sees its own disk and processors, and ends.
+// TestOpen checks that a Watcher samples the real machine and can be closed, and that Open fails for a missing
+// directory.
 func TestOpen(t *testing.T) {
 	begin := time.Now()
 	w, err := Open(t.TempDir(), func() int64 { return int64(time.Since(begin)) })
@@ -58,7 +60,8 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-// What the host took away is told as a share of the time since then, from a fifth on.
+// TestDescribeSteal checks that stolen CPU time is reported as a fraction of the requested period if it exceeds
+// a fifth.
 func TestDescribeSteal(t *testing.T) {
 	if s := parseCPUSample("cpu  100 1 50 800 9 0 10 30 7 0\ncpu0 1 2 3\n"); s.stolen != 30 || s.total != 1000 {
 		t.Errorf("stolen %v of %v, want 30 of 1000", s.stolen, s.total)

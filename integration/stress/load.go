@@ -13,21 +13,21 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// Hidden first arguments: this binary is also the load.
+// The program re-executes itself with one of these hidden first arguments to generate load.
 const (
 	argBurn  = "__stress-burn"
 	argWrite = "__stress-write"
 )
 
 const (
-	// fileSize is what a writer overwrites, chunk at a time: more than a disk takes at once, and
-	// little enough for any disk.
+	// A writer fills a file of fileSize bytes, chunkSize bytes at a time. The file is more than a disk absorbs
+	// at once, but small enough to fit on any disk.
 	fileSize, chunkSize = 64 << 20, 1 << 20
-	// wakeInterval is the sleep of the sleeper, which measures how late an ordinary program is woken.
+	// wakeInterval is the period of the ticker that measures the scheduling delay of an ordinary process.
 	wakeInterval = 10 * time.Millisecond
 )
 
-// distributionMS is that of durations, in ms.
+// distributionMS returns the distribution of the durations, in milliseconds.
 func distributionMS(list []time.Duration) harness.Distribution {
 	var ms []float64
 	for _, d := range list {
@@ -36,14 +36,15 @@ func distributionMS(list []time.Duration) harness.Distribution {
 	return harness.NewDistribution(ms)
 }
 
-// runLoadIfRequested runs the load if this process was started for that.
+// runLoadIfRequested generates load if the process was started with argBurn or argWrite, and reports whether it
+// was.
 func runLoadIfRequested() bool {
 	if len(os.Args) < 2 {
 		return false
 	}
 	switch os.Args[1] {
 	case argBurn:
-		for x := uint64(1); ; x = x*6364136223846793005 + 1 { // Knuth's LCG: work that cannot be left out
+		for x := uint64(1); ; x = x*6364136223846793005 + 1 { // Knuth's LCG, which the compiler cannot optimize away
 			if x == 0 {
 				return true
 			}
@@ -58,8 +59,9 @@ func runLoadIfRequested() bool {
 	return false
 }
 
-// runFsyncLoad overwrites a file, a chunk and an fsync at a time, and now and then makes it anew, which
-// keeps the file system's journal busy; for so many seconds. It prints how long the fsyncs took.
+// runFsyncLoad writes to a file for the given number of seconds, with an fsync after each chunk. It re-creates
+// the file whenever it is full, which keeps the file system's journal busy. At the end it prints the duration
+// of each fsync as JSON.
 func runFsyncLoad(path, seconds string) error {
 	n, err := strconv.Atoi(seconds)
 	if err != nil {
@@ -95,16 +97,17 @@ func runFsyncLoad(path, seconds string) error {
 	return json.NewEncoder(os.Stdout).Encode(took)
 }
 
-// machineLoad is the load while it runs.
+// A machineLoad is a running set of load processes.
 type machineLoad struct {
 	procs       []*exec.Cmd
-	files       []*os.File // what the writers print
+	files       []*os.File // the standard output of each writer
 	wakeDelays  []time.Duration
 	quit        chan struct{}
 	sleeperDone chan struct{}
 }
 
-// startLoad starts it for a time: ordinary programs, at nice 0. It ends with this process.
+// startLoad starts the load as ordinary processes at nice 0. The writers run for d, and the busy loops until
+// stop is called. All of them are killed if this process exits.
 func startLoad(o options, dir string, d time.Duration) (*machineLoad, error) {
 	l := &machineLoad{quit: make(chan struct{}), sleeperDone: make(chan struct{})}
 	go l.measureWakeDelays()
@@ -141,7 +144,7 @@ func (l *machineLoad) start(out *os.File, args ...string) error {
 	return nil
 }
 
-// measureWakeDelays is an ordinary program that sleeps and looks how late it is woken.
+// measureWakeDelays sleeps repeatedly at ordinary priority, and records how late it wakes up each time.
 func (l *machineLoad) measureWakeDelays() {
 	defer close(l.sleeperDone)
 	t := time.NewTicker(wakeInterval)
@@ -159,16 +162,16 @@ func (l *machineLoad) measureWakeDelays() {
 	}
 }
 
-// stop ends the busy loops, waits for the writers, which end by themselves, and tells how late an
-// ordinary program was woken and how long the storm's own fsyncs took.
+// stop kills the busy loops and waits for the writers, which exit on their own. It returns the scheduling
+// delays of an ordinary process and the durations of the writers' fsync calls.
 func (l *machineLoad) stop() (wake, sync harness.Distribution) {
 	close(l.quit)
 	<-l.sleeperDone
 	for _, c := range l.procs {
 		if c.Args[1] == argBurn {
-			_ = c.Process.Kill() // it does not end otherwise
+			_ = c.Process.Kill() // A busy loop never exits on its own.
 		}
-		_ = c.Wait() // what a writer had to say is on stderr
+		_ = c.Wait() // A writer reports its errors on stderr.
 	}
 	var took []time.Duration
 	for _, f := range l.files {

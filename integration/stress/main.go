@@ -1,11 +1,11 @@
-// Stress runs a healthy three-node cluster with default timing on a machine that is busy with something
-// else: busy loops on every core and a storm of fsync on the disk that the cluster's logs are on.
-// Nothing in the cluster is broken, so whatever it does about it is needless: a fence, an election, a
-// move. It does that twice, with realtime scheduling for the daemons and without, and prints both.
+// Stress runs a healthy three-node cluster with default timing on an overloaded machine, with busy loops on
+// every core and constant fsync calls on the disk that holds the Raft logs. Nothing in the cluster is broken,
+// so every fence, election or move is unnecessary. The test runs twice, with and without realtime scheduling
+// for the daemons, and prints both results.
 //
 //	go run ./integration/stress -picket bin/picket -for 10m
 //
-// Exit code 0: no needless fence at all, and with realtime no election and no move.
+// The exit code is 0 if neither run had a fence, and the realtime run had no election and no move.
 package main
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// options is the command line.
+// options holds the command-line flags.
 type options struct {
 	picket, out   string
 	duration      time.Duration
@@ -45,7 +45,7 @@ func main() {
 	harness.Main("stress", func(ctx context.Context) (bool, error) { return runStress(ctx, o) })
 }
 
-// runStress does the runs and writes what came of them.
+// runStress runs each selected mode, writes the report, and reports whether all runs passed.
 func runStress(ctx context.Context, o options) (bool, error) {
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
 		return false, fmt.Errorf("create the results directory: %w", err)

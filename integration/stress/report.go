@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/integration/harness"
 )
 
-// markdown is the result as a section for docs/evidence.
+// markdown formats the results as a section for docs/evidence.
 func markdown(o options, began time.Time, runs []runResult) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s %d busy loops and %d writers that fsync after every MiB, all\n"+
@@ -79,7 +79,7 @@ func totalDelays(r runResult) int {
 	return n
 }
 
-// formatRatio is a : b as a factor; against nothing there is none.
+// formatRatio formats a : b as a factor. If b is 0, there is no factor, so it shows a unchanged.
 func formatRatio(a, b float64) string {
 	if b == 0 {
 		return fmt.Sprintf("%g : 0", a)
@@ -87,7 +87,7 @@ func formatRatio(a, b float64) string {
 	return fmt.Sprintf("%.1f : 1", a/b)
 }
 
-// replayCommand does the runs again.
+// replayCommand returns the command that repeats the runs with the same options.
 func replayCommand(o options) string {
 	if o.modes == "both" && o.burners == 4 && o.writers == 4 {
 		timing := ""

@@ -13,13 +13,13 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// Modes of a run.
+// The scheduling modes of a run.
 const (
-	modeRealtime = "realtime" // every thread of the daemons is SCHED_RR, as picket.service has it
-	modeOrdinary = "ordinary" // nothing is asked for: nice 0
+	modeRealtime = "realtime" // every daemon thread uses SCHED_RR, as under picket.service
+	modeOrdinary = "ordinary" // the daemons run at nice 0, without any special scheduling
 )
 
-// runResult is one run and what came of it.
+// A runResult holds the measurements of one run.
 type runResult struct {
 	Mode                     string
 	Threads, RealtimeThreads int
@@ -28,16 +28,16 @@ type runResult struct {
 	MaxOwners                int
 	Observations             int
 	Violations               int
-	Delays                   map[string]int // lateness class -> how often a daemon said so
+	Delays                   map[string]int // the number of scheduling delays that the daemons reported, by bucket
 	MaxDelay                 time.Duration
 	LinksDead                int
-	Outage                   time.Duration        // longest time without an answer
-	Entries                  uint64               // log entries that were committed
-	Wake, Sync               harness.Distribution // ms
-	EventLog                 []string             // the events that should not have been, for the reader
+	Outage                   time.Duration        // the longest time for which the client got no response
+	Entries                  uint64               // the number of Raft log entries committed
+	Wake, Sync               harness.Distribution // scheduling delays and fsync durations, in ms
+	EventLog                 []string             // the unexpected events, for the report
 }
 
-// failures says what was not as it must be.
+// failures describes each requirement that the run did not meet.
 func (r runResult) failures() []string {
 	var out []string
 	if r.Fences > 0 {
@@ -58,10 +58,11 @@ func (r runResult) failures() []string {
 	return out
 }
 
-// minReportedDelayMS is the least lateness, in ms, that a daemon tells of; with timing default it is 100.
+// minReportedDelayMS is the shortest scheduling delay that a daemon can report. With the default timing
+// profile, the threshold is 100 ms.
 const minReportedDelayMS = 50
 
-// delayBucketsMS are the upper ends of the classes of lateness, in ms.
+// delayBucketsMS holds the upper bounds of the histogram buckets for scheduling delays.
 var delayBucketsMS = []int{100, 200, 400, 600, 1000}
 
 func delayBucketName(d time.Duration) string {
@@ -75,10 +76,10 @@ func delayBucketName(d time.Duration) string {
 	return fmt.Sprintf("%d ms and more", low)
 }
 
-// runMode forms a cluster, burdens the machine and looks at what the cluster did.
+// runMode forms a cluster, loads the machine, and measures how the cluster reacts in the given scheduling mode.
 func runMode(ctx context.Context, o options, mode string) (runResult, error) {
 	r := runResult{Mode: mode, Delays: map[string]int{}}
-	// Beside the results, not in /tmp, which may be no disk.
+	// The lab is created next to the results, because the temporary directory may not be on a disk.
 	dir := filepath.Join(o.out, "lab-"+mode)
 	nodes := []string{"node1", "node2", "node3"}
 	file := cluster.ConfigFile(nodes, "", "")
@@ -113,7 +114,7 @@ func runMode(ctx context.Context, o options, mode string) (runResult, error) {
 	return r, nil
 }
 
-// measureUnderLoad looks before, during and after.
+// measureUnderLoad records the state of the cluster, runs the load, and then fills in r.
 func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.Testbed) error {
 	before, err := moveGroupOffLeader(ctx, c.Cluster)
 	if err != nil {
@@ -136,7 +137,7 @@ func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.
 	for time.Since(began) < o.duration && err == nil {
 		err = harness.Sleep(ctx, min(20*time.Second, o.duration-time.Since(began)))
 		if err == nil {
-			_, err = c.Events(ctx) // a daemon keeps its newest few thousand only
+			_, err = c.Events(ctx) // Collect regularly: a daemon keeps only its newest few thousand events.
 		}
 	}
 	to := check.Now()
@@ -148,8 +149,8 @@ func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.
 	return r.collectResults(ctx, c, before, len(fences), grants, from, to, began)
 }
 
-// moveGroupOffLeader sees to it that the leader owns nothing: otherwise the cluster would soon hand the leadership to
-// a node that does not, and that counts as an election here.
+// moveGroupOffLeader ensures that the leader owns no group. Otherwise the cluster would soon transfer the
+// leadership to a node without groups, which would count as an election.
 func moveGroupOffLeader(ctx context.Context, c *cluster.Cluster) (cluster.Status, error) {
 	s, err := c.AwaitOK(ctx, 30*time.Second)
 	if err != nil || s.Group(cluster.WebGroup).Owner != s.Leader {
@@ -171,7 +172,7 @@ func moveGroupOffLeader(ctx context.Context, c *cluster.Cluster) (cluster.Status
 	})
 }
 
-// collectResults compares what is with what was.
+// collectResults fills in r by comparing the current state of the cluster with the state before the load.
 func (r *runResult) collectResults(
 	ctx context.Context,
 	c *harness.Testbed,
@@ -203,7 +204,7 @@ func (r *runResult) collectResults(
 		return err
 	}
 	r.Outage = gap.Length()
-	// An observer that was not run for a second is no news here: the machine is meant to be that busy.
+	// The machine is overloaded on purpose, so an observer may well not be scheduled for a second.
 	rep, err := c.CheckHistory(ctx, check.Options{MaxGap: 10 * time.Second})
 	if err != nil {
 		return err
@@ -214,7 +215,7 @@ func (r *runResult) collectResults(
 
 var delayPattern = regexp.MustCompile(`ran (\S+) late`)
 
-// countEvents counts what the daemons said since the load began.
+// countEvents counts the events that the daemons have reported since the load began.
 func (r *runResult) countEvents(list []cluster.Event, began time.Time) {
 	for _, e := range list {
 		if e.Time.Before(began) {

@@ -17,7 +17,8 @@ func loopLateEvent(at time.Time, text string) cluster.Event {
 	}
 }
 
-// What the daemons said is counted by class, from the beginning of the load on.
+// TestCountEvents checks that scheduling delays are counted by bucket, and that events from before the load are
+// ignored.
 func TestCountEvents(t *testing.T) {
 	began := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 	after := began.Add(time.Second)
@@ -41,7 +42,8 @@ func TestCountEvents(t *testing.T) {
 	}
 }
 
-// A run fails for what it must not have, and for having seen nothing.
+// TestFailures checks that a run fails on each forbidden event and on a lack of observations, and that
+// elections are tolerated without realtime scheduling.
 func TestFailures(t *testing.T) {
 	good := runResult{Mode: modeRealtime, Threads: 20, RealtimeThreads: 20, MaxOwners: 1, Observations: 1000}
 	if f := good.failures(); len(f) != 0 {
@@ -67,6 +69,7 @@ func TestFailures(t *testing.T) {
 	}
 }
 
+// TestMarkdown checks the delay rows of the report and the comparison of the two modes.
 func TestMarkdown(t *testing.T) {
 	a := runResult{Mode: modeRealtime, Delays: map[string]int{"100-200 ms": 2}, MaxDelay: 60 * time.Millisecond}
 	b := runResult{

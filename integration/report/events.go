@@ -13,42 +13,44 @@ import (
 	"time"
 )
 
-// event is one line of `go test -json` (go doc test2json), and of build output (go help buildjson).
-// Tier is ours: the first line of an event file names its tier, the last says how it ended.
+// An event is one line of `go test -json` (see go doc test2json) or of build output (see go help buildjson).
+// The Tier and CPU fields are additions of this program: the first line of an event file names its tier, and
+// the last line records how the tier ended.
 type event struct {
 	Time        time.Time `json:",omitzero"`
 	Action      string
 	Package     string  `json:",omitempty"`
-	ImportPath  string  `json:",omitempty"` // of build-output and build-fail
+	ImportPath  string  `json:",omitempty"` // set for build-output and build-fail
 	Test        string  `json:",omitempty"`
 	Output      string  `json:",omitempty"`
 	Elapsed     float64 `json:",omitempty"` // seconds
-	CPU         float64 `json:",omitempty"` // seconds that processors worked for a command and what it waited for
+	CPU         float64 `json:",omitempty"` // CPU seconds of a command and the children that it waited for
 	FailedBuild string  `json:",omitempty"`
 	Tier        string  `json:",omitempty"`
 }
 
-// Our own actions.
+// The actions that this program adds to those of go test.
 const (
 	tierBegin = "tier"
 	tierEnd   = "tier-end"
 )
 
-// maxLine bounds one event; go test cuts output into lines, and a test may print a long one.
+// maxLine limits the size of one event. go test emits one event for each line of output, and a test may print a
+// long line.
 const maxLine = 16 << 20
 
-// maxOutputBytes bounds the output kept of one test that has not ended, in bytes.
+// maxOutputBytes limits the output that is kept for one running test.
 const maxOutputBytes = 8 << 20
 
-// test is one test or subtest, or a package as a whole (name "").
+// A test is one test or subtest. If its name is empty, it represents a whole package.
 type test struct {
 	pkg, name        string
-	action           string // "", pass, fail, skip
+	action           string // pass, fail or skip; "" until the test ends
 	output           []string
 	bytes            int
 	elapsed          float64
 	hasSubtests      bool
-	hasFailedSubtest bool // a subtest failed: the parent's own failure is its echo
+	hasFailedSubtest bool // if set, the test's own failure only repeats the subtest's
 }
 
 func (t *test) appendOutput(s string) {
@@ -57,18 +59,18 @@ func (t *test) appendOutput(s string) {
 	}
 }
 
-// tier is what one event file holds.
+// A tier holds the contents of one event file.
 type tier struct {
 	name                 string
 	tests                map[string]*test
 	builds               map[string]*test // build output by import path
-	packagesWithoutTests []string         // packages without test files
+	packagesWithoutTests []string
 	elapsed              float64
 	cpu                  float64
-	from                 time.Time // the tier's first event, and its end
+	from                 time.Time // when the tier began and ended
 	to                   time.Time
 	ended                bool
-	commandError         string // the command could not run, or ended badly without a failed test
+	commandError         string // set if the command could not run, or failed although no test did
 }
 
 func newTier(name string) *tier {
@@ -85,7 +87,7 @@ func (t *tier) getOrAddTest(pkg, name string) *test {
 	return x
 }
 
-// add takes one event in and returns what it ended, or nil.
+// add processes one event. It returns the test that the event ended, or nil.
 func (t *tier) add(e event) *test {
 	switch e.Action {
 	case tierBegin:
@@ -140,8 +142,8 @@ func (t *tier) finish(e event, x *test) {
 	}
 }
 
-// parents returns the tests that a subtest ran in. A name may hold slashes of its own: "T/01/move" may
-// be a child of "T" with no test between them.
+// parents returns the tests in which a subtest ran. A subtest's own name may contain slashes, so "T/01/move"
+// may be a direct child of "T".
 func (t *tier) parents(pkg, name string) []*test {
 	var out []*test
 	for i := strings.LastIndexByte(name, '/'); i > 0; i = strings.LastIndexByte(name, '/') {
@@ -153,7 +155,8 @@ func (t *tier) parents(pkg, name string) []*test {
 	return out
 }
 
-// counts are results of leaves: a test with subtests counts through them, unless it failed on its own.
+// counts holds the results of leaf tests. A test with subtests is counted only through them, unless it failed
+// while none of them did.
 type counts struct{ passed, failed, skipped int }
 
 func (c *counts) add(o counts) {
@@ -162,10 +165,10 @@ func (c *counts) add(o counts) {
 	c.skipped += o.skipped
 }
 
-// result sorts a tier's tests.
+// result counts the tier's tests, and returns the failed and the skipped ones sorted by package and name.
 func (t *tier) result() (c counts, failed, skipped []*test) {
 	var all []*test
-	hasFailedTest := map[string]bool{} // packages in which a test failed: their own failure is its echo
+	hasFailedTest := map[string]bool{} // packages whose own failure only repeats that of a test
 	for _, x := range t.tests {
 		all = append(all, x)
 		if x.name != "" && (x.action == "fail" || x.action == "") {
@@ -178,9 +181,9 @@ func (t *tier) result() (c counts, failed, skipped []*test) {
 	for _, x := range all {
 		switch {
 		case x.name == "" && (x.action != "fail" || hasFailedTest[x.pkg]):
-			// A package that passed, has no tests, or echoes its tests.
+			// The package passed, has no tests, or failed only because one of its tests did.
 		case x.action == "fail" && x.hasFailedSubtest:
-		case x.action == "fail", x.action == "": // began and never ended: a panic, a timeout or a kill
+		case x.action == "fail", x.action == "": // A test without an action never ended, because of a panic, a timeout or a kill.
 			c.failed++
 			failed = append(failed, x)
 		case x.action == "skip":
@@ -193,7 +196,7 @@ func (t *tier) result() (c counts, failed, skipped []*test) {
 	return c, failed, skipped
 }
 
-// recorder writes events to a file, adds them to a tier and shows what is worth showing.
+// A recorder writes events to a file, adds them to a tier, and prints progress and failures to the console.
 type recorder struct {
 	enc     *json.Encoder
 	tier    *tier
@@ -204,8 +207,8 @@ func newRecorder(w io.Writer, name string, console io.Writer) *recorder {
 	return &recorder{enc: json.NewEncoder(w), tier: newTier(name), console: console}
 }
 
-// recordEvents takes the events of one `go test -json` in. Lines that are not events are kept as output of
-// the run itself.
+// recordEvents records the events of one `go test -json` command. Lines that are not events are kept as output
+// of the command itself.
 func (r *recorder) recordEvents(in io.Reader) error {
 	if err := r.enc.Encode(event{Time: time.Now(), Action: tierBegin, Tier: r.tier.name}); err != nil {
 		return err
@@ -231,15 +234,15 @@ func (r *recorder) recordEvents(in io.Reader) error {
 	return sc.Err()
 }
 
-// printResult shows a package that ended, and a test that failed with its whole log. The log of a test that
-// passed is never shown.
+// printResult prints the result of a package that has ended, or the whole log of a test that has failed. The
+// log of a test that passed is never printed.
 func (r *recorder) printResult(x *test, e event) {
 	switch {
 	case e.Test == "" && e.Action == "skip":
 	case e.Test == "":
 		fmt.Fprintf(r.console, "   %-5s %s  %.1fs\n", e.Action, shortPackageName(e.Package), e.Elapsed)
 		if e.Action == "fail" {
-			// Also what tests printed that never ended: the panic or the timeout is there.
+			// Also print the logs of the tests that never ended, which contain the panic or the timeout.
 			for _, y := range sortedTests(r.tier.tests) {
 				if y.pkg == x.pkg && y.name != "" && y.action == "" {
 					printLog(r.console, y)
@@ -268,7 +271,7 @@ func sortedTests(m map[string]*test) []*test {
 	return out
 }
 
-// printLog writes the log of a test.
+// printLog writes the log of a test to w.
 func printLog(w io.Writer, x *test) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "-- log of %s\n", x.label())
@@ -280,8 +283,8 @@ func printLog(w io.Writer, x *test) {
 
 func (t *test) label() string { return strings.TrimSpace(shortPackageName(t.pkg) + " " + t.name) }
 
-// recordEnd notes how the command ended. A failure that no event tells of is one of its own: a tier must
-// not look well because its tests never began.
+// recordEnd records how the command ended. If it failed although no test did, that counts as a failure of the
+// tier, so that a tier whose tests never started cannot appear to pass.
 func (r *recorder) recordEnd(ctx context.Context, err error, took, cpu time.Duration) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -317,7 +320,7 @@ func (r *recorder) recordStep(check, action, out string, took, cpu time.Duration
 	return errors.Join(errs...)
 }
 
-// readTier reads an event file back.
+// readTier reads an event file.
 func readTier(path string) (*tier, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -6,13 +6,14 @@ import (
 	"testing"
 )
 
-// FuzzEvents is what go test -json prints, with whatever a crashing test mixes into it.
+// FuzzEvents checks that the recorder does not panic on the output of go test -json, mixed with anything that a
+// crashing test may print.
 func FuzzEvents(f *testing.F) {
 	f.Add([]byte(`{"Action":"pass","Package":"p","Test":"T"}` + "\n"))
 	f.Add([]byte("panic: oops\n{\"Action\":\"output\"}\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var out bytes.Buffer
 		r := newRecorder(&out, "tier", io.Discard)
-		_ = r.recordEvents(bytes.NewReader(b)) // an error is an answer too
+		_ = r.recordEvents(bytes.NewReader(b)) // An error is an acceptable result.
 	})
 }

@@ -1,13 +1,13 @@
-// Command report runs the tiers of `make test` and says at the end what they found: how many tests
-// passed, failed and were skipped in each tier, and why each skip was one.
+// Command report runs the tiers of `make test` and summarizes them at the end. The summary shows how many tests
+// passed, failed and were skipped in each tier, and the reason for each skip.
 //
-//	report run  -out FILE -tier NAME -- go test -json ...   run a tier, keep its events in FILE
+//	report run  -out FILE -tier NAME -- go test -json ...   run a tier and save its events in FILE
 //	report step -out FILE -tier NAME -name CHECK -- CMD ... run a plain command as one test of a tier
-//	report sum  FILE...                                     print the closing summary
+//	report sum  FILE...                                     print the final summary
 //
-// run and step end with 0 whether tests failed or not, so that every tier has its turn; sum ends with
-// 1 when anything failed or a tier ran no test. All end with 2 when they could not do their work, and
-// with 130 when they were interrupted.
+// The run and step commands exit with 0 even if tests fail, so that every tier gets to run. The sum command
+// exits with 1 if anything failed or a tier ran no test. All commands exit with 2 if they cannot do their work,
+// and with 130 if they are interrupted.
 package main
 
 import (
@@ -26,12 +26,12 @@ import (
 	"time"
 )
 
-// Exit codes, beside 0 and 1.
+// Exit codes other than 0 and 1.
 const (
 	exitError       = 2
 	exitInterrupted = 130
-	// exitSkip of a step's command means "skipped"; its last line of output is the reason (automake's
-	// convention for test programs).
+	// exitSkip is the code with which a step's command reports that it was skipped, following automake's
+	// convention for test programs. The last line of its output is the reason.
 	exitSkip = 77
 )
 
@@ -69,7 +69,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// summarizeFiles prints the summary of all files and reports whether everything held.
+// summarizeFiles prints the summary of the event files, and reports whether all tiers passed.
 func summarizeFiles(files []string, w io.Writer) (bool, error) {
 	if len(files) == 0 {
 		return false, errors.New("no event file was given")
@@ -85,7 +85,7 @@ func summarizeFiles(files []string, w io.Writer) (bool, error) {
 	return printSummary(w, tiers), nil
 }
 
-// runTier runs one command of a tier and keeps its events.
+// runTier implements the run and step commands. It runs one command of a tier and saves its events.
 func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.Writer) error {
 	fs := flag.NewFlagSet(verb, flag.ContinueOnError)
 	fs.SetOutput(stderr)
@@ -118,8 +118,8 @@ func runTier(ctx context.Context, verb string, args []string, stdout, stderr io.
 	return runGoTest(ctx, rec, newCommand(ctx, fs.Args()), begin)
 }
 
-// newCommand prepares a child that is asked to end (SIGTERM) when ctx ends, and killed 20 s later:
-// namespace tests take their labs down meanwhile.
+// newCommand returns a command that receives SIGTERM when ctx is done and is killed 20 s later. The delay lets
+// tests that use namespaces tear down their labs.
 func newCommand(ctx context.Context, argv []string) *exec.Cmd {
 	c := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
@@ -135,11 +135,11 @@ func cpuTime(c *exec.Cmd) time.Duration {
 	return c.ProcessState.UserTime() + c.ProcessState.SystemTime()
 }
 
-// runGoTest runs `go test -json` and shows packages as they end, and the whole log of what failed.
+// runGoTest runs `go test -json`. It prints each package as it ends, and the whole log of each failure.
 func runGoTest(ctx context.Context, rec *recorder, c *exec.Cmd, begin time.Time) error {
 	fmt.Fprintf(rec.console, "\n== tier %s\n   %s\n", rec.tier.name, strings.Join(c.Args, " "))
 	r, w := io.Pipe()
-	c.Stdout, c.Stderr = w, w // go's own complaints are events too: lines that are not JSON
+	c.Stdout, c.Stderr = w, w // The go command's own errors are recorded too, as lines that are not JSON.
 	done := make(chan error, 1)
 	go func() {
 		err := c.Run()

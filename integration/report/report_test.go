@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// recordTier runs a command as a tier and returns what was shown and the file of events.
+// recordTier runs a shell script as a tier. It returns the console output and the path of the event file.
 func recordTier(t *testing.T, script string) (shown, file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "tier.json")
@@ -32,7 +32,7 @@ func summarize(t *testing.T, files ...string) (text string, code int) {
 	return out.String() + errs.String(), code
 }
 
-// TestSummary: what go test says becomes counts, reasons and an exit status.
+// TestSummary checks that the events of go test produce the expected counts, skip reasons and exit status.
 func TestSummary(t *testing.T) {
 	const pass = `printf "%s\n" '{"Action":"run","Package":"p/a","Test":"TestA"}
 {"Action":"output","Package":"p/a","Test":"TestA","Output":"chatter\n"}
@@ -42,7 +42,7 @@ func TestSummary(t *testing.T) {
 		script    string
 		code      int
 		last      string
-		has, hide []string // in the shown text or the summary; nowhere
+		has, hide []string // text that must, or must not, appear in the console output or the summary
 	}{
 		"all pass": {script: pass, last: "1 passed, 0 failed, 0 skipped", hide: []string{"chatter", "skipped tests, by reason", "failed:"}},
 		"subtests count, their parent does not": {
@@ -131,7 +131,7 @@ func TestSummary(t *testing.T) {
 					t.Errorf("%q is missing in:\n%s%s", h, shown, text)
 				}
 			}
-			_, shown, _ = strings.Cut(shown, c.script) // the command itself is shown
+			_, shown, _ = strings.Cut(shown, c.script) // Skip the echo of the command itself.
 			for _, h := range c.hide {
 				if strings.Contains(shown+text, h) {
 					t.Errorf("%q is in:\n%s%s", h, shown, text)
@@ -141,7 +141,8 @@ func TestSummary(t *testing.T) {
 	}
 }
 
-// TestSteps: plain commands are tests of a tier; 77 is a skip, whose last line is the reason.
+// TestSteps checks that plain commands count as tests of a tier, and that exit code 77 is a skip whose reason
+// is the last line of output.
 func TestSteps(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "v.json")
 	for _, s := range [][2]string{{"one", "echo fine"}, {"two", "echo noise; echo needs gcc: not installed; exit 77"}, {"three", "echo bad; exit 1"}} {
@@ -163,7 +164,8 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// TestTotals: tiers add up, a test that passes in two tiers counts once, and one bad tier is a bad end.
+// TestTotals checks that the tiers are added up, that a test which passes in two tiers counts once, and that
+// one incomplete or missing tier fails the summary.
 func TestTotals(t *testing.T) {
 	_, good := recordTier(t, `printf "%s\n" '{"Action":"run","Package":"p","Test":"T"}
 {"Action":"pass","Package":"p","Test":"T"}'`)
@@ -173,7 +175,7 @@ func TestTotals(t *testing.T) {
 	if code != 0 || !strings.HasSuffix(text, "\n2 passed, 0 failed, 0 skipped\n") {
 		t.Errorf("code %d:\n%s", code, text)
 	}
-	// The run was killed: its file has no end.
+	// Simulate a run that was killed, whose file lacks the final event.
 	b, err := os.ReadFile(good)
 	if err != nil {
 		t.Fatal(err)
@@ -194,7 +196,8 @@ func TestTotals(t *testing.T) {
 	}
 }
 
-// TestInterrupted: ctrl-C reaches the tests (they take their labs down) and ends run with an error.
+// TestInterrupted checks that an interrupt reaches the tests as SIGTERM, so that they can tear down their labs,
+// and that run then fails.
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	dir := t.TempDir()
@@ -218,7 +221,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// TestUsage: what makes no sense is said in one sentence.
+// TestUsage checks the error message and exit code for invalid arguments.
 func TestUsage(t *testing.T) {
 	for _, c := range []struct {
 		args []string
@@ -238,7 +241,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// TestSkipReason: the file and line are cut, several lines become one.
+// TestSkipReason checks that a skip reason is joined into one line, without the file and line number.
 func TestSkipReason(t *testing.T) {
 	x := &test{pkg: "a/b", output: []string{"=== RUN   T\n", "    x_test.go:12: needs nft:\n", "        exec: not found\n", "--- SKIP: T\n"}}
 	if d := cmp.Diff("needs nft: exec: not found", x.skipReason()); d != "" {

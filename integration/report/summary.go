@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// modulePrefix is cut off package names in what people read.
+// modulePrefix is removed from package names in human-readable output.
 const modulePrefix = "github.com/picket-ha/picket/"
 
 func shortPackageName(pkg string) string { return strings.TrimPrefix(pkg, modulePrefix) }
 
-// positionPrefix is what testing puts before a message: the file and line.
+// positionPrefix matches the file and line that package testing prints before a message.
 var positionPrefix = regexp.MustCompile(`^\s*[\w.-]+\.go:\d+: `)
 
-// skipReason is the reason a skipped test gave.
+// skipReason returns the reason that a skipped test gave.
 func (t *test) skipReason() string {
 	var lines []string
 	for _, o := range t.output {
@@ -32,19 +32,21 @@ func (t *test) skipReason() string {
 	if len(lines) == 0 {
 		return "no reason was given"
 	}
-	if t.pkg != "" && !strings.Contains(t.pkg, "/") { // a plain command: the last line says it
+	if t.pkg != "" && !strings.Contains(t.pkg, "/") { // For a plain command, the last line is the reason.
 		return lines[len(lines)-1]
 	}
 	return strings.Join(lines, " ")
 }
 
-// maxExcerptLines bounds what the summary repeats of a failed test: so many messages, so many bytes of each. Whoever keeps no
-// more than the end of the log must still know what to look for.
+// These constants limit how much of a failure's output the summary repeats: the number of messages of a test,
+// the number of lines of a package, and the length of each. The excerpt tells a reader who has only the end of
+// the log what to look for.
 const maxExcerptLines, maxPackageExcerptLines, maxExcerptLineBytes = 3, 16, 300
 
-// failureExcerpt are the last messages of a failed test. Errors look like other messages in the events of go test, but what ends
-// a test comes last; only the logs of its nodes follow.
-// Of a package that failed outside of its tests they are its first lines: the goroutine that was left, or the panic.
+// failureExcerpt returns the last messages of a failed test. The events of go test do not distinguish errors
+// from other messages, but the error that ends a test comes last, followed only by the logs of its nodes, which
+// are skipped. For a package that failed outside its tests, failureExcerpt returns the first lines instead,
+// which show the leaked goroutine or the panic.
 func (t *test) failureExcerpt() (out []string) {
 	if t.name == "" {
 		for l := range strings.Lines(strings.Join(t.output, "")) {
@@ -63,14 +65,14 @@ func (t *test) failureExcerpt() (out []string) {
 	return out[max(0, len(out)-maxExcerptLines):]
 }
 
-// printSummary prints the closing summary and reports whether everything held: no failure, and every tier
-// ran something. Its last line is for machines: "N passed, N failed, N skipped".
+// printSummary prints the final summary. It reports whether nothing failed and every tier ran at least one
+// test. The last line is meant to be parsed by programs, and has the form "N passed, N failed, N skipped".
 func printSummary(w io.Writer, tiers []*tier) bool {
 	ok := true
 	var total counts
 	var cpu float64
-	var from, to time.Time      // of the whole run
-	passed := map[string]bool{} // tiers overlap, and the total counts each test once
+	var from, to time.Time      // the start and end of the whole run
+	passed := map[string]bool{} // Tiers overlap, but the total counts each test once.
 	var failed, skipped, notes []string
 	fmt.Fprintf(w, "\n== summary\n\n%-28s %7s %7s %7s %8s %8s\n", "tier", "passed", "failed", "skipped", "time", "CPU")
 	for _, t := range tiers {

@@ -22,7 +22,7 @@ var (
 	sentenceVerbs = []string{"is", "has", "does", "can", "cannot", "will", "would"}
 )
 
-// commandChecker checks command lines of the manual against the real command tree.
+// A commandChecker checks command lines in the manual against the real command tree.
 type commandChecker struct{ root *cobra.Command }
 
 func newCommandChecker(root *cobra.Command) commandChecker {

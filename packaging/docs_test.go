@@ -27,9 +27,9 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// TestPagesFindsMistakes shows that checkPages reports each kind of mistake, and nothing in the correct lines.
+// TestPagesFindsMistakes checks that checkPages reports each kind of mistake, and nothing in the correct lines.
 func TestPagesFindsMistakes(t *testing.T) {
-	const dir = "docs/" // kept apart from the file names, or TestPages would look for these pages
+	const dir = "docs/" // separate from the file names, so that TestPages does not look for these pages
 	files := fstest.MapFS{
 		dir + "a.md": {Data: []byte("# A\n\n## The `x` key\n\n## Twice\n\n## Twice\n\n```\n# Comment\n```\n")},
 		dir + "b.md": {Data: []byte("[ok](a.md#the-x-key) [ok](a.md#twice-1) [ok](..) [ok](https://example.org/x) [bad](#none)\n" +
@@ -102,13 +102,13 @@ func inManual(name string) bool {
 	return path.Dir(name) == "." || strings.HasPrefix(name, "docs/") || name == "cmd/picket/control/README.md"
 }
 
-// linkChecker resolves links between the files of a repository.
+// A linkChecker resolves links between the files of a repository.
 type linkChecker struct {
 	repo  fs.FS
 	pages map[string]*page
 }
 
-// checkLink returns an error if a link in the file named from leads nowhere. External links are not checked.
+// checkLink returns an error if a link in the file named from is broken. External links are not checked.
 func (s linkChecker) checkLink(from, link string) error {
 	if strings.Contains(link, ":") {
 		return nil
@@ -134,10 +134,10 @@ func (s linkChecker) checkLink(from, link string) error {
 	return nil
 }
 
-// page holds the parts of a Markdown file that are checked.
+// A page holds the parts of a Markdown file that are checked.
 type page struct {
 	anchors map[string]bool
-	links   []string // of links and images
+	links   []string // the targets of links and images
 	code    []string // code spans, and the lines of code blocks
 }
 

@@ -1,4 +1,4 @@
-// Package packaging embeds what an installation needs, so that the one binary carries it.
+// Package packaging embeds the files that an installation needs, so that the picket binary is self-contained.
 package packaging
 
 import (
@@ -8,19 +8,19 @@ import (
 	"strings"
 )
 
-// Program is the path of picket in the units.
+// Program is the path of the picket binary in the embedded systemd units.
 const Program = "/usr/bin/picket"
 
-// One pattern for all kinds of units: a pattern that matches no file does not compile.
+// unitFiles uses one pattern for all kinds of unit, because a pattern that matches no file is a compile error.
 //
 //go:embed picket*.s*
 var unitFiles embed.FS
 
-// Units returns picket*.service, picket*.socket and picket*.slice by their names, for picket at the given path. `make
-// install` lays out the same texts.
+// Units returns the contents of picket*.service, picket*.socket and picket*.slice, keyed by file name, with
+// Program replaced by program. `make install` installs the same units.
 func Units(program string) map[string]string {
 	units := map[string]string{}
-	entries, _ := unitFiles.ReadDir(".") // what is embedded can be read
+	entries, _ := unitFiles.ReadDir(".") // Reading embedded files cannot fail.
 	for _, e := range entries {
 		if IsUnit(e.Name()) {
 			text, _ := unitFiles.ReadFile(e.Name())
@@ -30,22 +30,23 @@ func Units(program string) map[string]string {
 	return units
 }
 
-// IsUnit reports whether a file is named as one of the kinds of units that picket has.
+// IsUnit reports whether name has the extension of one of the kinds of systemd unit that picket ships.
 func IsUnit(name string) bool {
 	return slices.Contains([]string{".service", ".socket", ".slice"}, path.Ext(name))
 }
 
-// Unit is picket.service, the systemd unit of the daemon (systemd.service(5)).
+// Unit is the text of picket.service, the systemd unit of the daemon (see systemd.service(5)).
 //
 //go:embed picket.service
 var Unit string
 
-// Needrestart keeps needrestart(1) from restarting the daemon: a file of /etc/needrestart/conf.d, in Perl.
+// Needrestart is a Perl file for /etc/needrestart/conf.d that prevents needrestart(1) from restarting the
+// daemon.
 //
 //go:embed picket.needrestart
 var Needrestart string
 
-// Version is that of the source: the next release, with -dev before it is made.
+// Version is the version of the source tree. Between releases, it is the next version with the suffix -dev.
 //
 //go:embed VERSION
 var Version string

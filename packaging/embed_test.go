@@ -7,10 +7,11 @@ import (
 	"testing"
 )
 
-// TestUnit holds what the daemon and the set-up rely on in the unit.
+// TestUnit checks the directives of picket.service on which the daemon and the setup commands rely.
 func TestUnit(t *testing.T) {
 	directives := map[string]string{}
-	lists := map[string][]string{"After": nil, "Wants": nil, "CapabilityBoundingSet": nil, "SystemCallFilter": nil} // these add up
+	// These directives may be repeated.
+	lists := map[string][]string{"After": nil, "Wants": nil, "CapabilityBoundingSet": nil, "SystemCallFilter": nil}
 	for i, l := range strings.Split(Unit, "\n") {
 		l = strings.TrimSpace(l)
 		if l == "" || l[0] == '#' || l[0] == '[' {
@@ -27,35 +28,39 @@ func TestUnit(t *testing.T) {
 		directives[k] = v
 	}
 	for k, want := range map[string]string{
-		"ExecStart":                "/usr/bin/picket daemon", // init and join put the real path there
-		"Type":                     "notify",                 // the daemon says READY=1 and RELOADING=1
-		"ExecReload":               "/usr/bin/picket reload", // the same path as ExecStart
-		"KillMode":                 "process",                // what runs outlives the daemon's crash
-		"Restart":                  "always",
-		"TimeoutStopSec":           "90s", // longer than the daemon waits for a node that answers nothing, 80 s; while it stops it asks for more
+		"ExecStart":  "/usr/bin/picket daemon", // init and join substitute the real path
+		"Type":       "notify",                 // the daemon sends READY=1 and RELOADING=1
+		"ExecReload": "/usr/bin/picket reload", // must have the same path as ExecStart
+		"KillMode":   "process",                // resources must survive a crash of the daemon
+		"Restart":    "always",
+		// TimeoutStopSec must exceed the 80 s for which the daemon waits for an unresponsive node. The daemon
+		// extends it while a stop makes progress.
+		"TimeoutStopSec":           "90s",
 		"RuntimeDirectory":         "picket",
-		"RuntimeDirectoryPreserve": "restart", // the record of what may run survives a crash
-		"StateDirectoryMode":       "0700",    // it holds keys
+		"RuntimeDirectoryPreserve": "restart", // the record of running resources must survive a crash
+		"StateDirectoryMode":       "0700",    // the directory holds keys
 		"OOMScoreAdjust":           "-1000",
-		"LimitMEMLOCK":             "infinity",          // with any other limit the daemon locks nothing
-		"LimitRTPRIO":              "1",                 // app's rtPriority
-		"Delegate":                 "yes",               // agents have control groups below the unit's
-		"OOMPolicy":                "continue",          // a service killed for memory stops nothing else
-		"Environment":              "PICKET_CONFINED=1", // else agents inherit the daemon's limits
-		"SystemCallErrorNumber":    "EPERM",             // else a call that is refused kills the daemon
+		"LimitMEMLOCK":             "infinity",          // with any other limit, the daemon locks no memory
+		"LimitRTPRIO":              "1",                 // rtPriority in cmd/picket/machine
+		"Delegate":                 "yes",               // agents have control groups under the unit's
+		"OOMPolicy":                "continue",          // an OOM kill of one service must stop nothing else
+		"Environment":              "PICKET_CONFINED=1", // otherwise agents inherit the daemon's sandbox
+		"SystemCallErrorNumber":    "EPERM",             // otherwise a blocked system call kills the daemon
 		"ConditionPathExists":      "/etc/picket/node.yaml",
 	} {
 		if directives[k] != want {
 			t.Errorf("%s=%s, want %s", k, directives[k], want)
 		}
 	}
-	// What agents need is said there by the administrator, and by packages; network-online.target is for addresses.
+	// Administrators and packages add the dependencies of agents to resource-agents-deps.target. Virtual IPs
+	// need network-online.target.
 	for _, u := range []string{"resource-agents-deps.target", "network-online.target", "picket-launcher.service"} {
 		if !slices.Contains(lists["After"], u) || !slices.Contains(lists["Wants"], u) {
 			t.Errorf("%s is not both wanted and waited for", u)
 		}
 	}
-	// A server or a portal that does not answer would keep the node from voting.
+	// Waiting for these units would let an unreachable file server or iSCSI portal prevent the node from
+	// voting.
 	for _, u := range []string{"remote-fs.target", "remote-fs-pre.target", "iscsi.service", "open-iscsi.service", "blk-availability.service"} {
 		if slices.Contains(lists["After"], u) {
 			t.Errorf("a boot waits for %s: it belongs to picket-resources.target", u)
@@ -72,7 +77,8 @@ func TestUnit(t *testing.T) {
 	}
 }
 
-// TestLauncherUnit: what is set there, agents inherit. They are run as root, and need what root may.
+// TestLauncherUnit checks that the launcher's unit has no unexpected directives. Agents inherit its settings,
+// and they need the full privileges of root.
 func TestLauncherUnit(t *testing.T) {
 	b, err := os.ReadFile("picket-launcher.service")
 	if err != nil {

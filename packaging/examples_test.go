@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestExamples reads every example as `picket config validate` does, which is to find nothing to say of it but what its
-// own 'proof: expiry' does not cover.
+// TestExamples checks that every example passes `picket config validate`. The only warning allowed is the one
+// about what the example's own 'proof: expiry' does not cover.
 func TestExamples(t *testing.T) {
 	files, _ := filepath.Glob("../examples/*")
 	if len(files) < 5 {
@@ -34,8 +34,9 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// TestExamplesMatchManual checks that every example is for the cluster of the quick start, with the fence devices of the
-// fencing guide or with none, and that postgresql.yaml has the resource group of the shared storage guide.
+// TestExamplesMatchManual checks that every example is for the cluster of the quick start, with the fence
+// devices of the fencing guide or with none, and that postgresql.yaml has the resource group of the shared
+// storage guide.
 func TestExamplesMatchManual(t *testing.T) {
 	block := func(file, pattern string) string {
 		page, err := os.ReadFile(filepath.Join("..", file))

@@ -13,12 +13,12 @@ import (
 	"testing"
 )
 
-// decoderCalls are calls that turn bytes of somebody else into values.
+// decoderCalls lists the functions that decode bytes which may come from outside the process.
 var decoderCalls = []string{"json.Unmarshal", "json.NewDecoder", "yaml.Unmarshal", "yaml.NewDecoder", "pem.Decode", "x509.ParseCertificate", "x509.ParseCertificateRequest",
 	"x509.ParseECPrivateKey", "x509.ParsePKCS8PrivateKey", "hex.DecodeString", "binary.Uvarint", "binary.BigEndian.Uint16", "binary.BigEndian.Uint32", "binary.BigEndian.Uint64",
 	"binary.LittleEndian.Uint16", "binary.LittleEndian.Uint32"}
 
-// exemptFiles are files that call a reader and need no target of their own, with the reason.
+// exemptFiles lists the files that call a decoder but need no fuzz target of their own, each with the reason.
 var exemptFiles = map[string]string{
 	"cmd/picket/doctor/probe.go":           "a file that FuzzRecords reads, too",
 	"cmd/picket/doctor/probe_firewall.go":  "what programs of this machine print: a check that says it cannot tell, at worst",
@@ -39,13 +39,14 @@ var exemptFiles = map[string]string{
 	"consensus/raftnode/snapshots.go":      "a head of fixed length before FuzzDecodeState's bytes, under raft's checksum",
 }
 
-// productRoots are where the product and its tools read; integration's readers are of its own making, except
-// for the report.
+// productRoots lists the directories whose decoders must be fuzzed. The integration directory is left out
+// because, apart from integration/report, it decodes only data that it has produced itself.
 var productRoots = []string{"cmd/picket", "consensus", "fencing", "heartbeat", "resources"}
 
 type fuzzTarget struct{ class, dir, name string }
 
-// readFuzzList reads fuzz.list: the targets, and the files that they cover.
+// readFuzzList parses fuzz.list and returns the targets and the files that they cover. It fails the test if a
+// listed file does not exist.
 func readFuzzList(t *testing.T) (targets []fuzzTarget, covered map[string]bool) {
 	t.Helper()
 	raw, err := os.ReadFile("fuzz.list")
@@ -75,7 +76,7 @@ func readFuzzList(t *testing.T) (targets []fuzzTarget, covered map[string]bool) 
 	return targets, covered
 }
 
-// forEachGoFile calls f for each parsed Go file below a directory of the repository.
+// forEachGoFile parses each Go file under a directory of the repository and calls f with it.
 func forEachGoFile(t *testing.T, root string, f func(name string, file *ast.File)) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join("..", root), func(p string, d fs.DirEntry, err error) error {
@@ -93,7 +94,7 @@ func forEachGoFile(t *testing.T, root string, f func(name string, file *ast.File
 	}
 }
 
-// Every fuzz target is in the list, with its class, and the list names none that is not there.
+// TestFuzzTargets checks that fuzz.list names every fuzz target, and no target that does not exist.
 func TestFuzzTargets(t *testing.T) {
 	targets, _ := readFuzzList(t)
 	listed, found := map[string]bool{}, map[string]bool{}
@@ -122,7 +123,8 @@ func TestFuzzTargets(t *testing.T) {
 	}
 }
 
-// Whatever reads bytes of somebody else is under a fuzz target, or says why not.
+// TestEveryDecoderIsFuzzed checks that every file that calls a decoder is covered by a fuzz target or listed in
+// exemptFiles, and that every exemption is still needed.
 func TestEveryDecoderIsFuzzed(t *testing.T) {
 	_, covered := readFuzzList(t)
 	used := map[string]bool{}
@@ -150,7 +152,8 @@ func TestEveryDecoderIsFuzzed(t *testing.T) {
 	}
 }
 
-// selectorName is a.b.c for selectors of plain names.
+// selectorName returns the source text of an identifier or a chain of selectors, such as a.b.c. Any other
+// operand is shown as "?".
 func selectorName(e ast.Expr) string {
 	switch x := e.(type) {
 	case *ast.Ident:

@@ -14,14 +14,15 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// TestKeepalivedScript: a check runs where its command succeeds, once it was started; notify programs are run as it
-// starts and stops. Beside keepalived nothing was started, and the command alone tells.
+// TestKeepalivedScript checks keepalived.sh. A check is reported as running if it has been started and its
+// command succeeds, and notify commands run on start and stop. In shadow mode nothing is started, so the status
+// of a check depends only on its command.
 func TestKeepalivedScript(t *testing.T) {
 	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
 		return
 	}
 	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil { // the script keeps its state there
+	if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil { // The script keeps its state in /run.
 		t.Fatal(err)
 	}
 	const name = "web"

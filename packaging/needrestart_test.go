@@ -10,8 +10,9 @@ import (
 	"testing"
 )
 
-// TestNeedrestart reads the file as needrestart does, after its own configuration where that is installed, and asks
-// as it asks whether a service is restarted.
+// TestNeedrestart checks that needrestart would not restart picket's units, but would still restart others. It
+// loads the file through needrestart's own configuration, if that is installed, and then makes the same
+// decision as needrestart.
 func TestNeedrestart(t *testing.T) {
 	perl, err := exec.LookPath("perl")
 	if err != nil {

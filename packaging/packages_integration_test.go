@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// TestPackageVersion: what is built later is newer for dpkg, and a release is newer than what led to it.
+// TestPackageVersion checks that dpkg orders later builds after earlier ones, and a release after the
+// development builds and release candidates that preceded it.
 func TestPackageVersion(t *testing.T) {
 	versionOf := func(program string) string {
 		t.Helper()

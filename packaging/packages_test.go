@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestVersionIsLinked: the linker is silent about a variable that is not there, and the program would not know its
-// version.
+// TestVersionIsLinked checks that the variable that the Makefile sets with -X exists. The linker silently
+// ignores a missing variable, which would leave the binary without a version.
 func TestVersionIsLinked(t *testing.T) {
 	makefile, err := os.ReadFile("../Makefile")
 	if err != nil {

@@ -11,14 +11,16 @@ import (
 	"testing"
 )
 
-// A make that builds quickly: it keeps what it was asked for, and says which version it was.
+// fakeMake is a fast stand-in for make. It logs its arguments, and writes a package file that contains only the
+// version.
 const fakeMake = `#!/bin/sh
 echo "$GOARCH $*" >>"$MADE"
 [ ! -e "$MADE.fails" ] || exit 1
 for a; do case $a in OUT=*) cat packaging/VERSION >"${a#OUT=}/picket_$GOARCH.deb" ;; esac; done
 `
 
-// newReleaseRepo is one that can be released: with release.sh, a version and a changelog.
+// newReleaseRepo creates a Git repository that is ready for a release, with the release scripts, a version and
+// a changelog. It returns the directory and a function that runs commands in it.
 func newReleaseRepo(t *testing.T) (dir string, run func(name string, args ...string) (string, error)) {
 	t.Helper()
 	if _, err := exec.LookPath("git"); err != nil {
@@ -64,8 +66,8 @@ func newReleaseRepo(t *testing.T) (dir string, run func(name string, args ...str
 	return dir, run
 }
 
-// TestRelease: what is built and tagged is the release, main goes on with the next version, and the notes are the
-// changelog's.
+// TestRelease checks that release.sh builds and tags the release version, takes the release notes from the
+// changelog, and advances main to the next development version.
 func TestRelease(t *testing.T) {
 	dir, run := newReleaseRepo(t)
 	if out, err := run("packaging/release.sh"); err != nil || !strings.Contains(out, "SHA256SUMS is NOT signed") {
@@ -85,7 +87,7 @@ func TestRelease(t *testing.T) {
 	} {
 		f := strings.Fields(command)
 		out, err := run(f[0], f[1:]...)
-		if i := strings.Index(out, "OUT=/"); i > 0 { // a directory of its own each time
+		if i := strings.Index(out, "OUT=/"); i > 0 { // Remove the output directory, which differs in each run.
 			for _, l := range strings.Split(out, "\n") {
 				if k := strings.Index(l, "OUT=/"); k > 0 {
 					out = strings.Replace(out, l[k+4:], "", 1)
@@ -109,8 +111,8 @@ func TestRelease(t *testing.T) {
 	}
 }
 
-// TestReleaseSignatures: a download is checked by the lines of docs/how-to/install.md, which notice another file, other checksums and
-// another key.
+// TestReleaseSignatures checks that the verification commands in docs/how-to/install.md accept a genuine
+// download, and detect a modified file, modified checksums and a different key.
 func TestReleaseSignatures(t *testing.T) {
 	page, err := os.ReadFile("../docs/how-to/install.md")
 	if err != nil {
@@ -130,7 +132,7 @@ func TestReleaseSignatures(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			requireTools(t, c.needs)
 			_, run := newReleaseRepo(t)
-			t.Cleanup(func() { _, _ = run("gpgconf", "--kill", "gpg-agent") }) // the one of this test's GNUPGHOME
+			t.Cleanup(func() { _, _ = run("gpgconf", "--kill", "gpg-agent") }) // only the agent of this test's GNUPGHOME
 			if out, err := run("sh", "-ec", c.setUp); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
@@ -163,7 +165,8 @@ func TestReleaseSignatures(t *testing.T) {
 	}
 }
 
-// TestReleaseRefusals: what is not ready is refused in a sentence, and what fails on the way leaves nothing behind.
+// TestReleaseRefusals checks that release.sh explains why it refuses a repository that is not ready, and that a
+// failed release leaves nothing behind.
 func TestReleaseRefusals(t *testing.T) {
 	for name, c := range map[string]struct{ before, want string }{
 		"no version":     {"echo 1.2 >packaging/VERSION; git commit -qam b", "must contain the version to release"},

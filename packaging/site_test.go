@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// smallPackagesMake is a make whose packages are real and small: each has the file /opt/picket with its version.
+// smallPackagesMake is a stand-in for make that builds small but real deb and rpm packages. Each contains the
+// file /opt/picket, which holds its version.
 const smallPackagesMake = `#!/bin/sh -e
 for a; do case $a in OUT=*) out=${a#OUT=} ;; VERSION=*) v=${a#VERSION=} ;; esac; done
 [ -n "$out" ] || exit 0
@@ -26,7 +27,8 @@ rpmbuild --quiet -bb --target "$(echo "$GOARCH" | sed 's/amd64/x86_64/; s/arm64/
 cp RPMS/*/*.rpm "$out"
 `
 
-// sandboxScript runs $2 as root of a machine without packages, whose /etc, /var and /opt are in the directory $1.
+// sandboxScript runs the script $2 as root on a simulated machine without packages, whose /etc, /var and /opt
+// are in the directory $1.
 const sandboxScript = `set -e
 cd "$1"
 if [ ! -d etc ]; then
@@ -60,17 +62,18 @@ func runInSandbox(dir, script string) (string, error) {
 	return string(out), err
 }
 
-// TestSite makes two releases and publishes them to a web server. The real apt and dnf install either by the script, and
-// nothing that was changed on the server.
+// TestSite makes two releases and publishes them to a web server. It checks that install.sh can install either
+// one with the real apt and dnf, and that it installs nothing that was tampered with on the server.
 func TestSite(t *testing.T) {
 	requireTools(t, "gpg gpg-agent apt-ftparchive createrepo_c rpmsign rpmbuild dpkg-deb rsync curl")
 	dir, run := newReleaseRepo(t)
 	top := filepath.Dir(dir)
-	t.Cleanup(func() { _, _ = run("gpgconf", "--kill", "gpg-agent") }) // the one of this test's GNUPGHOME
+	t.Cleanup(func() { _, _ = run("gpgconf", "--kill", "gpg-agent") }) // only the agent of this test's GNUPGHOME
 	if err := os.WriteFile(filepath.Join(top, "make"), []byte(smallPackagesMake), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	// It always sends the file: two versions of one may be of the same second.
+	// The server ignores If-Modified-Since, because two versions of a file may have been written in the same
+	// second.
 	files := http.FileServer(http.Dir(filepath.Join(top, "www")))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del("If-Modified-Since")
@@ -139,7 +142,7 @@ func TestSite(t *testing.T) {
 
 	for _, c := range []struct {
 		tool, setUp, upgrade, source string
-		changes                      map[string]string // on the server, and what is said of each
+		changes                      map[string]string // changes on the server, and the error that each must cause
 	}{
 		{"apt-get", "touch /etc/debian_version", "apt-get update && apt-get -y upgrade", "/etc/apt/sources.list.d/picket.sources", map[string]string{
 			"sed -i 's/1[.]3[.]0$/6.6.6/' deb/pool/*":                                                   "Hash Sum mismatch",
@@ -190,7 +193,8 @@ func TestSite(t *testing.T) {
 	}
 }
 
-// TestPurge: the last script of a package names every secret that stays, and its command removes them.
+// TestPurge checks that the package's removal script lists every secret that remains after a purge, and that
+// the command it suggests removes them.
 func TestPurge(t *testing.T) {
 	requireNamespaces(t)
 	script, err := filepath.Abs("package/removed")
@@ -227,7 +231,7 @@ func TestPurge(t *testing.T) {
 	}
 }
 
-// TestProgress: a build that takes its time says how far it is, and one that fails says why.
+// TestProgress checks that progress.sh reports the progress of a slow build, and the errors of a failed one.
 func TestProgress(t *testing.T) {
 	script, err := filepath.Abs("progress.sh")
 	if err != nil {
@@ -236,7 +240,7 @@ func TestProgress(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("EVERY", "0")
 	build := func(body string) (string, error) {
-		// The directory in the text keeps the package out of the cache.
+		// The source contains the directory name, so that the package is never in the build cache.
 		out, err := exec.Command("sh", "-ec", `mkdir -p cmd/a; echo 'module a' >go.mod
 			printf 'package main\n// %s\nfunc main() {%s}\n' "$PWD" "$1" >cmd/a/a.go; "$0" -o bin/ ./cmd/a; bin/a`, script, body).CombinedOutput()
 		return string(out), err

@@ -14,7 +14,8 @@ import (
 	"testing"
 )
 
-// writeVulnDB is one of vulnerabilities (go.dev/doc/security/vuln/database) that knows one, in a function of strings.
+// writeVulnDB writes a vulnerability database (see go.dev/doc/security/vuln/database) with one entry, for the
+// given function of package strings, and returns its URL.
 func writeVulnDB(t *testing.T, function string) string {
 	const modified = `"modified": "2026-01-01T00:00:00Z"`
 	dir := t.TempDir()
@@ -38,8 +39,8 @@ func writeFiles(t *testing.T, dir string, files map[string]string) {
 	}
 }
 
-// TestVulnerabilities runs the check of `make verify` on a small program: what it calls is a finding, what it does not call
-// is none, and a database that does not answer is neither.
+// TestVulnerabilities runs the vulnerability check of `make verify` on a small program. The check must fail if
+// the program calls a vulnerable function, pass if it does not, and be skipped if the database is unreachable.
 func TestVulnerabilities(t *testing.T) {
 	script, errScript := os.ReadFile("verify.sh")
 	makefile, err := os.ReadFile("../Makefile")

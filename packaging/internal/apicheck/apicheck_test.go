@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/integration/history"
 )
 
-// TestReleasedAPI fails for each change to the working tree that can break a program written against the last release.
+// TestReleasedAPI checks that no change in the working tree can break a program written against the last
+// release.
 func TestReleasedAPI(t *testing.T) {
 	t.Parallel()
 	commit, dir := history.Releases[len(history.Releases)-1], t.TempDir()

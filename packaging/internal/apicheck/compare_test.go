@@ -35,7 +35,7 @@ func isExempt(name, dir string) bool {
 		slices.ContainsFunc([]string{"integration", "consensus/sim", "consensus/model"}, below)
 }
 
-// A listedPackage holds the fields of the output of "go list" that load needs.
+// A listedPackage holds the fields of the output of "go list" that loadAPI needs.
 type listedPackage struct {
 	ImportPath, Name, Dir, Export string
 	GoFiles                       []string

@@ -58,7 +58,7 @@ func merge(a api) *types.Package {
 type merger struct {
 	api
 	pkg    *types.Package
-	copies map[types.Type]types.Type // of defined types, aliases and type parameters
+	copies map[types.Type]types.Type // the copies of defined types, aliases and type parameters
 }
 
 // owns reports whether obj is declared in the module.
@@ -66,7 +66,8 @@ func (m merger) owns(obj types.Object) bool {
 	return obj.Pkg() != nil && strings.HasPrefix(obj.Pkg().Path()+"/", m.module+"/")
 }
 
-// mergedName returns the name of obj in the merged package. It is exported only if programs may refer to obj directly.
+// mergedName returns the name of obj in the merged package. It is exported only if programs may refer to obj
+// directly.
 func (m merger) mergedName(obj types.Object) string {
 	dir, mark := m.dir(obj.Pkg().Path()), unexportedMark
 	if obj.Exported() && m.packages[dir] != nil {
@@ -170,7 +171,7 @@ func (m merger) copyNamed(t *types.Named) types.Type {
 		return t
 	}
 	c := types.NewNamed(types.NewTypeName(token.NoPos, m.pkg, m.mergedName(t.Obj()), nil), nil, nil)
-	m.copies[t] = c // before its parts, which may refer to it
+	m.copies[t] = c // Record the copy first, because its parts may refer to it.
 	c.SetTypeParams(m.copyTypeParams(t.TypeParams()))
 	c.SetUnderlying(m.copyType(t.Underlying()))
 	for f := range t.Methods() {

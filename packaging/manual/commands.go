@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// commandPage is the page of one command.
+// commandPage returns the man page of one command.
 func commandPage(e edition, c *cobra.Command) string {
 	var b strings.Builder
 	b.WriteString(e.titleLine(pageName(c), 8, "System Administration"))
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", escape(pageName(c)), escape(strings.ToLower(c.Short[:1])+c.Short[1:]))
-	global := formatOptions(c.InheritedFlags()) // before the line of usage, which then knows that there are flags
+	global := formatOptions(c.InheritedFlags()) // Call this before UseLine, which only then knows that the command has flags.
 	b.WriteString(".SH SYNOPSIS\n" + formatSynopsis(c.UseLine()) + "\n")
 	if len(availableDescendants(c)) > 0 {
 		b.WriteString(".br\n" + formatSynopsis(c.CommandPath()+" COMMAND") + "\n")
@@ -54,7 +54,8 @@ func commandPage(e edition, c *cobra.Command) string {
 	return b.String()
 }
 
-// formatParagraph is a paragraph of help: filled, or as it is where its lines are indented.
+// formatParagraph converts a paragraph of help text to roff. The text is filled, unless its lines are indented,
+// in which case they are kept verbatim.
 func formatParagraph(p string, first bool) string {
 	start := ".PP\n"
 	if first {
@@ -76,14 +77,14 @@ var (
 	placeholderPattern = regexp.MustCompile(`[A-Z][A-Z=]*`)
 )
 
-// formatSynopsis marks what is typed as it is, and what stands for something.
+// formatSynopsis converts a usage line to roff, with literal words in bold and placeholders in italics.
 func formatSynopsis(use string) string {
 	use = placeholderPattern.ReplaceAllString(use, "\x01$0\x02")
 	use = literalPattern.ReplaceAllString(use, "$1\x03$2\x02")
 	return strings.NewReplacer("\x01", `\fI`, "\x03", `\fB`, "\x02", `\fR`).Replace(escape(use))
 }
 
-// formatCommandList lists commands, each with what it does and the page that says more.
+// formatCommandList lists the available commands, each with a reference to its page and its summary.
 func formatCommandList(list []*cobra.Command) string {
 	var b strings.Builder
 	for _, c := range list {
@@ -95,7 +96,8 @@ func formatCommandList(list []*cobra.Command) string {
 	return b.String()
 }
 
-// formatOptions lists flags as the help does: with the word of the value, and a default that says something.
+// formatOptions lists flags as the help text does, with the name of the value and any default that is not a
+// zero value.
 func formatOptions(flags *pflag.FlagSet) string {
 	var b strings.Builder
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -127,7 +129,8 @@ func formatOptions(flags *pflag.FlagSet) string {
 
 var commandMention = regexp.MustCompile(`picket( [a-z]+)+`)
 
-// seeAlsoEntries are the pages of the commands around one, and of those that its help names.
+// seeAlsoEntries returns references to the page of a command's parent and to the pages of the commands that its
+// help mentions.
 func seeAlsoEntries(c *cobra.Command) []string {
 	seen := []string{}
 	add := func(x *cobra.Command) {
@@ -147,13 +150,14 @@ func seeAlsoEntries(c *cobra.Command) []string {
 	return seen
 }
 
-// Marks in the page that is written by hand.
+// These markers in the handwritten picket.8 are replaced with generated lists.
 const (
 	commandsMarker = ".\\\" COMMANDS\n"
 	optionsMarker  = ".\\\" OPTIONS\n"
 )
 
-// overviewPage puts the lists of commands and flags into the page on picket.
+// overviewPage returns picket(8). It inserts the lists of commands and flags into the handwritten page, and
+// replaces the first line with the title line.
 func overviewPage(e edition, page string, root *cobra.Command) (string, error) {
 	var all strings.Builder
 	for _, g := range root.Groups() {

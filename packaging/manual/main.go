@@ -27,10 +27,10 @@ var configurationPages = []string{
 	"docs/reference/node-configuration.md",
 }
 
-// edition is what stands at the foot of every page.
+// An edition holds the version and date that appear in the footer of every page.
 type edition struct{ version, date string }
 
-// titleLine is the first line of a page.
+// titleLine returns the .TH request that begins a page, followed by a request for left-aligned text.
 func (e edition) titleLine(name string, section int, manual string) string {
 	return fmt.Sprintf(
 		".TH \"%s\" %d \"%s\" \"picket %s\" \"%s\"\n.ad l\n",
@@ -53,6 +53,7 @@ func main() {
 	}
 }
 
+// writePages writes all pages to the man5 and man8 subdirectories of dir.
 func writePages(e edition, dir string) error {
 	all, err := generatePages(e)
 	if err != nil {
@@ -70,7 +71,7 @@ func writePages(e edition, dir string) error {
 	return nil
 }
 
-// generatePages makes every page, by the name of its file.
+// generatePages returns the text of every page, keyed by file name.
 func generatePages(e edition) (map[string]string, error) {
 	root := cli.Commands()
 	out := map[string]string{}
@@ -98,7 +99,8 @@ func generatePages(e edition) (map[string]string, error) {
 	return out, nil
 }
 
-// availableDescendants lists the commands that somebody may use, parents before their children.
+// availableDescendants returns the commands under c that are available to users, with parents before their
+// children.
 func availableDescendants(c *cobra.Command) (out []*cobra.Command) {
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() {
@@ -108,5 +110,5 @@ func availableDescendants(c *cobra.Command) (out []*cobra.Command) {
 	return out
 }
 
-// pageName is the name of a command's page: picket-group-move.
+// pageName returns the name of a command's page, such as picket-group-move.
 func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }

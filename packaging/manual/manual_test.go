@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cli"
 )
 
-// writeTestPages writes every page, and returns their files.
+// writeTestPages writes every page to a temporary directory and returns the paths.
 func writeTestPages(t *testing.T) []string {
 	t.Helper()
 	t.Chdir("../..")
@@ -27,7 +27,7 @@ func writeTestPages(t *testing.T) []string {
 	return files
 }
 
-// TestLint lets the two readers of man pages look for what they would stumble over.
+// TestLint checks that mandoc and groff report no warnings for any page.
 func TestLint(t *testing.T) {
 	files := writeTestPages(t)
 	for tool, args := range map[string][]string{
@@ -44,8 +44,8 @@ func TestLint(t *testing.T) {
 	}
 }
 
-// TestManPagesMatchHelp: every command has a page, which the page on picket names, and which says on a terminal all that the help
-// says.
+// TestManPagesMatchHelp checks that every command has a page, that picket(8) refers to it, and that the
+// rendered page contains all of the command's help text.
 func TestManPagesMatchHelp(t *testing.T) {
 	files := writeTestPages(t)
 	if _, err := exec.LookPath("mandoc"); err != nil {
@@ -55,7 +55,7 @@ func TestManPagesMatchHelp(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	out = regexp.MustCompile(".\x08").ReplaceAll(out, nil) // bold and underlined, as on a teletype
+	out = regexp.MustCompile(".\x08").ReplaceAll(out, nil) // Remove the overstriking that represents bold and underlined text.
 	words := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	pages := map[string]string{}
 	heads := regexp.MustCompile(`(?m)^(PICKET\S*)\(\d\) .* PICKET\S*\(\d\)$`)

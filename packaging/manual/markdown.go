@@ -11,8 +11,9 @@ import (
 	"github.com/yuin/goldmark/text"
 )
 
-// markdownToRoff converts a page of the manual to a section of a man page. Links are printed as paths, resolved against dir.
-// A table becomes a list with the first column as its terms, because a terminal is too narrow for columns of sentences.
+// markdownToRoff converts a page of the manual to a section of a man page. Links are printed as paths, resolved
+// against dir. A table becomes a list with the first column as its terms, because a terminal is too narrow for
+// columns of sentences.
 func markdownToRoff(dir string, source []byte) string {
 	m := roffWriter{dir: dir, source: source}
 	doc := goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(source))
@@ -22,6 +23,7 @@ func markdownToRoff(dir string, source []byte) string {
 	return m.String()
 }
 
+// A roffWriter accumulates the roff translation of one Markdown document.
 type roffWriter struct {
 	strings.Builder
 	dir    string
@@ -61,7 +63,7 @@ func (m *roffWriter) writeBlock(n ast.Node) {
 		}
 	case *table.Table:
 		m.writeTable(n)
-	default: // a quotation, and what else holds paragraphs
+	default: // a block quote or another container of paragraphs
 		for b := n.FirstChild(); b != nil; b = b.NextSibling() {
 			m.writeBlock(b)
 		}
@@ -91,7 +93,7 @@ func (m *roffWriter) writeTable(t *table.Table) {
 	}
 }
 
-// formatInline is the text below a node, with its fonts.
+// formatInline returns the inline content of a node as roff text with font escapes.
 func (m *roffWriter) formatInline(n ast.Node) string {
 	var b strings.Builder
 	for c := n.FirstChild(); c != nil; c = c.NextSibling() {
@@ -119,7 +121,7 @@ func (m *roffWriter) formatInline(n ast.Node) string {
 	return b.String()
 }
 
-// stripFonts takes the fonts away, where one is set around them already.
+// stripFonts removes the font escapes from s, for use where the surrounding text already sets a font.
 func stripFonts(s string) string {
 	return strings.NewReplacer(`\fB`, "", `\fI`, "", `\fR`, "").Replace(s)
 }

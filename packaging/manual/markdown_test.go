@@ -2,7 +2,8 @@ package main
 
 import "testing"
 
-// TestMarkdown: each construct of the docs, and text that roff would obey.
+// TestMarkdown checks the conversion of each Markdown construct that the manual uses, and the escaping of text
+// that roff would interpret.
 func TestMarkdown(t *testing.T) {
 	const page = "# Title\n\nOne `--flag` of **two**,\n.so /etc/passwd\n'quoted' \\fB [there](../timing.md#x), [here](#y), <https://a.example>\n\n" +
 		"## `key`\n\n    .code\n\n      more\n\n* a\n* b\n\n### Sub\n\n| key | value | default |\n|---|---|---|\n| `a` | b\\|c | d |\n| `e` | f | Required |\n\n> said\n"

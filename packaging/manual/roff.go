@@ -5,17 +5,18 @@ import (
 	"strings"
 )
 
-// roffEscaper are characters that roff obeys, or prints as others (groff_char(7)). A hyphen is a minus, so that what is
-// copied from a page works.
+// roffEscaper escapes the characters that roff interprets or prints as different glyphs (see groff_char(7)).
+// Hyphens become minus signs, so that commands copied from a page work.
 var roffEscaper = strings.NewReplacer(`\`, `\e`, `-`, `\-`, `'`, `\(aq`, "`", `\(ga`, `^`, `\(ha`, `~`, `\(ti`, `"`, `\(dq`)
 
-// escape is text within a line.
+// escape escapes text for use within a line.
 func escape(s string) string { return roffEscaper.Replace(s) }
 
-// escapeLines is text of whole lines: none of them is a request.
+// escapeLines escapes whole lines of text, so that none is interpreted as a roff request.
 func escapeLines(s string) string { return protectLineStarts(escape(s)) }
 
-// protectLineStarts keeps lines that are escaped already from being requests.
+// protectLineStarts trims lines that are already escaped, and prevents them from being interpreted as roff
+// requests.
 func protectLineStarts(s string) string {
 	all := strings.Split(s, "\n")
 	for i, l := range all {
@@ -27,7 +28,8 @@ func protectLineStarts(s string) string {
 	return strings.Join(all, "\n")
 }
 
-// formatVerbatim shows lines as they are, moved to the right by as much as they have in common.
+// formatVerbatim returns s as an indented block without filling, after removing the indentation that its lines
+// have in common.
 func formatVerbatim(s string) string {
 	all := strings.Split(strings.Trim(s, "\n"), "\n")
 	common := len(s)
@@ -47,7 +49,7 @@ func formatVerbatim(s string) string {
 
 var redundantParagraph = regexp.MustCompile(`(\n\.S[HS] [^\n]*\n|\.PP\n)\.PP\n`)
 
-// removeRedundantParagraphs takes away paragraphs that begin where one begins anyhow.
+// removeRedundantParagraphs removes each .PP request that directly follows a heading or another .PP.
 func removeRedundantParagraphs(page string) string {
 	return redundantParagraph.ReplaceAllString(page, "$1")
 }

@@ -17,8 +17,9 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestAlertmanager runs one with the configuration that is shipped. What fails together is one mail that begins with the
-// cause, and one when it is over; a cluster without a leader keeps its warnings back, and not those of another.
+// TestAlertmanager runs Alertmanager with the shipped configuration. It checks that simultaneous alerts produce
+// one email that begins with the cause, and one more when they are resolved. It also checks that a cluster
+// without a leader suppresses its own warnings, but not those of another cluster.
 func TestAlertmanager(t *testing.T) {
 	var box smtptest.Server
 	at := pager.StartAlertmanager(t, pager.Files{Dir: ".", FindPort: freeport.Find, Durations: map[string]string{"30s": "2s", "1m": "2s"}}, box.Serve)

@@ -1,4 +1,5 @@
-// Package monitoring holds what Prometheus and Grafana need to watch clusters of picket, and tests it with Prometheus.
+// Package monitoring holds the Prometheus, Alertmanager and Grafana configuration for monitoring picket
+// clusters, and the tests of that configuration.
 package monitoring
 
 import (
@@ -9,7 +10,8 @@ import (
 	"testing"
 )
 
-// dashboard is what is read here of a Grafana board (grafana.com/docs: dashboard JSON model).
+// A dashboard holds the fields of a Grafana dashboard that the tests read (see "Dashboard JSON model" at
+// grafana.com/docs).
 type dashboard struct {
 	UID           string
 	Title         string
@@ -42,7 +44,8 @@ func readDashboard(t *testing.T) dashboard {
 	return b
 }
 
-// TestDashboard holds what Grafana needs to import the board anywhere, and to draw it without gaps and overlaps.
+// TestDashboard checks that the dashboard can be imported into any Grafana installation, and that its panels
+// fit the grid without overlapping.
 func TestDashboard(t *testing.T) {
 	b := readDashboard(t)
 	if b.UID == "" || b.Title == "" || b.SchemaVersion < 36 || len(b.Panels) < 10 {

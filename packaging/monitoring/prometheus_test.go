@@ -18,7 +18,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestRules lets promtool check the alerts, and play what testdata says of clusters.
+// TestRules uses promtool to validate the alerting rules and to run the rule tests in testdata.
 func TestRules(t *testing.T) {
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("needs promtool: apt-get install prometheus")
@@ -33,7 +33,8 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// startExporters are three nodes of a cluster, of which the first leads and says that web is down.
+// startExporters starts the metrics endpoints of three fake nodes and returns their addresses. The first node
+// is the leader, and reports that the group web is down.
 func startExporters(t *testing.T) (addresses []string) {
 	for i := range 3 {
 		text := fmt.Sprintf("picket_build_info 1\npicket_core_answers 1\npicket_leader_known 1\npicket_leader %d\n", max(1-i, 0))
@@ -51,8 +52,9 @@ func startExporters(t *testing.T) (addresses []string) {
 	return addresses
 }
 
-// TestPrometheus runs one with the configuration that is shipped, against three nodes: it takes all rules, one alert
-// comes of a service that is down, and every query of the board has an answer.
+// TestPrometheus runs Prometheus with the shipped configuration against three fake nodes. It checks that all
+// rules load without errors, that a failed service raises exactly one alert, and that every query of the
+// dashboard succeeds.
 func TestPrometheus(t *testing.T) {
 	at := pager.StartPrometheus(t, pager.Files{Dir: ".", FindPort: freeport.Find, Durations: map[string]string{"15s": "1s"}}, startExporters(t), "")
 
@@ -102,7 +104,8 @@ func TestPrometheus(t *testing.T) {
 	}
 }
 
-// queryPrometheus puts a question to Prometheus (prometheus.io/docs: HTTP API).
+// queryPrometheus calls an endpoint of the Prometheus HTTP API (see prometheus.io/docs) at the address at. It
+// decodes the response into into, unless that is nil.
 func queryPrometheus(at, endpoint string, query url.Values, into any) error {
 	r, err := http.Get("http://" + at + "/api/v1/" + endpoint + "?" + query.Encode())
 	if err != nil {

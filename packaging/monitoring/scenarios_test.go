@@ -25,22 +25,23 @@ const (
 // TestAlertmanagerMails (integration/e2e).
 type clusterState struct {
 	at               time.Duration
-	leader           string            // "" for none
+	leader           string            // "" if there is no leader
 	leaderMissed     bool              // the leadership moved between the scrapes of two nodes
-	devicesUnchecked bool              // the leader has checked no fence device yet
-	oldLeader        bool              // the leader is 0.1.0
+	devicesUnchecked bool              // the leader has not checked any fence device yet
+	oldLeader        bool              // the leader runs version 0.1.0
 	away             map[string]string // the state of each node that is not online
-	blockingNode     string            // the node whose groups wait for it
-	appFailed        bool              // app fails on all nodes
-	deadBMC          string            // the node whose BMC is dead
-	conditions       []string          // subjects
-	replicaState     string            // how the copy of db on node2 is, where it is not complete: behind or first
-	handedOver       bool              // a new leader was handed the leadership
+	blockingNode     string            // the node whose unconfirmed fence blocks its groups
+	appFailed        bool              // the group app fails on all nodes
+	deadBMC          string            // the node whose BMC has failed
+	conditions       []string          // the subjects of additional conditions
+	replicaState     string            // the replica of db on node2: "behind", "first", or "" if it is in sync
+	handedOver       bool              // the leader was chosen by a leadership transfer
 }
 
 func (m *clusterState) isBetween(from, to time.Duration) bool { return from <= m.at && m.at < to }
 
-// applyOutage is a node that dies at minute 5 and is back at minute 95.
+// applyOutage puts a node into the given state from minute 5 until minute 95. It reports whether the node is
+// currently not online.
 func (m *clusterState) applyOutage(node, state string) bool {
 	if m.isBetween(5*minute, 95*minute) {
 		m.away[node] = state
@@ -48,14 +49,15 @@ func (m *clusterState) applyOutage(node, state string) bool {
 	return m.away[node] != ""
 }
 
-// handOver lets another node lead from a time on, in the way that hides most from Prometheus.
+// handOver transfers the leadership to a node at the given time, in the way that hides the most from
+// Prometheus.
 func (m *clusterState) handOver(at time.Duration, to string) {
 	if m.at >= at {
 		m.leader, m.handedOver, m.leaderMissed, m.devicesUnchecked = to, true, m.at == at, m.at <= at+2*scrapeInterval
 	}
 }
 
-// putLeaderSeries has the series that only the leader exports, or that the rules read only from it.
+// putLeaderSeries emits the series that only the leader exports, or that the rules read only from the leader.
 func (m *clusterState) putLeaderSeries(put func(value int, format string, a ...any)) {
 	for node, state := range m.away {
 		put(1, `picket_node_state{node=%q,state=%q`, node, state)
@@ -108,7 +110,7 @@ func (m *clusterState) putLeaderSeries(put func(value int, format string, a ...a
 
 var nodes = []string{"node1", "node2", "node3"}
 
-// generateSeries plays a story, and returns its series as promtool reads them.
+// generateSeries evaluates a scenario at every scrape, and returns the series in the input format of promtool.
 func generateSeries(scenario func(*clusterState)) (list []map[string]string) {
 	steps := int(scenarioLength/scrapeInterval) + 1
 	series := map[string][]string{}
@@ -151,7 +153,7 @@ func generateSeries(scenario func(*clusterState)) (list []map[string]string) {
 	}
 	for name, values := range series {
 		for i, v := range values {
-			if v == "" { // Prometheus marks a series that a scrape no longer has
+			if v == "" { // Prometheus marks a series as stale when a scrape no longer contains it.
 				values[i] = "stale"
 			}
 		}
@@ -160,12 +162,14 @@ func generateSeries(scenario func(*clusterState)) (list []map[string]string) {
 	return list
 }
 
-// expectedAlert is an alert that begins once and ends once, within half a minute of these times.
+// An expectedAlert must start firing once and stop once, each within 30 seconds of the given time.
 type expectedAlert struct {
 	labels   string
 	from, to time.Duration
 }
 
+// rollingUpgrade returns a scenario that upgrades the nodes in turn, taking the given time for each. If standby
+// is set, each node is on standby during its turn.
 func rollingUpgrade(each time.Duration, standby bool) func(*clusterState) {
 	return func(m *clusterState) {
 		for i, n := range nodes {
@@ -285,7 +289,8 @@ var alertScenarios = []struct {
 	}, []expectedAlert{{`alertname="PicketLeaderChanges"`, 26 * minute, 62 * minute}}},
 }
 
-// TestAlertScenarios lets promtool play faults at their true length. Each raises the alerts that it names, once, and no other.
+// TestAlertScenarios uses promtool to evaluate the rules on faults of realistic duration. Each scenario must
+// raise each of its expected alerts exactly once, and no other alert.
 func TestAlertScenarios(t *testing.T) {
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("needs promtool: apt-get install prometheus")

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// release is the one entry of a package's changelog. Earlier versions are dated by their tags, which not every clone has,
-// so the entry points to CHANGELOG.md for them.
+// A release is the only entry in a package's changelog. The dates of earlier versions come from Git tags, which
+// not every clone has, so the entry refers to CHANGELOG.md for them.
 type release struct {
 	version, maintainer string
 	time                time.Time
@@ -21,8 +21,9 @@ var (
 	link      = regexp.MustCompile(`\[([^]]*)\]\([^)]*\)`)
 )
 
-// extractChanges are the paragraphs and items of a version's section in CHANGELOG.md, as plain text. A build between releases
-// has those of the release that it leads to, if there are any yet.
+// extractChanges returns the paragraphs and list items of a version's section in CHANGELOG.md as plain text,
+// followed by a reference to the full changelog. A development build gets the section of the upcoming release,
+// if it exists yet.
 func extractChanges(changelog, version string) (items []string) {
 	version, _, _ = strings.Cut(version, "~")
 	_, section, _ := strings.Cut(strings.ReplaceAll(changelog, "\r\n", "\n"), "\n## "+version+"\n")
@@ -36,7 +37,7 @@ func extractChanges(changelog, version string) (items []string) {
 	return append(items, "The changes of all versions are in /usr/share/doc/picket/CHANGELOG.md.")
 }
 
-// debianChangelog is the entry as deb-changelog(5) has it.
+// debianChangelog formats the entry as described in deb-changelog(5).
 func (r release) debianChangelog() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "picket (%s) unstable; urgency=medium\n\n", r.version)
@@ -47,7 +48,8 @@ func (r release) debianChangelog() string {
 	return b.String()
 }
 
-// rpmChangelog is the entry as nfpm reads it (github.com/goreleaser/chglog), with rpm's release number.
+// rpmChangelog formats the entry for nfpm (see github.com/goreleaser/chglog), and adds the rpm release number
+// to the version.
 func (r release) rpmChangelog() (string, error) {
 	var notes []map[string]string
 	for _, item := range r.changes {
@@ -57,7 +59,8 @@ func (r release) rpmChangelog() (string, error) {
 	return string(b), err
 }
 
-// wrap breaks a text into lines that fit 80 columns behind an indent; the first line gets none.
+// wrap breaks text into lines that fit into 80 columns after indent. It adds indent to every line except the
+// first.
 func wrap(text, indent string) string {
 	var lines []string
 	for word := range strings.FieldsSeq(text) {

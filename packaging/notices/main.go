@@ -1,6 +1,7 @@
-// Command papers writes what a package owes besides its program: the notices of everything that is linked into it, and the
-// changes of its version, each in the form of the deb and of the rpm. packaging/packages.sh runs it at the root of the
-// repository. It prints the licences of the program as one SPDX expression.
+// Command notices writes the documents that must accompany the binary in a package: the license notices of
+// everything that is linked into it, and the changelog of its version. It writes each in the formats of the deb
+// and the rpm package, and prints the licenses of the binary as one SPDX expression. packaging/packages.sh runs
+// it at the root of the repository.
 //
 //	go run ./packaging/notices -program bin/picket -version 0.2.0 -time 1798243200 -maintainer 'Name <address>' DIR
 package main
@@ -27,6 +28,7 @@ func main() {
 	}
 }
 
+// writeFiles writes the notices and changelogs to dir, and prints the SPDX expression.
 func writeFiles(program string, r release, dir string) error {
 	components, err := linkedComponents(program)
 	if err != nil {

@@ -12,23 +12,24 @@ import (
 	"strings"
 )
 
-// component is a module that is linked into the program, or Go itself.
+// A component is a module that is linked into the program, or Go itself.
 type component struct {
-	name     string // with its version
+	name     string // includes the version
 	licenses []string
 	files    []notice
 }
 
-// notice is a file of a part that has to go with every copy.
+// A notice is a file of a component that must be included with every copy of the program.
 type notice struct{ path, text string }
 
-// linkedComponents reads the notices of a program's own module, of Go, and of the modules in its build information.
+// linkedComponents reads the notices of the program's own module, of Go, and of each module in the program's
+// build information.
 func linkedComponents(program string) ([]component, error) {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		return nil, err
 	}
-	// The build information names modules only. A package may have a licence of its own.
+	// The build information lists only modules, but a package may have its own license.
 	list := exec.Command("go", "list", "-deps", "-f",
 		"{{if .Module}}{{.Module.Path}}\t{{.Module.Dir}}\t{{.Dir}}{{end}}", info.Path)
 	list.Env, list.Stderr = os.Environ(), os.Stderr
@@ -50,7 +51,7 @@ func linkedComponents(program string) ([]component, error) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		roots[f[0]], packages[f[0]] = f[1], append(packages[f[0]], f[2])
 	}
-	// Distributions move Go's licence out of its root. The Go project's modules carry the same files.
+	// Distributions move Go's license out of GOROOT. The Go project's modules contain the same files.
 	if _, err := os.Stat(filepath.Join(roots["go"], "LICENSE")); err != nil {
 		roots["go"] = roots["golang.org/x/sys"]
 	}
@@ -79,7 +80,8 @@ var (
 	noticeFile  = regexp.MustCompile(`(?i)^(notice|patents|copyright)(\.md|\.txt)?$`)
 )
 
-// readComponent collects the notices in the root of a module, and on the way from there to each of its packages.
+// readComponent collects the notices in the root of a module and in every directory between the root and the
+// given packages. It returns an error if the root has no license, or if a license is not recognized.
 func readComponent(name, root string, packages []string) (component, error) {
 	dirs := map[string]bool{root: true}
 	for _, dir := range packages {
@@ -115,14 +117,15 @@ func readComponent(name, root string, packages []string) (component, error) {
 				p.licenses = append(p.licenses, license)
 			}
 		}
-		if len(p.licenses) == 0 { // the root comes first
+		if len(p.licenses) == 0 { // The root is sorted first, so this checks the root.
 			return p, fmt.Errorf("%s has no license file in %s, so it cannot be redistributed; remove the dependency", name, root)
 		}
 	}
 	return p, nil
 }
 
-// allowedLicenses are the licences that picket may be passed on with, each by words that those after it lack.
+// allowedLicenses lists the licenses under which picket's components may be redistributed. Each is recognized
+// by a phrase that does not occur in the licenses after it.
 var allowedLicenses = []struct{ spdx, words string }{
 	{"MPL-2.0", "mozilla public license, version 2.0"},
 	{"Apache-2.0", "terms and conditions for use, reproduction, and distribution"},
@@ -134,6 +137,7 @@ var allowedLicenses = []struct{ spdx, words string }{
 
 var whitespace = regexp.MustCompile(`(\s|//)+`)
 
+// identifyLicense returns the SPDX identifier of a license text, or "" if it is not one of allowedLicenses.
 func identifyLicense(text string) string {
 	text = strings.ToLower(whitespace.ReplaceAllString(text, " "))
 	for _, k := range allowedLicenses {
@@ -144,6 +148,7 @@ func identifyLicense(text string) string {
 	return ""
 }
 
+// spdxExpression returns the distinct licenses of the components, joined with AND.
 func spdxExpression(components []component) string {
 	var all []string
 	for _, p := range components {
@@ -162,7 +167,8 @@ The source of each component is the Go module with the given path and version;
 "go mod download PATH@VERSION" downloads it.
 `
 
-// formatNotices is the file of all notices. A text that several parts have stands once.
+// formatNotices returns the notices of all components as one file, after passing each text through shorten. A
+// text that several components share is included only once.
 func formatNotices(components []component, shorten func(string) string) string {
 	var b strings.Builder
 	b.WriteString(preface)
@@ -181,16 +187,20 @@ func formatNotices(components []component, shorten func(string) string) string {
 	return b.String()
 }
 
-// commonLicenses are the texts that every Debian has, and that a copyright file refers to (Debian Policy 12.5). What stands before
-// and after them stays: that is where the holders are named.
+// commonLicenses matches the license texts that every Debian system has, and that a copyright file refers to
+// instead of including them (Debian Policy 12.5). The text before and after a match is kept, because it names
+// the copyright holders.
 var commonLicenses = map[string]*regexp.Regexp{
 	"Apache-2.0": regexp.MustCompile(`(?s)[ \t]*Apache License[\s=]+_?Version 2\.0, January 2004.*additional\s+liability\.([\s_]*END OF TERMS AND CONDITIONS_?)?`),
 	"MPL-2.0":    regexp.MustCompile(`(?s)Mozilla Public License, version 2\.0\s+1\. Definitions.*Mozilla\s+Public\s+License,\s+v\.\s+2\.0\.`),
 }
 
-// blankAppendix is the advice at the end of Apache's licence, where nobody has put a name into it.
+// blankAppendix matches the instructions at the end of the Apache license, if no copyright holder has been
+// filled in.
 var blankAppendix = regexp.MustCompile(`(?s)[\s#]*APPENDIX: How to apply.*Copyright [\[{]yyyy[\]}] [\[{]name of copyright owner[\]}].*limitations under the License\.`)
 
+// useDebianReferences replaces each of commonLicenses in text with a reference to Debian's copy, and removes
+// blankAppendix.
 func useDebianReferences(text string) string {
 	for name, license := range commonLicenses {
 		text = license.ReplaceAllLiteralString(text, "On Debian systems the text of the licence is in\n/usr/share/common-licenses/"+name+".")

@@ -22,6 +22,8 @@ func writeModule(t *testing.T, files map[string]string) (root string) {
 	return root
 }
 
+// TestReadComponent checks that notices are collected from the module's root and from the parents of linked
+// packages, but not from unused directories.
 func TestReadComponent(t *testing.T) {
 	root := writeModule(t, map[string]string{"License.md": mit, "NOTICE": "by us", "license.go": "package m", "a/b/b.go": "",
 		"a/COPYING":      "Redistributions in binary form must reproduce the above copyright",
@@ -39,6 +41,8 @@ func TestReadComponent(t *testing.T) {
 	}
 }
 
+// TestMissingOrUnknownLicense checks that a module is rejected if its root has no license or if it has an
+// unrecognized one.
 func TestMissingOrUnknownLicense(t *testing.T) {
 	for want, files := range map[string]map[string]string{
 		"m v1 has no license file":         {"NOTICE": "by us", "a/LICENSE": mit},
@@ -51,6 +55,8 @@ func TestMissingOrUnknownLicense(t *testing.T) {
 	}
 }
 
+// TestDebianReferenceKeepsCopyrightHolder checks that the copyright line survives when a license is replaced
+// with a reference.
 func TestDebianReferenceKeepsCopyrightHolder(t *testing.T) {
 	mpl, err := os.ReadFile("../../LICENSE")
 	if err != nil {
@@ -62,6 +68,7 @@ func TestDebianReferenceKeepsCopyrightHolder(t *testing.T) {
 	}
 }
 
+// TestExtractChanges checks the changes of releases and development builds, with both kinds of line ending.
 func TestExtractChanges(t *testing.T) {
 	const changelog = "# Changes\n\n## 1.2.0\n\n**Before:** read [this](a.md).\n\n* One,\n  and more.\n* Two.\n\n## 1.1.0\n\nOld.\n"
 	for version, want := range map[string][]string{

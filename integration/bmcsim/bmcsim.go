@@ -35,10 +35,10 @@ const (
 	lanUser = 2
 )
 
-// Chassis is the machine that a BMC controls. PowerOff and PowerOn are never called concurrently, but On may be
+// Chassis is the machine that a BMC controls. PowerOff and PowerOn are never called concurrently, but IsOn may be
 // called at any time.
 type Chassis interface {
-	// On reports whether the machine is running. It must not block.
+	// IsOn reports whether the machine is running. It must not block.
 	IsOn() bool
 	// PowerOff stops the machine and returns when nothing on it is running. The BMC keeps reporting "on" until
 	// then. PowerOff succeeds if the machine is already off.

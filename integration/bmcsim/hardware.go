@@ -39,7 +39,7 @@ func (b *BMC) reportsOn() bool {
 	switch {
 	case b.reportsFalseOff, b.faults.StaleOff:
 		return false
-	case b.poweringOff: // never report "off" before PowerOff has returned, even if Chassis.On does
+	case b.poweringOff: // never report "off" before PowerOff has returned, even if Chassis.IsOn does
 		return true
 	}
 	return b.opt.Chassis.IsOn()

@@ -31,8 +31,8 @@ const (
 
 // Options configures a cluster.
 type Options struct {
-	// WitnessStore is the address of the witness store of a two-node cluster, as passed to "picket init
-	// --witness".
+	// WitnessStore is the address of the witness store of a two-node cluster, as passed to
+	// "picket init --witness".
 	WitnessStore string
 	// Lab configures the lab. Its nodes default to node1, node2 and node3. The node Lab.Witness joins as a
 	// witness node.
@@ -71,8 +71,8 @@ type Cluster struct {
 
 // ConfigFile returns a cluster configuration for the lab's nodes. It has the fast timing profile, a BMC in
 // ipmitool notation for each member, and one group with the VIP. Quarantine is off, because a lab kills its
-// nodes on purpose. extra is appended to the group and must be indented like the group's keys, as in "
-// failback: true\n".
+// nodes on purpose. extra is appended to the group and must be indented like the group's keys, as in
+// "    failback: true\n".
 func ConfigFile(nodes []string, witness, extra string) string {
 	var b strings.Builder
 	b.WriteString("cluster: demo\ntiming: fast\nquarantine: off\nnodes:\n")

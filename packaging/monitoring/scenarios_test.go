@@ -21,8 +21,8 @@ const (
 	scenarioLength = 110 * minute
 )
 
-// clusterState is a cluster of three nodes at one scrape. The series that it makes are those that real daemons export in
-// TestAlertmanagerMails (integration/e2e).
+// A clusterState describes a three-node cluster at one scrape. It produces the same series that real daemons
+// export in TestAlertmanagerMails (integration/e2e).
 type clusterState struct {
 	at               time.Duration
 	leader           string            // "" if there is no leader

@@ -44,9 +44,9 @@ type reportFunc func(at time.Duration, format string, args ...any)
 // checkers has one entry for each rule. A week in which an earlier release ran is checked only against the
 // rules that hold for every version.
 var checkers = []struct {
-	rule     string
-	releases bool
-	judge    func(*weekFacts, reportFunc)
+	rule        string
+	allVersions bool
+	check       func(*weekFacts, reportFunc)
 }{
 	{ruleSplitBrain, true, (*weekFacts).checkSplitBrain},
 	{ruleEarlyKill, false, (*weekFacts).checkKills},
@@ -69,11 +69,11 @@ var checkers = []struct {
 func (f *weekFacts) findViolations() []violation {
 	var all []violation
 	for _, checker := range checkers {
-		if f.ranOldRelease && !checker.releases {
+		if f.ranOldRelease && !checker.allVersions {
 			continue
 		}
 		first := violation{checker.rule, timedNote{at: never}}
-		checker.judge(f, func(at time.Duration, format string, args ...any) {
+		checker.check(f, func(at time.Duration, format string, args ...any) {
 			if at < first.at {
 				first.timedNote = timedNote{at, fmt.Sprintf(format, args...)}
 			}

@@ -28,7 +28,7 @@ const (
 	timeResolution = 100 * time.Millisecond
 )
 
-// bugReports lists public bug reports, each with the family of what set it off.
+// bugReports lists public bug reports, each labelled with the family of the event that triggered it.
 //
 //go:embed reports.tsv
 var bugReports string

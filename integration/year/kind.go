@@ -29,7 +29,7 @@ const (
 
 	nodeUnreachable    // the node is unreachable and may be fenced
 	nodeLeaves         // the node releases its groups and stops voting
-	nodeDaemonRestarts // the daemon is briefly down, which must be harmless only if no other node is missing
+	nodeDaemonRestarts // the daemon restarts, which may cost leases if another node is missing
 	nodeEvacuated      // the node must hand over its groups
 	nodeInMaintenance  // nothing on the node is started, stopped or fenced
 	nodePublicDown     // the link to the clients is down

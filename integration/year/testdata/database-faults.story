@@ -1,4 +1,4 @@
-# Each kind of trouble that is specific to PostgreSQL, one at a time.
+# Each kind of fault that is specific to PostgreSQL, one at a time.
 postgres
 week
      1s switchover               pg  spare      1s 0

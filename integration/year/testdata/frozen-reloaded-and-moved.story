@@ -1,4 +1,4 @@
-# A service that does not answer was taken for well once its owner's daemon was reloaded, and its move for a matter of course.
+# After a reload of its daemon, an unresponsive service was reported as healthy, and its move as routine.
 week
      1s freeze                   web owner      0s 10
    3.5s log-rotated              web same       0s 4

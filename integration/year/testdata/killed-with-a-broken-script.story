@@ -1,4 +1,4 @@
-# A daemon that came back stopped the service that it should have taken over, since its script could not be read.
+# A restarted daemon stopped the service that it should have adopted, because it could not read the script.
 week
      1s script-syntax-error      web owner      8s 0
      1s script-rights            db  owner      8s 0

@@ -1,4 +1,5 @@
-# A node without a working fence device reboots, and its script cannot stop the service. It is heard, so it is not lost.
+# A node without a working fence device reboots, and its script cannot stop the service. The node is sending
+# heartbeats, so it must not be reported as lost.
 placed db node2
 week
      1s bmc-dead                 db  node2     35s 0

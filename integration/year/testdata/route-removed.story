@@ -1,3 +1,3 @@
-# With the route of a subnet gone, status sent the administrator to cable and switch.
+# When the route to a subnet was missing, status told the administrator to check the cable and the switch.
 week
      1s route-removed            web owner      0s 0

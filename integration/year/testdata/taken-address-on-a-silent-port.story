@@ -1,4 +1,5 @@
-# A new group has the client's address. It must not be started on the node whose port is silent, where nobody objects.
+# A new group has the client's address. It must not start on the node whose switch port drops packets, where
+# the conflict would go undetected.
 placed web node2
 placed db node3
 week

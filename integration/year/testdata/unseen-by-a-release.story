@@ -1,4 +1,4 @@
-# A release sees neither a second copy nor a missing route. Once upgraded, the node tells of both.
+# An earlier release detects neither a second instance nor a missing route. The upgraded node reports both.
 release c1918b1
 placed db node2
 week

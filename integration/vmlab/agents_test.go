@@ -57,8 +57,8 @@ pvcreate -qq -y /dev/vdb && vgcreate -qq vg /dev/vdb && lvcreate -qq -y -n data 
 func TestNFSServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Minute)
 	defer cancel()
-	if fixtures.why == nil && fixtures.noAgents != nil {
-		t.Skip(fixtures.noAgents)
+	if fixtures.err == nil && fixtures.agentsErr != nil {
+		t.Skip(fixtures.agentsErr)
 	}
 	l := startLabWith(t, ctx, func(o *Options) {
 		o.Names, o.Distro, o.Modules = []string{"node1"}, &fixtures.agents, []string{"nfsd", "nfsv4", "dm_mod"}

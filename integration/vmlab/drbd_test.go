@@ -90,8 +90,8 @@ func drbdFiles(t *testing.T) map[string]string {
 // TestDRBD checks failure scenarios with the DRBD module of Debian's kernel. Each scenario begins and ends with
 // two in-sync replicas.
 func TestDRBD(t *testing.T) {
-	if fixtures.why == nil && fixtures.noDRBD != nil {
-		t.Skip(fixtures.noDRBD)
+	if fixtures.err == nil && fixtures.drbdErr != nil {
+		t.Skip(fixtures.drbdErr)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 45*time.Minute)
 	defer cancel()

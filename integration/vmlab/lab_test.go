@@ -24,16 +24,16 @@ var fixtures struct {
 	kernel        Kernel
 	guest, picket string
 	distro        Distro
-	noDistro      error // why distro is unavailable
+	distroErr     error // why distro is unavailable
 	agents        Distro
-	noAgents      error // why agents is unavailable
-	disks         Distro
-	noDisks       error // why iscsi is unavailable
+	agentsErr     error // why agents is unavailable
+	iscsi         Distro
+	iscsiErr      error // why iscsi is unavailable
 	drbd          Distro
-	noDRBD        error // why drbd is unavailable
-	filers        Distro
-	noFilers      error // why fileServer is unavailable
-	why           error // why the lab cannot run at all
+	drbdErr       error // why drbd is unavailable
+	fileServer    Distro
+	fileServerErr error // why fileServer is unavailable
+	err           error // why the lab cannot run at all
 }
 
 func TestMain(m *testing.M) { os.Exit(runTests(m)) }
@@ -57,7 +57,7 @@ func runTests(m *testing.M) int {
 		}
 	}
 	if err := EnterNamespaces(); err != nil {
-		fixtures.why = err
+		fixtures.err = err
 		return m.Run()
 	}
 	dir, err := os.MkdirTemp("", "picket-vmlab-")
@@ -66,16 +66,16 @@ func runTests(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	if fixtures.kernel, fixtures.why = FindKernel(context.Background(), cache); fixtures.why == nil {
-		fixtures.why = buildBinaries(dir)
+	if fixtures.kernel, fixtures.err = FindKernel(context.Background(), cache); fixtures.err == nil {
+		fixtures.err = buildBinaries(dir)
 	}
-	fixtures.distro, fixtures.noDistro = FindDistro(context.Background(), cache, os.Getenv(suiteEnv))
-	fixtures.agents, fixtures.noAgents = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), agentPackages...)
-	fixtures.disks, fixtures.noDisks = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), iscsiPackages...)
-	fixtures.drbd, fixtures.noDRBD = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), drbdPackages...)
-	fixtures.filers, fixtures.noFilers = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), fileServerPackages...)
-	if fixtures.why != nil && !errors.Is(fixtures.why, ErrUnavailable) {
-		fmt.Fprintln(os.Stderr, fixtures.why)
+	fixtures.distro, fixtures.distroErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv))
+	fixtures.agents, fixtures.agentsErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), agentPackages...)
+	fixtures.iscsi, fixtures.iscsiErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), iscsiPackages...)
+	fixtures.drbd, fixtures.drbdErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), drbdPackages...)
+	fixtures.fileServer, fixtures.fileServerErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), fileServerPackages...)
+	if fixtures.err != nil && !errors.Is(fixtures.err, ErrUnavailable) {
+		fmt.Fprintln(os.Stderr, fixtures.err)
 		return 1
 	}
 	return m.Run()
@@ -103,8 +103,8 @@ func startLab(t *testing.T, ctx context.Context) *Lab {
 // booted.
 func startLabWith(t *testing.T, ctx context.Context, change func(*Options)) *Lab {
 	t.Helper()
-	if fixtures.why != nil {
-		t.Skip(fixtures.why)
+	if fixtures.err != nil {
+		t.Skip(fixtures.err)
 	}
 	o := Options{
 		Dir:    t.TempDir(),

@@ -82,8 +82,7 @@ type qemuProcess struct {
 	mu      sync.Mutex
 	lastID  uint64
 	pending map[uint64]chan proto.Response
-	boots   []string      // boot IDs, oldest first; each reset adds one
-	booted  chan struct{} // closed at the next boot announcement
+	boots   []string // boot IDs, oldest first; each reset adds one
 }
 
 // IsOn reports whether the machine has power.
@@ -109,7 +108,7 @@ func (m *Machine) startQEMU(extraArgs ...string) error {
 		return err
 	}
 	defer console.Close()
-	p := &qemuProcess{done: make(chan struct{}), pending: map[uint64]chan proto.Response{}, booted: make(chan struct{})}
+	p := &qemuProcess{done: make(chan struct{}), pending: map[uint64]chan proto.Response{}}
 	p.cmd = exec.Command("qemu-system-x86_64", append(m.qemuArgs(), extraArgs...)...)
 	p.cmd.Stdout, p.cmd.Stderr = console, console
 	for _, s := range []string{"qmp", "port"} {
@@ -297,8 +296,6 @@ func (p *qemuProcess) readResponses(m *Machine) {
 			log.Info("the machine has booted", "boot", a.Boot)
 			p.boots = append(p.boots, a.Boot)
 			m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindBoot, Node: m.Name, Boot: a.Boot})
-			close(p.booted)
-			p.booted = make(chan struct{})
 			for id, c := range p.pending { // Requests to an earlier boot will never be answered.
 				close(c)
 				delete(p.pending, id)

@@ -56,20 +56,20 @@ type witnessStore struct {
 
 // TestTwoMachinesAndAShare checks a two-node cluster whose witness store is an NFS share.
 func TestTwoMachinesAndAShare(t *testing.T) {
-	if why := cmp.Or(fixtures.why, fixtures.noFilers); why != nil {
+	if why := cmp.Or(fixtures.err, fixtures.fileServerErr); why != nil {
 		t.Skip(why)
 	}
-	witnessStore{address: "nfs:" + storeHost + ":/votes", serve: exportShareScript, distro: fixtures.filers,
+	witnessStore{address: "nfs:" + storeHost + ":/votes", serve: exportShareScript, distro: fixtures.fileServer,
 		programs: []string{"exportfs", "rpc.mountd", "rpc.nfsd"}, modules: []string{"nfsd", "nfsv4"}}.runScenarios(t)
 }
 
 // TestTwoMachinesAndALUN checks a two-node cluster whose witness store is an iSCSI LUN.
 func TestTwoMachinesAndALUN(t *testing.T) {
-	if why := cmp.Or(fixtures.why, fixtures.noDisks); why != nil {
+	if why := cmp.Or(fixtures.err, fixtures.iscsiErr); why != nil {
 		t.Skip(why)
 	}
 	const blank = "test -e /var/log/blank || { dd if=/dev/zero of=" + proto.SharedDisk + " bs=1M count=64; touch /var/log/blank; sync; }\n"
-	witnessStore{address: "disk:/dev/disk/by-id/wwn-lab", serve: blank + iscsiTargetScript, attach: iscsiLoginScript, distro: fixtures.disks,
+	witnessStore{address: "disk:/dev/disk/by-id/wwn-lab", serve: blank + iscsiTargetScript, attach: iscsiLoginScript, distro: fixtures.iscsi,
 		programs: []string{"iscsid", "iscsiadm"}, modules: []string{"sd_mod", "iscsi_tcp", "configfs", "target_core_iblock", "iscsi_target_mod"}}.runScenarios(t)
 }
 

@@ -31,8 +31,8 @@ nodes:
 // TestTwoMachines checks DRBD on a two-node cluster that stores its witness vote in the BMCs. Each scenario
 // begins and ends with two in-sync replicas.
 func TestTwoMachines(t *testing.T) {
-	if fixtures.why == nil && fixtures.noDRBD != nil {
-		t.Skip(fixtures.noDRBD)
+	if fixtures.err == nil && fixtures.drbdErr != nil {
+		t.Skip(fixtures.drbdErr)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	defer cancel()

@@ -83,13 +83,13 @@ echo 1 > $t/enable
 // programs to install.
 func startISCSILab(t *testing.T, ctx context.Context, files ...string) *Lab {
 	t.Helper()
-	if fixtures.why == nil && fixtures.noDisks != nil {
-		t.Skip(fixtures.noDisks)
+	if fixtures.err == nil && fixtures.iscsiErr != nil {
+		t.Skip(fixtures.iscsiErr)
 	}
 	l := startLabWith(t, ctx, func(o *Options) {
 		o.Modules = []string{"sd_mod", "iscsi_tcp", "configfs", "target_core_iblock", "iscsi_target_mod"}
 		var err error
-		if o.Files, err = fixtures.disks.ProgramFiles("usr/sbin/iscsistart"); err != nil {
+		if o.Files, err = fixtures.iscsi.ProgramFiles("usr/sbin/iscsistart"); err != nil {
 			t.Fatal(err)
 		}
 		for _, f := range files {

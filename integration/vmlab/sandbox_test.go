@@ -77,8 +77,8 @@ chmod 755 /usr/local/sbin/fsck.ext4 /etc/picket/scripts/plain
 func TestServiceSandbox(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
-	if fixtures.why == nil && fixtures.noAgents != nil {
-		t.Skip(fixtures.noAgents)
+	if fixtures.err == nil && fixtures.agentsErr != nil {
+		t.Skip(fixtures.agentsErr)
 	}
 	l := startLabWith(t, ctx, func(o *Options) {
 		o.Names, o.Distro = []string{"node1"}, &fixtures.agents

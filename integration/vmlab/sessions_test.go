@@ -57,8 +57,8 @@ groups:
 func TestLoginSessions(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Minute)
 	defer cancel()
-	if fixtures.why == nil && fixtures.noAgents != nil {
-		t.Skip(fixtures.noAgents)
+	if fixtures.err == nil && fixtures.agentsErr != nil {
+		t.Skip(fixtures.agentsErr)
 	}
 	l := startLabWith(t, ctx, func(o *Options) { o.Names, o.Distro = []string{"node1"}, &fixtures.agents })
 	m := l.Machines[0]

@@ -20,8 +20,8 @@ import (
 func TestStores(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	defer cancel()
-	if fixtures.why != nil || fixtures.noFilers != nil {
-		t.Skip(cmp.Or(fixtures.why, fixtures.noFilers))
+	if fixtures.err != nil || fixtures.fileServerErr != nil {
+		t.Skip(cmp.Or(fixtures.err, fixtures.fileServerErr))
 	}
 	program := filepath.Join(t.TempDir(), "stores.test")
 	build := exec.Command("go", "test", "-c", "-tags", "vm", "-ldflags=-s", "-o", program, "./stores")
@@ -36,7 +36,7 @@ func TestStores(t *testing.T) {
 	}
 	limits, _, _ = strings.Cut(limits, "\n[")
 	l := startLabWith(t, ctx, func(o *Options) {
-		o.Names, o.Distro, o.Spare = []string{"node1"}, &fixtures.filers, true
+		o.Names, o.Distro, o.Spare = []string{"node1"}, &fixtures.fileServer, true
 		o.Picket = program // The test binary replaces picket, because no daemon runs here.
 		o.Modules = []string{"nfsd", "nfsv3", "nfsv4", "cifs", "nls_utf8", "cmac", "gcm", "ccm", "ctr", "ecb", "ghash_generic", "sha512_generic",
 			"sd_mod", "configfs", "target_core_file", "target_core_iblock", "tcm_loop", "dm_multipath", "dm_round_robin"}

@@ -53,8 +53,8 @@ type systemdTest struct {
 func TestSystemd(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 12*time.Minute)
 	defer cancel()
-	if fixtures.why == nil && fixtures.noDistro != nil {
-		t.Skip(fixtures.noDistro)
+	if fixtures.err == nil && fixtures.distroErr != nil {
+		t.Skip(fixtures.distroErr)
 	}
 	l := startLabWith(t, ctx, func(o *Options) { o.Names, o.Distro = []string{"node1"}, &fixtures.distro })
 	major, _, _ := strings.Cut(fixtures.distro.Systemd, ".")

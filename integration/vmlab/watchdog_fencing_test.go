@@ -11,7 +11,7 @@ import (
 )
 
 // watchdogFailoverTimeout limits a failover that waits for the watchdog bound W (see consensus/DESIGN.md),
-// which is at least 35 s with the cautious profile.
+// which is 35 s with the cautious profile.
 const watchdogFailoverTimeout = 3 * time.Minute
 
 // setWatchdogEvidence applies the cluster configuration with or without "watchdog_evidence: any", and retries

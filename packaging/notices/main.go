@@ -23,7 +23,7 @@ func main() {
 	flag.Parse()
 	r.time = time.Unix(*seconds, 0).UTC()
 	if err := writeFiles(*program, r, flag.Arg(0)); err != nil {
-		fmt.Fprintln(os.Stderr, "papers: "+err.Error())
+		fmt.Fprintln(os.Stderr, "notices: "+err.Error())
 		os.Exit(1)
 	}
 }

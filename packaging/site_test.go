@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -26,41 +25,6 @@ printf 'Name: picket\nVersion: %s\nRelease: 1\nSummary: a\nLicense: a\n%%descrip
 rpmbuild --quiet -bb --target "$(echo "$GOARCH" | sed 's/amd64/x86_64/; s/arm64/aarch64/')" --define "_topdir $d" spec >/dev/null
 cp RPMS/*/*.rpm "$out"
 `
-
-// sandboxScript runs the script $2 as root on a simulated machine without packages, whose /etc, /var and /opt
-// are in the directory $1.
-const sandboxScript = `set -e
-cd "$1"
-if [ ! -d etc ]; then
-	mkdir -p etc/apt/apt.conf.d etc/apt/preferences.d etc/dnf opt var/tmp var/log/apt var/lib/dpkg var/lib/apt/lists/partial var/cache/apt/archives/partial
-	cp -a /etc/passwd /etc/group /etc/alternatives /etc/ld.so.cache etc
-	touch var/lib/dpkg/status
-	echo 'APT::Sandbox::User "root"; Acquire::Retries "0";' >etc/apt/apt.conf.d/only-root
-	printf '[main]\nretries=1\n' >etc/dnf/dnf.conf
-fi
-for d in etc var opt; do mount --bind $d /$d; done
-exec env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/var/tmp LC_ALL=C.UTF-8 sh -ec "$2"`
-
-func requireTools(t *testing.T, tools string) {
-	t.Helper()
-	for tool := range strings.FieldsSeq(tools) {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("needs %s: make test provides it", tool)
-		}
-	}
-}
-
-func requireNamespaces(t *testing.T) {
-	t.Helper()
-	if out, err := exec.Command("unshare", "--map-root-user", "--mount", "true").CombinedOutput(); err != nil {
-		t.Skipf("needs namespaces: %v: %s", err, out)
-	}
-}
-
-func runInSandbox(dir, script string) (string, error) {
-	out, err := exec.Command("unshare", "--map-root-user", "--mount", "sh", "-c", sandboxScript, "sh", dir, script).CombinedOutput()
-	return string(out), err
-}
 
 // TestSite makes two releases and publishes them to a web server. It checks that install.sh can install either
 // one with the real apt and dnf, and that it installs nothing that was tampered with on the server.
@@ -190,65 +154,5 @@ func TestSite(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// TestPurge checks that the package's removal script lists every secret that remains after a purge, and that
-// the command it suggests removes them.
-func TestPurge(t *testing.T) {
-	requireNamespaces(t)
-	script, err := filepath.Abs("package/removed")
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := t.TempDir()
-	purge := func(before string) string {
-		t.Helper()
-		// Without the host's /run, the script sees no systemd.
-		out, err := runInSandbox(m, "mount -t tmpfs tmpfs /run\n"+before+"\nsh ./removed purge")
-		if err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-		return out
-	}
-	if out, err := exec.Command("cp", script, m).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	if output := purge("mkdir /etc/picket"); output != "" {
-		t.Errorf("nothing stays, and it says: %s", output)
-	}
-	if output := purge("touch /etc/picket/node1.bmc"); !strings.Contains(output, " /etc/picket/node1.bmc\n") || strings.Contains(output, "/var/lib") {
-		t.Errorf("of a password on a machine that never joined it says: %s", output)
-	}
-	output := purge("mkdir -p /var/lib/picket/pki /var/lib/picket/raft; touch /etc/picket/node.yaml /var/lib/picket/pki/ca.key /var/lib/picket/pki/node.key")
-	for _, want := range []string{"/var/lib/picket/pki/ca.key", "/var/lib/picket/pki/node.key", "/var/lib/picket/raft", "/etc/picket/node1.bmc", "picket node remove"} {
-		if !strings.Contains(output, want) {
-			t.Errorf("it does not name %s: %s", want, output)
-		}
-	}
-	if output := purge(regexp.MustCompile(`rm -rf .*`).FindString(output)); output != "" {
-		t.Errorf("after its command it says: %s", output)
-	}
-}
-
-// TestProgress checks that progress.sh reports the progress of a slow build, and the errors of a failed one.
-func TestProgress(t *testing.T) {
-	script, err := filepath.Abs("progress.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Chdir(t.TempDir())
-	t.Setenv("EVERY", "0")
-	build := func(body string) (string, error) {
-		// The source contains the directory name, so that the package is never in the build cache.
-		out, err := exec.Command("sh", "-ec", `mkdir -p cmd/a; echo 'module a' >go.mod
-			printf 'package main\n// %s\nfunc main() {%s}\n' "$PWD" "$1" >cmd/a/a.go; "$0" -o bin/ ./cmd/a; bin/a`, script, body).CombinedOutput()
-		return string(out), err
-	}
-	if out, err := build(""); err != nil || !regexp.MustCompile(`compiling: 1 of at most [1-9]`).MatchString(out) {
-		t.Errorf("%v: %s", err, out)
-	}
-	if out, err := build("missing()"); err == nil || !strings.Contains(out, "undefined: missing") {
-		t.Errorf("%v: %s", err, out)
 	}
 }

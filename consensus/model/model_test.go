@@ -50,9 +50,9 @@ func TestEverySchedule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d worlds, %d steps between them, every schedule of %d steps", result.States, result.Steps, *depth)
+	t.Logf("%d states, %d steps between them, every schedule of %d steps", result.States, result.Steps, *depth)
 	if result.Schedule != nil {
-		t.Errorf("a hole:\n%s", strings.Join(result.Schedule, "\n"))
+		t.Errorf("counterexample:\n%s", strings.Join(result.Schedule, "\n"))
 	}
 }
 
@@ -82,9 +82,9 @@ func TestDeepRestrictedSchedules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("%s: %d worlds, every schedule of %d steps", name, result.States, opt.Depth)
+		t.Logf("%s: %d states, every schedule of %d steps", name, result.States, opt.Depth)
 		if result.Schedule != nil {
-			t.Errorf("a hole:\n%s", strings.Join(result.Schedule, "\n"))
+			t.Errorf("counterexample:\n%s", strings.Join(result.Schedule, "\n"))
 		}
 	}
 }

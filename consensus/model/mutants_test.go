@@ -69,13 +69,13 @@ func TestOwnershipChecks(t *testing.T) {
 				*s.Group(cmd.Group) = state.Group{Name: cmd.Group}
 				return cmd
 			})},
-		"the word of an earlier generation is refused": {
+		"a release by an earlier generation is refused": {
 			StepFilter: []string{"n1 says", "daemon of n1", "n1 an", "n1 ap", "n1 as", "n1 st", "released"},
 			Apply: bypassCheck(func(s *state.State, cmd state.Released) state.Command {
 				cmd.Inc = s.Group(cmd.Group).Owner
 				return cmd
 			})},
-		"only what expires is waited out": {
+		"only a group whose resources expire can lapse": {
 			Apply: bypassCheck(func(s *state.State, cmd state.Lapse) state.Command {
 				s.Group(cmd.Group).Held = s.Config.Groups[web].Resources
 				return cmd
@@ -142,8 +142,8 @@ func expectSplitBrain(t *testing.T, opt Options) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d worlds\n%s", result.States, strings.Join(result.Schedule, "\n"))
+	t.Logf("%d states\n%s", result.States, strings.Join(result.Schedule, "\n"))
 	if !result.SplitBrain {
-		t.Error("no two machines run one group: it guards nothing, or the walk is blind")
+		t.Error("no split brain was found: the rule is unnecessary, or the search cannot detect its violation")
 	}
 }

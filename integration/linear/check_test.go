@@ -99,6 +99,6 @@ func TestCheckTimeoutIsFailure(t *testing.T) {
 	}
 	history = append(history, record{from: 1, to: 2, call: call{kind: readFile}, response: response{text: "never applied", revision: 9}})
 	if bad := checkHistory(initialFile, history, time.Millisecond); len(bad) != 1 || bad[0].result != porcupine.Unknown {
-		t.Errorf("%d objects are objected to", len(bad))
+		t.Errorf("got %d failed objects, want one whose check timed out", len(bad))
 	}
 }

@@ -181,7 +181,7 @@ func TestTotals(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Contains(b, []byte(`"CPU":`)) {
-		t.Errorf("nothing is said of the processors' work: %s", b)
+		t.Errorf("the events record no CPU time: %s", b)
 	}
 	cut := filepath.Join(t.TempDir(), "cut.json")
 	if err := os.WriteFile(cut, []byte(strings.Join(strings.SplitAfter(string(b), "\n")[:2], "")), 0o600); err != nil {
@@ -214,7 +214,7 @@ func TestInterrupted(t *testing.T) {
 	})
 	cancel()
 	if code := <-done; code == 0 {
-		t.Error("an interrupted run ended well")
+		t.Error("an interrupted run exited with 0")
 	}
 	if _, err := os.Stat(mark + ".term"); err != nil {
 		t.Errorf("the command was not asked to end: %v", err)

@@ -12,7 +12,7 @@ import (
 func TestExpectedFences(t *testing.T) {
 	for _, s := range cluster.Scenarios() {
 		if _, ok := expectedFences[s.Key]; !ok {
-			t.Errorf("scene %s is not in expectedFences", s.Key)
+			t.Errorf("scenario %s is not in expectedFences", s.Key)
 		}
 	}
 }
@@ -45,16 +45,16 @@ func TestOK(t *testing.T) {
 		t.Error("a good soak is not ok")
 	}
 	for name, change := range map[string]func(*results){
-		"not held":   func(x *results) { x.scenarios[0].passed-- },
+		"failed run": func(x *results) { x.scenarios[0].passed-- },
 		"two owners": func(x *results) { x.scenarios[1].maxOwners = 2 },
 		"needless": func(x *results) {
 			x.add(outcome{Scenario: "one-cable", Owners: 1, Observations: 1, Fences: 1})
 			x.opt.count++
 		},
-		"blind":        func(x *results) { x.scenarios[0].observations = 0 },
-		"one missing":  func(x *results) { x.opt.count = 4 },
-		"no scenes":    func(x *results) { x.scenarios = nil },
-		"nobody owned": func(x *results) { x.scenarios[0].maxOwners = 0 },
+		"no observations": func(x *results) { x.scenarios[0].observations = 0 },
+		"one missing":     func(x *results) { x.opt.count = 4 },
+		"no scenarios":    func(x *results) { x.scenarios = nil },
+		"nobody owned":    func(x *results) { x.scenarios[0].maxOwners = 0 },
 	} {
 		x := passingResults(o)
 		if change(x); x.ok() {

@@ -26,7 +26,7 @@ func TestDescribeStalls(t *testing.T) {
 		t.Error(s)
 	}
 	if s := w.DescribeStalls(at(2 * time.Second)); s != "" {
-		t.Errorf("what was over is told: %s", s)
+		t.Errorf("an earlier stall is reported: %s", s)
 	}
 	w.setDiskWriteStart(at(3 * time.Second))
 	clock.Store(at(8 * time.Second))

@@ -38,7 +38,7 @@ func TestCountEvents(t *testing.T) {
 		}
 	}
 	if r.MaxDelay != 1500*time.Millisecond || r.LinksDead != 1 || len(r.EventLog) != 2 {
-		t.Errorf("worst %v, %d links dead, told %q", r.MaxDelay, r.LinksDead, r.EventLog)
+		t.Errorf("worst %v, %d links dead, events %q", r.MaxDelay, r.LinksDead, r.EventLog)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestFailures(t *testing.T) {
 	}
 	good.Mode, good.Elections, good.RealtimeThreads = modeOrdinary, 3, 0
 	if f := good.failures(); len(f) != 0 {
-		t.Errorf("elections without realtime are told, and not a failure: %q", f)
+		t.Errorf("elections without realtime scheduling must not be a failure: %q", f)
 	}
 }
 

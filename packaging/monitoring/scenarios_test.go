@@ -189,16 +189,16 @@ func rollingUpgrade(each time.Duration, standby bool) func(*clusterState) {
 }
 
 var alertScenarios = []struct {
-	name  string
-	story func(*clusterState)
-	want  []expectedAlert
+	name     string
+	scenario func(*clusterState)
+	want     []expectedAlert
 }{
 	{"a node dies and its services move", func(m *clusterState) {
 		if m.applyOutage("node3", "fenced") && m.at < 5*minute+2*scrapeInterval {
 			m.blockingNode = "node3"
 		}
 	}, []expectedAlert{{`alertname="PicketNodeDown",node="node3"`, 11 * minute, 96 * minute}}},
-	{"a node dies with its BMC, and the leadership moves before and after that is told", func(m *clusterState) {
+	{"a node dies with its BMC, and the leadership moves before and after the alert", func(m *clusterState) {
 		if m.applyOutage("node3", "fencing") {
 			m.blockingNode, m.deadBMC = "node3", "node3"
 		}
@@ -231,7 +231,7 @@ var alertScenarios = []struct {
 			m.away["node3"] = "lost"
 		}
 	}, []expectedAlert{{`alertname="PicketNoLeader"`, 6 * minute, 95 * minute}}},
-	{"the majority is lost while a dead node is told, and the last node reboots", func(m *clusterState) {
+	{"the majority is lost while an alert for a dead node is firing, and the last node reboots", func(m *clusterState) {
 		if m.applyOutage("node3", "fenced"); m.isBetween(30*minute, 60*minute) {
 			m.away["node2"], m.leader = "lost", ""
 		}
@@ -319,7 +319,7 @@ func TestAlertScenarios(t *testing.T) {
 				}
 			}
 			text, err := json.Marshal(object{"rule_files": []string{rules}, "evaluation_interval": "15s", "tests": []object{
-				{"interval": "15s", "input_series": generateSeries(h.story), "promql_expr_test": checks},
+				{"interval": "15s", "input_series": generateSeries(h.scenario), "promql_expr_test": checks},
 			}})
 			if err != nil {
 				t.Fatal(err)

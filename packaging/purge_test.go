@@ -1,0 +1,49 @@
+//go:build integration
+
+package packaging_test
+
+import (
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// TestPurge checks that the package's removal script lists every secret that remains after a purge, and that
+// the command it suggests removes them.
+func TestPurge(t *testing.T) {
+	requireNamespaces(t)
+	script, err := filepath.Abs("package/removed")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := t.TempDir()
+	purge := func(before string) string {
+		t.Helper()
+		// Without the host's /run, the script sees no systemd.
+		out, err := runInSandbox(m, "mount -t tmpfs tmpfs /run\n"+before+"\nsh ./removed purge")
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return out
+	}
+	if out, err := exec.Command("cp", script, m).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if output := purge("mkdir /etc/picket"); output != "" {
+		t.Errorf("nothing stays, and it says: %s", output)
+	}
+	if output := purge("touch /etc/picket/node1.bmc"); !strings.Contains(output, " /etc/picket/node1.bmc\n") || strings.Contains(output, "/var/lib") {
+		t.Errorf("of a password on a machine that never joined it says: %s", output)
+	}
+	output := purge("mkdir -p /var/lib/picket/pki /var/lib/picket/raft; touch /etc/picket/node.yaml /var/lib/picket/pki/ca.key /var/lib/picket/pki/node.key")
+	for _, want := range []string{"/var/lib/picket/pki/ca.key", "/var/lib/picket/pki/node.key", "/var/lib/picket/raft", "/etc/picket/node1.bmc", "picket node remove"} {
+		if !strings.Contains(output, want) {
+			t.Errorf("it does not name %s: %s", want, output)
+		}
+	}
+	if output := purge(regexp.MustCompile(`rm -rf .*`).FindString(output)); output != "" {
+		t.Errorf("after its command it says: %s", output)
+	}
+}

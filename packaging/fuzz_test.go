@@ -20,23 +20,23 @@ var decoderCalls = []string{"json.Unmarshal", "json.NewDecoder", "yaml.Unmarshal
 
 // exemptFiles lists the files that call a decoder but need no fuzz target of their own, each with the reason.
 var exemptFiles = map[string]string{
-	"cmd/picket/doctor/probe.go":           "a file that FuzzRecords reads, too",
-	"cmd/picket/doctor/probe_firewall.go":  "what programs of this machine print: a check that says it cannot tell, at worst",
-	"cmd/picket/operate/operate.go":        "answers and commands of nodes of the cluster: the types of control (FuzzOperate, FuzzAnswers)",
-	"cmd/picket/operate/fence_check.go":    "what nodes of the cluster found of a fence device, for people and for whether a drill is tried",
-	"cmd/picket/cluster/errors.go":         "an error of a node of the cluster: the type of control (FuzzAnswers)",
-	"cmd/picket/status/status.go":          "answers of nodes of the cluster: the types of control (FuzzAnswers)",
-	"cmd/picket/witnessd/admin.go":         "names from root of this machine, which are checked, and the answers of its own witness",
-	"cmd/picket/config/node.go":            "one value of a file that FuzzParseNode reads",
-	"cmd/picket/node/host.go":              "random bytes that it has drawn itself",
-	"cmd/picket/machine/life_signs.go":     "a list of sentences of a node of the cluster, for people; what cannot be read says nothing",
-	"cmd/picket/machine/hardware_addrs.go": "hardware addresses from a node of the cluster, which are only compared",
-	"cmd/picket/machine/watchdog_drill.go": "answers of nodes of the cluster: the types of control (FuzzAnswers)",
-	"cmd/picket/status/reports.go":         "answers of nodes of the cluster: the types of control (FuzzAnswers)",
-	"consensus/state/diff.go":              "a resource that it has written itself in the line before",
-	"resources/process/keeper.go":          "the pipes between the daemon and the keeper that it has started itself",
-	"consensus/raftnode/fsm.go":            "a head of fixed length before FuzzDecodeState's bytes, under raft's checksum",
-	"consensus/raftnode/snapshots.go":      "a head of fixed length before FuzzDecodeState's bytes, under raft's checksum",
+	"cmd/picket/doctor/probe.go":           "decodes a file that FuzzRecords also covers",
+	"cmd/picket/doctor/probe_firewall.go":  "decodes the output of local programs; at worst, the check is inconclusive",
+	"cmd/picket/operate/operate.go":        "decodes messages from cluster nodes into the types of package control, which FuzzOperate and FuzzAnswers cover",
+	"cmd/picket/operate/fence_check.go":    "decodes fence device checks from cluster nodes, which are only displayed or decide whether a drill is attempted",
+	"cmd/picket/cluster/errors.go":         "decodes errors from cluster nodes into control.Error, which FuzzAnswers covers",
+	"cmd/picket/status/status.go":          "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
+	"cmd/picket/witnessd/admin.go":         "decodes requests from the local root user, whose names are validated, and responses from the local witness server",
+	"cmd/picket/config/node.go":            "decodes one value of a file that FuzzParseNode covers",
+	"cmd/picket/node/host.go":              "decodes random bytes that it has generated itself",
+	"cmd/picket/machine/life_signs.go":     "decodes human-readable messages from cluster nodes; an invalid response is ignored",
+	"cmd/picket/machine/hardware_addrs.go": "decodes hardware addresses from cluster nodes, which are only compared",
+	"cmd/picket/machine/watchdog_drill.go": "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
+	"cmd/picket/status/reports.go":         "decodes responses from cluster nodes into the types of package control, which FuzzAnswers covers",
+	"consensus/state/diff.go":              "decodes a resource that it has just encoded itself",
+	"resources/process/keeper.go":          "decodes messages on the pipes between the daemon and a keeper process that the daemon started",
+	"consensus/raftnode/fsm.go":            "reads a fixed-length header, protected by Raft's checksum, in front of the bytes that FuzzDecodeState covers",
+	"consensus/raftnode/snapshots.go":      "reads a fixed-length header, protected by Raft's checksum, in front of the bytes that FuzzDecodeState covers",
 }
 
 // productRoots lists the directories whose decoders must be fuzzed. The integration directory is left out
@@ -60,7 +60,7 @@ func readFuzzList(t *testing.T) (targets []fuzzTarget, covered map[string]bool) 
 		}
 		f := strings.Split(l, "\t")
 		if len(f) != 5 || (f[0] != "open" && f[0] != "inner") {
-			t.Fatalf("fuzz.list:%d: want class, package, target, files, what, with tabs between: %s", i+1, l)
+			t.Fatalf("fuzz.list:%d: want class, package, target, files and description, separated by tabs: %s", i+1, l)
 		}
 		targets = append(targets, fuzzTarget{f[0], f[1], f[2]})
 		for _, x := range strings.Fields(f[3]) {
@@ -113,7 +113,7 @@ func TestFuzzTargets(t *testing.T) {
 	}
 	for x := range found {
 		if !listed[x] {
-			t.Errorf("%s is not in packaging/fuzz.list: add it, with the class of whoever can send what it reads", x)
+			t.Errorf("%s is not in packaging/fuzz.list: add it, with the class that says who can send its input", x)
 		}
 	}
 	for x := range listed {
@@ -147,7 +147,7 @@ func TestEveryDecoderIsFuzzed(t *testing.T) {
 	}
 	for name, why := range exemptFiles {
 		if why != "" && !used[name] {
-			t.Errorf("%s is excused and reads nothing: take it out", name)
+			t.Errorf("%s calls no decoder: remove it from exemptFiles", name)
 		}
 	}
 }

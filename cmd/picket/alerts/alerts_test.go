@@ -386,3 +386,27 @@ func TestHeartbeatStatuses(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// TestLeaderlessAlertRendersWithoutLock checks that the status is rendered without the notifier's lock, which
+// Conditions would take again if the node won an election at that moment.
+func TestLeaderlessAlertRendersWithoutLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newHarness(t)
+		render := d.Render
+		d.Render = func(v core.View) control.Status {
+			if d.Notifier.mu.TryLock() {
+				d.Notifier.mu.Unlock()
+			} else {
+				t.Error("Render was called while the notifier's lock was held")
+			}
+			return render(v)
+		}
+		d.setConditions(reason.NoQuorum)
+		d.c.leaderless.Store(true)
+		defer startLoop(t, d.Run)()
+		time.Sleep(65 * time.Second)
+		if got := d.takeRuns(); got == "" {
+			t.Error("no alert was sent")
+		}
+	})
+}

@@ -76,7 +76,11 @@ func (r *Notifier) updateLeaderlessAlert(ctx context.Context, s *state.State) {
 		return
 	}
 	if o.raisedAt.IsZero() {
+		// Render calls Conditions, which takes r.mu if this node has become the leader in the meantime. Nothing
+		// else changes o while no broadcast is in progress.
+		r.mu.Unlock()
 		items := leaderlessItems(r.Render(v))
+		r.mu.Lock()
 		if len(items) == 0 {
 			return
 		}

@@ -1,7 +1,6 @@
 package shadow
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -273,7 +272,7 @@ func (c *groupHistory) recordDifference(g GroupSnapshot, past []control.ShadowRe
 	c.Differs = reason.New(reason.ShadowDiffers, "group", string(g.Name), "on", string(on), "to", string(to), "why", g.Why)
 	switch to {
 	case "":
-		r.Picket = "would not run it on any node"
+		r.Picket = choiceNoNode
 		c.Differs = reason.New(reason.ShadowIdle, "group", string(g.Name), "on", string(on), "why", g.Why)
 	case from:
 		r.Picket = "would have left it on " + string(to)
@@ -283,12 +282,24 @@ func (c *groupHistory) recordDifference(g GroupSnapshot, past []control.ShadowRe
 	c.Settled, c.Told = on, on
 	for _, o := range slices.Backward(past) {
 		if o.Kind == r.Kind && o.Group == r.Group && !o.Same && strings.HasSuffix(o.Other, " "+string(on)) &&
-			strings.HasSuffix(o.Picket, " "+string(cmp.Or(to, "nowhere"))) && r.Time.Sub(o.Time) < repeatWindow*time.Duration(max(o.Times, 1)) {
+			namesChoice(o.Picket, to) && r.Time.Sub(o.Time) < repeatWindow*time.Duration(max(o.Times, 1)) {
 			o.Times++ // picket followed the service earlier and has returned to its own choice
 			return Finding{Group: g.Name, Record: &o}
 		}
 	}
 	return Finding{Group: g.Name, Record: r, Say: c.Differs, Follow: on}
+}
+
+// choiceNoNode is the text of a record in which picket would not run the group.
+const choiceNoNode = "would not run it on any node"
+
+// namesChoice reports whether the text of a stored record says that picket chose the given node, or no node if
+// that is empty.
+func namesChoice(text string, node ids.Node) bool {
+	if node == "" {
+		return text == choiceNoNode || text == "would run it nowhere" // The second form was stored by 31651f6.
+	}
+	return strings.HasSuffix(text, " "+string(node))
 }
 
 // checkRunsNowhere reports when a group that should be running stops running on any node, and when it recovers.

@@ -245,3 +245,17 @@ func TestJudgeFences(t *testing.T) {
 		}
 	}
 }
+
+// TestJudgeCountsRepeatedRefusalToRun checks that a difference in which picket would not run the group at all is
+// counted when it recurs, and does not cause another move.
+func TestJudgeCountsRepeatedRefusalToRun(t *testing.T) {
+	s := newScenario(t)
+	s.poll(12, "node2", "")
+	past := s.past
+	s.expect([]string{"web runs on node2; picket would not run it on any node: it likes it there"}, []string{"node2"},
+		[]string{"same=false it runs it on node2; picket would not run it on any node; 0/10000 ms, 1 times"})
+	s.poll(3, "node2", "node2")
+	s.past = past
+	s.poll(15, "node2", "")
+	s.expect(nil, nil, []string{"same=false it runs it on node2; picket would not run it on any node; 0/10000 ms, 2 times"})
+}

@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -118,8 +119,8 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	return a, nil
 }
 
-// applyForecastTimeout bounds the forecast for a new configuration. The forecast only serves the operator; the
-// state machine validates the configuration again.
+// applyForecastTimeout bounds the forecast for a new configuration. The state machine validates the
+// configuration again, so a timeout prevents the change only if one of its groups is already running.
 const applyForecastTimeout = 10 * time.Second
 
 // forecastApply adds to a the groups that a configuration would start, stop and move, based on the leader's own
@@ -141,6 +142,8 @@ func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state
 	switch {
 	case !res.OK():
 		return cluster.Refusal(res.Refused)
+	case (timeoutErr != nil || v.Facts.Self == "") && len(exam.Running) > 0 && !force:
+		return refuseUnpredictedStart(exam.Running)
 	case timeoutErr != nil:
 		a.Notes = append(a.Notes, "picket could not predict which groups will start, stop or move, because the prediction timed out")
 		return nil
@@ -186,6 +189,15 @@ func addApplyWaits(a *control.Answer, o *prediction) {
 	}
 	a.Waiting = toControlWaits(all)
 	a.Notes = append(a.Notes, waitLines("waiting: ", others)...)
+}
+
+// refuseUnpredictedStart returns the refusal for a configuration with groups that are already running, when no
+// forecast is available to show that picket would adopt them where they are.
+func refuseUnpredictedStart(running map[ids.Group]ids.Node) error {
+	group := slices.Min(slices.Collect(maps.Keys(running)))
+	return control.Refused(string(reason.RefusedConfig),
+		fmt.Sprintf("group %s is already running on %s, and picket could not predict on which node it would start the group", group, running[group]),
+		"try again in a moment, stop the group there, or add --force to apply the file anyway")
 }
 
 // checkNoSecondInstance returns a refusal if the forecast starts a group on a node other than the one where it

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"context"
 	"errors"
 	"net/netip"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -102,4 +104,26 @@ func TestCheckAgainstCluster(t *testing.T) {
 	}
 	refused(r.checkAgainstCluster(at("10.10.10.12/24"), s), "group web: 10.10.10.12 is the address of node node2")
 	refused(r.checkAgainstCluster(state.Config{Cluster: "test"}, s), `the file is for cluster "test"`)
+}
+
+// TestApplyWithoutForecast checks that a configuration with a group that is already running is refused if the
+// leader cannot predict where the group would start, unless the operator forces it.
+func TestApplyWithoutForecast(t *testing.T) {
+	p, err := state.Profile("default")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, _ := state.Apply(state.State{}, 1, state.Entry{Cmd: state.NodeAdmit{
+		Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}},
+	}})
+	cmd := state.ConfigSet{Config: state.Config{Cluster: "prod", Timing: p, Nodes: []state.NodeConfig{{Name: "n1"}}}}
+	r := &Operations{Options: Options{View: func(context.Context) (core.View, error) { return core.View{}, nil }}}
+	running := Examination{Running: map[ids.Group]ids.Node{"db": "n1"}}
+	if err := r.forecastApply(t.Context(), s, cmd, Examination{}, false, &control.Answer{}); err != nil {
+		t.Errorf("with nothing running: %v", err)
+	}
+	if err := r.forecastApply(t.Context(), s, cmd, running, true, &control.Answer{}); err != nil {
+		t.Errorf("with --force: %v", err)
+	}
+	wantRefused(t, r.forecastApply(t.Context(), s, cmd, running, false, &control.Answer{}), "db is already running on n1")
 }

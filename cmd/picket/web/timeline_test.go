@@ -64,7 +64,7 @@ func (p *tab) availability(events []control.Event, status control.Status, group 
 	if err == nil {
 		err = p.eval(`Promise.all([import("/availability.js"), import("/words.js")]).then(([a, words]) => {
 			const [events, status, group, from, now] = `+string(input)+`;
-			const result = a.during(a.histories(events || [], words.whole(status), now).get(group), from, now);
+			const result = a.during(a.histories(events || [], words.normalizeStatus(status), now).get(group), from, now);
 			return { ...result, percentage: a.percentage(result.total) };
 		})`, &out)
 	}

@@ -1,62 +1,63 @@
-// The page as a description that is laid over what is there. Whatever comes from the cluster gets here as a string, and
-// strings become text nodes or the values of the few attributes below: there is no way from text to markup.
+// A minimal virtual DOM: the other modules describe elements, and patch updates the document to match. Data from the cluster
+// arrives here as strings, which become only text nodes or values of the attributes below, so it is never interpreted as markup.
 
 const attributes = new Set(["class", "id", "for", "type", "name", "placeholder", "role", "title", "href", "datetime",
   "autocomplete", "aria-label", "aria-labelledby", "aria-live", "aria-pressed", "aria-hidden", "aria-expanded", "disabled", "colspan",
   "scope", "data-label"]);
 
-// h describes an element. children are strings, numbers, descriptions and lists of them; null and false are nothing.
+// h returns the description of an element. Each child is a string, a number, a description or a list of these. A child that is
+// null, undefined, false or empty is omitted.
 export function h(tag, props, ...children) {
-  return { tag, props: props || {}, children: flat(children) };
+  return { tag, props: props || {}, children: flatten(children) };
 }
 
-function flat(list) {
+function flatten(list) {
   return list.flat(Infinity).filter((c) => c !== null && c !== undefined && c !== false && c !== "");
 }
 
-// patch makes the children of an element what list describes. What is there already is kept, so that focus, selection and
-// what somebody has opened stay as they are.
+// patch updates the children of parent to match the descriptions in list. It reuses existing elements, to preserve the focus, the
+// selection and the elements that the user has expanded.
 export function patch(parent, ...list) {
   const keyed = new Map();
   for (const n of parent.children) {
     if (n.picketKey !== undefined) keyed.set(n.picketKey, n);
   }
-  let at = parent.firstChild;
-  for (const c of flat(list)) {
+  let cursor = parent.firstChild;
+  for (const c of flatten(list)) {
     if (typeof c !== "object") {
-      if (at && at.nodeType === Node.TEXT_NODE) {
-        if (at.data !== String(c)) at.data = String(c);
-        at = at.nextSibling;
+      if (cursor && cursor.nodeType === Node.TEXT_NODE) {
+        if (cursor.data !== String(c)) cursor.data = String(c);
+        cursor = cursor.nextSibling;
       } else {
-        parent.insertBefore(document.createTextNode(String(c)), at);
+        parent.insertBefore(document.createTextNode(String(c)), cursor);
       }
       continue;
     }
     const key = c.props.key;
-    const old = key === undefined ? at : keyed.get(key);
+    const old = key === undefined ? cursor : keyed.get(key);
     let n = old;
-    if (!fits(old, c)) {
+    if (!canReuse(old, c)) {
       n = document.createElement(c.tag);
       n.picketKey = key;
-      if (c.props.open) n.open = true; // from then on it is the reader's
+      if (c.props.open) n.open = true; // This is only the initial state, which the user can change.
       if (c.props.value !== undefined) n.value = c.props.value;
     }
-    if (n === at) at = at.nextSibling;
-    else parent.insertBefore(n, at);
-    update(n, c);
+    if (n === cursor) cursor = cursor.nextSibling;
+    else parent.insertBefore(n, cursor);
+    updateElement(n, c);
   }
-  while (at) {
-    const next = at.nextSibling;
-    at.remove();
-    at = next;
+  while (cursor) {
+    const next = cursor.nextSibling;
+    cursor.remove();
+    cursor = next;
   }
 }
 
-function fits(n, c) {
+function canReuse(n, c) {
   return n && n.nodeType === Node.ELEMENT_NODE && n.localName === c.tag && n.picketKey === c.props.key;
 }
 
-function update(n, c) {
+function updateElement(n, c) {
   for (const a of attributes) {
     const v = c.props[a];
     if (v === undefined || v === null || v === false) {
@@ -70,13 +71,13 @@ function update(n, c) {
   for (const on of ["onclick", "ontoggle", "oninput", "onchange", "onsubmit"]) n[on] = c.props[on] || null;
   if (c.props.checked !== undefined) n.checked = c.props.checked;
   if (c.props.selected !== undefined && n.selected !== c.props.selected) n.selected = c.props.selected;
-  if (c.props.extent) place(n, ...c.props.extent);
+  if (c.props.extent) setExtent(n, ...c.props.extent);
   patch(n, c.children);
 }
 
-// place positions an element between two fractions of its parent's width. The content security policy forbids style attributes
+// setExtent positions an element between two fractions of its parent's width. The content security policy forbids style attributes
 // but allows setting single properties, and only numbers reach them.
-function place(n, from, to) {
+function setExtent(n, from, to) {
   n.style.left = from * 100 + "%";
   n.style.width = (to - from) * 100 + "%";
 }

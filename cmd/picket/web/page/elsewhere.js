@@ -1,23 +1,27 @@
-// The way to the page of another node, for when this one is gone. All that it needs is put aside while the node answers: the
-// addresses of the others, a pass in two halves, and the page's own files (worker.js).
+// Links to the web UI of the other nodes, for use when this node fails. Everything that they need is saved while this node still
+// responds: the other nodes' addresses, both halves of a pass that carries the login over, and the page's files (worker.js).
 
-const kept = "picket elsewhere";
-const every = 30000; // milliseconds between two questions to the node
+const storageKey = "picket elsewhere";
+const refreshInterval = 30000; // milliseconds
 
-// prepare keeps the way up to date. get asks the node.
-export function prepare(get) {
-  if (location.protocol !== "https:") return; // picket web has no others, and its port is somebody else's tomorrow
-  navigator.serviceWorker?.register("worker.js").catch(() => {}); // refused where the browser does not believe the CA
-  const ask = () => get("/elsewhere").then((a) => localStorage.setItem(kept, JSON.stringify(a)), (e) => e.login && clearInterval(timer));
-  const timer = setInterval(ask, every);
-  ask();
+// keepPeerLinksFresh registers the service worker and refreshes the saved links periodically. get sends a request to the node.
+export function keepPeerLinksFresh(get) {
+  // Only picket web serves plain HTTP. It has no peers, and another program may use its port later.
+  if (location.protocol !== "https:") return;
+  // Registration fails if the browser does not trust the CA.
+  navigator.serviceWorker?.register("worker.js").catch(() => {});
+  const refresh = () => get("/elsewhere").then((a) => localStorage.setItem(storageKey, JSON.stringify(a)),
+    (e) => e.needsLogin && clearInterval(timer));
+  const timer = setInterval(refresh, refreshInterval);
+  refresh();
 }
 
-// elsewhere names this node and the others that serve the page, those first that answered. Their addresses carry the login.
-export function elsewhere() {
-  const a = JSON.parse(localStorage.getItem(kept) || "{}");
-  const cookie = document.cookie.split("; ").find((c) => c.startsWith(a.cookie + "="));
-  const pass = cookie ? "#" + cookie.slice(a.cookie.length + 1) + "." + a.half : "";
-  const others = (a.others || []).map((o) => ({ ...o, url: o.url + pass }));
-  return { node: a.node, carried: Boolean(pass), others: others.sort((x, y) => Boolean(x.silent) - Boolean(y.silent)) };
+// peerLinks returns the name of this node and the other nodes that serve the web UI, with the responsive ones first. If hasPass is
+// true, their URLs carry the login over.
+export function peerLinks() {
+  const saved = JSON.parse(localStorage.getItem(storageKey) || "{}");
+  const cookie = document.cookie.split("; ").find((c) => c.startsWith(saved.cookie + "="));
+  const pass = cookie ? "#" + cookie.slice(saved.cookie.length + 1) + "." + saved.half : "";
+  const others = (saved.others || []).map((o) => ({ ...o, url: o.url + pass }));
+  return { node: saved.node, hasPass: Boolean(pass), others: others.sort((x, y) => Boolean(x.silent) - Boolean(y.silent)) };
 }

@@ -1,43 +1,46 @@
-// What is said once for many: rows that are alike, and events of one cause. Everything here is a function of its arguments.
+// Pure functions that combine similar rows, and events that have the same cause, so that the page can show them as one row.
 
-const few = 6; // rows in which nothing is wrong that stand by themselves
-const alike = 3; // rows with one trouble that become one
-const near = { again: 15 * 60e3, another: 15e3 }; // milliseconds within a story: until a retry, and until the next group
+const maxHealthyRows = 6; // Up to this many healthy rows are shown individually.
+const minSimilarRows = 3; // This many rows with the same problem are folded into one.
+// The longest gap within a series of events, in milliseconds: before another event about a group or node that is already in the
+// series, such as a retry, and before the first event about a different one.
+const maxGap = { sameSubject: 15 * 60e3, otherSubject: 15e3 };
 
-// fold makes lists of a list, in its order. Those for which kind says the same are one list, with that as its key, if there are
-// enough of them; any other stands alone, without a key. kind says "" for what is in order.
-export function fold(list, kind) {
-  const by = new Map();
+// fold partitions list into entries {key, members}, in the order of their first members. Items for which keyOf returns the same key
+// share an entry if there are enough of them. Any other item gets its own entry, which has no key. keyOf must return "" for a
+// healthy item.
+export function fold(list, keyOf) {
+  const byKey = new Map();
   for (const x of list) {
-    const key = kind(x);
-    if (!by.has(key)) by.set(key, []);
-    by.get(key).push(x);
+    const key = keyOf(x);
+    if (!byKey.has(key)) byKey.set(key, []);
+    byKey.get(key).push(x);
   }
   return list.flatMap((x) => {
-    const key = kind(x);
-    const of = by.get(key);
-    if (of.length < (key ? alike : few + 1)) return [{ of: [x] }];
-    return of[0] === x ? [{ key: key || "well", of }] : [];
+    const key = keyOf(x);
+    const members = byKey.get(key);
+    if (members.length < (key ? minSimilarRows : maxHealthyRows + 1)) return [{ members: [x] }];
+    return members[0] === x ? [{ key: key || "well", members }] : [];
   });
 }
 
-// trouble is equal for groups that are in the same state for the same reason.
-export const trouble = (g) => [g.state, g.reason.code, g.state === "held" ? g.owner : ""].join(" ");
+// problemKey returns the same string for groups that are in the same state for the same reason.
+export const problemKey = (g) => [g.state, g.reason.code, g.state === "held" ? g.owner : ""].join(" ");
 
-// stories makes lists of events, the newest story first and in it the newest event first. A story is what has one cause and
-// no long pause.
-export function stories(events) {
+// groupRelatedEvents partitions events into series, each of which has a single cause and no gap longer than maxGap. Both the series
+// and the events within them are ordered newest first.
+export function groupRelatedEvents(events) {
   const out = [];
-  const going = new Map();
+  const latestByCause = new Map();
   for (const e of [...events].reverse()) {
-    const story = e.cause && going.get(e.cause);
-    const who = e.group || e.node;
-    if (story && Math.abs(story.events.at(-1).at - e.at) <= (story.of.has(who) ? near.again : near.another)) {
-      story.events.push(e);
-      story.of.add(who);
+    const series = e.cause && latestByCause.get(e.cause);
+    const subject = e.group || e.node;
+    if (series && Math.abs(series.events.at(-1).at - e.at) <= (series.subjects.has(subject) ? maxGap.sameSubject : maxGap.otherSubject)) {
+      series.events.push(e);
+      series.subjects.add(subject);
     } else {
       out.push([e]);
-      going.set(e.cause, { events: out.at(-1), of: new Set([who]) });
+      latestByCause.set(e.cause, { events: out.at(-1), subjects: new Set([subject]) });
     }
   }
   return out;

@@ -1,142 +1,149 @@
-// The page: what is known of the cluster, how it is kept up to date, and where it stands. How the cluster is reached is
-// handed in: by HTTP from a node (web.js), or through Cockpit (cockpit/cockpit.js).
+// The core of the web UI: it holds the known state of the cluster, keeps it up to date and lays out the sections. The caller
+// supplies the transport, which is either HTTP to a node (web.js) or Cockpit's bridge (cockpit/cockpit.js).
 import { h, patch } from "./dom.js";
-import * as show from "./sections.js";
+import * as sections from "./sections.js";
 import { timeline } from "./timeline.js";
-import { gone, head } from "./top.js";
-import { sign, urge, whole } from "./words.js";
+import { disconnectedNotice, healthSummary } from "./top.js";
+import { normalizeStatus, sign, urgencyOf } from "./words.js";
 
-const pause = { calm: 5000, failing: 2000, hidden: 30000, after: 250 }; // between two looks, in milliseconds
-const late = 4000; // until an answer that does not come is told: a machine without power does not even refuse
-const maxEvents = 10000; // what a node keeps at most
+const pollDelay = { normal: 5000, failing: 2000, hidden: 30000, afterWake: 250 }; // milliseconds between status requests
+// A request that is still pending after this many milliseconds is reported, because a machine without power does not even refuse
+// the connection.
+const slowResponseDelay = 4000;
+const maxEvents = 10000; // the most that a node stores
 
-// start shows the page in root. way is how the cluster is reached:
-//   get(path, params)               an answer of the control socket, or an error with its text and action
-//   follow(since, tell, signal)     calls tell for each event; it ends with the connection or with signal
-//   elsewhere()                     the name of this node, and the pages of the others; null: there are none
-//   buttons(kind, item, again)      what can be done to a node or a group; null: nothing
-export function start(root, way) {
-  const view = { status: null, now: 0, fences: null, events: [], open: new Set(), why: new Map(), lose: new Set(),
-    noProof: false, forecast: null, find: { groups: "", events: "" }, all: {}, range: 0,
-    confirmed: -Infinity, silent: null, spoken: null };
-  const know = { got: 0, asOf: 0, index: -1, seen: new Set(), seq: 0 };
+// start shows the web UI in the element root. transport has these methods, of which the last two are optional:
+//   get(path, params)                      returns a response of the control API, or fails with its error text and action
+//   follow(since, onEvent, signal)         calls onEvent for each event, until the connection ends or signal is aborted
+//   peerLinks()                            returns the name of this node and links to the web UI of the others
+//   buttons(kind, item, status, refresh)   describes the buttons for the operations on a node or a group
+export function start(root, transport) {
+  const view = { status: null, now: 0, fences: null, events: [], open: new Set(), explanations: new Map(), lose: new Set(),
+    noProof: false, forecast: null, search: { groups: "", events: "" }, showAll: {}, range: 0,
+    confirmed: -Infinity, disconnected: null, announcement: null };
+  const received = { at: 0, asOf: 0, index: -1, seen: new Set(), seq: 0 };
   let wake = () => {};
 
-  const act = {
-    open(key, is) {
-      if (is === view.open.has(key)) return;
-      if (is) view.open.add(key);
+  const actions = {
+    open(key, on) {
+      if (on === view.open.has(key)) return;
+      if (on) view.open.add(key);
       else view.open.delete(key);
-      if (is) why(key);
+      if (on) loadExplanation(key);
       draw();
     },
-    all(what) { view.all[what] = true; draw(); },
+    showAll(list) { view.showAll[list] = true; draw(); },
     range(ms) { view.range = ms; draw(); },
-    find(what, text) { view.find[what] = text.trim(); draw(); },
-    lose(name, is) { if (is) view.lose.add(name); else view.lose.delete(name); simulate(); },
-    noProof(is) { view.noProof = is; simulate(); },
-    buttons: (kind, item) => way.buttons ? way.buttons(kind, item, view.status, () => wake()) : null,
+    search(list, text) { view.search[list] = text.trim(); draw(); },
+    lose(name, on) { if (on) view.lose.add(name); else view.lose.delete(name); simulate(); },
+    noProof(on) { view.noProof = on; simulate(); },
+    buttons: (kind, item) => transport.buttons ? transport.buttons(kind, item, view.status, () => wake()) : null,
   };
 
-  async function why(key) {
+  async function loadExplanation(key) {
     const [kind, name] = [key.slice(0, key.indexOf(" ")), key.slice(key.indexOf(" ") + 1)];
     if (kind !== "node" && kind !== "group") return;
-    const answer = await way.get("/v1/why", { subject: name }).catch((e) => ({ error: e.message }));
-    view.why.set(name, answer);
+    const answer = await transport.get("/v1/why", { subject: name }).catch((e) => ({ error: e.message }));
+    view.explanations.set(name, answer);
     draw();
   }
 
-  let asked = 0;
+  let lastRequest = 0;
   async function simulate() {
-    const mine = ++asked;
+    const request = ++lastRequest;
     view.forecast = view.lose.size ? view.forecast : null;
     draw();
     if (!view.lose.size) return;
     const q = { lose: [...view.lose], proof: view.noProof ? "none" : "checked" };
-    const answer = await way.get("/v1/simulate", q).catch((e) => ({ error: e.message }));
-    if (mine === asked) view.forecast = answer;
+    const answer = await transport.get("/v1/simulate", q).catch((e) => ({ error: e.message }));
+    if (request === lastRequest) view.forecast = answer;
     draw();
   }
 
-  // look asks for everything that may have changed. What somebody has opened is asked for again once the log moved.
-  async function look() {
-    const timer = setTimeout(() => { view.silent ||= { text: "The request is still pending.", since: know.got }; draw(); }, late);
-    const s = whole(await way.get("/v1/status").finally(() => clearTimeout(timer)));
-    Object.assign(know, { got: performance.now(), asOf: Date.parse(s.as_of) });
+  // refresh requests the status. If the Raft log index or the leader has changed, it also reloads the fencing history, the
+  // explanations in expanded rows and the forecast.
+  async function refresh() {
+    const timer = setTimeout(() => {
+      view.disconnected ||= { text: "The request is still pending.", since: received.at };
+      draw();
+    }, slowResponseDelay);
+    const s = normalizeStatus(await transport.get("/v1/status").finally(() => clearTimeout(timer)));
+    Object.assign(received, { at: performance.now(), asOf: Date.parse(s.as_of) });
     view.status = s;
-    view.silent = null;
-    if (s.source === "leader") view.confirmed = know.asOf;
-    const moved = s.index !== know.index || s.leader !== know.leader;
-    Object.assign(know, { index: s.index, leader: s.leader });
-    if (moved || !view.fences) view.fences = await way.get("/v1/fence-history").catch(() => view.fences);
-    if (moved) {
-      for (const key of view.open) why(key);
+    view.disconnected = null;
+    if (s.source === "leader") view.confirmed = received.asOf;
+    const changed = s.index !== received.index || s.leader !== received.leader;
+    Object.assign(received, { index: s.index, leader: s.leader });
+    if (changed || !view.fences) view.fences = await transport.get("/v1/fence-history").catch(() => view.fences);
+    if (changed) {
+      for (const key of view.open) loadExplanation(key);
       if (view.lose.size) simulate();
     }
   }
 
-  async function keepLooking() {
+  async function pollStatus() {
     for (;;) {
-      let next = pause.calm;
+      let next = pollDelay.normal;
       try {
-        await look();
+        await refresh();
       } catch (e) {
-        if (e.login) return end();
-        view.silent = { text: e.message, since: know.got };
-        next = pause.failing;
+        if (e.needsLogin) return shutDown();
+        view.disconnected = { text: e.message, since: received.at };
+        next = pollDelay.failing;
       }
       draw();
       await new Promise((done) => {
-        const timer = setTimeout(done, document.hidden ? pause.hidden : next);
-        wake = () => { clearTimeout(timer); setTimeout(done, pause.after); };
+        const timer = setTimeout(done, document.hidden ? pollDelay.hidden : next);
+        wake = () => { clearTimeout(timer); setTimeout(done, pollDelay.afterWake); };
       });
     }
   }
 
-  function tell(e) {
+  function handleEvent(e) {
     const key = [e.time, e.index, e.kind, e.node, e.group, e.text].join("|");
-    know.seq = e.seq || know.seq;
-    if (know.seen.has(key)) return;
-    know.seen.add(key);
+    received.seq = e.seq || received.seq;
+    if (received.seen.has(key)) return;
+    received.seen.add(key);
     const at = Date.parse(e.time);
-    const fresh = view.status !== null && know.live && now() - at < 60e3;
+    const fresh = view.status !== null && received.live && now() - at < 60e3;
     view.events.push({ ...e, key, at, fresh });
-    if (view.events.length > maxEvents) know.seen.delete(view.events.shift().key);
-    if (know.live) wake();
+    if (view.events.length > maxEvents) received.seen.delete(view.events.shift().key);
+    if (received.live) wake();
     draw();
   }
 
-  // keepListening follows the events while somebody looks: a browser has few connections for one address.
-  async function keepListening() {
-    while (!ended) {
+  // followEvents streams the events, but only while the page is visible, because a browser allows few connections to one address.
+  async function followEvents() {
+    while (!stopped) {
       if (!document.hidden) {
-        const stop = new AbortController();
-        const leave = () => document.hidden && stop.abort();
-        document.addEventListener("visibilitychange", leave);
-        const live = setTimeout(() => { know.live = true; }, 1500); // what comes first is of the past
-        await way.follow(know.seq, tell, stop.signal).catch((e) => e.login && end());
-        clearTimeout(live);
-        document.removeEventListener("visibilitychange", leave);
+        const controller = new AbortController();
+        const abortIfHidden = () => document.hidden && controller.abort();
+        document.addEventListener("visibilitychange", abortIfHidden);
+        const liveTimer = setTimeout(() => { received.live = true; }, 1500); // The stream begins with past events.
+        await transport.follow(received.seq, handleEvent, controller.signal).catch((e) => e.needsLogin && shutDown());
+        clearTimeout(liveTimer);
+        document.removeEventListener("visibilitychange", abortIfHidden);
       }
       await new Promise((done) => setTimeout(done, 1000));
     }
   }
 
-  const now = () => know.asOf + performance.now() - know.got; // by the clock of the node
+  const now = () => received.asOf + performance.now() - received.at; // the current time on the node's clock
 
-  let ended = false; // somebody has to log in first: the page is not ours any more
-  const end = () => { ended = true; };
+  // stopped is set when the user must log in. The login form then occupies root, so nothing more may be drawn.
+  let stopped = false;
+  const shutDown = () => { stopped = true; };
 
-  let due = false;
+  let drawPending = false;
   function draw() {
-    if (due || ended) return;
-    due = true;
+    if (drawPending || stopped) return;
+    drawPending = true;
     const paint = () => {
-      due = false;
-      if (ended) return;
+      drawPending = false;
+      if (stopped) return;
       view.now = now();
-      view.spoken = spoken(view);
-      patch(root, h("p", { key: "spoken", class: "unseen", role: "status" }, view.spoken.text), all(view, act, way));
+      view.announcement = nextAnnouncement(view);
+      patch(root, h("p", { key: "spoken", class: "unseen", role: "status" }, view.announcement.text), renderPage(view, actions, transport));
       document.title = title(view);
     };
     if (document.hidden) setTimeout(paint, 200);
@@ -145,57 +152,60 @@ export function start(root, way) {
 
   document.addEventListener("visibilitychange", () => document.hidden || wake());
   setInterval(() => document.hidden || draw(), 1000);
-  keepLooking();
-  keepListening();
+  pollStatus();
+  followEvents();
 }
 
-// summary is the state in one line.
+// summary describes the state of the cluster in one line.
 function summary(view) {
   const s = view.status;
-  if (view.silent) return s ? s.node + " is not responding" : "no response";
+  if (view.disconnected) return s ? s.node + " is not responding" : "no response";
   return s ? s.headlines[0].text : "";
 }
 
 function title(view) {
   const s = view.status;
-  if (!s) return view.silent ? "? picket: no response" : "picket";
-  const { level } = urge(s.headlines[0]);
-  return (view.silent ? "? " : level === "good" ? "" : sign(level) + " ") + s.cluster + ": " + summary(view);
+  if (!s) return view.disconnected ? "? picket: no response" : "picket";
+  const { level } = urgencyOf(s.headlines[0]);
+  return (view.disconnected ? "? " : level === "good" ? "" : sign(level) + " ") + s.cluster + ": " + summary(view);
 }
 
-// spoken is what a screen reader says unasked. It changes with the trouble, and not with the seconds that its text counts.
-function spoken(view) {
-  const x = !view.silent && view.status && view.status.headlines[0];
-  const about = x ? JSON.stringify([x.act, x.codes, x.groups, x.node]) : summary(view);
-  if (view.spoken && view.spoken.about === about) return view.spoken;
-  return { about, text: [x && urge(x).words, summary(view)].filter(Boolean).join(": ") };
+// nextAnnouncement returns the text of the live region, which a screen reader announces whenever it changes. The text is replaced
+// only when the problem changes, not when a duration in the headline advances.
+function nextAnnouncement(view) {
+  const headline = !view.disconnected && view.status && view.status.headlines[0];
+  const identity = headline ? JSON.stringify([headline.act, headline.codes, headline.groups, headline.node]) : summary(view);
+  if (view.announcement && view.announcement.identity === identity) return view.announcement;
+  return { identity, text: [headline && urgencyOf(headline).label, summary(view)].filter(Boolean).join(": ") };
 }
 
-function all(view, act, way) {
+function renderPage(view, actions, transport) {
   const s = view.status;
   if (!s) {
-    return h("main", { class: "alone" }, view.silent ? gone(view, way) : h("section", { class: "head off" }, h("h1", {}, "Loading the cluster status…")));
+    return h("main", { class: "alone" }, view.disconnected ? disconnectedNotice(view, transport) :
+      h("section", { class: "head off" }, h("h1", {}, "Loading the cluster status…")));
   }
-  const part = (id, name, n, body) => h("section", { key: id, id, "aria-labelledby": id + "-name" },
+  const section = (id, name, n, body) => h("section", { key: id, id, "aria-labelledby": id + "-name" },
     h("h2", { id: id + "-name" }, name, n !== null && h("small", {}, " " + n)), body);
-  const groups = part("groups", "Resource groups", s.groups.length, show.groups(view, act));
-  const nodes = part("nodes", "Nodes", s.nodes.length, show.nodes(view, act));
+  const groups = section("groups", "Resource groups", s.groups.length, sections.groups(view, actions));
+  const nodes = section("nodes", "Nodes", s.nodes.length, sections.nodes(view, actions));
   return [
-    h("header", { key: "top" }, h("b", {}, s.cluster), h("span", { class: "seen" }, seen(s)),
-      h("span", { class: "live " + (view.silent ? "bad" : "good") }, view.silent ? "✕ Disconnected" : "● Live")),
-    view.silent && gone(view, way),
-    h("main", { key: "main", class: view.silent ? "old" : "" },
-      head(view, way),
-      s.nodes.every((n) => n.state === "online") ? [groups, nodes] : [nodes, groups], // the cause before what follows from it
-      s.groups.length > 0 && part("timeline", "Availability", null, timeline(view, act)),
-      part("loss", "Fault tolerance", null, show.loss(view, act)),
-      part("fences", "Fencing history", null, show.fences(view, act)),
-      part("events", "Events in the last 24 hours", null, show.events(view, act))),
+    h("header", { key: "top" }, h("b", {}, s.cluster), h("span", { class: "seen" }, quorumSummary(s)),
+      h("span", { class: "live " + (view.disconnected ? "bad" : "good") }, view.disconnected ? "✕ Disconnected" : "● Live")),
+    view.disconnected && disconnectedNotice(view, transport),
+    h("main", { key: "main", class: view.disconnected ? "old" : "" },
+      healthSummary(view, transport),
+      // If a node is not online, the nodes come first, so that the cause precedes its effect on the groups.
+      s.nodes.every((n) => n.state === "online") ? [groups, nodes] : [nodes, groups],
+      s.groups.length > 0 && section("timeline", "Availability", null, timeline(view, actions)),
+      section("loss", "Fault tolerance", null, sections.faultTolerance(view, actions)),
+      section("fences", "Fencing history", null, sections.fences(view, actions)),
+      section("events", "Events in the last 24 hours", null, sections.events(view, actions))),
     h("footer", { key: "foot" }, "picket " + (s.version || "") + ", configuration revision " + s.revision + ", Raft term " + s.term + ", log index " + s.index),
   ];
 }
 
-function seen(s) {
+function quorumSummary(s) {
   const votes = (s.quorum.ok ? "Quorum: " : "No quorum: ") + s.quorum.reachable + " of " + s.quorum.voters + " votes. ";
   if (s.source === "leader") return votes + "Leader: " + s.leader + ". Served by " + s.node + ".";
   return votes + "This is the last state known to " + s.node + " and may be out of date. Check another node too.";

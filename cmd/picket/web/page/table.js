@@ -26,7 +26,7 @@ export function row({ key, kind = "", toggle, details }, first, ...cells) {
 }
 
 // expander connects a row to the set of expanded rows, which outlives each redraw.
-export const expander = (view, act, key) => ({ open: view.open.has(key), flip: () => act.open(key, !view.open.has(key)) });
+export const expander = (view, actions, key) => ({ open: view.open.has(key), flip: () => actions.open(key, !view.open.has(key)) });
 
 // showMore is the button that reveals the n remaining rows of a list.
-export const showMore = (act, list, n) => n > 0 && h("button", { type: "button", class: "all", onclick: () => act.all(list) }, "Show " + n + " more");
+export const showMore = (actions, list, n) => n > 0 && h("button", { type: "button", class: "all", onclick: () => actions.showAll(list) }, "Show " + n + " more");

@@ -2,7 +2,7 @@
 import { during, histories, percentage } from "./availability.js";
 import { h } from "./dom.js";
 import { expander, row, showMore, table } from "./table.js";
-import { age, byName, clock, outage } from "./words.js";
+import { byName, formatDowntime, formatDuration, formatTime } from "./words.js";
 
 const minute = 60e3;
 const day = 24 * 60 * minute;
@@ -21,30 +21,30 @@ const kinds = {
 const maxGroups = 8;
 const maxIncidents = 5;
 
-export function timeline(view, act) {
+export function timeline(view, actions) {
   const s = view.status;
   if (s.shadow) return h("p", { class: "quiet" }, "Availability is not recorded in shadow mode, because picket does not run the groups.");
-  const to = view.silent ? Date.parse(s.as_of) : view.now;
+  const to = view.disconnected ? Date.parse(s.as_of) : view.now;
   const all = histories(view.events, s, to, view.confirmed);
   const range = view.range || defaultRange(all, to);
   const from = to - range;
   const groups = s.groups.filter((g) => !g.runs_on).map((g) => ({ name: g.name, ...during(all.get(g.name), from, to) }))
     .sort((a, b) => b.total.down - a.total.down || byName(a, b));
-  const shown = view.all.timeline ? groups : groups.slice(0, maxGroups);
+  const shown = view.showAll.timeline ? groups : groups.slice(0, maxGroups);
   return [
     h("div", { key: "range", class: "range" },
-      h("label", {}, "Show the last ", h("select", { onchange: (e) => act.range(Number(e.target.value)) },
+      h("label", {}, "Show the last ", h("select", { onchange: (e) => actions.range(Number(e.target.value)) },
         ranges.map(([ms, name]) => h("option", { value: ms, selected: ms === range }, name)))),
-      h("small", {}, clock(from, view.now) + " to " + clock(to, view.now))),
+      h("small", {}, formatTime(from, view.now) + " to " + formatTime(to, view.now))),
     table("availability", "Availability of each group", ["Group", "Availability", "Downtime", "Timeline"], shown.map((g) =>
-      row({ key: g.name, toggle: expander(view, act, "periods " + g.name), details: () => periodTable(view, g) }, g.name,
+      row({ key: g.name, toggle: expander(view, actions, "periods " + g.name), details: () => periodTable(view, g) }, g.name,
         [percentage(g.total) || "No data", g.total.unknown >= range / 100 && g.total.unknown < range &&
-          h("small", { class: "line" }, age(g.total.unknown) + " unknown")],
-        g.total.down > 0 ? age(g.total.down) : g.total.unknown < range ? "None" : "No data", bar(view, g, from, to)))),
-    showMore(act, "timeline", groups.length - shown.length),
+          h("small", { class: "line" }, formatDuration(g.total.unknown) + " unknown")],
+        g.total.down > 0 ? formatDuration(g.total.down) : g.total.unknown < range ? "None" : "No data", bar(view, g, from, to)))),
+    showMore(actions, "timeline", groups.length - shown.length),
     legend(),
     groups.length < s.groups.length && h("p", { class: "quiet" }, "Groups that consist only of clones are not shown."),
-    incidentTable(view, act, groups),
+    incidentTable(view, actions, groups),
   ];
 }
 
@@ -60,15 +60,17 @@ const stateOf = (p) => states[p.state] + (p.node && " on " + p.node);
 // one, so labels cannot overlap, and the style sheet hides those that do not fit.
 function bar(view, g, from, to) {
   const extent = (a, b) => [a, b].map((t) => Math.min(1, (t - from) / (to - from)));
-  const label = (x) => kinds[x.kind].name + " at " + clock(x.time, view.now) + ", downtime " + outage(x);
+  const label = (x) => kinds[x.kind].name + " at " + formatTime(x.time, view.now) + ", downtime " + formatDowntime(x);
   return h("div", { class: "chart", role: "img", "aria-label": "Timeline of " + g.name + ". Expand this row to read it as a table." },
     h("div", { class: "markers" }, g.incidents.map((x, i) =>
       h("span", { class: "marker " + x.kind, extent: extent(g.incidents[i - 1]?.time ?? from, x.time) },
-        h("small", { class: outage(x).length > 6 && "long" }, outage(x)), h("b", { title: label(x) }, kinds[x.kind].symbol)))),
+        h("small", { class: formatDowntime(x).length > 6 && "long" }, formatDowntime(x)), h("b", { title: label(x) }, kinds[x.kind].symbol)))),
     h("div", { class: "bar" }, g.periods.map((p) =>
-      h("span", { class: "period " + p.state, extent: extent(p.from, p.to), title: stateOf(p) + " from " + clock(p.from, view.now) + " for " + age(p.to - p.from) },
+      h("span", { class: "period " + p.state, extent: extent(p.from, p.to),
+        title: stateOf(p) + " from " + formatTime(p.from, view.now) + " for " + formatDuration(p.to - p.from) },
         h("span", {}, p.node || p.state)))),
-    h("div", { class: "axis" }, h("span", {}, clock(from, view.now)), h("span", {}, clock((from + to) / 2, view.now)), h("span", {}, clock(to, view.now))));
+    h("div", { class: "axis" }, h("span", {}, formatTime(from, view.now)), h("span", {}, formatTime((from + to) / 2, view.now)),
+      h("span", {}, formatTime(to, view.now))));
 }
 
 const legend = () => h("ul", { key: "legend", class: "legend", "aria-hidden": "true" },
@@ -77,18 +79,18 @@ const legend = () => h("ul", { key: "legend", class: "legend", "aria-hidden": "t
 
 function periodTable(view, g) {
   return table("periods", "Timeline of " + g.name, ["From", "State", "Duration"], [...g.periods].reverse().map((p) =>
-    row({}, clock(p.from, view.now), stateOf(p), age(p.to - p.from))));
+    row({}, formatTime(p.from, view.now), stateOf(p), formatDuration(p.to - p.from))));
 }
 
-function incidentTable(view, act, groups) {
+function incidentTable(view, actions, groups) {
   const all = groups.flatMap((g) => g.incidents.map((x) => ({ ...x, group: g.name }))).sort((a, b) => b.time - a.time);
-  const shown = view.all.incidents ? all : all.slice(0, maxIncidents);
+  const shown = view.showAll.incidents ? all : all.slice(0, maxIncidents);
   const nodes = (x) => x.from && x.to && x.from !== x.to ? "from " + x.from + " to " + x.to : x.to ? "on " + x.to : x.from && "last ran on " + x.from;
   return [
     h("h3", { key: "incidents-heading" }, "Failovers, switchovers and outages"),
     table("incidents", "Failovers, switchovers and outages", ["Group", "Event", "Nodes", "Downtime", "Running again"], shown.map((x) =>
-      row({ kind: x.kind }, x.group, [h("b", { "aria-hidden": "true" }, kinds[x.kind].symbol + " "), kinds[x.kind].name], nodes(x), outage(x),
-        x.kind === "ongoing" ? "Not yet" : clock(x.time, view.now)))) || h("p", { class: "quiet" }, "None are recorded for this period."),
-    showMore(act, "incidents", all.length - shown.length),
+      row({ kind: x.kind }, x.group, [h("b", { "aria-hidden": "true" }, kinds[x.kind].symbol + " "), kinds[x.kind].name], nodes(x), formatDowntime(x),
+        x.kind === "ongoing" ? "Not yet" : formatTime(x.time, view.now)))) || h("p", { class: "quiet" }, "None are recorded for this period."),
+    showMore(actions, "incidents", all.length - shown.length),
   ];
 }

@@ -1,7 +1,7 @@
-// How the page says what the cluster says: ages, times, signs. Everything here is a function of its arguments.
+// Pure functions that format and classify the cluster's data for display: durations, times, severity levels and their signs.
 
-// age says how long something took or is ago, in the largest unit that tells enough.
-export function age(ms) {
+// formatDuration formats milliseconds in the largest unit that is precise enough. A negative or missing value means "never".
+export function formatDuration(ms) {
   if (!(ms >= 0)) return "never";
   if (ms < 1000) return Math.round(ms) + " ms";
   const s = ms / 1000;
@@ -12,38 +12,38 @@ export function age(ms) {
   return Math.round(s / 86400) + " days";
 }
 
-// outage says how long something was down, and no more exactly than is known.
-export function outage(x) {
-  if (x.most_ms < 0) return "at least " + age(x.down_ms);
-  if (x.down_ms === 0 && x.most_ms > 0) return "at most " + age(x.most_ms);
-  return age(x.down_ms) + (x.most_ms >= x.down_ms + 1000 ? " to " + age(x.most_ms) : "");
+// formatDowntime formats the duration of an outage, as a bound or a range if it is not known exactly.
+export function formatDowntime(x) {
+  if (x.most_ms < 0) return "at least " + formatDuration(x.down_ms);
+  if (x.down_ms === 0 && x.most_ms > 0) return "at most " + formatDuration(x.most_ms);
+  return formatDuration(x.down_ms) + (x.most_ms >= x.down_ms + 1000 ? " to " + formatDuration(x.most_ms) : "");
 }
 
-// known tells a time from the one that stands for "not known".
-export function known(t) {
+// isKnownTime reports whether a timestamp is present and is not Go's zero time, which means "unknown".
+export function isKnownTime(t) {
   return Boolean(t) && !t.startsWith("0001-");
 }
 
-// clock is a time of this day, or a day and a time, as the reader's own clock has it.
-export function clock(t, now) {
+// formatTime formats t in the browser's time zone. It includes the date unless t is on the same day as now.
+export function formatTime(t, now) {
   const d = new Date(t);
   const time = d.toLocaleTimeString([], { hour: "2-digit", minute: "2-digit", second: "2-digit", hour12: false });
   if (new Date(now).toDateString() === d.toDateString()) return time;
   return d.toLocaleDateString([], { day: "numeric", month: "short" }) + " " + time;
 }
 
-export function count(n, one, many) {
-  return n + " " + (n === 1 ? one : many || one + "s");
+export function formatCount(n, singular, plural) {
+  return n + " " + (n === 1 ? singular : plural || singular + "s");
 }
 
-// names lists some and counts the rest.
-export function names(list, most = 4) {
-  if (list.length <= most) return list.join(", ");
-  return list.slice(0, most - 1).join(", ") + " and " + (list.length - most + 1) + " more";
+// formatNames joins a list of names. If there are more than limit, it shows the first few and counts the rest.
+export function formatNames(list, limit = 4) {
+  if (list.length <= limit) return list.join(", ");
+  return list.slice(0, limit - 1).join(", ") + " and " + (list.length - limit + 1) + " more";
 }
 
-// whole fills in the lists that an answer may leave out.
-export function whole(s) {
+// normalizeStatus adds the lists that a status response may omit. It modifies s and returns it.
+export function normalizeStatus(s) {
   for (const k of ["troubles", "conditions", "lately", "nodes", "groups"]) s[k] ||= [];
   for (const n of s.nodes) {
     n.links ||= [];
@@ -53,28 +53,28 @@ export function whole(s) {
   for (const g of s.groups) g.resources ||= [];
   if (s.brief) for (const k of ["troubles", "conditions"]) s.brief[k] ||= [];
   if (s.survives) s.survives.nodes ||= [];
-  s.headlines ||= olderHeadlines(s);
+  s.headlines ||= fallbackHeadlines(s);
   return s;
 }
 
-// A state is told by a sign and a word; the colour only repeats it.
+// Every state is shown with a sign and a word, so that nothing depends on color alone.
 const signs = { plain: "", bad: "✕", warn: "!", good: "✓", busy: "…", off: "–", unknown: "?" };
 
 export const sign = (level) => signs[level] ?? signs.off;
 
-// wanting are the copies of a group that cannot take over, and should.
-export const wanting = (g) => (g.copies || []).filter((c) => c.cost || c.state === "failed" || c.state === "lost");
+// degradedReplicas returns the replicas of a group that should be able to take over but cannot.
+export const degradedReplicas = (g) => (g.copies || []).filter((c) => c.cost || c.state === "failed" || c.state === "lost");
 
 export function levelOfGroup(g) {
-  if (g.runs_on) return wanting(g).length ? "warn" : "good";
-  if (g.reason.code === "NOBODY_LEADS") return "busy"; // a headline says when that has lasted
-  if (g.reason.code === "LAST_KNOWN" && g.state === "running") return "unknown"; // its node may be dead, and nobody can say so
+  if (g.runs_on) return degradedReplicas(g).length ? "warn" : "good";
+  if (g.reason.code === "NOBODY_LEADS") return "busy"; // A headline reports this if it persists.
+  if (g.reason.code === "LAST_KNOWN" && g.state === "running") return "unknown"; // Its node may have failed unnoticed.
   switch (g.state) {
     case "held":
     case "failed":
       return "bad";
     case "running":
-      return g.resources.some((r) => r.state === "failed") || wanting(g).length ? "warn" : "good";
+      return g.resources.some((r) => r.state === "failed") || degradedReplicas(g).length ? "warn" : "good";
     case "starting":
     case "stopping":
       return "busy";
@@ -84,17 +84,18 @@ export function levelOfGroup(g) {
   return g.wanted === "started" ? "bad" : "off";
 }
 
-// levelOfNode is how a node is. here is the one that answers: its links are those to all others, whose fault may be theirs.
-export function levelOfNode(n, here) {
+// levelOfNode returns the severity level of a node. localNode is the name of the responding node. Its links are ignored, because
+// they lead to all the other nodes, and a fault may be at the other end.
+export function levelOfNode(n, localNode) {
   if (n.state === "lost" || n.state === "fencing" || n.state === "fenced") return "bad";
   if (n.state === "joining") return "busy";
   if (n.state === "left") return "off";
   if (n.mode && n.mode !== "active") return "warn";
-  if (n.name !== here && n.links.some((l) => l.state !== "up") || n.fence.some((f) => f.state !== "ok") || !n.voter) return "warn";
+  if (n.name !== localNode && n.links.some((l) => l.state !== "up") || n.fence.some((f) => f.state !== "ok") || !n.voter) return "warn";
   return "good";
 }
 
-const order = ["bad", "unknown", "warn", "busy", "off", "good"];
+const levelOrder = ["bad", "unknown", "warn", "busy", "off", "good"];
 
 const collator = new Intl.Collator("en", { numeric: true });
 
@@ -103,27 +104,28 @@ export const byName = (a, b) => collator.compare(a.name, b.name);
 
 // worstFirst sorts by level, then by name.
 export function worstFirst(list, level) {
-  return [...list].sort((a, b) => order.indexOf(level(a)) - order.indexOf(level(b)) || byName(a, b));
+  return [...list].sort((a, b) => levelOrder.indexOf(level(a)) - levelOrder.indexOf(level(b)) || byName(a, b));
 }
 
 // virtualIPs returns the addresses of a group. An older daemon reports them only as the IDs of ip resources.
 export const virtualIPs = (g) => g.addresses || g.resources.filter((r) => r.kind === "ip").map((r) => r.id.slice("ip:".length));
 
-const urges = {
-  now: { level: "bad", words: "Action required" },
-  wait: { level: "busy", words: "Recovering automatically" },
-  soon: { level: "warn", words: "Repair needed soon" },
-  none: { level: "good", words: "" },
+const urgencies = {
+  now: { level: "bad", label: "Action required" },
+  wait: { level: "busy", label: "Recovering automatically" },
+  soon: { level: "warn", label: "Repair needed soon" },
+  none: { level: "good", label: "" },
 };
 
-// urge is how a headline is shown. What a later daemon may add is not taken for harmless.
-export function urge(headline) {
-  if (headline.act === "none" && headline.codes) return { level: "off", words: "Requested by an operator" };
-  return Object.hasOwn(urges, headline.act) ? urges[headline.act] : urges.now;
+// urgencyOf returns the severity level and the label of a headline. An unknown value of act, which a newer daemon might send, is
+// treated as the most urgent.
+export function urgencyOf(headline) {
+  if (headline.act === "none" && headline.codes) return { level: "off", label: "Requested by an operator" };
+  return Object.hasOwn(urgencies, headline.act) ? urgencies[headline.act] : urgencies.now;
 }
 
-// olderHeadlines stand in for those that an older daemon does not send.
-function olderHeadlines(s) {
+// fallbackHeadlines derives headlines from the status of an older daemon, which does not send any.
+function fallbackHeadlines(s) {
   const list = (s.brief || s).troubles.map((t) => ({ act: t.state === "danger" ? "soon" : "now", text: t.text, action: t.action, groups: t.groups }));
   if (list.length) return list;
   if (s.state === "no-quorum") return [{ act: "now", text: "the cluster has no quorum" }];

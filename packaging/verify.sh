@@ -27,7 +27,7 @@ staticcheck)
 	go run "$tool" -tags $tags ./... && go run "$tool" -checks inherit,-U1000 ./...
 	;;
 module)
-	# go.mod is complete, for the tests too, and nothing in the cache was tampered with.
+	# Check that the module cache is unmodified, and that go.mod lists every dependency, including those of the tests.
 	go mod verify && go list -mod=readonly -tags $tags -deps -test ./... >/dev/null
 	;;
 vulnerabilities)

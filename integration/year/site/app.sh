@@ -1,5 +1,5 @@
 #!/bin/sh
-# A script in Heartbeat's style, whose stop returns at once.
+# A Heartbeat-style resource script, whose stop action does not wait for the service to exit.
 #COMMON
 case $1 in
 start) launch ;;

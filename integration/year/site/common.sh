@@ -13,7 +13,7 @@ launch() {
 		sleep 0.05
 	done
 }
-# Asks the service to end, and does not wait for it.
+# signal tells the service to stop, and does not wait for it to exit.
 signal() {
 	/run/picket-lab/bin/note "$NAME" stop
 	knob stop-hangs && sleep 1000
@@ -23,6 +23,7 @@ signal() {
 	! knob stop-fails
 }
 await() { while alive; do sleep 0.1; done; }
+# dawdle injects the faults that make a status check slow, produce excessive output or hang.
 dawdle() {
 	knob status-slow && sleep 1
 	knob status-loud && head -c 2000000 /dev/zero | tr '\0' x >&2

@@ -1,16 +1,16 @@
-# What a boot and a service manager do before picket runs.
+# Simulates the machine's boot and the service manager, then runs the picket daemon.
 K=/etc/picket/knobs
 if [ ! -e /run/booted ]; then
-	trap 'stopped=1' TERM # a stop of the daemon does not cut the machine's boot short
+	trap 'stopped=1' TERM # stopping the daemon must not interrupt the boot
 	: >/run/booted
 	mkdir -p $K /etc/picket/ocf
 	mount --bind /etc/picket/ocf /usr/lib/ocf
 	rm -f /etc/resolv.conf
-	echo 'nameserver 192.168.60.53' >/etc/resolv.conf # nobody in the lab has that address
+	echo 'nameserver 192.168.60.53' >/etc/resolv.conf # no machine in the lab has this address
 	for i in 1 2 3; do echo "10.20.30.10$i node$i-bmc"; done >>/etc/hosts
 	[ -e $K/disk-full ] || rm -f /var/lib/picket/filler
 	for f in $K/*.at-boot; do [ -e "$f" ] && sh "$f" >/dev/null 2>&1; done
-	# The journal: a reader of the daemon's output that can hang, or end.
+	# Simulate the journal with a reader of the daemon's output, which a scenario can suspend or kill.
 	mkfifo /run/journal
 	setsid sh -c 'while :; do cat <>/run/journal & echo $! >/run/journal.pid; wait; sleep 1; done' &
 	trap - TERM

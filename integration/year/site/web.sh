@@ -1,5 +1,5 @@
 #!/bin/sh
-# An init script whose status asks the service itself.
+# An init script whose status action sends a request to the service.
 #COMMON
 case $1 in
 start) launch ;;

@@ -1,4 +1,5 @@
-# A daemon that has just started is still stopping a copy that was started by hand, when the other node could serve.
+# A daemon that has just started is still stopping a manually started instance of the service when the other node
+# becomes ready to run it.
 pair machine
 placed db node2
 week

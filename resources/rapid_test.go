@@ -69,11 +69,11 @@ func (w *executorModel) recordRequests(reqs []Request) {
 			if q.Ends == o.Seq {
 				o.cancelled = true
 				if q.Op != OpStop || o.Resource != q.Resource {
-					w.t.Fatalf("%s of %s ends %s of %s", q.Op, q.Resource, o.Op, o.Resource)
+					w.t.Fatalf("%s of %s cancels %s of %s, but only a stop of the same resource may cancel an operation", q.Op, q.Resource, o.Op, o.Resource)
 				}
 			}
 			if o.Resource == q.Resource && w.now < o.at+o.Timeout && !o.cancelled {
-				w.t.Fatalf("%s of %s asked for at %v while %s #%d of it is under way", q.Op, q.Resource, w.now, o.Op, o.Seq)
+				w.t.Fatalf("%s of %s requested at %v while its %s #%d is in progress", q.Op, q.Resource, w.now, o.Op, o.Seq)
 			}
 		}
 		switch q.Op {
@@ -86,7 +86,7 @@ func (w *executorModel) recordRequests(reqs []Request) {
 			s.up = false
 		case OpMonitor:
 			if s.pendingMonitors > 0 {
-				w.t.Fatalf("second monitor of %s while one is unanswered", q.Resource)
+				w.t.Fatalf("second monitor of %s while one is pending", q.Resource)
 			}
 			if !s.up {
 				w.t.Fatalf("monitor of %s, which was not started", q.Resource)
@@ -100,17 +100,17 @@ func (w *executorModel) recordRequests(reqs []Request) {
 
 func (w *executorModel) checkStart(q Request) {
 	if s := w.history(q.Resource); s.mayRun() || s.up {
-		w.t.Fatalf("start of %s, which may run: %+v", q.Resource, s)
+		w.t.Fatalf("start of %s, which may already be running: %+v", q.Resource, s)
 	}
 	for _, id := range w.lists[len(w.lists)-1] {
 		if id == q.Resource {
 			if q.Rev != w.revs[id] {
-				w.t.Fatalf("start of %s as revision %d, not %d", id, q.Rev, w.revs[id])
+				w.t.Fatalf("start of %s with revision %d, want %d", id, q.Rev, w.revs[id])
 			}
 			return
 		}
 		if !w.history(id).up && !w.r.parallel && !w.runsWithout(id) {
-			w.t.Fatalf("start of %s before %s runs", q.Resource, id)
+			w.t.Fatalf("start of %s before its predecessor %s is running", q.Resource, id)
 		}
 	}
 	w.t.Fatalf("start of %s, which is not in the list", q.Resource)
@@ -120,7 +120,7 @@ func (w *executorModel) checkStop(q Request) {
 	current := w.lists[len(w.lists)-1]
 	if w.r.Phase() == PhaseRunning { // Only a resource on trial is stopped in this phase.
 		if w.history(q.Resource).up {
-			w.t.Fatalf("stop of %s, which runs in a running group", q.Resource)
+			w.t.Fatalf("stop of %s, which is running in a running resource group", q.Resource)
 		}
 		return
 	}
@@ -137,7 +137,7 @@ func (w *executorModel) checkStop(q Request) {
 	for i, id := range current {
 		// A dropped revision is stopped according to its old position.
 		if s := w.history(id); at >= 0 && i > at && s.mayRun() && s.rev == w.revs[id] && !w.r.parallel {
-			w.t.Fatalf("stop of %s while %s may run", q.Resource, id)
+			w.t.Fatalf("stop of %s while its successor %s may still be running", q.Resource, id)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func (w *executorModel) checkInvariants() {
 	p := w.r.Phase()
 	for id, s := range w.histories {
 		if (p == PhaseStopped || p == PhaseStartFailed) && s.mayRun() {
-			w.t.Fatalf("phase %s while %s may run: %+v", p, id, s)
+			w.t.Fatalf("phase is %s while %s may still be running: %+v", p, id, s)
 		}
 	}
 	if p == PhaseRunning {
@@ -216,7 +216,7 @@ func (w *executorModel) checkInvariants() {
 		w.t.Fatalf("phase %s with nothing scheduled", p)
 	}
 	if p == PhaseStopFailed && w.r.Failure() == "" {
-		w.t.Fatalf("stop-failed without a word")
+		w.t.Fatalf("phase is stop-failed, but Failure() is empty")
 	}
 	for _, e := range w.r.entries {
 		w.checkStates(e)
@@ -398,7 +398,7 @@ func (w *executorModel) stopAndDrain() {
 			w.advance(max(n-w.now, 0))
 		}
 	}
-	w.t.Fatalf("not stopped in the end: phase %s, %s, %+v", w.r.Phase(), w.r.Failure(), w.r.Resources())
+	w.t.Fatalf("the resource group did not stop: phase %s, failure %s, resources %+v", w.r.Phase(), w.r.Failure(), w.r.Resources())
 }
 
 // TestRunnerWithoutResults checks that a start or stop ends even if no result ever arrives.
@@ -419,6 +419,6 @@ func TestRunnerWithoutResults(t *testing.T) {
 			}
 			w.advance(w.r.NextTick() - w.now)
 		}
-		t.Fatalf("still %s at %v", w.r.Phase(), w.now)
+		t.Fatalf("the runner is still in phase %s at %v", w.r.Phase(), w.now)
 	})
 }

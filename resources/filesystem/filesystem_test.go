@@ -27,7 +27,7 @@ func checkError(t *testing.T, err error, want string) {
 	case want == "" && err != nil:
 		t.Fatalf("unexpected: %v", err)
 	case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
-		t.Fatalf("%v, want a sentence with %q", err, want)
+		t.Fatalf("got error %v, want an error containing %q", err, want)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestParseMounts(t *testing.T) {
 	}
 	for _, bad := range []string{"36 35 98:0 /mnt1 /mnt2\n", "x 35 98:0 / / rw - ext3 a rw\n", "36 35 980 / / rw - ext3 a rw\n", "\n"} {
 		if _, err := parseMounts(bad); err == nil {
-			t.Errorf("%q was read", bad)
+			t.Errorf("parseMounts(%q) succeeded, want an error", bad)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestStart(t *testing.T) {
 				if err == nil {
 					checkError(t, r.Monitor(t.Context()), "")
 				} else if diff := cmp.Diff(before, mountPoints(f.table)); diff != "" {
-					t.Errorf("a refused start changed the table: %s", diff)
+					t.Errorf("a refused Start changed the mount table: %s", diff)
 				}
 				if x.stop == "" {
 					checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
@@ -155,13 +155,13 @@ func TestStart(t *testing.T) {
 					checkStopBlocked(t, r, 100*time.Millisecond, x.stop)
 				}
 				if topMount(f.table, "/") == nil {
-					t.Fatal("the machine's own file system was unmounted")
+					t.Fatal("the root file system was unmounted")
 				}
 				if name == "another is there" && topMount(f.table, "/webdata") == nil {
-					t.Error("a stop unmounted what the start had refused as never ours")
+					t.Error("Stop unmounted a foreign file system that Start had refused to adopt")
 				}
 				if x.stop == "" && slices.ContainsFunc(f.table, func(m mount) bool { return m.dev == vdb }) {
-					t.Error("the stop said that it is gone, but the disk is mounted")
+					t.Error("Stop succeeded, but the disk is still mounted")
 				}
 			})
 		})
@@ -175,7 +175,7 @@ func TestStartWithRecordedErrors(t *testing.T) {
 		f := newFakeSystem()
 		f.head.data[extState] = 1 | extError
 		if !f.head.hasRecordedErrors() {
-			t.Fatal("the mark was not seen")
+			t.Fatal("hasRecordedErrors() = false with the error flag set, want true")
 		}
 		checkError(t, newTestFilesystem(t, f, nil).Start(timeoutContext(t, time.Second), 1, false), "")
 	})
@@ -225,19 +225,19 @@ func TestPlanUnmount(t *testing.T) {
 		t.Error(diff)
 	}
 	if diff := cmp.Diff([]devno{vdb, {254, 32}}, d.devs, cmp.AllowUnexported(devno{})); diff != "" {
-		t.Errorf("whose users are ended (not those of / and proc): %s", diff)
+		t.Errorf("devices whose users are terminated differ; those of / and proc must be excluded (-want +got): %s", diff)
 	}
 	// If the disk has been renamed, the mount on the mount point identifies the file system.
 	if d := planUnmount(f.table, "/webdata", devno{}, neverForeign); len(d.ours) != 6 {
-		t.Errorf("without a device: %v", mountPoints(d.ours))
+		t.Errorf("planUnmount without a device unmounts %v, want 6 mounts", mountPoints(d.ours))
 	}
 	if d := planUnmount(f.table, "/none", devno{254, 0}, neverForeign); len(d.ours)+len(d.strays) != 0 || len(d.foreign) != 2 {
-		t.Errorf("the machine's own disk: %+v", d)
+		t.Errorf("planUnmount of the system disk = %+v, want only 2 foreign mounts", d)
 	}
 	f.table = f.table[:2]
 	f.addMount("/dev/vdb", "/mnt")
 	if d := planUnmount(f.table, "/webdata", vdb, neverForeign); len(d.ours) != 0 || len(d.strays) != 1 {
-		t.Errorf("mounted elsewhere only: %+v", d)
+		t.Errorf("planUnmount of a disk that is mounted only elsewhere = %+v, want 1 stray mount and none of ours", d)
 	}
 }
 
@@ -256,10 +256,10 @@ func TestStopSignalsHolders(t *testing.T) {
 			t.Error(diff)
 		}
 		if took := time.Since(began); took < termGracePeriod || took > time.Second {
-			t.Errorf("took %v: SIGKILL after %v was expected", took, termGracePeriod)
+			t.Errorf("Stop took %v, want between the SIGTERM grace period (%v) and 1s", took, termGracePeriod)
 		}
 		if !f.changedDir || f.synced == 0 {
-			t.Errorf("left its working directory: %v; synced %d times", f.changedDir, f.synced)
+			t.Errorf("Stop changed the working directory: %v, and synced %d times; want true and at least one sync", f.changedDir, f.synced)
 		}
 
 		f.addMount("/dev/vdb", "/webdata")
@@ -273,7 +273,7 @@ func TestStopSignalsHolders(t *testing.T) {
 		began = time.Now()
 		checkError(t, r.Stop(timeoutContext(t, 200*time.Millisecond)), "")
 		if took := time.Since(began); took > 190*time.Millisecond {
-			t.Errorf("with a budget of 200 ms SIGKILL came too late: %v", took)
+			t.Errorf("Stop with a 200ms timeout took %v, want at most 190ms: SIGKILL was sent too late", took)
 		}
 	})
 }
@@ -400,7 +400,7 @@ func TestBlockedOperations(t *testing.T) {
 		close(stuck)
 		checkError(t, same.Stop(timeoutContext(t, time.Second)), "")
 		if n := len(slices.DeleteFunc(slices.Clone(f.calls), func(c string) bool { return c != "mount" })); n != 1 || len(f.table) != 1 {
-			t.Errorf("%d mounts, left %v", n, mountPoints(f.table))
+			t.Errorf("got %d mount calls and mounts %v after Stop, want 1 call and only the root mount", n, mountPoints(f.table))
 		}
 
 		f.hang["mount"] = nil
@@ -427,7 +427,7 @@ func TestNoMountAfterDeadline(t *testing.T) {
 		close(slow)
 		checkError(t, r.Stop(timeoutContext(t, time.Second)), "")
 		if slices.Contains(f.calls, "mount") {
-			t.Error("it was mounted after its time")
+			t.Error("the file system was mounted after the start deadline")
 		}
 	})
 }

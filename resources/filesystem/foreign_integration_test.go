@@ -50,7 +50,7 @@ func TestRealForeignMount(t *testing.T) {
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	checkError(t, r.StopOwn(timeoutContext(t, testTimeout), true), "")
 	if err := user.Process.Signal(syscall.Signal(0)); err != nil || !procMountsContains(t, theirs+" "+point+" ext4") {
-		t.Errorf("the administrator's disk is gone, or who used it: %v", err)
+		t.Errorf("the foreign file system was unmounted, or the process using it was killed: %v", err)
 	}
 	if got, want := r.Others(t.Context(), true), theirs+" (ext4) is mounted on "+point; got != want {
 		t.Errorf("%q, want %q", got, want)
@@ -70,7 +70,7 @@ func TestRealCoveredDirectory(t *testing.T) {
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	time.Sleep(50 * time.Millisecond) // Allow time for the shell to be reaped if it was killed.
 	if err := shell.Process.Signal(syscall.Signal(0)); err != nil {
-		t.Errorf("a process that did not use the file system was ended: %v", err)
+		t.Errorf("a process that did not use the file system was killed: %v", err)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestRealStopOwn(t *testing.T) {
 	user := startProcess(t, point, "sh", "-c", "echo; exec sleep 60")
 	own, err := DeviceClaims(timeoutContext(t, testTimeout), node)
 	if err != nil || len(own) == 0 {
-		t.Fatalf("the disk has no names: %v %v", own, err)
+		t.Fatalf("DeviceClaims = %v, %v; want at least one claim", own, err)
 	}
 	for _, x := range []struct {
 		known  []state.Claim

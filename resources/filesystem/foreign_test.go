@@ -69,14 +69,14 @@ func TestStopOwn(t *testing.T) {
 					before = []string{"/"}
 				}
 				if d := cmp.Diff(before, mountPoints(f.table)); d != "" || !x.gone && len(f.signals) > 0 {
-					t.Errorf("signals %v, mounts: %s", f.signals, d)
+					t.Errorf("the stop changed mounts or signaled processes unexpectedly: signals %v, mounts diff: %s", f.signals, d)
 				}
 				if got := r.Others(t.Context(), x.listed); got != x.left {
-					t.Errorf("left alone is %q, want %q", got, x.left)
+					t.Errorf("Others() = %q, want %q", got, x.left)
 				}
 				if x.listed && !x.gone { // A start must neither adopt the mount nor mount over it.
 					if err := r.Start(timeoutContext(t, testTimeout), 1, false); err == nil || len(f.table) != len(before) {
-						t.Errorf("started on top of it: %v, %v", err, mountPoints(f.table))
+						t.Errorf("Start over a foreign mount returned %v with mounts %v, want an error and no new mount", err, mountPoints(f.table))
 					}
 				}
 			})
@@ -117,7 +117,7 @@ func TestStopLeavesForeignMounts(t *testing.T) {
 				}
 				checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 				if d := cmp.Diff(x.want, mountPoints(f.table)); d != "" || len(f.signals) > 0 {
-					t.Errorf("signals %v, mounts: %s", f.signals, d)
+					t.Errorf("the stop changed mounts or signaled processes unexpectedly: signals %v, mounts diff: %s", f.signals, d)
 				}
 			})
 		})

@@ -11,7 +11,7 @@ func TestFsck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for policy, fsType := range map[string]string{"preen": "xfs", "force": "ext4"} {
 			if CheckFsck(policy, fsType) == nil {
-				t.Errorf("fsck %s was taken for %s", policy, fsType)
+				t.Errorf("CheckFsck(%s, %s) succeeded, want an error", policy, fsType)
 			}
 		}
 		for _, x := range []struct {
@@ -25,11 +25,11 @@ func TestFsck(t *testing.T) {
 			r := newTestFilesystem(t, f, func(o *Options) { o.Fsck, o.Flags = x.policy, x.flags })
 			checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), x.err)
 			if f.fsckRuns != x.checked || (x.err == "") != (topMount(f.table, "/webdata") != nil) {
-				t.Errorf("%+v: checked %d times, %v", x, f.fsckRuns, mountPoints(f.table))
+				t.Errorf("%+v: unexpected fsck count or mounts after Start: fsck ran %d times, mounts %v", x, f.fsckRuns, mountPoints(f.table))
 			}
 			checkError(t, r.Start(timeoutContext(t, testTimeout), 2, true), x.err)
 			if x.err == "" && f.fsckRuns != x.checked {
-				t.Error("what is mounted was checked")
+				t.Error("fsck ran on a mounted file system")
 			}
 		}
 		f := newFakeSystem() // Now fsck hangs.
@@ -41,7 +41,7 @@ func TestFsck(t *testing.T) {
 		close(slow)
 		checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 		if topMount(f.table, "/webdata") != nil {
-			t.Error("it was mounted after its time")
+			t.Error("the file system was mounted after the start deadline")
 		}
 	})
 }

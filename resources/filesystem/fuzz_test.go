@@ -44,11 +44,11 @@ func FuzzMountTable(f *testing.F) {
 		}
 		for _, m := range append(d.ours, d.strays...) {
 			if m.point == "/" || !ours(m) {
-				t.Errorf("%s would be unmounted", m.point)
+				t.Errorf("planUnmount would unmount %s, which is the root or a foreign mount", m.point)
 			}
 		}
 		if strings.Count(text, " - ") < len(d.ours) {
-			t.Error("more mounts than lines")
+			t.Error("planUnmount returned more mounts than the mount table has lines")
 		}
 	})
 }
@@ -65,7 +65,7 @@ func FuzzPins(f *testing.F) {
 			}
 		}
 		if g := parseCgroup(text); cgroupProtectionReason(g, "/picket.service", "/init.scope") == "" && (g == "/" || strings.Contains(g, "/../")) {
-			t.Errorf("%q would be killed", g)
+			t.Errorf("cgroup %q is not protected from being killed", g)
 		}
 	})
 }

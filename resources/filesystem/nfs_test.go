@@ -22,7 +22,7 @@ func TestRemote(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !slices.Equal(f.mountData, []string{"soft,addr=192.168.60.5,vers=4.2", "soft,addr=192.168.60.5,vers=4.1"}) {
-			t.Errorf("mount(2) was given %q", f.mountData)
+			t.Errorf("mount(2) was called with unexpected options %q", f.mountData)
 		}
 		checkError(t, r.Monitor(timeoutContext(t, time.Second)), "")
 		checkError(t, r.Start(timeoutContext(t, time.Second), 1, true), "") // as after a restart of the daemon
@@ -34,7 +34,7 @@ func TestRemote(t *testing.T) {
 		checkError(t, r.Start(timeoutContext(t, time.Second), 1, false), "192.168.60.6:/export is already mounted on /webdata")
 		checkError(t, r.Stop(timeoutContext(t, time.Second)), "") // A mount that the start rejected never belonged to the group.
 		if topMount(f.table, "/webdata") == nil {
-			t.Error("somebody else's mount is gone")
+			t.Error("Stop unmounted a foreign mount")
 		}
 	})
 }
@@ -47,7 +47,7 @@ func TestRemoteVersion(t *testing.T) {
 		r := newTestFilesystem(t, f, func(o *Options) { useNFS(o); o.Flags = "nfsvers=3,nolock" })
 		checkError(t, r.Start(timeoutContext(t, time.Second), 1, false), "does not support the requested NFS version")
 		if !slices.Equal(f.mountData, []string{"nfsvers=3,nolock,addr=192.168.60.5"}) {
-			t.Errorf("mount(2) was given %q", f.mountData)
+			t.Errorf("mount(2) was called with unexpected options %q", f.mountData)
 		}
 		checkError(t, CheckSource("/dev/vdb", "nfs"), "requires a server export")
 		checkError(t, CheckSource("nas:/x", "ext4"), "is an NFS export")

@@ -45,14 +45,14 @@ func TestOptionsMatchMountCommand(t *testing.T) {
 				t.Fatal(err)
 			}
 			if out, err := exec.Command("mount", "-t", "ext4", "-o", o, node, point).CombinedOutput(); err != nil {
-				t.Fatalf("mount(8) does not take it: %v: %s", err, out)
+				t.Fatalf("mount(8) rejected the options: %v: %s", err, out)
 			}
 			theirs := mountOptions(t, point)
 			if out, err := exec.Command("umount", point).CombinedOutput(); err != nil {
 				t.Errorf("umount: %v: %s", err, out)
 			}
 			if !slices.Equal(ours, theirs) {
-				t.Errorf("%s: picket has %v, mount(8) %v", o, ours, theirs)
+				t.Errorf("%s: picket mounted with options %v, want %v as with mount(8)", o, ours, theirs)
 			}
 		})
 	}

@@ -156,7 +156,7 @@ func TestRealLifecycle(t *testing.T) {
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 	if !procMountsContains(t, node+" "+point+" ext4") {
-		t.Fatal("not mounted")
+		t.Fatal("the file system is not mounted after Start")
 	}
 	checkError(t, r.Monitor(timeoutContext(t, testTimeout)), "")
 	if err := os.WriteFile(point+"/page", []byte("hello"), 0o600); err != nil {
@@ -169,11 +169,11 @@ func TestRealLifecycle(t *testing.T) {
 	checkError(t, next.Monitor(timeoutContext(t, testTimeout)), "")
 	checkError(t, next.Start(timeoutContext(t, testTimeout), 1, true), "")
 	if b, _ := os.ReadFile("/proc/self/mounts"); strings.Count(string(b), point+" ") != 1 {
-		t.Fatal("mounted twice")
+		t.Fatal("the file system is not mounted exactly once after adoption")
 	}
 	checkError(t, next.Stop(timeoutContext(t, testTimeout)), "")
 	if procMountsContains(t, point) || next.sys.InUse(node) {
-		t.Fatal("the stop said that it is gone")
+		t.Fatal("Stop succeeded, but the file system is still mounted or its disk is in use")
 	}
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 2, false), "")
 	if b, err := os.ReadFile(point + "/page"); string(b) != "hello" {
@@ -243,11 +243,11 @@ func TestRealHolders(t *testing.T) {
 			bystander := startProcess(t, "/", "sh", "-c", "echo; exec sleep 60")
 			checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 			if procMountsContains(t, point) {
-				t.Fatal("the stop said that it is gone")
+				t.Fatal("Stop succeeded, but the file system is still mounted or its disk is in use")
 			}
 			wait.Until(t, testTimeout, "its user has ended", func() bool { return user.Process.Signal(unix.Signal(0)) != nil })
 			if err := bystander.Process.Signal(unix.Signal(0)); err != nil {
-				t.Errorf("a process that had nothing to do with it was ended: %v", err)
+				t.Errorf("a process that did not use the file system was killed: %v", err)
 			}
 		})
 	}
@@ -274,7 +274,7 @@ func TestRealHolders(t *testing.T) {
 		t.Chdir(point)
 		checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 		if wd, _ := os.Getwd(); wd != "/" {
-			t.Errorf("working directory %s", wd)
+			t.Errorf("working directory after Stop = %s, want /", wd)
 		}
 		f := filepath.Join(point, "held")
 		checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
@@ -312,10 +312,10 @@ func TestRealNested(t *testing.T) {
 	startProcess(t, view, "sh", "-c", "echo; exec sleep 60")
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	if procMountsContains(t, point) || procMountsContains(t, point+"/a") || procMountsContains(t, view) {
-		t.Fatal("the stop said that all is gone")
+		t.Fatal("Stop succeeded, but the file system, a nested mount or a bind mount is still mounted")
 	}
 	if err := bystander.Process.Signal(unix.Signal(0)); err != nil {
-		t.Errorf("a user of /proc was ended: %v", err)
+		t.Errorf("a process using /proc was killed: %v", err)
 	}
 }
 
@@ -326,7 +326,7 @@ func TestRealNamespace(t *testing.T) {
 	box := startProcess(t, "/", "unshare", "-m", "sh", "-c", "echo; exec sleep 60")
 	checkStopFails(t, r, fmt.Sprintf("pid %d", box.Process.Pid))
 	if procMountsContains(t, point) {
-		t.Error("it is still mounted here")
+		t.Error("the file system is still mounted in this mount namespace")
 	}
 	_ = box.Process.Kill()
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
@@ -339,14 +339,14 @@ func TestRealReadOnly(t *testing.T) {
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 	trigger := "/sys/fs/ext4/" + filepath.Base(node) + "/trigger_fs_error"
 	if err := os.WriteFile(trigger, []byte("picket's test"), 0o200); err != nil {
-		t.Skipf("the kernel cannot be made to see an error: %v", err)
+		t.Skipf("cannot inject a file system error: %v", err)
 	}
 	checkError(t, r.Monitor(timeoutContext(t, testTimeout)), "no longer writable")
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, true), "no longer writable")
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	c, err := r.sys.Claim(node)
 	if err != nil || !c.hasRecordedErrors() {
-		t.Errorf("the mark of an error is not seen on the disk: %v", err)
+		t.Errorf("the error flag was not found in the superblock: %v", err)
 	}
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 2, false), "")
 	checkError(t, r.Stop(context.Background()), "")
@@ -366,12 +366,12 @@ func TestRealTypes(t *testing.T) {
 			r, node, point := newLoopFilesystem(t, fsType, x.size, x.args, x.flags)
 			checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 			if !procMountsContains(t, node+" "+point+" "+fsType) && !(fsType == "ext3" && procMountsContains(t, node+" "+point+" ext4")) {
-				t.Fatal("not mounted")
+				t.Fatal("the file system is not mounted after Start")
 			}
 			checkError(t, r.Monitor(timeoutContext(t, testTimeout)), "")
 			checkError(t, r.MonitorDepth(timeoutContext(t, testTimeout), DepthWrite), "")
 			if list, _ := os.ReadDir(point); len(list) > 1 {
-				t.Errorf("the write test left something behind: %v", list)
+				t.Errorf("the write health check left files behind: %v", list)
 			}
 			if err := os.WriteFile(point+"/page", []byte("hello"), 0o600); err != nil {
 				t.Fatal(err)
@@ -379,14 +379,14 @@ func TestRealTypes(t *testing.T) {
 			if f, err := os.Open(point + "/page"); err == nil {
 				holds := r.currentUsers(timeoutContext(t, testTimeout))
 				if !strings.Contains(holds, "file)") {
-					t.Errorf("the users of it are %q", holds)
+					t.Errorf("currentUsers() = %q, want a process with an open file", holds)
 				}
 				f.Close()
 			}
 			startProcess(t, point, "sh", "-c", "echo; exec sleep 60")
 			checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 			if procMountsContains(t, point) || r.sys.InUse(node) {
-				t.Fatal("the stop said that it is gone")
+				t.Fatal("Stop succeeded, but the file system is still mounted or its disk is in use")
 			}
 			wrong := r.opt
 			wrong.Type, wrong.Flags = x.other, ""
@@ -425,15 +425,15 @@ func TestRealFsck(t *testing.T) {
 	damage("ssv state 2", "ssv free_blocks_count 1") // The error flag forces a full check, which corrects the count.
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 2, false), "")
 	if c, err := r.sys.Claim(node); err == nil {
-		t.Errorf("claimed while it is mounted: %v", c.fsType())
+		t.Errorf("Claim of a mounted device succeeded (file system type %v), want an error", c.fsType())
 	}
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	if c, err := r.sys.Claim(node); err != nil || c.hasRecordedErrors() {
-		t.Errorf("fsck left the mark of an error: %v", err)
+		t.Errorf("the error flag is still set after fsck, or Claim failed: %v", err)
 	}
 	damage("ssv state 2", "clri <2>") // A missing root directory requires manual repair.
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 3, false), "cannot repair automatically")
 	if procMountsContains(t, point) {
-		t.Error("it was mounted")
+		t.Error("the file system was mounted although fsck could not repair it")
 	}
 }

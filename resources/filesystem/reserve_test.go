@@ -26,26 +26,26 @@ func TestReserve(t *testing.T) {
 		want := []string{"register", "preempt", "fsck", "mount"}
 		got := slices.DeleteFunc(slices.Clone(f.calls), func(c string) bool { return !slices.Contains(want, c) })
 		if got = slices.Compact(got); !slices.Equal(got, want) {
-			t.Errorf("the order is %v, want %v", got, want)
+			t.Errorf("call order = %v, want %v", got, want)
 		}
 		if err := r.Monitor(timeoutContext(t, testTimeout)); err != nil {
 			t.Error(err)
 		}
 		r = newTestFilesystem(t, f, enableReserve)
 		if err := r.Start(timeoutContext(t, testTimeout), 12, true); err != nil || f.reservations.mine != reservation.KeyOf(12) {
-			t.Errorf("a restarted daemon has the key %v: %v", f.reservations.mine, err)
+			t.Errorf("after adoption by a restarted daemon: reservation key %v, error %v; want the key of epoch 12 and no error", f.reservations.mine, err)
 		}
 		f.reservations.mine, f.reservations.others = 0, reservation.KeyOf(15)
 		if err := r.Monitor(timeoutContext(t, testTimeout)); err == nil ||
 			!strings.Contains(err.Error(), "a later active node has reserved the disk") {
-			t.Errorf("the disk was taken: %v", err)
+			t.Errorf("Monitor = %v, want an error that a later active node has reserved the disk", err)
 		}
 		if err := newTestFilesystem(t, f, enableReserve).Start(timeoutContext(t, testTimeout), 14, true); err == nil {
-			t.Error("a daemon adopts what another owner has had since")
+			t.Error("Start adopted a disk that a later active node has since reserved")
 		}
 		f.reservations.mine, f.reservations.others = reservation.KeyOf(12), 0
 		if err := r.Stop(timeoutContext(t, testTimeout)); err != nil || f.reservations.mine == 0 {
-			t.Errorf("a stop opens the disk to all: %v", err)
+			t.Errorf("Stop failed or released the reservation: %v", err)
 		}
 	})
 }
@@ -86,25 +86,25 @@ func TestReserveRefused(t *testing.T) {
 	if err := newTestFilesystem(t, f, nil).Start(timeoutContext(t, testTimeout), 9, false); err == nil ||
 		slices.Contains(f.calls, "mount") ||
 		!strings.Contains(err.Error(), "set 'reserve: true' again") {
-		t.Errorf("a disk that is reserved for another machine is mounted without a reservation: %v", err)
+		t.Errorf("Start without reserve on a disk reserved by another node = %v, want no mount and advice to set 'reserve: true'", err)
 	}
 	f.reservations = &fakeReservations{f: f, mine: reservation.KeyOf(7)}
 	if err := newTestFilesystem(t, f, nil).Start(timeoutContext(t, testTimeout), 9, false); err != nil {
-		t.Errorf("this machine has the reservation: %v", err)
+		t.Errorf("Start failed although this node holds the reservation: %v", err)
 	}
 	f = newFakeSystem()
 	if o := newTestFilesystem(t, f, enableReserve).reservationObstacle(vdb); o == nil || !o.Sure {
-		t.Errorf("a disk without reservations: %+v", o)
+		t.Errorf("obstacle for a disk without reservation support = %+v, want one with Sure set", o)
 	}
 	if err := newTestFilesystem(t, f, enableReserve).Start(timeoutContext(t, testTimeout), 9, false); err == nil ||
 		slices.Contains(f.calls, "mount") {
-		t.Errorf("it is mounted without a reservation: %v", err)
+		t.Errorf("Start succeeded or mounted the disk without a reservation: %v", err)
 	}
 	f.reservations = &fakeReservations{f: f, volatile: true}
 	if o := newTestFilesystem(t, f, enableReserve).reservationObstacle(vdb); o == nil || o.Sure || !o.Works {
-		t.Errorf("a disk that forgets: %+v", o)
+		t.Errorf("obstacle for a disk with volatile reservations = %+v, want one with Works set and Sure unset", o)
 	}
 	if _, err := New(Options{Mount: "/webdata", Device: "nas:/export", Type: "nfs", Reserve: true}); err == nil {
-		t.Error("a server's file system is reserved")
+		t.Error("New accepted Reserve for an NFS file system, want an error")
 	}
 }

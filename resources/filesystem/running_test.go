@@ -25,18 +25,18 @@ func TestIsMounted(t *testing.T) {
 		return got
 	}
 	if isRunning(node) {
-		t.Error("it is here before it is mounted")
+		t.Error("the file system is reported as running before it is mounted")
 	}
 	if err := r.Start(timeoutContext(t, testTimeout), 1, false); err != nil {
 		t.Fatal(err)
 	}
 	if !isRunning(node) {
-		t.Error("it is mounted, and not found")
+		t.Error("the file system is mounted but not reported as running")
 	}
 	if err := r.Stop(timeoutContext(t, testTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if isRunning(node) {
-		t.Error("it is here after it was unmounted")
+		t.Error("the file system is reported as running after it was unmounted")
 	}
 }

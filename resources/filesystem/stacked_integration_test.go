@@ -47,7 +47,7 @@ func TestWholeDisk(t *testing.T) {
 	text, err := os.ReadFile("/sys/block/" + filepath.Base(disk) + "/" + filepath.Base(disk) + "p1/dev")
 	number, ok := parseDevno(strings.TrimSpace(string(text)), 10)
 	if err != nil || !ok {
-		t.Fatalf("its partition: %q %v", text, err)
+		t.Fatalf("cannot read the device number of the partition: %q, %v", text, err)
 	}
 	part := filepath.Join(dir, "part") // Without udev, the partition has no device node.
 	if err := unix.Mknod(part, unix.S_IFBLK|0o600, int(unix.Mkdev(number.major, number.minor))); err != nil {
@@ -69,6 +69,6 @@ func TestWholeDisk(t *testing.T) {
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "is in use on this node")
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	if !procMountsContains(t, point) {
-		t.Error("the machine's own file system was unmounted")
+		t.Error("Stop unmounted a file system that does not belong to the resource")
 	}
 }

@@ -25,7 +25,7 @@ func TestDeviceWait(t *testing.T) {
 		r = newTestFilesystem(t, f, func(o *Options) { o.DeviceWait = time.Hour })
 		checkError(t, r.Start(timeoutContext(t, 2*time.Second), 1, false), "does not exist on this node")
 		if took := time.Since(began); took < 500*time.Millisecond {
-			t.Errorf("given up after %v", took)
+			t.Errorf("Start stopped waiting for the device after %v, want at least 500ms", took)
 		}
 	})
 }

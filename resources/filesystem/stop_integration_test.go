@@ -39,10 +39,10 @@ func TestRealLazyUnmount(t *testing.T) {
 	r.log = slog.New(slog.NewTextHandler(&log, nil))
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	if procMountsContains(t, point) || r.sys.InUse(node) {
-		t.Fatal("the stop said that it is gone")
+		t.Fatal("Stop succeeded, but the file system is still mounted or its disk is in use")
 	}
 	if !strings.Contains(log.String(), "unmounting lazily") {
-		t.Errorf("it went without the last rung:\n%s", log.String())
+		t.Errorf("Stop did not escalate to a lazy unmount; log:\n%s", log.String())
 	}
 }
 
@@ -101,10 +101,10 @@ func TestRealCgroup(t *testing.T) {
 	own := startProcess(t, point, "sh", "-c", "echo; exec sleep 1000")
 	points := []string{point}
 	if _, err := r.sys.KillGroup(idle.Process.Pid, points, nil); err == nil {
-		t.Fatal("a cgroup was ended for a process that uses nothing")
+		t.Fatal("KillGroup killed the cgroup of a process that does not use the file system")
 	}
 	if _, err := r.sys.KillGroup(own.Process.Pid, points, nil); err == nil {
-		t.Fatal("picket's own cgroup was ended")
+		t.Fatal("KillGroup killed picket's own cgroup")
 	}
 	name, err := r.sys.KillGroup(user.Process.Pid, points, nil)
 	if err != nil || !strings.HasSuffix(group, name) {
@@ -113,12 +113,12 @@ func TestRealCgroup(t *testing.T) {
 	for _, p := range []*exec.Cmd{idle, user} {
 		for end := time.Now().Add(testTimeout); p.Process.Signal(unix.Signal(0)) == nil; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatal("a process of the cgroup lives")
+				t.Fatal("a process in the killed cgroup is still running")
 			}
 		}
 	}
 	if own.Process.Signal(unix.Signal(0)) != nil {
-		t.Error("a process of another cgroup was ended")
+		t.Error("a process in another cgroup was killed")
 	}
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 }

@@ -65,7 +65,7 @@ func TestStopRespawningHolders(t *testing.T) {
 		f.holders, f.respawn, f.cgroups = []holder{{200, "worker", "file"}}, true, map[int]string{}
 		checkError(t, newTestFilesystem(t, f, nil).Stop(timeoutContext(t, testTimeout)), "")
 		if !f.detached || len(f.holders) > 0 {
-			t.Errorf("lazily: %t, holders left: %v", f.detached, f.holders)
+			t.Errorf("unmounted lazily: %t, remaining holders: %v; want true and none", f.detached, f.holders)
 		}
 		// One holder survives SIGKILL and keeps the disk busy, so the stop and its retry both fail.
 		f.addMount("/dev/vdb", "/webdata")

@@ -102,7 +102,7 @@ func TestSysfsClaims(t *testing.T) {
 		}
 	}
 	if got := s.uuid(devno{8, 0}); got != "ABCD-1234" {
-		t.Errorf("udev's UUID is %q", got)
+		t.Errorf("UUID from udev = %q, want ABCD-1234", got)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestSysfsDuplicates(t *testing.T) {
 			got = append(got, x.node)
 		}
 		if strings.Join(got, ",") != c.want {
-			t.Errorf("%s of %v is also the name of %v, want %q", c.path, c.d, got, c.want)
+			t.Errorf("duplicates(%s, %v) = %v, want %q", c.path, c.d, got, c.want)
 		}
 	}
 }

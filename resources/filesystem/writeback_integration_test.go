@@ -28,5 +28,5 @@ func TestBytesWritten(t *testing.T) {
 			return
 		}
 	}
-	t.Skip("no disk of this machine was ever written to")
+	t.Skip("needs a disk that has been written to")
 }

@@ -29,7 +29,7 @@ func TestStopAdvancesOnSlowDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := limit(1 << 20); err != nil {
-		t.Skipf("no disk can be made slow here: %v", err)
+		t.Skipf("cannot throttle disk writes: %v", err)
 	}
 	defer limit(0) //nolint:errcheck // the device goes with the test
 	if err := os.WriteFile(filepath.Join(point, "rows"), make([]byte, 20<<20), 0o600); err != nil {
@@ -37,13 +37,13 @@ func TestStopAdvancesOnSlowDisk(t *testing.T) {
 	}
 	for range 2 {
 		if err := r.Stop(timeoutContext(t, 4*time.Second)); !errors.Is(err, resources.ErrAdvancing) {
-			t.Errorf("while 20 MiB go to the disk: %v", err)
+			t.Errorf("Stop during writeback of 20 MiB = %v, want ErrAdvancing", err)
 		}
 	}
 	if err := limit(0); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.Stop(timeoutContext(t, testTimeout)); err != nil || procMountsContains(t, point) {
-		t.Errorf("once the disk is quick: %v", err)
+		t.Errorf("Stop failed or left the file system mounted after the write limit was removed: %v", err)
 	}
 }

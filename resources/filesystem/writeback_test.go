@@ -64,7 +64,7 @@ func TestStopReportsAdvancing(t *testing.T) {
 				err := stop(ctx)
 				close(stuck)
 				if err == nil || errors.Is(err, resources.ErrAdvancing) != c.advancing {
-					t.Errorf("the stop ended with %v", err)
+					t.Errorf("Stop = %v, want an error that wraps ErrAdvancing only if writeback is progressing", err)
 				}
 			})
 		})
@@ -76,10 +76,10 @@ func TestStopReportsAdvancing(t *testing.T) {
 func TestIsWaitingOnlyForKernel(t *testing.T) {
 	s := stopState{holders: []holder{{pid: 31}}, respawns: 1}
 	if s.isWaitingOnlyForKernel() {
-		t.Error("others come in the place of those that were killed: nothing gets on")
+		t.Error("isWaitingOnlyForKernel() = true while killed holders respawn, want false")
 	}
 	if s = (stopState{holders: []holder{{pid: os.Getpid()}}}); s.isWaitingOnlyForKernel() {
-		t.Error("picket itself is in the way")
+		t.Error("isWaitingOnlyForKernel() = true while picket itself is a holder, want false")
 	}
 }
 

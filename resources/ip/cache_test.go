@@ -36,29 +36,29 @@ func TestAddressCacheSharesLists(t *testing.T) {
 		for range 100 {
 			wg.Go(func() {
 				if n := query(0); n != 7 {
-					t.Errorf("told %d, which was so before the question", n)
+					t.Errorf("query returned %d addresses, want 7: the result predates the query", n)
 				}
 			})
 		}
 		wg.Wait()
 		if n := reads.Load(); n != 2 {
-			t.Errorf("101 questions cost %d lists, want 2", n)
+			t.Errorf("101 queries caused %d address dumps, want 2", n)
 		}
 		state.Store(8)
 		if n := query(time.Second); n != 7 || reads.Load() != 2 {
-			t.Errorf("told %d after %d lists: one of a moment ago was good enough", n, reads.Load())
+			t.Errorf("got %d addresses after %d dumps, want 7 after 2: the recent dump must be reused", n, reads.Load())
 		}
 		time.Sleep(2 * time.Second)
 		if n := query(time.Second); n != 8 || reads.Load() != 3 {
-			t.Errorf("told %d after %d lists: the last one was too old", n, reads.Load())
+			t.Errorf("got %d addresses after %d dumps, want 8 after 3: the expired dump must not be reused", n, reads.Load())
 		}
 		time.Sleep(time.Millisecond)
 		c.read = func() (map[netip.Addr][]ifAddr, error) { return nil, errors.New("no") }
 		if _, err := c.get(0); err == nil {
-			t.Error("an error is not told")
+			t.Error("get succeeded although the dump failed, want an error")
 		}
 		if n := query(time.Second); n != 8 {
-			t.Errorf("after an error the last good list says %d", n)
+			t.Errorf("query after a failed dump returned %d addresses, want 8 from the last successful dump", n)
 		}
 	})
 }
@@ -71,14 +71,14 @@ func TestExpensiveQueriesAreBatched(t *testing.T) {
 		c := sharedQuery[int64]{isExpensive: func(int64) bool { return true }}
 		c.read = func() (int64, error) { return reads.Add(1), nil }
 		if n, _ := c.get(0); n != 1 {
-			t.Fatalf("the first list is number %d", n)
+			t.Fatalf("the first query returned the result of read %d, want read 1", n)
 		}
 		var wg sync.WaitGroup
 		for range 3 {
 			time.Sleep(batchDelay / 4)
 			wg.Go(func() {
 				if n, _ := c.get(0); n != 2 {
-					t.Errorf("told list %d", n)
+					t.Errorf("a batched query returned the result of read %d, want read 2", n)
 				}
 			})
 		}

@@ -51,7 +51,7 @@ func TestConcurrentChanges(t *testing.T) {
 	}
 	for i := range n {
 		if got, want := len(found[addr(i).Addr()]), 1-i%2; got != want {
-			t.Errorf("address %d is there %d times, not %d", i, got, want)
+			t.Errorf("address %d is configured %d times, want %d", i, got, want)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func TestListDuringChanges(t *testing.T) {
 					t.Error(err)
 				}
 				if found, err := s.findAddrs(0, p.Addr()); err != nil || len(found) > 0 {
-					t.Errorf("%s after it was removed: %v, %v", p, found, err)
+					t.Errorf("findAddrs(%s) after removal = %v, %v; want no addresses", p, found, err)
 				}
 			}
 		})

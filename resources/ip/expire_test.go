@@ -49,7 +49,7 @@ func TestExpires(t *testing.T) {
 			short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
 			if err := a.Start(short, 1, false); err == nil || hasAddress() {
-				t.Fatalf("it was set without a grant: %v, %v", err, l.n1.addrs("eth0"))
+				t.Fatalf("Start without a grant returned %v with addresses %v, want an error and no VIP", err, l.n1.addrs("eth0"))
 			}
 			grants.grant()
 			l.n1.must(a.Start(t.Context(), 1, false))
@@ -65,12 +65,12 @@ func TestExpires(t *testing.T) {
 			wait.Until(t, 20*time.Second, "it ends with its lifetime", gone)
 			l.n1.must(a.Monitor(t.Context())) // Expiry is not a failure.
 			if hasAddress() {
-				t.Error("a monitor has put it back without a grant")
+				t.Error("Monitor restored the VIP without a grant")
 			}
 			a.Extend()
 			pause(50 * time.Millisecond)
 			if hasAddress() {
-				t.Error("an old grant has brought it back")
+				t.Error("Extend restored the VIP with an expired grant")
 			}
 			grants.grant()
 			a.Extend()
@@ -80,7 +80,7 @@ func TestExpires(t *testing.T) {
 			a.Extend()
 			pause(50 * time.Millisecond)
 			if hasAddress() {
-				t.Error("it was extended after its stop")
+				t.Error("Extend restored the VIP after Stop")
 			}
 		})
 	}

@@ -35,7 +35,7 @@ func TestAlternativeName(t *testing.T) {
 			mustStop(t, a)
 			if got := l.n1.addrs("eth0"); slices.ContainsFunc(got,
 				func(s string) bool { return netip.MustParsePrefix(p).Addr().String() == s[:len(p)-3] }) {
-				t.Errorf("left behind: %q", got)
+				t.Errorf("the VIP was not removed; addresses: %q", got)
 			}
 		}
 		// A restarted daemon adopts the address.
@@ -62,7 +62,7 @@ func TestRenamed(t *testing.T) {
 		l.n1.must(err)
 		for _, x := range addrs {
 			if x.IP.String() == netip.MustParsePrefix(p).Addr().String() {
-				t.Errorf("left behind: %v", x)
+				t.Errorf("the VIP was not removed: %v", x)
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func TestMistypedInterface(t *testing.T) {
 	wantErr(t, a.Start(t.Context(), 1, false), "eno1 does not exist on this node")
 	mustStop(t, a)
 	if got := l.n1.addrs("eth0"); !slices.Contains(got, "192.168.60.200/24 eth0") {
-		t.Errorf("the machine's own address is gone: %q", got)
+		t.Errorf("Stop removed the node's own address; remaining addresses: %q", got)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 func (r *testNode) addLink(l netlink.Link) {
 	r.t.Helper()
 	if err := r.nl.LinkAdd(l); err != nil {
-		r.t.Skipf("this kernel makes no %s: %v", l.Type(), err)
+		r.t.Skipf("this kernel cannot create a %s link: %v", l.Type(), err)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestInterfaceTypes(t *testing.T) {
 				wait.Until(t, 5*time.Second, "a connection", func() bool { return canConnect(l.client, "192.168.60.200") })
 				mustStop(t, a)
 				if got := r.addrs(c.on); len(got) != 0 {
-					t.Errorf("left behind: %q", got)
+					t.Errorf("addresses after Stop = %q, want none", got)
 				}
 			}
 		})

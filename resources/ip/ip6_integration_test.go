@@ -257,7 +257,7 @@ func TestFailover6(t *testing.T) {
 			for range 4 {
 				mustStop(t, from)
 				if got := nodes[from].addrs6("eth0"); len(got) != 0 {
-					t.Fatalf("after the stop %s has %q", names[from], got)
+					t.Fatalf("addresses of %s after Stop = %q, want none", names[from], got)
 				}
 				mustStart(t, to)
 				began := time.Now()
@@ -265,12 +265,12 @@ func TestFailover6(t *testing.T) {
 					t.Error(d)
 				}
 				wait.Until(t, 5*time.Second, "the new neighbour", func() bool { return bytes.Equal(cachedMAC6(l.client), nodes[to].mac("eth0")) })
-				t.Logf("the client's neighbour moved to %s %v after the start returned", names[to], time.Since(began))
+				t.Logf("the client's neighbor cache switched to %s %v after Start returned", names[to], time.Since(began))
 				if d := time.Since(began); tier.Slow && d > 500*time.Millisecond {
-					t.Errorf("the burst did not move it: %v", d)
+					t.Errorf("the announcement burst did not update the client's neighbor cache: the update took %v, want at most 500ms", d)
 				}
 				if got := queryName6Within(l.client, time.Minute); got != names[to] {
-					t.Fatalf("%q answers, not %s", got, names[to])
+					t.Fatalf("the VIP is served by %q, want %s", got, names[to])
 				}
 				if err := to.Monitor(t.Context()); err != nil {
 					t.Fatal(err)
@@ -290,11 +290,11 @@ func TestStartWaitsForLocalRoute(t *testing.T) {
 	for i := range 100 {
 		mustStart(t, a)
 		if !a.ns.hasLocalRoute(l.n1.link(a), vip6) {
-			t.Fatalf("start %d returned before the address was served", i)
+			t.Fatalf("start %d returned before the local route existed", i)
 		}
 		mustStop(t, a)
 		if a.ns.hasLocalRoute(l.n1.link(a), vip6) {
-			t.Fatalf("stop %d left a route", i)
+			t.Fatalf("stop %d did not remove the local route", i)
 		}
 	}
 	mustStart(t, a)
@@ -324,10 +324,10 @@ func TestConflict6(t *testing.T) {
 			ctx := wait.Context(t, time.Minute)
 			wantErr(t, a.Start(ctx, 1, false), "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 			if ctx.Err() != nil {
-				t.Error("the answer did not end the wait")
+				t.Error("Start waited until its deadline despite the conflicting reply")
 			}
 			if got := l.n1.addrs6("eth0"); len(got) != 0 {
-				t.Fatalf("left behind: %q", got)
+				t.Fatalf("remaining addresses = %q, want none", got)
 			}
 			wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.messages(135)) > 0 })
 			if got := o.messages(136); len(got) != 0 {
@@ -365,14 +365,14 @@ func TestKernelDAD(t *testing.T) {
 	wait.Until(t, 5*time.Second, "the kernel's question", func() bool { return len(l.n1.addrs6("eth0")) == 1 })
 	cancel()
 	if err := <-gaveUp; err == nil || !strings.Contains(err.Error(), "duplicate address detection for fd00:60::200 on eth0 did not finish") {
-		t.Errorf("a start that is cut short: %v", err)
+		t.Errorf("canceled Start = %v, want an error that duplicate address detection did not finish", err)
 	}
 	if got := l.n1.addrs6("eth0"); len(got) != 0 {
-		t.Errorf("left behind: %q", got)
+		t.Errorf("remaining addresses = %q, want none", got)
 	}
 	began := time.Now()
 	mustStart(t, a)
-	t.Logf("the kernel's detection took %v", time.Since(began))
+	t.Logf("the kernel's duplicate address detection took %v", time.Since(began))
 	if d := cmp.Diff([]string{"fd00:60::200/64 deprecated"}, l.n1.addrs6("eth0")); d != "" {
 		t.Error(d)
 	}
@@ -431,7 +431,7 @@ func TestProbeRace(t *testing.T) {
 				t.Error(err)
 			}
 			if d := cmp.Diff([]string{"fd00:60::200/64 tentative dadfailed"}, l.n2.addrs6("eth0")); d != "" {
-				t.Errorf("the other host goes on with it: %s", d)
+				t.Errorf("the other host's duplicate address detection did not fail (-want +got): %s", d)
 			}
 		})
 	}
@@ -463,7 +463,7 @@ func TestAnnouncements6(t *testing.T) {
 		}
 	}
 	if d := list[2].at.Sub(list[0].at); tier.Slow && (d < 150*time.Millisecond || d > 600*time.Millisecond) {
-		t.Errorf("the burst took %v, not about 200 ms", d)
+		t.Errorf("the announcement burst took %v, want about 200ms", d)
 	}
 	l.n1.sysctl("ipv6/conf/eth0/forwarding", "1")
 	wait.Until(t, 5*time.Second, "an announcement as a router", func() bool { n := o.messages(136); return n[len(n)-1].router })
@@ -472,7 +472,7 @@ func TestAnnouncements6(t *testing.T) {
 	a.Announce() // This does nothing, because the address is stopped.
 	pause(400 * time.Millisecond)
 	if got := len(o.messages(136)); got != n {
-		t.Errorf("%d messages after the stop", got-n)
+		t.Errorf("got %d neighbor advertisements after Stop, want 0", got-n)
 	}
 }
 
@@ -489,13 +489,13 @@ func TestSource(t *testing.T) {
 	a := l.n1.newAddress6(Options{DAD: DADOff})
 	mustStart(t, a)
 	if got := from(l.n1); got != "fd00:60::11" {
-		t.Errorf("the node speaks from %s", got)
+		t.Errorf("source address = %s, want fd00:60::11", got)
 	}
 	mustStop(t, a)
 	b := l.n1.newAddress6(Options{DAD: DADOff, Source: true})
 	mustStart(t, b)
 	if got := from(l.n1); got != "fd00:60::200" { // Now the longest matching prefix wins (rule 8).
-		t.Errorf("with source: true the node speaks from %s", got)
+		t.Errorf("source address with source: true = %s, want fd00:60::200", got)
 	}
 	if d := cmp.Diff([]string{"fd00:60::200/64"}, l.n1.addrs6("eth0")); d != "" {
 		t.Error(d)
@@ -560,7 +560,7 @@ func TestAdoptExisting6(t *testing.T) {
 	l.n1.must(a.Start(t.Context(), 1, true))
 	mustStop(t, a)
 	if got := l.n1.addrs6("eth0"); len(got) != 0 {
-		t.Errorf("left behind: %q", got)
+		t.Errorf("remaining addresses = %q, want none", got)
 	}
 }
 
@@ -582,6 +582,6 @@ func TestNoRouteIsLeft6(t *testing.T) {
 	mustStop(t, a)
 	left, err := l.n1.nl.RouteListFiltered(netlink.FAMILY_V6, route, netlink.RT_FILTER_DST)
 	if err != nil || len(left) != 1 || left[0].Priority != 100 {
-		t.Errorf("the routes after the stop: %v, %v", left, err)
+		t.Errorf("routes after Stop = %v, %v; want only the existing route with priority 100", left, err)
 	}
 }

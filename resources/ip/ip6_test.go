@@ -46,7 +46,7 @@ func TestNeighbourMessages(t *testing.T) {
 		}
 		for n := range f.data {
 			if got := (ndpProtocol{}).conflictingMAC(f.data[:n], own, vip6); n < 54+24 && got != nil {
-				t.Errorf("%s cut to %d bytes: %s", c.name, n, got)
+				t.Errorf("%s truncated to %d bytes: conflictingMAC = %s, want nil", c.name, n, got)
 			}
 		}
 		f.data[21] = 254 // A forwarded message does not come from a neighbor.

@@ -39,7 +39,7 @@ func mustStop(t *testing.T, a *Address) {
 func wantErr(t *testing.T, err error, want string) {
 	t.Helper()
 	if err == nil || err.Error() != want {
-		t.Fatalf("error is\n  %v\nnot\n  %s", err, want)
+		t.Fatalf("got error\n  %v\nwant\n  %s", err, want)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestFailover(t *testing.T) {
 	mustStart(t, a1)
 	wait.Until(t, 5*time.Second, "an answer of n1", func() bool { return queryName(l.client) == "n1" })
 	if got := cachedMAC(l.client); !bytes.Equal(got, l.n1.mac("eth0")) {
-		t.Fatalf("the client has %s for %s", got, vip)
+		t.Fatalf("the client's ARP cache has %s for %s, want the MAC address of n1", got, vip)
 	}
 	from, to := a1, a2
 	nodes := map[*Address]*testNode{a1: l.n1, a2: l.n2}
@@ -94,17 +94,17 @@ func TestFailover(t *testing.T) {
 	for range 4 {
 		mustStop(t, from)
 		if got := nodes[from].addrs("eth0"); len(got) != 0 {
-			t.Fatalf("after the stop %s has %q", names[from], got)
+			t.Fatalf("addresses of %s after Stop = %q, want none", names[from], got)
 		}
 		mustStart(t, to)
 		began := time.Now()
 		wait.Until(t, 5*time.Second, "the new neighbour", func() bool { return bytes.Equal(cachedMAC(l.client), nodes[to].mac("eth0")) })
-		t.Logf("the client's neighbour moved to %s %v after the start returned", names[to], time.Since(began))
+		t.Logf("the client's ARP cache switched to %s %v after Start returned", names[to], time.Since(began))
 		if d := time.Since(began); tier.Slow && d > 500*time.Millisecond {
-			t.Errorf("the burst did not move it: %v", d)
+			t.Errorf("the announcement burst did not update the client's ARP cache: the update took %v, want at most 500ms", d)
 		}
 		if got := queryNameWithin(l.client, time.Minute); got != names[to] {
-			t.Fatalf("%q answers, not %s", got, names[to])
+			t.Fatalf("the VIP is served by %q, want %s", got, names[to])
 		}
 		if err := to.Monitor(t.Context()); err != nil {
 			t.Fatal(err)
@@ -123,15 +123,15 @@ func TestConflict(t *testing.T) {
 	err := a.Start(ctx, 1, false)
 	wantErr(t, err, "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 	if ctx.Err() != nil {
-		t.Error("the answer did not end the wait")
+		t.Error("Start waited until its deadline despite the conflicting reply")
 	}
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
-		t.Fatalf("left behind: %q", got)
+		t.Fatalf("remaining addresses = %q, want none", got)
 	}
 	wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 0 })
 	for _, h := range o.packetsFrom(l.n1.mac("eth0")) {
 		if h.Operation != arp.OperationRequest || h.SenderIP != unspecifiedIP || h.TargetIP != vip || !bytes.Equal(h.TargetHardwareAddr, zeroMAC) {
-			t.Errorf("sent, beside a probe: %+v", h)
+			t.Errorf("the node sent a packet other than an ARP probe: %+v", h)
 		}
 	}
 	mustStop(t, a)
@@ -154,14 +154,14 @@ func TestNothingConfiguredDuringProbe(t *testing.T) {
 	go func() { res <- a.Start(ctx, 1, false) }()
 	wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 0 })
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
-		t.Errorf("configured before the probe ended: %q", got)
+		t.Errorf("addresses were configured before the probe ended: %q", got)
 	}
 	cancel()
 	if err := <-res; err == nil || !strings.Contains(err.Error(), "was interrupted") {
 		t.Errorf("start: %v", err)
 	}
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
-		t.Errorf("configured after the start was given up: %q", got)
+		t.Errorf("addresses were configured after Start was canceled: %q", got)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestAnnouncements(t *testing.T) {
 	wait.Until(t, 5*time.Second, "6 pairs", func() bool { return len(o.packetsFrom(hw)) >= 13 })
 	list := o.packetsFrom(hw)
 	if p := list[0]; p.SenderIP != unspecifiedIP || p.TargetIP != vip {
-		t.Errorf("the first packet is no probe: %+v", p)
+		t.Errorf("the first packet is not an ARP probe: %+v", p)
 	}
 	for i, h := range list[1:13] {
 		want, target := arp.OperationRequest, zeroMAC
@@ -186,11 +186,11 @@ func TestAnnouncements(t *testing.T) {
 		}
 		if h.Operation != want || !bytes.Equal(h.TargetHardwareAddr, target) || h.SenderIP != vip || h.TargetIP != vip ||
 			!bytes.Equal(h.ethTo, ethernet.Broadcast) {
-			t.Errorf("packet %d is wrong: to %s %+v", i, h.ethTo, h.Packet)
+			t.Errorf("packet %d is not the expected announcement: sent to %s, %+v", i, h.ethTo, h.Packet)
 		}
 	}
 	if d := list[5].at.Sub(list[1].at); tier.Slow && (d < 150*time.Millisecond || d > 600*time.Millisecond) {
-		t.Errorf("the burst took %v, not about 200 ms", d)
+		t.Errorf("the announcement burst took %v, want about 200ms", d)
 	}
 	mustStop(t, a)
 	l.n1.addAddr("eth0", ownAddr, "")
@@ -205,7 +205,7 @@ func TestAnnouncements(t *testing.T) {
 	a.Announce() // This does nothing, because the address is stopped.
 	pause(400 * time.Millisecond)
 	if got := announced(); got != n {
-		t.Errorf("%d packets after the stop", got-n)
+		t.Errorf("got %d announcements after Stop, want 0", got-n)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestAnnounceAgain(t *testing.T) {
 	wait.Until(t, 5*time.Second, "the second burst", func() bool { return len(o.packetsFrom(hw)) == 12 })
 	pause(300 * time.Millisecond)
 	if got := len(o.packetsFrom(hw)); got != 12 {
-		t.Errorf("%d packets without refresh, not 12", got)
+		t.Errorf("got %d packets without refresh, want 12", got)
 	}
 }
 
@@ -239,7 +239,7 @@ func TestLinkRecreated(t *testing.T) {
 	o := l.client.observeARP("eth0")
 	wait.Until(t, 5*time.Second, "announcements from the new interface", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 2 })
 	if n := strings.Count(log.String(), "failed to announce"); n > 2 {
-		t.Errorf("logged %d times:\n%s", n, log.String())
+		t.Errorf("the announcement failure was logged %d times, want at most 2:\n%s", n, log.String())
 	}
 }
 
@@ -276,7 +276,7 @@ func TestAdoptExisting(t *testing.T) {
 			mustStart(t, a) // A second start changes nothing.
 			mustStop(t, a)
 			if got := l.n1.addrs("eth0"); len(got) != 0 {
-				t.Errorf("left behind: %q", got)
+				t.Errorf("remaining addresses = %q, want none", got)
 			}
 		})
 	}
@@ -310,7 +310,7 @@ func TestMachineAddressIsKept(t *testing.T) {
 		l.n1.addAddr("eth0", cidr, "eth0:picket") // as if left by an unknown earlier process
 		l.n1.must(a.StopOwn(t.Context(), false))
 		if got := l.n1.addrs("eth0"); len(got) != 0 {
-			t.Errorf("left behind: %q", got)
+			t.Errorf("remaining addresses = %q, want none", got)
 		}
 	}
 }
@@ -324,7 +324,7 @@ func TestPreconfiguredVIPIsAdopted(t *testing.T) {
 	var log logBuffer
 	a := l.n1.newAddress(Options{ProbeWait: -1, Logger: log.logger()})
 	if got := a.Others(t.Context(), true); got != "" {
-		t.Errorf("in the way: %s", got)
+		t.Errorf("Others() = %s, want no conflicting address", got)
 	}
 	mustStart(t, a)
 	if !strings.Contains(log.String(), "code=RESOURCE_ALREADY_ACTIVE") {
@@ -393,14 +393,14 @@ func TestOtherInterface(t *testing.T) {
 		"192.168.60.200 is on interface eth1 of this node but is configured for eth0: remove the address, or correct 'interface' in the cluster configuration")
 	mustStop(t, a)
 	if d := cmp.Diff([]string{"192.168.60.200/24 eth1"}, l.n1.addrs("eth1")); d != "" {
-		t.Errorf("a foreign address was touched: %s", d)
+		t.Errorf("Stop changed an address on another interface (-want +got): %s", d)
 	}
 	addr, _ := netlink.ParseAddr("192.168.60.200/24")
 	l.n1.must(l.n1.nl.AddrDel(l.n1.dev("eth1"), addr))
 	l.n1.addAddr("eth1", "192.168.60.200/24", "eth1:picket") // as if picket added it before the configured interface changed
 	mustStop(t, a)
 	if got := l.n1.addrs("eth1"); len(got) != 0 {
-		t.Errorf("left behind: %q", got)
+		t.Errorf("remaining addresses = %q, want none", got)
 	}
 }
 

@@ -93,7 +93,7 @@ func TestConflictPackets(t *testing.T) {
 		}
 		for n := range frame[:41] {
 			if got := (arpProtocol{}).conflictingMAC(frame[:n], own, vip); got != nil {
-				t.Errorf("%s cut to %d bytes: %s", c.name, n, got)
+				t.Errorf("%s truncated to %d bytes: conflictingMAC = %s, want nil", c.name, n, got)
 			}
 		}
 	}

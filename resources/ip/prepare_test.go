@@ -70,7 +70,7 @@ func TestPrepare(t *testing.T) {
 	<-a.preparation.done
 	wait.Until(t, 5*time.Second, "the probe of the preparation", func() bool { return countProbes(l, o) > 0 })
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
-		t.Fatalf("a preparation configured %q, after %d questions", got, countProbes(l, o))
+		t.Fatalf("Prepare configured %q after %d probes, want no addresses", got, countProbes(l, o))
 	}
 	startWithoutProbe(t, a)
 	mustStop(t, a)
@@ -92,7 +92,7 @@ func TestPrepareStale(t *testing.T) {
 	<-a.preparation.done
 	pause(2 * preparationMaxAge)
 	if !a.preparation.isAddressFree() {
-		t.Error("a preparation that listens is old")
+		t.Error("a preparation that is still listening was treated as stale")
 	}
 	end()
 	a.background.Wait()
@@ -123,7 +123,7 @@ func TestPrepareConflict(t *testing.T) {
 	a.Prepare(t.Context())
 	wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
-		t.Fatalf("left behind: %q", got)
+		t.Fatalf("addresses after the failed Start = %q, want none", got)
 	}
 }
 
@@ -154,7 +154,7 @@ func testPreparedSwitchover(t *testing.T, p netip.Prefix, mac string) {
 	asked := a.preparation
 	<-asked.done
 	if got := asked.isAddressFree(); got != (mac != "from the beginning") {
-		t.Fatalf("the preparation found nobody else: %v", got)
+		t.Fatalf("isAddressFree() after Prepare = %v, want the opposite", got)
 	}
 	mustStop(t, owner)
 	if mac == "nobody" {
@@ -184,7 +184,7 @@ func TestPrepareAnsweredLate(t *testing.T) {
 			mustStart(t, stranger) // This forces Start to probe again.
 			a.Prepare(t.Context())
 			if <-a.preparation.done; a.preparation.isAddressFree() {
-				t.Fatal("the preparation has not found the stranger")
+				t.Fatal("Prepare did not detect the other host that uses the address")
 			}
 			a.background.Wait()
 			mustStop(t, stranger)

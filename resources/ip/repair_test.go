@@ -160,7 +160,7 @@ func TestRestore(t *testing.T) {
 			l.n1.addAddr("eth0", ownAddr, "") // This change is certain to produce an event.
 			pause(50 * time.Millisecond)
 			if hasAddress() {
-				t.Error("put back after the stop")
+				t.Error("the VIP was restored after Stop")
 			}
 			wantErr(t, a.Monitor(t.Context()), c.prefix+" is no longer on eth0")
 		})
@@ -176,7 +176,7 @@ func TestNoRestoreWhileUnmanaged(t *testing.T) {
 	l.n1.removeAddr("eth0", "192.168.60.200/24")
 	wantErr(t, a.Monitor(t.Context()), "192.168.60.200/24 is no longer on eth0")
 	if l.n1.hasAddr("eth0", "192.168.60.200/24") {
-		t.Error("it was put back")
+		t.Error("the VIP was restored while the resource was unmanaged")
 	}
 	may.Store(true)
 	if err := a.Monitor(t.Context()); err != nil || !l.n1.hasAddr("eth0", "192.168.60.200/24") {
@@ -218,7 +218,7 @@ func TestFlush(t *testing.T) {
 	})
 	wait.Until(t, 5*time.Second, "the address", func() bool { return restored.Load() > 0 && l.n1.hasAddr("eth0", "192.168.60.200/24") })
 	if n := restored.Load(); n > 2 { // A busy machine may need a second round.
-		t.Errorf("put back %d times", n)
+		t.Errorf("the VIP was restored %d times, want at most 2", n)
 	}
 	mustStop(t, a)
 }
@@ -263,7 +263,7 @@ func TestInterfaceReturns(t *testing.T) {
 	wait.Until(t, 5*time.Second, "a good monitor", func() bool { return a.Monitor(t.Context()) == nil })
 	mustStop(t, a)
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
-		t.Errorf("left behind: %q", got)
+		t.Errorf("addresses after Stop = %q, want none", got)
 	}
 }
 
@@ -301,7 +301,7 @@ func TestSourceAddress(t *testing.T) {
 			check("after all were flushed")
 			mustStop(t, a)
 			if l.n1.hasAddr("eth0", c.service) || !l.n1.hasAddr("eth0", c.own) {
-				t.Errorf("after the stop: %q", l.n1.addrs("eth0"))
+				t.Errorf("addresses after Stop = %q, want the node's own address without the VIP", l.n1.addrs("eth0"))
 			}
 		})
 	}
@@ -372,7 +372,7 @@ func TestProbeIgnoresOwnReply(t *testing.T) {
 		t.Error(err)
 	}
 	if len(o.packetsFrom(l.n1.mac("eth0"))) == 0 {
-		t.Error("nothing was asked")
+		t.Error("no ARP probe was sent")
 	}
 	l.n2.addAddr("eth0", "192.168.60.200/24", "")
 	wantErr(t, probe(time.Minute), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")

@@ -22,7 +22,7 @@ func TestIsPresent(t *testing.T) {
 		for addr, want := range map[string]bool{"10.0.0.200/24": true, "10.0.0.201/24": false, "10.0.0.2/24": false} {
 			c := state.ResourceConfig{IP: &state.IPResource{Prefix: netip.MustParsePrefix(addr), Interface: "eth7"}}
 			if got, err := isPresent(t.Context(), c, kind.Node{}); got != want || err != nil {
-				t.Errorf("%s is here: %v, want %v: %v", addr, got, want, err)
+				t.Errorf("isPresent(%s) = %v, want %v (error: %v)", addr, got, want, err)
 			}
 		}
 		return nil

@@ -42,14 +42,14 @@ func TestConflictsMentionAddress(t *testing.T) {
 					if x.speech.conflictingMAC(f.data, own, x.addr) != nil {
 						conflicts++
 						if !named {
-							t.Errorf("%s about %s (question: %t) is a conflict of %s that nobody hears of", from, about, isRequest, x.addr)
+							t.Errorf("a packet from %s about %s (request: %t) conflicts with %s, but mentionedAddrs omits that address", from, about, isRequest, x.addr)
 						}
 					}
 				}
 			}
 		}
 		if conflicts < 4 {
-			t.Errorf("%s: only %d conflicts were tried", x.speech.description(), conflicts)
+			t.Errorf("%s: only %d conflicts were tested, want at least 4", x.speech.description(), conflicts)
 		}
 		for n := range 80 {
 			x.speech.mentionedAddrs(make([]byte, n)) // A truncated frame must not cause a panic.
@@ -63,7 +63,7 @@ func checkConflictInvariants(t *testing.T, sp protocol, b []byte, own net.Hardwa
 	t.Helper()
 	mac, named := sp.conflictingMAC(b, own, addr), slices.Contains(sp.mentionedAddrs(b), addr)
 	if mac != nil && (len(mac) != 6 || !named) {
-		t.Errorf("%x has %s; it is among the subjects: %t", mac, addr, named)
+		t.Errorf("conflictingMAC = %x for %s, listed by mentionedAddrs: %t; want a 6-byte MAC address and true", mac, addr, named)
 	}
 }
 
@@ -83,16 +83,16 @@ func FuzzNeighbourMessages(f *testing.F) {
 func TestReserveSlot(t *testing.T) {
 	w := &sharedSocket{}
 	if d := w.reserveSlot(); d != 0 {
-		t.Errorf("the first waits for %s", d)
+		t.Errorf("the first reserveSlot() = %s, want 0", d)
 	}
 	far := time.Now().Add(time.Hour)
 	w.nextSlot = far
 	for i := range 3 {
 		if d, next := w.reserveSlot(), far.Add(time.Duration(i+1)*minAnnounceSpacing); d <= 0 || !w.nextSlot.Equal(next) {
-			t.Errorf("number %d waits for %s, and the next one until %s, not %s", i, d, w.nextSlot, next)
+			t.Errorf("call %d: reserveSlot() = %s and nextSlot = %s, want a positive delay and %s", i, d, w.nextSlot, next)
 		}
 	}
 	if d := (*sharedSocket)(nil).reserveSlot(); d != 0 {
-		t.Errorf("without neighbours it waits for %s", d)
+		t.Errorf("reserveSlot() without a shared socket = %s, want 0", d)
 	}
 }

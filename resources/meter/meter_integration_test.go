@@ -15,10 +15,10 @@ import (
 // running.
 func TestIsSyncing(t *testing.T) {
 	if _, err := os.ReadFile("/proc/self/syscall"); err != nil {
-		t.Skipf("this kernel does not tell what a process waits in: %v", err)
+		t.Skipf("this kernel does not report the current system call of a process: %v", err)
 	}
 	if isSyncing("/proc/self") {
-		t.Error("this test has nothing synced")
+		t.Error("isSyncing = true before the test synced anything, want false")
 	}
 	dir := t.TempDir()
 	var fs unix.Statfs_t
@@ -52,6 +52,6 @@ func TestIsSyncing(t *testing.T) {
 	}
 	close(stop)
 	if <-ended; !seen {
-		t.Error("a file is synced again and again, and it was never seen")
+		t.Error("isSyncing never detected the repeated syncs of a file")
 	}
 }

@@ -38,7 +38,7 @@ func TestBlockedReader(t *testing.T) {
 	hang := make(chan struct{})
 	m := Start(func() uint64 { <-hang; return 1 << 30 }, 1)
 	if m.IsProgressing() {
-		t.Error("it moves before anything was read")
+		t.Error("IsProgressing() = true before the first sample, want false")
 	}
 	m.Close()
 	m.Close()
@@ -71,11 +71,11 @@ func TestGrace(t *testing.T) {
 	var g Grace
 	for i, m := range []*Meter{progressing, progressing, stalled, progressing} {
 		if g.ShouldExtend(m) != (m == progressing) {
-			t.Errorf("look %d: it does not follow the meter", i)
+			t.Errorf("call %d: ShouldExtend does not match the meter's progress", i)
 		}
 	}
 	g.since = time.Now().Add(-maxGrace - time.Second)
 	if g.ShouldExtend(progressing) || !g.ShouldExtend(progressing) {
-		t.Error("more was given for ever, or never again")
+		t.Error("ShouldExtend must return false once after maxGrace, and then true again")
 	}
 }

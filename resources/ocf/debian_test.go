@@ -260,10 +260,10 @@ func TestDebianAgents(t *testing.T) {
 	}
 	for _, n := range featuredAgents {
 		if rows[n].meta != "yes" {
-			t.Errorf("the metadata of %s: %s", n, rows[n].meta)
+			t.Errorf("cannot read the metadata of %s: %s", n, rows[n].meta)
 		}
 	}
-	t.Logf("the metadata of %d of %d agents was read; not of: %s", len(list)-len(bad), len(list), strings.Join(bad, "; "))
+	t.Logf("read the metadata of %d of %d agents; failed: %s", len(list)-len(bad), len(list), strings.Join(bad, "; "))
 	skipped := false
 	for name, p := range scenarios {
 		if p.slow && !tier.Slow {
@@ -273,7 +273,7 @@ func TestDebianAgents(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			if _, err := exec.LookPath(p.requiredProgram); p.requiredProgram != "" && err != nil {
 				skipped = true
-				t.Skipf("%s is not run: it needs %s", name, p.requiredProgram)
+				t.Skipf("skipping %s, which needs %s", name, p.requiredProgram)
 			}
 			r := rows[name]
 			r.run = p.run(t, name)
@@ -293,9 +293,9 @@ func TestDebianAgents(t *testing.T) {
 	switch {
 	case string(have) == text:
 	case skipped || !strings.Contains(string(have), packageVersion()):
-		t.Logf("docs/reference/agents.md was made with other packages than this machine has: it is not compared")
+		t.Logf("not comparing docs/reference/agents.md: it was generated with different packages than this machine has")
 	case !t.Failed():
-		t.Errorf("docs/reference/agents.md is not what was seen here: go test -tags integration,slow ./resources/ocf -run DebianAgents -update, and read the difference")
+		t.Errorf("docs/reference/agents.md does not match the results; run go test -tags integration,slow ./resources/ocf -run DebianAgents -update and review the diff")
 	}
 }
 
@@ -399,7 +399,7 @@ func (p agentScenario) checkStopPreservesRows(t *testing.T, s *debianFixture, a 
 	checkError(t, "planned stop", a.Stop(wait.Context(s.t, stop*4/3)), "")
 	checkError(t, "start after it", a.Start(wait.Context(s.t, 2*time.Minute), 9, false), "")
 	if is := p.countRows(t, s); is != was || was != "1" {
-		t.Errorf("%s rows before the planned stop, %s after it", was, is)
+		t.Errorf("got %s rows before the graceful stop and %s after it, want 1 both times", was, is)
 	}
 }
 

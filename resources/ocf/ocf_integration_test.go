@@ -39,13 +39,13 @@ func TestLifecycle(t *testing.T) {
 	checkError(t, "monitor before", a.Monitor(wait.Context(s.t, time.Minute)), "ocf:test:Fake: monitor exited with code 7 (not running)")
 	a.Prepare(wait.Context(s.t, time.Minute))
 	if strings.Contains(s.readFile("calls"), "start") {
-		t.Error("the preparation has started something")
+		t.Error("Prepare ran the agent's start action")
 	}
 	checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 4102, false), "")
 	for _, v := range []string{"OCF_RESKEY_port=8080", "OCF_ROOT=" + s.dirs.Root, "OCF_RA_VERSION_MAJOR=1", "OCF_RESOURCE_INSTANCE=one", "OCF_RESOURCE_TYPE=Fake", "OCF_RESOURCE_PROVIDER=test",
 		"OCF_RESKEY_CRM_meta_interval=0", "OCF_RESKEY_CRM_meta_name=start", "OCF_RESKEY_CRM_meta_on_node=node1", "PICKET_EPOCH=4102", "PICKET_NODE=node1", "HA_RSCTMP=" + s.dirs.Tmp, "OCF_RESKEY_CRM_meta_timeout="} {
 		if !strings.Contains("\n"+s.readFile("env")+"\n", "\n"+v) {
-			t.Errorf("the agent was not told %s; it got\n%s", v, s.readFile("env"))
+			t.Errorf("the agent's environment lacks %s; got\n%s", v, s.readFile("env"))
 		}
 	}
 	pid := s.readFile("pid")
@@ -53,7 +53,7 @@ func TestLifecycle(t *testing.T) {
 	checkError(t, "deep monitor", a.MonitorDepth(wait.Context(s.t, time.Minute), 10), "")
 	checkError(t, "adoption", a.Start(wait.Context(s.t, time.Minute), 4103, true), "")
 	if s.readFile("pid") != pid || !s.isProcessAlive(pid) {
-		t.Errorf("adopted: process %s, then %s", pid, s.readFile("pid"))
+		t.Errorf("adoption did not keep the process running: pid %s before, %s after", pid, s.readFile("pid"))
 	}
 	want := strings.Join([]string{"monitor 10000 0", "validate-all 0 0", "monitor 0 0", "start 0 0", "monitor 10000 0",
 		"monitor 10000 0", "monitor 10000 10"}, "\n")
@@ -124,7 +124,7 @@ func TestValidation(t *testing.T) {
 	a = s.installAgent("meta-data) echo '<html/>' ;;", portParam)
 	checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "not valid OCF XML")
 	if s.readFile("pid") != "" {
-		t.Error("something was started all the same")
+		t.Error("the service was started although validation failed")
 	}
 }
 

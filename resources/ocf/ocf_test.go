@@ -148,7 +148,7 @@ func TestSecret(t *testing.T) {
 	err := a.Start(wait.Context(s.t, time.Minute), 1, false)
 	checkError(t, "start", err, "login with *** refused")
 	if s.readFile("got") != "canary" || s.readFile("argv") == "" || strings.Contains(fmt.Sprint(err, s.log, s.readFile("argv"), a.Describe()), "canary") {
-		t.Errorf("the agent got %q; shown: %v, log %s, arguments %s", s.readFile("got"), err, s.log, s.readFile("argv"))
+		t.Errorf("the agent got the secret %q, want canary, which must not appear in the error (%v), the log (%s) or the arguments (%s)", s.readFile("got"), err, s.log, s.readFile("argv"))
 	}
 	if err := os.Chmod(file, 0o644); err != nil {
 		t.Fatal(err)
@@ -203,7 +203,7 @@ name="b" host="node1" value="3"
 	got := s.readFile("said")
 	// An attribute name with ".." must not refer to a file outside the attribute directory.
 	if got != want && got != strings.Replace(want, "\n1\n64", "\n1\nevil\n64", 1) {
-		t.Errorf("they said\n%s\nwant\n%s", got, want)
+		t.Errorf("the shims printed\n%s\nwant\n%s", got, want)
 	}
 	list, _ := filepath.Glob(filepath.Join(s.dirs.Tmp, "..", "x"))
 	if len(list) > 0 {
@@ -240,7 +240,7 @@ func TestSbinDirLinks(t *testing.T) {
 	if list, err := os.ReadDir("/usr/sbin"); err == nil && len(list) > 0 {
 		name := list[0].Name()
 		if to, err := os.Readlink(filepath.Join(s.dirs.Shims, sbinDir, name)); err != nil || to != "/usr/sbin/"+name {
-			t.Errorf("%s leads to %q: %v", name, to, err)
+			t.Errorf("link %s points to %q (error: %v), want the same name in /usr/sbin", name, to, err)
 		}
 	}
 }
@@ -254,7 +254,7 @@ func TestDegraded(t *testing.T) {
 		checkError(t, "monitor", a.Monitor(wait.Context(s.t, time.Minute)), "")
 	}
 	if n := strings.Count(s.log.String(), "degraded"); n != 1 || !strings.Contains(s.log.String(), "one disk of two") {
-		t.Errorf("said %d times: %s", n, s.log)
+		t.Errorf("the degraded state was logged %d times, want once with the agent's reason: %s", n, s.log)
 	}
 }
 

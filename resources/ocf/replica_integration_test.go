@@ -36,6 +36,6 @@ notify_master_uname= .
 notify_promote_uname=node1.
 notify_slave_uname=node1 node2.`
 	if got := p.readFile("said"); got != want {
-		t.Errorf("they said\n%s\nwant\n%s", got, want)
+		t.Errorf("the shims printed\n%s\nwant\n%s", got, want)
 	}
 }

@@ -144,7 +144,7 @@ func (p *pairFixture) promoteNode1() {
 func (p *pairFixture) checkActions(want string) {
 	p.t.Helper()
 	if got := strings.Join(strings.Fields(p.readFile("did")), " "); got != want {
-		p.t.Errorf("the agent did %q, want %q", got, want)
+		p.t.Errorf("agent actions = %q, want %q", got, want)
 	}
 	_ = os.Remove(filepath.Join(p.dirs.Tmp, "did"))
 }
@@ -153,7 +153,7 @@ func (p *pairFixture) checkActions(want string) {
 func (p *pairFixture) checkLogEntries(want ...string) {
 	p.t.Helper()
 	if !slices.Equal(p.log.entries, want) {
-		p.t.Errorf("the log has %q, want %q", p.log.entries, want)
+		p.t.Errorf("Raft log entries = %q, want %q", p.log.entries, want)
 	}
 	p.log.entries = nil
 }
@@ -211,7 +211,7 @@ func TestUnreachableNodeLosesScore(t *testing.T) {
 	p.promoteNode1()
 	p.log.withView(func(v *resources.View) { v.Nodes[1].Up = false })
 	if mon := p.clusterView().crmMonXML(); !strings.Contains(mon, `<node name="node2" id="2" online="true"`) {
-		t.Errorf("a node of the set is no member:\n%s", mon)
+		t.Errorf("crm_mon does not list the unreachable in-sync replica as online:\n%s", mon)
 	}
 	p.reconcileOnce()
 	p.checkLogEntries("exclude node2", "node2 master-one")
@@ -306,7 +306,7 @@ func TestDemotionWithoutQuorum(t *testing.T) {
 	p.log.down = true
 	checkError(t, "stop", p.Stop(t.Context()), "")
 	if code := p.readFile("code"); code != "0" {
-		t.Errorf("its monitor ends with %q", code)
+		t.Errorf("monitor exit code after Stop = %q, want 0 (demoted)", code)
 	}
 }
 
@@ -332,7 +332,7 @@ func TestReplicaWaitsForClone(t *testing.T) {
 	p.log.withView(func(v *resources.View) { v.Awaits = "ocf:topology" })
 	for range 3 {
 		if c := p.reconcileOnce(); c.Is != state.CopyBusy || c.Why != "the replica is waiting for ocf:topology" {
-			t.Errorf("it is %+v", c)
+			t.Errorf("replica state = %+v, want busy and waiting for ocf:topology", c)
 		}
 	}
 	p.checkActions("")
@@ -349,7 +349,7 @@ func TestRestartBackoff(t *testing.T) {
 	p.setMonitorExitCode(1)
 	for _, want := range []time.Duration{minRestartDelay, 2 * minRestartDelay, 4 * minRestartDelay} {
 		if c := p.reconcileOnce(); c.Is != state.CopyFailed || p.restartDelay != want {
-			t.Errorf("it is %+v with a pause of %s, want %s", c, p.restartDelay, want)
+			t.Errorf("replica state = %+v with restart delay %s, want failed with %s", c, p.restartDelay, want)
 		}
 		p.lastFailureAt = p.lastFailureAt.Add(-p.restartDelay)
 	}
@@ -393,7 +393,7 @@ func TestAttributeDamping(t *testing.T) {
 		_, _, err := p.Answer(t.Context(), "", []string{"set", "node2", "lag", "reboot", strconv.Itoa(n)})
 		got, _, _ := p.Answer(t.Context(), "", []string{"get", "node2", "lag", "reboot", ""})
 		if err != nil || got != strconv.Itoa(n) {
-			t.Fatalf("it has set %d, and reads %q: %v", n, got, err)
+			t.Fatalf("after setting the attribute to %d, get returned %q (error from set: %v)", n, got, err)
 		}
 	}
 	p.checkLogEntries("node2 lag", "node2 lag", "node2 lag")
@@ -407,7 +407,7 @@ func TestExamineRejectsUnpromotableAgent(t *testing.T) {
 	a := newFixture(t).installAgent("", portParam)
 	a.opt.Copies = state.Promoted
 	if o := a.Examine(t.Context()); o == nil || !o.Sure || !strings.Contains(o.Text, "remove 'promote: true'") {
-		t.Errorf("it finds %+v", o)
+		t.Errorf("Examine() = %+v, want a definite obstacle that advises removing 'promote: true'", o)
 	}
 }
 
@@ -454,7 +454,7 @@ func TestStopBeforeTheLogIsRead(t *testing.T) {
 			p.replica = newReplica(p.Agent, p.log)
 			checkError(t, "stop", p.Stop(t.Context()), "")
 			if code := p.readFile("code"); code != "0" {
-				t.Errorf("the service was not demoted: its state is %q, and the agent did %q", code, p.readFile("did"))
+				t.Errorf("the service was not demoted: monitor exit code %q, agent actions %q", code, p.readFile("did"))
 			}
 		})
 	}
@@ -485,7 +485,7 @@ func TestCleanUpOfAKnownPrimary(t *testing.T) {
 	}
 	p.setMonitorExitCode(codeError)
 	if checkError(t, "cleanup", p.CleanUp(t.Context()), ""); p.readFile("code") != "0" {
-		t.Errorf("the service was not demoted; the agent did %q", p.readFile("did"))
+		t.Errorf("the service was not demoted; agent actions: %q", p.readFile("did"))
 	}
 }
 
@@ -497,11 +497,11 @@ func TestMonitorNamesTheRole(t *testing.T) {
 exit $(cat $D/code 2>/dev/null || echo 7) ;;`)
 	p.setTestAttribute("node1", scorePrefix, "100")
 	if p.reconcileOnce(); p.readFile("role") != "Slave" {
-		t.Errorf("the role of a replica is %q", p.readFile("role"))
+		t.Errorf("role passed to the monitor of a replica = %q, want Slave", p.readFile("role"))
 	}
 	p.promoteNode1()
 	if checkError(t, "monitor", p.Monitor(t.Context()), ""); p.readFile("role") != "Master" {
-		t.Errorf("the role of the primary is %q", p.readFile("role"))
+		t.Errorf("role passed to the monitor of the primary = %q, want Master", p.readFile("role"))
 	}
 }
 

@@ -14,9 +14,9 @@ func TestProbe(t *testing.T) {
 	s := newFixture(t)
 	a := s.installAgent("")
 	if answer, err := a.probe(t.Context()); answer != process.AnswerStopped {
-		t.Fatalf("it says %v, %v", answer, err)
+		t.Fatalf("probe() = %v, %v; want AnswerStopped", answer, err)
 	}
 	if calls := s.readFile("calls"); !strings.HasPrefix(calls, "monitor 0 ") || strings.Contains(calls, "\n") {
-		t.Errorf("the agent was asked for %q", calls)
+		t.Errorf("agent calls = %q, want a single monitor with interval 0", calls)
 	}
 }

@@ -70,7 +70,7 @@ func TestExamine(t *testing.T) {
 			t.Errorf("%s: %+v", name, o)
 		}
 		if s.readFile("pid") != "" {
-			t.Errorf("%s: it was started", name)
+			t.Errorf("%s: Examine started the service", name)
 		}
 	}
 }

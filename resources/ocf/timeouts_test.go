@@ -15,7 +15,7 @@ func TestLeast(t *testing.T) {
 	s := newFixture(t)
 	a := s.installAgent("meta-data) exit 1 ;;\n", portParam)
 	if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 0 || stop != 0 {
-		t.Errorf("without metadata: %v, %v", start, stop)
+		t.Errorf("Least() without metadata = %v, %v; want 0, 0", start, stop)
 	}
 	a = s.installAgent("", portParam)
 	a.Prepare(wait.Context(s.t, time.Minute))
@@ -28,7 +28,7 @@ func TestLeast(t *testing.T) {
 		t.Fatal(err)
 	}
 	if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 0 || stop != 0 {
-		t.Errorf("without the agent: %v, %v", start, stop)
+		t.Errorf("Least() without the agent = %v, %v; want 0, 0", start, stop)
 	}
 }
 

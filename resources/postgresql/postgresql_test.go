@@ -17,7 +17,7 @@ import (
 func TestParseBytes(t *testing.T) {
 	for s, want := range map[string]int64{"0": 0, "100": 100, "16MB": 16 << 20, "16 MiB": 16 << 20, "512kB": 512 << 10, "1G": 1 << 30, "-1": -1, "5s": -1, "1.5MB": -1, "": -1} {
 		if got := parseBytes(s); got != want {
-			t.Errorf("%q is %d, not %d", s, got, want)
+			t.Errorf("parseBytes(%q) = %d, want %d", s, got, want)
 		}
 	}
 }
@@ -31,11 +31,11 @@ func TestStandbyAndSlotNames(t *testing.T) {
 	}
 	for _, s := range []string{"", "*", `ANY 1 ("a", "b")`, `FIRST 1 ("a", "b")`, `"a"`} {
 		if got := parseStandbyNames(s); got != nil {
-			t.Errorf("%s waits for all of %v", s, got)
+			t.Errorf("parseStandbyNames(%s) = %v, want nil", s, got)
 		}
 	}
 	if slotName("a-b") == slotName("a.b") {
-		t.Error("two nodes have one slot")
+		t.Error("nodes a-b and a.b have the same slot name")
 	}
 }
 
@@ -74,11 +74,11 @@ func TestRequiredSettings(t *testing.T) {
 		"synchronous_commit": "on", "listen_addresses": "*", "max_slot_wal_keep_size": "", "wal_level": "",
 	}) {
 		if got[name] != want {
-			t.Errorf("%s is %q, not %q", name, got[name], want)
+			t.Errorf("setting %s = %q, want %q", name, got[name], want)
 		}
 	}
 	if s := requiredSettings(settings{}, nil, nil, 1, 100<<30); s["max_slot_wal_keep_size"] != "10240MB" || s["synchronous_commit"] != "" {
-		t.Errorf("with a max_loss: %v", s)
+		t.Errorf("requiredSettings with max_loss = %v, want max_slot_wal_keep_size 10240MB and no synchronous_commit", s)
 	}
 }
 
@@ -132,7 +132,7 @@ func FuzzOffer(f *testing.F) {
 			return
 		}
 		if why, _ := o.divergence(r, 2, 10); why == "" && o.Timeline != 2 && o.Ends[2] < 10 {
-			t.Errorf("a copy follows a primary that lacks its writes: %+v", o)
+			t.Errorf("a replica would follow a primary that lacks its writes: %+v", o)
 		}
 	})
 }
@@ -160,14 +160,14 @@ func TestParseExitCause(t *testing.T) {
 func TestUnreadableProcessTable(t *testing.T) {
 	root := t.TempDir()
 	if _, err := new(diskState).scanProcesses(root); err != nil {
-		t.Errorf("without processes: %v", err)
+		t.Errorf("scanProcesses of an empty process table failed: %v", err)
 	}
 	if err := os.MkdirAll(root+"/42/stat", 0o755); err != nil {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{root, root + "/missing"} {
 		if _, err := new(diskState).scanProcesses(dir); err == nil {
-			t.Errorf("%s cannot be read, and passes for a table without the server", dir)
+			t.Errorf("scanProcesses(%s) succeeded on an unreadable process table, want an error", dir)
 		}
 	}
 }

@@ -256,7 +256,7 @@ func TestPairLifecycle(t *testing.T) {
 	}
 	a, b := p.a, p.b
 	if b.tend().Origin != "" || a.tend().Origin == "" {
-		t.Fatal("of two empty clusters only the first counts")
+		t.Fatal("of two empty database clusters, only the first must have an origin")
 	}
 	p.sh(`pg_conftool $V a set wal_level minimal; pg_conftool $V a set max_wal_senders 0; pg_conftool $V a set max_connections 130`)
 	p.must(errors.Join(a.db.load(p.ctx()), a.db.startServer(p.ctx())))
@@ -269,25 +269,25 @@ func TestPairLifecycle(t *testing.T) {
 	p.updatePeer("a", func(p *resources.Peer) { p.Complete = true })
 	a.promote()
 
-	t.Log("an Include of which nothing is heard keeps the name until an Exclude has succeeded")
+	t.Log("after an Include with an unknown outcome, the standby stays in synchronous_standby_names until an Exclude succeeds")
 	p.failIncludes = true
 	p.tendUntil("an Include is tried", func() bool { return p.sawEvent("is in sync") })
 	b.crash()
 	p.view.Owner, p.failExcludes, p.failIncludes = "a", true, false
 	if a.tend(); a.sql("show synchronous_standby_names") != `FIRST 1 ("b")` {
-		t.Fatal("the name has left without an entry")
+		t.Fatal("the standby was removed from synchronous_standby_names before an Exclude succeeded")
 	}
 	p.failExcludes = false
 	if a.tend(); a.sql("show synchronous_standby_names") != "" {
-		t.Fatal("the name stays after the entry")
+		t.Fatal("the standby is still in synchronous_standby_names after the Exclude succeeded")
 	}
 	b.boot()
 	p.awaitInSync()
 
-	t.Log("after a move the old primary follows as it is")
+	t.Log("after a switchover, the former primary follows without being resynchronized")
 	p.must(b.db.Stop(p.ctx()))
 	if len(b.db.processes()) == 0 {
-		t.Fatal("a standby was stopped for a demotion")
+		t.Fatal("Stop shut down a standby, which needs no demotion")
 	}
 	p.must(a.db.Stop(p.ctx()))
 	p.view.Owner = ""
@@ -295,10 +295,10 @@ func TestPairLifecycle(t *testing.T) {
 	b.promote()
 	p.awaitInSync()
 	if p.sawEvent("being resynchronized") || b.sql("show max_connections") != "130" {
-		t.Fatal("it was copied, or the settings were not carried")
+		t.Fatal("the former primary was resynchronized, or max_connections was not propagated to the new primary")
 	}
 
-	t.Log("after a crash it is rewound")
+	t.Log("after a crash, the former primary is rewound")
 	b.sql("insert into public.t values (2); checkpoint")
 	a.crash()
 	b.sql(localCommit + "insert into public.t values (-1)")
@@ -309,10 +309,10 @@ func TestPairLifecycle(t *testing.T) {
 	b.boot()
 	p.awaitInSync()
 	if !p.sawEvent("by pg_rewind") || p.sawEvent("by a base backup") || b.sql("select n from public.t order by n") != "1 2" {
-		t.Fatal("it was not rewound to what the primary has")
+		t.Fatal("the former primary was not rewound to the new primary's data by pg_rewind alone")
 	}
 
-	t.Log("two promotions take the same timeline")
+	t.Log("two promotions choose the same timeline")
 	p.must(a.db.Stop(p.ctx()))
 	p.view.Owner = ""
 	b.tend()
@@ -324,26 +324,26 @@ func TestPairLifecycle(t *testing.T) {
 	a.promote()
 	a.sql("insert into public.t values (3)")
 	if again, _ := a.db.readTimelineHistory(); again != taken {
-		t.Fatalf("timelines %d and %d: this proves nothing", taken, again)
+		t.Fatalf("the promotions chose timelines %d and %d, but the test needs them to be equal", taken, again)
 	}
 	b.boot()
 	p.awaitInSync()
 	p.tendUntil("b has replayed", func() bool { return b.sql("select max(n) from public.t") == "3" })
 	if !p.sawEvent(whyDiverged) || b.sql("select n from public.t order by n") != "1 2 3" {
-		t.Fatal("it has followed another timeline of the same number")
+		t.Fatal("the standby did not detect and repair its divergence from a different timeline with the same number")
 	}
 
-	t.Log("a standby that does not start for a setting is not copied")
+	t.Log("a standby that fails to start because of a bad setting is not reinitialized")
 	p.must(b.db.Halt(p.ctx()))
 	p.sh(`echo 'no_such = 1' >/etc/postgresql/$V/b/conf.d/wrong.conf`)
 	p.tendUntil("it says what helps", func() bool { return strings.Contains(b.tend().Why, "if the data files are damaged") })
 	if p.sawEvent("being resynchronized") {
-		t.Fatal("it was copied")
+		t.Fatal("the standby was resynchronized because of a bad setting")
 	}
 	p.sh(`rm /etc/postgresql/$V/b/conf.d/wrong.conf`)
 	p.awaitInSync()
 
-	t.Log("a former primary that has lost its WAL is copied anew")
+	t.Log("a former primary that has lost its WAL is reinitialized")
 	p.must(a.db.Stop(p.ctx()))
 	p.view.Owner = ""
 	b.tend()
@@ -357,7 +357,7 @@ func TestPairLifecycle(t *testing.T) {
 	p.tendUntil("it is copied", func() bool { return p.sawEvent("WAL of its last checkpoint is missing") })
 	p.awaitInSync()
 
-	t.Log("a primary that was shut down is said to be, although it has been started as a standby since")
+	t.Log("the shutdown of a primary is reported even though the server has since restarted as a standby")
 	p.must(unix.Kill(postmasterPID(a.db.processes()), unix.SIGQUIT))
 	wait.Until(p, time.Minute, "the server ends", func() bool { return len(a.db.processes()) == 0 })
 	a.tend()
@@ -368,19 +368,19 @@ func TestPairLifecycle(t *testing.T) {
 	p.must(a.db.Monitor(p.ctx()))
 	p.awaitInSync()
 
-	t.Log("an interrupted rewind starts for nobody, and is copied anew, in place where pg_wal is a link")
+	t.Log("after an interrupted rewind, the server cannot start and is reinitialized, in place if pg_wal is a symbolic link")
 	p.must(b.db.Halt(p.ctx()))
 	p.sh(`cd /var/lib/postgresql/$V; mv b/pg_wal wal; ln -s $PWD/wal b/pg_wal`)
 	_, err = writeFileIn(b.db.configDir, unfinishedFile, unfinishedText, 0o644)
 	p.must(err)
 	if b.db.startServer(p.ctx()) == nil || b.tend().Is != state.CopyLost {
-		t.Fatal("it starts, or counts")
+		t.Fatal("after an interrupted rewind, the server started or the replica is not reported as CopyLost")
 	}
 	p.tendUntil("it is copied", func() bool { return p.sawEvent("replace the old data") })
 	p.awaitInSync()
 	p.sh(`test -L /var/lib/postgresql/$V/b/pg_wal`)
 
-	t.Log("an older copy of the same database does not count")
+	t.Log("a replica that was restored to an older state is reported as CopyLost")
 	p.must(b.db.Halt(p.ctx()))
 	p.must(b.db.load(p.ctx()))
 	p.must(b.db.updateRecord(func(r *replicaRecord) { r.Checkpoint = b.db.control.checkpoint + 1<<20 }))
@@ -388,7 +388,7 @@ func TestPairLifecycle(t *testing.T) {
 		t.Fatalf("%+v", c)
 	}
 
-	t.Log("other data is left alone until a loss is accepted, and is kept then")
+	t.Log("unrelated data is left alone until the data loss is accepted, and is then moved aside")
 	p.sh(`cd /var/lib/postgresql/$V; rm -r b; as='setpriv --reuid postgres --regid postgres --init-groups'; B=/usr/lib/postgresql/$V/bin
 		$as $B/initdb b; $as $B/pg_resetwal -o 20000 b; echo 'create table mine ()' | $as $B/postgres --single -D b`)
 	p.tendUntil("it is refused", func() bool { return strings.Contains(b.tend().Why, "contains other data") })
@@ -398,12 +398,12 @@ func TestPairLifecycle(t *testing.T) {
 	p.awaitInSync()
 	p.sh(`ls /var/lib/postgresql/$V/b.before-*/base/*/20000`)
 
-	t.Log("a primary stops although its standby hangs, and it hangs itself")
+	t.Log("Stop succeeds although both the primary and its standby hang")
 	for _, x := range append(b.db.processes(), serverProcess{pid: postmasterPID(a.db.processes())}) {
 		_ = unix.Kill(x.pid, unix.SIGSTOP)
 	}
 	if p.must(a.db.Stop(p.ctx())); len(a.db.processes()) > 0 {
-		t.Fatal("processes are left")
+		t.Fatal("server processes are still running after Stop")
 	}
 	b.crash()
 }
@@ -542,7 +542,7 @@ func TestSwitchoverLosesNothing(t *testing.T) {
 			p.tendUntil("the next primary is ready", func() bool { return next.tend().Is == state.CopyReady })
 			next.promote()
 			if got := next.sql("select count(*) from public.t"); got != "180000" {
-				t.Errorf("%s of 180000 acknowledged rows are there", got)
+				t.Errorf("got %s rows, want all 180000 acknowledged rows", got)
 			}
 		})
 	}
@@ -559,11 +559,11 @@ func TestHungAsynchronousPrimary(t *testing.T) {
 		p.must(unix.Kill(x.pid, unix.SIGSTOP))
 	}
 	if p.a.db.Monitor(p.ctx()) == nil {
-		t.Fatal("the monitor does not notice")
+		t.Fatal("Monitor succeeded although the primary hangs")
 	}
 	p.must(p.a.db.Stop(p.ctx()))
 	if !p.b.View().Node("b").Complete {
-		t.Error("the standby cannot take over")
+		t.Error("the standby is not eligible for failover")
 	}
 }
 
@@ -602,7 +602,7 @@ func TestLateMount(t *testing.T) {
 	p.b.boot()
 	p.sh(`cd /var/lib/postgresql/$V; mv b volume; mkdir b`)
 	if c := p.b.tend(); c.Is != state.CopyFailed {
-		t.Errorf("before the mount, the replica is %s: %s", c.Is, c.Why)
+		t.Errorf("before the mount, the replica is %s (%s), want CopyFailed", c.Is, c.Why)
 	}
 	p.sh(`cd /var/lib/postgresql/$V; rmdir b; mv volume b`)
 	p.tendUntil("b is ready", func() bool { return p.b.tend().Is == state.CopyReady })

@@ -41,7 +41,7 @@ func TestAbsenceProvesStopped(t *testing.T) {
 		{"it may run elsewhere, no answer", elsewhere, AnswerUnknown, true, false},
 	} {
 		if got := c.was.absenceProvesStopped(c.says, c.stopped); got != c.want {
-			t.Errorf("%s: silence proves it %v, want %v", c.name, got, c.want)
+			t.Errorf("%s: absenceProvesStopped = %v, want %v", c.name, got, c.want)
 		}
 	}
 }
@@ -87,14 +87,14 @@ func TestHistorySurvivesRestart(t *testing.T) {
 	}
 	sv := newDaemon()
 	if sv.IsTracked("a") {
-		t.Error("a service is known that nobody has started")
+		t.Error("IsTracked = true for a service that was never started")
 	}
 	if err := sv.RecordStarting("a", nil); err != nil || !newDaemon().loadHistory("a").Up {
-		t.Errorf("a start that has not answered is not remembered: %v", err)
+		t.Errorf("a start in progress was not persisted: %v", err)
 	}
 	sv.RecordStartFailed("a")
 	if newDaemon().IsTracked("a") {
-		t.Error("a start that has failed is remembered as a service")
+		t.Error("IsTracked = true after a failed start")
 	}
 	j := Job{
 		Resource: "a",
@@ -108,7 +108,7 @@ func TestHistorySurvivesRestart(t *testing.T) {
 	}
 	sv.RecordStarted("a")
 	if p := newDaemon().loadHistory("a"); !p.Up || p.SeenAlive || len(p.Procs) != 1 {
-		t.Errorf("after the start: %+v", p)
+		t.Errorf("history after the start = %+v, want Up, not SeenAlive, and 1 process", p)
 	}
 	statusJob := Job{Resource: "a", Action: "status", Path: "/bin/true", Args: []string{"status"}}
 	if err := newDaemon().VerifyRunning(wait.Context(t, time.Minute), "a", statusJob); err != nil {
@@ -116,7 +116,7 @@ func TestHistorySurvivesRestart(t *testing.T) {
 	}
 	sv = newDaemon()
 	if p := sv.loadHistory("a"); !p.SeenAlive {
-		t.Errorf("after a look: %+v", p)
+		t.Errorf("history after a health check = %+v, want SeenAlive", p)
 	}
 	stop := Stopping{
 		Resource: "a",
@@ -124,16 +124,16 @@ func TestHistorySurvivesRestart(t *testing.T) {
 		Ask:      func(context.Context) (Answer, error) { return AnswerUnavailable, errors.New("no such program") },
 	}
 	if err := sv.StopService(wait.Context(t, time.Minute), stop); err != nil || sv.IsTracked("a") || newDaemon().IsTracked("a") {
-		t.Errorf("after the stop: %v", err)
+		t.Errorf("StopService failed, or the service is still tracked: %v", err)
 	}
 	if err := os.WriteFile(sv.historyPath("b"), []byte("{"), 0o600); err != nil || !newDaemon().IsTracked("b") {
-		t.Errorf("a past that cannot be read counts as none: %v", err)
+		t.Errorf("a service with an unreadable history file is not tracked (write error: %v)", err)
 	}
 	// This service has no tracked process and its program is missing, so it may still be running.
 	sv.RecordStarted("c")
 	stop.Resource = "c"
 	if err := sv.StopService(wait.Context(t, time.Minute), stop); err == nil || !newDaemon().IsTracked("c") {
-		t.Error("a service that runs elsewhere counts as stopped")
+		t.Error("a service that may be running outside the tracked processes is treated as stopped")
 	}
 }
 
@@ -161,7 +161,7 @@ func FuzzTrace(f *testing.F) {
 		}
 		if len(trace) > 0 && trace.isConclusive(code) && trace.checksNothing() &&
 			slices.ContainsFunc(trace, func(l string) bool { return commandName(l) == "kill" }) {
-			t.Errorf("%q looks at nothing", trace)
+			t.Errorf("checksNothing() = true for trace %q, which runs kill", trace)
 		}
 		if s := trace.CauseSuffix(); strings.ContainsAny(s, "\n\x1b") {
 			t.Errorf("%q", s)

@@ -84,11 +84,11 @@ echo started`
 				for end := time.Now().Add(time.Minute); !fileExists(f); time.Sleep(pollInterval) {
 					_ = sv.VerifyRunning(t.Context(), j.Resource, Job{Resource: j.Resource}) // Health checks make this call.
 					if time.Now().After(end) {
-						t.Fatal("the service still waits for a reader")
+						t.Fatal("the service is still blocked writing its output")
 					}
 				}
 				if got := readWords(f); got != "good" {
-					t.Errorf("what it wrote went %s", got)
+					t.Errorf("result of the service's writes = %s, want good", got)
 				}
 				if err := sv.TerminateAll(wait.Context(t, time.Minute), j.Resource); err != nil {
 					t.Error(err)
@@ -150,7 +150,7 @@ func TestProcessThatLeavesCgroupIsFound(t *testing.T) {
 			}
 			next := newTestSupervisor(t, opt)
 			if list, err := next.Processes(j.Resource); err != nil || len(list) != 1 || list[0].PID != pid {
-				t.Errorf("left: %v %v, want process %d", list, err, pid)
+				t.Errorf("Processes() = %v, %v; want process %d", list, err, pid)
 			}
 			if err := next.TerminateAll(wait.Context(t, time.Minute), j.Resource); err != nil {
 				t.Error(err)
@@ -162,7 +162,7 @@ func TestProcessThatLeavesCgroupIsFound(t *testing.T) {
 		}
 		b, err := os.ReadFile(filepath.Join(away, "cgroup.procs"))
 		if err != nil || strings.TrimSpace(string(b)) != "" {
-			t.Errorf("in the other group there is left: %s %v", b, err)
+			t.Errorf("the other cgroup still contains %s (error: %v), want no processes", b, err)
 		}
 	})
 }

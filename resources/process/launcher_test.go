@@ -69,7 +69,7 @@ func TestLauncherKilled(t *testing.T) {
 				want = 2
 			}
 			if b, _ := os.ReadFile(dir + "/runs"); strings.Count(string(b), "run") != want {
-				t.Errorf("service %t: it ran %q, want %d times", service, b, want)
+				t.Errorf("service %t: recorded runs = %q, want %d runs", service, b, want)
 			}
 			if err := sv.TerminateAll(context.Background(), j.Resource); err != nil {
 				t.Error(err)
@@ -125,7 +125,7 @@ func TestChooseBaseCgroup(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := chooseBaseCgroup(own, "b", launched); got != c[1] {
-				t.Errorf("launched %t, with %q in the other place: %s, want %s", launched, c[0], got, c[1])
+				t.Errorf("chooseBaseCgroup with launcher %t and processes %q in the other location = %s, want %s", launched, c[0], got, c[1])
 			}
 		}
 	}

@@ -75,7 +75,7 @@ func TestLeftovers(t *testing.T) {
 	} {
 		group.Run(name, func(t *testing.T) {
 			if c.plain && fs.Type == unix.TMPFS_MAGIC {
-				t.Skip("the files of this test are in memory: nothing is written to a disk there")
+				t.Skip("the test directory is on tmpfs, so nothing is written to a disk")
 			}
 			forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
 				dir, log := t.TempDir(), &testlog.Log{}
@@ -128,12 +128,12 @@ func TestLeftovers(t *testing.T) {
 				left, lerr := sv.Processes(db)
 				ended, _ := os.ReadFile(filepath.Join(dir, "ended"))
 				if err != nil || lerr != nil || len(left) > 0 || strings.TrimSpace(string(ended)) != c.want {
-					t.Errorf("the stop: %v; left %v %v; it ended %q, want %q", err, left, lerr, ended, c.want)
+					t.Errorf("stop error: %v; remaining processes: %v, %v; the service recorded %q on exit, want %q", err, left, lerr, ended, c.want)
 				}
 				late := strings.Contains(log.String(), "the service did not stop in time")
 				asked := wasAsked()
 				if late != c.late || asked == c.plain {
-					t.Errorf("asked to end: %v, want %v; killed: %v, want %v; the log says %s", asked, !c.plain, late, c.late, log)
+					t.Errorf("asked to exit: %v, want %v; killed: %v, want %v; log: %s", asked, !c.plain, late, c.late, log)
 				}
 			})
 		})

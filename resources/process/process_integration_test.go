@@ -48,24 +48,24 @@ func TestServiceOutlivesTheDaemon(t *testing.T) {
 		}
 		next := newTestSupervisor(t, opt) // the restarted daemon
 		if next.baseCgroup != sv.baseCgroup {
-			t.Errorf("the next life looks in %s, not in %s", next.baseCgroup, sv.baseCgroup)
+			t.Errorf("base cgroup after a daemon restart = %s, want %s", next.baseCgroup, sv.baseCgroup)
 		}
 		list, err := next.Processes(j.Resource)
 		if err != nil || len(list) < 2 {
 			t.Errorf("left: %v %v", list, err)
 		}
 		if other, err := next.Processes("script:/etc/init.d/other"); err != nil || len(other) != 0 {
-			t.Errorf("of another resource there is left: %v %v", other, err)
+			t.Errorf("Processes of another resource = %v, %v; want none", other, err)
 		}
 		// Without any time, TerminateAll only reports the remaining processes. Given time, it terminates them.
 		probeCtx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := next.TerminateAll(probeCtx, j.Resource); err == nil || !strings.Contains(err.Error(), "are still running: ") {
-			t.Errorf("without time: %v", err)
+			t.Errorf("TerminateAll with a canceled context = %v, want an error that lists the running processes", err)
 		}
 		for _, p := range readPIDs(t, pids) {
 			if _, ok := readProc(p); !ok {
-				t.Errorf("process %d has ended: it was to outlive the daemon's pipes", p)
+				t.Errorf("process %d exited, want it to outlive the daemon's pipes", p)
 			}
 		}
 		if err := next.TerminateAll(wait.Context(t, time.Minute), j.Resource); err != nil {
@@ -117,7 +117,7 @@ func TestTimeout(t *testing.T) {
 		wait.Until(t, time.Minute, "the program hangs", func() bool { return fileExists(began) })
 		quick := Job{Resource: "ocf:heartbeat:Quick", Action: "monitor", Path: writeScript(t, "exit 0"), Env: plainEnv}
 		if _, err := sv.Run(wait.Context(t, time.Minute), quick); err != nil || len(done) > 0 {
-			t.Errorf("another resource waited: %v", err)
+			t.Errorf("the job of another resource failed or waited for the hung job: %v", err)
 		}
 		cancel()
 		<-done
@@ -183,7 +183,7 @@ func TestOneOperationAtATime(t *testing.T) {
 					want = "begin begin end"
 				}
 				if got := readWords(log); got != want {
-					t.Errorf("it was %s, want %s", got, want)
+					t.Errorf("order of operations = %s, want %s", got, want)
 				}
 			})
 		})

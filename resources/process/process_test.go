@@ -103,7 +103,7 @@ func containmentOptions(t *testing.T, mode string) Options {
 				time.Sleep(pollInterval)
 			}
 			if err != nil {
-				t.Errorf("the control group %s is left: %v", d, err)
+				t.Errorf("cgroup %s was not removed: %v", d, err)
 			}
 		}
 	})
@@ -175,14 +175,14 @@ func TestRun(t *testing.T) {
 		}
 		want := "args: a b status\n/\n0022\n" + strings.Join([]string{"PATH=" + plainEnv[0][5:], "PICKET_CLASS=probe", "PICKET_RESOURCE=script:/etc/init.d/x", "PICKET_SPACE=" + opt.Space, "PWD=/", "X=1"}, "\n") + "\n0"
 		if strings.TrimSpace(out.Stdout) != want {
-			t.Errorf("it saw\n%s\nwant\n%s", out.Stdout, want)
+			t.Errorf("the program's arguments and environment were\n%s\nwant\n%s", out.Stdout, want)
 		}
 		// Descriptors 10 and 11 belong to the shell.
 		if got := strings.ReplaceAll(readWords(fds)+" ", "11 ", ""); got != "0 1 10 2 " {
-			t.Errorf("it has these files open: %s", got)
+			t.Errorf("the program's open file descriptors = %s, want 0 1 10 2", got)
 		}
 		if !realtime {
-			t.Log("SCHED_RR is refused here: that it is not inherited was not shown")
+			t.Log("SCHED_RR is not permitted here, so the test did not verify that it is not inherited")
 		}
 	})
 }
@@ -195,7 +195,7 @@ func TestOutputIsBounded(t *testing.T) {
 		j := Job{Resource: "ocf:heartbeat:Talks", Action: "monitor", Path: writeScript(t, `head -c 20000000 /dev/zero | tr '\0' x; echo; echo the end; echo bad >&2; exit 1`), Env: plainEnv}
 		out, err := sv.Run(wait.Context(t, time.Minute), j)
 		if err != nil || out.Code != 1 || len(out.Stdout) > MaxTail || !strings.HasSuffix(out.Stdout, "x\nthe end") || out.Summary() != "bad" {
-			t.Errorf("%d bytes, code %d, %v", len(out.Stdout), out.Code, err)
+			t.Errorf("got %d bytes of output, exit code %d, error %v; want the last MaxTail bytes at most, exit code 1 and summary \"bad\"", len(out.Stdout), out.Code, err)
 		}
 	})
 }
@@ -221,7 +221,7 @@ func TestSecretsAreRedacted(t *testing.T) {
 	var s tailBuffer
 	fmt.Fprint(&s, strings.Repeat("x", 10), "canary-of-many-letters", strings.Repeat("y", MaxTail-10))
 	if got := s.redactedText([]string{"canary-of-many-letters"}); strings.Contains(got, "letters") {
-		t.Errorf("the rest of a secret is shown: %.40s", got)
+		t.Errorf("the end of a truncated secret was not redacted: %.40s", got)
 	}
 }
 
@@ -268,7 +268,7 @@ func TestCheckProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := CheckProgram(dir+"/good", dirs); err == nil || !strings.Contains(err.Error(), "writable by users other than its owner") {
-		t.Errorf("in a directory for all: %v", err)
+		t.Errorf("CheckProgram in a world-writable directory = %v, want an error that other users can write to it", err)
 	}
 }
 
@@ -290,7 +290,7 @@ func TestOwnCgroupDir(t *testing.T) {
 		}
 	}
 	if a, b := escapeFileName("ocf:heartbeat:a_3a"), escapeFileName("ocf:heartbeat:a:"); a == b {
-		t.Errorf("two resources share %s", a)
+		t.Errorf("two resource IDs map to the same file name %s", a)
 	}
 }
 
@@ -324,7 +324,7 @@ func FuzzOwnGroup(f *testing.F) {
 	f.Add("30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n", "0::/system.slice/picket.service\n")
 	f.Fuzz(func(t *testing.T, mounts, own string) {
 		if dir, err := ownCgroupDir(mounts, own); err == nil && dir == "" {
-			t.Error("no error and no group")
+			t.Error("ownCgroupDir returned neither a directory nor an error")
 		}
 	})
 }
@@ -345,11 +345,11 @@ func FuzzTail(f *testing.F) {
 		}
 		out := Outcome{Stderr: s.redactedText([]string{secret})}
 		if len(s.buf) > MaxTail {
-			t.Errorf("%d bytes are kept", len(s.buf))
+			t.Errorf("the buffer holds %d bytes, want at most MaxTail", len(s.buf))
 		}
 		for _, w := range secretVariants([]string{secret}) {
 			if !strings.Contains("***", w) && !strings.Contains(w, "*") && strings.Contains(out.Stderr, w) && !strings.Contains(w, "?") {
-				t.Errorf("%q is shown", w)
+				t.Errorf("secret %q was not redacted", w)
 			}
 		}
 		if say := out.Summary(); len(say) > maxLineLen+3 || strings.ContainsAny(say, "\n\r\x1b\x00") {

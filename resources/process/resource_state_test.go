@@ -29,7 +29,7 @@ func TestRetain(t *testing.T) {
 
 	sv.Retain(map[ids.Resource]bool{"kept": true})
 	if got := slices.Sorted(maps.Keys(sv.states)); !slices.Equal(got, []ids.Resource{"hangs", "kept", "started", "waits"}) {
-		t.Errorf("while they are in use: %v", got)
+		t.Errorf("states after Retain = %v, want the retained resource and those still in use", got)
 	}
 	waited()
 	<-slot

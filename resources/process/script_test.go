@@ -20,7 +20,7 @@ func TestReadScript(t *testing.T) {
 			t.Fatal(err)
 		}
 		if b, err := ReadScript(path); (err == nil) != c.ok || c.ok && int64(len(b)) != c.size {
-			t.Errorf("of %d bytes %d are read: %v", c.size, len(b), err)
+			t.Errorf("ReadScript of a file of %d bytes returned %d bytes and error %v", c.size, len(b), err)
 		}
 	}
 }

@@ -57,16 +57,16 @@ func TestStopServiceWaitsForWrites(t *testing.T) {
 			Look: job("status", stop),
 		}
 		if err := sv.StopService(wait.Context(t, time.Minute), down); !errors.Is(err, resources.ErrAdvancing) {
-			t.Fatalf("while it writes: %v", err)
+			t.Fatalf("StopService while the service is writing = %v, want ErrAdvancing", err)
 		}
 		if list, err := sv.Processes("script:/etc/init.d/db"); err != nil || len(list) == 0 {
-			t.Fatalf("what writes was ended: %v %v", list, err)
+			t.Fatalf("the service was terminated while it was writing: processes %v, error %v", list, err)
 		}
 		if err := os.WriteFile(file+".done", nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if err := sv.StopService(wait.Context(t, time.Minute), down); err != nil {
-			t.Errorf("once it has written all: %v", err)
+			t.Errorf("StopService failed after the service finished writing: %v", err)
 		}
 	})
 }

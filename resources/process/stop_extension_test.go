@@ -47,7 +47,7 @@ func TestExtendStopIfWriting(t *testing.T) {
 		for range 2 {
 			if err := sv.extendStopIfWriting(t.Context(), expired, db, m, late); !errors.Is(err, resources.ErrAdvancing) ||
 				!errors.Is(err, late) {
-				t.Errorf("while it writes: %v", err)
+				t.Errorf("extendStopIfWriting while the service is writing = %v, want both ErrAdvancing and the original error", err)
 			}
 		}
 	})

@@ -29,7 +29,7 @@ func TestKillReserve(t *testing.T) {
 		{time.Minute, 2 * time.Second, 10 * time.Second},
 	} {
 		if got := killReserve(c.left, c.slowest); got != c.want {
-			t.Errorf("of %v, with a status that takes %v, %v are kept, want %v", c.left, c.slowest, got, c.want)
+			t.Errorf("killReserve(%v, %v) = %v, want %v", c.left, c.slowest, got, c.want)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestStopAfterKill(t *testing.T) {
 			}, errors.New("stop timed out"))
 			cancel()
 			if err != nil || stops != c.stops {
-				t.Errorf("%s: its own stop was run %d times, want %d: %v", c.what, stops, c.stops, err)
+				t.Errorf("%s: the stop action ran %d times, want %d (error: %v)", c.what, stops, c.stops, err)
 			}
 		}
 	})
@@ -111,7 +111,7 @@ func stopWithHangingStatus(t *testing.T, blocked bool) {
 		Look: Job{Resource: db, Action: "status", Path: writeScript(t, "exec sleep 1000"), Args: []string{"status"}, Env: plainEnv},
 	})
 	if err != nil || len(stops) != 1 || stops[0] != nil {
-		t.Errorf("its own stop was begun with %v, want once and in time: %v", stops, err)
+		t.Errorf("the stop action was called with context errors %v, want one call before the deadline (error: %v)", stops, err)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestKilledCallback(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := sv.TerminateAll(t.Context(), db); err != nil || calls != want {
-			t.Errorf("with trap %s it was told %d times: %v", trap, calls, err)
+			t.Errorf("with trap %s, Killed was called %d times, want once only if SIGKILL was needed (error: %v)", trap, calls, err)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func TestDescriptorExhaustion(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !errors.Is(check, resources.ErrNotAsked) || left == nil || len(alike) != 1 {
-		t.Errorf("the check: %v; what is left: %v; what looks like a service: %v", check, left, alike)
+		t.Errorf("monitor error = %v, Processes error = %v, similar processes = %v; want ErrNotAsked, an error and 1 process", check, left, alike)
 	}
 	if err := sv.TerminateAll(t.Context(), db); err != nil {
 		t.Error(err)

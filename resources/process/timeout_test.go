@@ -16,17 +16,17 @@ func TestStatusTimeoutGrows(t *testing.T) {
 	}
 	const id = "script:/etc/picket/scripts/db"
 	if got := sv.StatusTimeout(id, time.Second); got != firstStatusTime {
-		t.Errorf("nothing is known, and it has %s", got)
+		t.Errorf("StatusTimeout without history = %s, want firstStatusTime", got)
 	}
 	if _, err := sv.Run(t.Context(), Job{Resource: id, Action: "status", Path: "/bin/true"}); err != nil {
 		t.Fatal(err)
 	}
 	ctx := nearDeadlineContext{Context: t.Context(), left: 400 * time.Millisecond}
 	if _, err := sv.Run(ctx, Job{Resource: id, Action: "status", Path: "/bin/sleep", Args: []string{"60"}}); err == nil {
-		t.Fatal("it ended by itself")
+		t.Fatal("Run succeeded, want a timeout")
 	}
 	if got := sv.StatusTimeout(id, time.Second); got < time.Second+4*300*time.Millisecond || got > time.Second+4*maxCountedTimeout {
-		t.Errorf("it was cut off after some 0.35 s, and has %s now", got)
+		t.Errorf("StatusTimeout after a status timed out at about 0.35s = %s, want between 2.2s and 1s+4*maxCountedTimeout", got)
 	}
 }
 
@@ -46,7 +46,7 @@ func TestStatusTimeoutBeforeStop(t *testing.T) {
 		sv.recordStatusDuration(id, c.answered)
 		sv.recordStatusTimeout(id, c.cutOff)
 		if got := sv.statusTimeoutBeforeStop(id, c.left); got != c.want {
-			t.Errorf("%s: it has %v of %v, want %v", c.what, got, c.left, c.want)
+			t.Errorf("%s: statusTimeoutBeforeStop = %v with %v left, want %v", c.what, got, c.left, c.want)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func TestIgnoresAction(t *testing.T) {
 		trace, ignoresAction := sv.IgnoresAction(wait.Context(t, time.Minute),
 			Job{Resource: "x", Action: "status", Path: path, Args: []string{"status"}, Env: []string{"PATH=" + SearchPath}})
 		if ignoresAction != c.deaf || ignoresAction && trace.CauseSuffix() != c.lacks {
-			t.Errorf("%s: deaf %v, lacks %q; it did %q", name, ignoresAction, trace.CauseSuffix(), trace)
+			t.Errorf("%s: unexpected result: ignoresAction = %v, CauseSuffix() = %q; trace %q", name, ignoresAction, trace.CauseSuffix(), trace)
 		}
 	}
 	if tr, message := splitTrace("+ a=1\nhello\n++ hostname\n+ [ status = start ]\n"); !slices.Equal(tr,

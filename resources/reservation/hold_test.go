@@ -26,14 +26,14 @@ func TestRecoveredPathIsRegistered(t *testing.T) {
 	}
 	two.dead = false
 	if m.canWrite("sdc") {
-		t.Fatal("the model lets in who is not registered")
+		t.Fatal("the disk model allows an unregistered initiator to write")
 	}
 	if err := h.Check(ctx); err != nil || !m.canWrite("sdc") {
-		t.Errorf("a path that came back is not registered: %v", err)
+		t.Errorf("a recovered path was not registered: %v", err)
 	}
 	one.dead = true
 	if err := h.Check(ctx); err != nil {
-		t.Errorf("one path is dead: %v", err)
+		t.Errorf("Check failed although only one path is down: %v", err)
 	}
 	three := &fakePath{disk: m, initiator: "sdd"}
 	if err := newTestHold(6, &fakePath{disk: m, initiator: "other"}).Take(ctx); err != nil {
@@ -41,7 +41,7 @@ func TestRecoveredPathIsRegistered(t *testing.T) {
 	}
 	h.Find = func() ([]Disk, error) { return []Disk{{"disk", []Path{two, three}}}, nil }
 	if err := h.Check(ctx); !errors.As(err, new(NewerKeyError)) || m.canWrite("sdd") || m.canWrite("sdc") {
-		t.Errorf("an owner that lost the disk: %v, keys %v", err, m.keys)
+		t.Errorf("Check after losing the disk = %v with keys %v, want NewerKeyError and no writable path", err, m.keys)
 	}
 }
 
@@ -68,11 +68,11 @@ func TestUnitAttentionIsRetried(t *testing.T) {
 	three := &fakePath{disk: m, initiator: "sdd", unitAttentions: 1}
 	h.Find = func() ([]Disk, error) { return []Disk{{"disk", []Path{one, two, three}}}, nil }
 	if err := h.Check(t.Context()); err != nil || !m.canWrite("sdd") {
-		t.Errorf("a new path with news: %v, keys %v", err, m.keys)
+		t.Errorf("a new path with a pending unit attention was not registered: %v, keys %v", err, m.keys)
 	}
 	two.unitAttentions = 1
 	if err := CheckWritable([]Disk{{"disk", []Path{two}}}); err != nil {
-		t.Errorf("this machine has the disk: %v", err)
+		t.Errorf("CheckWritable failed although this node holds the reservation: %v", err)
 	}
 }
 
@@ -103,15 +103,15 @@ func TestSharedNVMeHostID(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := take(7, two, "image"); !errors.Is(err, errSharedHostID) || m.keys["image"] != KeyOf(6) {
-		t.Errorf("its twin: %v, keys %v", err, m.keys)
+		t.Errorf("Take by a node with the same host ID = %v with keys %v, want errSharedHostID and the key unchanged", err, m.keys)
 	}
 	if err := take(8, three, "own"); err != nil || m.canWrite("image") {
-		t.Errorf("another host: %v, keys %v", err, m.keys)
+		t.Errorf("Take by a node with a different host ID failed or did not revoke the previous holder's access: %v, keys %v", err, m.keys)
 	}
 	// as after an upgrade from a version without a key file
 	h := newTestHold(9, &fakePath{disk: m, initiator: "own", name: "nvme0n1"})
 	if h.NotedKeys = notes("new"); h.Adopt(t.Context()) != nil || !h.NotedKeys.has(KeyOf(9)) {
-		t.Errorf("what is mounted is not adopted: keys %v", m.keys)
+		t.Errorf("Adopt failed or did not record the key; keys on the disk: %v", m.keys)
 	}
 }
 
@@ -132,16 +132,16 @@ func TestKeyFile(t *testing.T) {
 		}
 	}
 	if n.has(2) || !n.has(3) || !n.has(maxSavedKeys+2) {
-		t.Error("the newest keys are to be kept")
+		t.Error("the key file does not contain exactly the newest keys")
 	}
 	if err := os.WriteFile(string(n), []byte("[1,2"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if n.has(1) || n.add(4) != nil || !n.has(4) {
-		t.Error("a torn file keeps others from being noted")
+		t.Error("a truncated key file was not treated as empty, or prevented adding a key")
 	}
 	if KeyFile("").add(1) != nil || KeyFile("").has(1) {
-		t.Error("without a file nothing is noted")
+		t.Error("with an empty KeyFile path, add must succeed and record nothing")
 	}
 }
 
@@ -183,7 +183,7 @@ func TestRegistrationNeedsGrant(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if err := h.Take(ctx); !errors.Is(err, context.DeadlineExceeded) || len(m.keys) > 0 {
-		t.Errorf("without a grant: %v, keys %v", err, m.keys)
+		t.Errorf("Take without a grant = %v with keys %v, want DeadlineExceeded and no keys", err, m.keys)
 	}
 	late, asked := time.Duration(0), 0
 	h.GrantedUntil = func() time.Duration {
@@ -199,7 +199,7 @@ func TestRegistrationNeedsGrant(t *testing.T) {
 		}
 	}
 	if err := h.Take(t.Context()); err != nil || asked != 2 {
-		t.Errorf("a registration that took too long: %v after %d grants", err, asked)
+		t.Errorf("Take with a registration that outlasts its grant = %v after %d grants, want success after 2", err, asked)
 	}
 }
 

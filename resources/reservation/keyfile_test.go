@@ -18,13 +18,13 @@ func FuzzKeyFile(f *testing.F) {
 			t.Fatal(err)
 		}
 		if err := n.add(7); err != nil || !n.has(7) {
-			t.Errorf("the key is not noted: %v", err)
+			t.Errorf("the key was not recorded: %v", err)
 		}
 		if err := n.add(8); err != nil || !n.has(8) {
-			t.Errorf("the next key is not noted: %v", err)
+			t.Errorf("the second key was not recorded: %v", err)
 		}
 		if keys, err := n.read(); err != nil || len(keys) > maxSavedKeys {
-			t.Errorf("%d keys are kept: %v", len(keys), err)
+			t.Errorf("the key file holds %d keys (error: %v), want at most maxSavedKeys", len(keys), err)
 		}
 	})
 }

@@ -202,7 +202,7 @@ func TestOneWriter(t *testing.T) {
 			case err != nil && !x.mounted: // The start was refused.
 			case err != nil: // The machine has lost the disk and keeps it mounted until a stop.
 			case x.epoch < newest:
-				t.Fatalf("%s has taken the disk with epoch %d after %d", x.path.initiator, x.epoch, newest)
+				t.Fatalf("%s reserved the disk with stale epoch %d after epoch %d", x.path.initiator, x.epoch, newest)
 			default:
 				newest, x.mounted = x.epoch, true
 			}
@@ -231,11 +231,11 @@ func TestOneWriter(t *testing.T) {
 			}
 			for _, x := range all {
 				if x.mounted && x.epoch < newest && m.canWrite(x.path.initiator) {
-					t.Fatalf("%s writes with epoch %d, and epoch %d has the disk", x.path.initiator, x.epoch, newest)
+					t.Fatalf("%s can write with epoch %d while epoch %d holds the reservation", x.path.initiator, x.epoch, newest)
 				}
 			}
 			if newest > 0 && m.holder == "" {
-				t.Fatal("the disk is open to all")
+				t.Fatal("the disk has no reservation, so any node can write to it")
 			}
 		}
 	})

@@ -59,13 +59,13 @@ func TestParseResponses(t *testing.T) {
 	}
 	if unsafe.Sizeof(sgIO{}) != 88 || unsafe.Sizeof(nvmeCommand{}) != 72 {
 		t.Errorf(
-			"the kernel's structures have 88 and 72 bytes, ours %d and %d",
+			"sgIO and nvmeCommand are %d and %d bytes, want 88 and 72 as in the kernel",
 			unsafe.Sizeof(sgIO{}),
 			unsafe.Sizeof(nvmeCommand{}),
 		)
 	}
 	if senseKey(decodeHex(t, "70 00 06")) != senseUnitAttention || senseKey(decodeHex(t, "72 05")) != senseIllegalRequest || senseKey(nil) != 0 {
-		t.Error("sense keys are read wrongly")
+		t.Error("senseKey returned a wrong sense key")
 	}
 }
 
@@ -103,7 +103,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		keys, _ := parseKeys(b)
 		if len(keys)*8 > len(b) {
-			t.Errorf("%d keys in %d bytes", len(keys), len(b))
+			t.Errorf("parseKeys returned %d keys, more than fit in %d bytes", len(keys), len(b))
 		}
 		_ = parseHolder(b, &Status{})
 		_, _ = parseCapabilities(b)
@@ -111,7 +111,7 @@ func FuzzAnswers(f *testing.F) {
 		_, _ = additionalSense(b)
 		for _, extended := range []bool{false, true} {
 			if status, _ := parseNVMeReport(b, extended); len(status.Keys)*24 > len(b) {
-				t.Errorf("%d hosts in %d bytes", len(status.Keys), len(b))
+				t.Errorf("parseNVMeReport returned %d keys, more than fit in %d bytes", len(status.Keys), len(b))
 			}
 		}
 	})

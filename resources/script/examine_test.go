@@ -21,7 +21,7 @@ func TestContradictedStatus(t *testing.T) {
 		}
 	}
 	if parseLSBStatus(process.Outcome{Code: 3, Stdout: "not running"}).contradicted {
-		t.Error("an honest status denies nothing")
+		t.Error("exit code 3 with the output \"not running\" was parsed as contradictory")
 	}
 }
 
@@ -81,7 +81,7 @@ func TestExamine(t *testing.T) {
 			t.Errorf("%s: %+v", name, o)
 		}
 		if strings.Contains(s.readFile("calls"), "start") {
-			t.Errorf("%s: it was started", name)
+			t.Errorf("%s: Examine started the service", name)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func TestStopAfterScriptBreaks(t *testing.T) {
 			checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
 			checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
 			if !s.isProcessAlive("pid") {
-				t.Fatal("nothing runs")
+				t.Fatal("the service is not running")
 			}
 			if err := lose(s, sc.opt.Path); err != nil {
 				t.Fatal(err)
@@ -213,7 +213,7 @@ func TestStatusOutputOverridesExitCode(t *testing.T) {
 	)
 	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
 	if !s.isProcessAlive("pid") {
-		t.Error("nothing was started")
+		t.Error("the service was not started")
 	}
 	checkError(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
 	if s.isProcessAlive("pid") {

@@ -36,7 +36,7 @@ func TestStartInForeground(t *testing.T) {
 			checkError(t, "start", s.grace.ExpireWhen(t, 12*time.Second, func() bool { return s.isProcessAlive("pid") },
 				func(ctx context.Context) error { return sc.Start(ctx, 1, false) }), "")
 			if !s.isProcessAlive("pid") {
-				t.Fatal("the server was ended")
+				t.Fatal("the foreground server was terminated")
 			}
 			if restarted {
 				s.restartDaemon()
@@ -45,12 +45,12 @@ func TestStartInForeground(t *testing.T) {
 			}
 			checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
 			if files, err := filepath.Glob(filepath.Join(s.opt.Dir, "*.json")); err != nil || len(files) > 0 {
-				t.Errorf("it counts as an operation that is under way: %v, %v", files, err)
+				t.Errorf("the foreground server is recorded as an operation in progress: %v, %v", files, err)
 			}
 			b, _ := os.ReadFile(filepath.Join(s.dir, "pid"))
 			checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
 			if err := os.WriteFile(filepath.Join(s.dir, "pid"), b, 0o644); err != nil || s.isProcessAlive("pid") {
-				t.Errorf("the server still runs, or %v", err)
+				t.Errorf("the server is still running, or writing the pid file failed: %v", err)
 			}
 		})
 	}

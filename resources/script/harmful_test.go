@@ -27,7 +27,7 @@ func TestHarmfulScriptIsNeverRun(t *testing.T) {
 			t.Errorf("%+v", o)
 		}
 		if _, err := os.Stat(filepath.Join(s.dir, "done")); err == nil {
-			t.Error("it was run")
+			t.Error("the harmful script was run")
 		}
 	}
 }

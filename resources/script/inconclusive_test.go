@@ -71,17 +71,17 @@ func TestInconclusiveMonitor(t *testing.T) {
 			err = sc.Monitor(wait.Context(t, limit))
 			if err == nil || errors.Is(err, resources.ErrUnsure) != (c.want != nil) ||
 				errors.Is(err, resources.ErrNotAsked) != errors.Is(c.want, resources.ErrNotAsked) {
-				t.Errorf("while it runs: %v, want %v", err, c.want)
+				t.Errorf("Monitor while the service is running = %v, want %v", err, c.want)
 			}
 			if !s.isProcessAlive("pid") {
-				t.Error("the service has ended")
+				t.Error("the service is no longer running")
 			}
 			s.killProcess("pid")
 			for s.isProcessAlive("pid") {
 				time.Sleep(time.Millisecond)
 			}
 			if err := sc.Monitor(wait.Context(t, limit)); err == nil || errors.Is(err, resources.ErrUnsure) {
-				t.Errorf("once it has died: %v", err)
+				t.Errorf("Monitor after the service died = %v, want an error other than ErrUnsure", err)
 			}
 			if name == "it hangs" && !tier.Slow {
 				write(string(good), 0o755) // A stop would wait for the hanging status three times.

@@ -63,26 +63,26 @@ func TestInconclusiveStatusUsesProcesses(t *testing.T) {
 			}
 			checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
 			if !s.isProcessAlive("pid") || !strings.Contains(s.log.String(), "monitoring its processes instead") {
-				t.Errorf("nothing runs, or nobody is told: %s", s.log)
+				t.Errorf("the service is not running, or the fallback to process monitoring was not logged: %s", s.log)
 			}
 			checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
 			// A restarted daemon adopts the service without starting it again.
 			checkError(t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 2, true), "")
 			if n := strings.Count(s.readFile("calls"), "start"); n != 1 {
-				t.Errorf("it was started %d times", n)
+				t.Errorf("the service was started %d times, want 1", n)
 			}
 			s.killProcess("pid")
 			for s.isProcessAlive("pid") {
 				time.Sleep(time.Millisecond)
 			}
 			if err := sc.Monitor(wait.Context(s.t, time.Minute)); err == nil {
-				t.Error("it has died, and its monitor is good")
+				t.Error("Monitor succeeded although the service has died")
 			}
 			checkError(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
 			checkError(t, "another start", sc.Start(wait.Context(s.t, time.Minute), 3, false), "")
 			checkError(t, "its stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
 			if s.isProcessAlive("pid") {
-				t.Error("it still runs")
+				t.Error("the service is still running after Stop")
 			}
 		})
 	}
@@ -152,7 +152,7 @@ func TestWithoutProcesses(t *testing.T) {
 			}
 			checkError(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
 			if s.readFile("on") != "" {
-				t.Error("what it has set is still there")
+				t.Error("the file that the start action created is still present after Stop")
 			}
 		})
 	}

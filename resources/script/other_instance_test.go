@@ -53,7 +53,7 @@ func TestOtherInstanceWithSameName(t *testing.T) {
 	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
 	checkError(t, "new start", sc.Start(wait.Context(t, time.Minute), 2, false), "")
 	if !s.isProcessAlive("pid") {
-		t.Fatal("the other instance was taken for the service")
+		t.Fatal("the service was not started: the other instance was mistaken for it")
 	}
 	checkError(t, "monitor of the new one", sc.Monitor(wait.Context(t, time.Minute)), "")
 	dies()
@@ -64,6 +64,6 @@ func TestOtherInstanceWithSameName(t *testing.T) {
 	checkError(t, "monitor once that has ended", sc.Monitor(wait.Context(t, time.Minute)), "already running alongside the service")
 	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
 	if err := cmd.Process.Signal(syscall.Signal(0)); err != nil {
-		t.Errorf("the other instance was ended: %v", err)
+		t.Errorf("the other instance was terminated: %v", err)
 	}
 }

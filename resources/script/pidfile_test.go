@@ -45,14 +45,14 @@ func TestStalePidFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if is, err := sc.isRunning(wait.Context(t, time.Minute)); is != c.ends || err != nil {
-			t.Errorf("%s: it is here: %v %v", name, is, err)
+			t.Errorf("%s: isRunning() = %v, %v; want true only if the pid file is not stale", name, is, err)
 		}
 		if !c.ends {
 			checkError(t, name+": start", sc.Start(wait.Context(t, time.Minute), 1, false), "a stale pid file contains its process ID: remove the pid file")
 		}
 		checkError(t, name+": stop", sc.Stop(wait.Context(t, time.Minute)), "")
 		if lives := other.Process.Signal(syscall.Signal(0)) == nil; lives == c.ends {
-			t.Errorf("%s: it lives: %v", name, lives)
+			t.Errorf("%s: process alive after Stop = %v, want the opposite", name, lives)
 		}
 		_ = other.Process.Kill()
 		<-ended

@@ -46,7 +46,7 @@ func (s *fixture) runManually(sc *Script, action string) {
 	cmd := exec.Command(sc.opt.Path, action)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if out, err := cmd.CombinedOutput(); err != nil {
-		s.t.Fatalf("%s by hand: %v, %s", action, err, out)
+		s.t.Fatalf("running %s manually failed: %v, %s", action, err, out)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestStopWaitsForExit(t *testing.T) {
 			checkError(t, "slowing it down", os.WriteFile(filepath.Join(s.dir, "slow"), nil, 0o644), "")
 			checkError(t, "stop", sc.Stop(wait.Context(t, 2*time.Minute)), "")
 			if got := s.readFile("ended"); got != c.ends {
-				t.Errorf("its services ended %q, want %q", got, c.ends)
+				t.Errorf("the services recorded %q on exit, want %q", got, c.ends)
 			}
 		})
 	}
@@ -164,7 +164,7 @@ func TestUnrelatedProcessesAreNotSignaled(t *testing.T) {
 	checkError(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "which is a different program")
 	for _, cmd := range append(others, stranger) {
 		if err := cmd.Process.Signal(syscall.Signal(0)); err != nil {
-			t.Errorf("%v was ended: %v", cmd.Args, err)
+			t.Errorf("unrelated process %v was terminated: %v", cmd.Args, err)
 		}
 	}
 }
@@ -197,7 +197,7 @@ esac
 	checkError(t, "second stop", s.grace.Expire(t, 8*time.Second, sc.Stop), name)
 	select {
 	case err := <-ended:
-		t.Fatalf("it was ended: %v", err)
+		t.Fatalf("the look-alike process was terminated: %v", err)
 	default:
 	}
 	_ = cmd.Process.Kill()

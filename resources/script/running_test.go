@@ -28,12 +28,12 @@ touch $D/touched
 				}
 			}
 			if got, err := sc.isRunning(t.Context()); got != want || err != nil {
-				t.Errorf("%s: here is %v, want %v: %v", style, got, want, err)
+				t.Errorf("%s: isRunning() = %v, want %v (error: %v)", style, got, want, err)
 			}
 		}
 		if s.readFile("asked") != "status status status" || // The status runs twice when it reports a running service.
 			exists(filepath.Join(s.dir, "touched")) {
-			t.Errorf("%s: it was asked for %q", style, s.readFile("asked"))
+			t.Errorf("%s: the script was called with %q, want 3 status calls and no side effects", style, s.readFile("asked"))
 		}
 	}
 }
@@ -49,7 +49,7 @@ func TestIsRunningInconclusive(t *testing.T) {
 	} {
 		s := newFixture(t)
 		if got, err := s.installScript(x.style, x.text).isRunning(t.Context()); got || err == nil {
-			t.Errorf("%s: here is %v, %v", name, got, err)
+			t.Errorf("%s: isRunning() = %v, %v; want false and an error", name, got, err)
 		}
 	}
 }
@@ -72,7 +72,7 @@ esac
 `)
 		sc.opt.Shadow = shadow
 		if got, err := sc.isRunning(t.Context()); got != shadow || err != nil {
-			t.Errorf("shadow %v: here is %v: %v", shadow, got, err)
+			t.Errorf("shadow %v: isRunning() = %v, %v; want true only in shadow mode, and no error", shadow, got, err)
 		}
 	}
 }

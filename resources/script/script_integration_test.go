@@ -32,7 +32,7 @@ func (s *fixture) killProcess(name string) {
 	s.t.Helper()
 	pid, err := strconv.Atoi(s.readFile(name))
 	if err != nil || pid <= 1 {
-		s.t.Fatalf("no process is named: %q", s.readFile(name))
+		s.t.Fatalf("the pid file does not contain a valid PID: %q", s.readFile(name))
 	}
 	if err := unix.Kill(pid, unix.SIGKILL); err != nil {
 		s.t.Fatal(err)
@@ -48,18 +48,18 @@ func TestLSB(t *testing.T) {
 	checkError(t, "monitor before", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3 (not running): foo is stopped")
 	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 42, false), "")
 	if s.readFile("env") != "42 1" || !s.isProcessAlive("pid") || s.readFile("calls") != "status status start status" {
-		t.Errorf("environment %q, calls %q", s.readFile("env"), s.readFile("calls"))
+		t.Errorf("the service is not running, or Start used an unexpected environment %q or calls %q", s.readFile("env"), s.readFile("calls"))
 	}
 	checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
 	// A restarted daemon adopts the service without starting it again.
 	before := s.readFile("pid")
 	checkError(t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 43, true), "")
 	if s.readFile("pid") != before || s.log.Len() > 0 {
-		t.Errorf("adopted: %q, then %q; log %s", before, s.readFile("pid"), s.log)
+		t.Errorf("adoption changed the PID or logged a message: pid %q before, %q after; log: %s", before, s.readFile("pid"), s.log)
 	}
 	checkError(t, "a start of what runs", sc.Start(wait.Context(s.t, time.Minute), 44, false), "")
 	if !strings.Contains(s.log.String(), "code=RESOURCE_ALREADY_ACTIVE") {
-		t.Errorf("the log says %q", s.log)
+		t.Errorf("log = %q, want code=RESOURCE_ALREADY_ACTIVE", s.log)
 	}
 	checkError(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
 	checkError(t, "monitor after", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3")
@@ -160,7 +160,7 @@ func TestStopWithoutStateDirectory(t *testing.T) {
 	checkError(t, "no room", os.RemoveAll(s.opt.Dir), "")
 	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
 	if told := s.supervisorLog.String(); !strings.Contains(s.readFile("calls"), "stop") || strings.Contains(told, "failed; terminating its processes") {
-		t.Errorf("it was asked: %s\n%s", s.readFile("calls"), told)
+		t.Errorf("the stop action did not run or failed; calls: %s\n%s", s.readFile("calls"), told)
 	}
 	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 2, false), "no such file")
 }

@@ -122,7 +122,7 @@ esac`, "r0", "a b")
 	checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
 	checkError(t, "stop that fails but stops", sc.Stop(wait.Context(s.t, time.Minute)), "")
 	if !strings.Contains(s.supervisorLog.String(), "its status action reports that it is not running") {
-		t.Errorf("the log says %q", s.supervisorLog)
+		t.Errorf("log = %q, want a note that the status action reports the service as not running", s.supervisorLog)
 	}
 }
 
@@ -154,7 +154,7 @@ func TestParseHeartbeatStatus(t *testing.T) {
 	} {
 		st := parseHeartbeatStatus(process.Outcome{Stdout: c.out, Stderr: c.err})
 		if st.running != c.running || st.silent != (c.out == "") {
-			t.Errorf("%q, on stderr %q: %+v", c.out, c.err, st)
+			t.Errorf("parseHeartbeatStatus with stdout %q and stderr %q returned unexpected status %+v", c.out, c.err, st)
 		}
 	}
 }
@@ -182,7 +182,7 @@ func TestAllowedDirectories(t *testing.T) {
 	}
 	checkError(t, "a script that a group may write", sc.Start(wait.Context(s.t, time.Minute), 1, false), "writable by users other than its owner")
 	if _, err := os.Stat(filepath.Join(s.dir, "evil")); err == nil {
-		t.Error("it was run all the same")
+		t.Error("the script was run although it was rejected")
 	}
 	// If the script is not installed, nothing is running, so the stop succeeds.
 	if err := os.Remove(sc.opt.Path); err != nil {
@@ -206,6 +206,6 @@ func TestCheckArgs(t *testing.T) {
 		checkError(t, c.style, CheckArgs(c.style, c.args), c.want)
 	}
 	if StyleOf("/etc/ha.d/resource.d/x") != state.StyleHeartbeat || StyleOf("/etc/init.d/x") != state.StyleLSB {
-		t.Error("styles by directory")
+		t.Error("StyleOf returned the wrong style for /etc/ha.d/resource.d or /etc/init.d")
 	}
 }

@@ -39,7 +39,7 @@ func TestMonitorRetriesAfterOneMiss(t *testing.T) {
 	miss("1")
 	checkError(t, "adoption", sc.Start(wait.Context(t, time.Minute), 2, true), "")
 	if s.readFile("pid") != pid {
-		t.Error("a service that runs was started again")
+		t.Error("a running service was started again")
 	}
 	miss("2")
 	checkError(t, "monitor that goes on missing it", sc.Monitor(wait.Context(t, time.Minute)), "(not running)")
@@ -50,7 +50,7 @@ func TestMonitorRetriesAfterOneMiss(t *testing.T) {
 	miss("1")
 	checkError(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "(not running)")
 	if s.readFile("misses") != "0" {
-		t.Error("the status was not asked")
+		t.Error("Monitor did not run the status action")
 	}
 	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
 }

@@ -37,10 +37,10 @@ func FuzzHierarchy(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		dir, err := parseCgroupMountPoint(strings.NewReader(s))
 		if err == nil && dir == "" {
-			t.Errorf("%q is neither a place nor an error", s)
+			t.Errorf("parseCgroupMountPoint(%q) returned neither a mount point nor an error", s)
 		}
 		if err == nil && !strings.Contains(s, dir) {
-			t.Errorf("%q came of nowhere", dir)
+			t.Errorf("mount point %q does not appear in the input", dir)
 		}
 	})
 }

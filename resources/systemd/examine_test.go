@@ -27,7 +27,7 @@ func TestExamine(t *testing.T) {
 			t.Errorf("%q: %+v", want, o)
 		}
 		if m.countCalls("start "+webUnit) > 0 {
-			t.Errorf("%q: it was started", want)
+			t.Errorf("%q: Examine started the unit", want)
 		}
 	}
 }

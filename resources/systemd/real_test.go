@@ -61,16 +61,16 @@ func bootAndRunScenarios(t *testing.T, machine string) {
 func bootSystemd(t *testing.T) int {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Skip("a systemd in namespaces takes root")
+		t.Skip("running systemd in namespaces requires root")
 	}
 	for _, tool := range []string{"/usr/lib/systemd/systemd", "unshare", "nsenter", "bash"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("a systemd in namespaces takes %s: %v", tool, err)
+			t.Skipf("running systemd in namespaces requires %s: %v", tool, err)
 		}
 	}
 	group, err := createTestCgroup(t)
 	if err != nil {
-		t.Skipf("a systemd in namespaces takes a control group of its own: %v", err)
+		t.Skipf("running systemd in namespaces requires a dedicated cgroup: %v", err)
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -96,7 +96,7 @@ func bootSystemd(t *testing.T) int {
 		Pdeathsig:   unix.SIGKILL,
 	}
 	if err := cmd.Start(); err != nil {
-		t.Skipf("a systemd in namespaces: %v", err)
+		t.Skipf("cannot start systemd in namespaces: %v", err)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
@@ -104,7 +104,7 @@ func bootSystemd(t *testing.T) int {
 		_ = cmd.Process.Kill()
 		<-ended
 		if t.Failed() {
-			t.Logf("systemd said:\n%s", output.String())
+			t.Logf("systemd output:\n%s", output.String())
 		}
 	})
 	socket := fmt.Sprintf("/proc/%d/root/run/systemd/private", cmd.Process.Pid)
@@ -174,7 +174,7 @@ func removeCgroup(t *testing.T, dir string) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Errorf("%s is left", dir)
+			t.Errorf("cgroup %s was not removed", dir)
 			return
 		}
 	}

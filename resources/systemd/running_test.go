@@ -9,10 +9,10 @@ func TestIsUnitActive(t *testing.T) {
 	for name, want := range map[string]bool{"a.service": true, "b.service": true, "c.service": false, "d.service": false,
 		"e.service": false} {
 		if got, err := isUnitActive(t.Context(), m, name); got != want || err != nil {
-			t.Errorf("%s is active: %v, want %v: %v", name, got, want, err)
+			t.Errorf("isUnitActive(%s) = %v, want %v (error: %v)", name, got, want, err)
 		}
 	}
 	if len(m.calls) > 0 {
-		t.Errorf("systemd was told to %q", m.calls)
+		t.Errorf("systemd calls = %q, want none", m.calls)
 	}
 }

@@ -99,7 +99,7 @@ func expectStartError(t *testing.T, u *Unit, want string) string {
 	t.Helper()
 	err := u.Start(wait.Context(t, time.Minute), 1, false)
 	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Fatalf("the start said %v, want %q", err, want)
+		t.Fatalf("Start = %v, want an error containing %q", err, want)
 	}
 	return err.Error()
 }
@@ -147,7 +147,7 @@ func testWrapperUnit(t *testing.T) {
 	u := newRealUnit(t, "postgresql.service")
 	expectStartError(t, u, "no unit on this node is part of it")
 	if o := u.Examine(wait.Context(t, time.Minute)); o == nil || !o.Absent {
-		t.Errorf("before the disk with its configuration is mounted: %+v", o)
+		t.Errorf("Examine before the disk with the configuration is mounted = %+v, want an obstacle with Absent set", o)
 	}
 	// The configuration appears on a disk that the group has mounted, and systemd has not been reloaded.
 	sh(t, "mkdir -p /etc/postgresql/15/main && touch /etc/postgresql/15/main/postgresql.conf")
@@ -155,22 +155,22 @@ func testWrapperUnit(t *testing.T) {
 		mustStart(t, u)
 		if got := sh(t, "systemctl show %s -P ActiveState -P Restart", postgresInstanceUnit); got != "active\nno" &&
 			got != "no\nactive" {
-			t.Errorf("the server is %q", got)
+			t.Errorf("ActiveState and Restart of the server = %q, want active and no", got)
 		}
 		mustStop(t, u)
 		if got := sh(t, "systemctl show %s -P ActiveState; ps -e | grep -c sleep || true", postgresInstanceUnit); got != "inactive\n0" {
-			t.Errorf("after the stop the server and its processes: %q", got)
+			t.Errorf("server state and process count after Stop = %q, want inactive and 0", got)
 		}
 	}
 	mustStart(t, u)
 	sh(t, "kill -9 $(cat /run/15-main.pid); while systemctl is-active -q %s; do sleep 0.05; done", postgresInstanceUnit)
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil ||
 		!strings.Contains(err.Error(), postgresInstanceUnit+", which postgresql.service starts, is ") {
-		t.Errorf("with a dead server: %v", err)
+		t.Errorf("Monitor with a dead server = %v, want an error that names the server's unit", err)
 	}
 	// A daemon that did not start the unit also detects the failure.
 	if err := newRealUnit(t, "postgresql.service").Monitor(wait.Context(t, time.Minute)); err == nil {
-		t.Error("a second look calls a dead server running")
+		t.Error("Monitor by a restarted daemon succeeded although the server is dead")
 	}
 	mustStop(t, u)
 	// The server is started manually while the wrapper is stopped. Start refuses it as already running, and
@@ -179,7 +179,7 @@ func testWrapperUnit(t *testing.T) {
 	expectStartError(t, u, postgresInstanceUnit+" is already running")
 	mustStop(t, u)
 	if got := sh(t, "systemctl show %s -P ActiveState", postgresInstanceUnit); got != "inactive" {
-		t.Errorf("the server is %s after the stop", got)
+		t.Errorf("server state after Stop = %s, want inactive", got)
 	}
 }
 
@@ -200,7 +200,7 @@ func applySuggestedFix(t *testing.T, u *Unit, want string) {
 	output := expectStartError(t, u, want)
 	_, command, ok := strings.Cut(output[strings.LastIndex(output, "run on each"):], ": ")
 	if !ok {
-		t.Fatalf("%q names no command", output)
+		t.Fatalf("%q does not suggest a command", output)
 	}
 	t.Logf("%s: %s", u.opt.Unit, command)
 	sh(t, "%s", command)
@@ -295,14 +295,14 @@ exit 0
 	mustStart(t, u)
 	sh(t, "kill -9 $(cat /run/old.pid); while test -e /proc/$(cat /run/old.pid); do sleep 0.05; done")
 	if got := sh(t, "systemctl is-active old"); got != "active" {
-		t.Errorf("systemd says %s: this test is not needed", got)
+		t.Errorf("systemd reports the unit as %s after its daemon died, want active; this test may be obsolete", got)
 	}
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil ||
 		!strings.Contains(err.Error(), "its processes have exited") {
-		t.Errorf("a daemon that has died: %v", err)
+		t.Errorf("Monitor after the daemon died = %v, want an error that its processes have exited", err)
 	}
 	if err := newRealUnit(t, "old.service").Start(wait.Context(t, time.Minute), 1, true); err == nil {
-		t.Error("one that died while picket was restarted is taken over")
+		t.Error("Start adopted a service that died while picket was restarting")
 	}
 	mustStop(t, u)
 	script("rules", "echo 1 > /run/rules")
@@ -331,7 +331,7 @@ func testOneshots(t *testing.T) {
 	mustStart(t, u)
 	sh(t, "kill -9 $(cat /run/legacy.pid); while test -e /proc/$(cat /run/legacy.pid); do sleep 0.05; done")
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil {
-		t.Error("it is called running without a process")
+		t.Error("Monitor succeeded although the service has no process")
 	}
 	mustStop(t, u)
 	expectStartError(t, newRealUnit(t, "later.service"), "runs no process of its own")
@@ -348,7 +348,7 @@ func testOneshots(t *testing.T) {
 	mustStart(t, u)
 	mustStop(t, u)
 	if got := sh(t, "systemctl show main -P ActiveState"); got != "inactive" {
-		t.Errorf("a part of a stopped unit is %s", got)
+		t.Errorf("state of a PartOf unit after Stop = %s, want inactive", got)
 	}
 }
 
@@ -367,11 +367,11 @@ func testRestartOverride(t *testing.T) {
 		u := newRealUnit(t, name)
 		mustStart(t, u)
 		if got := sh(t, "systemctl show %s -P Restart; ls /run/systemd/system/%s.d", name, name); got != "no\n~picket.conf" {
-			t.Errorf("%s: Restart and drop-ins: %q", path, got)
+			t.Errorf("%s: Restart and drop-ins = %q, want no and ~picket.conf", path, got)
 		}
 		sh(t, "systemctl kill -s KILL %s; while systemctl is-active -q %s; do sleep 0.05; done", name, name)
 		if err := u.Monitor(wait.Context(t, time.Minute)); err == nil {
-			t.Errorf("%s: it was started again", path)
+			t.Errorf("%s: Monitor succeeded after the unit was killed, so systemd restarted it", path)
 		}
 		mustStop(t, u)
 		sh(t, "rm /etc/systemd/system/%s", path)
@@ -409,7 +409,7 @@ func testDaemonReexec(t *testing.T) {
 		mustStop(t, u)
 	}
 	cancel()
-	t.Logf("executed anew %d times", <-ended)
+	t.Logf("systemd was re-executed %d times", <-ended)
 }
 
 // testRequiredSocket checks that Stop also stops a socket that the service requires, which would otherwise
@@ -422,7 +422,7 @@ func testRequiredSocket(t *testing.T) {
 		mustStart(t, u)
 		mustStop(t, u)
 		if got := sh(t, "systemctl show listen.socket -P ActiveState"); got != "inactive" {
-			t.Errorf("the socket is %s after the stop", got)
+			t.Errorf("socket state after Stop = %s, want inactive", got)
 		}
 	}
 }
@@ -442,11 +442,11 @@ func testManualRestart(t *testing.T) {
 	// An administrator leaves the graphical desktop or rescue mode.
 	sh(t, "systemctl isolate multi-user.target")
 	if err := u.Monitor(wait.Context(t, time.Minute)); err != nil {
-		t.Errorf("after systemctl isolate: %v", err)
+		t.Errorf("Monitor failed after systemctl isolate: %v", err)
 	}
 	sh(t, "systemctl stop again")
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil {
-		t.Error("it is called running after systemctl stop")
+		t.Error("Monitor succeeded after systemctl stop")
 	}
 	mustStop(t, u)
 }
@@ -504,7 +504,7 @@ func testShutdownOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := sh(t, "systemctl show picket remote-fs.target picket-resources.target -P ActiveState"); got != "active\n\ninactive\n\ninactive" {
-		t.Errorf("while a server does not answer picket, remote-fs.target and the target are %q", got)
+		t.Errorf("with an unresponsive server, the states of picket, remote-fs.target and picket-resources.target = %q, want active, inactive, inactive", got)
 	}
 	sh(t, "systemctl stop dead.service; systemctl start data.service remote-fs.target %s", strings.Join(volumes, " "))
 	u := newRealUnit(t, "backed.service")
@@ -515,7 +515,7 @@ func testShutdownOrder(t *testing.T) {
 		strings.Join(volumes, " "))
 	got := strings.Fields(sh(t, "cat /run/stops"))
 	if len(got) != len(volumes)+3 || got[0] != "picket" {
-		t.Errorf("the order of the stops: %v", got)
+		t.Errorf("stop order = %v, want picket first and then every other unit", got)
 	}
 	if out := sh(t, "systemd-analyze verify --man=no /etc/systemd/system/picket.service /run/systemd/system/picket-resources.target 2>&1 | grep -i cycle || true"); out != "" {
 		t.Error(out)
@@ -542,26 +542,26 @@ while ! test -s /run/database; do sleep 0.05; done
 	u := newRealUnit(t, "oracle.service")
 	mustStart(t, u)
 	if got := sh(t, "cat /proc/$(cat /run/database)/cgroup"); !strings.Contains(got, "session-c1.scope") {
-		t.Fatalf("the database is in %s", got)
+		t.Fatalf("cgroup of the database = %s, want session-c1.scope", got)
 	}
 	mustStop(t, u)
 	if got := sh(t, "cat /run/asked; test -e /proc/$(cat /run/database) && echo runs || true"); got != "asked" {
-		t.Errorf("a database in a session, after the stop: %q", got)
+		t.Errorf("state of a database in a login session after Stop = %q, want \"asked\" (asked to exit, and no longer running)", got)
 	}
 	mustStart(t, u)
 	sh(t, "kill -9 $(cat /run/database); while grep -q . /sys/fs/cgroup/user.slice/user-7.slice/session-c1.scope/cgroup.procs; do sleep 0.05; done")
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil {
-		t.Error("a dead database in a session is called running")
+		t.Error("Monitor succeeded although the database in the login session is dead")
 	}
 	mustStop(t, u)
 	// systemd sees no process and considers the start failed, but the database that was started must not keep
 	// running.
 	u = newRealUnit(t, "db2.service")
 	if err := u.Start(wait.Context(t, time.Minute), 1, false); err == nil {
-		t.Log("systemd takes a service without processes for active")
+		t.Log("systemd considers a service without processes active")
 	}
 	mustStop(t, u)
 	if got := sh(t, "test -e /proc/$(cat /run/database) && echo runs || true"); got != "" {
-		t.Error("it is called stopped, and its database runs")
+		t.Error("Stop succeeded, but the database is still running")
 	}
 }

@@ -15,10 +15,10 @@ func TestLeast(t *testing.T) {
 	m := newFakeManager(t, Props{ID: webUnit})
 	m.startLimit, m.stopLimit = timeoutFromMicroseconds(120e6), timeoutFromMicroseconds(math.MaxUint64)
 	if start, stop := m.newUnit(t, webUnit).Least(wait.Context(t, time.Minute)); start != 2*time.Minute || stop != maxUnitTimeout {
-		t.Errorf("120 s and infinity became %v, %v", start, stop)
+		t.Errorf("Least() with unit timeouts of 120s and infinity = %v, %v; want 2m and maxUnitTimeout", start, stop)
 	}
 	if start, stop := m.newUnit(t, "other.service").Least(wait.Context(t, time.Minute)); start != 0 || stop != 0 {
-		t.Errorf("a unit that is not there has %v, %v", start, stop)
+		t.Errorf("Least() of a missing unit = %v, %v; want 0, 0", start, stop)
 	}
 	u, err := New(
 		Options{
@@ -32,12 +32,12 @@ func TestLeast(t *testing.T) {
 		t.Fatal(err)
 	}
 	if start, stop := u.Least(wait.Context(t, time.Minute)); start != 0 || stop != 0 {
-		t.Errorf("without systemd: %v, %v", start, stop)
+		t.Errorf("Least() without systemd = %v, %v; want 0, 0", start, stop)
 	}
 	for usec, want := range map[uint64]time.Duration{0: 0, 1: time.Microsecond, 90e6: 90 * time.Second, 3600e6: maxUnitTimeout,
 		math.MaxUint64: maxUnitTimeout, math.MaxUint64 - 1: maxUnitTimeout, math.MaxInt64: maxUnitTimeout} {
 		if got := timeoutFromMicroseconds(usec); got != want {
-			t.Errorf("%d µs became %v, want %v", usec, got, want)
+			t.Errorf("timeoutFromMicroseconds(%d) = %v, want %v", usec, got, want)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func TestLifecycle(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit, Type: "notify", UnitFileState: "disabled"})
 		u, ctx := m.newUnit(t, webUnit), wait.Context(t, time.Minute)
 		if err := u.Monitor(ctx); err == nil || err.Error() != "web.service is inactive" {
-			t.Errorf("monitor before the start: %v", err)
+			t.Errorf("Monitor before Start = %v, want \"web.service is inactive\"", err)
 		}
 		for range 2 {
 			if err := u.Start(ctx, 1, false); err != nil {
@@ -54,26 +54,26 @@ func TestLifecycle(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := u.Stop(ctx); err != nil {
-				t.Errorf("a second stop: %v", err)
+				t.Errorf("the second Stop failed: %v", err)
 			}
 		}
 		if n := m.countCalls("reload"); n != 1 {
-			t.Errorf("systemd read its files %d times anew, want once: the drop-in stays", n)
+			t.Errorf("systemd was reloaded %d times, want 1 because the drop-in is kept", n)
 		}
 		if n := m.countCalls("stop web.service replace"); n != 2 {
-			t.Errorf("%d stops, want 2: what rests is not stopped again", n)
+			t.Errorf("got %d stop calls, want 2: an inactive unit must not be stopped again", n)
 		}
 		b, err := os.ReadFile(m.root + "/run/systemd/system/web.service.d/~picket.conf")
 		if err != nil || !strings.Contains(string(b), "\nRestart=no\n") ||
 			!strings.Contains(string(b), "\nBefore=picket-resources.target\n") {
-			t.Errorf("the drop-in: %v\n%s", err, b)
+			t.Errorf("the drop-in is unreadable or lacks Restart=no or Before=picket-resources.target: %v\n%s", err, b)
 		}
 		if b, err = os.ReadFile(m.root + "/run/systemd/system/picket-resources.target"); err != nil ||
 			!strings.Contains(string(b), "\nBefore=picket.service\n") {
-			t.Errorf("the target: %v\n%s", err, b)
+			t.Errorf("picket-resources.target is unreadable or lacks Before=picket.service: %v\n%s", err, b)
 		}
 		if !m.hasCall("start picket-resources.target") {
-			t.Error("the target is not active: it orders nothing when the machine goes down")
+			t.Error("picket-resources.target was not started, so it cannot order the units at shutdown")
 		}
 	})
 }
@@ -101,7 +101,7 @@ func TestStartRefused(t *testing.T) {
 				t.Errorf("%v, want %q", err, c.want)
 			}
 			if m.countCalls("start web.service") != 0 {
-				t.Error("it was started all the same")
+				t.Error("the unit was started although Start was refused")
 			}
 		})
 	}
@@ -115,7 +115,7 @@ func TestStartRefused(t *testing.T) {
 	alias.units[webUnit] = alias.units["nginx.service"]
 	if err := alias.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
 		!strings.Contains(err.Error(), "use nginx.service") {
-		t.Errorf("another name of a unit: %v", err)
+		t.Errorf("Start of a unit alias = %v, want an error that suggests nginx.service", err)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestAdopt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if m.countCalls("start web.service") != 0 {
-		t.Error("it was started again")
+		t.Error("the unit was started again instead of being adopted")
 	}
 }
 
@@ -159,7 +159,7 @@ func TestStartFails(t *testing.T) {
 			m := newFakeManager(t, Props{ID: webUnit, ActiveState: "failed", Result: "start-limit-hit"})
 			if err := m.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, false); err != nil ||
 				!m.hasCall("reset-failed web.service") {
-				t.Errorf("%v; the start limit of systemd was reset: %t", err, m.hasCall("reset-failed web.service"))
+				t.Errorf("Start = %v, reset-failed called: %t; want nil and true", err, m.hasCall("reset-failed web.service"))
 			}
 		})
 	})
@@ -203,13 +203,13 @@ func TestStopKills(t *testing.T) {
 		m = newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
 		m.stopResult = ""
 		if err := m.newUnit(t, webUnit).Stop(wait.Context(t, 50*time.Millisecond)); err == nil {
-			t.Error("it is called stopped while its job has not ended")
+			t.Error("Stop succeeded although the stop job has not finished")
 		}
 		m = newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
 		m.stopping = true
 		if err := m.newUnit(t, webUnit).Stop(wait.Context(t, time.Minute)); err != nil ||
 			!m.hasCall("stop web.service ignore-dependencies") {
-			t.Errorf("while the machine goes down: %v, %v", err, m.calls)
+			t.Errorf("Stop during shutdown = %v with calls %v, want success and a stop with ignore-dependencies", err, m.calls)
 		}
 	})
 }
@@ -231,10 +231,10 @@ func TestStopKillsLeftovers(t *testing.T) {
 		err := u.Stop(wait.Context(t, 500*time.Millisecond))
 		if err == nil ||
 			!strings.Contains(err.Error(), fmt.Sprintf("processes [%d] behind", sleeper.Process.Pid)) {
-			t.Errorf("the stop: %v", err)
+			t.Errorf("Stop = %v, want an error that names the leftover process", err)
 		}
 		if _ = sleeper.Wait(); hung.Err() != nil {
-			t.Error("the process that was left lives on")
+			t.Error("the leftover process was not killed")
 		}
 		m.writeFile(t, procs, "")
 		if err := u.Stop(wait.Context(t, time.Minute)); err != nil {
@@ -244,7 +244,7 @@ func TestStopKillsLeftovers(t *testing.T) {
 		for _, pid := range []int{1, os.Getpid()} {
 			m.writeFile(t, procs, fmt.Sprintln(pid))
 			if err := u.Stop(wait.Context(t, 200*time.Millisecond)); err == nil {
-				t.Errorf("a unit with process %d in its cgroup is called stopped", pid)
+				t.Errorf("Stop succeeded although process %d is still in the unit's cgroup", pid)
 			}
 		}
 	})
@@ -277,7 +277,7 @@ func TestStopWaitsForLeftovers(t *testing.T) {
 			}
 			err := errors.Join(m.newUnit(t, webUnit).Stop(wait.Context(t, time.Minute)), <-ended)
 			if b, _ := os.ReadFile(file); err != nil || string(b) != "good\n" {
-				t.Errorf("it ended %q: %v", b, err)
+				t.Errorf("the leftover process recorded %q (error: %v), want \"good\\n\"", b, err)
 			}
 		})
 	}
@@ -326,7 +326,7 @@ func TestUnreachable(t *testing.T) {
 				t.Errorf("%v: stop: %v", c.err, err)
 			}
 			if u.Start(soon(), 1, false) == nil || u.Monitor(soon()) == nil {
-				t.Errorf("%v: it is said to run", c.err)
+				t.Errorf("%v: Start or Monitor succeeded although systemd is unreachable", c.err)
 			}
 		}
 	})
@@ -391,13 +391,13 @@ func TestOperationsAreSerialized(t *testing.T) {
 		}
 		if err := u.Start(wait.Context(t, 50*time.Millisecond), 1, false); err == nil ||
 			!strings.Contains(err.Error(), "has not finished") {
-			t.Errorf("a start beside a start: %v", err)
+			t.Errorf("Start during another Start = %v, want an error that the first has not finished", err)
 		}
 		if <-first == nil {
-			t.Error("the first start went well, though its job never ended")
+			t.Error("the first Start succeeded although its job never finished")
 		}
 		if n := m.countCalls("start web.service"); n != 1 {
-			t.Errorf("started %d times", n)
+			t.Errorf("the unit was started %d times, want 1", n)
 		}
 	})
 }
@@ -454,10 +454,10 @@ func TestMonitorWithUnresponsiveSystemd(t *testing.T) {
 		}
 		m.writeFile(t, procs, "4243\n")
 		if err := u.Monitor(wait.Context(t, 100*time.Millisecond)); err == nil || errors.Is(err, resources.ErrUnsure) {
-			t.Error("it is called running without its main process")
+			t.Error("Monitor did not report a definite failure although the main process is gone")
 		}
 		if err := u.Stop(wait.Context(t, 100*time.Millisecond)); err == nil {
-			t.Error("it is called stopped though systemd did not answer")
+			t.Error("Stop succeeded although systemd did not respond")
 		}
 	})
 }
@@ -471,7 +471,7 @@ func TestAreNoOpCommands(t *testing.T) {
 		}
 	}
 	if areNoOpCommands(nil) || areNoOpCommands([][]string{{"/bin/true"}, {"/sbin/blkdeactivate"}}) {
-		t.Error("a unit whose work is its stop is called idle")
+		t.Error("areNoOpCommands = true for a unit with no commands or with a real stop command, want false")
 	}
 }
 
@@ -503,10 +503,10 @@ func TestSettles(t *testing.T) {
 			m := newFakeManager(t, Props{ID: webUnit, Type: kind, UnitFileState: "disabled"})
 			u, ctx := m.newUnit(t, webUnit), wait.Context(t, time.Minute)
 			if err := u.Start(ctx, 1, false); err != nil || u.Settles() != want {
-				t.Errorf("%s: settles after %v, want %v (%v)", kind, u.Settles(), want, err)
+				t.Errorf("%s: Settles() = %v, want %v (Start error: %v)", kind, u.Settles(), want, err)
 			}
 			if err := u.Start(ctx, 2, true); err != nil || u.Settles() != 0 {
-				t.Errorf("%s: one that is taken over settles after %v (%v)", kind, u.Settles(), err)
+				t.Errorf("%s: Settles() after adoption = %v, want 0 (Start error: %v)", kind, u.Settles(), err)
 			}
 		}
 	})

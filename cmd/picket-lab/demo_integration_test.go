@@ -38,7 +38,7 @@ func TestDemo(t *testing.T) {
 	checkEmpty := func(dir, text string) {
 		left, err := os.ReadDir(dir)
 		if err != nil || len(left) != 0 {
-			t.Errorf("left behind: %v, %v\n%s", left, err, text)
+			t.Errorf("the demo left files behind: %v, error %v\n%s", left, err, text)
 		}
 	}
 	cmd, out, tmp := start("--scene", "one-cable")
@@ -64,12 +64,12 @@ func TestDemo(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := cmd.Wait(); err == nil || !strings.Contains(out.String(), "interrupted") {
-		t.Errorf("an interrupted demonstration: %v\n%s", err, out)
+		t.Errorf("interrupted demo: got error %v, want a failure that mentions \"interrupted\"\n%s", err, out)
 	}
 	checkEmpty(tmp, out.String())
 
 	cmd, out, _ = start("--scene", "no-such")
 	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 2 {
-		t.Errorf("exit code %d: %s", cmd.ProcessState.ExitCode(), out)
+		t.Errorf("unknown scene: got exit code %d, want 2: %s", cmd.ProcessState.ExitCode(), out)
 	}
 }

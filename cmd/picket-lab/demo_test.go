@@ -62,6 +62,6 @@ func TestDemoText(t *testing.T) {
 	s.printVerdict(cluster.Result{})
 	s.printConclusion(false)
 	if strings.Count(b.String(), "FAILED") < 3 {
-		t.Errorf("a broken expectation is not told aloud: %s", b.String())
+		t.Errorf("the output does not mark the unmet expectations as FAILED: %s", b.String())
 	}
 }

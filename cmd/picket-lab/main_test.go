@@ -96,6 +96,6 @@ func TestCommands(t *testing.T) {
 		}
 	}
 	if _, err := os.Stat(dir); err == nil {
-		t.Error("down left the directory")
+		t.Error("picket-lab down did not remove the lab directory")
 	}
 }

@@ -175,7 +175,7 @@ func TestProblemAndResolutionAreSentOnce(t *testing.T) {
 		n := len(d.c.Proposed())
 		time.Sleep(time.Hour)
 		if more := d.c.Proposed()[n:]; len(more) != 0 {
-			t.Errorf("nothing happened, and this was written: %v", more)
+			t.Errorf("nothing changed, but these commands were proposed: %v", more)
 		}
 		d.setConditions(reason.DiskFull)
 		time.Sleep(time.Minute)
@@ -211,7 +211,7 @@ func TestHangingProgram(t *testing.T) {
 		d.takeRuns()
 		time.Sleep(2 * time.Minute)
 		if got := d.takeRuns(); got != "bob again: DISK_FULL; bob again: DISK_FULL" {
-			t.Errorf("it may have been told, and is told again: %s", got)
+			t.Errorf("got runs %s, want two retries for bob after the alert program timed out", got)
 		}
 		if c := d.Conditions(); len(c) != 1 || c[0].Subject != "bob" || c[0].Reason.Get("why") != "alert did not end in time" {
 			t.Errorf("%+v", c)
@@ -300,7 +300,7 @@ func TestLeaderlessAlert(t *testing.T) {
 		d.setConditions()
 		time.Sleep(10 * time.Minute)
 		if got := d.takeRuns(); got != "" {
-			t.Errorf("an election was told: %s", got)
+			t.Errorf("a short leader election triggered an alert: %s", got)
 		}
 		n := len(d.c.Proposed())
 		unreachable.Store(true)
@@ -338,10 +338,10 @@ func TestIsFirstByName(t *testing.T) {
 		Peers: []heartbeat.PeerView{{Peer: "n1", Ever: true}, {Peer: "n3", Ever: true}},
 	}
 	if isFirstByName(v) {
-		t.Error("n1 is heard, and says it")
+		t.Error("isFirstByName = true for n2 while n1 is sending heartbeats, want false")
 	}
 	if v.Peers[0].Silent = true; !isFirstByName(v) {
-		t.Error("n1 is gone")
+		t.Error("isFirstByName = false for n2 while n1 is unreachable, want true")
 	}
 }
 

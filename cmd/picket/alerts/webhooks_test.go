@@ -339,7 +339,7 @@ func TestRetryAfter(t *testing.T) {
 		w.wantFiringKeys("prod/DISK_FULL/n1", "prod/down/web")
 		w.withLock(func() {
 			if len(w.requestTimes) != 3 || w.requestTimes[1].Sub(w.requestTimes[0]).Round(time.Minute) != 15*time.Minute {
-				t.Errorf("asked at %v", w.requestTimes)
+				t.Errorf("got requests at %v, want 3 with 15 minutes between the first two", w.requestTimes)
 			}
 		})
 	})
@@ -421,7 +421,7 @@ func TestNothingStaysOpen(t *testing.T) {
 				time.Sleep(20 * time.Minute)
 				for _, path := range pagerPaths {
 					if !slices.ContainsFunc(w.sim.FiringKeys(path), func(key string) bool { return strings.Contains(key, "critical") }) {
-						t.Errorf("web is down, and %s has %q", path, w.sim.FiringKeys(path))
+						t.Errorf("web is down, but %s has no critical alert firing: %q", path, w.sim.FiringKeys(path))
 					}
 				}
 				w.setDown()

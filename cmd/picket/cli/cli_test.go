@@ -125,7 +125,7 @@ func checkConsoleText(t *testing.T, s string) {
 		}
 		for _, c := range []byte(l) {
 			if c < ' ' || c > '~' {
-				t.Errorf("byte %q in %q", c, l)
+				t.Errorf("byte %q in %q is not printable ASCII", c, l)
 			}
 		}
 	}
@@ -308,7 +308,7 @@ func TestStatusOfHungDaemon(t *testing.T) {
 	interrupts := io.MultiWriter(&stderr, &cancelingWriter{cancel: cancel})
 	Run(ctx, []string{"--socket", sock, "status"}, nil, io.Discard, interrupts, Hooks{})
 	if first, _, _ := strings.Cut(stderr.String(), "\n"); !strings.Contains(first, "may be hung") {
-		t.Errorf("it said: %s", &stderr)
+		t.Errorf("the first line of stderr does not contain \"may be hung\": %s", &stderr)
 	}
 }
 

@@ -32,13 +32,13 @@ func TestColorize(t *testing.T) {
 				codes := colorEscapePattern.FindAllString(l, -1)
 				for i, c := range codes {
 					if (i%2 == 1) != (c == "\x1b[0m") || len(codes)%2 == 1 {
-						t.Fatalf("a colour does not end with its line: %q", l)
+						t.Fatalf("a color is not reset by the end of its line: %q", l)
 					}
 				}
 			}
 		}
 		if strings.ContainsAny(plain, "\x01\x02\x03\x04\x05\x1b") {
-			t.Errorf("marks are left: %q", plain)
+			t.Errorf("the plain text still contains color marks: %q", plain)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func TestColorContrast(t *testing.T) {
 		_, number, _ := strings.Cut(sgr, "38;5;")
 		n, err := strconv.Atoi(number)
 		if err != nil || n < 16 || n > 255 {
-			t.Fatalf("mark %d: %s is none of the colours that are the same everywhere", mark, sgr)
+			t.Fatalf("mark %d: %s is not one of the theme-independent colors 16 to 255", mark, sgr)
 		}
 		var luminance float64
 		if n >= 232 {

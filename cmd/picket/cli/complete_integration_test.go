@@ -65,10 +65,10 @@ func TestCompletionInShells(t *testing.T) {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			if !slices.Equal(b.ops, want) {
-				t.Errorf("it came to %q, want %q:\n%s", b.ops, want, output)
+				t.Errorf("completion resulted in operations %q, want %q:\n%s", b.ops, want, output)
 			}
 			if _, err := os.Stat(filepath.Join(dir, "obeyed")); err == nil {
-				t.Error("the shell obeyed a name")
+				t.Error("the shell executed a command embedded in a completed name")
 			}
 		})
 	}

@@ -87,7 +87,7 @@ func TestCompleteEveryVerb(t *testing.T) {
 		}
 		line = append(line, strings.Fields(v.Line.Use)[0], "")
 		if got := requestCompletions(t, line...); !slices.Contains(got, exampleNames[v.Object]) {
-			t.Errorf("%s is of a %s, and completes %q", v.Kind, v.Object, got)
+			t.Errorf("verb %s takes a %s, but its completions %q lack the example name", v.Kind, v.Object, got)
 		}
 	}
 }
@@ -99,6 +99,6 @@ func TestCompleteWithoutDaemon(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	if got := requestCompletions(t, "--socket", "/nowhere", "explain", ""); len(got) != len(reason.All())+1 {
-		t.Errorf("%d of %d codes", len(got)-1, len(reason.All()))
+		t.Errorf("got %d completions, want all %d reason codes", len(got)-1, len(reason.All()))
 	}
 }

@@ -28,7 +28,7 @@ func TestDoctorCommand(t *testing.T) {
 	}
 	code, text := run(nil, fine, warn, bad)
 	if code != control.ExitDegraded {
-		t.Errorf("something is bad: exit %d", code)
+		t.Errorf("with a bad finding: got exit code %d, want ExitDegraded", code)
 	}
 	lines := strings.Split(text, "\n")
 	if !strings.HasPrefix(lines[0], "bad      TCP port 6940") || !strings.Contains(text, "[tcp]") || !strings.Contains(text, "fix: open it") ||
@@ -41,7 +41,7 @@ func TestDoctorCommand(t *testing.T) {
 		}
 	}
 	if code, _ := run(nil, fine, warn); code != control.ExitOK {
-		t.Errorf("only a warning: exit %d", code)
+		t.Errorf("with only a warning: got exit code %d, want ExitOK", code)
 	}
 	code, text = run([]string{"--json"}, bad)
 	var rep doctor.Report
@@ -66,13 +66,13 @@ func TestSupportCommand(t *testing.T) {
 	}
 	for _, want := range []string{"NOT searched for", dir + "/lib/pki: no such file", "Review it before you share it"} {
 		if !strings.Contains(stderr.String(), want) {
-			t.Errorf("it does not say %q: %s", want, stderr.String())
+			t.Errorf("stderr does not contain %q: %s", want, stderr.String())
 		}
 	}
 	if code := Run(context.Background(), args, strings.NewReader(""), &out, &stderr, testHooks()); code != control.ExitUsage || !strings.Contains(stderr.String(), "choose another with --output") {
-		t.Errorf("over an existing file: exit %d: %s", code, stderr.String())
+		t.Errorf("the output file already exists: got exit code %d, want ExitUsage and a hint to use --output: %s", code, stderr.String())
 	}
 	if again, err := os.Stat(path); err != nil || again.Size() != fi.Size() {
-		t.Errorf("the existing file was touched: %v", err)
+		t.Errorf("the existing file was modified: %v", err)
 	}
 }

@@ -37,7 +37,7 @@ func TestFencePromptsOnlyAtTerminal(t *testing.T) {
 			b.lastOp.Store(nil)
 			exit := r.run(context.Background(), append([]string{"--socket", sock, "fence"}, strings.Fields(c.args)...))
 			if exit != c.exit || !strings.Contains(errs.String(), c.says) || c.says == "" && errs.Len() > 0 {
-				t.Errorf("exit %d, it said %q", exit, &errs)
+				t.Errorf("got exit code %d, stderr %q", exit, &errs)
 			}
 			if op := b.lastOp.Load(); (op != nil) != (c.exit == 0) || op != nil && (op.Kind != "fence" || op.Typed) {
 				t.Errorf("sent: %+v", op)

@@ -46,7 +46,7 @@ func TestManyGroups(t *testing.T) {
 	checkConsoleText(t, got)
 	checkGolden(t, "status_crowded.txt", got)
 	if n := strings.Count(colorize(fitToWidth(renderStatus(crowdedStatus(), testTime(1), true), defaultWidth), nil), "\napp-"); n != 77 {
-		t.Errorf("--all has %d rows", n)
+		t.Errorf("status --all has %d group rows, want 77", n)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestTerminalWidths(t *testing.T) {
 		lines := strings.Split(colorize(fitToWidth(text, n), nil), "\n")
 		longest := len(slices.MaxFunc(lines, func(a, b string) int { return len(a) - len(b) }))
 		if longest > n || longest < n-20 || len(lines) > before || !slices.Equal(strings.Fields(strings.Join(lines, " ")), words) {
-			t.Errorf("%d columns, %d lines after %d:\n%s", n, len(lines), before, strings.Join(lines, "\n"))
+			t.Errorf("wrong wrapping at %d columns: got %d lines (%d at the previous width):\n%s", n, len(lines), before, strings.Join(lines, "\n"))
 		}
 		before = len(lines)
 	}

@@ -36,7 +36,7 @@ func TestStarterConfig(t *testing.T) {
 		}
 	}
 	if got, err := starterConfig(s, nets, "10.10.10.9", ""); err != nil || !strings.HasSuffix(got, "ip: 10.10.10.9/24\n        interface: eth1\n") {
-		t.Errorf("an address alone: %v:\n%s", err, got)
+		t.Errorf("wrong starter configuration for a VIP without a service: error %v:\n%s", err, got)
 	}
 	for args, want := range map[[2]string]string{
 		{"ADDRESS", ""}:                  "not an IP address",
@@ -76,13 +76,13 @@ func TestHintAfterStatus(t *testing.T) {
 	r.paths.Socket = sock
 	s := threeMemberStatus()
 	if got := r.hintAfterStatus(t.Context(), s); !strings.Contains(got, "picket config new") {
-		t.Errorf("without a file: %q", got)
+		t.Errorf("without a cluster configuration: got hint %q, want picket config new", got)
 	}
 	if got := r.hintAfterStatus(t.Context(), control.Status{Nodes: s.Nodes[:2]}); !strings.Contains(got, "picket token create") {
-		t.Errorf("with two nodes: %q", got)
+		t.Errorf("with two nodes: got hint %q, want picket token create", got)
 	}
 	s.Revision, s.Survives, s.Groups = 9, &control.Promise{AnyOne: true}, []control.GroupStatus{{Name: "web", State: "running"}}
 	if got := r.hintAfterStatus(t.Context(), s); got != "" {
-		t.Errorf("an old cluster: %q", got)
+		t.Errorf("fully configured cluster: got hint %q, want none", got)
 	}
 }

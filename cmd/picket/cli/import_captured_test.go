@@ -48,7 +48,7 @@ func TestImportCaptured(t *testing.T) {
 		} {
 			got, stderr := run(c.manager, c.name, text)
 			if got != want || want == "" || !strings.Contains(stderr, "  "+c.place+line+" ") {
-				t.Errorf("%q gives, without line %s:\n%s%s", text, line, got, stderr)
+				t.Errorf("importing %q gave the wrong configuration or no finding at line %s:\n%s%s", text, line, got, stderr)
 			}
 		}
 	}

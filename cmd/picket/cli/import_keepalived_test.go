@@ -57,7 +57,7 @@ func TestImportKeepalived(t *testing.T) {
 	} {
 		code, out, stderr := run(x.args...)
 		if code != x.code || !strings.Contains(out+stderr, x.want) {
-			t.Errorf("%q: exit %d, without %q:\n%s%s", x.args, code, x.want, out, stderr)
+			t.Errorf("%q: got exit code %d, want output containing %q:\n%s%s", x.args, code, x.want, out, stderr)
 		}
 		if strings.Contains(out, "10.0.0.99") {
 			t.Errorf("%q: a file outside of its directory was read", x.args)
@@ -68,6 +68,6 @@ func TestImportKeepalived(t *testing.T) {
 	}
 	write("lb1/keepalived.conf", strings.Replace(conf, "include ../outside.conf\n", "", 1))
 	if code, out, stderr := run(dir + "/lb1"); code != 0 {
-		t.Errorf("with all that it includes: exit %d:\n%s%s", code, out, stderr)
+		t.Errorf("with all included files present: got exit code %d, want 0:\n%s%s", code, out, stderr)
 	}
 }

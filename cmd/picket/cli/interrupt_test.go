@@ -53,10 +53,10 @@ func TestInterruptedInput(t *testing.T) {
 			time.AfterFunc(20*time.Millisecond, func() { signal(syscall.SIGTERM) })
 			var out, stderr bytes.Buffer
 			if code := Run(ctx, strings.Fields(args), in, &out, &stderr, testHooks()); code != 143 || out.Len()+stderr.Len() > 0 {
-				t.Errorf("exit %d, said %q %q", code, out.String(), stderr.String())
+				t.Errorf("got exit code %d, stdout %q, stderr %q; want 143 and no output", code, out.String(), stderr.String())
 			}
 			if !*released {
-				t.Error("a second signal would not end it at once")
+				t.Error("the signal handler was not released, so a second signal would not terminate the command immediately")
 			}
 		})
 	}
@@ -117,7 +117,7 @@ func TestInterruptible(t *testing.T) {
 	<-ctx.Done()
 	var i Interrupt
 	if !errors.As(context.Cause(ctx), &i) || i.Signal != syscall.SIGTERM || i.exitStatus() != 143 {
-		t.Errorf("ended by %v", context.Cause(ctx))
+		t.Errorf("got cancellation cause %v, want a SIGTERM interrupt with exit status 143", context.Cause(ctx))
 	}
 	i.Release()
 }

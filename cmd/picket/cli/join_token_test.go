@@ -108,7 +108,7 @@ func TestTokenAtTerminal(t *testing.T) {
 			t.Fatal(err)
 		}
 		if readUntil("the end"); strings.Contains(shown, "picket1") {
-			t.Errorf("the terminal shows %q", shown)
+			t.Errorf("the terminal echoed the token: %q", shown)
 		}
 	}
 }

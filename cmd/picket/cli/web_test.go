@@ -53,15 +53,15 @@ func TestWeb(t *testing.T) {
 	res := get("/login", map[string]string{"Authorization": "Bearer " + token})
 	var got struct{ Half string }
 	if err := json.NewDecoder(res.Body).Decode(&got); err != nil || len(res.Cookies()) != 1 {
-		t.Fatalf("the login is answered %s: %v", res.Status, err)
+		t.Fatalf("login: got status %s, error %v; want a JSON body and one cookie", res.Status, err)
 	}
 	in := map[string]string{"X-Picket": got.Half, "Cookie": res.Cookies()[0].Name + "=" + res.Cookies()[0].Value}
 	var s control.Status
 	if err := json.NewDecoder(get("/v1/status", in).Body).Decode(&s); err != nil || s.Cluster != "prod" {
-		t.Errorf("status is of cluster %q: %v", s.Cluster, err)
+		t.Errorf("got status for cluster %q, error %v; want prod", s.Cluster, err)
 	}
 	if b, _ := io.ReadAll(get("/v1/why?subject=nobody", in).Body); !bytes.Contains(b, []byte("neither a group nor a node")) {
-		t.Errorf("a refusal comes as %s", b)
+		t.Errorf("unknown subject: got response %s, want \"neither a group nor a node\"", b)
 	}
 	events := bufio.NewScanner(get("/v1/events?follow=1", in).Body)
 	if !events.Scan() || !strings.Contains(events.Text(), "PROVEN_OFF") {
@@ -71,10 +71,10 @@ func TestWeb(t *testing.T) {
 		t.Error(err)
 	}
 	if b, _ := io.ReadAll(get("/v1/status", in).Body); !bytes.Contains(b, []byte("the daemon is not running on this node")) {
-		t.Errorf("without a daemon the answer is %s", b)
+		t.Errorf("without a daemon: got response %s, want \"the daemon is not running on this node\"", b)
 	}
 	signal(syscall.SIGINT)
 	if c := <-code; c != 0 || !strings.Contains(stderr.String(), "ssh -L") {
-		t.Errorf("exit %d, said %q", c, stderr.String())
+		t.Errorf("got exit code %d, stderr %q; want 0 and a hint to use ssh -L", c, stderr.String())
 	}
 }

@@ -61,7 +61,7 @@ func TestErrorsForOperators(t *testing.T) {
 		t.Error("ProposalError confuses an unknown outcome with NoLeader")
 	}
 	if _, err := (&clustertest.Cluster{Name: "node1"}).Propose(t.Context(), state.KeyRotate{}); !cluster.IsNoLeader(err) {
-		t.Errorf("a follower proposes: %v", err)
+		t.Errorf("Propose on a follower: got error %v, want NoLeader", err)
 	}
 }
 

@@ -29,7 +29,7 @@ func TestPrecheck(t *testing.T) {
 	}
 	var refused *driver.RefusedError
 	if _, err := m.Precheck(note("b")); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedInvariant || len(refusals) != 1 {
-		t.Fatalf("a second note behind the first: %v, refusals %v", err, refusals)
+		t.Fatalf("second note while the first is in flight: got error %v, refusals %v; want one RefusedInvariant", err, refusals)
 	}
 	if _, err := m.Precheck(note("c")); err == nil {
 		t.Error("a second note was accepted while the first is still in flight")
@@ -37,7 +37,7 @@ func TestPrecheck(t *testing.T) {
 	first() // the first entry is now known to have been lost
 	second, err := m.Precheck(note("d"))
 	if err != nil {
-		t.Fatalf("one note alone: %v", err)
+		t.Fatalf("a note was rejected although no other note is in flight: %v", err)
 	}
 	m.Apply(5, 1, note("d"))
 	second()
@@ -45,10 +45,10 @@ func TestPrecheck(t *testing.T) {
 		t.Error("a second note was accepted after the first was applied")
 	}
 	if _, err := m.Precheck(encodeEntry(t, state.Raise{To: 7})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedOlder {
-		t.Errorf("a format that the node has not declared: %v", err)
+		t.Errorf("raising to a format that the node has not declared: got error %v, want RefusedOlder", err)
 	}
 	m.Apply(6, 1, encodeEntry(t, state.NodeUp{Node: "node1", Boot: "b", Session: 9, Version: state.VersionWithFormat("9.0.0")}))
 	if _, err := m.Precheck(encodeEntry(t, state.Lapse{Group: "web"})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedNotFinal {
-		t.Errorf("a command that would prevent a downgrade: %v", err)
+		t.Errorf("command that would prevent a downgrade: got error %v, want RefusedNotFinal", err)
 	}
 }

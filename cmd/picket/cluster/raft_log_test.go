@@ -31,7 +31,7 @@ func TestTransferCandidates(t *testing.T) {
 		{[]raftnode.Follower{at("node3", 0), at("node2", 0)}, []ids.Node{"node3", "node2"}},
 	} {
 		if got := transferCandidates(s, c.could); !slices.Equal(got, c.want) {
-			t.Errorf("of %+v: %v, not %v", c.could, got, c.want)
+			t.Errorf("transferCandidates(%+v) = %v, want %v", c.could, got, c.want)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func TestStateMachine(t *testing.T) {
 	digest := before.Digest()
 	m.Apply(6, 1, encodeEntry(t, state.TokenMint{Hash: strings.Repeat("ab", 32), Expires: 9, By: "me"}))
 	if before.Digest() != digest || len(m.State().Tokens) != 1 {
-		t.Error("a state that was read has changed")
+		t.Error("Apply modified a previously returned state, or did not add the token")
 	}
 
 	snap, err := m.Snapshot()
@@ -115,6 +115,6 @@ func TestBrokenSnapshot(t *testing.T) {
 		}
 	}
 	if now := m.State(); now.Digest() != was.Digest() || *restored != 0 || *changed != 0 {
-		t.Error("a refused snapshot changed something")
+		t.Error("a rejected snapshot changed the state or triggered a callback")
 	}
 }

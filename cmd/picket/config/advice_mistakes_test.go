@@ -143,7 +143,7 @@ func strayLines(t *testing.T) (out []string) {
 	for _, key := range slices.Concat(schemaKeys(clusterSchema), schemaKeys(nodeFileSchema)) {
 		value, ok := values[key]
 		if !ok {
-			t.Errorf("no specimen has the key %s", key)
+			t.Errorf("no sample configuration has the key %s", key)
 		}
 		out = append(out, strings.TrimSpace(key+": "+value))
 	}

@@ -230,7 +230,7 @@ func TestAdviceKeepsTheMeaning(t *testing.T) {
 			got = append(got, x.pieces...)
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("watchdog: %s is answered with %q, want %s", value, got, want)
+			t.Errorf("watchdog: %s: got suggestions %q, want %s", value, got, want)
 		}
 	}
 	for _, c := range []struct{ bad, meant string }{
@@ -243,7 +243,7 @@ func TestAdviceKeepsTheMeaning(t *testing.T) {
 		text, _ = applyAdvice(text, fmt.Sprint(parseClusterText(text)))
 		got, _ := parseValid(t, text)
 		if want, _ := parseValid(t, fillTemplate("resource", c.meant)); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s\nends as\n%s", c.bad, text)
+			t.Errorf("applying the suggestions to\n%s\ngave the wrong configuration\n%s", c.bad, text)
 		}
 	}
 }

@@ -37,16 +37,16 @@ func TestFileEncodings(t *testing.T) {
 	}
 	if c, err := ParseCluster("c.yaml", []byte("```yaml\n"+text+"```\n")); err != nil ||
 		c.Config.Source != "\n"+text+"\n" {
-		t.Errorf("copied from a chat: %v\n%s", err, c.Config.Source)
+		t.Errorf("the Markdown code fence was not stripped: error %v\n%s", err, c.Config.Source)
 	}
 	page, err := ParseCluster("c.yaml", []byte(strings.Replace(text, "\u00fc", "\xfc", 1)))
 	if err != nil || len(page.Warnings) == 0 ||
 		!strings.Contains(strings.Join(page.Warnings, "\n"), "in a comment, the byte 0xFC is not valid UTF-8") {
-		t.Errorf("a code page in a comment: %v %q", err, page.Warnings)
+		t.Errorf("invalid UTF-8 in a comment: got error %v, warnings %q; want only a warning about byte 0xFC", err, page.Warnings)
 	}
 	if _, err := ParseCluster("c.yaml", []byte(strings.Replace(text, "eth0", "\xfc0", 1))); err == nil ||
 		!strings.HasPrefix(err.Error(), "c.yaml:17:20: the byte 0xFC") {
-		t.Errorf("a code page in a value: %v", err)
+		t.Errorf("invalid UTF-8 in a value: got error %v, want an error about byte 0xFC at c.yaml:17:20", err)
 	}
 	good, err := os.ReadFile("testdata/node/good.yaml")
 	if err != nil {
@@ -56,7 +56,7 @@ func TestFileEncodings(t *testing.T) {
 	m, err2 := ParseNode("node.yaml",
 		encodeUTF16("\ufeff"+strings.ReplaceAll(string(good), "\n", "\r\n"), binary.LittleEndian))
 	if err1 != nil || err2 != nil || !reflect.DeepEqual(n, m) {
-		t.Errorf("node file: %v %v\n%+v\n%+v", err1, err2, n, m)
+		t.Errorf("the node configuration parses differently in UTF-16: errors %v, %v\n%+v\n%+v", err1, err2, n, m)
 	}
 }
 
@@ -209,6 +209,6 @@ func TestTabs(t *testing.T) {
 	_, err := ParseCluster("c.yaml", []byte("cluster: prod\nnodes:\n  node1:\n\tfoo: 1\n"))
 	if err == nil ||
 		!strings.HasPrefix(err.Error(), "c.yaml:4:1: a tab is used for indentation, which YAML forbids; indent with") {
-		t.Errorf("a tab that may be more than one thing: %v", err)
+		t.Errorf("ambiguous tab indentation: got error %v, want an error about the tab at c.yaml:4:1", err)
 	}
 }

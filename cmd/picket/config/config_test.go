@@ -67,7 +67,7 @@ func TestClusterFiles(t *testing.T) {
 					t.Fatal(err)
 				}
 				if c.Config.Source != strings.NewReplacer("\r\n", "\n", "\t", "  ").Replace(string(data)) {
-					t.Error("source was not kept as it is")
+					t.Error("Config.Source differs from the normalized input")
 				}
 				c.Config.Source = ""
 				js, _ := json.MarshalIndent(c.Config, "", "  ")
@@ -90,7 +90,7 @@ func TestNodeFiles(t *testing.T) {
 				got = err.Error() + "\n"
 			}
 			if (err != nil) != strings.HasPrefix(filepath.Base(f), "bad_") {
-				t.Errorf("error %v does not fit the file's name", err)
+				t.Errorf("got error %v, want an error if and only if the file name starts with bad_", err)
 			}
 			checkGolden(t, f, strings.ReplaceAll(got, filepath.Dir(f)+"/", ""))
 		})
@@ -132,17 +132,17 @@ func TestNodeRoundTrip(t *testing.T) {
 		t.Errorf("got %+v want %+v", got, n)
 	}
 	if es, _ := os.ReadDir(filepath.Dir(path)); len(es) != 1 {
-		t.Errorf("left behind: %v", es)
+		t.Errorf("Write left extra files behind: %v", es)
 	}
 	n.Role = "boss"
 	if err := n.Write(path); err == nil {
-		t.Error("a bad node was written")
+		t.Error("Write accepted a node configuration with an invalid role")
 	}
 	if _, err := ReadNode(filepath.Join(t.TempDir(), "no.yaml")); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "picket init") {
 		t.Errorf("missing file: %v", err)
 	}
 	if _, err := ReadNode(t.TempDir()); err == nil {
-		t.Error("a directory was read")
+		t.Error("ReadNode accepted a directory")
 	}
 }
 
@@ -251,7 +251,7 @@ func TestExternalise(t *testing.T) {
 			}
 			for _, f := range files {
 				if got.Config.Node(f.Node).Device(f.Device).IPMI.PasswordFile != f.Path || !strings.EqualFold(f.Password, "canary") && f.Password != "ADMIN" {
-					t.Errorf("file %v does not fit", f)
+					t.Errorf("secret file %v has the wrong path or password", f)
 				}
 			}
 			if len(files) != len(in.Secrets) || len(got.Secrets) != 0 {
@@ -285,7 +285,7 @@ func FuzzParseCluster(f *testing.F) {
 			return
 		}
 		if err := state.CheckTiming(c.Config.Timing); err != nil {
-			t.Errorf("accepted timing: %v", err)
+			t.Errorf("the parser accepted invalid timing: %v", err)
 		}
 		for _, g := range c.Config.Groups {
 			if len(g.Nodes) == 0 || len(g.Resources) == 0 {
@@ -311,7 +311,7 @@ func FuzzParseNode(f *testing.F) {
 			return
 		}
 		if err := n.Check(); err != nil {
-			t.Errorf("accepted and then refused: %v", err)
+			t.Errorf("ParseNode accepted a configuration that Check rejects: %v", err)
 		}
 		if again, err := ParseNode("again.yaml", n.Encode()); err != nil || fmt.Sprint(again) != fmt.Sprint(n) {
 			t.Errorf("round trip: %v\n%+v\n%+v", err, n, again)

@@ -98,7 +98,7 @@ func TestTimingDocument(t *testing.T) {
 			fmt.Sprintf("%.1f s", lease.ExpiryWait(p.AddressLifetime()).Seconds()),
 		}
 		if got := guide[name]; len(got) == 0 || !slices.Equal(got[1:], want) {
-			t.Errorf("docs/timing.md says of %s %v, the code %v", name, got, want)
+			t.Errorf("profile %s: docs/timing.md says %v, but the code has %v", name, got, want)
 		}
 		for row, v := range map[string]time.Duration{
 			"Daemon restart (`restart_grace`)":        *tk["restart_grace"],

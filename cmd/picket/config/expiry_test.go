@@ -52,10 +52,10 @@ func TestProofByReservation(t *testing.T) {
 		g := got.Config.Groups[0]
 		life, expires := g.ExpiresAfter()
 		if expires != c.proof || c.proof && life != got.Config.Timing.AddressLifetime() {
-			t.Errorf("%s: it lapses after %v: %v", c.name, life, expires)
+			t.Errorf("%s: ExpiresAfter() = %v, %v, which is not the expected expiry", c.name, life, expires)
 		}
 		if format, _ := state.RequiredFormat(&got.Config); format < 6 {
-			t.Errorf("%s: it belongs to format %d", c.name, format)
+			t.Errorf("%s: RequiredFormat = %d, want at least 6", c.name, format)
 		}
 	}
 }

@@ -92,7 +92,7 @@ func TestPastedRemedies(t *testing.T) {
 		}
 		got, _ := parseValid(t, text)
 		if want, _ := parseValid(t, fillTemplate(c.place, c.meant)); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s\nends as\n%s", c.bad, text)
+			t.Errorf("applying the suggestions to\n%s\ngave the wrong configuration\n%s", c.bad, text)
 		}
 	}
 }
@@ -152,7 +152,7 @@ func TestLayoutErrorDoesNotHideOthers(t *testing.T) {
 	}
 	const node = "cluster: prod\ncluster_id: 0123456789abcdef\nname node1\nlinks:\n  - interface: eth0\n  address: 10.0.0.1\n"
 	if _, err = ParseNode("c.yaml", []byte(node)); err == nil {
-		t.Fatal("it was accepted")
+		t.Fatal("ParseNode accepted a node configuration with layout errors")
 	}
 	text, _ := applyAdvice(node, err.Error())
 	if n, err := ParseNode("c.yaml", []byte(text)); err != nil || n.Name != "node1" || len(n.Links) != 1 {

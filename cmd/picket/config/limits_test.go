@@ -180,7 +180,7 @@ func TestLimits(t *testing.T) {
 				if err != nil {
 					t.Errorf("%d: %v", n, err)
 				} else if err := state.CheckConfig(&c.Config); err != nil {
-					t.Errorf("%d, by the state machine: %v", n, err)
+					t.Errorf("limit %d: state.CheckConfig rejected the configuration: %v", n, err)
 				}
 			}
 		})
@@ -192,7 +192,7 @@ func TestLimits(t *testing.T) {
 func TestStoredFiles(t *testing.T) {
 	for _, text := range []string{clusterFileWithVIPs(2, 32, MaxResources), clusterFileWithConstraintRefs(MaxConstraintRefs + 1)} {
 		if _, err := ParseCluster("c.yaml", []byte(text)); err == nil {
-			t.Error("a new file is accepted")
+			t.Error("ParseCluster accepted a new configuration that exceeds a limit")
 		}
 		if _, err := ParseStored("c.yaml", []byte(text)); err != nil {
 			t.Error(err)
@@ -225,7 +225,7 @@ func TestNodeFileLimits(t *testing.T) {
 			t.Errorf("the reference does not say %q", says)
 		}
 		if c.at != nil || c.another == nil {
-			t.Errorf("%d: %v; one more: %v", c.most, c.at, c.another)
+			t.Errorf("limit %d: got error %v at the limit and %v above it; want an error only above it", c.most, c.at, c.another)
 		}
 	}
 }
@@ -245,7 +245,7 @@ func TestAllLimits(t *testing.T) {
 	twice := fillTemplate("resource", "- {ocf: 'heartbeat:x', monitor: {depth: [{depth: 1}, {depth: 1}]}}")
 	if _, err := ParseCluster("c.yaml", []byte(twice)); err == nil ||
 		!strings.Contains(err.Error(), "two checks of depth 1") {
-		t.Errorf("two checks of one depth: %v", err)
+		t.Errorf("two health checks with the same depth: got error %v, want \"two checks of depth 1\"", err)
 	}
 }
 
@@ -267,7 +267,7 @@ func TestParsingCostIsLinear(t *testing.T) {
 			return testing.AllocsPerRun(1, func() { _, _ = ParseCluster("c.yaml", text) })
 		}
 		if few, many := work(2), work(16); many > 12*few {
-			t.Errorf("%s: %v for 128, %v for 1024", name, few, many)
+			t.Errorf("%s: got %v allocations for 128 resources and %v for 1024, want linear growth", name, few, many)
 		}
 	}
 	var all claimantSample
@@ -276,7 +276,7 @@ func TestParsingCostIsLinear(t *testing.T) {
 		all = all.add(claimant{g, &state.ResourceConfig{}, state.Claim{Shared: i%2 == 0}})
 	}
 	if len(all) != 4 {
-		t.Errorf("one is compared with %d", len(all))
+		t.Errorf("the claimant sample has %d entries, want 4", len(all))
 	}
 }
 

@@ -48,7 +48,7 @@ func TestMonitorTimeoutCoversDRBDStall(t *testing.T) {
 	for keys, want := range map[string]time.Duration{"": maxDRBDStall, ", monitor: {timeout: 3s}": 3 * time.Second} {
 		c, _ := parseValid(t, replicatedPreamble+resourcesLine("{drbd: r0}", "{filesystem: /srv, device: /dev/drbd0, type: ext4"+keys+"}"))
 		if g := c.Group("web"); g.Resources[1].MonitorTimeout != want || g.StopTimeout != DefaultStopTimeout {
-			t.Errorf("with %q a check has %v, and the stop %v", keys, g.Resources[1].MonitorTimeout, g.StopTimeout)
+			t.Errorf("with %q: got monitor timeout %v, stop timeout %v", keys, g.Resources[1].MonitorTimeout, g.StopTimeout)
 		}
 	}
 }

@@ -43,12 +43,12 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	}
 	for _, key := range all {
 		if len(examples[key]) == 0 && !slices.Contains(harmless, key) {
-			t.Errorf("nobody has said whether the key %s can hold or name a secret", key)
+			t.Errorf("key %s is not classified: add it to examples if it can contain or refer to a secret, otherwise to harmless", key)
 		}
 		for _, value := range examples[key] {
 			s := SecretsOf("list:\n  - " + key + ": " + value + "\n")
 			if !slices.Contains(s.Files, "/canary") && !slices.ContainsFunc(s.Values, func(v SecretValue) bool { return strings.HasSuffix(v.Text, "canary") }) {
-				t.Errorf("%s: %s is not found: %+v", key, value, s)
+				t.Errorf("SecretsOf did not find the secret in %s: %s; got %+v", key, value, s)
 			}
 		}
 	}

@@ -60,20 +60,20 @@ func TestApplyRequiredTimes(t *testing.T) {
 		warns := f.ApplyRequiredTimes(required)
 		g := f.Config.Groups[0]
 		if g.StartTimeout != c.start || g.StopTimeout != c.stop || g.Resources[0].StopTimeout != c.pgStop {
-			t.Errorf("%s: the group has %v and %v, its database %v to stop", c.name, g.StartTimeout, g.StopTimeout,
+			t.Errorf("%s: got group start timeout %v, group stop timeout %v, database stop timeout %v", c.name, g.StartTimeout, g.StopTimeout,
 				g.Resources[0].StopTimeout)
 		}
 		if every := g.Resources[0].Monitor; every != map[bool]time.Duration{true: 2 * time.Second, false: 30 * time.Second}[strings.Contains(c.pg, "monitor")] {
-			t.Errorf("%s: the database is checked every %v", c.name, every)
+			t.Errorf("%s: the database has the wrong monitor interval %v", c.name, every)
 		}
 		if len(warns) != len(c.warns) || len(warns) == 1 && !strings.Contains(warns[0], c.warns[0]) {
 			t.Errorf("%s: warnings %q, want %q", c.name, warns, c.warns)
 		}
 		if err := state.CheckConfig(&f.Config); err != nil {
-			t.Errorf("%s: what came of it is refused: %v", c.name, err)
+			t.Errorf("%s: the resulting configuration is invalid: %v", c.name, err)
 		}
 		if !state.SameParameters(before, g.Resources[0]) {
-			t.Errorf("%s: the resource is another one, and would be restarted", c.name)
+			t.Errorf("%s: the resource's parameters changed, so it would be restarted", c.name)
 		}
 	}
 }
@@ -93,7 +93,7 @@ func TestApplyRequiredTimesStaysInBounds(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.ContainsFunc(f.Config.Groups[0].Resources, func(r state.ResourceConfig) bool { return required[r.ID].Asked }) {
-		t.Fatalf("the test knows no id: %s", f.Config.Groups[0].Resources[0].ID)
+		t.Fatalf("test setup: no resource ID has an entry in required; the first ID is %s", f.Config.Groups[0].Resources[0].ID)
 	}
 	f.ApplyRequiredTimes(required)
 	if err := state.CheckConfig(&f.Config); err != nil {

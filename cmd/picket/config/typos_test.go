@@ -268,14 +268,14 @@ func TestTwoTypos(t *testing.T) {
 				break // The typos themselves produced a different valid file.
 			}
 			if err == nil || round > 4 {
-				t.Errorf("%s with\n%d: %s\n%d: %s\nends as\n%s\n%v", s.name, i+1, lines[i], j+1, lines[j], text, err)
+				t.Errorf("%s with the typos\n%d: %s\n%d: %s\nwas not fixed by the suggestions; result:\n%s\n%v", s.name, i+1, lines[i], j+1, lines[j], text, err)
 				break
 			}
 			text, did = applyAdvice(text, err.Error())
 		}
 	}
-	t.Logf("%d of %d files were mended by pasting alone", recovered, runs)
+	t.Logf("%d of %d files were fixed just by pasting the suggestions", recovered, runs)
 	if recovered < runs*9/10 {
-		t.Errorf("only %d of %d files were mended by pasting alone", recovered, runs)
+		t.Errorf("only %d of %d files were fixed just by pasting the suggestions", recovered, runs)
 	}
 }

@@ -191,7 +191,7 @@ func TestOnlyRootMayOperate(t *testing.T) {
 	for _, p := range []Peer{{UID: 1000, Known: true}, {UID: overflowUID, Known: true}, {}} {
 		c := NewClient(startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: func(net.Conn) Peer { return p }}))
 		if _, err := c.Status(ctx); err != nil {
-			t.Errorf("%v may not read: %v", p, err)
+			t.Errorf("peer %v could not read the status: %v", p, err)
 		}
 		if _, err := c.Operate(ctx, Operation{Kind: "fence", Node: "n"}); ExitCode(err) != ExitRefused || !strings.Contains(err.Error(), p.String()) {
 			t.Errorf("%v: %v", p, err)
@@ -347,7 +347,7 @@ func TestSlowReader(t *testing.T) {
 		time.Sleep(writeTimeout)
 		synctest.Wait()
 		if _, err := conn.Write([]byte(" ")); err == nil {
-			t.Fatal("a reader that reads nothing is still connected after the write timeout")
+			t.Fatal("a client that stopped reading is still connected after the write timeout")
 		}
 	})
 }
@@ -374,10 +374,10 @@ func TestTooManyFollowers(t *testing.T) {
 	}
 	c := NewClient(path)
 	if err := c.Events(context.Background(), 0, true, func(Event) error { return nil }); ExitCode(err) != ExitUnavailable {
-		t.Errorf("one too many: %v", err)
+		t.Errorf("event stream above the limit: got error %v, want ExitUnavailable", err)
 	}
 	if _, err := c.Status(context.Background()); err != nil {
-		t.Errorf("status while the followers are full: %v", err)
+		t.Errorf("Status failed while the event streams were at their limit: %v", err)
 	}
 }
 
@@ -427,7 +427,7 @@ func TestEventLogConcurrent(t *testing.T) {
 		return nil
 	})
 	if !errors.Is(err, ErrSlowClient) {
-		t.Errorf("fell behind: %v", err)
+		t.Errorf("slow event reader: got error %v, want ErrSlowClient", err)
 	}
 }
 
@@ -440,7 +440,7 @@ func TestListen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Listen(file, "root", discardLogger()); err == nil || !strings.Contains(err.Error(), "not a socket") {
-		t.Errorf("over a file: %v", err)
+		t.Errorf("Listen on a regular file: got error %v, want \"not a socket\"", err)
 	}
 	link := filepath.Join(dir, "link")
 	if err := os.Symlink(file, link); err != nil {
@@ -450,7 +450,7 @@ func TestListen(t *testing.T) {
 		t.Error("Listen replaced a symbolic link")
 	}
 	if b, _ := os.ReadFile(file); string(b) != "precious" {
-		t.Error("the file was touched")
+		t.Error("Listen modified the regular file")
 	}
 	if _, err := Listen(filepath.Join(dir, strings.Repeat("x", 120)), "root", discardLogger()); err == nil {
 		t.Error("Listen accepted a path that is too long")
@@ -474,17 +474,17 @@ func TestListen(t *testing.T) {
 	var buf bytes.Buffer
 	ln, err = Listen(path, "no-such-group-here", slog.New(slog.NewTextHandler(&buf, nil)))
 	if err != nil {
-		t.Fatalf("over a stale socket: %v", err)
+		t.Fatalf("Listen on a stale socket failed: %v", err)
 	}
 	if strings.Count(buf.String(), "level=WARN") != 1 || !strings.Contains(buf.String(), "groupadd") {
 		t.Errorf("want one warning about the missing group: %q", buf.String())
 	}
 	if es, _ := os.ReadDir(filepath.Dir(path)); len(es) != 1 {
-		t.Errorf("left behind: %v", es)
+		t.Errorf("Listen left extra files behind: %v", es)
 	}
 	ln.Close()
 	if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
-		t.Error("Close left the socket")
+		t.Error("Close did not remove the socket")
 	}
 }
 

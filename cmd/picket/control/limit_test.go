@@ -47,7 +47,7 @@ func TestIdleConnectionsDoNotBlockOthers(t *testing.T) {
 			for _, other := range []uint32{uid, 1002, 0} {
 				u.Store(other)
 				if _, err := NewClient(path).Status(context.Background()); err != nil {
-					t.Errorf("%q by uid %d, asked by uid %d: %v", request, uid, other, err)
+					t.Errorf("with idle connections (%q) from uid %d, a status request from uid %d failed: %v", request, uid, other, err)
 				}
 			}
 		}
@@ -92,7 +92,7 @@ func TestRequestLimitIsPerUser(t *testing.T) {
 	}
 	if _, err := NewClient(path).Why(context.Background(), "web"); ExitCode(err) != ExitUnavailable ||
 		!strings.Contains(err.Error(), "32 requests in progress") {
-		t.Errorf("one request too many: %v", err)
+		t.Errorf("request above the limit: got error %v, want ExitUnavailable with \"32 requests in progress\"", err)
 	}
 	u.Store(0)
 	if _, err := NewClient(path).Why(context.Background(), "web"); err != nil {
@@ -169,7 +169,7 @@ func TestREADMELimits(t *testing.T) {
 		}
 	}
 	if err := (Operation{Kind: "fence", Node: "n", Reason: strings.Repeat("r", MaxReason)}).Check(); err != nil {
-		t.Errorf("a reason at the limit: %v", err)
+		t.Errorf("a reason of the maximum length was rejected: %v", err)
 	}
 	if err := (Operation{Kind: "fence", Node: "n", Reason: strings.Repeat("r", MaxReason+1)}).Check(); err == nil {
 		t.Error("a reason beyond the limit was accepted")

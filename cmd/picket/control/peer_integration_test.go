@@ -82,7 +82,7 @@ func TestRoles(t *testing.T) {
 	for _, want := range []string{"read: <nil>", "only root can run fence,", "(uid 65533), an operator in the Unix group games",
 		"group-move: group-move by user(uid 65533) <nil>"} {
 		if !strings.Contains(out, want) {
-			t.Errorf("an operator: no %q in %s", want, out)
+			t.Errorf("the output for an operator does not contain %q: %s", want, out)
 		}
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
@@ -91,7 +91,7 @@ func TestRoles(t *testing.T) {
 	out = runAsUID65533(t, path)
 	if !strings.Contains(out, "read: <nil>") || strings.Count(out, "only root can change the cluster") != 2 ||
 		!strings.Contains(out, "exit=4") {
-		t.Errorf("a reader: %s", out)
+		t.Errorf("a read-only user should be able to read but not make changes; got: %s", out)
 	}
 }
 
@@ -101,6 +101,6 @@ func TestGetent(t *testing.T) {
 		t.Skip("needs getent")
 	}
 	if f := getent("passwd", "0"); len(f) < 7 || f[0] != "root" {
-		t.Errorf("getent says %q", f)
+		t.Errorf("getent passwd 0 = %q, want the entry for root", f)
 	}
 }

@@ -8,14 +8,14 @@ import (
 // interpreted as an option of getent.
 func TestUserAndGroupLookup(t *testing.T) {
 	if got := userName(0); got != "root" {
-		t.Errorf("uid 0 is %q", got)
+		t.Errorf("userName(0) = %q, want \"root\"", got)
 	}
 	if got := userName(4_000_000_000); got != "user" {
-		t.Errorf("an unknown uid is %q", got)
+		t.Errorf("userName of an unknown uid = %q, want \"user\"", got)
 	}
 	for _, name := range []string{"--help", "no such group", ""} {
 		if gid, err := groupID(name); err == nil {
-			t.Errorf("%q is group %d", name, gid)
+			t.Errorf("groupID(%q) = %d, want an error", name, gid)
 		}
 	}
 }

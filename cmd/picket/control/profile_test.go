@@ -29,6 +29,6 @@ func TestProfile(t *testing.T) {
 	}
 	reader := NewClient(startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: peerWithUID(1000)}))
 	if _, err := reader.Profile(ctx, "heap", 0); ExitCode(err) != ExitRefused || !strings.Contains(err.Error(), "only root") {
-		t.Errorf("as another user: %v", err)
+		t.Errorf("Profile as a non-root user: got error %v, want ExitRefused with \"only root\"", err)
 	}
 }

@@ -70,7 +70,7 @@ func TestMigrationSteps(t *testing.T) {
 	} {
 		i := strings.Index(all, want)
 		if i < 0 {
-			t.Fatalf("%q is missing, or too early", want)
+			t.Fatalf("migration step %q is missing or out of order", want)
 		}
 		all = all[i:]
 	}
@@ -92,6 +92,6 @@ func TestBMCValid(t *testing.T) {
 		}
 	}
 	if (BMC{Host: "h", User: "a b"}).Valid() {
-		t.Error("a login of two words was taken")
+		t.Error("Valid accepted a BMC user name that contains a space")
 	}
 }

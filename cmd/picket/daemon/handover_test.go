@@ -94,7 +94,7 @@ func TestAddStoredFDs(t *testing.T) {
 	h.addStoredFDs()
 	_, open := unix.FcntlInt(4, unix.F_GETFD, 0)
 	if h["a"] != 9 || (h["watchdog"] == 4) != (open == nil) {
-		t.Errorf("%v; 4 is open: %v", h, open)
+		t.Errorf("wrong descriptors after addStoredFDs: %v (fcntl on descriptor 4 returned %v)", h, open)
 	}
 	for _, n := range []string{"", "x", "-1"} {
 		t.Setenv("LISTEN_PID", strconv.Itoa(os.Getpid()))

@@ -85,7 +85,7 @@ func TestHealthyNode(t *testing.T) {
 	for _, f := range Judge(healthyFacts()) {
 		got = append(got, f.Check)
 		if f.Level != OK || f.Mend != "" || f.Text == "" {
-			t.Errorf("a healthy node: %+v", f)
+			t.Errorf("a healthy node has the finding %+v, want OK with a text and no remedy", f)
 		}
 	}
 	var want []string
@@ -93,7 +93,7 @@ func TestHealthyNode(t *testing.T) {
 		want = append(want, c.name)
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("the checks that spoke:\n%v\nwant:\n%v", got, want)
+		t.Errorf("got findings from the checks:\n%v\nwant:\n%v", got, want)
 	}
 }
 
@@ -203,11 +203,11 @@ func TestJudge(t *testing.T) {
 				case got == c.want && strings.Contains(x.Text, c.text):
 					found = true
 					if x.Mend == "" {
-						t.Errorf("no way to mend it: %+v", x)
+						t.Errorf("the finding has no remedy: %+v", x)
 					}
 				case x.Level == Bad || x.Level == Warn:
 					if !c.several {
-						t.Errorf("it said, too: %+v", x)
+						t.Errorf("unexpected additional finding: %+v", x)
 					}
 				}
 			}
@@ -271,11 +271,11 @@ func TestWithoutDaemon(t *testing.T) {
 	f := Judge(Facts{NoDaemon: "no such file", NoFence: needsDaemonText, NoDisk: "not there", NoService: needsDaemonText, Firewall: FirewallFacts{Why: "no tool"}, Unit: UnitFacts{Why: noSystemdText}})
 	for _, x := range f {
 		if x.Level == OK && slices.Contains([]string{"link-beats", "tcp", "firewall", "mtu", "clock", "skew", "certificate", "realtime", "unit", "fence-devices", "passwords", "disk", "fsync", "versions", "quorum", "single-points", "offload", "links", "rp-filter", "addresses"}, x.Check) {
-			t.Errorf("called good without looking: %+v", x)
+			t.Errorf("a check that could not run reported OK: %+v", x)
 		}
 	}
 	if (Report{Findings: f}).Worst() != Bad {
-		t.Error("a dead daemon is not bad")
+		t.Error("the worst level is not Bad although the daemon is not running")
 	}
 }
 
@@ -332,7 +332,7 @@ func TestNFT(t *testing.T) {
 		}
 	}
 	if _, err := analyzeNFT([]byte("Error: syntax"), 6940); err == nil {
-		t.Error("nonsense was read")
+		t.Error("analyzeNFT accepted invalid input")
 	}
 }
 

@@ -58,7 +58,7 @@ func TestJudgeWatchdog(t *testing.T) {
 			case got == c.want && strings.Contains(x.Text, c.text) && strings.Contains(x.Mend, c.remedy):
 				found = true
 			case x.Level == Bad || x.Level == Warn:
-				t.Errorf("%s: it said, too: %+v", c.name, x)
+				t.Errorf("%s: unexpected additional finding: %+v", c.name, x)
 			}
 		}
 		if !found {

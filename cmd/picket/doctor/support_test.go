@@ -112,11 +112,11 @@ func TestSecretsOfSavedDecisions(t *testing.T) {
 		r := newRedactor(config.Paths{ConfigPath: dir + "/etc/node.yaml", StateDir: dir + "/lib"}, nil, members)
 		for _, m := range members {
 			if got := r.redactMember(m); strings.Contains(got, secret) {
-				t.Errorf("%s still holds %s:\n%s", m.name, secret, got)
+				t.Errorf("%s still contains %s:\n%s", m.name, secret, got)
 			}
 		}
 		if _, err := plan.DecodeInput([]byte(r.redactMember(members[0]))); err != nil {
-			t.Errorf("the decision cannot be replayed without %s: %v", secret, err)
+			t.Errorf("the decision cannot be decoded after redacting %s: %v", secret, err)
 		}
 	}
 }

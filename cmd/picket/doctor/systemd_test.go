@@ -19,7 +19,7 @@ func TestSystemctlRetries(t *testing.T) {
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	if out, err := runSystemctl(t.Context(), "is-enabled", "sleep.target"); string(out) != "masked\n" || err == nil {
-		t.Errorf("%q, %v: want the answer, and its exit status", out, err)
+		t.Errorf("runSystemctl = %q, %v; want the output \"masked\" and an exit error", out, err)
 	}
 }
 
@@ -27,7 +27,7 @@ func TestSystemctlRetries(t *testing.T) {
 func TestNeedrestart(t *testing.T) {
 	root := t.TempDir()
 	if isNeedrestartActive(root) {
-		t.Error("needrestart is not installed")
+		t.Error("isNeedrestartActive = true although needrestart is not installed")
 	}
 	if err := errors.Join(os.MkdirAll(root+"/etc/needrestart/conf.d", 0o755),
 		os.WriteFile(root+"/etc/needrestart/needrestart.conf", []byte("$nrconf{override_rc} = {};\n"), 0o644)); err != nil {
@@ -37,7 +37,7 @@ func TestNeedrestart(t *testing.T) {
 	f.Unit.Needrestart = isNeedrestartActive(root)
 	i := slices.IndexFunc(Judge(f), func(f Finding) bool { return f.Subject == "needrestart" })
 	if i < 0 {
-		t.Fatal("nothing is said of a needrestart that restarts picket")
+		t.Fatal("no finding reports that needrestart would restart picket")
 	}
 	remedy := strings.ReplaceAll(Judge(f)[i].Mend, "/etc/", root+"/etc/")
 	if out, err := exec.Command("sh", "-c", remedy).CombinedOutput(); err != nil || isNeedrestartActive(root) {

@@ -66,10 +66,10 @@ func TestLoginEndsWithGroupMembership(t *testing.T) {
 
 	late := c.login(n1, alice, 8*time.Hour) // as if from a shell that still has the group
 	if !late.Until.Equal(c.now.Add(maxUnwatchedTTL)) {
-		t.Errorf("a login of somebody who is no member lasts until %v", late.Until)
+		t.Errorf("the login of a user outside the Unix group expires at %v, want after maxUnwatchedTTL", late.Until)
 	}
 	if _, err := n2.Revoke(t.Context(), alice, late.ID); err != nil {
-		t.Errorf("she revokes her own: %v", err)
+		t.Errorf("an operator could not revoke her own login: %v", err)
 	}
 
 	c.calls["n1"] = nil

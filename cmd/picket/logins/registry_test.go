@@ -81,7 +81,7 @@ func (c *testCluster) checkAdmitted(g web.Grant, want bool, at ...*Registry) {
 	c.t.Helper()
 	for _, r := range at {
 		if _, ok := r.Admit(g); ok != want {
-			c.t.Errorf("%s takes login %s: %t, want %t", r.Self, g.ID, ok, want)
+			c.t.Errorf("%s: Admit(login %s) = %t, want %t", r.Self, g.ID, ok, want)
 		}
 	}
 }
@@ -89,7 +89,7 @@ func (c *testCluster) checkAdmitted(g web.Grant, want bool, at ...*Registry) {
 func (c *testCluster) checkEvents(n ids.Node, want ...string) {
 	c.t.Helper()
 	if got := *c.events[n]; !slices.EqualFunc(got, want, strings.Contains) {
-		c.t.Errorf("%s has told %q, want %q", n, got, want)
+		c.t.Errorf("%s reported the events %q, want %q", n, got, want)
 	}
 	*c.events[n] = nil
 }
@@ -101,10 +101,10 @@ func TestRevoke(t *testing.T) {
 	g, other := c.login(n1, root, time.Hour), c.login(n1, root, time.Hour)
 	c.calls["n1"], c.calls["n3"] = nil, cluster.CallMux{} // n1 is down, and n3 runs an older version.
 	if _, err := n2.Revoke(t.Context(), alice, g.ID); control.ExitCode(err) != control.ExitRefused {
-		t.Errorf("an operator revokes root's login: %v", err)
+		t.Errorf("operator revoking root's login: got error %v, want ExitRefused", err)
 	}
 	if _, err := n2.Revoke(t.Context(), root, "00000000"); control.ExitCode(err) != control.ExitRefused {
-		t.Errorf("an unknown login: %v", err)
+		t.Errorf("revoking an unknown login: got error %v, want ExitRefused", err)
 	}
 	a, err := n2.Revoke(t.Context(), root, g.ID)
 	if want := []string{"n1 did not respond", "n3 runs an older version"}; err != nil || !slices.EqualFunc(a.Warnings, want, strings.HasPrefix) {
@@ -123,7 +123,7 @@ func TestRevoke(t *testing.T) {
 	c.checkAdmitted(g, false, n1, n2, n3)
 	c.checkAdmitted(other, true, n1, n2, n3)
 	if list := n3.List(t.Context()).Tokens; len(list) != 1 || list[0] != (control.Token{ID: other.ID, By: "root(uid 0) on n1", Expires: other.Until}) {
-		t.Errorf("the list is %v", list)
+		t.Errorf("unexpected login list: %v", list)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestUnlistedLogin(t *testing.T) {
 	c.checkAdmitted(grant("0000000a"), true, n1)
 	c.checkAdmitted(grant("0000000b"), true, n1)
 	if list := n2.List(t.Context()).Tokens; len(list) != 2 || list[0].By != "an unknown user" {
-		t.Fatalf("the list is %v", list)
+		t.Fatalf("unexpected login list: %v", list)
 	}
 	if _, err := n2.Revoke(t.Context(), root, "0000000a"); err != nil {
 		t.Fatal(err)
@@ -166,7 +166,7 @@ func TestExpiryAndKeyRotation(t *testing.T) {
 	n2.pruneObsolete()
 	c.checkEvents("n2", "has ended: the cluster key was rotated")
 	if list, _ := n2.snapshot(); len(list) != 0 {
-		t.Errorf("%v is left", list)
+		t.Errorf("got remaining logins %v, want none", list)
 	}
 }
 
@@ -183,7 +183,7 @@ func FuzzRecords(f *testing.F) {
 		x, y := list[0], list[1]
 		y.ID = x.ID
 		if one, other := merge(x, y), merge(y, x); !reflect.DeepEqual(one, other) || !reflect.DeepEqual(merge(one, x), one) {
-			t.Errorf("%+v and %+v give %+v or %+v", x, y, one, other)
+			t.Errorf("merge is not commutative and idempotent: %+v and %+v give %+v or %+v", x, y, one, other)
 		}
 	})
 }

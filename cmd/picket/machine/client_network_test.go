@@ -48,7 +48,7 @@ func TestAbsentNIC(t *testing.T) {
 	for _, up := range []bool{false, true} {
 		w.handleNICEvent(linkmon.Event{Interface: "eth5", Present: true, Up: up})
 		if expect("without a carrier", nil, []string{"eth5"}, nil); slices.Contains(got.Off, "eth5") == up {
-			t.Errorf("set up: %v; %+v", up, got)
+			t.Errorf("interface with Up = %v: got %+v, want it listed in Off only if it is down", up, got)
 		}
 	}
 	w.handleNICEvent(linkmon.Event{Interface: "eth5"})

@@ -76,7 +76,7 @@ func TestDuplicateIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newDuplicatesTest()
 		if got := w.scanFor(t, time.Minute); got != "" || len(w.inspector.queried) > 2 || slices.Contains(w.inspector.queried, "filesystem:/srv") {
-			t.Errorf("nothing runs twice: %q, %v was asked for", got, w.inspector.queried)
+			t.Errorf("without a duplicate: got report %q, queried resources %v", got, w.inspector.queried)
 		}
 		w.inspector.running["script:foo"] = true
 		const want = "script:foo of group web is also running on node2, although node1 is the active node: picket did not start it there (process 7)"
@@ -85,11 +85,11 @@ func TestDuplicateIsReported(t *testing.T) {
 		}
 		w.inspector.failing = true
 		if got := w.scanFor(t, time.Minute); got != want {
-			t.Errorf("while nothing answers: %q", got)
+			t.Errorf("while the inspector fails: got report %q, want the previous report", got)
 		}
 		w.inspector.failing, w.inspector.running["script:foo"] = false, false
 		if got := w.scanFor(t, 10*time.Second); got != "" {
-			t.Errorf("when it is over: %q", got)
+			t.Errorf("after the duplicate stopped: got report %q, want none", got)
 		}
 		if len(w.events) != 2 || w.events[0] != want || !strings.Contains(w.events[1], "no longer running on node2") {
 			t.Errorf("events: %q", w.events)
@@ -116,7 +116,7 @@ func TestNoDuplicateIsReported(t *testing.T) {
 			w.inspector.running["script:foo"] = true
 			change(&w.state)
 			if got := w.scanFor(t, 2*time.Minute); got != "" || len(w.inspector.queried) > 0 {
-				t.Errorf("%s: %q, %v was asked for", name, got, w.inspector.queried)
+				t.Errorf("%s: got report %q, queried resources %v; want neither", name, got, w.inspector.queried)
 			}
 		})
 	}
@@ -134,15 +134,15 @@ func TestDuplicateOfMovingGroup(t *testing.T) {
 			w.scanFor(t, ownerSettleTime-time.Second)
 		}
 		if len(w.inspector.queried) > 0 {
-			t.Errorf("%v was asked for", w.inspector.queried)
+			t.Errorf("resources %v were queried while the group was moving", w.inspector.queried)
 		}
 		w.scanFor(t, time.Minute)
 		w.state.Groups = []state.Group{{Name: "web", Epoch: 90, Phase: state.PhaseGranted, Owner: ids.Incarnation{Node: "node2"}}}
 		if got := w.scanFor(t, time.Minute); got != "" {
-			t.Errorf("it starts here: %q", got)
+			t.Errorf("while the group starts on this node: got report %q, want none", got)
 		}
 		if got := w.detector.duplicatesOf("web"); len(got) != 1 || got[0].ID != "script:foo" {
-			t.Errorf("the start is told of %v", got)
+			t.Errorf("duplicatesOf(web) = %v, want only script:foo", got)
 		}
 	})
 }
@@ -174,7 +174,7 @@ func TestDuplicateBetweenOwners(t *testing.T) {
 			w.state.Groups, w.state.Nodes[1].Maintenance, w.inspector.running["script:foo"] = []state.Group{c.group}, c.maintenance, !c.ends
 			w.scanFor(t, time.Minute)
 			if got := w.detector.duplicatesOf("web"); (len(got) == 1) != c.known {
-				t.Errorf("%s: a start here would end %v", name, got)
+				t.Errorf("%s: wrong duplicates to stop before a start on this node: %v", name, got)
 			}
 		})
 	}
@@ -195,7 +195,7 @@ func TestStopCommands(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	if got := stopCommands(append(list, state.ResourceConfig{OCF: &state.OCFResource{}})); got != "" {
-		t.Errorf("an agent: %q", got)
+		t.Errorf("stopCommands with an OCF resource = %q, want an empty string", got)
 	}
 }
 
@@ -206,16 +206,16 @@ func TestManuallyStartedGroupIsReported(t *testing.T) {
 		w := newDuplicatesTest()
 		w.state.Groups[0] = state.Group{Name: "web", Unmanaged: true}
 		if got := w.scanFor(t, 12*time.Second); got != "" {
-			t.Errorf("it does not run: %q", got)
+			t.Errorf("the unmanaged group is not running: got report %q, want none", got)
 		}
 		w.inspector.running["script:foo"] = true
 		const want = "group web is unmanaged and not assigned to a node, but was started manually on node2"
 		if got := w.scanFor(t, 12*time.Second); got != want {
-			t.Errorf("it runs: %q", got)
+			t.Errorf("the unmanaged group is running: got report %q, want a report of the manual start", got)
 		}
 		w.state.Groups[0].Unmanaged = false
 		if got := w.scanFor(t, time.Second); got != "" {
-			t.Errorf("it is managed again: %q", got)
+			t.Errorf("the group is managed again: got report %q, want none", got)
 		}
 	})
 }

@@ -58,15 +58,15 @@ func TestRefusedLoginsBackOff(t *testing.T) {
 		at = at.Add(w.loginPause(at))
 	}
 	if last := w.loginPause(tried[11]); last != time.Hour {
-		t.Errorf("after 12 refusals the pause is %v", last)
+		t.Errorf("got a pause of %v after 12 refused logins, want 1h", last)
 	}
 	w.recordLogin(at, checkInputs{}, loginResult{}) // No response: the BMC may have blocked this address.
 	if w.loginPause(at) != time.Hour {
-		t.Errorf("a BMC that is silent after refusals is asked again after %v", w.loginPause(at))
+		t.Errorf("got a pause of %v for a BMC that stopped responding after refused logins, want 1h", w.loginPause(at))
 	}
 	w.recordLogin(at, checkInputs{}, loginResult{ok: true})
 	if w.loginPause(at) != 0 {
-		t.Errorf("after a success the next login waits %v", w.loginPause(at))
+		t.Errorf("got a pause of %v after a successful login, want 0", w.loginPause(at))
 	}
 }
 
@@ -80,7 +80,7 @@ func TestFileStamp(t *testing.T) {
 		}
 	}
 	if fileStamp(f) != "" {
-		t.Error("a file that is not there has a content")
+		t.Error("fileStamp of a missing file is not empty")
 	}
 	write(f, "one")
 	was := fileStamp(f)
@@ -92,7 +92,7 @@ func TestFileStamp(t *testing.T) {
 		t.Fatal(err)
 	}
 	if fileStamp(f) == was {
-		t.Error("another file in its place is not noticed")
+		t.Error("fileStamp did not change after the file was replaced")
 	}
 }
 
@@ -110,7 +110,7 @@ func TestSeenBoot(t *testing.T) {
 	}
 	w.recordLogin(now, checkInputs{options: "x", boot: "b"}, loginResult{ok: true})
 	if w.addHistory("x", device.Params{Boot: "b"}).SeenBoot {
-		t.Errorf("another device: %+v", w)
+		t.Errorf("SeenBoot is set after the device's options changed: %+v", w)
 	}
 }
 
@@ -158,9 +158,9 @@ func TestSlowDeviceGetsMoreTime(t *testing.T) {
 		w.recordLogin(now, checkInputs{options: "a"}, late)
 	}
 	if w.recordLogin(now, checkInputs{options: "a"}, loginResult{ok: true}); w.timeouts != maxCheckDoublings {
-		t.Errorf("its time is doubled %d times", w.timeouts)
+		t.Errorf("the check timeout was doubled %d times, want maxCheckDoublings", w.timeouts)
 	}
 	if w.recordLogin(now, checkInputs{options: "b"}, loginResult{ok: true}); w.timeouts != 0 {
-		t.Errorf("the time of another one is doubled %d times", w.timeouts)
+		t.Errorf("after the options changed, the check timeout is still doubled %d times, want 0", w.timeouts)
 	}
 }

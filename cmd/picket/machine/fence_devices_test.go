@@ -75,7 +75,7 @@ func TestCheckAndPowerResultsAreReported(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- d.Follow(ctx) }()
 	if f := <-checked; !f.OK || f.Node != "node2" || f.Device != "ipmi-1" {
-		t.Errorf("a check: %+v", f)
+		t.Errorf("got check result %+v, want success for ipmi-1 of node2", f)
 	}
 	cancel()
 	if err := <-done; err != nil {
@@ -84,11 +84,11 @@ func TestCheckAndPowerResultsAreReported(t *testing.T) {
 	request := core.Power{Node: "node2", Device: dev, Op: fencing.OpOff, UUID: uuid}
 	r := d.Power(t.Context(), request, func(context.Context) error { return nil })
 	if r.Outcome != fencing.OutcomeOff || machine.IsOn() || (<-fenced).Outcome != r.Outcome {
-		t.Errorf("an attempt: %+v, on: %t", r, machine.IsOn())
+		t.Errorf("got fencing result %+v, powered on: %t; want a reported power-off", r, machine.IsOn())
 	}
 	s.Config.Nodes[1].Fence[0].IPMI.User = "nobody"
 	if f := d.Check(t.Context(), "node2", dev); f.OK || f.Wait == 0 || f.Detail == "" {
-		t.Errorf("a login that is refused: %+v", f)
+		t.Errorf("refused login: got check result %+v, want a failure with Wait and Detail set", f)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestCheckFailsIfRunningNodeReadsOff(t *testing.T) {
 	} {
 		age = c.age
 		if f := d.Check(t.Context(), "node2", request.Device); f.OK != c.ok || len(f.Detail) > fencing.MaxDetail {
-			t.Errorf("heard %v ago: %+v", c.age, f)
+			t.Errorf("last heartbeat %v ago: wrong check result %+v", c.age, f)
 		}
 	}
 	age = time.Hour
@@ -122,7 +122,7 @@ func TestCheckFailsIfRunningNodeReadsOff(t *testing.T) {
 		return age, nil
 	}
 	if f := d.Check(t.Context(), "node2", request.Device); !f.OK {
-		t.Errorf("it was off, and has booted since: %+v", f)
+		t.Errorf("the check failed for a node that was off and booted during the check: %+v", f)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestSlowCheckFailsIfRunningNodeReadsOff(t *testing.T) {
 			Heard:   func(context.Context, ids.Node) (time.Duration, error) { return 0, nil },
 		})
 		if f := d.Check(t.Context(), "node2", state.FenceDevice{ID: "ipmi-1", IPMI: &state.IPMIOpts{}}); f.OK {
-			t.Errorf("it calls a living node off: %+v", f)
+			t.Errorf("the check passed although the device reports a running node as off: %+v", f)
 		}
 	})
 }
@@ -254,7 +254,7 @@ while IFS== read -r name value; do [ "$name" != action ] || action=$value; [ "$n
 	followed, hung := make(chan error, 1), make(chan fencing.Report, 1)
 	go func() { followed <- d.Follow(ctx) }()
 	if f := <-checked; f.Node != "node3" || !f.OK {
-		t.Errorf("the first check that ended: %+v", f)
+		t.Errorf("the first completed check is %+v, want success for node3", f)
 	}
 	gate := func(context.Context) error { return nil }
 	go func() {
@@ -262,11 +262,11 @@ while IFS== read -r name value; do [ "$name" != action ] || action=$value; [ "$n
 	}()
 	wait.Until(t, time.Minute, "the agent hangs", func() bool { _, err := os.Stat(filepath.Join(agent.Dir, "hangs")); return err == nil })
 	if r := d.Power(ctx, core.Power{Node: "node3", Device: devs["node3"], Op: fencing.OpOff}, gate); r.Outcome != fencing.OutcomeOff {
-		t.Errorf("beside an agent that hangs: %+v", r)
+		t.Errorf("fencing node3 while another agent hangs: got %+v, want OutcomeOff", r)
 	}
 	select {
 	case r := <-hung:
-		t.Errorf("it did not hang: %+v", r)
+		t.Errorf("the hanging agent returned early: %+v", r)
 	default:
 	}
 	cancel()
@@ -292,7 +292,7 @@ func TestCheckIntervals(t *testing.T) {
 			c.Nodes[1].Fence = append(c.Nodes[1].Fence, program)
 		}
 		if every := d.checkIntervals(&c); every(program) != want || every(bmc) != 25*time.Second {
-			t.Errorf("%d agents: %v, a BMC: %v", n, every(program), every(bmc))
+			t.Errorf("with %d agents: got check intervals of %v for an agent and %v for a BMC", n, every(program), every(bmc))
 		}
 	}
 }

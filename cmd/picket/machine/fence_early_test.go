@@ -72,7 +72,7 @@ func newFenceFixture(t testing.TB) (*FenceDevices, *bmcsim.BMC, *fakeChassis, co
 		Fenced:  func(ids.Node, string, fencing.Report) {},
 	})
 	if f := d.Check(t.Context(), "node2", dev); !f.OK {
-		t.Fatalf("the check: %+v", f)
+		t.Fatalf("the fence device check failed: %+v", f)
 	}
 	return d, bmc, machine, core.Power{Node: "node2", Device: dev, Op: fencing.OpOff, UUID: ownerUUID}
 }
@@ -91,15 +91,15 @@ func TestEarlyLogin(t *testing.T) {
 	d.LogInEarly("node2", "node1")
 	<-d.currentEarlyLogin().ready
 	if bmc.Logins() != logins+1 || len(bmc.PowerCommands()) != 0 {
-		t.Fatalf("%d logins, commands %v", bmc.Logins()-logins, bmc.PowerCommands())
+		t.Fatalf("got %d logins and power commands %v, want one login and no commands", bmc.Logins()-logins, bmc.PowerCommands())
 	}
 	gateCalls := 0
 	r := d.Power(t.Context(), request, func(context.Context) error { gateCalls++; return nil })
 	if r.Outcome != fencing.OutcomeOff || r.Check() != nil || gateCalls != 1 || machine.IsOn() || bmc.Logins() != logins+1 {
-		t.Errorf("%+v, gate asked %d times, on: %t, %d logins", r, gateCalls, machine.IsOn(), bmc.Logins()-logins)
+		t.Errorf("got result %+v, %d gate calls, powered on: %t, %d logins; want a power-off with one gate call and one login", r, gateCalls, machine.IsOn(), bmc.Logins()-logins)
 	}
 	if d.LogInEarly("node2", "node1"); d.currentEarlyLogin() != nil {
-		t.Error("a second login at once")
+		t.Error("a second early login started right after the first")
 	}
 }
 
@@ -171,7 +171,7 @@ func TestIsLikelyLeader(t *testing.T) {
 			}
 		}
 		if got != c.want {
-			t.Errorf("%s is late, %q leads: %q log in, want %q", c.late, c.leader, got, c.want)
+			t.Errorf("late node %s, leader %q: got likely leaders %q, want %q", c.late, c.leader, got, c.want)
 		}
 	}
 }

@@ -33,10 +33,10 @@ func TestHardwareAddrCache(t *testing.T) {
 	}
 	wg.Wait()
 	if n := asked.Load(); n != 1 {
-		t.Errorf("asked %d times", n)
+		t.Errorf("the node was queried %d times, want 1", n)
 	}
 	if got := f.get(t.Context(), "old", ask); got != nil {
-		t.Errorf("an older node told %v", got)
+		t.Errorf("got hardware addresses %v from an older node, want nil", got)
 	}
 }
 

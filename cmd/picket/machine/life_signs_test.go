@@ -38,7 +38,7 @@ func TestFindKernelResponses(t *testing.T) {
 			Led:  "node1",
 			Answer: func(to ids.Node, method string, body []byte) ([]byte, error) {
 				if to != "node3" || method != rpcKernelResponses || string(body) != "node2" {
-					t.Errorf("%s is asked %s %q", to, method, body)
+					t.Errorf("unexpected call to %s: %s %q", to, method, body)
 				}
 				return json.Marshal([]string{"node3 says so"})
 			},

@@ -60,7 +60,7 @@ func TestPersistentFindingsAreReportedOnce(t *testing.T) {
 		for range roundsNeeded(step.is["node2:eth0"].Code) - roundsToReport { // Inferred findings need more rounds.
 			if step.told != "" {
 				if early := d.updateFindings(step.is); len(early) > 0 {
-					t.Errorf("step %d: told too early", i)
+					t.Errorf("step %d: the finding was reported too early", i)
 				}
 			}
 		}
@@ -69,7 +69,7 @@ func TestPersistentFindingsAreReportedOnce(t *testing.T) {
 			return len(list) == 0 && want == "" || len(list) == 1 && list[0] == want
 		}
 		if !one(told, step.told) || !one(now, step.now) {
-			t.Errorf("step %d: told %v, shown %v; want %q, %q", i, told, now, step.told, step.now)
+			t.Errorf("step %d: got reported %v, current findings %v; want %q, %q", i, told, now, step.told, step.now)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestDeadLinkIsNotReportedTwice(t *testing.T) {
 	dead := reason.New(reason.LinkDead, "node", "node2", "interface", "eth0")
 	for range 3 {
 		if reported := d.updateFindings(map[string]reason.Reason{"node2:eth0": dead}); len(reported) > 1 || len(d.Findings()) != 0 {
-			t.Errorf("told %v, shown %v: the detector's own event and condition say it", reported, d.Findings())
+			t.Errorf("got reported %v, current findings %v; a dead link should be left to the failure detector to report", reported, d.Findings())
 		}
 	}
 	if reported := d.updateFindings(nil); len(reported) != 0 {
@@ -133,17 +133,17 @@ func TestLinkChangedUpdatesMesh(t *testing.T) {
 		calls = nil
 		w.LinkChanged(core.LinkChanged{Path: heartbeat.Path{Peer: step.peer, Interface: "eth0"}, State: step.is})
 		if got := ranks.Rank(step.peer, "eth0"); !slices.Equal(calls, step.want) || got != step.rank {
-			t.Errorf("%s is %s: %q, rank %v; want %q, %v", step.peer, step.is, calls, got, step.want, step.rank)
+			t.Errorf("link to %s is %s: got calls %q, rank %v; want %q, %v", step.peer, step.is, calls, got, step.want, step.rank)
 		}
 	}
 	if lines != 5 {
-		t.Errorf("told %d times", lines)
+		t.Errorf("link changes were reported %d times, want 5", lines)
 	}
 	for range 3 * maxLinkChanges {
 		w.LinkChanged(core.LinkChanged{Path: heartbeat.Path{Peer: "node2", Interface: "eth0"}, State: heartbeat.LinkUp})
 	}
 	if got := ranks.Rank("node2", "eth0"); lines > 5+maxLinkChanges+1 || got != mesh.RankUnknown {
-		t.Errorf("a link that comes and goes: told %d times, rank %v", lines, got)
+		t.Errorf("flapping link: got %d reports, rank %v; want rate-limited reports and RankUnknown", lines, got)
 	}
 }
 
@@ -193,7 +193,7 @@ func TestOnlyAddressOwnerReportsConflict(t *testing.T) {
 		w.addConflictFindings(minConflictSpan, found)
 		r := found[tc.self+":eth0/"+tc.addr]
 		if r.Text() != tc.text || r.Action() != tc.action {
-			t.Errorf("%s, as %s sees it: %q, %q", tc.addr, tc.self, r.Text(), r.Action())
+			t.Errorf("conflict for %s on %s: got text %q, action %q", tc.addr, tc.self, r.Text(), r.Action())
 		}
 	}
 }

@@ -34,7 +34,7 @@ func TestRemovedResourceIsForgotten(t *testing.T) {
 	expectKept := func(when string) {
 		t.Helper()
 		if s.node.forgetRemoved(); s.node.instances[id] == nil || disk.closed != 0 {
-			t.Fatalf("it was forgotten %s", when)
+			t.Fatalf("the removed resource was dropped %s", when)
 		}
 	}
 	s.state.Config.Groups = []state.GroupConfig{{Name: "web", Resources: []state.ResourceConfig{s.conf[id]}}}
@@ -44,7 +44,7 @@ func TestRemovedResourceIsForgotten(t *testing.T) {
 	s.node.Extend(time.Minute, []ids.Group{"web"})
 	s.state.Config.Groups = nil
 	if expectKept("while it runs"); s.node.grantedUntil(s.node.instances[id]) != time.Minute {
-		t.Error("its grant was forgotten while it runs")
+		t.Error("the grant of the removed resource was dropped while the resource is running")
 	}
 	disk.err = errors.New("busy")
 	run(resources.OpStop)
@@ -56,6 +56,6 @@ func TestRemovedResourceIsForgotten(t *testing.T) {
 	run(resources.OpStop)
 
 	if s.node.forgetRemoved(); len(s.node.instances) != 0 || len(s.node.grants.expiry) != 0 || disk.closed != 1 {
-		t.Errorf("in the end: %v, grants %v, closed %d times", s.node.instances, s.node.grants.expiry, disk.closed)
+		t.Errorf("after cleanup: got instances %v, grants %v, %d Close calls; want none, none and 1", s.node.instances, s.node.grants.expiry, disk.closed)
 	}
 }

@@ -128,7 +128,7 @@ func TestResourceEventsAndLog(t *testing.T) {
 		"acquiring address 192.168.60.200/24 on eth0", "acquired address 192.168.60.200/24 on eth0 in N ms",
 		"acquiring file system /webdata (/dev/sdb5, ext3)", "acquired file system /webdata (/dev/sdb5, ext3) in N ms",
 	}, s.newEventTexts()); diff != "" {
-		t.Errorf("a start: %s", diff)
+		t.Errorf("wrong events for a start: %s", diff)
 	}
 
 	s.disk.onStop = func() { s.node.reportBlocker(s.node.instances["filesystem:/webdata"], "bash (pid 7, cwd)") }
@@ -142,23 +142,23 @@ func TestResourceEventsAndLog(t *testing.T) {
 		"stop of file system /webdata (/dev/sdb5, ext3) failed: " + s.disk.err.Error(),
 	}
 	if diff := cmp.Diff(failed, s.newEventTexts()); diff != "" {
-		t.Errorf("a stop that fails three times (the address stays up below a disk that does not go): %s", diff)
+		t.Errorf("wrong events for a stop that fails three times (the VIP must stay up while the file system cannot be unmounted): %s", diff)
 	}
 	if n := strings.Count(s.log.String(), "level=WARN"); n != 6 {
-		t.Errorf("the log tells %d times of a failure or of somebody in the way, not 6 times", n)
+		t.Errorf("the log has %d warnings about failures or blocking processes, want 6", n)
 	}
 
 	s.disk.err = nil
 	s.runRequests(s.runner.Tick(4 * time.Second))
 	const inTheWay = "the stop of file system /webdata (/dev/sdb5, ext3) is blocked by: bash (pid 7, cwd)"
 	if n := strings.Count(s.log.String(), inTheWay); n != 4 {
-		t.Errorf("the log tells %d times who was in the way", n)
+		t.Errorf("the log names the blocking process %d times, want 4", n)
 	}
 	if diff := cmp.Diff([]string{
 		"released file system /webdata (/dev/sdb5, ext3) in N ms",
 		"releasing address 192.168.60.200/24 on eth0", "released address 192.168.60.200/24 on eth0 in N ms",
 	}, s.newEventTexts()); diff != "" {
-		t.Errorf("a stop: %s", diff)
+		t.Errorf("wrong events for a stop: %s", diff)
 	}
 	if s.runner.Phase() != resources.PhaseStopped {
 		t.Errorf("phase %s", s.runner.Phase())

@@ -58,7 +58,7 @@ func TestStopRights(t *testing.T) {
 		stop(program, right)
 	}
 	if d := cmp.Diff([]string{"proven", "given", "all"}, w.stops); d != "" || stops != 2 {
-		t.Errorf("the script was stopped %d times, the disk: %s", stops, d)
+		t.Errorf("the script was stopped %d times, want 2; disk stops (-want +got): %s", stops, d)
 	}
 	const left = "on node1, /dev/vdb (ext4) is mounted on /webdata: this does not belong to group web, so picket leaves it alone"
 	if heard := s.newEventTexts(); len(slices.DeleteFunc(heard, func(x string) bool { return x != left })) != 1 {
@@ -73,12 +73,12 @@ func TestStopRights(t *testing.T) {
 	}
 	w.others = ""
 	if got := codes(); len(got) != 0 {
-		t.Errorf("it is gone: %v", got)
+		t.Errorf("the foreign mount is gone: got reason codes %v, want none", got)
 	}
 	w.others = "again"
 	stop(disk, resources.RightOwner)
 	start := resources.Request{Group: "web", Resource: disk, Op: resources.OpStart}
 	if _, err := s.node.RunResource(t.Context(), s.conf[disk], start, nil); err != nil || len(codes()) != 0 {
-		t.Errorf("it runs: %v %v", err, codes())
+		t.Errorf("starting the disk: got error %v, reason codes %v; want neither", err, codes())
 	}
 }

@@ -99,7 +99,7 @@ func TestRaisePriority(t *testing.T) {
 		t.Skip("needs the right to SCHED_RR (CAP_SYS_NICE or LimitRTPRIO): " + u.Log)
 	}
 	if u.Is.Threads < 9 || u.Is.Urgent != u.Is.Threads {
-		t.Errorf("%d of %d threads are urgent: want all of at least 9", u.Is.Urgent, u.Is.Threads)
+		t.Errorf("%d of %d threads have real-time priority, want all of them and at least 9", u.Is.Urgent, u.Is.Threads)
 	}
 	if !u.Is.Locked && !strings.Contains(u.Log, "memory is not locked") {
 		t.Errorf("the memory is not locked, and the log does not say so: %s", u.Log)
@@ -118,7 +118,7 @@ func TestRaisePriorityRefused(t *testing.T) {
 		t.Skipf("needs a limit: RLIMIT_RTPRIO is %d here", u.Is.RTPrioLimit)
 	}
 	if n := strings.Count(u.Log, "\n"); n != 1 || u.Is.Urgent != 0 {
-		t.Errorf("%d lines, %d urgent threads: want one line and none", n, u.Is.Urgent)
+		t.Errorf("got %d log lines and %d real-time threads, want 1 and 0", n, u.Is.Urgent)
 	}
 	for _, want := range []string{"cannot set SCHED_RR", "memory is not locked", "LimitRTPRIO="} {
 		if !strings.Contains(u.Log, want) {

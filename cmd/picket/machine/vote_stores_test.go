@@ -41,17 +41,17 @@ func TestTakingVotePreemptsCheck(t *testing.T) {
 	<-s.checkStarted
 	take := core.Consult{Job: vote.JobTake, Vote: at}
 	if got := v.Consult(t.Context(), take); !got.Yielded {
-		t.Errorf("a node that cannot lead has asked for the vote: %+v", got)
+		t.Errorf("a node that cannot become leader tried to take the witness vote: %+v", got)
 	}
 	fit = true
 	if got := v.Consult(t.Context(), take); !got.Read || got.Yielded {
-		t.Errorf("the taking: %+v", got)
+		t.Errorf("taking the witness vote: got %+v, want Read and not Yielded", got)
 	}
 	if got := <-look; !got.Yielded {
-		t.Errorf("the look counts against the store: %+v", got)
+		t.Errorf("the interrupted health check was counted as a store failure: %+v", got)
 	}
 	if _ = v.Close(); !s.closed {
-		t.Error("the store stays open")
+		t.Error("Close did not close the witness store")
 	}
 }
 

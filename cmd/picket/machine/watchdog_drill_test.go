@@ -44,7 +44,7 @@ func TestDrillMeasures(t *testing.T) {
 		start := time.Now()
 		for !gt.fake.HasReset() {
 			if time.Sleep(time.Millisecond); time.Since(start) > 30*time.Second {
-				t.Fatal("the watchdog was fed")
+				t.Fatal("the watchdog did not reset the machine within 30 s of the start of the drill")
 			}
 		}
 		path := filepath.Join(gt.guard.dir, drillStampsFile)
@@ -57,7 +57,7 @@ func TestDrillMeasures(t *testing.T) {
 			t.Error(err)
 		}
 		if _, err := os.Stat(path); err == nil {
-			t.Error("a drill that was cut short by a stop left its stamps")
+			t.Error("a drill that was interrupted by a stop left its timestamp file behind")
 		}
 
 		if err := os.WriteFile(path, append(disk, "12345"...), 0o600); err != nil { // Add a torn final line.
@@ -79,7 +79,7 @@ func TestDrillMeasures(t *testing.T) {
 		b.expectDeclared(t, "drilled", fmt.Sprintf("1s/2s measured=%v", d.Measured))
 		b.reported = nil
 		if b.guard.recoverDrillResult(); len(b.reported) != 0 {
-			t.Errorf("told again: %v", b.reported)
+			t.Errorf("the drill result was reported again: %v", b.reported)
 		}
 		b.state.Config.Nodes[0].Watchdog.Timeout = 2 * time.Second
 		b.expectDeclared(t, "another timeout", fmt.Sprintf("measured=%v", lease.Drill{Timeout: time.Second, Measured: d.Measured}.ScaledTo(2*time.Second)))
@@ -100,10 +100,10 @@ func TestDrillFails(t *testing.T) {
 		}
 		gt.expectDeclared(t, "failed", "measured=0s held=false [WATCHDOG_UNVERIFIED]")
 		if _, err := os.Stat(filepath.Join(gt.guard.dir, drillStampsFile)); err == nil {
-			t.Error("it left its stamps")
+			t.Error("the failed drill left its timestamp file behind")
 		}
 		if open, err := gt.guard.Relax(); open || err != nil || gt.fake.Running() {
-			t.Error("it cannot be disarmed: ", open, err)
+			t.Error("the watchdog could not be disarmed after the failed drill: ", open, err)
 		}
 		gt.guard.inspect(context.Background()) // This reloads the result from its file.
 		gt.expectDeclared(t, "still failed", "[WATCHDOG_UNVERIFIED]")
@@ -164,7 +164,7 @@ func TestReadStamps(t *testing.T) {
 		}
 	}
 	if _, found, why := readStamps(t.TempDir(), "b"); found || why != "" {
-		t.Error("a drill was made up: ", why)
+		t.Error("readStamps found a drill or a problem in an empty directory: ", why)
 	}
 }
 
@@ -223,7 +223,7 @@ func FuzzDrillStamps(f *testing.F) {
 		d, found, why := readStamps(dir, "this-boot")
 		switch {
 		case found == (why != ""):
-			t.Errorf("found %v, and why %q", found, why)
+			t.Errorf("readStamps returned found = %v, why = %q; want exactly one of them set", found, why)
 		case found && (d.Timeout <= 0 || !bytes.Contains(b, []byte{'\n'}) || d.Error < time.Duration(0)):
 			t.Errorf("%+v", d)
 		}

@@ -65,7 +65,7 @@ func (gt *guardTest) declaration(t *testing.T) string {
 	w, why, known := gt.guard.Facts()
 	if w != nil {
 		if err := state.CheckWatchdog(w); err != nil {
-			t.Errorf("the log would refuse %+v: %v", w, err)
+			t.Errorf("the state machine would reject the watchdog declaration %+v: %v", w, err)
 		}
 		return fmt.Sprintf("%s %v/%v measured=%v held=%t %v", w.Device, w.Timeout, w.Longest, w.Measured, w.Held, w.Doubts)
 	}
@@ -90,13 +90,13 @@ func TestGuardIgnoresUnconfiguredWatchdog(t *testing.T) {
 			"off in node.yaml":                func(gt *guardTest) { gt.guard.nodeSetting = "off" },
 		} {
 			gt := newGuardTest(t)
-			gt.fake.Looked = func() { t.Errorf("%s: the devices were looked at", name) }
+			gt.fake.Looked = func() { t.Errorf("%s: the watchdog devices were probed", name) }
 			configure(gt)
 			if gt.guard.inspect(context.Background()) {
 				t.Errorf("%s: looked", name)
 			}
 			if err := gt.guard.Hold(true); err == nil {
-				t.Errorf("%s: it was armed", name)
+				t.Errorf("%s: an unconfigured watchdog was armed", name)
 			}
 			gt.expectDeclared(t, name, "none known="+strconv.FormatBool(name != "no cluster file"))
 			if open, err := gt.guard.Relax(); open || err != nil || len(gt.fake.Calls()) != 0 {
@@ -240,7 +240,7 @@ func TestGuardChangesTimeout(t *testing.T) {
 				fed,
 				[]string{want},
 			) {
-				t.Errorf("one grant did %q to the device, want %q and no more", fed, want)
+				t.Errorf("one grant made the device calls %q, want only %q", fed, want)
 			}
 		}
 		log := func() { gt.state.Nodes[0].Watchdog, _, _ = gt.guard.Facts() }
@@ -308,16 +308,16 @@ func TestGuardSystemdHoldsDescriptor(t *testing.T) {
 		hold()
 		gt.expectDeclared(t, "kept", "held=true")
 		if l := gt.guard.LocalStatus(gt.state); !l.Held || l.BoundMS != 20020 {
-			t.Errorf("doctor is told %+v", l)
+			t.Errorf("LocalStatus = %+v, want Held and BoundMS 20020", l)
 		}
 		if open, err := gt.guard.Relax(); open || err != nil || gt.fake.Running() {
-			t.Fatalf("with a duplicate: open %t, %v", open, err)
+			t.Fatalf("Relax while systemd holds a duplicate descriptor = %t, %v; want the watchdog disarmed", open, err)
 		}
 		gt.expectDeclared(t, "given back", "held=false")
 		hold()
 		gt.guard.watchdog.Drop = func() error { return errors.New("systemd does not answer") }
 		if open, err := gt.guard.Relax(); !open || err == nil || !gt.fake.Running() {
-			t.Errorf("it was disarmed while PID 1 had a duplicate: open %t, %v", open, err)
+			t.Errorf("the watchdog was disarmed while PID 1 held a duplicate descriptor: open %t, error %v", open, err)
 		}
 	})
 }
@@ -384,21 +384,21 @@ func TestGuardReopensWatchdogLeftArmed(t *testing.T) {
 		x := gt.state.Nodes
 		gt.state.Nodes = nil
 		if open, err := gt.guard.Relax(); open || err != nil || gt.guard.consumeDeferredDisarm() {
-			t.Errorf("before the log is read: open %t, %v", open, err)
+			t.Errorf("Relax before the Raft log is replayed = %t, %v; want false, nil and no disarm yet", open, err)
 		}
 		gt.state.Revision, gt.state.Nodes = 9, x
 		if !gt.guard.consumeDeferredDisarm() || gt.guard.consumeDeferredDisarm() {
-			t.Error("it is not asked again once the log is read")
+			t.Error("the deferred disarm was not requested exactly once after the Raft log was replayed")
 		}
 		gt = leaveArmed(false)
 		gt.guard.boot = "another"
 		if open, err := gt.guard.Relax(); open || err != nil || !gt.fake.Running() {
-			t.Errorf("of another boot: open %t, %v", open, err)
+			t.Errorf("Relax with a marker from another boot = %t, %v; want false, nil and the watchdog still running", open, err)
 		}
 		gt = leaveArmed(false)
 		gt.fake.SetHolders(watchdog.Process{PID: 5, Name: "watchdogd"})
 		if open, err := gt.guard.Relax(); open || err != nil || !gt.fake.Running() {
-			t.Errorf("somebody else's: open %t, %v", open, err)
+			t.Errorf("Relax while another process holds the watchdog = %t, %v; want false, nil and the watchdog still running", open, err)
 		}
 	})
 }
@@ -480,7 +480,7 @@ func TestGuardWatchdogWithUnknownState(t *testing.T) {
 		}
 		hold()
 		if open, err := gt.guard.Relax(); !open || err == nil || !gt.guard.hasOpenMarker() {
-			t.Fatalf("nobody tells whether it was stopped, and it was closed: open %t, %v", open, err)
+			t.Fatalf("Relax on a watchdog whose state is unknown = %t, %v; want it kept open, with an error and the marker", open, err)
 		}
 		if err := gt.guard.Feed(); err != nil {
 			t.Fatal(err)
@@ -495,19 +495,19 @@ func TestGuardWatchdogWithUnknownState(t *testing.T) {
 		}
 		gt.fake.Kill()
 		if !gt.fake.Running() {
-			t.Error("the end of a daemon that owns something disarmed it")
+			t.Error("the watchdog was disarmed by the exit of a daemon that runs a resource group")
 		}
 		after := newGuardTest(t)
 		after.fake, after.guard.dir, after.guard.watchdog.Device = gt.fake, gt.guard.dir, watchdog.New(gt.fake, bootClock)
 		after.state.Nodes[0].Watchdog = &state.Watchdog{Device: "/dev/watchdog0", Timeout: 5 * time.Second}
 		if open, err := after.guard.Relax(); !open || err == nil {
-			t.Errorf("the next daemon leaves it to strike: open %t, %v", open, err)
+			t.Errorf("the next daemon did not reopen the armed watchdog, which would reset the machine: open %t, error %v", open, err)
 		}
 		if err := after.guard.Feed(); err != nil {
 			t.Fatal(err)
 		}
 		if gt.fake.Kill(); gt.fake.Running() {
-			t.Error("the end of a daemon that owns nothing did not disarm it")
+			t.Error("the watchdog was not disarmed by the exit of a daemon that runs no resource group")
 		}
 	})
 }

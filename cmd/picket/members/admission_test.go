@@ -30,7 +30,7 @@ func TestJoinChecksLogFormat(t *testing.T) {
 		if err := d.checkLogFormat(x.joins); x.why != "" {
 			clustertest.RequireError(t, err, x.why)
 		} else if err != nil {
-			t.Errorf("format %d joins format %d: %v", x.joins, x.inForce, err)
+			t.Errorf("a node with log format %d could not join a cluster with format %d: %v", x.joins, x.inForce, err)
 		}
 	}
 }
@@ -66,11 +66,11 @@ func TestRefusedJoinRevokesToken(t *testing.T) {
 				return err
 			}
 			if err := join([]byte("guessed")); err == nil || len(c.Proposed()) != 0 {
-				t.Errorf("without a token: %v, and %v", err, c.Proposed())
+				t.Errorf("join without a valid token: got error %v, proposals %v; want an error and no proposals", err, c.Proposed())
 			}
 			clustertest.RequireError(t, join(secret), x.want)
 			if s := c.State(); len(s.UsableTokens(0)) != 0 != x.deposed {
-				t.Errorf("open are %v", s.UsableTokens(0))
+				t.Errorf("wrong usable tokens after the refused join: %v", s.UsableTokens(0))
 			}
 		})
 	}

@@ -24,7 +24,7 @@ func TestEndShadow(t *testing.T) {
 	_, err = EndShadow(t.Context(), m.paths)
 	clustertest.RequireError(t, err, "is not a shadow cluster, so nothing was removed")
 	if after := len(clustertest.SnapshotDir(t, m.root)); after != before {
-		t.Errorf("of %d files of a real node %d are left", before, after)
+		t.Errorf("a non-shadow node had %d files before the refused command and has %d now", before, after)
 	}
 
 	m = newMachine(t)

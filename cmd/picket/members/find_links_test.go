@@ -41,7 +41,7 @@ func TestFindLinks(t *testing.T) {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 		if err == nil && (len(notes) != len(links) || !strings.Contains(notes[0], "DHCP")) {
-			t.Errorf("%s: it says %q", name, notes)
+			t.Errorf("%s: got notes %q, want one per link, the first mentioning DHCP", name, notes)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func TestInit(t *testing.T) {
 			want = 0o644
 		}
 		if fi.Mode().Perm() != want {
-			t.Errorf("%s has mode %v, not %v", p, fi.Mode().Perm(), want)
+			t.Errorf("%s has mode %v, want %v", p, fi.Mode().Perm(), want)
 		}
 		return nil
 	})
@@ -128,7 +128,7 @@ func TestInit(t *testing.T) {
 	}
 	again, err := Init(t.Context(), m.initOptions("other"))
 	if err != nil || again.ClusterID == res.ClusterID {
-		t.Errorf("a set-up after one that was cut short: %+v, %v", again, err)
+		t.Errorf("Init after an interrupted Init = %+v, %v; want a new cluster ID", again, err)
 	}
 }
 
@@ -143,7 +143,7 @@ func TestInitLeavesNothingWhenItFails(t *testing.T) {
 	_, err := Init(t.Context(), m.initOptions("prod"))
 	clustertest.RequireError(t, err, "write the node configuration")
 	if d := cmp.Diff(before, clustertest.SnapshotDir(t, m.root)); d != "" {
-		t.Errorf("a failed init left something: %s", d)
+		t.Errorf("a failed init left files behind: %s", d)
 	}
 }
 
@@ -183,6 +183,6 @@ func TestSecondInitIsRefused(t *testing.T) {
 	_, err = Init(t.Context(), m.initOptions("second"))
 	clustertest.RequireError(t, err, "this machine was a picket node, node1 of cluster prod (id "+res.ClusterID+")")
 	if after := clustertest.SnapshotDir(t, m.root); len(after) < len(before)-2 {
-		t.Errorf("a refused init took something away: %s", cmp.Diff(before, after))
+		t.Errorf("a refused init removed files: %s", cmp.Diff(before, after))
 	}
 }

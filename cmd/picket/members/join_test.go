@@ -62,7 +62,7 @@ func FuzzJoinReply(f *testing.F) {
 		if json.Unmarshal(b, &rep) == nil {
 			if id, err := pki.NewIdentity(rep.Cert, key, rep.CACert); err == nil &&
 				ids.CheckName("node name", string(id.Node)) != nil {
-				t.Fatalf("an identity of %q", id.Node)
+				t.Fatalf("an identity with the invalid node name %q was accepted", id.Node)
 			}
 			_, _ = pki.ParseCA(rep.CACert, rep.CAKey)
 			_ = HeartbeatPeers(rep.Peers)

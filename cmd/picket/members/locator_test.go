@@ -120,7 +120,7 @@ func TestLocatorFindsPeers(t *testing.T) {
 			searchAll(t, nodes)
 			for i, n := range nodes {
 				if n.hasMissingPeer() == c.found {
-					t.Errorf("%s: a peer is missing: %v", n.Self(), c.found)
+					t.Errorf("%s: hasMissingPeer() = %v, want the opposite", n.Self(), c.found)
 				}
 				for j, host := range c.actual {
 					if i != j && (n.addressOf(nodeName(j)) == hostAddr(host)) != c.found {
@@ -209,7 +209,7 @@ func TestRecordSwaps(t *testing.T) {
 			leader.recordSwaps(t.Context())
 			for i, x := range leader.State().Nodes {
 				if !slices.Equal(x.Links, hostLinks(c.recorded[i])) {
-					t.Errorf("the log has %v for %s", x.Links, x.Name)
+					t.Errorf("the Raft log has the wrong links %v for %s", x.Links, x.Name)
 				}
 			}
 			changed := !slices.EqualFunc(s.Nodes, leader.State().Nodes, func(a, b state.Node) bool { return slices.Equal(a.Links, b.Links) })

@@ -70,7 +70,7 @@ func TestCheckLinks(t *testing.T) {
 			case c.wrong == "" && err != nil, c.wrong != "" && (wrong == nil || !strings.Contains(wrong.Text, c.wrong)):
 				t.Errorf("error %v", err)
 			case wrong != nil && join(wrong.Right) != c.right:
-				t.Errorf("it proposes %q", join(wrong.Right))
+				t.Errorf("wrong suggested links: %q", join(wrong.Right))
 			}
 		})
 	}

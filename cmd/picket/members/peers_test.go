@@ -54,7 +54,7 @@ func TestPeersBeforeReplay(t *testing.T) {
 			}
 		}
 		if in != " "+c.in {
-			t.Errorf("%s: let in are%s, want %s", c.what, in, c.in)
+			t.Errorf("%s: the admitted peers are%s, want %s", c.what, in, c.in)
 		}
 	}
 	var dials []string
@@ -62,7 +62,7 @@ func TestPeersBeforeReplay(t *testing.T) {
 		dials = append(dials, string(p.Name)+" "+p.Links[0].Addr)
 	}
 	if want := []string{"node1 10.0.0.101", "node3 10.0.0.103"}; !slices.Equal(dials, want) {
-		t.Errorf("it dials %q, want %q", dials, want)
+		t.Errorf("got dial targets %q, want %q", dials, want)
 	}
 }
 
@@ -79,10 +79,10 @@ func TestPeersAfterJoinWithReusedName(t *testing.T) {
 	peers := NewPeers("node3", []Peer{{Name: "node2", Key: "new", Admitted: 200, At: 425}}, func() state.State { return s })
 	peers.log.Store(&openedLog{PeersLog: emptyLog{}})
 	if _, keep := peers.ForNextStart(); !peers.Admits("node2", "new") || peers.Admits("node2", "old") || keep {
-		t.Error("the beginning of the log counts for more than what the cluster said at the join")
+		t.Error("early Raft log entries override the peer list received at the join")
 	}
 	s.Index, s.Nodes[0].Key = 500, "newest"
 	if peers.Admits("node2", "new") || !peers.Admits("node2", "newest") {
-		t.Error("the log does not count once it is read")
+		t.Error("the Raft log does not override the peer list after it has caught up")
 	}
 }

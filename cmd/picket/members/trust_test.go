@@ -116,19 +116,19 @@ func TestKeyRotationWaitsForPeers(t *testing.T) {
 		go func() { _ = f.Keys.Run(ctx, held) }()
 		a, err := f.Keys.Rotate(ctx, "root")
 		if err != nil || !strings.Contains(a.Text, "waiting for node2") || f.sealingKeyID.Load() != 1 {
-			t.Fatalf("%q, %v: key %d seals", a.Text, err, f.sealingKeyID.Load())
+			t.Fatalf("Rotate = %q, %v with sealing key %d; want it to wait for node2 and keep key 1", a.Text, err, f.sealingKeyID.Load())
 		}
 		if c := f.Keys.Conditions(f.State()); len(c) != 1 || c[0].Reason.Code != reason.KeyRotating {
-			t.Errorf("status shows %v", c)
+			t.Errorf("got conditions %v, want only KeyRotating", c)
 		}
 		silent.Store(true)
 		time.Sleep(rotationPeerTimeout - 10*time.Second)
 		if f.sealingKeyID.Load() != 1 {
-			t.Error("a node that does not answer was given up early")
+			t.Error("the rotation stopped waiting for an unreachable node before the timeout")
 		}
 		time.Sleep(2 * rotationPeerTimeout)
 		if r := f.Keys.Ring(); f.sealingKeyID.Load() != 2 || len(r.Keys) != 1 {
-			t.Errorf("in the end key %d seals, of %d", f.sealingKeyID.Load(), len(r.Keys))
+			t.Errorf("after the timeout: got sealing key %d and %d keys, want key 2 only", f.sealingKeyID.Load(), len(r.Keys))
 		}
 	})
 }
@@ -182,11 +182,11 @@ func TestVoteGuardVerifiesStore(t *testing.T) {
 				began := time.Now()
 				if err := f.Votes.VerifyStore(ctx); err != nil || s.released != (c.after > 0) ||
 					s.released && time.Since(began) > c.after {
-					t.Errorf("it votes: %t, after %v, %v", s.released, time.Since(began), err)
+					t.Errorf("got votes released = %t after %v, error %v", s.released, time.Since(began), err)
 				}
 				if cond := f.Votes.Conditions(); (len(cond) > 0) != (c.told != "") ||
 					c.told != "" && (len(f.events) != 1 || f.events[0] != c.told) {
-					t.Errorf("told %v, shown %v", f.events, cond)
+					t.Errorf("got events %v, conditions %v", f.events, cond)
 				}
 			})
 		})
@@ -202,14 +202,14 @@ func TestCertificateRenewal(t *testing.T) {
 	f.Now = func() time.Time { return time.Now().Add(ahead) }
 	ahead = 240 * 24 * time.Hour
 	if f.Certificate.renewIfDue(); f.usedIdentity != nil {
-		t.Error("renewed early")
+		t.Error("the certificate was renewed before it was due")
 	}
 	ahead = 250 * 24 * time.Hour
 	f.Certificate.renewIfDue()
 	id, err := pki.LoadNode(f.Dir)
 	if f.usedIdentity == nil || f.usedIdentity != f.Certificate.Identity() || err != nil || !id.Expires.After(first.Expires) ||
 		id.KeyHash != first.KeyHash || len(f.Certificate.Conditions()) > 0 {
-		t.Errorf("on disk until %v: %v; shown: %v", id.Expires, err, f.usedIdentity)
+		t.Errorf("the certificate was not renewed correctly: the one on disk expires %v, error %v; identity in use: %v", id.Expires, err, f.usedIdentity)
 	}
 }
 
@@ -224,24 +224,24 @@ func TestForeignHostTracker(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if len(f.events) != 1 || len(f.Strangers.Conditions(nil)) != 1 {
-			t.Errorf("told %v, shown %v", f.events, f.Strangers.Conditions(nil))
+			t.Errorf("got events %v, conditions %v", f.events, f.Strangers.Conditions(nil))
 		}
 		member := state.Node{UpAt: time.Now().UnixMilli(), Links: []state.LinkAddr{{Addr: at.String()}}}
 		if len(f.Strangers.Conditions([]state.Node{member})) != 0 {
-			t.Error("a machine that has joined since is still a stranger")
+			t.Error("a machine that has since joined is still reported as a foreign host")
 		}
 		if member.UpAt -= 60_000; len(f.Strangers.Conditions([]state.Node{member})) != 1 {
-			t.Error("a stranger at the address of a node is not shown")
+			t.Error("a foreign host at the address of a node is not reported")
 		}
 		for range 1000 {
 			at = at.Next()
 			f.Strangers.RecordTraffic(at, "eth0")
 		}
 		if len(f.Strangers.Conditions(nil)) != maxForeignHosts {
-			t.Errorf("%d strangers are remembered", len(f.Strangers.Conditions(nil)))
+			t.Errorf("%d foreign hosts are tracked, want maxForeignHosts", len(f.Strangers.Conditions(nil)))
 		}
 		if time.Sleep(2 * foreignHostShowFor); len(f.Strangers.Conditions(nil)) != 0 {
-			t.Error("strangers are shown that are silent")
+			t.Error("foreign hosts are still reported after they stopped sending")
 		}
 	})
 }
@@ -263,7 +263,7 @@ func FuzzMemory(f *testing.F) {
 			return
 		}
 		if q.Start < 5 && !a.Behind {
-			t.Fatalf("%+v counts as newer than start 5", q)
+			t.Fatalf("claim %+v is not reported as behind although its start counter is below 5", q)
 		}
 	})
 }

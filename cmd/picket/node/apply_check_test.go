@@ -23,7 +23,7 @@ func TestApplyChecksPrerequisites(t *testing.T) {
 	tc.form("demo")
 	good := tc.clusterFile("demo", "web")
 	if a := tc.apply(good); len(a.Findings) != 0 {
-		t.Errorf("of a good file: %v", a.Findings)
+		t.Errorf("valid configuration: got findings %v, want none", a.Findings)
 	}
 	bad := strings.Replace(tc.clusterFile("demo", "web", "shop"), "  shop:", "  shop:\n    # its NIC is misspelt", 1)
 	at := strings.LastIndex(bad, serviceNIC)
@@ -78,14 +78,14 @@ func TestApplyChecksWatchdogs(t *testing.T) {
 	}
 	a = tc.waitForLeader().mustOperate(control.Operation{Kind: "apply-check", Text: tc.clusterFile("demo", "web")})
 	if !slices.Equal(forecastSteps(a), []string{"grant web", "start web"}) {
-		t.Errorf("without the watchdogs: %+v", a.Steps)
+		t.Errorf("without watchdogs: got steps %+v, want grant web, start web", a.Steps)
 	}
 
 	hold(tc.machines[2])
 	a = tc.apply(file)
 	if !slices.Equal(forecastSteps(a), []string{"grant web", "start web"}) || a.Steps[1].Node != "node3" ||
 		!strings.Contains(strings.Join(a.Warnings, "\n"), "on node1, node2: /dev/watchdog0 is held by") {
-		t.Errorf("one node has its watchdog: %+v", a)
+		t.Errorf("only one node has a usable watchdog: got %+v, want a start on node3 and a warning about the others", a)
 	}
 	tc.waitForGroup("web", tc.machines[2])
 }

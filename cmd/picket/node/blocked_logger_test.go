@@ -50,6 +50,6 @@ func TestBlockedLoggerDoesNotStallCluster(t *testing.T) {
 	}
 	open()
 	if output := owner.logText(); !strings.Contains(output, "group web runs on "+owner.name) {
-		t.Errorf("%s did not say later what happened", owner.name)
+		t.Errorf("%s did not log the switchover after its logger was unblocked", owner.name)
 	}
 }

@@ -39,10 +39,10 @@ func TestManuallyPoweredOffNodeStaysOff(t *testing.T) {
 		ops = append(ops, e.Op)
 	}
 	if got := strings.Join(ops, " "); got != "down" {
-		t.Errorf("its BMC was told %q", got)
+		t.Errorf("the node's BMC received the commands %q, want only \"down\"", got)
 	}
 	if owner.isPoweredOn() {
-		t.Error("it was switched on")
+		t.Error("the manually powered-off node was powered on")
 	}
 	if err := (*chassis)(owner).PowerOn(); err != nil {
 		t.Fatal(err)

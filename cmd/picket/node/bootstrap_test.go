@@ -27,7 +27,7 @@ func TestTokenCreateDuringBootstrap(t *testing.T) {
 		m.mustOperate(control.Operation{Kind: "token-create"})
 		s := m.runningNode().replica.State()
 		if x := s.Node(ids.Node(m.name)); x == nil || len(s.Tokens) != 2 {
-			t.Fatalf("after the first operation the log names the founder: %t, tokens: %d", x != nil, len(s.Tokens))
+			t.Fatalf("after the first operation: first node is in the Raft log: %t, tokens: %d; want true and 2", x != nil, len(s.Tokens))
 		}
 		if _, err := members.Join(timeoutContext(t, waitTimeout), tc.machines[1].joinOptions(m, regexp.MustCompile(`picket1\.\S+`).FindString(res.JoinCommand))); err != nil {
 			t.Fatalf("join with the token that init printed: %v", err)

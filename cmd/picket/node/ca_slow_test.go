@@ -30,11 +30,11 @@ func TestCARotationWithUnusablePKIDir(t *testing.T) {
 	_, err := tc.waitForLeader().operate(control.Operation{Kind: "ca-rotate"})
 	if s := stuck.runningNode().replica.State(); err == nil || !strings.Contains(err.Error(), "only 1 of 3 nodes") ||
 		!strings.Contains(err.Error(), "chmod 700") || s.CA.Generation != 0 {
-		t.Fatalf("with two nodes that cannot keep it: %v", err)
+		t.Fatalf("ca-rotate while two nodes cannot store the new CA: got error %v, want a refusal and no rotation", err)
 	}
 	mode(0o700, second)
 	if a := tc.waitForLeader().mustOperate(control.Operation{Kind: "ca-rotate"}); !strings.Contains(a.Text, "not yet installed on "+stuck.name) {
-		t.Errorf("the answer: %s", a.Text)
+		t.Errorf("the ca-rotate response does not name the node that lacks the new CA: %s", a.Text)
 	}
 	eventually(t, waitTimeout, "status names it", func() bool {
 		c := second.conditionText("CA_NOT_TAKEN")

@@ -52,7 +52,7 @@ func (tc *testCluster) followerOtherThan(excluded *testMachine) *testMachine {
 			return m
 		}
 	}
-	tc.t.Fatal("every node leads or owns")
+	tc.t.Fatal("found no follower other than the excluded node")
 	return nil
 }
 
@@ -76,29 +76,29 @@ func TestCARotation(t *testing.T) {
 	tc.waitForOnlyKey(2, tc.machines...)
 	ca := owner.runningNode().trust.Authority.CA()
 	if !strings.Contains(a.Text, ca.Fingerprint().String()) || !strings.Contains(a.Text, "in use on node1, node2, node3") {
-		t.Errorf("the answer: %s", a.Text)
+		t.Errorf("unexpected ca-rotate response: %s", a.Text)
 	}
 	if s = owner.runningNode().replica.State(); s.Group("web").Epoch != epoch || tc.droppedHeartbeats()[wire.Forged] != before[wire.Forged] {
-		t.Errorf("epoch %d became %d; dropped beats: %v", epoch, s.Group("web").Epoch, tc.droppedHeartbeats())
+		t.Errorf("the CA rotation disturbed the cluster: the epoch was %d and is %d; dropped heartbeats: %v", epoch, s.Group("web").Epoch, tc.droppedHeartbeats())
 	}
 	if _, err := old.Unseal("heartbeat key 2", s.Keys.Keys[0].Sealed); err == nil {
-		t.Error("the old CA opens the new heartbeat key")
+		t.Error("the old CA can unseal the new heartbeat key")
 	}
 	for _, m := range tc.machines {
 		if st, err := m.client.Status(t.Context()); err != nil || st.ClusterID != old.ClusterID || m.isTrustedUnder(old) {
-			t.Errorf("%s is of cluster %s, or still of the old CA: %v", m.name, st.ClusterID, err)
+			t.Errorf("%s has the wrong cluster ID (%s) or is still trusted under the old CA: error %v", m.name, st.ClusterID, err)
 		}
 		if got := filesContainingPEM(t, m.paths.StateDir, old.Key); len(got) > 0 {
 			t.Errorf("the old CA's key is still in %v", got)
 		}
 		if got := filesContainingPEM(t, m.paths.StateDir, ca.Key); len(got) != 1 || got[0] != pki.CAKeyFile {
-			t.Errorf("the new CA's key is in %v", got)
+			t.Errorf("the new CA's key is in %v, want only the CA key file", got)
 		}
 	}
 
 	// A token from before the rotation is invalid, and a new one works.
 	if _, err := members.Join(timeoutContext(t, waitTimeout), all[3].joinOptions(tc.machines[0], token)); !errors.Is(err, pki.ErrWrongCluster) {
-		t.Errorf("a join with a token from before: %v", err)
+		t.Errorf("join with a token from before the rotation: got error %v, want ErrWrongCluster", err)
 	}
 	tc.machines = all
 	tc.join(all[3])
@@ -144,7 +144,7 @@ func TestCARotationWhileNodeIsDown(t *testing.T) {
 	}
 	for generation := uint32(1); generation <= 2; generation++ {
 		if a := tc.waitForLeader().mustOperate(control.Operation{Kind: "ca-rotate"}); !strings.Contains(a.Text, "not yet installed on "+away.name) {
-			t.Errorf("the answer: %s", a.Text)
+			t.Errorf("unexpected ca-rotate response: %s", a.Text)
 		}
 		tc.waitForCAGeneration(generation, stay...)
 		tc.waitForOnlyKey(2+generation, stay...)
@@ -175,7 +175,7 @@ func TestCompromisedNode(t *testing.T) {
 	l := tc.waitForLeader()
 	good := tc.followerOtherThan(bad)
 	if a := l.mustOperate(control.Operation{Kind: "node-remove", Node: bad.name}); !strings.Contains(a.Text, "picket ca rotate") {
-		t.Errorf("the removal: %s", a.Text)
+		t.Errorf("the node-remove response does not suggest picket ca rotate: %s", a.Text)
 	}
 	tc.waitForLeader().mustOperate(control.Operation{Kind: "ca-rotate"})
 	tc.waitForCAGeneration(1, l, good)
@@ -202,7 +202,7 @@ func TestCompromisedNode(t *testing.T) {
 			c.Close()
 		}
 		if err == nil || !strings.Contains(err.Error(), "bad certificate") {
-			t.Errorf("as %s, with the old CA: %v", id.Node, err)
+			t.Errorf("connecting as %s with the old CA: got error %v, want \"bad certificate\"", id.Node, err)
 		}
 	}
 
@@ -210,6 +210,6 @@ func TestCompromisedNode(t *testing.T) {
 	bad.start()
 	eventually(t, waitTimeout, "it knows that it was removed", func() bool { return bad.conditionText("NODE_REMOVED") != "" })
 	if f, err := members.LoadFiles(bad.paths); err != nil || f.CA.Generation != 0 {
-		t.Errorf("the removed machine has CA %d: %v", f.CA.Generation, err)
+		t.Errorf("the removed machine has CA generation %d, error %v; want generation 0", f.CA.Generation, err)
 	}
 }

@@ -86,7 +86,7 @@ func TestCertificates(t *testing.T) {
 		eventually(t, waitTimeout, m.name+" shows a new certificate", func() bool { return m.servedCertExpiry().After(first[m].Add(200 * day)) })
 		id, err := pki.LoadNode(m.runningNode().pkiDir())
 		if err != nil || !id.Expires.Equal(m.servedCertExpiry()) || id.KeyHash != hash[m] {
-			t.Errorf("%s has on disk a certificate until %v: %v", m.name, id.Expires, err)
+			t.Errorf("the certificate on the disk of %s is not the renewed one: expires %v, error %v", m.name, id.Expires, err)
 		}
 	}
 	for _, m := range []*testMachine{stuck, l} { // Both the node itself and the leader report the failure.
@@ -138,6 +138,6 @@ func TestCertificates(t *testing.T) {
 		return strings.Contains(tc.machines[0].conditionText("CLOCK_WRONG"), "399 days before this cluster was created")
 	})
 	if now, at := l.runningNode().raft.Leader(); now != l.runningNode().self || at != term {
-		t.Errorf("a clock that jumped changed the leader: %s of term %d, now %s of term %d", l.name, term, now, at)
+		t.Errorf("a clock jump changed the leader: was %s in term %d, now %s in term %d", l.name, term, now, at)
 	}
 }

@@ -33,6 +33,6 @@ func TestClockSkew(t *testing.T) {
 	var st control.Status
 	st, err := tc.machines[0].client.Status(t.Context())
 	if err != nil || st.State != control.StateDegraded {
-		t.Errorf("the state is %s: %v", st.State, err)
+		t.Errorf("got state %s, error %v; want degraded", st.State, err)
 	}
 }

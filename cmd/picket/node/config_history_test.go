@@ -43,7 +43,7 @@ func testConfigHistory(t *testing.T, tc *testCluster) {
 		last := list[len(list)-1]
 		if !last.InForce || last.Revision != third.Revision || last.Applied.IsZero() || last.Bytes != len(text) ||
 			!strings.Contains(last.By, fmt.Sprintf("back to revision %d", rev)) || len(last.Summary) != 1 || last.Summary[0] != "group db is new" {
-			t.Errorf("%s: the newest is %+v", m.name, last)
+			t.Errorf("%s: wrong latest history entry: %+v", m.name, last)
 		}
 		if got, err := m.runningNode().status.Config(context.Background(), second.Revision); err != nil || !strings.HasSuffix(got.Source, "# without db\n") {
 			t.Errorf("%s: revision %d: %+v, %v", m.name, second.Revision, got, err)
@@ -54,7 +54,7 @@ func testConfigHistory(t *testing.T, tc *testCluster) {
 	f.start()
 	tc.waitForVoters(3)
 	if err := tc.waitForLeader().runningNode().raftLog().StepDown(timeoutContext(t, waitTimeout), ""); err != nil {
-		t.Log("the leadership stays: ", err)
+		t.Log("the leader did not step down: ", err)
 	}
 	tc.waitForVoters(3)
 	eventually(t, waitTimeout, "whoever leads now remembers", func() bool { // The leader may be the restarted node.

@@ -84,14 +84,14 @@ func (tc *testCluster) checkNobodyFenced() {
 	for _, m := range tc.machines {
 		if n := m.runningNode(); n != nil {
 			if h, err := m.client.FenceHistory(tc.t.Context()); err != nil || len(h) > 0 {
-				tc.t.Errorf("%s knows the fences %+v, %v", m.name, h, err)
+				tc.t.Errorf("%s has the fence history %+v, error %v; want it empty", m.name, h, err)
 			}
 		}
 		if p := m.bmc.PowerCommands(); len(p) > 0 {
-			tc.t.Errorf("the BMC of %s was told %+v", m.name, p)
+			tc.t.Errorf("the BMC of %s received the power commands %+v", m.name, p)
 		}
 		if len(m.resets) > 0 {
-			tc.t.Errorf("%s was to be reset: %v", m.name, m.resets)
+			tc.t.Errorf("%s tried to reset itself: %v", m.name, m.resets)
 		}
 	}
 }
@@ -124,17 +124,17 @@ func testRefusedConfigs(t *testing.T, tc *testCluster) {
 	more := tc.clusterFile("prod", "web", "db", "mail")
 	a := m.mustOperate(control.Operation{Kind: "apply", File: "test.yaml", Text: more, DryRun: true})
 	if !slices.Contains(a.Changes, "group mail is new") || a.Index != 0 || a.Revision != before.Revision {
-		t.Errorf("a dry run answered %+v", a)
+		t.Errorf("unexpected dry run response: %+v", a)
 	}
 	if a := m.mustOperate(control.Operation{Kind: "apply", File: "test.yaml", Text: good}); a.Index != 0 || !strings.Contains(a.Text, "nothing to change") {
-		t.Errorf("the file in force, applied again: %+v", a)
+		t.Errorf("reapplying the active configuration: got %+v, want \"nothing to change\"", a)
 	}
 	after := tc.waitForSameState()
 	if after.Revision != before.Revision || after.Config.Source != before.Config.Source || len(after.Groups) != 2 {
-		t.Errorf("revision %d became %d", before.Revision, after.Revision)
+		t.Errorf("the configuration should be unchanged: the revision was %d and is %d", before.Revision, after.Revision)
 	}
 	if c, err := m.client.Config(t.Context(), 0); err != nil || c.Source != good || c.Revision != before.Revision {
-		t.Errorf("config shows revision %d: %v", c.Revision, err)
+		t.Errorf("Config did not return the original configuration: revision %d, error %v", c.Revision, err)
 	}
 }
 
@@ -149,10 +149,10 @@ func testForwardedOperations(t *testing.T, tc *testCluster) {
 		t.Errorf("the token was made by %q, wanted %q", tok.By, want)
 	}
 	if left := time.Until(a.Expires); left < 119*time.Minute || left > 120*time.Minute || tok.Expires != a.Expires.UnixMilli() {
-		t.Errorf("the token lives %v", left)
+		t.Errorf("the token expires in %v, want 2h and the same expiry in the state", left)
 	}
 	if !strings.HasPrefix(a.JoinCommand, "picket join "+tc.waitForLeader().addr.String()+" --token "+a.Token) {
-		t.Errorf("join command %q", a.JoinCommand)
+		t.Errorf("wrong join command %q", a.JoinCommand)
 	}
 	_, err := f.operate(control.Operation{Kind: "node-standby", Node: "nobody"})
 	requireExitCode(t, err, control.ExitRefused, "node nobody is not known")
@@ -173,7 +173,7 @@ func testRepeatedOperations(t *testing.T, tc *testCluster) {
 		op := control.Operation{Kind: "token-create", ID: "twice-" + m.name}
 		first, again := m.mustOperate(op), m.mustOperate(op)
 		if first.Token == "" || first.Token != again.Token || first.Index != again.Index {
-			t.Errorf("the same operation answered %+v and %+v", first, again)
+			t.Errorf("a repeated operation returned different responses: %+v and %+v", first, again)
 		}
 		if got := len(tc.waitForSameState().Tokens); got != n+1 {
 			t.Errorf("%d tokens were made by one operation", got-n)
@@ -192,7 +192,7 @@ func testRepeatedOperations(t *testing.T, tc *testCluster) {
 	wg.Wait()
 	for _, a := range got {
 		if a.Token == "" || a.Token != got[0].Token {
-			t.Errorf("the same operation, four times at once, answered %+v and %+v", got[0], a)
+			t.Errorf("an operation sent four times concurrently returned different responses: %+v and %+v", got[0], a)
 		}
 	}
 	if after := len(tc.waitForSameState().Tokens); after != n+1 {
@@ -204,14 +204,14 @@ func testRepeatedOperations(t *testing.T, tc *testCluster) {
 		wg.Go(func() {
 			var err error
 			if got[i], err = m.client.Operate(t.Context(), control.Operation{Kind: "apply", Text: text}); err != nil {
-				t.Errorf("the same file, applied four times at once: %v", err)
+				t.Errorf("applying the same configuration four times concurrently failed: %v", err)
 			}
 		})
 	}
 	wg.Wait()
 	for _, a := range got {
 		if a.Revision == 0 || a.Revision != got[0].Revision {
-			t.Errorf("the same file is revision %d and revision %d", got[0].Revision, a.Revision)
+			t.Errorf("the same configuration got revisions %d and %d, want one nonzero revision", got[0].Revision, a.Revision)
 		}
 	}
 }
@@ -237,10 +237,10 @@ func testMoveStopStart(t *testing.T, tc *testCluster) {
 	m.mustOperate(control.Operation{Kind: "group-move", Group: "web", To: to.name})
 	tc.waitForGroup("web", to)
 	if e := tc.waitForSameState().Group("web").Epoch; e <= epoch {
-		t.Errorf("epoch %d after %d", e, epoch)
+		t.Errorf("got epoch %d after the switchover, want more than %d", e, epoch)
 	}
 	if a := m.mustOperate(control.Operation{Kind: "group-move", Group: "web", To: to.name}); !strings.Contains(a.Text, "nothing to do") {
-		t.Errorf("a move to where it is: %q", a.Text)
+		t.Errorf("moving the group to its active node: got %q, want \"nothing to do\"", a.Text)
 	}
 	m.mustOperate(control.Operation{Kind: "group-move", Group: "web"})
 	eventually(t, waitTimeout, "it runs on another node", func() bool {
@@ -293,10 +293,10 @@ func testStandby(t *testing.T, tc *testCluster) {
 	tc.follower().mustOperate(control.Operation{Kind: "node-online", Node: at.name})
 	s := tc.waitForSameState()
 	if s.Node(ids.Node(at.name)).Standby {
-		t.Error("it is on standby still")
+		t.Error("the node is still on standby")
 	}
 	if g := s.Group("web"); g.Owner.Node == ids.Node(at.name) {
-		t.Error("the group came back although failback is off")
+		t.Error("the group moved back although failback is off")
 	}
 	tc.waitForGroup("db")
 }
@@ -410,7 +410,7 @@ func checkStatusFields(t *testing.T, m *testMachine, st control.Status) {
 		}
 	}
 	if st.Node != m.name || st.Cluster != "prod" || st.Leader == "" || st.Term == 0 || st.Index == 0 || st.Revision == 0 || st.AsOf.IsZero() {
-		t.Errorf("%s: head of status %+v", m.name, st)
+		t.Errorf("%s: the status has wrong or missing top-level fields: %+v", m.name, st)
 	}
 	if d := cmp.Diff(control.Quorum{Voters: 3, Reachable: 3, OK: true}, st.Quorum); d != "" {
 		t.Errorf("%s: quorum %s", m.name, d)
@@ -506,7 +506,7 @@ func testEventStream(t *testing.T, tc *testCluster) {
 			}
 			if e.Seq == 0 { // This event predates the daemon, which an earlier subtest restarted.
 				if len(got) > 0 || e.Time.IsZero() || e.Text == "" {
-					t.Errorf("the history has %+v after %d events", e, len(got))
+					t.Errorf("invalid or misplaced event from an earlier daemon: %+v after %d events", e, len(got))
 				}
 				return nil
 			}
@@ -556,7 +556,7 @@ func testLeaderlessNode(t *testing.T, tc *testCluster) {
 	eventually(t, waitTimeout, "it is said that nobody leads", func() bool {
 		_, err := left.client.Operate(t.Context(), control.Operation{Kind: "node-standby", Node: "node1"})
 		if control.ExitCode(err) != control.ExitUnavailable {
-			t.Fatalf("without a quorum an operation answered %v", err)
+			t.Fatalf("operation without quorum: got error %v, want ExitUnavailable", err)
 		}
 		return errors.As(err, &ce) && ce.Class == control.ClassUnavailable && ce.Code == "NO_LEADER"
 	})
@@ -573,7 +573,7 @@ func testLeaderlessNode(t *testing.T, tc *testCluster) {
 	since := st.Conditions[0].Since
 	time.Sleep(time.Second + time.Second/2)
 	if st, err := left.client.Status(t.Context()); err != nil || since.Before(lost) || since.After(time.Now()) || !st.Conditions[0].Since.Equal(since) {
-		t.Errorf("no quorum since %v and then since %v; it was lost at %v (%v)", since, st.Conditions[0].Since, lost, err)
+		t.Errorf("NO_QUORUM has Since = %v and later %v; want a constant time not before the quorum loss at %v (error %v)", since, st.Conditions[0].Since, lost, err)
 	}
 	for _, subject := range []string{"web", "node2"} {
 		if e, err := left.client.Why(t.Context(), subject); err != nil || e.Verdict == "" {
@@ -586,7 +586,7 @@ func testLeaderlessNode(t *testing.T, tc *testCluster) {
 	tc.waitForVoters(3)
 	after := tc.waitForSameState()
 	if after.Revision != before.Revision || len(after.Tokens) != len(before.Tokens) {
-		t.Error("something was lost")
+		t.Error("the revision or the number of tokens changed across the loss of quorum")
 	}
 	tc.waitForGroup("web")
 	tc.waitForGroup("db")
@@ -598,7 +598,7 @@ func (tc *testCluster) applySlowerTiming() {
 	tc.t.Helper()
 	file, _, _ := strings.Cut(tc.clusterFile("prod", "web"), "groups:")
 	if a := tc.apply(file); !strings.Contains(strings.Join(a.Warnings, "\n"), "picket reload") {
-		tc.t.Errorf("apply does not say that a reload is due: %q", a.Warnings)
+		tc.t.Errorf("apply does not warn that a reload is needed: %q", a.Warnings)
 	}
 	for _, m := range tc.machines {
 		pending := func() bool { return m.runningNode().pendingTimingConditions() != nil }
@@ -608,7 +608,7 @@ func (tc *testCluster) applySlowerTiming() {
 		m.crash()
 		m.start()
 		if tc.waitForVoters(len(tc.machines)); pending() {
-			tc.t.Errorf("%s has started again, and has the old timing", m.name)
+			tc.t.Errorf("%s still has the old timing after a restart", m.name)
 		}
 	}
 }

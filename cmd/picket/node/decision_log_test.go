@@ -39,7 +39,7 @@ func TestSavedDecisions(t *testing.T) {
 	}
 	list, err := SavedDecisions(config.Paths{StateDir: dir})
 	if err != nil || len(list) != maxDecisionFiles {
-		t.Fatalf("%d are kept, %v", len(list), err)
+		t.Fatalf("got %d saved decisions, error %v; want maxDecisionFiles", len(list), err)
 	}
 	for i, d := range list[:len(list)-1] {
 		if want := fmt.Sprintf("%012d.json", i+6); filepath.Base(d.File) != want || d.Broken != "" || d.Node != "node3" ||
@@ -54,12 +54,12 @@ func TestSavedDecisions(t *testing.T) {
 		}
 	}
 	if list[len(list)-1].Broken == "" {
-		t.Error("a torn file passes for a decision")
+		t.Error("a partially written decision file is not marked as broken")
 	}
 	if _, err := replayDecisionFile("v1", config.Paths{StateDir: dir}, "000000000069.json"); control.ExitCode(
 		err,
 	) != control.ExitUsage {
-		t.Errorf("a torn file is replayed: %v", err)
+		t.Errorf("replaying a partially written decision file: got error %v, want ExitUsage", err)
 	}
 	fi, err := os.Stat(list[0].File)
 	if err != nil || fi.Mode().Perm() != 0o600 {
@@ -100,11 +100,11 @@ func TestSavedDecisionsSizeLimit(t *testing.T) {
 			size += f.size
 		}
 		if most = max(most, len(files)); size > maxDecisionBytes {
-			t.Fatalf("%d bytes in %d files", size, len(files))
+			t.Fatalf("the saved decisions use %d bytes in %d files, want at most maxDecisionBytes", size, len(files))
 		}
 	}
 	if most >= 30 || size < maxDecisionBytes/2 {
-		t.Fatalf("at most %d files of %d bytes: the bound was not reached", most, size)
+		t.Fatalf("the test did not reach the size limit: at most %d files, %d bytes at the end", most, size)
 	}
 }
 

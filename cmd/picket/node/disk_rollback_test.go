@@ -106,11 +106,11 @@ func TestRevertedDisk(t *testing.T) {
 			a.start()
 			for end := time.Now().Add(4 * time.Second); time.Now().Before(end); <-time.After(5 * time.Millisecond) {
 				if tc.leader() != nil {
-					t.Fatalf("%s leads with the vote of a store that was set back", tc.leader().name)
+					t.Fatalf("%s became leader with the vote of a node whose disk was restored from a snapshot", tc.leader().name)
 				}
 			}
 			if !c.runningNode().raft.VotesHeld() {
-				t.Error("the reverted node may vote")
+				t.Error("the node whose disk was restored from a snapshot is allowed to vote")
 			}
 			eventually(t, waitTimeout, "it says why", func() bool {
 				return strings.Contains(c.conditionText("STORE_SET_BACK"), "join it again as node3")
@@ -174,13 +174,13 @@ func TestVotesAfterBlackout(t *testing.T) {
 	tc.machines[0].start()
 	<-time.After(300 * time.Millisecond)
 	if !tc.machines[0].runningNode().raft.VotesHeld() {
-		t.Error("a node that could ask nobody votes")
+		t.Error("a node is allowed to vote although no peer has verified its Raft store")
 	}
 	tc.machines[1].start()
 	l := tc.waitForLeader()
 	for _, m := range tc.machines[:2] {
 		if m.runningNode().raft.VotesHeld() {
-			t.Errorf("%s leads, and %s does not vote", l.name, m.name)
+			t.Errorf("%s is the leader, but %s is still not allowed to vote", l.name, m.name)
 		}
 	}
 	tc.machines[2].start()
@@ -221,7 +221,7 @@ func TestRemovedNode(t *testing.T) {
 	old.start()
 	waitForCondition(old, "NODE_REMOVED") // after a restart
 	if n := strings.Count(old.logText(), "code=NODE_REMOVED"); n != 2 {
-		t.Errorf("it was logged %d times by two processes", n)
+		t.Errorf("NODE_REMOVED was logged %d times, want once by each of the two processes", n)
 	}
 	old.crash()
 
@@ -234,7 +234,7 @@ func TestRemovedNode(t *testing.T) {
 	tc.join(old)
 	tc.waitForVoters(3)
 	if keys(old) == first {
-		t.Error("it joined again with its old key")
+		t.Error("the node rejoined with its old key")
 	}
 
 	// The machine fails, another one takes its name, and the old one returns.
@@ -246,7 +246,7 @@ func TestRemovedNode(t *testing.T) {
 	tc.waitForVoters(3)
 	s := tc.waitForSameState()
 	if s.Node("node3").Up.Boot != spare.boot || s.Node("node3").Key != keys(spare) {
-		t.Errorf("node3 is %+v", s.Node("node3"))
+		t.Errorf("node3 is %+v, want the boot ID and key of the replacement machine", s.Node("node3"))
 	}
 	l = tc.waitForLeader()
 	_, term := l.runningNode().raft.Leader()
@@ -258,7 +258,7 @@ func TestRemovedNode(t *testing.T) {
 	}
 	for _, m := range tc.machines[:2] {
 		if n := m.runningNode(); n.isAdmitted("node3", keys(old)) || !n.isAdmitted("node3", keys(spare)) {
-			t.Errorf("%s takes the old machine for node3", m.name)
+			t.Errorf("%s admits the old machine as node3, or rejects the replacement", m.name)
 		}
 	}
 	if x := tc.waitForSameState().Node("node3"); x.Up.Boot != spare.boot {

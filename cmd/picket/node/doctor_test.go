@@ -69,10 +69,10 @@ func TestDoctor(t *testing.T) {
 	waitForFindings(n1, "link-beats bad node2:lo", "firewall bad")
 	waitForFindings(n2, "link-beats bad node1:lo", "firewall bad")
 	if i := slices.IndexFunc(all, func(f exam.Finding) bool { return f.Check == "link-beats" && f.Level == exam.Bad }); !strings.Contains(all[i].Text, "outgoing UDP") {
-		t.Errorf("node2 hears node1 and is not heard: %+v", all[i])
+		t.Errorf("node2 receives heartbeats but cannot send them, and the finding does not mention outgoing UDP: %+v", all[i])
 	}
 	if i := slices.IndexFunc(all, func(f exam.Finding) bool { return f.Check == "firewall" }); !strings.Contains(all[i].Text, "drop") || !strings.Contains(all[i].Text, n2.addr.String()) {
-		t.Errorf("the rule is not named: %+v", all[i])
+		t.Errorf("the finding does not name the firewall rule: %+v", all[i])
 	}
 	nft(t, "delete table inet t")
 	waitForFindings(n1)
@@ -82,7 +82,7 @@ func TestDoctor(t *testing.T) {
 	}
 	got, _ := n1.runDoctor(t, "passwords")
 	if !slices.Contains(got, "passwords bad node1") || !slices.Contains(got, "passwords bad node2") {
-		t.Errorf("a password file of mode 0644: %q", got)
+		t.Errorf("password file with mode 0644: got findings %q, want bad for node1 and node2", got)
 	}
 	if err := os.Chmod(tc.machines[2].passwordFile, 0o600); err != nil {
 		t.Fatal(err)

@@ -49,7 +49,7 @@ func TestJoinThroughFollower(t *testing.T) {
 	}
 	clustertest.RequireError(t, errs[1], "it was already used by "+won.name)
 	if got := clustertest.SnapshotDir(t, lost.rootDir()); len(got) != 2 { // the directory itself and the BMC password file
-		t.Errorf("a refused join left %v", got)
+		t.Errorf("a refused join left files behind: %v", got)
 	}
 	won.start()
 	eventually(t, waitTimeout, "it is up", func() bool {
@@ -79,14 +79,14 @@ func TestJoinThroughFollower(t *testing.T) {
 	won.start()
 	began, ctx := time.Now(), timeoutContext(t, waitTimeout)
 	if won.runningNode().Shutdown(ctx) {
-		t.Error("it says that it left cleanly, and nobody knows")
+		t.Error("Shutdown reported a graceful departure although no peer was notified")
 	}
 	if ctx.Err() != nil {
 		t.Error("Shutdown returned only because its context ended")
 	}
 	won.crash()
 	if took := time.Since(began); tier.Slow && took > 5*time.Second {
-		t.Errorf("it took %v to end", took)
+		t.Errorf("the shutdown took %v, want at most 5s", took)
 	}
 	tc.machines = all
 }
@@ -112,7 +112,7 @@ func TestStartErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := n.Start(); err == nil {
-		t.Error("two daemons run on one state directory")
+		t.Error("a second daemon started on the same state directory")
 		n.Close()
 	} else {
 		clustertest.RequireError(t, err, "")
@@ -272,7 +272,7 @@ func TestOperatorFence(t *testing.T) {
 	}
 	for _, m := range tc.machines {
 		if p := m.bmc.PowerCommands(); (m == target) != (len(p) > 0 && p[0].Op == "down") {
-			t.Errorf("the BMC of %s was told %+v", m.name, p)
+			t.Errorf("the BMC of %s received the power commands %+v; only the target should be powered off", m.name, p)
 		}
 	}
 	// A daemon that starts on the fenced boot resets its machine and does nothing else.
@@ -288,7 +288,7 @@ func TestOperatorFence(t *testing.T) {
 		return len(target.resets) > 0
 	})
 	if s := f.runningNode().replica.State(); s.Node(ids.Node(target.name)).Up.Boot != boot {
-		t.Errorf("it announced itself: %v", s.Node(ids.Node(target.name)).Up)
+		t.Errorf("the node announced a new boot although it runs on the fenced one: %v", s.Node(ids.Node(target.name)).Up)
 	}
 	target.crash()
 	target.mu.Lock()
@@ -311,7 +311,7 @@ func TestCommandDuringElection(t *testing.T) {
 	// connection, and its outcome would be unknown.
 	eventually(t, waitTimeout, "the leader is missed", func() bool { n, _ := f.runningNode().raft.Leader(); return n != ids.Node(l.name) })
 	if _, err := f.client.Operate(timeoutContext(t, waitTimeout), control.Operation{Kind: "token-create"}); err != nil {
-		t.Errorf("in the election: %v", err)
+		t.Errorf("an operation sent during a leader election failed: %v", err)
 	}
 	l.start()
 	tc.waitForVoters(3)
@@ -346,7 +346,7 @@ func TestFenceConfirm(t *testing.T) {
 		eventually(t, waitTimeout, what, func() bool {
 			_, err := confirm(typed)
 			if err == nil {
-				t.Fatalf("the word was taken %s", when)
+				t.Fatalf("the manual confirmation was accepted %s", when)
 			}
 			return ok(err.Error())
 		})
@@ -378,13 +378,13 @@ func TestFenceConfirm(t *testing.T) {
 		t.Errorf("answer %+v", a)
 	}
 	if got := tc.waitForGroup("web"); got == owner {
-		t.Error("it runs on the dead machine")
+		t.Error("the group is still running on the crashed node")
 	}
 	h, err := tc.follower().client.FenceHistory(t.Context())
 	if err != nil || len(h) != 1 || h[0].Evidence != "human" || h[0].Reason != "the cord is in my hand" || !strings.HasPrefix(h[0].Operator, "root(uid 0)") {
 		t.Errorf("fence history %+v, %v", h, err)
 	}
 	if p := owner.bmc.PowerCommands(); len(p) > 0 {
-		t.Errorf("the dead BMC was told %+v", p)
+		t.Errorf("the unreachable BMC received the power commands %+v", p)
 	}
 }

@@ -44,23 +44,23 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 	deleteAllFiles()
 	m.runningNode().fileRestorer.Check(false)
 	if _, err := os.Stat(m.paths.ConfigPath); err == nil {
-		t.Error("what is gone for a moment is written again")
+		t.Error("the deleted files were restored by the first check, want a grace period")
 	}
 	m.runningNode().fileRestorer.Check(false)
 	if !output("FILES_REWRITTEN") {
-		t.Error("nobody is told")
+		t.Error("the status has no FILES_REWRITTEN condition")
 	}
 	tc.apply(tc.clusterFile("prod", "web", "db"))
 	m.crash()
 	m.start()
 	tc.waitForVoters(3)
 	if got := m.runningNode().raft.Term(); got < term {
-		t.Errorf("it knows of term %d, and was in %d", got, term)
+		t.Errorf("the node has Raft term %d, want at least %d", got, term)
 	}
 	m.runningNode().fileRestorer.Check(false)
 	deleteAllFiles()
 	if !m.shutdown() { // Shutdown restores the files immediately.
-		t.Error("it did not leave in order")
+		t.Error("the node did not shut down gracefully")
 	}
 	m.start()
 	tc.waitForVoters(3)
@@ -75,10 +75,10 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 	deleteAllFiles()
 	m.runningNode().fileRestorer.Check(true)
 	if list, err := os.ReadDir(m.paths.StateDir); err != nil || slices.ContainsFunc(list, func(f os.DirEntry) bool { return f.Name() == "raft" }) {
-		t.Errorf("a node that was removed keeps its files: %v, %v", list, err)
+		t.Errorf("a removed node restored its Raft store: files %v, error %v", list, err)
 	}
 	m.crash()
 	if s := tc.waitForLeader().runningNode().replica.State(); s.Node(ids.Node(m.name)) != nil {
-		t.Error("it was not removed")
+		t.Error("the node was not removed from the cluster")
 	}
 }

@@ -39,7 +39,7 @@ func TestFileRestorer(t *testing.T) {
 	key, isMember := filepath.Join(dir, "pki", "node.key"), true
 	log := &fakeRaftFiles{onWrite: func() {
 		if _, err := os.Stat(key); err == nil {
-			t.Error("the keys are there before the log")
+			t.Error("the keys were restored before the Raft store")
 		}
 	}}
 	var reported []reason.Code
@@ -86,6 +86,6 @@ func TestFileRestorer(t *testing.T) {
 	isMember = false
 	restorer.Check(true)
 	if _, err := os.Stat(key); err == nil || !log.deleted {
-		t.Error("a machine that was removed keeps its keys")
+		t.Error("a removed node restored its keys or its Raft store")
 	}
 }

@@ -34,11 +34,11 @@ func testDryRunAndSimulate(t *testing.T, tc *testCluster) {
 	text := tc.clusterFile("prod", "web", "db", "api")
 	dry := f.mustOperate(control.Operation{Kind: "apply", Text: text, DryRun: true})
 	if diff := cmp.Diff([]string{"grant", "start"}, kinds(dry.Steps, "api")); diff != "" || len(kinds(dry.Steps, "web")) != 0 {
-		t.Errorf("a new group: %+v %s", dry.Steps, diff)
+		t.Errorf("wrong dry run steps for a new group: %+v %s", dry.Steps, diff)
 	}
 	real := f.mustOperate(control.Operation{Kind: "apply", Text: text})
 	if diff := cmp.Diff(dry.Steps, real.Steps); diff != "" || real.Revision == before.Revision {
-		t.Errorf("the real apply says something else: %s", diff)
+		t.Errorf("the real apply differs from the dry run, or created no revision: %s", diff)
 	}
 	last := real.Steps[len(real.Steps)-1]
 	tc.waitForGroup("api", tc.machine(ids.Node(last.Node)))
@@ -46,14 +46,14 @@ func testDryRunAndSimulate(t *testing.T, tc *testCluster) {
 	text = tc.clusterFile("prod", "web", "db")
 	dry = f.mustOperate(control.Operation{Kind: "apply", Text: text, DryRun: true})
 	if diff := cmp.Diff([]string{"revoke", "stop"}, kinds(dry.Steps, "api")); diff != "" || dry.Steps[0].Code != string(reason.Removed) {
-		t.Errorf("a group that goes: %+v %s", dry.Steps, diff)
+		t.Errorf("wrong dry run steps for a removed group: %+v %s", dry.Steps, diff)
 	}
 	tc.waitForGroup("api")
 	f.mustOperate(control.Operation{Kind: "apply", Text: text})
 	eventually(t, waitTimeout, "group api is gone", func() bool { return tc.waitForSameState().Group("api") == nil })
 	same := f.mustOperate(control.Operation{Kind: "apply", Text: text + "# only a comment\n", DryRun: true})
 	if len(same.Steps) != 0 || !slices.Contains(same.Changes, "nothing starts, stops or moves") {
-		t.Errorf("a comment: %+v", same)
+		t.Errorf("dry run of a comment-only change: got %+v, want no steps", same)
 	}
 	tc.waitForGroup("web")
 	tc.waitForGroup("db")
@@ -73,15 +73,15 @@ func checkSimulate(t *testing.T, tc *testCluster, f *testMachine) {
 			t.Errorf("%s: web: %+v", m.name, g)
 		}
 		if !slices.ContainsFunc(r.Steps, func(s control.Step) bool { return s.Kind == "proof" && s.Node == owner }) {
-			t.Errorf("%s: no proof: %+v", m.name, r.Steps)
+			t.Errorf("%s: the simulation has no proof step for the active node: %+v", m.name, r.Steps)
 		}
 		r, err = m.client.Simulate(timeoutContext(t, waitTimeout), control.SimulateQuery{Lose: []string{owner}, Proof: control.ProofNone})
 		if err != nil || !slices.Contains(r.Down, "web") || !strings.Contains(fmt.Sprint(r.Steps), string(reason.FenceUnproven)) {
-			t.Errorf("%s: without proof: %+v, %v", m.name, r, err)
+			t.Errorf("%s: simulation with unconfirmed fencing: got %+v, %v; want web down with FenceUnproven", m.name, r, err)
 		}
 		r, err = m.client.Simulate(timeoutContext(t, waitTimeout), control.SimulateQuery{Lose: []string{"node1", "node2"}})
 		if err != nil || r.Quorum.OK || !slices.Contains(r.Down, "web") || !slices.Contains(r.Down, "db") {
-			t.Errorf("%s: without a quorum: %+v, %v", m.name, r, err)
+			t.Errorf("%s: simulation of quorum loss: got %+v, %v; want no quorum, and web and db down", m.name, r, err)
 		}
 		_, err = m.client.Simulate(timeoutContext(t, waitTimeout), control.SimulateQuery{Lose: []string{"nobody"}})
 		requireExitCode(t, err, control.ExitUsage, "is not a node of this cluster")
@@ -95,7 +95,7 @@ func checkSimulate(t *testing.T, tc *testCluster, f *testMachine) {
 	}
 	after := tc.waitForSameState()
 	if !reflect.DeepEqual(before.Groups, after.Groups) || len(after.Fences) != len(before.Fences) || after.Revision != before.Revision {
-		t.Errorf("asking changed something: %+v to %+v", before.Groups, after.Groups)
+		t.Errorf("a simulation changed the cluster state: groups before %+v, after %+v", before.Groups, after.Groups)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestForecastMatchesFailover(t *testing.T) {
 	}
 	proof := slices.IndexFunc(forecast.Steps, func(x control.Step) bool { return x.Kind == "proof" })
 	if f == nil || f.Evidence == nil || forecast.Steps[proof].Code != string(state.ConfirmationReason(f).Code) || newOwners["web"] == owner.name {
-		t.Errorf("told %+v, and it was %+v", forecast.Steps, f)
+		t.Errorf("the forecast %+v does not match the actual failover with fence %+v", forecast.Steps, f)
 	}
 	eventually(t, waitTimeout, "the promise is of two nodes", func() bool {
 		st, err = survivor.client.Status(timeoutContext(t, 3*time.Second))

@@ -60,7 +60,7 @@ func TestTwoClusters(t *testing.T) {
 			t.Fatal(err)
 		}
 		if logged := strings.Count(by.logText(), "the machine at "+at.addr.String()+" belongs to another cluster"); events != 1 || logged != 1 {
-			t.Errorf("%s said it in %d events and %d lines, not once", by.name, events, logged)
+			t.Errorf("%s reported the foreign cluster in %d events and %d log lines, want 1 of each", by.name, events, logged)
 		}
 	}
 	checkReportedOnce(m, l) // The leader dials its former peer, and another cluster answers.

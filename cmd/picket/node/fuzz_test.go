@@ -55,7 +55,7 @@ func FuzzRecords(f *testing.F) {
 		kept := status.EventsFile{Dir: dir, Log: slog.New(slog.DiscardHandler)}
 		kept.Load(func(e control.Event) {
 			if e.Time.IsZero() || e.Seq != 0 {
-				t.Fatalf("an event without a time, or with the number of an earlier daemon: %+v", e)
+				t.Fatalf("a loaded event has no time, or kept the sequence number of an earlier daemon: %+v", e)
 			}
 		})
 	})

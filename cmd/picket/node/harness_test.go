@@ -358,7 +358,7 @@ func eventually(t testing.TB, d time.Duration, what string, f func() bool) {
 	// The pause grows, because many conditions cost a request that competes with the nodes for the processor.
 	for pause := 2 * time.Millisecond; !f(); pause = min(pause*3/2, 100*time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", d, what)
+			t.Fatalf("timed out after %v waiting until: %s", d, what)
 		}
 		time.Sleep(pause)
 	}
@@ -519,7 +519,7 @@ func (tc *testCluster) follower() *testMachine {
 			return m
 		}
 	}
-	tc.t.Fatal("nobody follows")
+	tc.t.Fatal("the cluster has no follower")
 	return nil
 }
 

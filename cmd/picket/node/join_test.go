@@ -108,7 +108,7 @@ func TestInterruptedJoin(t *testing.T) {
 				_, err := members.Join(t.Context(), o)
 				clustertest.RequireError(t, err, "this machine is already a picket node, "+m.name+" of cluster prod (id "+n.conf.ClusterID+")")
 			} else if _, err := members.Join(t.Context(), o); err != nil {
-				t.Fatalf("the same command again: %v", err)
+				t.Fatalf("repeating the interrupted join failed: %v", err)
 			}
 			m.start()
 			eventually(t, waitTimeout, m.name+" is up", func() bool {
@@ -121,7 +121,7 @@ func TestInterruptedJoin(t *testing.T) {
 			}
 			for _, e := range list {
 				if strings.HasPrefix(e.Name(), ".setup-") || e.Name() == "joining.json" {
-					t.Errorf("%s was left", e.Name())
+					t.Errorf("temporary file %s was left behind", e.Name())
 				}
 			}
 			// The token is now used up for other machines, and also for this one because it is up.
@@ -152,7 +152,7 @@ func TestRepeatedJoinRequiresSameMachine(t *testing.T) {
 		clustertest.RequireError(t, err, "it was already used by node2; create a new one with picket token create")
 	}
 	if d := cmp.Diff(before, clustertest.SnapshotDir(t, thief.rootDir())); d != "" {
-		t.Errorf("a refused join left something: %s", d)
+		t.Errorf("a refused join left files behind: %s", d)
 	}
 	// If the machine has lost its disk in the meantime, the error recommends a new token, which works.
 	if err := os.RemoveAll(m.paths.StateDir); err != nil {
@@ -191,16 +191,16 @@ func TestJoinWithWrongClock(t *testing.T) {
 		_, err := members.Join(t.Context(), o)
 		clustertest.RequireError(t, err, want)
 		if d := cmp.Diff(before, clustertest.SnapshotDir(t, m.rootDir())); d != "" {
-			t.Errorf("a refused join left something: %s", d)
+			t.Errorf("a refused join left files behind: %s", d)
 		}
 	}
 	s := first.runningNode().replica.State()
 	if len(s.Tokens) != len(tokens)+1 || s.Tokens[len(tokens)].Used != 0 || s.Node("node2") != nil {
-		t.Error("a refused join reached the log")
+		t.Error("a refused join was recorded in the Raft log")
 	}
 	o.Now = func() time.Time { return time.Now().Add(-30 * time.Minute) }
 	if _, err := members.Join(t.Context(), o); err != nil {
-		t.Errorf("half an hour is no obstacle: %v", err)
+		t.Errorf("a join with a clock skew of 30 minutes failed: %v", err)
 	}
 }
 
@@ -240,7 +240,7 @@ func TestJoinWithoutFirstNode(t *testing.T) {
 	up(all[4])
 	ca := all[4].runningNode().ca
 	if ca.Fingerprint() != all[1].runningNode().ca.Fingerprint() {
-		t.Error("the new node has another CA")
+		t.Error("the new node has a different CA")
 	}
 	tc.machines = all
 }
@@ -258,6 +258,6 @@ func TestJoinReceivesTiming(t *testing.T) {
 	}
 	var got state.Timing
 	if err := readStateFile(m.paths.StateDir, members.TimingFile, &got); err != nil || got != first.runningNode().replica.State().Config.Timing {
-		t.Errorf("%v: it begins with %+v", err, got)
+		t.Errorf("the joined node did not store the cluster's timing: error %v, got %+v", err, got)
 	}
 }

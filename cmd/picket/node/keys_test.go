@@ -73,7 +73,7 @@ func TestKeyRotation(t *testing.T) {
 	for id := uint32(2); id <= 4; id++ {
 		a := tc.follower().mustOperate(control.Operation{Kind: "key-rotate"})
 		if !strings.Contains(a.Text, "is in use on all nodes") {
-			t.Fatalf("the rotation to key %d: %s", id, a.Text)
+			t.Fatalf("the rotation to key %d did not complete: %s", id, a.Text)
 		}
 		tc.waitForOnlyKey(id, tc.machines...)
 	}
@@ -82,11 +82,11 @@ func TestKeyRotation(t *testing.T) {
 	after := tc.droppedHeartbeats()
 	for _, c := range wire.Causes() {
 		if after[c] != before[c] {
-			t.Errorf("%d beats were dropped while the key was rotated: %s", after[c]-before[c], c)
+			t.Errorf("%d heartbeats were dropped during the key rotation: %s", after[c]-before[c], c)
 		}
 	}
 	if heard < 20 {
-		t.Errorf("only %d beats went round: nothing was tested", heard)
+		t.Errorf("only %d heartbeats were received, want at least 20 for a meaningful test", heard)
 	}
 	if tc.waitForGroup("web") != owner {
 		t.Error("the group moved")
@@ -94,7 +94,7 @@ func TestKeyRotation(t *testing.T) {
 	for _, m := range tc.machines {
 		r, err := pki.LoadRing(filepath.Join(m.paths.StateDir, members.PKIDir))
 		if err != nil || r.SealingKeyID() != 4 || !bytes.Equal(r.Key(4), tc.machines[0].runningNode().trust.Keys.Ring().Key(4)) {
-			t.Errorf("%s has %v on disk: %v", m.name, r.SealingKeyID(), err)
+			t.Errorf("%s has sealing key %v on disk, error %v; want the cluster's key 4", m.name, r.SealingKeyID(), err)
 		}
 	}
 	tc.checkKeysAreSealed()
@@ -113,23 +113,23 @@ func TestKeyRotation(t *testing.T) {
 	}
 	before = tc.droppedHeartbeats()
 	if a := tc.waitForLeader().mustOperate(control.Operation{Kind: "key-rotate"}); !strings.Contains(a.Text, "waiting for "+slow.name) {
-		t.Errorf("with a node that cannot keep the key: %s", a.Text)
+		t.Errorf("the key-rotate response does not name the node that cannot store the key: %s", a.Text)
 	}
 	st, err := tc.follower().client.Status(t.Context())
 	if err != nil || !slices.ContainsFunc(st.Conditions, func(c control.Condition) bool {
 		return c.Code == "KEY_ROTATING" && strings.Contains(c.Text, slow.name)
 	}) {
-		t.Errorf("status does not say whom the rotation waits for: %v %v", st.Conditions, err)
+		t.Errorf("the status does not name the node that the rotation is waiting for: %v %v", st.Conditions, err)
 	}
 	if _, err := tc.waitForLeader().operate(control.Operation{Kind: "key-rotate"}); err == nil || !strings.Contains(err.Error(), "key 5 is still being rolled out") {
-		t.Errorf("a second rotation began: %v", err)
+		t.Errorf("second rotation while the first is in progress: got error %v, want \"key 5 is still being rolled out\"", err)
 	}
 	if err := os.Chmod(keys, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	tc.waitForOnlyKey(5, tc.machines...)
 	if d := tc.droppedHeartbeats(); d[wire.Forged] != before[wire.Forged] {
-		t.Errorf("%d beats were not understood", d[wire.Forged]-before[wire.Forged])
+		t.Errorf("%d heartbeats were dropped as forged", d[wire.Forged]-before[wire.Forged])
 	}
 
 	// The rotation does not wait for a node that left cleanly. That node learns the key from the log.
@@ -140,10 +140,10 @@ func TestKeyRotation(t *testing.T) {
 	away.shutdown()
 	l := tc.waitForLeader()
 	if a := l.mustOperate(control.Operation{Kind: "key-rotate"}); !strings.Contains(a.Text, "is in use on all nodes") {
-		t.Fatalf("with a node away: %s", a.Text)
+		t.Fatalf("the rotation did not complete while a node was down: %s", a.Text)
 	}
 	if r, err := pki.LoadRing(filepath.Join(away.paths.StateDir, members.PKIDir)); err != nil || r.SealingKeyID() != 5 {
-		t.Fatalf("the node that is away has key %d: %v", r.SealingKeyID(), err)
+		t.Fatalf("the stopped node has sealing key %d, error %v; want 5", r.SealingKeyID(), err)
 	}
 	away.start()
 	tc.waitForVoters(3)
@@ -176,7 +176,7 @@ func TestKeyRotationBeforeFirstStart(t *testing.T) {
 		}
 	}
 	if a := tc.machines[0].mustOperate(control.Operation{Kind: "key-rotate"}); !strings.Contains(a.Text, "is in use on all nodes") {
-		t.Fatalf("with nodes that have joined and never started: %s", a.Text)
+		t.Fatalf("the rotation did not complete with nodes that joined but never started: %s", a.Text)
 	}
 	for _, m := range tc.machines[1:] {
 		m.start()
@@ -199,7 +199,7 @@ func (tc *testCluster) checkKeysAreSealed() {
 				}
 				data, err := os.ReadFile(p)
 				if bytes.Contains(data, k.Secret) || bytes.Contains(data, []byte(base64.StdEncoding.EncodeToString(k.Secret))) {
-					t.Errorf("%s shows heartbeat key %d", p, k.ID)
+					t.Errorf("%s contains heartbeat key %d in plaintext", p, k.ID)
 				}
 				return err
 			})
@@ -209,6 +209,6 @@ func (tc *testCluster) checkKeysAreSealed() {
 		}
 	}
 	if i := slices.IndexFunc(s.Keys.Keys, func(k state.SealedKey) bool { return len(k.Sealed) > pki.HeartbeatKeyLen }); i < 0 {
-		t.Error("the log holds no sealed key: this test looks at the wrong thing")
+		t.Error("the Raft log contains no sealed key, so this test checks nothing")
 	}
 }

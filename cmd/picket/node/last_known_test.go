@@ -35,14 +35,14 @@ func TestLastKnownStateWithoutQuorum(t *testing.T) {
 	})
 	c, err := m.client.Config(t.Context(), 0)
 	if err != nil || c.Source != text || c.Revision != before.Revision || !c.LastKnown {
-		t.Errorf("the cluster file: %+v, %v", c, err)
+		t.Errorf("Config = %+v, %v; want the last known cluster configuration", c, err)
 	}
 	e, err := m.client.Why(t.Context(), "web")
 	if err != nil || e.Source != control.SourceStale || !strings.Contains(e.Verdict, "is unknown, because no leader has answered") {
 		t.Errorf("why web: %+v, %v", e, err)
 	}
 	if s := m.runningNode().replica.State(); s.Group("web") != nil {
-		t.Error("what nobody has confirmed was applied")
+		t.Error("Raft log entries were applied although no leader has confirmed them")
 	}
 	for _, m := range tc.machines[1:] {
 		m.newBoot()

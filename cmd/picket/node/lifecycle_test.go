@@ -49,7 +49,7 @@ func TestRestart(t *testing.T) {
 		t.Helper()
 		for i := range 2 {
 			if !tc.hasVIP(i) {
-				t.Fatalf("%s is gone: %v", tc.vip(i), tc.configuredVIPs())
+				t.Fatalf("VIP %s is missing; configured VIPs: %v", tc.vip(i), tc.configuredVIPs())
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func TestRestart(t *testing.T) {
 			})
 		}
 		if d := cmp.Diff(durableState(before), durableState(tc.waitForSameState()), cmp.Comparer(func(a, m netip.Prefix) bool { return a == m })); d != "" {
-			t.Errorf("%s changed something: %s", what, d)
+			t.Errorf("%s changed the durable state: %s", what, d)
 		}
 		tc.checkNobodyFenced()
 	}
@@ -106,7 +106,7 @@ func TestRestart(t *testing.T) {
 
 	spare := tc.addMachine("node4")
 	if _, err := members.Join(t.Context(), spare.joinOptions(tc.machines[0], a.Token)); err != nil {
-		t.Fatalf("a token that was made before the restarts: %v", err)
+		t.Fatalf("joining with a token created before the restarts failed: %v", err)
 	}
 	if err := os.RemoveAll(spare.paths.ConfigPath); err != nil {
 		t.Fatal(err)
@@ -153,10 +153,10 @@ func TestReboot(t *testing.T) {
 	tc.waitForVoters(3)
 	s := tc.waitForSameState()
 	if a, b := old.Node(ids.Node(idle.name)).Up, s.Node(ids.Node(idle.name)).Up; a.Boot == b.Boot || a.Gen >= b.Gen {
-		t.Errorf("after the reboot %v is %v", a, b)
+		t.Errorf("the incarnation was %v before the reboot and is %v after it, want a new boot ID and a higher generation", a, b)
 	}
 	if g, was := s.Group("web"), old.Group("web"); g.Owner != was.Owner || g.Epoch != was.Epoch {
-		t.Errorf("the reboot of a node that owned nothing moved the group: %+v", g)
+		t.Errorf("rebooting an idle node moved the group: %+v", g)
 	}
 	tc.checkNobodyFenced()
 
@@ -181,10 +181,10 @@ func TestReboot(t *testing.T) {
 			t.Errorf("fence history on %s: %+v, %v", m.name, h, err)
 		}
 		if p := m.bmc.PowerCommands(); len(p) > 0 {
-			t.Errorf("the BMC of %s was told %+v", m.name, p)
+			t.Errorf("the BMC of %s received the power commands %+v", m.name, p)
 		}
 		if len(m.resets) > 0 {
-			t.Errorf("%s was to be reset: %v", m.name, m.resets)
+			t.Errorf("%s tried to reset itself: %v", m.name, m.resets)
 		}
 	}
 	tc.checkBlackoutRecovery()
@@ -227,7 +227,7 @@ func (tc *testCluster) checkBlackoutRecovery() {
 	}
 	for _, m := range tc.machines {
 		if p := m.bmc.PowerCommands(); len(p) > 0 || len(m.resets) > 0 {
-			t.Errorf("%s: the BMC was told %+v, resets %v", m.name, p, m.resets)
+			t.Errorf("%s: got BMC power commands %+v, resets %v; want neither", m.name, p, m.resets)
 		}
 	}
 }
@@ -247,17 +247,17 @@ func TestCleanStop(t *testing.T) {
 	before := tc.waitForSameState()
 	led := time.Now()
 	if !owner.shutdown() {
-		t.Fatal("it did not leave cleanly")
+		t.Fatal("the active node did not shut down gracefully")
 	}
 	next := tc.waitForGroup("web")
-	t.Logf("the group ran again %v after the stop was asked for", time.Since(led).Round(time.Millisecond))
+	t.Logf("the group was running again %v after the stop request", time.Since(led).Round(time.Millisecond))
 	if next == owner || tc.waitForLeader() == owner {
-		t.Error("it still owns or leads")
+		t.Error("the stopped node is still the active node or the leader")
 	}
 	s := tc.waitForSameState()
 	x := s.Node(ids.Node(owner.name))
 	if !x.Left || s.Group("web").Epoch <= before.Group("web").Epoch {
-		t.Errorf("node %+v, group %+v", x, s.Group("web"))
+		t.Errorf("got node %+v, group %+v; want the node marked as left and a higher epoch", x, s.Group("web"))
 	}
 	tc.checkNobodyFenced()
 	var st control.Status
@@ -283,7 +283,7 @@ func TestCleanStop(t *testing.T) {
 	owner.start()
 	tc.waitForVoters(3)
 	if s := tc.waitForSameState(); s.Group("web").Owner.Node != ids.Node(next.name) || s.Node(ids.Node(owner.name)).Left {
-		t.Error("the return of the node moved the group, or it is left still")
+		t.Error("the group moved when the node returned, or the node is still marked as left")
 	}
 
 	// Stop all nodes at once. The last ones have no quorum to report to, but must still stop their resources.
@@ -293,7 +293,7 @@ func TestCleanStop(t *testing.T) {
 	}
 	wg.Wait()
 	if a := tc.configuredVIPs(); len(a) > 0 {
-		t.Errorf("after all nodes stopped there is still %v", a)
+		t.Errorf("VIPs %v are still configured after all nodes stopped", a)
 	}
 	for _, m := range tc.machines {
 		m.start()
@@ -330,14 +330,14 @@ func TestFence(t *testing.T) {
 	})
 	cmds := owner.bmc.PowerCommands()
 	if len(cmds) == 0 || cmds[0].Op != "down" {
-		t.Errorf("the BMC was told %+v", cmds)
+		t.Errorf("the BMC received the power commands %+v, want \"down\" first", cmds)
 	}
 	for _, m := range tc.machines {
 		if m == owner {
 			continue
 		}
 		if p := m.bmc.PowerCommands(); len(p) > 0 {
-			t.Errorf("the BMC of %s was told %+v", m.name, p)
+			t.Errorf("the BMC of %s received the power commands %+v", m.name, p)
 		}
 		eventually(t, waitTimeout, "its history tells of the fence", func() bool {
 			h, err := m.client.FenceHistory(t.Context())
@@ -356,7 +356,7 @@ func TestFence(t *testing.T) {
 	owner.start()
 	tc.waitForVoters(3)
 	if s := tc.waitForSameState(); s.Group("web").Owner.Node == ids.Node(owner.name) {
-		t.Error("the group went back although failback is off")
+		t.Error("the group moved back although failback is off")
 	}
 	tc.checkNoSecretsLeaked()
 }

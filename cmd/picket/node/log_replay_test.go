@@ -44,13 +44,13 @@ func TestKilledInReplay(t *testing.T) {
 	write("[]")
 	n.savePeers()
 	if len(kept()) != 2 {
-		t.Error("a log that is replayed is not kept")
+		t.Error("savePeers did not save the peers after the Raft log was replayed")
 	}
 	n.peers.AttachLog(replayingLog{n.raft})
 	write("[]")
 	n.savePeers()
 	if len(kept()) != 0 {
-		t.Error("what is known before the log is replayed was kept")
+		t.Error("savePeers saved the peers before the Raft log was replayed")
 	}
 	was := n.replica.State()
 	gen := was.Node(n.self).Up.Gen
@@ -108,10 +108,10 @@ func TestAdmissionsOnDisk(t *testing.T) {
 	peers.AttachLog(node.raft)
 	for _, x := range s.Nodes {
 		if !peers.Admits(x.Name, x.Key) || peers.Admits(x.Name, "another key") {
-			t.Errorf("%s does not hold the admission of %s with %s", filepath.Join(node.opt.StateDir, members.RaftDir), x.Name, x.Key)
+			t.Errorf("%s does not record that %s is admitted with key %s only", filepath.Join(node.opt.StateDir, members.RaftDir), x.Name, x.Key)
 		}
 	}
 	if len(s.Nodes) != 3 || peers.Admits("node4", "") {
-		t.Errorf("%d nodes are admitted, or one that never was", len(s.Nodes))
+		t.Errorf("got %d admitted nodes, want 3 and node4 not admitted", len(s.Nodes))
 	}
 }

@@ -18,7 +18,7 @@ func checkLogOrder(t *testing.T, where, log string, patterns ...string) {
 	for _, p := range patterns {
 		at := regexp.MustCompile(p).FindStringIndex(rest)
 		if at == nil {
-			t.Errorf("%s does not say %q (after what comes before it):\n%s", where, p, rest)
+			t.Errorf("%s does not match %q after the preceding patterns:\n%s", where, p, rest)
 			return
 		}
 		rest = rest[at[1]:]
@@ -53,7 +53,7 @@ func TestHeartbeatStyleLogLines(t *testing.T) {
 	}
 	for _, p := range tc.machines {
 		if p != old && !strings.Contains(old.log.String(), "Link "+p.name+":lo up.") {
-			t.Errorf("%s does not say that its link to %s came up", old.name, p.name)
+			t.Errorf("%s did not log that its link to %s came up", old.name, p.name)
 		}
 	}
 	tc.follower().mustOperate(control.Operation{Kind: "node-standby", Node: old.name})

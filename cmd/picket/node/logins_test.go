@@ -58,21 +58,21 @@ func TestLoginRevocation(t *testing.T) {
 
 	second := last.mustOperate(control.Operation{Kind: operate.WebToken, For: 2 * time.Hour})
 	if list := last.mustOperate(control.Operation{Kind: "web-list"}).Tokens; len(list) != 2 || list[0].ID != first.TokenID || list[1].ID != second.TokenID {
-		t.Errorf("the list is %v", list)
+		t.Errorf("got logins %v, want the first and the second in that order", list)
 	}
 	v, _ := visit(last, first.Token)
 	other, _ := visit(last, second.Token)
 	waitForEvent(last, "(login "+first.TokenID+", created by root(uid 0) on node1)")
 	stream, otherStream := v.followEvents(at[last]), other.followEvents(at[last])
 	if a := last.mustOperate(control.Operation{Kind: "web-revoke", Text: first.TokenID}); len(a.Warnings) != 2 {
-		t.Errorf("two nodes are down, and it warns %q", a.Warnings)
+		t.Errorf("revoking while two nodes are down: got warnings %q, want 2", a.Warnings)
 	}
 	stream.waitForClose()
 	if code, _ := v.get(at[last] + "v1/status"); code != http.StatusUnauthorized {
-		t.Errorf("a revoked login is answered %d", code)
+		t.Errorf("revoked login: got HTTP status %d, want 401", code)
 	}
 	if code, text := other.get(at[last] + "v1/status"); code != http.StatusOK {
-		t.Errorf("the other login is answered %d %s", code, text)
+		t.Errorf("login that was not revoked: got HTTP status %d %s, want 200", code, text)
 	}
 
 	maker.start()
@@ -92,7 +92,7 @@ func TestLoginRevocation(t *testing.T) {
 	away.start()
 	for token, want := range map[string]int{third.Token: http.StatusUnauthorized, fourth.Token: http.StatusOK} {
 		if _, code := visit(away, token); code != want {
-			t.Errorf("alone after a restart, a login is answered %d, want %d", code, want)
+			t.Errorf("login on a node that restarted without its peers: got HTTP status %d, want %d", code, want)
 		}
 	}
 }
@@ -115,7 +115,7 @@ func (v *testBrowser) followEvents(page string) eventStream {
 	}
 	res, err := v.client.Transport.RoundTrip(r)
 	if err != nil || res.StatusCode != http.StatusOK {
-		v.t.Fatalf("the stream: %v, %v", res, err)
+		v.t.Fatalf("opening the event stream: got response %v, error %v; want status 200", res, err)
 	}
 	s := eventStream{v.t, make(chan struct{})}
 	go func() {
@@ -131,6 +131,6 @@ func (s eventStream) waitForClose() {
 	select {
 	case <-s.closed:
 	case <-time.After(waitTimeout):
-		s.t.Fatal("the stream goes on")
+		s.t.Fatal("the event stream was not closed")
 	}
 }

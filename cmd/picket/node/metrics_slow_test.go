@@ -66,10 +66,10 @@ func TestMetricsListener(t *testing.T) {
 		t.Fatalf("status %d: %s", code, text)
 	}
 	if v, ok := metricValue(parseMetrics(t, text), "picket_core_answers", ""); !ok || v != 1 {
-		t.Errorf("picket_core_answers %v %v", v, ok)
+		t.Errorf("picket_core_answers = %v (present: %v), want 1", v, ok)
 	}
 	if code, _ := get("/v1/status"); code != http.StatusNotFound {
-		t.Errorf("/v1/status answers %d: the listener must show metrics alone", code)
+		t.Errorf("GET /v1/status returned %d, want 404: the listener must serve only metrics", code)
 	}
 	var open []net.Conn
 	for range status.MaxConns {
@@ -82,12 +82,12 @@ func TestMetricsListener(t *testing.T) {
 	}
 	_ = open[0].SetReadDeadline(time.Now().Add(waitTimeout))
 	if _, err := open[0].Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("one who sends nothing is not cut off: %v", err)
+		t.Errorf("an idle connection was not closed: %v", err)
 	}
 	eventually(t, waitTimeout, "it answers again when the silent ones were cut off",
 		func() bool { code, _ := get("/metrics"); return code == http.StatusOK })
 	m.crash()
 	if code, _ := get("/metrics"); code != 0 {
-		t.Errorf("the listener outlived its node: %d", code)
+		t.Errorf("the metrics listener still responds after the node crashed: status %d", code)
 	}
 }

@@ -122,11 +122,11 @@ func TestMetrics(t *testing.T) {
 		{"go_goroutines", "", 5, 1e5},
 	} {
 		if v, ok := metricValue(fams, c.name, c.labels); !ok || v < c.min || v > c.max {
-			t.Errorf("%s{%s} = %v (there: %v), want %v to %v", c.name, c.labels, v, ok, c.min, c.max)
+			t.Errorf("%s{%s} = %v (present: %v), want %v to %v", c.name, c.labels, v, ok, c.min, c.max)
 		}
 	}
 	if v, _ := metricValue(scrape(t, tc.waitForLeader()), "picket_commit_latency_seconds", ""); v < 5 {
-		t.Errorf("the leader measured %v commits", v)
+		t.Errorf("the leader measured %v commits, want at least 5", v)
 	}
 	tc.checkFenceAttemptIsCounted(t)
 	tc.checkNoSecretsInMetrics(t)
@@ -157,16 +157,16 @@ func (tc *testCluster) checkMonitoredMetricsExist(t *testing.T) {
 		}
 		names := regexp.MustCompile(`\bpicket_[a-z_]+`).FindAllString(string(text), -1)
 		if len(names) < 10 {
-			t.Errorf("%s names %d metrics", file, len(names))
+			t.Errorf("%s refers to %d metrics, want at least 10", file, len(names))
 		}
 		for _, name := range names {
 			if !exported[strings.TrimSuffix(name, "_bucket")] {
-				t.Errorf("%s asks for %s, and no node says it", file, name)
+				t.Errorf("%s refers to metric %s, which no node exports", file, name)
 			}
 		}
 	}
 	if _, err := exec.LookPath("promtool"); err != nil {
-		t.Log("not asked: promtool is missing")
+		t.Log("skipping the promtool check: promtool is not installed")
 		return
 	}
 	text, err := tc.waitForLeader().client.Metrics(t.Context())
@@ -214,7 +214,7 @@ func (tc *testCluster) checkNoSecretsInMetrics(t *testing.T) {
 		}
 		for _, secret := range append([]string{bmcSecret, "canary"}, tc.tokens...) {
 			if bytes.Contains(text, []byte(secret)) {
-				t.Errorf("the metrics of %s hold %q", m.name, secret)
+				t.Errorf("the metrics of %s contain the secret %q", m.name, secret)
 			}
 		}
 	}

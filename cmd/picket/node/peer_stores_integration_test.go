@@ -50,7 +50,7 @@ func TestHeartbeatsFeedPeerStoreTracker(t *testing.T) {
 			return progress.Start > 0 && progress.Last > 0
 		})
 		if lead.peerStores.IsRolledBack(n) || !lead.isAdmitted(n, "") {
-			t.Fatalf("%s is refused although it lost nothing", n)
+			t.Fatalf("%s is refused although its Raft store was not rolled back", n)
 		}
 		// Make the leader remember more than each peer has: more starts for the first, and more entries for the
 		// second.

@@ -57,13 +57,13 @@ func TestRestoredBackup(t *testing.T) {
 	}
 	if !beat(9, 30, 0) {
 		t.Error(
-			"a backup that was started often enough to pass the counter still has the shorter log, " +
+			"a restored backup with a higher start counter was not detected: the tracker must notice the shorter log, " +
 				"and the memory must outlive a restart",
 		)
 	}
 	m.ObserveHeartbeat(99, "l", heartbeat.Beat{From: "node2", Start: 1, LastIndex: 1})
 	if m.IsRolledBack("node2") {
-		t.Error("a node that joined anew begins anew")
+		t.Error("a node that rejoined with a new key is still considered rolled back")
 	}
 }
 
@@ -77,7 +77,7 @@ func TestLateHeartbeatIsNotRollback(t *testing.T) {
 	m.ObserveHeartbeat(7, "k", heartbeat.Beat{From: "node2", Session: 2, Start: 2, Seq: 1e9, LastIndex: 40, Applied: 40})
 	m.ObserveHeartbeat(7, "k", heartbeat.Beat{From: "node2", Session: 1, Start: 1, Seq: 5e9, LastIndex: 40, Applied: 40})
 	if m.IsRolledBack("node2") {
-		t.Error("a late packet was taken for a restored backup")
+		t.Error("a late heartbeat was mistaken for a restored backup")
 	}
 }
 
@@ -141,14 +141,14 @@ func TestHeartbeatBacklogIsNotRollback(t *testing.T) {
 		beat(1, at, 24)
 	}
 	if m.IsRolledBack("node2") {
-		t.Error("a backlog was taken for a restored backup")
+		t.Error("a heartbeat backlog was mistaken for a restored backup")
 	}
 	for at := uint64(401); at < 420; at++ {
 		beat(2, at, 23)
 	}
 	if list := m.Conditions("node3"); !m.IsRolledBack("node2") || len(list) != 1 || list[0].Subject != "node2" ||
 		list[0].Reason.Action() == "" {
-		t.Errorf("a node that says for two seconds that it has lost an entry: %v", list)
+		t.Errorf("a node that reported a lost log entry for two seconds is not flagged as rolled back: conditions %v", list)
 	}
 }
 
@@ -182,11 +182,11 @@ func TestPeerRolledBackWithMemory(t *testing.T) {
 		clock -= 24 * time.Hour
 		beats(2, 9000-lost)
 		if m.IsRolledBack("node2") {
-			t.Error("it has no time to reset itself")
+			t.Error("the peer was flagged as rolled back before it had time to reset itself")
 		}
 		beats(8, 9000-lost)
 		if m.IsRolledBack("node2") != (lost > 0) {
-			t.Errorf("it has lost %d entries, and is shut out: %t", lost, m.IsRolledBack("node2"))
+			t.Errorf("the peer lost %d log entries, but IsRolledBack = %t", lost, m.IsRolledBack("node2"))
 		}
 	}
 }

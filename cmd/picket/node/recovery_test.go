@@ -32,7 +32,7 @@ func TestRejoinAfterStoreLoss(t *testing.T) {
 	} {
 		m := tc.follower()
 		if !m.shutdown() {
-			t.Fatalf("%s: %s did not leave in order", name, m.name)
+			t.Fatalf("%s: %s did not shut down gracefully", name, m.name)
 		}
 		if err := damage(m); err != nil {
 			t.Fatal(err)
@@ -40,7 +40,7 @@ func TestRejoinAfterStoreLoss(t *testing.T) {
 		var condition string
 		eventually(t, waitTimeout, "the others say why it does not start", func() bool {
 			if err := m.tryStart(); err == nil || !strings.Contains(err.Error(), m.paths.RejoinInstructions(m.name)) {
-				t.Fatalf("%s: no way back in %v", name, err)
+				t.Fatalf("%s: got start error %v, want one with the rejoin instructions", name, err)
 			}
 			s, err := tc.waitForLeader().client.Status(t.Context())
 			for _, c := range s.Conditions {
@@ -51,10 +51,10 @@ func TestRejoinAfterStoreLoss(t *testing.T) {
 			return err == nil && condition != ""
 		})
 		if !strings.Contains(condition, "picket token create on another node") {
-			t.Errorf("%s: the way back is cut off: %s", name, condition)
+			t.Errorf("%s: the condition lacks the full rejoin instructions: %s", name, condition)
 		}
 		if err := m.wipeAndRejoin(); err != nil {
-			t.Fatalf("%s: it does not join again: %v", name, err)
+			t.Fatalf("%s: the node could not rejoin: %v", name, err)
 		}
 		m.start()
 		tc.waitForVoters(3)
@@ -122,7 +122,7 @@ func TestOwnerRejoinsAfterDiskLoss(t *testing.T) {
 	tc.waitForVoters(3)
 
 	if m = tc.follower(); !m.shutdown() {
-		t.Error("it did not leave in order")
+		t.Error("the node did not shut down gracefully")
 	}
 	if err := os.Remove(m.paths.ConfigPath); err != nil {
 		t.Fatal(err)

@@ -51,7 +51,7 @@ func TestRebuiltMachine(t *testing.T) {
 	witness.Role = "witness"
 	checkRefused(witness, "join with --role member")
 	if s := tc.machines[1].runningNode().replica.State(); s.Node("node3") == nil || s.Node("node3").Key != key {
-		t.Fatal("a join that was refused has removed the node")
+		t.Fatal("a refused join removed or replaced node3")
 	}
 
 	if err := join(old.joinOptions(first, tok)); err != nil {
@@ -61,7 +61,7 @@ func TestRebuiltMachine(t *testing.T) {
 	tc.waitForVoters(3)
 	x := tc.waitForSameState().Node("node3")
 	if x.Key == key || x.Key != old.runningNode().trust.Certificate.Identity().KeyHash || !x.Standby {
-		t.Errorf("node3 is %+v", x)
+		t.Errorf("node3 is %+v, want it on standby with the key of the rebuilt machine", x)
 	}
 	tc.checkNobodyFenced()
 }

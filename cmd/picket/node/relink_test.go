@@ -49,7 +49,7 @@ func TestCorrectedLinks(t *testing.T) {
 	}
 	start(wrong)
 	if s := m.runningNode().replica.State(); len(s.Nodes) != 0 {
-		t.Errorf("the log reaches it: %+v", s.Nodes)
+		t.Errorf("a node with the wrong link address received the Raft log: %+v", s.Nodes)
 	}
 	reload(right)
 	tc.waitForVoters(3)

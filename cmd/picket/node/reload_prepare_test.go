@@ -50,7 +50,7 @@ func TestReloaderPrepare(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 		if c.Led != "node1" {
-			t.Error("the leadership went all the same")
+			t.Error("the node gave up leadership although the reload was refused")
 		}
 	}
 	refuses("was not started by 'picket daemon'")
@@ -78,9 +78,9 @@ func TestReloaderPrepare(t *testing.T) {
 	select {
 	case <-r.Prepared():
 	default:
-		t.Error("nobody is told to replace the process")
+		t.Error("Prepared was not signaled, so the process would not be replaced")
 	}
 	if _, err := r.Prepare(t.Context()); err == nil || !strings.Contains(err.Error(), "already in progress") {
-		t.Errorf("a second reload: %v", err)
+		t.Errorf("second reload: got error %v, want \"already in progress\"", err)
 	}
 }

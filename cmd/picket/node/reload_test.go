@@ -62,11 +62,11 @@ func TestReloadRefuses(t *testing.T) {
 		}
 		select {
 		case <-m.runningNode().Reload.Prepared():
-			t.Fatalf("%s: it goes all the same", name)
+			t.Fatalf("%s: Prepared was signaled although the reload was refused", name)
 		default:
 		}
 		if st, err := m.client.Status(t.Context()); err != nil || !st.Started.Equal(began) || st.Leader != m.name {
-			t.Errorf("%s: the daemon is another one, or does not lead: %+v, %v", name, st, err)
+			t.Errorf("%s: the daemon restarted or is no longer the leader: %+v, %v", name, st, err)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -131,19 +131,19 @@ func TestReloadMovesLinks(t *testing.T) {
 			t.Errorf("answer %+v", a)
 		}
 		if led && m.runningNode().raft.IsLeader() {
-			t.Errorf("%s leads still", m.name)
+			t.Errorf("%s is still the leader", m.name)
 		}
 		want := []state.LinkAddr{{Interface: "lo", Addr: to.String()}}
 		if l := tc.waitForLeader(); l != m { // The address is in the log before the old process exits.
 			s := l.runningNode().replica.State()
 			if got := s.Node(ids.Node(m.name)).Links; !slices.Equal(got, want) {
-				t.Errorf("%s has %v in the log of %s", m.name, got, l.name)
+				t.Errorf("%s has the wrong links %v in the Raft log of %s", m.name, got, l.name)
 			}
 		}
 		select {
 		case <-m.runningNode().Reload.Prepared():
 		default:
-			t.Fatal("nobody was told to replace it")
+			t.Fatal("Prepared was not signaled, so the process would not be replaced")
 		}
 		m.crash()
 		m.addr = to
@@ -155,7 +155,7 @@ func TestReloadMovesLinks(t *testing.T) {
 		})
 		tc.waitForVoters(3)
 		if !tc.hasVIP(0) {
-			t.Fatalf("the service address is gone: %v", tc.configuredVIPs())
+			t.Fatalf("the VIP is missing; configured VIPs: %v", tc.configuredVIPs())
 		}
 	}
 	after := tc.waitForSameState()
@@ -193,7 +193,7 @@ func (tc *testCluster) checkReloadRequiresLease(owner *testMachine) {
 	requireExitCode(t, err, control.ExitUnavailable, "is not being renewed")
 	select {
 	case <-owner.runningNode().Reload.Prepared():
-		t.Error("it goes all the same")
+		t.Error("Prepared was signaled although the reload was refused")
 	default:
 	}
 }

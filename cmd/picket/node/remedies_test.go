@@ -213,13 +213,13 @@ func TestRemediesAreHarmless(t *testing.T) {
 			}
 		}
 		if want := map[bool]int{true: 1}[e.Action != ""]; listings != want {
-			t.Errorf("%s stands %d times in judged, want %d: read there what that asks of you", e.Code, listings, want)
+			t.Errorf("%s appears %d times in reviewedRemedies, want %d; see that variable for what to review", e.Code, listings, want)
 		}
 		switch {
 		case e.Action != "":
 			texts = append(texts, renderRemedy(e, owner.name, "web"))
 		case e.Severity > reason.Info && warningsWithoutRemedy[e.Code] == "":
-			t.Errorf("%s is a warning, and nobody says what to do", e.Code)
+			t.Errorf("%s is a warning but has no remedy, and is not listed in warningsWithoutRemedy", e.Code)
 		}
 	}
 	doctor, err := filepath.Glob("../doctor/judge*.go")
@@ -236,7 +236,7 @@ func TestRemediesAreHarmless(t *testing.T) {
 	done := map[string]bool{}
 	for _, text := range texts {
 		if cmd := firstUnreviewedCommand(text); cmd != "" {
-			t.Errorf("%q: what does that do to the services of the machine? %s", text, cmd)
+			t.Errorf("%q suggests a command whose effect on running services has not been reviewed: %s", text, cmd)
 		}
 		list, err := findPicketCommands(text, argValues)
 		if err != nil {
@@ -250,7 +250,7 @@ func TestRemediesAreHarmless(t *testing.T) {
 		}
 	}
 	if len(done) < 20 {
-		t.Errorf("only %d commands were found: the scan is blind", len(done))
+		t.Errorf("the scan found only %d commands, want at least 20", len(done))
 	}
 	tc.checkNobodyFenced()
 }
@@ -278,7 +278,7 @@ func (tc *testCluster) checkCommandIsHarmless(args, groups []string) {
 	if after := tc.placements(groups...); !isListedIn(commandsThatMoveGroups) {
 		for _, g := range groups {
 			if before[g] != after[g] {
-				tc.t.Errorf("picket %s: %s went from %v to %v: %s", line, g, before[g], after[g], output)
+				tc.t.Errorf("picket %s: the placement of %s changed from %v to %v: %s", line, g, before[g], after[g], output)
 			}
 		}
 		if lost := stopWatching(); len(lost) > 0 {
@@ -397,7 +397,7 @@ func TestRemediesResolveProblems(t *testing.T) {
 		c.cause()
 		tc.checkRemedyResolves(c)
 		if after := tc.placements("web"); after["web"] != before["web"] {
-			t.Errorf("%s: web went from %v to %v", c.code, before, after)
+			t.Errorf("%s: the placement of web changed from %v to %v", c.code, before, after)
 		}
 	}
 	tc.waitForGroup("db")
@@ -427,7 +427,7 @@ func (tc *testCluster) checkRemedyResolves(c remedyCase) {
 	if c.repair != nil {
 		c.repair()
 		if exit, output := tc.waitForLeader().runInTerminal(c.answers, list[0]...); exit != control.ExitOK {
-			tc.t.Errorf("%s is mended, and picket %v says: exit %d, %s", c.code, list[0], exit, output)
+			tc.t.Errorf("after repairing %s, picket %v failed with exit code %d: %s", c.code, list[0], exit, output)
 		}
 	}
 	eventually(tc.t, waitTimeout, string(c.code)+" is over", func() bool { return tc.remedyFor(c.code) == "" })

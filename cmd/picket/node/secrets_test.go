@@ -92,6 +92,6 @@ func (tc *testCluster) checkNoSecretsLeaked() {
 		}
 	}
 	if !raft {
-		t.Error("the raft store does not hold the token's hash: this test looks at the wrong files")
+		t.Error("the Raft store does not contain the token's hash, so this test is searching the wrong files")
 	}
 }

@@ -76,7 +76,7 @@ func TestInterruptedBootstrap(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(s.Nodes) != 1 || len(s.Tokens) != 1 || s.Tokens[0].Hash != f.TokenHash || s.Tokens[0].Expires != f.Expires {
-		t.Errorf("after repeated foundings there are %d nodes and the tokens %+v", len(s.Nodes), s.Tokens)
+		t.Errorf("after repeated bootstraps: got %d nodes and tokens %+v, want one node and the original token", len(s.Nodes), s.Tokens)
 	}
 }
 
@@ -86,7 +86,7 @@ func parseJoinCommand(t *testing.T, m *testMachine, command string) config.JoinO
 	t.Helper()
 	words := strings.Fields(strings.NewReplacer("NAME", m.name, "ADDRESS", m.addr.String()).Replace(command))
 	if len(words) < 4 || words[0] != "picket" || words[1] != "join" {
-		t.Fatalf("join command %q", command)
+		t.Fatalf("malformed join command %q", command)
 	}
 	o := config.JoinOptions{Paths: m.paths, Role: config.RoleMember, Port: config.DefaultPort, NoStart: true}
 	var links []string
@@ -103,7 +103,7 @@ func parseJoinCommand(t *testing.T, m *testMachine, command string) config.JoinO
 				t.Fatal(err)
 			}
 		default:
-			t.Fatalf("join command %q holds %q", command, words[i])
+			t.Fatalf("join command %q has the unexpected argument %q", command, words[i])
 		}
 	}
 	var err error
@@ -171,16 +171,16 @@ func TestThirdNodeMakesVoters(t *testing.T) {
 	})
 	for _, s := range []string{"node1", "node2", "node3"} {
 		if !slices.ContainsFunc(e.Lines, func(l control.WhyLine) bool { return l.Name == s && l.Verdict == "excluded" && l.Text != "" }) {
-			t.Errorf("why web says nothing of %s: %+v", s, e.Lines)
+			t.Errorf("why web does not explain why %s is excluded: %+v", s, e.Lines)
 		}
 	}
 	if _, err := first.operate(control.Operation{Kind: "group-move", Group: "web", To: "node3"}); control.ExitCode(err) != control.ExitRefused {
-		t.Errorf("moving a group to the witness: %v", err)
+		t.Errorf("moving a group to the witness: got error %v, want ExitRefused", err)
 	}
 	first.mustOperate(control.Operation{Kind: "node-online", Node: "node2"})
 	tc.waitForGroup("web", second)
 	if s := tc.waitForSameState(); s.Group("web").Owner.Node == "node3" {
-		t.Error("the witness owns a group")
+		t.Error("the witness is the active node of a group")
 	}
 }
 
@@ -340,7 +340,7 @@ func TestRefusedJoins(t *testing.T) {
 			}
 			before := listed()
 			if first.mustOperate(control.Operation{Kind: "token-revoke", Text: a.TokenID}); !before || listed() {
-				t.Errorf("listed before: %t, and after: %t", before, listed())
+				t.Errorf("token listed before revocation: %t, after: %t; want true, false", before, listed())
 			}
 			o.Token = a.Token
 		}},
@@ -382,10 +382,10 @@ func TestRefusedJoins(t *testing.T) {
 				}
 			}
 			if d := cmp.Diff(before, clustertest.SnapshotDir(t, third.rootDir())); d != "" {
-				t.Errorf("a refused join left something: %s", d)
+				t.Errorf("a refused join left files behind: %s", d)
 			}
 			if d := cmp.Diff(tokens, n.replica.State().Tokens); c.token == stays && d != "" {
-				t.Errorf("a refused join spent a token: %s", d)
+				t.Errorf("a refused join used up a token: %s", d)
 			}
 			if c.token == ended {
 				clustertest.RequireError(t, err, "; the token was revoked: create a new one with picket token create")
@@ -398,12 +398,12 @@ func TestRefusedJoins(t *testing.T) {
 		})
 	}
 	if _, err := joinWithRetry(t, third.joinOptions(first, mint(later))); err != nil {
-		t.Fatalf("a good join after all that: %v", err)
+		t.Fatalf("a valid join after the refused ones failed: %v", err)
 	}
 	third.start()
 	tc.waitForVoters(3)
 	s := tc.waitForSameState()
 	if got := s.Node(ids.Node("node3")).Links[0].Addr; got != third.addr.String() {
-		t.Errorf("node3 is known at %s", got)
+		t.Errorf("node3 is registered with the wrong address %s", got)
 	}
 }

@@ -44,7 +44,7 @@ func TestShadow(t *testing.T) {
 	for _, m := range tc.machines {
 		n := m.runningNode()
 		if _, ok := n.resources.(shadow.NoResources); !ok || n.CanModifyMachine() {
-			t.Errorf("%s has hands of type %T", m.name, n.resources)
+			t.Errorf("shadow node %s can modify the machine: its resources have type %T", m.name, n.resources)
 		}
 	}
 	tc.waitForShadowEvent(reason.ShadowNowhere, "web is not running on any of its nodes")
@@ -52,7 +52,7 @@ func TestShadow(t *testing.T) {
 	setAddress(t, tc.vip(0)) // All machines of this test share their interfaces.
 	tc.waitForShadowEvent(reason.ShadowTwice, "node1, node2 and node3 at the same time")
 	if got := tc.configuredVIPs(); len(got) != 1 {
-		t.Errorf("the addresses are %q", got)
+		t.Errorf("got configured VIPs %q, want exactly one", got)
 	}
 	removeAddress(t, tc.vip(0))
 
@@ -70,7 +70,7 @@ func TestShadow(t *testing.T) {
 	})
 	tc.waitForShadowEvent(reason.ShadowFence, "picket would have fenced "+owner.name)
 	if got := tc.configuredVIPs(); len(got) != 0 {
-		t.Errorf("somebody has set %q", got)
+		t.Errorf("got configured VIPs %q, want none", got)
 	}
 	// The node returns, sees that it was fenced, and begins a new simulated boot instead of resetting the
 	// machine.
@@ -78,26 +78,26 @@ func TestShadow(t *testing.T) {
 	select {
 	case dir := <-restarts:
 		if dir != owner.paths.StateDir {
-			t.Errorf("another node was reborn: %s", dir)
+			t.Errorf("the wrong node began a new simulated boot: %s", dir)
 		}
 	case <-time.After(waitTimeout):
-		t.Error("the condemned node was not reborn")
+		t.Error("the node marked for fencing did not begin a new simulated boot")
 	}
 	old := owner.runningNode().host.Boot
 	owner.crash()
 	owner.start()
 	if now := owner.runningNode().host.Boot; now == old {
-		t.Errorf("it lives on as %s", now)
+		t.Errorf("the node still has the old boot ID %s after the restart", now)
 	}
 	for _, m := range tc.machines {
 		if len(m.resets) > 0 || !m.poweredOn {
-			t.Errorf("%s was reset (%v) or has no power", m.name, m.resets)
+			t.Errorf("%s was reset (%v) or powered off in shadow mode", m.name, m.resets)
 		}
 		if calls := fakes[m.paths.StateDir].Calls(); len(calls) > 0 {
-			t.Errorf("the watchdog of %s was told to %q", m.name, calls)
+			t.Errorf("the watchdog of %s received the calls %q in shadow mode", m.name, calls)
 		}
 		if sent := m.bmc.PowerCommands(); len(sent) > 0 {
-			t.Errorf("the BMC of %s was told to %+v", m.name, sent)
+			t.Errorf("the BMC of %s received the power commands %+v in shadow mode", m.name, sent)
 		}
 	}
 	eventually(t, waitTimeout, "the restarted node has read the configuration from its log", func() bool {
@@ -105,7 +105,7 @@ func TestShadow(t *testing.T) {
 	})
 	s, err := tc.follower().client.Shadow(timeoutContext(t, waitTimeout))
 	if err != nil || s.Decisions == 0 || len(s.Groups) != 1 || len(s.Records) != s.Decisions {
-		t.Errorf("the sum is %+v, %v", s, err)
+		t.Errorf("wrong shadow summary: %+v, error %v", s, err)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 func TestShadowQueryRequiresShadowCluster(t *testing.T) {
 	_, err := shadowBackend{}.Shadow(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "not a shadow cluster") {
-		t.Errorf("a real cluster answers %v", err)
+		t.Errorf("Shadow on a non-shadow cluster: got error %v, want \"not a shadow cluster\"", err)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestMachineAccessIsCentralized(t *testing.T) {
 				what := selectorString(s)
 				if want, ok := allowedIn[what]; ok {
 					if found[what]++; want != name+" "+fn.Name.Name {
-						t.Errorf("%s in %s %s: only %s may", what, name, fn.Name.Name, want)
+						t.Errorf("%s is used in %s %s, but is allowed only in %s", what, name, fn.Name.Name, want)
 					}
 				}
 				return true
@@ -57,7 +57,7 @@ func TestMachineAccessIsCentralized(t *testing.T) {
 	}
 	for what := range allowedIn {
 		if found[what] == 0 {
-			t.Errorf("%s was not found: this test looks for nothing", what)
+			t.Errorf("%s was not found in the source, so its entry in allowedIn checks nothing", what)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestStartFailureIsReported(t *testing.T) {
 	eventually(t, waitTimeout, "status says why there is no leader", func() bool {
 		for _, o := range others {
 			if o.tryStart() == nil {
-				t.Fatal("it starts from a store that is damaged")
+				t.Fatal("the node started with a damaged Raft store")
 			}
 		}
 		s, err := m.client.Status(t.Context())
@@ -36,6 +36,6 @@ func TestStartFailureIsReported(t *testing.T) {
 	})
 	if _, err := others[0].client.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "the daemon cannot start on this node") ||
 		!strings.Contains(err.Error(), "the Raft store is damaged") {
-		t.Errorf("on its own machine: %v", err)
+		t.Errorf("Status on the failed node: got error %v, want one that reports the damaged Raft store", err)
 	}
 }

@@ -36,7 +36,7 @@ func TestStartFalse(t *testing.T) {
 	a := tc.waitForLeader().mustOperate(control.Operation{Kind: "apply-check", Text: stopped})
 	if want := []string{"revoke app", "stop app", "revoke db", "stop db"}; !slices.Equal(forecastSteps(a), want) ||
 		!slices.Contains(a.Changes, "group db is kept stopped (start: false)") {
-		t.Errorf("the dry run: %q, %q", forecastSteps(a), a.Changes)
+		t.Errorf("wrong dry run result: steps %q, changes %q", forecastSteps(a), a.Changes)
 	}
 	tc.apply(stopped)
 	var st control.Status
@@ -51,17 +51,17 @@ func TestStartFalse(t *testing.T) {
 		}
 	}
 	if got := tc.configuredVIPs(); len(st.Troubles) > 0 || !slices.Equal(got, []string{tc.vip(2).String()}) {
-		t.Errorf("troubles %+v, addresses %q", st.Troubles, got)
+		t.Errorf("got troubles %+v, VIPs %q; want no troubles and only the third VIP", st.Troubles, got)
 	}
 	if c, err := tc.follower().client.Config(timeoutContext(t, waitTimeout), 0); err != nil || c.Source != stopped {
-		t.Errorf("the file in force: %v\n%s", err, c.Source)
+		t.Errorf("wrong active configuration: error %v\n%s", err, c.Source)
 	}
 	if w, err := tc.follower().client.Why(timeoutContext(t, waitTimeout), "app"); err != nil || !strings.Contains(fmt.Sprint(w), "'start: false' from group db") {
 		t.Errorf("why app: %v, %+v", err, w)
 	}
 	f, err := tc.waitForLeader().client.Simulate(timeoutContext(t, waitTimeout), control.SimulateQuery{Lose: []string{tc.waitForGroup("web").name}, Proof: control.ProofGiven})
 	if err != nil || len(f.Steps) == 0 || slices.ContainsFunc(f.Steps, func(s control.Step) bool { return s.Group == "db" || s.Group == "app" }) {
-		t.Errorf("the loss of a node: %v, %+v", err, f.Steps)
+		t.Errorf("simulated node failure: got error %v, steps %+v; want steps, but none for db or app", err, f.Steps)
 	}
 	for _, kind := range []string{"group-start", "group-move", "group-restart"} {
 		for _, group := range []string{"db", "app"} {
@@ -83,7 +83,7 @@ func TestStartFalse(t *testing.T) {
 	}
 	_, err = tc.waitForLeader().operate(control.Operation{Kind: "apply", Text: strings.Replace(lacking, "    start: false\n", "", 1)})
 	if err == nil || !strings.Contains(err.Error(), "no node can run group db") {
-		t.Errorf("it is to run, and cannot: %v", err)
+		t.Errorf("enabling a group that no node can run: got error %v, want \"no node can run group db\"", err)
 	}
 
 	tc.apply(running)

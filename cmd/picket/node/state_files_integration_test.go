@@ -46,7 +46,7 @@ func mountSmallDisk(t *testing.T) (dir string, toggleFull func()) {
 			return
 		}
 		if err := os.WriteFile(filler, make([]byte, 1<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
-			t.Fatalf("it is not full: %v", err)
+			t.Fatalf("filling the disk: got error %v, want ENOSPC", err)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func TestStateFilesOnFullDisk(t *testing.T) {
 	}
 	toggleFull() // fill the disk
 	if err := checkWritable(dir); err == nil || !strings.Contains(err.Error(), "is full: free up space") {
-		t.Errorf("on a full disk: %v", err)
+		t.Errorf("checkWritable on a full disk = %v, want \"is full: free up space\"", err)
 	}
 	for range 3 {
 		for _, file := range []string{"peers.json", "timing.json"} {
@@ -84,14 +84,14 @@ func TestStateFilesOnFullDisk(t *testing.T) {
 	for _, file := range []string{"peers.json", "timing.json", peerProgressFile} {
 		var got string
 		if err := readStateFile(dir, file, &got); err != nil || got != old {
-			t.Errorf("%s is not what it was: %v", file, err)
+			t.Errorf("%s lost its previous contents: %v", file, err)
 		}
 		if n := strings.Count(out.String(), filepath.Join(dir, file)+" err="); n != 1 {
-			t.Errorf("%s was complained about %d times:\n%s", file, n, out.String())
+			t.Errorf("the write failure of %s was logged %d times, want 1:\n%s", file, n, out.String())
 		}
 	}
 	if !strings.Contains(out.String(), "is full: free up space") {
-		t.Errorf("no way out:\n%s", out.String())
+		t.Errorf("the log does not advise freeing up space:\n%s", out.String())
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, ".*")); len(left) != 0 {
 		t.Errorf("temporary files were left: %v", left)
@@ -100,7 +100,7 @@ func TestStateFilesOnFullDisk(t *testing.T) {
 	m.Save()
 	var peers map[ids.Node]peerProgress
 	if err := readStateFile(dir, peerProgressFile, &peers); err != nil || peers["node2"].Applied != 5 {
-		t.Errorf("what was heard while the disk was full was forgotten: %v %v", peers, err)
+		t.Errorf("the peer progress received while the disk was full was not saved later: got %v, error %v", peers, err)
 	}
 }
 
@@ -122,6 +122,6 @@ func TestRunRecordOnFullDisk(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if got, ok := readRunRecord(path, "boot"); !ok || len(got) != 1 || got[0].Epoch != 7 {
-		t.Errorf("the record is not what it was: %v %t", got, ok)
+		t.Errorf("the run record lost its previous contents: got %v, %t", got, ok)
 	}
 }

@@ -68,7 +68,7 @@ func (m *testMachine) supportBundle(t *testing.T) map[string][]byte {
 			t.Fatal(err)
 		}
 		if h.Mode != 0o600 || h.Size > 5<<20 {
-			t.Errorf("%s: mode %o, %d bytes", h.Name, h.Mode, h.Size)
+			t.Errorf("%s has mode %o and %d bytes, want mode 600 and at most 5 MiB", h.Name, h.Mode, h.Size)
 		}
 		if out[strings.TrimPrefix(h.Name, "picket-support/")], err = io.ReadAll(r); err != nil {
 			t.Fatal(err)
@@ -193,7 +193,7 @@ func (a *canarySet) clusterFile(tc *testCluster) string {
 	mailFile := a.secretFile(password + "\r\n")
 	for _, dir := range []string{ocf.Root, "/etc/init.d"} {
 		if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=755"); err != nil {
-			t.Skipf("no agent of the test's own can be put into %s: %v", dir, err)
+			t.Skipf("cannot mount a tmpfs for the test's agents on %s: %v", dir, err)
 		}
 	}
 	a.writeFile(ocf.Root+"/resource.d/test/Talker", leakyAgentScript, 0o755)
@@ -310,7 +310,7 @@ func TestSupport(t *testing.T) {
 	tested := fmt.Sprint(err)
 	for _, want := range []string{"no relay for", "403 Forbidden: echo", "talker has"} {
 		if !strings.Contains(tested, want) {
-			t.Errorf("the test of alerts does not say %q: %s", want, tested)
+			t.Errorf("the output of the alert test does not contain %q: %s", want, tested)
 		}
 	}
 	eventually(t, waitTimeout, "agents and receivers have talked", func() bool {
@@ -354,7 +354,7 @@ func TestSupport(t *testing.T) {
 			}
 		}
 		if shown[c.exposure]++; c.exposure != exposedToNobody && !slices.Contains(where, "config") {
-			t.Errorf("%s is not in the cluster file", c.location)
+			t.Errorf("%s is not in the cluster configuration", c.location)
 		}
 		if c.exposure == exposedToPrograms {
 			t.Logf("%s is shown by: %s", c.location, strings.Join(where, ", "))
@@ -383,9 +383,9 @@ func TestSupport(t *testing.T) {
 	search(got)
 	if !bytes.Contains(got["status.json.missing"], []byte("not running")) || len(got["doctor.json"]) == 0 ||
 		!bytes.Contains(got["journal.txt"], []byte("the last line")) {
-		t.Errorf("without a daemon: %d members, %s", len(got), got["status.json.missing"])
+		t.Errorf("wrong bundle without a daemon: %d files, status.json.missing contains %s", len(got), got["status.json.missing"])
 	}
-	t.Logf("%d canaries; of them readers see %d in the cluster file alone, and %d there or as programs' values\n%s",
+	t.Logf("%d canaries: read-only users can see %d only in the cluster configuration, and %d there or in values passed to programs\n%s",
 		len(all), shown[exposedInConfig], shown[exposedToPrograms], got["README"])
 }
 
@@ -476,20 +476,20 @@ func checkBundle(t *testing.T, got map[string][]byte, bmcFile string) {
 		"local.json": `"paths"`, "version.txt": Version, "journal.txt": "the last line of the journal", "network/address.txt": "svc0",
 		"state/peers.json": `"links"`, "state/files.txt": "/raft/raft.db", "unit.txt": "bmc.conf", "README": "/pki/ca.key"} {
 		if text, ok := got[name]; !ok || !bytes.Contains(text, []byte(want)) {
-			t.Errorf("%s: there: %v, without %q:\n%.300s", name, ok, want, text)
+			t.Errorf("%s (in the bundle: %v) does not contain %q:\n%.300s", name, ok, want, text)
 		}
 	}
 	// If a program is not installed, the bundle names it.
 	if text, ok := got["network/nft.txt"]; !ok && !bytes.Contains(got["network/nft.txt.missing"], []byte("nft")) {
-		t.Errorf("network/nft.txt: %s", text)
+		t.Errorf("the bundle has neither network/nft.txt nor a note that nft is missing: %s", text)
 	}
 	decisions := 0
 	for name, data := range got {
 		if strings.Contains(name, "pki") || strings.HasSuffix(name, ".db") {
-			t.Errorf("%s is in it", name)
+			t.Errorf("the bundle must not contain %s", name)
 		}
 		if strings.HasSuffix(name, ".json") && !json.Valid(data) {
-			t.Errorf("what was removed broke %s", name)
+			t.Errorf("%s is not valid JSON after redaction", name)
 		}
 		if strings.HasPrefix(name, "decisions/") {
 			if _, err := plan.DecodeInput(data); err != nil {
@@ -499,7 +499,7 @@ func checkBundle(t *testing.T, got map[string][]byte, bmcFile string) {
 		}
 	}
 	if decisions == 0 {
-		t.Error("no saved decision is in it")
+		t.Error("the bundle contains no saved decision")
 	}
 	if _, err := config.ParseNode("node.yaml", got["node.yaml"]); err != nil {
 		t.Errorf("node.yaml in the bundle: %v", err)

@@ -34,13 +34,13 @@ func TestVMRollbackResetsMachine(t *testing.T) {
 	}
 	deliverAck(BootClock())
 	if n.raft.VotesHeld() {
-		t.Fatal("a beat that was heard shuts a node out")
+		t.Fatal("a normal heartbeat acknowledgment blocked the node from voting")
 	}
 	for range 3 {
 		deliverAck(BootClock() + time.Hour)
 	}
 	if !n.raft.VotesHeld() {
-		t.Error("it may still vote")
+		t.Error("the node is still allowed to vote after acknowledgments from the future revealed a rollback")
 	}
 	eventually(t, waitTimeout, "it resets its machine", func() bool { return len(resets()) > 0 })
 	eventually(t, waitTimeout, "another leads", func() bool { l := tc.leader(); return l != nil && l != rolledBack })

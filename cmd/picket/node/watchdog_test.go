@@ -64,7 +64,7 @@ func TestWatchdogLifecycle(t *testing.T) {
 	}
 	for _, m := range tc.machines {
 		if m != owner && (f[m.paths.StateDir].Running() || slices.Contains(f[m.paths.StateDir].Calls(), "set 16s")) {
-			t.Errorf("%s owns nothing: %q", m.name, f[m.paths.StateDir].Calls())
+			t.Errorf("%s runs no group, but its watchdog was armed: calls %q", m.name, f[m.paths.StateDir].Calls())
 		}
 	}
 	s := tc.waitForSameState()
@@ -85,28 +85,28 @@ func TestWatchdogLifecycle(t *testing.T) {
 		return x != nil && x.Up.Gen > gen && owner.runningNode().opt.Watchdog.Device.Held().Feeds > 2
 	})
 	if c := ownerWatchdog.Calls(); !slices.Contains(c, "unclean") || ownerWatchdog.HasReset() {
-		t.Errorf("dead %t, calls %q", ownerWatchdog.HasReset(), c)
+		t.Errorf("got HasReset = %t, watchdog calls %q; want an unclean close and no reset", ownerWatchdog.HasReset(), c)
 	}
 	if got := tc.waitForGroup("web"); got != owner {
 		t.Errorf("web moved to %s", got.name)
 	}
 
 	if !owner.shutdown() {
-		t.Fatal("it did not leave cleanly")
+		t.Fatal("the active node did not shut down gracefully")
 	}
 	if c := ownerWatchdog.Calls(); ownerWatchdog.Running() || !slices.Equal(c[len(c)-2:], []string{"V", "close"}) {
-		t.Errorf("after a clean stop the watchdog runs %t: %q", ownerWatchdog.Running(), c)
+		t.Errorf("after a graceful stop: watchdog running = %t, calls %q; want it disarmed with V and close", ownerWatchdog.Running(), c)
 	}
 	next := tc.waitForGroup("web")
 	if next == owner || !f[next.paths.StateDir].Running() {
-		t.Errorf("web runs on %s, armed %t", next.name, f[next.paths.StateDir].Running())
+		t.Errorf("web runs on %s with watchdog armed = %t, want another node with an armed watchdog", next.name, f[next.paths.StateDir].Running())
 	}
 	reported := false
 	if err := next.runningNode().events.Events(timeoutContext(t, waitTimeout), 0, false, func(e control.Event) error {
 		reported = reported || e.Code == string(reason.WatchdogArmed) && e.Node == next.name
 		return nil
 	}); err != nil || !reported {
-		t.Errorf("the events do not tell that it was armed: %v", err)
+		t.Errorf("no event reports that the watchdog was armed: error %v", err)
 	}
 	tc.checkNobodyFenced()
 }
@@ -118,12 +118,12 @@ func TestWatchdogUnusedUnlessConfigured(t *testing.T) {
 	tc := newTestCluster(t, 1)
 	f := installFakeWatchdogs(tc)
 	for _, x := range f {
-		x.Looked = func() { t.Error("a device was looked at") }
+		x.Looked = func() { t.Error("a watchdog device was probed although none is configured") }
 	}
 	tc.bootstrap("prod")
 	tc.apply(strings.Replace(tc.clusterFile("prod", "web"), "timing:", "single_node: accepted\ntiming:", 1))
 	m := tc.waitForGroup("web")
 	if c := f[m.paths.StateDir].Calls(); len(c) != 0 {
-		t.Errorf("the device saw %q", c)
+		t.Errorf("the unconfigured watchdog received the calls %q", c)
 	}
 }

@@ -51,16 +51,16 @@ func TestWebUI(t *testing.T) {
 	get := func(path string) (int, string) { return v.get(page + path) }
 	eventually(t, waitTimeout, "the page is served", func() bool { code, _ := get("/"); return code == http.StatusOK })
 	if code, text := get("/v1/status"); code != http.StatusUnauthorized {
-		t.Errorf("without a login: %d %s", code, text)
+		t.Errorf("without a login: got HTTP status %d %s, want 401", code, text)
 	}
 	if code := v.login(page+"/", made.Token); code != http.StatusOK {
-		t.Fatalf("the login is answered %d", code)
+		t.Fatalf("login: got HTTP status %d, want 200", code)
 	}
 	if code, text := get("/v1/status"); code != http.StatusOK || !strings.Contains(text, `"node":"node2"`) {
-		t.Errorf("status is answered %d %.200s", code, text)
+		t.Errorf("GET /v1/status returned %d %.200s, want 200 and the status of node2", code, text)
 	}
 	if code, _ := get("/v1/config"); code != http.StatusNotFound {
-		t.Errorf("the cluster file is answered %d", code)
+		t.Errorf("GET /v1/config returned %d, want 404", code)
 	}
 	for range 2 * web.MaxPerClient {
 		c, err := net.Dial("tcp", conf.Web.String())
@@ -71,10 +71,10 @@ func TestWebUI(t *testing.T) {
 	}
 	v.client.CloseIdleConnections()
 	if code, text := get("/v1/status"); code != http.StatusOK {
-		t.Errorf("beside many who say nothing: %d %s", code, text)
+		t.Errorf("with many idle connections open: got HTTP status %d %s, want 200", code, text)
 	}
 	if text := fmt.Sprint(m.log); strings.Contains(text, made.Token) || strings.Contains(text, v.header.Get("X-Picket")) {
-		t.Error("the log holds a login")
+		t.Error("the log contains a login secret")
 	}
 }
 
@@ -105,7 +105,7 @@ func TestWebUIFailover(t *testing.T) {
 		return json.Unmarshal([]byte(text), &failover) == nil && len(failover.Others) > 0
 	})
 	if got, want := fmt.Sprint(failover.Node, failover.Others), "node1[{node2 "+at[1]+"}]"; got != want {
-		t.Fatalf("the way is %s, want %s", got, want)
+		t.Fatalf("got failover targets %s, want %s", got, want)
 	}
 	pass := v.cookies[failover.Cookie] + "." + failover.Half
 	checkLoginEvents := func(m *testMachine, want ...string) {
@@ -113,7 +113,7 @@ func TestWebUIFailover(t *testing.T) {
 		var got []string
 		err := m.client.Events(t.Context(), 0, false, func(e control.Event) error {
 			if text := fmt.Sprint(e, m.logText()); strings.Contains(text, token[:40]) || strings.Contains(text, failover.Half) {
-				t.Errorf("%v or the log holds a secret", e)
+				t.Errorf("event %v or the log contains a secret", e)
 			}
 			if e.Code == "PAGE_LOGIN" || e.Code == "PAGE_LOGIN_REFUSED" {
 				got = append(got, e.Text)
@@ -128,11 +128,11 @@ func TestWebUIFailover(t *testing.T) {
 	v = newTestBrowser(t, tc.machines[0])
 	tc.machines[0].crash()
 	if code := v.login(at[1], token[:41]); code != http.StatusUnauthorized {
-		t.Errorf("a part of a token is answered %d", code)
+		t.Errorf("login with a truncated token: got HTTP status %d, want 401", code)
 	}
 	v.login(at[1], pass)
 	if code, text := v.get(at[1] + "v1/status"); code != http.StatusOK || !strings.Contains(text, `"node":"node2"`) {
-		t.Errorf("status is answered %d %.200s", code, text)
+		t.Errorf("GET /v1/status returned %d %.200s, want 200 and the status of node2", code, text)
 	}
 	checkLoginEvents(tc.machines[1], "was refused access to the web UI of node2", "logged in to the web UI of node2 with a login from another node's web UI")
 }

@@ -25,7 +25,7 @@ func TestSameTimeouts(t *testing.T) {
 		}
 	}
 	if !sameTimeouts(conf(1, 2), conf(1, 2)) || sameTimeouts(conf(1, 2), conf(1, 3)) || sameTimeouts(conf(1, 2), conf(2, 2)) {
-		t.Error("other times were not seen")
+		t.Error("sameTimeouts does not distinguish equal timeouts from different ones")
 	}
 }
 
@@ -63,11 +63,11 @@ func TestCheckNoSecondInstance(t *testing.T) {
 			got = err.Error()
 		}
 		if got != want {
-			t.Errorf("granted to %s: %q, want %q", at, got, want)
+			t.Errorf("group granted to %s: got error %q, want %q", at, got, want)
 		}
 	}
 	if err := checkNoSecondInstance(grant("node1"), nil); err != nil {
-		t.Errorf("it runs nowhere: %v", err)
+		t.Errorf("a group that is not running anywhere was refused: %v", err)
 	}
 }
 

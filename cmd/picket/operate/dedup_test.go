@@ -32,7 +32,7 @@ func TestDuplicateAfterLeaderChange(t *testing.T) {
 			t.Fatal(err, err2, err3)
 		}
 		if c.State().Nodes[0].Standby != again || (second.Index != first.Index) != again {
-			t.Errorf("format %d: %+v, then %+v", format, first, second)
+			t.Errorf("format %d: the duplicate operation was handled incorrectly: first response %+v, second %+v", format, first, second)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func TestSameIDOtherCommand(t *testing.T) {
 	for _, kind := range []string{"node-standby", "node-online"} {
 		_, err := r.Operate(t.Context(), control.Operation{Kind: kind, Node: "node1", ID: "a"})
 		if err != nil || c.State().Nodes[0].Standby != (kind == "node-standby") {
-			t.Errorf("%s was not carried out: %v", kind, err)
+			t.Errorf("%s with a reused ID was not executed: %v", kind, err)
 		}
 	}
 }

@@ -255,7 +255,7 @@ func TestEffects(t *testing.T) {
 					}
 				}
 				if e.achieved != nil && !effective {
-					t.Error("the operation takes effect in no scene")
+					t.Error("the operation takes effect in no scenario")
 				}
 			})
 		})

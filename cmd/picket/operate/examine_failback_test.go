@@ -78,7 +78,7 @@ func TestInspectionForFailback(t *testing.T) {
 		go NewExaminer(options, cluster.CallMux{}).Run(t.Context())
 
 		if passedAfter(14*time.Second, 3) {
-			t.Error("node1 passed without its disk")
+			t.Error("node1 passed the inspection although its disk is missing")
 		}
 		if !passedAfter(recheckIntervalUnsettled+2*time.Second, 3) {
 			t.Error("node1 did not pass after its disk appeared")

@@ -53,7 +53,7 @@ func TestFindStartBlockers(t *testing.T) {
 	r := NewExaminer(h, cluster.CallMux{})
 	r.broadcastBlockers(t.Context(), r.FindStartBlockers(t.Context()))
 	if !slices.Equal(known["node1"], known["node2"]) {
-		t.Errorf("the next leader would know other things: %v", known)
+		t.Errorf("the nodes have different start blockers, so a new leader would disagree: %v", known)
 	}
 	applicable := func() (out []string) {
 		for _, c := range known["node1"] {
@@ -68,7 +68,7 @@ func TestFindStartBlockers(t *testing.T) {
 	}
 	s.Replicas = []state.Replica{{Resource: webIP, Copies: []state.Copy{{Node: "node2", Is: state.CopyReady}}}}
 	if got := applicable(); len(got) != 0 {
-		t.Errorf("of a copy that is ready by now: %v", got)
+		t.Errorf("got start blockers %v for a replica that is now ready, want none", got)
 	}
 }
 

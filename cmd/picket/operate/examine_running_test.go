@@ -64,7 +64,7 @@ func TestFindRunningGroups(t *testing.T) {
 		var v examineReport
 		at := e.findRunningGroups(c, s, unstartedResources(c.Config, s), &v)["db"]
 		if wrong := strings.Join(v.refusals, "\n"); at != x.at || (wrong == "") != (x.wrong == "") || !strings.Contains(wrong, x.wrong) {
-			t.Errorf("%s: it begins on %q, and refused is %q", name, at, wrong)
+			t.Errorf("%s: got running node %q, refusals %q", name, at, wrong)
 		}
 		if len(v.notes) > 0 {
 			t.Errorf("%s: notes %q", name, v.notes)
@@ -81,7 +81,7 @@ func TestUnstartedResources(t *testing.T) {
 	}
 	db := c.Config.Groups[0]
 	if got := unstartedResources(c.Config, state.State{})["db"]; len(got) != 2 {
-		t.Errorf("of a new group: %v", got)
+		t.Errorf("new group: got unstarted resources %v, want 2", got)
 	}
 	for _, name := range []ids.Group{"db", "data"} {
 		old := db
@@ -94,7 +94,7 @@ func TestUnstartedResources(t *testing.T) {
 			},
 		}
 		if got := unstartedResources(c.Config, s)["db"]; len(got) != 0 {
-			t.Errorf("of group %s, which runs: %v", name, got)
+			t.Errorf("running group %s: got unstarted resources %v, want none", name, got)
 		}
 	}
 }

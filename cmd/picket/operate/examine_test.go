@@ -137,7 +137,7 @@ func TestBuildReport(t *testing.T) {
 		}
 		if got := strings.Join(v.refusals, "\n"); (got == "") != (x.impossible == "") ||
 			!strings.Contains(got, x.impossible) {
-			t.Errorf("%s: impossible is %q", name, got)
+			t.Errorf("%s: unexpected refusals %q", name, got)
 		}
 	}
 }
@@ -178,13 +178,13 @@ func TestBuildExamineRequests(t *testing.T) {
 		return m
 	}
 	if d := cmp.Diff(sorted(full), sorted(shape(state.Config{}, false))); d != "" {
-		t.Error("of a new file:", d)
+		t.Error("wrong requests for a new configuration:", d)
 	}
 	if d := cmp.Diff(full, sorted(shape(c.Config, true))); d != "" {
-		t.Error("of one in force, when all is wanted:", d)
+		t.Error("wrong requests for a full check of the active configuration:", d)
 	}
 	if got := shape(c.Config, false); len(got) != 0 {
-		t.Errorf("of one in force: %v", got)
+		t.Errorf("unchanged configuration: got requests %v, want none", got)
 	}
 }
 
@@ -236,7 +236,7 @@ func TestIdentityConflicts(t *testing.T) {
 	members := []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}}
 	q := buildExamineRequests(c.Config, was, members, false)
 	if len(q["node1"].Resources) != 0 || len(q["node1"].Twins) != 1 || len(q["node2"].Twins) != 0 {
-		t.Errorf("node1 had the disk before, and is asked %+v", q["node1"])
+		t.Errorf("node1 already had the disk: got request %+v, want only an identity check, and none for node2", q["node1"])
 	}
 }
 
@@ -251,7 +251,7 @@ func TestReportDNSDependency(t *testing.T) {
 	requests := map[ids.Node]examineRequest{}
 	addDNSChecks(requests, c.Config, []state.Node{{Name: "node2"}})
 	if got := requests["node2"].Names; !slices.Equal(got, []string{"bmc1.example.net"}) {
-		t.Errorf("asked for %v", got)
+		t.Errorf("got DNS checks for %v, want only bmc1.example.net", got)
 	}
 	warningsFor := func(server string, names ...string) string {
 		a := examineResponse{Names: names, Servers: []netip.Addr{netip.MustParseAddr(server)}}
@@ -263,7 +263,7 @@ func TestReportDNSDependency(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	if a, b := warningsFor("10.9.9.8", "bmc1.example.net"), warningsFor("10.9.9.9"); a+b != "" {
-		t.Errorf("another name server: %q; a name in /etc/hosts: %q", a, b)
+		t.Errorf("got warnings %q with a different DNS server and %q with the name in /etc/hosts, want none", a, b)
 	}
 	c.Config.Nodes[0].Fence[0].IPMI.TrustIdentity = true
 	if got := warningsFor("10.9.9.9", "bmc1.example.net"); !strings.Contains(got, "cannot be used at all: bmc1.example.net") {
@@ -293,7 +293,7 @@ func FuzzExamined(f *testing.F) {
 		}
 		v := examineResults{responses: map[ids.Node]examineResponse{"node1": a, "node2": {}}}.buildReport(c, state.Config{})
 		if len(v.refusals) > 0 {
-			t.Errorf("one node alone makes it impossible: %q", v.refusals)
+			t.Errorf("the response of a single node caused a refusal: %q", v.refusals)
 		}
 		for _, x := range v.findings {
 			if x.Node != "node1" || x.Line == 0 || x.Group == "" && x.Device == "" {
@@ -407,7 +407,7 @@ func TestIdentityConflictRefusesApply(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	if _, err := r.ExamineConfig(t.Context(), &c, s, control.Operation{}, &a); err != nil {
-		t.Errorf("what is in force stays acceptable: %v", err)
+		t.Errorf("the active configuration was rejected: %v", err)
 	}
 }
 
@@ -429,7 +429,7 @@ func TestBadChangeRefusedWhileNodeIsDown(t *testing.T) {
 	}
 	want := "no reachable node can run group web: c.yaml:9:9: on node1: eth7 does not exist"
 	if got := e.buildReport(c, old.Config).refusals; len(got) != 1 || got[0] != want {
-		t.Errorf("impossible is %q", got)
+		t.Errorf("got refusals %q, want only one that no reachable node can run web", got)
 	}
 }
 

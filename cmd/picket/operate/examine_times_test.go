@@ -65,9 +65,9 @@ func TestUnchangedConfigRequestsOnlyTimes(t *testing.T) {
 	}
 	nodes := []state.Node{{Name: "node1", Role: state.Member}}
 	if q := buildExamineRequests(c, c, nodes, false)["node1"]; len(q.Times) != 1 || q.hasPrerequisiteChecks() {
-		t.Errorf("nothing has changed, and asked is %+v", q)
+		t.Errorf("unchanged configuration: got request %+v, want only the required times", q)
 	}
 	if q := buildExamineRequests(c, c, nodes, true)["node1"]; len(q.Times) != 1 || !q.hasPrerequisiteChecks() {
-		t.Errorf("a dry run asks %+v", q)
+		t.Errorf("dry run: got request %+v, want the required times and prerequisite checks", q)
 	}
 }

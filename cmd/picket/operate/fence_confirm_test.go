@@ -41,7 +41,7 @@ func TestFenceConfirmAfterRecentSignOfLife(t *testing.T) {
 			continue
 		}
 		if asks := strings.Contains(e.Action, "--confirm node2"); asks != (c.alive == "" && c.want == reason.RefusedAlive) {
-			t.Errorf("%+v: the way out is %q", c, e.Action)
+			t.Errorf("%+v: wrong suggested action %q", c, e.Action)
 		}
 	}
 }

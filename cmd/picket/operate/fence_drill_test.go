@@ -30,7 +30,7 @@ func newFenceTestLeader(t *testing.T, problems map[ids.Node]string) (*Operations
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
 	c.Answer = func(to ids.Node, method string, body []byte) ([]byte, error) {
 		if method != callCheckFence || string(body) != "node2" || to == "node2" {
-			t.Errorf("%s is asked %s %q", to, method, body)
+			t.Errorf("unexpected call to %s: %s %q", to, method, body)
 		}
 		if problems[to] == "gone" {
 			return nil, errors.New("it does not answer")
@@ -135,7 +135,7 @@ func TestShadowModeRefusesDrillsAndAlerts(t *testing.T) {
 	r, _ := newFenceTestLeader(t, nil)
 	r.Shadow = true
 	r.TestAlerts = func(context.Context) (control.Answer, error) {
-		t.Error("somebody is told")
+		t.Error("a test alert was sent in shadow mode")
 		return control.Answer{}, nil
 	}
 	for _, op := range []control.Operation{{Kind: FenceDrill, Node: "node2", Device: "ipmi-1"}, {Kind: "alerts-test"}} {

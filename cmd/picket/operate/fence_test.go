@@ -30,6 +30,6 @@ func TestFenceConsequences(t *testing.T) {
 		}
 	}
 	if got := fenceConsequences(control.Status{}, "node1"); got == "" {
-		t.Error("a node that cannot say what runs there lets it pass")
+		t.Error("fenceConsequences returned no warning although the status is unknown")
 	}
 }

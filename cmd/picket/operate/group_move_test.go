@@ -97,7 +97,7 @@ func TestMoveBack(t *testing.T) {
 		c, r := newMoveTestCluster(x.phase, x.to, false)
 		a, err := r.Operate(t.Context(), control.Operation{Kind: groupMove.Kind, Group: "web", To: "node1"})
 		if got := c.State().Groups[0].MoveTo; err != nil || !strings.Contains(a.Text, x.text) || got != x.wanted {
-			t.Errorf("%s, on its way to %q: %q, %v; it is to go to %q", x.phase, x.to, a.Text, err, got)
+			t.Errorf("phase %s, moving to %q: got response %q, error %v, MoveTo %q", x.phase, x.to, a.Text, err, got)
 		}
 	}
 }

@@ -25,10 +25,10 @@ groups:
 	for _, want := range []string{"/var/lib/picket", "/etc/picket/node1.bmc", "/etc/picket/node3.bmc", "picket ca rotate",
 		"groups.db.resources.params.replication_passwd"} {
 		if !strings.Contains(text, want) {
-			t.Errorf("it does not name %s:\n%s", want, text)
+			t.Errorf("the removal description does not mention %s:\n%s", want, text)
 		}
 	}
 	if strings.Contains(text, "hunter2") {
-		t.Errorf("it shows a password:\n%s", text)
+		t.Errorf("the removal description contains a password:\n%s", text)
 	}
 }

@@ -64,7 +64,7 @@ func TestCommandVerbs(t *testing.T) {
 		delete(want, v.Kind)
 	}
 	for kind := range want {
-		t.Errorf("%s is gone", kind)
+		t.Errorf("expected verb %s was not found", kind)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestDuplicateOperationRunsOnce(t *testing.T) {
 	first, err := r.Operate(t.Context(), op)
 	again, err2 := r.Operate(t.Context(), op)
 	if err != nil || err2 != nil || !reflect.DeepEqual(first, again) || len(c.Proposed()) != 3 {
-		t.Errorf("%+v, %v; then %+v, %v; %d proposals", first, err, again, err2, len(c.Proposed()))
+		t.Errorf("first call = %+v, %v; duplicate = %+v, %v; %d proposals; want equal responses and 3 proposals", first, err, again, err2, len(c.Proposed()))
 	}
 }
 
@@ -106,7 +106,7 @@ func TestForwardToLeader(t *testing.T) {
 	r, calls := newTestOperations(c)
 	op := control.Operation{Kind: "group-stop", Group: "web", Operator: "ann(uid 0)"}
 	if a, err := r.Operate(t.Context(), op); err != nil || a.Index != 7 || received.Operator != "ann(uid 0) at node1" {
-		t.Errorf("%+v, %v, asked by %q", a, err, received.Operator)
+		t.Errorf("Operate = %+v, %v, forwarded with operator %q; want index 7 and ann(uid 0) at node1", a, err, received.Operator)
 	}
 	leaderErr = cluster.ToRemote(control.Refused("REFUSED_OWNED", "no", "wait"))
 	var e *control.Error
@@ -118,7 +118,7 @@ func TestForwardToLeader(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if _, err := calls.Dispatch(t.Context(), "node3", callOperate, []byte(`{"kind":"group-stop","group":"web"}`)); err == nil {
-		t.Error("a follower carries out what another node passes on")
+		t.Error("a follower executed an operation that another node forwarded")
 	}
 }
 
@@ -130,7 +130,7 @@ func TestOperationTargetingLeader(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			c := &clustertest.Cluster{Name: "node3", Led: "node3"}
 			c.Answer = func(to ids.Node, method string, _ []byte) ([]byte, error) {
-				t.Errorf("the condemned node calls %s of %s", method, to)
+				t.Errorf("the target of the operation called %s on %s instead of letting the requester retry", method, to)
 				return nil, errors.New("no")
 			}
 			c.SetState(state.State{

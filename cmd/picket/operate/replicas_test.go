@@ -70,7 +70,7 @@ func TestAcceptLoss(t *testing.T) {
 		t.Error(got)
 	}
 	if r, _ := newTestOperations(&clustertest.Cluster{}); r.ForOperators(accept.Kind) || r.ForOperators("replica-call") {
-		t.Error("somebody who is not root may give writes up, or speak for a copy")
+		t.Error("non-root operators are allowed to accept data loss or to use replica-call")
 	}
 }
 
@@ -199,15 +199,15 @@ func TestResumeManagement(t *testing.T) {
 			scene := statustest.NewReplicatedScene(t).CatchUp()
 			primary := state.Primary{Group: "db", Resource: statustest.DataResource, Node: "node2"}
 			if got := refusalText(t, scene.Apply(test.pause), test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
-				t.Fatalf("without a second primary, it has no effect: %s", got)
+				t.Fatalf("resuming management without a second primary was refused or had no effect: %s", got)
 			}
 			scene.Apply(test.pause).ReportReplica(statustest.DataResource, state.Copy{Node: "node2", Is: state.CopyReady, Primary: true, After: scene.State.Group("db").Epoch})
 			if got := refusalText(t, scene, test.resume); !strings.Contains(got, "is a primary on node2") || !strings.Contains(got, "--force") {
-				t.Errorf("the refusal is %q", got)
+				t.Errorf("got refusal %q, want one that mentions the primary on node2 and --force", got)
 			}
 			test.resume.Force = true
 			if got := refusalText(t, scene, test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
-				t.Errorf("with --force, it has no effect: %s", got)
+				t.Errorf("resuming management with --force was refused or had no effect: %s", got)
 			}
 		})
 	}

@@ -19,7 +19,7 @@ func TestEvictedTokenWarnings(t *testing.T) {
 			state.Token{Hash: fmt.Sprint(i), Expires: now.Add(time.Hour).UnixMilli(), By: "root(uid 0)"})
 	}
 	if w := evictedTokenWarnings(s, now); w != nil {
-		t.Errorf("there is room for one more: %q", w)
+		t.Errorf("got eviction warnings %q below the token limit, want none", w)
 	}
 	s.Tokens = append(s.Tokens, state.Token{Hash: "last"})
 	if w := evictedTokenWarnings(s, now); len(w) != 1 ||

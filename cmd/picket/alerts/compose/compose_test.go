@@ -156,7 +156,7 @@ func TestFlappingLink(t *testing.T) {
 	d.sent = nil
 	d.poll(3*3600, Snapshot{})
 	if len(d.sent) != 1 || !strings.Contains(d.sent[0], "the cluster is healthy") || !strings.Contains(d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items[0].Text, "link n2:eth0 was dead (occurred 70 times)") {
-		t.Errorf("the end: %q, %+v", d.sent, d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items)
+		t.Errorf("wrong alerts after the link stopped flapping: sent %q, last items %+v", d.sent, d.s.Alerts.Messages[len(d.s.Alerts.Messages)-1].Items)
 	}
 }
 
@@ -245,24 +245,24 @@ func TestRandomProblems(t *testing.T) {
 		d.poll(30, l)
 		for _, k := range keyProblems(&d.s, l.Wrong) {
 			if x := d.s.Alerts.Topic(k.key); x == nil || x.Thread == 0 {
-				t.Fatalf("%s was not told: %q", k.key, d.sent)
+				t.Fatalf("problem %s was not reported; sent %q", k.key, d.sent)
 			}
 		}
 		n := len(d.sent)
 		d.poll(20, l)
 		for _, x := range d.sent[n:] {
 			if !strings.Contains(x, resolvedPrefix) {
-				t.Fatalf("it was told again: %q", d.sent[n:])
+				t.Fatalf("an unchanged problem was reported again: %q", d.sent[n:])
 			}
 		}
 		d.poll(3*3600, Snapshot{})
 		for _, x := range d.s.Alerts.Topics {
 			if x.Thread != 0 {
-				t.Fatalf("the end of %s was not told: %q", x.Key, d.sent)
+				t.Fatalf("the resolution of %s was not reported; sent %q", x.Key, d.sent)
 			}
 		}
 		if m := d.s.Alerts.Messages; len(m) > 0 && !m[len(m)-1].Well {
-			t.Fatalf("all is well, and nobody said so: %q", d.sent)
+			t.Fatalf("the last message does not report that the cluster is healthy; sent %q", d.sent)
 		}
 	})
 }
@@ -284,16 +284,16 @@ func TestManyGroups(t *testing.T) {
 	d.wantSent("4s ACT NOW: "+title, fmt.Sprintf("33s RESOLVED: %s; the cluster is healthy >%d", back, d.s.Alerts.Messages[0].ID))
 	for _, m := range d.s.Alerts.Messages {
 		if len(m.Items) != 1 || len(m.Items[0].Groups) != len(all) {
-			t.Errorf("%d items, the first about %d groups", len(m.Items), len(m.Items[0].Groups))
+			t.Errorf("got %d items, the first with %d groups; want one item with all groups", len(m.Items), len(m.Items[0].Groups))
 		}
 	}
 	program := &state.AlertTarget{Program: &state.AlertProgram{Path: "/bin/true"}, Groups: []ids.Group{"app-33"}}
 	l := NewNotification(&d.s, &d.s.Alerts.Messages[0], program, "n1", "u")
 	if n := len(l.Environments("ann", time.Unix(0, 0))); n != 1 {
-		t.Errorf("a program that is for one group is run %d times", n)
+		t.Errorf("an alert program restricted to one group runs %d times, want 1", n)
 	}
 	if topic := d.s.Alerts.Topic("down app-33"); len(topic.Item.Groups) != 1 {
-		t.Errorf("each service is remembered with %d groups", len(topic.Item.Groups))
+		t.Errorf("the topic of a single group lists %d groups, want 1", len(topic.Item.Groups))
 	}
 }
 
@@ -332,11 +332,11 @@ func TestLateMessage(t *testing.T) {
 	}
 	if got := late(); !strings.HasPrefix(got, "critical ") || !strings.Contains(got, "is 1m0s old") ||
 		!strings.Contains(got, "RESOLVED: web was DOWN: one") || !strings.Contains(got, "\ndb is DOWN: two") {
-		t.Errorf("one of two runs: %s", got)
+		t.Errorf("wrong late message after one of two groups recovered: %s", got)
 	}
 	d.poll(1, Snapshot{})
 	if got := late(); !strings.HasPrefix(got, "info prod: RESOLVED: ") || strings.Contains(got, "is DOWN") {
-		t.Errorf("all runs: %s", got)
+		t.Errorf("wrong late message after all groups recovered: %s", got)
 	}
 }
 
@@ -380,7 +380,7 @@ func TestRecoveryResolvesOutage(t *testing.T) {
 	d.poll(60, Snapshot{Wrong: lost, Happened: RecoveryItems(recoveries)})
 	d.wantSent(fmt.Sprintf("1m21s RESOLVED: %s; earlier, n1 was lost; 20 groups were DOWN: no BMC >%d", headline.RunAgain(all, "1m18s"), first))
 	if l := NewNotification(&d.s, &d.s.Alerts.Messages[1], &d.s.Config.Alerts[0], "n1", "u"); l.Severity != reason.Info {
-		t.Errorf("good news of severity %d", l.Severity)
+		t.Errorf("the recovery notification has severity %d, want Info", l.Severity)
 	}
 	d.poll(60, Snapshot{Wrong: lost[1:]})
 	d.wantSent(fmt.Sprintf("2m47s RESOLVED: n1 is back online; the cluster is healthy >%d", first))
@@ -418,11 +418,11 @@ func TestManyCauses(t *testing.T) {
 			got = append(got, l.Items[0].Kind)
 		}
 		if m.Thread != d.s.Alerts.Messages[0].ID || m.More != 0 {
-			t.Errorf("message %d goes on with %d, and lacks %d", m.ID, m.Thread, m.More)
+			t.Errorf("message %d is in thread %d and omits %d items; want the thread of the first message and no omissions", m.ID, m.Thread, m.More)
 		}
 	}
 	if strings.Join(got, " ") != "down over" {
-		t.Errorf("told %q of %q", got, d.sent)
+		t.Errorf("got item kinds %q for app-29, want down and over; sent %q", got, d.sent)
 	}
 }
 

@@ -83,7 +83,7 @@ func TestFormats(t *testing.T) {
 			}
 			target.Link = "https://picket.example.org/"
 			if err := s.Send(t.Context(), target, begin); err != nil || sim.Notifications(path)[2].Link != target.Link {
-				t.Errorf("the link of the cluster file: %v, %+v", err, sim.Notifications(path))
+				t.Errorf("the notification lacks the link from the cluster configuration: error %v, notifications %+v", err, sim.Notifications(path))
 			}
 		})
 	}
@@ -105,7 +105,7 @@ func TestLongestMessage(t *testing.T) {
 		}
 	}
 	if got := sim.Notifications(hooksim.Slack)[0].Text; !strings.HasSuffix(got, truncationNotice) {
-		t.Errorf("it does not say that there is more: %s", got)
+		t.Errorf("the message does not end with the truncation notice: %s", got)
 	}
 }
 

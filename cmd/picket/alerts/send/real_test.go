@@ -111,10 +111,10 @@ func realAlertmanager(t *testing.T, lasted time.Duration) {
 	}
 	var open []any
 	if err := getJSON(at+hooksim.Alertmanager, &open); err != nil || len(open) != 0 {
-		t.Errorf("still open: %v, %v", open, err)
+		t.Errorf("Alertmanager still has open alerts: %v, error %v", open, err)
 	}
 	if err := s.Send(t.Context(), webhookTarget(t, "", at+hooksim.Alertmanager), begin); err == nil || !strings.Contains(err.Error(), "cannot unmarshal") {
-		t.Errorf("picket's own JSON: %v", err)
+		t.Errorf("sending picket's own JSON format to Alertmanager: got error %v, want \"cannot unmarshal\"", err)
 	}
 }
 

@@ -137,7 +137,7 @@ func TestMailFails(t *testing.T) {
 		var f *Failure
 		err := newSender(t).Send(t.Context(), target, hostileNotification(t))
 		if !errors.As(err, &f) || f.Maybe != maybe || !strings.Contains(f.Why, want) || strings.Contains(f.Why, canary) || strings.ContainsAny(f.Why, "\r\n") {
-			t.Errorf("%v, want %q, perhaps sent: %t", err, want, maybe)
+			t.Errorf("got error %v, want a failure containing %q with Maybe = %t", err, want, maybe)
 		}
 	}
 	s.RejectRecipients("550 no such user " + canary)
@@ -188,7 +188,7 @@ func TestWebhook(t *testing.T) {
 	srv.Close()
 	var f *Failure
 	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); !errors.As(err, &f) || f.Maybe || strings.Contains(f.Why, canary) {
-		t.Errorf("nobody listens: %v", err)
+		t.Errorf("Send to a closed port: got error %v, want a definite failure without the secret", err)
 	}
 }
 
@@ -220,10 +220,10 @@ func TestProgram(t *testing.T) {
 		t.Errorf("%v: %q", err, b)
 	}
 	if b, err = os.ReadFile(target.Program.Recipient + ".env"); err != nil || regexp.MustCompile(`(?m)^(Bcc|MAIL)`).Match(b) {
-		t.Errorf("a text starts a line of the environment: %v: %q", err, b)
+		t.Errorf("the alert text injected a line into the environment: error %v, environment %q", err, b)
 	}
 	if _, err := os.Stat(marker); err == nil {
-		t.Error("a text was run")
+		t.Error("a shell command in the alert text was executed")
 	}
 	target = programTarget(t, `echo "no route for $community" >&2; exit 3`)
 	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); err == nil || !strings.Contains(err.Error(), "with code 3: no route for") || strings.Contains(err.Error(), canary) {
@@ -233,6 +233,6 @@ func TestProgram(t *testing.T) {
 	target.Program.Timeout = 200 * time.Millisecond // The result is the same if the program has not even started by then.
 	var f *Failure
 	if err := newSender(t).Send(t.Context(), target, hostileNotification(t)); !errors.As(err, &f) || !f.Maybe {
-		t.Errorf("a program that hangs: %v", err)
+		t.Errorf("Send with a hanging program: got error %v, want a failure with Maybe set", err)
 	}
 }

@@ -135,7 +135,7 @@ func TestReadRecordings(t *testing.T) {
 		}
 		l := got.Lines[slices.IndexFunc(got.Lines, func(l Line) bool { return strings.Contains(l.Text, "nginx") })]
 		if there := strings.Split(text, "\n")[l.Number-1]; !strings.Contains(there, "nginx") && !strings.Contains(there, `"content"`) {
-			t.Errorf("%s: line %d is %q", f, l.Number, there)
+			t.Errorf("%s: the nginx line maps to input line %d, which is %q", f, l.Number, there)
 		}
 	}
 }

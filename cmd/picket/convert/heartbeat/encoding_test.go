@@ -60,7 +60,7 @@ func TestRejectsBinaryFiles(t *testing.T) {
 	} {
 		_, err := Import(x.f, Options{})
 		if err == nil || !strings.Contains(err.Error(), x.want) || strings.Contains(err.Error(), "is not a node") {
-			t.Errorf("%v, not %q alone", err, x.want)
+			t.Errorf("got error %v, want only %q", err, x.want)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func TestImport(t *testing.T) {
 			r, err := Import(loadFiles(t, dir), Options{})
 			open := filepath.Base(dir) == "sample"
 			if err := converttest.CheckGolden(t, dir, r, err); (err != nil) != open {
-				t.Errorf("the reader of cluster files: %v", err)
+				t.Errorf("parsing the generated cluster configuration: got error %v, want an error only for the sample directory", err)
 			}
 		})
 	}
@@ -111,13 +111,13 @@ func TestEveryDirective(t *testing.T) {
 			return f.File == "ha.cf" && (f.Line == 2 || strings.Contains(f.Text, d)) && !strings.Contains(f.Text, "not a known")
 		}) || d == "node" && strings.Contains(r.ClusterFile(), "b:")
 		if !reported {
-			t.Errorf("nothing is said about %s", d)
+			t.Errorf("the import does not report directive %s", d)
 		}
 	}
 	r, err := Import(Files{HACF: []byte("node a\nfrobnicate 1\n"), Resources: []byte("a x\n")}, Options{})
 	matches := func(f convert.Finding) bool { return strings.Contains(f.Text, "frobnicate is not a known") }
 	if err != nil || !slices.ContainsFunc(r.Findings, matches) {
-		t.Errorf("an unknown directive is not named: %v %v", r.Findings, err)
+		t.Errorf("the unknown directive is not reported: findings %v, error %v", r.Findings, err)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestUnspecifiedNetwork(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err == nil {
-		t.Error("an address without network and NIC was taken")
+		t.Error("a VIP without a prefix length and interface produced a valid configuration")
 	}
 	if r, err = Import(f, Options{Interface: "bond0", Bits: 23, Cluster: "shop"}); err != nil {
 		t.Fatal(err)
@@ -157,7 +157,7 @@ func TestParseDuration(t *testing.T) {
 	} {
 		d, ok := convert.ParseDuration(s)
 		if got := map[bool]string{true: d.String()}[ok]; got != want {
-			t.Errorf("%q is %q, not %q", s, got, want)
+			t.Errorf("ParseDuration(%q) = %q, want %q", s, got, want)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func TestMigrationSteps(t *testing.T) {
 	} {
 		i := strings.Index(all, want)
 		if i < 0 {
-			t.Fatalf("%q is missing, or too early:\n%s", want, strings.Join(r.MigrationSteps(), "\n"))
+			t.Fatalf("migration step %q is missing or out of order:\n%s", want, strings.Join(r.MigrationSteps(), "\n"))
 		}
 		all = all[i:]
 	}

@@ -31,7 +31,7 @@ func TestAlertLimits(t *testing.T) {
 		}
 		left := strings.Count(converttest.FormatFindings(r), "example.org was not imported")
 		if n := len(c.Config.Alerts); n != x.want || n+left != x.lines*x.each {
-			t.Errorf("%d lines with %d mails: %d are told, and %d named", x.lines, x.each, n, left)
+			t.Errorf("%d lines with %d recipients each: got %d alert targets and %d recipients reported as not imported", x.lines, x.each, n, left)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestRemedies(t *testing.T) {
 	} {
 		_, err := Import(Files{HACF: []byte(x.cf), Resources: []byte(x.res)}, Options{})
 		if err == nil || !strings.Contains(err.Error(), x.remedy) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%q: %v, not %q alone", x.cf+x.res, err, x.remedy)
+			t.Errorf("%q: got error %v, want a single line containing %q", x.cf+x.res, err, x.remedy)
 		}
 		if _, err := Import(Files{HACF: []byte(x.cf2), Resources: []byte(x.res2)}, Options{}); err != nil {
 			t.Errorf("%q: %v", x.cf2+x.res2, err)

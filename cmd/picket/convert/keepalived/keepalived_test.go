@@ -47,7 +47,7 @@ func TestImport(t *testing.T) {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
 			r, err := Import(loadSources(t, dir), Options{})
 			if err := converttest.CheckGolden(t, dir, r, err); err != nil {
-				t.Errorf("the reader of cluster files: %v", err)
+				t.Errorf("the generated cluster configuration is invalid: %v", err)
 			}
 		})
 	}
@@ -117,7 +117,7 @@ func TestSyntax(t *testing.T) {
 	r := &expander{nodeID: "x", defs: map[string]definition{}}
 	r.expandFile(configFile{"", []string{"$A=$A $A", "$A", "~SEQ(N, 0, 2000000000) x"}}, 0)
 	if !r.limitReached || len(r.root.block) > maxLines {
-		t.Errorf("a definition that uses itself, and a long sequence: %d entries, full %v", len(r.root.block), r.limitReached)
+		t.Errorf("recursive definition and long sequence: got %d entries, limitReached = %v; want expansion to stop at the limit", len(r.root.block), r.limitReached)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestInclude(t *testing.T) {
 		Beside: map[string][]byte{"conf.d/b.conf": fill("B", "10.0.0.2"), "conf.d/a.conf": fill("A", "10.0.0.1"),
 			"more.conf": []byte("include deep.conf"), "deep.conf": fill("C", "10.0.0.x")}}
 	if d := cmp.Diff([]string{"conf.d/*.conf", "gone.conf", "more.conf"}, ReferencedFiles(s.Text)); d != "" {
-		t.Errorf("it wants (-want +got):\n%s", d)
+		t.Errorf("ReferencedFiles mismatch (-want +got):\n%s", d)
 	}
 	_, err := Import([]Source{s}, Options{})
 	if err == nil || !strings.HasPrefix(err.Error(), "deep.conf:4: 10.0.0.x is not a valid IP address") {
@@ -148,6 +148,6 @@ func TestInclude(t *testing.T) {
 		t.Error(r.ClusterFile())
 	}
 	if !slices.ContainsFunc(findingTexts(r), func(s string) bool { return strings.Contains(s, "gone.conf was not found") }) {
-		t.Errorf("the missing file is not named: %q", findingTexts(r))
+		t.Errorf("the missing file is not reported: %q", findingTexts(r))
 	}
 }

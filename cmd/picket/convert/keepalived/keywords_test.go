@@ -111,7 +111,7 @@ func TestEveryKeyword(t *testing.T) {
 			}
 			mentions := func(s string) bool { return strings.Contains(s, w) && !strings.Contains(s, "is not a valid keyword") }
 			if !slices.ContainsFunc(findingTexts(r), mentions) {
-				t.Errorf("nothing is said about %s in %s: %q", w, block, findingTexts(r))
+				t.Errorf("no finding mentions %s in %s: %q", w, block, findingTexts(r))
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func TestEveryKeyword(t *testing.T) {
 	all := strings.Join(findingTexts(r), "\n")
 	if err != nil || !strings.Contains(all, "frobnicate is not a valid keyword at the top level") ||
 		!strings.Contains(all, "garp_master_delay is not a valid keyword in global_defs") {
-		t.Errorf("what nobody knows is not named: %v\n%s", err, all)
+		t.Errorf("the invalid keywords are not reported: error %v\n%s", err, all)
 	}
 }
 

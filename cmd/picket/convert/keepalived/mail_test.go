@@ -76,11 +76,11 @@ func TestMail(t *testing.T) {
 		}
 		all := converttest.FormatFindings(r)
 		if got != x.want {
-			t.Errorf("%s: alerts go to %q, not %q\n%s", x.name, got, x.want, all)
+			t.Errorf("%s: got alert recipients %q, want %q\n%s", x.name, got, x.want, all)
 		}
 		for _, s := range x.says {
 			if !strings.Contains(all, s) {
-				t.Errorf("%s: %q is not said:\n%s", x.name, s, all)
+				t.Errorf("%s: the findings do not contain %q:\n%s", x.name, s, all)
 			}
 		}
 	}

@@ -39,7 +39,7 @@ func TestLines(t *testing.T) {
 				}
 			}
 			if strings.Contains(out, "canary") {
-				t.Errorf("%s: a secret is in the answer", d.Pos)
+				t.Errorf("%s: the import output contains a secret", d.Pos)
 			}
 			return out
 		})

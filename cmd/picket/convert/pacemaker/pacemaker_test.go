@@ -35,7 +35,7 @@ func TestFormatsAgree(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := converttest.CheckGolden(t, dir, r, err); err != nil {
-				t.Errorf("the reader of cluster files: %v", err)
+				t.Errorf("the generated cluster configuration is invalid: %v", err)
 			}
 			forms, err := filepath.Glob(filepath.Join(dir, "*-*.txt"))
 			if err != nil || len(forms) < 4 {
@@ -63,14 +63,14 @@ func TestFormatsAgree(t *testing.T) {
 func TestBlankLines(t *testing.T) {
 	files, _ := filepath.Glob("testdata/clusters/*/*-*.txt")
 	if len(files) == 0 {
-		t.Fatal("no configurations")
+		t.Fatal("no test configurations were found")
 	}
 	for _, f := range files {
 		text := string(readTestFile(t, f))
 		want, _ := Import([]byte(text), Options{})
 		got, err := Import([]byte(strings.ReplaceAll(text, "\n", "  \n\n")), Options{})
 		if d := cmp.Diff(want.ClusterFile(), got.ClusterFile()); err != nil || d != "" || len(got.Findings) != len(want.Findings) {
-			t.Errorf("%s: %v, %d findings for %d (-want +got):\n%s", f, err, len(got.Findings), len(want.Findings), d)
+			t.Errorf("%s: error %v; got %d findings, want %d (-want +got):\n%s", f, err, len(got.Findings), len(want.Findings), d)
 		}
 	}
 }
@@ -135,11 +135,11 @@ func TestRejectsOtherInput(t *testing.T) {
 	} {
 		_, err := Import([]byte(text), Options{})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%q: %v, not %q alone", text, err, want)
+			t.Errorf("%q: got error %v, want a single line containing %q", text, err, want)
 		}
 	}
 	if _, err := Import(slices.Repeat([]byte("node a\n"), MaxFile/7+1), Options{}); err == nil {
-		t.Error("a text that is too long was read")
+		t.Error("Import accepted input larger than MaxFile")
 	}
 }
 

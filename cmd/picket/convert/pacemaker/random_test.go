@@ -56,7 +56,7 @@ func TestRandomConfigurations(t *testing.T) {
 	t.Log(seen)
 	for _, what := range []string{"lacks: true", "lacks: false", "stopped", "beside", "promoted", "with", "apart", "after", "lost"} {
 		if seen[what] < int(*seeds/50) {
-			t.Errorf("'%s' was drawn %d times only", what, seen[what])
+			t.Errorf("case '%s' was generated only %d times", what, seen[what])
 		}
 	}
 }

@@ -74,15 +74,15 @@ func FuzzMatchUUID(f *testing.F) {
 	f.Fuzz(func(t *testing.T, a, b string) {
 		got := MatchUUID(a, b)
 		if got != MatchUUID(b, a) {
-			t.Fatalf("not symmetric: %q %q", a, b)
+			t.Fatalf("MatchUUID is not symmetric for %q and %q", a, b)
 		}
 		if got && (IsFillerUUID(a) || IsFillerUUID(b)) {
-			t.Fatalf("a filler matched: %q %q", a, b)
+			t.Fatalf("MatchUUID(%q, %q) matched a placeholder UUID", a, b)
 		}
 		c, err := CanonicalUUID(a)
 		if err != nil {
 			if got || !IsFillerUUID(a) {
-				t.Fatalf("%q is no uuid", a)
+				t.Fatalf("the invalid UUID %q matched, or is not treated as a placeholder", a)
 			}
 			return
 		}
@@ -92,11 +92,11 @@ func FuzzMatchUUID(f *testing.F) {
 		raw, _ := parseUUID(a)
 		for _, order := range [][16]byte{raw, swapSMBIOSFields(raw), reverseBytes(raw)} {
 			if MatchUUID(FormatUUID(order), a) == IsFillerUUID(a) {
-				t.Fatalf("%q in another order", a)
+				t.Fatalf("MatchUUID returned the wrong result for %q in another byte order", a)
 			}
 		}
 		if swapSMBIOSFields(swapSMBIOSFields(raw)) != raw || reverseBytes(reverseBytes(raw)) != raw {
-			t.Fatal("the orders do not undo themselves")
+			t.Fatal("applying a byte order conversion twice does not restore the UUID")
 		}
 	})
 }
@@ -185,7 +185,7 @@ func FuzzClipDetail(f *testing.F) {
 			t.Fatalf("%q", got)
 		}
 		if ClipDetail(got) != got {
-			t.Fatalf("not stable: %q", got)
+			t.Fatalf("ClipDetail is not idempotent for %q", got)
 		}
 	})
 }

@@ -22,25 +22,25 @@ func TestDamper(t *testing.T) {
 		}
 	}
 	if reported != 4 || flapped != 1 || !d.IsFlapping(p) || d.IsFlapping(q) {
-		t.Errorf("%d changes told, %d times flapping", reported, flapped)
+		t.Errorf("%d changes and %d flaps were reported, want 4 and 1, with only the first link flapping", reported, flapped)
 	}
 	if report, _ := d.RecordChange(now, q); !report {
-		t.Error("another link's first change is held back")
+		t.Error("the first change of another link was suppressed")
 	}
 	if s := d.PopSettled(now + time.Minute); len(s) != 0 {
-		t.Errorf("settled too early: %v", s)
+		t.Errorf("the link settled too early: %v", s)
 	}
 	now += 61 * time.Second
 	if s := d.PopSettled(now); !slices.Equal(s, []Path{p}) || d.IsFlapping(p) {
 		t.Errorf("settled: %v", s)
 	}
 	if report, _ := d.RecordChange(now, p); !report {
-		t.Error("what comes after a quiet time is not told")
+		t.Error("a change after a quiet period was not reported")
 	}
 	for i := range 20 { // one change every 20 s is not flapping
 		now += 20 * time.Second
 		if report, _ := d.RecordChange(now, p); !report {
-			t.Errorf("change %d, one in 20 s, is held back", i)
+			t.Errorf("change %d was suppressed at a rate of one change per 20s", i)
 		}
 	}
 }
@@ -53,7 +53,7 @@ func TestDamperForget(t *testing.T) {
 	for i := range 10 { // each restart causes three changes: late, dead, up
 		for range 3 {
 			if report, _ := d.RecordChange(time.Duration(i)*time.Second, p); !report || d.IsFlapping(p) {
-				t.Fatalf("death %d is held back", i)
+				t.Fatalf("a change during peer restart %d was suppressed or counted as flapping", i)
 			}
 		}
 		d.Forget("node2")
@@ -63,6 +63,6 @@ func TestDamperForget(t *testing.T) {
 	}
 	d.Forget("node2")
 	if !d.IsFlapping(q) {
-		t.Error("another peer's link is forgotten, too")
+		t.Error("Forget also cleared another peer's link")
 	}
 }

@@ -39,7 +39,7 @@ func TestNextDeadline(t *testing.T) {
 		}
 		for at := now; at < end; at++ {
 			if !slices.Equal(states(at), before) {
-				t.Fatalf("something changes at %d, and at %d Next said %d", at, now, end)
+				t.Fatalf("a link state changed at %d, but NextDeadline(%d) = %d", at, now, end)
 			}
 		}
 		now += time.Duration(r.IntN(40))

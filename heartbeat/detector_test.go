@@ -125,7 +125,7 @@ func (w *scenario) runCommand(t *testing.T, out *strings.Builder, verb string, a
 			fmt.Fprintf(out, "%s/%s %s age %s\n", l.Peer, l.Interface, l.State, formatAge(l.Age))
 		}
 	default:
-		t.Fatalf("unknown verb %q", verb)
+		t.Fatalf("unknown command %q", verb)
 	}
 }
 

@@ -72,7 +72,7 @@ func TestDiagnose(t *testing.T) {
 			t.Errorf("%s: ok %v, %s %q", c.what, ok, r.Code, r.Text())
 		}
 		if !ok && (r.Action() == "" || strings.Contains(r.Text()+r.Action(), "{")) {
-			t.Errorf("%s: %q, %q: an unfilled place or no advice", c.what, r.Text(), r.Action())
+			t.Errorf("%s: the text %q or the action %q has an unfilled placeholder, or the action is empty", c.what, r.Text(), r.Action())
 		}
 	}
 }
@@ -98,7 +98,7 @@ func TestDiagnoseNIC(t *testing.T) {
 			t.Errorf("%+v: %v, %s %q", f.NIC, bad, r.Code, r.Text())
 		}
 		if bad && (r.Action() == "" || strings.Contains(r.Text()+r.Action(), "{")) {
-			t.Errorf("%q, %q: an unfilled place or no advice", r.Text(), r.Action())
+			t.Errorf("the text %q or the action %q has an unfilled placeholder, or the action is empty", r.Text(), r.Action())
 		}
 	}
 }

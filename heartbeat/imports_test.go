@@ -16,7 +16,7 @@ func TestImportsArePure(t *testing.T) {
 	allowed := []string{"cmp", "slices", "strconv", "time", "github.com/picket-ha/picket/consensus/ids", "github.com/picket-ha/picket/consensus/reason"}
 	for _, i := range pkg.Imports {
 		if !slices.Contains(allowed, i) {
-			t.Errorf("imports %s: time and randomness are inputs here", i)
+			t.Errorf("the package imports %s, which is not allowed: time and randomness must be passed in", i)
 		}
 	}
 }

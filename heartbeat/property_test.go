@@ -57,7 +57,7 @@ func TestDetectorMatchesModel(t *testing.T) {
 			case "beat":
 				seq += uint64(testInterval)
 				if v := d.Receive(now, "eth0", Beat{From: "b", Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Accepted {
-					t.Fatalf("a new beat is %s", v)
+					t.Fatalf("verdict for a new heartbeat = %s, want Accepted", v)
 				}
 				model = LinkUp
 				events = append(events, event{now, "beat"})
@@ -82,18 +82,18 @@ func TestDetectorMatchesModel(t *testing.T) {
 					continue // nothing to replay yet
 				}
 				if v := d.Receive(now, "eth0", Beat{From: "b", Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Replayed {
-					t.Fatalf("a replay is %s", v)
+					t.Fatalf("verdict for a replayed heartbeat = %s, want Replayed", v)
 				}
 			}
 			if got := d.Links(now)[0].State; kind != "late" && got != model {
-				t.Fatalf("at %v after %s: %s, model says %s", now, kind, got, model)
+				t.Fatalf("at %v after %s: link state = %s, want %s as in the model", now, kind, got, model)
 			}
 			if got := d.Links(now)[0].State; kind == "late" {
 				model = got // a change that Tick made at this instant may be reverted
 			}
 			d.Tick(now)
 			if again := d.Tick(now); len(again) != 0 {
-				t.Fatalf("a second Tick at the same time says %v", again)
+				t.Fatalf("a second Tick at the same time returned %v, want no changes", again)
 			}
 		}
 	})
@@ -210,7 +210,7 @@ func TestReplaysAreRejected(t *testing.T) {
 		}
 		for _, n := range w.nodes {
 			if v := n.receiver.Peer(w.now, w.peerOf(n).name); v.Up != 2 || v.Beat.Session != w.peerOf(n).session {
-				t.Fatalf("%s sees %+v after five quiet rounds", n.name, v)
+				t.Fatalf("%s sees %+v after five fault-free rounds, want 2 links up and the peer's current session", n.name, v)
 			}
 		}
 		// When b dies, a must detect it despite the replays.
@@ -259,7 +259,7 @@ func (w *replayNetwork) runRound(t *rapid.T, mute string) {
 			continue
 		}
 		if !w.deliver(to, p) {
-			t.Fatalf("accepted twice by %s: %+v", to.name, p)
+			t.Fatalf("%s accepted a packet twice: %+v", to.name, p)
 		}
 	}
 	for _, n := range w.nodes {
@@ -304,7 +304,7 @@ func TestStallIsNotSilence(t *testing.T) {
 			}
 			d.Tick(now)
 			if d.Peer(now, "b").Silent {
-				t.Fatalf("%v after %v: a peer that speaks is called silent, before what it said is read", now, pause)
+				t.Fatalf("at %v, after a stall of %v: a live peer was declared unreachable before its heartbeats were read", now, pause)
 			}
 			// Depending on scheduling, a queued heartbeat is read now or up to two iterations later.
 			if now-lastRead >= cfg.Interval {
@@ -315,17 +315,17 @@ func TestStallIsNotSilence(t *testing.T) {
 			}
 			v := d.Peer(now, "c")
 			if v.Silent && (now-silentSince <= cfg.Dead || ran <= cfg.Dead/2) {
-				t.Fatalf("silent after %v, of which it ran %v", now-silentSince, ran)
+				t.Fatalf("the peer was declared unreachable too early: after %v, of which the detector ran for %v", now-silentSince, ran)
 			}
 			if v.Quiet > v.Age {
-				t.Fatalf("quiet for %v, heard %v ago", v.Quiet, v.Age)
+				t.Fatalf("Quiet = %v, want at most Age = %v", v.Quiet, v.Age)
 			}
 		}
 		// Each stall of at least Dead may add a grace period of half an interval. A series of short stalls adds
 		// one per Dead.
 		for i := 0; !d.Peer(now, "c").Silent; i++ {
 			if now += turn; ran > 3*cfg.Dead {
-				t.Fatalf("not silent after running for %v", ran)
+				t.Fatalf("the dead peer was not declared unreachable after the detector ran for %v", ran)
 			}
 			ran += turn
 			d.Tick(now)

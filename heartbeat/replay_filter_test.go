@@ -25,7 +25,7 @@ func TestReplyToOutdatedProcess(t *testing.T) {
 	wantHighest := func(session, want uint64) {
 		t.Helper()
 		if h := f.HighestAccepted("b", session); h != want*uint64(testInterval) {
-			t.Errorf("process %d learns that %v was heard of it, want %d steps", session, time.Duration(h), want)
+			t.Errorf("HighestAccepted for session %d = %v, want %d intervals", session, time.Duration(h), want)
 		}
 	}
 	check("a first beat", 7, 1, 100, Accepted, true)

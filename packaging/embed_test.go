@@ -23,7 +23,7 @@ func TestUnit(t *testing.T) {
 			continue
 		}
 		if _, dup := directives[k]; !ok || dup {
-			t.Errorf("line %d is no directive, or is given twice: %s", i+1, l)
+			t.Errorf("line %d is not a directive, or is a duplicate: %s", i+1, l)
 		}
 		directives[k] = v
 	}
@@ -56,23 +56,23 @@ func TestUnit(t *testing.T) {
 	// need network-online.target.
 	for _, u := range []string{"resource-agents-deps.target", "network-online.target", "picket-launcher.service"} {
 		if !slices.Contains(lists["After"], u) || !slices.Contains(lists["Wants"], u) {
-			t.Errorf("%s is not both wanted and waited for", u)
+			t.Errorf("%s is not in both Wants and After", u)
 		}
 	}
 	// Waiting for these units would let an unreachable file server or iSCSI portal prevent the node from
 	// voting.
 	for _, u := range []string{"remote-fs.target", "remote-fs-pre.target", "iscsi.service", "open-iscsi.service", "blk-availability.service"} {
 		if slices.Contains(lists["After"], u) {
-			t.Errorf("a boot waits for %s: it belongs to picket-resources.target", u)
+			t.Errorf("After lists %s, which delays the daemon at boot; it belongs in picket-resources.target", u)
 		}
 	}
 	for k := range directives {
 		if strings.HasPrefix(k, "Private") || strings.HasPrefix(k, "Protect") || strings.HasPrefix(k, "Read") || strings.HasPrefix(k, "Inaccessible") ||
 			strings.HasPrefix(k, "Bind") || strings.HasPrefix(k, "Root") || strings.HasPrefix(k, "Mount") || k == "TemporaryFileSystem" || k == "DynamicUser" {
-			t.Errorf("%s gives the daemon a mount table of its own", k)
+			t.Errorf("%s gives the daemon a private mount namespace", k)
 		}
 		if strings.HasPrefix(k, "Device") || strings.HasPrefix(k, "IPAddress") {
-			t.Errorf("%s holds for the whole control group, in which services from before an upgrade are", k)
+			t.Errorf("%s applies to the whole cgroup, which still contains services started before an upgrade", k)
 		}
 	}
 }

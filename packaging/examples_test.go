@@ -45,7 +45,7 @@ func TestExamplesMatchManual(t *testing.T) {
 		}
 		m := regexp.MustCompile(pattern).FindSubmatch(page)
 		if m == nil {
-			t.Fatalf("%s has no %s", file, pattern)
+			t.Fatalf("%s has no match for %s", file, pattern)
 		}
 		return regexp.MustCompile(`(?m)^    `).ReplaceAllString(string(m[1]), "")
 	}
@@ -70,23 +70,23 @@ func TestExamplesMatchManual(t *testing.T) {
 		}
 		got := parse(file, string(text))
 		if got.Cluster != want.Cluster {
-			t.Errorf("%s is for the cluster %s", file, got.Cluster)
+			t.Errorf("%s uses the cluster name %s, which differs from the documentation", file, got.Cluster)
 		}
 		for _, n := range got.Nodes {
 			bare := reflect.DeepEqual(n, state.NodeConfig{Name: n.Name})
 			if !slices.ContainsFunc(want.Nodes, func(w state.NodeConfig) bool { return w.Name == n.Name && (bare || reflect.DeepEqual(w, n)) }) {
-				t.Errorf("%s: %s is not as on the page: %+v", file, n.Name, n)
+				t.Errorf("%s: node %s differs from the documentation: %+v", file, n.Name, n)
 			}
 		}
 		for _, g := range got.Groups {
 			for _, r := range g.Resources {
 				if r.IP != nil && (r.IP.Interface != public.Interface || !strings.HasPrefix(string(r.ID), "ip:192.168.60.20")) {
-					t.Errorf("%s: %s on %s is no service address of the page", file, r.ID, r.IP.Interface)
+					t.Errorf("%s: %s on %s is not one of the documented VIPs", file, r.ID, r.IP.Interface)
 				}
 			}
 		}
 		if filepath.Base(file) == "postgresql.yaml" && !reflect.DeepEqual(got.Group("db"), want.Group("db")) {
-			t.Errorf("%s has %+v, the page %+v", file, got.Group("db"), want.Group("db"))
+			t.Errorf("%s has the group %+v, want %+v as in the documentation", file, got.Group("db"), want.Group("db"))
 		}
 	}
 }

@@ -56,7 +56,7 @@ func TestKeepalivedScript(t *testing.T) {
 		{check[:1], "reload", "", "failed"},
 	} {
 		if got := runScript(x.env, append(x.what[:len(x.what):len(x.what)], x.action)...); got != x.want {
-			t.Fatalf("step %d: %s %s %s: %q, not %q", i+1, x.what[0], x.action, x.env, got, x.want)
+			t.Fatalf("step %d: %s %s %s: got %q, want %q", i+1, x.what[0], x.action, x.env, got, x.want)
 		}
 	}
 }

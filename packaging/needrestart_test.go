@@ -24,7 +24,7 @@ func TestNeedrestart(t *testing.T) {
 	}
 	conf, err := os.ReadFile("/etc/needrestart/needrestart.conf")
 	if err != nil {
-		t.Log("needrestart is not installed: its configuration is taken as empty")
+		t.Log("needrestart is not installed: using an empty configuration")
 		conf = []byte("foreach my $fn (sort </etc/needrestart/conf.d/*.conf>) {\n eval do { local(@ARGV, $/) = $fn; <>};\n die $@ if($@);\n}\n")
 	}
 	const restartCheck = `use strict; use warnings;

@@ -28,7 +28,7 @@ func TestPackageVersion(t *testing.T) {
 		t.Errorf("a build between releases has version %s", dev)
 	}
 	if _, err := exec.LookPath("dpkg"); err != nil {
-		t.Skip("the order is dpkg's: it is not here")
+		t.Skip("needs dpkg to compare versions")
 	}
 	order := []string{versionOf("0.1.0+gfffffffff"), "0.2.0~dev.20200101000000+gfffffffff", dev,
 		versionOf("0.2.0-rc1+g000000000"), versionOf("0.2.0+g000000000"), versionOf("0.10.0")}

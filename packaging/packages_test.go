@@ -16,7 +16,7 @@ func TestVersionIsLinked(t *testing.T) {
 	}
 	m := regexp.MustCompile(`-X github\.com/picket-ha/picket/(\S+)\.(\w+)=`).FindStringSubmatch(string(makefile))
 	if m == nil {
-		t.Fatal("the Makefile links no version")
+		t.Fatal("the Makefile does not set the version with -X")
 	}
 	files, _ := filepath.Glob("../" + m[1] + "/*.go")
 	for _, f := range files {

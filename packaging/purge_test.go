@@ -32,18 +32,18 @@ func TestPurge(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if output := purge("mkdir /etc/picket"); output != "" {
-		t.Errorf("nothing stays, and it says: %s", output)
+		t.Errorf("the purge printed a message although no files remain: %s", output)
 	}
 	if output := purge("touch /etc/picket/node1.bmc"); !strings.Contains(output, " /etc/picket/node1.bmc\n") || strings.Contains(output, "/var/lib") {
-		t.Errorf("of a password on a machine that never joined it says: %s", output)
+		t.Errorf("on a machine that never joined, the purge should list the password file and nothing in /var/lib; got: %s", output)
 	}
 	output := purge("mkdir -p /var/lib/picket/pki /var/lib/picket/raft; touch /etc/picket/node.yaml /var/lib/picket/pki/ca.key /var/lib/picket/pki/node.key")
 	for _, want := range []string{"/var/lib/picket/pki/ca.key", "/var/lib/picket/pki/node.key", "/var/lib/picket/raft", "/etc/picket/node1.bmc", "picket node remove"} {
 		if !strings.Contains(output, want) {
-			t.Errorf("it does not name %s: %s", want, output)
+			t.Errorf("the purge output does not mention %s: %s", want, output)
 		}
 	}
 	if output := purge(regexp.MustCompile(`rm -rf .*`).FindString(output)); output != "" {
-		t.Errorf("after its command it says: %s", output)
+		t.Errorf("the purge still prints a message after the suggested rm command was run: %s", output)
 	}
 }

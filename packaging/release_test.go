@@ -99,7 +99,7 @@ func TestRelease(t *testing.T) {
 		}
 	}
 	if out, err := run("git", "show", "v1.2.3:CHANGELOG.md"); err != nil || !strings.Contains(out, "\n## 1.2.3\n") {
-		t.Errorf("the changelog has no section of it: %v: %s", err, out)
+		t.Errorf("the tagged changelog has no section for 1.2.3: %v: %s", err, out)
 	}
 	check := exec.Command("sha256sum", "--check", "--strict", "SHA256SUMS")
 	check.Dir = filepath.Join(dir, "out/picket-1.2.3")
@@ -107,7 +107,7 @@ func TestRelease(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 	if out, err := run("packaging/release.sh"); err == nil || !strings.Contains(out, "CHANGELOG.md has no notes for this release; add a section '## 1.3.0'") {
-		t.Errorf("once more: %v: %s", err, out)
+		t.Errorf("second release = %v, want an error about missing release notes: %s", err, out)
 	}
 }
 
@@ -146,7 +146,7 @@ func TestReleaseSignatures(t *testing.T) {
 
 			lines := regexp.MustCompile(`With ` + c.with + `:\n\n((?:    \$ .*\n)+)`).FindSubmatch(page)
 			if lines == nil {
-				t.Fatal("docs/how-to/install.md does not say how")
+				t.Fatal("docs/how-to/install.md has no commands for verifying this kind of signature")
 			}
 			check := strings.ReplaceAll(string(lines[1]), "    $ ", "")
 			for change, good := range map[string]bool{
@@ -192,7 +192,7 @@ func TestReleaseRefusals(t *testing.T) {
 				t.Errorf("%v: %s", err, out)
 			}
 			if _, err := os.Stat(filepath.Join(dir, "out")); err == nil || state() != before {
-				t.Errorf("it left something: %s", state())
+				t.Errorf("the refused release left output or changed the repository: %s", state())
 			}
 		})
 	}

@@ -63,7 +63,7 @@ func TestSite(t *testing.T) {
 		cp -a out/site ../forged; rm -r ../forged/picket.asc ../forged/rpm/* ../forged/releases/*; git tag -d v1.2.3 v1.3.0
 		KEY=other@b.example SITE=../forged packaging/site.sh out/picket-*; git fetch -q --tags origin`)
 	if tags := must(t, "git -C ../origin tag"); tags != "v1.2.3\nv1.3.0" {
-		t.Errorf("origin has the tags %q", tags)
+		t.Errorf("origin has the tags %q, want v1.2.3 and v1.3.0", tags)
 	}
 	serve := func(t *testing.T, change string) { must(t, "cd ..; rm -rf www; cp -a whole www; cd www; "+change) }
 
@@ -71,7 +71,7 @@ func TestSite(t *testing.T) {
 		page := must(t, "cat ../www/index.html")
 		lines := strings.NewReplacer("&amp;", "&", "sudo sh", "echo would run").Replace(regexp.MustCompile(`(?s)<pre>(.*)</pre>`).FindStringSubmatch(page)[1])
 		if key := regexp.MustCompile(`[0-9A-F]{40}`).FindString(must(t, "git cat-file tag v1.3.0")); key == "" || !strings.Contains(lines, key) {
-			t.Errorf("the tag names the key %q, the page:\n%s", key, lines)
+			t.Errorf("the tag's key %q is empty or missing from the page:\n%s", key, lines)
 		}
 		for change, good := range map[string]bool{":": true, "echo >>install.sh": false, "cp ../forged/{install.sh*,picket.asc} .": false} {
 			serve(t, change)

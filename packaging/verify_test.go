@@ -49,7 +49,7 @@ func TestVulnerabilities(t *testing.T) {
 	}
 	pinned := regexp.MustCompile(`GOVULNCHECK := (v\S+)`).FindSubmatch(makefile)
 	if pinned == nil {
-		t.Fatal("the Makefile pins no govulncheck")
+		t.Fatal("the Makefile does not pin a govulncheck version")
 	}
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{

@@ -140,7 +140,7 @@ func describeOutcome(t *testing.T, o Options, list []componentFailure) string {
 			}
 		}
 		if _, served := play(seed, list); !served {
-			t.Errorf("%+v: the service stays down after all was mended", o)
+			t.Errorf("%+v: the service is still down after all failures were repaired", o)
 		}
 		switch {
 		case len(enough) == 0:
@@ -244,7 +244,7 @@ func TestFailuresAtAnyTime(t *testing.T) {
 		})
 		fmt.Printf("sim: %d short worlds of two machines (%s) in %v: %+v\n", *pairRuns, name, time.Since(begun).Round(time.Second), sum)
 		if *pairRuns >= 100 && !t.Failed() && (sum.Fences == 0 || name != "node" && sum.Alone == 0) {
-			t.Error("these worlds have seen nothing")
+			t.Error("the simulations never fenced a node, or no node ever continued without its peer")
 		}
 	}
 }

@@ -62,7 +62,7 @@ func TestPairs(t *testing.T) {
 		})
 		fmt.Printf("sim: %d worlds of two machines (%s) in %v: %+v\n", *pairRuns, w[0], time.Since(begun).Round(time.Second), sum)
 		if seen := []int{sum.Alone, sum.Renewed, sum.Raced, sum.StoreFaults, sum.Fences}; *pairRuns >= 100 && !t.Failed() && slices.Contains(seen, 0) {
-			t.Errorf("these worlds saw too little to mean anything")
+			t.Errorf("the simulations missed a required event: a node continuing without its peer, a renewal, a race, a store fault or a fence")
 		}
 	}
 }

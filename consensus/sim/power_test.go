@@ -49,7 +49,7 @@ func TestPower(t *testing.T) {
 	wg.Wait()
 	fmt.Printf("sim: %d short worlds: %d failed, %d fences, %d late shots\n", worlds, bad, fences, late)
 	if worlds >= 50 && bad == 0 && (fences < worlds/2 || late == 0) {
-		t.Error("these worlds have seen nothing")
+		t.Error("the simulations produced too few fences or no late power command")
 	}
 }
 

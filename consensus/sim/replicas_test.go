@@ -57,7 +57,7 @@ func TestReplicas(t *testing.T) {
 			}
 			for what, count := range needed {
 				if count == 0 && !t.Failed() {
-					t.Errorf("these worlds contained no %s", what)
+					t.Errorf("the simulations contained no %s", what)
 				}
 			}
 		})

@@ -186,7 +186,7 @@ func (s *scenarioRunner) runCommand(t *testing.T, d *datadriven.TestData) {
 		s.setTrap(stringArg(d, "entry", ""), stringArg(d, "kill", "leader"), "is killed", (*machine).kill)
 	default:
 		if !s.runNodeCommand(d, m) && !s.runOperatorCommand(d) {
-			t.Fatalf("verb %q is not known", d.Cmd)
+			t.Fatalf("unknown command %q", d.Cmd)
 		}
 	}
 }

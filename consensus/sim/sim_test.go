@@ -67,7 +67,7 @@ func TestSeeds(t *testing.T) {
 			sum.Lapsed == 0 || sum.ByExpiry == 0 || n >= 200 && sum.ShutOut == 0 || sum.Struck == 0 || sum.ByWatchdog == 0 || sum.Relaxed == 0 || sum.Relayed == 0 ||
 			sum.DiskFaults == 0 || sum.LogFaults == 0 || sum.WaysFaults == 0 || sum.Reconfigured == 0 || sum.Expired == 0 ||
 			sum.Woken == 0 || sum.Unseen == 0 || sum.Remounted == 0 || sum.Severed == 0 || sum.Hangs == 0 || sum.Unread == 0) {
-		t.Errorf("the runs saw too little to mean anything: %+v", sum)
+		t.Errorf("the simulations missed at least one required kind of event: %+v", sum)
 	}
 }
 

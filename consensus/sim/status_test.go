@@ -116,7 +116,7 @@ func TestStatus(t *testing.T) {
 			})
 			for _, what := range scenario.mustSee {
 				if seen[string(what)] == 0 {
-					t.Errorf("the judge never saw %s, only %v", what, slices.Sorted(maps.Keys(seen)))
+					t.Errorf("the status checker never saw %s, only %v", what, slices.Sorted(maps.Keys(seen)))
 				}
 			}
 		})

@@ -40,7 +40,7 @@ func TestManyGroups(t *testing.T) {
 		settle("all move")
 		next := w.ledger.head.Group("many000").Owner.Node
 		if next == first {
-			t.Fatalf("%s has kept its groups", first)
+			t.Fatalf("the resource groups did not fail over from %s", first)
 		}
 		w.runCommand(state.NodeMode{Node: first, Operator: "root"})
 		w.run(time.Second)

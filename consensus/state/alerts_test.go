@@ -106,7 +106,7 @@ func (x *alertCluster) deliveries() string {
 func TestAlerts(t *testing.T) {
 	x := newAlertCluster(t)
 	if x.applyConfig().OK() {
-		t.Fatal("a configuration with alerts is in force before every node knows them")
+		t.Fatal("a configuration with alerts was accepted before every node supported alerts")
 	}
 	x.applyLine("raise")
 	if r := x.applyConfig(); !r.OK() {
@@ -119,10 +119,10 @@ func TestAlerts(t *testing.T) {
 		t.Fatal(r.Refused)
 	}
 	if got := x.deliveries(); got != "mail:ann" {
-		t.Errorf("a warning of no group goes to %s", got)
+		t.Errorf("a warning without a resource group was routed to %s, want mail:ann", got)
 	}
 	if x.apply(first).OK() {
-		t.Error("a second leader told the same")
+		t.Error("a duplicate alert, as from a second leader, was accepted")
 	}
 	id := x.s.Alerts.LastMessageID()
 	if r := x.apply(state.Alert{After: id, Told: x.s.Index, Thread: id, Items: []state.AlertItem{item, down}}); !r.OK() || x.deliveries() != "mail:ann mail:bob" {
@@ -133,15 +133,15 @@ func TestAlerts(t *testing.T) {
 		t.Errorf("%v: %s", r.Refused, x.deliveries())
 	}
 	if x.apply(sent).OK() {
-		t.Error("it was noted twice")
+		t.Error("the same delivery was recorded twice")
 	}
 	x.c.Alerts = x.c.Alerts[1:]
 	if x.applyConfig(); x.deliveries() != "mail:ann=given-up mail:bob=sent" || !x.s.Alerts.Topics[0].Stale {
-		t.Errorf("a target that is gone: %s; %+v", x.deliveries(), x.s.Alerts.Topics)
+		t.Errorf("after a target was removed: deliveries = %s, topics = %+v; want its delivery given up and the topic stale", x.deliveries(), x.s.Alerts.Topics)
 	}
 	x.c.Alerts = nil
 	if x.applyConfig(); x.s.Alerts.LastMessageID() != 0 || x.s.Alerts.Told != 0 {
-		t.Errorf("nobody is to be told, and this is left: %+v", x.s.Alerts)
+		t.Errorf("alert state remains after all targets were removed: %+v", x.s.Alerts)
 	}
 }
 
@@ -157,14 +157,14 @@ func TestAlertsBounded(t *testing.T) {
 			Begun: []state.OpenAlertTopic{{Key: fmt.Sprint(i), Item: item}}}
 		full := x.s.Alerts.Full()
 		if r := x.apply(cmd); r.OK() == full || full != (i >= state.MaxAlerts && i%2 == 0) {
-			t.Fatalf("message %d: full %t, %v", i, full, r.Refused)
+			t.Fatalf("message %d: unexpected result: queue full = %t, refusal = %v", i, full, r.Refused)
 		}
 		if i >= state.MaxAlerts && i%2 == 0 {
 			x.apply(state.Alerted{Message: x.s.Alerts.Messages[7].ID, Target: "mail:ann"})
 		}
 	}
 	if m := x.s.Alerts.Messages[0]; len(m.Items) != state.MaxAlertItems || m.More != 3 || len(m.Items[0].Text) != state.MaxReason {
-		t.Errorf("%d items and %d more", len(m.Items), m.More)
+		t.Errorf("the message has %d items and %d omitted, want MaxAlertItems items with truncated text and 3 omitted", len(m.Items), m.More)
 	}
 }
 
@@ -201,21 +201,21 @@ func TestAlertTopics(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	if got := sendAlert("link", "other"); got.Thread == x.s.Alerts.LastMessageID() || got.Times != 1 {
-		t.Errorf("it was open already: %+v", got)
+		t.Errorf("topic that was already open = %+v, want its thread and count unchanged", got)
 	}
 	if got := sendAlert("", "link"); got.Thread != 0 || got.Over == 0 {
-		t.Errorf("it is over: %+v", got)
+		t.Errorf("resolved topic = %+v, want no thread and Over set", got)
 	}
 	if got := sendAlert("link", ""); got.Thread != x.s.Alerts.LastMessageID() || got.Over != 0 || got.Times != 2 {
-		t.Errorf("it came again: %+v", got)
+		t.Errorf("reopened topic = %+v, want an open topic with a new thread and Times 2", got)
 	}
 	sendAlert("", "link")
 	x.s.Index += uint64(25 * time.Hour / time.Second)
 	if got := sendAlert("other", ""); got == nil {
-		t.Error("a calendar that jumped has forgotten it")
+		t.Error("the resolved topic was dropped after a wall clock jump")
 	}
 	if got := sendAlert("", "", "link", "other"); got != nil || x.s.Alerts.Topic("other") == nil {
-		t.Errorf("a day later: %+v, and what is not over: %+v", got, x.s.Alerts.Topic("other"))
+		t.Errorf("a day later: resolved topic = %+v, open topic = %+v; want only the open topic kept", got, x.s.Alerts.Topic("other"))
 	}
 }
 
@@ -228,7 +228,7 @@ func TestFormatOfWebhooks(t *testing.T) {
 	} {
 		for _, target := range targets {
 			if got, _ := state.RequiredFormat(&state.Config{Alerts: []state.AlertTarget{target}}); got != want {
-				t.Errorf("%+v needs format %d", target, got)
+				t.Errorf("RequiredFormat for target %+v returned the wrong format %d", target, got)
 			}
 		}
 	}

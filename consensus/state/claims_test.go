@@ -93,10 +93,10 @@ func TestClaims(t *testing.T) {
 		clash := func(x state.Claim) bool { return slices.ContainsFunc(theirs, x.ConflictsWith) }
 		same := slices.ContainsFunc(c.a.Claims(), clash)
 		if same != c.same {
-			t.Errorf("%v and %v: one thing: %t, not %t", c.a.Claims(), theirs, same, c.same)
+			t.Errorf("claims %v and %v: conflict = %t, want %t", c.a.Claims(), theirs, same, c.same)
 		}
 		if found, want := doubleGrantViolations(c.a, c.b), state.ConflictingClaim(&c.a, &c.b); (found == nil) != (want == "") {
-			t.Errorf("%v and %v: a step that gives both breaks %q, and is told: %v", c.a.Claims(), theirs, want, found)
+			t.Errorf("claims %v and %v: ConflictingClaim = %q, but granting both gives the violations %v", c.a.Claims(), theirs, want, found)
 		}
 	}
 }

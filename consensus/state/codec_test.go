@@ -153,7 +153,7 @@ func checkGolden(t *testing.T, name string, b []byte) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(want), text); diff != "" {
-		t.Errorf("%s: the format has changed: entries that are on disks would mean something else\n%s", name, diff)
+		t.Errorf("%s: the encoding changed, so entries already on disk would be misread\n%s", name, diff)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestGoldenBytes(t *testing.T) {
 		}
 	}
 	if len(kinds) != state.NewestKind {
-		t.Errorf("%d kinds are tested, there are %d", len(kinds), state.NewestKind)
+		t.Errorf("the test covers %d command kinds, want %d", len(kinds), state.NewestKind)
 	}
 	b, err := state.EncodeState(sampleState(t))
 	if err != nil {
@@ -190,7 +190,7 @@ func TestGoldenBytes(t *testing.T) {
 // log, it would stop every node.
 func TestEncodeRejectsUnregisteredType(t *testing.T) {
 	if b, err := state.Encode(state.Entry{Cmd: &state.NoteCmd{}}); err == nil {
-		t.Errorf("encoded as %x", b)
+		t.Errorf("Encode of an unregistered type = %x, want an error", b)
 	}
 }
 
@@ -226,14 +226,14 @@ func TestPreWatchdogBytesRoundTrip(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c, ok := e.Cmd.(state.ConfigSet); ok && state.CheckConfig(&c.Config) != nil {
-				t.Error("a configuration that was applied is refused now: nodes would differ about the log")
+				t.Error("a previously valid configuration is now rejected, so nodes would apply the Raft log differently")
 			}
 			if is, err = state.Encode(e); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if !bytes.Equal(was, is) {
-			t.Errorf("%s means something else now:\n%s\n%s", file, was, is)
+			t.Errorf("%s changed in a round trip (before, after):\n%s\n%s", file, was, is)
 		}
 	}
 }
@@ -262,7 +262,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"too much":            "P\x01\x15" + strings.Repeat(" ", state.MaxEntry),
 	} {
 		if e, err := state.Decode([]byte(in)); err == nil {
-			t.Errorf("%s: decoded as %#v", name, e)
+			t.Errorf("%s: Decode = %#v, want an error", name, e)
 		}
 	}
 	if _, err := state.Encode(state.Entry{}); err == nil {
@@ -276,7 +276,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"an unknown field": "P\x01\x00{\"leader\":1}", "trailing bytes": "P\x01\x00{} x",
 	} {
 		if s, err := state.DecodeState([]byte(in)); err == nil {
-			t.Errorf("%s: decoded as state %#v", name, s)
+			t.Errorf("%s: DecodeState = %#v, want an error", name, s)
 		}
 	}
 }
@@ -285,11 +285,11 @@ func TestDecodeRefuses(t *testing.T) {
 func TestDigest(t *testing.T) {
 	a, b := sampleState(t), sampleState(t)
 	if a.Digest() != b.Digest() || len(a.Digest()) != 64 {
-		t.Errorf("equal states, digests %s and %s", a.Digest(), b.Digest())
+		t.Errorf("equal states have the digests %s and %s, want equal digests of 64 characters", a.Digest(), b.Digest())
 	}
 	b, _ = state.Apply(b, b.Index+1, state.Entry{Cmd: state.NoteCmd{}})
 	if a.Digest() == b.Digest() {
-		t.Error("different states, equal digests")
+		t.Error("different states have equal digests")
 	}
 	c, err := scenario.ParseConfig("node n1\n")
 	if err != nil {
@@ -297,7 +297,7 @@ func TestDigest(t *testing.T) {
 	}
 	x, _ := state.Apply(state.State{}, 1, state.Entry{Cmd: state.ConfigSet{Config: c}})
 	if x.Digest() == (state.State{}).Digest() {
-		t.Error("a configuration is not in the digest")
+		t.Error("the digest does not cover the configuration")
 	}
 }
 
@@ -309,7 +309,7 @@ func TestBatchOrder(t *testing.T) {
 	x, rx := state.Apply(s, s.Index+1, state.Entry{Cmd: state.LeaseTick{Ticks: []state.Tick{a, b}}})
 	y, ry := state.Apply(s, s.Index+1, state.Entry{Cmd: state.LeaseTick{Ticks: []state.Tick{b, a}}})
 	if x.Digest() != y.Digest() || len(rx.Accepted) != 2 || len(ry.Accepted) != 2 {
-		t.Errorf("accepted %v and %v", rx.Accepted, ry.Accepted)
+		t.Errorf("the two batch orders accepted %v and %v, want 2 ticks each and equal digests", rx.Accepted, ry.Accepted)
 	}
 }
 
@@ -336,7 +336,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatal(err)
 		}
 		if twice, err := state.Encode(again); err != nil || !bytes.Equal(once, twice) {
-			t.Fatalf("not stable: %q and %q (%v)", once, twice, err)
+			t.Fatalf("the encoding is not stable: first %q, then %q (%v)", once, twice, err)
 		}
 		next, _ := state.Apply(s, s.Index+1, e)
 		for _, v := range append(state.Check(next), state.CheckStep(s, next, e.Cmd)...) {

@@ -25,17 +25,17 @@ func TestCommandIDAppliesOnce(t *testing.T) {
 		before, was := s, s.Digest()
 		var r state.Result
 		if s, r = state.Apply(s, s.Index+1, e); before.Digest() != was {
-			t.Fatal("the state before was changed")
+			t.Fatal("Apply modified its input state")
 		}
 		return r.Refused.Code
 	}
 	standby, online := state.NodeMode{Node: "n1", Standby: true}, state.NodeMode{Node: "n1"}
 	if code := do("a", standby); code != reason.RefusedOlder || s.Done != nil {
-		t.Fatalf("%q: a program of format 7 ends on an id", code)
+		t.Fatalf("refusal = %q, want RefusedOlder: a format 7 binary exits on a command ID", code)
 	}
 	s.Format = 8
 	if do("a", state.NodeMode{Node: "n9"}) != reason.RefusedUnknown || s.IndexOfCommand("a") != 0 {
-		t.Fatal("what was refused counts as done")
+		t.Fatal("a command for an unknown node was not refused, or was recorded as applied")
 	}
 	if do("a", standby) != "" || s.IndexOfCommand("a") != s.Index || do("", online) != "" || len(s.Done) != 1 {
 		t.Fatalf("done: %v", s.Done)
@@ -49,12 +49,12 @@ func TestCommandIDAppliesOnce(t *testing.T) {
 	}
 	for i := range state.MaxAppliedCommands {
 		if do("a", standby) != reason.RefusedRepeated || s.Nodes[0].Standby {
-			t.Fatalf("it was carried out again after %d others", i)
+			t.Fatalf("a duplicate command was not refused after %d other commands", i)
 		}
 		do(fmt.Sprint(i), online)
 	}
 	if len(s.Done) != state.MaxAppliedCommands || s.IndexOfCommand("a") != 0 {
-		t.Errorf("%d are remembered", len(s.Done))
+		t.Errorf("the state keeps %d command IDs, want MaxAppliedCommands with the oldest evicted", len(s.Done))
 	}
 }
 

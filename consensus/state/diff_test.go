@@ -44,6 +44,6 @@ func TestResourceDiffs(t *testing.T) {
 		}
 	}
 	if got := JoinResources(many[:7]); got != "ip:10.0.0.1a, ip:10.0.0.1b, ip:10.0.0.1c, ip:10.0.0.1d, ip:10.0.0.1e, ip:10.0.0.1f, ip:10.0.0.1g" {
-		t.Errorf("%q: seven are named, or one would be counted", got)
+		t.Errorf("JoinResources = %q, want all seven resources listed instead of \"1 more\"", got)
 	}
 }

@@ -49,7 +49,7 @@ func TestPowerSuppliesOffTogether(t *testing.T) {
 		s := &State{Format: c.format}
 		last := c.f.Attempts[len(c.f.Attempts)-1].N
 		if got := s.StaleDevice(c.f, last); got != c.stale {
-			t.Errorf("%s: %q is to be read again, want %q", name, got, c.stale)
+			t.Errorf("%s: StaleDevice = %q, want %q", name, got, c.stale)
 		}
 		if why := WhyInadmissible(s, c.f, Evidence{Kind: PowerOff, Attempt: last}); (why == "") != c.proves {
 			t.Errorf("%s: %q", name, why)

@@ -56,25 +56,25 @@ func TestRaise(t *testing.T) {
 	up("n1", 1, old)
 	up("n2", 1, now)
 	if s.NextFormat() != 0 || do(state.Raise{To: 7}).OK() || s.FormatEnabled(7) {
-		t.Fatal("format 7 came in force although n1 does not know it")
+		t.Fatal("format 7 was offered or enabled although n1 does not support it")
 	}
 	for _, cmd := range []state.Command{state.Raise{To: 7}, state.Lapse{Group: "web", Epoch: 1}} {
 		if r := do(cmd); r.Refused.Code != reason.RefusedOlder || r.Refused.Get("nodes") != "n1 (picket "+old+")" {
-			t.Errorf("%#v: %v: a program ends on a command that it does not know", cmd, r.Refused)
+			t.Errorf("%#v: refusal = %v, want RefusedOlder naming n1: an older binary exits on an unknown command", cmd, r.Refused)
 		}
 	}
 	up("n1", 2, now)
 	if next := s.NextFormat(); next != state.Format {
-		t.Fatalf("the next format is %d", next)
+		t.Fatalf("NextFormat() = %d, want the newest format", next)
 	}
 	if r := do(state.Lapse{Group: "web", Epoch: 1}); r.Refused.Code != reason.RefusedNotFinal {
-		t.Errorf("%v: a program that comes back ends on a command that it does not know", r.Refused)
+		t.Errorf("refusal = %v, want RefusedNotFinal: a downgraded binary exits on an unknown command", r.Refused)
 	}
 	if do(state.Raise{To: state.Format + 1}).OK() || !do(state.Raise{To: 7}).OK() || !s.FormatEnabled(7) || s.FormatEnabled(8) {
-		t.Fatalf("format %d is in force after it was raised to 7", s.Format)
+		t.Fatalf("the active format is %d, want an unknown format refused and a raise to 7 accepted", s.Format)
 	}
 	if s.NextFormat() != state.Format || !do(state.Raise{To: state.Format}).OK() || s.NextFormat() != 0 {
-		t.Fatalf("format %d is in force after it was raised to %d", s.Format, state.Format)
+		t.Fatalf("the active format is %d after a raise to %d, want the raise offered, accepted and no longer offered", s.Format, state.Format)
 	}
 	if do(state.Raise{To: state.Format}).OK() {
 		t.Fatal("a format was raised twice")

@@ -50,12 +50,12 @@ func TestHistory(t *testing.T) {
 		was := slices.Clone(before.History)
 		s = applyFile(t, s, fmt.Sprintf("node n1\ngroup web%d n1 ip1\n", i%2), texts[i])
 		if diff := cmp.Diff(was, before.History); diff != "" {
-			t.Fatalf("the older state was changed: %s", diff)
+			t.Fatalf("Apply modified the history of its input state: %s", diff)
 		}
 	}
 	refused, r := state.Apply(s, s.Index+1, state.Entry{Cmd: state.ConfigSet{Base: 1, Config: s.Config}})
 	if r.Refused.Code != reason.RefusedRevision || len(refused.History) != len(s.History) {
-		t.Fatalf("a file edited from an older revision: %v, %d remembered", r.Refused, len(refused.History))
+		t.Fatalf("configuration based on an older revision: refusal = %v, %d history entries; want RefusedRevision and the history unchanged", r.Refused, len(refused.History))
 	}
 	b, err := state.EncodeState(s)
 	if err != nil {
@@ -66,7 +66,7 @@ func TestHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(back.History) != state.MaxHistory {
-		t.Fatalf("%d are remembered", len(back.History))
+		t.Fatalf("the history has %d entries, want MaxHistory", len(back.History))
 	}
 	for i, h := range back.History {
 		got, ok := back.FindRevision(h.Revision)
@@ -75,11 +75,11 @@ func TestHistory(t *testing.T) {
 			t.Errorf("revision %d: %+v, want %q", h.Revision, got, want)
 		}
 		if len(got.Summary) != 2 || !strings.Contains(got.Summary[0], "is removed") || !strings.Contains(got.Summary[1], "is new") {
-			t.Errorf("revision %d: summary %q", h.Revision, got.Summary)
+			t.Errorf("revision %d: summary = %q, want one removal and one addition", h.Revision, got.Summary)
 		}
 	}
 	if _, ok := back.FindRevision(1); ok {
-		t.Error("a revision that was forgotten is still given")
+		t.Error("FindRevision returned an evicted revision")
 	}
 }
 
@@ -91,7 +91,7 @@ func TestHistoryBytes(t *testing.T) {
 		s = applyFile(t, s, "node n1\ngroup web n1 ip1\n", strings.Repeat(string(rune('a'+i)), state.MaxConfigSource))
 		if n := len(s.History); i > 0 {
 			if _, ok := s.FindRevision(s.History[n-2].Revision); !ok || n < 2 {
-				t.Fatal("the file before that in force is not kept")
+				t.Fatal("the history does not keep the previous configuration")
 			}
 		}
 	}
@@ -100,11 +100,11 @@ func TestHistoryBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if limit := state.MaxHistoryBytes + state.MaxConfigSource + 16<<10; len(b) > limit || len(s.History) != 3 {
-		t.Fatalf("a snapshot of %d bytes (want at most %d) with %d files", len(b), limit, len(s.History))
+		t.Fatalf("the snapshot has %d bytes (want at most %d) and %d configurations (want 3)", len(b), limit, len(s.History))
 	}
 	s = applyFile(t, s, "node n1\ngroup web n1 ip1\n", "# small\n")
 	if n := len(s.History); n != 3 || s.History[0].Revision != s.Revision-2 {
-		t.Fatalf("after a small one: %d files", n)
+		t.Fatalf("after a small configuration, the history has %d entries, want the newest 3", n)
 	}
 }
 

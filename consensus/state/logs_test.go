@@ -58,7 +58,7 @@ func replayLine(t *testing.T, s state.State, line string) state.State {
 	}
 	next, _ := state.Apply(s, index, e)
 	if got := next.Digest(); !strings.HasPrefix(got, digest) {
-		t.Fatalf("entry %d (%T) gives the state %.12s, and gave %s", index, e.Cmd, got, digest)
+		t.Fatalf("entry %d (%T): state digest = %.12s, want %s", index, e.Cmd, got, digest)
 	}
 	snapshot, err := state.EncodeState(next)
 	if err != nil {

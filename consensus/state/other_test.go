@@ -28,7 +28,7 @@ func TestOther(t *testing.T) {
 	}
 	disk := ResourceConfig{ID: "filesystem:/x", Filesystem: &FilesystemResource{Device: "/dev/sdb"}}
 	if ConflictingClaim(&r, &disk) != "device /dev/sdb" || !r.NeedsDrain() {
-		t.Error("another group may have its disk")
+		t.Error("the resource does not conflict with a file system on its device, or does not need a drain")
 	}
 	if got := resourceDiffs([]ResourceConfig{r}, []ResourceConfig{otherResource(flagOptions{"/run/b", true})}); got !=
 		"flag:/run/a changes (path, wide)" {
@@ -49,7 +49,7 @@ func TestOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, res := Apply(State{Format: 6}, 1, e); res.OK() {
-		t.Error("it is in force although a node may not be able to read it")
+		t.Error("the configuration was accepted in format 6, although a node may be unable to read it")
 	}
 	s, res := Apply(State{Format: 7}, 1, e)
 	if !res.OK() {
@@ -69,7 +69,7 @@ func TestOther(t *testing.T) {
 	}
 	s.Format--
 	if len(Check(s)) == 0 {
-		t.Error("what belongs to a later format is not missed")
+		t.Error("Check accepted a state with data that requires a later format")
 	}
 }
 
@@ -82,10 +82,10 @@ func TestOtherDevice(t *testing.T) {
 	}
 	b.Other.Trusted = true
 	if !b.Trusted() || a.SameOptions(b) || (FenceDevice{}).SameOptions(FenceDevice{}) {
-		t.Error("an operator's word is not seen, or nothing is the same as nothing")
+		t.Error("Trusted or SameOptions ignores the trusted flag, or two empty devices have the same options")
 	}
 	if f, what := RequiredFormat(&Config{Nodes: []NodeConfig{{Name: "n1", Fence: []FenceDevice{a}}}}); f != 7 ||
 		what != "pdu" {
-		t.Errorf("format %d for %q", f, what)
+		t.Errorf("RequiredFormat = %d, %q; want 7, \"pdu\"", f, what)
 	}
 }

@@ -43,6 +43,6 @@ func TestCheckPoliciesScalesWithInput(t *testing.T) {
 		return best
 	}
 	if few, many := cost(64), cost(256); many > 100*few {
-		t.Errorf("64 groups take %v, 256 take %v: more than 16 times the names account for", few, many)
+		t.Errorf("checking 64 groups took %v and 256 groups took %v, want at most 100 times as long for 16 times the names", few, many)
 	}
 }

@@ -89,6 +89,6 @@ func TestCheckPoliciesMatchesNaiveSearch(t *testing.T) {
 		}
 	}
 	if len(kinds) < 4 || kinds["fine"] < 200 {
-		t.Errorf("the groups are too much alike: %v", kinds)
+		t.Errorf("the generated groups are not varied enough: %v", kinds)
 	}
 }

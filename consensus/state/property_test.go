@@ -417,7 +417,7 @@ func TestApplyRandomCommands(t *testing.T) {
 		})
 	}
 	if m := missing(); len(m) > 0 {
-		t.Errorf("no random %v was ever applied: %v", m, applied)
+		t.Errorf("no random command of type %v was ever applied; applied: %v", m, applied)
 	}
 }
 
@@ -429,7 +429,7 @@ func applyAndCheck(t *rapid.T, s state.State, cmd state.Command, applied map[str
 	}
 	next, r := state.Apply(s, s.Index+1, e)
 	if s.Digest() != was {
-		t.Fatalf("%#v changed the state it was given", cmd)
+		t.Fatalf("%#v modified its input state", cmd)
 	}
 	for _, v := range append(state.Check(next), state.CheckStep(s, next, e.Cmd)...) {
 		t.Fatalf("after %#v: %s: %s\n%s", cmd, v.Rule, v.Text, scenario.FormatState(next))
@@ -441,7 +441,7 @@ func applyAndCheck(t *rapid.T, s state.State, cmd state.Command, applied map[str
 			t.Fatalf("%#v was refused (%s) and changed the state", cmd, r.Refused)
 		}
 		if reason.Explain(r.Refused.Code).Text == string(r.Refused.Code) {
-			t.Fatalf("%#v was refused with %s, which the catalogue does not know", cmd, r.Refused.Code)
+			t.Fatalf("%#v was refused with %s, which is not in the reason catalogue", cmd, r.Refused.Code)
 		}
 	} else {
 		applied[strings.TrimPrefix(typeName(cmd), "*")]++
@@ -486,7 +486,7 @@ func roundTrip(t *rapid.T, e state.Entry) state.Entry {
 	}
 	d2, err := state.Decode(b2)
 	if err != nil || !bytes.Equal(mustEncode(t, d2), b2) {
-		t.Fatalf("%#v does not survive its encoding: %v", e.Cmd, err)
+		t.Fatalf("%#v changed in an encoding round trip: %v", e.Cmd, err)
 	}
 	if diff := cmp.Diff(d, d2, cmp.Comparer(equalPrefix)); diff != "" {
 		t.Fatal(diff)

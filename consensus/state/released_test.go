@@ -15,13 +15,13 @@ func TestFormatsOfCommands(t *testing.T) {
 		switch {
 		case i == 0 || i < 35 && k.format == 1:
 		case k.format > Format:
-			t.Errorf("%v came with format %d, and the newest is %d", k.typ, k.format, Format)
+			t.Errorf("%v has format %d, but the newest format is %d", k.typ, k.format, Format)
 		case i > ReleasedKind && k.format <= ReleasedFormat:
-			t.Errorf("%v came with format %d: the newest release has that and does not know it; raise Format", k.typ, k.format)
+			t.Errorf("%v is a new command, but has format %d, which is already released; raise Format", k.typ, k.format)
 		case i <= ReleasedKind && k.format > ReleasedFormat:
 			t.Errorf("%v has format %d, but the newest release, of format %d, already knows it", k.typ, k.format, ReleasedFormat)
 		case i >= 35 && k.format < commands[i-1].format && commands[i-1].format != 1:
-			t.Errorf("%v came with format %d, after one of format %d", k.typ, k.format, commands[i-1].format)
+			t.Errorf("%v has format %d, but follows a command of format %d", k.typ, k.format, commands[i-1].format)
 		}
 	}
 }
@@ -31,16 +31,16 @@ func TestFormatsOfCommands(t *testing.T) {
 func TestLogKinds(t *testing.T) {
 	for format, reads := range map[int]bool{1: true, 7: true, 8: false} {
 		if got := LogKinds(format); got <= 40 != reads {
-			t.Errorf("0.1.0 counts to 40, and a log of format %d needs %d", format, got)
+			t.Errorf("LogKinds(%d) = %d, want at most 40 (the limit of release 0.1.0) up to format 7 and more afterward", format, got)
 		}
 	}
 	if LogKinds(0) != 33 || LogKinds(1) != 33 || LogKinds(7) != 40 {
-		t.Error("the program of format 1 counts to 33: it must take its own logs, and no others")
+		t.Error("LogKinds changed for a released format: want 33 for formats 0 and 1, and 40 for format 7")
 	}
 	if firstVersionByFormat[Format] == "" {
-		t.Errorf("the version that brings format %d has no name", Format)
+		t.Errorf("firstVersionByFormat has no version for format %d", Format)
 	}
 	if LogKinds(Format) < LogKinds(Format-1) {
-		t.Error("a later format needs no less")
+		t.Error("LogKinds is smaller for the newest format than for the previous one")
 	}
 }

@@ -107,7 +107,7 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 			}
 			c, err := scenario.ParseConfig("node n1\nnode n2\nnode n3\ngroup db n1,n2,n3 data1")
 			if err != nil || !w.apply(state.ConfigSet{Config: c}) {
-				t.Fatal("no configuration", err)
+				t.Fatal("failed to parse or apply the configuration:", err)
 			}
 			for i := range 3 {
 				w.applyLine("copy data1 n%d ready origin=empty", i+1)
@@ -123,9 +123,9 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 		case fault == "" && lost >= 0:
 			t.Errorf("seed %d promotes a node that lacks an acknowledged write", lost)
 		case fault == "" && grants < 1000:
-			t.Errorf("only %d takeovers were played", grants)
+			t.Errorf("only %d failovers were simulated, want at least 1000", grants)
 		case fault != "" && lost < 0:
-			t.Errorf("nothing is lost where %s", fault)
+			t.Errorf("the model detected no lost write with the injected fault \"%s\"", fault)
 		}
 	}
 }

@@ -33,13 +33,13 @@ func TestFilesystemBytes(t *testing.T) {
 func TestSameResources(t *testing.T) {
 	a := state.ResourceConfig{ID: "filesystem:/webdata", Filesystem: &state.FilesystemResource{Mount: "/webdata", Device: "/dev/sdb5", Type: "ext3"}}
 	if a.Kind() != "filesystem" || !a.NeedsDrain() {
-		t.Errorf("kind %s, drains %v: a dead owner's writes may still land", a.Kind(), a.NeedsDrain())
+		t.Errorf("Kind() = %s, NeedsDrain() = %v; want filesystem and true, because a failed node's writes may still reach the disk", a.Kind(), a.NeedsDrain())
 	}
 	list := func(r state.ResourceConfig) []state.ResourceConfig { return []state.ResourceConfig{r} }
 	again := a
 	again.Filesystem = &state.FilesystemResource{Mount: "/webdata", Device: "/dev/sdb5", Type: "ext3"}
 	if !state.SameResources(list(a), list(again)) {
-		t.Error("a copy is not the same")
+		t.Error("SameResources = false for identical resources")
 	}
 	for name, change := range map[string]func(*state.ResourceConfig){
 		"device":  func(r *state.ResourceConfig) { r.Filesystem.Device = "/dev/sdc5" },
@@ -53,7 +53,7 @@ func TestSameResources(t *testing.T) {
 		b.Filesystem = &fs
 		change(&b)
 		if state.SameResources(list(a), list(b)) {
-			t.Errorf("another %s counts as the same", name)
+			t.Errorf("SameResources = true for resources that differ in %s", name)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestUntouched(t *testing.T) {
 	s := sampleState(t)
 	next, r := state.Apply(s, s.Index+1, state.Entry{Cmd: state.NodeMode{Node: "n1", Standby: true, Operator: "ann"}})
 	if !r.OK() || state.Untouched(s.Nodes, next.Nodes) || !state.Untouched(s.Groups, next.Groups) {
-		t.Errorf("%v: nodes untouched %v, groups untouched %v", r.Refused, state.Untouched(s.Nodes, next.Nodes),
+		t.Errorf("refusal = %v, nodes untouched = %v, groups untouched = %v; want no refusal, false, true", r.Refused, state.Untouched(s.Nodes, next.Nodes),
 			state.Untouched(s.Groups, next.Groups))
 	}
 }

@@ -98,7 +98,7 @@ func (w *scenarioRunner) apply(t *testing.T, e state.Entry) string {
 	before, was, cmd := w.s, w.s.Digest(), e.Cmd
 	after, r := state.Apply(w.s, w.s.Index+1, e)
 	if before.Digest() != was {
-		t.Fatalf("%#v changed the state it was given", cmd)
+		t.Fatalf("%#v modified its input state", cmd)
 	}
 	for _, v := range append(state.Check(after), state.CheckStep(before, after, cmd)...) {
 		t.Errorf("after %#v: %s: %s", cmd, v.Rule, v.Text)
@@ -117,7 +117,7 @@ func (w *scenarioRunner) apply(t *testing.T, e state.Entry) string {
 func TestScenariosCoverEveryRefusal(t *testing.T) {
 	files, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(files) == 0 {
-		t.Fatal("no stories", err)
+		t.Fatal("found no scenario files:", err)
 	}
 	var all strings.Builder
 	for _, f := range files {
@@ -132,7 +132,7 @@ func TestScenariosCoverEveryRefusal(t *testing.T) {
 	for _, e := range reason.All() {
 		refusal := strings.HasPrefix(string(e.Code), "REFUSED_") && !slices.Contains(own, e.Code)
 		if (refusal || e.Code == reason.ResourceKept || e.Code == reason.NodeNotAdmitted) && !strings.Contains(all.String(), " "+string(e.Code)+" ") {
-			t.Errorf("no story shows %s", e.Code)
+			t.Errorf("no scenario covers %s", e.Code)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func TestSchema(t *testing.T) {
 		parent := strings.TrimRight(path[:max(0, strings.LastIndex(path, "."))], "[]")
 		extends := slices.ContainsFunc(released, func(f string) bool { return strings.HasPrefix(f, parent+" ") })
 		if extends && !strings.Contains(field, " omit") {
-			t.Errorf("a new field needs omitempty or omitzero, or it is written before its format is in force: %s", field)
+			t.Errorf("a new field needs omitempty or omitzero, or it is written before its format is active: %s", field)
 		}
 	}
 	if flag.Lookup("update").Value.String() == "true" {

@@ -21,11 +21,11 @@ func TestTimingProfiles(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if p.LostTimeout() != lost || p.Profile != name {
-			t.Errorf("%s: lost after %v, want %v", name, p.LostTimeout(), lost)
+			t.Errorf("%s: LostTimeout() = %v, want %v", name, p.LostTimeout(), lost)
 		}
 	}
 	if _, err := state.Profile("brave"); err == nil {
-		t.Error("a profile of any name exists")
+		t.Error("Profile accepted an unknown name")
 	}
 }
 
@@ -53,7 +53,7 @@ func TestTimingInequalities(t *testing.T) {
 		}
 		change(&p)
 		if err := state.CheckTiming(p); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("want a refusal with %q, got %v", want, err)
+			t.Errorf("CheckTiming did not return an error containing %q: got %v", want, err)
 		}
 	}
 }
@@ -66,10 +66,10 @@ func TestTimingImplied(t *testing.T) {
 		e := 3*p.RaftHeartbeat + 2*p.RaftElection
 		need := p.Renew + p.GrantLatency + e + p.Retry + p.DiskStall
 		if transfer := p.Renew + p.GrantLatency + 2*p.RaftElection + p.Retry; transfer >= need {
-			t.Errorf("%s: a failed transfer takes %v, a stall and an election %v", name, transfer, need)
+			t.Errorf("%s: a failed leadership transfer takes %v, want less than a disk stall plus an election (%v)", name, transfer, need)
 		}
 		if need > p.Lease-p.StopBudget || p.LostTimeout() <= p.Lease {
-			t.Errorf("%s: %v, lease %v, lost %v", name, need, p.Lease, p.LostTimeout())
+			t.Errorf("%s: worst-case renewal = %v, lease = %v, lost timeout = %v; want renewal + stop budget <= lease < lost timeout", name, need, p.Lease, p.LostTimeout())
 		}
 	}
 }

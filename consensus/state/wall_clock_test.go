@@ -67,7 +67,7 @@ func TestWallClockDoesNotAffectState(t *testing.T) {
 			next, r := state.Apply(s, s.Index+1, state.Entry{At: at, Cmd: cmd})
 			then, q := state.Apply(other, other.Index+1, state.Entry{At: at + jump, Cmd: cmd})
 			if r.OK() != q.OK() {
-				t.Fatalf("%#v: %s, and with another calendar %s", cmd, r.Refused, q.Refused)
+				t.Fatalf("%#v: the result depends on the wall clock: refusal = %s, but %s with a shifted clock", cmd, r.Refused, q.Refused)
 			}
 			if r.OK() {
 				applied[typeName(cmd)]++
@@ -75,7 +75,7 @@ func TestWallClockDoesNotAffectState(t *testing.T) {
 			s, other = next, then
 		}
 		if diff := cmp.Diff(withoutWallClocks(t, s), withoutWallClocks(t, other)); diff != "" {
-			t.Fatalf("another calendar makes another state:\n%s", diff)
+			t.Fatalf("the state depends on the wall clock:\n%s", diff)
 		}
 	})
 	t.Logf("%v", applied)

@@ -29,7 +29,7 @@ func TestChildProcessesAreKilled(t *testing.T) {
 			}
 			left := findProcesses(t, seconds)
 			if namespaced && len(left) > 0 {
-				t.Errorf("%d processes are left", len(left))
+				t.Errorf("%d child processes are still running", len(left))
 			}
 			for _, pid := range left {
 				if p, err := os.FindProcess(pid); err == nil {

@@ -172,14 +172,14 @@ func TestFence(t *testing.T) {
 		t.Fatalf("%+v, %v", st, err)
 	}
 	if got := readFile(t, dir, "asked"); got != "list\nstatus" {
-		t.Errorf("a check asked for %q", got)
+		t.Errorf("the check ran the actions %q, want list and status", got)
 	}
 	r := d.Power(t.Context(), fencing.OpOff, openGate)
 	if r.Outcome != fencing.OutcomeOff || r.Identity != fencing.IdentityMatched || r.Check() != nil || r.AlreadyOff {
 		t.Errorf("%+v, %v", r, r.Check())
 	}
 	if readFile(t, dir, "vm2") != "off" || readFile(t, dir, "vm3") != "on" {
-		t.Error("not the machine that was meant")
+		t.Error("the wrong machine was switched: want vm2 off and vm3 on")
 	}
 	r = d.Power(t.Context(), fencing.OpOff, openGate) // repeat while the machine is off
 	if r.Outcome != fencing.OutcomeOff || !r.AlreadyOff || r.Check() != nil {
@@ -189,12 +189,12 @@ func TestFence(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	if s := readFile(t, dir, "seen"); strings.Contains(s, "kanarien") || strings.Contains(s, dir+"/secret") {
-		t.Errorf("in arguments or environment: %s", s)
+		t.Errorf("the password or its file appears in the agent's arguments or environment: %s", s)
 	}
 	in := readFile(t, dir, "input")
 	for _, want := range []string{"password=" + testSecret, "ip=127.0.0.1", "ssl=1", "plug=vm2", "action=off"} {
 		if !strings.Contains(in, want+"\n") {
-			t.Errorf("%q was not in its input", want)
+			t.Errorf("the agent's input does not contain %q", want)
 		}
 	}
 }
@@ -231,7 +231,7 @@ func TestIdentityByLookupMethod(t *testing.T) {
 				t.Errorf("%+v, %v", r, r.Check())
 			}
 			if c.outcome != fencing.OutcomeOff && (readFile(t, dir, "vm2") != "on" || readFile(t, dir, "vm3") != "on") {
-				t.Error("something was switched off")
+				t.Error("a machine was powered off although fencing was not expected to succeed")
 			}
 		})
 	}
@@ -274,10 +274,10 @@ func TestBadAgents(t *testing.T) {
 				t.Errorf("%+v, %v", r, r.Check())
 			}
 			if strings.Contains(fmt.Sprintf("%+v", r), "kanarien") {
-				t.Errorf("the secret is shown: %+v", r)
+				t.Errorf("the report contains the password: %+v", r)
 			}
 			if err := d.Close(wait.Context(t, time.Minute)); err != nil {
-				t.Errorf("the agent holds the device up: %v", err)
+				t.Errorf("Close failed, so the agent still blocks the device: %v", err)
 			}
 		})
 	}
@@ -365,7 +365,7 @@ func TestUnusableAgent(t *testing.T) {
 				t.Errorf("%v", err)
 			}
 			if _, err := os.Stat(dir + "/asked"); err == nil {
-				t.Error("it was asked")
+				t.Error("the unusable agent was run")
 			}
 		})
 	}

@@ -67,7 +67,7 @@ func TestOffWithoutCommand(t *testing.T) {
 				t.Errorf("%+v, %v", r, r.Check())
 			}
 			if asked := readFile(t, dir, "asked"); strings.HasSuffix(asked, "on") {
-				t.Errorf("it was switched on: %s", asked)
+				t.Errorf("the last action was on; actions: %s", asked)
 			}
 		})
 	}
@@ -146,7 +146,7 @@ func TestSuspendedVMwareMachine(t *testing.T) {
 			t.Errorf("%+v: %+v", c, r)
 		}
 		if !strings.Contains(readFile(t, dir, "input"), "filter=filter.power_states=SUSPENDED\n") {
-			t.Errorf("%+v: it was not asked", c)
+			t.Errorf("%+v: the agent was not queried for suspended machines", c)
 		}
 	}
 }
@@ -167,7 +167,7 @@ func TestFormerlyAcceptedOptionsAreRefused(t *testing.T) {
 	dir = installAgent(t, "fence_aws_vpc_net", workingAgent)
 	d = New(testOptions("fence_aws_vpc_net", dir, "vm2"), true, failoverParams())
 	if r := d.Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeFailed || r.Sent != 0 {
-		t.Errorf("a machine without its network is dead: %+v", r)
+		t.Errorf("Power = %+v, want a failure with no command sent: cutting a machine's network does not confirm that it is down", r)
 	}
 }
 
@@ -201,7 +201,7 @@ func TestKnownAgentTables(t *testing.T) {
 		name := filepath.Base(f)
 		_, off := known.Offs[name]
 		if _, never := known.Never[name]; !off && !never && !known.ByIPMI[name] && name != "fence_virtd" {
-			t.Errorf("nothing is known of what the 'off' of %s means", name)
+			t.Errorf("no table describes the off action of %s", name)
 		}
 	}
 	doc, err := os.ReadFile("../../docs/reference/fence-devices.md")
@@ -221,14 +221,14 @@ func TestKnownAgentTables(t *testing.T) {
 			semantics, ok := known.Offs[name]
 			semantics.SkipsStatus = false
 			if previous, hasPrevious := row[l]; !ok || seen[name] || hasPrevious && previous != semantics {
-				t.Errorf("%s does not belong there: %s", name, l)
+				t.Errorf("%s is unknown, listed twice, or differs from the other agents in this documentation row: %s", name, l)
 			}
 			row[l], seen[name] = semantics, true
 		}
 	}
 	for name := range known.Offs {
 		if !seen[name] {
-			t.Errorf("%s is not in the table", name)
+			t.Errorf("%s is missing from the table in the documentation", name)
 		}
 	}
 }

@@ -81,7 +81,7 @@ func TestPDU(t *testing.T) {
 		}
 	}
 	if s := readFile(t, dir, "seen"); strings.Contains(s, "kanarien") || !strings.Contains(s, "-v 3") {
-		t.Errorf("its programs were called with\n%s", s)
+		t.Errorf("the agent's subprocess arguments contain the password or lack -v 3:\n%s", s)
 	}
 }
 
@@ -124,13 +124,13 @@ groups { }
 	u.Awake = true
 	if r := New(o, false, u).Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeFailed ||
 		r.Identity != fencing.IdentityMatched || r.Sent != 0 {
-		t.Errorf("shut off there: %+v", r)
+		t.Errorf("Power on a machine that was already shut off = %+v, want a failure with a matched identity and no command sent", r)
 	}
 	u.UUID = func() string { return otherUUID }
 	for range 2 { // repeat while the machine is off
 		if r := New(o, false, u).Power(t.Context(), fencing.OpOff, openGate); r.Outcome != fencing.OutcomeOff ||
 			r.Identity != fencing.IdentityMatched {
-			t.Errorf("switched off: %+v", r)
+			t.Errorf("Power = %+v, want off with a matched identity", r)
 		}
 	}
 }

@@ -72,7 +72,7 @@ func TestIPMILan(t *testing.T) {
 	if r.Outcome != fencing.OutcomeOff || machine.IsOn() || r.AlreadyOff {
 		t.Errorf("%+v", r)
 	}
-	t.Logf("off, and read twice, in %v: %s", r.Took.Round(time.Millisecond), r.Detail)
+	t.Logf("the power-off was confirmed by two readings in %v: %s", r.Took.Round(time.Millisecond), r.Detail)
 }
 
 // TestVCenter runs Debian's fence_vmware_rest against a simulated vCenter with one machine. It checks that a

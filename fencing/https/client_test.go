@@ -86,7 +86,7 @@ func TestCommandIsSentAtMostOnce(t *testing.T) {
 		h.mu.Unlock()
 		sent, a, err := c.SendCommand(ctx, "/", "text/plain", "off")
 		if got := h.joined(); sent != (got == "off") && err == nil || got != "off" && got != "" {
-			t.Fatalf("the server was told %q; left: %v, %+v, %v", got, sent, a, err)
+			t.Fatalf("the server received %q, but SendCommand = %v, %+v, %v; want at most one command, reported correctly", got, sent, a, err)
 		}
 	}
 	before := counter.Forbid()
@@ -94,10 +94,10 @@ func TestCommandIsSentAtMostOnce(t *testing.T) {
 	h.bodies = nil
 	h.mu.Unlock()
 	if sent, _, err := c.SendCommand(ctx, "/", "text/plain", "late"); sent || err == nil {
-		t.Errorf("left after the end: %v, %v", sent, err)
+		t.Errorf("SendCommand after Forbid = %v, %v; want false and an error", sent, err)
 	}
 	if got := h.joined(); got != "" || counter.Forbid() != before {
-		t.Errorf("told %q after the end", got)
+		t.Errorf("a command was sent or counted after Forbid; the server received %q", got)
 	}
 }
 

@@ -139,13 +139,13 @@ func (r *fixture) power(op fencing.Op, within time.Duration, gate fencing.Gate) 
 	start := time.Now()
 	rep := r.dev.Power(ctx, op, gate)
 	if took := time.Since(start); took > within {
-		r.t.Errorf("returned after %v: the deadline was %v", took, within)
+		r.t.Errorf("Power returned after %v, want at most %v", took, within)
 	}
 	if err := rep.Check(); err != nil {
 		r.t.Errorf("report %+v: %v", rep, err)
 	}
 	if strings.Contains(fmt.Sprintf("%+v", rep), testPass) {
-		r.t.Errorf("report holds the password: %+v", rep)
+		r.t.Errorf("the report contains the password: %+v", rep)
 	}
 	return rep
 }
@@ -182,7 +182,7 @@ func TestOff(t *testing.T) {
 						t.Errorf("%+v", rep)
 					}
 					if r.machine.IsOn() {
-						t.Error("the machine runs")
+						t.Error("the machine is still on")
 					}
 				})
 			})
@@ -198,7 +198,7 @@ func TestOffSlowMachine(t *testing.T) {
 		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 		if rep.Power < delay {
-			t.Errorf("off after %v: the machine took %v", rep.Power, delay)
+			t.Errorf("the power-off was reported after %v, but the machine needs %v to power off", rep.Power, delay)
 		}
 	})
 }
@@ -227,7 +227,7 @@ func TestVerify(t *testing.T) {
 			}
 		}
 		if c := r.recordedCommands(); c != "" {
-			t.Errorf("verify sent %q", c)
+			t.Errorf("Verify sent the power commands %q, want none", c)
 		}
 	})
 }
@@ -238,7 +238,7 @@ func TestGateRefuses(t *testing.T) {
 		rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error { return errors.New("not the leader any more") })
 		r.expect(rep, fencing.OutcomeRefused, fencing.IdentityMatched, 0, "not the leader any more", "")
 		if rep := r.dev.Power(t.Context(), fencing.OpOff, nil); rep.Outcome != fencing.OutcomeRefused {
-			t.Errorf("no gate: %+v", rep)
+			t.Errorf("Power with a nil gate = %+v, want a refusal", rep)
 		}
 		if rep := r.dev.Power(t.Context(), "cycle", openGate); rep.Outcome != fencing.OutcomeRefused {
 			t.Errorf("cycle: %+v", rep)
@@ -259,7 +259,7 @@ func TestGateBeforeEachCommand(t *testing.T) {
 		asked := 0
 		rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error {
 			if n := len(r.bmc.PowerCommands()); n != asked {
-				t.Errorf("gate %d asked with %d commands on record", asked, n)
+				t.Errorf("the gate was called %d times before, but the BMC recorded %d commands; want one call before each command", asked, n)
 			}
 			if asked++; asked == 3 {
 				return errors.New("deposed")
@@ -285,7 +285,7 @@ func TestGateHangs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c := r.recordedCommands(); c != "" || !r.machine.IsOn() {
-			t.Errorf("a late shot: %q", c)
+			t.Errorf("a power command was sent after the deadline: %q", c)
 		}
 	})
 }
@@ -312,7 +312,7 @@ func TestFalseOffStatusIsBelieved(t *testing.T) {
 		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "reports off", "down")
 		if !r.machine.IsOn() {
-			t.Error("the machine went off")
+			t.Error("the machine was powered off, but the simulated BMC should only report off")
 		}
 	})
 }
@@ -330,7 +330,7 @@ func TestSilentBMC(t *testing.T) {
 			t.Errorf("verify: %v", err)
 		}
 		if took := time.Since(start); took > 100*time.Millisecond {
-			t.Errorf("cancel took %v", took)
+			t.Errorf("cancellation took %v, want at most 100ms", took)
 		}
 		r.bmc.SetFaults(bmcsim.Faults{})
 		rep = r.power(fencing.OpOff, 5*time.Second, openGate)
@@ -375,7 +375,7 @@ func TestSlowBMC(t *testing.T) {
 					t.Errorf("%+v", rep)
 				}
 				if got := len(r.bmc.PowerCommands()); got != rep.Sent {
-					t.Errorf("%d commands on record, %d reported", got, rep.Sent)
+					t.Errorf("the BMC recorded %d commands, but the report says %d", got, rep.Sent)
 				}
 			})
 		})
@@ -482,7 +482,7 @@ func TestConcurrentCalls(t *testing.T) {
 			t.Errorf("record %q", c)
 		}
 		if err := r.dev.Close(t.Context()); err != nil || r.bmc.OpenSessions() != 0 {
-			t.Errorf("%v, %d sessions left open", err, r.bmc.OpenSessions())
+			t.Errorf("Close = %v with %d sessions left open, want nil and 0", err, r.bmc.OpenSessions())
 		}
 	})
 }
@@ -500,7 +500,7 @@ func TestCrashedConsoles(t *testing.T) {
 			s.Close()      // stops go-ipmi's keepalive
 		}
 		if n := r.bmc.OpenSessions(); n != 4 {
-			t.Errorf("%d sessions on the BMC", n)
+			t.Errorf("the BMC has %d open sessions, want 4", n)
 		}
 		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
@@ -531,7 +531,7 @@ func TestNothingListens(t *testing.T) {
 	}}}
 	d := New(r.opts, device.Params{Node: "node2", Dial: dialer.DialContext})
 	if _, err := d.Verify(t.Context()); call.FaultOf(err) != call.FaultUnreachable {
-		t.Errorf("no such host: %v", err)
+		t.Errorf("Verify of an unknown host = %v, want FaultUnreachable", err)
 	}
 	if err := d.Close(t.Context()); err != nil {
 		t.Error(err)
@@ -626,7 +626,7 @@ func TestTwoLoginsAfterRefusals(t *testing.T) {
 		r.bmc.SetFaults(bmcsim.Faults{RejectLogin: true})
 		for range 4 {
 			if _, err := r.dev.Verify(ctx); call.FaultOf(err) != call.FaultLogin {
-				t.Fatalf("with a wrong password: %v", err)
+				t.Fatalf("Verify with a wrong password = %v, want FaultLogin", err)
 			}
 		}
 		r.bmc.SetFaults(bmcsim.Faults{})
@@ -636,10 +636,10 @@ func TestTwoLoginsAfterRefusals(t *testing.T) {
 		}
 		defer first.Close()
 		if _, err := r.newDevice().Verify(ctx); err != nil {
-			t.Errorf("the second login: %v", err)
+			t.Errorf("the second login failed: %v", err)
 		}
 		if on, err := first.On(ctx); err != nil || !on {
-			t.Errorf("the first session, after the second login: on is %v, %v", on, err)
+			t.Errorf("On in the first session after a second login = %v, %v; want true, nil", on, err)
 		}
 	})
 }

@@ -34,7 +34,7 @@ func FuzzEventLog(f *testing.F) {
 			t.Errorf("entry %#x: %x", id, r)
 		}
 		if n, err := l.FreeEntries(t.Context()); (call.FaultOf(err) == call.FaultProtocol) != (len(answer) < 5) || n > 0xffff/len(r) {
-			t.Errorf("room for %d, %v", n, err)
+			t.Errorf("FreeEntries = %d, %v; want a count in range, and FaultProtocol only for a short response", n, err)
 		}
 	})
 }

@@ -179,7 +179,7 @@ func TestParsePublishedExamples(t *testing.T) {
 		all := strings.Join(p.Warnings, "\n")
 		for _, w := range c.warnings {
 			if !strings.Contains(all, w) {
-				t.Errorf("%s: warnings %q, without %q", c.in, all, w)
+				t.Errorf("%s: the warnings %q do not contain %q", c.in, all, w)
 			}
 		}
 		if len(p.Warnings) != len(c.warnings) {
@@ -244,7 +244,7 @@ func FuzzParse(f *testing.F) {
 		p, err = Parse(before + " -P " + secret + " " + after)
 		if err != nil {
 			if strings.Contains(err.Error(), secret) {
-				t.Fatalf("error leaks: %v", err)
+				t.Fatalf("the error contains the password: %v", err)
 			}
 			return
 		}

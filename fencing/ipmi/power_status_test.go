@@ -33,10 +33,10 @@ func TestAlreadyOff(t *testing.T) {
 				rep := r.power(fencing.OpOff, 5*time.Second, func(context.Context) error { asked++; return nil })
 				r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "already", "down")
 				if !rep.AlreadyOff || rep.OffReadings < 2 || asked != 1 {
-					t.Errorf("the gate was asked %d times: %+v", asked, rep)
+					t.Errorf("the gate was called %d times, report = %+v; want 1 call, AlreadyOff and at least 2 off readings", asked, rep)
 				}
 				if waited := rep.Power >= r.dev.Settle; waited != c.waits {
-					t.Errorf("proven after %v: a machine is given %v", rep.Power, r.dev.Settle)
+					t.Errorf("the power-off was confirmed after %v, which is on the wrong side of the settle time %v for this case", rep.Power, r.dev.Settle)
 				}
 			})
 		})
@@ -54,7 +54,7 @@ func TestUnreliableStatusAfterBMCRestart(t *testing.T) {
 			time.AfterFunc(200*time.Millisecond, func() { r.machine.on.Store(true) })
 			rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 			if r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"); rep.AlreadyOff {
-				t.Error("it counts as off before the command, and would not be switched on again")
+				t.Error("AlreadyOff is set for a machine that was on, so it would not be powered on again")
 			}
 		})
 	})
@@ -65,7 +65,7 @@ func TestUnreliableStatusAfterBMCRestart(t *testing.T) {
 			r.dev.Unsure, r.dev.Restarted, r.dev.HeardLately = true, true, true
 			rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 			if r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down"); rep.AlreadyOff || rep.Power < r.dev.Settle {
-				t.Errorf("it was switched off, and given the time for it: %+v", rep)
+				t.Errorf("report = %+v, want AlreadyOff unset and a wait of at least the settle time", rep)
 			}
 		})
 	})
@@ -76,7 +76,7 @@ func TestUnreliableStatusAfterBMCRestart(t *testing.T) {
 			r.dev.Unsure = true
 			rep := r.power(fencing.OpOff, time.Second, openGate)
 			if r.expect(rep, fencing.OutcomeExpired, fencing.IdentityMatched, 0, "may not know yet", ""); rep.OffReadings == 0 {
-				t.Error("it passes for a BMC that is too slow to be asked")
+				t.Error("the report has no off readings, so the BMC appears too slow to respond")
 			}
 		})
 	})
@@ -95,7 +95,7 @@ func TestStaleOff(t *testing.T) {
 		r.bmc.SetFaults(withStaleOff(bmcsim.Faults{}))
 		rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 		if r.machine.IsOn() {
-			t.Fatal("it was reported off and runs")
+			t.Fatal("the machine is still on after Power returned")
 		}
 		r.expect(rep, fencing.OutcomeOff, fencing.IdentityMatched, 1, "", "down")
 	})
@@ -150,12 +150,12 @@ func TestLoginRefused(t *testing.T) {
 		for i := 1; i <= 3; i++ {
 			rep := r.power(fencing.OpOff, 5*time.Second, openGate)
 			if rep.Outcome != fencing.OutcomeFailed || !r.dev.LoginRefused() || r.bmc.Logins() != i {
-				t.Errorf("%d: %d logins, refused %t: %+v", i, r.bmc.Logins(), r.dev.LoginRefused(), rep)
+				t.Errorf("attempt %d: logins = %d, LoginRefused() = %t, report = %+v; want one login per attempt, true and a failure", i, r.bmc.Logins(), r.dev.LoginRefused(), rep)
 			}
 		}
 		r.bmc.SetFaults(bmcsim.Faults{})
 		if _, err := r.verify(300 * time.Millisecond); err == nil || r.dev.LoginRefused() {
-			t.Errorf("a blocked address: refused %t, %v", r.dev.LoginRefused(), err)
+			t.Errorf("while the BMC blocks the address: LoginRefused() = %t, error = %v; want false and an error", r.dev.LoginRefused(), err)
 		}
 	})
 }

@@ -127,10 +127,10 @@ func TestForgedOffIsNotBelieved(t *testing.T) {
 		r.useRelay(func([]byte) [][]byte { return lies }, noPackets)
 		rep := r.power(fencing.OpOff, 1500*time.Millisecond, openGate)
 		if rep.Outcome == fencing.OutcomeOff || rep.OffReadings > 0 || rep.AlreadyOff {
-			t.Errorf("believed a forger: %+v", rep)
+			t.Errorf("a forged off status was accepted: %+v", rep)
 		}
 		if rep.Sent == 0 {
-			t.Errorf("the session did not get through the noise: %+v", rep)
+			t.Errorf("no command was sent while forged packets were arriving: %+v", rep)
 		}
 	})
 }
@@ -231,7 +231,7 @@ func TestPrivilegeAndSuite(t *testing.T) {
 		r.opts.Suite = 0x0f
 		r.dev = r.newDevice()
 		if _, err := r.dev.Verify(t.Context()); call.FaultOf(err) != call.FaultSuite {
-			t.Errorf("bad suite: %v", err)
+			t.Errorf("Verify with an unsupported cipher suite = %v, want FaultSuite", err)
 		}
 	})
 }
@@ -287,11 +287,11 @@ func TestPowerNeedsPermission(t *testing.T) {
 	write(down, false) // a retransmission
 	w.arm(chassis.ChassisControlPowerDown)
 	if w.disarm() != 1 {
-		t.Error("one command was written")
+		t.Error("disarm did not report exactly one written command")
 	}
 	write(down, false)
 	if w.Forbid() != 1 || w.arm(chassis.ChassisControlPowerDown) {
-		t.Error("armed after forbid")
+		t.Error("Forbid did not report exactly one command, or arm succeeded after Forbid")
 	}
 	write(down, false)
 	write(status, true) // other commands, such as the logout, are still allowed
@@ -302,7 +302,7 @@ func TestPowerNeedsPermission(t *testing.T) {
 	w.shutdown()
 	write(status, false)
 	if len(out.out) != 3 {
-		t.Errorf("%d packets on the wire", len(out.out))
+		t.Errorf("%d packets were sent, want 3", len(out.out))
 	}
 }
 

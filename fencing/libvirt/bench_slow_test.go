@@ -33,7 +33,7 @@ func TestFasterThanPrograms(t *testing.T) {
 	t.Log(best)
 	for name, took := range best {
 		if took < best["picket"] {
-			t.Errorf("%s takes %v, picket %v", name, took, best["picket"])
+			t.Errorf("%s took %v, which is faster than picket at %v", name, took, best["picket"])
 		}
 	}
 }

@@ -68,7 +68,7 @@ func TestOffAndOn(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	if n := f.callCount(procClose); n != 3 {
-		t.Errorf("%d goodbyes of 3", n)
+		t.Errorf("libvirtd received %d close calls, want 3", n)
 	}
 }
 
@@ -155,7 +155,7 @@ func TestInconclusiveStates(t *testing.T) {
 					}
 				}
 				if n := f.callCount(procDestroy) + f.callCount(procCreate); n != 0 {
-					t.Errorf("%d power commands", n)
+					t.Errorf("libvirtd received %d power commands, want 0", n)
 				}
 			})
 		})
@@ -171,7 +171,7 @@ func TestOffLongAgo(t *testing.T) {
 		f := newFake(t, g)
 		r := runPower(t, newTestDevice(f, ""), fencing.OpOff, 10*time.Second)
 		if r.Outcome != fencing.OutcomeOff || !r.AlreadyOff || r.Sent != 1 {
-			t.Errorf("it was on a moment ago: %+v", r)
+			t.Errorf("Power on a shut-off machine that was recently seen on = %+v, want off, AlreadyOff and one command sent", r)
 		}
 		d := New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false,
 			device.Params{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, Awake: true})
@@ -183,7 +183,7 @@ func TestOffLongAgo(t *testing.T) {
 		seen := device.Params{Dial: f.dial, Node: "node1", UUID: func() string { return nodeUUID }, Takeover: true, SeenBoot: true}
 		if r := runPower(t, New(Options{URI: "qemu+unix:///system?socket=" + f.path, Node: "node1"}, false, seen), fencing.OpOff,
 			30*time.Second); r.Outcome != fencing.OutcomeOff {
-			t.Errorf("that boot ran there: %+v", r)
+			t.Errorf("Power on a machine whose current boot was seen on this host = %+v, want off", r)
 		}
 		if r := runPower(t, d, fencing.OpOn, 30*time.Second); r.Outcome != fencing.OutcomeOn {
 			t.Errorf("%+v", r)

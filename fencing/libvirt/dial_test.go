@@ -32,7 +32,7 @@ func expectVerifyFails(t *testing.T, uri string, fault call.Fault, word string) 
 		t.Errorf("%s: %v (%s), want %q (%s)", uri, err, call.FaultOf(err), word, fault)
 	}
 	if strings.Contains(fmt.Sprint(err), "PRIVATE") {
-		t.Error("a key is in the message")
+		t.Error("the error contains a private key")
 	}
 	t.Log(err)
 }

@@ -117,9 +117,9 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		switch at, _, inputErr := parseURI(s); {
 		case inputErr != nil && (inputErr.text == "" || inputErr.fix == ""):
-			t.Errorf("%q is refused without a word", s)
+			t.Errorf("%q was rejected without a message or a suggested fix", s)
 		case inputErr == nil && (at.transport == "" || at.remoteURI == "" || at.displayAddress() == "" || at.transport != "unix" && at.port == ""):
-			t.Errorf("%q leads nowhere: %+v", s, at)
+			t.Errorf("%q was parsed to an incomplete address: %+v", s, at)
 		}
 	})
 }

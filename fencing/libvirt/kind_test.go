@@ -67,7 +67,7 @@ func TestClusterFile(t *testing.T) {
 			t.Errorf("%s: %+v", c.entry, is)
 		}
 		if d.Trusted() != strings.Contains(c.entry, "trusted") {
-			t.Errorf("%s: trusted is %v", c.entry, d.Trusted())
+			t.Errorf("%s: Trusted() = %v, want the opposite", c.entry, d.Trusted())
 		}
 		w := fmt.Sprint(got.Warnings)
 		if (c.warning == "") != (len(got.Warnings) == 0) || !strings.Contains(w, c.warning) {
@@ -87,7 +87,7 @@ func TestMachinesOnOneHost(t *testing.T) {
 	}
 	same := otherEntry + "\n        port: vm"
 	if _, err := config.ParseCluster("c.yaml", []byte(clusterFile(same, same))); err == nil {
-		t.Error("two nodes have one machine")
+		t.Error("a configuration in which two nodes use the same virtual machine was accepted")
 	}
 }
 
@@ -117,7 +117,7 @@ func TestInvalidEntries(t *testing.T) {
 	} {
 		_, err := config.ParseCluster("c.yaml", []byte(clusterFile(entry, otherEntry)))
 		if err == nil {
-			t.Errorf("%s is taken", entry)
+			t.Errorf("the invalid entry %s was accepted", entry)
 			continue
 		}
 		text := err.Error()

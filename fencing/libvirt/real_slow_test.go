@@ -54,7 +54,7 @@ func TestRealQemu(t *testing.T) {
 		}
 	}
 	if _, err := verify(); call.FaultOf(err) != call.FaultIdentity {
-		t.Errorf("it never ran here: %v", err)
+		t.Errorf("Verify of a machine that never ran on this host = %v, want FaultIdentity", err)
 	}
 	must("start", c.DomainCreate(m))
 	for _, state := range []struct {
@@ -81,7 +81,7 @@ func TestRealQemu(t *testing.T) {
 	d.stop()
 	d.start()
 	if on, err := verify(); !on || err != nil {
-		t.Errorf("after a restart of libvirtd: %v, %v", on, err)
+		t.Errorf("Verify after a restart of libvirtd = %v, %v; want true, nil", on, err)
 	}
 	c = d.connect("qemu:///session")
 	must("save", c.DomainManagedSave(m, 0))
@@ -106,7 +106,7 @@ func (d *realLibvirtd) qemuPID() (pid int) {
 		_, _ = fmt.Sscan(string(text), &pid)
 	}
 	if pid == 0 {
-		d.t.Fatal("the machine has no process")
+		d.t.Fatal("found no QEMU process for the machine")
 	}
 	return pid
 }

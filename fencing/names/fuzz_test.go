@@ -19,7 +19,7 @@ func FuzzOpen(f *testing.F) {
 			t.Fatal(err)
 		}
 		if b := Open(file, slog.New(slog.DiscardHandler)); b.addrs == nil {
-			t.Error("nothing could be remembered in it")
+			t.Error("Open returned a cache with a nil address map")
 		}
 	})
 }

@@ -152,7 +152,7 @@ func TestCachedAddressIsUsedWithoutDNS(t *testing.T) {
 	}
 	dns.mode.Store("denies")
 	if err := check(redfish, fencing.IdentityMatched); !strings.HasPrefix(ExplainLookupError(err), "DNS cannot resolve that name") {
-		t.Errorf("an address is remembered that nothing was proven of: %v", err)
+		t.Errorf("Verify = %v, want a DNS error: the address of an unverified device must not be cached", err)
 	}
 	dns.mode.Store("answers")
 	if err := check(redfish, fencing.IdentityMatched); err != nil {
@@ -161,23 +161,23 @@ func TestCachedAddressIsUsedWithoutDNS(t *testing.T) {
 	for _, mode := range []string{"silent", "denies"} {
 		dns.mode.Store(mode)
 		if err := check(redfish, fencing.IdentityMatched); err != nil {
-			t.Errorf("the name server %s: %v", mode, err)
+			t.Errorf("the cached address was not used in DNS mode %s: %v", mode, err)
 		}
 	}
 	dns.mode.Store("silent")
 	if err := check(trusted, fencing.IdentityTrusted); !strings.HasPrefix(ExplainLookupError(err), "DNS does not answer") {
-		t.Errorf("a BMC that proves nothing is used at an old address: %v", err)
+		t.Errorf("Verify = %v, want a DNS timeout: a BMC with a trusted, unverified identity must not be used at a cached address", err)
 	}
 	if err := os.WriteFile(file, []byte(`{"bmc1.exa`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	dns.mode.Store("answers")
 	if err := check(redfish, fencing.IdentityMatched); err != nil {
-		t.Errorf("a torn file: %v", err)
+		t.Errorf("Verify failed with a truncated cache file: %v", err)
 	}
 	dns.mode.Store("denies")
 	if err := check(redfish, fencing.IdentityMatched); err != nil {
-		t.Errorf("it was not written anew: %v", err)
+		t.Errorf("the truncated cache file was not rewritten: %v", err)
 	}
 }
 

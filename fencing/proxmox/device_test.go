@@ -117,10 +117,10 @@ func openGate(context.Context) error { return nil }
 func (r *fixture) checkMessage(what string) {
 	r.t.Helper()
 	if strings.Contains(what+r.logs.String(), testSecret) {
-		r.t.Errorf("the secret is shown: %s\n%s", what, r.logs)
+		r.t.Errorf("the message or the log contains the secret: %s\n%s", what, r.logs)
 	}
 	if strings.HasSuffix(what, "...") {
-		r.t.Errorf("the sentence is too long: %s", what)
+		r.t.Errorf("the message was truncated because it is too long: %s", what)
 	}
 }
 
@@ -264,7 +264,7 @@ func TestPower(t *testing.T) {
 						c.identity, c.detail)
 				}
 				if got := r.c.Commands(); !slices.Equal(got, c.commands) {
-					t.Errorf("Proxmox was told %q, want %q", got, c.commands)
+					t.Errorf("Proxmox received %q, want %q", got, c.commands)
 				}
 				if !r.c.IsRunning(0) || !r.c.IsRunning(2) {
 					t.Error("another machine was switched off")
@@ -348,7 +348,7 @@ func TestVerify(t *testing.T) {
 					t.Errorf("%+v", st)
 				}
 				if len(r.c.Commands()) > 0 {
-					t.Errorf("a check has sent %q", r.c.Commands())
+					t.Errorf("Verify sent the commands %q, want none", r.c.Commands())
 				}
 			})
 		})

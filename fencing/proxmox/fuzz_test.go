@@ -32,7 +32,7 @@ func FuzzAnswers(f *testing.F) {
 		}
 		status, err := decodeData[vmStatus](body)
 		if on, bad := status.isOn(false); err == nil && bad == nil && !on && status.Status != "stopped" {
-			t.Errorf("%+v is off", status)
+			t.Errorf("the status %+v was treated as off, but is not stopped", status)
 		}
 		if o := parseTaskResult(body); !o.succeeded() {
 			_, _ = o.failureReason()

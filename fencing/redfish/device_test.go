@@ -111,7 +111,7 @@ func (r *fixture) checkNoPassword(what string) {
 	r.t.Helper()
 	for _, s := range []string{testPass, "cGlja2V0OnMzY3JldC1vZi10aGUtYm1j"} { // the encoding for basic authentication
 		if strings.Contains(what, s) || strings.Contains(r.logs.String(), s) {
-			r.t.Errorf("the password is shown: %s\n%s", what, r.logs)
+			r.t.Errorf("the message or the log contains the password: %s\n%s", what, r.logs)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func (r *fixture) expect(rep fencing.Report, o fencing.Outcome, id fencing.Ident
 		r.t.Errorf("got %s, %s, %q; want %s, %s, %q", rep.Outcome, rep.Identity, rep.Detail, o, id, detail)
 	}
 	if got := r.b.Commands(); !slices.Equal(got, commands) {
-		r.t.Errorf("the BMC was told %q, want %q", got, commands)
+		r.t.Errorf("the BMC received %q, want %q", got, commands)
 	}
 	if rep.Sent != len(commands) {
 		r.t.Errorf("%d commands reported, want %d", rep.Sent, len(commands))
@@ -151,7 +151,7 @@ func TestOffAndOn(t *testing.T) {
 		r := newFixture(t)
 		r.expect(r.power(fencing.OpOff, longTimeout), fencing.OutcomeOff, fencing.IdentityMatched, "reports off after 1", forceOffCommand)
 		if r.b.IsRunning(0) {
-			t.Error("the machine runs")
+			t.Error("the machine is still on")
 		}
 		if want := []string{"GET /redfish/v1/Systems", "GET /redfish/v1/Systems/1",
 			"POST /redfish/v1/Systems/1/Actions/ComputerSystem.Reset", "GET /redfish/v1/Systems/1",
@@ -163,7 +163,7 @@ func TestOffAndOn(t *testing.T) {
 			t.Errorf("%+v", rep)
 		}
 		if _, n := r.b.Traffic(); n != 2 {
-			t.Errorf("%d connections for two calls", n)
+			t.Errorf("two calls opened %d connections, want 2", n)
 		}
 	})
 }
@@ -326,7 +326,7 @@ func TestPower(t *testing.T) {
 				}
 				rep := r.power(fencing.OpOff, c.within)
 				if rep.Outcome == fencing.OutcomeOff && r.b.IsRunning(0) {
-					t.Error("the machine runs, and counts as off")
+					t.Error("the machine was reported off, but is still on")
 				}
 				if name == "may not" { // the command was sent, but the injected fault rejected it before the BMC recorded it
 					rep.Sent--
@@ -443,13 +443,13 @@ func TestVerify(t *testing.T) {
 				}
 				r.waitIdle()
 				if n := r.b.Sessions(); n != 0 {
-					t.Errorf("%d sessions are left", n)
+					t.Errorf("%d sessions were left open", n)
 				}
 				if refused := r.b.FailedLogins(); c.want == call.FaultLogin && (refused != 1 || !r.d.LoginRefused()) {
-					t.Errorf("%d logins with a wrong password", refused)
+					t.Errorf("the BMC saw %d failed logins, want exactly 1 and LoginRefused() = true", refused)
 				}
 				if len(r.b.Commands()) > 0 {
-					t.Errorf("a check has sent %q", r.b.Commands())
+					t.Errorf("Verify sent the commands %q, want none", r.b.Commands())
 				}
 			})
 		})
@@ -510,7 +510,7 @@ func TestPagedSystemList(t *testing.T) {
 				Body:   `{"Members":[{"@odata.id":"/redfish/v1/Systems/1"}],"Members@odata.nextLink":"` + next + `"}`,
 			})
 			if _, err := r.d.Verify(context.Background()); err != nil || len(r.b.Requests()) > 3 {
-				t.Errorf("behind the list is %s: %v after %d requests", next, err, len(r.b.Requests()))
+				t.Errorf("next link %s: Verify = %v after %d requests, want nil after at most 3", next, err, len(r.b.Requests()))
 			}
 		}
 	})
@@ -565,7 +565,7 @@ func TestUntrustedCertificate(t *testing.T) {
 				continue
 			}
 			if len(r.b.Requests()) > 0 {
-				t.Errorf("%s: a server that is not known was asked %q", name, r.b.Requests())
+				t.Errorf("%s: an untrusted server received the requests %q", name, r.b.Requests())
 			}
 			_, seen, _ := strings.Cut(fencing.ClipDetail(err.Error()), "fingerprint: ")
 			p, err := https.ParseFingerprint(seen)
@@ -575,7 +575,7 @@ func TestUntrustedCertificate(t *testing.T) {
 			r.o.Trust = https.Trust{Fingerprints: []string{p}}
 			r.resetDevice()
 			if _, err := r.d.Verify(context.Background()); err != nil {
-				t.Errorf("%s, with the fingerprint that was shown: %v", name, err)
+				t.Errorf("%s: Verify failed with the fingerprint from the error message: %v", name, err)
 			}
 		}
 	})

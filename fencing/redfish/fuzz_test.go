@@ -25,7 +25,7 @@ func FuzzAnswers(f *testing.F) {
 			t.Errorf("UUID %q", s.UUID)
 		}
 		if on, bad := s.isOn(); err == nil && bad == nil && !on && s.State != "Off" {
-			t.Errorf("%q is off", s.State)
+			t.Errorf("the power state %q was treated as off", s.State)
 		}
 		for op, want := range resetTypes {
 			if how, err := s.chooseResetType(op); err == nil && how != want[0] && how != want[len(want)-1] {

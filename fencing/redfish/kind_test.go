@@ -61,7 +61,7 @@ func TestClusterFile(t *testing.T) {
 				warned.WriteString(w)
 			}
 			if !strings.Contains(warned.String(), want) {
-				t.Errorf("%s: warned of %q; want %q", entry, warned.String(), want)
+				t.Errorf("%s: warnings = %q, want %q", entry, warned.String(), want)
 			}
 			d := c.Config.Nodes[0].Fence[0]
 			if a := devices.InfoOf(d); a.Port == 0 || len(a.Secrets) != 1 || d.ID != "redfish-1" {

@@ -63,7 +63,7 @@ func TestChooseForTimeout(t *testing.T) {
 	}
 	quick := Candidate{Path: "/dev/watchdog0", Identity: "W83627HF Watchdog"}
 	if c, err := chooseForSettings(s, []Candidate{quick, sp510}, 77); err != nil || c.Path != sp510.Path {
-		t.Errorf("one that proves nothing without a drill is taken: %s, %v", c.Path, err)
+		t.Errorf("chooseForSettings = %s, %v; want the device that is usable without a fencing test", c.Path, err)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestTimeoutsUntilReset(t *testing.T) {
 		}
 	}
 	if lpar := (Candidate{Identity: "pseries-wdt", Driver: "pseries-wdt"}); !lpar.IsEmulated() {
-		t.Error("the watchdog of a partition is taken for hardware")
+		t.Error("the pseries-wdt watchdog of a logical partition is not treated as emulated")
 	}
 }
 

@@ -27,7 +27,7 @@ var fiveSecondSettings = Settings{Device: Auto, Timeout: 5 * time.Second}
 func TestArmFeedDisarm(t *testing.T) {
 	f, d, now := newTestDevice()
 	if d.FD() != -1 || d.Held().Open || d.Feed() == nil || d.Disarm(nil) == nil || d.SetTimeout(fiveSecondSettings) == nil {
-		t.Fatal("a device that was never opened")
+		t.Fatal("a device that was never opened appears open, or accepts Feed, Disarm or SetTimeout")
 	}
 	if err := d.Arm(fiveSecondSettings); err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestArmFeedDisarm(t *testing.T) {
 	}
 	now.Add(int64(time.Hour))
 	if f.HasReset() || f.Running() || d.Held().Open || d.FD() != -1 {
-		t.Error("it was not disarmed")
+		t.Error("the watchdog was not disarmed")
 	}
 	if want := []string{"open", "pre 0s", "set 5s", "feed", "feed", "V", "close"}; !slices.Equal(f.Calls(), want) {
 		t.Errorf("calls %q, want %q", f.Calls(), want)
@@ -73,11 +73,11 @@ func TestTimerRunsOnAfterKill(t *testing.T) {
 		f.Kill()
 		now.Add(int64(2 * time.Second))
 		if f.HasReset() != keep {
-			t.Errorf("duplicate %v: 6 s after the last feed and 2 s after the end dead is %v", keep, f.HasReset())
+			t.Errorf("duplicate descriptor %v: HasReset() = %v 6s after the last feed and 2s after the kill, want a reset only with a duplicate", keep, f.HasReset())
 		}
 		now.Add(int64(4 * time.Second))
 		if !f.HasReset() {
-			t.Errorf("duplicate %v: it was never reset", keep)
+			t.Errorf("duplicate descriptor %v: the watchdog never reset the machine", keep)
 		}
 	}
 }
@@ -102,10 +102,10 @@ func TestAdopt(t *testing.T) {
 		t.Errorf("adopted: %+v", h)
 	}
 	if err := next.Arm(fiveSecondSettings); err != nil || !next.Held().Verified || len(f.Calls()) != before {
-		t.Errorf("arming what is armed did something: %q, %v", f.Calls()[before:], err)
+		t.Errorf("Arm on an armed device made the calls %q and returned %v, want no calls, no error and a verified device", f.Calls()[before:], err)
 	}
 	if err := next.Arm(Settings{Timeout: 9 * time.Second}); err != nil || !slices.Equal(f.Calls()[before:], []string{"pre 0s", "set 9s", "feed"}) {
-		t.Errorf("another timeout: %q, %v", f.Calls(), err)
+		t.Errorf("Arm with a new timeout: calls = %q, error = %v; want the timeout set to 9s and a feed", f.Calls(), err)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestArmErrors(t *testing.T) {
 			t.Errorf("%s: %+v, running %v", c.name, h, f.Running())
 		}
 		if c.opens && slices.ContainsFunc(f.Calls(), func(s string) bool { return s == "V" || s == "close" || s == "unclean" }) {
-			t.Errorf("%s: the device was closed behind the caller's back: %q", c.name, f.Calls())
+			t.Errorf("%s: Arm closed the device after an error; calls: %q", c.name, f.Calls())
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestPretimeoutRounded(t *testing.T) {
 		f.Early = 9
 		err := d.Arm(Settings{Timeout: 10 * time.Second, Pretimeout: want})
 		if seconds, _ := d.handle.Pretimeout(); err != nil || d.Held().Pretimeout != took || time.Duration(seconds)*time.Second != took {
-			t.Errorf("%v was asked for, %d s are set: %+v, %v", want, seconds, d.Held(), err)
+			t.Errorf("requested a pretimeout of %v, but the device has %d s; held = %+v, error = %v", want, seconds, d.Held(), err)
 		}
 	}
 }
@@ -221,7 +221,7 @@ func TestDisarmReportsActiveDevice(t *testing.T) {
 	}()
 	defer close(stop)
 	if err := d.Disarm(nil); err == nil || !strings.Contains(err.Error(), "still active") {
-		t.Errorf("a device that runs on: %v", err)
+		t.Errorf("Disarm of a device that keeps running = %v, want a \"still active\" error", err)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestFeedFails(t *testing.T) {
 	}
 	f.WriteErr = unix.EIO
 	if err := d.Feed(); !errors.Is(err, unix.EIO) || d.Held().Fed != time.Hour || d.Held().Feeds != 1 {
-		t.Errorf("a write that fails counts as a feed: %v, %+v", err, d.Held())
+		t.Errorf("Feed with a failing write = %v, held = %+v; want EIO and no feed recorded", err, d.Held())
 	}
 	f.WriteErr = nil
 	began, end := make(chan struct{}), make(chan struct{})
@@ -243,12 +243,12 @@ func TestFeedFails(t *testing.T) {
 	go func() { done <- d.Feed() }()
 	<-began
 	if h := d.Held(); h.Writing != time.Hour {
-		t.Errorf("the write that hangs is not seen: %+v", h)
+		t.Errorf("the blocked write is not reported in Writing: %+v", h)
 	}
 	now.Add(int64(3 * time.Second))
 	close(end)
 	if err := <-done; err != nil || d.Held().Writing != 0 || d.Held().Slowest != 3*time.Second || d.Held().Fed != time.Hour+3*time.Second {
-		t.Errorf("after a slow write: %v, %+v", err, d.Held())
+		t.Errorf("after a slow write: Feed = %v, held = %+v; want a completed feed that took 3s", err, d.Held())
 	}
 }
 
@@ -256,11 +256,11 @@ func TestFeedFails(t *testing.T) {
 func TestIPMIOptions(t *testing.T) {
 	want := uint32(optSetTimeout | optMagicClose | optPretimeout | optKeepalive)
 	if got := effectiveOptions("IPMI", 0); got != want {
-		t.Errorf("the options of ipmi_watchdog: %#x", got)
+		t.Errorf("effectiveOptions for ipmi_watchdog = %#x, want timeout, magic close, pretimeout and keepalive", got)
 	}
 	for identity, options := range map[string]uint32{"IPMI": optAlarmOnly, "iTCO_wdt": 0} {
 		if got := effectiveOptions(identity, options); got != options {
-			t.Errorf("%s says %#x, taken for %#x", identity, options, got)
+			t.Errorf("effectiveOptions(%s, %#x) = %#x, want the options unchanged", identity, options, got)
 		}
 	}
 }

@@ -16,15 +16,15 @@ func TestDryRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h := d.Held(); !h.Open || !h.Verified || h.Timeout != s.Timeout || d.FD() != -1 || h.Candidate.Identity != "iTCO_wdt" {
-		t.Errorf("it is held as %+v", h)
+		t.Errorf("Held() = %+v, want an open, verified iTCO_wdt with the requested timeout and no descriptor", h)
 	}
 	if err := d.Feed(); err != nil {
 		t.Error(err)
 	}
 	if err := d.Disarm(nil); err != nil || d.Held().Open {
-		t.Errorf("it is not disarmed: %v", err)
+		t.Errorf("the watchdog was not disarmed: %v", err)
 	}
 	if calls := f.Calls(); len(calls) > 0 || f.Running() {
-		t.Errorf("the device was told to %q", calls)
+		t.Errorf("the dry run used the real device; calls: %q", calls)
 	}
 }

@@ -72,13 +72,13 @@ func TestLook(t *testing.T) {
 		t.Errorf("iTCO: %+v", itco)
 	}
 	if bare.Path != "/dev/watchdog10" || bare.Identity != "" || bare.HasOptions || len(bare.Holders) != 0 {
-		t.Errorf("a device that tells nothing: %+v", bare)
+		t.Errorf("device without attributes = %+v, want only its path set", bare)
 	}
 	if c, err := Choose("/dev/watchdog-hw", list, 0); err != nil || c.Path != itco.Path {
-		t.Errorf("a link of udev leads to %q, %v", c.Path, err)
+		t.Errorf("Choose with a udev symlink = %q, %v; want the iTCO device", c.Path, err)
 	}
 	if s.State("/dev/watchdog1") != "active" || s.State("/dev/watchdog") != "inactive" || s.State("/dev/watchdog10") != "" {
-		t.Error("the state of a device is read wrong")
+		t.Error("State returned the wrong value for an active, inactive or stateless device")
 	}
 }
 
@@ -86,11 +86,11 @@ func TestLook(t *testing.T) {
 // kernel's watchdog core, and with modules that were configured never to reset the machine.
 func TestLookLegacyAndHarmlessDrivers(t *testing.T) {
 	if list, err := (System{t.TempDir()}).Look(); err != nil || len(list) != 0 {
-		t.Errorf("an empty machine: %v, %v", list, err)
+		t.Errorf("Look on a machine without watchdogs = %v, %v; want no devices and no error", list, err)
 	}
 	s := newTestSystem(t, map[string]string{"dev/watchdog": "", "sys/module/ipmi_watchdog/parameters/action": "none"})
 	if list, err := s.Look(); err != nil || len(list) != 1 || list[0].Path != "/dev/watchdog" || !strings.Contains(list[0].Harmless, "action=none") {
-		t.Errorf("ipmi_watchdog: %+v, %v", list, err)
+		t.Errorf("Look with ipmi_watchdog action=none = %+v, %v; want one harmless device", list, err)
 	}
 	for param, want := range map[string]Candidate{"Y": {Nowayout: true}, "1": {Nowayout: true}, "N": {}, "": {Unsure: true}} {
 		f := map[string]string{"dev/watchdog": "", "sys/module/ipmi_watchdog/parameters/action": "reset"}
@@ -104,11 +104,11 @@ func TestLookLegacyAndHarmlessDrivers(t *testing.T) {
 		}
 	}
 	if list, _ := newTestSystem(t, map[string]string{"dev/watchdog": ""}).Look(); len(list) != 1 || !list[0].Unsure {
-		t.Errorf("a driver that nobody knows: %+v", list)
+		t.Errorf("Look with an unknown driver = %+v, want one device marked Unsure", list)
 	}
 	s = newTestSystem(t, map[string]string{sysfsClass + "watchdog0/identity": "Software Watchdog", "sys/module/softdog/parameters/soft_noboot": "1"})
 	if list, _ := s.Look(); len(list) != 1 || !strings.Contains(list[0].Harmless, "soft_noboot=1") {
-		t.Errorf("softdog that never resets: %+v", list)
+		t.Errorf("Look with softdog soft_noboot=1 = %+v, want one harmless device", list)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestSystemVirtual(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 	if got := newTestSystem(t, map[string]string{"proc/device-tree/ibm,partition-name": "lpar7\x00"}).Virtual(); got.DeviceTree != "lpar7" {
-		t.Errorf("a partition: %+v", got)
+		t.Errorf("Virtual() in a logical partition = %+v, want DeviceTree lpar7", got)
 	}
 }
 
@@ -138,35 +138,35 @@ func TestReadSystemd(t *testing.T) {
 	read := func() Systemd { return newTestSystem(t, base).ReadSystemd(context.Background()) }
 
 	if systemctlTimeout != 2*time.Second {
-		t.Errorf("systemctl has %v to answer, want 2s", systemctlTimeout)
+		t.Errorf("systemctlTimeout = %v, want 2s", systemctlTimeout)
 	}
 	setSystemctlTimeout(t, time.Minute)
 	script(`printf 'RuntimeWatchdogUSec=0\nRebootWatchdogUSec=0\nKExecWatchdogUSec=0\n'`)
 	if got := read(); got.CheckSettings() != nil || !got.Is {
-		t.Errorf("a systemd that keeps off: %+v", got)
+		t.Errorf("systemd with its watchdogs disabled: got %+v, want systemd detected and the settings accepted", got)
 	}
 	script(`printf 'RuntimeWatchdogUSec=0\nRebootWatchdogUSec=10min\nKExecWatchdogUSec=0\n'`)
 	if got := read(); got.CheckSettings() == nil || len(got.On) != 1 {
-		t.Errorf("the defaults of systemd: %+v", got)
+		t.Errorf("systemd with default settings: got %+v, want the settings rejected for one enabled watchdog", got)
 	}
 	script("exit 1")
 	synctest.Test(t, func(t *testing.T) { // Virtual time stops while systemctl runs and skips the pauses between retries.
 		if got := read(); got.CheckSettings() == nil || !strings.Contains(got.Why, "systemctl failed") {
-			t.Errorf("a systemctl that fails: %+v", got)
+			t.Errorf("failing systemctl: got %+v, want the settings rejected with \"systemctl failed\"", got)
 		}
 	})
 	setSystemctlTimeout(t, 100*time.Millisecond)
 	script("exec sleep 60")
 	if got := read(); got.CheckSettings() == nil || !strings.Contains(got.Why, "within 100ms") {
-		t.Errorf("a systemctl that hangs: %+v", got)
+		t.Errorf("hung systemctl: got %+v, want the settings rejected with a timeout", got)
 	}
 	base["proc/1/comm"] = "busybox"
 	if got := read(); got.CheckSettings() != nil || got.Is {
-		t.Errorf("no systemd: %+v", got)
+		t.Errorf("without systemd: got %+v, want systemd not detected and no error", got)
 	}
 	base["proc/self/ns/pid"] = "->pid:[4026532999]"
 	if got := read(); got.CheckSettings() == nil || !strings.Contains(got.Why, "namespace") {
-		t.Errorf("in a container: %+v", got)
+		t.Errorf("in a container: got %+v, want the settings rejected because of the namespace", got)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestNotAWatchdog(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := (System{}).Adopt(999); err == nil || !strings.Contains(err.Error(), "not open") {
-		t.Errorf("a descriptor that is not open: %v", err)
+		t.Errorf("Adopt of a closed descriptor = %v, want a \"not open\" error", err)
 	}
 	root := newTestSystem(t, map[string]string{"dev/watchdog0": ""})
 	h, err := root.Open("/dev/watchdog0")
@@ -194,6 +194,6 @@ func TestNotAWatchdog(t *testing.T) {
 	}
 	defer h.Close()
 	if flags, err := unix.FcntlInt(uintptr(h.FD()), unix.F_GETFD, 0); err != nil || flags&unix.FD_CLOEXEC == 0 {
-		t.Errorf("an open watchdog would be inherited by every program that is started: flags %d, %v", flags, err)
+		t.Errorf("the watchdog descriptor lacks FD_CLOEXEC, so child processes would inherit it: flags %d, %v", flags, err)
 	}
 }

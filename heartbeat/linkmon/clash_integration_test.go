@@ -38,7 +38,7 @@ func TestWatchClashes(t *testing.T) {
 			t.Errorf("%+v, not %+v", c, want)
 		}
 	case <-time.After(5 * time.Second):
-		t.Error("the clash was not told")
+		t.Error("the address conflict was not reported")
 	}
 	cancel()
 	if err := <-done; err != nil {
@@ -87,7 +87,7 @@ func TestOwnSecondNICIsNotAClash(t *testing.T) {
 	}()
 	select {
 	case c := <-got:
-		t.Errorf("%+v is this machine itself", c)
+		t.Errorf("the conflict %+v was reported for this machine's own interface", c)
 	case <-time.After(initialProbes * initialProbeInterval): // long enough for the initial probes
 	}
 	connectToBridge(t, sw, other, "eth0", "10.9.0.1/24", "p2")
@@ -109,10 +109,10 @@ func TestOwnSecondNICIsNotAClash(t *testing.T) {
 	select {
 	case c := <-got:
 		if c.MAC != l.Attrs().HardwareAddr.String() {
-			t.Errorf("%+v is this machine itself", c)
+			t.Errorf("the conflict %+v was reported for this machine's own interface", c)
 		}
 	case <-time.After(2 * probeInterval):
-		t.Error("the clash was not told")
+		t.Error("the address conflict was not reported")
 	}
 	cancel()
 	if err := <-done; err != nil {

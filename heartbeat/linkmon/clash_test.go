@@ -47,11 +47,11 @@ func TestDetectClash(t *testing.T) {
 			t.Errorf("%s: %+v, %v", c.what, got, ok)
 		}
 		if filterAccepts(t, local, f) != (c.ip == a || c.hw.String() == mine.String()) {
-			t.Errorf("%s: the filter is wrong about it", c.what)
+			t.Errorf("%s: the packet filter returned the wrong verdict", c.what)
 		}
 		for n := range f { // a truncated frame must not cause a report or a panic
 			if _, ok := detectClash(f[:n], local); ok && n < 42 {
-				t.Errorf("%s: a frame of %d bytes counts", c.what, n)
+				t.Errorf("%s: a frame truncated to %d bytes was reported as a conflict", c.what, n)
 			}
 		}
 	}
@@ -84,7 +84,7 @@ func TestFilterOfManyAddresses(t *testing.T) {
 		local.nicIPs = append(local.nicIPs, a)
 		copy(f[senderIPOffset:], a.AsSlice())
 		if !filterAccepts(t, local, f) {
-			t.Fatalf("address %d is not heard", n)
+			t.Fatalf("the packet filter rejects frames for address %d", n)
 		}
 	}
 	if raw, err := buildFilter(localAddrs{hw: local.hw, nicIPs: local.nicIPs[:maxFilteredAddrs]}); err != nil || len(raw) > 4096 {

@@ -44,7 +44,7 @@ func startMonitor(t *testing.T, ns *testns.NS, names ...string) <-chan Event {
 				t.Error(err)
 			}
 		case <-time.After(5 * time.Second):
-			t.Error("the monitor does not stop")
+			t.Error("the monitor did not stop within 5s")
 		}
 	})
 	return events
@@ -62,7 +62,7 @@ func TestCarrierAndAddresses(t *testing.T) {
 	began := time.Now()
 	b.Down(t, "far0")
 	awaitEvent(t, events, "eth0", "carrier loss by the far end", func(e Event) bool { return e.Up && !e.Carrier })
-	t.Logf("carrier loss told after %v", time.Since(began))
+	t.Logf("carrier loss was reported after %v", time.Since(began))
 	b.Up(t, "far0")
 	awaitEvent(t, events, "eth0", "carrier return", func(e Event) bool { return e.Up && e.Carrier })
 
@@ -197,7 +197,7 @@ func TestDuplicateAddress(t *testing.T) {
 	})
 	err = a.Do(func() error { return CheckAddrUsable("eth0", two.Addr()) })
 	if err == nil || !strings.Contains(err.Error(), "ip addr del fd00:1::2/64 dev eth0") {
-		t.Errorf("asked directly: %v", err)
+		t.Errorf("CheckAddrUsable = %v, want an error that suggests ip addr del", err)
 	}
 }
 
@@ -214,7 +214,7 @@ func TestAlternativeName(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := a.Link.LinkAddAltName(l, "svc0"); err != nil {
-		t.Skipf("this kernel gives no alternative names: %v", err)
+		t.Skipf("this kernel does not support alternative interface names: %v", err)
 	}
 	awaitEvent(t, events, "svc0", "its new name", func(e Event) bool { return e.Present && e.Carrier && len(e.Addrs) > 0 })
 	if err := a.Link.LinkDelAltName(l, "svc0"); err != nil {

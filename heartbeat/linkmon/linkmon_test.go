@@ -24,7 +24,7 @@ func awaitEvent(t *testing.T, events <-chan Event, name, what string, match func
 			}
 			last = append(last, e)
 		case <-deadline:
-			t.Fatalf("%s: %s was not told; got %+v", name, what, last)
+			t.Fatalf("%s: %s was not reported; got %+v", name, what, last)
 		}
 	}
 }

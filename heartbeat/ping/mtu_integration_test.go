@@ -58,14 +58,14 @@ func TestFindMTUBlackHoles(t *testing.T) {
 				return list
 			}
 			if l := append(lost(v4), lost(v6)...); len(l) > 0 {
-				t.Errorf("%v lose full frames, and none does", l)
+				t.Errorf("FindMTUBlackHoles = %v, want none", l)
 			}
 			setMTU(t, router, "near0", 1450) // the router now drops larger frames silently
 			if l := lost(v4); !slices.Equal(l, v4[:1]) {
-				t.Errorf("%v lose full frames, and %v does", l, v4[0])
+				t.Errorf("FindMTUBlackHoles = %v, want %v", l, v4[0])
 			}
 			if l := lost(v6); !slices.Equal(l, v6) {
-				t.Errorf("%v lose full frames, and %v does", l, v6)
+				t.Errorf("FindMTUBlackHoles = %v, want %v", l, v6)
 			}
 		})
 	}

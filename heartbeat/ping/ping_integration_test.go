@@ -99,7 +99,7 @@ func TestPing(t *testing.T) {
 			}
 			l.waitForStates("++-+-")
 			if l.s.socks[0].raw != (kind == "raw") {
-				t.Errorf("raw socket: %v", l.s.socks[0].raw)
+				t.Errorf("socket is raw = %v, want the opposite", l.s.socks[0].raw)
 			}
 			b.Down(t, "far0") // eth0 loses carrier
 			l.waitForStates("-----")

@@ -101,7 +101,7 @@ func FuzzAnswer(f *testing.F) {
 			t.Fatal(err)
 		}
 		if len(b) < len(want) || !slices.Equal(b[8:8+bodyLen], want[8:]) || b[0] == want[0] {
-			t.Fatalf("taken for an answer: %x", b)
+			t.Fatalf("an invalid packet was accepted as an echo reply: %x", b)
 		}
 	})
 }

@@ -63,7 +63,7 @@ func TestReachedAndLost(t *testing.T) {
 	b.run(500 * ms)
 	b.wantStates("gw reached", "far missing")
 	if b.sent != 8 {
-		t.Errorf("%d questions to two addresses in 800 ms at an interval of 200 ms", b.sent)
+		t.Errorf("sent %d echo requests to two addresses in 800ms at an interval of 200ms, want 8", b.sent)
 	}
 	b.alive = []netip.Addr{otherAddr}
 	b.run(350 * ms)
@@ -75,7 +75,7 @@ func TestReachedAndLost(t *testing.T) {
 	b.wantStates("gw missing", "far missing")
 	for i := range b.targets {
 		if n := len(b.targets[i].addrs[0].pending); n > 4 {
-			t.Errorf("%d questions are open", n)
+			t.Errorf("%d echo requests are pending, want at most 4", n)
 		}
 	}
 }

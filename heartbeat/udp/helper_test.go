@@ -136,7 +136,7 @@ func startHost(t *testing.T, c hostConfig) *testHost {
 					t.Error(err)
 				}
 			case <-time.After(5 * time.Second):
-				t.Error("the service does not stop")
+				t.Error("the service did not stop within 5s")
 			}
 		})
 	}

@@ -134,7 +134,7 @@ func testLinkFailures(t *testing.T, f addrFamily) {
 			})
 		}
 		if pa, pb := a.peer("b"), b.peer("a"); tier.Slow && (pa.Silent || pb.Silent || pa.Up != 1 || pb.Up != 1) {
-			t.Errorf("%s: the other link suffers: %+v %+v", tc.name, pa, pb) // also fails if the process is starved of CPU
+			t.Errorf("%s: the failure affected the other link: %+v %+v", tc.name, pa, pb) // also fails if the process is starved of CPU
 		}
 		// Heartbeats that are sent while the link is down must arrive over the other link.
 		markA, markB := a.Mark(), b.Mark()
@@ -143,14 +143,14 @@ func testLinkFailures(t *testing.T, f addrFamily) {
 			return pa.Beat.Seq > markB && pb.Beat.Seq > markA && !pa.Silent && !pb.Silent && pa.Up == 1 && pb.Up == 1
 		})
 		if sa, sb := a.Status()[1], b.Status()[1]; !sa.Open || !sb.Open || sa.SendErrors+sb.SendErrors != 0 {
-			t.Errorf("%s: the other link suffers: %+v %+v", tc.name, sa, sb)
+			t.Errorf("%s: the failure affected the other link: %+v %+v", tc.name, sa, sb)
 		}
 		tc.mend()
 		a.Refresh("eth0")
 		took := wait.Until(t, waitTimeout, tc.name+": the link returns on both sides", func() bool {
 			return a.peer("b").Up == 2 && b.peer("a").Up == 2
 		})
-		t.Logf("%s: back after %v", tc.name, took)
+		t.Logf("%s: the link recovered after %v", tc.name, took)
 	}
 }
 
@@ -168,7 +168,7 @@ func TestSubnetAppears(t *testing.T) {
 			a.setPeers(t, Peer{"b", lb})
 			b.setPeers(t, Peer{"a", la})
 			if len(a.Paths()) != 0 {
-				t.Errorf("paths %v before the NIC exists", a.Paths())
+				t.Errorf("Paths() = %v before the NIC exists, want none", a.Paths())
 			}
 			connectFirstLink(t, f, na, nb)
 			wait.Until(t, waitTimeout, "the new link is up", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
@@ -187,7 +187,7 @@ func TestAlternativeName(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := na.Link.LinkAddAltName(l, "beats0"); err != nil {
-		t.Skipf("this kernel gives no alternative names: %v", err)
+		t.Skipf("this kernel does not support alternative interface names: %v", err)
 	}
 	la, lb := []Link{f.link("beats0", 1, 1)}, []Link{f.link("ens0", 1, 2)}
 	const interval = 50 * time.Millisecond
@@ -208,7 +208,7 @@ func TestPeerWithoutNeighbour(t *testing.T) {
 	from := sent()
 	wait.Until(t, waitTimeout, "many packets to nobody", func() bool { a.Kick(); return sent() > from+300 })
 	if v := b.peer("a"); tier.Slow && v.Up != 2 { // also fails if the process is starved of CPU
-		t.Errorf("the living peer suffers: %+v", v)
+		t.Errorf("sending to an absent peer affected the live peer: %+v, want 2 links up", v)
 	}
 	mark := a.Mark()
 	wait.Until(t, waitTimeout, "the living peer gets new beats on both links", func() bool {

@@ -28,7 +28,7 @@ func TestOffPath(t *testing.T) {
 		before := newest()
 		wait.Until(t, waitTimeout, "b is told of again", func() bool { return newest() > before })
 		if a.peer("b").Total != 0 || a.Counters().DroppedFor(wire.Unknown) == 0 {
-			t.Errorf("b has %d links at a", a.peer("b").Total)
+			t.Errorf("a has %d links to b, want 0 and b's packets dropped as unknown", a.peer("b").Total)
 		}
 	})
 }

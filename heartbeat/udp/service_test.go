@@ -29,9 +29,9 @@ func TestNewProcessesAcceptEachOther(t *testing.T) {
 		a, b := startPair(t, "0.11", interval)
 		both := func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 }
 		took := wait.Until(t, waitTimeout, "both see each other", both)
-		t.Logf("met after %v at an interval of %v", took, interval)
+		t.Logf("the peers accepted each other after %v at an interval of %v", took, interval)
 		if took > 2*interval {
-			t.Errorf("met after %v: more than two intervals of %v", took, interval)
+			t.Errorf("the peers accepted each other after %v, want at most two intervals of %v", took, interval)
 		}
 		v := a.peer("b")
 		if d := cmp.Diff([]ids.Node{"y", "z"}, v.Beat.Silent); d != "" || v.Beat.Applied != 7 || v.Beat.From != "b" {
@@ -58,7 +58,7 @@ func TestPeerRestarts(t *testing.T) {
 		})
 		t.Logf("new process accepted after %v at an interval of %v", took, interval)
 		if took > 2*interval {
-			t.Errorf("accepted after %v: more than two intervals", took)
+			t.Errorf("the new process was accepted after %v, want at most two intervals", took)
 		}
 		b.stop()
 		wait.Until(t, waitTimeout, "a peer that stopped is dead", func() bool { return a.peer("b").Silent })
@@ -93,7 +93,7 @@ func TestRolledBackProcessIsNotified(t *testing.T) {
 					return time.Duration(b.peer("a").Beat.Heard) > boottime()-rollback
 				})
 				if v := a.peer("b"); v.Beat.Session != 200 || time.Duration(v.Beat.Seq) <= boottime()-rollback {
-					t.Errorf("it is believed: %+v", v.Beat)
+					t.Errorf("a heartbeat from the rolled-back process was accepted: %+v", v.Beat)
 				}
 			})
 		})
@@ -135,7 +135,7 @@ func TestKick(t *testing.T) {
 		before := b.peer("a").Beat.Seq
 		a.Kick()
 		if took := wait.Until(t, waitTimeout, "the kicked beat", func() bool { return b.peer("a").Beat.Seq > before }); took > time.Second {
-			t.Errorf("a kick took %v", took)
+			t.Errorf("the heartbeat arrived %v after Kick, want at most 1s", took)
 		}
 	})
 }
@@ -148,7 +148,7 @@ func TestAsk(t *testing.T) {
 		a, b := startPair(t, "0.14", interval)
 		wait.Until(t, waitTimeout, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 		if w := a.peer("b").Beat.Word; w != (heartbeat.Word{}) {
-			t.Errorf("a word without a term: %+v", w)
+			t.Errorf("a node without a term sent the Raft status %+v, want none", w)
 		}
 		for i := range uint64(20) {
 			a.term.Store(1)
@@ -157,7 +157,7 @@ func TestAsk(t *testing.T) {
 			a.Ask()
 			wait.Until(t, waitTimeout, "the answer", func() bool { return a.peer("b").Beat.Heard > mark })
 			if w := a.peer("b").Beat.Word; w.Term != i+1 || w.Ask || w.Leads || w.Heard > a.Mark() {
-				t.Fatalf("mark %d: the answer says %+v", mark, w)
+				t.Fatalf("mark %d: the reply has the wrong Raft status %+v", mark, w)
 			}
 		}
 	})
@@ -247,13 +247,13 @@ func TestBadPacketsAreDropped(t *testing.T) {
 			return a.Counters().DroppedFor(tc.want) > before
 		})
 		if tc.want != "" && a.peer("c").Beat.Seq != accepted {
-			t.Errorf("%s: reached the detector", tc.name)
+			t.Errorf("%s: the bad packet reached the detector", tc.name)
 		}
 	}
 	last := a.peer("b").Beat.Seq
 	wait.Until(t, waitTimeout, "b is still heard", func() bool { v := a.peer("b"); return v.Up == 1 && v.Beat.Seq > last })
 	if !strings.Contains(a.log.String(), "cause=forged") {
-		t.Error("a forged packet is not in the log")
+		t.Error("the forged packet was not logged")
 	}
 }
 
@@ -302,7 +302,7 @@ func TestOneWayPartition(t *testing.T) {
 		mute.Store(true)
 		wait.Until(t, waitTimeout, "b no longer hears a", func() bool { return b.peer("a").Silent })
 		if v := a.peer("b"); v.Up != 1 {
-			t.Errorf("a hears b well and sees %+v", v)
+			t.Errorf("a's view of b = %+v, want 1 link up because b's heartbeats still arrive", v)
 		}
 		a.stop()
 		ca.session, ca.start = 101, 2
@@ -367,7 +367,7 @@ func TestAbsentInterface(t *testing.T) {
 	})
 	a.Refresh("hbnone0")
 	if len(a.Paths()) != 0 {
-		t.Errorf("paths without a subnet: %v", a.Paths())
+		t.Errorf("Paths() = %v without a subnet, want none", a.Paths())
 	}
 }
 
@@ -440,17 +440,17 @@ func TestBadOptions(t *testing.T) {
 		"nine NICs": {{Name: "b", Links: make([]Link, 9)}},
 	} {
 		if err := s.SetPeers(peers); err == nil {
-			t.Errorf("peers %s: accepted", name)
+			t.Errorf("%s: SetPeers accepted invalid peers", name)
 		}
 	}
 	if err := s.SetTimings(time.Second, time.Millisecond); err == nil {
-		t.Error("dead below interval accepted")
+		t.Error("SetTimings accepted a dead time shorter than the interval")
 	}
 	if err := s.SetTimings(100*time.Millisecond, 0); err != nil {
 		t.Error(err)
 	}
 	if err := s.SetKeys(); err == nil {
-		t.Error("no keys accepted")
+		t.Error("SetKeys accepted an empty key list")
 	}
 	if err := s.SetKeys(testKey()); err != nil {
 		t.Error(err)

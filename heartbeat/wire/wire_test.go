@@ -185,7 +185,7 @@ func TestOpenRejectsBadPackets(t *testing.T) {
 		p := bytes.Clone(good)
 		p[i/8] ^= 1 << (i % 8)
 		if _, _, err := c.Open(p); err == nil {
-			t.Fatalf("bit %d changed and still accepted", i)
+			t.Fatalf("a packet with bit %d flipped was accepted", i)
 		}
 	}
 }
@@ -236,7 +236,7 @@ func TestDecodeRejectsBadBodies(t *testing.T) {
 		}
 	}
 	if _, _, err := decode(rawEncode(testLabel, testBeat)); err != nil {
-		t.Error("the unedited body is refused:", err)
+		t.Error("the unmodified body was rejected:", err)
 	}
 }
 
@@ -320,7 +320,7 @@ func TestSealTruncatesLongBeat(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(got.Silent) < 15 || len(got.Links) != 0 {
-		t.Errorf("kept %d silent and %d links: the loss report goes last", len(got.Silent), len(got.Links))
+		t.Errorf("kept %d unreachable peers and %d links, want at least 15 and 0: links must be dropped first", len(got.Silent), len(got.Links))
 	}
 	if kept := len(got.Silent) + len(got.Refused) + len(got.Links); omitted != 110-kept {
 		t.Errorf("left %d, want %d", omitted, 110-kept)
@@ -337,7 +337,7 @@ func TestSealTruncatesLongBeat(t *testing.T) {
 		})
 	}
 	if p, omitted, err := c.Seal(testLabel, b); err != nil || omitted != 0 {
-		t.Errorf("64 links: %d bytes, %d left out, %v", len(p), omitted, err)
+		t.Errorf("Seal with 64 links: %d bytes, %d omitted, error %v; want nothing omitted and no error", len(p), omitted, err)
 	}
 	for name, bad := range map[string]heartbeat.Beat{
 		"no boot":    {From: "a"},
@@ -357,14 +357,14 @@ func TestKeys(t *testing.T) {
 	newOnly, _ := NewCodec("c", testKey(2))
 	p, _, _ := oldOnly.Seal(testLabel, testBeat)
 	if _, _, err := both.Open(p); err != nil {
-		t.Error("a former key must open:", err)
+		t.Error("Open rejected a packet sealed with the previous key:", err)
 	}
 	if _, _, err := newOnly.Open(p); err == nil {
-		t.Error("a dropped key opened")
+		t.Error("Open accepted a packet sealed with a removed key")
 	}
 	p, _, _ = both.Seal(testLabel, testBeat)
 	if _, _, err := newOnly.Open(p); err != nil {
-		t.Error("the first key seals:", err)
+		t.Error("Seal did not use the first key:", err)
 	}
 	for name, f := range map[string]func() (*Codec, error){
 		"no cluster": func() (*Codec, error) { return NewCodec("", testKey(1)) },
@@ -383,7 +383,7 @@ func TestKeys(t *testing.T) {
 	j, _ := json.Marshal(k)
 	shown := fmt.Sprintf("%v %+v %#v %s %d %x %q ", k, k, k, k, k, k, k) + string(j)
 	if strings.Contains(shown, "1,") || strings.Contains(shown, "0x") || strings.Count(shown, "key 3") != 8 {
-		t.Errorf("a key shows its secret: %s", shown)
+		t.Errorf("formatting a key reveals its secret: %s", shown)
 	}
 }
 
@@ -399,7 +399,7 @@ func TestRandomNonces(t *testing.T) {
 func TestCounters(t *testing.T) {
 	var c Counters
 	if len(Causes()) != len(c.dropped) {
-		t.Fatal("a cause has no counter")
+		t.Fatal("the number of drop causes differs from the number of counters")
 	}
 	for i, cause := range Causes() {
 		for range i + 1 {
@@ -416,7 +416,7 @@ func TestCounters(t *testing.T) {
 		}
 	}
 	if c.Accepted() != 1 || c.Drop("nonsense") != 0 {
-		t.Error("counters mix up")
+		t.Error("the accepted count is not 1, or an unknown cause was counted")
 	}
 }
 
@@ -525,7 +525,7 @@ func FuzzBody(f *testing.F) {
 		}
 		again, err := encode(l, b)
 		if err != nil {
-			t.Fatalf("decoded but does not encode: %v", err)
+			t.Fatalf("a decoded body failed to encode: %v", err)
 		}
 		if !bytes.Equal(body, again) {
 			t.Fatalf("two encodings of one beat:\n%x\n%x", body, again)

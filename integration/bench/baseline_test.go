@@ -65,7 +65,7 @@ func newBaselineLab(b *testing.B, daemon []string, writeFiles func(dir string, n
 	}
 	b.Cleanup(func() {
 		if err := lab.Close(); err != nil {
-			b.Errorf("end the lab: %v", err)
+			b.Errorf("close the lab: %v", err)
 		}
 		if !opt.keep {
 			_ = os.RemoveAll(lab.Dir())
@@ -367,7 +367,7 @@ func BenchmarkFloor(b *testing.B) {
 		return pid != "", err
 	})
 	if err != nil {
-		b.Fatalf("find the program that gives the address away: %v", err)
+		b.Fatalf("find the process that releases the VIP: %v", err)
 	}
 	triggerMove := func() error {
 		out, err := o.lab.Run(ctx, "node1", "kill", "-USR1", pid)

@@ -174,11 +174,11 @@ func (bc *benchCluster) close(b *testing.B) {
 		b.Log(bc.Logs(30))
 		dir := filepath.Join(opt.out, "failure-"+strings.ReplaceAll(b.Name(), "/", "-"))
 		why := []string{"see the output of the benchmark"}
-		b.Logf("its evidence is kept in %s", bc.SaveEvidence(wait.Context(b, 10*time.Second), dir, b.Name(), why, nil))
+		b.Logf("the failure evidence is saved in %s", bc.SaveEvidence(wait.Context(b, 10*time.Second), dir, b.Name(), why, nil))
 	case opt.keep:
 		b.Logf("the lab's directory is kept: %s", bc.Dir)
 		if err := bc.Lab.Close(); err != nil {
-			b.Errorf("end the lab: %v", err)
+			b.Errorf("close the lab: %v", err)
 		}
 	default:
 		if err := bc.Close(); err != nil {

@@ -60,7 +60,7 @@ func BenchmarkGroups(b *testing.B) {
 		b.Fatal(err)
 	}
 	if len(st.Groups) != opt.groups {
-		b.Fatalf("%d groups, not %d", len(st.Groups), opt.groups)
+		b.Fatalf("got %d groups, want %d", len(st.Groups), opt.groups)
 	}
 	printLine("\n%d groups run %.1f s after the apply (commit %s)", opt.groups, time.Since(begin).Seconds(), harness.Commit())
 	if err := harness.Sleep(ctx, 3*time.Second); err != nil {

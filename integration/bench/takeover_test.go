@@ -117,7 +117,7 @@ func (bc *benchCluster) runSeries(
 			s.failed++
 			printLine("%s: run %d does not count: %v", s.name, i+1, err)
 			if s.failed > 3+n/5 {
-				b.Fatalf("%s: too many runs went wrong, the last one: %v", s.name, err)
+				b.Fatalf("%s: too many runs failed; last error: %v", s.name, err)
 			}
 			continue
 		}
@@ -512,7 +512,7 @@ func (bc *benchCluster) checkObservers(b *testing.B) {
 		if err := r.Write(&text); err != nil {
 			b.Error(err)
 		}
-		b.Errorf("the observers saw what must not happen: %s", text.String())
+		b.Errorf("the observers reported a violation: %s", text.String())
 	}
 }
 

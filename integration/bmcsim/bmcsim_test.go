@@ -107,7 +107,7 @@ func TestIpmitool(t *testing.T) {
 			}
 			wait.Until(t, 5*time.Second, "machine on", m.IsOn)
 			if got := powerOps(b); got != "down up" {
-				t.Errorf("recorded commands: %q", got)
+				t.Errorf("recorded commands = %q, want \"down up\"", got)
 			}
 			if b.OpenSessions() != 0 {
 				t.Errorf("%d sessions left open", b.OpenSessions())
@@ -132,7 +132,7 @@ func TestIpmitoolGUID(t *testing.T) {
 	}
 	b.SetFaults(Faults{NoGUID: true})
 	if out, err = runIpmitool(t, b, "-C", "17", "mc", "guid"); err == nil && strings.Contains(strings.ToLower(out), testGUID) {
-		t.Fatalf("guid under NoGUID: %q, %v", out, err)
+		t.Fatalf("ipmitool read the GUID despite NoGUID: %q, %v", out, err)
 	}
 }
 
@@ -164,13 +164,13 @@ func TestStatusIsOnUntilPowerOffReturns(t *testing.T) {
 		t.Fatalf("off: %q, %v", out, err)
 	}
 	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err != nil || !strings.Contains(out, "is on") {
-		t.Fatalf("status while PowerOff runs: %q, %v", out, err)
+		t.Fatalf("status during PowerOff = %q, %v; want on", out, err)
 	}
 	close(m.hold)
 	wait.Until(t, 5*time.Second, "machine off", func() bool { return !m.IsOn() })
 	out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status")
 	if err != nil || !strings.Contains(out, "is off") {
-		t.Fatalf("status after PowerOff: %q, %v", out, err)
+		t.Fatalf("status after PowerOff = %q, %v; want off", out, err)
 	}
 }
 
@@ -191,7 +191,7 @@ func TestIgnoredPowerCommands(t *testing.T) {
 				t.Fatalf("status: %q, %v", out, err)
 			}
 			if !m.IsOn() {
-				t.Error("the machine went off")
+				t.Error("the machine was powered off although the BMC should ignore the command")
 			}
 			if cmds := b.PowerCommands(); len(cmds) != 1 || !cmds[0].Lied || cmds[0].From == "" {
 				t.Errorf("record: %+v", cmds)
@@ -204,11 +204,11 @@ func TestRejectLoginAndHeal(t *testing.T) {
 	b, _ := startBMC(t, Options{})
 	b.SetFaults(Faults{RejectLogin: true})
 	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err == nil {
-		t.Fatalf("login was let in: %q", out)
+		t.Fatalf("the login succeeded despite RejectLogin: %q", out)
 	}
 	b.SetFaults(Faults{})
 	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err != nil {
-		t.Fatalf("healed login: %q, %v", out, err)
+		t.Fatalf("the login failed after the fault was cleared: %q, %v", out, err)
 	}
 }
 
@@ -219,7 +219,7 @@ func TestDeadBMC(t *testing.T) {
 		t.Fatalf("a dead BMC answered: %q", out)
 	}
 	if !m.IsOn() || len(b.Events()) != 0 {
-		t.Errorf("on %v, events %+v", m.IsOn(), b.Events())
+		t.Errorf("machine on = %v, events = %+v; want true and no events", m.IsOn(), b.Events())
 	}
 }
 
@@ -276,7 +276,7 @@ func TestMalformedPackets(t *testing.T) {
 		}
 	}
 	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "status"); err != nil {
-		t.Fatalf("status after garbage: %q, %v", out, err)
+		t.Fatalf("the status query failed after malformed packets: %q, %v", out, err)
 	}
 }
 

@@ -37,12 +37,12 @@ func TestRefuseOff(t *testing.T) {
 	b, m := startBMC(t, Options{})
 	b.SetFaults(Faults{RefuseOff: true})
 	if out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off"); err != nil {
-		t.Fatalf("off, while it runs: %q, %v", out, err)
+		t.Fatalf("power off failed on a running machine: %q, %v", out, err)
 	}
 	wait.Until(t, 5*time.Second, "the machine is off", func() bool { return !m.IsOn() })
 	out, err := runIpmitool(t, b, "-C", "17", "chassis", "power", "off")
 	if err == nil || !strings.Contains(out, "not supported in present state") {
-		t.Errorf("off, while it is off: %q, %v", out, err)
+		t.Errorf("power off on a machine that is off = %q, %v; want \"not supported in present state\"", out, err)
 	}
 }
 
@@ -66,17 +66,17 @@ func TestLockout(t *testing.T) {
 		return err == nil
 	}
 	if !status() {
-		t.Fatal("the first login fails")
+		t.Fatal("the first login failed")
 	}
 	b.SetFaults(Faults{RejectLogin: true})
 	before := b.Logins()
 	for b.Logins() < before+2 {
 		if status() {
-			t.Fatal("a wrong password is let in")
+			t.Fatal("a wrong password was accepted")
 		}
 	}
 	b.SetFaults(Faults{})
 	if status() {
-		t.Error("the address is not blocked")
+		t.Error("the client address was not locked out")
 	}
 }

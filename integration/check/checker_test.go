@@ -234,10 +234,10 @@ func TestSince(t *testing.T) {
 		}
 		h := c.build().h
 		if r := Run(h, Options{Since: ms(5000)}); len(r.NotObserved) != 1 {
-			t.Errorf("%s: not observed: %q", c.name, r.NotObserved)
+			t.Errorf("%s: NotObserved = %q, want one entry", c.name, r.NotObserved)
 		}
 		if r := Run(h, Options{Since: ms(5950)}); len(r.NotObserved) != 0 {
-			t.Errorf("%s, later: not observed: %q", c.name, r.NotObserved)
+			t.Errorf("%s, with a later Since: NotObserved = %q, want none", c.name, r.NotObserved)
 		}
 	}
 }
@@ -255,20 +255,20 @@ func TestRun(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := strings.Join(sorted(rules), " "); got != c.rules {
-				t.Errorf("broken rules %q, want %q\n%s", got, c.rules, b.String())
+				t.Errorf("violated rules = %q, want %q\n%s", got, c.rules, b.String())
 			}
 			if got := strings.Join(r.NotObserved, "; "); (c.notObserved == "") != (got == "") || !strings.Contains(got, c.notObserved) {
 				t.Errorf("not observed: %q, want %q", got, c.notObserved)
 			}
 			if r.MaxOwners != c.maxOwners {
-				t.Errorf("at most %d owners, want %d", r.MaxOwners, c.maxOwners)
+				t.Errorf("MaxOwners = %d, want %d", r.MaxOwners, c.maxOwners)
 			}
 			if r.OK() != (c.rules == "" && c.notObserved == "") {
-				t.Errorf("OK is %v", r.OK())
+				t.Errorf("OK() = %v, want the opposite", r.OK())
 			}
 			for _, v := range r.Violations {
 				if len(v.Timeline) == 0 {
-					t.Errorf("%s shows no time line", v.Rule)
+					t.Errorf("the violation of %s has no timeline", v.Rule)
 				}
 			}
 		})
@@ -308,7 +308,7 @@ func TestOrderOfInputDoesNotMatter(t *testing.T) {
 	}
 	got := Run(h, Options{})
 	if got.Summary() != want.Summary() || got.Failovers != 2 || want.Failovers != 2 {
-		t.Errorf("forwards %s (%d takeovers), backwards %s (%d)", want.Summary(), want.Failovers, got.Summary(), got.Failovers)
+		t.Errorf("the result depends on the input order: forward %s (%d failovers), reversed %s (%d); want equal summaries and 2 failovers", want.Summary(), want.Failovers, got.Summary(), got.Failovers)
 	}
 }
 
@@ -338,13 +338,13 @@ func TestOutage(t *testing.T) {
 		}
 	}
 	if late := (History{Records: h.Records[2:]}); late.WatchedSince(vip) != ms(5) {
-		t.Errorf("watched since %d", late.WatchedSince(vip))
+		t.Errorf("WatchedSince = %d, want 5ms", late.WatchedSince(vip))
 	}
 	if _, err := h.Outage("192.168.60.201", ms(0), ms(2000)); err == nil {
-		t.Error("an address that nobody watched has an outage")
+		t.Error("Outage returned no error for an address that was never probed")
 	}
 	if g, err := h.Outage(vip, ms(990), ms(1400)); err != nil || !g.Open {
-		t.Errorf("silence of the address while the prober lives: %+v %v", g, err)
+		t.Errorf("Outage while the VIP does not respond and the prober runs = %+v, %v; want an open outage", g, err)
 	}
 }
 

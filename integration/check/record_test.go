@@ -66,7 +66,7 @@ func TestRecorderAndLoad(t *testing.T) {
 	}
 	appendTo(`{"t":8,"stream":"pow`)
 	if half, err := reader.Read(); err != nil || len(half.Records) != 3 {
-		t.Errorf("half a line: %d records, %v", len(half.Records), err)
+		t.Errorf("Read with a partial last line = %d records, %v; want 3, nil", len(half.Records), err)
 	}
 	appendTo(`er","kind":"reset","node":"node1"}` + "\n")
 	all, err := reader.Read()
@@ -78,7 +78,7 @@ func TestRecorderAndLoad(t *testing.T) {
 		t.Error(d)
 	}
 	if h.Records[2].T != 9 {
-		t.Error("a history that was given out has changed")
+		t.Error("a later Read modified a previously returned history")
 	}
 	// A killed harness may leave a partial last line. Any other invalid line is an error.
 	path := filepath.Join(dir, "power.jsonl")
@@ -106,7 +106,7 @@ func TestRecorderKeepsItsFirstError(t *testing.T) {
 		t.Errorf("Close: %v", err)
 	}
 	if _, err := NewRecorder("/dev/null/x"); err == nil {
-		t.Error("a record directory below a device")
+		t.Error("NewRecorder accepted a directory below /dev/null")
 	}
 }
 
@@ -164,7 +164,7 @@ func TestARPParseReply(t *testing.T) {
 	copy(good[32:], own)
 	copy(good[38:], p.ip.AsSlice())
 	if got := p.parseReply(good); got != owner.String() {
-		t.Fatalf("a good answer: %q", got)
+		t.Fatalf("parseReply of a valid reply = %q, want the owner's MAC address", got)
 	}
 	change := func(f func(b []byte)) []byte {
 		b := append([]byte(nil), good...)
@@ -182,7 +182,7 @@ func TestARPParseReply(t *testing.T) {
 		"to another host address": change(func(b []byte) { b[41]++ }),
 	} {
 		if got := p.parseReply(b); got != "" {
-			t.Errorf("%s: taken as an answer of %s", name, got)
+			t.Errorf("%s: the frame was accepted as a reply from %s", name, got)
 		}
 	}
 }
@@ -194,10 +194,10 @@ func TestNDPParseReply(t *testing.T) {
 	owner := net.HardwareAddr{2, 0, 0, 0, 0x60, 0x11}
 	good := p.request()
 	if got := icmpv6Checksum(good[22:54], good[54:]); got != 0 {
-		t.Errorf("checksum of the question: over all of it %#x, not 0", got)
+		t.Errorf("checksum over the whole request = %#x, want 0", got)
 	}
 	if to := p.destination().String(); to != "33:33:ff:00:02:00" || good[53] != 0 || good[52] != 2 {
-		t.Errorf("the question goes to %s", to)
+		t.Errorf("the request is sent to %s, want the solicited-node multicast address (33:33:ff:00:02:00)", to)
 	}
 	copy(good, own)
 	copy(good[6:], owner)
@@ -206,7 +206,7 @@ func TestNDPParseReply(t *testing.T) {
 	good[54], good[58], good[78] = icmpv6Advertise, flagSolicited, optTarget
 	copy(good[80:], owner)
 	if got := p.parseReply(good); got != owner.String() {
-		t.Fatalf("a good answer: %q", got)
+		t.Fatalf("parseReply of a valid reply = %q, want the owner's MAC address", got)
 	}
 	change := func(f func(b []byte)) []byte {
 		b := append([]byte(nil), good...)
@@ -226,10 +226,10 @@ func TestNDPParseReply(t *testing.T) {
 		"to another host address": change(func(b []byte) { b[53]++ }),
 	} {
 		if got := p.parseReply(b); got != "" {
-			t.Errorf("%s: taken as an answer of %s", name, got)
+			t.Errorf("%s: the frame was accepted as a reply from %s", name, got)
 		}
 	}
 	if got := p.parseReply(good[:ndpFrameLen]); got != owner.String() {
-		t.Errorf("an answer without option: %q", got)
+		t.Errorf("parseReply of a reply without an option = %q, want the owner's MAC address", got)
 	}
 }

@@ -70,7 +70,7 @@ func TestAgents(t *testing.T) {
 	if hasOCFAgent {
 		file += dummyResource
 	} else {
-		t.Log("Debian's resource-agents is not installed (make test provides it): the story is played without an OCF agent")
+		t.Log("Debian's resource-agents is not installed (make test provides it): the test runs without an OCF agent")
 	}
 	tc := newCluster(t)
 	for _, n := range tc.Nodes {

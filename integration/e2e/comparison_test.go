@@ -118,7 +118,7 @@ func newClusterWithoutPicket(t *testing.T) *testCluster {
 // -repeat times. It checks only that the client is served again.
 func TestCompareClusterManagers(t *testing.T) {
 	if os.Getenv("PICKET_PEERS") == "" {
-		t.Skip("measures for minutes, and wants the machine for itself: set PICKET_PEERS")
+		t.Skip("takes minutes and needs an otherwise idle machine: set PICKET_PEERS")
 	}
 	requirePrograms(t, "psql", "patroni", "etcd", "corosync", "pacemakerd", "fence_ipmilan", "/usr/lib/ocf/resource.d/heartbeat/pgsqlms")
 	for name, times := range map[string]string{"patroni-defaults": patroniDefaultTiming, "patroni-least": patroniFastestTiming} {

@@ -60,7 +60,7 @@ func parseCommands(t *testing.T, program string, words ...string) []cliCommand {
 		}
 	}
 	if len(c.flags) == 0 {
-		t.Fatalf("the help of %v is not understood:\n%s", words, help)
+		t.Fatalf("found no flags in the help of %v:\n%s", words, help)
 	}
 	out := []cliCommand{c}
 	for _, m := range helpCommand.FindAllStringSubmatch(head, -1) {
@@ -79,13 +79,13 @@ func TestOldCommands(t *testing.T) {
 		for _, c := range oldCommands {
 			i := slices.IndexFunc(newCommands, func(x cliCommand) bool { return slices.Equal(x.words, c.words) })
 			if i < 0 {
-				t.Errorf("picket %s is gone", strings.Join(c.words, " "))
+				t.Errorf("the command picket %s was removed", strings.Join(c.words, " "))
 				continue
 			}
 			flags += len(c.ownFlags)
 			for name, f := range c.flags {
 				if now, ok := newCommands[i].flags[name]; !ok || f.short != "" && now.short != f.short || (now.value == "") != (f.value == "") {
-					t.Errorf("picket %s %s was %+v and is %+v (%t)", strings.Join(c.words, " "), name, f, now, ok)
+					t.Errorf("picket %s: the flag %s changed from %+v to %+v (still exists: %t)", strings.Join(c.words, " "), name, f, now, ok)
 				}
 			}
 		}
@@ -93,8 +93,8 @@ func TestOldCommands(t *testing.T) {
 		for _, m := range codes {
 			programOutput(t, suite.binary, "explain", m[1])
 		}
-		if t.Logf("%d commands, %d flags of their own, %d codes", len(oldCommands), flags, len(codes)); len(oldCommands) < 2 || len(codes) == 0 {
-			t.Error("the program was not understood")
+		if t.Logf("%d commands, %d command-specific flags, %d reason codes", len(oldCommands), flags, len(codes)); len(oldCommands) < 2 || len(codes) == 0 {
+			t.Error("found too few commands or no reason codes in the old binary's output")
 		}
 	})
 }

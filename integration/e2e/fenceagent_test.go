@@ -53,7 +53,7 @@ func TestFenceAgent(t *testing.T) {
 		}
 		all, err := tc.Fences(t.Context())
 		if err != nil || len(all) == 0 {
-			t.Fatalf("%s: no fence: %v", what, err)
+			t.Fatalf("%s: no fence was recorded: %v", what, err)
 		}
 		f := all[len(all)-1]
 		if f.Node != oldOwner || len(f.Attempts) == 0 || f.Attempts[0].Device != "agent-1" {

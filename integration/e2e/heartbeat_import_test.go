@@ -61,7 +61,7 @@ func (s *scenario) predictEvents(node, file string) []string {
 // node may be fenced.
 func TestHeartbeatImport(t *testing.T) {
 	if fi, err := os.Stat("/etc/ha.d"); err != nil || !fi.IsDir() {
-		t.Skip("needs /etc/ha.d, which the package resource-agents makes: a node's /etc is the host's, and cannot be written")
+		t.Skip("needs /etc/ha.d from the resource-agents package: a node shares the host's /etc, which is read-only")
 	}
 	tc := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
 	tc.runScenario("imported", func(s *scenario) {

@@ -246,6 +246,6 @@ func TestShadowBesidePacemaker(t *testing.T) {
 		}
 	})
 	if sent, err := tc.PowerCommands(t.Context(), 0); err != nil || len(sent) > 0 {
-		t.Errorf("power commands: %+v, %v", sent, err)
+		t.Errorf("power commands = %+v, %v; want none", sent, err)
 	}
 }

@@ -79,7 +79,7 @@ type scenario struct {
 func (tc *testCluster) runScenario(name string, body func(*scenario)) {
 	tc.t.Run(name, func(t *testing.T) {
 		if tc.broken {
-			t.Fatal("not played: the cluster did not recover from an earlier story")
+			t.Fatal("not run: the cluster did not recover from an earlier scenario")
 		}
 		tc.runAndVerify(t, body)
 	})
@@ -102,7 +102,7 @@ func (tc *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
 	var err error
 	if s.before, err = tc.AwaitOK(ctx, settleTimeout); err != nil {
 		tc.broken = true
-		t.Fatalf("before the story: %v\n%s", err, tc.Logs(40))
+		t.Fatalf("the cluster is not healthy before the scenario: %v\n%s", err, tc.Logs(40))
 	}
 	tc.broken = false
 	s.startedAt = check.Now()
@@ -112,7 +112,7 @@ func (tc *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
 		s.healFaults()
 		if _, err := tc.AwaitOK(ctx, settleTimeout); err != nil {
 			tc.broken = true
-			t.Errorf("after the story: %v", err)
+			t.Errorf("the cluster is not healthy after the scenario: %v", err)
 		}
 		s.auditPowerCommands()
 		s.checkObservers()

@@ -131,7 +131,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		o.BeforeApply = func(ctx context.Context, c *cluster.Cluster) error {
 			out, _ := c.PicketQuiet(ctx, c.Nodes[0], "status")
 			if t.Log(out.Stdout); !strings.Contains(out.Stdout, "witness.credentials") {
-				t.Error("status does not ask for the key")
+				t.Error("picket status does not mention witness.credentials")
 			}
 			if err := m.install(c, servers[i]); err != nil {
 				return err

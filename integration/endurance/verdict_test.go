@@ -66,7 +66,7 @@ func TestRolesAreComparedSeparately(t *testing.T) {
 		}
 		got := r.failures()
 		if leaksAs == "" && len(got) != 0 || leaksAs != "" && (len(got) != 1 || !strings.HasSuffix(got[0], " as "+string(leaksAs))) {
-			t.Errorf("with a leak as %q: %q", leaksAs, got)
+			t.Errorf("leak in role %q: failures = %q, want one for the leaking role, or none without a leak", leaksAs, got)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func TestFailures(t *testing.T) {
 	} {
 		r := twoHourResult(heap, math.Sqrt)
 		if change(&r); !strings.Contains(strings.Join(r.failures(), "\n"), want) || !strings.Contains(r.markdown(), "FAILED") {
-			t.Errorf("no %q in %q", want, r.failures())
+			t.Errorf("%q is missing from the failures %q, or the report does not say FAILED", want, r.failures())
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestDistribution(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 	if s := strings.Join(NewDistribution(nil).Cells(1), " "); s != "- - - -" {
-		t.Errorf("of nothing: %s", s)
+		t.Errorf("cells of an empty distribution = %s, want - - - -", s)
 	}
 }
 

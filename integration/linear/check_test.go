@@ -84,9 +84,9 @@ func TestCheckHistory(t *testing.T) {
 			t.Errorf("%s: %s, at %s", name, bad[0].result, bad[0].firstUnplacedCall(c.history))
 		case c.stuck == "":
 		case len(bad) != 1 || bad[0].result != porcupine.Illegal:
-			t.Errorf("%s: it passed", name)
+			t.Errorf("%s: the check did not report exactly one non-linearizable object", name)
 		case !strings.Contains(bad[0].firstUnplacedCall(c.history), c.stuck):
-			t.Errorf("%s: stuck at %s, not at %q", name, bad[0].firstUnplacedCall(c.history), c.stuck)
+			t.Errorf("%s: first call that cannot be linearized = %s, want %q", name, bad[0].firstUnplacedCall(c.history), c.stuck)
 		}
 	}
 }

@@ -107,7 +107,7 @@ func runSeed(t *testing.T, picket string, seed uint64, minFaults int) {
 	}
 	n := &nemesis{socketClient: s, lab: c.Lab, nodes: c.Nodes, rand: rand.New(rand.NewPCG(seed, 1000))}
 	if err := awaitConfirmedReads(ctx, newClient(0), n); err != nil {
-		t.Fatalf("before the faults: %v\n%s", err, c.Logs(20))
+		t.Fatalf("reads were not confirmed before fault injection: %v\n%s", err, c.Logs(20))
 	}
 	file, began := objectState{revisions: [retainedRevisions]uint64{rec.revision}}, time.Now()
 

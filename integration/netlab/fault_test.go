@@ -51,7 +51,7 @@ func TestCutOneWay(t *testing.T) {
 	const a, b = "192.168.60.11:4000", "192.168.60.12:4000"
 	// Fill the neighbour caches first. Otherwise the cut would block ARP and so affect both directions.
 	if !ping(t, l, "node1", "192.168.60.12") {
-		t.Fatal("no way to begin with")
+		t.Fatal("node1 cannot reach node2 before any fault is injected")
 	}
 	for _, c := range []struct {
 		d              Direction
@@ -59,26 +59,26 @@ func TestCutOneWay(t *testing.T) {
 	}{{Out, false, true}, {In, true, false}, {Both, false, false}} {
 		must(t, l.Cut(t.Context(), "node1", LinkPublic, c.d))
 		if got := udpReaches(t, l, "node1", "node2", b, c.sends); got != c.sends {
-			t.Errorf("cut %s: node1 can send: %v", c.d, got)
+			t.Errorf("cut %s: node1 can send = %v, want the opposite", c.d, got)
 		}
 		if got := udpReaches(t, l, "node2", "node1", a, c.listens); got != c.listens {
-			t.Errorf("cut %s: node1 can hear: %v", c.d, got)
+			t.Errorf("cut %s: node1 can receive = %v, want the opposite", c.d, got)
 		}
 	}
 	if !ping(t, l, "node1", "10.10.10.12") {
-		t.Error("a cut of eth0 cut eth1")
+		t.Error("cutting eth0 also blocked eth1")
 	}
 	if out := mustRun(t, l, "node1", "cat", "/sys/class/net/eth0/carrier").Stdout; out != "1\n" {
-		t.Errorf("a cut took the carrier: %q", out)
+		t.Errorf("carrier after a cut = %q, want 1", out)
 	}
 	must(t, l.Power(t.Context(), "node1", false))
 	must(t, l.Power(t.Context(), "node1", true))
 	if ping(t, l, "node1", "192.168.60.12") {
-		t.Error("a boot healed a cut cable")
+		t.Error("a reboot removed the cut")
 	}
 	must(t, l.Heal(t.Context(), "node1", LinkPublic))
 	if cuts := nodeStatus(t, l, "node1").Cuts; len(cuts) != 0 {
-		t.Errorf("after heal: %+v", cuts)
+		t.Errorf("cuts after Heal = %+v, want none", cuts)
 	}
 	// The kernel retries a failed neighbour lookup only after a second.
 	wait.Until(t, 10*time.Second, "heal heals", func() bool { return ping(t, l, "node1", "192.168.60.12") })
@@ -107,10 +107,10 @@ func TestPowerOffEndsEveryProcess(t *testing.T) {
 	must(t, l.Power(t.Context(), "node1", false))
 	// Do not poll: Power guarantees that every process has exited when it returns.
 	if n := countHostProcesses(mark); n != 0 {
-		t.Errorf("%d processes of a dead node still run", n)
+		t.Errorf("%d processes of a powered-off node are still running", n)
 	}
 	if ping(t, l, "node2", "192.168.60.11") {
-		t.Error("a dead node answers")
+		t.Error("a powered-off node answers pings")
 	}
 }
 
@@ -136,7 +136,7 @@ func TestDaemonSignals(t *testing.T) {
 	must(t, l.Pause(ctx, "node1"))
 	n := nodeStatus(t, l, "node1")
 	if n.Daemon != daemonPaused || processState(t, l, n.DaemonPID) != "T" {
-		t.Errorf("paused: %+v, kernel says %s", n, processState(t, l, n.DaemonPID))
+		t.Errorf("node status = %+v, process state = %s; want a paused daemon in state T", n, processState(t, l, n.DaemonPID))
 	}
 	must(t, l.Resume(ctx, "node1"))
 	if n := nodeStatus(t, l, "node1"); n.Daemon != daemonRunning || processState(t, l, n.DaemonPID) == "T" {
@@ -147,7 +147,7 @@ func TestDaemonSignals(t *testing.T) {
 		t.Errorf("killed: %+v", n)
 	}
 	if err := l.Kill(ctx, "node1"); err == nil || !strings.Contains(err.Error(), "start node1") {
-		t.Errorf("killing what does not run: %v", err)
+		t.Errorf("Kill of a stopped daemon = %v, want an error that suggests start node1", err)
 	}
 	log := func() string {
 		b, err := os.ReadFile(nodeStatus(t, l, "node1").Log)
@@ -158,7 +158,7 @@ func TestDaemonSignals(t *testing.T) {
 	wait.Until(t, 10*time.Second, "the daemon handles signals", func() bool { return strings.Count(log(), "daemon up") == 2 })
 	must(t, l.StopDaemon(ctx, "node1"))
 	if got := log(); strings.Count(got, "daemon up") != 2 || strings.Count(got, "daemon down") != 1 {
-		t.Errorf("daemon log: %q", got)
+		t.Errorf("daemon log = %q, want 2 starts and 1 stop", got)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestStartAfterKill(t *testing.T) {
 		must(t, l.Kill(t.Context(), "node1"))
 		must(t, l.StartDaemon(t.Context(), "node1"))
 		if n := nodeStatus(t, l, "node1"); n.Starts != starts+1 {
-			t.Fatalf("%d starts, and after a kill and a start: %+v", starts, n)
+			t.Fatalf("Starts was %d; status after a kill and a start = %+v, want one more start", starts, n)
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestRebootEndsOnlyTheNode(t *testing.T) {
 		}
 	}
 	if got := strings.Join(kinds, " "); got != "boot/lab reset/self boot/self halt/self boot/lab" {
-		t.Errorf("power record: %s", got)
+		t.Errorf("power events = %s, want boot/lab reset/self boot/self halt/self boot/lab", got)
 	}
 }
 
@@ -253,7 +253,7 @@ func TestBMC(t *testing.T) {
 	}
 	wait.Until(t, 10*time.Second, "off is read back", status("off"))
 	if n := nodeStatus(t, l, "node1"); n.Power != "off" {
-		t.Errorf("the BMC says off and the lab says %s", n.Power)
+		t.Errorf("the BMC reports off, but the lab reports %s", n.Power)
 	}
 	if _, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "on"); err != nil {
 		t.Fatal(err)
@@ -263,10 +263,10 @@ func TestBMC(t *testing.T) {
 	must(t, l.SetBMCFaults(ctx, "node1", bmcsim.Faults{LieOK: true}))
 	old = nodeStatus(t, l, "node1").Boot
 	if _, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "off"); err != nil {
-		t.Errorf("a lying BMC says OK, not %v", err)
+		t.Errorf("power off on a BMC that fakes success = %v, want nil", err)
 	}
 	if n := nodeStatus(t, l, "node1"); n.Boot != old {
-		t.Error("a lying BMC acted")
+		t.Error("a BMC that only fakes success executed the power command")
 	}
 	must(t, l.SetBMCFaults(ctx, "node1", bmcsim.Faults{}))
 
@@ -279,16 +279,16 @@ func TestBMC(t *testing.T) {
 		t.Errorf("a BMC without power answered %q", s)
 	}
 	if err := l.Power(ctx, "node1", true); err == nil || !strings.Contains(err.Error(), "plug node1") {
-		t.Errorf("power on without a cord: %v", err)
+		t.Errorf("power on with the power cable unplugged = %v, want an error that suggests plug node1", err)
 	}
 	must(t, l.Plug(ctx, "node1"))
 	wait.Until(t, 10*time.Second, "node and BMC are back", func() bool { return nodeStatus(t, l, "node1").Power == "on" && status("on")() })
 	if s, err := runIpmitool(t, l, "node2", 0, "sel", "list"); strings.Count(s, "Temperature") != 3 {
-		t.Errorf("the event log after a pulled cord: %q, %v", s, err)
+		t.Errorf("event log after the power cable was unplugged = %q, %v; want 3 temperature events", s, err)
 	}
 	must(t, l.ClearEventLog(ctx, "node1"))
 	if s, err := runIpmitool(t, l, "node2", 0, "sel", "info"); !strings.Contains(s, "Entries          : 0") {
-		t.Errorf("the event log that was cleared: %q, %v", s, err)
+		t.Errorf("event log after clearing = %q, %v; want 0 entries", s, err)
 	}
 	must(t, l.Cut(ctx, "node1", LinkBMC, Both))
 	if s, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "status"); err == nil {
@@ -344,7 +344,7 @@ func testObservers(t *testing.T, vip netip.Addr, prefixLen string) {
 	if r := check.Run(h, check.Options{}); !r.OK() || r.MaxOwners != 1 || r.Failovers != 2 {
 		var b strings.Builder
 		_ = r.Write(&b)
-		t.Errorf("a clean history was refused (%d takeovers):\n%s", r.Failovers, b.String())
+		t.Errorf("the checker rejected a valid history (%d failovers):\n%s", r.Failovers, b.String())
 	}
 	add("node1") // split brain: node3 still has the address
 	wait.Until(t, 10*time.Second, "two hosts answer one probe", func() bool {

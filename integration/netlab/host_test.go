@@ -62,7 +62,7 @@ func TestHostIsUntouched(t *testing.T) {
 	before := hostState(t)
 	l := startLab(t)
 	if len(labProcesses(l.Dir())) < 7 { // the supervisor and three nodes with an init process and an agent each
-		t.Errorf("the lab's processes are %q: the test looks in the wrong place", labProcesses(l.Dir()))
+		t.Errorf("found only the lab processes %q, want at least 7: the process search is broken", labProcesses(l.Dir()))
 	}
 	if now := hostState(t); now != before {
 		t.Errorf("a running lab changed the host from\n%s\nto\n%s", before, now)
@@ -82,7 +82,7 @@ func TestHostIsUntouched(t *testing.T) {
 	}
 	l.supervisorConn, l.supervisorExited = nil, nil
 	if err := l.Close(); err == nil {
-		t.Error("closing a lab that is gone succeeded")
+		t.Error("Close succeeded on a lab that no longer exists")
 	}
 	l.supervisorExited = closedChan()
 }
@@ -113,7 +113,7 @@ func spawnLabParent(t *testing.T, dir string, cred *syscall.Credential) *exec.Cm
 		if strings.Contains(errs.String(), ErrUnsupported.Error()) {
 			t.Skipf("needs namespaces for this user: %s", errs.String())
 		}
-		t.Fatalf("the starter said %q, %v: %s\n%s", line, err, errs.String(), log)
+		t.Fatalf("the lab's parent process printed %q, %v: %s\n%s", line, err, errs.String(), log)
 	}
 	return cmd
 }
@@ -145,7 +145,7 @@ func TestLabExitsWithParent(t *testing.T) {
 			dir := t.TempDir() + "/lab"
 			cmd := spawnLabParent(t, dir, nil)
 			if len(labProcesses(dir)) < 7 {
-				t.Error("no lab processes: the test looks in the wrong place")
+				t.Error("found fewer than 7 lab processes: the process search is broken")
 			}
 			must(t, f(cmd, dir))
 			wait.Until(t, 10*time.Second, "every process of the lab is gone", func() bool { return labProcesses(dir) == nil })
@@ -161,7 +161,7 @@ func TestLabExitsWithParent(t *testing.T) {
 // TestUnprivilegedUser checks that a user without privileges can run a lab.
 func TestUnprivilegedUser(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("needs root to become somebody else: the other tests run as an ordinary user already")
+		t.Skip("needs root to switch users; the other tests already run unprivileged")
 	}
 	const nobody = 65534
 	dir, err := os.MkdirTemp("/tmp", "picket-lab-nobody-")
@@ -174,11 +174,11 @@ func TestUnprivilegedUser(t *testing.T) {
 	l, err := Open(dir+"/lab", nil)
 	must(t, err)
 	if !ping(t, l, "node1", "10.10.10.12") || !ping(t, l, Client, "192.168.60.13") {
-		t.Error("no network")
+		t.Error("ping failed in the new lab")
 	}
 	must(t, l.Cut(t.Context(), "node1", LinkHeartbeat, In))
 	if ping(t, l, "node1", "10.10.10.12") {
-		t.Error("a cut did not cut")
+		t.Error("ping succeeded over a cut link")
 	}
 	must(t, l.Power(t.Context(), "node2", false))
 	must(t, l.Power(t.Context(), "node2", true))
@@ -195,7 +195,7 @@ func TestUnprivilegedUser(t *testing.T) {
 // TestWithoutUserNamespace checks the mode that root falls back to if the kernel forbids user namespaces.
 func TestWithoutUserNamespace(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("needs root: without a user namespace only root may make the others")
+		t.Skip("needs root: only root can create namespaces without a user namespace")
 	}
 	before := hostState(t)
 	o, err := Options{Dir: t.TempDir() + "/lab", Picket: "/proc/self/exe", Daemon: stubDaemonCommand(), Autostart: true}.withDefaults()
@@ -207,7 +207,7 @@ func TestWithoutUserNamespace(t *testing.T) {
 	}
 	must(t, err)
 	if !ping(t, l, "node1", "10.10.10.12") {
-		t.Error("no network")
+		t.Error("ping failed in the new lab")
 	}
 	for _, p := range []string{"/usr/x", "/proc/sys/kernel/panic", "/proc/sysrq-trigger/x", "/sys/x"} {
 		if out := mustRun(t, l, "node1", "sh", "-c", "echo x >> "+p); out.Code == 0 {
@@ -245,9 +245,9 @@ func TestInvalidOptions(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Start(t.Context(), Options{Dir: dir}); err == nil || !strings.Contains(err.Error(), "not empty") {
-		t.Errorf("a directory with something in it: %v", err)
+		t.Errorf("Start in a non-empty directory = %v, want a \"not empty\" error", err)
 	}
 	if err := Remove(dir); err == nil {
-		t.Error("Remove cleared a directory that is no lab's")
+		t.Error("Remove accepted a directory that does not belong to a lab")
 	}
 }

@@ -98,38 +98,38 @@ func TestImpair(t *testing.T) {
 		must(t, l.Impair(t.Context(), "node1", c))
 	}
 	if !ping(t, l, "node1", "192.168.60.12") || !ping(t, l, "node1", "192.168.60.13") {
-		t.Fatal("no way to begin with")
+		t.Fatal("node1 cannot reach its peers before any fault is injected")
 	}
 	impair(Cut{What: FaultUDP})
 	if udpReaches(t, l, "node1", "node2", picket, false) || !udpReaches(t, l, "node1", "node2", other, true) || udpReaches(t, l, "node2", "node1", "192.168.60.11:6940", false) {
-		t.Error("UDP 6940 passes, or another port does not")
+		t.Error("the UDP fault did not block port 6940, or blocked another port")
 	}
 	impair(Cut{What: FaultTCP})
 	if !udpReaches(t, l, "node1", "node2", picket, true) {
-		t.Error("a fault of TCP stops UDP")
+		t.Error("the TCP fault blocked UDP")
 	}
 	if tcpConnects(t, l, "node1", "node2", picket) || !tcpConnects(t, l, "node1", "node2", other) {
-		t.Error("TCP 6940 passes, or another port does not")
+		t.Error("the TCP fault did not block port 6940, or blocked another port")
 	}
 	impair(Cut{What: FaultLargePackets, Amount: 1000})
 	if pingWithSize("node1", "192.168.60.12", "1200") || !pingWithSize("node1", "192.168.60.12", "500") {
-		t.Error("large packets pass, or small ones do not")
+		t.Error("the large-packet fault did not block large packets, or blocked small ones")
 	}
 	impair(Cut{Peer: "node2"})
 	if ping(t, l, "node1", "192.168.60.12") || !ping(t, l, "node1", "192.168.60.13") {
-		t.Error("a fault between two nodes must not touch a third")
+		t.Error("the fault between node1 and node2 did not block node2, or blocked node3")
 	}
 	impair(Cut{What: FaultLoss, Amount: 99})
 	if ping(t, l, "node1", "192.168.60.12") {
-		t.Error("request and answer both survived a loss of 99 %")
+		t.Error("ping succeeded despite a packet loss of 99 %")
 	}
 	impair(Cut{What: FaultDuplicate, Direction: In})
 	if out := mustRun(t, l, "node1", "picket", "stub-ping", "56", "192.168.60.12").Stdout; out == "1 answers\n" || out == "0 answers\n" {
-		t.Errorf("a doubled answer came as %q", out)
+		t.Errorf("ping with duplicated packets printed %q, want more than one reply", out)
 	}
 	must(t, l.Heal(t.Context(), "node1", LinkPublic))
 	if out := mustRun(t, l, "node1", "picket", "stub-ping", "56", "192.168.60.12").Stdout; out != "1 answers\n" {
-		t.Errorf("heal did not heal: %q", out)
+		t.Errorf("ping after Heal printed %q, want exactly one reply", out)
 	}
 	for _, bad := range []Cut{{What: "rain"}, {What: FaultLoss}, {What: FaultLargePackets, Amount: 3}, {Peer: "node7"}, {Peer: "node1"}, {What: FaultDuplicate}, {What: FaultTCP, Carrier: true}} {
 		bad.Link = LinkPublic
@@ -156,13 +156,13 @@ func tcpConnects(t *testing.T, l *Lab, from, to, addr string) bool {
 func TestSingleNIC(t *testing.T) {
 	l := startLab(t, func(o *Options) { o.SingleNIC = []string{"node3"} })
 	if out := mustRun(t, l, "node3", "ip", "-br", "link").Stdout; strings.Contains(out, LinkHeartbeat) || strings.Contains(out, LinkMgmt) || !strings.Contains(out, LinkPublic) {
-		t.Errorf("cards of node3:\n%s", out)
+		t.Errorf("node3 should have only the public NIC, but has:\n%s", out)
 	}
 	if !ping(t, l, "node3", "192.168.60.11") || ping(t, l, "node3", "10.20.30.101") {
 		t.Error("node3 must reach the public network and no BMC")
 	}
 	if err := l.Cut(t.Context(), "node3", LinkHeartbeat, Both); err == nil {
-		t.Error("a cable that is not there was cut")
+		t.Error("Cut succeeded on a link that does not exist")
 	}
 	must(t, l.Power(t.Context(), "node3", false))
 	must(t, l.Power(t.Context(), "node3", true))

@@ -186,11 +186,11 @@ func TestNodeIsolation(t *testing.T) {
 	seen := make(map[string]bool)
 	for i, n := range []string{"node1", "node2", "node3"} {
 		if got := strings.TrimSpace(mustRun(t, l, n, "cat", "/proc/sys/kernel/hostname").Stdout); got != n {
-			t.Errorf("%s calls itself %q", n, got)
+			t.Errorf("%s has the hostname %q", n, got)
 		}
 		boot := strings.TrimSpace(mustRun(t, l, n, "cat", "/proc/sys/kernel/random/boot_id").Stdout)
 		if boot != nodeStatus(t, l, n).Boot || seen[boot] {
-			t.Errorf("%s reads boot id %q, the lab says %q (seen elsewhere: %v)", n, boot, nodeStatus(t, l, n).Boot, seen[boot])
+			t.Errorf("%s has the boot ID %q, want %q and unique (duplicate: %v)", n, boot, nodeStatus(t, l, n).Boot, seen[boot])
 		}
 		seen[boot] = true
 		if got := mustRun(t, l, n, "sh", "-c", `cat "$PICKET_MACHINE_UUID_FILE"; echo "$PICKET_MACHINE_UUID"`).Stdout; got != UUID(i)+"\n"+UUID(i)+"\n" {
@@ -222,22 +222,22 @@ func TestNodeIsolation(t *testing.T) {
 		}
 	}
 	if out := mustRun(t, l, "node1", "ls", "/dev"); strings.Contains(out.Stdout, "watchdog") || strings.Contains(out.Stdout, "vd") {
-		t.Errorf("the host's devices are on the node: %s", out.Stdout)
+		t.Errorf("the host's devices are visible on the node: %s", out.Stdout)
 	}
 	old := nodeStatus(t, l, "node1").Boot
 	must(t, l.Power(t.Context(), "node1", false))
 	if n := nodeStatus(t, l, "node1"); n.Power != "off" || n.Boot != "" {
-		t.Errorf("after power off: %+v", n)
+		t.Errorf("status after power off = %+v, want power off and no boot ID", n)
 	}
 	if _, err := l.Run(t.Context(), "node1", "true"); err == nil || !strings.Contains(err.Error(), "power node1 on") {
-		t.Errorf("running on a node that is off: %v", err)
+		t.Errorf("Run on a powered-off node = %v, want an error that suggests power node1 on", err)
 	}
 	must(t, l.Power(t.Context(), "node1", true))
 	if now := nodeStatus(t, l, "node1").Boot; now == old || now == "" {
-		t.Errorf("boot id before %q and after %q", old, now)
+		t.Errorf("the boot ID was %q before the power cycle and is %q after it, want a new ID", old, now)
 	}
 	if out := mustRun(t, l, "node1", "sh", "-c", "cat /etc/picket/x /var/lib/picket/x; cat /run/x /tmp/x; true"); out.Stdout != "kept\nkept\n" {
-		t.Errorf("after the boot: %q %q", out.Stdout, out.Stderr)
+		t.Errorf("files after the reboot: stdout %q, stderr %q; want only those in /etc/picket and /var/lib/picket kept", out.Stdout, out.Stderr)
 	}
 	wait.Until(t, 10*time.Second, "the daemon runs again after the boot", func() bool { return nodeStatus(t, l, "node1").Daemon == daemonRunning })
 }
@@ -251,13 +251,13 @@ func TestExec(t *testing.T) {
 		t.Errorf("got %+v", out)
 	}
 	if out := mustRun(t, l, "node2", "sh", "-c", "kill -9 $$"); out.Code != 137 {
-		t.Errorf("killed by a signal: code %d", out.Code)
+		t.Errorf("exit code after SIGKILL = %d, want 137", out.Code)
 	}
 	if _, err := l.Run(t.Context(), "node2", "no-such-program"); err == nil || !strings.Contains(err.Error(), "no-such-program") {
-		t.Errorf("a program that is not there: %v", err)
+		t.Errorf("Run of a missing program = %v, want an error that names the program", err)
 	}
 	if _, err := l.Run(t.Context(), "node9", "true"); err == nil || !strings.Contains(err.Error(), "node9") {
-		t.Errorf("a node that is not there: %v", err)
+		t.Errorf("Run on an unknown node = %v, want an error that names the node", err)
 	}
 	// The program is killed when its client disconnects.
 	ctx, cancel := context.WithCancel(t.Context())
@@ -267,7 +267,7 @@ func TestExec(t *testing.T) {
 	wait.Until(t, 10*time.Second, "the sleeper runs", sleeping)
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Errorf("a cancelled run: %v", err)
+		t.Errorf("Run after cancellation = %v, want context.Canceled", err)
 	}
 	wait.Until(t, 10*time.Second, "the sleeper is gone", func() bool { return countProcesses(t, l, "node2", "sleep") == 0 })
 }

@@ -94,7 +94,7 @@ func TestJitter(t *testing.T) {
 	expectNoFaults := func(when string) {
 		t.Helper()
 		if replies, distinct, reordered, _ := series(); replies != 300 || distinct != 300 || reordered != 0 {
-			t.Errorf("%s: %d answers to %d of 300, %d out of order", when, replies, distinct, reordered)
+			t.Errorf("%s: got %d replies to %d of 300 requests, %d out of order; want one reply each, in order", when, replies, distinct, reordered)
 		}
 	}
 	expectNoFaults("before")
@@ -102,19 +102,19 @@ func TestJitter(t *testing.T) {
 	expectNoFaults("through an idle relay")
 	jitter(Cut{Amount: 20})
 	if replies, distinct, reordered, ms := series(); replies != 300 || distinct != 300 || reordered < 50 || ms < 20 {
-		t.Errorf("up to 20 ms late: %d answers to %d of 300, %d out of order, up to %d ms", replies, distinct, reordered, ms)
+		t.Errorf("with 20ms of jitter: got %d replies to %d of 300 requests, %d out of order, maximum delay %d ms; want one reply each, at least 50 out of order and at least 20 ms", replies, distinct, reordered, ms)
 	}
 	if !tcpConnects(t, l, "node1", "node2", "192.168.60.12:4000") {
-		t.Error("TCP does not pass: a checksum that was left to the hardware?")
+		t.Error("TCP does not connect through the relay; checksum offloading may be the cause")
 	}
 	jitter(Cut{Amount: 5, Loss: 30})
 	// 0.7 * 0.7 * 300 = 147, within 5 standard deviations
 	if replies, distinct, _, _ := series(); replies != distinct || distinct < 100 || distinct > 195 {
-		t.Errorf("30 %% lost each way: %d answers to %d of 300", replies, distinct)
+		t.Errorf("with 30 %% loss in each direction: got %d replies to %d of 300 requests, want 100 to 195 without duplicates", replies, distinct)
 	}
 	jitter(Cut{Direction: In, Twice: 50})
 	if replies, distinct, _, _ := series(); distinct != 300 || replies < 400 || replies > 500 {
-		t.Errorf("half of the answers doubled: %d answers to %d of 300", replies, distinct)
+		t.Errorf("with half of the replies duplicated: got %d replies to %d of 300 requests, want 400 to 500 replies to all 300", replies, distinct)
 	}
 	must(t, l.Power(t.Context(), "node1", false))
 	must(t, l.Power(t.Context(), "node1", true))

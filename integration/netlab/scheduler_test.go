@@ -22,16 +22,16 @@ func TestFrameSchedulerIsDeterministic(t *testing.T) {
 	now := time.Now()
 	a := play(1, now)
 	if !slices.Equal(a, play(1, now.Add(time.Minute))) || slices.Equal(a, play(2, now)) {
-		t.Error("the order does not follow from the seed alone")
+		t.Error("the frame order is not determined by the seed alone")
 	}
 	if slices.IsSorted(a) || len(a) < 170 || len(a) > 230 {
-		t.Errorf("%d frames, in this order: %v", len(a), a)
+		t.Errorf("got %d frames in the order %v, want 170 to 230 reordered frames", len(a), a)
 	}
 	f := newFrameScheduler(Cut{Amount: 1000}, true, 0)
 	for range 2 * maxQueuedFrames {
 		f.enqueue(now, []byte{1})
 	}
 	if len(f.queue) != maxQueuedFrames {
-		t.Errorf("%d frames wait: the bound is %d", len(f.queue), maxQueuedFrames)
+		t.Errorf("%d frames are queued, want %d", len(f.queue), maxQueuedFrames)
 	}
 }

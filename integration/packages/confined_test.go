@@ -80,7 +80,7 @@ func (m serviceHost) awaitServing() (pid string) {
 func (m serviceHost) assertServiceUntouched(pid, after string) {
 	m.t.Helper()
 	if now := m.awaitServing(); now != pid {
-		m.t.Fatalf("after %s the service is process %s, before %s", after, now, pid)
+		m.t.Fatalf("after %s the service has PID %s, want %s as before", after, now, pid)
 	}
 }
 
@@ -95,7 +95,7 @@ func (m serviceHost) restartService(unit string) (pid string) {
 	m.mustRun("picket", "group", "start", "web")
 	pid = m.awaitServing()
 	if got, want := m.processAttributes(pid), m.processAttributes("$(systemctl show -P MainPID ordinary)"); got != want {
-		m.t.Errorf("the service has\n%s\nand an ordinary one\n%s", got, want)
+		m.t.Errorf("the managed service has the process attributes\n%s\nwant those of an ordinary systemd service\n%s", got, want)
 	}
 	m.awaitOutput("/system.slice/"+unit+"/picket-", "cat /proc/"+pid+"/cgroup")
 	return pid
@@ -219,7 +219,7 @@ func TestConfined(t *testing.T) {
 		m.runShell(installOld)
 		const remedy = "systemctl daemon-reload && systemctl restart picket"
 		if out, err := m.tryRun("picket", "reload"); err == nil || !strings.Contains(out, remedy) {
-			t.Fatalf("a reload to a version without launcher: %v: %s", err, out)
+			t.Fatalf("reload to a version without a launcher = %v, want an error that suggests a restart: %s", err, out)
 		}
 		m.assertServiceUntouched(pid, "a reload that was refused")
 		m.runShell(`cd /usr/lib/systemd/system; rm picket-launcher.service; cp /root/picket.service .

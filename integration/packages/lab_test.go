@@ -167,7 +167,7 @@ func (s *lab) awaitServer(except string) (server string) {
 			return server
 		}
 	}
-	s.tb.Fatalf("the address is not served; the last answer was %q", server)
+	s.tb.Fatalf("the VIP is not served; the last response was %q", server)
 	return ""
 }
 
@@ -184,7 +184,7 @@ func debianWithApt(tb testing.TB) (tree string) {
 		return tree
 	}
 	if _, err := exec.LookPath("mmdebstrap"); err != nil {
-		tb.Skip("needs mmdebstrap, which makes a Debian with apt: apt-get install mmdebstrap")
+		tb.Skip("needs mmdebstrap to build a Debian tree with apt: apt-get install mmdebstrap")
 	}
 	const fetch = `for p in haproxy keepalived pcs pacemaker postgresql; do
 		APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install -qy --download-only -o APT::Install-Recommends=true $p || exit; done`

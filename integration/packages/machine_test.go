@@ -60,7 +60,7 @@ func bootMachine(t testing.TB, tree, dir string, n int) machine {
 func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 	t.Helper()
 	if os.Getuid() != 0 {
-		t.Skip("a Debian in namespaces takes root")
+		t.Skip("needs root to boot Debian in namespaces")
 	}
 	script, err := filepath.Abs("testdata/boot.sh")
 	if err != nil {
@@ -79,7 +79,7 @@ func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 		Pdeathsig:   unix.SIGKILL,
 	}
 	if err := cmd.Start(); err != nil {
-		t.Skipf("a Debian in namespaces: %v", err)
+		t.Skipf("cannot boot Debian in namespaces: %v", err)
 	}
 	end := sync.OnceFunc(func() {
 		_ = cmd.Process.Kill()
@@ -88,7 +88,7 @@ func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 	t.Cleanup(func() {
 		end()
 		if t.Failed() {
-			t.Logf("systemd said:\n%s", output.String())
+			t.Logf("systemd output:\n%s", output.String())
 		}
 	})
 	m := machine{t, cmd.Process.Pid, end}
@@ -98,7 +98,7 @@ func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 			return m
 		}
 		if time.Now().After(end) {
-			t.Skipf("no systemd in namespaces here: %s", out)
+			t.Skipf("systemd does not start in namespaces on this host: %s", out)
 		}
 	}
 }
@@ -112,18 +112,18 @@ func newCgroup(t testing.TB, n int) *os.File {
 	out, err := exec.Command("sh", "-c",
 		`echo "$(findmnt -n -t cgroup2 -o TARGET | head -n 1)$(sed -n s/^0:://p /proc/self/cgroup)"`).Output()
 	if err != nil {
-		t.Skipf("a Debian in namespaces takes a control group of its own: %v", err)
+		t.Skipf("needs a dedicated cgroup to boot Debian in namespaces: %v", err)
 	}
 	dir := filepath.Join(strings.TrimSpace(string(out)), fmt.Sprintf("picket-packages-%d-%d-%d", os.Getpid(), n, bootCount.Add(1)))
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Skipf("a Debian in namespaces takes a control group of its own: %v", err)
+		t.Skipf("needs a dedicated cgroup to boot Debian in namespaces: %v", err)
 	}
 	t.Cleanup(func() { // Retry, because the kernel kills the remaining processes shortly after pid 1.
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		script := `while [ -d "$0" ]; do find "$0" -depth -type d -exec rmdir {} + 2>/dev/null || sleep 0.05; done`
 		if err := exec.CommandContext(ctx, "sh", "-c", script, dir).Run(); err != nil {
-			t.Errorf("%s is left: %v", dir, err)
+			t.Errorf("failed to remove the cgroup %s: %v", dir, err)
 		}
 	})
 	f, err := os.Open(dir)
@@ -169,7 +169,7 @@ func (m machine) awaitOutput(want, command string) {
 			return
 		}
 		if time.Now().After(end) {
-			m.t.Fatalf("%s does not say %q but:\n%s", command, want, out)
+			m.t.Fatalf("the output of %s does not contain %q:\n%s", command, want, out)
 		}
 	}
 }

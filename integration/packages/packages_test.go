@@ -73,7 +73,7 @@ func TestInstall(t *testing.T) {
 	m.awaitOutput(`"version":"9.0.1"`, "picket status --json | tr -d ' '")
 	m.awaitOutput("running", "picket status | grep web")
 	if after := m.mustRun("systemctl", "show", "-P", "MainPID", "picket"); after != before {
-		t.Errorf("the upgrade began another process: %s, before %s", after, before)
+		t.Errorf("the upgrade restarted the daemon: PID = %s, want %s", after, before)
 	}
 
 	// systemd must kill a stalled daemon, and the next daemon must adopt the running resources.
@@ -86,21 +86,21 @@ func TestInstall(t *testing.T) {
 	m.awaitOutput("SIGABRT: abort", "journalctl -u picket")
 	m.awaitOutput("goroutine 1 ", "journalctl -u picket")
 	if out := m.mustRun("cat", "/run/watch"); strings.Contains(out, "Deleted") {
-		t.Errorf("the upgrade, or a daemon that stood still, took the service address away:\n%s", out)
+		t.Errorf("the VIP was removed during the upgrade or the daemon stall:\n%s", out)
 	}
 
 	m.mustRun("dpkg", "-r", "picket")
 	m.awaitOutput("inactive", "systemctl is-active picket")
 	if out := m.mustRun("ip", "address", "show", "dev", "eth0"); strings.Contains(out, "192.168.60.200") {
-		t.Errorf("removed, and the service address is still there:\n%s", out)
+		t.Errorf("the VIP is still configured after the package was removed:\n%s", out)
 	}
 	m.awaitOutput("inactive", "systemctl is-active picket-resources.target")
 	if output := m.mustRun("dpkg", "-P", "picket"); !strings.Contains(output, "keys of the cluster") {
-		t.Errorf("a purge does not say that the keys stay:\n%s", output)
+		t.Errorf("the purge output does not mention that the cluster's keys are kept:\n%s", output)
 	}
 	m.mustRun("test", "-s", "/var/lib/picket/pki/ca.key", "-a", "-s", "/etc/picket/node.yaml")
 	if out := m.mustRun("find", "/usr", "/etc", "/run/systemd/system", "-name", "*picket*", "-not", "-path", "/etc/picket*"); out != "" {
-		t.Errorf("a purge leaves:\n%s", out)
+		t.Errorf("files remain after the purge:\n%s", out)
 	}
 }
 
@@ -125,12 +125,12 @@ func assertSameFiles(t *testing.T, deb, rpm string) {
 	a := list(`dpkg-deb --fsys-tarfile "$1" | tar -t | sed 's,^\.,,' | grep -v '/$'`, deb)
 	b := list(`rpm -qp --qf '[%{FILEMODES:perms} %{FILENAMES}\n]' "$1" | sed -n 's/^-[^ ]* //p'`, rpm)
 	if len(a) < 20 || !slices.Equal(a, b) {
-		t.Errorf("deb: %q\nrpm: %q", a, b)
+		t.Errorf("the packages contain different files, or fewer than 20:\ndeb: %q\nrpm: %q", a, b)
 	}
 	out, err := exec.Command("rpm", "-qp", "--scripts", "--provides", rpm).CombinedOutput()
 	for _, want := range []string{"postinstall scriptlet", "preuninstall scriptlet", "picket = 9.0.0"} {
 		if err != nil || !strings.Contains(string(out), want) {
-			t.Errorf("rpm does not say %q: %v: %s", want, err, out)
+			t.Errorf("the rpm output does not contain %q: %v: %s", want, err, out)
 		}
 	}
 }

@@ -59,7 +59,7 @@ func TestPolicy(t *testing.T) {
 			}
 		}
 		if n := strings.Count(copyright, "\nLicense: "); n != len(wanted) {
-			t.Errorf("%d parts in the copyright file, %d in the program", n, len(wanted))
+			t.Errorf("the copyright file lists %d components, want %d as in the binary", n, len(wanted))
 		}
 	})
 
@@ -72,7 +72,7 @@ func TestPolicy(t *testing.T) {
 			"--info":         "MIT AND MPL-2.0\n",
 		} {
 			if got := runBash(t, `rpm -qp "$1" "$2"`, query, filepath.Join(dir, rpm)); !strings.Contains(got, want) {
-				t.Errorf("rpm %s does not say %q: %s", query, want, got)
+				t.Errorf("the output of rpm %s does not contain %q: %s", query, want, got)
 			}
 		}
 	})
@@ -85,11 +85,11 @@ func TestPolicy(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Contains(program, []byte("go.etcd.io/bbolt.Open")) {
-			t.Fatal("the search is blind")
+			t.Fatal("the binary lacks the symbol go.etcd.io/bbolt.Open, so a search for symbols proves nothing")
 		}
 		for _, name := range regexp.MustCompile(`github\.com/boltdb/bolt\.[\w(*).]+`).FindAll(program, -1) {
 			if string(name) != "github.com/boltdb/bolt.init" {
-				t.Errorf("%s is linked", name)
+				t.Errorf("the binary contains %s from the archived boltdb/bolt", name)
 			}
 		}
 	})
@@ -98,7 +98,7 @@ func TestPolicy(t *testing.T) {
 	// another host name.
 	t.Run("the same bytes", func(t *testing.T) {
 		if exec.Command("git", "rev-parse", "HEAD").Run() != nil {
-			t.Skip("the time of a package is that of its commit: this is no clone")
+			t.Skip("needs a Git clone: package timestamps come from the commit")
 		}
 		other := t.TempDir()
 		runBash(t, `cd ../..

@@ -76,7 +76,7 @@ func (s *lab) measureFailover() time.Duration {
 // return.
 func newTestLab(t *testing.T, names []string) *lab {
 	if os.Getuid() != 0 {
-		t.Skip("a Debian in namespaces takes root")
+		t.Skip("needs root to boot Debian in namespaces")
 	}
 	// The mounts for the machines' disks, which survive reboots, need a private namespace.
 	if !testns.ReexecTest(t, unix.CLONE_NEWNS) {
@@ -116,7 +116,7 @@ func (s *lab) testQuickStart() {
 	began, hint := time.Now(), ""
 	for _, st := range readSteps(s.tb, quickStartPage, "Build the cluster") {
 		if f := strings.Fields(st.command); f[0] == "picket" && !strings.Contains(hint, f[0]+" "+f[1]) {
-			s.tb.Errorf("nothing has named %q; the last word was:\n%s", st.command, hint)
+			s.tb.Errorf("the previous output does not suggest %q:\n%s", st.command, hint)
 		}
 		s.runSteps(st)
 		if strings.Contains(st.command, "picket") {
@@ -128,16 +128,16 @@ func (s *lab) testQuickStart() {
 	}
 	s.tb.Logf("quick start: %d commands, %d lines, %d characters, %v", s.commands, s.lines, s.characters, time.Since(began).Round(time.Second))
 	if s.commands > 10 {
-		s.tb.Errorf("the page promises ten commands, and has %d", s.commands)
+		s.tb.Errorf("the quick start has %d commands, but promises at most ten", s.commands)
 	}
 	if !strings.Contains(collapseSpaces(hint), "power off node1") {
-		s.tb.Errorf("status does not say what to try:\n%s", hint)
+		s.tb.Errorf("picket status does not suggest a failover test (power off node1):\n%s", hint)
 	}
-	s.tb.Logf("another node serves %v after the cord was pulled", s.measureFailover().Round(100*time.Millisecond))
+	s.tb.Logf("another node served requests %v after the power loss", s.measureFailover().Round(100*time.Millisecond))
 	s.powerOnAndRejoin("node1")
 	s.runSteps(step{nodes: []string{"node3"}, command: "picket status", body: []string{"ALL_WELL"}})
 	if strings.Contains(s.lastOutput, "Next:") {
-		s.tb.Errorf("status goes on asking:\n%s", s.lastOutput)
+		s.tb.Errorf("picket status still suggests a next step:\n%s", s.lastOutput)
 	}
 	s.runSteps(step{nodes: []string{"node3"}, command: "picket doctor", body: []string{"0 bad", "no fence device is needed", "needs no watchdog"}})
 }
@@ -202,7 +202,7 @@ func (s *lab) awaitAllGroupsRunning() (owner string) {
 		}
 		if time.Now().After(end) {
 			out, _ = s.nodes["node3"].tryRun("picket", "status")
-			s.tb.Fatalf("it was applied, and does not run:\n%s", out)
+			s.tb.Fatalf("the resource groups are not running after the configuration was applied:\n%s", out)
 		}
 	}
 }
@@ -213,7 +213,7 @@ func (s *lab) testSharedDiskDatabase() {
 	image := filepath.Join(s.tb.TempDir(), "disk")
 	out, err := exec.Command("sh", "-c", `truncate -s 512M "$0" && losetup --find --show "$0"`, image).CombinedOutput()
 	if err != nil {
-		s.tb.Skipf("the shared disk takes a loop device: %v: %s", err, out)
+		s.tb.Skipf("needs a loop device for the shared disk: %v: %s", err, out)
 	}
 	loop := strings.TrimSpace(string(out))
 	s.tb.Cleanup(func() { _ = exec.Command("losetup", "--detach", loop).Run() })

@@ -47,12 +47,12 @@ func TestTwoMachines(t *testing.T) {
 	for end := time.Now().Add(45 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
 		role, _ := node1.tryRun("su", "postgres", "-c", "psql -Atc 'select pg_is_in_recovery()'")
 		if role == "f\n" || strings.Contains(node1.mustRun("ip", "address"), "192.168.60.201") {
-			t.Fatal("node1 serves from its old data")
+			t.Fatal("node1 is a primary or holds the VIP, although its data is stale")
 		}
 	}
 	node1.awaitOutput("OTHER_WENT_ON", "picket status")
 	output, _ := node1.tryRun("picket", "status")
-	t.Logf("the old owner, alone:\n%s", output)
+	t.Logf("status of the former active node without its peer:\n%s", output)
 	s.powerOn("node2")
 	p.awaitHealthy("node2")
 	p.assertNoRowsLost(node1)
@@ -61,7 +61,7 @@ func TestTwoMachines(t *testing.T) {
 	p.writeRowsDuring(node2, "the standby reboots", func() { p.reboot("node1"); p.awaitHealthy("node2") })
 	p.writeRowsDuring(node1, "the owner reboots", func() { p.reboot("node2"); p.awaitHealthy("node1") })
 	if now := node2.mustRun("picket", "fence", "history", "--json"); now != fences {
-		t.Errorf("a reboot has cost a fence:\n%s\nbefore:\n%s", now, fences)
+		t.Errorf("the reboot caused fencing; fence history:\n%s\nbefore:\n%s", now, fences)
 	}
 }
 

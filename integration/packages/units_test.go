@@ -30,7 +30,7 @@ func buildOldPackage(t *testing.T, dir string) (deb string) {
 	}
 	debs, _ := filepath.Glob(dir + "/picket_0.1.0_*.deb")
 	if len(debs) != 1 {
-		t.Fatalf("packages of 0.1.0: %q", debs)
+		t.Fatalf("found the 0.1.0 packages %q, want exactly one", debs)
 	}
 	return filepath.Base(debs[0])
 }
@@ -82,7 +82,7 @@ func (s runningNode) assertOnlyPackagedUnits() {
 	s.assertRunsUnder(packagedUnit)
 	assertNoUnitCopies(s.machine)
 	if out, _ := s.tryRun("picket", "doctor"); strings.Contains(out, "/etc/systemd/system/picket") {
-		s.t.Errorf("picket doctor:\n%s", out)
+		s.t.Errorf("picket doctor still mentions a unit in /etc/systemd/system:\n%s", out)
 	}
 	s.mustRun("systemctl", "stop", "picket")
 	s.mustRun("systemctl", "start", "multi-user.target")
@@ -94,7 +94,7 @@ func (s runningNode) assertOnlyPackagedUnits() {
 func assertNoUnitCopies(m machine) {
 	m.t.Helper()
 	if got := m.mustRun("find", "/etc", "-type", "f", "-name", "picket*"); got != "/etc/needrestart/conf.d/picket.conf\n" {
-		m.t.Errorf("in /etc:\n%s", got)
+		m.t.Errorf("/etc should contain only the needrestart configuration, but has these picket files:\n%s", got)
 	}
 	m.mustRun("sh", "-c", `dpkg-query -W -f '${Conffiles}\n' picket | while read -r file sum; do echo "$sum  $file"; done | md5sum --check`)
 }
@@ -104,7 +104,7 @@ func (s runningNode) runRemedy(message, after string) {
 	s.t.Helper()
 	_, remedy, found := strings.Cut(message, after)
 	if !found {
-		s.t.Fatalf("nothing says %q:\n%s", after, message)
+		s.t.Fatalf("the message does not contain %q:\n%s", after, message)
 	}
 	remedy, _, _ = strings.Cut(remedy, "\n")
 	s.mustRun("sh", "-c", remedy)
@@ -152,13 +152,13 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 		edited := m.mustRun("cat", copiedUnit)
 		output := m.mustRun("dpkg", "-i", next)
 		if strings.Count(output, copiedUnit+" was edited") != 1 || m.mustRun("cat", copiedUnit) != edited {
-			t.Errorf("the copy is changed, or is not named once:\n%s", output)
+			t.Errorf("the upgrade modified the edited unit file, or did not mention it exactly once:\n%s", output)
 		}
 		s.assertRunsUnder(copiedUnit)
 		m.awaitOutput("hides "+packagedUnit, "picket doctor --json")
 		s.runRemedy(output, "then: ")
 		if m.mustRun("cat", "/root/picket.service") != edited {
-			t.Error("the remedy loses the edited copy")
+			t.Error("the suggested command did not preserve the edited unit file")
 		}
 		s.assertOnlyPackagedUnits()
 	})
@@ -174,7 +174,7 @@ func TestUnitsAfterUpgrade(t *testing.T) {
 		before := m.mustRun("cat", copiedUnit)
 		m.mustRun("/root/picket", "reload")
 		if m.mustRun("cat", copiedUnit) != before {
-			t.Error("a picket that the unit does not start has changed it")
+			t.Error("the unit file was modified by a picket binary that the unit does not start")
 		}
 		s.runRemedy(m.mustRun("dpkg", "-i", next), "to switch without a restart, run: ")
 		s.assertOnlyPackagedUnits()

@@ -20,7 +20,7 @@ func recordTier(t *testing.T, script string) (shown, file string) {
 	file = filepath.Join(t.TempDir(), "tier.json")
 	var out, errs bytes.Buffer
 	if code := run(t.Context(), []string{"run", "-out", file, "-tier", "x", "--", "sh", "-c", script}, &out, &errs); code != 0 {
-		t.Fatalf("run ended with %d: %s", code, errs.String())
+		t.Fatalf("run exited with %d: %s", code, errs.String())
 	}
 	return out.String(), file
 }
@@ -134,7 +134,7 @@ func TestSummary(t *testing.T) {
 			_, shown, _ = strings.Cut(shown, c.script) // Skip the echo of the command itself.
 			for _, h := range c.hide {
 				if strings.Contains(shown+text, h) {
-					t.Errorf("%q is in:\n%s%s", h, shown, text)
+					t.Errorf("the output unexpectedly contains %q:\n%s%s", h, shown, text)
 				}
 			}
 		})
@@ -148,7 +148,7 @@ func TestSteps(t *testing.T) {
 	for _, s := range [][2]string{{"one", "echo fine"}, {"two", "echo noise; echo needs gcc: not installed; exit 77"}, {"three", "echo bad; exit 1"}} {
 		var out, errs bytes.Buffer
 		if code := run(t.Context(), []string{"step", "-out", file, "-tier", "verify", "-name", s[0], "--", "sh", "-c", s[1]}, &out, &errs); code != 0 {
-			t.Fatalf("step %s ended with %d: %s", s[0], code, errs.String())
+			t.Fatalf("step %s exited with %d: %s", s[0], code, errs.String())
 		}
 		if s[0] == "one" && strings.Contains(out.String(), "fine") {
 			t.Error("the log of a passing step is shown")
@@ -192,7 +192,7 @@ func TestTotals(t *testing.T) {
 		t.Errorf("code %d:\n%s", code, text)
 	}
 	if text, code := summarize(t, filepath.Join(t.TempDir(), "none")); code != exitError || strings.Contains(text, "passed") {
-		t.Errorf("a tier that left no events: code %d:\n%s", code, text)
+		t.Errorf("summary of a tier without events: exit code %d, want an error and no pass reported:\n%s", code, text)
 	}
 }
 
@@ -217,7 +217,7 @@ func TestInterrupted(t *testing.T) {
 		t.Error("an interrupted run exited with 0")
 	}
 	if _, err := os.Stat(mark + ".term"); err != nil {
-		t.Errorf("the command was not asked to end: %v", err)
+		t.Errorf("the command did not receive SIGTERM: %v", err)
 	}
 }
 

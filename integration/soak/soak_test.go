@@ -42,7 +42,7 @@ func passingResults(o options) *results {
 func TestOK(t *testing.T) {
 	o := options{count: 3, picket: "bin/picket"}
 	if x := passingResults(o); !x.ok() {
-		t.Error("a good soak is not ok")
+		t.Error("ok() = false for passing results")
 	}
 	for name, change := range map[string]func(*results){
 		"failed run": func(x *results) { x.scenarios[0].passed-- },
@@ -58,7 +58,7 @@ func TestOK(t *testing.T) {
 	} {
 		x := passingResults(o)
 		if change(x); x.ok() {
-			t.Errorf("%s: it is ok", name)
+			t.Errorf("%s: ok() = true, want false", name)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestMarkdown(t *testing.T) {
 	for _, want := range []string{"COUNT=3 make soak", "| kill | 4 | 3 | 1 | 400 | 501 | 900 | 900 | 900 | 5 | 4 | 1 |", "| one-cable | 3 | 3 | 1 | 240 | 20 | 20 | 20 | 20 | 0 | 0 | 0 |",
 		"| **all** | 7 | 6 | 1 | 640 | - | - | - | - | 5 | 4 | 1 |", "FAILED: round 4, kill: 2 fences"} {
 		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
+			t.Errorf("%q is missing from the report:\n%s", want, text)
 		}
 	}
 }

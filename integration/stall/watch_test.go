@@ -18,7 +18,7 @@ func TestDescribeStalls(t *testing.T) {
 	at := func(d time.Duration) int64 { return int64(time.Hour + d) }
 	w.recordStall("processors", at(0), at(minStall-1))
 	if s := w.DescribeStalls(0); s != "" {
-		t.Errorf("%v is long: %s", minStall-1, s)
+		t.Errorf("a stall of %v, below the threshold, was reported: %s", minStall-1, s)
 	}
 	w.recordStall("processors", at(0), at(300*time.Millisecond))
 	w.recordStall("disk", at(time.Second), at(2*time.Second))
@@ -31,13 +31,13 @@ func TestDescribeStalls(t *testing.T) {
 	w.setDiskWriteStart(at(3 * time.Second))
 	clock.Store(at(8 * time.Second))
 	if s := w.DescribeStalls(at(2 * time.Second)); !strings.HasSuffix(s, "its disk paused 1 times, for up to 5s") {
-		t.Errorf("a disk that has not answered yet: %q", s)
+		t.Errorf("DescribeStalls during an ongoing disk stall = %q, want one pause of up to 5s", s)
 	}
 	for range 2 * maxKept {
 		w.recordStall("disk", at(0), at(time.Second))
 	}
 	if len(w.stalls) != maxKept {
-		t.Errorf("%d stops are kept", len(w.stalls))
+		t.Errorf("%d stalls are kept, want maxKept", len(w.stalls))
 	}
 }
 
@@ -56,7 +56,7 @@ func TestOpen(t *testing.T) {
 	})
 	w.Close()
 	if _, err := Open("/nowhere", nil); err == nil || !strings.Contains(err.Error(), "watch the disk") {
-		t.Errorf("a directory that is not there: %v", err)
+		t.Errorf("Open of a missing directory = %v, want a \"watch the disk\" error", err)
 	}
 }
 

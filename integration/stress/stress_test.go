@@ -38,7 +38,7 @@ func TestCountEvents(t *testing.T) {
 		}
 	}
 	if r.MaxDelay != 1500*time.Millisecond || r.LinksDead != 1 || len(r.EventLog) != 2 {
-		t.Errorf("worst %v, %d links dead, events %q", r.MaxDelay, r.LinksDead, r.EventLog)
+		t.Errorf("MaxDelay = %v, LinksDead = %d, EventLog = %q; want 1.5s, 1 and 2 events", r.MaxDelay, r.LinksDead, r.EventLog)
 	}
 }
 
@@ -47,7 +47,7 @@ func TestCountEvents(t *testing.T) {
 func TestFailures(t *testing.T) {
 	good := runResult{Mode: modeRealtime, Threads: 20, RealtimeThreads: 20, MaxOwners: 1, Observations: 1000}
 	if f := good.failures(); len(f) != 0 {
-		t.Errorf("a good run: %q", f)
+		t.Errorf("failures of a passing run = %q, want none", f)
 	}
 	for want, change := range map[string]func(*runResult){
 		"needless fences":         func(r *runResult) { r.Fences = 1 },
@@ -84,7 +84,7 @@ func TestMarkdown(t *testing.T) {
 	)
 	for _, want := range []string{"STRESS=1m0s make stress", "| daemon scheduling delays of 100-200 ms | 2 | 7 |", "| daemon scheduling delays of 1000 ms and more | 0 | 1 |", "number of delays 4.0 : 1, longest delay 20.0 : 1"} {
 		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
+			t.Errorf("%q is missing from the report:\n%s", want, text)
 		}
 	}
 }

@@ -80,14 +80,14 @@ func TestNFSServer(t *testing.T) {
 	// a previous instance.
 	sh("echo Y > /proc/fs/nfsd/v4_end_grace")
 	if got := sh("mount.nfs4 " + vip + ":/export /mnt/client && echo hello > /mnt/client/file && cat /export/file; umount /mnt/client"); got != "hello" {
-		t.Errorf("what a client wrote reads %q on the server", got)
+		t.Errorf("the file that the client wrote contains %q on the server, want \"hello\"", got)
 	}
 	if got := sh("exportfs -v; lvs --noheadings -o lv_active"); !strings.Contains(got, "/export") || !strings.HasSuffix(got, "active") {
-		t.Errorf("exports, and whether the volume is active: %s", got)
+		t.Errorf("exports and volume state = %s, want /export and an active volume", got)
 	}
 	mustExec(t, ctx, m, "picket", "group", "stop", "nas")
 	awaitMachineStatus(t, ctx, m, formTimeout, "the server is stopped", func(s cluster.Status) bool { return s.Group("nas").State == "stopped" })
 	if got := sh("exportfs -v; grep /export /proc/mounts; cat /proc/fs/nfsd/threads; lvs --noheadings -o lv_active"); got != "0" {
-		t.Errorf("after the stop, exports, mounts, the server's threads and the volume's state: %q", got)
+		t.Errorf("exports, mounts, nfsd threads and volume state after the stop = %q, want only a thread count of 0", got)
 	}
 }

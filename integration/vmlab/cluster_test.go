@@ -77,7 +77,7 @@ func awaitMachineStatus(t testing.TB, ctx context.Context, m *Machine, within ti
 			return s
 		}
 		if time.Now().After(end) {
-			t.Fatalf("not in %v: %s: %s\n%s", within, what, runPicket(t, ctx, m, "status").Out, mustExec(t, ctx, m, "tail", "-n", "30", "/var/log/picket"))
+			t.Fatalf("timed out after %v waiting for \"%s\": %s\n%s", within, what, runPicket(t, ctx, m, "status").Out, mustExec(t, ctx, m, "tail", "-n", "30", "/var/log/picket"))
 		}
 	}
 }

@@ -70,10 +70,10 @@ func skipIfTooSlow(t *testing.T, ctx context.Context, l *Lab) {
 		best = min(best, d)
 	}
 	if best > benchmarkLimit {
-		t.Skipf("this computer is too slow at the moment: three machines at once take %v for a piece of work that may take %v, so that no timing of a cluster holds on them; play it again later: make vm",
+		t.Skipf("this host is currently too slow for cluster timeouts: the benchmark on three VMs took %v, limit %v; rerun make vm later",
 			best.Round(10*time.Millisecond), benchmarkLimit)
 	}
-	t.Logf("the machines keep pace: %v of at most %v", best.Round(10*time.Millisecond), benchmarkLimit)
+	t.Logf("the VM benchmark took %v, limit %v", best.Round(10*time.Millisecond), benchmarkLimit)
 }
 
 // testStandbyRestart restarts the daemon of the passive node. It checks that the node's links come up on both
@@ -246,10 +246,10 @@ func checkSharedDisk(t *testing.T, ctx context.Context, l *Lab) {
 		t.Fatal(err)
 	}
 	if why := FindInterleaving(list); why != "" {
-		t.Errorf("TWO OWNERS on the shared disk: %s", why)
+		t.Errorf("split brain on the shared disk: %s", why)
 	}
 	t.Logf("the shared disk holds %d records", len(list))
 	if len(list) == 0 {
-		t.Error("nobody ever wrote to the shared disk: this witness saw nothing")
+		t.Error("no node wrote to the shared disk, so the split-brain check proves nothing")
 	}
 }

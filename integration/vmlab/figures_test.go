@@ -30,7 +30,7 @@ const (
 func TestFigures(t *testing.T) {
 	path := os.Getenv(figuresFileEnv)
 	if path == "" {
-		t.Skip("make vm-figures plays the stories many times and writes a table")
+		t.Skip("run make vm-figures to repeat the scenarios and write a table of results")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Hour)
 	defer cancel()

@@ -40,6 +40,6 @@ func TestImportedGroup(t *testing.T) {
 		return string(b)
 	}
 	if d := cmp.Diff(read("played", clusterConfig(false)), read("imported", r.ClusterFile())); d != "" {
-		t.Errorf("the machines run another group than the imported one (-played +imported):\n%s", d)
+		t.Errorf("the group that the VM tests run differs from the imported one (-played +imported):\n%s", d)
 	}
 }

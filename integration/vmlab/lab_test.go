@@ -165,7 +165,7 @@ func TestMachines(t *testing.T) {
 	l := startLab(t, ctx)
 	one, two := l.Machines[0], l.Machines[1]
 	if got := mustExec(t, ctx, one, "cat", "/sys/class/dmi/id/product_uuid"); got != UUID(0) {
-		t.Errorf("node1 says it is %s, want %s", got, UUID(0))
+		t.Errorf("node1 has the product UUID %s, want %s", got, UUID(0))
 	}
 	ping := func(to string) bool {
 		t.Helper()
@@ -179,7 +179,7 @@ func TestMachines(t *testing.T) {
 		t.Helper()
 		for end := time.Now().Add(20 * time.Second); !cond(); time.Sleep(50 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatal("not in 20 s: " + what)
+				t.Fatal("timed out after 20s waiting for: " + what)
 			}
 		}
 	}
@@ -189,7 +189,7 @@ func TestMachines(t *testing.T) {
 		t.Fatal(err)
 	}
 	if ping(eth1) || !ping(eth0) {
-		t.Error("the heartbeat cable of node1 is cut: it must not answer there, and answer on the other")
+		t.Error("with its heartbeat link cut, node1 still answers on eth1 or does not answer on eth0")
 	}
 	if err := l.Heal("node1", Heartbeat); err != nil {
 		t.Fatal(err)
@@ -211,7 +211,7 @@ func TestMachines(t *testing.T) {
 	mustExec(t, ctx, one, "umount", "/webdata")
 	mustExec(t, ctx, two, "mount", "-t", "ext4", "/dev/vdb", "/webdata")
 	if got := mustExec(t, ctx, two, "cat", "/webdata/seen"); got != "seen" {
-		t.Errorf("the shared disk holds %q", got)
+		t.Errorf("the file on the shared disk contains %q, want \"seen\"", got)
 	}
 	old := one.BootID()
 	if err := one.Reset(); err != nil {
@@ -222,7 +222,7 @@ func TestMachines(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := mustExec(t, ctx, one, "cat", "/etc/picket/kept"); got != "kept" {
-		t.Errorf("after the reset the machine's own disk holds %q", got)
+		t.Errorf("the file on the local disk contains %q after the reset, want \"kept\"", got)
 	}
 	ipmi := func(args ...string) (string, error) {
 		b, err := l.RunOnMgmt(ctx, append([]string{"ipmitool", "-I", "lanplus", "-H", BMCAddr(0).String(), "-U", BMCUser, "-P", BMCPassword, "-C", "3", "-N", "1", "-R", "1"}, args...)...)
@@ -232,7 +232,7 @@ func TestMachines(t *testing.T) {
 		t.Fatal(err, out)
 	}
 	if out, err := ipmi("power", "status"); err != nil || out != "Chassis Power is off" || one.IsOn() {
-		t.Errorf("%v: %q, and the machine is on: %t", err, out, one.IsOn())
+		t.Errorf("power status: error = %v, output = %q, machine on = %t; want off", err, out, one.IsOn())
 	}
 	if out, err := ipmi("power", "on"); err != nil {
 		t.Fatal(err, out)
@@ -244,6 +244,6 @@ func TestMachines(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err := ipmi("power", "status"); err == nil {
-		t.Errorf("a BMC without power says %q", out)
+		t.Errorf("a BMC without power answered %q", out)
 	}
 }

@@ -69,16 +69,16 @@ func TestNFS(t *testing.T) {
 	}
 	awaitMachineStatus(t, ctx, m, formTimeout, "the group runs", state("running"))
 	if got := mustExec(t, ctx, m, "cat", "/webdata/hello"); got != "from the server" {
-		t.Errorf("the machine reads %q", got)
+		t.Errorf("the file on the NFS mount contains %q, want \"from the server\"", got)
 	}
 	mustExec(t, ctx, m, "sh", "-c", "echo something now | dd of=/webdata/answer conv=notrunc && sync && cd /webdata && (sleep 1000 > /dev/null 2>&1 &)")
 	mustExec(t, ctx, m, "picket", "group", "stop", "web")
 	awaitMachineStatus(t, ctx, m, formTimeout, "the group is stopped", state("stopped"))
 	if got := mustExec(t, ctx, m, "cat", "/proc/mounts"); strings.Contains(got, "/webdata") {
-		t.Errorf("it is still mounted:\n%s", got)
+		t.Errorf("/webdata is still mounted after the stop:\n%s", got)
 	}
 	if b, err := util.ReadFile(files, "answer"); err != nil || !strings.HasPrefix(string(b), "something now\n") {
-		t.Errorf("the server has %q: %v", b, err)
+		t.Errorf("file on the NFS server = %q, %v; want the data that the client wrote", b, err)
 	}
 }
 

@@ -156,14 +156,14 @@ func TestReservedDisk(t *testing.T) {
 	wantWriteRejected := func(m *Machine, who string) {
 		t.Helper()
 		if got := rewriteBlock(m); !strings.Contains(got, "Invalid exchange") {
-			t.Errorf("%s writes to the disk: %s", who, got)
+			t.Errorf("a write by %s was not rejected with a reservation conflict: %s", who, got)
 		}
 	}
 	web := func(owner, state string) func(cluster.Status) bool {
 		return func(s cluster.Status) bool { return s.Group("web").Owner == owner && s.Group("web").State == state }
 	}
 	if got := rewriteBlock(one); !strings.HasPrefix(got, "0 ") {
-		t.Fatalf("the owner cannot write to its disk: %s", got)
+		t.Fatalf("the active node cannot write to its disk: %s", got)
 	}
 	wantWriteRejected(two, "the standby")
 	waitForDiskRecord(t, ctx, one)
@@ -173,7 +173,7 @@ func TestReservedDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitMachineStatus(t, ctx, two, failoverTimeout, "node2 has the disk", web("node2", "running"))
-	t.Logf("takeover after %v", time.Since(began).Round(100*time.Millisecond))
+	t.Logf("failover after %v", time.Since(began).Round(100*time.Millisecond))
 	waitForDiskRecord(t, ctx, two)
 	mustExec(t, ctx, two, "sh", "-c", "kill -9 $(pidof picket)")
 	awaitMachineStatus(t, ctx, two, formTimeout, "a new daemon goes on with the disk", func(s cluster.Status) bool {
@@ -193,7 +193,7 @@ func TestReservedDisk(t *testing.T) {
 		case strings.Contains(got, "Invalid exchange"):
 			refusals++
 		case !strings.Contains(got, "Input/output error") || writes-refusals >= 3:
-			t.Fatalf("the old owner writes to the disk: %s", got)
+			t.Fatalf("a write by the former active node was not rejected with a reservation conflict: %s", got)
 		}
 	}
 	awaitMachineStatus(t, ctx, two, formTimeout, "node1 has given up what it had", func(cluster.Status) bool {

@@ -54,7 +54,7 @@ type scenario struct {
 func (c *testCluster) runScenario(t *testing.T, name string, f func(*scenario)) {
 	t.Run(name, func(t *testing.T) {
 		if err := c.ctx.Err(); err != nil {
-			t.Fatalf("the earlier stories used up the time of the test: %v", err)
+			t.Fatalf("the earlier scenarios used up the test's time limit: %v", err)
 		}
 		stall.Report(t)
 		s := &scenario{T: t, testCluster: c, name: name, earlierFences: map[uint64]bool{}}

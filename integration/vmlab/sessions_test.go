@@ -80,7 +80,7 @@ func TestLoginSessions(t *testing.T) {
 	awaitMachineStatus(t, ctx, m, formTimeout, "the services run", func(s cluster.Status) bool { return s.Group("db").State == "running" })
 	for name, want := range map[string]string{"kept": "/picket-services.service/", "moved": "/user.slice/user-1001.slice/session-"} {
 		if got := sh("cat /proc/$(cat /tmp/" + name + ".pid)/cgroup"); !strings.Contains(got, want) {
-			t.Errorf("%s is in the control group %s, not in %s", name, got, want)
+			t.Errorf("%s is in the cgroup %s, want %s", name, got, want)
 		}
 	}
 	mustExec(t, ctx, m, "picket", "group", "stop", "db")
@@ -93,6 +93,6 @@ func TestLoginSessions(t *testing.T) {
 		func(s cluster.Status) bool { return s.Group("db").State == "stopped" },
 	)
 	if got := sh("for f in kept moved; do kill -0 $(cat /tmp/$f.pid) 2>/dev/null && echo $f; done; true"); got != "" {
-		t.Errorf("after the stop there runs: %s", got)
+		t.Errorf("processes are still running after the stop: %s", got)
 	}
 }

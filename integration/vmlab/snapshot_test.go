@@ -46,16 +46,16 @@ func TestSnapshotRollback(t *testing.T) {
 	}
 	i := slices.IndexFunc(reverted.Events(began), func(e Event) bool { return e.Name == "RESET" })
 	if i < 0 {
-		t.Fatalf("boot %s came without a reset: %v", boot, reverted.Events(began))
+		t.Fatalf("boot %s started without a RESET event: %v", boot, reverted.Events(began))
 	}
-	t.Logf("it was reset %v after it had been set back", time.Duration(reverted.Events(began)[i].T-began).Round(time.Millisecond))
+	t.Logf("the machine was reset %v after it was restored from a snapshot", time.Duration(reverted.Events(began)[i].T-began).Round(time.Millisecond))
 	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
 		out := string(runPicket(t, ctx, reverted, "status").Out)
 		if strings.Contains(out, "STORE_SET_BACK") {
 			break
 		}
 		if time.Now().After(end) {
-			t.Fatalf("it does not say that its disk was set back:\n%s", out)
+			t.Fatalf("the node does not report that its disk was restored from a snapshot:\n%s", out)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestStores(t *testing.T) {
 	unit, err := os.ReadFile("../../packaging/picket.service")
 	_, limits, ok := strings.Cut(string(unit), "Environment=PICKET_CONFINED=1\n")
 	if !ok {
-		t.Fatalf("the limits of the unit were not found: %v", err)
+		t.Fatalf("found no sandbox settings after PICKET_CONFINED=1 in picket.service: %v", err)
 	}
 	limits, _, _ = strings.Cut(limits, "\n[")
 	l := startLabWith(t, ctx, func(o *Options) {

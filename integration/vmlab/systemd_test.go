@@ -59,7 +59,7 @@ func TestSystemd(t *testing.T) {
 	l := startLabWith(t, ctx, func(o *Options) { o.Names, o.Distro = []string{"node1"}, &fixtures.distro })
 	major, _, _ := strings.Cut(fixtures.distro.Systemd, ".")
 	p := &systemdTest{scenario: &scenario{testCluster: &testCluster{ctx: ctx, l: l}, name: "systemd", begin: check.Now()}, m: l.Machines[0], preservesFDs: atoi(t, major) >= 254}
-	t.Logf("systemd %s of Debian %s; it keeps descriptors over a stop: %t", fixtures.distro.Systemd, fixtures.distro.Suite, p.preservesFDs)
+	t.Logf("systemd %s of Debian %s; preserves file descriptors across a stop: %t", fixtures.distro.Systemd, fixtures.distro.Suite, p.preservesFDs)
 	stall.Report(t)
 	defer func() {
 		if t.Failed() {

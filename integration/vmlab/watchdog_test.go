@@ -72,7 +72,7 @@ func (d watchdogTester) arm(device string) span {
 	d.send("open", device)
 	got, at := d.send("timeout", "4")
 	if got != "4" {
-		d.t.Fatalf("%s: the driver took a timeout of %s s for 4 s", d.m.Name, got)
+		d.t.Fatalf("%s: the driver set a timeout of %s s, want 4 s", d.m.Name, got)
 	}
 	return at
 }
@@ -98,9 +98,9 @@ func (d watchdogTester) expectReset(what string, feed span) {
 	for {
 		if r := d.resetTimes(feed.from); len(r) > 0 {
 			first, last := time.Duration(r[0]-feed.to), time.Duration(r[0]-feed.from)
-			d.t.Logf("%s: %s: reset %.2f to %.2f s after it, Tw is %v", d.m.Name, what, first.Seconds(), last.Seconds(), watchdogTimeout)
+			d.t.Logf("%s: %s: the reset came %.2f to %.2f s after the event; the watchdog timeout is %v", d.m.Name, what, first.Seconds(), last.Seconds(), watchdogTimeout)
 			if last < watchdogTimeout-watchdogEarlyTolerance {
-				d.t.Errorf("%s: %s: the reset came at most %v after it: it was no feed", d.m.Name, what, last)
+				d.t.Errorf("%s: %s: the reset came at most %v after the event, so the event did not feed the watchdog", d.m.Name, what, last)
 			}
 			break
 		}
@@ -150,7 +150,7 @@ func TestKernelWatchdog(t *testing.T) {
 func checkCloseBehavior(d watchdogTester) {
 	d.arm(softdogDevice)
 	if a, err := d.m.Exec(d.ctx, "sh", "-c", "exec 3>"+softdogDevice); err != nil || a.Exit == 0 || !strings.Contains(string(a.Err), "busy") {
-		d.t.Errorf("%s: a second open: %v, exit %d: %s; want EBUSY", d.m.Name, err, a.Exit, a.Err)
+		d.t.Errorf("%s: second open = %v, exit %d: %s; want EBUSY", d.m.Name, err, a.Exit, a.Err)
 	}
 	d.send("magic")
 	_, closed := d.send("close")
@@ -162,7 +162,7 @@ func checkCloseBehavior(d watchdogTester) {
 	dead := d.killHolder()
 	d.expectReset("kill -9 of the process that held it", dead)
 	if n := strings.Count(d.m.Console(), uncleanCloseMessage) - priorCount; n != 1 {
-		d.t.Errorf("%s: the console says %d times %q after kill -9, want once", d.m.Name, n, uncleanCloseMessage)
+		d.t.Errorf("%s: the console has %d occurrences of %q after kill -9, want 1", d.m.Name, n, uncleanCloseMessage)
 	}
 
 	mustExec(d.t, d.ctx, d.m, "rmmod", "softdog")
@@ -203,7 +203,7 @@ func checkFeedBehavior(d watchdogTester) {
 			return
 		}
 	}
-	d.t.Errorf("%s: opening the running watchdog again was a feed three times, and the documents say that it is none", d.m.Name)
+	d.t.Errorf("%s: reopening the running watchdog fed it in all three attempts, but the documentation says that it does not", d.m.Name)
 }
 
 // checkStoredFDPauseAndHang checks three facts. If PID 1 holds a duplicate descriptor, SIGKILL does not close
@@ -218,10 +218,10 @@ func checkStoredFDPauseAndHang(d watchdogTester) {
 	dead := d.killHolder()
 	d.expectReset("kill -9 while pid 1 holds a duplicate, counted from the feed before it", armed)
 	if r := d.resetTimes(armed.from); len(r) > 0 && time.Duration(r[0]-dead.from) > watchdogTimeout-watchdogEarlyTolerance {
-		d.t.Errorf("%s: the reset came %v after the kill: it fed, though pid 1 holds the watchdog", d.m.Name, time.Duration(r[0]-dead.from))
+		d.t.Errorf("%s: the reset came %v after the kill, so the kill fed the watchdog although PID 1 holds a duplicate descriptor", d.m.Name, time.Duration(r[0]-dead.from))
 	}
 	if n := strings.Count(d.m.Console(), uncleanCloseMessage) - priorCount; n != 0 {
-		d.t.Errorf("%s: the kernel says %d times that the watchdog was left, though pid 1 holds it", d.m.Name, n)
+		d.t.Errorf("%s: the kernel logged %d unclean closes of the watchdog, want 0 because PID 1 holds a duplicate descriptor", d.m.Name, n)
 	}
 
 	// No reset may occur during the pause, however long it is. The remainder of Tw runs afterwards.

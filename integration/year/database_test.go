@@ -302,7 +302,7 @@ func TestWithDatabase(t *testing.T) {
 	}
 	for _, k := range slices.Concat(databaseKinds, commandKinds, editKinds, networkKinds, powerKinds) {
 		if !drawn[k.name] {
-			t.Errorf("%s is never aimed at the database", k.name)
+			t.Errorf("no %s event ever targets the database", k.name)
 		}
 	}
 }
@@ -315,7 +315,7 @@ func TestParseDatabaseErrors(t *testing.T) {
 		"release c1918b1\npostgres\nplaced pg node1\nweek\n1s move db owner 0s 0": "cannot be placed",
 	} {
 		if _, err := parseScenario("x", text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("parseStory(%q) = %v, want an error with %q", text, err, want)
+			t.Errorf("parseScenario(%q) = %v, want an error with %q", text, err, want)
 		}
 	}
 }

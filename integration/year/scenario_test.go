@@ -17,7 +17,7 @@ func TestGenerateYearIsDeterministic(t *testing.T) {
 			t.Errorf("seed %d gives another year", seed)
 		}
 		if reflect.DeepEqual(s.weeks[10], generateYear(seed+1, 11).weeks[10]) {
-			t.Errorf("seeds %d and %d give the same", seed, seed+1)
+			t.Errorf("seeds %d and %d generate the same week", seed, seed+1)
 		}
 		if read, err := parseScenario("year", s.String()); err != nil || !reflect.DeepEqual(read, s) {
 			t.Errorf("seed %d is read as another story: %v", seed, err)
@@ -31,10 +31,10 @@ func TestGeneratePairYear(t *testing.T) {
 	for _, witnessKind := range witnessKinds {
 		s := generatePairYear(witnessKind, 1, weeksPerYear)
 		if more := s.countEvents() - generateYear(1, weeksPerYear).countEvents(); more < weeksPerYear/4 || more > weeksPerYear {
-			t.Errorf("%s: %d more events", witnessKind, more)
+			t.Errorf("%s: the two-node year has %d additional events, want between 0.25 and 1 per week", witnessKind, more)
 		}
 		if read, err := parseScenario("year", s.String()); err != nil || !reflect.DeepEqual(read, s) {
-			t.Errorf("%s is read as another story: %v", witnessKind, err)
+			t.Errorf("%s: the scenario changed when it was printed and parsed: %v", witnessKind, err)
 		}
 	}
 }
@@ -51,19 +51,19 @@ func TestFamilyWeights(t *testing.T) {
 	weight, perFamily, all := familyWeights(), map[string]int{}, 0
 	for _, f := range families {
 		if all += len(f.kinds); weight[f.name] == 0 {
-			t.Errorf("no report is of the family %s", f.name)
+			t.Errorf("the event family %s has weight 0", f.name)
 		}
 		for _, k := range f.kinds {
 			if perFamily[f.name] += count[k.name]; count[k.name] == 0 {
-				t.Errorf("%s never happens", k.name)
+				t.Errorf("the event kind %s is never generated", k.name)
 			}
 			if i := slices.IndexFunc(k.followUps, func(name string) bool { return findKind(name) == nil }); i >= 0 {
-				t.Errorf("%s is followed by %s, which is no kind", k.name, k.followUps[i])
+				t.Errorf("%s has the follow-up %s, which is not a known event kind", k.name, k.followUps[i])
 			}
 		}
 	}
 	if all < 60 || len(weight) != len(families) || perFamily["network"] < 2*perFamily["disk"] || perFamily["edit"] < 3*perFamily["clock"] {
-		t.Errorf("%d kinds; reported %v, played %v", all, weight, perFamily)
+		t.Errorf("too few event kinds or a skewed distribution: %d kinds, family weights %v, generated %v", all, weight, perFamily)
 	}
 }
 
@@ -95,11 +95,11 @@ func TestShrink(t *testing.T) {
 		}
 		got, reproduced := shrink(year, last, 100, func(s scenario) bool { return has(s, first) && has(s, second) })
 		if !reproduced || got.countEvents() != 2 || got.placement != nil || got.weeks[0][0].at > time.Second {
-			t.Errorf("shrunk to\n%s", got)
+			t.Errorf("shrink did not reproduce the failure with a minimal scenario of two events; got\n%s", got)
 		}
 	}
 	plays := 0
 	if _, reproduced := shrink(year, last, 100, func(scenario) bool { plays++; return false }); reproduced || plays != 3 {
-		t.Errorf("what does not fail again: %v, after %d plays", reproduced, plays)
+		t.Errorf("shrink of a failure that does not recur: reproduced = %v after %d runs, want false after 3", reproduced, plays)
 	}
 }

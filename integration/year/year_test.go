@@ -61,7 +61,7 @@ func runAndCheckScenario(t *testing.T, env *testEnv, s scenario) {
 	case err != nil:
 		t.Fatal(err)
 	case played < (s.countEvents()+1)/2:
-		t.Errorf("only %d of %d troubles came about", played, s.countEvents())
+		t.Errorf("only %d of %d events were executed, want at least half", played, s.countEvents())
 	}
 }
 
@@ -84,7 +84,7 @@ func TestYear(t *testing.T) {
 func TestRegressions(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.story")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no stories: %v", err)
+		t.Fatalf("found no scenario files: %v", err)
 	}
 	names, scenarios, err := selectScenarios(options{}, files)
 	if err != nil {

@@ -35,7 +35,7 @@ func TestLint(t *testing.T) {
 		"groff":  {"-man", "-ww", "-z", "-Tutf8"},
 	} {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Logf("not asked: %s is missing", tool)
+			t.Logf("skipping %s: not installed", tool)
 			continue
 		}
 		if out, err := exec.Command(tool, append(args, files...)...).CombinedOutput(); err != nil || len(out) > 0 {
@@ -68,14 +68,14 @@ func TestManPagesMatchHelp(t *testing.T) {
 		pages[strings.ToLower(string(out[m[2]:m[3]]))] = words(string(out[m[1]:end]))
 	}
 	if len(pages) != len(files) {
-		t.Fatalf("%d pages of %d files", len(pages), len(files))
+		t.Fatalf("got %d pages from %d files, want one per file", len(pages), len(files))
 	}
 	root := cli.Commands()
 	for _, c := range append([]*cobra.Command{root}, availableDescendants(root)...) {
 		got := pages[pageName(c)]
 		expectText := func(what string) {
 			if what = words(what); !strings.Contains(got, what) {
-				t.Errorf("the page %s does not say: %s", pageName(c), what)
+				t.Errorf("the man page %s does not contain: %s", pageName(c), what)
 			}
 		}
 		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
@@ -87,7 +87,7 @@ func TestManPagesMatchHelp(t *testing.T) {
 			continue
 		}
 		if !strings.Contains(pages["picket"], pageName(c)+"(8)") {
-			t.Errorf("picket(8) does not name %s", pageName(c))
+			t.Errorf("picket(8) does not reference %s", pageName(c))
 		}
 		expectText(c.UseLine())
 		for _, p := range strings.Split(c.Long, "\n\n") {

@@ -63,6 +63,6 @@ func TestAlertmanager(t *testing.T) {
 	}
 	post(services, "oncall: Resolved: db is down (and 1 more)")
 	if text := box.Messages()[0].Data; !strings.Contains(text, "no leader.\nLook at it.") || strings.Contains(text, "text/html") {
-		t.Errorf("the first mail:\n%s", text)
+		t.Errorf("the first email lacks the alert text or contains HTML:\n%s", text)
 	}
 }

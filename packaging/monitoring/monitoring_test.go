@@ -49,7 +49,7 @@ func readDashboard(t *testing.T) dashboard {
 func TestDashboard(t *testing.T) {
 	b := readDashboard(t)
 	if b.UID == "" || b.Title == "" || b.SchemaVersion < 36 || len(b.Panels) < 10 {
-		t.Errorf("uid %q, title %q, schema %d, %d panels", b.UID, b.Title, b.SchemaVersion, len(b.Panels))
+		t.Errorf("the dashboard has UID %q, title %q, schema %d and %d panels; want a UID, a title, schema 36 or later and at least 10 panels", b.UID, b.Title, b.SchemaVersion, len(b.Panels))
 	}
 	if v := b.Templating.List; len(v) != 2 || v[0].Name != "datasource" || v[0].Type != "datasource" || v[1].Name != "cluster" {
 		t.Errorf("variables %+v", v)
@@ -64,7 +64,7 @@ func TestDashboard(t *testing.T) {
 		for x := p.GridPos.X; x < p.GridPos.X+p.GridPos.W; x++ {
 			for y := p.GridPos.Y; y < p.GridPos.Y+p.GridPos.H; y++ {
 				if other := taken[[2]int{x, y}]; other != "" || x >= 24 {
-					t.Fatalf("%s lies on %q, or beyond the 24 columns", p.Title, other)
+					t.Fatalf("the panel %s overlaps %q, or extends beyond 24 columns", p.Title, other)
 				}
 				taken[[2]int{x, y}] = p.Title
 			}

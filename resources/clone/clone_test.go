@@ -97,7 +97,7 @@ func TestRestartBackoff(t *testing.T) {
 			time.Sleep(c.well)
 			b.expectTend(state.CopyFailed, 10+i, 9+i)
 			if p := b.waitForWake(); p != c.pause {
-				b.Errorf("well for %v, then a pause of %v", c.well, p)
+				b.Errorf("after being healthy for %v, the clone got the wrong restart delay %v", c.well, p)
 			}
 		}
 	})

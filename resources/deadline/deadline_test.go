@@ -43,7 +43,7 @@ func TestStalledProcessIsKilled(t *testing.T) {
 	out, err := cmd.CombinedOutput() // Nothing sends SIGCONT to the child.
 	var exit *exec.ExitError
 	if ctx.Err() != nil || !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != unix.SIGKILL {
-		t.Errorf("it ended with %v, not by the kernel's timer:\n%s", err, out)
+		t.Errorf("the process exited with %v, want SIGKILL from the kernel timer:\n%s", err, out)
 	}
 }
 
@@ -67,6 +67,6 @@ func TestRunBefore(t *testing.T) {
 	var spec struct{ interval, value unix.Timespec }
 	_, _, errno := unix.Syscall(unix.SYS_TIMER_GETTIME, uintptr(d.id), uintptr(unsafe.Pointer(&spec)), 0)
 	if errno != 0 || spec.value.Nano() != 0 || n != 3 {
-		t.Errorf("done %d times; the timer still runs for %v (%v)", n, time.Duration(spec.value.Nano()), errno)
+		t.Errorf("the function ran %d times and the timer has %v left (%v), want 3 runs and a disarmed timer", n, time.Duration(spec.value.Nano()), errno)
 	}
 }

@@ -79,13 +79,13 @@ func TestParseStatus(t *testing.T) {
 		t.Errorf("%+v", s.status)
 	}
 	if s := snapshotFromEvents(t, events9, "vdd disk:UpToDate", "vdd disk:Failed"); s.disk != diskDiskless {
-		t.Errorf("with one failed volume the disk is %s", s.disk)
+		t.Errorf("disk state with one failed volume = %s, want diskless", s.disk)
 	}
 	if s, err := parseStatus("r1", events84); err != nil || s.up {
-		t.Errorf("another resource: %+v, %v", s, err)
+		t.Errorf("parseStatus for a resource that is not in the output = %+v, %v; want not up and no error", s, err)
 	}
 	if _, err := parseStatus("r0", strings.TrimSuffix(events84, "exists -\n")); err == nil {
-		t.Error("output that was cut short is believed")
+		t.Error("parseStatus accepted truncated output")
 	}
 }
 
@@ -93,10 +93,10 @@ func TestParseOrigin(t *testing.T) {
 	primary, _ := parseOrigin("5C7A0F3B9D2E4A11:0000000000000000:0000000000000004:0000000000000000:1:1:1:1:0:0:0\n")
 	secondary, _ := parseOrigin(strings.Repeat("5C7A0F3B9D2E4A10:0000000000000000:0:0:1:1:0:1:0:0:0:0:0:0:0:1\n", 2))
 	if primary == "" || primary != secondary {
-		t.Errorf("the same data is %q and %q", primary, secondary)
+		t.Errorf("the same data has the origin %q on the primary and %q on the secondary, want equal and non-empty", primary, secondary)
 	}
 	if _, err := parseOrigin("No valid meta data found\n"); err == nil {
-		t.Error("a complaint is taken for a UUID")
+		t.Error("parseOrigin accepted an error message as a UUID")
 	}
 }
 
@@ -121,7 +121,7 @@ func TestUnsafeConfig(t *testing.T) {
 		}
 	}
 	if err := parseConfig(configXML).checkSafety("r0", true, "picket"); err == nil || !strings.Contains(err.Error(), "auto-promote no") {
-		t.Errorf("DRBD 9 may promote by itself: %v", err)
+		t.Errorf("checkSafety with DRBD 9 auto-promote enabled = %v, want an error that suggests auto-promote no", err)
 	}
 }
 
@@ -157,7 +157,7 @@ func TestReplicaStatus(t *testing.T) {
 	s := snapshotFromEvents(t, events84, "role:Primary", "role:Secondary", "Established", "SyncTarget", " disk:UpToDate", " disk:Inconsistent", "sync:0", "sync:20480")
 	s.view.Nodes[0].Complete = false
 	if c := s.replicaStatus(); c.Is != state.CopyBusy || c.Progress != "20 MiB remaining" {
-		t.Errorf("the target of a resync: %+v", c)
+		t.Errorf("status of a resync target = %+v, want busy with 20 MiB remaining", c)
 	}
 }
 
@@ -179,7 +179,7 @@ func TestMayDiscardData(t *testing.T) {
 			{Name: "b", Up: true, Complete: true, Copy: state.Copy{Is: state.CopyReady, Primary: true}},
 		}
 		if modify(&s.view.Nodes[0], &s.view.Nodes[1]); s.mayDiscardData() != (name == "") {
-			t.Errorf("%q: discards is %t", name, s.mayDiscardData())
+			t.Errorf("%q: mayDiscardData() = %t, want the opposite", name, s.mayDiscardData())
 		}
 	}
 }
@@ -240,7 +240,7 @@ func TestPrimaryReturnsToTheSet(t *testing.T) {
 		s.view.Nodes[0].Complete, s.view.Nodes[1].Complete, s.view.Format = false, true, c.format
 		_ = (&replica{cluster: log, appliedConfig: configXML}).updateInSyncSet(t.Context(), s)
 		if got := strings.Join(log.calls, " "); got != c.want {
-			t.Errorf("a disk that is %s, in format %d: %q, want %q", c.disk, c.format, got, c.want)
+			t.Errorf("disk %s, format %d: calls = %q, want %q", c.disk, c.format, got, c.want)
 		}
 	}
 }
@@ -267,7 +267,7 @@ func TestConnectedPeersLeaveTheSetBeforeWritesResume(t *testing.T) {
 	log.calls, log.refusal = nil, nil
 	s.suspendedForFencing, s.view.Nodes[1].Complete, s.view.Nodes[2].Complete = false, false, false
 	if err := r.updateInSyncSet(t.Context(), s); err != nil || !slices.Equal(log.calls, []string{"+b"}) {
-		t.Errorf("once writes go on: %v after %q, want +b", err, log.calls)
+		t.Errorf("after writes resume: got %v after %q, want +b", err, log.calls)
 	}
 
 	// A peer that is lost before it returns to the set has to meet the usual conditions again.
@@ -275,7 +275,7 @@ func TestConnectedPeersLeaveTheSetBeforeWritesResume(t *testing.T) {
 	for _, connection := range []string{"Connecting", "Connected"} {
 		s.links[0].connection = connection
 		if err := r.updateInSyncSet(t.Context(), s); err != nil || len(log.calls) > 0 {
-			t.Errorf("with an unsafe configuration and the peer %s: %v after %q", connection, err, log.calls)
+			t.Errorf("with an unsafe configuration and the peer %s: got %v after %q, want no error and no calls", connection, err, log.calls)
 		}
 	}
 }
@@ -332,9 +332,9 @@ func TestLostQuorum(t *testing.T) {
 
 func TestDevicesInSysfs(t *testing.T) {
 	if err := checkNoDevices(fstest.MapFS{"sda/dev": {}}); err != nil {
-		t.Errorf("without a DRBD device: %v", err)
+		t.Errorf("checkNoDevices without a DRBD device = %v, want nil", err)
 	}
 	if err := checkNoDevices(fstest.MapFS{"drbd0/dev": {}}); !errors.Is(err, errNoTools) {
-		t.Errorf("with a DRBD device whose role is unknown: %v", err)
+		t.Errorf("checkNoDevices with a DRBD device of unknown role = %v, want errNoTools", err)
 	}
 }

@@ -16,6 +16,6 @@ func TestConflictCandidatesAreBounded(t *testing.T) {
 		mounted = mounted.add(&groupFilesystem{Member: &kind.Member{Group: ids.Group(fmt.Sprint(i / 10))}})
 	}
 	if len(mounted) != 2 {
-		t.Errorf("one is compared with %d", len(mounted))
+		t.Errorf("%d conflict candidates are kept, want 2", len(mounted))
 	}
 }

@@ -27,7 +27,7 @@ func TestRealDeviceClaims(t *testing.T) {
 		})
 	}
 	if names, err := DeviceClaims(t.Context(), "/dev/disk/by-uuid/none"); err != nil || len(names) != 0 {
-		t.Errorf("a device that is not there is %v: %v", names, err)
+		t.Errorf("DeviceClaims of a missing device = %v, %v; want no claims and no error", names, err)
 	}
 }
 
@@ -53,6 +53,6 @@ func TestReadHeadDropsCache(t *testing.T) {
 	}
 	got := make([]byte, 23)
 	if _, err := kept.ReadAt(got, extSuper); err != nil || string(got) != "written by another node" {
-		t.Errorf("the page cache still has what was there before: %q %v", got, err)
+		t.Errorf("the page cache returned stale data: %q %v", got, err)
 	}
 }

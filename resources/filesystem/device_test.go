@@ -48,14 +48,14 @@ func TestSnapshotAttached(t *testing.T) {
 			t.Fatal(err)
 		}
 		if topMount(f.table, "/webdata") != nil || topMount(f.table, "/mnt/backup") == nil {
-			t.Errorf("mounted after the stop: %v", f.table)
+			t.Errorf("mounts after the stop = %v, want /mnt/backup but not /webdata", f.table)
 		}
 		err := r.Start(t.Context(), 2, false)
 		if err == nil || !strings.Contains(err.Error(), "/dev/vdc") || !strings.Contains(err.Error(), "/dev/vdb") {
-			t.Errorf("a start with two disks of one UUID: %v", err)
+			t.Errorf("Start with two disks that share a UUID = %v, want an error that names both", err)
 		}
 		if topMount(f.table, "/webdata") != nil {
-			t.Error("one of the two was mounted")
+			t.Error("one of two disks that share a UUID was mounted")
 		}
 	})
 }
@@ -68,7 +68,7 @@ func TestSnapshotAndRestart(t *testing.T) {
 		f.attachSnapshot()
 		r := newTestFilesystem(t, f, func(o *Options) { o.Device = "UUID=1" })
 		if o := r.findObstacle(); o != nil && strings.Contains(o.Text, "vdc") {
-			t.Errorf("an obstacle where it is mounted: %s", o.Text)
+			t.Errorf("the snapshot was reported as an obstacle although the file system is already mounted: %s", o.Text)
 		}
 		if err := r.Start(t.Context(), 1, true); err != nil {
 			t.Fatal(err)
@@ -92,11 +92,11 @@ func TestStopWithDuplicateDevices(t *testing.T) {
 		f.addMount("/dev/vdc", "/mnt/backup")
 		r := newTestFilesystem(t, f, func(o *Options) { o.Device = "UUID=1" })
 		if err := r.Stop(timeoutContext(t, time.Second)); err != nil || topMount(f.table, "/mnt/backup") == nil {
-			t.Errorf("stop with the snapshot mounted elsewhere: %v; %v", err, f.table)
+			t.Errorf("Stop with the snapshot mounted elsewhere = %v, mounts = %v; want no error and the snapshot still mounted", err, f.table)
 		}
 		f.inUse["/dev/vdb"] = true
 		if err := r.Stop(timeoutContext(t, 200*time.Millisecond)); err == nil {
-			t.Error("the stop went well while something on this machine has the disk")
+			t.Error("Stop succeeded while the disk is still in use on this machine")
 		}
 	})
 }
@@ -132,7 +132,7 @@ func TestStartClaimsDisk(t *testing.T) {
 			t.Errorf("start: %v", err)
 		}
 		if topMount(f.table, "/webdata") != nil || f.fsckRuns != 0 {
-			t.Errorf("mounted, or checked %d times, without the cluster's word", f.fsckRuns)
+			t.Errorf("the disk was mounted or checked (%d fsck runs) although the cluster refused the claim", f.fsckRuns)
 		}
 		uuid := state.ClaimUUID("30313233-3435-3637-3839-616263646566")
 		uuid.Shared = true // A copy of disk 7 has the same UUID.
@@ -145,11 +145,11 @@ func TestStartClaimsDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := strings.Count(strings.Join(f.calls, " "), "claim"); n != 2 {
-			t.Errorf("the disk was looked at %d times: %v", n, f.calls)
+			t.Errorf("Claim was called on the disk %d times, want 2; calls: %v", n, f.calls)
 		}
 		claimed = nil
 		if err := r.Monitor(t.Context()); err != nil || !slices.Equal(claimed, want) {
-			t.Errorf("monitor: %v, claimed %v", err, claimed)
+			t.Errorf("Monitor = %v, claimed %v; want no error and the same claims as at the start", err, claimed)
 		}
 	})
 }
@@ -177,7 +177,7 @@ func TestClaimsOfDevicesWithSameUUID(t *testing.T) {
 	} {
 		same := slices.ContainsFunc(c.a, func(x state.Claim) bool { return slices.ContainsFunc(c.b, x.ConflictsWith) })
 		if same != c.same {
-			t.Errorf("%v and %v: one disk: %t, not %t", c.a, c.b, same, c.same)
+			t.Errorf("claims %v and %v: conflict = %t, want %t", c.a, c.b, same, c.same)
 		}
 	}
 }

@@ -169,10 +169,10 @@ func FuzzDisk(f *testing.F) {
 	f.Fuzz(func(t *testing.T, capacity, data []byte) {
 		s := &store{cluster: "ab", lun: &scriptedDisk{fakeDisk{data: data}, capacity}}
 		if s.Check(t.Context()) == nil {
-			t.Error("a disk that takes every write has passed")
+			t.Error("Check succeeded on a disk that acknowledges every write without storing it")
 		}
 		if n, _ := vote.Read(t.Context(), s, 1); n.Offered && !bytes.Contains(data, []byte("\n0.1 offered ")) {
-			t.Errorf("%q offers a vote", data)
+			t.Errorf("the block %q was read as an offered vote, but contains no offer", data)
 		}
 	})
 }
@@ -201,7 +201,7 @@ func TestRefusedPathFailsOver(t *testing.T) {
 		for i, path := range []string{"sda", "sdb"} {
 			refusing = []string{path}
 			if err := s.Offer(t.Context(), vote.Epoch(i+1)); err != nil {
-				t.Errorf("while %s answers with %v: %v", path, refusal, err)
+				t.Errorf("Offer did not switch paths while %s returned %v: %v", path, refusal, err)
 			}
 		}
 		refusing = []string{"sda", "sdb"}

@@ -77,7 +77,7 @@ func (r *realServer) kill() {
 // PATH.
 func forEachServer(t *testing.T, variable string, test func(*testing.T, *realServer)) {
 	if os.Getenv(variable) == "" {
-		t.Skipf("%s names no minio or weed; Debian has neither", variable)
+		t.Skipf("needs a minio or weed binary in %s; Debian packages neither", variable)
 	}
 	if !testns.ReexecTest(t, syscall.CLONE_NEWNET) {
 		return
@@ -124,7 +124,7 @@ func TestRealServers(t *testing.T) {
 			return err == nil
 		})
 		if n != taken {
-			t.Errorf("after a restart: %+v", n)
+			t.Errorf("vote after a server restart = %+v, want the earlier claim", n)
 		}
 
 		must(t, r.cmd.Process.Signal(syscall.SIGSTOP))
@@ -136,7 +136,7 @@ func TestRealServers(t *testing.T) {
 		must(t, r.cmd.Process.Signal(syscall.SIGCONT))
 		b.clockSkew = -24 * time.Hour
 		if n, err := vote.Read(t.Context(), b, e); n != taken {
-			t.Errorf("after a hang, with a wrong clock: %+v, %v", n, err)
+			t.Errorf("Read after a server hang and with a skewed clock = %+v, %v; want the earlier claim", n, err)
 		}
 
 		_, err := vote.Read(t.Context(), newTestStore(t, strings.Replace(r.address, "/votes/", "/none/", 1)), e)

@@ -18,7 +18,7 @@ import (
 // space.
 func TestFullRemedy(t *testing.T) {
 	if _, err := exec.LookPath("ipmitool"); err != nil {
-		t.Skip("needs ipmitool to do what the remedy says")
+		t.Skip("needs ipmitool to run the suggested command")
 	}
 	ctx := t.Context()
 	b, s, err := fillLog(t, func(t *testing.T, l *bmcsim.Log) *fixture { return startBMCOn(t, l, nil) })

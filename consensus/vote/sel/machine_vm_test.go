@@ -38,7 +38,7 @@ func TestInMachine(t *testing.T) {
 		must(t, s.Offer(t.Context(), e))
 		began := time.Now()
 		note, err := vote.Take(t.Context(), s, e, vote.Claim{By: n})
-		if t.Logf("a take of %s: %s", n, time.Since(began)); err != nil || !note.IsHeldBy(n, 0) {
+		if t.Logf("Take by %s took %s", n, time.Since(began)); err != nil || !note.IsHeldBy(n, 0) {
 			t.Errorf("%+v, %v", note, err)
 		}
 		s.Close()
@@ -57,7 +57,7 @@ func TestInMachineWithoutCables(t *testing.T) {
 	wantState(t, s, vote.StoredState{Offered: true})
 	s.(*store).opts.Patience = 4 * time.Second
 	if !tryTake(t, s, claim1) {
-		t.Error("the vote was not given after the wait")
+		t.Error("the vote was not granted after the wait")
 	}
 }
 

@@ -56,7 +56,7 @@ user 2 true "%s" "%s" operator 10 md5
 	s := open(node1)
 	must(t, s.Offer(t.Context(), epoch))
 	if !tryTake(t, s, claim1) {
-		t.Fatal("the vote was not given")
+		t.Fatal("the vote was not granted")
 	}
 	killSim()
 	startSim()

@@ -36,10 +36,10 @@ func FuzzLog(f *testing.F) {
 		for i := range log {
 			v := from(i)
 			if v.claim != nil && v.claim.kind()-kindClaim > 1 {
-				t.Fatalf("a claim of no node: %x", *v.claim)
+				t.Fatalf("the claim belongs to neither node: %x", *v.claim)
 			}
 			if v.isOffered() && (!whole.isOffered() || (v.claim == nil) != (whole.claim == nil) || v.claim != nil && *v.claim != *whole.claim) {
-				t.Fatalf("without its %d oldest entries the log says %+v, and whole %+v", i, v, whole)
+				t.Fatalf("without its %d oldest entries the event log yields %+v, but the full log yields %+v", i, v, whole)
 			}
 		}
 	})

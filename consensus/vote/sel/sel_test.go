@@ -133,7 +133,7 @@ func TestContract(t *testing.T) {
 				}
 				votetest.Contract(t, 10, b.open)
 				if got := b.PowerCommands(); len(got) > 0 {
-					t.Errorf("power commands: %+v", got)
+					t.Errorf("the BMC received the power commands %+v, want none", got)
 				}
 			})
 		})
@@ -172,7 +172,7 @@ func TestLogChangeDuringTakeNeverGrantsTwice(t *testing.T) {
 						}
 						b.log.Fill(1)
 						if !tryTake(t, first, claim1) {
-							t.Fatal("the first did not get it")
+							t.Fatal("the first node did not get the vote")
 						}
 						// The second node has lost a race.
 						b.log.Add(newBody(kindClaim+1, second.key(epoch), claim2.Entry).record())
@@ -185,7 +185,7 @@ func TestLogChangeDuringTakeNeverGrantsTwice(t *testing.T) {
 						won := tryTake(t, second, claim2)
 						reached = b.hookAt.Swap(0) <= b.commands.Load()
 						if won || tryTake(t, second, claim2) {
-							t.Fatalf("%d events before command %d: both have the vote", events, n)
+							t.Fatalf("%d events before command %d: both nodes got the vote", events, n)
 						}
 					}
 				}
@@ -210,12 +210,12 @@ func TestLogClearedDuringTake(t *testing.T) {
 			won := tryTake(t, s, claim1)
 			if b.hookAt.Swap(0) > b.commands.Load() {
 				if !won {
-					t.Fatal("nothing happened, and the vote was not given")
+					t.Fatal("the vote was not granted although the event log was not cleared")
 				}
 				return
 			}
 			if won || tryTake(t, other, claim2) {
-				t.Fatalf("cleared before command %d: the vote was given", n)
+				t.Fatalf("the vote was granted although the event log was cleared before command %d", n)
 			}
 		}
 	})
@@ -230,14 +230,14 @@ func TestLateDuplicateOffer(t *testing.T) {
 		must(t, s.Offer(t.Context(), epoch))
 		offer := b.log.Entries()[1]
 		if !tryTake(t, s, claim1) {
-			t.Fatal("the first did not get it")
+			t.Fatal("the first node did not get the vote")
 		}
 		b.log.Fill(1)
 		b.log.Add(offer)
 		other := b.open(node2)
 		for i := range 9 {
 			if b.log.Fill(1); tryTake(t, other, claim2) {
-				t.Fatalf("after %d events both have the vote", i+1)
+				t.Fatalf("both nodes got the vote after %d events", i+1)
 			}
 		}
 		b.log.Clear()
@@ -312,7 +312,7 @@ func TestClustersAreIsolated(t *testing.T) {
 		wantState(t, theirs, vote.StoredState{})
 		must(t, theirs.Offer(t.Context(), epoch))
 		if !tryTake(t, theirs, claim2) {
-			t.Fatal("they did not get their own")
+			t.Fatal("the second cluster did not get its own vote")
 		}
 		wantState(t, ours, vote.StoredState{Offered: true})
 	})
@@ -350,7 +350,7 @@ func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *fixture) (*fixtu
 	b.log.Fill(1)
 	wantError(t, s.Check(ctx), "space for only 7 more")
 	if !tryTake(t, s, claim1) {
-		t.Fatal("there was room, and the vote was not given")
+		t.Fatal("the vote was not granted although the event log had space")
 	}
 	b.log.Fill(40)
 	wantError(t, s.Offer(ctx, epoch+1), "has a full event log")
@@ -369,7 +369,7 @@ func TestOverwritingLogPassesCheck(t *testing.T) {
 		was := b.log.Entries()[0]
 		must(t, s.Check(t.Context()))
 		if b.log.Entries()[0] != was {
-			t.Error("each check writes an entry")
+			t.Error("the second Check wrote another event log entry")
 		}
 	})
 }
@@ -397,7 +397,7 @@ func TestBMCThatDoesNotStoreEntries(t *testing.T) {
 					wantError(t, s.Check(t.Context()), c.says)
 				}
 				if n := len(b.log.Entries()); n > 4 {
-					t.Errorf("%d entries: it fills the log", n)
+					t.Errorf("the event log has %d entries after repeated failures, want at most 4", n)
 				}
 				wantState(t, s, vote.StoredState{})
 			})
@@ -418,12 +418,12 @@ func TestThousandsOfEntries(t *testing.T) {
 			_, err := s.Offered(ctx, epoch)
 			done = err == nil
 			if cancel(); pieces > 20 {
-				t.Fatalf("the first look does not end: %v", err)
+				t.Fatalf("the initial scan of the event log did not finish in 20 calls: %v", err)
 			}
 		}
 		b.hookAt.Store(0)
 		if n := b.commands.Load(); pieces < 2 || n > entries+100 {
-			t.Errorf("the first look took %d commands in %d pieces", n, pieces)
+			t.Errorf("the initial scan took %d commands in %d calls, want about one command per entry in at least 2 calls", n, pieces)
 		}
 		must(t, s.Offer(t.Context(), epoch))
 		must(t, s.Check(t.Context()))
@@ -432,7 +432,7 @@ func TestThousandsOfEntries(t *testing.T) {
 			f()
 			n := b.commands.Load() - before
 			if t.Logf("%s: %d commands", what, n); n > most {
-				t.Errorf("%s: want at most %d", what, most)
+				t.Errorf("%s: too many commands, want at most %d", what, most)
 			}
 		}
 		count("a look and a check", 8, func() {
@@ -441,7 +441,7 @@ func TestThousandsOfEntries(t *testing.T) {
 		})
 		count("a take", 18, func() {
 			if !tryTake(t, s, claim1) {
-				t.Error("the vote was not given")
+				t.Error("the vote was not granted")
 			}
 		})
 	})
@@ -511,7 +511,7 @@ func TestBMCIdentityMismatch(t *testing.T) {
 			b.SetFaults(f)
 			wantError(t, b.open(node1).Offer(t.Context(), epoch), "set identity: trusted")
 			if b.commands.Load() > 0 {
-				t.Error("its log was asked")
+				t.Error("the event log was accessed although the BMC's identity was not verified")
 			}
 			b.opts.BMC.TrustIdentity = true
 			must(t, b.open(node1).Offer(t.Context(), epoch))
@@ -538,7 +538,7 @@ func TestAwaitLAN(t *testing.T) {
 		other.SetFaults(bmcsim.Faults{})
 		must(t, s.awaitLAN(wait.Context(t, time.Minute)))
 		if n := other.Logins(); n > 0 {
-			t.Errorf("%d logins at the other BMC", n)
+			t.Errorf("the other BMC received %d logins, want 0", n)
 		}
 
 		other.SetFaults(bmcsim.Faults{Dead: true})

@@ -74,7 +74,7 @@ func TestContract(t *testing.T) {
 		all, _ := filepath.Glob(root + "/picket-ab/*")
 		claims, _ := filepath.Glob(root + "/picket-ab/claim-*")
 		if len(claims) != 22 || len(all) != len(claims) {
-			t.Errorf("want 22 claims and nothing else: %v", all)
+			t.Errorf("the share contains %v, want 22 claims and nothing else", all)
 		}
 	}
 }
@@ -107,6 +107,6 @@ func TestEmptyMountPointIsRefused(t *testing.T) {
 	_, err = vote.Read(t.Context(), s, 1)
 	wantError(t, err, "no NFS share is mounted")
 	if made, _ := os.ReadDir(root); len(made) > 0 {
-		t.Errorf("it has made %v", made)
+		t.Errorf("the store created %v in the empty mount point", made)
 	}
 }

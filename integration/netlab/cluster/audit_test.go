@@ -119,11 +119,11 @@ func TestConfigFile(t *testing.T) {
 	f := ConfigFile([]string{"node1", "node2", "node3"}, "node3", "    failback: true\n")
 	for _, want := range []string{"nodes: [node1, node2]\n", "-H 10.20.30.102 ", "timing: fast\n", "    failback: true\n"} {
 		if !strings.Contains(f, want) {
-			t.Errorf("no %q in\n%s", want, f)
+			t.Errorf("%q is missing from the configuration:\n%s", want, f)
 		}
 	}
 	if strings.Contains(f, "node3") {
-		t.Errorf("the witness is in\n%s", f)
+		t.Errorf("the witness node3 appears in the configuration:\n%s", f)
 	}
 }
 

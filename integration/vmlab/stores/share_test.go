@@ -101,7 +101,7 @@ func checkFailures(t *testing.T, address, restart string) {
 	mustTake(t, a, e)
 	waitForClaim(t, a, e+1, vote.Claim{})
 	runScript(t, fmt.Sprintf(removeAddress, 1))
-	t.Logf("Take beside a node that has just died: %s", mustTake(t, b, e+1))
+	t.Logf("Take right after the other node failed: %s", mustTake(t, b, e+1))
 	runScript(t, fmt.Sprintf(removeAddress, 2))
 	checkUnresponsive(t, b, e)
 	runScript(t, fmt.Sprintf(addAddress+addAddress, 1, 2))
@@ -109,13 +109,13 @@ func checkFailures(t *testing.T, address, restart string) {
 	runScript(t, restart)
 	waitForClaim(t, a, e+1, claim)
 	waitForClaim(t, b, e+1, claim)
-	t.Logf("Take after the filer's restart: %s", mustTake(t, b, e+2))
+	t.Logf("Take after the file server restarted: %s", mustTake(t, b, e+2))
 
 	runScript(t, "rm -r /srv/votes/dir/picket-"+cluster)
 	wait.Until(t, time.Minute, "the emptied share gives no vote", func() bool {
 		n, err := vote.Take(t.Context(), b, e, claim)
 		if n != (vote.StoredState{}) {
-			t.Fatalf("an emptied share says %+v", n)
+			t.Fatalf("Take on an emptied share = %+v, want no vote", n)
 		}
 		return err == nil
 	})
@@ -141,13 +141,13 @@ func checkExitWhileBlocked(t *testing.T, address string) {
 	for _, keeper := range strings.Fields(keepers) {
 		err := unix.Statx(unix.AT_FDCWD, filepath.Dir(keeper)+"/fd/4", unix.AT_STATX_DONT_SYNC, 0, new(unix.Statx_t))
 		if err != nil && err != unix.ENOENT {
-			t.Errorf("%s: the filer was asked: %v", keeper, err)
+			t.Errorf("%s: statx failed, so it probably contacted the file server: %v", keeper, err)
 		}
 	}
 	start := time.Now()
 	must(t, cmd.Process.Kill())
 	wantError(t, cmd.Wait(), "killed")
-	t.Logf("a process ends in %s while its filer is away", time.Since(start).Round(time.Millisecond))
+	t.Logf("the process exited in %s while its file server was unreachable", time.Since(start).Round(time.Millisecond))
 }
 
 // TestHolder is not a test. It is the child process of checkExitWhileBlocked, and does nothing unless
@@ -193,7 +193,7 @@ func TestNFS(t *testing.T) {
 		runScript(t, "chown -R 65534 /srv/closed")
 		must(t, offer("nfs:192.168.77.1:/srv/closed"))
 		if mounts := runScript(t, "cat /proc/mounts"); strings.Contains(mounts, "192.168.77") {
-			t.Errorf("the machine sees picket's mount:\n%s", mounts)
+			t.Errorf("picket's private mount is visible in /proc/mounts:\n%s", mounts)
 		}
 	})
 	for _, vers := range []string{"3", "4.$i"} {

@@ -27,7 +27,7 @@ var claim = vote.Claim{By: "node1", Entry: 7}
 
 func requireVM(t *testing.T) {
 	if os.Getenv("PICKET_OWN_FILER") == "" {
-		t.Skip("make vm runs this in a machine of its own")
+		t.Skip("needs a dedicated VM; make vm runs this test")
 	}
 }
 
@@ -106,13 +106,13 @@ func checkUnresponsive(t *testing.T, s vote.Store, e vote.Epoch) {
 	for range 20 {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		if n, err := vote.Read(ctx, s, e); err == nil {
-			t.Fatalf("a store that hangs has answered: %+v", n)
+			t.Fatalf("Read from a hung store = %+v, want an error", n)
 		}
 		cancel()
 	}
 	wantError(t, s.Check(wait.Context(t, 100*time.Millisecond)), "see ")
 	if leaked := runtime.NumGoroutine() - before; leaked > 4 {
-		t.Errorf("%d goroutines have stayed behind", leaked)
+		t.Errorf("%d goroutines leaked", leaked)
 	}
 }
 
@@ -128,7 +128,7 @@ func waitForClaim(t *testing.T, s vote.Store, e vote.Epoch, c vote.Claim) {
 		n, err = vote.Read(ctx, s, e)
 		return err == nil
 	})
-	if t.Logf("it answers again after %s", took.Round(time.Millisecond)); n != (vote.StoredState{Offered: true, Claim: c}) {
+	if t.Logf("the store responded again after %s", took.Round(time.Millisecond)); n != (vote.StoredState{Offered: true, Claim: c}) {
 		t.Fatalf("vote %s: %+v, want the claim %+v", e, n, c)
 	}
 }

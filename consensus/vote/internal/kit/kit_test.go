@@ -18,7 +18,7 @@ func TestCredentials(t *testing.T) {
 		}
 		c, err := ReadCredentials(path, "key=SECRET")
 		if err != nil && strings.Contains(err.Error(), "hush") {
-			t.Errorf("an error has the secret: %v", err)
+			t.Errorf("the error contains the secret: %v", err)
 		}
 		return fmt.Sprintf("<%s> %v", c.Get("other", "key"), err)
 	}
@@ -38,7 +38,7 @@ func TestCredentials(t *testing.T) {
 		}
 	}
 	if got := read("key=hush", 0o640); !strings.HasPrefix(got, "<> ") || !strings.HasSuffix(got, "'chmod 600 "+path+"'") {
-		t.Errorf("a file that others may read: %s", got)
+		t.Errorf("group-readable credentials file: got %s, want an error that suggests chmod 600", got)
 	}
 }
 
@@ -46,16 +46,16 @@ func TestLaneRunsOneCallAtATime(t *testing.T) {
 	l, release := NewLane(), make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	if _, err := Run(ctx, l, func() (int, error) { cancel(); <-release; return 1, nil }); !errors.Is(err, context.Canceled) {
-		t.Errorf("a call that hangs: %v", err)
+		t.Errorf("Run of a hung call = %v, want context.Canceled", err)
 	}
 	ctx, cancel = context.WithCancel(t.Context())
 	go cancel()
-	if _, err := Run(ctx, l, func() (int, error) { t.Error("two calls at once"); return 2, nil }); !errors.Is(err, context.Canceled) {
-		t.Errorf("a call behind it: %v", err)
+	if _, err := Run(ctx, l, func() (int, error) { t.Error("the lane ran two calls concurrently"); return 2, nil }); !errors.Is(err, context.Canceled) {
+		t.Errorf("Run behind a hung call = %v, want context.Canceled", err)
 	}
 	close(release)
 	if n, err := Run(t.Context(), l, func() (int, error) { return 3, nil }); n != 3 || err != nil {
-		t.Errorf("a call after it: %d, %v", n, err)
+		t.Errorf("Run after the hung call returned = %d, %v; want 3, nil", n, err)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestParseClaim(t *testing.T) {
 	}
 	for _, s := range []string{"", "node1", "node1.", ".41", "node1.041", "node1.41\n", "a/b.1"} {
 		if c, ok := ParseClaim(s); ok {
-			t.Errorf("%q is taken for %+v", s, c)
+			t.Errorf("ParseClaim(%q) = %+v, want a failure", s, c)
 		}
 	}
 }

@@ -31,10 +31,10 @@ func TestWrite(t *testing.T) {
 				}
 			}
 			if b, err := os.ReadFile(victim); err != nil || string(b) != "v" {
-				t.Errorf("the link was followed: %q, %v", b, err)
+				t.Errorf("Write followed the symbolic link: its target contains %q, %v", b, err)
 			}
 			if list, err := os.ReadDir(dir); err != nil || len(list) != 1 {
-				t.Errorf("left behind: %v, %v", list, err)
+				t.Errorf("the directory contains %v (%v), want no leftover temporary file", list, err)
 			}
 		})
 	}
@@ -49,13 +49,13 @@ func TestWriteFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := Write(path, []byte("x"), 0o600); err == nil {
-		t.Error("a directory was replaced")
+		t.Error("Write replaced a directory, want an error")
 	}
 	if list, err := os.ReadDir(dir); err != nil || len(list) != 1 || !list[0].IsDir() {
-		t.Errorf("left behind: %v, %v", list, err)
+		t.Errorf("the directory contains %v (%v), want no leftover temporary file", list, err)
 	}
 	missing := filepath.Join(dir, "no", "file")
 	if err := Write(missing, nil, 0o600); err == nil || !strings.Contains(err.Error(), " "+missing+": ") {
-		t.Errorf("a file that cannot be written is not named: %v", err)
+		t.Errorf("got error %v, want one that names the unwritable file", err)
 	}
 }

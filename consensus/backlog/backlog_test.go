@@ -48,14 +48,14 @@ func TestLoggingDoesNotBlock(t *testing.T) {
 		}
 		Flush(log, time.Second)
 		if took := time.Since(began); took != time.Second || v.log.String() != "" {
-			t.Errorf("it took %v: %q", took, v.log.String())
+			t.Errorf("logging to a blocked writer took %v and wrote %q, want 1s and no output", took, v.log.String())
 		}
 		close(v.unblock)
 		Flush(log, time.Hour)
 		log.Info("after")
 		Flush(log, time.Hour)
 		if took := time.Since(began); took != time.Second {
-			t.Errorf("somebody waited for a log that is written: %v", took)
+			t.Errorf("Flush waited although the writer was unblocked: total time %v, want 1s", took)
 		}
 		lines := strings.Split(strings.TrimSpace(v.log.String()), "\n")
 		for i := range MaxLines + 1 {
@@ -65,7 +65,7 @@ func TestLoggingDoesNotBlock(t *testing.T) {
 		}
 		want := []string{`level=WARN msg="log lines were dropped because the log destination was blocked" code=LOG_LINES_DROPPED lost=10`, "level=INFO msg=after"}
 		if got := lines[MaxLines+1:]; fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("at the end: %q", got)
+			t.Errorf("the last lines are %q, want the dropped-lines warning and then the new line", got)
 		}
 	})
 }
@@ -79,7 +79,7 @@ func TestDropCountKeepsItsPosition(t *testing.T) {
 	}
 	l.Next()
 	if l.Put(-1) {
-		t.Error("two write")
+		t.Error("Put requested a second writer while one is active")
 	}
 	for i := 1; i < MaxLines; i++ {
 		if x, dropped, ok := l.Next(); x != i || dropped != 0 || !ok {
@@ -87,13 +87,13 @@ func TestDropCountKeepsItsPosition(t *testing.T) {
 		}
 	}
 	if _, dropped, ok := l.Next(); dropped != 5 || !ok {
-		t.Errorf("%d were lost, %t", dropped, ok)
+		t.Errorf("Next returned dropped = %d, ok = %t; want 5, true", dropped, ok)
 	}
 	if x, dropped, ok := l.Next(); x != -1 || dropped != 0 || !ok {
 		t.Errorf("%d, %d, %t", x, dropped, ok)
 	}
 	if _, _, ok := l.Next(); ok || !l.Put(0) {
-		t.Error("it does not end, or does not begin again")
+		t.Error("Next did not report an empty queue, or Put did not request a new writer")
 	}
 }
 
@@ -116,7 +116,7 @@ func TestAttrsAreSnapshotted(t *testing.T) {
 		t.Errorf("%q, want %q", v.log.String(), want)
 	}
 	if Logger(log) != log {
-		t.Error("a log waits for another one")
+		t.Error("Logger wrapped a logger that already has a backlog")
 	}
 	Flush(slog.Default(), time.Hour)
 }

@@ -44,7 +44,7 @@ func TestAlreadyOffResetOrHibernation(t *testing.T) {
 			b.commitReports()
 			got := b.s.Fences[0].Attempts[0].Report
 			if got == nil || got.AlreadyOff != c.left {
-				t.Errorf("the log says %+v: want already off %t", got, c.left)
+				t.Errorf("the Raft log has report %+v, want AlreadyOff = %t", got, c.left)
 			}
 		})
 	}

@@ -74,7 +74,7 @@ func TestComponentBoundaries(t *testing.T) {
 	}
 	for holder, typ := range components {
 		if len(fields[typ]) == 0 {
-			t.Errorf("there is no %s any more (%s): the test is blind", typ, holder)
+			t.Errorf("type %s (%s) no longer exists, so the test does not check it", typ, holder)
 		}
 	}
 	for _, f := range files {
@@ -102,7 +102,7 @@ func checkBoundaries(t *testing.T, set *token.FileSet, fn *ast.FuncDecl, fields 
 			return
 		}
 		if x, ok := s.X.(*ast.Ident); ok && len(fn.Recv.List[0].Names) == 1 && x.Name == fn.Recv.List[0].Names[0].Name {
-			t.Errorf("%s: %s writes %s, which all share", set.Position(s.Pos()), receiver, s.Sel.Name)
+			t.Errorf("%s: %s writes the shared field %s", set.Position(s.Pos()), receiver, s.Sel.Name)
 		}
 	}
 	ast.Inspect(fn, func(n ast.Node) bool {

@@ -32,10 +32,10 @@ func TestSavedTimingAppliesUntilLogIsRead(t *testing.T) {
 	}
 	silence := (def.Dead + kept.Dead) / 2
 	if got := links(state.Timing{}, silence); got != heartbeat.LinkDead {
-		t.Errorf("without a kept timing the link is %v after %v", got, silence)
+		t.Errorf("without saved timing the link is %v after %v, want it dead", got, silence)
 	}
 	if got := links(kept, silence); got == heartbeat.LinkDead {
-		t.Errorf("with the timing that was kept the link is %v after %v of silence", got, silence)
+		t.Errorf("with saved timing the link is %v after %v without heartbeats, want it not dead", got, silence)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestSavedLeaseAppliesUntilLogIsRead(t *testing.T) {
 		}
 	}
 	if stopped != grace {
-		t.Errorf("it is stopped after %v, want %v", stopped, grace)
+		t.Errorf("the group was stopped after %v, want %v", stopped, grace)
 	}
 }
 

@@ -43,7 +43,7 @@ func TestChecksumsCostNothingWhenIdle(t *testing.T) {
 	computed := &b.c.checksums.recent[0]
 	b.advance(20*time.Second, "n2", "n3")
 	if sent := b.checksumsSent("n2"); len(sent) > 0 || computed != &b.c.checksums.recent[0] {
-		t.Errorf("at rest, checksums were computed or sent: %+v", sent)
+		t.Errorf("an idle leader computed or sent checksums: %+v", sent)
 	}
 }
 
@@ -51,7 +51,7 @@ func TestChecksumsAreNotSentToOlderVersions(t *testing.T) {
 	for to, want := range map[ids.Node]bool{"n2": true, "n3": false} {
 		b := newChecksumLeader(t, format1State(t, "up n2 boot=b newest", "up n3 boot=c"))
 		if sent := b.checksumsSent(to); (len(sent) > 0) != want {
-			t.Errorf("%s was sent %+v", to, sent)
+			t.Errorf("%s was sent checksums %+v, want them sent only to nodes that support them", to, sent)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func (b *testNode) reportDiskFound(mount string) uint64 {
 			return q.Seq
 		}
 	}
-	b.t.Fatal("nothing is about to be mounted")
+	b.t.Fatal("no pending operation mounts a device")
 	return 0
 }
 
@@ -112,7 +112,7 @@ func TestDiskIsClaimedBeforeMount(t *testing.T) {
 	b := newMountingOwner(t, raisedFormatState(t))
 	token := b.reportDiskFound("/srv/web")
 	if out, claims := b.takeDiskAnswers(); len(out) != 0 || claims != 1 {
-		t.Fatalf("%d claims, answers %v", claims, out)
+		t.Fatalf("got %d claims and answers %v, want 1 claim and no answer", claims, out)
 	}
 	out, _ := b.takeDiskAnswers()
 	if len(out) != 1 || out[0].OK || out[0].Final || !strings.Contains(out[0].Why, "group data uses on n2 as /dev/vdc") {
@@ -120,15 +120,15 @@ func TestDiskIsClaimedBeforeMount(t *testing.T) {
 	}
 	b.advance(time.Second, "n3")
 	if out, claims := b.takeDiskAnswers(); len(out)+claims != 0 {
-		t.Errorf("%d claims and answers %v while nothing changes", claims, out)
+		t.Errorf("got %d claims and answers %v although nothing changed, want none", claims, out)
 	}
 	b.commit("released data")
 	if out, _ := b.takeDiskAnswers(); len(out) != 1 || !out[0].OK || out[0].Token != token {
-		t.Fatalf("answers after data gave the disk back: %+v", out)
+		t.Fatalf("got answers %+v after group data released the disk, want one approval", out)
 	}
 	b.reportDiskFound("/srv/web")
 	if out, claims := b.takeDiskAnswers(); len(out) != 1 || !out[0].OK || claims != 0 {
-		t.Errorf("the same disk again: %d claims, answers %v", claims, out)
+		t.Errorf("same disk reported again: got %d claims and answers %v, want no claim and one approval", claims, out)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestDiskBeforeFormat7(t *testing.T) {
 	b := newMountingOwner(t, format1State(t, "up n2 boot=b", "up n3 boot=c"))
 	b.reportDiskFound("/srv/web")
 	if out, claims := b.takeDiskAnswers(); len(out) != 1 || !out[0].OK || claims != 0 {
-		t.Errorf("%d claims, answers %+v", claims, out)
+		t.Errorf("got %d claims and answers %+v, want no claim and one approval", claims, out)
 	}
 }
 
@@ -213,7 +213,7 @@ func TestDisksAreClaimedInOneEntry(t *testing.T) {
 	b.takeActions()
 	b.reportDiskFound("/srv/web")
 	if out, claims := b.takeDiskAnswers(); len(out) != 1 || !out[0].OK || claims != 0 {
-		t.Errorf("%d claims, answers %+v", claims, out)
+		t.Errorf("got %d claims and answers %+v, want no claim and one approval", claims, out)
 	}
 }
 
@@ -233,11 +233,11 @@ func TestStartWaitsForDisk(t *testing.T) {
 		b.grantRenewals()
 	}
 	if g := b.s.Group("web"); g.Phase != state.PhaseGranted || b.c.owner.byName["web"].startedAt != 0 {
-		t.Errorf("web is %s, begun at %v, while data has its disk", g.Phase, b.c.owner.byName["web"].startedAt)
+		t.Errorf("web is %s with start time %v, want it granted but not starting while group data holds its disk", g.Phase, b.c.owner.byName["web"].startedAt)
 	}
 	b.commit("released data")
 	b.advance(50*time.Millisecond, "n3")
 	if b.c.owner.byName["web"].startedAt == 0 {
-		t.Error("web was not begun when its disk was free")
+		t.Error("web did not begin to start after its disk was released")
 	}
 }

@@ -65,17 +65,17 @@ func TestGroupMovesToBetterConnectivity(t *testing.T) {
 	b := newPingingLeader(t)
 	b.step(gatewayReachable)
 	if at := b.timeUntilMove(3*secs, alwaysReport(gatewayReachable)); at >= 0 {
-		t.Fatalf("with equal views it moved after %s", at)
+		t.Fatalf("the group moved after %s although the nodes have equal connectivity", at)
 	}
 	b.step(gatewayUnreachable)
 	b.takeActions()
 	at := b.timeUntilMove(3*secs, alwaysReport(gatewayReachable))
 	if at < damping || at > damping+100*time.Millisecond {
-		t.Errorf("it moved after %s, with a damping of %s", at, damping)
+		t.Errorf("the group moved after %s, want just after the damping time of %s", at, damping)
 	}
 	b.advanceWithBeats(secs, nil)
 	if g := b.s.Group("web"); g.Owner.Node != "n2" {
-		t.Errorf("it went to %q: %s", g.Owner.Node, g.Why)
+		t.Errorf("the group is on %q (%s), want n2", g.Owner.Node, g.Why)
 	}
 
 	b = newPingingLeader(t)
@@ -83,7 +83,7 @@ func TestGroupMovesToBetterConnectivity(t *testing.T) {
 	b.timeUntilMove(secs, alwaysReport(gatewayReachable))
 	b.step(carrierDown)
 	if g := b.s.Group("web"); g.Owner.Node == "n1" && g.Phase == state.PhaseStarted {
-		t.Errorf("a pulled cable waits: web is %s of %s", g.Phase, g.Owner)
+		t.Errorf("web is still %s on %s after the carrier was lost, want an immediate move", g.Phase, g.Owner)
 	}
 }
 
@@ -94,20 +94,20 @@ func TestPingNodeReturns(t *testing.T) {
 	b.step(gatewayUnreachable)
 	b.timeUntilMove(3*secs, alwaysReport(gatewayUnreachable))
 	if at := b.timeUntilMove(1400*time.Millisecond, alwaysReport(gatewayReachable)); at >= 0 {
-		t.Fatalf("it moved %s after n2 had found it", at)
+		t.Fatalf("the group moved %s after n2 regained the ping node, want no move", at)
 	}
 	b.step(gatewayReachable)
 	b.timeUntilMove(3*secs, alwaysReport(gatewayReachable))
 	b.step(gatewayUnreachable)
 	if at := b.timeUntilMove(3*secs, alwaysReport(gatewayReachable)); at < 0 || at > damping+100*time.Millisecond {
-		t.Errorf("a loss of its own, long after, moved it after %s", at)
+		t.Errorf("after a later loss of the ping node on n1 alone, the group moved after %s, want within the damping time", at)
 	}
 
 	b = newPingingLeader(t)
 	b.step(gatewayUnreachable)
 	b.timeUntilMove(3*secs, alwaysReport(gatewayUnreachable))
 	if at, want := b.timeUntilMove(6*secs, alwaysReport(gatewayReachable)), damping+plan.PingRecoverySkew; at < want || at > want+200*time.Millisecond {
-		t.Errorf("n1 does not find it, and it moved after %s, not %s", at, want)
+		t.Errorf("n1 did not regain the ping node: the group moved after %s, want %s", at, want)
 	}
 }
 
@@ -124,10 +124,10 @@ func TestLongPingIntervalDelaysMove(t *testing.T) {
 	b.timeUntilMove(3*secs, alwaysReport(gatewayReachable))
 	b.step(gatewayUnreachable)
 	if at := b.timeUntilMove(2*secs, alwaysReport(gatewayReachable)); at >= 0 {
-		t.Errorf("it moved after %s, before n2 had asked", at)
+		t.Errorf("the group moved after %s, before n2 had pinged again", at)
 	}
 	if at := b.timeUntilMove(3*secs, alwaysReport(gatewayReachable)); at < 0 {
-		t.Error("it stays, though n2 has asked twice")
+		t.Error("the group did not move although n2 has pinged twice")
 	}
 }
 
@@ -176,7 +176,7 @@ func TestGroupStaysOnWeakConnectivityEvidence(t *testing.T) {
 			b := newPingingLeader(t)
 			b.step(s.own)
 			if at := b.timeUntilMove(6*secs, s.say); at >= 0 {
-				t.Errorf("it moved after %s: %s", at, b.s.Group("web").Why)
+				t.Errorf("the group moved after %s (%s), want no move", at, b.s.Group("web").Why)
 			}
 		})
 	}
@@ -187,7 +187,7 @@ func TestGroupStaysOnWeakConnectivityEvidence(t *testing.T) {
 		b.timeUntilMove(2*connectivityMaxAge, quiet)
 		b.step(gatewayUnreachable)
 		if at := b.timeUntilMove(6*secs, quiet); at >= 0 {
-			t.Errorf("it moved after %s", at)
+			t.Errorf("the group moved after %s, want no move", at)
 		}
 	})
 	t.Run("this process did not run", func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestGroupStaysOnWeakConnectivityEvidence(t *testing.T) {
 		b.now += damping - 150*time.Millisecond
 		b.step(ProcessDelayed{By: damping - 150*time.Millisecond})
 		if g := b.s.Group("web"); g.Phase != state.PhaseStarted {
-			t.Error("the time asleep counted as damping")
+			t.Error("the time for which the process was delayed counted toward the damping time")
 		}
 	})
 }
@@ -214,7 +214,7 @@ func TestConnectivityMovesNothingWithoutQuorum(t *testing.T) {
 	b.timeUntilMove(3*secs, alwaysReport(gatewayReachable))
 	for _, a := range b.takeActions() {
 		if p, ok := a.(Propose); ok {
-			t.Errorf("without a leader it proposes %#v", p.Cmd)
+			t.Errorf("the node proposed %#v without a leader", p.Cmd)
 		}
 	}
 	b = newPingingLeader(t)
@@ -226,7 +226,7 @@ func TestConnectivityMovesNothingWithoutQuorum(t *testing.T) {
 	b.timeUntilMove(secs, alwaysReport(gatewayReachable))
 	for _, a := range b.takeActions() {
 		if r, ok := a.(Run); ok && r.Request.Op == resources.OpStop {
-			t.Errorf("it stops before the revoke is committed: %+v", r)
+			t.Errorf("the node stopped a resource before the revoke was committed: %+v", r)
 		}
 	}
 }
@@ -245,19 +245,19 @@ func TestConnectivityIsReportedToLeader(t *testing.T) {
 		return out
 	}
 	if sent() != nil {
-		t.Error("it tells of nothing")
+		t.Error("the node reported connectivity before it had any result")
 	}
 	b.step(gatewayReachable)
 	if got := sent(); len(got) != 1 || got[0] != "n3" {
-		t.Fatalf("told at once: %v", got)
+		t.Fatalf("the first report was sent to %v, want [n3]", got)
 	}
 	b.advanceWithBeats(2*secs, nil)
 	if got := len(sent()); got < 5 || got > 9 {
-		t.Errorf("told %d times in the two seconds after", got)
+		t.Errorf("got %d reports in the next two seconds, want 5 to 9", got)
 	}
 	b.step(Leadership{Leader: "n2", Term: 9})
 	if got := sent(); len(got) != 1 || got[0] != "n2" {
-		t.Errorf("a new leader is told: %v", got)
+		t.Errorf("after a leader change the report was sent to %v, want [n2]", got)
 	}
 	said := func() (out []reason.Code) {
 		for _, a := range b.takeActions() {

@@ -20,21 +20,21 @@ func TestCleanStart(t *testing.T) {
 	b := newTestNode(t, "n1", s, Options{})
 	b.step(Tick{})
 	if d := b.takeTrace(); strings.Contains(d, "propose") || strings.Contains(d, "stop") {
-		t.Fatalf("before there is a leader:\n%s", d)
+		t.Fatalf("the node proposed or stopped something before there was a leader:\n%s", d)
 	}
 	b.becomeLeader()
 	b.advance(2 * secs)
 	d := b.takeTrace()
 	g := b.s.Group("web")
 	if g.Owner.Node != "n1" || g.Phase != state.PhaseStarted {
-		t.Fatalf("web is %q of %s\n%s", g.Phase, g.Owner, d)
+		t.Fatalf("web is %q on %s, want started on n1\n%s", g.Phase, g.Owner, d)
 	}
 	// The steps must happen in this order.
 	rest := d
 	for _, w := range []string{"stop ip:10.9.0.1", "propose NodeUp", "propose Grant", "send n1 renew", "send n1 renewed", "record web@", "start ip:10.9.0.1", "propose Started"} {
 		i := strings.Index(rest, w)
 		if i < 0 {
-			t.Fatalf("%q does not come where it should:\n%s", w, d)
+			t.Fatalf("%q is missing or out of order in the trace:\n%s", w, d)
 		}
 		rest = rest[i:]
 	}
@@ -55,7 +55,7 @@ func TestNothingBeforeBarrier(t *testing.T) {
 	b.step(BarrierDone{Term: 2, OK: true})
 	b.advance(50*time.Millisecond, "n2", "n3")
 	if d := b.takeTrace(); countLines(d, "propose NodeUp") != 1 {
-		t.Errorf("after the barrier:\n%s", d)
+		t.Errorf("want exactly one NodeUp proposal after the barrier; trace:\n%s", d)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestStartNeedsLease(t *testing.T) {
 	b.step(Tick{})
 	d = b.takeTrace()
 	if i := strings.Index(d, "record web"); i < 0 || i > strings.Index(d, "start ip") {
-		t.Errorf("it must be written down, then started:\n%s", d)
+		t.Errorf("the group was not recorded before it was started:\n%s", d)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestSelfStop(t *testing.T) {
 	b.advance(2*secs, "n3")
 	n := countLines(b.takeTrace(), "report Released")
 	if n < 3 {
-		t.Errorf("Released was sent %d times in 2s without an answer", n)
+		t.Errorf("the unanswered Released report was sent %d times in 2s, want at least 3", n)
 	}
 	// A late lease grant does not restart the group.
 	b.step(Received{From: "n3", Msg: Message{Renewed: &Renewed{Inc: b.c.inc, K: 1, Index: 1}}})
@@ -132,7 +132,7 @@ func TestReleasedIsFinal(t *testing.T) {
 	b.advance(3*secs, "n3")
 	d := b.takeTrace()
 	if countLines(d, "stop ip") != 1 || countLines(d, "report Released") < 2 || countLines(d, "start ip") != 0 {
-		t.Errorf("after a revoke:\n%s", d)
+		t.Errorf("want one stop, repeated Released reports and no start after a revoke; trace:\n%s", d)
 	}
 	if e := b.s.Group("web").Epoch; e == 0 {
 		t.Fatal("invalid scenario: web was already released")
@@ -149,7 +149,7 @@ func TestRestartedDaemonAdoptsGroups(t *testing.T) {
 	b.becomeFollower()
 	d := b.takeTrace()
 	if countLines(d, "report NodeUp") == 0 || countLines(d, "start ip") != 0 || countLines(d, "stop ip") != 0 {
-		t.Fatalf("before its NodeUp:\n%s", d)
+		t.Fatalf("want a NodeUp report and no start or stop before NodeUp is committed; trace:\n%s", d)
 	}
 	b.advance(300*time.Millisecond, "n3")
 	b.commitReports()
@@ -158,16 +158,16 @@ func TestRestartedDaemonAdoptsGroups(t *testing.T) {
 	b.advance(100*time.Millisecond, "n3")
 	d = b.takeTrace()
 	if countLines(d, "start ip:10.9.0.1 epoch") != 1 || countLines(d, "adopt") != 1 || countLines(d, "stop ip") != 0 {
-		t.Errorf("after the grant:\n%s", d)
+		t.Errorf("want one adopting start and no stop after the grant; trace:\n%s", d)
 	}
 	if g := b.s.Group("web"); g.Owner != b.c.inc || g.Epoch == 0 {
-		t.Errorf("web is owned by %s, I am %s", g.Owner, b.c.inc)
+		t.Errorf("web is owned by %s, want %s", g.Owner, b.c.inc)
 	}
 
 	b = newTestNode(t, "n1", s, o) // This node gets no lease.
 	b.advance(b.c.timing.Lease)
 	if d = b.takeTrace(); countLines(d, "stop ip") != 1 {
-		t.Errorf("what was adopted must be stopped when no lease comes:\n%s", d)
+		t.Errorf("the adopted group was not stopped exactly once when no lease was granted:\n%s", d)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestRecordedGroupWithOldEpochIsStopped(t *testing.T) {
 	b.advance(200*time.Millisecond, "n3")
 	d := b.takeTrace()
 	if countLines(d, "stop ip") != 1 || countLines(d, "start ip") != 0 {
-		t.Errorf("what is not owned:\n%s", d)
+		t.Errorf("want one stop and no start of a group that the node no longer owns; trace:\n%s", d)
 	}
 }
 
@@ -215,7 +215,7 @@ func TestStraysAreStoppedBeforeAnnouncement(t *testing.T) {
 	b.becomeFollower()
 	d := b.takeTrace()
 	if countLines(d, "stop ip") != 1 || countLines(d, "NodeUp") != 0 {
-		t.Fatalf("with a stray:\n%s", d)
+		t.Fatalf("want one stop and no NodeUp while a stray resource runs; trace:\n%s", d)
 	}
 	run := b.runs[0]
 	b.runs = nil
@@ -223,12 +223,12 @@ func TestStraysAreStoppedBeforeAnnouncement(t *testing.T) {
 	b.advance(3*secs, "n3")
 	d = b.takeTrace()
 	if countLines(d, "stop ip") < 1 || countLines(d, "NodeUp") != 0 {
-		t.Fatalf("after a failed stop:\n%s", d)
+		t.Fatalf("want a retry and no NodeUp after a failed stop; trace:\n%s", d)
 	}
 	b.finishRun(b.runs[len(b.runs)-1], "")
 	b.advance(100*time.Millisecond, "n3")
 	if d = b.takeTrace(); countLines(d, "NodeUp") == 0 {
-		t.Errorf("after the stop:\n%s", d)
+		t.Errorf("the node did not send NodeUp after the stop:\n%s", d)
 	}
 }
 
@@ -241,7 +241,7 @@ func TestFencedBootResetsItself(t *testing.T) {
 	d := b.takeTrace()
 	wantCount(t, "resets for another boot's intent", countLines(d, "SelfReset"), 0)
 	if b.c.inc.Gen == 0 {
-		t.Fatalf("not announced:\n%s", d)
+		t.Fatalf("the node did not announce itself:\n%s", d)
 	}
 	b.commit("intent n1 why=OPERATOR_FENCE op=ann")
 	wantCount(t, "resets", countLines(b.takeTrace(), "SelfReset"), 1)
@@ -251,7 +251,7 @@ func TestFencedBootResetsItself(t *testing.T) {
 	b.advance(2*secs, "n2", "n3")
 	b.step(GateAsked{Token: 9})
 	if d := b.takeTrace(); d != "gate 9 false" {
-		t.Errorf("after its reset:\n%s", d)
+		t.Errorf("want only a refusal at the gate after the self-reset; trace:\n%s", d)
 	}
 }
 
@@ -291,7 +291,7 @@ func TestCleanShutdown(t *testing.T) {
 			}
 			n := b.s.Node("n1")
 			if !n.Left || b.s.Group("web").Epoch != 0 || !strings.Contains(trace, "Exit") {
-				t.Errorf("left %t, web %+v\n%s", n.Left, b.s.Group("web").Owner, trace)
+				t.Errorf("got left = %t and owner %+v of web, want the node to release web, leave and exit\n%s", n.Left, b.s.Group("web").Owner, trace)
 			}
 		})
 	}
@@ -331,7 +331,7 @@ func TestLeaseRequiresAcknowledgedGrants(t *testing.T) {
 		b.advance(secs, "n2", "n3")
 		got := renew(inc, heard+1+i, 1, heard)
 		if late := i >= 5; late && got != 0 {
-			t.Errorf("a grant %ds after the last one that was heard", i+1)
+			t.Errorf("a lease was granted %ds after the last acknowledged grant", i+1)
 		}
 	}
 }
@@ -344,7 +344,7 @@ func TestMembership(t *testing.T) {
 	b.becomeLeader()
 	b.advance(200*time.Millisecond, "n2")
 	if d := b.takeTrace(); countLines(d, "member n2 voter=false") == 0 || countLines(d, "voter=true") != 0 {
-		t.Fatalf("the second node becomes a non-voter:\n%s", d)
+		t.Fatalf("the second node was not added as a non-voter only:\n%s", d)
 	}
 	b.step(MembershipDone{"n2"})
 	b.step(Servers{List: []Server{{"n1", true}, {"n2", false}}})
@@ -353,7 +353,7 @@ func TestMembership(t *testing.T) {
 	b.step(Servers{List: []Server{{"n1", true}, {"n2", false}, {"n3", false}}})
 	b.advance(100*time.Millisecond, "n2", "n3")
 	if d := b.takeTrace(); countLines(d, "member n2 voter=true") != 1 || countLines(d, "member n3 voter") != 0 {
-		t.Fatalf("one change at a time:\n%s", d)
+		t.Fatalf("want one membership change at a time, starting with n2; trace:\n%s", d)
 	}
 	b.step(MembershipDone{"n2"})
 	b.step(Servers{List: []Server{{"n1", true}, {"n2", true}, {"n3", false}}})
@@ -391,7 +391,7 @@ func TestExecutor(t *testing.T) {
 				return x.Msg.Ask.Nonce
 			}
 		}
-		t.Fatal("the leader was not asked")
+		t.Fatal("the executor did not request permission from the leader")
 		return 0
 	}
 	b.step(Received{From: "n3", Msg: Message{Stand: &PermissionReply{Nonce: ask(5), OK: true}}})
@@ -413,14 +413,14 @@ func TestExecutor(t *testing.T) {
 	b.advance(secs, "n3")
 	d := b.takeTrace()
 	if countLines(d, "report FenceEnd") < 2 {
-		t.Errorf("the end must be repeated until it is applied:\n%s", d)
+		t.Errorf("FenceEnd was not repeated until it was applied:\n%s", d)
 	}
 	b.commitReports()
 	b.advance(500*time.Millisecond, "n3")
 	b.commitReports()
 	f := b.s.Fences[0]
 	if r := f.Attempts[1].Report; r == nil || r.Outcome != fencing.OutcomeFailed {
-		t.Errorf("a report that makes no sense became %+v", r)
+		t.Errorf("an invalid report was recorded as %+v, want a failed outcome", r)
 	}
 	b.advance(secs, "n3")
 	d = b.takeTrace()
@@ -445,18 +445,18 @@ func TestLeaderPermitsOnlyValidAttempts(t *testing.T) {
 		return verify, b.takeTrace()
 	}
 	if v, d := ask("n3", 1); v != 0 || countLines(d, "stand false") != 1 {
-		t.Errorf("a follower answered: %s", d)
+		t.Errorf("a follower did not deny the permission request: %s", d)
 	}
 	b.becomeLeader()
 	if v, d := ask("n2", 1); v != 0 || countLines(d, "stand false") != 1 {
-		t.Errorf("another's attempt: %s", d)
+		t.Errorf("the leader did not deny a request for another executor's attempt: %s", d)
 	}
 	if v, d := ask("n3", 2); v != 0 || countLines(d, "stand false") != 1 {
-		t.Errorf("no such attempt: %s", d)
+		t.Errorf("the leader did not deny a request for an unknown attempt: %s", d)
 	}
 	v, d := ask("n3", 1)
 	if v == 0 || strings.Contains(d, "stand") {
-		t.Fatalf("it must ask raft first: %s", d)
+		t.Fatalf("the leader did not verify its leadership before answering: %s", d)
 	}
 	b.step(Verified{Nonce: v, OK: true})
 	wantCount(t, "yes", countLines(b.takeTrace(), "stand true"), 1)
@@ -465,7 +465,7 @@ func TestLeaderPermitsOnlyValidAttempts(t *testing.T) {
 	wantCount(t, "raft says no", countLines(b.takeTrace(), "stand false"), 1)
 	b.step(RaftResponsive{Nodes: []ids.Node{"n2"}}) // n3 is unreachable, so the quorum may depend on a new boot of n2.
 	if v, d := ask("n3", 1); v != 0 || countLines(d, "stand false") != 1 {
-		t.Errorf("a power command may take the majority along: %s", d)
+		t.Errorf("the leader did not deny a power command that could cost the quorum: %s", d)
 	}
 	b.step(RaftResponsive{})
 	v, _ = ask("n3", 1)
@@ -508,7 +508,7 @@ func TestUnobservedTimeDoesNotCount(t *testing.T) {
 	b.advance(b.c.timing.LostTimeout()-500*time.Millisecond, "n2", "n3")
 	d = b.takeTrace()
 	if countLines(d, "propose Grant") != 1 || countLines(d, "FenceIntent") != 0 {
-		t.Errorf("a new ownership after an idle minute:\n%s", d)
+		t.Errorf("want one grant and no fence intent after an idle minute; trace:\n%s", d)
 	}
 	b.now += 5 * secs // The leader stalls. Exactly this time must be discounted.
 	b.step(ProcessDelayed{By: 5 * secs})
@@ -571,7 +571,7 @@ func TestOnlyFailoverTargetPrepares(t *testing.T) {
 			case Prepare:
 				n++
 			case Run:
-				t.Errorf("%s runs something: %+v", self, a)
+				t.Errorf("%s ran an unexpected operation: %+v", self, a)
 			}
 		}
 		return n

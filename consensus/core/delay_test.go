@@ -24,10 +24,10 @@ func TestDelayIsLoggedAboveLimit(t *testing.T) {
 			}
 		}
 		if (logged != "") != (late > timing.Interval/2) {
-			t.Errorf("%v late: told %q", late, logged)
+			t.Errorf("delay of %v: logged %q, want a log line only above half of the interval", late, logged)
 		}
 		if c.delayAccountedUntil != 10*time.Second {
-			t.Errorf("%v late was not taken into account", late)
+			t.Errorf("a delay of %v was not accounted for", late)
 		}
 	}
 }

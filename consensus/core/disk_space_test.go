@@ -16,19 +16,19 @@ func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 	b.step(DiskSpace{})
 	b.advanceWithBeats(minLeadTime+minCandidateTime, short)
 	if to, _ := b.takeTransfers(); len(to) > 0 {
-		t.Errorf("with little room the leadership went to %v", to)
+		t.Errorf("with low disk space the leadership was transferred to %v, want no transfer", to)
 	}
 	b.step(DiskSpace{Short: true, Full: true})
 	b.advanceWithBeats(minCandidateTime+secs, func(_ *testNode, hb *heartbeat.Beat) { hb.DiskShort = hb.From == "n2" })
 	if to, _ := b.takeTransfers(); len(to) != 1 || to[0] != "n3" {
-		t.Errorf("without room the leadership went to %v", to)
+		t.Errorf("with a full disk the leadership was transferred to %v, want [n3]", to)
 	}
 	if g := b.s.Group("web"); g.Owner.Node != "n1" || g.Phase != state.PhaseStarted {
-		t.Errorf("web is %s of %s: nobody else has room", g.Phase, g.Owner)
+		t.Errorf("web is %s on %s, want started on n1 because no other node has disk space", g.Phase, g.Owner)
 	}
 	b.advanceWithBeats(secs, nil)
 	if g := b.s.Group("web"); g.Owner.Node != "n2" {
-		t.Errorf("web is %s of %s", g.Phase, g.Owner)
+		t.Errorf("web is %s on %s, want it on n2", g.Phase, g.Owner)
 	}
 }
 
@@ -40,7 +40,7 @@ func TestDiskInHeartbeats(t *testing.T) {
 		b.step(DiskSpace{Short: true, Full: true})
 		want := s.FormatEnabled(8)
 		if hb := b.c.Heartbeat(b.now); hb.DiskShort != want || hb.DiskFull != want {
-			t.Errorf("format %d: short %t, full %t", s.Format, hb.DiskShort, hb.DiskFull)
+			t.Errorf("format %d: got DiskShort = %t and DiskFull = %t, want them set only from format 8", s.Format, hb.DiskShort, hb.DiskFull)
 		}
 	}
 }

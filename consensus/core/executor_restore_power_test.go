@@ -37,11 +37,11 @@ func TestLastNodeRestoresPower(t *testing.T) {
 		b.takeActions()
 		b.advance(b.c.timing.InitialDead - secs)
 		if n := poweredOn(); n != "" {
-			t.Errorf("%s: %s is switched on at once", what, n)
+			t.Errorf("%s: %s was powered on before InitialDead elapsed", what, n)
 		}
 		b.advance(2 * secs)
 		if n := poweredOn(); n != c.want {
-			t.Errorf("%s: %q is switched on, want %q", what, n, c.want)
+			t.Errorf("%s: %q was powered on, want %q", what, n, c.want)
 		}
 	}
 }

@@ -32,19 +32,19 @@ func TestAttemptHasOneDeadline(t *testing.T) {
 				return g
 			}
 		}
-		t.Fatalf("at %v nobody answers the gate", b.now)
+		t.Fatalf("the gate request at %v was not answered", b.now)
 		return GateAnswer{}
 	}
 	first := ask()
 	if !first.OK || first.Until != b.now+plan.AttemptDeadline {
-		t.Fatalf("the first question at %v: %+v", b.now, first)
+		t.Fatalf("first gate request at %v: got %+v, want permission until the attempt deadline", b.now, first)
 	}
 	b.advance(6*time.Second, "n3")
 	if again := ask(); !again.OK || again.Until != first.Until {
-		t.Errorf("the second question at %v: %+v; the deadline was %v", b.now, again, first.Until)
+		t.Errorf("second gate request at %v: got %+v, want permission until the original deadline %v", b.now, again, first.Until)
 	}
 	b.advance(10*time.Second, "n3")
 	if late := ask(); late.OK {
-		t.Errorf("after the deadline %v, at %v: %+v", first.Until, b.now, late)
+		t.Errorf("gate request after the deadline %v, at %v: got %+v, want a refusal", first.Until, b.now, late)
 	}
 }

@@ -50,7 +50,7 @@ func TestFailuresAreNumbered(t *testing.T) {
 	}
 	b.runErr = ""
 	if n := len(b.s.Group("web").Failures); n != 0 {
-		t.Fatalf("%d failures before the report is committed", n)
+		t.Fatalf("got %d failures before the report was committed, want 0", n)
 	}
 	b.commit("monitor web ip1 n=1 cause=gone")
 	b.actions = nil
@@ -60,7 +60,7 @@ func TestFailuresAreNumbered(t *testing.T) {
 		if s, ok := a.(Send); ok && s.Msg.Report != nil {
 			if e, _ := state.Decode(s.Msg.Report.Entry); e.Cmd != nil {
 				if _, ok := e.Cmd.(state.MonitorFailed); ok {
-					t.Errorf("it is reported again although it is counted: %+v", e.Cmd)
+					t.Errorf("a failure that is already counted was reported again: %+v", e.Cmd)
 				}
 			}
 		}

@@ -117,14 +117,14 @@ func TestFixedDeviceAppliesToOpenFence(t *testing.T) {
 			s.advance(2*time.Second, "n2", "n3")
 			s.boot = ""
 			if owner := s.runUntilFailover(5 * time.Minute); owner != "n2" {
-				t.Fatalf("web is owned by %q without a proof", owner)
+				t.Fatalf("web is owned by %q without confirmed fencing, want n2", owner)
 			}
 			if says := s.status(); !strings.Contains(says, c.says) {
 				t.Errorf("status: %s", says)
 			}
 			s.configure(head + c.after + tail)
 			if owner := s.runUntilFailover(2 * time.Second); owner != "n1" {
-				t.Errorf("two seconds after the remedy web is owned by %q: %s", owner, s.status())
+				t.Errorf("web is owned by %q two seconds after the fix, want n1: %s", owner, s.status())
 			}
 		})
 	}
@@ -149,15 +149,15 @@ func TestDeviceCorrectedDuringAttempt(t *testing.T) {
 	}
 	ask := PermissionRequest{Fence: p.Fence, N: p.N, Nonce: 1}
 	if !s.c.lead.isAttemptValid("n1", ask) {
-		t.Fatal("the attempt does not stand")
+		t.Fatal("the attempt is not valid before the configuration change")
 	}
 	s.configure("node n1\nnode n2 ipmi-1 trusted\ngroup web n2,n1 ip1\n")
 	if s.c.lead.isAttemptValid("n1", ask) {
-		t.Error("an attempt with a device that was corrected still stands")
+		t.Error("the attempt is still valid after its device was corrected")
 	}
 	s.step(PowerDone{Fence: p.Fence, N: p.N, Report: offReport(fencing.IdentityTrusted)})
 	if !s.s.Fences[0].Open() {
-		t.Error("another machine's power proves n2 dead")
+		t.Error("the power state of another machine was accepted as confirmation that n2 is down")
 	}
 }
 
@@ -170,7 +170,7 @@ func TestRebootWithoutUUID(t *testing.T) {
 	s.boot = "b2"
 	s.becomeLeader()
 	if owner := s.runUntilFailover(3 * time.Minute); owner != "n2" || len(s.powerCommands) > 0 {
-		t.Fatalf("web is owned by %q after the power commands %q, of which none could prove anything", owner, s.powerCommands)
+		t.Fatalf("web is owned by %q after power commands %q, want n2 and no commands because none could confirm fencing", owner, s.powerCommands)
 	}
 	if says := s.status(); !strings.Contains(says, "identity: trusted") {
 		t.Errorf("status: %s", says)
@@ -178,7 +178,7 @@ func TestRebootWithoutUUID(t *testing.T) {
 	s.bmc = func(Power) fencing.Report { return offReport(fencing.IdentityTrusted) }
 	s.configure(head + "ipmi-1 trusted" + tail)
 	if owner := s.runUntilFailover(5 * time.Second); owner != "n1" {
-		t.Fatalf("web is owned by %q after the power commands %q: %s", owner, s.powerCommands, s.status())
+		t.Fatalf("web is owned by %q after power commands %q, want n1: %s", owner, s.powerCommands, s.status())
 	}
 	s.advance(3*time.Second, "n3")
 	for _, a := range s.takeActions() {
@@ -187,7 +187,7 @@ func TestRebootWithoutUUID(t *testing.T) {
 		}
 	}
 	if got := strings.Join(s.powerCommands, " "); got != "off on" {
-		t.Errorf("power commands: %s", got)
+		t.Errorf("got power commands %s, want off on", got)
 	}
 }
 
@@ -206,7 +206,7 @@ func TestHeartbeatAfterPowerOffBlocksFence(t *testing.T) {
 		s.boot = "b2"
 	}
 	if owner := s.s.Group("web").Owner.Node; owner != "n2" || len(s.powerCommands) == 0 {
-		t.Errorf("web is owned by %q after %q", owner, s.powerCommands)
+		t.Errorf("web is owned by %q after power commands %q, want n2 and at least one command", owner, s.powerCommands)
 	}
 	if says := s.status(); !strings.Contains(says, "still sending heartbeats") {
 		t.Errorf("status: %s", says)

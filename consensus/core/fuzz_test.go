@@ -41,7 +41,7 @@ func FuzzMessage(f *testing.F) {
 		b.step(Received{From: "n2", Msg: m})
 		b.step(Tick{})
 		if b.c.resetting {
-			t.Fatalf("a message resets its receiver: %s", raw)
+			t.Fatalf("a message made its receiver reset itself: %s", raw)
 		}
 		for _, v := range state.Check(b.s) {
 			t.Fatalf("%s: %s", v.Rule, v.Text)

@@ -300,7 +300,7 @@ func (b *testNode) becomeOwner() {
 	b.advance(50*time.Millisecond, "n3")
 	b.commitReports()
 	if g := b.s.Group("web"); g.Phase != state.PhaseStarted {
-		b.t.Fatalf("web is %s of %s\n%s", g.Phase, g.Owner, b.takeTrace())
+		b.t.Fatalf("web is %s on %s, want started\n%s", g.Phase, g.Owner, b.takeTrace())
 	}
 }
 

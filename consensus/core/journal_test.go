@@ -46,7 +46,7 @@ func TestHistoryIsMarked(t *testing.T) {
 			}
 		}
 		if !slices.Equal(at, want) {
-			t.Errorf("told at %v, want %v", at, want)
+			t.Errorf("got journal timestamps %v, want %v", at, want)
 		}
 	}
 	wantTimes(b.now.Milliseconds())

@@ -48,7 +48,7 @@ func newReleasingCluster(t *testing.T) (*fenceFixture, Received) {
 	s.advance(time.Second, "n2", "n3")
 	g := s.s.Group("web")
 	if g.Phase != state.PhaseRevoked {
-		t.Fatalf("web is %s", g.Phase)
+		t.Fatalf("web is %s, want revoked", g.Phase)
 	}
 	b, err := state.Encode(state.Entry{Cmd: state.Released{Group: "web", Inc: g.Owner, Epoch: g.Epoch}})
 	if err != nil {
@@ -64,13 +64,13 @@ func TestGrantFollowsRelease(t *testing.T) {
 	s.step(released)
 	s.advance(100*time.Millisecond, "n2", "n3")
 	if got := s.heldProposalNames(); got != "Released Grant" {
-		t.Fatalf("asked for %s", got)
+		t.Fatalf("got unexpected proposals: %s", got)
 	}
 	s.holdProposals = false
 	s.resolveProposals()
 	s.advance(100*time.Millisecond, "n2", "n3")
 	if s.owner() != "n1" || s.s.Group("web").LastEpoch != s.s.Group("web").Epoch {
-		t.Errorf("web is owned by %q", s.owner())
+		t.Errorf("web is owned by %q, want n1 in the latest epoch", s.owner())
 	}
 }
 
@@ -81,22 +81,22 @@ func TestGrantWithoutRelease(t *testing.T) {
 	s, released := newReleasingCluster(t)
 	s.step(released)
 	if r := s.resolveProposals(0); len(r) != 1 || r[0].OK() || s.owner() != "n2" {
-		t.Fatalf("a grant without its release: %+v, web is owned by %q", r, s.owner())
+		t.Fatalf("grant without its release: got results %+v and owner %q, want a refusal and n2", r, s.owner())
 	}
 	s.advance(100*time.Millisecond, "n2", "n3")
 	if got := s.heldProposalNames(); got != "" {
-		t.Fatalf("asked for %s of a group that is owned", got)
+		t.Fatalf("the leader proposed %s for an owned group, want nothing", got)
 	}
 	s.step(released)
 	if got := s.heldProposalNames(); got != "Released Grant" {
-		t.Fatalf("asked for %s when it was said again", got)
+		t.Fatalf("the leader proposed %s after the repeated release, want Released Grant", got)
 	}
 	if r := s.resolveProposals(1); len(r) != 1 || !r[0].OK() || s.owner() != "" {
-		t.Fatalf("a release without its grant: %+v, web is owned by %q", r, s.owner())
+		t.Fatalf("release without its grant: got results %+v and owner %q, want success and no owner", r, s.owner())
 	}
 	s.advance(100*time.Millisecond, "n2", "n3")
 	if got := s.heldProposalNames(); got != "Grant" {
-		t.Errorf("asked for %s of a group that is free", got)
+		t.Errorf("the leader proposed %s for an unowned group, want Grant", got)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestLeaderChangeBetweenReleaseAndGrant(t *testing.T) {
 	s.step(BarrierDone{Term: 4, OK: true})
 	s.advance(time.Second, "n2", "n3")
 	if got := s.heldProposalNames(); got != "Grant" {
-		t.Errorf("asked for %s", got)
+		t.Errorf("got unexpected proposals: %s", got)
 	}
 }
 
@@ -128,7 +128,7 @@ func TestGrantFollowsProof(t *testing.T) {
 		var power *Power
 		for i := 0; power == nil; i++ {
 			if i == 200 {
-				t.Fatal("nobody switches n2 off")
+				t.Fatal("no power command was issued for n2")
 			}
 			s.now += 50 * time.Millisecond
 			s.sendBeat("n3", "c", "n2")
@@ -143,13 +143,13 @@ func TestGrantFollowsProof(t *testing.T) {
 		rep := offReport(fencing.IdentityTrusted)
 		s.step(PowerDone{Fence: power.Fence, N: power.N, Report: rep})
 		if got := s.heldProposalNames(); got != wanted {
-			t.Errorf("%s: asked for %q, want %q", resource, got, wanted)
+			t.Errorf("%s: the leader proposed %q, want %q", resource, got, wanted)
 		}
 		if resource != "ip1" {
 			continue
 		}
 		if r := s.resolveProposals(0); len(r) != 2 || r[0].OK() || r[1].OK() || s.owner() != "n2" {
-			t.Errorf("without the end of the attempt: %+v, web is owned by %q", r, s.owner())
+			t.Errorf("with the end of the attempt dropped: got results %+v and owner %q, want two refusals and n2", r, s.owner())
 		}
 	}
 }

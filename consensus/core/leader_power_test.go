@@ -29,10 +29,10 @@ func TestPowerOffWaitSurvivesLeaderRestart(t *testing.T) {
 			next.now = b.now
 			next.becomeLeader()
 			if next.advanceWithBeats(left-secs, nil); !next.s.HasPendingPowerOff("n2") {
-				t.Fatal("the wait was cut short")
+				t.Fatal("the power-off wait ended early after the leader restarted")
 			}
 			if next.advanceWithBeats(2*secs, nil); next.s.HasPendingPowerOff("n2") {
-				t.Fatal("the wait began anew")
+				t.Fatal("the power-off wait started over after the leader restarted")
 			}
 		})
 	}

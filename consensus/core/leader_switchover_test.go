@@ -32,11 +32,11 @@ func TestSwitchoverWaitsForAddressProbe(t *testing.T) {
 		trace := b.takeTrace()
 		told, asked := countLines(trace, "send n2 ready"), countLines(trace, "propose Revoke")
 		if c.waits && (told != 1 || asked != 0) || !c.waits && (told != 0 || asked != 1) {
-			t.Errorf("%s, at once:\n%s", c.name, trace)
+			t.Errorf("%s: wrong number of ready messages or revokes in the first step:\n%s", c.name, trace)
 		}
 		if b.advance(100*time.Millisecond, "n1", "n2"); c.waits {
 			if trace = b.takeTrace(); countLines(trace, "ready") != 0 || countLines(trace, "propose Revoke") != 1 {
-				t.Errorf("%s, after the question:\n%s", c.name, trace)
+				t.Errorf("%s: want one revoke and no further ready message after the probe; trace:\n%s", c.name, trace)
 			}
 		}
 	}
@@ -86,7 +86,7 @@ func TestReadyMessageTriggersPrepare(t *testing.T) {
 			switch a := a.(type) {
 			case Prepare:
 				if n++; a.Former != ids.Node("n2") {
-					t.Errorf("%s: prepared against %q", c.name, a.Former)
+					t.Errorf("%s: Prepare names %q as the former owner, want n2", c.name, a.Former)
 				}
 			case Run, Propose:
 				t.Errorf("%s: %+v", c.name, a)

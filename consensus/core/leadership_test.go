@@ -39,7 +39,7 @@ func newOwningLeader(t *testing.T) *testNode {
 	b.becomeLeader()
 	b.advanceWithBeats(2*secs, nil)
 	if g := b.s.Group("web"); g.Owner.Node != "n1" || g.Phase != state.PhaseStarted {
-		t.Fatalf("web is %s of %s", g.Phase, g.Owner)
+		t.Fatalf("web is %s on %s, want started on n1", g.Phase, g.Owner)
 	}
 	b.takeActions()
 	return b
@@ -67,15 +67,15 @@ func TestLeadershipLeavesOwner(t *testing.T) {
 	b := newOwningLeader(t)
 	b.advanceWithBeats(minLeadTime-3*secs, nil)
 	if to, _ := b.takeTransfers(); len(to) > 0 {
-		t.Fatalf("a leader of less than a minute hands over to %v", to)
+		t.Fatalf("the leadership was transferred to %v after less than a minute", to)
 	}
 	b.advanceWithBeats(2*secs, nil)
 	if to, said := b.takeTransfers(); len(to) != 1 || to[0] != "n3" || said != 1 {
-		t.Fatalf("after a minute it was handed to %v, said %d times", to, said)
+		t.Fatalf("after a minute the leadership was transferred to %v and logged %d times, want [n3] and once", to, said)
 	}
 	b.advanceWithBeats(5*minLeadTime, nil)
 	if to, _ := b.takeTransfers(); len(to) != 5 {
-		t.Errorf("in five minutes of failing it was handed over %d times", len(to))
+		t.Errorf("got %d transfer attempts in five minutes of failed transfers, want 5", len(to))
 	}
 	// A leader that owns nothing keeps the leadership.
 	b.commit("standby n1")
@@ -83,7 +83,7 @@ func TestLeadershipLeavesOwner(t *testing.T) {
 	b.takeActions()
 	b.advanceWithBeats(3*minLeadTime, nil)
 	if to, _ := b.takeTransfers(); len(to) > 0 {
-		t.Errorf("an idle leader hands over to %v", to)
+		t.Errorf("an idle leader transferred the leadership to %v", to)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestLeadershipStays(t *testing.T) {
 			b := newOwningLeader(t)
 			b.advanceWithBeats(3*minLeadTime, change)
 			if to, _ := b.takeTransfers(); len(to) > 0 {
-				t.Errorf("it was handed to %v", to)
+				t.Errorf("the leadership was transferred to %v, want no transfer", to)
 			}
 		})
 	}
@@ -121,7 +121,7 @@ func TestLeadershipStays(t *testing.T) {
 		b.commit("intent n2 why=OPERATOR_FENCE op=ann")
 		b.advanceWithBeats(3*minLeadTime, nil)
 		if to, _ := b.takeTransfers(); len(to) > 0 {
-			t.Errorf("it was handed to %v", to)
+			t.Errorf("the leadership was transferred to %v, want no transfer", to)
 		}
 	})
 	t.Run("all own something", func(t *testing.T) {
@@ -138,7 +138,7 @@ func TestLeadershipStays(t *testing.T) {
 		b.commit("started db")
 		b.advanceWithBeats(3*minLeadTime, nil)
 		if to, _ := b.takeTransfers(); len(to) > 0 || b.s.Group("db").Owner.Node != "n2" {
-			t.Errorf("it was handed to %v, db is of %s", to, b.s.Group("db").Owner)
+			t.Errorf("the leadership was transferred to %v and db is owned by %s, want no transfer and n2", to, b.s.Group("db").Owner)
 		}
 	})
 }
@@ -152,7 +152,7 @@ func TestChangedLinksAreReported(t *testing.T) {
 	b.commitReports()
 	b.advance(secs, "n3")
 	if d := b.takeTrace(); countLines(d, "NodeLinks") > 0 {
-		t.Fatalf("nothing has changed:\n%s", d)
+		t.Fatalf("NodeLinks was sent although the links did not change:\n%s", d)
 	}
 	other := []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.11"}, {Interface: "eth1", Addr: "10.1.0.1"}}
 	b.step(SetLinks{Links: other})
@@ -160,10 +160,10 @@ func TestChangedLinksAreReported(t *testing.T) {
 	b.commitReports()
 	b.advance(secs, "n3")
 	if got := b.s.Node("n1").Links; len(got) != 2 || got[0] != other[0] || got[1] != other[1] {
-		t.Errorf("the log has %v", got)
+		t.Errorf("the Raft log has links %v, want the two reported links", got)
 	}
 	if d := b.takeTrace(); countLines(d, "NodeLinks") > 0 {
-		t.Errorf("said again:\n%s", d)
+		t.Errorf("NodeLinks was sent again:\n%s", d)
 	}
 	b.step(SetLinks{Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.3"}}}) // This is the address of n3.
 	b.advance(50*time.Millisecond, "n3")
@@ -179,13 +179,13 @@ func TestChangedLinksAreReported(t *testing.T) {
 	b.advance(5*secs, "n3")
 	wantCount(t, "offers after the refusal", countLines(b.takeTrace(), "NodeLinks"), 0)
 	if got := b.s.Node("n1").Links; len(got) != 2 {
-		t.Errorf("the log has %v", got)
+		t.Errorf("the Raft log has links %v, want the two reported links", got)
 	}
 	b.commitCmd(state.NodeLinks{Inc: b.s.Node("n3").Up, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.33"}}})
 	b.advance(secs, "n3")
 	b.commitReports()
 	if got := b.s.Node("n1").Links; len(got) != 1 || got[0].Addr != "10.0.0.3" {
-		t.Errorf("after n3 has given up the address, the log has %v", got)
+		t.Errorf("after n3 gave up the address, the Raft log has links %v, want only 10.0.0.3", got)
 	}
 }
 
@@ -208,10 +208,10 @@ func TestRankSuccessors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			of := slices.Clone(c.of)
 			if got := RankSuccessors(clusterState(t, append(slices.Clone(up), c.log...)...), of); !slices.Equal(got, c.want) {
-				t.Errorf("of %v: %v, not %v", c.of, got, c.want)
+				t.Errorf("RankSuccessors(%v) = %v, want %v", c.of, got, c.want)
 			}
 			if !slices.Equal(of, c.of) {
-				t.Errorf("the argument became %v", of)
+				t.Errorf("RankSuccessors modified its argument: %v", of)
 			}
 		})
 	}

@@ -54,11 +54,11 @@ func TestLeasesByRounds(t *testing.T) {
 	index, first := l.s.Index, l.renew()
 	rounds, granted := l.takeRoundsAndGrants()
 	if len(rounds) != 1 || len(granted) != 0 {
-		t.Fatalf("rounds %+v, granted %+v: want one round, and no grant before it is over", rounds, granted)
+		t.Fatalf("got rounds %+v and grants %+v, want one round and no grant before it completes", rounds, granted)
 	}
 	second := l.renew()
 	if more, _ := l.takeRoundsAndGrants(); len(more) != 0 {
-		t.Errorf("a second round beside the first: %+v", more)
+		t.Errorf("a second round started while the first was in progress: %+v", more)
 	}
 	l.step(Verified{Nonce: rounds[0].Nonce, OK: true, Commit: l.s.Index})
 	next, granted := l.takeRoundsAndGrants()
@@ -67,7 +67,7 @@ func TestLeasesByRounds(t *testing.T) {
 	}
 	l.step(Verified{Nonce: next[0].Nonce})
 	if rounds, granted = l.takeRoundsAndGrants(); len(rounds)+len(granted) != 0 {
-		t.Errorf("after a round that failed: rounds %+v, granted %+v", rounds, granted)
+		t.Errorf("after a failed round: got rounds %+v and grants %+v, want none", rounds, granted)
 	}
 	l.renew()
 	rounds, _ = l.takeRoundsAndGrants()
@@ -80,10 +80,10 @@ func TestLeasesByRounds(t *testing.T) {
 	l.now += l.c.timing.Retry
 	l.renew()
 	if rounds, _ = l.takeRoundsAndGrants(); len(rounds) != 1 {
-		t.Errorf("rounds %+v after one that nobody answers: want another", rounds)
+		t.Errorf("got rounds %+v after an unanswered round, want one new round", rounds)
 	}
 	if l.s.Index != index {
-		t.Errorf("leases wrote %d entries", l.s.Index-index)
+		t.Errorf("lease renewals wrote %d log entries, want 0", l.s.Index-index)
 	}
 }
 
@@ -96,13 +96,13 @@ func TestLeaseWaitsForCommittedEntries(t *testing.T) {
 	rounds, _ := l.takeRoundsAndGrants()
 	l.step(Verified{Nonce: rounds[0].Nonce, OK: true, Commit: l.s.Index + 100})
 	if _, granted := l.takeRoundsAndGrants(); len(granted) != 0 {
-		t.Fatalf("granted %+v behind an entry that the leader has not applied", granted)
+		t.Fatalf("the leader granted %+v before applying all committed entries", granted)
 	}
 	l.holdProposals = true
 	l.commit("intent n2 why=LOST_SILENT")
 	l.renew()
 	if rounds, granted := l.takeRoundsAndGrants(); len(rounds)+len(granted) != 0 {
-		t.Errorf("a condemned boot: rounds %+v, granted %+v", rounds, granted)
+		t.Errorf("boot marked for fencing: got rounds %+v and grants %+v, want none", rounds, granted)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestBoundCountsFromNewestRenewal(t *testing.T) {
 	l.renew()
 	l.now += 3 * time.Second
 	if got := since(); got != 3*time.Second {
-		t.Errorf("the leader waits for %v already, want 3s", got)
+		t.Errorf("the elapsed wait on the leader is %v, want 3s", got)
 	}
 	l = newLeaseFixture(t)
 	l.holdProposals = true
@@ -128,14 +128,14 @@ func TestBoundCountsFromNewestRenewal(t *testing.T) {
 	l.now += 3 * time.Second
 	l.step(Leadership{Leader: "n3", Term: 3})
 	if got := since(); got != 0 {
-		t.Errorf("a follower waits for %v already, want 0", got)
+		t.Errorf("the elapsed wait on a follower is %v, want 0", got)
 	}
 	l = newLeaseFixture(t)
 	l.holdProposals, l.termLag = true, 1
 	l.renew()
 	l.now += 3 * time.Second
 	if got := since(); got != 0 {
-		t.Errorf("for an intent of another leader it waits for %v already, want 0", got)
+		t.Errorf("the elapsed wait for another leader's intent is %v, want 0", got)
 	}
 }
 
@@ -150,6 +150,6 @@ func TestBoundCountsFromDeclaration(t *testing.T) {
 	l.holdProposals = true
 	l.commit("intent n2 why=LOST_SILENT")
 	if got := l.c.lead.leaseStamps.SinceEntry(l.c.clock(), "n2", l.inc.Boot, l.s.Index); got != time.Second {
-		t.Errorf("the leader waits for %v already, want 1s", got)
+		t.Errorf("the elapsed wait on the leader is %v, want 1s", got)
 	}
 }

@@ -25,7 +25,7 @@ func TestShutdownWithoutLeader(t *testing.T) {
 		}
 	}
 	if exits != 1 || clean || stops != 1 {
-		t.Errorf("%d exits, clean %t, %d stops", exits, clean, stops)
+		t.Errorf("got %d exits, clean = %t and %d stops; want 1 unclean exit and 1 stop", exits, clean, stops)
 	}
 }
 
@@ -43,7 +43,7 @@ func TestShutdownBeforeFirstAnnouncement(t *testing.T) {
 			}
 		}
 		if len(exits) != 1 || exits[0] != clean {
-			t.Errorf("start %d: exits, clean: %v, want one, %t", start, exits, clean)
+			t.Errorf("start %d: got exits with clean = %v, want one exit with clean = %t", start, exits, clean)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func TestShutdownWaitsForOpenFence(t *testing.T) {
 			b.step(Shutdown{})
 			b.advance(b.c.timing.Lease+secs, "n3")
 			if b.c.reports.pendingCmd("left") == nil {
-				t.Fatal("it does not want to go")
+				t.Fatal("the node has no pending report that it is leaving")
 			}
 			b.step(Leadership{Leader: "n3", Term: 4})
 			if left { // The report was already in flight.
@@ -69,7 +69,7 @@ func TestShutdownWaitsForOpenFence(t *testing.T) {
 			}
 			b.advance(2*secs, "n3")
 			if d := b.takeTrace(); countLines(d, "Exit") != 0 || b.c.reports.pendingCmd("left") != nil {
-				t.Fatalf("it goes, with a fence open:\n%s", d)
+				t.Fatalf("the node exits or leaves while a fence is open:\n%s", d)
 			}
 			b.commit("confirm n2 human=ann reason=cord_pulled")
 			b.advance(100*time.Millisecond, "n3")

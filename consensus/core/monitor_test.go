@@ -35,7 +35,7 @@ func TestTimedOutCheckIsRetried(t *testing.T) {
 			}
 		}
 		if got := int(b.s.Group("web").MonitorSeen); got != c.failures || (logged == 1) == c.sure {
-			t.Errorf("%+v: asked %d times, told %d times, %d failures", c, asked, logged, got)
+			t.Errorf("%+v: got the wrong outcome: %d health checks, %d MonitorUnsure events, %d failures", c, asked, logged, got)
 		}
 	}
 }

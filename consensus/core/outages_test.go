@@ -24,7 +24,7 @@ func (b *testNode) firstTrouble() plan.Trouble {
 func (b *testNode) finishOldestRun(err string) {
 	b.t.Helper()
 	if len(b.runs) == 0 {
-		b.t.Fatal("no operation is under way")
+		b.t.Fatal("no operation is in progress")
 	}
 	r := b.runs[0]
 	b.runs = b.runs[1:]
@@ -46,19 +46,19 @@ func TestRestartIsAnOutage(t *testing.T) {
 		}
 		b.advanceWithBeats(2*secs, nil)
 		if got := b.firstTrouble(); got.Down == ordered || !ordered && got.For < secs {
-			t.Errorf("ordered %v, after 2 s: %q", ordered, got.Text())
+			t.Errorf("ordered %v: got the wrong trouble after 2 s: %q", ordered, got.Text())
 		}
 		b.finishOldestRun("") // The stop ends, and the start then takes a long time.
 		b.advanceWithBeats(10*secs, nil)
 		if got := b.firstTrouble(); !got.Down || got.Ordered != ordered || got.For < 10*secs || got.For > 14*secs {
-			t.Errorf("ordered %v, after 12 s: %q", ordered, got.Text())
+			t.Errorf("ordered %v: got trouble %q after 12 s, want the group down for 10 to 14 s", ordered, got.Text())
 		}
 		for len(b.runs) > 0 {
 			b.finishOldestRun("")
 		}
 		b.advanceWithBeats(2*secs, nil)
 		if got := b.firstTrouble(); got.Down {
-			t.Errorf("it runs again: %q", got.Text())
+			t.Errorf("the group runs again but is still reported as down: %q", got.Text())
 		}
 	}
 }
@@ -114,13 +114,13 @@ func TestUnansweredCheckSurvivesReload(t *testing.T) {
 	old, next := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, ids.Incarnation{Node: "n1", Boot: "a", Gen: 2}
 	d := activityReport{}.withRenewal(Renew{Inc: old, Doings: []plan.GroupActivity{{Group: "web", Op: "monitor", For: 2 * secs}}}, 100*secs)
 	if got := d.withRenewal(Renew{Inc: old}, 101*secs).list; len(got) != 0 {
-		t.Errorf("it has answered: %+v", got)
+		t.Errorf("the answered health check is still listed: %+v", got)
 	}
 	d = d.withRenewal(Renew{Inc: next}, 101*secs).withRenewal(Renew{Inc: next}, 103*secs)
 	if len(d.list) != 1 || d.list[0].For != 5*secs {
-		t.Errorf("2 s after the reload: %+v", d.list)
+		t.Errorf("got activities %+v 2 s after the reload, want one health check pending for 5 s", d.list)
 	}
 	if got := d.withRenewal(Renew{Inc: next}, 101*secs+inheritedCheckWindow).list; len(got) != 0 {
-		t.Errorf("the new process says nothing of it: %+v", got)
+		t.Errorf("the inherited health check is still listed after inheritedCheckWindow: %+v", got)
 	}
 }

@@ -58,7 +58,7 @@ func TestUnmanagedFailuresAreDeferred(t *testing.T) {
 		wantCount(t, w.on+": failures", countLines(b.advanceWithLease(12*secs), "report MonitorFailed"), 0)
 		b.commit(w.off)
 		if countLines(b.advanceWithLease(secs), "report MonitorFailed") == 0 {
-			t.Errorf("%s: what is still broken is not reported", w.off)
+			t.Errorf("%s: the resource is still failing, but no failure was reported", w.off)
 		}
 		b.commit(w.on) // A pending report is dropped when the group becomes unmanaged.
 		wantCount(t, w.on+" again: failures", countLines(b.advanceWithLease(2*secs), "report MonitorFailed"), 0)
@@ -67,7 +67,7 @@ func TestUnmanagedFailuresAreDeferred(t *testing.T) {
 		b.commit(w.off)
 		wantCount(t, w.off+": failures of what is well again", countLines(b.advanceWithLease(12*secs), "report MonitorFailed"), 0)
 		if g := b.s.Group("web"); g.Phase != state.PhaseStarted {
-			t.Errorf("web is %s", g.Phase)
+			t.Errorf("web is %s, want started", g.Phase)
 		}
 	}
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})

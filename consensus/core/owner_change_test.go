@@ -43,10 +43,10 @@ func TestAddedInPlace(t *testing.T) {
 			written = len(a.Entries) == 1 && len(a.Entries[0].Held) == 2
 		case Run:
 			if a.Request.Op == "start" && (!written || a.Request.Resource != "ip:10.9.0.2" || a.Request.Epoch != epoch) {
-				t.Errorf("start of %s at epoch %d, written down: %t", a.Request.Resource, a.Request.Epoch, written)
+				t.Errorf("unexpected start of %s at epoch %d (recorded first: %t)", a.Request.Resource, a.Request.Epoch, written)
 			}
 			if a.Request.Op == "stop" {
-				t.Errorf("%s is stopped", a.Request.Resource)
+				t.Errorf("%s was stopped, want no stop", a.Request.Resource)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func TestChangedInPlace(t *testing.T) {
 	for range 4 {
 		for _, a := range b.actions {
 			if r, ok := a.(Record); ok && len(b.runs) > 0 && (len(r.Entries) != 1 || len(r.Entries[0].Held) != 1 || len(r.Entries[0].Dropped) != 2) {
-				t.Errorf("written down is %+v", r.Entries)
+				t.Errorf("recorded %+v, want one entry with 1 held and 2 dropped resources", r.Entries)
 			}
 		}
 		if len(b.runs) == 0 {
@@ -130,14 +130,14 @@ func TestChangedInPlace(t *testing.T) {
 		if r.Request.Op != "monitor" {
 			order = append(order, string(r.Request.Op)+" "+string(r.Request.Resource)+" "+r.Resource.IP.Interface)
 			if n := b.commitSettled(); n != 0 || r.Request.Epoch != epoch {
-				t.Errorf("before %v was done the log heard %d times that it is; epoch %d", order, n, r.Request.Epoch)
+				t.Errorf("before %v finished, the change was reported as settled %d times with epoch %d; want no report and the same epoch", order, n, r.Request.Epoch)
 			}
 		}
 		b.finishRun(r, "")
 		b.advance(50*time.Millisecond, "n3")
 	}
 	if got := strings.Join(order, ", "); got != "stop ip:10.9.0.2 eth0, stop ip:10.9.0.1 eth0, start ip:10.9.0.2 eth1" {
-		t.Errorf("done was: %s", got)
+		t.Errorf("got operations %s, want both VIPs stopped in reverse order and 10.9.0.2 started on eth1", got)
 	}
 	wantCount(t, "word to the log", b.commitSettled(), 1)
 	if g := b.s.Group("web"); len(g.Dropped) != 0 || g.Epoch != epoch || g.Phase != state.PhaseStarted {
@@ -182,7 +182,7 @@ func TestChangeAfterCrash(t *testing.T) {
 			t.Errorf("%s: %s, want %s", x.name, got, x.want)
 		}
 		if g := b.s.Group("web"); len(g.Dropped) != 0 {
-			t.Errorf("%s: still reserved: %v", x.name, g.Dropped)
+			t.Errorf("%s: dropped resources are still reserved: %v", x.name, g.Dropped)
 		}
 	}
 }
@@ -223,7 +223,7 @@ func TestRunningGroupGetsLongerTimeouts(t *testing.T) {
 			}
 		}
 		if got < want-time.Second || got > want {
-			t.Errorf("after stop_timeout: %s it has %v to stop", stop, got)
+			t.Errorf("with stop_timeout: %s, the stop got the wrong timeout %v", stop, got)
 		}
 	}
 }

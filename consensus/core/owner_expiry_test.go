@@ -34,7 +34,7 @@ func TestStartOfAddressExpiryWait(t *testing.T) {
 		l.commit("lapse web why=LOST_SILENT")
 		g := l.s.Group("web")
 		if got := l.c.lead.leaseStamps.SinceEntry(l.c.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt); got != c.want {
-			t.Errorf("%s: %v are over already, want %v", name, got, c.want)
+			t.Errorf("%s: the elapsed wait is %v, want %v", name, got, c.want)
 		}
 	}
 }
@@ -52,10 +52,10 @@ func TestAddressesExpireWithinTheLease(t *testing.T) {
 	b.becomeOwner()
 	expired := func() bool { return b.c.View().Local[0].Expired }
 	if b.advance(2*secs, "n3"); expired() {
-		t.Error("expired within its lifetime of 3 s")
+		t.Error("the VIP expired within its lifetime of 3 s")
 	}
 	if b.advance(2*secs, "n3"); !expired() {
-		t.Error("not expired after 4 s")
+		t.Error("the VIP has not expired after 4 s")
 	}
 	b.grantRenewals()
 	told := 0
@@ -65,6 +65,6 @@ func TestAddressesExpireWithinTheLease(t *testing.T) {
 		}
 	}
 	if told != 1 || expired() {
-		t.Errorf("after a grant: told %d times, expired %t", told, expired())
+		t.Errorf("after a grant: got %d AddressesExpired events and expired = %t, want 1 and false", told, expired())
 	}
 }

@@ -18,12 +18,12 @@ func TestConcurrencyLimit(t *testing.T) {
 	for slow := time.Duration(0); slow < 10*secs; slow += 10 * time.Millisecond {
 		n := concurrencyLimit(800*time.Millisecond, slow)
 		if n > last || n < 1 {
-			t.Fatalf("%d starts at once where a renewal takes %v, %d where it takes less", n, slow, last)
+			t.Fatalf("the limit is %d at a renewal latency of %v, want between 1 and the previous limit %d", n, slow, last)
 		}
 		last = n
 	}
 	if n := concurrencyLimit(400*time.Millisecond, 20*time.Millisecond); n != maxStarts || last != 1 {
-		t.Errorf("%d starts at once in a quick cluster, %d in a slow one", n, last)
+		t.Errorf("the limit is %d in a fast cluster and %d in a slow one, want maxStarts and 1", n, last)
 	}
 }
 
@@ -51,7 +51,7 @@ func TestBurstIsBounded(t *testing.T) {
 	}
 	for what, most := range map[string]int{"entries": maxInFlight, "operations": maxStarts} {
 		if n := w.maxInFlight[what]; n > most || n < most/2 {
-			t.Errorf("%d %s were under way at once, want about %d", n, what, most)
+			t.Errorf("%d %s were in progress concurrently, want about %d", n, what, most)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestSingleStartIsNotPaced(t *testing.T) {
 	b.holdRuns = true
 	b.grantRenewals()
 	if len(b.runs) != 1 {
-		t.Errorf("%d operations were begun with the answer", len(b.runs))
+		t.Errorf("%d operations started when the lease was granted, want 1", len(b.runs))
 	}
 }
 
@@ -96,11 +96,11 @@ func TestRestartBypassesThrottledMonitors(t *testing.T) {
 	b.now += 1700 * time.Millisecond // After so late a step, only one check runs at a time.
 	b.step(Tick{})
 	if l := b.c.owner.byName["web"]; len(b.runs) != 1 || b.runs[0].Request.Group != "db" || !l.isMonitorDue(b.now) {
-		t.Fatalf("%+v, and the monitor of web is due: %t", b.runs, l.isMonitorDue(b.now))
+		t.Fatalf("got operations %+v and health check of web due = %t, want one operation for db and true", b.runs, l.isMonitorDue(b.now))
 	}
 	b.commit("restart web")
 	if len(b.runs) != 2 || b.runs[1].Request.Group != "web" || b.runs[1].Request.Op != resources.OpStop {
-		t.Errorf("after the order: %+v", b.runs[1:])
+		t.Errorf("got operations %+v after the restart command, want a stop of web", b.runs[1:])
 	}
 }
 
@@ -123,17 +123,17 @@ func TestDeferredOpsAreProposedWhenPossible(t *testing.T) {
 		return out
 	}
 	if q.proposeOps(ops); len(asked()) != maxInFlight {
-		t.Fatalf("%d entries are under way", len(asked()))
+		t.Fatalf("%d entries are in flight, want maxInFlight", len(asked()))
 	}
 	q.handleProposed(Proposed{ID: asked()[0].ID, OK: true, Known: true})
 	if q.flush(); len(asked()) != maxInFlight+1 || asked()[maxInFlight].Cmd.(state.Grant).Group != "g032" {
-		t.Errorf("with room for one more: %v", asked()[maxInFlight:])
+		t.Errorf("after one slot became free, got proposals %v, want only the grant of g032", asked()[maxInFlight:])
 	}
 	q.onApplied(state.Started{})
 	q.onApplied(state.NodeMode{Node: "n2", Standby: true})
 	q.handleProposed(Proposed{ID: asked()[1].ID, OK: true, Known: true})
 	if q.flush(); len(asked()) != maxInFlight+1 {
-		t.Errorf("a plan from before a standby goes on: %v", asked()[maxInFlight:])
+		t.Errorf("operations planned before the standby are still proposed: %v", asked()[maxInFlight:])
 	}
 }
 
@@ -144,7 +144,7 @@ func TestQueuedReleaseIsRemembered(t *testing.T) {
 	q.enqueueReport("k", state.Released{Group: "web", Epoch: 5}, true)
 	if !q.hasReportedRelease(&state.Group{Name: "web", Epoch: 5}) || q.hasReportedRelease(&state.Group{Name: "web", Epoch: 6}) ||
 		q.hasReportedRelease(&state.Group{Name: "web"}) || q.hasReportedRelease(&state.Group{Name: "db", Epoch: 5}) {
-		t.Error("it is heard of another group or epoch, or not at all")
+		t.Error("hasReportedRelease misses the queued release, or matches another group or epoch")
 	}
 }
 
@@ -160,10 +160,10 @@ func TestRevokesAreProposedLast(t *testing.T) {
 	}
 	q.proposeOps(append(ops, plan.Op{Key: "grant", Cmd: state.Grant{Group: "web"}}))
 	if _, first := sh.actions[0].(Propose).Cmd.(state.Grant); !first || len(sh.actions) != maxInFlight {
-		t.Fatalf("%d entries, the first is %+v", len(sh.actions), sh.actions[0])
+		t.Fatalf("got %d proposals starting with %+v, want maxInFlight starting with the grant", len(sh.actions), sh.actions[0])
 	}
 	q.handleProposed(Proposed{ID: sh.actions[0].(Propose).ID, OK: true, Known: true})
 	if q.flush(); len(sh.actions) != maxInFlight {
-		t.Errorf("the last stop does not wait for the next plan: %+v", sh.actions[maxInFlight:])
+		t.Errorf("the remaining revoke was proposed before the next plan: %+v", sh.actions[maxInFlight:])
 	}
 }

@@ -23,7 +23,7 @@ func beatWithoutPath(t *testing.T, eachStep func(b *testNode)) heartbeat.Beat {
 	b := newTestNode(t, "n3", stateWithOwnerN2(t), Options{HasRecord: true})
 	b.step(Paths{[]heartbeat.Path{{Peer: "n1", Interface: "eth0"}}})
 	if silent := b.c.Heartbeat(b.now).Silent; len(silent) != 0 {
-		t.Errorf("a node that has just started says that %v are silent", silent)
+		t.Errorf("a node that has just started reports %v as unreachable", silent)
 	}
 	for range 100 {
 		eachStep(b)
@@ -60,14 +60,14 @@ func simulateOwnerFailure(t *testing.T, beat heartbeat.Beat) *testNode {
 func TestVoterWithoutPathAbstains(t *testing.T) {
 	beat := beatWithoutPath(t, func(*testNode) {})
 	if !slices.Equal(beat.Silent, []ids.Node{"n2"}) || hasLinkTo(beat, "n2") {
-		t.Fatalf("n3 says silent %v, with links %v", beat.Silent, beat.Links)
+		t.Fatalf("n3 reports %v as unreachable with links %v, want [n2] and no link to n2", beat.Silent, beat.Links)
 	}
 	b := simulateOwnerFailure(t, beat)
 	if owner := b.s.Group("web").Owner.Node; owner != "n1" {
-		t.Errorf("web is owned by %q", owner)
+		t.Errorf("web is owned by %q, want n1", owner)
 	}
 	if why := b.s.Fences[0].Reason.Code; why != "LOST_LEASE" {
-		t.Errorf("n2 is fenced for %s: nobody confirmed its silence", why)
+		t.Errorf("n2 is fenced for %s, want LOST_LEASE because no node confirmed that it is unreachable", why)
 	}
 }
 
@@ -79,11 +79,11 @@ func TestLeaderWithoutPathHandsOver(t *testing.T) {
 	b.becomeLeader()
 	b.advanceWithBeats(minLeadTime-2*secs, nil)
 	if to, _ := b.takeTransfers(); len(to) > 0 {
-		t.Fatalf("it is handed to %v at once", to)
+		t.Fatalf("the leadership was transferred to %v before minLeadTime", to)
 	}
 	b.advanceWithBeats(4*secs, nil)
 	if to, idle := b.takeTransfers(); !slices.Equal(to, []ids.Node{"n2"}) || idle != 0 {
-		t.Errorf("it is handed to %v, %d times because that owns nothing", to, idle)
+		t.Errorf("the leadership was transferred to %v with %d LeaderMoves events, want [n2] and 0", to, idle)
 	}
 }
 
@@ -92,13 +92,13 @@ func TestLeaderWithoutPathHandsOver(t *testing.T) {
 func TestOffPathHeartbeatBlocksFence(t *testing.T) {
 	beat := beatWithoutPath(t, func(b *testNode) { b.step(OffPath{From: "n2", Boot: "b", Seq: uint64(b.now)}) })
 	if len(beat.Silent) != 0 {
-		t.Fatalf("n3 hears n2, and says silent %v", beat.Silent)
+		t.Fatalf("n3 reports %v as unreachable although it receives heartbeats from n2", beat.Silent)
 	}
 	b := simulateOwnerFailure(t, beat)
 	if owner := b.s.Group("web").Owner.Node; owner != "n2" || !b.s.Fences[0].Open() {
-		t.Errorf("web is owned by %q although n3 hears n2", owner)
+		t.Errorf("web is owned by %q, want n2 and an open fence because n3 receives heartbeats from n2", owner)
 	}
 	if beat := beatWithoutPath(t, func(b *testNode) { b.step(OffPath{From: "n2", Boot: "b", Seq: 7}) }); len(beat.Silent) != 1 {
-		t.Errorf("n3 takes a recording for a sign of life")
+		t.Errorf("n3 accepted a replayed heartbeat as a sign that n2 is alive")
 	}
 }

@@ -48,21 +48,21 @@ func TestNodeWithStalledLogGetsNoGroup(t *testing.T) {
 	at := b.s.Index
 	b.advanceWithBeats(time.Minute, logStuckAt(at))
 	if b.owner() != "n1" || len(b.s.Fences) != 0 {
-		t.Fatalf("web is %s's, and there are %d fences", b.owner(), len(b.s.Fences))
+		t.Fatalf("web is owned by %s with %d fences, want n1 and 0", b.owner(), len(b.s.Fences))
 	}
 	for _, g := range b.c.View().Plan.Groups {
 		if v := g.Nodes[0]; v.Node != "n2" || v.Reason.Code != reason.LogStands {
-			t.Errorf("why not n2: %+v", v)
+			t.Errorf("got node verdict %+v, want n2 with reason LogStands", v)
 		}
 	}
 	if b.c.peers.isReplicating("n2") || !b.c.peers.isReplicating("n3") {
-		t.Error("n2 is counted, or n3 is not")
+		t.Error("want n3 but not n2 to count as replicating")
 	}
 	b.advanceWithBeats(5*secs, nil)
 	b.commitCmd(state.Released{Group: "web", Inc: b.s.Group("web").Owner, Epoch: b.s.Group("web").Epoch})
 	b.advance(200*time.Millisecond, "n2", "n3")
 	if b.owner() != "n2" {
-		t.Errorf("n2 stores the log again, and web went to %q", b.owner())
+		t.Errorf("web is owned by %q after n2 resumed replicating the log, want n2", b.owner())
 	}
 }
 
@@ -77,7 +77,7 @@ func TestShortLagMovesNothing(t *testing.T) {
 		}
 	})
 	if b.owner() != "n2" || !b.c.peers.isReplicating("n2") {
-		t.Errorf("web is %q's, n2 is counted: %t", b.owner(), b.c.peers.isReplicating("n2"))
+		t.Errorf("web is owned by %q and n2 replicating = %t, want n2 and true", b.owner(), b.c.peers.isReplicating("n2"))
 	}
 }
 
@@ -90,7 +90,7 @@ func TestLeaderDelayDoesNotCountAsLag(t *testing.T) {
 	b.now += 30 * secs
 	b.step(ProcessDelayed{By: 30 * secs})
 	if f := b.nodeFact("n2"); f.Lag >= b.c.timing.Dead || !f.IsReplicating(b.c.timing) {
-		t.Errorf("after 30 s in which nothing was heard: %+v", f)
+		t.Errorf("after the leader was delayed for 30 s, n2 counts as lagging: %+v", f)
 	}
 	b.advanceWithBeats(secs, nil)
 	b.advanceWithBeats(b.c.timing.Dead/2, func(_ *testNode, hb *heartbeat.Beat) {
@@ -99,7 +99,7 @@ func TestLeaderDelayDoesNotCountAsLag(t *testing.T) {
 		}
 	})
 	if f := b.nodeFact("n2"); !f.IsReplicating(b.c.timing) {
-		t.Errorf("a process that has just started: %+v", f)
+		t.Errorf("a process that has just started does not count as replicating: %+v", f)
 	}
 }
 
@@ -110,19 +110,19 @@ func TestUnresponsiveNodeCannotLeadOrVote(t *testing.T) {
 	b.advanceWithBeats(secs, nil)
 	b.step(RaftUnresponsive{[]ids.Node{"n2"}})
 	if f := b.nodeFact("n2"); f.Mute < b.c.timing.Dead || b.c.peers.isReplicating("n2") || b.c.lead.isIdleCandidate(b.s.Node("n2")) {
-		t.Errorf("%+v; it may lead: %t", f, b.c.lead.isIdleCandidate(b.s.Node("n2")))
+		t.Errorf("got facts %+v and leader candidate = %t, want n2 unresponsive, not replicating and no candidate", f, b.c.lead.isIdleCandidate(b.s.Node("n2")))
 	}
 	b.takeActions()
 	b.step(Servers{List: []Server{{"n1", true}, {"n2", false}, {"n3", false}}})
 	b.advanceWithBeats(secs, nil)
 	for _, a := range b.takeActions() {
 		if m, ok := a.(Membership); ok && m.Name == "n2" && m.Voter {
-			t.Error("n2 is to vote, and the log does not reach it")
+			t.Error("n2 was made a voter although the Raft log does not reach it")
 		}
 	}
 	b.step(RaftUnresponsive{})
 	if f := b.nodeFact("n2"); f.Mute != 0 || !b.c.peers.isReplicating("n2") {
-		t.Errorf("it answers again: %+v", f)
+		t.Errorf("n2 responds again but still counts as unresponsive: %+v", f)
 	}
 }
 
@@ -132,12 +132,12 @@ func TestStalledVoterDoesNotCountForQuorum(t *testing.T) {
 	b := newLeaderPreferringN2(t)
 	b.advanceWithBeats(secs, nil)
 	if b.c.lifecycle.isNeededForQuorum() {
-		t.Fatal("two of three would be left")
+		t.Fatal("the node counts as needed for quorum although two of three voters would remain")
 	}
 	at := b.s.Index
 	b.commit("standby n3")
 	b.advanceWithBeats(5*secs, logStuckAt(at))
 	if !b.c.lifecycle.isNeededForQuorum() {
-		t.Error("n2 stores nothing: only n3 would be left")
+		t.Error("the node does not count as needed for quorum although n2 is stalled and only n3 would remain")
 	}
 }

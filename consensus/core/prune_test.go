@@ -18,11 +18,11 @@ func TestMemoryIsBounded(t *testing.T) {
 		b.commit("intent n2 why=OPERATOR_FENCE op=ann")
 		b.commit("begin n2 exec=n1 dev=ipmi-1")
 		if n := len(b.c.exec.attempts); n == 0 {
-			t.Fatal("the attempt was not begun")
+			t.Fatal("the attempt was not started")
 		}
 		f := b.s.Fences[len(b.s.Fences)-1]
 		if b.c.exec.attempts[attemptKey{f.ID, 1}] == nil {
-			t.Fatalf("round %d: the attempt under way was forgotten", i)
+			t.Fatalf("round %d: the attempt in progress was pruned", i)
 		}
 		b.commit("end n2 1 off guid=2")
 		b.commit("confirm n2 off=1")
@@ -34,10 +34,10 @@ func TestMemoryIsBounded(t *testing.T) {
 	for what, n := range map[string]int{"intent": len(m.intent), "end": len(m.lastEnd), "proof": len(m.offReading), "begin": len(m.attemptBegin), "after": len(m.heardBoot),
 		"up": len(m.generation), "grant": len(m.grant), "revoke": len(m.revoke), "silent": len(b.c.peers.silentSince), "attempts": len(b.c.exec.attempts), "stands": len(b.c.lead.permittedAt)} {
 		if n > state.MaxFences+1 {
-			t.Errorf("%d marks of %s after %d fences", n, what, rounds)
+			t.Errorf("got %d entries in map %s after %d fences, want at most MaxFences+1", n, what, rounds)
 		}
 	}
 	if len(m.intent) == 0 || len(m.attemptBegin) == 0 {
-		t.Error("what the state holds was forgotten too")
+		t.Error("timestamps of fences that are still in the state were pruned")
 	}
 }

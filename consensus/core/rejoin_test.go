@@ -28,13 +28,13 @@ func TestRejoin(t *testing.T) {
 		return out
 	}
 	if got := changes(); len(got) != 1 || got[0] != (Membership{Name: "n2", Remove: true}) {
-		t.Errorf("changes of the servers: %+v", got)
+		t.Errorf("got membership changes %+v, want the removal of n2", got)
 	}
 	b.step(Servers{List: []Server{{"n1", true}, {"n3", true}}})
 	b.step(MembershipDone{Name: "n2"})
 	b.advance(time.Second, "n3", "n2")
 	if got := changes(); len(got) != 1 || got[0] != (Membership{Name: "n2"}) {
-		t.Errorf("changes of the servers after that: %+v", got)
+		t.Errorf("got membership changes %+v after the removal, want n2 added as a non-voter", got)
 	}
 }
 
@@ -52,7 +52,7 @@ func TestRejoinUnderAnotherLeader(t *testing.T) {
 	b.step(MembershipDone{Name: "n4"})
 	b.advance(100*time.Millisecond, "n2", "n3")
 	if trace := b.takeTrace(); countLines(trace, "member n2 voter=false remove=true") != 1 {
-		t.Errorf("the old vote stays:\n%s", trace)
+		t.Errorf("the old n2 was not removed as a voter exactly once:\n%s", trace)
 	}
 }
 
@@ -67,6 +67,6 @@ func TestRejoinIsNotRepeatedAfterRestart(t *testing.T) {
 	b.step(BarrierDone{Term: 2, OK: true})
 	b.advance(time.Second, "n2", "n3")
 	if trace := b.takeTrace(); countLines(trace, "member n2") != 0 {
-		t.Errorf("the new n2 loses its vote:\n%s", trace)
+		t.Errorf("the membership of the rejoined n2 was changed:\n%s", trace)
 	}
 }

@@ -148,7 +148,7 @@ func (w *testCluster) step(n ids.Node, ev Event) {
 			w.count["recorded"] += len(a.Entries)
 			w.count["records"]++
 		case SelfReset:
-			w.t.Fatalf("%s is reset: %s", n, a.Why)
+			w.t.Fatalf("%s reset itself: %s", n, a.Why)
 		case Journal:
 			if a.Kind == "lease" {
 				w.t.Fatalf("%s: %s", n, a.Text)
@@ -280,7 +280,7 @@ func TestCostOfAnEvent(t *testing.T) {
 	} {
 		few, many := cost(8, ev), cost(256, ev)
 		if many > few+8 {
-			t.Errorf("%s makes %.0f allocations where there are 8 groups, and %.0f where there are 256", name, few, many)
+			t.Errorf("%s makes %.0f allocations with 8 groups and %.0f with 256, want at most 8 more", name, few, many)
 		}
 	}
 }

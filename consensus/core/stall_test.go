@@ -19,7 +19,7 @@ func TestStallDetector(t *testing.T) {
 	bound := func(want time.Duration) {
 		t.Helper()
 		if s.IsStalled(fast, now, want) || !s.IsStalled(fast, now, want+1) {
-			t.Errorf("at %v it is not %v", now, want)
+			t.Errorf("at %v the stall threshold is not %v", now, want)
 		}
 	}
 	bound(300 * time.Millisecond)
@@ -46,10 +46,10 @@ func TestMaxStall(t *testing.T) {
 		}
 		back := MaxStall(p) + 700*time.Millisecond
 		if oldest := p.Renew + p.GrantLatency + back; oldest > p.LostTimeout() || oldest > p.Watchdog {
-			t.Errorf("%s: it is back %v after its newest lease, lost after %v, struck after %v", name, oldest, p.LostTimeout(), p.Watchdog)
+			t.Errorf("%s: a restarted daemon is back %v after its last lease, want within the lost timeout %v and the watchdog timeout %v", name, oldest, p.LostTimeout(), p.Watchdog)
 		}
 		if MaxStall(p)*3/4 <= p.DiskStall {
-			t.Errorf("%s: no turn may take longer than another", name)
+			t.Errorf("%s: three quarters of MaxStall do not exceed DiskStall", name)
 		}
 	}
 }

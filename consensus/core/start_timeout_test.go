@@ -22,7 +22,7 @@ func TestSlowStart(t *testing.T) {
 			b.advance(50*time.Millisecond, "n3")
 		}
 		if len(b.runs) != 1 || b.runs[0].Request.Op != resources.OpStart {
-			t.Fatalf("not one start: %v", b.runs)
+			t.Fatalf("got operations %v, want exactly one start", b.runs)
 		}
 		b.holdRuns = false
 		b.finishRun(b.runs[0], "it is not online")
@@ -38,7 +38,7 @@ func TestSlowStart(t *testing.T) {
 		{time.Second, 320 * time.Second},
 	} {
 		if had := try(x.lasts); had != x.had {
-			t.Errorf("try %d had %v, want %v", i, had, x.had)
+			t.Errorf("attempt %d had a timeout of %v, want %v", i, had, x.had)
 		}
 	}
 }

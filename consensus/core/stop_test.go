@@ -19,7 +19,7 @@ func TestStopFailedResets(t *testing.T) {
 	b.advance(300*time.Millisecond, "n3")
 	d := b.takeTrace()
 	if countLines(d, "report StopFailed")+countLines(d, "SelfReset") != 0 || countLines(d, "stop ip") != 2 {
-		t.Errorf("with a lease:\n%s", d)
+		t.Errorf("want two stop attempts and no StopFailed or reset while the lease is valid; trace:\n%s", d)
 	}
 	b.advance(b.c.timing.Lease, "n3")
 	d = b.takeTrace()
@@ -28,7 +28,7 @@ func TestStopFailedResets(t *testing.T) {
 		t.Fatal(d)
 	}
 	if i := strings.Index(d, "SelfReset"); strings.TrimSpace(d[i+len("SelfReset"):]) != "" {
-		t.Errorf("after the reset:\n%s", d[i:])
+		t.Errorf("the node acted after the self-reset:\n%s", d[i:])
 	}
 }
 
@@ -47,16 +47,16 @@ func TestFailedStopIsRetried(t *testing.T) {
 			b.advanceWithBeats(secs, nil)
 			stops += countLines(b.takeTrace(), "stop ip")
 			if g := b.s.Group("web"); g.Phase == state.PhaseStopFailed {
-				t.Fatalf("%v after the order it counts as one that cannot be stopped", at)
+				t.Fatalf("the stop counts as failed %v after the revoke, before the stop timeout", at)
 			}
 		}
 		if stops < 4 || stops > 12 {
-			t.Errorf("%d stops in 9s", stops)
+			t.Errorf("got %d stop attempts in 9s, want 4 to 12", stops)
 		}
 		b.advanceWithBeats(3*secs, nil)
 		g := b.s.Group("web")
 		if failed := g.Phase == state.PhaseStopFailed; failed != (goes == time.Hour) {
-			t.Errorf("what is in the way goes after %v: web is %s of %s", goes, g.Phase, g.Owner)
+			t.Errorf("obstacle removed after %v: web is %s on %s, want a failed stop only if the obstacle outlasts the timeout", goes, g.Phase, g.Owner)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func TestStopIsExpeditedAtLeaseEnd(t *testing.T) {
 			}
 		}
 		if last.Timeout > b.c.timing.StopBudget || (last.Ends != 0) != stopping || countLines(b.takeTrace(), "SelfReset") != 0 {
-			t.Errorf("ordered before: %t: the newest stop has %v and ends %d", stopping, last.Timeout, last.Ends)
+			t.Errorf("already stopping = %t: the last stop has timeout %v and Ends = %d; want at most StopBudget, Ends set only if already stopping, and no reset", stopping, last.Timeout, last.Ends)
 		}
 	}
 }

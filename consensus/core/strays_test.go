@@ -43,7 +43,7 @@ func TestStraysOfAnOldConfiguration(t *testing.T) {
 				}
 			}
 			if countLines(d, "report NodeUp") == 0 {
-				t.Errorf("it does not announce itself:\n%s", d)
+				t.Errorf("the node did not announce itself:\n%s", d)
 			}
 		})
 	}
@@ -82,7 +82,7 @@ func TestStrayStopRights(t *testing.T) {
 				got += map[resources.StopRight]string{resources.RightOwner: "owner"}[run.Request.Right] + string(run.Request.Right)
 			}
 			if got != c.want {
-				t.Errorf("by right %q, want %q", got, c.want)
+				t.Errorf("got stop rights %q, want %q", got, c.want)
 			}
 		})
 	}

@@ -48,7 +48,7 @@ func TestResetAfterSuspendOutlastsLease(t *testing.T) {
 		}
 		trace := b.takeTrace()
 		if (why == reason.NodeSlept) != c.resets || (c.resets && countLines(trace, "stop") != 0) {
-			t.Errorf("%s: reset for %q, and did:\n%s", name, why, trace)
+			t.Errorf("%s: got the wrong reset reason %q, or a stop with the reset; trace:\n%s", name, why, trace)
 		}
 	}
 }

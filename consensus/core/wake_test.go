@@ -21,7 +21,7 @@ func TestWakesInTimeToStop(t *testing.T) {
 	for ; len(b.runs) == 0 || b.runs[len(b.runs)-1].Request.Op != "stop"; steps++ {
 		at := b.c.Wake()
 		if at < b.now || at > b.now+maxStepInterval || at > by && b.now < by || steps > 100 {
-			t.Fatalf("%v before the stop, after %d steps, it wants to be woken in %v", by-b.now, steps, at-b.now)
+			t.Fatalf("%v before the stop deadline, after %d steps, the next wake-up is in %v; want a timely wake-up within 100 steps", by-b.now, steps, at-b.now)
 		}
 		b.now = at
 		b.step(Tick{})
@@ -55,7 +55,7 @@ func TestAgeFacts(t *testing.T) {
 		switch {
 		case v.Type() == reflect.TypeFor[time.Duration]():
 			if got := time.Duration(v.Int()); (got == 3*time.Second) == stay[name] {
-				t.Errorf("%s is %v, 2s after it was 1s", name, got)
+				t.Errorf("%s is %v after aging 1s by 2s, want 3s unless the field does not age", name, got)
 			}
 		case v.Kind() == reflect.Struct:
 			for i := range v.NumField() {
@@ -93,9 +93,9 @@ func TestSteadyLeaderDecidesRarely(t *testing.T) {
 		return n
 	}
 	if n := decisions(4*time.Second, "n2", "n3"); n > 10 {
-		t.Errorf("%d decisions in 4 s at rest\n%+v", n, b.c.lead.plan)
+		t.Errorf("got %d decisions in 4 s while idle, want at most 10\n%+v", n, b.c.lead.plan)
 	}
 	if n := decisions(4*time.Second, "n2"); n < 60 {
-		t.Errorf("%d decisions in 4 s while a node falls silent", n)
+		t.Errorf("got %d decisions in 4 s while a node becomes unreachable, want at least 60", n)
 	}
 }

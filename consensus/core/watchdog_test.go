@@ -62,7 +62,7 @@ func newIdleWatchdogNode(t *testing.T, o Options) *testNode {
 	b.becomeFollower()
 	b.commitReports()
 	if n := b.s.Node("n1"); n.Watchdog == nil || n.Watchdog.Longest != 4*secs {
-		t.Fatalf("it declares %+v", n.Watchdog)
+		t.Fatalf("the node declares watchdog %+v, want one with Longest = 4s", n.Watchdog)
 	}
 	return b
 }
@@ -79,7 +79,7 @@ func newWatchdogOwner(t *testing.T) *testNode {
 	b.advance(50*time.Millisecond, "n3")
 	b.commitReports()
 	if g := b.s.Group("web"); g.Phase != state.PhaseStarted {
-		t.Fatalf("web is %s", g.Phase)
+		t.Fatalf("web is %s, want started", g.Phase)
 	}
 	return b
 }
@@ -98,7 +98,7 @@ func TestArmedBeforeRenewal(t *testing.T) {
 	b.step(WatchdogReady{OK: true, At: b.now, Facts: testWatchdog()})
 	b.advance(50*time.Millisecond, "n3")
 	if countLines(b.takeTrace(), "renew") == 0 {
-		t.Error("armed, and no renewal is sent")
+		t.Error("no renewal was sent after the watchdog was armed")
 	}
 }
 
@@ -173,17 +173,17 @@ func TestAdoptsOnOwnGrant(t *testing.T) {
 	b.advance(300*time.Millisecond, "n3")
 	b.wantWatchdogActions("no grant yet", 0, 0, 0, 0)
 	if w := b.s.Node("n1").Watchdog; w == nil || w.Armed || w.Held {
-		t.Errorf("it declares %+v over what the process before left", w)
+		t.Errorf("the restarted process declares watchdog %+v, want one that is neither armed nor held", w)
 	}
 	wantCount(t, "starts before it is opened", countLines(b.takeTrace(), "start"), 0)
 	b.advance(secs, "n3")
 	b.grantRenewals()
 	if h, f, _, _ := b.countWatchdogActions(); h != 1 || f != 0 {
-		t.Errorf("on the first own grant: %d holds and %d feeds", h, f)
+		t.Errorf("got %d holds and %d feeds on the first grant to this process, want 1 and 0", h, f)
 	}
 	for _, a := range b.actions {
 		if h, ok := a.(WatchdogHold); ok && !h.Adopt {
-			t.Error("it is not told that something may run")
+			t.Error("WatchdogHold does not set Adopt although resources may be running")
 		}
 	}
 	b.step(WatchdogReady{OK: true, At: b.now, Facts: testWatchdog()})
@@ -191,7 +191,7 @@ func TestAdoptsOnOwnGrant(t *testing.T) {
 	b.grantRenewals()
 	b.advance(50*time.Millisecond, "n3")
 	if d := b.takeTrace(); countLines(d, "adopt") != 1 {
-		t.Errorf("it is not taken over:\n%s", d)
+		t.Errorf("the group was not adopted exactly once:\n%s", d)
 	}
 }
 
@@ -213,7 +213,7 @@ func TestAdoptFails(t *testing.T) {
 	b.advance(secs, "n3")
 	b.commitReports()
 	if g := b.s.Group("web"); g.Epoch != 0 || b.s.Node("n1").Watchdog != nil {
-		t.Errorf("web is %s of %s, declared is %+v", g.Phase, g.Owner, b.s.Node("n1").Watchdog)
+		t.Errorf("web is %s on %s and the declared watchdog is %+v, want web released and no watchdog", g.Phase, g.Owner, b.s.Node("n1").Watchdog)
 	}
 }
 
@@ -229,10 +229,10 @@ func TestArmFails(t *testing.T) {
 		b.commitReports()
 	}
 	if g := b.s.Group("web"); g.Epoch != 0 || b.s.Node("n1").Watchdog != nil {
-		t.Errorf("web is %s of %s, declared is %+v", g.Phase, g.Owner, b.s.Node("n1").Watchdog)
+		t.Errorf("web is %s on %s and the declared watchdog is %+v, want web released and no watchdog", g.Phase, g.Owner, b.s.Node("n1").Watchdog)
 	}
 	if r := b.commitCmd(state.Grant{Group: "web", To: b.c.inc, Revision: b.s.Revision}); r.OK() {
-		t.Error("it is granted to a node whose watchdog cannot be armed")
+		t.Error("the group was granted to a node whose watchdog cannot be armed")
 	}
 }
 
@@ -244,12 +244,12 @@ func TestLostWatchdog(t *testing.T) {
 	b.step(WatchdogFacts{Err: "write /dev/watchdog0: no such device"})
 	b.advance(50*time.Millisecond, "n3")
 	if d := b.takeTrace(); countLines(d, "stop ip") != 1 {
-		t.Errorf("it does not stop:\n%s", d)
+		t.Errorf("the group was not stopped exactly once:\n%s", d)
 	}
 	b.advance(secs, "n3")
 	b.commitReports()
 	if b.s.Group("web").Epoch != 0 || b.s.Node("n1").Watchdog != nil {
-		t.Errorf("web is of %s, declared is %+v", b.s.Group("web").Owner, b.s.Node("n1").Watchdog)
+		t.Errorf("web is owned by %s and the declared watchdog is %+v, want web released and no watchdog", b.s.Group("web").Owner, b.s.Node("n1").Watchdog)
 	}
 }
 
@@ -294,15 +294,15 @@ func TestStopTooLong(t *testing.T) {
 	b.step(Leadership{Term: 3})
 	end, ok := b.c.owner.lease.LeaseEnd()
 	if !ok {
-		t.Fatal("it has no lease")
+		t.Fatal("the owner has no lease")
 	}
 	b.advance(end - b.now - 60*time.Millisecond)
 	if _, _, _, resets := b.countWatchdogActions(); len(resets) != 0 || countLines(b.takeTrace(), "stop ip") != 1 {
-		t.Errorf("before the end of the lease: resets %v", resets)
+		t.Errorf("before the lease ended: got resets %v, want none and one stop", resets)
 	}
 	b.advance(200 * time.Millisecond)
 	if _, _, _, resets := b.countWatchdogActions(); len(resets) != 1 || resets[0].Why.Code != reason.StopTooLong {
-		t.Errorf("at the end of the lease: resets %v", resets)
+		t.Errorf("when the lease ended: got resets %v, want one for StopTooLong", resets)
 	}
 }
 
@@ -325,10 +325,10 @@ func TestWatchdogRemovedAndAddedWhileRunning(t *testing.T) {
 	b.advance(secs, "n3")
 	b.grantRenewals()
 	if _, f, r, _ := b.countWatchdogActions(); f == 0 || r != 0 {
-		t.Errorf("not wanted any more, and something runs: %d feeds, %d relaxes", f, r)
+		t.Errorf("watchdog no longer configured while a group runs: got %d feeds and %d relaxes, want some feeds and no relax", f, r)
 	}
 	if b.c.owner.watchdog.phase != dogArmed {
-		t.Error("it is let go while something runs")
+		t.Error("the watchdog was disarmed while a group runs")
 	}
 	b.advance(50*time.Millisecond, "n3")
 	b.commitReports()
@@ -337,7 +337,7 @@ func TestWatchdogRemovedAndAddedWhileRunning(t *testing.T) {
 	b.advance(secs, "n3")
 	b.commitReports()
 	if n := b.s.Node("n1"); n.Watchdog == nil || n.Guard == nil {
-		t.Errorf("wanted again: %+v counts %+v", n.Watchdog, n.Guard)
+		t.Errorf("watchdog configured again: got Watchdog %+v and Guard %+v, want both set", n.Watchdog, n.Guard)
 	}
 }
 
@@ -364,6 +364,6 @@ func TestStaleRenewalStreakRestarts(t *testing.T) {
 		}
 	}
 	if len(begun) < 2 {
-		t.Errorf("%d streaks in more than a lease without a grant", len(begun))
+		t.Errorf("got %d renewal streaks after more than a lease without a grant, want at least 2", len(begun))
 	}
 }

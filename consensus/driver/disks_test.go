@@ -54,10 +54,10 @@ func TestDiskClaim(t *testing.T) {
 					}
 				})
 				if got != c.want {
-					t.Errorf("it came to %q, want %q", got, c.want)
+					t.Errorf("got error %q, want %q", got, c.want)
 				}
 				if len(w.d.diskWaiters) != 0 || len(w.d.queue) != 1 {
-					t.Errorf("%d questions are left, and %d events came of it", len(w.d.diskWaiters), len(w.d.queue))
+					t.Errorf("got %d remaining waiters and %d events, want 0 and 1", len(w.d.diskWaiters), len(w.d.queue))
 				}
 			})
 		})

@@ -228,7 +228,7 @@ func mustFinishWithin(t *testing.T, within time.Duration, what string, f func())
 	select {
 	case <-done:
 	case <-time.After(within):
-		t.Fatalf("not within %v: %s", within, what)
+		t.Fatalf("timed out after %v waiting for %s", within, what)
 	}
 	return time.Since(began)
 }
@@ -270,16 +270,16 @@ func TestSingleNodeLifecycle(t *testing.T) {
 			return v.Leading && v.Inc.Gen != 0
 		})
 		if s := w.state(); s.Node("a").Up.Gen != v.Inc.Gen {
-			t.Errorf("it calls itself %v, the log says %v", v.Inc, s.Node("a").Up)
+			t.Errorf("the node's incarnation is %v, but the Raft log has %v", v.Inc, s.Node("a").Up)
 		}
 		wait.Until(t, 10*time.Second, "heartbeats carry the generation", func() bool { return w.d.HeartbeatContent().Gen == v.Inc.Gen })
 		w.d.Post(core.Shutdown{})
 		wait.Until(t, 10*time.Second, "it has left", func() bool { return slices.Contains(w.recordedCalls(), "exit clean=true") })
 		if s := w.state(); !s.Node("a").Left {
-			t.Error("the log does not know that it left")
+			t.Error("the Raft log does not record that the node left")
 		}
 		if len(w.fatal)+len(w.resets) > 0 {
-			t.Errorf("fatal %v, resets %v", w.fatal, w.resets)
+			t.Errorf("got fatal errors %v and resets %v, want none", w.fatal, w.resets)
 		}
 	})
 }
@@ -331,13 +331,13 @@ func TestPowerGate(t *testing.T) {
 				w.answerGate(1, c.ok, w.d.opts.Clock()+c.until)
 				mustFinishWithin(t, 5*time.Second, "the attempt", w.d.wg.Wait)
 				if n := len(w.d.queue); n != 2 { // GateAsked and PowerDone
-					t.Errorf("%d events came of it", n)
+					t.Errorf("got %d events, want 2", n)
 				}
 				if sent.Load() != c.sends {
 					t.Errorf("%d commands were sent, wanted %d", sent.Load(), c.sends)
 				}
 				if len(w.d.gateWaiters) != 0 {
-					t.Error("the gate waits still")
+					t.Error("a gate waiter was not removed")
 				}
 			})
 		})
@@ -357,7 +357,7 @@ func TestPowerGate(t *testing.T) {
 			}
 			w.d.runPowerAttempt(attempt)
 			if r := <-done; r.Outcome != fencing.OutcomeRefused || sent.Load() != 0 {
-				t.Errorf("report %+v, %d sent", r, sent.Load())
+				t.Errorf("got report %+v and %d commands sent, want a refusal and 0", r, sent.Load())
 			}
 		})
 	})
@@ -390,7 +390,7 @@ func TestPowerGate(t *testing.T) {
 			w.d.runPowerAttempt(attempt)
 			mustFinishWithin(t, 5*time.Second, "the attempt", w.d.wg.Wait)
 			if sent.Load() != 0 {
-				t.Error("a command was sent without an answer")
+				t.Error("a command was sent without an answer from the gate")
 			}
 		})
 	})
@@ -403,7 +403,7 @@ func TestPowerGate(t *testing.T) {
 			wait.Until(t, 10*time.Second, "the gate asks", func() bool { return len(w.d.queue) == 1 })
 			mustFinishWithin(t, 2*time.Second, "the stop", w.d.Stop)
 			if sent.Load() != 0 {
-				t.Error("a command was sent by a driver that stops")
+				t.Error("a command was sent while the driver was stopping")
 			}
 		})
 	})
@@ -431,7 +431,7 @@ func TestDeadPeerDelaysNoOtherPeer(t *testing.T) {
 		t.Logf("%d messages were queued or lost in %v", 10*sendQueueLen, took)
 		w.d.mu.Lock()
 		if n := len(w.d.sendQueues[sendQueueKey{"dead", false}]); n > sendQueueLen {
-			t.Errorf("%d messages wait", n)
+			t.Errorf("%d messages are queued, want at most sendQueueLen", n)
 		}
 		w.d.mu.Unlock()
 		for range 100 {
@@ -478,7 +478,7 @@ func TestPollPeerResponsiveness(t *testing.T) {
 		w.d.log = w
 		w.d.pollPeerResponsiveness()
 		if !slices.Equal(w.d.unresponsive, x.told) {
-			t.Errorf("look %d: %v are missed, and core knows of %v", i, x.is, w.d.unresponsive)
+			t.Errorf("poll %d: with %v unresponsive, the core was notified of the wrong nodes %v", i, x.is, w.d.unresponsive)
 		}
 	}
 }
@@ -494,10 +494,10 @@ func TestQueueOverflow(t *testing.T) {
 			}
 		})
 		if n := w.d.dropped.Load(); n != 100 || len(w.d.queue) != queueLen {
-			t.Errorf("%d beats were dropped, %d wait", n, len(w.d.queue))
+			t.Errorf("%d heartbeats were dropped and %d are queued, want 100 and queueLen", n, len(w.d.queue))
 		}
 		if err := w.d.HandleMessage("b", []byte(`{}`)); err == nil {
-			t.Error("a message was taken into a full queue")
+			t.Error("a message was accepted although the queue is full")
 		}
 		w.d.RecheckLeader() // This must not block.
 		w.mu.Lock()
@@ -510,14 +510,14 @@ func TestQueueOverflow(t *testing.T) {
 		}()
 		select {
 		case <-posted:
-			t.Fatal("an applied entry did not wait for room")
+			t.Fatal("posting an applied entry did not block on the full queue")
 		case <-time.After(50 * time.Millisecond):
 		}
 		w.d.Start(w, w, w)
 		<-posted
 		wait.Until(t, 10*time.Second, "the applied entry arrives", func() bool { return w.d.HeartbeatContent().Applied == 4 })
 		if n := w.d.dropped.Load(); n != 100 {
-			t.Errorf("%d were dropped", n)
+			t.Errorf("%d events were dropped, want 100", n)
 		}
 	})
 }
@@ -527,7 +527,7 @@ func TestHandleMessage(t *testing.T) {
 		w := newFakeEnv(t)
 		for _, b := range [][]byte{nil, []byte("x"), []byte(`[]`), []byte(`{"report":5}`), bytes.Repeat([]byte("["), 1<<16)} {
 			if err := w.d.HandleMessage("b", b); err == nil {
-				t.Errorf("%.20q was taken for a message", b)
+				t.Errorf("%.20q was accepted as a message", b)
 			}
 		}
 		w.startSingleNode()
@@ -549,7 +549,7 @@ func TestRecordFails(t *testing.T) {
 	w.d.executeAll([]core.Action{core.Record{}, core.Run{Resource: state.ResourceConfig{ID: "ip:1"}, Request: resources.Request{Timeout: time.Second}}})
 	w.d.wg.Wait()
 	if got := w.recordedCalls(); !slices.Equal(got, []string{"fatal"}) {
-		t.Errorf("after a failed record: %v", got)
+		t.Errorf("got calls %v after a failed record, want [fatal]", got)
 	}
 	if len(w.fatal) != 1 || !errors.Is(w.fatal[0], w.recordErr) {
 		t.Errorf("fatal %v", w.fatal)

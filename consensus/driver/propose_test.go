@@ -67,7 +67,7 @@ func TestEntriesKeepTheirOrder(t *testing.T) {
 			return len(got) == len(want)
 		})
 		if !slices.Equal(got, want) {
-			t.Errorf("the log was given %v, want %v", got, want)
+			t.Errorf("the Raft log received %v, want %v", got, want)
 		}
 	})
 }

@@ -23,7 +23,7 @@ func TestRecheckPeers(t *testing.T) {
 		w.d.RecheckPeers()
 		(<-w.d.queue)()
 		if !slices.Equal(w.d.responsive, a.nodes) {
-			t.Errorf("core was told of %v, %v answer", w.d.responsive, a.nodes)
+			t.Errorf("the core was notified of responsive nodes %v, want %v", w.d.responsive, a.nodes)
 		}
 	}
 }

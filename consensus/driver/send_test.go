@@ -28,7 +28,7 @@ func TestRenewalsBypassQueues(t *testing.T) {
 		close(hold)
 		wait.Until(t, 10*time.Second, "everything is taken in", func() bool { return len(w.recordedCalls()) == 101 })
 		if got := w.recordedCalls(); got[0] != "renewal" {
-			t.Errorf("the first thing that was taken in is a %s", got[0])
+			t.Errorf("the first message handled is a %s, want a renewal", got[0])
 		}
 
 		busy := make(chan struct{})

@@ -45,10 +45,10 @@ func TestIsStalled(t *testing.T) {
 		go w.d.Do(t.Context(), func(*core.Core) { close(blocked); <-resume }) //nolint:errcheck // the test ends it
 		<-blocked
 		if w.advanceClock(fast.DiskStall); w.d.IsStalled(fast) {
-			t.Error("it is called a standstill too soon")
+			t.Error("IsStalled = true before DiskStall was exceeded")
 		}
 		if w.advanceClock(1); !w.d.IsStalled(fast) {
-			t.Error("it is not called a standstill")
+			t.Error("IsStalled = false after DiskStall was exceeded")
 		}
 		close(resume)
 		wait.Until(t, 10*time.Second, "the loop goes on", func() bool { return !w.d.IsStalled(fast) })

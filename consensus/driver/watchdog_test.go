@@ -104,7 +104,7 @@ func (w *fakeWatchdog) sendAndWait(a core.Action) {
 	select {
 	case <-done:
 	case <-time.After(20 * time.Second):
-		w.t.Fatal("the feeding loop does not answer")
+		w.t.Fatal("the watchdog loop does not respond")
 	}
 }
 
@@ -125,7 +125,7 @@ func (w *fakeWatchdog) expectCalls(what string, calls ...string) []core.Event {
 	w.t.Helper()
 	c, e := w.drain()
 	if !slices.Equal(c, calls) {
-		w.t.Errorf("%s: the device saw %q, want %q", what, c, calls)
+		w.t.Errorf("%s: the device received calls %q, want %q", what, c, calls)
 	}
 	return e
 }
@@ -138,13 +138,13 @@ func TestWatchdogLoopLifecycle(t *testing.T) {
 		go w.loop.run()
 		w.sendAndWait(core.WatchdogFeed{Sent: w.advanceClock()})
 		if ev := w.expectCalls("a grant before the hold"); len(ev) != 1 {
-			t.Errorf("at the start the facts are told once: %v", ev)
+			t.Errorf("got events %v at startup, want the facts reported once", ev)
 		}
 		held := w.advanceClock()
 		w.sendAndWait(core.WatchdogHold{})
 		ev := w.expectCalls("the hold", "hold set")
 		if r, ok := ev[0].(core.WatchdogReady); len(ev) != 1 || !ok || !r.OK || r.At != held || r.Facts == nil {
-			t.Fatalf("the answer: %+v", ev)
+			t.Fatalf("got an unexpected reply to the hold: %+v", ev)
 		}
 		w.sendAndWait(core.WatchdogFeed{Sent: held})
 		w.expectCalls("a renewal sent when it was opened, not after")
@@ -157,7 +157,7 @@ func TestWatchdogLoopLifecycle(t *testing.T) {
 		w.expectCalls("grants of renewals that were sent before the last feed")
 		w.sendAndWait(core.WatchdogHold{})
 		if r := w.expectCalls("a hold of what is held")[0].(core.WatchdogReady); !r.OK || r.At != held {
-			t.Errorf("the answer to a second hold: %+v", r)
+			t.Errorf("got reply %+v to a second hold, want success with the time of the first", r)
 		}
 		w.advanceClock()
 		w.sendAndWait(core.WatchdogRelax{})
@@ -223,7 +223,7 @@ func TestQueuedFeedsAreMerged(t *testing.T) {
 		}
 		w.loop.mu.Lock()
 		if n := len(w.loop.requests); n != 1 {
-			t.Errorf("%d orders wait for a device that hangs", n)
+			t.Errorf("%d requests are queued for a hung device, want 1", n)
 		}
 		w.loop.mu.Unlock()
 		close(end)
@@ -250,7 +250,7 @@ func TestFreeFeeding(t *testing.T) {
 		w.sendAndWait(core.WatchdogRelax{})
 		for until := time.Now().Add(20 * time.Second); feeds.Load() < 4; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(until) {
-				t.Fatalf("fed %d times", feeds.Load())
+				t.Fatalf("the watchdog was fed %d times, want at least 4", feeds.Load())
 			}
 		}
 		w.sendAndWait(core.WatchdogHold{})
@@ -258,7 +258,7 @@ func TestFreeFeeding(t *testing.T) {
 		n := feeds.Load()
 		time.Sleep(600 * time.Millisecond)
 		if now := feeds.Load(); now != n {
-			t.Errorf("fed %d times without a grant while it is held", now-n)
+			t.Errorf("the held watchdog was fed %d times without a grant", now-n)
 		}
 	})
 }
@@ -273,10 +273,10 @@ func TestHoldFails(t *testing.T) {
 		w.sendAndWait(core.WatchdogHold{})
 		ev := w.expectCalls("nothing was guarded", "hold set", "relax")
 		if r := ev[len(ev)-2].(core.WatchdogReady); r.OK || r.Facts != nil || !strings.Contains(r.Err, "60 s") {
-			t.Errorf("the answer: %+v", r)
+			t.Errorf("got an unexpected reply to the hold: %+v", r)
 		}
 		if again := ev[len(ev)-1].(core.WatchdogFacts); again.Facts == nil {
-			t.Errorf("the core is not told that the device is still there: %+v", again)
+			t.Errorf("the core was not notified that the device still exists: %+v", again)
 		}
 		w.sendAndWait(core.WatchdogHold{Adopt: true})
 		w.expectCalls("something may run under it", "hold")
@@ -382,7 +382,7 @@ func TestRelaxUntilDisarmed(t *testing.T) {
 		time.Sleep(2 * disarmRetryDelay) // The device is disarmed, so no more calls may follow.
 		c, _ := w.drain()
 		if calls = append(calls, c...); !slices.Equal(calls, []string{"relax", "relax", "relax"}) {
-			t.Errorf("the device saw %q", calls)
+			t.Errorf("the device received calls %q, want three relax calls", calls)
 		}
 	})
 }
@@ -400,7 +400,7 @@ func TestHungWatchdogDoesNotBlockStop(t *testing.T) {
 		began := time.Now()
 		w.loop.d.Stop()
 		if took := time.Since(began); took < watchdogStopTimeout {
-			t.Errorf("Stop took %v", took)
+			t.Errorf("Stop returned after %v, want it to wait for watchdogStopTimeout", took)
 		}
 		close(end)
 	})
@@ -424,16 +424,16 @@ func TestCleanExitWaitsForDisarm(t *testing.T) {
 		w.loop.d.exit(true)
 		time.Sleep(50 * time.Millisecond)
 		if n := m.recordedCalls(); len(n) != 0 {
-			t.Errorf("the process ended before: %q", n)
+			t.Errorf("the process exited before the watchdog was disarmed: %q", n)
 		}
 		close(end)
 		w.loop.d.wg.Wait()
 		if n := m.recordedCalls(); !slices.Equal(n, []string{"disarmed", "exit clean=true"}) {
-			t.Errorf("in the order %q", n)
+			t.Errorf("got calls %q, want the watchdog disarmed and then a clean exit", n)
 		}
 		w.loop.d.exit(false)
 		if n := m.recordedCalls(); len(n) != 3 || n[2] != "exit clean=false" {
-			t.Errorf("an end that is not clean waits: %q", n)
+			t.Errorf("got calls %q, want an unclean exit without waiting", n)
 		}
 	})
 }
@@ -447,7 +447,7 @@ func TestNoWatchdog(t *testing.T) {
 	w.d.LookAtWatchdog()
 	w.d.wg.Wait()
 	if len(w.d.queue) != 1 {
-		t.Errorf("%d events wait", len(w.d.queue))
+		t.Errorf("%d events are queued, want 1", len(w.d.queue))
 	}
 }
 
@@ -464,7 +464,7 @@ func TestReadClocks(t *testing.T) {
 			return now - time.Hour
 		}, Core: core.Options{Self: "a", Boot: boot}})
 	if at := d.readClocks(); at != 2*time.Second || reads != 3 {
-		t.Errorf("read at %v after %d tries", at, reads)
+		t.Errorf("readClocks = %v after %d reads, want 2s after 3", at, reads)
 	}
 }
 

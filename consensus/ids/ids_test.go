@@ -42,11 +42,11 @@ func TestIncarnation(t *testing.T) {
 	b := a
 	b.Gen = 9
 	if !a.SameBoot(b) || a == b || a.IsZero() || !(ids.Incarnation{}).IsZero() {
-		t.Error("two generations of a boot are one boot and two lives")
+		t.Error("SameBoot, equality or IsZero is wrong for two generations of the same boot")
 	}
 	for _, o := range []ids.Incarnation{{Node: "n2", Boot: a.Boot, Gen: 7}, {Node: "n1", Boot: "x", Gen: 7}} {
 		if a.SameBoot(o) {
-			t.Errorf("%s and %s are not one boot", a, o)
+			t.Errorf("SameBoot(%s, %s) = true, want false", a, o)
 		}
 	}
 	if a.String() != "n1/5c0a7e32/7" || (ids.Incarnation{}).String() != "-" || (ids.Incarnation{Node: "n", Boot: "b"}).String() != "n/b/0" {

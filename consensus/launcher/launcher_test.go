@@ -120,16 +120,16 @@ func TestRun(t *testing.T) {
 				t.Errorf("%d, %v, %q, want 3 and %q", code, err, out.String(), want)
 			}
 			if !strings.HasPrefix(stderr.String(), "0\n1\n") || strings.Contains(stderr.String(), "3") {
-				t.Errorf("its descriptors: %q", stderr.String())
+				t.Errorf("the program has file descriptors %q, want only the standard ones", stderr.String())
 			}
 			if mode == "no launcher" {
 				return
 			}
 			if code, err := Run(t.Context(), shellProgram("kill -TERM $$"), "", io.Discard, io.Discard); code != 143 || err != nil {
-				t.Errorf("a signal: %d, %v", code, err)
+				t.Errorf("Run of a program killed by SIGTERM = %d, %v; want 143, nil", code, err)
 			}
 			if _, err := Run(t.Context(), Program{Path: "/no/such"}, "", io.Discard, io.Discard); !errors.Is(err, os.ErrNotExist) {
-				t.Errorf("a program that is missing: %v", err)
+				t.Errorf("Run of a missing program returned %v, want ErrNotExist", err)
 			}
 		})
 	}
@@ -140,7 +140,7 @@ func TestRun(t *testing.T) {
 func TestSpareLauncher(t *testing.T) {
 	useTestClient(t)
 	if _, err := Start(wait.Context(t, pollInterval), shellProgram("true")); !errors.Is(err, ErrUnavailable) {
-		t.Fatalf("without a launcher: %v", err)
+		t.Fatalf("Start without a launcher returned %v, want ErrUnavailable", err)
 	}
 	spare := filepath.Join(t.TempDir(), "spare")
 	ctx, cancel := context.WithCancel(t.Context())
@@ -153,7 +153,7 @@ func TestSpareLauncher(t *testing.T) {
 		t.Errorf("%d, %v", code, err)
 	}
 	if st, err := os.Stat(spare); err != nil || st.Mode().Perm() != 0o600 {
-		t.Errorf("the socket: %v, %v", st, err)
+		t.Errorf("Stat of the socket = %v, %v; want mode 0600", st, err)
 	}
 }
 
@@ -167,12 +167,12 @@ func TestLauncherKilled(t *testing.T) {
 	_ = l.Process.Kill()
 	wait.Until(t, time.Minute, "the tied program ends", func() bool { return !isRunning(tied.PID) })
 	if !isRunning(untied.PID) {
-		t.Error("a program has ended with the launcher")
+		t.Error("the untied program exited with the launcher")
 	}
 	_ = in.Close()
 	for _, p := range []*Process{untied, tied} {
 		if code, err := p.Wait(); !errors.Is(err, ErrLost) || isRunning(p.PID) {
-			t.Errorf("%d, %v; it runs: %t", code, err, isRunning(p.PID))
+			t.Errorf("Wait = %d, %v and running = %t; want ErrLost and false", code, err, isRunning(p.PID))
 		}
 	}
 }
@@ -198,7 +198,7 @@ func TestHungLauncherIsKilled(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _ = l.Wait(); l.ProcessState.Sys().(syscall.WaitStatus).Signal() != unix.SIGKILL {
-				t.Errorf("the launcher: %v", l.ProcessState)
+				t.Errorf("the launcher exited with %v, want SIGKILL", l.ProcessState)
 			}
 		})
 	}

@@ -87,24 +87,24 @@ func TestSinceEntry(t *testing.T) {
 		}
 	}
 	if got := st.SinceEntry(at(19*s, 13*s), "n1", "a", 111); got != 3*s {
-		t.Errorf("since it was first asked for: %v, want 3s", got)
+		t.Errorf("age of an unknown entry = %v, want 3s since the first query", got)
 	}
 	st.DiscountStall(20*s, 2*s)
 	if got := st.SinceEntry(at(20*s, 15*s), "n1", "a", 110); got != 7*s {
-		t.Errorf("without two seconds of lateness: %v, want 7s", got)
+		t.Errorf("age after discounting a 2s stall = %v, want 7s", got)
 	}
 	if got := st.SinceEntry(at(20*s, 15*s), "n1", "a", 111); got != 3*s {
-		t.Errorf("asked for, without two seconds of lateness: %v, want 3s", got)
+		t.Errorf("age of an unknown entry after discounting a 2s stall = %v, want 3s", got)
 	}
 	// A restarted process has none of its predecessor's stamps (rule 12).
 	var restarted lease.Stamps
 	if got := restarted.SinceEntry(at(100*s, 100*s), "n1", "a", 110); got != 0 {
-		t.Errorf("a restarted process knows an age: %v", got)
+		t.Errorf("age in a restarted process = %v, want 0", got)
 	}
 	// A stamp without a log index is never used as evidence.
 	restarted.RecordGrant(100*s, inc, 3)
 	if got := restarted.SinceEntry(at(200*s, 200*s), "n1", "a", 120); got != 0 {
-		t.Errorf("a stamp without an index: %v", got)
+		t.Errorf("age from a stamp without an index = %v, want 0", got)
 	}
 }
 
@@ -117,10 +117,10 @@ func TestEntryStampsAreBounded(t *testing.T) {
 	}
 	later := lease.ClockReading{Boot: time.Minute, Raw: time.Minute}
 	if got := st.SinceEntry(later, "n1", "a", 1000); got != 59*time.Second {
-		t.Errorf("the newest: %v", got)
+		t.Errorf("age of the newest entry = %v, want 59s", got)
 	}
 	if got := st.SinceEntry(later, "n1", "a", 1); got != 0 {
-		t.Errorf("a forgotten one has the age %v", got)
+		t.Errorf("age of an evicted entry = %v, want 0", got)
 	}
 }
 
@@ -161,11 +161,11 @@ func TestRecordIntent(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, got, x.want)
 		}
 		if got := st.SinceEntry(at(20*s, 6*s), "n1", "a", 77); got != max(0, x.want-10*s)+x.late/2 {
-			t.Errorf("%s, by a raw clock that stood still: %v, want %v", name, got, max(0, x.want-10*s)+x.late/2)
+			t.Errorf("%s, with a stalled raw clock: got %v, want %v", name, got, max(0, x.want-10*s)+x.late/2)
 		}
 	}
 	var st lease.Stamps
 	if got := st.SinceEntry(at(20*s, 16*s), "n1", "a", 77); got != 0 {
-		t.Errorf("an intent that was never applied here: %v", got)
+		t.Errorf("age of an intent that this node never applied = %v, want 0", got)
 	}
 }

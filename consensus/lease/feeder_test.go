@@ -58,11 +58,11 @@ func TestFeeder(t *testing.T) {
 					ok = held && s == at
 				}
 				if !ok {
-					t.Errorf("%s: wrong, in mode %s", step, f.Mode())
+					t.Errorf("step %s failed in mode %s", step, f.Mode())
 				}
 			}
 			if _, held := f.GrantedSince(); held != (f.Mode() == ModeGranted) {
-				t.Error("since is told in another mode than granted")
+				t.Error("GrantedSince does not report a time exactly when the mode is ModeGranted")
 			}
 		})
 	}
@@ -84,7 +84,7 @@ func TestLastFeedIsBounded(t *testing.T) {
 			}
 		}
 		if fed > newest+tw {
-			t.Errorf("held up for %v: fed at %v for a renewal sent at %v", pause, fed, newest)
+			t.Errorf("delayed by %v: the watchdog was fed at %v, too late for a renewal sent at %v", pause, fed, newest)
 		}
 	}
 }

@@ -23,32 +23,32 @@ func newTestOwner() *Owner {
 func TestIsDue(t *testing.T) {
 	o := newTestOwner()
 	if !o.IsDue(0) || !o.IsIdle() {
-		t.Error("a new owner sends at once")
+		t.Error("a new owner is not idle with a renewal due immediately")
 	}
 	r := o.NextRenewal(1000 * ms)
 	if r != (Renewal{K: 1, StreakStart: 1}) || o.IsIdle() {
-		t.Errorf("the first renewal is %+v", r)
+		t.Errorf("the first renewal is %+v, want K = 1, StreakStart = 1 and an owner that is not idle", r)
 	}
 	for at, due := range map[time.Duration]bool{1000 * ms: false, 1299 * ms: false, 1300 * ms: true, 1800 * ms: true} {
 		if o.IsDue(at) != due {
-			t.Errorf("unanswered, at %v: due %t", at, !due)
+			t.Errorf("with an unanswered renewal, IsDue(%v) = %t, want the opposite", at, !due)
 		}
 	}
 	o.RecordGrant(1, 50)
 	for at, due := range map[time.Duration]bool{1300 * ms: false, 1799 * ms: false, 1800 * ms: true} {
 		if o.IsDue(at) != due {
-			t.Errorf("answered, at %v: due %t", at, !due)
+			t.Errorf("with an answered renewal, IsDue(%v) = %t, want the opposite", at, !due)
 		}
 	}
 	if r = o.NextRenewal(1800 * ms); r != (Renewal{K: 2, StreakStart: 1, LastGrant: 1}) {
-		t.Errorf("the second renewal is %+v", r)
+		t.Errorf("the second renewal is %+v, want K = 2, StreakStart = 1 and LastGrant = 1", r)
 	}
 	o.EndStreak()
 	if !o.IsDue(1801*ms) || !o.IsIdle() {
-		t.Error("after a rest it sends at once")
+		t.Error("after EndStreak the owner is not idle with a renewal due immediately")
 	}
 	if r = o.NextRenewal(9000 * ms); r != (Renewal{K: 3, StreakStart: 3}) {
-		t.Errorf("a new streak begins with %+v: K must rise, grants of the old streak are forgotten", r)
+		t.Errorf("the new streak begins with %+v, want K = 3, StreakStart = 3 and no LastGrant", r)
 	}
 }
 
@@ -58,29 +58,29 @@ func TestIsDue(t *testing.T) {
 func TestStopDeadline(t *testing.T) {
 	o := newTestOwner()
 	if _, ok := o.LeaseEnd(); ok || o.StopDeadline(2000*ms) != 6000*ms {
-		t.Error("without a grant it counts from the caller's own beginning")
+		t.Error("without a grant, want no lease and a stop deadline counted from the given start time")
 	}
 	o.NextRenewal(1000 * ms)
 	o.RecordGrant(1, 50)
 	if u, ok := o.LeaseEnd(); !ok || u != 6000*ms {
-		t.Errorf("lease until %v", u)
+		t.Errorf("LeaseEnd = %v, want 6s", u)
 	}
 	for from, by := range map[time.Duration]time.Duration{0: 5000 * ms, 1000 * ms: 5000 * ms, 3000 * ms: 7000 * ms} {
 		if o.StopDeadline(from) != by {
-			t.Errorf("from %v: stop by %v, want %v", from, o.StopDeadline(from), by)
+			t.Errorf("StopDeadline(%v) = %v, want %v", from, o.StopDeadline(from), by)
 		}
 	}
 	o.NextRenewal(2000 * ms) // never granted, so it changes nothing
 	if o.StopDeadline(0) != 5000*ms {
-		t.Error("a renewal that nobody granted extends the lease")
+		t.Error("a renewal that was never granted extended the lease")
 	}
 	o.SetConfig(Config{Renew: testConfig.Renew, Retry: testConfig.Retry, Lease: 3000 * ms, Budget: 500 * ms})
 	if o.StopDeadline(0) != 3500*ms {
-		t.Error("a shorter lease counts at once")
+		t.Error("a shorter lease did not take effect immediately")
 	}
 	o.EndStreak()
 	if _, ok := o.LeaseEnd(); ok {
-		t.Error("a rest keeps no lease")
+		t.Error("the lease is still valid after EndStreak")
 	}
 }
 
@@ -91,7 +91,7 @@ func TestOwnerRecordGrant(t *testing.T) {
 	o.RecordGrant(1, 9)
 	o.RecordGrant(0, 9)
 	if _, ok := o.LeaseEnd(); ok {
-		t.Error("an answer to nothing was taken")
+		t.Error("a grant for a renewal that was never sent was accepted")
 	}
 	for i := range 4 {
 		o.NextRenewal(time.Duration(i+1) * 1000 * ms) // renewals 1 to 4, at 1 s to 4 s
@@ -100,20 +100,20 @@ func TestOwnerRecordGrant(t *testing.T) {
 	o.RecordGrant(2, 60) // arrives out of order
 	o.RecordGrant(9, 99) // never sent
 	if u, _ := o.LeaseEnd(); u != 8000*ms {
-		t.Errorf("lease until %v, want 3 s + L", u)
+		t.Errorf("LeaseEnd = %v, want 8s (3s plus the lease)", u)
 	}
 	o.EndStreak()
 	o.NextRenewal(10000 * ms)
 	o.RecordGrant(4, 80) // belongs to the previous streak
 	if _, ok := o.LeaseEnd(); ok {
-		t.Error("an answer of an earlier streak was taken")
+		t.Error("a grant from an earlier streak was accepted")
 	}
 	for range 2 * maxRemembered {
 		o.NextRenewal(11000 * ms)
 	}
 	o.RecordGrant(5, 90) // no longer remembered, so it is ignored
 	if _, ok := o.LeaseEnd(); ok || len(o.recent) > maxRemembered {
-		t.Errorf("%d renewals are remembered", len(o.recent))
+		t.Errorf("a grant for an evicted renewal was accepted, or too many renewals are stored (%d)", len(o.recent))
 	}
 }
 
@@ -141,7 +141,7 @@ func TestMayStart(t *testing.T) {
 			o.RecordGrant(1, 50)
 		}
 		if o.MayStart(c.now, c.since, c.applied) != c.may {
-			t.Errorf("%s: may start: %t", name, !c.may)
+			t.Errorf("%s: MayStart = %t, want the opposite", name, !c.may)
 		}
 	}
 }
@@ -149,11 +149,11 @@ func TestMayStart(t *testing.T) {
 func TestNeedsRenewalSince(t *testing.T) {
 	o := newTestOwner()
 	if !o.NeedsRenewalSince(0) {
-		t.Error("nothing was sent")
+		t.Error("NeedsRenewalSince = false although no renewal was sent")
 	}
 	o.NextRenewal(2000 * ms)
 	if o.NeedsRenewalSince(2000*ms) || !o.NeedsRenewalSince(2001*ms) {
-		t.Error("a renewal counts for grants applied before it was sent")
+		t.Error("a renewal must count exactly for grants applied no later than it was sent")
 	}
 }
 
@@ -164,27 +164,27 @@ func TestIsStale(t *testing.T) {
 	var o Owner
 	o.SetConfig(Config{Renew: s, Retry: s, Lease: 5 * s, Budget: s})
 	if o.IsStale(100 * s) {
-		t.Error("there is no streak yet")
+		t.Error("IsStale = true before any streak began")
 	}
 	r := o.NextRenewal(100 * s)
 	if o.IsStale(104*s) || !o.IsStale(105*s) {
-		t.Error("a streak that was never granted is stale after a lease from its first renewal")
+		t.Error("a streak without a grant did not become stale exactly one lease after its first renewal")
 	}
 	o.RecordGrant(r.K, 7)
 	r = o.NextRenewal(103 * s)
 	o.RecordGrant(r.K, 8)
 	if o.IsStale(107*s) || !o.IsStale(108*s) {
-		t.Error("a streak is stale a lease after the newest renewal that was granted")
+		t.Error("the streak did not become stale exactly one lease after its last granted renewal")
 	}
 	if r := o.NextRenewal(109 * s); r.LastGrant == 0 || r.StreakStart == r.K {
-		t.Errorf("nothing ends a streak but rest: %+v", r)
+		t.Errorf("the streak ended without a call to EndStreak: %+v", r)
 	}
 	o.EndStreak()
 	if o.IsStale(200 * s) {
-		t.Error("a streak that has ended is not stale")
+		t.Error("IsStale = true after EndStreak")
 	}
 	if r := o.NextRenewal(110 * s); r.LastGrant != 0 || r.StreakStart != r.K || o.IsStale(111*s) {
-		t.Errorf("the new streak is not new: %+v", r)
+		t.Errorf("the renewal after EndStreak did not begin a fresh streak: %+v", r)
 	}
 }
 
@@ -198,7 +198,7 @@ func TestDeadlines(t *testing.T) {
 		due, stale, moments := o.IsDue(now), o.IsStale(now), o.Deadlines()
 		now++
 		if (o.IsDue(now) != due || o.IsStale(now) != stale) && !slices.Contains(moments, now) {
-			t.Fatalf("at %d Due was %t and is %t, Stale was %t and is %t; moments %d", now, due, o.IsDue(now), stale, o.IsStale(now), moments)
+			t.Fatalf("at %d IsDue went from %t to %t and IsStale from %t to %t, but the deadlines are %d", now, due, o.IsDue(now), stale, o.IsStale(now), moments)
 		}
 		switch r.IntN(100) {
 		case 0, 1:

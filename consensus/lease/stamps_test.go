@@ -12,7 +12,7 @@ import (
 func TestLeaseAge(t *testing.T) {
 	var s Stamps
 	if _, ok := s.LeaseAge(1000*ms, "n1", "a"); ok {
-		t.Error("an age of nothing")
+		t.Error("LeaseAge reports an age without any stamp")
 	}
 	s.RecordGrant(1000*ms, ids.Incarnation{Node: "n1", Boot: "a", Gen: 4}, 7)
 	s.RecordGrant(2000*ms, ids.Incarnation{Node: "n1", Boot: "a", Gen: 9}, 1)
@@ -24,13 +24,13 @@ func TestLeaseAge(t *testing.T) {
 		}
 	}
 	if _, ok := s.LeaseAge(3000*ms, "n1", "c"); ok {
-		t.Error("an age of a boot that never ticked")
+		t.Error("LeaseAge reports an age for a boot that never renewed")
 	}
 	for k := range uint64(1000) {
 		s.RecordGrant(4000*ms, ids.Incarnation{Node: "n1", Boot: "b", Gen: 11}, k)
 	}
 	if len(s.grants["n1"]) > maxStamps {
-		t.Errorf("%d stamps are kept", len(s.grants["n1"]))
+		t.Errorf("%d stamps are stored, want at most maxStamps", len(s.grants["n1"]))
 	}
 }
 
@@ -63,6 +63,6 @@ func TestIsReceivingGrants(t *testing.T) {
 	}
 	inc.Gen++
 	if !s.IsReceivingGrants(60000*ms, inc, Renewal{K: 1, StreakStart: 1}, testConfig.Lease) {
-		t.Error("another life is judged by its own ticks")
+		t.Error("a new generation was judged by the renewals of the previous one")
 	}
 }

@@ -24,12 +24,12 @@ func TestNamesAndAddresses(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := ns.Link.LinkAddAltName(l, altName); err != nil {
-			t.Skipf("this kernel gives no alternative names: %v", err)
+			t.Skipf("this kernel does not support alternative interface names: %v", err)
 		}
 	}
 	if err := ns.Do(func() error {
 		if got := Names(); len(got) != 1 || got[0] != "eth0" {
-			t.Errorf("it has %q", got)
+			t.Errorf("Names = %q, want only eth0", got)
 		}
 		nic, err := ns.Link.LinkByName("eth0")
 		if err != nil {
@@ -39,7 +39,7 @@ func TestNamesAndAddresses(t *testing.T) {
 		err = ns.Link.NeighSet(&netlink.Neigh{LinkIndex: nic.Attrs().Index, IP: net.IPv4(10, 1, 0, 77), HardwareAddr: mac,
 			State: netlink.NUD_PERMANENT})
 		if got := AddrsForMAC(mac.String()); err != nil || len(got) != 1 || got[0] != "10.1.0.77" || AddrsForMAC("02:00:00:00:00:78") != nil {
-			t.Errorf("%s is at %q, %v", mac, got, err)
+			t.Errorf("AddrsForMAC(%s) = %q (%v), want only 10.1.0.77, and nothing for an unknown MAC", mac, got, err)
 		}
 		return nil
 	}); err != nil {
@@ -59,7 +59,7 @@ func TestNamesAndAddresses(t *testing.T) {
 			i, err := ByName(tc.name)
 			if tc.is == "" {
 				if err == nil {
-					t.Errorf("%s was found", tc.name)
+					t.Errorf("interface %s was found, want an error", tc.name)
 				}
 				return nil
 			}
@@ -68,7 +68,7 @@ func TestNamesAndAddresses(t *testing.T) {
 			}
 			p, err := FindPrefix(i, netip.MustParseAddr(tc.addr))
 			if want, _ := netip.ParsePrefix(tc.want); p != want || i.Name != tc.is {
-				t.Errorf("%s, %s: %s has it as %v, want %s, %v", tc.name, tc.addr, i.Name, p, tc.is, want)
+				t.Errorf("%s, %s: got interface %s with prefix %v, want %s with %v", tc.name, tc.addr, i.Name, p, tc.is, want)
 			}
 			return err
 		})

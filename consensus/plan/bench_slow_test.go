@@ -9,6 +9,6 @@ import "testing"
 // the limit adds a generous margin to that.
 func TestDecisionTimeScalesWithConstraints(t *testing.T) {
 	if few, all := minDecisionTime(t, clusterWithAntiColocation(t, 50)), minDecisionTime(t, clusterWithAntiColocation(t, 200)); all > 100*few {
-		t.Errorf("a decision on 50 groups takes %v, on 200 %v", few, all)
+		t.Errorf("a decision takes %v for 50 groups and %v for 200, want at most 100 times as long", few, all)
 	}
 }

@@ -74,7 +74,7 @@ func runUntilStable(t *testing.T, s *state.State) map[ids.Group]int {
 			return stops
 		}
 	}
-	t.Fatal("it does not come to rest")
+	t.Fatal("the plan does not converge")
 	return nil
 }
 
@@ -119,6 +119,6 @@ func TestStandbyStopsGroupAtMostOnce(t *testing.T) {
 		}
 	}
 	if tried < 500 {
-		t.Errorf("only %d files were tried", tried)
+		t.Errorf("only %d configurations were tested, want at least 500", tried)
 	}
 }

@@ -102,13 +102,13 @@ func TestForecastProperties(t *testing.T) {
 		was, before := s.Digest(), plan.Render(plan.Decide(s, f))
 		r := plan.Simulate(s, f, a)
 		if s.Digest() != was || plan.Render(plan.Decide(s, f)) != before {
-			t.Fatal("the state or the facts were changed")
+			t.Fatal("Simulate modified the state or the facts")
 		}
 		if diff := cmp.Diff(renderForecast(r), renderForecast(plan.Simulate(s, f, a))); diff != "" {
-			t.Fatal("it does not say the same twice", diff)
+			t.Fatal("Simulate is not deterministic:", diff)
 		}
 		if !r.Settled {
-			t.Fatalf("it does not end:\n%s", renderForecast(r))
+			t.Fatalf("the forecast does not settle:\n%s", renderForecast(r))
 		}
 		proven := map[ids.Node]bool{}
 		for _, x := range r.Steps {
@@ -124,14 +124,14 @@ func TestForecastProperties(t *testing.T) {
 		for g, n := range r.Owners {
 			old := s.Group(g)
 			if slices.Contains(a.Lost, n) {
-				t.Fatalf("dead %s serves %s", n, g)
+				t.Fatalf("failed node %s runs %s", n, g)
 			}
 			if old.Epoch != 0 && old.Owner.Node != n && slices.Contains(a.Lost, old.Owner.Node) && !proven[old.Owner.Node] {
-				t.Fatalf("%s goes from dead %s to %s without proof:\n%s", g, old.Owner.Node, n, renderForecast(r))
+				t.Fatalf("%s moves from failed node %s to %s without confirmed fencing:\n%s", g, old.Owner.Node, n, renderForecast(r))
 			}
 		}
 		if !r.Quorum && len(r.Owners) != 0 {
-			t.Fatal("served without a quorum")
+			t.Fatal("groups have owners without a quorum")
 		}
 	}
 	checkUntilCovered(t, check, kinds, plan.StepLost, plan.StepElect, plan.StepQuorum, plan.StepCondemn, plan.StepPower,

@@ -28,7 +28,7 @@ func checkReplay(t *testing.T, path string) {
 	}
 	p, same := in.Replay()
 	if !same {
-		t.Errorf("%s: it is decided otherwise now: %s", path, cmp.Diff(strings.Join(in.Decided, "\n")+"\n", plan.Render(p)))
+		t.Errorf("%s: the replay produced a different decision: %s", path, cmp.Diff(strings.Join(in.Decided, "\n")+"\n", plan.Render(p)))
 	}
 	checkPlan(t, in.State, in.Facts, p)
 }
@@ -64,7 +64,7 @@ func TestInputRoundTrip(t *testing.T) {
 		}
 	}
 	if strings.Contains(string(b), "canary") || strings.Contains(string(b), strings.Repeat("ab", 32)) {
-		t.Error("a token, a note or the cluster file is in it")
+		t.Error("the encoded input contains a token, a note or the cluster configuration")
 	}
 	decoded, err := plan.DecodeInput(b)
 	if err != nil {
@@ -72,7 +72,7 @@ func TestInputRoundTrip(t *testing.T) {
 	}
 	reencoded, err := plan.EncodeInput(decoded)
 	if err != nil || string(reencoded) != string(b) {
-		t.Errorf("read back and written, it is another: %v", err)
+		t.Errorf("the input changed after decoding and encoding it again: %v", err)
 	}
 	p, same := decoded.Replay()
 	if !same || len(p.Ops) != 1 || !strings.HasPrefix(p.Ops[0].Key, "intent/n1") {
@@ -80,14 +80,14 @@ func TestInputRoundTrip(t *testing.T) {
 	}
 	decoded.Decided[0] = "do something else"
 	if _, same := decoded.Replay(); same {
-		t.Error("another decision passes for the same")
+		t.Error("Replay reports a different decision as the same")
 	}
 	golden, err := os.ReadFile(filepath.Join("testdata", "scenarios", "saved.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(golden), string(b)); diff != "" {
-		t.Errorf("the format has changed: files on disks are read no more: %s", diff)
+		t.Errorf("the format has changed, so existing files may be unreadable: %s", diff)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestDecodeInputRejectsInvalid(t *testing.T) {
 		"two of them":     text + text,
 	} {
 		if _, err := plan.DecodeInput([]byte(bad)); err == nil {
-			t.Errorf("%s: it is read", what)
+			t.Errorf("%s: DecodeInput succeeded, want an error", what)
 		} else if what == "an unknown fact" && !strings.Contains(err.Error(), "v0.1.0") {
 			t.Errorf("%s: the error does not name the version: %v", what, err)
 		}
@@ -122,24 +122,24 @@ func TestPlanEquivalent(t *testing.T) {
 	older := f
 	older.Settled, older.Uptime = f.Settled*2, f.Uptime*2
 	if !base.Equivalent(plan.Decide(s, older)) {
-		t.Error("time alone makes a new decision")
+		t.Error("the plan is not equivalent although only time has passed")
 	}
 	silent := f
 	silent.Nodes = append([]plan.NodeFact{}, f.Nodes...)
 	silent.Nodes[0].Silent, silent.Nodes[0].Age, silent.Nodes[0].TickAge = true, 5e9, 5e9
 	waiting := plan.Decide(s, silent)
 	if base.Equivalent(waiting) {
-		t.Error("a silent node makes no new decision")
+		t.Error("the plan is equivalent although a node stopped sending heartbeats")
 	}
 	silent.Nodes[0].Agreed = true
 	if lost := plan.Decide(s, silent); waiting.Equivalent(lost) || len(lost.Ops) == 0 {
-		t.Error("a lost node makes no new decision")
+		t.Error("the plan is equivalent or has no operations although the node is confirmed unreachable")
 	}
 	failed := f
 	failed.Devices = append([]plan.DeviceFact{}, f.Devices...)
 	failed.Devices[0].OK = false
 	if base.Equivalent(plan.Decide(s, failed)) {
-		t.Error("a failed fence device makes no new decision")
+		t.Error("the plan is equivalent although a fence device failed")
 	}
 }
 

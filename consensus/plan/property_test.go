@@ -120,7 +120,7 @@ func checkUntilCovered(t *testing.T, check func(*rapid.T), seen map[string]int, 
 		}
 	}
 	if k := firstMissing(); k != "" {
-		t.Errorf("no random state ever came to %s: %v", k, seen)
+		t.Errorf("no random state covered %s: %v", k, seen)
 	}
 }
 

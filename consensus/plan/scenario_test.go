@@ -124,7 +124,7 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	rng.Shuffle(len(g.Lapses), func(i, j int) { g.Lapses[i], g.Lapses[j] = g.Lapses[j], g.Lapses[i] })
 	rng.Shuffle(len(g.Revokes), func(i, j int) { g.Revokes[i], g.Revokes[j] = g.Revokes[j], g.Revokes[i] })
 	if a, b := plan.Render(p), plan.Render(plan.Decide(s, g)); a != b {
-		t.Fatalf("the order of the facts matters:\n%s\nor\n%s", a, b)
+		t.Fatalf("the plan depends on the order of the facts:\n%s\nor\n%s", a, b)
 	}
 	next, keys := s, map[string]bool{}
 	for _, op := range p.Ops {
@@ -141,7 +141,7 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	}
 	for _, op := range plan.Decide(next, f).Ops {
 		if keys[op.Key] {
-			t.Fatalf("%s is wanted again after it was done:\n%s", op.Key, scenario.FormatState(next))
+			t.Fatalf("%s is planned again after it was applied:\n%s", op.Key, scenario.FormatState(next))
 		}
 	}
 	return next
@@ -151,7 +151,7 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 func TestScenariosCoverEveryCode(t *testing.T) {
 	scenarios, err := filepath.Glob("testdata/scenarios/*.txt")
 	if err != nil || len(scenarios) == 0 {
-		t.Fatal("no stories", err)
+		t.Fatal("no scenarios found:", err)
 	}
 	src, err := filepath.Glob("*.go")
 	if err != nil {
@@ -165,7 +165,7 @@ func TestScenariosCoverEveryCode(t *testing.T) {
 	}
 	for name, code := range parseReasonCodes(t) {
 		if strings.Contains(source, "reason."+name) && !strings.Contains(scenarioText, "["+string(code)) {
-			t.Errorf("no story shows %s", code)
+			t.Errorf("no scenario covers %s", code)
 		}
 	}
 }

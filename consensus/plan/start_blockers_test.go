@@ -30,10 +30,10 @@ func TestStartBlockersPutGroupAtRisk(t *testing.T) {
 	}
 	for _, x := range survivals {
 		if x.OK == (x.Node == ids.Node(g.Owner.Node)) {
-			t.Errorf("the loss of %s: %+v", x.Node, x)
+			t.Errorf("wrong prediction for the failure of %s: %+v; want only the owner's failure to be unsurvivable", x.Node, x)
 		}
 		if text := x.Reason.Text(); strings.Contains(text, string(x.Node)) {
-			t.Errorf("the loss of %s is told as if it had happened: %s", x.Node, text)
+			t.Errorf("the hypothetical failure of %s is described as if it had happened: %s", x.Node, text)
 		}
 	}
 }

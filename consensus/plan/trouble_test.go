@@ -24,7 +24,7 @@ func TestTroubleSuggestsRollback(t *testing.T) {
 		got := plan.Troubles(s, f, plan.Decide(s, f), nil)
 		if len(got) != 1 || strings.Contains(got[0].Action, "picket config rollback 1") != c.told ||
 			strings.Contains(got[0].Cause, "revision 2") != c.told {
-			t.Errorf("applied by %s: %+v", c.operator, got)
+			t.Errorf("revision applied by %s: got troubles %+v, want one that suggests a rollback only where expected", c.operator, got)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func checkWhyAnswers(t failer, s state.State, f plan.Facts, p plan.Plan) int {
 				t.Fatalf("why %s: %v", x, err)
 			}
 			if e.Verdict == "" || e.Lines == nil || (e.Kind == "group" && e.Code == "" && !s.Group(ids.Group(x)).Why.IsZero()) {
-				t.Fatalf("why %s (leading %t): %+v", x, v.Leading, e)
+				t.Fatalf("why %s (leader %t): the explanation is incomplete: %+v", x, v.Leading, e)
 			}
 			known("why "+x, e.Code)
 			for _, l := range e.Lines {
@@ -100,6 +100,6 @@ func TestWhyInStateScenarios(t *testing.T) {
 		})
 	})
 	if answers < 1000 {
-		t.Fatalf("only %d answers: the stories were not found", answers)
+		t.Fatalf("only %d answers were checked, so the scenarios were probably not found", answers)
 	}
 }

@@ -34,9 +34,9 @@ func TestReturningFollowerCatchesUpPromptly(t *testing.T) {
 		begin := time.Now()
 		wait.Until(t, 15*time.Second, "the node that was away has everything", func() bool { return lagging.node.LastIndex() >= last })
 		took := time.Since(begin)
-		t.Logf("everything %d ms after its return", took.Milliseconds())
+		t.Logf("the follower caught up %d ms after its return", took.Milliseconds())
 		if took > 2*time.Second {
-			t.Errorf("it waited %v", took)
+			t.Errorf("the follower took %v to catch up, want at most 2s", took)
 		}
 		c.waitForAgreement(2)
 	})
@@ -55,11 +55,11 @@ func TestWaitUntilReachableEnds(t *testing.T) {
 			to = c.members[1]
 		}
 		if err := tr.waitUntilReachable("node9", term); err != nil {
-			t.Errorf("nobody said that it is away: %v", err)
+			t.Errorf("waitUntilReachable returned %v for a node not marked unreachable, want nil", err)
 		}
 		tr.recordCallResult("node9", errFollowerUnreachable)
 		if err := tr.waitUntilReachable("node9", term); err == nil {
-			t.Error("a node that the mesh does not know answers")
+			t.Error("waitUntilReachable succeeded for an unreachable node that the mesh does not know")
 		}
 		expectWaitEnds := func(what string, f func()) {
 			t.Helper()
@@ -73,14 +73,14 @@ func TestWaitUntilReachableEnds(t *testing.T) {
 			go func() { done <- tr.waitUntilReachable(raft.ServerID(to.name), term) }()
 			select {
 			case err := <-done:
-				t.Fatalf("%s: it did not wait: %v", what, err)
+				t.Fatalf("%s: waitUntilReachable returned without blocking: %v", what, err)
 			case <-time.After(3 * followerPollInterval):
 			}
 			f()
 			select {
 			case <-done:
 			case <-time.After(10 * time.Second):
-				t.Fatalf("%s: it waits still", what)
+				t.Fatalf("%s: waitUntilReachable is still blocked", what)
 			}
 		}
 		expectWaitEnds("it answers", func() { c.start(to) })

@@ -23,7 +23,7 @@ func TestCampaign(t *testing.T) {
 		successor.node.Stand(time.Hour)
 		old.node.Stand(0)
 		if err := old.node.Barrier(t.Context()); err != nil || old.node.Term() != term {
-			t.Fatalf("a leader that is heard was unseated: %v, term %d, then %d", err, term, old.node.Term())
+			t.Fatalf("a leader that is sending heartbeats was deposed: %v, term went from %d to %d", err, term, old.node.Term())
 		}
 		c.stop(old)
 		successor.node.Stand(0)

@@ -21,7 +21,7 @@ func TestCommitMonitor(t *testing.T) {
 	check := func(after time.Duration, want bool, why string) {
 		t.Helper()
 		if now = now.Add(after); p.shouldSuspend(limit, duration, needed) != want {
-			t.Errorf("%v: silent is %t: %s", now.Sub(time.Unix(1000, 0)), !want, why)
+			t.Errorf("at %v: shouldSuspend = %t, want the opposite: %s", now.Sub(time.Unix(1000, 0)), !want, why)
 		}
 	}
 	check(time.Hour, false, "nothing was handed over")
@@ -53,7 +53,7 @@ func TestCommitMonitor(t *testing.T) {
 			p.shouldSuspend(limit, duration, needed)
 		}
 		if d := now.Sub(since); d < pause || d > pause+limit {
-			t.Fatalf("silent again %v after the last time, not %v", d, pause)
+			t.Fatalf("the next suspension began %v after the previous one, want %v", d, pause)
 		}
 	}
 	now = p.suspendedUntil
@@ -62,7 +62,7 @@ func TestCommitMonitor(t *testing.T) {
 		p.trackEntry()()
 	}
 	if p.shouldSuspend(limit, duration, needed); len(p.pending) != 0 || p.head != p.next {
-		t.Errorf("%d entries are remembered that have come through", len(p.pending))
+		t.Errorf("%d completed entries are still pending", len(p.pending))
 	}
 }
 
@@ -120,7 +120,7 @@ func TestLeaderWithoutProgressIsReplaced(t *testing.T) {
 			worst = max(worst, c.members[0].node.StoreStall())
 			return c.members[1].node.IsLeader() || c.members[2].node.IsLeader()
 		})
-		t.Logf("after %v, silent %d times", time.Since(began), c.members[0].node.commits.suspensionCount())
+		t.Logf("a new leader was elected after %v and %d suspensions", time.Since(began), c.members[0].node.commits.suspensionCount())
 		if worst > stall {
 			t.Errorf("a single write took %v, more than %v, so the test does not exercise the progress rule", worst, stall)
 		}
@@ -147,7 +147,7 @@ func TestSlowFollowersCauseNoElectionStorm(t *testing.T) {
 		}
 		delay.Store(0)
 		if now := c.waitForLeader().node.Term(); now > term+3 {
-			t.Errorf("%d terms in 4 s", now-term)
+			t.Errorf("got %d new terms in 4 s, want at most 3", now-term)
 		}
 		c.propose("after")
 	})

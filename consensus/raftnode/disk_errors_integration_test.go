@@ -108,7 +108,7 @@ func runDiskChild(t *testing.T, dir string, size int, wrapper ...string) childRu
 			l.verdict, l.message = word, rest
 		}
 	}
-	t.Logf("exit %d, %d there before, %d committed: %s %s", l.exitCode, len(l.recovered), len(l.committed), l.verdict, l.message)
+	t.Logf("exit code %d, %d entries recovered, %d committed: %s %s", l.exitCode, len(l.recovered), len(l.committed), l.verdict, l.message)
 	return l
 }
 
@@ -116,7 +116,7 @@ func runDiskChild(t *testing.T, dir string, size int, wrapper ...string) childRu
 func (l childRun) expectFatal(t *testing.T, words ...string) {
 	t.Helper()
 	if l.verdict != "FATAL" || l.exitCode != 71 {
-		t.Fatalf("the process did not end by its store: %d %q\n%s", l.exitCode, l.verdict, l.output)
+		t.Fatalf("the process did not exit with a fatal store error: exit code %d, verdict %q\n%s", l.exitCode, l.verdict, l.output)
 	}
 	l.expectMessage(t, words...)
 }
@@ -125,7 +125,7 @@ func (l childRun) expectMessage(t *testing.T, words ...string) {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(l.message, w) {
-			t.Errorf("%s %q does not say %q", l.verdict, l.message, w)
+			t.Errorf("%s message %q does not contain %q", l.verdict, l.message, w)
 		}
 	}
 }
@@ -135,12 +135,12 @@ func (l childRun) expectMessage(t *testing.T, words ...string) {
 func (l childRun) expectEntriesKept(t *testing.T, earlier ...childRun) {
 	t.Helper()
 	if l.verdict != "WELL" {
-		t.Fatalf("it did not start: %s %s\n%s", l.verdict, l.message, l.output)
+		t.Fatalf("the node did not start: %s %s\n%s", l.verdict, l.message, l.output)
 	}
 	for _, e := range earlier {
 		for _, x := range append(e.recovered, e.committed...) {
 			if !slices.Contains(l.recovered, x) {
-				t.Fatalf("%s was committed and is lost", x)
+				t.Fatalf("committed entry %s was lost", x)
 			}
 		}
 	}
@@ -188,13 +188,13 @@ func TestFullDisk(t *testing.T) {
 	first := runDiskChild(t, dir, 4<<10)
 	first.expectFatal(t, "raft.db", "is full", dir)
 	if len(first.committed) < 10 {
-		t.Errorf("only %d entries were committed before the disk was full: the test saw nothing", len(first.committed))
+		t.Errorf("only %d entries were committed before the disk was full, too few for a meaningful test", len(first.committed))
 	}
 	fillFileSystem(t, base)
 	for range 2 {
 		again := runDiskChild(t, dir, 4<<10)
 		if again.verdict != "REFUSED" {
-			t.Fatalf("it started on a full disk: %s", again.output)
+			t.Fatalf("the node did not refuse to start on a full disk: %s", again.output)
 		}
 		again.expectMessage(t, "no space left on device", "is full", dir)
 	}
@@ -217,14 +217,14 @@ func TestDiskErrorAdviceForNoSpace(t *testing.T) {
 	dir := t.TempDir()
 	mountTmpfs(t, dir, "32m")
 	if advice := DiskErrorAdvice(unix.ENOSPC, dir); !strings.Contains(advice, "thin pool") {
-		t.Errorf("with room in the file system: %s", advice)
+		t.Errorf("with free space in the file system: got advice %s, want it to mention a thin pool", advice)
 	}
 	if advice := DiskErrorAdvice(unix.EDQUOT, dir); strings.Contains(advice, "thin pool") {
-		t.Errorf("over a quota: %s", advice)
+		t.Errorf("with an exceeded quota: got advice %s, want no mention of a thin pool", advice)
 	}
 	fillFileSystem(t, dir)
 	if advice := DiskErrorAdvice(unix.ENOSPC, dir); !strings.Contains(advice, "is full: free up space") {
-		t.Errorf("without room in the file system: %s", advice)
+		t.Errorf("with a full file system: got advice %s, want it to suggest freeing space", advice)
 	}
 }
 
@@ -262,12 +262,12 @@ func TestFsyncError(t *testing.T) {
 	first := runDiskChild(t, dir, 32<<10)
 	first.expectFatal(t, "raft.db", "dmesg")
 	if len(first.committed) < 5 {
-		t.Errorf("only %d entries were committed: the test saw nothing", len(first.committed))
+		t.Errorf("only %d entries were committed, too few for a meaningful test", len(first.committed))
 	}
 	// Restart immediately, with the page cache as the failed write left it. The node must neither run
 	// successfully nor recover only part of its entries.
 	if again := runDiskChild(t, dir, 32<<10); again.verdict == "WELL" || (again.verdict == "FATAL" && len(again.recovered) > 0 && len(again.recovered) < len(first.committed)) {
-		t.Errorf("a life on a failing disk: %s, with %d of %d entries", again.verdict, len(again.recovered), len(first.committed))
+		t.Errorf("restart on a failing disk: got verdict %s with %d of %d entries, want neither a successful run nor a partial recovery", again.verdict, len(again.recovered), len(first.committed))
 	}
 	if err := unix.Mount("tmpfs", backing, "tmpfs", unix.MS_REMOUNT, "size=128m"); err != nil {
 		t.Fatal(err)
@@ -291,7 +291,7 @@ func TestInjectedFsyncError(t *testing.T) {
 	first := runDiskChild(t, dir, 1<<10, strace...)
 	first.expectFatal(t, "raft.db", "input/output error", "the disk that holds", dir)
 	if len(first.committed) == 0 {
-		t.Error("nothing was committed before: the test saw nothing")
+		t.Error("no entry was committed before the error, so the test is not meaningful")
 	}
 	runDiskChild(t, dir, 0).expectEntriesKept(t, first)
 }
@@ -321,14 +321,14 @@ func TestFullDiskAtSnapshot(t *testing.T) {
 			t.Errorf("fatal: %v", got)
 		}
 		if left, err := os.ReadDir(filepath.Join(m.dir, snapDir)); err != nil || len(left) != 0 {
-			t.Errorf("something of the snapshot was left: %v, %v", left, err)
+			t.Errorf("the failed snapshot left files behind: %v, %v", left, err)
 		}
 		c.stop(m)
 		if err := os.Remove(filepath.Join(base, "filler")); err != nil {
 			t.Fatal(err)
 		}
 		if err := c.open(m); err != nil {
-			t.Fatalf("with room again: %v", err)
+			t.Fatalf("open failed after disk space was freed: %v", err)
 		}
 		wait.Until(t, 10*time.Second, "everything is there", func() bool { return len(m.fsm.list()) >= 20 })
 	})
@@ -355,10 +355,10 @@ func TestRecreateRefusesOtherFileSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := m.node.WriteAgain(); !errors.Is(err, ErrFilesReplaced) {
-			t.Errorf("written to another disk: %v", err)
+			t.Errorf("WriteAgain on another file system returned %v, want ErrFilesReplaced", err)
 		}
 		if list, err := os.ReadDir(m.dir); err != nil || len(list) > 0 {
-			t.Errorf("left there: %v, %v", list, err)
+			t.Errorf("WriteAgain left files on the other file system: %v, %v", list, err)
 		}
 	})
 }

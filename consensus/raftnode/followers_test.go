@@ -29,7 +29,7 @@ func TestUnresponsivePeers(t *testing.T) {
 		wait.Until(t, 15*time.Second, "all answer", func() bool { return len(c.waitForLeader().node.UnresponsivePeers(limit)) == 0 })
 		for _, m := range c.members {
 			if !m.node.IsLeader() && m.node.UnresponsivePeers(0) != nil {
-				t.Errorf("%s does not lead and misses somebody", m.name)
+				t.Errorf("follower %s reports unresponsive peers", m.name)
 			}
 		}
 	})

@@ -43,7 +43,7 @@ func TestShutdownWithEntriesWaitingForFSM(t *testing.T) {
 				t.Error(err)
 			}
 		case <-time.After(30 * time.Second):
-			t.Fatal("the node does not end")
+			t.Fatal("the node did not shut down")
 		}
 		for i, p := range open {
 			if _, _, err := p.Wait(t.Context()); err != nil && !errors.Is(err, ErrUnknown) {

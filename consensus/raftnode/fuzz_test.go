@@ -37,13 +37,13 @@ func FuzzStoredEntry(f *testing.F) {
 		var l raft.Log
 		err := s.GetLog(7, &l)
 		if (err != nil) != (fatal == 1) {
-			t.Fatalf("error %v, and the process was ended %d times", err, fatal)
+			t.Fatalf("got error %v and %d fatal calls, want one fatal call exactly when there is an error", err, fatal)
 		}
 		if err == nil && (index != 7 || len(tail) >= crcLen && !bytes.HasPrefix(l.Data, data)) {
-			t.Fatalf("entry %d was taken for entry 7, with %q", index, l.Data)
+			t.Fatalf("entry %d was returned as entry 7, with data %q", index, l.Data)
 		}
 		if err != nil && !errors.Is(err, ErrDamaged) {
-			t.Fatalf("not called damage: %v", err)
+			t.Fatalf("got error %v, want ErrDamaged", err)
 		}
 		_, _ = s.Get([]byte("k"))
 	})

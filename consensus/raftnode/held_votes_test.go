@@ -25,14 +25,14 @@ func TestHeldVotes(t *testing.T) {
 		terms := []uint64{a.node.Term(), b.node.Term()}
 		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 			if a.node.IsLeader() || b.node.IsLeader() {
-				t.Fatal("a node was elected with a vote that was held back")
+				t.Fatal("a node was elected with a withheld vote")
 			}
 		}
 		if a.node.Term() != terms[0] || b.node.Term() != terms[1] {
-			t.Errorf("held votes raised the terms %v to %d and %d", terms, a.node.Term(), b.node.Term())
+			t.Errorf("the terms rose from %v to %d and %d while votes were withheld", terms, a.node.Term(), b.node.Term())
 		}
 		if !b.node.VotesHeld() {
-			t.Error("the votes are not held")
+			t.Error("VotesHeld = false, want true")
 		}
 		b.node.ReleaseVotes()
 		c.waitForLeader()
@@ -43,13 +43,13 @@ func TestHeldVotes(t *testing.T) {
 		c.waitForAgreement(2)
 		l := c.waitForLeader()
 		if l == d {
-			t.Fatal("a node that does not vote leads")
+			t.Fatal("a non-voter became the leader")
 		}
 		if err := l.node.Transfer(wait.Context(t, 2*time.Second), d.name); err == nil {
-			t.Error("the leadership was handed to a node that does not vote")
+			t.Error("the leadership was transferred to a non-voter")
 		}
 		if d.node.IsLeader() {
-			t.Error("it leads")
+			t.Error("the non-voter is the leader after the transfer")
 		}
 		c.propose("three")
 		c.waitForAgreement(3)

@@ -181,6 +181,6 @@ func runNode3(t *testing.T, a multiProcessCluster) (pid int) {
 			return cmd.Process.Pid
 		}
 	}
-	t.Fatal("node3 does not start")
+	t.Fatal("node3 did not start")
 	return 0
 }

@@ -46,7 +46,7 @@ func testSilentLinkFailure(t *testing.T, c *cluster, network packetDropper, link
 			}
 			start := time.Now()
 			if _, _, err := lead.node.Propose(wait.Context(t, limit), fmt.Appendf(nil, "%d-%d", round, n)); err != nil {
-				t.Fatalf("round %d, %v after the cut: %v", round, time.Since(cutAt), err)
+				t.Fatalf("round %d: Propose failed %v after the link was cut: %v", round, time.Since(cutAt), err)
 			}
 			worst = max(worst, time.Since(start))
 			time.Sleep(50 * time.Millisecond) // Each entry costs several real fsyncs.

@@ -31,7 +31,7 @@ func TestThreeNodes(t *testing.T) {
 				t.Errorf("follower: got %v", err)
 			}
 			if err := m.node.Bootstrap(); !errors.Is(err, ErrAlreadyBootstrapped) {
-				t.Errorf("second bootstrap: got %v", err)
+				t.Errorf("second Bootstrap returned %v, want ErrAlreadyBootstrapped", err)
 			}
 		}
 		lead := c.waitForLeader()
@@ -50,7 +50,7 @@ func TestThreeNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if servers, _, _ := c.waitForLeader().node.Servers(); len(servers) != 2 {
-			t.Errorf("servers after removal: %v", servers)
+			t.Errorf("got servers %v after the removal, want 2", servers)
 		}
 	})
 }
@@ -81,7 +81,7 @@ func TestPipelining(t *testing.T) {
 			t.Errorf("the burst took %v to commit: raft paused between batches", took)
 		}
 		if got := c.waitForAgreement(500); got[0] != "0" || got[499] != "499" {
-			t.Errorf("order lost: %v", got)
+			t.Errorf("the entries are out of order: %v", got)
 		}
 	})
 }
@@ -109,7 +109,7 @@ func TestLeaderLossAndRestartLoseNothing(t *testing.T) {
 		c.stop(old)
 		proposeMore(20)
 		if c.waitForLeader() == old {
-			t.Fatal("the stopped node leads")
+			t.Fatal("the stopped node is still the leader")
 		}
 		c.start(old)
 		check()
@@ -119,7 +119,7 @@ func TestLeaderLossAndRestartLoseNothing(t *testing.T) {
 		for _, m := range c.members {
 			c.start(m)
 			if m.node.StartCounter() < 2 {
-				t.Errorf("%s: start counter %d", m.name, m.node.StartCounter())
+				t.Errorf("%s: StartCounter = %d, want at least 2", m.name, m.node.StartCounter())
 			}
 		}
 		proposeMore(5)
@@ -157,7 +157,7 @@ func TestSnapshotAndRestore(t *testing.T) {
 			c.stop(m)
 			c.start(m)
 			if m.node.AppliedIndex() < snapped[m] {
-				t.Errorf("%s: applied %d after the restart, and its snapshot has %d", m.name, m.node.AppliedIndex(), snapped[m])
+				t.Errorf("%s: the applied index is %d after the restart, want at least the snapshot index %d", m.name, m.node.AppliedIndex(), snapped[m])
 			}
 		}
 		c.waitForLeader()

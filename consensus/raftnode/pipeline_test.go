@@ -41,13 +41,13 @@ func TestCommitNotificationNeverExceedsRaft(t *testing.T) {
 				q := f.commitNotificationLocked(commit, now)
 				if q == nil {
 					if f.inFlight == 0 && now == term && f.nextEmpty.Term == term && min(commit, last) > followerCommit {
-						t.Fatalf("it is not told of %d", min(commit, last))
+						t.Fatalf("the follower was not notified of commit index %d", min(commit, last))
 					}
 					continue
 				}
 				if len(q.Entries) != 0 || q.Term != term || now != term || f.inFlight != 0 || q.PrevLogEntry != last || q.PrevLogTerm != lastTerm ||
 					q.LeaderCommitIndex > commit || q.LeaderCommitIndex > last || q.LeaderCommitIndex <= followerCommit {
-					t.Fatalf("commit %d, last %d/%d, known %d: %+v", commit, last, lastTerm, followerCommit, q)
+					t.Fatalf("with commit index %d, last entry %d/%d and follower commit index %d: got invalid notification %+v", commit, last, lastTerm, followerCommit, q)
 				}
 				followerCommit = q.LeaderCommitIndex
 			}
@@ -76,7 +76,7 @@ func TestFollowersLearnCommitsPromptly(t *testing.T) {
 			for _, m := range c.members {
 				for m.node.AppliedIndex() < index {
 					if time.Since(begin) > 10*time.Second {
-						t.Fatalf("%s does not apply %d", m.name, index)
+						t.Fatalf("%s did not apply entry %d", m.name, index)
 					}
 					time.Sleep(50 * time.Microsecond)
 				}
@@ -87,9 +87,9 @@ func TestFollowersLearnCommitsPromptly(t *testing.T) {
 			}
 		}
 		slices.Sort(all)
-		t.Logf("applied by all after %v, at most %v", all[len(all)/2], all[len(all)-1])
+		t.Logf("time until all nodes applied an entry: median %v, maximum %v", all[len(all)/2], all[len(all)-1])
 		if all[len(all)/2] > commitTimeout/4 {
-			t.Error("followers wait for CommitTimeout")
+			t.Error("the median apply delay exceeds a quarter of CommitTimeout, so followers are not notified promptly")
 		}
 	})
 }

@@ -42,7 +42,7 @@ func TestRecreateDeletedFiles(t *testing.T) {
 			}
 			missing := m.node.Gone()
 			if want := deleted; deleted[0] != "." && !slices.Equal(missing, want) || len(missing) == 0 {
-				t.Errorf("%v was deleted, %v is missed", deleted, missing)
+				t.Errorf("after deleting %v, Gone reports the wrong files: %v", deleted, missing)
 			}
 			proposeErr := make(chan error, 1)
 			go func() {
@@ -56,13 +56,13 @@ func TestRecreateDeletedFiles(t *testing.T) {
 				proposeErr <- err
 			}()
 			if err := m.node.WriteAgain(); err != nil {
-				t.Fatalf("%v was deleted: %v", deleted, err)
+				t.Fatalf("after deleting %v, WriteAgain failed: %v", deleted, err)
 			}
 			if err := <-proposeErr; err != nil {
-				t.Errorf("%v was deleted, and the log did not go on: %v", deleted, err)
+				t.Errorf("after deleting %v, a proposal failed: %v", deleted, err)
 			}
 			if missing := m.node.Gone(); len(missing) > 0 {
-				t.Errorf("%v was deleted and written again, %v is missed", deleted, missing)
+				t.Errorf("after deleting and recreating %v, Gone = %v, want none", deleted, missing)
 			}
 			proposeMore(3)
 			c.waitForAgreement(n)
@@ -70,7 +70,7 @@ func TestRecreateDeletedFiles(t *testing.T) {
 			c.stop(m)
 			c.start(m)
 			if m.node.Term() < term || m.node.OpenedAt() < last {
-				t.Errorf("%v was deleted: the next start knows term %d and entry %d, not %d and %d", deleted, m.node.Term(), m.node.OpenedAt(), term, last)
+				t.Errorf("after deleting %v, the restarted node has term %d and entry %d, want at least %d and %d", deleted, m.node.Term(), m.node.OpenedAt(), term, last)
 			}
 			proposeMore(3)
 			c.waitForAgreement(n)
@@ -99,11 +99,11 @@ func TestRecreateRefusesReplacedStore(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := m.node.WriteAgain(); !errors.Is(err, ErrFilesReplaced) || !slices.Equal(m.node.Gone(), []string{dbName}) {
-			t.Errorf("%v, and %v is missed", err, m.node.Gone())
+			t.Errorf("WriteAgain = %v and Gone = %v, want ErrFilesReplaced and only the database", err, m.node.Gone())
 		}
 		c.stop(m)
 		if err := c.open(m); !errors.Is(err, ErrStoreCopied) {
-			t.Errorf("started from a copy: %v", err)
+			t.Errorf("opening a copied store returned %v, want ErrStoreCopied", err)
 		}
 	})
 }

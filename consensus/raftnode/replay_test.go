@@ -15,7 +15,7 @@ func TestReplayed(t *testing.T) {
 		c.bootstrap()
 		for _, m := range c.members {
 			if !m.node.Replayed() {
-				t.Errorf("%s: the store was empty, and is not replayed", m.name)
+				t.Errorf("%s: Replayed = false with an empty store, want true", m.name)
 			}
 		}
 		c.propose("one")
@@ -27,7 +27,7 @@ func TestReplayed(t *testing.T) {
 		a := c.members[0]
 		c.start(a)
 		if a.node.Replayed() || a.node.AppliedIndex() >= a.node.lastCommandAtOpen || a.node.lastCommandAtOpen == 0 || a.node.lastCommandAtOpen > a.node.OpenedAt() {
-			t.Errorf("alone, it has replayed: applied %d, the newest command on its disk is %d of %d", a.node.AppliedIndex(), a.node.lastCommandAtOpen, a.node.OpenedAt())
+			t.Errorf("restarted without peers: applied index %d, last stored command %d, last entry %d; want the replay to be incomplete", a.node.AppliedIndex(), a.node.lastCommandAtOpen, a.node.OpenedAt())
 		}
 		c.start(c.members[1])
 		c.start(c.members[2])

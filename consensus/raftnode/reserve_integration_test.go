@@ -82,14 +82,14 @@ func testReserve(t *testing.T, base string) {
 		}
 	}
 	if got := fileSize(); got < reservedBytes || got > 2*reservedBytes {
-		t.Errorf("the log takes %d bytes", got)
+		t.Errorf("the log file has %d bytes, want one to two times reservedBytes", got)
 	}
 	fillFileSystem(t, base)
 	for i := range 2300 {
 		c.propose(fmt.Sprintf("entry-%d %s", i, strings.Repeat("x", 1500)))
 	}
 	if err := m.node.Snapshot(wait.Context(t, 10*time.Second)); err == nil {
-		t.Error("the disk is not full")
+		t.Error("Snapshot succeeded, so the disk is not full")
 	}
 	if got := m.fatals(); len(got) != 0 {
 		t.Fatalf("fatal: %v", got)
@@ -99,11 +99,11 @@ func testReserve(t *testing.T, base string) {
 	}
 	before := fileSize()
 	if err := m.node.ReserveDiskSpace(); err != nil || fileSize() <= before {
-		t.Errorf("no room was taken again: %v, %d bytes before, %d now", err, before, fileSize())
+		t.Errorf("disk space was not reserved again: %v, %d bytes before, %d now", err, before, fileSize())
 	}
 	c.stop(m)
 	if err := c.open(m); err != nil {
-		t.Fatalf("the next start: %v", err)
+		t.Fatalf("the restart failed: %v", err)
 	}
 	wait.Until(t, 10*time.Second, "everything is there", func() bool { return len(m.fsm.list()) > 1500 })
 }

@@ -38,7 +38,7 @@ func TestEntriesAfterASnapshot(t *testing.T) {
 		c.waitForAgreement(12)
 		var l raft.Log
 		if err := lagging.node.store.GetLog(end.index, &l); !errors.Is(err, raft.ErrLogNotFound) {
-			t.Fatalf("the test proves nothing: the follower holds the last entry of its snapshot, %d: %v", end.index, err)
+			t.Fatalf("invalid scenario: the follower still stores entry %d, the last of its snapshot: %v", end.index, err)
 		}
 		q := lead.node.trans.newHeartbeat(lead.node.leaderTerm())
 		q.PrevLogEntry, q.PrevLogTerm, q.LeaderCommitIndex = end.index, end.term, end.index
@@ -53,7 +53,7 @@ func TestEntriesAfterASnapshot(t *testing.T) {
 		to := raft.ServerID(lagging.name)
 		err := lead.node.trans.NetworkTransport.AppendEntries(to, raft.ServerAddress(to), q, &r)
 		if err != nil || !r.Success {
-			t.Errorf("the same entries again: %+v, %v", r, err)
+			t.Errorf("resending the same entries returned %+v, %v; want success", r, err)
 		}
 		c.waitForAgreement(12)
 	})
@@ -102,7 +102,7 @@ func TestSnapshotReplacesConflictingEntries(t *testing.T) {
 		for i := uint64(1); i <= end.index; i++ {
 			var l raft.Log
 			if err := old.node.store.GetLog(i, &l); !errors.Is(err, raft.ErrLogNotFound) {
-				t.Errorf("entry %d of a log that ended at %d is still there below the snapshot's end, %d: %s, %v",
+				t.Errorf("entry %d of the stale log (last index %d) still exists although the snapshot ends at %d: %s, %v",
 					i, stale, end.index, l.Data, err)
 			}
 		}

@@ -26,12 +26,12 @@ func TestLeaderWithStalledLoopIsReplaced(t *testing.T) {
 		stalledNode.Store(old.name)
 		wait.Until(t, 15*time.Second, "it leads no more", func() bool { return !old.node.IsLeader() })
 		if old.node.Stand(0) {
-			t.Error("it stands for election")
+			t.Error("the stalled node started an election")
 		}
 		for range 20 {
 			c.propose("x")
 			if old.node.IsLeader() {
-				t.Fatal("it leads again")
+				t.Fatal("the stalled node became the leader again")
 			}
 		}
 	})

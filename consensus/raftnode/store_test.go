@@ -107,7 +107,7 @@ func TestStalledLeaderIsReplaced(t *testing.T) {
 		})
 		release()
 		if _, _, err := p.Wait(wait.Context(t, 10*time.Second)); err == nil {
-			t.Error("an entry of the deposed leader committed under it")
+			t.Error("a proposal on the deposed leader was reported as committed")
 		}
 		c.propose("after")
 		c.waitForAgreement(1)
@@ -161,20 +161,20 @@ func TestFlippedBytes(t *testing.T) {
 			case errors.Is(err, ErrDamaged):
 				refused++
 			case err != nil:
-				t.Fatalf("byte %d: another error: %v", at, err)
+				t.Fatalf("byte %d: unexpected error: %v", at, err)
 			default:
 				harmless++
 				if want == nil {
 					want = entries
 				}
 				if !slices.Equal(entries, want) || len(entries) < 40 {
-					t.Fatalf("byte %d: silently wrong: %v", at, entries)
+					t.Fatalf("byte %d: the corruption was not detected, got entries %v", at, entries)
 				}
 			}
 		}
 		t.Logf("%d flips refused, %d harmless", refused, harmless)
 		if refused == 0 || harmless == 0 {
-			t.Errorf("%d refused, %d harmless: the test sees nothing", refused, harmless)
+			t.Errorf("%d flips were refused and %d were harmless, want some of each", refused, harmless)
 		}
 	})
 }
@@ -203,7 +203,7 @@ func TestFlippedPageHeaders(t *testing.T) {
 					t.Fatal(err)
 				}
 				if got, err := readStoreContents(m.dir, path); !errors.Is(err, ErrDamaged) && (err != nil || !slices.Equal(got, want)) {
-					t.Fatalf("page %d, bit %d of its head: %v, %d of %d entries and values", page, bit, err, len(got), len(want))
+					t.Fatalf("page %d, header bit %d: got error %v and %d of %d entries and values, want ErrDamaged or intact contents", page, bit, err, len(got), len(want))
 				}
 			}
 		}
@@ -438,7 +438,7 @@ func TestLostStoreIsRefused(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		if _, err := os.Stat(filepath.Join(m.dir, dbName)); !errors.Is(err, fs.ErrNotExist) {
-			t.Error("an empty store was put in the place of the lost one: it would vote again")
+			t.Error("the lost store was replaced with an empty one, so the node could vote twice")
 		}
 	})
 }

@@ -18,7 +18,7 @@ func TestHeartbeatTimeoutFitsLease(t *testing.T) {
 		}
 		lease := from.LeaderLease()
 		if lease < from.RaftLease || heartbeatTimeout(from, lease) != from.RaftHeartbeat {
-			t.Errorf("%s: raft is not given what the profile says", started)
+			t.Errorf("%s: the Raft lease or heartbeat timeout does not match the profile", started)
 		}
 		for _, now := range state.Profiles {
 			to, err := state.Profile(now)
@@ -27,7 +27,7 @@ func TestHeartbeatTimeoutFitsLease(t *testing.T) {
 			}
 			heartbeat := heartbeatTimeout(to, lease)
 			if pause := heartbeat/5 + heartbeatPause(lease); heartbeat < lease || pause > lease*2/3 {
-				t.Errorf("started with %s, now %s: a lease of %v, a heartbeat timeout of %v", started, now, lease, heartbeat)
+				t.Errorf("started with %s, now %s: lease %v and heartbeat timeout %v are incompatible", started, now, lease, heartbeat)
 			}
 		}
 	}
@@ -56,7 +56,7 @@ func TestReload(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			if _, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), []byte(name)); err != nil || lead.node.Term() != term {
-				t.Fatalf("%s: %v, term %d, was %d", name, err, lead.node.Term(), term)
+				t.Fatalf("%s: Propose returned %v in term %d, want success in term %d", name, err, lead.node.Term(), term)
 			}
 		}
 	})

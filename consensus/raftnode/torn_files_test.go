@@ -41,12 +41,12 @@ func TestTornStore(t *testing.T) {
 			case errors.Is(err, ErrDamaged):
 				refused++
 				if !strings.Contains(err.Error(), path) || !strings.Contains(err.Error(), "join it again") {
-					t.Errorf("%s: %v: no path, or no way out", what, err)
+					t.Errorf("%s: error %v does not contain the path and the recovery step", what, err)
 				}
 			case err != nil:
-				t.Errorf("%s: another error: %v", what, err)
+				t.Errorf("%s: unexpected error: %v", what, err)
 			case !slices.Equal(got, want):
-				t.Fatalf("%s: silently wrong: %v", what, got)
+				t.Fatalf("%s: the corruption was not detected, got %v", what, got)
 			default:
 				intact++
 			}
@@ -62,9 +62,9 @@ func TestTornStore(t *testing.T) {
 			copy(bad[at+page/2:min(at+page, len(bad))], bytes.Repeat([]byte{0xff}, page))
 			try(fmt.Sprintf("page %d is torn", at/page), bad)
 		}
-		t.Logf("%d refused, %d whole", refused, intact)
+		t.Logf("%d stores refused, %d intact", refused, intact)
 		if refused < 10 || intact < 10 {
-			t.Errorf("%d refused, %d whole: the test sees nothing", refused, intact)
+			t.Errorf("%d stores were refused and %d were intact, want at least 10 of each", refused, intact)
 		}
 	})
 }
@@ -118,7 +118,7 @@ func TestTornSnapshot(t *testing.T) {
 			}
 		}
 		if err := c.open(m); err != nil || len(m.fsm.list()) < 10 {
-			t.Errorf("the whole snapshot: %v, %s", err, hex.EncodeToString([]byte(m.fsm.digest())))
+			t.Errorf("the intact snapshot was not restored: %v, digest %s", err, hex.EncodeToString([]byte(m.fsm.digest())))
 		}
 	})
 }

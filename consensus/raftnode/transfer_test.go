@@ -26,10 +26,10 @@ func TestTransferToStoppedFollower(t *testing.T) {
 		c.stop(lagging)
 		for i := range 3 {
 			if err := lead.node.Transfer(wait.Context(t, 5*time.Second), lagging.name); !errors.Is(err, ErrTransferNotStarted) {
-				t.Errorf("hand-over %d: %v", i+1, err)
+				t.Errorf("transfer %d returned %v, want ErrTransferNotStarted", i+1, err)
 			}
 			if _, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), fmt.Append(nil, i)); err != nil {
-				t.Errorf("an entry after hand-over %d: %v", i+1, err)
+				t.Errorf("Propose after transfer %d failed: %v", i+1, err)
 			}
 		}
 		c.start(lagging)
@@ -59,7 +59,7 @@ func TestElections(t *testing.T) {
 		c.propose("one")
 		c.waitForAgreement(1)
 		if n := successor.node.Elections(); n != 0 {
-			t.Errorf("%d elections by a hand-over", n)
+			t.Errorf("the leadership transfer counted as %d elections, want 0", n)
 		}
 		c.stop(successor)
 		last.node.Stand(0)
@@ -123,7 +123,7 @@ func TestFailedTransferResumesProposals(t *testing.T) {
 		to.node.trans.votes.held.Store(true) // This prevents the follower from requesting votes.
 		err := lead.node.Transfer(wait.Context(t, 10*time.Second), to.name)
 		if err == nil {
-			t.Fatalf("%s took over without a vote", to.name)
+			t.Fatalf("the leadership transfer to %s succeeded without a vote", to.name)
 		}
 		wait.Until(t, 10*time.Second, "entries are taken again", func() bool {
 			_, _, err := lead.node.Propose(wait.Context(t, time.Second), []byte("one"))

@@ -54,7 +54,7 @@ func transferToUnreachable(t *testing.T, c *cluster, disconnect func(to *member)
 		done := make(chan error, 1)
 		go func() { done <- lead.node.Transfer(wait.Context(t, 30*time.Second), to.name) }()
 		gap := longestProposalGap(t, lead, done)
-		t.Logf("hand-over %d: no entry for %v", i+1, gap)
+		t.Logf("transfer %d: no entry was accepted for %v", i+1, gap)
 		longest = max(longest, gap)
 	}
 	return longest
@@ -77,11 +77,11 @@ func longestProposalGap(t *testing.T, lead *member, done <-chan error) (longest 
 		select {
 		case err := <-done:
 			if over = true; err == nil {
-				t.Error("the leadership went to a node that is silent")
+				t.Error("the leadership was transferred to an unreachable node")
 			}
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
-	t.Fatal("the leader takes no entry any more")
+	t.Fatal("the leader no longer accepts entries")
 	return 0
 }

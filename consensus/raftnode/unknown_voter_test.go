@@ -46,7 +46,7 @@ func TestElectionWithUnknownVoter(t *testing.T) {
 		c.stop(first)
 		c.start(behind)
 		if l := c.waitForLeader(); l != promoted {
-			t.Errorf("%s leads, with the shorter log", l.name)
+			t.Errorf("%s became the leader although it has the shorter log", l.name)
 		}
 		c.propose("they go on")
 	})

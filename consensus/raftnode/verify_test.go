@@ -39,15 +39,15 @@ func TestTermTally(t *testing.T) {
 		}
 	}
 	if c.higherTermSeen() != 0 {
-		t.Error("a later term after the end counts")
+		t.Error("a higher term was recorded after the tally ended")
 	}
 	c = newTermTally(7, 2, "a", "b")
 	c.record("a", 8)
 	if !isDone(c) || c.higherTermSeen() != 8 {
-		t.Error("a later term does not end it")
+		t.Error("a higher term did not end the tally, or was not recorded")
 	}
 	if !isDone(newTermTally(7, 0)) {
-		t.Error("a node that is alone waits")
+		t.Error("a tally that needs no replies is not done immediately")
 	}
 }
 
@@ -56,26 +56,26 @@ func TestRoundsAreShared(t *testing.T) {
 	var r roundQueue
 	a, first := r.join()
 	if !first {
-		t.Fatal("nobody runs it")
+		t.Fatal("the first caller was not chosen to run the round")
 	}
 	if b, first := r.join(); b != a || first {
-		t.Error("two that come before it begins do not share it")
+		t.Error("two callers that joined before the round began do not share it")
 	}
 	if r.takeNext() != a {
-		t.Fatal("another round begins")
+		t.Fatal("takeNext returned a different round than the one joined")
 	}
 	b, first := r.join()
 	if b == a || first {
-		t.Error("one that came later joins a round under way, or runs another beside it")
+		t.Error("a later caller joined the round in progress, or started a concurrent one")
 	}
 	if c, _ := r.join(); c != b {
-		t.Error("the next is not shared")
+		t.Error("later callers do not share the next round")
 	}
 	if r.takeNext() != b || r.takeNext() != nil {
-		t.Error("not one after the other")
+		t.Error("takeNext did not return the queued round and then nil")
 	}
 	if _, first := r.join(); !first {
-		t.Error("nobody runs the next one")
+		t.Error("the first caller after all rounds ended was not chosen to run a new one")
 	}
 }
 
@@ -113,12 +113,12 @@ func TestVerifyLeader(t *testing.T) {
 				continue
 			}
 			if err := m.node.VerifyLeader(wait.Context(t, time.Second)); !errors.Is(err, ErrNotLeader) {
-				t.Errorf("%s does not lead: %v", m.name, err)
+				t.Errorf("VerifyLeader on follower %s returned %v, want ErrNotLeader", m.name, err)
 			}
 			m.node.trans.votes.held.Store(true)
 		}
 		if err := lead.node.VerifyLeader(wait.Context(t, 300*time.Millisecond)); err == nil {
-			t.Error("the word of nodes whose votes are held back counts")
+			t.Error("VerifyLeader counted replies from nodes whose votes are withheld")
 		}
 	})
 }
@@ -163,7 +163,7 @@ func testDeposedCannotVerify(t *testing.T, c *cluster, network packetDropper) {
 		return false
 	})
 	if !old.node.IsLeader() {
-		t.Fatal("the test proves nothing: the old leader knows that it was deposed")
+		t.Fatal("invalid scenario: the old leader already knows that it was deposed")
 	}
 	tries := make(chan error, 50)
 	for range cap(tries) / 2 {

@@ -38,7 +38,7 @@ func TestRolledBackNodeDoesNotVote(t *testing.T) {
 			return resp.Granted, err
 		}
 		if ok, err := vote(candidate, voter); !ok || err != nil {
-			t.Fatalf("a vote of one that has forgotten nothing: %t, %v", ok, err)
+			t.Fatalf("vote of a node that was not rolled back = %t, %v; want true, nil", ok, err)
 		}
 		rollBack := func(x *heartbeatEndpoint) {
 			x.mu.Lock()
@@ -56,14 +56,14 @@ func TestRolledBackNodeDoesNotVote(t *testing.T) {
 		})
 		rollBack(voter)
 		if ok, err := vote(candidate, voter); ok {
-			t.Errorf("it has voted: %v", err)
+			t.Errorf("the rolled-back node granted its vote (error %v)", err)
 		}
 		if !voter.node.VotesHeld() {
-			t.Error("it does not know that it was set back")
+			t.Error("the node does not withhold its votes after it was restored from a snapshot")
 		}
 		rollBack(candidate)
 		if ok, err := vote(candidate, voter); ok || !errors.Is(err, errRolledBack) && !errors.Is(err, errVotesHeld) && !errors.Is(err, errStalled) {
-			t.Errorf("it has asked for a vote: %v", err)
+			t.Errorf("a vote request from the rolled-back node was not blocked: %v", err)
 		}
 	})
 }

@@ -59,7 +59,7 @@ func TestWitnessVote(t *testing.T) {
 					remaining, leaving = leaving, remaining
 				}
 				if list, _, _ := remaining.node.Servers(); len(list) != 2 || remaining.node.Vote() != someVote {
-					t.Fatalf("servers %v, vote %v", list, remaining.node.Vote())
+					t.Fatalf("got servers %v and witness vote %v, want 2 servers and someVote", list, remaining.node.Vote())
 				}
 				c.stop(leaving)
 				remaining.node.SetWitnessVotes([]vote.Vote{nextVote}, 0)
@@ -87,7 +87,7 @@ func TestWitnessVoteMovesInTwoSteps(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c, _, _ := newTwoNodeCluster(t)
 		if err := c.waitForLeader().node.ChangeVote(wait.Context(t, 5*time.Second), someVote, nextVote); !errors.Is(err, ErrBusy) {
-			t.Fatalf("a vote that is free was replaced in one step: %v", err)
+			t.Fatalf("replacing an unclaimed witness vote in one step returned %v, want ErrBusy", err)
 		}
 		nowhere := vote.Vote{Epoch: vote.NewEpoch(2, 3)}
 		c.changeVote(someVote, nowhere)
@@ -118,7 +118,7 @@ func TestOverruled(t *testing.T) {
 			c.propose("by word")
 			c.propose("by word, too")
 			if term := b.node.Term(); term < 1000 {
-				t.Fatalf("it leads in term %d, which the other one may have had", term)
+				t.Fatalf("the node leads in term %d, which its peer may have used; want at least 1000", term)
 			}
 			c.start(a)
 			if snapshot {
@@ -130,7 +130,7 @@ func TestOverruled(t *testing.T) {
 				a.fatal = nil
 				a.mu.Unlock()
 			} else if got := c.waitForAgreement(3); slices.Contains(got, "forgotten") {
-				t.Fatalf("both have %q", got)
+				t.Fatalf("the nodes agree on %q, want only the entries of the history that was kept", got)
 			}
 			c.stop(a)
 			c.stop(b)
@@ -164,7 +164,7 @@ func TestOverruledInTurn(t *testing.T) {
 				c.start(leaving)
 				c.propose("both are back")
 				if got := c.waitForAgreement(5); slices.Contains(got, "forgotten") || !slices.Contains(got, "kept") {
-					t.Errorf("both have %q", got)
+					t.Errorf("the nodes agree on %q, want only the entries of the history that was kept", got)
 				}
 			})
 		})

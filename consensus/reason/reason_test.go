@@ -55,14 +55,14 @@ func TestCatalogue(t *testing.T) {
 	known := map[reason.Code]bool{}
 	for name, c := range parseCodeConstants(t) {
 		if known[c] {
-			t.Errorf("%s: the code %s is taken twice", name, c)
+			t.Errorf("%s: the code %s is used by two constants", name, c)
 		}
 		known[c] = true
 		if e := reason.Explain(c); e.Text == string(c) || e.Code != c {
 			t.Errorf("%s (%s) is not in the catalogue", name, c)
 		}
 		if !regexp.MustCompile(`^[A-Z][A-Z_]+$`).MatchString(string(c)) {
-			t.Errorf("%s: %q is not a code", name, c)
+			t.Errorf("%s: %q is not a well-formed code", name, c)
 		}
 	}
 	if len(known) < 50 {
@@ -72,7 +72,7 @@ func TestCatalogue(t *testing.T) {
 	for _, e := range reason.All() {
 		switch {
 		case !known[e.Code]:
-			t.Errorf("%s is in the catalogue and no constant", e.Code)
+			t.Errorf("%s is in the catalogue but has no constant", e.Code)
 		case seen[e.Code]:
 			t.Errorf("%s is in the catalogue twice", e.Code)
 		case strings.TrimSpace(e.Text) == "" || strings.HasSuffix(e.Text, "."):
@@ -108,7 +108,7 @@ func TestEveryCodeIsUsed(t *testing.T) {
 	}
 	for name, c := range parseCodeConstants(t) {
 		if !used[name] {
-			t.Errorf("%s (%s) is explained and given nowhere", name, c)
+			t.Errorf("%s (%s) is in the catalogue but is never used", name, c)
 		}
 	}
 }
@@ -126,7 +126,7 @@ func TestReason(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if r.Get("node") != "n1" || r.Get("odd") != "" || r.IsZero() || !(reason.Reason{}).IsZero() {
-		t.Error("Get or IsZero")
+		t.Error("Get or IsZero returned the wrong result")
 	}
 	x := reason.New("NEW_IN_A_LATER_VERSION", "node", "n1")
 	if x.Text() != "NEW_IN_A_LATER_VERSION" || x.Action() != "" || reason.Explain(x.Code).Severity != reason.Info {
@@ -180,7 +180,7 @@ func TestCallsSupplyPlaceholders(t *testing.T) {
 		}
 	}
 	if calls < 60 {
-		t.Errorf("only %d places were found that build a reason: the scan is blind", calls)
+		t.Errorf("only %d calls that build a reason were found, so the scan is probably broken", calls)
 	}
 }
 

@@ -48,6 +48,6 @@ func checkCoreStall(t *testing.T, profile, who string, supervised bool, d time.D
 		profile, who, d, supervised, elections, ended, fences)
 	if harmless := who == "leader" || supervised; len(w.violations) > 0 || harmless && ended+fences > 0 ||
 		who == "leader" && (elections > 0) != (d > w.timing().DiskStall) {
-		t.Errorf("that costs too much, or nobody else led: %v\n%s", w.violations, strings.Join(w.trace[from:], "\n"))
+		t.Errorf("the stall caused a violation, a stop or a fence, or the wrong number of elections: %v\n%s", w.violations, strings.Join(w.trace[from:], "\n"))
 	}
 }

@@ -95,7 +95,7 @@ func TestFlappingNodeLimitsMoves(t *testing.T) {
 						most += 2
 					}
 					if n := w.stats.Grants - grants; n == 0 || n > most {
-						t.Errorf("it moved %d times, and at most %d are worth it", n, most)
+						t.Errorf("the group moved %d times, want 1 to %d", n, most)
 					}
 					for _, v := range w.violations {
 						t.Error(v)
@@ -152,7 +152,7 @@ func TestLinkFaultAttribution(t *testing.T) {
 			}
 			g := w.ledger.head.Groups[0]
 			if moved := g.Epoch != was; moved != strings.HasSuffix(name, "tells") || g.Phase != state.PhaseStarted {
-				t.Errorf("it is %s on %s: %s", g.Phase, g.Owner, g.Why)
+				t.Errorf("the group is %s on %s (%s), want it started, and moved only if the fault can be attributed", g.Phase, g.Owner, g.Why)
 			}
 		})
 	}

@@ -61,10 +61,10 @@ func TestForecast(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	t.Logf("%d scenes, %d forecasts held against what happened: %v", 2*n, compared.Load(), seen)
+	t.Logf("%d scenarios, %d forecasts compared with the simulation: %v", 2*n, compared.Load(), seen)
 	for _, k := range []string{eventNodeDies, eventPowerLoss, eventTwoNodesDie, eventNewConfig, "running", "held", "fenced", "moved"} {
 		if n >= 200/seedsPerForecastCase && bad.Load() == 0 && seen[k] == 0 {
-			t.Errorf("the forecasts saw too little to mean anything: never %q", k)
+			t.Errorf("the forecasts never covered %q, so the comparison is not meaningful", k)
 		}
 	}
 }

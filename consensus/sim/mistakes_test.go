@@ -18,6 +18,6 @@ func TestMistakes(t *testing.T) {
 		}
 	}
 	if fences == 0 {
-		t.Error("no stop that failed ever cost a node its power: the runs prove nothing")
+		t.Error("no failed stop led to fencing, so the runs are not meaningful")
 	}
 }

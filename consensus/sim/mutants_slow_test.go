@@ -57,7 +57,7 @@ func TestMutants(t *testing.T) {
 			// A test that fails without any mutant would make every mutant look detected.
 			product := mutant{pkg: m.pkg, seeds: 1}
 			if how, err := product.run(0, programs[m.pkg]); how != "" || err != nil {
-				t.Fatalf("the tests of %s fail with every rule in its place: %s %v", m.dir(), how, err)
+				t.Fatalf("the tests of %s fail without any mutation: %s %v", m.dir(), how, err)
 			}
 		}
 	}
@@ -68,7 +68,7 @@ func TestMutants(t *testing.T) {
 			case err != nil:
 				t.Error(err)
 			case how == "":
-				t.Error("it was not caught")
+				t.Error("the mutant was not detected")
 			default:
 				t.Logf("caught: %s", how)
 			}

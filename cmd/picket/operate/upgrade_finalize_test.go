@@ -26,7 +26,7 @@ func wantRefused(t *testing.T, err error, want string) {
 	t.Helper()
 	var e *control.Error
 	if !errors.As(err, &e) || e.Exit() != control.ExitRefused || !strings.Contains(e.Error(), want) {
-		t.Errorf("%v, want a refusal with %q", err, want)
+		t.Errorf("got error %v, want a refusal containing %q", err, want)
 	}
 }
 
@@ -37,7 +37,7 @@ func TestFinalize(t *testing.T) {
 	r, _ := newTestOperations(c)
 	op := control.Operation{Kind: upgradeFinalize.Kind}
 	if r.ForOperators(op.Kind) {
-		t.Error("it cannot be undone, and is not for root only")
+		t.Error("finalizing is allowed for operators, want root only because it cannot be undone")
 	}
 	for other, want := range map[string]string{"0.1.0+format7": "node2 (picket 0.1.0)", "": "node2 (picket not started yet)"} {
 		c.SetState(upgradingState(1, other))
@@ -51,7 +51,7 @@ func TestFinalize(t *testing.T) {
 		}
 	}
 	if s := c.State(); !s.FormatEnabled(state.Format) || len(c.Proposed()) != 1 {
-		t.Errorf("format %d is in force after %v", s.Format, c.Proposed())
+		t.Errorf("format %d is active after proposals %v, want the current format after one proposal", s.Format, c.Proposed())
 	}
 }
 

@@ -54,7 +54,7 @@ func TestVerbs(t *testing.T) {
 			}
 		}
 		if v.Kind == "" || seen[v.Kind] || ways != 1 {
-			t.Errorf("%q: there before: %t, carried out in %d ways", v.Kind, seen[v.Kind], ways)
+			t.Errorf("verb %q: duplicate = %t, %d handlers; want a unique, non-empty kind with one handler", v.Kind, seen[v.Kind], ways)
 		}
 		seen[v.Kind] = true
 	}

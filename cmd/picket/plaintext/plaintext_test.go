@@ -40,7 +40,7 @@ func TestDecode(t *testing.T) {
 		}
 	}
 	if got, err := Decode(nil); got != "" || err != nil {
-		t.Errorf("an empty file: %q, %v", got, err)
+		t.Errorf("Decode(nil) = %q, %v; want an empty string and no error", got, err)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestDecodeErrors(t *testing.T) {
 			t.Errorf("%q: %v", b, err)
 		}
 		if legacy := strings.Contains(want, "legacy encoding"); legacy != (text != "") {
-			t.Errorf("%q comes with %q", b, text)
+			t.Errorf("Decode(%q) returned text %q, want text only with a legacy encoding error", b, text)
 		}
 	}
 	var e *Error
@@ -86,7 +86,7 @@ func TestReplaceTypography(t *testing.T) {
 		t.Errorf("%q %q %v", a, name, ok)
 	}
 	if _, _, ok := ASCIIEquivalent('\u00e9'); ok {
-		t.Error("a letter of French stands for itself")
+		t.Error("ASCIIEquivalent replaces an accented letter, want no replacement")
 	}
 }
 
@@ -103,14 +103,14 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("%q", err)
 		}
 		if !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
-			t.Fatalf("%q is no text", text)
+			t.Fatalf("decoded text %q contains invalid UTF-8 or a NUL byte", text)
 		}
 		if p := ReplaceTypography(text); ReplaceTypography(p) != p {
-			t.Fatalf("%q is not plain", p)
+			t.Fatalf("ReplaceTypography is not idempotent: a second call changes %q", p)
 		}
 		if err == nil && !strings.HasPrefix(text, "\ufeff") && !strings.HasSuffix(text, "\x1a") {
 			if again, err := Decode([]byte(text)); err == nil && again != text {
-				t.Fatalf("%q is %q when it is read again", text, again)
+				t.Fatalf("decoding %q again returned %q, want it unchanged", text, again)
 			}
 		}
 	})

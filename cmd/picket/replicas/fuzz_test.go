@@ -27,7 +27,7 @@ func FuzzCalls(f *testing.F) {
 			_, _ = w.replicas.handleReport(ctx, call)
 			_, _ = w.replicas.handleQuery(ctx, call)
 			if len(w.replicas.CollectProgress(ctx)["n1"]) != 1 || !w.replicas.reconcilerFor(testResource).View().Node("n1").Complete {
-				w.t.Errorf("n1 has lost its copy by %q", body)
+				w.t.Errorf("call body %q removed the progress report or the in-sync state of n1", body)
 			}
 		})
 	})

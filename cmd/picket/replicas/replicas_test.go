@@ -152,7 +152,7 @@ func (w *testEnv) expectCalls(want string) {
 	synctest.Wait()
 	w.replica.locked(func() {
 		if got := strings.Join(w.replica.calls, " "); got != want {
-			w.t.Errorf("the copy was told %q, want %q", got, want)
+			w.t.Errorf("the replica received calls %q, want %q", got, want)
 		}
 		w.replica.calls = nil
 	})
@@ -167,11 +167,11 @@ func TestSteadyStateWritesNothing(t *testing.T) {
 		before := w.state().Index
 		time.Sleep(time.Hour)
 		if after := w.state().Index; after != before {
-			w.t.Errorf("%d entries were written in an hour of rest", after-before)
+			w.t.Errorf("%d entries were written in an idle hour, want 0", after-before)
 		}
 		w.release()
 		if c := w.state().Copy(testResource, "n1"); c.After != w.state().Group("db").LastEpoch || c.Score < 3600 {
-			w.t.Errorf("after the owner's end the log has %+v, want a look of now", c)
+			w.t.Errorf("after the release the Raft log has %+v, want a fresh report of the replica", c)
 		}
 	})
 }
@@ -187,7 +187,7 @@ func TestSecondPrimaryIsDemoted(t *testing.T) {
 		w.commit(state.GroupManage{Group: "db"})
 		w.expectCalls("demote")
 		if !slices.Contains(w.events, reason.SecondPrimary) {
-			w.t.Errorf("people were told %v", w.events)
+			w.t.Errorf("got events %v, want a SecondPrimary event", w.events)
 		}
 	})
 }
@@ -215,7 +215,7 @@ func TestGroupAddedAsStoppedIsPassive(t *testing.T) {
 		w.applyConfig()
 		w.expectCalls("")
 		if len(w.replica.views) == 0 || slices.ContainsFunc(w.replica.views, func(v resources.View) bool { return !v.Passive }) {
-			w.t.Errorf("it was tended with %+v", w.replica.views)
+			w.t.Errorf("Tend was called with views %+v, want at least one, and all passive", w.replica.views)
 		}
 	})
 }
@@ -237,7 +237,7 @@ func TestReplicaAwaitsCloneOfOtherGroup(t *testing.T) {
 			return core.PlanReplica(w.state(), testResource, core.ReplicaFacts{Self: n}).View
 		}
 		if here, there := view("n1"), view("n2"); here.Awaits != "" || there.Awaits != clone {
-			t.Errorf("n1, whose clone is ready, awaits %q, and n2 %q", here.Awaits, there.Awaits)
+			t.Errorf("n1 awaits %q and n2 awaits %q, want only n2 to await the clone", here.Awaits, there.Awaits)
 		}
 	})
 }
@@ -268,7 +268,7 @@ func TestLeaveHaltsReplica(t *testing.T) {
 		w.replicas.Leave(w.t.Context())
 		w.expectCalls("halt")
 		if c := w.state().Copy(testResource, "n1"); c.Is != state.CopyStopped {
-			w.t.Errorf("the log has %+v", c)
+			w.t.Errorf("the Raft log has replica %+v, want it stopped", c)
 		}
 	})
 }
@@ -283,7 +283,7 @@ func TestDemotionInterruptsHangingCheck(t *testing.T) {
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Second)
 		defer cancel()
 		if err := x.Monitor(ctx); !errors.Is(err, resources.ErrNotAsked) {
-			w.t.Errorf("a check that never came to the service says %v", err)
+			w.t.Errorf("a health check that never reached the service returned %v, want ErrNotAsked", err)
 		}
 		ctx, cancel = context.WithTimeout(w.t.Context(), time.Millisecond)
 		defer cancel()
@@ -292,7 +292,7 @@ func TestDemotionInterruptsHangingCheck(t *testing.T) {
 		}
 		w.expectCalls("demote")
 		if c := w.state().Copy(testResource, "n1"); c.Is != state.CopyReady {
-			w.t.Errorf("a look that was cut short counts: %+v", c)
+			w.t.Errorf("an interrupted health check changed the replica to %+v, want it ready", c)
 		}
 	})
 }
@@ -316,10 +316,10 @@ func TestInSyncSetUpdates(t *testing.T) {
 		rec := w.replicas.reconcilerFor(testResource)
 		seen := rec.View()
 		if err := rec.Exclude(w.t.Context(), "n2", "not connected", 0); err != nil || rec.View().Node("n2").Complete {
-			w.t.Fatalf("n2 is still in the set: %v", err)
+			w.t.Fatalf("n2 was not removed from the in-sync replicas: %v", err)
 		}
 		if err := rec.Include(w.t.Context(), "n2", seen); err == nil {
-			w.t.Error("what was seen before n2 left brings it back")
+			w.t.Error("Include accepted a view from before n2 was excluded")
 		}
 		before := w.state().Index
 		for range 1000 {
@@ -327,7 +327,7 @@ func TestInSyncSetUpdates(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if b, n := w.state().Replica(testResource).OutOfSyncRecord("n2"), w.state().Index-before; b.Bytes < 500<<20 || n > 12 || b.Why != "not connected" {
-			w.t.Errorf("%d entries say that n2 lacks %+v", n, b)
+			w.t.Errorf("got %d entries and out-of-sync record %+v for n2, want at most 12 entries, at least 500 MiB and the original reason", n, b)
 		}
 	})
 }
@@ -344,7 +344,7 @@ func TestNodeReportsOnlyForItself(t *testing.T) {
 		} {
 			body, _ := state.Encode(state.Entry{Cmd: cmd})
 			if _, err := w.replicas.handleReport(w.t.Context(), cluster.Call{From: "n2", Body: body}); !strings.Contains(fmt.Sprint(err), "is not allowed to send") {
-				w.t.Errorf("n2 says %T: %v", cmd, err)
+				w.t.Errorf("n2 sent %T: got error %v, want it rejected as not allowed", cmd, err)
 			}
 		}
 	})
@@ -385,7 +385,7 @@ func TestRestartCancelsInclude(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		if _, err := w.cluster.Propose(w.t.Context(), late); err == nil || rec.View().Node("n2").Complete {
-			w.t.Errorf("the late %+v was committed", late)
+			w.t.Errorf("the delayed command %+v was committed after the restart", late)
 		}
 	})
 }
@@ -433,7 +433,7 @@ func TestUnlistedPrimaryBlocksNothing(t *testing.T) {
 		w.conf.Groups[0].Nodes = w.conf.Groups[0].Nodes[1:]
 		w.applyConfig()
 		if p := w.state().UnexpectedPrimaries(); len(p) > 0 {
-			w.t.Errorf("still reported: %+v", p)
+			w.t.Errorf("unexpected primaries are still reported: %+v", p)
 		}
 	})
 }

@@ -21,10 +21,10 @@ func TestExamine(t *testing.T) {
 		},
 	}
 	if o := e.Inspector.Examine(t.Context(), missing); o == nil || !o.Sure {
-		t.Fatalf("a real node finds %+v", o)
+		t.Fatalf("Examine on a real node = %+v, want a definite obstacle", o)
 	}
 	if o := e.Examine(t.Context(), missing); o == nil || o.Sure {
-		t.Errorf("a shadow node finds %+v", o)
+		t.Errorf("Examine on a shadow node = %+v, want an uncertain obstacle", o)
 	}
 	// The root file system is mounted, so it counts as running, although picket itself would reject the device
 	// name.

@@ -43,7 +43,7 @@ func FuzzLeaderMessagesAndBootFile(f *testing.F) {
 			t.Fatal(err)
 		}
 		if boot, err := LoadBootID(dir, "m"); err != nil || ids.CheckBoot(boot) != nil {
-			t.Fatalf("the boot is %q, %v", boot, err)
+			t.Fatalf("LoadBootID = %q, %v; want a valid boot ID", boot, err)
 		}
 	})
 }

@@ -70,7 +70,7 @@ func (s *scenario) expect(events, moves, records []string) {
 		s.t.Errorf("events are\n  %q, want\n  %q", s.events, events)
 	}
 	if !slices.Equal(s.moves, moves) {
-		s.t.Errorf("picket followed to %q, want %q", s.moves, moves)
+		s.t.Errorf("picket followed the group to %q, want %q", s.moves, moves)
 	}
 	var got []string
 	for _, r := range s.past {
@@ -115,11 +115,11 @@ func TestJudgeDifference(t *testing.T) {
 	past := s.past
 	s.expect([]string{text}, []string{"node1"}, record)
 	if c := s.j.Conditions(); len(c) != 1 || c[0].Reason.Text() != text {
-		t.Errorf("the conditions are %+v", c)
+		t.Errorf("got conditions %+v, want one that describes the difference", c)
 	}
 	s.poll(3, "node1", "node1")
 	if c := s.j.Conditions(); len(c) != 0 {
-		t.Errorf("after the difference has ended, the conditions are %+v", c)
+		t.Errorf("got conditions %+v after the difference ended, want none", c)
 	}
 	s.expect(nil, nil, nil)
 	s.past = past
@@ -195,7 +195,7 @@ func TestJudgeWithoutHistory(t *testing.T) {
 	s.poll(3, "", "", func(g *GroupSnapshot) { g.Lost = "node1" })
 	s.poll(3, "node2", "node2")
 	if len(s.past) != 1 || s.past[0].Other != "moved it from node1 to node2" {
-		t.Errorf("records are %+v", s.past)
+		t.Errorf("got records %+v, want one for the move from node1 to node2", s.past)
 	}
 }
 
@@ -241,7 +241,7 @@ func TestJudgeFences(t *testing.T) {
 			continue
 		}
 		if f = j.CheckFences(now.Add(2*x.late), s, x.then, []control.ShadowRecord{*f[0].Record}); len(f) != 0 {
-			t.Errorf("%s: reported again: %+v", name, f)
+			t.Errorf("%s: the finding was reported again: %+v", name, f)
 		}
 	}
 }

@@ -91,20 +91,20 @@ func TestProgramProbesRunInBackground(t *testing.T) {
 		}, {Name: "far", Nodes: []ids.Node{"node2"}, Resources: []state.ResourceConfig{web}}}}}
 		began := time.Now()
 		if got := e.probeAll(t.Context(), s, "node1"); got.Unsure[job.ID] != errFirstProbePending.Error() || time.Since(began) > 0 {
-			t.Errorf("the first probe: %+v after %v", got, time.Since(began))
+			t.Errorf("the first probe returned %+v after %v, want a pending result immediately", got, time.Since(began))
 		}
 		for range 9 {
 			time.Sleep(time.Second)
 			e.probeAll(t.Context(), s, "node1")
 		}
 		if got := e.probeAll(t.Context(), s, "node1"); !got.Here[job.ID] || runs != 1 {
-			t.Errorf("then: %+v, it was run %d times", got, runs)
+			t.Errorf("got %+v after %d runs of the probe, want the resource found after 1 run", got, runs)
 		}
 		time.Sleep(programInterval)
 		e.probeAll(t.Context(), s, "node1")
 		synctest.Wait()
 		if runs != 2 {
-			t.Errorf("it was run %d times", runs)
+			t.Errorf("the probe ran %d times, want 2", runs)
 		}
 		time.Sleep(programTimeout)
 	})
@@ -138,7 +138,7 @@ func TestProgramProbesExpeditedDuringMove(t *testing.T) {
 		watch(time.Second)
 		script.Store(true)
 		if got := watch(time.Second); !got.Here[job.ID] {
-			t.Errorf("a second after its start: %+v", got)
+			t.Errorf("got %+v one second after the script started, want it reported as running", got)
 		}
 		watch(programInterval)
 		runs.Store(0)

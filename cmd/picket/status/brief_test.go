@@ -63,7 +63,7 @@ func TestBriefReportsCauseOnce(t *testing.T) {
 		all += "\n" + x.Text + " -> " + x.Action
 	}
 	if n := strings.Count(all, "does not accept"); n != 1 {
-		t.Errorf("the cause is told %d times:\n%s", n, all)
+		t.Errorf("the cause is reported %d times, want once:\n%s", n, all)
 	}
 	for _, want := range []string{
 		"db is in danger: nobody takes over if node2 dies\n",
@@ -73,11 +73,11 @@ func TestBriefReportsCauseOnce(t *testing.T) {
 		"the loss of node3, but not of node1 (web could not fail over)",
 	} {
 		if !strings.Contains(all, want) {
-			t.Errorf("it does not say %q:\n%s", want, all)
+			t.Errorf("the output does not contain %q:\n%s", want, all)
 		}
 	}
 	if troubles[1].Text == got.Troubles[1].Text {
-		t.Error("the troubles themselves were changed")
+		t.Error("the caller's troubles were modified, or the text was not shortened")
 	}
 }
 
@@ -88,7 +88,7 @@ func TestBriefShowsActionOnce(t *testing.T) {
 	down := control.Trouble{Groups: []string{"web"}, State: control.TroubleDown, Text: "web is DOWN: node1 is lost", Action: r.Action()}
 	list := []timedCondition{{plan.Condition{Subject: "node1", Reason: r}, time.Time{}}}
 	if got := newBrief([]control.Trouble{down}, list, nil); len(got.Conditions) != 1 || got.Conditions[0].Action != "" {
-		t.Errorf("with a trouble: %+v", got.Conditions)
+		t.Errorf("got conditions %+v, want one that does not repeat the action of the trouble", got.Conditions)
 	}
 	if got := newBrief(nil, list, nil); got.Conditions[0].Action != r.Action() {
 		t.Errorf("alone: %+v", got.Conditions)

@@ -63,7 +63,7 @@ func TestFirstSeenTracker(t *testing.T) {
 	wantSince := func(got time.Time, want int) {
 		t.Helper()
 		if d := int(got.Sub(t0).Seconds()); d != want {
-			t.Errorf("since second %d, want %d", d, want)
+			t.Errorf("the condition was first seen at second %d, want %d", d, want)
 		}
 	}
 	wantSince(update(0, lost("1s"))[0], 0)
@@ -75,7 +75,7 @@ func TestFirstSeenTracker(t *testing.T) {
 	wantSince(got[1], 9)
 	wantSince(update(20, lost("3s"))[0], 20)
 	if update(21); len(s.since) != 0 {
-		t.Errorf("%d conditions are remembered that do not hold", len(s.since))
+		t.Errorf("the tracker still holds %d conditions that have ended", len(s.since))
 	}
 }
 
@@ -93,15 +93,15 @@ func TestCatchingUp(t *testing.T) {
 	}
 	if s := conditionText(); !strings.HasPrefix(s, "CATCHING_UP node1 has not read the newest Raft log entries yet") ||
 		!strings.HasSuffix(s, "as of entry 497 on its disk") {
-		t.Errorf("it says %q", s)
+		t.Errorf("got condition %q, want CATCHING_UP as of entry 497", s)
 	}
 	v.CaughtUp = true
 	if s := conditionText(); s != "" {
-		t.Errorf("it has caught up and says %q", s)
+		t.Errorf("a node that has caught up reports %q, want no condition", s)
 	}
 	v.CaughtUp, v.Leading = false, true
 	if s := conditionText(); s != "" {
-		t.Errorf("the leader says %q", s)
+		t.Errorf("the leader reports %q, want no condition", s)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestVoterDown(t *testing.T) {
 		{Voters: 5, Reachable: 3, OK: true}: 1,
 	} {
 		if got := listConditions(v, q, nil, nil); len(got) != want {
-			t.Errorf("with %d of %d: %v", q.Reachable, q.Voters, got)
+			t.Errorf("with %d of %d voters reachable: got the wrong number of conditions: %v", q.Reachable, q.Voters, got)
 		}
 	}
 }
@@ -139,6 +139,6 @@ func TestFirstSeenFromRemoteReport(t *testing.T) {
 	}
 	leader.update(now.Add(2*time.Second), nil)
 	if at := leader.update(now.Add(3*time.Second), cable)[0]; at.Sub(now) != 3*time.Second {
-		t.Errorf("the second time since %s", at)
+		t.Errorf("the recurring condition was first seen at %s, want the time of its recurrence", at)
 	}
 }

@@ -85,6 +85,6 @@ func TestWhyExplainsRemovedGroup(t *testing.T) {
 		t.Errorf("got %+v", e)
 	}
 	if _, ok = explainRemoved(findRemovals(s), s.Revision, "shpo", now); ok {
-		t.Error("a name that never was is explained")
+		t.Error("a group that never existed is explained as removed")
 	}
 }

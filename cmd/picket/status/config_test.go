@@ -40,10 +40,10 @@ func TestConfigOnLaggingFollower(t *testing.T) {
 	wantConfig("the leader", leader, 20, false)
 	wantConfig("a follower", follower, 20, false)
 	if c, err := follower.Config(ctx, 20); err != nil || c.Revision != 20 {
-		t.Errorf("a revision that only the leader has: %+v, %v", c, err)
+		t.Errorf("Config for a revision that only the leader has = %+v, %v; want revision 20", c, err)
 	}
 	if _, err := follower.Config(ctx, 15); control.ExitCode(err) != control.ExitRefused {
-		t.Errorf("a revision that nobody has: %v", err)
+		t.Errorf("Config for a revision that no node has returned %v, want a refusal", err)
 	}
 	isConfirmed = false
 	wantConfig("a deposed leader", leader, 20, true)
@@ -66,7 +66,7 @@ func FuzzFiles(f *testing.F) {
 		lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.CallMux{}
 		newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), true }, calls)
 		if out, err := calls.Dispatch(t.Context(), "node2", callConfig, b); err == nil && !json.Valid(out) {
-			t.Errorf("the leader answers %q", out)
+			t.Errorf("the leader returned invalid JSON: %q", out)
 		}
 		caller := &clustertest.Cluster{Name: "node2", Led: "node1", Answer: func(ids.Node, string, []byte) ([]byte, error) { return b, nil }}
 		follower := newFiles(caller, nil, cluster.CallMux{})

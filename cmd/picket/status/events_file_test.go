@@ -19,7 +19,7 @@ func loadEventsFile(t *testing.T, dir string) (texts []string, c *EventsFile) {
 	c = &EventsFile{Dir: dir, Log: slog.New(slog.DiscardHandler)}
 	c.Load(func(e control.Event) {
 		if e.Seq != 0 {
-			t.Errorf("%q comes with the number %d of another daemon", e.Text, e.Seq)
+			t.Errorf("loaded event %q has sequence number %d from the previous daemon, want 0", e.Text, e.Seq)
 		}
 		texts = append(texts, e.Text)
 	})
@@ -48,11 +48,11 @@ func TestEventsFileSurvivesRestart(t *testing.T) {
 	f.Close()
 	got, c := loadEventsFile(t, dir)
 	if strings.Join(got, "; ") != "from the log; web runs on node1" || c.Known != 7 {
-		t.Errorf("remembered %q up to entry %d", got, c.Known)
+		t.Errorf("loaded events %q up to entry %d, want the two complete events up to entry 7", got, c.Known)
 	}
 	c.save(control.Event{Time: time.UnixMilli(3000), Text: "after the tear"})
 	if got, _ = loadEventsFile(t, dir); len(got) != 3 {
-		t.Errorf("after the tear %q", got)
+		t.Errorf("loaded events %q after appending to a torn file, want 3 events", got)
 	}
 }
 
@@ -75,7 +75,7 @@ func TestEventsFileIsBounded(t *testing.T) {
 		}
 	}
 	if got, _ := loadEventsFile(t, dir); got[len(got)-1] != "last" {
-		t.Errorf("the newest is %.20q", got[len(got)-1])
+		t.Errorf("the newest event is %.20q, want \"last\"", got[len(got)-1])
 	}
 }
 
@@ -85,7 +85,7 @@ func TestEventsFileDowntime(t *testing.T) {
 	dir := t.TempDir()
 	_, c := loadEventsFile(t, dir)
 	if c.Downtime() != 0 {
-		t.Errorf("a first start after %s", c.Downtime())
+		t.Errorf("Downtime at the first start = %s, want 0", c.Downtime())
 	}
 	c.save(control.Event{Time: time.UnixMilli(1000), Text: "web runs on node1"})
 	for ago, least := range map[time.Duration]time.Duration{2 * time.Hour: 2 * time.Hour, -time.Hour: 0} {
@@ -94,7 +94,7 @@ func TestEventsFileDowntime(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, c = loadEventsFile(t, dir); c.Downtime().Truncate(time.Hour) != least {
-			t.Errorf("a mark of %s ago: away for %s", ago, c.Downtime())
+			t.Errorf("file modified %s ago: got the wrong downtime %s", ago, c.Downtime())
 		}
 	}
 }

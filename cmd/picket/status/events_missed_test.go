@@ -57,7 +57,7 @@ func TestMissedEventsBackfill(t *testing.T) {
 		m.RecordGap(3, 7)
 		time.Sleep(time.Minute)
 		if n := len(localLog.All()); n != 5 {
-			t.Errorf("with what b knows there are %d", n)
+			t.Errorf("got %d events after the backfill from b, want 5", n)
 		}
 		up.Store(true)
 		time.Sleep(time.Minute)

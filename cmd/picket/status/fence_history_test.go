@@ -107,7 +107,7 @@ func TestRenderDrill(t *testing.T) {
 			addLastPowerCut(&f, s, *s.Node("node1"))
 			seen := strings.Contains(d.Text, "cut the power of node1: login")
 			if seen == f.Untested || seen != (f.CutMS == 4000) {
-				t.Errorf("%s, and then %+v", d.Text, f)
+				t.Errorf("the fencing test result %s disagrees with the fence status %+v", d.Text, f)
 			}
 		})
 	}

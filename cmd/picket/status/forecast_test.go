@@ -24,7 +24,7 @@ func TestRunForecast(t *testing.T) {
 						return
 					}
 					if busy != 1 {
-						t.Errorf("%d work at once", busy)
+						t.Errorf("%d forecasts ran concurrently, want 1", busy)
 					}
 					time.Sleep(piece)
 					worked += piece
@@ -41,12 +41,12 @@ func TestRunForecast(t *testing.T) {
 			}
 		}
 		if all := time.Since(began); worked != 300*piece || all < 2*worked-3*piece {
-			t.Errorf("it worked for %v of %v", worked, all)
+			t.Errorf("the forecasts worked for %v out of %v, want all work done in about half of the elapsed time", worked, all)
 		}
 		ctx, stop := context.WithTimeout(t.Context(), time.Second)
 		defer stop()
 		if err := forecast(ctx, 1<<30); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("it went on when nobody waited: %v", err)
+			t.Errorf("the forecast returned %v after its context expired, want DeadlineExceeded", err)
 		}
 	})
 }

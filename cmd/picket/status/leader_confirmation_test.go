@@ -52,7 +52,7 @@ func TestConfirmView(t *testing.T) {
 				return c.views[min(calls, len(c.views))-1], nil
 			})
 			if want := c.views[len(c.views)-1]; err != nil || isConfirmed != c.sure || v.Term != want.Term || v.State.Index != want.State.Index {
-				t.Errorf("%s: term %d, index %d, sure %t, %v", name, v.Term, v.State.Index, isConfirmed, err)
+				t.Errorf("%s: got term %d, index %d, confirmed %t, error %v; want the last view and the expected confirmation", name, v.Term, v.State.Index, isConfirmed, err)
 			}
 		}
 	})
@@ -66,15 +66,15 @@ func TestMarkIfStale(t *testing.T) {
 			Nodes: []control.NodeStatus{{Source: leader}}, Groups: []control.GroupStatus{{Source: leader}}}, isConfirmed)
 		e := markExplanationIfStale(control.Explanation{Source: leader, Lines: []control.WhyLine{{Source: leader}}}, isConfirmed)
 		if s.Groups[0].AgeMS != s.AgeMS {
-			t.Errorf("sure %t: the group is %d ms old in a status that is %d ms old", isConfirmed, s.Groups[0].AgeMS, s.AgeMS)
+			t.Errorf("confirmed %t: the group's age is %d ms, want the age of the status, %d ms", isConfirmed, s.Groups[0].AgeMS, s.AgeMS)
 		}
 		for i, got := range []string{s.Source, s.Nodes[0].Source, s.Groups[0].Source, e.Source, e.Lines[0].Source} {
 			if got != want {
-				t.Errorf("sure %t: source %d is %q", isConfirmed, i, got)
+				t.Errorf("confirmed %t: source %d has the unexpected value %q", isConfirmed, i, got)
 			}
 		}
 	}
 	if s := markStatusIfStale(control.Status{Source: control.SourceLog}, false); s.Source != control.SourceLog {
-		t.Errorf("a follower's own log is called %q", s.Source)
+		t.Errorf("a status from a follower's own log has source %q, want SourceLog", s.Source)
 	}
 }

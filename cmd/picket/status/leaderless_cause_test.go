@@ -124,10 +124,10 @@ func TestLeaderlessCauseComesFirst(t *testing.T) {
 	}
 	got = l.PutCauseFirst([]plan.Condition{{Reason: reason.New(reason.NoLeader)}})
 	if len(got) != 1 || got[0].Reason.Code != reason.Leaderless {
-		t.Errorf("no election is running: %v", got)
+		t.Errorf("with no election running: got conditions %v, want only Leaderless", got)
 	}
 	if got := l.PutCauseFirst(nil); len(got) != 0 {
-		t.Errorf("with a leader: %v", got)
+		t.Errorf("with a leader: got conditions %v, want none", got)
 	}
 	l.Mesh = fakeMesh{{Peer: "node1", Link: "eth0"}, {Peer: "node1", Link: "eth1"}}
 	for _, c := range []struct{ nic, want string }{
@@ -136,7 +136,7 @@ func TestLeaderlessCauseComesFirst(t *testing.T) {
 	} {
 		list = append(list, plan.Condition{Reason: reason.New(reason.LinkNoCarrier, "node", string(l.Self()), "interface", c.nic)})
 		if got := l.PutCauseFirst(list); !strings.Contains(got[0].Reason.Text(), c.want) {
-			t.Errorf("without a carrier up to %s: %q", c.nic, got[0].Reason.Text())
+			t.Errorf("after %s lost its carrier: got the wrong first condition %q", c.nic, got[0].Reason.Text())
 		}
 	}
 	e := control.Explanation{Verdict: "group web: nobody leads the cluster now"}
@@ -145,10 +145,10 @@ func TestLeaderlessCauseComesFirst(t *testing.T) {
 		t.Errorf("why: %+v", x)
 	}
 	if got := l.Explain("node1", e); got.Verdict != e.Verdict {
-		t.Errorf("why, with a leader: %+v", got)
+		t.Errorf("with a leader: Explain changed the verdict: %+v", got)
 	}
 	if got := (&Leaderless{LeaderlessOptions: me}).PutCauseFirst(list); len(got) != len(list) {
-		t.Errorf("without a cause: %v", got)
+		t.Errorf("without a cause: got conditions %v, want the list unchanged", got)
 	}
 }
 
@@ -167,7 +167,7 @@ func FuzzLogReport(f *testing.F) {
 			{name: "node3", isVoter: true},
 		})
 		if (c.why == "") != (c.remedy == "") {
-			t.Fatalf("a cause without a remedy, or the other way round: %+v", c)
+			t.Fatalf("got %+v, want both a cause and a remedy, or neither", c)
 		}
 	})
 }

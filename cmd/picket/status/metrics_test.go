@@ -42,14 +42,14 @@ func TestMeters(t *testing.T) {
 	m.ObserveHeartbeat(ms(9000), ms(100), "eth0", beat(2, 1))   // a new process
 	m.ObserveHeartbeat(ms(9100), ms(100), "eth1", beat(2, 101)) // a new link
 	if n, s := sum("delay"); n != 2 || s < .0499 || s > .0501 {
-		t.Errorf("delay: %d observations of %v s together, want 2 of 0.05", n, s)
+		t.Errorf("delay: got %d observations totaling %v s, want 2 totaling 0.05 s", n, s)
 	}
 	if n, s := sum("jitter"); n != 2 || s < .0499 || s > .0501 {
-		t.Errorf("jitter: %d observations of %v s together, want 2 of 0.05", n, s)
+		t.Errorf("jitter: got %d observations totaling %v s, want 2 totaling 0.05 s", n, s)
 	}
 	m.RetainPaths([]heartbeat.Path{{Peer: "node2", Interface: "eth1"}})
 	if n, _ := sum("delay"); n != 0 {
-		t.Errorf("%d observations of a path that is gone", n)
+		t.Errorf("got %d observations for a removed path, want 0", n)
 	}
 	for i := range 2 * maxDeviceSeries {
 		m.CountFenceAttempt("node2", fmt.Sprintf("ipmi-%d", i), fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeFailed})
@@ -65,10 +65,10 @@ func TestMeters(t *testing.T) {
 	m.observeLeader("node2", 6)
 	var d dto.Metric
 	if err := m.termChanges.Write(&d); err != nil || d.Counter.GetValue() != 2 {
-		t.Errorf("term changes %v, %v", d.Counter.GetValue(), err)
+		t.Errorf("term changes = %v, %v; want 2", d.Counter.GetValue(), err)
 	}
 	if err := m.leaderChanges.Write(&d); err != nil || d.Counter.GetValue() != 1 {
-		t.Errorf("leader changes %v, %v", d.Counter.GetValue(), err)
+		t.Errorf("leader changes = %v, %v; want 1", d.Counter.GetValue(), err)
 	}
 }
 
@@ -121,6 +121,6 @@ func TestOutageMetrics(t *testing.T) {
 	}
 	st.Source = control.SourceLog
 	if _, ok := read()["trouble web down"]; ok {
-		t.Error("a node that does not lead speaks of troubles")
+		t.Error("a follower exports trouble metrics")
 	}
 }

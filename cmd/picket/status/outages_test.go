@@ -76,12 +76,12 @@ func TestOutageLength(t *testing.T) {
 	}
 	got := findRecoveries([]*control.Event{up(7300, "node1", "", "2h"), runs(7303, "node1"), up(7330, "node2", "", "2h"), silent(7400, "1s"), runs(7402, "node2")}, conf)
 	if len(got) != 1 || headline.FormatDowntime(got[0].Happening) != "3.0s" {
-		t.Errorf("one of two has served alone since a power failure, and dies: %+v", got)
+		t.Errorf("the only node running since a power failure crashed: got recoveries %+v, want one with a downtime of 3.0s", got)
 	}
 	stopped := at(100, "group", "web", reason.GroupStopped)
 	stopped.Text = "group web released by node1: it was stopped"
 	if got := findRecoveries([]*control.Event{runs(0, "node1"), stopped, silent(500, "1s"), runs(900, "node1")}, conf); len(got) != 0 {
-		t.Errorf("the loss of the node on which a stopped group ran last: %+v", got)
+		t.Errorf("the last node of a stopped group failed: got recoveries %+v, want none", got)
 	}
 }
 

@@ -26,7 +26,7 @@ func TestEntriesBehind(t *testing.T) {
 		}
 	}
 	if got := entriesBehind(v, "d"); got != nil {
-		t.Errorf("of d nothing was heard, and it lacks %d", *got)
+		t.Errorf("d has sent no heartbeat but is reported %d entries behind, want nil", *got)
 	}
 }
 

@@ -72,7 +72,7 @@ func TestRecentRecoveries(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 		if old := recentRecoveries(eventsFromReasons(now, c.events...), &state.Config{}, now.Add(recentWindow)); len(old) > 0 {
-			t.Errorf("%s: a day later %v", name, old)
+			t.Errorf("%s: got recoveries %v a day later, want none", name, old)
 		}
 	}
 }
@@ -101,7 +101,7 @@ func TestRecoveryAfterQuorumLoss(t *testing.T) {
 		got := recentRecoveries(c.events, &state.Config{}, now)
 		if len(got) != 1 || got[0].DownMS != c.down ||
 			got[0].Text != "db failed and recovered on node1: node1 stopped the group because it had no valid lease" {
-			t.Errorf("%+v, want it down for %d ms", got, c.down)
+			t.Errorf("got recoveries %+v, want one after a lost lease with a downtime of %d ms", got, c.down)
 		}
 	}
 }
@@ -153,6 +153,6 @@ func TestMergeRepeatsKeepsNewestOutage(t *testing.T) {
 	}
 	got := mergeRepeats([]control.Happening{outage(3000), outage(18000), outage(5000)})
 	if len(got) != 1 || got[0].Count != 3 || got[0].DownMS != 18000 || got[0].Newest().DownMS != 3000 || got[0].Newest().MostMS != 3100 {
-		t.Errorf("repeated returned %+v", got)
+		t.Errorf("mergeRepeats returned %+v, want one entry for 3 outages with the longest and the newest downtime", got)
 	}
 }

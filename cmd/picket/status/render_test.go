@@ -51,7 +51,7 @@ func TestStaleGroupHasAgeOfLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := renderLeaderless(statustest.LeaderView(1), time.Now().Add(-time.Minute)).Groups[0]
 		if g.Source != control.SourceStale || g.AgeMS != time.Minute.Milliseconds() {
-			t.Errorf("source %s, age %d ms", g.Source, g.AgeMS)
+			t.Errorf("got source %s and age %d ms, want SourceStale and one minute", g.Source, g.AgeMS)
 		}
 	})
 }

@@ -16,7 +16,7 @@ func TestFailedStarts(t *testing.T) {
 	var a FailedStarts
 	seen := "web is DOWN: " + reason.New(reason.LostDaemon).Brief("node2") + "; node2 is being fenced"
 	if got, action := a.ReplaceSymptoms(seen, "wait"); got != seen || action != "wait" {
-		t.Errorf("nobody has said anything: %q", got)
+		t.Errorf("without a reported start failure, ReplaceSymptoms changed the text or the action: %q", got)
 	}
 	a.record("node2", "the file system of /var/lib/picket is full"+strings.Repeat("\xff", 2*state.MaxReason))
 	if got, action := a.ReplaceSymptoms(seen, "wait"); !strings.HasPrefix(action, "fix the problem on node2") ||
@@ -31,9 +31,9 @@ func TestFailedStarts(t *testing.T) {
 	}
 	up = true
 	if got, _ := a.ReplaceSymptoms(seen, ""); len(conditions()) != 0 || got == seen {
-		t.Error("it was over before anybody had looked")
+		t.Error("after heartbeats resumed, the condition remains, or the start failure was cleared before Conditions was called")
 	}
 	if got, _ := a.ReplaceSymptoms(seen, ""); got != seen {
-		t.Error("it is heard again, and still ailing")
+		t.Error("the start failure is still reported after the node resumed sending heartbeats")
 	}
 }

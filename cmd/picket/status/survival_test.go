@@ -60,7 +60,7 @@ func TestSurvivalCache(t *testing.T) {
 		t.Helper()
 		got := p.get(v)
 		if got == nil || p.computeCount != n || got.Text != text {
-			t.Fatalf("%s: %+v, computed %d times, wanted %d", what, got, p.computeCount, n)
+			t.Fatalf("%s: got %+v after %d computations, want %d computations", what, got, p.computeCount, n)
 		}
 	}
 	want(1, "first", "the loss of any one node")
@@ -81,11 +81,11 @@ func TestSurvivalCache(t *testing.T) {
 		state.Entry{Cmd: state.Revoke{Group: "g0000", Epoch: 3, For: time.Second}})
 	p.get(v)
 	if p.computeCount != 3 {
-		t.Error("a change of ownership was not seen")
+		t.Error("a change of ownership did not invalidate the cache")
 	}
 	v.Leading = false
 	if p.get(v) != nil {
-		t.Error("a node that does not lead promises something")
+		t.Error("a follower returned a survival prediction, want nil")
 	}
 }
 

@@ -52,7 +52,7 @@ func TestFencingThatAwaitsDeviceNeedsNoOperator(t *testing.T) {
 		r := reason.New(reason.FenceUnproven, "node", "node1", "why", why)
 		x := renderTrouble(plan.Trouble{Groups: []ids.Group{"web"}, Down: true, Code: r.Code, Cause: r.Text(), Action: r.Action()})
 		if got := headline.TroubleUrgency(x); got != want {
-			t.Errorf("%s: act is %s, want %s", why, got, want)
+			t.Errorf("%s: TroubleUrgency = %s, want %s", why, got, want)
 		}
 	}
 }

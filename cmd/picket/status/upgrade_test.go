@@ -26,7 +26,7 @@ func TestRenderUpgrade(t *testing.T) {
 	}
 	for _, s := range []state.State{{}, {Format: state.Format, Nodes: []state.Node{{Name: "n1", Version: now}}}} {
 		if u := renderUpgrade(&s); u != nil {
-			t.Errorf("no upgrade is open: %+v", u)
+			t.Errorf("renderUpgrade = %+v with no upgrade in progress, want nil", u)
 		}
 	}
 }

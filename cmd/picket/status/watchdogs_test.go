@@ -81,7 +81,7 @@ func TestRenderWatchdog(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	if renderWatchdog(s, s.Nodes[1]) != nil {
-		t.Error("a watchdog was made up")
+		t.Error("a watchdog is reported for a node that has none")
 	}
 }
 

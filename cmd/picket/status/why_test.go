@@ -88,10 +88,10 @@ func TestWhyNamesFailoverTarget(t *testing.T) {
 			t.Fatal(err)
 		}
 		if waits := strings.Contains(e.Verdict, "waiting for the watchdog to reset node1") && strings.Contains(e.Verdict, "4.2") && e.Code == string(reason.WaitsForWatchdog); waits != c.fence {
-			t.Errorf("%s: it waits for the watchdog: %t, want %t: %+v", c.name, waits, c.fence, e)
+			t.Errorf("%s: the verdict mentions the watchdog wait = %t, want %t: %+v", c.name, waits, c.fence, e)
 		}
 		if !strings.HasSuffix(e.Verdict, c.heir) || c.heir == "" && strings.Contains(e.Verdict, "takes over") {
-			t.Errorf("%s: %q, want it to end in %q", c.name, e.Verdict, c.heir)
+			t.Errorf("%s: got verdict %q, want suffix %q", c.name, e.Verdict, c.heir)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func TestCopiesWithoutASeal(t *testing.T) {
 		t.Skipf("needs git and the history up to %s: %v", last, err)
 	}
 	if n := len(strings.Fields(string(commits))); n != len(legacyDigests) {
-		t.Errorf("%d versions, %d digests", n, len(legacyDigests))
+		t.Errorf("the unit file has %d versions in git but %d legacy digests", n, len(legacyDigests))
 	}
 	for commit := range strings.FieldsSeq(string(commits)) {
 		unit, err := exec.Command("git", "show", commit+":packaging/picket.service").Output()
@@ -29,7 +29,7 @@ func TestCopiesWithoutASeal(t *testing.T) {
 		for _, program := range []string{"/usr/bin/picket", "/usr/local/bin/picket", "/picket", "/srv/usr/bin/picket"} {
 			text := strings.ReplaceAll(string(unit), packaging.Program, program)
 			if !isUnedited(text) {
-				t.Errorf("%s, %s: taken for edited", commit, program)
+				t.Errorf("%s, %s: the unedited unit file is detected as edited", commit, program)
 			}
 			edits := []string{text + "# mine\n", strings.Replace(text, " daemon\n", " daemon --socket /run/s\n", 1)}
 			if strings.Contains(text, "\nExecReload="+program) {
@@ -37,7 +37,7 @@ func TestCopiesWithoutASeal(t *testing.T) {
 			}
 			for i, edited := range edits {
 				if isUnedited(edited) {
-					t.Errorf("%s, %s: edit %d would be lost", commit, program, i)
+					t.Errorf("%s, %s: edit %d is not detected and would be overwritten", commit, program, i)
 				}
 			}
 		}

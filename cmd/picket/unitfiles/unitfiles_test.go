@@ -96,7 +96,7 @@ func TestPackageNeedsNoCopy(t *testing.T) {
 func TestCopiesAreWrittenUpdatedAndRemoved(t *testing.T) {
 	m := newTestMachine(t)
 	if p := m.applyPlan(); p.Ours {
-		t.Error("a machine without a unit is taken for this program's")
+		t.Error("the plan claims the unit on a machine that has no unit file")
 	}
 	for name, text := range packaging.Units(m.self) {
 		m.expectFile(copyDir+"/"+name, seal(text))
@@ -175,10 +175,10 @@ func TestEditedCopyIsKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		if p := m.applyPlan(); !p.Ours {
-			t.Errorf("packaged %v: a reload would leave the link without its file", packaged)
+			t.Errorf("packaged %v: the plan does not claim the unit, so a reload would leave a dangling link", packaged)
 		}
 		if target, err := os.Readlink(m.root + enableLink); err != nil || !sameFile(m.root+target, m.root+target) {
-			t.Errorf("packaged %v: enabled by a link to %s, which is not there: %v", packaged, target, err)
+			t.Errorf("packaged %v: the enable link points to %s, which does not exist: %v", packaged, target, err)
 		}
 	}
 }

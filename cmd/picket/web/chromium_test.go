@@ -57,7 +57,7 @@ func startChromium(t testing.TB, home string) *chromium {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skip("chromium is not installed (apt-get install chromium): the page is not tested in a browser")
+		t.Skip("chromium is not installed (apt-get install chromium): the web UI is not tested in a browser")
 	}
 	theirIn, in, err := os.Pipe()
 	if err != nil {
@@ -252,7 +252,7 @@ func (p *tab) waitFor(what, js string) {
 		if time.Since(began) > browserTimeout {
 			var text string
 			_ = p.eval("document.body.innerText", &text)
-			p.t.Fatalf("not within %v: %s (%v); the page says:\n%s\n%s", browserTimeout, what, last, text, p.consoleMessages())
+			p.t.Fatalf("timed out after %v waiting for: %s (%v); page text:\n%s\n%s", browserTimeout, what, last, text, p.consoleMessages())
 		}
 	}
 }

@@ -106,7 +106,7 @@ func TestCockpit(t *testing.T) {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Logf("Cockpit said: %s", &output)
+			t.Logf("Cockpit output: %s", &output)
 		}
 	}()
 	address := fmt.Sprintf("http://127.0.0.1:%d/cockpit/@localhost/picket/index.html", port)

@@ -23,7 +23,7 @@ func FuzzToken(f *testing.F) {
 		for purpose, good := range signed {
 			c, ok := keys.verify(purpose, s, end.AddDate(-1, 0, 0))
 			if want, _ := keys.verify(purpose, good, end.AddDate(-1, 0, 0)); ok && c != want {
-				t.Errorf("%q is taken as a %s", s, purpose)
+				t.Errorf("forged value %q was accepted as a %s", s, purpose)
 			}
 		}
 	})

@@ -28,7 +28,7 @@ func startTrustingBrowser(t *testing.T) (*chromium, pki.CA) {
 	t.Helper()
 	certutil, err := exec.LookPath("certutil")
 	if err != nil {
-		t.Skip("certutil is not installed (apt-get install libnss3-tools): no browser is asked about the cluster's certificates")
+		t.Skip("certutil is not installed (apt-get install libnss3-tools): the cluster's certificates are not tested in a browser")
 	}
 	ca, err := pki.NewCluster("prod", time.Now())
 	if err != nil {
@@ -132,7 +132,7 @@ func TestPageLinksToOtherNodes(t *testing.T) {
 		p.mustEval(`document.querySelector(".silent a").click()`)
 		p.waitFor("the other node shows the cluster", `document.querySelector(".seen")?.innerText.includes("Served by node3") && !location.href.includes("#")`)
 		if got := carried.Load(); got != logins {
-			t.Errorf("%s: %d logins were carried, want %d", name, got, logins)
+			t.Errorf("%s: %d logins were forwarded to the other node, want %d", name, got, logins)
 		}
 		p.mustEval(`localStorage.clear()`) // Otherwise the next round would reuse this session and prove nothing.
 		p.send("Page.close", nil, nil)

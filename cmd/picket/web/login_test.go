@@ -36,14 +36,14 @@ func TestLoginReporting(t *testing.T) {
 	}
 	reported, now = nil, now.AddDate(-1, 0, 0)
 	if stranger.login("wrong"); len(reported) != 1 {
-		t.Errorf("after the clock was set back, told %v", reported)
+		t.Errorf("after the clock moved backward, got reported logins %v, want one", reported)
 	}
 	reported = nil
 	for range 2 * loginReportBurst {
 		user.login(s.Keys.Token(end))
 	}
 	if len(reported) != loginReportBurst {
-		t.Errorf("%d good logins at once are told", len(reported))
+		t.Errorf("%d logins of a burst were reported, want loginReportBurst", len(reported))
 	}
 }
 
@@ -63,14 +63,14 @@ func TestPass(t *testing.T) {
 		res := v.request("GET", "/elsewhere")
 		var got struct{ Half string }
 		if err := json.NewDecoder(res.Body).Decode(&got); err != nil || len(res.Cookies()) != 1 {
-			t.Fatalf("%s with cookies %v: %v", res.Status, res.Cookies(), err)
+			t.Fatalf("got %s with cookies %v and error %v, want a JSON body and one cookie", res.Status, res.Cookies(), err)
 		}
 		c := res.Cookies()[0]
 		if c.SameSite != http.SameSiteStrictMode || !c.Expires.Equal(now.Add(time.Hour)) {
-			t.Errorf("the cookie is %v", c)
+			t.Errorf("got cookie %v, want SameSite=Strict and expiry in one hour", c)
 		}
 		if code := v.login(c.Value + "." + v.half); code != http.StatusUnauthorized {
-			t.Errorf("half of a login is taken for half of a pass: %d", code)
+			t.Errorf("half of a login used as half of a pass: got status %d, want 401", code)
 		}
 		return c.Value, got.Half
 	}
@@ -84,29 +84,29 @@ func TestPass(t *testing.T) {
 		}
 	}
 	if res := (&testClient{t: t, site: b, remoteAddr: from, cookie: "picket-8080=" + cookie, half: half}).request("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
-		t.Errorf("a pass is taken for a login: %d", res.StatusCode)
+		t.Errorf("pass used as a login: got status %d, want 401", res.StatusCode)
 	}
 	fullPass := cookie + "." + half
 	if code := (&testClient{t: t, site: b, remoteAddr: "192.0.2.8:4000"}).login(fullPass); code != http.StatusUnauthorized {
-		t.Errorf("from another client: answered %d", code)
+		t.Errorf("pass from another client: got status %d, want 401", code)
 	}
 	now = now.Add(59 * time.Minute)
 	if atOtherNode.login(fullPass); atOtherNode.request("GET", "/v1/status").StatusCode != http.StatusOK {
-		t.Fatal("a good pass opens nothing")
+		t.Fatal("a valid pass does not grant access")
 	}
 	keys := b.Keys
 	next := Key{ID: 2, Secret: []byte("the next one")}
 	b.Keys = func() []Key { return []Key{next, keys()[0]} }
 	if code := atOtherNode.login(fullPass); code != http.StatusOK {
-		t.Errorf("during a rotation: answered %d", code)
+		t.Errorf("pass during a key rotation: got status %d, want 200", code)
 	}
 	b.Keys = func() []Key { return []Key{next} }
 	if code, res := atOtherNode.login(fullPass), atOtherNode.request("GET", "/v1/status"); code != http.StatusUnauthorized || res.StatusCode != code {
-		t.Errorf("after a rotation: the pass is answered %d, its login %d", code, res.StatusCode)
+		t.Errorf("after a key rotation: got status %d for the pass and %d for its login, want 401 for both", code, res.StatusCode)
 	}
 	b.Keys, now = keys, now.Add(time.Minute)
 	if code, res := atOtherNode.login(fullPass), atOtherNode.request("GET", "/v1/status"); code != http.StatusUnauthorized || res.StatusCode != code {
-		t.Errorf("after the end of the first login: the pass is answered %d, its login %d", code, res.StatusCode)
+		t.Errorf("after the first login expired: got status %d for the pass and %d for its login, want 401 for both", code, res.StatusCode)
 	}
 }
 

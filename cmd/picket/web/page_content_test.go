@@ -116,7 +116,7 @@ func TestPageFoldsRows(t *testing.T) {
 	p.mustEval(`document.querySelector("#groups .fold .toggle").click()`)
 	p.waitFor("the fold opens", `document.querySelectorAll("#groups .member").length === 20`)
 	if text := p.texts("#groups")[0]; strings.Count(text, "BMC at") != 1 {
-		t.Errorf("the reason of twenty groups is not told once: %s", text)
+		t.Errorf("the reason shared by twenty groups does not appear exactly once: %s", text)
 	}
 	p.checkLayout("groups-held-open")
 	p.mustEval(`{ const i = document.querySelector("#groups input"); i.value = "192.168.60.141"; i.dispatchEvent(new Event("input")) }`)
@@ -219,7 +219,7 @@ func TestPageForScreenReaders(t *testing.T) {
 			rows = append(rows, name)
 		case "textbox", "checkbox", "combobox", "button", "link", "image":
 			if name == "" {
-				t.Errorf("a %s has no name", role)
+				t.Errorf("an element with role %s has no accessible name", role)
 			}
 		}
 		for _, id := range n.ChildIDs {
@@ -249,7 +249,7 @@ func TestPageForScreenReaders(t *testing.T) {
 		t.Errorf("the column headings are\n%q, want\n%q", columns, wantColumns)
 	}
 	if !slices.Contains(rows, "20 groups") {
-		t.Errorf("the rows are read as %q", rows)
+		t.Errorf("the row names are %q, want them to include \"20 groups\"", rows)
 	}
 
 	const live = `#page > [role="status"]`

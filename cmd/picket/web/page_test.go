@@ -119,7 +119,7 @@ func (p *tab) checkLayout(name string) {
 			p.emulate(width, 800, scheme)
 			var actual int
 			if err := p.eval(`document.scrollingElement.scrollWidth`, &actual); err != nil || actual > width {
-				p.t.Errorf("%s: the page is %d wide in a window of %d (%v)", name, actual, width, err)
+				p.t.Errorf("%s: the page is %d px wide in a window of %d px (%v)", name, actual, width, err)
 			}
 			var wrapped []string
 			const js = `[...document.querySelectorAll("section > table > thead th")].filter((x) => x.offsetHeight > 40).map((x) => x.innerText)`
@@ -130,7 +130,7 @@ func (p *tab) checkLayout(name string) {
 			_ = p.eval(`getComputedStyle(document.body).color`, &text)
 			_ = p.eval(`getComputedStyle(document.body).backgroundColor`, &back)
 			if dark := brightness(text) > brightness(back); dark != (scheme == "dark") {
-				p.t.Errorf("%s: %s on %s in the %s scheme", name, text, back, scheme)
+				p.t.Errorf("%s: text color %s on background %s does not match the %s scheme", name, text, back, scheme)
 			}
 			p.saveScreenshot(fmt.Sprintf("%s-%d-%s", name, width, scheme))
 		}
@@ -167,14 +167,14 @@ func (p *tab) checkNoForeignRequestsOrErrors(address string) {
 		case "Network.requestWillBeSent":
 			requests++
 			if u, err := url.Parse(params.Request.URL); err != nil || u.Host != own.Host {
-				p.t.Errorf("the page asked for %s", params.Request.URL)
+				p.t.Errorf("the web UI requested %s from another host", params.Request.URL)
 			}
 		case "Runtime.exceptionThrown", "Log.entryAdded":
-			p.t.Errorf("the page complains: %s", e.Params)
+			p.t.Errorf("the web UI logged an error: %s", e.Params)
 		}
 	}
 	if requests < 10 {
-		p.t.Errorf("only %d requests were seen: the test is blind", requests)
+		p.t.Errorf("only %d requests were recorded, so the check is probably broken", requests)
 	}
 }
 
@@ -197,16 +197,16 @@ func TestPage(t *testing.T) {
 			t.Fatal(err)
 		}
 		if result.Pwned != 0 || result.Foreign != 0 {
-			t.Errorf("%s: a text became markup: %d elements, script ran: %v", name, result.Foreign, result.Pwned == 1)
+			t.Errorf("%s: text was interpreted as markup: %d injected elements, script ran: %v", name, result.Foreign, result.Pwned == 1)
 		}
 		if strings.Contains(result.Address, "#") {
-			t.Errorf("%s: the token stays in the address: %s", name, result.Address)
+			t.Errorf("%s: the token was not removed from the URL: %s", name, result.Address)
 		}
 		if name == "well" && !strings.Contains(result.Said, "shadow mode") {
-			t.Errorf("a shadow cluster does not say that it is one: %s", result.Said)
+			t.Errorf("the web UI of a shadow cluster does not mention shadow mode: %s", result.Said)
 		}
 		if name == "hostile" && !strings.Contains(result.Said, hostileTexts[1]) {
-			t.Errorf("a text is not shown as it is: %s", result.Said)
+			t.Errorf("hostile text is not displayed verbatim: %s", result.Said)
 		}
 		p.checkNoForeignRequestsOrErrors(address)
 		p.send("Page.close", nil, nil)

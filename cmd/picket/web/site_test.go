@@ -58,7 +58,7 @@ func (v *testClient) login(token string) int {
 	}
 	c := res.Cookies()[0]
 	if !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != "/" || c.Domain != "" || c.Secure != v.site.Secure {
-		v.t.Errorf("the cookie is %v", c)
+		v.t.Errorf("the login cookie has the wrong attributes: %v", c)
 	}
 	var got struct{ Half string }
 	if err := json.NewDecoder(res.Body).Decode(&got); err != nil {
@@ -74,7 +74,7 @@ func TestGuards(t *testing.T) {
 	s := newTestSite(healthyCluster(3, 3), t)
 	in := &testClient{t: t, site: s}
 	if code := in.login(s.Keys.Token(time.Now().Add(time.Hour))); code != http.StatusOK {
-		t.Fatalf("a good token is answered %d", code)
+		t.Fatalf("login with a valid token: got status %d, want 200", code)
 	}
 	out := &testClient{t: t, site: s}
 	for _, c := range []struct {
@@ -121,13 +121,13 @@ func TestGuards(t *testing.T) {
 		res := c.who.request(c.method, c.path, c.header...)
 		body, _ := io.ReadAll(res.Body)
 		if res.StatusCode != c.want {
-			t.Errorf("%s: %s %s is answered %d, want %d: %.200s", c.name, c.method, c.path, res.StatusCode, c.want, body)
+			t.Errorf("%s: %s %s returned status %d, want %d: %.200s", c.name, c.method, c.path, res.StatusCode, c.want, body)
 		}
 		if csp := res.Header.Get("Content-Security-Policy"); csp != contentSecurityPolicy || res.Header.Get("Cache-Control") != "no-store" {
-			t.Errorf("%s: policy %q, cache %q", c.name, csp, res.Header.Get("Cache-Control"))
+			t.Errorf("%s: got Content-Security-Policy %q and Cache-Control %q, want contentSecurityPolicy and no-store", c.name, csp, res.Header.Get("Cache-Control"))
 		}
 		if want := `{"error":{"class":"refused"`; c.want >= 400 && !strings.HasPrefix(string(body), want) {
-			t.Errorf("%s: the refusal is %.200s", c.name, body)
+			t.Errorf("%s: got body %.200s, want an error of class refused", c.name, body)
 		}
 	}
 }
@@ -143,7 +143,7 @@ func TestTokens(t *testing.T) {
 	for _, bad := range []string{"", "x", token[:len(token)-1], token + "A", strings.Repeat("A", len(token)),
 		(Keys(func() []Key { return []Key{{ID: 1, Secret: []byte("another")}} })).Token(now.Add(time.Hour))} {
 		if code := v.login(bad); code != http.StatusUnauthorized {
-			t.Errorf("token %q is answered %d", bad, code)
+			t.Errorf("login with invalid token %q: got status %d, want 401", bad, code)
 		}
 	}
 	flipped := []byte(token)
@@ -151,40 +151,40 @@ func TestTokens(t *testing.T) {
 		was := flipped[i]
 		flipped[i] = "AB"[btoi(was == 'A')]
 		if code := v.login(string(flipped)); code != http.StatusUnauthorized {
-			t.Errorf("letter %d changed: answered %d", i, code)
+			t.Errorf("token with character %d changed: got status %d, want 401", i, code)
 		}
 		flipped[i] = was
 	}
 	if code := v.login(token); code != http.StatusOK {
-		t.Fatalf("a good token is answered %d", code)
+		t.Fatalf("login with a valid token: got status %d, want 200", code)
 	}
 	if code := (&testClient{t: t, site: s}).login(v.half); code != http.StatusUnauthorized {
-		t.Errorf("half of a login is taken for a token: %d", code)
+		t.Errorf("half of a login used as a token: got status %d, want 401", code)
 	}
 	again := *v
 	if again.login(token); again.half == v.half {
-		t.Error("two logins are the same")
+		t.Error("two logins returned the same secret")
 	}
 	mixed := &testClient{t: t, site: s, cookie: again.cookie, half: v.half}
 	if res := mixed.request("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
-		t.Errorf("halves of two logins are answered %d", res.StatusCode)
+		t.Errorf("halves of two different logins: got status %d, want 401", res.StatusCode)
 	}
 	keys := s.Keys
 	s.Keys = func() []Key { return []Key{{ID: 2, Secret: []byte("the next one")}, keys()[0]} } // A key rotation is in progress.
 	if res := v.request("GET", "/v1/status"); res.StatusCode != http.StatusOK {
-		t.Errorf("with a second key: answered %d", res.StatusCode)
+		t.Errorf("during a key rotation: got status %d, want 200", res.StatusCode)
 	}
 	s.Keys = func() []Key { return []Key{{ID: 2, Secret: []byte("the next one")}} }
 	if res := v.request("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
-		t.Errorf("without its key: answered %d", res.StatusCode)
+		t.Errorf("after the signing key was removed: got status %d, want 401", res.StatusCode)
 	}
 	s.Keys = keys
 	now = now.Add(time.Hour)
 	if res := v.request("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
-		t.Errorf("after its end: answered %d", res.StatusCode)
+		t.Errorf("expired login: got status %d, want 401", res.StatusCode)
 	}
 	if code := v.login(token); code != http.StatusUnauthorized {
-		t.Errorf("the token after its end: answered %d", code)
+		t.Errorf("expired token: got status %d, want 401", code)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestServiceWorkerCachesAllFiles(t *testing.T) {
 	}
 	for path := range pageFiles {
 		if path != "/worker.js" && !strings.Contains(string(b), `"`+path+`"`) {
-			t.Errorf("%s is not kept", path)
+			t.Errorf("the service worker does not cache %s", path)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func FuzzRequests(f *testing.F) {
 			}
 			for e, c := range r.Votes {
 				if was := claims[e]; was.By != "" && was != c {
-					t.Fatalf("vote %s was %+v, and is %+v", e, was, c)
+					t.Fatalf("claimed vote %s changed from %+v to %+v", e, was, c)
 				}
 				claims[e] = c
 			}
@@ -50,7 +50,7 @@ func FuzzFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		must(t, os.WriteFile(d.recordPath("shop"), text, 0o600))
 		if _, original, _ := d.readRecord("shop"); original {
-			t.Error("it is believed")
+			t.Error("arbitrary file content was accepted as having a valid seal")
 		}
 	})
 }

@@ -35,7 +35,7 @@ func must(t testing.TB, err error) {
 func expectError(t testing.TB, err error, want string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Fatalf("%v, want an error with %q", err, want)
+		t.Fatalf("got error %v, want one containing %q", err, want)
 	}
 }
 

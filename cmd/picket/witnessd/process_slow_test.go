@@ -77,7 +77,7 @@ func TestHundredClusters(t *testing.T) {
 		return err
 	})
 	if busy > 1200*time.Millisecond || written > 0 {
-		t.Errorf("a minute at rest takes %v of a processor and writes %d bytes: want at most 2%%, and none", busy, written)
+		t.Errorf("an idle minute used %v of CPU time and wrote %d bytes, want at most 2%% CPU and no writes", busy, written)
 	}
 	won := make([]bool, len(stores))
 	runOnAll("claim", func(i int, s vote.Store) error {
@@ -88,10 +88,10 @@ func TestHundredClusters(t *testing.T) {
 	})
 	for i := 0; i < len(won); i += 2 {
 		if won[i] == won[i+1] {
-			t.Errorf("cluster%d: node1 has the vote: %t, and node2: %t", i/2, won[i], won[i+1])
+			t.Errorf("cluster%d: node1 won the vote = %t, node2 won = %t; want exactly one winner", i/2, won[i], won[i+1])
 		}
 	}
 	if most := p.procValue("status", "VmHWM"); most > 64<<10 {
-		t.Errorf("%d KiB were resident, want at most 64 MiB", most)
+		t.Errorf("peak resident memory is %d KiB, want at most 64 MiB", most)
 	}
 }

@@ -111,7 +111,7 @@ func TestProcess(t *testing.T) {
 	p.expectOutput(0, `shop +alone +node1, \S+ ago +node1 none since startup, node2 \d`, "list")
 	p.expectOutput(0, `"still": true`, "list", "--json")
 	if page, metrics := p.fetchPage("/"), p.fetchPage("/metrics"); !strings.Contains(page, "shop     alone") || !strings.Contains(metrics, "picket_witness_writable 1") {
-		t.Errorf("page:\n%s\nmetrics:\n%s", page, metrics)
+		t.Errorf("the page does not show shop as alone, or the metrics do not show a writable witness; page:\n%s\nmetrics:\n%s", page, metrics)
 	}
 
 	for i := range 20 {
@@ -126,7 +126,7 @@ func TestProcess(t *testing.T) {
 		p.start()
 		after, err := vote.Take(ctx, b, e, node2Claim)
 		if err != nil || !after.Offered || after.IsFree() || before == claimedByNode1 && after != claimedByNode1 {
-			t.Fatalf("vote %s was %+v, and is %+v (%v)", e, before, after, err)
+			t.Fatalf("vote %s changed from %+v to %+v (%v), want it claimed and any earlier claim preserved", e, before, after, err)
 		}
 	}
 

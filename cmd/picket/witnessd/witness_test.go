@@ -123,7 +123,7 @@ func TestRestoredFileFreesNoVote(t *testing.T) {
 			must(t, restore(file, backup))
 			s.start()
 			if n, err := vote.Take(ctx, p.openStore("node2"), epoch, node2Claim); err != nil || n != (vote.StoredState{}) {
-				t.Fatalf("%s: the other node finds %+v, %v", name, n, err)
+				t.Fatalf("%s: Take by the other node = %+v, %v; want an empty state", name, n, err)
 			}
 			expectError(t, a.Offer(ctx, epoch), "is obsolete")
 			must(t, a.Offer(ctx, epoch+1))
@@ -166,7 +166,7 @@ func TestUnwrittenClaimIsNotVisible(t *testing.T) {
 	expectVote(t, a, epoch, unclaimed)
 	expectError(t, a.Check(ctx), "cannot write")
 	if s.List().IsHealthy() {
-		t.Error("the list is fine")
+		t.Error("List reports a healthy witness after a failed write")
 	}
 	must(t, os.Remove(file))
 	must(t, a.Check(ctx))
@@ -195,7 +195,7 @@ func TestWritesAreBounded(t *testing.T) {
 	expectVote(t, a, epoch, vote.StoredState{})
 	expectError(t, a.Offer(ctx, epoch), "is obsolete")
 	if r, _, err := s.dir.readRecord("shop"); err != nil || len(r.Votes) != maxVotes {
-		t.Errorf("%d votes are kept (%v)", len(r.Votes), err)
+		t.Errorf("the record holds %d votes (%v), want maxVotes", len(r.Votes), err)
 	}
 }
 
@@ -268,7 +268,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 	}
 	must(t, last.SetReadDeadline(time.Now().Add(time.Minute)))
 	if _, err := last.Read(make([]byte, 1)); err != io.EOF {
-		t.Fatalf("one connection too many: %v", err)
+		t.Fatalf("read on a connection over the limit returned %v, want EOF", err)
 	}
 	expectError(t, shop.openStore("node1").Check(t.Context()), "does not respond")
 	must(t, roundTrip(neighbour, neighbourReq))
@@ -372,7 +372,7 @@ func TestList(t *testing.T) {
 	s.List().writeMetrics(&metrics)
 	for _, want := range []string{`state{name="shop",state="alone"} 1`, `node="node1",key="` + p.nodes["node1"].KeyHash + `"} 0`, `node="node2",key="` + p.nodes["node2"].KeyHash + `"} 1`} {
 		if !strings.Contains(metrics.String(), want) {
-			t.Errorf("no %s in:\n%s", want, &metrics)
+			t.Errorf("the metrics do not contain %s:\n%s", want, &metrics)
 		}
 	}
 	s.advanceClock(missedAfter + time.Second)
@@ -403,6 +403,6 @@ func TestRestoredHardLinkDoesNotFreeAVote(t *testing.T) {
 	must(t, os.Rename(file+".backup", file))
 	s.start()
 	if n, err := vote.Take(ctx, p.openStore("node2"), epoch, node2Claim); err != nil || n.IsHeldBy(node2Claim.By, node2Claim.Entry) {
-		t.Errorf("node1 has the vote, and node2 got %+v, %v", n, err)
+		t.Errorf("Take by node2 = %+v, %v; want node2 not to get the vote that node1 holds", n, err)
 	}
 }

@@ -46,7 +46,7 @@ func TestCallsShareAConnection(t *testing.T) {
 		}
 		all.Wait()
 		if c.http.IdleConnTimeout != 0 {
-			t.Error("net/http begins a new connection whenever this is over, in use or not")
+			t.Error("IdleConnTimeout is set, so net/http opens a new connection whenever it elapses, even if one is in use")
 		}
 		if n := a.Stats().Dialled; n != 1 {
 			t.Errorf("%d connections", n)

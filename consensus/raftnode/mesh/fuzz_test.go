@@ -19,7 +19,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, status int, body []byte) {
 		out, err := readResponse(&http.Response{StatusCode: status, Body: io.NopCloser(bytes.NewReader(body))}, 1000)
 		if err == nil && (status != http.StatusOK || !bytes.Equal(out, body) || len(out) > 1000) {
-			t.Fatalf("status %d was taken for an answer of %d bytes", status, len(out))
+			t.Fatalf("a response with status %d and %d bytes was wrongly accepted", status, len(out))
 		}
 	})
 }
@@ -32,7 +32,7 @@ func FuzzRequest(f *testing.F) {
 	f.Add("/a", make([]byte, 2000))
 	f.Fuzz(func(t *testing.T, method string, body []byte) {
 		if isValidMethod(method) && (method == "" || len(method) > maxMethod || strings.Contains(method, "..") || strings.HasPrefix(method, "/")) {
-			t.Fatalf("%q is a method", method)
+			t.Fatalf("%q was accepted as a method name", method)
 		}
 		w := httptest.NewRecorder()
 		got, err := readBody(w, httptest.NewRequest(http.MethodPost, "/join", bytes.NewReader(body)), 1000)
@@ -41,7 +41,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		writeResponse(w, got, err, 500)
 		if w.Code == http.StatusOK && w.Body.Len() > 500 {
-			t.Fatalf("an answer of %d bytes", w.Body.Len())
+			t.Fatalf("the response has %d bytes, want at most 500", w.Body.Len())
 		}
 	})
 }

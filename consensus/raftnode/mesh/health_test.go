@@ -39,7 +39,7 @@ func TestUnresponsiveLinkIsRankedLast(t *testing.T) {
 		l := newLab(t, network, nil)
 		a, b := l.peers["node1"], l.peers["node2"]
 		srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) {
-			t.Error("a check reached the handler")
+			t.Error("a link health check reached the call handler")
 			return nil, nil
 		})
 		if err != nil {
@@ -48,7 +48,7 @@ func TestUnresponsiveLinkIsRankedLast(t *testing.T) {
 		startWatch(t, a.Mesh)
 		wait.Until(t, 10*time.Second, "both links work", func() bool { return tcpStateOf(a.Mesh, "a") == TCPOK && tcpStateOf(a.Mesh, "b") == TCPOK })
 		if links, alive := a.LinksTo("node2"); links[0] != "a" || alive != 2 {
-			t.Errorf("links %v, %d alive", links, alive)
+			t.Errorf("got links %v with %d alive, want a first and 2 alive", links, alive)
 		}
 		srv.Close()
 		b.Close()
@@ -63,15 +63,15 @@ func TestUnresponsiveLinkIsRankedLast(t *testing.T) {
 			return links[0] == "b" && tcpStateOf(a.Mesh, "b") == TCPRefused
 		})
 		if got := tcpStateOf(a.Mesh, "a"); got != TCPOK {
-			t.Errorf("a is called %s: its kernel acknowledges everything, so the wire is not to blame", got)
+			t.Errorf("link a is %s, want TCPOK because the peer's kernel acknowledges all packets", got)
 		}
 		if links, alive := a.LinksTo("node2"); !slices.Equal(links, []string{"b", "a"}) || alive != 1 {
-			t.Errorf("links %v, %d alive: the mute one must come last", links, alive)
+			t.Errorf("got links %v with %d alive, want the unresponsive link last and 1 alive", links, alive)
 		}
 		unresponsive.Close()
 		wait.Until(t, 10*time.Second, "a refuses too, which is no fault of the wire", func() bool { return tcpStateOf(a.Mesh, "a") == TCPRefused })
 		if links, alive := a.LinksTo("node2"); links[0] != "a" || alive != 2 {
-			t.Errorf("links %v, %d alive", links, alive)
+			t.Errorf("got links %v with %d alive, want a first and 2 alive", links, alive)
 		}
 	})
 }
@@ -84,11 +84,11 @@ func TestConnectionTimeoutDemotesLink(t *testing.T) {
 		a, b := l.peers["node1"], l.peers["node2"]
 		a.recordTimeout("node2", "a", net.ErrClosed)
 		if tcpStateOf(a.Mesh, "a") != TCPUnknown {
-			t.Error("any error of a connection counts as a fault of the wire")
+			t.Error("a connection error other than a timeout counted as a link failure")
 		}
 		a.recordTimeout("node2", "a", &net.OpError{Op: "read", Err: syscall.ETIMEDOUT})
 		if links, alive := a.LinksTo("node2"); links[0] != "b" || alive != 1 || tcpStateOf(a.Mesh, "a") != TCPUnknown {
-			t.Errorf("after a time-out: %v, links %v", a.Ways(), links)
+			t.Errorf("after a timeout: got paths %v and links %v, want b first, 1 alive and a in state TCPUnknown", a.Ways(), links)
 		}
 		srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) { return nil, nil })
 		if err != nil {
@@ -114,7 +114,7 @@ func TestStuckPathDropsConnections(t *testing.T) {
 		open := func(link string) chan error {
 			c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
 			if err != nil || linkOf(t, c) != link {
-				t.Fatalf("not over %s: %v", link, err)
+				t.Fatalf("Dial did not connect over link %s: %v", link, err)
 			}
 			in, err := ln.Accept()
 			if err != nil {
@@ -137,13 +137,13 @@ func TestStuckPathDropsConnections(t *testing.T) {
 		select {
 		case <-first:
 		case <-wait.Context(t, 5*time.Second).Done():
-			t.Error("the connection stays where large packets are lost")
+			t.Error("the connection stayed open on a link that drops large packets")
 		}
 		second := open("b")
 		stuck(1)
 		select {
 		case <-second:
-			t.Error("the last way was given up")
+			t.Error("the connection on the last remaining link was closed")
 		case <-time.After(100 * time.Millisecond):
 		}
 	})
@@ -162,11 +162,11 @@ func TestFailureThreshold(t *testing.T) {
 		}{{TCPOK, TCPOK}, {TCPBlocked, TCPOK}, {TCPOK, TCPOK}, {TCPStuck, TCPOK}, {TCPBlocked, TCPBlocked}, {TCPStuck, TCPStuck}, {TCPOK, TCPOK}, {TCPUnknown, TCPOK}, {TCPUnknown, TCPOK}} {
 			a.recordCheck(p, c.is)
 			if got := tcpStateOf(a, p.link); got != c.want {
-				t.Errorf("step %d: %q, not %q", i, got, c.want)
+				t.Errorf("step %d: got state %q, want %q", i, got, c.want)
 			}
 		}
 		if a.recordCheck(path{peer: "node9"}, TCPOK) || time.Since(a.Ways()[0].OK) > time.Minute {
-			t.Error("a stranger's check counts, or a good one has no time")
+			t.Error("a check of an unknown peer was recorded, or a successful check has no timestamp")
 		}
 	})
 }
@@ -216,13 +216,13 @@ func TestBusyPeerDelaysSecondHandshake(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*maxHeadStart)
 			began := time.Now()
 			if dial(ctx) == nil {
-				t.Errorf("%s: a mute peer answers", name)
+				t.Errorf("%s: dialing an unresponsive peer succeeded", name)
 			}
 			cancel()
 			select {
 			case at := <-secondLinkDialled:
 				if d := at.Sub(began); d < maxHeadStart*9/10 {
-					t.Errorf("%s: the second link is dialled after %v", name, d)
+					t.Errorf("%s: the second link was dialed after %v, want about maxHeadStart or later", name, d)
 				}
 			default:
 				t.Errorf("%s: the second link is never tried", name)
@@ -261,7 +261,7 @@ func (l *lab) blackhole(t *testing.T, at netip.AddrPort) {
 		}
 		t.Cleanup(func() { c.Close() })
 	}
-	t.Fatal("its queue has no end")
+	t.Fatal("the listen backlog never filled up")
 }
 
 // TestBlockedWhileOthersDial checks that a link that drops all connects is reported as blocked even while other
@@ -282,7 +282,7 @@ func TestBlockedWhileOthersDial(t *testing.T) {
 			go func() { _, err := c.call(ctx, "node2", "node2:1000", "x", nil); other <- err }()
 			time.Sleep(time.Duration(i) * 300 * time.Millisecond)
 			if is := c.checkPath(t.Context(), p); is != TCPBlocked {
-				t.Errorf("%d ms after another's dial began: %q", 300*i, is)
+				t.Errorf("%d ms after a concurrent dial began: got state %q, want TCPBlocked", 300*i, is)
 			}
 			cancel()
 			<-other

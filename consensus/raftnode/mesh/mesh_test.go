@@ -157,21 +157,21 @@ func TestDialPrefersLiveLinksAndDropLinkCloses(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := linkOf(t, c); got != "a" {
-			t.Errorf("dialled over %s", got)
+			t.Errorf("Dial used link %s, want a", got)
 		}
 		in, err := ln.Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
 		if p, link, _ := PeerOf(in); p != "node1" || link != "a" {
-			t.Errorf("inbound from %s over %s", p, link)
+			t.Errorf("got an inbound connection from %s over %s, want node1 over a", p, link)
 		}
 		ended := make(chan error, 1)
 		go func() { _, err := in.Read(make([]byte, 1)); ended <- err }()
 		a.ranks[0].Store(int64(RankDead))
 		a.DropLink("node2", "a")
 		if err := <-ended; err == nil {
-			t.Error("the connection lives on")
+			t.Error("the connection is still open after DropLink")
 		}
 		c2, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft)
 		if err != nil || linkOf(t, c2) != "b" {
@@ -225,7 +225,7 @@ func TestHandshakeRejections(t *testing.T) {
 		}
 		good := func() *tls.Config { return newTestIdentity(t, l.ca, "node2").ClientConfig("node1", ALPNRaft) }
 		if err := try(good()); err != nil {
-			t.Errorf("a good peer was refused: %v", err)
+			t.Errorf("a valid peer was rejected: %v", err)
 		}
 		bare, old := good(), good()
 		bare.Certificates = nil
@@ -234,15 +234,15 @@ func TestHandshakeRejections(t *testing.T) {
 		foreign.Certificates = newTestIdentity(t, other, "node2").ClientConfig("node1", ALPNRaft).Certificates
 		for name, cfg := range map[string]*tls.Config{"no certificate": bare, "TLS 1.2": old, "another CA": foreign} {
 			if err := try(cfg); err == nil {
-				t.Errorf("%s was let in", name)
+				t.Errorf("%s: the handshake succeeded, want a rejection", name)
 			}
 		}
 		if err := try(newTestIdentity(t, l.ca, "node2").ClientConfig("node3", ALPNRaft)); !errors.Is(err, pki.ErrWrongName) {
-			t.Errorf("node1 passed for node3: %v", err)
+			t.Errorf("dialing node1 as node3 returned %v, want ErrWrongName", err)
 		}
 		admitted.Store(false)
 		if err := try(good()); err == nil {
-			t.Error("a node that is not admitted was let in")
+			t.Error("a node that is not admitted completed the handshake")
 		}
 		if _, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft); !errors.Is(err, ErrNotAdmitted) {
 			t.Errorf("dial: %v", err)
@@ -258,7 +258,7 @@ func TestRefusedMeansDaemonDead(t *testing.T) {
 	l := newTCPLab(t)
 	a, b := l.peers["node1"], l.peers["node2"]
 	if age := a.SinceKernelResponse("node2"); age >= 0 {
-		t.Errorf("nobody was asked, and node2 lived %v ago", age)
+		t.Errorf("SinceKernelResponse = %v before any probe, want a negative value", age)
 	}
 	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); refused || err != nil {
 		t.Errorf("alive: %v %v", refused, err)
@@ -266,13 +266,13 @@ func TestRefusedMeansDaemonDead(t *testing.T) {
 	b.Close()
 	probed := time.Now()
 	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); !refused || err != nil {
-		t.Errorf("daemon dead: %v %v", refused, err)
+		t.Errorf("Probe with the daemon down = %v, %v; want true, nil", refused, err)
 	}
 	if refused, age := a.Refused("node2"); !refused || age > time.Since(probed) {
 		t.Errorf("Refused: %v %v", refused, age)
 	}
 	if a.SinceKernelResponse("node2") < 0 || a.SinceKernelResponse("node3") >= 0 {
-		t.Errorf("a kernel that refuses lives: %v; one that was not asked: %v", a.SinceKernelResponse("node2"), a.SinceKernelResponse("node3"))
+		t.Errorf("SinceKernelResponse = %v for a node that refused and %v for an unprobed node, want only the second to be negative", a.SinceKernelResponse("node2"), a.SinceKernelResponse("node3"))
 	}
 }
 
@@ -290,11 +290,11 @@ func TestListenLater(t *testing.T) {
 	}
 	defer m.Close()
 	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); !refused || err != nil {
-		t.Errorf("before it listens: %v %v", refused, err)
+		t.Errorf("Probe before Listen = %v, %v; want true, nil", refused, err)
 	}
 	m.Listen()
 	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); refused || err != nil {
-		t.Errorf("when it listens: %v %v", refused, err)
+		t.Errorf("Probe after Listen = %v, %v; want false, nil", refused, err)
 	}
 }
 
@@ -344,7 +344,7 @@ func TestAbsentAddressIsRetried(t *testing.T) {
 	m.Recheck()
 	wait.Until(t, 10*time.Second, "lo listens once it can", func() bool { return m.Listening()["lo"] == nil })
 	if m.Listening()["nosuch0"] == nil {
-		t.Error("a link whose NIC does not exist listens")
+		t.Error("a link whose interface does not exist is reported as listening")
 	}
 }
 
@@ -382,7 +382,7 @@ func TestCalls(t *testing.T) {
 			}
 		}
 		if n := a.Stats().Dialled; n != 1 {
-			t.Errorf("%d connections for 20 calls", n)
+			t.Errorf("got %d connections for 20 calls, want 1", n)
 		}
 		if out, err := c.CallIdempotent(wait.Context(t, 5*time.Second), "node2", "echo", []byte("hi")); err != nil || string(out) != "node1 hi" {
 			t.Errorf("%q %v", out, err)
@@ -396,7 +396,7 @@ func TestCalls(t *testing.T) {
 		}
 		var ce *CallError
 		if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", make([]byte, MaxBody+1)); !errors.As(err, &ce) || ce.MayHaveRun {
-			t.Errorf("too large: %v", err)
+			t.Errorf("an oversized call returned %v, want a CallError without MayHaveRun", err)
 		}
 		before := ran.Load()
 		res := make(chan error, 1)
@@ -493,7 +493,7 @@ func TestJoinRateIsLimited(t *testing.T) {
 			}
 		}
 		if busy == 0 {
-			t.Error("30 joins at once and none was told to wait")
+			t.Error("none of 30 concurrent joins was rate limited")
 		}
 	})
 }

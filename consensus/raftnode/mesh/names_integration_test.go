@@ -27,7 +27,7 @@ func TestAlternativeInterfaceName(t *testing.T) {
 		}
 		l.Interface = "beats1"
 		if _, _, wrong := lookupNIC(l); wrong == nil {
-			t.Error("beats1 was found")
+			t.Error("lookupNIC found the nonexistent interface beats1")
 		}
 		return err
 	})

@@ -139,13 +139,13 @@ func (l floodLab) checkJoinAndPeerConnect(t *testing.T) {
 	ctx := wait.Context(t, time.Minute)
 	out, err := l.join(ctx, "me")
 	if err != nil || string(out) != "welcome me" {
-		t.Errorf("the join: %q, %v", out, err)
+		t.Errorf("join = %q, %v; want \"welcome me\"", out, err)
 	}
 	l.peers["node2"].SetPeers(map[ids.Node][]PeerLink{"node1": l.peerLinks["node1"][:1]})
 	if _, err := l.peers["node2"].Dial(ctx, "node1", ALPNCall); err != nil {
-		t.Fatalf("the peer: %v", err)
+		t.Fatalf("the peer failed to connect: %v", err)
 	}
 	if _, err := l.calls.Accept(); err != nil {
-		t.Errorf("the peer: %v", err)
+		t.Errorf("the peer failed to connect: %v", err)
 	}
 }

@@ -58,7 +58,7 @@ func TestRenewedIdentity(t *testing.T) {
 		out2, in2 := pair()
 		checkCarriesData(out2, in2)
 		if got := peerKeyHash(out2); got != next.KeyHash || got == old {
-			t.Error("a new connection shows the old certificate")
+			t.Error("a new connection does not present the renewed certificate")
 		}
 		checkCarriesData(out, in)
 		if d := b.Stats().Dropped + a.Stats().Dropped; d != 0 {
@@ -70,7 +70,7 @@ func TestRenewedIdentity(t *testing.T) {
 		}
 		for _, id := range []*pki.Identity{newTestIdentity(t, l.ca, "node1"), newTestIdentity(t, other, "node2")} {
 			if b.SetIdentity(id) == nil {
-				t.Error("another node's or another cluster's certificate was taken")
+				t.Error("SetIdentity accepted a certificate of another node or another cluster")
 			}
 		}
 	})
@@ -95,13 +95,13 @@ func TestSameNameWithOtherKeyIsRejected(t *testing.T) {
 		}
 		key.Store(b.id.KeyHash)
 		if c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNCall); err != nil {
-			t.Fatalf("the machine that was admitted: %v", err)
+			t.Fatalf("dialing the admitted machine failed: %v", err)
 		} else {
 			c.Close()
 		}
 		key.Store(newTestIdentity(t, l.ca, "node2").KeyHash)
 		if _, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNCall); !errors.Is(err, ErrNotAdmitted) {
-			t.Errorf("dialled another machine of that name: %v", err)
+			t.Errorf("dialing another machine with the same name returned %v, want ErrNotAdmitted", err)
 		}
 		before := a.Stats()
 		c, err := b.Dial(wait.Context(t, 5*time.Second), "node1", ALPNCall)
@@ -109,7 +109,7 @@ func TestSameNameWithOtherKeyIsRejected(t *testing.T) {
 			defer c.Close()
 			_ = c.SetReadDeadline(time.Now().Add(2 * time.Second))
 			if _, err = c.Read(make([]byte, 1)); err == nil {
-				t.Error("another machine of that name was let in")
+				t.Error("a connection from another machine with the same name was accepted")
 			}
 		}
 		wait.Until(t, 10*time.Second, "the refusal is counted", func() bool { return a.Stats().Failed > before.Failed })

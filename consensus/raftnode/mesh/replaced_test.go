@@ -36,7 +36,7 @@ func TestReplacedMachine(t *testing.T) {
 		key.Store(newTestIdentity(t, l.ca, "node2").KeyHash) // the new machine's key
 		l.peers["node1"].SetPeers(l.peerLinks)
 		if out, err := old.Call(wait.Context(t, 5*time.Second), "node1", "x", nil); err == nil {
-			t.Errorf("the replaced machine was answered: %q", out)
+			t.Errorf("a call from the replaced machine succeeded: %q", out)
 		}
 	})
 }

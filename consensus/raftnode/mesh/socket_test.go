@@ -22,7 +22,7 @@ func TestSegmentSizeIsLimited(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i.Snd_mss > maxSegmentSize {
-			t.Errorf("%s sends segments of %d bytes: a path of 1280 loses them", what, i.Snd_mss)
+			t.Errorf("%s sends segments of %d bytes, too large for a path MTU of 1280", what, i.Snd_mss)
 		}
 	}
 	ln, err := b.Accept(ALPNRaft)

@@ -36,7 +36,7 @@ func TestWebUICert(t *testing.T) {
 		}
 	}
 	if life := cert.Leaf.NotAfter.Sub(cert.Leaf.NotBefore); life > 398*24*time.Hour {
-		t.Errorf("it lives for %v: browsers take no more than 398 days", life)
+		t.Errorf("the certificate is valid for %v, want at most the 398 days that browsers accept", life)
 	}
 	own, key, err := ca.parseSigner()
 	if err != nil {
@@ -45,7 +45,7 @@ func TestWebUICert(t *testing.T) {
 	nodes := x509.NewCertPool()
 	nodes.AddCert(own)
 	if name, err := verifyLeaf(cert.Leaf, own, nodes); err == nil {
-		t.Errorf("the certificate of the page proves node %s", name)
+		t.Errorf("the web UI certificate was accepted as the identity of node %s", name)
 	}
 	// Anyone with the CA key can sign a certificate for any name, which browsers must reject.
 	forged := *cert.Leaf
@@ -60,9 +60,9 @@ func TestWebUICert(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := bank.Verify(x509.VerifyOptions{Roots: roots, DNSName: "bank.example"}); err == nil {
-		t.Error("a browser would believe the cluster's CA for any site")
+		t.Error("a browser would trust the cluster's CA for any website")
 	}
 	if _, err := bank.Verify(x509.VerifyOptions{Roots: nodes, DNSName: "bank.example"}); err != nil {
-		t.Errorf("the forgery is none, and the test blind: %v", err)
+		t.Errorf("the forged certificate is invalid even under the node CA, so the test is not meaningful: %v", err)
 	}
 }

@@ -71,7 +71,7 @@ func FuzzPeerCert(f *testing.F) {
 			return
 		}
 		if name, err := id.Verify(leaf); err == nil && (name != "node1" || string(leaf.Raw) != string(block.Bytes)) {
-			t.Fatalf("a certificate that this cluster did not sign was taken for %s", name)
+			t.Fatalf("a certificate that this cluster did not sign was accepted as %s", name)
 		}
 		_ = verifyPin([]*x509.Certificate{leaf}, ca.Fingerprint())
 	})
@@ -86,14 +86,14 @@ func FuzzPEM(f *testing.F) {
 	f.Add(ca.Bundle(), []byte{})
 	f.Fuzz(func(t *testing.T, a, b []byte) {
 		if got, err := ParseCA(a, b); err == nil && got.ClusterID == "" {
-			t.Fatal("a CA without an id")
+			t.Fatal("ParseCA accepted a CA without a cluster ID")
 		}
 		if id, err := NewIdentity(a, b, ca.Cert); err == nil && ids.CheckName("node name", string(id.Node)) != nil {
-			t.Fatalf("an identity of %q", id.Node)
+			t.Fatalf("NewIdentity accepted the invalid node name %q", id.Node)
 		}
 		if got, err := ParseBundle(a); err == nil {
 			if again, err := ParseBundle(got.Bundle()); err != nil || again.Fingerprint() != got.Fingerprint() {
-				t.Fatalf("a CA does not come back from its bundle: %v", err)
+				t.Fatalf("the CA did not survive a round trip through its bundle: %v", err)
 			}
 		}
 		_, _ = parseCSR(a)

@@ -122,7 +122,7 @@ func TestHandshakes(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			serr, cerr := runHandshake(t, server, tc.client)
 			if ok := serr == nil && cerr == nil; ok != tc.ok {
-				t.Fatalf("server %v, client %v", serr, cerr)
+				t.Fatalf("unexpected handshake outcome: server error %v, client error %v", serr, cerr)
 			}
 			if tc.is != nil && !errors.Is(serr, tc.is) && !errors.Is(cerr, tc.is) {
 				t.Errorf("server %v, client %v, want %v", serr, cerr, tc.is)
@@ -155,7 +155,7 @@ func TestSignNodeRefuses(t *testing.T) {
 		t.Errorf("name: %v", err)
 	}
 	if _, err := ca.SignNode(csr, "node1", "king", time.Now(), 0); err == nil {
-		t.Error("role king was signed")
+		t.Error("SignNode accepted the unknown role king")
 	}
 	for _, bad := range []string{"", "junk", string(ca.Cert), strings.Repeat("x", maxPEM+1)} {
 		if _, err := ca.SignNode([]byte(bad), "node1", RoleMember, time.Now(), 0); err == nil {
@@ -234,7 +234,7 @@ func TestFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := LoadRing(dir); err != nil || got.SealingKeyID() != 1 || [HeartbeatKeyLen]byte(got.Key(1)) != hb {
-		t.Errorf("heartbeat key: %v", err)
+		t.Errorf("LoadRing did not return the saved heartbeat key: %v", err)
 	}
 	if got, err := LoadCA(dir); err != nil || got.ClusterID != ca.ClusterID || len(got.ClusterID) != 32 {
 		t.Errorf("CA: %v", err)
@@ -283,14 +283,14 @@ func TestVerifyCache(t *testing.T) {
 			t.Errorf("%s, %v", n, err)
 		}
 		if _, err := id.Verify(bad); !errors.Is(err, ErrWrongCluster) {
-			t.Errorf("another cluster's: %v", err)
+			t.Errorf("Verify of another cluster's certificate returned %v, want ErrWrongCluster", err)
 		}
 		forged := *good
 		forged.Raw, forged.Signature = slices.Clone(good.Raw), slices.Clone(good.Signature)
 		forged.Raw[len(forged.Raw)-1] ^= 1 // The signature is at the end of Raw.
 		forged.Signature[len(forged.Signature)-1] ^= 1
 		if _, err := id.Verify(&forged); !errors.Is(err, ErrWrongCluster) {
-			t.Errorf("an altered one: %v", err)
+			t.Errorf("Verify of an altered certificate returned %v, want ErrWrongCluster", err)
 		}
 	}
 	for range maxVerified + 1 {
@@ -299,7 +299,7 @@ func TestVerifyCache(t *testing.T) {
 		}
 	}
 	if n := len(id.verified); n > maxVerified {
-		t.Errorf("%d are remembered", n)
+		t.Errorf("%d certificates are cached, want at most maxVerified", n)
 	}
 }
 

@@ -27,13 +27,13 @@ func TestRing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got.Changed != r.Changed || got.SealingKeyID() != r.SealingKeyID() || len(got.Keys) != len(r.Keys) || !bytes.Equal(got.Key(1), r.Key(1)) || !bytes.Equal(got.Key(2), r.Key(2)) {
-			t.Errorf("%v came back as %v", r, got)
+			t.Errorf("saved ring %v was loaded as %v", r, got)
 		}
 	}
 	for _, r := range []Ring{{}, {Keys: []RingKey{{ID: 1, Secret: []byte("short")}}}, {Keys: []RingKey{first.Keys[0], first.Keys[0]}},
 		{Keys: []RingKey{{ID: 0, Secret: key[:]}}}, {Keys: append(second.Keys[:2:2], RingKey{ID: 3, Secret: key[:]})}} {
 		if SaveRing(dir, r) == nil {
-			t.Errorf("%v was written", r)
+			t.Errorf("SaveRing accepted the invalid ring %v", r)
 		}
 	}
 	for _, text := range []string{"", "x", `{"keys":[]}`, `{"keys":[{"id":1,"secret":"AAAA"}]}`} {
@@ -41,7 +41,7 @@ func TestRing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r, err := LoadRing(dir); err == nil {
-			t.Errorf("%q was read as %v", text, r)
+			t.Errorf("LoadRing accepted the invalid file %q as %v", text, r)
 		}
 	}
 }
@@ -64,25 +64,25 @@ func TestSeal(t *testing.T) {
 	}
 	b, err := ca.Seal("key 2", secret)
 	if err != nil || bytes.Equal(a, b) || bytes.Contains(a, secret[:8]) {
-		t.Errorf("sealed twice: %x %x %v", a, b, err)
+		t.Errorf("sealing twice returned %x and %x (%v), want different ciphertexts that hide the secret", a, b, err)
 	}
 	if got, err := ca.Unseal("key 2", a); err != nil || !bytes.Equal(got, secret) {
 		t.Errorf("unsealed %q, %v", got, err)
 	}
 	if _, err := ca.Unseal("key 3", a); err == nil {
-		t.Error("a secret was opened under another label")
+		t.Error("Unseal succeeded with the wrong label")
 	}
 	if _, err := other.Unseal("key 2", a); err == nil {
-		t.Error("another cluster's CA opened it")
+		t.Error("Unseal succeeded with another cluster's CA")
 	}
 	for i := range a {
 		bad := bytes.Clone(a)
 		bad[i] ^= 1
 		if _, err := ca.Unseal("key 2", bad); err == nil {
-			t.Fatalf("byte %d was changed unnoticed", i)
+			t.Fatalf("Unseal did not detect a change to byte %d", i)
 		}
 	}
 	if _, err := ca.Unseal("key 2", a[:10]); err == nil {
-		t.Error("a cut one was opened")
+		t.Error("Unseal accepted a truncated secret")
 	}
 }

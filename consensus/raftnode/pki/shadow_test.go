@@ -35,18 +35,18 @@ func TestShadowMarkCannotBeRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !shadow.Shadow || real.Shadow {
-		t.Fatalf("shadow %v, real %v", shadow.Shadow, real.Shadow)
+		t.Fatalf("Shadow = %v for the shadow CA and %v for the real CA, want true and false", shadow.Shadow, real.Shadow)
 	}
 	again, err := ParseCA(shadow.Cert, shadow.Key)
 	if err != nil || !again.Shadow {
-		t.Fatalf("read again: %v, %v", again.Shadow, err)
+		t.Fatalf("after ParseCA: Shadow = %v, error %v; want true, nil", again.Shadow, err)
 	}
 	id, err := signedIdentity(t, shadow, shadow.Cert)
 	if err != nil || !IsShadow(id.CA) {
-		t.Fatalf("a node of a shadow cluster: %v", err)
+		t.Fatalf("the identity of a shadow node is invalid or lacks the shadow mark: %v", err)
 	}
 	if got := id.cert.Leaf.DNSNames; len(got) != 1 || got[0] != "node1.shadow.picket" {
-		t.Errorf("names %q: an older version would take this node for a real one", got)
+		t.Errorf("got DNS names %q, want only node1.shadow.picket so that older versions do not treat the node as real", got)
 	}
 
 	key, err := parseKey(shadow.Key)
@@ -58,17 +58,17 @@ func TestShadowMarkCannotBeRemoved(t *testing.T) {
 		t.Fatalf("forged: %+v, %v", forged, err)
 	}
 	if _, err := signedIdentity(t, shadow, forged.Cert); !errors.Is(err, ErrWrongCluster) {
-		t.Errorf("a node whose CA lost the mark: %v", err)
+		t.Errorf("an identity whose CA lost the shadow mark: got error %v, want ErrWrongCluster", err)
 	}
 	other, err := signedIdentity(t, forged, forged.Cert)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := id.Verify(other.cert.Leaf); !errors.Is(err, ErrWrongCluster) {
-		t.Errorf("a shadow node lets in one without the mark: %v", err)
+		t.Errorf("a shadow node verifying an unmarked node: got error %v, want ErrWrongCluster", err)
 	}
 	if _, err := other.Verify(id.cert.Leaf); !errors.Is(err, ErrWrongCluster) {
-		t.Errorf("a node without the mark lets in a shadow node: %v", err)
+		t.Errorf("an unmarked node verifying a shadow node: got error %v, want ErrWrongCluster", err)
 	}
 }
 

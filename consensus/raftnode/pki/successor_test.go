@@ -61,18 +61,18 @@ func TestSuccessor(t *testing.T) {
 	}
 	if next.ClusterID != old.ClusterID || next.Name != old.Name || next.Generation != 1 || next.Shadow ||
 		!ClusterCreatedAt(cert).Equal(clusterCreated) || cert.NotAfter.Year() != 2084 {
-		t.Errorf("the successor is %s of %s, generation %d, from %v to %v", next.ClusterID, next.Name, next.Generation, ClusterCreatedAt(cert), cert.NotAfter)
+		t.Errorf("got an unexpected successor CA: cluster ID %s, name %s, generation %d, valid from %v to %v", next.ClusterID, next.Name, next.Generation, ClusterCreatedAt(cert), cert.NotAfter)
 	}
 	sealed, err := next.Seal("key", []byte("secret"))
 	if _, opened := old.Unseal("key", sealed); err != nil || opened == nil {
-		t.Errorf("the old CA opens what the new one sealed: %v", err)
+		t.Errorf("Seal failed, or the old CA unsealed a secret of the new CA: %v", err)
 	}
 	shadow, err := NewShadow("prod", clusterCreated)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if s, err := shadow.Successor(1, clusterCreated.AddDate(-50, 0, 0)); err != nil || !s.Shadow {
-		t.Errorf("a shadow became real by a new CA: %v", err)
+		t.Errorf("the successor of a shadow CA is not a shadow CA: %v", err)
 	}
 }
 
@@ -86,14 +86,14 @@ func TestKnownKey(t *testing.T) {
 		return member && n == "node1" && key == away.KeyHash
 	})
 	if name, err := id.Verify(away.cert.Leaf); name != "node1" || err != nil {
-		t.Errorf("a node that was away is %q: %v", name, err)
+		t.Errorf("Verify of a known key signed by the old CA = %q, %v; want node1", name, err)
 	}
 	if _, err := id.Verify(forged.cert.Leaf); !errors.Is(err, ErrWrongCluster) {
-		t.Errorf("the old CA still makes nodes: %v", err)
+		t.Errorf("Verify of an unknown key signed by the old CA returned %v, want ErrWrongCluster", err)
 	}
 	member = false
 	if _, err := id.Verify(away.cert.Leaf); !errors.Is(err, ErrWrongCluster) {
-		t.Errorf("a removed node is remembered: %v", err)
+		t.Errorf("Verify of a removed node returned %v, want ErrWrongCluster", err)
 	}
 }
 
@@ -106,17 +106,17 @@ func TestReplaceSurvivesCrash(t *testing.T) {
 		t.Helper()
 		gotCA, err := LoadCA(dir)
 		if err != nil || gotCA.Fingerprint() != ca.Fingerprint() {
-			t.Fatalf("%s: the CA has generation %d: %v", step, gotCA.Generation, err)
+			t.Fatalf("%s: LoadCA returned the wrong CA (generation %d): %v", step, gotCA.Generation, err)
 		}
 		if id, err := LoadNode(dir); err != nil || id.Fingerprint() != signer.Fingerprint() {
-			t.Fatalf("%s: the node's certificate: %v", step, err)
+			t.Fatalf("%s: LoadNode did not return a certificate from the expected CA: %v", step, err)
 		}
 	}
 	if err := errors.Join(SaveCA(dir, old), SaveNode(dir, oldID.PEM(), key, old.Cert), SaveOffered(dir, []CA{old, next})); err != nil {
 		t.Fatal(err)
 	}
 	if list, err := LoadOffered(dir); err != nil || len(list) != 2 || list[1].Fingerprint() != next.Fingerprint() {
-		t.Fatalf("%d CAs were offered: %v", len(list), err)
+		t.Fatalf("LoadOffered returned %d CAs and error %v, want 2 with the successor last", len(list), err)
 	}
 	checkLoads("offered", old, old)
 	if err := ReplaceCA(dir, next); err != nil {
@@ -130,7 +130,7 @@ func TestReplaceSurvivesCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	if SaveNodeCert(dir, oldID, newID) == nil {
-		t.Fatal("the renewal did not stop")
+		t.Fatal("SaveNodeCert succeeded, want it to fail at the CA certificate file")
 	}
 	checkLoads("before the CA's certificate", next, old)
 	if err := errors.Join(os.RemoveAll(public), os.WriteFile(public, next.Cert, 0o644)); err != nil {
@@ -150,7 +150,7 @@ func TestExpiredCAStillSigns(t *testing.T) {
 	now := clusterCreated.AddDate(35, 0, 0)
 	id := identitySignedBy(t, ca, newTestKey(t), now)
 	if !id.Expires.After(now) {
-		t.Errorf("the certificate ends on %v", id.Expires)
+		t.Errorf("the certificate expires on %v, want a future time", id.Expires)
 	}
 	chain := []*x509.Certificate{id.cert.Leaf, id.CA}
 	if err := errors.Join(verifyPin(chain, ca.Fingerprint()), CheckClock(chain, now)); err != nil {

@@ -182,7 +182,7 @@ func (d *leader) facts() plan.Facts {
 		Devices:    d.exec.deviceFacts(),
 		Cannot:     d.currentStartBlockers(),
 		Inspection: d.inspection,
-		Vote:       d.witness.standing(),
+		Vote:       d.witness.voteStatus(),
 		Diverged:   d.checksums.divergedNodes(),
 	}
 	for i := range d.st.Nodes {

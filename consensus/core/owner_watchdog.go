@@ -14,29 +14,29 @@ const (
 	maxRearmDelay = 10 * time.Minute
 )
 
-// dogPhase is what this process knows of the watchdog's mode. It begins as dogUnknown, or as dogArmed if the process
+// watchdogPhase is what this process knows of the watchdog's mode. It begins as watchdogUnknown, or as watchdogArmed if the process
 // has inherited the open device, and has these transitions:
 //
-//	dogUnknown, dogArmed              -> dogRelaxed   nothing runs here, and every grant has been given back
-//	dogUnknown, dogRelaxed, dogFailed -> dogAsked     a group needs the watchdog (from dogFailed, only after a pause)
-//	dogAsked                          -> dogArmed     the device has been armed
-//	dogAsked, dogArmed                -> dogFailed    the device could not be armed, or has been lost
-type dogPhase int
+//	watchdogUnknown, watchdogArmed              -> watchdogRelaxed   nothing runs here, and every grant has been given back
+//	watchdogUnknown, watchdogRelaxed, watchdogFailed -> watchdogArming     a group needs the watchdog (from watchdogFailed, only after a pause)
+//	watchdogArming                          -> watchdogArmed     the device has been armed
+//	watchdogArming, watchdogArmed                -> watchdogFailed    the device could not be armed, or has been lost
+type watchdogPhase int
 
 const (
-	dogUnknown dogPhase = iota // no request has been made yet
-	dogRelaxed                 // nothing is running; disarmed, or fed without lease grants
-	dogAsked                   // a WatchdogHold is waiting for its answer
-	dogArmed                   // armed, and fed only on lease grants
-	dogFailed                  // could not be armed, or was lost
+	watchdogUnknown watchdogPhase = iota // no request has been made yet
+	watchdogRelaxed                      // nothing is running; disarmed, or fed without lease grants
+	watchdogArming                       // a WatchdogHold is waiting for its answer
+	watchdogArmed                        // armed, and fed only on lease grants
+	watchdogFailed                       // could not be armed, or was lost
 )
 
 // watchdog decides when the owner arms, feeds and relaxes the watchdog device.
 type watchdog struct {
 	*shared
 	groups guardedGroups
-	phase  dogPhase
-	// armedAt is the time after which only lease grants have fed the watchdog. It is valid in dogArmed.
+	phase  watchdogPhase
+	// armedAt is the time after which only lease grants have fed the watchdog. It is valid in watchdogArmed.
 	armedAt time.Duration
 	// facts is the newest description of the device, and reported is true once the caller has reported on the
 	// device. err explains why there is no usable watchdog.
@@ -72,7 +72,7 @@ func newWatchdog(s *shared, groups guardedGroups) *watchdog {
 		w.leftoverTimeout = max(w.leftoverTimeout, e.Armed)
 	}
 	if s.opt.WatchdogOpen {
-		w.phase, w.armedAt, w.leftoverTimeout = dogArmed, s.now, 0
+		w.phase, w.armedAt, w.leftoverTimeout = watchdogArmed, s.now, 0
 	}
 	return w
 }
@@ -82,7 +82,7 @@ func newWatchdog(s *shared, groups guardedGroups) *watchdog {
 // without one, and is guarded from this process's next lease grant on.
 func (w *watchdog) allowsStart(leftover bool) bool {
 	switch {
-	case w.phase == dogArmed:
+	case w.phase == watchdogArmed:
 		// A longer timeout must be in the log before anything relies on it (rule 12). The log must also not
 		// claim that a duplicate descriptor prevents the feed on close.
 		declared := w.declaredWatchdog()
@@ -98,7 +98,7 @@ func (w *watchdog) allowsStart(leftover bool) bool {
 // earliestRenewal returns the time after which a renewal must have been sent to allow the start of a group that
 // was granted at grantedAt (rule 7).
 func (w *watchdog) earliestRenewal(grantedAt time.Duration) time.Duration {
-	if w.phase == dogArmed {
+	if w.phase == watchdogArmed {
 		return max(grantedAt, w.armedAt)
 	}
 	return grantedAt
@@ -109,12 +109,12 @@ func (w *watchdog) earliestRenewal(grantedAt time.Duration) time.Duration {
 // 13).
 func (w *watchdog) step() {
 	switch {
-	case w.phase == dogAsked:
+	case w.phase == watchdogArming:
 	case w.groups.mayBeRunning():
 		w.guardRunning()
 	case !w.groups.hasUnreleasedGroups():
 		w.relax()
-	case w.phase != dogArmed && w.wantsWatchdog() && w.canTryArm():
+	case w.phase != watchdogArmed && w.wantsWatchdog() && w.canTryArm():
 		w.arm(false)
 	}
 }
@@ -122,12 +122,12 @@ func (w *watchdog) step() {
 // relax emits a WatchdogRelax, once, because nothing is running. A process that has just started does so too,
 // because its predecessor may have ended after stopping everything but before relaxing the watchdog.
 func (w *watchdog) relax() {
-	if w.relaxSent || (w.phase == dogUnknown && !w.wantsWatchdog() && w.st.Revision != 0) {
+	if w.relaxSent || (w.phase == watchdogUnknown && !w.wantsWatchdog() && w.st.Revision != 0) {
 		return
 	}
 	w.relaxSent, w.leftoverTimeout = true, 0
-	if w.phase != dogFailed {
-		w.phase = dogRelaxed
+	if w.phase != watchdogFailed {
+		w.phase = watchdogRelaxed
 	}
 	w.emit(WatchdogRelax{})
 }
@@ -135,7 +135,7 @@ func (w *watchdog) relax() {
 // guardRunning arms the watchdog while groups may already be running. It waits for a lease grant to this
 // process, and the open replaces the feed for that grant.
 func (w *watchdog) guardRunning() {
-	if w.phase == dogArmed || (w.leftoverTimeout == 0 && !w.wantsWatchdog()) || w.facts == nil && w.leftoverTimeout == 0 || !w.canTryArm() {
+	if w.phase == watchdogArmed || (w.leftoverTimeout == 0 && !w.wantsWatchdog()) || w.facts == nil && w.leftoverTimeout == 0 || !w.canTryArm() {
 		return
 	}
 	if at, ok := w.groups.lastGrantedRenewal(); ok && (!w.everFed || at > w.lastFed) {
@@ -144,7 +144,7 @@ func (w *watchdog) guardRunning() {
 	}
 }
 
-func (w *watchdog) isArmed() bool { return w.phase == dogArmed }
+func (w *watchdog) isArmed() bool { return w.phase == watchdogArmed }
 
 // mayFire reports whether a watchdog timer may be running, whether this process or an earlier one armed it.
 func (w *watchdog) mayFire() bool { return w.isArmed() || w.leftoverTimeout > 0 }
@@ -153,7 +153,7 @@ func (w *watchdog) mayFire() bool { return w.isArmed() || w.leftoverTimeout > 0 
 // has none. If a group were given back before the log showed that, it would be granted to this node again.
 func (w *watchdog) isKnownMissing() bool {
 	n := w.st.Node(w.opt.Self)
-	return w.phase == dogFailed && n != nil && n.Watchdog == nil && w.wantsWatchdog()
+	return w.phase == watchdogFailed && n != nil && n.Watchdog == nil && w.wantsWatchdog()
 }
 
 func (w *watchdog) failureReason() reason.Reason {
@@ -163,18 +163,18 @@ func (w *watchdog) failureReason() reason.Reason {
 // canTryArm reports whether the watchdog may be armed now, which is not the case during the backoff after a
 // failure.
 func (w *watchdog) canTryArm() bool {
-	return w.phase != dogFailed || w.hasReached(w.retryAt)
+	return w.phase != watchdogFailed || w.hasReached(w.retryAt)
 }
 
 func (w *watchdog) arm(adopt bool) {
-	w.phase, w.relaxSent = dogAsked, false
+	w.phase, w.relaxSent = watchdogArming, false
 	w.emit(WatchdogHold{Adopt: adopt})
 }
 
 // feed emits a WatchdogFeed if the watchdog is armed and a newer renewal has been granted.
 func (w *watchdog) feed() {
 	at, ok := w.groups.lastGrantedRenewal()
-	if w.phase != dogArmed || !ok || (w.everFed && at <= w.lastFed) {
+	if w.phase != watchdogArmed || !ok || (w.everFed && at <= w.lastFed) {
 		return
 	}
 	w.lastFed, w.everFed = at, true
@@ -185,22 +185,22 @@ func (w *watchdog) feed() {
 // be fed, so the groups that it guards are stopped gracefully before it fires.
 func (w *watchdog) handleFacts(e WatchdogFacts) {
 	w.reported, w.facts = true, e.Facts
-	if e.Err != "" || w.phase != dogFailed {
+	if e.Err != "" || w.phase != watchdogFailed {
 		w.err = e.Err // A device that is present but could not be armed keeps the reason for that failure.
 	}
-	if e.Facts == nil && e.Err != "" && w.phase == dogArmed {
+	if e.Facts == nil && e.Err != "" && w.phase == watchdogArmed {
 		w.markFailed(e.Err)
 	}
 }
 
 // handleReady processes the answer to a WatchdogHold.
 func (w *watchdog) handleReady(e WatchdogReady) {
-	if w.phase != dogAsked {
+	if w.phase != watchdogArming {
 		return
 	}
 	w.reported, w.err = true, e.Err
 	if e.OK {
-		w.phase = dogArmed
+		w.phase = watchdogArmed
 		w.armedAt = min(e.At, w.now)
 		w.facts = e.Facts
 		w.leftoverTimeout = 0
@@ -217,8 +217,8 @@ func (w *watchdog) handleReady(e WatchdogReady) {
 // watchdog can be armed again. If the running groups were guarded by this watchdog, or by the timer of an
 // earlier process, they are stopped gracefully. Groups that never had a watchdog keep running.
 func (w *watchdog) markFailed(err string) {
-	guarding := w.phase == dogArmed || w.leftoverTimeout > 0
-	w.phase, w.facts, w.err = dogFailed, nil, err
+	guarding := w.phase == watchdogArmed || w.leftoverTimeout > 0
+	w.phase, w.facts, w.err = watchdogFailed, nil, err
 	w.retryDelay = min(max(minRearmDelay, 2*w.retryDelay), maxRearmDelay)
 	w.retryAt = w.now + w.retryDelay
 	why := w.failureReason()
@@ -233,11 +233,11 @@ func (w *watchdog) markFailed(err string) {
 // would not hold. If groups may be running under the timer of the previous process, the declaration only
 // continues what that process declared (see state.Guard).
 func (w *watchdog) declaration() *state.Watchdog {
-	if w.facts == nil || !w.wantsWatchdog() || (w.phase == dogFailed && !w.hasReached(w.retryAt)) {
+	if w.facts == nil || !w.wantsWatchdog() || (w.phase == watchdogFailed && !w.hasReached(w.retryAt)) {
 		return nil
 	}
 	facts := *w.facts
-	facts.Armed = w.phase == dogArmed
+	facts.Armed = w.phase == watchdogArmed
 	// A duplicate descriptor in PID 1 does not prevent the feed on close. PID 1 closes it when it becomes
 	// systemd-shutdown, and file systems that cannot be unmounted remain in use for a while after that.
 	facts.Held = false

@@ -114,7 +114,7 @@ func (c *Core) ViewWithCachedPlan() View {
 		Links:      c.peers.links(),
 		Peers:      c.peers.views(),
 		Servers:    append([]Server(nil), c.servers...),
-		Vote:       c.witness.standing(),
+		Vote:       c.witness.voteStatus(),
 		Ticks:      ticks,
 		Reach:      c.connectivity.local(),
 		LeaveWaits: c.lifecycle.awaitedGroups(),

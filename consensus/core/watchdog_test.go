@@ -327,7 +327,7 @@ func TestWatchdogRemovedAndAddedWhileRunning(t *testing.T) {
 	if _, f, r, _ := b.countWatchdogActions(); f == 0 || r != 0 {
 		t.Errorf("watchdog no longer configured while a group runs: got %d feeds and %d relaxes, want some feeds and no relax", f, r)
 	}
-	if b.c.owner.watchdog.phase != dogArmed {
+	if b.c.owner.watchdog.phase != watchdogArmed {
 		t.Error("the watchdog was disarmed while a group runs")
 	}
 	b.advance(50*time.Millisecond, "n3")

@@ -52,7 +52,7 @@ func (v *witnessVoter) holds(x vote.Vote) bool { return v.held.Has(x) }
 
 // holder returns the node that holds the current vote, or "" if no holder is known.
 func (v *witnessVoter) holder() ids.Node {
-	switch note, _ := v.stores.lastNote(v.vote); {
+	switch note, _ := v.stores.lastStoredState(v.vote); {
 	case v.holds(v.vote):
 		return v.opt.Self
 	case v.partnerReport.Holds != 0 && v.partnerReport.Holds == v.vote.Epoch, v.vote.Place == vote.GivenTo(v.partner()) && v.st.Votes.Overrule != v.vote.Epoch:
@@ -82,7 +82,7 @@ func (v *witnessVoter) step() {
 	if !v.shouldClaim() {
 		return
 	}
-	if note, read := v.stores.lastNote(v.vote); !read || note.IsFree() || note.IsHeldBy(v.opt.Self, v.lastIndex()) {
+	if note, read := v.stores.lastStoredState(v.vote); !read || note.IsFree() || note.IsHeldBy(v.opt.Self, v.lastIndex()) {
 		v.claim(v.vote)
 	}
 }
@@ -339,26 +339,26 @@ func (v *witnessVoter) isHandoverPending() bool {
 
 // isSpent reports whether the current vote is no longer available for either node to claim.
 func (v *witnessVoter) isSpent() bool {
-	note, read := v.stores.lastNote(v.vote)
+	note, read := v.stores.lastStoredState(v.vote)
 	return !v.vote.Place.IsStore() || v.holder() != "" || read && !note.IsFree()
 }
 
 // isDurableAt reports whether this node's vote is stored at the given place, and whether that store would
 // confirm this node as its holder after a reboot.
 func (v *witnessVoter) isDurableAt(at vote.Place) bool {
-	note, read := v.stores.lastNote(v.vote)
+	note, read := v.stores.lastStoredState(v.vote)
 	return v.vote.Place == at && v.vote.Epoch != v.held.Word && (!read || note.IsHeldBy(v.opt.Self, v.lastIndex()))
 }
 
-// standing returns the status of the witness vote, or nil if the cluster has neither a vote nor a witness
+// voteStatus returns the status of the witness vote, or nil if the cluster has neither a vote nor a witness
 // store.
-func (v *witnessVoter) standing() *vote.Status {
+func (v *witnessVoter) voteStatus() *vote.Status {
 	if v.vote.Epoch == 0 && v.st.Witness == "" {
 		return nil
 	}
 	s := &vote.Status{Vote: v.vote, Holder: v.holder(), Held: v.holds(v.vote), Returns: v.isHandoverPending(), Obstacles: v.stores.obstacles()}
 	s.Overruled = v.overruledNode()
-	s.Note, s.Read = v.stores.lastNote(v.vote)
+	s.Note, s.Read = v.stores.lastStoredState(v.vote)
 	if other := v.partner(); other != "" && s.Holder == other && s.Note.Claim.By != other {
 		// The holder is known from the log or from the partner's report.
 		s.Note.Claim = vote.Claim{By: other, Entry: v.lastIndex()}

@@ -34,7 +34,7 @@ type storeStatus struct {
 	place        vote.Place
 	checkedAt    time.Duration // when the newest job ended, or 0 if a poll is due
 	epoch        vote.Epoch    // epoch of the vote that note describes, or 0
-	note         vote.StoredState
+	stored       vote.StoredState
 	usable       bool // the store has answered a poll, and at most one poll has gone unanswered since
 	failures     int  // number of failed jobs since the last successful poll
 	lastErr      string
@@ -154,7 +154,7 @@ func (s *witnessStores) finishJob(e Consulted) (storeJob, bool) {
 	}
 	// The result of a slow poll must not overwrite a claim that was read in the meantime.
 	if e.Read && j.Vote == s.vote && (x.epoch != j.Vote.Epoch || j.startedAt >= x.checkedAt || !e.Note.IsFree()) {
-		x.epoch, x.note = j.Vote.Epoch, e.Note
+		x.epoch, x.stored = j.Vote.Epoch, e.Note
 	}
 	if j.Job == vote.JobOffer {
 		if x.failedOffers++; e.Err == "" {
@@ -171,11 +171,11 @@ func (s *witnessStores) finishJob(e Consulted) (storeJob, bool) {
 	return j, true
 }
 
-// lastNote returns what the store last reported about the vote v. read is false if nothing has been read about
+// lastStoredState returns what the store last reported about the vote v. read is false if nothing has been read about
 // that vote.
-func (s *witnessStores) lastNote(v vote.Vote) (n vote.StoredState, read bool) {
+func (s *witnessStores) lastStoredState(v vote.Vote) (n vote.StoredState, read bool) {
 	if x := s.status(v.Place); x != nil && v.Epoch != 0 && x.epoch == v.Epoch {
-		return x.note, true
+		return x.stored, true
 	}
 	return vote.StoredState{}, false
 }

@@ -53,7 +53,7 @@ var watchdogMutants = []mutant{
 	{"the watchdog is fed periodically, without lease grants", []sourceEdit{
 		{"lease/feeder.go", "return f.mode == ModeFree }", "return f.mode != ModeOff }"}}, 0, ""},
 	{"the core requests a feed although the watchdog is not armed", []sourceEdit{
-		{"core/owner_watchdog.go", "	if w.phase != dogArmed || !ok ||", "	if !ok ||"}}, 0, "core"},
+		{"core/owner_watchdog.go", "\tif w.phase != watchdogArmed || !ok ||", "	if !ok ||"}}, 0, "core"},
 	{"the feeder accepts lease grants in every mode", []sourceEdit{
 		{"lease/feeder.go", "return f.mode == ModeGranted && f.hasFed && sent > f.lastFeedAt", "return f.hasFed && sent > f.lastFeedAt"}}, 0, "lease"},
 	{"the watchdog is disarmed when a stop begins instead of when it ends", []sourceEdit{

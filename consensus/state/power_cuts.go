@@ -84,21 +84,21 @@ func (c applyContext) reconcilePowerCuts(was *Config) {
 	for i := range c.s.Nodes {
 		n := &c.s.Nodes[i]
 		old, now := was.Node(n.Name), c.s.Config.Node(n.Name)
-		var reserved []PowerCut
+		var kept []PowerCut
 		for _, cut := range n.Cuts {
 			if old == nil || now == nil {
 				break
 			}
 			device := now.findEquivalentDevice(old.Device(cut.Device))
-			if device == nil || slices.ContainsFunc(reserved, func(o PowerCut) bool { return o.Device == device.ID }) {
+			if device == nil || slices.ContainsFunc(kept, func(o PowerCut) bool { return o.Device == device.ID }) {
 				continue
 			}
 			cut.Device = device.ID
-			reserved = append(reserved, cut)
+			kept = append(kept, cut)
 		}
-		slices.SortFunc(reserved, func(a, b PowerCut) int { return strings.Compare(a.Device, b.Device) })
-		if !slices.Equal(reserved, n.Cuts) {
-			c.mutableNode(n.Name).Cuts = reserved
+		slices.SortFunc(kept, func(a, b PowerCut) int { return strings.Compare(a.Device, b.Device) })
+		if !slices.Equal(kept, n.Cuts) {
+			c.mutableNode(n.Name).Cuts = kept
 		}
 	}
 }

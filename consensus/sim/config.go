@@ -88,7 +88,7 @@ func (w *World) baseConfig() state.Config {
 // daemonVersion returns the version that the machine's current process announces. With Options.Older, the first
 // process on each machine supports only log format 1.
 func (w *World) daemonVersion(m *machine) string {
-	if w.opt.Older && m.starts == 1 {
+	if w.opt.Older && m.startCounter == 1 {
 		return "sim"
 	}
 	return state.VersionWithFormat("sim")
@@ -153,7 +153,7 @@ func (w *World) bootstrapLog() {
 
 // joinCommands returns the commands that create a join token and admit the machine with it.
 func (m *machine) joinCommands() (state.TokenMint, state.NodeAdmit) {
-	hash := strings.Repeat(fmt.Sprintf("%02x", (m.index+1+4*m.joins)%256), 32)
+	hash := strings.Repeat(fmt.Sprintf("%02x", (m.index+1+4*m.rejoinAttempts)%256), 32)
 	a := state.NodeAdmit{Name: m.name, Role: m.role, TokenHash: hash}
 	for k := range m.nics {
 		a.Links = append(a.Links, state.LinkAddr{Interface: nicName(k), Addr: fmt.Sprintf("10.0.%d.%d", k, m.index+1)})

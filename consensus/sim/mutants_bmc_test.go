@@ -4,10 +4,10 @@ package sim
 var bmcMutants = []mutant{
 	{"no power-off command is sent if the device already reports off", []sourceEdit{
 		{"sim/power.go", "		case first:\n", "		case first && (on || !off):\n"},
-		{"sim/power.go", "return at.was && !at.agreed", "return false && !at.agreed"},
+		{"sim/power.go", "return at.offBeforeCommand && !at.refusedAsAlreadyOff", "return false && !at.refusedAsAlreadyOff"},
 		{"plan/fence.go", "a.Report.Outcome == fencing.OutcomeOff && a.Report.Sent == 0", "false"}}, 256, ""},
 	{"an off reading that predates the command is trusted without the settle time", []sourceEdit{
-		{"sim/power.go", "return at.was && !at.agreed", "return false && !at.agreed"}}, 64, ""},
+		{"sim/power.go", "return at.offBeforeCommand && !at.refusedAsAlreadyOff", "return false && !at.refusedAsAlreadyOff"}}, 64, ""},
 	{"a machine that was already off before its fence is powered on afterward", []sourceEdit{
 		{"plan/power_on.go", "fe.Evidence == nil || wasAlreadyOff(fe)", "fe.Evidence == nil"}}, 1, ""},
 	{"a power-off whose reply was lost is assumed to have had no effect", []sourceEdit{

@@ -10,8 +10,8 @@ var powerMutants = []mutant{
 	{"a new boot that was powered off in place of the fenced boot is not powered on again", []sourceEdit{
 		{"plan/power_on.go", "!s.FormatEnabled(8) || n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, 1, ""},
 	{"a hypervisor's off reading is trusted before any command was sent", []sourceEdit{
-		{"sim/power.go", "at.was && at.b.virtual", "false"}}, 60, caughtByPower},
+		{"sim/power.go", "at.offBeforeCommand && at.b.virtual", "false"}}, 60, caughtByPower},
 	{"the off reading of a recently restarted fence device is trusted", []sourceEdit{
-		{"sim/power.go", "!at.knows() && !at.a.Ran", "false"},
-		{"sim/power.go", "at.was && (at.knows() || !ok || at.p.m.clock()-back >= awakeFor)", "at.was && (ok || back == 0)"}}, 60, caughtByPower},
+		{"sim/power.go", "!at.deviceKnowsPowerState() && !at.a.Ran", "false"},
+		{"sim/power.go", "at.offBeforeCommand && (at.deviceKnowsPowerState() || !ok || at.p.m.clock()-back >= minAnsweringTime)", "at.offBeforeCommand && (ok || back == 0)"}}, 60, caughtByPower},
 }

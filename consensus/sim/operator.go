@@ -224,7 +224,7 @@ func (w *World) rejoin(m *machine, index uint64) {
 	switch n := st.Node(m.name); {
 	case n != nil && n.Admitted > index:
 		w.stats.Rejoined++
-		m.disk, m.starts, m.reinstalling = raftStorage{}, 0, false
+		m.disk, m.startCounter, m.reinstalling = raftStorage{}, 0, false
 		m.overruled, m.keptUnplugged, m.db.unlabelled = false, false, true
 		m.powerOn(0)
 		return
@@ -238,7 +238,7 @@ func (w *World) rejoin(m *machine, index uint64) {
 	case n != nil:
 		w.runCommand(state.NodeRemove{Name: m.name, Operator: "root"})
 	default:
-		m.joins++
+		m.rejoinAttempts++
 		mint, admit := m.joinCommands()
 		w.runCommand(mint)
 		w.runCommand(admit)

@@ -126,6 +126,6 @@ func (s *raftServer) exitIfForked(leader *raftStorage) bool {
 func (w *World) noteDiscardedJoin(cmd state.Command, refusal reason.Reason) {
 	if up, ok := cmd.(state.NodeUp); ok && refusal.Code == reason.RefusedRestored && w.stats.Forks > 0 {
 		m := w.machine(up.Node)
-		m.mustRejoin = m.joins > 0 && m.proc != nil
+		m.mustRejoin = m.rejoinAttempts > 0 && m.proc != nil
 	}
 }

@@ -70,20 +70,20 @@ type attemptID struct {
 // the power state, requests the leader's permission, sends the command, and reads the state back, twice for a
 // power-off.
 type attempt struct {
-	p                 *process
-	a                 core.Power
-	b                 *bmc
-	startedAt         time.Duration // on the machine's clock
-	requestSeq        int           // number of the outstanding request
-	token             uint64
-	permissionAskedAt time.Duration // in virtual time
-	lastAnswerAt      time.Duration // the session's last answer, in virtual time
-	offReadings       int
-	commandSentAt     time.Duration // when the device answered the newest command, on the machine's clock
-	agreed            bool          // whether the device refused the command because the machine is already off
-	was               bool          // whether the device has reported off since before any command
-	done              bool
-	report            fencing.Report
+	p                   *process
+	a                   core.Power
+	b                   *bmc
+	startedAt           time.Duration // on the machine's clock
+	requestSeq          int           // number of the outstanding request
+	token               uint64
+	permissionAskedAt   time.Duration // in virtual time
+	lastAnswerAt        time.Duration // the session's last answer, in virtual time
+	offReadings         int
+	commandSentAt       time.Duration // when the device answered the newest command, on the machine's clock
+	refusedAsAlreadyOff bool          // whether the device refused the command because the machine is already off
+	offBeforeCommand    bool          // whether the device has reported off since before any command
+	done                bool
+	report              fencing.Report
 }
 
 // startPowerAttempt begins the attempt that the core has requested.
@@ -164,23 +164,23 @@ func (at *attempt) readPower(first bool) {
 			at.offReadings = 0
 			at.report.OffReadings = 0
 			at.report.AlreadyOff = false
-			at.was = false
+			at.offBeforeCommand = false
 		}
 		switch {
 		case on && !off:
 			at.finish(fencing.OutcomeOn, "on")
 		case first:
-			at.was = off && !on
-			if at.was && at.b.virtual {
+			at.offBeforeCommand = off && !on
+			if at.offBeforeCommand && at.b.virtual {
 				at.finish(fencing.OutcomeFailed, "off before any command: it may be suspended, or run on another host")
 				return
 			}
-			if !at.knows() && !at.a.Ran {
+			if !at.deviceKnowsPowerState() && !at.a.Ran {
 				at.p.after(time.Second, func() { at.readPower(true) }) // The machine may be booting.
 				return
 			}
 			back, ok := at.p.lastNoAnswer[at.b]
-			at.report.AlreadyOff = at.was && (at.knows() || !ok || at.p.m.clock()-back >= awakeFor)
+			at.report.AlreadyOff = at.offBeforeCommand && (at.deviceKnowsPowerState() || !ok || at.p.m.clock()-back >= minAnsweringTime)
 			at.requestPermission()
 		case on || !off:
 			at.p.after(200*time.Millisecond, func() { at.readPower(at.report.Sent == 0) })
@@ -204,23 +204,23 @@ func (at *attempt) readPower(first bool) {
 func (at *attempt) isOffUncertain() bool {
 	p, now := at.p, at.p.m.clock()
 	seen, ok := p.lastSeenOn[at.b]
-	return at.was && !at.agreed && !(ok && now-seen < seenOnValidity) &&
+	return at.offBeforeCommand && !at.refusedAsAlreadyOff && !(ok && now-seen < seenOnValidity) &&
 		(at.commandSentAt == 0 || now-at.commandSentAt < settleTime)
 }
 
-// knows reports whether the device can be assumed to know its machine's real power state. A device that
+// deviceKnowsPowerState reports whether the device can be assumed to know its machine's real power state. A device that
 // reported off before any command might have just restarted, so it must have reported on within seenOnValidity,
-// or have answered every check for awakeFor.
-func (at *attempt) knows() bool {
+// or have answered every check for minAnsweringTime.
+func (at *attempt) deviceKnowsPowerState() bool {
 	p := at.p
 	seen, ok := p.lastSeenOn[at.b]
 	since, awake := p.answeringSince[at.b]
-	return !at.was || ok && p.m.clock()-seen < seenOnValidity || awake && p.m.clock()-since >= awakeFor
+	return !at.offBeforeCommand || ok && p.m.clock()-seen < seenOnValidity || awake && p.m.clock()-since >= minAnsweringTime
 }
 
-// awakeFor is how long a device must have answered every check before it is assumed to know its machine's power
+// minAnsweringTime is how long a device must have answered every check before it is assumed to know its machine's power
 // state.
-const awakeFor = 90 * time.Second
+const minAnsweringTime = 90 * time.Second
 
 // seenOnValidity is how long after an on reading a device is known to track its machine's power state. A
 // restart of the device takes longer than that.
@@ -279,7 +279,7 @@ func (at *attempt) sendCommand() {
 	w, b, session := at.p.m.w, at.b, at.lastAnswerAt
 	at.report.Sent++
 	w.tracef("%s sends power %s to the BMC of %s (fence %d, attempt %d)", at.p.m.name, at.a.Op, at.a.Node, at.a.Fence, at.a.N)
-	if at.a.Op == fencing.OpOff && !at.was {
+	if at.a.Op == fencing.OpOff && !at.offBeforeCommand {
 		b.foundOn[at.a.Fence] = true
 	}
 	agreed := false
@@ -298,11 +298,11 @@ func (at *attempt) sendCommand() {
 		}
 		w.after(act, func() { at.applyCommand(session) })
 	}, func() {
-		if agreed && !at.knows() {
+		if agreed && !at.deviceKnowsPowerState() {
 			at.finish(fencing.OutcomeFailed, "it refuses to switch off what it calls off, and may not know better")
 			return
 		}
-		at.agreed, at.commandSentAt = agreed, at.p.m.clock()
+		at.refusedAsAlreadyOff, at.commandSentAt = agreed, at.p.m.clock()
 		at.readPower(false)
 	})
 }

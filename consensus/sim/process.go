@@ -16,7 +16,7 @@ type process struct {
 	raft           *raftServer
 	keeper         *replicaKeeper
 	session        uint64
-	judge          *heartbeat.ReplayFilter // filters incoming heartbeats, as the daemon's sockets do
+	replayFilter   *heartbeat.ReplayFilter // filters incoming heartbeats, as the daemon's sockets do
 	dead           bool
 	terminating    bool
 	stall          coreStall
@@ -88,7 +88,7 @@ func (m *machine) startDaemon() {
 		m.afterInBoot(startRetryDelay, m.startDaemon)
 		return
 	}
-	m.starts++
+	m.startCounter++
 	p := &process{
 		m:              m,
 		session:        w.rng.Uint64()>>8 | 1,
@@ -105,7 +105,7 @@ func (m *machine) startDaemon() {
 		runningSince:   w.now,
 	}
 	m.proc = p
-	p.judge = heartbeat.NewReplayFilter(p.session, w.timing().Interval, w.timing().Dead)
+	p.replayFilter = heartbeat.NewReplayFilter(p.session, w.timing().Interval, w.timing().Dead)
 	p.watchdog = newWatchdogLoop(p)
 	p.core = core.New(
 		core.Options{
@@ -113,7 +113,7 @@ func (m *machine) startDaemon() {
 			Self:         m.name,
 			Boot:         m.boot,
 			Session:      p.session,
-			Start:        m.starts,
+			Start:        m.startCounter,
 			UUID:         m.readUUID(),
 			Version:      w.daemonVersion(m),
 			Now:          m.clock(),
@@ -236,7 +236,7 @@ func (p *process) step(ev core.Event) {
 		return
 	}
 	if b, ok := ev.(core.Beat); ok { // Heartbeats are checked only now, because a busy process reads its sockets late.
-		if v, _ := p.judge.Check(p.m.clock(), b.Interface, b.Beat); v != heartbeat.Accepted {
+		if v, _ := p.replayFilter.Check(p.m.clock(), b.Interface, b.Beat); v != heartbeat.Accepted {
 			ev = core.Tick{} // A rejected heartbeat only wakes the process.
 		}
 	}

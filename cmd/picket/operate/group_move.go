@@ -147,23 +147,28 @@ func (r *Operations) commitMove(ctx context.Context, op control.Operation) (cont
 
 // awaitRelease reports whether the owner has released the group since old was read. It waits up to
 // moveWaitTimeout for a stop that is in progress.
-func (r *Operations) awaitRelease(ctx context.Context, old *state.Group) bool {
+func (r *Operations) awaitRelease(ctx context.Context, old *state.Group) (released bool) {
+	r.pollState(ctx, func(s state.State) bool {
+		g := s.Group(old.Name)
+		released = g == nil || g.Epoch != old.Epoch
+		return released || g.Phase != state.PhaseRevoked
+	})
+	return released
+}
+
+// pollState calls done with the current state until it returns true. It reports false if moveWaitTimeout passes
+// or ctx ends first.
+func (r *Operations) pollState(ctx context.Context, done func(state.State) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, moveWaitTimeout)
 	defer cancel()
-	for {
-		s := r.State()
-		switch g := s.Group(old.Name); {
-		case g == nil || g.Epoch != old.Epoch:
-			return true
-		case g.Phase != state.PhaseRevoked:
-			return false
-		}
+	for !done(r.State()) {
 		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
 			return false
 		}
 	}
+	return true
 }
 
 // hasStartBlocker reports whether an examination found that node n lacks a prerequisite of group g. Virtual IPs
@@ -201,21 +206,15 @@ const moveWaitTimeout = 5 * time.Second
 // awaitReplicaReady waits until the state machine would accept a move to a node whose replica is not ready yet.
 // After moveWaitTimeout it returns the state machine's refusal.
 func (r *Operations) awaitReplicaReady(ctx context.Context, g ids.Group, to ids.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, moveWaitTimeout)
-	defer cancel()
-	for {
-		s := r.State()
-		_, res := state.Apply(s, s.Index+1, state.Entry{Cmd: state.Move{Group: g, To: to, Operator: "picket"}})
-		if res.OK() {
-			return nil
-		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			return control.Refused(string(res.Refused.Code), res.Refused.Text(),
-				fmt.Sprintf("repeat the command when the replica on %s has caught up; to see its progress, run: picket why %s", to, g))
-		}
+	var res state.Result
+	if r.pollState(ctx, func(s state.State) bool {
+		_, res = state.Apply(s, s.Index+1, state.Entry{Cmd: state.Move{Group: g, To: to, Operator: "picket"}})
+		return res.OK()
+	}) {
+		return nil
 	}
+	return control.Refused(string(res.Refused.Code), res.Refused.Text(),
+		fmt.Sprintf("repeat the command when the replica on %s has caught up; to see its progress, run: picket why %s", to, g))
 }
 
 // conflictingGroups returns the groups on node n that have an anti-colocation constraint with g, in either

@@ -85,7 +85,7 @@ func TestCommandIsSentAtMostOnce(t *testing.T) {
 		h.bodies = nil
 		h.mu.Unlock()
 		sent, a, err := c.SendCommand(ctx, "/", "text/plain", "off")
-		if got := h.joined(); sent != (got == "off") && err == nil || got != "off" && got != "" {
+		if got := h.joined(); got == "off" && !sent || got == "" && sent && err == nil || got != "off" && got != "" {
 			t.Fatalf("the server received %q, but SendCommand = %v, %+v, %v; want at most one command, reported correctly", got, sent, a, err)
 		}
 	}

@@ -140,8 +140,9 @@ sim-long: go ## the simulator, for hours (SEEDS=100000)
 model: go ## model-check the real state machine in a small cluster (DEPTH=8, which takes minutes and gigabytes of memory)
 	go test -count=1 -tags slow -timeout 24h -v ./consensus/model -run EverySchedule -depth $${DEPTH:-8}
 
-.PHONY: stories-long
-stories-long: go namespaces ## repeat every cluster test in namespaces (COUNT=20)
+.PHONY: cluster-long stories-long
+stories-long: cluster-long
+cluster-long: go namespaces ## repeat every cluster test in namespaces (COUNT=20)
 	PICKET_STORIES_REPEAT=$${COUNT:-20} $(WITH) all go test -count=1 -tags integration,slow -timeout 24h -v ./integration/e2e
 	$(WITH) all go test -count=$${COUNT:-20} -tags integration,slow -p 1 -timeout 24h ./integration/netlab/... ./cmd/picket-lab
 

@@ -53,7 +53,7 @@ func TestPairs(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			sum = addStats(sum, r.Stats)
-			if text := strings.Join(r.Story, "\n"); len(r.Violations) > 0 {
+			if text := strings.Join(r.Trace, "\n"); len(r.Violations) > 0 {
 				t.Errorf("world %d (%s): go test ./consensus/sim -run TestPairs -way %[2]s -from %[1]d -pairs 1\n%[3]s", seed, w[0], text)
 			} else if *printTrace {
 				fmt.Println(text)
@@ -78,7 +78,7 @@ func TestRegressionPairs(t *testing.T) {
 		1193: vote.BMC,     // The leader's core stalled, and its daemon was restarted.
 	} {
 		if r := Run(seed, PairOptions(seed, address)); len(r.Violations) > 0 {
-			t.Errorf("world %d:\n%s", seed, strings.Join(r.Story, "\n"))
+			t.Errorf("world %d:\n%s", seed, strings.Join(r.Trace, "\n"))
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestReplicas(t *testing.T) {
 				defer mu.Unlock()
 				sum = addStats(sum, r.Stats)
 				if *printTrace {
-					fmt.Println(strings.Join(r.Story, "\n"))
+					fmt.Println(strings.Join(r.Trace, "\n"))
 				}
 				if len(r.Violations) > 0 {
 					t.Errorf("seed %d (go test ./consensus/sim -run %s -from %[1]d -runs 1 -tell):\nVIOLATION %[3]s",

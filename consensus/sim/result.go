@@ -7,8 +7,8 @@ type Result struct {
 	// Violations lists the broken invariants in the order in which they were found. It is empty if the run
 	// passed.
 	Violations []string
-	// Story is the trace of the run, with one timestamped line for each notable event.
-	Story []string
+	// Trace describes the run, with one timestamped line for each notable event.
+	Trace []string
 	// Stats lets a test verify that the run exercised the situations that it was meant to.
 	Stats Stats
 }

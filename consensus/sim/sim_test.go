@@ -91,7 +91,7 @@ func TestRegressionSeeds(t *testing.T) {
 // reportSeed prints the trace of a run followed by its violations, and fails the test if there are any. Without
 // -tell, it prints only the last 400 lines of the trace.
 func reportSeed(t *testing.T, seed uint64, r Result) {
-	trace := r.Story
+	trace := r.Trace
 	if len(trace) > 400 && !*printTrace {
 		trace = trace[len(trace)-400:]
 	}
@@ -120,9 +120,9 @@ func TestSameSeedSameTrace(t *testing.T) {
 	for seed := uint64(byTier(6, 1)); seed <= uint64(numClasses); seed++ {
 		a, b := Run(seed, SeedOptions(seed)), Run(seed, SeedOptions(seed))
 		if a.Hash != b.Hash {
-			for i := range min(len(a.Story), len(b.Story)) {
-				if a.Story[i] != b.Story[i] {
-					t.Fatalf("seed %d: two traces: %q and %q", seed, a.Story[i], b.Story[i])
+			for i := range min(len(a.Trace), len(b.Trace)) {
+				if a.Trace[i] != b.Trace[i] {
+					t.Fatalf("seed %d: two traces: %q and %q", seed, a.Trace[i], b.Trace[i])
 				}
 			}
 			t.Errorf("seed %d: two traces: %x and %x", seed, a.Hash, b.Hash)

@@ -15,12 +15,12 @@ func TestWallClocksHaveNoEffect(t *testing.T) {
 		}
 		got := Run(seed, o)
 		o.Sound = true
-		if want := Run(seed, o); !slices.Equal(got.Story, want.Story) {
+		if want := Run(seed, o); !slices.Equal(got.Trace, want.Trace) {
 			i := 0
-			for i < min(len(got.Story), len(want.Story))-1 && got.Story[i] == want.Story[i] {
+			for i < min(len(got.Trace), len(want.Trace))-1 && got.Trace[i] == want.Trace[i] {
 				i++
 			}
-			t.Errorf("seed %d (%+v): with wrong calendars\n%s\nand with right ones\n%s", seed, o, got.Story[i], want.Story[i])
+			t.Errorf("seed %d (%+v): with wrong calendars\n%s\nand with right ones\n%s", seed, o, got.Trace[i], want.Trace[i])
 		}
 	}
 }

@@ -204,6 +204,6 @@ func (s *scenario) assertMaxElections(st cluster.Status, most uint64) {
 	moves, err := s.CountHandovers(s.ctx, s.startedAt)
 	s.must(err)
 	if st.Term > s.before.Term+most+moves {
-		s.Errorf("term %d, before the story %d: more than %d elections", st.Term, s.before.Term, most)
+		s.Errorf("term %d, before the scenario %d: more than %d elections", st.Term, s.before.Term, most)
 	}
 }

@@ -67,7 +67,7 @@ func repeatFromEnv() int {
 // buildAndRun runs the tests and returns their exit code. Unless PICKET_BINARY names a binary, it first builds
 // picket, so that the tests never run against stale code.
 func buildAndRun(m *testing.M, repeat int) int {
-	dir, err := os.MkdirTemp("", "picket-stories-")
+	dir, err := os.MkdirTemp("", "picket-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1

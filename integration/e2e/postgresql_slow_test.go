@@ -180,7 +180,7 @@ func TestPostgreSQLLoss(t *testing.T) {
 		s.runPicket(s.standby, strings.Fields(command[1])...)
 		s.awaitPrimaryLeaves(newer)
 		if lost, _ := s.lostRows(); len(lost) == 0 {
-			s.Error("nothing was lost: the story proves nothing")
+			s.Error("nothing was lost: the scenario proves nothing")
 		}
 		db.lossAcceptedAt = check.Now()
 		s.healFaults()

@@ -158,7 +158,7 @@ func (s *scenario) checkObservers() {
 		s.Errorf("the address had %d owners at one time", rep.MaxOwners)
 	}
 	if check.Run(h.Window(s.startedAt, 0), check.Options{}).Observations == 0 {
-		s.Errorf("the observers saw nothing of this story")
+		s.Errorf("the observers saw nothing of this scenario")
 	}
 }
 

@@ -80,9 +80,9 @@ func formatMeasurements(measurements []measurement, rounds, cuts int, failed boo
 		time.Now().UTC().Format(time.DateOnly), rounds, cuts)
 	b.WriteString("under TCG on one computer, `timing: {profile: cautious, drain: 2s}`: safety is shown here, speed is not.\n\n")
 	if failed {
-		b.WriteString("**A story failed in this run: see its log.**\n\n")
+		b.WriteString("**A scenario failed in this run: see its log.**\n\n")
 	}
-	b.WriteString("| story | what | times | least | median | most |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| scenario | what | times | least | median | most |\n|---|---|---|---|---|---|\n")
 	var keys []measurement
 	durations := map[measurement][]time.Duration{}
 	for _, f := range measurements {

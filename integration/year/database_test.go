@@ -282,7 +282,7 @@ func TestWithDatabase(t *testing.T) {
 		plain := generateYear(seed, weeksPerYear)
 		s := plain.withDatabase(seed)
 		if read, err := parseScenario("year", s.String()); err != nil || !reflect.DeepEqual(read, s) {
-			t.Fatalf("seed %d: the story changes when it is printed and parsed: %v", seed, err)
+			t.Fatalf("seed %d: the scenario changes when it is printed and parsed: %v", seed, err)
 		}
 		for i, w := range s.weeks {
 			others := slices.DeleteFunc(slices.Clone(w), func(e event) bool { return e.group == pgGroupName })
@@ -321,7 +321,7 @@ func TestParseDatabaseErrors(t *testing.T) {
 }
 
 func TestParseTestdata(t *testing.T) {
-	files, _ := filepath.Glob("testdata/*.story")
+	files, _ := filepath.Glob("testdata/*.scenario")
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err == nil {

@@ -4,7 +4,7 @@
 //
 //	go run ./integration/year -seed 7           run the year generated from seed 7
 //	go run ./integration/year -seed 7 -print    print it without running it
-//	go run ./integration/year FILE.story        run a scenario file
+//	go run ./integration/year FILE.scenario        run a scenario file
 package main
 
 import (
@@ -67,7 +67,7 @@ func selectScenarios(o options, files []string) (names []string, scenarios []sce
 		if err != nil {
 			return nil, nil, err
 		}
-		name := fmt.Sprintf("%s-%d", strings.TrimSuffix(filepath.Base(file), ".story"), len(names)+1)
+		name := fmt.Sprintf("%s-%d", strings.TrimSuffix(filepath.Base(file), ".scenario"), len(names)+1)
 		names, scenarios = append(names, name), append(scenarios, s)
 	}
 	for seed := o.seed; len(files) == 0 && seed < o.seed+uint64(o.years); seed++ {
@@ -166,7 +166,7 @@ func runAndShrink(ctx context.Context, o options, env *testEnv, name string, s s
 			fmt.Printf("%s week %d did not fail again\n", name, v.week+1)
 			continue
 		}
-		file := filepath.Join(weekDir(v), "shortest.story")
+		file := filepath.Join(weekDir(v), "shortest.scenario")
 		fmt.Printf("%s week %d is shrunk to %s:\n%s", name, v.week+1, file, minimal)
 		errs = append(errs, os.WriteFile(file, []byte(v.formatScenario(minimal)), 0o644))
 	}

@@ -121,7 +121,7 @@ func (v weekResult) formatScenario(s scenario) string {
 // daemon and PostgreSQL log.
 func (v weekResult) save(dir string) error {
 	errs := []error{os.MkdirAll(dir, 0o755)}
-	files := map[string]string{"week.story": v.formatScenario(v.weekOnly), "timeline.txt": v.facts.timeline(v.violations)}
+	files := map[string]string{"week.scenario": v.formatScenario(v.weekOnly), "timeline.txt": v.facts.timeline(v.violations)}
 	logs := map[string]string{}
 	for _, n := range v.cluster.Nodes {
 		logs[n+".log"] = filepath.Join(v.cluster.Dir, "nodes", n, "daemon.log")

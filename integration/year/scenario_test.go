@@ -20,7 +20,7 @@ func TestGenerateYearIsDeterministic(t *testing.T) {
 			t.Errorf("seeds %d and %d generate the same week", seed, seed+1)
 		}
 		if read, err := parseScenario("year", s.String()); err != nil || !reflect.DeepEqual(read, s) {
-			t.Errorf("seed %d is read as another story: %v", seed, err)
+			t.Errorf("seed %d is read as another scenario: %v", seed, err)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func TestYear(t *testing.T) {
 
 // TestRegressions checks that the scenarios in testdata, which reproduce earlier bugs, violate no rule.
 func TestRegressions(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.story")
+	files, err := filepath.Glob("testdata/*.scenario")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("found no scenario files: %v", err)
 	}

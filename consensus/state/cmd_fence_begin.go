@@ -97,7 +97,7 @@ func (cmd FenceBegin) describePlanned() string {
 }
 
 // NewBootOwnsGroups reports whether a later boot of the target's machine owns a group. A power command for the
-// old boot would then hit an owner that is not marked for fencing (rule 15).
+// old boot would then hit an owner that is not marked for fencing (rules 15 and 16).
 func (s *State) NewBootOwnsGroups(f *Fence) bool {
 	n := s.Node(f.Target.Node)
 	return n != nil && n.Up.Boot != f.Target.Boot && len(s.OwnedGroups(n.Name, n.Up.Boot)) > 0

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// FenceIntent opens a fence and marks the target's boot for fencing. From then on, that boot receives no lease
-// renewal and no grant, and its NodeUp is refused.
+// FenceIntent opens a fence and marks the target's boot for fencing. From then on, that boot is granted neither
+// a lease nor a group, and its NodeUp is refused (rule 10).
 type FenceIntent struct {
 	Target   ids.Incarnation `json:"target"`
 	Reason   reason.Reason   `json:"reason"`

@@ -30,7 +30,7 @@ type NodeUp struct {
 
 // apply records the new incarnation. If only the daemon has restarted, the new process inherits the groups of
 // its predecessor. If the machine has rebooted while the old boot owned groups, apply opens a fence for the old
-// boot that needs no power command (rule 16).
+// boot that needs no power command (rule 10).
 func (cmd NodeUp) apply(c applyContext) Result {
 	old := c.s.Node(cmd.Node)
 	if old == nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Revoke instructs the owner to stop a group within the duration For, measured from when the owner applies the
-// entry.
+// Revoke instructs the owner to stop a group within the duration For. The leader enforces that limit on its own
+// clock, from when it applied the entry or from a later start of the stop that the owner reports, and allows
+// another Timing.LostTimeout before it treats the stop as failed.
 type Revoke struct {
 	Group ids.Group     `json:"group"`
 	Epoch ids.Epoch     `json:"epoch"`

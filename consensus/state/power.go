@@ -8,7 +8,7 @@ import (
 )
 
 // PowerConflict explains why a power command for node n would conflict with another one, or returns "" if it
-// would not.
+// would not (rule 16). It always returns "" before format 8.
 //
 // A machine must not be switched off and on at the same time: consecutive off readings from two outlets prove
 // nothing if an earlier fence switches the first one on again. Several devices may be switched in the same

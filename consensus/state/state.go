@@ -196,7 +196,7 @@ type Group struct {
 	// Why is the reason for the last change of ownership.
 	Why reason.Reason `json:"why"`
 	// RevokeAt is the log index of the entry that revoked the group. RevokeFor is the time that the owner has
-	// to stop it, measured from when the owner applies that entry.
+	// to stop it; see [Revoke].
 	RevokeAt  uint64        `json:"revoke_at,omitempty"`
 	RevokeFor time.Duration `json:"revoke_for,omitempty"`
 	// LapseAt is the log index of the Lapse, after which lease renewals no longer extend the group's addresses.

@@ -25,8 +25,10 @@ type Watchdog struct {
 	// Measured is the time from the last feed to the reset in the latest drill, or 0 if there has been no
 	// drill.
 	Measured time.Duration `json:"measured,omitempty"`
-	// Held is set if PID 1 holds a duplicate of the file descriptor, regardless of what the daemon does. The
-	// daemon's exit then does not close the device, which would feed it.
+	// Held is set if PID 1 holds a duplicate of the file descriptor, regardless of what the daemon does. It
+	// shortens the bound by the feed that closing the device causes. That is not safe, because PID 1 closes its
+	// duplicate during shutdown, so nodes now always declare false. The field remains for log entries from the
+	// first release; see lease.WatchdogBound.
 	Held bool `json:"held,omitempty"`
 	// Armed is set if, at the time of the declaration, the device was open with this timeout and was fed only
 	// on granted renewals. For a node that already owns groups, a new, different or shorter watchdog counts as
@@ -148,7 +150,7 @@ func (c applyContext) pinWatchdogBound(f *Fence, n *Node) {
 	f.Watchdog.Held = n.Guard.Held
 	f.TickIndex, f.BoundDrain = max(n.TickIndex, n.Guard.Since), t.Drain
 	if c.formatEnabled(7) {
-		f.TickIndex = f.ID // The boot gets no lease renewal after this entry, so the bound is measured from it.
+		f.TickIndex = f.ID // The boot gets no lease grant after this entry, so the wait for the bound starts no later than it.
 	}
 	f.Bound = lease.WatchdogBound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held)
 }
@@ -162,8 +164,9 @@ func (f *Fence) BoundFormula() string {
 }
 
 // whyWatchdogUnproven explains why the watchdog evidence ev is insufficient, or returns "" if it suffices. The
-// fence must have a bound from an admissible watchdog, and the proposer must have waited for the entire bound
-// on its own clock since it applied the entry f.TickIndex (rules 8 and 12).
+// fence must have a bound from an admissible watchdog, the evidence must name the entry f.TickIndex, and the
+// proposer must have waited for the entire bound on its own clock (rules 8 and 12). The wait starts when the
+// proposer applies that entry, or earlier if it created the intent; see lease.Stamps.RecordIntent.
 func whyWatchdogUnproven(f *Fence, ev Evidence) string {
 	if f.Bound <= 0 || f.Watchdog == nil {
 		return "the node has no watchdog that can be used for fencing"

@@ -121,9 +121,10 @@ func (s *Stamps) RecordIntent(now ClockReading, n ids.Node, index uint64, leads 
 	s.storeEntry(index, m)
 }
 
-// SinceEntry returns how long this process has waited since the intent, or the LeaseTick for boot b, at exactly
-// the given log index. This duration is the evidence for a watchdog or expiry proof. It is the shorter of the
-// times on the two clocks, and excludes stalls of this process. SinceEntry returns -1 if index is 0.
+// SinceEntry returns how long this process has waited for the intent, or the LeaseTick for boot b, at exactly
+// the given log index. The wait for an intent starts as RecordIntent describes, which may be before the entry
+// was applied. This duration is the evidence for a watchdog or expiry proof. It is the shorter of the times on
+// the two clocks, and excludes stalls of this process. SinceEntry returns -1 if index is 0.
 //
 // If this process did not apply the entry itself, because it has restarted or installed a snapshot, the wait
 // starts with the first call for that index. That is safe because the entry was applied before the call.

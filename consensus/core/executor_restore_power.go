@@ -8,11 +8,11 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// A node without quorum starts nothing and fences nobody. This file implements the one exception (rule 15). If
-// a fence has powered off a peer, and the node that should have powered it back on is down too, only the
-// remaining node can restore the power, and with it the quorum. In a three-node cluster this cannot interfere
-// with another fence, because no quorum can exist without these two nodes. A power-on has no effect on a
-// machine that is running.
+// A node without quorum starts nothing and sends no power command. This file implements the one exception (rule
+// 15). If a fence has powered off a peer, and the node that should have powered it back on is down too, only
+// the remaining node can restore the power, and with it the quorum. In a three-node cluster this cannot
+// interfere with another fence, because no quorum can exist without these two nodes. A power-on has no effect
+// on a machine that is running.
 
 // powerRestoreInterval is the time between two attempts to restore power.
 const powerRestoreInterval = 30 * time.Second

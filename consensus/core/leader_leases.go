@@ -134,8 +134,8 @@ func (d *leader) handleRenewal(from ids.Node, r Renew) {
 	d.activity[r.Inc.Node] = d.activity[r.Inc.Node].withRenewal(r, d.now)
 }
 
-// recordStopProgress moves the start of a stop's timeout forward if the owner reports that the stop has been
-// given more time.
+// recordStopProgress postpones the start of a stop's timeout if the owner reports that the stop has been given
+// more time.
 func (d *leader) recordStopProgress(r Renew) {
 	for _, a := range r.Advances {
 		g := d.st.Group(a.Group)

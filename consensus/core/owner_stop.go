@@ -27,8 +27,8 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 	o.emitRuns(l, l.runner.Stop(o.now))
 }
 
-// expediteStop moves the stop deadline forward so that the group stops before lease expiry resets the node.
-// Killing a service is less disruptive than a reset.
+// expediteStop shortens the deadline of a stop, so that the group stops before the end of the lease resets the
+// machine. Killing a service is less disruptive than a reset.
 func (o *owner) expediteStop(l *localGroup) {
 	if l.state == localStray || endsByExpiry(l) || !o.hasReached(o.stopBy(l)) {
 		return

@@ -14,13 +14,14 @@ const (
 	maxRearmDelay = 10 * time.Minute
 )
 
-// watchdogPhase is what this process knows of the watchdog's mode. It begins as watchdogUnknown, or as watchdogArmed if the process
-// has inherited the open device, and has these transitions:
+// watchdogPhase is what this process knows of the watchdog's mode. It begins as watchdogUnknown, or as
+// watchdogArmed if the process has inherited the open device. It has these transitions, where the prefix of the
+// names is omitted:
 //
-//	watchdogUnknown, watchdogArmed              -> watchdogRelaxed   nothing runs here, and every grant has been given back
-//	watchdogUnknown, watchdogRelaxed, watchdogFailed -> watchdogArming     a group needs the watchdog (from watchdogFailed, only after a pause)
-//	watchdogArming                          -> watchdogArmed     the device has been armed
-//	watchdogArming, watchdogArmed                -> watchdogFailed    the device could not be armed, or has been lost
+//	Unknown, Armed           -> Relaxed   nothing runs here, and every grant has been given back
+//	Unknown, Relaxed, Failed -> Arming    a group needs the watchdog (from Failed, only after a pause)
+//	Arming                   -> Armed     the device has been armed
+//	Arming, Armed            -> Failed    the device could not be armed, or has been lost
 type watchdogPhase int
 
 const (

@@ -76,7 +76,9 @@ func (p ReplicaPlan) MustStop() bool {
 	case v.Passive:
 		return false
 	case p.leaving && v.Owner != v.Self && (v.Founded || p.Config.Copies != state.Promoted):
-		return true // Before the first grant, a replica may be the primary that the cluster is about to adopt.
+		// A promotable replica is exempt before the first grant, because it may be the primary that the cluster
+		// is about to adopt.
+		return true
 	case g == nil:
 		return false
 	case v.Config.Copies == state.Cloned:

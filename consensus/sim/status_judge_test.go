@@ -281,7 +281,7 @@ func (a *statusAnswer) checkNodes() {
 // followed by a node.
 var (
 	claimsSilent = regexp.MustCompile(`(node\d) (?:does not answer(?: on|$)|is unreachable|is not reachable|was fenced and has not rejoined|` +
-		`has not sent a heartbeat)|no heartbeat of (node\d)|no heartbeats are arriving from (node\d)|` +
+		`has not sent a heartbeat)|no heartbeats are arriving from (node\d)|` +
 		`picket is not running on (node\d)|start picket on (node\d)`)
 	claimsRunsOn  = regexp.MustCompile(`\b(db|web|mail|ftp) (?:failed and |is now |is )?(?:runs|running) on (node\d)`)
 	claimsRunning = regexp.MustCompile(`\b(db|web|mail|ftp) (?:is|are) running again`)
@@ -415,7 +415,7 @@ func (a *statusAnswer) checkWhy() {
 			a.violationf("why unreachable", "the heartbeats of %s arrive, and why says %q and %q", n.Name, e.Verdict, e.Action)
 		}
 		for _, l := range e.Lines {
-			heard := strings.HasPrefix(l.Text, "heartbeats heard") || strings.Contains(l.Text, " receives heartbeats")
+			heard := strings.Contains(l.Text, " receives heartbeats")
 			if heard && a.observedFor(a.truth.inaudible.get(direction{ids.Node(n.Name), a.author.m.name})) > a.hearingBound() {
 				a.violationf("why heard", "no heartbeat of %s arrives, and why says %q", n.Name, l.Text)
 			}

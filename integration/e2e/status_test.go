@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,9 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
+
+// claimsUnreachable matches the statements that no heartbeats arrive from a node.
+var claimsUnreachable = regexp.MustCompile(`on any link|unreachable on all links|has sent no heartbeat for`)
 
 // stubbornScript fails to stop while /etc/picket/stuck exists. While /etc/picket/broken exists, it fails even if nothing runs.
 // A copy under another name is a different service.
@@ -140,7 +144,7 @@ func (s *scenario) testScriptBlocksRejoin() {
 			s.Errorf("%s does not name the script: %s", node, c.Text)
 		}
 		for _, h := range st.Headlines {
-			if strings.Contains(h.Action+h.Risky, "fence confirm") || strings.Contains(h.Text+h.Detail, "on any link") {
+			if strings.Contains(h.Action+h.Risky, "fence confirm") || claimsUnreachable.MatchString(h.Text+h.Detail) {
 				s.Errorf("%s treats the running %s as unreachable: %+v", node, s.owner, h)
 			}
 		}

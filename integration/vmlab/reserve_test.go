@@ -177,7 +177,7 @@ func TestReservedDisk(t *testing.T) {
 	waitForDiskRecord(t, ctx, two)
 	mustExec(t, ctx, two, "sh", "-c", "kill -9 $(pidof picket)")
 	awaitMachineStatus(t, ctx, two, formTimeout, "a new daemon goes on with the disk", func(s cluster.Status) bool {
-		log := mustExec(t, ctx, two, "sh", "-c", "grep -c 'refuses all other' /var/log/picket || true")
+		log := mustExec(t, ctx, two, "sh", "-c", "grep -c 'rejects writes from all other' /var/log/picket || true")
 		return web("node2", "running")(s) && atoi(t, log) > 1
 	})
 	mustExec(t, ctx, two, "picket", "group", "stop", "web")
@@ -204,7 +204,7 @@ func TestReservedDisk(t *testing.T) {
 	awaitMachineStatus(t, ctx, two, formTimeout, "the group runs again", func(s cluster.Status) bool {
 		return s.Group("web").State == "running"
 	})
-	t.Logf("the reservations of node2:\n%s", mustExec(t, ctx, two, "grep", "refuses all other", "/var/log/picket"))
+	t.Logf("the reservations of node2:\n%s", mustExec(t, ctx, two, "grep", "rejects writes from all other", "/var/log/picket"))
 	checkSharedDisk(t, ctx, l)
 }
 

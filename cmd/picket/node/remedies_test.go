@@ -222,16 +222,17 @@ func TestRemediesAreHarmless(t *testing.T) {
 			t.Errorf("%s is a warning but has no remedy, and is not listed in warningsWithoutRemedy", e.Code)
 		}
 	}
-	doctor, err := filepath.Glob("../doctor/judge*.go")
-	if err != nil {
-		t.Fatal(err)
+	for _, pattern := range []string{"../doctor/judge*.go", "../../../consensus/plan/trouble*.go"} {
+		files, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = slices.DeleteFunc(files, func(f string) bool { return strings.HasSuffix(f, "_test.go") })
+		if len(files) == 0 {
+			t.Fatalf("no source file other than a test matches %s", pattern)
+		}
+		texts = append(texts, stringsInSource(t, files...)...)
 	}
-	troubles, err := filepath.Glob("../../../consensus/plan/trouble*.go")
-	if err != nil || len(troubles) == 0 {
-		t.Fatal("the planner's trouble files were not found", err)
-	}
-	files := slices.DeleteFunc(slices.Concat(doctor, troubles), func(f string) bool { return strings.HasSuffix(f, "_test.go") })
-	texts = append(texts, stringsInSource(t, files...)...)
 
 	done := map[string]bool{}
 	for _, text := range texts {
@@ -418,7 +419,9 @@ func (tc *testCluster) checkRemedyResolves(c remedyCase) {
 		tc.t.Fatalf("%s advises %q: %v, %v", c.code, action, list, err)
 	}
 	exit, output := tc.waitForLeader().runInTerminal(c.answers, list[0]...)
-	for end := time.Now().Add(waitTimeout); strings.Contains(output, "repeat the command in a few seconds") && time.Now().Before(end); {
+	// The command does not print the reason code, so the refusal is recognized by the beginning of its advice.
+	retryAdvice, _, _ := strings.Cut(reason.Explain(reason.RefusedAlive).Action, "{")
+	for end := time.Now().Add(waitTimeout); strings.Contains(output, retryAdvice) && time.Now().Before(end); {
 		exit, output = tc.waitForLeader().runInTerminal(c.answers, list[0]...) // Retry, as the message instructs.
 	}
 	if exit != c.exitBeforeRepair {

@@ -72,7 +72,7 @@ func TestPackageNeverRunsResources(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, bad := range []string{"running.New(", "running.Resources", "k.New(", ".Start(", ".Stop("} {
+		for _, bad := range []string{"machine.NewResources(", "machine.Resources", "k.New(", ".Start(", ".Stop("} {
 			if !strings.HasSuffix(name, "_test.go") && strings.Contains(string(b), bad) {
 				t.Errorf("%s has %s", name, bad)
 			}

@@ -228,10 +228,13 @@ func lockAndCompletenessCases() []checkCase {
 
 // TestSince checks that a gap in the records is reported only if it ended after Options.Since.
 func TestSince(t *testing.T) {
-	for _, c := range lockAndCompletenessCases() {
-		if !strings.Contains(c.notObserved, "silent") {
-			continue
+	cases := lockAndCompletenessCases()
+	for _, name := range []string{"the prober stalled", "the agent stalled"} {
+		i := slices.IndexFunc(cases, func(c checkCase) bool { return c.name == name })
+		if i < 0 {
+			t.Fatalf("there is no case named %q", name)
 		}
+		c := cases[i]
 		h := c.build().h
 		if r := Run(h, Options{Since: ms(5000)}); len(r.NotObserved) != 1 {
 			t.Errorf("%s: NotObserved = %q, want one entry", c.name, r.NotObserved)

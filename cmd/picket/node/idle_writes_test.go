@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -31,11 +30,6 @@ func TestNothingIsWrittenWhenIdle(t *testing.T) {
 			err := filepath.WalkDir(m.paths.StateDir, func(path string, d fs.DirEntry, err error) error {
 				if err != nil || d.IsDir() {
 					return nil // The file was just replaced, which the next scan will show.
-				}
-				// Before log format 4, leases are log entries, and every node records how far its peers have
-				// applied the log.
-				if name := filepath.Base(path); state.Format < 4 && (strings.HasPrefix(name, "raft.db") || strings.Contains(name, "seen.json")) {
-					return nil
 				}
 				if i, err := d.Info(); err == nil {
 					all[path] = fmt.Sprint(i.Size(), i.ModTime().UnixNano())

@@ -89,10 +89,10 @@ const calmThreshold = 0.25
 
 // describeSource returns a line that states how a benchmark's figures were obtained, and the machine's load.
 func describeSource(b *testing.B, began time.Time, load string) string {
-	name, _, _ := strings.Cut(strings.TrimPrefix(b.Name(), "Benchmark"), "-") // This is meant to drop the GOMAXPROCS suffix.
+	pattern := "^" + strings.ReplaceAll(b.Name(), "/", "$/^") + "$" // go test matches each level of the name separately.
 	return fmt.Sprintf(
 		"\n%s Load %s.\n",
-		harness.Provenance("go test -tags integration,slow -run '^$' -bench '"+name+"$' ./integration/bench", began),
+		harness.Provenance("go test -tags integration,slow -run '^$' -bench '"+pattern+"' ./integration/bench", began),
 		load,
 	)
 }

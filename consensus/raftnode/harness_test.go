@@ -248,7 +248,7 @@ func (c *cluster) startMesh(m *member) {
 	}
 	m.mesh.SetPeers(peers)
 	wait.Until(c.t, 5*time.Second, "the mesh of "+string(m.name)+" listens", func() bool {
-		for _, err := range m.mesh.Listening() {
+		for _, err := range m.mesh.ListenErrors() {
 			if err != nil {
 				return false
 			}

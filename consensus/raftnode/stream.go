@@ -45,7 +45,7 @@ func (s *trackedConn) Close() error {
 }
 
 func newStreamLayer(m *mesh.Mesh, name ids.Node) (*streamLayer, error) {
-	ln, err := m.Accept(mesh.ALPNRaft)
+	ln, err := m.ListenerFor(mesh.ALPNRaft)
 	if err != nil {
 		return nil, err
 	}

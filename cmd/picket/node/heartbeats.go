@@ -90,7 +90,7 @@ func (n *Node) handleLinkEvent(e linkmon.Event) {
 	n.driver.Post(core.Carrier{Interface: e.Interface, Up: e.Carrier})
 	n.links.ReportDuplicateAddress(e)
 	n.udp.Refresh(e.Interface)
-	n.mesh.Recheck()
+	n.mesh.RecheckNICs()
 	if e.Carrier {
 		n.resources.Announce(e.Interface)
 		n.fences.RecheckFailedDevices()

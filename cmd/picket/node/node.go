@@ -321,7 +321,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("duplicate resource detection", n.duplicates.Follow)
 	run("removed resources", n.realResources.ForgetRemoved)
 	run("node prerequisite checks", n.examiner.Run)
-	run("TCP link checks", func(ctx context.Context) error { n.caller.Watch(ctx, nil); return nil })
+	run("TCP link checks", func(ctx context.Context) error { n.caller.RunLinkChecks(ctx, nil); return nil })
 	run("link diagnosis", n.links.Follow)
 	run("link MTU checks", n.links.MonitorMTU)
 	for _, nic := range n.links.NICs() {

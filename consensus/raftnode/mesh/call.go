@@ -98,7 +98,7 @@ type connKey struct{}
 // (RFC 9112), because unauthenticated clients can reach them and the simpler protocol leaves less room for
 // bugs.
 func (m *Mesh) serve(alpn string, h http.Handler, readTimeout time.Duration) (*Server, error) {
-	ln, err := m.Accept(alpn)
+	ln, err := m.ListenerFor(alpn)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func ServeCalls(m *Mesh, h Handler) (*Server, error) {
 			http.Error(w, "not a picket call", http.StatusNotFound)
 			return
 		}
-		isAskCall := method == m.opts.AskMethod && m.mayConnect(conn.peer, conn.keyHash)
+		isAskCall := method == m.opts.AskMethod && m.mayAcceptPeer(conn.peer, conn.keyHash)
 		// The peer may have lost its admission since it connected.
 		if !isAskCall && (!m.isAdmitted(conn.peer) || !m.hasAdmittedKey(conn)) {
 			conn.abort()

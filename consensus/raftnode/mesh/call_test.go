@@ -113,7 +113,7 @@ func TestRejectedNodeMayOnlyCallAskMethod(t *testing.T) {
 		if out, err := c.Call(t.Context(), "node2", "other", nil); err == nil {
 			t.Errorf("another call returned %q", out)
 		}
-		raft, err := b.Accept(ALPNRaft)
+		raft, err := b.ListenerFor(ALPNRaft)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -34,7 +34,7 @@ func (c *Conn) Link() string { return c.link }
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err != nil {
-		c.mesh.recordTimeout(c.peer, c.link, err)
+		c.mesh.demoteLinkOnTimeout(c.peer, c.link, err)
 	}
 	return n, err
 }
@@ -43,7 +43,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 func (c *Conn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
 	if err != nil {
-		c.mesh.recordTimeout(c.peer, c.link, err)
+		c.mesh.demoteLinkOnTimeout(c.peer, c.link, err)
 	}
 	return n, err
 }

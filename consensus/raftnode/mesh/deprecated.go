@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"context"
+	"net"
 	"net/netip"
 	"time"
 
@@ -37,3 +38,30 @@ func AskAsNode(ctx context.Context, addrs []netip.AddrPort, id *pki.Identity, bo
 //
 // Deprecated: Use [PathStatus] instead.
 type Way = PathStatus
+
+// Recheck is the former name of [Mesh.RecheckNICs].
+//
+// Deprecated: Use [Mesh.RecheckNICs] instead.
+func (m *Mesh) Recheck() { m.RecheckNICs() }
+
+// Listening is the former name of [Mesh.ListenErrors].
+//
+// Deprecated: Use [Mesh.ListenErrors] instead.
+func (m *Mesh) Listening() map[string]error { return m.ListenErrors() }
+
+// Probe is the former name of [Mesh.ProbeForRefusal].
+//
+// Deprecated: Use [Mesh.ProbeForRefusal] instead.
+func (m *Mesh) Probe(ctx context.Context, peer ids.Node) (bool, error) {
+	return m.ProbeForRefusal(ctx, peer)
+}
+
+// Accept is the former name of [Mesh.ListenerFor].
+//
+// Deprecated: Use [Mesh.ListenerFor] instead.
+func (m *Mesh) Accept(alpn string) (net.Listener, error) { return m.ListenerFor(alpn) }
+
+// Watch is the former name of [Caller.RunLinkChecks].
+//
+// Deprecated: Use [Caller.RunLinkChecks] instead.
+func (c *Caller) Watch(ctx context.Context, onChange func()) { c.RunLinkChecks(ctx, onChange) }

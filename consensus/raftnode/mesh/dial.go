@@ -268,7 +268,7 @@ func (m *Mesh) connect(ctx context.Context, p path, alpn string, onConnected fun
 	t := tls.Client(raw, conf)
 	if err := t.HandshakeContext(handshakeCtx); err != nil {
 		raw.Close()
-		m.recordTimeout(p.peer, p.link, err)
+		m.demoteLinkOnTimeout(p.peer, p.link, err)
 		m.reportForeignCluster(p.to, err)
 		return nil, err
 	}

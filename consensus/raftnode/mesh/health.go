@@ -122,9 +122,9 @@ func (m *Mesh) healthLocked(p path) *pathHealth {
 	return w
 }
 
-// recordTimeout demotes a link if err shows that a connection failed because its data was not acknowledged
+// demoteLinkOnTimeout demotes a link if err shows that a connection failed because its data was not acknowledged
 // within DeadAfter. Heartbeats may still get through on such a link. It is tried last until a check clears it.
-func (m *Mesh) recordTimeout(peer ids.Node, link string, err error) {
+func (m *Mesh) demoteLinkOnTimeout(peer ids.Node, link string, err error) {
 	if peer == "" || !errors.Is(err, syscall.ETIMEDOUT) {
 		return
 	}
@@ -136,13 +136,13 @@ func (m *Mesh) recordTimeout(peer ids.Node, link string, err error) {
 		}
 		if w := m.healthLocked(p); !w.isFaulty() {
 			w.timedOut, w.nextCheck = true, time.Time{}
-			m.wakeWatcher()
+			m.wakeLinkChecker()
 		}
 	}
 }
 
-// wakeWatcher makes Watch scan for due checks soon.
-func (m *Mesh) wakeWatcher() {
+// wakeLinkChecker makes Watch scan for due checks soon.
+func (m *Mesh) wakeLinkChecker() {
 	select {
 	case m.checkWake <- struct{}{}:
 	default:
@@ -168,7 +168,7 @@ func (m *Mesh) expediteChecks(peer ids.Node, link string, match func(*pathHealth
 	for p, w := range m.health {
 		if p.peer == peer && p.link == link && match(w) {
 			w.nextCheck = time.Time{}
-			m.wakeWatcher()
+			m.wakeLinkChecker()
 		}
 	}
 }
@@ -203,9 +203,9 @@ func (m *Mesh) recordCheck(p path, result TCP) (changed bool) {
 	return w.state != prev
 }
 
-// dropIfStuck closes the connections over a path that loses large packets, provided that a better link exists.
+// closeConnsIfStuck closes the connections over a path that loses large packets, provided that a better link exists.
 // Small packets still get through, but the next large one would block everything behind it.
-func (m *Mesh) dropIfStuck(p path) {
+func (m *Mesh) closeConnsIfStuck(p path) {
 	m.mu.Lock()
 	stuck := m.health[p] != nil && m.health[p].state == TCPStuck
 	m.mu.Unlock()
@@ -214,9 +214,9 @@ func (m *Mesh) dropIfStuck(p path) {
 	}
 }
 
-// startDueChecks returns the paths whose check is due and marks them as being checked. It sets a provisional
+// claimDueChecks returns the paths whose check is due and marks them as being checked. It sets a provisional
 // time for the next check, later for a link that heartbeats consider dead, which recordCheck replaces.
-func (m *Mesh) startDueChecks(now time.Time) []path {
+func (m *Mesh) claimDueChecks(now time.Time) []path {
 	m.mu.Lock()
 	var all []path
 	for n := range m.peers {
@@ -240,11 +240,11 @@ func (m *Mesh) startDueChecks(now time.Time) []path {
 	return out
 }
 
-// Watch checks TCP on every link to every admitted peer until ctx ends or the mesh is closed. A check is a
+// RunLinkChecks checks TCP on every link to every admitted peer until ctx ends or the mesh is closed. A check is a
 // request of several segments over one specific link. It runs every 30 s, and more often once the link has
 // begun to fail. The results are available from Mesh.Ways and affect the dialing order. If onChange is not nil,
 // it is called after a path's state has changed.
-func (c *Caller) Watch(ctx context.Context, onChange func()) {
+func (c *Caller) RunLinkChecks(ctx context.Context, onChange func()) {
 	var next time.Time
 	scanTimer := time.NewTimer(0)
 	defer scanTimer.Stop()
@@ -260,12 +260,12 @@ func (c *Caller) Watch(ctx context.Context, onChange func()) {
 			continue
 		}
 		now := time.Now()
-		for _, p := range c.m.startDueChecks(now) {
+		for _, p := range c.m.claimDueChecks(now) {
 			if !c.m.isAdmitted(p.peer) || !c.m.spawn(func() {
 				if !c.m.recordCheck(p, c.checkPath(ctx, p)) {
 					return
 				}
-				c.m.dropIfStuck(p)
+				c.m.closeConnsIfStuck(p)
 				if onChange != nil {
 					onChange()
 				}

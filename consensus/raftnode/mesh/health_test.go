@@ -28,7 +28,7 @@ func startWatch(t *testing.T, m *Mesh) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	c, done := NewCaller(m), make(chan struct{})
-	go func() { defer close(done); c.Watch(ctx, nil) }()
+	go func() { defer close(done); c.RunLinkChecks(ctx, nil) }()
 	t.Cleanup(func() { cancel(); <-done; c.Close() })
 }
 
@@ -82,11 +82,11 @@ func TestConnectionTimeoutDemotesLink(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a, b := l.peers["node1"], l.peers["node2"]
-		a.recordTimeout("node2", "a", net.ErrClosed)
+		a.demoteLinkOnTimeout("node2", "a", net.ErrClosed)
 		if tcpStateOf(a.Mesh, "a") != TCPUnknown {
 			t.Error("a connection error other than a timeout counted as a link failure")
 		}
-		a.recordTimeout("node2", "a", &net.OpError{Op: "read", Err: syscall.ETIMEDOUT})
+		a.demoteLinkOnTimeout("node2", "a", &net.OpError{Op: "read", Err: syscall.ETIMEDOUT})
 		if links, alive := a.LinksTo("node2"); links[0] != "b" || alive != 1 || tcpStateOf(a.Mesh, "a") != TCPUnknown {
 			t.Errorf("after a timeout: got paths %v and links %v, want b first, 1 alive and a in state TCPUnknown", a.Ways(), links)
 		}
@@ -107,7 +107,7 @@ func TestStuckPathDropsConnections(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a, b := l.peers["node1"], l.peers["node2"]
-		ln, err := b.Accept(ALPNRaft)
+		ln, err := b.ListenerFor(ALPNRaft)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,7 +128,7 @@ func TestStuckPathDropsConnections(t *testing.T) {
 			p := a.sortedPaths("node2")[i]
 			for range failureThreshold {
 				if a.recordCheck(p, TCPStuck) {
-					a.dropIfStuck(p)
+					a.closeConnsIfStuck(p)
 				}
 			}
 		}

@@ -38,8 +38,8 @@ type localLink struct {
 	refreshedAt time.Time
 }
 
-// status returns nil if the link is listening, and otherwise the reason why it is not.
-func (l *localLink) status() error {
+// listenError returns nil if the link is listening, and otherwise the reason why it is not.
+func (l *localLink) listenError() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.attempted && l.err == nil {
@@ -48,8 +48,8 @@ func (l *localLink) status() error {
 	return l.err
 }
 
-// setStatus records the result of an attempt to listen, and reports whether the status has changed.
-func (l *localLink) setStatus(err error) bool {
+// setListenError records the result of an attempt to listen, and reports whether the status has changed.
+func (l *localLink) setListenError(err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	prev := l.err
@@ -102,7 +102,7 @@ func (m *Mesh) serveLink(l *localLink, tried func()) {
 	wait := retryMin
 	for m.ctx.Err() == nil {
 		ln, index, err := m.listenTCP(l.Link)
-		if l.setStatus(err) && m.ctx.Err() == nil {
+		if l.setListenError(err) && m.ctx.Err() == nil {
 			if err != nil {
 				m.log.Warn("cannot listen on a cluster link; will retry",
 					"code", reason.LinkUnusable, "link", l.Name, "address", l.Addr.String(), "error", err)
@@ -211,7 +211,7 @@ func (m *Mesh) handleInbound(l *localLink, raw socket) {
 			c.leavePending()
 		}
 		m.counts.accepted.Add(1)
-		m.deliver(c)
+		m.deliverToListener(c)
 	})
 	if !ok {
 		pending.remove(entry)
@@ -254,9 +254,9 @@ func (m *Mesh) serverHandshake(ctx context.Context, c *Conn, slots chan struct{}
 	return m.register(c)
 }
 
-// deliver passes a connection to the listener of its protocol. It closes the connection if there is no listener
+// deliverToListener passes a connection to the listener of its protocol. It closes the connection if there is no listener
 // or the listener does not accept it in time.
-func (m *Mesh) deliver(c *Conn) {
+func (m *Mesh) deliverToListener(c *Conn) {
 	m.mu.Lock()
 	s := m.listeners[c.alpn]
 	m.mu.Unlock()

@@ -116,11 +116,11 @@ type credentials struct {
 
 func (m *Mesh) storeCredentials(id *pki.Identity) {
 	id = id.WithKnownKeys(m.opts.Known)
-	m.creds.Store(&credentials{id, id.ServerConfig([]string{ALPNRaft, ALPNCall}, []string{ALPNJoin}, m.mayConnect)})
+	m.creds.Store(&credentials{id, id.ServerConfig([]string{ALPNRaft, ALPNCall}, []string{ALPNJoin}, m.mayAcceptPeer)})
 }
 
-// mayConnect reports whether an inbound handshake from the node with the given key hash may complete.
-func (m *Mesh) mayConnect(n ids.Node, key string) bool {
+// mayAcceptPeer reports whether an inbound handshake from the node with the given key hash may complete.
+func (m *Mesh) mayAcceptPeer(n ids.Node, key string) bool {
 	return m.opts.Admitted == nil || m.opts.Admitted(n, key) || m.opts.MayAsk != nil && m.opts.MayAsk(n, key)
 }
 
@@ -230,9 +230,9 @@ func (m *Mesh) hasAdmittedKey(c *Conn) bool {
 	return m.opts.Admitted == nil || c.keyHash == "" || m.opts.Admitted(c.peer, c.keyHash)
 }
 
-// Accept returns the listener for one protocol. A protocol can have only one listener at a time. While it has
+// ListenerFor returns the listener for one protocol. A protocol can have only one listener at a time. While it has
 // none, its connections are closed after the handshake.
-func (m *Mesh) Accept(alpn string) (net.Listener, error) {
+func (m *Mesh) ListenerFor(alpn string) (net.Listener, error) {
 	if alpn != ALPNRaft && alpn != ALPNCall && alpn != ALPNJoin {
 		return nil, fmt.Errorf("mesh: unknown protocol %q", alpn)
 	}
@@ -326,9 +326,9 @@ func (m *Mesh) DropLink(peer ids.Node, link string) {
 	}
 }
 
-// Recheck makes every link check its NIC now, for example after a netlink event. Otherwise, links check once a
+// RecheckNICs makes every link check its NIC now, for example after a netlink event. Otherwise, links check once a
 // minute.
-func (m *Mesh) Recheck() {
+func (m *Mesh) RecheckNICs() {
 	for _, l := range m.links {
 		select {
 		case l.wake <- struct{}{}:
@@ -337,12 +337,12 @@ func (m *Mesh) Recheck() {
 	}
 }
 
-// Listening returns the status of each link by name: nil if the link is listening, and otherwise the reason why
+// ListenErrors returns the status of each link by name: nil if the link is listening, and otherwise the reason why
 // it is not.
-func (m *Mesh) Listening() map[string]error {
+func (m *Mesh) ListenErrors() map[string]error {
 	out := map[string]error{}
 	for _, l := range m.links {
-		out[l.Name] = l.status()
+		out[l.Name] = l.listenError()
 	}
 	return out
 }

@@ -92,7 +92,7 @@ func newLab(t *testing.T, network *memnet.Network, tune func(*Options)) *lab {
 		}
 		t.Cleanup(func() { p.Close() })
 		l.peers[n] = p
-		wait.Until(t, 10*time.Second, "listening", func() bool { s := p.Listening(); return s["a"] == nil && s["b"] == nil })
+		wait.Until(t, 10*time.Second, "listening", func() bool { s := p.ListenErrors(); return s["a"] == nil && s["b"] == nil })
 	}
 	for _, p := range l.peers {
 		p.SetPeers(l.peerLinks)
@@ -148,7 +148,7 @@ func TestDialPrefersLiveLinksAndDropLinkCloses(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a, b := l.peers["node1"], l.peers["node2"]
-		ln, err := b.Accept(ALPNRaft)
+		ln, err := b.ListenerFor(ALPNRaft)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -198,7 +198,7 @@ func TestHandshakeRejections(t *testing.T) {
 		admitted.Store(true)
 		l := newLab(t, network, func(o *Options) { o.Admitted = func(ids.Node, string) bool { return admitted.Load() } })
 		a := l.peers["node1"]
-		if _, err := a.Accept(ALPNRaft); err != nil {
+		if _, err := a.ListenerFor(ALPNRaft); err != nil {
 			t.Fatal(err)
 		}
 		other, err := pki.NewCluster("lab", time.Now())
@@ -260,12 +260,12 @@ func TestRefusedMeansDaemonDead(t *testing.T) {
 	if age := a.SinceKernelResponse("node2"); age >= 0 {
 		t.Errorf("SinceKernelResponse = %v before any probe, want a negative value", age)
 	}
-	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); refused || err != nil {
+	if refused, err := a.ProbeForRefusal(wait.Context(t, 5*time.Second), "node2"); refused || err != nil {
 		t.Errorf("alive: %v %v", refused, err)
 	}
 	b.Close()
 	probed := time.Now()
-	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); !refused || err != nil {
+	if refused, err := a.ProbeForRefusal(wait.Context(t, 5*time.Second), "node2"); !refused || err != nil {
 		t.Errorf("Probe with the daemon down = %v, %v; want true, nil", refused, err)
 	}
 	if refused, age := a.Refused("node2"); !refused || age > time.Since(probed) {
@@ -289,11 +289,11 @@ func TestListenLater(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer m.Close()
-	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); !refused || err != nil {
+	if refused, err := a.ProbeForRefusal(wait.Context(t, 5*time.Second), "node2"); !refused || err != nil {
 		t.Errorf("Probe before Listen = %v, %v; want true, nil", refused, err)
 	}
 	m.Listen()
-	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); refused || err != nil {
+	if refused, err := a.ProbeForRefusal(wait.Context(t, 5*time.Second), "node2"); refused || err != nil {
 		t.Errorf("Probe after Listen = %v, %v; want false, nil", refused, err)
 	}
 }
@@ -310,7 +310,7 @@ func TestHandshakesAreBounded(t *testing.T) {
 			defer c.Close()
 		}
 		wait.Until(t, 10*time.Second, "four closed, two timed out", func() bool { s := a.Stats(); return s.Busy == 4 && s.Failed == 2 })
-		ln, err := a.Accept(ALPNCall) // Peers can still connect.
+		ln, err := a.ListenerFor(ALPNCall) // Peers can still connect.
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -337,13 +337,13 @@ func TestAbsentAddressIsRetried(t *testing.T) {
 	}
 	defer m.Close()
 	wait.Until(t, 10*time.Second, "both links fail", func() bool {
-		s := m.Listening()
+		s := m.ListenErrors()
 		return s["nosuch0"] != nil && s["nosuch0"] != errStarting && s["lo"] != nil && s["lo"] != errStarting
 	})
 	blocker.Close()
-	m.Recheck()
-	wait.Until(t, 10*time.Second, "lo listens once it can", func() bool { return m.Listening()["lo"] == nil })
-	if m.Listening()["nosuch0"] == nil {
+	m.RecheckNICs()
+	wait.Until(t, 10*time.Second, "lo listens once it can", func() bool { return m.ListenErrors()["lo"] == nil })
+	if m.ListenErrors()["nosuch0"] == nil {
 		t.Error("a link whose interface does not exist is reported as listening")
 	}
 }

@@ -125,7 +125,7 @@ func newFloodLab(t *testing.T, network *memnet.Network, maxPeers, maxStrangers i
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { srv.Close() })
-	calls, err := l.peers["node1"].Accept(ALPNCall)
+	calls, err := l.peers["node1"].ListenerFor(ALPNCall)
 	if err != nil {
 		t.Fatal(err)
 	}

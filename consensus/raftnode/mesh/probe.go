@@ -69,10 +69,10 @@ func (m *Mesh) Refused(peer ids.Node) (refused bool, age time.Duration) {
 	return refused, age
 }
 
-// Probe attempts a plain TCP connection to the peer on all links in parallel, and reports whether at least one
+// ProbeForRefusal attempts a plain TCP connection to the peer on all links in parallel, and reports whether at least one
 // was refused and none connected. It records the results for Refused. The error wraps ErrUnknownPeer or
 // ErrClosed.
-func (m *Mesh) Probe(ctx context.Context, peer ids.Node) (refused bool, err error) {
+func (m *Mesh) ProbeForRefusal(ctx context.Context, peer ids.Node) (refused bool, err error) {
 	list, err := m.ProbeLinks(ctx, peer)
 	for _, a := range list {
 		if a.Connected {

@@ -20,7 +20,7 @@ func TestRenewedIdentity(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a, b := l.peers["node1"], l.peers["node2"]
-		ln, err := b.Accept(ALPNRaft)
+		ln, err := b.ListenerFor(ALPNRaft)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +89,7 @@ func TestSameNameWithOtherKeyIsRejected(t *testing.T) {
 		})
 		a, b := l.peers["node1"], l.peers["node2"]
 		for _, p := range []*testNode{a, b} {
-			if _, err := p.Accept(ALPNCall); err != nil {
+			if _, err := p.ListenerFor(ALPNCall); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -25,7 +25,7 @@ func TestSegmentSizeIsLimited(t *testing.T) {
 			t.Errorf("%s sends segments of %d bytes, too large for a path MTU of 1280", what, i.Snd_mss)
 		}
 	}
-	ln, err := b.Accept(ALPNRaft)
+	ln, err := b.ListenerFor(ALPNRaft)
 	if err != nil {
 		t.Fatal(err)
 	}

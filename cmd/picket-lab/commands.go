@@ -406,7 +406,7 @@ func outageCmd(f *globalFlags) *cobra.Command {
 				return err
 			}
 			now := check.Now()
-			g, err := h.Outage(a[0], max(now-int64(last), h.WatchedSince(a[0])), now)
+			g, err := h.LongestOutage(a[0], max(now-int64(last), h.WatchedSince(a[0])), now)
 			if err != nil {
 				return err
 			}

@@ -116,7 +116,7 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 			}
 		case <-tick.C:
 		}
-		busy, err := a.poll()
+		busy, err := a.pollAddresses()
 		if err != nil {
 			return err
 		}
@@ -134,9 +134,9 @@ func RunAgent(ctx context.Context, cfg AgentConfig) error {
 	}
 }
 
-// poll lists the node's addresses once and reports the VIPs that are present or have disappeared. busy is true
+// pollAddresses lists the node's addresses once and reports the VIPs that are present or have disappeared. busy is true
 // if the agent should poll again soon, usually because it is waiting for a lock.
-func (a *agent) poll() (busy bool, err error) {
+func (a *agent) pollAddresses() (busy bool, err error) {
 	from := Now()
 	list, err := a.nl.AddrList(nil, netlink.FAMILY_ALL)
 	to := Now()
@@ -166,9 +166,9 @@ func (a *agent) poll() (busy bool, err error) {
 	sort.Slice(ips, func(i, j int) bool { return ips[i].Less(ips[j]) })
 	for _, ip := range ips {
 		if present[ip] {
-			err = a.reportPresent(ip, from, to)
+			err = a.reportAndLockVIP(ip, from, to)
 		} else {
-			err = a.reportReleased(ip, to)
+			err = a.unlockAndReportVIP(ip, to)
 		}
 		if err != nil {
 			return false, err
@@ -193,9 +193,9 @@ func (a *agent) isVIP(ip netip.Addr, flags int) bool {
 	return true
 }
 
-// reportPresent handles a VIP that was present at some instant between from and to. It reports the sighting,
+// reportAndLockVIP handles a VIP that was present at some instant between from and to. It reports the sighting,
 // subject to the rate limit, and tries to take the VIP's lock.
-func (a *agent) reportPresent(ip netip.Addr, from, to int64) error {
+func (a *agent) reportAndLockVIP(ip netip.Addr, from, to int64) error {
 	h := a.held[ip]
 	kind := KindWrite
 	if h == nil {
@@ -233,8 +233,8 @@ func (a *agent) reportPresent(ip netip.Addr, from, to int64) error {
 	return nil
 }
 
-// reportReleased releases the lock of a VIP that has disappeared and reports the release.
-func (a *agent) reportReleased(ip netip.Addr, to int64) error {
+// unlockAndReportVIP releases the lock of a VIP that has disappeared and reports the release.
+func (a *agent) unlockAndReportVIP(ip netip.Addr, to int64) error {
 	h := a.held[ip]
 	delete(a.held, ip)
 	// Release the lock first, because the agent on the next active node may already be waiting for it.

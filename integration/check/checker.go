@@ -96,7 +96,7 @@ func Run(h History, o Options) Report {
 	c.buildPresences()
 	c.checkOverlaps()
 	c.checkARP()
-	c.checkLocks()
+	c.checkLockWaits()
 	c.checkCompleteness()
 	sort.SliceStable(c.report.Violations, func(i, j int) bool { return c.report.Violations[i].At < c.report.Violations[j].At })
 	for i := range c.report.Violations {
@@ -134,7 +134,7 @@ func (c *checker) buildPresences() {
 	open := make(map[string]*presence)
 	c.acquiredAt = make(map[string][]int64)
 	last := make(map[string]string) // by VIP: the node and boot that had it last
-	for _, r := range c.history.stream(StreamWriter) {
+	for _, r := range c.history.recordsOfStream(StreamWriter) {
 		c.report.Observations++
 		key := r.VIP + " " + r.Node + " " + r.Boot
 		s := open[key]
@@ -221,7 +221,7 @@ func (c *checker) checkARP() {
 	former := make(map[string]map[string]bool) // by VIP: the hosts that replied before it
 	prev := make(map[string]int64)
 	power := c.buildPowerHistory()
-	for _, r := range c.history.stream(StreamARP) {
+	for _, r := range c.history.recordsOfStream(StreamARP) {
 		if p := prev[r.VIP]; p != 0 && r.T-p > int64(c.opt.MaxGap) && r.T > c.opt.Since {
 			c.addNotObserved("the ARP prober recorded nothing about %s for %s", r.VIP, formatSeconds(r.T-p))
 		}
@@ -266,14 +266,14 @@ func (c *checker) acquiredAfter(vip, node string, after, until int64) bool {
 	return false
 }
 
-// checkLocks reports every wait for the lock of a VIP that exceeded the grace period.
-func (c *checker) checkLocks() {
+// checkLockWaits reports every wait for the lock of a VIP that exceeded the grace period.
+func (c *checker) checkLockWaits() {
 	type ask struct {
 		at   int64
 		node string
 	}
 	waiting := make(map[string]ask)
-	for _, r := range c.history.stream(StreamLock) {
+	for _, r := range c.history.recordsOfStream(StreamLock) {
 		c.report.Observations++
 		key := r.VIP + " " + r.Node + " " + r.Boot
 		switch r.Kind {
@@ -316,7 +316,7 @@ func (c *checker) addNotObserved(format string, args ...any) {
 // observed must not pass.
 func (c *checker) checkCompleteness() {
 	answered := false
-	for _, r := range c.history.stream(StreamARP) {
+	for _, r := range c.history.recordsOfStream(StreamARP) {
 		answered = answered || len(r.MACs) > 0
 	}
 	for _, s := range c.opt.Require {
@@ -339,7 +339,7 @@ type powerChange struct {
 
 func (c *checker) buildPowerHistory() powerHistory {
 	l := make(powerHistory)
-	for _, r := range c.history.stream(StreamPower) {
+	for _, r := range c.history.recordsOfStream(StreamPower) {
 		switch r.Kind {
 		case KindBoot:
 			// From is the start of the boot. The node's kernel may respond to ARP before the record is written.

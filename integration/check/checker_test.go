@@ -335,7 +335,7 @@ func TestOutage(t *testing.T) {
 		{500, 1200, 205 * time.Millisecond, true},
 		{1200, 1990, 280 * time.Millisecond, false},
 	} {
-		g, err := h.Outage(vip, ms(c.from), ms(c.to))
+		g, err := h.LongestOutage(vip, ms(c.from), ms(c.to))
 		if err != nil || g.Length() != c.want || g.Open != c.open {
 			t.Errorf("%d..%d: %s open=%v %v, want %s", c.from, c.to, g.Length(), g.Open, err, c.want)
 		}
@@ -343,10 +343,10 @@ func TestOutage(t *testing.T) {
 	if late := (History{Records: h.Records[2:]}); late.WatchedSince(vip) != ms(5) {
 		t.Errorf("WatchedSince = %d, want 5ms", late.WatchedSince(vip))
 	}
-	if _, err := h.Outage("192.168.60.201", ms(0), ms(2000)); err == nil {
+	if _, err := h.LongestOutage("192.168.60.201", ms(0), ms(2000)); err == nil {
 		t.Error("Outage returned no error for an address that was never probed")
 	}
-	if g, err := h.Outage(vip, ms(990), ms(1400)); err != nil || !g.Open {
+	if g, err := h.LongestOutage(vip, ms(990), ms(1400)); err != nil || !g.Open {
 		t.Errorf("Outage while the VIP does not respond and the prober runs = %+v, %v; want an open outage", g, err)
 	}
 }

@@ -136,8 +136,8 @@ func (h History) Window(from, to int64) History {
 	return out
 }
 
-// stream returns the records of one stream.
-func (h History) stream(s Stream) []Record {
+// recordsOfStream returns the records of one stream.
+func (h History) recordsOfStream(s Stream) []Record {
 	var out []Record
 	for _, r := range h.Records {
 		if r.Stream == s {
@@ -183,10 +183,10 @@ func (h History) WatchedSince(vip string) int64 {
 	return 0
 }
 
-// Outage returns the longest gap between successive echo replies from vip between the harness times from and
+// LongestOutage returns the longest gap between successive echo replies from vip between the harness times from and
 // to. If the prober was not running in that window, the error wraps ErrNotObserved, because missing
 // observations are not an outage.
-func (h History) Outage(vip string, from, to int64) (Gap, error) {
+func (h History) LongestOutage(vip string, from, to int64) (Gap, error) {
 	g := Gap{Start: from, End: from}
 	last, tallies := from, 0
 	for _, r := range h.Records {

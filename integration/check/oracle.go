@@ -40,7 +40,7 @@ func NewOracle(shared string, rec *Recorder, log *slog.Logger) (*Oracle, error) 
 	}
 	o := &Oracle{ln: ln, rec: rec, log: log, conns: make(map[net.Conn]bool)}
 	o.wg.Add(1)
-	go o.accept()
+	go o.acceptAgents()
 	return o, nil
 }
 
@@ -57,7 +57,7 @@ func (o *Oracle) Close() error {
 	return err
 }
 
-func (o *Oracle) accept() {
+func (o *Oracle) acceptAgents() {
 	defer o.wg.Done()
 	for {
 		c, err := o.ln.Accept()

@@ -389,7 +389,7 @@ func (s *scenario) measureOutage(what string, since int64) time.Duration {
 	s.Helper()
 	h, err := s.l.History()
 	s.must(err)
-	gap, err := h.Outage(vip, since, check.Now())
+	gap, err := h.LongestOutage(vip, since, check.Now())
 	s.must(err)
 	s.recordMeasurement("client outage, "+what, gap.Length())
 	return gap.Length()

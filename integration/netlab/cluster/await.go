@@ -159,7 +159,7 @@ func (c *Cluster) Outage(ctx context.Context, from, to int64) (check.Gap, error)
 		if !past {
 			return "the echo prober's records end too early", nil
 		}
-		g, err = h.Outage(c.vips[0].String(), from, to)
+		g, err = h.LongestOutage(c.vips[0].String(), from, to)
 		return "", err
 	})
 	return g, err

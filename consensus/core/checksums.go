@@ -84,7 +84,7 @@ func (c *checksums) step() {
 	if c.stage == lifeCatchUp || len(c.st.Nodes) < 2 {
 		return
 	}
-	if n := len(c.recent); n == 0 || c.recent[n-1].Index != c.st.Index && c.hasElapsed(c.changedAt, checksumQuietPeriod) {
+	if n := len(c.recent); n == 0 || c.recent[n-1].Index != c.st.Index && c.elapsedOrWake(c.changedAt, checksumQuietPeriod) {
 		c.current()
 	}
 	newest := c.recent[len(c.recent)-1]
@@ -93,8 +93,8 @@ func (c *checksums) step() {
 		if n.Name == c.opt.Self || !c.peers.isReachable(n.Name) {
 			continue
 		}
-		x := c.comparisonWith(n.Name)
-		if x.index < newest.Index && n.SupportsFormat(9) && (x.sent != newest || c.hasElapsed(x.sentAt, c.timing.Dead)) {
+		x := c.ensureComparisonWith(n.Name)
+		if x.index < newest.Index && n.SupportsFormat(9) && (x.sent != newest || c.elapsedOrWake(x.sentAt, c.timing.Dead)) {
 			x.sent, x.sentAt = newest, c.now
 			c.wakeAt(c.now + c.timing.Dead)
 			c.emit(Send{n.Name, Message{Checksum: &newest}})
@@ -102,8 +102,8 @@ func (c *checksums) step() {
 	}
 }
 
-// comparisonWith returns the comparison with the current process of node n, creating it if necessary.
-func (c *checksums) comparisonWith(n ids.Node) *comparison {
+// ensureComparisonWith returns the comparison with the current process of node n, creating it if necessary.
+func (c *checksums) ensureComparisonWith(n ids.Node) *comparison {
 	x, session := c.comparisons[n], c.peers.view(n).Beat.Session
 	if x == nil {
 		x = &comparison{session: session}
@@ -117,7 +117,7 @@ func (c *checksums) comparisonWith(n ids.Node) *comparison {
 // handleChecksum compares another node's checksum with this node's checksum for the same index, if there is
 // one. It replies unless the message is itself a reply.
 func (c *checksums) handleChecksum(from ids.Node, theirs Checksum) {
-	x := c.comparisonWith(from)
+	x := c.ensureComparisonWith(from)
 	if theirs.Version != state.ChecksumVersion {
 		x.index = max(x.index, theirs.Index) // The checksums cannot be compared, so there is no point in resending ours.
 		return

@@ -55,7 +55,7 @@ func (n *lifecycle) mustStayForRemoteStops() bool {
 		n.remote.awaited = current
 		n.journalSelf(0, n.selfReason(reason.LeaveWaits, "groups", current))
 	}
-	return !n.hasElapsed(n.remote.changedAt, timeout)
+	return !n.elapsedOrWake(n.remote.changedAt, timeout)
 }
 
 // mustLingerAsLeader reports whether a leader that is ready to exit should stay for up to one lease period. It
@@ -66,7 +66,7 @@ func (n *lifecycle) mustLingerAsLeader() bool {
 	if n.leftAt == 0 {
 		n.leftAt, n.leftIndex = n.now, n.st.Index
 	}
-	return n.isLeader() && !n.hasElapsed(n.leftAt, n.timing.Lease) && slices.ContainsFunc(n.st.Nodes, func(node state.Node) bool {
+	return n.isLeader() && !n.elapsedOrWake(n.leftAt, n.timing.Lease) && slices.ContainsFunc(n.st.Nodes, func(node state.Node) bool {
 		return node.Name != n.opt.Self && !node.Left && n.peers.isReachable(node.Name) &&
 			(node.Leaving || n.peers.view(node.Name).Beat.Applied < n.leftIndex)
 	})
@@ -106,9 +106,9 @@ func (n *lifecycle) isNeededForQuorum() bool {
 	return n.isVoter(n.opt.Self) && now*2 > voters && after*2 <= voters
 }
 
-// isIsolated reports whether this node knows no leader and cannot reach a quorum, so that its reports cannot be
+// lacksLeaderAndQuorum reports whether this node knows no leader and cannot reach a quorum, so that its reports cannot be
 // committed.
-func (n *lifecycle) isIsolated() bool {
+func (n *lifecycle) lacksLeaderAndQuorum() bool {
 	voters, reachable := n.countVoters()
 	return n.leader == "" && len(n.servers) > 0 && 2*reachable <= voters
 }
@@ -126,6 +126,6 @@ func (n *lifecycle) countVoters() (voters, reachable int) {
 	return voters, reachable
 }
 
-// awaitedGroups returns a comma-separated list of the groups on other nodes whose stop this node is waiting
+// formatAwaitedGroups returns a comma-separated list of the groups on other nodes whose stop this node is waiting
 // for, or "" if there are none.
-func (n *lifecycle) awaitedGroups() string { return n.remote.awaited }
+func (n *lifecycle) formatAwaitedGroups() string { return n.remote.awaited }

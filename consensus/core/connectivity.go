@@ -134,7 +134,7 @@ func (v *connectivityTracker) resetTerm() {
 	clear(v.healthy)
 }
 
-func (v *connectivityTracker) local() Connectivity { return v.own }
+func (v *connectivityTracker) localConnectivity() Connectivity { return v.own }
 
 // aheadKey is an ordered pair of nodes, of which the first reaches more ping nodes than the second.
 type aheadKey struct{ node, than ids.Node }
@@ -186,15 +186,15 @@ func (v *connectivityTracker) step() {
 	if v.sentTo != v.leader {
 		v.sentTo, v.nextSendAt, v.burstLeft = v.leader, v.now, connectivityBurst+1
 	}
-	if !v.hasReached(v.nextSendAt) {
+	if !v.reachedOrWakeAt(v.nextSendAt) {
 		return
 	}
-	v.nextSendAt = v.now + v.nextSendDelay()
+	v.nextSendAt = v.now + v.takeNextSendDelay()
 	v.emit(Send{v.leader, Message{Reach: &ConnectivityMessage{Boot: v.opt.Boot, N: uint64(max(v.now, 0)), Reach: v.own}}})
 }
 
-// nextSendDelay returns the time until the next report, and counts down the current burst.
-func (v *connectivityTracker) nextSendDelay() time.Duration {
+// takeNextSendDelay returns the time until the next report, and counts down the current burst.
+func (v *connectivityTracker) takeNextSendDelay() time.Duration {
 	if v.burstLeft > 0 {
 		if v.burstLeft--; v.burstLeft > 0 {
 			return connectivityBurstGap
@@ -217,7 +217,7 @@ func (v *connectivityTracker) facts(leaderAge time.Duration, generationAge func(
 		if n.Name == v.opt.Self {
 			w.receivedAt = v.now
 		}
-		if ok && w.boot == n.Up.Boot && !v.hasExceeded(w.receivedAt, connectivityMaxAge) {
+		if ok && w.boot == n.Up.Boot && !v.exceededOrWake(w.receivedAt, connectivityMaxAge) {
 			f := plan.ReachFact{
 				Node:    n.Name,
 				Reached: w.status.Reached,
@@ -283,7 +283,7 @@ func (v *connectivityTracker) pingLeads(list []plan.ReachFact) []plan.PingLeadFa
 	for _, a := range list {
 		for _, b := range list {
 			if k := (aheadKey{a.Node, b.Node}); plan.ReachesMorePingNodes(conf, a, b) {
-				f, w := plan.PingLeadFact{Node: a.Node, Than: b.Node, For: ageOrStart(v.ahead, k, v.now)}, v.latest[a.Node]
+				f, w := plan.PingLeadFact{Node: a.Node, Than: b.Node, For: ageOrStartTimer(v.ahead, k, v.now)}, v.latest[a.Node]
 				f.Regained = w.hasRegained && v.now-w.regainedAt < f.For+plan.PingRecoverySkew
 				out = append(out, f)
 				now[k] = v.ahead[k]
@@ -294,9 +294,9 @@ func (v *connectivityTracker) pingLeads(list []plan.ReachFact) []plan.PingLeadFa
 	return out
 }
 
-// discountDelay shifts the timestamps by the time in which this process did not run, so that the time does not
+// discountProcessPause shifts the timestamps by the time in which this process did not run, so that the time does not
 // count against other nodes.
-func (v *connectivityTracker) discountDelay(shift func(time.Duration) time.Duration) {
+func (v *connectivityTracker) discountProcessPause(shift func(time.Duration) time.Duration) {
 	for k, at := range v.ahead {
 		v.ahead[k] = shift(at)
 	}

@@ -1,6 +1,6 @@
 // Package core makes all decisions of one picket node, as a deterministic state machine.
 //
-// [Core.Step] takes the current time and an [Event], and returns a list of [Action] values for the caller to
+// [Core.Step] takes the current time and an [ChangeReason], and returns a list of [Action] values for the caller to
 // perform. The package reads no clock, starts no goroutine and does no I/O, so the production driver and the
 // simulator run exactly the same logic.
 //
@@ -105,8 +105,8 @@ func New(o Options) *Core {
 	return c
 }
 
-// SetStart sets Options.Start and Options.Stored, which are known only after the Raft store has been opened.
-func (c *Core) SetStart(n, stored uint64) { c.opt.Start, c.opt.Stored = n, stored }
+// SetStartCounterAndIndex sets Options.Start and Options.Stored, which are known only after the Raft store has been opened.
+func (c *Core) SetStartCounterAndIndex(n, stored uint64) { c.opt.Start, c.opt.Stored = n, stored }
 
 // applyTiming passes the timing settings of the cluster configuration to the components. While the log is being
 // replayed, the state goes through outdated configurations, so Options.Timing is used instead if it is set.
@@ -134,7 +134,7 @@ func (c *Core) Step(now time.Duration, ev Event) []Action {
 		c.raw = c.now
 	}
 	c.actions = nil
-	c.owner.beginStep(c.wakeDelay())
+	c.owner.beginStep(c.wakeLateness())
 	c.resetWake()
 	if c.resetting {
 		return c.denyAfterReset(ev)
@@ -164,7 +164,7 @@ func (c *Core) Step(now time.Duration, ev Event) []Action {
 		c.handleOtherEvent(ev)
 	}
 	c.stepComponents()
-	c.owner.fillRecord()
+	c.owner.fillRecordAction()
 	out := c.actions
 	c.actions = nil
 	return out
@@ -185,18 +185,18 @@ func (c *Core) handleOtherEvent(ev Event) {
 	case Carrier:
 		c.peers.handleCarrier(e)
 		if !e.Up {
-			c.owner.scheduleHealthChecks()
+			c.owner.expediteHealthChecks()
 		}
 	case ProcessDelayed:
-		c.handleDelay(e.By)
+		c.handleProcessPause(e.By)
 	case ConnectionRefused:
 		c.peers.handleRefusal(e)
 	case Servers:
 		c.servers, c.vote = e.List, e.Vote
 		c.lead.pruneStaleServers()
 	case Consulted:
-		if j, ok := c.witness.handleConsulted(e); ok {
-			c.lead.handleConsulted(j, e)
+		if j, ok := c.witness.handleStoreJobResult(e); ok {
+			c.lead.handleStoreJobResult(j, e)
 		}
 	case VoteChanged:
 		c.lead.handleVoteChanged()
@@ -211,7 +211,7 @@ func (c *Core) handleOtherEvent(ev Event) {
 	case Paths:
 		c.peers.setPaths(e.Paths)
 	case OffPath:
-		c.peers.handleOffPath(e)
+		c.peers.handleOffPathBeat(e)
 	case BarrierDone:
 		c.lead.handleBarrierDone(e)
 	case Verified:
@@ -277,8 +277,8 @@ func (c *Core) stepComponents() {
 func (c *Core) handleApplied(e Applied) {
 	before := c.st
 	c.st = e.State
-	c.lead.recordEntry(e)
-	c.lead.restartLeaseAges(before, e)
+	c.lead.recordAppliedEntry(e)
+	c.lead.resetLeaseAgesIfManagedAgain(before, e)
 	if e.Result.OK() {
 		c.owner.prepareFailover(e.Entry.Cmd, func() plan.Plan { return plan.Decide(c.st, c.lead.facts()) })
 	}
@@ -289,15 +289,15 @@ func (c *Core) handleApplied(e Applied) {
 		c.inc = n.Up
 	}
 	c.lead.markRemovedServer(e)
-	c.owner.markDirty(e.Entry.Cmd)
+	c.owner.markAffectedGroupsDirty(e.Entry.Cmd)
 	c.replicas.onApplied(e)
 	c.checksums.onApplied(before.Index)
-	c.lifecycle.checkLinksRefused(e)
-	c.lifecycle.checkWatchdogRefused(e)
+	c.lifecycle.noteIfLinksRefused(e)
+	c.lifecycle.noteIfWatchdogRefused(e)
 	if needsPrune(e.Entry.Cmd) {
 		c.prune()
 	}
-	c.journalEntry(e)
+	c.journalAppliedEntry(e)
 	c.requestReplan()
 }
 
@@ -346,7 +346,7 @@ func (c *Core) handleLeadership(e Leadership) {
 	}
 	c.term = e.Term
 	c.lead.resetTerm()
-	c.reports.resendAll()
+	c.reports.markAllDue()
 	c.lifecycle.onLeaderChange()
 }
 
@@ -383,20 +383,20 @@ func (c *Core) handleMessage(e Received) {
 	}
 }
 
-// handleDelay accounts for a period in which this process did not run. Heartbeats, entries and messages that it
+// handleProcessPause accounts for a period in which this process did not run. Heartbeats, entries and messages that it
 // missed during that period must not count against any node (rule 20).
 //
 // The period is subtracted from every age that counts against a node. The ages are not restarted, because a
 // leader that is repeatedly a little late would then never detect a failure. Protective waits, such as the
 // drain time or the lifetime of a BMC session, are not adjusted.
-func (c *Core) handleDelay(by time.Duration) {
+func (c *Core) handleProcessPause(by time.Duration) {
 	missed := c.now - max(c.now-by, c.delayAccountedUntil)
 	shift := func(at time.Duration) time.Duration { return max(at, min(at+missed, c.now)) }
-	c.peers.discountDelay(by, shift)
+	c.peers.discountProcessPause(by, shift)
 	if by > 0 && missed > 0 {
 		c.delayAccountedUntil = c.now
-		c.lead.discountDelay(missed, shift)
-		c.connectivity.discountDelay(shift)
+		c.lead.discountProcessPause(missed, shift)
+		c.connectivity.discountProcessPause(shift)
 	}
 	// Every delay is discounted, but only one that is long enough to miss a heartbeat is logged.
 	if limit := max(c.timing.Interval/2, 50*time.Millisecond); by > limit {

@@ -6,6 +6,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/resources"
 )
 
 // Word is the former name of [Overrule].
@@ -118,10 +119,10 @@ func Patience(t state.Timing) time.Duration { return MaxStall(t) }
 // Deprecated: Use [StallDetector] instead.
 type Standstill = StallDetector
 
-// Ended is the former name of [StallDetector.RecordTurn].
+// Ended is the former name of [StallDetector.RecordIteration].
 //
-// Deprecated: Use [StallDetector.RecordTurn] instead.
-func (s *StallDetector) Ended(now time.Duration, took time.Duration) { s.RecordTurn(now, took) }
+// Deprecated: Use [StallDetector.RecordIteration] instead.
+func (s *StallDetector) Ended(now time.Duration, took time.Duration) { s.RecordIteration(now, took) }
 
 // Is is the former name of [StallDetector.IsStalled].
 //
@@ -154,3 +155,25 @@ func (c *Core) Report(now time.Duration) heartbeat.Beat { return c.Heartbeat(now
 //
 // Deprecated: Use [Core.SetRawClock] instead.
 func (c *Core) SetRaw(raw time.Duration) { c.SetRawClock(raw) }
+
+// SetStart is the former name of [Core.SetStartCounterAndIndex].
+//
+// Deprecated: Use [Core.SetStartCounterAndIndex] instead.
+func (c *Core) SetStart(n uint64, stored uint64) { c.SetStartCounterAndIndex(n, stored) }
+
+// Wake is the former name of [Core.NextWakeTime].
+//
+// Deprecated: Use [Core.NextWakeTime] instead.
+func (c *Core) Wake() time.Duration { return c.NextWakeTime() }
+
+// Decision is the former name of [Core.LatestDecision].
+//
+// Deprecated: Use [Core.LatestDecision] instead.
+func (c *Core) Decision() (uint64, Decision) { return c.LatestDecision() }
+
+// Report is the former name of [ReplicaPlan.ReportEntry].
+//
+// Deprecated: Use [ReplicaPlan.ReportEntry] instead.
+func (p ReplicaPlan) Report(c resources.ReplicaStatus, now *state.State) (state.ReplicaReport, bool) {
+	return p.ReportEntry(c, now)
+}

@@ -17,8 +17,8 @@ func (c *Core) handleDiskSpace(d DiskSpace) {
 	}
 }
 
-// diskOf returns the disk space that node n last reported.
-func (p *peers) diskOf(n ids.Node) DiskSpace {
+// diskSpaceOf returns the disk space that node n last reported.
+func (p *peers) diskSpaceOf(n ids.Node) DiskSpace {
 	if n == p.opt.Self {
 		return p.disk
 	}

@@ -177,7 +177,7 @@ type SetLinks struct{ Links []state.LinkAddr }
 type Shutdown struct{}
 
 // Tick only advances the time. The caller must deliver a Tick if no other event has arrived by the time that
-// Core.Wake returns.
+// Core.NextWakeTime returns.
 type Tick struct{}
 
 func (Applied) event()           {}

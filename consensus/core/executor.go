@@ -51,16 +51,16 @@ const minHibernateTime = 3 * time.Second
 // duration is known.
 const assumedLoginTime = 500 * time.Millisecond
 
-// wasResetting reports whether a machine that read as off before any command was merely resetting itself, as a
+// targetWasResetting reports whether a machine that read as off before any command was merely resetting itself, as a
 // boot that is marked for fencing does. Many boards cut the power during a reset, and the power-off command
 // then keeps the machine off. The machine was running a moment earlier, so it cannot be hibernating.
-func (a *attempt) wasResetting(r fencing.Report) bool {
-	return a.target == targetAlive && r.Sent > 0 && a.ranRecently(r.Login)
+func (a *attempt) targetWasResetting(r fencing.Report) bool {
+	return a.target == targetAlive && r.Sent > 0 && a.targetWasRecentlyAlive(r.Login)
 }
 
-// ranRecently reports whether the target sent a heartbeat less than minHibernateTime before the end of a login
+// targetWasRecentlyAlive reports whether the target sent a heartbeat less than minHibernateTime before the end of a login
 // to its fence device that took the given time.
-func (a *attempt) ranRecently(login time.Duration) bool {
+func (a *attempt) targetWasRecentlyAlive(login time.Duration) bool {
 	return a.target != targetUnknown && a.heartbeatAge+login < minHibernateTime
 }
 
@@ -149,18 +149,18 @@ func (x *executor) step() {
 				Op:       a.Op,
 				UUID:     f.UUID,
 				Deadline: a.Deadline,
-				Ran:      x.attempts[k].ranRecently(assumedLoginTime),
+				Ran:      x.attempts[k].targetWasRecentlyAlive(assumedLoginTime),
 			})
 		}
 	}
 	for _, n := range x.gateNonces() {
-		if g := x.gates[n]; x.hasElapsed(g.askedAt, gateTimeout) {
+		if g := x.gates[n]; x.elapsedOrWake(g.askedAt, gateTimeout) {
 			delete(x.gates, n)
 			x.emit(GateAnswer{Token: g.token})
 		}
 	}
-	x.sendDevices()
-	x.restorePower()
+	x.sendDeviceFactsIfDue()
+	x.powerOnPeersIfLeaderless()
 }
 
 // gateNonces returns the nonces of the pending gates in ascending order, which keeps the actions deterministic.
@@ -174,7 +174,7 @@ func (x *executor) gateNonces() []uint64 {
 }
 
 // handleGateAsked asks the leader whether the attempt is still valid. It denies the command if no leader is
-// known. A power-on by restorePower is the exception, and is allowed only while no leader is known.
+// known. A power-on by powerOnPeersIfLeaderless is the exception, and is allowed only while no leader is known.
 func (x *executor) handleGateAsked(e GateAsked) {
 	k := attemptKey{e.Fence, e.N}
 	if k == x.restore.inProgress {
@@ -223,7 +223,7 @@ func (x *executor) handlePowerDone(e PowerDone) {
 	k := attemptKey{e.Fence, e.N}
 	if k == x.restore.inProgress {
 		x.restore.inProgress = attemptKey{}
-		x.reportFailedPowerOn(e)
+		x.logFailedPowerOn(e)
 		return
 	}
 	a := x.attempts[k]
@@ -239,7 +239,7 @@ func (x *executor) handlePowerDone(e PowerDone) {
 			Detail:   "the fence device returned an invalid report",
 		}
 	}
-	if a.wasResetting(e.Report) {
+	if a.targetWasResetting(e.Report) {
 		e.Report.AlreadyOff = false
 	}
 	x.reportEnd(k, e.Report)
@@ -256,7 +256,7 @@ const deviceReportInterval = 20 * time.Second
 // leader due.
 func (x *executor) handleDeviceChecked(d plan.DeviceFact) {
 	d.Executor = x.opt.Self
-	x.putDevice(d)
+	x.storeDeviceFact(d)
 	x.devicesSentAt = x.now - deviceReportInterval
 	x.requestReplan()
 }
@@ -266,22 +266,22 @@ func (x *executor) handleDeviceChecked(d plan.DeviceFact) {
 func (x *executor) handleDeviceReport(from ids.Node, list []plan.DeviceFact) {
 	for _, d := range list {
 		if d.Executor == from && len(x.devices) < maxDevices {
-			x.putDevice(d)
+			x.storeDeviceFact(d)
 		}
 	}
 }
 
-// putDevice stores a device fact. The stored Age field holds the time of the check, which deviceFacts converts
+// storeDeviceFact stores a device fact. The stored Age field holds the time of the check, which deviceFacts converts
 // back to an age.
-func (x *executor) putDevice(d plan.DeviceFact) {
+func (x *executor) storeDeviceFact(d plan.DeviceFact) {
 	d.Age = x.now - d.Age
 	x.devices[string(d.Executor)+"/"+string(d.Node)+"/"+d.Device] = d
 	x.requestReplan()
 }
 
-// sendDevices sends the results of this node's fence device checks to the leader if a report is due.
-func (x *executor) sendDevices() {
-	if x.leader == "" || x.leader == x.opt.Self || x.leader == x.devicesSentTo && !x.hasElapsed(x.devicesSentAt, deviceReportInterval) {
+// sendDeviceFactsIfDue sends the results of this node's fence device checks to the leader if a report is due.
+func (x *executor) sendDeviceFactsIfDue() {
+	if x.leader == "" || x.leader == x.opt.Self || x.leader == x.devicesSentTo && !x.elapsedOrWake(x.devicesSentAt, deviceReportInterval) {
 		return
 	}
 	x.devicesSentAt, x.devicesSentTo = x.now, x.leader
@@ -312,9 +312,9 @@ func (x *executor) deviceFacts() []plan.DeviceFact {
 	return out
 }
 
-// isBusy reports whether this node is executing a power attempt, or has finished one whose result is not in the
+// hasUncommittedAttempt reports whether this node is executing a power attempt, or has finished one whose result is not in the
 // log yet.
-func (x *executor) isBusy() bool {
+func (x *executor) hasUncommittedAttempt() bool {
 	for k, a := range x.attempts {
 		if !a.done && x.st.Fence(k.fence) != nil || x.reports.pendingCmd(k.endReportKey()) != nil {
 			return true

@@ -25,15 +25,15 @@ type powerRestoreState struct {
 	inProgress   attemptKey // the attempt in progress, or the zero value
 }
 
-// restorePower powers on, one at a time, the peers that a fence may have powered off. It acts only after this
+// powerOnPeersIfLeaderless powers on, one at a time, the peers that a fence may have powered off. It acts only after this
 // node has been without a leader for Timing.InitialDead.
-func (x *executor) restorePower() {
+func (x *executor) powerOnPeersIfLeaderless() {
 	g := &x.restore
 	if x.leader != "" || x.inc.Gen == 0 || x.resetting || len(x.servers) > 3 {
 		*g = powerRestoreState{leaderSeenAt: x.now}
 		return
 	}
-	if g.inProgress.fence != 0 || !x.hasElapsed(g.leaderSeenAt, x.timing.InitialDead) || g.tries > 0 && !x.hasElapsed(g.startedAt, powerRestoreInterval) {
+	if g.inProgress.fence != 0 || !x.elapsedOrWake(g.leaderSeenAt, x.timing.InitialDead) || g.tries > 0 && !x.elapsedOrWake(g.startedAt, powerRestoreInterval) {
 		return
 	}
 	var off []Power
@@ -63,8 +63,8 @@ func (x *executor) restorePower() {
 	x.emit(p)
 }
 
-// reportFailedPowerOn logs a failed attempt of restorePower. Without quorum, no Raft log entry can report it.
-func (x *executor) reportFailedPowerOn(e PowerDone) {
+// logFailedPowerOn logs a failed attempt of powerOnPeersIfLeaderless. Without quorum, no Raft log entry can report it.
+func (x *executor) logFailedPowerOn(e PowerDone) {
 	if f := x.st.Fence(e.Fence); f != nil && e.Report.Outcome != fencing.OutcomeOn {
 		node := string(f.Target.Node)
 		x.journalWithLine("fence", 0, reason.New(reason.FenceAttemptFailed), node, "failed to power "+node+" on: "+e.Report.Detail, "")

@@ -70,7 +70,7 @@ type leader struct {
 func newLeader(s *shared, p *peers, x *executor, r *connectivityTracker, v *witnessVoter, c *checksums) *leader {
 	d := &leader{shared: s, peers: p, exec: x, connectivity: r, witness: v, checksums: c, times: newEntryTimes(), startedAt: s.now, leaderSeenAt: s.now}
 	d.termState = newTermState() // A message can arrive before the first Leadership event.
-	d.queue = newProposalQueue(s, d.admitRevoke)
+	d.queue = newProposalQueue(s, d.admitUnderRevokeBudget)
 	return d
 }
 
@@ -124,7 +124,7 @@ func (d *leader) handleBarrierDone(e BarrierDone) {
 	d.ready, d.readyAt, d.settledAt = true, d.now, max(d.now, d.settledAt)
 	d.leaseStamps.RecordLeadership(d.clock())
 	d.requestReplan()
-	d.findStaleServers()
+	d.markStaleServers()
 }
 
 // isReady reports whether this node is the leader and has applied every entry that was committed before its
@@ -139,11 +139,11 @@ func (d *leader) step() {
 	}
 	d.grantLeases()
 	d.queue.flush()
-	if (d.needsReplan || d.hasReached(d.replanAt)) && d.hasElapsed(d.decidedAt, d.minDecisionGap()) {
+	if (d.needsReplan || d.reachedOrWakeAt(d.replanAt)) && d.elapsedOrWake(d.decidedAt, d.minDecisionGap()) {
 		d.clearReplanFlag()
 		d.replanAt = d.earliestWakeOf(d.decide)
 		d.replanAt = min(d.replanAt, d.now+d.planLifetime())
-		d.hasReached(d.replanAt)
+		d.reachedOrWakeAt(d.replanAt)
 	}
 	d.proposeFollowUps()
 }
@@ -151,14 +151,14 @@ func (d *leader) step() {
 // decide reconciles the Raft configuration, makes a new plan and acts on it.
 func (d *leader) decide() {
 	d.decidedAt, d.revokeBudget = d.now, map[ids.Node]int{}
-	d.recordVote()
+	d.syncVoteRecord()
 	d.reconcileMembership()
 	d.planFacts = d.facts()
 	d.plan = plan.Decide(d.st, d.planFacts)
 	d.recordDecision()
 	d.queue.proposeOps(d.delayRevokesForPrepare(d.plan))
 	d.probeReplication()
-	d.proposeFenceWaits()
+	d.proposePowerOffWaitStarts()
 	if d.plan.Yield {
 		d.stepDown()
 		return
@@ -186,7 +186,7 @@ func (d *leader) minDecisionGap() time.Duration {
 	}
 	gap := max(gapPerGroup*time.Duration(max(0, len(d.st.Groups)-fewGroups)),
 		gapPerResource*time.Duration(max(0, resources-fewResources)))
-	if d.queue.isBusy() {
+	if d.queue.isAtGroupEntryLimit() {
 		gap *= 4
 	}
 	return gap
@@ -240,7 +240,7 @@ func (d *leader) leaseAges() map[ids.Node]time.Duration {
 // stepDown asks Raft to transfer the leadership, at most once per stepDownInterval. The request must be
 // repeated because a transfer may fail, and the group that depends on it would then wait forever.
 func (d *leader) stepDown() {
-	if d.stepDownAt != 0 && !d.hasElapsed(d.stepDownAt, stepDownInterval) {
+	if d.stepDownAt != 0 && !d.elapsedOrWake(d.stepDownAt, stepDownInterval) {
 		return
 	}
 	d.stepDownAt = d.now
@@ -301,12 +301,12 @@ func reportKey(cmd state.Command, entry []byte) string {
 	return string(entry)
 }
 
-// admitRevoke reports whether cmd may be proposed now, and if it is a Revoke, counts it against the owner's
+// admitUnderRevokeBudget reports whether cmd may be proposed now, and if it is a Revoke, counts it against the owner's
 // budget. Other commands are always admitted.
 //
 // Stops load an owner as much as starts do. The deadline of a stop runs from the Revoke, however, so the leader
 // has to pace them and not the owner. The budget shrinks as the owner's renewals become overdue.
-func (d *leader) admitRevoke(cmd state.Command) bool {
+func (d *leader) admitUnderRevokeBudget(cmd state.Command) bool {
 	r, ok := cmd.(state.Revoke)
 	g := d.st.Group(r.Group)
 	if !ok || g == nil || g.Epoch == 0 {
@@ -323,7 +323,7 @@ func (d *leader) admitRevoke(cmd state.Command) bool {
 		for i := range d.st.Groups {
 			o := &d.st.Groups[i]
 			if at, ok := d.times.revoke[o.Name]; ok && o.Phase == state.PhaseRevoked && o.Owner.Node == n &&
-				!d.queue.hasReportedRelease(o) && !d.hasElapsed(at, d.timing.Renew) {
+				!d.queue.hasReportedRelease(o) && !d.elapsedOrWake(at, d.timing.Renew) {
 				free-- // Only recent stops count. A longer one is waiting for its own resources.
 			}
 		}

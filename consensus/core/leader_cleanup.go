@@ -26,7 +26,7 @@ func (d *leader) handleCleanupReport(from ids.Node, groups []ids.Group) {
 // groupsInCleanup returns the strays that node n is stopping. It returns nil once two repetitions of the node's
 // report have failed to arrive.
 func (d *leader) groupsInCleanup(n ids.Node) []ids.Group {
-	if c, ok := d.cleanups[n]; ok && !d.hasElapsed(c.at, 3*d.timing.Retry) {
+	if c, ok := d.cleanups[n]; ok && !d.elapsedOrWake(c.at, 3*d.timing.Retry) {
 		return c.groups
 	}
 	return nil
@@ -51,10 +51,10 @@ func (d *leader) expectsCleanupReport(n *state.Node) bool {
 	return d.now-d.startingSince[n.Name] < d.timing.Dead
 }
 
-// recentlyReleased lists the groups that may run on node n and have had no owner for less than Timing.Dead,
+// recentlyReleasedGroupsFor lists the groups that may run on node n and have had no owner for less than Timing.Dead,
 // sorted by name. Only these groups wait for a missing cleanup report, so a daemon in a crash loop cannot keep
 // a group down.
-func (d *leader) recentlyReleased(outages []plan.Outage, n ids.Node) (out []ids.Group) {
+func (d *leader) recentlyReleasedGroupsFor(outages []plan.Outage, n ids.Node) (out []ids.Group) {
 	for _, u := range outages {
 		conf := d.st.Config.Group(u.Group)
 		if conf != nil && slices.Contains(conf.Nodes, n) && d.st.Group(u.Group).Epoch == 0 && u.Unowned < d.timing.Dead {

@@ -45,9 +45,9 @@ func newEntryTimes() entryTimes {
 	}
 }
 
-// attemptBeginTime returns when the attempt began, and sets that time to now if it is unknown.
-func (m *entryTimes) attemptBeginTime(k attemptKey, now time.Duration) time.Duration {
-	ageOrStart(m.attemptBegin, k, now)
+// ensureAttemptBeginTime returns when the attempt began, and sets that time to now if it is unknown.
+func (m *entryTimes) ensureAttemptBeginTime(k attemptKey, now time.Duration) time.Duration {
+	ageOrStartTimer(m.attemptBegin, k, now)
 	return m.attemptBegin[k]
 }
 
@@ -61,9 +61,9 @@ func (d *leader) recordHeardBoot(from ids.Node, b ids.Boot) {
 	}
 }
 
-// recordEntry records the time at which an entry was applied. For a LeaseTick, the leader also sends the lease
+// recordAppliedEntry records the time at which an entry was applied. For a LeaseTick, the leader also sends the lease
 // grants.
-func (d *leader) recordEntry(e Applied) {
+func (d *leader) recordAppliedEntry(e Applied) {
 	if !e.Result.OK() {
 		return
 	}
@@ -71,7 +71,7 @@ func (d *leader) recordEntry(e Applied) {
 	d.updateOutages(e.Entry.Cmd)
 	if mayStartExpiry(e.Entry.Cmd) {
 		for _, x := range d.st.PendingExpiries() {
-			ageOrStart(d.times.expiry, x.Entry, d.now)
+			ageOrStartTimer(d.times.expiry, x.Entry, d.now)
 		}
 	}
 	switch cmd := e.Entry.Cmd.(type) {
@@ -114,7 +114,7 @@ func (d *leader) recordEntry(e Applied) {
 		}
 	case state.FenceEnd:
 		d.times.lastEnd[cmd.Fence] = d.now
-		ageOrStart(d.times.attemptEnd, attemptKey{cmd.Fence, cmd.N}, d.now)
+		ageOrStartTimer(d.times.attemptEnd, attemptKey{cmd.Fence, cmd.N}, d.now)
 		if cmd.Report.Outcome == fencing.OutcomeOff {
 			d.times.offReading[cmd.Fence] = d.now
 		}
@@ -140,10 +140,10 @@ func mayStartExpiry(cmd state.Command) bool {
 	return false
 }
 
-// restartLeaseAges restarts the lease age of an owner whose group has just become managed again. The owner's
+// resetLeaseAgesIfManagedAgain restarts the lease age of an owner whose group has just become managed again. The owner's
 // daemon may have been stopped for as long as the group was unmanaged, and has not had time to renew its lease
 // yet.
-func (d *leader) restartLeaseAges(before state.State, e Applied) {
+func (d *leader) resetLeaseAgesIfManagedAgain(before state.State, e Applied) {
 	switch e.Entry.Cmd.(type) {
 	case state.NodeMode, state.GroupManage, state.Expire:
 	default:
@@ -157,9 +157,9 @@ func (d *leader) restartLeaseAges(before state.State, e Applied) {
 	}
 }
 
-// discountDelay removes the time in which this process did not run from the ages that count against other
+// discountProcessPause removes the time in which this process did not run from the ages that count against other
 // nodes. shift moves a timestamp forward by that time.
-func (d *leader) discountDelay(missed time.Duration, shift func(time.Duration) time.Duration) {
+func (d *leader) discountProcessPause(missed time.Duration, shift func(time.Duration) time.Duration) {
 	d.leaseStamps.DiscountStall(d.now, missed)
 	for k, at := range d.times.grant {
 		d.times.grant[k] = shift(at)
@@ -188,7 +188,7 @@ func (d *leader) facts() plan.Facts {
 	for i := range d.st.Nodes {
 		f.Nodes = append(f.Nodes, d.nodeFact(&d.st.Nodes[i]))
 	}
-	f.Reach = d.connectivity.facts(f.Settled, func(gen uint64) time.Duration { return ageOrStart(d.times.generation, gen, d.now) })
+	f.Reach = d.connectivity.facts(f.Settled, func(gen uint64) time.Duration { return ageOrStartTimer(d.times.generation, gen, d.now) })
 	f.Ahead = d.connectivity.pingLeads(f.Reach)
 	d.connectivity.fillHealthyTime(f.Nodes, f.Reach)
 	for i := range d.st.Fences {
@@ -201,7 +201,7 @@ func (d *leader) facts() plan.Facts {
 			SinceProof:  -1,
 			SinceEnd:    -1,
 			SinceTick:   -1,
-			SinceIntent: ageOrStart(d.times.intent, fe.ID, d.now),
+			SinceIntent: ageOrStartTimer(d.times.intent, fe.ID, d.now),
 			Heard:       d.times.heardBoot[fe.ID],
 			Expired:     d.expiredAttempts(fe),
 			Overdue:     d.overdueAttempts(fe),
@@ -221,26 +221,26 @@ func (d *leader) facts() plan.Facts {
 			if a.End == 0 {
 				continue
 			}
-			ff.SinceEnd = ageOrStart(d.times.lastEnd, fe.ID, d.now)
+			ff.SinceEnd = ageOrStartTimer(d.times.lastEnd, fe.ID, d.now)
 			if a.Report.Outcome == fencing.OutcomeOff {
-				ff.SinceProof = ageOrStart(d.times.offReading, fe.ID, d.now)
+				ff.SinceProof = ageOrStartTimer(d.times.offReading, fe.ID, d.now)
 			}
 		}
 		f.Fences = append(f.Fences, ff)
 	}
 	for _, x := range d.st.PendingExpiries() {
-		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: x.Entry, Age: ageOrStart(d.times.expiry, x.Entry, d.now)})
+		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: x.Entry, Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)})
 	}
 	f.Doings, f.Unserved = d.currentActivities(), d.outageFacts()
 	for i := range d.st.Nodes {
 		if n := &d.st.Nodes[i]; d.expectsCleanupReport(n) {
-			f.Nodes[i].Cleans = d.recentlyReleased(f.Unserved, n.Name)
+			f.Nodes[i].Cleans = d.recentlyReleasedGroupsFor(f.Unserved, n.Name)
 		}
 	}
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
 		if g.Phase == state.PhaseRevoked {
-			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: g.Name, Age: ageOrStart(d.times.revoke, g.Name, d.now)})
+			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: g.Name, Age: ageOrStartTimer(d.times.revoke, g.Name, d.now)})
 		}
 		if g.LapseAt != 0 {
 			f.Lapses = append(f.Lapses, plan.LapseFact{Group: g.Name,
@@ -248,7 +248,7 @@ func (d *leader) facts() plan.Facts {
 		}
 		for _, fl := range g.Failures {
 			if fl.ExcludesNode() {
-				f.Failures = append(f.Failures, plan.FailureFact{Entry: fl.Index, Age: ageOrStart(d.times.failure, fl.Index, d.now)})
+				f.Failures = append(f.Failures, plan.FailureFact{Entry: fl.Index, Age: ageOrStartTimer(d.times.failure, fl.Index, d.now)})
 			}
 		}
 	}
@@ -265,14 +265,14 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 		Silent:  p.Silent,
 		Age:     p.Quiet,
 		Boot:    p.Beat.Boot,
-		Refused: d.peers.isRefusing(n.Name),
+		Refused: d.peers.isRefusingConnections(n.Name),
 		TickAge: -1,
 		Voter:   d.isVoter(n.Name),
 		Leaving: d.peers.isLeaving(n.Name),
 		Cleans:  d.groupsInCleanup(n.Name),
 		Cleanup: d.blockedCleanupOf(n.Name),
 	}
-	disk := d.peers.diskOf(n.Name)
+	disk := d.peers.diskSpaceOf(n.Name)
 	f.DiskShort, f.DiskFull = disk.Short, disk.Full
 	f.Others = d.peers.hasRecentOffPathBeat(n.Name)
 	silentFor, abstaining, observers := d.peers.silentFor(n.Name), 0, 0

@@ -26,12 +26,12 @@ func mayFreeGroups(cmd state.Command) bool {
 // depends on is missing. The optimization is skipped while many entries are in flight, because they are batched
 // anyway and the extra decision would cost more than it saves.
 func (d *leader) proposeFollowUps() {
-	pending := d.queue.takeFreeing()
-	if len(pending) == 0 || d.queue.isBusy() {
+	pending := d.queue.takeGroupFreeingCommands()
+	if len(pending) == 0 || d.queue.isAtGroupEntryLimit() {
 		return
 	}
 	s, f := d.st, d.facts()
-	for ; len(pending) > 0; pending = d.queue.takeFreeing() {
+	for ; len(pending) > 0; pending = d.queue.takeGroupFreeingCommands() {
 		for _, cmd := range pending {
 			s, f = predictAfter(s, f, cmd)
 		}

@@ -31,7 +31,7 @@ const (
 // The first case is urgent. In the others, the same node must have been the candidate for minCandidateTime.
 func (d *leader) maybeTransferLeadership() {
 	to, why := d.idleSuccessor(), reason.Reason{}
-	if other, peer := d.successorWithPath(); other != "" {
+	if other, peer := d.successorReachingMissingPeer(); other != "" {
 		to, why = other, d.selfReason(reason.LeaderDeaf, "peer", string(peer), "to", string(other))
 	} else if other := d.successorWithDiskSpace(); other != "" {
 		to, why = other, d.selfReason(reason.LeaderNoRoom, "to", string(other))
@@ -48,7 +48,7 @@ func (d *leader) maybeTransferLeadership() {
 		d.candidate, d.candidateSince = to, d.now
 		return
 	}
-	if !d.hasElapsed(d.candidateSince, minCandidateTime) || !d.hasElapsed(max(d.readyAt, d.transferredAt), minLeadTime) {
+	if !d.elapsedOrWake(d.candidateSince, minCandidateTime) || !d.elapsedOrWake(max(d.readyAt, d.transferredAt), minLeadTime) {
 		return
 	}
 	d.transferredAt = d.now // This also prevents an immediate retry if the transfer fails.
@@ -140,7 +140,7 @@ func (d *leader) isFitSuccessor(n *state.Node) bool {
 		!p.Ever || p.Silent || p.Beat.Leaving || p.Beat.Boot != n.Up.Boot || p.Beat.Gen != n.Up.Gen,
 		d.st.IsMarkedForFencing(n.Name, n.Up.Boot),
 		p.Beat.DiskShort && !d.disk.Short, p.Beat.DiskFull && !d.disk.Full,
-		p.Beat.Applied+TransferLag < d.st.Index, !d.peers.isReplicating(n.Name), d.peers.isRefusing(n.Name):
+		p.Beat.Applied+TransferLag < d.st.Index, !d.peers.isReplicating(n.Name), d.peers.isRefusingConnections(n.Name):
 		return false
 	}
 	for _, s := range p.Beat.Silent {
@@ -169,7 +169,7 @@ func countDeadLinks(links []heartbeat.LinkView) int {
 // successor would have noticed a real silence too. It happens at most once per lease period, because a leader
 // does not make it during the first lease period of its term, or within minLeadTime of an earlier transfer.
 func (d *leader) successorHearingOwner() (to, peer ids.Node) {
-	if !d.hasElapsed(d.readyAt, d.timing.Lease) || d.transferredAt != 0 && !d.hasElapsed(d.transferredAt, minLeadTime) {
+	if !d.elapsedOrWake(d.readyAt, d.timing.Lease) || d.transferredAt != 0 && !d.elapsedOrWake(d.transferredAt, minLeadTime) {
 		return "", ""
 	}
 	for i := range d.st.Nodes {
@@ -188,10 +188,10 @@ func (d *leader) successorHearingOwner() (to, peer ids.Node) {
 	return "", ""
 }
 
-// successorWithPath returns a fit successor that receives heartbeats from a peer to which this node has no
+// successorReachingMissingPeer returns a fit successor that receives heartbeats from a peer to which this node has no
 // path, and that peer. Both results are empty if there is none. This leader would grant such a peer no group,
 // and could not receive the heartbeat that proves that it has rebooted.
-func (d *leader) successorWithPath() (to, peer ids.Node) {
+func (d *leader) successorReachingMissingPeer() (to, peer ids.Node) {
 	for i := range d.st.Nodes {
 		n := &d.st.Nodes[i]
 		if !d.peers.lacksPath(n.Name) || n.Up.Gen == 0 || n.Left {
@@ -211,7 +211,7 @@ func (d *leader) successorWithPath() (to, peer ids.Node) {
 // full, and "" otherwise.
 func (d *leader) successorWithDiskSpace() ids.Node {
 	for i := range d.st.Nodes {
-		if n := &d.st.Nodes[i]; d.disk.Full && d.isFitSuccessor(n) && !d.peers.diskOf(n.Name).Short {
+		if n := &d.st.Nodes[i]; d.disk.Full && d.isFitSuccessor(n) && !d.peers.diskSpaceOf(n.Name).Short {
 			return n.Name
 		}
 	}

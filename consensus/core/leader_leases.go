@@ -39,7 +39,7 @@ func (d *leader) grantLeases() {
 		return
 	}
 	for _, r := range d.rounds {
-		if !r.confirmed && !d.hasElapsed(r.startedAt, d.timing.Retry) {
+		if !r.confirmed && !d.elapsedOrWake(r.startedAt, d.timing.Retry) {
 			return
 		}
 	}

@@ -31,7 +31,7 @@ func (d *leader) reconcileMembership() {
 		p := d.peers.view(n.Name)
 		reachable := p.Ever && !p.Silent
 		if p.Ever && p.Beat.Start < n.Start && p.Beat.Start != 0 &&
-			p.Age+d.timing.Interval < ageOrStart(d.times.generation, n.Up.Gen, d.now) {
+			p.Age+d.timing.Interval < ageOrStartTimer(d.times.generation, n.Up.Gen, d.now) {
 			// The node's start counter has decreased, so its state directory was restored from a backup and it
 			// must not vote (rule 18). A heartbeat that is older than the announcement proves nothing, because
 			// the announcement may have overtaken it on another route.
@@ -77,19 +77,19 @@ func (d *leader) handleMembershipDone(n ids.Node) {
 // removed even if a machine joins under the same name first, because that machine has a different log and does
 // not know how its predecessor voted.
 //
-// Entries that are applied before the leader is ready are left to findStaleServers. They may be replayed after
+// Entries that are applied before the leader is ready are left to markStaleServers. They may be replayed after
 // a restart, when the server may already belong to the new machine.
 func (d *leader) markRemovedServer(e Applied) {
 	cmd, ok := e.Entry.Cmd.(state.NodeRemove)
 	if ok && e.Result.OK() && d.isReady() && d.isServer(cmd.Name) {
-		d.markStale(cmd.Name)
+		d.markServerStale(cmd.Name)
 	}
 }
 
-// findStaleServers marks the servers of nodes that were removed and admitted again under an earlier leader. A
+// markStaleServers marks the servers of nodes that were removed and admitted again under an earlier leader. A
 // node becomes a voter only after it has announced itself. A voter that has not announced itself since its
 // admission therefore holds the vote of a previous node with the same name.
-func (d *leader) findStaleServers() {
+func (d *leader) markStaleServers() {
 	// Index of the oldest current announcement. Nodes that were admitted before it took part in founding the
 	// cluster.
 	first := uint64(0)
@@ -101,12 +101,12 @@ func (d *leader) findStaleServers() {
 	for _, s := range d.servers {
 		n := d.st.Node(s.Name)
 		if s.Voter && s.Name != d.opt.Self && n != nil && n.Up.IsZero() && first != 0 && n.Admitted > first {
-			d.markStale(s.Name)
+			d.markServerStale(s.Name)
 		}
 	}
 }
 
-func (d *leader) markStale(n ids.Node) {
+func (d *leader) markServerStale(n ids.Node) {
 	if d.staleServers == nil {
 		d.staleServers = map[ids.Node]bool{}
 	}

@@ -17,7 +17,7 @@ import (
 func (d *leader) expiredAttempts(f *state.Fence) []int {
 	var out []int
 	for _, a := range f.Attempts {
-		if d.st.Unsettled(a) && d.hasExceeded(d.lastPermissionTime(f, a), a.Deadline+plan.BMCSessionLifetime) {
+		if d.st.Unsettled(a) && d.exceededOrWake(d.lastPermissionTime(f, a), a.Deadline+plan.BMCSessionLifetime) {
 			out = append(out, a.N)
 		}
 	}
@@ -31,7 +31,7 @@ func (d *leader) overdueAttempts(f *state.Fence) []int {
 	for _, a := range f.Attempts {
 		p := d.peers.view(a.Executor)
 		executorFailed := a.Executor != d.opt.Self && p.Ever && !d.peers.isReplicating(a.Executor)
-		if a.End == 0 && (executorFailed || d.hasExceeded(d.lastPermissionTime(f, a), a.Deadline+gateTimeout)) {
+		if a.End == 0 && (executorFailed || d.exceededOrWake(d.lastPermissionTime(f, a), a.Deadline+gateTimeout)) {
 			out = append(out, a.N)
 		}
 	}
@@ -43,19 +43,19 @@ func (d *leader) overdueAttempts(f *state.Fence) []int {
 // not restart the wait for an attempt that has ended.
 func (d *leader) lastPermissionTime(f *state.Fence, a state.Attempt) time.Duration {
 	k := attemptKey{f.ID, a.N}
-	last := max(d.times.attemptBeginTime(k, d.now), d.readyAt, d.permittedAt[k])
+	last := max(d.times.ensureAttemptBeginTime(k, d.now), d.readyAt, d.permittedAt[k])
 	if ended, ok := d.times.attemptEnd[k]; ok {
 		last = min(last, ended)
 	}
-	if now, _ := d.uptime(f.Target.Node); a.EndedBy.Boot != "" && a.EndedBy.Boot == now.Boot {
+	if now, _ := d.latestUptimeReading(f.Target.Node); a.EndedBy.Boot != "" && a.EndedBy.Boot == now.Boot {
 		last = min(last, d.now-(now.Clock-a.EndedBy.Clock))
 	}
 	return last
 }
 
-// uptime returns the newest known reading of a machine's clock, and the index of the entry that the machine had
+// latestUptimeReading returns the newest known reading of a machine's clock, and the index of the entry that the machine had
 // applied before that reading.
-func (d *leader) uptime(n ids.Node) (state.Uptime, uint64) {
+func (d *leader) latestUptimeReading(n ids.Node) (state.Uptime, uint64) {
 	if n == d.opt.Self {
 		return state.Uptime{Boot: d.opt.Boot, Clock: d.now}, d.st.Index
 	}
@@ -63,17 +63,17 @@ func (d *leader) uptime(n ids.Node) (state.Uptime, uint64) {
 	return state.Uptime{Boot: b.Boot, Clock: time.Duration(b.Seq)}, b.Applied
 }
 
-// proposeFenceWaits records in the log, on the target's own clock, when a machine began to wait for a power-off
+// proposePowerOffWaitStarts records in the log, on the target's own clock, when a machine began to wait for a power-off
 // that may still arrive (rule 16). The times in entryTimes are lost with this process, so the wait would
 // otherwise start over whenever the leader restarts.
-func (d *leader) proposeFenceWaits() {
+func (d *leader) proposePowerOffWaitStarts() {
 	for i := range d.st.Fences {
 		f := &d.st.Fences[i]
 		for _, a := range f.Attempts {
 			if !a.MayStillPowerOff() {
 				continue
 			}
-			if now, applied := d.uptime(f.Target.Node); applied >= a.End && now.Clock > 0 && d.st.NeedsFenceWait(f, a, now.Boot) {
+			if now, applied := d.latestUptimeReading(f.Target.Node); applied >= a.End && now.Clock > 0 && d.st.NeedsFenceWait(f, a, now.Boot) {
 				d.queue.propose(fmt.Sprintf("wait/%d/%d", f.ID, a.N), state.FenceWait{Fence: f.ID, N: a.N, Since: now}, false)
 			}
 		}

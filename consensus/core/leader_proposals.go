@@ -162,8 +162,8 @@ func (q *proposalQueue) propose(key string, cmd state.Command, notify bool) {
 	}
 }
 
-// takeFreeing returns and clears the list of proposed commands that may free groups.
-func (q *proposalQueue) takeFreeing() []state.Command {
+// takeGroupFreeingCommands returns and clears the list of proposed commands that may free groups.
+func (q *proposalQueue) takeGroupFreeingCommands() []state.Command {
 	cmds := q.freeing
 	q.freeing = nil
 	return cmds
@@ -194,5 +194,5 @@ func (q *proposalQueue) isInFlight(key string) bool {
 	return busy
 }
 
-// isBusy reports whether at least fewInFlight per-group entries are in flight.
-func (q *proposalQueue) isBusy() bool { return q.groupEntries >= fewInFlight }
+// isAtGroupEntryLimit reports whether at least fewInFlight per-group entries are in flight.
+func (q *proposalQueue) isAtGroupEntryLimit() bool { return q.groupEntries >= fewInFlight }

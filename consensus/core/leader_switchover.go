@@ -58,12 +58,12 @@ func (d *leader) delayRevokesForPrepare(p plan.Plan) []plan.Op {
 			}
 			t = prepareNotice{Ready{r.Group, r.Epoch}, to, d.now, 0}
 		}
-		if t.lastSent == 0 || d.hasElapsed(t.lastSent, prepareResendInterval) {
+		if t.lastSent == 0 || d.elapsedOrWake(t.lastSent, prepareResendInterval) {
 			t.lastSent = d.now
 			d.emit(Send{to, Message{Ready: &t.Ready}})
 		}
 		notices[r.Group] = t
-		return !d.hasElapsed(t.firstSent, probe+prepareMargin)
+		return !d.elapsedOrWake(t.firstSent, probe+prepareMargin)
 	})
 	d.notices = notices
 	return ops

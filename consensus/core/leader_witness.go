@@ -43,21 +43,21 @@ func (d *leader) reconcileVote(secondReady bool) bool {
 	case d.vote.Epoch == 0:
 		d.changeVote(vote.Vote{Epoch: d.newVoteEpoch()})
 	case !d.witness.isPartnerCaughtUp():
-		d.persistVote()
-	case d.witness.isContested():
+		d.moveVoteToDurablePlace()
+	case d.witness.isVoteContested():
 		// The overruled node may still find its claim in the store, so this must not wait for a store to
 		// answer.
-		d.replaceVote(vote.Vote{Epoch: d.newVoteEpoch(), Place: vote.GivenTo(d.opt.Self)})
+		d.stepVoteReplacement(vote.Vote{Epoch: d.newVoteEpoch(), Place: vote.GivenTo(d.opt.Self)})
 	case d.witness.remainingNode() != "":
 		d.assignVote(d.witness.remainingNode())
 	default:
-		d.renewVote()
+		d.replaceSpentOrMisplacedVote()
 	}
 	return false
 }
 
-// replaceCause is a reason to replace the witness vote. Its values correspond to renewVote, assignVote and
-// persistVote.
+// replaceCause is a reason to replace the witness vote. Its values correspond to replaceSpentOrMisplacedVote, assignVote and
+// moveVoteToDurablePlace.
 type replaceCause int
 
 const (
@@ -67,24 +67,24 @@ const (
 	replaceToPersist
 )
 
-// hasCauseLasted records w as the current reason to replace the vote, and reports whether that reason has
+// trackReplaceCause records w as the current reason to replace the vote, and reports whether that reason has
 // applied for at least span. replaceNone resets the timer.
-func (d *leader) hasCauseLasted(w replaceCause, span time.Duration) bool {
+func (d *leader) trackReplaceCause(w replaceCause, span time.Duration) bool {
 	if o := &d.replacement; o.cause != w {
 		o.cause, o.causeSince = w, d.now
 	}
-	return w != replaceNone && d.hasElapsed(d.replacement.causeSince, span)
+	return w != replaceNone && d.elapsedOrWake(d.replacement.causeSince, span)
 }
 
-// renewVote replaces a vote that is spent or is stored in the wrong place, once both nodes have been in contact
+// replaceSpentOrMisplacedVote replaces a vote that is spent or is stored in the wrong place, once both nodes have been in contact
 // for a while.
-func (d *leader) renewVote() {
+func (d *leader) replaceSpentOrMisplacedVote() {
 	place, ok := d.witness.bestPlace(true)
 	switch {
-	case !ok || d.stage >= lifeLeaving || !d.witness.isSpent() && place == d.vote.Place:
-		d.hasCauseLasted(replaceNone, 0)
-	case (d.vote.Place == vote.Nowhere || d.hasCauseLasted(replaceToRenew, 2*d.timing.Dead)) && d.ensureOffered(place):
-		d.replaceVote(d.replacement.next)
+	case !ok || d.stage >= lifeLeaving || !d.witness.isVoteSpent() && place == d.vote.Place:
+		d.trackReplaceCause(replaceNone, 0)
+	case (d.vote.Place == vote.Nowhere || d.trackReplaceCause(replaceToRenew, 2*d.timing.Dead)) && d.ensureOffered(place):
+		d.stepVoteReplacement(d.replacement.next)
 	}
 }
 
@@ -93,34 +93,34 @@ func (d *leader) renewVote() {
 func (d *leader) assignVote(remaining ids.Node) {
 	switch {
 	case d.witness.holder() == remaining:
-		d.hasCauseLasted(replaceNone, 0)
-	case d.witness.isSpent() || d.hasCauseLasted(replaceToAssign, d.timing.Dead):
-		d.replaceVote(vote.Vote{Epoch: d.newVoteEpoch(), Place: vote.GivenTo(remaining)})
+		d.trackReplaceCause(replaceNone, 0)
+	case d.witness.isVoteSpent() || d.trackReplaceCause(replaceToAssign, d.timing.Dead):
+		d.stepVoteReplacement(vote.Vote{Epoch: d.newVoteEpoch(), Place: vote.GivenTo(remaining)})
 	}
 }
 
-// replaceVote takes the next step toward replacing the current vote with next. With a direct replacement, the
+// stepVoteReplacement takes the next step toward replacing the current vote with next. With a direct replacement, the
 // partner could continue alone with the old vote while this node continues with the new one. Both nodes
 // therefore first store a void vote, unless this node holds the current vote (rule 25).
-func (d *leader) replaceVote(next vote.Vote) {
+func (d *leader) stepVoteReplacement(next vote.Vote) {
 	if d.vote.Place != vote.Nowhere && !d.witness.holds(d.vote) {
-		d.verifyPartner()
+		d.beginPartnerLivenessRound()
 		return
 	}
 	d.changeVote(next)
 }
 
-// verifyPartner begins a round that shows whether the partner is alive. Once this node has stored a void vote,
+// beginPartnerLivenessRound begins a round that shows whether the partner is alive. Once this node has stored a void vote,
 // it cannot continue alone. Heartbeats take seconds to reveal a failure, whereas the round leaves a window of
 // only milliseconds.
-func (d *leader) verifyPartner() {
+func (d *leader) beginPartnerLivenessRound() {
 	if o := &d.replacement; o.round == 0 && d.configChange == "" {
 		o.round, o.roundFor = d.nextID(), d.vote
 		d.emit(Verify{Nonce: o.round})
 	}
 }
 
-// handlePartnerVerified replaces the vote with a void vote if the round of verifyPartner has succeeded.
+// handlePartnerVerified replaces the vote with a void vote if the round of beginPartnerLivenessRound has succeeded.
 func (d *leader) handlePartnerVerified(e Verified) {
 	o := &d.replacement
 	if o.round == 0 || e.Nonce != o.round {
@@ -132,14 +132,14 @@ func (d *leader) handlePartnerVerified(e Verified) {
 	}
 }
 
-// persistVote has a node that is alone move its vote to a place where it can find the vote again after a
+// moveVoteToDurablePlace has a node that is alone move its vote to a place where it can find the vote again after a
 // reboot, whatever happens to the other machine.
-func (d *leader) persistVote() {
+func (d *leader) moveVoteToDurablePlace() {
 	place, ok := d.witness.bestPlace(false)
 	switch {
 	case !ok || !d.witness.holds(d.vote) || d.witness.isDurableAt(place):
-		d.hasCauseLasted(replaceNone, 0)
-	case d.vote.Place.IsStore() && !d.hasCauseLasted(replaceToPersist, 2*d.timing.Dead) || !d.ensureOffered(place):
+		d.trackReplaceCause(replaceNone, 0)
+	case d.vote.Place.IsStore() && !d.trackReplaceCause(replaceToPersist, 2*d.timing.Dead) || !d.ensureOffered(place):
 	case d.witness.holds(d.replacement.next):
 		d.changeVote(d.replacement.next)
 	default:
@@ -167,8 +167,8 @@ func (d *leader) newVoteEpoch() vote.Epoch {
 	return vote.NewEpoch(d.term, d.replacement.serial)
 }
 
-// handleConsulted processes the result of a store job that concerns the next vote.
-func (d *leader) handleConsulted(j storeJob, e Consulted) {
+// handleStoreJobResult processes the result of a store job that concerns the next vote.
+func (d *leader) handleStoreJobResult(j storeJob, e Consulted) {
 	switch o := &d.replacement; {
 	case j.Vote != o.next:
 	case j.Job == vote.JobOffer && e.Err == "":

@@ -81,7 +81,7 @@ func (n *lifecycle) step() {
 		n.reportBlockedCleanup()
 		if n.owner.hasNoStrays() {
 			n.setStage(lifeAnnounce)
-			n.owner.requestRecord() // From now on, the record is authoritative for this boot, even if it is empty.
+			n.owner.reserveRecordAction() // From now on, the record is authoritative for this boot, even if it is empty.
 		}
 	case lifeAnnounce:
 		if n.inc.Gen != 0 {
@@ -120,7 +120,7 @@ func (n *lifecycle) logPeerStatus() {
 			return true
 		case x.Left:
 			status = "left"
-		case !peer.Ever && !n.hasElapsed(n.opt.Now, n.timing.Dead):
+		case !peer.Ever && !n.elapsedOrWake(n.opt.Now, n.timing.Dead):
 			return false
 		case peer.Silent:
 			status = "dead"
@@ -145,7 +145,7 @@ func (n *lifecycle) isCaughtUp() bool {
 	}
 	if n.catchUpIndex == 0 {
 		p := n.peers.view(n.leader)
-		if !p.Ever || p.Silent || p.Beat.Gen == 0 && !n.hasElapsed(n.opt.Now, n.timing.Lease) {
+		if !p.Ever || p.Silent || p.Beat.Gen == 0 && !n.elapsedOrWake(n.opt.Now, n.timing.Lease) {
 			return false
 		}
 		n.catchUpIndex = max(p.Beat.Applied, 1)
@@ -156,7 +156,7 @@ func (n *lifecycle) isCaughtUp() bool {
 // resetIfFenced resets the machine if this boot is marked for fencing (rule 10). An intent for another boot of
 // this node has no effect.
 func (n *lifecycle) resetIfFenced() {
-	if n.isAwaitingDrill() {
+	if n.isAwaitingDrillPowerOff() {
 		return
 	}
 	if n.st.IsMarkedForFencing(n.opt.Self, n.opt.Boot) {
@@ -168,10 +168,10 @@ func (n *lifecycle) resetIfFenced() {
 // attempt.
 const drillMargin = 15 * time.Second
 
-// isAwaitingDrill reports whether this machine is still waiting for the fence device under test to power it
+// isAwaitingDrillPowerOff reports whether this machine is still waiting for the fence device under test to power it
 // off. Waiting is safe because the node owns no group. If it reset itself like any other boot that is marked
 // for fencing, a device that does nothing would pass the drill.
-func (n *lifecycle) isAwaitingDrill() bool {
+func (n *lifecycle) isAwaitingDrillPowerOff() bool {
 	f := n.st.OpenFence(n.opt.Self, n.opt.Boot)
 	if f == nil || f.Drill == "" || f.DrillFailed() || n.isLeader() {
 		return false
@@ -183,7 +183,7 @@ func (n *lifecycle) isAwaitingDrill() bool {
 	for _, a := range f.Attempts {
 		span = max(span, a.Deadline)
 	}
-	return !n.hasElapsed(n.drillSeenAt, span+drillMargin)
+	return !n.elapsedOrWake(n.drillSeenAt, span+drillMargin)
 }
 
 // announcement returns the NodeUp with which this process announces itself.
@@ -208,7 +208,7 @@ func (n *lifecycle) announcement() state.NodeUp {
 func (n *lifecycle) sendReports(delayed func(state.Command) bool) {
 	n.reports.step(delayed, func(cmd state.Command) bool {
 		claim, ok := cmd.(state.ClaimDisk)
-		return n.st.ReflectsReport(cmd, n.inc) || ok && !n.owner.needsClaim(claim)
+		return n.st.ReflectsReport(cmd, n.inc) || ok && !n.owner.needsDiskClaim(claim)
 	}, func(cmd state.Command, after time.Duration) state.Command {
 		switch cmd := cmd.(type) {
 		case state.NodeUp:
@@ -251,9 +251,9 @@ func (n *lifecycle) reportLinks() {
 	n.reports.enqueue("links", cmd)
 }
 
-// checkLinksRefused records and logs that the entry with this node's addresses was refused, for example because
+// noteIfLinksRefused records and logs that the entry with this node's addresses was refused, for example because
 // an address belongs to another node or to a service.
-func (n *lifecycle) checkLinksRefused(e Applied) {
+func (n *lifecycle) noteIfLinksRefused(e Applied) {
 	cmd, ok := e.Entry.Cmd.(state.NodeLinks)
 	if !ok || e.Result.OK() || cmd.Inc != n.inc || !slices.Equal(cmd.Links, n.links) {
 		return

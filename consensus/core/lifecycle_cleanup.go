@@ -12,7 +12,7 @@ import (
 // reportCleanup sends the leader the list of strays that are still being stopped. A stray that has exceeded its
 // stop timeout is omitted, so that it no longer delays a grant.
 func (n *lifecycle) reportCleanup() {
-	if n.leader == "" || n.cleanupSentAt != 0 && !n.hasElapsed(n.cleanupSentAt, n.timing.Retry) {
+	if n.leader == "" || n.cleanupSentAt != 0 && !n.elapsedOrWake(n.cleanupSentAt, n.timing.Retry) {
 		return
 	}
 	var names []ids.Group
@@ -33,10 +33,10 @@ func (n *lifecycle) reportCleanup() {
 func (n *lifecycle) reportBlockedCleanup() {
 	for _, l := range n.owner.sortedGroups() {
 		problem, ok := l.runner.Problem(n.now)
-		if l.state != localStray || !ok || !n.hasElapsed(l.grantedAt, plan.SlowOperationThreshold) {
+		if l.state != localStray || !ok || !n.elapsedOrWake(l.grantedAt, plan.SlowOperationThreshold) {
 			continue
 		}
-		if n.leader != "" && (n.blockedSentAt == 0 || n.hasElapsed(n.blockedSentAt, n.timing.Retry)) {
+		if n.leader != "" && (n.blockedSentAt == 0 || n.elapsedOrWake(n.blockedSentAt, n.timing.Retry)) {
 			n.blockedSentAt = n.now
 			n.wakeAt(n.now + n.timing.Retry)
 			n.emit(Send{n.leader, Message{Cleanup: &plan.BlockedCleanup{Group: l.name, Resource: problem.ID, Why: truncateError(problem.Err)}}})

@@ -33,7 +33,7 @@ func (n *lifecycle) beginShutdown() {
 		n.neverAnnounced = n.stage < lifeAnnounce && n.opt.Start == 1
 		n.shutdownAt = n.now
 		n.setStage(lifeLeaving)
-		n.warnOfQuorumLoss()
+		n.warnIfShutdownLosesQuorum()
 	}
 }
 
@@ -46,17 +46,17 @@ func (n *lifecycle) stepShutdown() {
 	// cannot reach a quorum.
 	unannounced := n.inc.Gen == 0 || node == nil || node.Up != n.inc
 	idle := len(n.st.OwnedGroups(n.opt.Self, n.opt.Boot)) == 0
-	if !unannounced && !node.Leaving && !n.hasElapsed(n.shutdownAt, n.timing.Lease) && !(idle && n.isIsolated()) {
+	if !unannounced && !node.Leaving && !n.elapsedOrWake(n.shutdownAt, n.timing.Lease) && !(idle && n.lacksLeaderAndQuorum()) {
 		n.reports.enqueue("leave", state.NodeLeave{Inc: n.inc})
 		return
 	}
-	running := n.owner.stopAll(n.hasRunningDependent)
+	running := n.owner.stopGroupsForShutdown(n.hasRunningDependent)
 	needed := !running && n.mustLinger()
 	if running || n.lastBusyAt == 0 || needed {
 		n.lastBusyAt = n.now
 	}
 	// No leader will accept the final report.
-	giveUp := unannounced || n.hasElapsed(n.lastBusyAt, n.timing.Lease) || (idle && n.isIsolated())
+	giveUp := unannounced || n.elapsedOrWake(n.lastBusyAt, n.timing.Lease) || (idle && n.lacksLeaderAndQuorum())
 	switch {
 	case running && !n.owner.isStopStuck():
 	case node != nil && node.Left && node.Up == n.inc && (needed || n.mustLingerAsLeader()):
@@ -104,10 +104,10 @@ func (n *lifecycle) mustLinger() bool {
 	if n.lingerSince == 0 {
 		n.lingerSince = n.now
 	}
-	if n.hasElapsed(n.lingerSince, maxLinger) || n.inc.Gen == 0 {
+	if n.elapsedOrWake(n.lingerSince, maxLinger) || n.inc.Gen == 0 {
 		return false
 	}
-	if n.exec.isBusy() || n.witness.isHandoverPending() { // Exiting now would leave the partner without the witness vote.
+	if n.exec.hasUncommittedAttempt() || n.witness.isHandoverPending() { // Exiting now would leave the partner without the witness vote.
 		return true
 	}
 	if n.leader == "" || len(n.servers) < 2 || !n.isNeededForQuorum() {
@@ -122,10 +122,10 @@ func (n *lifecycle) mustLinger() bool {
 	return false
 }
 
-// warnOfQuorumLoss logs a warning if the shutdown will cost the cluster its quorum. The shutdown is not
+// warnIfShutdownLosesQuorum logs a warning if the shutdown will cost the cluster its quorum. The shutdown is not
 // refused, because the machine may be going down anyway, but the operator should not have to learn of the loss
 // through an outage.
-func (n *lifecycle) warnOfQuorumLoss() {
+func (n *lifecycle) warnIfShutdownLosesQuorum() {
 	if n.inc.Gen == 0 || n.leader == "" || len(n.servers) < 2 || !n.isNeededForQuorum() {
 		return
 	}

@@ -23,9 +23,9 @@ func (n *lifecycle) reportWatchdog() {
 	n.reports.enqueueOrUpdate("watchdog", state.NodeWatchdog{Inc: n.inc, Watchdog: want})
 }
 
-// checkWatchdogRefused records and logs that this node's watchdog declaration was refused. This process does
+// noteIfWatchdogRefused records and logs that this node's watchdog declaration was refused. This process does
 // not report the same declaration again.
-func (n *lifecycle) checkWatchdogRefused(e Applied) {
+func (n *lifecycle) noteIfWatchdogRefused(e Applied) {
 	cmd, ok := e.Entry.Cmd.(state.NodeWatchdog)
 	if !ok || e.Result.OK() || cmd.Inc != n.inc || cmd.Watchdog == nil {
 		return
@@ -43,5 +43,5 @@ func (n *lifecycle) isAwaitingWatchdogFacts() bool {
 	if n.announceReadyAt == 0 {
 		n.announceReadyAt = n.now
 	}
-	return !n.hasElapsed(n.announceReadyAt, watchdogFactsTimeout)
+	return !n.elapsedOrWake(n.announceReadyAt, watchdogFactsTimeout)
 }

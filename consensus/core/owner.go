@@ -60,10 +60,10 @@ func (o *owner) step() {
 	o.syncWithLog()
 	o.watchdog.step()
 	o.renewLease()
-	o.extendAddresses()
+	o.extendExpiringResources()
 	o.wakeAt(o.lease.Deadlines()...)
 	o.stopBeforeLeaseEnds()
-	o.releaseWithoutWatchdog()
+	o.releaseGroupsIfWatchdogMissing()
 	if o.resetIfStopOverdue() {
 		return
 	}
@@ -73,7 +73,7 @@ func (o *owner) step() {
 			continue
 		}
 		throttled := l.isMonitorDue(o.now) && !o.admitMonitor(l)
-		if throttled && !o.hasPendingOrder(l) {
+		if throttled && !o.hasPendingRestartOrChange(l) {
 			continue
 		}
 		before := l.progress()
@@ -120,7 +120,7 @@ func (o *owner) syncWithLog() {
 		case l.isStopped():
 			o.removeGroup(name)
 			if l.recorded {
-				o.requestRecord()
+				o.reserveRecordAction()
 			}
 		case o.stage >= lifeUp && l.state == localActive:
 			o.beginStop(l, o.selfReason(reason.RefusedNotOwner, "group", string(name), "epoch", fmt.Sprint(l.epoch)))
@@ -148,9 +148,9 @@ func (o *owner) adoptNewGrants() {
 			e.Dropped = nil // These belong to a configuration under which this node started nothing.
 			o.put(newLocalGroup(e, o.now, false))
 			o.byName[g.Name].heldAt = g.HeldAt
-			o.prepareGranted(g)
-			o.disks.identify(o.byName[g.Name])
-			o.byName[g.Name].syncAdded(g)
+			o.prepareGrantedGroup(g)
+			o.disks.requestDiskIdentities(o.byName[g.Name])
+			o.byName[g.Name].syncAddedResources(g)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func (o *owner) renewLease() {
 	for _, l := range o.byName {
 		if l.state.holdsGrant() {
 			need = true
-			newest = max(newest, o.watchdog.earliestRenewal(l.grantedAt))
+			newest = max(newest, o.watchdog.minRenewalTimeForStart(l.grantedAt))
 		}
 	}
 	if !need || o.inc.Gen == 0 || (o.wantsWatchdog() && !o.watchdog.isArmed() && !o.mayBeRunning()) {
@@ -220,7 +220,7 @@ func (o *owner) stepGroup(l *localGroup) {
 		} else if phase == resources.PhaseStopFailed {
 			o.emitRuns(l, l.runner.Stop(o.now))
 		}
-	case l.state.isFinal():
+	case l.state.hasReturnedGrant():
 	case l.state == localStopping:
 		o.stepStop(l, phase)
 	case o.stopIfHalfChanged(l):
@@ -254,9 +254,9 @@ func (o *owner) stepGroup(l *localGroup) {
 				state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch, Restart: g.RestartAt})
 		}
 		o.restartIfOrdered(l, g)
-		o.stepAdded(l, g)
+		o.stepAddedResources(l, g)
 	}
-	o.reportSettled(l, g)
+	o.reportRemovedResourcesStopped(l, g)
 	o.reportFailures(l, g)
 }
 
@@ -264,7 +264,7 @@ func (o *owner) stepGroup(l *localGroup) {
 // lease must be valid (rule 6), and its renewal must have been sent after the grant was applied and after the
 // watchdog was armed (rule 7).
 func (o *owner) leaseAllowsStart(l *localGroup) bool {
-	return o.watchdog.allowsStart(l.leftover) && o.lease.MayStart(o.now, o.watchdog.earliestRenewal(l.grantedAt), o.st.Index)
+	return o.watchdog.allowsStart(l.leftover) && o.lease.MayStart(o.now, o.watchdog.minRenewalTimeForStart(l.grantedAt), o.st.Index)
 }
 
 // maxStartExtensions limits how many times the start timeout of a group is quadrupled. After a start has timed
@@ -277,25 +277,25 @@ const maxStartExtensions = 2
 func (o *owner) startGroup(l *localGroup) {
 	g := o.st.Group(l.name)
 	l.lastRestart, l.startedAt = g.RestartAt, o.now // A start also satisfies any pending order to restart.
-	l.syncAdded(g)
+	l.syncAddedResources(g)
 	l.runner.SetStartTimeoutFactor(1 << (2 * o.timedOutStarts[l.name]))
 	reqs := l.runner.Start(o.now, l.epoch, l.leftover)
-	o.requestRecord()
+	o.reserveRecordAction()
 	o.emitRuns(l, reqs)
 }
 
-// requestRecord reserves a place for a Record among this step's actions, which fillRecord completes at the end
+// reserveRecordAction reserves a place for a Record among this step's actions, which fillRecordAction completes at the end
 // of the step. All later actions wait for that Record, so one is enough for everything that the step starts.
-func (o *owner) requestRecord() {
+func (o *owner) reserveRecordAction() {
 	if o.recordPos == 0 {
 		o.emit(Record{})
 		o.recordPos = len(o.actions)
 	}
 }
 
-// fillRecord completes the Record that requestRecord has reserved, if any. It lists every group that holds a
+// fillRecordAction completes the Record that reserveRecordAction has reserved, if any. It lists every group that holds a
 // grant and is not verified to be stopped.
-func (o *owner) fillRecord() {
+func (o *owner) fillRecordAction() {
 	if o.recordPos == 0 {
 		return
 	}
@@ -348,10 +348,10 @@ func (o *owner) handleRunDone(e RunDone) {
 	}
 }
 
-// scheduleHealthChecks makes the health checks of all running groups due within Timing.Dead. It is called when
+// expediteHealthChecks makes the health checks of all running groups due within Timing.Dead. It is called when
 // a NIC loses its carrier. Without it, a failure would go unnoticed for several seconds, until the next regular
 // check. With an immediate check, every brief flap of a link would move the groups.
-func (o *owner) scheduleHealthChecks() {
+func (o *owner) expediteHealthChecks() {
 	for _, l := range o.sortedGroups() {
 		l.runner.ScheduleMonitorsWithin(o.now, o.timing.Dead)
 		l.steady = false
@@ -371,7 +371,7 @@ func (o *owner) leaseView() *LeaseView {
 // groupViews returns the groups on this node for the status.
 func (o *owner) groupViews() (out []LocalGroup) {
 	for _, l := range o.sortedGroups() {
-		out = append(out, LocalGroup{l.name, l.runner.Phase(), l.state.holdsGrant() && !l.isStopped(), o.expiredFor(l) > 0,
+		out = append(out, LocalGroup{l.name, l.runner.Phase(), l.state.holdsGrant() && !l.isStopped(), o.addressExpiredFor(l) > 0,
 			l.runner.Resources()})
 	}
 	return out
@@ -388,9 +388,9 @@ func (o *owner) activeGroup(name ids.Group, serial uint64) *localGroup {
 	return l
 }
 
-// needsClaim reports whether a disk claim is still needed, because its group is active on this node under the
+// needsDiskClaim reports whether a disk claim is still needed, because its group is active on this node under the
 // same epoch.
-func (o *owner) needsClaim(cmd state.ClaimDisk) bool {
+func (o *owner) needsDiskClaim(cmd state.ClaimDisk) bool {
 	l := o.byName[cmd.Group]
 	return l != nil && l.epoch == cmd.Epoch && l.state == localActive
 }

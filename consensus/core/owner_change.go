@@ -36,19 +36,19 @@ func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources
 	if phase == resources.PhaseRunning {
 		l.dropped, l.leftover = g.Dropped, false // The group is running, so any leftover resources have been adopted.
 	}
-	o.requestRecord()
+	o.reserveRecordAction()
 	o.raiseTimeouts(l)
 	l.runner.SetParallel(l.parallel)
-	l.syncAdded(g)
+	l.syncAddedResources(g)
 	l.runner.Update(o.now, runnerSpecs(l.held))
 	o.emitRuns(l, l.runner.Tick(o.now))
 	return true
 }
 
-// reportSettled reports state.Settled once the resources that a configuration change removed from the group are
+// reportRemovedResourcesStopped reports state.Settled once the resources that a configuration change removed from the group are
 // verified to be stopped (see resources.Runner.Update). Until then, they remain reserved for this owner (rule
 // 4).
-func (o *owner) reportSettled(l *localGroup, g *state.Group) {
+func (o *owner) reportRemovedResourcesStopped(l *localGroup, g *state.Group) {
 	if l.state != localActive || l.leftover || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
 		l.heldAt != g.HeldAt {
 		return
@@ -58,16 +58,16 @@ func (o *owner) reportSettled(l *localGroup, g *state.Group) {
 			return
 		}
 		l.dropped = nil
-		o.requestRecord()
+		o.reserveRecordAction()
 	}
 	if len(g.Dropped) > 0 {
 		o.reports.enqueue("settled/"+string(l.name), state.Settled{Group: l.name, Inc: o.inc, Epoch: l.epoch, At: g.HeldAt})
 	}
 }
 
-// hasPendingOrder reports whether the log has ordered a restart or a configuration change of the group that has
+// hasPendingRestartOrChange reports whether the log has ordered a restart or a configuration change of the group that has
 // not been begun. Such an order does not wait for throttled health checks.
-func (o *owner) hasPendingOrder(l *localGroup) bool {
+func (o *owner) hasPendingRestartOrChange(l *localGroup) bool {
 	g := o.st.Group(l.name)
 	return g != nil && g.Epoch == l.epoch && (g.RestartAt > l.lastRestart || g.HeldAt > l.heldAt)
 }
@@ -150,8 +150,8 @@ type startRetry struct {
 	next  time.Duration
 }
 
-// syncAdded passes the log's list of added resources to the runner. The group counts as running without them.
-func (l *localGroup) syncAdded(g *state.Group) {
+// syncAddedResources passes the log's list of added resources to the runner. The group counts as running without them.
+func (l *localGroup) syncAddedResources(g *state.Group) {
 	var list []ids.Resource
 	for _, a := range g.Added {
 		list = append(list, a.Resource)
@@ -159,17 +159,17 @@ func (l *localGroup) syncAdded(g *state.Group) {
 	l.runner.SetAdded(list)
 }
 
-// stepAdded starts the resources that were added to a running group, one at a time and without disturbing the
+// stepAddedResources starts the resources that were added to a running group, one at a time and without disturbing the
 // others, and reports the results. A resource that fails to start is retried indefinitely, with increasing
 // delays. Like any other start, this requires a lease (rule 6).
-func (o *owner) stepAdded(l *localGroup, g *state.Group) {
+func (o *owner) stepAddedResources(l *localGroup, g *state.Group) {
 	if g == nil || len(g.Added)+l.runner.AddedCount() == 0 || g.Epoch != l.epoch || g.Owner != o.inc ||
 		l.state != localActive || l.leftover || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||
 		o.st.IsUnmanaged(g) {
 		return
 	}
 	if len(g.Added) < l.runner.AddedCount() { // A resource that has run once becomes a regular part of the group.
-		l.syncAdded(g)
+		l.syncAddedResources(g)
 	}
 	all := l.runner.Resources()
 	for _, a := range g.Added {
@@ -188,15 +188,15 @@ func (o *owner) stepAdded(l *localGroup, g *state.Group) {
 			if r.Err != "" {
 				o.reports.enqueue(key, state.Addition{Group: l.name, Inc: o.inc, Epoch: l.epoch, Resource: a.Resource, Why: r.Err})
 			}
-			if t := l.retries[a.Resource]; o.hasReached(t.next) && o.leaseAllowsStart(l) {
-				o.startAdded(l, a.Resource, t)
+			if t := l.retries[a.Resource]; o.reachedOrWakeAt(t.next) && o.leaseAllowsStart(l) {
+				o.startAddedResource(l, a.Resource, t)
 				return
 			}
 		}
 	}
 }
 
-func (o *owner) startAdded(l *localGroup, id ids.Resource, t startRetry) {
+func (o *owner) startAddedResource(l *localGroup, id ids.Resource, t startRetry) {
 	reqs := l.runner.TryStartAdded(o.now, id)
 	if len(reqs) == 0 {
 		return

@@ -18,8 +18,8 @@ type dirtyGroups struct {
 	group ids.Group // the only affected group, or ""
 }
 
-// markDirty marks the groups that an applied command may have affected.
-func (o *owner) markDirty(cmd state.Command) {
+// markAffectedGroupsDirty marks the groups that an applied command may have affected.
+func (o *owner) markAffectedGroupsDirty(cmd state.Command) {
 	if _, tick := cmd.(state.LeaseTick); tick {
 		return
 	}

@@ -68,8 +68,8 @@ func (m *diskClaims) handleDiskFound(e DiskFound) {
 	m.requests = append(m.requests, &mountRequest{DiskFound: e})
 }
 
-// identify requests the identities of the disks of a group that has just been granted.
-func (m *diskClaims) identify(l *localGroup) {
+// requestDiskIdentities requests the identities of the disks of a group that has just been granted.
+func (m *diskClaims) requestDiskIdentities(l *localGroup) {
 	var list []state.ResourceConfig
 	for _, r := range l.held {
 		if r.Device() != "" {
@@ -88,12 +88,12 @@ func (m *diskClaims) identify(l *localGroup) {
 // handleDisksIdentified claims all disks of a group in a single entry.
 func (m *diskClaims) handleDisksIdentified(e DisksIdentified) {
 	if l := m.activeGroup(e.Group, e.Serial); l != nil && len(e.Disks) > 0 {
-		m.reports.enqueue(l.disksKey(), state.ClaimDisk{Group: e.Group, Inc: m.inc, Epoch: l.epoch, Disks: e.Disks})
+		m.reports.enqueue(l.diskClaimReportKey(), state.ClaimDisk{Group: e.Group, Inc: m.inc, Epoch: l.epoch, Disks: e.Disks})
 	}
 }
 
-// disksKey returns the key of the report that claims all disks of the group under its epoch.
-func (l *localGroup) disksKey() string { return fmt.Sprintf("disks/%s/%d", l.name, l.epoch) }
+// diskClaimReportKey returns the key of the report that claims all disks of the group under its epoch.
+func (l *localGroup) diskClaimReportKey() string { return fmt.Sprintf("disks/%s/%d", l.name, l.epoch) }
 
 // step claims the disks of the pending mount requests, and allows each mount once the log has assigned its disk
 // (rule 4).
@@ -127,7 +127,7 @@ func (m *diskClaims) step() {
 
 // claim reports a claim for one disk, unless a pending report already includes it.
 func (m *diskClaims) claim(l *localGroup, d state.Disk) {
-	key := l.disksKey()
+	key := l.diskClaimReportKey()
 	same := func(x state.Disk) bool { return x.Resource == d.Resource && slices.Equal(x.Claims, d.Claims) }
 	if cmd, ok := m.reports.pendingCmd(key).(state.ClaimDisk); ok && slices.ContainsFunc(cmd.Disks, same) {
 		return

@@ -11,11 +11,11 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// extendAddresses passes a new lease grant on to the groups that need one to extend their addresses or to
+// extendExpiringResources passes a new lease grant on to the groups that need one to extend their addresses or to
 // register with their disks. It does so only after this node has applied every entry that was committed when
 // the lease was granted, and it skips a group whose Lapse is among those entries. See "Address expiry" in
 // consensus/DESIGN.md.
-func (o *owner) extendAddresses() {
+func (o *owner) extendExpiringResources() {
 	at, ok := o.lease.AppliedLeaseStart(o.st.Index)
 	if !ok {
 		return
@@ -42,15 +42,15 @@ func (o *owner) extendAddresses() {
 // recordExtension records a lease grant that arrived in time to extend the group's addresses. If the addresses
 // had already expired, it logs that.
 func (o *owner) recordExtension(l *localGroup) {
-	if expired := o.expiredFor(l); expired > 0 {
+	if expired := o.addressExpiredFor(l); expired > 0 {
 		o.journal("group", 0, o.selfReason(reason.AddressesExpired, "group", string(l.name), "for", formatMillis(expired)), string(l.name), "")
 	}
 	l.extendedAt = o.now
 }
 
-// expiredFor returns how long an address of a running group has been past its lifetime, or 0. That can happen
+// addressExpiredFor returns how long an address of a running group has been past its lifetime, or 0. That can happen
 // under a valid lease, because the lease may be longer than the lifetime.
-func (o *owner) expiredFor(l *localGroup) time.Duration {
+func (o *owner) addressExpiredFor(l *localGroup) time.Duration {
 	if l.extendedAt == 0 || l.runner.Phase() != resources.PhaseRunning {
 		return 0
 	}

@@ -211,7 +211,7 @@ func (s *groupSet) hasUnreleasedGroups() bool {
 // node.
 func (s *groupSet) isRunning(name ids.Group) bool {
 	l := s.byName[name]
-	return l != nil && !l.state.isFinal() && !l.isStopped()
+	return l != nil && !l.state.hasReturnedGrant() && !l.isStopped()
 }
 
 // hasNoStrays reports whether all strays have been stopped and removed.

@@ -74,7 +74,7 @@ func (o *owner) startBudget() int {
 			continue
 		}
 		anyRunning = true
-		if o.isStarting(l, limit == maxStarts) && !o.hasElapsed(l.startedAt, o.timing.Renew) {
+		if o.isStarting(l, limit == maxStarts) && !o.elapsedOrWake(l.startedAt, o.timing.Renew) {
 			busy++ // Only recent operations count. A longer one is waiting for its own resource.
 		}
 	}
@@ -100,7 +100,7 @@ func (o *owner) admitMonitor(l *localGroup) bool {
 	if o.pacing.monitorsLeft < 0 {
 		busy := 0
 		for _, x := range o.byName {
-			if x.monitoredAt != 0 && x.runner.IsMonitoring() && !o.hasElapsed(x.monitoredAt, o.timing.Renew) {
+			if x.monitoredAt != 0 && x.runner.IsMonitoring() && !o.elapsedOrWake(x.monitoredAt, o.timing.Renew) {
 				busy++ // Only recent operations count. A longer one is waiting for its own resource.
 			}
 		}
@@ -120,10 +120,10 @@ func concurrencyLimit(renew, latency time.Duration) int {
 	return int(min(maxStarts, max(1, 2*renew/max(latency, time.Millisecond))))
 }
 
-// prepareGranted lets the resources of a newly granted group perform the part of their start that claims
+// prepareGrantedGroup lets the resources of a newly granted group perform the part of their start that claims
 // nothing, while the owner waits for its lease. It does nothing if many groups are waiting, because the results
 // would be outdated by the time the group starts.
-func (o *owner) prepareGranted(g *state.Group) {
+func (o *owner) prepareGrantedGroup(g *state.Group) {
 	waiting := 0
 	for _, l := range o.sortedGroups() {
 		if l.startedAt == 0 && l.state != localStray && !l.leftover {

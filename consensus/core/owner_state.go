@@ -40,8 +40,8 @@ const (
 // holdsGrant reports whether the group has a grant that this node has not yet given back.
 func (s localState) holdsGrant() bool { return s == localActive || s == localStopping }
 
-// isFinal reports whether the node has given the grant back, so that nothing may run under its epoch again (rule 3).
-func (s localState) isFinal() bool { return s == localReleased || s == localStartFailed }
+// hasReturnedGrant reports whether the node has given the grant back, so that nothing may run under its epoch again (rule 3).
+func (s localState) hasReturnedGrant() bool { return s == localReleased || s == localStartFailed }
 
 // hasBegunStop reports whether a stop of the group is in progress or complete. The rollback of a failed start does not
 // count as one.

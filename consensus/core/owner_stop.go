@@ -30,7 +30,7 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 // expediteStop shortens the deadline of a stop, so that the group stops before the end of the lease resets the
 // machine. Killing a service is less disruptive than a reset.
 func (o *owner) expediteStop(l *localGroup) {
-	if l.state == localStray || endsByExpiry(l) || !o.hasReached(o.stopBy(l)) {
+	if l.state == localStray || endsByExpiry(l) || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {
 		return
 	}
 	if end := o.resetDeadline(l); end != l.expeditedTo {
@@ -45,7 +45,7 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 	switch phase {
 	case resources.PhaseStopped, resources.PhaseStartFailed:
 		l.state = localReleased
-		o.requestRecord()
+		o.reserveRecordAction()
 		o.reports.enqueueSince("group/"+string(l.name), l.stopBeganAt, state.Released{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.stopReason})
 		// A stop that follows a failed adoption does not pass through beginStop, which normally clears this flag.
 		l.leftover = false
@@ -54,7 +54,7 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 			"stopfailed/"+string(l.name),
 			state.StopFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()},
 		)
-		if end, ok := o.lease.LeaseEnd(); (!ok || o.hasReached(end)) && !endsByExpiry(l) {
+		if end, ok := o.lease.LeaseEnd(); (!ok || o.reachedOrWakeAt(end)) && !endsByExpiry(l) {
 			// The group is running without a lease and cannot be stopped, so the machine must go down (rule
 			// 22).
 			o.resetMachine(o.selfReason(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure()))
@@ -77,7 +77,7 @@ func (o *owner) downtime(name ids.Group) time.Duration {
 // that are already in progress.
 func (o *owner) stopBeforeLeaseEnds() {
 	for _, l := range o.sortedGroups() {
-		if !l.state.holdsGrant() || !o.hasReached(o.stopBy(l)) {
+		if !l.state.holdsGrant() || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {
 			continue
 		}
 		if l.state == localStopping {
@@ -90,8 +90,8 @@ func (o *owner) stopBeforeLeaseEnds() {
 	}
 }
 
-// stopBy returns when the stop of the group must begin unless another lease grant arrives.
-func (o *owner) stopBy(l *localGroup) time.Duration {
+// latestStopStartTime returns when the stop of the group must begin unless another lease grant arrives.
+func (o *owner) latestStopStartTime(l *localGroup) time.Duration {
 	by := o.lease.StopDeadline(l.grantedAt)
 	if l.grace > 0 && o.st.Revision == 0 {
 		by = min(by, l.grantedAt+l.grace) // The log has not been replayed yet, so the lease from the record applies.
@@ -102,7 +102,7 @@ func (o *owner) stopBy(l *localGroup) time.Duration {
 // isLeaseExpired reports whether the lease under which the group runs has ended.
 func (o *owner) isLeaseExpired(l *localGroup) bool {
 	end, ok := o.lease.LeaseEnd()
-	return o.hasElapsed(o.stopBy(l), o.timing.StopBudget) && (!ok || o.hasReached(end))
+	return o.elapsedOrWake(o.latestStopStartTime(l), o.timing.StopBudget) && (!ok || o.reachedOrWakeAt(end))
 }
 
 // resetIfStopOverdue resets the machine if a group may still be running after both its lease and the time
@@ -116,7 +116,7 @@ func (o *owner) resetIfStopOverdue() bool {
 		if l.state != localStopping || l.isStopped() || endsByExpiry(l) {
 			continue
 		}
-		if o.hasReached(o.resetDeadline(l)) && o.isLeaseExpired(l) {
+		if o.reachedOrWakeAt(o.resetDeadline(l)) && o.isLeaseExpired(l) {
 			o.resetMachine(o.selfReason(reason.StopTooLong, "group", string(l.name), "budget", formatMillis(o.stopAllowance(l))))
 			return true
 		}
@@ -127,7 +127,7 @@ func (o *owner) resetIfStopOverdue() bool {
 // resetDeadline returns when the machine will be reset because of a group that is still stopping, unless a
 // lease grant arrives first.
 func (o *owner) resetDeadline(l *localGroup) time.Duration {
-	return max(o.stopBy(l), l.stopBeganAt, o.extendedStopStart(l)) + o.stopAllowance(l)
+	return max(o.latestStopStartTime(l), l.stopBeganAt, o.extendedStopStart(l)) + o.stopAllowance(l)
 }
 
 // firstUnleasedGroup returns the first managed group that may be running without a lease and does not end by
@@ -181,9 +181,9 @@ func (o *owner) quorumLostToShutdown() bool {
 	return voters > 0 && 2*remaining <= voters
 }
 
-// releaseWithoutWatchdog gives back the groups that cannot be started because the required watchdog could not
+// releaseGroupsIfWatchdogMissing gives back the groups that cannot be started because the required watchdog could not
 // be armed.
-func (o *owner) releaseWithoutWatchdog() {
+func (o *owner) releaseGroupsIfWatchdogMissing() {
 	if !o.watchdog.isKnownMissing() {
 		return
 	}
@@ -194,8 +194,8 @@ func (o *owner) releaseWithoutWatchdog() {
 	}
 }
 
-// stopRunning begins the graceful stop of every active group that may be running.
-func (o *owner) stopRunning(why reason.Reason) {
+// stopRunningGroups begins the graceful stop of every active group that may be running.
+func (o *owner) stopRunningGroups(why reason.Reason) {
 	for _, l := range o.sortedGroups() {
 		if l.state == localActive && !l.isStopped() {
 			o.beginStop(l, why)
@@ -203,9 +203,9 @@ func (o *owner) stopRunning(why reason.Reason) {
 	}
 }
 
-// stopAll begins to stop, for a clean shutdown, every active group for which mustWait returns false. It reports
+// stopGroupsForShutdown begins to stop, for a clean shutdown, every active group for which mustWait returns false. It reports
 // whether anything may still be running.
-func (o *owner) stopAll(mustWait func(ids.Group) bool) bool {
+func (o *owner) stopGroupsForShutdown(mustWait func(ids.Group) bool) bool {
 	running := false
 	for _, l := range o.sortedGroups() {
 		if l.state == localActive && !mustWait(l.name) {
@@ -220,7 +220,7 @@ func (o *owner) stopAll(mustWait func(ids.Group) bool) bool {
 // does not wait any longer than that.
 func (o *owner) isStopStuck() bool {
 	for _, l := range o.byName {
-		if l.state.hasBegunStop() && !l.isStopped() && o.hasElapsed(l.stopBeganAt, l.stopTimeout+o.timing.Lease) {
+		if l.state.hasBegunStop() && !l.isStopped() && o.elapsedOrWake(l.stopBeganAt, l.stopTimeout+o.timing.Lease) {
 			return true
 		}
 	}

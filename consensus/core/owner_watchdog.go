@@ -61,8 +61,8 @@ type guardedGroups interface {
 	mayBeRunning() bool
 	hasUnreleasedGroups() bool
 	lastGrantedRenewal() (time.Duration, bool)
-	requestRecord()
-	stopRunning(why reason.Reason)
+	reserveRecordAction()
+	stopRunningGroups(why reason.Reason)
 }
 
 // newWatchdog returns a watchdog whose state reflects what an earlier process of this boot may have left
@@ -96,9 +96,9 @@ func (w *watchdog) allowsStart(leftover bool) bool {
 	return !w.wantsWatchdog()
 }
 
-// earliestRenewal returns the time after which a renewal must have been sent to allow the start of a group that
+// minRenewalTimeForStart returns the time after which a renewal must have been sent to allow the start of a group that
 // was granted at grantedAt (rule 7).
-func (w *watchdog) earliestRenewal(grantedAt time.Duration) time.Duration {
+func (w *watchdog) minRenewalTimeForStart(grantedAt time.Duration) time.Duration {
 	if w.phase == watchdogArmed {
 		return max(grantedAt, w.armedAt)
 	}
@@ -112,7 +112,7 @@ func (w *watchdog) step() {
 	switch {
 	case w.phase == watchdogArming:
 	case w.groups.mayBeRunning():
-		w.guardRunning()
+		w.armForRunningGroups()
 	case !w.groups.hasUnreleasedGroups():
 		w.relax()
 	case w.phase != watchdogArmed && w.wantsWatchdog() && w.canTryArm():
@@ -133,9 +133,9 @@ func (w *watchdog) relax() {
 	w.emit(WatchdogRelax{})
 }
 
-// guardRunning arms the watchdog while groups may already be running. It waits for a lease grant to this
+// armForRunningGroups arms the watchdog while groups may already be running. It waits for a lease grant to this
 // process, and the open replaces the feed for that grant.
-func (w *watchdog) guardRunning() {
+func (w *watchdog) armForRunningGroups() {
 	if w.phase == watchdogArmed || (w.leftoverTimeout == 0 && !w.wantsWatchdog()) || w.facts == nil && w.leftoverTimeout == 0 || !w.canTryArm() {
 		return
 	}
@@ -164,7 +164,7 @@ func (w *watchdog) failureReason() reason.Reason {
 // canTryArm reports whether the watchdog may be armed now, which is not the case during the backoff after a
 // failure.
 func (w *watchdog) canTryArm() bool {
-	return w.phase != watchdogFailed || w.hasReached(w.retryAt)
+	return w.phase != watchdogFailed || w.reachedOrWakeAt(w.retryAt)
 }
 
 func (w *watchdog) arm(adopt bool) {
@@ -207,7 +207,7 @@ func (w *watchdog) handleReady(e WatchdogReady) {
 		w.leftoverTimeout = 0
 		w.retryDelay = 0
 		if w.groups.mayBeRunning() {
-			w.groups.requestRecord() // The next process must know that a timer is running.
+			w.groups.reserveRecordAction() // The next process must know that a timer is running.
 		}
 		return
 	}
@@ -225,7 +225,7 @@ func (w *watchdog) markFailed(err string) {
 	why := w.failureReason()
 	w.journalSelf(0, why)
 	if guarding {
-		w.groups.stopRunning(why)
+		w.groups.stopRunningGroups(why)
 	}
 }
 
@@ -234,7 +234,7 @@ func (w *watchdog) markFailed(err string) {
 // would not hold. If groups may be running under the timer of the previous process, the declaration only
 // continues what that process declared (see state.Guard).
 func (w *watchdog) declaration() *state.Watchdog {
-	if w.facts == nil || !w.wantsWatchdog() || (w.phase == watchdogFailed && !w.hasReached(w.retryAt)) {
+	if w.facts == nil || !w.wantsWatchdog() || (w.phase == watchdogFailed && !w.reachedOrWakeAt(w.retryAt)) {
 		return nil
 	}
 	facts := *w.facts

@@ -65,9 +65,9 @@ func (p *peers) sinceIsolated() time.Duration {
 	return max(1, p.now-p.isolatedAt)
 }
 
-// noteStoreUnreachable records that this node is isolated if its partner is silent while the witness store
+// markIsolatedIfPartnerSilent records that this node is isolated if its partner is silent while the witness store
 // cannot be reached either.
-func (p *peers) noteStoreUnreachable() {
+func (p *peers) markIsolatedIfPartnerSilent() {
 	if other := p.view(p.partner()); other.Ever && other.Silent {
 		p.isolatedAt = p.now
 	}
@@ -125,7 +125,7 @@ func (p *peers) step() {
 		if peer.Silent {
 			// Another voter's agreement counts from this time on. Every node tracks it, because any node may
 			// become the leader.
-			ageOrStart(p.silentSince, peer.Peer, p.now)
+			ageOrStartTimer(p.silentSince, peer.Peer, p.now)
 		} else {
 			delete(p.silentSince, peer.Peer)
 		}
@@ -181,13 +181,13 @@ func (p *peers) handleRefusal(e ConnectionRefused) {
 	}
 }
 
-func (p *peers) isRefusing(n ids.Node) bool { return p.refusals[n] != nil }
+func (p *peers) isRefusingConnections(n ids.Node) bool { return p.refusals[n] != nil }
 
 // isRestarting reports whether the daemon of node n appears to be restarting, because its kernel began to
 // refuse connections less than Timing.RestartGrace ago.
 func (p *peers) isRestarting(n ids.Node) bool {
 	r := p.refusals[n]
-	return r != nil && !p.hasElapsed(r.at, p.timing.RestartGrace)
+	return r != nil && !p.elapsedOrWake(r.at, p.timing.RestartGrace)
 }
 
 // silentFor returns how long node n has counted as silent on this node, or 0 if it is not silent.
@@ -196,14 +196,14 @@ func (p *peers) silentFor(n ids.Node) time.Duration {
 		delete(p.silentSince, n)
 		return 0
 	}
-	return ageOrStart(p.silentSince, n, p.now)
+	return ageOrStartTimer(p.silentSince, n, p.now)
 }
 
-// discountDelay removes the time in which this process did not run from the ages that count against peers.
-func (p *peers) discountDelay(by time.Duration, shift func(time.Duration) time.Duration) {
+// discountProcessPause removes the time in which this process did not run from the ages that count against peers.
+func (p *peers) discountProcessPause(by time.Duration, shift func(time.Duration) time.Duration) {
 	p.detector.DiscountStall(p.now, by)
-	p.discountProgressDelay(shift)
-	p.discountPathDelay(shift)
+	p.discountPauseFromProgress(shift)
+	p.discountPauseFromPaths(shift)
 }
 
 func (p *peers) prune(a liveKeys) {

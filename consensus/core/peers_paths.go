@@ -21,10 +21,10 @@ type offPathBeat struct {
 	at  time.Duration
 }
 
-// handleOffPath records a heartbeat that did not arrive on a known link. It does not make the sender reachable,
+// handleOffPathBeat records a heartbeat that did not arrive on a known link. It does not make the sender reachable,
 // but it contradicts any claim that the sender is silent. Only relevant boots are tracked, and only a higher
 // sequence number counts, so that a replayed packet is not a sign of life.
-func (p *peers) handleOffPath(e OffPath) {
+func (p *peers) handleOffPathBeat(e OffPath) {
 	k := nodeBoot{e.From, e.Boot}
 	maps.DeleteFunc(p.offPathBeats, func(k nodeBoot, _ offPathBeat) bool { return !p.isRelevantBoot(k) })
 	if p.isRelevantBoot(k) && e.Seq > p.offPathBeats[k].seq {
@@ -41,7 +41,7 @@ func (p *peers) isRelevantBoot(k nodeBoot) bool {
 // hasRecentOffPathBeat reports whether an off-path heartbeat from node n has arrived within Timing.Dead.
 func (p *peers) hasRecentOffPathBeat(n ids.Node) bool {
 	for k, s := range p.offPathBeats {
-		if k.node == n && !p.hasExceeded(s.at, p.timing.Dead) {
+		if k.node == n && !p.exceededOrWake(s.at, p.timing.Dead) {
 			return true
 		}
 	}
@@ -63,7 +63,7 @@ func (p *peers) silentNodes() []ids.Node {
 		n := p.st.Nodes[i].Name
 		if n == p.opt.Self || p.hasPath[n] {
 			delete(p.noPathSince, n)
-		} else if p.hasExceeded(p.now-ageOrStart(p.noPathSince, n, p.now), p.timing.Dead) && !slices.Contains(out, n) {
+		} else if p.exceededOrWake(p.now-ageOrStartTimer(p.noPathSince, n, p.now), p.timing.Dead) && !slices.Contains(out, n) {
 			out = append(out, n)
 		}
 	}
@@ -72,8 +72,8 @@ func (p *peers) silentNodes() []ids.Node {
 	return out
 }
 
-// discountPathDelay shifts the path timestamps by the time in which this process did not run.
-func (p *peers) discountPathDelay(shift func(time.Duration) time.Duration) {
+// discountPauseFromPaths shifts the path timestamps by the time in which this process did not run.
+func (p *peers) discountPauseFromPaths(shift func(time.Duration) time.Duration) {
 	for n, at := range p.noPathSince {
 		p.noPathSince[n] = shift(at)
 	}
@@ -85,7 +85,7 @@ func (p *peers) discountPathDelay(shift func(time.Duration) time.Duration) {
 // lacksPath reports whether this node has had no path to node n for longer than Timing.Dead.
 func (p *peers) lacksPath(n ids.Node) bool {
 	at, ok := p.noPathSince[n]
-	return ok && p.hasExceeded(at, p.timing.Dead)
+	return ok && p.exceededOrWake(at, p.timing.Dead)
 }
 
 // hasLinkTo reports whether the sender of a heartbeat has a link to the given node. Only then does its report

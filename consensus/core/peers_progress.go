@@ -66,8 +66,8 @@ func (p *peers) lag(n ids.Node) (lag, stalled time.Duration) {
 	return lag, p.now - peer.advancedAt
 }
 
-// discountProgressDelay shifts the progress timestamps by the time in which this process did not run.
-func (p *peers) discountProgressDelay(shift func(time.Duration) time.Duration) {
+// discountPauseFromProgress shifts the progress timestamps by the time in which this process did not run.
+func (p *peers) discountPauseFromProgress(shift func(time.Duration) time.Duration) {
 	for _, peer := range p.progress {
 		peer.advancedAt, peer.markedAt = shift(peer.advancedAt), shift(peer.markedAt)
 	}
@@ -85,7 +85,7 @@ func (p *peers) setUnresponsive(list []ids.Node) {
 		}
 	}
 	for _, n := range list {
-		ageOrStart(p.unresponsiveSince, n, p.now)
+		ageOrStartTimer(p.unresponsiveSince, n, p.now)
 	}
 	p.requestReplan()
 }
@@ -102,7 +102,7 @@ func (p *peers) unresponsiveFor(n ids.Node) time.Duration {
 // which is how long an owner may go without a lease.
 func (p *peers) hasRecentlyRecovered(n ids.Node) bool {
 	at, ok := p.recoveredAt[n]
-	return ok && !p.hasElapsed(at, p.timing.LostTimeout())
+	return ok && !p.elapsedOrWake(at, p.timing.LostTimeout())
 }
 
 // isReplicating reports whether node n can be relied on to store an entry. It must be reachable, must answer

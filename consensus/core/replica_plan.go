@@ -48,13 +48,13 @@ func PlanReplica(s *state.State, id ids.Resource, f ReplicaFacts) ReplicaPlan {
 
 // IsOwner reports whether this node owns the group that holds the resource.
 func (p ReplicaPlan) IsOwner() bool {
-	g, _ := holdingGroup(p.state, p.id)
+	g, _ := groupHoldingResource(p.state, p.id)
 	return g != nil && g.Owner.Node == p.View.Self
 }
 
 // EndsClone reports whether the owner is about to turn the given clone, which it holds, into a plain resource.
 func (p ReplicaPlan) EndsClone(held state.ResourceConfig) bool {
-	g, _ := holdingGroup(p.state, p.id)
+	g, _ := groupHoldingResource(p.state, p.id)
 	return g != nil && endsClone(g, &held)
 }
 
@@ -112,7 +112,7 @@ func (p ReplicaPlan) CheckPromotion(name string) error {
 // OtherPrimary returns another node that reports that it is a primary, or an empty name. The owner must not promote its
 // replica until that node has been demoted.
 func (p ReplicaPlan) OtherPrimary() ids.Node {
-	if g, _ := holdingGroup(p.state, p.id); g != nil {
+	if g, _ := groupHoldingResource(p.state, p.id); g != nil {
 		if c := p.state.UnexpectedPrimary(g, p.id, p.View.Self); c != nil {
 			return c.Node
 		}
@@ -120,9 +120,9 @@ func (p ReplicaPlan) OtherPrimary() ids.Node {
 	return ""
 }
 
-// Report returns the log entry that describes the result of a check, which was made under this plan. The result is
+// ReportEntry returns the log entry that describes the result of a check, which was made under this plan. The result is
 // false if the current state already shows it, so that nothing is written while nothing changes.
-func (p ReplicaPlan) Report(c resources.ReplicaStatus, now *state.State) (state.ReplicaReport, bool) {
+func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (state.ReplicaReport, bool) {
 	s, self := p.state, p.View.Self
 	w := state.Copy{Node: self, Boot: s.Node(self).Up.Boot, Is: c.Is, Why: c.Why, Primary: c.Primary}
 	if was := s.Copy(p.id, self); was != nil {
@@ -154,9 +154,9 @@ func (p ReplicaPlan) Report(c resources.ReplicaStatus, now *state.State) (state.
 	return state.ReplicaReport{Resource: p.id, Copy: w}, was == nil || *was != w || mustLeave
 }
 
-// Event returns the event for a report that replaces an earlier one, which may be nil. It returns the zero Reason if
+// ChangeReason returns the event for a report that replaces an earlier one, which may be nil. It returns the zero Reason if
 // nothing has changed that an administrator would want to know.
-func (p ReplicaPlan) Event(was *state.Copy, now state.Copy) reason.Reason {
+func (p ReplicaPlan) ChangeReason(was *state.Copy, now state.Copy) reason.Reason {
 	switch {
 	case was != nil && was.Is == now.Is && was.Why == now.Why:
 		return reason.Reason{}
@@ -176,19 +176,19 @@ const minReportedLag = 64 << 10
 func (p ReplicaPlan) LagReports(c resources.ReplicaStatus) (out []state.ReplicaSet) {
 	for _, n := range p.View.Nodes {
 		if lag := c.Lag[n.Name]; p.View.Owner == p.View.Self && !n.Complete && lag >= max(minReportedLag, 2*n.Behind.Bytes) {
-			out = append(out, p.Exclude(n.Name, "", lag))
+			out = append(out, p.ExcludeEntry(n.Name, "", lag))
 		}
 	}
 	return out
 }
 
-// Exclude returns the entry that removes a node from the in-sync set.
-func (p ReplicaPlan) Exclude(n ids.Node, why string, lacks int64) state.ReplicaSet {
+// ExcludeEntry returns the entry that removes a node from the in-sync set.
+func (p ReplicaPlan) ExcludeEntry(n ids.Node, why string, lacks int64) state.ReplicaSet {
 	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(p.View.Self).Up, Epoch: p.View.Epoch, Node: n, Why: why, Bytes: lacks}
 }
 
-// Include returns the entry that adds a node to the in-sync set, provided that the set has not changed since the given view.
-func (p ReplicaPlan) Include(n ids.Node, seen resources.View) state.ReplicaSet {
+// IncludeEntry returns the entry that adds a node to the in-sync set, provided that the set has not changed since the given view.
+func (p ReplicaPlan) IncludeEntry(n ids.Node, seen resources.View) state.ReplicaSet {
 	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(p.View.Self).Up, Epoch: seen.Epoch, Node: n, Complete: true, Version: seen.Version}
 }
 

@@ -52,8 +52,8 @@ type replicaRequests struct {
 	abandoned []uint64
 }
 
-// replicaKey names the report of a request. Reports are sent in the order of their keys.
-func replicaKey(token uint64) string { return fmt.Sprintf("replica/%020d", token) }
+// replicaReportKey names the report of a request. Reports are sent in the order of their keys.
+func replicaReportKey(token uint64) string { return fmt.Sprintf("replica/%020d", token) }
 
 func (r *replicaRequests) add(e ReplicaRequest) {
 	if state.Author(e.Cmd) != r.opt.Self {
@@ -61,7 +61,7 @@ func (r *replicaRequests) add(e ReplicaRequest) {
 		return
 	}
 	r.pending = append(r.pending, e)
-	r.reports.enqueue(replicaKey(e.Token), e.Cmd)
+	r.reports.enqueue(replicaReportKey(e.Token), e.Cmd)
 }
 
 func (r *replicaRequests) abandon(token uint64) {
@@ -69,7 +69,7 @@ func (r *replicaRequests) abandon(token uint64) {
 	if i < 0 {
 		return
 	}
-	cmd, needed := r.neededRemoval(r.pending[i].Cmd)
+	cmd, needed := r.asNeededInSyncRemoval(r.pending[i].Cmd)
 	// One abandoned request for each node is enough, however often the caller tries.
 	r.remove(func(p ReplicaRequest) bool {
 		older, _ := p.Cmd.(state.ReplicaSet)
@@ -81,15 +81,15 @@ func (r *replicaRequests) abandon(token uint64) {
 	}
 }
 
-// neededRemoval reports whether a command removes a node from an in-sync set of a group that this process still
+// asNeededInSyncRemoval reports whether a command removes a node from an in-sync set of a group that this process still
 // owns. The removal matters even if the node is outside the set, because it invalidates an Include that is
 // still in flight.
-func (r *replicaRequests) neededRemoval(c state.Command) (state.ReplicaSet, bool) {
+func (r *replicaRequests) asNeededInSyncRemoval(c state.Command) (state.ReplicaSet, bool) {
 	cmd, ok := c.(state.ReplicaSet)
 	if !ok || cmd.Complete {
 		return cmd, false
 	}
-	g, _ := holdingGroup(&r.st, cmd.Resource)
+	g, _ := groupHoldingResource(&r.st, cmd.Resource)
 	return cmd, g != nil && g.Owner == cmd.Inc && g.Epoch == cmd.Epoch
 }
 
@@ -99,7 +99,7 @@ func (r *replicaRequests) step() {
 		return
 	}
 	r.remove(func(p ReplicaRequest) bool {
-		_, needed := r.neededRemoval(p.Cmd)
+		_, needed := r.asNeededInSyncRemoval(p.Cmd)
 		return !needed && slices.Contains(r.abandoned, p.Token)
 	})
 }
@@ -117,7 +117,7 @@ func (r *replicaRequests) delaysReport(report state.Command) bool {
 		return false
 	}
 	return slices.ContainsFunc(r.pending, func(p ReplicaRequest) bool {
-		cmd, needed := r.neededRemoval(p.Cmd)
+		cmd, needed := r.asNeededInSyncRemoval(p.Cmd)
 		return needed && cmd.Epoch == epoch
 	})
 }
@@ -142,7 +142,7 @@ func (r *replicaRequests) remove(match func(ReplicaRequest) bool) {
 		if !match(p) {
 			return false
 		}
-		r.reports.drop(replicaKey(p.Token))
+		r.reports.drop(replicaReportKey(p.Token))
 		r.abandoned = slices.DeleteFunc(r.abandoned, func(t uint64) bool { return t == p.Token })
 		return true
 	})

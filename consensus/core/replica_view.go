@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// holdingGroup returns the group whose owner may be running a resource, and the configuration that it runs, or nil.
-func holdingGroup(s *state.State, id ids.Resource) (*state.Group, *state.ResourceConfig) {
+// groupHoldingResource returns the group whose owner may be running a resource, and the configuration that it runs, or nil.
+func groupHoldingResource(s *state.State, id ids.Resource) (*state.Group, *state.ResourceConfig) {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		for _, list := range [][]state.ResourceConfig{g.Dropped, g.Held} {
@@ -27,7 +27,7 @@ func holdingGroup(s *state.State, id ids.Resource) (*state.Group, *state.Resourc
 // wantedReplica returns the configuration of the replica that a node should have. An owner keeps what it holds until it
 // has stopped it. The other nodes keep their replicas as long as there is a primary, because its writes wait for them.
 func wantedReplica(s *state.State, self ids.Node, id ids.Resource) (state.ResourceConfig, bool) {
-	g, held := holdingGroup(s, id)
+	g, held := groupHoldingResource(s, id)
 	if g != nil && g.Owner.Node == self {
 		return *held, held.Copies != "" && !endsClone(g, held)
 	}
@@ -78,7 +78,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 		return v
 	}
 	g := s.Group(v.Group)
-	if h, _ := holdingGroup(s, id); h != nil {
+	if h, _ := groupHoldingResource(s, id); h != nil {
 		v.Owner, v.Epoch = h.Owner.Node, h.Epoch
 		v.Leaving = h.Phase != state.PhaseGranted && h.Phase != state.PhaseStarted
 	}

@@ -54,8 +54,8 @@ func (r *reportQueue) pendingCmd(key string) state.Command {
 
 func (r *reportQueue) drop(key string) { delete(r.pending, key) }
 
-// resendAll makes every pending report due immediately, for a new leader.
-func (r *reportQueue) resendAll() {
+// markAllDue makes every pending report due immediately, for a new leader.
+func (r *reportQueue) markAllDue() {
 	for _, rep := range r.pending {
 		rep.wasSent = false
 	}
@@ -76,7 +76,7 @@ func (r *reportQueue) step(delayed, settled func(state.Command) bool, refresh fu
 			delete(r.pending, k)
 			continue
 		}
-		if r.leader == "" || delayed(rep.cmd) || (rep.wasSent && !r.hasElapsed(rep.sentAt, r.timing.Retry)) {
+		if r.leader == "" || delayed(rep.cmd) || (rep.wasSent && !r.elapsedOrWake(rep.sentAt, r.timing.Retry)) {
 			continue
 		}
 		b, err := state.Encode(state.Entry{Cmd: refresh(rep.cmd, r.now-rep.eventAt)})

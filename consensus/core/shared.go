@@ -34,7 +34,7 @@ type shared struct {
 	vote          vote.Vote // witness vote of a two-node cluster, or zero
 
 	actions         []Action
-	nextWake        time.Duration // when the next Step is due; see hasReached
+	nextWake        time.Duration // when the next Step is due; see reachedOrWakeAt
 	lastID          uint64        // newest ID of a proposal, nonce or token
 	resetting       bool          // a SelfReset has been emitted
 	needsReplan     bool          // an input of the planner has changed
@@ -171,8 +171,8 @@ func (s *shared) declaredWatchdog() *state.Watchdog {
 // formatMillis formats d, rounded to milliseconds.
 func formatMillis(d time.Duration) string { return d.Round(time.Millisecond).String() }
 
-// ageOrStart returns the time since m[k]. If m has no entry for k, it stores now and returns 0.
-func ageOrStart[K comparable](m map[K]time.Duration, k K, now time.Duration) time.Duration {
+// ageOrStartTimer returns the time since m[k]. If m has no entry for k, it stores now and returns 0.
+func ageOrStartTimer[K comparable](m map[K]time.Duration, k K, now time.Duration) time.Duration {
 	if _, ok := m[k]; !ok {
 		m[k] = now
 	}

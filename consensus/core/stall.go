@@ -22,8 +22,8 @@ type StallDetector struct {
 	longest, at time.Duration // duration and end time of the longest recent turn
 }
 
-// RecordTurn records that a turn of duration took ended at time now.
-func (s *StallDetector) RecordTurn(now, took time.Duration) {
+// RecordIteration records that a turn of duration took ended at time now.
+func (s *StallDetector) RecordIteration(now, took time.Duration) {
 	if took >= s.longest || now-s.at > slowTurnMemory {
 		s.longest, s.at = took, now
 	}

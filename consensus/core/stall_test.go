@@ -23,16 +23,16 @@ func TestStallDetector(t *testing.T) {
 		}
 	}
 	bound(300 * time.Millisecond)
-	s.RecordTurn(now, 100*time.Millisecond)
+	s.RecordIteration(now, 100*time.Millisecond)
 	bound(300 * time.Millisecond)
-	s.RecordTurn(now, 400*time.Millisecond)
-	s.RecordTurn(now, time.Microsecond)
+	s.RecordIteration(now, 400*time.Millisecond)
+	s.RecordIteration(now, time.Microsecond)
 	bound(800 * time.Millisecond)
-	s.RecordTurn(now, time.Minute)
+	s.RecordIteration(now, time.Minute)
 	bound(1350 * time.Millisecond)
 	now += slowTurnMemory + 1
 	bound(300 * time.Millisecond)
-	s.RecordTurn(now, time.Microsecond)
+	s.RecordIteration(now, time.Microsecond)
 	bound(300 * time.Millisecond)
 }
 

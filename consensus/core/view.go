@@ -12,13 +12,13 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// journalEntry emits the journal entry that describes an applied log entry to an operator.
+// journalAppliedEntry emits the journal entry that describes an applied log entry to an operator.
 //
 // Until this process has applied its own announcement, a log entry may be older than the process, so the
 // journal entry carries the time of the proposal. Being caught up is not a sufficient test. After all nodes
 // have restarted, the leader reports a low applied index, and a node that reaches that index counts as caught
 // up although it has yet to replay the rest of its old log.
-func (c *Core) journalEntry(e Applied) {
+func (c *Core) journalAppliedEntry(e Applied) {
 	n := state.EventFor(&c.st, e.Index, e.Entry.Cmd, e.Result)
 	if n.Kind == "" {
 		return
@@ -116,12 +116,12 @@ func (c *Core) ViewWithCachedPlan() View {
 		Servers:    append([]Server(nil), c.servers...),
 		Vote:       c.witness.voteStatus(),
 		Ticks:      ticks,
-		Reach:      c.connectivity.local(),
-		LeaveWaits: c.lifecycle.awaitedGroups(),
+		Reach:      c.connectivity.localConnectivity(),
+		LeaveWaits: c.lifecycle.formatAwaitedGroups(),
 		Lease:      own,
 		Local:      c.owner.groupViews(),
 	}
 }
 
-// Decision returns the number of decisions that differed from their predecessor, and the newest of them.
-func (c *Core) Decision() (uint64, Decision) { return c.lead.latestDecision() }
+// LatestDecision returns the number of decisions that differed from their predecessor, and the newest of them.
+func (c *Core) LatestDecision() (uint64, Decision) { return c.lead.latestDecision() }

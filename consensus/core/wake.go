@@ -9,9 +9,9 @@ import (
 // of a wait that was not registered, and the time until a suspend of the machine is noticed.
 const maxStepInterval = 500 * time.Millisecond
 
-// Wake returns the time by which Step must be called again, with a Tick if there is no other event, because the
+// NextWakeTime returns the time by which Step must be called again, with a Tick if there is no other event, because the
 // core may have something to do then. A time in the past means immediately.
-func (c *Core) Wake() time.Duration { return c.nextWake }
+func (c *Core) NextWakeTime() time.Duration { return c.nextWake }
 
 // stepInterval returns the longest time between two steps under the current timing. In a healthy cluster a
 // heartbeat arrives within half of Timing.Warn anyway, so the interval costs nothing. It also ensures that a
@@ -23,18 +23,18 @@ func (s *shared) stepInterval() time.Duration { return min(s.timing.Warn/2, maxS
 // earlier.
 func (s *shared) resetWake() { s.nextWake = s.now + s.stepInterval() }
 
-// wakeDelay returns how long after the requested wake time the current step began.
-func (s *shared) wakeDelay() time.Duration {
+// wakeLateness returns how long after the requested wake time the current step began.
+func (s *shared) wakeLateness() time.Duration {
 	if s.nextWake == 0 {
 		return 0
 	}
 	return max(0, s.now-s.nextWake)
 }
 
-// hasReached reports whether the time at has come. If it has not, hasReached requests a step for that time.
-// Every wait must use hasReached or a function that calls it, so that the core cannot sleep past the end of the
+// reachedOrWakeAt reports whether the time at has come. If it has not, reachedOrWakeAt requests a step for that time.
+// Every wait must use reachedOrWakeAt or a function that calls it, so that the core cannot sleep past the end of the
 // wait.
-func (s *shared) hasReached(at time.Duration) bool {
+func (s *shared) reachedOrWakeAt(at time.Duration) bool {
 	if s.now >= at {
 		return true
 	}
@@ -42,19 +42,23 @@ func (s *shared) hasReached(at time.Duration) bool {
 	return false
 }
 
-// hasElapsed reports whether at least span has passed since the given time. Like hasReached, it registers the
+// elapsedOrWake reports whether at least span has passed since the given time. Like reachedOrWakeAt, it registers the
 // wait.
-func (s *shared) hasElapsed(since, span time.Duration) bool { return s.hasReached(since + span) }
+func (s *shared) elapsedOrWake(since, span time.Duration) bool {
+	return s.reachedOrWakeAt(since + span)
+}
 
-// hasExceeded reports whether more than span has passed since the given time. Like hasReached, it registers the
+// exceededOrWake reports whether more than span has passed since the given time. Like reachedOrWakeAt, it registers the
 // wait.
-func (s *shared) hasExceeded(since, span time.Duration) bool { return s.hasReached(since + span + 1) }
+func (s *shared) exceededOrWake(since, span time.Duration) bool {
+	return s.reachedOrWakeAt(since + span + 1)
+}
 
 // wakeAt requests a step at each of the given times, and ignores those that have passed. It is used for timers
 // that other packages keep on the same clock.
 func (s *shared) wakeAt(moments ...time.Duration) {
 	for _, at := range moments {
-		s.hasReached(at)
+		s.reachedOrWakeAt(at)
 	}
 }
 

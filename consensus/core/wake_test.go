@@ -19,7 +19,7 @@ func TestWakesInTimeToStop(t *testing.T) {
 	by := v.Lease.Sent + b.c.timing.Lease - b.c.timing.StopBudget
 	steps := 0
 	for ; len(b.runs) == 0 || b.runs[len(b.runs)-1].Request.Op != "stop"; steps++ {
-		at := b.c.Wake()
+		at := b.c.NextWakeTime()
 		if at < b.now || at > b.now+maxStepInterval || at > by && b.now < by || steps > 100 {
 			t.Fatalf("%v before the stop deadline, after %d steps, the next wake-up is in %v; want a timely wake-up within 100 steps", by-b.now, steps, at-b.now)
 		}

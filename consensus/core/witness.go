@@ -41,7 +41,7 @@ func newWitnessVoter(s *shared, p *peers, r *connectivityTracker, o *owner) *wit
 	v := &witnessVoter{shared: s, peers: p, connectivity: r, owner: o, stores: &witnessStores{shared: s}, held: s.opt.Held}
 	for _, x := range v.held.Votes {
 		if x.Epoch == v.held.Word {
-			v.stores.retire(x)
+			v.stores.scheduleWithdrawal(x)
 		}
 	}
 	return v
@@ -67,16 +67,16 @@ func (v *witnessVoter) holder() ids.Node {
 // needed.
 func (v *witnessVoter) step() {
 	if v.vote.Epoch == 0 && v.st.Witness == "" {
-		v.stores.withdraw(false)
+		v.stores.withdrawRetiredOffers(false)
 		return
 	}
 	v.stores.step()
-	v.stores.withdraw(v.overruledNode() != "")
-	if v.held.Word != 0 && !v.st.FormatEnabled(9) && v.partnerHasReplaced(v.held.Word) {
+	v.stores.withdrawRetiredOffers(v.overruledNode() != "")
+	if v.held.Word != 0 && !v.st.FormatEnabled(9) && v.partnerHasReplacedVote(v.held.Word) {
 		v.resolvedOverrule = v.held.Word
 	}
 	if v.vote.Place == vote.GivenTo(v.opt.Self) && v.canUseAssignedVote() && !v.holds(v.vote) {
-		v.acquire(v.vote)
+		v.recordHeldVote(v.vote)
 	}
 	v.sendReport()
 	if !v.shouldClaim() {
@@ -97,7 +97,7 @@ func (v *witnessVoter) canUseAssignedVote() bool {
 // claim starts a store job that claims the vote x, unless the previous attempt ended less than claimRetryDelay
 // ago.
 func (v *witnessVoter) claim(x vote.Vote) {
-	if !v.hasElapsed(v.lastClaimAt, claimRetryDelay) {
+	if !v.elapsedOrWake(v.lastClaimAt, claimRetryDelay) {
 		return
 	}
 	entry := v.st.Index
@@ -109,7 +109,7 @@ func (v *witnessVoter) claim(x vote.Vote) {
 
 func (v *witnessVoter) offer(x vote.Vote) { v.stores.startJob(vote.JobOffer, x, vote.Claim{}) }
 
-func (v *witnessVoter) retire(x vote.Vote) { v.stores.retire(x) }
+func (v *witnessVoter) retire(x vote.Vote) { v.stores.scheduleWithdrawal(x) }
 
 // lastIndex returns the index of the newest entry that this node's log is known to contain.
 func (v *witnessVoter) lastIndex() uint64 { return max(v.st.Index, v.opt.Stored) }
@@ -131,37 +131,37 @@ func (v *witnessVoter) shouldClaim() bool {
 	switch peer := v.peers.view(other); {
 	case !v.vote.Place.IsStore() || v.holds(v.vote) || len(v.voters()) > 2 || !v.isVoter(v.opt.Self):
 		return false
-	case v.isContested() && v.st.Votes.Overruled == v.opt.Self:
+	case v.isVoteContested() && v.st.Votes.Overruled == v.opt.Self:
 		return false // An operator has given this vote to the partner, whatever the store says.
 	case leaving && len(v.st.OwnedGroups(v.opt.Self, v.opt.Boot)) == 0:
 		return false // This node would exit while it holds the vote.
 	case other == "":
 		return true
-	case v.inc.Gen == 0 && len(v.opt.Record) == 0 && !v.hasElapsed(v.opt.Now, v.timing.InitialDead):
+	case v.inc.Gen == 0 && len(v.opt.Record) == 0 && !v.elapsedOrWake(v.opt.Now, v.timing.InitialDead):
 		// The partner may be booting too, or may be continuing alone after an overrule. The wait therefore
 		// applies even if the store has this node's own claim.
 		return false
 	case v.peers.isLeaving(other) && !leaving, v.isLeader() && v.st.IsMarkedForFencing(other, peer.Beat.Boot):
 		return true
 	case !v.peers.isReachable(other):
-		return !v.peers.isResponsive(other) && (v.peers.isRefusing(other) || v.hasElapsed(v.now-v.peers.silentFor(other), v.claimDelay()))
-	case v.acknowledgedAt != v.now && !v.peers.isResponsive(other) && v.hasElapsed(v.acknowledgedAt, v.claimDelay()):
+		return !v.peers.isResponsive(other) && (v.peers.isRefusingConnections(other) || v.elapsedOrWake(v.now-v.peers.silentFor(other), v.claimDelay()))
+	case v.acknowledgedAt != v.now && !v.peers.isResponsive(other) && v.elapsedOrWake(v.acknowledgedAt, v.claimDelay()):
 		return true // The partner does not receive this node's heartbeats, and is about to claim the vote too.
 	}
 	// The partner's heartbeats arrive, but Raft makes no progress. A cut cable may also show in Raft first, so
 	// the usual order of claims applies. An owner whose lease has not been renewed for a long time cannot wait
 	// for its turn, however.
-	if lease := v.owner.leaseView(); v.stuckSince != 0 && lease != nil && lease.Left > 0 && v.hasElapsed(lease.Sent, v.timing.Renew+2*v.timing.Dead) {
+	if lease := v.owner.leaseView(); v.stuckSince != 0 && lease != nil && lease.Left > 0 && v.elapsedOrWake(lease.Sent, v.timing.Renew+2*v.timing.Dead) {
 		return true
 	}
-	return v.stuckSince != 0 && v.hasElapsed(v.stuckSince, v.timing.Dead/2+v.claimDelay())
+	return v.stuckSince != 0 && v.elapsedOrWake(v.stuckSince, v.timing.Dead/2+v.claimDelay())
 }
 
 // claimDelay returns how long this node lets its partner claim the vote first. If only the links between the
 // nodes have failed, the node that runs the services should continue, unless it has also lost the client
 // network.
 func (v *witnessVoter) claimDelay() time.Duration {
-	own := v.connectivity.local()
+	own := v.connectivity.localConnectivity()
 	switch {
 	case len(own.Down) > 0 && len(own.Up) == 0, len(own.Missing) > 0 && len(own.Reached) == 0:
 		return IsolatedClaimDelay(v.timing)
@@ -196,9 +196,9 @@ func (v *witnessVoter) preferredHolder() ids.Node {
 	return pair[0]
 }
 
-// handleConsulted processes the result of a store job, and acquires or drops the vote accordingly. It returns
+// handleStoreJobResult processes the result of a store job, and acquires or drops the vote accordingly. It returns
 // the job, and false if the job is unknown.
-func (v *witnessVoter) handleConsulted(e Consulted) (storeJob, bool) {
+func (v *witnessVoter) handleStoreJobResult(e Consulted) (storeJob, bool) {
 	j, ok := v.stores.finishJob(e)
 	if !ok {
 		return j, false
@@ -207,33 +207,33 @@ func (v *witnessVoter) handleConsulted(e Consulted) (storeJob, bool) {
 	if j.Job == vote.JobTake {
 		v.lastClaimAt = v.now
 		if e.Err != "" || v.now-j.startedAt > v.timing.Dead {
-			v.peers.noteStoreUnreachable()
+			v.peers.markIsolatedIfPartnerSilent()
 		}
 	}
 	by := e.Note.Claim.By
 	switch {
 	case !e.Read:
 	case j.Job == vote.JobTake && e.Note.IsHeldBy(v.opt.Self, v.lastIndex()) && !v.holds(j.Vote):
-		v.acquire(j.Vote)
+		v.recordHeldVote(j.Vote)
 		if j.Vote == v.vote {
 			v.journalSelf(0, v.selfReason(reason.GoesOnAlone, "place", j.Vote.Place.Describe(), "entry", fmt.Sprint(e.Note.Claim.Entry)))
 		}
 	case e.Note.Offered && by != "" && by != v.opt.Self && v.holds(j.Vote) && j.Vote.Epoch != v.held.Word:
 		// The store has lost this node's claim, and the partner is continuing alone with its own.
-		v.drop(j.Vote)
+		v.dropHeldVote(j.Vote)
 	}
 	return j, true
 }
 
-// acquire records that this node holds the vote x. It forgets all other votes except the current one and one
+// recordHeldVote records that this node holds the vote x. It forgets all other votes except the current one and one
 // that an operator has given to this node.
-func (v *witnessVoter) acquire(x vote.Vote) {
+func (v *witnessVoter) recordHeldVote(x vote.Vote) {
 	list := slices.DeleteFunc(slices.Clone(v.held.Votes), func(o vote.Vote) bool { return o != v.vote && o.Epoch != v.held.Word })
 	v.held.Votes = append(list, x)
 	v.emit(v.held)
 }
 
-func (v *witnessVoter) drop(x vote.Vote) {
+func (v *witnessVoter) dropHeldVote(x vote.Vote) {
 	v.held.Votes = slices.DeleteFunc(slices.Clone(v.held.Votes), func(o vote.Vote) bool { return o == x })
 	v.emit(v.held)
 }
@@ -245,8 +245,8 @@ func (v *witnessVoter) handleOverrule(e Overrule) {
 		return
 	}
 	v.held.Word, v.held.Term = v.vote.Epoch, vote.OverruleTerm(v.term, v.opt.Self < v.partner())
-	v.acquire(v.vote)
-	v.stores.retire(v.vote)
+	v.recordHeldVote(v.vote)
+	v.stores.scheduleWithdrawal(v.vote)
 	v.journalSelf(0, v.selfReason(reason.AloneByWord, "other", string(v.partner()), "operator", e.Operator, "why", e.Why))
 }
 
@@ -264,10 +264,10 @@ func (v *witnessVoter) sendReport() {
 	session := v.peers.view(other).Beat.Session
 	same := r.Holds == v.sentReport.Holds && slices.Equal(r.Obstacles, v.sentReport.Obstacles) && slices.Equal(r.Reaches, v.sentReport.Reaches)
 	pause := storePollInterval
-	if v.isSpent() {
+	if v.isVoteSpent() {
 		pause = v.timing.Dead // The next vote waits for this report, which may have been lost.
 	}
-	if !same || session != v.sentSession || v.hasElapsed(v.sentAt, pause) {
+	if !same || session != v.sentSession || v.elapsedOrWake(v.sentAt, pause) {
 		v.sentReport, v.sentAt, v.sentSession = r, v.now, session
 		v.emit(Send{other, Message{Vote: &r}})
 	}
@@ -334,11 +334,11 @@ func (v *witnessVoter) isHandoverPending() bool {
 		return v.holder() != stays
 	}
 	_, usable := v.bestPlace(true)
-	return v.stage < lifeLeaving && v.isSpent() && usable
+	return v.stage < lifeLeaving && v.isVoteSpent() && usable
 }
 
-// isSpent reports whether the current vote is no longer available for either node to claim.
-func (v *witnessVoter) isSpent() bool {
+// isVoteSpent reports whether the current vote is no longer available for either node to claim.
+func (v *witnessVoter) isVoteSpent() bool {
 	note, read := v.stores.lastStoredState(v.vote)
 	return !v.vote.Place.IsStore() || v.holder() != "" || read && !note.IsFree()
 }

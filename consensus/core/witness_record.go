@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// nextRecord returns what the log should remember about the witness vote, and whether that differs from what it has.
-func (v *witnessVoter) nextRecord() (state.VoteRecord, bool) {
+// desiredVoteRecord returns what the log should remember about the witness vote, and whether that differs from what it has.
+func (v *witnessVoter) desiredVoteRecord() (state.VoteRecord, bool) {
 	old := v.st.Votes
 	next := old
 	next.Current, next.Retired = v.vote, nil
@@ -23,15 +23,15 @@ func (v *witnessVoter) nextRecord() (state.VoteRecord, bool) {
 	switch {
 	case v.held.Word != 0 && v.held.Word != old.Overrule:
 		next.Overrule, next.Overruled = v.held.Word, v.overruledNode()
-	case old.Current == v.vote && v.partnerHasReplaced(old.Overrule) && v.peers.view(v.partner()).Beat.Applied >= old.Index:
+	case old.Current == v.vote && v.partnerHasReplacedVote(old.Overrule) && v.peers.view(v.partner()).Beat.Applied >= old.Index:
 		next.Overruled = ""
 	}
 	return next, !reflect.DeepEqual(next, old)
 }
 
-// partnerHasReplaced reports whether the partner is back and stores a log in which another vote has replaced
+// partnerHasReplacedVote reports whether the partner is back and stores a log in which another vote has replaced
 // the vote with epoch e.
-func (v *witnessVoter) partnerHasReplaced(e vote.Epoch) bool {
+func (v *witnessVoter) partnerHasReplacedVote(e vote.Epoch) bool {
 	return v.vote.Epoch != e && v.isPartnerCaughtUp()
 }
 
@@ -44,9 +44,9 @@ func (v *witnessVoter) overruledNode() ids.Node {
 	return v.st.Votes.Overruled
 }
 
-// isContested reports whether an operator has given the current vote to a node, so that the other node may be
+// isVoteContested reports whether an operator has given the current vote to a node, so that the other node may be
 // able to hold it too.
-func (v *witnessVoter) isContested() bool {
+func (v *witnessVoter) isVoteContested() bool {
 	return v.vote.Epoch != 0 && (v.vote.Epoch == v.held.Word || v.vote.Epoch == v.st.Votes.Overrule)
 }
 
@@ -55,12 +55,12 @@ func (v *witnessVoter) hasUnrecordedOverrule() bool {
 	return v.st.FormatEnabled(9) && v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule
 }
 
-// recordVote keeps the record of the witness vote in the log up to date, and withdraws the offers that it lists.
-func (d *leader) recordVote() {
+// syncVoteRecord keeps the record of the witness vote in the log up to date, and withdraws the offers that it lists.
+func (d *leader) syncVoteRecord() {
 	if !d.st.FormatEnabled(9) {
 		return
 	}
-	next, changed := d.witness.nextRecord()
+	next, changed := d.witness.desiredVoteRecord()
 	if changed {
 		d.queue.propose("vote-record", state.VoteRecordSet{Record: next}, true)
 	}

@@ -61,7 +61,7 @@ func (s *witnessStores) startJob(kind vote.Job, x vote.Vote, c vote.Claim) {
 	}
 }
 
-func (s *witnessStores) isBusy(p vote.Place) bool {
+func (s *witnessStores) hasJobAt(p vote.Place) bool {
 	return slices.ContainsFunc(s.jobs, func(j storeJob) bool { return j.Vote.Place == p })
 }
 
@@ -83,24 +83,24 @@ func (s *witnessStores) step() {
 			target = s.vote
 		}
 		unread := target.Epoch != 0 && x.epoch != target.Epoch && x.failures == 0
-		if !s.isBusy(p) && (x.checkedAt == 0 || unread || s.hasElapsed(x.checkedAt, s.pollInterval(x))) {
+		if !s.hasJobAt(p) && (x.checkedAt == 0 || unread || s.elapsedOrWake(x.checkedAt, s.pollInterval(x))) {
 			s.startJob(vote.JobLook, target, vote.Claim{})
 		}
 	}
 }
 
-// withdraw withdraws the offers of retired votes. urgent is true while an overruled node could start and find
+// withdrawRetiredOffers withdraws the offers of retired votes. urgent is true while an overruled node could start and find
 // one of them, and disables the slow retry interval.
-func (s *witnessStores) withdraw(urgent bool) {
+func (s *witnessStores) withdrawRetiredOffers(urgent bool) {
 	pause := storeRetryInterval
 	if !urgent && s.withdrawAttempts >= quickWithdrawals {
 		pause = slowWithdrawInterval
 	}
-	if len(s.retired) > 0 && (s.lastWithdrawAt == 0 || s.hasElapsed(s.lastWithdrawAt, pause)) {
+	if len(s.retired) > 0 && (s.lastWithdrawAt == 0 || s.elapsedOrWake(s.lastWithdrawAt, pause)) {
 		s.lastWithdrawAt = s.now
 		s.withdrawAttempts++
 		for _, x := range s.retired {
-			if !s.isBusy(x.Place) {
+			if !s.hasJobAt(x.Place) {
 				s.startJob(vote.JobWithdraw, x, vote.Claim{})
 			}
 		}
@@ -207,9 +207,9 @@ func (s *witnessStores) obstacles() (out []vote.Obstacle) {
 	return out
 }
 
-// retire schedules the withdrawal of a vote's offer. A node whose disk is restored to the time of that vote
+// scheduleWithdrawal schedules the withdrawal of a vote's offer. A node whose disk is restored to the time of that vote
 // must not find the offer.
-func (s *witnessStores) retire(x vote.Vote) {
+func (s *witnessStores) scheduleWithdrawal(x vote.Vote) {
 	if x.Place.IsStore() && !slices.Contains(s.retired, x) {
 		s.retired = append(s.retired[max(0, len(s.retired)+1-2*state.MaxRetiredVotes):], x)
 		s.lastWithdrawAt, s.withdrawAttempts = 0, 0

@@ -126,7 +126,7 @@ func New(o Options) *Driver {
 
 // SetStart gives the core the start counter of the state directory and the last index of the stored log. It
 // must be called before Start.
-func (d *Driver) SetStart(n, stored uint64) { d.core.SetStart(n, stored) }
+func (d *Driver) SetStart(n, stored uint64) { d.core.SetStartCounterAndIndex(n, stored) }
 
 // heartbeatSnapshot is the content of outgoing heartbeats as of a certain time.
 type heartbeatSnapshot struct {
@@ -136,7 +136,7 @@ type heartbeatSnapshot struct {
 
 // HeartbeatContent returns the content of a heartbeat that is sent now. It never blocks: it uses a snapshot
 // from the event loop and updates only the ages of the links, since nothing else changes between two
-// iterations. A healthy core asks to be woken more often than every stallThreshold (see core.Core.Wake).
+// iterations. A healthy core asks to be woken more often than every stallThreshold (see core.Core.NextWakeTime).
 func (d *Driver) HeartbeatContent() heartbeat.Beat {
 	if c := d.heartbeat.Load(); c != nil {
 		b, since := c.beat, max(d.opts.Clock()-c.builtAt, 0)
@@ -196,7 +196,7 @@ func (d *Driver) step(ev core.Event) {
 		d.rebuildHeartbeat(now)
 	}
 	d.executeAll(acts)
-	if n, last := d.core.Decision(); n != d.reportedDecisions {
+	if n, last := d.core.LatestDecision(); n != d.reportedDecisions {
 		if d.reportedDecisions = n; d.opts.Decided != nil {
 			d.opts.Decided(last)
 		}

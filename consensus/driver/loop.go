@@ -59,7 +59,7 @@ func (d *Driver) prepareToSleep(t *time.Timer, fired bool) {
 	if !d.heartbeatIsCurrent && (len(d.queue) == 0 || now-d.heartbeatBuiltAt() >= iterationAllowance) {
 		d.rebuildHeartbeat(now)
 	}
-	if wake := d.core.Wake(); fired || wake != d.wakeAt {
+	if wake := d.core.NextWakeTime(); fired || wake != d.wakeAt {
 		d.wakeAt = wake
 		t.Reset(wake - now)
 	}
@@ -67,7 +67,7 @@ func (d *Driver) prepareToSleep(t *time.Timer, fired bool) {
 
 // tickIfDue sends the core a Tick, unless events since the timer was set have postponed its wake-up time.
 func (d *Driver) tickIfDue() {
-	if d.opts.Clock() >= d.core.Wake() {
+	if d.opts.Clock() >= d.core.NextWakeTime() {
 		d.step(core.Tick{})
 	}
 }

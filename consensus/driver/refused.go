@@ -40,7 +40,7 @@ func (d *Driver) reportRefusal(why reason.Reason) {
 	}
 	d.reportedRefusals[text] = true
 	if d.opts.Decided != nil {
-		_, last := d.core.Decision()
+		_, last := d.core.LatestDecision()
 		last.Refused = why
 		d.opts.Decided(last)
 	}

@@ -30,7 +30,7 @@ func (t *iterationTimer) end(now time.Duration) (took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.running, took = false, now-t.startedAt
-	t.detector.RecordTurn(now, took)
+	t.detector.RecordIteration(now, took)
 	return took
 }
 

@@ -53,7 +53,7 @@ func (p *process) resumeCore() {
 	took := w.now - p.stall.since
 	w.tracef("heal: the core of %s resumes", p.m.name)
 	p.stall.active = false
-	p.stall.detector.RecordTurn(w.now, took)
+	p.stall.detector.RecordIteration(w.now, took)
 	p.step(core.ProcessDelayed{By: took})
 	all := p.stall.queued
 	p.stall.queued = nil

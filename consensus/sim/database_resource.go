@@ -97,7 +97,7 @@ func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 	w, v := p.m.w, plan.View
 	intact := p.m.db.damage == ""
 	if intact && !v.Node(v.Self).Complete && v.Format >= 9 {
-		return &inSyncChange{plan.Include(v.Self, v), func() {}}
+		return &inSyncChange{plan.IncludeEntry(v.Self, v), func() {}}
 	}
 	for _, n := range v.Nodes {
 		if n.Name == v.Self {
@@ -108,12 +108,12 @@ func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 			w.now-s.caughtUpAt > standbyTimeout || w.opt.Async && len(p.data)-s.received > maxAsyncLag
 		switch {
 		case failed && (n.Complete || s.awaited) && intact:
-			return &inSyncChange{plan.Exclude(n.Name, "it does not keep up", p.lag(n.Name)), func() { s.awaited = false }}
+			return &inSyncChange{plan.ExcludeEntry(n.Name, "it does not keep up", p.lag(n.Name)), func() { s.awaited = false }}
 		case failed || n.Complete || n.Copy.Is != state.CopyReady || !p.isStreamingTo(w.machine(n.Name)) || !v.Node(v.Self).Complete:
 		case !s.awaited:
 			s.awaited, s.barrier = true, len(p.data)
 		case s.received >= s.barrier:
-			return &inSyncChange{plan.Include(n.Name, v), func() {}}
+			return &inSyncChange{plan.IncludeEntry(n.Name, v), func() {}}
 		}
 	}
 	return nil
@@ -157,12 +157,12 @@ func (p *process) demote() {
 		for _, n := range plan.View.Nodes {
 			switch m := w.machine(n.Name); {
 			case p.keeper.isIncluding(n.Name):
-				p.keeper.commit(plan.Exclude(n.Name, "the primary stopped while it was being added", 0), 0, func(bool) {})
+				p.keeper.commit(plan.ExcludeEntry(n.Name, "the primary stopped while it was being added", 0), 0, func(bool) {})
 			case m == p.m || !n.Complete || !w.opt.Async:
 			case primary.isStreamingTo(m) && !m.db.copying && w.chance(80):
 				m.db.data = primary.data.upTo(len(primary.data))
 			default:
-				p.keeper.commit(plan.Exclude(n.Name, "it did not confirm all writes", 0), 0, func(bool) {})
+				p.keeper.commit(plan.ExcludeEntry(n.Name, "it did not confirm all writes", 0), 0, func(bool) {})
 			}
 		}
 	}

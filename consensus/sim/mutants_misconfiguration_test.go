@@ -4,7 +4,7 @@ package sim
 // corrected while a fence is open, or machines that cannot read their UUID.
 var misconfigurationMutants = []mutant{
 	{"a voter without a path to a node is assumed to receive its heartbeats", []sourceEdit{
-		{"core/peers_paths.go", "p.hasExceeded(p.now-ageOrStart(p.noPathSince, n, p.now), p.timing.Dead) &&", "false &&"}}, 1, ""},
+		{"core/peers_paths.go", "p.exceededOrWake(p.now-ageOrStartTimer(p.noPathSince, n, p.now), p.timing.Dead) &&", "false &&"}}, 1, ""},
 	{"a heartbeat that arrives outside the known paths does not count as a sign of life", []sourceEdit{
 		{"core/peers_paths.go", "if p.isRelevantBoot(k) && e.Seq >", "if false && e.Seq >"}}, 1, ""},
 	{"the report of a reconfigured fence device counts for its replacement", []sourceEdit{

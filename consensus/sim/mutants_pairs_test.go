@@ -23,19 +23,19 @@ var pairMutants = []mutant{
 		{"core/witness_events.go", "&& slices.Contains(h.Votes, v) }", "&& (slices.Contains(h.Votes, v) || len(h.Votes) > 0) }"}}, 100, caughtByPairs},
 	{"two nodes: a void vote is never replaced", []sourceEdit{
 		{"core/witness.go", "return !v.vote.Place.IsStore() || v.holder() != \"\" ||", "return v.holder() != \"\" ||"},
-		{"core/leader_witness.go", "!d.witness.isSpent() && place == d.vote.Place:", "!d.witness.isSpent():"}}, 1, caughtByPairs},
+		{"core/leader_witness.go", "!d.witness.isVoteSpent() && place == d.vote.Place:", "!d.witness.isVoteSpent():"}}, 1, caughtByPairs},
 	{"two nodes: a node uses a vote that the log assigns to it before its announcement", []sourceEdit{
 		{"core/witness.go", "return v.inc.Gen != 0 && v.st.Votes", "return v.st.Votes"}}, 1, caughtByPairs},
 	{"two nodes: a node uses a vote that the log assigns to it although it was overruled", []sourceEdit{
 		{"core/witness.go", "v.inc.Gen != 0 && v.st.Votes.Overrule != v.vote.Epoch", "v.inc.Gen != 0"}}, 1, caughtByPairs},
 	{"two nodes: an overruled vote is not replaced until the store answers", []sourceEdit{
-		{"core/leader_witness.go", "case d.witness.isContested():", "case false:"}}, 1, caughtByPairs},
+		{"core/leader_witness.go", "case d.witness.isVoteContested():", "case false:"}}, 1, caughtByPairs},
 	{"two nodes: an overruled node may claim the overruled vote again", []sourceEdit{
-		{"core/witness.go", "case v.isContested() && v.st.Votes.Overruled == v.opt.Self:", "case false:"}}, 1, caughtByPairs},
+		{"core/witness.go", "case v.isVoteContested() && v.st.Votes.Overruled == v.opt.Self:", "case false:"}}, 1, caughtByPairs},
 	{"two nodes: a store fault makes a node claim the vote while its peer is healthy", []sourceEdit{
-		{"core/witness.go", "return v.stuckSince != 0 && v.hasElapsed(v.stuckSince, v.timing.Dead/2+v.claimDelay())", "return v.stores.obstacle(v.vote.Place) != \"\""}}, 100, caughtByPairs},
+		{"core/witness.go", "return v.stuckSince != 0 && v.elapsedOrWake(v.stuckSince, v.timing.Dead/2+v.claimDelay())", "return v.stores.obstacle(v.vote.Place) != \"\""}}, 100, caughtByPairs},
 	{"two nodes: a booting node claims the vote without waiting for initial_dead", []sourceEdit{
-		{"core/witness.go", "!v.hasElapsed(v.opt.Now, v.timing.InitialDead):", "!v.hasElapsed(v.opt.Now, 0):"}}, 1, caughtByPairs},
+		{"core/witness.go", "!v.elapsedOrWake(v.opt.Now, v.timing.InitialDead):", "!v.elapsedOrWake(v.opt.Now, 0):"}}, 1, caughtByPairs},
 	{"two nodes: the active node does not get to claim the vote first", []sourceEdit{
 		{"core/witness.go", "case v.preferredHolder() != v.opt.Self:", "case v.preferredHolder() == v.opt.Self:"}}, 1, caughtByPairs},
 	{"two nodes: the vote is stored in the BMC of the idle node", []sourceEdit{

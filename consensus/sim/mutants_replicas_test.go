@@ -25,7 +25,7 @@ var replicaMutants = []mutant{
 	{"replicas: a failover waits for every replica report without a timeout", []sourceEdit{
 		{"plan/placement.go", "f.outage(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, caughtByReplicas},
 	{"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive", []sourceEdit{
-		{"core/leader_witness.go", "\t\td.verifyPartner()\n\t\treturn\n", "\t\tnext = vote.Vote{Epoch: d.newVoteEpoch()}\n"}}, 2000, caughtByReplicas},
+		{"core/leader_witness.go", "\t\td.beginPartnerLivenessRound()\n\t\treturn\n", "\t\tnext = vote.Vote{Epoch: d.newVoteEpoch()}\n"}}, 2000, caughtByReplicas},
 	{"replicas: status ranks replicas only by when they left the in-sync set", []sourceEdit{
 		{"plan/replicas_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, caughtByReplicas},
 	{"replicas: accept-loss describes a damaged replica as if it were intact", []sourceEdit{

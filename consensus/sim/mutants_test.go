@@ -44,7 +44,7 @@ var safetyMutants = []mutant{
 	{"a start may use a lease that was requested before the grant", []sourceEdit{
 		{"lease/owner.go", "o.granted.k != 0 && o.granted.at >= since &&", "o.granted.k != 0 &&"}}, 32, ""},
 	{"an owner does not stop its groups when its lease runs out", []sourceEdit{
-		{"core/owner_stop.go", "if !l.state.holdsGrant() || !o.hasReached(o.stopBy(l)) {", "if true {"}}, 16, ""},
+		{"core/owner_stop.go", "if !l.state.holdsGrant() || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {", "if true {"}}, 16, ""},
 	{"the core does not ask to be woken when a wait ends", []sourceEdit{
 		{"core/wake.go", "\ts.nextWake = min(s.nextWake, at)\n", ""}}, 0, "core"},
 	{"the leader permits a power command without a quorum round", []sourceEdit{
@@ -56,10 +56,10 @@ var safetyMutants = []mutant{
 		{"plan/node_view.go", "case !fact.isSilenceConfirmed(t):", "case false:"}}, 64, ""},
 	{"a released group may start again under the same epoch", []sourceEdit{
 		{"core/owner.go", "mustStop(g) && g.Owner == o.inc && l.state == localActive:",
-			"mustStop(g) && g.Owner == o.inc && l.stopBeganAt == 0 && !l.state.isFinal():"},
+			"mustStop(g) && g.Owner == o.inc && l.stopBeganAt == 0 && !l.state.hasReturnedGrant():"},
 		{"core/owner_stop.go", "if l.state == localActive && !mustWait(l.name) {",
-			"if l.stopBeganAt == 0 && !l.state.isFinal() && !mustWait(l.name) {"},
-		{"core/owner_stop.go", "\t\tl.state = localReleased\n\t\to.requestRecord()\n\t\to.reports.enqueueSince(\"group/\"+string(l.name), l.stopBeganAt, state.Released{", "\t\tl.state = localActive\n\t\to.requestRecord()\n\t\to.reports.enqueueSince(\"group/\"+string(l.name), l.stopBeganAt, state.Released{"}}, 32, ""},
+			"if l.stopBeganAt == 0 && !l.state.hasReturnedGrant() && !mustWait(l.name) {"},
+		{"core/owner_stop.go", "\t\tl.state = localReleased\n\t\to.reserveRecordAction()\n\t\to.reports.enqueueSince(\"group/\"+string(l.name), l.stopBeganAt, state.Released{", "\t\tl.state = localActive\n\t\to.reserveRecordAction()\n\t\to.reports.enqueueSince(\"group/\"+string(l.name), l.stopBeganAt, state.Released{"}}, 32, ""},
 	{"a new boot inherits the groups of the previous boot without a fence", []sourceEdit{
 		{"state/cmd_node_up.go", "if o.Boot == cmd.Boot {", "if true {"}}, 32, ""},
 	{"a revocation ends the ownership without waiting for the release", []sourceEdit{
@@ -86,15 +86,15 @@ var safetyMutants = []mutant{
 		{"state/check_claims.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},
 		{"state/check.go", "hold(&g.Dropped[i], true)", "_ = i"}}, 1, ""},
 	{"time during which a process did not run counts as the silence of its peers", []sourceEdit{
-		{"core/core.go", "\tc.peers.discountDelay(by, shift)\n\tif by > 0 && missed > 0 {", "	if false {"}}, 96, ""},
+		{"core/core.go", "\tc.peers.discountProcessPause(by, shift)\n\tif by > 0 && missed > 0 {", "	if false {"}}, 96, ""},
 	{"a node shuts down although an open fence needs it for quorum", []sourceEdit{
-		{"core/lifecycle_shutdown.go", "if n.hasElapsed(n.lingerSince, maxLinger) ||", "if true ||"}}, 1, ""},
+		{"core/lifecycle_shutdown.go", "if n.elapsedOrWake(n.lingerSince, maxLinger) ||", "if true ||"}}, 1, ""},
 	{"a node that is marked for fencing counts toward quorum during a shutdown", []sourceEdit{
 		{"core/cluster_shutdown.go", "case n.st.IsMarkedForFencing(s.Name, n.peers.view(s.Name).Beat.Boot):", "case false:"}}, 1, ""},
 	{"a node that has logged its departure exits although it is needed for quorum", []sourceEdit{
 		{"core/lifecycle_shutdown.go", "(needed || n.mustLingerAsLeader())", "n.mustLingerAsLeader()"}}, 0, "core"},
 	{"leadership is transferred without the minimum time in office", []sourceEdit{
-		{"core/leader_handover.go", "!d.hasElapsed(max(d.readyAt, d.transferredAt), minLeadTime)", "false"}}, 1, ""},
+		{"core/leader_handover.go", "!d.elapsedOrWake(max(d.readyAt, d.transferredAt), minLeadTime)", "false"}}, 1, ""},
 	{"the restart grace ends when the peer accepts connections, before its first heartbeat", []sourceEdit{
 		{"core/peers.go", "\tcase r != nil:\n\t\tr.ended = true\n", "\tcase r != nil:\n\t\tdelete(p.refusals, e.Peer)\n"}}, 128, ""},
 	{"a release is reported before the stop is verified", []sourceEdit{

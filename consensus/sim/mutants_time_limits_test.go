@@ -15,7 +15,7 @@ var timeWindowMutants = []mutant{
 	{"a quarantined node is not used as the last resort", []sourceEdit{
 		{"plan/log_replication.go", "verdict.Reason.Code == reason.NodeQuarantined && s.FormatEnabled(8)", "false"}}, 64, ""},
 	{"a new leader treats pending expiries as due instead of timing them itself", []sourceEdit{
-		{"core/leader_facts.go", "Age: ageOrStart(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, 0, "core"},
+		{"core/leader_facts.go", "Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, 0, "core"},
 	{"the off readings of two outlets may be arbitrarily far apart", []sourceEdit{
 		{"plan/fence.go", "\tif d > state.MaxReadingGap(readings) {", "	if false {"},
 		{"state/evidence.go", "ev.Apart > 0 && ev.Apart <= MaxReadingGap(parts)", "true"}}, 0, "plan"},

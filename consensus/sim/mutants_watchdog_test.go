@@ -58,7 +58,7 @@ var watchdogMutants = []mutant{
 		{"lease/feeder.go", "return f.mode == ModeGranted && f.hasFed && sent > f.lastFeedAt", "return f.hasFed && sent > f.lastFeedAt"}}, 0, "lease"},
 	{"the watchdog is disarmed when a stop begins instead of when it ends", []sourceEdit{
 		{"core/owner_local.go", "		if l.state.holdsGrant() {\n			return true", "		if l.state == localActive {\n			return true"},
-		{"core/owner_watchdog.go", "\tcase w.groups.mayBeRunning():\n\t\tw.guardRunning()", "\tcase w.groups.mayBeRunning() && w.groups.hasUnreleasedGroups():\n\t\tw.guardRunning()"}}, 0, ""},
+		{"core/owner_watchdog.go", "\tcase w.groups.mayBeRunning():\n\t\tw.armForRunningGroups()", "\tcase w.groups.mayBeRunning() && w.groups.hasUnreleasedGroups():\n\t\tw.armForRunningGroups()"}}, 0, ""},
 	{"a start may use a renewal that was sent before the watchdog was armed", []sourceEdit{
 		{"core/owner_watchdog.go", "\t\treturn max(grantedAt, w.armedAt)", "\t\treturn grantedAt"}}, 0, "core"},
 	{"a start does not wait until the watchdog is armed", []sourceEdit{
@@ -71,7 +71,7 @@ var watchdogMutants = []mutant{
 	{"a node does not reset itself when a stop outlasts its lease", []sourceEdit{
 		{
 			"core/owner_stop.go",
-			"\t\tif o.hasReached(o.resetDeadline(l)) && o.isLeaseExpired(l) {",
+			"\t\tif o.reachedOrWakeAt(o.resetDeadline(l)) && o.isLeaseExpired(l) {",
 			"		if false {",
 		}}, 0, ""},
 	{"a node with a watchdog does not reset itself after a suspend or a long pause", []sourceEdit{

@@ -64,7 +64,7 @@ func (k *replicaKeeper) check() {
 	}
 	k.busy = true
 	k.commitAll(steps, func() {
-		cmd, changed := plan.Report(c, &k.p.raft.st)
+		cmd, changed := plan.ReportEntry(c, &k.p.raft.st)
 		if !changed {
 			k.finishCheck()
 			return

@@ -80,7 +80,7 @@ func (rec *reconciler) Exclude(ctx context.Context, n ids.Node, why string, lack
 	if _, err := rec.selfIncarnation(&s); err != nil {
 		return err
 	}
-	return rec.opts.Commit(ctx, rec.plan(&s, rec.id).Exclude(n, why, lacks))
+	return rec.opts.Commit(ctx, rec.plan(&s, rec.id).ExcludeEntry(n, why, lacks))
 }
 
 // Include adds node n to the in-sync set, unless the set has changed since seen. After an error, the command
@@ -91,7 +91,7 @@ func (rec *reconciler) Include(ctx context.Context, n ids.Node, seen resources.V
 		return err
 	}
 	plan := rec.plan(&s, rec.id)
-	cmd := plan.Include(n, seen)
+	cmd := plan.IncludeEntry(n, seen)
 	err := rec.opts.Commit(ctx, cmd)
 	if err != nil {
 		rec.mu.Lock()

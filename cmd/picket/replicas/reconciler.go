@@ -293,7 +293,7 @@ func (rec *reconciler) closeReplica() {
 // event.
 func (rec *reconciler) reportStatus(ctx context.Context, p core.ReplicaPlan, status resources.ReplicaStatus) error {
 	now := rec.opts.Cluster.State()
-	cmd, changed := p.Report(status, &now)
+	cmd, changed := p.ReportEntry(status, &now)
 	if !changed {
 		return nil
 	}
@@ -302,7 +302,7 @@ func (rec *reconciler) reportStatus(ctx context.Context, p core.ReplicaPlan, sta
 	if err := rec.opts.Commit(ctx, cmd); err != nil {
 		return err
 	}
-	if event := p.Event(now.Copy(rec.id, cmd.Copy.Node), cmd.Copy); !event.IsZero() {
+	if event := p.ChangeReason(now.Copy(rec.id, cmd.Copy.Node), cmd.Copy); !event.IsZero() {
 		rec.Tell(event)
 	}
 	return nil

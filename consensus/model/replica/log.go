@@ -269,7 +269,7 @@ func (e *logEditor) report(i int, c resources.ReplicaStatus) {
 	if e.err != nil {
 		return
 	}
-	if cmd, changed := replicaPlan(&e.state, nodeNames[i]).Report(c, &e.state); changed {
+	if cmd, changed := replicaPlan(&e.state, nodeNames[i]).ReportEntry(c, &e.state); changed {
 		e.commit(cmd)
 	}
 }
@@ -278,7 +278,7 @@ func (e *logEditor) report(i int, c resources.ReplicaStatus) {
 func (e *logEditor) request(name ids.Node, include bool) state.ReplicaSet {
 	p := replicaPlan(&e.state, e.state.Group(Group).Owner.Node)
 	if include {
-		return p.Include(name, p.View)
+		return p.IncludeEntry(name, p.View)
 	}
-	return p.Exclude(name, "it does not confirm writes", 0)
+	return p.ExcludeEntry(name, "it does not confirm writes", 0)
 }

@@ -248,8 +248,8 @@ func powerCmd(f *globalFlags) *cobra.Command {
 	}
 }
 
-// nodeCmd returns a command whose only argument is a node, and which calls do for that node.
-func nodeCmd(f *globalFlags, verb, short string, do func(*netlab.Lab, context.Context, string) error) *cobra.Command {
+// newNodeActionCmd returns a command whose only argument is a node, and which calls do for that node.
+func newNodeActionCmd(f *globalFlags, verb, short string, do func(*netlab.Lab, context.Context, string) error) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NODE", Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, a []string) error {

@@ -99,7 +99,7 @@ func runDemo(ctx context.Context, o demoOptions) error {
 		return errors.Join(errors.New("interrupted"), removeLabFiles(tempDir, o.dir))
 	case !passed:
 		printer.printLine("")
-		printer.printRaw(logs)
+		printer.printASCII(logs)
 		printer.printLine("The lab's files are kept in " + o.dir)
 	case o.keep:
 		printer.printLine("The lab's files are kept in " + o.dir)

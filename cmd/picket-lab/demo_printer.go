@@ -21,7 +21,7 @@ type demoPrinter struct {
 	lastKind string // kind of the most recent step
 }
 
-func (s *demoPrinter) printRaw(text string) { fmt.Fprint(s.w, toASCII(text)) }
+func (s *demoPrinter) printASCII(text string) { fmt.Fprint(s.w, toASCII(text)) }
 
 func (s *demoPrinter) printLine(text string) {
 	fmt.Fprintln(s.w, strings.TrimRight(toASCII(text), " "))
@@ -60,7 +60,7 @@ func (s *demoPrinter) printIntro() {
 	s.printLine("")
 	s.printParagraph("", `Each node is a real picket daemon with its own network interfaces, running in Linux namespaces on this machine. Each node has a simulated BMC that speaks IPMI 2.0 and really stops and starts the node. A client on the public network polls the virtual IP 200 times a second. Observers that are independent of picket check that two nodes never have the address at the same time (split brain).`)
 	s.printLine("")
-	s.printRaw(`   client .250      observer .251
+	s.printASCII(`   client .250      observer .251
         |                 |
   ------+-----+-----------+----+--------------+------  192.168.60.0/24 (eth0)
               |                |              |
@@ -151,7 +151,7 @@ func (s *demoPrinter) printObserverReport(r check.Report, took time.Duration) {
 	s.printLine("  " + r.Summary())
 	var b strings.Builder
 	if !r.OK() && r.Write(&b) == nil {
-		s.printRaw(b.String())
+		s.printASCII(b.String())
 	}
 }
 

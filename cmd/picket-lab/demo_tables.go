@@ -7,14 +7,14 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// referenceOutages returns the median client outages, in milliseconds, of other products in the scenario with
+// otherProductOutages returns the median client outages, in milliseconds, of other products in the scenario with
 // the given key. They were measured once in the same kind of lab and are deliberately constants, so the demo
 // must state that they do not come from the current run.
 //
 // The four entries are Heartbeat (200 ms interval, deadtime 1 s), Pacemaker (fence_ipmilan and Corosync token
 // 1000, or 3000 in the scenario that pulls the power cable), keepalived with advert_int 1, and keepalived with
 // advert_int 0.1.
-func referenceOutages(key string) [4]string {
+func otherProductOutages(key string) [4]string {
 	switch key {
 	case "switchover":
 		return [4]string{"317", "231", "624", "72"}
@@ -49,7 +49,7 @@ func (s *demoPrinter) printTables(results []cluster.Result) {
 	s.printLine(fmt.Sprintf("%-12s %10s | %11s %13s %12s %12s", "", "picket", "heartbeat", "pacemaker", "keepalived", "keepalived"))
 	s.printLine(fmt.Sprintf("%-12s %10s | %11s %13s %12s %12s", "scenario", "this run", "3.0.6", "2.1.5 + IPMI", "advert 1 s", "advert 0.1 s"))
 	for _, r := range results {
-		p := referenceOutages(r.Key)
+		p := otherProductOutages(r.Key)
 		s.printLine(fmt.Sprintf("%-12s %10s | %11s %13s %12s %12s", r.Key, outageCell(r), p[0], p[1], p[2], p[3]))
 	}
 	s.printLine("")

@@ -56,13 +56,13 @@ namespaces and directory.`,
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usageError(c, err) })
 	for _, c := range []*cobra.Command{
 		upCmd(f), downCmd(f), statusCmd(f), cutCmd(f), healCmd(f), powerCmd(f),
-		nodeCmd(f, "plug", "Reconnect a node's power cable, which starts the node and its BMC", (*netlab.Lab).Plug),
-		nodeCmd(f, "unplug", "Disconnect a node's power cable, which stops the node and its BMC", (*netlab.Lab).Unplug),
-		nodeCmd(f, "kill", "Kill a node's daemon (SIGKILL)", (*netlab.Lab).Kill),
-		nodeCmd(f, "pause", "Pause a node's daemon (SIGSTOP)", (*netlab.Lab).Pause),
-		nodeCmd(f, "resume", "Resume a paused daemon (SIGCONT)", (*netlab.Lab).Resume),
-		nodeCmd(f, "start", "Start a node's daemon, now and at every boot", (*netlab.Lab).StartDaemon),
-		nodeCmd(f, "stop", "Stop a node's daemon gracefully (SIGTERM)", (*netlab.Lab).StopDaemon),
+		newNodeActionCmd(f, "plug", "Reconnect a node's power cable, which starts the node and its BMC", (*netlab.Lab).Plug),
+		newNodeActionCmd(f, "unplug", "Disconnect a node's power cable, which stops the node and its BMC", (*netlab.Lab).Unplug),
+		newNodeActionCmd(f, "kill", "Kill a node's daemon (SIGKILL)", (*netlab.Lab).Kill),
+		newNodeActionCmd(f, "pause", "Pause a node's daemon (SIGSTOP)", (*netlab.Lab).Pause),
+		newNodeActionCmd(f, "resume", "Resume a paused daemon (SIGCONT)", (*netlab.Lab).Resume),
+		newNodeActionCmd(f, "start", "Start a node's daemon, now and at every boot", (*netlab.Lab).StartDaemon),
+		newNodeActionCmd(f, "stop", "Stop a node's daemon gracefully (SIGTERM)", (*netlab.Lab).StopDaemon),
 		demoCmd(f), bmcCmd(f), execCmd(f), psCmd(f), watchCmd(f), checkCmd(f), outageCmd(f),
 	} {
 		if args := c.Args; args != nil {

@@ -2,8 +2,8 @@
 // cluster configuration is read, and how a resources.Resource is created from the result.
 //
 // To add a resource type, write a package that implements resources.Resource or resources.Replica, export a
-// [Kind] from it, and add that to kinds.All. Package systemd is an example of a plain resource, and package
-// follow is the smallest example of a replicated one.
+// [Kind] from it, and add that to kinds.All. resources/DESIGN.md lists all the steps. Package follow is the
+// smallest example of a kind that stores its options in state.Other, as every new kind does.
 package kind
 
 import (
@@ -31,8 +31,8 @@ type Kind struct {
 	// Read parses the kind's keys, which e.Own yields, into c, and reports invalid values through e. c already
 	// holds the values of the shared keys.
 	//
-	// Read must set c.ID. A kind without a field of its own in state.ResourceConfig stores its options in
-	// c.Other, using state.NewOther with the kind's Name. A replicated kind also sets c.Copies.
+	// Read must set c.ID to KIND:NAME. A kind without a field of its own in state.ResourceConfig stores its
+	// options in c.Other, using state.NewOther with the kind's Name. A replicated kind also sets c.Copies.
 	Read func(e *clusterfile.Entry, c *state.ResourceConfig)
 	// CheckAll reports conflicts among all resources of this kind, across groups, through f. It is called only
 	// for a file that has no other errors. It may be nil if resources of this kind cannot conflict.
@@ -44,7 +44,8 @@ type Kind struct {
 	// It returns an error if that cannot be determined. It must not change anything.
 	Running func(ctx context.Context, c state.ResourceConfig, on Node) (bool, error)
 	// Exclusive reports whether running the resource on two machines at once causes harm, as it does for an IP
-	// address or a disk. A nil function means false.
+	// address or a disk. A nil function means false. Only shadow mode uses it, to report such a resource. It
+	// does not make the parser reject "clone: true" or "proof: expiry".
 	Exclusive func(c state.ResourceConfig) bool
 	// Shared reports whether the resource may run on every node, so that a second instance is not reported as a
 	// problem. A nil function means false.

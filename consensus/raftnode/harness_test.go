@@ -136,7 +136,7 @@ type cluster struct {
 
 func newCA(t testing.TB, name string) pki.CA {
 	t.Helper()
-	ca, err := pki.NewCluster(name, time.Now())
+	ca, err := pki.NewClusterCA(name, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -79,7 +79,7 @@ func TestWitness(t *testing.T) {
 
 // newWitnessClient returns a client of the witness server with the identity of the only node of a new cluster.
 func newWitnessClient(t *testing.T, at witness.Address) vote.Store {
-	ca, err1 := pki.NewCluster("demo", time.Now())
+	ca, err1 := pki.NewClusterCA("demo", time.Now())
 	key, request, err2 := pki.NewNodeKey("node1")
 	cert, err3 := ca.SignNode(request, "node1", pki.RoleMember, time.Now(), 0)
 	id, err4 := pki.NewIdentity(cert, key, ca.Cert)

@@ -117,7 +117,7 @@ func (a *CAManager) fetchCA(ctx context.Context, fingerprint string) (pki.CA, er
 func (a *CAManager) findLocalCA(fingerprint string) (pki.CA, bool) {
 	a.filesMu.Lock()
 	defer a.filesMu.Unlock()
-	offered, _ := pki.LoadOffered(a.Dir) // on error, other nodes can supply the CA
+	offered, _ := pki.LoadCandidateCAs(a.Dir) // on error, other nodes can supply the CA
 	for _, ca := range append(offered, a.CA()) {
 		if ca.Fingerprint().String() == fingerprint {
 			return ca, true
@@ -137,12 +137,12 @@ func (a *CAManager) installCA(ca pki.CA) error {
 	a.mu.Lock()
 	a.ca = ca
 	a.mu.Unlock()
-	return pki.SaveOffered(a.Dir, a.pendingOffers())
+	return pki.SaveCandidateCAs(a.Dir, a.pendingOffers())
 }
 
 // pendingOffers returns the offered CAs that the Raft log may still name. An unreadable file counts as empty.
 func (a *CAManager) pendingOffers() []pki.CA {
-	offered, _ := pki.LoadOffered(a.Dir)
+	offered, _ := pki.LoadCandidateCAs(a.Dir)
 	return slices.DeleteFunc(offered, func(ca pki.CA) bool { return ca.Generation <= a.CA().Generation })
 }
 
@@ -152,7 +152,7 @@ func (a *CAManager) storeOffer(ca pki.CA) error {
 	a.filesMu.Lock()
 	defer a.filesMu.Unlock()
 	list := append(a.pendingOffers(), ca)
-	return pki.SaveOffered(a.Dir, list[max(0, len(list)-maxOfferedCAs):])
+	return pki.SaveCandidateCAs(a.Dir, list[max(0, len(list)-maxOfferedCAs):])
 }
 
 func (a *CAManager) registerHandlers(calls cluster.CallMux) {

@@ -22,7 +22,7 @@ func (a *CAManager) Rotate(ctx context.Context, operator string) (control.Answer
 	if !s.FormatEnabled(8) {
 		return control.Answer{}, cluster.Refusal(s.TooNewReason("CA rotation", 8))
 	}
-	ca, err := a.CA().Successor(s.CA.Generation+1, a.Now())
+	ca, err := a.CA().NewSuccessor(s.CA.Generation+1, a.Now())
 	if err != nil {
 		return control.Answer{}, err
 	}

@@ -63,9 +63,9 @@ func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) 
 	}
 	o.Links = links
 	now := time.Now()
-	newCA := pki.NewCluster
+	newCA := pki.NewClusterCA
 	if o.Shadow {
-		newCA = pki.NewShadow
+		newCA = pki.NewShadowCA
 	}
 	ca, err := newCA(o.Cluster, now)
 	if err != nil {

@@ -60,5 +60,5 @@ func BrowserCA(p config.Paths) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the cluster CA (run the command as root on a cluster node): %w", err)
 	}
-	return ca.BrowserCA()
+	return ca.BrowserCertPEM()
 }

@@ -37,7 +37,7 @@ func (tc *testCluster) waitForCAGeneration(generation uint32, boxes ...*testMach
 
 // isTrustedUnder reports whether a machine with a join token from ca would trust this node.
 func (m *testMachine) isTrustedUnder(ca pki.CA) bool {
-	c, err := tls.Dial("tcp", fmt.Sprintf("%s:%d", m.addr, m.port), pki.PinConfig(ca.Fingerprint(), mesh.ALPNJoin))
+	c, err := tls.Dial("tcp", fmt.Sprintf("%s:%d", m.addr, m.port), pki.PinnedClientConfig(ca.Fingerprint(), mesh.ALPNJoin))
 	if err == nil {
 		c.Close()
 	}

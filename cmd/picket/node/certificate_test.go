@@ -19,7 +19,7 @@ import (
 // servedCertExpiry returns the expiry time of the certificate that the node currently presents.
 func (m *testMachine) servedCertExpiry() time.Time {
 	m.t.Helper()
-	cfg := pki.PinConfig(m.runningNode().trust.Authority.CA().Fingerprint(), mesh.ALPNJoin)
+	cfg := pki.PinnedClientConfig(m.runningNode().trust.Authority.CA().Fingerprint(), mesh.ALPNJoin)
 	c, err := tls.Dial("tcp", fmt.Sprintf("%s:%d", m.addr, m.port), cfg)
 	if err != nil {
 		m.t.Fatal(err)

@@ -296,7 +296,7 @@ func TestRefusedJoins(t *testing.T) {
 		return tok.Text
 	}
 	later := time.Now().Add(time.Hour)
-	otherCA, err := pki.NewCluster("prod", time.Now())
+	otherCA, err := pki.NewClusterCA("prod", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -78,7 +78,7 @@ func (n *Node) serveWebUI() {
 		addrs = append(addrs, a)
 	}
 	cert := func(now time.Time) (tls.Certificate, error) {
-		return n.trust.Authority.CA().WebUICert(n.self, addrs, now)
+		return n.trust.Authority.CA().IssueWebUICert(n.self, addrs, now)
 	}
 	issuer := func() uint32 { return n.trust.Authority.CA().Generation }
 	n.keepListening("web", n.conf.Web, func(ctx context.Context, ln net.Listener) error {

@@ -186,7 +186,7 @@ func (c effectCase) allOwnedGroups(holds func(ids.Group) bool) bool {
 }
 
 var testCA = sync.OnceValue(func() pki.CA {
-	ca, err := pki.NewCluster("prod", time.Now())
+	ca, err := pki.NewClusterCA("prod", time.Now())
 	if err != nil {
 		panic(err)
 	}

@@ -30,11 +30,11 @@ func startTrustingBrowser(t *testing.T) (*chromium, pki.CA) {
 	if err != nil {
 		t.Skip("certutil is not installed (apt-get install libnss3-tools): the cluster's certificates are not tested in a browser")
 	}
-	ca, err := pki.NewCluster("prod", time.Now())
+	ca, err := pki.NewClusterCA("prod", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := ca.BrowserCA()
+	text, err := ca.BrowserCertPEM()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func startHTTPSServer(t *testing.T, ca pki.CA, s *Site, at netip.AddrPort) (stop
 	done := make(chan error, 1)
 	go func() {
 		done <- ServeHTTPS(ctx, ln, s, func(now time.Time) (tls.Certificate, error) {
-			return ca.WebUICert("node1", []netip.Addr{at.Addr()}, now)
+			return ca.IssueWebUICert("node1", []netip.Addr{at.Addr()}, now)
 		}, func() uint32 { return ca.Generation })
 	}()
 	stop = sync.OnceFunc(func() {

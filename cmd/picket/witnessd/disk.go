@@ -73,7 +73,7 @@ func openStateDir(path string) (_ *stateDir, err error) {
 		_ = os.Remove(filepath.Join(path, name))
 	}
 	key, err := d.readOrCreate("key.pem", func() ([]byte, error) {
-		ca, err := pki.NewCluster("witness", time.Now())
+		ca, err := pki.NewClusterCA("witness", time.Now())
 		return append(ca.Cert, ca.Key...), err
 	})
 	if err != nil {

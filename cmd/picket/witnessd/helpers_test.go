@@ -107,7 +107,7 @@ type testCluster struct {
 }
 
 func newTestCluster(t testing.TB, at witness.Address) *testCluster {
-	ca, err := pki.NewCluster("demo", certIssueTime)
+	ca, err := pki.NewClusterCA("demo", certIssueTime)
 	must(t, err)
 	p := &testCluster{t: t, address: at, ca: ca, nodes: map[ids.Node]*pki.Identity{}}
 	for _, n := range []ids.Node{"node1", "node2", "node3"} {

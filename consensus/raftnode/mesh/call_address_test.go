@@ -21,7 +21,7 @@ func TestCallAddress(t *testing.T) {
 		l := newLab(t, memnet.New(), func(o *Options) {
 			o.Admitted = func(n ids.Node, _ string) bool { return n != "removed" }
 		})
-		otherCA, err := pki.NewCluster("other", time.Now())
+		otherCA, err := pki.NewClusterCA("other", time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

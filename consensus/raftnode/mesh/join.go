@@ -119,13 +119,13 @@ var (
 //     works only once.
 //   - *RemoteError, if the cluster rejects the request.
 func JoinCall(ctx context.Context, addrs []netip.AddrPort, token pki.Token, body []byte, now time.Time) ([]byte, error) {
-	return callJoinEndpoint(ctx, dialJoin, addrs, pki.PinConfig(token.CA, ALPNJoin), body, now)
+	return callJoinEndpoint(ctx, dialJoin, addrs, pki.PinnedClientConfig(token.CA, ALPNJoin), body, now)
 }
 
 // JoinCallWithIdentity is like JoinCall, but for a machine that has joined before. It verifies the server with
 // id instead of a token.
 func JoinCallWithIdentity(ctx context.Context, addrs []netip.AddrPort, id *pki.Identity, body []byte) ([]byte, error) {
-	return callJoinEndpoint(ctx, dialJoin, addrs, id.OpenConfig(ALPNJoin), body, time.Time{})
+	return callJoinEndpoint(ctx, dialJoin, addrs, id.AnonymousClientConfig(ALPNJoin), body, time.Time{})
 }
 
 // dialFunc connects to an address from any local address.

@@ -63,7 +63,7 @@ func newTCPLab(t *testing.T) *lab {
 // adjusts each node's options.
 func newLab(t *testing.T, network *memnet.Network, tune func(*Options)) *lab {
 	t.Helper()
-	ca, err := pki.NewCluster("lab", time.Now())
+	ca, err := pki.NewClusterCA("lab", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func (l *lab) listen(at netip.AddrPort) (net.Listener, error) {
 
 // join sends a join request to node1's first link over the lab's network.
 func (l *lab) join(ctx context.Context, body string) ([]byte, error) {
-	conf := pki.PinConfig(l.ca.Fingerprint(), ALPNJoin)
+	conf := pki.PinnedClientConfig(l.ca.Fingerprint(), ALPNJoin)
 	return callJoinEndpoint(ctx, l.dial, []netip.AddrPort{l.addr("node1", 0)}, conf, []byte(body), time.Time{})
 }
 
@@ -201,7 +201,7 @@ func TestHandshakeRejections(t *testing.T) {
 		if _, err := a.ListenerFor(ALPNRaft); err != nil {
 			t.Fatal(err)
 		}
-		other, err := pki.NewCluster("lab", time.Now())
+		other, err := pki.NewClusterCA("lab", time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

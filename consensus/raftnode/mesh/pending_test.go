@@ -29,7 +29,7 @@ func TestSilentStrangers(t *testing.T) {
 		floodSize, maxPeers, maxStrangers = 400, 0, 0
 	}
 	sendPartialJoin := func(c net.Conn, pin pki.Fingerprint, text string) error {
-		s := tls.Client(c, pki.PinConfig(pin, ALPNJoin))
+		s := tls.Client(c, pki.PinnedClientConfig(pin, ALPNJoin))
 		if err := s.Handshake(); err != nil {
 			return err
 		}

@@ -64,7 +64,7 @@ func TestRenewedIdentity(t *testing.T) {
 		if d := b.Stats().Dropped + a.Stats().Dropped; d != 0 {
 			t.Errorf("%d connections were dropped", d)
 		}
-		other, err := pki.NewCluster("lab", time.Now())
+		other, err := pki.NewClusterCA("lab", time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

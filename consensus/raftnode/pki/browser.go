@@ -14,14 +14,14 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// browserDomain is the only DNS domain for which the BrowserCA certificate is valid. Every DNSName is within
+// browserDomain is the only DNS domain for which the BrowserCertPEM certificate is valid. Every DNSName is within
 // it.
 const browserDomain = "picket"
 
-// WebUICert generates a key and a certificate with which a node serves the web UI at the given addresses and
+// IssueWebUICert generates a key and a certificate with which a node serves the web UI at the given addresses and
 // under its DNSName. The certificate lacks the client authentication usage, so it cannot authenticate one node
 // to another.
-func (c CA) WebUICert(name ids.Node, addrs []netip.Addr, now time.Time) (tls.Certificate, error) {
+func (c CA) IssueWebUICert(name ids.Node, addrs []netip.Addr, now time.Time) (tls.Certificate, error) {
 	ca, key, err := c.parseSigner()
 	if err != nil {
 		return tls.Certificate{}, err
@@ -58,11 +58,11 @@ func (c CA) WebUICert(name ids.Node, addrs []netip.Addr, now time.Time) (tls.Cer
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: leafKey, Leaf: leaf}, err
 }
 
-// BrowserCA returns, in PEM, a variant of the CA certificate for browsers to trust. It has the same name and
+// BrowserCertPEM returns, in PEM, a variant of the CA certificate for browsers to trust. It has the same name and
 // key, but a name constraint (RFC 5280, section 4.2.1.10) limits it to IP addresses and to names under
 // "picket". Every node has the CA key, so without the constraint an attacker who compromised a node could
 // impersonate any website to an administrator's browser.
-func (c CA) BrowserCA() ([]byte, error) {
+func (c CA) BrowserCertPEM() ([]byte, error) {
 	ca, key, err := c.parseSigner()
 	if err != nil {
 		return nil, err

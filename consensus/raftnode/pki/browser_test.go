@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// TestWebUICert checks that a browser that trusts BrowserCA accepts a node at its addresses and name but
+// TestWebUICert checks that a browser that trusts BrowserCertPEM accepts a node at its addresses and name but
 // accepts no other domain, and that the web UI certificate is not valid as a node certificate.
 func TestWebUICert(t *testing.T) {
 	now := time.Now()
-	ca, err := NewCluster("prod", now)
+	ca, err := NewClusterCA("prod", now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := ca.WebUICert("node1", []netip.Addr{netip.MustParseAddr("192.168.60.11"), netip.MustParseAddr("fd00::11")}, now)
+	cert, err := ca.IssueWebUICert("node1", []netip.Addr{netip.MustParseAddr("192.168.60.11"), netip.MustParseAddr("fd00::11")}, now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := ca.BrowserCA()
+	text, err := ca.BrowserCertPEM()
 	if err != nil {
 		t.Fatal(err)
 	}

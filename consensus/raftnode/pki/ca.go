@@ -58,13 +58,13 @@ type CA struct {
 	Generation uint32
 	// Name is the cluster's name.
 	Name string
-	// Shadow reports whether the CA belongs to a shadow cluster (see NewShadow).
+	// Shadow reports whether the CA belongs to a shadow cluster (see NewShadowCA).
 	Shadow bool
 }
 
-// NewCluster creates the CA of a new cluster. The name must satisfy ids.CheckName. now is the wall-clock time
+// NewClusterCA creates the CA of a new cluster. The name must satisfy ids.CheckName. now is the wall-clock time
 // and is used only for the certificate's validity period.
-func NewCluster(name string, now time.Time) (CA, error) {
+func NewClusterCA(name string, now time.Time) (CA, error) {
 	return newCA(pkix.Name{CommonName: name, Organization: []string{"picket cluster"}}, now, now.Add(CALife))
 }
 

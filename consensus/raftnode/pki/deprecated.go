@@ -9,11 +9,11 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// PageCert is the former name of [CA.WebUICert].
+// PageCert is the former name of [CA.IssueWebUICert].
 //
-// Deprecated: Use [CA.WebUICert] instead.
+// Deprecated: Use [CA.IssueWebUICert] instead.
 func (c CA) PageCert(name ids.Node, addrs []netip.Addr, now time.Time) (tls.Certificate, error) {
-	return c.WebUICert(name, addrs, now)
+	return c.IssueWebUICert(name, addrs, now)
 }
 
 // Request is the former name of [NewCSR].
@@ -47,3 +47,45 @@ func (r Ring) Seals() uint32 { return r.SealingKeyID() }
 //
 // Deprecated: Use [ClusterCreatedAt] instead.
 func Made(ca *x509.Certificate) time.Time { return ClusterCreatedAt(ca) }
+
+// NewCluster is the former name of [NewClusterCA].
+//
+// Deprecated: Use [NewClusterCA] instead.
+func NewCluster(name string, now time.Time) (CA, error) { return NewClusterCA(name, now) }
+
+// NewShadow is the former name of [NewShadowCA].
+//
+// Deprecated: Use [NewShadowCA] instead.
+func NewShadow(name string, now time.Time) (CA, error) { return NewShadowCA(name, now) }
+
+// BrowserCA is the former name of [CA.BrowserCertPEM].
+//
+// Deprecated: Use [CA.BrowserCertPEM] instead.
+func (c CA) BrowserCA() ([]byte, error) { return c.BrowserCertPEM() }
+
+// Successor is the former name of [CA.NewSuccessor].
+//
+// Deprecated: Use [CA.NewSuccessor] instead.
+func (c CA) Successor(generation uint32, now time.Time) (CA, error) {
+	return c.NewSuccessor(generation, now)
+}
+
+// SaveOffered is the former name of [SaveCandidateCAs].
+//
+// Deprecated: Use [SaveCandidateCAs] instead.
+func SaveOffered(dir string, list []CA) error { return SaveCandidateCAs(dir, list) }
+
+// LoadOffered is the former name of [LoadCandidateCAs].
+//
+// Deprecated: Use [LoadCandidateCAs] instead.
+func LoadOffered(dir string) ([]CA, error) { return LoadCandidateCAs(dir) }
+
+// OpenConfig is the former name of [Identity.AnonymousClientConfig].
+//
+// Deprecated: Use [Identity.AnonymousClientConfig] instead.
+func (id *Identity) OpenConfig(alpn string) *tls.Config { return id.AnonymousClientConfig(alpn) }
+
+// PinConfig is the former name of [PinnedClientConfig].
+//
+// Deprecated: Use [PinnedClientConfig] instead.
+func PinConfig(pin Fingerprint, alpn string) *tls.Config { return PinnedClientConfig(pin, alpn) }

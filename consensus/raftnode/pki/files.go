@@ -98,7 +98,7 @@ func SaveNodeCert(dir string, old, next *Identity) error {
 // is the second block if there is one, and otherwise the contents of CACertFile.
 func splitCACert(dir string, text []byte) (first, ca []byte, err error) {
 	if first, ca = cutPEM(text); ca == nil {
-		ca, err = readPublic(dir, CACertFile)
+		ca, err = readPublicFile(dir, CACertFile)
 	}
 	return first, ca, err
 }
@@ -109,7 +109,7 @@ func LoadNode(dir string) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	cert, err := readPublic(dir, NodeCertFile)
+	cert, err := readPublicFile(dir, NodeCertFile)
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +199,7 @@ func checkModeAndOwner(path string, st os.FileInfo, want string) error {
 	return nil
 }
 
-func readPublic(dir, name string) ([]byte, error) {
+func readPublicFile(dir, name string) ([]byte, error) {
 	path := filepath.Join(dir, name)
 	f, err := os.Open(path)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // fuzzCA is created only once, so that the fuzzer does not create a cluster for each input.
-var fuzzCA = sync.OnceValues(func() (CA, error) { return NewCluster("prod", time.Now()) })
+var fuzzCA = sync.OnceValues(func() (CA, error) { return NewClusterCA("prod", time.Now()) })
 
 func fuzzSeeds(f *testing.F) (ca CA, key, csr, cert []byte) {
 	f.Helper()

@@ -16,7 +16,7 @@ import (
 
 func testCA(t *testing.T) CA {
 	t.Helper()
-	ca, err := NewCluster("prod", time.Now())
+	ca, err := NewClusterCA("prod", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func runHandshake(t testing.TB, server, client *tls.Config) (serr, cerr error) {
 func TestHandshakes(t *testing.T) {
 	other := testCA(t)
 	now := time.Now()
-	ca, err := NewCluster("prod", now.Add(-10*365*24*time.Hour))
+	ca, err := NewClusterCA("prod", now.Add(-10*365*24*time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,9 +115,9 @@ func TestHandshakes(t *testing.T) {
 		{"unknown protocol", b.ClientConfig("node1", "z"), false, nil},
 		{"TLS 1.2", old, false, nil},
 		{"not admitted", testIdentity(t, ca, "node9", now, 0).ClientConfig("node1", "m"), false, ErrWrongName},
-		{"pin", PinConfig(ca.Fingerprint(), "o"), true, nil},
-		{"pin of another cluster", PinConfig(other.Fingerprint(), "o"), false, ErrWrongCluster},
-		{"pin on a mutual protocol", PinConfig(ca.Fingerprint(), "m"), false, nil},
+		{"pin", PinnedClientConfig(ca.Fingerprint(), "o"), true, nil},
+		{"pin of another cluster", PinnedClientConfig(other.Fingerprint(), "o"), false, ErrWrongCluster},
+		{"pin on a mutual protocol", PinnedClientConfig(ca.Fingerprint(), "m"), false, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			serr, cerr := runHandshake(t, server, tc.client)
@@ -140,7 +140,7 @@ func TestPinRequiresSignatureByPinnedCA(t *testing.T) {
 		t.Fatal(err)
 	}
 	id.cert.Certificate = [][]byte{id.cert.Certificate[0], c.Raw}
-	if _, cerr := runHandshake(t, id.ServerConfig(nil, []string{"o"}, nil), PinConfig(ca.Fingerprint(), "o")); !errors.Is(cerr, ErrWrongCluster) {
+	if _, cerr := runHandshake(t, id.ServerConfig(nil, []string{"o"}, nil), PinnedClientConfig(ca.Fingerprint(), "o")); !errors.Is(cerr, ErrWrongCluster) {
 		t.Errorf("got %v", cerr)
 	}
 }
@@ -305,7 +305,7 @@ func TestVerifyCache(t *testing.T) {
 
 // BenchmarkHandshake measures both sides of a mutual handshake.
 func BenchmarkHandshake(b *testing.B) {
-	ca, err := NewCluster("prod", time.Now())
+	ca, err := NewClusterCA("prod", time.Now())
 	if err != nil {
 		b.Fatal(err)
 	}

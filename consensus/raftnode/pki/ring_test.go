@@ -49,11 +49,11 @@ func TestRing(t *testing.T) {
 // TestSeal checks that a sealed secret can be opened only with the same CA and the same label, and only if it
 // is unmodified.
 func TestSeal(t *testing.T) {
-	ca, err := NewCluster("prod", time.Now())
+	ca, err := NewClusterCA("prod", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, err := NewCluster("prod", time.Now())
+	other, err := NewClusterCA("prod", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

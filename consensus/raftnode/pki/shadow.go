@@ -21,8 +21,8 @@ import (
 // shadowUnit is the organizational unit in the subject of a shadow cluster's CA.
 const shadowUnit = "shadow"
 
-// NewShadow is like NewCluster, but creates the CA of a shadow cluster.
-func NewShadow(name string, now time.Time) (CA, error) {
+// NewShadowCA is like NewClusterCA, but creates the CA of a shadow cluster.
+func NewShadowCA(name string, now time.Time) (CA, error) {
 	return newCA(pkix.Name{CommonName: name, Organization: []string{"picket cluster"},
 		OrganizationalUnit: []string{shadowUnit}}, now, now.Add(CALife))
 }

@@ -26,11 +26,11 @@ func signedIdentity(t *testing.T, signer CA, trustedCA []byte) (*Identity, error
 // TestShadowMarkCannotBeRemoved checks that every node sees the shadow marker, and that it cannot be removed on
 // a single node, even by using the CA key to sign a new CA certificate without it.
 func TestShadowMarkCannotBeRemoved(t *testing.T) {
-	shadow, err := NewShadow("prod", time.Now())
+	shadow, err := NewShadowCA("prod", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	real, err := NewCluster("prod", time.Now())
+	real, err := NewClusterCA("prod", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,8 +75,8 @@ func TestShadowMarkCannotBeRemoved(t *testing.T) {
 // TestShadowNames checks the subject alternative names of real and shadow nodes, by which older versions tell
 // them apart.
 func TestShadowNames(t *testing.T) {
-	for name, make := range map[string]func(string, time.Time) (CA, error){"node1.picket": NewCluster,
-		"node1.shadow.picket": NewShadow} {
+	for name, make := range map[string]func(string, time.Time) (CA, error){"node1.picket": NewClusterCA,
+		"node1.shadow.picket": NewShadowCA} {
 		ca, err := make("prod", time.Now())
 		if err != nil {
 			t.Fatal(err)

@@ -19,9 +19,9 @@ import (
 // key. The subject of its certificate therefore records the cluster ID and the CA's generation in the serial
 // number attribute, as ID-GENERATION (RFC 5280, section 4.1.2.6).
 
-// Successor creates a CA of the given generation to replace c. Its validity starts at the same time as c's,
+// NewSuccessor creates a CA of the given generation to replace c. Its validity starts at the same time as c's,
 // which is when the cluster was created, regardless of this machine's clock.
-func (c CA) Successor(generation uint32, now time.Time) (CA, error) {
+func (c CA) NewSuccessor(generation uint32, now time.Time) (CA, error) {
 	old, err := ParseCACert(c.Cert)
 	if err != nil {
 		return CA{}, err
@@ -72,8 +72,8 @@ func cutPEM(text []byte) (first, rest []byte) {
 // file, so that a crash leaves either the old or the new CA.
 func ReplaceCA(dir string, ca CA) error { return WriteSecret(dir, CAKeyFile, ca.Bundle()) }
 
-// SaveOffered stores the candidate CAs, any of which may become the cluster's CA.
-func SaveOffered(dir string, list []CA) error {
+// SaveCandidateCAs stores the candidate CAs, any of which may become the cluster's CA.
+func SaveCandidateCAs(dir string, list []CA) error {
 	var text []byte
 	for _, ca := range list {
 		text = append(text, ca.Bundle()...)
@@ -81,8 +81,8 @@ func SaveOffered(dir string, list []CA) error {
 	return WriteSecret(dir, CAOfferedFile, text)
 }
 
-// LoadOffered reads the CAs that SaveOffered stored. It returns none if the file does not exist.
-func LoadOffered(dir string) ([]CA, error) {
+// LoadCandidateCAs reads the CAs that SaveCandidateCAs stored. It returns none if the file does not exist.
+func LoadCandidateCAs(dir string) ([]CA, error) {
 	text, err := ReadSecret(dir, CAOfferedFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -16,11 +16,11 @@ var clusterCreated = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // caAndSuccessor returns a cluster's first CA and its successor.
 func caAndSuccessor(t *testing.T) (old, next CA) {
 	t.Helper()
-	old, err := NewCluster("prod", clusterCreated)
+	old, err := NewClusterCA("prod", clusterCreated)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if next, err = old.Successor(1, clusterCreated.AddDate(29, 0, 0)); err != nil {
+	if next, err = old.NewSuccessor(1, clusterCreated.AddDate(29, 0, 0)); err != nil {
 		t.Fatal(err)
 	}
 	return old, next
@@ -67,11 +67,11 @@ func TestSuccessor(t *testing.T) {
 	if _, opened := old.Unseal("key", sealed); err != nil || opened == nil {
 		t.Errorf("Seal failed, or the old CA unsealed a secret of the new CA: %v", err)
 	}
-	shadow, err := NewShadow("prod", clusterCreated)
+	shadow, err := NewShadowCA("prod", clusterCreated)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err := shadow.Successor(1, clusterCreated.AddDate(-50, 0, 0)); err != nil || !s.Shadow {
+	if s, err := shadow.NewSuccessor(1, clusterCreated.AddDate(-50, 0, 0)); err != nil || !s.Shadow {
 		t.Errorf("the successor of a shadow CA is not a shadow CA: %v", err)
 	}
 }
@@ -112,10 +112,10 @@ func TestReplaceSurvivesCrash(t *testing.T) {
 			t.Fatalf("%s: LoadNode did not return a certificate from the expected CA: %v", step, err)
 		}
 	}
-	if err := errors.Join(SaveCA(dir, old), SaveNode(dir, oldID.PEM(), key, old.Cert), SaveOffered(dir, []CA{old, next})); err != nil {
+	if err := errors.Join(SaveCA(dir, old), SaveNode(dir, oldID.PEM(), key, old.Cert), SaveCandidateCAs(dir, []CA{old, next})); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := LoadOffered(dir); err != nil || len(list) != 2 || list[1].Fingerprint() != next.Fingerprint() {
+	if list, err := LoadCandidateCAs(dir); err != nil || len(list) != 2 || list[1].Fingerprint() != next.Fingerprint() {
 		t.Fatalf("LoadOffered returned %d CAs and error %v, want 2 with the successor last", len(list), err)
 	}
 	checkLoads("offered", old, old)

@@ -119,17 +119,17 @@ func checkALPN(cs tls.ConnectionState, want ...string) error {
 	return nil
 }
 
-// PinConfig returns the TLS configuration for a node that has not joined yet and knows only the fingerprint of
+// PinnedClientConfig returns the TLS configuration for a node that has not joined yet and knows only the fingerprint of
 // the cluster's CA. The client presents no certificate. The server's chain must contain the CA with that
 // fingerprint, and that CA must have signed the server's certificate. Otherwise, the handshake fails with
 // ErrWrongCluster.
-func PinConfig(pin Fingerprint, alpn string) *tls.Config {
+func PinnedClientConfig(pin Fingerprint, alpn string) *tls.Config {
 	return clientConfigWithVerifier(alpn, func(cs tls.ConnectionState) error { return verifyPin(cs.PeerCertificates, pin) })
 }
 
-// OpenConfig returns the TLS configuration for connecting to any node of the cluster with an open protocol, in
+// AnonymousClientConfig returns the TLS configuration for connecting to any node of the cluster with an open protocol, in
 // which the client presents no certificate.
-func (id *Identity) OpenConfig(alpn string) *tls.Config {
+func (id *Identity) AnonymousClientConfig(alpn string) *tls.Config {
 	return clientConfigWithVerifier(alpn, func(cs tls.ConnectionState) error {
 		_, err := id.PeerName(cs)
 		return err

@@ -73,9 +73,9 @@ esac
 exit 0
 `
 
-// clusterFile returns a cluster configuration with the permanent groups and one temporary group for each given
+// clusterConfigText returns a cluster configuration with the permanent groups and one temporary group for each given
 // number. Callers never reuse a number, so no name or address is used twice.
-func clusterFile(temporary ...int) string {
+func clusterConfigText(temporary ...int) string {
 	head, _, _ := strings.Cut(cluster.ConfigFile(nodes, "", ""), "groups:\n")
 	var b strings.Builder
 	b.WriteString(strings.Replace(head, "timing: fast", timing, 1))
@@ -122,7 +122,7 @@ func formCluster(ctx context.Context, o options) (*harness.Testbed, error) {
 	var failed error
 	return harness.Form(ctx, dir, cluster.Options{
 		Lab:          netlab.Options{Picket: o.picket, Nodes: nodes, EchoEvery: 500 * time.Millisecond},
-		File:         clusterFile(),
+		File:         clusterConfigText(),
 		WitnessStore: witnessStore,
 		// Provision each node after init or join and before its daemon starts. Doing so later would require a
 		// reload.
@@ -161,8 +161,8 @@ func restoreHealth(ctx context.Context, bed *harness.Testbed) error {
 	var err error
 	for range 4 { // Commands may be refused while a node recovers, so only the final status counts.
 		_ = bed.Lab.Heal(ctx, "", "")
-		_ = recoverVictim(ctx, bed)
-		_ = bed.Apply(ctx, clusterFile()) // An invalid configuration may have been accepted while a node was unreachable.
+		_ = restartAndAwaitVictim(ctx, bed)
+		_ = bed.Apply(ctx, clusterConfigText()) // An invalid configuration may have been accepted while a node was unreachable.
 		for _, n := range nodes {
 			_, _ = bed.PicketQuiet(ctx, measuredNodes[0], "node", "online", n)
 			_, _ = bed.PicketQuiet(ctx, measuredNodes[0], "fence", "test", n)

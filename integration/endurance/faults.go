@@ -21,7 +21,7 @@ func faultSteps(bed *harness.Testbed) []step {
 	// recover.
 	withRecovery := func(stopDaemon func(context.Context) error) func(context.Context, *rand.Rand) error {
 		return func(ctx context.Context, _ *rand.Rand) error {
-			return errors.Join(stopDaemon(ctx), harness.Sleep(ctx, time.Second), recoverVictim(ctx, bed))
+			return errors.Join(stopDaemon(ctx), harness.Sleep(ctx, time.Second), restartAndAwaitVictim(ctx, bed))
 		}
 	}
 	return []step{
@@ -55,9 +55,9 @@ func faultSteps(bed *harness.Testbed) []step {
 	}
 }
 
-// recoverVictim waits until the victim is a full member again. Meanwhile it powers the victim on and starts its
+// restartAndAwaitVictim waits until the victim is a full member again. Meanwhile it powers the victim on and starts its
 // daemon as needed.
-func recoverVictim(ctx context.Context, bed *harness.Testbed) error {
+func restartAndAwaitVictim(ctx context.Context, bed *harness.Testbed) error {
 	return cluster.PollUntil(ctx, time.Minute, func() (string, error) {
 		n, err := bed.Lab.Node(ctx, victim)
 		switch {

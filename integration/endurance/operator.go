@@ -25,39 +25,39 @@ type operator struct {
 
 func (o *operator) steps() []step {
 	return []step{
-		{"standby", 14, o.runCommands("node standby NODE --for 2s")},
-		{"standby, online", 2, o.runCommands("node standby NODE --for 10s", "node online NODE")},
-		{"maintenance", 1, o.runCommands("node maintenance NODE --for 1s")},
-		{"move", 4, o.runCommands("group move GROUP --for 5s")},
-		{"stop, start", 2, o.runCommands("group stop GROUP", "group start GROUP")},
-		{"restart", 2, o.runCommands("group restart GROUP")},
-		{"ban", 2, o.runCommands("group ban GROUP --node NODE --for 5s")},
-		{"unmanage", 1, o.runCommands("group unmanage GROUP --for 2s")},
-		{"cleanup", 3, o.runCommands("group cleanup SERVICE")},
-		{"token", 2, o.runCommands("token create --ttl 1m", "web --token --for 1m")},
-		{"key rotation", 1, o.runCommands("key rotate")},
-		{"alert test", 1, o.runCommands("alerts test")},
-		{"why", 1, o.runCommands("why GROUP", "why NODE")},
-		{"simulate", 1, o.runCommands("simulate --lose NODE")},
-		{"histories", 1, o.runCommands("fence history", "config history", "alerts")},
-		{"status", 1, o.expectExitCode("status", 0, 1)},
-		{"doctor", 1, o.expectExitCode("doctor", 0, 1)},
-		{"refused order", 1, o.expectExitCode("group move no-such-group", 2, 4)},
-		{"apply", 4, o.apply},
-		{"refused apply", 1, o.applyInvalid},
+		{"standby", 14, o.commandsStep("node standby NODE --for 2s")},
+		{"standby, online", 2, o.commandsStep("node standby NODE --for 10s", "node online NODE")},
+		{"maintenance", 1, o.commandsStep("node maintenance NODE --for 1s")},
+		{"move", 4, o.commandsStep("group move GROUP --for 5s")},
+		{"stop, start", 2, o.commandsStep("group stop GROUP", "group start GROUP")},
+		{"restart", 2, o.commandsStep("group restart GROUP")},
+		{"ban", 2, o.commandsStep("group ban GROUP --node NODE --for 5s")},
+		{"unmanage", 1, o.commandsStep("group unmanage GROUP --for 2s")},
+		{"cleanup", 3, o.commandsStep("group cleanup SERVICE")},
+		{"token", 2, o.commandsStep("token create --ttl 1m", "web --token --for 1m")},
+		{"key rotation", 1, o.commandsStep("key rotate")},
+		{"alert test", 1, o.commandsStep("alerts test")},
+		{"why", 1, o.commandsStep("why GROUP", "why NODE")},
+		{"simulate", 1, o.commandsStep("simulate --lose NODE")},
+		{"histories", 1, o.commandsStep("fence history", "config history", "alerts")},
+		{"status", 1, o.exitCodeStep("status", 0, 1)},
+		{"doctor", 1, o.exitCodeStep("doctor", 0, 1)},
+		{"refused order", 1, o.exitCodeStep("group move no-such-group", 2, 4)},
+		{"apply", 4, o.replaceTemporaryGroups},
+		{"refused apply", 1, o.checkInvalidConfigRefused},
 		{"rollback", 1, o.rollback},
-		{"service crashes", 2, o.onServiceOwner("kill -9 $(cat $0.pid)")},
-		{"start fails", 1, o.onServiceOwner("touch $0.fail; kill -9 $(cat $0.pid)")},
-		{"switchover", 2, o.runCommands("group move " + replicatedGroup + " --for 5s")},
-		{"replica crashes", 1, o.onAnyNode("rm -f /run/stateful")},
-		{"clone crashes", 1, o.onAnyNode("kill -9 $(cat /run/" + clonedGroup + ".pid)")},
-		{"check hangs", 1, o.onServiceOwner("touch $0.hang1 $0.hang2 $0.hang3")},
+		{"service crashes", 2, o.serviceOwnerShellStep("kill -9 $(cat $0.pid)")},
+		{"start fails", 1, o.serviceOwnerShellStep("touch $0.fail; kill -9 $(cat $0.pid)")},
+		{"switchover", 2, o.commandsStep("group move " + replicatedGroup + " --for 5s")},
+		{"replica crashes", 1, o.randomNodeShellStep("rm -f /run/stateful")},
+		{"clone crashes", 1, o.randomNodeShellStep("kill -9 $(cat /run/" + clonedGroup + ".pid)")},
+		{"check hangs", 1, o.serviceOwnerShellStep("touch $0.hang1 $0.hang2 $0.hang3")},
 	}
 }
 
-// runCommands returns a step that runs the picket commands in order. It replaces NODE, GROUP and SERVICE with
+// commandsStep returns a step that runs the picket commands in order. It replaces NODE, GROUP and SERVICE with
 // the same random choice in all of them.
-func (o *operator) runCommands(commands ...string) func(context.Context, *rand.Rand) error {
+func (o *operator) commandsStep(commands ...string) func(context.Context, *rand.Rand) error {
 	return func(ctx context.Context, r *rand.Rand) (failed error) {
 		on := pick(r, measuredNodes)
 		fill := strings.NewReplacer("NODE", pick(r, nodes), "GROUP", pick(r, groups), "SERVICE", pick(r, serviceGroups))
@@ -69,14 +69,14 @@ func (o *operator) runCommands(commands ...string) func(context.Context, *rand.R
 	}
 }
 
-func (o *operator) expectExitCode(command string, codes ...int) func(context.Context, *rand.Rand) error {
+func (o *operator) exitCodeStep(command string, codes ...int) func(context.Context, *rand.Rand) error {
 	return func(ctx context.Context, r *rand.Rand) error {
 		return runOnNode(ctx, o.bed, pick(r, measuredNodes), codes, strings.Fields("picket "+command)...)
 	}
 }
 
-// onAnyNode returns a step that runs a shell command on a random node.
-func (o *operator) onAnyNode(command string) func(context.Context, *rand.Rand) error {
+// randomNodeShellStep returns a step that runs a shell command on a random node.
+func (o *operator) randomNodeShellStep(command string) func(context.Context, *rand.Rand) error {
 	return func(ctx context.Context, r *rand.Rand) error {
 		return runOnNode(ctx, o.bed, pick(r, nodes), []int{0}, "sh", "-c", command)
 	}
@@ -98,10 +98,10 @@ func (o *operator) applyFile(ctx context.Context, node, file string) (netlab.Out
 	return o.bed.MustPicket(ctx, node, "apply", "--json", "/etc/picket/cluster.yaml")
 }
 
-// apply replaces both temporary groups with new ones.
-func (o *operator) apply(ctx context.Context, r *rand.Rand) error {
+// replaceTemporaryGroups replaces both temporary groups with new ones.
+func (o *operator) replaceTemporaryGroups(ctx context.Context, r *rand.Rand) error {
 	o.lastTemporary += 2
-	out, err := o.applyFile(ctx, pick(r, measuredNodes), clusterFile(o.lastTemporary-1, o.lastTemporary))
+	out, err := o.applyFile(ctx, pick(r, measuredNodes), clusterConfigText(o.lastTemporary-1, o.lastTemporary))
 	if err != nil {
 		return err
 	}
@@ -113,12 +113,12 @@ func (o *operator) apply(ctx context.Context, r *rand.Rand) error {
 	return nil
 }
 
-// applyInvalid checks that a configuration with a missing script is refused. The file is syntactically valid,
+// checkInvalidConfigRefused checks that a configuration with a missing script is refused. The file is syntactically valid,
 // so only the daemons can detect that no node has the script.
-func (o *operator) applyInvalid(ctx context.Context, r *rand.Rand) error {
+func (o *operator) checkInvalidConfigRefused(ctx context.Context, r *rand.Rand) error {
 	o.lastTemporary++
 	out, err := o.applyFile(ctx, pick(r, measuredNodes),
-		clusterFile(o.lastTemporary)+fmt.Sprintf("      - script: /etc/picket/scripts/missing-%d\n", o.lastTemporary))
+		clusterConfigText(o.lastTemporary)+fmt.Sprintf("      - script: /etc/picket/scripts/missing-%d\n", o.lastTemporary))
 	if out.Code == 2 || out.Code == 4 {
 		return nil
 	}
@@ -126,12 +126,12 @@ func (o *operator) applyInvalid(ctx context.Context, r *rand.Rand) error {
 }
 
 func (o *operator) rollback(ctx context.Context, r *rand.Rand) error {
-	return o.runCommands(fmt.Sprintf("config rollback %d", o.previousRevision))(ctx, r)
+	return o.commandsStep(fmt.Sprintf("config rollback %d", o.previousRevision))(ctx, r)
 }
 
-// onServiceOwner returns a step that runs a shell command on the active node of a random service. In the
+// serviceOwnerShellStep returns a step that runs a shell command on the active node of a random service. In the
 // command, $0 is the common prefix of the service's files.
-func (o *operator) onServiceOwner(line string) func(context.Context, *rand.Rand) error {
+func (o *operator) serviceOwnerShellStep(line string) func(context.Context, *rand.Rand) error {
 	return func(ctx context.Context, r *rand.Rand) error {
 		name := pick(r, serviceGroups)
 		s, err := o.bed.StatusOf(ctx, pick(r, measuredNodes))

@@ -87,7 +87,7 @@ func TestWaitUntilReachableEnds(t *testing.T) {
 		expectWaitEnds("another leads", func() {
 			for _, m := range c.members {
 				if m != to && m != lead {
-					if err := lead.node.Transfer(wait.Context(t, 5*time.Second), m.name); err != nil {
+					if err := lead.node.TransferLeadership(wait.Context(t, 5*time.Second), m.name); err != nil {
 						t.Fatal(err)
 					}
 				}

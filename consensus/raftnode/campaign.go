@@ -19,7 +19,7 @@ import (
 func (n *Node) Stand(minSilence time.Duration) bool {
 	servers, _, err := n.Servers()
 	voter := err == nil && slices.ContainsFunc(servers, func(s Server) bool { return s.Name == n.opts.Name && s.Voter })
-	if !voter || n.VotesHeld() || n.raft.State() != raft.Follower || n.Unheard() < minSilence || n.trans.isStalled() {
+	if !voter || n.VotesHeld() || n.raft.State() != raft.Follower || n.Unheard() < minSilence || n.trans.isUnfitToLead() {
 		return false
 	}
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}

@@ -58,14 +58,14 @@ func (p *commitMonitor) suspensionCount() int {
 	return p.suspensions
 }
 
-// shouldSuspend reports whether the leader's Raft traffic should be suspended now. An entry is overdue when it
+// shouldSuspendTraffic reports whether the leader's Raft traffic should be suspended now. An entry is overdue when it
 // is older than limit, and a suspension lasts for duration.
 //
 // An entry must still be overdue at a second check, at least limit/4 after the first, because this process may
 // have been paused while the response was waiting in a socket. isNeededForQuorum reports whether the other
 // nodes could not elect a leader without this node. No suspension starts in that case, since it would only let
 // the leases run down.
-func (p *commitMonitor) shouldSuspend(limit, duration time.Duration, isNeededForQuorum func() bool) bool {
+func (p *commitMonitor) shouldSuspendTraffic(limit, duration time.Duration, isNeededForQuorum func() bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.clock()

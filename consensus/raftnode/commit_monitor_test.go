@@ -20,7 +20,7 @@ func TestCommitMonitor(t *testing.T) {
 	needed := func() bool { return alone }
 	check := func(after time.Duration, want bool, why string) {
 		t.Helper()
-		if now = now.Add(after); p.shouldSuspend(limit, duration, needed) != want {
+		if now = now.Add(after); p.shouldSuspendTraffic(limit, duration, needed) != want {
 			t.Errorf("at %v: shouldSuspend = %t, want the opposite: %s", now.Sub(time.Unix(1000, 0)), !want, why)
 		}
 	}
@@ -50,7 +50,7 @@ func TestCommitMonitor(t *testing.T) {
 		was, since := p.suspensions, p.suspendedUntil
 		for p.suspensions == was && now.Sub(since) < 2*maxSuspensionCooldown {
 			now = now.Add(limit / 4)
-			p.shouldSuspend(limit, duration, needed)
+			p.shouldSuspendTraffic(limit, duration, needed)
 		}
 		if d := now.Sub(since); d < pause || d > pause+limit {
 			t.Fatalf("the next suspension began %v after the previous one, want %v", d, pause)
@@ -61,7 +61,7 @@ func TestCommitMonitor(t *testing.T) {
 	for range 2000 { // Completed entries must not accumulate in memory.
 		p.trackEntry()()
 	}
-	if p.shouldSuspend(limit, duration, needed); len(p.pending) != 0 || p.head != p.next {
+	if p.shouldSuspendTraffic(limit, duration, needed); len(p.pending) != 0 || p.head != p.next {
 		t.Errorf("%d completed entries are still pending", len(p.pending))
 	}
 }

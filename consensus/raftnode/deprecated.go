@@ -1,9 +1,11 @@
 package raftnode
 
 import (
+	"context"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
@@ -76,3 +78,23 @@ func (n *Node) HeardBy(peer ids.Node, newest uint64) { n.RecordHeartbeatAck(peer
 //
 // Deprecated: Use [Node.ReserveDiskSpace] instead.
 func (n *Node) Reserve() error { return n.ReserveDiskSpace() }
+
+// Reload is the former name of [Node.ReloadTiming].
+//
+// Deprecated: Use [Node.ReloadTiming] instead.
+func (n *Node) Reload(t state.Timing) error { return n.ReloadTiming(t) }
+
+// Transfer is the former name of [Node.TransferLeadership].
+//
+// Deprecated: Use [Node.TransferLeadership] instead.
+func (n *Node) Transfer(ctx context.Context, to ids.Node) error { return n.TransferLeadership(ctx, to) }
+
+// SetBeats is the former name of [Node.SetHeartbeatService].
+//
+// Deprecated: Use [Node.SetHeartbeatService] instead.
+func (n *Node) SetBeats(b Beats) { n.SetHeartbeatService(b) }
+
+// Elections is the former name of [Node.ElectionsWon].
+//
+// Deprecated: Use [Node.ElectionsWon] instead.
+func (n *Node) Elections() uint64 { return n.ElectionsWon() }

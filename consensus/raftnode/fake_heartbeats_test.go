@@ -42,7 +42,7 @@ func (c *cluster) startHeartbeats(interval time.Duration) *heartbeatNetwork {
 	for _, m := range c.members {
 		x := &heartbeatEndpoint{heartbeatNetwork: e, name: m.name, node: m.node}
 		e.endpoints = append(e.endpoints, x)
-		m.node.SetBeats(x)
+		m.node.SetHeartbeatService(x)
 	}
 	for _, x := range e.endpoints {
 		e.wg.Go(func() {

@@ -45,7 +45,7 @@ func TestHeldVotes(t *testing.T) {
 		if l == d {
 			t.Fatal("a non-voter became the leader")
 		}
-		if err := l.node.Transfer(wait.Context(t, 2*time.Second), d.name); err == nil {
+		if err := l.node.TransferLeadership(wait.Context(t, 2*time.Second), d.name); err == nil {
 			t.Error("the leadership was transferred to a non-voter")
 		}
 		if d.node.IsLeader() {

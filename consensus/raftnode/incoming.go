@@ -132,8 +132,8 @@ func (h *maxTerm) raise(term uint64) {
 	}
 }
 
-// stableTerm returns this node's current term, or 0 while the term is changing.
-func (t *transport) stableTerm() uint64 {
+// currentTermOrZero returns this node's current term, or 0 while the term is changing.
+func (t *transport) currentTermOrZero() uint64 {
 	r := t.raft.Load()
 	if saved := t.storedTerm.Load(); r != nil && r.CurrentTerm() == saved {
 		return saved

@@ -182,7 +182,7 @@ func (n *Node) StartCounter() uint64 { return n.starts }
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 
 // StoreStall returns how long the store has been busy without completing a call, or 0 if it is idle.
-func (n *Node) StoreStall() time.Duration { return n.store.calls.age() }
+func (n *Node) StoreStall() time.Duration { return n.store.calls.sinceLastProgress() }
 
 // Stats returns the Raft library's statistics, keyed by name.
 func (n *Node) Stats() map[string]string { return n.raft.Stats() }
@@ -220,7 +220,7 @@ func (n *Node) OnChange(f func()) {
 // transfer leadership; call Transfer first for that. Later calls return the result of the first.
 func (n *Node) Shutdown() error {
 	n.stopOnce.Do(func() {
-		n.trans.stop()
+		n.trans.abortPeerWaits()
 		f := n.raft.Shutdown()
 		lerr := n.layer.Close() // This aborts the RPCs that Raft's shutdown would wait for.
 		err := errors.Join(f.Error(), lerr, n.trans.Close())

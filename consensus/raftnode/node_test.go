@@ -41,7 +41,7 @@ func TestThreeNodes(t *testing.T) {
 		if lead.node.AppliedIndex() != index {
 			t.Errorf("applied %d, want %d", lead.node.AppliedIndex(), index)
 		}
-		if err := lead.node.Transfer(wait.Context(t, 5*time.Second), "node2"); err != nil {
+		if err := lead.node.TransferLeadership(wait.Context(t, 5*time.Second), "node2"); err != nil {
 			t.Fatal(err)
 		}
 		wait.Until(t, 5*time.Second, "node2 leads", func() bool { n, _ := lead.node.Leader(); return n == "node2" && c.members[1].node.IsLeader() })
@@ -138,7 +138,7 @@ func TestSnapshotAndRestore(t *testing.T) {
 		want := c.waitForAgreement(30)
 		lagging := c.members[2]
 		if lagging == c.waitForLeader() {
-			if err := lagging.node.Transfer(wait.Context(t, 5*time.Second), "node1"); err != nil {
+			if err := lagging.node.TransferLeadership(wait.Context(t, 5*time.Second), "node1"); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -38,7 +38,7 @@ func openLocked(o Options, lock *os.File) (*Node, error) {
 	// Until the node is running, Open returns a failure as an error instead of ending the process.
 	fatals := &fatalGate{report: o.Fatal}
 	storeOpts := o
-	storeOpts.Fatal = fatals.fatal
+	storeOpts.Fatal = fatals.reportOrHold
 	s, starts, err := openStore(&storeOpts)
 	if err != nil {
 		return nil, err
@@ -64,8 +64,8 @@ type fatalGate struct {
 	err      error
 }
 
-// fatal reports err, or stores it if the gate has not been released yet.
-func (g *fatalGate) fatal(err error) {
+// reportOrHold reports err, or stores it if the gate has not been released yet.
+func (g *fatalGate) reportOrHold(err error) {
 	g.mu.Lock()
 	if !g.released {
 		g.err = err

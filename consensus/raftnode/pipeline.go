@@ -60,7 +60,7 @@ func (t *transport) newPipeline(to ids.Node, p raft.AppendPipeline) *pipeline {
 
 // AppendEntries sends entries without waiting for the response.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if p.t.isStalled() {
+	if p.t.isUnfitToLead() {
 		return nil, errStalled
 	}
 	p.sendMu.Lock()
@@ -96,7 +96,7 @@ func (p *pipeline) notifyCommit() {
 // sendCommitNotification sends a commit notification if one is due. The caller must hold p.sendMu.
 func (p *pipeline) sendCommitNotification() {
 	r := p.t.raft.Load()
-	if r == nil || r.State() != raft.Leader || p.t.isStalled() {
+	if r == nil || r.State() != raft.Leader || p.t.isUnfitToLead() {
 		return
 	}
 	p.mu.Lock()

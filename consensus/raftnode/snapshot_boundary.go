@@ -13,15 +13,15 @@ import (
 // request, is sent the same snapshot, and rejects the request again (appendEntries and installSnapshot in
 // raft.go of hashicorp/raft).
 //
-// To prevent this loop, setBoundary deletes such stale entries, and adjustAppendRequest disables the check for
+// To prevent this loop, recordSnapshotEnd deletes such stale entries, and adjustAppendRequest disables the check for
 // requests that begin at the end of the snapshot.
 
 // logPosition identifies an entry in the Raft log.
 type logPosition struct{ index, term uint64 }
 
-// setBoundary records the end of a completed snapshot. Everything up to p is committed, and Raft continues from
-// there. If the log does not contain the entry at p, setBoundary deletes the entries up to that index.
-func (sn *snapshotStore) setBoundary(p logPosition) error {
+// recordSnapshotEnd records the end of a completed snapshot. Everything up to p is committed, and Raft continues from
+// there. If the log does not contain the entry at p, recordSnapshotEnd deletes the entries up to that index.
+func (sn *snapshotStore) recordSnapshotEnd(p logPosition) error {
 	var l raft.Log
 	err := sn.log.GetLog(p.index, &l)
 	if errors.Is(err, raft.ErrLogNotFound) || err == nil && l.Term != p.term {

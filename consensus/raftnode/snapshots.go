@@ -186,5 +186,5 @@ func (k *snapshotSink) Close() error {
 	if err != nil {
 		return k.snapshots.handleWriteError("finish", k.end, err)
 	}
-	return k.snapshots.setBoundary(k.end)
+	return k.snapshots.recordSnapshotEnd(k.end)
 }

@@ -264,8 +264,8 @@ func (s *callTimer) end() {
 	s.since = time.Now()
 }
 
-// age returns the time since the store became busy or last completed a call, or 0 if no call is running.
-func (s *callTimer) age() time.Duration {
+// sinceLastProgress returns the time since the store became busy or last completed a call, or 0 if no call is running.
+func (s *callTimer) sinceLastProgress() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.running == 0 {

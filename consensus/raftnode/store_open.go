@@ -76,7 +76,7 @@ func openStore(o *Options) (*store, uint64, error) {
 	if s.backend, s.file, err = s.openFile(path); err != nil {
 		return nil, 0, err
 	}
-	if err := s.verifyAndCountStart(o.Dir, id, empty); err != nil {
+	if err := s.verifyAndIncrementStartCounter(o.Dir, id, empty); err != nil {
 		return nil, 0, errors.Join(err, s.Close())
 	}
 	s.id = *id
@@ -131,10 +131,10 @@ func createStoreFile(dir string) error {
 	return nil
 }
 
-// verifyAndCountStart checks that the database matches its identity file, and increments the start counter in
+// verifyAndIncrementStartCounter checks that the database matches its identity file, and increments the start counter in
 // both. It first announces the new value in the identity file, then writes it to the database, and finally
 // confirms it in the identity file. A crash at any point can thus be distinguished from a restored backup.
-func (s *store) verifyAndCountStart(dir string, id *storeIdentity, empty bool) error {
+func (s *store) verifyAndIncrementStartCounter(dir string, id *storeIdentity, empty bool) error {
 	fresh := empty && id.Starts == 0
 	if !fresh {
 		storedStarts, err := s.GetUint64([]byte(keyStarts))

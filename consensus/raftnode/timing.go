@@ -39,10 +39,10 @@ func (n *Node) OutdatedLeaderLease() time.Duration {
 	return 0
 }
 
-// Reload applies the Raft timing settings of a new configuration. The library cannot change the leader lease
+// ReloadTiming applies the Raft timing settings of a new configuration. The library cannot change the leader lease
 // while it is running (ReloadableConfig in config.go of hashicorp/raft), so until the daemon restarts, the
 // other timeouts are limited to what the original lease allows.
-func (n *Node) Reload(t state.Timing) error {
+func (n *Node) ReloadTiming(t state.Timing) error {
 	n.reloadMu.Lock()
 	defer n.reloadMu.Unlock()
 	previous := n.trans.timing.Swap(&t)

@@ -50,7 +50,7 @@ func TestReload(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, m := range c.members {
-				if err := m.node.Reload(timing); err != nil {
+				if err := m.node.ReloadTiming(timing); err != nil {
 					t.Fatalf("%s: %v", name, err)
 				}
 			}

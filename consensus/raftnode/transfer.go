@@ -46,7 +46,7 @@ type transferState struct {
 	rejectingSince time.Time
 
 	offeredTerm  atomic.Uint64 // term for which a leader last sent this node TimeoutNow
-	electionsWon atomic.Uint64 // see Node.Elections
+	electionsWon atomic.Uint64 // see Node.ElectionsWon
 }
 
 // recordLeadership records that this node has become the leader in term. It counts an election unless the
@@ -57,9 +57,9 @@ func (h *transferState) recordLeadership(term uint64) {
 	}
 }
 
-// Elections returns how many times this node has become the leader since it was opened, not counting leadership
+// ElectionsWon returns how many times this node has become the leader since it was opened, not counting leadership
 // transfers.
-func (n *Node) Elections() uint64 { return n.trans.transfer.electionsWon.Load() }
+func (n *Node) ElectionsWon() uint64 { return n.trans.transfer.electionsWon.Load() }
 
 // begin starts a transfer that must end by deadline, or returns the reason why leadership cannot be transferred
 // to the follower now. c is the latest contact with that follower.
@@ -101,9 +101,9 @@ func (h *transferState) deadlineOr(fallback time.Time) time.Time {
 	return h.deadline
 }
 
-// isStuckAfter records the outcome err of an entry that was submitted to Raft. It reports whether Raft has been
+// recordAndCheckStuck records the outcome err of an entry that was submitted to Raft. It reports whether Raft has been
 // rejecting all entries because of a transfer for longer than limit.
-func (h *transferState) isStuckAfter(err error, now time.Time, limit time.Duration) bool {
+func (h *transferState) recordAndCheckStuck(err error, now time.Time, limit time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
@@ -118,7 +118,7 @@ func (h *transferState) isStuckAfter(err error, now time.Time, limit time.Durati
 // failIfTransferStuck records the outcome of an entry and reports a fatal error if a transfer is stuck. Such a
 // leader can no longer do anything, even after another election, and only restarting the process helps.
 func (n *Node) failIfTransferStuck(err error) {
-	if n.trans.transfer.isStuckAfter(err, time.Now(), stuckTransferTimeouts*n.trans.timing.Load().RaftElection) {
+	if n.trans.transfer.recordAndCheckStuck(err, time.Now(), stuckTransferTimeouts*n.trans.timing.Load().RaftElection) {
 		n.store.fail(errTransferStuck)
 	}
 }
@@ -127,10 +127,10 @@ func (n *Node) failIfTransferStuck(err error) {
 // transfer has ended.
 const stuckTransferTimeouts = 3
 
-// Transfer transfers leadership to a responsive voter, and returns when the transfer has succeeded or failed.
+// TransferLeadership transfers leadership to a responsive voter, and returns when the transfer has succeeded or failed.
 // Raft rejects proposals in the meantime, for at most one election timeout. An error from the attempt wraps
 // ErrTransferNotStarted, ErrNotLeader, ErrBusy or ErrUnknown.
-func (n *Node) Transfer(ctx context.Context, to ids.Node) error {
+func (n *Node) TransferLeadership(ctx context.Context, to ids.Node) error {
 	return n.runServerOp(ctx, "transfer leadership to", to, func(id raft.ServerID, a raft.ServerAddress) raft.Future {
 		t, requestedAt := n.trans.timing.Load(), time.Now()
 		n.trans.probeTerm(to, newTermTally(n.leaderTerm(), 1, to)) // Otherwise the next heartbeat makes contact.

@@ -25,7 +25,7 @@ func TestTransferToStoppedFollower(t *testing.T) {
 		c.propose("zero")
 		c.stop(lagging)
 		for i := range 3 {
-			if err := lead.node.Transfer(wait.Context(t, 5*time.Second), lagging.name); !errors.Is(err, ErrTransferNotStarted) {
+			if err := lead.node.TransferLeadership(wait.Context(t, 5*time.Second), lagging.name); !errors.Is(err, ErrTransferNotStarted) {
 				t.Errorf("transfer %d returned %v, want ErrTransferNotStarted", i+1, err)
 			}
 			if _, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), fmt.Append(nil, i)); err != nil {
@@ -35,7 +35,7 @@ func TestTransferToStoppedFollower(t *testing.T) {
 		c.start(lagging)
 		wait.Until(t, 30*time.Second, "the leadership goes to who is back", func() bool {
 			lead := c.waitForLeader()
-			return lead == lagging || lead.node.Transfer(wait.Context(t, 5*time.Second), lagging.name) == nil
+			return lead == lagging || lead.node.TransferLeadership(wait.Context(t, 5*time.Second), lagging.name) == nil
 		})
 	})
 }
@@ -52,18 +52,18 @@ func TestElections(t *testing.T) {
 		}
 		c.bootstrap()
 		successor, last := c.members[1], c.members[2]
-		if err := c.waitForLeader().node.Transfer(wait.Context(t, 30*time.Second), successor.name); err != nil {
+		if err := c.waitForLeader().node.TransferLeadership(wait.Context(t, 30*time.Second), successor.name); err != nil {
 			t.Fatal(err)
 		}
 		wait.Until(t, 30*time.Second, "the heir leads", successor.node.IsLeader)
 		c.propose("one")
 		c.waitForAgreement(1)
-		if n := successor.node.Elections(); n != 0 {
+		if n := successor.node.ElectionsWon(); n != 0 {
 			t.Errorf("the leadership transfer counted as %d elections, want 0", n)
 		}
 		c.stop(successor)
 		last.node.Stand(0)
-		wait.Until(t, 30*time.Second, "an election is counted", func() bool { return last.node.Elections() == 1 })
+		wait.Until(t, 30*time.Second, "an election is counted", func() bool { return last.node.ElectionsWon() == 1 })
 	})
 }
 
@@ -102,7 +102,7 @@ func TestTransferState(t *testing.T) {
 		{3 * time.Second, refused, false},
 		{5 * time.Second, refused, true},
 	} {
-		if got := h.isStuckAfter(x.err, now.Add(x.after), time.Second); got != x.hangs {
+		if got := h.recordAndCheckStuck(x.err, now.Add(x.after), time.Second); got != x.hangs {
 			t.Errorf("after %v: %t", x.after, got)
 		}
 	}
@@ -121,7 +121,7 @@ func TestFailedTransferResumesProposals(t *testing.T) {
 			to = c.members[1]
 		}
 		to.node.trans.votes.held.Store(true) // This prevents the follower from requesting votes.
-		err := lead.node.Transfer(wait.Context(t, 10*time.Second), to.name)
+		err := lead.node.TransferLeadership(wait.Context(t, 10*time.Second), to.name)
 		if err == nil {
 			t.Fatalf("the leadership transfer to %s succeeded without a vote", to.name)
 		}

@@ -52,7 +52,7 @@ func transferToUnreachable(t *testing.T, c *cluster, disconnect func(to *member)
 		lead.node.trans.followerLocked(to.name).contact = contact{time.Now().Add(time.Minute), lastIndex}
 		lead.node.trans.mu.Unlock()
 		done := make(chan error, 1)
-		go func() { done <- lead.node.Transfer(wait.Context(t, 30*time.Second), to.name) }()
+		go func() { done <- lead.node.TransferLeadership(wait.Context(t, 30*time.Second), to.name) }()
 		gap := longestProposalGap(t, lead, done)
 		t.Logf("transfer %d: no entry was accepted for %v", i+1, gap)
 		longest = max(longest, gap)

@@ -20,7 +20,7 @@ import (
 var errStalled = errors.New("this node cannot write or replicate entries, so another node must become the leader")
 
 // transport extends raft.NetworkTransport with support for multiple links, and suspends its traffic while the
-// node is unfit to lead (see isStalled).
+// node is unfit to lead (see isUnfitToLead).
 //
 //   - A call that is not answered promptly over one link is repeated over the next (hedge.go). A cut cable then
 //     costs tens of milliseconds, which the leader lease survives, instead of a TCP timeout, which it does not.
@@ -66,7 +66,7 @@ var (
 	_ raft.WithClose   = (*transport)(nil)
 )
 
-// isStalled reports whether this node is currently unfit to lead. That is the case if:
+// isUnfitToLead reports whether this node is currently unfit to lead. That is the case if:
 //
 //   - the process has been rolled back;
 //   - the store has not completed a call for longer than Timing.DiskStall;
@@ -75,7 +75,7 @@ var (
 //
 // The first three conditions apply for as long as they hold. The last applies for the duration of an election,
 // and is followed by a cooldown (see commitMonitor). A DiskStall of 0 disables all but the first.
-func (t *transport) isStalled() bool {
+func (t *transport) isUnfitToLead() bool {
 	tm := t.timing.Load()
 	if t.votes.rolledBack.Load() {
 		return true
@@ -83,7 +83,7 @@ func (t *transport) isStalled() bool {
 	if tm.DiskStall <= 0 {
 		return false
 	}
-	if t.storeCalls.age() > tm.DiskStall {
+	if t.storeCalls.sinceLastProgress() > tm.DiskStall {
 		return true
 	}
 	loopStalled := t.isLoopStalled(*tm)
@@ -95,7 +95,7 @@ func (t *transport) isStalled() bool {
 		return true
 	}
 	before := t.commits.suspensionCount()
-	suspended := t.commits.shouldSuspend(tm.DiskStall, 2*(tm.RaftHeartbeat+tm.RaftElection), func() bool {
+	suspended := t.commits.shouldSuspendTraffic(tm.DiskStall, 2*(tm.RaftHeartbeat+tm.RaftElection), func() bool {
 		return len(t.responsivePeers(tm.RaftHeartbeat)) < 2
 	})
 	if n := t.commits.suspensionCount(); n != before {
@@ -108,7 +108,7 @@ func (t *transport) isStalled() bool {
 // AppendEntries sends entries or a heartbeat to a follower and waits for the response.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
-	if t.isStalled() {
+	if t.isUnfitToLead() {
 		return errStalled
 	}
 	to := ids.Node(id)
@@ -204,7 +204,7 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	if id == witnessVoteID {
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
-	if t.isStalled() {
+	if t.isUnfitToLead() {
 		return nil, errStalled
 	}
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, t.connectedAddress(target))
@@ -217,7 +217,7 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 // RequestVote requests a vote. The request is safe to hedge, because a voter gives the same answer to a
 // repeated request.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) (err error) {
-	if t.isStalled() {
+	if t.isUnfitToLead() {
 		return errStalled // The node would win back the leadership that it has just given up.
 	}
 	if id == witnessVoteID {
@@ -238,7 +238,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req
 // RequestPreVote asks whether a server would grant its vote.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) (err error) {
-	if t.isStalled() {
+	if t.isUnfitToLead() {
 		return errStalled
 	}
 	if id == witnessVoteID {
@@ -265,12 +265,12 @@ func (t *transport) spawn(f func()) bool {
 	return true
 }
 
-// stop aborts all waits for peers, which would otherwise delay Raft's shutdown.
-func (t *transport) stop() { t.stopOnce.Do(func() { close(t.done) }) }
+// abortPeerWaits aborts all waits for peers, which would otherwise delay Raft's shutdown.
+func (t *transport) abortPeerWaits() { t.stopOnce.Do(func() { close(t.done) }) }
 
 // Close closes the transport and its connections, and waits for its goroutines to finish.
 func (t *transport) Close() error {
-	t.stop()
+	t.abortPeerWaits()
 	err := t.NetworkTransport.Close()
 	t.mu.Lock()
 	t.closed = true

@@ -65,7 +65,7 @@ func (r *roundQueue) takeNext() *verifyRound {
 // call began. Otherwise the error wraps ErrNotLeader or ErrUnknown. Concurrent calls share a round.
 func (n *Node) VerifyLeader(ctx context.Context) error {
 	r, first := n.rounds.join()
-	if first && !n.spawn(n.runRounds) {
+	if first && !n.spawn(n.runVerifyRounds) {
 		return fmt.Errorf("%w: the node is shut down", ErrNotLeader)
 	}
 	select {
@@ -78,17 +78,17 @@ func (n *Node) VerifyLeader(ctx context.Context) error {
 	}
 }
 
-// runRounds runs one round after another for as long as callers are waiting.
-func (n *Node) runRounds() {
+// runVerifyRounds runs one round after another for as long as callers are waiting.
+func (n *Node) runVerifyRounds() {
 	for current := n.rounds.takeNext(); current != nil; current = n.rounds.takeNext() {
-		current.err = n.runRound()
+		current.err = n.runVerifyRound()
 		close(current.done)
 	}
 }
 
-// runRound probes the voters until a quorum confirms that this node is the leader, the node loses its
+// runVerifyRound probes the voters until a quorum confirms that this node is the leader, the node loses its
 // leadership, or the round times out.
-func (n *Node) runRound() error {
+func (n *Node) runVerifyRound() error {
 	c, err := n.startTally()
 	if err != nil {
 		return err
@@ -159,8 +159,8 @@ func (n *Node) checkTally(c *termTally) error {
 
 // leaderTerm returns the term in which this node is the leader, or 0 if it is not the leader.
 func (n *Node) leaderTerm() uint64 {
-	term := n.trans.stableTerm()
-	if n.raft.State() != raft.Leader || n.trans.stableTerm() != term {
+	term := n.trans.currentTermOrZero()
+	if n.raft.State() != raft.Leader || n.trans.currentTermOrZero() != term {
 		return 0
 	}
 	return term
@@ -173,17 +173,17 @@ func (n *Node) AdvertisedTerm() (term uint64, leads bool) {
 	if n.trans.votes.isClosed() {
 		return 0, false
 	}
-	if term = n.leaderTerm(); term != 0 && !n.trans.isStalled() {
+	if term = n.leaderTerm(); term != 0 && !n.trans.isUnfitToLead() {
 		return term, true
 	}
-	return n.trans.stableTerm(), false
+	return n.trans.currentTermOrZero(), false
 }
 
 // probeTerm asks a voter for its term in the background and records the response in c. At most one probe per
 // voter is in flight. If an earlier round's probe is still in flight, probeTerm does nothing, and the round
 // tries again later.
 func (t *transport) probeTerm(to ids.Node, c *termTally) {
-	if t.isStalled() {
+	if t.isUnfitToLead() {
 		return
 	}
 	if raft.ServerID(to) == witnessVoteID {

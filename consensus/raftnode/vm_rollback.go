@@ -31,9 +31,9 @@ type Beats interface {
 	Ask()
 }
 
-// SetBeats connects the node to the heartbeat service. Without it, the node cannot check whether its machine
+// SetHeartbeatService connects the node to the heartbeat service. Without it, the node cannot check whether its machine
 // has been rolled back.
-func (n *Node) SetBeats(b Beats) { n.trans.acks.beats.Store(&b) }
+func (n *Node) SetHeartbeatService(b Beats) { n.trans.acks.beats.Store(&b) }
 
 // MarkRolledBack records that this process has been restored from a snapshot and has forgotten messages that
 // its peers received from it. The node never leads or votes again.

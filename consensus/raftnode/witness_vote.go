@@ -89,7 +89,7 @@ func (n *Node) Holds() bool { return n.trans.holdsWitnessVote() }
 
 // CanLead reports whether this node is fit to be the leader. A node that is not must not take the witness vote
 // away from one that is.
-func (n *Node) CanLead() bool { return !n.trans.isStalled() }
+func (n *Node) CanLead() bool { return !n.trans.isUnfitToLead() }
 
 // witnessVoteStatus returns the lowest term in which the witness vote counts, whether this node holds the vote
 // of its configuration, and a channel that is closed when either may have changed.
@@ -110,7 +110,7 @@ func (t *transport) witnessVoteStatus() (minTerm uint64, isHeld bool, changed <-
 func (t *transport) awaitWitnessVote(term uint64, role raft.RaftState, maxWait time.Duration) (uint64, error) {
 	for deadline := time.Now().Add(maxWait); ; {
 		minTerm, isHeld, changed := t.witnessVoteStatus()
-		if isHeld && !t.votes.isClosed() && !t.isStalled() {
+		if isHeld && !t.votes.isClosed() && !t.isUnfitToLead() {
 			// A leader that a follower rejects steps down without learning the follower's term. Without
 			// peerTerm, the witness vote would then re-elect it repeatedly in a term that is too low,
 			// before that follower could respond.

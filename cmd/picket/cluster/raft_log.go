@@ -78,7 +78,7 @@ func (l Log) Mute() []ids.Node { return l.Node.UnresponsivePeers(l.Dead()) }
 // of core.RankSuccessors until a transfer succeeds.
 func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 	if to != "" {
-		return l.Transfer(ctx, to)
+		return l.TransferLeadership(ctx, to)
 	}
 	voter := map[ids.Node]bool{}
 	for _, s := range l.Servers() {
@@ -91,7 +91,7 @@ func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 		if i > 0 && (!l.IsLeader() || ctx.Err() != nil) {
 			break
 		}
-		if err = l.Transfer(ctx, to); err == nil {
+		if err = l.TransferLeadership(ctx, to); err == nil {
 			break
 		}
 	}

@@ -190,7 +190,7 @@ func (n *Node) openHeartbeats() error {
 	if err != nil {
 		return err
 	}
-	n.raft.SetBeats(n.udp)
+	n.raft.SetHeartbeatService(n.udp)
 	n.trust = members.NewTrust(&members.TrustOptions{
 		Cluster:     n.cluster,
 		Log:         n.log,

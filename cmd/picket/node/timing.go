@@ -23,7 +23,7 @@ func (n *Node) refreshTiming() {
 	if err := n.udp.SetTimings(t.Interval, t.Dead); err != nil {
 		n.log.Error("failed to apply the heartbeat timing", "code", reason.SettingsNotApplied, "err", err)
 	}
-	if err := n.raft.Reload(t); err != nil {
+	if err := n.raft.ReloadTiming(t); err != nil {
 		n.log.Error("failed to apply the Raft timing", "code", reason.SettingsNotApplied, "err", err)
 	}
 	n.files.Write(members.TimingFile, "the timing settings", t)

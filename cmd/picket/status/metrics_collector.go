@@ -196,7 +196,7 @@ func (r scrapeCollector) collectWatchdog(s metricSink) {
 func (r scrapeCollector) collectRaft(s metricSink) {
 	n := r.Raft
 	s.put(metricTerm, float64(n.Term()))
-	s.put(metricElections, float64(n.Elections()))
+	s.put(metricElections, float64(n.ElectionsWon()))
 	s.put(metricLastIndex, float64(n.LastIndex()))
 	s.put(metricCommitIndex, float64(n.CommitIndex()))
 	s.put(metricAppliedIndex, float64(n.AppliedIndex()))

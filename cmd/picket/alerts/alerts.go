@@ -105,7 +105,7 @@ const callAlerted = "alerted"
 // New returns a Notifier and registers its RPC handlers with calls.
 func New(opts Options, calls cluster.CallMux) *Notifier {
 	r := &Notifier{Options: opts, wake: make(chan struct{}, 1)}
-	r.reset()
+	r.resetLeaderState()
 	calls.Handle(callAlerted, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var cmd state.Alerted
 		if err := json.Unmarshal(c.Body, &cmd); err != nil {
@@ -119,12 +119,14 @@ func New(opts Options, calls cluster.CallMux) *Notifier {
 	calls.Handle(callRelay, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		return []byte(r.handleRelay(ctx, c.Body)), nil
 	})
-	calls.Handle(callTest, func(ctx context.Context, _ cluster.Call) ([]byte, error) { return json.Marshal(r.sendTests(ctx)) })
+	calls.Handle(callTest, func(ctx context.Context, _ cluster.Call) ([]byte, error) {
+		return json.Marshal(r.sendLocalTestAlerts(ctx))
+	})
 	return r
 }
 
-// reset discards the state that belongs to one term of leadership.
-func (r *Notifier) reset() {
+// resetLeaderState discards the state that belongs to one term of leadership.
+func (r *Notifier) resetLeaderState() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.proposedInTerm, r.deliveries = map[uint64]uint64{}, map[deliveryKey]*deliveryState{}
@@ -144,7 +146,7 @@ func (r *Notifier) Run(ctx context.Context) error {
 		}
 		if !r.Leads() || len(s.Config.Alerts) == 0 {
 			if r.term != 0 {
-				r.reset()
+				r.resetLeaderState()
 			}
 			return idlePollInterval
 		}
@@ -158,13 +160,13 @@ func (r *Notifier) Run(ctx context.Context) error {
 // pollAsLeader takes a snapshot of the cluster, proposes an alert if one is due, and starts the pending
 // deliveries. It returns false if this node is not the leader or its view is unavailable.
 func (r *Notifier) pollAsLeader(ctx context.Context) bool {
-	recoveries, upTo := r.pollRecoveries()
+	recoveries, upTo := r.unreportedRecoveries()
 	v, err := r.Look(ctx)
 	if err != nil || !v.Leading {
 		return false
 	}
 	if now := r.Clock(); r.term != v.Term {
-		r.reset()
+		r.resetLeaderState()
 		r.term, r.leaderSince = v.Term, now
 	}
 	snap := newSnapshot(v, r.Render(v), recoveries, upTo)
@@ -182,9 +184,9 @@ func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 	return true
 }
 
-// pollRecoveries returns the recoveries that no message has covered yet, and the highest log index that it
+// unreportedRecoveries returns the recoveries that no message has covered yet, and the highest log index that it
 // examined. It stops reading the events once the log has not changed for 30 polls.
-func (r *Notifier) pollRecoveries() ([]status.Recovery, uint64) {
+func (r *Notifier) unreportedRecoveries() ([]status.Recovery, uint64) {
 	s := r.State()
 	if s.Index != r.lastIndex {
 		r.lastIndex, r.pollsLeft = s.Index, 30

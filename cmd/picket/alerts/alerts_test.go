@@ -337,10 +337,10 @@ func TestIsFirstByName(t *testing.T) {
 		State: state.State{Nodes: []state.Node{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}},
 		Peers: []heartbeat.PeerView{{Peer: "n1", Ever: true}, {Peer: "n3", Ever: true}},
 	}
-	if isFirstByName(v) {
+	if isFirstAmongReachable(v) {
 		t.Error("isFirstByName = true for n2 while n1 is sending heartbeats, want false")
 	}
-	if v.Peers[0].Silent = true; !isFirstByName(v) {
+	if v.Peers[0].Silent = true; !isFirstAmongReachable(v) {
 		t.Error("isFirstByName = false for n2 while n1 is unreachable, want true")
 	}
 }
@@ -382,7 +382,7 @@ func TestHeartbeatStatuses(t *testing.T) {
 	inc := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}
 	s := state.State{Groups: []state.Group{{Name: "web", Owner: inc, Epoch: 3}}}
 	peers := []heartbeat.PeerView{{Peer: "n1", Ever: true, Silent: true}, {Peer: "n2", Ever: true, Silent: true}, {Peer: "n3", Ever: true}, {Peer: "n4", Silent: true}}
-	if got := fmt.Sprint(heartbeatStatuses(&s, peers)); got != "map[n1:active n2:dead n3:active]" {
+	if got := fmt.Sprint(legacyNodeStatuses(&s, peers)); got != "map[n1:active n2:dead n3:active]" {
 		t.Error(got)
 	}
 }

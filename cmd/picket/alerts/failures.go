@@ -38,10 +38,10 @@ func (r *Notifier) pendingFailures() (list []deliveryFailure) {
 	return list
 }
 
-// failureLookup returns a function that gives the reason why a delivery was abandoned or is still pending. A
-// delivery that is queued behind another has the reason of that one. On a follower, failureLookup queries the
+// deliveryFailureLookup returns a function that gives the reason why a delivery was abandoned or is still pending. A
+// delivery that is queued behind another has the reason of that one. On a follower, deliveryFailureLookup queries the
 // leader.
-func (r *Notifier) failureLookup(ctx context.Context, s *state.State) func(message uint64, d state.AlertDelivery) string {
+func (r *Notifier) deliveryFailureLookup(ctx context.Context, s *state.State) func(message uint64, d state.AlertDelivery) string {
 	list := r.pendingFailures()
 	hasPending := slices.ContainsFunc(s.Alerts.Messages, func(m state.AlertMessage) bool { return m.Pending() })
 	if leader := r.Leader(); hasPending && leader != "" && leader != r.Self() {

@@ -72,7 +72,7 @@ func (r *Notifier) updateLeaderlessAlert(ctx context.Context, s *state.State) {
 		o.resolving, o.resolved, o.raisedAt = false, false, time.Time{}
 	}
 	v, err := r.Look(ctx)
-	if err != nil || v.Leader != "" || !isFirstByName(v) {
+	if err != nil || v.Leader != "" || !isFirstAmongReachable(v) {
 		return
 	}
 	if o.raisedAt.IsZero() {
@@ -87,7 +87,7 @@ func (r *Notifier) updateLeaderlessAlert(ctx context.Context, s *state.State) {
 		o.raisedAt, o.items, o.delivered = time.Now(), items, map[string]bool{}
 	}
 	l := r.leaderlessNotification(s, false)
-	r.broadcast(ctx, s, l, func(t *state.AlertTarget) bool {
+	r.sendToTargetsAsync(ctx, s, l, func(t *state.AlertTarget) bool {
 		return (!o.delivered[t.ID] || t.UsesHookFormat(state.HookAlertmanager)) && slices.ContainsFunc(l.Items, t.Wants)
 	}, func(target string, err error) {
 		o.delivered[target] = o.delivered[target] || err == nil
@@ -113,12 +113,12 @@ func (r *Notifier) resolveLeaderlessAlert(ctx context.Context, s *state.State, n
 		*o = leaderlessAlert{resolved: true}
 		return
 	}
-	r.broadcast(ctx, s, r.leaderlessNotification(s, true), func(t *state.AlertTarget) bool { return o.needsResolution[t.ID] },
+	r.sendToTargetsAsync(ctx, s, r.leaderlessNotification(s, true), func(t *state.AlertTarget) bool { return o.needsResolution[t.ID] },
 		func(target string, err error) { o.needsResolution[target] = err != nil })
 }
 
-// isFirstByName reports whether this node sorts before all the peers whose heartbeats it receives.
-func isFirstByName(v core.View) bool {
+// isFirstAmongReachable reports whether this node sorts before all the peers whose heartbeats it receives.
+func isFirstAmongReachable(v core.View) bool {
 	return !slices.ContainsFunc(v.State.Nodes, func(x state.Node) bool {
 		return x.Name < v.Inc.Node &&
 			slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Peer == x.Name && p.Ever && !p.Silent })
@@ -171,9 +171,9 @@ func (r *Notifier) leaderlessNotification(s *state.State, resolved bool) compose
 	return l
 }
 
-// broadcast sends a notification concurrently to the targets for which shouldSend is true, and does not wait
+// sendToTargetsAsync sends a notification concurrently to the targets for which shouldSend is true, and does not wait
 // for the results. The caller must hold r.mu, which is also held during the calls to shouldSend and done.
-func (r *Notifier) broadcast(ctx context.Context, s *state.State, l compose.Notification, shouldSend func(*state.AlertTarget) bool,
+func (r *Notifier) sendToTargetsAsync(ctx context.Context, s *state.State, l compose.Notification, shouldSend func(*state.AlertTarget) bool,
 	done func(target string, err error)) {
 	o := &r.leaderless
 	o.busy = true

@@ -15,7 +15,7 @@ import (
 // it sent without a leader.
 func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 	s := r.State()
-	why := r.failureLookup(ctx, &s)
+	why := r.deliveryFailureLookup(ctx, &s)
 	r.mu.Lock()
 	s.Alerts.Messages = slices.Clone(s.Alerts.Messages)
 	for _, m := range r.leaderlessSent { // The ID of such a message is the last log index at the time it was sent.

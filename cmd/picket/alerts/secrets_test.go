@@ -71,7 +71,7 @@ func TestSecretURLIsRedacted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, tested := n.Test(t.Context())
+		_, tested := n.SendTestAlerts(t.Context())
 		mu.Lock()
 		defer mu.Unlock()
 		for where, text := range map[string]string{"the list": string(listed), "the log": log.String(), "the test": fmt.Sprint(tested),

@@ -73,7 +73,7 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 		if v.State.Group(ids.Group(c.Subject)) != nil {
 			i.Groups = groupIDs(c.Subject)
 		}
-		if isInGracePeriod(&st, c) && !compose.IsOpen(&v.State, i) {
+		if deservesReplicaGracePeriod(&st, c) && !compose.IsOpen(&v.State, i) {
 			continue
 		}
 		// A stray instance is not a consequence of the outage, and it endangers the group's data.
@@ -115,10 +115,10 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 // initialSyncGracePeriod is how long its initial synchronization may take.
 const catchUpGracePeriod, initialSyncGracePeriod = 30 * time.Second, 12 * time.Hour
 
-// isInGracePeriod reports whether c is a replica condition that routine work causes for a while, such as a
+// deservesReplicaGracePeriod reports whether c is a replica condition that routine work causes for a while, such as a
 // switchover, a reboot or a new replica. There is no grace period for an out-of-sync replica while a node is
 // lost, so that both are reported together.
-func isInGracePeriod(st *control.Status, c control.Condition) bool {
+func deservesReplicaGracePeriod(st *control.Status, c control.Condition) bool {
 	switch age := st.AsOf.Sub(c.Since); reason.Code(c.Code) {
 	case reason.CopyFirst:
 		return age < initialSyncGracePeriod

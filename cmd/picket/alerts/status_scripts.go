@@ -65,7 +65,7 @@ func (r *Notifier) RunStatusScripts(ctx context.Context) error {
 		if err != nil {
 			return
 		}
-		current := heartbeatStatuses(&s, v.Peers)
+		current := legacyNodeStatuses(&s, v.Peers)
 		for n, st := range current {
 			if old := previous[n]; previous != nil && old != st {
 				for _, dir := range dirs {
@@ -82,10 +82,10 @@ func (r *Notifier) RunStatusScripts(ctx context.Context) error {
 	})
 }
 
-// heartbeatStatuses returns the states of the other nodes in Heartbeat's terms. An unreachable node counts as
+// legacyNodeStatuses returns the states of the other nodes in Heartbeat's terms. An unreachable node counts as
 // dead only once it owns no groups, because the scripts may take over resources that picket does not know
 // about.
-func heartbeatStatuses(s *state.State, peers []heartbeat.PeerView) map[ids.Node]string {
+func legacyNodeStatuses(s *state.State, peers []heartbeat.PeerView) map[ids.Node]string {
 	out := map[ids.Node]string{}
 	for _, p := range peers {
 		switch {

@@ -34,9 +34,9 @@ type testResult struct {
 	Doubts map[string]string `json:"doubts,omitempty"`
 }
 
-// Test makes every node send a test alert to every target, because any node may be the leader when a problem
+// SendTestAlerts makes every node send a test alert to every target, because any node may be the leader when a problem
 // occurs.
-func (r *Notifier) Test(ctx context.Context) (control.Answer, error) {
+func (r *Notifier) SendTestAlerts(ctx context.Context) (control.Answer, error) {
 	s := r.State()
 	if len(s.Config.Alerts) == 0 {
 		return control.Answer{}, control.Refused("", "the cluster configuration has no alert targets",
@@ -63,7 +63,7 @@ func (r *Notifier) Test(ctx context.Context) (control.Answer, error) {
 			t.By, errs[i+1] = by, err
 		})
 	}
-	all[0] = r.sendTests(ctx)
+	all[0] = r.sendLocalTestAlerts(ctx)
 	wg.Wait()
 	return formatTestResults(all, errs)
 }
@@ -99,9 +99,9 @@ func formatTestResults(all []testResult, errs []error) (control.Answer, error) {
 	return control.Answer{Text: strings.Join(lines, "\n"), Notes: notes}, nil
 }
 
-// sendTests sends a test alert from this node to all targets concurrently. Status scripts are only checked, not
+// sendLocalTestAlerts sends a test alert from this node to all targets concurrently. Status scripts are only checked, not
 // run.
-func (r *Notifier) sendTests(ctx context.Context) testResult {
+func (r *Notifier) sendLocalTestAlerts(ctx context.Context) testResult {
 	s := r.State()
 	out := testResult{By: r.Self()}
 	now := time.Now()

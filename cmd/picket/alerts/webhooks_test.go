@@ -249,7 +249,7 @@ func TestOneShotAlertsLeaveNothingOpen(t *testing.T) {
 		w := newWebhookHarness(t)
 		w.addRecovery("web")
 		time.Sleep(time.Minute)
-		if _, err := w.Test(t.Context()); err != nil {
+		if _, err := w.SendTestAlerts(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Minute)

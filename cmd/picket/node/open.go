@@ -412,7 +412,7 @@ func (n *Node) openOperations() {
 		RotateKey:    n.trust.Keys.Rotate,
 		RotateCA:     n.trust.Authority.Rotate,
 		Reload:       n.Reload.Prepare,
-		TestAlerts:   n.alerts.Test,
+		TestAlerts:   n.alerts.SendTestAlerts,
 		TryPlace:     n.checkWitnessStore,
 		Post:         n.driver.Post,
 	}, n.handlers)

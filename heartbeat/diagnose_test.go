@@ -71,8 +71,8 @@ func TestDiagnose(t *testing.T) {
 		if ok != (c.code == "") || r.Code != c.code || !strings.Contains(r.Text(), c.says) {
 			t.Errorf("%s: ok %v, %s %q", c.what, ok, r.Code, r.Text())
 		}
-		if !ok && (r.Action() == "" || strings.Contains(r.Text()+r.Action(), "{")) {
-			t.Errorf("%s: the text %q or the action %q has an unfilled placeholder, or the action is empty", c.what, r.Text(), r.Action())
+		if !ok && (r.Advice() == "" || strings.Contains(r.Text()+r.Advice(), "{")) {
+			t.Errorf("%s: the text %q or the action %q has an unfilled placeholder, or the action is empty", c.what, r.Text(), r.Advice())
 		}
 	}
 }
@@ -97,8 +97,8 @@ func TestDiagnoseNIC(t *testing.T) {
 		if bad != (c.code != "") || r.Code != c.code || !strings.Contains(r.Text(), c.says) {
 			t.Errorf("%+v: %v, %s %q", f.NIC, bad, r.Code, r.Text())
 		}
-		if bad && (r.Action() == "" || strings.Contains(r.Text()+r.Action(), "{")) {
-			t.Errorf("the text %q or the action %q has an unfilled placeholder, or the action is empty", r.Text(), r.Action())
+		if bad && (r.Advice() == "" || strings.Contains(r.Text()+r.Advice(), "{")) {
+			t.Errorf("the text %q or the action %q has an unfilled placeholder, or the action is empty", r.Text(), r.Advice())
 		}
 	}
 }

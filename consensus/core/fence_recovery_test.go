@@ -86,7 +86,7 @@ func (s *fenceFixture) runUntilFailover(d time.Duration) ids.Node {
 func (s *fenceFixture) status() string {
 	for _, g := range s.c.lead.plan.Groups {
 		if g.Name == "web" {
-			return g.Reason.Text() + ": " + g.Reason.Action()
+			return g.Reason.Text() + ": " + g.Reason.Advice()
 		}
 	}
 	return ""

@@ -16,9 +16,9 @@ func fenceWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence) reaso
 	running := x != nil && x.node.Up.Boot == fe.Target.Boot && (x.isHeard() || x.fact.Others)
 	switch {
 	case r.Code == reason.FenceNoDevice && running:
-		return r.With("do", r.Action()+"; or power "+node+" off yourself")
+		return r.With("do", r.Advice()+"; or power "+node+" off yourself")
 	case r.Code == reason.FenceNoDevice:
-		return r.With("do", r.Action()+"; only if you have verified that "+node+" has no power, run: picket fence confirm "+node)
+		return r.With("do", r.Advice()+"; only if you have verified that "+node+" has no power, run: picket fence confirm "+node)
 	case r.Code == reason.FenceUnproven && running:
 		return r.With("do", node+" is still sending heartbeats; fix its fence device, or power the node off yourself")
 	case r.Code == reason.WaitsForFence && !running:

@@ -163,7 +163,7 @@ func checkReasons(t *rapid.T, p plan.Plan) {
 				t.Fatalf("group %s: node %s is %s without a reason", g.Name, v.Node, v.Is)
 			}
 		}
-		if strings.Contains(g.Reason.Text()+g.Reason.Action(), "{") {
+		if strings.Contains(g.Reason.Text()+g.Reason.Advice(), "{") {
 			t.Fatalf("group %s: %s", g.Name, g.Reason.Text())
 		}
 	}
@@ -173,7 +173,7 @@ func checkReasons(t *rapid.T, p plan.Plan) {
 		}
 	}
 	for _, c := range p.Conditions {
-		if s := c.Reason.Text() + c.Reason.Action(); strings.Contains(s, "{") || s == string(c.Reason.Code) {
+		if s := c.Reason.Text() + c.Reason.Advice(); strings.Contains(s, "{") || s == string(c.Reason.Code) {
 			t.Fatalf("condition %s: %q", c.Subject, s)
 		}
 	}

@@ -136,7 +136,7 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 		return Trouble{
 			Down:    true,
 			Cause:   fmt.Sprintf("group %s is unmanaged, so picket does not start it", g.Name),
-			Action:  r.Action(),
+			Action:  r.Advice(),
 			Code:    r.Code,
 			Ordered: true,
 		}
@@ -152,9 +152,9 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 			Ordered: true,
 		}
 	case r.Code == reason.RestartLasts || r.Code == reason.StopLasts:
-		return Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !outage.Failed}
+		return Trouble{Down: true, Cause: r.Text(), Action: r.Advice(), Code: r.Code, Ordered: !outage.Failed}
 	case r.Code == reason.MonitorUnsure:
-		t := Trouble{Silent: !activity.Unasked, Cause: r.Text(), Action: r.Action(), Code: r.Code}
+		t := Trouble{Silent: !activity.Unasked, Cause: r.Text(), Action: r.Advice(), Code: r.Code}
 		if activity.Unasked {
 			t.Action = "fix the problem on " + r.Get("node") + ", because a restart of the resource would fail"
 		}
@@ -177,7 +177,7 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 		}
 		return Trouble{Down: true, Cause: cause, Code: r.Code, Ordered: !ownOutage.Failed}
 	case inTransition && outage.isReportable():
-		t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Ordered: !outage.Failed}
+		t := Trouble{Down: true, Cause: r.Text(), Action: r.Advice(), Code: r.Code, Ordered: !outage.Failed}
 		if activity != nil {
 			t.Cause += "; " + describeWait(activity, r)
 			if t.Action == "" {
@@ -225,7 +225,7 @@ func unheardOwnerTrouble(s state.State, f Facts, g *state.Group) Trouble {
 	if dead := timingOf(s).Dead; known && g.Owner.Node != f.Self && !x.Ever && !x.Answers && (x.TickAge < 0 || x.TickAge >= dead) &&
 		f.Uptime >= dead {
 		r := reason.New(reason.NodeLost, "node", string(g.Owner.Node), "why", neverHeardText)
-		return Trouble{Silent: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Node: g.Owner.Node}
+		return Trouble{Silent: true, Cause: r.Text(), Action: r.Advice(), Code: r.Code, Node: g.Owner.Node}
 	}
 	return Trouble{}
 }
@@ -262,7 +262,7 @@ func slowStopTrouble(g *state.Group, activity *GroupActivity, r reason.Reason) T
 // downTrouble returns the trouble for a group that is held or failed.
 func downTrouble(s state.State, facts Facts, p Plan, g *state.Group, gv *GroupView) Trouble {
 	r := gv.Reason
-	t := Trouble{Down: true, Cause: r.Text(), Action: r.Action(), Code: r.Code, Node: ids.Node(r.Get("node"))}
+	t := Trouble{Down: true, Cause: r.Text(), Action: r.Advice(), Code: r.Code, Node: ids.Node(r.Get("node"))}
 	switch {
 	case r.Code == reason.WaitsForInitial:
 		return Trouble{} // The cluster has just started, and no failure is known.

@@ -143,7 +143,7 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 	}
 	fix := quickestToClear(barred)
 	if len(actions) == 0 {
-		actions = []string{fix.Action()}
+		actions = []string{fix.Advice()}
 	}
 	if len(failed) > 0 && len(barred) == 0 && len(gv.Nodes) > 1 {
 		t.Where = "on all nodes"
@@ -161,7 +161,7 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 		t.Action += fmt.Sprintf(", then run: picket group cleanup %s", g.Name)
 	}
 	if len(failed) > 0 && slices.Contains(operatorClearableCodes, fix.Code) {
-		t.Action += "; alternatively, " + fix.Action()
+		t.Action += "; alternatively, " + fix.Advice()
 	}
 	t.addRollbackAdvice(s, g)
 	return t
@@ -182,7 +182,7 @@ func quickestToClear(barred []Verdict) reason.Reason {
 		if at < 0 {
 			at = len(operatorClearableCodes)
 		}
-		if at < rank && x.Reason.Action() != "" {
+		if at < rank && x.Reason.Advice() != "" {
 			best, rank = x.Reason, at
 		}
 	}

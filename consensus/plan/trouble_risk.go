@@ -48,7 +48,7 @@ func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, s
 	if !slices.ContainsFunc(others.Nodes, func(x Verdict) bool { return x.Is != "excluded" }) {
 		if w := noCandidateTrouble(s, &state.Group{Name: g.Name}, &others); w.Cause != "" {
 			if why := primaryFailure(p, g); !why.IsZero() {
-				w.Code, w.Cause, w.Action = why.Code, why.Text()+"; "+w.Cause, why.Action()
+				w.Code, w.Cause, w.Action = why.Code, why.Text()+"; "+w.Cause, why.Advice()
 			}
 			return Trouble{Code: w.Code, Cause: prefix + w.Cause, Action: w.Action, Summary: summary}
 		}
@@ -67,7 +67,7 @@ func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, s
 	case r.Code == reason.FenceNoDevice: // The owner is running, so drop the advice to confirm that it is off.
 		r = reason.New(r.Code, "node", owner)
 	}
-	return Trouble{Code: r.Code, Cause: prefix + r.Text(), Action: r.Action(), Summary: summary}
+	return Trouble{Code: r.Code, Cause: prefix + r.Text(), Action: r.Advice(), Summary: summary}
 }
 
 // quorumRiskTrouble returns the trouble for a cluster that would lose quorum if one more voter failed. It
@@ -77,7 +77,7 @@ func quorumRiskTrouble(p Plan) Trouble {
 	for _, c := range p.Conditions {
 		if c.Reason.Code == reason.LogUnreached ||
 			c.Reason.Code == reason.LogStands { // The node is online but does not contribute to quorum.
-			return Trouble{Code: c.Reason.Code, Cause: c.Reason.Text() + "; " + next, Action: c.Reason.Action()}
+			return Trouble{Code: c.Reason.Code, Cause: c.Reason.Text() + "; " + next, Action: c.Reason.Advice()}
 		}
 	}
 	if slices.ContainsFunc(p.Conditions, func(x Condition) bool { return x.Reason.Code == reason.NodeAway }) {
@@ -87,7 +87,7 @@ func quorumRiskTrouble(p Plan) Trouble {
 	if !slices.ContainsFunc(p.Nodes, func(x NodeView) bool { return x.State != "online" }) {
 		for _, c := range p.Conditions {
 			if c.Reason.Code == reason.WitnessFails || c.Reason.Code == reason.VoteSpent {
-				t = Trouble{Code: c.Reason.Code, Cause: c.Reason.Text(), Action: c.Reason.Action()}
+				t = Trouble{Code: c.Reason.Code, Cause: c.Reason.Text(), Action: c.Reason.Advice()}
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func quorumRiskTrouble(p Plan) Trouble {
 			}
 			t.Cause = cause + "; " + t.Cause
 			t.Node, t.Summary = x.Name, cause
-			if do := x.Reason.Action(); do != "" {
+			if do := x.Reason.Advice(); do != "" {
 				t.Action = do
 			}
 		}

@@ -13,3 +13,8 @@ func Lasting(text string, d time.Duration) string { return WithDuration(text, d)
 //
 // Deprecated: Use [WithoutDuration] instead.
 func Timeless(text string, d time.Duration) string { return WithoutDuration(text, d) }
+
+// Action is the former name of [Reason.Advice].
+//
+// Deprecated: Use [Reason.Advice] instead.
+func (r Reason) Action() string { return r.Advice() }

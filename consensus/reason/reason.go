@@ -63,9 +63,9 @@ func (r Reason) Get(key string) string {
 // code itself, so that the message is never empty.
 func (r Reason) Text() string { return r.expand(Explain(r.Code).Text) }
 
-// Action returns the recommended action for an operator, or "" if none is needed. An argument with the key "do"
+// Advice returns the recommended action for an operator, or "" if none is needed. An argument with the key "do"
 // overrides the catalogue's action, because the code that created the reason may have more specific advice.
-func (r Reason) Action() string {
+func (r Reason) Advice() string {
 	if do := r.Get("do"); do != "" {
 		return do
 	}

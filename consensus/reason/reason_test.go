@@ -119,7 +119,7 @@ func TestReason(t *testing.T) {
 	if got, want := r.Text(), "n1 is lost: no heartbeat"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if got, want := r.Action(), "check n1; it rejoins automatically when it is reachable again"; got != want {
+	if got, want := r.Advice(), "check n1; it rejoins automatically when it is reachable again"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 	if got, want := r.String(), "NODE_LOST node=n1 why=no heartbeat"; got != want {
@@ -129,7 +129,7 @@ func TestReason(t *testing.T) {
 		t.Error("Get or IsZero returned the wrong result")
 	}
 	x := reason.New("NEW_IN_A_LATER_VERSION", "node", "n1")
-	if x.Text() != "NEW_IN_A_LATER_VERSION" || x.Action() != "" || reason.Explain(x.Code).Severity != reason.Info {
+	if x.Text() != "NEW_IN_A_LATER_VERSION" || x.Advice() != "" || reason.Explain(x.Code).Severity != reason.Info {
 		t.Errorf("an unknown code renders as %q", x.Text())
 	}
 }

@@ -71,7 +71,7 @@ func (w *World) checkReason(p *process, subject, status string, r reason.Reason)
 		w.violationf("%s: %s is %s without a reason", p.m.name, subject, status)
 	case text == string(r.Code):
 		w.violationf("%s: %s is %s for %s, which is not in the catalogue", p.m.name, subject, status, r.Code)
-	case strings.TrimSpace(text) == "" || strings.ContainsAny(text+r.Action(), "{}"):
-		w.violationf("%s: %s is %s: the sentence %q has an unfilled placeholder", p.m.name, subject, status, text+" / "+r.Action())
+	case strings.TrimSpace(text) == "" || strings.ContainsAny(text+r.Advice(), "{}"):
+		w.violationf("%s: %s is %s: the sentence %q has an unfilled placeholder", p.m.name, subject, status, text+" / "+r.Advice())
 	}
 }

@@ -72,7 +72,7 @@ func (w *World) runOperator() {
 // followAdvice runs some of the commands that status prints on a node, and all of them once the faults have ended.
 func (w *World) followAdvice(p *process) {
 	for _, c := range p.statusConditions() {
-		advice, eager := c.Reason.Action(), w.healed || w.chance(50)
+		advice, eager := c.Reason.Advice(), w.healed || w.chance(50)
 		if f := acceptLossAdvice.FindStringSubmatch(advice); f != nil && p == w.leader() {
 			w.checkAcceptLossAdvice(p, c.Reason, w.machine(ids.Node(f[1])))
 			if loss, _ := strconv.ParseUint(f[2], 10, 64); eager && w.shouldAcceptLoss(c.Reason) {

@@ -443,7 +443,7 @@ func (w *World) renderStatus() string {
 func writeConditions(b *strings.Builder, list []plan.Condition) {
 	for _, c := range list {
 		fmt.Fprintf(b, "condition: %s: %s\n", c.Subject, c.Reason.Text())
-		if a := c.Reason.Action(); a != "" {
+		if a := c.Reason.Advice(); a != "" {
 			fmt.Fprintf(b, "           %s\n", a)
 		}
 	}

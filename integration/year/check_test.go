@@ -316,8 +316,8 @@ func TestParseRemedyMatchesCatalogue(t *testing.T) {
 		reason.SecondCopy:        {{"node2", findGroup("web").manualCommand("stop")}},
 	} {
 		r := reason.New(code, "node", "node2", "owner", "node1", "group", "web", "subnet", "S", "interface", "I", "address", "A")
-		if got := parseRemedy("node3", r.Text(), r.Action()); !slices.Equal(got, want) {
-			t.Errorf("%s: %q gives the steps %v, want %v", code, r.Action(), got, want)
+		if got := parseRemedy("node3", r.Text(), r.Advice()); !slices.Equal(got, want) {
+			t.Errorf("%s: %q gives the steps %v, want %v", code, r.Advice(), got, want)
 		}
 	}
 }

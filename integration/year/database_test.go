@@ -218,7 +218,7 @@ func TestLossOffer(t *testing.T) {
 		code, action string
 		want         lossOffer
 	}{
-		{"WAITS_FOR_NEWER", reason.New(reason.WaitsForNewer, "nodes", "node2, node3", "cost", cost, "group", pgGroupName, "node", "node1", "loss", "4711").Action(),
+		{"WAITS_FOR_NEWER", reason.New(reason.WaitsForNewer, "nodes", "node2, node3", "cost", cost, "group", pgGroupName, "node", "node1", "loss", "4711").Advice(),
 			lossOffer{command, cost, []string{"node2", "node3"}}},
 		{"DATA_UNKNOWN", "choose the node whose data is kept and overwrites the data on the others; to choose node1, run: " + command,
 			lossOffer{command: command, cost: "the replica's cost"}},

@@ -14,7 +14,7 @@ import (
 // Refusal converts the state machine's reason for refusing a command into an error for the operator, including
 // the suggested action.
 func Refusal(r reason.Reason) *control.Error {
-	return control.Refused(string(r.Code), r.Text(), r.Action())
+	return control.Refused(string(r.Code), r.Text(), r.Advice())
 }
 
 // ProposalError converts the error of a failed proposal into an error for the operator. The result has the

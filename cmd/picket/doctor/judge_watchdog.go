@@ -144,7 +144,7 @@ func (j *checker) checkWatchdogEvidence() {
 
 // drillRemedy returns the instructions for testing this node's watchdog in a drill.
 func (j *checker) drillRemedy() string {
-	return reason.New(reason.WatchdogUndrilled, "node", j.facts.Daemon.Node).Action()
+	return reason.New(reason.WatchdogUndrilled, "node", j.facts.Daemon.Node).Advice()
 }
 
 // needsDrill reports whether the driver of the device at path is unrecognized, so that only a drill can
@@ -171,7 +171,7 @@ func (j *checker) explainDoubt(code string) (text, remedy string) {
 		}
 		return "this node is a virtual machine (" + why + "), and a watchdog does not reset a paused virtual machine", "configure a fence device that uses the hypervisor"
 	case "WATCHDOG_CLOSES":
-		return "the watchdog is disarmed whenever the device is closed, even if the daemon is killed", reason.New(reason.WatchdogCloses, "node", j.facts.Daemon.Node).Action()
+		return "the watchdog is disarmed whenever the device is closed, even if the daemon is killed", reason.New(reason.WatchdogCloses, "node", j.facts.Daemon.Node).Advice()
 	case "WATCHDOG_SYSTEMD":
 		problem, err := "systemd may be feeding the watchdog", j.facts.Watchdog.Systemd.CheckSettings()
 		if settings, ok := errors.AsType[*watchdog.SettingsError](err); ok {

@@ -339,7 +339,7 @@ func newDuplicateDetector(o ResourceOptions, inspector duplicateInspector) *Dupl
 			ev := control.EventOf("resource", why)
 			ev.Node, ev.Group = string(o.Self), string(g)
 			o.OnEvent(ev)
-			o.Log.Warn(why.Text(), "code", why.Code, "group", g, "action", why.Action())
+			o.Log.Warn(why.Text(), "code", why.Code, "group", g, "action", why.Advice())
 		},
 	}
 }

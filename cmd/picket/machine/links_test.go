@@ -192,8 +192,8 @@ func TestOnlyAddressOwnerReportsConflict(t *testing.T) {
 		found := map[string]reason.Reason{}
 		w.addConflictFindings(minConflictSpan, found)
 		r := found[tc.self+":eth0/"+tc.addr]
-		if r.Text() != tc.text || r.Action() != tc.action {
-			t.Errorf("conflict for %s on %s: got text %q, action %q", tc.addr, tc.self, r.Text(), r.Action())
+		if r.Text() != tc.text || r.Advice() != tc.action {
+			t.Errorf("conflict for %s on %s: got text %q, action %q", tc.addr, tc.self, r.Text(), r.Advice())
 		}
 	}
 }

@@ -68,9 +68,9 @@ func (n *Node) reportEvent(ev control.Event, r reason.Reason) {
 	n.events.Append(ev)
 	switch text := ev.Text; reason.Explain(r.Code).Severity {
 	case reason.Critical:
-		n.log.Error(text, "code", r.Code, "action", r.Action())
+		n.log.Error(text, "code", r.Code, "action", r.Advice())
 	case reason.Warning:
-		n.log.Warn(text, "code", r.Code, "action", r.Action())
+		n.log.Warn(text, "code", r.Code, "action", r.Advice())
 	default:
 		n.log.Info(text)
 	}

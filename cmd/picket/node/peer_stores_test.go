@@ -147,7 +147,7 @@ func TestHeartbeatBacklogIsNotRollback(t *testing.T) {
 		beat(2, at, 23)
 	}
 	if list := m.Conditions("node3"); !m.IsRolledBack("node2") || len(list) != 1 || list[0].Subject != "node2" ||
-		list[0].Reason.Action() == "" {
+		list[0].Reason.Advice() == "" {
 		t.Errorf("a node that reported a lost log entry for two seconds is not flagged as rolled back: conditions %v", list)
 	}
 }

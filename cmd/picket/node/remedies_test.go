@@ -148,7 +148,7 @@ func renderRemedy(e reason.Entry, node, group string) string {
 		}
 		r.Args = append(r.Args, reason.Arg{Key: key, Value: value})
 	}
-	return r.Action()
+	return r.Advice()
 }
 
 // runInTerminal runs a picket command in a terminal on the machine and enters answers, one per line, at its

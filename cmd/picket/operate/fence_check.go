@@ -72,7 +72,7 @@ func runFenceTest(ctx context.Context, r *Operations, op control.Operation) (con
 		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
 	case nc == nil || len(nc.Fence) == 0:
 		return control.Answer{}, control.Refused(string(reason.FenceNoDevice), op.Node+" has no fence device to check",
-			reason.New(reason.FenceNoDevice, "node", op.Node).Action())
+			reason.New(reason.FenceNoDevice, "node", op.Node).Advice())
 	case name == r.Self():
 		return control.Answer{}, r.handOver(ctx) // a node does not check its own devices
 	case s.Node(name) == nil:

@@ -51,7 +51,7 @@ func (r *Operations) resumeManagement(ctx context.Context, op control.Operation,
 	for _, p := range before.UnexpectedPrimaries() {
 		if !op.Force && before.IsPrimaryUnmanaged(p) && !after.IsPrimaryUnmanaged(p) {
 			why := p.Reason(reason.PrimaryByHand)
-			return control.Answer{}, control.Refused(string(why.Code), why.Text(), why.Action()+"; to demote it now, add --force")
+			return control.Answer{}, control.Refused(string(why.Code), why.Text(), why.Advice()+"; to demote it now, add --force")
 		}
 	}
 	return r.commit(ctx, op, cmd, text)

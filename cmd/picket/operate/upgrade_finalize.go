@@ -93,5 +93,5 @@ func withRequiredFormat(s state.State, c *state.Config) (next state.State, lostD
 		}
 	}
 	why := s.TooNewReason(what, format)
-	return s, "", control.Refused(string(reason.RefusedConfig), why.Text(), why.Action()+"; or remove that setting from the file until then")
+	return s, "", control.Refused(string(reason.RefusedConfig), why.Text(), why.Advice()+"; or remove that setting from the file until then")
 }

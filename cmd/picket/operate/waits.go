@@ -22,7 +22,7 @@ type wait struct {
 }
 
 func (w wait) action() string {
-	return cmp.Or(w.cause.Action(), "see: picket why "+cmp.Or(string(w.group), string(w.node)))
+	return cmp.Or(w.cause.Advice(), "see: picket why "+cmp.Or(string(w.group), string(w.node)))
 }
 
 // refusal turns a wait into an error, for a command that would not take effect later either.

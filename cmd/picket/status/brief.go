@@ -110,11 +110,11 @@ func hasSameCause(a, b reason.Reason) bool {
 // action returns the recommended action. A command accepts only one name, so the command is given for the first
 // node and the other nodes are listed after it.
 func (a mergedCondition) action() string {
-	if len(a.otherNodes) == 0 || a.first.Action() == a.Reason.Action() {
-		return a.Reason.Action()
+	if len(a.otherNodes) == 0 || a.first.Advice() == a.Reason.Advice() {
+		return a.Reason.Advice()
 	}
-	if one := a.first.Action(); strings.Contains(one, "picket ") {
+	if one := a.first.Advice(); strings.Contains(one, "picket ") {
 		return one + "; do the same for " + strings.Join(a.otherNodes, ", ")
 	}
-	return a.Reason.Action()
+	return a.Reason.Advice()
 }

@@ -85,12 +85,12 @@ func TestBriefReportsCauseOnce(t *testing.T) {
 // the condition.
 func TestBriefShowsActionOnce(t *testing.T) {
 	r := reason.New(reason.FenceUnproven, "node", "node1", "why", "it does not answer", "groups", "web")
-	down := control.Trouble{Groups: []string{"web"}, State: control.TroubleDown, Text: "web is DOWN: node1 is lost", Action: r.Action()}
+	down := control.Trouble{Groups: []string{"web"}, State: control.TroubleDown, Text: "web is DOWN: node1 is lost", Action: r.Advice()}
 	list := []timedCondition{{plan.Condition{Subject: "node1", Reason: r}, time.Time{}}}
 	if got := newBrief([]control.Trouble{down}, list, nil); len(got.Conditions) != 1 || got.Conditions[0].Action != "" {
 		t.Errorf("got conditions %+v, want one that does not repeat the action of the trouble", got.Conditions)
 	}
-	if got := newBrief(nil, list, nil); got.Conditions[0].Action != r.Action() {
+	if got := newBrief(nil, list, nil); got.Conditions[0].Action != r.Advice() {
 		t.Errorf("alone: %+v", got.Conditions)
 	}
 }

@@ -27,7 +27,7 @@ func (c timedCondition) render() control.Condition {
 	return control.Condition{
 		Code:     string(c.Reason.Code),
 		Text:     c.Reason.Text(),
-		Action:   c.Reason.Action(),
+		Action:   c.Reason.Advice(),
 		Subject:  c.Subject,
 		Severity: severityName(c.Reason.Code),
 		Since:    c.since.UTC(),

@@ -83,7 +83,7 @@ func (a *FailedStarts) ReplaceSymptoms(text, action string) (string, string) {
 		reported := reason.New(reason.DaemonFails, "node", string(n), "why", x.why)
 		for _, symptom := range []reason.Code{reason.LostDaemon, reason.LostSilent, reason.NodeLeft} {
 			if s := reason.New(symptom, "node", string(n)).Brief(string(n)); strings.Contains(text, s) {
-				text, action = strings.ReplaceAll(text, s, reported.Text()), reported.Action()
+				text, action = strings.ReplaceAll(text, s, reported.Text()), reported.Advice()
 			}
 		}
 	}

@@ -128,7 +128,7 @@ func localLinkCause(self ids.Node, list []plan.Condition, paths []mesh.PathStatu
 		r := c.Reason
 		if r.Get("node") == string(self) && slices.Contains([]reason.Code{reason.LinkNoCarrier, reason.LinkNoNIC, reason.LinkDown,
 			reason.LinkNoAddress}, r.Code) {
-			nics, why, remedy = append(nics, r.Get("interface")), append(why, r.Text()), append(remedy, r.Action())
+			nics, why, remedy = append(nics, r.Get("interface")), append(why, r.Text()), append(remedy, r.Advice())
 			unplugged = unplugged && r.Code == reason.LinkNoCarrier
 		}
 	}

@@ -122,7 +122,7 @@ func leaderHeartbeatAgeMS(v core.View) int64 {
 
 // ReasonText converts a reason to its control API form.
 func ReasonText(r reason.Reason) control.ReasonText {
-	return control.ReasonText{Code: string(r.Code), Text: r.Text(), Action: r.Action()}
+	return control.ReasonText{Code: string(r.Code), Text: r.Text(), Action: r.Advice()}
 }
 
 // LogTime converts a Raft log timestamp, in Unix milliseconds, to a time. It maps 0 to the zero time.

@@ -42,7 +42,7 @@ func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCo
 	case t.Code == reason.NoCandidate && !t.Down && t.Summary != "" && cannotStart >= 0:
 		// The planner's cause comes from a forecast, and reads as if the start had already failed.
 		why := conditions[cannotStart].Reason
-		t.Cause, t.Action = t.Summary+": "+why.Text(), why.Action()
+		t.Cause, t.Action = t.Summary+": "+why.Text(), why.Advice()
 	case t.Code == reason.NodeNotAdmitted && slices.ContainsFunc(conditions, isForeignCluster):
 		t.Action = "do not start any services here, because another cluster counts this machine as one of its nodes and may be " +
 			"running them; to rejoin that cluster, stop picket here, move /var/lib/picket and /etc/picket/node.yaml aside, " +
@@ -101,7 +101,7 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 	switch why.Code {
 	case reason.NodeRemoved, reason.NodeReplaced:
 		return append(out, control.Trouble{
-			Groups: ids.Strings(wanted), State: control.TroubleUnknown, Action: why.Action(), Code: string(why.Code), Text: cause,
+			Groups: ids.Strings(wanted), State: control.TroubleUnknown, Action: why.Advice(), Code: string(why.Code), Text: cause,
 		})
 	case reason.Leaderless:
 		cause = fmt.Sprintf("%s; %s has had no leader for %s", why.Get("why"), self, why.Get("age"))
@@ -126,7 +126,7 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 		out = append(out, control.Trouble{
 			Groups: ids.Strings(groups),
 			State:  state,
-			Action: why.Action(),
+			Action: why.Advice(),
 			Code:   string(why.Code),
 			Text:   fmt.Sprintf("%s %s %s: %s", plan.FormatGroups(groups), are, impact, cause),
 			Impact: impact,

@@ -34,9 +34,9 @@ func TestTroublesWithoutQuorum(t *testing.T) {
 	why := reason.New(reason.NoQuorum, "reachable", "1", "voters", "3")
 	got := r.listTroubles(v, control.Quorum{}, []timedCondition{{Condition: plan.Condition{Reason: why}}})
 	want := []control.Trouble{
-		{Groups: []string{"db", "mail"}, State: control.TroubleUnknown, Code: string(why.Code), Action: why.Action(),
+		{Groups: []string{"db", "mail"}, State: control.TroubleUnknown, Code: string(why.Code), Action: why.Advice(),
 			Impact: "not running on node1", Cause: why.Text() + "; node1 cannot tell what is running on other nodes"},
-		{Groups: []string{"web"}, State: control.TroubleDanger, Code: string(why.Code), Action: why.Action(),
+		{Groups: []string{"web"}, State: control.TroubleDanger, Code: string(why.Code), Action: why.Advice(),
 			Impact: "running on node1 only until its lease expires", Cause: why.Text()},
 	}
 	want[0].Text = "db and mail are " + want[0].Impact + ": " + want[0].Cause
@@ -50,7 +50,7 @@ func TestTroublesWithoutQuorum(t *testing.T) {
 func TestFencingThatAwaitsDeviceNeedsNoOperator(t *testing.T) {
 	for why, want := range map[string]string{device.AwaitingStatus: control.ActWait, "the BMC is not responding": control.ActNow} {
 		r := reason.New(reason.FenceUnproven, "node", "node1", "why", why)
-		x := renderTrouble(plan.Trouble{Groups: []ids.Group{"web"}, Down: true, Code: r.Code, Cause: r.Text(), Action: r.Action()})
+		x := renderTrouble(plan.Trouble{Groups: []ids.Group{"web"}, Down: true, Code: r.Code, Cause: r.Text(), Action: r.Advice()})
 		if got := headline.TroubleUrgency(x); got != want {
 			t.Errorf("%s: TroubleUrgency = %s, want %s", why, got, want)
 		}

@@ -45,9 +45,9 @@ func TestWatchdogConditions(t *testing.T) {
 		var got []string
 		for _, x := range watchdogConditions(s) {
 			got = append(got, x.Subject+":"+string(x.Reason.Code))
-			if text := x.Reason.Text(); strings.Contains(text, "{") || x.Reason.Action() == "" ||
-				strings.Contains(x.Reason.Action(), "{") {
-				t.Errorf("%s: %q, %q", c.name, text, x.Reason.Action())
+			if text := x.Reason.Text(); strings.Contains(text, "{") || x.Reason.Advice() == "" ||
+				strings.Contains(x.Reason.Advice(), "{") {
+				t.Errorf("%s: %q, %q", c.name, text, x.Reason.Advice())
 			}
 		}
 		if g := strings.Join(got, " "); g != c.want {

@@ -77,7 +77,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 		r := reason.New(reason.NoLeader)
 		e.Verdict = fmt.Sprintf("the state of group %s is unknown, because no leader has answered; according to this node's Raft log, it is assigned to %s",
 			g.Name, cmp.Or(string(g.Owner.Node), "no node"))
-		e.Code, e.Action = string(r.Code), r.Action()
+		e.Code, e.Action = string(r.Code), r.Advice()
 		return e
 	}
 	where := ""
@@ -91,7 +91,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 	if on := plan.NodesRunningClones(&v.State, g.Name, v.Plan.Nodes); len(on) > 0 {
 		e.Verdict = fmt.Sprintf("group %s consists only of clones, and is running on %s", g.Name, state.JoinNodes(on))
 	}
-	e.Code, e.Action = string(gv.Reason.Code), gv.Reason.Action()
+	e.Code, e.Action = string(gv.Reason.Code), gv.Reason.Advice()
 	e.Parts = explainHeldResources(v, g, gv)
 	for _, x := range gv.Nodes {
 		l := control.WhyLine{
@@ -147,7 +147,7 @@ func explainNode(v core.View, e control.Explanation, reported []plan.Condition) 
 		}
 		e.Verdict = nodeVerdict(x)
 		if !x.Reason.IsZero() {
-			e.Code, e.Action = string(x.Reason.Code), x.Reason.Action()
+			e.Code, e.Action = string(x.Reason.Code), x.Reason.Advice()
 		}
 	}
 	addLine := func(name, verdict string, r reason.Reason) {

@@ -25,7 +25,7 @@ func withConditions(s control.Status, subject string, list ...reason.Reason) con
 	for _, r := range list {
 		severity := [...]string{"info", "warning", "critical"}[reason.Explain(r.Code).Severity-reason.Info]
 		s.Conditions = append(s.Conditions,
-			control.Condition{Code: string(r.Code), Text: r.Text(), Action: r.Action(), Subject: subject, Severity: severity})
+			control.Condition{Code: string(r.Code), Text: r.Text(), Action: r.Advice(), Subject: subject, Severity: severity})
 	}
 	return s
 }
@@ -61,7 +61,7 @@ func TestHeadlines(t *testing.T) {
 			"address", "10.0.0.1", "mac", "m", "result", "does not answer from")
 	}
 	trouble := func(state string, r reason.Reason, text string, groups ...string) control.Trouble {
-		return control.Trouble{State: state, Code: string(r.Code), Action: r.Action(), Text: text, Groups: groups}
+		return control.Trouble{State: state, Code: string(r.Code), Action: r.Advice(), Text: text, Groups: groups}
 	}
 	danger := trouble(control.TroubleDanger, newReason(reason.VoterDown), "", "mailer", "web")
 	danger = withStructuredFields(danger, "at risk", "node1 is off", "the planner warns of the next failure")
@@ -89,7 +89,7 @@ func TestHeadlines(t *testing.T) {
 	held.Nodes[0].Fence = failedOver.Nodes[0].Fence
 	heading := func(r reason.Reason) string {
 		text, detail := splitHeading(r.Text())
-		return text + " | " + detail + " | " + r.Action() + " | "
+		return text + " | " + detail + " | " + r.Advice() + " | "
 	}
 	const atRisk = "soon | node1 is off; mailer and web are at risk | " + QuorumWarning + " | switch it on | "
 	movedOn, stopped := withFailover(newStatus("online"), time.Minute, "web"), withFailover(stuck, time.Minute)
@@ -115,7 +115,7 @@ func TestHeadlines(t *testing.T) {
 			"soon | node1 became unreachable; web is running again after 3.6s | node1 is off | repair node1: " + QuorumWarning + "; switch it on | " +
 				"\nFENCE_DEVICE_FAILED"},
 		"fenced for a stop": {stuck,
-			"soon | node1 was fenced; web is running again after 3.6s | db could not be stopped; " + fenced.Text() + " | " + fenced.Action() + " | "},
+			"soon | node1 was fenced; web is running again after 3.6s | db could not be stopped; " + fenced.Text() + " | " + fenced.Advice() + " | "},
 		"moved before its last start": {withFailover(newStatus("lost", danger), 2*time.Hour, "web"), atRisk},
 		"moved just after its last start, for the loss before": {
 			withFailover(newStatus("lost", danger), now.Sub(newStatus("lost").Nodes[0].Since)-time.Second, "web"), atRisk},
@@ -160,7 +160,7 @@ func TestHeadlines(t *testing.T) {
 // split off, and that nothing else is.
 func TestSplitAction(t *testing.T) {
 	for _, e := range reason.All() {
-		action := reason.New(e.Code, "node", "node1", "other", "node2", "entry", "7").Action()
+		action := reason.New(e.Code, "node", "node1", "other", "node2", "entry", "7").Advice()
 		harmless, risky := SplitAction(action)
 		offered := strings.Contains(action, "if you") && strings.Contains(action, "picket fence confirm") || e.Code == reason.WaitsForNewer ||
 			strings.Contains(action, "picket witness overrule")

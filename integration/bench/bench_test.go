@@ -153,7 +153,7 @@ func newProbedCluster(b *testing.B, o cluster.Options) *benchCluster {
 // newUnprobedCluster creates a cluster without starting the echo prober.
 func newUnprobedCluster(b *testing.B, o cluster.Options) *benchCluster {
 	b.Helper()
-	c, err := harness.Form(b.Context(), newLabDir(b), o)
+	c, err := harness.FormCluster(b.Context(), newLabDir(b), o)
 	if errors.Is(err, netlab.ErrUnsupported) {
 		b.Skipf("needs namespaces, ip and nft: %v", err)
 	}
@@ -174,7 +174,7 @@ func (bc *benchCluster) close(b *testing.B) {
 		b.Log(bc.Logs(30))
 		dir := filepath.Join(opt.out, "failure-"+strings.ReplaceAll(b.Name(), "/", "-"))
 		why := []string{"see the output of the benchmark"}
-		b.Logf("the failure evidence is saved in %s", bc.SaveEvidence(wait.Context(b, 10*time.Second), dir, b.Name(), why, nil))
+		b.Logf("the failure evidence is saved in %s", bc.StopAndSaveEvidence(wait.Context(b, 10*time.Second), dir, b.Name(), why, nil))
 	case opt.keep:
 		b.Logf("the lab's directory is kept: %s", bc.Dir)
 		if err := bc.Lab.Close(); err != nil {

@@ -120,7 +120,7 @@ func formCluster(ctx context.Context, o options) (*harness.Testbed, error) {
 	}
 	dir := filepath.Join(o.out, "lab")
 	var failed error
-	return harness.Form(ctx, dir, cluster.Options{
+	return harness.FormCluster(ctx, dir, cluster.Options{
 		Lab:          netlab.Options{Picket: o.picket, Nodes: nodes, EchoEvery: 500 * time.Millisecond},
 		File:         clusterConfigText(),
 		WitnessStore: witnessStore,

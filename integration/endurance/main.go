@@ -102,7 +102,7 @@ func runEndurance(ctx context.Context, o options) (result, error) {
 	if failures := r.failures(); len(failures) > 0 {
 		var observerReport strings.Builder
 		_ = r.observed.Write(&observerReport) // Writing to a strings.Builder cannot fail.
-		fmt.Println("the lab is kept in", bed.SaveEvidence(ctx, filepath.Join(o.out, "failure"), "endurance", failures, []string{observerReport.String()}))
+		fmt.Println("the lab is kept in", bed.StopAndSaveEvidence(ctx, filepath.Join(o.out, "failure"), "endurance", failures, []string{observerReport.String()}))
 	}
 	return r, err
 }

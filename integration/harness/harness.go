@@ -47,9 +47,9 @@ type Testbed struct {
 	Dir string
 }
 
-// Form removes dir and forms a cluster in a new lab there. The caller must stop the cluster with Close or
-// SaveEvidence.
-func Form(ctx context.Context, dir string, o cluster.Options) (*Testbed, error) {
+// FormCluster removes dir and forms a cluster in a new lab there. The caller must stop the cluster with Close or
+// StopAndSaveEvidence.
+func FormCluster(ctx context.Context, dir string, o cluster.Options) (*Testbed, error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("clear the lab's directory: %w", err)
 	}
@@ -86,10 +86,10 @@ func (b *Testbed) CheckHistory(ctx context.Context, o check.Options) (check.Repo
 	return check.Run(h, o), nil
 }
 
-// SaveEvidence stops the lab and moves its directory, with the records and the daemons' logs, to dir. It adds
+// StopAndSaveEvidence stops the lab and moves its directory, with the records and the daemons' logs, to dir. It adds
 // failure.txt, which lists the failed checks, the scenario log and the cluster's events. It returns dir, or the
 // lab's original directory if the move failed.
-func (b *Testbed) SaveEvidence(ctx context.Context, dir, title string, failures, scenarioLog []string) string {
+func (b *Testbed) StopAndSaveEvidence(ctx context.Context, dir, title string, failures, scenarioLog []string) string {
 	var t strings.Builder
 	fmt.Fprintf(&t, "%s, commit %s\n\nfailed checks:\n  %s\n\nscenario log:\n%s\n\nevents:\n",
 		title, Commit(), strings.Join(failures, "\n  "), strings.Join(scenarioLog, "\n"))

@@ -144,7 +144,7 @@ func (p *runner) ensureCluster(ctx context.Context) error {
 		lab.Witness = "node3"
 	}
 	var err error
-	p.bed, err = harness.Form(ctx, filepath.Join(p.opt.out, fmt.Sprintf("lab-%d", p.labs)), cluster.Options{Lab: lab})
+	p.bed, err = harness.FormCluster(ctx, filepath.Join(p.opt.out, fmt.Sprintf("lab-%d", p.labs)), cluster.Options{Lab: lab})
 	p.clusterRounds, p.observations = 0, 0
 	return err
 }
@@ -211,7 +211,7 @@ func (p *runner) handleFailure(ctx context.Context, o outcome) {
 		return
 	}
 	what := fmt.Sprintf("scenario %s of round %d (round %d on its cluster)", o.Scenario, o.Round, p.clusterRounds+1)
-	p.results.evidenceDir = p.bed.SaveEvidence(
+	p.results.evidenceDir = p.bed.StopAndSaveEvidence(
 		ctx,
 		filepath.Join(p.opt.out, fmt.Sprintf("failure-%s-%d", o.Scenario, o.Round)),
 		what,

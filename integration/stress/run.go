@@ -83,7 +83,7 @@ func runMode(ctx context.Context, o options, mode string) (runResult, error) {
 	dir := filepath.Join(o.out, "lab-"+mode)
 	nodes := []string{"node1", "node2", "node3"}
 	file := cluster.ConfigFile(nodes, "", "")
-	b, err := harness.Form(ctx, dir, cluster.Options{
+	b, err := harness.FormCluster(ctx, dir, cluster.Options{
 		File: cluster.WithTiming(file, "default"),
 		Lab:  netlab.Options{Nodes: nodes, Picket: o.picket},
 	})
@@ -108,7 +108,7 @@ func runMode(ctx context.Context, o options, mode string) (runResult, error) {
 	if f := r.failures(); len(f) > 0 {
 		fmt.Printf(
 			"its logs are in %s\n",
-			b.SaveEvidence(ctx, filepath.Join(o.out, "failure-"+mode), "a busy machine, "+mode, f, r.EventLog),
+			b.StopAndSaveEvidence(ctx, filepath.Join(o.out, "failure-"+mode), "a busy machine, "+mode, f, r.EventLog),
 		)
 	}
 	return r, nil

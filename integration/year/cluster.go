@@ -96,7 +96,7 @@ func newLabCluster(ctx context.Context, env *testEnv, dir string, s scenario) (*
 		lc.Testbed = &harness.Testbed{Cluster: c, Dir: dir}
 		return lc.installFiles()
 	}
-	if lc.Testbed, err = harness.Form(ctx, dir, o); err != nil {
+	if lc.Testbed, err = harness.FormCluster(ctx, dir, o); err != nil {
 		return nil, err
 	}
 	lc.stop = lc.startObserver(ctx)

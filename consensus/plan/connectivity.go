@@ -63,7 +63,7 @@ const PingRecoverySkew = 2 * time.Second
 // ReachesMorePingNodes reports whether a reaches strictly more ping nodes than b. It returns false if either
 // count is unknown.
 func ReachesMorePingNodes(c *state.Connectivity, a, b ReachFact) bool {
-	x, y := a.summarize(c, nil, false), b.summarize(c, nil, false)
+	x, y := a.connectivityForNICs(c, nil, false), b.connectivityForNICs(c, nil, false)
 	return x.pingsKnown && y.pingsKnown && x.reached > y.reached
 }
 
@@ -80,9 +80,9 @@ type nodeConnectivity struct {
 	heard, unheard []string
 }
 
-// summarize evaluates the report for a group that uses the given NICs. If ignore is true, it considers only
+// connectivityForNICs evaluates the report for a group that uses the given NICs. If ignore is true, it considers only
 // carriers, and not ping nodes or heartbeats.
-func (r ReachFact) summarize(c *state.Connectivity, nics []string, ignore bool) nodeConnectivity {
+func (r ReachFact) connectivityForNICs(c *state.Connectivity, nics []string, ignore bool) nodeConnectivity {
 	out := nodeConnectivity{fact: &r, carriersKnown: true, pingsKnown: c != nil && !ignore && r.Err == ""}
 	for _, n := range nics {
 		switch {
@@ -182,7 +182,7 @@ func (p *placement) rankByConnectivity(s state.State, f Facts, order []ids.Node,
 		pingLeads:   f.Ahead,
 		nics:        nics,
 		carrierOnly: p.conf.Connectivity == state.ConnectivityIgnore,
-		recovery:    func(n ids.Node) (time.Duration, time.Duration) { return f.recoveryTime(p.group, n) },
+		recovery:    func(n ids.Node) (time.Duration, time.Duration) { return f.healthyTimeSinceEviction(p.group, n) },
 	}
 	if len(f.Reach) == 0 {
 		return out
@@ -190,7 +190,7 @@ func (p *placement) rankByConnectivity(s state.State, f Facts, order []ids.Node,
 	out.byNode = make(map[ids.Node]nodeConnectivity, len(order))
 	for _, n := range order {
 		if i := slices.IndexFunc(f.Reach, func(r ReachFact) bool { return r.Node == n }); i >= 0 {
-			out.byNode[n] = f.Reach[i].summarize(out.conf, out.nics, out.carrierOnly)
+			out.byNode[n] = f.Reach[i].connectivityForNICs(out.conf, out.nics, out.carrierOnly)
 		}
 		if isEligible(n) {
 			out.nodes = append(out.nodes, n)
@@ -211,7 +211,7 @@ func (p *placement) addressProbeExclusion(s *state.State, f Facts, n ids.Node) r
 		}
 		connectivityOf := func(n ids.Node) (x nodeConnectivity) {
 			if at := slices.IndexFunc(f.Reach, func(r ReachFact) bool { return r.Node == n }); at >= 0 {
-				x = f.Reach[at].summarize(s.Config.Connectivity, []string{p.conf.Resources[i].IP.Interface}, p.conf.Connectivity == state.ConnectivityIgnore)
+				x = f.Reach[at].connectivityForNICs(s.Config.Connectivity, []string{p.conf.Resources[i].IP.Interface}, p.conf.Connectivity == state.ConnectivityIgnore)
 			}
 			return x
 		}
@@ -301,9 +301,9 @@ func (s *connectivityRanking) deficitReason(n, than ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// nodeReason describes how n's connectivity is worse than that of the best eligible node, or returns the zero
+// deficitReasonAgainstBest describes how n's connectivity is worse than that of the best eligible node, or returns the zero
 // Reason if it is not.
-func (s *connectivityRanking) nodeReason(n ids.Node) reason.Reason {
+func (s *connectivityRanking) deficitReasonAgainstBest(n ids.Node) reason.Reason {
 	if b := s.betterNodes(n); len(b) > 0 {
 		return s.deficitReason(n, b[0])
 	}
@@ -341,14 +341,14 @@ func (s *connectivityRanking) moveReason(owner, to ids.Node) (why reason.Reason,
 	return why, max(0, left, min(required, baseRecoveryTime)-healthyFor)
 }
 
-// failbackCondition returns the connectivity or health condition that must be met before the group fails back
+// unmetFailbackCondition returns the connectivity or health condition that must be met before the group fails back
 // from owner to preferred node to, or "" if there is none.
 //
 // The target's connectivity must have been stable, or the group would follow a flapping cable. The target must
 // reach at least one ping node, or a group that left it for that reason would return as soon as no node reaches
 // any. The owner must have reported too, because a new leader's lack of information is no reason to move the
 // group.
-func (s *connectivityRanking) failbackCondition(to, owner ids.Node) string {
+func (s *connectivityRanking) unmetFailbackCondition(to, owner ids.Node) string {
 	x, known := s.byNode[to]
 	healthyFor, required := s.recovery(to)
 	switch y, ok := s.byNode[owner]; {
@@ -404,7 +404,7 @@ func (p *placement) pendingMoveReason(owner ids.Node) reason.Reason {
 	} else if !why.IsZero() {
 		return reason.Reason{}
 	}
-	if until := p.failbackCondition(owner); until != "" && p.conf.Failback && p.isPreferred(p.best.Node, owner) {
+	if until := p.unmetFailbackCondition(owner); until != "" && p.conf.Failback && p.isPreferred(p.best.Node, owner) {
 		return reason.New(reason.FailbackWaits, "node", string(p.best.Node), "until", until)
 	}
 	return reason.Reason{}
@@ -474,7 +474,7 @@ func reachConditions(s state.State, f Facts, v nodeViews) []Condition {
 		case r.Err != "":
 			add(name, reason.New(reason.PingRefused, "node", name, "why", r.Err))
 		case len(r.Missing) > 0:
-			add(name, reason.New(reason.PingLost, "node", name, "count", strconv.Itoa(r.summarize(c, nil, false).reached),
+			add(name, reason.New(reason.PingLost, "node", name, "count", strconv.Itoa(r.connectivityForNICs(c, nil, false).reached),
 				"total", strconv.Itoa(len(c.Targets)), "missing", strings.Join(r.Missing, ", ")))
 		}
 	}

@@ -127,9 +127,9 @@ type neighbour struct {
 	group ids.Group
 }
 
-// findNeighbours fills in the avoided and displaced lists of group i. It runs once before the group is placed,
+// fillAvoidedAndDisplaced fills in the avoided and displaced lists of group i. It runs once before the group is placed,
 // so that the work is not repeated for each candidate node.
-func (r constraints) findNeighbours(placements []placement, i int) {
+func (r constraints) fillAvoidedAndDisplaced(placements []placement, i int) {
 	p := &placements[i]
 	add := func(list []neighbour, n ids.Node, g ids.Group) []neighbour {
 		if n == "" || slices.ContainsFunc(list, func(x neighbour) bool { return x.node == n }) {
@@ -170,9 +170,9 @@ func (r constraints) exclusion(placements []placement, i int, n ids.Node) reason
 	return reason.Reason{}
 }
 
-// isIdle reports whether group i, which has already been placed, would not start on its target now even if no
+// wouldNotStartNow reports whether group i, which has already been placed, would not start on its target now even if no
 // other group were in its way. Other groups do not make room for an idle group.
-func (r constraints) isIdle(placements []placement, i int) bool {
+func (r constraints) wouldNotStartNow(placements []placement, i int) bool {
 	switch p := &placements[i]; {
 	case p.staysOnOwner(), p.waitReason.IsZero(), p.waitReason.Code == reason.WaitsForApart:
 		return false
@@ -232,9 +232,9 @@ func (r constraints) releaseReason(s state.State, placements []placement, i int,
 	return r.exclusion(placements, i, owner)
 }
 
-// orderReleases delays the release of each group until the groups that are ordered after it have stopped. It
+// delayReleasesForDependents delays the release of each group until the groups that are ordered after it have stopped. It
 // does not wait for a group whose owner is lost, because that owner cannot be asked to stop it.
-func (r constraints) orderReleases(v nodeViews, placements []placement) {
+func (r constraints) delayReleasesForDependents(v nodeViews, placements []placement) {
 	for j, list := range r.followers {
 		if p := &placements[j]; !p.releaseReason.IsZero() {
 			for _, i := range list {
@@ -250,7 +250,7 @@ func (r constraints) orderReleases(v nodeViews, placements []placement) {
 // canRevoke reports whether the group's owner can be asked to stop it.
 func (v nodeViews) canRevoke(g *state.Group) bool {
 	x := v.get(g.Owner.Node)
-	return x != nil && !x.lost && !x.isCondemned() && g.Owner == x.node.Up
+	return x != nil && !x.lost && !x.isMarkedForFencing() && g.Owner == x.node.Up
 }
 
 // isOwnerFailing reports whether the group's owner is lost or marked for fencing, possibly by the current plan.
@@ -260,8 +260,8 @@ func (v nodeViews) isOwnerFailing(g *state.Group) bool {
 	return !v.canRevoke(g) || x.markedForFencing
 }
 
-// countOwnedGroups fills in each node's groupCount and maxGroups.
-func (v nodeViews) countOwnedGroups(s state.State) {
+// fillGroupCounts fills in each node's groupCount and maxGroups.
+func (v nodeViews) fillGroupCounts(s state.State) {
 	for i := range v {
 		if nc := s.Config.Node(v[i].node.Name); nc != nil {
 			v[i].maxGroups = nc.MaxGroups

@@ -189,3 +189,8 @@ func Root(p Plan, g ids.Group) *GroupView { return RootCauseGroup(p, g) }
 //
 // Deprecated: Use [BMCSessionLifetime] instead.
 const SessionLife = BMCSessionLifetime
+
+// Replay is the former name of [Input.ReplayAndCompare].
+//
+// Deprecated: Use [Input.ReplayAndCompare] instead.
+func (in Input) Replay() (Plan, bool) { return in.ReplayAndCompare() }

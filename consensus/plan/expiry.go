@@ -17,9 +17,9 @@ type ExpiryAge struct {
 	Age   time.Duration `json:"age"`
 }
 
-// entryAge returns the age of the pending expiry that was created at the given log index, or 0 if the leader
+// pendingExpiryAge returns the age of the pending expiry that was created at the given log index, or 0 if the leader
 // does not know it.
-func (f Facts) entryAge(entry uint64) time.Duration {
+func (f Facts) pendingExpiryAge(entry uint64) time.Duration {
 	i, ok := slices.BinarySearchFunc(f.Endings, entry, func(w ExpiryAge, e uint64) int { return cmp.Compare(w.Entry, e) })
 	if !ok {
 		return 0
@@ -27,17 +27,17 @@ func (f Facts) entryAge(entry uint64) time.Duration {
 	return f.Endings[i].Age
 }
 
-// expiryOps returns an Expire operation for each pending expiry that is due.
-func expiryOps(s state.State, f Facts) []Op {
+// dueExpiryOps returns an Expire operation for each pending expiry that is due.
+func dueExpiryOps(s state.State, f Facts) []Op {
 	var ops []Op
 	for _, e := range s.PendingExpiries() {
-		if f.entryAge(e.Entry) < e.For {
+		if f.pendingExpiryAge(e.Entry) < e.For {
 			continue
 		}
 		if x, known := f.node(e.Node); e.Well && known && x.Well < e.For {
 			continue
 		}
-		if protectsPrimary(&s, e.Entry) {
+		if overrideProtectsManualPrimary(&s, e.Entry) {
 			continue
 		}
 		key := fmt.Sprintf("expire/%d", e.Entry)
@@ -49,10 +49,10 @@ func expiryOps(s state.State, f Facts) []Op {
 	return ops
 }
 
-// protectsPrimary reports whether the override with the given log index keeps picket from demoting a primary
+// overrideProtectsManualPrimary reports whether the override with the given log index keeps picket from demoting a primary
 // that an operator has promoted by hand. Such an override does not expire, because the demotion can lose
 // writes.
-func protectsPrimary(s *state.State, entry uint64) bool {
+func overrideProtectsManualPrimary(s *state.State, entry uint64) bool {
 	return slices.ContainsFunc(s.UnexpectedPrimaries(), func(p state.Primary) bool {
 		return s.Group(p.Group).UnmanagedTerm.Entry == entry || s.Node(p.Node).MaintenanceTerm.Entry == entry
 	})

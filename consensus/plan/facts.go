@@ -181,9 +181,9 @@ type FailureFact struct {
 	Age   time.Duration `json:"age"`
 }
 
-// sortFacts returns a copy of f with its lists sorted, so that the order in which they were collected does not
+// sortedFacts returns a copy of f with its lists sorted, so that the order in which they were collected does not
 // affect the plan.
-func sortFacts(f Facts) Facts {
+func sortedFacts(f Facts) Facts {
 	f.Nodes = sortedBy(f.Nodes, func(n NodeFact) string { return string(n.Name) })
 	f.Devices = sortedBy(f.Devices, func(d DeviceFact) string {
 		return string(d.Node) + "/" + d.Device + "/" + string(d.Executor)

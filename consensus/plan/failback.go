@@ -25,15 +25,15 @@ type PassedCheck struct {
 	Node  ids.Incarnation `json:"node"`
 }
 
-// NeedsInspection reports whether a group fails back only to nodes that have passed an inspection. Virtual IPs and
+// NeedsFailbackInspection reports whether a group fails back only to nodes that have passed an inspection. Virtual IPs and
 // replicated resources do not need one, because every node reports on them continuously.
-func NeedsInspection(g *state.GroupConfig) bool {
+func NeedsFailbackInspection(g *state.GroupConfig) bool {
 	return g.Failback && slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.IP == nil && r.Copies == "" })
 }
 
-// failbackCondition returns the condition for which a failback to the best node is waiting, or an empty string.
-func (p *placement) failbackCondition(owner ids.Node) string {
-	return cmp.Or(p.connectivity.failbackCondition(p.best.Node, owner), p.failbackPending)
+// unmetFailbackCondition returns the condition for which a failback to the best node is waiting, or an empty string.
+func (p *placement) unmetFailbackCondition(owner ids.Node) string {
+	return cmp.Or(p.connectivity.unmetFailbackCondition(p.best.Node, owner), p.failbackPending)
 }
 
 // missingFailbackEvidence returns what must still be shown about the best node before a failback, or an empty
@@ -43,7 +43,7 @@ func (p *placement) missingFailbackEvidence(s *state.State, x *Inspection) strin
 	case x == nil || !p.conf.Failback:
 	case len(p.connectivity.nics) > 0 && !p.connectivity.byNode[p.best.Node].carriersKnown:
 		return "that node has reported the state of its network interfaces"
-	case NeedsInspection(p.conf) && (x.Revision != s.Revision || !slices.Contains(x.Passed, PassedCheck{p.conf.Name, p.best})):
+	case NeedsFailbackInspection(p.conf) && (x.Revision != s.Revision || !slices.Contains(x.Passed, PassedCheck{p.conf.Name, p.best})):
 		return "a check has found the group's storage and programs there"
 	}
 	return ""

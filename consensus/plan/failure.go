@@ -38,7 +38,7 @@ func (f Facts) retryDelayOnNode(fl state.Failure) time.Duration {
 
 // exceedsRestartLimit reports whether a running group has failed on a node more often than its restart limit
 // allows. The node is then excluded until the restart window ends, unless no other node can run the group (see
-// retryDelay).
+// restartLimitRetryDelay).
 func exceedsRestartLimit(conf *state.GroupConfig, f state.Failure) bool {
 	return !f.Start && f.RecentCount() > max(1, conf.RestartLimit().Count)
 }
@@ -62,10 +62,10 @@ func (f Facts) failureExclusion(conf *state.GroupConfig, g *state.Group, n ids.N
 	return reason.Reason{}
 }
 
-// retryDelay returns the time left until a group that no other node can run may be retried on a node where it
+// restartLimitRetryDelay returns the time left until a group that no other node can run may be retried on a node where it
 // exceeded its restart limit, or 0 if it may be retried now. The delay counts from the latest failure on any
 // node, so that the group does not cycle through the nodes without a pause.
-func (f Facts) retryDelay(g *state.Group) time.Duration {
+func (f Facts) restartLimitRetryDelay(g *state.Group) time.Duration {
 	var left time.Duration
 	for _, fl := range g.Failures {
 		if fl.ExcludesNode() && !fl.Start {
@@ -80,7 +80,7 @@ func (f Facts) restartLimitReason(conf *state.GroupConfig, g *state.Group, fl st
 	window := conf.RestartLimit().Window
 	args := []string{"group", string(g.Name), "node", string(fl.Node), "count", strconv.Itoa(fl.RecentCount()), "window", formatDuration(window), "why", fl.Why}
 	if len(fl.Recent) > 0 { // Before format 8, wall-clock times decide instead.
-		args = append(args, "left", min(max(0, window-f.entryAge(fl.Index)), f.retryDelay(g)).Round(time.Second).String())
+		args = append(args, "left", min(max(0, window-f.pendingExpiryAge(fl.Index)), f.restartLimitRetryDelay(g)).Round(time.Second).String())
 	}
 	return reason.New(reason.FailedOften, args...)
 }

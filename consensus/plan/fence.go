@@ -31,7 +31,7 @@ func fenceOps(s state.State, f Facts, v nodeViews) []Op {
 			continue
 		}
 		if fe.Open() {
-			next := advanceFence(s, f, v, x, fe)
+			next := nextFenceOps(s, f, v, x, fe)
 			x.goingDown = x.goingDown || slices.ContainsFunc(next, func(o Op) bool { _, is := o.Cmd.(state.FenceBegin); return is })
 			ops = append(ops, next...)
 		} else if !newlyCondemned[x.node.Name] {
@@ -53,7 +53,7 @@ func fenceIntentOps(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 		if x.lost && inc.Boot == x.node.Up.Boot {
 			why = x.lostReason
 		}
-		if why.IsZero() || isBootUnmanaged(s, inc) || reliesOnlyOnExpiry(s, inc) || x.mayReconnect(s, f, v, inc) || x.isIrreplaceableOwner(s, f, v, inc) {
+		if why.IsZero() || isBootUnmanaged(s, inc) || reliesOnlyOnExpiry(s, inc) || x.mayReconnectAfterSharedOutage(s, f, v, inc) || x.isTCPBlockedSoleCandidate(s, f, v, inc) {
 			continue
 		}
 		ops = append(ops, Op{"intent/" + string(inc.Node) + "/" + string(inc.Boot), state.FenceIntent{Target: inc, Reason: why}})
@@ -61,10 +61,10 @@ func fenceIntentOps(s state.State, f Facts, v nodeViews, x nodeView) []Op {
 	return ops
 }
 
-// isIrreplaceableOwner reports whether an owner is still sending heartbeats, has lost its lease because TCP
+// isTCPBlockedSoleCandidate reports whether an owner is still sending heartbeats, has lost its lease because TCP
 // traffic does not reach it, and owns only groups that no other node could run. Powering it off would neither
 // start those groups elsewhere nor fix the firewall.
-func (x *nodeView) isIrreplaceableOwner(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
+func (x *nodeView) isTCPBlockedSoleCandidate(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
 	if !x.lost || !x.present || inc.Boot != x.node.Up.Boot || x.fact.Mute == 0 && !x.fact.Unmuted {
 		return false
 	}
@@ -73,11 +73,11 @@ func (x *nodeView) isIrreplaceableOwner(s state.State, f Facts, v nodeViews, inc
 	})
 }
 
-// mayReconnect reports whether node x became unreachable together with all other nodes and may not have had
+// mayReconnectAfterSharedOutage reports whether node x became unreachable together with all other nodes and may not have had
 // time to reconnect yet. This happens when a switch restarts, because one port can be ready long before the
 // next. The grace period is InitialDead, or only RestartGrace if fencing the boot would let one of its groups
 // run elsewhere.
-func (x *nodeView) mayReconnect(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
+func (x *nodeView) mayReconnectAfterSharedOutage(s state.State, f Facts, v nodeViews, inc ids.Incarnation) bool {
 	grace := timingOf(s).InitialDead
 	for i := range s.Groups {
 		g := &s.Groups[i]
@@ -110,9 +110,9 @@ func expireAttemptOps(s *state.State, fe *state.Fence, ff FenceFact, x *nodeView
 	return ops
 }
 
-// advanceFence returns the next operations for an open fence: a confirmation if the evidence is sufficient, or
+// nextFenceOps returns the next operations for an open fence: a confirmation if the evidence is sufficient, or
 // otherwise an attempt with the next device.
-func advanceFence(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) []Op {
+func nextFenceOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) []Op {
 	ff := f.fence(fe.ID)
 	confirm := func(ev state.Evidence) []Op {
 		return []Op{{fmt.Sprintf("confirm/%d", fe.ID), state.FenceConfirm{Fence: fe.ID, Evidence: ev}}}
@@ -220,7 +220,7 @@ func nextAttemptOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.
 			return beginAttemptOps(fe, dev, exec, fencing.OpOff)
 		}
 	}
-	devs, round := nextDevices(fe)
+	devs, round := devicesInTryOrder(fe)
 	if ff.SinceEnd >= 0 && round > 0 && ff.SinceEnd < fenceBackoff(round) {
 		return nil
 	}
@@ -317,9 +317,9 @@ func beginAttemptOps(fe *state.Fence, dev string, exec ids.Node, op fencing.Op) 
 		state.FenceBegin{Fence: fe.ID, N: n, Executor: exec, Device: dev, Op: op, Deadline: limit}}}
 }
 
-// nextDevices returns the fence's devices in level order, rotated so that the device to try next comes first.
+// devicesInTryOrder returns the fence's devices in level order, rotated so that the device to try next comes first.
 // round is the number of completed passes through the list.
-func nextDevices(fe *state.Fence) (devs []state.FenceDevice, round int) {
+func devicesInTryOrder(fe *state.Fence) (devs []state.FenceDevice, round int) {
 	devs = devicesByLevel(fe)
 	n := fe.Begun - fe.Corrected // Corrected devices are tried immediately.
 	at := n % len(devs)

@@ -104,7 +104,7 @@ func (w *world) maxRounds() int { return 200 + 4*len(w.s.Groups) }
 // planner's remaining work. It modifies neither s nor f.
 func Simulate(s state.State, f Facts, a Assumptions) Forecast {
 	a.Cannot = f.Cannot
-	return simulateAllOrders(func() *world { return newWorld(s, f, a) })
+	return simulateStopOrders(func() *world { return newWorld(s, f, a) })
 }
 
 // SimulateEntry predicts what would happen if entry e, such as a new configuration, were applied now. If the
@@ -113,7 +113,7 @@ func SimulateEntry(s state.State, f Facts, e state.Entry, a Assumptions) (Foreca
 	if _, r := state.Apply(s, s.Index+1, e); !r.OK() {
 		return Forecast{}, r
 	}
-	return simulateAllOrders(func() *world {
+	return simulateStopOrders(func() *world {
 		w := newWorld(s, f, a)
 		w.s, _ = state.Apply(w.s, s.Index+1, e)
 		w.declareWatchdogs()
@@ -121,11 +121,11 @@ func SimulateEntry(s state.State, f Facts, e state.Entry, a Assumptions) (Foreca
 	}), state.Result{}
 }
 
-// simulateAllOrders runs the forecast for the world that makeWorld returns. If several groups must stop, the
+// simulateStopOrders runs the forecast for the world that makeWorld returns. If several groups must stop, the
 // order in which they finish is unknown, and constraints or group limits can make the placement depend on that
 // order. In that case it repeats the forecast with different orders and adds a StepUnsure for each group whose
 // final owner varies.
-func simulateAllOrders(makeWorld func() *world) Forecast {
+func simulateStopOrders(makeWorld func() *world) Forecast {
 	w := makeWorld()
 	out := w.run()
 	stops := 0
@@ -182,7 +182,7 @@ func describeLocations(list []ids.Node) string {
 
 // run advances the world until nothing more happens, and returns the forecast.
 func (w *world) run() Forecast {
-	w.countQuorum()
+	w.recordQuorumCounts()
 	w.settleConnectivity()
 	if !w.out.Quorum {
 		w.recordQuorumLoss()

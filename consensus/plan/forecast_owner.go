@@ -13,7 +13,7 @@ import (
 func (w *world) stepOwner(g state.Group) bool {
 	n := g.Owner.Node
 	switch {
-	case g.Epoch == 0 || !w.isAlive(n) || !w.isOwnerCurrent(&g):
+	case g.Epoch == 0 || !w.isAlive(n) || !w.isOwnerLatestUnfencedBoot(&g):
 		return false
 	case w.s.IsUnmanaged(&g) && g.Phase != state.PhaseRevoked:
 		w.recordDeferredUpdate(g)
@@ -63,9 +63,9 @@ func (w *world) stepOwner(g state.Group) bool {
 	return false
 }
 
-// isOwnerCurrent reports whether the boot that owns the group is its node's latest boot and is not marked for
+// isOwnerLatestUnfencedBoot reports whether the boot that owns the group is its node's latest boot and is not marked for
 // fencing.
-func (w *world) isOwnerCurrent(g *state.Group) bool {
+func (w *world) isOwnerLatestUnfencedBoot(g *state.Group) bool {
 	n := w.s.Node(g.Owner.Node)
 	return n != nil && n.Up.Boot == g.Owner.Boot && !w.s.IsMarkedForFencing(g.Owner.Node, g.Owner.Boot)
 }
@@ -120,7 +120,7 @@ func (w *world) recordDeferredUpdate(g state.Group) {
 		Kind:   StepLater,
 		Node:   g.Owner.Node,
 		Group:  g.Name,
-		Reason: suspensionReason(w.s, w.f, &g),
+		Reason: unmanagedOrMaintenanceReason(w.s, w.f, &g),
 		Text: fmt.Sprintf("group %s is not changed while it is unmanaged or its node is in maintenance mode; afterward, %s %s", g.Name,
 			g.Owner.Node, changes),
 	})

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// countQuorum counts the voters before and after the assumed failure, and records whether quorum remains.
-func (w *world) countQuorum() {
+// recordQuorumCounts counts the voters before and after the assumed failure, and records whether quorum remains.
+func (w *world) recordQuorumCounts() {
 	for _, x := range w.f.Nodes {
 		if !x.Voter {
 			continue
@@ -22,15 +22,15 @@ func (w *world) countQuorum() {
 			}
 		}
 	}
-	w.countWitnessVote()
+	w.addWitnessVoteToCounts()
 	w.out.Apart = w.blockedVoters()
 	w.out.Left -= len(w.out.Apart)
 	w.out.Needed = w.out.Voters/2 + 1
 	w.out.Quorum = w.out.Left >= w.out.Needed
 }
 
-// countWitnessVote adds the witness vote of a two-node cluster to the voter counts.
-func (w *world) countWitnessVote() {
+// addWitnessVoteToCounts adds the witness vote of a two-node cluster to the voter counts.
+func (w *world) addWitnessVoteToCounts() {
 	t := w.f.Vote
 	if !t.IsVoter() {
 		return
@@ -121,7 +121,7 @@ func (w *world) recordQuorumLoss() {
 			continue
 		}
 		v := GroupView{Name: g.Name, State: "held", Reason: why}
-		if w.isLost(g.Owner.Node) || !w.isOwnerCurrent(&g) {
+		if w.isLost(g.Owner.Node) || !w.isOwnerLatestUnfencedBoot(&g) {
 			w.addStep(Step{
 				Kind:   StepHeld,
 				Group:  g.Name,

@@ -42,9 +42,9 @@ const (
 // newWorld returns a world in which every wait that depends only on time has elapsed. It copies the parts of s
 // and f that the forecast modifies.
 func newWorld(s state.State, f Facts, a Assumptions) *world {
-	f = sortFacts(f).AtSteadyState(s) // Both calls copy slices that the forecast modifies.
-	f.Revokes = nil                   // Every owner that is asked to stop a group does so.
-	f.Lapses = nil                    // finishLapseWaits sets these after the fence devices have been tried.
+	f = sortedFacts(f).AtSteadyState(s) // Both calls copy slices that the forecast modifies.
+	f.Revokes = nil                     // Every owner that is asked to stop a group does so.
+	f.Lapses = nil                      // finishLapseWaits sets these after the fence devices have been tried.
 	s.Groups = slices.Clone(s.Groups)
 	for i := range s.Groups {
 		s.Groups[i].Left = nil // Nodes that the group had to leave have been healthy for long enough.
@@ -148,7 +148,7 @@ func (w *world) isHeard(n ids.Node) bool {
 // stepPlanner runs the planner and applies its operations. It reports whether any of them was applied.
 func (w *world) stepPlanner() bool {
 	progressed := false
-	p, _, _ := decideOps(w.s, sortFacts(w.f))
+	p, _, _ := decideOps(w.s, sortedFacts(w.f))
 	for _, op := range p.Ops {
 		if b, ok := op.Cmd.(state.FenceBegin); ok && b.Op == fencing.OpOff && w.attemptsExhausted(b.Fence) {
 			continue
@@ -158,7 +158,7 @@ func (w *world) stepPlanner() bool {
 			continue // An earlier operation of the same plan conflicts with this one.
 		}
 		progressed = true
-		w.recordStep(before, op.Cmd)
+		w.recordAppliedCommand(before, op.Cmd)
 	}
 	return progressed
 }
@@ -190,9 +190,9 @@ func (w *world) attemptsExhausted(fence uint64) bool {
 	return fe.Begun >= w.attemptLimits[fence]
 }
 
-// recordStep adds the step for an applied command, and updates the facts as the leader would. before is the
+// recordAppliedCommand adds the step for an applied command, and updates the facts as the leader would. before is the
 // state before the command.
-func (w *world) recordStep(before state.State, cmd state.Command) {
+func (w *world) recordAppliedCommand(before state.State, cmd state.Command) {
 	switch c := cmd.(type) {
 	case state.FenceIntent:
 		w.f.Fences = append(w.f.Fences, FenceFact{ID: w.s.Index, SinceProof: -1, SinceEnd: -1, SinceIntent: maxAge})

@@ -26,7 +26,7 @@ func FuzzReadInput(f *testing.F) {
 		if err != nil || len(state.Check(in.State)) != 0 {
 			return
 		}
-		p, _ := in.Replay()
+		p, _ := in.ReplayAndCompare()
 		_ = plan.Render(p)
 	})
 }

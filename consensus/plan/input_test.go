@@ -26,7 +26,7 @@ func checkReplay(t *testing.T, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, same := in.Replay()
+	p, same := in.ReplayAndCompare()
 	if !same {
 		t.Errorf("%s: the replay produced a different decision: %s", path, cmp.Diff(strings.Join(in.Decided, "\n")+"\n", plan.Render(p)))
 	}
@@ -74,12 +74,12 @@ func TestInputRoundTrip(t *testing.T) {
 	if err != nil || string(reencoded) != string(b) {
 		t.Errorf("the input changed after decoding and encoding it again: %v", err)
 	}
-	p, same := decoded.Replay()
+	p, same := decoded.ReplayAndCompare()
 	if !same || len(p.Ops) != 1 || !strings.HasPrefix(p.Ops[0].Key, "intent/n1") {
 		t.Errorf("same %t: %s", same, plan.Render(p))
 	}
 	decoded.Decided[0] = "do something else"
-	if _, same := decoded.Replay(); same {
+	if _, same := decoded.ReplayAndCompare(); same {
 		t.Error("Replay reports a different decision as the same")
 	}
 	golden, err := os.ReadFile(filepath.Join("testdata", "scenarios", "saved.json"))
@@ -158,7 +158,7 @@ func FuzzDecodeInput(f *testing.F) {
 		if err != nil {
 			return
 		}
-		in.Replay()
+		in.ReplayAndCompare()
 	})
 }
 
@@ -191,7 +191,7 @@ func TestReplayIgnoresOnlyWording(t *testing.T) {
 			t.Fatalf("%s: the saved decision does not contain %q", c.name, c.old)
 		}
 		in.Decided = strings.Split(strings.Replace(then, c.old, c.new, 1), "\n")
-		p, same := in.Replay()
+		p, same := in.ReplayAndCompare()
 		if plan.Render(p) == then+"\n" {
 			t.Fatal("the saved decision has the current wording")
 		}

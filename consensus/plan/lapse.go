@@ -38,17 +38,17 @@ func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 			}
 			continue
 		}
-		if why := expiryReason(s, f, v, g); !why.IsZero() {
+		if why := addressLapseReason(s, f, v, g); !why.IsZero() {
 			ops = append(ops, Op{"lapse/" + string(g.Name), state.Lapse{Group: g.Name, Epoch: g.Epoch, Why: why}})
 		}
 	}
 	return ops
 }
 
-// expiryReason returns the reason to stop renewing the addresses of group g, or the zero Reason. Renewals stop
+// addressLapseReason returns the reason to stop renewing the addresses of group g, or the zero Reason. Renewals stop
 // if everything that the owner may be running expires automatically, and the owner is lost, is being fenced or
 // cannot stop the group.
-func expiryReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
+func addressLapseReason(s state.State, f Facts, v nodeViews, g *state.Group) reason.Reason {
 	if _, ok := g.ExpiresAfter(); !ok || !s.FormatEnabled(7) || s.IsUnmanaged(g) {
 		return reason.Reason{}
 	}

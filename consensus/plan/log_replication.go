@@ -37,9 +37,9 @@ func (f Facts) AtSteadyState(s state.State) Facts {
 	return f
 }
 
-// logProblem returns the reason why the node's Raft log replication prevents a grant to it, or the zero Reason.
+// replicationProblem returns the reason why the node's Raft log replication prevents a grant to it, or the zero Reason.
 // A lag shorter than t.Dead is not a problem.
-func (x *nodeView) logProblem(t state.Timing) reason.Reason {
+func (x *nodeView) replicationProblem(t state.Timing) reason.Reason {
 	n := string(x.node.Name)
 	switch f := x.fact; {
 	case x.self:
@@ -54,14 +54,14 @@ func (x *nodeView) logProblem(t state.Timing) reason.Reason {
 	return reason.Reason{}
 }
 
-// logExclusion returns the reason why Raft log replication excludes node n from owning group g, or the zero
+// logReplicationExclusion returns the reason why Raft log replication excludes node n from owning group g, or the zero
 // Reason. It never excludes the current owner: an owner that cannot renew its lease becomes lost under rule 20,
 // and any other owner is healthy.
-func (v nodeViews) logExclusion(s state.State, g *state.Group, n ids.Node) reason.Reason {
+func (v nodeViews) logReplicationExclusion(s state.State, g *state.Group, n ids.Node) reason.Reason {
 	if g.Epoch != 0 && g.Owner.Node == n {
 		return reason.Reason{}
 	}
-	return v.get(n).logProblem(timingOf(s))
+	return v.get(n).replicationProblem(timingOf(s))
 }
 
 // chooseLastResort picks an excluded node for an unowned group that has no eligible node. In order of
@@ -70,7 +70,7 @@ func (v nodeViews) logExclusion(s state.State, g *state.Group, n ids.Node) reaso
 //   - a node that is low on disk space, or one that lags by less than half a lease but is storing entries and
 //     will therefore learn of the grant in time (a node that lags by more than a lease could not hold one);
 //   - a quarantined node, which may fail again, but without which the group would not run at all;
-//   - after retryDelay, a node on which the group exceeded its restart limit, because the cause may have gone
+//   - after restartLimitRetryDelay, a node on which the group exceeded its restart limit, because the cause may have gone
 //     away;
 //   - a node with a start blocker, because only a start can show whether the blocker is real.
 func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherExclusion func(ids.Node) reason.Reason) {
@@ -90,7 +90,7 @@ func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherE
 			return
 		}
 	}
-	mayRetry := s.FormatEnabled(8) && f.retryDelay(p.group) == 0
+	mayRetry := s.FormatEnabled(8) && f.restartLimitRetryDelay(p.group) == 0
 	for i, verdict := range p.verdicts {
 		if !mayRetry || verdict.Reason.Code != reason.FailedOften {
 			continue
@@ -108,14 +108,14 @@ func (p *placement) chooseLastResort(s state.State, f Facts, v nodeViews, otherE
 	}
 }
 
-// unconfirmedNodeReason returns a reason to wait if the best node has yet to show that it is alive and stores
+// livenessWaitReason returns a reason to wait if the best node has yet to show that it is alive and stores
 // the Raft log, and otherwise the zero Reason.
 //
 // A node that has missed two heartbeats may have just failed, as is typical of the previous leader. No group is
 // granted to it or released for it until it sends a heartbeat or is declared lost. In addition, if nothing has
 // been written for a whole lease, a hung disk looks the same as an idle one, so the leader writes an entry to
 // find out. The wait normally lasts one heartbeat.
-func (p *placement) unconfirmedNodeReason(s state.State, v nodeViews) reason.Reason {
+func (p *placement) livenessWaitReason(s state.State, v nodeViews) reason.Reason {
 	x, t := v.get(p.best.Node), timingOf(s)
 	switch {
 	case x.self || (p.group.Epoch != 0 && p.group.Owner == p.best):
@@ -132,14 +132,14 @@ func (p *placement) unconfirmedNodeReason(s state.State, v nodeViews) reason.Rea
 // warning.
 const logWarningFactor = 3
 
-// logConditions reports the online nodes that do not receive or store the Raft log.
-func logConditions(s state.State, v nodeViews) []Condition {
+// logReplicationConditions reports the online nodes that do not receive or store the Raft log.
+func logReplicationConditions(s state.State, v nodeViews) []Condition {
 	var out []Condition
 	t := timingOf(s)
 	t.Dead *= logWarningFactor
 	for i := range v {
 		x := &v[i]
-		if r := x.logProblem(t); x.state() == "online" && (r.Code == reason.LogUnreached || r.Code == reason.LogStands) {
+		if r := x.replicationProblem(t); x.state() == "online" && (r.Code == reason.LogUnreached || r.Code == reason.LogStands) {
 			out = append(out, Condition{string(x.node.Name), r})
 		}
 	}

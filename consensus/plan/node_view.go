@@ -243,9 +243,9 @@ func (v nodeViews) export(f Facts) []NodeView {
 func (x nodeView) state() string {
 	n := x.node
 	switch {
-	case x.isCondemned() && x.fenceOpen:
+	case x.isMarkedForFencing() && x.fenceOpen:
 		return "fencing"
-	case x.isCondemned():
+	case x.isMarkedForFencing():
 		return "fenced"
 	case n.Left:
 		return "left"
@@ -259,8 +259,8 @@ func (x nodeView) state() string {
 	return "joining"
 }
 
-// isCondemned reports whether the Raft log has marked the node's latest announced boot for fencing.
-func (x nodeView) isCondemned() bool {
+// isMarkedForFencing reports whether the Raft log has marked the node's latest announced boot for fencing.
+func (x nodeView) isMarkedForFencing() bool {
 	for _, b := range x.node.Condemned {
 		if b == x.node.Up.Boot {
 			return true

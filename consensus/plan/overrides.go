@@ -13,7 +13,7 @@ func (f Facts) describeExpiry(t state.OverrideExpiry) string {
 	if t.IsZero() {
 		return "until an operator ends it"
 	}
-	return "for another " + formatDuration(max(0, t.For-f.entryAge(t.Entry)).Round(time.Second))
+	return "for another " + formatDuration(max(0, t.For-f.pendingExpiryAge(t.Entry)).Round(time.Second))
 }
 
 func maintenanceReason(f Facts, n *state.Node) reason.Reason {
@@ -43,9 +43,9 @@ func banReason(f Facts, g *state.Group, n ids.Node) reason.Reason {
 	return reason.New(reason.GroupBanned, "group", string(g.Name), "node", string(n), "until", f.describeExpiry(b.Term))
 }
 
-// suspensionReason returns the reason why picket does not act on an owned group: the group is unmanaged, or its
+// unmanagedOrMaintenanceReason returns the reason why picket does not act on an owned group: the group is unmanaged, or its
 // owner is in maintenance mode. It returns the zero Reason if neither applies.
-func suspensionReason(s state.State, f Facts, g *state.Group) reason.Reason {
+func unmanagedOrMaintenanceReason(s state.State, f Facts, g *state.Group) reason.Reason {
 	switch {
 	case !s.IsUnmanaged(g):
 		return reason.Reason{}

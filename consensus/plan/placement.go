@@ -34,7 +34,7 @@ type placement struct {
 	// avoided lists the nodes that run or are about to run a group that this group's anti-colocation
 	// constraints name. displaced lists the nodes that run a group whose constraints name this group, and which
 	// would therefore have to leave. idle is true if this group would not start even if its node were free (see
-	// constraints.isIdle).
+	// constraints.wouldNotStartNow).
 	avoided, displaced []neighbour
 	idle               bool
 }
@@ -42,7 +42,7 @@ type placement struct {
 // computePlacements returns a placement for every group, owned or not, in the order of s.Groups.
 func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 	v.computeExclusions(s, f)
-	v.countOwnedGroups(s)
+	v.fillGroupCounts(s)
 	out := make([]placement, len(s.Groups))
 	reserved, quorumShutdown := s.Reserved(), quorumShutdownReason(s, f)
 	for i := range s.Groups {
@@ -53,16 +53,16 @@ func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 		p := &out[i]
 		if p.conf != nil {
 			p.reportsOverdue = len(s.Replicas) > 0 && p.group.Epoch == 0 && f.outage(p.group).Unowned >= ReplicaReportTimeout
-			r.findNeighbours(out, i)
+			r.fillAvoidedAndDisplaced(out, i)
 			p.chooseNode(s, f, v, reserved, r, out, i)
 		}
 		if g := p.group; (g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted) && v.canRevoke(g) {
 			p.releaseReason = p.findReleaseReason(s, f, v.get(g.Owner.Node), reserved, r, out, i)
 		}
-		p.idle = r.isIdle(out, i)
+		p.idle = r.wouldNotStartNow(out, i)
 		p.reserveSlot(v)
 	}
-	r.orderReleases(v, out)
+	r.delayReleasesForDependents(v, out)
 	return out
 }
 
@@ -98,7 +98,7 @@ func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved sta
 			excluded = p.addressProbeExclusion(&s, f, n)
 		}
 		if excluded.IsZero() {
-			excluded = v.logExclusion(s, p.group, n)
+			excluded = v.logReplicationExclusion(s, p.group, n)
 		}
 		if excluded.IsZero() { // Checked this late so that it implies that the Raft log has no other objection to the node.
 			excluded = v.get(n).quarantine
@@ -145,16 +145,16 @@ func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved sta
 		p.waitReason = unmanagedReason(f, p.group)
 	case p.waitReason.IsZero():
 		if p.waitReason = r.startWaitReason(s, v, all, at); p.waitReason.IsZero() {
-			p.waitReason = p.pendingReplicaReport(&s)
+			p.waitReason = p.replicaReportWaitReason(&s)
 		}
 	}
 	for i := range p.verdicts {
 		if p.verdicts[i].Is != "excluded" {
 			p.verdicts[i].Reason = v.get(p.verdicts[i].Node).eligible
-			if at := slices.IndexFunc(p.group.Failures, penalizesNode(p.verdicts[i].Node)); at >= 0 && (p.group.Epoch == 0 || p.group.Owner.Node != p.verdicts[i].Node) {
+			if at := slices.IndexFunc(p.group.Failures, penalizesNodeFunc(p.verdicts[i].Node)); at >= 0 && (p.group.Epoch == 0 || p.group.Owner.Node != p.verdicts[i].Node) {
 				p.verdicts[i].Reason = failureReason(&s, p.group, p.group.Failures[at])
 			}
-			if worse := p.connectivity.nodeReason(p.verdicts[i].Node); !worse.IsZero() {
+			if worse := p.connectivity.deficitReasonAgainstBest(p.verdicts[i].Node); !worse.IsZero() {
 				p.verdicts[i].Reason = worse
 			}
 		}
@@ -177,7 +177,7 @@ func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reas
 	case p.chosenByScore(s):
 		return reason.New(reason.BestCopy, "node", string(best))
 	case eligible > 1 && p.connectivity.nodes != nil && p.connectivity.nodes[0] != best:
-		worse := p.connectivity.nodeReason(p.connectivity.nodes[0])
+		worse := p.connectivity.deficitReasonAgainstBest(p.connectivity.nodes[0])
 		if worse.IsZero() {
 			worse = p.group.Why // The difference that caused the release may no longer exist.
 		}
@@ -191,14 +191,14 @@ func (p *placement) choiceReason(s *state.State, v nodeViews, eligible int) reas
 // failurePenalty returns 1 if the group left node n or is excluded from it because of a failure, and 0
 // otherwise.
 func failurePenalty(g *state.Group, n ids.Node) int {
-	if slices.ContainsFunc(g.Failures, penalizesNode(n)) {
+	if slices.ContainsFunc(g.Failures, penalizesNodeFunc(n)) {
 		return 1
 	}
 	return 0
 }
 
-// penalizesNode returns a function that reports whether a failure ranks node n after the other nodes.
-func penalizesNode(n ids.Node) func(state.Failure) bool {
+// penalizesNodeFunc returns a function that reports whether a failure ranks node n after the other nodes.
+func penalizesNodeFunc(n ids.Node) func(state.Failure) bool {
 	return func(f state.Failure) bool { return f.Node == n && (f.Away || f.ExcludesNode()) }
 }
 
@@ -244,7 +244,7 @@ func (p *placement) grantWaitReason(s state.State, f Facts, v nodeViews, order [
 	if nic := p.connectivity.nicDownEverywhere(); nic != "" {
 		return reason.New(reason.CarrierWaits, "interface", nic)
 	}
-	return p.unconfirmedNodeReason(s, v)
+	return p.livenessWaitReason(s, v)
 }
 
 // groupExclusion returns the reason why the named node may not own the group because of the node's own state,
@@ -279,11 +279,11 @@ func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 	switch {
 	case x.node.Role != state.Member:
 		return reason.New(reason.NodeWitness, "node", n)
-	case (x.isCondemned() || !x.present) && !x.rejoinReason().IsZero():
+	case (x.isMarkedForFencing() || !x.present) && !x.rejoinReason().IsZero():
 		return x.rejoinReason()
-	case x.isCondemned() && s.OpenFence(name, x.node.Up.Boot) != nil:
+	case x.isMarkedForFencing() && s.OpenFence(name, x.node.Up.Boot) != nil:
 		return reason.New(reason.NodeFencing, "node", n)
-	case x.isCondemned():
+	case x.isMarkedForFencing():
 		return x.fencedReason()
 	case x.node.Left || x.node.Leaving || x.fact.Leaving:
 		return reason.New(reason.NodeLeft, "node", n)
@@ -299,17 +299,17 @@ func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 		return reason.New(reason.WatchdogMissing, "node", n)
 	case s.HasPendingPowerOff(name):
 		return reason.New(reason.LateAttempt, "node", n)
-	case x.markedForFencing || mayBePoweredOff(s, name):
+	case x.markedForFencing || hasOpenFenceWithDevice(s, name):
 		return reason.New(reason.NodeFencing, "node", n)
 	}
 	return reason.Reason{}
 }
 
-// mayBePoweredOff reports whether the node has an open fence with a fence device. The machine may still have to
+// hasOpenFenceWithDevice reports whether the node has an open fence with a fence device. The machine may still have to
 // be powered off to confirm the fence of an earlier boot, and that is refused once the new boot owns a group.
 // So the new boot is granted nothing until the fence is confirmed, which normally takes only one of its
 // heartbeats.
-func mayBePoweredOff(s state.State, name ids.Node) bool {
+func hasOpenFenceWithDevice(s state.State, name ids.Node) bool {
 	for i := range s.Fences {
 		if f := &s.Fences[i]; f.Open() && f.Target.Node == name && len(f.Devices) > 0 {
 			return true
@@ -418,7 +418,7 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 		}
 		return worse
 	}
-	if p.conf.Failback && p.isPreferred(p.best.Node, x.node.Name) && p.failbackCondition(x.node.Name) == "" {
+	if p.conf.Failback && p.isPreferred(p.best.Node, x.node.Name) && p.unmetFailbackCondition(x.node.Name) == "" {
 		return reason.New(reason.Failback, "node", string(p.best.Node))
 	}
 	return reason.Reason{}

@@ -97,7 +97,7 @@ const (
 // Decide returns the plan for state s and facts f, and modifies neither. It assesses the nodes, decides on
 // fencing, places the groups, and then derives the status from the same intermediate results.
 func Decide(s state.State, f Facts) Plan {
-	f = sortFacts(f)
+	f = sortedFacts(f)
 	p, v, placements := decideOps(s, f)
 	p.Nodes = v.export(f)
 	p.Groups = groupViews(s, f, v, placements)
@@ -115,11 +115,11 @@ func Decide(s state.State, f Facts) Plan {
 // forecast calls it directly, because it needs the status only at the end. The facts must be sorted.
 func decideOps(s state.State, f Facts) (Plan, nodeViews, []placement) {
 	v := assessNodes(s, f)
-	p := Plan{Ops: slices.Concat(expiryOps(s, f), quarantineOps(s))}
+	p := Plan{Ops: slices.Concat(dueExpiryOps(s, f), quarantineOps(s))}
 	p.Ops = append(p.Ops, dropOpsIfDiverged(&s, f, fenceOps(s, f, v))...)
 	v.markForFencing(p.Ops)
 	if x := v.get(f.Self); x != nil {
-		p.Yield = len(fenceIntentOps(s, f, v, *x)) > 0 || mustYieldForPowerOff(s, v, x)
+		p.Yield = len(fenceIntentOps(s, f, v, *x)) > 0 || mustYieldLeadershipForPowerOff(s, v, x)
 	}
 	p.Ops = append(p.Ops, dropOpsIfDiverged(&s, f, lapseOps(s, f, v))...)
 	placements := computePlacements(s, f, v)

@@ -89,9 +89,9 @@ func racedWithReboot(s state.State, x *nodeView, fe *state.Fence, a state.Attemp
 		a.Begin < x.node.Up.Gen && x.node.Up.Gen <= a.End && x.isNewestBootHeard()
 }
 
-// mustYieldForPowerOff reports whether the leader's own machine must be powered off to confirm the fence of an
+// mustYieldLeadershipForPowerOff reports whether the leader's own machine must be powered off to confirm the fence of an
 // earlier boot. Another node must become leader to do that.
-func mustYieldForPowerOff(s state.State, v nodeViews, x *nodeView) bool {
+func mustYieldLeadershipForPowerOff(s state.State, v nodeViews, x *nodeView) bool {
 	for i := range s.Fences {
 		if fe := &s.Fences[i]; fe.Open() && fe.Target.Node == x.node.Name && s.FormatEnabled(7) && !s.IsFenceSuspended(fe) &&
 			rebootEvidenceProblem(&s, x, fe) != "" && powerOffSkipReason(s, v, x, fe) == "" {

@@ -12,9 +12,9 @@ import (
 // with each further eviction, and resets once the node has been healthy for state.EvictionRetention.
 const baseRecoveryTime = 10 * time.Second
 
-// recoveryTime returns how long node n has been healthy since group g had to leave it, and how long it must be
+// healthyTimeSinceEviction returns how long node n has been healthy since group g had to leave it, and how long it must be
 // before the group returns. Both are 0 if no eviction is recorded.
-func (f Facts) recoveryTime(g *state.Group, n ids.Node) (healthyFor, required time.Duration) {
+func (f Facts) healthyTimeSinceEviction(g *state.Group, n ids.Node) (healthyFor, required time.Duration) {
 	l := g.EvictionFrom(n)
 	if l == nil || l.Count == 0 {
 		return 0, 0
@@ -24,5 +24,5 @@ func (f Facts) recoveryTime(g *state.Group, n ids.Node) (healthyFor, required ti
 	for i := 1; i < l.Count && required < state.EvictionRetention; i++ {
 		required *= 2
 	}
-	return min(x.Well, f.entryAge(l.Entry)), min(required, state.EvictionRetention)
+	return min(x.Well, f.pendingExpiryAge(l.Entry)), min(required, state.EvictionRetention)
 }

@@ -31,7 +31,7 @@ func repeatedFailureTrouble(s state.State, g *state.Group) Trouble {
 	if count < repeatedFailureThreshold {
 		return Trouble{}
 	}
-	why, fix := splitCause(newest.Why)
+	why, fix := splitCauseAndFix(newest.Why)
 	t := Trouble{
 		Code:   reason.FailedOften,
 		Action: fix,

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Replay makes the saved decision again and reports whether the result is the same. It compares operations, states,
+// ReplayAndCompare makes the saved decision again and reports whether the result is the same. It compares operations, states,
 // reason codes and their structured arguments, and ignores wording, which differs between versions.
-func (in Input) Replay() (Plan, bool) {
+func (in Input) ReplayAndCompare() (Plan, bool) {
 	p := Decide(in.State, in.Facts)
 	return p, slices.EqualFunc(in.Decided, renderLines(p), func(then, now string) bool {
 		return parseLine(then).equal(parseLine(now))

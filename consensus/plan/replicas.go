@@ -125,11 +125,11 @@ func (p *placement) countDegradedReplicas(s *state.State, n ids.Node) (count int
 	return count
 }
 
-// pendingReplicaReport returns a reason that names a replica whose report the grant must wait for, or the zero
+// replicaReportWaitReason returns a reason that names a replica whose report the grant must wait for, or the zero
 // Reason. The replica on the best node must have been checked since the previous ownership ended. If scores
 // decide the owner, so must the replicas on all eligible nodes. A new group also waits for the clones on the
 // nodes that it prefers, because all clones are started at the same time.
-func (p *placement) pendingReplicaReport(s *state.State) reason.Reason {
+func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
 	for _, verdict := range p.verdicts {
 		if verdict.Is == "chosen" || p.group.LastEpoch != 0 {
 			break
@@ -178,7 +178,7 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 	if v := findVerdict(reason.CopyUnheard, reason.CopyBusy); v != nil {
 		return "starting", v.Reason
 	}
-	fallbacks := p.fallbacks(s, views)
+	fallbacks := p.outdatedReplicaFallbacks(s, views)
 	best, maybeBetter := p.bestFallback(fallbacks)
 	if best == nil {
 		return "", reason.Reason{}
@@ -197,7 +197,7 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 	for _, n := range nodes {
 		// This node is up and has all the data, so no loss needs to be accepted. The real cause is whatever
 		// excludes the node.
-		if x := views.get(n); x != nil && x.present && !x.lost && !x.isCondemned() && HasUsableReplicas(s, p.conf, n) {
+		if x := views.get(n); x != nil && x.present && !x.lost && !x.isMarkedForFencing() && HasUsableReplicas(s, p.conf, n) {
 			if slices.Contains(p.conf.Nodes, n) {
 				return "", reason.Reason{}
 			}

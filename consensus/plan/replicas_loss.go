@@ -47,16 +47,16 @@ func (f fallback) compare(o fallback) int {
 	return cmp.Or(cmp.Compare(f.grade, o.grade), cmp.Compare(f.inSyncUntil, o.inSyncUntil))
 }
 
-// fallbacks lists the group's nodes that may lack acknowledged writes, regardless of any other reason that
+// outdatedReplicaFallbacks lists the group's nodes that may lack acknowledged writes, regardless of any other reason that
 // excludes them.
-func (p *placement) fallbacks(s *state.State, views nodeViews) (out []fallback) {
+func (p *placement) outdatedReplicaFallbacks(s *state.State, views nodeViews) (out []fallback) {
 	for _, v := range p.verdicts {
 		r, b := s.MissingWrites(p.conf, v.Node)
 		x := views.get(v.Node)
 		if b == nil || x == nil || x.node.Role != state.Member {
 			continue
 		}
-		f := fallback{resource: r, behind: *b, available: x.present && !x.lost && !x.isCondemned(), grade: gradeUnknown}
+		f := fallback{resource: r, behind: *b, available: x.present && !x.lost && !x.isMarkedForFencing(), grade: gradeUnknown}
 		replica, c := s.Replica(r), s.Copy(r, v.Node)
 		if b.At != 0 {
 			f.inSyncUntil = b.Since

@@ -61,14 +61,14 @@ func replicaCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n id
 	}
 }
 
-// isSameReplica reports whether two reasons refer to the same node and resource.
-func isSameReplica(a, b reason.Reason) bool {
+// concernSameReplica reports whether two reasons refer to the same node and resource.
+func concernSameReplica(a, b reason.Reason) bool {
 	return a.Get("node") == b.Get("node") && a.Get("resource") == b.Get("resource")
 }
 
-// primaryFailure returns the reason for a failed replica on the group's owner, which keeps the other replicas
+// primaryFailureReason returns the reason for a failed replica on the group's owner, which keeps the other replicas
 // from catching up. It returns the zero Reason if the plan has no such condition.
-func primaryFailure(p Plan, g *state.Group) reason.Reason {
+func primaryFailureReason(p Plan, g *state.Group) reason.Reason {
 	for _, c := range p.Conditions {
 		if c.Subject == string(g.Name) && c.Reason.Code == reason.CopyFailed && c.Reason.Get("node") == string(g.Owner.Node) {
 			return c.Reason

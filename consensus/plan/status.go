@@ -58,14 +58,14 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 			return "held", why
 		}
 		if isBootUnmanaged(s, g.Owner) {
-			why := suspensionReason(s, f, g)
+			why := unmanagedOrMaintenanceReason(s, f, g)
 			end := "run: " + resumeCommand(why)
 			if p.conf != nil && !hasFailoverTarget(s, f, v, g) {
 				end = "no other node is eligible to run the group; fix the cause that picket why " + string(g.Name) + " shows, then " + end
 			}
 			return "held", reason.New(reason.WaitsForHandsOff, "node", owner, "why", why.Text(), "end", end)
 		}
-		if x.isIrreplaceableOwner(s, f, v, g.Owner) {
+		if x.isTCPBlockedSoleCandidate(s, f, v, g.Owner) {
 			return "held", reason.New(reason.OwnerUnreached, "node", owner)
 		}
 		if x.hasUnannouncedBoot() {
@@ -73,7 +73,7 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 		}
 		return "held", reason.New(reason.WaitsForFence, "node", owner)
 	}
-	if why := suspensionReason(s, f, g); !why.IsZero() && g.Phase != state.PhaseRevoked && g.Phase != state.PhaseStopFailed {
+	if why := unmanagedOrMaintenanceReason(s, f, g); !why.IsZero() && g.Phase != state.PhaseRevoked && g.Phase != state.PhaseStopFailed {
 		return "unmanaged", why
 	}
 	activity := f.activity(g)

@@ -27,9 +27,9 @@ type Survival struct {
 // uses only a.Goes.
 func PredictSurvival(s state.State, f Facts, a Assumptions) []Survival {
 	var out []Survival
-	f = sortFacts(f)
+	f = sortedFacts(f)
 	for _, x := range assessNodes(s, f) {
-		if !x.present || x.lost || x.isCondemned() || !x.storesLog {
+		if !x.present || x.lost || x.isMarkedForFencing() || !x.storesLog {
 			continue
 		}
 		out = append(out, simulateNodeLoss(s, f, Assumptions{Lost: []ids.Node{x.node.Name}, Proof: ProofChecked, Goes: a.Goes}))
@@ -40,7 +40,7 @@ func PredictSurvival(s state.State, f Facts, a Assumptions) []Survival {
 // simulateNodeLoss predicts the effect of the failure of a.Lost[0].
 func simulateNodeLoss(s state.State, f Facts, a Assumptions) Survival {
 	n, w := a.Lost[0], newWorld(s, f, a)
-	w.countQuorum()
+	w.recordQuorumCounts()
 	if w.out.Quorum && len(s.OwningBoots(n)) == 0 {
 		return Survival{Node: n, OK: true} // The node owns nothing, so only its vote matters.
 	}
@@ -57,7 +57,7 @@ func simulateNodeLoss(s state.State, f Facts, a Assumptions) Survival {
 	case !out.OK:
 		for i := range r.Groups {
 			if r.Groups[i].Name == r.Down[0] {
-				out.Reason = followDependencies(r.Groups, &r.Groups[i]).reasonWithoutNode(n)
+				out.Reason = lastAwaitedGroup(r.Groups, &r.Groups[i]).reasonWithoutNode(n)
 			}
 		}
 	}

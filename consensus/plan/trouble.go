@@ -43,15 +43,15 @@ func (t Trouble) Text() string {
 
 // Impact describes the state of the groups, such as "DOWN on all nodes".
 func (t Trouble) Impact() string {
-	how := [...]string{"at risk", "NOT RESPONDING", "DOWN"}[t.rank()]
+	how := [...]string{"at risk", "NOT RESPONDING", "DOWN"}[t.severity()]
 	if t.Silent && t.Code == reason.Releasing {
 		how = "BEING STOPPED"
 	}
 	return strings.TrimSpace(how + " " + t.Where)
 }
 
-// rank returns the severity: 2 for down, 1 for silent and 0 for at risk.
-func (t Trouble) rank() int {
+// severity returns the severity: 2 for down, 1 for silent and 0 for at risk.
+func (t Trouble) severity() int {
 	switch {
 	case t.Down:
 		return 2
@@ -69,7 +69,7 @@ func Troubles(s state.State, f Facts, p Plan, survivals []Survival) []Trouble {
 	var out []Trouble
 	add := func(g ids.Group, t Trouble) {
 		for i := range out {
-			if o := &out[i]; o.rank() == t.rank() && o.Ordered == t.Ordered && o.Where == t.Where && o.Cause == t.Cause {
+			if o := &out[i]; o.severity() == t.severity() && o.Ordered == t.Ordered && o.Where == t.Where && o.Cause == t.Cause {
 				o.Groups, o.For = append(o.Groups, g), max(o.For, t.For)
 				return
 			}
@@ -78,17 +78,17 @@ func Troubles(s state.State, f Facts, p Plan, survivals []Survival) []Trouble {
 		out = append(out, t)
 	}
 	for i := range p.Groups {
-		gv := followDependencies(p.Groups, &p.Groups[i])
+		gv := lastAwaitedGroup(p.Groups, &p.Groups[i])
 		if g := s.Group(p.Groups[i].Name); g == nil || g.Stopped || s.Config.Group(g.Name) == nil {
 			continue
 		} else if t := groupTrouble(s, f, p, gv, f.outage(g), survivals); t.Cause != "" {
-			if t.rank() > 0 {
+			if t.severity() > 0 {
 				t.For = f.outage(g).Age
 			}
 			add(g.Name, t)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b Trouble) int { return b.rank() - a.rank() })
+	slices.SortStableFunc(out, func(a, b Trouble) int { return b.severity() - a.severity() })
 	return out
 }
 
@@ -99,11 +99,11 @@ func RootCauseGroup(p Plan, g ids.Group) *GroupView {
 	if i < 0 {
 		return nil
 	}
-	return followDependencies(p.Groups, &p.Groups[i])
+	return lastAwaitedGroup(p.Groups, &p.Groups[i])
 }
 
-// followDependencies follows the chain of groups that gv is waiting for and returns the last one.
-func followDependencies(all []GroupView, gv *GroupView) *GroupView {
+// lastAwaitedGroup follows the chain of groups that gv is waiting for and returns the last one.
+func lastAwaitedGroup(all []GroupView, gv *GroupView) *GroupView {
 	for range all { // Cycles cannot occur, but the loop is bounded anyway.
 		i := -1
 		switch gv.Reason.Code {
@@ -179,7 +179,7 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 	case inTransition && outage.isReportable():
 		t := Trouble{Down: true, Cause: r.Text(), Action: r.Advice(), Code: r.Code, Ordered: !outage.Failed}
 		if activity != nil {
-			t.Cause += "; " + describeWait(activity, r)
+			t.Cause += "; " + describeAwaitedResource(activity, r)
 			if t.Action == "" {
 				t.Action = fmt.Sprintf("find out what is blocking %s on %s, and fix it", activity.Resource, g.Owner.Node)
 			}
@@ -230,9 +230,9 @@ func unheardOwnerTrouble(s state.State, f Facts, g *state.Group) Trouble {
 	return Trouble{}
 }
 
-// describeWait describes the resource that a start or stop is waiting for. A stop does not interrupt a start,
+// describeAwaitedResource describes the resource that a start or stop is waiting for. A stop does not interrupt a start,
 // because the start may be performing a recovery.
-func describeWait(activity *GroupActivity, r reason.Reason) string {
+func describeAwaitedResource(activity *GroupActivity, r reason.Reason) string {
 	if activity.Op == "start" && r.Code == reason.Releasing {
 		return "the start of resource " + string(activity.Resource) + " must first finish or exceed its start_timeout"
 	}
@@ -245,13 +245,13 @@ func slowStopTrouble(g *state.Group, activity *GroupActivity, r reason.Reason) T
 	owner := g.Owner.Node
 	trouble := Trouble{
 		Silent:  true,
-		Cause:   fmt.Sprintf("%s; %s, and the service may still respond", r.Text(), describeWait(activity, r)),
+		Cause:   fmt.Sprintf("%s; %s, and the service may still respond", r.Text(), describeAwaitedResource(activity, r)),
 		Action:  fmt.Sprintf("find out what is blocking %s on %s, and fix it", activity.Resource, owner),
 		Code:    r.Code,
 		Ordered: true,
 	}
 	if activity.Incomplete {
-		trouble.Down, trouble.Silent, trouble.Cause = true, false, r.Text()+"; "+describeWait(activity, r)
+		trouble.Down, trouble.Silent, trouble.Cause = true, false, r.Text()+"; "+describeAwaitedResource(activity, r)
 	}
 	if g.RevokeFor > 0 {
 		trouble.Action += fmt.Sprintf("; a stop that takes longer than %s counts as failed, and %s may then be fenced", formatDuration(g.RevokeFor), owner)

@@ -30,9 +30,9 @@ func (c failureCause) String() string {
 // the cause and a colon.
 var remedyPrefixes = []string{"chmod ", "chown ", "systemctl ", "install "}
 
-// splitCause splits a resource's error message into a shortened cause and the suggested command, which is "" if
+// splitCauseAndFix splits a resource's error message into a shortened cause and the suggested command, which is "" if
 // there is none.
-func splitCause(why string) (text, fix string) {
+func splitCauseAndFix(why string) (text, fix string) {
 	why = strings.Replace(why, " on this node", "", 1) // The caller appends the node's name.
 	text = why
 	if id, rest, ok := strings.Cut(strings.TrimPrefix(why, "resource "), " failed to start: "); ok && rest != "" {
@@ -66,7 +66,7 @@ func classifyExclusions(nodes []Verdict) (failed []failureCause, barred []Verdic
 			continue
 		}
 		left := r.Get("left")
-		text, fix := splitCause(cmp.Or(r.Get("cause"), r.Get("why")))
+		text, fix := splitCauseAndFix(cmp.Or(r.Get("cause"), r.Get("why")))
 		if isSooner(left, nextRetry) {
 			nextRetry = left
 		}
@@ -115,7 +115,7 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 	failed, barred, nextRetry := classifyExclusions(gv.Nodes)
 	if len(failed) == 0 {
 		for _, f := range g.Failures { // The failed node is being retried, so no verdict has the cause.
-			if text, fix := splitCause(f.Why); text != "" {
+			if text, fix := splitCauseAndFix(f.Why); text != "" {
 				failed = append(failed, failureCause{text, fix, []string{string(f.Node)}})
 				break
 			}
@@ -141,7 +141,7 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 		causeTexts = append(causeTexts, x.Reason.Text()+fenceCauseSuffix(s, x))
 		t.setDefaultCode(x.Reason)
 	}
-	fix := quickestToClear(barred)
+	fix := easiestExclusionToClear(barred)
 	if len(actions) == 0 {
 		actions = []string{fix.Advice()}
 	}
@@ -172,9 +172,9 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 var operatorClearableCodes = []reason.Code{reason.GroupBanned, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance,
 	reason.NodeQuarantined}
 
-// quickestToClear returns the exclusion with a remedy that is quickest to remove. It prefers the codes in
+// easiestExclusionToClear returns the exclusion with a remedy that is quickest to remove. It prefers the codes in
 // operatorClearableCodes, in that order.
-func quickestToClear(barred []Verdict) reason.Reason {
+func easiestExclusionToClear(barred []Verdict) reason.Reason {
 	var best reason.Reason
 	rank := len(operatorClearableCodes) + 1
 	for _, x := range barred {

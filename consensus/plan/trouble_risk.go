@@ -40,14 +40,14 @@ func failoverRiskTrouble(s state.State, p Plan, g *state.Group, gv *GroupView, s
 	summary := strings.TrimSuffix(prefix, ": ")
 	for i, x := range others.Nodes { // A replica's condition distinguishes an initial sync and has the right advice.
 		for _, c := range p.Conditions {
-			if x.Reason.Code == reason.CopyBehind && c.Subject == string(g.Name) && isSameReplica(c.Reason, x.Reason) {
+			if x.Reason.Code == reason.CopyBehind && c.Subject == string(g.Name) && concernSameReplica(c.Reason, x.Reason) {
 				others.Nodes[i].Reason = c.Reason
 			}
 		}
 	}
 	if !slices.ContainsFunc(others.Nodes, func(x Verdict) bool { return x.Is != "excluded" }) {
 		if w := noCandidateTrouble(s, &state.Group{Name: g.Name}, &others); w.Cause != "" {
-			if why := primaryFailure(p, g); !why.IsZero() {
+			if why := primaryFailureReason(p, g); !why.IsZero() {
 				w.Code, w.Cause, w.Action = why.Code, why.Text()+"; "+w.Cause, why.Advice()
 			}
 			return Trouble{Code: w.Code, Cause: prefix + w.Cause, Action: w.Action, Summary: summary}

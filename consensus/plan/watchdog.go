@@ -71,7 +71,7 @@ func watchdogConditions(s state.State, v nodeViews) []Condition {
 	var out []Condition
 	for _, x := range v {
 		ok, _ := x.node.Watchdog.Admissible(s.Config.WatchdogEvidence == state.EvidenceAny)
-		if x.present && !x.isCondemned() && ok && x.node.Guard == nil {
+		if x.present && !x.isMarkedForFencing() && ok && x.node.Guard == nil {
 			out = append(out, Condition{string(x.node.Name), reason.New(reason.WatchdogUnarmed, "node", string(x.node.Name))})
 		}
 	}

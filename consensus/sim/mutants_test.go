@@ -100,7 +100,7 @@ var safetyMutants = []mutant{
 	{"a release is reported before the stop is verified", []sourceEdit{
 		{"core/owner_stop.go", "	case resources.PhaseStopped, resources.PhaseStartFailed:\n		l.state = localReleased", "	case resources.PhaseStopped, resources.PhaseStartFailed, resources.PhaseStopping:\n		l.state = localReleased"}}, 8, ""},
 	{"a group is granted to a node that is not storing the log", []sourceEdit{
-		{"plan/placement.go", "excluded = v.logExclusion(s, p.group, n)", "excluded = reason.Reason{}"},
+		{"plan/placement.go", "excluded = v.logReplicationExclusion(s, p.group, n)", "excluded = reason.Reason{}"},
 		{"plan/log_replication.go", "x.fact.Still < t.Lease:", "true:"}}, 64, ""},
 	{"a blocked group is reported without a reason", []sourceEdit{
 		{

@@ -8,7 +8,7 @@ var timeWindowMutants = []mutant{
 		{"state/failure.go", "if stays || c.formatEnabled(8) {", "if stays {"},
 		{"state/format.go", "if s.FormatEnabled(8) && hasWallClockTimes ||", "if false ||"}}, 64, ""},
 	{"the leader never expires the failures of a group", []sourceEdit{
-		{"plan/expiry.go", "if f.entryAge(e.Entry) < e.For {", "if f.entryAge(e.Entry) < e.For || e.Group != \"\" {"}}, 64, ""},
+		{"plan/expiry.go", "if f.pendingExpiryAge(e.Entry) < e.For {", "if f.pendingExpiryAge(e.Entry) < e.For || e.Group != \"\" {"}}, 64, ""},
 	{"a site-wide power failure counts toward the quarantine of each node", []sourceEdit{
 		{"state/crash.go", "		alone = false\n", ""},
 		{"state/crash.go", "		o.Falls[last].Alone = false\n", ""}}, 64, ""},

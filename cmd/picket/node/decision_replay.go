@@ -57,7 +57,7 @@ func replayDecisionFile(version string, p config.Paths, file string) (control.Re
 	if err != nil {
 		return control.Replay{}, control.Usage("cannot replay %s: %v", file, err)
 	}
-	pl, same := in.Replay()
+	pl, same := in.ReplayAndCompare()
 	out := control.Replay{
 		File:    file,
 		Time:    status.LogTime(in.At),

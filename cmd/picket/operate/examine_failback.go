@@ -13,7 +13,7 @@ import (
 func (e examineResults) failbackInspection(s *state.State) (result plan.Inspection, complete bool) {
 	result.Revision, complete = s.Revision, true
 	for _, g := range s.Config.Groups {
-		if !plan.NeedsInspection(&g) {
+		if !plan.NeedsFailbackInspection(&g) {
 			continue
 		}
 		unfit := e.nodesUnfitForFailback(&s.Config, g)
@@ -55,7 +55,7 @@ type inspectionScope struct {
 
 // inspectionScopeOf returns the scope of an inspection of s, and whether any group needs one.
 func inspectionScopeOf(s *state.State) (scope inspectionScope, needed bool) {
-	if !slices.ContainsFunc(s.Config.Groups, func(g state.GroupConfig) bool { return plan.NeedsInspection(&g) }) {
+	if !slices.ContainsFunc(s.Config.Groups, func(g state.GroupConfig) bool { return plan.NeedsFailbackInspection(&g) }) {
 		return scope, false
 	}
 	scope.revision = s.Revision

@@ -171,7 +171,7 @@ func (r *Notifier) pollAsLeader(ctx context.Context) bool {
 	}
 	snap := newSnapshot(v, r.Render(v), recoveries, upTo)
 	snap.Now = r.Clock()
-	if cmd, ok := r.composer.Next(&v.State, snap); ok {
+	if cmd, ok := r.composer.NextAlert(&v.State, snap); ok {
 		r.proposeAlert(ctx, cmd)
 	}
 	var others []ids.Node

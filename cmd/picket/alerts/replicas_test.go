@@ -32,7 +32,7 @@ func TestReplicaAlerts(t *testing.T) {
 			}
 			snap := newSnapshot(scene.View, st, nil, 0)
 			snap.Now = now
-			if cmd, ok := composer.Next(&scene.State, snap); ok {
+			if cmd, ok := composer.NextAlert(&scene.State, snap); ok {
 				scene.Apply(cmd)
 				composer.MarkCommitted(cmd)
 				for _, i := range cmd.Items {

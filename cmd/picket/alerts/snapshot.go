@@ -73,7 +73,7 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 		if v.State.Group(ids.Group(c.Subject)) != nil {
 			i.Groups = groupIDs(c.Subject)
 		}
-		if deservesReplicaGracePeriod(&st, c) && !compose.IsOpen(&v.State, i) {
+		if deservesReplicaGracePeriod(&st, c) && !compose.HasOpenTopic(&v.State, i) {
 			continue
 		}
 		// A stray instance is not a consequence of the outage, and it endangers the group's data.

@@ -80,11 +80,11 @@ type topicState struct {
 	recovery *state.AlertItem
 }
 
-// Next processes a snapshot and returns an alert if one is due. s is the current replicated state. The caller
+// NextAlert processes a snapshot and returns an alert if one is due. s is the current replicated state. The caller
 // must call MarkCommitted once the alert is in the Raft log.
-func (c *Composer) Next(s *state.State, snap Snapshot) (state.Alert, bool) {
-	problems := c.dropLostNodeDeviceFailures(s, snap.Now, keyProblems(s, snap.Wrong))
-	c.observe(s, snap, problems)
+func (c *Composer) NextAlert(s *state.State, snap Snapshot) (state.Alert, bool) {
+	problems := c.dropLostNodeDeviceFailures(s, snap.Now, assignTopicKeys(s, snap.Wrong))
+	c.updateTopicStates(s, snap, problems)
 	if len(s.Config.Alerts) == 0 || s.Alerts.Full() {
 		c.batchSize = 0
 		return state.Alert{}, false
@@ -94,7 +94,7 @@ func (c *Composer) Next(s *state.State, snap Snapshot) (state.Alert, bool) {
 	cmd.Items = slices.Clone(happened[:min(len(happened), state.MaxAlertItems)])
 	cmd.More = len(happened) - len(cmd.Items)
 	deferred := c.addNewProblems(s, snap, problems, &cmd)
-	if !c.isBatchDue(snap, len(cmd.Items)+deferred) && len(cmd.Items) > 0 {
+	if !c.trackBatchAndCheckDue(snap, len(cmd.Items)+deferred) && len(cmd.Items) > 0 {
 		return state.Alert{}, false
 	}
 	slices.SortStableFunc(cmd.Items, func(a, b state.AlertItem) int { return priority(b) - priority(a) })
@@ -211,8 +211,8 @@ func priority(i state.AlertItem) int {
 	return r
 }
 
-// isBatchDue records that n items are pending and reports whether they have waited long enough to be sent.
-func (c *Composer) isBatchDue(snap Snapshot, n int) bool {
+// trackBatchAndCheckDue records that n items are pending and reports whether they have waited long enough to be sent.
+func (c *Composer) trackBatchAndCheckDue(snap Snapshot, n int) bool {
 	if n == 0 {
 		c.batchSize = 0
 		return false
@@ -227,8 +227,8 @@ func (c *Composer) isBatchDue(snap Snapshot, n int) bool {
 	return snap.Now-c.batchGrewAt >= settleTime && !snap.Moving || snap.Now-c.batchStart >= maxBatchDelay
 }
 
-// observe updates the topic states from the current problems.
-func (c *Composer) observe(s *state.State, snap Snapshot, problems []keyedItem) {
+// updateTopicStates updates the topic states from the current problems.
+func (c *Composer) updateTopicStates(s *state.State, snap Snapshot, problems []keyedItem) {
 	if !c.started {
 		c.started, c.startedAt, c.topics = true, snap.Now, map[string]*topicState{}
 	}

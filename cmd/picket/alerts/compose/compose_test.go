@@ -70,7 +70,7 @@ func (d *harness) poll(seconds int, snap Snapshot) {
 	d.t.Helper()
 	for range seconds {
 		snap.Now, snap.Upto = d.now, d.s.Index
-		if cmd, ok := d.c.Next(&d.s, snap); ok {
+		if cmd, ok := d.c.NextAlert(&d.s, snap); ok {
 			d.apply(cmd)
 			d.c.MarkCommitted(cmd)
 			snap.Happened = nil // The message has covered these events.
@@ -243,7 +243,7 @@ func TestRandomProblems(t *testing.T) {
 			d.poll(rapid.IntRange(1, 200).Draw(t, "seconds"), l)
 		}
 		d.poll(30, l)
-		for _, k := range keyProblems(&d.s, l.Wrong) {
+		for _, k := range assignTopicKeys(&d.s, l.Wrong) {
 			if x := d.s.Alerts.Topic(k.key); x == nil || x.Thread == 0 {
 				t.Fatalf("problem %s was not reported; sent %q", k.key, d.sent)
 			}
@@ -289,7 +289,7 @@ func TestManyGroups(t *testing.T) {
 	}
 	program := &state.AlertTarget{Program: &state.AlertProgram{Path: "/bin/true"}, Groups: []ids.Group{"app-33"}}
 	l := NewNotification(&d.s, &d.s.Alerts.Messages[0], program, "n1", "u")
-	if n := len(l.Environments("ann", time.Unix(0, 0))); n != 1 {
+	if n := len(l.AgentEnvironments("ann", time.Unix(0, 0))); n != 1 {
 		t.Errorf("an alert program restricted to one group runs %d times, want 1", n)
 	}
 	if topic := d.s.Alerts.Topic("down app-33"); len(topic.Item.Groups) != 1 {

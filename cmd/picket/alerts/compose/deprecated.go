@@ -1,6 +1,8 @@
 package compose
 
 import (
+	"time"
+
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -89,3 +91,22 @@ const Closes = PhaseClose
 //
 // Deprecated: Use [PhaseOneShot] instead.
 const Passes = PhaseOneShot
+
+// Next is the former name of [Composer.NextAlert].
+//
+// Deprecated: Use [Composer.NextAlert] instead.
+func (c *Composer) Next(s *state.State, snap Snapshot) (state.Alert, bool) {
+	return c.NextAlert(s, snap)
+}
+
+// Environments is the former name of [Notification.AgentEnvironments].
+//
+// Deprecated: Use [Notification.AgentEnvironments] instead.
+func (l Notification) Environments(recipient string, now time.Time) [][]string {
+	return l.AgentEnvironments(recipient, now)
+}
+
+// IsOpen is the former name of [HasOpenTopic].
+//
+// Deprecated: Use [HasOpenTopic] instead.
+func IsOpen(s *state.State, i state.AlertItem) bool { return HasOpenTopic(s, i) }

@@ -14,10 +14,10 @@ import (
 // a version.
 const pacemakerVersion = "2.1.5"
 
-// Environments returns the environment variables for each run of a Pacemaker alert agent that the notification
+// AgentEnvironments returns the environment variables for each run of a Pacemaker alert agent that the notification
 // requires. An agent handles one node event, fence or resource operation per run. Any other item is presented
 // as a failed monitor operation, because agents pass on its description.
-func (l Notification) Environments(recipient string, now time.Time) [][]string {
+func (l Notification) AgentEnvironments(recipient string, now time.Time) [][]string {
 	var out [][]string
 	for _, i := range l.Items {
 		run := func(kind string, extra ...string) {

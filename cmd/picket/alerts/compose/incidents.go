@@ -42,18 +42,18 @@ func (l Notification) Incidents() []Incident {
 	open := l.state.Alerts.OpenIncidents(l.target)
 	for _, x := range open {
 		if part, ok := l.forThread(x.Thread); ok {
-			out = append(out, part.newIncident(x, PhaseOpen))
+			out = append(out, part.incidentInPhase(x, PhaseOpen))
 		}
 	}
 	unresolved := l
 	unresolved.Items = slices.DeleteFunc(slices.Clone(l.Items), func(i state.AlertItem) bool { return i.Kind == state.AlertResolved })
 	if len(out) == 0 && len(unresolved.Items) > 0 && !slices.ContainsFunc(l.message.Items, l.isCoveredByIncident) {
-		out = append(out, unresolved.newIncident(state.AlertIncident{Thread: l.Number, Severity: l.Severity}, PhaseOneShot))
+		out = append(out, unresolved.incidentInPhase(state.AlertIncident{Thread: l.Number, Severity: l.Severity}, PhaseOneShot))
 	}
 	if d := l.message.Delivery(l.target.ID); d != nil {
 		for _, x := range d.Closes {
 			if !slices.Contains(open, x) {
-				out = append(out, l.newIncident(x, PhaseClose))
+				out = append(out, l.incidentInPhase(x, PhaseClose))
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func (l Notification) ShouldDefer() bool {
 		!slices.ContainsFunc(opens, func(x Incident) bool { return slices.ContainsFunc(x.Letter.Items, isOngoing) })
 }
 
-func (l Notification) newIncident(x state.AlertIncident, p Phase) Incident {
+func (l Notification) incidentInPhase(x state.AlertIncident, p Phase) Incident {
 	return Incident{fmt.Sprintf("picket-%s-%d-%s", l.clusterID, x.Thread, SeverityName(x.Severity)), x.Severity, p, l}
 }
 
@@ -92,7 +92,7 @@ func (l Notification) isCoveredByIncident(i state.AlertItem) bool {
 	if i.Kind == state.AlertResolved || !l.target.Wants(i) {
 		return false
 	}
-	if l.isTracked(i) {
+	if l.hasTopicFor(i) {
 		return true
 	}
 	about := topicKeys(l.state, state.AlertItem{Kind: state.AlertDown, Groups: i.Groups})
@@ -105,9 +105,9 @@ func (l Notification) isCoveredByIncident(i state.AlertItem) bool {
 	})
 }
 
-// isTracked reports whether the state has a topic that tracks the item until its resolution. The state holds
+// hasTopicFor reports whether the state has a topic that tracks the item until its resolution. The state holds
 // only a limited number of topics.
-func (l Notification) isTracked(i state.AlertItem) bool {
+func (l Notification) hasTopicFor(i state.AlertItem) bool {
 	return (isOngoing(i) || i.Kind == state.AlertResolved) &&
 		slices.ContainsFunc(l.itemTopicKeys(i), func(key string) bool { return l.state.Alerts.Topic(key) != nil })
 }
@@ -117,13 +117,13 @@ func (l Notification) isTracked(i state.AlertItem) bool {
 // belong to this message.
 func (l Notification) forThread(thread uint64) (part Notification, ok bool) {
 	inThread := func(i state.AlertItem) bool {
-		return thread <= l.Number && l.isTracked(i) && slices.ContainsFunc(l.itemTopicKeys(i), func(key string) bool {
+		return thread <= l.Number && l.hasTopicFor(i) && slices.ContainsFunc(l.itemTopicKeys(i), func(key string) bool {
 			t := l.state.Alerts.Topic(key)
 			return t != nil && t.Thread == thread && l.target.Wants(t.Item)
 		})
 	}
 	ok = slices.ContainsFunc(l.message.Items, func(i state.AlertItem) bool { return isOngoing(i) && l.target.Wants(i) && inThread(i) })
-	l.Items = slices.DeleteFunc(slices.Clone(l.Items), func(i state.AlertItem) bool { return l.isTracked(i) && !inThread(i) })
+	l.Items = slices.DeleteFunc(slices.Clone(l.Items), func(i state.AlertItem) bool { return l.hasTopicFor(i) && !inThread(i) })
 	return l, ok && len(l.Items) > 0
 }
 

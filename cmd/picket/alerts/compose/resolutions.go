@@ -188,7 +188,7 @@ func resolvedItem(s *state.State, i state.AlertItem) state.AlertItem {
 		!s.IsMarkedForFencing(n.Name, n.Up.Boot) {
 		i.Text = i.Subject + " is back online"
 	}
-	if i.Kind == state.AlertProblem && isAboutReplica(i) && areReplicasReady(s, s.Config.Group(ids.Group(i.Subject))) {
+	if i.Kind == state.AlertProblem && isAboutUnreadyReplica(i) && areReplicasReady(s, s.Config.Group(ids.Group(i.Subject))) {
 		i.Text = "all replicas of " + i.Subject + " are in sync again"
 	}
 	i.Kind, i.Action = state.AlertResolved, ""

@@ -29,9 +29,9 @@ func (k keyedItem) topicItem() state.AlertItem {
 // downKeyPrefix starts the topic key of a group that is down.
 const downKeyPrefix = "down "
 
-// keyProblems pairs the items with their topic keys and keeps the most severe item for each key. It drops
+// assignTopicKeys pairs the items with their topic keys and keeps the most severe item for each key. It drops
 // informational items and conditions that an operator has requested.
-func keyProblems(s *state.State, list []state.AlertItem) []keyedItem {
+func assignTopicKeys(s *state.State, list []state.AlertItem) []keyedItem {
 	var out []keyedItem
 	for _, i := range list {
 		if i.Severity < reason.Warning || i.Kind != state.AlertDown && slices.Contains(headline.Ordered, i.Code) {
@@ -89,14 +89,14 @@ func IsAboutLostNode(s *state.State, i state.AlertItem) bool {
 	return hasNodeLossCode(i) && s.Node(ids.Node(i.Subject)) != nil
 }
 
-// isAboutReplica reports whether an item describes a replica that cannot take over. A replica that fails and
+// isAboutUnreadyReplica reports whether an item describes a replica that cannot take over. A replica that fails and
 // then catches up remains in one topic.
-func isAboutReplica(i state.AlertItem) bool {
+func isAboutUnreadyReplica(i state.AlertItem) bool {
 	return i.Code == reason.CopyFailed || i.Code == reason.CopyBehind || i.Code == reason.CopyFirst
 }
 
-// IsOpen reports whether a topic of the item has been reported and not yet resolved.
-func IsOpen(s *state.State, i state.AlertItem) bool {
+// HasOpenTopic reports whether a topic of the item has been reported and not yet resolved.
+func HasOpenTopic(s *state.State, i state.AlertItem) bool {
 	return slices.ContainsFunc(topicKeys(s, i), func(key string) bool {
 		t := s.Alerts.Topic(key)
 		return t != nil && t.Thread != 0
@@ -114,7 +114,7 @@ func topicKeys(s *state.State, i state.AlertItem) (out []string) {
 		return out
 	case IsAboutLostNode(s, i):
 		return []string{"node " + i.Subject}
-	case isAboutReplica(i):
+	case isAboutUnreadyReplica(i):
 		return []string{"copies " + i.Subject}
 	case strings.HasPrefix(string(i.Code), "LINK_") || i.Code == reason.NICDeaf:
 		return []string{"link " + i.Subject}

@@ -33,7 +33,7 @@ func (s *Sender) sendToProgram(ctx context.Context, p *state.AlertProgram, l com
 		}
 		env = append(env, x.Name+"="+x.Value)
 	}
-	for n, alertEnv := range l.Environments(p.Recipient, s.Now()) {
+	for n, alertEnv := range l.AgentEnvironments(p.Recipient, s.Now()) {
 		err := s.runAgent(ctx, p, append(env[:len(env):len(env)], alertEnv...), secrets)
 		var f *Failure
 		if errors.As(err, &f) {

@@ -29,7 +29,7 @@ func CheckName(s string) error {
 		ok = ok && (letter || i > 0 && strings.IndexByte("._+@-", c) >= 0)
 	}
 	if !ok {
-		return fmt.Errorf("'%s' is not a valid agent name: use 1 to 63 characters from a-z, A-Z, 0-9, '.', '_', '+', '@' and '-', "+
+		return fmt.Errorf("'%s' is not a valid agent name: it must have 1 to 63 characters from a-z, A-Z, 0-9, '.', '_', '+', '@' and '-', "+
 			"starting with a letter or digit", process.SanitizeLine(s))
 	}
 	return nil
@@ -58,7 +58,7 @@ func CheckParam(p state.Param) error {
 	}
 	switch {
 	case !ok:
-		return fmt.Errorf("'%s' is not a valid parameter name: use 1 to 63 characters from a-z, A-Z, 0-9 and '_', not starting with a digit",
+		return fmt.Errorf("'%s' is not a valid parameter name: it must have 1 to 63 characters from a-z, A-Z, 0-9 and '_', not starting with a digit",
 			process.SanitizeLine(p.Name))
 	case strings.HasPrefix(p.Name, "CRM_") || p.Name == "crm_feature_set":
 		return fmt.Errorf("the parameter '%s' is set by picket and cannot be configured", p.Name)

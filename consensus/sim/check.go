@@ -33,7 +33,7 @@ func (w *World) auditSend(p *process, a core.Send) {
 	if r := a.Msg.Renewed; r != nil && p.raft.st.LeasesByRounds() {
 		w.checkLeaseGrant(p, *r)
 		w.recordLeaseGrant(r.Inc, r.K)
-		w.fireTrap("state.Lease")
+		w.fireEventCallback("state.Lease")
 	}
 	if a.Msg.Renew != nil {
 		p.audit.renewalSentAt[a.Msg.Renew.Renewal.K] = p.m.clock()
@@ -63,15 +63,15 @@ func (w *World) auditEvent(p *process, ev core.Event) {
 			}
 		}
 	case core.Applied:
-		w.auditState(p, e.State)
+		w.recordAnnouncementAndGrants(p, e.State)
 	case core.Restored:
-		w.auditState(p, e.State)
+		w.recordAnnouncementAndGrants(p, e.State)
 	}
 }
 
-// auditState records whether st contains the process's announcement, and when the process first saw each grant
+// recordAnnouncementAndGrants records whether st contains the process's announcement, and when the process first saw each grant
 // to its boot.
-func (w *World) auditState(p *process, st state.State) {
+func (w *World) recordAnnouncementAndGrants(p *process, st state.State) {
 	n := st.Node(p.m.name)
 	p.audit.announced = n != nil && n.Up.Boot == p.m.boot && n.Session == p.session
 	if p.audit.grantAppliedAt == nil {
@@ -167,9 +167,9 @@ func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
 	}
 }
 
-// fireTrap schedules and removes the callback that is registered in World.traps for the given kind of event, if
+// fireEventCallback schedules and removes the callback that is registered in World.traps for the given kind of event, if
 // there is one.
-func (w *World) fireTrap(kind string) {
+func (w *World) fireEventCallback(kind string) {
 	if then := w.traps[kind]; then != nil {
 		delete(w.traps, kind)
 		w.after(0, then)
@@ -188,11 +188,11 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 		w.noteDiscardedJoin(e.Cmd, r.Refused)
 		return
 	}
-	w.fireTrap(fmt.Sprintf("%T", e.Cmd))
+	w.fireEventCallback(fmt.Sprintf("%T", e.Cmd))
 	w.checkReplicaEntry(old, index, e.Cmd)
 	switch cmd := e.Cmd.(type) {
 	case state.Raise:
-		w.handleFormatRaised()
+		w.reapplyConfigAfterUpgrade()
 	case state.Lapsed:
 		w.checkLapsed(old, index, cmd.Group)
 	case state.Grant:
@@ -236,7 +236,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 		}
 	case state.MonitorFailed:
 		if r.OK() {
-			w.checkMonitorFailure(index, cmd)
+			w.flagSpuriousMonitorFailure(index, cmd)
 		}
 	case state.Released:
 		w.checkReleased(old, index, cmd.Group, cmd.Inc)

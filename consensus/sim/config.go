@@ -68,7 +68,7 @@ func (w *World) baseConfig() state.Config {
 		}
 		c.Groups = append(c.Groups, g)
 	}
-	w.addDatabase(&c)
+	w.addDatabaseToConfig(&c)
 	w.applyDeviceHosts(&c)
 	w.addSharedDisks(&c)
 	w.addPolicies(&c)
@@ -99,7 +99,7 @@ func (w *World) daemonVersion(m *machine) string {
 func (w *World) finalizeUpgrade() {
 	w.after(w.randomDuration(0, 2*time.Second), func() {
 		if to := w.ledger.head.NextFormat(); to != 0 {
-			w.runCommand(state.Raise{To: to})
+			w.submitOperatorCommand(state.Raise{To: to})
 			w.after(time.Second, w.finalizeUpgrade)
 		}
 	})
@@ -202,7 +202,7 @@ func moveLastResource(c *state.Config, from int, to *state.GroupConfig) {
 
 // applyConfig submits a cluster configuration as an operator would.
 func (w *World) applyConfig(c state.Config) {
-	w.runCommand(state.ConfigSet{Base: w.ledger.head.Revision, Config: c, Operator: "root"})
+	w.submitOperatorCommand(state.ConfigSet{Base: w.ledger.head.Revision, Config: c, Operator: "root"})
 }
 
 // hasBaseConfig reports whether the active configuration equals baseConfig in every field that the simulator's

@@ -36,7 +36,7 @@ func (p *process) stallCore(d time.Duration, supervised bool) {
 				return
 			}
 			w.tracef("%s: the service manager kills picket, because its core hangs", p.m.name)
-			p.m.kill()
+			p.m.killDaemon()
 			p.m.afterInBoot(w.randomDuration(100*time.Millisecond, maxRestartDelay), p.m.startDaemon)
 		})
 		return
@@ -108,7 +108,7 @@ func (w *World) injectStallFault() {
 	case p == nil:
 	case w.gentle: // An owner must be supervised so that it returns in time. An idle node may stall for any length of time.
 		// Without the store, two of the three voters would be unavailable.
-		w.forbidLeaseLoss = len(w.machines) > 2 || w.canReachStore(w.randomOtherMachine(m), defaultStore)
+		w.forbidLeaseLoss = len(w.machines) > 2 || w.canReachWitnessStore(w.randomOtherMachine(m), defaultStore)
 		p.stallCore(d, len(w.ledger.head.OwnedGroups(m.name, m.boot)) > 0)
 		w.run(d + 2*w.timing().LostTimeout())
 		w.forbidLeaseLoss = false

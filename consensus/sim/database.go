@@ -110,8 +110,8 @@ func (p *primary) standby(n ids.Node) *standby {
 	return p.peers[n]
 }
 
-// addDatabase adds the database to the first group if Options.Replicas is set.
-func (w *World) addDatabase(c *state.Config) {
+// addDatabaseToConfig adds the database to the first group if Options.Replicas is set.
+func (w *World) addDatabaseToConfig(c *state.Config) {
 	if w.opt.Replicas {
 		c.Groups[0].Resources = slices.Insert(c.Groups[0].Resources, 0, state.ResourceConfig{
 			ID: dataResource, Copies: state.Promoted, Monitor: time.Second, OCF: &state.OCFResource{Provider: "sim", Agent: "database"},
@@ -119,24 +119,24 @@ func (w *World) addDatabase(c *state.Config) {
 	}
 }
 
-// serveClients runs one round of replication and writes on every primary. Clients write wherever they find one.
-func (w *World) serveClients() {
+// runDatabaseRound runs one round of replication and writes on every primary. Clients write wherever they find one.
+func (w *World) runDatabaseRound() {
 	for _, m := range w.machines {
 		if p := m.db.primary; p != nil && m.isOn() && !m.frozen && !m.db.hung {
 			p.shipWrites()
-			p.acknowledge()
-			p.acceptWrite()
-			if !slices.ContainsFunc(w.machines, p.storesOn) {
+			p.acknowledgeReplicatedWrites()
+			p.maybeAcceptWrite()
+			if !slices.ContainsFunc(w.machines, p.replicatesTo) {
 				w.tracef("%s: the primary exits, because no disk has its data", m.name)
 				m.stopDatabase()
 			}
 		}
 	}
-	w.after(writeInterval, w.serveClients)
+	w.after(writeInterval, w.runDatabaseRound)
 }
 
-// storesOn reports whether a machine has an intact disk that the primary writes to, or will when it is connected again.
-func (p *primary) storesOn(m *machine) bool {
+// replicatesTo reports whether a machine has an intact disk that the primary writes to, or will when it is connected again.
+func (p *primary) replicatesTo(m *machine) bool {
 	s := p.peers[m.name]
 	return m.db.damage == "" && (m == p.m || s != nil && s.awaited)
 }
@@ -171,8 +171,8 @@ func (p *primary) shipWrites() {
 	}
 }
 
-// acknowledge answers the clients whose writes have reached every awaited standby.
-func (p *primary) acknowledge() {
+// acknowledgeReplicatedWrites answers the clients whose writes have reached every awaited standby.
+func (p *primary) acknowledgeReplicatedWrites() {
 	w, safe, copies := p.m.w, len(p.data), 0
 	for _, m := range w.machines {
 		if s := p.peers[m.name]; s != nil && s.awaited && !w.opt.Async {
@@ -189,9 +189,9 @@ func (p *primary) acknowledge() {
 	}
 }
 
-// acceptWrite accepts a new write with a probability of 80%, unless all clients are waiting for an
+// maybeAcceptWrite accepts a new write with a probability of 80%, unless all clients are waiting for an
 // acknowledgement.
-func (p *primary) acceptWrite() {
+func (p *primary) maybeAcceptWrite() {
 	w := p.m.w
 	if len(p.data)-p.answered >= maxUnacknowledged || !w.chance(80) {
 		return
@@ -202,7 +202,7 @@ func (p *primary) acceptWrite() {
 		p.m.db.data = p.data
 	}
 	if w.opt.Async {
-		p.acknowledge()
+		p.acknowledgeReplicatedWrites()
 	}
 }
 
@@ -214,8 +214,8 @@ func (m *machine) becomePrimary(epoch ids.Epoch, byHand bool) *primary {
 	return m.db.primary
 }
 
-// endPrimary makes a machine's server stop accepting writes, and disconnects its standbys.
-func (m *machine) endPrimary() {
+// stopBeingPrimary makes a machine's server stop accepting writes, and disconnects its standbys.
+func (m *machine) stopBeingPrimary() {
 	p := m.db.primary
 	if p == nil {
 		return
@@ -231,6 +231,6 @@ func (m *machine) endPrimary() {
 
 // stopDatabase stops the machine's database server.
 func (m *machine) stopDatabase() {
-	m.endPrimary()
+	m.stopBeingPrimary()
 	m.db.dbServer = dbServer{}
 }

@@ -47,9 +47,9 @@ func (w *World) forgiveMissingWrites(m *machine) {
 	w.clients.mustSurvive = slices.DeleteFunc(w.clients.mustSurvive, func(a acknowledgement) bool { return !m.db.data.contains(a.write) })
 }
 
-// checkPromotion checks a promotion at the moment at which it takes effect. There must be no other primary, and
+// checkDatabasePromotion checks a promotion at the moment at which it takes effect. There must be no other primary, and
 // no acknowledged write may be missing, except after a failover with asynchronous replication.
-func (w *World) checkPromotion(p *process) {
+func (w *World) checkDatabasePromotion(p *process) {
 	m := p.m
 	w.stats.Promotions++
 	for _, o := range w.machines {
@@ -99,14 +99,14 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 		}
 	case state.ReplicaAccept:
 		w.stats.Accepted++
-		w.checkStatedLoss(old, index, w.machine(cmd.Node))
+		w.checkLossWithinStated(old, index, w.machine(cmd.Node))
 		w.forgiveMissingWrites(w.machine(cmd.Node))
 	}
 }
 
-// checkStatedLoss checks that an accept-loss discards no write that is older than the loss that picket
+// checkLossWithinStated checks that an accept-loss discards no write that is older than the loss that picket
 // described to the operator.
-func (w *World) checkStatedLoss(old state.State, index uint64, m *machine) {
+func (w *World) checkLossWithinStated(old state.State, index uint64, m *machine) {
 	named, lost := old.Replica(dataResource).OutOfSyncRecord(m.name), w.missingWrites(m)
 	_, cost := old.DataLoss(dataResource, m.name)
 	if !strings.Contains(cost, "written since") || len(lost) == 0 || w.opt.Async {

@@ -136,11 +136,11 @@ func (p *process) promote(a core.Run) string {
 	if db.damage != "" || db.hung || db.unmounted {
 		return "its data is not usable"
 	}
-	m.w.checkPromotion(p)
-	m.endPrimary()
+	m.w.checkDatabasePromotion(p)
+	m.stopBeingPrimary()
 	primary := m.becomePrimary(a.Request.Epoch, false)
 	for _, n := range plan.View.Nodes {
-		if n.Complete && n.Name != m.name || p.keeper.isIncluding(n.Name) {
+		if n.Complete && n.Name != m.name || p.keeper.hasPendingInSyncAddition(n.Name) {
 			primary.standby(n.Name).awaited = true
 		}
 	}
@@ -156,7 +156,7 @@ func (p *process) demote() {
 		w.clients.switchover, w.clients.demotedBy = primary.epoch, p
 		for _, n := range plan.View.Nodes {
 			switch m := w.machine(n.Name); {
-			case p.keeper.isIncluding(n.Name):
+			case p.keeper.hasPendingInSyncAddition(n.Name):
 				p.keeper.commit(plan.ExcludeEntry(n.Name, "the primary stopped while it was being added", 0), 0, func(bool) {})
 			case m == p.m || !n.Complete || !w.opt.Async:
 			case primary.isStreamingTo(m) && !m.db.copying && w.chance(80):
@@ -166,6 +166,6 @@ func (p *process) demote() {
 			}
 		}
 	}
-	p.m.endPrimary()
+	p.m.stopBeingPrimary()
 	p.keeper.wake()
 }

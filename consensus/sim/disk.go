@@ -30,9 +30,9 @@ func (p *process) whenDiskReady(do func()) {
 	p.after(p.m.diskFaults.stallEnd-p.m.w.now+time.Millisecond, func() { p.whenDiskReady(do) })
 }
 
-// tryWrite reports whether a write to the Raft store succeeds. A failed write ends the process before Raft sees
+// writeRaftStoreOrExit reports whether a write to the Raft store succeeds. A failed write ends the process before Raft sees
 // the error (rule 17), and the service manager restarts it later.
-func (p *process) tryWrite() bool {
+func (p *process) writeRaftStoreOrExit() bool {
 	m := p.m
 	if !m.diskFaults.full && !m.diskFaults.failNextWrite {
 		return true
@@ -41,7 +41,7 @@ func (p *process) tryWrite() bool {
 	m.w.after(0, func() {
 		if m.proc == p {
 			m.w.tracef("%s: picket exits because a disk write failed", m.name)
-			m.kill()
+			m.killDaemon()
 			m.afterInBoot(startRetryDelay, m.startDaemon)
 		}
 	})

@@ -32,10 +32,10 @@ func divergedWorld(t *testing.T, seed uint64) *World {
 	w := newWorld(seed, Options{Groups: 1, Sound: true})
 	w.start()
 	w.run(20 * time.Second)
-	w.runCommand(state.Move{Group: dataGroup, To: "node1", Operator: "root"})
+	w.submitOperatorCommand(state.Move{Group: dataGroup, To: "node1", Operator: "root"})
 	w.run(90 * time.Second)
 	w.machines[2].corrupt()
-	w.runCommand(state.Cleanup{Group: dataGroup, Operator: "root"})
+	w.submitOperatorCommand(state.Cleanup{Group: dataGroup, Operator: "root"})
 	w.run(3 * time.Second)
 	if !w.reportsDivergence() || !w.isHealthy() {
 		t.Fatalf("seed %d: the divergence must be reported, and stop no service:\n%s", seed, strings.Join(w.trace, "\n"))
@@ -49,7 +49,7 @@ func TestDivergenceBlocksFailover(t *testing.T) {
 	for seed := range uint64(3) {
 		w := divergedWorld(t, seed)
 		before := w.stats
-		w.machines[2].kill()
+		w.machines[2].killDaemon()
 		w.machines[2].startDaemon() // The new process restores the corrupted snapshot.
 		w.run(10 * time.Second)
 		w.machines[0].setBroken(true)
@@ -66,7 +66,7 @@ func TestDivergenceBlocksFailover(t *testing.T) {
 func TestDivergenceBlocksGrants(t *testing.T) {
 	w := divergedWorld(t, 1)
 	before := w.stats.Grants
-	w.runCommand(state.NodeMode{Node: "node1", Standby: true, Operator: "root"})
+	w.submitOperatorCommand(state.NodeMode{Node: "node1", Standby: true, Operator: "root"})
 	w.run(20 * time.Second)
 	if w.stats.Grants != before {
 		w.violationf("a group was granted while the states differ")
@@ -80,7 +80,7 @@ func TestDivergenceEndsWithRejoin(t *testing.T) {
 	for seed := range uint64(3) {
 		w := divergedWorld(t, seed)
 		m := w.machines[2]
-		m.proc.terminate()
+		m.proc.stopViaServiceManager()
 		w.run(10 * time.Second)
 		if w.reportsDivergence() {
 			w.violationf("the alarm outlasts the clean shutdown of the node that differs")

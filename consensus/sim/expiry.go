@@ -64,9 +64,9 @@ func (w *World) addAddressExpiry(c *state.Config) {
 	}
 }
 
-// handleFormatRaised applies the base configuration again after the log format was raised, because earlier
+// reapplyConfigAfterUpgrade applies the base configuration again after the log format was raised, because earlier
 // formats cannot store address lifetimes.
-func (w *World) handleFormatRaised() {
+func (w *World) reapplyConfigAfterUpgrade() {
 	if w.opt.Expiry && w.ledger.head.FormatEnabled(7) {
 		w.after(w.randomDuration(0, 3*time.Second), func() { w.applyConfig(w.baseConfig()) })
 	}

@@ -51,7 +51,7 @@ func (w *World) injectRandomEvent() {
 		return
 	}
 	if !w.gentle && w.opt.Log && w.chance(30) {
-		w.injectLogFault()
+		w.injectRaftLogFault()
 		return
 	}
 	if !w.gentle && w.opt.BMC && w.chance(25) {
@@ -64,7 +64,7 @@ func (w *World) injectRandomEvent() {
 		return
 	}
 	if !w.gentle && w.opt.Disks && w.chance(25) {
-		w.reassignDisks()
+		w.applyRandomDiskReassignment()
 		return
 	}
 	if !w.gentle && w.opt.Reconfigure && w.chance(20) {
@@ -121,7 +121,7 @@ func (w *World) injectGentleFault() {
 	m := w.randomMachine()
 	switch w.rng.IntN(4) {
 	case 3:
-		w.pauseIdleNodes()
+		w.pauseIdleDaemons()
 	case 0:
 		o := w.randomOtherMachine(m)
 		d := w.randomDuration(t.Dead/2, t.Dead+t.Dead/2)
@@ -139,19 +139,19 @@ func (w *World) injectGentleFault() {
 		w.run(d + t.LostTimeout())
 	case 1:
 		d := w.randomDuration(10*time.Millisecond, t.Dead-4*t.Interval)
-		w.pauseFor(m, d)
+		w.pauseDaemon(m, d)
 		w.run(d + t.LostTimeout())
 	case 2:
 		w.tracef("fault: %s: picket is killed and comes back", m.name)
-		m.kill()
+		m.killDaemon()
 		w.after(w.randomDuration(100*time.Millisecond, t.RestartGrace-6*t.Interval), m.startDaemon)
 		w.run(2 * t.LostTimeout())
 	}
 }
 
-// pauseIdleNodes pauses every daemon that owns no group, often for longer than the dead timeout, and resumes
+// pauseIdleDaemons pauses every daemon that owns no group, often for longer than the dead timeout, and resumes
 // them at about the same time. The first one to resume has then received no heartbeat for a long time.
-func (w *World) pauseIdleNodes() {
+func (w *World) pauseIdleDaemons() {
 	t := w.timing()
 	if len(w.machines) == 2 {
 		w.run(t.Lease) // Let pending grants arrive: with the witness vote, a grant can be committed without its recipient.
@@ -159,14 +159,14 @@ func (w *World) pauseIdleNodes() {
 	d := w.randomDuration(t.Dead/2, min(3*t.Dead, t.Lease-t.StopBudget-t.Renew-t.Retry))
 	for _, m := range w.machines {
 		if n := w.ledger.head.Node(m.name); n != nil && len(w.ledger.head.OwnedGroups(m.name, n.Up.Boot)) == 0 {
-			w.pauseFor(m, d+w.randomDuration(0, t.Interval/4))
+			w.pauseDaemon(m, d+w.randomDuration(0, t.Interval/4))
 		}
 	}
 	w.run(d + t.LostTimeout())
 }
 
-// pauseFor pauses the machine's daemon for d, as SIGSTOP and SIGCONT would.
-func (w *World) pauseFor(m *machine, d time.Duration) {
+// pauseDaemon pauses the machine's daemon for d, as SIGSTOP and SIGCONT would.
+func (w *World) pauseDaemon(m *machine, d time.Duration) {
 	p := m.proc
 	if p == nil || p.paused || m.power == hibernated {
 		return
@@ -245,10 +245,10 @@ func (w *World) injectProcessFault() {
 		fallthrough
 	case 1:
 		w.tracef("fault: %s: picket is killed, for %v", m.name, d)
-		m.kill()
+		m.killDaemon()
 		w.after(d, m.startDaemon)
 	case 2:
-		w.pauseFor(m, d)
+		w.pauseDaemon(m, d)
 	case 3:
 		if m.isOn() && !m.frozen {
 			w.tracef("fault: %s is paused, including its kernel, for %v", m.name, d)
@@ -258,7 +258,7 @@ func (w *World) injectProcessFault() {
 	case 4:
 		if p := m.proc; p != nil {
 			w.tracef("fault: %s stops picket cleanly for %v", m.name, d)
-			p.terminate()
+			p.stopViaServiceManager()
 			w.after(d+10*time.Second, m.startDaemon)
 		}
 	}
@@ -331,19 +331,19 @@ func (w *World) runRoutineCommand() {
 	}
 	switch w.rng.IntN(8) {
 	case 0, 1, 2:
-		w.runCommand(state.Move{Group: g, To: m.name, Operator: "root"})
+		w.submitOperatorCommand(state.Move{Group: g, To: m.name, Operator: "root"})
 	case 3:
-		w.runCommand(state.NodeMode{Node: m.name, Standby: true, Operator: "root"})
-		w.after(w.randomFaultDuration(), func() { w.runCommand(state.NodeMode{Node: m.name, Operator: "root"}) })
+		w.submitOperatorCommand(state.NodeMode{Node: m.name, Standby: true, Operator: "root"})
+		w.after(w.randomFaultDuration(), func() { w.submitOperatorCommand(state.NodeMode{Node: m.name, Operator: "root"}) })
 	case 4:
-		w.runCommand(state.GroupMode{Group: g, Stopped: true, Operator: "root"})
-		w.after(w.randomFaultDuration(), func() { w.runCommand(state.GroupMode{Group: g, Operator: "root"}) })
+		w.submitOperatorCommand(state.GroupMode{Group: g, Stopped: true, Operator: "root"})
+		w.after(w.randomFaultDuration(), func() { w.submitOperatorCommand(state.GroupMode{Group: g, Operator: "root"}) })
 	case 5:
-		w.runCommand(state.Cleanup{Group: g, Operator: "root"})
+		w.submitOperatorCommand(state.Cleanup{Group: g, Operator: "root"})
 	case 6:
 		if p := m.proc; p != nil && (!w.gentle || w.isHealthy()) {
 			w.tracef("operator: %s stops picket", m.name)
-			p.terminate()
+			p.stopViaServiceManager()
 			w.after(w.randomDuration(5*time.Second, 40*time.Second), m.startDaemon)
 		}
 	case 7:
@@ -352,16 +352,16 @@ func (w *World) runRoutineCommand() {
 			if nc := w.ledger.head.Config.Node(m.name); n.Standby && nc != nil && len(nc.Fence) > 0 {
 				cmd.Drill = nc.Fence[0].ID // The drill is refused if anything depends on the node.
 			}
-			w.runCommand(cmd)
+			w.submitOperatorCommand(cmd)
 		}
 	}
 }
 
-// terminate asks the service manager to stop the daemon. A later start waits until the process has exited.
-func (p *process) terminate() {
+// stopViaServiceManager asks the service manager to stop the daemon. A later start waits until the process has exited.
+func (p *process) stopViaServiceManager() {
 	p.terminating = true
-	p.deliver(p.shutdown)
+	p.runOrQueue(p.deliverSIGTERM)
 }
 
-// shutdown delivers SIGTERM to the core.
-func (p *process) shutdown() { p.step(core.Shutdown{}) }
+// deliverSIGTERM delivers SIGTERM to the core.
+func (p *process) deliverSIGTERM() { p.step(core.Shutdown{}) }

@@ -27,7 +27,7 @@ func (m *machine) reportConnectivity(pings ...string) {
 			r.Missing = append(r.Missing, n)
 		}
 	}
-	m.proc.deliver(func() { m.proc.step(r) })
+	m.proc.runOrQueue(func() { m.proc.step(r) })
 }
 
 // TestFlappingNodeLimitsMoves checks that an intermittent fault of the preferred node does not make a group
@@ -47,7 +47,7 @@ func TestFlappingNodeLimitsMoves(t *testing.T) {
 			}
 		},
 		"disk": func(m *machine, bad bool) {
-			m.proc.deliver(func() { m.proc.step(core.DiskSpace{Short: bad, Full: bad}) })
+			m.proc.runOrQueue(func() { m.proc.step(core.DiskSpace{Short: bad, Full: bad}) })
 		},
 		"gateway": nil, // The loop below simulates this fault.
 	}
@@ -185,7 +185,7 @@ func TestFaultyNICStaysAvoided(t *testing.T) {
 			w.machines[2].powerOff("power cut")
 			run(10)
 			for _, stopped := range []bool{true, false} {
-				w.runCommand(state.GroupMode{Group: groupName(0), Stopped: stopped, Operator: "root"})
+				w.submitOperatorCommand(state.GroupMode{Group: groupName(0), Stopped: stopped, Operator: "root"})
 				run(2)
 			}
 			if g := w.ledger.head.Groups[0]; g.Owner.Node != "node2" || g.Phase != state.PhaseStarted {

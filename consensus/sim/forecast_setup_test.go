@@ -76,7 +76,7 @@ func (s *forecastCase) reportConnectivity() {
 			if !s.hasPingNodes {
 				r.Reached, r.Missing = nil, nil
 			}
-			m.proc.deliver(func() { m.proc.step(r) })
+			m.proc.runOrQueue(func() { m.proc.step(r) })
 		}
 	}
 }
@@ -122,21 +122,21 @@ func (s *forecastCase) addLastingCondition() {
 	case 2:
 		m.bmc.guid = w.randomOtherMachine(m).uuid
 	case 3:
-		w.runCommand(state.NodeMode{Node: m.name, Standby: true, Operator: "root"})
+		w.submitOperatorCommand(state.NodeMode{Node: m.name, Standby: true, Operator: "root"})
 	case 4:
-		w.runCommand(state.NodeMaintenance{Node: m.name, Operator: "root"})
+		w.submitOperatorCommand(state.NodeMaintenance{Node: m.name, Operator: "root"})
 	case 5:
-		w.runCommand(state.GroupMode{Group: g, Stopped: true, Operator: "root"})
+		w.submitOperatorCommand(state.GroupMode{Group: g, Stopped: true, Operator: "root"})
 	case 6:
-		w.runCommand(state.GroupManage{Group: g, Unmanaged: true, Operator: "root"})
+		w.submitOperatorCommand(state.GroupManage{Group: g, Unmanaged: true, Operator: "root"})
 	case 7:
-		w.runCommand(state.GroupBan{Group: g, Node: m.name, Operator: "root"})
+		w.submitOperatorCommand(state.GroupBan{Group: g, Node: m.name, Operator: "root"})
 	case 8:
-		w.runCommand(state.Move{Group: g, To: m.name, Operator: "root"})
+		w.submitOperatorCommand(state.Move{Group: g, To: m.name, Operator: "root"})
 	case 9:
 		if p := m.proc; p != nil {
 			m.noAutostart = true
-			p.deliver(p.shutdown)
+			p.runOrQueue(p.deliverSIGTERM)
 		}
 	case 10:
 		s.connectivity[m.name] = core.Connectivity{Reached: pingNodes[:1], Missing: pingNodes[1:], Up: []string{"eth0"}}
@@ -146,7 +146,7 @@ func (s *forecastCase) addLastingCondition() {
 		s.connectivity[m.name] = core.Connectivity{Missing: pingNodes, Down: []string{"eth0"}}
 	default: // The group cannot start on the node, which the move reveals.
 		m.opFaults["start "+string(g)] = "fail"
-		w.runCommand(state.Move{Group: g, To: m.name, Operator: "root"})
+		w.submitOperatorCommand(state.Move{Group: g, To: m.name, Operator: "root"})
 	}
 }
 

@@ -6,9 +6,9 @@ import "time"
 // one that is suspended and will later resume unchanged (see docs/reference/fence-devices.md). For such a
 // machine, the agent accepts every command and does nothing.
 
-// isVMAbsent reports whether the hypervisor considers the virtual machine off, although it is running elsewhere
+// isVMFalselyOff reports whether the hypervisor considers the virtual machine off, although it is running elsewhere
 // or can resume.
-func (b *bmc) isVMAbsent() bool { return b.virtual && (b.migrated || b.m.savedByHypervisor) }
+func (b *bmc) isVMFalselyOff() bool { return b.virtual && (b.migrated || b.m.savedByHypervisor) }
 
 // migrateVM moves a virtual machine for d to a host that its fence device does not know.
 func (w *World) migrateVM(m *machine, d time.Duration) {

@@ -42,7 +42,7 @@ func (l *ledger) commit(w *World, e entry) {
 	st, r := state.Apply(old, e.index, en)
 	l.head = st
 	l.digests[e.index] = st.Digest()
-	w.hashf("commit %d %x", e.index, l.digests[e.index])
+	w.addToTraceHashf("commit %d %x", e.index, l.digests[e.index])
 	w.checkEntry(old, st, e.index, en, r)
 }
 

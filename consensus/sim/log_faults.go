@@ -9,9 +9,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// injectLogFault prevents a node from storing the Raft log while its heartbeats continue. It either blocks TCP
+// injectRaftLogFault prevents a node from storing the Raft log while its heartbeats continue. It either blocks TCP
 // to the node or stalls its disk.
-func (w *World) injectLogFault() {
+func (w *World) injectRaftLogFault() {
 	w.stats.LogFaults++
 	m, d := w.randomMachine(), w.randomFaultDuration()
 	if p := w.leader(); p != nil && p.m == m && w.chance(70) {
@@ -19,7 +19,7 @@ func (w *World) injectLogFault() {
 	}
 	if w.chance(60) { // An operator tries to move a group to the affected node.
 		g := groupName(w.rng.IntN(w.opt.Groups))
-		w.after(w.randomDuration(0, d), func() { w.runCommand(state.Move{Group: g, To: m.name, Operator: "root"}) })
+		w.after(w.randomDuration(0, d), func() { w.submitOperatorCommand(state.Move{Group: g, To: m.name, Operator: "root"}) })
 	}
 	if w.chance(40) {
 		w.stallDisk(m, d)
@@ -65,8 +65,8 @@ func (s *raftServer) reportResponsiveness() {
 	}
 }
 
-// logStallTime returns how long a machine has lacked committed entries without storing any.
-func (w *World) logStallTime(m *machine) time.Duration {
+// timeWithoutLogProgress returns how long a machine has lacked committed entries without storing any.
+func (w *World) timeWithoutLogProgress(m *machine) time.Duration {
 	last := m.disk.snapIndex + uint64(len(m.disk.log))
 	if last >= uint64(len(w.ledger.entries)) {
 		return 0
@@ -87,7 +87,7 @@ func (w *World) checkGranteeStoresLog(p *process, cmd state.Command) {
 	if w.net.loss > 0 {
 		detectionTime += 4 * t.Interval
 	}
-	if d := min(w.logStallTime(w.machine(g.To.Node)), w.now-max(p.runningSince, p.raft.leaderSince)); d > detectionTime {
+	if d := min(w.timeWithoutLogProgress(w.machine(g.To.Node)), w.now-max(p.runningSince, p.raft.leaderSince)); d > detectionTime {
 		w.violationf("%s gives %s to %s, which has stored nothing for %v", p.m.name, g.Group, g.To.Node, d)
 	}
 }

@@ -24,23 +24,23 @@ func (m *machine) blockLogOutput(d time.Duration) {
 	p.log.blocked = true
 	m.w.after(d, func() {
 		p.log.blocked = false
-		p.writeLog()
+		p.flushLogOutput()
 	})
 }
 
-func (p *process) logLine() {
+func (p *process) emitLogLine() {
 	if !p.m.w.opt.Hangs {
 		return
 	}
 	p.log.logged++
 	if p.log.lines.Put(struct{}{}) {
-		p.writeLog()
+		p.flushLogOutput()
 	}
 }
 
-// writeLog drains the buffered log lines unless the output is blocked. It checks that every line is either
+// flushLogOutput drains the buffered log lines unless the output is blocked. It checks that every line is either
 // written or counted as lost, and that the buffer stays within its limit.
-func (p *process) writeLog() {
+func (p *process) flushLogOutput() {
 	for n := 0; !p.log.blocked; n++ {
 		_, lost, ok := p.log.lines.Next()
 		switch {

@@ -43,8 +43,8 @@ func (w *World) setDeviceHost(n ids.Node, host string) {
 	w.applyConfig(w.baseConfig())
 }
 
-// deviceFor returns the fence device that an attempt really reaches.
-func (w *World) deviceFor(a core.Power) *bmc {
+// deviceReachedBy returns the fence device that an attempt really reaches.
+func (w *World) deviceReachedBy(a core.Power) *bmc {
 	switch a.Device.IPMI.Host {
 	case hostUnreachable:
 		return &bmc{m: w.machine(a.Node), dead: true}
@@ -59,13 +59,13 @@ func (w *World) deviceFor(a core.Power) *bmc {
 	return &w.machine(a.Node).bmc
 }
 
-// setNoPath removes or restores all of the machine's paths to node n. Packets from n still arrive.
-func (m *machine) setNoPath(n ids.Node, missing bool) {
+// setPathsMissing removes or restores all of the machine's paths to node n. Packets from n still arrive.
+func (m *machine) setPathsMissing(n ids.Node, missing bool) {
 	if m.noPathTo = slices.DeleteFunc(m.noPathTo, func(o ids.Node) bool { return o == n }); missing {
 		m.noPathTo = append(m.noPathTo, n)
 	}
 	if p := m.proc; p != nil {
-		p.deliver(p.setPaths)
+		p.runOrQueue(p.reportHeartbeatPaths)
 	}
 }
 
@@ -76,8 +76,8 @@ func (w *World) injectMisconfiguration() {
 	o := w.randomOtherMachine(m)
 	if w.chance(50) {
 		w.tracef("fault: %s has no path to %s for %v", m.name, o.name, d)
-		m.setNoPath(o.name, true)
-		w.after(d, func() { m.setNoPath(o.name, false) })
+		m.setPathsMissing(o.name, true)
+		w.after(d, func() { m.setPathsMissing(o.name, false) })
 		return
 	}
 	host := []string{hostUnreachable, hostSpare}[w.rng.IntN(2)]

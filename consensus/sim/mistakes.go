@@ -39,10 +39,10 @@ func RunMistake(seed uint64, kind Mistake) Result {
 	nodes := w.injectMistake(kind)
 	for range 6 {
 		w.run(w.randomDuration(2*time.Second, 20*time.Second))
-		w.runCommand(w.randomMove(kind))
+		w.submitOperatorCommand(w.randomMove(kind))
 	}
 	w.run(40 * time.Second)
-	w.checkMistake(kind, nodes, before)
+	w.checkMistakeContained(kind, nodes, before)
 	return w.result()
 }
 
@@ -86,10 +86,10 @@ func (w *World) randomMove(kind Mistake) state.Command {
 	return state.Move{Group: groupName(1), To: to.name, Operator: "root"}
 }
 
-// checkMistake checks the conditions that must hold for however long the mistake persists. nodes are the
+// checkMistakeContained checks the conditions that must hold for however long the mistake persists. nodes are the
 // affected nodes, and before holds the groups' earlier epochs. For MissingProgram, it then installs the program
 // and checks that the group recovers automatically.
-func (w *World) checkMistake(kind Mistake, nodes []ids.Node, before map[ids.Group]ids.Epoch) {
+func (w *World) checkMistakeContained(kind Mistake, nodes []ids.Node, before map[ids.Group]ids.Epoch) {
 	st, most := w.ledger.head, 0
 	if kind == NeverStops {
 		most = 1

@@ -43,10 +43,10 @@ func (w *World) canConnect(a, b *machine) bool {
 
 func (w *World) randomLatency() time.Duration { return w.net.delay + w.randomDuration(0, w.net.jitter) }
 
-// setPaths tells the core which heartbeat paths exist. There is a path on every NIC to every other admitted
+// reportHeartbeatPaths tells the core which heartbeat paths exist. There is a path on every NIC to every other admitted
 // node, except for those in machine.noPathTo. Until the log lists the nodes, all machines count as admitted,
 // because a real node learns of them when it joins.
-func (p *process) setPaths() {
+func (p *process) reportHeartbeatPaths() {
 	var paths []heartbeat.Path
 	var names []ids.Node
 	p.heartbeatPaths = nil
@@ -81,7 +81,7 @@ func (p *process) sendHeartbeats() {
 		i := to.nic
 		w.after(w.randomLatency(), func() {
 			if q := o.proc; q != nil && w.canSend(p.m, o, i) {
-				q.deliver(func() {
+				q.runOrQueue(func() {
 					if slices.Contains(o.noPathTo, b.From) {
 						q.step(core.OffPath{From: b.From, Boot: b.Boot, Seq: b.Seq})
 						return
@@ -111,7 +111,7 @@ func (w *World) deliverTCP(from, to *machine, d time.Duration, do func(q *proces
 	q := to.proc
 	w.after(d, func() {
 		if q != nil && to.proc == q && w.canConnect(from, to) {
-			q.deliver(func() { do(q) })
+			q.runOrQueue(func() { do(q) })
 		}
 	})
 }
@@ -121,7 +121,7 @@ func (p *process) send(a core.Send) {
 	w := p.m.w
 	w.auditSend(p, a)
 	if a.To == p.m.name {
-		w.after(0, func() { p.deliver(func() { p.step(core.Received{From: p.m.name, Msg: a.Msg}) }) })
+		w.after(0, func() { p.runOrQueue(func() { p.step(core.Received{From: p.m.name, Msg: a.Msg}) }) })
 		return
 	}
 	to := w.machine(a.To)
@@ -183,7 +183,7 @@ func (m *machine) setNIC(i int, n nic) {
 	m.nics[i] = n
 	if was.noCarrier != n.noCarrier && m.proc != nil {
 		p := m.proc
-		p.deliver(func() { p.step(core.Carrier{Interface: nicName(i), Up: !n.noCarrier}) })
+		p.runOrQueue(func() { p.step(core.Carrier{Interface: nicName(i), Up: !n.noCarrier}) })
 	}
 }
 

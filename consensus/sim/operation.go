@@ -25,7 +25,7 @@ type opID struct{ serial, seq uint64 }
 // names. An operation in the fault mode "late" ignores the cancellation and still takes effect.
 func (p *process) beginOp(a core.Run, mode string) *operation {
 	if old := p.ops[opID{a.Serial, a.Request.Ends}]; old != nil && old.mode != "late" {
-		if old.run.Request.Op == resources.OpStart && old.mode == "" && p.m.w.chance(50) && p.mayMount(old.run) {
+		if old.run.Request.Op == resources.OpStart && old.mode == "" && p.m.w.chance(50) && p.hasPassedDiskClaim(old.run) {
 			p.applyOp(old.run) // The start had taken effect before it was canceled.
 		}
 		p.after(0, func() { old.finish(fmt.Sprintf("%s of %s was ended", old.run.Request.Op, old.run.Request.Resource)) })
@@ -88,7 +88,7 @@ func (p *process) runOp(a core.Run) {
 	}
 	op := p.beginOp(a, mode)
 	answer := func(d time.Duration, err string) { p.after(d, func() { op.finish(err) }) }
-	if m.consumeHang(mode, a.Request.Group) {
+	if m.consumeTimeoutFault(mode, a.Request.Group) {
 		answer(a.Request.Timeout, fmt.Sprintf("%s of %s hung", a.Request.Op, a.Request.Resource))
 		return
 	}
@@ -112,10 +112,10 @@ func (p *process) runOp(a core.Run) {
 		}
 		do, done := func() string { return p.applyOp(a) }, func(err string) { answer(0, err) }
 		if a.Request.Op == resources.OpStart && a.Resource.Lifetime() > 0 {
-			p.withClaim(a, done, func() { p.startWithinExtensionWindow(a, do, done) })
+			p.whenDiskAssigned(a, done, func() { p.startWithinExtensionWindow(a, do, done) })
 			return
 		}
-		p.withDisk(a, do, done)
+		p.runAfterDiskClaim(a, do, done)
 	})
 }
 
@@ -132,7 +132,7 @@ func (p *process) applyOp(a core.Run) string {
 		if why := p.reserveDisk(a); why != "" {
 			return why
 		}
-		if why := p.m.w.checkMounted(p, a); why != "" {
+		if why := p.m.w.checkNotMountedElsewhere(p, a); why != "" {
 			return why
 		}
 		if r.Resource == dataResource {

@@ -41,13 +41,13 @@ func (p *process) statusConditions() []plan.Condition {
 	return plan.VoteConditions(v.Vote, p.m.name, other, !slices.Contains(p.currentHeartbeat().Silent, other))
 }
 
-// runOperator simulates one visit of the operator and schedules the next. The operator follows the advice of
+// runOperatorVisit simulates one visit of the operator and schedules the next. The operator follows the advice of
 // status, reinstalls nodes whose log has forked, and switches overruled machines back on.
-func (w *World) runOperator() {
+func (w *World) runOperatorVisit() {
 	if w.unattended {
 		return
 	}
-	w.after(w.randomDuration(time.Second, 5*time.Second), w.runOperator)
+	w.after(w.randomDuration(time.Second, 5*time.Second), w.runOperatorVisit)
 	for _, m := range w.machines {
 		if p := m.proc; p != nil && !p.paused && !m.frozen && !p.stall.active {
 			w.followAdvice(p)
@@ -60,8 +60,8 @@ func (w *World) runOperator() {
 		case m.mustRejoin && w.healed && w.randomOtherMachine(m).proc != nil && w.isWitnessVoteReady() && w.isDatabaseServed():
 			w.tracef("operator: stops picket on %s, which must join again", m.name)
 			m.mustRejoin, m.forked = false, true
-			m.kill()
-		case m.overruled && m.keptUnplugged && (w.healed || w.chance(20)) && w.maySwitchOn(m):
+			m.killDaemon()
+		case m.overruled && m.keptUnplugged && (w.healed || w.chance(20)) && w.mayPowerOnOverruled(m):
 			w.tracef("operator: switches the overruled %s on", m.name)
 			m.keptUnplugged, m.keptOff, m.pluggedIn = false, false, true
 			m.powerOn(0)
@@ -76,14 +76,14 @@ func (w *World) followAdvice(p *process) {
 		if f := acceptLossAdvice.FindStringSubmatch(advice); f != nil && p == w.leader() {
 			w.checkAcceptLossAdvice(p, c.Reason, w.machine(ids.Node(f[1])))
 			if loss, _ := strconv.ParseUint(f[2], 10, 64); eager && w.shouldAcceptLoss(c.Reason) {
-				w.runCommand(state.ReplicaAccept{Group: dataGroup, Node: ids.Node(f[1]), Loss: loss, Operator: "root"})
+				w.submitOperatorCommand(state.ReplicaAccept{Group: dataGroup, Node: ids.Node(f[1]), Loss: loss, Operator: "root"})
 			}
 		}
 		if f := overruleAdvice.FindStringSubmatch(advice); f != nil && eager {
 			w.overruleNode(p, w.machine(ids.Node(f[1])))
 		}
 		if f := confirmAdvice.FindStringSubmatch(advice); f != nil && eager {
-			w.confirmOff(w.machine(ids.Node(f[1])))
+			w.confirmFenceIfOff(w.machine(ids.Node(f[1])))
 		}
 	}
 }
@@ -97,11 +97,11 @@ func (w *World) shouldAcceptLoss(why reason.Reason) bool {
 		!slices.ContainsFunc(x.Complete, func(n ids.Node) bool { return w.machine(n).db.damage == "" })
 }
 
-// confirmOff simulates "picket fence confirm" for m, provided that m is really off.
-func (w *World) confirmOff(m *machine) {
+// confirmFenceIfOff simulates "picket fence confirm" for m, provided that m is really off.
+func (w *World) confirmFenceIfOff(m *machine) {
 	for _, f := range w.ledger.head.Fences {
 		if f.Open() && f.Target.Node == m.name && m.isOff() {
-			w.runCommand(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: "root", Why: "it is dark"}})
+			w.submitOperatorCommand(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: "root", Why: "it is dark"}})
 		}
 	}
 }
@@ -119,8 +119,8 @@ func (w *World) overruleNode(p *process, other *machine) {
 	p.step(core.Overrule{Operator: "root", Why: "it is dark"})
 }
 
-// maySwitchOn reports whether the manual and status allow an overruled machine to be switched on.
-func (w *World) maySwitchOn(m *machine) bool {
+// mayPowerOnOverruled reports whether the manual and status allow an overruled machine to be switched on.
+func (w *World) mayPowerOnOverruled(m *machine) bool {
 	o := w.randomOtherMachine(m)
 	for i := range m.nics {
 		if m.nics[i] != (nic{}) || o.nics[i] != (nic{}) || w.blocked[link{m.name, o.name, i}] || w.blocked[link{o.name, m.name, i}] {
@@ -143,10 +143,10 @@ func (w *World) runUnpromptedCommand() {
 	case 2:
 		w.acceptAnyLoss(m)
 	case 3:
-		w.runCommand(state.GroupRestart{Group: dataGroup, Operator: "root"})
+		w.submitOperatorCommand(state.GroupRestart{Group: dataGroup, Operator: "root"})
 	case 4:
 		if to := w.ledger.head.NextFormat(); to != 0 {
-			w.runCommand(state.Raise{To: to})
+			w.submitOperatorCommand(state.Raise{To: to})
 		}
 	case 5:
 		w.tracef("fault: %s breaks down, until somebody repairs it", m.name)
@@ -161,7 +161,7 @@ func (w *World) runUnpromptedCommand() {
 // changeWitness simulates "picket witness use" with a random address. It does nothing in a three-node world.
 func (w *World) changeWitness() {
 	if w.opt.Pair != "" {
-		w.runCommand(state.WitnessSet{Address: []string{defaultStore, alternateStore, w.opt.Pair}[w.rng.IntN(3)], Operator: "root"})
+		w.submitOperatorCommand(state.WitnessSet{Address: []string{defaultStore, alternateStore, w.opt.Pair}[w.rng.IntN(3)], Operator: "root"})
 	}
 }
 
@@ -179,24 +179,24 @@ func (w *World) acceptAnyLoss(m *machine) {
 	if lacks != nil && v.Leading && !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool {
 		return n.State == "online" && plan.HasUsableReplicas(&v.State, gc, n.Name)
 	}) {
-		w.runCommand(state.ReplicaAccept{Group: dataGroup, Node: m.name, Loss: number, Operator: "root"})
+		w.submitOperatorCommand(state.ReplicaAccept{Group: dataGroup, Node: m.name, Loss: number, Operator: "root"})
 	}
 }
 
 // switchOverByHand simulates "picket group unmanage", a switchover with the database's own tools, and "picket
 // group manage --force".
 func (w *World) switchOverByHand(to *machine) {
-	w.runCommand(state.GroupManage{Group: dataGroup, Unmanaged: true, Operator: "root"})
+	w.submitOperatorCommand(state.GroupManage{Group: dataGroup, Unmanaged: true, Operator: "root"})
 	w.after(w.randomDuration(time.Second, 3*time.Second), func() {
 		if p := to.proc; p != nil && p.keeper.plan().View.Passive && to.db.damage == "" && to.db.running && to.db.primary == nil {
 			w.tracef("operator: promotes %s by hand", to.name)
 			w.stats.ByHand++
 			for _, m := range w.machines {
-				m.endPrimary()
+				m.stopBeingPrimary()
 			}
 			to.becomePrimary(0, true)
 		}
-		w.after(w.randomDuration(2*time.Second, 6*time.Second), func() { w.runCommand(state.GroupManage{Group: dataGroup, Operator: "root"}) })
+		w.after(w.randomDuration(2*time.Second, 6*time.Second), func() { w.submitOperatorCommand(state.GroupManage{Group: dataGroup, Operator: "root"}) })
 	})
 }
 
@@ -230,18 +230,18 @@ func (w *World) rejoin(m *machine, index uint64) {
 		return
 	case p == nil || !p.core.View().Leading:
 	case n != nil && (len(st.OwningBoots(m.name)) > 0 || st.HasPendingPowerOff(m.name) || st.OpenFence(m.name, n.Up.Boot) != nil):
-		w.confirmOff(m)
+		w.confirmFenceIfOff(m)
 	case slices.ContainsFunc(p.raft.conf, func(s core.Server) bool { return s.Name == m.name }):
 		p.raft.changeMembership(core.Membership{Name: m.name, Remove: true})
 		w.after(50*time.Millisecond, func() { w.rejoin(m, index) })
 		return
 	case n != nil:
-		w.runCommand(state.NodeRemove{Name: m.name, Operator: "root"})
+		w.submitOperatorCommand(state.NodeRemove{Name: m.name, Operator: "root"})
 	default:
 		m.rejoinAttempts++
 		mint, admit := m.joinCommands()
-		w.runCommand(mint)
-		w.runCommand(admit)
+		w.submitOperatorCommand(mint)
+		w.submitOperatorCommand(admit)
 	}
 	w.after(time.Second, func() { w.rejoin(m, index) })
 }

@@ -44,9 +44,9 @@ func (l *ledger) upTo(n int) ledger {
 	return out
 }
 
-// switchBranch makes the log of a server the one that counts, because it leads by an operator's overrule. The command
+// adoptOverrulingLog makes the log of a server the one that counts, because it leads by an operator's overrule. The command
 // warns that what the other node has written alone is lost.
-func (w *World) switchBranch(s *raftServer) {
+func (w *World) adoptOverrulingLog(s *raftServer) {
 	kept := w.ledger.commonPrefixLen(s.storage)
 	w.tracef("the overrule discards entries %d to %d", kept+1, len(w.ledger.entries))
 	w.stats.Forks++
@@ -62,15 +62,15 @@ func (w *World) switchBranch(s *raftServer) {
 	}
 }
 
-// checkOldLog handles a server that becomes leader without having all committed entries. That is normally a
+// handleLeaderMissingEntries handles a server that becomes leader without having all committed entries. That is normally a
 // violation. If the server leads because of an overrule, its log becomes the branch that counts. If the server
 // is itself the overruled node, it cannot know that, so the run ends, and passes only if status was warning of
 // the hazard.
-func (w *World) checkOldLog(s *raftServer) {
+func (w *World) handleLeaderMissingEntries(s *raftServer) {
 	m := s.p.m
 	switch {
 	case s.holdsWitnessVote() && m.heldVotes.Word == s.vote.Epoch && w.randomOtherMachine(m).overruled:
-		w.switchBranch(s)
+		w.adoptOverrulingLog(s)
 	case m.overruled && w.overruleWarned && !w.randomOtherMachine(m).canLeadPeer():
 		w.tracef("the overruled %s continues with its old log, as status has warned", m.name)
 		w.stats.Hazards++
@@ -87,9 +87,9 @@ func (m *machine) canLeadPeer() bool {
 	return p != nil && !p.paused && !m.frozen && !p.stall.active && !m.isDiskStalled() && p.raft.holdsWitnessVote() && m.w.canConnect(m, m.w.randomOtherMachine(m))
 }
 
-// trackOverrule records whether status warns of an overruled node, and clears machine.overruled when that node
+// updateOverruleFlags records whether status warns of an overruled node, and clears machine.overruled when that node
 // has caught up.
-func (w *World) trackOverrule(p *process) {
+func (w *World) updateOverruleFlags(p *process) {
 	if !w.opt.Operator || len(w.machines) != 2 {
 		return
 	}
@@ -116,7 +116,7 @@ func (s *raftServer) exitIfForked(leader *raftStorage) bool {
 	if m.forked = true; len(m.running) > 0 {
 		m.w.violationf("%s exits because of a forked log while it runs %v", m.name, m.runningResources())
 	}
-	m.kill()
+	m.killDaemon()
 	return true
 }
 

@@ -15,7 +15,7 @@ import (
 func TestPairsSurviveDeathWhileTheVoteMoves(t *testing.T) {
 	for wait := time.Second; wait < 2500*time.Millisecond; wait += 300 * time.Millisecond {
 		w := newSettledWorld(t, 1, Options{Pair: defaultStore, Profile: "default"})
-		w.runCommand(state.WitnessSet{Address: alternateStore, Operator: "root"})
+		w.submitOperatorCommand(state.WitnessSet{Address: alternateStore, Operator: "root"})
 		w.run(wait)
 		w.machines[1].setBroken(true)
 		if _, served := w.measureOutage(20 * time.Second); !served {
@@ -36,15 +36,15 @@ func TestPairsWithdrawOfferAfterReboot(t *testing.T) {
 	w.run(10 * time.Second)
 	b.proc.step(core.Overrule{Operator: "root", Why: "it is dark"})
 	w.run(20 * time.Second)
-	w.confirmOff(a)
+	w.confirmFenceIfOff(a)
 	b.reset("it reboots")
 	w.run(90 * time.Second)
-	if got := w.ledger.head.Votes.Overruled; got != a.name || !w.store(old.Place).offers[old.Epoch] {
+	if got := w.ledger.head.Votes.Overruled; got != a.name || !w.witnessStoreAt(old.Place).offers[old.Epoch] {
 		w.violationf("the log names %q as overruled, or the offer is gone already", got)
 	}
 	a.bmc.dead = false
 	w.run(30 * time.Second)
-	if w.store(old.Place).offers[old.Epoch] {
+	if w.witnessStoreAt(old.Place).offers[old.Epoch] {
 		w.violationf("the old offer stays in the BMC of %s", a.name)
 	}
 	a.setBroken(false)
@@ -80,7 +80,7 @@ func TestPairsOverruleAssignedVote(t *testing.T) {
 func overruleHolder(t *testing.T) (w *World, survivor, overruled *machine) {
 	w = newSettledWorld(t, 1, Options{Pair: defaultStore, Profile: "default"})
 	survivor, overruled = w.machines[0], w.machines[1]
-	w.store(defaultStore).unreachableFrom = survivor.name
+	w.witnessStoreAt(defaultStore).unreachableFrom = survivor.name
 	survivor.setBroken(true)
 	w.run(10 * time.Second)
 	overruled.setBroken(true)

@@ -58,15 +58,15 @@ func (p *process) setHeldVotes(a core.Hold) {
 		}
 		if s.role == leaderRole {
 			s.advanceCommit()
-			s.completeRounds()
+			s.completeQuorumRounds()
 		} else if w.now-s.lastContact >= w.timing().Dead/2 || s.leader == "" {
 			s.campaign(false)
 		}
 	})
 }
 
-// changeVote replaces the witness vote in the Raft configuration. It is the counterpart of changeMembership.
-func (s *raftServer) changeVote(a core.ChangeVote) {
+// replaceWitnessVote replaces the witness vote in the Raft configuration. It is the counterpart of changeMembership.
+func (s *raftServer) replaceWitnessVote(a core.ChangeVote) {
 	w := s.p.m.w
 	done := func(bool, bool) { s.p.step(core.VoteChanged{}) }
 	if s.isConfigChangeBlocked() || s.vote != a.From {
@@ -78,14 +78,14 @@ func (s *raftServer) changeVote(a core.ChangeVote) {
 	if a.To.Place == vote.Nowhere {
 		w.voteVoidedAt = w.now
 	}
-	w.fireTrap("core.ChangeVote")
+	w.fireEventCallback("core.ChangeVote")
 	s.append(entry{servers: s.conf, vote: a.To}, done)
 }
 
-// checkLeader checks that a new leader has every entry that was ever committed, and records the election.
-func (w *World) checkLeader(s *raftServer) {
+// checkNewLeaderLog checks that a new leader has every entry that was ever committed, and records the election.
+func (w *World) checkNewLeaderLog(s *raftServer) {
 	if !s.hasAllCommitted() {
-		w.checkOldLog(s)
+		w.handleLeaderMissingEntries(s)
 	}
 	w.electedAt, w.lastElected = w.now, s.p.m
 }
@@ -112,11 +112,11 @@ func (w *World) randomVotePlace() vote.Place {
 	return []vote.Place{defaultStore, alternateStore, vote.InBMC("node1"), vote.InBMC("node2")}[w.rng.IntN(4)]
 }
 
-// injectStoreFault makes a witness store unavailable, slow, unreachable from one node or full for a while, or
+// injectWitnessStoreFault makes a witness store unavailable, slow, unreachable from one node or full for a while, or
 // erases it.
-func (w *World) injectStoreFault() {
+func (w *World) injectWitnessStoreFault() {
 	p, d := w.randomVotePlace(), w.randomFaultDuration()
-	s := w.store(p)
+	s := w.witnessStoreAt(p)
 	w.stats.StoreFaults++
 	switch w.rng.IntN(5) {
 	case 0:
@@ -159,9 +159,9 @@ func (w *World) injectPairFault() {
 	d := w.randomFaultDuration()
 	switch w.rng.IntN(6) {
 	case 0, 1:
-		w.injectStoreFault()
+		w.injectWitnessStoreFault()
 	case 2: // Both nodes race for the vote at a slow store, which may be erased during the race.
-		s := w.store(w.randomVotePlace())
+		s := w.witnessStoreAt(w.randomVotePlace())
 		s.extraDelay = w.randomDuration(100*time.Millisecond, time.Second)
 		w.after(d, func() { s.extraDelay = 0 })
 		if w.chance(50) {
@@ -172,7 +172,7 @@ func (w *World) injectPairFault() {
 		w.traps["core.ChangeVote"] = func() {
 			w.after(w.randomDuration(0, 4*time.Millisecond)*time.Duration(w.rng.IntN(2)), func() { w.partitionPair(d) })
 		}
-		w.runCommand(state.WitnessSet{Address: w.randomWitnessAddress(), Operator: "root"})
+		w.submitOperatorCommand(state.WitnessSet{Address: w.randomWitnessAddress(), Operator: "root"})
 	case 4:
 		w.tracef("fault: all nodes lose power")
 		for _, m := range w.machines {
@@ -228,7 +228,7 @@ func (w *World) addOrRemoveThirdNode() {
 			m.powerOff("it was removed")
 			w.machines = slices.Clone(w.machines[:2])
 		}
-		w.runCommand(state.NodeRemove{Name: m.name, Operator: "root"})
+		w.submitOperatorCommand(state.NodeRemove{Name: m.name, Operator: "root"})
 	}
 }
 
@@ -238,8 +238,8 @@ func (w *World) admit(m *machine) {
 		return
 	}
 	mint, admit := m.joinCommands()
-	w.runCommand(mint)
-	w.runCommand(admit)
+	w.submitOperatorCommand(mint)
+	w.submitOperatorCommand(admit)
 	w.after(time.Second, func() {
 		if !m.keptOff {
 			w.admit(m)
@@ -247,8 +247,8 @@ func (w *World) admit(m *machine) {
 	})
 }
 
-// healStores ends the faults of all witness stores.
-func (w *World) healStores() {
+// healWitnessStores ends the faults of all witness stores.
+func (w *World) healWitnessStores() {
 	delete(w.traps, "core.ChangeVote")
 	for _, s := range w.stores {
 		*s = witnessStore{offers: s.offers, claims: s.claims}
@@ -267,6 +267,6 @@ func (w *World) isWitnessVoteReady() bool {
 	if len(w.machines) == 3 {
 		return v.Epoch == 0 && len(voters(p.raft.conf)) == 3
 	}
-	s := w.store(v.Place)
+	s := w.witnessStoreAt(v.Place)
 	return slices.Contains(vote.Places(w.opt.Pair, voters(p.raft.conf)), v.Place) && s.offers[v.Epoch] && s.claims[v.Epoch].By == ""
 }

@@ -45,7 +45,7 @@ var componentFailures = []componentFailure{
 		}
 	}},
 	{witnessFailure, func(w *World, broken bool) {
-		if w.store(defaultStore).unavailable = broken; w.opt.Witness {
+		if w.witnessStoreAt(defaultStore).unavailable = broken; w.opt.Witness {
 			w.machines[2].setBroken(broken)
 		}
 	}},

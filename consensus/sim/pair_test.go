@@ -117,10 +117,10 @@ func TestPairsDoNotNeedTheirStore(t *testing.T) {
 		w := newSettledWorld(t, seed*2, Options{Pair: []string{defaultStore, vote.BMC}[seed%2]})
 		was := w.stats
 		for range 20 {
-			w.injectStoreFault()
+			w.injectWitnessStoreFault()
 			w.run(w.randomDuration(0, 8*time.Second))
 		}
-		w.healStores()
+		w.healWitnessStores()
 		w.run(time.Minute)
 		if is := w.stats; is.Starts != was.Starts || is.Elections != was.Elections || is.Alone != 0 || !w.isHealthy() || !w.isWitnessVoteReady() {
 			w.violationf("faults of the store alone have cost something: %+v, then %+v", was, is)
@@ -148,7 +148,7 @@ func TestPairsRollback(t *testing.T) {
 				old.log = slices.Clone(old.log)
 				w.heal()
 			default:
-				w.runCommand(state.Cleanup{Group: "db", Operator: "root"})
+				w.submitOperatorCommand(state.Cleanup{Group: "db", Operator: "root"})
 				w.run(time.Second)
 				b.powerOff("power cut")
 			}
@@ -171,9 +171,9 @@ func TestPairsRollback(t *testing.T) {
 // to assign the vote to the remaining node.
 func (w *World) shutDownWhileStoresHang(leaves *machine) {
 	for _, p := range vote.Places(w.opt.Pair, []ids.Node{"node1", "node2"}) {
-		w.store(p).extraDelay = time.Hour
+		w.witnessStoreAt(p).extraDelay = time.Hour
 	}
-	leaves.proc.terminate()
+	leaves.proc.stopViaServiceManager()
 	w.run(30 * time.Second)
 }
 

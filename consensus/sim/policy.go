@@ -119,7 +119,7 @@ func (w *World) checkStopOrder(m *machine, name ids.Group) {
 // ban.
 func (w *World) runTimedOverride(n ids.Node, g ids.Group) {
 	d := w.randomDuration(2*time.Second, 30*time.Second)
-	w.runCommand([]state.Command{
+	w.submitOperatorCommand([]state.Command{
 		state.NodeMode{Node: n, Standby: true, For: d, Operator: "root"},
 		state.NodeMaintenance{Node: n, For: d, Operator: "root"},
 		state.Move{Group: g, To: n, For: d, Operator: "root"},

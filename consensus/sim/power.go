@@ -53,7 +53,7 @@ func (b *bmc) reportsOn() bool {
 	if b.outlet != 0 {
 		return !b.outletOff
 	}
-	if b.isVMAbsent() {
+	if b.isVMFalselyOff() {
 		return false
 	}
 	t := b.target()
@@ -89,11 +89,11 @@ type attempt struct {
 // startPowerAttempt begins the attempt that the core has requested.
 func (p *process) startPowerAttempt(a core.Power) {
 	w := p.m.w
-	at := &attempt{p: p, a: a, b: w.deviceFor(a), startedAt: p.m.clock()}
+	at := &attempt{p: p, a: a, b: w.deviceReachedBy(a), startedAt: p.m.clock()}
 	at.report = fencing.Report{Op: a.Op, Identity: fencing.IdentityUnproven}
 	p.attempts[attemptID{a.Fence, a.N}] = at
 	p.after(a.Deadline+loginTime, at.expire) // The leader's permission sets the final deadline.
-	at.request(func() {}, at.login)
+	at.request(func() {}, at.verifyDeviceIdentity)
 }
 
 // loginTime is the time that consensus/driver allows for the login, in addition to the attempt's deadline.
@@ -114,7 +114,7 @@ func (at *attempt) request(do func(), then func()) {
 		}
 		do()
 		w.after(half, func() {
-			at.p.deliver(func() {
+			at.p.runOrQueue(func() {
 				if at.done || at.requestSeq != n || !b.isReachableFrom(from) {
 					return
 				}
@@ -130,8 +130,8 @@ func (at *attempt) request(do func(), then func()) {
 	})
 }
 
-// login verifies the device's identity. No command is ever sent to the device of another machine.
-func (at *attempt) login() {
+// verifyDeviceIdentity verifies the device's identity. No command is ever sent to the device of another machine.
+func (at *attempt) verifyDeviceIdentity() {
 	at.report.Login = at.p.m.clock() - at.startedAt
 	at.report.GUID = at.b.guid
 	trusted := at.a.Device.Trusted()
@@ -238,7 +238,7 @@ func (at *attempt) requestPermission() {
 	p.step(core.GateAsked{Fence: at.a.Fence, N: at.a.N, Token: at.token})
 }
 
-func (p *process) handlePermission(a core.GateAnswer) {
+func (p *process) handlePowerPermission(a core.GateAnswer) {
 	for _, at := range p.sortedAttempts() {
 		if at.token != a.Token || at.done {
 			continue
@@ -311,7 +311,7 @@ func (at *attempt) sendCommand() {
 // last answer before the command.
 func (at *attempt) applyCommand(session time.Duration) {
 	w, b := at.p.m.w, at.b
-	if !b.isReachableFrom(at.p.m) || w.now-session > bmcSessionLifetime || b.isVMAbsent() {
+	if !b.isReachableFrom(at.p.m) || w.now-session > bmcSessionLifetime || b.isVMFalselyOff() {
 		return
 	}
 	target := b.target()
@@ -378,18 +378,18 @@ func (at *attempt) finish(o fencing.Outcome, detail string) {
 // deviceRecheckDelay is the time after which a fence device that failed its check is checked again.
 const deviceRecheckDelay = 5 * time.Second
 
-// checkDevices checks the fence devices of all other machines and reports the results to the core.
-func (p *process) checkDevices() {
+// checkFenceDevices checks the fence devices of all other machines and reports the results to the core.
+func (p *process) checkFenceDevices() {
 	for _, o := range p.m.w.machines {
 		for _, b := range o.fenceDevices() {
 			if o != p.m {
-				p.checkDevice(b)
+				p.checkFenceDevice(b)
 			}
 		}
 	}
 }
 
-func (p *process) checkDevice(b *bmc) {
+func (p *process) checkFenceDevice(b *bmc) {
 	o := b.m
 	f := plan.DeviceFact{Executor: p.m.name, Node: o.name, Device: b.id(), OK: b.isReachableFrom(p.m)}
 	if !f.OK {
@@ -412,7 +412,7 @@ func (p *process) checkDevice(b *bmc) {
 		p.after(deviceRecheckDelay, func() {
 			p.recheckPending[b] = false
 			if !p.deviceOK[b] {
-				p.checkDevice(b)
+				p.checkFenceDevice(b)
 			}
 		})
 	}

@@ -191,12 +191,12 @@ func (w *World) injectOutage() {
 		m.setNIC(1, nic{outCut: true, inCut: true})
 		w.after(d, func() { w.tracef("heal: network of %s", m.name); m.setNIC(0, nic{}); m.setNIC(1, nic{}) })
 	case 2:
-		w.pauseFor(m, d)
+		w.pauseDaemon(m, d)
 	case 3:
 		m.reset("it panics")
 	}
 	if w.chance(30) {
-		w.runCommand(state.Move{Group: groupName(0), To: w.randomMachine().name, Operator: "root"})
+		w.submitOperatorCommand(state.Move{Group: groupName(0), To: w.randomMachine().name, Operator: "root"})
 	}
 }
 
@@ -211,14 +211,14 @@ func (w *World) raceOutletPowerOn() {
 		}
 	}
 	w.traps["state.FenceConfirm"] = func() { m.bmc.dead = true; cut(false) }
-	w.runCommand(state.Move{Group: "db", To: m.name, Operator: "root"})
+	w.submitOperatorCommand(state.Move{Group: "db", To: m.name, Operator: "root"})
 	w.run(3 * time.Second)
 	w.tracef("fault: %s is cut off", m.name)
 	cut(true)
 	for end := w.now + 40*time.Second; w.now < end && (m.boots < 2 || !w.areAllNodesUp()); {
 		w.run(100 * time.Millisecond)
 	}
-	w.runCommand(state.Move{Group: "db", To: m.name, Operator: "root"})
+	w.submitOperatorCommand(state.Move{Group: "db", To: m.name, Operator: "root"})
 	w.run(w.randomDuration(2*time.Second, 5*time.Second))
 	w.after(w.randomDuration(0, 4*time.Second), func() {
 		w.tracef("heal: the first outlet of %s can be switched again", m.name)
@@ -226,6 +226,6 @@ func (w *World) raceOutletPowerOn() {
 	})
 	// Many PDUs are configured with a power-off delay.
 	m.secondOutlet.effectDelay = w.randomDuration(5*time.Second, 14*time.Second)
-	w.pauseFor(m, w.randomDuration(20*time.Second, 60*time.Second))
+	w.pauseDaemon(m, w.randomDuration(20*time.Second, 60*time.Second))
 	w.run(20 * time.Second)
 }

@@ -51,8 +51,8 @@ type heartbeatPath struct {
 // inboxLimit is the number of events that the socket buffers hold while the process is not reading.
 const inboxLimit = 4096
 
-// kill ends the daemon, as SIGKILL does. The resources that it started keep running.
-func (m *machine) kill() {
+// killDaemon ends the daemon, as SIGKILL does. The resources that it started keep running.
+func (m *machine) killDaemon() {
 	if m.proc != nil && m.power != hibernated {
 		m.proc.dead = true
 		m.proc = nil
@@ -67,7 +67,7 @@ func (m *machine) schedulePeerProbes() {
 	for _, o := range m.w.machines {
 		m.w.after(m.w.randomDuration(5*time.Millisecond, 60*time.Millisecond), func() {
 			if p := o.proc; p != nil && o != m {
-				p.deliver(p.probePeers)
+				p.runOrQueue(p.probePeers)
 			}
 		})
 	}
@@ -128,17 +128,17 @@ func (m *machine) startDaemon() {
 	w.tracef("%s starts picket (record: %t, %d groups)", m.name, m.hasRunRecord, len(m.runRecord))
 	p.raft = newRaftServer(p)
 	p.keeper = &replicaKeeper{p: p, waiting: map[uint64]func(bool){}}
-	p.deliver(func() {
-		p.setPaths()
+	p.runOrQueue(func() {
+		p.reportHeartbeatPaths()
 		p.raft.start()
-		p.checkDevices()
+		p.checkFenceDevices()
 	})
 	p.watchdog.start()
 	m.schedulePeerProbes()
-	p.every(inspectInterval, p.inspect)
+	p.every(inspectInterval, p.runPeriodicChecks)
 	p.every(w.timing().Interval, p.sendHeartbeats)
 	p.every(250*time.Millisecond, p.probePeers)
-	p.every(10*time.Second, p.checkDevices)
+	p.every(10*time.Second, p.checkFenceDevices)
 	p.every(50*time.Millisecond, p.raft.tick)
 	if w.opt.Replicas {
 		p.every(time.Second, p.keeper.wake)
@@ -164,9 +164,9 @@ func (p *process) every(d time.Duration, do func()) {
 	p.m.afterInBoot(first, tick)
 }
 
-// deliver calls do in the process: immediately if the process is running, or when it resumes. The call is
+// runOrQueue calls do in the process: immediately if the process is running, or when it resumes. The call is
 // dropped if the process has ended or its inbox is full.
-func (p *process) deliver(do func()) {
+func (p *process) runOrQueue(do func()) {
 	switch {
 	case p.dead:
 	case p.paused || p.m.frozen:
@@ -180,7 +180,7 @@ func (p *process) deliver(do func()) {
 
 // after delivers do to the process after d has passed on the machine's clock.
 func (p *process) after(d time.Duration, do func()) {
-	p.m.afterInBoot(d, func() { p.deliver(do) })
+	p.m.afterInBoot(d, func() { p.runOrQueue(do) })
 }
 
 // pause stops the process, as SIGSTOP does.
@@ -200,12 +200,12 @@ func (p *process) resume() {
 	if p.m.frozen {
 		return
 	}
-	p.catchUp()
+	p.catchUpAfterPause()
 }
 
-// catchUp runs when a process continues after a pause. The watchdog loop goes first, which is the worst order
+// catchUpAfterPause runs when a process continues after a pause. The watchdog loop goes first, which is the worst order
 // for the watchdog bound. The core then learns how long it was delayed, and receives the queued events.
-func (p *process) catchUp() {
+func (p *process) catchUpAfterPause() {
 	p.watchdog.resume()
 	p.runningSince = p.m.w.now
 	p.step(core.ProcessDelayed{By: p.m.w.now - p.pausedAt})
@@ -216,7 +216,7 @@ func (p *process) drainInbox() {
 	in := p.inbox
 	p.inbox = nil
 	for _, do := range in {
-		p.deliver(do)
+		p.runOrQueue(do)
 	}
 }
 
@@ -224,13 +224,13 @@ func (p *process) drainInbox() {
 // is paused, stalled or busy. step must not be called from within another step of the same process.
 func (p *process) step(ev core.Event) {
 	if p.dead || p.paused || p.m.frozen {
-		p.deliver(func() { p.step(ev) })
+		p.runOrQueue(func() { p.step(ev) })
 		return
 	}
 	if p.queueIfStalled(ev) {
 		return
 	}
-	p.logLine()
+	p.emitLogLine()
 	if p.m.cpuQueue.isBusy(p.m.w) {
 		p.m.cpuQueue.whenIdle(p, func() { p.step(ev) })
 		return
@@ -244,7 +244,7 @@ func (p *process) step(ev core.Event) {
 	p.core.SetRawClock(p.m.rawClock())
 	out := p.core.Step(p.m.clock(), ev)
 	if len(out) > 0 {
-		w.hashf("%s %T %d", p.m.name, ev, len(out))
+		w.addToTraceHashf("%s %T %d", p.m.name, ev, len(out))
 	}
 	w.auditEvent(p, ev)
 	for _, a := range out {
@@ -262,19 +262,19 @@ func (p *process) execute(a core.Action) {
 	switch a := a.(type) {
 	case core.Propose:
 		w.checkGranteeStoresLog(p, a.Cmd)
-		p.afterWrite(func() {
+		p.afterDiskWrite(func() {
 			p.raft.proposeWithFaults(a.Cmd, func(ok, known bool) { p.step(core.Proposed{ID: a.ID, OK: ok, Known: known}) })
 		})
 	case core.Barrier:
 		p.whenDiskReady(func() { p.raft.barrier(a.Term) })
 	case core.Verify:
-		p.whenDiskReady(func() { p.raft.startRound(a) })
+		p.whenDiskReady(func() { p.raft.startQuorumRound(a) })
 	case core.Send:
 		p.send(a)
 	case core.Membership:
 		p.whenDiskReady(func() { p.raft.changeMembership(a) })
 	case core.ChangeVote:
-		p.whenDiskReady(func() { p.raft.changeVote(a) })
+		p.whenDiskReady(func() { p.raft.replaceWitnessVote(a) })
 	case core.Consult:
 		p.startStoreJob(a)
 	case core.Hold:
@@ -286,7 +286,7 @@ func (p *process) execute(a core.Action) {
 	case core.Power:
 		p.startPowerAttempt(a)
 	case core.GateAnswer:
-		p.handlePermission(a)
+		p.handlePowerPermission(a)
 	case core.DiskAnswer:
 		p.handleDiskAnswer(a)
 	case core.IdentifyDisks:
@@ -294,33 +294,33 @@ func (p *process) execute(a core.Action) {
 	case core.ReplicaAnswer:
 		p.keeper.completeRequest(a.Token, a.Refused.IsZero())
 	case core.ReportByCall:
-		p.reportByCall(a)
+		p.sendReplicaReportByRPC(a)
 	case core.NotifyCommit:
 		p.raft.replicate()
 	case core.StepDown:
 		p.whenDiskReady(func() { p.raft.transferLeadership(a.To) })
 	case core.WatchdogHold:
-		p.watchdog.enqueue(func(done func()) { p.watchdog.hold(a, done) })
+		p.watchdog.enqueue(func(done func()) { p.watchdog.armForLeases(a, done) })
 	case core.WatchdogFeed:
 		p.watchdog.enqueue(func(done func()) { p.watchdog.feed(a.Sent, done) })
 	case core.WatchdogRelax:
 		if w.opt.Watchdog {
-			p.watchdog.enqueue(p.watchdog.relax)
+			p.watchdog.enqueue(p.watchdog.disarmOrFeedFreely)
 		}
 	case core.ExtendAddresses:
 		p.extendAddresses(a)
 	case core.SendHeartbeat:
-		p.deliver(p.sendHeartbeats)
+		p.runOrQueue(p.sendHeartbeats)
 	case core.SelfReset:
-		w.checkLeaseLoss(p, string(a.Why.Code))
+		w.flagForbiddenLeaseLoss(p, string(a.Why.Code))
 		w.tracef("%s resets itself: %s", p.m.name, a.Why)
 		p.m.reset("self-reset")
 	case core.Exit:
 		p.exit(a.Clean)
 	case core.Journal:
-		w.journal(p, a)
+		w.traceJournalLine(p, a)
 	case core.LinkChanged:
-		w.journal(p, a.Told)
+		w.traceJournalLine(p, a.Told)
 	}
 }
 
@@ -328,7 +328,7 @@ func (p *process) execute(a core.Action) {
 func (p *process) exit(clean bool) {
 	end := func() {
 		p.m.w.tracef("%s: picket exits (clean: %t)", p.m.name, clean)
-		p.m.kill()
+		p.m.killDaemon()
 	}
 	if !clean {
 		end()

@@ -80,7 +80,7 @@ func (s *raftServer) sendAppend(to ids.Node) {
 			handle() // A heartbeat needs no disk write.
 			return
 		}
-		q.afterWrite(handle)
+		q.afterDiskWrite(handle)
 	})
 }
 
@@ -92,7 +92,7 @@ func (s *raftServer) handleAppend(m appendMsg) (ok bool, match, hint uint64) {
 	if m.term < s.storage.term {
 		return false, 0, last
 	}
-	if (len(m.entries) > 0 || m.snap != nil || m.term > s.storage.term) && !s.p.tryWrite() {
+	if (len(m.entries) > 0 || m.snap != nil || m.term > s.storage.term) && !s.p.writeRaftStoreOrExit() {
 		return false, 0, last
 	}
 	if s.role == leaderRole && m.term > s.storage.term {
@@ -100,7 +100,7 @@ func (s *raftServer) handleAppend(m appendMsg) (ok bool, match, hint uint64) {
 	}
 	if m.term > s.storage.term || s.leader != m.from {
 		s.storage.term, s.leader = m.term, m.from
-		s.stepLater(core.Leadership{Leader: m.from, Term: m.term})
+		s.deferCoreEvent(core.Leadership{Leader: m.from, Term: m.term})
 	}
 	s.lastContact = w.now
 	if m.snap != nil {
@@ -158,7 +158,7 @@ func (s *raftServer) installSnapshot(d *raftStorage) uint64 {
 	s.commit, s.applied, s.st = d.snapIndex, d.snapIndex, st
 	s.loadConfiguration()
 	s.p.step(core.Restored{State: st})
-	s.p.setPaths()
+	s.p.reportHeartbeatPaths()
 	return d.snapIndex
 }
 
@@ -177,7 +177,7 @@ func (s *raftServer) handleAppendResponse(from ids.Node, m appendMsg, ok bool, m
 			r.acks[from] = true
 		}
 	}
-	s.completeRounds()
+	s.completeQuorumRounds()
 	if !ok {
 		s.next[from] = max(1, min(s.next[from]-1, hint+1))
 		s.sendAppend(from)
@@ -251,7 +251,7 @@ func (s *raftServer) applyEntry(e entry) {
 	s.p.keeper.wake()
 	switch en.Cmd.(type) {
 	case state.NodeAdmit, state.NodeRemove:
-		s.p.setPaths()
+		s.p.reportHeartbeatPaths()
 	}
 }
 

@@ -96,7 +96,7 @@ func (k *replicaKeeper) reconcile(plan core.ReplicaPlan) (resources.ReplicaStatu
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: "it is a primary, and cannot be demoted", Primary: true}, nil
 	}
 	m.w.tracef("%s: demotes a primary that it does not own", m.name)
-	m.endPrimary()
+	m.stopBeingPrimary()
 	return m.reconcileDatabase(plan)
 }
 
@@ -132,8 +132,8 @@ func (k *replicaKeeper) commit(cmd state.Command, within time.Duration, done fun
 	})
 }
 
-// isIncluding reports whether an addition of node n to the in-sync set may still be committed.
-func (k *replicaKeeper) isIncluding(n ids.Node) bool {
+// hasPendingInSyncAddition reports whether an addition of node n to the in-sync set may still be committed.
+func (k *replicaKeeper) hasPendingInSyncAddition(n ids.Node) bool {
 	return slices.ContainsFunc(k.plan().OpenIncludes(k.pendingIncludes), func(cmd state.ReplicaSet) bool { return cmd.Node == n })
 }
 
@@ -151,8 +151,8 @@ func (k *replicaKeeper) stopForShutdown() {
 	}
 }
 
-// reportByCall simulates the remote call by which replica reports reach the leader before log format 9.
-func (p *process) reportByCall(a core.ReportByCall) {
+// sendReplicaReportByRPC simulates the remote call by which replica reports reach the leader before log format 9.
+func (p *process) sendReplicaReportByRPC(a core.ReportByCall) {
 	w := p.m.w
 	e, err := state.Decode(a.Entry)
 	if err != nil {
@@ -161,7 +161,7 @@ func (p *process) reportByCall(a core.ReportByCall) {
 	}
 	w.stats.Calls++
 	w.sendTCP(p.m, w.machine(a.To), func(q *process) {
-		q.afterWrite(func() {
+		q.afterDiskWrite(func() {
 			q.raft.propose(e.Cmd, func(bool, bool) {
 				if q.raft.role == leaderRole {
 					q.raft.replicate()

@@ -176,14 +176,14 @@ func (s *scenarioRunner) runCommand(t *testing.T, d *datadriven.TestData) {
 			return
 		}
 		if n := ids.Node(stringArg(d, "standby", "")); n != "" {
-			s.w.traps["state."+stringArg(d, "entry", "")] = func() { s.w.runCommand(state.NodeMode{Node: n, Standby: true, Operator: "root"}) }
+			s.w.traps["state."+stringArg(d, "entry", "")] = func() { s.w.submitOperatorCommand(state.NodeMode{Node: n, Standby: true, Operator: "root"}) }
 			return
 		}
 		if who := stringArg(d, "leave", ""); who != "" {
-			s.setTrap(stringArg(d, "entry", ""), who, "stops cleanly", func(m *machine) { m.proc.deliver(m.proc.shutdown) })
+			s.setTrap(stringArg(d, "entry", ""), who, "stops cleanly", func(m *machine) { m.proc.runOrQueue(m.proc.deliverSIGTERM) })
 			return
 		}
-		s.setTrap(stringArg(d, "entry", ""), stringArg(d, "kill", "leader"), "is killed", (*machine).kill)
+		s.setTrap(stringArg(d, "entry", ""), stringArg(d, "kill", "leader"), "is killed", (*machine).killDaemon)
 	default:
 		if !s.runNodeCommand(d, m) && !s.runOperatorCommand(d) {
 			t.Fatalf("unknown command %q", d.Cmd)
@@ -313,7 +313,7 @@ func (s *scenarioRunner) runNodeCommand(d *datadriven.TestData, m *machine) bool
 	p := m.proc
 	switch d.Cmd {
 	case "kill":
-		m.kill()
+		m.killDaemon()
 	case "start":
 		m.startDaemon()
 	case "pause":
@@ -323,7 +323,7 @@ func (s *scenarioRunner) runNodeCommand(d *datadriven.TestData, m *machine) bool
 	case "freeze":
 		m.freeze()
 	case "deaf":
-		m.setNoPath(ids.Node(stringArg(d, "to", "")), !d.HasArg("off"))
+		m.setPathsMissing(ids.Node(stringArg(d, "to", "")), !d.HasArg("off"))
 	case "device":
 		host := ""
 		for _, h := range []string{hostUnreachable, hostSpare} {
@@ -346,7 +346,7 @@ func (s *scenarioRunner) runNodeCommand(d *datadriven.TestData, m *machine) bool
 	case "leave":
 		p.step(core.Shutdown{})
 	case "reload":
-		m.reload()
+		m.reloadDaemon()
 	case "suspend":
 		span, _ := time.ParseDuration(stringArg(d, "for", "10s"))
 		m.suspend(span)
@@ -357,7 +357,7 @@ func (s *scenarioRunner) runNodeCommand(d *datadriven.TestData, m *machine) bool
 		m.hibernate()
 		m.frozenAt -= 3 * time.Second // Skip the time needed to write the image.
 	case "stutter":
-		s.w.pauseRepeatedly(m, 20, 2500*time.Millisecond)
+		s.w.pauseDaemonRepeatedly(m, 20, 2500*time.Millisecond)
 	case "watchdog":
 		m.watchdog.broken = d.HasArg("dead")
 	default:
@@ -372,11 +372,11 @@ func (s *scenarioRunner) runOperatorCommand(d *datadriven.TestData) bool {
 	st := s.w.ledger.head
 	switch d.Cmd {
 	case "standby", "online":
-		s.w.runCommand(state.NodeMode{Node: node, Standby: d.Cmd == "standby", Operator: op})
+		s.w.submitOperatorCommand(state.NodeMode{Node: node, Standby: d.Cmd == "standby", Operator: op})
 	case "move":
-		s.w.runCommand(state.Move{Group: group, To: ids.Node(stringArg(d, "to", "")), Operator: op})
+		s.w.submitOperatorCommand(state.Move{Group: group, To: ids.Node(stringArg(d, "to", "")), Operator: op})
 	case "group":
-		s.w.runCommand(state.GroupMode{Group: group, Stopped: d.HasArg("stop"), Operator: op})
+		s.w.submitOperatorCommand(state.GroupMode{Group: group, Stopped: d.HasArg("stop"), Operator: op})
 	case "give":
 		c := s.w.baseConfig()
 		for i := range c.Groups {
@@ -393,16 +393,16 @@ func (s *scenarioRunner) runOperatorCommand(d *datadriven.TestData) bool {
 		}
 		s.w.applyConfig(c)
 	case "unmanage", "manage":
-		s.w.runCommand(state.GroupManage{Group: group, Unmanaged: d.Cmd == "unmanage", Operator: op})
+		s.w.submitOperatorCommand(state.GroupManage{Group: group, Unmanaged: d.Cmd == "unmanage", Operator: op})
 	case "cleanup":
-		s.w.runCommand(state.Cleanup{Group: group, Operator: op})
+		s.w.submitOperatorCommand(state.Cleanup{Group: group, Operator: op})
 	case "fence":
-		s.w.runCommand(state.FenceIntent{Target: st.Node(node).Up, Operator: op, Drill: stringArg(d, "drill", ""),
+		s.w.submitOperatorCommand(state.FenceIntent{Target: st.Node(node).Up, Operator: op, Drill: stringArg(d, "drill", ""),
 			Reason: reason.New(reason.OperatorFence, "why", "drill")})
 	case "confirm":
 		for _, f := range st.Fences {
 			if f.Open() && f.Target.Node == node {
-				s.w.runCommand(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: op, Why: "I pulled the plug"}})
+				s.w.submitOperatorCommand(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: op, Why: "I pulled the plug"}})
 			}
 		}
 	default:

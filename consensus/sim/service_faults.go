@@ -26,22 +26,22 @@ func (w *World) injectTransientServiceFault() {
 	d := w.randomDuration(0, owner.HeldStop/2)
 	w.tracef("fault: on %s, %s fails for %v", m.name, what, d)
 	m.opFaults[what] = "fail"
-	w.runCommand(state.Move{Group: g, To: w.randomOtherMachine(m).name, Operator: "root"})
+	w.submitOperatorCommand(state.Move{Group: g, To: w.randomOtherMachine(m).name, Operator: "root"})
 	w.after(d, func() { delete(m.opFaults, what) })
 }
 
-// consumeHang reports whether an operation in the given fault mode times out. The mode "once" is cleared, so
+// consumeTimeoutFault reports whether an operation in the given fault mode times out. The mode "once" is cleared, so
 // that the next health check succeeds.
-func (m *machine) consumeHang(mode string, group ids.Group) bool {
+func (m *machine) consumeTimeoutFault(mode string, group ids.Group) bool {
 	if mode == "once" {
 		delete(m.opFaults, "monitor "+string(group))
 	}
 	return mode == "once" || mode == "hang"
 }
 
-// checkMonitorFailure reports a violation if a running resource is logged as failed in a gentle world, where
+// flagSpuriousMonitorFailure reports a violation if a running resource is logged as failed in a gentle world, where
 // only isolated health checks time out.
-func (w *World) checkMonitorFailure(index uint64, cmd state.MonitorFailed) {
+func (w *World) flagSpuriousMonitorFailure(index uint64, cmd state.MonitorFailed) {
 	m := w.machine(cmd.Inc.Node)
 	if w.gentle && m.isOn() && m.boot == cmd.Inc.Boot && m.running[cmd.Resource] != nil {
 		w.violationf("[%d] %s failed on %s by the log, and runs: %s", index, cmd.Resource, cmd.Inc.Node, cmd.Why)

@@ -18,8 +18,8 @@ var deviceNameFormats = []string{
 	"/dev/vd%c", "/dev/vg/%c", "/dev/mapper/vg-%c", "/dev/disk/by-id/wwn-%c", "UUID=%c", "LABEL=%c",
 }
 
-// deviceName returns the name of a disk in the format with the given index. Disks are numbered from 1.
-func deviceName(disk, name int) string {
+// diskDeviceName returns the name of a disk in the format with the given index. Disks are numbered from 1.
+func diskDeviceName(disk, name int) string {
 	return fmt.Sprintf(deviceNameFormats[name%len(deviceNameFormats)], rune('a'+disk-1))
 }
 
@@ -55,7 +55,7 @@ func (p *process) claimDisk(a core.Run, timeout time.Duration, then func(why str
 	p.claims[t] = &pendingClaim{a, "the log did not take the claim in time", then}
 	q := a.Request
 	p.step(core.DiskFound{Serial: a.Serial, Seq: q.Seq, Token: t, Group: q.Group, Disk: diskIdentity(a.Resource)})
-	p.after(timeout, func() { p.finishClaim(t, false) })
+	p.after(timeout, func() { p.finishDiskClaim(t, false) })
 }
 
 // diskIdentity returns the identity of a resource's disk, which is the same on every node.
@@ -80,7 +80,7 @@ func (p *process) identifyDisks(a core.IdentifyDisks) {
 	p.after(p.m.w.randomDuration(0, 10*time.Millisecond), func() { p.step(seen) })
 }
 
-func (p *process) finishClaim(token uint64, ok bool) {
+func (p *process) finishDiskClaim(token uint64, ok bool) {
 	w := p.claims[token]
 	if w == nil {
 		return
@@ -97,13 +97,13 @@ func (p *process) handleDiskAnswer(a core.DiskAnswer) {
 		w.why = a.Why
 	}
 	if a.OK || a.Final {
-		p.after(0, func() { p.finishClaim(a.Token, a.OK) })
+		p.after(0, func() { p.finishDiskClaim(a.Token, a.OK) })
 	}
 }
 
-// mayMount reports whether a start can have got past its disk claim, because it needs none or the log has
+// hasPassedDiskClaim reports whether a start can have got past its disk claim, because it needs none or the log has
 // assigned the disk.
-func (p *process) mayMount(a core.Run) bool {
+func (p *process) hasPassedDiskClaim(a core.Run) bool {
 	if diskNumber(a.Resource) == 0 || !p.raft.st.FormatEnabled(7) {
 		return true
 	}
@@ -115,10 +115,10 @@ func (p *process) mayMount(a core.Run) bool {
 	return has != nil && has.Waits == ""
 }
 
-// checkMounted reports a violation if the disk of a starting resource is mounted on another node. If the disk
-// is already mounted on the same node, the kernel refuses the second mount, and checkMounted returns the error
+// checkNotMountedElsewhere reports a violation if the disk of a starting resource is mounted on another node. If the disk
+// is already mounted on the same node, the kernel refuses the second mount, and checkNotMountedElsewhere returns the error
 // text.
-func (w *World) checkMounted(p *process, a core.Run) string {
+func (w *World) checkNotMountedElsewhere(p *process, a core.Run) string {
 	disk := diskNumber(a.Resource)
 	for _, m := range w.machines {
 		for _, r := range m.runningResources() {
@@ -135,9 +135,9 @@ func (w *World) checkMounted(p *process, a core.Run) string {
 	return ""
 }
 
-// withDisk runs do and passes its result to answer, after claiming the resource's disk if the operation
+// runAfterDiskClaim runs do and passes its result to answer, after claiming the resource's disk if the operation
 // requires that.
-func (p *process) withDisk(a core.Run, do func() string, answer func(err string)) {
+func (p *process) runAfterDiskClaim(a core.Run, do func() string, answer func(err string)) {
 	switch {
 	case diskNumber(a.Resource) == 0 || a.Request.Op == resources.OpStop:
 		answer(do())
@@ -145,13 +145,13 @@ func (p *process) withDisk(a core.Run, do func() string, answer func(err string)
 		// A health check claims a disk that was mounted before claims existed, and runs whatever the outcome.
 		p.claimDisk(a, 500*time.Millisecond, func(string) { answer(do()) })
 	default:
-		p.withClaim(a, answer, func() { answer(do()) })
+		p.whenDiskAssigned(a, answer, func() { answer(do()) })
 	}
 }
 
-// withClaim calls then once the log has assigned the resource's disk, or immediately if there is no disk. If
+// whenDiskAssigned calls then once the log has assigned the resource's disk, or immediately if there is no disk. If
 // the claim fails, it calls refused instead.
-func (p *process) withClaim(a core.Run, refused func(err string), then func()) {
+func (p *process) whenDiskAssigned(a core.Run, refused func(err string), then func()) {
 	if diskNumber(a.Resource) == 0 {
 		then()
 		return
@@ -172,7 +172,7 @@ func (w *World) addSharedDisks(c *state.Config) {
 	}
 	for i := range c.Groups {
 		g := &c.Groups[i]
-		g.Resources = append(g.Resources, filesystemResource("/srv/"+string(g.Name), deviceName(i+1, i)))
+		g.Resources = append(g.Resources, filesystemResource("/srv/"+string(g.Name), diskDeviceName(i+1, i)))
 	}
 }
 
@@ -192,9 +192,9 @@ func (w *World) areAllMountsClaimed() bool {
 	return st.FormatEnabled(7)
 }
 
-// reassignDisks applies a configuration that gives a disk a different group, mount point or device name in a
+// applyRandomDiskReassignment applies a configuration that gives a disk a different group, mount point or device name in a
 // single step. It restores the base configuration later.
-func (w *World) reassignDisks() {
+func (w *World) applyRandomDiskReassignment() {
 	if !w.areAllMountsClaimed() {
 		return
 	}
@@ -209,9 +209,9 @@ func (w *World) reassignDisks() {
 	switch w.rng.IntN(4) {
 	case 0: // The disk moves to another group.
 		g.Resources = slices.Clone(g.Resources[:last])
-		to.Resources = append(slices.Clone(to.Resources), filesystemResource("/srv/given", deviceName(disk, name)))
+		to.Resources = append(slices.Clone(to.Resources), filesystemResource("/srv/given", diskDeviceName(disk, name)))
 	case 1: // The group and its mount point are renamed.
-		g.Resources = append(slices.Clone(g.Resources[:last]), filesystemResource("/srv/renamed", deviceName(disk, name)))
+		g.Resources = append(slices.Clone(g.Resources[:last]), filesystemResource("/srv/renamed", diskDeviceName(disk, name)))
 		renameGroup(&c, i, "a"+g.Name)
 	case 2: // Two groups exchange their disks and keep their mount points.
 		other := len(to.Resources) - 1
@@ -221,7 +221,7 @@ func (w *World) reassignDisks() {
 			to.Resources[other] = filesystemResource(to.Resources[other].Filesystem.Mount, a)
 		}
 	case 3: // Two groups get the same disk, which validation of the configuration cannot detect.
-		to.Resources = append(slices.Clone(to.Resources), filesystemResource("/srv/twice", deviceName(disk, name)))
+		to.Resources = append(slices.Clone(to.Resources), filesystemResource("/srv/twice", diskDeviceName(disk, name)))
 	}
 	w.stats.Remounted++
 	w.applyConfig(c)

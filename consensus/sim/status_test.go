@@ -31,7 +31,7 @@ type statusScenario struct {
 var statusScenarios = []statusScenario{
 	{"failed stop", Options{Stop: 15 * time.Second}, func(w *World, node1 *machine) {
 		node1.opFaults["stop ip:192.168.60.200"] = "hang" // The other address is stopped first.
-		w.runCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
+		w.submitOperatorCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
 		w.run(17 * time.Second)
 		clear(node1.opFaults)
 		w.run(10 * time.Second)
@@ -39,7 +39,7 @@ var statusScenarios = []statusScenario{
 
 	{"slow switchover", Options{Stop: 10 * time.Second}, func(w *World, node1 *machine) {
 		node1.opFaults["stop ip:192.168.60.200"] = "slow"
-		w.runCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
+		w.submitOperatorCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
 		w.run(10 * time.Second)
 	}, []reason.Code{"down", "downtime"}},
 
@@ -56,22 +56,22 @@ var statusScenarios = []statusScenario{
 		w.tracef("fault: an address of db disappears")
 		delete(node1.running, "ip:192.168.60.201")
 		w.run(4 * time.Second)
-		w.runCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
+		w.submitOperatorCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
 		w.run(2 * time.Second)
 	}, []reason.Code{"downtime", "location"}},
 
 	{"power failure", Options{}, func(w *World, node1 *machine) {
 		node1.powerOff("power cut")
 		w.run(8 * time.Second)
-		w.runCommand(state.GroupMode{Group: "db", Stopped: true, Operator: "root"})
+		w.submitOperatorCommand(state.GroupMode{Group: "db", Stopped: true, Operator: "root"})
 		w.run(time.Second)
-		w.runCommand(state.GroupMode{Group: "db", Operator: "root"})
+		w.submitOperatorCommand(state.GroupMode{Group: "db", Operator: "root"})
 		node1.powerOn(0)
 		w.run(5 * time.Second)
 	}, []reason.Code{"unreachable", "downtime", "running again"}},
 
 	{"service is changed by hand during maintenance", Options{}, func(w *World, node1 *machine) {
-		w.runCommand(state.NodeMaintenance{Node: "node1", Operator: "root"})
+		w.submitOperatorCommand(state.NodeMaintenance{Node: "node1", Operator: "root"})
 		w.run(time.Second)
 		c := w.baseConfig()
 		changed := &c.Groups[0].Resources[1]
@@ -94,7 +94,7 @@ var statusScenarios = []statusScenario{
 
 	{"running node is fenced", Options{}, func(w *World, node1 *machine) {
 		node1.tcpBlocked = true // It does not learn of the fence, and sends heartbeats until it loses its power.
-		w.runCommand(state.FenceIntent{Target: w.ledger.head.Node("node1").Up, Operator: "root",
+		w.submitOperatorCommand(state.FenceIntent{Target: w.ledger.head.Node("node1").Up, Operator: "root",
 			Reason: reason.New(reason.OperatorFence, "why", "test")})
 		w.run(6 * time.Second)
 	}, []reason.Code{reason.WaitsForSilence}},

@@ -42,9 +42,9 @@ const (
 	voteWindow = 20 * time.Millisecond
 )
 
-// checkSurvival takes a healthy cluster through a few routine events, and then destroys one machine. If a
+// runMachineLossScenario takes a healthy cluster through a few routine events, and then destroys one machine. If a
 // quorum and a complete replica are left, the database must be served again without an operator's help.
-func (w *World) checkSurvival() {
+func (w *World) runMachineLossScenario() {
 	w.tracef("---- no operator from here on ----")
 	w.unattended = true
 	for range 1 + w.rng.IntN(4) {
@@ -52,7 +52,7 @@ func (w *World) checkSurvival() {
 		w.run(w.randomDuration(0, 6*time.Second))
 	}
 	dead := w.randomMachine()
-	quorum := w.survivesLossOf(dead)
+	quorum := w.hasQuorumWithout(dead)
 	died := w.now
 	dead.keptOff = true
 	dead.powerOff("it is destroyed")
@@ -68,7 +68,7 @@ func (w *World) checkSurvival() {
 		return
 	}
 	for _, m := range w.machines {
-		if w.couldServe(m) {
+		if w.couldServeDatabase(m) {
 			w.violationf("NOT SERVED: %s has a quorum and every write, and nothing is acknowledged (%s)", m.name, w.describePlan(dataGroup))
 		}
 	}
@@ -79,11 +79,11 @@ func (w *World) injectRoutineEvent() {
 	m := w.randomMember()
 	switch w.rng.IntN(7) {
 	case 0:
-		w.runCommand(state.Move{Group: dataGroup, To: m.name, Operator: "root"})
+		w.submitOperatorCommand(state.Move{Group: dataGroup, To: m.name, Operator: "root"})
 	case 1, 2:
 		for _, o := range w.machines {
 			if o.role == state.Member && o.db.primary == nil && (o == m || w.chance(70)) {
-				w.runCommand(state.NodeMode{Node: o.name, Standby: true, Operator: "root"})
+				w.submitOperatorCommand(state.NodeMode{Node: o.name, Standby: true, Operator: "root"})
 			}
 		}
 	case 3:
@@ -99,8 +99,8 @@ func (w *World) injectRoutineEvent() {
 	}
 }
 
-// survivesLossOf reports whether the other machines are a quorum.
-func (w *World) survivesLossOf(dead *machine) bool {
+// hasQuorumWithout reports whether the other machines are a quorum.
+func (w *World) hasQuorumWithout(dead *machine) bool {
 	if slices.ContainsFunc(w.machines, func(m *machine) bool { return m != dead && m.proc == nil }) {
 		return false
 	}
@@ -108,7 +108,7 @@ func (w *World) survivesLossOf(dead *machine) bool {
 		return true
 	}
 	v := w.randomOtherMachine(dead).proc.raft.vote
-	s := w.store(v.Place)
+	s := w.witnessStoreAt(v.Place)
 	return v.Place != vote.Nowhere && s.offers[v.Epoch] && s.claims[v.Epoch].By == ""
 }
 
@@ -118,8 +118,8 @@ func (w *World) hasUsableData(m *machine) bool {
 		(m.db.primary != nil || slices.Contains(w.ledger.head.Replica(dataResource).Complete, m.name))
 }
 
-// couldServe reports whether a machine has every acknowledged write, and the cluster can know that and may use it.
-func (w *World) couldServe(m *machine) bool {
+// couldServeDatabase reports whether a machine has every acknowledged write, and the cluster can know that and may use it.
+func (w *World) couldServeDatabase(m *machine) bool {
 	st := &w.ledger.head
 	if !w.hasUsableData(m) {
 		return false

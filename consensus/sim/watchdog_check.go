@@ -30,9 +30,9 @@ func (w *World) recordLeaseGrant(inc ids.Incarnation, k uint64) {
 	}
 }
 
-// isGuarded reports whether resources are running on the machine and the log relies on the watchdog of its
+// isGuardedByWatchdog reports whether resources are running on the machine and the log relies on the watchdog of its
 // current boot.
-func (w *World) isGuarded(m *machine) bool {
+func (w *World) isGuardedByWatchdog(m *machine) bool {
 	n := w.ledger.head.Node(m.name)
 	return m.isOn() && len(m.running) > 0 && n != nil && n.Up.Boot == m.boot && n.Guard != nil && w.renewals.newestGranted[m.boot] != 0
 }
@@ -42,7 +42,7 @@ func (w *World) isGuarded(m *machine) bool {
 // close causes it. A process must not open the device before its own first lease grant, and must not set the
 // timeout.
 func (w *World) checkFeed(d *watchdogDevice, how string) {
-	if !w.isGuarded(d.m) {
+	if !w.isGuardedByWatchdog(d.m) {
 		return
 	}
 	feeds := time.Duration(1)
@@ -63,7 +63,7 @@ func (w *World) checkFeed(d *watchdogDevice, how string) {
 // checkWatchdogBound checks that a guarded machine runs nothing later than 3 Tw* after it sent its newest
 // granted renewal, or 2 Tw* if PID 1 holds the descriptor.
 func (w *World) checkWatchdogBound(m *machine) {
-	if !w.isGuarded(m) {
+	if !w.isGuardedByWatchdog(m) {
 		return
 	}
 	feeds := time.Duration(3)

@@ -2,14 +2,14 @@ package sim
 
 import "time"
 
-// reload replaces the daemon with a new process that inherits the watchdog descriptor.
-func (m *machine) reload() {
+// reloadDaemon replaces the daemon with a new process that inherits the watchdog descriptor.
+func (m *machine) reloadDaemon() {
 	if m.proc == nil || m.proc.paused || m.frozen {
 		return
 	}
 	m.w.tracef("%s: picket is reloaded in place", m.name)
 	m.watchdog.handedOver = true
-	m.kill()
+	m.killDaemon()
 	m.startDaemon()
 	m.watchdog.handedOver = false
 }
@@ -38,13 +38,13 @@ func (w *World) injectWatchdogFault() {
 		m.powerOff("cord pulled")
 		w.after(d+20*time.Second, func() { m.pluggedIn = true; m.powerOn(time.Second) })
 	case 1, 2:
-		w.killRepeatedly(m, 1+w.rng.IntN(4))
+		w.killDaemonRepeatedly(m, 1+w.rng.IntN(4))
 	case 3:
 		w.tracef("fault: %s: picket is killed and stays away for %v", m.name, d)
-		m.kill()
+		m.killDaemon()
 		w.after(d, m.startDaemon)
 	case 4, 5:
-		w.pauseRepeatedly(m, 1+w.rng.IntN(6), m.watchdog.timeout)
+		w.pauseDaemonRepeatedly(m, 1+w.rng.IntN(6), m.watchdog.timeout)
 	case 6:
 		d = w.randomDuration(2*time.Second, 40*time.Second)
 		w.tracef("fault: %s is cut off and its BMC is dead for %v", m.name, d)
@@ -66,7 +66,7 @@ func (w *World) injectWatchdogFault() {
 		m.watchdog.broken = true
 		w.after(d, m.watchdog.repair)
 	case 9:
-		m.reload()
+		m.reloadDaemon()
 	case 10:
 		m.bmc.dead = true
 		m.forceReboot(w.randomDuration(time.Second, 60*time.Second))
@@ -74,26 +74,26 @@ func (w *World) injectWatchdogFault() {
 	}
 }
 
-// killRepeatedly kills the daemon the given number of times, and restarts it within a second each time.
-func (w *World) killRepeatedly(m *machine, times int) {
+// killDaemonRepeatedly kills the daemon the given number of times, and restarts it within a second each time.
+func (w *World) killDaemonRepeatedly(m *machine, times int) {
 	if times == 0 {
 		return
 	}
 	w.tracef("fault: %s: picket is killed and comes back", m.name)
-	m.kill()
+	m.killDaemon()
 	w.after(w.randomDuration(50*time.Millisecond, 900*time.Millisecond), m.startDaemon)
-	w.after(w.randomDuration(time.Second, 4*time.Second), func() { w.killRepeatedly(m, times-1) })
+	w.after(w.randomDuration(time.Second, 4*time.Second), func() { w.killDaemonRepeatedly(m, times-1) })
 }
 
-// pauseRepeatedly pauses and resumes the daemon the given number of times. The watchdog cannot be fed during
+// pauseDaemonRepeatedly pauses and resumes the daemon the given number of times. The watchdog cannot be fed during
 // the pauses, each of which lasts for at most longest.
-func (w *World) pauseRepeatedly(m *machine, times int, longest time.Duration) {
+func (w *World) pauseDaemonRepeatedly(m *machine, times int, longest time.Duration) {
 	if times == 0 {
 		return
 	}
 	d := w.randomDuration(100*time.Millisecond, min(longest, 6*time.Second))
-	w.pauseFor(m, d)
-	w.after(d+w.randomDuration(time.Millisecond, 500*time.Millisecond), func() { w.pauseRepeatedly(m, times-1, longest) })
+	w.pauseDaemon(m, d)
+	w.after(d+w.randomDuration(time.Millisecond, 500*time.Millisecond), func() { w.pauseDaemonRepeatedly(m, times-1, longest) })
 }
 
 // forceReboot simulates a "systemctl reboot --force" that hangs for hangTime. PID 1 closes its copy of the
@@ -105,6 +105,6 @@ func (m *machine) forceReboot(hangTime time.Duration) {
 	}
 	m.w.tracef("fault: a forced reboot of %s hangs for %v", m.name, hangTime)
 	m.watchdog.heldByPID1 = false
-	m.kill()
+	m.killDaemon()
 	m.afterInBoot(hangTime, func() { m.reset("it reboots") })
 }

@@ -17,7 +17,7 @@ type watchdogLoop struct {
 	feeder       lease.Feeder
 	queue        []func(done func())
 	deferred     []func()      // steps that became due while the process was paused
-	lastFreeFeed time.Duration // when feedFreely last ran
+	lastFreeFeed time.Duration // when feedWithoutLease last ran
 	retryRelax   bool          // whether the last relax failed to open an armed device
 }
 
@@ -59,7 +59,7 @@ func (r *watchdogLoop) resume() {
 		}
 	}
 	if !r.p.dead && r.p.m.w.now-r.lastFreeFeed >= freeFeedInterval {
-		r.feedFreely() // A timer that expired during the pause fires immediately.
+		r.feedWithoutLease() // A timer that expired during the pause fires immediately.
 	}
 }
 
@@ -85,15 +85,15 @@ func (r *watchdogLoop) start() {
 		return
 	}
 	r.p.after(r.p.m.w.randomDuration(time.Millisecond, 10*time.Millisecond), func() { r.p.step(r.factsEvent()) })
-	r.p.every(freeFeedInterval, r.feedFreely)
+	r.p.every(freeFeedInterval, r.feedWithoutLease)
 }
 
-// feedFreely runs periodically. It retries a failed relax, and feeds the device without a lease grant if the
+// feedWithoutLease runs periodically. It retries a failed relax, and feeds the device without a lease grant if the
 // feeder permits that.
-func (r *watchdogLoop) feedFreely() {
+func (r *watchdogLoop) feedWithoutLease() {
 	r.lastFreeFeed = r.p.m.w.now
 	if len(r.queue) == 0 && r.retryRelax {
-		r.enqueue(r.relax)
+		r.enqueue(r.disarmOrFeedFreely)
 	}
 	if len(r.queue) == 0 && r.feeder.MayFeedFreely() && r.device.open {
 		r.device.feed(byWriting)
@@ -128,12 +128,12 @@ func (r *watchdogLoop) factsEvent() core.WatchdogFacts {
 	return core.WatchdogFacts{Facts: r.facts()}
 }
 
-// hold opens the device, sets its timeout, switches the feeder to lease grants only, and reports the result to
+// armForLeases opens the device, sets its timeout, switches the feeder to lease grants only, and reports the result to
 // the core. The process may be paused between these steps.
-func (r *watchdogLoop) hold(a core.WatchdogHold, done func()) {
+func (r *watchdogLoop) armForLeases(a core.WatchdogHold, done func()) {
 	r.retryRelax = false
 	answer := func(e core.WatchdogReady) {
-		r.p.deliver(func() { r.p.step(e) })
+		r.p.runOrQueue(func() { r.p.step(e) })
 		done()
 	}
 	r.afterRandomDelay(8*time.Millisecond, func() {
@@ -143,7 +143,7 @@ func (r *watchdogLoop) hold(a core.WatchdogHold, done func()) {
 		}
 		if !r.device.tryOpen() {
 			answer(core.WatchdogReady{Err: "the device cannot be opened"})
-			r.p.deliver(func() { r.p.step(r.factsEvent()) })
+			r.p.runOrQueue(func() { r.p.step(r.factsEvent()) })
 			return
 		}
 		r.afterRandomDelay(4*time.Millisecond, func() {
@@ -175,9 +175,9 @@ func (r *watchdogLoop) feed(sent time.Duration, done func()) {
 	})
 }
 
-// relax disarms the device, or switches to feeding it freely if it cannot be disarmed. If the device cannot be
-// opened, feedFreely tries again.
-func (r *watchdogLoop) relax(done func()) {
+// disarmOrFeedFreely disarms the device, or switches to feeding it freely if it cannot be disarmed. If the device cannot be
+// opened, feedWithoutLease tries again.
+func (r *watchdogLoop) disarmOrFeedFreely(done func()) {
 	r.retryRelax = false
 	r.afterRandomDelay(5*time.Millisecond, func() {
 		switch {

@@ -30,8 +30,8 @@ const (
 	storeJobTimeout = 5 * time.Second
 )
 
-// store returns the witness store at a location, and creates it on first use.
-func (w *World) store(p vote.Place) *witnessStore {
+// witnessStoreAt returns the witness store at a location, and creates it on first use.
+func (w *World) witnessStoreAt(p vote.Place) *witnessStore {
 	if w.stores[p] == nil {
 		w.stores[p] = &witnessStore{}
 		w.stores[p].erase()
@@ -43,10 +43,10 @@ func (s *witnessStore) erase() {
 	s.offers, s.claims = map[vote.Epoch]bool{}, map[vote.Epoch]vote.Claim{}
 }
 
-// canReachStore reports whether the store at p would answer m. Stores are attached to the first network, and a
+// canReachWitnessStore reports whether the store at p would answer m. Stores are attached to the first network, and a
 // machine needs no network to reach its own BMC.
-func (w *World) canReachStore(m *machine, p vote.Place) bool {
-	s := w.store(p)
+func (w *World) canReachWitnessStore(m *machine, p vote.Place) bool {
+	s := w.witnessStoreAt(p)
 	if host := w.machine(p.BMCNode()); host != nil {
 		return host.bmc.isReachableFrom(m) && host.bmc.guid == host.uuid || host == m && !m.bmc.dead
 	}
@@ -79,9 +79,9 @@ var (
 	errFull    = errors.New("the store is full")
 )
 
-// request returns the recorded answer to the next request. If there is none, it remembers f as the request to
+// replayOrQueueRequest returns the recorded answer to the next request. If there is none, it remembers f as the request to
 // send and returns errPending.
-func (c *storeJob) request(f func(*witnessStore) storeAnswer) storeAnswer {
+func (c *storeJob) replayOrQueueRequest(f func(*witnessStore) storeAnswer) storeAnswer {
 	if c.replayed++; c.replayed <= len(c.answers) {
 		return c.answers[c.replayed-1]
 	}
@@ -92,7 +92,7 @@ func (c *storeJob) request(f func(*witnessStore) storeAnswer) storeAnswer {
 }
 
 func (c *storeJob) write(f func(*witnessStore)) error {
-	return c.request(func(s *witnessStore) storeAnswer {
+	return c.replayOrQueueRequest(func(s *witnessStore) storeAnswer {
 		if s.full {
 			return storeAnswer{err: errFull}
 		}
@@ -106,7 +106,7 @@ func (c *storeJob) Offer(_ context.Context, e vote.Epoch) error {
 }
 
 func (c *storeJob) Offered(_ context.Context, e vote.Epoch) (bool, error) {
-	a := c.request(func(s *witnessStore) storeAnswer { return storeAnswer{offered: s.offers[e]} })
+	a := c.replayOrQueueRequest(func(s *witnessStore) storeAnswer { return storeAnswer{offered: s.offers[e]} })
 	return a.offered, a.err
 }
 
@@ -122,7 +122,7 @@ func (c *storeJob) Claim(_ context.Context, e vote.Epoch, claim vote.Claim) erro
 }
 
 func (c *storeJob) Claimed(_ context.Context, e vote.Epoch) (vote.Claim, error) {
-	a := c.request(func(s *witnessStore) storeAnswer { return storeAnswer{claim: s.claims[e]} })
+	a := c.replayOrQueueRequest(func(s *witnessStore) storeAnswer { return storeAnswer{claim: s.claims[e]} })
 	return a.claim, a.err
 }
 
@@ -170,21 +170,21 @@ func (c *storeJob) advance() {
 		return
 	}
 	m, place, do := c.p.m, c.a.Vote.Place, c.next
-	w, s := m.w, m.w.store(place)
+	w, s := m.w, m.w.witnessStoreAt(place)
 	latency := func() time.Duration { return w.randomDuration(time.Millisecond, storeLatency+s.extraDelay) }
 	outbound := latency()
 	if c.nextIsClaim && place.BMCNode() == m.name && !w.canReachAnyBMC(m) {
 		outbound += core.IsolatedClaimDelay(w.timing())
 	}
-	if !w.canReachStore(m, place) {
+	if !w.canReachWitnessStore(m, place) {
 		c.p.after(time.Second, func() { c.finish(core.Consulted{Outcome: vote.Outcome{Err: "no route"}}) })
 		return
 	}
 	w.after(outbound, func() {
 		a := do(s)
 		w.after(latency(), func() {
-			if w.canReachStore(m, place) {
-				c.p.deliver(func() { c.answers = append(c.answers, a); c.advance() })
+			if w.canReachWitnessStore(m, place) {
+				c.p.runOrQueue(func() { c.answers = append(c.answers, a); c.advance() })
 			}
 		})
 	})

@@ -28,12 +28,12 @@ func (e *workQueue) add(w *World) time.Duration {
 
 // whenIdle runs do in process p when the tasks that are currently queued have completed.
 func (e *workQueue) whenIdle(p *process, do func()) {
-	p.m.w.after(e.busyUntil-p.m.w.now, func() { p.deliver(do) })
+	p.m.w.after(e.busyUntil-p.m.w.now, func() { p.runOrQueue(do) })
 }
 
-// afterWrite runs do after one disk write has completed. Writes that are requested while the disk is busy are
+// afterDiskWrite runs do after one disk write has completed. Writes that are requested while the disk is busy are
 // combined into one batch.
-func (p *process) afterWrite(do func()) {
+func (p *process) afterDiskWrite(do func()) {
 	w, m := p.m.w, p.m
 	if w.opt.Effort == 0 {
 		p.whenDiskReady(do)
@@ -46,7 +46,7 @@ func (p *process) afterWrite(do func()) {
 		m.batchEnd += w.opt.Effort
 		w.after(m.diskQueue.busyUntil-w.now, func() { m.diskQueue.busyUntil = max(m.diskQueue.busyUntil, m.batchEnd) })
 	}
-	w.after(m.batchEnd-w.now, func() { p.deliver(func() { p.whenDiskReady(do) }) })
+	w.after(m.batchEnd-w.now, func() { p.runOrQueue(func() { p.whenDiskReady(do) }) })
 }
 
 // addExtraGroups adds Options.Many groups, each of which has one address.
@@ -75,9 +75,9 @@ func (w *World) addExtraGroups(c *state.Config, members []ids.Node) {
 	}
 }
 
-// checkLeaseLoss reports a lost lease as a violation if no lease may be lost: when load is the only disturbance
+// flagForbiddenLeaseLoss reports a lost lease as a violation if no lease may be lost: when load is the only disturbance
 // (Options.Effort), or while World.forbidLeaseLoss is set.
-func (w *World) checkLeaseLoss(p *process, what string) {
+func (w *World) flagForbiddenLeaseLoss(p *process, what string) {
 	if w.opt.Effort > 0 || w.forbidLeaseLoss {
 		w.violationf("LEASE: %s: %s", p.m.name, what)
 	}

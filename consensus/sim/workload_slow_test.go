@@ -35,14 +35,14 @@ func TestManyGroups(t *testing.T) {
 		}
 		settle("all come up")
 		first := w.ledger.head.Group("many000").Owner.Node
-		w.runCommand(state.NodeMode{Node: first, Standby: true, Operator: "root"})
+		w.submitOperatorCommand(state.NodeMode{Node: first, Standby: true, Operator: "root"})
 		w.run(time.Second)
 		settle("all move")
 		next := w.ledger.head.Group("many000").Owner.Node
 		if next == first {
 			t.Fatalf("the resource groups did not fail over from %s", first)
 		}
-		w.runCommand(state.NodeMode{Node: first, Operator: "root"})
+		w.submitOperatorCommand(state.NodeMode{Node: first, Operator: "root"})
 		w.run(time.Second)
 		w.gentle = false
 		w.machine(next).powerOff("a cut")

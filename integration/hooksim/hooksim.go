@@ -114,8 +114,8 @@ func (s *Server) FiringKeys(path string) (keys []string) {
 	return keys
 }
 
-// Restart makes the receivers forget their firing alerts, as Alertmanager does when it restarts.
-func (s *Server) Restart() {
+// ForgetFiringAlerts makes the receivers forget their firing alerts, as Alertmanager does when it restarts.
+func (s *Server) ForgetFiringAlerts() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.firing = nil

@@ -353,7 +353,7 @@ func TestAlertmanagerReminders(t *testing.T) {
 		w.setDown("web", "db")
 		time.Sleep(time.Minute)
 		was, n := w.sim.FiringKeys(hooksim.Alertmanager), len(w.c.Proposed())
-		w.sim.Restart()
+		w.sim.ForgetFiringAlerts()
 		time.Sleep(2 * time.Minute)
 		if got := w.sim.FiringKeys(hooksim.Alertmanager); len(was) != 1 || !slices.Equal(got, was) || len(w.c.Proposed()) != n {
 			t.Errorf("%q, were %q", got, was)

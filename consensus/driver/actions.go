@@ -41,7 +41,7 @@ func (d *Driver) execute(a core.Action) bool {
 			d.post(core.Verified{Nonce: a.Nonce, OK: d.log.VerifyLeader(ctx) == nil, Commit: commit})
 		})
 	case core.Send:
-		d.send(a)
+		d.enqueueMessage(a)
 	case core.Record:
 		if err := d.machine.Record(a.Entries); err != nil {
 			d.machine.Fatal(err)
@@ -67,9 +67,9 @@ func (d *Driver) execute(a core.Action) bool {
 	case core.GateAnswer:
 		d.answerGate(a)
 	case core.DiskAnswer:
-		d.answerDisk(a)
+		d.answerDiskClaim(a)
 	case core.ReplicaAnswer:
-		d.answerReplica(a)
+		d.answerReplicaRequest(a)
 	case core.ReportByCall:
 		d.reportByCall(a)
 	case core.Membership:

@@ -1,7 +1,9 @@
 package driver
 
 import (
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 )
@@ -35,3 +37,28 @@ func (d *Driver) Message(from ids.Node, b []byte) error { return d.HandleMessage
 //
 // Deprecated: Use [RefusedError] instead.
 type Refused = RefusedError
+
+// SetStart is the former name of [Driver.SetStartCounterAndIndex].
+//
+// Deprecated: Use [Driver.SetStartCounterAndIndex] instead.
+func (d *Driver) SetStart(n uint64, stored uint64) { d.SetStartCounterAndIndex(n, stored) }
+
+// Beat is the former name of [Driver.PostHeartbeat].
+//
+// Deprecated: Use [Driver.PostHeartbeat] instead.
+func (d *Driver) Beat(b core.Beat) { d.PostHeartbeat(b) }
+
+// Offer is the former name of [Driver.TryPost].
+//
+// Deprecated: Use [Driver.TryPost] instead.
+func (d *Driver) Offer(ev core.Event) { d.TryPost(ev) }
+
+// Dropped is the former name of [Driver.DroppedEventCount].
+//
+// Deprecated: Use [Driver.DroppedEventCount] instead.
+func (d *Driver) Dropped() uint64 { return d.DroppedEventCount() }
+
+// EntryRefused is the former name of [Driver.ReportRefusedEntry].
+//
+// Deprecated: Use [Driver.ReportRefusedEntry] instead.
+func (d *Driver) EntryRefused(why reason.Reason) { d.ReportRefusedEntry(why) }

@@ -48,9 +48,9 @@ func (d *Driver) newDiskClaim(a core.Run) Claim {
 	}
 }
 
-// answerDisk passes the core's answer to the waiting Claim. It replaces an earlier answer that has not been
+// answerDiskClaim passes the core's answer to the waiting Claim. It replaces an earlier answer that has not been
 // read yet.
-func (d *Driver) answerDisk(a core.DiskAnswer) {
+func (d *Driver) answerDiskClaim(a core.DiskAnswer) {
 	d.mu.Lock()
 	ch := d.diskWaiters[a.Token]
 	d.mu.Unlock()

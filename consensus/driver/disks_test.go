@@ -41,7 +41,7 @@ func TestDiskClaim(t *testing.T) {
 				for _, a := range c.answers {
 					wait.Until(t, 10*time.Second, "it asks, and has read the answer before", isWaiting)
 					a.Token = 1
-					w.d.answerDisk(a)
+					w.d.answerDiskClaim(a)
 				}
 				if c.cut {
 					wait.Until(t, 10*time.Second, "it has read the last answer", isWaiting)

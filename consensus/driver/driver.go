@@ -124,9 +124,9 @@ func New(o Options) *Driver {
 	return d
 }
 
-// SetStart gives the core the start counter of the state directory and the last index of the stored log. It
+// SetStartCounterAndIndex gives the core the start counter of the state directory and the last index of the stored log. It
 // must be called before Start.
-func (d *Driver) SetStart(n, stored uint64) { d.core.SetStartCounterAndIndex(n, stored) }
+func (d *Driver) SetStartCounterAndIndex(n, stored uint64) { d.core.SetStartCounterAndIndex(n, stored) }
 
 // heartbeatSnapshot is the content of outgoing heartbeats as of a certain time.
 type heartbeatSnapshot struct {
@@ -192,7 +192,7 @@ func (d *Driver) step(ev core.Event) {
 	d.trace("in", ev)
 	now := d.readClocks()
 	acts := d.core.Step(now, ev)
-	if d.heartbeatIsCurrent = false; hasKick(acts) {
+	if d.heartbeatIsCurrent = false; hasSendHeartbeat(acts) {
 		d.rebuildHeartbeat(now)
 	}
 	d.executeAll(acts)
@@ -236,7 +236,7 @@ func (d *Driver) executeAll(acts []core.Action) {
 	}
 }
 
-func hasKick(acts []core.Action) bool {
+func hasSendHeartbeat(acts []core.Action) bool {
 	return slices.ContainsFunc(acts, func(a core.Action) bool { _, ok := a.(core.SendHeartbeat); return ok })
 }
 
@@ -254,15 +254,15 @@ func (d *Driver) Applied(a core.Applied) { d.post(a) }
 // Restored queues the state of a restored snapshot for the core.
 func (d *Driver) Restored(s state.State) { d.post(core.Restored{State: s}) }
 
-// Beat queues a received heartbeat. It never blocks, and drops the heartbeat if the queue is full.
-func (d *Driver) Beat(b core.Beat) { d.Offer(b) }
+// PostHeartbeat queues a received heartbeat. It never blocks, and drops the heartbeat if the queue is full.
+func (d *Driver) PostHeartbeat(b core.Beat) { d.TryPost(b) }
 
 // Post queues any other event for the core, such as a carrier change, a device check or a shutdown request. It
 // waits if the queue is full.
 func (d *Driver) Post(ev core.Event) { d.post(ev) }
 
-// Offer queues an event that may be lost. It never blocks, and drops the event if the queue is full.
-func (d *Driver) Offer(ev core.Event) {
+// TryPost queues an event that may be lost. It never blocks, and drops the event if the queue is full.
+func (d *Driver) TryPost(ev core.Event) {
 	select {
 	case d.queue <- func() { d.step(ev) }:
 	default:
@@ -270,8 +270,8 @@ func (d *Driver) Offer(ev core.Event) {
 	}
 }
 
-// Dropped returns the number of events that Beat and Offer have dropped because the queue was full.
-func (d *Driver) Dropped() uint64 { return d.dropped.Load() }
+// DroppedEventCount returns the number of events that Beat and Offer have dropped because the queue was full.
+func (d *Driver) DroppedEventCount() uint64 { return d.dropped.Load() }
 
 // HandleMessage decodes a message from another node and queues it. It never blocks, and returns an error if the
 // queue is full.
@@ -281,7 +281,7 @@ func (d *Driver) HandleMessage(from ids.Node, b []byte) error {
 		return err
 	}
 	select {
-	case d.queueFor(m) <- func() { d.step(core.Received{From: from, Msg: m}) }:
+	case d.inboundQueueFor(m) <- func() { d.step(core.Received{From: from, Msg: m}) }:
 		return nil
 	case <-d.ctx.Done():
 		return d.ctx.Err()

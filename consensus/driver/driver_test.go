@@ -425,7 +425,7 @@ func TestDeadPeerDelaysNoOtherPeer(t *testing.T) {
 		w.d.Start(w, w, w)
 		took := mustFinishWithin(t, 2*time.Second, "sending to a dead peer", func() {
 			for range 10 * sendQueueLen {
-				w.d.send(core.Send{To: "dead", Msg: core.Message{Report: &core.Report{}}})
+				w.d.enqueueMessage(core.Send{To: "dead", Msg: core.Message{Report: &core.Report{}}})
 			}
 		})
 		t.Logf("%d messages were queued or lost in %v", 10*sendQueueLen, took)
@@ -435,7 +435,7 @@ func TestDeadPeerDelaysNoOtherPeer(t *testing.T) {
 		}
 		w.d.mu.Unlock()
 		for range 100 {
-			w.d.send(core.Send{To: "b", Msg: core.Message{Report: &core.Report{}}})
+			w.d.enqueueMessage(core.Send{To: "b", Msg: core.Message{Report: &core.Report{}}})
 		}
 		wait.Until(t, 10*time.Second, "the living peer gets all of its messages", func() bool {
 			w.mu.Lock()
@@ -454,7 +454,7 @@ func TestRelay(t *testing.T) {
 		w.servers = []core.Server{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 		w.d.Start(w, w, w)
 		msg := core.Message{Ask: &core.PermissionRequest{Fence: 3, N: 1, Nonce: 2}}
-		w.d.send(core.Send{To: "b", Msg: msg})
+		w.d.enqueueMessage(core.Send{To: "b", Msg: msg})
 		body, err := json.Marshal(msg)
 		if err != nil {
 			t.Fatal(err)
@@ -490,7 +490,7 @@ func TestQueueOverflow(t *testing.T) {
 		w := newFakeEnv(t)
 		mustFinishWithin(t, 5*time.Second, "filling the queue", func() {
 			for range queueLen + 100 {
-				w.d.Beat(core.Beat{Interface: "eth0", Beat: heartbeat.Beat{From: "b"}})
+				w.d.PostHeartbeat(core.Beat{Interface: "eth0", Beat: heartbeat.Beat{From: "b"}})
 			}
 		})
 		if n := w.d.dropped.Load(); n != 100 || len(w.d.queue) != queueLen {

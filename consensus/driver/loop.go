@@ -94,7 +94,7 @@ func (d *Driver) runIteration(f func()) {
 	d.pollLeader()
 	if now-d.lastPoll >= pollInterval {
 		d.lastPoll = now
-		d.poll()
+		d.pollRaftState()
 	}
 	f()
 	d.lastIterationEnd = d.opts.Clock()
@@ -117,9 +117,9 @@ func (d *Driver) reportIfLate(now, due time.Duration) {
 	}
 }
 
-// poll reads the state that generates no events, and reports changes to the core. It runs only during
+// pollRaftState reads the state that generates no events, and reports changes to the core. It runs only during
 // iterations that happen anyway, and so causes no additional wake-ups.
-func (d *Driver) poll() {
+func (d *Driver) pollRaftState() {
 	d.pollServers()
 	d.pollPeerResponsiveness()
 	for _, s := range d.servers {

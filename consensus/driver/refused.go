@@ -20,10 +20,10 @@ type RefusedError struct{ Why reason.Reason }
 // Error returns the text of the reason for the refusal.
 func (e *RefusedError) Error() string { return e.Why.Text() }
 
-// EntryRefused reports that this node, as the leader, refused to write an entry. Each distinct reason is logged
+// ReportRefusedEntry reports that this node, as the leader, refused to write an entry. Each distinct reason is logged
 // once, and is passed to Options.Decided together with the latest decision so that both can be saved.
-// EntryRefused never blocks.
-func (d *Driver) EntryRefused(why reason.Reason) {
+// ReportRefusedEntry never blocks.
+func (d *Driver) ReportRefusedEntry(why reason.Reason) {
 	select {
 	case d.queue <- func() { d.reportRefusal(why) }:
 	default: // The entry will be proposed, and refused, again.

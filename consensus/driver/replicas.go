@@ -10,10 +10,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// CommitReplica commits a command on behalf of one of this node's replicas (see core.ReplicaRequest), and
+// CommitReplicaCommand commits a command on behalf of one of this node's replicas (see core.ReplicaRequest), and
 // returns when this node has applied it. After an error other than a refusal, the command may still be
 // committed.
-func (d *Driver) CommitReplica(ctx context.Context, cmd state.Command, after uint64) error {
+func (d *Driver) CommitReplicaCommand(ctx context.Context, cmd state.Command, after uint64) error {
 	answer := make(chan reason.Reason, 1)
 	d.mu.Lock()
 	d.lastToken++
@@ -40,7 +40,7 @@ func (d *Driver) CommitReplica(ctx context.Context, cmd state.Command, after uin
 	}
 }
 
-func (d *Driver) answerReplica(a core.ReplicaAnswer) {
+func (d *Driver) answerReplicaRequest(a core.ReplicaAnswer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if answer := d.replicaWaiters[a.Token]; answer != nil {

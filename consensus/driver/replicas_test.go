@@ -21,7 +21,7 @@ func TestCommitReplicaReturnsRefusal(t *testing.T) {
 		time.Sleep(time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := w.d.CommitReplica(ctx, unknownReport, w.state().Index); err == nil || !strings.Contains(err.Error(), "drbd:r0") {
+		if err := w.d.CommitReplicaCommand(ctx, unknownReport, w.state().Index); err == nil || !strings.Contains(err.Error(), "drbd:r0") {
 			t.Errorf("got %v, want the log's refusal of an unknown resource", err)
 		}
 	})
@@ -33,7 +33,7 @@ func TestCommitReplicaWithoutLeader(t *testing.T) {
 		w.d.Start(w, w, w)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := w.d.CommitReplica(ctx, unknownReport, 0); !errors.Is(err, context.DeadlineExceeded) {
+		if err := w.d.CommitReplicaCommand(ctx, unknownReport, 0); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("got %v, want a timeout", err)
 		}
 	})

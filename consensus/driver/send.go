@@ -19,12 +19,12 @@ type sendQueueKey struct {
 	urgent bool
 }
 
-// send queues a message. Each send queue is bounded and has its own goroutine, so that a dead peer does not
+// enqueueMessage queues a message. Each send queue is bounded and has its own goroutine, so that a dead peer does not
 // delay messages to other peers. If the queue is full, the message is dropped, just as the network might drop
 // it.
-func (d *Driver) send(a core.Send) {
+func (d *Driver) enqueueMessage(a core.Send) {
 	if a.To == d.opts.Core.Self {
-		q, ev := d.queueFor(a.Msg), core.Received{From: d.opts.Core.Self, Msg: a.Msg}
+		q, ev := d.inboundQueueFor(a.Msg), core.Received{From: d.opts.Core.Self, Msg: a.Msg}
 		select {
 		case q <- func() { d.step(ev) }:
 		default:
@@ -52,8 +52,8 @@ func (d *Driver) send(a core.Send) {
 	}
 }
 
-// queueFor returns the event queue in which a received message waits for the loop.
-func (d *Driver) queueFor(m core.Message) chan func() {
+// inboundQueueFor returns the event queue in which a received message waits for the loop.
+func (d *Driver) inboundQueueFor(m core.Message) chan func() {
 	if m.Urgent() {
 		return d.urgent
 	}

@@ -22,9 +22,9 @@ func TestRenewalsBypassQueues(t *testing.T) {
 		w.d.Start(w, w, w)
 		<-began
 		for range 100 {
-			w.d.queueFor(report) <- func() { w.recordCall("report") }
+			w.d.inboundQueueFor(report) <- func() { w.recordCall("report") }
 		}
-		w.d.queueFor(renewal) <- func() { w.recordCall("renewal") }
+		w.d.inboundQueueFor(renewal) <- func() { w.recordCall("renewal") }
 		close(hold)
 		wait.Until(t, 10*time.Second, "everything is taken in", func() bool { return len(w.recordedCalls()) == 101 })
 		if got := w.recordedCalls(); got[0] != "renewal" {
@@ -55,10 +55,10 @@ func TestRenewalsBypassQueues(t *testing.T) {
 				t.Fatalf("%s was not sent", what)
 			}
 		}
-		w.d.send(core.Send{To: "b", Msg: report})
+		w.d.enqueueMessage(core.Send{To: "b", Msg: report})
 		next("a report")
-		w.d.send(core.Send{To: "b", Msg: report})
-		w.d.send(core.Send{To: "b", Msg: renewal})
+		w.d.enqueueMessage(core.Send{To: "b", Msg: report})
+		w.d.enqueueMessage(core.Send{To: "b", Msg: renewal})
 		next("the renewal, while a report is on its way,")
 		close(busy)
 		next("the other report")

@@ -16,15 +16,15 @@ func (d *Driver) trace(dir string, x any) {
 	if !d.opts.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		return
 	}
-	what := describe(x)
+	what := describeForTrace(x)
 	if what == "" {
 		return
 	}
 	d.opts.Logger.Debug("trace", "at", int64(d.opts.Clock()), "dir", dir, "what", what)
 }
 
-// describe returns a short description of an event or action, or "" if it should not be traced.
-func describe(x any) string {
+// describeForTrace returns a short description of an event or action, or "" if it should not be traced.
+func describeForTrace(x any) string {
 	switch x := x.(type) {
 	case core.Applied:
 		return fmt.Sprintf("applied %T index=%d ok=%t", x.Entry.Cmd, x.Index, x.Result.OK())

@@ -114,7 +114,7 @@ func (k *replicaKeeper) commitAll(changes []inSyncChange, done func()) {
 	})
 }
 
-// commit simulates driver.Driver.CommitReplica. It calls done with the outcome, or with false if there is none
+// commit simulates driver.Driver.CommitReplicaCommand. It calls done with the outcome, or with false if there is none
 // within the given time.
 func (k *replicaKeeper) commit(cmd state.Command, within time.Duration, done func(ok bool)) {
 	k.lastToken++

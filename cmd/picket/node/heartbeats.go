@@ -39,7 +39,7 @@ func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat
 		n.peerStores.ObserveHeartbeat(x.Admitted, x.Key, b)
 	}
 	n.links.RecordHeartbeat(now, b)
-	n.driver.Beat(core.Beat{Interface: iface, Beat: b})
+	n.driver.PostHeartbeat(core.Beat{Interface: iface, Beat: b})
 	n.earlyElection.ObserveHeartbeat(b)
 }
 
@@ -74,7 +74,7 @@ func (n *Node) handleRolledBackHeartbeat(b heartbeat.Beat) {
 
 // handleOffPathHeartbeat handles a heartbeat that arrived by a route other than a configured link.
 func (n *Node) handleOffPathHeartbeat(b heartbeat.Beat) {
-	n.driver.Offer(core.OffPath{From: b.From, Boot: b.Boot, Seq: b.Seq})
+	n.driver.TryPost(core.OffPath{From: b.From, Boot: b.Boot, Seq: b.Seq})
 }
 
 // handlePaths handles a new list of the network paths to the other nodes.

@@ -147,7 +147,7 @@ func (n *Node) openReplicas() {
 		Log:     n.log,
 		Session: n.session,
 		Commit: func(ctx context.Context, cmd state.Command) error {
-			return n.driver.CommitReplica(ctx, cmd, n.replica.State().Index)
+			return n.driver.CommitReplicaCommand(ctx, cmd, n.replica.State().Index)
 		},
 		Make: func(c state.ResourceConfig, in resources.Cluster) (resources.Replica, error) {
 			return n.inspector.Replica(c, in)

@@ -125,7 +125,7 @@ func (n *Node) openLog() error {
 	n.openReplicas()
 	n.replica.Applied = func(a core.Applied) { n.driver.Applied(a); n.resourceReplicas.Changed() }
 	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.resourceReplicas.Changed() }
-	n.replica.Refused = n.driver.EntryRefused
+	n.replica.Refused = n.driver.ReportRefusedEntry
 	n.replica.Changed = func() { cluster.Wake(n.stateChanged) }
 	n.replica.Skipped = func(after, to uint64) { n.missedEvents.RecordGap(max(after, n.eventsFile.Known), to) }
 	var err error
@@ -148,7 +148,7 @@ func (n *Node) openLog() error {
 	n.lifecycle.OnStop("raft", n.raft.Shutdown)
 	n.raft.SetWitnessVotes(n.heldVotes.Votes, n.heldVotes.Term)
 	n.peers.AttachLog(n.raft)
-	n.driver.SetStart(n.raft.StartCounter(), n.raft.OpenedAt())
+	n.driver.SetStartCounterAndIndex(n.raft.StartCounter(), n.raft.OpenedAt())
 	n.cluster.Raft = n.raft
 	n.lastKnown = &cluster.Past{Member: n.cluster, Committed: func() uint64 { return max(n.eventsFile.Known, n.peerStores.MaxApplied()) }}
 	return nil
@@ -183,7 +183,7 @@ func (n *Node) openHeartbeats() error {
 		OnStranger: func(iface string, from netip.Addr) { n.strangers.RecordTraffic(from, iface) },
 		OnOffPath:  n.handleOffPathHeartbeat,
 		OnSetBack:  n.handleRolledBackHeartbeat,
-		OnLate:     func(by time.Duration) { n.driver.Offer(core.ProcessDelayed{By: by}) },
+		OnLate:     func(by time.Duration) { n.driver.TryPost(core.ProcessDelayed{By: by}) },
 		OnTurn:     n.meters.LatenessObserver(status.LoopHeartbeat),
 		OnPaths:    n.handlePaths,
 	})
@@ -309,7 +309,7 @@ func (n *Node) openStatus() error {
 		UDP:      n.udp,
 		Raft:     n.raft,
 		RaftDir:  n.raftDir(),
-		Lost:     n.driver.Dropped,
+		Lost:     n.driver.DroppedEventCount,
 		Watchdog: n.localWatchdog,
 	})
 	if n.ca.Shadow {

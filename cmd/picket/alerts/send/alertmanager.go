@@ -31,7 +31,7 @@ func alertmanagerRequests(l compose.Notification, link string, now time.Time) []
 			"labels": jsonObject{"alertname": "Picket", "cluster": l.Cluster, "severity": compose.SeverityName(x.Severity), "incident": x.Key},
 			"annotations": jsonObject{
 				"summary":     x.Letter.Title(),
-				"description": truncateBytes(plainBody(x.Letter), 8<<10),
+				"description": truncateBytes(bodyWithoutSeparator(x.Letter), 8<<10),
 				"groups":      groupNames(x.Letter),
 			},
 		}

@@ -17,7 +17,7 @@ func (s *Sender) CheckTargets(ctx context.Context, targets []state.AlertTarget) 
 		case t.Mail != nil && needsFQDN(t.Mail) && name() == "":
 			out[t.ID] = noFQDNWarning
 		case t.Webhook != nil:
-			if warning := checkWebhook(t.Webhook); warning != "" {
+			if warning := findWebhookProblem(t.Webhook); warning != "" {
 				out[t.ID] = warning
 			}
 		}
@@ -25,8 +25,8 @@ func (s *Sender) CheckTargets(ctx context.Context, targets []state.AlertTarget) 
 	return out
 }
 
-func checkWebhook(w *state.AlertWebhook) string {
-	r, err := loadReceiver(w)
+func findWebhookProblem(w *state.AlertWebhook) string {
+	r, err := loadWebhookReceiver(w)
 	switch {
 	case err != nil:
 		return shortenError(err.Error())

@@ -37,5 +37,5 @@ func ntfyRequests(l compose.Notification, link string) []request {
 	if link != "" {
 		h.Set("X-Click", link)
 	}
-	return []request{{body: truncateBytes(plainBody(l), maxNtfyText), header: h}}
+	return []request{{body: truncateBytes(bodyWithoutSeparator(l), maxNtfyText), header: h}}
 }

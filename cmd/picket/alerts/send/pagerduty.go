@@ -27,7 +27,7 @@ func pagerDutyRequests(l compose.Notification, link, routingKey string) (request
 				"severity":       compose.SeverityName(x.Severity),
 				"timestamp":      l.At,
 				"class":          x.Letter.Items[0].Code,
-				"custom_details": jsonObject{"text": truncateBytes(plainBody(x.Letter), maxPagerDutyDetails)},
+				"custom_details": jsonObject{"text": truncateBytes(bodyWithoutSeparator(x.Letter), maxPagerDutyDetails)},
 			}
 			if link != "" {
 				e["client_url"], e["links"] = link, []jsonObject{{"href": link, "text": "Open the web UI"}}

@@ -26,7 +26,7 @@ func slackRequests(l compose.Notification, link string) []request {
 		return jsonObject{"type": kind, "text": jsonObject{"type": "plain_text", "text": text, "emoji": false}}
 	}
 	title := escaped(l.Title(), maxSlackHeader, "...")
-	blocks := []jsonObject{block("header", title), block("section", escaped(plainBody(l), maxSlackSection, truncationNotice))}
+	blocks := []jsonObject{block("header", title), block("section", escaped(bodyWithoutSeparator(l), maxSlackSection, truncationNotice))}
 	if link != "" {
 		text := jsonObject{"type": "mrkdwn", "verbatim": true, "text": "<" + slackEscaper.Replace(link) + "|Open the web UI>"}
 		blocks = append(blocks, jsonObject{"type": "section", "text": text})

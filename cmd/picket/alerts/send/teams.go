@@ -33,7 +33,7 @@ func teamsRequests(l compose.Notification, link string) []request {
 	}
 	body := []jsonObject{line("none", jsonObject{"text": l.Title(), "weight": "bolder", "size": "medium", "color": color})}
 	spacing := "default"
-	for text := range strings.SplitSeq(truncate(plainBody(l), maxTeamsText, truncationNotice, teamsEncodedSize), "\n") {
+	for text := range strings.SplitSeq(truncate(bodyWithoutSeparator(l), maxTeamsText, truncationNotice, teamsRuneSize), "\n") {
 		if text == "" {
 			spacing = "default"
 			continue
@@ -54,8 +54,8 @@ func teamsRequests(l compose.Notification, link string) []request {
 	return []request{{body: jsonObject{"type": "message", "attachments": []jsonObject{attachment}}}}
 }
 
-// teamsEncodedSize returns the maximum number of bytes that a character adds to the JSON of a card.
-func teamsEncodedSize(r rune) int {
+// teamsRuneSize returns the maximum number of bytes that a character adds to the JSON of a card.
+func teamsRuneSize(r rune) int {
 	switch r {
 	case '\n':
 		return 100 // A line break starts a new block.

@@ -13,8 +13,8 @@ const signatureSeparator = "\n-- \n"
 // truncationNotice ends a text that was too long for its receiver.
 const truncationNotice = "... (truncated; run: picket alerts)"
 
-// plainBody returns a notification's body without the signature separator, for receivers other than mail.
-func plainBody(l compose.Notification) string {
+// bodyWithoutSeparator returns a notification's body without the signature separator, for receivers other than mail.
+func bodyWithoutSeparator(l compose.Notification) string {
 	return strings.TrimSpace(strings.Replace(l.Body(), signatureSeparator, "\n", 1))
 }
 

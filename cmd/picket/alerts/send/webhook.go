@@ -50,7 +50,7 @@ type receiver struct {
 // sendWebhook posts a notification in the webhook's format. It returns the secrets that must be redacted from
 // err.
 func (s *Sender) sendWebhook(ctx context.Context, w *state.AlertWebhook, l compose.Notification, link string) (secrets []string, err error) {
-	r, err := loadReceiver(w)
+	r, err := loadWebhookReceiver(w)
 	if err != nil {
 		return nil, err
 	}
@@ -80,8 +80,8 @@ func (s *Sender) sendWebhook(ctx context.Context, w *state.AlertWebhook, l compo
 	return nil, nil
 }
 
-// loadReceiver reads the files of a webhook. Its errors contain nothing of their contents.
-func loadReceiver(w *state.AlertWebhook) (r receiver, err error) {
+// loadWebhookReceiver reads the files of a webhook. Its errors contain nothing of their contents.
+func loadWebhookReceiver(w *state.AlertWebhook) (r receiver, err error) {
 	r.format, r.header = w.Format, http.Header{}
 	rawURL := w.URL
 	if w.URLFile != "" {

@@ -24,14 +24,14 @@ type remoteStops struct {
 // quorum_shutdown.go in consensus/plan).
 //
 // The node waits as long as the stops make progress. It allows each stop its own timeout, and allows the leader
-// Timing.LostTimeout to order the next one.
+// Timing.OwnerLostTimeout to order the next one.
 func (n *lifecycle) mustStayForRemoteStops() bool {
 	if n.inc.Gen == 0 || len(n.servers) < 2 || !n.isNeededForQuorum() {
 		n.remote.awaited = ""
 		return false
 	}
 	var names, phases []string
-	timeout := n.timing.LostTimeout()
+	timeout := n.timing.OwnerLostTimeout()
 	for i := range n.st.Groups {
 		g := &n.st.Groups[i]
 		if g.Epoch == 0 || g.Owner.Node == n.opt.Self || !n.peers.isReachable(g.Owner.Node) ||
@@ -40,7 +40,7 @@ func (n *lifecycle) mustStayForRemoteStops() bool {
 			continue
 		}
 		if g.Phase == state.PhaseRevoked {
-			timeout = max(timeout, g.RevokeFor+n.timing.LostTimeout())
+			timeout = max(timeout, g.RevokeFor+n.timing.OwnerLostTimeout())
 		}
 		names, phases = append(names, string(g.Name)), append(phases, string(g.Name)+"="+string(g.Phase))
 	}

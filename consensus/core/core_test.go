@@ -505,7 +505,7 @@ func TestUnobservedTimeDoesNotCount(t *testing.T) {
 	b.advance(60*secs, "n2", "n3")
 	b.takeActions()
 	b.commit("want web started")
-	b.advance(b.c.timing.LostTimeout()-500*time.Millisecond, "n2", "n3")
+	b.advance(b.c.timing.OwnerLostTimeout()-500*time.Millisecond, "n2", "n3")
 	d = b.takeTrace()
 	if countLines(d, "propose Grant") != 1 || countLines(d, "FenceIntent") != 0 {
 		t.Errorf("want one grant and no fence intent after an idle minute; trace:\n%s", d)
@@ -519,7 +519,7 @@ func TestUnobservedTimeDoesNotCount(t *testing.T) {
 	b.step(Leadership{Leader: "n3", Term: 3})
 	b.step(Leadership{Leader: "n1", Term: 4})
 	b.step(BarrierDone{Term: 4, OK: true})
-	b.advance(b.c.timing.LostTimeout()-500*time.Millisecond, "n2", "n3")
+	b.advance(b.c.timing.OwnerLostTimeout()-500*time.Millisecond, "n2", "n3")
 	wantCount(t, "intents soon after a change of leader", countLines(b.takeTrace(), "FenceIntent"), 0)
 }
 

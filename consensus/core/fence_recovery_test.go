@@ -156,7 +156,7 @@ func TestDeviceCorrectedDuringAttempt(t *testing.T) {
 		t.Error("the attempt is still valid after its device was corrected")
 	}
 	s.step(PowerDone{Fence: p.Fence, N: p.N, Report: offReport(fencing.IdentityTrusted)})
-	if !s.s.Fences[0].Open() {
+	if !s.s.Fences[0].IsOpen() {
 		t.Error("the power state of another machine was accepted as confirmation that n2 is down")
 	}
 }

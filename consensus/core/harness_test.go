@@ -313,7 +313,7 @@ func (b *testNode) grantRenewals() {
 			continue
 		}
 		k := s.Msg.Renew.Renewal.K
-		if b.s.LeasesByRounds() ||
+		if b.s.GrantsLeasesByRounds() ||
 			len(b.commitCmd(state.LeaseTick{Ticks: []state.Tick{{Inc: s.Msg.Renew.Inc, K: k}}}).Accepted) == 1 {
 			b.step(Received{From: "n3", Msg: Message{Renewed: &Renewed{Inc: s.Msg.Renew.Inc, K: k, Index: b.s.Index}}})
 		}

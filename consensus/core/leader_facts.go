@@ -55,7 +55,7 @@ func (m *entryTimes) ensureAttemptBeginTime(k attemptKey, now time.Duration) tim
 // after the intent was applied.
 func (d *leader) recordHeardBoot(from ids.Node, b ids.Boot) {
 	for i := range d.st.Fences {
-		if f := &d.st.Fences[i]; f.Open() && f.Target.Node == from {
+		if f := &d.st.Fences[i]; f.IsOpen() && f.Target.Node == from {
 			d.times.heardBoot[f.ID] = b
 		}
 	}
@@ -87,7 +87,7 @@ func (d *leader) recordAppliedEntry(e Applied) {
 		}
 	case state.FenceIntent:
 		d.times.intent[e.Index] = d.now
-		if d.st.LeasesByRounds() {
+		if d.st.GrantsLeasesByRounds() {
 			// An entry of the current term was created by this leader, and no other leader has granted a lease
 			// since this one took over. The wait may therefore count from the newest renewal that this leader
 			// accepted.
@@ -193,7 +193,7 @@ func (d *leader) facts() plan.Facts {
 	d.connectivity.fillHealthyTime(f.Nodes, f.Reach)
 	for i := range d.st.Fences {
 		fe := &d.st.Fences[i]
-		if !fe.Open() && len(fe.Attempts) == 0 {
+		if !fe.IsOpen() && len(fe.Attempts) == 0 {
 			continue
 		}
 		ff := plan.FenceFact{
@@ -206,7 +206,7 @@ func (d *leader) facts() plan.Facts {
 			Expired:     d.expiredAttempts(fe),
 			Overdue:     d.overdueAttempts(fe),
 		}
-		if fe.Open() && fe.Bound > 0 {
+		if fe.IsOpen() && fe.Bound > 0 {
 			ff.SinceTick = d.leaseStamps.SinceEntry(d.clock(), fe.Target.Node, fe.Target.Boot, fe.TickIndex)
 		}
 		if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {
@@ -215,7 +215,7 @@ func (d *leader) facts() plan.Facts {
 			ff.Heard = d.opt.Boot
 		}
 		for _, a := range fe.Attempts {
-			if at, ok := d.attemptBeganAt[attemptKey{fe.ID, a.N}]; ok && fe.Open() {
+			if at, ok := d.attemptBeganAt[attemptKey{fe.ID, a.N}]; ok && fe.IsOpen() {
 				ff.Began = append(ff.Began, plan.AttemptFact{N: a.N, Age: d.now - at})
 			}
 			if a.End == 0 {

@@ -65,7 +65,7 @@ func (d *leader) idleSuccessor() ids.Node {
 	}
 	for i := range d.st.Fences {
 		f := &d.st.Fences[i]
-		if f.Open() || slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 }) {
+		if f.IsOpen() || slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 }) {
 			return ""
 		}
 	}

@@ -25,7 +25,7 @@ type leaseRound struct {
 // arrived since the last one. While a round is in progress, new renewals accumulate for up to Timing.Retry,
 // which is how long an owner waits before it resends a renewal.
 func (d *leader) grantLeases() {
-	if !d.st.LeasesByRounds() {
+	if !d.st.GrantsLeasesByRounds() {
 		d.proposeLeaseTick()
 		return
 	}

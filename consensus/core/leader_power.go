@@ -17,7 +17,7 @@ import (
 func (d *leader) expiredAttempts(f *state.Fence) []int {
 	var out []int
 	for _, a := range f.Attempts {
-		if d.st.Unsettled(a) && d.exceededOrWake(d.lastPermissionTime(f, a), a.Deadline+plan.BMCSessionLifetime) {
+		if d.st.IsAttemptUnsettled(a) && d.exceededOrWake(d.lastPermissionTime(f, a), a.Deadline+plan.BMCSessionLifetime) {
 			out = append(out, a.N)
 		}
 	}
@@ -113,7 +113,7 @@ func (d *leader) isAttemptValid(from ids.Node, a PermissionRequest) bool {
 	for _, t := range f.Attempts {
 		if t.N == a.N {
 			return t.End == 0 && t.Executor == from && !slices.Contains(d.expiredAttempts(f), t.N) &&
-				(t.Op != fencing.OpOff || f.Open() && !t.Former && !plan.QuorumDependsOn(d.st, d.facts(), f.Target.Node))
+				(t.Op != fencing.OpOff || f.IsOpen() && !t.Former && !plan.QuorumDependsOn(d.st, d.facts(), f.Target.Node))
 		}
 	}
 	return false

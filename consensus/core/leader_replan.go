@@ -60,8 +60,8 @@ func (d *leader) isClusterSteady() bool {
 	}
 	for i := range d.st.Fences {
 		f := &d.st.Fences[i]
-		if owed, _ := plan.PendingPowerOn(&d.st, f); owed != "" || f.Open() ||
-			slices.ContainsFunc(f.Attempts, d.st.Unsettled) {
+		if owed, _ := plan.PendingPowerOn(&d.st, f); owed != "" || f.IsOpen() ||
+			slices.ContainsFunc(f.Attempts, d.st.IsAttemptUnsettled) {
 			return false
 		}
 	}

@@ -115,7 +115,7 @@ func (n *lifecycle) mustLinger() bool {
 	}
 	for i := range n.st.Fences {
 		f := &n.st.Fences[i]
-		if owed, _ := plan.PendingPowerOn(&n.st, f); owed != "" || (f.Open() && len(f.Devices) > 0) {
+		if owed, _ := plan.PendingPowerOn(&n.st, f); owed != "" || (f.IsOpen() && len(f.Devices) > 0) {
 			return true
 		}
 	}

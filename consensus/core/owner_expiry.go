@@ -56,8 +56,8 @@ func (o *owner) addressExpiredFor(l *localGroup) time.Duration {
 	}
 	var expired time.Duration
 	for _, r := range l.held {
-		if r.IP != nil && r.Lifetime() > 0 {
-			expired = max(expired, o.now-l.extendedAt-r.Lifetime())
+		if r.IP != nil && r.RenewalLifetime() > 0 {
+			expired = max(expired, o.now-l.extendedAt-r.RenewalLifetime())
 		}
 	}
 	return expired
@@ -68,7 +68,7 @@ func (o *owner) addressExpiredFor(l *localGroup) time.Duration {
 func extensionWindow(list []state.ResourceConfig) time.Duration {
 	window := lease.ExtensionWindow(state.MaxLifetime)
 	for _, r := range list {
-		if t := r.Lifetime(); t > 0 {
+		if t := r.RenewalLifetime(); t > 0 {
 			window = min(window, lease.ExtensionWindow(t))
 		}
 	}
@@ -77,7 +77,7 @@ func extensionWindow(list []state.ResourceConfig) time.Duration {
 
 // hasExpiringResource reports whether the group may be running a resource that expires without lease grants.
 func hasExpiringResource(l *localGroup) bool {
-	expiring := func(r state.ResourceConfig) bool { return r.Lifetime() > 0 }
+	expiring := func(r state.ResourceConfig) bool { return r.RenewalLifetime() > 0 }
 	return slices.ContainsFunc(l.held, expiring) || slices.ContainsFunc(l.dropped, expiring)
 }
 

@@ -118,7 +118,7 @@ func runnerSpecs(held []state.ResourceConfig) []resources.Spec {
 
 // paramsHash returns a hash of a resource's parameters. Equal parameters have the same hash in every process.
 func paramsHash(r state.ResourceConfig) uint64 {
-	b, err := json.Marshal(r.Parameters())
+	b, err := json.Marshal(r.DefiningFields())
 	if err != nil {
 		return 0 // This cannot happen, because the configuration was decoded from JSON.
 	}

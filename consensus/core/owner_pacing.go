@@ -170,7 +170,7 @@ func (o *owner) prepareFailover(cmd state.Command, decide func() plan.Plan) {
 		}
 	}
 	f := o.st.Fence(fence)
-	if f == nil || !f.Open() || o.stage != lifeUp || len(o.st.OwnedGroups(f.Target.Node, f.Target.Boot)) == 0 {
+	if f == nil || !f.IsOpen() || o.stage != lifeUp || len(o.st.OwnedGroups(f.Target.Node, f.Target.Boot)) == 0 {
 		return
 	}
 	for _, x := range decide().Groups {

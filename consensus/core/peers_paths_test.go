@@ -95,7 +95,7 @@ func TestOffPathHeartbeatBlocksFence(t *testing.T) {
 		t.Fatalf("n3 reports %v as unreachable although it receives heartbeats from n2", beat.Silent)
 	}
 	b := simulateOwnerFailure(t, beat)
-	if owner := b.s.Group("web").Owner.Node; owner != "n2" || !b.s.Fences[0].Open() {
+	if owner := b.s.Group("web").Owner.Node; owner != "n2" || !b.s.Fences[0].IsOpen() {
 		t.Errorf("web is owned by %q, want n2 and an open fence because n3 receives heartbeats from n2", owner)
 	}
 	if beat := beatWithoutPath(t, func(b *testNode) { b.step(OffPath{From: "n2", Boot: "b", Seq: 7}) }); len(beat.Silent) != 1 {

@@ -98,11 +98,11 @@ func (p *peers) unresponsiveFor(n ids.Node) time.Duration {
 	return 0
 }
 
-// hasRecentlyRecovered reports whether node n resumed answering Raft messages less than Timing.LostTimeout ago,
+// hasRecentlyRecovered reports whether node n resumed answering Raft messages less than Timing.OwnerLostTimeout ago,
 // which is how long an owner may go without a lease.
 func (p *peers) hasRecentlyRecovered(n ids.Node) bool {
 	at, ok := p.recoveredAt[n]
-	return ok && !p.elapsedOrWake(at, p.timing.LostTimeout())
+	return ok && !p.elapsedOrWake(at, p.timing.OwnerLostTimeout())
 }
 
 // isReplicating reports whether node n can be relied on to store an entry. It must be reachable, must answer

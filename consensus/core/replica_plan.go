@@ -125,7 +125,7 @@ func (p ReplicaPlan) OtherPrimary() ids.Node {
 func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (state.ReplicaReport, bool) {
 	s, self := p.state, p.View.Self
 	w := state.Copy{Node: self, Boot: s.Node(self).Up.Boot, Is: c.Is, Why: c.Why, Primary: c.Primary}
-	if was := s.Copy(p.id, self); was != nil {
+	if was := s.LatestReplicaReport(p.id, self); was != nil {
 		w.After, w.Score, w.Position = was.After, was.Score, was.Position
 	}
 	switch g := s.Group(p.View.Group); {
@@ -148,7 +148,7 @@ func (p ReplicaPlan) ReportEntry(c resources.ReplicaStatus, now *state.State) (s
 		w.Origin = c.Origin
 	}
 	w = w.Clipped()
-	was, x := now.Copy(p.id, self), now.Replica(p.id)
+	was, x := now.LatestReplicaReport(p.id, self), now.Replica(p.id)
 	// A node may have been added to the in-sync set after it reported that its data is lost.
 	mustLeave := w.Is == state.CopyLost && x != nil && len(x.Complete) > 1 && slices.Contains(x.Complete, self)
 	return state.ReplicaReport{Resource: p.id, Copy: w}, was == nil || *was != w || mustLeave

@@ -56,7 +56,7 @@ type replicaRequests struct {
 func replicaReportKey(token uint64) string { return fmt.Sprintf("replica/%020d", token) }
 
 func (r *replicaRequests) add(e ReplicaRequest) {
-	if state.Author(e.Cmd) != r.opt.Self {
+	if state.ReplicaCommandAuthor(e.Cmd) != r.opt.Self {
 		r.emit(ReplicaAnswer{e.Token, reason.New(reason.RefusedUnknown, "what", "replica request", "name", state.DescribeCommand(e.Cmd))})
 		return
 	}
@@ -125,7 +125,7 @@ func (r *replicaRequests) delaysReport(report state.Command) bool {
 // onApplied answers the requests for an entry. The entry may be a duplicate of an earlier request. That serves equally
 // well, because it follows everything that the caller had seen when it made the request.
 func (r *replicaRequests) onApplied(e Applied) {
-	if len(r.pending) == 0 || state.Author(e.Entry.Cmd) != r.opt.Self {
+	if len(r.pending) == 0 || state.ReplicaCommandAuthor(e.Entry.Cmd) != r.opt.Self {
 		return
 	}
 	r.remove(func(p ReplicaRequest) bool {

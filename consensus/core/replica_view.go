@@ -96,7 +96,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 			before = append(before, r.ID)
 		}
 		for _, r := range slices.Backward(before) {
-			if c := s.Copy(r, self); c == nil || c.Is != state.CopyReady {
+			if c := s.LatestReplicaReport(r, self); c == nil || c.Is != state.CopyReady {
 				v.Awaits = r
 			}
 		}
@@ -129,7 +129,7 @@ func replicaPeer(s *state.State, x *state.Replica, n *state.Node, silent []ids.N
 	if !p.Complete {
 		p.Behind = x.OutOfSyncRecord(n.Name)
 	}
-	if c := s.Copy(x.Resource, n.Name); c != nil {
+	if c := s.LatestReplicaReport(x.Resource, n.Name); c != nil {
 		p.Copy = *c
 	}
 	for _, l := range n.Links {

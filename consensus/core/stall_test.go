@@ -45,8 +45,8 @@ func TestMaxStall(t *testing.T) {
 			t.Fatal(err)
 		}
 		back := MaxStall(p) + 700*time.Millisecond
-		if oldest := p.Renew + p.GrantLatency + back; oldest > p.LostTimeout() || oldest > p.Watchdog {
-			t.Errorf("%s: a restarted daemon is back %v after its last lease, want within the lost timeout %v and the watchdog timeout %v", name, oldest, p.LostTimeout(), p.Watchdog)
+		if oldest := p.Renew + p.GrantLatency + back; oldest > p.OwnerLostTimeout() || oldest > p.Watchdog {
+			t.Errorf("%s: a restarted daemon is back %v after its last lease, want within the lost timeout %v and the watchdog timeout %v", name, oldest, p.OwnerLostTimeout(), p.Watchdog)
 		}
 		if MaxStall(p)*3/4 <= p.DiskStall {
 			t.Errorf("%s: three quarters of MaxStall do not exceed DiskStall", name)

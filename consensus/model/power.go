@@ -45,7 +45,7 @@ func (k *stepGenerator) confirmationSteps(w *world, f *state.Fence) {
 // powerOffReadings returns the attempts that, together with the given one, prove that a machine is off.
 func (w *world) powerOffReadings(f *state.Fence, attempt int) []powerAttempt {
 	var out []powerAttempt
-	for _, a := range f.LevelProofs(attempt) {
+	for _, a := range f.OffProofsForLevel(attempt) {
 		i := slices.IndexFunc(w.attempts, func(x powerAttempt) bool { return x.fence == f.ID && x.n == a.N })
 		out = append(out, w.attempts[i])
 	}

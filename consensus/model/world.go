@@ -127,7 +127,7 @@ func (w *world) advanceLog(s *state.State) {
 	}
 	w.attempts = slices.DeleteFunc(slices.Clone(w.attempts), func(x powerAttempt) bool {
 		f := s.Fence(x.fence)
-		return x.ended && !x.pending && (f == nil || !f.Open())
+		return x.ended && !x.pending && (f == nil || !f.IsOpen())
 	})
 }
 

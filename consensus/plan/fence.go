@@ -30,7 +30,7 @@ func fenceOps(s state.State, f Facts, v nodeViews) []Op {
 		if x == nil {
 			continue
 		}
-		if fe.Open() {
+		if fe.IsOpen() {
 			next := nextFenceOps(s, f, v, x, fe)
 			x.goingDown = x.goingDown || slices.ContainsFunc(next, func(o Op) bool { _, is := o.Cmd.(state.FenceBegin); return is })
 			ops = append(ops, next...)
@@ -93,7 +93,7 @@ func (x *nodeView) mayReconnectAfterSharedOutage(s state.State, f Facts, v nodeV
 func expireAttemptOps(s *state.State, fe *state.Fence, ff FenceFact, x *nodeView) []Op {
 	var ops []Op
 	for _, a := range fe.Attempts {
-		if s.Unsettled(a) && slices.Contains(ff.Expired, a.N) {
+		if s.IsAttemptUnsettled(a) && slices.Contains(ff.Expired, a.N) {
 			ops = append(ops, Op{fmt.Sprintf("end/%d/%d", fe.ID, a.N), state.FenceEnd{
 				Fence:  fe.ID,
 				N:      a.N,
@@ -161,7 +161,7 @@ func powerOffEvidence(s state.State, ff FenceFact, x *nodeView, fe *state.Fence)
 			continue
 		}
 		ev := state.Evidence{Kind: state.PowerOff, Attempt: a.N}
-		ev.Apart, _ = readingSpan(s, ff, fe.Target.Node, filtered.LevelProofs(a.N))
+		ev.Apart, _ = readingSpan(s, ff, fe.Target.Node, filtered.OffProofsForLevel(a.N))
 		if state.WhyInadmissible(&s, &filtered, ev) == "" {
 			return ev, true
 		}
@@ -192,7 +192,7 @@ func isTargetQuiet(s state.State, x *nodeView, fe *state.Fence) bool {
 // While an attempt is in progress and not overdue, only another device of the same level may be started. A new
 // round of attempts waits for the backoff.
 func nextAttemptOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence, ff FenceFact) []Op {
-	if len(fe.Devices) == 0 || s.NewBootOwnsGroups(fe) || s.IsFenceSuspended(fe) || isNeededForQuorum(v, x) || s.PowerConflict(fe.Target.Node, fencing.OpOff) != "" {
+	if len(fe.Devices) == 0 || s.NewBootOwnsGroups(fe) || s.IsFenceSuspended(fe) || isNeededForQuorum(v, x) || s.DescribePowerConflict(fe.Target.Node, fencing.OpOff) != "" {
 		return nil
 	}
 	inProgress := 0
@@ -242,10 +242,10 @@ func staleReadingDevice(s state.State, ff FenceFact, fe *state.Fence) string {
 	if n == 0 || !fe.ProvesOff(fe.Attempts[n-1]) {
 		return ""
 	}
-	if _, first := readingSpan(s, ff, fe.Target.Node, fe.LevelProofs(fe.Attempts[n-1].N)); first != "" {
+	if _, first := readingSpan(s, ff, fe.Target.Node, fe.OffProofsForLevel(fe.Attempts[n-1].N)); first != "" {
 		return first
 	}
-	return s.StaleDevice(fe, fe.Attempts[n-1].N)
+	return s.DeviceWithStaleOffReading(fe, fe.Attempts[n-1].N)
 }
 
 // readingSpan returns an upper bound on the time between the "off" readings of one level's fence devices,

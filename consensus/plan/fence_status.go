@@ -112,7 +112,7 @@ func powerOffWaitReason(s state.State, f Facts, v nodeViews, fe *state.Fence, gr
 // fenceCondition returns the reason why a fence is not confirmed yet, or why a power supply of a machine that
 // has rejoined is still off. It returns the zero Reason if there is nothing to report.
 func fenceCondition(s state.State, f Facts, v nodeViews, fe *state.Fence) reason.Reason {
-	if fe.Open() {
+	if fe.IsOpen() {
 		return fenceWaitReason(s, f, v, fe)
 	}
 	why := powerOnFailure(&s, fe)

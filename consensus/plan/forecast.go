@@ -245,7 +245,7 @@ func (w *world) failLostNodes() {
 		x.Answers = false
 		x.Age, x.TickAge = max(x.Age, t.Dead), max(x.TickAge, t.Dead)
 		if !silenceConfirmed { // Without a second voter to confirm the silence, only lease expiry makes the node lost.
-			x.TickAge, w.f.Settled = max(x.TickAge, t.LostTimeout()), max(w.f.Settled, t.LostTimeout())
+			x.TickAge, w.f.Settled = max(x.TickAge, t.OwnerLostTimeout()), max(w.f.Settled, t.OwnerLostTimeout())
 		}
 	}
 	if w.isLost(w.f.Self) {

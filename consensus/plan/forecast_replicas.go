@@ -15,7 +15,7 @@ func (w *world) failLostReplicas() {
 	for _, gc := range w.s.Config.Groups {
 		for _, r := range gc.Resources {
 			for _, n := range w.assume.Lost {
-				switch c := w.s.Copy(r.ID, n); {
+				switch c := w.s.LatestReplicaReport(r.ID, n); {
 				case r.Copies == state.Promoted:
 					w.removeFromInSyncSet(w.s.Group(gc.Name), r.ID, n)
 				case r.Copies == state.Followed && c != nil && c.Is == state.CopyReady:
@@ -45,7 +45,7 @@ func (w *world) removeFromInSyncSet(g *state.Group, r ids.Resource, n ids.Node) 
 // group follows. The target of an operator's move is tried first. It reports whether a leader was elected.
 func (w *world) electExternalLeader(gc state.GroupConfig, r ids.Resource) bool {
 	for _, n := range moveToFront(slices.Clone(gc.Nodes), w.s.Group(gc.Name).MoveTo) {
-		if c := w.s.Copy(r, n); w.isAlive(n) && c != nil && !isReplicaBroken(c) {
+		if c := w.s.LatestReplicaReport(r, n); w.isAlive(n) && c != nil && !isReplicaBroken(c) {
 			return w.applyAndRecord(state.ReplicaReport{Resource: r, Copy: state.Copy{Node: n, Boot: c.Boot, Is: state.CopyReady}}, Step{
 				Kind:  StepUnsure,
 				Node:  n,
@@ -84,7 +84,7 @@ func (w *world) reportReplicas() (progressed bool) {
 // that a new configuration adds is assumed to be healthy, and the data is assumed to be on the node that runs
 // the group, or otherwise on its first node.
 func (w *world) reportReplica(gc state.GroupConfig, r state.ResourceConfig, n ids.Node) bool {
-	g, previous := w.s.Group(gc.Name), w.s.Copy(r.ID, n)
+	g, previous := w.s.Group(gc.Name), w.s.LatestReplicaReport(r.ID, n)
 	c := *cmp.Or(previous, &state.Copy{Node: n, Boot: w.s.Node(n).Up.Boot, Is: state.CopyReady})
 	switch {
 	case previous == nil && r.Copies == state.Followed:

@@ -287,12 +287,12 @@ func (w *world) stepFence(id uint64) bool {
 		switch {
 		case a.End == 0 && w.isAlive(a.Executor):
 			progressed = w.finishAttempt(x, a) || progressed
-		case w.s.Unsettled(a) && !slices.Contains(x.Expired, a.N):
+		case w.s.IsAttemptUnsettled(a) && !slices.Contains(x.Expired, a.N):
 			// The executor has failed, or its command may still take effect, so let the BMC session expire.
 			x.Expired, x.Overdue, progressed = append(x.Expired, a.N), append(x.Overdue, a.N), true
 		}
 	}
-	if fe := w.s.Fence(id); fe.Open() && fe.Bound > 0 && x.SinceTick < fe.Bound && w.attemptsExhausted(id) && !slices.ContainsFunc(fe.Attempts, func(a state.Attempt) bool { return a.End == 0 }) {
+	if fe := w.s.Fence(id); fe.IsOpen() && fe.Bound > 0 && x.SinceTick < fe.Bound && w.attemptsExhausted(id) && !slices.ContainsFunc(fe.Attempts, func(a state.Attempt) bool { return a.End == 0 }) {
 		x.SinceTick, progressed = fe.Bound, true
 	}
 	return progressed

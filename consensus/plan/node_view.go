@@ -138,7 +138,7 @@ func (x *nodeView) isConfirmedSilent(f Facts, t state.Timing) bool {
 // Either another voter has confirmed it, or no voter could and the silence has lasted as long as an owner may
 // go without renewing its lease.
 func (f NodeFact) isSilenceConfirmed(t state.Timing) bool {
-	return f.Agreed || f.Alone && f.Age >= t.LostTimeout()
+	return f.Agreed || f.Alone && f.Age >= t.OwnerLostTimeout()
 }
 
 // timingOf returns the configured timing, or the default profile if no configuration has been applied yet.
@@ -172,7 +172,7 @@ func detectLoss(s state.State, f Facts, n *state.Node, fact NodeFact, t state.Ti
 	}
 	tick := fact.TickAge
 	switch {
-	case tick < 0 && s.LeasesByRounds() && f.Settled < t.Dead/2:
+	case tick < 0 && s.GrantsLeasesByRounds() && f.Settled < t.Dead/2:
 		tick = f.Settled // A new leader has granted no renewal yet, and a live node will answer it soon.
 	case tick < 0:
 		tick = f.Uptime // There has been no renewal since this process could first have granted one.
@@ -224,7 +224,7 @@ func detectLeaseLoss(s state.State, f Facts, n *state.Node, fact NodeFact, t sta
 	if age < 0 || age > f.Settled {
 		age = f.Settled
 	}
-	if age < t.LostTimeout() {
+	if age < t.OwnerLostTimeout() {
 		return false, reason.Reason{}
 	}
 	return true, reason.New(reason.LostLease, "node", string(n.Name), "groups", joinGroups(owned), "age", formatDuration(age))

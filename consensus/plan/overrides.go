@@ -36,7 +36,7 @@ func unmanagedReason(f Facts, g *state.Group) reason.Reason {
 // banReason returns the reason for an operator's ban of group g from node n, or the zero Reason if there is no
 // ban.
 func banReason(f Facts, g *state.Group, n ids.Node) reason.Reason {
-	b := g.Ban(n)
+	b := g.BanFrom(n)
 	if b == nil {
 		return reason.Reason{}
 	}

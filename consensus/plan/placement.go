@@ -311,7 +311,7 @@ func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 // heartbeats.
 func hasOpenFenceWithDevice(s state.State, name ids.Node) bool {
 	for i := range s.Fences {
-		if f := &s.Fences[i]; f.Open() && f.Target.Node == name && len(f.Devices) > 0 {
+		if f := &s.Fences[i]; f.IsOpen() && f.Target.Node == name && len(f.Devices) > 0 {
 			return true
 		}
 	}
@@ -388,11 +388,11 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 		return standbyReason(f, x.node)
 	case !p.quorumShutdown.IsZero():
 		return p.quorumShutdown
-	case p.group.Ban(x.node.Name) != nil:
+	case p.group.BanFrom(x.node.Name) != nil:
 		return banReason(f, p.group, x.node.Name)
 	case !slices.Contains(p.conf.Nodes, x.node.Name):
 		return reason.New(reason.NodeNotListed, "node", owner)
-	case !state.SameResources(p.group.Held, p.conf.Resources) && !s.AwaitsResources(p.group, reserved):
+	case !state.SameResources(p.group.Held, p.conf.Resources) && !s.AwaitsResourceRelease(p.group, reserved):
 		return reason.New(reason.ConfigChanged)
 	}
 	if why := r.releaseReason(s, all, at, x.node.Name); !why.IsZero() {

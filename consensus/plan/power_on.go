@@ -76,7 +76,7 @@ func didPowerOff(a state.Attempt) bool {
 // delayed command may have powered off the new boot.
 func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) {
 	n := s.Node(fe.Target.Node)
-	if n == nil || fe.Open() {
+	if n == nil || fe.IsOpen() {
 		return "", 0
 	}
 	if late := s.LatePowerOff(fe); late != nil {
@@ -86,7 +86,7 @@ func PendingPowerOn(s *state.State, fe *state.Fence) (device string, tries int) 
 	}
 	offDevices, rejoined := fe.PoweredOffDevices(), s.HasBootedSincePowerOff(fe)
 	for _, dev := range poweredOffDevices(s, fe) {
-		if slices.Contains(offDevices, dev) && !isSupersededByLaterFence(s, fe, dev) && (!rejoined || s.FormatEnabled(7) && fe.SharesLevel(dev)) {
+		if slices.Contains(offDevices, dev) && !isSupersededByLaterFence(s, fe, dev) && (!rejoined || s.FormatEnabled(7) && fe.HasOtherDevicesInLevel(dev)) {
 			tries, _ := powerOnAttempts(fe, dev, 0)
 			return dev, tries
 		}
@@ -134,7 +134,7 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 		owed, _ := PendingPowerOn(s, fe)
 		for _, a := range slices.Backward(fe.Attempts) {
 			d := fe.DeviceOf(&a)
-			if d != nil && (a.Device == owed || a.MayStillPowerOff() || fe.Open() && didPowerOff(a)) && !fe.SharesLevel(a.Device) {
+			if d != nil && (a.Device == owed || a.MayStillPowerOff() || fe.IsOpen() && didPowerOff(a)) && !fe.HasOtherDevicesInLevel(a.Device) {
 				return fe, d
 			}
 		}
@@ -147,7 +147,7 @@ func PowerToRestore(s *state.State, n ids.Node) (*state.Fence, *state.FenceDevic
 // device dev, because that fence switched the device off itself or leaves the machine off.
 func isSupersededByLaterFence(s *state.State, fe *state.Fence, dev string) bool {
 	return slices.ContainsFunc(s.Fences, func(o state.Fence) bool {
-		if !s.FormatEnabled(8) || o.ID <= fe.ID || o.Target.Node != fe.Target.Node || o.Open() {
+		if !s.FormatEnabled(8) || o.ID <= fe.ID || o.Target.Node != fe.Target.Node || o.IsOpen() {
 			return false
 		}
 		return o.Evidence.Kind == state.Human || wasAlreadyOff(&o) ||
@@ -160,7 +160,7 @@ func isSupersededByLaterFence(s *state.State, fe *state.Fence, dev string) bool 
 func powerOnOps(s state.State, f Facts, v nodeViews, x *nodeView, fe *state.Fence) []Op {
 	dev, tries := PendingPowerOn(&s, fe)
 	isInProgress := func(a state.Attempt) bool { return a.End == 0 }
-	if dev == "" || slices.ContainsFunc(fe.Attempts, isInProgress) || s.PowerConflict(fe.Target.Node, fencing.OpOn) != "" {
+	if dev == "" || slices.ContainsFunc(fe.Attempts, isInProgress) || s.DescribePowerConflict(fe.Target.Node, fencing.OpOn) != "" {
 		return nil
 	}
 	if x.fact.Ever && !x.fact.Silent && x.fact.Boot != fe.Target.Boot && !s.HasBootedSincePowerOff(fe) {

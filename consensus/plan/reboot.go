@@ -93,7 +93,7 @@ func racedWithReboot(s state.State, x *nodeView, fe *state.Fence, a state.Attemp
 // earlier boot. Another node must become leader to do that.
 func mustYieldLeadershipForPowerOff(s state.State, v nodeViews, x *nodeView) bool {
 	for i := range s.Fences {
-		if fe := &s.Fences[i]; fe.Open() && fe.Target.Node == x.node.Name && s.FormatEnabled(7) && !s.IsFenceSuspended(fe) &&
+		if fe := &s.Fences[i]; fe.IsOpen() && fe.Target.Node == x.node.Name && s.FormatEnabled(7) && !s.IsFenceSuspended(fe) &&
 			rebootEvidenceProblem(&s, x, fe) != "" && powerOffSkipReason(s, v, x, fe) == "" {
 			return true
 		}

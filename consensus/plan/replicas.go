@@ -23,14 +23,14 @@ func (p *placement) replicaExclusion(s *state.State, n ids.Node) reason.Reason {
 		return why
 	}
 	owns := p.group.Owner.Node == n
-	if r, b := s.MissingWrites(p.conf, n); b != nil && (!owns || s.Replica(r).Version != 0) {
+	if r, b := s.OutOfSyncResource(p.conf, n); b != nil && (!owns || s.Replica(r).Version != 0) {
 		return b.Reason(p.group.Name, r)
 	}
-	if why := s.PrimaryElsewhere(p.conf, n); !why.IsZero() && !owns {
+	if why := s.PrimaryElsewhereReason(p.conf, n); !why.IsZero() && !owns {
 		return why
 	}
 	for r := range s.Config.RequiredReplicas(p.conf) {
-		switch c := s.Copy(r.ID, n); {
+		switch c := s.LatestReplicaReport(r.ID, n); {
 		case p.reportsOverdue && r.Copies == state.Promoted && c != nil && c.Is == state.CopyReady && c.After != p.group.LastEpoch:
 			return reason.New(reason.CopyUnheard, "node", string(n), "resource", string(r.ID))
 		case c == nil && owns, c != nil && c.Is == state.CopyReady:
@@ -81,7 +81,7 @@ func (p *placement) replicaReleaseReason(s *state.State) reason.Reason {
 	}
 	owner := p.group.Owner.Node
 	for r := range s.Config.RequiredReplicas(p.conf) {
-		if c := s.Copy(r.ID, owner); r.Copies == state.Followed && c != nil && c.Is != state.CopyReady {
+		if c := s.LatestReplicaReport(r.ID, owner); r.Copies == state.Followed && c != nil && c.Is != state.CopyReady {
 			return ReplicaReason(r, *c)
 		}
 	}
@@ -102,7 +102,7 @@ func (p *placement) usesScores() bool {
 func (p *placement) replicaScore(s *state.State, n ids.Node) int64 {
 	for i := range p.conf.Resources {
 		if r := &p.conf.Resources[i]; r.Copies == state.Promoted {
-			if c := s.Copy(r.ID, n); c != nil && p.usesScores() && c.After == p.group.LastEpoch {
+			if c := s.LatestReplicaReport(r.ID, n); c != nil && p.usesScores() && c.After == p.group.LastEpoch {
 				return c.Score
 			}
 			break
@@ -118,7 +118,7 @@ func (p *placement) countDegradedReplicas(s *state.State, n ids.Node) (count int
 		return 0
 	}
 	for r := range s.Config.RequiredReplicas(p.conf) {
-		if isReplicaDegraded(s.Copy(r.ID, n)) {
+		if isReplicaDegraded(s.LatestReplicaReport(r.ID, n)) {
 			count++
 		}
 	}
@@ -136,7 +136,7 @@ func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
 		}
 		if verdict.Reason.Code == reason.CopyUnheard || verdict.Reason.Code == reason.CopyBusy {
 			for r := range s.Config.RequiredReplicas(p.conf) {
-				if c := s.Copy(r.ID, verdict.Node); r.RunsEverywhere() && (c == nil || r.Copies == state.Cloned && c.Is == state.CopyBusy) {
+				if c := s.LatestReplicaReport(r.ID, verdict.Node); r.RunsEverywhere() && (c == nil || r.Copies == state.Cloned && c.Is == state.CopyBusy) {
 					return reason.New(reason.CopyUnheard, "node", string(verdict.Node), "resource", string(r.ID))
 				}
 			}
@@ -145,7 +145,7 @@ func (p *placement) replicaReportWaitReason(s *state.State) reason.Reason {
 	for r := range s.Config.RequiredReplicas(p.conf) {
 		for _, verdict := range p.verdicts {
 			isCandidate := verdict.Is == "chosen" || verdict.Is == "eligible" && p.usesScores() && p.group.MoveTo != p.best.Node
-			if c := s.Copy(r.ID, verdict.Node); isCandidate && r.Copies == state.Promoted && (c == nil || c.After != p.group.LastEpoch) {
+			if c := s.LatestReplicaReport(r.ID, verdict.Node); isCandidate && r.Copies == state.Promoted && (c == nil || c.After != p.group.LastEpoch) {
 				return reason.New(reason.CopyUnheard, "node", string(verdict.Node), "resource", string(r.ID))
 			}
 		}
@@ -207,7 +207,7 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 	var dataHolders []Verdict
 	for _, v := range p.verdicts {
 		if slices.Contains(nodes, v.Node) || slices.Contains(unreported, v.Node) {
-			if c := s.Copy(resource, v.Node); v.Reason.Code == reason.CopyBehind && c == nil {
+			if c := s.LatestReplicaReport(resource, v.Node); v.Reason.Code == reason.CopyBehind && c == nil {
 				return "starting", reason.New(reason.CopyUnheard, "node", string(v.Node), "resource", string(resource))
 			} else if v.Reason.Code == reason.CopyBehind && c.Is == state.CopyFailed {
 				v.Reason = ReplicaReason(p.conf.Resource(resource), *c)
@@ -225,9 +225,9 @@ func (p *placement) replicaWaitStatus(s *state.State, views nodeViews) (string, 
 // HasUsableReplicas reports whether node n has every acknowledged write of the group and has not reported any
 // of the group's promoted resources as failed or lost.
 func HasUsableReplicas(s *state.State, g *state.GroupConfig, n ids.Node) bool {
-	_, lacks := s.MissingWrites(g, n)
+	_, lacks := s.OutOfSyncResource(g, n)
 	return lacks == nil && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
-		return r.Copies == state.Promoted && isReplicaBroken(s.Copy(r.ID, n))
+		return r.Copies == state.Promoted && isReplicaBroken(s.LatestReplicaReport(r.ID, n))
 	})
 }
 
@@ -270,7 +270,7 @@ func (p *placement) describeUnknownData(s *state.State, r ids.Resource) string {
 	}
 	var claimants []ids.Node
 	for _, n := range p.conf.Nodes {
-		if c := s.Copy(r, n); c != nil && c.Origin != "" {
+		if c := s.LatestReplicaReport(r, n); c != nil && c.Origin != "" {
 			claimants = append(claimants, n)
 		}
 	}

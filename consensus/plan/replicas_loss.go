@@ -51,13 +51,13 @@ func (f fallback) compare(o fallback) int {
 // excludes them.
 func (p *placement) outdatedReplicaFallbacks(s *state.State, views nodeViews) (out []fallback) {
 	for _, v := range p.verdicts {
-		r, b := s.MissingWrites(p.conf, v.Node)
+		r, b := s.OutOfSyncResource(p.conf, v.Node)
 		x := views.get(v.Node)
 		if b == nil || x == nil || x.node.Role != state.Member {
 			continue
 		}
 		f := fallback{resource: r, behind: *b, available: x.present && !x.lost && !x.isMarkedForFencing(), grade: gradeUnknown}
-		replica, c := s.Replica(r), s.Copy(r, v.Node)
+		replica, c := s.Replica(r), s.LatestReplicaReport(r, v.Node)
 		if b.At != 0 {
 			f.inSyncUntil = b.Since
 		} else if replica.Version != 0 && len(replica.Complete) == 0 && x.node.Admitted > replica.Since {

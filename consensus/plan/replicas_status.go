@@ -41,7 +41,7 @@ func replicaConditions(s *state.State, v nodeViews) (out []Condition) {
 
 // replicaCondition returns the problem of node n's replica of resource r, or the zero Reason if it has none.
 func replicaCondition(s *state.State, g ids.Group, r *state.ResourceConfig, n ids.Node, present bool) reason.Reason {
-	x, c := s.Replica(r.ID), s.Copy(r.ID, n)
+	x, c := s.Replica(r.ID), s.LatestReplicaReport(r.ID, n)
 	switch b := x.OutOfSyncRecord(n); {
 	case present && isReplicaBroken(c) && (c.Is == state.CopyFailed || x.Version != 0):
 		return ReplicaReason(r, *c)
@@ -81,7 +81,7 @@ func primaryFailureReason(p Plan, g *state.Group) reason.Reason {
 func isOnlyInSyncNode(s *state.State, g ids.Group, owner ids.Node) bool {
 	conf := cmp.Or(s.Config.Group(g), &state.GroupConfig{})
 	return len(conf.Nodes) > 1 && !slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
-		_, lacks := s.MissingWrites(conf, n)
+		_, lacks := s.OutOfSyncResource(conf, n)
 		return n != owner && lacks == nil
 	})
 }
@@ -95,7 +95,7 @@ func NodesRunningClones(s *state.State, g ids.Group, nodes []NodeView) (out []id
 	}
 	for _, n := range nodes {
 		if n.State == "online" && slices.Contains(conf.Nodes, n.Name) && !slices.ContainsFunc(conf.Resources, func(r state.ResourceConfig) bool {
-			c := s.Copy(r.ID, n.Name)
+			c := s.LatestReplicaReport(r.ID, n.Name)
 			return r.Copies != state.Cloned || c == nil || c.Is != state.CopyReady
 		}) {
 			out = append(out, n.Name)

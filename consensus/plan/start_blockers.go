@@ -26,7 +26,7 @@ func (c StartBlocker) Reason() reason.Reason {
 // group no longer exists, if the group has since started on the node, or if the node's replica of the resource
 // is ready.
 func (c StartBlocker) StillApplies(s *state.State) bool {
-	g, x := s.Group(c.Group), s.Copy(c.Resource, c.Node)
+	g, x := s.Group(c.Group), s.LatestReplicaReport(c.Resource, c.Node)
 	return g != nil && (x == nil || x.Is != state.CopyReady) && (g.Phase != state.PhaseStarted || g.Owner.Node != c.Node)
 }
 

@@ -14,7 +14,7 @@ func stopFailureReason(s state.State, f Facts, g *state.Group) reason.Reason {
 	if g.Phase == state.PhaseStopFailed {
 		return g.Why
 	}
-	deadline := g.RevokeFor + timingOf(s).LostTimeout()
+	deadline := g.RevokeFor + timingOf(s).OwnerLostTimeout()
 	for _, r := range f.Revokes {
 		if g.Phase == state.PhaseRevoked && r.Group == g.Name && r.Age > deadline && f.Settled > deadline {
 			return reason.New(reason.StopFailed, "node", string(g.Owner.Node), "group", string(g.Name), "why",
@@ -116,7 +116,7 @@ func hasFailoverTarget(s state.State, f Facts, v nodeViews, g *state.Group) bool
 	conf := s.Config.Group(g.Name)
 	return slices.ContainsFunc(conf.Nodes, func(n ids.Node) bool {
 		x := v.get(n)
-		if n == g.Owner.Node || x == nil || !x.storesLog || g.Ban(n) != nil {
+		if n == g.Owner.Node || x == nil || !x.storesLog || g.BanFrom(n) != nil {
 			return false
 		}
 		excluded := x.exclusion(s, f)

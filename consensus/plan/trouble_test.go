@@ -14,7 +14,7 @@ func TestTroubleSuggestsRollback(t *testing.T) {
 	for _, c := range []struct {
 		operator string
 		told     bool
-	}{{"root", true}, {state.RollbackOperator("root", 1), false}} {
+	}{{"root", true}, {state.RollbackOperatorLabel("root", 1), false}} {
 		s, f := healthyCluster(t, 1)
 		g := &s.Groups[0]
 		s.Revision = 2

@@ -40,7 +40,7 @@ func watchdogWaitReason(s state.State, f Facts, x *nodeView, fe *state.Fence, po
 // unusableWatchdogReason explains why the target's watchdog cannot confirm the fence. It returns "" if the
 // watchdog can, or if the node has none.
 func unusableWatchdogReason(s state.State, fe *state.Fence) string {
-	ok, doubts := fe.Watchdog.Admissible(fe.WatchdogAny)
+	ok, doubts := fe.Watchdog.IsAdmissibleEvidence(fe.WatchdogAny)
 	nc := s.Config.Node(fe.Target.Node)
 	switch {
 	case fe.Bound > 0:
@@ -70,7 +70,7 @@ func joinReasonTexts(doubts []reason.Code, n ids.Node) string {
 func watchdogConditions(s state.State, v nodeViews) []Condition {
 	var out []Condition
 	for _, x := range v {
-		ok, _ := x.node.Watchdog.Admissible(s.Config.WatchdogEvidence == state.EvidenceAny)
+		ok, _ := x.node.Watchdog.IsAdmissibleEvidence(s.Config.WatchdogEvidence == state.EvidenceAny)
 		if x.present && !x.isMarkedForFencing() && ok && x.node.Guard == nil {
 			out = append(out, Condition{string(x.node.Name), reason.New(reason.WatchdogUnarmed, "node", string(x.node.Name))})
 		}
@@ -84,7 +84,7 @@ func hasWatchdogProof(s state.State, name ids.Node) bool {
 	if n == nil || n.Guard == nil {
 		return false
 	}
-	ok, _ := n.Watchdog.Admissible(s.Config.WatchdogEvidence == state.EvidenceAny)
+	ok, _ := n.Watchdog.IsAdmissibleEvidence(s.Config.WatchdogEvidence == state.EvidenceAny)
 	return ok
 }
 

@@ -30,7 +30,7 @@ type processAudit struct {
 
 // auditSend records outgoing renewals and lease grants, and checks the lease grants.
 func (w *World) auditSend(p *process, a core.Send) {
-	if r := a.Msg.Renewed; r != nil && p.raft.st.LeasesByRounds() {
+	if r := a.Msg.Renewed; r != nil && p.raft.st.GrantsLeasesByRounds() {
 		w.checkLeaseGrant(p, *r)
 		w.recordLeaseGrant(r.Inc, r.K)
 		w.fireEventCallback("state.Lease")
@@ -206,7 +206,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	case state.NodeQuarantine:
 		w.stats.Quarantined++
 	case state.NodeUp:
-		if st.NextFormat() != 0 && !w.opt.Format8 {
+		if st.AvailableFormatUpgrade() != 0 && !w.opt.Format8 {
 			w.finalizeUpgrade()
 		}
 		w.checkNotMarkedForFencing(old, index, cmd.Node, cmd.Boot, "announces itself")
@@ -284,7 +284,7 @@ func (w *World) checkPowerPermission(p *process, at *attempt) {
 		w.violationf("%s may send power %s to %s without a committed attempt", p.m.name, at.a.Op, at.a.Node)
 		return
 	}
-	if at.a.Op == fencing.OpOff && !f.Open() && w.ledger.committedAt[f.Confirmed-1] < at.permissionAskedAt {
+	if at.a.Op == fencing.OpOff && !f.IsOpen() && w.ledger.committedAt[f.Confirmed-1] < at.permissionAskedAt {
 		w.violationf("%s may power %s off for fence %d, which was closed before it asked", p.m.name, at.a.Node, f.ID)
 	}
 	for _, m := range w.machines {

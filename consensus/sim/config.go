@@ -98,7 +98,7 @@ func (w *World) daemonVersion(m *machine) string {
 // and who repeats the command if it is lost.
 func (w *World) finalizeUpgrade() {
 	w.after(w.randomDuration(0, 2*time.Second), func() {
-		if to := w.ledger.head.NextFormat(); to != 0 {
+		if to := w.ledger.head.AvailableFormatUpgrade(); to != 0 {
 			w.submitOperatorCommand(state.Raise{To: to})
 			w.after(time.Second, w.finalizeUpgrade)
 		}
@@ -217,7 +217,7 @@ func (w *World) hasBaseConfig() bool {
 	return slices.EqualFunc(w.ledger.head.Config.Groups, w.baseConfig().Groups, func(a, b state.GroupConfig) bool {
 		return a.Name == b.Name && a.Failback == b.Failback && slices.Equal(a.Nodes, b.Nodes) &&
 			slices.EqualFunc(a.Resources, b.Resources, func(x, y state.ResourceConfig) bool {
-				return x.ID == y.ID && x.Device() == y.Device() && x.Lifetime() == y.Lifetime()
+				return x.ID == y.ID && x.Device() == y.Device() && x.RenewalLifetime() == y.RenewalLifetime()
 			})
 	})
 }

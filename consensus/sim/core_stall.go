@@ -110,7 +110,7 @@ func (w *World) injectStallFault() {
 		// Without the store, two of the three voters would be unavailable.
 		w.forbidLeaseLoss = len(w.machines) > 2 || w.canReachWitnessStore(w.randomOtherMachine(m), defaultStore)
 		p.stallCore(d, len(w.ledger.head.OwnedGroups(m.name, m.boot)) > 0)
-		w.run(d + 2*w.timing().LostTimeout())
+		w.run(d + 2*w.timing().OwnerLostTimeout())
 		w.forbidLeaseLoss = false
 	default:
 		p.stallCore(d, w.chance(70))

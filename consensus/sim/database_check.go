@@ -74,7 +74,7 @@ func (w *World) checkDatabasePromotion(p *process) {
 
 // reportsPrimary reports whether a state shows a machine's current primary, rather than none or an earlier one.
 func reportsPrimary(s *state.State, m *machine) bool {
-	c, at := s.Copy(dataResource, m.name), m.db.primary.reportedAt
+	c, at := s.LatestReplicaReport(dataResource, m.name), m.db.primary.reportedAt
 	return c != nil && c.Boot == m.boot && c.Primary && at != 0 && at <= s.Index
 }
 
@@ -112,7 +112,7 @@ func (w *World) checkLossWithinStated(old state.State, index uint64, m *machine)
 	if !strings.Contains(cost, "written since") || len(lost) == 0 || w.opt.Async {
 		return // The description names no point in time, or that point does not cover the permitted lag.
 	}
-	if c := old.Copy(dataResource, m.name); m.db.damage != "" && (c == nil || c.Is != state.CopyLost) {
+	if c := old.LatestReplicaReport(dataResource, m.name); m.db.damage != "" && (c == nil || c.Is != state.CopyLost) {
 		return // The node has not reported the damage yet, so nobody could have known.
 	}
 	if left := w.ledger.committedAt[named.Since-1]; lost[0].at < left {
@@ -127,7 +127,7 @@ func (w *World) checkLossWithinStated(old state.State, index uint64, m *machine)
 func (w *World) checkAcceptLossAdvice(p *process, why reason.Reason, advised *machine) {
 	s := &p.raft.st
 	reported := func(m *machine) bool {
-		c := s.Copy(dataResource, m.name)
+		c := s.LatestReplicaReport(dataResource, m.name)
 		return m.proc != nil && c != nil && c.Boot == m.boot && c.After == s.Group(dataGroup).LastEpoch &&
 			(c.Is == state.CopyLost) == (m.db.damage != "") && c.Is != state.CopyFailed && c.Is != state.CopyStopped
 	}

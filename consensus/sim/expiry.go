@@ -147,9 +147,9 @@ func (p *process) reserveDisk(a core.Run) string {
 	}
 	key := w.reservations[disk]
 	switch {
-	case a.Resource.Lifetime() == 0 && key.epoch != 0 && key.node != p.m.name:
+	case a.Resource.RenewalLifetime() == 0 && key.epoch != 0 && key.node != p.m.name:
 		return "the disk refuses what is not registered"
-	case a.Resource.Lifetime() == 0:
+	case a.Resource.RenewalLifetime() == 0:
 		return ""
 	case key.epoch > a.Request.Epoch:
 		return "a later owner has the disk"
@@ -176,7 +176,7 @@ type reservationHolder struct {
 // startWithinExtensionWindow delays the start of an expiring resource until a lease grant permits an extension.
 // It then calls do and passes the result to done. If the start times out first, done receives an error text.
 func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done func(string)) {
-	life := a.Resource.Lifetime()
+	life := a.Resource.RenewalLifetime()
 	end := p.m.clock() + a.Request.Timeout
 	var try func()
 	try = func() {

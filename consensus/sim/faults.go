@@ -136,16 +136,16 @@ func (w *World) injectGentleFault() {
 			w.setBlocked(m.name, o.name, false)
 			w.setBlocked(o.name, m.name, false)
 		})
-		w.run(d + t.LostTimeout())
+		w.run(d + t.OwnerLostTimeout())
 	case 1:
 		d := w.randomDuration(10*time.Millisecond, t.Dead-4*t.Interval)
 		w.pauseDaemon(m, d)
-		w.run(d + t.LostTimeout())
+		w.run(d + t.OwnerLostTimeout())
 	case 2:
 		w.tracef("fault: %s: picket is killed and comes back", m.name)
 		m.killDaemon()
 		w.after(w.randomDuration(100*time.Millisecond, t.RestartGrace-6*t.Interval), m.startDaemon)
-		w.run(2 * t.LostTimeout())
+		w.run(2 * t.OwnerLostTimeout())
 	}
 }
 
@@ -162,7 +162,7 @@ func (w *World) pauseIdleDaemons() {
 			w.pauseDaemon(m, d+w.randomDuration(0, t.Interval/4))
 		}
 	}
-	w.run(d + t.LostTimeout())
+	w.run(d + t.OwnerLostTimeout())
 }
 
 // pauseDaemon pauses the machine's daemon for d, as SIGSTOP and SIGCONT would.

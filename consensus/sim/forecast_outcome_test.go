@@ -63,8 +63,8 @@ func (s *forecastCase) actualOutcome() outcome {
 	for _, f := range w.ledger.head.Fences {
 		if since := uint64(s.logStart); f.ID > since || f.Confirmed > since {
 			proof[f.Target.Node] = "not proven dead"
-			s.recordSeen("fenced", f.Open(), "not proven dead")
-			if !f.Open() {
+			s.recordSeen("fenced", f.IsOpen(), "not proven dead")
+			if !f.IsOpen() {
 				proof[f.Target.Node] = string(state.ConfirmationReason(&f).Code)
 			}
 		}

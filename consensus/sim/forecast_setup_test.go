@@ -194,7 +194,7 @@ func (s *forecastCase) waitUntilStable() {
 //   - A group may fail back to a node that it had to leave, once that node has been healthy for long enough.
 func (s *forecastCase) requiredStableTime() time.Duration {
 	out, st := 8*time.Second, &s.w.ledger.head
-	if slices.ContainsFunc(s.w.ledger.head.Fences, func(f state.Fence) bool { return f.Open() }) {
+	if slices.ContainsFunc(s.w.ledger.head.Fences, func(f state.Fence) bool { return f.IsOpen() }) {
 		out = 45 * time.Second
 	}
 	if slices.ContainsFunc(s.w.ledger.head.Nodes, func(n state.Node) bool { return st.HasPendingPowerOff(n.Name) }) {

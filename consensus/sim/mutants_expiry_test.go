@@ -40,5 +40,5 @@ var expiryMutants = []mutant{
 		{"state/lapse.go", "\treturn 0, r.Twice || r.RunsEverywhere()\n", "	return 0, true\n"}}, 0, "state"},
 	{"a file system without a disk reservation is assumed to expire", []sourceEdit{
 		{"state/lapse.go", "		return t, t > 0\n", "		return t, true\n"},
-		{"state/lapse.go", "r.Filesystem != nil && r.Lifetime() > 0 && r.ID", "r.Filesystem != nil && r.ID"}}, 0, "state"},
+		{"state/lapse.go", "r.Filesystem != nil && r.RenewalLifetime() > 0 && r.ID", "r.Filesystem != nil && r.ID"}}, 0, "state"},
 }

@@ -11,7 +11,7 @@ var misconfigurationMutants = []mutant{
 		{"state/devices.go", "	if a.Former {\n		return nil\n	}\n", ""},
 		{"state/evidence.go", "if a.Device != d.ID || a.Former || ended", "if a.Device != d.ID || ended"}}, 1, ""},
 	{"an open fence ignores corrections to its fence devices", []sourceEdit{
-		{"state/devices.go", "!f.Open() || nc == nil ||", "true ||"}}, 1, ""},
+		{"state/devices.go", "!f.IsOpen() || nc == nil ||", "true ||"}}, 1, ""},
 	{"a new boot that does not prove a reboot is never powered off", []sourceEdit{
 		{"plan/reboot.go", "return x.self || watchdogPending || powerOffSkipReason(s, v, x, fe) != \"\"", "return x.self || watchdogPending || true"}}, 1, ""},
 	{"a boot that predates the power-off cancels the pending power-on", []sourceEdit{

@@ -8,7 +8,7 @@ const caughtByReplicas = "sim/../sim"
 // replicaMutants each remove a rule about replicas or about overruling a node.
 var replicaMutants = []mutant{
 	{"replicas: a node outside the in-sync set is promoted", []sourceEdit{
-		{"state/replicas.go", "func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {", "func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {\n\tif s.Group(g.Name).LastEpoch != 0 {\n\t\treturn \"\", nil\n\t}"},
+		{"state/replicas.go", "func (s *State) OutOfSyncResource(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {", "func (s *State) OutOfSyncResource(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {\n\tif s.Group(g.Name).LastEpoch != 0 {\n\t\treturn \"\", nil\n\t}"},
 		{"state/check_replicas.go", "(v []Violation) {\n\tviolate :=", "(v []Violation) {\n\tif cmd != nil {\n\t\treturn nil\n\t}\n\tviolate :="},
 		{"core/replica_plan.go", "if v := p.View; !v.Node(v.Self).Complete {", "if v := p.View; false {"}}, 100, caughtByReplicas},
 	// Two overrules from the same term are too rare in random worlds. The model of the witness vote finds them.

@@ -65,7 +65,7 @@ var safetyMutants = []mutant{
 	{"a revocation ends the ownership without waiting for the release", []sourceEdit{
 		{"state/cmd_revoke.go", "g.Phase = PhaseRevoked\n	g.RevokeAt = c.index\n	g.RevokeFor = cmd.For\n	g.Why = clipReason(cmd.Why)\n	g.Since = c.at", "c.endOwnership(g, cmd.Why)"}}, 16, ""},
 	{"a power-off is permitted after its fence has closed", []sourceEdit{
-		{"core/leader_power.go", "f.Open() && !t.Former", "true || !t.Former"}}, 400, ""},
+		{"core/leader_power.go", "f.IsOpen() && !t.Former", "true || !t.Former"}}, 400, ""},
 	{"a power command is assumed to have no effect after its attempt has ended", []sourceEdit{
 		{"state/power.go", "return a.Settled == 0 && a.Report.Sent > 0 && a.Report.Outcome != done", "return done == \"\""}}, 1, ""},
 	{"heartbeats of the fenced boot do not contradict an off reading", []sourceEdit{

@@ -111,7 +111,7 @@ func (p *process) runOp(a core.Run) {
 			return
 		}
 		do, done := func() string { return p.applyOp(a) }, func(err string) { answer(0, err) }
-		if a.Request.Op == resources.OpStart && a.Resource.Lifetime() > 0 {
+		if a.Request.Op == resources.OpStart && a.Resource.RenewalLifetime() > 0 {
 			p.whenDiskAssigned(a, done, func() { p.startWithinExtensionWindow(a, do, done) })
 			return
 		}
@@ -141,7 +141,7 @@ func (p *process) applyOp(a core.Run) string {
 			}
 		}
 		p.m.w.checkStart(p, a, cur)
-		m.running[r.Resource] = &runningResource{r.Group, r.Epoch, diskNumber(a.Resource), p.raft.st.FormatEnabled(7), a.Resource.Filesystem != nil && a.Resource.Lifetime() > 0}
+		m.running[r.Resource] = &runningResource{r.Group, r.Epoch, diskNumber(a.Resource), p.raft.st.FormatEnabled(7), a.Resource.Filesystem != nil && a.Resource.RenewalLifetime() > 0}
 		if cur == nil {
 			m.w.stats.Starts++
 			m.w.tracef("%s: %s runs (epoch %d)", m.name, r.Resource, r.Epoch)

@@ -100,7 +100,7 @@ func (w *World) shouldAcceptLoss(why reason.Reason) bool {
 // confirmFenceIfOff simulates "picket fence confirm" for m, provided that m is really off.
 func (w *World) confirmFenceIfOff(m *machine) {
 	for _, f := range w.ledger.head.Fences {
-		if f.Open() && f.Target.Node == m.name && m.isOff() {
+		if f.IsOpen() && f.Target.Node == m.name && m.isOff() {
 			w.submitOperatorCommand(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: "root", Why: "it is dark"}})
 		}
 	}
@@ -145,7 +145,7 @@ func (w *World) runUnpromptedCommand() {
 	case 3:
 		w.submitOperatorCommand(state.GroupRestart{Group: dataGroup, Operator: "root"})
 	case 4:
-		if to := w.ledger.head.NextFormat(); to != 0 {
+		if to := w.ledger.head.AvailableFormatUpgrade(); to != 0 {
 			w.submitOperatorCommand(state.Raise{To: to})
 		}
 	case 5:
@@ -174,7 +174,7 @@ func (w *World) acceptAnyLoss(m *machine) {
 	}
 	v := p.core.View()
 	gc := v.State.Config.Group(dataGroup)
-	_, lacks := v.State.MissingWrites(gc, m.name)
+	_, lacks := v.State.OutOfSyncResource(gc, m.name)
 	number, _ := v.State.DataLoss(dataResource, m.name)
 	if lacks != nil && v.Leading && !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool {
 		return n.State == "online" && plan.HasUsableReplicas(&v.State, gc, n.Name)

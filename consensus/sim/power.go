@@ -358,7 +358,7 @@ func (w *World) hasLostPowerOffResult(fence uint64) bool {
 // happened.
 func (w *World) isRestoringPowerWithoutQuorum(at *attempt) bool {
 	f, truth := at.p.raft.st.Fence(at.a.Fence), w.ledger.head.Fence(at.a.Fence)
-	return at.a.N == 0 && f != nil && truth != nil && truth.Open() &&
+	return at.a.N == 0 && f != nil && truth != nil && truth.IsOpen() &&
 		slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.Op == fencing.OpOff && a.End == 0 })
 }
 

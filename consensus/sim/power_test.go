@@ -77,7 +77,7 @@ func runPowerWorld(seed uint64) *World {
 		w.run(5 * time.Second)
 	}
 	for _, m := range w.machines {
-		if !m.isOn() && !w.cannotRestorePower() && !(w.opt.Virtual && w.ledger.head.PowerConflict(m.name, fencing.OpOn) != "") {
+		if !m.isOn() && !w.cannotRestorePower() && !(w.opt.Virtual && w.ledger.head.DescribePowerConflict(m.name, fencing.OpOn) != "") {
 			w.violationf("%s is left off for nothing: %s", m.name, w.describeNode(m.name))
 		}
 	}
@@ -165,7 +165,7 @@ func (w *World) injectOutage() {
 	d := w.randomDuration(time.Second, 40*time.Second)
 	// A virtual machine that is migrated or suspended during a power-off is mistaken for dead (see
 	// docs/safety.md), so avoid that case.
-	if w.opt.Virtual && w.chance(60) && w.ledger.head.PowerConflict(m.name, fencing.OpOn) == "" {
+	if w.opt.Virtual && w.chance(60) && w.ledger.head.DescribePowerConflict(m.name, fencing.OpOn) == "" {
 		if w.chance(40) {
 			w.suspendVM(m, d)
 			return

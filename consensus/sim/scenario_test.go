@@ -401,7 +401,7 @@ func (s *scenarioRunner) runOperatorCommand(d *datadriven.TestData) bool {
 			Reason: reason.New(reason.OperatorFence, "why", "drill")})
 	case "confirm":
 		for _, f := range st.Fences {
-			if f.Open() && f.Target.Node == node {
+			if f.IsOpen() && f.Target.Node == node {
 				s.w.submitOperatorCommand(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: op, Why: "I pulled the plug"}})
 			}
 		}

@@ -60,7 +60,7 @@ func (a *statusAnswer) tryCommand(action, verb, object string, node ids.Node) st
 	var cmd state.Command
 	switch verb {
 	case "fence confirm":
-		i := slices.IndexFunc(v.State.Fences, func(f state.Fence) bool { return f.Open() && f.Target.Node == ids.Node(object) })
+		i := slices.IndexFunc(v.State.Fences, func(f state.Fence) bool { return f.IsOpen() && f.Target.Node == ids.Node(object) })
 		if i < 0 {
 			return "is refused, because no fence is open"
 		}

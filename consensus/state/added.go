@@ -66,8 +66,8 @@ func findResource(list []ResourceConfig, id ids.Resource) *ResourceConfig {
 // Resource returns the group's resource with the given ID, or nil.
 func (g *GroupConfig) Resource(id ids.Resource) *ResourceConfig { return findResource(g.Resources, id) }
 
-// recordAdded records in g.Added the resources in now that are new to the running group.
-func (c applyContext) recordAdded(g *Group, now []ResourceConfig) {
+// recordAddedResources records in g.Added the resources in now that are new to the running group.
+func (c applyContext) recordAddedResources(g *Group, now []ResourceConfig) {
 	if !c.formatEnabled(7) || g.Phase != PhaseStarted {
 		return
 	}
@@ -78,7 +78,7 @@ func (c applyContext) recordAdded(g *Group, now []ResourceConfig) {
 	}
 }
 
-// recordAddedDuringMove is like recordAdded for a group that is moving between owners, but records only
+// recordAddedDuringMove is like recordAddedResources for a group that is moving between owners, but records only
 // resources that were appended to the list. A resource that precedes another may be needed by it, and is
 // started in the normal order.
 func (c applyContext) recordAddedDuringMove(g *Group, old, now *GroupConfig) {

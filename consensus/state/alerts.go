@@ -94,8 +94,8 @@ func (t *AlertTarget) UsesHookFormat(format string) bool {
 	return t.Webhook != nil && t.Webhook.Format == format
 }
 
-// KeepsIncidents reports whether the target keeps an incident open until it is notified of the resolution.
-func (t *AlertTarget) KeepsIncidents() bool {
+// TracksOpenIncidents reports whether the target keeps an incident open until it is notified of the resolution.
+func (t *AlertTarget) TracksOpenIncidents() bool {
 	return t.UsesHookFormat(HookPagerDuty) || t.UsesHookFormat(HookAlertmanager)
 }
 
@@ -239,13 +239,13 @@ func (a *Alerts) OpenIncidents(t *AlertTarget) (open []AlertIncident) {
 	return open
 }
 
-// closeIncidents records in the latest message which incidents it resolves, by comparing the open incidents
+// recordResolvedIncidents records in the latest message which incidents it resolves, by comparing the open incidents
 // with those in was. No target keeps incidents before format 8.
-func (c applyContext) closeIncidents(was *Alerts) {
+func (c applyContext) recordResolvedIncidents(was *Alerts) {
 	m := &c.s.Alerts.Messages[len(c.s.Alerts.Messages)-1]
 	for i := range c.s.Config.Alerts {
 		t := &c.s.Config.Alerts[i]
-		if !t.KeepsIncidents() {
+		if !t.TracksOpenIncidents() {
 			continue
 		}
 		open := c.s.Alerts.OpenIncidents(t)
@@ -274,15 +274,15 @@ func (m *AlertMessage) Pending() bool {
 	return slices.ContainsFunc(m.Deliveries, func(d AlertDelivery) bool { return d.State == DeliveryPending })
 }
 
-// Full reports whether the history is full of pending messages. No message can be added until one of them is
+// IsFullOfPending reports whether the history is full of pending messages. No message can be added until one of them is
 // sent or abandoned, and events that occur in the meantime are reported then.
-func (a *Alerts) Full() bool {
+func (a *Alerts) IsFullOfPending() bool {
 	return len(a.Messages) >= MaxAlerts &&
 		!slices.ContainsFunc(a.Messages, func(m AlertMessage) bool { return !m.Pending() })
 }
 
-// Alert returns the alert target with the given ID, or nil.
-func (c *Config) Alert(id string) *AlertTarget {
+// AlertTarget returns the alert target with the given ID, or nil.
+func (c *Config) AlertTarget(id string) *AlertTarget {
 	for i := range c.Alerts {
 		if c.Alerts[i].ID == id {
 			return &c.Alerts[i]
@@ -316,7 +316,7 @@ func (c applyContext) reconcileAlerts(was *Config) {
 		m := &c.s.Alerts.Messages[i]
 		m.Deliveries = slices.Clone(m.Deliveries)
 		for j := range m.Deliveries {
-			if d := &m.Deliveries[j]; d.State == DeliveryPending && now.Alert(d.Target) == nil {
+			if d := &m.Deliveries[j]; d.State == DeliveryPending && now.AlertTarget(d.Target) == nil {
 				d.State, d.At, d.Why = DeliveryGivenUp, c.at, "the cluster file no longer names it"
 			}
 		}

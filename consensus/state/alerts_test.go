@@ -155,7 +155,7 @@ func TestAlertsBounded(t *testing.T) {
 		item := state.AlertItem{Severity: reason.Warning, Text: strings.Repeat("x", 2*state.MaxReason)}
 		cmd := state.Alert{After: x.s.Alerts.LastMessageID(), Told: x.s.Index, Items: repeatValue(item, state.MaxAlertItems+3),
 			Begun: []state.OpenAlertTopic{{Key: fmt.Sprint(i), Item: item}}}
-		full := x.s.Alerts.Full()
+		full := x.s.Alerts.IsFullOfPending()
 		if r := x.apply(cmd); r.OK() == full || full != (i >= state.MaxAlerts && i%2 == 0) {
 			t.Fatalf("message %d: unexpected result: queue full = %t, refusal = %v", i, full, r.Refused)
 		}

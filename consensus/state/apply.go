@@ -35,7 +35,7 @@ func Apply(s State, index uint64, e Entry) (State, Result) {
 	}
 	next := s
 	c := applyContext{s: &next, index: index, at: e.At}
-	if r := c.deduplicate(e); !r.OK() {
+	if r := c.refuseDuplicateOrRecordID(e); !r.OK() {
 		return s, r
 	}
 	r := e.Cmd.apply(c)

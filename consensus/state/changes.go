@@ -10,12 +10,12 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Changes describes in sentences how c differs from old, which is nil if there is no earlier configuration.
-func Changes(old, c *Config) []string { return describeChanges(old, c, &State{}) }
+// DescribeChanges describes in sentences how c differs from old, which is nil if there is no earlier configuration.
+func DescribeChanges(old, c *Config) []string { return describeChanges(old, c, &State{}) }
 
-// Changes describes in sentences how c differs from the current configuration, and which changed groups keep
+// DescribeChanges describes in sentences how c differs from the current configuration, and which changed groups keep
 // running. Predicting starts, stops and moves is left to the planner.
-func (s *State) Changes(c *Config) []string {
+func (s *State) DescribeChanges(c *Config) []string {
 	if s.Revision == 0 {
 		return describeChanges(nil, c, s)
 	}
@@ -36,12 +36,12 @@ func describeChanges(old, c *Config, s *State) []string {
 		name := c.Groups[i].Name
 		g := s.Group(name)
 		runs := g != nil && s.IsRunning(g) && !g.Stopped && c.StartDisabledBy(name) == ""
-		out = append(out, groupChanges(old.Group(name), &c.Groups[i], runs)...)
-		if text := startChange(old, c, name, g); text != "" {
+		out = append(out, describeGroupChanges(old.Group(name), &c.Groups[i], runs)...)
+		if text := describeStartChange(old, c, name, g); text != "" {
 			out = append(out, text)
 		}
 	}
-	out = append(out, nodeChanges(old, c)...)
+	out = append(out, describeNodeChanges(old, c)...)
 	switch {
 	case old.Timing == c.Timing:
 	case old.Timing.Profile != c.Timing.Profile:
@@ -72,9 +72,9 @@ func describeChanges(old, c *Config, s *State) []string {
 	return out
 }
 
-// startChange describes how the effect of 'start: false' on a group changes, or returns "" if it does not. g is
+// describeStartChange describes how the effect of 'start: false' on a group changes, or returns "" if it does not. g is
 // nil if the state of the group is unknown.
-func startChange(old, c *Config, name ids.Group, g *Group) string {
+func describeStartChange(old, c *Config, name ids.Group, g *Group) string {
 	switch was, is := old.StartDisabledBy(name), c.StartDisabledBy(name); {
 	case was == is:
 		return ""
@@ -88,7 +88,7 @@ func startChange(old, c *Config, name ids.Group, g *Group) string {
 	return fmt.Sprintf("group %s is no longer kept stopped", name)
 }
 
-func groupChanges(old, g *GroupConfig, runs bool) []string {
+func describeGroupChanges(old, g *GroupConfig, runs bool) []string {
 	if old == nil {
 		return []string{fmt.Sprintf("group %s is new", g.Name)}
 	}
@@ -97,13 +97,13 @@ func groupChanges(old, g *GroupConfig, runs bool) []string {
 	switch {
 	case SameResources(old.Resources, g.Resources):
 	case !runs:
-		add("has changed resources: %s", resourceDiffs(old.Resources, g.Resources))
+		add("has changed resources: %s", describeResourceChanges(old.Resources, g.Resources))
 	case addsPromotable(old.Resources, g.Resources):
-		add("is restarted, because a replica is promoted only when the group starts: %s", resourceDiffs(old.Resources, g.Resources))
+		add("is restarted, because a replica is promoted only when the group starts: %s", describeResourceChanges(old.Resources, g.Resources))
 	case len(ResourcesToRestart(old.Resources, g.Resources, g.Parallel)) > 0:
-		add("keeps running: %s; these dependent resources are restarted: %s", resourceDiffs(old.Resources, g.Resources), JoinResources(ResourcesToRestart(old.Resources, g.Resources, g.Parallel)))
+		add("keeps running: %s; these dependent resources are restarted: %s", describeResourceChanges(old.Resources, g.Resources), JoinResources(ResourcesToRestart(old.Resources, g.Resources, g.Parallel)))
 	default:
-		add("keeps running: %s", resourceDiffs(old.Resources, g.Resources))
+		add("keeps running: %s", describeResourceChanges(old.Resources, g.Resources))
 	}
 	if !slices.Equal(old.Nodes, g.Nodes) {
 		names := make([]string, len(g.Nodes))
@@ -118,7 +118,7 @@ func groupChanges(old, g *GroupConfig, runs bool) []string {
 	now := g.policies()
 	for i, was := range old.policies() {
 		if !slices.Equal(was.names, now[i].names) {
-			add("%s", policyChange(was.key, now[i].names))
+			add("%s", describePolicyChange(was.key, now[i].names))
 		}
 	}
 	if !slices.Equal(old.Beside, g.Beside) {
@@ -137,16 +137,16 @@ func groupChanges(old, g *GroupConfig, runs bool) []string {
 	return out
 }
 
-func policyChange(key string, names []ids.Group) string {
+func describePolicyChange(key string, names []ids.Group) string {
 	if len(names) == 0 {
 		return map[string]string{"with": "is no longer colocated with another group", "apart": "may share a node with any group again", "after": "no longer starts after another group"}[key]
 	}
 	return map[string]string{"with": "is colocated with ", "apart": "never shares a node with ", "after": "starts after, and stops before, "}[key] + joinGroups(names)
 }
 
-// nodeChanges describes added and removed nodes, and changes to their fence devices, group limits and
+// describeNodeChanges describes added and removed nodes, and changes to their fence devices, group limits and
 // watchdogs.
-func nodeChanges(old, c *Config) []string {
+func describeNodeChanges(old, c *Config) []string {
 	var out []string
 	for _, n := range old.Nodes {
 		if c.Node(n.Name) == nil {
@@ -165,7 +165,7 @@ func nodeChanges(old, c *Config) []string {
 		if o != nil && o.MaxGroups != n.MaxGroups {
 			out = append(out, fmt.Sprintf("node %s may run %s; its current groups stay", n.Name, describeGroupLimit(n.MaxGroups)))
 		}
-		out = append(out, watchdogChanges(o, &n)...)
+		out = append(out, describeWatchdogChanges(o, &n)...)
 	}
 	return out
 }
@@ -177,7 +177,7 @@ func describeGroupLimit(n int) string {
 	return fmt.Sprintf("at most %d groups", n)
 }
 
-func watchdogChanges(old, n *NodeConfig) []string {
+func describeWatchdogChanges(old, n *NodeConfig) []string {
 	had := old != nil && old.Watchdog != nil
 	switch {
 	case !had && n.Watchdog == nil:

@@ -160,7 +160,7 @@ func Check(s State) []Violation {
 			violate("rule 16", "group %s is owned by an older boot of %s without an open fence", g.Name, g.Owner.Node)
 		}
 		for j := range s.Fences {
-			if f := &s.Fences[j]; !f.Open() && f.Target.SameBoot(g.Owner) {
+			if f := &s.Fences[j]; !f.IsOpen() && f.Target.SameBoot(g.Owner) {
 				violate("rule 2", "group %s is owned by %s, which was confirmed down at entry %d", g.Name, g.Owner, f.Confirmed)
 			}
 		}
@@ -188,7 +188,7 @@ func checkNodesAndFences(s State) []Violation {
 	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
 	for i := range s.Fences {
 		f := &s.Fences[i]
-		if n := s.Node(f.Target.Node); n != nil && !slices.Contains(n.Condemned, f.Target.Boot) && f.Open() {
+		if n := s.Node(f.Target.Node); n != nil && !slices.Contains(n.Condemned, f.Target.Boot) && f.IsOpen() {
 			violate("rule 10", "fence %d: the boot of %s is not marked for fencing", f.ID, f.Target.Node)
 		}
 		if f.Confirmed != 0 && f.Evidence == nil {
@@ -201,7 +201,7 @@ func checkNodesAndFences(s State) []Violation {
 			violate("rule 9", "fence %d: %s", f.ID, whyPowerOffUnproven(f, f.Evidence.Attempt))
 		}
 		for j := range s.Fences[:i] {
-			if o := &s.Fences[j]; o.Open() && f.Open() && o.Target.SameBoot(f.Target) {
+			if o := &s.Fences[j]; o.IsOpen() && f.IsOpen() && o.Target.SameBoot(f.Target) {
 				violate("rule 10", "fences %d and %d are open for one boot of %s", o.ID, f.ID, f.Target.Node)
 			}
 		}
@@ -264,7 +264,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 			violate("rule 2", "group %s went from %s to %s in one epoch", o.Name, o.Owner, n.Owner)
 		case o.Epoch != 0 && o.Phase != n.Phase && n.Phase == PhaseRevoked && old.IsUnmanaged(o) && old.Config.Group(o.Name) != nil:
 			violate("orders", "group %s is revoked by %T although it is unmanaged or its node is in maintenance mode", o.Name, cmd)
-		case o.Epoch == 0 && n.Epoch != 0 && (old.Node(n.Owner.Node).Maintenance || o.Unmanaged || o.Ban(n.Owner.Node) != nil):
+		case o.Epoch == 0 && n.Epoch != 0 && (old.Node(n.Owner.Node).Maintenance || o.Unmanaged || o.BanFrom(n.Owner.Node) != nil):
 			violate("orders", "group %s is granted to %s against an operator's order", o.Name, n.Owner)
 		case o.Epoch == 0 && n.Epoch != 0 && old.Node(n.Owner.Node).Quarantined != 0 && (!old.FormatEnabled(8) || n.Why.Code != reason.LastResort):
 			violate("orders", "group %s is granted to %s, which is quarantined", o.Name, n.Owner)
@@ -274,16 +274,16 @@ func CheckStep(old, new State, cmd Command) []Violation {
 			violate("rule 10", "group %s was granted to %s, which is marked for fencing or has a pending power command", n.Name, n.Owner)
 		}
 	}
-	v = append(v, checkStepHeld(old, new, cmd)...)
+	v = append(v, checkStepReservations(old, new, cmd)...)
 	v = append(v, checkStepDevices(old, new, cmd)...)
 	v = append(v, checkStepClaims(old, new, cmd)...)
 	v = append(v, checkStepReplicas(old, new, cmd)...)
 	return append(append(v, checkStepNodes(old, new, cmd)...), checkStepWatchdogs(old, new, cmd)...)
 }
 
-// checkStepHeld checks that every resource that an owner may be running stays reserved until the owner has
+// checkStepReservations checks that every resource that an owner may be running stays reserved until the owner has
 // reported it stopped (rule 4).
-func checkStepHeld(old, new State, cmd Command) []Violation {
+func checkStepReservations(old, new State, cmd Command) []Violation {
 	var v []Violation
 	for i := range old.Groups {
 		o := &old.Groups[i]
@@ -323,7 +323,7 @@ func checkStepNodes(old, new State, cmd Command) []Violation {
 		switch {
 		case o == nil && n.Operator == "" && len(old.OwnedGroups(n.Target.Node, n.Target.Boot)) == 0:
 			violate("rule 19", "fence %d: %s owned no groups", n.ID, n.Target)
-		case o != nil && !o.Open() && (n.Confirmed != o.Confirmed || n.Target != o.Target):
+		case o != nil && !o.IsOpen() && (n.Confirmed != o.Confirmed || n.Target != o.Target):
 			violate("rule 9", "fence %d was changed by %T after it was confirmed", n.ID, cmd)
 		}
 	}

@@ -37,7 +37,7 @@ func checkStepClaims(old, new State, cmd Command) []Violation {
 	if len(changed) == 0 {
 		return nil
 	}
-	all := claimUses(&new, wanted)
+	all := usesOfClaims(&new, wanted)
 	for _, i := range changed {
 		n, o := &new.Groups[i], old.groupAt(i, new.Groups[i].Name)
 		for j := range n.Held {
@@ -69,9 +69,9 @@ func (s *State) countHeldResources() int {
 	return n
 }
 
-// claimUses returns the uses of the wanted claims by the owners of all groups, under any configuration of their
+// usesOfClaims returns the uses of the wanted claims by the owners of all groups, under any configuration of their
 // current epochs. The result is keyed by Claim.What.
-func claimUses(s *State, wanted map[string]bool) map[string][]claimUse {
+func usesOfClaims(s *State, wanted map[string]bool) map[string][]claimUse {
 	out := make(map[string][]claimUse, len(wanted))
 	for i := range s.Groups {
 		g := &s.Groups[i]

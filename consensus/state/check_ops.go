@@ -31,9 +31,9 @@ func checkRestarts(g *GroupConfig) error {
 // MaxRestartWindow is the longest valid Window in GroupConfig.Restarts.
 const MaxRestartWindow = 7 * 24 * time.Hour
 
-// hasLongMonitor reports whether a health check may take more than half of the group's stop timeout. Before
+// hasLongMonitorTimeout reports whether a health check may take more than half of the group's stop timeout. Before
 // format 8, a stop waited for a running health check, so such a configuration was refused.
-func hasLongMonitor(g *GroupConfig) bool {
+func hasLongMonitorTimeout(g *GroupConfig) bool {
 	return slices.ContainsFunc(g.Resources, func(r ResourceConfig) bool {
 		return r.MonitorTimeout > g.StopTimeout/2 ||
 			slices.ContainsFunc(r.Deep, func(d DeepMonitor) bool { return d.Timeout > g.StopTimeout/2 })

@@ -46,7 +46,7 @@ func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
 	violate := func(f string, a ...any) { v = append(v, Violation{"rule 24", fmt.Sprintf(f, a...)}) }
 	for i := range new.Replicas {
 		n, o := &new.Replicas[i], old.Replica(new.Replicas[i].Resource)
-		was, is := old.promotingGroup(n.Resource), new.promotingGroup(n.Resource)
+		was, is := old.groupOfPromotedResource(n.Resource), new.groupOfPromotedResource(n.Resource)
 		if is != nil && (was == nil || was.Epoch != is.Epoch) && !slices.Contains(n.Complete, is.Owner.Node) {
 			violate("%s is promoted on %s, which may lack acknowledged writes", n.Resource, is.Owner.Node)
 		}
@@ -64,8 +64,8 @@ func checkStepReplicas(old, new State, cmd Command) (v []Violation) {
 	return v
 }
 
-// promotingGroup returns the group whose owner may have promoted resource r, or nil.
-func (s *State) promotingGroup(r ids.Resource) *Group {
+// groupOfPromotedResource returns the group whose owner may have promoted resource r, or nil.
+func (s *State) groupOfPromotedResource(r ids.Resource) *Group {
 	for i := range s.Groups {
 		if g := &s.Groups[i]; hasPromotable(g.Held, r) || hasPromotable(g.Dropped, r) {
 			return g

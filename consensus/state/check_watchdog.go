@@ -31,7 +31,7 @@ func checkWatchdogs(s State, violate func(rule, f string, a ...any)) {
 		if want := lease.WatchdogBound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held); f.Bound != want {
 			violate("rule 12", "fence %d has the bound %v, but it must be %v = %s", f.ID, f.Bound, want, f.BoundFormula())
 		}
-		if ok, why := f.Watchdog.Admissible(f.WatchdogAny); !ok {
+		if ok, why := f.Watchdog.IsAdmissibleEvidence(f.WatchdogAny); !ok {
 			violate("rule 9", "fence %d has a bound although its watchdog is not trustworthy: %v", f.ID, why)
 		}
 	}

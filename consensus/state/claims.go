@@ -105,7 +105,7 @@ func isReadOnly(options string) bool {
 func mountSourceClaims(source string, ro bool) []Claim {
 	server, dir, ok := strings.Cut(source, ":/")
 	if ok && !strings.HasPrefix(source, "/") && !strings.Contains(server, "=") {
-		return []Claim{ClaimExport(server, dir, ro)}
+		return []Claim{ExportClaim(server, dir, ro)}
 	}
 	return deviceClaims(source)
 }
@@ -200,14 +200,14 @@ func parentDisk(name string) string {
 	return ""
 }
 
-// ClaimUUID returns the claim on the file system with the given UUID.
-func ClaimUUID(uuid string) Claim { return Claim{What: uuidPrefix + strings.ToLower(uuid)} }
+// FilesystemUUIDClaim returns the claim on the file system with the given UUID.
+func FilesystemUUIDClaim(uuid string) Claim { return Claim{What: uuidPrefix + strings.ToLower(uuid)} }
 
-// ClaimExport returns the claim on a directory that a server exports. The claim is shared if ro is true.
-func ClaimExport(server, dir string, ro bool) Claim {
+// ExportClaim returns the claim on a directory that a server exports. The claim is shared if ro is true.
+func ExportClaim(server, dir string, ro bool) Claim {
 	server = strings.ToLower(strings.TrimSuffix(strings.Trim(server, "[]"), "."))
 	return Claim{What: exportPrefix + server + ":" + path.Clean("/"+dir), Shared: ro}
 }
 
-// ClaimDRBD returns the claim for promoting the named DRBD resource.
-func ClaimDRBD(name string) Claim { return Claim{What: drbdPrefix + name} }
+// DRBDClaim returns the claim for promoting the named DRBD resource.
+func DRBDClaim(name string) Claim { return Claim{What: drbdPrefix + name} }

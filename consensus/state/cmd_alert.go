@@ -41,7 +41,7 @@ func (cmd Alert) apply(c applyContext) Result {
 	switch {
 	case len(c.s.Config.Alerts) == 0:
 		return refuse(reason.RefusedUnknown, "what", "alert", "name", "without targets")
-	case cmd.After != a.LastMessageID() || cmd.Told < a.Told || cmd.Told >= c.index || a.Full() || len(cmd.Items) == 0:
+	case cmd.After != a.LastMessageID() || cmd.Told < a.Told || cmd.Told >= c.index || a.IsFullOfPending() || len(cmd.Items) == 0:
 		return refuse(reason.RefusedOpen, "what", "the alert history", "why", "another alert was recorded first")
 	}
 	m := AlertMessage{ID: c.index, At: c.at, Thread: c.index, Well: cmd.Well, More: max(cmd.More, 0)}
@@ -68,7 +68,7 @@ func (cmd Alert) apply(c applyContext) Result {
 	}
 	was := *a
 	cmd.updateTopics(c, m.Thread)
-	c.closeIncidents(&was)
+	c.recordResolvedIncidents(&was)
 	return Result{}
 }
 

@@ -16,7 +16,7 @@ type ConfigSet struct {
 	Base     uint64 `json:"base"`
 	Config   Config `json:"config"`
 	Operator string `json:"operator"`
-	// Summary describes the changes in sentences, for display only (see [State.Changes]). The proposer
+	// Summary describes the changes in sentences, for display only (see [State.DescribeChanges]). The proposer
 	// generates it. If Apply did, two versions of picket could derive different states from the same log.
 	Summary []string `json:"summary,omitempty"`
 	// Running maps groups to the nodes on which they already run, although picket did not start them. Each
@@ -31,7 +31,7 @@ func (cmd ConfigSet) apply(c applyContext) Result {
 		return refuse(reason.RefusedRevision, "have", itoa(c.s.Revision), "want", itoa(cmd.Base))
 	}
 	if f, what := RequiredFormat(&cmd.Config); !c.formatEnabled(f) {
-		return Result{Refused: c.s.TooNewReason(what, f)}
+		return Result{Refused: c.s.FormatNotEnabledReason(what, f)}
 	}
 	if err := CheckConfig(&cmd.Config); err != nil {
 		return refuse(reason.RefusedConfig, "why", clip(err.Error()))
@@ -42,7 +42,7 @@ func (cmd ConfigSet) apply(c applyContext) Result {
 			g.dropUnlistedBans(gc)
 			c.clearFailuresOfChanged(&g, c.s.Config.Group(g.Name), gc)
 			c.recordAddedDuringMove(&g, c.s.Config.Group(g.Name), gc)
-			g.shareResourceSlice(gc)
+			g.aliasHeldToConfig(gc)
 			groups = append(groups, g)
 		}
 	}
@@ -59,7 +59,7 @@ func (cmd ConfigSet) apply(c applyContext) Result {
 	c.s.History = c.s.appendHistory(cmd, c.index, c.at)
 	was := c.s.Config
 	c.s.Config, c.s.Revision, c.s.Groups = cmd.Config, c.index, groups
-	c.reconcileHeld()
+	c.reconcileHeldResources()
 	c.refreshFenceDevices()
 	c.reconcilePowerCuts(&was)
 	c.reconcileAlerts(&was)

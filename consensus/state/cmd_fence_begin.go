@@ -39,9 +39,9 @@ func (cmd FenceBegin) apply(c applyContext) Result {
 		return refuse(reason.RefusedMaintenance, "node", string(f.Target.Node))
 	case cmd.Op == fencing.OpOff && c.s.NewBootOwnsGroups(f):
 		return refuse(reason.RefusedOwned, "group", "of the new boot", "owner", string(f.Target.Node))
-	case cmd.Op == fencing.OpOff && !f.Open():
+	case cmd.Op == fencing.OpOff && !f.IsOpen():
 		return refuse(reason.RefusedOpen, "what", "the fence's state", "why", "fencing is already confirmed")
-	case cmd.Op == fencing.OpOn && f.Open():
+	case cmd.Op == fencing.OpOn && f.IsOpen():
 		return refuse(reason.RefusedOpen, "what", "the fence's state", "why", "power is restored only after fencing is confirmed")
 	case cmd.Op == fencing.OpOn && c.s.HasBootedSincePowerOff(f) && !(c.formatEnabled(7) && slices.Contains(f.PoweredOffDevices(), cmd.Device)) &&
 		(late == nil || cmd.Device != late.Device):
@@ -63,7 +63,7 @@ func (cmd FenceBegin) apply(c applyContext) Result {
 	case cmd.Deadline <= 0 || cmd.Deadline > MaxDeadline:
 		return refuse(reason.RefusedConfig, "why", "a power attempt needs a deadline of at most 5m")
 	}
-	if why := c.s.PowerConflict(f.Target.Node, cmd.Op); why != "" {
+	if why := c.s.DescribePowerConflict(f.Target.Node, cmd.Op); why != "" {
 		return refuse(reason.RefusedOpen, "what", "a pending power command", "why", why)
 	}
 	f = c.mutableFence(cmd.Fence)
@@ -108,7 +108,7 @@ func (s *State) NewBootOwnsGroups(f *Fence) bool {
 // fence.
 func (s *State) IsFenceSuspended(f *Fence) bool {
 	n := s.Node(f.Target.Node)
-	return f.Open() && f.Operator == "" && n != nil && n.Maintenance
+	return f.IsOpen() && f.Operator == "" && n != nil && n.Maintenance
 }
 
 // trimAttempts removes the oldest attempts in excess of MaxAttempts. It keeps unsettled attempts, the attempt
@@ -119,7 +119,7 @@ func (s *State) trimAttempts(f *Fence) {
 	proved := map[string]bool{}
 	keep := func(a Attempt) bool {
 		d := f.DeviceOf(&a)
-		if s.Unsettled(a) || (f.Evidence != nil && f.Evidence.Attempt == a.N) {
+		if s.IsAttemptUnsettled(a) || (f.Evidence != nil && f.Evidence.Attempt == a.N) {
 			return true
 		}
 		if d == nil || proved[d.ID] || whyAttemptUnproven(f, *d, a) != "" {
@@ -130,7 +130,7 @@ func (s *State) trimAttempts(f *Fence) {
 	}
 	drop := len(f.Attempts) - MaxAttempts
 	f.Attempts = slices.DeleteFunc(f.Attempts, func(a Attempt) bool {
-		if keep(a) || drop <= 0 || s.FormatEnabled(8) && !f.Open() && a.Op == fencing.OpOff {
+		if keep(a) || drop <= 0 || s.FormatEnabled(8) && !f.IsOpen() && a.Op == fencing.OpOff {
 			return false
 		}
 		drop--

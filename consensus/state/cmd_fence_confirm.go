@@ -18,7 +18,7 @@ func (cmd FenceConfirm) apply(c applyContext) Result {
 	if f == nil {
 		return refuse(reason.RefusedUnknown, "what", "fence", "name", itoa(cmd.Fence))
 	}
-	if !f.Open() {
+	if !f.IsOpen() {
 		return refuse(reason.RefusedExists, "what", "a confirmation of fence", "name", itoa(cmd.Fence))
 	}
 	if why := WhyInadmissible(c.s, f, cmd.Evidence); why != "" {
@@ -29,11 +29,11 @@ func (cmd FenceConfirm) apply(c applyContext) Result {
 	f.Confirmed, f.Evidence, f.DoneAt = c.index, &ev, c.at
 	for _, name := range c.s.OwnedGroups(f.Target.Node, f.Target.Boot) {
 		g := c.mutableGroup(name)
-		c.noteStopFence(f, g)
+		c.markFencedByOwnFailure(f, g)
 		c.endOwnership(g, evidenceReason(f, ev))
 		c.dropIfUnconfigured(name)
 	}
-	c.reconcileHeld()
+	c.reconcileHeldResources()
 	c.recordPowerCuts(f.ID)
 	c.s.trimFences(c.s.Fences)
 	return Result{}

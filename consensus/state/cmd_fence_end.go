@@ -27,7 +27,7 @@ func (cmd FenceEnd) apply(c applyContext) Result {
 	}
 	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == cmd.N })
 	// A second FenceEnd comes from the leader, after it has waited for the BMC's session to expire.
-	settles := i >= 0 && f.Attempts[i].End != 0 && c.s.Unsettled(f.Attempts[i]) &&
+	settles := i >= 0 && f.Attempts[i].End != 0 && c.s.IsAttemptUnsettled(f.Attempts[i]) &&
 		cmd.Report.Outcome == fencing.OutcomeExpired &&
 		cmd.Report.Sent == 0
 	if i < 0 || (f.Attempts[i].End != 0 && !settles) {

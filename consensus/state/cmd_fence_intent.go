@@ -120,7 +120,7 @@ func (c applyContext) drainTime(groups []ids.Group) time.Duration {
 // that has an unsettled attempt, and it modifies f in place.
 func (s *State) trimFences(f []Fence) {
 	for i := 0; len(f) > MaxFences && i < len(f); {
-		if f[i].Open() || slices.ContainsFunc(f[i].Attempts, s.Unsettled) {
+		if f[i].IsOpen() || slices.ContainsFunc(f[i].Attempts, s.IsAttemptUnsettled) {
 			i++
 			continue
 		}

@@ -55,15 +55,15 @@ func (cmd Grant) apply(c applyContext) Result {
 		return deny("it is quarantined because it was fenced too often")
 	case g.Unmanaged:
 		return deny("the group is unmanaged")
-	case g.Ban(cmd.To.Node) != nil:
+	case g.BanFrom(cmd.To.Node) != nil:
 		return deny("an operator banned the group from it")
 	case c.s.HasPendingPowerOff(cmd.To.Node):
 		return deny("a power command sent to it may still take effect")
 	}
-	if r, b := c.s.MissingWrites(gc, cmd.To.Node); b != nil {
+	if r, b := c.s.OutOfSyncResource(gc, cmd.To.Node); b != nil {
 		return deny("it may lack acknowledged writes of " + string(r))
 	}
-	if why := c.s.PrimaryElsewhere(gc, cmd.To.Node); !why.IsZero() && c.formatEnabled(9) {
+	if why := c.s.PrimaryElsewhereReason(gc, cmd.To.Node); !why.IsZero() && c.formatEnabled(9) {
 		return Result{Refused: why}
 	}
 	if why := c.s.whyPolicyDenies(gc, cmd.To.Node); why != "" {
@@ -85,11 +85,11 @@ func (cmd Grant) apply(c applyContext) Result {
 			return Result{Refused: why}
 		}
 	}
-	c.carryPrimaries(gc)
+	c.preserveUnexpectedPrimaries(gc)
 	c.initInSyncSets(gc)
 	g = c.mutableGroup(cmd.Group)
 	if c.formatEnabled(9) && addsPromotable(nil, gc.Resources) {
-		c.noteFailedSwitchover(g, cmd.To.Node)
+		c.backOffIfSwitchoverFailed(g, cmd.To.Node)
 	}
 	g.Owner = cmd.To
 	g.Epoch = ids.Epoch(c.index)
@@ -105,10 +105,10 @@ func (cmd Grant) apply(c applyContext) Result {
 	return Result{}
 }
 
-// noteFailedSwitchover cancels a move, or delays the next failback, if the group was released for one node but
+// backOffIfSwitchoverFailed cancels a move, or delays the next failback, if the group was released for one node but
 // is granted to another. Whether a replica can take over is known only after the demotion, so every further
 // attempt would cause another outage.
-func (c applyContext) noteFailedSwitchover(g *Group, to ids.Node) {
+func (c applyContext) backOffIfSwitchoverFailed(g *Group, to ids.Node) {
 	switch target := ids.Node(g.Why.Get("node")); {
 	case g.Why.Code == reason.Moved && target != to && g.MoveTo == target:
 		g.MoveTo, g.MoveTerm = "", OverrideExpiry{}

@@ -31,7 +31,7 @@ func (cmd GroupBan) apply(c applyContext) Result {
 	case cmd.Lift && cmd.Node == "":
 		c.mutableGroup(cmd.Group).Bans = nil
 		return Result{}
-	case cmd.Lift && g.Ban(cmd.Node) == nil:
+	case cmd.Lift && g.BanFrom(cmd.Node) == nil:
 		return refuse(reason.RefusedUnknown, "what", "ban from node", "name", clip(string(cmd.Node)))
 	case !slices.Contains(gc.Nodes, cmd.Node):
 		return refuse(reason.RefusedNotAllowed, "node", clip(string(cmd.Node)), "group", string(cmd.Group),

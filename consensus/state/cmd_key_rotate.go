@@ -44,18 +44,18 @@ func (cmd KeyRotate) apply(c applyContext) Result {
 	switch cmd.Step {
 	case KeyOffer:
 		if r.Rotating() {
-			return deny("heartbeat key %d is still being rolled out", r.Newest())
+			return deny("heartbeat key %d is still being rolled out", r.NewestKeyID())
 		}
-		if cmd.ID != r.Newest()+1 || len(cmd.Sealed) == 0 || len(cmd.Sealed) > MaxSealed {
+		if cmd.ID != r.NewestKeyID()+1 || len(cmd.Sealed) == 0 || len(cmd.Sealed) > MaxSealed {
 			return refuse(reason.RefusedConfig,
-				"why", fmt.Sprintf("heartbeat key %d does not follow key %d", cmd.ID, r.Newest()))
+				"why", fmt.Sprintf("heartbeat key %d does not follow key %d", cmd.ID, r.NewestKeyID()))
 		}
 		if cmd.CA != c.s.CA.Generation { // Anyone who has the old CA's key could unseal the new heartbeat key.
 			return deny("the CA is being replaced, and a new key follows automatically")
 		}
 		r.Keys, r.Due = append(r.Keys, SealedKey{ID: cmd.ID, Sealed: slices.Clone(cmd.Sealed)}), false
 	case KeyUse, KeyDrop:
-		if !r.Rotating() || cmd.ID != r.Newest() || (cmd.Step == KeyUse) == (r.Use == cmd.ID) {
+		if !r.Rotating() || cmd.ID != r.NewestKeyID() || (cmd.Step == KeyUse) == (r.Use == cmd.ID) {
 			return refuse(reason.RefusedConfig, "why", fmt.Sprintf("heartbeat key %d is not at that step of a rotation", cmd.ID))
 		}
 		if why := c.keyRotationBlocker(cmd.Held); why != "" {
@@ -80,7 +80,7 @@ func (KeyRotate) event(*State, uint64) Event { return Event{} }
 // lists the nodes that are ready.
 func (c applyContext) keyRotationBlocker(held []ids.Node) string {
 	for i := range c.s.Fences {
-		if f := &c.s.Fences[i]; f.Open() {
+		if f := &c.s.Fences[i]; f.IsOpen() {
 			return string(f.Target.Node) + " is not confirmed down yet"
 		}
 	}

@@ -31,7 +31,7 @@ func (cmd Lapsed) apply(c applyContext) Result {
 		"waited", formatDuration(cmd.Waited), "bound", formatDuration(g.LapseFor), "sum", g.LapseFormula())
 	c.endOwnership(c.mutableGroup(cmd.Group), r)
 	c.dropIfUnconfigured(cmd.Group)
-	c.reconcileHeld()
+	c.reconcileHeldResources()
 	return Result{}
 }
 

@@ -4,9 +4,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// LeasesByRounds reports whether the leader grants leases after a round of confirmations from the voters, as
+// GrantsLeasesByRounds reports whether the leader grants leases after a round of confirmations from the voters, as
 // opposed to through LeaseTick entries.
-func (s *State) LeasesByRounds() bool { return s.FormatEnabled(7) }
+func (s *State) GrantsLeasesByRounds() bool { return s.FormatEnabled(7) }
 
 // Tick is one lease renewal. K is its sequence number within the incarnation.
 type Tick struct {

@@ -56,16 +56,16 @@ func (cmd Move) apply(c applyContext) Result {
 					gc.With[0],
 				) + " --to " + string(cmd.To),
 			)
-		case c.s.Group(cmd.Group).Ban(cmd.To) != nil:
+		case c.s.Group(cmd.Group).BanFrom(cmd.To) != nil:
 			return deny("the group is banned from it; run: picket group unban " + string(cmd.Group))
 		case n.Up.IsZero() || n.Left || slices.Contains(n.Condemned, n.Up.Boot):
 			return deny("it is not online")
 		}
-		if r, b := c.s.MissingWrites(gc, cmd.To); b != nil {
+		if r, b := c.s.OutOfSyncResource(gc, cmd.To); b != nil {
 			return deny("it may lack acknowledged writes of " + string(r) + "; for details, run: picket why " + string(cmd.Group))
 		}
 		for r := range c.s.Config.RequiredReplicas(gc) {
-			if x := c.s.Copy(r.ID, cmd.To); r.Copies == Followed && (x == nil || x.Is != CopyReady) {
+			if x := c.s.LatestReplicaReport(r.ID, cmd.To); r.Copies == Followed && (x == nil || x.Is != CopyReady) {
 				return deny("the group follows " + string(r.ID) + "; make that node the leader of that service, and the group moves automatically")
 			} else if x != nil && x.Is != CopyReady && x.Is != CopyStopped {
 				return deny("its replica of " + string(r.ID) + " is " + string(x.Is) + ": " + x.Why)

@@ -43,7 +43,7 @@ func (cmd NodeAdmit) apply(c applyContext) Result {
 		return refuse(reason.RefusedConfig, "why", "the cluster already has the maximum number of nodes")
 	}
 	if len(c.s.Nodes) > 0 {
-		if r := c.useToken(cmd); !r.OK() {
+		if r := c.consumeJoinToken(cmd); !r.OK() {
 			return r
 		}
 	}
@@ -107,10 +107,10 @@ func checkLinks(s *State, name ids.Node, links []LinkAddr) Result {
 	return Result{}
 }
 
-// useToken consumes a join token. A token can be used once, and it expires by the wall clock of the proposing
+// consumeJoinToken consumes a join token. A token can be used once, and it expires by the wall clock of the proposing
 // leader. A machine that did not receive the response may retry with the same token and key until its daemon
 // has announced itself.
-func (c applyContext) useToken(cmd NodeAdmit) Result {
+func (c applyContext) consumeJoinToken(cmd NodeAdmit) Result {
 	i := slices.IndexFunc(c.s.Tokens, func(t Token) bool { return t.Hash == cmd.TokenHash && t.Hash != "" })
 	switch {
 	case i < 0:

@@ -20,7 +20,7 @@ func (cmd NodeMaintenance) apply(c applyContext) Result {
 		return r
 	}
 	for i := range c.s.Fences {
-		if f := &c.s.Fences[i]; f.Open() && f.Target.Node == cmd.Node {
+		if f := &c.s.Fences[i]; f.IsOpen() && f.Target.Node == cmd.Node {
 			return refuse(reason.RefusedOpen, "what", "the fencing of "+string(cmd.Node),
 				"why", "a node that is marked for fencing cannot enter maintenance mode")
 		}

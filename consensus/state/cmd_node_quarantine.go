@@ -97,7 +97,7 @@ func (s *State) countedFences(node *Node) []uint64 {
 	var out []uint64
 	if s.FormatEnabled(8) {
 		for _, f := range slices.Backward(node.Falls) {
-			if fence := s.Fence(f.Entry); f.Alone && (fence == nil || !fence.Open()) {
+			if fence := s.Fence(f.Entry); f.Alone && (fence == nil || !fence.IsOpen()) {
 				out = append(out, f.Entry)
 			}
 		}
@@ -108,7 +108,7 @@ func (s *State) countedFences(node *Node) []uint64 {
 	newest, window := int64(0), s.Config.quarantineLimit().Window
 	for i := len(s.Fences) - 1; i >= 0; i-- {
 		f := &s.Fences[i]
-		if f.Target.Node != node.Name || f.Open() || f.Operator != "" || f.ID <= node.Cleared {
+		if f.Target.Node != node.Name || f.IsOpen() || f.Operator != "" || f.ID <= node.Cleared {
 			continue
 		}
 		if len(out) == 0 {

@@ -26,7 +26,7 @@ func (cmd NodeRemove) apply(c applyContext) Result {
 		return refuse(reason.RefusedOpen, "what", "the current group assignments", "why", string(cmd.Name)+" still has groups; move them to other nodes first")
 	}
 	for i := range c.s.Fences {
-		if f := &c.s.Fences[i]; f.Open() && f.Target.Node == cmd.Name {
+		if f := &c.s.Fences[i]; f.IsOpen() && f.Target.Node == cmd.Name {
 			return refuse(reason.RefusedOpen, "what", "an open fence", "why", string(cmd.Name)+" is not confirmed down yet")
 		}
 	}

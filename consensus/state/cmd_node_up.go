@@ -70,7 +70,7 @@ func (cmd NodeUp) apply(c applyContext) Result {
 	if prev.Up.Boot != "" && prev.Up.Boot != cmd.Boot && !prev.Left && !slices.Contains(prev.Condemned, prev.Up.Boot) {
 		c.recordCrash(cmd.Node, c.s.Fence(c.index) != nil)
 	}
-	c.recordDrillReturn(cmd)
+	c.recordBootAfterDrill(cmd)
 	declared := cmd.Watchdog.clone()
 	if declared != nil && CheckWatchdog(declared) != nil {
 		declared = nil // An invalid declaration guarantees nothing, but is no reason to refuse the node.

@@ -87,7 +87,7 @@ func (c applyContext) nextGuard(n *Node, boot ids.Boot, w *Watchdog) *Guard {
 	if n.Up.Boot != boot || len(c.s.OwnedGroups(n.Name, boot)) == 0 {
 		return fresh
 	}
-	same := n.Guard != nil && n.Watchdog != nil && n.Watchdog.Device == w.Device && !hasClearedDoubt(n.Watchdog, w)
+	same := n.Guard != nil && n.Watchdog != nil && n.Watchdog.Device == w.Device && !hasClearedWatchdogDoubt(n.Watchdog, w)
 	if same && (!w.Armed || (w.Longest >= n.Guard.Longest && w.Held == n.Guard.Held)) {
 		return &Guard{Since: n.Guard.Since, Longest: max(n.Guard.Longest, w.Longest), Held: n.Guard.Held && w.Held}
 	}
@@ -97,8 +97,8 @@ func (c applyContext) nextGuard(n *Node, boot ids.Boot, w *Watchdog) *Guard {
 	return nil
 }
 
-// hasClearedDoubt reports whether the new declaration lacks a doubt that the old one had. Such a watchdog
+// hasClearedWatchdogDoubt reports whether the new declaration lacks a doubt that the old one had. Such a watchdog
 // counts as evidence only from now on.
-func hasClearedDoubt(was, is *Watchdog) bool {
+func hasClearedWatchdogDoubt(was, is *Watchdog) bool {
 	return slices.ContainsFunc(was.Doubts, func(d reason.Code) bool { return !slices.Contains(is.Doubts, d) })
 }

@@ -17,8 +17,8 @@ func (cmd Raise) apply(c applyContext) Result {
 	switch {
 	case c.formatEnabled(cmd.To):
 		return refuse(reason.RefusedOpen, "what", "the current Raft log format", "why", "the cluster already supports format "+strconv.Itoa(cmd.To))
-	case cmd.To > c.s.NextFormat():
-		return Result{Refused: c.s.TooNewReason("Raft log format "+strconv.Itoa(cmd.To), cmd.To)}
+	case cmd.To > c.s.AvailableFormatUpgrade():
+		return Result{Refused: c.s.FormatNotEnabledReason("Raft log format "+strconv.Itoa(cmd.To), cmd.To)}
 	}
 	if cmd.To >= 7 && !c.formatEnabled(7) {
 		c.s.Format = 7 // Evaluate past fences under format 7, because they were recorded with wall-clock times.
@@ -28,7 +28,7 @@ func (cmd Raise) apply(c applyContext) Result {
 		}
 	}
 	if cmd.To >= 8 && !c.formatEnabled(8) {
-		c.migrateTimeWindows()
+		c.migrateWallClockWindows()
 	}
 	c.s.Format = cmd.To
 	return Result{}
@@ -40,7 +40,7 @@ func (Raise) event(s *State, _ uint64) Event {
 	if len(s.Nodes) == 0 { // Setting the format of a new cluster is not an upgrade.
 		return Event{}
 	}
-	return Event{Kind: "config", Text: "the upgrade is finalized: every node must run picket " + s.OldestVersion() + " or later"}
+	return Event{Kind: "config", Text: "the upgrade is finalized: every node must run picket " + s.OldestCompatibleVersion() + " or later"}
 }
 
 // checkSupported rejects a format that this version does not support, because it would misinterpret the entries

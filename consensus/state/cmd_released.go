@@ -49,7 +49,7 @@ func (c applyContext) applyRelease(name ids.Group, inc ids.Incarnation, e ids.Ep
 	}
 	c.endOwnership(g, clipReason(why))
 	c.dropIfUnconfigured(name)
-	c.reconcileHeld()
+	c.reconcileHeldResources()
 	return Result{}
 }
 

@@ -26,11 +26,11 @@ func (cmd ReplicaAccept) apply(c applyContext) Result {
 		return refuse(reason.RefusedNotAllowed, "node", clip(string(cmd.Node)), "group", string(cmd.Group), "why", "it is not in the group's list of nodes")
 	}
 	for _, r := range gc.Resources {
-		if g := c.s.promotingGroup(r.ID); g != nil {
+		if g := c.s.groupOfPromotedResource(r.ID); g != nil {
 			return refuse(reason.RefusedOwned, "group", string(g.Name), "owner", string(g.Owner.Node))
 		}
 	}
-	resource, behind := c.s.MissingWrites(gc, cmd.Node)
+	resource, behind := c.s.OutOfSyncResource(gc, cmd.Node)
 	if behind == nil {
 		return refuse(reason.RefusedNoLoss, "node", string(cmd.Node), "group", string(cmd.Group))
 	}

@@ -22,7 +22,7 @@ func (cmd ReplicaReport) apply(c applyContext) Result {
 		return refuse(reason.RefusedUnknown, "what", "replica state", "name", clip(string(report.Is)))
 	}
 	if report.Position.Known() && !c.formatEnabled(9) {
-		return Result{Refused: c.s.TooNewReason("the position of a replica", 9)}
+		return Result{Refused: c.s.FormatNotEnabledReason("the position of a replica", 9)}
 	}
 	r := c.mutableReplica(cmd.Resource)
 	if r == nil {

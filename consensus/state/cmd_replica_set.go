@@ -26,7 +26,7 @@ type ReplicaSet struct {
 }
 
 func (cmd ReplicaSet) apply(c applyContext) Result {
-	g := c.s.promotingGroup(cmd.Resource)
+	g := c.s.groupOfPromotedResource(cmd.Resource)
 	if g == nil {
 		return refuse(reason.RefusedUnknown, "what", "promoted resource", "name", clip(string(cmd.Resource)))
 	}

@@ -10,7 +10,7 @@ import (
 
 // Revoke instructs the owner to stop a group within the duration For. The leader enforces that limit on its own
 // clock, from when it applied the entry or from a later start of the stop that the owner reports, and allows
-// another Timing.LostTimeout before it treats the stop as failed.
+// another Timing.OwnerLostTimeout before it treats the stop as failed.
 type Revoke struct {
 	Group ids.Group     `json:"group"`
 	Epoch ids.Epoch     `json:"epoch"`

@@ -30,7 +30,7 @@ func (cmd Settled) apply(c applyContext) Result {
 	if len(g.Disks) > 0 {
 		g.Disks = slices.DeleteFunc(slices.Clone(g.Disks), func(d Disk) bool { return !d.belongsTo(g.Held) })
 	}
-	c.reconcileHeld()
+	c.reconcileHeldResources()
 	return Result{}
 }
 

@@ -124,7 +124,7 @@ func DecodeState(b []byte) (State, error) {
 		return State{}, fmt.Errorf("decode state: %w", err)
 	}
 	for i := range s.Groups {
-		s.Groups[i].shareResourceSlice(s.Config.Group(s.Groups[i].Name))
+		s.Groups[i].aliasHeldToConfig(s.Config.Group(s.Groups[i].Name))
 	}
 	return s, nil
 }

@@ -79,10 +79,10 @@ var commands = [...]commandKind{
 // NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.
 const NewestKind = len(commands) - 1
 
-// LogKinds returns the value that a program must support in `picket daemon --check --log-kinds` to read a log
+// RequiredLogKinds returns the value that a program must support in `picket daemon --check --log-kinds` to read a log
 // with the given format. It is the number of command kinds, plus one for each format after 7. Version 0.1.0
 // compares only this number and does not consider formats in that check.
-func LogKinds(format int) int {
+func RequiredLogKinds(format int) int {
 	if format <= 1 {
 		return 33 // A log of format 1 contains no Raise.
 	}

@@ -24,15 +24,15 @@ func (s *State) IndexOfCommand(id string) uint64 {
 	return 0
 }
 
-// deduplicate refuses an entry whose ID has already been applied, and otherwise records the ID in the new
+// refuseDuplicateOrRecordID refuses an entry whose ID has already been applied, and otherwise records the ID in the new
 // state. Only the state machine can detect a duplicate, because both entries may be in flight at once and come
 // from different leaders.
-func (c applyContext) deduplicate(e Entry) Result {
+func (c applyContext) refuseDuplicateOrRecordID(e Entry) Result {
 	if e.ID == "" {
 		return Result{}
 	}
 	if !c.formatEnabled(8) {
-		return Result{Refused: c.s.TooNewReason("the id of "+e.Cmd.describe(), 8)}
+		return Result{Refused: c.s.FormatNotEnabledReason("the id of "+e.Cmd.describe(), 8)}
 	}
 	id := clip(e.ID)
 	if at := c.s.IndexOfCommand(id); at != 0 {

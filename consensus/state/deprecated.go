@@ -154,10 +154,10 @@ func (s *State) Terms() []OverrideExpiry { return s.OverrideExpiries() }
 // Deprecated: Use [State.IsUnmanaged] instead.
 func (s *State) HandsOff(g *Group) bool { return s.IsUnmanaged(g) }
 
-// Lost is the former name of [Timing.LostTimeout].
+// Lost is the former name of [Timing.OwnerLostTimeout].
 //
-// Deprecated: Use [Timing.LostTimeout] instead.
-func (t Timing) Lost() time.Duration { return t.LostTimeout() }
+// Deprecated: Use [Timing.OwnerLostTimeout] instead.
+func (t Timing) Lost() time.Duration { return t.OwnerLostTimeout() }
 
 // PairGrace is the former name of [Timing.TwoNodeLeaderGrace].
 //
@@ -311,11 +311,11 @@ type Copies = ReplicationMode
 // Deprecated: Use [OutOfSyncNode] instead.
 type Behind = OutOfSyncNode
 
-// Lacks is the former name of [State.MissingWrites].
+// Lacks is the former name of [State.OutOfSyncResource].
 //
-// Deprecated: Use [State.MissingWrites] instead.
+// Deprecated: Use [State.OutOfSyncResource] instead.
 func (s *State) Lacks(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {
-	return s.MissingWrites(g, n)
+	return s.OutOfSyncResource(g, n)
 }
 
 // Lacks is the former name of [Replica.OutOfSyncRecord].
@@ -500,35 +500,35 @@ func (s *State) LitSince(n ids.Node, off Attempt) bool { return s.MayBePoweredOn
 // Deprecated: Use [MaxReadingGap] instead.
 func Within(parts []Attempt) time.Duration { return MaxReadingGap(parts) }
 
-// Parts is the former name of [Fence.LevelProofs].
+// Parts is the former name of [Fence.OffProofsForLevel].
 //
-// Deprecated: Use [Fence.LevelProofs] instead.
-func (f *Fence) Parts(attempt int) []Attempt { return f.LevelProofs(attempt) }
+// Deprecated: Use [Fence.OffProofsForLevel] instead.
+func (f *Fence) Parts(attempt int) []Attempt { return f.OffProofsForLevel(attempt) }
 
-// Stale is the former name of [State.StaleDevice].
+// Stale is the former name of [State.DeviceWithStaleOffReading].
 //
-// Deprecated: Use [State.StaleDevice] instead.
-func (s *State) Stale(f *Fence, attempt int) string { return s.StaleDevice(f, attempt) }
+// Deprecated: Use [State.DeviceWithStaleOffReading] instead.
+func (s *State) Stale(f *Fence, attempt int) string { return s.DeviceWithStaleOffReading(f, attempt) }
 
 // Proves is the former name of [Fence.ProvesOff].
 //
 // Deprecated: Use [Fence.ProvesOff] instead.
 func (f *Fence) Proves(a Attempt) bool { return f.ProvesOff(a) }
 
-// HasParts is the former name of [Fence.SharesLevel].
+// HasParts is the former name of [Fence.HasOtherDevicesInLevel].
 //
-// Deprecated: Use [Fence.SharesLevel] instead.
-func (f *Fence) HasParts(device string) bool { return f.SharesLevel(device) }
+// Deprecated: Use [Fence.HasOtherDevicesInLevel] instead.
+func (f *Fence) HasParts(device string) bool { return f.HasOtherDevicesInLevel(device) }
 
 // Fall is the former name of [Crash].
 //
 // Deprecated: Use [Crash] instead.
 type Fall = Crash
 
-// Oldest is the former name of [State.OldestVersion].
+// Oldest is the former name of [State.OldestCompatibleVersion].
 //
-// Deprecated: Use [State.OldestVersion] instead.
-func (s *State) Oldest() string { return s.OldestVersion() }
+// Deprecated: Use [State.OldestCompatibleVersion] instead.
+func (s *State) Oldest() string { return s.OldestCompatibleVersion() }
 
 // Declare is the former name of [VersionWithFormat].
 //
@@ -555,20 +555,24 @@ func (n *Node) Knows(format int) bool { return n.SupportsFormat(format) }
 // Deprecated: Use [State.DescribeOlderNodes] instead.
 func (s *State) Older(format int) string { return s.DescribeOlderNodes(format) }
 
-// TooNew is the former name of [State.TooNewReason].
+// TooNew is the former name of [State.FormatNotEnabledReason].
 //
-// Deprecated: Use [State.TooNewReason] instead.
-func (s *State) TooNew(what string, format int) reason.Reason { return s.TooNewReason(what, format) }
+// Deprecated: Use [State.FormatNotEnabledReason] instead.
+func (s *State) TooNew(what string, format int) reason.Reason {
+	return s.FormatNotEnabledReason(what, format)
+}
 
 // Product is the former name of [Node.ProductVersion].
 //
 // Deprecated: Use [Node.ProductVersion] instead.
 func (n *Node) Product() string { return n.ProductVersion() }
 
-// Incomplete is the former name of [State.AwaitsResources].
+// Incomplete is the former name of [State.AwaitsResourceRelease].
 //
-// Deprecated: Use [State.AwaitsResources] instead.
-func (s *State) Incomplete(g *Group, reserved Reserved) bool { return s.AwaitsResources(g, reserved) }
+// Deprecated: Use [State.AwaitsResourceRelease] instead.
+func (s *State) Incomplete(g *Group, reserved Reserved) bool {
+	return s.AwaitsResourceRelease(g, reserved)
+}
 
 // Goes is the former name of [ResourcesToStop].
 //
@@ -589,10 +593,12 @@ func Restarts(old []ResourceConfig, now []ResourceConfig, parallel bool) []Resou
 // Deprecated: Use [State.FindRevision] instead.
 func (s *State) Text(revision uint64) (Revision, bool) { return s.FindRevision(revision) }
 
-// BackTo is the former name of [RollbackOperator].
+// BackTo is the former name of [RollbackOperatorLabel].
 //
-// Deprecated: Use [RollbackOperator] instead.
-func BackTo(operator string, revision uint64) string { return RollbackOperator(operator, revision) }
+// Deprecated: Use [RollbackOperatorLabel] instead.
+func BackTo(operator string, revision uint64) string {
+	return RollbackOperatorLabel(operator, revision)
+}
 
 // WentBack is the former name of [Revision.IsRollback].
 //
@@ -614,10 +620,10 @@ func (g *Group) Lapses() (time.Duration, bool) { return g.ExpiresAfter() }
 // Deprecated: Use [GroupConfig.ExpiresAfter] instead.
 func (g *GroupConfig) Lapses() (time.Duration, bool) { return g.ExpiresAfter() }
 
-// Life is the former name of [ResourceConfig.Lifetime].
+// Life is the former name of [ResourceConfig.RenewalLifetime].
 //
-// Deprecated: Use [ResourceConfig.Lifetime] instead.
-func (r ResourceConfig) Life() time.Duration { return r.Lifetime() }
+// Deprecated: Use [ResourceConfig.RenewalLifetime] instead.
+func (r ResourceConfig) Life() time.Duration { return r.RenewalLifetime() }
 
 // Expiring is the former name of [Group.DescribeExpiring].
 //
@@ -684,10 +690,10 @@ func (o *Other) Into(options any) error { return o.DecodeOptions(options) }
 // Deprecated: Use [State.IsRunning] instead.
 func (s *State) Runs(g *Group) bool { return s.IsRunning(g) }
 
-// Crosses is the former name of [State.PowerConflict].
+// Crosses is the former name of [State.DescribePowerConflict].
 //
-// Deprecated: Use [State.PowerConflict] instead.
-func (s *State) Crosses(n ids.Node, op fencing.Op) string { return s.PowerConflict(n, op) }
+// Deprecated: Use [State.DescribePowerConflict] instead.
+func (s *State) Crosses(n ids.Node, op fencing.Op) string { return s.DescribePowerConflict(n, op) }
 
 // MayStrike is the former name of [Attempt.MayStillPowerOff].
 //
@@ -709,4 +715,106 @@ func (s *State) StruckLate(f *Fence) *Attempt { return s.LatePowerOff(f) }
 // Deprecated: Use [Reserved.ConflictReason] instead.
 func (r Reserved) Keeps(s *State, g ids.Group, res *ResourceConfig) reason.Reason {
 	return r.ConflictReason(s, g, res)
+}
+
+// LogKinds is the former name of [RequiredLogKinds].
+//
+// Deprecated: Use [RequiredLogKinds] instead.
+func LogKinds(format int) int { return RequiredLogKinds(format) }
+
+// Changes is the former name of [DescribeChanges].
+//
+// Deprecated: Use [DescribeChanges] instead.
+func Changes(old *Config, c *Config) []string { return DescribeChanges(old, c) }
+
+// Changes is the former name of [State.DescribeChanges].
+//
+// Deprecated: Use [State.DescribeChanges] instead.
+func (s *State) Changes(c *Config) []string { return s.DescribeChanges(c) }
+
+// ClaimUUID is the former name of [FilesystemUUIDClaim].
+//
+// Deprecated: Use [FilesystemUUIDClaim] instead.
+func ClaimUUID(uuid string) Claim { return FilesystemUUIDClaim(uuid) }
+
+// ClaimExport is the former name of [ExportClaim].
+//
+// Deprecated: Use [ExportClaim] instead.
+func ClaimExport(server string, dir string, ro bool) Claim { return ExportClaim(server, dir, ro) }
+
+// ClaimDRBD is the former name of [DRBDClaim].
+//
+// Deprecated: Use [DRBDClaim] instead.
+func ClaimDRBD(name string) Claim { return DRBDClaim(name) }
+
+// Copy is the former name of [State.LatestReplicaReport].
+//
+// Deprecated: Use [State.LatestReplicaReport] instead.
+func (s *State) Copy(r ids.Resource, n ids.Node) *Copy { return s.LatestReplicaReport(r, n) }
+
+// Unsettled is the former name of [State.IsAttemptUnsettled].
+//
+// Deprecated: Use [State.IsAttemptUnsettled] instead.
+func (s *State) Unsettled(a Attempt) bool { return s.IsAttemptUnsettled(a) }
+
+// NextFormat is the former name of [State.AvailableFormatUpgrade].
+//
+// Deprecated: Use [State.AvailableFormatUpgrade] instead.
+func (s *State) NextFormat() int { return s.AvailableFormatUpgrade() }
+
+// LeasesByRounds is the former name of [State.GrantsLeasesByRounds].
+//
+// Deprecated: Use [State.GrantsLeasesByRounds] instead.
+func (s *State) LeasesByRounds() bool { return s.GrantsLeasesByRounds() }
+
+// Open is the former name of [Fence.IsOpen].
+//
+// Deprecated: Use [Fence.IsOpen] instead.
+func (f *Fence) Open() bool { return f.IsOpen() }
+
+// Ban is the former name of [Group.BanFrom].
+//
+// Deprecated: Use [Group.BanFrom] instead.
+func (g *Group) Ban(n ids.Node) *Ban { return g.BanFrom(n) }
+
+// Alert is the former name of [Config.AlertTarget].
+//
+// Deprecated: Use [Config.AlertTarget] instead.
+func (c *Config) Alert(id string) *AlertTarget { return c.AlertTarget(id) }
+
+// Full is the former name of [Alerts.IsFullOfPending].
+//
+// Deprecated: Use [Alerts.IsFullOfPending] instead.
+func (a *Alerts) Full() bool { return a.IsFullOfPending() }
+
+// Newest is the former name of [KeyRing.NewestKeyID].
+//
+// Deprecated: Use [KeyRing.NewestKeyID] instead.
+func (r *KeyRing) Newest() uint32 { return r.NewestKeyID() }
+
+// Options is the former name of [FenceDevice.OptionsKey].
+//
+// Deprecated: Use [FenceDevice.OptionsKey] instead.
+func (d FenceDevice) Options() string { return d.OptionsKey() }
+
+// Parameters is the former name of [ResourceConfig.DefiningFields].
+//
+// Deprecated: Use [ResourceConfig.DefiningFields] instead.
+func (r ResourceConfig) Parameters() ResourceConfig { return r.DefiningFields() }
+
+// Lifetime is the former name of [ResourceConfig.RenewalLifetime].
+//
+// Deprecated: Use [ResourceConfig.RenewalLifetime] instead.
+func (r ResourceConfig) Lifetime() time.Duration { return r.RenewalLifetime() }
+
+// KeepsIncidents is the former name of [AlertTarget.TracksOpenIncidents].
+//
+// Deprecated: Use [AlertTarget.TracksOpenIncidents] instead.
+func (t *AlertTarget) KeepsIncidents() bool { return t.TracksOpenIncidents() }
+
+// Admissible is the former name of [Watchdog.IsAdmissibleEvidence].
+//
+// Deprecated: Use [Watchdog.IsAdmissibleEvidence] instead.
+func (w *Watchdog) Admissible(acceptAny bool) (bool, []reason.Code) {
+	return w.IsAdmissibleEvidence(acceptAny)
 }

@@ -19,7 +19,7 @@ func (c applyContext) refreshFenceDevices() {
 	}
 	for i := range c.s.Fences {
 		f, nc := &c.s.Fences[i], c.s.Config.Node(c.s.Fences[i].Target.Node)
-		if !f.Open() || nc == nil || slices.EqualFunc(f.Devices, f.selectDevices(nc.Fence), sameDevice) {
+		if !f.IsOpen() || nc == nil || slices.EqualFunc(f.Devices, f.selectDevices(nc.Fence), sameDevice) {
 			continue
 		}
 		devices := f.selectDevices(nc.Fence)
@@ -104,7 +104,7 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 		}
 		_, isConfigSet := cmd.(ConfigSet)
 		_, isRaise := cmd.(Raise)
-		mayChange := (isConfigSet || isRaise) && o.Open() && new.FormatEnabled(7)
+		mayChange := (isConfigSet || isRaise) && o.IsOpen() && new.FormatEnabled(7)
 		if !mayChange && !slices.EqualFunc(o.Devices, n.Devices, sameDevice) {
 			v = append(v, Violation{"rule 11", "the fence devices of a fence of " + string(n.Target.Node) + " changed"})
 		}

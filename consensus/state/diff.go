@@ -30,9 +30,9 @@ func joinLimited(parts []string) string {
 	return strings.Join(parts, ", ")
 }
 
-// resourceDiffs describes how list differs from old: which resources were removed, added or reordered, and
+// describeResourceChanges describes how list differs from old: which resources were removed, added or reordered, and
 // which keys changed. It returns "" if the lists are equal.
-func resourceDiffs(old, list []ResourceConfig) string {
+func describeResourceChanges(old, list []ResourceConfig) string {
 	var out []string
 	var was, is []ids.Resource
 	for _, r := range old {

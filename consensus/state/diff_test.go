@@ -39,7 +39,7 @@ func TestResourceDiffs(t *testing.T) {
 		{[]ResourceConfig{other}, []ResourceConfig{disk}, "filesystem:/webdata changes (device, on_fail, options)"},
 		{many, nil, "ip:10.0.0.1a is removed, ip:10.0.0.1b is removed, ip:10.0.0.1c is removed, ip:10.0.0.1d is removed, ip:10.0.0.1e is removed, ip:10.0.0.1f is removed, 3 more"},
 	} {
-		if got := resourceDiffs(x.old, x.list); got != x.want {
+		if got := describeResourceChanges(x.old, x.list); got != x.want {
 			t.Errorf("%q, want %q", got, x.want)
 		}
 	}

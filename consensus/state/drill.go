@@ -17,7 +17,7 @@ func (c applyContext) checkDrill(n *Node, cmd FenceIntent) Result {
 	nc := c.s.Config.Node(n.Name)
 	switch {
 	case !c.formatEnabled(7):
-		return Result{Refused: c.s.TooNewReason("a drill of a fence device", 7)}
+		return Result{Refused: c.s.FormatNotEnabledReason("a drill of a fence device", 7)}
 	case nc == nil || nc.Device(cmd.Drill) == nil:
 		return refuse(reason.RefusedUnknown, "what", "fence device", "name", clip(cmd.Drill))
 	case cmd.Operator == "":
@@ -26,7 +26,7 @@ func (c applyContext) checkDrill(n *Node, cmd FenceIntent) Result {
 		return deny("the state of the node", string(n.Name)+" is not on standby")
 	case len(c.s.OwningBoots(n.Name)) > 0:
 		return deny("the current group assignments", string(n.Name)+" still has groups")
-	case slices.ContainsFunc(c.s.Fences, func(f Fence) bool { return f.Open() }):
+	case slices.ContainsFunc(c.s.Fences, func(f Fence) bool { return f.IsOpen() }):
 		return deny("an open fence", "a drill cannot start until it is confirmed")
 	case c.s.HasPendingPowerOff(n.Name):
 		return deny("a pending power command", "it may still take effect on "+string(n.Name))
@@ -45,8 +45,8 @@ func (f *Fence) selectDevices(all []FenceDevice) []FenceDevice {
 	return slices.DeleteFunc(slices.Clone(all), func(o FenceDevice) bool { return o.Level != d.Level })
 }
 
-// recordDrillReturn records when the target of a drill announced its new boot.
-func (c applyContext) recordDrillReturn(up NodeUp) {
+// recordBootAfterDrill records when the target of a drill announced its new boot.
+func (c applyContext) recordBootAfterDrill(up NodeUp) {
 	for i := range c.s.Fences {
 		f := &c.s.Fences[i]
 		if f.Drill != "" && f.Back == 0 && f.Target.Node == up.Node && f.Target.Boot != up.Boot {

@@ -112,7 +112,7 @@ const defaultReadingGap = time.Minute
 
 // wereOffTogether reports whether all devices in the level of ev.Attempt reported off at about the same time.
 func (s *State) wereOffTogether(f *Fence, ev Evidence) bool {
-	parts := f.LevelProofs(ev.Attempt)
+	parts := f.OffProofsForLevel(ev.Attempt)
 	switch {
 	case !s.FormatEnabled(7) || len(parts) < 2:
 		return true
@@ -144,9 +144,9 @@ func MaxReadingGap(parts []Attempt) time.Duration {
 	return d
 }
 
-// LevelProofs returns, for each device in the level of the given attempt, the latest attempt that proves the
+// OffProofsForLevel returns, for each device in the level of the given attempt, the latest attempt that proves the
 // device off. Devices without such an attempt are omitted.
-func (f *Fence) LevelProofs(attempt int) []Attempt {
+func (f *Fence) OffProofsForLevel(attempt int) []Attempt {
 	i := slices.IndexFunc(f.Attempts, func(a Attempt) bool { return a.N == attempt })
 	if i < 0 || f.DeviceOf(&f.Attempts[i]) == nil {
 		return nil
@@ -166,11 +166,11 @@ func (f *Fence) LevelProofs(attempt int) []Attempt {
 	return out
 }
 
-// StaleDevice returns the device in the level of the given attempt whose off reading is too much older than the
+// DeviceWithStaleOffReading returns the device in the level of the given attempt whose off reading is too much older than the
 // others, or "" if there is none. It uses the wall-clock times of the entries, and always returns "" outside
 // format 7.
-func (s *State) StaleDevice(f *Fence, attempt int) string {
-	if oldest, ok := withinGapByWallClock(f.LevelProofs(attempt)); !ok && s.FormatEnabled(7) && !s.FormatEnabled(8) {
+func (s *State) DeviceWithStaleOffReading(f *Fence, attempt int) string {
+	if oldest, ok := withinGapByWallClock(f.OffProofsForLevel(attempt)); !ok && s.FormatEnabled(7) && !s.FormatEnabled(8) {
 		return oldest
 	}
 	return ""

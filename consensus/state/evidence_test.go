@@ -48,7 +48,7 @@ func TestPowerSuppliesOffTogether(t *testing.T) {
 	} {
 		s := &State{Format: c.format}
 		last := c.f.Attempts[len(c.f.Attempts)-1].N
-		if got := s.StaleDevice(c.f, last); got != c.stale {
+		if got := s.DeviceWithStaleOffReading(c.f, last); got != c.stale {
 			t.Errorf("%s: StaleDevice = %q, want %q", name, got, c.stale)
 		}
 		if why := WhyInadmissible(s, c.f, Evidence{Kind: PowerOff, Attempt: last}); (why == "") != c.proves {

@@ -76,10 +76,10 @@ func (c applyContext) expireFailure(entry uint64) bool {
 	return false
 }
 
-// migrateTimeWindows converts the failures and quarantines that were based on wall-clock times when format 8 is
+// migrateWallClockWindows converts the failures and quarantines that were based on wall-clock times when format 8 is
 // enabled. The log indexes of individual failures are unknown, so all failures in a record expire with the
 // latest one.
-func (c applyContext) migrateTimeWindows() {
+func (c applyContext) migrateWallClockWindows() {
 	for i := range c.s.Groups {
 		if len(c.s.Groups[i].Failures) == 0 {
 			continue

@@ -69,8 +69,8 @@ const ReleasedFormat, ReleasedKind = 8, 48
 // firstVersionByFormat maps each format to the first version of picket that supports it.
 var firstVersionByFormat = map[int]string{1: "0.1.0-dev", 7: "0.1.0", 8: "0.2.0", 9: "0.3.0"}
 
-// OldestVersion returns the oldest version of picket that can read the log in its current format.
-func (s *State) OldestVersion() string {
+// OldestCompatibleVersion returns the oldest version of picket that can read the log in its current format.
+func (s *State) OldestCompatibleVersion() string {
 	f := s.Format
 	for f > 1 && firstVersionByFormat[f] == "" {
 		f--
@@ -108,8 +108,8 @@ func SplitVersion(version string) (product string, format int) {
 // FormatEnabled reports whether the cluster has enabled the given format or a later one.
 func (s *State) FormatEnabled(format int) bool { return format <= max(s.Format, 1) }
 
-// NextFormat returns the newest format that every node supports, or 0 if that format is already enabled.
-func (s *State) NextFormat() int {
+// AvailableFormatUpgrade returns the newest format that every node supports, or 0 if that format is already enabled.
+func (s *State) AvailableFormatUpgrade() int {
 	to := Format
 	for i := range s.Nodes {
 		_, f := SplitVersion(s.Nodes[i].Version) // 1 for a node that has never been up
@@ -146,19 +146,19 @@ func (n *Node) SupportsFormat(format int) bool {
 // command would exit on such an entry.
 func (s *State) checkCommandFormat(cmd Command) Result {
 	if f := commands[kindByType[reflect.TypeOf(cmd)]].format; !s.FormatEnabled(f) {
-		return Result{Refused: s.TooNewReason(cmd.describe(), f)}
+		return Result{Refused: s.FormatNotEnabledReason(cmd.describe(), f)}
 	}
 	return Result{}
 }
 
-// TooNewReason returns the reason for refusing a feature, described by what, whose format is not enabled.
+// FormatNotEnabledReason returns the reason for refusing a feature, described by what, whose format is not enabled.
 // Either some nodes do not support the format, or the upgrade is not finalized and they may still be
 // downgraded.
-func (s *State) TooNewReason(what string, format int) reason.Reason {
+func (s *State) FormatNotEnabledReason(what string, format int) reason.Reason {
 	if older := s.DescribeOlderNodes(format); older != "" {
 		return reason.New(reason.RefusedOlder, "what", what, "nodes", older)
 	}
-	return reason.New(reason.RefusedNotFinal, "what", what, "version", s.OldestVersion())
+	return reason.New(reason.RefusedNotFinal, "what", what, "version", s.OldestCompatibleVersion())
 }
 
 // ProductVersion returns the version of picket that the node's latest incarnation declared, without the format.
@@ -209,7 +209,7 @@ func RequiredFormat(c *Config) (format int, what string) {
 				needs(8, "a replicated or cloned resource")
 			}
 		}
-		if hasLongMonitor(&c.Groups[i]) {
+		if hasLongMonitorTimeout(&c.Groups[i]) {
 			needs(8, "a health check that may take longer than half of the stop_timeout")
 		}
 		if c.Groups[i].Stopped {

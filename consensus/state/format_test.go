@@ -55,7 +55,7 @@ func TestRaise(t *testing.T) {
 	}
 	up("n1", 1, old)
 	up("n2", 1, now)
-	if s.NextFormat() != 0 || do(state.Raise{To: 7}).OK() || s.FormatEnabled(7) {
+	if s.AvailableFormatUpgrade() != 0 || do(state.Raise{To: 7}).OK() || s.FormatEnabled(7) {
 		t.Fatal("format 7 was offered or enabled although n1 does not support it")
 	}
 	for _, cmd := range []state.Command{state.Raise{To: 7}, state.Lapse{Group: "web", Epoch: 1}} {
@@ -64,7 +64,7 @@ func TestRaise(t *testing.T) {
 		}
 	}
 	up("n1", 2, now)
-	if next := s.NextFormat(); next != state.Format {
+	if next := s.AvailableFormatUpgrade(); next != state.Format {
 		t.Fatalf("NextFormat() = %d, want the newest format", next)
 	}
 	if r := do(state.Lapse{Group: "web", Epoch: 1}); r.Refused.Code != reason.RefusedNotFinal {
@@ -73,7 +73,7 @@ func TestRaise(t *testing.T) {
 	if do(state.Raise{To: state.Format + 1}).OK() || !do(state.Raise{To: 7}).OK() || !s.FormatEnabled(7) || s.FormatEnabled(8) {
 		t.Fatalf("the active format is %d, want an unknown format refused and a raise to 7 accepted", s.Format)
 	}
-	if s.NextFormat() != state.Format || !do(state.Raise{To: state.Format}).OK() || s.NextFormat() != 0 {
+	if s.AvailableFormatUpgrade() != state.Format || !do(state.Raise{To: state.Format}).OK() || s.AvailableFormatUpgrade() != 0 {
 		t.Fatalf("the active format is %d after a raise to %d, want the raise offered, accepted and no longer offered", s.Format, state.Format)
 	}
 	if do(state.Raise{To: state.Format}).OK() {

@@ -9,14 +9,14 @@ import (
 // follow is stopped and started as a whole instead.
 const maxDropped = 256
 
-// reconcileHeld updates Group.Held of running groups to match the configuration, so that their owners apply the
+// reconcileHeldResources updates Group.Held of running groups to match the configuration, so that their owners apply the
 // change without stopping the group.
 //
 // An owner may run the new resources from this entry on, so they are reserved for it (rule 4). Removed and
 // reconfigured resources stay reserved in Group.Dropped until the owner reports with Settled that they are
-// stopped. A resource that another owner still holds is added later, so reconcileHeld must be called whenever a
+// stopped. A resource that another owner still holds is added later, so reconcileHeldResources must be called whenever a
 // reservation ends.
-func (c applyContext) reconcileHeld() {
+func (c applyContext) reconcileHeldResources() {
 	var reserved Reserved
 	for i := range c.s.Groups {
 		g := &c.s.Groups[i]
@@ -37,7 +37,7 @@ func (c applyContext) reconcileHeld() {
 			continue
 		}
 		g = c.mutableGroup(g.Name)
-		c.recordAdded(g, now)
+		c.recordAddedResources(g, now)
 		g.Held = now
 		g.HeldParallel = gc.Parallel
 		g.HeldAt = c.index
@@ -47,9 +47,9 @@ func (c applyContext) reconcileHeld() {
 	c.grantWaitingDisks()
 }
 
-// AwaitsResources reports whether the owned group g lacks a configured resource because another owner has not
+// AwaitsResourceRelease reports whether the owned group g lacks a configured resource because another owner has not
 // released it yet. reserved is the result of State.Reserved.
-func (s *State) AwaitsResources(g *Group, reserved Reserved) bool {
+func (s *State) AwaitsResourceRelease(g *Group, reserved Reserved) bool {
 	gc := s.Config.Group(g.Name)
 	if gc == nil {
 		return false
@@ -89,14 +89,14 @@ func ResourcesToRestart(old, now []ResourceConfig, parallel bool) (out []Resourc
 }
 
 // SameParameters reports whether a and b describe the same object on the machine; see
-// [ResourceConfig.Parameters].
+// [ResourceConfig.DefiningFields].
 func SameParameters(a, b ResourceConfig) bool {
-	return reflect.DeepEqual(a.Parameters(), b.Parameters())
+	return reflect.DeepEqual(a.DefiningFields(), b.DefiningFields())
 }
 
-// Parameters returns r with only the fields that define the object on the machine. It clears the health check
+// DefiningFields returns r with only the fields that define the object on the machine. It clears the health check
 // settings, the timeouts, OnFail and Twice.
-func (r ResourceConfig) Parameters() ResourceConfig {
+func (r ResourceConfig) DefiningFields() ResourceConfig {
 	r.Monitor = 0
 	r.MonitorTimeout = 0
 	r.StartTimeout = 0
@@ -107,9 +107,9 @@ func (r ResourceConfig) Parameters() ResourceConfig {
 	return r
 }
 
-// shareResourceSlice makes g.Held share the slice gc.Resources if the two are equal, as they do after a grant.
+// aliasHeldToConfig makes g.Held share the slice gc.Resources if the two are equal, as they do after a grant.
 // The planner compares them many times per second, and SameResources is fast for a shared slice.
-func (g *Group) shareResourceSlice(gc *GroupConfig) {
+func (g *Group) aliasHeldToConfig(gc *GroupConfig) {
 	if gc != nil && SameResources(g.Held, gc.Resources) {
 		g.Held = gc.Resources
 	}

@@ -83,8 +83,8 @@ func limitSummary(all []string) []string {
 // rollbackMarker follows the operator's name in a revision that restores an earlier configuration.
 const rollbackMarker = ", back to revision "
 
-// RollbackOperator returns the value of ConfigSet.Operator for an operator who restores the given revision.
-func RollbackOperator(operator string, revision uint64) string {
+// RollbackOperatorLabel returns the value of ConfigSet.Operator for an operator who restores the given revision.
+func RollbackOperatorLabel(operator string, revision uint64) string {
 	return fmt.Sprint(operator, rollbackMarker, revision)
 }
 

@@ -35,7 +35,7 @@ func applyFile(t *testing.T, s state.State, text, source string) state.State {
 
 // summaryOf returns the summary that a proposer would attach to the new configuration c.
 func summaryOf(s state.State, c state.Config) []string {
-	return s.Changes(&c)
+	return s.DescribeChanges(&c)
 }
 
 // TestHistory checks that the latest configurations are recorded with their operator, time and summary, that a
@@ -158,7 +158,7 @@ func TestChanges(t *testing.T) {
 		if x.old == "" {
 			old = nil
 		}
-		if got := strings.Join(state.Changes(old, read(x.new)), "; "); got != x.want {
+		if got := strings.Join(state.DescribeChanges(old, read(x.new)), "; "); got != x.want {
 			t.Errorf("from\n%sto\n%s: %q, want %q", x.old, x.new, got, x.want)
 		}
 	}
@@ -184,7 +184,7 @@ func TestChangesOfRunningGroup(t *testing.T) {
 	} {
 		x.is.Name = "app"
 		s := state.State{Revision: 1, Config: old, Groups: []state.Group{x.is}}
-		if got := strings.Join(s.Changes(&c), "; "); got != x.want {
+		if got := strings.Join(s.DescribeChanges(&c), "; "); got != x.want {
 			t.Errorf("%+v: %q", x.is, got)
 		}
 	}

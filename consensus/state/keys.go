@@ -31,8 +31,8 @@ type SealedKey struct {
 	Sealed []byte `json:"sealed,omitempty"`
 }
 
-// Newest returns the highest key ID that has been added to the ring.
-func (r *KeyRing) Newest() uint32 {
+// NewestKeyID returns the highest key ID that has been added to the ring.
+func (r *KeyRing) NewestKeyID() uint32 {
 	if len(r.Keys) == 0 {
 		return FirstKey
 	}

@@ -25,15 +25,15 @@ func (t Timing) AddressLifetime() time.Duration {
 // former owner. The lifetime is 0 for a resource that may run on several nodes. For all other resources, ok is
 // false.
 func (r ResourceConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
-	if t := r.Lifetime(); r.IP != nil || r.Filesystem != nil {
+	if t := r.RenewalLifetime(); r.IP != nil || r.Filesystem != nil {
 		return t, t > 0
 	}
 	return 0, r.Twice || r.RunsEverywhere()
 }
 
-// Lifetime returns how long one lease renewal allows the owner to keep the resource's address or to register
+// RenewalLifetime returns how long one lease renewal allows the owner to keep the resource's address or to register
 // with its disk. It returns 0 if the resource does not depend on renewals.
-func (r ResourceConfig) Lifetime() time.Duration {
+func (r ResourceConfig) RenewalLifetime() time.Duration {
 	switch {
 	case r.IP != nil:
 		return r.IP.Lifetime
@@ -74,7 +74,7 @@ func (g *Group) ExpiresAfter() (lifetime time.Duration, ok bool) {
 // it.
 func (g *Group) hasExpiringReservation(d Disk) bool {
 	matches := func(r ResourceConfig) bool {
-		return r.Filesystem != nil && r.Lifetime() > 0 && r.ID == d.Resource && r.Device() == d.Device
+		return r.Filesystem != nil && r.RenewalLifetime() > 0 && r.ID == d.Resource && r.Device() == d.Device
 	}
 	return slices.ContainsFunc(g.Held, matches) || slices.ContainsFunc(g.Dropped, matches)
 }

@@ -51,9 +51,9 @@ func (d FenceDevice) Trusted() bool {
 	return d.IPMI != nil && d.IPMI.TrustIdentity || d.Other != nil && d.Other.Trusted
 }
 
-// Options returns all settings of the device except its ID and level, as a string that is suitable for
+// OptionsKey returns all settings of the device except its ID and level, as a string that is suitable for
 // comparison.
-func (d FenceDevice) Options() string {
+func (d FenceDevice) OptionsKey() string {
 	d.ID, d.Level = "", 0
 	b, err := json.Marshal(d)
 	if err != nil {

@@ -30,7 +30,7 @@ func TestOther(t *testing.T) {
 	if ConflictingClaim(&r, &disk) != "device /dev/sdb" || !r.NeedsDrain() {
 		t.Error("the resource does not conflict with a file system on its device, or does not need a drain")
 	}
-	if got := resourceDiffs([]ResourceConfig{r}, []ResourceConfig{otherResource(flagOptions{"/run/b", true})}); got !=
+	if got := describeResourceChanges([]ResourceConfig{r}, []ResourceConfig{otherResource(flagOptions{"/run/b", true})}); got !=
 		"flag:/run/a changes (path, wide)" {
 		t.Error(got)
 	}
@@ -77,8 +77,8 @@ func TestOther(t *testing.T) {
 func TestOtherDevice(t *testing.T) {
 	a := FenceDevice{ID: "pdu-1", Level: 1, Other: NewOther("pdu", flagOptions{Path: "7"})}
 	b := FenceDevice{ID: "pdu-2", Level: 2, Other: NewOther("pdu", flagOptions{Path: "7"})}
-	if a.Kind() != "pdu" || a.Trusted() || !a.SameOptions(b) || a.Options() != b.Options() {
-		t.Errorf("%s, and %s", a.Options(), b.Options())
+	if a.Kind() != "pdu" || a.Trusted() || !a.SameOptions(b) || a.OptionsKey() != b.OptionsKey() {
+		t.Errorf("%s, and %s", a.OptionsKey(), b.OptionsKey())
 	}
 	b.Other.Trusted = true
 	if !b.Trusted() || a.SameOptions(b) || (FenceDevice{}).SameOptions(FenceDevice{}) {

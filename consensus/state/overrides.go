@@ -33,8 +33,8 @@ type Ban struct {
 	Term OverrideExpiry `json:"term,omitzero"`
 }
 
-// Ban returns the group's ban from node n, or nil.
-func (g *Group) Ban(n ids.Node) *Ban {
+// BanFrom returns the group's ban from node n, or nil.
+func (g *Group) BanFrom(n ids.Node) *Ban {
 	for i := range g.Bans {
 		if g.Bans[i].Node == n {
 			return &g.Bans[i]

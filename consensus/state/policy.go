@@ -40,7 +40,7 @@ func CheckPolicies(c *Config) *PolicyError {
 		if apart.has(i) {
 			return checkColocation(c, &c.Groups[i])
 		}
-		if n := t.yieldsToDependent(i, livelocked); n >= 0 {
+		if n := t.findDependentYieldedTo(i, livelocked); n >= 0 {
 			g, n := c.Groups[i].Name, c.Groups[n].Name
 			return &PolicyError{g, "apart", fmt.Sprintf("group %s yields to group %s ('apart'), which depends on it ('after' or 'with'): list %s under 'apart' of group %s instead", g, n, g, n)}
 		}

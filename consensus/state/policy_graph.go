@@ -237,9 +237,9 @@ func (t *policyGraph) components() []int {
 	return component
 }
 
-// yieldsToDependent returns the first group to which g yields through 'apart' although that group depends on g,
+// findDependentYieldedTo returns the first group to which g yields through 'apart' although that group depends on g,
 // directly or indirectly. It returns -1 if there is none.
-func (t *policyGraph) yieldsToDependent(g int, livelocked bitSet) int {
+func (t *policyGraph) findDependentYieldedTo(g int, livelocked bitSet) int {
 	if !livelocked.has(g) {
 		return -1
 	}

@@ -7,14 +7,14 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// PowerConflict explains why a power command for node n would conflict with another one, or returns "" if it
+// DescribePowerConflict explains why a power command for node n would conflict with another one, or returns "" if it
 // would not (rule 16). It always returns "" before format 8.
 //
 // A machine must not be switched off and on at the same time: consecutive off readings from two outlets prove
 // nothing if an earlier fence switches the first one on again. Several devices may be switched in the same
 // direction in parallel. A power-off that takes effect after its attempt has ended only costs the machine
 // another boot; see [State.LatePowerOff].
-func (s *State) PowerConflict(n ids.Node, op fencing.Op) string {
+func (s *State) DescribePowerConflict(n ids.Node, op fencing.Op) string {
 	if !s.FormatEnabled(8) {
 		return ""
 	}
@@ -23,11 +23,11 @@ func (s *State) PowerConflict(n ids.Node, op fencing.Op) string {
 		if f.Target.Node != n {
 			continue
 		}
-		if op == fencing.OpOn && f.Open() {
+		if op == fencing.OpOn && f.IsOpen() {
 			return string(n) + " is marked for fencing"
 		}
 		for _, a := range f.Attempts {
-			if a.Op != op && (a.End == 0 || a.Op == fencing.OpOn && a.mayTakeEffect() && f.SharesLevel(a.Device)) {
+			if a.Op != op && (a.End == 0 || a.Op == fencing.OpOn && a.mayTakeEffect() && f.HasOtherDevicesInLevel(a.Device)) {
 				return "a power-" + string(a.Op) + " command may still take effect on " + string(n)
 			}
 		}
@@ -35,10 +35,10 @@ func (s *State) PowerConflict(n ids.Node, op fencing.Op) string {
 	return ""
 }
 
-// SharesLevel reports whether other devices in the same level must also be off for the machine to be off. If
+// HasOtherDevicesInLevel reports whether other devices in the same level must also be off for the machine to be off. If
 // there are none, a delayed power-on is harmless, because the machine was completely off and simply boots
 // again.
-func (f *Fence) SharesLevel(device string) bool {
+func (f *Fence) HasOtherDevicesInLevel(device string) bool {
 	d := (&NodeConfig{Fence: f.Devices}).Device(device)
 	return d != nil && slices.ContainsFunc(f.Devices, func(o FenceDevice) bool { return o.ID != d.ID && o.Level == d.Level })
 }
@@ -60,9 +60,9 @@ func (a Attempt) mayTakeEffect() bool {
 // MayStillPowerOff reports whether a is a power-off attempt whose command may still take effect.
 func (a Attempt) MayStillPowerOff() bool { return a.Op == fencing.OpOff && a.mayTakeEffect() }
 
-// Unsettled reports whether the leader must still wait for attempt a to end or for its command to expire.
+// IsAttemptUnsettled reports whether the leader must still wait for attempt a to end or for its command to expire.
 // Before format 8, a power-on command is considered finished as soon as its attempt has ended.
-func (s *State) Unsettled(a Attempt) bool {
+func (s *State) IsAttemptUnsettled(a Attempt) bool {
 	return a.End == 0 || a.MayStillPowerOff() || s.FormatEnabled(8) && a.mayTakeEffect()
 }
 
@@ -86,7 +86,7 @@ func (s *State) HasPendingPowerOff(n ids.Node) bool {
 // another boot has announced itself or the power was restored. It is always false before format 8.
 func (s *State) hasTargetRestarted(f *Fence) bool {
 	n := s.Node(f.Target.Node)
-	return s.FormatEnabled(8) && !f.Open() && n != nil && (n.Up.Boot != f.Target.Boot ||
+	return s.FormatEnabled(8) && !f.IsOpen() && n != nil && (n.Up.Boot != f.Target.Boot ||
 		slices.ContainsFunc(f.Attempts, func(a Attempt) bool { return a.Report != nil && a.Report.Outcome == fencing.OutcomeOn }))
 }
 

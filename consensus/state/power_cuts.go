@@ -52,7 +52,7 @@ func (n *Node) LastPowerCut(device string) *PowerCut {
 // recordPowerCuts updates Node.Cuts from the attempts of a confirmed fence.
 func (c applyContext) recordPowerCuts(fence uint64) {
 	f := c.s.Fence(fence)
-	if !c.formatEnabled(7) || f.Open() {
+	if !c.formatEnabled(7) || f.IsOpen() {
 		return
 	}
 	n, nc := c.s.Node(f.Target.Node), c.s.Config.Node(f.Target.Node)

@@ -279,7 +279,7 @@ func (g generator) command() state.Command {
 			next := state.Authority{Generation: g.s.CA.Generation + uint32(pick(g, 1, 1, 0)), Fingerprint: pick(g, scenario.Hash("a"), g.text())}
 			return state.CARotate{Authority: next, Operator: g.text()}
 		}
-		return state.KeyRotate{Step: pick(g, state.KeyOffer, state.KeyUse, state.KeyUse, state.KeyDrop, state.KeyDrop, "x"), ID: g.s.Keys.Newest() + uint32(pick(g, 0, 0, 1)),
+		return state.KeyRotate{Step: pick(g, state.KeyOffer, state.KeyUse, state.KeyUse, state.KeyDrop, state.KeyDrop, "x"), ID: g.s.Keys.NewestKeyID() + uint32(pick(g, 0, 0, 1)),
 			Sealed: []byte(pick(g, "k", g.text())), CA: g.s.CA.Generation, Held: pick(g, []ids.Node{"n1", "n2", "n3"}, []ids.Node{g.node()}), Operator: g.text()}
 	}
 	return nil

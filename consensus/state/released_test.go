@@ -8,7 +8,7 @@ func TestFormatsOfCommands(t *testing.T) {
 	if Format < ReleasedFormat {
 		t.Errorf("format %d is older than that of the newest release", Format)
 	}
-	if kind := LogKinds(8) - 1; kind != 48 {
+	if kind := RequiredLogKinds(8) - 1; kind != 48 {
 		t.Errorf("format 8 ends with command %d, but was released with 48 commands; raise Format for a new command", kind)
 	}
 	for i, k := range commands {
@@ -26,21 +26,21 @@ func TestFormatsOfCommands(t *testing.T) {
 	}
 }
 
-// TestLogKinds checks that the values of LogKinds let release 0.1.0 read its own logs, but not those of a later
+// TestLogKinds checks that the values of RequiredLogKinds let release 0.1.0 read its own logs, but not those of a later
 // format.
 func TestLogKinds(t *testing.T) {
 	for format, reads := range map[int]bool{1: true, 7: true, 8: false} {
-		if got := LogKinds(format); got <= 40 != reads {
+		if got := RequiredLogKinds(format); got <= 40 != reads {
 			t.Errorf("LogKinds(%d) = %d, want at most 40 (the limit of release 0.1.0) up to format 7 and more afterward", format, got)
 		}
 	}
-	if LogKinds(0) != 33 || LogKinds(1) != 33 || LogKinds(7) != 40 {
+	if RequiredLogKinds(0) != 33 || RequiredLogKinds(1) != 33 || RequiredLogKinds(7) != 40 {
 		t.Error("LogKinds changed for a released format: want 33 for formats 0 and 1, and 40 for format 7")
 	}
 	if firstVersionByFormat[Format] == "" {
 		t.Errorf("firstVersionByFormat has no version for format %d", Format)
 	}
-	if LogKinds(Format) < LogKinds(Format-1) {
+	if RequiredLogKinds(Format) < RequiredLogKinds(Format-1) {
 		t.Error("LogKinds is smaller for the newest format than for the previous one")
 	}
 }

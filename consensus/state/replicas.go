@@ -116,9 +116,9 @@ func (s *State) Replica(r ids.Resource) *Replica {
 	return &s.Replicas[i]
 }
 
-// Copy returns the report of the latest boot of node n on its replica of r, or nil if that boot has not
+// LatestReplicaReport returns the report of the latest boot of node n on its replica of r, or nil if that boot has not
 // reported.
-func (s *State) Copy(r ids.Resource, n ids.Node) *Copy {
+func (s *State) LatestReplicaReport(r ids.Resource, n ids.Node) *Copy {
 	x, node := s.Replica(r), s.Node(n)
 	if x == nil || node == nil {
 		return nil
@@ -160,7 +160,7 @@ func (s *State) PromotionCandidates(g *GroupConfig, r ids.Resource) (nodes, unre
 	}
 	var claims []*Copy
 	for _, n := range g.Nodes {
-		switch c := s.Copy(r, n); {
+		switch c := s.LatestReplicaReport(r, n); {
 		case c == nil && s.Node(n) != nil, c != nil && c.Is == CopyFailed && c.Origin == "":
 			unreported = append(unreported, n)
 		case c != nil && c.Origin != "":
@@ -180,10 +180,10 @@ func (s *State) PromotionCandidates(g *GroupConfig, r ids.Resource) (nodes, unre
 	return nodes, nil
 }
 
-// MissingWrites returns a resource of g whose replica on node n may lack acknowledged writes, and the record of
+// OutOfSyncResource returns a resource of g whose replica on node n may lack acknowledged writes, and the record of
 // that. If there are several, it returns the one that has been out of sync longest. The record is nil if the
 // node has all of the group's data.
-func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {
+func (s *State) OutOfSyncResource(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {
 	var which ids.Resource
 	var oldest *OutOfSyncNode
 	for i := range g.Resources {
@@ -234,7 +234,7 @@ func (b OutOfSyncNode) DescribeLoss() string {
 func (s *State) DataLoss(r ids.Resource, n ids.Node) (number uint64, cost string) {
 	x := s.Replica(r)
 	b := x.OutOfSyncRecord(n)
-	if c := s.Copy(r, n); c == nil || c.Is != CopyLost {
+	if c := s.LatestReplicaReport(r, n); c == nil || c.Is != CopyLost {
 		return b.Since, b.DescribeLoss()
 	}
 	if s.FormatEnabled(9) {

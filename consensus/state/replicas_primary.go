@@ -59,7 +59,7 @@ func (s *State) isUnexpectedPrimary(g *Group, x *Replica, c *Copy) bool {
 	if x.Version == 0 {
 		return false // Before the first grant, PromotionCandidates chooses among the primaries.
 	}
-	if !c.Primary || c.After != g.LastEpoch || c.Node == g.Owner.Node || s.Copy(x.Resource, c.Node) == nil {
+	if !c.Primary || c.After != g.LastEpoch || c.Node == g.Owner.Node || s.LatestReplicaReport(x.Resource, c.Node) == nil {
 		return false
 	}
 	if gc := s.Config.Group(g.Name); gc == nil || !slices.Contains(gc.Nodes, c.Node) {
@@ -68,16 +68,16 @@ func (s *State) isUnexpectedPrimary(g *Group, x *Replica, c *Copy) bool {
 	return !s.IsMarkedForFencing(c.Node, c.Boot) || s.OpenFence(c.Node, c.Boot) != nil
 }
 
-// PrimaryElsewhere returns a reason not to grant a group to node n if n would promote its replica while another
+// PrimaryElsewhereReason returns a reason not to grant a group to node n if n would promote its replica while another
 // node reports that it is a primary. It returns the zero Reason otherwise.
-func (s *State) PrimaryElsewhere(gc *GroupConfig, n ids.Node) reason.Reason {
+func (s *State) PrimaryElsewhereReason(gc *GroupConfig, n ids.Node) reason.Reason {
 	g := s.Group(gc.Name)
 	for i := range gc.Resources {
 		r := &gc.Resources[i]
 		if r.Copies != Promoted {
 			continue
 		}
-		if own := s.Copy(r.ID, n); own != nil && own.Primary && own.After == g.LastEpoch {
+		if own := s.LatestReplicaReport(r.ID, n); own != nil && own.Primary && own.After == g.LastEpoch {
 			continue // The node would adopt its own primary, after which the other one is demoted.
 		}
 		if c := s.UnexpectedPrimary(g, r.ID, n); c != nil {
@@ -87,9 +87,9 @@ func (s *State) PrimaryElsewhere(gc *GroupConfig, n ids.Node) reason.Reason {
 	return reason.Reason{}
 }
 
-// carryPrimaries keeps the reports of unexpected primaries valid across a grant, which is about to change the
+// preserveUnexpectedPrimaries keeps the reports of unexpected primaries valid across a grant, which is about to change the
 // group's latest epoch.
-func (c applyContext) carryPrimaries(gc *GroupConfig) {
+func (c applyContext) preserveUnexpectedPrimaries(gc *GroupConfig) {
 	if !c.formatEnabled(9) {
 		return
 	}

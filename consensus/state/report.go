@@ -42,11 +42,11 @@ func (s *State) Reporter(cmd Command) ids.Node {
 	case selfReport:
 		return cmd.reporter(s)
 	}
-	return Author(cmd)
+	return ReplicaCommandAuthor(cmd)
 }
 
-// Author returns the node on whose behalf a replica issues a command, or "" if replicas do not issue that command.
-func Author(cmd Command) ids.Node {
+// ReplicaCommandAuthor returns the node on whose behalf a replica issues a command, or "" if replicas do not issue that command.
+func ReplicaCommandAuthor(cmd Command) ids.Node {
 	if c, ok := cmd.(interface{ Author() ids.Node }); ok {
 		return c.Author()
 	}
@@ -73,7 +73,7 @@ func (s *State) ReflectsReport(cmd Command, inc ids.Incarnation) bool {
 	case selfReport:
 		return cmd.isReflected(s, inc)
 	}
-	return Author(cmd) == "" // A replica waits for the entry itself, not for its effect.
+	return ReplicaCommandAuthor(cmd) == "" // A replica waits for the entry itself, not for its effect.
 }
 
 // IsRedundantReport reports whether the leader need not propose a report, because s already reflects it.

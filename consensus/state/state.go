@@ -329,8 +329,8 @@ type Fence struct {
 	DoneAt    int64     `json:"done_at"` // time of the confirmation in Unix ms; display only
 }
 
-// Open reports whether the fence has not been confirmed yet.
-func (f *Fence) Open() bool { return f.Confirmed == 0 }
+// IsOpen reports whether the fence has not been confirmed yet.
+func (f *Fence) IsOpen() bool { return f.Confirmed == 0 }
 
 // Attempt records one attempt by one node, the executor, to switch the power with one fence device.
 type Attempt struct {
@@ -448,7 +448,7 @@ func (s *State) Fence(id uint64) *Fence {
 func (s *State) OpenFence(n ids.Node, b ids.Boot) *Fence {
 	for i := range s.Fences {
 		f := &s.Fences[i]
-		if f.Open() && f.Target.Node == n && f.Target.Boot == b {
+		if f.IsOpen() && f.Target.Node == n && f.Target.Boot == b {
 			return f
 		}
 	}

@@ -21,9 +21,9 @@ type StopFence struct {
 	Why   string   `json:"why"`
 }
 
-// noteStopFence sets g.Fenced if g's own failed stop, or its "on_fail: fence" policy, was the reason for the
+// markFencedByOwnFailure sets g.Fenced if g's own failed stop, or its "on_fail: fence" policy, was the reason for the
 // confirmed fence f.
-func (c applyContext) noteStopFence(f *Fence, g *Group) {
+func (c applyContext) markFencedByOwnFailure(f *Fence, g *Group) {
 	if !c.formatEnabled(7) || (f.Reason.Code != reason.StopFailed && f.Reason.Code != reason.FailedFence) ||
 		f.Reason.Get("group") != string(g.Name) {
 		return

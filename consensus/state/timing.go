@@ -52,9 +52,9 @@ type Timing struct {
 	WatchdogMargin time.Duration `json:"watchdog_margin,omitempty"`
 }
 
-// LostTimeout returns D_lost = L + 2h, the age of an owner's latest lease renewal at which the owner is
+// OwnerLostTimeout returns D_lost = L + 2h, the age of an owner's latest lease renewal at which the owner is
 // considered lost even though it still sends heartbeats (consensus/DESIGN.md, rule 20).
-func (t Timing) LostTimeout() time.Duration { return t.Lease + 2*t.Renew }
+func (t Timing) OwnerLostTimeout() time.Duration { return t.Lease + 2*t.Renew }
 
 // TwoNodeLeaderGrace returns how long the leader of a two-node cluster keeps its leadership without a response
 // from its peer, so that no election is needed once it has obtained the witness vote. It makes no decisions
@@ -194,8 +194,8 @@ func CheckTiming(t Timing) error {
 		{"failed transfer: renew + grant + 2 x raft election + retry <= lease - stop budget",
 			t.Renew + t.GrantLatency + 2*t.RaftElection + t.Retry, t.Lease - t.StopBudget},
 		{"renew + grant + election + retry + disk stall <= lost (lease + 2 x renew)",
-			t.maxRenewalTime(), t.LostTimeout()},
-		{"restart_grace <= lost - renew - grant", t.RestartGrace, t.LostTimeout() - t.Renew - t.GrantLatency},
+			t.maxRenewalTime(), t.OwnerLostTimeout()},
+		{"restart_grace <= lost - renew - grant", t.RestartGrace, t.OwnerLostTimeout() - t.Renew - t.GrantLatency},
 	}
 	for _, d := range []struct {
 		name string

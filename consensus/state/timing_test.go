@@ -20,8 +20,8 @@ func TestTimingProfiles(t *testing.T) {
 		if err := state.CheckTiming(p); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if p.LostTimeout() != lost || p.Profile != name {
-			t.Errorf("%s: LostTimeout() = %v, want %v", name, p.LostTimeout(), lost)
+		if p.OwnerLostTimeout() != lost || p.Profile != name {
+			t.Errorf("%s: LostTimeout() = %v, want %v", name, p.OwnerLostTimeout(), lost)
 		}
 	}
 	if _, err := state.Profile("brave"); err == nil {
@@ -41,7 +41,7 @@ func TestTimingInequalities(t *testing.T) {
 		"dead <= initial_dead":            func(x *state.Timing) { x.InitialDead = x.Dead - 1 },
 		"dead <= restart_grace":           func(x *state.Timing) { x.RestartGrace = x.Dead - 1 },
 		"renew + grant + election + retry + disk stall <= lease - stop budget":     func(x *state.Timing) { x.StopBudget = x.Lease - 2*time.Second },
-		"restart_grace <= lost - renew - grant":                                    func(x *state.Timing) { x.RestartGrace = x.LostTimeout() },
+		"restart_grace <= lost - renew - grant":                                    func(x *state.Timing) { x.RestartGrace = x.OwnerLostTimeout() },
 		"interval is 0s: it must be more than 0":                                   func(x *state.Timing) { x.Interval = 0 },
 		"lease is 2562047h47m16.854775807s: it must be more than 0 and at most 1h": func(x *state.Timing) { x.Lease = 1<<63 - 1 },
 		"drain is -1ns": func(x *state.Timing) { x.Drain = -1 },
@@ -68,8 +68,8 @@ func TestTimingImplied(t *testing.T) {
 		if transfer := p.Renew + p.GrantLatency + 2*p.RaftElection + p.Retry; transfer >= need {
 			t.Errorf("%s: a failed leadership transfer takes %v, want less than a disk stall plus an election (%v)", name, transfer, need)
 		}
-		if need > p.Lease-p.StopBudget || p.LostTimeout() <= p.Lease {
-			t.Errorf("%s: worst-case renewal = %v, lease = %v, lost timeout = %v; want renewal + stop budget <= lease < lost timeout", name, need, p.Lease, p.LostTimeout())
+		if need > p.Lease-p.StopBudget || p.OwnerLostTimeout() <= p.Lease {
+			t.Errorf("%s: worst-case renewal = %v, lease = %v, lost timeout = %v; want renewal + stop budget <= lease < lost timeout", name, need, p.Lease, p.OwnerLostTimeout())
 		}
 	}
 }

@@ -62,10 +62,10 @@ var doubtOverridable = map[reason.Code]bool{
 	reason.WatchdogUnverified: false,
 }
 
-// Admissible reports whether the watchdog's bound is acceptable as evidence that a node is down. If it is not,
+// IsAdmissibleEvidence reports whether the watchdog's bound is acceptable as evidence that a node is down. If it is not,
 // why lists the doubts that prevent it. acceptAny also accepts software and virtual watchdogs (see
 // EvidenceAny). A nil watchdog is not admissible.
-func (w *Watchdog) Admissible(acceptAny bool) (ok bool, why []reason.Code) {
+func (w *Watchdog) IsAdmissibleEvidence(acceptAny bool) (ok bool, why []reason.Code) {
 	if w == nil {
 		return false, nil
 	}
@@ -142,7 +142,7 @@ func (c applyContext) pinWatchdogBound(f *Fence, n *Node) {
 		return
 	}
 	f.Watchdog, f.WatchdogAny = n.Watchdog.clone(), c.s.Config.WatchdogEvidence == EvidenceAny
-	if ok, _ := f.Watchdog.Admissible(f.WatchdogAny); !ok || n.Guard == nil || len(f.Groups) == 0 {
+	if ok, _ := f.Watchdog.IsAdmissibleEvidence(f.WatchdogAny); !ok || n.Guard == nil || len(f.Groups) == 0 {
 		return
 	}
 	t := c.s.Config.Timing
@@ -171,7 +171,7 @@ func whyWatchdogUnproven(f *Fence, ev Evidence) string {
 	if f.Bound <= 0 || f.Watchdog == nil {
 		return "the node has no watchdog that can be used for fencing"
 	}
-	if ok, _ := f.Watchdog.Admissible(f.WatchdogAny); !ok {
+	if ok, _ := f.Watchdog.IsAdmissibleEvidence(f.WatchdogAny); !ok {
 		return "its watchdog is not of a kind that is accepted for fencing"
 	}
 	switch {

@@ -68,6 +68,6 @@ func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		}
 		res.ID, res.Copies, res.Monitor = resourceID(name), state.Promoted, monitorInterval
 		res.Other = state.NewOther("drbd", options{name})
-		res.Other.Claims = []state.Claim{state.ClaimDRBD(name)}
+		res.Other.Claims = []state.Claim{state.DRBDClaim(name)}
 	}
 }

@@ -103,7 +103,7 @@ func (f *Filesystem) deviceClaims(d devno, head deviceHead) []state.Claim {
 	if uuid == "" {
 		return claims
 	}
-	uuidClaim := state.ClaimUUID(uuid)
+	uuidClaim := state.FilesystemUUIDClaim(uuid)
 	uuidClaim.Shared = slices.ContainsFunc(claims, func(k state.Claim) bool { return !k.Shared })
 	return append([]state.Claim{uuidClaim}, claims...)
 }

@@ -21,7 +21,7 @@ func TestRealDeviceClaims(t *testing.T) {
 		t.Run(fsType, func(t *testing.T) {
 			_, node, _ := newLoopFilesystem(t, fsType, 320<<20, args, "")
 			names, err := DeviceClaims(timeoutContext(t, testTimeout), node)
-			if err != nil || len(names) == 0 || names[0] != state.ClaimUUID(uuid) {
+			if err != nil || len(names) == 0 || names[0] != state.FilesystemUUIDClaim(uuid) {
 				t.Errorf("%s is %v: %v", node, names, err)
 			}
 		})

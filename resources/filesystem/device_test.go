@@ -134,7 +134,7 @@ func TestStartClaimsDisk(t *testing.T) {
 		if topMount(f.table, "/webdata") != nil || f.fsckRuns != 0 {
 			t.Errorf("the disk was mounted or checked (%d fsck runs) although the cluster refused the claim", f.fsckRuns)
 		}
-		uuid := state.ClaimUUID("30313233-3435-3637-3839-616263646566")
+		uuid := state.FilesystemUUIDClaim("30313233-3435-3637-3839-616263646566")
 		uuid.Shared = true // A copy of disk 7 has the same UUID.
 		want := []state.Claim{uuid, {What: "disk 7"}}
 		if !slices.Equal(claimed, want) {

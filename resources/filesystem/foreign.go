@@ -51,7 +51,7 @@ func (f *Filesystem) compareWithLog(d devno, head deviceHead) (same, known bool)
 func compareClaims(a, b []state.Claim, byUUID bool) (same, known bool) {
 	fsType := func(list []state.Claim) (out []state.Claim) {
 		for _, c := range list {
-			if isUUID := strings.HasPrefix(c.What, state.ClaimUUID("").What); isUUID == byUUID && (byUUID || !c.Shared) {
+			if isUUID := strings.HasPrefix(c.What, state.FilesystemUUIDClaim("").What); isUUID == byUUID && (byUUID || !c.Shared) {
 				out = append(out, c)
 			}
 		}

@@ -96,7 +96,7 @@ func TestRealStopOwn(t *testing.T) {
 		known  []state.Claim
 		listed bool
 		stays  bool
-	}{{nil, false, true}, {own, false, true}, {[]state.Claim{state.ClaimUUID("7")}, true, true}, {own, true, false}} {
+	}{{nil, false, true}, {own, false, true}, {[]state.Claim{state.FilesystemUUIDClaim("7")}, true, true}, {own, true, false}} {
 		known = x.known
 		checkError(t, r.StopOwn(timeoutContext(t, testTimeout), x.listed), "")
 		if is := procMountsContains(t, node+" "+point+" ext4"); is != x.stays || x.stays && user.Process.Signal(syscall.Signal(0)) != nil {

@@ -18,7 +18,7 @@ func TestStopOwn(t *testing.T) {
 		}
 		return out
 	}
-	uuid := func(u string) string { return state.ClaimUUID(u).What }
+	uuid := func(u string) string { return state.FilesystemUUIDClaim(u).What }
 	const theirs = "/dev/vdb (ext4) is mounted on /webdata"
 	for name, x := range map[string]struct {
 		set        func(f *fakeSystem)

@@ -98,7 +98,7 @@ func (f *Filesystem) mountRemote(ctx context.Context) error {
 		return fmt.Errorf("cannot resolve the server %s of %s on this node: %w", server, f.opt.Device, err)
 	}
 	_, dir, _ := parseExport(f.opt.Device)
-	claim := state.ClaimExport(addr.String(), dir, f.flags&unix.MS_RDONLY != 0)
+	claim := state.ExportClaim(addr.String(), dir, f.flags&unix.MS_RDONLY != 0)
 	if err := f.claimInCluster(ctx, mountedDevice{claims: []state.Claim{claim}}); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}

@@ -29,7 +29,7 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 	for i := range s.Alerts.Messages {
 		m := &s.Alerts.Messages[i]
 		for _, d := range m.Deliveries {
-			k, t := deliveryKey{m.ID, d.Target}, s.Config.Alert(d.Target)
+			k, t := deliveryKey{m.ID, d.Target}, s.Config.AlertTarget(d.Target)
 			if d.State != state.DeliveryPending || t == nil {
 				continue
 			}
@@ -62,7 +62,7 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 				l.Late = max(age, time.Second)
 				r.composer.ResolveStaleItems(&s, &l)
 			}
-			if t.KeepsIncidents() && w.outcome == nil && l.ShouldDefer() {
+			if t.TracksOpenIncidents() && w.outcome == nil && l.ShouldDefer() {
 				continue
 			}
 			r.busy[d.Target], r.remindAt[d.Target] = true, now+reminderInterval
@@ -76,7 +76,9 @@ func (r *Notifier) startDeliveries(ctx context.Context, others []ids.Node) {
 // needsOrderedDelivery reports whether a target must receive its messages in order, except for those that it
 // refuses. Otherwise, a resolution that arrives after the next occurrence of the problem would close that
 // occurrence. Targets that keep incidents are exempt, because each incident has its own key.
-func needsOrderedDelivery(t *state.AlertTarget) bool { return t.Webhook != nil && !t.KeepsIncidents() }
+func needsOrderedDelivery(t *state.AlertTarget) bool {
+	return t.Webhook != nil && !t.TracksOpenIncidents()
+}
 
 // reminderInterval is how often the open incidents are sent to Alertmanager again, which forgets all alerts
 // when it restarts.
@@ -220,7 +222,7 @@ func (r *Notifier) Conditions() []plan.Condition {
 	failing := map[string]string{}
 	for _, m := range s.Alerts.Messages { // The newest outcome takes precedence.
 		for _, d := range m.Deliveries {
-			if delete(failing, d.Target); d.State == state.DeliveryGivenUp && s.Config.Alert(d.Target) != nil {
+			if delete(failing, d.Target); d.State == state.DeliveryGivenUp && s.Config.AlertTarget(d.Target) != nil {
 				failing[d.Target] = d.Why
 			}
 		}

@@ -104,7 +104,7 @@ func (r *Notifier) resolveLeaderlessAlert(ctx context.Context, s *state.State, n
 	if !o.resolving {
 		o.resolving = true
 		for i := range s.Config.Alerts {
-			if t := &s.Config.Alerts[i]; t.KeepsIncidents() {
+			if t := &s.Config.Alerts[i]; t.TracksOpenIncidents() {
 				o.needsResolution[t.ID] = true
 			}
 		}

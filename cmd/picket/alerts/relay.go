@@ -91,7 +91,7 @@ func (r *Notifier) handleRelay(ctx context.Context, body []byte) string {
 		return relayUnsent
 	}
 	s := r.State()
-	t, at := s.Config.Alert(q.Target), slices.IndexFunc(s.Alerts.Messages, func(m state.AlertMessage) bool { return m.ID == q.Message })
+	t, at := s.Config.AlertTarget(q.Target), slices.IndexFunc(s.Alerts.Messages, func(m state.AlertMessage) bool { return m.ID == q.Message })
 	if t == nil || t.Mail == nil && t.Webhook == nil || at < 0 {
 		return relayUnsent
 	}

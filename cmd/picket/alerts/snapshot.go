@@ -83,7 +83,7 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 	}
 	for i := range v.State.Fences {
 		f := &v.State.Fences[i]
-		if f.Open() {
+		if f.IsOpen() {
 			snap.Moving = true
 		} else if f.Confirmed > v.State.Alerts.Told && f.Confirmed <= upTo && f.Drill == "" {
 			snap.Happened = append(snap.Happened, fenceItem(f))

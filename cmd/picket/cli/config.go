@@ -268,7 +268,7 @@ func changesBetween(from, to diffSide) ([]string, error) {
 		}
 		old = &a.Config
 	}
-	return append([]string{}, state.Changes(old, &b.Config)...), nil
+	return append([]string{}, state.DescribeChanges(old, &b.Config)...), nil
 }
 
 // parseRevision parses a revision number, or returns a usage error.

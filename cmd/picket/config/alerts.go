@@ -60,7 +60,7 @@ func (r *clusterReader) readAlerts(f field) {
 	}
 	for _, it := range items {
 		for _, t := range r.readAlertEntry(it) {
-			if r.cfg.Alert(t.ID) != nil {
+			if r.cfg.AlertTarget(t.ID) != nil {
 				r.fail(it, "remove one", "alerts lists the target %s twice", clip(state.RedactTargets(t.ID)))
 				return
 			}

@@ -73,10 +73,10 @@ func (t *prefixBuffer) String() string { return string(t.b) }
 
 // Check verifies that this program could start the node, and returns the program's version. It reads every file
 // that a start reads before the node joins the cluster. It leaves nothing behind and does not depend on a
-// running daemon. logKinds is the state.LogKinds of the running daemon's Raft log, or 0 if no daemon is
+// running daemon. logKinds is the state.RequiredLogKinds of the running daemon's Raft log, or 0 if no daemon is
 // running.
 func Check(p config.Paths, logKinds int) (string, error) {
-	if known := state.LogKinds(state.Format); logKinds > known {
+	if known := state.RequiredLogKinds(state.Format); logKinds > known {
 		return "", fmt.Errorf("this binary (%s) %s: it supports %d kinds of Raft log entries, but the log may contain %d",
 			node.Version, node.LogTooNewMessage, known, logKinds)
 	}

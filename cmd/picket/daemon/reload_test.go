@@ -36,10 +36,10 @@ func TestCheck(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if v, err := Check(paths, state.LogKinds(state.Format)); err != nil || v != node.Version {
+	if v, err := Check(paths, state.RequiredLogKinds(state.Format)); err != nil || v != node.Version {
 		t.Errorf("%q, %v", v, err)
 	}
-	if _, err := Check(paths, state.LogKinds(state.Format)+1); err == nil ||
+	if _, err := Check(paths, state.RequiredLogKinds(state.Format)+1); err == nil ||
 		!strings.Contains(err.Error(), "older than the one that runs") {
 		t.Errorf("unsupported log entries: %v", err)
 	}

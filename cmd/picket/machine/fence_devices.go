@@ -130,7 +130,7 @@ func (d *FenceDevices) passedLastCheck(node ids.Node, x state.FenceDevice) bool 
 
 // checkInputsOf returns the current inputs for a check of the given device.
 func checkInputsOf(s state.State, node ids.Node, d state.FenceDevice) checkInputs {
-	x := checkInputs{options: d.Options(), secretStamps: fileStamps(devices.InfoOf(d).Secrets), revision: s.Revision}
+	x := checkInputs{options: d.OptionsKey(), secretStamps: fileStamps(devices.InfoOf(d).Secrets), revision: s.Revision}
 	if n := s.Node(node); n != nil {
 		x.boot = n.Up.Boot
 	}
@@ -277,7 +277,7 @@ func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gat
 			params.Boot = f.Target.Boot
 		}
 		d.mu.Lock()
-		params = d.recordFor(p.Node, p.Device.ID).addHistory(p.Device.Options(), params)
+		params = d.recordFor(p.Node, p.Device.ID).addHistory(p.Device.OptionsKey(), params)
 		d.mu.Unlock()
 		dev := d.opts.Device(p.Device, params)
 		r = dev.Power(ctx, p.Op, gate)
@@ -366,7 +366,7 @@ func (d *FenceDevices) seenAliveFunc(node ids.Node) func(context.Context) bool {
 			return true
 		}
 		for i := range s.Fences {
-			if f := &s.Fences[i]; f.Open() && f.Target.Node == node && f.ID < self.Up.Gen {
+			if f := &s.Fences[i]; f.IsOpen() && f.Target.Node == node && f.ID < self.Up.Gen {
 				return true
 			}
 		}

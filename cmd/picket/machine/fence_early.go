@@ -75,7 +75,7 @@ func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 	}
 	ctx, cancel := context.WithCancel(d.opts.Context)
 	e.cancel, rec.early, rec.lastEarlyLogin = cancel, e, e.startedAt
-	e.params = rec.addHistory(x.Options(), device.Params{
+	e.params = rec.addHistory(x.OptionsKey(), device.Params{
 		Node:        node,
 		UUID:        func() string { return e.uuid },
 		Log:         d.opts.Log,

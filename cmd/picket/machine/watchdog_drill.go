@@ -162,7 +162,7 @@ func checkNodeIdle(s state.State, name ids.Node) error {
 			"%s has the only in-sync replica of %s", name, last)
 	}
 	for i := range s.Fences {
-		if f := &s.Fences[i]; f.Open() {
+		if f := &s.Fences[i]; f.IsOpen() {
 			return refuse(reason.RefusedOpen, "wait for it to finish; to check, run: picket fence history", "cannot start a drill while %s is being fenced", f.Target.Node)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 func (a *CAManager) Rotate(ctx context.Context, operator string) (control.Answer, error) {
 	s := a.State()
 	if !s.FormatEnabled(8) {
-		return control.Answer{}, cluster.Refusal(s.TooNewReason("CA rotation", 8))
+		return control.Answer{}, cluster.Refusal(s.FormatNotEnabledReason("CA rotation", 8))
 	}
 	ca, err := a.CA().NewSuccessor(s.CA.Generation+1, a.Now())
 	if err != nil {

@@ -183,7 +183,7 @@ func (ks *KeyManager) Ring() pki.Ring {
 // proposeNewKey starts a rotation by proposing a new random key, sealed under the CA. It returns the key's ID.
 func (ks *KeyManager) proposeNewKey(ctx context.Context, operator string) (uint32, error) {
 	s := ks.State()
-	id := s.Keys.Newest() + 1
+	id := s.Keys.NewestKeyID() + 1
 	key, err := pki.NewHeartbeatKey()
 	if err != nil {
 		return id, err
@@ -261,7 +261,7 @@ func (ks *KeyManager) advanceRotation(ctx context.Context, s state.State, queryH
 		_, err := ks.proposeNewKey(ctx, "picket: a former node knows the old key")
 		return err
 	}
-	cmd := state.KeyRotate{Step: state.KeyUse, ID: s.Keys.Newest()}
+	cmd := state.KeyRotate{Step: state.KeyUse, ID: s.Keys.NewestKeyID()}
 	if s.Keys.Use == cmd.ID {
 		cmd.Step = state.KeyDrop
 	}
@@ -320,6 +320,6 @@ func (ks *KeyManager) Conditions(s state.State) []plan.Condition {
 		return nil
 	}
 	return []plan.Condition{
-		{Reason: reason.New(reason.KeyRotating, "id", fmt.Sprint(s.Keys.Newest()), "nodes", strings.Join(w, ", "))},
+		{Reason: reason.New(reason.KeyRotating, "id", fmt.Sprint(s.Keys.NewestKeyID()), "nodes", strings.Join(w, ", "))},
 	}
 }

@@ -109,7 +109,7 @@ func (adm *Admission) checkReplaceable(ctx context.Context, s state.State, old *
 		return fmt.Errorf("%s is a %s of this cluster: to replace it, join with --role %s", name, old.Role, old.Role)
 	}
 	if owned := s.OwningBoots(old.Name); len(owned) > 0 ||
-		slices.ContainsFunc(s.Fences, func(f state.Fence) bool { return f.Open() && f.Target.Node == old.Name }) {
+		slices.ContainsFunc(s.Fences, func(f state.Fence) bool { return f.IsOpen() && f.Target.Node == old.Name }) {
 		return temporaryError{fmt.Errorf("%s may still be running groups, because its previous system is not confirmed down (see picket status): power off this machine, run 'picket fence confirm %s' on another node, then power it on and join again", name, name)}
 	}
 	// Apply both commands to a copy of the state first, so that nothing is proposed that the state machine

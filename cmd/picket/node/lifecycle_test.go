@@ -221,7 +221,7 @@ func (tc *testCluster) checkBlackoutRecovery() {
 		return len(s.Groups) == 2
 	})
 	for _, f := range tc.waitForSameState().Fences {
-		if f.Open() || f.Evidence.Kind != state.Rebooted || len(f.Attempts) > 0 {
+		if f.IsOpen() || f.Evidence.Kind != state.Rebooted || len(f.Attempts) > 0 {
 			t.Errorf("fence %+v", f)
 		}
 	}

@@ -102,12 +102,12 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 		return control.Answer{}, err
 	}
 	s := r.State()
-	version, err := r.Trial(ctx, state.LogKinds(s.Format))
+	version, err := r.Trial(ctx, state.RequiredLogKinds(s.Format))
 	if err != nil && strings.Contains(err.Error(), LogTooNewMessage) {
 		return control.Answer{}, control.Refused(
 			"",
 			"cannot reload into the installed picket binary: it "+LogTooNewMessage+" and cannot read this cluster's Raft log, so a downgrade to it is not possible",
-			"install picket "+s.OldestVersion()+" or later; the current daemon keeps running",
+			"install picket "+s.OldestCompatibleVersion()+" or later; the current daemon keeps running",
 		)
 	}
 	if errors.Is(err, ErrNoLauncher) {
@@ -183,7 +183,7 @@ func (r *Reloader) checkNotFencing() error {
 	for i := range s.Fences {
 		f := &s.Fences[i]
 		executing := slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 && a.Executor == r.Self() })
-		if executing || (f.Open() && r.Leads()) {
+		if executing || (f.IsOpen() && r.Leads()) {
 			return control.Refused(
 				"",
 				fmt.Sprintf("this node is currently fencing %s", f.Target.Node),

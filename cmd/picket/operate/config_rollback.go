@@ -33,6 +33,6 @@ func runRollback(ctx context.Context, r *Operations, op control.Operation) (cont
 			fmt.Sprintf("the text of revision %d is no longer stored", op.Target), "apply your own copy of the file: picket apply FILE")
 	}
 	op.File, op.Text = fmt.Sprintf("revision %d", op.Target), old.Source
-	op.Operator = state.RollbackOperator(op.Operator, op.Target)
+	op.Operator = state.RollbackOperatorLabel(op.Operator, op.Target)
 	return runApply(ctx, r, op)
 }

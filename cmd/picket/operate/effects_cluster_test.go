@@ -213,7 +213,7 @@ func (w *simCluster) reportReplicas() {
 	for _, conf := range w.state.Config.Groups {
 		for _, r := range conf.Resources {
 			for _, n := range conf.Nodes {
-				node, g, was := w.state.Node(n), w.state.Group(conf.Name), w.state.Copy(r.ID, n)
+				node, g, was := w.state.Node(n), w.state.Group(conf.Name), w.state.LatestReplicaReport(r.ID, n)
 				if r.Copies == "" || node == nil || w.machines[n].unreachable {
 					continue
 				}
@@ -351,5 +351,5 @@ func (w *simCluster) ownedGroups(n ids.Node) (out []ids.Group) {
 }
 
 func (w *simCluster) isBeingFenced(n ids.Node) bool {
-	return slices.ContainsFunc(w.state.Fences, func(f state.Fence) bool { return f.Open() && f.Target.Node == n })
+	return slices.ContainsFunc(w.state.Fences, func(f state.Fence) bool { return f.IsOpen() && f.Target.Node == n })
 }

@@ -104,7 +104,7 @@ func setInSync(in bool) func(*simCluster) {
 func reportReplica(n ids.Node, is state.CopyState) func(*simCluster) {
 	return func(w *simCluster) {
 		r := w.state.Config.Group(web).Resources[0].ID
-		c := *w.state.Copy(r, n)
+		c := *w.state.LatestReplicaReport(r, n)
 		c.Is, c.Why = is, "reported by the test"
 		applyAndSettle(state.ReplicaReport{Resource: r, Copy: c})(w)
 	}

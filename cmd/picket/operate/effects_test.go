@@ -59,10 +59,10 @@ var effects = []verbEffect{
 		return c.after.runsOn(web) != "" && c.after.runsOn(web) != c.before.state.Group(web).Owner.Node
 	}},
 	{kind: "group-ban", perNode: true, achieved: func(c effectCase) bool {
-		return c.after.state.Group(web).Ban(c.node) != nil && c.hasMovedOff(web)
+		return c.after.state.Group(web).BanFrom(c.node) != nil && c.hasMovedOff(web)
 	}},
 	{kind: "group-unban", achieved: func(c effectCase) bool { return len(c.after.state.Group(web).Bans) == 0 && c.isSettled(web) }},
-	{kind: "group-unban", variant: "--node", perNode: true, achieved: func(c effectCase) bool { return c.after.state.Group(web).Ban(c.node) == nil && c.isSettled(web) }},
+	{kind: "group-unban", variant: "--node", perNode: true, achieved: func(c effectCase) bool { return c.after.state.Group(web).BanFrom(c.node) == nil && c.isSettled(web) }},
 	{kind: "group-cleanup", achieved: func(c effectCase) bool { return c.after.state.Group(web).Halted == "" && c.isSettled(web) }},
 	{kind: "group-unmanage", achieved: func(c effectCase) bool { return c.after.state.Group(web).Unmanaged && c.isUntouched(web) }},
 	{kind: "group-manage", achieved: func(c effectCase) bool {
@@ -70,12 +70,12 @@ var effects = []verbEffect{
 	}},
 	{kind: "group-accept-loss", perNode: true,
 		fill: func(op *control.Operation, w *simCluster) {
-			if r, behind := w.state.MissingWrites(w.state.Config.Group(web), ids.Node(op.Node)); behind != nil {
+			if r, behind := w.state.OutOfSyncResource(w.state.Config.Group(web), ids.Node(op.Node)); behind != nil {
 				op.Loss, _ = w.state.DataLoss(r, behind.Node)
 			}
 		},
 		achieved: func(c effectCase) bool {
-			_, behind := c.after.state.MissingWrites(c.after.state.Config.Group(web), c.node)
+			_, behind := c.after.state.OutOfSyncResource(c.after.state.Config.Group(web), c.node)
 			return behind == nil && c.isSettled(web)
 		}},
 

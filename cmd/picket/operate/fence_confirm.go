@@ -73,7 +73,7 @@ func runFenceConfirm(ctx context.Context, r *Operations, op control.Operation) (
 	}
 	var open *state.Fence
 	for i := range s.Fences {
-		if f := &s.Fences[i]; f.Open() && f.Target.Node == x.Name {
+		if f := &s.Fences[i]; f.IsOpen() && f.Target.Node == x.Name {
 			open = f
 		}
 	}

@@ -42,7 +42,7 @@ func runFenceDrill(ctx context.Context, r *Operations, op control.Operation) (co
 	case nc == nil || nc.Device(op.Device) == nil:
 		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "fence device", "name", op.Device+" of "+op.Node))
 	case !s.FormatEnabled(7):
-		return control.Answer{}, cluster.Refusal(s.TooNewReason("a drill of a fence device", 7))
+		return control.Answer{}, cluster.Refusal(s.FormatNotEnabledReason("a drill of a fence device", 7))
 	}
 	if err := r.refuseInShadow("the drill of a fence device"); err != nil {
 		return control.Answer{}, err

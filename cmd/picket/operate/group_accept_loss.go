@@ -59,7 +59,7 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 	}
 	s, name, node := r.State(), ids.Group(op.Group), ids.Node(op.Node)
 	if g := s.Config.Group(name); g != nil && slices.Contains(g.Nodes, node) {
-		_, behind := s.MissingWrites(g, node)
+		_, behind := s.OutOfSyncResource(g, node)
 		for _, n := range v.Plan.Nodes {
 			if behind != nil && n.State == "online" && plan.HasUsableReplicas(&s, g, n.Name) {
 				return control.Answer{}, unnecessaryLossError(v.Plan, s.Group(name), g, n.Name)

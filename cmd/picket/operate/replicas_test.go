@@ -157,7 +157,7 @@ func TestForecastWithNewReplicas(t *testing.T) {
 		if err := checkNoSecondInstance(then, set.Running); !res.OK() || err != nil || then.Owners["db"] != "node2" {
 			t.Errorf("%s: %v, %v, %+v", name, res, err, then.Steps)
 		}
-		if changes := scene.State.Changes(&set.Config); name == "by picket" && !strings.HasPrefix(changes[0], "group db is restarted") {
+		if changes := scene.State.DescribeChanges(&set.Config); name == "by picket" && !strings.HasPrefix(changes[0], "group db is restarted") {
 			t.Errorf("%q", changes)
 		}
 	}

@@ -58,7 +58,7 @@ func runFinalize(ctx context.Context, r *Operations, op control.Operation) (cont
 			"upgrade picket on those nodes, or start it if it has never run there; if a node is gone permanently, run: picket node remove NODE")
 	}
 	i, err := r.raiseFormat(ctx, state.Format, op)
-	return control.Answer{Index: i, Text: "the upgrade is finalized; you can no longer downgrade to picket " + s.OldestVersion()}, err
+	return control.Answer{Index: i, Text: "the upgrade is finalized; you can no longer downgrade to picket " + s.OldestCompatibleVersion()}, err
 }
 
 // raiseFormat enables a log format. It also succeeds if someone else has enabled the format first.
@@ -89,9 +89,9 @@ func withRequiredFormat(s state.State, c *state.Config) (next state.State, lostD
 	if format <= maxImplicitFormat {
 		if next, res := state.Apply(s, s.Index+1, state.Entry{Cmd: state.Raise{To: format}}); res.OK() {
 			return next, fmt.Sprintf("a downgrade to picket %s, which does not support %s; you can still downgrade to %s",
-				s.OldestVersion(), what, next.OldestVersion()), nil
+				s.OldestCompatibleVersion(), what, next.OldestCompatibleVersion()), nil
 		}
 	}
-	why := s.TooNewReason(what, format)
+	why := s.FormatNotEnabledReason(what, format)
 	return s, "", control.Refused(string(reason.RefusedConfig), why.Text(), why.Advice()+"; or remove that setting from the file until then")
 }

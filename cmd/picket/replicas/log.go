@@ -31,7 +31,7 @@ func (r *Replicas) handleReport(ctx context.Context, c cluster.Call) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	if author := state.Author(e.Cmd); author == "" || author != c.From {
+	if author := state.ReplicaCommandAuthor(e.Cmd); author == "" || author != c.From {
 		return nil, cluster.ToRemote(control.Refused("", fmt.Sprintf("%s is not allowed to send this report", c.From), ""))
 	}
 	index, err := r.opts.Cluster.Propose(ctx, e.Cmd)

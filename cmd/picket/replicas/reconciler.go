@@ -302,7 +302,7 @@ func (rec *reconciler) reportStatus(ctx context.Context, p core.ReplicaPlan, sta
 	if err := rec.opts.Commit(ctx, cmd); err != nil {
 		return err
 	}
-	if event := p.ChangeReason(now.Copy(rec.id, cmd.Copy.Node), cmd.Copy); !event.IsZero() {
+	if event := p.ChangeReason(now.LatestReplicaReport(rec.id, cmd.Copy.Node), cmd.Copy); !event.IsZero() {
 		rec.Tell(event)
 	}
 	return nil

@@ -170,7 +170,7 @@ func TestSteadyStateWritesNothing(t *testing.T) {
 			w.t.Errorf("%d entries were written in an idle hour, want 0", after-before)
 		}
 		w.release()
-		if c := w.state().Copy(testResource, "n1"); c.After != w.state().Group("db").LastEpoch || c.Score < 3600 {
+		if c := w.state().LatestReplicaReport(testResource, "n1"); c.After != w.state().Group("db").LastEpoch || c.Score < 3600 {
 			w.t.Errorf("after the release the Raft log has %+v, want a fresh report of the replica", c)
 		}
 	})
@@ -267,7 +267,7 @@ func TestLeaveHaltsReplica(t *testing.T) {
 		w.grant("n2")
 		w.replicas.Leave(w.t.Context())
 		w.expectCalls("halt")
-		if c := w.state().Copy(testResource, "n1"); c.Is != state.CopyStopped {
+		if c := w.state().LatestReplicaReport(testResource, "n1"); c.Is != state.CopyStopped {
 			w.t.Errorf("the Raft log has replica %+v, want it stopped", c)
 		}
 	})
@@ -291,7 +291,7 @@ func TestDemotionInterruptsHangingCheck(t *testing.T) {
 			w.t.Error(err)
 		}
 		w.expectCalls("demote")
-		if c := w.state().Copy(testResource, "n1"); c.Is != state.CopyReady {
+		if c := w.state().LatestReplicaReport(testResource, "n1"); c.Is != state.CopyReady {
 			w.t.Errorf("an interrupted health check changed the replica to %+v, want it ready", c)
 		}
 	})

@@ -33,7 +33,7 @@ func (j *Judge) CheckFences(now time.Time, s state.State, observations map[ids.N
 	for i := range s.Fences {
 		f := &s.Fences[i]
 		at := time.UnixMilli(f.At)
-		if f.NoPower || f.Drill != "" || f.Operator != "" || f.Open() && now.Sub(at) < fenceSettleTime {
+		if f.NoPower || f.Drill != "" || f.Operator != "" || f.IsOpen() && now.Sub(at) < fenceSettleTime {
 			continue // picket did not decide to power off the node, or the outcome is still open
 		}
 		id := fmt.Sprintf("fence-%d", f.ID)

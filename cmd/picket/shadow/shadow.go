@@ -287,12 +287,12 @@ func nextInSyncCommand(s *state.State, snapshot GroupSnapshot) state.Command {
 		return nil
 	}
 	for _, n := range gc.Nodes {
-		id, lacks := s.MissingWrites(gc, n)
+		id, lacks := s.OutOfSyncResource(gc, n)
 		if lacks == nil || s.Replica(id).Version == 0 {
 			continue
 		}
 		serves := slices.Equal(snapshot.Real, []ids.Node{n})
-		switch c := s.Copy(id, n); {
+		switch c := s.LatestReplicaReport(id, n); {
 		case g.Epoch == 0 && serves:
 			return state.ReplicaAccept{Group: snapshot.Name, Node: n, Loss: lacks.Since, Operator: shadowOperator}
 		case g.Epoch != 0 && (serves || c != nil && c.Is == state.CopyReady):

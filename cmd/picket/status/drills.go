@@ -46,7 +46,7 @@ func renderDrill(s *state.State, f *state.Fence, now time.Time) *control.Drill {
 		}
 	}
 	switch {
-	case f.Open():
+	case f.IsOpen():
 		describeOpenDrill(d, f, deviceNames, now)
 	case proven < len(f.Devices):
 		describeFailedDrill(d, s, f, deviceNames)

@@ -75,7 +75,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 			}
 			rec.Attempts = append(rec.Attempts, x)
 		}
-		if !f.Open() {
+		if !f.IsOpen() {
 			rec.State, rec.Closed, rec.Evidence = "confirmed", LogTime(f.DoneAt), string(f.Evidence.Kind)
 			rec.EvidenceText = state.ConfirmationReason(&f).Text()
 			if f.Evidence.Operator != "" {

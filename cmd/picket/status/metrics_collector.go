@@ -249,7 +249,7 @@ func (r scrapeCollector) collectView(s metricSink, v core.View) {
 	}
 	open := 0
 	for _, f := range v.State.Fences {
-		if f.Open() {
+		if f.IsOpen() {
 			open++
 		}
 	}

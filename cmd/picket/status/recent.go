@@ -37,7 +37,7 @@ func recentFences(s state.State, now time.Time) []control.Happening {
 		f := &s.Fences[i]
 		x := s.Node(f.Target.Node)
 		rejoined := x != nil && !x.Left && x.Up.Boot != f.Target.Boot && !s.IsMarkedForFencing(x.Name, x.Up.Boot)
-		if f.Open() || f.Drill != "" || !rejoined || !isRecent(LogTime(f.DoneAt), now) {
+		if f.IsOpen() || f.Drill != "" || !rejoined || !isRecent(LogTime(f.DoneAt), now) {
 			continue
 		}
 		text := fmt.Sprintf("%s was fenced and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))

@@ -38,7 +38,7 @@ func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.
 	out := control.CopyStatus{Resource: string(r.ID), Kind: string(r.Copies), Node: string(n), State: replicaStateUnknown}
 	detail := ""
 	at := slices.IndexFunc(v.Plan.Nodes, func(p plan.NodeView) bool { return p.Name == n })
-	switch c := v.State.Copy(r.ID, n); {
+	switch c := v.State.LatestReplicaReport(r.ID, n); {
 	case at >= 0 && v.Plan.Nodes[at].State != "online":
 		detail = string(n) + " is not online"
 	case c == nil:

@@ -16,7 +16,7 @@ func renderUpgrade(s *state.State) *control.Upgrade {
 	if s.FormatEnabled(state.Format) || !slices.ContainsFunc(s.Nodes, func(n state.Node) bool { return n.SupportsFormat(state.Format) }) {
 		return nil
 	}
-	u := &control.Upgrade{BackTo: s.OldestVersion(), Older: []string{}, Action: "to complete the upgrade, run: picket upgrade finalize"}
+	u := &control.Upgrade{BackTo: s.OldestCompatibleVersion(), Older: []string{}, Action: "to complete the upgrade, run: picket upgrade finalize"}
 	var versions []string
 	nodes := map[string][]string{}
 	for _, n := range s.Nodes {

@@ -18,7 +18,7 @@ func renderWatchdog(s state.State, x state.Node) *control.WatchdogStatus {
 	if w == nil {
 		return nil
 	}
-	ok, _ := w.Admissible(s.Config.WatchdogEvidence == state.EvidenceAny)
+	ok, _ := w.IsAdmissibleEvidence(s.Config.WatchdogEvidence == state.EvidenceAny)
 	out := &control.WatchdogStatus{
 		Device:     w.Device,
 		Identity:   w.Identity,
@@ -64,7 +64,7 @@ func watchdogConditions(s state.State) []plan.Condition {
 			out = append(out, plan.Condition{Subject: name, Reason: reason.New(reason.WatchdogMissing, "node", name)})
 			continue
 		}
-		ok, why := x.Watchdog.Admissible(acceptAny)
+		ok, why := x.Watchdog.IsAdmissibleEvidence(acceptAny)
 		for _, d := range why {
 			out = append(out, plan.Condition{Subject: name, Reason: reason.New(d, "node", name)})
 		}

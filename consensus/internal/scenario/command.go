@@ -161,9 +161,9 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 		return state.TokenEnd{Hash: Hash(l.Word(1)), By: "op"}
 	case "key":
 		c := state.KeyRotate{Step: state.KeyStep(l.Word(1)), Operator: "op"}
-		c.ID = uint32(l.Uint("id", uint64(s.Keys.Newest())))
+		c.ID = uint32(l.Uint("id", uint64(s.Keys.NewestKeyID())))
 		if c.Step == state.KeyOffer {
-			c.ID = uint32(l.Uint("id", uint64(s.Keys.Newest()+1)))
+			c.ID = uint32(l.Uint("id", uint64(s.Keys.NewestKeyID()+1)))
 			c.Sealed = []byte(l.Args["sealed"])
 			c.CA = uint32(l.Uint("ca", uint64(s.CA.Generation)))
 		}
@@ -226,7 +226,7 @@ func parseFenceCommand(s state.State, l *Line) state.Command {
 		switch {
 		case l.Args["off"] != "":
 			ev = state.Evidence{Kind: state.PowerOff, Attempt: int(l.Uint("off", 0)), Waited: l.Duration("waited", 0)}
-			if f := s.Fence(id); f != nil && len(f.LevelProofs(ev.Attempt)) > 1 {
+			if f := s.Fence(id); f != nil && len(f.OffProofsForLevel(ev.Attempt)) > 1 {
 				ev.Apart = l.Duration("apart", time.Second)
 			}
 		case l.Args["reboot"] != "":

@@ -187,7 +187,7 @@ func writeFence(b *strings.Builder, f state.Fence) {
 	if f.Drill != "" {
 		fmt.Fprintf(b, " drill=%s", f.Drill)
 	}
-	if f.Open() {
+	if f.IsOpen() {
 		b.WriteString(" open")
 	} else {
 		fmt.Fprintf(b, " confirmed=%d by %s", f.Confirmed, f.Evidence.Kind)

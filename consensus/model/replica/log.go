@@ -134,7 +134,7 @@ func (g *logGraph) intern(e *logEditor) *logState {
 		if s.IsMarkedForFencing(name, s.Node(name).Up.Boot) {
 			key.fencing = key.fencing.with(i)
 		}
-		if c := s.Copy(Resource, name); c != nil && c.Primary && c.After == group.LastEpoch {
+		if c := s.LatestReplicaReport(Resource, name); c != nil && c.Primary && c.After == group.LastEpoch {
 			key.stray = key.stray.with(i)
 		}
 	}

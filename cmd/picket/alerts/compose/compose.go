@@ -85,7 +85,7 @@ type topicState struct {
 func (c *Composer) NextAlert(s *state.State, snap Snapshot) (state.Alert, bool) {
 	problems := c.dropLostNodeDeviceFailures(s, snap.Now, assignTopicKeys(s, snap.Wrong))
 	c.updateTopicStates(s, snap, problems)
-	if len(s.Config.Alerts) == 0 || s.Alerts.Full() {
+	if len(s.Config.Alerts) == 0 || s.Alerts.IsFullOfPending() {
 		c.batchSize = 0
 		return state.Alert{}, false
 	}
@@ -281,7 +281,7 @@ func (c *Composer) ResolveStaleItems(s *state.State, l *Notification) {
 			return false
 		}
 		for _, k := range topicKeys(s, i) {
-			if x := c.topics[k]; x != nil && (l.target == nil || !l.target.KeepsIncidents()) {
+			if x := c.topics[k]; x != nil && (l.target == nil || !l.target.TracksOpenIncidents()) {
 				x.resolvedEarly = true
 			}
 		}

@@ -199,9 +199,9 @@ func resolvedItem(s *state.State, i state.AlertItem) state.AlertItem {
 // replica problem does not imply that, because the problem also ends when its group is removed.
 func areReplicasReady(s *state.State, g *state.GroupConfig) bool {
 	return g != nil && !slices.ContainsFunc(g.Nodes, func(n ids.Node) bool {
-		_, missing := s.MissingWrites(g, n)
+		_, missing := s.OutOfSyncResource(g, n)
 		return missing != nil || slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
-			c := s.Copy(r.ID, n)
+			c := s.LatestReplicaReport(r.ID, n)
 			return r.Copies != "" && r.Copies != state.Followed && (c == nil || c.Is != state.CopyReady)
 		})
 	})

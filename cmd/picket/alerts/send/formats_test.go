@@ -75,7 +75,7 @@ func TestFormats(t *testing.T) {
 			if len(got) != 2 || got[0].Title != begin.Title() || !strings.Contains(got[0].Text, markupText) || got[0].Link != webUIURL {
 				t.Fatalf("%+v", got)
 			}
-			if keeps := format == "" || target.KeepsIncidents(); got[0].OpensIncident != keeps || got[1].Firing || got[1].Key != got[0].Key {
+			if keeps := format == "" || target.TracksOpenIncidents(); got[0].OpensIncident != keeps || got[1].Firing || got[1].Key != got[0].Key {
 				t.Errorf("%+v", got)
 			}
 			if want, ok := urgency[format]; ok && want != [2]string{got[0].Urgency, got[1].Urgency} {

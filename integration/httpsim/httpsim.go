@@ -144,9 +144,9 @@ func (s *Server) Requests() []string {
 // connections accepted.
 func (s *Server) Traffic() (bytes, connections int64) { return s.bytes.Load(), s.connections.Load() }
 
-// matchFault records a request and returns the first fault that matches it, or nil. It removes a fault whose
+// recordAndMatchFault records a request and returns the first fault that matches it, or nil. It removes a fault whose
 // Times is used up.
-func (s *Server) matchFault(r *http.Request) *Fault {
+func (s *Server) recordAndMatchFault(r *http.Request) *Fault {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	request := r.Method + " " + r.URL.Path
@@ -165,7 +165,7 @@ func (s *Server) matchFault(r *http.Request) *Fault {
 
 // ServeHTTP applies the matching fault, if any, and otherwise passes the request to the handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	f := s.matchFault(r)
+	f := s.recordAndMatchFault(r)
 	if f == nil {
 		s.handler.ServeHTTP(w, r)
 		return

@@ -166,7 +166,7 @@ func (r *runner) sendOperation(cmd *cobra.Command, op control.Operation) (contro
 	if err != nil {
 		return a, operate.ExplainUnknownOperation(err, op, who)
 	}
-	if err := operate.CheckFinalized(a, op, who); err != nil {
+	if err := operate.RefuseOutdatedFinalizeAnswer(a, op, who); err != nil {
 		return a, err
 	}
 	for _, w := range a.Warnings {

@@ -380,7 +380,7 @@ func (n *Node) openOperations() {
 		Quorum:   n.status.Quorum,
 		Stores:   n.status.CanStoreEntries,
 		Log:      n.log,
-		HandOver: func(ctx context.Context) error { return operate.HandOver(ctx, n.cluster, stepDown) },
+		HandOver: func(ctx context.Context) error { return operate.HandOverLeadership(ctx, n.cluster, stepDown) },
 		Go:       n.lifecycle.Go,
 	}
 	drills.Register(n.handlers)

@@ -101,7 +101,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 		return a, nil
 	}
 	if lostDowngrade != "" {
-		if _, err := r.raiseFormat(ctx, s.Format, op); err != nil {
+		if _, err := r.enableLogFormat(ctx, s.Format, op); err != nil {
 			return a, err
 		}
 		a.Warnings = append(a.Warnings, "applying this file has prevented "+lostDowngrade)
@@ -136,7 +136,7 @@ func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state
 	var forecast plan.Forecast
 	var res state.Result
 	timeoutErr := status.RunForecast(ctx, func(keepGoing func() bool) {
-		forecast, res = plan.SimulateEntry(withHungStops(s, v.Plan), v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
+		forecast, res = plan.SimulateEntry(withOverdueStopsFailed(s, v.Plan), v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
 			plan.Assumptions{Cannot: exam.Cannot, Watchdogs: exam.Watchdogs, Goes: keepGoing})
 	})
 	switch {

@@ -21,6 +21,6 @@ Rotate the CA when a former node can no longer be trusted. Run "picket node remo
 because every current node receives the new CA. For the procedure, see docs/security.md.`,
 	},
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-		return r.RotateCA(ctx, operatorName(op))
+		return r.RotateCA(ctx, operatorNameWithReason(op))
 	},
 }

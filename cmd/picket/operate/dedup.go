@@ -12,19 +12,19 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// runOnce runs an operation that has an ID, unless it has already been run. Duplicates are detected in two
+// runDeduplicated runs an operation that has an ID, unless it has already been run. Duplicates are detected in two
 // places. The state records the IDs of log entries, which survives a change of leader. This leader also caches
 // its own answers, which are more detailed and cover operations that create no entry.
-func (r *Operations) runOnce(ctx context.Context, op control.Operation) (control.Answer, error) {
+func (r *Operations) runDeduplicated(ctx context.Context, op control.Operation) (control.Answer, error) {
 	op.ID = operationKey(op)
-	cached, err := r.answers.begin(ctx, op.ID)
+	cached, err := r.answers.getOrMarkInFlight(ctx, op.ID)
 	if err != nil {
 		return control.Answer{}, err
 	}
 	if cached != nil {
 		return r.resolveDuplicate(op, *cached, nil)
 	}
-	defer r.answers.end(op.ID)
+	defer r.answers.clearInFlight(op.ID)
 	if s := r.State(); s.IndexOfCommand(op.ID) != 0 {
 		return duplicateAnswer(op, s.IndexOfCommand(op.ID)), nil
 	}
@@ -78,9 +78,9 @@ type answerCache struct {
 // maxCachedAnswers is the capacity of an answerCache, which evicts its oldest answer first.
 const maxCachedAnswers = 256
 
-// begin returns the cached answer for id. If there is none, it marks the operation as in flight and returns
+// getOrMarkInFlight returns the cached answer for id. If there is none, it marks the operation as in flight and returns
 // nil; unless there was an error, the caller must then run the operation and call end.
-func (o *answerCache) begin(ctx context.Context, id string) (*control.Answer, error) {
+func (o *answerCache) getOrMarkInFlight(ctx context.Context, id string) (*control.Answer, error) {
 	for {
 		o.mu.Lock()
 		if a, ok := o.answers[id]; ok {
@@ -106,7 +106,7 @@ func (o *answerCache) begin(ctx context.Context, id string) (*control.Answer, er
 	}
 }
 
-func (o *answerCache) end(id string) {
+func (o *answerCache) clearInFlight(id string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	close(o.inFlight[id])

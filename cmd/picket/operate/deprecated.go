@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 
+	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/plan"
@@ -49,3 +50,10 @@ func OfOlder(err error, op control.Operation, daemon string) error {
 //
 // Deprecated: Use [ParseWitness] instead.
 func Witness(text string, shadow bool) (string, string, error) { return ParseWitness(text, shadow) }
+
+// HandOver is the former name of [HandOverLeadership].
+//
+// Deprecated: Use [HandOverLeadership] instead.
+func HandOver(ctx context.Context, c cluster.Cluster, stepDown func(context.Context) error) error {
+	return HandOverLeadership(ctx, c, stepDown)
+}

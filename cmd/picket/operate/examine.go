@@ -236,7 +236,7 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	requests := buildExamineRequests(c.Config, s.Config, s.Nodes, dry)
 	var unstarted map[ids.Group][]state.ResourceConfig
 	if !r.Shadow {
-		unstarted = unstartedResources(c.Config, s)
+		unstarted = resourcesNotStartedByCluster(c.Config, s)
 		addWatchdogChecks(requests, c.Config, s.Nodes)
 	}
 	addRunningChecks(requests, unstarted, s.Nodes)
@@ -244,7 +244,7 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	addAlertChecks(requests, c.Config, s.Nodes)
 	results := r.queryNodes(ctx, s, requests)
 	v := results.buildReport(*c, s.Config)
-	running := results.findRunningGroups(*c, s, unstarted, &v)
+	running := results.findExternallyStartedGroups(*c, s, unstarted, &v)
 	v.warnings = append(v.warnings, c.ApplyRequiredTimes(results.requiredTimes(c.Config, s.Config))...)
 	for _, name := range slices.Sorted(maps.Keys(requests)) {
 		if len(requests[name].Resources) == maxExaminedResources {

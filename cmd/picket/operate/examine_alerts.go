@@ -22,10 +22,10 @@ func addAlertChecks(requests map[ids.Node]examineRequest, c state.Config, nodes 
 	}
 }
 
-// reportAlerts adds a warning to v for each problem that may keep alerts from arriving, once per configuration
+// reportAlertProblems adds a warning to v for each problem that may keep alerts from arriving, once per configuration
 // entry regardless of its number of recipients. A secret that would be sent unencrypted is a reason to refuse
 // the configuration.
-func (e examineResults) reportAlerts(c config.Cluster, v *examineReport) {
+func (e examineResults) reportAlertProblems(c config.Cluster, v *examineReport) {
 	for _, t := range c.Config.Alerts {
 		nodesByText := map[string][]ids.Node{}
 		for _, n := range slices.Sorted(maps.Keys(e.responses)) {

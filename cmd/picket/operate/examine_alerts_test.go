@@ -17,7 +17,7 @@ func TestReportAlerts(t *testing.T) {
 	}
 	resp := examineResponse{Alerts: map[string]string{"mail:ann@example.org": "no name", "mail:bob@example.org": "no name"}}
 	var v examineReport
-	examineResults{responses: map[ids.Node]examineResponse{"node1": resp, "node2": resp, "node3": {}}}.reportAlerts(c, &v)
+	examineResults{responses: map[ids.Node]examineResponse{"node1": resp, "node2": resp, "node3": {}}}.reportAlertProblems(c, &v)
 	if !slices.Equal(v.warnings, []string{"c.yaml:17:5: on node1, node2: no name"}) {
 		t.Errorf("%q", v.warnings)
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/picket-ha/picket/fencing/names"
 )
 
-// fenceHostNames returns the host names of all fence devices that are not specified by IP address. uncached is
+// fenceDeviceHostNames returns the host names of all fence devices that are not specified by IP address. uncached is
 // the subset for which picket never falls back to the last known address.
-func fenceHostNames(c state.Config) (all, uncached []string) {
+func fenceDeviceHostNames(c state.Config) (all, uncached []string) {
 	for _, x := range c.Nodes {
 		for _, d := range x.Fence {
 			info := devices.InfoOf(d)
@@ -36,7 +36,7 @@ func fenceHostNames(c state.Config) (all, uncached []string) {
 
 // addDNSChecks makes every node report its name servers if any fence device is specified by host name.
 func addDNSChecks(requests map[ids.Node]examineRequest, c state.Config, nodes []state.Node) {
-	all, _ := fenceHostNames(c)
+	all, _ := fenceDeviceHostNames(c)
 	if len(all) == 0 {
 		return
 	}
@@ -50,7 +50,7 @@ func addDNSChecks(requests map[ids.Node]examineRequest, c state.Config, nodes []
 // reportDNSDependency adds a warning to v if a virtual IP of this cluster is the name server that resolves
 // fence devices. Name resolution would then fail just when the node that runs that service has to be fenced.
 func (e examineResults) reportDNSDependency(c config.Cluster, v *examineReport) {
-	_, uncached := fenceHostNames(c.Config)
+	_, uncached := fenceDeviceHostNames(c.Config)
 	for _, g := range c.Config.Groups {
 		for _, r := range g.Resources {
 			if r.IP == nil {

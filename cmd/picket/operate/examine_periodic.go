@@ -57,7 +57,7 @@ func (r *Examiner) Run(ctx context.Context) error {
 				interval = recheckIntervalAfterChange
 			}
 			due, inspected = time.Now().Add(max(interval, recheckCostFactor*time.Since(began))), scope
-			r.broadcastBlockers(ctx, list)
+			r.broadcastStartBlockers(ctx, list)
 		}
 		return min(pause, time.Until(due))
 	})
@@ -88,10 +88,10 @@ func (r *Examiner) examineCurrentConfig(ctx context.Context, s state.State) (lis
 	return list, len(list) == 0 && complete && len(answers.unanswered) == 0
 }
 
-// broadcastBlockers sends the start blockers to the other nodes, any of which may become the next leader.
+// broadcastStartBlockers sends the start blockers to the other nodes, any of which may become the next leader.
 // Delivery is best effort: a leader that missed them, or is too old to know the RPC, first tries a group where
 // it cannot start and then moves on to another node.
-func (r *Examiner) broadcastBlockers(ctx context.Context, list []plan.StartBlocker) {
+func (r *Examiner) broadcastStartBlockers(ctx context.Context, list []plan.StartBlocker) {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	if body, err := json.Marshal(list); err == nil {

@@ -51,7 +51,7 @@ func TestFindStartBlockers(t *testing.T) {
 	peers.SetState(s)
 	h.Cluster = peers
 	r := NewExaminer(h, cluster.CallMux{})
-	r.broadcastBlockers(t.Context(), r.FindStartBlockers(t.Context()))
+	r.broadcastStartBlockers(t.Context(), r.FindStartBlockers(t.Context()))
 	if !slices.Equal(known["node1"], known["node2"]) {
 		t.Errorf("the nodes have different start blockers, so a new leader would disagree: %v", known)
 	}

@@ -29,7 +29,7 @@ type examineReport struct {
 // refusal.
 func (e examineResults) buildReport(c config.Cluster, old state.Config) examineReport {
 	v := examineReport{blockers: e.startBlockers(c.Config)}
-	noWatchdog := e.reportWatchdogs(c, &v)
+	noWatchdog := e.reportMissingWatchdogs(c, &v)
 	for _, g := range c.Config.Groups {
 		oldGroup, blocked, causes := enabledGroup(old, g.Name), map[ids.Node]bool{}, []string{}
 		for i, r := range g.Resources {
@@ -72,9 +72,9 @@ func (e examineResults) buildReport(c config.Cluster, old state.Config) examineR
 				fmt.Sprintf("no reachable node can run group %s: %s", g.Name, strings.Join(causes, "; ")))
 		}
 	}
-	e.reportFenceDevices(c, &v)
+	e.reportUnusableFenceDevices(c, &v)
 	e.reportDNSDependency(c, &v)
-	e.reportAlerts(c, &v)
+	e.reportAlertProblems(c, &v)
 	for _, n := range slices.Sorted(maps.Keys(e.unanswered)) {
 		v.notes = append(v.notes, fmt.Sprintf("%s was not checked for missing requirements or already running resources: %s", n, e.unanswered[n]))
 		v.findings = append(v.findings, control.Finding{Node: string(n), Kind: control.FindingUnchecked, Text: e.unanswered[n]})
@@ -200,8 +200,8 @@ func (v *examineReport) addFinding(line string, f finding, about control.Finding
 	}
 }
 
-// reportFenceDevices adds a warning to v for each fence device that other nodes cannot use.
-func (e examineResults) reportFenceDevices(c config.Cluster, v *examineReport) {
+// reportUnusableFenceDevices adds a warning to v for each fence device that other nodes cannot use.
+func (e examineResults) reportUnusableFenceDevices(c config.Cluster, v *examineReport) {
 	for _, x := range c.Config.Nodes {
 		for _, d := range x.Fence {
 			key, at := (nodeFenceDevice{x.Name, d}).key(), c.AtFence(x.Name, d.ID)

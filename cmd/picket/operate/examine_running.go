@@ -12,10 +12,10 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// unstartedResources returns, for each group of c, the resources that the cluster has not started yet but that
+// resourcesNotStartedByCluster returns, for each group of c, the resources that the cluster has not started yet but that
 // someone else may have. It omits resources that another group holds, because they are stopped there first, and
 // resources that may run on every node.
-func unstartedResources(c state.Config, s state.State) map[ids.Group][]state.ResourceConfig {
+func resourcesNotStartedByCluster(c state.Config, s state.State) map[ids.Group][]state.ResourceConfig {
 	out, reserved := map[ids.Group][]state.ResourceConfig{}, s.Reserved()
 	for _, gc := range c.Groups {
 		was, g := s.Config.Group(gc.Name), s.Group(gc.Name)
@@ -57,9 +57,9 @@ type runningInstance struct {
 	resources    []string
 }
 
-// findRunningGroups returns the node of each group that is running although the cluster has not started it. It
+// findExternallyStartedGroups returns the node of each group that is running although the cluster has not started it. It
 // adds to v the groups that run on the wrong node and the resources whose state is unknown.
-func (e examineResults) findRunningGroups(c config.Cluster, s state.State, unstarted map[ids.Group][]state.ResourceConfig, v *examineReport) map[ids.Group]ids.Node {
+func (e examineResults) findExternallyStartedGroups(c config.Cluster, s state.State, unstarted map[ids.Group][]state.ResourceConfig, v *examineReport) map[ids.Group]ids.Node {
 	out := map[ids.Group]ids.Node{}
 	for _, gc := range c.Config.Groups {
 		list := unstarted[gc.Name]

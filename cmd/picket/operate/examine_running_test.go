@@ -62,7 +62,7 @@ func TestFindRunningGroups(t *testing.T) {
 			}
 		}
 		var v examineReport
-		at := e.findRunningGroups(c, s, unstartedResources(c.Config, s), &v)["db"]
+		at := e.findExternallyStartedGroups(c, s, resourcesNotStartedByCluster(c.Config, s), &v)["db"]
 		if wrong := strings.Join(v.refusals, "\n"); at != x.at || (wrong == "") != (x.wrong == "") || !strings.Contains(wrong, x.wrong) {
 			t.Errorf("%s: got running node %q, refusals %q", name, at, wrong)
 		}
@@ -80,7 +80,7 @@ func TestUnstartedResources(t *testing.T) {
 		t.Fatal(err)
 	}
 	db := c.Config.Groups[0]
-	if got := unstartedResources(c.Config, state.State{})["db"]; len(got) != 2 {
+	if got := resourcesNotStartedByCluster(c.Config, state.State{})["db"]; len(got) != 2 {
 		t.Errorf("new group: got unstarted resources %v, want 2", got)
 	}
 	for _, name := range []ids.Group{"db", "data"} {
@@ -93,7 +93,7 @@ func TestUnstartedResources(t *testing.T) {
 				{Name: name, Epoch: 7, LastEpoch: 7, Owner: ids.Incarnation{Node: "node1"}, Held: old.Resources},
 			},
 		}
-		if got := unstartedResources(c.Config, s)["db"]; len(got) != 0 {
+		if got := resourcesNotStartedByCluster(c.Config, s)["db"]; len(got) != 0 {
 			t.Errorf("running group %s: got unstarted resources %v, want none", name, got)
 		}
 	}
@@ -106,7 +106,7 @@ func TestNoteUnknownRunState(t *testing.T) {
 		t.Fatal(err)
 	}
 	e, v := examineResults{responses: map[ids.Node]examineResponse{"node1": {}}}, examineReport{}
-	e.findRunningGroups(c, state.State{}, map[ids.Group][]state.ResourceConfig{"db": c.Config.Groups[0].Resources[1:2]}, &v)
+	e.findExternallyStartedGroups(c, state.State{}, map[ids.Group][]state.ResourceConfig{"db": c.Config.Groups[0].Resources[1:2]}, &v)
 	if got := strings.Join(v.notes, "\n"); !strings.Contains(got, "c.yaml:8:9: on node1: picket cannot tell whether the resource is already running") {
 		t.Errorf("notes %q", got)
 	}

@@ -35,9 +35,9 @@ func (e examineResults) watchdogAvailability() map[ids.Node]bool {
 	return out
 }
 
-// reportWatchdogs adds a warning to v for the nodes that lack their watchdog, once per cause. It returns the
+// reportMissingWatchdogs adds a warning to v for the nodes that lack their watchdog, once per cause. It returns the
 // warning for each such node.
-func (e examineResults) reportWatchdogs(c config.Cluster, v *examineReport) map[ids.Node]string {
+func (e examineResults) reportMissingWatchdogs(c config.Cluster, v *examineReport) map[ids.Node]string {
 	nodesByCause := map[string][]ids.Node{}
 	for _, nc := range c.Config.Nodes {
 		if why := e.responses[nc.Name].Watchdog; nc.Watchdog != nil && why != nil && *why != "" {

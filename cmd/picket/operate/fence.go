@@ -34,7 +34,7 @@ a fence device without switching the power, use "picket fence test NODE".`,
 			f.StringVar(&op.Confirm, "confirm", "", "confirm without a prompt by repeating the name of the `NODE`")
 			return nil
 		},
-		Consequences: nodeConsequences(fenceConsequences),
+		Consequences: adaptNodeConsequences(fenceConsequences),
 	},
 	waits: fenceWaits,
 	Run:   runFence,
@@ -94,10 +94,10 @@ func runFence(ctx context.Context, r *Operations, op control.Operation) (control
 		return control.Answer{}, control.Refused(string(reason.RefusedUnknown),
 			op.Node+" has never been started, so there is nothing to fence", "")
 	case x.Name == r.Self():
-		return control.Answer{}, r.handOver(ctx)
+		return control.Answer{}, r.handOverLeadership(ctx)
 	}
 	if text := status.DescribeExistingFence(s, x); text != "" {
-		return withWaits(control.Answer{Text: text}, r.verbs[op.Kind], op, r.predictor(ctx, nil)()), nil
+		return withWaits(control.Answer{Text: text}, r.verbs[op.Kind], op, r.newPredictFunc(ctx, nil)()), nil
 	}
 	why := op.Reason
 	if why == "" {
@@ -105,7 +105,7 @@ func runFence(ctx context.Context, r *Operations, op control.Operation) (control
 	}
 	return r.commit(ctx, op, state.FenceIntent{
 		Target:   x.Up,
-		Operator: operatorName(op),
+		Operator: operatorNameWithReason(op),
 		Reason:   reason.New(reason.OperatorFence, "why", why),
 	}, op.Node+" is marked for fencing; its groups fail over once it is confirmed down (see picket fence history)")
 }

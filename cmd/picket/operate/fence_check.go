@@ -74,7 +74,7 @@ func runFenceTest(ctx context.Context, r *Operations, op control.Operation) (con
 		return control.Answer{}, control.Refused(string(reason.FenceNoDevice), op.Node+" has no fence device to check",
 			reason.New(reason.FenceNoDevice, "node", op.Node).Advice())
 	case name == r.Self():
-		return control.Answer{}, r.handOver(ctx) // a node does not check its own devices
+		return control.Answer{}, r.handOverLeadership(ctx) // a node does not check its own devices
 	case s.Node(name) == nil:
 		return control.Answer{}, control.Refused(string(reason.NodeNotAdmitted),
 			op.Node+" has not joined the cluster, so picket cannot verify that its fence device controls the right machine",

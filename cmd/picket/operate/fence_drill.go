@@ -55,7 +55,7 @@ func runFenceDrill(ctx context.Context, r *Operations, op control.Operation) (co
 	}
 	return r.commit(ctx, op, state.FenceIntent{
 		Target:   s.Node(name).Up,
-		Operator: operatorName(op),
+		Operator: operatorNameWithReason(op),
 		Drill:    op.Device,
 		Reason:   reason.New(reason.OperatorFence, "why", "drill of "+op.Device),
 	}, fmt.Sprintf("%s will be powered off through %s (see picket fence history)", name, op.Device))

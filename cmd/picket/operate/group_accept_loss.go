@@ -67,7 +67,7 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 		}
 	}
 	text := fmt.Sprintf("group %s will use the data on %s; writes that exist only on other nodes will be overwritten", name, node)
-	return r.commit(ctx, op, state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorName(op)}, text)
+	return r.commit(ctx, op, state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorNameWithReason(op)}, text)
 }
 
 // unnecessaryLossError returns the refusal for the case that node n is online and has every write. It explains

@@ -29,7 +29,7 @@ replicas keep running on NODE.`,
 		Example: "  picket group ban web --node node2 --for 2h",
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.Node, "node", "", "the `NODE` to ban the group from")
-			return addForFlag(f, op)
+			return addExpiryFlag(f, op)
 		},
 		Consequences: banConsequences,
 	},
@@ -37,7 +37,7 @@ replicas keep running on NODE.`,
 		return o.moveOffWaits(ids.Group(op.Group), ids.Node(op.Node))
 	},
 	Command: func(op control.Operation) (state.Command, string) {
-		return state.GroupBan{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Operator: operatorName(op), For: op.For},
+		return state.GroupBan{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Operator: operatorNameWithReason(op), For: op.For},
 			fmt.Sprintf("group %s is banned from %s%s", op.Group, op.Node, durationSuffix(op))
 	},
 }
@@ -46,7 +46,7 @@ replicas keep running on NODE.`,
 // running on any other node, and "" otherwise.
 func banConsequences(s control.Status, op control.Operation) string {
 	for _, g := range s.Groups {
-		if why := pinnedReason(g, op.Node); g.Name == op.Group && why != "" {
+		if why := pinnedByReplicasReason(g, op.Node); g.Name == op.Group && why != "" {
 			return fmt.Sprintf("Group %s will be DOWN until the ban ends: %s.", g.Name, why)
 		}
 	}

@@ -21,7 +21,7 @@ can try every node again. Fix the cause of the failures first; "picket why GROUP
 	},
 	waits: groupSettleWaits,
 	Command: func(op control.Operation) (state.Command, string) {
-		return state.Cleanup{Group: ids.Group(op.Group), Operator: operatorName(op)},
+		return state.Cleanup{Group: ids.Group(op.Group), Operator: operatorNameWithReason(op)},
 			fmt.Sprintf("cleared the failures, moves and bans of group %s", op.Group)
 	},
 }

@@ -33,7 +33,7 @@ demote it and discard the writes that only it has.`,
 		return o.settleWaits(name)
 	},
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-		cmd := state.GroupManage{Group: ids.Group(op.Group), Operator: operatorName(op)}
+		cmd := state.GroupManage{Group: ids.Group(op.Group), Operator: operatorNameWithReason(op)}
 		return r.resumeManagement(ctx, op, cmd, fmt.Sprintf("group %s is managed again", op.Group))
 	},
 }

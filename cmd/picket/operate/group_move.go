@@ -37,7 +37,7 @@ command says what it is waiting for.`,
 		Flags: func(f Flags, op *control.Operation) func() error {
 			f.StringVar(&op.To, "to", "", "the `NODE` to move to (default: the next best node)")
 			f.BoolVar(&op.Force, "force", false, "move even if the node appears to lack something that the group needs")
-			return addForFlag(f, op)
+			return addExpiryFlag(f, op)
 		},
 	},
 	waits: moveWaits,
@@ -105,7 +105,7 @@ func runMove(ctx context.Context, r *Operations, op control.Operation) (control.
 	op.To = string(to)
 	if op.For == 0 && wouldStayOn(&s, v.Plan, g, to) {
 		a := control.Answer{Text: fmt.Sprintf("nothing to do: group %s is already on %s", g.Name, to)}
-		return withWaits(a, r.verbs[op.Kind], op, r.predictor(ctx, nil)()), nil
+		return withWaits(a, r.verbs[op.Kind], op, r.newPredictFunc(ctx, nil)()), nil
 	}
 	excluded := exclusionReason(v.Plan, g.Name, to)
 	// Also consult the facts, because the planner reports only its first reason for excluding a node, and none
@@ -139,10 +139,10 @@ func (r *Operations) commitMove(ctx context.Context, op control.Operation) (cont
 	if op.For != 0 {
 		text += fmt.Sprintf(", which is its preferred node for %v; after that, the cluster configuration applies again", op.For)
 	}
-	if others := conflictingGroups(&s, name, to); len(others) > 0 {
+	if others := antiColocatedGroupsOn(&s, name, to); len(others) > 0 {
 		text += fmt.Sprintf("; these groups must not share a node with it and will move away first: %s", strings.Join(others, ", "))
 	}
-	return r.commit(ctx, op, state.Move{Group: name, To: to, Operator: operatorName(op), For: op.For}, text)
+	return r.commit(ctx, op, state.Move{Group: name, To: to, Operator: operatorNameWithReason(op), For: op.For}, text)
 }
 
 // awaitRelease reports whether the owner has released the group since old was read. It waits up to
@@ -217,9 +217,9 @@ func (r *Operations) awaitReplicaReady(ctx context.Context, g ids.Group, to ids.
 		fmt.Sprintf("repeat the command when the replica on %s has caught up; to see its progress, run: picket why %s", to, g))
 }
 
-// conflictingGroups returns the groups on node n that have an anti-colocation constraint with g, in either
+// antiColocatedGroupsOn returns the groups on node n that have an anti-colocation constraint with g, in either
 // direction.
-func conflictingGroups(s *state.State, g ids.Group, n ids.Node) (out []string) {
+func antiColocatedGroupsOn(s *state.State, g ids.Group, n ids.Node) (out []string) {
 	apart := func(a, b ids.Group) bool { c := s.Config.Group(a); return c != nil && slices.Contains(c.Apart, b) }
 	for _, o := range s.Groups {
 		if o.Epoch != 0 && o.Owner.Node == n && (apart(g, o.Name) || apart(o.Name, g)) {

@@ -50,7 +50,7 @@ func TestConflictingGroups(t *testing.T) {
 			{Name: "db", Apart: []ids.Group{"b", "e"}}, {Name: "e"}}},
 		Groups: []state.Group{on("a", "n2"), on("b", "n2"), on("c", "n2"), on("db", "n1"), on("e", "n3")},
 	}
-	if got := conflictingGroups(&s, "db", "n2"); !slices.Equal(got, []string{"a", "b"}) {
+	if got := antiColocatedGroupsOn(&s, "db", "n2"); !slices.Equal(got, []string{"a", "b"}) {
 		t.Errorf("%q", got)
 	}
 }

@@ -40,7 +40,7 @@ shows the resource IDs. Clones keep running.`,
 		if op.Resource != "" {
 			what = fmt.Sprintf("%s of group %s and the resources that depend on it", op.Resource, op.Group)
 		}
-		return state.GroupRestart{Group: ids.Group(op.Group), Resource: ids.Resource(op.Resource), Operator: operatorName(op)},
+		return state.GroupRestart{Group: ids.Group(op.Group), Resource: ids.Resource(op.Resource), Operator: operatorNameWithReason(op)},
 			what + " will be restarted in place"
 	},
 }

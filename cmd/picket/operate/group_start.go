@@ -28,7 +28,7 @@ var groupStart = Verb{
 		return o.settleWaits(g)
 	},
 	Command: func(op control.Operation) (state.Command, string) {
-		return state.GroupMode{Group: ids.Group(op.Group), Operator: operatorName(op)},
+		return state.GroupMode{Group: ids.Group(op.Group), Operator: operatorNameWithReason(op)},
 			fmt.Sprintf("group %s is set to run, and its recorded failures are cleared", op.Group)
 	},
 }

@@ -21,7 +21,7 @@ var groupStop = Verb{
 	},
 	waits: groupSettleWaits,
 	Command: func(op control.Operation) (state.Command, string) {
-		return state.GroupMode{Group: ids.Group(op.Group), Stopped: true, Operator: operatorName(op)},
+		return state.GroupMode{Group: ids.Group(op.Group), Stopped: true, Operator: operatorNameWithReason(op)},
 			fmt.Sprintf("group %s is set to stop", op.Group)
 	},
 }

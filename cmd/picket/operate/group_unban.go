@@ -29,6 +29,6 @@ var groupUnban = Verb{
 		if op.Node != "" {
 			text = fmt.Sprintf("group %s is no longer banned from %s", op.Group, op.Node)
 		}
-		return state.GroupBan{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Lift: true, Operator: operatorName(op)}, text
+		return state.GroupBan{Group: ids.Group(op.Group), Node: ids.Node(op.Node), Lift: true, Operator: operatorNameWithReason(op)}, text
 	},
 }

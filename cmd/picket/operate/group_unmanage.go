@@ -16,7 +16,7 @@ var groupUnmanage = Verb{
 	Line: &Line{
 		Parent: "group",
 		Use:    "unmanage GROUP [--for TIME]",
-		Flags:  addForFlag,
+		Flags:  addExpiryFlag,
 		Short:  "Stop managing a group, but leave it running",
 		Long: `picket keeps monitoring GROUP but does not start or stop its resources, even if they fail,
 until you run "picket group manage GROUP" or the time given with --for has passed. The group
@@ -27,7 +27,7 @@ stopped ("systemctl stop picket").`,
 	},
 	waits: func(o *prediction, op control.Operation) []wait { return o.unmanageWaits(ids.Group(op.Group)) },
 	Command: func(op control.Operation) (state.Command, string) {
-		return state.GroupManage{Group: ids.Group(op.Group), Unmanaged: true, Operator: operatorName(op), For: op.For},
+		return state.GroupManage{Group: ids.Group(op.Group), Unmanaged: true, Operator: operatorNameWithReason(op), For: op.For},
 			fmt.Sprintf("group %s is unmanaged%s: picket will not start or stop it while the daemon runs on its node", op.Group, durationSuffix(op))
 	},
 }

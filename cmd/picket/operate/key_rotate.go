@@ -19,6 +19,6 @@ group. A node that is down for more than a minute gets the key from the Raft log
 returns. Removing a node also rotates the key, because the removed machine knows the old one.`,
 	},
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-		return r.RotateKey(ctx, operatorName(op))
+		return r.RotateKey(ctx, operatorNameWithReason(op))
 	},
 }

@@ -26,7 +26,7 @@ a fault. Clear the node after such a test, even if it is not quarantined yet.`,
 	},
 	waits: availabilityWaits,
 	Command: func(op control.Operation) (state.Command, string) {
-		return state.NodeQuarantine{Node: ids.Node(op.Node), Clear: true, Operator: operatorName(op)},
+		return state.NodeQuarantine{Node: ids.Node(op.Node), Clear: true, Operator: operatorNameWithReason(op)},
 			fmt.Sprintf("%s is not quarantined, and its fence count is reset", op.Node)
 	},
 }

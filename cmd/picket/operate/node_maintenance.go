@@ -16,7 +16,7 @@ var nodeMaintenance = Verb{
 	Line: &Line{
 		Parent: "node",
 		Use:    "maintenance NODE [--for TIME]",
-		Flags:  addForFlag,
+		Flags:  addExpiryFlag,
 		Short:  "Put a node into maintenance mode, leaving its groups running",
 		Long: `picket keeps monitoring the groups on NODE but does not start or stop anything there, and does
 not fence NODE, until you run "picket node online NODE" or the time given with --for has
@@ -35,7 +35,7 @@ stopped ("systemctl stop picket").`,
 		return out
 	},
 	Command: func(op control.Operation) (state.Command, string) {
-		return state.NodeMaintenance{Node: ids.Node(op.Node), Operator: operatorName(op), For: op.For},
+		return state.NodeMaintenance{Node: ids.Node(op.Node), Operator: operatorNameWithReason(op), For: op.For},
 			fmt.Sprintf("%s is in maintenance%s: picket will not fence it, or start or stop anything on it, while its daemon runs", op.Node, durationSuffix(op))
 	},
 }

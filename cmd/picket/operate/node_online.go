@@ -27,7 +27,7 @@ would demote it and discard the writes that only it has.`,
 	},
 	waits: availabilityWaits,
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-		cmd := state.NodeMode{Node: ids.Node(op.Node), Operator: operatorName(op)}
+		cmd := state.NodeMode{Node: ids.Node(op.Node), Operator: operatorNameWithReason(op)}
 		return r.resumeManagement(ctx, op, cmd, fmt.Sprintf("%s is no longer on standby or in maintenance", op.Node))
 	},
 }

@@ -61,9 +61,9 @@ func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (co
 			fmt.Sprintf("stop picket on %s first (systemctl stop picket), then repeat the command on the other node", op.Node))
 	}
 	if op.Node == string(r.Self()) {
-		return control.Answer{}, r.handOver(ctx)
+		return control.Answer{}, r.handOverLeadership(ctx)
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, state.NodeRemove{Name: ids.Node(op.Node), Operator: operatorName(op)})
+	i, err := r.ProposeOnce(ctx, op.ID, state.NodeRemove{Name: ids.Node(op.Node), Operator: operatorNameWithReason(op)})
 	return control.Answer{Text: describeRemoval(r.State(), op.Node), Index: i}, err
 }
 

@@ -20,7 +20,7 @@ var nodeStandby = Verb{
 	Line: &Line{
 		Parent: "node",
 		Use:    "standby NODE [--for TIME]",
-		Flags:  addForFlag,
+		Flags:  addExpiryFlag,
 		Short:  "Move all groups off a node and keep them off",
 		Long: `Moves every group off NODE gracefully, and places no group on it until you run
 "picket node online NODE" or the time given with --for has passed. The node still votes. Use
@@ -28,11 +28,11 @@ standby before you work on a machine.
 
 If a group cannot run on any other node, the command reports that. In a terminal, it first asks you
 to confirm by typing the node's name.`,
-		Consequences: nodeConsequences(standbyConsequences),
+		Consequences: adaptNodeConsequences(standbyConsequences),
 	},
 	waits: evacuationWaits,
 	Command: func(op control.Operation) (state.Command, string) {
-		return state.NodeMode{Node: ids.Node(op.Node), Standby: true, Operator: operatorName(op), For: op.For},
+		return state.NodeMode{Node: ids.Node(op.Node), Standby: true, Operator: operatorNameWithReason(op), For: op.For},
 			fmt.Sprintf("%s is on standby%s", op.Node, durationSuffix(op))
 	},
 }
@@ -47,7 +47,7 @@ func standbyConsequences(s control.Status, node string) string {
 		}
 	}
 	for _, g := range s.Groups {
-		if b := pinnedReason(g, node); b != "" && !slices.Contains(down, g.Name) {
+		if b := pinnedByReplicasReason(g, node); b != "" && !slices.Contains(down, g.Name) {
 			down, why = append(down, g.Name), cmp.Or(why, b)
 		}
 	}

@@ -158,7 +158,7 @@ func (r *Operations) sendToLeader(ctx context.Context, op control.Operation) (co
 	if err := json.Unmarshal(out, &a); err != nil {
 		return a, err
 	}
-	return noteIfNotExamined(op, a, leader), CheckFinalized(a, op, string(leader)+", the leader,")
+	return noteIfNotExamined(op, a, leader), RefuseOutdatedFinalizeAnswer(a, op, string(leader)+", the leader,")
 }
 
 // handleForwarded runs an operation that another node has forwarded. It fails unless this node is the leader.
@@ -190,7 +190,7 @@ func (r *Operations) runOnLeader(ctx context.Context, op control.Operation) (con
 	if op.ID == "" {
 		return r.runVerb(ctx, op)
 	}
-	return r.runOnce(ctx, op)
+	return r.runDeduplicated(ctx, op)
 }
 
 func (r *Operations) runVerb(ctx context.Context, op control.Operation) (control.Answer, error) {
@@ -209,10 +209,10 @@ func (r *Operations) runVerb(ctx context.Context, op control.Operation) (control
 	return control.Answer{}, control.Usage(unknownCommandFormat, op.Kind)
 }
 
-// HandOver transfers leadership away from this node before an operation that targets it. It always returns an
+// HandOverLeadership transfers leadership away from this node before an operation that targets it. It always returns an
 // error, normally cluster.NoLeader, which makes the requesting node retry with the new leader. It does not
 // forward the operation, because the response would have to return through a node that is being powered off.
-func HandOver(ctx context.Context, c cluster.Cluster, stepDown func(context.Context) error) error {
+func HandOverLeadership(ctx context.Context, c cluster.Cluster, stepDown func(context.Context) error) error {
 	if err := stepDown(ctx); err != nil {
 		return control.Unavailable("",
 			"this node is the leader and could not transfer leadership: "+err.Error(), "repeat the command from another node")
@@ -225,7 +225,9 @@ func HandOver(ctx context.Context, c cluster.Cluster, stepDown func(context.Cont
 	return cluster.NoLeader()
 }
 
-func (r *Operations) handOver(ctx context.Context) error { return HandOver(ctx, r, r.StepDown) }
+func (r *Operations) handOverLeadership(ctx context.Context) error {
+	return HandOverLeadership(ctx, r, r.StepDown)
+}
 
 // refuseInShadow returns a refusal in shadow mode, where another cluster manager runs the services. It guards
 // operations that would act on a machine or notify a person. what names the operation.

@@ -38,7 +38,7 @@ const (
 // commit appends the command of an operation to the Raft log, unless the verb's checkEffective refuses it. The
 // answer has the given text, followed by everything that the effect of the command has to wait for.
 func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state.Command, text string) (control.Answer, error) {
-	verb, predict := r.verbs[op.Kind], r.predictor(ctx, cmd)
+	verb, predict := r.verbs[op.Kind], r.newPredictFunc(ctx, cmd)
 	if verb.checkEffective != nil && predict() != nil {
 		if err := verb.checkEffective(predict(), op); err != nil {
 			return control.Answer{}, err
@@ -51,10 +51,10 @@ func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state
 	return withWaits(control.Answer{Text: text, Index: i}, verb, op, predict()), nil
 }
 
-// predictor takes a snapshot of the cluster and returns a function that predicts what follows cmd, or what follows
+// newPredictFunc takes a snapshot of the cluster and returns a function that predicts what follows cmd, or what follows
 // anyway if cmd is nil. The function returns nil if there is no prediction. The work is deferred so that it does not
 // delay an urgent command.
-func (r *Operations) predictor(ctx context.Context, cmd state.Command) func() *prediction {
+func (r *Operations) newPredictFunc(ctx context.Context, cmd state.Command) func() *prediction {
 	v, err := r.View(ctx)
 	before := r.State()
 	return sync.OnceValue(func() *prediction {
@@ -63,7 +63,7 @@ func (r *Operations) predictor(ctx context.Context, cmd state.Command) func() *p
 		}
 		ctx, cancel := context.WithTimeout(ctx, predictTimeout)
 		defer cancel()
-		s, facts := withHungStops(before, v.Plan), assumedFacts(v, cmd)
+		s, facts := withOverdueStopsFailed(before, v.Plan), assumedFacts(v, cmd)
 		o := &prediction{before: before, plan: v.Plan}
 		timeoutErr := status.RunForecast(ctx, func(keepGoing func() bool) {
 			assume := plan.Assumptions{Cannot: facts.Cannot, Goes: keepGoing}
@@ -80,8 +80,8 @@ func (r *Operations) predictor(ctx context.Context, cmd state.Command) func() *p
 	})
 }
 
-// withHungStops marks stops that are past their deadline as failed, because a forecast lets every pending stop succeed.
-func withHungStops(s state.State, p plan.Plan) state.State {
+// withOverdueStopsFailed marks stops that are past their deadline as failed, because a forecast lets every pending stop succeed.
+func withOverdueStopsFailed(s state.State, p plan.Plan) state.State {
 	for _, view := range p.Groups {
 		if g := s.Group(view.Name); g != nil && g.Phase == state.PhaseRevoked && view.Reason.Code == reason.StopBlocked {
 			failed := state.StopFailed{Group: g.Name, Inc: g.Owner, Epoch: g.Epoch, Why: view.Reason.Get("why")}
@@ -119,7 +119,7 @@ func withWaits(a control.Answer, verb Verb, op control.Operation, o *prediction)
 	waits := verb.waits(o, op)
 	a.Waiting = toControlWaits(waits)
 	a.Text = strings.Join(append([]string{a.Text}, waitLines("waiting: ", waits)...), "\n")
-	a.Warnings = append(a.Warnings, waitLines("", o.sideEffects(op, waits))...)
+	a.Warnings = append(a.Warnings, waitLines("", o.otherGroupsTakenDown(op, waits))...)
 	return a
 }
 
@@ -136,7 +136,7 @@ func waitLines(prefix string, waits []wait) (out []string) {
 		if i == maxWaitLines {
 			return append(out, fmt.Sprintf("%s%d more groups are affected; see: picket status", prefix, len(waits)-i))
 		}
-		out = append(out, fmt.Sprintf("%s%s: %s; %s", prefix, w.effect, w.cause.Text(), w.action()))
+		out = append(out, fmt.Sprintf("%s%s: %s; %s", prefix, w.effect, w.cause.Text(), w.recommendedAction()))
 	}
 	return out
 }

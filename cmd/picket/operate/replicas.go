@@ -20,9 +20,9 @@ func otherInSyncNodes(g control.GroupStatus, replica control.CopyStatus) (out []
 	return out
 }
 
-// pinnedReason explains why the replicas of g prevent it from running anywhere but on node. It returns "" if
+// pinnedByReplicasReason explains why the replicas of g prevent it from running anywhere but on node. It returns "" if
 // they do not, or if the group is not supposed to run.
-func pinnedReason(g control.GroupStatus, node string) string {
+func pinnedByReplicasReason(g control.GroupStatus, node string) string {
 	for _, c := range g.Copies {
 		switch {
 		case c.Node != node || g.Wanted != "started":

@@ -18,7 +18,7 @@ var tokenList = Verb{
 		Parent: "token",
 		Use:    "list",
 		Short:  "List the valid join tokens",
-		Show:   showTokens,
+		Show:   formatTokenTable,
 	},
 	Run: func(_ context.Context, r *Operations, _ control.Operation) (control.Answer, error) {
 		s := r.State()
@@ -34,7 +34,7 @@ var tokenList = Verb{
 var tokenRevoke = Verb{
 	Kind:   "token-revoke",
 	Object: "text",
-	Check:  newIDCheck("picket token list"),
+	Check:  idValidator("picket token list"),
 	Line: &Line{
 		Parent: "token",
 		Use:    "revoke ID",
@@ -55,7 +55,7 @@ func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (c
 		return control.Answer{}, control.Refused("", fmt.Sprintf("join token %s was already used by %s and cannot be used again", op.Text, t.UsedBy),
 			"if you do not recognize that node, run: picket node remove "+string(t.UsedBy))
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, s.RevokeTokenCommand(t.Hash, operatorName(op)))
+	i, err := r.ProposeOnce(ctx, op.ID, s.RevokeTokenCommand(t.Hash, operatorNameWithReason(op)))
 	if err != nil {
 		return control.Answer{}, err
 	}
@@ -67,9 +67,9 @@ func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (c
 	return a, nil
 }
 
-// newIDCheck returns a Verb.Check function that requires op.Text to be an ID of the kind that listCommand
+// idValidator returns a Verb.Check function that requires op.Text to be an ID of the kind that listCommand
 // prints. Its error does not quote the text, which may be the secret token itself.
-func newIDCheck(listCommand string) func(control.Operation) *control.Error {
+func idValidator(listCommand string) func(control.Operation) *control.Error {
 	return func(op control.Operation) *control.Error {
 		if len(op.Text) != 8 || strings.Trim(op.Text, "0123456789abcdef") != "" {
 			return control.Usage("an ID consists of 8 hexadecimal digits; to list the IDs, run: %s", listCommand)
@@ -78,8 +78,8 @@ func newIDCheck(listCommand string) func(control.Operation) *control.Error {
 	}
 }
 
-// showTokens formats join tokens or web UI logins as a table.
-func showTokens(a control.Answer) (answer, note string) {
+// formatTokenTable formats join tokens or web UI logins as a table.
+func formatTokenTable(a control.Answer) (answer, note string) {
 	if len(a.Tokens) == 0 {
 		return "", a.Text
 	}

@@ -33,10 +33,10 @@ const (
 	formatNote        = " (the log has format %d)"
 )
 
-// CheckFinalized returns a refusal if a is an older daemon's answer to "picket upgrade finalize". Such a daemon
+// RefuseOutdatedFinalizeAnswer returns a refusal if a is an older daemon's answer to "picket upgrade finalize". Such a daemon
 // reports that there is nothing to do, because it does not know this version's log format. daemon names it in
 // the message.
-func CheckFinalized(a control.Answer, op control.Operation, daemon string) error {
+func RefuseOutdatedFinalizeAnswer(a control.Answer, op control.Operation, daemon string) error {
 	note, ok := strings.CutPrefix(a.Text, nothingToFinalize)
 	if op.Kind != finalizeKind || !ok {
 		return nil
@@ -57,12 +57,12 @@ func runFinalize(ctx context.Context, r *Operations, op control.Operation) (cont
 		return control.Answer{}, control.Refused(string(reason.RefusedOlder), "not every node runs the new version: "+older,
 			"upgrade picket on those nodes, or start it if it has never run there; if a node is gone permanently, run: picket node remove NODE")
 	}
-	i, err := r.raiseFormat(ctx, state.Format, op)
+	i, err := r.enableLogFormat(ctx, state.Format, op)
 	return control.Answer{Index: i, Text: "the upgrade is finalized; you can no longer downgrade to picket " + s.OldestCompatibleVersion()}, err
 }
 
-// raiseFormat enables a log format. It also succeeds if someone else has enabled the format first.
-func (r *Operations) raiseFormat(ctx context.Context, format int, op control.Operation) (uint64, error) {
+// enableLogFormat enables a log format. It also succeeds if someone else has enabled the format first.
+func (r *Operations) enableLogFormat(ctx context.Context, format int, op control.Operation) (uint64, error) {
 	i, err := r.Propose(ctx, state.Raise{To: format})
 	if s := r.State(); err != nil && s.FormatEnabled(format) {
 		return s.Index, nil

@@ -106,7 +106,7 @@ func TestCheckFinalized(t *testing.T) {
 		fmt.Sprintf(nothingToFinalize+formatNote, state.Format):   false,
 		"the upgrade is final": false,
 	} {
-		if err := CheckFinalized(control.Answer{Text: text}, op, "node1"); (err != nil) != refused {
+		if err := RefuseOutdatedFinalizeAnswer(control.Answer{Text: text}, op, "node1"); (err != nil) != refused {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

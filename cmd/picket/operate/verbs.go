@@ -72,8 +72,8 @@ type Line struct {
 	Show func(a control.Answer) (answer, talk string)
 }
 
-// nodeConsequences adapts a function that needs only the node's name for use as Line.Consequences.
-func nodeConsequences(describe func(control.Status, string) string) func(control.Status, control.Operation) string {
+// adaptNodeConsequences adapts a function that needs only the node's name for use as Line.Consequences.
+func adaptNodeConsequences(describe func(control.Status, string) string) func(control.Status, control.Operation) string {
 	return func(s control.Status, op control.Operation) string { return describe(s, op.Node) }
 }
 
@@ -157,8 +157,8 @@ func kindsThatExpire() []string {
 	return out
 }
 
-// operatorName returns the operator's name as the Raft log records it, followed by the reason if one was given.
-func operatorName(op control.Operation) string {
+// operatorNameWithReason returns the operator's name as the Raft log records it, followed by the reason if one was given.
+func operatorNameWithReason(op control.Operation) string {
 	if op.Reason != "" {
 		return op.Operator + " (" + op.Reason + ")"
 	}
@@ -173,8 +173,8 @@ func durationSuffix(op control.Operation) string {
 	return fmt.Sprintf(" for %v", op.For)
 }
 
-// addForFlag registers the --for flag, which makes an operation expire.
-func addForFlag(f Flags, op *control.Operation) func() error {
+// addExpiryFlag registers the --for flag, which makes an operation expire.
+func addExpiryFlag(f Flags, op *control.Operation) func() error {
 	f.DurationVar(&op.For, "for", 0, "undo the change automatically after this `TIME`, such as 30m or 2h (default: never)")
 	return nil
 }

@@ -21,13 +21,13 @@ type wait struct {
 	cause  reason.Reason
 }
 
-func (w wait) action() string {
+func (w wait) recommendedAction() string {
 	return cmp.Or(w.cause.Advice(), "see: picket why "+cmp.Or(string(w.group), string(w.node)))
 }
 
 // refusal turns a wait into an error, for a command that would not take effect later either.
 func (w wait) refusal() error {
-	return control.Refused(string(w.cause.Code), w.effect+": "+w.cause.Text(), w.action())
+	return control.Refused(string(w.cause.Code), w.effect+": "+w.cause.Text(), w.recommendedAction())
 }
 
 func findGroupView(views []plan.GroupView, g ids.Group) plan.GroupView {
@@ -165,8 +165,8 @@ func (o *prediction) departureReason(name ids.Group) reason.Reason {
 	return findGroupView(o.plan.Groups, name).Reason
 }
 
-// sideEffects returns the groups that run now and are predicted to be down, apart from those that the answer covers.
-func (o *prediction) sideEffects(op control.Operation, waits []wait) (out []wait) {
+// otherGroupsTakenDown returns the groups that run now and are predicted to be down, apart from those that the answer covers.
+func (o *prediction) otherGroupsTakenDown(op control.Operation, waits []wait) (out []wait) {
 	covered := map[ids.Group]bool{ids.Group(op.Group): true}
 	for _, w := range waits {
 		covered[w.group] = true

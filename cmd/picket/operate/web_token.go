@@ -42,7 +42,7 @@ var webList = Verb{
 		Parent: "web",
 		Use:    "list",
 		Short:  "List the web UI logins and who created them",
-		Show:   showTokens,
+		Show:   formatTokenTable,
 	},
 	RunHere: func(ctx context.Context, r *Operations, _ control.Operation) (control.Answer, error) {
 		return r.Logins.List(ctx), nil
@@ -53,7 +53,7 @@ var webRevoke = Verb{
 	Kind:      "web-revoke",
 	Object:    "text",
 	Operators: true,
-	Check:     newIDCheck("picket web list"),
+	Check:     idValidator("picket web list"),
 	Line: &Line{
 		Parent: "web",
 		Use:    "revoke ID",

@@ -108,7 +108,7 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 	if len(places) > 0 && len(faults) == len(places) {
 		return control.Answer{}, witnessRefusedError(strings.Join(faults, "; "))
 	}
-	set := state.WitnessSet{Address: address, Operator: operatorName(op)}
+	set := state.WitnessSet{Address: address, Operator: operatorNameWithReason(op)}
 	i, err := r.ProposeOnce(ctx, op.ID, set)
 	if err != nil {
 		return control.Answer{}, err

@@ -33,7 +33,7 @@ func main() {
 	if node.Version == node.DevVersion {
 		node.Version = strings.TrimSpace(packaging.Version)
 	}
-	ctx := cli.Interruptible(context.Background())
+	ctx := cli.WithSignalCancel(context.Background())
 	cli.Exit(ctx, cli.Run(
 		ctx,
 		os.Args[1:],

@@ -15,7 +15,7 @@ import (
 const maxAlerts = 10
 
 func (r *runner) alertsCommand() *cobra.Command {
-	c := queryCommand(r, &cobra.Command{
+	c := configureQueryCommand(r, &cobra.Command{
 		Use:     "alerts",
 		GroupID: "look",
 		Short:   "List alert targets and recent alerts",

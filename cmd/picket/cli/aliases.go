@@ -45,7 +45,7 @@ func (r *runner) switchoverCommand() *cobra.Command {
 		err := move(cmd, args)
 		var e *control.Error
 		if errors.As(err, &e) && (e.Class == control.ClassUsage || e.Class == control.ClassRefused) &&
-			namesOnlyNode(r.quickStatus(cmd.Context()), args[0]) {
+			isNodeButNotGroup(r.statusOrEmpty(cmd.Context()), args[0]) {
 			node := args[0]
 			return commandError{&control.Error{
 				Class: e.Class,
@@ -60,8 +60,8 @@ func (r *runner) switchoverCommand() *cobra.Command {
 	return c
 }
 
-// namesOnlyNode reports whether the cluster has a node, but no group, with the given name.
-func namesOnlyNode(s control.Status, name string) bool {
+// isNodeButNotGroup reports whether the cluster has a node, but no group, with the given name.
+func isNodeButNotGroup(s control.Status, name string) bool {
 	return slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == name }) &&
 		!slices.ContainsFunc(s.Groups, func(g control.GroupStatus) bool { return g.Name == name })
 }

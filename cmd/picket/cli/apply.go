@@ -49,7 +49,7 @@ If it runs on more than one node, or on a node where its group is not allowed, t
 configuration is refused unless you use --force.`,
 		Example: "  picket apply --dry-run cluster.yaml && picket apply cluster.yaml",
 		Args:    exactArgs("FILE"),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			err := r.applyFile(cmd, args[0], control.Operation{DryRun: dryRun, Force: force, Revision: revision}, asJSON)
 			if err == nil && !asJSON && r.stdoutIsTerminal() {
 				r.printText("\n" + hintAfterApply(dryRun))
@@ -71,7 +71,7 @@ func addForceFlag(c *cobra.Command, v *bool) {
 // applyFile applies a cluster configuration file with the options in op (DryRun, Force and Revision). It first
 // moves any passwords in the file to local password files, so that they never reach the Raft log.
 func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation, asJSON bool) error {
-	clean, secrets, err := r.readWithoutPasswords(file)
+	clean, secrets, err := r.readConfigAndExtractPasswords(file)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 		r.pendingPasswordFiles = append(r.pendingPasswordFiles, s.Path)
 	}
 	dryRun := op.DryRun
-	if err := r.warnIfOutdated(cmd, fileLabel(file), clean, dryRun || op.Force); err != nil {
+	if err := r.confirmIfOutdated(cmd, fileLabel(file), clean, dryRun || op.Force); err != nil {
 		return err
 	}
 	check := op
@@ -162,9 +162,9 @@ func (r *runner) readClusterConfig(file string) (config.Cluster, error) {
 	return c, nil
 }
 
-// readWithoutPasswords reads a cluster configuration and returns it in the form in which it is applied, with
+// readConfigAndExtractPasswords reads a cluster configuration and returns it in the form in which it is applied, with
 // each password replaced by the path of a password file. It also returns those files, but does not write them.
-func (r *runner) readWithoutPasswords(file string) (config.Cluster, []config.PasswordFile, error) {
+func (r *runner) readConfigAndExtractPasswords(file string) (config.Cluster, []config.PasswordFile, error) {
 	c, err := r.readClusterConfig(file)
 	if err != nil {
 		return c, nil, err
@@ -222,10 +222,10 @@ func (r *runner) writePasswordFiles(files []config.PasswordFile) (undo func(), e
 // for a warning.
 const compareTimeout = 2 * time.Second
 
-// warnIfOutdated warns if applying c would remove something that was added to the cluster after the file was
+// confirmIfOutdated warns if applying c would remove something that was added to the cluster after the file was
 // copied. At a terminal it then asks for confirmation, unless skipPrompt is set. A script continues without a
 // prompt.
-func (r *runner) warnIfOutdated(cmd *cobra.Command, file string, c config.Cluster, skipPrompt bool) error {
+func (r *runner) confirmIfOutdated(cmd *cobra.Command, file string, c config.Cluster, skipPrompt bool) error {
 	lost, currentRevision := r.findMissedAdditions(cmd, c)
 	for _, l := range lost {
 		by := ""

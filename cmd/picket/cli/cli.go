@@ -226,9 +226,9 @@ To troubleshoot a problem, run these commands in order:
 	return root
 }
 
-// runE adapts f for use as a command's RunE. It wraps the errors of f in commandError, so that they are not
+// wrapRunErrors adapts f for use as a command's RunE. It wraps the errors of f in commandError, so that they are not
 // treated as usage errors.
-func runE(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
+func wrapRunErrors(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		err := f(cmd, args)
 		var code exitCode
@@ -292,11 +292,11 @@ func exactArgs(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// queryCommand sets up c to send one request to the daemon and to print the response, either rendered as text
+// configureQueryCommand sets up c to send one request to the daemon and to print the response, either rendered as text
 // or, with --json, as JSON. It returns c.
-func queryCommand[T any](r *runner, c *cobra.Command, fetch func(ctx context.Context, args []string) (T, error), render func(T) string) *cobra.Command {
+func configureQueryCommand[T any](r *runner, c *cobra.Command, fetch func(ctx context.Context, args []string) (T, error), render func(T) string) *cobra.Command {
 	var asJSON bool
-	c.RunE = runE(func(cmd *cobra.Command, args []string) error {
+	c.RunE = wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 		ctx, cancel := requestContext(cmd)
 		defer cancel()
 		v, err := fetch(ctx, args)
@@ -330,7 +330,7 @@ func (r *runner) versionCommand() *cobra.Command {
 		GroupID: "setup",
 		Short:   "Print the version",
 		Args:    exactArgs(),
-		RunE: runE(func(*cobra.Command, []string) error {
+		RunE: wrapRunErrors(func(*cobra.Command, []string) error {
 			r.printVersion()
 			return nil
 		}),

@@ -26,30 +26,30 @@ const (
 	markHang
 )
 
-func critical(s string) string { return withMark(markCritical, s) }
+func markAsCritical(s string) string { return withColorMark(markCritical, s) }
 
-func warning(s string) string { return withMark(markWarning, s) }
+func markAsWarning(s string) string { return withColorMark(markWarning, s) }
 
-func healthy(s string) string { return withMark(markHealthy, s) }
+func markAsHealthy(s string) string { return withColorMark(markHealthy, s) }
 
-func faint(s string) string { return withMark(markFaint, s) } // for ages and other minor details
+func faint(s string) string { return withColorMark(markFaint, s) } // for ages and other minor details
 
-func bold(s string) string { return withMark(markBold, s) }
+func bold(s string) string { return withColorMark(markBold, s) }
 
-func withMark(m rune, s string) string {
+func withColorMark(m rune, s string) string {
 	if s == "" {
 		return ""
 	}
 	return string(m) + s + string(rune(markEnd))
 }
 
-func isMark(r rune) bool { return r >= markCritical && r <= markHang }
+func isFormattingMark(r rune) bool { return r >= markCritical && r <= markHang }
 
 // displayWidth returns the number of terminal columns that s occupies, not counting marks.
 func displayWidth(s string) int {
 	n := utf8.RuneCountInString(s)
 	for _, r := range s {
-		if isMark(r) {
+		if isFormattingMark(r) {
 			n--
 		}
 	}
@@ -84,7 +84,7 @@ func colorize(s string, p palette) string {
 			end()
 			style = ""
 			continue
-		case isMark(r):
+		case isFormattingMark(r):
 			end()
 			style = p[r]
 			continue

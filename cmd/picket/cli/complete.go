@@ -39,14 +39,14 @@ var completers = map[string]func(r *runner, cmd *cobra.Command, args []string) [
 	"CODE":     completeReasonCodes,
 	"IF=ADDR":  func(*runner, *cobra.Command, []string) []completion { return completeLinks(true) },
 	"NIC":      func(*runner, *cobra.Command, []string) []completion { return completeLinks(false) },
-	"TIME":     completeWords("10m", "30m", "1h", "2h", "8h", "24h"),
-	"EVERY":    completeWords("500ms", "1s", "2s", "5s", "10s"),
-	"LEVEL":    completeWords("debug", "info", "warn", "error"),
-	"ROLE":     completeWords("member", "witness"),
-	"COLOR":    completeWords(colorModes...),
+	"TIME":     fixedWordCompleter("10m", "30m", "1h", "2h", "8h", "24h"),
+	"EVERY":    fixedWordCompleter("500ms", "1s", "2s", "5s", "10s"),
+	"LEVEL":    fixedWordCompleter("debug", "info", "warn", "error"),
+	"ROLE":     fixedWordCompleter("member", "witness"),
+	"COLOR":    fixedWordCompleter(colorModes...),
 	"WATCHDOG": func(*runner, *cobra.Command, []string) []completion {
 		found, _ := filepath.Glob("/dev/watchdog*")
-		return completeWords(append(found, "auto", "off")...)(nil, nil, nil)
+		return fixedWordCompleter(append(found, "auto", "off")...)(nil, nil, nil)
 	},
 }
 
@@ -54,7 +54,7 @@ var completers = map[string]func(r *runner, cmd *cobra.Command, args []string) [
 // are never completed.
 var confirmationFlags = []string{"confirm", "yes-i-mean"}
 
-func completeWords(words ...string) func(*runner, *cobra.Command, []string) []completion {
+func fixedWordCompleter(words ...string) func(*runner, *cobra.Command, []string) []completion {
 	return func(*runner, *cobra.Command, []string) []completion {
 		var out []completion
 		for _, w := range words {

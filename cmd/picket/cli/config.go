@@ -26,7 +26,7 @@ func (r *runner) configShowCommand() *cobra.Command {
 		Use:   "show [REV]",
 		Short: "Print the current cluster configuration or an earlier revision",
 		Args:  cobra.MaximumNArgs(1),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			rev, err := parseRevision(append(args, "0")[0])
@@ -58,7 +58,7 @@ func (r *runner) configValidateCommand() *cobra.Command {
 		Use:   "validate FILE",
 		Short: "Validate a cluster configuration locally, without a daemon",
 		Args:  exactArgs("FILE"),
-		RunE: runE(func(_ *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(_ *cobra.Command, args []string) error {
 			c, err := r.readClusterConfig(args[0])
 			if err != nil {
 				return err
@@ -71,7 +71,7 @@ func (r *runner) configValidateCommand() *cobra.Command {
 }
 
 func (r *runner) configHistoryCommand() *cobra.Command {
-	return queryCommand(r, &cobra.Command{
+	return configureQueryCommand(r, &cobra.Command{
 		Use:   "history",
 		Short: "List the stored revisions of the cluster configuration, newest first",
 		Long: fmt.Sprintf(`The cluster stores the last %d revisions of its configuration (fewer if they are very large),
@@ -124,7 +124,7 @@ configuration is rolled back. Standby nodes, manual moves and stopped groups are
 The rollback is refused if someone else applies a configuration at the same time.`,
 		Example: "  picket config history\n  picket config diff 26\n  picket config rollback 26",
 		Args:    exactArgs("REV"),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			rev, err := parseRevision(args[0])
 			if err != nil {
 				return err
@@ -177,7 +177,7 @@ line-by-line diff, followed by the summary of changes that "picket apply --dry-r
 Exit codes: 0 whether or not there are differences, 2 invalid usage, 4 refused.`,
 		Example: "  picket config diff\n  picket config diff 26 31\n  picket config diff cluster.yaml",
 		Args:    cobra.MaximumNArgs(2),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			from, to, err := r.loadDiffSides(cmd, args)
 			if err != nil {
 				return err
@@ -243,7 +243,7 @@ func (r *runner) loadDiffSides(cmd *cobra.Command, args []string) (from, to diff
 
 // loadFileDiffSides returns the current revision and the given file as the two sides of a diff.
 func (r *runner) loadFileDiffSides(cmd *cobra.Command, file string) (from, to diffSide, err error) {
-	c, _, err := r.readWithoutPasswords(file)
+	c, _, err := r.readConfigAndExtractPasswords(file)
 	if err != nil {
 		return from, to, err
 	}

@@ -27,7 +27,7 @@ therefore run on two nodes for a while. Use this only for a stateless service, s
 or a web server.`,
 		Example: "  picket config new 192.168.60.200 haproxy >cluster.yaml",
 		Args:    cobra.RangeArgs(1, 2),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			s, err := r.fetchStatus(cmd.Context())
 			if err != nil {
 				return err

@@ -22,7 +22,7 @@ the node is not fenced. SIGHUP reloads the daemon in place, like "picket reload"
 With --check, the command validates all files that the daemon reads at startup, reports any
 errors, and exits.`,
 		Args: exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			switch level {
 			case "", "debug", "info", "warn", "error":
 			default:

@@ -25,7 +25,7 @@ func (r *runner) debugProfileCommand() *cobra.Command {
 to a file for "go tool pprof". The daemon keeps running normally. This command requires root.`,
 		Example: "  picket debug profile cpu --for 30s\n  go tool pprof -top picket-cpu.pprof",
 		Args:    exactArgs("cpu|heap"),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			kind := args[0]
 			seconds := int(length / time.Second)
 			switch {

@@ -27,7 +27,7 @@ measure disk latency. Run it as root on every node.
 
 Exit codes: 0 no check failed (there may be warnings), 1 at least one check failed.`,
 		Args: exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			rep := r.runDoctor(cmd.Context(), doctor.Options{Paths: r.paths, Version: r.hooks.Version})
 			if err := r.printResult(asJSON, rep, renderDoctor(rep)); err != nil {
 				return err
@@ -52,7 +52,7 @@ func renderDoctor(rep doctor.Report) string {
 				continue
 			}
 			count[l]++
-			b.WriteString(hangingLine(markLevel(l, fmt.Sprintf("%-9s", l)), sanitizeLine(f.Text+" ["+f.Check+"]")))
+			b.WriteString(hangingLine(colorByLevel(l, fmt.Sprintf("%-9s", l)), sanitizeLine(f.Text+" ["+f.Check+"]")))
 			if f.Mend != "" {
 				b.WriteString(hangingLine("         fix: ", sanitizeLine(f.Mend)))
 			}
@@ -65,15 +65,15 @@ func renderDoctor(rep doctor.Report) string {
 	return b.String() + "\n"
 }
 
-// markLevel marks s with the color for a finding of level l.
-func markLevel(l doctor.Level, s string) string {
+// colorByLevel marks s with the color for a finding of level l.
+func colorByLevel(l doctor.Level, s string) string {
 	switch l {
 	case doctor.Bad:
-		return critical(s)
+		return markAsCritical(s)
 	case doctor.Warn:
-		return warning(s)
+		return markAsWarning(s)
 	case doctor.OK:
-		return healthy(s)
+		return markAsHealthy(s)
 	}
 	return s
 }

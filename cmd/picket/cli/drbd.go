@@ -18,13 +18,13 @@ func (r *runner) drbdCommand() *cobra.Command {
 			Use:   handler,
 			Short: "Run the DRBD handler with this name",
 			Args:  cobra.NoArgs,
-			RunE: runE(func(cmd *cobra.Command, _ []string) error {
+			RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 				name := os.Getenv("DRBD_RESOURCE")
 				if name == "" {
 					r.notef("DRBD_RESOURCE is not set: this command must be called from the 'handlers' section of a DRBD resource")
 					return exitCode(1)
 				}
-				err := r.callReplica(cmd, "drbd:"+name, []string{handler})
+				err := r.callResourceReplica(cmd, "drbd:"+name, []string{handler})
 				if err == nil || err == exitCode(exitPeerOutdated) {
 					return err
 				}

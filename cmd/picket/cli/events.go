@@ -29,7 +29,7 @@ is in this machine's time zone. Unless you use --all, attempts that fail for the
 are combined into one line, as are identical events for several groups.`,
 		Example: "  picket events --since yesterday\n  picket events --since 03:00\n  picket events --since 2h --follow",
 		Args:    exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			show := func(e control.Event) error {
 				if !asJSON {
 					r.printText(renderEvent(e))
@@ -90,7 +90,7 @@ func (r *runner) showSortedEvents(ctx context.Context, seq uint64, from time.Tim
 	}
 	slices.SortStableFunc(list, func(a, b control.Event) int { return a.Time.Compare(b.Time) })
 	if folded {
-		list = foldEvents(list)
+		list = combineSimilarEvents(list)
 	}
 	for _, e := range list {
 		if err := show(e); err != nil {
@@ -118,13 +118,13 @@ func renderEvent(e control.Event) string {
 	}
 	text := map[bool]string{true: "(shadow) "}[e.Shadow] + sanitizeLine(e.Text)
 	if e.Code != "" {
-		text += " " + formatCode(e.Code)
+		text += " " + bracketReasonCode(e.Code)
 	}
 	switch reason.Explain(reason.Code(e.Code)).Severity {
 	case reason.Critical:
-		text = critical(text)
+		text = markAsCritical(text)
 	case reason.Warning:
-		text = warning(text)
+		text = markAsWarning(text)
 	}
 	return fmt.Sprintf("%s  %-8s  %-12s  %s", faint(e.Time.UTC().Format(utcMillis)), orDash(e.Kind),
 		orDash(where), text)

@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// foldEvents combines attempts that failed for the same cause into one event, and does the same for identical
+// combineSimilarEvents combines attempts that failed for the same cause into one event, and does the same for identical
 // events of many groups.
-func foldEvents(list []control.Event) []control.Event {
+func combineSimilarEvents(list []control.Event) []control.Event {
 	return foldGroupEvents(foldFailedAttempts(list))
 }
 

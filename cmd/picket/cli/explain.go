@@ -17,7 +17,7 @@ func (r *runner) explainCommand() *cobra.Command {
 		Short:   "Describe a reason code, or list all codes (needs no daemon)",
 		Example: "  picket explain FENCE_UNPROVEN",
 		Args:    cobra.MaximumNArgs(1),
-		RunE: runE(func(_ *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				r.printText(renderCodes(reason.All()))
 				return nil
@@ -44,9 +44,9 @@ func (r *runner) explainCommand() *cobra.Command {
 func severityText(s reason.Severity) string {
 	switch s {
 	case reason.Critical:
-		return critical("critical") + ": a service is blocked, stopped or at risk"
+		return markAsCritical("critical") + ": a service is blocked, stopped or at risk"
 	case reason.Warning:
-		return warning("warning") + ": redundancy is reduced, but services are not affected"
+		return markAsWarning("warning") + ": redundancy is reduced, but services are not affected"
 	}
 	return "info: nothing is wrong"
 }

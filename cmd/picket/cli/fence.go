@@ -12,7 +12,7 @@ import (
 )
 
 func (r *runner) fenceDevicesCommand() *cobra.Command {
-	return queryCommand(r, &cobra.Command{
+	return configureQueryCommand(r, &cobra.Command{
 		Use:   "devices",
 		Short: "List each node's fence devices and watchdog",
 		Args:  exactArgs(),
@@ -40,12 +40,12 @@ func renderDevices(nodes []control.NodeStatus) string {
 				what += ": " + sanitizeLine(f.Text)
 			}
 			what += lastPowerOffText(n.Name, f)
-			rows, name = append(rows, []string{name, orDash(f.Device), deviceState(f), what}), ""
+			rows, name = append(rows, []string{name, orDash(f.Device), formatDeviceState(f), what}), ""
 		}
 		if w := n.Watchdog; w != nil {
-			state := healthy("ok")
+			state := markAsHealthy("ok")
 			if !w.Admissible {
-				state = warning("CANNOT FENCE")
+				state = markAsWarning("CANNOT FENCE")
 			}
 			rows, name = append(rows, []string{name, "watchdog", state, watchdogText(*w)}), ""
 		}
@@ -93,13 +93,13 @@ func watchdogText(w control.WatchdogStatus) string {
 		s += "; never tested in a drill"
 	}
 	for _, d := range w.Doubts {
-		s += "; " + sanitizeLine(d.Text) + " " + formatCode(d.Code)
+		s += "; " + sanitizeLine(d.Text) + " " + bracketReasonCode(d.Code)
 	}
 	return s
 }
 
 func (r *runner) fenceHistoryCommand() *cobra.Command {
-	return queryCommand(r, &cobra.Command{
+	return configureQueryCommand(r, &cobra.Command{
 		Use:   "history",
 		Short: "List fencing operations with their cause, method and result",
 		Args:  exactArgs(),
@@ -128,7 +128,7 @@ func renderFences(list []control.FenceRecord, now time.Time) string {
 			when += ", took " + formatAge(f.Closed.Sub(f.Opened))
 		}
 		writeLabeled(&b, "when", when)
-		writeLabeled(&b, "why", sanitizeLine(f.Text)+" "+formatCode(f.Code))
+		writeLabeled(&b, "why", sanitizeLine(f.Text)+" "+bracketReasonCode(f.Code))
 		for _, a := range f.Attempts {
 			s := fmt.Sprintf("%s level %d from %s: %s", sanitizeLine(a.Device), a.Level, sanitizeLine(a.Executor), sanitizeLine(a.Outcome))
 			if a.TookMS > 0 {

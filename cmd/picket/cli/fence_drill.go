@@ -47,7 +47,7 @@ Exit codes: 0 every device powered the node off and the node returned, 1 a test 
   picket fence drill node2
   picket node online node2`,
 		Args: exactArgs("NODE"),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			list, err := r.runDrills(cmd, args[0], device, confirm, !asJSON)
 			if asJSON && len(list) > 0 {
 				if jsonErr := r.printJSON(list); jsonErr != nil {
@@ -82,7 +82,7 @@ func (r *runner) runDrills(cmd *cobra.Command, node, device, confirm string, pri
 	}
 	op := control.Operation{Kind: operate.FenceDrill, Node: node, Confirm: confirm}
 	warning := fmt.Sprintf("%s will be powered off by %s.", node, strings.Join(devices, ", then by "))
-	if err := r.askConfirmation(operate.Question{Warning: warning, Flags: "you must confirm with --confirm " + node}, &op); err != nil {
+	if err := r.promptForNodeAndReason(operate.Question{Warning: warning, Flags: "you must confirm with --confirm " + node}, &op); err != nil {
 		return nil, err
 	}
 	var out []control.Drill

@@ -141,7 +141,7 @@ func TestFoldEvents(t *testing.T) {
 		list = append(list, *e)
 	}
 	var got []string
-	for _, e := range foldEvents(list) {
+	for _, e := range combineSimilarEvents(list) {
 		got = append(got, e.Text)
 	}
 	checkGolden(t, "events_folded.txt", strings.Join(got, "\n")+"\n")

@@ -40,10 +40,10 @@ func createConfigHint() string {
 		"picket config new ADDRESS [UNIT] >cluster.yaml")
 }
 
-// hintAfterJoin returns the next step after a successful join. If the cluster needs another node, it creates a
+// prepareNextJoinHint returns the next step after a successful join. If the cluster needs another node, it creates a
 // join token for that node, as init does for the second one. started is true if the join has started this
 // node's daemon.
-func (r *runner) hintAfterJoin(cmd *cobra.Command, res config.JoinResult, started bool) string {
+func (r *runner) prepareNextJoinHint(cmd *cobra.Command, res config.JoinResult, started bool) string {
 	var s control.Status
 	if started {
 		s = r.waitForLeader(cmd.Context())

@@ -35,7 +35,7 @@ Exit codes:
   6  It does not manage some replicated data, so Heartbeat must keep running.`,
 		Example: "  picket import heartbeat /etc/ha.d > cluster.yaml",
 		Args:    exactArgs("DIR"),
-		RunE: runE(func(_ *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(_ *cobra.Command, args []string) error {
 			if err := checkImportFlags(o.Cluster, o.Interface, o.Bits); err != nil {
 				return err
 			}
@@ -69,9 +69,9 @@ func (r *runner) convertHeartbeat(dir string, o heartbeat.Options) error {
 // size limit for each, in bytes.
 const maxScripts, maxScriptSize = 500, 1 << 17
 
-// findFileName returns the name under which a file exists in dir. Copying may have changed its case, or Notepad
+// findFileNameVariant returns the name under which a file exists in dir. Copying may have changed its case, or Notepad
 // may have appended ".txt". It returns name if there is no match.
-func findFileName(dir, name string) string {
+func findFileNameVariant(dir, name string) string {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		if n := strings.ToLower(e.Name()); n == name || n == name+".txt" {
@@ -90,7 +90,7 @@ func readHeartbeatFiles(dir string) (heartbeat.Files, error) {
 	read := func(name string) (text []byte, exposed bool, err error) {
 		path := filepath.Join(dir, name)
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			path = filepath.Join(dir, findFileName(dir, name))
+			path = filepath.Join(dir, findFileNameVariant(dir, name))
 		}
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return nil, false, nil

@@ -40,7 +40,7 @@ Exit codes:
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return nil, cobra.ShellCompDirectiveDefault // The command accepts one file per node.
 		},
-		RunE: runE(func(_ *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(_ *cobra.Command, args []string) error {
 			if err := checkImportFlags(o.Cluster, o.Interface, 0); err != nil {
 				return err
 			}

@@ -31,7 +31,7 @@ Exit codes:
   6  It does not manage some replicated data, so Pacemaker must keep running.`,
 		Example: "  cibadmin -Q | picket import pacemaker - > cluster.yaml",
 		Args:    exactArgs("FILE"),
-		RunE: runE(func(_ *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(_ *cobra.Command, args []string) error {
 			if err := checkImportFlags(o.Cluster, o.Interface, o.Bits); err != nil {
 				return err
 			}

@@ -28,8 +28,8 @@ func (i Interrupt) Error() string { return "terminated by signal: " + i.Signal.S
 // exitStatus returns the status that a shell reports for a process that the signal terminated.
 func (i Interrupt) exitStatus() int { return 128 + int(i.Signal) }
 
-// Interruptible returns a context that the first SIGINT or SIGTERM cancels, with an Interrupt as the cause.
-func Interruptible(parent context.Context) context.Context {
+// WithSignalCancel returns a context that the first SIGINT or SIGTERM cancels, with an Interrupt as the cause.
+func WithSignalCancel(parent context.Context) context.Context {
 	ctx, cancel := context.WithCancelCause(parent)
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGINT, syscall.SIGTERM)
@@ -109,12 +109,12 @@ func (r *runner) printError(text string) {
 		ctx, cancel = context.WithTimeout(ctx, time.Second)
 		defer cancel()
 	}
-	_, _ = await(ctx, func() (int, error) { return fmt.Fprintln(r.stderr, text) })
+	_, _ = callUntilCanceled(ctx, func() (int, error) { return fmt.Fprintln(r.stderr, text) })
 }
 
-// await runs f and returns its result, or returns ctx.Err() as soon as ctx is done. Use it when f reads from or
+// callUntilCanceled runs f and returns its result, or returns ctx.Err() as soon as ctx is done. Use it when f reads from or
 // writes to a terminal or a pipe, which may block forever.
-func await[T any](ctx context.Context, f func() (T, error)) (T, error) {
+func callUntilCanceled[T any](ctx context.Context, f func() (T, error)) (T, error) {
 	type result struct {
 		v   T
 		err error
@@ -136,7 +136,7 @@ func await[T any](ctx context.Context, f func() (T, error)) (T, error) {
 // readFile reads at most limit bytes from a file, or from stdin if file is "-". It can be interrupted, because
 // either may be a pipe that nothing writes to.
 func (r *runner) readFile(file string, limit int64) ([]byte, error) {
-	return await(r.ctx, func() ([]byte, error) {
+	return callUntilCanceled(r.ctx, func() ([]byte, error) {
 		in := r.stdin
 		if file != "-" {
 			f, err := os.Open(file)

@@ -110,7 +110,7 @@ func TestInterruptedDaemon(t *testing.T) {
 }
 
 func TestInterruptible(t *testing.T) {
-	ctx := Interruptible(t.Context())
+	ctx := WithSignalCancel(t.Context())
 	if err := syscall.Kill(os.Getpid(), syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ import (
 // tokenFlagPattern matches the --token flag of a "picket join" command line and captures the token.
 var tokenFlagPattern = regexp.MustCompile(` --token[ =](\S+)`)
 
-// withoutToken rewrites a command line to read its token from stdin, where ps cannot show it.
-func withoutToken(command string) string {
+// withTokenFromStdin rewrites a command line to read its token from stdin, where ps cannot show it.
+func withTokenFromStdin(command string) string {
 	return tokenFlagPattern.ReplaceAllString(command, " --token-file -")
 }
 

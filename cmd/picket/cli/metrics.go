@@ -16,7 +16,7 @@ metric has a HELP line that gives its unit. To collect the metrics with Promethe
 node_exporter's textfile collector.`,
 		Example: "  picket metrics > /var/lib/prometheus/node-exporter/picket.prom",
 		Args:    exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			b, err := r.client().Metrics(ctx)

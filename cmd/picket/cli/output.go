@@ -17,7 +17,7 @@ func (r *runner) notef(format string, args ...any) {
 // prompt prints question to stderr and reads one line from stdin.
 func (r *runner) prompt(question string) (string, error) {
 	fmt.Fprint(r.stderr, question)
-	line, err := await(r.ctx, func() (string, error) { return r.promptReader.ReadString('\n') })
+	line, err := callUntilCanceled(r.ctx, func() (string, error) { return r.promptReader.ReadString('\n') })
 	if line != "" {
 		err = nil // Accept a final line that has no newline.
 	}

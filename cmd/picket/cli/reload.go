@@ -40,8 +40,8 @@ Exit codes: 0 the new daemon is running, 1 the daemon did not come back or did n
 cluster, 2 the node configuration is invalid, 3 no daemon, or this node runs groups and has no
 quorum, or it cannot transfer its leadership, 4 refused.`,
 		Args: exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
-			err := r.updateUnits(cmd.Context(), unitsOnly)
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
+			err := r.updateSystemdUnits(cmd.Context(), unitsOnly)
 			if unitsOnly {
 				return err
 			}
@@ -84,9 +84,9 @@ quorum, or it cannot transfer its leadership, 4 refused.`,
 	return c
 }
 
-// updateUnits brings the systemd units up to date and prints the resulting notes. It does nothing if the
+// updateSystemdUnits brings the systemd units up to date and prints the resulting notes. It does nothing if the
 // command addresses a daemon with a non-default socket.
-func (r *runner) updateUnits(ctx context.Context, installed bool) error {
+func (r *runner) updateSystemdUnits(ctx context.Context, installed bool) error {
 	if r.hooks.Units == nil || r.paths.Socket != config.DefaultSocket {
 		return nil
 	}

@@ -16,14 +16,14 @@ func (r *runner) replicaCommand() *cobra.Command {
 		Use:   "call RESOURCE -- ARGUMENT...",
 		Short: "Forward an agent's request to this node's replica of a resource",
 		Args:  cobra.MinimumNArgs(1),
-		RunE:  runE(func(cmd *cobra.Command, args []string) error { return r.callReplica(cmd, args[0], args[1:]) }),
+		RunE:  wrapRunErrors(func(cmd *cobra.Command, args []string) error { return r.callResourceReplica(cmd, args[0], args[1:]) }),
 	})
 	return c
 }
 
-// callReplica sends args to this node's replica of a resource. It prints the reply unchanged, and returns the
+// callResourceReplica sends args to this node's replica of a resource. It prints the reply unchanged, and returns the
 // replica's exit code as an exitCode error unless it is zero.
-func (r *runner) callReplica(cmd *cobra.Command, resource string, args []string) error {
+func (r *runner) callResourceReplica(cmd *cobra.Command, resource string, args []string) error {
 	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	a, err := r.client().Operate(ctx, control.Operation{Kind: "replica-call", Resource: resource, Args: args})

@@ -50,8 +50,8 @@ func nodeNameFromHost(host string) string {
 	return name
 }
 
-// validate checks the flags and returns the parsed links, or a usage error. It also sets the default node name.
-func (n *nodeFlags) validate() ([]config.Link, error) {
+// validateAndParseLinks checks the flags and returns the parsed links, or a usage error. It also sets the default node name.
+func (n *nodeFlags) validateAndParseLinks() ([]config.Link, error) {
 	if n.name == "" {
 		h, err := os.Hostname()
 		if err != nil {
@@ -88,9 +88,9 @@ func (n *nodeFlags) validate() ([]config.Link, error) {
 	return links, nil
 }
 
-// suggestLinks adds the corrected command line to an error about links that do not match this machine's
+// addLinkSuggestion adds the corrected command line to an error about links that do not match this machine's
 // interfaces. It returns other errors unchanged.
-func (r *runner) suggestLinks(err error) error {
+func (r *runner) addLinkSuggestion(err error) error {
 	var linksErr *config.LinksError
 	if !errors.As(err, &linksErr) {
 		return err
@@ -106,7 +106,7 @@ func (r *runner) suggestLinks(err error) error {
 			}
 		}
 	}
-	return control.Usage("%s\nRun: picket %s", linksErr.Text, withoutToken(strings.Join(args, " ")))
+	return control.Usage("%s\nRun: picket %s", linksErr.Text, withTokenFromStdin(strings.Join(args, " ")))
 }
 
 func (r *runner) initCommand() *cobra.Command {
@@ -130,8 +130,8 @@ Pacemaker, keepalived or Heartbeat, and "picket shadow" reports where picket wou
 differently.`,
 		Example: "  picket init --cluster demo\n  picket init --name node1 --cluster prod --link eth0=192.168.60.11 --link eth1=10.10.10.11",
 		Args:    exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
-			links, err := n.validate()
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
+			links, err := n.validateAndParseLinks()
 			if err != nil {
 				return err
 			}
@@ -155,7 +155,7 @@ differently.`,
 				Witness:   address,
 			})
 			if err != nil {
-				return r.suggestLinks(err)
+				return r.addLinkSuggestion(err)
 			}
 			if address != "" {
 				res.Notes = append(res.Notes, survives)
@@ -196,8 +196,8 @@ A witness node (--role witness) votes but never runs a group. A cluster of two n
 witness tolerates the failure of any one of the three.`,
 		Example: "  picket join 192.168.60.11\n  picket join 192.168.60.11,10.10.10.11 --token-file - --name node2 --link eth0=192.168.60.12 --link eth1=10.10.10.12",
 		Args:    exactArgs("ADDRESS"),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			links, err := n.validate()
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
+			links, err := n.validateAndParseLinks()
 			if err != nil {
 				return err
 			}
@@ -224,11 +224,11 @@ witness tolerates the failure of any one of the three.`,
 				Watchdog:  n.watchdog,
 			})
 			if err != nil {
-				return r.suggestLinks(err)
+				return r.addLinkSuggestion(err)
 			}
 			r.printText(renderJoin(n.name, role, res))
 			if r.stdoutIsTerminal() {
-				r.printText("\n" + r.hintAfterJoin(cmd, res, !n.noStart))
+				r.printText("\n" + r.prepareNextJoinHint(cmd, res, !n.noStart))
 			}
 			return nil
 		}),

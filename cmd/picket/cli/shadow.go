@@ -22,7 +22,7 @@ import (
 const maxShadowRecords = 40
 
 func (r *runner) shadowCommand() *cobra.Command {
-	c := queryCommand(r, &cobra.Command{
+	c := configureQueryCommand(r, &cobra.Command{
 		Use:     "shadow [--json]",
 		GroupID: "look",
 		Short:   "Compare another cluster manager's actions with picket's decisions",
@@ -75,7 +75,7 @@ func renderShadow(s control.Shadow, now time.Time) string {
 }
 
 func shadowRow(x control.ShadowRecord) []string {
-	same, down, own := warning("NO"), "-", "-"
+	same, down, own := markAsWarning("NO"), "-", "-"
 	if x.Same {
 		same = "yes"
 	}
@@ -111,12 +111,12 @@ be converted to a real one, because its Raft log records fencing that never took
 			}
 			return nil
 		},
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			if remove {
 				if len(args) > 0 {
 					return control.Usage("--remove cannot be combined with FILE: save the configuration first, in a separate command")
 				}
-				return r.removeShadow(cmd, yes)
+				return r.removeLocalShadowNode(cmd, yes)
 			}
 			return r.saveClusterFile(cmd, slices.Concat(args, []string{"cluster.yaml"})[0])
 		}),
@@ -166,8 +166,8 @@ To let picket manage the services, follow these steps (about a minute of downtim
 	return nil
 }
 
-// removeShadow removes this machine's node of a shadow cluster. It asks for confirmation unless yes is set.
-func (r *runner) removeShadow(cmd *cobra.Command, yes bool) error {
+// removeLocalShadowNode removes this machine's node of a shadow cluster. It asks for confirmation unless yes is set.
+func (r *runner) removeLocalShadowNode(cmd *cobra.Command, yes bool) error {
 	if !yes {
 		if !r.stdinIsTerminal() {
 			return control.Usage("--remove requires --yes when stdin is not a terminal")

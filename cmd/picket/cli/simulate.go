@@ -32,7 +32,7 @@ Exit codes: 0 every running group would be running again afterward, or the repla
 same result; 1 otherwise.`,
 		Example: "  picket simulate --lose node1\n  picket simulate --lose node1,node2 --no-proof\n  picket simulate --list\n  picket simulate --replay 000000000017.json",
 		Args:    exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case list && replay == "" && len(lose) == 0:
 				return r.listDecisions(asJSON)
@@ -147,7 +147,7 @@ func renderReplay(p control.Replay) string {
 			if l.Node != "" {
 				name = "  " + sanitizeLine(l.Node)
 			}
-			rows = append(rows, []string{name, orDash(l.State), strings.TrimSpace(sanitizeLine(l.Reason.Text) + " " + formatCode(l.Reason.Code))})
+			rows = append(rows, []string{name, orDash(l.State), strings.TrimSpace(sanitizeLine(l.Reason.Text) + " " + bracketReasonCode(l.Reason.Code))})
 		}
 		if len(rows) > 0 {
 			b.WriteString("\n")
@@ -163,7 +163,7 @@ func renderReplay(p control.Replay) string {
 func renderSteps(steps []control.Step) string {
 	var b strings.Builder
 	for i, s := range steps {
-		b.WriteString(hangingLine(fmt.Sprintf("%3d. ", i+1), sanitizeLine(s.Text)+" "+formatCode(s.Code)))
+		b.WriteString(hangingLine(fmt.Sprintf("%3d. ", i+1), sanitizeLine(s.Text)+" "+bracketReasonCode(s.Code)))
 	}
 	return b.String()
 }
@@ -189,9 +189,9 @@ func renderForecast(f control.Forecast) string {
 	case !f.Settled:
 		writeLabeled(&b, "outcome", "the cluster does not reach a stable state within the simulated number of steps")
 	case len(f.Down) == 0:
-		writeLabeled(&b, "outcome", healthy("every running group would be running again"))
+		writeLabeled(&b, "outcome", markAsHealthy("every running group would be running again"))
 	default:
-		writeLabeled(&b, "outcome", critical("WOULD BE DOWN: "+sanitizeLine(strings.Join(f.Down, ", "))))
+		writeLabeled(&b, "outcome", markAsCritical("WOULD BE DOWN: "+sanitizeLine(strings.Join(f.Down, ", "))))
 	}
 	writeLabeled(&b, "seen", fmt.Sprintf("by the leader %s, at index %d", orDash(f.Node), f.Index))
 	b.WriteString("\n" + renderSteps(f.Steps))
@@ -200,11 +200,11 @@ func renderForecast(f control.Forecast) string {
 	}
 	var rows [][]string
 	for _, g := range f.Groups {
-		why := sanitizeLine(g.Reason.Text) + " " + formatCode(g.Reason.Code)
+		why := sanitizeLine(g.Reason.Text) + " " + bracketReasonCode(g.Reason.Code)
 		if g.Reason.Action != "" && g.State != "running" {
 			why += " -> " + sanitizeLine(g.Reason.Action)
 		}
-		rows = append(rows, []string{orDash(g.Name), orDash(g.Before), orDash(g.Owner), groupState(g.State), why})
+		rows = append(rows, []string{orDash(g.Name), orDash(g.Before), orDash(g.Owner), formatGroupState(g.State), why})
 	}
 	b.WriteString("\n")
 	writeTable(&b, []string{"group", "now", "then", "state", "why"}, rows)

@@ -29,7 +29,7 @@ The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 3 if the 
 running or there is no quorum or leader. With --check, it is 5 if a group that should be
 running is down or does not respond to its health check.`,
 		Args: exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			if watch {
 				return r.watchStatus(cmd.Context(), asJSON, all, every)
 			}

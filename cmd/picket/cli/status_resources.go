@@ -43,7 +43,7 @@ func resourceLines(groups []control.GroupStatus, all bool) string {
 	}
 	line(faint("virtual IP"), addresses, ", ")
 	line(faint("resources"), others, ", ")
-	line(critical("FAILED"), failing, "; ")
+	line(markAsCritical("FAILED"), failing, "; ")
 	return b.String()
 }
 

@@ -28,12 +28,12 @@ func renderNodes(b *strings.Builder, s control.Status, now time.Time) {
 		state := orDash(n.State)
 		switch n.State {
 		case "lost", "fencing", "fenced":
-			state = critical(strings.ToUpper(state))
+			state = markAsCritical(strings.ToUpper(state))
 		case "online":
-			state = healthy(state)
+			state = markAsHealthy(state)
 		}
 		if n.Mode != "" && n.Mode != "active" {
-			state += ", " + warning(sanitizeLine(n.Mode))
+			state += ", " + markAsWarning(sanitizeLine(n.Mode))
 		}
 		if !n.Voter {
 			state += ", no vote"
@@ -47,7 +47,7 @@ func renderNodes(b *strings.Builder, s control.Status, now time.Time) {
 			lastSeen = "self"
 		}
 		if n.Source == control.SourceStale && s.Source != control.SourceStale {
-			lastSeen += warning(" STALE")
+			lastSeen += markAsWarning(" STALE")
 		}
 		devices := deviceCells(n, s.Leader != "")
 		rows = append(rows, []string{orDash(n.Name), orDash(n.Role), state, linkCell(n), lastSeen,
@@ -89,11 +89,11 @@ func deviceCells(n control.NodeStatus, hasLeader bool) []string {
 		return []string{"not needed"}
 	}
 	if len(n.Fence) == 0 && n.Watchdog == nil {
-		return []string{warning("NONE")}
+		return []string{markAsWarning("NONE")}
 	}
 	var out []string
 	for _, f := range n.Fence {
-		t := sanitizeLine(f.Device) + " " + deviceState(f)
+		t := sanitizeLine(f.Device) + " " + formatDeviceState(f)
 		if !hasLeader && f.AgeMS < 0 { // Only a leader collects the results of checks.
 			t = sanitizeLine(f.Device) + " unknown"
 		}
@@ -108,21 +108,21 @@ func deviceCells(n control.NodeStatus, hasLeader bool) []string {
 	return out
 }
 
-// deviceState returns the marked result of a fence device's latest check.
-func deviceState(f control.FenceStatus) string {
+// formatDeviceState returns the marked result of a fence device's latest check.
+func formatDeviceState(f control.FenceStatus) string {
 	if f.State == "ok" {
-		return healthy("ok")
+		return markAsHealthy("ok")
 	}
-	return warning(strings.ToUpper(sanitizeLine(f.State)))
+	return markAsWarning(strings.ToUpper(sanitizeLine(f.State)))
 }
 
 // watchdogCell returns the table cell that says whether a watchdog can be trusted for fencing. If it cannot, a
 // condition gives the reason.
 func watchdogCell(w control.WatchdogStatus) string {
 	if !w.Admissible {
-		return "watchdog " + warning("NOT TRUSTED")
+		return "watchdog " + markAsWarning("NOT TRUSTED")
 	}
-	return fmt.Sprintf("watchdog %s, bound %.1fs", healthy("ok"), w.BoundS)
+	return fmt.Sprintf("watchdog %s, bound %.1fs", markAsHealthy("ok"), w.BoundS)
 }
 
 // groupSortRank returns a sort key that puts the groups that need attention first.
@@ -155,13 +155,13 @@ type groupRow struct {
 // newGroupRow returns the row for g. If one of the displayed headlines already explains the group's state, the
 // row refers to it instead of repeating the reason.
 func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.Headline) groupRow {
-	r := groupRow{groups: []control.GroupStatus{g}, state: groupState(g.State), reason: sanitizeLine(g.Reason.Text)}
+	r := groupRow{groups: []control.GroupStatus{g}, state: formatGroupState(g.State), reason: sanitizeLine(g.Reason.Text)}
 	ordinary := reason.Explain(reason.Code(g.Reason.Code)).Severity == reason.Info
 	if !ordinary {
-		r.reason += " " + formatCode(g.Reason.Code)
+		r.reason += " " + bracketReasonCode(g.Reason.Code)
 	}
 	if g.Reason.Code == string(reason.LastKnown) && g.Owner != s.Node && !s.Quorum.OK {
-		r.state, r.reason = warning("UNKNOWN"), sanitizeLine(g.State)+": "+r.reason
+		r.state, r.reason = markAsWarning("UNKNOWN"), sanitizeLine(g.State)+": "+r.reason
 	}
 	inHeadline := g.State != "running" && g.Reason.Code != string(reason.LastKnown) && !s.Leaderless() &&
 		slices.ContainsFunc(headlines, func(h control.Headline) bool { return h.Act != control.ActSoon && slices.Contains(h.Groups, g.Name) })
@@ -169,7 +169,7 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 		r.reason = "see above"
 	}
 	if len(g.RunsOn) > 0 {
-		r.groups[0].Owner, r.state, r.reason, ordinary = strings.Join(g.RunsOn, ","), groupState("running"), "the group consists only of clones", true
+		r.groups[0].Owner, r.state, r.reason, ordinary = strings.Join(g.RunsOn, ","), formatGroupState("running"), "the group consists only of clones", true
 	} else if g.Proof != "" {
 		r.reason += "; proof: " + sanitizeLine(g.Proof)
 	}
@@ -181,7 +181,7 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 		if g.AgeMS >= 0 {
 			mark += " " + formatAgeMS(g.AgeMS)
 		}
-		r.reason, ordinary = r.reason+warning(" ("+mark+")"), false
+		r.reason, ordinary = r.reason+markAsWarning(" ("+mark+")"), false
 	}
 	r.healthy = ordinary && g.State == "running"
 	return r
@@ -271,13 +271,13 @@ func renderGroups(b *strings.Builder, s control.Status, all bool) {
 	}
 }
 
-// groupState returns the marked state of a group. States that need an operator's attention are in uppercase.
-func groupState(state string) string {
+// formatGroupState returns the marked state of a group. States that need an operator's attention are in uppercase.
+func formatGroupState(state string) string {
 	switch s := orDash(state); state {
 	case "held", "failed":
-		return critical(strings.ToUpper(s))
+		return markAsCritical(strings.ToUpper(s))
 	case "running":
-		return healthy(s)
+		return markAsHealthy(s)
 	default:
 		return s
 	}
@@ -304,13 +304,13 @@ func renderReplicas(b *strings.Builder, list []control.CopyStatus) {
 		state := orDash(c.State)
 		switch {
 		case c.State == "failed" || c.State == "lost":
-			state = critical(strings.ToUpper(state))
+			state = markAsCritical(strings.ToUpper(state))
 		case c.Primary:
-			state = healthy("primary")
+			state = markAsHealthy("primary")
 		case c.Kind == "followed" && c.State == "busy":
 			state = "not the leader"
 		case c.Cost != "" && c.State == "ready":
-			state = warning("BEHIND")
+			state = markAsWarning("BEHIND")
 		}
 		rows = append(rows, []string{"  " + orDash(c.Node), state, sanitizeLine(c.Text)})
 		if i == len(list)-1 || list[i+1].Resource != c.Resource {

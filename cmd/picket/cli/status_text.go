@@ -19,20 +19,20 @@ const maxHeadlines = 4
 
 // actionPrefixes maps the urgency of a headline to the prefix of its recommended action.
 var actionPrefixes = map[string]string{
-	control.ActNow:  critical("ACT NOW") + ": ",
-	control.ActSoon: warning("ACT SOON") + ": ",
+	control.ActNow:  markAsCritical("ACT NOW") + ": ",
+	control.ActSoon: markAsWarning("ACT SOON") + ": ",
 }
 
 // renderHeadline renders one problem, its cause, and whether the operator must act. A command that can destroy
 // data is printed last, in faint text.
 func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
-	mark := map[string]func(string) string{control.ActNow: critical, control.ActWait: warning, control.ActSoon: warning}[h.Act]
+	mark := map[string]func(string) string{control.ActNow: markAsCritical, control.ActWait: markAsWarning, control.ActSoon: markAsWarning}[h.Act]
 	if mark == nil {
 		mark = bold
 	}
 	text, detail := mark(sanitizeLine(h.Text)), sanitizeLine(h.Detail)
 	for _, c := range h.Codes {
-		detail += " " + formatCode(c)
+		detail += " " + bracketReasonCode(c)
 	}
 	if !h.Since.IsZero() && len(h.Codes) > 0 {
 		detail += faint(" for " + formatSince(h.Since, now))
@@ -97,7 +97,7 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 	renderHeadlines(&b, s.Headlines, now, all)
 	writeLabeled(&b, "cluster", fmt.Sprintf("%s, quorum %d/%d, leader %s, term %d, index %d, revision %d", orDash(s.Cluster),
 		s.Quorum.Reachable, s.Quorum.Voters, orDash(s.Leader), s.Term, s.Index, s.Revision))
-	writeLabeled(&b, "source", sourceLine(s.Node, s.Source, s.AgeMS, s.AsOf, now))
+	writeLabeled(&b, "source", dataFreshnessLine(s.Node, s.Source, s.AgeMS, s.AsOf, now))
 	writeLabeled(&b, "state", clusterStateText(s))
 	renderConditions(&b, s, now)
 	if s.Brief.Survives != "" {
@@ -178,23 +178,23 @@ func recentEventText(h control.Happening, now time.Time) string {
 func clusterStateText(s control.Status) string {
 	switch s.State {
 	case control.StateOK:
-		return healthy("OK")
+		return markAsHealthy("OK")
 	case control.StateNoQuorum:
-		return critical("NO QUORUM")
+		return markAsCritical("NO QUORUM")
 	}
-	return warning(strings.ToUpper(orDash(s.State)))
+	return markAsWarning(strings.ToUpper(orDash(s.State)))
 }
 
 // renderConditions lists the conditions that the headlines do not already cover.
 func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 	list := slices.DeleteFunc(slices.Clone(s.Brief.Conditions), func(c control.Condition) bool { return c.Told })
 	line := func(c control.Condition) string {
-		t := sanitizeLine(c.Text) + " " + formatCode(c.Code)
+		t := sanitizeLine(c.Text) + " " + bracketReasonCode(c.Code)
 		switch c.Severity {
 		case "critical":
-			t = critical(t)
+			t = markAsCritical(t)
 		case "warning":
-			t = warning(t)
+			t = markAsWarning(t)
 		}
 		if !c.Since.IsZero() {
 			t += faint(" for " + formatSince(c.Since, now))
@@ -203,7 +203,7 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 	}
 	if len(list) == 0 {
 		if s.State == control.StateOK && len(s.Brief.Conditions) == 0 && len(s.Troubles) == 0 {
-			writeLabeled(b, "status", reason.New(reason.AllWell).Text()+" "+formatCode(string(reason.AllWell)))
+			writeLabeled(b, "status", reason.New(reason.AllWell).Text()+" "+bracketReasonCode(string(reason.AllWell)))
 		}
 		return
 	}
@@ -226,9 +226,9 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 	}
 }
 
-// sourceLine describes where a response comes from and how old it is. ms is control.Status.AgeMS, whose meaning
+// dataFreshnessLine describes where a response comes from and how old it is. ms is control.Status.AgeMS, whose meaning
 // depends on the source.
-func sourceLine(node, source string, ms int64, asOf, now time.Time) string {
+func dataFreshnessLine(node, source string, ms int64, asOf, now time.Time) string {
 	s := "the leader"
 	switch {
 	case source == control.SourceLog && ms < 0:
@@ -236,9 +236,9 @@ func sourceLine(node, source string, ms int64, asOf, now time.Time) string {
 	case source == control.SourceLog:
 		s = "the local Raft log (last heartbeat from the leader " + formatAgeMS(ms) + " ago)"
 	case source == control.SourceStale && ms < 0:
-		s = warning("STALE: a leader that no quorum has confirmed")
+		s = markAsWarning("STALE: a leader that no quorum has confirmed")
 	case source == control.SourceStale:
-		s = warning("STALE: the local Raft log (last entry " + formatAgeMS(ms) + " ago)")
+		s = markAsWarning("STALE: the local Raft log (last entry " + formatAgeMS(ms) + " ago)")
 	case source != control.SourceLeader:
 		s = "unknown"
 	}

@@ -20,7 +20,7 @@ func TestSourceLine(t *testing.T) {
 		{control.SourceStale, 60_000, "STALE: the local Raft log (last entry 1m ago)"},
 		{control.SourceStale, -1, "STALE: a leader that no quorum has confirmed"},
 	} {
-		if got := colorize(sourceLine("node1", c.source, c.ms, testTime(0), testTime(2)), nil); got != c.want+", read on node1 2.0s ago" {
+		if got := colorize(dataFreshnessLine("node1", c.source, c.ms, testTime(0), testTime(2)), nil); got != c.want+", read on node1 2.0s ago" {
 			t.Errorf("%s, %d ms: %q", c.source, c.ms, got)
 		}
 	}

@@ -29,7 +29,7 @@ It reports what it removed and which secrets it cannot detect, so review the bun
 share it. If the daemon does not respond, the bundle lists what is missing. Run the command as
 root on every node.`,
 		Args: exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			o := doctor.Options{Paths: r.paths, Version: r.hooks.Version}
 			if output == "-" {
 				if r.stdout == io.Writer(os.Stdout) && isTerminal(os.Stdout) {

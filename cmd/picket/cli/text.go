@@ -80,8 +80,8 @@ func orDash(s string) string {
 	return s
 }
 
-// formatCode returns a reason code in square brackets, or "" if c is empty.
-func formatCode(c string) string {
+// bracketReasonCode returns a reason code in square brackets, or "" if c is empty.
+func bracketReasonCode(c string) string {
 	if c == "" {
 		return ""
 	}
@@ -130,7 +130,7 @@ func fitToWidth(text string, n int) string {
 func wrap(text string, n int) []string {
 	var lines []string
 	line := ""
-	for _, w := range joinCommands(strings.Fields(text), n) {
+	for _, w := range mergeCommandWords(strings.Fields(text), n) {
 		switch {
 		case line == "":
 			line = w
@@ -155,10 +155,10 @@ const maxCommandWords = 8
 var commandNames = []string{"alerts", "apply", "config", "doctor", "events", "explain", "fence", "group", "join", "node", "reload",
 	"shadow", "simulate", "status", "token", "web", "why", "witness"}
 
-// joinCommands merges the words of each picket command into one element, so that the user can copy the command
+// mergeCommandWords merges the words of each picket command into one element, so that the user can copy the command
 // from a single line. A command extends from "picket" to the end of its clause, and is merged only if it fits
 // in n columns.
-func joinCommands(words []string, n int) []string {
+func mergeCommandWords(words []string, n int) []string {
 	var out []string
 	for i := 0; i < len(words); i++ {
 		w, end := words[i], i

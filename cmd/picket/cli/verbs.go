@@ -44,7 +44,7 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 		Long:    l.Long,
 		Example: l.Example,
 		Args:    exactArgs(names...),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			switch v.Object {
 			case "node":
 				op.Node = args[0]
@@ -61,7 +61,7 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 				}
 			}
 			if l.Ask != nil {
-				if err := r.askConfirmation(l.Ask(op), &op); err != nil {
+				if err := r.promptForNodeAndReason(l.Ask(op), &op); err != nil {
 					return err
 				}
 			}
@@ -106,10 +106,10 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 	return c
 }
 
-// askConfirmation prompts for the node's name and, if q requires one, for a reason, unless flags have already
+// promptForNodeAndReason prompts for the node's name and, if q requires one, for a reason, unless flags have already
 // set them in op. It never assumes an answer: without a terminal, the flags are required. It does nothing if q
 // has no warning.
-func (r *runner) askConfirmation(q operate.Question, op *control.Operation) error {
+func (r *runner) promptForNodeAndReason(q operate.Question, op *control.Operation) error {
 	if q.Warning == "" {
 		return nil
 	}
@@ -202,14 +202,14 @@ func (r *runner) confirmConsequences(cmd *cobra.Command, warning func(control.St
 	}
 	var s control.Status
 	if op.Confirm == "" {
-		s = r.quickStatus(cmd.Context()) // If the daemon does not respond, the user must still type the name.
+		s = r.statusOrEmpty(cmd.Context()) // If the daemon does not respond, the user must still type the name.
 	}
-	return r.askConfirmation(operate.Question{Warning: warning(s, op)}, &op)
+	return r.promptForNodeAndReason(operate.Question{Warning: warning(s, op)}, &op)
 }
 
-// quickStatus returns the status if the daemon responds within quickQueryTimeout, and an empty status
+// statusOrEmpty returns the status if the daemon responds within quickQueryTimeout, and an empty status
 // otherwise.
-func (r *runner) quickStatus(ctx context.Context) control.Status {
+func (r *runner) statusOrEmpty(ctx context.Context) control.Status {
 	ctx, cancel := context.WithTimeout(ctx, quickQueryTimeout)
 	defer cancel()
 	s, _ := r.client().Status(ctx)

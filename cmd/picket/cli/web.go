@@ -33,7 +33,7 @@ A node whose node.yaml has "web: ADDRESS" also serves the web UI to the network 
 that a browser needs in order to trust them.`,
 		Example: "  picket web\n  picket web --token --for 2h\n  picket web --ca > picket-ca.pem",
 		Args:    exactArgs(),
-		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			if port < 0 || port > 65535 {
 				return control.Usage("invalid --port %d: use 1 to 65535, or 0 for any free port", port)
 			}
@@ -41,7 +41,7 @@ that a browser needs in order to trust them.`,
 			case ca:
 				return r.printBrowserCA()
 			case token:
-				return r.printWebLogin(cmd, ttl)
+				return r.createAndPrintWebLogin(cmd, ttl)
 			}
 			return r.serveWeb(cmd, port)
 		}),
@@ -67,9 +67,9 @@ func (r *runner) printBrowserCA() error {
 	return nil
 }
 
-// printWebLogin creates a login and prints the URL of this node's web UI, which includes the token. If this
+// createAndPrintWebLogin creates a login and prints the URL of this node's web UI, which includes the token. If this
 // node does not serve the web UI, it prints only the token.
-func (r *runner) printWebLogin(cmd *cobra.Command, ttl time.Duration) error {
+func (r *runner) createAndPrintWebLogin(cmd *cobra.Command, ttl time.Duration) error {
 	n, err := config.ReadNode(r.paths.ConfigPath)
 	if err != nil {
 		return err

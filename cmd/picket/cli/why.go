@@ -12,7 +12,7 @@ import (
 )
 
 func (r *runner) whyCommand() *cobra.Command {
-	return queryCommand(r, &cobra.Command{
+	return configureQueryCommand(r, &cobra.Command{
 		Use:     "why GROUP|NODE",
 		GroupID: "look",
 		Short:   "Explain the placement of a resource group or the state of a node",
@@ -35,11 +35,11 @@ func renderWhy(e control.Explanation, now time.Time) string {
 		renderHeadlines(&b, []control.Headline{headline.ForTrouble(&control.Status{}, *e.Trouble)}, now, true)
 	}
 	writeLabeled(&b, sanitizeLine(e.Kind), sanitizeLine(e.Subject))
-	writeLabeled(&b, "verdict", sanitizeLine(e.Verdict)+" "+formatCode(e.Code))
+	writeLabeled(&b, "verdict", sanitizeLine(e.Verdict)+" "+bracketReasonCode(e.Code))
 	if e.Action != "" {
 		writeLabeled(&b, "action", sanitizeLine(e.Action))
 	}
-	writeLabeled(&b, "source", sourceLine("", e.Source, e.AgeMS, e.AsOf, now))
+	writeLabeled(&b, "source", dataFreshnessLine("", e.Source, e.AgeMS, e.AsOf, now))
 	if len(e.Lines) > 0 {
 		head := "node"
 		if e.Kind == "node" {
@@ -53,9 +53,9 @@ func renderWhy(e control.Explanation, now time.Time) string {
 			}
 			verdict := orDash(l.Verdict)
 			if l.Verdict == "chosen" {
-				verdict = healthy(verdict)
+				verdict = markAsHealthy(verdict)
 			}
-			rows = append(rows, []string{orDash(l.Name), verdict, faint(from), strings.TrimSpace(sanitizeLine(l.Text) + " " + formatCode(l.Code))})
+			rows = append(rows, []string{orDash(l.Name), verdict, faint(from), strings.TrimSpace(sanitizeLine(l.Text) + " " + bracketReasonCode(l.Code))})
 		}
 		b.WriteString("\n")
 		writeTable(&b, []string{head, "verdict", "source", "reason"}, rows)

@@ -10,7 +10,7 @@ for up to 250 clusters. Run "picket witness add" on that machine, then run the c
 prints on one cluster node. See docs/how-to/witness.md.
 
 Without a subcommand, this command runs "picket witness list".`
-	r.addWitnessListAction(c)
+	r.configureWitnessListCommand(c)
 	c.AddCommand(r.verbCommands("witness")...)
 	return c
 }

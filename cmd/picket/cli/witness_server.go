@@ -45,7 +45,7 @@ metrics (/metrics) over plain HTTP, without authentication.`,
 	dir := addWitnessDirFlag(c)
 	listen := c.Flags().String("listen", fmt.Sprint(":", witness.DefaultPort), "`ADDRESS` on which to listen for nodes, such as 192.168.60.13:6943")
 	page := c.Flags().String("page", "", "`ADDRESS` on which to serve the status page and metrics (default: disabled)")
-	c.RunE = runE(func(cmd *cobra.Command, _ []string) error {
+	c.RunE = wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 		r.isDaemon.Store(true)
 		log := slog.New(slog.NewTextHandler(r.stderr, nil))
 		w, err := witnessd.Open(*dir, log)
@@ -102,7 +102,7 @@ picket-witness.service.`,
 	}
 	dir := addWitnessDirFlag(c)
 	host := c.Flags().String("host", "", "`HOST[:PORT]` at which the nodes reach this machine (default: its first address)")
-	c.RunE = runE(func(cmd *cobra.Command, args []string) error {
+	c.RunE = wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 		if err := ids.CheckName("name", args[0]); err != nil {
 			return control.Usage("%s", err)
 		}
@@ -177,7 +177,7 @@ cluster keeps running but cannot tolerate a node failure until it has another wi
 	}
 	dir := addWitnessDirFlag(c)
 	force := c.Flags().Bool("force", false, "remove the cluster even if it depends on this witness")
-	c.RunE = runE(func(cmd *cobra.Command, args []string) error {
+	c.RunE = wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 		if err := ids.CheckName("name", args[0]); err != nil {
 			return control.Usage("%s", err)
 		}
@@ -193,7 +193,7 @@ cluster keeps running but cannot tolerate a node failure until it has another wi
 }
 
 func (r *runner) witnessListCommand() *cobra.Command {
-	return r.addWitnessListAction(&cobra.Command{
+	return r.configureWitnessListCommand(&cobra.Command{
 		Use:   "list",
 		Short: "List the clusters that use this witness server",
 		Long: `Lists each cluster with its state, when its nodes last contacted the server, and which node, if
@@ -211,12 +211,12 @@ the server cannot write to its disk.
 	})
 }
 
-// addWitnessListAction sets up c to list the clusters of the witness server, and returns c.
-func (r *runner) addWitnessListAction(c *cobra.Command) *cobra.Command {
+// configureWitnessListCommand sets up c to list the clusters of the witness server, and returns c.
+func (r *runner) configureWitnessListCommand(c *cobra.Command) *cobra.Command {
 	var asJSON bool
 	addJSONFlag(c, &asJSON)
 	dir := addWitnessDirFlag(c)
-	c.RunE = runE(func(cmd *cobra.Command, _ []string) error {
+	c.RunE = wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 		// A short timeout is enough, because the server has the list in memory.
 		ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second)
 		defer cancel()
@@ -235,7 +235,7 @@ func (r *runner) addWitnessListAction(c *cobra.Command) *cobra.Command {
 func renderWitness(l witnessd.List, now time.Time) string {
 	var b strings.Builder
 	if l.Trouble != "" {
-		b.WriteString(hangingLine(critical("CANNOT VOTE")+" ", sanitizeLine(l.Trouble)) + "\n")
+		b.WriteString(hangingLine(markAsCritical("CANNOT VOTE")+" ", sanitizeLine(l.Trouble)) + "\n")
 	}
 	if len(l.Clusters) == 0 {
 		return b.String() + "No cluster uses this witness server. To add one, run: picket witness add NAME\n"
@@ -255,9 +255,9 @@ func renderWitness(l witnessd.List, now time.Time) string {
 func witnessRow(c witnessd.Cluster, now time.Time) []string {
 	state, voteHolder := string(c.State), "-"
 	if c.State.NeedsAttention() {
-		state = critical(state)
+		state = markAsCritical(state)
 	} else if c.State != witnessd.Ready {
-		state = warning(state)
+		state = markAsWarning(state)
 	}
 	if c.Alone != nil {
 		voteHolder = fmt.Sprintf("%s, %s ago", sanitizeLine(string(c.Alone.Node)), formatSince(c.Alone.At, now))

@@ -95,7 +95,7 @@ func (n *lifecycle) isNeededForQuorum() bool {
 			now, after = now+1, after+1
 		}
 	}
-	if witness := n.witness.voteStatus(); witness.IsVoter() {
+	if witness := n.witness.voteStatus(); witness.IsInRaftConfig() {
 		voters++
 		if stays := after > 0; stays && witness.WillBeAvailableTo(n.partner()) {
 			now, after = now+1, after+1

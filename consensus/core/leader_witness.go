@@ -47,7 +47,7 @@ func (d *leader) reconcileVote(secondReady bool) bool {
 	case d.witness.isVoteContested():
 		// The overruled node may still find its claim in the store, so this must not wait for a store to
 		// answer.
-		d.stepVoteReplacement(vote.Vote{Epoch: d.newVoteEpoch(), Place: vote.GivenTo(d.opt.Self)})
+		d.stepVoteReplacement(vote.Vote{Epoch: d.newVoteEpoch(), Place: vote.PlaceGivenTo(d.opt.Self)})
 	case d.witness.remainingNode() != "":
 		d.assignVote(d.witness.remainingNode())
 	default:
@@ -95,7 +95,7 @@ func (d *leader) assignVote(remaining ids.Node) {
 	case d.witness.holder() == remaining:
 		d.trackReplaceCause(replaceNone, 0)
 	case d.witness.isVoteSpent() || d.trackReplaceCause(replaceToAssign, d.timing.Dead):
-		d.stepVoteReplacement(vote.Vote{Epoch: d.newVoteEpoch(), Place: vote.GivenTo(remaining)})
+		d.stepVoteReplacement(vote.Vote{Epoch: d.newVoteEpoch(), Place: vote.PlaceGivenTo(remaining)})
 	}
 }
 

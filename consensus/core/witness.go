@@ -55,7 +55,7 @@ func (v *witnessVoter) holder() ids.Node {
 	switch note, _ := v.stores.lastStoredState(v.vote); {
 	case v.holds(v.vote):
 		return v.opt.Self
-	case v.partnerReport.Holds != 0 && v.partnerReport.Holds == v.vote.Epoch, v.vote.Place == vote.GivenTo(v.partner()) && v.st.Votes.Overrule != v.vote.Epoch:
+	case v.partnerReport.Holds != 0 && v.partnerReport.Holds == v.vote.Epoch, v.vote.Place == vote.PlaceGivenTo(v.partner()) && v.st.Votes.Overrule != v.vote.Epoch:
 		return v.partner()
 	case note.Claim.By != v.opt.Self || note.IsHeldBy(v.opt.Self, v.lastIndex()):
 		return note.Claim.By
@@ -75,7 +75,7 @@ func (v *witnessVoter) step() {
 	if v.held.Word != 0 && !v.st.FormatEnabled(9) && v.partnerHasReplacedVote(v.held.Word) {
 		v.resolvedOverrule = v.held.Word
 	}
-	if v.vote.Place == vote.GivenTo(v.opt.Self) && v.canUseAssignedVote() && !v.holds(v.vote) {
+	if v.vote.Place == vote.PlaceGivenTo(v.opt.Self) && v.canUseAssignedVote() && !v.holds(v.vote) {
 		v.recordHeldVote(v.vote)
 	}
 	v.sendReport()
@@ -244,7 +244,7 @@ func (v *witnessVoter) handleOverrule(e Overrule) {
 	if v.vote.Epoch == 0 || v.holds(v.vote) || v.peers.isReachable(v.partner()) {
 		return
 	}
-	v.held.Word, v.held.Term = v.vote.Epoch, vote.OverruleTerm(v.term, v.opt.Self < v.partner())
+	v.held.Word, v.held.Term = v.vote.Epoch, vote.MinOverruleTerm(v.term, v.opt.Self < v.partner())
 	v.recordHeldVote(v.vote)
 	v.stores.scheduleWithdrawal(v.vote)
 	v.journalSelf(0, v.selfReason(reason.AloneByWord, "other", string(v.partner()), "operator", e.Operator, "why", e.Why))
@@ -309,7 +309,7 @@ func (v *witnessVoter) bestPlace(both bool) (vote.Place, bool) {
 	if both {
 		first = v.preferredHolder()
 	}
-	return places[max(0, slices.Index(places, vote.InBMC(first)))], true
+	return places[max(0, slices.Index(places, vote.PlaceInBMC(first)))], true
 }
 
 // remainingNode returns the node that remains while the other one shuts down cleanly. It returns "" if both or

@@ -219,7 +219,7 @@ func (w *world) run() Forecast {
 // count as lost. If the leader is among them, it picks a new one.
 func (w *world) failLostNodes() {
 	t := timingOf(w.s)
-	silenceConfirmed := w.pickVoter("") != w.f.Self || w.pickVoter(w.f.Self) != "" || w.f.Vote.IsVoter()
+	silenceConfirmed := w.pickVoter("") != w.f.Self || w.pickVoter(w.f.Self) != "" || w.f.Vote.IsInRaftConfig()
 	for _, n := range w.assume.Lost {
 		owns := w.s.OwningBoots(n)
 		text := fmt.Sprintf("%s fails; it has no groups, so it is not fenced", n)

@@ -32,7 +32,7 @@ func (w *world) recordQuorumCounts() {
 // addWitnessVoteToCounts adds the witness vote of a two-node cluster to the voter counts.
 func (w *world) addWitnessVoteToCounts() {
 	t := w.f.Vote
-	if !t.IsVoter() {
+	if !t.IsInRaftConfig() {
 		return
 	}
 	w.out.Voters++

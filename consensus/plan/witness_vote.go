@@ -22,7 +22,7 @@ func VoteConditions(t *vote.Status, self, other ids.Node, heard bool) []Conditio
 		add(string(t.Overruled), reason.NodeOverruled, "node", string(self), "other", string(t.Overruled))
 	}
 	switch claim := t.Note.Claim; {
-	case !t.IsVoter() || other == "" || !heard && t.Held:
+	case !t.IsInRaftConfig() || other == "" || !heard && t.Held:
 	case !heard && t.IsAvailableTo(self):
 		add(string(other), reason.VoteWaits, "node", string(self), "other", string(other))
 	case heard && voteUnavailableReason(t, "") != "":

@@ -12,7 +12,7 @@ import (
 
 var (
 	someVote = vote.Vote{Epoch: vote.NewEpoch(2, 1), Place: "nfs:filer:/with a blank"}
-	nextVote = vote.Vote{Epoch: vote.NewEpoch(2, 2), Place: vote.InBMC("node1")}
+	nextVote = vote.Vote{Epoch: vote.NewEpoch(2, 2), Place: vote.PlaceInBMC("node1")}
 )
 
 // newTwoNodeCluster starts two nodes with someVote as their witness vote, and commits one entry.
@@ -149,7 +149,7 @@ func TestOverruledInTurn(t *testing.T) {
 				c.stop(b)
 				overrule := func(m *member, entries ...string) {
 					c.start(m)
-					m.node.SetWitnessVotes([]vote.Vote{someVote}, vote.OverruleTerm(m.node.Term(), m == a))
+					m.node.SetWitnessVotes([]vote.Vote{someVote}, vote.MinOverruleTerm(m.node.Term(), m == a))
 					for _, e := range entries {
 						c.propose(e)
 					}

@@ -39,5 +39,5 @@ var pairMutants = []mutant{
 	{"two nodes: the active node does not get to claim the vote first", []sourceEdit{
 		{"core/witness.go", "case v.preferredHolder() != v.opt.Self:", "case v.preferredHolder() == v.opt.Self:"}}, 1, caughtByPairs},
 	{"two nodes: the vote is stored in the BMC of the idle node", []sourceEdit{
-		{"core/witness.go", "slices.Index(places, vote.InBMC(first)))]", "len(places)-1-slices.Index(places, vote.InBMC(first)))%len(places)]"}}, 1, caughtByPairs},
+		{"core/witness.go", "slices.Index(places, vote.PlaceInBMC(first)))]", "len(places)-1-slices.Index(places, vote.PlaceInBMC(first)))%len(places)]"}}, 1, caughtByPairs},
 }

@@ -70,7 +70,7 @@ func TestPairsOverruleAssignedVote(t *testing.T) {
 	assigned := b.proc.raft.vote
 	a.setBroken(false)
 	w.run(30 * time.Second)
-	if assigned.Place != vote.GivenTo(a.name) || a.proc == nil || a.heldVotes.Has(assigned) || !b.heldVotes.Has(assigned) {
+	if assigned.Place != vote.PlaceGivenTo(a.name) || a.proc == nil || a.heldVotes.Has(assigned) || !b.heldVotes.Has(assigned) {
 		w.violationf("the vote that was given to %s must count for %s alone", a.name, b.name)
 	}
 	w.reportViolations(t, 1)

@@ -109,7 +109,7 @@ func (w *World) randomVotePlace() vote.Place {
 	if p := w.randomMachine().proc; p != nil && p.raft.vote.Place.IsStore() && w.chance(80) {
 		return p.raft.vote.Place
 	}
-	return []vote.Place{defaultStore, alternateStore, vote.InBMC("node1"), vote.InBMC("node2")}[w.rng.IntN(4)]
+	return []vote.Place{defaultStore, alternateStore, vote.PlaceInBMC("node1"), vote.PlaceInBMC("node2")}[w.rng.IntN(4)]
 }
 
 // injectWitnessStoreFault makes a witness store unavailable, slow, unreachable from one node or full for a while, or

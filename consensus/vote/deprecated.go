@@ -46,10 +46,10 @@ func (s *Status) Serves(n ids.Node) bool { return s.IsAvailableTo(n) }
 // Deprecated: Use [Status.WillBeAvailableTo] instead.
 func (s *Status) WillServe(n ids.Node) bool { return s.WillBeAvailableTo(n) }
 
-// Counts is the former name of [Status.IsVoter].
+// Counts is the former name of [Status.IsInRaftConfig].
 //
-// Deprecated: Use [Status.IsVoter] instead.
-func (s *Status) Counts() bool { return s.IsVoter() }
+// Deprecated: Use [Status.IsInRaftConfig] instead.
+func (s *Status) Counts() bool { return s.IsInRaftConfig() }
 
 // Obstacle is the former name of [Status.ObstacleReason].
 //
@@ -81,4 +81,21 @@ func Look(ctx context.Context, s Store, e Epoch) (StoredState, error) { return R
 // Deprecated: Use [RunJob] instead.
 func Do(ctx context.Context, s Store, job Job, e Epoch, c Claim) Outcome {
 	return RunJob(ctx, s, job, e, c)
+}
+
+// InBMC is the former name of [PlaceInBMC].
+//
+// Deprecated: Use [PlaceInBMC] instead.
+func InBMC(n ids.Node) Place { return PlaceInBMC(n) }
+
+// GivenTo is the former name of [PlaceGivenTo].
+//
+// Deprecated: Use [PlaceGivenTo] instead.
+func GivenTo(n ids.Node) Place { return PlaceGivenTo(n) }
+
+// Take is the former name of [ClaimIfFree].
+//
+// Deprecated: Use [ClaimIfFree] instead.
+func Take(ctx context.Context, s Store, e Epoch, c Claim) (StoredState, error) {
+	return ClaimIfFree(ctx, s, e, c)
 }

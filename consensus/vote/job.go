@@ -35,7 +35,7 @@ func RunJob(ctx context.Context, s Store, job Job, e Epoch, c Claim) (out Outcom
 			err = s.Check(ctx)
 		}
 	case JobTake:
-		out.Note, err = Take(ctx, s, e, c)
+		out.Note, err = ClaimIfFree(ctx, s, e, c)
 		out.Read = err == nil
 	case JobOffer:
 		err = s.Offer(ctx, e)

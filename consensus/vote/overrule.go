@@ -3,13 +3,13 @@ package vote
 // termsPerRange is the number of Raft terms that a node is assumed never to use up while it runs alone.
 const termsPerRange = 10_000
 
-// OverruleTerm returns the lowest Raft term in which a node may use a vote that an operator has given to it.
+// MinOverruleTerm returns the lowest Raft term in which a node may use a vote that an operator has given to it.
 // term is the node's current term, and first reports whether its name sorts before that of the other node.
 //
 // The overruled node may have committed entries alone. The result is therefore at least termsPerRange ahead, so
 // that those entries lose. The two nodes use alternating ranges of terms, because each may overrule the other
 // in turn from the same term, and Raft treats entries with the same index and term as identical.
-func OverruleTerm(term uint64, first bool) uint64 {
+func MinOverruleTerm(term uint64, first bool) uint64 {
 	r := (term + 2*termsPerRange - 1) / termsPerRange
 	if odd := r%2 == 1; odd != first {
 		r++

@@ -4,7 +4,7 @@ import "testing"
 
 func TestOverruleTerm(t *testing.T) {
 	for term := uint64(0); term < 6*termsPerRange; term += termsPerRange/4 - 1 {
-		first, second := OverruleTerm(term, true), OverruleTerm(term, false)
+		first, second := MinOverruleTerm(term, true), MinOverruleTerm(term, false)
 		if min(first, second) < term+termsPerRange {
 			t.Errorf("OverruleTerm(%d) = %d and %d for the two nodes, want terms that the other node cannot have used", term, first, second)
 		}

@@ -11,24 +11,24 @@ const BMC = "bmc"
 
 // Place is the location of a vote. It is one of the following:
 //   - The address of a witness store.
-//   - The BMC of one node (see InBMC).
-//   - A direct assignment to one node by the Raft log (see GivenTo).
+//   - The BMC of one node (see PlaceInBMC).
+//   - A direct assignment to one node by the Raft log (see PlaceGivenTo).
 //   - Nowhere.
 type Place string
 
 // Nowhere is the place of a vote that is in no store, so that only an operator can give it to a node.
 const Nowhere Place = ""
 
-// InBMC returns the place that denotes the event log of a node's BMC.
-func InBMC(n ids.Node) Place { return Place(BMC + ":" + n) }
+// PlaceInBMC returns the place that denotes the event log of a node's BMC.
+func PlaceInBMC(n ids.Node) Place { return Place(BMC + ":" + n) }
 
 // givenPrefix starts the place of a vote that a departing node has handed to the remaining node.
 const givenPrefix = "given:"
 
-// GivenTo returns the place of a vote that the Raft log assigns directly to a node.
-func GivenTo(n ids.Node) Place { return Place(givenPrefix + n) }
+// PlaceGivenTo returns the place of a vote that the Raft log assigns directly to a node.
+func PlaceGivenTo(n ids.Node) Place { return Place(givenPrefix + n) }
 
-// Recipient returns the node to which the Raft log assigns the vote, or "" if p is not the result of GivenTo.
+// Recipient returns the node to which the Raft log assigns the vote, or "" if p is not the result of PlaceGivenTo.
 func (p Place) Recipient() ids.Node {
 	if n, ok := strings.CutPrefix(string(p), givenPrefix); ok {
 		return ids.Node(n)
@@ -39,7 +39,7 @@ func (p Place) Recipient() ids.Node {
 // IsStore reports whether p denotes a witness store, which includes a BMC.
 func (p Place) IsStore() bool { return p != Nowhere && p.Recipient() == "" }
 
-// BMCNode returns the node whose BMC p denotes, or "" if p is not the result of InBMC.
+// BMCNode returns the node whose BMC p denotes, or "" if p is not the result of PlaceInBMC.
 func (p Place) BMCNode() ids.Node {
 	if n, ok := strings.CutPrefix(string(p), BMC+":"); ok {
 		return ids.Node(n)
@@ -74,7 +74,7 @@ func Places(address string, pair []ids.Node) []Place {
 	case address == "" || len(pair) != 2:
 		return nil
 	case address == BMC:
-		return []Place{InBMC(pair[0]), InBMC(pair[1])}
+		return []Place{PlaceInBMC(pair[0]), PlaceInBMC(pair[1])}
 	}
 	return []Place{Place(address)}
 }

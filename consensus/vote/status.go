@@ -48,11 +48,11 @@ func (s *Status) IsAvailableTo(n ids.Node) bool {
 // WillBeAvailableTo is like IsAvailableTo, but also returns true if the vote is about to be replaced. It suits
 // a node that can wait briefly.
 func (s *Status) WillBeAvailableTo(n ids.Node) bool {
-	return s.IsAvailableTo(n) || s.IsVoter() && s.Returns
+	return s.IsAvailableTo(n) || s.IsInRaftConfig() && s.Returns
 }
 
-// IsVoter reports whether the Raft configuration includes a witness vote. It returns false if s is nil.
-func (s *Status) IsVoter() bool { return s != nil && s.Epoch != 0 }
+// IsInRaftConfig reports whether the Raft configuration includes a witness vote. It returns false if s is nil.
+func (s *Status) IsInRaftConfig() bool { return s != nil && s.Epoch != 0 }
 
 // ObstacleReason returns the reason why a node cannot use the vote's current place, or "" if it can.
 func (s *Status) ObstacleReason(n ids.Node) string {

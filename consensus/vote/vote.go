@@ -102,9 +102,9 @@ func Read(ctx context.Context, s Store, e Epoch) (StoredState, error) {
 	return StoredState{Offered: offered, Claim: c}, nil
 }
 
-// Take claims a vote if it is free, and returns the resulting state. The other node may have been first, so the
+// ClaimIfFree claims a vote if it is free, and returns the resulting state. The other node may have been first, so the
 // caller must check the result with IsHeldBy.
-func Take(ctx context.Context, s Store, e Epoch, c Claim) (StoredState, error) {
+func ClaimIfFree(ctx context.Context, s Store, e Epoch, c Claim) (StoredState, error) {
 	n, err := Read(ctx, s, e)
 	if err != nil || !n.IsFree() {
 		return n, err

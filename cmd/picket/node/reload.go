@@ -204,7 +204,7 @@ func (r *Reloader) transferLeadership(ctx context.Context) error {
 			voters++
 		}
 	}
-	if v, err := r.View(ctx); !r.Leads() || voters < 2 || err == nil && v.Vote.IsVoter() && v.Vote.Held {
+	if v, err := r.View(ctx); !r.Leads() || voters < 2 || err == nil && v.Vote.IsInRaftConfig() && v.Vote.Held {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, reloadStepTimeout)

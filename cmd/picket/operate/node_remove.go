@@ -56,7 +56,7 @@ func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (co
 	// vote.
 	if v, err := r.View(ctx); err != nil {
 		return control.Answer{}, err
-	} else if v.Vote.IsVoter() && slices.Contains(core.VotingPair(v.Servers), ids.Node(op.Node)) && (!v.Vote.Held || op.Node == string(r.Self())) {
+	} else if v.Vote.IsInRaftConfig() && slices.Contains(core.VotingPair(v.Servers), ids.Node(op.Node)) && (!v.Vote.Held || op.Node == string(r.Self())) {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen), op.Node+" could still claim the witness vote",
 			fmt.Sprintf("stop picket on %s first (systemctl stop picket), then repeat the command on the other node", op.Node))
 	}

@@ -75,7 +75,7 @@ func runWitnessOverrule(ctx context.Context, r *Operations, op control.Operation
 	}
 	other, pair := ids.Node(op.Node), core.VotingPair(v.Servers)
 	switch {
-	case !v.Vote.IsVoter() || pair == nil:
+	case !v.Vote.IsInRaftConfig() || pair == nil:
 		return refuse("this cluster does not use a witness vote, so there is nothing to overrule", "see: picket status")
 	case other == r.Self() || !slices.Contains(pair, other):
 		return refuse(op.Node+" is not the other node", "run the command on the surviving node, with the name of the node that is off")

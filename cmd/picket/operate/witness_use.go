@@ -91,7 +91,7 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 		return control.Answer{}, cluster.Refusal(v.State.FormatNotEnabledReason("an external witness", 8))
 	}
 	pair := core.VotingPair(v.Servers)
-	if address == "" && v.Vote.IsVoter() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {
+	if address == "" && v.Vote.IsInRaftConfig() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen), "the witness cannot be removed because this node needs its vote while the other node is down",
 			"choose another witness, bring the other node back first, or remove that node with: picket node remove NODE")
 	}

@@ -32,7 +32,7 @@ func (r *Status) Quorum(v core.View) control.Quorum {
 			hasWitnessVote = hasWitnessVote || v.Vote.IsAvailableTo(s.Name)
 		}
 	}
-	if v.Vote.IsVoter() {
+	if v.Vote.IsInRaftConfig() {
 		q.Voters++
 	}
 	if hasWitnessVote {
@@ -49,7 +49,7 @@ func renderWitness(v core.View) *control.Witness {
 		return nil
 	}
 	w := &control.Witness{Address: vote.RedactAddress(v.State.Witness), Holder: string(v.Vote.Holder)}
-	if v.Vote.IsVoter() {
+	if v.Vote.IsInRaftConfig() {
 		w.Epoch, w.Place = v.Vote.Epoch.String(), v.Vote.Place.Describe()
 	}
 	if c := v.Vote.Note.Claim; c.By == v.Vote.Holder {

@@ -82,7 +82,7 @@ func TestHundredClusters(t *testing.T) {
 	won := make([]bool, len(stores))
 	runOnAll("claim", func(i int, s vote.Store) error {
 		claim := []vote.Claim{node1Claim, node2Claim}[i%2]
-		n, err := vote.Take(ctx, s, epoch, claim)
+		n, err := vote.ClaimIfFree(ctx, s, epoch, claim)
 		won[i] = n.IsHeldBy(claim.By, claim.Entry)
 		return err
 	})

@@ -119,12 +119,12 @@ func TestProcess(t *testing.T) {
 		must(t, a.Offer(ctx, e))
 		var before vote.StoredState
 		var wg sync.WaitGroup
-		wg.Go(func() { before, _ = vote.Take(ctx, a, e, node1Claim) })
+		wg.Go(func() { before, _ = vote.ClaimIfFree(ctx, a, e, node1Claim) })
 		time.Sleep(time.Duration(i*i) * 20 * time.Microsecond)
 		p.kill()
 		wg.Wait()
 		p.start()
-		after, err := vote.Take(ctx, b, e, node2Claim)
+		after, err := vote.ClaimIfFree(ctx, b, e, node2Claim)
 		if err != nil || !after.Offered || after.IsFree() || before == claimedByNode1 && after != claimedByNode1 {
 			t.Fatalf("vote %s changed from %+v to %+v (%v), want it claimed and any earlier claim preserved", e, before, after, err)
 		}

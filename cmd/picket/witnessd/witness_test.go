@@ -32,7 +32,7 @@ func TestClustersAreIsolated(t *testing.T) {
 	s, ctx := newTestServer(t), t.Context()
 	shop, mail := s.addTestCluster("shop"), s.addTestCluster("mail")
 	must(t, shop.openStore("node1").Offer(ctx, epoch))
-	_, err := vote.Take(ctx, mail.openStore("node1"), epoch, node1Claim)
+	_, err := vote.ClaimIfFree(ctx, mail.openStore("node1"), epoch, node1Claim)
 	must(t, err)
 	expectVote(t, mail.openStore("node2"), epoch, vote.StoredState{})
 
@@ -122,7 +122,7 @@ func TestRestoredFileFreesNoVote(t *testing.T) {
 			s.stop()
 			must(t, restore(file, backup))
 			s.start()
-			if n, err := vote.Take(ctx, p.openStore("node2"), epoch, node2Claim); err != nil || n != (vote.StoredState{}) {
+			if n, err := vote.ClaimIfFree(ctx, p.openStore("node2"), epoch, node2Claim); err != nil || n != (vote.StoredState{}) {
 				t.Fatalf("%s: Take by the other node = %+v, %v; want an empty state", name, n, err)
 			}
 			expectError(t, a.Offer(ctx, epoch), "is obsolete")
@@ -332,7 +332,7 @@ func TestLostResponses(t *testing.T) {
 
 	dropThrough.Store(2)
 	time.Sleep(2100 * time.Millisecond) // Let the connection go idle, as it does between two polls.
-	if n, err := vote.Take(ctx, a, epoch, node1Claim); err != nil || n != claimedByNode1 {
+	if n, err := vote.ClaimIfFree(ctx, a, epoch, node1Claim); err != nil || n != claimedByNode1 {
 		t.Errorf("%+v, %v", n, err)
 	}
 }
@@ -402,7 +402,7 @@ func TestRestoredHardLinkDoesNotFreeAVote(t *testing.T) {
 	s.stop()
 	must(t, os.Rename(file+".backup", file))
 	s.start()
-	if n, err := vote.Take(ctx, p.openStore("node2"), epoch, node2Claim); err != nil || n.IsHeldBy(node2Claim.By, node2Claim.Entry) {
+	if n, err := vote.ClaimIfFree(ctx, p.openStore("node2"), epoch, node2Claim); err != nil || n.IsHeldBy(node2Claim.By, node2Claim.Entry) {
 		t.Errorf("Take by node2 = %+v, %v; want node2 not to get the vote that node1 holds", n, err)
 	}
 }

@@ -22,7 +22,7 @@ func (m *model) overrule(w *world, i uint8) {
 	case SeparateTerms:
 		n.minTerm = n.term + termRange
 	default:
-		n.minTerm = uint32(vote.OverruleTerm(uint64(n.term), i == 0))
+		n.minTerm = uint32(vote.MinOverruleTerm(uint64(n.term), i == 0))
 	}
 	next.overrules++
 	m.emit(&next, format, i, object{})

@@ -33,7 +33,7 @@ func readsOfferLast() bool {
 // holdVote gives vote v to the node, which forgets the votes that its configuration has replaced.
 func (n *node) holdVote(v voteID) { n.held = n.held&setOf(n.vote()) | setOf(v) }
 
-// takeVote yields the two halves of vote.Take, between which any other step can happen.
+// takeVote yields the two halves of vote.ClaimIfFree, between which any other step can happen.
 func (m *model) takeVote(w *world, i uint8) {
 	n := &w.nodes[i]
 	if v := n.taking; v != 0 {

@@ -8,7 +8,7 @@ import (
 const (
 	maxEntries = 6
 	maxVotes   = 6
-	// termRange is the size of the ranges of terms that vote.OverruleTerm uses.
+	// termRange is the size of the ranges of terms that vote.MinOverruleTerm uses.
 	termRange = 10_000
 )
 

@@ -123,7 +123,7 @@ func TestFullBlock(t *testing.T) {
 		}
 	}
 	offer(1, 2)
-	_, err := vote.Take(ctx, s, 1, c)
+	_, err := vote.ClaimIfFree(ctx, s, 1, c)
 	offer(2, 100)
 	if n, _ := vote.Read(ctx, s, 1); !n.IsHeldBy(c.By, c.Entry) {
 		t.Errorf("%+v, %v", n, err)

@@ -105,7 +105,7 @@ func TestRealServers(t *testing.T) {
 			e++
 			must(t, a.Offer(t.Context(), e))
 			start := time.Now()
-			if n, err := vote.Take(t.Context(), b, e, testClaim); n != taken {
+			if n, err := vote.ClaimIfFree(t.Context(), b, e, testClaim); n != taken {
 				t.Fatalf("%+v, %v", n, err)
 			}
 			took = append(took, time.Since(start))

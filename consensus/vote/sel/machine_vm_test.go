@@ -37,7 +37,7 @@ func TestInMachine(t *testing.T) {
 		s, e := open(n), epoch+vote.Epoch(i+1)
 		must(t, s.Offer(t.Context(), e))
 		began := time.Now()
-		note, err := vote.Take(t.Context(), s, e, vote.Claim{By: n})
+		note, err := vote.ClaimIfFree(t.Context(), s, e, vote.Claim{By: n})
 		if t.Logf("Take by %s took %s", n, time.Since(began)); err != nil || !note.IsHeldBy(n, 0) {
 			t.Errorf("%+v, %v", note, err)
 		}

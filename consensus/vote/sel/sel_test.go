@@ -119,7 +119,7 @@ func wantState(t *testing.T, s vote.Store, want vote.StoredState) {
 
 // tryTake attempts to take the vote with claim c, and reports whether c's node then holds it.
 func tryTake(t *testing.T, s vote.Store, c vote.Claim) bool {
-	n, _ := vote.Take(t.Context(), s, epoch, c)
+	n, _ := vote.ClaimIfFree(t.Context(), s, epoch, c)
 	return n.IsHeldBy(c.By, c.Entry)
 }
 

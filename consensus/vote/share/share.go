@@ -25,7 +25,7 @@ type store struct {
 	address  Address
 	cluster  string
 	openRoot func(context.Context) (root *os.File, smb bool, err error)
-	// claimMount serves the calls that vote.Take makes, and maintenanceMount serves the others. The others
+	// claimMount serves the calls that vote.ClaimIfFree makes, and maintenanceMount serves the others. The others
 	// remove names, which an NFSv4 server blocks during its grace period after a restart, and they must not
 	// delay a claim.
 	claimMount, maintenanceMount *mount

@@ -90,7 +90,7 @@ func TestDamagedClaimIsAnError(t *testing.T) {
 		if err := os.WriteFile(root+"/picket-ab/claim-0.1", nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := vote.Take(t.Context(), s, 1, vote.Claim{By: "node1"})
+		_, err := vote.ClaimIfFree(t.Context(), s, 1, vote.Claim{By: "node1"})
 		wantError(t, err, "claim-0.1 is not in the format that picket writes")
 	}
 }

@@ -36,7 +36,7 @@ func TestParse(t *testing.T) {
 }
 
 func TestNodeWithoutBMC(t *testing.T) {
-	_, err := New(vote.InBMC("node1"), Options{Pair: []ids.Node{"node1", "node2"}})
+	_, err := New(vote.PlaceInBMC("node1"), Options{Pair: []ids.Node{"node1", "node2"}})
 	if err == nil || !strings.Contains(err.Error(), "ipmitool:") {
 		t.Error(err)
 	}

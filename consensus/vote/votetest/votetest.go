@@ -35,14 +35,14 @@ func Contract(t *testing.T, races int, open func(ids.Node) vote.Store) {
 	}
 	e, first, second := vote.NewEpoch(2, 1), vote.Claim{By: Nodes[1], Entry: 41}, vote.Claim{By: Nodes[0], Entry: 42}
 	must(a.Check(ctx))
-	n, err := vote.Take(ctx, b, e, first)
+	n, err := vote.ClaimIfFree(ctx, b, e, first)
 	want("a vote that was not offered", vote.StoredState{}, n, err)
 	must(a.Offer(ctx, e))
 	must(b.Check(ctx))
 	n, err = vote.Read(ctx, a, e)
 	want("an offer", vote.StoredState{Offered: true}, n, err)
 	taken := vote.StoredState{Offered: true, Claim: first}
-	n, err = vote.Take(ctx, b, e, first)
+	n, err = vote.ClaimIfFree(ctx, b, e, first)
 	want("the first claim", taken, n, err)
 	must(a.Claim(ctx, e, second))
 	must(a.Offer(ctx, e))
@@ -76,7 +76,7 @@ func raceForVote(ctx context.Context, t *testing.T, e vote.Epoch, stores ...vote
 	var wg sync.WaitGroup
 	for i, s := range stores {
 		wg.Go(func() {
-			n, err := vote.Take(ctx, s, e, vote.Claim{By: Nodes[i], Entry: 7})
+			n, err := vote.ClaimIfFree(ctx, s, e, vote.Claim{By: Nodes[i], Entry: 7})
 			if err != nil {
 				t.Logf("%s, vote %s: %v", Nodes[i], e, err) // The loser may see a claim that is still being written.
 			}

@@ -113,7 +113,7 @@ func checkFailures(t *testing.T, address, restart string) {
 
 	runScript(t, "rm -r /srv/votes/dir/picket-"+cluster)
 	wait.Until(t, time.Minute, "the emptied share gives no vote", func() bool {
-		n, err := vote.Take(t.Context(), b, e, claim)
+		n, err := vote.ClaimIfFree(t.Context(), b, e, claim)
 		if n != (vote.StoredState{}) {
 			t.Fatalf("Take on an emptied share = %+v, want no vote", n)
 		}

@@ -79,7 +79,7 @@ func wantError(t *testing.T, err error, substr string) string {
 func mustTake(t *testing.T, s vote.Store, e vote.Epoch) time.Duration {
 	t.Helper()
 	start := time.Now()
-	if n, err := vote.Take(wait.Context(t, 20*time.Second), s, e, claim); err != nil || !n.IsHeldBy(claim.By, claim.Entry) {
+	if n, err := vote.ClaimIfFree(wait.Context(t, 20*time.Second), s, e, claim); err != nil || !n.IsHeldBy(claim.By, claim.Entry) {
 		t.Fatalf("vote %s: %+v, %v", e, n, err)
 	}
 	return time.Since(start).Round(100 * time.Microsecond)

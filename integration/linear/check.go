@@ -27,9 +27,9 @@ type checkResult struct {
 	info   porcupine.LinearizationInfo
 }
 
-// checkHistory checks a history that began with the given cluster configuration. It returns a result for each
+// findNonLinearizable checks a history that began with the given cluster configuration. It returns a result for each
 // object that was not shown to be linearizable, including those whose check timed out.
-func checkHistory(file objectState, history []record, timeout time.Duration) (bad []checkResult) {
+func findNonLinearizable(file objectState, history []record, timeout time.Duration) (bad []checkResult) {
 	var end int64
 	for _, r := range history {
 		end = max(end, r.from+1, r.to+1)
@@ -61,7 +61,7 @@ func newModel(initial objectState) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return initial },
 		Step: func(v, c, a any) (bool, any) {
-			next, ok := step(v.(objectState), c.(call), a.(response))
+			next, ok := stepModel(v.(objectState), c.(call), a.(response))
 			return ok, next
 		},
 		DescribeOperation: func(c, a any) string { return describe(c.(call), a.(response)) },

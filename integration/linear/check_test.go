@@ -21,7 +21,7 @@ func newRecord(c call, a response) record { return record{call: c, response: a, 
 
 var initialFile = objectState{revisions: [retainedRevisions]uint64{5}, text: "a"}
 
-// TestCheckHistory checks that checkHistory accepts the histories that the contract allows, and identifies the
+// TestCheckHistory checks that findNonLinearizable accepts the histories that the contract allows, and identifies the
 // offending call in those that it does not.
 func TestCheckHistory(t *testing.T) {
 	var (
@@ -78,7 +78,7 @@ func TestCheckHistory(t *testing.T) {
 		"a repeat":          {sequential(do("group-stop", 7), do("group-start", 8), again(7), stopped(false)), ""},
 		"a repeat is done":  {sequential(do("group-stop", 7), do("group-start", 8), again(9)), "repeats 7: 9"},
 	} {
-		bad := checkHistory(initialFile, c.history, time.Minute)
+		bad := findNonLinearizable(initialFile, c.history, time.Minute)
 		switch {
 		case c.stuck == "" && len(bad) != 0:
 			t.Errorf("%s: %s, at %s", name, bad[0].result, bad[0].firstUnplacedCall(c.history))
@@ -98,7 +98,7 @@ func TestCheckTimeoutIsFailure(t *testing.T) {
 		history = append(history, record{client: i, call: call{kind: "apply", text: fmt.Sprint(i)}, response: response{unknown: true}})
 	}
 	history = append(history, record{from: 1, to: 2, call: call{kind: readFile}, response: response{text: "never applied", revision: 9}})
-	if bad := checkHistory(initialFile, history, time.Millisecond); len(bad) != 1 || bad[0].result != porcupine.Unknown {
+	if bad := findNonLinearizable(initialFile, history, time.Millisecond); len(bad) != 1 || bad[0].result != porcupine.Unknown {
 		t.Errorf("got %d failed objects, want one whose check timed out", len(bad))
 	}
 }

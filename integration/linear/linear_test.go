@@ -136,7 +136,7 @@ func runSeed(t *testing.T, picket string, seed uint64, minFaults int) {
 	for _, w := range rec.unexpected {
 		t.Errorf("seed %d: %s", seed, w)
 	}
-	for _, v := range checkHistory(file, rec.history, waitTimeout) {
+	for _, v := range findNonLinearizable(file, rec.history, waitTimeout) {
 		t.Errorf("seed %d: the history of %q is %s, at %s: %s", seed, v.object, v.result, v.firstUnplacedCall(rec.history), writeVisualization(v, seed, n.injected))
 	}
 }

@@ -81,8 +81,8 @@ type objectState struct {
 
 const unknownRevision = ^uint64(0)
 
-// step returns the state after call c, and reports whether the contract allows response a in state v.
-func step(v objectState, c call, a response) (objectState, bool) {
+// stepModel returns the state after call c, and reports whether the contract allows response a in state v.
+func stepModel(v objectState, c call, a response) (objectState, bool) {
 	switch {
 	case c.kind == endOfHistory:
 		return objectState{ended: true}, true

@@ -89,7 +89,7 @@ func (n *Node) openMachine() {
 		device = shadow.NewDryRunDevice
 	} else {
 		r := machine.NewResources(o)
-		r.Lend = n.resourceReplicas.Resource
+		r.Lend = n.resourceReplicas.OwnerResource
 		n.resources, n.inspector, n.runProgram, n.duplicates, n.realResources = r, r, r.RunProgram, r.Copies, r
 	}
 	n.resources.Register(n.handlers)

@@ -317,7 +317,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 		run("status scripts", n.alerts.RunStatusScripts)
 	}
 	run("fence device checks", n.fences.Follow)
-	run("resource replicas", n.resourceReplicas.Follow)
+	run("resource replicas", n.resourceReplicas.RunReconcilers)
 	run("duplicate resource detection", n.duplicates.Follow)
 	run("removed resources", n.realResources.ForgetRemoved)
 	run("node prerequisite checks", n.examiner.Run)
@@ -393,7 +393,7 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 			}
 		}
 		// Stop the replicas last, because that may take a long time.
-		n.resourceReplicas.Leave(ctx)
+		n.resourceReplicas.StopForShutdown(ctx)
 		return clean
 	case <-ctx.Done():
 		return false

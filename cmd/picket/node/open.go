@@ -123,8 +123,8 @@ func (n *Node) openLog() error {
 	n.missedEvents = status.NewMissedEvents(n.events, n.handlers)
 	n.cluster = &cluster.Member{Caller: n.caller, Name: n.self, Replica: n.replica, Now: n.opt.Now}
 	n.openReplicas()
-	n.replica.Applied = func(a core.Applied) { n.driver.Applied(a); n.resourceReplicas.Changed() }
-	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.resourceReplicas.Changed() }
+	n.replica.Applied = func(a core.Applied) { n.driver.Applied(a); n.resourceReplicas.NotifyClusterChanged() }
+	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.resourceReplicas.NotifyClusterChanged() }
 	n.replica.Refused = n.driver.ReportRefusedEntry
 	n.replica.Changed = func() { cluster.Wake(n.stateChanged) }
 	n.replica.Skipped = func(after, to uint64) { n.missedEvents.RecordGap(max(after, n.eventsFile.Known), to) }
@@ -397,7 +397,7 @@ func (n *Node) openOperations() {
 		Examine:  n.examiner.ExamineConfig,
 		Lacks:    n.examiner.FindStartBlockers,
 		Agent:    n.inspector.Agent,
-		AskCopy:  n.resourceReplicas.Answer,
+		AskCopy:  n.resourceReplicas.AnswerLocalQuery,
 		Alive:    signs.FindLifeSigns,
 		Outlived: signs.FindKernelResponses,
 		CheckDevice: func(name ids.Node, d state.FenceDevice) plan.DeviceFact {
@@ -425,7 +425,7 @@ func (n *Node) startDriver() {
 		n.udp.Kick() // A peer has become unreachable, or reachable again.
 		n.driver.RecheckPeers()
 		n.earlyElection.MaybeCampaign()
-		n.resourceReplicas.Changed()
+		n.resourceReplicas.NotifyClusterChanged()
 	}}
 	network.Register(n.handlers, n.driver.HandleMessage)
 	log := status.MeteredLog{Log: n.raftLog(), Term: n.raft.Term, Meters: n.meters}

@@ -26,7 +26,7 @@ func FuzzCalls(f *testing.F) {
 			w.cluster.Answer = func(ids.Node, string, []byte) ([]byte, error) { return body, nil }
 			_, _ = w.replicas.handleReport(ctx, call)
 			_, _ = w.replicas.handleQuery(ctx, call)
-			if len(w.replicas.CollectProgress(ctx)["n1"]) != 1 || !w.replicas.reconcilerFor(testResource).View().Node("n1").Complete {
+			if len(w.replicas.CollectProgress(ctx)["n1"]) != 1 || !w.replicas.ensureReconciler(testResource).View().Node("n1").Complete {
 				w.t.Errorf("call body %q removed the progress report or the in-sync state of n1", body)
 			}
 		})

@@ -151,8 +151,8 @@ type queryMessage struct {
 	Out      []byte       `json:"out,omitempty"`
 }
 
-// receiveMessage decodes a queryMessage and waits until this node has applied the sender's index.
-func (r *Replicas) receiveMessage(ctx context.Context, body []byte) (m queryMessage, err error) {
+// decodeQueryAndAwaitIndex decodes a queryMessage and waits until this node has applied the sender's index.
+func (r *Replicas) decodeQueryAndAwaitIndex(ctx context.Context, body []byte) (m queryMessage, err error) {
 	if err := json.Unmarshal(body, &m); err != nil {
 		return m, err
 	}
@@ -172,7 +172,7 @@ func (rec *reconciler) Ask(ctx context.Context, to ids.Node, args ...string) (st
 	if err != nil {
 		return "", err
 	}
-	m, err := rec.receiveMessage(ctx, out)
+	m, err := rec.decodeQueryAndAwaitIndex(ctx, out)
 	return string(m.Out), err
 }
 

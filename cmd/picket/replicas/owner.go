@@ -10,10 +10,10 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Resource returns the resource through which the core starts, stops and monitors the owner's replica. Its
+// OwnerResource returns the resource through which the core starts, stops and monitors the owner's replica. Its
 // calls are serialized with those of the reconciler. name is the resource's description.
-func (r *Replicas) Resource(c state.ResourceConfig, name string) resources.Resource {
-	return ownerResource{r.reconcilerFor(c.ID), c, name}
+func (r *Replicas) OwnerResource(c state.ResourceConfig, name string) resources.Resource {
+	return ownerResource{r.ensureReconciler(c.ID), c, name}
 }
 
 // ownerResource adapts a replica to the resources.Resource that the core runs on the group's owner.
@@ -86,10 +86,10 @@ func (o ownerResource) Stop(ctx context.Context) error {
 }
 
 // CleanUp demotes a primary that was started outside picket during this boot.
-func (o ownerResource) CleanUp(ctx context.Context) error { return o.demote(ctx, cleanUp) }
+func (o ownerResource) CleanUp(ctx context.Context) error { return o.demote(ctx, demoteOnNonOwner) }
 
-// cleanUp demotes a replica on a node that does not own its group.
-func cleanUp(ctx context.Context, x resources.Replica) error {
+// demoteOnNonOwner demotes a replica on a node that does not own its group.
+func demoteOnNonOwner(ctx context.Context, x resources.Replica) error {
 	if c, ok := x.(resources.Cleaner); ok {
 		return c.CleanUp(ctx)
 	}
@@ -150,5 +150,5 @@ func (o ownerResource) Checks(ctx context.Context) (interval, timeout time.Durat
 	return 0, 0
 }
 
-// Describe returns the description that was passed to Replicas.Resource.
+// Describe returns the description that was passed to Replicas.OwnerResource.
 func (o ownerResource) Describe() string { return o.name }

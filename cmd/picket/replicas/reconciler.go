@@ -149,7 +149,7 @@ func (rec *reconciler) reconcile(ctx context.Context) time.Duration {
 	p := rec.plan(&s, rec.id)
 	if !p.Wanted || !rec.isAnnounced(&s) {
 		defer unlock()
-		return rec.retire(ctx, &s)
+		return rec.retireReplica(ctx, &s)
 	}
 	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout(&s, p.Config))
 	rec.mu.Lock()
@@ -205,7 +205,7 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan) resources.R
 		rec.update(func(m *localReplica) { m.laterClones = after })
 	}
 	if p.MustStop() {
-		if err := rec.halt(ctx); err != nil {
+		if err := rec.stopReplica(ctx); err != nil {
 			return failed(err)
 		}
 		return resources.ReplicaStatus{Is: state.CopyStopped}
@@ -214,7 +214,7 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan) resources.R
 	status := x.Tend(ctx, v)
 	if p.MustDemote(status) {
 		rec.Tell(reason.New(reason.SecondPrimary, "node", string(v.Self), "resource", string(rec.id), "group", string(v.Group)))
-		if err := cleanUp(ctx, x); err != nil {
+		if err := demoteOnNonOwner(ctx, x); err != nil {
 			return resources.ReplicaStatus{Is: state.CopyFailed, Why: "the replica is a primary and cannot be demoted: " + err.Error(), Primary: true}
 		}
 		status = x.Tend(ctx, v)
@@ -231,7 +231,7 @@ func (rec *reconciler) ensureReplica(ctx context.Context, conf state.ResourceCon
 		return old.Replica, nil
 	}
 	if kind, _ := kinds.Lookup(conf.Kind()); old.Replica != nil && !kind.Adjusts && !state.SameParameters(old.conf, conf) {
-		if err := rec.halt(ctx); err != nil {
+		if err := rec.stopReplica(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -243,14 +243,14 @@ func (rec *reconciler) ensureReplica(ctx context.Context, conf state.ResourceCon
 	return x, err
 }
 
-// halt stops the replica, unless it has already been stopped. The caller must hold callLock.
-func (rec *reconciler) halt(ctx context.Context) error {
+// stopReplica stops the replica, unless it has already been stopped. The caller must hold callLock.
+func (rec *reconciler) stopReplica(ctx context.Context) error {
 	m := rec.snapshot()
 	if m.halted {
 		return nil
 	}
 	for _, id := range slices.Backward(m.laterClones) { // Later clones that must also stop do so first.
-		rec.reconcilerFor(id).reconcile(ctx)
+		rec.ensureReconciler(id).reconcile(ctx)
 	}
 	if err := m.Halt(ctx); err != nil {
 		return fmt.Errorf("the replica failed to stop: %w", err)
@@ -259,10 +259,10 @@ func (rec *reconciler) halt(ctx context.Context) error {
 	return nil
 }
 
-// retire stops and closes a replica that this node should no longer have, and returns the delay until the next
+// retireReplica stops and closes a replica that this node should no longer have, and returns the delay until the next
 // step. It does not stop the service if this node owns it as an ordinary resource, or if the replica was
 // passive or has never been checked. The caller must hold callLock.
-func (rec *reconciler) retire(ctx context.Context, s *state.State) time.Duration {
+func (rec *reconciler) retireReplica(ctx context.Context, s *state.State) time.Duration {
 	m := rec.snapshot()
 	if m.Replica == nil || !rec.isAnnounced(s) {
 		return idleInterval
@@ -270,7 +270,7 @@ func (rec *reconciler) retire(ctx context.Context, s *state.State) time.Duration
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout(s, m.conf))
 	defer cancel()
 	if !rec.plan(s, rec.id).IsOwner() && m.lastStatus.Is != "" && !m.passive {
-		if err := rec.halt(ctx); err != nil {
+		if err := rec.stopReplica(ctx); err != nil {
 			rec.opts.Log.Warn("failed to stop a replica that was removed from the cluster configuration",
 				"code", reason.ReplicaActionFailed, "resource", rec.id, "err", err)
 			return haltRetryDelay

@@ -69,9 +69,9 @@ func New(o Options, calls cluster.CallMux) *Replicas {
 	return r
 }
 
-// Changed notifies r that a Raft log entry was applied, or that a node has become unreachable or reachable
+// NotifyClusterChanged notifies r that a Raft log entry was applied, or that a node has become unreachable or reachable
 // again. It never blocks.
-func (r *Replicas) Changed() {
+func (r *Replicas) NotifyClusterChanged() {
 	r.mu.Lock()
 	close(r.applied)
 	r.applied = make(chan struct{})
@@ -79,9 +79,9 @@ func (r *Replicas) Changed() {
 	cluster.Wake(r.wakeCh)
 }
 
-// Follow starts a reconciler for every replica that this node should have, and wakes the reconcilers whose view
+// RunReconcilers starts a reconciler for every replica that this node should have, and wakes the reconcilers whose view
 // has changed, until ctx is done. It then closes the replicas, which leaves their services running.
-func (r *Replicas) Follow(ctx context.Context) error {
+func (r *Replicas) RunReconcilers(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer r.closeAll()
 	defer wg.Wait()
@@ -89,7 +89,7 @@ func (r *Replicas) Follow(ctx context.Context) error {
 		if s := r.opts.Cluster.State(); r.isAnnounced(&s) {
 			for _, x := range s.Replicas {
 				if r.plan(&s, x.Resource).Wanted {
-					r.reconcilerFor(x.Resource)
+					r.ensureReconciler(x.Resource)
 				}
 			}
 			for _, rec := range r.allReconcilers() {
@@ -119,10 +119,10 @@ func (r *Replicas) isAnnounced(s *state.State) bool {
 	return n != nil && n.Session == r.opts.Session
 }
 
-// reconcilerFor returns the reconciler of a resource, and creates it if necessary. A reconciler whose replica
+// ensureReconciler returns the reconciler of a resource, and creates it if necessary. A reconciler whose replica
 // is no longer wanted stays idle and is not deleted, because the core may still stop the resource that Resource
 // returned.
-func (r *Replicas) reconcilerFor(id ids.Resource) *reconciler {
+func (r *Replicas) ensureReconciler(id ids.Resource) *reconciler {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.reconcilers[id] == nil {
@@ -146,8 +146,8 @@ func (r *Replicas) closeAll() {
 	}
 }
 
-// Leave stops this node's replicas for a clean shutdown. Call it after the node has released its groups.
-func (r *Replicas) Leave(ctx context.Context) {
+// StopForShutdown stops this node's replicas for a clean shutdown. Call it after the node has released its groups.
+func (r *Replicas) StopForShutdown(ctx context.Context) {
 	r.leaving.Store(true)
 	var wg sync.WaitGroup
 	for _, rec := range r.allReconcilers() {
@@ -159,9 +159,9 @@ func (r *Replicas) Leave(ctx context.Context) {
 	wg.Wait()
 }
 
-// Answer passes a query from a local program to this node's replica of a resource. It returns the output and
+// AnswerLocalQuery passes a query from a local program to this node's replica of a resource. It returns the output and
 // the exit code for that program.
-func (r *Replicas) Answer(ctx context.Context, id ids.Resource, args []string) (string, int, error) {
+func (r *Replicas) AnswerLocalQuery(ctx context.Context, id ids.Resource, args []string) (string, int, error) {
 	return r.queryReplica(ctx, id, "", args)
 }
 
@@ -181,7 +181,7 @@ func (r *Replicas) queryReplica(ctx context.Context, id ids.Resource, from ids.N
 
 // handleQuery serves rpcQuery.
 func (r *Replicas) handleQuery(ctx context.Context, c cluster.Call) ([]byte, error) {
-	m, err := r.receiveMessage(ctx, c.Body)
+	m, err := r.decodeQueryAndAwaitIndex(ctx, c.Body)
 	if err != nil {
 		return nil, err
 	}

@@ -102,7 +102,7 @@ func runScenario(t *testing.T, scenario func(w *testEnv)) {
 			Silent: func() []ids.Node { return nil },
 			Tell:   func(_ ids.Group, r reason.Reason) { w.replica.locked(func() { w.events = append(w.events, r.Code) }) },
 		}, cluster.CallMux{})
-		go func() { _ = w.replicas.Follow(t.Context()) }()
+		go func() { _ = w.replicas.RunReconcilers(t.Context()) }()
 		scenario(w)
 	})
 }
@@ -114,7 +114,7 @@ func (w *testEnv) commit(cmds ...state.Command) {
 		if _, err := w.cluster.Propose(w.t.Context(), cmd); err != nil {
 			w.t.Fatalf("%T: %v", cmd, err)
 		}
-		w.replicas.Changed()
+		w.replicas.NotifyClusterChanged()
 		synctest.Wait()
 	}
 }
@@ -135,7 +135,7 @@ func (w *testEnv) grant(n ids.Node) resources.Resource {
 	w.applyConfig()
 	w.commit(state.ReplicaReport{Resource: testResource, Copy: state.Copy{Node: "n2", Boot: "a", Is: state.CopyReady, Origin: "x"}})
 	w.commit(state.Grant{Group: "db", To: w.state().Node(n).Up, Revision: w.state().Revision})
-	return w.replicas.Resource(w.conf.Groups[0].Resources[0], "the data")
+	return w.replicas.OwnerResource(w.conf.Groups[0].Resources[0], "the data")
 }
 
 func (w *testEnv) release() {
@@ -199,7 +199,7 @@ func TestExistingPrimaryIsKeptBeforeFirstGrant(t *testing.T) {
 		w.replica.primary = true
 		w.applyConfig()
 		w.expectCalls("")
-		w.replicas.Leave(w.t.Context())
+		w.replicas.StopForShutdown(w.t.Context())
 		w.expectCalls("")
 	})
 }
@@ -265,7 +265,7 @@ func TestReplicasStopAfterPrimary(t *testing.T) {
 func TestLeaveHaltsReplica(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.grant("n2")
-		w.replicas.Leave(w.t.Context())
+		w.replicas.StopForShutdown(w.t.Context())
 		w.expectCalls("halt")
 		if c := w.state().LatestReplicaReport(testResource, "n1"); c.Is != state.CopyStopped {
 			w.t.Errorf("the Raft log has replica %+v, want it stopped", c)
@@ -313,7 +313,7 @@ func TestOutOfSyncOwnerIsNotPromoted(t *testing.T) {
 func TestInSyncSetUpdates(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
 		w.grant("n1")
-		rec := w.replicas.reconcilerFor(testResource)
+		rec := w.replicas.ensureReconciler(testResource)
 		seen := rec.View()
 		if err := rec.Exclude(w.t.Context(), "n2", "not connected", 0); err != nil || rec.View().Node("n2").Complete {
 			w.t.Fatalf("n2 was not removed from the in-sync replicas: %v", err)
@@ -379,7 +379,7 @@ func TestRestartWaitsForTheOtherPrimary(t *testing.T) {
 // committed later, it would add a node for which the new primary's writes do not wait.
 func TestRestartCancelsInclude(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
-		x, rec := w.grant("n1"), w.replicas.reconcilerFor(testResource)
+		x, rec := w.grant("n1"), w.replicas.ensureReconciler(testResource)
 		late := w.timeOutInclude("n2")
 		if err := x.Start(w.t.Context(), rec.View().Epoch, false); err != nil {
 			w.t.Fatal(err)
@@ -394,7 +394,7 @@ func TestRestartCancelsInclude(t *testing.T) {
 // but has since been committed.
 func TestSlowIncludeDoesNotAffectLaterStop(t *testing.T) {
 	runScenario(t, func(w *testEnv) {
-		x, rec := w.grant("n1"), w.replicas.reconcilerFor(testResource)
+		x, rec := w.grant("n1"), w.replicas.ensureReconciler(testResource)
 		w.commit(w.timeOutInclude("n2"))
 		if err := x.Stop(w.t.Context()); err != nil || !rec.View().Node("n2").Complete {
 			w.t.Errorf("the demotion failed (%v), or removed a replica that was in sync", err)
@@ -405,7 +405,7 @@ func TestSlowIncludeDoesNotAffectLaterStop(t *testing.T) {
 // timeOutInclude excludes a node and then makes an Include of that node time out. It returns the Include
 // command, which has not been committed.
 func (w *testEnv) timeOutInclude(n ids.Node) (late state.Command) {
-	rec := w.replicas.reconcilerFor(testResource)
+	rec := w.replicas.ensureReconciler(testResource)
 	if err := rec.Exclude(w.t.Context(), n, "not connected", 0); err != nil {
 		w.t.Fatal(err)
 	}

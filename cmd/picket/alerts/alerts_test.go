@@ -47,7 +47,7 @@ func (s *fakeCluster) Leader() ids.Node {
 
 func (s *fakeCluster) Propose(ctx context.Context, cmd state.Command) (uint64, error) {
 	if !s.Leads() {
-		return 0, cluster.NoLeader()
+		return 0, cluster.NoLeaderError()
 	}
 	return s.Cluster.Propose(ctx, cmd)
 }

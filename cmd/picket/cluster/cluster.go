@@ -24,7 +24,7 @@ type Cluster interface {
 	// ProposeOnce is like Propose for an operator's command. Once every node supports command IDs, the state
 	// machine refuses an id that it has already executed. An empty id disables this check.
 	ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error)
-	// CatchUp waits until State reflects every entry that was committed before the call. It returns NoLeader if
+	// CatchUp waits until State reflects every entry that was committed before the call. It returns NoLeaderError if
 	// this node is not the leader.
 	CatchUp(ctx context.Context) error
 	// Call sends an RPC to another node once. If no response arrives, the request may still have taken effect.

@@ -44,16 +44,16 @@ func TestCallMux(t *testing.T) {
 	calls.Handle("report", nil)
 }
 
-// TestErrorsForOperators checks that an error for an operator crosses between nodes intact, and that NoLeader
+// TestErrorsForOperators checks that an error for an operator crosses between nodes intact, and that NoLeaderError
 // is reported only if nothing was changed.
 func TestErrorsForOperators(t *testing.T) {
 	var re *mesh.RemoteError
-	for _, err := range []error{cluster.NoLeader(), control.Usage("no"), cluster.ProposalError(raftnode.ErrUnknown)} {
-		if !errors.As(cluster.ToRemote(err), &re) || cluster.FromRemote(re).Error() != err.Error() {
+	for _, err := range []error{cluster.NoLeaderError(), control.Usage("no"), cluster.ProposalError(raftnode.ErrUnknown)} {
+		if !errors.As(cluster.EncodeRemoteError(err), &re) || cluster.DecodeRemoteError(re).Error() != err.Error() {
 			t.Errorf("%v became %v", err, re)
 		}
 	}
-	if !errors.As(cluster.ToRemote(errors.New("broken")), &re) || cluster.FromRemote(re).Error() != "broken" {
+	if !errors.As(cluster.EncodeRemoteError(errors.New("broken")), &re) || cluster.DecodeRemoteError(re).Error() != "broken" {
 		t.Errorf("an ordinary error became %v", re)
 	}
 	if cluster.IsNoLeader(cluster.ProposalError(context.DeadlineExceeded)) ||
@@ -79,7 +79,7 @@ func TestEvery(t *testing.T) {
 }
 
 // TestCallLeader checks that the leader sends no RPC to itself, and that a request that was certainly not
-// delivered yields NoLeader.
+// delivered yields NoLeaderError.
 func TestCallLeader(t *testing.T) {
 	lost := &mesh.CallError{To: "node2", Err: errors.New("no way")}
 	sent := &mesh.CallError{To: "node2", Err: errors.New("silence"), MayHaveRun: true}

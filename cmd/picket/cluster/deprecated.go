@@ -6,6 +6,8 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 )
@@ -29,10 +31,10 @@ func AskAll(ctx context.Context, nodes []ids.Node, call CallFunc, method string,
 	return CallAll(ctx, nodes, call, method, body)
 }
 
-// Others is the former name of [OtherNodes].
+// Others is the former name of [AnnouncedNodesExcept].
 //
-// Deprecated: Use [OtherNodes] instead.
-func Others(s state.State, except ...ids.Node) []ids.Node { return OtherNodes(s, except...) }
+// Deprecated: Use [AnnouncedNodesExcept] instead.
+func Others(s state.State, except ...ids.Node) []ids.Node { return AnnouncedNodesExcept(s, except...) }
 
 // Answer is the former name of [CallHandler].
 //
@@ -100,10 +102,10 @@ type KernelOptions = KernelProberOptions
 // Deprecated: Use [NewKernelProber] instead.
 func NewKernels(o KernelProberOptions) *KernelProber { return NewKernelProber(o) }
 
-// Refuse is the former name of [KernelProber.IsRefusing].
+// Refuse is the former name of [KernelProber.IsRefusingConnections].
 //
-// Deprecated: Use [KernelProber.IsRefusing] instead.
-func (k *KernelProber) Refuse(n ids.Node) bool { return k.IsRefusing(n) }
+// Deprecated: Use [KernelProber.IsRefusingConnections] instead.
+func (k *KernelProber) Refuse(n ids.Node) bool { return k.IsRefusingConnections(n) }
 
 // Follow is the former name of [KernelProber.Run].
 //
@@ -174,3 +176,30 @@ func (s *EarlyElection) Heard(b heartbeat.Beat) { s.ObserveHeartbeat(b) }
 //
 // Deprecated: Use [EarlyElection.MaybeCampaign] instead.
 func (s *EarlyElection) Look() { s.MaybeCampaign() }
+
+// Refusal is the former name of [RefusalError].
+//
+// Deprecated: Use [RefusalError] instead.
+func Refusal(r reason.Reason) *control.Error { return RefusalError(r) }
+
+// NoLeader is the former name of [NoLeaderError].
+//
+// Deprecated: Use [NoLeaderError] instead.
+func NoLeader() *control.Error { return NoLeaderError() }
+
+// FromRemote is the former name of [DecodeRemoteError].
+//
+// Deprecated: Use [DecodeRemoteError] instead.
+func FromRemote(re *mesh.RemoteError) error { return DecodeRemoteError(re) }
+
+// ToRemote is the former name of [EncodeRemoteError].
+//
+// Deprecated: Use [EncodeRemoteError] instead.
+func ToRemote(err error) error { return EncodeRemoteError(err) }
+
+// Register is the former name of [Network.RegisterHandlers].
+//
+// Deprecated: Use [Network.RegisterHandlers] instead.
+func (n *Network) Register(calls CallMux, deliver func(from ids.Node, msg []byte) error) {
+	n.RegisterHandlers(calls, deliver)
+}

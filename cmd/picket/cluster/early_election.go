@@ -49,9 +49,9 @@ type EarlyElection struct {
 // an early election.
 const minTenureFactor = 8
 
-// refreshLeader updates the recorded term and leader from Raft, and returns the current leader. The caller must
+// refreshTermAndLeader updates the recorded term and leader from Raft, and returns the current leader. The caller must
 // hold s.mu.
-func (s *EarlyElection) refreshLeader() ids.Node {
+func (s *EarlyElection) refreshTermAndLeader() ids.Node {
 	leader, term := s.Raft.Leader()
 	if term != s.term {
 		s.term, s.termSince, s.campaigned = term, time.Now(), false
@@ -69,7 +69,7 @@ func (s *EarlyElection) refreshLeader() ids.Node {
 func (s *EarlyElection) AddPresumedResponsive(list []ids.Node) []ids.Node {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.refreshLeader() != s.Self || time.Since(s.leaderSince) >= s.Dead()/2 {
+	if s.refreshTermAndLeader() != s.Self || time.Since(s.leaderSince) >= s.Dead()/2 {
 		return list
 	}
 	servers, _, err := s.Raft.Servers()
@@ -94,7 +94,7 @@ func (s *EarlyElection) ObserveHeartbeat(b heartbeat.Beat) {
 		s.beats = map[ids.Node]heartbeat.Beat{}
 	}
 	s.beats[b.From] = b
-	s.refreshLeader()
+	s.refreshTermAndLeader()
 	s.mu.Unlock()
 	if len(b.Silent) > 0 {
 		s.MaybeCampaign()
@@ -106,7 +106,7 @@ func (s *EarlyElection) ObserveHeartbeat(b heartbeat.Beat) {
 func (s *EarlyElection) MaybeCampaign() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	leader := s.refreshLeader()
+	leader := s.refreshTermAndLeader()
 	if leader == "" || leader == s.Self || s.campaigned || time.Since(s.termSince) < minTenureFactor*s.Dead() {
 		return
 	}

@@ -11,20 +11,20 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Refusal converts the state machine's reason for refusing a command into an error for the operator, including
+// RefusalError converts the state machine's reason for refusing a command into an error for the operator, including
 // the suggested action.
-func Refusal(r reason.Reason) *control.Error {
+func RefusalError(r reason.Reason) *control.Error {
 	return control.Refused(string(r.Code), r.Text(), r.Advice())
 }
 
 // ProposalError converts the error of a failed proposal into an error for the operator. The result has the
 // class control.ClassUnknown if the entry may still be committed. Otherwise nothing was changed, and the result
-// is NoLeader.
+// is NoLeaderError.
 func ProposalError(err error) *control.Error {
 	if errors.Is(err, raftnode.ErrUnknown) || errors.Is(err, context.DeadlineExceeded) {
 		return unknownOutcomeError(err)
 	}
-	return NoLeader()
+	return NoLeaderError()
 }
 
 func unknownOutcomeError(err error) *control.Error {
@@ -35,21 +35,21 @@ func unknownOutcomeError(err error) *control.Error {
 	}
 }
 
-// NoLeader returns the error for a request that changed nothing because there was no leader.
-func NoLeader() *control.Error {
+// NoLeaderError returns the error for a request that changed nothing because there was no leader.
+func NoLeaderError() *control.Error {
 	return control.Unavailable(string(reason.NoLeader), "the cluster currently has no leader, so nothing was changed",
 		"try again in a moment; if the error persists, run 'picket status' and check that a majority of the voters is reachable")
 }
 
-// IsNoLeader reports whether err's chain contains an error from NoLeader.
+// IsNoLeader reports whether err's chain contains an error from NoLeaderError.
 func IsNoLeader(err error) bool {
 	var e *control.Error
 	return errors.As(err, &e) && e.Code == string(reason.NoLeader) && e.Class == control.ClassUnavailable
 }
 
-// FromRemote recovers the *control.Error that another node encoded with ToRemote. It reports a busy node as
+// DecodeRemoteError recovers the *control.Error that another node encoded with EncodeRemoteError. It reports a busy node as
 // control.ClassUnavailable, and any other remote error as control.ClassInternal.
-func FromRemote(re *mesh.RemoteError) error {
+func DecodeRemoteError(re *mesh.RemoteError) error {
 	if re.Code == mesh.CodeBusy {
 		return control.Unavailable("", re.Msg, "try again in a moment")
 	}
@@ -60,9 +60,9 @@ func FromRemote(re *mesh.RemoteError) error {
 	return &control.Error{Class: control.ClassInternal, Text: re.Msg}
 }
 
-// ToRemote encodes err as the error of an RPC, so that it reaches the operator's node with its class, code and
+// EncodeRemoteError encodes err as the error of an RPC, so that it reaches the operator's node with its class, code and
 // action intact.
-func ToRemote(err error) error {
+func EncodeRemoteError(err error) error {
 	var e *control.Error
 	switch {
 	case errors.As(err, &e):

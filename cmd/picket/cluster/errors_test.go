@@ -17,14 +17,14 @@ func TestRemoteErrorClass(t *testing.T) {
 		says error
 		want control.Class
 	}{
-		{ToRemote(fmt.Errorf("look: %w", context.Canceled)), control.ClassUnknown},
-		{ToRemote(context.DeadlineExceeded), control.ClassUnknown},
+		{EncodeRemoteError(fmt.Errorf("look: %w", context.Canceled)), control.ClassUnknown},
+		{EncodeRemoteError(context.DeadlineExceeded), control.ClassUnknown},
 		{&mesh.RemoteError{Code: mesh.CodeBusy, Msg: "node1 is busy"}, control.ClassUnavailable},
-		{ToRemote(errors.New("a bug")), control.ClassInternal},
+		{EncodeRemoteError(errors.New("a bug")), control.ClassInternal},
 	} {
 		var re *mesh.RemoteError
 		var e *control.Error
-		if !errors.As(c.says, &re) || !errors.As(FromRemote(re), &e) || e.Class != c.want {
+		if !errors.As(c.says, &re) || !errors.As(DecodeRemoteError(re), &e) || e.Class != c.want {
 			t.Errorf("%v: %+v, want class %s", c.says, e, c.want)
 		}
 	}

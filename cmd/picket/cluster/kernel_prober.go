@@ -24,7 +24,7 @@ type KernelProberOptions struct {
 	Answers func(context.Context, ids.Node) ([]mesh.ProbeResult, error)
 	// Within returns the timeout for one probe, which is the heartbeat interval.
 	Within func() time.Duration
-	// Tell is called, in order, each time the result of IsRefusing changes for a node.
+	// Tell is called, in order, each time the result of IsRefusingConnections changes for a node.
 	Tell func(core.ConnectionRefused)
 }
 
@@ -57,8 +57,8 @@ func NewKernelProber(o KernelProberOptions) *KernelProber {
 	return &KernelProber{opts: o, linkUpCount: map[ids.Node]int{}, refusing: map[ids.Node]bool{}, wake: make(chan struct{}, 1)}
 }
 
-// IsRefusing reports whether a node's kernel is alive while its daemon is down.
-func (k *KernelProber) IsRefusing(n ids.Node) bool {
+// IsRefusingConnections reports whether a node's kernel is alive while its daemon is down.
+func (k *KernelProber) IsRefusingConnections(n ids.Node) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.refusing[n]
@@ -95,7 +95,7 @@ func (k *KernelProber) Run(ctx context.Context) error {
 		k.events = nil
 		k.mu.Unlock()
 		for _, e := range events {
-			switch refusing := k.IsRefusing(e.node); {
+			switch refusing := k.IsRefusingConnections(e.node); {
 			case e.linkUp:
 				k.linkUpCount[e.node]++
 				k.setRefusing(e.node, false)
@@ -114,7 +114,7 @@ func (k *KernelProber) Run(ctx context.Context) error {
 }
 
 // setRefusing records the state of a node and reports a change. Only Run calls it. It releases the lock before
-// it calls Tell, because the receiver may be calling IsRefusing.
+// it calls Tell, because the receiver may be calling IsRefusingConnections.
 func (k *KernelProber) setRefusing(n ids.Node, refusing bool) {
 	k.mu.Lock()
 	was := k.refusing[n]

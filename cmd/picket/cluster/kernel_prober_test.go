@@ -59,8 +59,8 @@ func TestKernelProber(t *testing.T) {
 				if !slices.Equal(reported, c.want) || probes != len(c.finds) {
 					t.Errorf("reported %+v after %d probes, want %+v after %d", reported, probes, c.want, len(c.finds))
 				}
-				if last := len(c.want) > 0 && c.want[len(c.want)-1].Is; k.IsRefusing(peer) != last {
-					t.Errorf("refuses: %t", k.IsRefusing(peer))
+				if last := len(c.want) > 0 && c.want[len(c.want)-1].Is; k.IsRefusingConnections(peer) != last {
+					t.Errorf("refuses: %t", k.IsRefusingConnections(peer))
 				}
 			})
 		})

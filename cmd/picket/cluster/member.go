@@ -54,7 +54,7 @@ func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) 
 	var refused *driver.RefusedError
 	switch {
 	case errors.As(err, &refused):
-		return 0, Refusal(refused.Why)
+		return 0, RefusalError(refused.Why)
 	case err != nil:
 		return 0, err
 	}
@@ -64,7 +64,7 @@ func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) 
 		return 0, ProposalError(err)
 	}
 	if r, ok := res.(state.Result); ok && !r.OK() {
-		return 0, Refusal(r.Refused)
+		return 0, RefusalError(r.Refused)
 	}
 	c.Raft.Nudge()
 	return index, nil
@@ -75,7 +75,7 @@ func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) 
 // flight.
 func (c *Member) CatchUp(ctx context.Context) error {
 	if c.Raft.Barrier(ctx) != nil {
-		return NoLeader()
+		return NoLeaderError()
 	}
 	return nil
 }

@@ -42,11 +42,11 @@ func (n *Network) Relay(ctx context.Context, via, to ids.Node, msg []byte) error
 func (n *Network) Kick() { n.Beat() }
 
 // Refused reports whether a node's kernel is refusing connections.
-func (n *Network) Refused(p ids.Node) bool { return n.Kernels.IsRefusing(p) }
+func (n *Network) Refused(p ids.Node) bool { return n.Kernels.IsRefusingConnections(p) }
 
-// Register adds the handlers that pass messages from other nodes' cores to deliver, and that forward messages
+// RegisterHandlers adds the handlers that pass messages from other nodes' cores to deliver, and that forward messages
 // addressed to other nodes.
-func (n *Network) Register(calls CallMux, deliver func(from ids.Node, msg []byte) error) {
+func (n *Network) RegisterHandlers(calls CallMux, deliver func(from ids.Node, msg []byte) error) {
 	calls.Handle(callMessage, func(_ context.Context, c Call) ([]byte, error) { return nil, deliver(c.From, c.Body) })
 	calls.Handle(callRelay, func(ctx context.Context, c Call) ([]byte, error) {
 		_, err := n.Caller.CallIdempotent(ctx, ids.Node(c.Arg), callRelayed+string(c.From), c.Body)

@@ -19,26 +19,26 @@ type CallFunc = func(ctx context.Context, to ids.Node, method string, body []byt
 // is the leader, CallLeader sends nothing and returns a nil response and a nil error, and the caller must
 // handle the request itself.
 //
-// The error is a *mesh.RemoteError if the leader returned one, and NoLeader if the request certainly had no
+// The error is a *mesh.RemoteError if the leader returned one, and NoLeaderError if the request certainly had no
 // effect. After any other error, the outcome is unknown.
 func CallLeader(ctx context.Context, c Cluster, call CallFunc, method string, body []byte) (response []byte, leader ids.Node, err error) {
 	switch leader = c.Leader(); leader {
 	case "":
-		return nil, "", NoLeader()
+		return nil, "", NoLeaderError()
 	case c.Self():
 		return nil, leader, nil
 	}
 	response, err = call(ctx, leader, method, body)
 	var ce *mesh.CallError
 	if errors.As(err, &ce) && !ce.MayHaveRun {
-		err = NoLeader()
+		err = NoLeaderError()
 	}
 	return response, leader, err
 }
 
-// OtherNodes returns the nodes that have announced themselves and have not left, and so may respond to an RPC.
+// AnnouncedNodesExcept returns the nodes that have announced themselves and have not left, and so may respond to an RPC.
 // It omits the nodes in except. It includes the local node unless that is in except.
-func OtherNodes(s state.State, except ...ids.Node) []ids.Node {
+func AnnouncedNodesExcept(s state.State, except ...ids.Node) []ids.Node {
 	var out []ids.Node
 	for _, x := range s.Nodes {
 		if !x.Up.IsZero() && !x.Left && !slices.Contains(except, x.Name) {

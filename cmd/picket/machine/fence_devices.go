@@ -375,7 +375,7 @@ func (d *FenceDevices) seenAliveFunc(node ids.Node) func(context.Context) bool {
 		}
 		ctx, cancel := context.WithTimeout(ctx, everHeardTimeout)
 		defer cancel()
-		answers := cluster.CallAll(ctx, cluster.OtherNodes(s, d.opts.Self, node), d.opts.Ask, rpcEverHeard, []byte(node))
+		answers := cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(s, d.opts.Self, node), d.opts.Ask, rpcEverHeard, []byte(node))
 		return slices.ContainsFunc(answers, func(a cluster.Reply) bool { return a.Err == nil && string(a.Body) != "no" })
 	}
 }

@@ -141,7 +141,7 @@ func (ls *LifeSigns) searchAllNodes(ctx context.Context, method string, name ids
 	var all []string
 	var wg sync.WaitGroup
 	wg.Go(func() { all = searchLocal(ctx, name) })
-	answers := cluster.CallAll(ctx, cluster.OtherNodes(ls.State(), ls.Self(), name), ls.CallIdempotent, method, []byte(name))
+	answers := cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(ls.State(), ls.Self(), name), ls.CallIdempotent, method, []byte(name))
 	wg.Wait()
 	for _, a := range answers {
 		var found []string

@@ -49,7 +49,7 @@ func (d *WatchdogDrills) Register(t cluster.CallMux) {
 	t.Handle(rpcDrill, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		a, err := d.handleDrillRequest(ctx, string(c.Body)+" at "+string(c.From))
 		if err != nil {
-			return nil, cluster.ToRemote(err)
+			return nil, cluster.EncodeRemoteError(err)
 		}
 		return json.Marshal(a)
 	})
@@ -73,7 +73,7 @@ func (d *WatchdogDrills) RequestDrill(ctx context.Context, op control.Operation)
 	var re *mesh.RemoteError
 	switch {
 	case errors.As(err, &re):
-		return control.Answer{}, cluster.FromRemote(re)
+		return control.Answer{}, cluster.DecodeRemoteError(re)
 	case err != nil:
 		return control.Answer{}, &control.Error{
 			Class:  control.ClassUnknown,
@@ -144,7 +144,7 @@ func checkNodeIdle(s state.State, name ids.Node) error {
 	}
 	switch {
 	case x == nil:
-		return cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "node", "name", string(name)))
+		return cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "node", "name", string(name)))
 	case x.Role == state.Witness:
 		return refuse(reason.NodeWitness, "", "%s is a witness node, which runs no groups and is never fenced", name)
 	case x.Up.IsZero() || x.Left:

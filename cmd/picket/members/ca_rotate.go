@@ -20,7 +20,7 @@ import (
 func (a *CAManager) Rotate(ctx context.Context, operator string) (control.Answer, error) {
 	s := a.State()
 	if !s.FormatEnabled(8) {
-		return control.Answer{}, cluster.Refusal(s.FormatNotEnabledReason("CA rotation", 8))
+		return control.Answer{}, cluster.RefusalError(s.FormatNotEnabledReason("CA rotation", 8))
 	}
 	ca, err := a.CA().NewSuccessor(s.CA.Generation+1, a.Now())
 	if err != nil {
@@ -43,7 +43,7 @@ func (a *CAManager) Rotate(ctx context.Context, operator string) (control.Answer
 func (a *CAManager) distributeCA(ctx context.Context, s state.State, ca pki.CA) error {
 	ctx, cancel := context.WithTimeout(ctx, caRequestTimeout)
 	defer cancel()
-	replies := cluster.CallAll(ctx, cluster.OtherNodes(s, a.Self()), a.CallIdempotent, callStoreCA, ca.Bundle())
+	replies := cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(s, a.Self()), a.CallIdempotent, callStoreCA, ca.Bundle())
 	replies = append(replies, cluster.Reply{From: a.Self(), Err: a.storeOffer(ca)})
 	stored, failures := 0, ""
 	for _, r := range replies {
@@ -67,7 +67,7 @@ func (a *CAManager) distributeCA(ctx context.Context, s state.State, ca pki.CA) 
 func (a *CAManager) awaitRotation(ctx context.Context, ca state.Authority) (updated, pending []ids.Node) {
 	for deadline := time.Now().Add(rotateCommandWait); ; {
 		s := a.State()
-		up := cluster.OtherNodes(s, a.Self())
+		up := cluster.AnnouncedNodesExcept(s, a.Self())
 		updated, pending = nil, nil
 		if a.cert.Identity().Fingerprint().String() == ca.Fingerprint {
 			updated = append(updated, a.Self())

@@ -72,7 +72,7 @@ func CheckLinkChange(s state.State, self ids.Node, links []state.LinkAddr) error
 	}
 	entry := state.Entry{At: time.Now().UnixMilli(), Cmd: state.NodeLinks{Inc: x.Up, Links: links}}
 	if _, r := state.Apply(s, s.Index+1, entry); !r.OK() {
-		return cluster.Refusal(r.Refused)
+		return cluster.RefusalError(r.Refused)
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func (adm *Admission) revokeToken(ctx context.Context, s state.State, hash, name
 func checkNotRevoked(s state.State, hash string) error {
 	for _, t := range s.Tokens {
 		if by, revoked := s.TokenRevokedBy(t); t.Hash == hash && t.Used == 0 && revoked {
-			return cluster.Refusal(state.RevokedTokenReason(by))
+			return cluster.RefusalError(state.RevokedTokenReason(by))
 		}
 	}
 	return nil

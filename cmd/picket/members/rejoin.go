@@ -123,9 +123,9 @@ func (adm *Admission) checkReplaceable(ctx context.Context, s state.State, old *
 	case r.OK():
 		return nil
 	case s.HasPendingPowerOff(old.Name): // resolves without intervention
-		return temporaryError{cluster.Refusal(r.Refused)}
+		return temporaryError{cluster.RefusalError(r.Refused)}
 	}
-	return cluster.Refusal(r.Refused)
+	return cluster.RefusalError(r.Refused)
 }
 
 // findSignOfLife describes evidence that node is running, or returns "" if there is none. Evidence is a

@@ -427,7 +427,7 @@ func (n *Node) startDriver() {
 		n.earlyElection.MaybeCampaign()
 		n.resourceReplicas.NotifyClusterChanged()
 	}}
-	network.Register(n.handlers, n.driver.HandleMessage)
+	network.RegisterHandlers(n.handlers, n.driver.HandleMessage)
 	log := status.MeteredLog{Log: n.raftLog(), Term: n.raft.Term, Meters: n.meters}
 	n.driver.Start(log, network, driverMachine{n.resources, n.fences, n.voteStores, n.links, n})
 	n.lifecycle.OnStop("driver", func() error { n.driver.Stop(); return nil })

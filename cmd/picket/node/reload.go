@@ -258,7 +258,7 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 		select {
 		case <-ctx.Done():
 			r.Post(core.SetLinks{Links: old})
-			return cluster.NoLeader()
+			return cluster.NoLeaderError()
 		case <-time.After(10 * time.Millisecond):
 		}
 	}

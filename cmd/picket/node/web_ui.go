@@ -107,7 +107,7 @@ func (n *Node) queryWebAddrs(ctx context.Context) []web.Peer {
 	ctx, cancel := context.WithTimeout(ctx, webAddrsTimeout)
 	defer cancel()
 	var out []web.Peer
-	for _, a := range cluster.CallAll(ctx, cluster.OtherNodes(n.cluster.State(), n.self), n.caller.CallIdempotent, rpcWebAddrs, nil) {
+	for _, a := range cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(n.cluster.State(), n.self), n.caller.CallIdempotent, rpcWebAddrs, nil) {
 		addrs, ok := parseWebAddrs(a.Body)
 		out = append(out, web.Peer{Node: string(a.From), At: addrs, Silent: a.Err != nil || !ok})
 	}

@@ -141,7 +141,7 @@ func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state
 	})
 	switch {
 	case !res.OK():
-		return cluster.Refusal(res.Refused)
+		return cluster.RefusalError(res.Refused)
 	case (timeoutErr != nil || v.Facts.Self == "") && len(exam.Running) > 0 && !force:
 		return refuseUnpredictedStart(exam.Running)
 	case timeoutErr != nil:

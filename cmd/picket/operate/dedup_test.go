@@ -73,7 +73,7 @@ func TestSameIDOtherCommand(t *testing.T) {
 // deposedLeader is a node that still believes that it is the leader, but fails the barrier.
 type deposedLeader struct{ *clustertest.Cluster }
 
-func (deposedLeader) CatchUp(context.Context) error { return cluster.NoLeader() }
+func (deposedLeader) CatchUp(context.Context) error { return cluster.NoLeaderError() }
 
 // TestDeposedLeader checks that a deposed leader does not refuse an operation based on state that its successor
 // may have changed.

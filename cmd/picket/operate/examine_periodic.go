@@ -95,7 +95,7 @@ func (r *Examiner) broadcastStartBlockers(ctx context.Context, list []plan.Start
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	if body, err := json.Marshal(list); err == nil {
-		cluster.CallAll(ctx, cluster.OtherNodes(r.State(), r.Self()), r.CallIdempotent, callShareBlockers, body)
+		cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(r.State(), r.Self()), r.CallIdempotent, callShareBlockers, body)
 	}
 }
 

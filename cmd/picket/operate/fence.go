@@ -89,7 +89,7 @@ func runFence(ctx context.Context, r *Operations, op control.Operation) (control
 	x := s.Node(ids.Node(op.Node))
 	switch {
 	case x == nil:
-		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
+		return control.Answer{}, cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
 	case x.Up.IsZero():
 		return control.Answer{}, control.Refused(string(reason.RefusedUnknown),
 			op.Node+" has never been started, so there is nothing to fence", "")

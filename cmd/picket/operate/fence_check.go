@@ -69,7 +69,7 @@ func runFenceTest(ctx context.Context, r *Operations, op control.Operation) (con
 	nc := s.Config.Node(name)
 	switch {
 	case nc == nil && s.Node(name) == nil:
-		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
+		return control.Answer{}, cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
 	case nc == nil || len(nc.Fence) == 0:
 		return control.Answer{}, control.Refused(string(reason.FenceNoDevice), op.Node+" has no fence device to check",
 			reason.New(reason.FenceNoDevice, "node", op.Node).Advice())
@@ -153,7 +153,7 @@ func (r *Operations) checkDevicesFromAllNodes(ctx context.Context, name ids.Node
 	out := make([]deviceCheckResult, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() { out[0] = r.checkDevicesLocally(name) })
-	answers := cluster.CallAll(ctx, cluster.OtherNodes(r.State(), r.Self(), name), r.CallIdempotent, callCheckFence, []byte(name))
+	answers := cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(r.State(), r.Self(), name), r.CallIdempotent, callCheckFence, []byte(name))
 	wg.Wait()
 	for _, a := range answers {
 		var c deviceCheckResult

@@ -69,7 +69,7 @@ func runFenceConfirm(ctx context.Context, r *Operations, op control.Operation) (
 	s := r.State()
 	x := s.Node(ids.Node(op.Node))
 	if x == nil {
-		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
+		return control.Answer{}, cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
 	}
 	var open *state.Fence
 	for i := range s.Fences {
@@ -80,7 +80,7 @@ func runFenceConfirm(ctx context.Context, r *Operations, op control.Operation) (
 	// Signs of life from a later boot are irrelevant to the boot that is being fenced.
 	if open == nil || open.Target.Boot == x.Up.Boot {
 		if sign := r.Alive(ctx, x.Name); sign != "" {
-			return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedAlive, "node", op.Node, "why", sign))
+			return control.Answer{}, cluster.RefusalError(reason.New(reason.RefusedAlive, "node", op.Node, "why", sign))
 		}
 		if sign := r.Outlived(ctx, x.Name); sign != "" && op.Typed {
 			return control.Answer{}, control.Refused(string(reason.RefusedAlive),

@@ -38,11 +38,11 @@ func runFenceDrill(ctx context.Context, r *Operations, op control.Operation) (co
 	nc := s.Config.Node(name)
 	switch {
 	case s.Node(name) == nil:
-		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
+		return control.Answer{}, cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "node", "name", op.Node))
 	case nc == nil || nc.Device(op.Device) == nil:
-		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "fence device", "name", op.Device+" of "+op.Node))
+		return control.Answer{}, cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "fence device", "name", op.Device+" of "+op.Node))
 	case !s.FormatEnabled(7):
-		return control.Answer{}, cluster.Refusal(s.FormatNotEnabledReason("a drill of a fence device", 7))
+		return control.Answer{}, cluster.RefusalError(s.FormatNotEnabledReason("a drill of a fence device", 7))
 	}
 	if err := r.refuseInShadow("the drill of a fence device"); err != nil {
 		return control.Answer{}, err

@@ -87,10 +87,10 @@ func runMove(ctx context.Context, r *Operations, op control.Operation) (control.
 	s := r.State()
 	g, to := s.Group(ids.Group(op.Group)), ids.Node(op.To)
 	if g == nil {
-		return control.Answer{}, cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "group", "name", op.Group))
+		return control.Answer{}, cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "group", "name", op.Group))
 	}
 	if res := s.CheckStartAllowed(g.Name); !res.OK() {
-		return control.Answer{}, cluster.Refusal(res.Refused)
+		return control.Answer{}, cluster.RefusalError(res.Refused)
 	}
 	v, err := r.View(ctx)
 	if err != nil {

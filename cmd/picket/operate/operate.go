@@ -144,7 +144,7 @@ func (r *Operations) sendToLeader(ctx context.Context, op control.Operation) (co
 	case leader == r.Self():
 		return r.runOnLeader(ctx, op)
 	case errors.As(err, &re):
-		return control.Answer{}, ExplainUnknownOperation(cluster.FromRemote(re), op, string(leader)+", the leader,")
+		return control.Answer{}, ExplainUnknownOperation(cluster.DecodeRemoteError(re), op, string(leader)+", the leader,")
 	case cluster.IsNoLeader(err):
 		return control.Answer{}, err
 	case err != nil:
@@ -164,19 +164,19 @@ func (r *Operations) sendToLeader(ctx context.Context, op control.Operation) (co
 // handleForwarded runs an operation that another node has forwarded. It fails unless this node is the leader.
 func (r *Operations) handleForwarded(ctx context.Context, c cluster.Call) ([]byte, error) {
 	if v, err := r.View(ctx); err != nil || !v.Leading {
-		return nil, cluster.ToRemote(cluster.NoLeader())
+		return nil, cluster.EncodeRemoteError(cluster.NoLeaderError())
 	}
 	var op control.Operation
 	if err := json.Unmarshal(c.Body, &op); err != nil {
-		return nil, cluster.ToRemote(control.Usage("cannot decode the forwarded command: %v", err))
+		return nil, cluster.EncodeRemoteError(control.Usage("cannot decode the forwarded command: %v", err))
 	}
 	if err := Check(op); err != nil {
-		return nil, cluster.ToRemote(err)
+		return nil, cluster.EncodeRemoteError(err)
 	}
 	r.Log.Info("received an operator command from another node", "node", c.From, "kind", op.Kind, "operator", op.Operator)
 	a, err := r.runOnLeader(ctx, op)
 	if err != nil {
-		return nil, cluster.ToRemote(err)
+		return nil, cluster.EncodeRemoteError(err)
 	}
 	return json.Marshal(a)
 }
@@ -185,7 +185,7 @@ func (r *Operations) handleForwarded(ctx context.Context, c cluster.Call) ([]byt
 // deduplicated.
 func (r *Operations) runOnLeader(ctx context.Context, op control.Operation) (control.Answer, error) {
 	if !r.Founded(ctx) {
-		return control.Answer{}, cluster.NoLeader()
+		return control.Answer{}, cluster.NoLeaderError()
 	}
 	if op.ID == "" {
 		return r.runVerb(ctx, op)
@@ -210,7 +210,7 @@ func (r *Operations) runVerb(ctx context.Context, op control.Operation) (control
 }
 
 // HandOverLeadership transfers leadership away from this node before an operation that targets it. It always returns an
-// error, normally cluster.NoLeader, which makes the requesting node retry with the new leader. It does not
+// error, normally cluster.NoLeaderError, which makes the requesting node retry with the new leader. It does not
 // forward the operation, because the response would have to return through a node that is being powered off.
 func HandOverLeadership(ctx context.Context, c cluster.Cluster, stepDown func(context.Context) error) error {
 	if err := stepDown(ctx); err != nil {
@@ -222,7 +222,7 @@ func HandOverLeadership(ctx context.Context, c cluster.Cluster, stepDown func(co
 	for deadline := time.Now().Add(leaderTimeout); c.Leader() == c.Self() && time.Now().Before(deadline) && ctx.Err() == nil; {
 		time.Sleep(20 * time.Millisecond)
 	}
-	return cluster.NoLeader()
+	return cluster.NoLeaderError()
 }
 
 func (r *Operations) handOverLeadership(ctx context.Context) error {
@@ -235,5 +235,5 @@ func (r *Operations) refuseInShadow(what string) error {
 	if !r.Shadow {
 		return nil
 	}
-	return cluster.Refusal(reason.New(reason.RefusedShadow, "what", what))
+	return cluster.RefusalError(reason.New(reason.RefusedShadow, "what", what))
 }

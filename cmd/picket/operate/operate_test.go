@@ -108,7 +108,7 @@ func TestForwardToLeader(t *testing.T) {
 	if a, err := r.Operate(t.Context(), op); err != nil || a.Index != 7 || received.Operator != "ann(uid 0) at node1" {
 		t.Errorf("Operate = %+v, %v, forwarded with operator %q; want index 7 and ann(uid 0) at node1", a, err, received.Operator)
 	}
-	leaderErr = cluster.ToRemote(control.Refused("REFUSED_OWNED", "no", "wait"))
+	leaderErr = cluster.EncodeRemoteError(control.Refused("REFUSED_OWNED", "no", "wait"))
 	var e *control.Error
 	if _, err := r.Operate(t.Context(), op); !errors.As(err, &e) || e.Code != "REFUSED_OWNED" || e.Action != "wait" {
 		t.Errorf("%v", err)
@@ -145,7 +145,7 @@ func TestOperationTargetingLeader(t *testing.T) {
 			r.StepDown = func(context.Context) error { c.Led = "node1"; return nil }
 			_, err := calls.Dispatch(t.Context(), "node1", callOperate, []byte(`{"kind":"`+kind+`","node":"node3"}`))
 			var re *mesh.RemoteError
-			if !errors.As(err, &re) || !cluster.IsNoLeader(cluster.FromRemote(re)) || len(c.Proposed()) != 0 {
+			if !errors.As(err, &re) || !cluster.IsNoLeader(cluster.DecodeRemoteError(re)) || len(c.Proposed()) != 0 {
 				t.Errorf("%v; %d proposals", err, len(c.Proposed()))
 			}
 		})

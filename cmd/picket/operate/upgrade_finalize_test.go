@@ -61,7 +61,7 @@ func TestFinalizeAtOlderLeader(t *testing.T) {
 	for _, text := range []string{`operation "upgrade-finalize" is not known`, `this version does not know the command "upgrade-finalize"`} {
 		c := &clustertest.Cluster{Name: "node1", Led: "node2"}
 		c.Answer = func(ids.Node, string, []byte) ([]byte, error) {
-			return nil, cluster.ToRemote(control.Usage("%s", text))
+			return nil, cluster.EncodeRemoteError(control.Usage("%s", text))
 		}
 		r, _ := newTestOperations(c)
 		_, err := r.Operate(t.Context(), control.Operation{Kind: upgradeFinalize.Kind})

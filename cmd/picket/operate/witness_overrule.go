@@ -89,7 +89,7 @@ func runWitnessOverrule(ctx context.Context, r *Operations, op control.Operation
 	}
 	if c := v.Vote.Note.Claim; c.By == other && op.Loss != c.Entry {
 		why := reason.New(reason.OtherWentOn, "node", string(r.Self()), "other", op.Node, "entry", fmt.Sprint(c.Entry))
-		return control.Answer{}, cluster.Refusal(why)
+		return control.Answer{}, cluster.RefusalError(why)
 	}
 	r.Post(core.Overrule{Operator: op.Operator, Why: op.Reason})
 	var fence *state.Fence

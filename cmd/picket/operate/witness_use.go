@@ -88,7 +88,7 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 		return control.Answer{}, err
 	}
 	if !v.State.FormatEnabled(8) {
-		return control.Answer{}, cluster.Refusal(v.State.FormatNotEnabledReason("an external witness", 8))
+		return control.Answer{}, cluster.RefusalError(v.State.FormatNotEnabledReason("an external witness", 8))
 	}
 	pair := core.VotingPair(v.Servers)
 	if address == "" && v.Vote.IsInRaftConfig() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {

@@ -32,11 +32,11 @@ func (r *Replicas) handleReport(ctx context.Context, c cluster.Call) ([]byte, er
 		return nil, err
 	}
 	if author := state.ReplicaCommandAuthor(e.Cmd); author == "" || author != c.From {
-		return nil, cluster.ToRemote(control.Refused("", fmt.Sprintf("%s is not allowed to send this report", c.From), ""))
+		return nil, cluster.EncodeRemoteError(control.Refused("", fmt.Sprintf("%s is not allowed to send this report", c.From), ""))
 	}
 	index, err := r.opts.Cluster.Propose(ctx, e.Cmd)
 	if err != nil {
-		return nil, cluster.ToRemote(err)
+		return nil, cluster.EncodeRemoteError(err)
 	}
 	return strconv.AppendUint(nil, index, 10), nil
 }

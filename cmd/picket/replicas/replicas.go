@@ -215,7 +215,7 @@ func (r *Replicas) CollectProgress(ctx context.Context) map[ids.Node]map[ids.Res
 	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
 	out := map[ids.Node]map[ids.Resource]resources.ReplicaProgress{self: r.localProgress()}
-	others := cluster.OtherNodes(s, append([]ids.Node{self}, r.opts.Silent()...)...)
+	others := cluster.AnnouncedNodesExcept(s, append([]ids.Node{self}, r.opts.Silent()...)...)
 	for _, a := range cluster.CallAll(ctx, others, r.opts.Cluster.CallIdempotent, rpcProgress, nil) {
 		var progress map[ids.Resource]resources.ReplicaProgress
 		if a.Err == nil && json.Unmarshal(a.Body, &progress) == nil {

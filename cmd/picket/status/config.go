@@ -36,11 +36,11 @@ func newFiles(c cluster.Cluster, confirmedState func(context.Context) (state.Sta
 		calls.Handle(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 			s, ok := confirmedState(ctx)
 			if !ok {
-				return nil, cluster.ToRemote(cluster.NoLeader())
+				return nil, cluster.EncodeRemoteError(cluster.NoLeaderError())
 			}
 			out, err := f(s, c.Body)
 			if err != nil {
-				return nil, cluster.ToRemote(err)
+				return nil, cluster.EncodeRemoteError(err)
 			}
 			return json.Marshal(out)
 		})
@@ -90,8 +90,8 @@ func readFromLeader[T any](ctx context.Context, f *Files, method string, body []
 	var out T
 	b, _, err := cluster.CallLeader(ctx, f.cluster, f.cluster.CallIdempotent, method, body)
 	var re *mesh.RemoteError
-	if errors.As(err, &re) && control.ExitCode(cluster.FromRemote(re)) == control.ExitRefused {
-		return out, cluster.FromRemote(re)
+	if errors.As(err, &re) && control.ExitCode(cluster.DecodeRemoteError(re)) == control.ExitRefused {
+		return out, cluster.DecodeRemoteError(re)
 	}
 	if err == nil && json.Unmarshal(b, &out) == nil {
 		return out, nil
@@ -138,7 +138,7 @@ func configHistory(s state.State, lastKnown bool) []control.ConfigRevision {
 func StoredRevision(s state.State, revision uint64) (state.Revision, error) {
 	r, ok := s.FindRevision(revision)
 	if !ok {
-		e := cluster.Refusal(reason.New(reason.RefusedUnknown, "what", "revision", "name", fmt.Sprint(revision)))
+		e := cluster.RefusalError(reason.New(reason.RefusedUnknown, "what", "revision", "name", fmt.Sprint(revision)))
 		e.Action = "to list the stored revisions, run: picket config history"
 		return r, e
 	}

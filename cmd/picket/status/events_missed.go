@@ -145,7 +145,7 @@ func (m *MissedEvents) fillGaps(ctx context.Context, c cluster.Cluster, gaps []i
 func (m *MissedEvents) requestEvents(ctx context.Context, c cluster.Cluster, s indexRange) (lists [][]control.Event, allAnswered bool) {
 	body, _ := json.Marshal(s)
 	allAnswered = true
-	for _, a := range cluster.CallAll(ctx, cluster.OtherNodes(c.State(), c.Self()), c.CallIdempotent, callEvents, body) {
+	for _, a := range cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(c.State(), c.Self()), c.CallIdempotent, callEvents, body) {
 		list, _ := s.decodeEvents(a.Body)
 		allAnswered = allAnswered && (a.Err == nil || cluster.IsRemoteError(a.Err))
 		lists = append(lists, list)

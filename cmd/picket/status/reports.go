@@ -149,7 +149,7 @@ func (r *Reports) Collect(ctx context.Context) map[ids.Node]Report {
 	defer cancel()
 	out := map[ids.Node]Report{r.Self(): r.localReport()}
 	began, wallStart := time.Now(), r.Now()
-	for _, a := range cluster.CallAll(ctx, cluster.OtherNodes(r.State(), r.Self()), r.CallIdempotent, callReport, nil) {
+	for _, a := range cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(r.State(), r.Self()), r.CallIdempotent, callReport, nil) {
 		x := Report{Sent: began, Got: a.At}
 		if a.Err != nil || json.Unmarshal(a.Body, &x) != nil {
 			continue

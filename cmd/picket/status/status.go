@@ -92,11 +92,11 @@ func New(o Options, calls cluster.CallMux) *Status {
 				return nil, err
 			}
 			if !v.Leading {
-				return nil, cluster.ToRemote(cluster.NoLeader())
+				return nil, cluster.EncodeRemoteError(cluster.NoLeaderError())
 			}
 			out, err := f(ctx, v, isConfirmed, c.Body)
 			if err != nil {
-				return nil, cluster.ToRemote(err)
+				return nil, cluster.EncodeRemoteError(err)
 			}
 			return json.Marshal(out)
 		})
@@ -148,7 +148,7 @@ func (r *Status) callLeader(ctx context.Context, method string, body []byte, out
 	b, _, err := cluster.CallLeader(ctx, r.node(), r.node().CallIdempotent, method, body)
 	var re *mesh.RemoteError
 	if errors.As(err, &re) {
-		return true, cluster.FromRemote(re)
+		return true, cluster.DecodeRemoteError(re)
 	}
 	return err == nil && json.Unmarshal(b, out) == nil, nil // There is no answer if this node has become the leader.
 }

@@ -61,15 +61,15 @@ func (c *Cluster) Proposed() []state.Command {
 	return c.cmds
 }
 
-// Propose applies a command immediately. It returns cluster.NoLeader if the local node is not the leader.
+// Propose applies a command immediately. It returns cluster.NoLeaderError if the local node is not the leader.
 func (c *Cluster) Propose(ctx context.Context, cmd state.Command) (uint64, error) {
 	return c.ProposeOnce(ctx, "", cmd)
 }
 
-// CatchUp returns immediately. It returns cluster.NoLeader if the local node is not the leader.
+// CatchUp returns immediately. It returns cluster.NoLeaderError if the local node is not the leader.
 func (c *Cluster) CatchUp(context.Context) error {
 	if !c.Leads() {
-		return cluster.NoLeader()
+		return cluster.NoLeaderError()
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (c *Cluster) CatchUp(context.Context) error {
 // ProposeOnce is like Propose, with the ID that deduplicates an operator's command.
 func (c *Cluster) ProposeOnce(_ context.Context, id string, cmd state.Command) (uint64, error) {
 	if !c.Leads() {
-		return 0, cluster.NoLeader()
+		return 0, cluster.NoLeaderError()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,7 +85,7 @@ func (c *Cluster) ProposeOnce(_ context.Context, id string, cmd state.Command) (
 	next, res := state.Apply(c.state, c.state.Index+1, cluster.NewEntry(c.state, c.At, id, cmd))
 	c.state = next
 	if !res.OK() {
-		return 0, cluster.Refusal(res.Refused)
+		return 0, cluster.RefusalError(res.Refused)
 	}
 	return next.Index, nil
 }

@@ -60,7 +60,7 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 	if err := s.Check(ctx); err != nil {
 		return err
 	}
-	return s.withRemedy(s.updateVote(ctx, e, func(b voteBlock, n *vote.StoredState) error {
+	return s.withAdvice(s.updateVote(ctx, e, func(b voteBlock, n *vote.StoredState) error {
 		if _, known := b.votes[e]; !known && e <= b.forgotten {
 			return fmt.Errorf("the disk has already stored vote %s, which is not older than %s; "+
 				"if the cluster was restored from a snapshot and both nodes are running, %s", b.forgotten, e, s.wipeAdvice())
@@ -72,11 +72,11 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 
 func (s *store) Offered(ctx context.Context, e vote.Epoch) (bool, error) {
 	b, _, err := s.loadVoteBlock(ctx)
-	return b.votes[e].Offered, s.withRemedy(err)
+	return b.votes[e].Offered, s.withAdvice(err)
 }
 
 func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
-	return s.withRemedy(s.updateVote(ctx, e, func(_ voteBlock, n *vote.StoredState) error {
+	return s.withAdvice(s.updateVote(ctx, e, func(_ voteBlock, n *vote.StoredState) error {
 		if n.IsFree() {
 			n.Claim = c
 		}
@@ -90,20 +90,20 @@ func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 		// The claim may still be only in the disk's write cache. A disk without a cache need not support the
 		// command.
 		if _, err := s.lun.send(ctx, []byte{synchronizeCache, 8: 1, 9: 0}, nil, 0); err != nil && !isUnsupported(err) {
-			return vote.Claim{}, s.withRemedy(err)
+			return vote.Claim{}, s.withAdvice(err)
 		}
 	}
-	return b.votes[e].Claim, s.withRemedy(err)
+	return b.votes[e].Claim, s.withAdvice(err)
 }
 
 func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
-	return s.withRemedy(s.updateVote(ctx, e, func(_ voteBlock, n *vote.StoredState) error {
+	return s.withAdvice(s.updateVote(ctx, e, func(_ voteBlock, n *vote.StoredState) error {
 		n.Offered = false
 		return nil
 	}))
 }
 
-func (s *store) Check(ctx context.Context) error { return s.withRemedy(s.check(ctx)) }
+func (s *store) Check(ctx context.Context) error { return s.withAdvice(s.check(ctx)) }
 
 func (s *store) Close() {}
 
@@ -226,9 +226,9 @@ func (s *store) compareAndSwap(ctx context.Context, lba uint64, old, next []byte
 
 func (s *store) wipeAdvice() string { return "erase the disk with: shred -n 0 -z " + s.address.path }
 
-// withRemedy appends advice to an error that does not have any yet. It omits the store's address, which the
+// withAdvice appends advice to an error that does not have any yet. It omits the store's address, which the
 // code that displays the error adds.
-func (s *store) withRemedy(err error) error {
+func (s *store) withAdvice(err error) error {
 	var remedy string
 	r, refused := errors.AsType[reservation.CommandError](err)
 	_, isErrno := errors.AsType[syscall.Errno](err)

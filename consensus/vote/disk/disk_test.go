@@ -206,6 +206,6 @@ func TestRefusedPathFailsOver(t *testing.T) {
 		}
 		refusing = []string{"sda", "sdb"}
 		_, err := s.compareAndSwap(t.Context(), 1, make([]byte, s.blockSize), make([]byte, s.blockSize))
-		wantError(t, s.withRemedy(err), "paths to it")
+		wantError(t, s.withAdvice(err), "paths to it")
 	}
 }

@@ -237,11 +237,11 @@ func powerCmd(f *globalFlags) *cobra.Command {
 			}
 			switch a[1] {
 			case "on", "off":
-				return l.Power(cmd.Context(), a[0], a[1] == "on")
+				return l.SetPower(cmd.Context(), a[0], a[1] == "on")
 			case "plug":
-				return l.Plug(cmd.Context(), a[0])
+				return l.PlugPower(cmd.Context(), a[0])
 			case "unplug":
-				return l.Unplug(cmd.Context(), a[0])
+				return l.UnplugPower(cmd.Context(), a[0])
 			}
 			return usageError(cmd, fmt.Errorf("unknown power action %q; use on, off, plug or unplug", a[1]))
 		},
@@ -363,7 +363,7 @@ func watchCmd(f *globalFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return l.Watch(cmd.Context(), vip)
+			return l.WatchVIP(cmd.Context(), vip)
 		},
 	}
 }

@@ -116,10 +116,10 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 			b.Fatalf("%s, %s: %v", s, note, err)
 		}
 		bc.endStandby(b, to, from)
-		if err := bc.measureSweep(b, crashes, sweep, "power off "+to, func() error { return bc.Lab.Power(ctx, to, false) }); err != nil {
+		if err := bc.measureSweep(b, crashes, sweep, "power off "+to, func() error { return bc.Lab.SetPower(ctx, to, false) }); err != nil {
 			b.Fatalf("%s, power off %s: %v", s, to, err)
 		}
-		if err := bc.Lab.Power(ctx, to, true); err != nil {
+		if err := bc.Lab.SetPower(ctx, to, true); err != nil {
 			b.Fatal(err)
 		}
 		if _, err := bc.AwaitOK(ctx, time.Minute); err != nil {

@@ -197,8 +197,8 @@ func BenchmarkKeepalived(b *testing.B) {
 		b,
 		"keepalived-node-death",
 		opt.peerRuns,
-		func() error { return o.lab.Power(ctx, "node1", false) },
-		func() error { return o.lab.Power(ctx, "node1", true) },
+		func() error { return o.lab.SetPower(ctx, "node1", false) },
+		func() error { return o.lab.SetPower(ctx, "node1", true) },
 	)
 	if err := o.awaitSteady(ctx); err != nil {
 		b.Fatal(err)

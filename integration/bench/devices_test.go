@@ -133,10 +133,10 @@ func (bc *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float6
 		return nil, note, err
 	}
 	from := check.Now()
-	if err := bc.Lab.Power(ctx, owner, false); err != nil {
+	if err := bc.Lab.SetPower(ctx, owner, false); err != nil {
 		return nil, note, err
 	}
-	defer func() { _ = bc.Lab.Power(ctx, owner, true) }() // The next run waits for the node and reports any failure.
+	defer func() { _ = bc.Lab.SetPower(ctx, owner, true) }() // The next run waits for the node and reports any failure.
 	if _, err := bc.AwaitRunning(ctx, 30*time.Second, func(now string) bool { return now != owner }); err != nil {
 		return nil, note, err
 	}

@@ -278,10 +278,10 @@ func (bc *benchCluster) measureCrash(ctx context.Context, leads bool) (map[strin
 		return nil, note, err
 	}
 	from := check.Now()
-	if err := bc.Lab.Power(ctx, owner, false); err != nil {
+	if err := bc.Lab.SetPower(ctx, owner, false); err != nil {
 		return nil, note, err
 	}
-	defer func() { _ = bc.Lab.Power(ctx, owner, true) }() // The next run waits for the node and reports any failure.
+	defer func() { _ = bc.Lab.SetPower(ctx, owner, true) }() // The next run waits for the node and reports any failure.
 	if err := bc.awaitStart(ctx, from, 20*time.Second); err != nil {
 		return nil, note, err
 	}

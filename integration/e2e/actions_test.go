@@ -162,5 +162,5 @@ func (s *scenario) reinstallNode(node string) {
 	for _, path := range append(files, filepath.Join(home, "etc", "node.yaml")) {
 		s.must(os.RemoveAll(path))
 	}
-	s.must(s.Lab.Plug(s.ctx, node))
+	s.must(s.Lab.PlugPower(s.ctx, node))
 }

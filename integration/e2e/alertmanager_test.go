@@ -129,7 +129,7 @@ func TestAlertmanagerMails(t *testing.T) {
 			}
 			return len(st.Groups) == 20 && s.HealthProblems(st) == ""
 		})
-		s.must(s.Lab.Unplug(s.ctx, s.owner))
+		s.must(s.Lab.UnplugPower(s.ctx, s.owner))
 		subject := fmt.Sprintf("oncall: %s of cluster prod is down, and %d services cannot fail over", s.owner, held)
 		p.expectMails(s, allRulesDue, subject)
 		p.healAndExpectResolved(s, subject)
@@ -138,7 +138,7 @@ func TestAlertmanagerMails(t *testing.T) {
 		s.setFileOnAllNodes("scripts/fragile", fragileScript)
 		s.applyConfig(clusterFile(s.Nodes, "", "") + strings.ReplaceAll(appGroup, "scripts/app", "scripts/fragile"))
 		dead := s.awaitStatus("app runs", func(st cluster.Status) bool { return len(st.Groups) == 2 && s.HealthProblems(st) == "" }).Leader
-		s.must(s.Lab.Power(s.ctx, dead, false))
+		s.must(s.Lab.SetPower(s.ctx, dead, false))
 		p.expectMails(s, allRulesDue, nodeDownSubject(dead))
 		s.setFileOnAllNodes("broken", "yes")
 		const app = "oncall: app is down on all nodes of cluster prod"
@@ -150,7 +150,7 @@ func TestAlertmanagerMails(t *testing.T) {
 	tc.runScenario("two nodes die", func(s *scenario) {
 		dead := s.otherMembers()
 		for _, n := range dead {
-			s.must(s.Lab.Unplug(s.ctx, n))
+			s.must(s.Lab.UnplugPower(s.ctx, n))
 		}
 		const rest = "o leader in cluster prod, failover and fencing are unavailable"
 		p.expectMails(s, allRulesDue, "oncall: "+strings.Join(dead, ", ")+" down: n"+rest)
@@ -196,14 +196,14 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 		p.expectMails(s, allRulesDue)
 	})
 	tc.runScenario("the owner dies, and its service moves", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		p.expectMails(s, allRulesDue, nodeDownSubject(s.owner))
 		p.healAndExpectResolved(s, nodeDownSubject(s.owner))
 	})
 	tc.runScenario("the only node of a service dies", func(s *scenario) {
 		s.applyConfig(clusterFile(s.Nodes, "", "") + "  one: {nodes: [node3], resources: [{ip: 192.168.60.210/24, interface: eth0}]}\n")
 		s.awaitStatus("it runs", func(st cluster.Status) bool { return st.Group("one").State == "running" })
-		s.must(s.Lab.Power(s.ctx, "node3", false))
+		s.must(s.Lab.SetPower(s.ctx, "node3", false))
 		const subject = "oncall: node3 of cluster prod is down, and 1 service cannot fail over"
 		p.expectMails(s, allRulesDue, subject)
 		p.healAndExpectResolved(s, subject)
@@ -211,7 +211,7 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 	tc.runScenario("the leader is lost four times", func(s *scenario) {
 		for range 4 {
 			lead := s.awaitHealthy().Leader
-			s.must(s.Lab.Pause(s.ctx, lead))
+			s.must(s.Lab.PauseDaemon(s.ctx, lead))
 			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 				st, err := s.StatusOf(s.ctx, s.Nodes[(s.NodeIndex(lead)+1)%len(s.Nodes)])
 				if err != nil || st.Leader == "" || st.Leader == lead {

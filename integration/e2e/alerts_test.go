@@ -201,7 +201,7 @@ func TestAlerts(t *testing.T) {
 		t.Fatal(err)
 	}
 	tc.runScenario("owner-dies", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		reportsFailover := func(p receivedAlert) bool {
 			return strings.Contains(p.Text, "failed over to") && strings.Contains(p.Text, s.owner+" is fenced")
 		}
@@ -232,7 +232,7 @@ func TestAlerts(t *testing.T) {
 		}
 		s.cutLinks(idle, netlab.Both, netlab.LinkHeartbeat)
 		alert := s.awaitAlert(inbox, "mail", "of the cable", func(p receivedAlert) bool { return strings.Contains(p.Text, "eth1") })
-		s.must(s.Lab.Power(s.ctx, s.before.Leader, false))
+		s.must(s.Lab.SetPower(s.ctx, s.before.Leader, false))
 		if _, err := inbox.control.WriteString("speak\n"); err != nil {
 			s.Fatal(err)
 		}

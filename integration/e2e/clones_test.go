@@ -177,7 +177,7 @@ func TestClones(t *testing.T) {
 		s.applyConfig(cluster.WithAddressExpiry(clusterFile(tc.Nodes, "", "")) + proxyGroup)
 		s.awaitCloneActions("+cache +proxy", s.Nodes...)
 		dead := s.awaitHealthy().Group("proxy").Owner
-		s.must(s.Lab.Power(s.ctx, dead, false))
+		s.must(s.Lab.SetPower(s.ctx, dead, false))
 		s.awaitStatusWithin(settleTimeout, "nothing is held for the clones", func(st cluster.Status) bool {
 			g := st.Group("proxy")
 			return g.State == "running" && g.Owner != dead

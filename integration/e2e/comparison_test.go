@@ -88,11 +88,11 @@ func (s *scenario) measureOutages(db managedDatabase) {
 	}
 	for round := 1; ; round++ {
 		measure("move", second, func() { db.move(first, second) })
-		measure("crash", first, func() { s.must(s.Lab.Power(s.ctx, second, false)) })
+		measure("crash", first, func() { s.must(s.Lab.SetPower(s.ctx, second, false)) })
 		if round == suite.repeat {
 			return
 		}
-		s.must(s.Lab.Power(s.ctx, second, true))
+		s.must(s.Lab.SetPower(s.ctx, second, true))
 		db.revive(second)
 	}
 }

@@ -18,7 +18,7 @@ import (
 func TestReplaceCompromisedNode(t *testing.T) {
 	newCluster(t).runScenario("owner", func(s *scenario) {
 		bad, good := s.owner, s.otherMembers()
-		s.must(s.Lab.Unplug(s.ctx, bad))
+		s.must(s.Lab.UnplugPower(s.ctx, bad))
 		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "held" })
 		s.retryPicket(good[0], "fence", "confirm", bad, "--confirm", bad, "--reason", "cords pulled")
 		serving, err := s.AwaitRunning(s.ctx, actionTimeout, func(owner string) bool { return owner != bad })

@@ -54,11 +54,11 @@ func TestAddressExpiry(t *testing.T) {
 	// A daemon that is killed or paused no longer renews its addresses.
 	loseOwner(tc.runSlowScenario, "killed", false, func(s *scenario) { s.must(s.Lab.Kill(s.ctx, s.owner)) },
 		func(s *scenario) { s.must(s.Lab.StartDaemon(s.ctx, s.owner)) })
-	loseOwner(tc.runScenario, "stopped", false, func(s *scenario) { s.must(s.Lab.Pause(s.ctx, s.owner)) }, (*scenario).resumeOwner)
+	loseOwner(tc.runScenario, "stopped", false, func(s *scenario) { s.must(s.Lab.PauseDaemon(s.ctx, s.owner)) }, (*scenario).resumeOwner)
 	loseOwner(tc.runScenario, "cut-off", false, func(s *scenario) { s.isolate(s.owner, netlab.Both) },
 		func(s *scenario) { s.must(s.Lab.Heal(s.ctx, "", "")) })
-	loseOwner(tc.runScenario, "without-power", true, func(s *scenario) { s.must(s.Lab.Power(s.ctx, s.owner, false)) },
-		func(s *scenario) { s.must(s.Lab.Power(s.ctx, s.owner, true)) })
+	loseOwner(tc.runScenario, "without-power", true, func(s *scenario) { s.must(s.Lab.SetPower(s.ctx, s.owner, false)) },
+		func(s *scenario) { s.must(s.Lab.SetPower(s.ctx, s.owner, true)) })
 	tc.runScenario("moves", func(s *scenario) {
 		to := s.otherMembers()[0]
 		s.runPicket(s.owner, "group", "move", cluster.WebGroup, "--to", to)
@@ -81,7 +81,7 @@ func (s *scenario) resumeOwner() {
 	s.must(err)
 	switch {
 	case node.Daemon == "paused":
-		s.must(s.Lab.Resume(s.ctx, s.owner))
+		s.must(s.Lab.ResumeDaemon(s.ctx, s.owner))
 	case node.ExitCode == 128+int(syscall.SIGKILL):
 		s.Logf("the daemon on %s was paused while it extended an address, and the kernel killed it", s.owner)
 		s.must(s.Lab.StartDaemon(s.ctx, s.owner))

@@ -39,9 +39,9 @@ func TestIdleNodeIsNotFenced(t *testing.T) {
 	}
 	// The scenario leader-lost covers this in the regular tier.
 	loseIdleNode(tc.runSlowScenario, "kill", func(s *scenario, n string) { s.must(s.Lab.Kill(s.ctx, n)) })
-	loseIdleNode(tc.runScenario, "cord", func(s *scenario, n string) { s.must(s.Lab.Unplug(s.ctx, n)) })
+	loseIdleNode(tc.runScenario, "cord", func(s *scenario, n string) { s.must(s.Lab.UnplugPower(s.ctx, n)) })
 	loseIdleNode(tc.runSlowScenario, "cut", func(s *scenario, n string) { s.isolate(n, netlab.Both) })
-	loseIdleNode(tc.runSlowScenario, "power", func(s *scenario, n string) { s.must(s.Lab.Power(s.ctx, n, false)) })
+	loseIdleNode(tc.runSlowScenario, "power", func(s *scenario, n string) { s.must(s.Lab.SetPower(s.ctx, n, false)) })
 	tc.runScenario("leader-lost", func(s *scenario) {
 		// Move the group off the leader, so that the scenario tests only the loss of the leader.
 		for range 5 {
@@ -212,7 +212,7 @@ func TestNodeRestarts(t *testing.T) {
 		s.Logf("after: %s", s.runPicket(s.otherMembers()[0], "why", cluster.WebGroup))
 	})
 	tc.runScenario("pause", func(s *scenario) {
-		s.must(s.Lab.Pause(s.ctx, s.owner))
+		s.must(s.Lab.PauseDaemon(s.ctx, s.owner))
 		begin := time.Now()
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 			if time.Since(begin) < 3*time.Second {
@@ -220,7 +220,7 @@ func TestNodeRestarts(t *testing.T) {
 			}
 			return "", nil
 		}))
-		_ = s.Lab.Resume(s.ctx, s.owner) // Resume fails if the node was fenced in the meantime, which is allowed.
+		_ = s.Lab.ResumeDaemon(s.ctx, s.owner) // Resume fails if the node was fenced in the meantime, which is allowed.
 		st := s.awaitHealthy()
 		if g := st.Group(cluster.WebGroup); g.Owner == s.owner && g.Epoch == s.before.Group(cluster.WebGroup).Epoch {
 			s.Errorf("a daemon that slept for 3 s kept its epoch: %s", st.Summary())
@@ -245,10 +245,10 @@ func TestNodeRestarts(t *testing.T) {
 	})
 	tc.runScenario("power-cut-of-all", func(s *scenario) {
 		for _, n := range s.Nodes {
-			s.must(s.Lab.Power(s.ctx, n, false))
+			s.must(s.Lab.SetPower(s.ctx, n, false))
 		}
 		for _, n := range s.Nodes {
-			s.must(s.Lab.Power(s.ctx, n, true))
+			s.must(s.Lab.SetPower(s.ctx, n, true))
 		}
 		s.awaitHealthy()
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))

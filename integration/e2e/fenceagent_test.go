@@ -36,7 +36,7 @@ func TestFenceAgent(t *testing.T) {
 	}
 	for what, injectFault := range map[string]func(node string) error{
 		"its daemon is killed": func(n string) error { return tc.Lab.Kill(t.Context(), n) },
-		"it loses power":       func(n string) error { return tc.Lab.Power(t.Context(), n, false) },
+		"it loses power":       func(n string) error { return tc.Lab.SetPower(t.Context(), n, false) },
 	} {
 		// This test cannot use runScenario, because a cluster whose fence devices are merely trusted is never
 		// reported as healthy.
@@ -60,7 +60,7 @@ func TestFenceAgent(t *testing.T) {
 			t.Errorf("%s: %+v", what, f)
 		}
 		t.Logf("%s: %s, %s", what, f.Evidence, f.Attempts[0].Text)
-		if err := tc.Lab.Power(t.Context(), oldOwner, true); err != nil {
+		if err := tc.Lab.SetPower(t.Context(), oldOwner, true); err != nil {
 			t.Fatal(err)
 		}
 	}

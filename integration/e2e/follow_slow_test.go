@@ -25,9 +25,9 @@ func TestFollowPatroni(t *testing.T) {
 		other := map[string]string{"node1": "node2", "node2": "node1"}[s.owner]
 		s.retryShell(other, "curl -sf http://127.0.0.1:8008/synchronous")
 		began := time.Now()
-		ms := s.measureFollowDelay(patroniLeaderCheck, other, func() { s.must(s.Lab.Power(s.ctx, s.owner, false)) })
+		ms := s.measureFollowDelay(patroniLeaderCheck, other, func() { s.must(s.Lab.SetPower(s.ctx, s.owner, false)) })
 		s.Logf("a leader after %v, at the address %d ms later", time.Since(began).Round(time.Second), ms)
-		s.must(s.Lab.Power(s.ctx, s.owner, true))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, true))
 		s.retryShell(s.owner, startPatroni)
 	})
 }

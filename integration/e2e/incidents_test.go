@@ -61,16 +61,19 @@ func incidents() []incident {
 		cable           = `check the cable`
 	)
 	return []incident{
-		{"owner dies", 0, func(s *scenario) { s.must(s.Lab.Power(s.ctx, "node1", false)) }, `web`, node1Down, repairNode1},
-		{"owner of 22 groups dies", 20, func(s *scenario) { s.must(s.Lab.Power(s.ctx, "node1", false)) }, `app-01|22 groups`, node1Down, repairNode1},
-		{"owner and BMC die", 0, func(s *scenario) { s.must(s.Lab.Unplug(s.ctx, "node1")) }, `web.*DOWN`, node1Down, checkNode1Power},
-		{"owner of 22 groups and BMC die", 20, func(s *scenario) { s.must(s.Lab.Unplug(s.ctx, "node1")) }, `DOWN`, node1Down, checkNode1Power},
-		{"idle node dies", 0, func(s *scenario) { s.must(s.Lab.Unplug(s.ctx, "node2")) },
+		{"owner dies", 0, func(s *scenario) { s.must(s.Lab.SetPower(s.ctx, "node1", false)) }, `web`, node1Down, repairNode1},
+		{"owner of 22 groups dies", 20, func(s *scenario) { s.must(s.Lab.SetPower(s.ctx, "node1", false)) }, `app-01|22 groups`, node1Down, repairNode1},
+		{"owner and BMC die", 0, func(s *scenario) { s.must(s.Lab.UnplugPower(s.ctx, "node1")) }, `web.*DOWN`, node1Down, checkNode1Power},
+		{"owner of 22 groups and BMC die", 20, func(s *scenario) { s.must(s.Lab.UnplugPower(s.ctx, "node1")) }, `DOWN`, node1Down, checkNode1Power},
+		{"idle node dies", 0, func(s *scenario) { s.must(s.Lab.UnplugPower(s.ctx, "node2")) },
 			"", `node2 (went down|is unreachable|is lost)`, `check node2, including its power`},
-		{"two nodes die", 0, func(s *scenario) { s.must(s.Lab.Unplug(s.ctx, "node1")); s.must(s.Lab.Unplug(s.ctx, "node2")) },
+		{"two nodes die", 0, func(s *scenario) {
+			s.must(s.Lab.UnplugPower(s.ctx, "node1"))
+			s.must(s.Lab.UnplugPower(s.ctx, "node2"))
+		},
 			`web.*not running`, `no (majority|quorum|leader)`, `(?i)bring|power`},
 		{"daemon is killed", 0, func(s *scenario) { s.must(s.Lab.Kill(s.ctx, "node1")) }, `web`, `not running on node1|daemon on node1 stopped|node1 (went down|became|was)`, ""},
-		{"daemon hangs", 0, func(s *scenario) { s.must(s.Lab.Pause(s.ctx, "node1")) }, `web`, node1Down, ""},
+		{"daemon hangs", 0, func(s *scenario) { s.must(s.Lab.PauseDaemon(s.ctx, "node1")) }, `web`, node1Down, ""},
 		{"daemon is stopped", 0, func(s *scenario) { s.must(s.Lab.StopDaemon(s.ctx, "node2")) }, "", `node2 left`, `start picket on node2`},
 		{"owner is cut off", 0, func(s *scenario) { s.isolate("node1", netlab.Both) }, `web`, node1Down, repairNode1},
 		{"heartbeat cable", 0, func(s *scenario) { s.cutLinks("node2", netlab.Both, netlab.LinkHeartbeat) }, "", `eth1`, cable},
@@ -204,12 +207,12 @@ func TestPowerFailureIsReported(t *testing.T) {
 	tc := newCluster(t)
 	tc.runScenario("blackout", func(s *scenario) {
 		for _, n := range s.Nodes {
-			s.must(s.Lab.Unplug(s.ctx, n))
+			s.must(s.Lab.UnplugPower(s.ctx, n))
 		}
 		const blackout = 8 * time.Second
 		s.sleep(blackout)
 		for _, n := range s.Nodes {
-			s.must(s.Lab.Plug(s.ctx, n))
+			s.must(s.Lab.PlugPower(s.ctx, n))
 		}
 		s.awaitHealthy()
 		for _, n := range s.Nodes {

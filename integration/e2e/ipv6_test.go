@@ -110,7 +110,7 @@ func runFailoverScenarios(tc *testCluster) {
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	tc.runScenario("owner-dies", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitStatus("another has it", moved(s))
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))

@@ -58,7 +58,7 @@ func TestManyGroups(t *testing.T) {
 	if list := s.fenceHistory(); len(list) != 0 {
 		s.Errorf("somebody was fenced: %+v", list)
 	}
-	s.must(s.Lab.Power(s.ctx, next, false))
+	s.must(s.Lab.SetPower(s.ctx, next, false))
 	s.awaitAllGroupsRunning("all groups were taken over from "+next, next)
 	s.assertNoLeaseLost()
 	if list := s.fenceHistory(); len(list) != 1 || list[0].Node != next {

@@ -221,7 +221,7 @@ func TestShadowBesidePacemaker(t *testing.T) {
 	})
 	tc.runStep("its node dies", func(s *scenario) {
 		earlier := len(s.awaitShadowReport("node3", "it answers", bothOn("node2", 0)).Records)
-		s.must(s.Lab.Power(s.ctx, "node2", false))
+		s.must(s.Lab.SetPower(s.ctx, "node2", false))
 		s.must(cluster.PollUntil(s.ctx, settleTimeout, func() (string, error) {
 			out, err := s.Lab.Run(s.ctx, "node1", "crm_resource", "--locate", "--resource", "shop")
 			if !strings.Contains(out.Stdout, "on: node1") {

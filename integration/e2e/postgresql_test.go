@@ -217,7 +217,7 @@ func (s *dbScenario) movePrimary() {
 }
 
 func (s *dbScenario) crashPrimary() {
-	s.must(s.Lab.Power(s.ctx, s.primary, false))
+	s.must(s.Lab.SetPower(s.ctx, s.primary, false))
 	s.awaitPrimaryLeaves(s.primary)
 }
 
@@ -299,11 +299,11 @@ func bootStaleNodesFirst(s *dbScenario) cluster.Group {
 	s.awaitWrites()
 	s.must(s.Lab.StopDaemon(s.ctx, s.standby))
 	for _, n := range []string{s.standby, "node3"} {
-		s.must(s.Lab.Power(s.ctx, n, false))
+		s.must(s.Lab.SetPower(s.ctx, n, false))
 	}
-	s.must(s.Lab.Power(s.ctx, s.primary, false))
+	s.must(s.Lab.SetPower(s.ctx, s.primary, false))
 	for _, n := range []string{s.standby, "node3"} {
-		s.must(s.Lab.Power(s.ctx, n, true))
+		s.must(s.Lab.SetPower(s.ctx, n, true))
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 	}
 	waits := func(st cluster.Status) bool { return st.Group("db").Reason.Code == "WAITS_FOR_NEWER" }

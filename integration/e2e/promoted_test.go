@@ -258,7 +258,7 @@ func (x *promotionTest) testMove(s *scenario) {
 
 func (x *promotionTest) testCrash(s *scenario) {
 	owner, other := x.ownerAndPeer(s.before)
-	s.must(s.Lab.Power(s.ctx, owner, false))
+	s.must(s.Lab.SetPower(s.ctx, owner, false))
 	x.awaitPrimaryOn(s, other)
 	s.healFaults()
 	x.rejoinAsReplica(s, owner, true)
@@ -305,7 +305,7 @@ func (x *promotionTest) testServiceLoss(s *scenario, script string) {
 // testMissedWrites checks that a node that has missed writes is not promoted, whatever score its agent sets.
 func (x *promotionTest) testMissedWrites(s *scenario) {
 	owner, other := x.ownerAndPeer(s.before)
-	s.must(s.Lab.Power(s.ctx, other, false))
+	s.must(s.Lab.SetPower(s.ctx, other, false))
 	s.pollUntil(other+" leaves the set", func() bool { return strings.Contains(s.eventLog(), "COPY_BEHIND") })
 	if x.write != "" {
 		x.written++

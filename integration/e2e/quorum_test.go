@@ -42,7 +42,7 @@ func TestHeartbeatsWithoutReplication(t *testing.T) {
 		s.assertNoOutage()
 		s.runPicket(s.owner, "group", "cleanup", cluster.WebGroup)
 
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		for _, x := range s.otherMembers() {
 			s.awaitFirstCondition(x, "LEADERLESS", s.owner, "TCP", "blocked on eth0 and eth1")
 		}

@@ -19,7 +19,7 @@ func TestRebuildAfterLostQuorum(t *testing.T) {
 	s.moveWebTo("node2")
 	lost := []string{"node2", "node3"}
 	for _, n := range lost {
-		s.must(s.Lab.Unplug(s.ctx, n))
+		s.must(s.Lab.UnplugPower(s.ctx, n))
 	}
 
 	s.runRecipe(s.readRecipe("disaster-recovery.md", "Quorum is permanently lost"), "$ a single_node: accepted")

@@ -44,7 +44,7 @@ func (s *scenario) runRecipe(steps []recipeStep, sed string) (printed string) {
 		if strings.HasPrefix(x.line, "systemctl ") {
 			s.must(s.Lab.StopDaemon(s.ctx, x.node))
 			if x.line == "systemctl poweroff" {
-				s.must(s.Lab.Unplug(s.ctx, x.node))
+				s.must(s.Lab.UnplugPower(s.ctx, x.node))
 			}
 			continue
 		}
@@ -134,7 +134,7 @@ func TestRecipes(t *testing.T) {
 	})
 	tc.runSlowScenario("replace a node that died with its BMC", func(s *scenario) {
 		s.moveWebTo("node3")
-		s.must(s.Lab.Unplug(s.ctx, "node3"))
+		s.must(s.Lab.UnplugPower(s.ctx, "node3"))
 		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "held" })
 		steps := s.readRecipe("nodes.md", "Replace a node")
 		s.runRecipe(steps[:1], "")
@@ -172,7 +172,7 @@ func TestRecipes(t *testing.T) {
 		}
 		late := s.owner
 		for _, n := range s.otherMembers() {
-			s.must(s.Lab.Plug(s.ctx, n))
+			s.must(s.Lab.PlugPower(s.ctx, n))
 			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 		}
 		s.awaitStatus("a majority serves", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != late })

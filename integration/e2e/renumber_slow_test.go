@@ -202,7 +202,7 @@ func TestRenumberWhileDown(t *testing.T) {
 		}
 		survivors := s.otherMembers()
 		for _, n := range s.Nodes {
-			s.must(s.Lab.Pause(s.ctx, n)) // Pause all daemons first, so that none sees another one die.
+			s.must(s.Lab.PauseDaemon(s.ctx, n)) // Pause all daemons first, so that none sees another one die.
 		}
 		for _, n := range s.Nodes {
 			s.must(s.Lab.Kill(s.ctx, n))

@@ -171,14 +171,14 @@ func (s *scenario) healFaults() {
 	for _, n := range lab.Nodes {
 		switch {
 		case n.Power == "unplugged":
-			s.must(s.Lab.Plug(s.ctx, n.Name))
+			s.must(s.Lab.PlugPower(s.ctx, n.Name))
 		default:
 			s.must(s.Lab.SetBMCFaults(s.ctx, n.Name, bmcsim.Faults{}))
 			if n.Daemon == "paused" {
-				s.must(s.Lab.Resume(s.ctx, n.Name))
+				s.must(s.Lab.ResumeDaemon(s.ctx, n.Name))
 			}
 			if n.Power == "off" {
-				s.must(s.Lab.Power(s.ctx, n.Name, true))
+				s.must(s.Lab.SetPower(s.ctx, n.Name, true))
 			}
 		}
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n.Name) }))

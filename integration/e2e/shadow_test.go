@@ -123,7 +123,7 @@ func TestShadow(t *testing.T) {
 	})
 	tc.runStep("the master dies", func(s *scenario) {
 		before := s.machineState("node2")
-		s.must(s.Lab.Power(s.ctx, "node1", false))
+		s.must(s.Lab.SetPower(s.ctx, "node1", false))
 		report := s.awaitShadowReport("node2", "both have moved it, and a fence would have been", func(report shadowReport) bool {
 			return len(report.Records) >= 2 && report.Groups[0].Picket == "node2" && slices.Equal(report.Groups[0].On, []string{"node2"})
 		})
@@ -142,7 +142,7 @@ func TestShadow(t *testing.T) {
 		}
 	})
 	tc.runStep("two have it", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, "node1", true))
+		s.must(s.Lab.SetPower(s.ctx, "node1", true))
 		s.awaitStatus("node1 is back", func(st cluster.Status) bool { return st.State == "ok" })
 		s.runOn("node1", "ip", "addr", "add", cluster.VIP+"/24", "dev", "eth0")
 		s.awaitStatus("it is said", func(st cluster.Status) bool { return hasCondition(st, "SHADOW_TWICE") })
@@ -201,7 +201,7 @@ func TestShadowOfPromoted(t *testing.T) {
 		s.awaitStatus("node2 could take over", func(st cluster.Status) bool {
 			return !hasCondition(st, "COPY_BEHIND") && !hasCondition(st, "COPY_FIRST")
 		})
-		s.must(s.Lab.Power(s.ctx, "node1", false))
+		s.must(s.Lab.SetPower(s.ctx, "node1", false))
 		s.awaitShadowReport("node3", "picket has decided for node2", func(report shadowReport) bool { return len(report.Groups) == 1 && report.Groups[0].Picket == "node2" })
 		if role := s.runOn("node2", "cat", "/run/role"); strings.TrimSpace(role) != "slave" {
 			s.Errorf("the copy of node2 is %q", role)
@@ -210,7 +210,7 @@ func TestShadowOfPromoted(t *testing.T) {
 		awaitBothOn(s, "node2")
 	})
 	tc.runStep("it is promoted elsewhere", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, "node1", true))
+		s.must(s.Lab.SetPower(s.ctx, "node1", true))
 		s.runOn("node2", "sh", "-c", demote)
 		s.runOn("node1", "sh", "-c", promote)
 		awaitBothOn(s, "node1")

@@ -40,7 +40,7 @@ func TestWaitsForNewerReplica(t *testing.T) {
 		s.awaitOutput("node3", "status", "state OK", "node1 primary has every acknowledged write", "node2 ready has every acknowledged write according to its agent")
 		s.awaitOutput("node3", "simulate --lose node2", "node1 continues without the replica on node2")
 
-		s.must(s.Lab.Power(s.ctx, "node2", false))
+		s.must(s.Lab.SetPower(s.ctx, "node2", false))
 		s.awaitOutput("node3", "status", "DEGRADED", "node2 unknown promoting it would lose all data written since")
 		leader := s.awaitStatus("somebody leads", func(st cluster.Status) bool { return st.Leader != "" && st.Leader != "node2" }).Leader
 		s.awaitOutput(leader, "metrics", "picket_copy_state{", "picket_copy_complete{", "picket_copy_behind_seconds{")
@@ -50,7 +50,7 @@ func TestWaitsForNewerReplica(t *testing.T) {
 		s.awaitOutput("node3", "status", "db is DOWN", "picket node online node1", "node2 BEHIND")
 		s.awaitOutput("node3", "group accept-loss db --node node2", "node1 is online and has every write of db")
 
-		s.must(s.Lab.Power(s.ctx, "node1", false))
+		s.must(s.Lab.SetPower(s.ctx, "node1", false))
 		s.awaitOutput("node3", "why db", "db is waiting for node1", "cause: node1 is lost")
 		output := s.awaitOutput("node3", "status", "db is waiting for node1, which may have newer writes; db is DOWN", "ACT NOW: bring node1 back")
 		typed := regexp.MustCompile(`picket (group accept-loss .*)`).FindStringSubmatch(output)

@@ -133,11 +133,11 @@ func (s *scenario) testDowntimeAfterFailedStop() {
 func (s *scenario) testScriptBlocksRejoin() {
 	defer s.setFileOnAllNodes("broken", "")
 	// Unplugging also cuts off the BMC, so the node is not fenced before it returns.
-	s.must(s.Lab.Unplug(s.ctx, s.owner))
+	s.must(s.Lab.UnplugPower(s.ctx, s.owner))
 	s.must(os.WriteFile(filepath.Join(s.Lab.Dir(), "nodes", s.owner, "etc", "broken"), nil, 0o644))
 	s.awaitStatus("web is held", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "held" })
 	s.cutLinks(s.owner, netlab.Both, netlab.LinkBMC)
-	s.must(s.Lab.Plug(s.ctx, s.owner))
+	s.must(s.Lab.PlugPower(s.ctx, s.owner))
 	for _, node := range []string{s.otherMembers()[0], s.owner} {
 		st, c := s.awaitCondition(node, "CLEANUP_BLOCKS_REJOIN")
 		if !strings.Contains(c.Text, "/etc/picket/scripts/app") {

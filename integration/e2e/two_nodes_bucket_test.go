@@ -163,13 +163,13 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 	})
 	tc.runTwoNodeScenarios(func(string) string { return bucketAddress })
 	tc.runScenario("claim-outlasts-the-server", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitFailover()
-		s.must(s.Lab.Power(s.ctx, s.peer(), false))
+		s.must(s.Lab.SetPower(s.ctx, s.peer(), false))
 		m.kill()
 		func() {
 			defer m.start()
-			s.must(s.Lab.Power(s.ctx, s.owner, true))
+			s.must(s.Lab.SetPower(s.ctx, s.owner, true))
 			s.assertWaitsWithoutQuorum(s.owner, "VOTE_NOT_FOUND")
 		}()
 		s.assertWaitsWithoutQuorum(s.owner, "OTHER_WENT_ON")
@@ -179,7 +179,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		defer restoreKey()
 		s.must(os.WriteFile(credentialsFile(s.Lab, s.peer()), []byte(strings.Replace(bucketKey, "hush", "loud", 1)), 0o600))
 		s.assertWitnessFailsFor("put a valid access key", s.peer())
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.assertWaitsWithoutQuorum(s.peer(), "VOTE_NOT_FOUND")
 		s.assertNoPowerCommands("")
 		restoreKey()
@@ -189,7 +189,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		defer func() { s.must(os.WriteFile(credentialsFile(s.Lab, s.owner), []byte(bucketKey), 0o600)) }()
 		s.must(os.Remove(credentialsFile(s.Lab, s.owner)))
 		s.assertWitnessFailsFor("the lines aws_access_key_id=", s.owner)
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitFailover()
 	})
 	tc.runScenario("to-other-witnesses-and-back", func(s *scenario) {
@@ -202,7 +202,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 		s.changeWitness(bucketAddress, bucketAddress)
 		defer m.suspend()()
 		s.changeWitness(tc.startWitnessServer().Address, witnessServerStore)
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitFailover()
 	})
 }

@@ -95,12 +95,12 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		if len(s.before.Survives.Nodes) != 2 || !s.before.Survives.Nodes[0].OK || !s.before.Survives.Nodes[1].OK {
 			s.Errorf("status promises %+v", s.before.Survives)
 		}
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitFailover()
 		s.assertFencedOnce(s.owner)
 	})
 	run("standby-loses-its-cord", func(s *scenario) {
-		s.must(s.Lab.Unplug(s.ctx, s.peer()))
+		s.must(s.Lab.UnplugPower(s.ctx, s.peer()))
 		s.assertContinuesAlone()
 	})
 	run("cables-between", func(s *scenario) {
@@ -117,23 +117,23 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		s.assertFencedOnce(s.owner)
 	})
 	run("old-log-comes-back-alone", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitFailover()
-		s.must(s.Lab.Power(s.ctx, s.peer(), false))
-		s.must(s.Lab.Power(s.ctx, s.owner, true))
+		s.must(s.Lab.SetPower(s.ctx, s.peer(), false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, true))
 		s.assertWaitsWithoutQuorum(s.owner, "OTHER_WENT_ON")
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
-		s.must(s.Lab.Power(s.ctx, s.peer(), true))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.peer(), true))
 		s.awaitFailover() // The node that continued without its peer may do so again.
 	})
 	run("site-loses-its-power", func(s *scenario) {
 		// Cut the links first, so that neither node claims the vote between the two power cuts.
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic, netlab.LinkMgmt)
 		s.cutLinks(s.peer(), netlab.Both, netlab.LinkPublic, netlab.LinkMgmt)
-		s.must(s.Lab.Power(s.ctx, s.peer(), false))
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.peer(), false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.must(s.Lab.Heal(s.ctx, "", ""))
-		s.must(s.Lab.Power(s.ctx, s.owner, true))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, true))
 		s.awaitStatus("the one that is back serves", func(st cluster.Status) bool { return st.Witness.Holder == s.owner && isWebRunning(st) })
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
@@ -147,7 +147,7 @@ func (tc *testCluster) runTwoNodeScenarios(storeFor func(owner string) string) {
 		s.assertNoFencing()
 	})
 	run("daemon-killed-while-alone", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, s.peer(), false))
+		s.must(s.Lab.SetPower(s.ctx, s.peer(), false))
 		s.assertContinuesAlone()
 		s.must(s.Lab.Kill(s.ctx, s.owner))
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, s.owner) }))
@@ -174,7 +174,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 	tc.runTwoNodeScenarios(storeFor)
 	tc.runSlowScenario("owner-loses-its-cord", func(s *scenario) {
 		s.awaitWitnessVoteAt(storeFor(s.owner))
-		s.must(s.Lab.Unplug(s.ctx, s.owner))
+		s.must(s.Lab.UnplugPower(s.ctx, s.owner))
 		s.overruleWitness(s.peer(), s.assertWaitsWithoutQuorum(s.peer(), "VOTE_NOT_FOUND"))
 		s.awaitFailover()
 		s.awaitStatus("its own BMC has the vote", func(st cluster.Status) bool { return st.Witness.Place == "the "+storeFor(s.peer()) })
@@ -183,7 +183,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 		s.awaitWitnessVoteAt(storeFor(s.owner))
 		s.disconnectPeers()
 		s.assertContinuesAlone()
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		why := s.assertWaitsWithoutQuorum(s.peer(), "OTHER_WENT_ON")
 		if out, err := s.Picket(s.ctx, s.peer(), "witness", "overrule", s.owner, "--confirm", s.owner, "--reason", "x"); err != nil || out.Code != 4 {
 			s.Fatalf("overruled without the number of the loss: %+v, %v", out, err)
@@ -196,7 +196,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 		for _, n := range []string{s.owner, s.peer()} {
 			s.must(s.Lab.SetBMCFaults(s.ctx, n, bmcsim.Faults{Slow: 300 * time.Millisecond}))
 		}
-		s.must(s.Lab.Power(s.ctx, s.peer(), false))
+		s.must(s.Lab.SetPower(s.ctx, s.peer(), false))
 		s.awaitStatusWithin(settleTimeout, "the owner gets the vote late, and serves", func(st cluster.Status) bool { return st.Witness.Holder == s.owner && isWebRunning(st) })
 	})
 	tc.runSlowScenario("log-cleared", func(s *scenario) {
@@ -206,7 +206,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 		s.awaitStatus("another vote is offered", func(st cluster.Status) bool { return st.State == "ok" && st.Witness.Epoch != was })
 		s.assertNoOutage()
 		s.must(s.Lab.ClearEventLog(s.ctx, s.owner))
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.assertWaitsWithoutQuorum(s.peer(), "VOTE_NOT_FOUND")
 	})
 	for name, breakStore := range map[string]func(*scenario){
@@ -221,7 +221,7 @@ func TestTwoMachinesAndTheirBMCs(t *testing.T) {
 				_, reported := st.FindCondition("WITNESS_FAILS", "")
 				return reported && st.Witness.Place == "the "+storeFor(s.peer())
 			})
-			s.must(s.Lab.Power(s.ctx, s.peer(), false))
+			s.must(s.Lab.SetPower(s.ctx, s.peer(), false))
 			s.assertContinuesAlone()
 		})
 	}

@@ -21,7 +21,7 @@ func TestThirdNodeLeavesAndRejoins(t *testing.T) {
 		s.retryPicket(s.owner, "node", "remove", "node3")
 		s.wipeNode("node3")
 		s.awaitWitnessVoteAt("BMC of " + s.owner)
-		s.must(s.Lab.Unplug(s.ctx, s.peer()))
+		s.must(s.Lab.UnplugPower(s.ctx, s.peer()))
 		s.assertContinuesAlone()
 		s.rejoinNode("node3", "witness") // The peer is still down.
 		s.awaitStatus("three nodes vote", func(st cluster.Status) bool { return st.NodeNamed("node3").Voter && st.Witness.Epoch == "" })

@@ -74,14 +74,14 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 	tc.runScenario("witness-hangs-and-owner-dies", func(s *scenario) {
 		resume := m.Hang()
 		defer resume()
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.assertWaitsWithoutQuorum(s.peer(), "VOTE_NOT_FOUND")
 		s.assertNoPowerCommands("")
 		resume()
 		s.awaitFailover()
 	})
 	tc.runScenario("standby-dies-then-witness-hangs", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, s.peer(), false))
+		s.must(s.Lab.SetPower(s.ctx, s.peer(), false))
 		s.assertContinuesAlone()
 		defer m.Hang()()
 		s.runPicket(s.owner, "reload")
@@ -100,7 +100,7 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		defer m.Hang()()
 		s.must(s.Lab.StopDaemon(s.ctx, s.peer()))
 		s.assertContinuesAlone()
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.must(s.Lab.StartDaemon(s.ctx, s.peer()))
 		why := s.assertWaitsWithoutQuorum(s.peer(), "OTHER_WENT_ON")
 		if out, err := s.Picket(s.ctx, s.peer(), "witness", "overrule", s.owner, "--confirm", s.owner, "--reason", "x"); err != nil || out.Code != 4 {
@@ -118,13 +118,13 @@ func TestTwoMachinesAndAWitness(t *testing.T) {
 		s.rejoinNode(s.peer(), "member")
 		s.awaitWitnessVoteAt(witnessServerStore)
 		s.assertNoOutage()
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitFailover()
 	})
 	tc.runScenario("to-the-bmcs-while-the-witness-hangs", func(s *scenario) {
 		defer m.Hang()()
 		s.changeWitness("bmc", "BMC of "+s.owner)
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitFailover()
 	})
 }

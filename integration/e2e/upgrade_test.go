@@ -224,8 +224,8 @@ func (s *scenario) replaceByReboot(n string) {
 	s.Helper()
 	s.replaceDaemon(n, func() {
 		s.must(s.Lab.StopDaemon(s.ctx, n))
-		s.must(s.Lab.Power(s.ctx, n, false))
-		s.must(s.Lab.Power(s.ctx, n, true))
+		s.must(s.Lab.SetPower(s.ctx, n, false))
+		s.must(s.Lab.SetPower(s.ctx, n, true))
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 	})
 }
@@ -334,9 +334,9 @@ func (s *scenario) exerciseCluster() {
 	s.applyConfig(upgradeClusterFile(s.Nodes) + fmt.Sprintf("# changed at entry %d\n", s.before.Index))
 	s.killAppService()
 	victim := s.moveApp()
-	s.must(s.Lab.Power(s.ctx, victim, false))
+	s.must(s.Lab.SetPower(s.ctx, victim, false))
 	s.awaitStatus("app is taken over", func(st cluster.Status) bool { return appStatus(st).State == "running" && appStatus(st).Owner != victim })
-	s.must(s.Lab.Power(s.ctx, victim, true))
+	s.must(s.Lab.SetPower(s.ctx, victim, true))
 	s.awaitHealthy()
 	s.runPicket(s.owner, "key", "rotate")
 	s.awaitQuiescent()

@@ -62,7 +62,7 @@ func TestWebhooks(t *testing.T) {
 		for _, path := range incidentReceivers {
 			before[path] = len(pages(path))
 		}
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		for _, path := range slices.Concat(incidentReceivers, []string{hooksim.Slack, hooksim.Teams, hooksim.Ntfy}) {
 			s.awaitAlert(inbox, path, "of the death", func(p receivedAlert) bool { return strings.Contains(p.Told.Text, s.owner) })
 		}

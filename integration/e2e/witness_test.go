@@ -33,7 +33,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.assertNoFencing()
 	})
 	tc.runScenario("owner-dies", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
@@ -46,7 +46,7 @@ func TestSingleNICWitness(t *testing.T) {
 	})
 	tc.testWitnessNeverOwns()
 	tc.runScenario("witness-lost", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, "node3", false))
+		s.must(s.Lab.SetPower(s.ctx, "node3", false))
 		s.awaitStatus("the witness is lost", func(st cluster.Status) bool { return st.NodeNamed("node3").State == "lost" })
 		s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
 		s.assertNoFencing()
@@ -86,15 +86,15 @@ func TestSingleNICWitness(t *testing.T) {
 	})
 	tc.runSlowScenario("witness-leads", func(s *scenario) {
 		s.makeWitnessLeader()
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	})
 	tc.runScenario("witness-lost-then-owner-dies", func(s *scenario) {
-		s.must(s.Lab.Power(s.ctx, "node3", false))
+		s.must(s.Lab.SetPower(s.ctx, "node3", false))
 		s.awaitStatus("the witness is lost", func(st cluster.Status) bool { return st.NodeNamed("node3").State == "lost" })
-		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.SetPower(s.ctx, s.owner, false))
 		survivor := s.otherMembers()[0]
 		noQuorum := func(st cluster.Status) bool {
 			return st.State == "no-quorum" && st.Group(cluster.WebGroup).Owner != survivor
@@ -104,7 +104,7 @@ func TestSingleNICWitness(t *testing.T) {
 		s.assertNoPowerCommands("")
 		// The return of either node restores quorum. The group then fails over, or restarts on its former
 		// owner.
-		s.must(s.Lab.Power(s.ctx, "node3", true))
+		s.must(s.Lab.SetPower(s.ctx, "node3", true))
 		s.awaitStatus("the other member has it", moved(s))
 		s.assertFencedOnce(s.owner)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))

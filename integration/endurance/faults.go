@@ -32,7 +32,7 @@ func faultSteps(bed *harness.Testbed) []step {
 			return err
 		})},
 		{"power cut", 2, withRecovery(func(ctx context.Context) error {
-			return errors.Join(lab.Power(ctx, victim, false), harness.Sleep(ctx, 6*time.Second))
+			return errors.Join(lab.SetPower(ctx, victim, false), harness.Sleep(ctx, 6*time.Second))
 		})},
 		{"fence", 3, withRecovery(func(ctx context.Context) error {
 			_, err := bed.MustPicket(ctx, measuredNodes[0], "fence", victim, "--confirm", victim, "--reason", "endurance")
@@ -64,7 +64,7 @@ func restartAndAwaitVictim(ctx context.Context, bed *harness.Testbed) error {
 		case err != nil:
 			return "", err
 		case n.Power != "on":
-			return "it is off", bed.Lab.Power(ctx, victim, true)
+			return "it is off", bed.Lab.SetPower(ctx, victim, true)
 		case n.Daemon != "running":
 			return "it has no daemon", bed.Lab.StartDaemon(ctx, victim)
 		}
@@ -88,8 +88,8 @@ func forceElection(ctx context.Context, bed *harness.Testbed) error {
 	if err != nil || !isFullyRecovered(before) {
 		return errors.Join(errors.New("the cluster has not fully recovered"), err)
 	}
-	err = errors.Join(bed.Lab.Pause(ctx, before.Leader), harness.Sleep(ctx, 1500*time.Millisecond),
-		bed.Lab.Resume(context.WithoutCancel(ctx), before.Leader))
+	err = errors.Join(bed.Lab.PauseDaemon(ctx, before.Leader), harness.Sleep(ctx, 1500*time.Millisecond),
+		bed.Lab.ResumeDaemon(context.WithoutCancel(ctx), before.Leader))
 	if err != nil {
 		return err
 	}

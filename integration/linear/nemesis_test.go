@@ -28,14 +28,14 @@ type fault struct {
 
 var faults = []fault{
 	{"isolate the leader", true, cutAllLinks(netlab.Both)},
-	{"pause the leader", true, func(ctx context.Context, n *nemesis, node string) error { return n.lab.Pause(ctx, node) }},
+	{"pause the leader", true, func(ctx context.Context, n *nemesis, node string) error { return n.lab.PauseDaemon(ctx, node) }},
 	{"kill the leader", true, func(ctx context.Context, n *nemesis, node string) error { return n.lab.Kill(ctx, node) }},
 	{"make deaf", false, cutAllLinks(netlab.In)},
 	{"make mute", false, cutAllLinks(netlab.Out)},
 	{"cut one cable", false, func(ctx context.Context, n *nemesis, node string) error {
 		return n.lab.Cut(ctx, node, links[n.rand.IntN(len(links))], netlab.Both)
 	}},
-	{"cut the power", false, func(ctx context.Context, n *nemesis, node string) error { return n.lab.Power(ctx, node, false) }},
+	{"cut the power", false, func(ctx context.Context, n *nemesis, node string) error { return n.lab.SetPower(ctx, node, false) }},
 	{"reload", false, func(ctx context.Context, n *nemesis, node string) error {
 		if f := n.request(ctx, waitTimeout, node, "/v1/operate", map[string]any{"kind": "reload"}, &struct{}{}); f.Class != "" {
 			return errors.New(f.Text)
@@ -121,9 +121,9 @@ func (n *nemesis) restartDaemons(ctx context.Context, except string) error {
 		switch {
 		case x.Name == except:
 		case x.Power == "off":
-			_ = n.lab.Power(ctx, x.Name, true)
+			_ = n.lab.SetPower(ctx, x.Name, true)
 		case x.Daemon == "paused":
-			_ = n.lab.Resume(ctx, x.Name)
+			_ = n.lab.ResumeDaemon(ctx, x.Name)
 		case x.Daemon == "stopped":
 			_ = n.lab.StartDaemon(ctx, x.Name)
 		}

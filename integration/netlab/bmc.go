@@ -115,8 +115,8 @@ func (m *machine) recordBMCEvent(e bmcsim.Event) {
 	m.lab.rec.Add(check.Record{Stream: check.StreamBMC, Kind: string(e.Kind), Node: m.name, Source: e.From, Text: text, Wall: e.Time.UnixNano()})
 }
 
-// unplug simulates pulling the power cable: the node and its BMC go down together.
-func (m *machine) unplug() error {
+// unplugPower simulates pulling the power cable: the node and its BMC go down together.
+func (m *machine) unplugPower() error {
 	m.mu.Lock()
 	b := m.bmc
 	m.plugged, m.bmc = false, nil
@@ -136,8 +136,8 @@ func (m *machine) unplug() error {
 	return errors.Join(errs...)
 }
 
-// plug restores power. The BMC starts and the node boots, as with the power restore policy "always on".
-func (m *machine) plug() error {
+// plugPower restores power. The BMC starts and the node boots, as with the power restore policy "always on".
+func (m *machine) plugPower() error {
 	m.mu.Lock()
 	wasPlugged := m.plugged
 	m.plugged = true

@@ -85,7 +85,7 @@ func (s *supervisor) serveConn(c *net.UnixConn) {
 	}
 	respond(r)
 	if req.Op == "down" {
-		s.stop()
+		s.requestStop()
 	}
 }
 
@@ -101,7 +101,7 @@ func (s *supervisor) handleRequest(req controlRequest) (json.RawMessage, error) 
 	case "down":
 		return nil, s.rec.Flush()
 	case "heal":
-		return nil, s.heal(req)
+		return nil, s.removeLinkFaults(req)
 	}
 	m, err := s.findMachine(req.Node, req.Op == "list" || req.Op == "cut")
 	if err != nil {
@@ -109,7 +109,7 @@ func (s *supervisor) handleRequest(req controlRequest) (json.RawMessage, error) 
 	}
 	switch req.Op {
 	case "cut":
-		return nil, s.cut(m, req.Cut)
+		return nil, s.applyLinkFault(m, req.Cut)
 	case "power":
 		m.recordFault(fmt.Sprintf("power on=%v", req.On))
 		if req.On {
@@ -118,10 +118,10 @@ func (s *supervisor) handleRequest(req controlRequest) (json.RawMessage, error) 
 		return nil, m.powerOff("lab")
 	case "plug":
 		m.recordFault("plug in")
-		return nil, m.plug()
+		return nil, m.plugPower()
 	case "unplug":
 		m.recordFault("disconnect power from the node and its BMC")
-		return nil, m.unplug()
+		return nil, m.unplugPower()
 	case "start":
 		return nil, m.startDaemon()
 	case "signal":
@@ -154,8 +154,8 @@ func (s *supervisor) handleRequest(req controlRequest) (json.RawMessage, error) 
 	return nil, fmt.Errorf("the lab does not support the request %q", req.Op)
 }
 
-// cut validates a link fault and applies it to a link of m.
-func (s *supervisor) cut(m *machine, c *Cut) error {
+// applyLinkFault validates a link fault and applies it to a link of m.
+func (s *supervisor) applyLinkFault(m *machine, c *Cut) error {
 	if c == nil {
 		return errors.New("the request does not specify the link to cut")
 	}
@@ -184,17 +184,17 @@ func (s *supervisor) cut(m *machine, c *Cut) error {
 		}
 	}
 	m.recordFault(fmt.Sprintf("cut %s: %s", c.Link, c))
-	return s.sw.cut(m.name, *c)
+	return s.sw.applyLinkFault(m.name, *c)
 }
 
-// heal removes the link faults that req selects and records the repair.
-func (s *supervisor) heal(req controlRequest) error {
+// removeLinkFaults removes the link faults that req selects and records the repair.
+func (s *supervisor) removeLinkFaults(req controlRequest) error {
 	if req.Node != "" {
 		if _, err := s.findMachine(req.Node, true); err != nil {
 			return err
 		}
 	}
-	n, err := s.sw.heal(req.Node, req.Link)
+	n, err := s.sw.removeLinkFaults(req.Node, req.Link)
 	s.rec.Add(check.Record{Stream: check.StreamFault, Kind: "heal", Node: req.Node, Text: fmt.Sprintf("restored %d link(s) %s", n, req.Link)})
 	return err
 }
@@ -210,7 +210,7 @@ func (s *supervisor) exec(c *net.UnixConn, req controlRequest, files []*os.File,
 	if err != nil {
 		return 0, err
 	}
-	t, err := l.run(initRequest{Argv: req.Argv, Env: append(m.env(), req.Env...)}, files)
+	t, err := l.startProgram(initRequest{Argv: req.Argv, Env: append(m.env(), req.Env...)}, files)
 	if err != nil {
 		return 0, err
 	}

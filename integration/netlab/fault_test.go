@@ -71,8 +71,8 @@ func TestCutOneWay(t *testing.T) {
 	if out := mustRun(t, l, "node1", "cat", "/sys/class/net/eth0/carrier").Stdout; out != "1\n" {
 		t.Errorf("carrier after a cut = %q, want 1", out)
 	}
-	must(t, l.Power(t.Context(), "node1", false))
-	must(t, l.Power(t.Context(), "node1", true))
+	must(t, l.SetPower(t.Context(), "node1", false))
+	must(t, l.SetPower(t.Context(), "node1", true))
 	if ping(t, l, "node1", "192.168.60.12") {
 		t.Error("a reboot removed the cut")
 	}
@@ -104,7 +104,7 @@ func TestPowerOffEndsEveryProcess(t *testing.T) {
 	}
 	mark := "orphan\x00stub-daemon"
 	wait.Until(t, 10*time.Second, "the orphan runs", func() bool { return countHostProcesses(mark) == 1 })
-	must(t, l.Power(t.Context(), "node1", false))
+	must(t, l.SetPower(t.Context(), "node1", false))
 	// Do not poll: Power guarantees that every process has exited when it returns.
 	if n := countHostProcesses(mark); n != 0 {
 		t.Errorf("%d processes of a powered-off node are still running", n)
@@ -133,12 +133,12 @@ func TestDaemonSignals(t *testing.T) {
 	ctx := t.Context()
 	wait.Until(t, 10*time.Second, "the daemon runs", func() bool { return nodeStatus(t, l, "node1").Daemon == daemonRunning })
 	wait.Until(t, 10*time.Second, "the daemon speaks", func() bool { b, err := os.ReadFile(nodeStatus(t, l, "node1").Log); return err == nil && len(b) > 0 })
-	must(t, l.Pause(ctx, "node1"))
+	must(t, l.PauseDaemon(ctx, "node1"))
 	n := nodeStatus(t, l, "node1")
 	if n.Daemon != daemonPaused || processState(t, l, n.DaemonPID) != "T" {
 		t.Errorf("node status = %+v, process state = %s; want a paused daemon in state T", n, processState(t, l, n.DaemonPID))
 	}
-	must(t, l.Resume(ctx, "node1"))
+	must(t, l.ResumeDaemon(ctx, "node1"))
 	if n := nodeStatus(t, l, "node1"); n.Daemon != daemonRunning || processState(t, l, n.DaemonPID) == "T" {
 		t.Errorf("resumed: %+v", n)
 	}
@@ -204,7 +204,7 @@ func TestRebootEndsOnlyTheNode(t *testing.T) {
 	wait.Until(t, 10*time.Second, "the node boots again", func() bool { n := nodeStatus(t, l, "node2"); return n.Power == "on" && n.Boot != old })
 	_, _ = l.Run(t.Context(), "node2", "picket", "stub-reboot", "halt")
 	wait.Until(t, 10*time.Second, "the node stays off", func() bool { return nodeStatus(t, l, "node2").Power == "off" })
-	must(t, l.Power(t.Context(), "node2", true))
+	must(t, l.SetPower(t.Context(), "node2", true))
 	h, err := l.History(t.Context())
 	must(t, err)
 	var kinds []string
@@ -271,17 +271,17 @@ func TestBMC(t *testing.T) {
 	must(t, l.SetBMCFaults(ctx, "node1", bmcsim.Faults{}))
 
 	must(t, l.FillEventLog(ctx, "node1", 3))
-	must(t, l.Unplug(ctx, "node1"))
+	must(t, l.UnplugPower(ctx, "node1"))
 	if n := nodeStatus(t, l, "node1"); n.Power != "unplugged" || n.Faults != nil {
 		t.Errorf("unplugged: %+v", n)
 	}
 	if s, err := runIpmitool(t, l, "node2", 0, "chassis", "power", "status"); err == nil {
 		t.Errorf("a BMC without power answered %q", s)
 	}
-	if err := l.Power(ctx, "node1", true); err == nil || !strings.Contains(err.Error(), "plug node1") {
+	if err := l.SetPower(ctx, "node1", true); err == nil || !strings.Contains(err.Error(), "plug node1") {
 		t.Errorf("power on with the power cable unplugged = %v, want an error that suggests plug node1", err)
 	}
-	must(t, l.Plug(ctx, "node1"))
+	must(t, l.PlugPower(ctx, "node1"))
 	wait.Until(t, 10*time.Second, "node and BMC are back", func() bool { return nodeStatus(t, l, "node1").Power == "on" && status("on")() })
 	if s, err := runIpmitool(t, l, "node2", 0, "sel", "list"); strings.Count(s, "Temperature") != 3 {
 		t.Errorf("event log after the power cable was unplugged = %q, %v; want 3 temperature events", s, err)
@@ -336,7 +336,7 @@ func testObservers(t *testing.T, vip netip.Addr, prefixLen string) {
 	mustRun(t, l, "node1", "ip", "addr", "del", vip.String()+prefixLen, "dev", "eth0")
 	add("node2")
 	wait.Until(t, 10*time.Second, "node2 answers", answered("node2"))
-	must(t, l.Power(t.Context(), "node2", false)) // node2 goes down while it holds the address
+	must(t, l.SetPower(t.Context(), "node2", false)) // node2 goes down while it holds the address
 	add("node3")
 	wait.Until(t, 10*time.Second, "node3 answers", answered("node3"))
 	h, err := l.History(t.Context())

@@ -68,7 +68,7 @@ func TestHostIsUntouched(t *testing.T) {
 		t.Errorf("a running lab changed the host from\n%s\nto\n%s", before, now)
 	}
 	must(t, l.Cut(t.Context(), "node1", LinkPublic, Both))
-	must(t, l.Power(t.Context(), "node1", false))
+	must(t, l.SetPower(t.Context(), "node1", false))
 	must(t, l.Close())
 	if now := hostState(t); now != before {
 		t.Errorf("a lab left the host changed from\n%s\nto\n%s", before, now)
@@ -180,8 +180,8 @@ func TestUnprivilegedUser(t *testing.T) {
 	if ping(t, l, "node1", "10.10.10.12") {
 		t.Error("ping succeeded over a cut link")
 	}
-	must(t, l.Power(t.Context(), "node2", false))
-	must(t, l.Power(t.Context(), "node2", true))
+	must(t, l.SetPower(t.Context(), "node2", false))
+	must(t, l.SetPower(t.Context(), "node2", true))
 	s, err := l.Status(t.Context())
 	must(t, err)
 	if !s.UserNS || s.Nodes[1].Power != "on" {

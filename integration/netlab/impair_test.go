@@ -164,7 +164,7 @@ func TestSingleNIC(t *testing.T) {
 	if err := l.Cut(t.Context(), "node3", LinkHeartbeat, Both); err == nil {
 		t.Error("Cut succeeded on a link that does not exist")
 	}
-	must(t, l.Power(t.Context(), "node3", false))
-	must(t, l.Power(t.Context(), "node3", true))
+	must(t, l.SetPower(t.Context(), "node3", false))
+	must(t, l.SetPower(t.Context(), "node3", true))
 	wait.Until(t, 10*time.Second, "it is back with its one card", func() bool { return ping(t, l, "node1", "192.168.60.13") })
 }

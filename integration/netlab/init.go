@@ -93,7 +93,7 @@ func initMain() error {
 		return fmt.Errorf("read from the supervisor: %w", err)
 	}
 	p := &initProcess{conn: conn, children: make(map[int]uint64)}
-	err = errors.Join(unix.Sethostname([]byte(cfg.Hostname)), buildRoot(cfg.Root))
+	err = errors.Join(unix.Sethostname([]byte(cfg.Hostname)), buildAndEnterRoot(cfg.Root))
 	if err == nil {
 		// ICMP datagram sockets (unprivileged ping) are disabled in a new namespace. Enable them for group 0.
 		err = os.WriteFile("/proc/sys/net/ipv4/ping_group_range", []byte("0 0"), 0o644)
@@ -131,7 +131,7 @@ func (p *initProcess) handle(req initRequest, files []*os.File) {
 	var err error
 	switch req.Op {
 	case opRun:
-		err = p.run(req, files)
+		err = p.startProgram(req, files)
 		if err == nil {
 			return // run has sent the reply
 		}
@@ -150,8 +150,8 @@ func (p *initProcess) handle(req initRequest, files []*os.File) {
 	_ = p.sendReply(r) // the next receive detects that the supervisor has exited
 }
 
-// run starts a program in a new session, so that one signal reaches its whole process group.
-func (p *initProcess) run(req initRequest, files []*os.File) error {
+// startProgram starts a program in a new session, so that one signal reaches its whole process group.
+func (p *initProcess) startProgram(req initRequest, files []*os.File) error {
 	if len(req.Argv) == 0 || len(files) != 3 {
 		return errors.New("a request to run a program requires a command line and three file descriptors")
 	}

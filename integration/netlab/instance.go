@@ -186,9 +186,9 @@ type task struct {
 	code int
 }
 
-// run starts a program on the node with three files as its standard streams. The caller remains responsible for
+// startProgram starts a program on the node with three files as its standard streams. The caller remains responsible for
 // closing the files.
-func (l *instance) run(req initRequest, files []*os.File) (*task, error) {
+func (l *instance) startProgram(req initRequest, files []*os.File) (*task, error) {
 	req.Op = opRun
 	c, err := l.sendRequest(req, files...)
 	if err != nil {

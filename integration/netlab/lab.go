@@ -193,19 +193,19 @@ func (l *Lab) Heal(ctx context.Context, node, link string) error {
 	return l.call(ctx, controlRequest{Op: "heal", Node: node, Link: link}, nil)
 }
 
-// Power switches a node on or off. Switching off returns when every process of the node has been reaped. The
+// SetPower switches a node on or off. Switching off returns when every process of the node has been reaped. The
 // node's BMC keeps running.
-func (l *Lab) Power(ctx context.Context, node string, on bool) error {
+func (l *Lab) SetPower(ctx context.Context, node string, on bool) error {
 	return l.call(ctx, controlRequest{Op: "power", Node: node, On: on}, nil)
 }
 
-// Unplug simulates pulling a node's power cable: the node and its BMC go down together.
-func (l *Lab) Unplug(ctx context.Context, node string) error {
+// UnplugPower simulates pulling a node's power cable: the node and its BMC go down together.
+func (l *Lab) UnplugPower(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "unplug", Node: node}, nil)
 }
 
-// Plug restores power after Unplug: the BMC starts and the node boots.
-func (l *Lab) Plug(ctx context.Context, node string) error {
+// PlugPower restores power after Unplug: the BMC starts and the node boots.
+func (l *Lab) PlugPower(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "plug", Node: node}, nil)
 }
 
@@ -225,13 +225,13 @@ func (l *Lab) Kill(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGKILL)}, nil)
 }
 
-// Pause suspends the node's daemon with SIGSTOP.
-func (l *Lab) Pause(ctx context.Context, node string) error {
+// PauseDaemon suspends the node's daemon with SIGSTOP.
+func (l *Lab) PauseDaemon(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGSTOP)}, nil)
 }
 
-// Resume continues a paused daemon with SIGCONT.
-func (l *Lab) Resume(ctx context.Context, node string) error {
+// ResumeDaemon continues a paused daemon with SIGCONT.
+func (l *Lab) ResumeDaemon(ctx context.Context, node string) error {
 	return l.call(ctx, controlRequest{Op: "signal", Node: node, Sig: int(unix.SIGCONT)}, nil)
 }
 
@@ -256,9 +256,9 @@ func (l *Lab) Processes(ctx context.Context, node string) ([]Process, error) {
 	return p, l.call(ctx, controlRequest{Op: "list", Node: node}, &p)
 }
 
-// Watch starts the neighbour prober (ARP or IPv6 neighbour discovery) and the echo prober for an address on the
+// WatchVIP starts the neighbour prober (ARP or IPv6 neighbour discovery) and the echo prober for an address on the
 // public network.
-func (l *Lab) Watch(ctx context.Context, vip netip.Addr) error {
+func (l *Lab) WatchVIP(ctx context.Context, vip netip.Addr) error {
 	return l.call(ctx, controlRequest{Op: "watch", VIP: vip}, nil)
 }
 

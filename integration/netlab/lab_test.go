@@ -225,14 +225,14 @@ func TestNodeIsolation(t *testing.T) {
 		t.Errorf("the host's devices are visible on the node: %s", out.Stdout)
 	}
 	old := nodeStatus(t, l, "node1").Boot
-	must(t, l.Power(t.Context(), "node1", false))
+	must(t, l.SetPower(t.Context(), "node1", false))
 	if n := nodeStatus(t, l, "node1"); n.Power != "off" || n.Boot != "" {
 		t.Errorf("status after power off = %+v, want power off and no boot ID", n)
 	}
 	if _, err := l.Run(t.Context(), "node1", "true"); err == nil || !strings.Contains(err.Error(), "power node1 on") {
 		t.Errorf("Run on a powered-off node = %v, want an error that suggests power node1 on", err)
 	}
-	must(t, l.Power(t.Context(), "node1", true))
+	must(t, l.SetPower(t.Context(), "node1", true))
 	if now := nodeStatus(t, l, "node1").Boot; now == old || now == "" {
 		t.Errorf("the boot ID was %q before the power cycle and is %q after it, want a new ID", old, now)
 	}

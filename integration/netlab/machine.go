@@ -161,15 +161,15 @@ func (m *machine) boot(source string) error {
 	}
 	if err != nil {
 		l.kill()
-		return errors.Join(err, m.disconnect())
+		return errors.Join(err, m.removeSwitchPorts())
 	}
 	m.mu.Lock()
 	m.instance, m.poweringOff = l, false
 	m.mu.Unlock()
-	go m.watchShutdown(l) // the node accepts requests now and may shut down before its agent starts
+	go m.handleSelfShutdown(l) // the node accepts requests now and may shut down before its agent starts
 	if m.index >= 0 {
 		m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindBoot, Node: m.name, Boot: bootID, From: started, Source: source})
-		if err := m.startAgent(l); err != nil {
+		if err := m.startAddressAgent(l); err != nil {
 			return err
 		}
 		time.AfterFunc(m.lab.opt.BootDelay, func() { m.autostartDaemon(l) })
@@ -199,8 +199,8 @@ func (m *machine) initConfig(bootFile string) initConfig {
 	}}
 }
 
-// disconnect removes the machine's ports from the switch.
-func (m *machine) disconnect() error {
+// removeSwitchPorts removes the machine's ports from the switch.
+func (m *machine) removeSwitchPorts() error {
 	var links []string
 	for _, c := range m.cables() {
 		links = append(links, c.link)
@@ -225,7 +225,7 @@ func (m *machine) powerOff(source string) error {
 	l.kill()
 	// The kernel responds to ARP and ICMP in a namespace that has no processes, so the node does not count as
 	// off until its interfaces have been deleted too.
-	err := m.disconnect()
+	err := m.removeSwitchPorts()
 	m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: check.KindOff, Node: m.name, Boot: l.bootID, Source: source})
 	m.markOff()
 	return err
@@ -238,9 +238,9 @@ func (m *machine) markOff() {
 	m.instance, m.daemon, m.paused = nil, nil, false
 }
 
-// watchShutdown handles a machine that shuts itself down. In a pid namespace, reboot(2) terminates the init
+// handleSelfShutdown handles a machine that shuts itself down. In a pid namespace, reboot(2) terminates the init
 // process: with SIGHUP for a restart, and with SIGINT for a halt or power-off.
-func (m *machine) watchShutdown(l *instance) {
+func (m *machine) handleSelfShutdown(l *instance) {
 	<-l.exited
 	m.mu.Lock()
 	expected := m.poweringOff || m.instance != l
@@ -262,7 +262,7 @@ func (m *machine) watchShutdown(l *instance) {
 		kind = check.KindReset
 	}
 	l.kill()
-	err := m.disconnect()
+	err := m.removeSwitchPorts()
 	m.lab.rec.Add(check.Record{Stream: check.StreamPower, Kind: kind, Node: m.name, Boot: l.bootID, Source: "self"})
 	m.markOff()
 	if err == nil && reboot {
@@ -294,12 +294,12 @@ func (m *machine) spawn(l *instance, req initRequest, logName string) (*task, er
 		return nil, fmt.Errorf("open the log of %s: %w", m.name, err)
 	}
 	defer out.Close()
-	return l.run(req, []*os.File{null, out, out})
+	return l.startProgram(req, []*os.File{null, out, out})
 }
 
-// startAgent starts the address agent (see check.RunAgent). The agent is a child of the init process, so it
+// startAddressAgent starts the address agent (see check.RunAgent). The agent is a child of the init process, so it
 // dies with the node.
-func (m *machine) startAgent(l *instance) error {
+func (m *machine) startAddressAgent(l *instance) error {
 	cfg := check.AgentConfig{Node: m.name, Boot: l.bootID, Shared: nodeShared, Every: m.lab.opt.EchoEvery}
 	for _, k := range m.lab.opt.LinksOf(m.name) {
 		cfg.Own = append(cfg.Own, Addr(m.index, k))

@@ -99,7 +99,7 @@ type Options struct {
 	// DiskMiB, if positive, gives every node a file system of that size for /var/lib/picket, so that a test can
 	// fill it. Otherwise the nodes use the host's disk.
 	DiskMiB int `json:"disk_mib,omitempty"`
-	// VIPs lists the IPv4 or IPv6 addresses that the neighbour and echo probers watch from the start. Lab.Watch
+	// VIPs lists the IPv4 or IPv6 addresses that the neighbour and echo probers watch from the start. Lab.WatchVIP
 	// adds more.
 	VIPs []netip.Addr `json:"vips,omitempty"`
 	// EchoEvery is how often the client pings each watched address, and how often the agent on the active node

@@ -116,8 +116,8 @@ func TestJitter(t *testing.T) {
 	if replies, distinct, _, _ := series(); distinct != 300 || replies < 400 || replies > 500 {
 		t.Errorf("with half of the replies duplicated: got %d replies to %d of 300 requests, want 400 to 500 replies to all 300", replies, distinct)
 	}
-	must(t, l.Power(t.Context(), "node1", false))
-	must(t, l.Power(t.Context(), "node1", true))
+	must(t, l.SetPower(t.Context(), "node1", false))
+	must(t, l.SetPower(t.Context(), "node1", true))
 	wait.Until(t, 10*time.Second, "the fault outlives a boot", func() bool { replies, distinct, _, _ := series(); return distinct == 300 && replies > distinct })
 	must(t, l.Heal(t.Context(), "node1", LinkPublic))
 	expectNoFaults("mended")

@@ -33,7 +33,7 @@ type rootConfig struct {
 	UUID      string            `json:"uuid"`
 }
 
-// buildRoot creates and enters a private root file system. The caller is a node's init process, which is alone
+// buildAndEnterRoot creates and enters a private root file system. The caller is a node's init process, which is alone
 // in its mount namespace. The new root contains:
 //
 //   - the host's programs, read-only;
@@ -44,7 +44,7 @@ type rootConfig struct {
 //
 // A bind mount needs an existing target, so the root is a new tmpfs. This avoids creating mount points on the
 // host.
-func buildRoot(c rootConfig) error {
+func buildAndEnterRoot(c rootConfig) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
 	}

@@ -82,10 +82,10 @@ func prepareDir(o Options) error {
 		return fmt.Errorf("create the program directory: %w", err)
 	}
 	// The binary is copied so that rebuilding it does not change what the nodes of a running lab execute.
-	return copyFile(o.Picket, filepath.Join(bin, "picket"))
+	return copyPicketBinary(o.Picket, filepath.Join(bin, "picket"))
 }
 
-func copyFile(from, to string) error {
+func copyPicketBinary(from, to string) error {
 	src, err := os.Open(from)
 	if err != nil {
 		return fmt.Errorf("open the picket binary: %w", err)

@@ -83,7 +83,7 @@ func supervisorMain(log *slog.Logger) error {
 			// The parent sends nothing more, so receive returns when the parent exits or closes the connection.
 			// The lab then stops.
 			_, _ = receive(conn, &v)
-			s.stop()
+			s.requestStop()
 		}()
 	}
 	select {
@@ -260,7 +260,7 @@ func (s *supervisor) runProber(name string, vip netip.Addr, run func() error) {
 	}
 }
 
-func (s *supervisor) stop() { s.stopOnce.Do(func() { close(s.stopped) }) }
+func (s *supervisor) requestStop() { s.stopOnce.Do(func() { close(s.stopped) }) }
 
 // shutdown kills the machines and flushes the records to disk. The kernel cleans up everything else when the
 // supervisor exits.

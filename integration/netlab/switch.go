@@ -185,9 +185,9 @@ func (s *netswitch) disconnect(node string, links ...string) error {
 // portRemovalTimeout limits how long the kernel may take to remove a port.
 const portRemovalTimeout = 10 * time.Second
 
-// cut applies a fault to one link, replacing any earlier fault on that link.
-func (s *netswitch) cut(node string, c Cut) error {
-	if _, err := s.heal(node, c.Link); err != nil {
+// applyLinkFault applies a fault to one link, replacing any earlier fault on that link.
+func (s *netswitch) applyLinkFault(node string, c Cut) error {
+	if _, err := s.removeLinkFaults(node, c.Link); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -238,9 +238,9 @@ func nftSetUpdate(verb, p string, d Direction) string {
 	return script
 }
 
-// heal removes the fault from one link. An empty link selects all links, and an empty node selects all nodes.
+// removeLinkFaults removes the fault from one link. An empty link selects all links, and an empty node selects all nodes.
 // It returns the number of links that were restored.
-func (s *netswitch) heal(node, link string) (int, error) {
+func (s *netswitch) removeLinkFaults(node, link string) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var nodes []string

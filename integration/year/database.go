@@ -86,7 +86,7 @@ func (lc *labCluster) addDatabase(ctx context.Context) error {
 			return fmt.Errorf("create the database: %w", err)
 		}
 	}
-	if err := lc.Lab.Watch(ctx, netip.MustParseAddr(pgGroup.address)); err != nil {
+	if err := lc.Lab.WatchVIP(ctx, netip.MustParseAddr(pgGroup.address)); err != nil {
 		return err
 	}
 	lc.db = &databaseState{}

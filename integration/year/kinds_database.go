@@ -97,7 +97,7 @@ func abandonPrimary(t *eventTask) error {
 		}
 	}
 	sleep(t.ctx, divergeTime)
-	err := t.Lab.Power(t.ctx, t.node, false)
+	err := t.Lab.SetPower(t.ctx, t.node, false)
 	for _, resume := range resumes {
 		resume()
 	}
@@ -112,7 +112,7 @@ func abandonPrimary(t *eventTask) error {
 			_ = t.acceptLoss(t.ctx, node, offer) // If it fails, status prints it again.
 		}
 	}
-	return errors.Join(err, t.Lab.Plug(t.ctx, t.node))
+	return errors.Join(err, t.Lab.PlugPower(t.ctx, t.node))
 }
 
 // scriptlessGroupKinds names the kinds that act on one group and need no script.

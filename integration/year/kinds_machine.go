@@ -84,13 +84,13 @@ var clockKinds = []eventKind{
 // BMC loses power too.
 func cutPower(unplug bool) func(*eventTask) error {
 	return func(t *eventTask) error {
-		off := func() error { return t.Lab.Power(t.ctx, t.node, false) }
+		off := func() error { return t.Lab.SetPower(t.ctx, t.node, false) }
 		if unplug {
-			off = func() error { return t.Lab.Unplug(t.ctx, t.node) }
+			off = func() error { return t.Lab.UnplugPower(t.ctx, t.node) }
 		}
 		err := off()
 		t.waitDuration()
-		return errors.Join(err, t.Lab.Plug(t.ctx, t.node))
+		return errors.Join(err, t.Lab.PlugPower(t.ctx, t.node))
 	}
 }
 
@@ -145,22 +145,22 @@ var powerKinds = []eventKind{
 	{name: "shutdown-of-all", impact: nodeLeaves | allNodes, maxDuration: longDuration, uses: "daemon", inject: staggered(reboot)},
 	{name: "reset", impact: nodeUnreachable, maxDuration: time.Second, uses: "daemon", inject: cutPower(false)},
 	{name: "power-button", impact: nodeUnreachable, maxDuration: longDuration, uses: "daemon", inject: cutPower(false)},
-	{name: "left-off", impact: nodeUnreachable | needsRemedy, uses: "daemon", inject: func(t *eventTask) error { return t.Lab.Power(t.ctx, t.node, false) }},
+	{name: "left-off", impact: nodeUnreachable | needsRemedy, uses: "daemon", inject: func(t *eventTask) error { return t.Lab.SetPower(t.ctx, t.node, false) }},
 	{name: "cord-pulled", impact: nodeUnreachable | nodeUnfenceable, maxDuration: longDuration, uses: "daemon", inject: cutPower(true)},
 	{name: "cord-pulled-and-said", impact: nodeUnreachable | nodeUnfenceable, maxDuration: longDuration, uses: "daemon", inject: func(t *eventTask) error {
-		err := t.Lab.Unplug(t.ctx, t.node)
+		err := t.Lab.UnplugPower(t.ctx, t.node)
 		t.waitDuration()
 		_ = t.runPicket("fence confirm NODE --confirm NODE --reason seen") // The command is refused if the node had no groups.
 		sleep(t.ctx, shortDuration)
-		return errors.Join(err, t.Lab.Plug(t.ctx, t.node))
+		return errors.Join(err, t.Lab.PlugPower(t.ctx, t.node))
 	}},
 	{name: "blackout", impact: nodeUnreachable | nodeUnfenceable | allNodes, maxDuration: longDuration, uses: "daemon", inject: staggered(cutPower(true))},
 }
 
 func pauseDaemon(t *eventTask) error {
-	err := t.Lab.Pause(t.ctx, t.node)
+	err := t.Lab.PauseDaemon(t.ctx, t.node)
 	t.waitDuration()
-	_ = t.Lab.Resume(t.ctx, t.node) // The node may have been fenced.
+	_ = t.Lab.ResumeDaemon(t.ctx, t.node) // The node may have been fenced.
 	return err
 }
 

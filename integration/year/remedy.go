@@ -114,7 +114,7 @@ func (lc *labCluster) performStep(ctx context.Context, s remedyStep) (string, er
 	case err != nil || n.Power == "unplugged" || n.Power == "on" && n.DaemonPID != 0:
 		return "", nil
 	case n.Power == "off":
-		return fmt.Sprintf("switches %s on: %v", s.node, lc.Lab.Power(ctx, s.node, true)), nil
+		return fmt.Sprintf("switches %s on: %v", s.node, lc.Lab.SetPower(ctx, s.node, true)), nil
 	}
 	return fmt.Sprintf("starts picket on %s: %v", s.node, lc.Lab.StartDaemon(ctx, s.node)), nil
 }

@@ -235,13 +235,13 @@ func runDaemonKilled(ctx context.Context, st *Runner) error {
 // switch off, so the scenario does that.
 func runPowerLoss(ctx context.Context, st *Runner) error {
 	owner := st.initialOwner()
-	err := st.injectFault(ctx, fmt.Sprintf("picket-lab power %s off", owner), func(ctx context.Context) error { return st.Cluster.Lab.Power(ctx, owner, false) })
+	err := st.injectFault(ctx, fmt.Sprintf("picket-lab power %s off", owner), func(ctx context.Context) error { return st.Cluster.Lab.SetPower(ctx, owner, false) })
 	if err != nil {
 		return err
 	}
 	return st.expectFailover(ctx, func(ctx context.Context) error {
 		st.Output(OutputCommand, fmt.Sprintf("picket-lab power %s on", owner), 0)
-		return st.Cluster.Lab.Power(ctx, owner, true)
+		return st.Cluster.Lab.SetPower(ctx, owner, true)
 	})
 }
 
@@ -254,7 +254,7 @@ func runPowerAndBMCLoss(ctx context.Context, st *Runner) error {
 	} else {
 		st.expect(out.Code == 4, "fence confirm is refused while %s is running: %s", owner, firstNonEmpty(out.Stderr, out.Stdout))
 	}
-	err := st.injectFault(ctx, fmt.Sprintf("picket-lab unplug %s", owner), func(ctx context.Context) error { return c.Lab.Unplug(ctx, owner) })
+	err := st.injectFault(ctx, fmt.Sprintf("picket-lab unplug %s", owner), func(ctx context.Context) error { return c.Lab.UnplugPower(ctx, owner) })
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ func runPowerAndBMCLoss(ctx context.Context, st *Runner) error {
 	st.result.Outage = st.result.Held + resumedAfter
 	g := s.Group(WebGroup)
 	st.Output(OutputCommand, fmt.Sprintf("picket-lab plug %s", owner), 0)
-	if err := c.Lab.Plug(ctx, owner); err != nil {
+	if err := c.Lab.PlugPower(ctx, owner); err != nil {
 		return err
 	}
 	if s, err = c.AwaitOK(ctx, settleTimeout); err != nil {

@@ -15,7 +15,7 @@ import (
 func (n *Node) initShadow() error {
 	n.machineBoot = n.host.Boot
 	var err error
-	if n.host.Boot, err = shadow.LoadBootID(n.runDir(), n.machineBoot); err != nil {
+	if n.host.Boot, err = shadow.LoadOrCreateBootID(n.runDir(), n.machineBoot); err != nil {
 		return err
 	}
 	if wd := n.opt.Watchdog; wd != nil {

@@ -28,10 +28,10 @@ type savedBoot struct {
 	Boot    ids.Boot `json:"boot"`    // the boot ID that is reported to the cluster
 }
 
-// LoadBootID returns the boot ID that a shadow node reports to the cluster, and creates one if runDir holds
+// LoadOrCreateBootID returns the boot ID that a shadow node reports to the cluster, and creates one if runDir holds
 // none for the machine's current boot. The ID changes with each real boot and with each reset that picket would
 // have performed. It does not change when the daemon restarts, because services survive that.
-func LoadBootID(runDir string, machine ids.Boot) (ids.Boot, error) {
+func LoadOrCreateBootID(runDir string, machine ids.Boot) (ids.Boot, error) {
 	var saved savedBoot
 	path := filepath.Join(runDir, bootFile)
 	if b, err := os.ReadFile(path); err == nil && json.Unmarshal(b, &saved) == nil && saved.Machine == machine &&

@@ -2,7 +2,9 @@ package shadow
 
 import (
 	"context"
+	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing/device"
@@ -13,10 +15,12 @@ import (
 // Deprecated: Use [RestartDelay] instead.
 const Rebirth = RestartDelay
 
-// Boot is the former name of [LoadBootID].
+// Boot is the former name of [LoadOrCreateBootID].
 //
-// Deprecated: Use [LoadBootID] instead.
-func Boot(runDir string, machine ids.Boot) (ids.Boot, error) { return LoadBootID(runDir, machine) }
+// Deprecated: Use [LoadOrCreateBootID] instead.
+func Boot(runDir string, machine ids.Boot) (ids.Boot, error) {
+	return LoadOrCreateBootID(runDir, machine)
+}
 
 // Reset is the former name of [ResetBootID].
 //
@@ -44,3 +48,15 @@ const File = RecordsFile
 //
 // Deprecated: Use [Comparison.Run] instead.
 func (r *Comparison) Follow(ctx context.Context) error { return r.Run(ctx) }
+
+// Unsettled is the former name of [Judge.HasTransitionOrAnomaly].
+//
+// Deprecated: Use [Judge.HasTransitionOrAnomaly] instead.
+func (j *Judge) Unsettled() bool { return j.HasTransitionOrAnomaly() }
+
+// CheckFences is the former name of [Judge.CompareFences].
+//
+// Deprecated: Use [Judge.CompareFences] instead.
+func (j *Judge) CheckFences(now time.Time, s state.State, observations map[ids.Node]Observation, past []control.ShadowRecord) []Finding {
+	return j.CompareFences(now, s, observations, past)
+}

@@ -91,15 +91,15 @@ func TestBootID(t *testing.T) {
 		}
 		return b
 	}
-	one := bootID(LoadBootID, "m1")
-	if bootID(LoadBootID, "m1") != one {
+	one := bootID(LoadOrCreateBootID, "m1")
+	if bootID(LoadOrCreateBootID, "m1") != one {
 		t.Error("a restart of the daemon changed the boot ID")
 	}
 	two := bootID(ResetBootID, "m1")
-	if two == one || bootID(LoadBootID, "m1") != two {
+	if two == one || bootID(LoadOrCreateBootID, "m1") != two {
 		t.Error("a reset did not change the boot ID")
 	}
-	if bootID(LoadBootID, "m2") == two {
+	if bootID(LoadOrCreateBootID, "m2") == two {
 		t.Error("a boot of the machine did not change the boot ID")
 	}
 }

@@ -36,13 +36,13 @@ func FuzzLeaderMessagesAndBootFile(f *testing.F) {
 		if _, err := calls.Dispatch(t.Context(), "node2", callObserve, b); err == nil {
 			j, now := r.leaderJudge, time.UnixMilli(1e12)
 			j.CompareGroups(now, []GroupSnapshot{{Name: "web", Real: []ids.Node{"node2"}}, {Name: "db"}}, r.records)
-			j.CheckFences(now, state.State{Fences: []state.Fence{{ID: 7, Confirmed: 9}}}, nil, r.records)
+			j.CompareFences(now, state.State{Fences: []state.Fence{{ID: 7, Confirmed: 9}}}, nil, r.records)
 			j.Conditions()
 		}
 		if err := os.WriteFile(filepath.Join(dir, bootFile), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if boot, err := LoadBootID(dir, "m"); err != nil || ids.CheckBoot(boot) != nil {
+		if boot, err := LoadOrCreateBootID(dir, "m"); err != nil || ids.CheckBoot(boot) != nil {
 			t.Fatalf("LoadBootID = %q, %v; want a valid boot ID", boot, err)
 		}
 	})

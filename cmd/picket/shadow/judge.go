@@ -181,7 +181,7 @@ func downtime(gap time.Duration, previous, current ids.Node, runningFor time.Dur
 // compare updates the history with one snapshot, which was taken gap after the previous usable one, and returns
 // the new findings.
 func (c *groupHistory) compare(now time.Time, gap time.Duration, g GroupSnapshot, past []control.ShadowRecord) []Finding {
-	out := append(c.checkRunsTwice(now, gap, g), c.checkRunsNowhere(now, gap, g)...)
+	out := append(c.checkRunsOnSeveralNodes(now, gap, g), c.checkRunsNowhere(now, gap, g)...)
 	actual := c.Real
 	if len(g.Real) == 0 {
 		actual = ""
@@ -282,7 +282,7 @@ func (c *groupHistory) recordDifference(g GroupSnapshot, past []control.ShadowRe
 	c.Settled, c.Told = on, on
 	for _, o := range slices.Backward(past) {
 		if o.Kind == r.Kind && o.Group == r.Group && !o.Same && strings.HasSuffix(o.Other, " "+string(on)) &&
-			namesChoice(o.Picket, to) && r.Time.Sub(o.Time) < repeatWindow*time.Duration(max(o.Times, 1)) {
+			textNamesChosenNode(o.Picket, to) && r.Time.Sub(o.Time) < repeatWindow*time.Duration(max(o.Times, 1)) {
 			o.Times++ // picket followed the service earlier and has returned to its own choice
 			return Finding{Group: g.Name, Record: &o}
 		}
@@ -293,9 +293,9 @@ func (c *groupHistory) recordDifference(g GroupSnapshot, past []control.ShadowRe
 // choiceNoNode is the text of a record in which picket would not run the group.
 const choiceNoNode = "would not run it on any node"
 
-// namesChoice reports whether the text of a stored record says that picket chose the given node, or no node if
+// textNamesChosenNode reports whether the text of a stored record says that picket chose the given node, or no node if
 // that is empty.
-func namesChoice(text string, node ids.Node) bool {
+func textNamesChosenNode(text string, node ids.Node) bool {
 	if node == "" {
 		return text == choiceNoNode || text == "would run it nowhere" // The second form was stored by 31651f6.
 	}
@@ -322,8 +322,8 @@ func (c *groupHistory) checkRunsNowhere(now time.Time, gap time.Duration, g Grou
 	return nil
 }
 
-// checkRunsTwice reports when something that may run on only one machine begins and ceases to run on several.
-func (c *groupHistory) checkRunsTwice(now time.Time, gap time.Duration, g GroupSnapshot) []Finding {
+// checkRunsOnSeveralNodes reports when something that may run on only one machine begins and ceases to run on several.
+func (c *groupHistory) checkRunsOnSeveralNodes(now time.Time, gap time.Duration, g GroupSnapshot) []Finding {
 	event, since, was := reason.Reason{}, c.Twice.Since, c.Twice.Say
 	if g.Twice != "" {
 		event = reason.New(reason.ShadowTwice, "what", g.Twice, "nodes", joinNames(g.Where))
@@ -377,9 +377,9 @@ func (j *Judge) Conditions() (out []plan.Condition) {
 	return out
 }
 
-// Unsettled reports whether a transition or an anomaly is in progress, in which case the next poll should
+// HasTransitionOrAnomaly reports whether a transition or an anomaly is in progress, in which case the next poll should
 // happen soon.
-func (j *Judge) Unsettled() bool {
+func (j *Judge) HasTransitionOrAnomaly() bool {
 	for _, c := range j.Course {
 		if c.Open != nil || c.Nowhere.Looks > 0 || c.Twice.Looks > 0 {
 			return true

@@ -23,10 +23,10 @@ const (
 	outcomePending = "is not known yet: its machine does not answer"
 )
 
-// CheckFences returns findings for the nodes that picket would have fenced. Each record gives the reason,
+// CompareFences returns findings for the nodes that picket would have fenced. Each record gives the reason,
 // whether the fence device would have worked, and whether the other cluster manager did the same, which is
 // inferred from the machine's real boot ID.
-func (j *Judge) CheckFences(now time.Time, s state.State, observations map[ids.Node]Observation, past []control.ShadowRecord) (out []Finding) {
+func (j *Judge) CompareFences(now time.Time, s state.State, observations map[ids.Node]Observation, past []control.ShadowRecord) (out []Finding) {
 	if j.Machines == nil || j.Fenced == nil {
 		j.Machines, j.Fenced = map[ids.Node]ids.Boot{}, map[string]ids.Boot{}
 	}

@@ -229,18 +229,18 @@ func TestJudgeFences(t *testing.T) {
 		"gone": {nil, fenceResultWait, "left it down", true},
 	} {
 		j := &Judge{}
-		j.CheckFences(now, state.State{}, at("one"), nil)
-		f := j.CheckFences(now, s, nil, nil)
+		j.CompareFences(now, state.State{}, at("one"), nil)
+		f := j.CompareFences(now, s, nil, nil)
 		if len(f) != 1 || f[0].Record.Other != outcomePending || !strings.Contains(f[0].Say.Text(), "ipmi-1 would have succeeded") {
 			t.Fatalf("%s: first %+v", name, f)
 		}
 		past := []control.ShadowRecord{*f[0].Record}
-		f = j.CheckFences(now.Add(x.late), s, x.then, past)
+		f = j.CompareFences(now.Add(x.late), s, x.then, past)
 		if len(f) != 1 || f[0].Record.Other != x.want || f[0].Record.Same != x.same || !f[0].Say.IsZero() {
 			t.Errorf("%s: then %+v", name, f)
 			continue
 		}
-		if f = j.CheckFences(now.Add(2*x.late), s, x.then, []control.ShadowRecord{*f[0].Record}); len(f) != 0 {
+		if f = j.CompareFences(now.Add(2*x.late), s, x.then, []control.ShadowRecord{*f[0].Record}); len(f) != 0 {
 			t.Errorf("%s: the finding was reported again: %+v", name, f)
 		}
 	}

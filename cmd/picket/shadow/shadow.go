@@ -192,20 +192,20 @@ func (r *Comparison) pollAsLeader(ctx context.Context) time.Duration {
 		}
 	}
 	now, was := time.Now(), j.placementKey()
-	found := append(j.CompareGroups(now, groups, past), j.CheckFences(now, v.State, observations, past)...)
+	found := append(j.CompareGroups(now, groups, past), j.CompareFences(now, v.State, observations, past)...)
 	if j.placementKey() != was { // replicate the change before it becomes visible on this node
-		r.announce(ctx, v, announcement{Judge: j})
+		r.applyAndBroadcast(ctx, v, announcement{Judge: j})
 	}
 	r.mu.Lock()
 	r.groups, r.conditions = groups, j.Conditions()
 	r.mu.Unlock()
 	for _, f := range found {
 		if f.Record != nil || !f.Say.IsZero() {
-			r.announce(ctx, v, announcement{Group: f.Group, Node: f.Node, Say: f.Say, Record: f.Record})
+			r.applyAndBroadcast(ctx, v, announcement{Group: f.Group, Node: f.Node, Say: f.Say, Record: f.Record})
 		}
-		r.followService(ctx, f)
+		r.moveGroupToObservedNode(ctx, f)
 	}
-	if j.Unsettled() {
+	if j.HasTransitionOrAnomaly() {
 		return busyInterval
 	}
 	return idleInterval
@@ -244,9 +244,9 @@ func (r *Comparison) observeAll(ctx context.Context, v core.View, j *Judge) map[
 	return out
 }
 
-// announce applies an announcement locally and sends it to all reachable nodes, so that any of them can serve
+// applyAndBroadcast applies an announcement locally and sends it to all reachable nodes, so that any of them can serve
 // "picket shadow".
-func (r *Comparison) announce(ctx context.Context, v core.View, t announcement) {
+func (r *Comparison) applyAndBroadcast(ctx context.Context, v core.View, t announcement) {
 	r.applyAnnouncement(t)
 	body, err := json.Marshal(t)
 	if err != nil {
@@ -267,9 +267,9 @@ func (r *Comparison) announce(ctx context.Context, v core.View, t announcement) 
 // shadowOperator is recorded as the operator of the commands that follow the other cluster manager.
 const shadowOperator = "picket, after the cluster manager that runs it"
 
-// followService moves a group in the Raft log to where the service is really running, or cancels such a move,
+// moveGroupToObservedNode moves a group in the Raft log to where the service is really running, or cancels such a move,
 // if the finding calls for it.
-func (r *Comparison) followService(ctx context.Context, f Finding) {
+func (r *Comparison) moveGroupToObservedNode(ctx context.Context, f Finding) {
 	if f.Follow == "" && !f.Forget {
 		return
 	}
@@ -339,12 +339,12 @@ func snapshotGroup(v core.View, gc state.GroupConfig, observations map[ids.Node]
 		out.Picket, out.PicketFor = g.Owner.Node, max(time.Since(time.UnixMilli(g.Since)), 0)
 	}
 	out.MovedTo = g.MoveTo
-	out.Why = picketReason(v.Plan.Groups[i], g, out)
+	out.Why = placementDifferenceReason(v.Plan.Groups[i], g, out)
 	return out
 }
 
-// picketReason returns picket's reason for not placing a group where it is really running.
-func picketReason(gv plan.GroupView, g *state.Group, snapshot GroupSnapshot) string {
+// placementDifferenceReason returns picket's reason for not placing a group where it is really running.
+func placementDifferenceReason(gv plan.GroupView, g *state.Group, snapshot GroupSnapshot) string {
 	for _, x := range gv.Nodes {
 		if x.Is == "excluded" && slices.Contains(snapshot.Real, x.Node) {
 			return x.Reason.Text()

@@ -173,7 +173,7 @@ func (r *runner) readConfigAndExtractPasswords(file string) (config.Cluster, []c
 	if err != nil {
 		return c, nil, err
 	}
-	clean, secrets, err := config.Externalise(fileLabel(file), c, dir)
+	clean, secrets, err := config.ExternalizePasswords(fileLabel(file), c, dir)
 	if err != nil {
 		return c, nil, control.Usage("%s", err)
 	}
@@ -258,8 +258,8 @@ func (r *runner) findMissedAdditions(cmd *cobra.Command, c config.Cluster) ([]co
 	if err != nil || current.Source == "" || current.Source == c.Config.Source {
 		return nil, 0
 	}
-	parsed, err := config.ParseStored("", []byte(current.Source))
-	if err != nil || len(config.MissingItems(&parsed.Config, &c.Config)) == 0 {
+	parsed, err := config.ParseStoredCluster("", []byte(current.Source))
+	if err != nil || len(config.RemovedGroupsAndResources(&parsed.Config, &c.Config)) == 0 {
 		return nil, 0
 	}
 	list, err := r.client().ConfigHistory(ctx)

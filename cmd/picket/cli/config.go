@@ -256,13 +256,13 @@ func (r *runner) loadFileDiffSides(cmd *cobra.Command, file string) (from, to di
 // changesBetween summarizes the changes between two configurations, one sentence per change. The result is
 // never nil.
 func changesBetween(from, to diffSide) ([]string, error) {
-	b, err := config.ParseStored(to.label, []byte(to.text))
+	b, err := config.ParseStoredCluster(to.label, []byte(to.text))
 	if err != nil {
 		return []string{}, err
 	}
 	var old *state.Config
 	if from.text != "" {
-		a, err := config.ParseStored(from.label, []byte(from.text))
+		a, err := config.ParseStoredCluster(from.label, []byte(from.text))
 		if err != nil {
 			return []string{}, err
 		}

@@ -120,7 +120,7 @@ func checkImportFlags(cluster, nic string, bits int) error {
 		}
 	}
 	if nic != "" {
-		if err := config.CheckInterface(nic); err != nil {
+		if err := config.CheckInterfaceName(nic); err != nil {
 			return control.Usage("%s (--interface)", err)
 		}
 	}

@@ -68,7 +68,7 @@ func (n *nodeFlags) validateAndParseLinks() ([]config.Link, error) {
 	if err := config.CheckPort(n.port); err != nil {
 		return nil, control.Usage("%s (--port)", err)
 	}
-	if err := config.CheckWatchdog(n.watchdog); err != nil {
+	if err := config.CheckWatchdogSetting(n.watchdog); err != nil {
 		return nil, control.Usage("%s (--watchdog)", err)
 	}
 	var links []config.Link

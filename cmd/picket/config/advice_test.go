@@ -154,7 +154,7 @@ func (j *adviceChecker) check(s specimen, lines []string) (failures []string) {
 		i, before := d.Line-1, j.count[countFollowed]
 		judge := func(action string, works bool) {
 			if j.count[countFollowed]++; !works {
-				failures = append(failures, fmt.Sprintf("%s fails: %s", action, d.Head()))
+				failures = append(failures, fmt.Sprintf("%s fails: %s", action, d.OneLine()))
 			}
 		}
 		if m := closestWordPattern.FindStringSubmatch(d.Fix); m != nil {
@@ -170,7 +170,7 @@ func (j *adviceChecker) check(s specimen, lines []string) (failures []string) {
 			named := slices.IndexFunc(lines, func(l string) bool { p, _ := parseLine(l); return m[1] != "" && p.key == m[1] })
 			judge("removing", improves(withoutKey(lines, i)) || named >= 0 && improves(withoutKey(lines, named)))
 		}
-		for _, x := range extractSuggestions(d.Head()) {
+		for _, x := range extractSuggestions(d.OneLine()) {
 			here, _ := parseLine(lines[i])
 			switch {
 			case slices.ContainsFunc(x.pieces, placeholderPattern.MatchString):
@@ -226,7 +226,7 @@ func TestAdviceKeepsTheMeaning(t *testing.T) {
 		"watchdog1": "/dev/watchdog1", "dev/watchdog": "/dev/watchdog", "softdog": "auto off /dev/watchdog0",
 	} {
 		var got []string
-		for _, x := range extractSuggestions(CheckWatchdog(value).Error()) {
+		for _, x := range extractSuggestions(CheckWatchdogSetting(value).Error()) {
 			got = append(got, x.pieces...)
 		}
 		if strings.Join(got, " ") != want {

@@ -198,7 +198,7 @@ func TestAgentExternalise(t *testing.T) {
 			"canary") {
 			t.Errorf("a secret is shown: %s", s)
 		}
-		got, files, err := Externalise("f.yaml", c, "/etc/picket")
+		got, files, err := ExternalizePasswords("f.yaml", c, "/etc/picket")
 		if want == "cannot be moved" {
 			if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "canary") {
 				t.Errorf("%s: %v", in, err)

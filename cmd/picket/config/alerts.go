@@ -144,9 +144,9 @@ func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 	return list
 }
 
-// AtAlert returns a Diag that holds the position of the alert target with the given ID. See
-// [Cluster.AtResource].
-func (c Cluster) AtAlert(id string) Diag { return c.diagAt("alert/" + id) }
+// DiagAtAlert returns a Diag that holds the position of the alert target with the given ID. See
+// [Cluster.DiagAtResource].
+func (c Cluster) DiagAtAlert(id string) Diag { return c.diagAt("alert/" + id) }
 
 func (r *clusterReader) readSeverity(f field) reason.Severity {
 	s, ok := r.readText(f, "severity", "warning or critical")

@@ -37,7 +37,7 @@ type Cluster struct {
 	Config state.Config
 	// Secrets are the passwords written inline in the file (ipmitool -P, or a "password" key). The parsed
 	// fields of Config omit them, but Config.Source contains them, so Config must not leave this process while
-	// Secrets is not empty. See [Externalise].
+	// Secrets is not empty. See [ExternalizePasswords].
 	Secrets []Secret
 	// Warnings are the findings that do not make the file invalid, each in the form "FILE:LINE:COLUMN: text".
 	Warnings []string
@@ -89,10 +89,10 @@ func ParseCluster(name string, data []byte) (Cluster, error) {
 	return parseCluster(name, data, false)
 }
 
-// ParseStored is like [ParseCluster], but for a configuration that is or was active in the cluster. It also
+// ParseStoredCluster is like [ParseCluster], but for a configuration that is or was active in the cluster. It also
 // accepts what older versions allowed: more resources, more group names in constraints, and a secret webhook
 // header sent over plain HTTP.
-func ParseStored(name string, data []byte) (Cluster, error) {
+func ParseStoredCluster(name string, data []byte) (Cluster, error) {
 	return parseCluster(name, data, true)
 }
 
@@ -100,14 +100,14 @@ func parseCluster(name string, data []byte, stored bool) (Cluster, error) {
 	r := readCluster(name, data, stored)
 	if len(r.errs) > 0 {
 		read := func(text string) *document { return readCluster(name, []byte(text), stored).document }
-		r.explainLayoutErrors(clusterSchema, read)
-		r.verifyCorrections(read)
+		r.replaceWithLayoutErrors(clusterSchema, read)
+		r.withdrawInvalidCorrections(read)
 		return Cluster{}, r.err()
 	}
 	out := Cluster{Config: r.cfg, Secrets: r.secrets, fileName: name, positions: r.collectPositions(), unsetTimeouts: r.unsetTimeouts}
 	sortByPosition(r.warns)
 	for _, w := range r.warns {
-		out.Warnings = append(out.Warnings, w.Head())
+		out.Warnings = append(out.Warnings, w.OneLine())
 	}
 	return out, nil
 }
@@ -135,7 +135,7 @@ func readCluster(name string, data []byte, stored bool) *clusterReader {
 	}
 	r.readTopLevel(root)
 	if len(r.errs) == 0 {
-		r.applyExpiry()
+		r.applyExpiryProof()
 	}
 	if len(r.errs) == 0 {
 		r.crossCheck()
@@ -188,7 +188,7 @@ type clusterReader struct {
 	// totalResources counts the resources of all groups, and constraintRefs counts the group names in all
 	// constraints. The other two fields are their limits.
 	totalResources, constraintRefs, maxTotalResources, maxConstraintRefs int
-	// isStored is set if the configuration is or was active. See ParseStored.
+	// isStored is set if the configuration is or was active. See ParseStoredCluster.
 	isStored bool
 }
 
@@ -343,17 +343,17 @@ func (r *clusterReader) readQuarantine(f field) *state.Limit {
 
 type position struct{ line, column int }
 
-// AtResource returns a Diag that holds the file name and the position of a resource, for the caller to complete
+// DiagAtResource returns a Diag that holds the file name and the position of a resource, for the caller to complete
 // with a finding. Line and Column are 0 if the position is unknown.
-func (c Cluster) AtResource(r ids.Resource) Diag { return c.diagAt("id/" + string(r)) }
+func (c Cluster) DiagAtResource(r ids.Resource) Diag { return c.diagAt("id/" + string(r)) }
 
-// AtFence returns a Diag that holds the position of a node's fence device. See [Cluster.AtResource].
-func (c Cluster) AtFence(n ids.Node, device string) Diag {
+// DiagAtFenceDevice returns a Diag that holds the position of a node's fence device. See [Cluster.DiagAtResource].
+func (c Cluster) DiagAtFenceDevice(n ids.Node, device string) Diag {
 	return c.diagAt("fence/" + string(n) + "/" + device)
 }
 
-// AtWatchdog returns a Diag that holds the position of a node's watchdog entry. See [Cluster.AtResource].
-func (c Cluster) AtWatchdog(n ids.Node) Diag { return c.diagAt("watchdog/" + string(n)) }
+// DiagAtWatchdog returns a Diag that holds the position of a node's watchdog entry. See [Cluster.DiagAtResource].
+func (c Cluster) DiagAtWatchdog(n ids.Node) Diag { return c.diagAt("watchdog/" + string(n)) }
 
 func (c Cluster) diagAt(key string) Diag {
 	s := c.positions[key]

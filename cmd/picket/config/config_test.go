@@ -239,7 +239,7 @@ func TestExternalise(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, files, err := Externalise("f.yaml", in, "/etc/picket")
+			got, files, err := ExternalizePasswords("f.yaml", in, "/etc/picket")
 			if c.err != "" {
 				if err == nil || !strings.Contains(err.Error(), c.err) || strings.Contains(err.Error(), "canary") {
 					t.Errorf("error %v, want %q", err, c.err)
@@ -260,7 +260,7 @@ func TestExternalise(t *testing.T) {
 		})
 	}
 	in, _ := ParseCluster("f", []byte(file("-I lanplus -H 10.0.0.1 -U a -P canary")))
-	if _, _, err := Externalise("f", in, "relative"); err == nil {
+	if _, _, err := ExternalizePasswords("f", in, "relative"); err == nil {
 		t.Error("a relative directory was accepted")
 	}
 }
@@ -296,7 +296,7 @@ func FuzzParseCluster(f *testing.F) {
 		if err != nil || !cmp.Equal(c.Config, again.Config, cmp.Comparer(func(a, b state.IPResource) bool { return a == b }), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })) {
 			t.Errorf("reading the source again differs: %v", err)
 		}
-		_, _, _ = Externalise("fuzz.yaml", c, "/etc/picket")
+		_, _, _ = ExternalizePasswords("fuzz.yaml", c, "/etc/picket")
 	})
 }
 

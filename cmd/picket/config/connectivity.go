@@ -60,7 +60,7 @@ func (r *clusterReader) readConnectivity(f field) {
 		return
 	}
 	if err := state.CheckConnectivity(c); err != nil {
-		r.fail(findValueInMessage(err.Error(), at), "", "%s", err)
+		r.fail(findNodeForTimingError(err.Error(), at), "", "%s", err)
 		return
 	}
 	r.astNodes["connectivity"], r.cfg.Connectivity = at["ping"], c

@@ -9,7 +9,7 @@ import (
 )
 
 // correction proposes replacements for one word in a file. The candidates are shown only after
-// verifyCorrections has tried them.
+// withdrawInvalidCorrections has tried them.
 type correction struct {
 	// wordKind is the term for the word in a message: "key", "name" or "value".
 	wordKind   string
@@ -58,10 +58,10 @@ func (d *document) failMisspelled(n ast.Node, wordKind, word string, known []str
 	d.fail(n, fix, format, args...)
 }
 
-// verifyCorrections applies the proposed corrections, parses the result with read, and withdraws each candidate
+// withdrawInvalidCorrections applies the proposed corrections, parses the result with read, and withdraws each candidate
 // that causes a new error. If no candidate remains, the advice explains what else would be wrong. All errors
 // are corrected together, so the file is parsed once per candidate rather than once per error.
-func (d *document) verifyCorrections(read func(text string) *document) {
+func (d *document) withdrawInvalidCorrections(read func(text string) *document) {
 	rounds := 0
 	for _, g := range d.errs {
 		if g.correction != nil {
@@ -74,7 +74,7 @@ func (d *document) verifyCorrections(read func(text string) *document) {
 		if reread.parseFailed {
 			return
 		}
-		blamed := d.attributeErrors(reread.errs)
+		blamed := d.blameErrorsOnCorrections(reread.errs)
 		for i, g := range d.errs {
 			if g.correction == nil || round >= len(g.correction.candidates) {
 				continue
@@ -134,11 +134,11 @@ func replaceWord(s, old, with string) string {
 	return s
 }
 
-// attributeErrors assigns each new error of the corrected file to the corrections that may have caused it. The
+// blameErrorsOnCorrections assigns each new error of the corrected file to the corrections that may have caused it. The
 // result is keyed by index in d.errs. An error within the value of a corrected key counts against that key. Any
 // other error counts against the corrections in the same mapping or, if there are none, against the corrected
 // keys that it mentions.
-func (d *document) attributeErrors(after []Diag) map[int]Diag {
+func (d *document) blameErrorsOnCorrections(after []Diag) map[int]Diag {
 	blamed := map[int]Diag{}
 	for _, e := range after {
 		if slices.ContainsFunc(d.errs, func(g Diag) bool { return g.Line == e.Line && g.Text == e.Text }) {
@@ -148,7 +148,7 @@ func (d *document) attributeErrors(after []Diag) map[int]Diag {
 			m := keyLinePattern.FindStringSubmatch(d.line(key))
 			return m != nil && slices.Contains(strings.Fields(e.Text), m[2])
 		}
-		for _, related := range []func(key, line int) bool{d.isWithin, d.isSiblingOrParent, mentions} {
+		for _, related := range []func(key, line int) bool{d.isLineWithinKey, d.isSiblingOrParent, mentions} {
 			found := false
 			for i, g := range d.errs {
 				if g.correction != nil && related(g.Line, e.Line) {
@@ -175,9 +175,9 @@ func (d *document) keyDepth(line int) int {
 	return len(code) - len(strings.TrimLeft(code, " -"))
 }
 
-// isWithin reports whether line is the line of a key or part of that key's value. Both arguments are line
+// isLineWithinKey reports whether line is the line of a key or part of that key's value. Both arguments are line
 // numbers.
-func (d *document) isWithin(key, line int) bool {
+func (d *document) isLineWithinKey(key, line int) bool {
 	for l := key + 1; l <= line; l++ {
 		if depth := d.keyDepth(l); depth >= 0 && depth <= d.keyDepth(key) {
 			return false
@@ -193,7 +193,7 @@ func (d *document) isSiblingOrParent(key, line int) bool {
 	for parent > 0 && (d.keyDepth(parent) < 0 || d.keyDepth(parent) >= d.keyDepth(key)) {
 		parent--
 	}
-	return line == parent || d.keyDepth(line) == d.keyDepth(key) && (parent == 0 || d.isWithin(parent, line))
+	return line == parent || d.keyDepth(line) == d.keyDepth(key) && (parent == 0 || d.isLineWithinKey(parent, line))
 }
 
 // explainWithdrawnCorrection returns the advice for error g when its correction would only lead to another
@@ -201,7 +201,7 @@ func (d *document) isSiblingOrParent(key, line int) bool {
 func (d *document) explainWithdrawnCorrection(g, obstacle Diag) string {
 	fix := fmt.Sprintf("the closest %s is '%s', but the file would still be invalid with it", g.correction.wordKind, g.correction.candidates[0])
 	// Under the corrected key, the message could quote a value that is currently redacted.
-	if !d.canShow(g.Line, d.line(g.Line)) || !d.canShow(obstacle.Line, d.line(obstacle.Line)) {
+	if !d.canDisplayLine(g.Line, d.line(g.Line)) || !d.canDisplayLine(obstacle.Line, d.line(obstacle.Line)) {
 		return fix
 	}
 	if fix += ": " + obstacle.Text; obstacle.Fix != "" && obstacle.correction == nil {

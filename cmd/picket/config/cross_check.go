@@ -35,7 +35,7 @@ func (r *clusterReader) crossCheck() {
 	r.checkReplicatedResources()
 	r.checkWatchdogs()
 	r.crossCheckResourceKinds()
-	r.checkClaims()
+	r.rejectSharedResources()
 	r.checkPingTargetsAreNotVIPs()
 	r.warnUnfencedNodes()
 }
@@ -112,10 +112,10 @@ func (r *clusterReader) warnUnfencedNodes() {
 	}
 }
 
-// checkClaims rejects two groups that use the same address, systemd unit or device, because the groups may run
+// rejectSharedResources rejects two groups that use the same address, systemd unit or device, because the groups may run
 // on different nodes. A "with" constraint does not make this safe, since the groups still start and stop
 // separately. Pairs of file systems are skipped here; the filesystem kind compares them by their disks.
-func (r *clusterReader) checkClaims() {
+func (r *clusterReader) rejectSharedResources() {
 	byClaim := map[string]claimantSample{}
 	for _, g := range r.cfg.Groups {
 		for i := range g.Resources {

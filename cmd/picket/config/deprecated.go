@@ -27,10 +27,12 @@ type Lost = MissedAddition
 // Deprecated: Use [FindMissedAdditions] instead.
 func Older(versions []Version, c Cluster) []MissedAddition { return FindMissedAdditions(versions, c) }
 
-// Missing is the former name of [MissingItems].
+// Missing is the former name of [RemovedGroupsAndResources].
 //
-// Deprecated: Use [MissingItems] instead.
-func Missing(from *state.Config, to *state.Config) []Thing { return MissingItems(from, to) }
+// Deprecated: Use [RemovedGroupsAndResources] instead.
+func Missing(from *state.Config, to *state.Config) []Thing {
+	return RemovedGroupsAndResources(from, to)
+}
 
 // Page is the former name of [Node.WebURL].
 //
@@ -63,3 +65,55 @@ func (c *Cluster) Allow(required map[ids.Resource]RequiredTimes) []string {
 //
 // Deprecated: Use [RemoveKillMargin] instead.
 func Unroomy(d time.Duration) time.Duration { return RemoveKillMargin(d) }
+
+// AtAlert is the former name of [Cluster.DiagAtAlert].
+//
+// Deprecated: Use [Cluster.DiagAtAlert] instead.
+func (c Cluster) AtAlert(id string) Diag { return c.DiagAtAlert(id) }
+
+// AtResource is the former name of [Cluster.DiagAtResource].
+//
+// Deprecated: Use [Cluster.DiagAtResource] instead.
+func (c Cluster) AtResource(r ids.Resource) Diag { return c.DiagAtResource(r) }
+
+// AtFence is the former name of [Cluster.DiagAtFenceDevice].
+//
+// Deprecated: Use [Cluster.DiagAtFenceDevice] instead.
+func (c Cluster) AtFence(n ids.Node, device string) Diag { return c.DiagAtFenceDevice(n, device) }
+
+// AtWatchdog is the former name of [Cluster.DiagAtWatchdog].
+//
+// Deprecated: Use [Cluster.DiagAtWatchdog] instead.
+func (c Cluster) AtWatchdog(n ids.Node) Diag { return c.DiagAtWatchdog(n) }
+
+// ParseStored is the former name of [ParseStoredCluster].
+//
+// Deprecated: Use [ParseStoredCluster] instead.
+func ParseStored(name string, data []byte) (Cluster, error) { return ParseStoredCluster(name, data) }
+
+// Head is the former name of [Diag.OneLine].
+//
+// Deprecated: Use [Diag.OneLine] instead.
+func (d Diag) Head() string { return d.OneLine() }
+
+// Externalise is the former name of [ExternalizePasswords].
+//
+// Deprecated: Use [ExternalizePasswords] instead.
+func Externalise(name string, c Cluster, dir string) (Cluster, []PasswordFile, error) {
+	return ExternalizePasswords(name, c, dir)
+}
+
+// SecretsOf is the former name of [FindSecrets].
+//
+// Deprecated: Use [FindSecrets] instead.
+func SecretsOf(text string) Secrets { return FindSecrets(text) }
+
+// CheckWatchdog is the former name of [CheckWatchdogSetting].
+//
+// Deprecated: Use [CheckWatchdogSetting] instead.
+func CheckWatchdog(s string) error { return CheckWatchdogSetting(s) }
+
+// CheckInterface is the former name of [CheckInterfaceName].
+//
+// Deprecated: Use [CheckInterfaceName] instead.
+func CheckInterface(name string) error { return CheckInterfaceName(name) }

@@ -28,8 +28,8 @@ type Diag struct {
 	correction *correction
 }
 
-// Head returns the one-line form of d: "FILE:LINE:COLUMN: text; fix".
-func (d Diag) Head() string {
+// OneLine returns the one-line form of d: "FILE:LINE:COLUMN: text; fix".
+func (d Diag) OneLine() string {
 	var b strings.Builder
 	b.WriteString(d.File)
 	if d.Line > 0 {
@@ -44,7 +44,7 @@ func (d Diag) Head() string {
 
 // String returns Head, followed by the source line, a marker under the column, and the corrected lines.
 func (d Diag) String() string {
-	out := d.Head() + d.formatSourceLine()
+	out := d.OneLine() + d.formatSourceLine()
 	switch n := len(d.Right); {
 	case n == 1:
 		out += fmt.Sprintf("\nreplace line %d with:", d.Line)
@@ -97,7 +97,7 @@ func (e *Errors) Error() string {
 func (e *Errors) Short() string {
 	var out []string
 	for _, d := range e.Diags {
-		out = append(out, d.Head())
+		out = append(out, d.OneLine())
 	}
 	return strings.Join(out, "\n")
 }
@@ -122,15 +122,15 @@ func (d *document) line(number int) string {
 	return d.lines[number-1]
 }
 
-// canShow reports whether text, as the content of the given line, is short enough to display and contains
+// canDisplayLine reports whether text, as the content of the given line, is short enough to display and contains
 // nothing to redact.
-func (d *document) canShow(line int, text string) bool {
+func (d *document) canDisplayLine(line int, text string) bool {
 	return len(text) <= maxShownLineLength && redactLine(text, d.line(line-1)) == text
 }
 
 // replacementLines returns text as a value for Diag.Right, or nil if text cannot be shown.
 func (d *document) replacementLines(line int, text string) []string {
-	if !d.canShow(line, text) {
+	if !d.canDisplayLine(line, text) {
 		return nil
 	}
 	return []string{text}

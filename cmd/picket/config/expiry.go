@@ -14,7 +14,7 @@ import (
 const proofExpiry = "expiry"
 
 // readProof reads a group's "proof" key, which allows failover without fencing. It only records the key's
-// position; applyExpiry applies the setting later.
+// position; applyExpiryProof applies the setting later.
 func (r *clusterReader) readProof(subject string, g ids.Group, f field) {
 	s, ok := r.readText(f, "proof of "+subject, proofExpiry)
 	if ok && s != proofExpiry {
@@ -25,10 +25,10 @@ func (r *clusterReader) readProof(subject string, g ids.Group, f field) {
 	r.astNodes["proof/"+string(g)] = f.key
 }
 
-// applyExpiry sets the lifetime of the virtual IPs and disk reservations in groups that have "proof: expiry".
+// applyExpiryProof sets the lifetime of the virtual IPs and disk reservations in groups that have "proof: expiry".
 // It marks the groups' other resources as able to run on two nodes at once, and rejects those that must never
 // do so.
-func (r *clusterReader) applyExpiry() {
+func (r *clusterReader) applyExpiryProof() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
 		at := r.astNodes["proof/"+string(g.Name)]
@@ -74,13 +74,13 @@ func (r *clusterReader) applyExpiry() {
 		r.warn(at, "",
 			"group %s has 'proof: expiry', so a paused virtual machine keeps the group's virtual IPs for up to %s after it resumes%s",
 			g.Name, r.cfg.Timing.AddressLifetime(), describeOverlap(overlapping, stateful, reserved))
-		r.warnLeaseOutlastsAddresses(g.Name)
+		r.warnIfLeaseOutlastsVIPs(g.Name)
 	}
 }
 
-// warnLeaseOutlastsAddresses warns if the file sets a long lease, because that does not extend the lifetime of
+// warnIfLeaseOutlastsVIPs warns if the file sets a long lease, because that does not extend the lifetime of
 // the group's expiring virtual IPs.
-func (r *clusterReader) warnLeaseOutlastsAddresses(g ids.Group) {
+func (r *clusterReader) warnIfLeaseOutlastsVIPs(g ids.Group) {
 	t := r.cfg.Timing
 	if at := r.timingASTNodes["lease"]; at != nil && t.Lease > 2*t.AddressLifetime() {
 		r.warn(at, "to keep them longer, increase 'grant_latency' under 'timing', which delays failover by the same amount",
@@ -133,18 +133,18 @@ var statefulPrograms = []string{
 
 // storesData reports whether a resource is known to write persistent data.
 func storesData(r *state.ResourceConfig) bool {
-	return r.Filesystem != nil || usesDiskDirectly(r) || hasProgramPrefix(r, statefulPrograms)
+	return r.Filesystem != nil || usesDiskDirectly(r) || programNameHasPrefix(r, statefulPrograms)
 }
 
 // usesDiskDirectly reports whether a resource is known to use a device of its own or to be one of
 // directDiskPrograms.
 func usesDiskDirectly(r *state.ResourceConfig) bool {
-	return r.Device() != "" || hasProgramPrefix(r, directDiskPrograms)
+	return r.Device() != "" || programNameHasPrefix(r, directDiskPrograms)
 }
 
-// hasProgramPrefix reports whether the name of a resource's unit, script or agent starts with one of the
+// programNameHasPrefix reports whether the name of a resource's unit, script or agent starts with one of the
 // lowercase prefixes, ignoring case.
-func hasProgramPrefix(r *state.ResourceConfig, prefixes []string) bool {
+func programNameHasPrefix(r *state.ResourceConfig, prefixes []string) bool {
 	name := ""
 	switch {
 	case r.Systemd != nil:

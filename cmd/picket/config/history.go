@@ -34,10 +34,10 @@ func (t Thing) String() string {
 	return fmt.Sprintf("resource %s of group %s", t.Resource, t.Group)
 }
 
-// MissingItems lists the groups that are in from but not in to, and the resources that are missing from groups
+// RemovedGroupsAndResources lists the groups that are in from but not in to, and the resources that are missing from groups
 // that exist in both. A resource that was replaced by another of the same kind counts as changed, not as
 // missing.
-func MissingItems(from, to *state.Config) (out []Thing) {
+func RemovedGroupsAndResources(from, to *state.Config) (out []Thing) {
 	for i := range from.Groups {
 		g := &from.Groups[i]
 		other := to.Group(g.Name)
@@ -78,20 +78,20 @@ func FindMissedAdditions(versions []Version, c Cluster) (out []MissedAddition) {
 		return nil
 	}
 	parse := func(v Version) *state.Config {
-		x, err := ParseStored("", []byte(v.Source))
+		x, err := ParseStoredCluster("", []byte(v.Source))
 		if err != nil {
 			return &state.Config{}
 		}
 		return &x.Config
 	}
 	current := versions[len(versions)-1]
-	missing := MissingItems(parse(current), &c.Config)
+	missing := RemovedGroupsAndResources(parse(current), &c.Config)
 	for i := len(versions) - 2; i >= 0 && len(missing) > 0; i-- {
 		if versions[i].Source == "" {
 			break // The text of this revision is no longer stored.
 		}
 		before := parse(versions[i])
-		sawChanges := !lacksNewLines(versions[i].Source, current.Source, c.Config.Source)
+		sawChanges := !lacksAllAddedLines(versions[i].Source, current.Source, c.Config.Source)
 		missing = slices.DeleteFunc(missing, func(t Thing) bool {
 			g := before.Group(t.Group)
 			has := g != nil && (t.Resource == "" ||
@@ -105,8 +105,8 @@ func FindMissedAdditions(versions []Version, c Cluster) (out []MissedAddition) {
 	return out
 }
 
-// lacksNewLines reports whether text contains none of the lines that were added between before and current.
-func lacksNewLines(before, current, text string) bool {
+// lacksAllAddedLines reports whether text contains none of the lines that were added between before and current.
+func lacksAllAddedLines(before, current, text string) bool {
 	lines := func(s string) map[string]bool {
 		out := map[string]bool{}
 		for l := range strings.Lines(s) {

@@ -162,7 +162,7 @@ func chooseBlock(open []*layoutBlock, r *layoutRow, later []*layoutRow) int {
 	for i, b := range slices.Backward(open) {
 		// A deeper block can hold r, and the next row continues that block.
 		insideDeeperBlock := best >= 0 && len(later) > 0 && open[best].columnDistance(later[0]) == 0
-		if b.columnDistance(r) == 0 && b.defersToReader(r) && !insideDeeperBlock {
+		if b.columnDistance(r) == 0 && b.isDuplicateOrMisspelledKey(r) && !insideDeeperBlock {
 			return -1
 		}
 		if penalty, fits := b.canHold(r, later); fits {
@@ -180,9 +180,9 @@ func chooseBlock(open []*layoutBlock, r *layoutRow, later []*layoutRow) int {
 	return best
 }
 
-// defersToReader reports whether the ordinary reader has a better message for r, which is aligned with b. That
+// isDuplicateOrMisspelledKey reports whether the ordinary reader has a better message for r, which is aligned with b. That
 // is the case if r's key duplicates a key in b or is a misspelling of a key that b allows.
-func (b *layoutBlock) defersToReader(r *layoutRow) bool {
+func (b *layoutBlock) isDuplicateOrMisspelledKey(r *layoutRow) bool {
 	switch {
 	case r.key == "" || !r.isWellFormedKey():
 		return false
@@ -322,9 +322,9 @@ const (
 	maxCandidateColumns = 8
 )
 
-// arrange returns the column for b that explains its rows with the fewest mistakes. parent is the column of the
+// bestArrangement returns the column for b that explains its rows with the fewest mistakes. parent is the column of the
 // parent's key. A nil block has no cost.
-func (b *layoutBlock) arrange(parent int) arrangement {
+func (b *layoutBlock) bestArrangement(parent int) arrangement {
 	if b == nil || len(b.rows) == 0 {
 		return arrangement{}
 	}
@@ -377,7 +377,7 @@ func (b *layoutBlock) costAt(column, moved int) int {
 		default:
 			cost += misplacedRowCost
 		}
-		cost += r.child.arrange(column + key).cost
+		cost += r.child.bestArrangement(column + key).cost
 	}
 	return cost + shiftCost
 }
@@ -388,7 +388,7 @@ func (b *layoutBlock) assignIndents(parent int) {
 	if b == nil {
 		return
 	}
-	column := b.arrange(parent).column
+	column := b.bestArrangement(parent).column
 	for _, r := range b.rows {
 		begin, key := r.offsets()
 		r.wantIndent = column + begin

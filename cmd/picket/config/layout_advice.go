@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// explainLayoutErrors replaces errors that result from missing colons, dashes or wrong indentation with errors
+// replaceWithLayoutErrors replaces errors that result from missing colons, dashes or wrong indentation with errors
 // that name the cause. It corrects the layout and parses the result with read. The errors are replaced only if
 // the corrected text is valid YAML and either the original was not, or at least one error has disappeared and
 // no corrected line has an error. Errors on other lines are reported along with the causes.
-func (d *document) explainLayoutErrors(top *schema, read func(text string) *document) {
+func (d *document) replaceWithLayoutErrors(top *schema, read func(text string) *document) {
 	rows := scanRows(d.lines)
 	assignBlocks(rows, top).assignIndents(-2)
 	corrected := slices.Clone(d.lines)
@@ -45,7 +45,7 @@ func (d *document) explainLayoutErrors(top *schema, read func(text string) *docu
 func (d *document) failConsecutiveRows(rows []*layoutRow, corrected []string) int {
 	r := rows[0]
 	n := 0
-	for n < len(rows) && rows[n].number == r.number+n && d.canShow(r.number+n, corrected[r.number+n-1]) {
+	for n < len(rows) && rows[n].number == r.number+n && d.canDisplayLine(r.number+n, corrected[r.number+n-1]) {
 		n++
 	}
 	problem, fix := r.describeFault()

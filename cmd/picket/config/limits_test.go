@@ -187,14 +187,14 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestStoredFiles checks that ParseStored accepts a configuration from an older version that exceeds the
+// TestStoredFiles checks that ParseStoredCluster accepts a configuration from an older version that exceeds the
 // current limits on totals.
 func TestStoredFiles(t *testing.T) {
 	for _, text := range []string{clusterFileWithVIPs(2, 32, MaxResources), clusterFileWithConstraintRefs(MaxConstraintRefs + 1)} {
 		if _, err := ParseCluster("c.yaml", []byte(text)); err == nil {
 			t.Error("ParseCluster accepted a new configuration that exceeds a limit")
 		}
-		if _, err := ParseStored("c.yaml", []byte(text)); err != nil {
+		if _, err := ParseStoredCluster("c.yaml", []byte(text)); err != nil {
 			t.Error(err)
 		}
 	}

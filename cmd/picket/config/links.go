@@ -95,13 +95,13 @@ func CheckLinks(links []Link) error {
 }
 
 func checkLink(l Link) error {
-	if err := CheckInterface(l.Interface); err != nil {
+	if err := CheckInterfaceName(l.Interface); err != nil {
 		return err
 	}
 	if !l.Addr.IsValid() {
 		return fmt.Errorf("link %s has no address", l.Interface)
 	}
-	if err := CheckPeer(l.Addr); err != nil {
+	if err := CheckPeerAddr(l.Addr); err != nil {
 		return fmt.Errorf("link %s: %w", l.Interface, err)
 	}
 	return nil
@@ -121,10 +121,10 @@ func explainLinkLocal(a netip.Addr) string {
 		a)
 }
 
-// CheckInterface returns an error if name is not a valid network interface name. As in the kernel's
+// CheckInterfaceName returns an error if name is not a valid network interface name. As in the kernel's
 // dev_valid_name, a name has 1 to 15 bytes, is not "." or "..", and contains no space, '/' or ':'. Control
 // characters, non-ASCII characters, '=', '@' and '%' are rejected as well.
-func CheckInterface(name string) error {
+func CheckInterfaceName(name string) error {
 	switch {
 	case name == "":
 		return fmt.Errorf("the interface name is empty: specify an interface such as eth0")

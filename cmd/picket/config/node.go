@@ -121,8 +121,8 @@ func ParseNode(name string, data []byte) (Node, error) {
 	n, d := readNode(name, data)
 	if len(d.errs) > 0 {
 		read := func(text string) *document { _, reread := readNode(name, []byte(text)); return reread }
-		d.explainLayoutErrors(nodeFileSchema, read)
-		d.verifyCorrections(read)
+		d.replaceWithLayoutErrors(nodeFileSchema, read)
+		d.withdrawInvalidCorrections(read)
 		return Node{}, d.err()
 	}
 	return n, nil
@@ -236,7 +236,7 @@ func checkNodeValue(key, s string) error {
 			return fmt.Errorf("invalid realtime setting '%s': use auto or off", clip(s))
 		}
 	case "watchdog":
-		return CheckWatchdog(s)
+		return CheckWatchdogSetting(s)
 	case "log_level":
 		for _, l := range logLevels {
 			if l == s {
@@ -327,9 +327,9 @@ func (d *document) readLinks(f field) []Link {
 	return out
 }
 
-// CheckWatchdog returns an error if s is not a valid value for [Node.Watchdog]. It does not check that the
+// CheckWatchdogSetting returns an error if s is not a valid value for [Node.Watchdog]. It does not check that the
 // device exists, because its driver may be loaded later.
-func CheckWatchdog(s string) error {
+func CheckWatchdogSetting(s string) error {
 	if s == WatchdogAuto || s == WatchdogOff || watchdogPathPattern.MatchString(s) {
 		return nil
 	}
@@ -365,7 +365,7 @@ func (n Node) Check() error {
 		return err
 	}
 	for _, a := range n.Peers {
-		if err := CheckPeer(a); err != nil {
+		if err := CheckPeerAddr(a); err != nil {
 			return fmt.Errorf("peers: %w", err)
 		}
 	}

@@ -36,7 +36,7 @@ func (d *document) readPeers(f field) []netip.Addr {
 			d.fail(item, clusterfile.SuggestAddrFix(s, "write "+example), "'%s' is not an IP address", clip(s))
 			continue
 		}
-		if err := CheckPeer(a.Unmap()); err != nil {
+		if err := CheckPeerAddr(a.Unmap()); err != nil {
 			d.fail(item, "write "+example, "%s", err)
 		}
 		out = append(out, a.Unmap())
@@ -44,8 +44,8 @@ func (d *document) readPeers(f field) []netip.Addr {
 	return out
 }
 
-// CheckPeer returns an error if a cannot be the address of a node.
-func CheckPeer(a netip.Addr) error {
+// CheckPeerAddr returns an error if a cannot be the address of a node.
+func CheckPeerAddr(a netip.Addr) error {
 	switch {
 	case !a.IsValid():
 		return errors.New("the address is missing")

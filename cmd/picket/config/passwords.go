@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// PasswordFile describes a file that must be created to hold a password that [Externalise] removed from a
+// PasswordFile describes a file that must be created to hold a password that [ExternalizePasswords] removed from a
 // cluster configuration.
 type PasswordFile struct {
 	Path string // DIR/NODE.DEVICE.bmc for ipmitool, otherwise DIR/NODE.DEVICE.KEY
@@ -32,13 +32,13 @@ func (p PasswordFile) String() string { return p.Path }
 // GoString returns only the path, so that %#v does not print the password.
 func (p PasswordFile) GoString() string { return p.Path }
 
-// Externalise replaces every inline password in c with a reference to a separate file in dir, which must be an
+// ExternalizePasswords replaces every inline password in c with a reference to a separate file in dir, which must be an
 // absolute path. "-P" becomes "-f PATH", and a key such as "password" becomes "password_file". It returns the
 // rewritten configuration and the files that the caller must create; it writes nothing itself.
 //
 // Externalise parses the rewritten text and verifies that it differs from c only in where the passwords are
 // stored. If it cannot rewrite the text safely, the error explains what to change by hand.
-func Externalise(name string, c Cluster, dir string) (Cluster, []PasswordFile, error) {
+func ExternalizePasswords(name string, c Cluster, dir string) (Cluster, []PasswordFile, error) {
 	if len(c.Secrets) == 0 {
 		return c, nil, nil
 	}

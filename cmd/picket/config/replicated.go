@@ -29,13 +29,13 @@ func (r *clusterReader) readClone(f field, res *state.ResourceConfig) {
 	shared := strings.Contains(res.Device(), ":/") || strings.HasPrefix(res.Device(), "//")
 	switch {
 	case !r.readBool(f, "clone"), res.Copies == state.Promoted && res.OCF != nil:
-	case res.IP != nil || hasProgramPrefix(res, addressPrograms):
+	case res.IP != nil || programNameHasPrefix(res, addressPrograms):
 		r.fail(f.key, r.adviceToRemove(f)+"; to keep the virtual IP on a node where a service is healthy, "+cloneHint, "a virtual IP runs on one node and cannot be a clone")
 	case res.Copies != "":
 		r.fail(f.key, r.adviceToRemove(f), "%s already runs on every node of its group without 'clone'", res.ID)
 	case res.Filesystem != nil && shared:
 		r.fail(f.key, "mount it through /etc/fstab, or clone 'ocf: heartbeat:Filesystem'", "a resource of kind 'filesystem' cannot be a clone")
-	case res.Systemd == nil && hasProgramPrefix(res, exclusiveDiskPrograms) && !shared:
+	case res.Systemd == nil && programNameHasPrefix(res, exclusiveDiskPrograms) && !shared:
 		r.fail(f.key, r.adviceToRemove(f), "%s cannot be a clone, because using it on two nodes would destroy its data", res.ID)
 	default:
 		res.Copies = state.Cloned

@@ -34,16 +34,16 @@ type SecretValue struct {
 // ipmiPasswordFilePattern matches ipmitool's -f option and captures the path of the password file.
 var ipmiPasswordFilePattern = regexp.MustCompile(`(?:^|\s)-f\s*(?:["'](/[^"']+)|(/\S+))`)
 
-// SecretsOf returns the secrets in the text of a cluster or node configuration. It recognizes them by key names
+// FindSecrets returns the secrets in the text of a cluster or node configuration. It recognizes them by key names
 // and patterns, so it also works on a file that this version or this machine would reject, and on unknown kinds
 // of resources or devices.
-func SecretsOf(text string) (s Secrets) {
+func FindSecrets(text string) (s Secrets) {
 	_, s.Files = redact.FindByPattern(text) // This also finds the files that comments mention.
 	d := &document{}
 	if _, root := d.parse([]byte(text), state.MaxConfigSource, func(string) (any, error) { return nil, nil }); root != nil {
 		s.collect(d, root, nil)
 	}
-	if c, err := ParseStored("", []byte(text)); err == nil {
+	if c, err := ParseStoredCluster("", []byte(text)); err == nil {
 		for _, n := range c.Config.Nodes {
 			for _, f := range n.Fence {
 				s.Files = append(s.Files, devices.InfoOf(f).Secrets...)

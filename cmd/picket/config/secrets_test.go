@@ -11,7 +11,7 @@ import (
 )
 
 // TestEveryKeyIsClassifiedForSecrets requires anyone who adds a kind or a key to declare here whether it can
-// contain or refer to a secret. If it can, SecretsOf must find the file /canary or the value "canary" in each
+// contain or refer to a secret. If it can, FindSecrets must find the file /canary or the value "canary" in each
 // example, and TestSupport in package node needs a canary for it too.
 func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
@@ -46,7 +46,7 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 			t.Errorf("key %s is not classified: add it to examples if it can contain or refer to a secret, otherwise to harmless", key)
 		}
 		for _, value := range examples[key] {
-			s := SecretsOf("list:\n  - " + key + ": " + value + "\n")
+			s := FindSecrets("list:\n  - " + key + ": " + value + "\n")
 			if !slices.Contains(s.Files, "/canary") && !slices.ContainsFunc(s.Values, func(v SecretValue) bool { return strings.HasSuffix(v.Text, "canary") }) {
 				t.Errorf("SecretsOf did not find the secret in %s: %s; got %+v", key, value, s)
 			}
@@ -87,7 +87,7 @@ func TestSecretWebhookURLs(t *testing.T) {
 }
 
 // TestSecretHeaderOverHTTP checks that a new file may not send a secret header over plain HTTP, that both
-// suggested fixes work, and that ParseStored still accepts such a file.
+// suggested fixes work, and that ParseStoredCluster still accepts such a file.
 func TestSecretHeaderOverHTTP(t *testing.T) {
 	file := func(address string) []byte {
 		return []byte(fillTemplate("top", "alerts:\n  - webhook: {url: '"+address+"', header_file: /etc/picket/hook}"))
@@ -96,7 +96,7 @@ func TestSecretHeaderOverHTTP(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "c.yaml:3:20: the secret header would be sent to example.org unencrypted; use an https address") {
 		t.Error(err)
 	}
-	if c, err := ParseStored("c.yaml", file("http://example.org/hook")); err != nil || len(c.Config.Alerts) != 1 {
+	if c, err := ParseStoredCluster("c.yaml", file("http://example.org/hook")); err != nil || len(c.Config.Alerts) != 1 {
 		t.Error(err)
 	}
 	for _, address := range []string{"https://example.org/hook", "http://localhost:8080/hook", "http://[::1]/hook"} {

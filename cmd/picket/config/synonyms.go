@@ -49,9 +49,9 @@ var keySynonyms = []struct {
 const noCustomChecksAdvice = "picket has no key for a custom health check, because it checks each resource according to its kind; " +
 	"the 'monitor' key of a resource only sets the interval and the timeout"
 
-// isCustomCheck reports whether f tries to define a custom health check, as other programs allow, rather than
+// isCustomHealthCheck reports whether f tries to define a custom health check, as other programs allow, rather than
 // to set the timing of the built-in check.
-func isCustomCheck(f field) bool {
+func isCustomHealthCheck(f field) bool {
 	if !slices.Contains([]string{"check", "checks", "health_check", "healthcheck"}, normalizeKey(f.name)) {
 		return false
 	}
@@ -113,8 +113,8 @@ var foreignSettings = []foreignSetting{
 	{"keepalived", []string{"vrrp_instance"}, "a virtual IP is a resource of a group, such as " + ipResourceExample},
 }
 
-// findForeignSetting returns the setting of another cluster manager that word names, or nil.
-func findForeignSetting(word string) *foreignSetting {
+// findOtherManagerSetting returns the setting of another cluster manager that word names, or nil.
+func findOtherManagerSetting(word string) *foreignSetting {
 	word = normalizeKey(word)
 	if i := slices.IndexFunc(foreignSettings, func(s foreignSetting) bool { return slices.Contains(s.words, word) }); i >= 0 {
 		return &foreignSettings[i]

@@ -105,7 +105,7 @@ func (d *document) diagnoseLine(number int) syntaxHint {
 		return syntaxHint{number, 1 + utf8.RuneCountInString(l[:at]), problem, fix}
 	}
 	if m := rowKeyPattern.FindStringSubmatch(strings.TrimSpace(l)); m != nil && !strings.Contains(m[2], ":") {
-		if s := findForeignSetting(m[1]); s != nil {
+		if s := findOtherManagerSetting(m[1]); s != nil {
 			return found(strings.Index(l, m[1]), fmt.Sprintf("'%s' is a setting of %s", m[1], s.product), removeThisLine+": "+s.advice)
 		}
 	}

@@ -12,13 +12,13 @@ import (
 // marginPattern matches the margin of a line: its indentation and any list dashes.
 var marginPattern = regexp.MustCompile(`^[ \t]*(?:-[ \t]+)*`)
 
-// expandMarginTabs replaces tabs in the margin, which YAML forbids, with the spaces that an editor would
+// expandIndentTabs replaces tabs in the margin, which YAML forbids, with the spaces that an editor would
 // display. It tries tab widths of 2, 4 and 8, and uses validate to parse each result.
 //
 // The tabs are expanded if all widths that produce a valid file produce the same value. If no width produces a
 // valid file but all that parse give the same structure, that structure is used, so that the file's real errors
 // are reported. Otherwise text is returned unchanged, and checkLines rejects the tabs.
-func (d *document) expandMarginTabs(text string, validate func(string) (any, error)) string {
+func (d *document) expandIndentTabs(text string, validate func(string) (any, error)) string {
 	first := slices.IndexFunc(d.lines, func(l string) bool {
 		return strings.Contains(marginPattern.FindString(l), "\t") && strings.TrimSpace(l) != ""
 	})

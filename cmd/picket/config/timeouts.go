@@ -61,11 +61,11 @@ func (c *Cluster) warnIfTooShort(r state.ResourceConfig, key string, have, need 
 	if have >= need {
 		return nil
 	}
-	at := c.AtResource(r.ID)
+	at := c.DiagAtResource(r.ID)
 	at.Text = fmt.Sprintf("the %s of %s is %s, but the agent recommends at least %s; an operation that exceeds the timeout is killed",
 		key, r.ID, formatDuration(have), formatDuration(need))
 	at.Fix = "remove the key, or write '" + key + ": " + formatDuration(addKillMargin(need)) + "'"
-	return []string{at.Head()}
+	return []string{at.OneLine()}
 }
 
 // fillUnsetTimeouts sets the unset timeouts and monitor intervals of g and its resources from required.

@@ -61,7 +61,7 @@ func (r *clusterReader) readTiming(top map[string]field) {
 		return
 	}
 	if err := state.CheckTiming(r.cfg.Timing); err != nil {
-		r.fail(findValueInMessage(err.Error(), at), "change one of the two values, or replace your custom values with a profile such as 'timing: fast'", "%s", err)
+		r.fail(findNodeForTimingError(err.Error(), at), "change one of the two values, or replace your custom values with a profile such as 'timing: fast'", "%s", err)
 	}
 }
 
@@ -94,10 +94,10 @@ func (r *clusterReader) readDurations(fields []field, subject string, m map[stri
 	}
 }
 
-// findValueInMessage chooses the syntax node at which to report msg, an error about inconsistent durations. at
+// findNodeForTimingError chooses the syntax node at which to report msg, an error about inconsistent durations. at
 // holds the nodes of the keys that the file specifies. The function prefers a value whose key msg mentions,
 // then any other value, and then the section itself.
-func findValueInMessage(msg string, at map[string]ast.Node) ast.Node {
+func findNodeForTimingError(msg string, at map[string]ast.Node) ast.Node {
 	spaced := strings.ReplaceAll(msg, "_", " ")
 	var names []string
 	for n := range at {

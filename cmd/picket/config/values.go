@@ -133,9 +133,9 @@ func (d *document) checkKey(f field, subject string, k keySet) bool {
 		suggestable = k.suggestable
 	}
 	unknown := fmt.Sprintf("unknown key '%s' in %s", redactAndClip(f.name), subject)
-	setting, kind, intended := findForeignSetting(f.name), guessKindFromKeys(f.val), resolveSynonym(f.name, suggestable)
+	setting, kind, intended := findOtherManagerSetting(f.name), guessKindFromKeys(f.val), resolveSynonym(f.name, suggestable)
 	switch {
-	case !d.isNodeFile && isCustomCheck(f):
+	case !d.isNodeFile && isCustomHealthCheck(f):
 		d.fail(f.key, d.adviceToRemove(f)+": "+noCustomChecksAdvice, "%s", unknown)
 	case intended != "":
 		d.failMisnamedKey(f, intended, "write '%s' instead", unknown)
@@ -445,9 +445,9 @@ func (d *document) readInterfaceName(f field) string {
 		return ""
 	}
 	s = strings.TrimSpace(s)
-	if err := CheckInterface(s); err != nil {
+	if err := CheckInterfaceName(s); err != nil {
 		fix := ""
-		if nic, _, alias := strings.Cut(s, ":"); alias && CheckInterface(nic) == nil {
+		if nic, _, alias := strings.Cut(s, ":"); alias && CheckInterfaceName(nic) == nil {
 			fix = "write " + nic + ": picket does not use interface aliases"
 		}
 		d.fail(f.val, fix, "%s", err)

@@ -56,7 +56,7 @@ func (d *document) parse(data []byte, limit int, validate func(string) (any, err
 		d.failAt(0, 0, "", "the file is larger than the maximum of %d bytes", limit)
 		return "", nil
 	}
-	text = d.expandMarginTabs(text, validate)
+	text = d.expandIndentTabs(text, validate)
 	return text, d.parseTree(text)
 }
 

@@ -114,7 +114,7 @@ func (f *Facts) queryDaemon(ctx context.Context, c *control.Client) {
 	if text.Source == "" {
 		return
 	}
-	cl, err := config.ParseStored("current cluster configuration", []byte(text.Source))
+	cl, err := config.ParseStoredCluster("current cluster configuration", []byte(text.Source))
 	if err != nil {
 		f.NoFence = "this version cannot parse the current cluster configuration: " + firstLine(err.Error())
 		f.NoService = f.NoFence

@@ -113,7 +113,7 @@ func (r *redactor) listDir(dir string) (paths []string) {
 // learnConfig learns the secrets that a cluster or node configuration contains or refers to, including those in
 // comments.
 func (r *redactor) learnConfig(what, text string) {
-	s := config.SecretsOf(text)
+	s := config.FindSecrets(text)
 	for _, f := range s.Files {
 		r.learnSecretFile(f)
 	}

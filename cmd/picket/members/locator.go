@@ -205,7 +205,7 @@ func (l *Locator) receiveAnnouncement(from ids.Node, body []byte) error {
 		return fmt.Errorf("the addresses of %s are invalid: %w", from, err)
 	}
 	a.Links = LinkAddrs(links)
-	a.Others = slices.DeleteFunc(a.Others, func(x netip.Addr) bool { return config.CheckPeer(x) != nil })
+	a.Others = slices.DeleteFunc(a.Others, func(x netip.Addr) bool { return config.CheckPeerAddr(x) != nil })
 	a.Others = a.Others[:min(len(a.Others), maxAddressHints)]
 	l.recordAnnouncement(from, a)
 	return nil

@@ -34,12 +34,12 @@ func (e examineResults) reportAlertProblems(c config.Cluster, v *examineReport) 
 			}
 		}
 		for _, text := range slices.Sorted(maps.Keys(nodesByText)) {
-			at := c.AtAlert(t.ID)
-			if at.Text = formatOnNodes(nodesByText[text]) + ": " + text; !slices.Contains(v.warnings, at.Head()) {
-				v.warnings = append(v.warnings, at.Head())
+			at := c.DiagAtAlert(t.ID)
+			if at.Text = formatOnNodes(nodesByText[text]) + ": " + text; !slices.Contains(v.warnings, at.OneLine()) {
+				v.warnings = append(v.warnings, at.OneLine())
 			}
 			if text == state.PlaintextHeaderWarning {
-				v.refusals = append(v.refusals, at.Head())
+				v.refusals = append(v.refusals, at.OneLine())
 			}
 		}
 	}

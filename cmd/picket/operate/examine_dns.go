@@ -69,13 +69,13 @@ func (e examineResults) reportDNSDependency(c config.Cluster, v *examineReport) 
 			if len(clients) == 0 {
 				continue
 			}
-			at := c.AtResource(r.ID)
+			at := c.DiagAtResource(r.ID)
 			at.Text = fmt.Sprintf("%s: this virtual IP is the DNS server, and fence devices are specified by host name (%s); while group %s is down, picket uses their last known addresses", formatOnNodes(clients), joinTruncated(slices.Sorted(maps.Keys(affected))), g.Name)
 			if unusable := slices.DeleteFunc(slices.Clone(uncached), func(s string) bool { return !affected[s] }); len(unusable) > 0 {
 				at.Text += ", and these cannot be used at all: " + joinTruncated(unusable)
 			}
 			at.Fix = "specify the fence devices by IP address"
-			v.warnings = append(v.warnings, at.Head())
+			v.warnings = append(v.warnings, at.OneLine())
 		}
 	}
 }

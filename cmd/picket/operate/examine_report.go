@@ -34,19 +34,19 @@ func (e examineResults) buildReport(c config.Cluster, old state.Config) examineR
 		oldGroup, blocked, causes := enabledGroup(old, g.Name), map[ids.Node]bool{}, []string{}
 		for i, r := range g.Resources {
 			for _, f := range e.resourceFindings(&c.Config, g, i) {
-				line := f.summary(c.AtResource(r.ID), g.Name)
+				line := f.summary(c.DiagAtResource(r.ID), g.Name)
 				if f.providedBy != "" || enabledGroup(c.Config, g.Name) == nil {
 					v.notes = append(v.notes, line)
 					continue
 				}
-				v.addFinding(line, f, control.Finding{Group: string(g.Name), Resource: string(r.ID), Line: c.AtResource(r.ID).Line})
+				v.addFinding(line, f, control.Finding{Group: string(g.Name), Resource: string(r.ID), Line: c.DiagAtResource(r.ID).Line})
 				if f.sameIdentity && slices.ContainsFunc(f.nodes, func(n ids.Node) bool { return !hadResource(oldGroup, n, r) }) {
-					v.refusals = append(v.refusals, fmt.Sprintf("group %s is not safe: %s", g.Name, f.diagnostic(c.AtResource(r.ID)).Head()))
+					v.refusals = append(v.refusals, fmt.Sprintf("group %s is not safe: %s", g.Name, f.diagnostic(c.DiagAtResource(r.ID)).OneLine()))
 				}
 				if !f.obstacle.Sure {
 					continue
 				}
-				causes = append(causes, f.diagnostic(c.AtResource(r.ID)).Head())
+				causes = append(causes, f.diagnostic(c.DiagAtResource(r.ID)).OneLine())
 				for _, n := range f.nodes {
 					blocked[n] = blocked[n] || !hadResource(oldGroup, n, r)
 				}
@@ -179,7 +179,7 @@ func (f finding) summary(diag config.Diag, g ids.Group) string {
 	default:
 		diag.Fix = fmt.Sprintf("group %s might fail to start there", g)
 	}
-	return diag.Head()
+	return diag.OneLine()
 }
 
 // addFinding adds line as a warning or a note, and records a copy of about for each node of f.
@@ -204,7 +204,7 @@ func (v *examineReport) addFinding(line string, f finding, about control.Finding
 func (e examineResults) reportUnusableFenceDevices(c config.Cluster, v *examineReport) {
 	for _, x := range c.Config.Nodes {
 		for _, d := range x.Fence {
-			key, at := (nodeFenceDevice{x.Name, d}).key(), c.AtFence(x.Name, d.ID)
+			key, at := (nodeFenceDevice{x.Name, d}).key(), c.DiagAtFenceDevice(x.Name, d.ID)
 			nodesByText := map[string][]ids.Node{}
 			for _, n := range slices.Sorted(maps.Keys(e.responses)) {
 				if text := e.responses[n].Fence[key]; text != "" {
@@ -216,7 +216,7 @@ func (e examineResults) reportUnusableFenceDevices(c config.Cluster, v *examineR
 			for _, text := range slices.Sorted(maps.Keys(nodesByText)) {
 				at.Text = fmt.Sprintf("%s: %s", formatOnNodes(nodesByText[text]), strings.Replace(text, " on this node", "", 1))
 				at.Fix = fmt.Sprintf("%s cannot be fenced from there", x.Name)
-				v.warnings = append(v.warnings, at.Head())
+				v.warnings = append(v.warnings, at.OneLine())
 			}
 		}
 	}

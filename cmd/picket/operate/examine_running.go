@@ -72,10 +72,10 @@ func (e examineResults) findExternallyStartedGroups(c config.Cluster, s state.St
 		}
 		if c.Config.StartDisabledBy(gc.Name) != "" {
 			for _, x := range e.runningInstances(gc, list) {
-				d := c.AtResource(ids.Resource(x.resources[0]))
+				d := c.DiagAtResource(ids.Resource(x.resources[0]))
 				d.Text = fmt.Sprintf("group %s is configured to stay stopped, but %s is running on %s", gc.Name, strings.Join(x.resources, ", "), x.node)
 				d.Fix = "picket did not start it and will not stop it, so stop it manually if it must not run"
-				v.warnings = append(v.warnings, d.Head())
+				v.warnings = append(v.warnings, d.OneLine())
 			}
 			continue
 		}
@@ -85,9 +85,9 @@ func (e examineResults) findExternallyStartedGroups(c config.Cluster, s state.St
 			out[gc.Name] = node
 		}
 		if conflict != nil {
-			d := c.AtResource(list[0].ID)
+			d := c.DiagAtResource(list[0].ID)
 			d.Text, d.Fix = conflict.text, conflict.fix
-			v.refusals = append(v.refusals, d.Head())
+			v.refusals = append(v.refusals, d.OneLine())
 		}
 	}
 	return out
@@ -178,10 +178,10 @@ func (e examineResults) noteUnknownRunState(c config.Cluster, gc state.GroupConf
 			}
 		}
 		if len(on) > 0 {
-			d := c.AtResource(r.ID)
+			d := c.DiagAtResource(r.ID)
 			d.Text = formatOnNodes(on) + ": picket cannot tell whether the resource is already running"
 			d.Fix = "if it is, stop it before the cluster starts it elsewhere"
-			v.notes = append(v.notes, d.Head())
+			v.notes = append(v.notes, d.OneLine())
 		}
 	}
 }

@@ -43,19 +43,19 @@ func (e examineResults) reportMissingWatchdogs(c config.Cluster, v *examineRepor
 		if why := e.responses[nc.Name].Watchdog; nc.Watchdog != nil && why != nil && *why != "" {
 			nodesByCause[*why] = append(nodesByCause[*why], nc.Name)
 			v.findings = append(v.findings, control.Finding{
-				Node: string(nc.Name), Kind: control.FindingFence, Device: "watchdog", Line: c.AtWatchdog(nc.Name).Line, Text: *why,
+				Node: string(nc.Name), Kind: control.FindingFence, Device: "watchdog", Line: c.DiagAtWatchdog(nc.Name).Line, Text: *why,
 			})
 		}
 	}
 	out := map[ids.Node]string{}
 	for _, why := range slices.Sorted(maps.Keys(nodesByCause)) {
 		nodes := nodesByCause[why]
-		at := c.AtWatchdog(nodes[0])
+		at := c.DiagAtWatchdog(nodes[0])
 		at.Text = fmt.Sprintf("%s: %s", formatOnNodes(nodes), why)
 		at.Fix = "or remove the watchdog from the node's 'fence:' list, because a node whose watchdog is missing cannot run groups"
-		v.warnings = append(v.warnings, at.Head())
+		v.warnings = append(v.warnings, at.OneLine())
 		for _, n := range nodes {
-			out[n] = at.Head()
+			out[n] = at.OneLine()
 		}
 	}
 	return out

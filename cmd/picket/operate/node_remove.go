@@ -97,7 +97,7 @@ func secretLocations(s state.State) (files, inline []string) {
 		texts = append(texts, s.History[n-2].Source)
 	}
 	for _, text := range texts {
-		secrets := config.SecretsOf(text)
+		secrets := config.FindSecrets(text)
 		files = append(files, secrets.Files...)
 		for _, v := range secrets.Values {
 			inline = append(inline, strings.Join(v.Keys, "."))

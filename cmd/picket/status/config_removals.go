@@ -43,12 +43,12 @@ func findRemovals(s *state.State) (out []removal) {
 	for i := len(s.History) - 1; i > 0; i-- {
 		older, _ := s.FindRevision(s.History[i-1].Revision)
 		newer, _ := s.FindRevision(s.History[i].Revision)
-		from, err1 := config.ParseStored("", []byte(older.Source))
-		to, err2 := config.ParseStored("", []byte(newer.Source))
+		from, err1 := config.ParseStoredCluster("", []byte(older.Source))
+		to, err2 := config.ParseStoredCluster("", []byte(newer.Source))
 		if err1 != nil || err2 != nil {
 			continue // The text of the revision is no longer stored.
 		}
-		missing := slices.DeleteFunc(config.MissingItems(&from.Config, &to.Config), func(t config.Thing) bool {
+		missing := slices.DeleteFunc(config.RemovedGroupsAndResources(&from.Config, &to.Config), func(t config.Thing) bool {
 			g := s.Config.Group(t.Group)
 			restored := g != nil && (t.Resource == "" ||
 				slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.ID == t.Resource }))

@@ -52,7 +52,7 @@ func (a Address) mount(ctx context.Context) (*os.File, error) {
 		versions = []string{v}
 	}
 	if a.smb {
-		login, err := a.loginOptions()
+		login, err := a.smbLoginOptions()
 		if err != nil {
 			return nil, err
 		}
@@ -98,14 +98,14 @@ func (a Address) transportOptions(ip string) []string {
 	return []string{"proto=tcp", "addr=" + ip}
 }
 
-// loginOptions returns the mount options that authenticate to an SMB share. It reads them from a credentials
+// smbLoginOptions returns the mount options that authenticate to an SMB share. It reads them from a credentials
 // file in the format of mount.cifs(8).
-func (a Address) loginOptions() ([]string, error) {
+func (a Address) smbLoginOptions() ([]string, error) {
 	const lines = "username=NAME and password=SECRET"
 	file := a.credentialsFile()
 	c, err := kit.ReadCredentials(file, lines)
 	if err != nil {
-		// Drop the errno, which withRemedy would attribute to the server. The message already contains advice.
+		// Drop the errno, which withAdvice would attribute to the server. The message already contains advice.
 		return nil, errors.New(err.Error())
 	}
 	user, password, domain := c.Get("username", "user"), c.Get("password", "pass"), c.Get("domain", "dom", "workgroup")

@@ -79,7 +79,7 @@ func withDir[T any](ctx context.Context, s *store, m *mount, f func(clusterDir) 
 	if m == s.maintenanceMount && !s.address.smb && errors.Is(err, context.DeadlineExceeded) {
 		return result, fmt.Errorf("%w: %s; if the server has just started, wait until its grace period ends (90 s on Linux)", err, remedyUnreachable)
 	}
-	return result, s.withRemedy(err)
+	return result, s.withAdvice(err)
 }
 
 // run is withDir for a function that returns only an error.
@@ -162,9 +162,9 @@ func (s *store) Close() {
 	}
 }
 
-// withRemedy appends advice to a system error or a timeout. It omits the store's address, which the code that
+// withAdvice appends advice to a system error or a timeout. It omits the store's address, which the code that
 // displays the error adds.
-func (s *store) withRemedy(err error) error {
+func (s *store) withAdvice(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -38,7 +38,7 @@ var addressLayouts = []addressLayout{{50, 1}, {50, 50}, {1000, 20}, {1000, 250}}
 // nodes and a client of a thousand addresses keep one machine busy, and the fast profile would declare a node
 // dead when it is not scheduled for half a second.
 func (addressLayout) baseClusterFile(nodes []string) string {
-	return cluster.WithTiming(cluster.ConfigFile(nodes, "", ""), opt.addressTiming)
+	return cluster.WithTiming(cluster.ConfigText(nodes, "", ""), opt.addressTiming)
 }
 
 // observerInterval is the polling interval of the lab's own observers. At their default interval, they would
@@ -91,7 +91,7 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 	if err := bc.Apply(ctx, s.clusterFile(nodes)); err != nil {
 		b.Fatal(err)
 	}
-	if _, err := bc.AwaitOK(ctx, time.Minute); err != nil {
+	if _, err := bc.AwaitHealthy(ctx, time.Minute); err != nil {
 		b.Fatal(err)
 	}
 	moves, crashes := newSeries(
@@ -109,7 +109,7 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 	for range opt.addressRuns { // Each round is a switchover by standby, followed by a failover back.
 		note := "standby " + from
 		err := bc.measureSweep(b, moves, sweep, note, func() error {
-			_, err := bc.MustPicket(ctx, to, "node", "standby", from)
+			_, err := bc.PicketChecked(ctx, to, "node", "standby", from)
 			return err
 		})
 		if err != nil {
@@ -122,7 +122,7 @@ func (s addressLayout) measure(b *testing.B, picket string) {
 		if err := bc.Lab.SetPower(ctx, to, true); err != nil {
 			b.Fatal(err)
 		}
-		if _, err := bc.AwaitOK(ctx, time.Minute); err != nil {
+		if _, err := bc.AwaitHealthy(ctx, time.Minute); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -149,7 +149,7 @@ func (bc *benchCluster) endStandby(b *testing.B, via, node string) {
 func (bc *benchCluster) measureSweep(b *testing.B, s *series, sweep *sweepReader, note string, trigger func() error) error {
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()
-	if _, err := bc.AwaitOK(ctx, time.Minute); err != nil {
+	if _, err := bc.AwaitHealthy(ctx, time.Minute); err != nil {
 		return err
 	}
 	busy := awaitCalm()

@@ -118,7 +118,7 @@ func newCluster(b *testing.B, picket, extra string, trace bool) *benchCluster {
 	if trace {
 		o.Lab.Daemon = []string{"picket", "daemon", "--log-level", "debug"}
 	}
-	o.File = cluster.ConfigFile([]string{"node1", "node2", "node3"}, "", extra)
+	o.File = cluster.ConfigText([]string{"node1", "node2", "node3"}, "", extra)
 	bc := newProbedCluster(b, o)
 	if err := bc.applyServiceTuning(b.Context(), cluster.WithTiming(o.File, opt.timing)); err != nil {
 		b.Fatal(err)
@@ -135,7 +135,7 @@ func (bc *benchCluster) applyServiceTuning(ctx context.Context, file string) err
 	if err := bc.Apply(ctx, file); err != nil {
 		return err
 	}
-	_, err := bc.AwaitOK(ctx, 40*time.Second)
+	_, err := bc.AwaitHealthy(ctx, 40*time.Second)
 	return err
 }
 
@@ -200,7 +200,7 @@ func newLabDir(b *testing.B) string {
 // the healthy cluster.
 func (bc *benchCluster) placeGroup(ctx context.Context, accept func(owner, leader string) bool) (cluster.Status, error) {
 	for range 6 {
-		s, err := bc.AwaitOK(ctx, 40*time.Second)
+		s, err := bc.AwaitHealthy(ctx, 40*time.Second)
 		if err != nil {
 			return s, err
 		}
@@ -212,10 +212,10 @@ func (bc *benchCluster) placeGroup(ctx context.Context, accept func(owner, leade
 			if n == owner || !accept(n, s.Leader) {
 				continue
 			}
-			if _, err := bc.MustPicket(ctx, n, "group", "move", cluster.WebGroup, "--to", n); err != nil {
+			if _, err := bc.PicketChecked(ctx, n, "group", "move", cluster.WebGroup, "--to", n); err != nil {
 				return s, err
 			}
-			if _, err := bc.AwaitRunning(ctx, 10*time.Second, func(o string) bool { return o == n }); err != nil {
+			if _, err := bc.AwaitWebGroupRunning(ctx, 10*time.Second, func(o string) bool { return o == n }); err != nil {
 				return s, err
 			}
 			break

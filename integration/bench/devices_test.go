@@ -27,7 +27,7 @@ func BenchmarkDevices(b *testing.B) {
 		return
 	}
 	bc := newCluster(b, buildPicket(b), "", false)
-	plain := cluster.WithTiming(cluster.ConfigFile(bc.Nodes, "", ""), opt.timing)
+	plain := cluster.WithTiming(cluster.ConfigText(bc.Nodes, "", ""), opt.timing)
 	medians := map[string]float64{}
 	var host string
 	for _, method := range []struct {
@@ -137,7 +137,7 @@ func (bc *benchCluster) measurePowerLoss(ctx context.Context) (map[string]float6
 		return nil, note, err
 	}
 	defer func() { _ = bc.Lab.SetPower(ctx, owner, true) }() // The next run waits for the node and reports any failure.
-	if _, err := bc.AwaitRunning(ctx, 30*time.Second, func(now string) bool { return now != owner }); err != nil {
+	if _, err := bc.AwaitWebGroupRunning(ctx, 30*time.Second, func(now string) bool { return now != owner }); err != nil {
 		return nil, note, err
 	}
 	if err := harness.Sleep(ctx, 300*time.Millisecond); err != nil {
@@ -170,7 +170,7 @@ func (bc *benchCluster) awaitOwnerNotLeader(ctx context.Context) (cluster.Status
 			return st, err
 		}
 		to := bc.Nodes[(bc.NodeIndex(st.Leader)+1)%len(bc.Nodes)]
-		if _, err := bc.MustPicket(ctx, st.Leader, "group", "move", cluster.WebGroup, "--to", to); err != nil {
+		if _, err := bc.PicketChecked(ctx, st.Leader, "group", "move", cluster.WebGroup, "--to", to); err != nil {
 			return st, err
 		}
 		if err := harness.Sleep(ctx, time.Second); err != nil {

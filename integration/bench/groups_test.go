@@ -23,7 +23,7 @@ const statusRuns = 50
 // groupsFile returns a cluster configuration with n groups that have one virtual IP each and are spread over
 // the nodes.
 func groupsFile(nodes []string, n int, timing string) string {
-	file := cluster.WithTiming(cluster.ConfigFile(nodes, "", ""), timing)
+	file := cluster.WithTiming(cluster.ConfigText(nodes, "", ""), timing)
 	var b strings.Builder
 	b.WriteString(file)
 	for i := 1; i < n; i++ { // The lab's group web is the first.
@@ -50,12 +50,12 @@ func BenchmarkGroups(b *testing.B) {
 	ctx := b.Context()
 	nodes := []string{"node1", "node2", "node3"}
 	picket := buildPicket(b)
-	bc := newProbedCluster(b, cluster.Options{File: cluster.ConfigFile(nodes, "", ""), Lab: netlab.Options{Picket: picket, Nodes: nodes}})
+	bc := newProbedCluster(b, cluster.Options{File: cluster.ConfigText(nodes, "", ""), Lab: netlab.Options{Picket: picket, Nodes: nodes}})
 	begin := time.Now()
 	if err := bc.Apply(ctx, groupsFile(nodes, opt.groups, "fast")); err != nil {
 		b.Fatal(err)
 	}
-	st, err := bc.AwaitOK(ctx, 2*time.Minute)
+	st, err := bc.AwaitHealthy(ctx, 2*time.Minute)
 	if err != nil {
 		b.Fatal(err)
 	}

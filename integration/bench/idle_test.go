@@ -86,7 +86,7 @@ func BenchmarkIdle(b *testing.B) {
 func newIdleCluster(b *testing.B, picket, timing string) *benchCluster {
 	b.Helper()
 	nodes := []string{"node1", "node2", "node3"}
-	file := cluster.ConfigFile(nodes, "", "")
+	file := cluster.ConfigText(nodes, "", "")
 	bc := newProbedCluster(b, cluster.Options{File: file, Lab: netlab.Options{Picket: picket, Nodes: nodes}})
 	if err := bc.applyServiceTuning(b.Context(), cluster.WithTiming(file, timing)); err != nil {
 		b.Fatal(err)

@@ -177,7 +177,7 @@ func BenchmarkProfileGroups(b *testing.B) {
 	if err := bc.Apply(b.Context(), groupsFile(bc.Nodes, opt.groups, "fast")); err != nil {
 		b.Fatal(err)
 	}
-	if _, err := bc.AwaitOK(b.Context(), 2*time.Minute); err != nil {
+	if _, err := bc.AwaitHealthy(b.Context(), 2*time.Minute); err != nil {
 		b.Fatal(err)
 	}
 	bc.profileDaemons(b)

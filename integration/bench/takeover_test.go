@@ -179,7 +179,7 @@ func (bc *benchCluster) measureMove(ctx context.Context, standby bool) (map[stri
 		args, note = []string{"node", "standby", owner}, "standby "+owner+", leader "+st.Leader
 	}
 	from := check.Now()
-	if _, err := bc.MustPicket(ctx, st.Leader, args...); err != nil {
+	if _, err := bc.PicketChecked(ctx, st.Leader, args...); err != nil {
 		return nil, note, err
 	}
 	if err := bc.awaitStart(ctx, from, 10*time.Second); err != nil {
@@ -200,7 +200,7 @@ func (bc *benchCluster) measureMove(ctx context.Context, standby bool) (map[stri
 		ms["busy"] = busy
 	}
 	if standby {
-		if _, err := bc.MustPicket(ctx, st.Leader, "node", "online", owner); err != nil {
+		if _, err := bc.PicketChecked(ctx, st.Leader, "node", "online", owner); err != nil {
 			return nil, note, err
 		}
 	}

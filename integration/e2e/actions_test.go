@@ -15,7 +15,7 @@ import (
 // runPicket runs a picket command on node and returns its standard output. The command must succeed.
 func (s *scenario) runPicket(node string, args ...string) string {
 	s.Helper()
-	out, err := s.MustPicket(s.ctx, node, args...)
+	out, err := s.PicketChecked(s.ctx, node, args...)
 	s.must(err)
 	return out.Stdout
 }

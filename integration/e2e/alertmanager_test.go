@@ -213,7 +213,7 @@ func TestAlertmanagerMailsInUpgrade(t *testing.T) {
 			lead := s.awaitHealthy().Leader
 			s.must(s.Lab.PauseDaemon(s.ctx, lead))
 			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
-				st, err := s.StatusOf(s.ctx, s.Nodes[(s.NodeIndex(lead)+1)%len(s.Nodes)])
+				st, err := s.StatusFromNode(s.ctx, s.Nodes[(s.NodeIndex(lead)+1)%len(s.Nodes)])
 				if err != nil || st.Leader == "" || st.Leader == lead {
 					return "another leader", nil
 				}

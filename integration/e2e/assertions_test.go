@@ -98,7 +98,7 @@ func (s *scenario) awaitStatusWithin(d time.Duration, what string, ok func(clust
 // awaitHealthy waits until the cluster is healthy and returns its status.
 func (s *scenario) awaitHealthy() cluster.Status {
 	s.Helper()
-	st, err := s.AwaitOK(s.ctx, settleTimeout)
+	st, err := s.AwaitHealthy(s.ctx, settleTimeout)
 	s.must(err)
 	return st
 }
@@ -142,12 +142,12 @@ func (s *scenario) assertNotMoved(st cluster.Status) {
 func (s *scenario) assertNoOutage() {
 	s.Helper()
 	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
-	g, err := s.Outage(s.ctx, s.startedAt, check.Now())
+	g, err := s.LongestOutage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	if g.Length() >= cluster.OutageThreshold && tier.Slow {
 		s.Errorf("the client had no answer for %s", g.Length())
 	}
-	touched, err := s.VIPChanges(s.ctx, s.startedAt)
+	touched, err := s.DescribeVIPChanges(s.ctx, s.startedAt)
 	s.must(err)
 	if touched != "" {
 		s.Errorf("the address was touched: %s", touched)
@@ -201,7 +201,7 @@ func (s *scenario) assertNoElection(st cluster.Status) {
 // started. Voluntary leadership transfers do not count.
 func (s *scenario) assertMaxElections(st cluster.Status, most uint64) {
 	s.Helper()
-	moves, err := s.CountHandovers(s.ctx, s.startedAt)
+	moves, err := s.CountLeaderTransfers(s.ctx, s.startedAt)
 	s.must(err)
 	if st.Term > s.before.Term+most+moves {
 		s.Errorf("term %d, before the scenario %d: more than %d elections", st.Term, s.before.Term, most)

@@ -54,7 +54,7 @@ func (s *scenario) awaitCloneActions(want string, nodes ...string) {
 // awaitWebOwner waits until the group web runs on a node that satisfies accept, and returns that node.
 func (s *scenario) awaitWebOwner(accept func(string) bool) string {
 	s.Helper()
-	st, err := s.AwaitRunning(s.ctx, settleTimeout, accept)
+	st, err := s.AwaitWebGroupRunning(s.ctx, settleTimeout, accept)
 	s.must(err)
 	return st.Group(cluster.WebGroup).Owner
 }

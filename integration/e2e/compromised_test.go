@@ -21,7 +21,7 @@ func TestReplaceCompromisedNode(t *testing.T) {
 		s.must(s.Lab.UnplugPower(s.ctx, bad))
 		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.WebGroup).State == "held" })
 		s.retryPicket(good[0], "fence", "confirm", bad, "--confirm", bad, "--reason", "cords pulled")
-		serving, err := s.AwaitRunning(s.ctx, actionTimeout, func(owner string) bool { return owner != bad })
+		serving, err := s.AwaitWebGroupRunning(s.ctx, actionTimeout, func(owner string) bool { return owner != bad })
 		s.must(err)
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		from := check.Now()
@@ -49,7 +49,7 @@ func TestReplaceCompromisedNode(t *testing.T) {
 		if now, was := s.awaitHealthy().Group(cluster.WebGroup), serving.Group(cluster.WebGroup); now.Epoch != was.Epoch {
 			s.Errorf("the service moved from %s to %s", was.Owner, now.Owner)
 		}
-		touched, err := s.VIPChanges(s.ctx, from)
+		touched, err := s.DescribeVIPChanges(s.ctx, from)
 		if s.must(err); touched != "" {
 			s.Errorf("the address was touched: %s", touched)
 		}

@@ -97,7 +97,7 @@ func (s *scenario) testClientNetworkLoss(code string, cut func() error) {
 	s.must(cut())
 	st := s.awaitStatus("it runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
-	g, err := s.Outage(s.ctx, s.startedAt, check.Now())
+	g, err := s.LongestOutage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	s.Logf("%s: the client had no answer for %d ms", code, g.Length().Milliseconds())
 	// This limit only shows that the move did not wait for a health check or an operator. The measurements are

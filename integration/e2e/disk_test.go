@@ -115,7 +115,7 @@ func TestFullDisk(t *testing.T) {
 		// the virtual IP first.
 		var first string
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
-			touched, err := s.VIPChanges(s.ctx, from)
+			touched, err := s.DescribeVIPChanges(s.ctx, from)
 			before, _, found := strings.Cut(touched, ": "+check.KindAcquire)
 			if first = before[strings.LastIndex(before, " ")+1:]; found {
 				return "", err

@@ -176,7 +176,7 @@ func TestPartitions(t *testing.T) {
 		}))
 		s.assertNoPowerCommands("")
 		for _, n := range s.Nodes {
-			st, err := s.StatusOf(s.ctx, n)
+			st, err := s.StatusFromNode(s.ctx, n)
 			s.must(err)
 			if st.Quorum.OK || st.State != "no-quorum" {
 				s.Errorf("%s says: %s", n, st.Summary())
@@ -197,7 +197,7 @@ func TestNodeRestarts(t *testing.T) {
 		s.awaitStatus("it runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner != s.owner })
 		s.assertNoFencing()
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
-		g, err := s.Outage(s.ctx, s.startedAt, check.Now())
+		g, err := s.LongestOutage(s.ctx, s.startedAt, check.Now())
 		s.must(err)
 		// The outage is well under a second on an idle machine. Waiting for a health check would take up to 5
 		// s.

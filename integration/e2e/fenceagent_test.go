@@ -48,7 +48,7 @@ func TestFenceAgent(t *testing.T) {
 		if err := injectFault(oldOwner); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := tc.AwaitRunning(t.Context(), settleTimeout, func(owner string) bool { return owner != oldOwner }); err != nil {
+		if _, err := tc.AwaitWebGroupRunning(t.Context(), settleTimeout, func(owner string) bool { return owner != oldOwner }); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 		all, err := tc.Fences(t.Context())

@@ -28,7 +28,7 @@ func TestMixedAddressFamilies(t *testing.T) {
 			// Either link alone must sustain the cluster, without fencing.
 			idle := s.otherMembers()[0]
 			s.cutLinks(idle, netlab.Both, link)
-			s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
+			s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.FindLinkFault(); return ok })
 			s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
 			s.assertNoFencing()
 			s.assertNoOutage()

@@ -101,7 +101,7 @@ func (s *scenario) testSmallMTUOnAllLinks() {
 	each := func(what string, ok func(node string, st cluster.Status) bool) {
 		for _, n := range s.Nodes {
 			s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
-				st, err := s.StatusOf(s.ctx, n)
+				st, err := s.StatusFromNode(s.ctx, n)
 				if ok(n, st) {
 					return "", err
 				}
@@ -227,7 +227,7 @@ func (s *scenario) applyLargeConfig() {
 	want = st.Index
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		for _, n := range s.Nodes {
-			at, err := s.StatusOf(s.ctx, n)
+			at, err := s.StatusFromNode(s.ctx, n)
 			if err != nil || at.Index < want {
 				return fmt.Sprintf("%s is at entry %d, not %d", n, at.Index, want), err
 			}

@@ -31,7 +31,7 @@ const tolerantTiming = "{profile: default, lease: 7s, watchdog: 7s, " +
 // clusterFile returns the lab's cluster configuration with tolerantTiming. The text extra is appended to the
 // group web.
 func clusterFile(nodes []string, witness, extra string) string {
-	return cluster.WithTiming(cluster.ConfigFile(nodes, witness, extra), tolerantTiming)
+	return cluster.WithTiming(cluster.ConfigText(nodes, witness, extra), tolerantTiming)
 }
 
 // echoInterval is the interval of the client's echo requests. It is coarser than in the benchmarks, because a

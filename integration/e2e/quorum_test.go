@@ -60,7 +60,7 @@ func TestHeartbeatsWithoutReplication(t *testing.T) {
 func (s *scenario) awaitFirstCondition(node, code string, words ...string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, 2*actionTimeout, func() (string, error) {
-		st, err := s.StatusOf(s.ctx, node)
+		st, err := s.StatusFromNode(s.ctx, node)
 		if err != nil {
 			return "", err
 		}

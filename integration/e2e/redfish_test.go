@@ -50,7 +50,7 @@ func TestRedfish(t *testing.T) {
 			}))
 		}
 		s.must(s.Apply(s.ctx, redfishFile(s.Nodes, pins)))
-		_, err := s.AwaitOK(s.ctx, settleTimeout)
+		_, err := s.AwaitHealthy(s.ctx, settleTimeout)
 		s.must(err)
 		s.must(s.Lab.Kill(s.ctx, s.owner))
 		s.awaitStatus("another node has the group", func(st cluster.Status) bool {

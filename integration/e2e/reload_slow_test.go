@@ -35,7 +35,7 @@ func TestRenumber(t *testing.T) {
 				if i == j {
 					continue
 				}
-				of, err := s.StatusOf(s.ctx, n)
+				of, err := s.StatusFromNode(s.ctx, n)
 				s.must(err)
 				up := false
 				for _, l := range of.NodeNamed(p).Links {

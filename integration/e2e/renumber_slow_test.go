@@ -89,7 +89,7 @@ func (s *scenario) renumber(node string, to linkAddresses, peers ...string) {
 func (s *scenario) awaitAdvice(node, code, text string) {
 	s.Helper()
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
-		st, err := s.StatusOf(s.ctx, node)
+		st, err := s.StatusFromNode(s.ctx, node)
 		if c, ok := st.FindCondition(code, ""); err != nil || !ok || !strings.Contains(c.Action, text) {
 			return fmt.Sprintf("%s reports %s and advises %q: %+v, %v", node, code, text, st.Conditions, err), nil
 		}
@@ -111,7 +111,7 @@ func (s *scenario) awaitRecoveredAt(want ...linkAddresses) {
 	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
 		for _, n := range s.Nodes {
-			st, err := s.StatusOf(s.ctx, n)
+			st, err := s.StatusFromNode(s.ctx, n)
 			if err != nil {
 				return "", err
 			}

@@ -100,7 +100,7 @@ func (tc *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
 	defer cancel()
 	s := &scenario{Cluster: tc.Cluster, T: t, ctx: ctx}
 	var err error
-	if s.before, err = tc.AwaitOK(ctx, settleTimeout); err != nil {
+	if s.before, err = tc.AwaitHealthy(ctx, settleTimeout); err != nil {
 		tc.broken = true
 		t.Fatalf("the cluster is not healthy before the scenario: %v\n%s", err, tc.Logs(40))
 	}
@@ -110,7 +110,7 @@ func (tc *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
 	s.fencesBefore = len(s.fenceHistory())
 	defer func() {
 		s.healFaults()
-		if _, err := tc.AwaitOK(ctx, settleTimeout); err != nil {
+		if _, err := tc.AwaitHealthy(ctx, settleTimeout); err != nil {
 			tc.broken = true
 			t.Errorf("the cluster is not healthy after the scenario: %v", err)
 		}
@@ -192,7 +192,7 @@ func (s *scenario) auditPowerCommands() {
 	s.must(err)
 	powers, err := s.PowerCommands(s.ctx, 0)
 	s.must(err)
-	for _, b := range cluster.Audit(events, powers) {
+	for _, b := range cluster.AuditEvents(events, powers) {
 		s.Errorf("audit: %s", b)
 	}
 }

@@ -65,7 +65,7 @@ func (s *scenario) awaitShadowReport(node, what string, ok func(shadowReport) bo
 	s.Helper()
 	var report shadowReport
 	s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
-		out, err := s.MustPicket(s.ctx, node, "shadow", "--json")
+		out, err := s.PicketChecked(s.ctx, node, "shadow", "--json")
 		if err != nil {
 			return "", err
 		}

@@ -121,7 +121,7 @@ func (s *scenario) testDowntimeAfterFailedStop() {
 		return len(st.Lately) > 0 && st.Lately[0].Group == cluster.WebGroup
 	})
 	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
-	gap, err := s.Outage(s.ctx, s.startedAt, check.Now())
+	gap, err := s.LongestOutage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	// The tolerance is half of the outage, which grows with the delays of a busy machine.
 	least, most := time.Duration(st.Lately[0].DownMS)*time.Millisecond, time.Duration(st.Lately[0].MostMS)*time.Millisecond

@@ -94,7 +94,7 @@ func (s *scenario) assertWitnessFailsFor(remedy string, nodes ...string) {
 	s.Helper()
 	for _, asked := range s.Nodes {
 		s.must(cluster.PollUntil(s.ctx, actionTimeout, func() (string, error) {
-			st, err := s.StatusOf(s.ctx, asked)
+			st, err := s.StatusFromNode(s.ctx, asked)
 			if err != nil || len(st.Survives.Nodes) != 2 {
 				return asked + " answers", nil
 			}

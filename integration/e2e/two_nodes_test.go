@@ -30,7 +30,7 @@ func (s *scenario) awaitFailover() {
 	s.Helper()
 	s.awaitStatus("the other one has it", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.WebGroup).Owner == s.peer() })
 	s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
-	gap, err := s.Outage(s.ctx, s.startedAt, check.Now())
+	gap, err := s.LongestOutage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	s.Logf("no answer for %v", gap.Length().Round(10*time.Millisecond))
 }
@@ -51,7 +51,7 @@ func (s *scenario) assertWaitsWithoutQuorum(node, code string) cluster.Condition
 	s.Helper()
 	var why cluster.Condition
 	poll := func() (string, error) {
-		st, err := s.StatusOf(s.ctx, node)
+		st, err := s.StatusFromNode(s.ctx, node)
 		var found bool
 		if why, found = st.FindCondition(code, ""); err != nil || !found || st.State != "no-quorum" {
 			return node + " says " + code + "; " + st.Summary(), nil
@@ -161,7 +161,7 @@ func (s *scenario) overruleWitness(node string, why cluster.Condition) {
 	s.Helper()
 	_, command, _ := strings.Cut(why.Action, ": picket ")
 	args := strings.Fields(command)
-	out, err := s.MustPicket(s.ctx, node, append(args, "--confirm", args[2], "--reason", "it is dark")...)
+	out, err := s.PicketChecked(s.ctx, node, append(args, "--confirm", args[2], "--reason", "it is dark")...)
 	s.must(err)
 	s.Logf("%s", out.Stdout)
 }

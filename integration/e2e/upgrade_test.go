@@ -120,7 +120,7 @@ func (s *scenario) applyDuringUpgrade(old release, known bool) {
 		if current := s.pendingUpgrade(s.owner); current == nil || was == nil || current.BackTo != was.BackTo {
 			s.Fatalf("before the file is applied the way back was %+v and is %+v", was, current)
 		}
-		out, err := s.MustPicket(s.ctx, s.owner, append([]string{"apply", "/etc/picket/newer.yaml"}, args...)...)
+		out, err := s.PicketChecked(s.ctx, s.owner, append([]string{"apply", "/etc/picket/newer.yaml"}, args...)...)
 		s.must(err)
 		if strings.Contains(out.Stderr, "downgrade to picket "+was.BackTo) == known {
 			s.Errorf("apply %v says: %s", args, out.Stderr)
@@ -240,7 +240,7 @@ func (s *scenario) upgradeLeaderLast(old release) {
 		}
 		s.replaceByReload(n)
 		for range 10 {
-			if st, err := s.StatusOf(s.ctx, n); err != nil || st.Leader != lead || st.Term != s.before.Term {
+			if st, err := s.StatusFromNode(s.ctx, n); err != nil || st.Leader != lead || st.Term != s.before.Term {
 				s.Errorf("%s led in term %d, and %s says that %q leads in term %d (%v)", lead, s.before.Term, n, st.Leader, st.Term, err)
 			}
 			time.Sleep(300 * time.Millisecond)

@@ -49,7 +49,7 @@ func TestWebhooks(t *testing.T) {
 		s.must(os.WriteFile(filepath.Join(etc, "am.url"), []byte(receiverURL+hooksim.Alertmanager+"\n"), 0o600))
 		file := clusterFile(s.Nodes, "", "") + "\nalerts:\n  - mail: ann@example.org\n  - webhook: {url_file: /etc/picket/am.url}\n"
 		s.must(os.WriteFile(filepath.Join(etc, "next.yaml"), []byte(file), 0o644))
-		out, err := s.MustPicket(s.ctx, s.owner, "apply", "--dry-run", "/etc/picket/next.yaml")
+		out, err := s.PicketChecked(s.ctx, s.owner, "apply", "--dry-run", "/etc/picket/next.yaml")
 		s.must(err)
 		for _, want := range []string{"from: picket@example.org", "add 'format: alertmanager'", "am.url: no such file"} {
 			if strings.Count(out.Stdout+out.Stderr, want) != 1 {

@@ -54,7 +54,7 @@ func TestSingleNICWitness(t *testing.T) {
 	})
 	tc.runSlowScenario("heartbeat-cable", func(s *scenario) {
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkHeartbeat)
-		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
+		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.FindLinkFault(); return ok })
 		st := s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning)
 		s.assertNotMoved(st)
 		s.assertNoElection(st)
@@ -66,7 +66,7 @@ func TestSingleNICWitness(t *testing.T) {
 		// The witness can still reach the other member, which implies that the clients can too. The group must
 		// move there without fencing.
 		s.cutLinks(s.owner, netlab.Both, netlab.LinkPublic)
-		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
+		s.awaitStatus("the dead link is shown", func(st cluster.Status) bool { _, ok := st.FindLinkFault(); return ok })
 		st := s.awaitStatus("the other member has it", moved(s))
 		s.must(s.AwaitEchoReplies(s.ctx, actionTimeout))
 		s.assertNoFencing()

@@ -76,7 +76,7 @@ exit 0
 // clusterConfigText returns a cluster configuration with the permanent groups and one temporary group for each given
 // number. Callers never reuse a number, so no name or address is used twice.
 func clusterConfigText(temporary ...int) string {
-	head, _, _ := strings.Cut(cluster.ConfigFile(nodes, "", ""), "groups:\n")
+	head, _, _ := strings.Cut(cluster.ConfigText(nodes, "", ""), "groups:\n")
 	var b strings.Builder
 	b.WriteString(strings.Replace(head, "timing: fast", timing, 1))
 	b.WriteString("alerts:\n  - program: /etc/picket/scripts/alert\ngroups:\n")
@@ -172,7 +172,7 @@ func restoreHealth(ctx context.Context, bed *harness.Testbed) error {
 				_, _ = bed.PicketQuiet(ctx, measuredNodes[0], "group", verb, g)
 			}
 		}
-		if _, err = bed.AwaitOK(ctx, 45*time.Second); err == nil {
+		if _, err = bed.AwaitHealthy(ctx, 45*time.Second); err == nil {
 			break
 		}
 	}

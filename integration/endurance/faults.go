@@ -28,14 +28,14 @@ func faultSteps(bed *harness.Testbed) []step {
 		{"daemon killed", 1, withRecovery(func(ctx context.Context) error { return lab.Kill(ctx, victim) })},
 		{"daemon restarted", 1, withRecovery(func(ctx context.Context) error { return lab.StopDaemon(ctx, victim) })},
 		{"daemon reloaded", 1, withRecovery(func(ctx context.Context) error {
-			_, err := bed.MustPicket(ctx, victim, "reload")
+			_, err := bed.PicketChecked(ctx, victim, "reload")
 			return err
 		})},
 		{"power cut", 2, withRecovery(func(ctx context.Context) error {
 			return errors.Join(lab.SetPower(ctx, victim, false), harness.Sleep(ctx, 6*time.Second))
 		})},
 		{"fence", 3, withRecovery(func(ctx context.Context) error {
-			_, err := bed.MustPicket(ctx, measuredNodes[0], "fence", victim, "--confirm", victim, "--reason", "endurance")
+			_, err := bed.PicketChecked(ctx, measuredNodes[0], "fence", victim, "--confirm", victim, "--reason", "endurance")
 			return err
 		})},
 		{"leader changes", 2, func(ctx context.Context, _ *rand.Rand) error { return forceElection(ctx, bed) }},
@@ -68,7 +68,7 @@ func restartAndAwaitVictim(ctx context.Context, bed *harness.Testbed) error {
 		case n.Daemon != "running":
 			return "it has no daemon", bed.Lab.StartDaemon(ctx, victim)
 		}
-		s, err := bed.StatusOf(ctx, victim)
+		s, err := bed.StatusFromNode(ctx, victim)
 		if err != nil || !isFullyRecovered(s) {
 			return s.Summary(), err
 		}
@@ -84,7 +84,7 @@ func isFullyRecovered(s cluster.Status) bool {
 // forceElection pauses the leader and waits for a new term. The pause is longer than the election timeout, but
 // much shorter than the time after which a node is declared unreachable.
 func forceElection(ctx context.Context, bed *harness.Testbed) error {
-	before, err := bed.StatusOf(ctx, measuredNodes[0])
+	before, err := bed.StatusFromNode(ctx, measuredNodes[0])
 	if err != nil || !isFullyRecovered(before) {
 		return errors.Join(errors.New("the cluster has not fully recovered"), err)
 	}
@@ -94,7 +94,7 @@ func forceElection(ctx context.Context, bed *harness.Testbed) error {
 		return err
 	}
 	return cluster.PollUntil(ctx, 5*time.Second, func() (string, error) {
-		s, err := bed.StatusOf(ctx, measuredNodes[0])
+		s, err := bed.StatusFromNode(ctx, measuredNodes[0])
 		if s.Term <= before.Term || !s.IsCurrent() {
 			return fmt.Sprintf("no leader after term %d", before.Term), err
 		}

@@ -62,7 +62,7 @@ func (o *operator) commandsStep(commands ...string) func(context.Context, *rand.
 		on := pick(r, measuredNodes)
 		fill := strings.NewReplacer("NODE", pick(r, nodes), "GROUP", pick(r, groups), "SERVICE", pick(r, serviceGroups))
 		for _, c := range commands {
-			_, err := o.bed.MustPicket(ctx, on, strings.Fields(fill.Replace(c))...)
+			_, err := o.bed.PicketChecked(ctx, on, strings.Fields(fill.Replace(c))...)
 			failed = errors.Join(failed, err)
 		}
 		return failed
@@ -95,7 +95,7 @@ func (o *operator) applyFile(ctx context.Context, node, file string) (netlab.Out
 	if err := os.WriteFile(configPath(o.bed.Dir, node, "cluster.yaml"), []byte(file), 0o600); err != nil {
 		return netlab.Output{}, err
 	}
-	return o.bed.MustPicket(ctx, node, "apply", "--json", "/etc/picket/cluster.yaml")
+	return o.bed.PicketChecked(ctx, node, "apply", "--json", "/etc/picket/cluster.yaml")
 }
 
 // replaceTemporaryGroups replaces both temporary groups with new ones.
@@ -134,7 +134,7 @@ func (o *operator) rollback(ctx context.Context, r *rand.Rand) error {
 func (o *operator) serviceOwnerShellStep(line string) func(context.Context, *rand.Rand) error {
 	return func(ctx context.Context, r *rand.Rand) error {
 		name := pick(r, serviceGroups)
-		s, err := o.bed.StatusOf(ctx, pick(r, measuredNodes))
+		s, err := o.bed.StatusFromNode(ctx, pick(r, measuredNodes))
 		if err != nil {
 			return err
 		}

@@ -156,8 +156,8 @@ func (s *sampler) detectRestarts(ctx context.Context) {
 func (s *sampler) saveProfiles(ctx context.Context, when string) {
 	for _, node := range measuredNodes {
 		stem := filepath.Join(s.opt.out, node+"-"+when)
-		_, profileErr := s.bed.MustPicket(ctx, node, "debug", "profile", "heap", "-o", "/etc/picket/heap.pprof")
-		out, metricsErr := s.bed.MustPicket(ctx, node, "metrics")
+		_, profileErr := s.bed.PicketChecked(ctx, node, "debug", "profile", "heap", "-o", "/etc/picket/heap.pprof")
+		out, metricsErr := s.bed.PicketChecked(ctx, node, "metrics")
 		if err := errors.Join(profileErr, metricsErr, os.Rename(configPath(s.bed.Dir, node, "heap.pprof"), stem+".pprof"),
 			os.WriteFile(stem+".metrics", []byte(out.Stdout), 0o644)); err != nil {
 			fmt.Printf("no profile of %s: %v\n", node, err)

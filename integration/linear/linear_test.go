@@ -103,7 +103,7 @@ func runSeed(t *testing.T, picket string, seed uint64, minFaults int) {
 	rec := &recorder{counts: map[string]int{}, texts: map[uint64]string{}, unknown: map[string]int{}}
 	newClient := func(i int) *client {
 		return &client{socketClient: s, recorder: rec, number: i, nodes: c.Nodes,
-			file: cluster.WithTiming(cluster.ConfigFile(c.Nodes, "", ""), timing), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
+			file: cluster.WithTiming(cluster.ConfigText(c.Nodes, "", ""), timing), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 	}
 	n := &nemesis{socketClient: s, lab: c.Lab, nodes: c.Nodes, rand: rand.New(rand.NewPCG(seed, 1000))}
 	if err := awaitConfirmedReads(ctx, newClient(0), n); err != nil {

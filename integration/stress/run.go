@@ -82,7 +82,7 @@ func runMode(ctx context.Context, o options, mode string) (runResult, error) {
 	// The lab is created next to the results, because the temporary directory may not be on a disk.
 	dir := filepath.Join(o.out, "lab-"+mode)
 	nodes := []string{"node1", "node2", "node3"}
-	file := cluster.ConfigFile(nodes, "", "")
+	file := cluster.ConfigText(nodes, "", "")
 	b, err := harness.FormCluster(ctx, dir, cluster.Options{
 		File: cluster.WithTiming(file, "default"),
 		Lab:  netlab.Options{Nodes: nodes, Picket: o.picket},
@@ -152,13 +152,13 @@ func (r *runResult) measureUnderLoad(ctx context.Context, o options, c *harness.
 // moveGroupOffLeader ensures that the leader owns no group. Otherwise the cluster would soon transfer the
 // leadership to a node without groups, which would count as an election.
 func moveGroupOffLeader(ctx context.Context, c *cluster.Cluster) (cluster.Status, error) {
-	s, err := c.AwaitOK(ctx, 30*time.Second)
+	s, err := c.AwaitHealthy(ctx, 30*time.Second)
 	if err != nil || s.Group(cluster.WebGroup).Owner != s.Leader {
 		return s, err
 	}
 	for _, n := range c.Nodes {
 		if n != s.Leader {
-			if _, err := c.MustPicket(ctx, n, "group", "move", cluster.WebGroup, "--to", n); err != nil {
+			if _, err := c.PicketChecked(ctx, n, "group", "move", cluster.WebGroup, "--to", n); err != nil {
 				return s, err
 			}
 			break
@@ -199,7 +199,7 @@ func (r *runResult) collectResults(
 		r.Moves = max(1, len(cluster.Grants(events, cluster.WebGroup))-grants)
 	}
 	r.countEvents(events, began)
-	gap, err := c.Outage(ctx, from, to)
+	gap, err := c.LongestOutage(ctx, from, to)
 	if err != nil {
 		return err
 	}

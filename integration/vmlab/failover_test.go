@@ -152,7 +152,7 @@ func testPowerOff(s *scenario) {
 func testHeartbeatLinkCut(s *scenario) {
 	term := s.status().Term
 	s.must(s.l.Cut("node1", Heartbeat, Both))
-	s.awaitStatus("the cut cable is told", formTimeout, func(st cluster.Status) bool { _, ok := st.LinkCondition(); return ok })
+	s.awaitStatus("the cut cable is told", formTimeout, func(st cluster.Status) bool { _, ok := st.FindLinkFault(); return ok })
 	time.Sleep(5 * time.Second) // longer than the heartbeat's dead time
 	st := s.status()
 	if web := st.Group("web"); web.Owner != "node1" || web.State != "running" {
@@ -160,7 +160,7 @@ func testHeartbeatLinkCut(s *scenario) {
 	}
 	s.Logf("term %d, before the cut %d", st.Term, term)
 	s.must(s.l.Heal("node1", Heartbeat))
-	s.awaitStatus("the cable is well", formTimeout, func(st cluster.Status) bool { _, ok := st.LinkCondition(); return !ok })
+	s.awaitStatus("the cable is well", formTimeout, func(st cluster.Status) bool { _, ok := st.FindLinkFault(); return !ok })
 	s.checkNoFence()
 	s.checkNoOutage("the heartbeat cable is cut", s.begin)
 }

@@ -281,7 +281,7 @@ func (lc *labCluster) runShellWithInput(ctx context.Context, node, line, input s
 
 // pickRunningNode returns a node whose daemon is running. n selects among those nodes.
 func (lc *labCluster) pickRunningNode(ctx context.Context, n int) (string, error) {
-	up, err := lc.RunningNodes(ctx)
+	up, err := lc.NodesWithRunningDaemon(ctx)
 	if err != nil || len(up) == 0 {
 		return "", errors.Join(err, errors.New("no daemon runs"))
 	}
@@ -305,7 +305,7 @@ func (lc *labCluster) join(ctx context.Context, n int, node string) error {
 	if err != nil {
 		return err
 	}
-	out, err := lc.MustPicket(ctx, via, "token", "create", "--ttl", "1m")
+	out, err := lc.PicketChecked(ctx, via, "token", "create", "--ttl", "1m")
 	if err != nil {
 		return err
 	}

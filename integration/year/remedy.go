@@ -132,7 +132,7 @@ func (lc *labCluster) healthProblem(ctx context.Context) string {
 		return "these run: " + strings.Join(alive, ", ")
 	}
 	for _, n := range lc.Nodes {
-		s, err := lc.StatusOf(ctx, n)
+		s, err := lc.StatusFromNode(ctx, n)
 		switch {
 		case err != nil:
 			return err.Error()

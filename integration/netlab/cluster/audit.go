@@ -92,7 +92,7 @@ func (a *auditor) addViolation(format string, args ...any) {
 	a.violations = append(a.violations, fmt.Sprintf(format, args...))
 }
 
-// Audit compares the cluster's Raft log with the commands that the BMCs received and returns one sentence for
+// AuditEvents compares the cluster's Raft log with the commands that the BMCs received and returns one sentence for
 // each violation. events must cover the whole life of the cluster (a restarted daemon reports entries only as
 // far back as its last snapshot), and powers must contain all commands that the BMCs received. The rules are:
 //
@@ -105,7 +105,7 @@ func (a *auditor) addViolation(format string, args ...any) {
 //     what it had started, or has been confirmed down, or after its addresses have gone unrenewed for their
 //     whole lifetime.
 //   - A group runs only on the node that it was granted to, and only after the grant.
-func Audit(events []Event, powers []PowerCommand) []string {
+func AuditEvents(events []Event, powers []PowerCommand) []string {
 	a := &auditor{openIntents: map[string]bool{}, confirmedDown: map[string]bool{}, attempts: map[string]*fenceAttempt{}, owner: map[string]string{}, granted: map[string]string{}, intentCounts: map[string]int{}, renewalStopped: map[string]bool{}}
 	seen := map[string]bool{}
 	for _, e := range events {

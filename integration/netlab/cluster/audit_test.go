@@ -88,7 +88,7 @@ func TestAudit(t *testing.T) {
 		{"powered on before the proof", swapped(failoverLog(), 5, 7), good, "powers node1 on before"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := Audit(toEvents(c.log...), c.powers)
+			got := AuditEvents(toEvents(c.log...), c.powers)
 			if c.want == "" && len(got) != 0 {
 				t.Fatalf("found %q", got)
 			}
@@ -116,7 +116,7 @@ func TestSortEvents(t *testing.T) {
 }
 
 func TestConfigFile(t *testing.T) {
-	f := ConfigFile([]string{"node1", "node2", "node3"}, "node3", "    failback: true\n")
+	f := ConfigText([]string{"node1", "node2", "node3"}, "node3", "    failback: true\n")
 	for _, want := range []string{"nodes: [node1, node2]\n", "-H 10.20.30.102 ", "timing: fast\n", "    failback: true\n"} {
 		if !strings.Contains(f, want) {
 			t.Errorf("%q is missing from the configuration:\n%s", want, f)
@@ -135,7 +135,7 @@ func TestAuditUnderstandsReleasedWording(t *testing.T) {
 	released[intent].Text = "node1 must be proven dead: no heartbeat of node1"
 	mixed := slices.Insert(slices.Clone(current), intent+2, released[intent])
 	for name, events := range map[string][]Event{"released": released, "mixed": mixed} {
-		if broken := Audit(events, []PowerCommand{powerCommandAt(530, "node1", "node2", "down")}); len(broken) > 0 {
+		if broken := AuditEvents(events, []PowerCommand{powerCommandAt(530, "node1", "node2", "down")}); len(broken) > 0 {
 			t.Errorf("%s: %q", name, broken)
 		}
 	}

@@ -13,18 +13,18 @@ import (
 // minPollInterval is the shortest pause between two polls of the cluster.
 const minPollInterval = 60 * time.Millisecond
 
-// PollDelay sleeps after a poll that started at began. A poll starts a process or two, so the delay grows with
+// SleepAfterPoll sleeps after a poll that started at began. A poll starts a process or two, so the delay grows with
 // the duration of the poll, up to a second. This keeps polling a small part of the load on a slow host.
-func PollDelay(ctx context.Context, began time.Time) error {
+func SleepAfterPoll(ctx context.Context, began time.Time) error {
 	return sleep(ctx, min(max(minPollInterval, 10*time.Since(began)), time.Second))
 }
 
 // ErrTimeout indicates that a condition was not met in time.
 var ErrTimeout = errors.New("timed out waiting for the condition")
 
-// require converts a condition to the form that Await and PollUntil expect. It returns "" if ok is true, and
+// describeIfFalse converts a condition to the form that Await and PollUntil expect. It returns "" if ok is true, and
 // description otherwise.
-func require(ok bool, description string) string {
+func describeIfFalse(ok bool, description string) string {
 	if ok {
 		return ""
 	}
@@ -59,7 +59,7 @@ func PollUntil(ctx context.Context, within time.Duration, missing func() (string
 			}
 			return fmt.Errorf("within %s: %w: %s", within, ErrTimeout, what)
 		}
-		if err := PollDelay(ctx, began); err != nil {
+		if err := SleepAfterPoll(ctx, began); err != nil {
 			return err
 		}
 	}
@@ -82,9 +82,9 @@ func (c *Cluster) Await(ctx context.Context, within time.Duration, missing func(
 	return s, err
 }
 
-// AwaitOK waits until the leader reports a healthy cluster: every node is online and votes, every fence device
+// AwaitHealthy waits until the leader reports a healthy cluster: every node is online and votes, every fence device
 // has passed its check, and every group is running.
-func (c *Cluster) AwaitOK(ctx context.Context, within time.Duration) (Status, error) {
+func (c *Cluster) AwaitHealthy(ctx context.Context, within time.Duration) (Status, error) {
 	return c.Await(ctx, within, c.HealthProblems)
 }
 
@@ -134,18 +134,18 @@ func (s Status) Summary() string {
 	return b
 }
 
-// AwaitRunning waits until WebGroup is running on a node for which accept returns true, and returns that
+// AwaitWebGroupRunning waits until WebGroup is running on a node for which accept returns true, and returns that
 // status.
-func (c *Cluster) AwaitRunning(ctx context.Context, within time.Duration, accept func(owner string) bool) (Status, error) {
+func (c *Cluster) AwaitWebGroupRunning(ctx context.Context, within time.Duration, accept func(owner string) bool) (Status, error) {
 	return c.Await(ctx, within, func(s Status) string {
 		g := s.Group(WebGroup)
-		return require(g.State == "running" && accept(g.Owner), fmt.Sprintf("group %s is %s on %q", WebGroup, g.State, g.Owner))
+		return describeIfFalse(g.State == "running" && accept(g.Owner), fmt.Sprintf("group %s is %s on %q", WebGroup, g.State, g.Owner))
 	})
 }
 
-// Outage returns the longest gap in the replies that the client received from the first VIP between the harness
+// LongestOutage returns the longest gap in the replies that the client received from the first VIP between the harness
 // times from and to (see check.Now). It first waits until the echo prober's records cover that window.
-func (c *Cluster) Outage(ctx context.Context, from, to int64) (check.Gap, error) {
+func (c *Cluster) LongestOutage(ctx context.Context, from, to int64) (check.Gap, error) {
 	var g check.Gap
 	err := PollUntil(ctx, 5*time.Second, func() (string, error) {
 		h, err := c.Lab.History(ctx)
@@ -188,9 +188,9 @@ func (c *Cluster) AwaitEchoReplies(ctx context.Context, within time.Duration) er
 	})
 }
 
-// VIPChanges describes every time that a node gained or lost the first VIP since the given harness time (see
+// DescribeVIPChanges describes every time that a node gained or lost the first VIP since the given harness time (see
 // check.Now), according to the agents on the nodes. It returns "" if the VIP did not change.
-func (c *Cluster) VIPChanges(ctx context.Context, since int64) (string, error) {
+func (c *Cluster) DescribeVIPChanges(ctx context.Context, since int64) (string, error) {
 	h, err := c.Lab.History(ctx)
 	if err != nil {
 		return "", err

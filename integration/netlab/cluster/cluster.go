@@ -38,7 +38,7 @@ type Options struct {
 	// witness node.
 	Lab netlab.Options
 	// File is the text of the cluster configuration to apply. If it is empty, Form generates one with
-	// ConfigFile.
+	// ConfigText.
 	File string
 	// Timing is the timing profile of the generated configuration. It is ignored if File is set.
 	Timing string
@@ -69,11 +69,11 @@ type Cluster struct {
 	seenEvents map[string]Event // every event that any daemon has reported so far
 }
 
-// ConfigFile returns a cluster configuration for the lab's nodes. It has the fast timing profile, a BMC in
+// ConfigText returns a cluster configuration for the lab's nodes. It has the fast timing profile, a BMC in
 // ipmitool notation for each member, and one group with the VIP. Quarantine is off, because a lab kills its
 // nodes on purpose. extra is appended to the group and must be indented like the group's keys, as in
 // "    failback: true\n".
-func ConfigFile(nodes []string, witness, extra string) string {
+func ConfigText(nodes []string, witness, extra string) string {
 	var b strings.Builder
 	b.WriteString("cluster: demo\ntiming: fast\nquarantine: off\nnodes:\n")
 	var members []string
@@ -89,7 +89,7 @@ func ConfigFile(nodes []string, witness, extra string) string {
 	return b.String()
 }
 
-// WithTiming replaces the timing profile in a configuration from ConfigFile. An empty timing leaves it
+// WithTiming replaces the timing profile in a configuration from ConfigText. An empty timing leaves it
 // unchanged.
 func WithTiming(file, timing string) string {
 	if timing == "" {
@@ -116,7 +116,7 @@ func Form(ctx context.Context, o Options) (*Cluster, error) {
 	}
 	o.Lab.VIPs = o.VIPs
 	if o.File == "" {
-		o.File = WithTiming(ConfigFile(o.Lab.Nodes, o.Lab.Witness, ""), o.Timing)
+		o.File = WithTiming(ConfigText(o.Lab.Nodes, o.Lab.Witness, ""), o.Timing)
 	}
 	lab, err := netlab.Start(ctx, o.Lab)
 	if err != nil {
@@ -153,18 +153,18 @@ func (c *Cluster) form(ctx context.Context, o Options) error {
 	if o.Shadow {
 		initArgs = append(initArgs, "--shadow")
 	}
-	if _, err := c.MustPicket(ctx, firstNode, initArgs...); err != nil {
+	if _, err := c.PicketChecked(ctx, firstNode, initArgs...); err != nil {
 		return err
 	}
 	if err := c.Lab.StartDaemon(ctx, firstNode); err != nil {
 		return err
 	}
-	hasLeader := func(s Status) string { return require(s.Leader != "" && s.Quorum.OK, "a leader") }
+	hasLeader := func(s Status) string { return describeIfFalse(s.Leader != "" && s.Quorum.OK, "a leader") }
 	if _, err := c.Await(ctx, formTimeout, hasLeader); err != nil {
 		return err
 	}
 	for i, n := range c.Nodes[1:] {
-		out, err := c.MustPicket(ctx, firstNode, "token", "create")
+		out, err := c.PicketChecked(ctx, firstNode, "token", "create")
 		if err != nil {
 			return err
 		}
@@ -173,7 +173,7 @@ func (c *Cluster) form(ctx context.Context, o Options) error {
 		if n == c.Witness {
 			args = append(args, "--role", "witness")
 		}
-		if _, err := c.MustPicket(ctx, n, append(args, links(i+1)...)...); err != nil {
+		if _, err := c.PicketChecked(ctx, n, append(args, links(i+1)...)...); err != nil {
 			return err
 		}
 		if err := c.Lab.StartDaemon(ctx, n); err != nil {
@@ -182,9 +182,9 @@ func (c *Cluster) form(ctx context.Context, o Options) error {
 	}
 	allJoined := func(s Status) string {
 		if o.WitnessStore != "" { // a witness store on the BMCs cannot vote until the configuration names them
-			return require(s.NodeNamed(c.Nodes[1]).State == "online", "both are online")
+			return describeIfFalse(s.NodeNamed(c.Nodes[1]).State == "online", "both are online")
 		}
-		return require(s.Quorum.Voters == len(c.Nodes) && s.Quorum.Reachable == len(c.Nodes), "every node votes")
+		return describeIfFalse(s.Quorum.Voters == len(c.Nodes) && s.Quorum.Reachable == len(c.Nodes), "every node votes")
 	}
 	if _, err := c.Await(ctx, formTimeout, allJoined); err != nil {
 		return err
@@ -198,20 +198,20 @@ func (c *Cluster) form(ctx context.Context, o Options) error {
 		return err
 	}
 	c.onCommand = nil
-	_, err := c.AwaitOK(ctx, formTimeout)
+	_, err := c.AwaitHealthy(ctx, formTimeout)
 	return err
 }
 
 // Apply writes a cluster configuration to the first node whose daemon is running and applies it there.
 func (c *Cluster) Apply(ctx context.Context, file string) error {
-	up, err := c.RunningNodes(ctx)
+	up, err := c.NodesWithRunningDaemon(ctx)
 	if err != nil || len(up) == 0 {
 		return fmt.Errorf("apply the cluster file: no daemon runs: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(c.Lab.Dir(), "nodes", up[0], "etc", "cluster.yaml"), []byte(file), 0o600); err != nil {
 		return fmt.Errorf("write the cluster file: %w", err)
 	}
-	_, err = c.MustPicket(ctx, up[0], "apply", "/etc/picket/cluster.yaml")
+	_, err = c.PicketChecked(ctx, up[0], "apply", "/etc/picket/cluster.yaml")
 	return err
 }
 
@@ -228,8 +228,8 @@ func (c *Cluster) Picket(ctx context.Context, node string, args ...string) (netl
 	return out, err
 }
 
-// MustPicket is like Picket but returns an error if the exit code is not zero.
-func (c *Cluster) MustPicket(ctx context.Context, node string, args ...string) (netlab.Output, error) {
+// PicketChecked is like Picket but returns an error if the exit code is not zero.
+func (c *Cluster) PicketChecked(ctx context.Context, node string, args ...string) (netlab.Output, error) {
 	out, err := c.Picket(ctx, node, args...)
 	if err == nil && out.Code != 0 {
 		err = fmt.Errorf("picket %s on %s: exit code %d: %s", args[0], node, out.Code, firstNonEmpty(out.Stderr, out.Stdout, "no output"))

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// ipmiDevicePattern matches a fence device in a configuration from ConfigFile. It captures the BMC's address,
+// ipmiDevicePattern matches a fence device in a configuration from ConfigText. It captures the BMC's address,
 // the user and the password file.
 var ipmiDevicePattern = regexp.MustCompile(`- ipmitool: .* -H (\S+) -U (\S+) -f (\S+) .*`)
 
@@ -31,7 +31,7 @@ snmpget) case $(bmc status) in *on) echo "$oid 1" ;; *off) echo "$oid 2" ;; *) e
 esac
 `
 
-// WithFenceAgent replaces each BMC in a configuration from ConfigFile with the fence agent fence_apc_snmp. It
+// WithFenceAgent replaces each BMC in a configuration from ConfigText with the fence agent fence_apc_snmp. It
 // also installs the stand-in SNMP tools on every node.
 func (c *Cluster) WithFenceAgent(file string) (string, error) {
 	const dir = "/etc/picket/pdu/"
@@ -50,18 +50,18 @@ func (c *Cluster) WithFenceAgent(file string) (string, error) {
 		"- agent: fence_apc_snmp\n        port: 1\n        identity: trusted\n        params: {ip: $1, snmpget_path: %[1]ssnmpget, snmpset_path: %[1]ssnmpset, snmpwalk_path: %[1]ssnmpwalk}", dir)), nil
 }
 
-// WithRedfish changes a configuration from ConfigFile to control the BMCs through Redfish.
+// WithRedfish changes a configuration from ConfigText to control the BMCs through Redfish.
 func WithRedfish(file string) string {
 	return ipmiDevicePattern.ReplaceAllString(file,
 		"- redfish: https://$1\n        user: $2\n        password_file: $3\n        insecure: true")
 }
 
-// WithLibvirt changes a configuration from ConfigFile to fence the nodes through the libvirt daemon at uri.
+// WithLibvirt changes a configuration from ConfigText to fence the nodes through the libvirt daemon at uri.
 func WithLibvirt(file, uri string) string {
 	return ipmiDevicePattern.ReplaceAllLiteralString(file, "- libvirt: "+uri)
 }
 
-// WithAddressExpiry removes the fence devices from a configuration from ConfigFile and sets "proof: expiry" on
+// WithAddressExpiry removes the fence devices from a configuration from ConfigText and sets "proof: expiry" on
 // the group.
 func WithAddressExpiry(file string) string {
 	file = regexp.MustCompile(`(?m)^(  \w+:)\n    fence:\n      - ipmitool: .*$`).ReplaceAllString(file, "$1 {}")

@@ -22,7 +22,7 @@ import (
 // reports old log entries again, but not old link events. In addition, the executor of a fence applies an entry
 // before a follower learns that the entry is committed, so no other node has the earliest time.
 func (c *Cluster) Events(ctx context.Context) ([]Event, error) {
-	up, err := c.RunningNodes(ctx)
+	up, err := c.NodesWithRunningDaemon(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -47,9 +47,9 @@ func (c *Cluster) Events(ctx context.Context) ([]Event, error) {
 	return sortEvents(slices.Collect(maps.Values(c.seenEvents))), nil
 }
 
-// CountHandovers returns the number of terms since the given harness time that began with a voluntary
+// CountLeaderTransfers returns the number of terms since the given harness time that began with a voluntary
 // leadership transfer (LEADER_MOVES).
-func (c *Cluster) CountHandovers(ctx context.Context, since int64) (uint64, error) {
+func (c *Cluster) CountLeaderTransfers(ctx context.Context, since int64) (uint64, error) {
 	begin := time.Now().Add(-time.Duration(check.Now() - since))
 	events, err := c.Events(ctx)
 	n := uint64(0)
@@ -65,7 +65,7 @@ func (c *Cluster) CountHandovers(ctx context.Context, since int64) (uint64, erro
 // none. A term that began with a voluntary leadership transfer does not count as an election. since is the
 // harness time at which before was read.
 func (c *Cluster) DescribeElection(ctx context.Context, since int64, before, after Status) (string, error) {
-	moves, err := c.CountHandovers(ctx, since)
+	moves, err := c.CountLeaderTransfers(ctx, since)
 	if err != nil || (after.Term <= before.Term+moves && (moves > 0 || after.Leader == before.Leader)) {
 		return "", err
 	}

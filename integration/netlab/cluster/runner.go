@@ -105,7 +105,7 @@ func (st *Runner) Run(ctx context.Context, s Scenario) (Result, error) {
 		err = s.run(ctx, st)
 	}
 	if err == nil {
-		err = st.finish(ctx)
+		err = st.awaitHealthyAndAudit(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
 		st.expect(false, "the scenario did not finish: %v", err)
@@ -116,7 +116,7 @@ func (st *Runner) Run(ctx context.Context, s Scenario) (Result, error) {
 // captureInitialState waits until the cluster is healthy and saves its state for later comparisons.
 func (st *Runner) captureInitialState(ctx context.Context) error {
 	var err error
-	if st.before, err = st.Cluster.AwaitOK(ctx, settleTimeout); err != nil {
+	if st.before, err = st.Cluster.AwaitHealthy(ctx, settleTimeout); err != nil {
 		return err
 	}
 	list, err := st.Cluster.Fences(ctx)
@@ -174,7 +174,7 @@ func (st *Runner) runCommand(ctx context.Context, node string, args ...string) e
 		shown = append(shown, a)
 	}
 	run := func(ctx context.Context) error {
-		out, err := st.Cluster.MustPicket(ctx, node, args...)
+		out, err := st.Cluster.PicketChecked(ctx, node, args...)
 		for _, l := range strings.Split(firstNonEmpty(out.Stdout, out.Stderr), "\n") {
 			st.Output(OutputResponse, l, 0)
 		}
@@ -224,10 +224,10 @@ func (st *Runner) measureOutage(ctx context.Context, from int64) (time.Duration,
 	var g check.Gap
 	err := PollUntil(ctx, 5*time.Second, func() (string, error) {
 		var err error
-		if g, err = st.Cluster.Outage(ctx, from, check.Now()); err != nil {
+		if g, err = st.Cluster.LongestOutage(ctx, from, check.Now()); err != nil {
 			return "", err
 		}
-		return require(!g.Open, fmt.Sprintf("the client has had no response for %d ms", g.Length().Milliseconds())), nil
+		return describeIfFalse(!g.Open, fmt.Sprintf("the client has had no response for %d ms", g.Length().Milliseconds())), nil
 	})
 	return g.Length(), err
 }
@@ -242,8 +242,8 @@ func (st *Runner) showOutage(d time.Duration, what string) {
 // use VIPChanges to check that the VIP did not move.
 const OutageThreshold = 300 * time.Millisecond
 
-// newFences returns the fencing operations since the scenario began.
-func (st *Runner) newFences(ctx context.Context) ([]Fence, error) {
+// fencesSinceStart returns the fencing operations since the scenario began.
+func (st *Runner) fencesSinceStart(ctx context.Context) ([]Fence, error) {
 	list, err := st.Cluster.Fences(ctx)
 	if err != nil {
 		return nil, err
@@ -254,7 +254,7 @@ func (st *Runner) newFences(ctx context.Context) ([]Fence, error) {
 // expectFences checks that there have been n fencing operations since the scenario began, and that each
 // targeted node and was confirmed with the given evidence.
 func (st *Runner) expectFences(ctx context.Context, n int, node, evidence string) error {
-	list, err := st.newFences(ctx)
+	list, err := st.fencesSinceStart(ctx)
 	if err != nil {
 		return err
 	}
@@ -286,9 +286,9 @@ func describeUnexpectedFences(list []Fence, n int) string {
 	return b.String() + ")"
 }
 
-// finish waits until the cluster is healthy and then audits the Raft log against the BMCs' records.
-func (st *Runner) finish(ctx context.Context) error {
-	if _, err := st.Cluster.AwaitOK(ctx, settleTimeout); err != nil {
+// awaitHealthyAndAudit waits until the cluster is healthy and then audits the Raft log against the BMCs' records.
+func (st *Runner) awaitHealthyAndAudit(ctx context.Context) error {
+	if _, err := st.Cluster.AwaitHealthy(ctx, settleTimeout); err != nil {
 		return err
 	}
 	events, err := st.Cluster.Events(ctx)
@@ -299,7 +299,7 @@ func (st *Runner) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	violations := Audit(events, powers)
+	violations := AuditEvents(events, powers)
 	st.expect(len(violations) == 0, "the Raft log records every power command, and shows fencing, assignment and start in that order%s", strings.Join(append([]string{""}, violations...), "; "))
 	return nil
 }

@@ -19,7 +19,7 @@ func runSwitchover(ctx context.Context, st *Runner) error {
 	if err := st.runCommand(ctx, oldOwner, "node", "standby", oldOwner); err != nil {
 		return err
 	}
-	s, err := c.AwaitRunning(ctx, failoverTimeout, func(o string) bool { return o != oldOwner })
+	s, err := c.AwaitWebGroupRunning(ctx, failoverTimeout, func(o string) bool { return o != oldOwner })
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func runSwitchover(ctx context.Context, st *Runner) error {
 	if err := st.runCommand(ctx, oldOwner, "node", "online", oldOwner); err != nil {
 		return err
 	}
-	if _, err := c.AwaitOK(ctx, settleTimeout); err != nil {
+	if _, err := c.AwaitHealthy(ctx, settleTimeout); err != nil {
 		return err
 	}
 	if err := st.showEvents(ctx); err != nil {
@@ -47,7 +47,7 @@ func runSwitchover(ctx context.Context, st *Runner) error {
 	if err := c.Lab.StopDaemon(ctx, newOwner); err != nil {
 		return err
 	}
-	s, err = c.AwaitRunning(ctx, failoverTimeout, func(o string) bool { return o != newOwner })
+	s, err = c.AwaitWebGroupRunning(ctx, failoverTimeout, func(o string) bool { return o != newOwner })
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func runSwitchover(ctx context.Context, st *Runner) error {
 	if err := c.Lab.StartDaemon(ctx, newOwner); err != nil {
 		return err
 	}
-	if _, err := c.AwaitOK(ctx, settleTimeout); err != nil {
+	if _, err := c.AwaitHealthy(ctx, settleTimeout); err != nil {
 		return err
 	}
 	st.result.Outage = max(st.result.Outage, d)
@@ -83,8 +83,8 @@ func runOneLinkDown(ctx context.Context, st *Runner) error {
 		return err
 	}
 	_, err = c.Await(ctx, failoverTimeout, func(s Status) string {
-		_, ok := s.LinkCondition()
-		return require(ok, "the status reports the failed link")
+		_, ok := s.FindLinkFault()
+		return describeIfFalse(ok, "the status reports the failed link")
 	})
 	if err != nil {
 		return err
@@ -103,14 +103,14 @@ func runOneLinkDown(ctx context.Context, st *Runner) error {
 	if err := st.showEvents(ctx); err != nil {
 		return err
 	}
-	cond, _ := s.LinkCondition()
+	cond, _ := s.FindLinkFault()
 	st.Output(OutputNote, fmt.Sprintf("status: %s [%s]; %s", cond.Text, cond.Code, cond.Action), 0)
 	st.showOutage(st.result.Outage, "link failure")
 	st.Output(OutputCommand, fmt.Sprintf("picket-lab heal %s eth1", owner), 0)
 	if err := c.Lab.Heal(ctx, owner, ""); err != nil {
 		return err
 	}
-	s, err = c.AwaitOK(ctx, settleTimeout)
+	s, err = c.AwaitHealthy(ctx, settleTimeout)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func runOneLinkDown(ctx context.Context, st *Runner) error {
 	}
 	st.expect(election == "", "there was no leader election: the leader is %s in term %d (before: %s in term %d)", s.Leader, s.Term, st.before.Leader, st.before.Term)
 	st.expect(g.Owner == was.Owner && g.Epoch == was.Epoch, "%s stayed on %s at epoch %d", WebGroup, g.Owner, g.Epoch)
-	vipChanges, err := c.VIPChanges(ctx, st.faultAt)
+	vipChanges, err := c.DescribeVIPChanges(ctx, st.faultAt)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func runOneLinkDown(ctx context.Context, st *Runner) error {
 // called after the failover to undo the fault.
 func (st *Runner) expectFailover(ctx context.Context, repair func(context.Context) error) error {
 	oldOwner, c := st.initialOwner(), st.Cluster
-	s, err := c.AwaitRunning(ctx, failoverTimeout, func(o string) bool { return o != oldOwner })
+	s, err := c.AwaitWebGroupRunning(ctx, failoverTimeout, func(o string) bool { return o != oldOwner })
 	if err != nil {
 		return err
 	}
@@ -154,14 +154,14 @@ func (st *Runner) expectFailover(ctx context.Context, repair func(context.Contex
 			return err
 		}
 	}
-	if s, err = c.AwaitOK(ctx, settleTimeout); err != nil {
+	if s, err = c.AwaitHealthy(ctx, settleTimeout); err != nil {
 		return err
 	}
 	after, err := st.measureOutage(ctx, moved)
 	if err != nil {
 		return err
 	}
-	vipChanges, err := c.VIPChanges(ctx, moved)
+	vipChanges, err := c.DescribeVIPChanges(ctx, moved)
 	if err != nil {
 		return err
 	}
@@ -260,7 +260,7 @@ func runPowerAndBMCLoss(ctx context.Context, st *Runner) error {
 	}
 	unproven := func(s Status) string {
 		_, ok := s.FindCondition("FENCE_UNPROVEN", owner)
-		return require(ok && s.Group(WebGroup).State == "held", "the group is held with FENCE_UNPROVEN")
+		return describeIfFalse(ok && s.Group(WebGroup).State == "held", "the group is held with FENCE_UNPROVEN")
 	}
 	if _, err := c.Await(ctx, failoverTimeout, unproven); err != nil {
 		return err
@@ -273,7 +273,7 @@ func runPowerAndBMCLoss(ctx context.Context, st *Runner) error {
 	if err := st.runCommand(ctx, survivor, "fence", "confirm", owner, "--confirm", owner, "--reason", "power cable is unplugged"); err != nil {
 		return err
 	}
-	s, err := c.AwaitRunning(ctx, failoverTimeout, func(o string) bool { return o != owner })
+	s, err := c.AwaitWebGroupRunning(ctx, failoverTimeout, func(o string) bool { return o != owner })
 	if err != nil {
 		return err
 	}
@@ -287,7 +287,7 @@ func runPowerAndBMCLoss(ctx context.Context, st *Runner) error {
 	if err := c.Lab.PlugPower(ctx, owner); err != nil {
 		return err
 	}
-	if s, err = c.AwaitOK(ctx, settleTimeout); err != nil {
+	if s, err = c.AwaitHealthy(ctx, settleTimeout); err != nil {
 		return err
 	}
 	if err := st.showEvents(ctx); err != nil {
@@ -314,7 +314,7 @@ func (st *Runner) expectHeld(ctx context.Context, unproven func(Status) string) 
 			st.expect(false, "the group stays HELD for %s: %s; %s", st.HoldTime, miss, s.Summary())
 			return nil
 		}
-		if err := PollDelay(ctx, began); err != nil {
+		if err := SleepAfterPoll(ctx, began); err != nil {
 			return err
 		}
 	}
@@ -332,7 +332,7 @@ func (st *Runner) expectHeld(ctx context.Context, unproven func(Status) string) 
 	if err != nil {
 		return err
 	}
-	g, err := c.Outage(ctx, st.faultAt, check.Now())
+	g, err := c.LongestOutage(ctx, st.faultAt, check.Now())
 	if err != nil {
 		return err
 	}
@@ -347,7 +347,7 @@ func (st *Runner) expectManualConfirmation(ctx context.Context, node string) err
 	if err := st.expectFences(ctx, 1, node, "human"); err != nil {
 		return err
 	}
-	list, err := st.newFences(ctx)
+	list, err := st.fencesSinceStart(ctx)
 	if err != nil || len(list) == 0 {
 		return err
 	}

@@ -153,9 +153,9 @@ func (s Status) FindCondition(code, subject string) (Condition, bool) {
 	return Condition{}, false
 }
 
-// LinkCondition returns the first condition that reports a network fault: a failed or faulty link, or an
+// FindLinkFault returns the first condition that reports a network fault: a failed or faulty link, or an
 // interface on which the node receives no heartbeats at all.
-func (s Status) LinkCondition() (Condition, bool) {
+func (s Status) FindLinkFault() (Condition, bool) {
 	for _, c := range s.Conditions {
 		if c.Code == "NIC_DEAF" || strings.HasPrefix(c.Code, "LINK_") {
 			return c, true
@@ -170,9 +170,9 @@ func (s Status) IsCurrent() bool {
 	return s.Quorum.OK && s.Leader != "" && !slices.ContainsFunc(s.Conditions, func(c Condition) bool { return c.Code == "CATCHING_UP" })
 }
 
-// runJSON runs a picket command and decodes its JSON output. It ignores the exit code, because "picket status"
+// runPicketJSON runs a picket command and decodes its JSON output. It ignores the exit code, because "picket status"
 // prints valid output and exits with 1 or 3 if the cluster is unhealthy.
-func (c *Cluster) runJSON(ctx context.Context, node string, into any, args ...string) error {
+func (c *Cluster) runPicketJSON(ctx context.Context, node string, into any, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	out, err := c.Lab.Run(ctx, node, append([]string{"picket"}, args...)...)
@@ -185,14 +185,14 @@ func (c *Cluster) runJSON(ctx context.Context, node string, into any, args ...st
 	return nil
 }
 
-// StatusOf returns the status as one node reports it.
-func (c *Cluster) StatusOf(ctx context.Context, node string) (Status, error) {
+// StatusFromNode returns the status as one node reports it.
+func (c *Cluster) StatusFromNode(ctx context.Context, node string) (Status, error) {
 	var s Status
-	return s, c.runJSON(ctx, node, &s, "status", "--json")
+	return s, c.runPicketJSON(ctx, node, &s, "status", "--json")
 }
 
-// RunningNodes returns the nodes whose daemon is running, in the lab's order.
-func (c *Cluster) RunningNodes(ctx context.Context) ([]string, error) {
+// NodesWithRunningDaemon returns the nodes whose daemon is running, in the lab's order.
+func (c *Cluster) NodesWithRunningDaemon(ctx context.Context) ([]string, error) {
 	st, err := c.Lab.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -209,7 +209,7 @@ func (c *Cluster) RunningNodes(ctx context.Context) ([]string, error) {
 // Status queries the running nodes in turn. It returns the leader's status if possible, and otherwise prefers
 // one for which IsCurrent is true.
 func (c *Cluster) Status(ctx context.Context) (Status, error) {
-	up, err := c.RunningNodes(ctx)
+	up, err := c.NodesWithRunningDaemon(ctx)
 	if err != nil {
 		return Status{}, err
 	}
@@ -219,7 +219,7 @@ func (c *Cluster) Status(ctx context.Context) (Status, error) {
 	var best Status
 	last := fmt.Errorf("no daemon runs on any node")
 	for _, n := range up {
-		s, err := c.StatusOf(ctx, n)
+		s, err := c.StatusFromNode(ctx, n)
 		switch {
 		case err != nil:
 			last = err
@@ -243,7 +243,7 @@ func (c *Cluster) Fences(ctx context.Context) ([]Fence, error) {
 		return nil, err
 	}
 	var f []Fence
-	return f, c.runJSON(ctx, s.Node, &f, "fence", "history", "--json")
+	return f, c.runPicketJSON(ctx, s.Node, &f, "fence", "history", "--json")
 }
 
 // firstNonEmpty returns the first text that is not blank, without surrounding white space.

@@ -22,7 +22,7 @@ var statusMutants = []mutant{
 	{"status: an election is reported as a loss of quorum", []sourceEdit{
 		{statusDir + "render.go", "if !s.Quorum.OK {", `if !s.Quorum.OK || v.Leader == "" {`}}, 0, caughtByStatus},
 	{"status: an unconfirmed answer is called healthy", []sourceEdit{
-		{statusDir + "status.go", "	warnIfUnconfirmed(&s)\n", ""}}, 0, caughtByStatus},
+		{statusDir + "status.go", "\twarnIfLeaderUnconfirmed(&s)\n", ""}}, 0, caughtByStatus},
 	{"status: a correct fence is called contradicted", []sourceEdit{
 		{"plan/fence_status.go", "if ff.SinceProof < 2*timingOf(s).Dead {", "if false {"}}, 0, caughtByStatus},
 	{"status: a dead link is said to carry heartbeats", []sourceEdit{

@@ -39,7 +39,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 					continue
 				}
 				if x.State, x.Text = deliveryStateName(d), why(m.ID, d); d.At != 0 {
-					x.At = status.LogTime(d.At)
+					x.At = status.TimeFromLogMillis(d.At)
 				}
 			}
 		}
@@ -49,7 +49,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 		x := control.AlertMessage{
 			Number:     m.ID,
 			Thread:     m.Thread,
-			Time:       status.LogTime(m.At),
+			Time:       status.TimeFromLogMillis(m.At),
 			Well:       m.Well,
 			More:       m.More,
 			Items:      []control.AlertItem{},
@@ -68,7 +68,7 @@ func (r *Notifier) Alerts(ctx context.Context) (control.Alerts, error) {
 			x.Deliveries = append(x.Deliveries, control.AlertDelivery{
 				Target: state.RedactTargets(d.Target),
 				State:  deliveryStateName(d),
-				Time:   status.LogTime(d.At),
+				Time:   status.TimeFromLogMillis(d.At),
 				Node:   string(d.By),
 				Text:   why(m.ID, d),
 			})

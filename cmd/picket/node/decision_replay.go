@@ -27,7 +27,7 @@ func SavedDecisions(p config.Paths) ([]control.SavedDecision, error) {
 		if err != nil {
 			x.Broken = err.Error()
 		} else {
-			x.Time, x.Node, x.Version = status.LogTime(in.At), string(in.Node), in.Version
+			x.Time, x.Node, x.Version = status.TimeFromLogMillis(in.At), string(in.Node), in.Version
 			x.Term, x.Index, x.Missed = in.Term, in.State.Index, in.Missed
 			for _, l := range in.Decided {
 				if do, ok := strings.CutPrefix(l, "do "); ok {
@@ -60,7 +60,7 @@ func replayDecisionFile(version string, p config.Paths, file string) (control.Re
 	pl, same := in.ReplayAndCompare()
 	out := control.Replay{
 		File:    file,
-		Time:    status.LogTime(in.At),
+		Time:    status.TimeFromLogMillis(in.At),
 		Node:    string(in.Node),
 		Term:    in.Term,
 		Index:   in.State.Index,

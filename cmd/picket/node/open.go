@@ -90,7 +90,7 @@ func (n *Node) openCore() error {
 			Links:     members.LinkAddrs(n.conf.Links),
 			Timing:    n.savedTiming,
 			Now:       BootClock(),
-			Away:      n.eventsFile.Downtime(),
+			Away:      n.eventsFile.DaemonDowntime(),
 			Record:    entries,
 			HasRecord: hasRecord,
 			Held:      n.heldVotes,
@@ -447,7 +447,7 @@ func (n *Node) localWatchdog() control.LocalWatchdog {
 // queryHeldKeys asks every node which heartbeat keys it has.
 func (n *Node) queryHeldKeys(ctx context.Context) map[ids.Node]members.HeldKeys {
 	out := map[ids.Node]members.HeldKeys{}
-	for name, r := range n.reports.Refresh(ctx) {
+	for name, r := range n.reports.CollectAndStore(ctx) {
 		out[name] = members.HeldKeys{Opens: r.Keys, Seals: r.Seals}
 	}
 	return out

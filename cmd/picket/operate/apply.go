@@ -135,7 +135,7 @@ func (r *Operations) forecastApply(ctx context.Context, s state.State, cmd state
 	defer cancel()
 	var forecast plan.Forecast
 	var res state.Result
-	timeoutErr := status.RunForecast(ctx, func(keepGoing func() bool) {
+	timeoutErr := status.RunForecastExclusively(ctx, func(keepGoing func() bool) {
 		forecast, res = plan.SimulateEntry(withOverdueStopsFailed(s, v.Plan), v.Facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd},
 			plan.Assumptions{Cannot: exam.Cannot, Watchdogs: exam.Watchdogs, Goes: keepGoing})
 	})

@@ -65,7 +65,7 @@ func (r *Operations) newPredictFunc(ctx context.Context, cmd state.Command) func
 		defer cancel()
 		s, facts := withOverdueStopsFailed(before, v.Plan), assumedFacts(v, cmd)
 		o := &prediction{before: before, plan: v.Plan}
-		timeoutErr := status.RunForecast(ctx, func(keepGoing func() bool) {
+		timeoutErr := status.RunForecastExclusively(ctx, func(keepGoing func() bool) {
 			assume := plan.Assumptions{Cannot: facts.Cannot, Goes: keepGoing}
 			if cmd == nil {
 				o.forecast = plan.Simulate(s, facts, assume)

@@ -13,8 +13,8 @@ import (
 // once.
 func newBrief(troubles []control.Trouble, conditions []timedCondition, p *control.Promise) *control.Brief {
 	seen := headline.SeenClauses{}
-	out := &control.Brief{Troubles: briefTroubles(seen, troubles)}
-	out.Conditions = briefConditions(seen, conditions, troubles)
+	out := &control.Brief{Troubles: dedupeTroubles(seen, troubles)}
+	out.Conditions = dedupeConditions(seen, conditions, troubles)
 	if p != nil {
 		out.Survives, _ = seen.DropSeen(p.Text)
 		if strings.Count(out.Survives, "(") > strings.Count(out.Survives, ")") {
@@ -24,9 +24,9 @@ func newBrief(troubles []control.Trouble, conditions []timedCondition, p *contro
 	return out
 }
 
-// briefTroubles returns a copy of list in which each trouble omits the clauses and the action of earlier
+// dedupeTroubles returns a copy of list in which each trouble omits the clauses and the action of earlier
 // troubles.
-func briefTroubles(seen headline.SeenClauses, list []control.Trouble) []control.Trouble {
+func dedupeTroubles(seen headline.SeenClauses, list []control.Trouble) []control.Trouble {
 	list = slices.Clone(list)
 	var actions []string
 	for i := range list {
@@ -39,9 +39,9 @@ func briefTroubles(seen headline.SeenClauses, list []control.Trouble) []control.
 	return list
 }
 
-// briefConditions returns one condition per cause, omitting those whose cause the troubles have already named.
+// dedupeConditions returns one condition per cause, omitting those whose cause the troubles have already named.
 // The first condition is always kept, because it carries the code and the age of the worst fault.
-func briefConditions(seen headline.SeenClauses, list []timedCondition, troubles []control.Trouble) []control.Condition {
+func dedupeConditions(seen headline.SeenClauses, list []timedCondition, troubles []control.Trouble) []control.Condition {
 	isDown := func(subject string) bool {
 		return slices.ContainsFunc(troubles, func(t control.Trouble) bool {
 			return t.State == control.TroubleDown && slices.Contains(t.Groups, subject)

@@ -110,7 +110,7 @@ func configText(s state.State, revision uint64, lastKnown bool) (control.ConfigT
 	return control.ConfigText{
 		Source:    old.Source,
 		Revision:  old.Revision,
-		Applied:   LogTime(old.At),
+		Applied:   TimeFromLogMillis(old.At),
 		By:        old.Operator,
 		LastKnown: lastKnown,
 	}, err
@@ -122,7 +122,7 @@ func configHistory(s state.State, lastKnown bool) []control.ConfigRevision {
 		old, _ := s.FindRevision(h.Revision)
 		out = append(out, control.ConfigRevision{
 			Revision:  old.Revision,
-			Applied:   LogTime(old.At),
+			Applied:   TimeFromLogMillis(old.At),
 			By:        old.Operator,
 			Summary:   append([]string{}, old.Summary...),
 			Bytes:     len(old.Source),

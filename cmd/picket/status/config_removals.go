@@ -102,10 +102,10 @@ func (r removal) undoAction(activeRevision uint64) string {
 // who applied one may not have noticed it.
 func recentRemovals(list []removal, activeRevision uint64, now time.Time) (out []control.Happening) {
 	for _, r := range list {
-		if !isRecent(LogTime(r.revision.At), now) {
+		if !isRecent(TimeFromLogMillis(r.revision.At), now) {
 			continue
 		}
-		h := control.Happening{Time: LogTime(r.revision.At), Text: r.text(activeRevision), Count: 1}
+		h := control.Happening{Time: TimeFromLogMillis(r.revision.At), Text: r.text(activeRevision), Count: 1}
 		if len(r.items) == 1 {
 			h.Group = string(r.items[0].Group)
 		}
@@ -118,7 +118,7 @@ func recentRemovals(list []removal, activeRevision uint64, now time.Time) (out [
 // within recentWindow.
 func removedResourceLines(list []removal, activeRevision uint64, group string, now time.Time) (out []control.WhyLine) {
 	for _, r := range list {
-		at := LogTime(r.revision.At)
+		at := TimeFromLogMillis(r.revision.At)
 		r.items = slices.DeleteFunc(slices.Clone(r.items), func(t config.Thing) bool { return string(t.Group) != group })
 		if len(r.items) > 0 && isRecent(at, now) {
 			out = append(out, control.WhyLine{
@@ -143,7 +143,7 @@ func explainRemoved(list []removal, activeRevision uint64, group string, now tim
 	r := list[i]
 	r.items = []config.Thing{{Group: ids.Group(group)}}
 	what := r.description()
-	if at := LogTime(r.revision.At); !at.IsZero() {
+	if at := TimeFromLogMillis(r.revision.At); !at.IsZero() {
 		what += fmt.Sprintf(" %s ago", now.Sub(at).Round(time.Second))
 	}
 	return control.Explanation{

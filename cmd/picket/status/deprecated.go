@@ -33,10 +33,10 @@ func Remembered(s state.State, revision uint64) (state.Revision, error) {
 // Deprecated: Use [ReplicaProgressByNode] instead.
 type Looks = ReplicaProgressByNode
 
-// Away is the former name of [EventsFile.Downtime].
+// Away is the former name of [EventsFile.DaemonDowntime].
 //
-// Deprecated: Use [EventsFile.Downtime] instead.
-func (c *EventsFile) Away() time.Duration { return c.Downtime() }
+// Deprecated: Use [EventsFile.DaemonDowntime] instead.
+func (c *EventsFile) Away() time.Duration { return c.DaemonDowntime() }
 
 // Skipped is the former name of [MissedEvents.RecordGap].
 //
@@ -83,11 +83,11 @@ func (l *Leaderless) Faulty(n ids.Node) bool { return l.IsAtFault(n) }
 // Deprecated: Use [Leaderless.Run] instead.
 func (l *Leaderless) Follow(ctx context.Context) error { return l.Run(ctx) }
 
-// Passwords is the former name of [UnusablePasswords].
+// Passwords is the former name of [UnusableFencePasswords].
 //
-// Deprecated: Use [UnusablePasswords] instead.
+// Deprecated: Use [UnusableFencePasswords] instead.
 func Passwords(self ids.Node, s state.State, log *slog.Logger) []control.LocalPassword {
-	return UnusablePasswords(self, s, log)
+	return UnusableFencePasswords(self, s, log)
 }
 
 // LoopLate is the former name of [Meters.LatenessObserver].
@@ -139,15 +139,15 @@ func ShutPeers(paths []mesh.PathStatus) []ids.Node { return TCPBlockedPeers(path
 // Deprecated: Use [IsTCPBlocked] instead.
 func Shut(paths []mesh.PathStatus, name ids.Node) bool { return IsTCPBlocked(paths, name) }
 
-// At is the former name of [LogTime].
+// At is the former name of [TimeFromLogMillis].
 //
-// Deprecated: Use [LogTime] instead.
-func At(ms int64) time.Time { return LogTime(ms) }
+// Deprecated: Use [TimeFromLogMillis] instead.
+func At(ms int64) time.Time { return TimeFromLogMillis(ms) }
 
-// AskAll is the former name of [Reports.Refresh].
+// AskAll is the former name of [Reports.CollectAndStore].
 //
-// Deprecated: Use [Reports.Refresh] instead.
-func (r *Reports) AskAll(ctx context.Context) map[ids.Node]Report { return r.Refresh(ctx) }
+// Deprecated: Use [Reports.CollectAndStore] instead.
+func (r *Reports) AskAll(ctx context.Context) map[ids.Node]Report { return r.CollectAndStore(ctx) }
 
 // Ask is the former name of [Reports.Collect].
 //
@@ -169,11 +169,11 @@ func (r *Reports) Of(name ids.Node) Report { return r.Latest(name) }
 // Deprecated: Use [FailedStarts.StartError] instead.
 func (a *FailedStarts) Of(n ids.Node) string { return a.StartError(n) }
 
-// Causes is the former name of [FailedStarts.ReplaceSymptoms].
+// Causes is the former name of [FailedStarts.ReplaceSymptomsWithCause].
 //
-// Deprecated: Use [FailedStarts.ReplaceSymptoms] instead.
+// Deprecated: Use [FailedStarts.ReplaceSymptomsWithCause] instead.
 func (a *FailedStarts) Causes(text string, action string) (string, string) {
-	return a.ReplaceSymptoms(text, action)
+	return a.ReplaceSymptomsWithCause(text, action)
 }
 
 // Return is the former name of [Recovery].
@@ -195,3 +195,17 @@ func (r *Status) Lately() []control.Happening { return r.RecentIncidents() }
 //
 // Deprecated: Use [CheckWatchdogTimeouts] instead.
 func FitsDeclared(c state.Config, s state.State) error { return CheckWatchdogTimeouts(c, s) }
+
+// RunForecast is the former name of [RunForecastExclusively].
+//
+// Deprecated: Use [RunForecastExclusively] instead.
+func RunForecast(ctx context.Context, work func(proceed func() bool)) error {
+	return RunForecastExclusively(ctx, work)
+}
+
+// Explain is the former name of [Leaderless.AddCauseToExplanation].
+//
+// Deprecated: Use [Leaderless.AddCauseToExplanation] instead.
+func (l *Leaderless) Explain(leader ids.Node, e control.Explanation) control.Explanation {
+	return l.AddCauseToExplanation(leader, e)
+}

@@ -72,7 +72,7 @@ func describeOpenDrill(d *control.Drill, f *state.Fence, deviceNames string, now
 			d.Text = fmt.Sprintf("%s did not cut the power of %s: %s; %s is now resetting itself", a.Device, d.Node, a.Report.Detail, d.Node)
 		}
 	}
-	if now.Sub(LogTime(f.At)) > drillConfirmTimeout {
+	if now.Sub(TimeFromLogMillis(f.At)) > drillConfirmTimeout {
 		d.State = control.DrillFailed
 		d.Text += fmt.Sprintf("; fencing is still not confirmed after %v", drillConfirmTimeout)
 		d.Action = "check the console of " + d.Node + "; only if you have verified that it has no power, run: picket fence confirm " + d.Node
@@ -120,7 +120,7 @@ func describeDrillAfterPowerCut(d *control.Drill, s *state.State, f *state.Fence
 		d.State = control.DrillFailed
 		d.Text += "; the node was not powered on again"
 		d.Action = fmt.Sprintf("power %s on manually; for the cause, run: picket fence history", d.Node)
-	case now.Sub(LogTime(f.DoneAt)) > drillRejoinTimeout:
+	case now.Sub(TimeFromLogMillis(f.DoneAt)) > drillRejoinTimeout:
 		d.State = control.DrillFailed
 		d.Text += fmt.Sprintf("; the node has not rejoined within %v", drillRejoinTimeout)
 		d.Action = fmt.Sprintf("check the console of %s: it must boot unattended and start picket (systemctl enable picket)", d.Node)

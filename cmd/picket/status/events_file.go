@@ -71,9 +71,9 @@ func (c *EventsFile) Load(f func(control.Event)) {
 	}
 }
 
-// Downtime returns the time since the previous daemon was last known to be running, which may be up to
+// DaemonDowntime returns the time since the previous daemon was last known to be running, which may be up to
 // touchInterval before it ended. It returns 0 if that time is unknown. Load must be called first.
-func (c *EventsFile) Downtime() time.Duration {
+func (c *EventsFile) DaemonDowntime() time.Duration {
 	if c.previousModTime.IsZero() {
 		return 0
 	}
@@ -89,9 +89,9 @@ func (c *EventsFile) Run(ctx context.Context, events <-chan *control.Event) erro
 		case now := <-touch.C:
 			_ = os.Chtimes(filepath.Join(c.Dir, config.EventsFile), now, now) // The next write reports any error.
 		case e := <-events:
-			c.save(append([]control.Event{*e}, drainEvents(events)...)...)
+			c.writeAndLogFailure(append([]control.Event{*e}, drainEvents(events)...)...)
 		case <-ctx.Done():
-			c.save(drainEvents(events)...)
+			c.writeAndLogFailure(drainEvents(events)...)
 			return nil
 		}
 		select { // Batch the writes, because moving a thousand addresses causes a thousand events.
@@ -113,8 +113,8 @@ func drainEvents(events <-chan *control.Event) (out []control.Event) {
 	}
 }
 
-// save writes events and logs the first of a series of failures.
-func (c *EventsFile) save(list ...control.Event) {
+// writeAndLogFailure writes events and logs the first of a series of failures.
+func (c *EventsFile) writeAndLogFailure(list ...control.Event) {
 	if len(list) == 0 {
 		return
 	}

@@ -50,7 +50,7 @@ func TestEventsFileSurvivesRestart(t *testing.T) {
 	if strings.Join(got, "; ") != "from the log; web runs on node1" || c.Known != 7 {
 		t.Errorf("loaded events %q up to entry %d, want the two complete events up to entry 7", got, c.Known)
 	}
-	c.save(control.Event{Time: time.UnixMilli(3000), Text: "after the tear"})
+	c.writeAndLogFailure(control.Event{Time: time.UnixMilli(3000), Text: "after the tear"})
 	if got, _ = loadEventsFile(t, dir); len(got) != 3 {
 		t.Errorf("loaded events %q after appending to a torn file, want 3 events", got)
 	}
@@ -62,9 +62,9 @@ func TestEventsFileIsBounded(t *testing.T) {
 	_, c := loadEventsFile(t, dir)
 	long := strings.Repeat("x", maxEventLineSize/2)
 	for i := range 5 * maxEventsFileSize / len(long) {
-		c.save(control.Event{Time: time.UnixMilli(int64(i + 1)), Index: uint64(i + 1), Text: long})
+		c.writeAndLogFailure(control.Event{Time: time.UnixMilli(int64(i + 1)), Index: uint64(i + 1), Text: long})
 	}
-	c.save(control.Event{Time: time.UnixMilli(1), Text: "last"})
+	c.writeAndLogFailure(control.Event{Time: time.UnixMilli(1), Text: "last"})
 	list, err := os.ReadDir(dir)
 	if err != nil || len(list) != 2 {
 		t.Fatalf("%v %v", list, err)
@@ -84,17 +84,17 @@ func TestEventsFileIsBounded(t *testing.T) {
 func TestEventsFileDowntime(t *testing.T) {
 	dir := t.TempDir()
 	_, c := loadEventsFile(t, dir)
-	if c.Downtime() != 0 {
-		t.Errorf("Downtime at the first start = %s, want 0", c.Downtime())
+	if c.DaemonDowntime() != 0 {
+		t.Errorf("Downtime at the first start = %s, want 0", c.DaemonDowntime())
 	}
-	c.save(control.Event{Time: time.UnixMilli(1000), Text: "web runs on node1"})
+	c.writeAndLogFailure(control.Event{Time: time.UnixMilli(1000), Text: "web runs on node1"})
 	for ago, least := range map[time.Duration]time.Duration{2 * time.Hour: 2 * time.Hour, -time.Hour: 0} {
 		at := time.Now().Add(-ago)
 		if err := os.Chtimes(filepath.Join(dir, config.EventsFile), at, at); err != nil {
 			t.Fatal(err)
 		}
-		if _, c = loadEventsFile(t, dir); c.Downtime().Truncate(time.Hour) != least {
-			t.Errorf("file modified %s ago: got the wrong downtime %s", ago, c.Downtime())
+		if _, c = loadEventsFile(t, dir); c.DaemonDowntime().Truncate(time.Hour) != least {
+			t.Errorf("file modified %s ago: got the wrong downtime %s", ago, c.DaemonDowntime())
 		}
 	}
 }

@@ -73,10 +73,10 @@ func (a *FailedStarts) Conditions(isUp func(ids.Node) bool) []plan.Condition {
 	return out
 }
 
-// ReplaceSymptoms replaces, in text, the symptoms that other nodes observe of a failed start with the error
+// ReplaceSymptomsWithCause replaces, in text, the symptoms that other nodes observe of a failed start with the error
 // that the affected node reported. It returns the new text and the matching action, or its arguments if nothing
 // was replaced.
-func (a *FailedStarts) ReplaceSymptoms(text, action string) (string, string) {
+func (a *FailedStarts) ReplaceSymptomsWithCause(text, action string) (string, string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for n, x := range a.byNode {

@@ -11,19 +11,19 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// addLastPowerCut adds to out when the fence device last cut the power of node x, or marks the device as
+// fillLastPowerCut adds to out when the fence device last cut the power of node x, or marks the device as
 // untested.
-func addLastPowerCut(out *control.FenceStatus, s state.State, x state.Node) {
+func fillLastPowerCut(out *control.FenceStatus, s state.State, x state.Node) {
 	if cut := x.LastPowerCut(out.Device); cut != nil {
-		out.Cut, out.CutMS = LogTime(cut.At), cut.Took.Milliseconds()
+		out.Cut, out.CutMS = TimeFromLogMillis(cut.At), cut.Took.Milliseconds()
 		return
 	}
 	out.Untested = s.FormatEnabled(7) // Older versions do not record power cuts.
 }
 
-// addFailedAttempt marks a device as failed if its latest attempt in the open fence f failed after its last
+// markIfAttemptFailed marks a device as failed if its latest attempt in the open fence f failed after its last
 // check. Devices are not checked while a fence is open, so the last check predates the attempt.
-func addFailedAttempt(out *control.FenceStatus, f *state.Fence) {
+func markIfAttemptFailed(out *control.FenceStatus, f *state.Fence) {
 	if f == nil || out.State != "ok" {
 		return
 	}
@@ -31,8 +31,8 @@ func addFailedAttempt(out *control.FenceStatus, f *state.Fence) {
 		if a.Device != out.Device || a.Former || a.Report == nil {
 			continue
 		}
-		if a.Report.Outcome == fencing.OutcomeFailed && LogTime(a.DoneAt).After(out.Checked) {
-			out.State, out.By, out.Text, out.Checked = "failed", string(a.Executor), a.Report.Detail, LogTime(a.DoneAt)
+		if a.Report.Outcome == fencing.OutcomeFailed && TimeFromLogMillis(a.DoneAt).After(out.Checked) {
+			out.State, out.By, out.Text, out.Checked = "failed", string(a.Executor), a.Report.Detail, TimeFromLogMillis(a.DoneAt)
 			out.AgeMS = max(time.Since(out.Checked), 0).Milliseconds()
 		}
 		return
@@ -51,7 +51,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 			Code:     string(f.Reason.Code),
 			Text:     f.Reason.Text(),
 			State:    "open",
-			Opened:   LogTime(f.At),
+			Opened:   TimeFromLogMillis(f.At),
 			Operator: f.Operator,
 			Attempts: []control.FenceAttempt{},
 		}
@@ -68,7 +68,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 				Level:    level,
 				Executor: string(a.Executor),
 				Outcome:  "running",
-				Began:    LogTime(a.At),
+				Began:    TimeFromLogMillis(a.At),
 			}
 			if a.Report != nil {
 				x.Outcome, x.Text, x.TookMS = string(a.Report.Outcome), a.Report.Detail, a.Report.Took.Milliseconds()
@@ -76,7 +76,7 @@ func (r *Status) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 			rec.Attempts = append(rec.Attempts, x)
 		}
 		if !f.IsOpen() {
-			rec.State, rec.Closed, rec.Evidence = "confirmed", LogTime(f.DoneAt), string(f.Evidence.Kind)
+			rec.State, rec.Closed, rec.Evidence = "confirmed", TimeFromLogMillis(f.DoneAt), string(f.Evidence.Kind)
 			rec.EvidenceText = state.ConfirmationReason(&f).Text()
 			if f.Evidence.Operator != "" {
 				rec.Operator, rec.Reason = f.Evidence.Operator, f.Evidence.Why

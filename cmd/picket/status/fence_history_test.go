@@ -97,14 +97,14 @@ func TestRenderDrill(t *testing.T) {
 			for _, l := range x.log {
 				apply(l.after, l.cmd(fence))
 			}
-			d := renderDrill(&s, s.Fence(fence), LogTime(1e12).Add(x.now))
+			d := renderDrill(&s, s.Fence(fence), TimeFromLogMillis(1e12).Add(x.now))
 			if d.State != x.state || !strings.Contains(d.Text, x.text) || !strings.Contains(d.Action, x.todo) ||
 				(x.todo == "") != (d.Action == "") || strings.Join(d.Devices, ",") != "ipmi-1" {
 				t.Errorf("%+v", d)
 			}
 			var f control.FenceStatus
 			f.Device = "ipmi-1"
-			addLastPowerCut(&f, s, *s.Node("node1"))
+			fillLastPowerCut(&f, s, *s.Node("node1"))
 			seen := strings.Contains(d.Text, "cut the power of node1: login")
 			if seen == f.Untested || seen != (f.CutMS == 4000) {
 				t.Errorf("the fencing test result %s disagrees with the fence status %+v", d.Text, f)

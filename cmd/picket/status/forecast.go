@@ -45,7 +45,7 @@ func (r *Status) simulateOnLeader(ctx context.Context, v core.View, q control.Si
 		a.Lost = append(a.Lost, ids.Node(x))
 	}
 	var forecast plan.Forecast
-	if err := RunForecast(ctx, func(proceed func() bool) {
+	if err := RunForecastExclusively(ctx, func(proceed func() bool) {
 		a.Goes = proceed
 		forecast = plan.Simulate(v.State, v.Facts, a)
 	}); err != nil {
@@ -93,7 +93,7 @@ var sharedForecastLimiter = make(forecastLimiter, 1)
 // forecastSlice is how long a forecast runs before it pauses.
 const forecastSlice = 2 * time.Millisecond
 
-// RunForecast runs work, which may take seconds, without delaying lease renewals. Only one forecast runs at a
+// RunForecastExclusively runs work, which may take seconds, without delaying lease renewals. Only one forecast runs at a
 // time.
 //
 // The work uses the daemon's real-time threads, because an ordinary thread would delay the others at each
@@ -101,8 +101,8 @@ const forecastSlice = 2 * time.Millisecond
 // long as the slice took.
 //
 // work must call proceed regularly, which is where it pauses, and must return when proceed returns false
-// because ctx is done. RunForecast then returns the error of ctx.
-func RunForecast(ctx context.Context, work func(proceed func() bool)) error {
+// because ctx is done. RunForecastExclusively then returns the error of ctx.
+func RunForecastExclusively(ctx context.Context, work func(proceed func() bool)) error {
 	return sharedForecastLimiter.run(ctx, work)
 }
 

@@ -19,13 +19,13 @@ type Voters interface {
 	Term() uint64
 }
 
-// confirmView returns this node's view and reports whether the view includes everything that the cluster had
+// viewWithLeaderConfirmation returns this node's view and reports whether the view includes everything that the cluster had
 // committed at the time of the call.
 //
 // Only a leader can establish that, and its own belief is not enough: a leader that was partitioned or has just
 // resumed may already have a successor. A quorum therefore confirms the leader's term in a round that writes
 // nothing to the log.
-func confirmView(ctx context.Context, voters Voters, view func(context.Context) (core.View, error)) (core.View, bool, error) {
+func viewWithLeaderConfirmation(ctx context.Context, voters Voters, view func(context.Context) (core.View, error)) (core.View, bool, error) {
 	v, err := view(ctx)
 	if err != nil || !v.Leading {
 		return v, false, err
@@ -51,9 +51,9 @@ func confirmView(ctx context.Context, voters Voters, view func(context.Context) 
 	return v, v.Leading, nil
 }
 
-// confirmedView calls confirmView for this node.
+// confirmedView calls viewWithLeaderConfirmation for this node.
 func (r *Status) confirmedView(ctx context.Context) (core.View, bool, error) {
-	return confirmView(ctx, r.Raft, r.localView)
+	return viewWithLeaderConfirmation(ctx, r.Raft, r.localView)
 }
 
 // markStatusIfStale marks a leader's status as stale unless the voters have confirmed the leader. The status is

@@ -34,7 +34,7 @@ func TestConfirmView(t *testing.T) {
 		)
 		for name, c := range map[string]struct {
 			voters fakeVoters
-			views  []core.View // successive views; confirmView must return the last
+			views  []core.View // successive views; viewWithLeaderConfirmation must return the last
 			sure   bool
 		}{
 			"a leader":            {fakeVoters{7, 3, yes}, []core.View{leaderView(7)}, true},
@@ -47,7 +47,7 @@ func TestConfirmView(t *testing.T) {
 			"deposed while it is": {fakeVoters{9, 3, yes}, []core.View{leaderView(7), {Term: 4, State: state.State{Index: 9}}}, false},
 		} {
 			calls := 0
-			v, isConfirmed, err := confirmView(t.Context(), c.voters, func(context.Context) (core.View, error) {
+			v, isConfirmed, err := viewWithLeaderConfirmation(t.Context(), c.voters, func(context.Context) (core.View, error) {
 				calls++
 				return c.views[min(calls, len(c.views))-1], nil
 			})

@@ -157,8 +157,8 @@ func (l *Leaderless) PutCauseFirst(list []plan.Condition) []plan.Condition {
 	return append([]plan.Condition{c}, slices.DeleteFunc(list, isSuperseded)...)
 }
 
-// Explain adds the diagnosed cause to an explanation that was produced without a leader.
-func (l *Leaderless) Explain(leader ids.Node, e control.Explanation) control.Explanation {
+// AddCauseToExplanation adds the diagnosed cause to an explanation that was produced without a leader.
+func (l *Leaderless) AddCauseToExplanation(leader ids.Node, e control.Explanation) control.Explanation {
 	if c, ok := l.condition(); ok && leader == "" && e.Verdict != "" {
 		e.Verdict += "; " + c.Reason.Text()
 		e.Code, e.Action = string(c.Reason.Code), c.Reason.Advice()

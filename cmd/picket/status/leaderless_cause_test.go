@@ -140,11 +140,11 @@ func TestLeaderlessCauseComesFirst(t *testing.T) {
 		}
 	}
 	e := control.Explanation{Verdict: "group web: nobody leads the cluster now"}
-	x := l.Explain("", e)
+	x := l.AddCauseToExplanation("", e)
 	if x.Code != string(reason.Leaderless) || x.Action != l.cause.remedy || !strings.Contains(x.Verdict, l.cause.why) {
 		t.Errorf("why: %+v", x)
 	}
-	if got := l.Explain("node1", e); got.Verdict != e.Verdict {
+	if got := l.AddCauseToExplanation("node1", e); got.Verdict != e.Verdict {
 		t.Errorf("with a leader: Explain changed the verdict: %+v", got)
 	}
 	if got := (&Leaderless{LeaderlessOptions: me}).PutCauseFirst(list); len(got) != len(list) {

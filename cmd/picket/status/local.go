@@ -78,7 +78,7 @@ func (r *Local) Local(ctx context.Context) (control.Local, error) {
 	for _, c := range r.UDP.Counters().Dropped() {
 		out.Dropped[string(c.Cause)] = c.Packets
 	}
-	out.Passwords = UnusablePasswords(r.Self(), v.State, r.Log)
+	out.Passwords = UnusableFencePasswords(r.Self(), v.State, r.Log)
 	out.Realtime, out.Watchdog, out.Twins = r.Realtime(), r.Watchdog(), r.Twins(ctx, v.State)
 	reports := r.Reports.Collect(ctx)
 	for _, x := range v.State.Nodes {
@@ -134,9 +134,9 @@ func peerLinkState(v core.View, peer, self ids.Node, iface string) string {
 	return ""
 }
 
-// UnusablePasswords returns the fence device passwords that node self may need but cannot use. The error texts
+// UnusableFencePasswords returns the fence device passwords that node self may need but cannot use. The error texts
 // contain no part of a password.
-func UnusablePasswords(self ids.Node, s state.State, log *slog.Logger) []control.LocalPassword {
+func UnusableFencePasswords(self ids.Node, s state.State, log *slog.Logger) []control.LocalPassword {
 	out := []control.LocalPassword{}
 	for _, nc := range s.Config.Nodes {
 		for _, d := range nc.Fence {

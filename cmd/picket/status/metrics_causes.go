@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// collectCauses emits the leader's conditions and the nodes that cause each group's trouble. Alerting rules use
+// collectTroubleCauseMetrics emits the leader's conditions and the nodes that cause each group's trouble. Alerting rules use
 // them to distinguish the consequences of a failed node from a second fault.
-func collectCauses(s metricSink, v core.View, st control.Status) {
+func collectTroubleCauseMetrics(s metricSink, v core.View, st control.Status) {
 	type series struct {
 		r    metricFamily
 		a, b string

@@ -71,7 +71,7 @@ func TestCollectCauses(t *testing.T) {
 	}
 	slices.SortFunc(v.State.Groups, func(a, b state.Group) int { return strings.Compare(string(a.Name), string(b.Name)) })
 	ch := make(chan prometheus.Metric, 100)
-	collectCauses(ch, v, st)
+	collectTroubleCauseMetrics(ch, v, st)
 	close(ch)
 	var got []string
 	for m := range ch {

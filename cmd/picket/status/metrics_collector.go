@@ -137,8 +137,8 @@ func (s metricSink) put(r metricFamily, v float64, labels ...string) {
 	s <- prometheus.MustNewConstMetric(r.desc, r.kind, v, labels...)
 }
 
-// putState emits one sample per state, with the value 1 for the current state and 0 for the others.
-func (s metricSink) putState(r metricFamily, states []string, current string, labels ...string) {
+// putEnumSamples emits one sample per state, with the value 1 for the current state and 0 for the others.
+func (s metricSink) putEnumSamples(r metricFamily, states []string, current string, labels ...string) {
 	for _, x := range states {
 		s.put(r, boolToFloat(x == current), append(labels[:len(labels):len(labels)], x)...)
 	}
@@ -238,7 +238,7 @@ func (r scrapeCollector) collectView(s metricSink, v core.View) {
 		}
 	}
 	for _, l := range v.Links {
-		s.putState(metricLinkState, linkStates, string(l.State), string(l.Peer), l.Interface)
+		s.putEnumSamples(metricLinkState, linkStates, string(l.State), string(l.Peer), l.Interface)
 		if l.Age >= 0 {
 			s.put(metricLinkAge, l.Age.Seconds(), string(l.Peer), l.Interface)
 		}
@@ -263,17 +263,17 @@ func (r scrapeCollector) collectView(s metricSink, v core.View) {
 	st := r.Render(v)
 	r.collectStatus(s, st)
 	if v.Leading {
-		collectCauses(s, v, st)
+		collectTroubleCauseMetrics(s, v, st)
 		r.Looks(r.Context).addToGroups(st.Groups)
-		collectReplicas(s, st)
+		collectReplicaMetrics(s, st)
 	}
 }
 
-func collectReplicas(s metricSink, st control.Status) {
+func collectReplicaMetrics(s metricSink, st control.Status) {
 	for _, g := range st.Groups {
 		for _, c := range g.Copies {
 			labels := []string{g.Name, c.Resource, c.Node}
-			s.putState(metricReplicaState, replicaStates, c.State, labels...)
+			s.putEnumSamples(metricReplicaState, replicaStates, c.State, labels...)
 			if c.Kind == string(state.Promoted) {
 				s.put(metricReplicaInSync, boolToFloat(c.Complete), labels...)
 			}
@@ -288,7 +288,7 @@ func collectReplicas(s metricSink, st control.Status) {
 }
 
 func (r scrapeCollector) collectStatus(s metricSink, st control.Status) {
-	s.putState(metricClusterState, clusterStates, st.State)
+	s.putEnumSamples(metricClusterState, clusterStates, st.State)
 	bySeverity := map[string]int{"info": 0, "warning": 0, "critical": 0}
 	for _, c := range st.Conditions {
 		bySeverity[c.Severity]++
@@ -300,7 +300,7 @@ func (r scrapeCollector) collectStatus(s metricSink, st control.Status) {
 	s.put(metricVotersReachable, float64(st.Quorum.Reachable))
 	s.put(metricQuorum, boolToFloat(st.Quorum.OK))
 	for _, x := range st.Nodes {
-		s.putState(metricNodeState, nodeStates, x.State, x.Name)
+		s.putEnumSamples(metricNodeState, nodeStates, x.State, x.Name)
 		for _, f := range x.Fence {
 			if st.Source == control.SourceLeader && f.AgeMS >= 0 {
 				s.put(metricFenceDeviceOK, boolToFloat(f.State == "ok"), x.Name, f.Device)
@@ -320,9 +320,9 @@ func (r scrapeCollector) collectStatus(s metricSink, st control.Status) {
 		}
 	}
 	for _, g := range st.Groups {
-		s.putState(metricGroupState, groupStates, g.State, g.Name)
+		s.putEnumSamples(metricGroupState, groupStates, g.State, g.Name)
 		if st.Source == control.SourceLeader {
-			s.putState(metricTrouble, troubleStates, trouble[g.Name], g.Name)
+			s.putEnumSamples(metricTrouble, troubleStates, trouble[g.Name], g.Name)
 			s.put(metricDownTime, float64(down[g.Name])/1000, g.Name)
 		}
 		if ms, ok := outage[g.Name]; ok {

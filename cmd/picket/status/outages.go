@@ -72,21 +72,21 @@ func findRecoveries(events []*control.Event, conf *state.Config) (out []Recovery
 			c = &groupHistory{}
 			groups[e.Group] = c
 		}
-		lastBlackout.observe(e)
+		lastBlackout.recordIfRejoin(e)
 		c.recordStop(e)
 		switch code := reason.Code(e.Code); {
 		case (e.Kind == "fence" || code == reason.NewBoot) && e.Index != 0 && e.Node != "" && isFenceTrigger(code):
 			for _, g := range groups {
 				// A group that was already stopped gracefully is not affected.
 				if g.lastNode == e.Node && (g.releasedAt.IsZero() || g.failure != nil) {
-					g.recordOutage(lastBlackout.backdate(nodeLossOutage(e), g.startedAt))
+					g.recordOutage(lastBlackout.backdateOutage(nodeLossOutage(e), g.startedAt))
 				}
 			}
 		case e.Group == "":
 		case (code == reason.LostSilent || code == reason.LostDaemon) && c.lastNode != "" && c.failure == nil:
 			lost := *e // No node is fenced in this case; the group's addresses expire instead.
 			lost.Node = cmp.Or(eventArg(e, "node"), c.lastNode)
-			c.recordOutage(lastBlackout.backdate(nodeLossOutage(&lost), c.startedAt))
+			c.recordOutage(lastBlackout.backdateOutage(nodeLossOutage(&lost), c.startedAt))
 		case code == reason.MonitorFailed, code == reason.StartFailedHere, code == reason.StopFailed:
 			c.recordOutage(resourceFailureOutage(e, conf))
 		case code == reason.LeaseLost:
@@ -179,8 +179,8 @@ type blackout struct {
 // returned from it.
 const blackoutDetectionWindow = 5 * time.Minute
 
-// observe updates b if e reports that a node has rejoined after a known downtime.
-func (b *blackout) observe(e *control.Event) {
+// recordIfRejoin updates b if e reports that a node has rejoined after a known downtime.
+func (b *blackout) recordIfRejoin(e *control.Event) {
 	downtime, err := time.ParseDuration(eventArg(e, "away"))
 	if err != nil || e.Index == 0 {
 		return
@@ -194,9 +194,9 @@ func (b *blackout) observe(e *control.Event) {
 	b.node, b.nodeDownAt, b.nodeUpAt = e.Node, from, e.Time
 }
 
-// backdate moves the start of an outage that was detected just after the blackout to the start of the blackout.
+// backdateOutage moves the start of an outage that was detected just after the blackout to the start of the blackout.
 // started is when the group last started; a group that has started since the blackout is not affected.
-func (b *blackout) backdate(o outage, started time.Time) outage {
+func (b *blackout) backdateOutage(o outage, started time.Time) outage {
 	if began := b.began.Add(touchInterval); started.Before(b.firstUpAt) && o.latest.Sub(b.ended) < blackoutDetectionWindow && began.Before(o.latest) {
 		o.earliest, o.latest = b.began, began
 	}

@@ -37,14 +37,14 @@ func recentFences(s state.State, now time.Time) []control.Happening {
 		f := &s.Fences[i]
 		x := s.Node(f.Target.Node)
 		rejoined := x != nil && !x.Left && x.Up.Boot != f.Target.Boot && !s.IsMarkedForFencing(x.Name, x.Up.Boot)
-		if f.IsOpen() || f.Drill != "" || !rejoined || !isRecent(LogTime(f.DoneAt), now) {
+		if f.IsOpen() || f.Drill != "" || !rejoined || !isRecent(TimeFromLogMillis(f.DoneAt), now) {
 			continue
 		}
 		text := fmt.Sprintf("%s was fenced and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
 		if f.Evidence.Kind == state.Rebooted {
 			text = fmt.Sprintf("%s went down unexpectedly and rejoined: %s", x.Name, f.Reason.BriefPast(string(x.Name)))
 		}
-		out = append(out, control.Happening{Time: LogTime(f.DoneAt), Node: string(x.Name), Text: text, Count: 1})
+		out = append(out, control.Happening{Time: TimeFromLogMillis(f.DoneAt), Node: string(x.Name), Text: text, Count: 1})
 	}
 	slices.Reverse(out)
 	return mergeRepeats(out)

@@ -41,14 +41,14 @@ func (r *Status) Render(v core.View) control.Status {
 	} else {
 		// A former leader still has the facts of its last decision, but their ages no longer advance.
 		v.Plan, v.Facts = plan.Plan{Nodes: localNodeViews(v)}, plan.Facts{}
-		s.Source, s.AgeMS = r.followerSource(v)
+		s.Source, s.AgeMS = r.followerStateSourceAndAge(v)
 	}
 	s.Quorum, s.Witness = r.Quorum(v), renderWitness(v)
 	for _, x := range v.State.Nodes {
 		s.Nodes = append(s.Nodes, r.renderNode(v, x, s.Source))
 	}
 	if r.Shadow {
-		clearCutTimes(s.Nodes)
+		clearPowerCutHistory(s.Nodes)
 	}
 	for i := range v.State.Groups {
 		g := renderGroup(v, &v.State.Groups[i], s.Source)
@@ -102,9 +102,9 @@ func localNodeViews(v core.View) []plan.NodeView {
 	return out
 }
 
-// followerSource returns the source of the state on a node that is not the leader, and the age of the leader's
+// followerStateSourceAndAge returns the source of the state on a node that is not the leader, and the age of the leader's
 // last message or log entry in milliseconds (-1 if unknown).
-func (r *Status) followerSource(v core.View) (string, int64) {
+func (r *Status) followerStateSourceAndAge(v core.View) (string, int64) {
 	if _, at := r.node().Known(); !at.IsZero() {
 		return control.SourceStale, time.Since(at).Milliseconds()
 	}
@@ -125,17 +125,17 @@ func ReasonText(r reason.Reason) control.ReasonText {
 	return control.ReasonText{Code: string(r.Code), Text: r.Text(), Action: r.Advice()}
 }
 
-// LogTime converts a Raft log timestamp, in Unix milliseconds, to a time. It maps 0 to the zero time.
-func LogTime(ms int64) time.Time {
+// TimeFromLogMillis converts a Raft log timestamp, in Unix milliseconds, to a time. It maps 0 to the zero time.
+func TimeFromLogMillis(ms int64) time.Time {
 	if ms == 0 {
 		return time.Time{}
 	}
 	return time.UnixMilli(ms)
 }
 
-// clearCutTimes removes the power cut history of the fence devices, because a shadow cluster never operates
+// clearPowerCutHistory removes the power cut history of the fence devices, because a shadow cluster never operates
 // them.
-func clearCutTimes(nodes []control.NodeStatus) {
+func clearPowerCutHistory(nodes []control.NodeStatus) {
 	for _, n := range nodes {
 		for i := range n.Fence {
 			f := &n.Fence[i]
@@ -157,7 +157,7 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		Source:      source,
 		AgeMS:       -1,
 		Version:     x.ProductVersion(),
-		Since:       LogTime(x.UpAt),
+		Since:       TimeFromLogMillis(x.UpAt),
 	}
 	if x.Quarantined != 0 {
 		out.Mode = "quarantined"
@@ -194,14 +194,14 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		}
 	}
 	if out.Watchdog = renderWatchdog(v.State, x); out.Watchdog != nil && out.Watchdog.MeasuredS > 0 {
-		out.Watchdog.Drilled = LogTime(r.lastWatchdogDrillMS(x.Name))
+		out.Watchdog.Drilled = TimeFromLogMillis(r.lastWatchdogDrillMS(x.Name))
 	}
 	out.Ping = renderPing(v, x)
 	if nc := v.State.Config.Node(x.Name); nc != nil {
 		for _, d := range nc.Fence {
-			f := renderDevice(v, x.Name, d)
-			addFailedAttempt(&f, v.State.OpenFence(x.Name, x.Up.Boot))
-			addLastPowerCut(&f, v.State, x)
+			f := renderFenceDevice(v, x.Name, d)
+			markIfAttemptFailed(&f, v.State.OpenFence(x.Name, x.Up.Boot))
+			fillLastPowerCut(&f, v.State, x)
 			out.Fence = append(out.Fence, f)
 		}
 	}
@@ -223,9 +223,9 @@ func renderLink(s state.State, l heartbeat.LinkView) control.LinkStatus {
 	return out
 }
 
-// renderDevice returns the status of a fence device according to its latest checks. A failure seen by any node
+// renderFenceDevice returns the status of a fence device according to its latest checks. A failure seen by any node
 // outweighs a success.
-func renderDevice(v core.View, node ids.Node, d state.FenceDevice) control.FenceStatus {
+func renderFenceDevice(v core.View, node ids.Node, d state.FenceDevice) control.FenceStatus {
 	out := control.FenceStatus{
 		Device: d.ID,
 		Level:  d.Level,
@@ -294,7 +294,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 		Owner:     string(g.Owner.Node),
 		Epoch:     uint64(g.Epoch),
 		Resources: []control.ResourceStatus{},
-		Since:     LogTime(g.Since),
+		Since:     TimeFromLogMillis(g.Since),
 		Source:    source,
 		Reason:    ReasonText(g.Why),
 	}
@@ -318,7 +318,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 		out.State = "held"
 	}
 	if v.Leader == "" && g.Epoch != 0 {
-		out.State, out.Reason = renderWithoutLeader(v, g, out.State)
+		out.State, out.Reason = groupStateWithoutLeader(v, g, out.State)
 	}
 	for _, p := range v.Plan.Groups {
 		if p.Name == g.Name {
@@ -342,10 +342,10 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 	return out
 }
 
-// renderWithoutLeader returns the state and reason of an assigned group while there is no leader. If this node
+// groupStateWithoutLeader returns the state and reason of an assigned group while there is no leader. If this node
 // is the owner and has stopped the group, it reports that. Otherwise it returns loggedState as the last known
 // state.
-func renderWithoutLeader(v core.View, g *state.Group, loggedState string) (string, control.ReasonText) {
+func groupStateWithoutLeader(v core.View, g *state.Group, loggedState string) (string, control.ReasonText) {
 	if g.Owner.Node != v.Inc.Node {
 		return loggedState, ReasonText(reason.New(reason.LastKnown))
 	}

@@ -61,7 +61,7 @@ func renderReplica(v core.View, r state.ResourceConfig, x *state.Replica, n ids.
 	case b.At == 0:
 		out.Cost, out.Text = cost, "has not completed its initial synchronization"
 	default:
-		out.Cost, out.BehindSince = cost, LogTime(b.At)
+		out.Cost, out.BehindSince = cost, TimeFromLogMillis(b.At)
 		out.Text = "promoting it would lose " + out.Cost
 		if b.Why != "" && b.Why != detail {
 			out.Text += "; reason for falling behind: " + b.Why

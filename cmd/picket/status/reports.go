@@ -111,7 +111,7 @@ func (r *Reports) localReport() Report {
 		Conditions: r.ReportsOptions.Conditions.All(),
 		AgesMS:     r.firstSeen.ages(time.Now()),
 		WallMS:     r.Now().UnixMilli(),
-		Passwords:  UnusablePasswords(r.Self(), r.State(), r.Log),
+		Passwords:  UnusableFencePasswords(r.Self(), r.State(), r.Log),
 		DrilledMS:  r.Drilled(),
 		Shut:       TCPBlockedPeers(r.Ways()),
 	}
@@ -124,8 +124,8 @@ func (r *Reports) localReport() Report {
 	return out
 }
 
-// Refresh is like Collect, but also stores the reports for use in the status.
-func (r *Reports) Refresh(ctx context.Context) map[ids.Node]Report {
+// CollectAndStore is like Collect, but also stores the reports for use in the status.
+func (r *Reports) CollectAndStore(ctx context.Context) map[ids.Node]Report {
 	out := r.Collect(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -164,7 +164,7 @@ func (r *Reports) Collect(ctx context.Context) map[ids.Node]Report {
 func (r *Reports) Run(ctx context.Context) error {
 	return cluster.Every(ctx, reportInterval, func() {
 		if r.Leads() {
-			r.Refresh(ctx)
+			r.CollectAndStore(ctx)
 		}
 	})
 }

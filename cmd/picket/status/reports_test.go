@@ -15,11 +15,11 @@ import (
 func TestFailedStarts(t *testing.T) {
 	var a FailedStarts
 	seen := "web is DOWN: " + reason.New(reason.LostDaemon).Brief("node2") + "; node2 is being fenced"
-	if got, action := a.ReplaceSymptoms(seen, "wait"); got != seen || action != "wait" {
+	if got, action := a.ReplaceSymptomsWithCause(seen, "wait"); got != seen || action != "wait" {
 		t.Errorf("without a reported start failure, ReplaceSymptoms changed the text or the action: %q", got)
 	}
 	a.record("node2", "the file system of /var/lib/picket is full"+strings.Repeat("\xff", 2*state.MaxReason))
-	if got, action := a.ReplaceSymptoms(seen, "wait"); !strings.HasPrefix(action, "fix the problem on node2") ||
+	if got, action := a.ReplaceSymptomsWithCause(seen, "wait"); !strings.HasPrefix(action, "fix the problem on node2") ||
 		!strings.HasPrefix(got, "web is DOWN: picket fails to start on node2: the file system of /var/lib/picket is full") ||
 		!strings.HasSuffix(got, "; node2 is being fenced") {
 		t.Errorf("%q", got)
@@ -30,10 +30,10 @@ func TestFailedStarts(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	up = true
-	if got, _ := a.ReplaceSymptoms(seen, ""); len(conditions()) != 0 || got == seen {
+	if got, _ := a.ReplaceSymptomsWithCause(seen, ""); len(conditions()) != 0 || got == seen {
 		t.Error("after heartbeats resumed, the condition remains, or the start failure was cleared before Conditions was called")
 	}
-	if got, _ := a.ReplaceSymptoms(seen, ""); got != seen {
+	if got, _ := a.ReplaceSymptomsWithCause(seen, ""); got != seen {
 		t.Error("the start failure is still reported after the node resumed sending heartbeats")
 	}
 }

@@ -160,7 +160,7 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 	progress := make(chan ReplicaProgressByNode, 1)
 	go func() { progress <- r.Looks(ctx) }()
 	s, err := r.fetchStatus(ctx)
-	warnIfUnconfirmed(&s)
+	warnIfLeaderUnconfirmed(&s)
 	(<-progress).addToGroups(s.Groups)
 	s.Lately = r.RecentIncidents()
 	headline.Add(&s)
@@ -247,11 +247,11 @@ func (r *Status) tryExplain(ctx context.Context, subject string) (control.Explan
 	}
 	e, err := r.explainView(v, subject)
 	if !v.Leading {
-		e.Source, e.AgeMS = r.followerSource(v)
+		e.Source, e.AgeMS = r.followerStateSourceAndAge(v)
 	} else {
 		e = markExplanationIfStale(e, isConfirmed)
 	}
-	return r.Leaderless.Explain(v.Leader, e), v.Leading, err
+	return r.Leaderless.AddCauseToExplanation(v.Leader, e), v.Leading, err
 }
 
 // Simulate predicts what would happen if the nodes in q failed now. Only the leader has the necessary facts, so

@@ -76,7 +76,7 @@ func (p *survivalCache) compute(v core.View, facts plan.Facts) {
 	defer stop()
 	var predictions []plan.Survival
 	began := time.Now()
-	err := RunForecast(ctx, func(proceed func() bool) {
+	err := RunForecastExclusively(ctx, func(proceed func() bool) {
 		predictions = plan.PredictSurvival(v.State, v.Facts, plan.Assumptions{Goes: proceed})
 	})
 	p.mu.Lock()

@@ -21,7 +21,7 @@ func (r *Status) listTroubles(v core.View, q control.Quorum, conditions []timedC
 	if !v.Leading {
 		return r.troublesWithoutLeader(v, q, conditions)
 	}
-	out, isStartedManually := []control.Trouble{}, r.manualStartPredicate(v)
+	out, isStartedManually := []control.Trouble{}, r.startedByHandPredicate(v)
 	for _, t := range plan.Troubles(v.State, v.Facts, v.Plan, r.survival.getPredictions(v)) {
 		if t.Groups = slices.DeleteFunc(t.Groups, isStartedManually); len(t.Groups) > 0 {
 			out = append(out, renderTrouble(r.refineTrouble(v, t, conditions)))
@@ -33,8 +33,8 @@ func (r *Status) listTroubles(v core.View, q control.Quorum, conditions []timedC
 // refineTrouble adds to a trouble what the planner does not know: the nodes' reports, and the duration of
 // outages that began before this daemon started.
 func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCondition) plan.Trouble {
-	t.Summary, _ = r.Reports.FailedStarts.ReplaceSymptoms(t.Summary, "")
-	t.Cause, t.Action = r.Reports.FailedStarts.ReplaceSymptoms(t.Cause, t.Action)
+	t.Summary, _ = r.Reports.FailedStarts.ReplaceSymptomsWithCause(t.Summary, "")
+	t.Cause, t.Action = r.Reports.FailedStarts.ReplaceSymptomsWithCause(t.Cause, t.Action)
 	cannotStart := slices.IndexFunc(conditions, func(c timedCondition) bool {
 		return c.Reason.Code == reason.CannotStartThere && c.Reason.Get("group") == string(t.Groups[0])
 	})
@@ -52,11 +52,11 @@ func (r *Status) refineTrouble(v core.View, t plan.Trouble, conditions []timedCo
 			nodes := root.Reason.Get("nodes")
 			first, _, _ := strings.Cut(nodes, ",")
 			t.Node, t.Summary = ids.Node(first), fmt.Sprintf("%s is waiting for %s, which may have newer writes", root.Name, nodes)
-			t.Cause, _ = r.Reports.FailedStarts.ReplaceSymptoms(t.Summary+"; "+root.Reason.Get("why"), "")
+			t.Cause, _ = r.Reports.FailedStarts.ReplaceSymptomsWithCause(t.Summary+"; "+root.Reason.Get("why"), "")
 		}
 	}
 	if t.Down {
-		t.For = max(t.For, downBeforeStart(v, t.Groups))
+		t.For = max(t.For, downtimePredatingDaemon(v, t.Groups))
 	}
 	return t
 }
@@ -138,9 +138,9 @@ func (r *Status) troublesWithoutLeader(v core.View, q control.Quorum, conditions
 	return out
 }
 
-// downBeforeStart returns how long groups have been down according to the timestamps in the Raft log. It considers only
+// downtimePredatingDaemon returns how long groups have been down according to the timestamps in the Raft log. It considers only
 // outages that began before this daemon started, which the daemon could not time with its own clock.
-func downBeforeStart(v core.View, groups []ids.Group) (longest time.Duration) {
+func downtimePredatingDaemon(v core.View, groups []ids.Group) (longest time.Duration) {
 	for _, u := range v.Facts.Unserved {
 		if !u.Older || !slices.Contains(groups, u.Group) {
 			continue
@@ -154,7 +154,7 @@ func downBeforeStart(v core.View, groups []ids.Group) (longest time.Duration) {
 			}
 		}
 		if since != 0 {
-			longest = max(longest, time.Since(LogTime(since)))
+			longest = max(longest, time.Since(TimeFromLogMillis(since)))
 		}
 	}
 	return longest
@@ -162,9 +162,9 @@ func downBeforeStart(v core.View, groups []ids.Group) (longest time.Duration) {
 
 func isForeignCluster(c timedCondition) bool { return c.Reason.Code == reason.ForeignCluster }
 
-// manualStartPredicate returns a function that reports whether, according to some node, an unassigned,
+// startedByHandPredicate returns a function that reports whether, according to some node, an unassigned,
 // unmanaged group is running because it was started by hand.
-func (r *Status) manualStartPredicate(v core.View) func(ids.Group) bool {
+func (r *Status) startedByHandPredicate(v core.View) func(ids.Group) bool {
 	reported := r.reportedConditions(v.State, v.Leading)
 	return func(g ids.Group) bool {
 		return slices.ContainsFunc(reported, func(c plan.Condition) bool {

@@ -8,9 +8,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// warnIfUnconfirmed adds a warning to a status that no confirmed leader has produced. Such a status lacks the leader's
+// warnIfLeaderUnconfirmed adds a warning to a status that no confirmed leader has produced. Such a status lacks the leader's
 // observations, so the absence of troubles in it does not mean that the cluster is healthy.
-func warnIfUnconfirmed(s *control.Status) {
+func warnIfLeaderUnconfirmed(s *control.Status) {
 	catchingUp := slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(reason.CatchingUp) })
 	if s.Source == control.SourceLeader || s.Leaderless() || catchingUp {
 		return // In the last two cases, another condition already reports the problem.

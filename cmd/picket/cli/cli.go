@@ -314,7 +314,7 @@ func (r *runner) client() *control.Client {
 	if r.paths.Socket != config.DefaultSocket && r.paths.ConfigPath == config.DefaultConfigPath {
 		return c // A daemon with a different socket may also have a different node configuration.
 	}
-	return c.OfNode(r.paths.ConfigPath)
+	return c.WithNodeConfigPath(r.paths.ConfigPath)
 }
 
 // requestTimeout is slightly longer than the daemon's own time limit for a request.

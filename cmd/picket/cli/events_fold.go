@@ -34,12 +34,12 @@ func foldFailedAttempts(list []control.Event) (out []control.Event) {
 		switch s := open[subject][e.Cause]; {
 		case e.StartsAttempt():
 			attempt[subject] = []int{i}
-		case e.Failed() && s != nil:
+		case e.EndsFailedAttempt() && s != nil:
 			for _, j := range append(attempt[subject], i) {
 				dropped[j] = true
 			}
 			s.tries, s.last, attempt[subject] = s.tries+1, e.Time, nil
-		case e.Failed() && e.Cause != "":
+		case e.EndsFailedAttempt() && e.Cause != "":
 			if open[subject] == nil {
 				open[subject] = map[string]*series{}
 			}

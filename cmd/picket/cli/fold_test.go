@@ -108,7 +108,7 @@ func TestFoldEvents(t *testing.T) {
 	log := control.NewEventLog(1000)
 	second := 0
 	add := func(kind, subject string, step state.Step, why reason.Reason, format string, args ...any) {
-		e := control.EventOf(kind, why)
+		e := control.NewEvent(kind, why)
 		e.Time, e.Node, e.Step = testTime(0).Add(time.Duration(second)*time.Second), subject, string(step)
 		e.Text = fmt.Sprintf(format, args...)
 		if kind == "group" || kind == "resource" {

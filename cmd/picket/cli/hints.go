@@ -93,7 +93,7 @@ func hintAfterApply(dryRun bool) string {
 // what to do.
 func (r *runner) hintAfterStatus(ctx context.Context, s control.Status) string {
 	switch {
-	case s.Shadow || s.Leaderless():
+	case s.Shadow || s.LacksLeaderOrQuorum():
 		return ""
 	case s.Revision == 0 && !toleratesNodeFailure(len(s.Nodes), s):
 		return "\n" + addNodeHint()

@@ -43,7 +43,7 @@ running is down or does not respond to its health check.`,
 			if !asJSON && r.stdoutIsTerminal() {
 				r.printText(r.hintAfterStatus(cmd.Context(), s))
 			}
-			if check && !s.Leaderless() && s.Unserved() {
+			if check && !s.LacksLeaderOrQuorum() && s.HasServiceOutage() {
 				return exitCode(control.ExitDown)
 			}
 			return statusExitError(s)
@@ -96,7 +96,7 @@ func statusExitError(s control.Status) error {
 	switch {
 	case s.State == control.StateOK:
 		return nil
-	case s.Leaderless():
+	case s.LacksLeaderOrQuorum():
 		return exitCode(control.ExitUnavailable)
 	}
 	return exitCode(control.ExitDegraded)

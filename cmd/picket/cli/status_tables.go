@@ -163,7 +163,7 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 	if g.Reason.Code == string(reason.LastKnown) && g.Owner != s.Node && !s.Quorum.OK {
 		r.state, r.reason = markAsWarning("UNKNOWN"), sanitizeLine(g.State)+": "+r.reason
 	}
-	inHeadline := g.State != "running" && g.Reason.Code != string(reason.LastKnown) && !s.Leaderless() &&
+	inHeadline := g.State != "running" && g.Reason.Code != string(reason.LastKnown) && !s.LacksLeaderOrQuorum() &&
 		slices.ContainsFunc(headlines, func(h control.Headline) bool { return h.Act != control.ActSoon && slices.Contains(h.Groups, g.Name) })
 	if inHeadline {
 		r.reason = "see above"

@@ -169,7 +169,7 @@ const maxRecentEvents = 5
 // down.
 func recentEventText(h control.Happening, now time.Time) string {
 	when := formatSince(h.Time, now) + " ago"
-	if down := headline.FormatDowntime(h.Newest()); down != "" {
+	if down := headline.FormatDowntime(h.WithNewestOutage()); down != "" {
 		when += ", down for " + down
 	}
 	return sanitizeLine(h.Text) + faint(" ("+when+headline.Recurrence(h)+")")

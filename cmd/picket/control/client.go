@@ -47,10 +47,10 @@ func NewClient(path string) *Client {
 	}
 }
 
-// OfNode returns a copy of c that knows the path of the node configuration, which is normally
+// WithNodeConfigPath returns a copy of c that knows the path of the node configuration, which is normally
 // /etc/picket/node.yaml. The path only improves an error message: if no daemon is listening and the file does
 // not exist, the error says that the machine is not a cluster node.
-func (c *Client) OfNode(file string) *Client {
+func (c *Client) WithNodeConfigPath(file string) *Client {
 	return &Client{path: c.path, nodeFile: file, http: c.http}
 }
 

@@ -64,8 +64,8 @@ func (e *Error) Error() string {
 	return e.Text + "; " + e.Action
 }
 
-// Exit returns the exit code for the error's class.
-func (e *Error) Exit() int {
+// ExitCode returns the exit code for the error's class.
+func (e *Error) ExitCode() int {
 	switch e.Class {
 	case ClassUsage:
 		return ExitUsage
@@ -121,7 +121,7 @@ func Usage(format string, args ...any) *Error {
 // the stored events.
 var ErrSlowClient = errors.New("the client is reading events too slowly")
 
-// ExitCode returns the exit code for err. It is [ExitOK] for nil, the result of [Error.Exit] if err's chain
+// ExitCode returns the exit code for err. It is [ExitOK] for nil, the result of [Error.ExitCode] if err's chain
 // contains an [*Error], and [ExitDegraded] otherwise.
 func ExitCode(err error) int {
 	var e *Error
@@ -129,7 +129,7 @@ func ExitCode(err error) int {
 	case err == nil:
 		return ExitOK
 	case errors.As(err, &e):
-		return e.Exit()
+		return e.ExitCode()
 	}
 	return ExitDegraded
 }

@@ -43,8 +43,8 @@ func (e Event) arg(key string) string {
 	return ""
 }
 
-// Failed reports whether e ends a failed attempt to start a group or to power off a node.
-func (e Event) Failed() bool {
+// EndsFailedAttempt reports whether e ends a failed attempt to start a group or to power off a node.
+func (e Event) EndsFailedAttempt() bool {
 	return e.Step == string(state.StepPowerFailed) || e.Group != "" && e.Code == string(reason.StartFailedHere)
 }
 

@@ -80,8 +80,8 @@ func NewEventLog(size int) *EventLog {
 	return &EventLog{ring: make([]*Event, max(size, 1)), nextSeq: 1, appended: make(chan struct{})}
 }
 
-// EventOf returns an event of the given kind with the current time and the code, text and arguments of r.
-func EventOf(kind string, r reason.Reason) Event {
+// NewEvent returns an event of the given kind with the current time and the code, text and arguments of r.
+func NewEvent(kind string, r reason.Reason) Event {
 	e := Event{Time: time.Now(), Kind: kind, Code: string(r.Code), Text: r.Text()}
 	for _, a := range r.Args {
 		e.Args = append(e.Args, Arg{Key: a.Key, Value: a.Value})
@@ -89,17 +89,17 @@ func EventOf(kind string, r reason.Reason) Event {
 	return e
 }
 
-// Tap returns a channel that receives every event added from now on, including those from
-// [EventLog.AppendHistory] and [EventLog.Remember]. Events are dropped while the channel is full. Only the
+// Subscribe returns a channel that receives every event added from now on, including those from
+// [EventLog.AppendHistory] and [EventLog.MergeIntoHistory]. Events are dropped while the channel is full. Only the
 // channel from the latest call receives events.
-func (l *EventLog) Tap() <-chan *Event {
+func (l *EventLog) Subscribe() <-chan *Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tap = make(chan *Event, len(l.ring))
 	return l.tap
 }
 
-func (l *EventLog) sendTap(e Event) {
+func (l *EventLog) sendToSubscriber(e Event) {
 	select {
 	case l.tap <- &e:
 	default: // the channel is full, or Tap has not been called
@@ -114,7 +114,7 @@ func (l *EventLog) Append(e Event) uint64 {
 	e.Seq, e.Shadow, e.Cause = l.nextSeq, l.OfShadow, causeHash(e)
 	l.ring[e.Seq%uint64(len(l.ring))] = &e
 	l.nextSeq++
-	l.sendTap(e)
+	l.sendToSubscriber(e)
 	close(l.appended)
 	l.appended = make(chan struct{})
 	return e.Seq
@@ -127,16 +127,16 @@ func (l *EventLog) AppendHistory(e Event) {
 	defer l.mu.Unlock()
 	e.Shadow, e.Cause = l.OfShadow, causeHash(e)
 	l.history = append(l.history, e)
-	l.sendTap(e)
+	l.sendToSubscriber(e)
 	l.trimHistory()
 }
 
-// Remember adds events that this node missed to the history, and sorts the history by time.
-func (l *EventLog) Remember(list ...Event) {
+// MergeIntoHistory adds events that this node missed to the history, and sorts the history by time.
+func (l *EventLog) MergeIntoHistory(list ...Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range list {
-		l.sendTap(e)
+		l.sendToSubscriber(e)
 	}
 	l.history = append(slices.Clone(l.history), list...) // readers may still hold the old slice
 	slices.SortStableFunc(l.history, func(a, b Event) int { return a.Time.Compare(b.Time) })

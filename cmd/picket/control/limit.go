@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// Limit returns a listener that keeps at most n connections open. When another connection arrives, it closes
+// LimitConnections returns a listener that keeps at most n connections open. When another connection arrives, it closes
 // the oldest.
-func Limit(ln net.Listener, n int) net.Listener {
+func LimitConnections(ln net.Listener, n int) net.Listener {
 	return LimitClients(ln, n, n, func(net.Conn) struct{} { return struct{}{} })
 }
 
@@ -18,7 +18,7 @@ func Limit(ln net.Listener, n int) net.Listener {
 // The listener accepts every connection immediately, so that no client waits in the kernel's backlog behind
 // idle ones. If a new connection exceeds perClient, the listener closes the oldest connection of the same
 // client. If it exceeds total, the listener closes the oldest connection of the client that has the most. See
-// also [Favour].
+// also [MarkAuthenticated].
 func LimitClients[K comparable](ln net.Listener, perClient, total int, clientOf func(net.Conn) K) net.Listener {
 	return &limitedListener[K]{
 		Listener:  ln,
@@ -123,20 +123,20 @@ func (c *limitedConn[K]) Close() error {
 	return err
 }
 
-// limitUsers limits the connections of each Unix user. Root's connections do not count toward the total, so
+// limitConnectionsPerUser limits the connections of each Unix user. Root's connections do not count toward the total, so
 // other users cannot displace them.
-func limitUsers(ln net.Listener, peerOf func(net.Conn) Peer) net.Listener {
+func limitConnectionsPerUser(ln net.Listener, peerOf func(net.Conn) Peer) net.Listener {
 	l := LimitClients(ln, MaxConns, MaxOthers, peerOf).(*limitedListener[Peer])
-	l.isExempt = Peer.MayChange
+	l.isExempt = Peer.MayRunAllOperations
 	return l
 }
 
 // connKey is the context key for the connection on which a request arrived.
 type connKey struct{}
 
-// Favour marks a connection from a [LimitClients] listener so that the listener closes the client's unmarked
+// MarkAuthenticated marks a connection from a [LimitClients] listener so that the listener closes the client's unmarked
 // connections first. Call it once the peer has authenticated. It has no effect on other connections.
-func Favour(c net.Conn) {
+func MarkAuthenticated(c net.Conn) {
 	if c, ok := c.(interface{ setBusy(bool) }); ok {
 		c.setBusy(true)
 	}

@@ -130,7 +130,7 @@ func TestLimit(t *testing.T) {
 	srv := &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }),
 	}
-	go func() { _ = srv.Serve(Limit(ln, 4)) }()
+	go func() { _ = srv.Serve(LimitConnections(ln, 4)) }()
 	defer srv.Close()
 	for range 10 {
 		c, err := net.Dial("tcp", ln.Addr().String())

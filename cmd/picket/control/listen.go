@@ -81,9 +81,9 @@ func publishSocket(tmp, path, group string, log *slog.Logger) error {
 	return os.Rename(tmp, path)
 }
 
-// LetIn gives a second Unix group, that of the operators, access to the control socket at path by setting an
+// GrantGroupAccess gives a second Unix group, that of the operators, access to the control socket at path by setting an
 // access control list. It does nothing if the group does not exist.
-func LetIn(path, group string) error {
+func GrantGroupAccess(path, group string) error {
 	gid, err := groupID(group)
 	if err != nil {
 		return nil

@@ -21,8 +21,8 @@ type Peer struct {
 	Known bool
 }
 
-// MayChange reports whether the peer may run every operation, which is true only for root.
-func (p Peer) MayChange() bool { return p.Known && p.UID == 0 }
+// MayRunAllOperations reports whether the peer may run every operation, which is true only for root.
+func (p Peer) MayRunAllOperations() bool { return p.Known && p.UID == 0 }
 
 // String returns "NAME(uid N)" for the audit trail, or "unknown" for a peer without credentials. User ID 65534
 // is shown as "unmapped", because it does not identify a user.

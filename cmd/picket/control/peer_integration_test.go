@@ -72,7 +72,7 @@ func TestRoles(t *testing.T) {
 	if out := runAsUID65533(t, path); !strings.Contains(out, "permission denied for the control socket") {
 		t.Errorf("mode 0660 admitted a user outside the group: %s", out)
 	}
-	if err := LetIn(path, operators); err != nil {
+	if err := GrantGroupAccess(path, operators); err != nil {
 		t.Skip("no access control lists here: ", err)
 	}
 	if out := runAsUID65533(t, path); !strings.Contains(out, "permission denied for the control socket") {

@@ -17,12 +17,12 @@ const MaxProfile = 50
 // handleProfile serves GET /v1/profile?kind=cpu&seconds=N and GET /v1/profile?kind=heap with a profile of the
 // daemon for "go tool pprof". Only root may request one, because CPU profiling slows the daemon down.
 func (s *Server) handleProfile(w http.ResponseWriter, r *http.Request) {
-	if peer := peerFromContext(r.Context()); !peer.MayChange() {
+	if peer := peerFromContext(r.Context()); !peer.MayRunAllOperations() {
 		s.writeError(w, http.StatusForbidden, Refused("", "only root can profile the daemon, but this request came from "+peer.String(),
 			"run the command as root, for example with sudo"))
 		return
 	}
-	release, ok := s.admit(w, r, &s.requests)
+	release, ok := s.acquireQuotaOrReject(w, r, &s.requests)
 	if !ok {
 		return
 	}
@@ -30,7 +30,7 @@ func (s *Server) handleProfile(w http.ResponseWriter, r *http.Request) {
 	kind, seconds := r.URL.Query().Get("kind"), r.URL.Query().Get("seconds")
 	var b bytes.Buffer
 	var err error
-	switch n, parseErr := strconv.Atoi(orZero(seconds)); {
+	switch n, parseErr := strconv.Atoi(zeroIfEmpty(seconds)); {
 	case kind == "heap" && seconds == "":
 		err = pprof.Lookup("heap").WriteTo(&b, 0)
 	case kind == "cpu" && parseErr == nil && n >= 1 && n <= MaxProfile:

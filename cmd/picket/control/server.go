@@ -114,7 +114,7 @@ func NewServer(b Backend, log *slog.Logger, opt Options) *Server {
 // Serve accepts connections on ln, which normally comes from [Listen]. It blocks until the server is closed,
 // and then returns nil, or until the listener fails.
 func (s *Server) Serve(ln net.Listener) error {
-	err := s.http.Serve(limitUsers(ln, s.opt.PeerOf))
+	err := s.http.Serve(limitConnectionsPerUser(ln, s.opt.PeerOf))
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
@@ -147,7 +147,7 @@ func (s *Server) routes() http.Handler {
 		return list, err
 	}))
 	mux.HandleFunc("GET /v1/config", s.jsonHandler(func(ctx context.Context, r *http.Request) (any, error) {
-		rev, err := strconv.ParseUint(orZero(r.URL.Query().Get("revision")), 10, 64)
+		rev, err := strconv.ParseUint(zeroIfEmpty(r.URL.Query().Get("revision")), 10, 64)
 		if err != nil {
 			return nil, Usage("revision must be a whole number")
 		}
@@ -180,14 +180,14 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-// admit counts a request against its user's quota. It must be called after the request has been read
+// acquireQuotaOrReject counts a request against its user's quota. It must be called after the request has been read
 // completely. If the quota is exhausted, admit does not wait: it writes an error response and returns false.
 // Otherwise the caller must call release when the request is finished.
 //
 // admit also clears the read deadline. net/http keeps reading in the background to detect a client that
 // disconnects, and it treats an expired deadline as a disconnection, which would cancel every request that
 // takes longer than ReadTimeout.
-func (s *Server) admit(w http.ResponseWriter, r *http.Request, quota *userQuota) (release func(), ok bool) {
+func (s *Server) acquireQuotaOrReject(w http.ResponseWriter, r *http.Request, quota *userQuota) (release func(), ok bool) {
 	peer := peerFromContext(r.Context())
 	if !quota.tryAcquire(peer) {
 		what := "requests"
@@ -210,7 +210,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, quota *userQuota)
 // as JSON.
 func (s *Server) jsonHandler(f func(context.Context, *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		release, ok := s.admit(w, r, &s.requests)
+		release, ok := s.acquireQuotaOrReject(w, r, &s.requests)
 		if !ok {
 			return
 		}
@@ -226,8 +226,8 @@ func (s *Server) jsonHandler(f func(context.Context, *http.Request) (any, error)
 // it passes the operation to the backend.
 func (s *Server) handleOperate(w http.ResponseWriter, r *http.Request) {
 	peer := peerFromContext(r.Context())
-	operator := !peer.MayChange() && s.isOperator(r.Context())
-	if !peer.MayChange() && !operator {
+	operator := !peer.MayRunAllOperations() && s.isOperator(r.Context())
+	if !peer.MayRunAllOperations() && !operator {
 		action := "run the command as root, for example with sudo"
 		if s.opt.Operators != "" {
 			action += "; members of the Unix group " + s.opt.Operators + " can move, stop and clean up"
@@ -255,7 +255,7 @@ func (s *Server) handleOperate(w http.ResponseWriter, r *http.Request) {
 			op.Kind, peer, s.opt.Operators), "run the command as root, for example with sudo")
 		return
 	}
-	release, ok := s.admit(w, r, &s.requests)
+	release, ok := s.acquireQuotaOrReject(w, r, &s.requests)
 	if !ok {
 		return
 	}
@@ -281,7 +281,7 @@ func (s *Server) isOperator(ctx context.Context) bool {
 
 // handleMetrics serves GET /v1/metrics in the Prometheus text format. Errors are JSON, as for the other routes.
 func (s *Server) handleMetrics(w http.ResponseWriter, r *http.Request) {
-	release, ok := s.admit(w, r, &s.requests)
+	release, ok := s.acquireQuotaOrReject(w, r, &s.requests)
 	if !ok {
 		return
 	}
@@ -303,7 +303,7 @@ func (s *Server) handleMetrics(w http.ResponseWriter, r *http.Request) {
 // behind.
 func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	since, err := strconv.ParseUint(orZero(q.Get("since")), 10, 64)
+	since, err := strconv.ParseUint(zeroIfEmpty(q.Get("since")), 10, 64)
 	if err != nil {
 		s.writeError(w, 0, Usage("since must be a whole number"))
 		return
@@ -313,7 +313,7 @@ func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 	if follow {
 		quota = &s.followers
 	}
-	release, ok := s.admit(w, r, quota)
+	release, ok := s.acquireQuotaOrReject(w, r, quota)
 	if !ok {
 		return
 	}
@@ -364,7 +364,7 @@ func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func orZero(s string) string {
+func zeroIfEmpty(s string) string {
 	if s == "" {
 		return "0"
 	}
@@ -413,7 +413,7 @@ func (s *Server) writeJSON(w http.ResponseWriter, status int, v any) {
 	_, _ = w.Write(append(b, '\n'))
 }
 
-// Handler returns a handler that serves the API to requests that do not arrive through the control socket, such
+// ReadOnlyHandler returns a handler that serves the API to requests that do not arrive through the control socket, such
 // as those of the web UI. Their sender is unknown, so they can only read. The caller must authenticate them
 // first.
-func (s *Server) Handler() http.Handler { return s.http.Handler }
+func (s *Server) ReadOnlyHandler() http.Handler { return s.http.Handler }

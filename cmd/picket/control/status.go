@@ -162,17 +162,17 @@ type Downtime struct {
 	MostMS int64 `json:"most_ms,omitempty"`
 }
 
-// Newest returns h with the duration of its newest outage instead of its longest.
-func (h Happening) Newest() Happening {
+// WithNewestOutage returns h with the duration of its newest outage instead of its longest.
+func (h Happening) WithNewestOutage() Happening {
 	if h.Last != nil {
 		h.DownMS, h.MostMS = h.Last.DownMS, h.Last.MostMS
 	}
 	return h
 }
 
-// Widen raises the DownMS and MostMS of h to those of o where o's are greater. If either upper bound is
+// KeepLongerOutage raises the DownMS and MostMS of h to those of o where o's are greater. If either upper bound is
 // unknown, so is the result's.
-func (h *Happening) Widen(o Happening) {
+func (h *Happening) KeepLongerOutage(o Happening) {
 	if h.DownMS = max(h.DownMS, o.DownMS); h.MostMS < 0 || o.MostMS < 0 {
 		h.MostMS = -1
 	} else {
@@ -555,14 +555,14 @@ type Trouble struct {
 	Ordered bool `json:"ordered,omitempty"`
 }
 
-// Leaderless reports whether the answering node lacks a quorum or knows no leader.
-func (s *Status) Leaderless() bool {
+// LacksLeaderOrQuorum reports whether the answering node lacks a quorum or knows no leader.
+func (s *Status) LacksLeaderOrQuorum() bool {
 	return s.State == StateNoQuorum || s.Leader == "" && (s.Source == SourceLog || s.Source == SourceStale)
 }
 
-// Unserved reports whether a service that should be running is down or, according to the leader, is not
+// HasServiceOutage reports whether a service that should be running is down or, according to the leader, is not
 // responding to its health check.
-func (s *Status) Unserved() bool {
+func (s *Status) HasServiceOutage() bool {
 	return slices.ContainsFunc(s.Troubles, func(t Trouble) bool {
 		return t.State == TroubleDown || t.State == TroubleUnknown && s.Source == SourceLeader
 	})

@@ -57,10 +57,10 @@ func getent(database, key string) []string {
 	return strings.Split(line, ":")
 }
 
-// InGroup reports whether the named user belongs to a Unix group, according to this machine's user database. An
+// IsUserInGroup reports whether the named user belongs to a Unix group, according to this machine's user database. An
 // error means that the database did not respond. If a directory service responds that the user does not exist,
-// InGroup trusts it and returns false.
-func InGroup(ctx context.Context, name, group string) (bool, error) {
+// IsUserInGroup trusts it and returns false.
+func IsUserInGroup(ctx context.Context, name, group string) (bool, error) {
 	gid, groupErr := groupID(group)
 	want := strconv.Itoa(gid)
 	if u, err := user.Lookup(name); err == nil && groupErr == nil {

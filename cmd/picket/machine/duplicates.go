@@ -336,7 +336,7 @@ func newDuplicateDetector(o ResourceOptions, inspector duplicateInspector) *Dupl
 		inspector: inspector,
 		found:     map[ids.Group]*duplicate{},
 		report: func(g ids.Group, why reason.Reason) {
-			ev := control.EventOf("resource", why)
+			ev := control.NewEvent("resource", why)
 			ev.Node, ev.Group = string(o.Self), string(g)
 			o.OnEvent(ev)
 			o.Log.Warn(why.Text(), "code", why.Code, "group", g, "action", why.Advice())

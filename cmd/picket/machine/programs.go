@@ -108,7 +108,7 @@ func (p *lazySupervisor) installShims(dir string) (string, error) {
 // data or may need recovery at its next start.
 func (o ResourceOptions) reportKilled(r ids.Resource, who string) {
 	why := reason.New(reason.ResourceKilled, "resource", string(r), "node", string(o.Self), "who", who)
-	ev := control.EventOf("resource", why)
+	ev := control.NewEvent("resource", why)
 	ev.Node = string(o.Self)
 	for _, g := range o.State().Config.Groups {
 		if slices.ContainsFunc(g.Resources, func(c state.ResourceConfig) bool { return c.ID == r }) {

@@ -163,7 +163,7 @@ func withHolders(ctx context.Context, r resources.Resource, op resources.Op, err
 func (r *Resources) report(req resources.Request, event bool, why reason.Reason) {
 	text := why.Text()
 	if event {
-		ev := control.EventOf("resource", why)
+		ev := control.NewEvent("resource", why)
 		ev.Node, ev.Group = string(r.opts.Self), string(req.Group)
 		ev.Args = append([]control.Arg{
 			{Key: "resource", Value: string(req.Resource)},

@@ -58,7 +58,7 @@ func (n *Node) writeJournal(j core.Journal) {
 
 // report writes a message about this node, with its remedy, to the daemon's log and the event stream.
 func (n *Node) report(r reason.Reason) {
-	ev := control.EventOf("node", r)
+	ev := control.NewEvent("node", r)
 	ev.Time, ev.Node = n.opt.Now(), string(n.self)
 	n.reportEvent(ev, r)
 }

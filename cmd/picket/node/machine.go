@@ -154,7 +154,7 @@ func (n *Node) openReplicas() {
 		},
 		Silent: n.unreachablePeers,
 		Tell: func(g ids.Group, why reason.Reason) {
-			ev := control.EventOf("resource", why)
+			ev := control.NewEvent("resource", why)
 			ev.Node, ev.Group = string(n.self), string(g)
 			n.events.Append(ev)
 			level := slog.LevelInfo

@@ -198,7 +198,7 @@ func New(o Options) (n *Node, err error) {
 	n.decisions = newDecisionLog(o.StateDir, n.self, Version, n.log)
 	n.eventsFile = &status.EventsFile{Dir: o.StateDir, Log: n.log}
 	n.eventsFile.Load(n.events.AppendHistory)
-	n.events.Remember() // Sort the history by time, because events that were missed at first are stored after later ones.
+	n.events.MergeIntoHistory() // Sort the history by time, because events that were missed at first are stored after later ones.
 	if o.Host != nil {
 		n.host = *o.Host
 	} else if n.host, err = ReadHost(); err != nil {
@@ -242,7 +242,7 @@ func (n *Node) Start() (err error) {
 	if err := os.MkdirAll(filepath.Dir(n.opt.Socket), 0o755); err != nil {
 		return fmt.Errorf("create the directory for the control socket: %w", err)
 	}
-	events := n.events.Tap()
+	events := n.events.Subscribe()
 	// This hook is registered first so that it runs last, and nothing else has to wait for the sessions.
 	n.lifecycle.OnStop("fence device sessions", func() error { return n.fences.Wait() })
 	if err := n.openMesh(); err != nil {

@@ -97,7 +97,7 @@ func (n *Node) serveControl() error {
 	if err != nil {
 		return err
 	}
-	if err := control.LetIn(n.opt.Socket, operators); err != nil {
+	if err := control.GrantGroupAccess(n.opt.Socket, operators); err != nil {
 		n.log.Warn("failed to give the operators group access to the control socket; operators must also belong to the socket's group",
 			"code", reason.SocketPermissions, "operators", operators, "group", group, "err", err)
 	}

@@ -67,7 +67,7 @@ func TestStartFalse(t *testing.T) {
 		for _, group := range []string{"db", "app"} {
 			_, err := tc.follower().operate(control.Operation{Kind: kind, Group: group})
 			var e *control.Error
-			if !errors.As(err, &e) || e.Exit() != control.ExitRefused || !strings.Contains(e.Action, "'start: false' from group db") {
+			if !errors.As(err, &e) || e.ExitCode() != control.ExitRefused || !strings.Contains(e.Action, "'start: false' from group db") {
 				t.Errorf("%s %s: %v", kind, group, err)
 			}
 		}

@@ -62,7 +62,7 @@ func (n *Node) serveWebUI() {
 	site := &web.Site{
 		Keys:   n.webKeys,
 		Admit:  n.logins.Admit,
-		API:    web.CacheAndLimit(api.Handler()),
+		API:    web.CacheAndLimit(api.ReadOnlyHandler()),
 		Names:  []string{pki.DNSName(n.self)},
 		Secure: true,
 		Log:    n.log,

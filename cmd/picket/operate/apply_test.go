@@ -77,7 +77,7 @@ func TestCheckAgainstCluster(t *testing.T) {
 	refused := func(err error, want string) {
 		t.Helper()
 		var e *control.Error
-		if !errors.As(err, &e) || e.Exit() != control.ExitRefused || !strings.Contains(e.Text, want) {
+		if !errors.As(err, &e) || e.ExitCode() != control.ExitRefused || !strings.Contains(e.Text, want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}

@@ -25,7 +25,7 @@ func upgradingState(format int, other string) state.State {
 func wantRefused(t *testing.T, err error, want string) {
 	t.Helper()
 	var e *control.Error
-	if !errors.As(err, &e) || e.Exit() != control.ExitRefused || !strings.Contains(e.Error(), want) {
+	if !errors.As(err, &e) || e.ExitCode() != control.ExitRefused || !strings.Contains(e.Error(), want) {
 		t.Errorf("got error %v, want a refusal containing %q", err, want)
 	}
 }

@@ -140,7 +140,7 @@ func (r *Comparison) applyAnnouncement(t announcement) {
 		r.Keep(list)
 	}
 	if !t.Say.IsZero() {
-		ev := control.EventOf("group", t.Say)
+		ev := control.NewEvent("group", t.Say)
 		if ev.Group, ev.Node = string(t.Group), string(t.Node); t.Node != "" {
 			ev.Kind = "fence"
 		}

@@ -32,7 +32,7 @@ func TestEventsFileSurvivesRestart(t *testing.T) {
 	dir := t.TempDir()
 	_, c := loadEventsFile(t, dir)
 	l := control.NewEventLog(8)
-	kept := l.Tap()
+	kept := l.Subscribe()
 	ctx, cancel := context.WithCancel(t.Context())
 	l.AppendHistory(control.Event{Time: time.UnixMilli(1000), Index: 4, Text: "from the log"})
 	l.Append(control.Event{Time: time.UnixMilli(2000), Index: 7, Text: "web runs on node1"})

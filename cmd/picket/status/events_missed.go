@@ -135,7 +135,7 @@ func (m *MissedEvents) fillGaps(ctx context.Context, c cluster.Cluster, gaps []i
 		}
 	}
 	if len(got) > 0 {
-		m.log.Remember(got...)
+		m.log.MergeIntoHistory(got...)
 	}
 	return allAnswered
 }

@@ -315,7 +315,7 @@ func (r scrapeCollector) collectStatus(s metricSink, st control.Status) {
 		}
 	}
 	for _, h := range slices.Backward(r.Lately()) { // Iterate backward so that the newest incident, which is listed first, wins.
-		if h = h.Newest(); h.DownMS > 0 && !h.Planned {
+		if h = h.WithNewestOutage(); h.DownMS > 0 && !h.Planned {
 			outage[h.Group] = h.DownMS
 		}
 	}

@@ -38,7 +38,7 @@ func (m *Meters) Serve(ctx context.Context, ln net.Listener, log *slog.Logger) e
 	}
 	log.Info("serving metrics", "url", "http://"+ln.Addr().String()+"/metrics")
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
-	return srv.Serve(control.Limit(ln, MaxConns))
+	return srv.Serve(control.LimitConnections(ln, MaxConns))
 }
 
 func (m *Meters) handler() http.Handler {

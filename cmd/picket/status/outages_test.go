@@ -18,7 +18,7 @@ func TestOutageLength(t *testing.T) {
 	conf := &state.Config{Groups: []state.GroupConfig{{Name: "web", Resources: []state.ResourceConfig{
 		{ID: "ip:10.0.0.9"}, {ID: "script:nginx", Monitor: 10 * time.Second}}}}}
 	at := func(second int, kind, subject string, code reason.Code, args ...string) *control.Event {
-		e := control.EventOf(kind, reason.New(code, args...))
+		e := control.NewEvent(kind, reason.New(code, args...))
 		e.Time, e.Index = time.Unix(int64(1_000_000+second), 0), 1
 		if e.Node = subject; kind == "group" {
 			e.Node, e.Group = "", subject

@@ -59,7 +59,7 @@ func mergeRepeats(list []control.Happening) []control.Happening {
 			if out[i].Count++; out[i].Last == nil && out[i].Group != "" {
 				out[i].Last = &control.Downtime{DownMS: out[i].DownMS, MostMS: out[i].MostMS}
 			}
-			out[i].Widen(h)
+			out[i].KeepLongerOutage(h)
 			continue
 		}
 		out = append(out, h)

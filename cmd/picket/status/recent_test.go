@@ -152,7 +152,7 @@ func TestMergeRepeatsKeepsNewestOutage(t *testing.T) {
 		return control.Happening{Group: "web", Text: "web failed over to node2", Count: 1, DownMS: ms, MostMS: ms + 100}
 	}
 	got := mergeRepeats([]control.Happening{outage(3000), outage(18000), outage(5000)})
-	if len(got) != 1 || got[0].Count != 3 || got[0].DownMS != 18000 || got[0].Newest().DownMS != 3000 || got[0].Newest().MostMS != 3100 {
+	if len(got) != 1 || got[0].Count != 3 || got[0].DownMS != 18000 || got[0].WithNewestOutage().DownMS != 3000 || got[0].WithNewestOutage().MostMS != 3100 {
 		t.Errorf("mergeRepeats returned %+v, want one entry for 3 outages with the longest and the newest downtime", got)
 	}
 }

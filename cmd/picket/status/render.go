@@ -68,7 +68,7 @@ func (r *Status) Render(v core.View) control.Status {
 			s.State = control.StateDegraded
 		}
 	}
-	if s.Unserved() {
+	if s.HasServiceOutage() {
 		s.State = control.StateDegraded
 	}
 	if !s.Quorum.OK {

@@ -36,7 +36,7 @@ func (r *Status) node() Source {
 
 // EventOf converts a journal record of the core to an event with the current time.
 func EventOf(j core.Journal) control.Event {
-	ev := control.EventOf(j.Kind, j.Reason)
+	ev := control.NewEvent(j.Kind, j.Reason)
 	ev.Index, ev.Text, ev.Step = j.Index, j.Text, string(j.Step)
 	switch j.Kind {
 	case "group":

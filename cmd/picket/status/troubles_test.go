@@ -93,7 +93,7 @@ func TestNewLeaderReportsDownGroup(t *testing.T) {
 			// A follower also measures the duration of outages, unless they began before its daemon started.
 			scene.Facts.Unserved = []plan.Outage{{Group: "web", Age: min(uptime, time.Minute), Older: uptime == 0}}
 			s := renderScene(newSceneStatus(), scene.Apply(), nil)
-			if !slices.ContainsFunc(s.Headlines, func(h control.Headline) bool { return slices.Contains(h.Groups, "web") }) || !s.Unserved() {
+			if !slices.ContainsFunc(s.Headlines, func(h control.Headline) bool { return slices.Contains(h.Groups, "web") }) || !s.HasServiceOutage() {
 				t.Errorf("%s, uptime %v: the group is %+v, and the headlines are %+v", name, uptime, s.Groups[0], s.Headlines)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 // observations, so the absence of troubles in it does not mean that the cluster is healthy.
 func warnIfLeaderUnconfirmed(s *control.Status) {
 	catchingUp := slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(reason.CatchingUp) })
-	if s.Source == control.SourceLeader || s.Leaderless() || catchingUp {
+	if s.Source == control.SourceLeader || s.LacksLeaderOrQuorum() || catchingUp {
 		return // In the last two cases, another condition already reports the problem.
 	}
 	warning := timedCondition{plan.Condition{Subject: s.Node, Reason: reason.New(reason.StatusUnconfirmed, "node", s.Node)}, s.AsOf}.render()

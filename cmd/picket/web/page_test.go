@@ -22,7 +22,7 @@ import (
 func serveLocal(t testing.TB, s *fakeCluster) (address string, stop func()) {
 	t.Helper()
 	ctx, stop := context.WithCancel(wait.Context(t, 10*browserTimeout))
-	address, serve, err := ListenLocal(ctx, s.newControlServer(t).Handler(), 0, slog.New(slog.DiscardHandler))
+	address, serve, err := ListenLocal(ctx, s.newControlServer(t).ReadOnlyHandler(), 0, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ var testSecret = []byte("thirty-two bytes that nobody has")
 func newTestSite(s *fakeCluster, t testing.TB) *Site {
 	return &Site{
 		Keys:  func() []Key { return []Key{{ID: 1, Secret: testSecret}} },
-		API:   s.newControlServer(t).Handler(),
+		API:   s.newControlServer(t).ReadOnlyHandler(),
 		Names: []string{"node1.picket"},
 		Log:   slog.New(slog.DiscardHandler),
 	}

@@ -21,7 +21,7 @@ var screenshot = flag.String("screenshot", "", "write the manual's screenshot of
 
 // raftLogEvent returns an event that comes from the Raft log. args are pairs of keys and values.
 func raftLogEvent(at time.Time, kind string, code reason.Code, args ...string) control.Event {
-	e := control.EventOf(kind, reason.New(code, args...))
+	e := control.NewEvent(kind, reason.New(code, args...))
 	e.Time, e.Index = at, 1
 	return e
 }

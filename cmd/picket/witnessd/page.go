@@ -25,7 +25,7 @@ func (w *Witness) ServePage(ctx context.Context, ln net.Listener, render func(Li
 	})
 	srv := &http.Server{Handler: mux, ReadTimeout: firstRequestTimeout, WriteTimeout: firstRequestTimeout, MaxHeaderBytes: firstRequestMaxBytes}
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
-	_ = srv.Serve(control.Limit(ln, 8))
+	_ = srv.Serve(control.LimitConnections(ln, 8))
 }
 
 // writeMetrics writes the list in the Prometheus text format.

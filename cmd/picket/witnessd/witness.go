@@ -154,7 +154,7 @@ func (w *Witness) admitRequest(conn net.Conn, peer caller, req witness.Request) 
 		return nil, record{}, errRateLimited
 	}
 	if !slices.Contains(c.conns, conn) {
-		control.Favour(conn)
+		control.MarkAuthenticated(conn)
 		if c.conns = append(c.conns, conn); len(c.conns) > maxConnsPerCluster {
 			go c.conns[0].Close()
 			c.conns = slices.Delete(c.conns, 0, 1)

@@ -35,7 +35,7 @@ func RecoveryItems(list []Recovery) []state.AlertItem {
 			if !slices.Contains(out[i].Groups, x.Group) {
 				out[i].Groups = append(out[i].Groups, x.Group)
 			}
-			outages[i].Widen(h)
+			outages[i].KeepLongerOutage(h)
 			continue
 		}
 		mergeKeys, outages = append(mergeKeys, mergeKey), append(outages, h)

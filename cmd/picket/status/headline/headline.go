@@ -27,7 +27,7 @@ func Add(s *control.Status) {
 			s.Brief.Conditions[i].Text = fmt.Sprintf("%s is running on %s; earlier, %s", c.Subject, node, c.Text)
 		}
 	}
-	if s.Survives != nil && s.Survives.AnyOne && s.Unserved() {
+	if s.Survives != nil && s.Survives.AnyOne && s.HasServiceOutage() {
 		s.Brief.Survives += ", for the groups that are running now"
 	}
 	s.Brief.Lately, s.Headlines = mergeRecent(s.Lately), nil
@@ -120,7 +120,7 @@ func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
 		h.Cause, h.Detail = t.Summary, trimLeadingClause(t.Cause, t.Summary)
 	}
 	switch {
-	case s.Leaderless():
+	case s.LacksLeaderOrQuorum():
 		h.Act, h.Node, h.Cause = ConditionUrgency(reason.Code(t.Code)), "", "no quorum"
 		if s.Quorum.OK {
 			h.Cause = "no leader"
@@ -218,7 +218,7 @@ func forCondition(s *control.Status, c control.Condition) control.Headline {
 		h.Detail = ""
 		addQuorumWarning(&h)
 	}
-	if state := nodeState(s, c.Subject); state != "" && state != "online" && !s.Leaderless() {
+	if state := nodeState(s, c.Subject); state != "" && state != "online" && !s.LacksLeaderOrQuorum() {
 		h.Node = c.Subject
 		rewriteAfterFailover(s, &h)
 	}
@@ -285,7 +285,7 @@ func markCovered(s *control.Status, h *control.Headline, action string, down boo
 		switch {
 		case c.Told:
 			continue
-		case s.Leaderless() && slices.Contains([]reason.Code{reason.NoQuorum, reason.NoLeader, reason.Leaderless}, code):
+		case s.LacksLeaderOrQuorum() && slices.Contains([]reason.Code{reason.NoQuorum, reason.NoLeader, reason.Leaderless}, code):
 		case code == reason.NodeNotAdmitted && c.Code == h.Codes[0] && c.Action != action && hasCondition(s, reason.ForeignCluster):
 			// The headline has its own remedy, which warns against following this one.
 		case aboutNode && code == reason.VoterDown:
@@ -346,14 +346,14 @@ func healthyHeadline(s *control.Status) control.Headline {
 		return h
 	}
 	i := slices.IndexFunc(s.Brief.Lately, func(x control.Happening) bool {
-		return x.Newest().DownMS > 0 && !x.Planned && s.AsOf.Sub(x.Time) < recentOutageWindow
+		return x.WithNewestOutage().DownMS > 0 && !x.Planned && s.AsOf.Sub(x.Time) < recentOutageWindow
 	})
 	if i < 0 {
 		return h
 	}
 	x := &s.Brief.Lately[i]
 	x.Told = true
-	h.Text, h.Detail, h.Since = "the cluster is healthy again", fmt.Sprintf("%s; down for %s", x.Text, FormatDowntime(x.Newest())), x.Time
+	h.Text, h.Detail, h.Since = "the cluster is healthy again", fmt.Sprintf("%s; down for %s", x.Text, FormatDowntime(x.WithNewestOutage())), x.Time
 	if slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Action != "" }) {
 		h.Text = "the outage is over" // A note below says what is left to fix.
 	}

@@ -27,11 +27,11 @@ func mergeRecent(list []control.Happening) []control.Happening {
 			continue
 		}
 		groups[i] = append(groups[i], h.Group)
-		if last := out[i].Newest(); last.Last != nil || h.Last != nil {
-			last.Widen(h.Newest())
+		if last := out[i].WithNewestOutage(); last.Last != nil || h.Last != nil {
+			last.KeepLongerOutage(h.WithNewestOutage())
 			out[i].Last = &control.Downtime{DownMS: last.DownMS, MostMS: last.MostMS}
 		}
-		out[i].Widen(h)
+		out[i].KeepLongerOutage(h)
 	}
 	seen := SeenClauses{}
 	for i := range out {
@@ -60,7 +60,7 @@ func Recurrence(h control.Happening) string {
 		return ""
 	}
 	text := fmt.Sprintf(", %d times in the last 24 hours", h.Count)
-	if longest := FormatDowntime(h); longest != FormatDowntime(h.Newest()) {
+	if longest := FormatDowntime(h); longest != FormatDowntime(h.WithNewestOutage()) {
 		text += ", the longest for " + longest
 	}
 	return text
@@ -72,7 +72,7 @@ func Recurrence(h control.Happening) string {
 func failedOverGroups(s *control.Status, node string, since time.Time) (groups []string, incident control.Happening) {
 	var lostAt time.Time
 	for _, h := range s.Lately {
-		h = h.Newest()
+		h = h.WithNewestOutage()
 		// Compare the start of the outage: one that an earlier boot caused may have ended after the current
 		// boot came up, but cannot have begun since.
 		began := h.Time.Add(-time.Duration(h.DownMS) * time.Millisecond)
@@ -84,7 +84,7 @@ func failedOverGroups(s *control.Status, node string, since time.Time) (groups [
 		}
 		if lostAt.Sub(began).Abs() < sameIncidentWindow { // Otherwise it belongs to an earlier loss.
 			groups = append(groups, h.Group)
-			incident.Widen(h)
+			incident.KeepLongerOutage(h)
 		}
 	}
 	slices.Sort(groups)

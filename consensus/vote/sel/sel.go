@@ -108,7 +108,7 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 		case s.last == ipmi.Record{}: // An offer needs a preceding entry.
 			err = s.writeProbe(ctx)
 		default:
-			err = s.writeWithBackoff(ctx, newBody(kindOffer, s.key(e), bodyOf(s.last).digest()))
+			err = s.writeUnlessBackingOff(ctx, newBody(kindOffer, s.key(e), bodyOf(s.last).digest()))
 		}
 		if err != nil {
 			return err
@@ -121,7 +121,7 @@ func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
 	if v, err := s.readVote(ctx, s.key(e)); err != nil || !v.isOffered() {
 		return err
 	}
-	return s.writeWithBackoff(ctx, newBody(kindWithdrawal, s.key(e), 0))
+	return s.writeUnlessBackingOff(ctx, newBody(kindWithdrawal, s.key(e), 0))
 }
 
 func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
@@ -203,12 +203,12 @@ func (s *store) ownProbeKind() recordKind {
 }
 
 func (s *store) writeProbe(ctx context.Context) error {
-	return s.writeWithBackoff(ctx, newBody(s.ownProbeKind(), s.key(0), rand.Uint64N(maxValue)))
+	return s.writeUnlessBackingOff(ctx, newBody(s.ownProbeKind(), s.key(0), rand.Uint64N(maxValue)))
 }
 
-// writeWithBackoff is like write, but fails without writing for a while after entries could not be read back.
+// writeUnlessBackingOff is like write, but fails without writing for a while after entries could not be read back.
 // The log of a BMC that corrupts entries would otherwise fill up with them.
-func (s *store) writeWithBackoff(ctx context.Context, b recordBody) error {
+func (s *store) writeUnlessBackingOff(ctx context.Context, b recordBody) error {
 	if !s.confirmLastWrite() && time.Now().Before(s.backoffUntil) {
 		return s.entryMissingError()
 	}

@@ -84,8 +84,8 @@ func (t *tier) getOrAddTest(pkg, name string) *test {
 	return x
 }
 
-// add processes one event. It returns the test that the event ended, or nil.
-func (t *tier) add(e event) *test {
+// handleEvent processes one event. It returns the test that the event ended, or nil.
+func (t *tier) handleEvent(e event) *test {
 	switch e.Action {
 	case tierBegin:
 		t.name = e.Tier
@@ -117,13 +117,13 @@ func (t *tier) add(e event) *test {
 		x.appendOutput(e.Output)
 	case "pass", "fail", "skip":
 		x.action, x.elapsed = e.Action, e.Elapsed
-		t.finish(e, x)
+		t.handleEndEvent(e, x)
 		return x
 	}
 	return nil
 }
 
-func (t *tier) finish(e event, x *test) {
+func (t *tier) handleEndEvent(e event, x *test) {
 	if e.Test == "" && e.Action == "skip" {
 		t.packagesWithoutTests = append(t.packagesWithoutTests, e.Package)
 		return
@@ -208,7 +208,7 @@ func readTier(path string) (*tier, error) {
 		if err := json.Unmarshal(sc.Bytes(), &e); err != nil {
 			return nil, fmt.Errorf("read the events: %s contains an invalid line: %w", path, err)
 		}
-		t.add(e)
+		t.handleEvent(e)
 	}
 	if err := sc.Err(); err != nil {
 		return nil, fmt.Errorf("read the events of %s: %w", path, err)

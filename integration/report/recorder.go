@@ -43,7 +43,7 @@ func (r *recorder) recordEvents(in io.Reader) error {
 		if err := r.enc.Encode(e); err != nil {
 			return err
 		}
-		if x := r.tier.add(e); x != nil {
+		if x := r.tier.handleEvent(e); x != nil {
 			r.printResult(x, e)
 		}
 	}
@@ -112,7 +112,7 @@ func (r *recorder) recordEnd(ctx context.Context, err error, took, cpu time.Dura
 			e.Output += ": " + strings.TrimSpace(strings.Join(g.output, " "))
 		}
 	}
-	r.tier.add(e)
+	r.tier.handleEvent(e)
 	return r.enc.Encode(e)
 }
 

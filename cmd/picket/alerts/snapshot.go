@@ -32,8 +32,8 @@ func unredactedTargetID(c *state.Config, redacted string) string {
 func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, upTo uint64) compose.Snapshot {
 	snap := compose.Snapshot{Upto: upTo, For: map[string]time.Duration{}}
 	down := map[string]bool{}
-	for _, t := range headline.MergeSimilar(st.Troubles) {
-		if t.State != control.TroubleDown || headline.InProgress(t) {
+	for _, t := range headline.MergeSimilarTroubles(st.Troubles) {
+		if t.State != control.TroubleDown || headline.IsRoutineTransition(t) {
 			continue
 		}
 		for _, g := range t.Groups {

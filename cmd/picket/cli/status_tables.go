@@ -193,7 +193,7 @@ func (r groupRow) foldKey() string {
 		return ""
 	}
 	g := r.groups[0]
-	return strings.Join([]string{g.Wanted, r.state, g.Owner, g.Reason.Code, headline.Normalize(r.reason, g.Name)}, "\n")
+	return strings.Join([]string{g.Wanted, r.state, g.Owner, g.Reason.Code, headline.MaskNumbersAndNames(r.reason, g.Name)}, "\n")
 }
 
 // foldGroupRows combines rows with the same foldKey into one if there are more than maxSimilarGroups of them,
@@ -230,7 +230,7 @@ func (r groupRow) cells() []string {
 	for _, n := range slices.Sorted(maps.Keys(owned)) {
 		where = append(where, fmt.Sprintf("%d on %s", owned[n], n))
 	}
-	why, _ := headline.FirstClause(sanitizeLine(g.Reason.Text)) // The rest can differ between the groups.
+	why, _ := headline.CutFirstClause(sanitizeLine(g.Reason.Text)) // The rest can differ between the groups.
 	if why += ": " + headline.List(names, maxListedGroups); r.healthy {
 		why = strings.Join(where, ", ") + "; to list them, run: picket status --all"
 	}

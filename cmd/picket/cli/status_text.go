@@ -41,7 +41,7 @@ func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
 	}
 	if h.Detail == "" {
 		text, detail = text+detail, ""
-	} else if !headline.CauseInText(h) {
+	} else if !headline.TextNamesCause(h) {
 		text, detail = text+": "+detail, ""
 	}
 	b.WriteString(hangingLine("", text))
@@ -91,7 +91,7 @@ func renderHeadlines(b *strings.Builder, list []control.Headline, now time.Time,
 func renderStatus(s control.Status, now time.Time, all bool) string {
 	var b strings.Builder
 	if len(s.Headlines) == 0 { // An older daemon does not send headlines.
-		headline.Add(&s)
+		headline.AddToStatus(&s)
 	}
 	renderShadowBanner(&b, s.Shadow)
 	renderHeadlines(&b, s.Headlines, now, all)
@@ -172,7 +172,7 @@ func recentEventText(h control.Happening, now time.Time) string {
 	if down := headline.FormatDowntime(h.WithNewestOutage()); down != "" {
 		when += ", down for " + down
 	}
-	return sanitizeLine(h.Text) + faint(" ("+when+headline.Recurrence(h)+")")
+	return sanitizeLine(h.Text) + faint(" ("+when+headline.DescribeRecurrence(h)+")")
 }
 
 func clusterStateText(s control.Status) string {

@@ -103,7 +103,7 @@ func mergeByCause(list []timedCondition) []mergedCondition {
 func hasSameCause(a, b reason.Reason) bool {
 	return a.Code == b.Code && a.Get("why") != "" && slices.EqualFunc(a.Args, b.Args, func(x, y reason.Arg) bool {
 		return x.Key == y.Key && (slices.Contains(nameArgs, x.Key) || slices.Contains(volatileArgs, x.Key) && x.Key != "why" ||
-			headline.Normalize(x.Value) == headline.Normalize(y.Value))
+			headline.MaskNumbersAndNames(x.Value) == headline.MaskNumbersAndNames(y.Value))
 	})
 }
 

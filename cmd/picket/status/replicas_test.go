@@ -56,7 +56,7 @@ func renderScene(r *Status, scene *statustest.Scene, progress ReplicaProgressByN
 	s.Survives, s.Troubles = r.survival.get(v), r.listTroubles(v, s.Quorum, conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
 	progress.addToGroups(s.Groups)
-	headline.Add(&s)
+	headline.AddToStatus(&s)
 	return s
 }
 

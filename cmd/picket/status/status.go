@@ -163,7 +163,7 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 	warnIfLeaderUnconfirmed(&s)
 	(<-progress).addToGroups(s.Groups)
 	s.Lately = r.RecentIncidents()
-	headline.Add(&s)
+	headline.AddToStatus(&s)
 	return s, err
 }
 

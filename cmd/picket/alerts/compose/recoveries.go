@@ -30,7 +30,7 @@ func RecoveryItems(list []Recovery) []state.AlertItem {
 	var mergeKeys []string
 	var outages []control.Happening
 	for _, x := range list {
-		h, mergeKey := control.Happening{DownMS: x.Down.Milliseconds(), MostMS: x.Most.Milliseconds()}, headline.Normalize(x.How, string(x.Group))
+		h, mergeKey := control.Happening{DownMS: x.Down.Milliseconds(), MostMS: x.Most.Milliseconds()}, headline.MaskNumbersAndNames(x.How, string(x.Group))
 		if i := slices.Index(mergeKeys, mergeKey); i >= 0 {
 			if !slices.Contains(out[i].Groups, x.Group) {
 				out[i].Groups = append(out[i].Groups, x.Group)

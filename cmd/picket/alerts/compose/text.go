@@ -109,7 +109,7 @@ func (l Notification) resolutionSentence() string {
 	if !l.Well {
 		return resolvedPrefix + text
 	}
-	first, _ := headline.FirstClause(text)
+	first, _ := headline.CutFirstClause(text)
 	return resolvedPrefix + first + "; the cluster is healthy"
 }
 
@@ -150,7 +150,7 @@ func (l Notification) failoverSentence() (text string, covers func(state.AlertIt
 	text, cause := headline.DescribeNodeLoss(fence.Subject, wasOff), ""
 	if fence.Code != reason.LostSilent && fence.Code != reason.NewBoot {
 		_, cause, _ = strings.Cut(fence.Text, ": ")
-		cause, _ = headline.FirstClause(cause)
+		cause, _ = headline.CutFirstClause(cause)
 		text, cause = fence.Subject+" was fenced", ": "+cause
 		downtime = "" // The cause must fit in the subject, and the body has the downtime.
 	}
@@ -253,7 +253,7 @@ func mergeSimilarItems(items []state.AlertItem) (out []state.AlertItem, otherSub
 	for _, i := range items {
 		at := slices.IndexFunc(out, func(o state.AlertItem) bool {
 			return i.Subject != "" && o.Subject != i.Subject && o.Kind == i.Kind && o.Code == i.Code &&
-				headline.Normalize(o.Text, o.Subject) == headline.Normalize(i.Text, i.Subject)
+				headline.MaskNumbersAndNames(o.Text, o.Subject) == headline.MaskNumbersAndNames(i.Text, i.Subject)
 		})
 		if at >= 0 {
 			otherSubjects[at] = append(otherSubjects[at], i.Subject)
@@ -274,7 +274,7 @@ func formatAction(i state.AlertItem, given map[string]bool) (action, lastResort 
 		return "", ""
 	}
 	given[i.Action] = true
-	harmless, risky := headline.SplitAction(i.Action)
+	harmless, risky := headline.SplitHarmlessAndRisky(i.Action)
 	if risky != "" {
 		lastResort = "   " + headline.LastResort + risky + "\n"
 	}

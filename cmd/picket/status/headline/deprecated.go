@@ -7,10 +7,10 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Alike is the former name of [MergeSimilar].
+// Alike is the former name of [MergeSimilarTroubles].
 //
-// Deprecated: Use [MergeSimilar] instead.
-func Alike(list []control.Trouble) []control.Trouble { return MergeSimilar(list) }
+// Deprecated: Use [MergeSimilarTroubles] instead.
+func Alike(list []control.Trouble) []control.Trouble { return MergeSimilarTroubles(list) }
 
 // Of is the former name of [ForTrouble].
 //
@@ -67,7 +67,27 @@ type Said = SeenClauses
 // Deprecated: Use [SeenClauses.DropSeen] instead.
 func (seen SeenClauses) Unsaid(text string) (string, bool) { return seen.DropSeen(text) }
 
-// Gist is the former name of [Normalize].
+// Gist is the former name of [MaskNumbersAndNames].
 //
-// Deprecated: Use [Normalize] instead.
-func Gist(text string, names ...string) string { return Normalize(text, names...) }
+// Deprecated: Use [MaskNumbersAndNames] instead.
+func Gist(text string, names ...string) string { return MaskNumbersAndNames(text, names...) }
+
+// Add is the former name of [AddToStatus].
+//
+// Deprecated: Use [AddToStatus] instead.
+func Add(s *control.Status) { AddToStatus(s) }
+
+// CauseInText is the former name of [TextNamesCause].
+//
+// Deprecated: Use [TextNamesCause] instead.
+func CauseInText(h control.Headline) bool { return TextNamesCause(h) }
+
+// SplitAction is the former name of [SplitHarmlessAndRisky].
+//
+// Deprecated: Use [SplitHarmlessAndRisky] instead.
+func SplitAction(action string) (string, string) { return SplitHarmlessAndRisky(action) }
+
+// FirstClause is the former name of [CutFirstClause].
+//
+// Deprecated: Use [CutFirstClause] instead.
+func FirstClause(text string) (string, string) { return CutFirstClause(text) }

@@ -13,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Add computes the headlines of s, and marks the entries of s.Brief that the headlines already cover.
-func Add(s *control.Status) {
+// AddToStatus computes the headlines of s, and marks the entries of s.Brief that the headlines already cover.
+func AddToStatus(s *control.Status) {
 	if s.Brief == nil { // An older leader sends only the full lists.
 		s.Brief = &control.Brief{Troubles: s.Troubles, Conditions: slices.Clone(s.Conditions)}
 		if s.Survives != nil {
@@ -30,9 +30,9 @@ func Add(s *control.Status) {
 	if s.Survives != nil && s.Survives.AnyOne && s.HasServiceOutage() {
 		s.Brief.Survives += ", for the groups that are running now"
 	}
-	s.Brief.Lately, s.Headlines = mergeRecent(s.Lately), nil
+	s.Brief.Lately, s.Headlines = mergeSameIncidents(s.Lately), nil
 	seen, outageCount := SeenClauses{}, 0
-	for _, t := range MergeSimilar(s.Troubles) {
+	for _, t := range MergeSimilarTroubles(s.Troubles) {
 		h := ForTrouble(s, t)
 		if i := slices.IndexFunc(s.Headlines, func(o control.Headline) bool { return o.Node == h.Node }); i >= 0 && h.Node != "" &&
 			t.Code == string(reason.VoterDown) { // The node that blocks some groups also puts the others at risk.
@@ -77,14 +77,14 @@ func Add(s *control.Status) {
 // actPriority lists the values of control.Headline.Act in display order, most urgent first.
 var actPriority = []string{control.ActNow, control.ActWait, control.ActSoon, control.ActNone}
 
-// MergeSimilar merges troubles that differ only in the name of their group, such as twenty scripts that fail
+// MergeSimilarTroubles merges troubles that differ only in the name of their group, such as twenty scripts that fail
 // because of the same file server.
-func MergeSimilar(list []control.Trouble) (out []control.Trouble) {
+func MergeSimilarTroubles(list []control.Trouble) (out []control.Trouble) {
 	var keys []string
 	for _, t := range list {
 		parts := fillLegacyFields(t, nil)
 		// Numbers stay in the cause: a different exit code or address is a different cause.
-		k := t.Code + Normalize(parts.Impact) + maskNames(parts.Cause, t.Groups)
+		k := t.Code + MaskNumbersAndNames(parts.Impact) + maskNames(parts.Cause, t.Groups)
 		i := slices.Index(keys, k)
 		if i < 0 || len(t.Groups) != 1 {
 			out, keys = append(out, t), append(keys, k)
@@ -101,8 +101,8 @@ func MergeSimilar(list []control.Trouble) (out []control.Trouble) {
 // ForTrouble returns the headline for trouble t of status s.
 func ForTrouble(s *control.Status, t control.Trouble) control.Headline {
 	h := control.Headline{Act: TroubleUrgency(t), Groups: t.Groups, Codes: []string{t.Code}}
-	h.Action, h.Risky = SplitAction(t.Action)
-	if t.Code == string(reason.Starting) && t.ForMS < startGracePeriod.Milliseconds() || InProgress(t) {
+	h.Action, h.Risky = SplitHarmlessAndRisky(t.Action)
+	if t.Code == string(reason.Starting) && t.ForMS < startGracePeriod.Milliseconds() || IsRoutineTransition(t) {
 		h.Action = "" // The operation is not overdue yet.
 	}
 	if t = fillLegacyFields(t, s.Nodes); t.Impact == "" {
@@ -164,11 +164,11 @@ func nodeState(s *control.Status, node string) string {
 	return ""
 }
 
-// CauseInText reports whether the text of a headline names both the node at fault and the impact, so that the action
+// TextNamesCause reports whether the text of a headline names both the node at fault and the impact, so that the action
 // can be shown before the detail.
-func CauseInText(h control.Headline) bool {
+func TextNamesCause(h control.Headline) bool {
 	if h.Cause == "" && h.Impact == "" {
-		return legacyCauseInText(h)
+		return legacyTextNamesCause(h)
 	}
 	return h.Node != "" && h.Cause != "" && h.Impact != ""
 }
@@ -213,7 +213,7 @@ func forCondition(s *control.Status, c control.Condition) control.Headline {
 	h := control.Headline{Act: ConditionUrgency(reason.Code(c.Code)), Codes: []string{c.Code}, Since: c.Since}
 	h.Text, h.Detail = splitHeading(c.Text)
 	h.Cause = h.Text
-	h.Action, h.Risky = SplitAction(c.Action)
+	h.Action, h.Risky = SplitHarmlessAndRisky(c.Action)
 	if c.Code == string(reason.VoterDown) {
 		h.Detail = ""
 		addQuorumWarning(&h)
@@ -280,7 +280,7 @@ func markCovered(s *control.Status, h *control.Headline, action string, down boo
 	sentence := h.Sentence()
 	for i := range s.Brief.Conditions {
 		c := &s.Brief.Conditions[i]
-		first, _ := FirstClause(c.Text)
+		first, _ := CutFirstClause(c.Text)
 		code, aboutNode := reason.Code(c.Code), h.Node != "" && c.Subject == h.Node
 		switch {
 		case c.Told:
@@ -357,15 +357,15 @@ func healthyHeadline(s *control.Status) control.Headline {
 	if slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Action != "" }) {
 		h.Text = "the outage is over" // A note below says what is left to fix.
 	}
-	h.Detail += Recurrence(*x)
+	h.Detail += DescribeRecurrence(*x)
 	if node := runningOn(s, x.Group); node != "" && node != x.Node {
 		h.Detail += fmt.Sprintf("; %s is now running on %s", x.Group, node)
 	}
 	return h
 }
 
-// InProgress reports whether a trouble is an ordered start or stop that has not yet taken unusually long.
-func InProgress(t control.Trouble) bool {
+// IsRoutineTransition reports whether a trouble is an ordered start or stop that has not yet taken unusually long.
+func IsRoutineTransition(t control.Trouble) bool {
 	return t.Ordered && t.ForMS < startGracePeriod.Milliseconds() && !slices.Contains(Ordered, reason.Code(t.Code))
 }
 
@@ -378,7 +378,7 @@ func TroubleUrgency(t control.Trouble) string {
 		return control.ActNone
 	case t.State == control.TroubleDanger && code != reason.CopyFirst:
 		return control.ActSoon
-	case slices.Contains(transientCodes, code), InProgress(t), code == reason.FenceUnproven && awaitsDevice(t):
+	case slices.Contains(transientCodes, code), IsRoutineTransition(t), code == reason.FenceUnproven && awaitsRestartedBMC(t):
 		return control.ActWait
 	case code == reason.MonitorUnsure: // If the health check stays inconclusive, picket treats it as failed.
 		return control.ActWait
@@ -391,9 +391,9 @@ func TroubleUrgency(t control.Trouble) string {
 // awaitingStatus equals device.AwaitingStatus, which this package cannot import. A test in package status checks that.
 const awaitingStatus = "the wait for a reliable status"
 
-// awaitsDevice reports whether fencing only waits until a restarted BMC can be trusted. The Raft log has that fact only
+// awaitsRestartedBMC reports whether fencing only waits until a restarted BMC can be trusted. The Raft log has that fact only
 // as the text of the attempt.
-func awaitsDevice(t control.Trouble) bool {
+func awaitsRestartedBMC(t control.Trouble) bool {
 	return strings.Contains(t.Text, awaitingStatus) || strings.Contains(t.Text, legacyAwaitingStatus)
 }
 

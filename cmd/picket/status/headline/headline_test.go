@@ -137,7 +137,7 @@ func TestHeadlines(t *testing.T) {
 		"the worst first": {withConditions(newStatus("lost", danger), "node2:eth0", newReason(reason.LinkConflict)),
 			"now | " + heading(newReason(reason.LinkConflict)) + "\n" + atRisk},
 	} {
-		Add(&c.status)
+		AddToStatus(&c.status)
 		var got []string
 		for _, h := range c.status.Headlines {
 			if h.Text != joinClauses(h.Cause, h.Impact) && len(h.Codes) > 0 || h.QuorumAtRisk != strings.Contains(h.Detail+h.Action, QuorumWarning) {
@@ -161,7 +161,7 @@ func TestHeadlines(t *testing.T) {
 func TestSplitAction(t *testing.T) {
 	for _, e := range reason.All() {
 		action := reason.New(e.Code, "node", "node1", "other", "node2", "entry", "7").Advice()
-		harmless, risky := SplitAction(action)
+		harmless, risky := SplitHarmlessAndRisky(action)
 		offered := strings.Contains(action, "if you") && strings.Contains(action, "picket fence confirm") || e.Code == reason.WaitsForNewer ||
 			strings.Contains(action, "picket witness overrule")
 		if offered != (risky != "") || offered && strings.Contains(harmless, "fence confirm") || joinClauses(harmless, risky) != action {
@@ -179,7 +179,7 @@ func TestMergingHidesNothing(t *testing.T) {
 	}
 	s := withConditions(newStatus("online", down("db", "start ended with 1"), down("web", "start ended with 7")), "db",
 		reason.New(reason.SecondCopy, "group", "db", "node", "node2", "owner", "node1", "what", "postgres", "remedy", "stop it"))
-	if Add(&s); len(s.Headlines) != 3 || s.Headlines[2].Codes[0] != string(reason.SecondCopy) {
+	if AddToStatus(&s); len(s.Headlines) != 3 || s.Headlines[2].Codes[0] != string(reason.SecondCopy) {
 		t.Errorf("%+v", s.Headlines)
 	}
 }
@@ -189,7 +189,7 @@ func TestDownComesFirst(t *testing.T) {
 	down := control.Trouble{State: control.TroubleDown, Code: string(reason.Starting), Groups: []string{"web"},
 		Text: "web is DOWN: the group is starting on node2"}
 	s := withConditions(newStatus("fenced", down), "node1", reason.New(reason.NodeQuarantined, "node", "node1", "why", "it was lost"))
-	Add(&s)
+	AddToStatus(&s)
 	if len(s.Headlines) != 2 || s.Headlines[0].Text != "web is DOWN" || s.Headlines[1].Act != control.ActNow {
 		t.Errorf("%+v", s.Headlines)
 	}
@@ -198,7 +198,7 @@ func TestDownComesFirst(t *testing.T) {
 // TestPastFailureIsExplained checks that the note about an earlier failure says where the group is running now.
 func TestPastFailureIsExplained(t *testing.T) {
 	s := withConditions(withFailover(newStatus("online"), 2*time.Hour, "web"), "web", reason.New(reason.FailedHere, "group", "web", "node", "node1"))
-	Add(&s)
+	AddToStatus(&s)
 	if c := s.Brief.Conditions[0]; c.Told || !strings.HasPrefix(c.Text, "web is running on node2; earlier, ") {
 		t.Errorf("%+v", c)
 	}

@@ -29,7 +29,7 @@ func fillLegacyFields(t control.Trouble, nodes []control.NodeStatus) control.Tro
 	if _, t.Impact, _ = strings.Cut(claim, " are "); t.Impact == "" {
 		_, t.Impact, _ = strings.Cut(claim, " is ")
 	}
-	first, _ := FirstClause(cause)
+	first, _ := CutFirstClause(cause)
 	words := namePattern.FindAllString(first, -1)
 	if i := slices.IndexFunc(nodes, func(n control.NodeStatus) bool { return n.State != "online" && slices.Contains(words, n.Name) }); i >= 0 {
 		t.Node, t.Summary = nodes[i].Name, first
@@ -37,8 +37,8 @@ func fillLegacyFields(t control.Trouble, nodes []control.NodeStatus) control.Tro
 	return t
 }
 
-// legacyCauseInText is CauseInText for a headline from an older daemon.
-func legacyCauseInText(h control.Headline) bool {
+// legacyTextNamesCause is TextNamesCause for a headline from an older daemon.
+func legacyTextNamesCause(h control.Headline) bool {
 	if slices.Contains(h.Codes, string(reason.WaitsForNewer)) {
 		return true
 	}

@@ -13,14 +13,14 @@ import (
 // maximum time between incidents that are reported as one.
 const sameCauseWindow, sameIncidentWindow = 2 * time.Minute, 10 * time.Second
 
-// mergeRecent merges the entries of groups that had the same incident at about the same time, and states each
+// mergeSameIncidents merges the entries of groups that had the same incident at about the same time, and states each
 // cause only once.
-func mergeRecent(list []control.Happening) []control.Happening {
+func mergeSameIncidents(list []control.Happening) []control.Happening {
 	out := []control.Happening{}
 	var groups [][]string
 	for _, h := range list {
 		i := slices.IndexFunc(out, func(o control.Happening) bool {
-			return h.Group != "" && o.Group != "" && o.Time.Sub(h.Time).Abs() < sameIncidentWindow && Normalize(o.Text, o.Group) == Normalize(h.Text, h.Group)
+			return h.Group != "" && o.Group != "" && o.Time.Sub(h.Time).Abs() < sameIncidentWindow && MaskNumbersAndNames(o.Text, o.Group) == MaskNumbersAndNames(h.Text, h.Group)
 		})
 		if i < 0 {
 			out, groups = append(out, h), append(groups, []string{h.Group})
@@ -53,9 +53,9 @@ func FormatDowntime(h control.Happening) string {
 	return FormatOutage(time.Duration(h.DownMS)*time.Millisecond, time.Duration(h.MostMS)*time.Millisecond)
 }
 
-// Recurrence returns a clause that says how often an incident happened and how long the longest outage was. It returns "" for
+// DescribeRecurrence returns a clause that says how often an incident happened and how long the longest outage was. It returns "" for
 // an incident that happened once.
-func Recurrence(h control.Happening) string {
+func DescribeRecurrence(h control.Happening) string {
 	if h.Count < 2 {
 		return ""
 	}

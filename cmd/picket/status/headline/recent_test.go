@@ -22,7 +22,7 @@ func TestFailedOverGroupsIgnoresEarlierLosses(t *testing.T) {
 	if groups, all := failedOverGroups(&s, "node1", time.Time{}); !slices.Equal(groups, []string{"db"}) || all.DownMS != 3000 {
 		t.Errorf("failedOverGroups returned %v with a downtime of %d ms, want [db] and 3000 ms", groups, all.DownMS)
 	}
-	if got, want := Recurrence(s.Lately[0]), ", 2 times in the last 24 hours, the longest for 18.0s"; got != want {
+	if got, want := DescribeRecurrence(s.Lately[0]), ", 2 times in the last 24 hours, the longest for 18.0s"; got != want {
 		t.Errorf("Recurrence returned %q, want %q", got, want)
 	}
 }

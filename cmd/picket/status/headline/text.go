@@ -98,9 +98,9 @@ var riskyActionPattern = regexp.MustCompile(`(?:^|; )((?:only )?if [^;]*: picket
 // LastResort is the warning that precedes the risky part of a remedy wherever it is shown.
 const LastResort = "last resort (a mistake can destroy data): "
 
-// SplitAction splits a remedy into its harmless part and a final part that can destroy data. Either may be
+// SplitHarmlessAndRisky splits a remedy into its harmless part and a final part that can destroy data. Either may be
 // empty.
-func SplitAction(action string) (harmless, risky string) {
+func SplitHarmlessAndRisky(action string) (harmless, risky string) {
 	at := riskyActionPattern.FindStringSubmatchIndex(action)
 	if at == nil {
 		return action, ""
@@ -122,9 +122,9 @@ var clausePattern = regexp.MustCompile(`.*?(?:: |; |$)`)
 // namePattern matches a word that may be the name of a node or a group.
 var namePattern = regexp.MustCompile(`\w+(?:-\w+)*`)
 
-// Normalize replaces the numbers in text, and any of the given names, with placeholders, so that texts that
+// MaskNumbersAndNames replaces the numbers in text, and any of the given names, with placeholders, so that texts that
 // differ only in those compare equal.
-func Normalize(text string, names ...string) string {
+func MaskNumbersAndNames(text string, names ...string) string {
 	return numberPattern.ReplaceAllString(strings.TrimRight(maskNames(text, names), ":;) "), "#")
 }
 
@@ -147,7 +147,7 @@ func maskNames(text string, names []string) string {
 func (seen SeenClauses) DropSeen(text string) (rest string, hasNewClause bool) {
 	skipped := false
 	for i, c := range clausePattern.FindAllString(text, -1) {
-		k := Normalize(c)
+		k := MaskNumbersAndNames(c)
 		if k == "" {
 			continue
 		}
@@ -164,8 +164,8 @@ func (seen SeenClauses) DropSeen(text string) (rest string, hasNewClause bool) {
 	return strings.TrimRight(rest, ":; "), hasNewClause
 }
 
-// FirstClause splits a sentence after its first clause, dropping the separator.
-func FirstClause(text string) (first, rest string) {
+// CutFirstClause splits a sentence after its first clause, dropping the separator.
+func CutFirstClause(text string) (first, rest string) {
 	first = clausePattern.FindString(text)
 	return strings.TrimRight(first, ":; "), text[len(first):]
 }

@@ -76,6 +76,9 @@ func TestScenarios(t *testing.T) {
 				if d.Cmd == "do" {
 					s = next
 				}
+				if p.Yield { // Render omits this field.
+					return "yield leadership\n" + plan.Render(p)
+				}
 				return plan.Render(p)
 			case "simulate", "promise", "troubles":
 				f, err := parseFacts(s, d.Input)

@@ -4,7 +4,6 @@ package filesystem
 
 import (
 	"os"
-	"syscall"
 	"testing"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // TestRealStopAfterExternalLazyUnmount checks that a stop terminates a process that still has a file open after
@@ -28,7 +28,7 @@ func TestRealStopAfterExternalLazyUnmount(t *testing.T) {
 	if (&kernel{}).InUse(node) {
 		t.Error("the disk is still in use after the stop")
 	}
-	wait.Until(t, testTimeout, "its user has ended", func() bool { return user.Process.Signal(syscall.Signal(0)) != nil })
+	wait.Until(t, testTimeout, "its user has ended", func() bool { return !proctest.IsAlive(user.Process.Pid) })
 }
 
 // TestRealForeignMount checks, with real disks, that a disk that an administrator mounted in place of the
@@ -49,8 +49,8 @@ func TestRealForeignMount(t *testing.T) {
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 2, false), theirs+" is already mounted on "+point)
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	checkError(t, r.StopOwn(timeoutContext(t, testTimeout), true), "")
-	if err := user.Process.Signal(syscall.Signal(0)); err != nil || !procMountsContains(t, theirs+" "+point+" ext4") {
-		t.Errorf("the foreign file system was unmounted, or the process using it was killed: %v", err)
+	if !proctest.IsAlive(user.Process.Pid) || !procMountsContains(t, theirs+" "+point+" ext4") {
+		t.Error("the foreign file system was unmounted, or the process using it was killed")
 	}
 	if got, want := r.Others(t.Context(), true), theirs+" (ext4) is mounted on "+point; got != want {
 		t.Errorf("%q, want %q", got, want)
@@ -68,9 +68,9 @@ func TestRealCoveredDirectory(t *testing.T) {
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 	startProcess(t, point, "sh", "-c", "echo; exec sleep 60")
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
-	time.Sleep(50 * time.Millisecond) // Allow time for the shell to be reaped if it was killed.
-	if err := shell.Process.Signal(syscall.Signal(0)); err != nil {
-		t.Errorf("a process that did not use the file system was killed: %v", err)
+	time.Sleep(50 * time.Millisecond) // Allow time for the shell to exit if it was killed.
+	if !proctest.IsAlive(shell.Process.Pid) {
+		t.Error("a process that did not use the file system was killed")
 	}
 }
 
@@ -99,7 +99,7 @@ func TestRealStopOwn(t *testing.T) {
 	}{{nil, false, true}, {own, false, true}, {[]state.Claim{state.FilesystemUUIDClaim("7")}, true, true}, {own, true, false}} {
 		known = x.known
 		checkError(t, r.StopOwn(timeoutContext(t, testTimeout), x.listed), "")
-		if is := procMountsContains(t, node+" "+point+" ext4"); is != x.stays || x.stays && user.Process.Signal(syscall.Signal(0)) != nil {
+		if is := procMountsContains(t, node+" "+point+" ext4"); is != x.stays || x.stays && !proctest.IsAlive(user.Process.Pid) {
 			t.Errorf("%+v: mounted %t", x, is)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/picket-ha/picket/integration/testns"
 	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // procMountsContains reports whether /proc/self/mounts contains what, followed by a space. It is independent of
@@ -245,9 +246,9 @@ func TestRealHolders(t *testing.T) {
 			if procMountsContains(t, point) {
 				t.Fatal("Stop succeeded, but the file system is still mounted or its disk is in use")
 			}
-			wait.Until(t, testTimeout, "its user has ended", func() bool { return user.Process.Signal(unix.Signal(0)) != nil })
-			if err := bystander.Process.Signal(unix.Signal(0)); err != nil {
-				t.Errorf("a process that did not use the file system was killed: %v", err)
+			wait.Until(t, testTimeout, "its user has ended", func() bool { return !proctest.IsAlive(user.Process.Pid) })
+			if !proctest.IsAlive(bystander.Process.Pid) {
+				t.Error("a process that did not use the file system was killed")
 			}
 		})
 	}
@@ -314,8 +315,8 @@ func TestRealNested(t *testing.T) {
 	if procMountsContains(t, point) || procMountsContains(t, point+"/a") || procMountsContains(t, view) {
 		t.Fatal("Stop succeeded, but the file system, a nested mount or a bind mount is still mounted")
 	}
-	if err := bystander.Process.Signal(unix.Signal(0)); err != nil {
-		t.Errorf("a process using /proc was killed: %v", err)
+	if !proctest.IsAlive(bystander.Process.Pid) {
+		t.Error("a process using /proc was killed")
 	}
 }
 

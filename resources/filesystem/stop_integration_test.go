@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
 // alwaysBusy fails every unmount with EBUSY, as happens by chance when enough holders respawn.
@@ -111,13 +113,13 @@ func TestRealCgroup(t *testing.T) {
 		t.Fatalf("%q: %v", name, err)
 	}
 	for _, p := range []*exec.Cmd{idle, user} {
-		for end := time.Now().Add(testTimeout); p.Process.Signal(unix.Signal(0)) == nil; time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add(testTimeout); proctest.IsAlive(p.Process.Pid); time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatal("a process in the killed cgroup is still running")
 			}
 		}
 	}
-	if own.Process.Signal(unix.Signal(0)) != nil {
+	if !proctest.IsAlive(own.Process.Pid) {
 		t.Error("a process in another cgroup was killed")
 	}
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")

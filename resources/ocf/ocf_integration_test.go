@@ -3,7 +3,6 @@
 package ocf
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -19,11 +18,7 @@ import (
 // isProcessAlive reports whether the process with the given PID exists and is not a zombie.
 func (s *fixture) isProcessAlive(pid string) bool {
 	n, err := strconv.Atoi(pid)
-	if err != nil {
-		return false
-	}
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n))
-	return err == nil && !strings.Contains(string(b), ") Z ")
+	return err == nil && proctest.IsAlive(n)
 }
 
 // TestLifecycle checks the actions and the environment that an agent gets when its resource is started,

@@ -5,7 +5,6 @@ package script
 import (
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 
@@ -63,7 +62,7 @@ func TestOtherInstanceWithSameName(t *testing.T) {
 	_ = again.Wait()
 	checkError(t, "monitor once that has ended", sc.Monitor(wait.Context(t, time.Minute)), "already running alongside the service")
 	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
-	if err := cmd.Process.Signal(syscall.Signal(0)); err != nil {
-		t.Errorf("the other instance was terminated: %v", err)
+	if !proctest.IsAlive(cmd.Process.Pid) {
+		t.Error("the other instance was terminated")
 	}
 }

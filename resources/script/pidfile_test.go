@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 
@@ -51,7 +50,7 @@ func TestStalePidFile(t *testing.T) {
 			checkError(t, name+": start", sc.Start(wait.Context(t, time.Minute), 1, false), "a stale pid file contains its process ID: remove the pid file")
 		}
 		checkError(t, name+": stop", sc.Stop(wait.Context(t, time.Minute)), "")
-		if lives := other.Process.Signal(syscall.Signal(0)) == nil; lives == c.ends {
+		if lives := proctest.IsAlive(other.Process.Pid); lives == c.ends {
 			t.Errorf("%s: process alive after Stop = %v, want the opposite", name, lives)
 		}
 		_ = other.Process.Kill()

@@ -163,8 +163,8 @@ func TestUnrelatedProcessesAreNotSignaled(t *testing.T) {
 	}
 	checkError(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "which is a different program")
 	for _, cmd := range append(others, stranger) {
-		if err := cmd.Process.Signal(syscall.Signal(0)); err != nil {
-			t.Errorf("unrelated process %v was terminated: %v", cmd.Args, err)
+		if !proctest.IsAlive(cmd.Process.Pid) {
+			t.Errorf("unrelated process %v was terminated", cmd.Args)
 		}
 	}
 }

@@ -3,7 +3,6 @@
 package script
 
 import (
-	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -20,11 +19,7 @@ import (
 // isProcessAlive reports whether the process whose PID is in the named file exists and is not a zombie.
 func (s *fixture) isProcessAlive(name string) bool {
 	pid, err := strconv.Atoi(s.readFile(name))
-	if err != nil {
-		return false
-	}
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	return err == nil && !strings.Contains(string(b), ") Z ")
+	return err == nil && proctest.IsAlive(pid)
 }
 
 // killProcess kills the process whose PID is in the named file.

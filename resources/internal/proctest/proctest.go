@@ -3,7 +3,9 @@
 package proctest
 
 import (
+	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"sync"
@@ -101,6 +103,13 @@ func (g *Grace) run(t *testing.T, timeout time.Duration, op func(context.Context
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	return op(ctx)
+}
+
+// IsAlive reports whether the process with the given PID exists and is not a zombie. Sending signal 0 is no
+// substitute, because it succeeds for a child that has exited until the test waits for it.
+func IsAlive(pid int) bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return err == nil && !bytes.Contains(stat, []byte(") Z "))
 }
 
 // Need skips the test unless all of the programs are installed.

@@ -44,10 +44,11 @@ func TestLiveness(t *testing.T) {
 	a.stop()
 	expectMessage("WATCHDOG_USEC=0")
 	report(time.Hour)
-	_ = ln.SetReadDeadline(time.Now().Add(-1))
-	if n, _ := ln.Read(make([]byte, 10)); n > 0 {
-		t.Error("a report was sent after stop")
+	// Datagrams arrive in order, so a report that was sent after stop would be read before this marker.
+	if err := sendNotification(true, -1, "STATUS=marker"); err != nil {
+		t.Fatal(err)
 	}
+	expectMessage("STATUS=marker")
 
 	// The service manager now reads nothing, so its socket fills up. Reporting must not block.
 	a = newLiveness()

@@ -206,10 +206,16 @@ func TestCheckDrillAllowed(t *testing.T) {
 }
 
 // FuzzDrillStamps checks that readStamps returns either a well-formed result or a reason for any file content,
-// because a machine that is reset during a write may leave anything on its disk. The watchdog bound of a
-// failover depends on the result.
+// because a machine that is reset during a write may leave anything on its disk. A result must never be
+// shorter than the timeout allows, because the watchdog bound of a failover depends on it.
 func FuzzDrillStamps(f *testing.F) {
 	f.Add([]byte(`{"boot":"a","device":"/dev/watchdog0","timeout":5000000000,"fed":1000}` + "\n2000\n300"))
+	// The shortest acceptable result is 4 s, or 2 s with the pretimeout. A single timestamp yields twice its
+	// value, so each pair of seeds lies on both sides of the limit.
+	f.Add([]byte(`{"boot":"a","timeout":5000000000}` + "\n1999999999\n"))
+	f.Add([]byte(`{"boot":"a","timeout":5000000000}` + "\n2000000000\n"))
+	f.Add([]byte(`{"boot":"a","timeout":5000000000,"pretimeout":2000000000}` + "\n999999999\n"))
+	f.Add([]byte(`{"boot":"a","timeout":5000000000,"pretimeout":2000000000}` + "\n1000000000\n"))
 	f.Add([]byte("{}\n"))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -226,6 +232,15 @@ func FuzzDrillStamps(f *testing.F) {
 			t.Errorf("readStamps returned found = %v, why = %q; want exactly one of them set", found, why)
 		case found && (d.Timeout <= 0 || !bytes.Contains(b, []byte{'\n'}) || d.Error < time.Duration(0)):
 			t.Errorf("%+v", d)
+		case found:
+			line, _, _ := bytes.Cut(b, []byte{'\n'})
+			var h stampHeader
+			if err := json.Unmarshal(line, &h); err != nil {
+				t.Fatalf("readStamps returned %+v although the header is invalid: %v", d, err)
+			}
+			if shortest := h.Timeout - h.Pretimeout - drillEarlyTolerance; d.Measured < shortest {
+				t.Errorf("readStamps measured %v; want at least %v for %+v", d.Measured, shortest, h)
+			}
 		}
 	})
 }

@@ -14,7 +14,7 @@ var diskMutants = []mutant{
 	{"a change of a group ends its claims on disks that it still uses", []sourceEdit{
 		{"state/cmd_settled.go", "func(d Disk) bool { return !d.belongsTo(g.Held) }", "func(d Disk) bool { return true }"}}, 64, ""},
 	{"a group that is being stopped keeps waiting for a disk", []sourceEdit{
-		{"core/owner.go", "	if l == nil || l.serial != serial || l.state != localActive ||", "	if l == nil || l.serial != serial ||"}}, 0, "core"},
+		{"core/owner.go", "	if l == nil || l.serial != serial || l.state != localActive ||", "	if l == nil || l.serial != serial ||"}}, 0, caughtByCore},
 	{"a start does not wait until another group has released the disk", []sourceEdit{
-		{"core/owner.go", "return l.leftover || why.IsZero()", "return l.leftover || why.IsZero() || true"}}, 0, "core"},
+		{"core/owner.go", "return l.leftover || why.IsZero()", "return l.leftover || why.IsZero() || true"}}, 0, caughtByCore},
 }

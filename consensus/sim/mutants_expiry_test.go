@@ -19,7 +19,7 @@ var expiryMutants = []mutant{
 	{"addresses are still extended after the Lapse of their group", []sourceEdit{
 		{"core/owner_expiry.go", "g.LapseAt != 0 || ", ""}}, 256, ""},
 	{"a lease grant extends addresses before the owner has applied the committed entries", []sourceEdit{
-		{"lease/owner.go", "o.granted.k != 0 && applied >= o.grantIndex\n", "o.granted.k != 0\n"}}, 0, "lease"},
+		{"lease/owner.go", "o.granted.k != 0 && applied >= o.grantIndex\n", "o.granted.k != 0\n"}}, 0, caughtByLease},
 	{"the extension deadline counts from the lease grant instead of the renewal", []sourceEdit{
 		{"core/owner_expiry.go", "ExtendAddresses{Until: at + window", "ExtendAddresses{Until: o.now + window"}}, 64, ""},
 	{
@@ -32,13 +32,13 @@ var expiryMutants = []mutant{
 			},
 		},
 		0,
-		"core",
+		caughtByCore,
 	},
 	{"expiry ignores resources that were dropped from the group but may still run", []sourceEdit{
-		{"state/lapse.go", "return expiresAfter(slices.Concat(g.Held, g.Dropped))", "return expiresAfter(g.Held)"}}, 0, "state"},
+		{"state/lapse.go", "return expiresAfter(slices.Concat(g.Held, g.Dropped))", "return expiresAfter(g.Held)"}}, 0, caughtByState},
 	{"a resource without a lifetime is assumed to expire", []sourceEdit{
-		{"state/lapse.go", "\treturn 0, r.Twice || r.RunsEverywhere()\n", "	return 0, true\n"}}, 0, "state"},
+		{"state/lapse.go", "\treturn 0, r.Twice || r.RunsEverywhere()\n", "	return 0, true\n"}}, 0, caughtByState},
 	{"a file system without a disk reservation is assumed to expire", []sourceEdit{
 		{"state/lapse.go", "		return t, t > 0\n", "		return t, true\n"},
-		{"state/lapse.go", "r.Filesystem != nil && r.RenewalLifetime() > 0 && r.ID", "r.Filesystem != nil && r.ID"}}, 0, "state"},
+		{"state/lapse.go", "r.Filesystem != nil && r.RenewalLifetime() > 0 && r.ID", "r.Filesystem != nil && r.ID"}}, 0, caughtByState},
 }

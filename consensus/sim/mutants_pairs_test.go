@@ -1,9 +1,5 @@
 package sim
 
-// caughtByPairs is the mutant.pkg value for mutants that the two-node tests must detect. mutant.seeds is the
-// number of worlds for each type of witness.
-const caughtByPairs = "sim/."
-
 // pairMutants each remove a part of rule 25, or a rule that keeps a two-node cluster available.
 var pairMutants = []mutant{
 	{"two nodes: a node takes the vote without reading back the first claim", []sourceEdit{

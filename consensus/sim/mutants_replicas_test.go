@@ -1,10 +1,5 @@
 package sim
 
-// caughtByReplicas is the mutant.pkg value for mutants that TestReplicas must detect within mutant.seeds random
-// worlds of each size. Scripted scenarios do not count. A mutant whose name starts with "replicas on two nodes"
-// runs only in two-node worlds.
-const caughtByReplicas = "sim/../sim"
-
 // replicaMutants each remove a rule about replicas or about overruling a node.
 var replicaMutants = []mutant{
 	{"replicas: a node outside the in-sync set is promoted", []sourceEdit{
@@ -13,7 +8,7 @@ var replicaMutants = []mutant{
 		{"core/replica_plan.go", "if v := p.View; !v.Node(v.Self).Complete {", "if v := p.View; false {"}}, 100, caughtByReplicas},
 	// Two overrules from the same term are too rare in random worlds. The model of the witness vote finds them.
 	{"overrule: the two nodes do not use separate ranges of terms", []sourceEdit{
-		{"vote/overrule.go", "	return r * termsPerRange", "	return term + termsPerRange"}}, 0, "vote"},
+		{"vote/overrule.go", "	return r * termsPerRange", "	return term + termsPerRange"}}, 0, caughtByVote},
 	{"replicas on two nodes: the log's record of an overrule is ignored", []sourceEdit{
 		{"core/witness_record.go", "	return v.st.Votes.Overruled\n", "	return \"\"\n"}}, 1000, caughtByReplicas},
 	{"replicas: a primary on another node does not block a promotion", []sourceEdit{
@@ -41,6 +36,3 @@ var divergenceMutants = []mutant{
 	{"divergence: groups are still granted while the states differ", []sourceEdit{
 		{"plan/placement.go", "if why := f.divergenceReason(); !why.IsZero() {", "if why := f.divergenceReason(); false {"}}, 1, caughtByDivergence},
 }
-
-// caughtByDivergence is the mutant.pkg value for mutants that the tests with a corrupted node must detect.
-const caughtByDivergence = "./sim/."

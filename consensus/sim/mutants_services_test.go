@@ -8,5 +8,5 @@ var serviceMutants = []mutant{
 	{"a single unanswered health check counts as a failure", []sourceEdit{
 		{"../resources/monitor.go", "if c != certaintySure && r.tolerateUnsure(e, depth, err, c) {", "if false {"}}, 64, ""},
 	{"a stop is not expedited when the lease is about to end", []sourceEdit{
-		{"core/owner_stop.go", "if end := o.resetDeadline(l); end != l.expeditedTo {", "if end := o.resetDeadline(l); false && end != l.expeditedTo {"}}, 0, "core"},
+		{"core/owner_stop.go", "if end := o.resetDeadline(l); end != l.expeditedTo {", "if end := o.resetDeadline(l); false && end != l.expeditedTo {"}}, 0, caughtByCore},
 }

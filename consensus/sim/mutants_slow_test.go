@@ -3,7 +3,6 @@
 package sim
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -48,15 +47,15 @@ func TestMutants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	programs := map[string]string{}
+	programs := map[testSuite]string{}
 	for _, m := range list {
-		if programs[m.pkg] == "" {
-			if programs[m.pkg], err = buildTestProgram(dir, files, m.dir()); err != nil {
+		if programs[m.suite] == "" {
+			if programs[m.suite], err = buildTestProgram(dir, files, m.dir()); err != nil {
 				t.Fatal(err)
 			}
 			// A test that fails without any mutant would make every mutant look detected.
-			product := mutant{pkg: m.pkg, seeds: 1}
-			if how, err := product.run(0, programs[m.pkg]); how != "" || err != nil {
+			product := mutant{suite: m.suite, seeds: 1}
+			if how, err := product.run(0, programs[m.suite]); how != "" || err != nil {
 				t.Fatalf("the tests of %s fail without any mutation: %s %v", m.dir(), how, err)
 			}
 		}
@@ -64,7 +63,7 @@ func TestMutants(t *testing.T) {
 	for i, m := range list {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel() // Each simulation uses only one processor.
-			switch how, err := m.run(i+1, programs[m.pkg]); {
+			switch how, err := m.run(i+1, programs[m.suite]); {
 			case err != nil:
 				t.Error(err)
 			case how == "":
@@ -77,21 +76,28 @@ func TestMutants(t *testing.T) {
 }
 
 // dir returns the directory of the package whose tests must detect the mutant.
-func (m mutant) dir() string { return filepath.Join("..", cmp.Or(m.pkg, "sim")) }
+func (m mutant) dir() string {
+	switch m.suite {
+	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDivergence, caughtByStatus:
+		return filepath.Join("..", "sim")
+	default:
+		return filepath.Join("..", string(m.suite))
+	}
+}
 
 // run runs the tests that must detect the mutant, which is number n in the test binary program. It returns the
 // first failure, or an empty string if the mutant was not detected.
 func (m mutant) run(n int, program string) (string, error) {
 	tries := [][]string{{"-test.run", "TestScenarios"}, {"-test.run", "TestSeeds", "-seeds", fmt.Sprint(m.seeds), "-stop", "1"}}
 	switch seed := knownSeeds[m.name]; {
-	case m.pkg == caughtByPower:
-		tries = [][]string{{"-test.run", "TestPower", "-from", fmt.Sprint(max(1, seed)), "-short", fmt.Sprint(m.seeds), "-stop", "1"}}
-	case m.pkg == caughtByPairs:
+	case m.suite == caughtByPower:
+		tries = [][]string{{"-test.run", "TestPower", "-from", fmt.Sprint(max(1, seed)), "-power-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
+	case m.suite == caughtByPairs:
 		tries = [][]string{
 			{"-test.run", "TestRegressionPairs|TestPairs.|TestTableOfFailures", "-pairs", "100", "-rows", fmt.Sprint(len(componentFailures))},
 			{"-test.run", "TestPairs$", "-from", fmt.Sprint(max(1, seed)), "-pairs", fmt.Sprint(m.seeds), "-stop", "1"},
 		}
-	case m.pkg == caughtByReplicas:
+	case m.suite == caughtByReplicas:
 		test := "TestReplicas"
 		if strings.HasPrefix(m.name, "replicas on two nodes") {
 			test += "/2-nodes"
@@ -100,13 +106,13 @@ func (m mutant) run(n int, program string) (string, error) {
 		if seed != 0 {
 			tries = slices.Insert(tries, 0, []string{"-test.run", test, "-from", fmt.Sprint(seed), "-runs", "1"})
 		}
-	case m.pkg == caughtByStatus:
+	case m.suite == caughtByStatus:
 		tries = [][]string{{"-test.run", "TestStatus$", "-status-seeds", fmt.Sprint(m.seeds)}}
-	case m.pkg == caughtByDivergence:
+	case m.suite == caughtByDivergence:
 		tries = [][]string{{"-test.run", "TestDivergence"}}
-	case m.pkg == "state":
+	case m.suite == caughtByState:
 		tries = [][]string{{"-rapid.checks", "100"}}
-	case m.pkg != "":
+	case m.suite != "":
 		tries = [][]string{{}}
 	case m.seeds == 0:
 		tries = [][]string{{"-test.run", "TestScenarios/watchdog"}}

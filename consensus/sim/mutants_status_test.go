@@ -1,8 +1,5 @@
 package sim
 
-// caughtByStatus is the mutant.pkg value for mutants that TestStatus must detect.
-const caughtByStatus = "./sim/../sim"
-
 const statusDir = "../cmd/picket/status/"
 
 // statusMutants each restore a false statement that status has made in the past.

@@ -15,12 +15,36 @@ type mutant struct {
 	name  string
 	edits []sourceEdit
 	seeds int // number of seeds to try after the scenarios; with 0, only the watchdog scenarios run
-	// pkg selects the tests that must detect the mutant. If it is empty, they are TestScenarios and TestSeeds.
-	// It may instead name another package below consensus/, whose own tests are used for a rule that does not
-	// visibly affect simulated runs. Constants such as caughtByPairs are different spellings of this package's
-	// path, each of which selects other tests in it.
-	pkg string
+	suite testSuite
 }
+
+// testSuite selects the tests that must detect a mutant. The zero value selects TestScenarios and TestSeeds.
+type testSuite string
+
+// These suites are other tests of this package.
+const (
+	// caughtByPower runs TestPower in mutant.seeds worlds.
+	caughtByPower testSuite = "power"
+	// caughtByPairs runs the two-node tests, in mutant.seeds worlds for each type of witness.
+	caughtByPairs testSuite = "pairs"
+	// caughtByReplicas runs TestReplicas in mutant.seeds random worlds of each size. Scripted scenarios do not
+	// count. A mutant whose name starts with "replicas on two nodes" runs only in two-node worlds.
+	caughtByReplicas testSuite = "replicas"
+	// caughtByDivergence runs the tests with a corrupted node.
+	caughtByDivergence testSuite = "divergence"
+	// caughtByStatus runs TestStatus in mutant.seeds worlds.
+	caughtByStatus testSuite = "status"
+)
+
+// These suites are the tests of the package below consensus/ that the value names. They are for rules that do
+// not visibly affect simulated runs.
+const (
+	caughtByCore  testSuite = "core"
+	caughtByLease testSuite = "lease"
+	caughtByPlan  testSuite = "plan"
+	caughtByState testSuite = "state"
+	caughtByVote  testSuite = "vote"
+)
 
 // safetyMutants each remove a rule about ownership, leases, fencing or failure detection. If two packages
 // enforce the same rule, for example the planner and the state machine, the mutant removes it from both,
@@ -32,7 +56,7 @@ var safetyMutants = []mutant{
 	{"a grant is applied although the release before it was lost", []sourceEdit{
 		{"state/cmd_grant.go", "	if g.Epoch != 0 {\n		return refuse(reason.RefusedOwned", "	if false {\n		return refuse(reason.RefusedOwned"}}, 64, ""},
 	{"a fence is confirmed together with its attempt, without the drain time", []sourceEdit{
-		{"core/leader_followup.go", "x.SinceProof = 0", "x.SinceProof = 1 << 40"}}, 0, "core"},
+		{"core/leader_followup.go", "x.SinceProof = 0", "x.SinceProof = 1 << 40"}}, 0, caughtByCore},
 	{"a power-off counts as proof without being read back", []sourceEdit{
 		{"state/evidence.go", "case r.Op != fencing.OpOff || r.Outcome != fencing.OutcomeOff || r.OffReadings < 2:", "case r.Op != fencing.OpOff || (r.Sent == 0 && !r.AlreadyOff):"},
 		{"core/leader_facts.go", "if a.Report.Outcome == fencing.OutcomeOff {", "if true {"}}, 64, ""},
@@ -46,7 +70,7 @@ var safetyMutants = []mutant{
 	{"an owner does not stop its groups when its lease runs out", []sourceEdit{
 		{"core/owner_stop.go", "if !l.state.holdsGrant() || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {", "if true {"}}, 16, ""},
 	{"the core does not ask to be woken when a wait ends", []sourceEdit{
-		{"core/wake.go", "\ts.nextWake = min(s.nextWake, at)\n", ""}}, 0, "core"},
+		{"core/wake.go", "\ts.nextWake = min(s.nextWake, at)\n", ""}}, 0, caughtByCore},
 	{"the leader permits a power command without a quorum round", []sourceEdit{
 		{"core/leader_power.go", "d.emit(Verify{Nonce: n})", "d.handleVerified(Verified{Nonce: n, OK: true})"}}, 32, ""},
 	{"a power attempt does not require a committed entry", []sourceEdit{
@@ -80,7 +104,7 @@ var safetyMutants = []mutant{
 	{"a leader does not count its own new boot as proof of a reboot", []sourceEdit{
 		{"core/leader_facts.go", "if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {", "if false {"}}, 1, ""},
 	{"a stale lease is not reset when nothing is running", []sourceEdit{
-		{"core/owner.go", "if o.lease.IsStale(o.now) && !o.mayBeRunning() {", "if false {"}}, 1, "core"},
+		{"core/owner.go", "if o.lease.IsStale(o.now) && !o.mayBeRunning() {", "if false {"}}, 1, caughtByCore},
 	{"a resource that is dropped from a group is not reserved until it has stopped", []sourceEdit{
 		{"state/reserve.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},
 		{"state/check_claims.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},
@@ -92,7 +116,7 @@ var safetyMutants = []mutant{
 	{"a node that is marked for fencing counts toward quorum during a shutdown", []sourceEdit{
 		{"core/cluster_shutdown.go", "case n.st.IsMarkedForFencing(s.Name, n.peers.view(s.Name).Beat.Boot):", "case false:"}}, 1, ""},
 	{"a node that has logged its departure exits although it is needed for quorum", []sourceEdit{
-		{"core/lifecycle_shutdown.go", "(needed || n.mustLingerAsLeader())", "n.mustLingerAsLeader()"}}, 0, "core"},
+		{"core/lifecycle_shutdown.go", "(needed || n.mustLingerAsLeader())", "n.mustLingerAsLeader()"}}, 0, caughtByCore},
 	{"leadership is transferred without the minimum time in office", []sourceEdit{
 		{"core/leader_handover.go", "!d.elapsedOrWake(max(d.readyAt, d.transferredAt), minLeadTime)", "false"}}, 1, ""},
 	{"the restart grace ends when the peer accepts connections, before its first heartbeat", []sourceEdit{
@@ -115,9 +139,6 @@ var safetyMutants = []mutant{
 		{"plan/fence.go", "\tfor _, inc := range s.OwningBoots(x.node.Name) {", "	for _, inc := range []ids.Incarnation{x.node.Up} {\n		if inc.Gen == 0 {\n			continue\n		}"},
 		{"plan/fence.go", "why.IsZero() || isBootUnmanaged(s, inc)", "why.IsZero()"}}, 32, ""},
 }
-
-// caughtByPower is the mutant.pkg value for mutants that TestPower must detect within mutant.seeds worlds.
-const caughtByPower = "./sim"
 
 // TestMutantsFollowTheSource checks that every mutant still applies to the current source. Unlike TestMutants,
 // it runs in the default tier.

@@ -15,10 +15,10 @@ var timeWindowMutants = []mutant{
 	{"a quarantined node is not used as the last resort", []sourceEdit{
 		{"plan/log_replication.go", "verdict.Reason.Code == reason.NodeQuarantined && s.FormatEnabled(8)", "false"}}, 64, ""},
 	{"a new leader treats pending expiries as due instead of timing them itself", []sourceEdit{
-		{"core/leader_facts.go", "Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, 0, "core"},
+		{"core/leader_facts.go", "Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, 0, caughtByCore},
 	{"the off readings of two outlets may be arbitrarily far apart", []sourceEdit{
 		{"plan/fence.go", "\tif d > state.MaxReadingGap(readings) {", "	if false {"},
-		{"state/evidence.go", "ev.Apart > 0 && ev.Apart <= MaxReadingGap(parts)", "true"}}, 0, "plan"},
+		{"state/evidence.go", "ev.Apart > 0 && ev.Apart <= MaxReadingGap(parts)", "true"}}, 0, caughtByPlan},
 	{"an off reading still counts after the outlet was switched on again", []sourceEdit{
-		{"state/evidence.go", "	return slices.ContainsFunc(s.Fences, func(f Fence) bool {\n		return f.Target.Node == n &&", "	return slices.ContainsFunc(s.Fences, func(f Fence) bool {\n		return false &&"}}, 0, "plan"},
+		{"state/evidence.go", "	return slices.ContainsFunc(s.Fences, func(f Fence) bool {\n		return f.Target.Node == n &&", "	return slices.ContainsFunc(s.Fences, func(f Fence) bool {\n		return false &&"}}, 0, caughtByPlan},
 }

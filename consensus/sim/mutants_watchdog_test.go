@@ -20,32 +20,32 @@ var watchdogMutants = []mutant{
 	{"the watchdog bound uses the cluster's timeout instead of the fenced node's", []sourceEdit{
 		{"state/watchdog.go", "f.Watchdog.Longest = max(n.Guard.Longest, f.Watchdog.Timeout+t.WatchdogMargin)", "f.Watchdog.Longest = t.Watchdog + t.WatchdogMargin"}}, 0, ""},
 	{"a leader that has no timestamp for an intent assumes that the bound has elapsed", []sourceEdit{
-		{"lease/stamps.go", "\t\ts.storeEntry(index, newStamp(now))\n\t}\n\treturn", "\t\ts.storeEntry(index, newStamp(ClockReading{now.Boot - time.Hour, now.Raw - time.Hour}))\n\t}\n\treturn"}}, 0, "lease"},
+		{"lease/stamps.go", "\t\ts.storeEntry(index, newStamp(now))\n\t}\n\treturn", "\t\ts.storeEntry(index, newStamp(ClockReading{now.Boot - time.Hour, now.Raw - time.Hour}))\n\t}\n\treturn"}}, 0, caughtByLease},
 	{"the watchdog bound is measured from the wrong log entry", []sourceEdit{
 		{"lease/stamps.go", "if m[i].inc.Boot == b && m[i].index == index {", "if m[i].inc.Boot == b && m[i].index != index {"}}, 0, ""},
 	{"a lease is granted without a quorum round", []sourceEdit{
 		{"core/leader_leases.go", "\td.emit(Verify{Nonce: n})",
-			"\td.finishLeaseRound(Verified{Nonce: n, OK: true, Commit: d.st.Index})"}}, 0, "core"},
+			"\td.finishLeaseRound(Verified{Nonce: n, OK: true, Commit: d.st.Index})"}}, 0, caughtByCore},
 	{"a round grants renewals that arrived after it began", []sourceEdit{
-		{"core/leader_leases.go", "\t\t\td.grantRound(r)\n", "\t\t\tr.renewals = d.pendingRenewals\n\t\t\td.grantRound(r)\n"}}, 0, "core"},
+		{"core/leader_leases.go", "\t\t\td.grantRound(r)\n", "\t\t\tr.renewals = d.pendingRenewals\n\t\t\td.grantRound(r)\n"}}, 0, caughtByCore},
 	{"a leader grants leases before it has applied the committed entries", []sourceEdit{
-		{"core/leader_leases.go", "r.confirmed && d.st.Index >= r.commit", "r.confirmed"}}, 0, "core"},
+		{"core/leader_leases.go", "r.confirmed && d.st.Index >= r.commit", "r.confirmed"}}, 0, caughtByCore},
 	{"a boot that is marked for fencing is still granted a lease", []sourceEdit{
-		{"core/leader_leases.go", " && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)", ""}}, 0, "core"},
+		{"core/leader_leases.go", " && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)", ""}}, 0, caughtByCore},
 	{"a LeaseTick entry still grants a lease after the switch to rounds", []sourceEdit{
-		{"state/cmd_lease_tick.go", "\tif c.formatEnabled(7) {", "	if false {"}}, 0, "state"},
+		{"state/cmd_lease_tick.go", "\tif c.formatEnabled(7) {", "	if false {"}}, 0, caughtByState},
 	{"a follower measures the bound from its last renewal record instead of the intent", []sourceEdit{
-		{"lease/stamps.go", "	if leads {\n		m = ", "	if true {\n		m = "}}, 0, "lease"},
+		{"lease/stamps.go", "	if leads {\n		m = ", "	if true {\n		m = "}}, 0, caughtByLease},
 	{"a leader measures the bound from its own renewal records for an earlier leader's intent", []sourceEdit{
-		{"core/leader_facts.go", "cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)", "cmd.Target.Node, e.Index, d.isReady())"}}, 0, "core"},
+		{"core/leader_facts.go", "cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)", "cmd.Target.Node, e.Index, d.isReady())"}}, 0, caughtByCore},
 	{"a leader measures the bound from before its term began", []sourceEdit{
-		{"lease/stamps.go", "m = s.leaderSince.latest(s.possibleFeeds[n])", "m = s.possibleFeeds[n]"}}, 0, "lease"},
+		{"lease/stamps.go", "m = s.leaderSince.latest(s.possibleFeeds[n])", "m = s.possibleFeeds[n]"}}, 0, caughtByLease},
 	{"a leader does not record the time at which it accepted a renewal", []sourceEdit{
-		{"core/leader_leases.go", "\td.leaseStamps.RecordPossibleFeed(d.clock(), r.Inc.Node)\n", ""}}, 0, "core"},
+		{"core/leader_leases.go", "\td.leaseStamps.RecordPossibleFeed(d.clock(), r.Inc.Node)\n", ""}}, 0, caughtByCore},
 	{"the bound may be measured from before the watchdog was declared", []sourceEdit{
-		{"core/leader_facts.go", "\tcase state.NodeWatchdog:\n\t\td.leaseStamps.RecordPossibleFeed(d.clock(), cmd.Inc.Node)\n", ""}}, 0, "core"},
+		{"core/leader_facts.go", "\tcase state.NodeWatchdog:\n\t\td.leaseStamps.RecordPossibleFeed(d.clock(), cmd.Inc.Node)\n", ""}}, 0, caughtByCore},
 	{"a LeaseTick entry is accepted for a boot that is marked for fencing", []sourceEdit{
-		{"state/cmd_lease_tick.go", "if !c.requireCurrent(t.Inc).OK() || t.K", "if (!c.requireCurrent(t.Inc).OK() && !c.s.IsMarkedForFencing(t.Inc.Node, t.Inc.Boot)) || t.K"}}, 0, "state"},
+		{"state/cmd_lease_tick.go", "if !c.requireCurrent(t.Inc).OK() || t.K", "if (!c.requireCurrent(t.Inc).OK() && !c.s.IsMarkedForFencing(t.Inc.Node, t.Inc.Boot)) || t.K"}}, 0, caughtByState},
 	{"a feed is dated by the arrival of the lease grant instead of the renewal", []sourceEdit{
 		{"core/owner_watchdog.go", "\tw.emit(WatchdogFeed{Sent: at})", "\tw.emit(WatchdogFeed{Sent: w.now})"}}, 0, ""},
 	{"a renewal that was sent before the previous feed may feed the watchdog", []sourceEdit{
@@ -53,21 +53,21 @@ var watchdogMutants = []mutant{
 	{"the watchdog is fed periodically, without lease grants", []sourceEdit{
 		{"lease/feeder.go", "return f.mode == ModeFree }", "return f.mode != ModeOff }"}}, 0, ""},
 	{"the core requests a feed although the watchdog is not armed", []sourceEdit{
-		{"core/owner_watchdog.go", "\tif w.phase != watchdogArmed || !ok ||", "	if !ok ||"}}, 0, "core"},
+		{"core/owner_watchdog.go", "\tif w.phase != watchdogArmed || !ok ||", "	if !ok ||"}}, 0, caughtByCore},
 	{"the feeder accepts lease grants in every mode", []sourceEdit{
-		{"lease/feeder.go", "return f.mode == ModeGranted && f.hasFed && sent > f.lastFeedAt", "return f.hasFed && sent > f.lastFeedAt"}}, 0, "lease"},
+		{"lease/feeder.go", "return f.mode == ModeGranted && f.hasFed && sent > f.lastFeedAt", "return f.hasFed && sent > f.lastFeedAt"}}, 0, caughtByLease},
 	{"the watchdog is disarmed when a stop begins instead of when it ends", []sourceEdit{
 		{"core/owner_local.go", "		if l.state.holdsGrant() {\n			return true", "		if l.state == localActive {\n			return true"},
 		{"core/owner_watchdog.go", "\tcase w.groups.mayBeRunning():\n\t\tw.armForRunningGroups()", "\tcase w.groups.mayBeRunning() && w.groups.hasUnreleasedGroups():\n\t\tw.armForRunningGroups()"}}, 0, ""},
 	{"a start may use a renewal that was sent before the watchdog was armed", []sourceEdit{
-		{"core/owner_watchdog.go", "\t\treturn max(grantedAt, w.armedAt)", "\t\treturn grantedAt"}}, 0, "core"},
+		{"core/owner_watchdog.go", "\t\treturn max(grantedAt, w.armedAt)", "\t\treturn grantedAt"}}, 0, caughtByCore},
 	{"a start does not wait until the watchdog is armed", []sourceEdit{
 		{"core/owner_watchdog.go", "\treturn !w.wantsWatchdog()\n", "\treturn true\n"},
 		{"core/owner.go", "(o.wantsWatchdog() && !o.watchdog.isArmed() && !o.mayBeRunning())", "false"}}, 0, ""},
 	{"a restarted daemon opens the watchdog before it has a lease grant", []sourceEdit{
 		{"core/owner_watchdog.go", "\tif at, ok := w.groups.lastGrantedRenewal(); ok && (!w.everFed || at > w.lastFed) {", "\tif at, _ := w.groups.lastGrantedRenewal(); true {"}}, 0, ""},
 	{"a restarted daemon sets the timeout as it opens the watchdog, which feeds it twice", []sourceEdit{
-		{"core/owner_watchdog.go", "w.arm(w.leftoverTimeout > 0)", "w.arm(false)"}}, 0, "core"},
+		{"core/owner_watchdog.go", "w.arm(w.leftoverTimeout > 0)", "w.arm(false)"}}, 0, caughtByCore},
 	{"a node does not reset itself when a stop outlasts its lease", []sourceEdit{
 		{
 			"core/owner_stop.go",

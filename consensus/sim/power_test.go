@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-var powerRuns = flag.Int("short", byTier(10, 150), "how many short worlds TestPower runs")
+var powerRuns = flag.Int("power-runs", byTier(10, 150), "how many short worlds TestPower runs")
 
 // TestPower checks short worlds in which machines lose power or are isolated while their fence devices are
 // slow, unreachable or freshly restarted. No operator switches anything on or off. Besides the usual
@@ -40,7 +40,7 @@ func TestPower(t *testing.T) {
 				late += w.stats.Late
 				if len(w.violations) > 0 {
 					bad++
-					t.Errorf("world %d (%+v): go test ./consensus/sim -run TestPower -from %d -short 1\n%s", seed, w.opt, seed, strings.Join(w.trace, "\n"))
+					t.Errorf("world %d (%+v): go test ./consensus/sim -run TestPower -from %d -power-runs 1\n%s", seed, w.opt, seed, strings.Join(w.trace, "\n"))
 				}
 				mu.Unlock()
 			}

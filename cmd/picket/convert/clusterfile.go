@@ -55,16 +55,16 @@ func (r Result) writeConnectivity(b *strings.Builder) {
 			addrs = append(addrs, a.String())
 		}
 		if p.IsSingleHost() {
-			hosts = append(hosts, Scalar(addrs[0]))
+			hosts = append(hosts, YAMLScalar(addrs[0]))
 		} else {
-			hosts = append(hosts, FlowMap(Pair{Key: "name", Value: p.Name}, ListPair("any", addrs)))
+			hosts = append(hosts, YAMLFlowMap(Pair{Key: "name", Value: p.Name}, ListPair("any", addrs)))
 		}
 	}
 	keys := []Pair{{Key: "ping", Value: "[" + strings.Join(hosts, ", ") + "]", YAML: true}}
 	if r.Damping > 0 {
 		keys = append(keys, Pair{Key: "damping", Value: FormatDuration(r.Damping)})
 	}
-	fmt.Fprintf(b, "connectivity: %s\n", FlowMap(keys...))
+	fmt.Fprintf(b, "connectivity: %s\n", YAMLFlowMap(keys...))
 }
 
 func (r Result) writeNode(b *strings.Builder, n Node) {

@@ -46,7 +46,7 @@ type Result struct {
 	Findings []Finding
 }
 
-// HasLosses reports whether any finding has the grade [Lost], which means that the generated configuration is
+// HasLosses reports whether any finding has the grade [NoteLost], which means that the generated configuration is
 // incomplete.
 func (r Result) HasLosses() bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Grade == Lost })
@@ -60,7 +60,7 @@ type Node struct {
 	Fence [][]Pair
 }
 
-// hasBMC reports whether the node has an IPMI fence device, whose password must be stored in PasswordFile.
+// hasBMC reports whether the node has an IPMI fence device, whose password must be stored in BMCPasswordPath.
 func (n Node) hasBMC() bool {
 	return slices.ContainsFunc(n.Fence, func(keys []Pair) bool { return keys[0].Key == ipmitoolKey })
 }
@@ -86,15 +86,15 @@ type Ping struct {
 	Addrs []netip.Addr
 }
 
-// PingHost returns a Ping for the single host a.
-func PingHost(a netip.Addr) Ping { return Ping{Name: a.String(), Addrs: []netip.Addr{a}} }
+// SingleHostPing returns a Ping for the single host a.
+func SingleHostPing(a netip.Addr) Ping { return Ping{Name: a.String(), Addrs: []netip.Addr{a}} }
 
 // IsSingleHost reports whether p is a single host rather than a named set.
 func (p Ping) IsSingleHost() bool { return len(p.Addrs) == 1 && p.Name == p.Addrs[0].String() }
 
-// Pingable reports whether a cluster configuration accepts a as a ping target, that is, whether a can be the
+// IsValidPingTarget reports whether a cluster configuration accepts a as a ping target, that is, whether a can be the
 // address of another machine.
-func Pingable(a netip.Addr) bool {
+func IsValidPingTarget(a netip.Addr) bool {
 	return state.CheckConnectivity(&state.Connectivity{
 		Targets:  []state.PingTarget{{Name: a.String(), Addrs: []netip.Addr{a}}},
 		Interval: state.MinPingInterval,

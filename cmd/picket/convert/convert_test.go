@@ -15,7 +15,7 @@ func FuzzScalar(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		s = strings.ToValidUTF8(s, "?")
-		text := Scalar(s)
+		text := YAMLScalar(s)
 		if strings.IndexFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) >= 0 {
 			t.Fatalf("%q is not printable", text)
 		}
@@ -33,12 +33,12 @@ func FuzzScalar(f *testing.F) {
 // line, and that at most 20 errors are kept.
 func TestLogSortsFindings(t *testing.T) {
 	l := Log{Files: []string{"b", "a"}}
-	l.Dropped("b", 1, "", "four")
-	l.Todo("a", 9, "do it", "three")
-	l.Todo("a", 2, "", "two")
-	l.Todo("b", 7, "", "one")
+	l.NoteDropped("b", 1, "", "four")
+	l.NoteTodo("a", 9, "do it", "three")
+	l.NoteTodo("a", 2, "", "two")
+	l.NoteTodo("b", 7, "", "one")
 	var got []string
-	for _, f := range l.Sorted() {
+	for _, f := range l.SortedFindings() {
 		got = append(got, f.String())
 	}
 	want := "to do b:7: one|to do a:2: two|to do a:9: three; do it|dropped b:1: four"
@@ -60,7 +60,7 @@ func TestMigrationSteps(t *testing.T) {
 	r := Result{
 		Manager: "Other", Cluster: "c", Stop: "stop it", Disable: []string{"haproxy", "nginx"},
 		Groups: []Group{{Name: "g", Nodes: []string{"a", "b"}}},
-		Nodes:  []Node{{Host: "A.example", Name: "a", Fence: [][]Pair{bmc.Fence("a")}}, {Host: "b", Name: "b"}},
+		Nodes:  []Node{{Host: "A.example", Name: "a", Fence: [][]Pair{bmc.FenceDeviceKeys("a")}}, {Host: "b", Name: "b"}},
 	}
 	all := strings.Join(r.MigrationSteps(), "\n")
 	for _, want := range []string{
@@ -74,7 +74,7 @@ func TestMigrationSteps(t *testing.T) {
 		}
 		all = all[i:]
 	}
-	if s := bmc.Fence("a")[0].Value + FormatDuration(90*time.Minute); s !=
+	if s := bmc.FenceDeviceKeys("a")[0].Value + FormatDuration(90*time.Minute); s !=
 		"-I lanplus -H h -U u -f /etc/picket/a.bmc1h30m" {
 		t.Error(s)
 	}
@@ -87,11 +87,11 @@ func TestBMCValid(t *testing.T) {
 		"10.0.0.1": true, "bmc-1.example.org": true, "fd00::1": true,
 		"": false, "-L": false, "10.0.0.1 x: y": false, "fe80::1%a: b": false,
 	} {
-		if got := (BMC{Host: host, User: "admin"}).Valid(); got != want {
+		if got := (BMC{Host: host, User: "admin"}).IsSafeUnquoted(); got != want {
 			t.Errorf("%q: %v", host, got)
 		}
 	}
-	if (BMC{Host: "h", User: "a b"}).Valid() {
+	if (BMC{Host: "h", User: "a b"}).IsSafeUnquoted() {
 		t.Error("Valid accepted a BMC user name that contains a space")
 	}
 }

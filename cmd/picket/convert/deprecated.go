@@ -3,6 +3,8 @@ package convert
 import (
 	"net/netip"
 	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
 // Lacks is the former name of [Result.HasLosses].
@@ -78,10 +80,10 @@ func (l *Log) Number(file string, line int) int { return l.SourceLine(file, line
 // Deprecated: Use [WitnessRemedy] instead.
 const ThirdVote = WitnessRemedy
 
-// Reasons is the former name of [ReasonTable].
+// Reasons is the former name of [ReasonsByKeyword].
 //
-// Deprecated: Use [ReasonTable] instead.
-func Reasons(pairs ...string) map[string]string { return ReasonTable(pairs...) }
+// Deprecated: Use [ReasonsByKeyword] instead.
+func Reasons(pairs ...string) map[string]string { return ReasonsByKeyword(pairs...) }
 
 // Runs is the former name of [Resource.IsImported].
 //
@@ -118,10 +120,10 @@ func Name(s string) string { return SanitizeName(s) }
 // Deprecated: Use [NodeNames] instead.
 func Names(hosts []string) []string { return NodeNames(hosts) }
 
-// Unique is the former name of [UniqueName].
+// Unique is the former name of [ReserveUniqueName].
 //
-// Deprecated: Use [UniqueName] instead.
-func Unique(name string, used map[string]bool) string { return UniqueName(name, used) }
+// Deprecated: Use [ReserveUniqueName] instead.
+func Unique(name string, used map[string]bool) string { return ReserveUniqueName(name, used) }
 
 // Duration is the former name of [ParseDuration].
 //
@@ -133,12 +135,142 @@ func Duration(s string) (time.Duration, bool) { return ParseDuration(s) }
 // Deprecated: Use [FormatDuration] instead.
 func Time(d time.Duration) string { return FormatDuration(d) }
 
-// Map is the former name of [FlowMap].
+// Map is the former name of [YAMLFlowMap].
 //
-// Deprecated: Use [FlowMap] instead.
-func Map(pairs ...Pair) string { return FlowMap(pairs...) }
+// Deprecated: Use [YAMLFlowMap] instead.
+func Map(pairs ...Pair) string { return YAMLFlowMap(pairs...) }
 
 // OnDRBD is the former name of [IsDRBDDevice].
 //
 // Deprecated: Use [IsDRBDDevice] instead.
 func OnDRBD(device string) bool { return IsDRBDDevice(device) }
+
+// PingHost is the former name of [SingleHostPing].
+//
+// Deprecated: Use [SingleHostPing] instead.
+func PingHost(a netip.Addr) Ping { return SingleHostPing(a) }
+
+// Pingable is the former name of [IsValidPingTarget].
+//
+// Deprecated: Use [IsValidPingTarget] instead.
+func Pingable(a netip.Addr) bool { return IsValidPingTarget(a) }
+
+// PasswordFile is the former name of [BMCPasswordPath].
+//
+// Deprecated: Use [BMCPasswordPath] instead.
+func PasswordFile(node string) string { return BMCPasswordPath(node) }
+
+// Fence is the former name of [BMC.FenceDeviceKeys].
+//
+// Deprecated: Use [BMC.FenceDeviceKeys] instead.
+func (c BMC) Fence(node string) []Pair { return c.FenceDeviceKeys(node) }
+
+// Valid is the former name of [BMC.IsSafeUnquoted].
+//
+// Deprecated: Use [BMC.IsSafeUnquoted] instead.
+func (c BMC) Valid() bool { return c.IsSafeUnquoted() }
+
+// Unreadable is the former name of [Log.FailUnreadable].
+//
+// Deprecated: Use [Log.FailUnreadable] instead.
+func (l *Log) Unreadable(file string, e *plaintext.Error) { l.FailUnreadable(file, e) }
+
+// Lost is the former name of [Log.NoteLost].
+//
+// Deprecated: Use [Log.NoteLost] instead.
+func (l *Log) Lost(file string, line int, fix string, format string, args ...any) {
+	l.NoteLost(file, line, fix, format, args...)
+}
+
+// Unsafe is the former name of [Log.NoteUnsafe].
+//
+// Deprecated: Use [Log.NoteUnsafe] instead.
+func (l *Log) Unsafe(file string, line int, fix string, format string, args ...any) {
+	l.NoteUnsafe(file, line, fix, format, args...)
+}
+
+// Todo is the former name of [Log.NoteTodo].
+//
+// Deprecated: Use [Log.NoteTodo] instead.
+func (l *Log) Todo(file string, line int, fix string, format string, args ...any) {
+	l.NoteTodo(file, line, fix, format, args...)
+}
+
+// Mapped is the former name of [Log.NoteMapped].
+//
+// Deprecated: Use [Log.NoteMapped] instead.
+func (l *Log) Mapped(file string, line int, fix string, format string, args ...any) {
+	l.NoteMapped(file, line, fix, format, args...)
+}
+
+// Dropped is the former name of [Log.NoteDropped].
+//
+// Deprecated: Use [Log.NoteDropped] instead.
+func (l *Log) Dropped(file string, line int, fix string, format string, args ...any) {
+	l.NoteDropped(file, line, fix, format, args...)
+}
+
+// Sorted is the former name of [Log.SortedFindings].
+//
+// Deprecated: Use [Log.SortedFindings] instead.
+func (l *Log) Sorted() []Finding { return l.SortedFindings() }
+
+// DRBD is the former name of [Log.ConvertDRBD].
+//
+// Deprecated: Use [Log.ConvertDRBD] instead.
+func (l *Log) DRBD(file string, line int, name string) Resource {
+	return l.ConvertDRBD(file, line, name)
+}
+
+// Address is the former name of [Log.ConvertVirtualIP].
+//
+// Deprecated: Use [Log.ConvertVirtualIP] instead.
+func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface string, resolvedBy string) Resource {
+	return l.ConvertVirtualIP(file, line, a, bits, iface, resolvedBy)
+}
+
+// Mount is the former name of [Log.ConvertMount].
+//
+// Deprecated: Use [Log.ConvertMount] instead.
+func (l *Log) Mount(file string, line int, original Mount) (Resource, Mount, bool) {
+	return l.ConvertMount(file, line, original)
+}
+
+// Read is the former name of [Log.ExtractConfigText].
+//
+// Deprecated: Use [Log.ExtractConfigText] instead.
+func (l *Log) Read(file string, name string, data []byte) (Text, bool) {
+	return l.ExtractConfigText(file, name, data)
+}
+
+// Promoted is the former name of [ReplicatedResource].
+//
+// Deprecated: Use [ReplicatedResource] instead.
+func Promoted(kind string, name string) Resource { return ReplicatedResource(kind, name) }
+
+// Omitted is the former name of [OmittedResource].
+//
+// Deprecated: Use [OmittedResource] instead.
+func Omitted(reason string) Resource { return OmittedResource(reason) }
+
+// Unit is the former name of [SystemdResource].
+//
+// Deprecated: Use [SystemdResource] instead.
+func Unit(unit string) Resource { return SystemdResource(unit) }
+
+// Script is the former name of [ScriptResource].
+//
+// Deprecated: Use [ScriptResource] instead.
+func Script(path string, style string, args []string) Resource {
+	return ScriptResource(path, style, args)
+}
+
+// MaskBits is the former name of [ParsePrefixLength].
+//
+// Deprecated: Use [ParsePrefixLength] instead.
+func MaskBits(s string, a netip.Addr) (int, bool) { return ParsePrefixLength(s, a) }
+
+// Scalar is the former name of [YAMLScalar].
+//
+// Deprecated: Use [YAMLScalar] instead.
+func Scalar(s string) string { return YAMLScalar(s) }

@@ -5,9 +5,9 @@ import (
 	"net/netip"
 )
 
-// PasswordFile returns the path of the file that holds the password of the given node's BMC. The file must
+// BMCPasswordPath returns the path of the file that holds the password of the given node's BMC. The file must
 // exist on every machine.
-func PasswordFile(node string) string { return "/etc/picket/" + node + ".bmc" }
+func BMCPasswordPath(node string) string { return "/etc/picket/" + node + ".bmc" }
 
 // BMC describes a baseboard management controller that is accessed through IPMI.
 type BMC struct {
@@ -19,19 +19,19 @@ type BMC struct {
 // ipmitoolKey is the configuration key of an IPMI fence device.
 const ipmitoolKey = "ipmitool"
 
-// Valid reports whether the host and the user name can appear unquoted in a string of ipmitool options.
-func (c BMC) Valid() bool {
+// IsSafeUnquoted reports whether the host and the user name can appear unquoted in a string of ipmitool options.
+func (c BMC) IsSafeUnquoted() bool {
 	a, err := netip.ParseAddr(c.Host)
 	return (IsPlainWord(c.Host) || err == nil && a.Zone() == "") && IsPlainWord(c.User) && len(c.User) <= 16
 }
 
-// Fence returns the YAML keys that configure the BMC as a fence device of the given node.
-func (c BMC) Fence(node string) []Pair {
+// FenceDeviceKeys returns the YAML keys that configure the BMC as a fence device of the given node.
+func (c BMC) FenceDeviceKeys(node string) []Pair {
 	s := "-I lanplus -H " + c.Host
 	if c.Port != 0 && c.Port != 623 {
 		s += fmt.Sprintf(" -p %d", c.Port)
 	}
-	s += " -U " + c.User + " -f " + PasswordFile(node)
+	s += " -U " + c.User + " -f " + BMCPasswordPath(node)
 	if c.Old {
 		s += " -C 3"
 	}

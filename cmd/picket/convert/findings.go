@@ -98,32 +98,34 @@ func (l *Log) Fail(file string, line int, fix, format string, args ...any) {
 	}
 }
 
-// Unreadable records an error for a file that could not be decoded as configuration text.
-func (l *Log) Unreadable(file string, e *plaintext.Error) { l.Fail(file, e.Line, e.Fix, "%s", e.Text) }
+// FailUnreadable records an error for a file that could not be decoded as configuration text.
+func (l *Log) FailUnreadable(file string, e *plaintext.Error) {
+	l.Fail(file, e.Line, e.Fix, "%s", e.Text)
+}
 
-// Lost records that the generated configuration lacks a service that the old cluster ran, or a constraint that
+// NoteLost records that the generated configuration lacks a service that the old cluster ran, or a constraint that
 // it always enforced. The text should state the consequence. Such a finding makes the import fail.
-func (l *Log) Lost(file string, line int, fix, format string, args ...any) {
+func (l *Log) NoteLost(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Lost, file, line, fix, fmt.Sprintf(format, args...))
 }
 
-// Unsafe records something that was unsafe in the old configuration.
-func (l *Log) Unsafe(file string, line int, fix, format string, args ...any) {
+// NoteUnsafe records something that was unsafe in the old configuration.
+func (l *Log) NoteUnsafe(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Unsafe, file, line, fix, fmt.Sprintf(format, args...))
 }
 
-// Todo records a task for the administrator. fix says what to do.
-func (l *Log) Todo(file string, line int, fix, format string, args ...any) {
+// NoteTodo records a task for the administrator. fix says what to do.
+func (l *Log) NoteTodo(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Todo, file, line, fix, fmt.Sprintf(format, args...))
 }
 
-// Mapped records a setting that was translated or approximated.
-func (l *Log) Mapped(file string, line int, fix, format string, args ...any) {
+// NoteMapped records a setting that was translated or approximated.
+func (l *Log) NoteMapped(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Mapped, file, line, fix, fmt.Sprintf(format, args...))
 }
 
-// Dropped records a setting that has no equivalent. The text should give the reason.
-func (l *Log) Dropped(file string, line int, fix, format string, args ...any) {
+// NoteDropped records a setting that has no equivalent. The text should give the reason.
+func (l *Log) NoteDropped(file string, line int, fix, format string, args ...any) {
 	l.addFinding(Dropped, file, line, fix, fmt.Sprintf(format, args...))
 }
 
@@ -155,8 +157,8 @@ func (l *Log) Errors() Errors {
 	return l.errs
 }
 
-// Sorted sorts the findings in place by grade, file and line, and returns them.
-func (l *Log) Sorted() []Finding {
+// SortedFindings sorts the findings in place by grade, file and line, and returns them.
+func (l *Log) SortedFindings() []Finding {
 	slices.SortStableFunc(l.Findings, func(a, b Finding) int {
 		if d := slices.Index(Grades, a.Grade) - slices.Index(Grades, b.Grade); d != 0 {
 			return d
@@ -173,9 +175,9 @@ func (l *Log) compareLocations(a, b Finding) int {
 	return a.Line - b.Line
 }
 
-// ReasonTable builds a map from keywords to the reason why they are not imported. The arguments alternate
+// ReasonsByKeyword builds a map from keywords to the reason why they are not imported. The arguments alternate
 // between a reason and a space-separated list of the keywords that it applies to.
-func ReasonTable(pairs ...string) map[string]string {
+func ReasonsByKeyword(pairs ...string) map[string]string {
 	out := map[string]string{}
 	for i := 0; i < len(pairs); i += 2 {
 		for w := range strings.FieldsSeq(pairs[i+1]) {
@@ -190,7 +192,7 @@ func ReasonTable(pairs ...string) map[string]string {
 // NoteRenamedNode records a task for the administrator if a node's name in picket differs from its host name.
 func (l *Log) NoteRenamedNode(file string, line int, host, name string) {
 	if name != host {
-		l.Todo(file, line, "pass '--name "+name+"' to 'picket init' or 'picket join' on that node",
+		l.NoteTodo(file, line, "pass '--name "+name+"' to 'picket init' or 'picket join' on that node",
 			"node %s is renamed to %s", Printable(host), name)
 	}
 }
@@ -200,7 +202,7 @@ func (l *Log) NoteRenamedNode(file string, line int, host, name string) {
 func (l *Log) ParsePingAddr(file string, line int, label, host string) (a netip.Addr, ok bool) {
 	a, err := netip.ParseAddr(host)
 	if err != nil || a.Zone() != "" {
-		l.Todo(file, line, "add its IP address to 'connectivity: {ping: [...]}'",
+		l.NoteTodo(file, line, "add its IP address to 'connectivity: {ping: [...]}'",
 			"the %s %s was not imported, because picket pings only IP addresses so that a DNS outage cannot cause a failover",
 			label, Printable(host))
 		return a, false
@@ -211,7 +213,7 @@ func (l *Log) ParsePingAddr(file string, line int, label, host string) (a netip.
 // NoteUnfencedNodes records how many nodes have no fence device, if there are any.
 func (l *Log) NoteUnfencedNodes(file string, unfenced, total int) {
 	if unfenced > 0 {
-		l.Todo(file, 0, "add a BMC ('fence: [{ipmitool: ...}]'), a hardware watchdog ('watchdog: {}'), or both",
+		l.NoteTodo(file, 0, "add a BMC ('fence: [{ipmitool: ...}]'), a hardware watchdog ('watchdog: {}'), or both",
 			"%d of %d nodes have no fence device: if a node without a fence device or a watchdog fails, failover is "+
 				"blocked until an operator confirms that the node is down", unfenced, total)
 	}
@@ -223,6 +225,6 @@ const WitnessRemedy = "add a witness vote stored in the BMCs, on a file share or
 
 // NoteMissingWitness records that the cluster needs a witness vote. extraRemedy is appended to [WitnessRemedy].
 func (l *Log) NoteMissingWitness(file, extraRemedy string) {
-	l.Todo(file, 0, WitnessRemedy+extraRemedy,
+	l.NoteTodo(file, 0, WitnessRemedy+extraRemedy,
 		"picket requires quorum, so a cluster with only two votes cannot tolerate the loss of either node")
 }

@@ -26,7 +26,7 @@ func (m Mail) Keys() []Pair {
 		if m.Server != "" {
 			value = append(value, Pair{Key: "server", Value: m.Server})
 		}
-		mail = Pair{Key: "mail", Value: FlowMap(value...), YAML: true}
+		mail = Pair{Key: "mail", Value: YAMLFlowMap(value...), YAML: true}
 	}
 	if len(m.Groups) == 0 {
 		return []Pair{mail}

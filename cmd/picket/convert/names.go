@@ -23,7 +23,7 @@ func SanitizeName(s string) string {
 	if out != "" && out[0] <= '9' {
 		out = "n" + out
 	}
-	if len(out) > ids.MaxName-4 { // leave space for the suffix that UniqueName adds
+	if len(out) > ids.MaxName-4 { // leave space for the suffix that ReserveUniqueName adds
 		out = strings.Trim(out[:ids.MaxName-4], "-")
 	}
 	return out
@@ -49,8 +49,8 @@ func NodeNames(hosts []string) []string {
 	return out
 }
 
-// UniqueName returns name, with a numeric suffix if name is already in used. It adds the result to used.
-func UniqueName(name string, used map[string]bool) string {
+// ReserveUniqueName returns name, with a numeric suffix if name is already in used. It adds the result to used.
+func ReserveUniqueName(name string, used map[string]bool) string {
 	out := name
 	for n := 2; used[out]; n++ {
 		out = fmt.Sprintf("%s-%d", name, n)

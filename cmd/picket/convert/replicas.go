@@ -16,25 +16,25 @@ var drbdDevice = regexp.MustCompile(`^/dev/drbd(\d+$|_[^/]+$|/)`)
 // IsDRBDDevice reports whether device is the path of a DRBD device.
 func IsDRBDDevice(device string) bool { return drbdDevice.MatchString(path.Clean(device)) }
 
-// Promoted returns a replicated resource of a kind that picket manages natively, such as "drbd" or
+// ReplicatedResource returns a replicated resource of a kind that picket manages natively, such as "drbd" or
 // "postgresql".
-func Promoted(kind, name string) Resource {
+func ReplicatedResource(kind, name string) Resource {
 	return Resource{
 		Keys: []Pair{{Key: kind, Value: name}},
 		Conf: state.ResourceConfig{ID: ids.Resource(kind + ":" + name), Copies: state.Promoted},
 	}
 }
 
-// DRBD returns a resource for the DRBD resource with the given name. If the name is "" or "all", it assumes r0
+// ConvertDRBD returns a resource for the DRBD resource with the given name. If the name is "" or "all", it assumes r0
 // and records a loss.
-func (l *Log) DRBD(file string, line int, name string) Resource {
+func (l *Log) ConvertDRBD(file string, line int, name string) Resource {
 	if name != "" && name != "all" {
-		return Promoted("drbd", name)
+		return ReplicatedResource("drbd", name)
 	}
 	const add = "add one such entry for each resource that 'drbdadm sh-resources' lists"
-	l.Lost(file, line, add, "the DRBD resource is not specified, so the importer assumes r0 and picket promotes no "+
+	l.NoteLost(file, line, add, "the DRBD resource is not specified, so the importer assumes r0 and picket promotes no "+
 		"other resource")
-	r := Promoted("drbd", "r0")
+	r := ReplicatedResource("drbd", "r0")
 	r.Keys[0].Note = add
 	return r
 }
@@ -43,7 +43,7 @@ func (l *Log) DRBD(file string, line int, name string) Resource {
 // adds the device to Unserved.
 func (l *Log) NoteUnmanagedDRBD(file string, line int, device string) {
 	l.Unserved = append(l.Unserved, Printable(device))
-	l.Lost(file, line, "add 'drbd: RESOURCE' before it, using the name from 'drbdadm sh-resources'",
+	l.NoteLost(file, line, "add 'drbd: RESOURCE' before it, using the name from 'drbdadm sh-resources'",
 		"the configuration does not specify the DRBD resource for %s, so it could be used on a node with outdated data",
 		Printable(device))
 }

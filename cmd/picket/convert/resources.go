@@ -21,17 +21,17 @@ type Resource struct {
 	Conf state.ResourceConfig
 }
 
-// Omitted returns a placeholder for a resource that was not imported. It is rendered as a comment that gives
+// OmittedResource returns a placeholder for a resource that was not imported. It is rendered as a comment that gives
 // the reason.
-func Omitted(reason string) Resource { return Resource{Keys: []Pair{{Note: reason}}} }
+func OmittedResource(reason string) Resource { return Resource{Keys: []Pair{{Note: reason}}} }
 
-// IsImported reports whether r is a real resource rather than a placeholder from [Omitted].
+// IsImported reports whether r is a real resource rather than a placeholder from [OmittedResource].
 func (r Resource) IsImported() bool { return len(r.Keys) > 0 && r.Keys[0].Key != "" }
 
-// Address returns a virtual IP resource. If the prefix length (bits is 0) or the interface is unknown, it
+// ConvertVirtualIP returns a virtual IP resource. If the prefix length (bits is 0) or the interface is unknown, it
 // records a task for the administrator instead of guessing. resolvedBy names the program that used to look up
 // these values in the routing table.
-func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, resolvedBy string) Resource {
+func (l *Log) ConvertVirtualIP(file string, line int, a netip.Addr, bits int, iface, resolvedBy string) Resource {
 	ip := &state.IPResource{Prefix: netip.PrefixFrom(a, a.BitLen()), Interface: iface}
 	r := Resource{Conf: state.ResourceConfig{ID: ids.Resource("ip:" + a.String()), IP: ip}}
 	var missing []string
@@ -53,7 +53,7 @@ func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, reso
 	if len(missing) > 0 {
 		add := "add " + strings.Join(missing, " and ")
 		r.Keys[0].Note = add
-		l.Todo(file, line, add,
+		l.NoteTodo(file, line, add,
 			"the network of %s is not fully specified, because %s looked it up in the routing table (run 'ip route get "+
 				"%s' on the active node to see it)",
 			a, resolvedBy, a)
@@ -61,8 +61,8 @@ func (l *Log) Address(file string, line int, a netip.Addr, bits int, iface, reso
 	return r
 }
 
-// MaskBits parses a prefix length or a dotted IPv4 netmask, and reports whether it is valid for the address a.
-func MaskBits(s string, a netip.Addr) (int, bool) {
+// ParsePrefixLength parses a prefix length or a dotted IPv4 netmask, and reports whether it is valid for the address a.
+func ParsePrefixLength(s string, a netip.Addr) (int, bool) {
 	if n, err := strconv.ParseUint(s, 10, 8); err == nil {
 		return int(n), n >= 1 && int(n) <= a.BitLen()
 	}
@@ -131,9 +131,9 @@ func (m Mount) normalize() (Mount, bool) {
 		!slices.ContainsFunc(strings.Split(m.Options, ","), needsAgent)
 }
 
-// Mount returns a filesystem resource and the normalized parameters m. If only the Filesystem agent can perform
+// ConvertMount returns a filesystem resource and the normalized parameters m. If only the Filesystem agent can perform
 // the mount, ok is false, and the caller can pass m to the agent.
-func (l *Log) Mount(file string, line int, original Mount) (r Resource, m Mount, ok bool) {
+func (l *Log) ConvertMount(file string, line int, original Mount) (r Resource, m Mount, ok bool) {
 	if m, ok = original.normalize(); !ok {
 		return r, m, false
 	}
@@ -143,7 +143,7 @@ func (l *Log) Mount(file string, line int, original Mount) (r Resource, m Mount,
 	case strings.HasPrefix(m.Device, "-U"):
 		m.Device = "UUID=" + strings.TrimSpace(strings.TrimPrefix(m.Device, "-U"))
 	case unstableDiskName.MatchString(path.Clean(m.Device)):
-		l.Todo(file, line, "use its name in /dev/disk/by-id, which identifies the same disk on every node",
+		l.NoteTodo(file, line, "use its name in /dev/disk/by-id, which identifies the same disk on every node",
 			"%s can refer to a different disk after a reboot or on another node", Printable(m.Device))
 	}
 	if strings.HasPrefix(m.Device, "/") {
@@ -153,12 +153,12 @@ func (l *Log) Mount(file string, line int, original Mount) (r Resource, m Mount,
 	if m.Type == "" {
 		add := "add the file system type, such as 'type: ext4' (see 'blkid " + Printable(m.Device) + "')"
 		r.Keys[0].Note = add
-		l.Todo(file, line, add, "%s has no file system type, and picket does not guess one", Printable(m.Dir))
+		l.NoteTodo(file, line, add, "%s has no file system type, and picket does not guess one", Printable(m.Dir))
 	} else {
 		r.Keys = append(r.Keys, Pair{Key: "type", Value: m.Type})
 	}
 	if m.Type != "" && !slices.Contains(knownFSTypes, m.Type) {
-		l.Todo(file, line, "set the actual type, such as 'type: ext4' (see 'blkid "+Printable(m.Device)+"')",
+		l.NoteTodo(file, line, "set the actual type, such as 'type: ext4' (see 'blkid "+Printable(m.Device)+"')",
 			"%s has the unrecognized file system type %s", Printable(m.Dir), Printable(m.Type))
 	}
 	if m.Options != "" && m.Options != "defaults" {
@@ -166,7 +166,7 @@ func (l *Log) Mount(file string, line int, original Mount) (r Resource, m Mount,
 	}
 	if m.Type == unjournaledType {
 		r.Keys = append(r.Keys, Pair{Key: "fsck", Value: "preen"})
-		l.Mapped(file, line, "ext3 and ext4 do not need this check (add a journal with 'tune2fs -j')",
+		l.NoteMapped(file, line, "ext3 and ext4 do not need this check (add a journal with 'tune2fs -j')",
 			"%s gets 'fsck: preen' so that it is checked before each mount, as %s did, because ext2 has no journal",
 			Printable(m.Dir), m.By)
 	}
@@ -177,16 +177,16 @@ func (l *Log) Mount(file string, line int, original Mount) (r Resource, m Mount,
 	return r, m, true
 }
 
-// Unit returns a resource for a systemd service.
-func Unit(unit string) Resource {
+// SystemdResource returns a resource for a systemd service.
+func SystemdResource(unit string) Resource {
 	return Resource{
 		Keys: []Pair{{Key: "systemd", Value: unit}},
 		Conf: state.ResourceConfig{ID: ids.Resource("systemd:" + unit), Systemd: &state.SystemdResource{Unit: unit}},
 	}
 }
 
-// Script returns a resource for an init script, or for a Heartbeat resource script with its arguments.
-func Script(path, style string, args []string) Resource {
+// ScriptResource returns a resource for an init script, or for a Heartbeat resource script with its arguments.
+func ScriptResource(path, style string, args []string) Resource {
 	r := Resource{
 		Keys: []Pair{{Key: "script", Value: path}, {Key: "style", Value: style}},
 		Conf: state.ResourceConfig{

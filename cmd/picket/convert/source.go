@@ -18,13 +18,13 @@ type Text struct {
 	Exact string
 }
 
-// Read decodes data and extracts the configuration from it, however it was saved or captured (see the packages
+// ExtractConfigText decodes data and extracts the configuration from it, however it was saved or captured (see the packages
 // plaintext and captured). Comments in a legacy code page are harmless. file is the label used in findings, and
 // name is the file's name on the nodes, or "" if that is unknown.
 //
 // Importers number the returned Lines from 1, and the Log translates those numbers into lines of the user's
 // file. If the data cannot be read, Read records an error and returns false.
-func (l *Log) Read(file, name string, data []byte) (Text, bool) {
+func (l *Log) ExtractConfigText(file, name string, data []byte) (Text, bool) {
 	s, err := plaintext.Decode(data)
 	var bad *plaintext.Error
 	var found captured.Text
@@ -33,15 +33,15 @@ func (l *Log) Read(file, name string, data []byte) (Text, bool) {
 	}
 	delete(l.sourceLines, file)
 	if bad != nil {
-		l.Unreadable(file, bad)
+		l.FailUnreadable(file, bad)
 		return Text{}, false
 	}
 	if n := len(found.Around); n > 0 {
-		l.Dropped(file, found.Around[0], "check that these lines are not part of the configuration",
+		l.NoteDropped(file, found.Around[0], "check that these lines are not part of the configuration",
 			"the text around the configuration was ignored (%d lines between this line and line %d)", n, found.Around[n-1])
 	}
 	if found.Gap > 0 {
-		l.Todo(file, found.Gap, "import the complete file, unless the missing lines are blank or comments",
+		l.NoteTodo(file, found.Gap, "import the complete file, unless the missing lines are blank or comments",
 			"the line numbers show that lines are missing before this one")
 	}
 	var lines []string

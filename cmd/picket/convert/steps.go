@@ -96,7 +96,7 @@ func (r Result) MigrationSteps() []string {
 		steps = append(steps, s)
 	}
 	if slices.ContainsFunc(r.Nodes, Node.hasBMC) {
-		steps = append(steps, "on every machine, write the password of each BMC to "+PasswordFile("NODE")+" (mode 0600)")
+		steps = append(steps, "on every machine, write the password of each BMC to "+BMCPasswordPath("NODE")+" (mode 0600)")
 	}
 	if s := r.FencingWarning(); s != "" {
 		steps = append(steps, s+": "+r.fenceRemedy())

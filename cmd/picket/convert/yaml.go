@@ -18,11 +18,11 @@ func (p Pair) inline() string {
 	if p.YAML {
 		return p.Key + ": " + p.Value
 	}
-	return p.Key + ": " + Scalar(p.Value)
+	return p.Key + ": " + YAMLScalar(p.Value)
 }
 
-// FlowMap formats pairs as a YAML mapping on one line.
-func FlowMap(pairs ...Pair) string {
+// YAMLFlowMap formats pairs as a YAML mapping on one line.
+func YAMLFlowMap(pairs ...Pair) string {
 	var all []string
 	for _, p := range pairs {
 		all = append(all, p.inline())
@@ -34,14 +34,14 @@ func FlowMap(pairs ...Pair) string {
 func ListPair(key string, words []string) Pair {
 	var quoted []string
 	for _, w := range words {
-		quoted = append(quoted, Scalar(w))
+		quoted = append(quoted, YAMLScalar(w))
 	}
 	return Pair{Key: key, Value: "[" + strings.Join(quoted, ", ") + "]", YAML: true}
 }
 
-// Scalar formats s as a YAML scalar on one line of ASCII. It adds double quotes unless s consists only of
+// YAMLScalar formats s as a YAML scalar on one line of ASCII. It adds double quotes unless s consists only of
 // characters that have no special meaning in YAML.
-func Scalar(s string) string {
+func YAMLScalar(s string) string {
 	plain := s != "" && strings.IndexFunc(s, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-=+", r))
 	}) < 0 && !strings.ContainsRune("-=+.", rune(s[0]))

@@ -15,12 +15,12 @@ const minKeyLength = 16
 // generates its own keys and certificates. No finding contains a key.
 func (im *importer) auditAuthkeys() {
 	if im.files.Authkeys == nil {
-		im.Unsafe("authkeys", 0, "",
+		im.NoteUnsafe("authkeys", 0, "",
 			"the file is missing, so this directory is incomplete: Heartbeat does not start without it")
 		return
 	}
 	if im.files.OpenKeys {
-		im.Unsafe("authkeys", 0, "", "the file is readable by users other than its owner, and anyone who has the key "+
+		im.NoteUnsafe("authkeys", 0, "", "the file is readable by users other than its owner, and anyone who has the key "+
 			"can impersonate a node")
 	}
 	type key struct {
@@ -30,10 +30,10 @@ func (im *importer) auditAuthkeys() {
 	}
 	found, activeKey := map[int]key{}, 0
 	var keyLog convert.Log // A separate log keeps an unreadable authkeys from failing the import, which needs no keys.
-	file, ok := keyLog.Read("authkeys", "authkeys", im.files.Authkeys)
+	file, ok := keyLog.ExtractConfigText("authkeys", "authkeys", im.files.Authkeys)
 	if !ok {
 		bad := keyLog.Errors()[0]
-		im.Unsafe("authkeys", bad.Line, "", "%s, so Heartbeat does not start with this file", bad.Text)
+		im.NoteUnsafe("authkeys", bad.Line, "", "%s, so Heartbeat does not start with this file", bad.Text)
 		return
 	}
 	for i, raw := range file.Lines {
@@ -47,7 +47,7 @@ func (im *importer) auditAuthkeys() {
 		}
 		n, err := strconv.Atoi(words[0])
 		if err != nil || n < 1 || n > 15 || len(words) < 2 {
-			im.Dropped("authkeys", keyLog.SourceLine("authkeys", i+1), "",
+			im.NoteDropped("authkeys", keyLog.SourceLine("authkeys", i+1), "",
 				"this line was ignored, because it is neither 'auth NUMBER' nor 'NUMBER METHOD KEY' "+
 					"with a number from 1 to 15")
 			continue
@@ -60,25 +60,25 @@ func (im *importer) auditAuthkeys() {
 	}
 	k, ok := found[activeKey]
 	if !ok {
-		im.Unsafe("authkeys", 0, "", "the key number in the 'auth' line is not defined, so Heartbeat does not start "+
+		im.NoteUnsafe("authkeys", 0, "", "the key number in the 'auth' line is not defined, so Heartbeat does not start "+
 			"with this file")
 		return
 	}
 	switch {
 	case k.method == "crc":
-		im.Unsafe("authkeys", k.line, "",
+		im.NoteUnsafe("authkeys", k.line, "",
 			"the crc method provides no authentication, so any host on the network could impersonate a node and take "+
 				"over the service")
 	case k.method == "md5":
-		im.Unsafe("authkeys", k.line, "", "the md5 method is no longer considered secure")
+		im.NoteUnsafe("authkeys", k.line, "", "the md5 method is no longer considered secure")
 	case k.method != "sha1":
-		im.Dropped("authkeys", k.line, "", "the authentication method is not sha1, md5 or crc")
+		im.NoteDropped("authkeys", k.line, "", "the authentication method is not sha1, md5 or crc")
 	}
 	if k.method != "crc" && k.length < minKeyLength {
-		im.Unsafe("authkeys", k.line, "",
+		im.NoteUnsafe("authkeys", k.line, "",
 			"the key is shorter than %d characters, so it can be guessed from one captured packet", minKeyLength)
 	}
-	im.Dropped("authkeys", k.line, "",
+	im.NoteDropped("authkeys", k.line, "",
 		"the keys are not imported: 'picket init' generates new keys, nodes receive them when they join, and 'picket "+
 			"key rotate' replaces them")
 }

@@ -104,7 +104,7 @@ func (im *importer) convertAddress(line int, spec string) resource {
 	bits, iface := 0, ""
 	args := words.New(parts[1:])
 	for i, p := range parts[1:] {
-		n, ok := convert.MaskBits(p, a)
+		n, ok := convert.ParsePrefixLength(p, a)
 		_, atoiErr := strconv.Atoi(p)
 		switch {
 		case i == 0 && ok:
@@ -116,13 +116,13 @@ func (im *importer) convertAddress(line int, spec string) resource {
 				a, printable(p))
 			return resource{}
 		case p[0] >= '0' && p[0] <= '9':
-			im.Dropped("haresources", line, "",
+			im.NoteDropped("haresources", line, "",
 				"the broadcast address %s of %s is not imported, because picket leaves the broadcast address to the kernel",
 				printable(args.Take(i)), a)
 		case iface == "":
 			var alias bool
 			if iface, _, alias = strings.Cut(args.Take(i), ":"); alias {
-				im.Mapped("haresources", line, "", "%s is an alias: picket adds %s to %s itself, without a label", printable(p), a, printable(iface))
+				im.NoteMapped("haresources", line, "", "%s is an alias: picket adds %s to %s itself, without a label", printable(p), a, printable(iface))
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func (im *importer) convertAddress(line int, spec string) resource {
 	if iface == "" {
 		iface = im.opts.Interface
 	}
-	return resource{Resource: im.Address("haresources", line, a, bits, iface, "Heartbeat")}
+	return resource{Resource: im.ConvertVirtualIP("haresources", line, a, bits, iface, "Heartbeat")}
 }
 
 // convertFilesystem converts the arguments of the Filesystem script: device, mount point, and optionally type
@@ -146,7 +146,7 @@ func (im *importer) convertFilesystem(line int, args []string) resource {
 	if len(args) > 3 {
 		m.Options = args[3]
 	}
-	r, m, ok := im.Mount("haresources", line, m)
+	r, m, ok := im.ConvertMount("haresources", line, m)
 	if !ok {
 		return im.convertAgentMount(line, m)
 	}
@@ -171,14 +171,14 @@ func (im *importer) convertAgentMount(line int, m convert.Mount) resource {
 	if id == "" {
 		id = "root"
 	}
-	im.Todo("haresources", line, "install the resource-agents package on every node",
+	im.NoteTodo("haresources", line, "install the resource-agents package on every node",
 		"picket's built-in filesystem resource cannot mount %s, so it uses the agent 'ocf: heartbeat:Filesystem'",
 		printable(m.Dir))
 	return resource{Resource: convert.Resource{
 		Keys: []convert.Pair{
 			{Key: "ocf", Value: "heartbeat:Filesystem", YAML: true},
 			{Key: "name", Value: id},
-			{Key: "params", Value: convert.FlowMap(keys...), YAML: true},
+			{Key: "params", Value: convert.YAMLFlowMap(keys...), YAML: true},
 		},
 		Conf: state.ResourceConfig{
 			ID:  ids.Resource("ocf:heartbeat:Filesystem:" + id),

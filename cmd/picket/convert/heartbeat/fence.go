@@ -26,7 +26,7 @@ func (im *importer) parseStonith(line int, key string, args *words.List) {
 			return
 		}
 		if from := args.Take(0); from != "*" {
-			im.Dropped("ha.cf", line, "", "stonith_host %s: every picket node must be able to use every fence device", printable(from))
+			im.NoteDropped("ha.cf", line, "", "stonith_host %s: every picket node must be able to use every fence device", printable(from))
 		}
 	}
 	kind := args.Take(first - 1)
@@ -35,12 +35,12 @@ func (im *importer) parseStonith(line int, key string, args *words.List) {
 		args.TakeFrom(first) // the findings below cover the whole device
 	}
 	if why := convert.SelfService[kind]; why != "" {
-		im.Unsafe("ha.cf", line, "configure a BMC ('ipmitool: ...'), a watchdog, or both for the node",
+		im.NoteUnsafe("ha.cf", line, "configure a BMC ('ipmitool: ...'), a watchdog, or both for the node",
 			"the STONITH type %s %s", kind, why)
 		return
 	}
 	if kind == "meatware" {
-		im.Mapped("ha.cf", line, "",
+		im.NoteMapped("ha.cf", line, "",
 			"meatware (manual confirmation) needs no fence device in picket: run 'picket fence confirm NODE' when no "+
 				"device can confirm that a node is down")
 		return
@@ -48,11 +48,11 @@ func (im *importer) parseStonith(line int, key string, args *words.List) {
 	im.cf.stonithCount++
 	switch {
 	case key == "stonith" && isIPMI:
-		im.Lost("ha.cf", line,
+		im.NoteLost("ha.cf", line,
 			"add each device to its node as 'fence: [{ipmitool: -I lanplus -H ... -U ... -f /etc/picket/NODE.bmc}]'",
 			"stonith %s was not imported, because the importer does not read that parameter file", kind+" "+printable(args.Peek(first)))
 	case !isIPMI:
-		im.Lost("ha.cf", line, convert.StonithRemedy(kind),
+		im.NoteLost("ha.cf", line, convert.StonithRemedy(kind),
 			"%s %s was not imported, because picket does not run Heartbeat's STONITH plugins", key, printable(kind))
 	default:
 		im.parseBMC(line, kind, args)
@@ -73,9 +73,9 @@ func (im *importer) parseBMC(line int, kind string, args *words.List) {
 		switch v := strings.ToLower(take(i)); {
 		case v == "" || slices.Contains(strings.Fields(same), v):
 		case slices.Contains(strings.Fields(known), v):
-			im.Dropped("ha.cf", line, "", "the %s %s of the BMC of %s: %s", name, v, printable(take(0)), why)
+			im.NoteDropped("ha.cf", line, "", "the %s %s of the BMC of %s: %s", name, v, printable(take(0)), why)
 		default:
-			im.Dropped("ha.cf", line, reviewRemedy, "the BMC of %s has an unrecognized %s", printable(take(0)), name)
+			im.NoteDropped("ha.cf", line, reviewRemedy, "the BMC of %s has an unrecognized %s", printable(take(0)), name)
 		}
 	}
 	const lanplus = "picket always uses IPMI 2.0 (lanplus)"
@@ -105,8 +105,8 @@ func (im *importer) parseBMC(line int, kind string, args *words.List) {
 		reportDifference(7, "reset method", "", "reset power_cycle", "picket powers the node off, verifies that, and powers it on again")
 	}
 	im.cf.passwordLine = line
-	if !f.Valid() {
-		im.Lost("ha.cf", line,
+	if !f.IsSafeUnquoted() {
+		im.NoteLost("ha.cf", line,
 			"add the fence device manually: 'ipmitool: -I lanplus -H ... -U ... -f /etc/picket/NODE.bmc'",
 			"this BMC was not imported, because its address or user name contains unsupported characters")
 		return
@@ -120,7 +120,7 @@ func (im *importer) assignBMCs() {
 	for _, f := range im.cf.bmcs {
 		n := im.findNode(f.node)
 		if n == nil {
-			im.Todo("ha.cf", f.line, "correct the node name",
+			im.NoteTodo("ha.cf", f.line, "correct the node name",
 				"the BMC at %s belongs to %s, which does not appear in any 'node' line", printable(f.Host), printable(f.node))
 			continue
 		}

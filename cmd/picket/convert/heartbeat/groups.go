@@ -20,11 +20,11 @@ func (im *importer) resolveGroups() {
 	for _, g := range all {
 		im.dropSharedResources(g)
 		if nested := im.groupWithNestedMount(g); nested != nil {
-			im.Mapped("haresources", g.line, "",
+			im.NoteMapped("haresources", g.line, "",
 				"a mount point on this line is nested with one on line %d, so both lines become one group", im.resourceLineNumber(nested.line))
 			for _, o := range im.groups {
 				if start, _ := o.timeouts(); o.line > nested.line && o.preferredNode == g.preferredNode && start != "" {
-					im.Lost("haresources", g.line, "if the order matters, put the resources of these lines into one "+
+					im.NoteLost("haresources", g.line, "if the order matters, put the resources of these lines into one "+
 						"group in their original order",
 						"this line started after line %d, but now starts before it, together with line %d",
 						im.resourceLineNumber(o.line), im.resourceLineNumber(nested.line))
@@ -42,7 +42,7 @@ func (im *importer) resolveGroups() {
 			if len(g.mailEntries) > 0 {
 				im.mailOnly = append(im.mailOnly, g)
 			} else {
-				im.Todo("haresources", g.line, "", "none of the resources on this line remain, so it does not become a group")
+				im.NoteTodo("haresources", g.line, "", "none of the resources on this line remain, so it does not become a group")
 			}
 			continue
 		}
@@ -63,7 +63,7 @@ func (im *importer) dropSharedResources(g *group) {
 			continue
 		}
 		if slices.ContainsFunc(kept, func(o resource) bool { return o.Conf.ID == r.Conf.ID }) {
-			im.Dropped("haresources", g.line, "", "%s duplicates an earlier resource on this line, and "+
+			im.NoteDropped("haresources", g.line, "", "%s duplicates an earlier resource on this line, and "+
 				"only the first is imported", printable(r.spec))
 			continue
 		}
@@ -73,15 +73,15 @@ func (im *importer) dropSharedResources(g *group) {
 			continue
 		}
 		if r.Conf.Script != nil && slices.Contains(notificationScripts, strings.TrimPrefix(r.Conf.Script.Path, resourceDir)) {
-			im.Dropped("haresources", g.line, "if this group needs it too, add it with different arguments",
+			im.NoteDropped("haresources", g.line, "if this group needs it too, add it with different arguments",
 				"%s also appears on line %d, and is imported only there", printable(r.spec), im.resourceLineNumber(o.line))
 			continue
 		}
 		g.colocateWith(o)
 		im.reportSharedLoss(g, r, kept, o)
-		note := im.Todo
+		note := im.NoteTodo
 		if r.isStorage() && g.preferredNode != o.preferredNode { // both nodes used this storage, and now only one can
-			note = im.Lost
+			note = im.NoteLost
 		}
 		note("haresources", g.line, sharedRemedy(r),
 			"%s also appears on line %d and is imported only there, because a resource belongs to one group; both "+
@@ -98,7 +98,7 @@ func (im *importer) dropSharedResources(g *group) {
 func (im *importer) reportSharedLoss(g *group, r resource, before []resource, o *group) {
 	same := func(x resource) bool { return x.Conf.ID == r.Conf.ID && state.SameParameters(x.Conf, r.Conf) }
 	if r.Conf.IP == nil && !slices.ContainsFunc(o.resources, same) {
-		im.Lost("haresources", g.line, "give each line its own device and mount point",
+		im.NoteLost("haresources", g.line, "give each line its own device and mount point",
 			"%s was not imported, because it conflicts with a different resource on line %d", printable(r.spec), im.resourceLineNumber(o.line))
 		return
 	}
@@ -106,7 +106,7 @@ func (im *importer) reportSharedLoss(g *group, r resource, before []resource, o 
 	// earlier line.
 	if i := slices.IndexFunc(before, func(x resource) bool { return x.IsImported() && x.Conf.IP == nil }); i >= 0 &&
 		g.preferredNode != o.preferredNode {
-		im.Lost("haresources", g.line, "move the earlier resource into the other line's group, ahead of the shared one",
+		im.NoteLost("haresources", g.line, "move the earlier resource into the other line's group, ahead of the shared one",
 			"%s started after %s, but now starts with line %d and does not wait for it",
 			printable(r.spec), printable(before[i].spec), im.resourceLineNumber(o.line))
 	}
@@ -194,7 +194,7 @@ func (im *importer) colocateNodeLines() {
 			continue
 		}
 		g.colocateWith(o)
-		im.Mapped("haresources", g.line, "remove both keys if the groups are independent",
+		im.NoteMapped("haresources", g.line, "remove both keys if the groups are independent",
 			"line %d also belongs to %s: Heartbeat ran all lines of a node together and started them in order, which "+
 				"'with' and 'after' preserve",
 			im.resourceLineNumber(o.line), printable(g.preferredNode.host))

@@ -50,7 +50,7 @@ var handledDirectives = []string{
 }
 
 // droppedDirectives maps the directives that have no equivalent to the reason.
-var droppedDirectives = convert.ReasonTable("picket does not use serial links",
+var droppedDirectives = convert.ReasonsByKeyword("picket does not use serial links",
 	"baud", "picket nodes do not forward each other's packets", "hopfudge",
 	"picket uses UDP and TCP port 6940 on every node; open that port in your firewalls", "udpport",
 	"the timing profile sets the heartbeat interval",
@@ -96,7 +96,7 @@ func splitDirective(w string) (key, value string) {
 // parseHAConfig parses ha.cf. As in Heartbeat, each line holds one directive, and '#' begins a comment
 // anywhere.
 func (im *importer) parseHAConfig() {
-	file, ok := im.Read("ha.cf", "ha.cf", im.files.HACF)
+	file, ok := im.ExtractConfigText("ha.cf", "ha.cf", im.files.HACF)
 	if !ok {
 		return
 	}
@@ -178,44 +178,44 @@ func (im *importer) translateDirective(line int, key string, values *words.List)
 		im.parseStonith(line, key, values)
 	case "watchdog":
 		im.cf.watchdog, im.cf.watchdogLine = values.Take(0), line
-		im.Mapped("ha.cf", line,
+		im.NoteMapped("ha.cf", line,
 			"pass '--watchdog "+printable(im.cf.watchdog)+"' to 'picket init' and 'picket join', or let them detect the device",
 			"watchdog %s becomes the fence device 'watchdog: {}' on every node", printable(im.cf.watchdog))
 	case "crm", "pacemaker":
 		im.parseCRMDirective(line, key, values.TakeFrom(0))
 	case "cluster":
 		im.cf.cluster = values.Take(0)
-		im.Mapped("ha.cf", line, "pass the same name to 'picket init --cluster'",
+		im.NoteMapped("ha.cf", line, "pass the same name to 'picket init --cluster'",
 			"cluster %s becomes 'cluster: %s'", printable(im.cf.cluster), im.clusterName())
 	case "realtime":
 		switch on, ok := parseBool(values.Peek(0)); {
 		case ok && on:
-			im.Mapped("ha.cf", line, "", "realtime %s becomes 'realtime: auto' in node.yaml, which is the default", values.Take(0))
+			im.NoteMapped("ha.cf", line, "", "realtime %s becomes 'realtime: auto' in node.yaml, which is the default", values.Take(0))
 		case ok:
-			im.Todo("ha.cf", line, "set 'realtime: off' in node.yaml on the nodes that still need it",
+			im.NoteTodo("ha.cf", line, "set 'realtime: off' in node.yaml on the nodes that still need it",
 				"realtime %s disabled real-time scheduling, which picket uses by default", values.Take(0))
 		}
 	case "autojoin":
 		const token = "a node joins a picket cluster with a single-use token"
 		if mode := values.Take(0); strings.EqualFold(mode, "none") {
-			im.Dropped("ha.cf", line, "", "autojoin none: %s", token)
+			im.NoteDropped("ha.cf", line, "", "autojoin none: %s", token)
 		} else {
-			im.Todo("ha.cf", line, "check /var/lib/heartbeat/hostcache for nodes that have no 'node' line, and add them",
+			im.NoteTodo("ha.cf", line, "check /var/lib/heartbeat/hostcache for nodes that have no 'node' line, and add them",
 				"autojoin %s allowed nodes to join automatically, whereas %s", printable(mode), token)
 		}
 	case "quorum_server":
 		im.cf.quorumServer = true
-		im.Todo("ha.cf", line, "join a third machine with --role witness",
+		im.NoteTodo("ha.cf", line, "join a third machine with --role witness",
 			"quorum_server %s was not imported: picket uses a witness node as a tie-breaker", printable(values.Take(0)))
 	default:
 		text := key + " " + printable(strings.Join(values.TakeFrom(0), " "))
 		switch why := droppedDirectives[key]; {
 		case why == "": // the values of an unknown directive may be secrets
-			im.Dropped("ha.cf", line, "", "%s is not a known Heartbeat 3 directive, and was ignored", printable(key))
+			im.NoteDropped("ha.cf", line, "", "%s is not a known Heartbeat 3 directive, and was ignored", printable(key))
 		case key == "env": // environment variables may be secrets
-			im.Dropped("ha.cf", line, "", "%s: %s", key, why)
+			im.NoteDropped("ha.cf", line, "", "%s: %s", key, why)
 		default:
-			im.Dropped("ha.cf", line, "", "%s: %s", text, why)
+			im.NoteDropped("ha.cf", line, "", "%s: %s", text, why)
 		}
 	}
 }
@@ -236,7 +236,7 @@ func (im *importer) parseCRMDirective(line int, key string, list []string) {
 				"write '"+key+" off' if haresources defines the resources, or '"+key+" on' if Pacemaker manages them",
 				"%s has the value %s, which Heartbeat does not accept", key, printable(v))
 		default:
-			im.Dropped("ha.cf", line, "", "%s %s: the resources are imported from haresources", key, printable(v))
+			im.NoteDropped("ha.cf", line, "", "%s %s: the resources are imported from haresources", key, printable(v))
 		}
 	}
 }
@@ -263,18 +263,18 @@ func (im *importer) parseMedium(line int, key string, values *words.List) {
 	}
 	if rest := values.Unused(); len(rest) > 0 {
 		values.TakeFrom(0)
-		im.Dropped("ha.cf", line, "", "'%s' in %s %s: picket sends heartbeats to the addresses that each node specifies with --link",
+		im.NoteDropped("ha.cf", line, "", "'%s' in %s %s: picket sends heartbeats to the addresses that each node specifies with --link",
 			printable(strings.Join(rest, " ")), key, printable(devices[0]))
 	}
 	for _, device := range devices {
 		if nic, _, alias := strings.Cut(device, ":"); alias && key != "serial" {
-			im.Mapped("ha.cf", line, "", "%s is an alias, so picket uses the interface %s", printable(device), printable(nic))
+			im.NoteMapped("ha.cf", line, "", "%s is an alias, so picket uses the interface %s", printable(device), printable(nic))
 			device = nic
 		}
 		im.cf.media = append(im.cf.media, medium{kind: key, device: device, line: line})
 	}
 	if key == "serial" {
-		im.Dropped("ha.cf", line, "connect the nodes with a second network instead",
+		im.NoteDropped("ha.cf", line, "connect the nodes with a second network instead",
 			"serial %s: picket does not support serial links", printable(strings.Join(devices, " ")))
 		return
 	}
@@ -284,7 +284,7 @@ func (im *importer) parseMedium(line int, key string, values *words.List) {
 			links += " --link " + printable(m.device) + "=ADDRESS"
 		}
 	}
-	im.Mapped("ha.cf", line, "",
+	im.NoteMapped("ha.cf", line, "",
 		"%s becomes '%s' for 'picket init' and 'picket join': picket sends heartbeats to each node's address on each link",
 		key, links[1:])
 }
@@ -314,7 +314,7 @@ func (im *importer) parseTimeDirective(line int, key string, values *words.List)
 		im.cf.initdead = d
 		return
 	}
-	im.Dropped("ha.cf", line, "", "%s %s: %s", key, printable(value), droppedDirectives[key])
+	im.NoteDropped("ha.cf", line, "", "%s %s: %s", key, printable(value), droppedDirectives[key])
 }
 
 // parseFailback parses auto_failback or its obsolete inverse, nice_failback. The last value wins, but every
@@ -354,14 +354,14 @@ func (im *importer) parseRespawn(line int, key string, values *words.List) {
 	case "ipfail":
 		im.cf.ipfailLine = line
 	case "dopd":
-		im.Dropped("ha.cf", line, "", "dopd is not needed: it marked the peer's DRBD data as outdated, which picket "+
+		im.NoteDropped("ha.cf", line, "", "dopd is not needed: it marked the peer's DRBD data as outdated, which picket "+
 			"records in its Raft log")
 	case "crmd": // 'crm on' is shorthand for this respawn line and several others
 		im.cf.crmLine = cmp.Or(im.cf.crmLine, line)
 	case "ccm", "cib", "lrmd", "stonithd", "attrd", "pengine", "hbagent", "mgmtd", "pingd", "apphbd":
-		im.Dropped("ha.cf", line, "", "%s %s is not needed, because the program is part of Heartbeat or Pacemaker", key, base)
+		im.NoteDropped("ha.cf", line, "", "%s %s is not needed, because the program is part of Heartbeat or Pacemaker", key, base)
 	default:
-		im.Lost("ha.cf", line,
+		im.NoteLost("ha.cf", line,
 			"run it as a systemd unit with Restart=always, or add it to a group as a resource ('systemd: NAME.service')",
 			"%s %s %s was not imported, because picket starts programs only as resources of a group", key, printable(user), printable(program))
 	}

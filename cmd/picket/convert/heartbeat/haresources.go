@@ -35,7 +35,7 @@ type resource struct {
 // parseHAResources parses haresources. Each logical line, which may be continued with backslashes, names a node
 // followed by its resources.
 func (im *importer) parseHAResources() {
-	file, ok := im.Read("haresources", "haresources", im.files.Resources)
+	file, ok := im.ExtractConfigText("haresources", "haresources", im.files.Resources)
 	if !ok {
 		return
 	}
@@ -66,7 +66,7 @@ func (im *importer) parseHAResources() {
 		im.parseResourceLine(first, words)
 	}
 	if len(im.groups) == 0 && !im.Failed() {
-		im.Lost("haresources", 0, "if Pacemaker manages the resources, "+importCIBRemedy+"; otherwise add groups to the "+
+		im.NoteLost("haresources", 0, "if Pacemaker manages the resources, "+importCIBRemedy+"; otherwise add groups to the "+
 			"cluster configuration",
 			"the file does not define any resources")
 	}
@@ -98,7 +98,7 @@ func (im *importer) parseResourceLine(line int, words []string) {
 		return
 	}
 	if !strings.EqualFold(g.preferredNode.host, words[0]) {
-		im.Mapped("haresources", line, "",
+		im.NoteMapped("haresources", line, "",
 			"%s is treated as the node %s in ha.cf, although Heartbeat required an exact match", printable(words[0]), printable(g.preferredNode.host))
 	}
 	im.servesNFS = slices.ContainsFunc(words[1:], func(w string) bool {
@@ -158,7 +158,7 @@ func (im *importer) nameGroups() {
 		if best == "" {
 			best = fmt.Sprintf("group%d", i+1)
 		}
-		g.name = convert.UniqueName(best, used)
-		im.Mapped("haresources", g.line, "", "this line for %s becomes group %s", printable(g.preferredNode.host), g.name)
+		g.name = convert.ReserveUniqueName(best, used)
+		im.NoteMapped("haresources", g.line, "", "this line for %s becomes group %s", printable(g.preferredNode.host), g.name)
 	}
 }

@@ -41,17 +41,17 @@ func (im *importer) buildAlerts() {
 		names := im.alertGroups(g)
 		for _, n := range g.mailEntries {
 			if n.to == "" {
-				im.Dropped("haresources", n.line, "", "%s has no recipient", scriptMail)
+				im.NoteDropped("haresources", n.line, "", "%s has no recipient", scriptMail)
 				continue
 			}
 			if len(names) == 0 {
-				im.Dropped("haresources", n.line, "",
+				im.NoteDropped("haresources", n.line, "",
 					"%s::%s was not imported, because its node has no group to send alerts about", scriptMail, printable(n.to))
 				continue
 			}
 			for _, a := range im.validRecipients(n, len(order) == 0) {
 				if groupsByAddress[a] == nil && len(order) == convert.MaxRecipients {
-					im.Todo("haresources", n.line, "use a mailing list or an alias on your mail server",
+					im.NoteTodo("haresources", n.line, "use a mailing list or an alias on your mail server",
 						"%s: picket supports at most %d recipients, so %s was not imported", scriptMail, convert.MaxRecipients, a)
 					continue
 				}
@@ -71,7 +71,7 @@ func (im *importer) buildAlerts() {
 		} else if len(im.alerts) < maxAlerts {
 			im.alerts = append(im.alerts, convert.Mail{To: []string{a}, Groups: groups})
 		} else {
-			im.Todo("haresources", 0, "add the address to an existing entry of 'alerts'",
+			im.NoteTodo("haresources", 0, "add the address to an existing entry of 'alerts'",
 				"%s: 'alerts' accepts at most %d entries, so %s was not imported", scriptMail, maxAlerts, a)
 		}
 	}
@@ -100,7 +100,7 @@ func (im *importer) validRecipients(n mailEntry, first bool) []string {
 	for s := range strings.SplitSeq(n.to, ",") {
 		a := convert.MailAddress(s, true)
 		if a == "" {
-			im.Todo("haresources", n.line, "add it to 'alerts' in the form admin@example.org",
+			im.NoteTodo("haresources", n.line, "add it to 'alerts' in the form admin@example.org",
 				"%s: %s is not a valid email address and was not imported", scriptMail, printable(s))
 		} else {
 			out = append(out, a)
@@ -111,7 +111,7 @@ func (im *importer) validRecipients(n mailEntry, first bool) []string {
 		fix = "run a mail server on each node, or set 'server' in the alert, and then run 'picket alerts test'"
 	}
 	if len(out) > 0 {
-		im.Mapped("haresources", n.line, fix,
+		im.NoteMapped("haresources", n.line, fix,
 			"%s becomes an entry in 'alerts': picket emails %s when the group has a problem and when it recovers, but "+
 				"not after a manual move",
 			scriptMail, convert.PrintableN(convert.JoinAnd(out), 200))

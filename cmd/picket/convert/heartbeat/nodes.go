@@ -29,7 +29,7 @@ func (im *importer) addNode(line int, host string) {
 		return
 	}
 	if n.host != host {
-		im.Mapped("ha.cf", line, "", "%s and %s are treated as the same node", printable(host), printable(n.host))
+		im.NoteMapped("ha.cf", line, "", "%s and %s are treated as the same node", printable(host), printable(n.host))
 	}
 }
 

@@ -29,7 +29,7 @@ func (im *importer) addPingNode(line int, group string, hosts ...string) {
 	p := pingNode{Ping: convert.Ping{Name: convert.SanitizeName(group)}, line: line}
 	for _, h := range hosts {
 		if host, _, ok := strings.Cut(h, "/"); ok {
-			im.Mapped("ha.cf", line, "", "the ping node %s is read as %s", printable(h), printable(host))
+			im.NoteMapped("ha.cf", line, "", "the ping node %s is read as %s", printable(h), printable(host))
 			h = host
 		}
 		if a, ok := im.ParsePingAddr("ha.cf", line, "ping node", h); ok {
@@ -55,13 +55,13 @@ func (im *importer) selectPingNodes() {
 	switch {
 	case im.cf.ipfailLine == 0:
 		for _, p := range all {
-			im.Dropped("ha.cf", p.line,
+			im.NoteDropped("ha.cf", p.line,
 				"add 'connectivity: {ping: [...]}' to the cluster configuration if picket should use it",
 				"ping node %s had no effect, because ipfail was not configured", p)
 		}
 		return
 	case len(all) == 0:
-		im.Dropped("ha.cf", im.cf.ipfailLine, "", "ipfail had no effect, because there are no ping nodes")
+		im.NoteDropped("ha.cf", im.cf.ipfailLine, "", "ipfail had no effect, because there are no ping nodes")
 		return
 	}
 	// Handle ping groups first, because a host in a group need not also be pinged separately.
@@ -82,7 +82,7 @@ func (im *importer) selectPingNodes() {
 	}
 	slices.SortStableFunc(im.cf.pings, func(a, b pingNode) int { return a.line - b.line })
 	if len(im.cf.pings) > 0 {
-		im.Mapped("ha.cf", im.cf.ipfailLine, "",
+		im.NoteMapped("ha.cf", im.cf.ipfailLine, "",
 			"ipfail becomes 'connectivity': a group moves only if another node can reach more of the ping nodes")
 	}
 }
@@ -93,17 +93,17 @@ func (im *importer) filterPingAddrs(p pingNode, pinged map[netip.Addr]string) pi
 	var addrs []netip.Addr
 	for _, a := range p.Addrs {
 		switch g := im.groupWithVIP(a); {
-		case !convert.Pingable(a):
-			im.Dropped("ha.cf", p.line, "", "ping node %s was not imported, because it cannot be the address of another host", a)
+		case !convert.IsValidPingTarget(a):
+			im.NoteDropped("ha.cf", p.line, "", "ping node %s was not imported, because it cannot be the address of another host", a)
 		case g != nil:
-			im.Unsafe("ha.cf", p.line, "ping a host outside the cluster, such as the clients' gateway",
+			im.NoteUnsafe("ha.cf", p.line, "ping a host outside the cluster, such as the clients' gateway",
 				"ping node %s was not imported, because it is also a virtual IP (haresources line %d) and is always "+
 					"reachable from the node that holds it",
 				a, im.resourceLineNumber(g.line))
 		case pinged[a] != "":
-			im.Mapped("ha.cf", p.line, "", "%s is pinged only once, as part of ping node %s", a, pinged[a])
+			im.NoteMapped("ha.cf", p.line, "", "%s is pinged only once, as part of ping node %s", a, pinged[a])
 		case len(im.cf.pings) >= state.MaxPingTargets || len(addrs) >= state.MaxPingAddrs:
-			im.Todo("ha.cf", p.line, "choose the hosts that matter most to clients",
+			im.NoteTodo("ha.cf", p.line, "choose the hosts that matter most to clients",
 				"ping node %s was not imported, because picket supports at most %d ping nodes with %d addresses each",
 				a, state.MaxPingTargets, state.MaxPingAddrs)
 		default:

@@ -34,7 +34,7 @@ func (im *importer) buildResult() convert.Result {
 	for _, n := range im.cf.nodes {
 		node := convert.Node{Host: n.host, Name: n.name}
 		for _, f := range n.bmcs {
-			node.Fence = append(node.Fence, f.Fence(n.name))
+			node.Fence = append(node.Fence, f.FenceDeviceKeys(n.name))
 		}
 		if im.cf.watchdog != "" {
 			node.Fence = append(node.Fence, convert.Watchdog)
@@ -60,7 +60,7 @@ func (im *importer) buildResult() convert.Result {
 	for _, m := range im.alerts {
 		r.Alerts = append(r.Alerts, m.Keys())
 	}
-	r.Findings, r.Unserved = im.Sorted(), im.Unserved
+	r.Findings, r.Unserved = im.SortedFindings(), im.Unserved
 	return r
 }
 

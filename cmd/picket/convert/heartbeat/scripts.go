@@ -48,14 +48,14 @@ func (im *importer) convertScript(line int, script string, args []string) resour
 		return resource{}
 	}
 	if script == "drbddisk" && len(args) <= 1 {
-		return resource{Resource: im.DRBD("haresources", line, strings.Join(args, ""))}
+		return resource{Resource: im.ConvertDRBD("haresources", line, strings.Join(args, ""))}
 	}
 	inResourceDir := im.inResourceDir(script, len(args) > 0)
 	if unit := strings.HasSuffix(script, ".service"); unit && !inResourceDir && len(args) == 0 {
-		im.Mapped("haresources", line, "disable the unit so that it does not start at boot",
+		im.NoteMapped("haresources", line, "disable the unit so that it does not start at boot",
 			"%s is a systemd unit, which Heartbeat could not run, and becomes 'systemd: %s'",
 			printable(script), printable(script))
-		return resource{Resource: convert.Unit(script)}
+		return resource{Resource: convert.SystemdResource(script)}
 	}
 	if inResourceDir || script == killNFSScript {
 		if r, out := im.omitUnusableScript(line, script); out {
@@ -63,11 +63,11 @@ func (im *importer) convertScript(line int, script string, args []string) resour
 		}
 	}
 	if !inResourceDir && len(args) == 0 {
-		im.Todo("haresources", line,
+		im.NoteTodo("haresources", line,
 			"if the service has a systemd unit, use 'systemd: "+printable(script)+".service' instead, and disable it at boot",
 			"%s becomes 'script: %s%s', and its 'status' action must return LSB exit codes (0 if running, 3 if stopped)",
 			printable(script), initDir, printable(script))
-		return resource{Resource: convert.Script(initDir+script, state.StyleLSB, nil)}
+		return resource{Resource: convert.ScriptResource(initDir+script, state.StyleLSB, nil)}
 	}
 	path := resourceDir + script
 	if !inResourceDir && im.files.Scripts != nil {
@@ -77,9 +77,9 @@ func (im *importer) convertScript(line int, script string, args []string) resour
 	if a := scriptAdvice[script]; a != "" {
 		fix += "; " + a
 	}
-	im.Todo("haresources", line, fix,
+	im.NoteTodo("haresources", line, fix,
 		"%s becomes 'script: %s', which picket calls with the same arguments as Heartbeat did", printable(script), printable(path))
-	return resource{Resource: convert.Script(path, state.StyleHeartbeat, args)}
+	return resource{Resource: convert.ScriptResource(path, state.StyleHeartbeat, args)}
 }
 
 // killNFSScript is a script found in most tutorials for NFS on DRBD. It runs 'killall -9 nfsd' regardless of
@@ -109,18 +109,18 @@ func (im *importer) omitUnusableScript(line int, script string) (resource, bool)
 			fix = "add the NFS server ('systemd: nfs-server.service') to the group after its file system; picket kills " +
 				"any processes that remain after a stop"
 		}
-		note := im.Lost
+		note := im.NoteLost
 		if script == killNFSScript && im.servesNFS {
-			note, fix = im.Todo, "no replacement is needed, because picket stops the group's NFS server and kills any "+
+			note, fix = im.NoteTodo, "no replacement is needed, because picket stops the group's NFS server and kills any "+
 				"processes that remain"
 		}
 		note("haresources", line, fix,
 			"%s was not imported, because it ignores its action argument and would do its work each time picket checks "+
 				"its status, every few seconds", printable(script))
 		why := printable(script) + " was not imported, because it ignores its action argument"
-		return resource{Resource: convert.Omitted(why)}, true
+		return resource{Resource: convert.OmittedResource(why)}, true
 	case scriptLacksStatus:
-		im.Todo("haresources", line,
+		im.NoteTodo("haresources", line,
 			"add a 'status' action that prints 'running' or 'stopped', or replace the script with filesystem and "+
 				"systemd resources, which picket can monitor",
 			"%s has no working 'status' action, so picket can only monitor the processes that it starts; if it starts "+

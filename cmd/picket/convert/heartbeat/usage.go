@@ -17,9 +17,9 @@ func (im *importer) reportUnused(line int, key string, values *words.List) {
 	switch unused := values.Unused(); {
 	case len(unused) == 0:
 	case slices.Contains([]string{"respawn", "failfast", "stonith", "stonith_host"}, key): // the values may be passwords
-		im.Dropped("ha.cf", line, reviewRemedy, "the remaining arguments of this %s line (%d in total) were not imported", key, len(unused))
+		im.NoteDropped("ha.cf", line, reviewRemedy, "the remaining arguments of this %s line (%d in total) were not imported", key, len(unused))
 	default:
-		im.Dropped("ha.cf", line, reviewRemedy, "'%s' in %s is invalid or has no effect, and was not imported",
+		im.NoteDropped("ha.cf", line, reviewRemedy, "'%s' in %s is invalid or has no effect, and was not imported",
 			printable(strings.Join(unused, " ")), key)
 	}
 }
@@ -27,7 +27,7 @@ func (im *importer) reportUnused(line int, key string, values *words.List) {
 // reportUnusedArguments reports the arguments of a resource in haresources that were not taken.
 func (im *importer) reportUnusedArguments(line int, resource string, args *words.List) {
 	if unused := args.Unused(); len(unused) > 0 {
-		im.Dropped("haresources", line, "", "'%s' in %s has no equivalent in picket, and was not imported",
+		im.NoteDropped("haresources", line, "", "'%s' in %s has no equivalent in picket, and was not imported",
 			printable(strings.Join(unused, " ")), printable(resource))
 	}
 }
@@ -48,7 +48,7 @@ func (im *importer) overrideEarlier(line int, key string, values []string) {
 		key = "auto_failback"
 	}
 	if earlier, ok := im.cf.lastSettings[key]; ok && earlier.text != s.text {
-		im.Dropped("ha.cf", earlier.line, "", "%s is overridden by line %d", printable(earlier.text), im.SourceLine("ha.cf", line))
+		im.NoteDropped("ha.cf", earlier.line, "", "%s is overridden by line %d", printable(earlier.text), im.SourceLine("ha.cf", line))
 	}
 	im.cf.lastSettings[key] = s
 }

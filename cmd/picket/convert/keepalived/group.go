@@ -69,7 +69,7 @@ func (im *importer) buildGroups() {
 				bySyncGroup[s.sync] = g
 			}
 			im.groups = append(im.groups, g)
-			g.name = convert.UniqueName(cmp.Or(convert.SanitizeName(g.name), fmt.Sprintf("group%d", len(im.groups))), used)
+			g.name = convert.ReserveUniqueName(cmp.Or(convert.SanitizeName(g.name), fmt.Sprintf("group%d", len(im.groups))), used)
 		}
 		g.services = append(g.services, s)
 		for _, n := range s.rankedNodes(im.nodes) {
@@ -241,7 +241,7 @@ func (im *importer) addRoutes(g *group, limit int) {
 					keys = append(keys, convert.Pair{Key: k, Value: r.params[k]})
 				}
 			}
-			params, to := convert.FlowMap(keys...), r.params["destination"]
+			params, to := convert.YAMLFlowMap(keys...), r.params["destination"]
 			key := fmt.Sprint(to, " ", r.params["table"], " ", strings.Contains(r.params["gateway"], ":"))
 			const script = "write a script with start, stop and status actions that sets the routes for each node, and " +
 				"add it to the group"

@@ -100,30 +100,30 @@ func (im *importer) fail(at position, fix, format string, args ...any) {
 }
 
 func (im *importer) lost(at position, fix, format string, args ...any) {
-	im.Lost(at.file, at.line, fix, format, args...)
+	im.NoteLost(at.file, at.line, fix, format, args...)
 }
 
 func (im *importer) unsafe(at position, fix, format string, args ...any) {
-	im.Unsafe(at.file, at.line, fix, format, args...)
+	im.NoteUnsafe(at.file, at.line, fix, format, args...)
 }
 
 func (im *importer) todo(at position, fix, format string, args ...any) {
-	im.Todo(at.file, at.line, fix, format, args...)
+	im.NoteTodo(at.file, at.line, fix, format, args...)
 }
 
 func (im *importer) mapped(at position, format string, args ...any) {
-	im.Mapped(at.file, at.line, "", format, args...)
+	im.NoteMapped(at.file, at.line, "", format, args...)
 }
 
 func (im *importer) dropped(at position, fix, format string, args ...any) {
-	im.Dropped(at.file, at.line, fix, format, args...)
+	im.NoteDropped(at.file, at.line, fix, format, args...)
 }
 
 // uniqueFindings returns the sorted findings. It keeps only the first of those that have the same grade and
 // text, because the files of a cluster's nodes are nearly identical.
 func (im *importer) uniqueFindings() []convert.Finding {
 	seen := map[string]bool{}
-	return slices.DeleteFunc(im.Sorted(), func(f convert.Finding) bool {
+	return slices.DeleteFunc(im.SortedFindings(), func(f convert.Finding) bool {
 		key := string(f.Grade) + f.Text
 		twice := seen[key]
 		seen[key] = true

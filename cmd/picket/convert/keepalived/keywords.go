@@ -27,14 +27,14 @@ const (
 // it has no equivalent. The reason is "" for keywords that the importer handles. The table includes the
 // keywords of older versions (see install_keyword in keepalived 0.5 to 2.4).
 var knownKeywords = map[string]map[string]string{
-	"": convert.ReasonTable("", `global_defs vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process track_file vrrp_track_file
+	"": convert.ReasonsByKeyword("", `global_defs vrrp_instance vrrp_sync_group vrrp_script vrrp_track_process track_file vrrp_track_file
 		bfd_instance virtual_server virtual_server_group SSL static_ipaddress static_routes static_rules`,
 		reasonLinkState, "linkbeat_use_polling linkbeat_interfaces",
 		"'damping' in 'connectivity' sets how long a difference must last before a group moves", "interface_up_down_delays",
 		reasonGARP, "garp_group", staticNetworkRemedy, "track_group",
 		reasonInternal, "net_namespace net_namespace_ipvs namespace_with_ipsets instance use_pid_dir child_wait_time",
 		reasonLVS, "real_server_group local_address_group"),
-	"global_defs": convert.ReasonTable("", `router_id lvs_id default_interface vrrp_strict startup_script shutdown_script vrrp_version
+	"global_defs": convert.ReasonsByKeyword("", `router_id lvs_id default_interface vrrp_strict startup_script shutdown_script vrrp_version
 		notification_email notification_email_from smtp_server`,
 		reasonAlerts, "smtp_alert smtp_alert_vrrp smtp_alert_checker no_email_faults no_checker_emails",
 		reasonSMTP, "smtp_helo_name smtp_connect_timeout",
@@ -67,7 +67,7 @@ var knownKeywords = map[string]map[string]string{
 		reload_check_config reload_time_file reload_repeat reload_file include_check config_save_dir tmp_config_directory
 		data_use_instance json_version iproute_usr_dir iproute_etc_dir state_dump_file stats_dump_file json_dump_file
 		plugin_dir`),
-	"vrrp_instance": convert.ReasonTable("", `state interface priority virtual_router_id advert_int authentication auth_type auth_pass
+	"vrrp_instance": convert.ReasonsByKeyword("", `state interface priority virtual_router_id advert_int authentication auth_type auth_pass
 		auth_hmac virtual_ipaddress virtual_ipaddress_excluded virtual_routes virtual_rules nopreempt preempt
 		preempt_delay unicast_src_ip mcast_src_ip unicast_peer track_interface track_script track_process track_file
 		track_bfd notify_master notify_backup notify_fault notify_stop notify version strict_mode`,
@@ -84,16 +84,16 @@ var knownKeywords = map[string]map[string]string{
 		"picket uses only the node's default network namespace and routing domain",
 		"vrf", reasonIgnored, "debug", reasonStaticAddress, "no_virtual_ipaddress",
 		reasonLVS, "lvs_sync_daemon_interface lvs_sync_daemon_inteface"),
-	"vrrp_sync_group": convert.ReasonTable("", `group track_interface track_script track_process track_file track_bfd notify_master
+	"vrrp_sync_group": convert.ReasonsByKeyword("", `group track_interface track_script track_process track_file track_bfd notify_master
 		notify_backup notify_fault notify_stop notify`, reasonAlerts, "smtp_alert", reasonEvents, "notify_deleted notify_priority_changes",
 		"all resources of a picket group always run on the same node", "global_tracking sync_group_tracking_weight"),
-	"vrrp_script": convert.ReasonTable("", "script interval timeout weight fall", reasonScriptUser, "user",
+	"vrrp_script": convert.ReasonsByKeyword("", "script interval timeout weight fall", reasonScriptUser, "user",
 		"a node becomes eligible for the group again after a period without failures, or after 'picket group cleanup'", "rise",
 		"a health check must always succeed before the virtual IP is added", "init_fail"),
-	"vrrp_track_process": convert.ReasonTable("", "process weight", reasonProcessMatch, "full_command param_match quorum quorum_max",
+	"vrrp_track_process": convert.ReasonsByKeyword("", "process weight", reasonProcessMatch, "full_command param_match quorum quorum_max",
 		"systemd reports when a service is ready and when it has exited", "delay terminate_delay fork_delay"),
-	"track_file": convert.ReasonTable("", "file weight init_file"),
-	"bfd_instance": convert.ReasonTable("", "neighbor_ip neighbour_ip weight", reasonBFD, `source_ip min_rx min_tx idle_tx multiplier passive ttl
+	"track_file": convert.ReasonsByKeyword("", "file weight init_file"),
+	"bfd_instance": convert.ReasonsByKeyword("", "neighbor_ip neighbour_ip weight", reasonBFD, `source_ip min_rx min_tx idle_tx multiplier passive ttl
 		hoplimit max_hops multihop vrrp checker`),
 }
 

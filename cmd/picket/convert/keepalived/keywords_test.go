@@ -68,7 +68,7 @@ passive ttl hoplimit max_hops`
 
 // nestedKeywords holds the keywords inside blocks that the importer handles as a whole: garp_group, auth_hmac,
 // and the LVS blocks, which stay in keepalived.conf unchanged.
-var nestedKeywords = convert.ReasonTable("", `garp_interval gna_interval interfaces active_key time_window anti_replay mode
+var nestedKeywords = convert.ReasonsByKeyword("", `garp_interval gna_interval interfaces active_key time_window anti_replay mode
 	ip_family retry delay_before_retry warmup connect_timeout delay_loop inhibit_on_failure lb_algo
 	lvs_sched hashed ops flag-1 flag-2 flag-3 sh-port sh-fallback mh-port mh-fallback lb_kind lvs_method
 	persistence_engine persistence_timeout persistence_granularity protocol ha_suspend smtp_alert virtualhost snmp_name

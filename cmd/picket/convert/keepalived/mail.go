@@ -131,7 +131,7 @@ func (im *importer) buildAlert() {
 	if im.alerts.Server == "" {
 		fix = "no smtp_server is set, so each node needs a local mail server; " + fix
 	}
-	im.Mapped(m.at.file, m.at.line, fix,
+	im.NoteMapped(m.at.file, m.at.line, fix,
 		"%s: an entry in 'alerts' emails %s when a problem begins and when it is resolved%s",
 		convert.JoinAnd(m.keywords), convert.PrintableN(convert.JoinAnd(im.alerts.To), 200), remark)
 }

@@ -68,7 +68,7 @@ func (n *node) readIncludes(at position, pattern string) []configFile {
 	var out []configFile
 	for _, name := range names {
 		base := path.Base(name)
-		if file, ok := n.log.Read(printable(base), base, n.source.Beside[name]); ok {
+		if file, ok := n.log.ExtractConfigText(printable(base), base, n.source.Beside[name]); ok {
 			out = append(out, configFile{printable(base), file.Lines})
 		}
 	}
@@ -107,7 +107,7 @@ var (
 // ReferencedFiles returns the files that a configuration or script includes or calls, as glob patterns relative
 // to the directory of keepalived.conf.
 func ReferencedFiles(b []byte) []string {
-	file, _ := new(convert.Log).Read("", confName, b)
+	file, _ := new(convert.Log).ExtractConfigText("", confName, b)
 	s := strings.Join(file.Lines, "\n")
 	var out []string
 	for _, m := range includeDirective.FindAllStringSubmatch(s, -1) {

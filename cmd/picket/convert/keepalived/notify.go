@@ -84,7 +84,7 @@ func (im *importer) convertNotifiers(g *group) (out []convert.Resource, effects 
 		if len(out) > 0 {
 			name += "-" + cmp.Or(convert.SanitizeName(f.name), "more")
 		}
-		r, ok := adapterResource("notify", convert.UniqueName(name, im.adapterNames), cmp.Or(start, ":"), cmp.Or(stop, ":"))
+		r, ok := adapterResource("notify", convert.ReserveUniqueName(name, im.adapterNames), cmp.Or(start, ":"), cmp.Or(stop, ":"))
 		if !ok || len(out) >= maxGroupResources/4 {
 			im.lost(f.at, "put the commands into one script, and use that script instead",
 				"the notify programs of %s were not imported, because there are too many of them or their commands "+

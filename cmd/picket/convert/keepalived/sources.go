@@ -27,7 +27,7 @@ func (im *importer) loadSources(sources []Source) {
 			im.Fail(label, 0, "", "%s is larger than %d bytes", printable(s.Path), MaxFile)
 			continue
 		}
-		file, ok := im.Read(label, confName, s.Text)
+		file, ok := im.ExtractConfigText(label, confName, s.Text)
 		if !ok {
 			continue
 		}

@@ -341,7 +341,7 @@ func (im *importer) convertCheck(g *group, c *check, dependency string, n int) (
 	if dependency != "" {
 		verb = "watch"
 	}
-	r, ok := adapterResource(verb, convert.UniqueName(g.name+"-"+convert.SanitizeName(c.name), im.adapterNames), c.effectiveCommand())
+	r, ok := adapterResource(verb, convert.ReserveUniqueName(g.name+"-"+convert.SanitizeName(c.name), im.adapterNames), c.effectiveCommand())
 	if c.command == "" {
 		im.lost(c.at, "write the command on one line inside one pair of double quotes, and import again",
 			"%s %s was not imported, because it has no command that the importer can parse; the virtual IPs stay on a "+
@@ -386,7 +386,7 @@ func (im *importer) convertCheck(g *group, c *check, dependency string, n int) (
 	g.maxCheckTimeout = max(g.maxCheckTimeout, timeout)
 	g.markTimeUsed(c, "interval", normalizeInterval(c.interval))
 	g.markTimeUsed(c, "timeout", timeout)
-	r.Keys = append(r.Keys, convert.Pair{Key: "monitor", YAML: true, Value: convert.FlowMap(
+	r.Keys = append(r.Keys, convert.Pair{Key: "monitor", YAML: true, Value: convert.YAMLFlowMap(
 		convert.Pair{Key: "interval", Value: convert.FormatDuration(normalizeInterval(c.interval))},
 		convert.Pair{Key: "timeout", Value: convert.FormatDuration(timeout)},
 	)})
@@ -405,7 +405,7 @@ func (im *importer) addPingHosts(c *check) {
 			im.unsafe(c.at, "ping a host outside the cluster, such as the clients' gateway",
 				"%s %s pings %s, which was not imported because it is a node's address or a virtual IP", c.kind, printable(c.name), a)
 		case !slices.ContainsFunc(im.pings, func(p convert.Ping) bool { return p.Addrs[0] == a }):
-			im.pings = append(im.pings, convert.PingHost(a))
+			im.pings = append(im.pings, convert.SingleHostPing(a))
 			im.mapped(c.at,
 				"%s %s is replaced by 'connectivity', which has its own ping options: a group moves if another node "+
 					"can reach more of the hosts",

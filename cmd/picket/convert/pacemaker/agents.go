@@ -21,7 +21,7 @@ const (
 )
 
 // unneededAgents maps the agents that no service depends on under picket to the reason for omitting them.
-var unneededAgents = convert.ReasonTable(
+var unneededAgents = convert.ReasonsByKeyword(
 	reasonNodeAttribute, `SysInfo HealthCPU HealthSMART HealthIOWait SystemHealth ifspeed attribute NodeUtilization drbd-attr
 		SAPHanaFilesystem`,
 	reasonDiskMonitor, "diskd storage-mon",
@@ -30,7 +30,7 @@ var unneededAgents = convert.ReasonTable(
 )
 
 // unsupportedAgents maps the agents that picket cannot run to the reason.
-var unsupportedAgents = convert.ReasonTable(
+var unsupportedAgents = convert.ReasonsByKeyword(
 	reasonDLM, "controld dlm o2cb clvm clvmd lvmlockd cmirrord gfs_controld ocfs2",
 	"it adds a node through pacemaker_remote. Install picket on that machine and add it as a regular node", "remote",
 	"picket does not support multi-site tickets", "booth-site",

@@ -19,7 +19,7 @@ const (
 )
 
 // droppedProperties maps the cluster properties that have no equivalent to the reason.
-var droppedProperties = convert.ReasonTable(
+var droppedProperties = convert.ReasonsByKeyword(
 	reasonInternal, `dc-version cluster-infrastructure last-lrm-refresh have-watchdog dc-deadtime election-timeout
 		shutdown-escalation cluster-delay join-integration-timeout join-finalization-timeout transition-delay
 		cluster-recheck-interval load-threshold batch-limit node-action-limit migration-limit pe-error-series-max
@@ -44,7 +44,7 @@ const reasonACLs = "picket has no ACLs: root can change the cluster, and the Uni
 	"(see 'group' in node.yaml)"
 
 // droppedMeta maps the meta attributes that have no equivalent to the reason.
-var droppedMeta = convert.ReasonTable(
+var droppedMeta = convert.ReasonsByKeyword(
 	"picket has no priorities for choosing among groups when not all of them can run", "priority",
 	"a failed resource affects its whole group unless it has 'on_fail: ignore'", "critical",
 	"picket starts a resource only when it has confirmed that no other node runs it", "requires",

@@ -46,7 +46,7 @@ func (im *importer) convertPostgreSQL(r *resource) (convert.Resource, bool) {
 			"%s %s; under picket, every commit waits for the standbys and no commit is lost ('max_loss: 0')", printable(r.id), was)
 	}
 	im.drop(r.params, "picket manages the database and its replication itself, using the files in /etc/postgresql/"+m[1])
-	return convert.Promoted("postgresql", m[1]), true
+	return convert.ReplicatedResource("postgresql", m[1]), true
 }
 
 // verifyReplicas compares the nodes on which each clone or replicated resource now runs with the nodes that had

@@ -29,7 +29,7 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 	case r.isDRBD():
 		name := r.params.take("drbd_resource")
 		im.drop(r.params, "picket manages DRBD itself, using /etc/drbd.conf")
-		return im.DRBD("", r.line, name)
+		return im.ConvertDRBD("", r.line, name)
 	case r.inPromotableClone() && r.usesAgent("pgsql", "pgsqlms"):
 		if it, ok := im.convertPostgreSQL(r); ok {
 			return it
@@ -47,7 +47,7 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 	case r.class == "lsb":
 		return im.convertScript(r)
 	case r.class == "heartbeat" && r.agent == "drbddisk":
-		return im.DRBD("", r.line, r.params.take("1"))
+		return im.ConvertDRBD("", r.line, r.params.take("1"))
 	case r.class == "heartbeat":
 		var args []string
 		// The parameters are named 1, 2, and so on, but are sorted as text, which puts 10 before 2.
@@ -56,7 +56,7 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 			args = append(args, p.value)
 		}
 		r.params.markUsed()
-		return convert.Script("/etc/ha.d/resource.d/"+r.agent, state.StyleHeartbeat, args)
+		return convert.ScriptResource("/etc/ha.d/resource.d/"+r.agent, state.StyleHeartbeat, args)
 	}
 	return im.convertOCF(r)
 }
@@ -75,14 +75,14 @@ func (im *importer) convertAddress(r *resource) (convert.Resource, bool) {
 	}
 	a := r.address()
 	r.params.take("ip", "ipv6addr")
-	isMask := func(s string) bool { _, ok := convert.MaskBits(s, a); return ok }
+	isMask := func(s string) bool { _, ok := convert.ParsePrefixLength(s, a); return ok }
 	mask := cmp.Or(r.params.takeIf(isMask, "cidr_netmask", "netmask"), prefix)
 	if prefix != "" && (mask != prefix || !isMask(prefix)) {
 		im.approximate(r.params.effective("ip", "ipv6addr"), "the prefix length in the address is invalid or overridden, and is ignored")
 	}
 	bits := 0
 	if isMask(mask) {
-		bits, _ = convert.MaskBits(mask, a)
+		bits, _ = convert.ParsePrefixLength(mask, a)
 	}
 	if bits == 0 && a.Is4() {
 		bits = im.opts.Bits
@@ -92,7 +92,7 @@ func (im *importer) convertAddress(r *resource) (convert.Resource, bool) {
 		im.approximate(r.params.effective("nic"), "picket adds the address to the interface itself, without an alias label")
 	}
 	im.drop(r.params, "picket configures and announces virtual IPs itself, and has no such option")
-	return im.Address("", r.line, a, bits, cmp.Or(nic, im.opts.Interface), "the agent"), true
+	return im.ConvertVirtualIP("", r.line, a, bits, cmp.Or(nic, im.opts.Interface), "the agent"), true
 }
 
 // convertFilesystem converts a Filesystem primitive into a built-in resource. It returns false if the mount
@@ -110,7 +110,7 @@ func (im *importer) convertFilesystem(r *resource) (convert.Resource, bool) {
 			"resource does not mount at %s", printable(r.id), printable(m.Dir))
 		return convert.Resource{}, false
 	}
-	it, _, ok := im.Mount("", r.line, m)
+	it, _, ok := im.ConvertMount("", r.line, m)
 	if !ok {
 		return it, false
 	}
@@ -134,7 +134,7 @@ func (im *importer) convertService(r *resource) convert.Resource {
 		im.todo(r.line, "check the unit name with 'systemctl status "+printable(unit)+"'",
 			"%s had the class %s, and is imported as a systemd unit", printable(r.id), r.class)
 	}
-	return convert.Unit(unit)
+	return convert.SystemdResource(unit)
 }
 
 // initScriptPath returns the path of the script of an LSB primitive.
@@ -150,7 +150,7 @@ func (im *importer) convertScript(r *resource) convert.Resource {
 	im.todo(r.line, "if the service has a systemd unit, use 'systemd: "+printable(r.agent)+".service' instead",
 		"%s becomes 'script: %s', and its 'status' action must return LSB exit codes (0 if running, 3 if stopped)",
 		printable(r.id), printable(path))
-	return convert.Script(path, state.StyleLSB, nil)
+	return convert.ScriptResource(path, state.StyleLSB, nil)
 }
 
 // containsSecret reports whether a value appears to contain a password, as CIFS options, URLs and command lines

@@ -228,17 +228,17 @@ func (im *importer) convertBMC(d *resource, n *node) []convert.Pair {
 	}
 	d.params.take("password", "passwd") // reported below
 	d.params.takeIf(isTrue, "lanplus")
-	if !b.Valid() {
-		im.lost(d.line, "add 'ipmitool: -I lanplus -H ... -U ... -f "+convert.PasswordFile(n.name)+"' to the node",
+	if !b.IsSafeUnquoted() {
+		im.lost(d.line, "add 'ipmitool: -I lanplus -H ... -U ... -f "+convert.BMCPasswordPath(n.name)+"' to the node",
 			"%s was not imported, because the BMC address or user name for %s is missing or contains unsupported characters",
 			printable(d.id), n.name)
 		return nil
 	}
 	im.todo(d.line,
-		"write it to "+convert.PasswordFile(n.name)+" (mode 0600) on every node, because any node may have to fence",
+		"write it to "+convert.BMCPasswordPath(n.name)+" (mode 0600) on every node, because any node may have to fence",
 		"%s, the BMC of %s, must support IPMI 2.0 (lanplus), and picket reads its password from a file",
 		printable(d.id), n.name)
-	return b.Fence(n.name)
+	return b.FenceDeviceKeys(n.name)
 }
 
 func (im *importer) convertFenceAgent(d *resource, n *node, port string) []convert.Pair {

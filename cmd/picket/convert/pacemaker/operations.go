@@ -234,7 +234,7 @@ func (im *importer) monitorValue(r *resource, deep bool) string {
 		case n > 0 && deep && n <= state.MaxMonitorDepth && len(deeper) < state.MaxDeepMonitors && !seen[n]:
 			seen[n] = true
 			depth := convert.Pair{Key: "depth", Value: strconv.Itoa(n)}
-			deeper = append(deeper, convert.FlowMap(append([]convert.Pair{depth}, im.monitorTiming(r, o)...)...))
+			deeper = append(deeper, convert.YAMLFlowMap(append([]convert.Pair{depth}, im.monitorTiming(r, o)...)...))
 		}
 	}
 	var keys []convert.Pair
@@ -249,7 +249,7 @@ func (im *importer) monitorValue(r *resource, deep bool) string {
 	if len(deeper) > 0 {
 		keys = append(keys, convert.Pair{Key: "depth", Value: "[" + strings.Join(deeper, ", ") + "]", YAML: true})
 	}
-	return convert.FlowMap(keys...)
+	return convert.YAMLFlowMap(keys...)
 }
 
 // monitorTiming returns the interval and timeout keys of an imported monitor.

@@ -58,23 +58,23 @@ func (im *importer) fail(line int, fix, format string, args ...any) {
 }
 
 func (im *importer) lost(line int, fix, format string, args ...any) {
-	im.Lost("", line, fix, format, args...)
+	im.NoteLost("", line, fix, format, args...)
 }
 
 func (im *importer) unsafe(line int, fix, format string, args ...any) {
-	im.Unsafe("", line, fix, format, args...)
+	im.NoteUnsafe("", line, fix, format, args...)
 }
 
 func (im *importer) todo(line int, fix, format string, args ...any) {
-	im.Todo("", line, fix, format, args...)
+	im.NoteTodo("", line, fix, format, args...)
 }
 
 func (im *importer) mapped(line int, fix, format string, args ...any) {
-	im.Mapped("", line, fix, format, args...)
+	im.NoteMapped("", line, fix, format, args...)
 }
 
 func (im *importer) dropped(line int, fix, format string, args ...any) {
-	im.Dropped("", line, fix, format, args...)
+	im.NoteDropped("", line, fix, format, args...)
 }
 
 // Import converts a Pacemaker configuration. A non-nil error is a [convert.Errors]. Import never panics, and
@@ -87,7 +87,7 @@ func Import(text []byte, o Options) (convert.Result, error) {
 		im.fail(0, "import only the 'configuration' element", "the input is larger than %d bytes", MaxFile)
 		return convert.Result{}, im.Errors()
 	}
-	file, ok := im.Read("", "", text)
+	file, ok := im.ExtractConfigText("", "", text)
 	if !ok {
 		return convert.Result{}, im.Errors()
 	}
@@ -134,6 +134,6 @@ func Import(text []byte, o Options) (convert.Result, error) {
 	im.audit()
 	r := im.buildResult()
 	im.reportUnused(root)
-	r.Findings = im.Sorted()
+	r.Findings = im.SortedFindings()
 	return r, nil
 }

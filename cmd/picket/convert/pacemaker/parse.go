@@ -38,7 +38,7 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 		return nil, nil
 	}
 	if bad != nil {
-		im.Unreadable("", bad)
+		im.FailUnreadable("", bad)
 		return nil, nil
 	}
 	if form != "crm" && !root.hasConstraintsSection() {

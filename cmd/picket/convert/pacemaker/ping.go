@@ -60,7 +60,7 @@ func (im *importer) choosePings() {
 			case !ok:
 			case chosen[a]:
 				im.mapped(p.line, "", "the ping host %s is listed more than once; picket counts it once", a)
-			case !convert.Pingable(a), im.isVIP(a):
+			case !convert.IsValidPingTarget(a), im.isVIP(a):
 				im.unsafe(p.line, "ping a host outside the cluster, such as the clients' gateway",
 					"the ping host %s was not imported, because it is a virtual IP of this cluster or cannot be the "+
 						"address of another host",

@@ -53,7 +53,7 @@ func (im *importer) buildResult() convert.Result {
 	}
 	for _, p := range im.pings {
 		for _, a := range p.addrs {
-			r.Pings = append(r.Pings, convert.PingHost(a))
+			r.Pings = append(r.Pings, convert.SingleHostPing(a))
 			r.Damping = min(max(r.Damping, p.damping), state.MaxDamping)
 		}
 	}

@@ -176,7 +176,7 @@ func (im *importer) nameUnits() {
 	slices.SortStableFunc(im.units, func(a, b *unit) int { return strings.Compare(a.baseName(), b.baseName()) })
 	used := map[string]bool{}
 	for _, u := range im.units {
-		u.name = convert.UniqueName(u.baseName(), used)
+		u.name = convert.ReserveUniqueName(u.baseName(), used)
 		switch parts := coveringIDs(u.members); {
 		case len(parts) > 1:
 			im.mapped(u.firstLine(), "", "%s are merged into group %s, because they always ran on the same node",

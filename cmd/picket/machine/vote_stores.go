@@ -106,7 +106,7 @@ func nextDoublings(previous int, took time.Duration, ok bool) int {
 // releaseStore afterward.
 func (v *VoteStores) acquireStore(c core.Consult) (*openStore, error) {
 	opts, place := v.Use(), c.Vote.Place
-	configKey := stores.ConfigKey(place, opts)
+	configKey := stores.SettingsFingerprint(place, opts)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for p, s := range v.open {

@@ -55,7 +55,7 @@ one node.`,
 // "none". tolerance describes the failures that a two-node cluster survives with that witness.
 func ParseWitness(text string, shadow bool) (address, tolerance string, err error) {
 	if !strings.EqualFold(strings.TrimSpace(text), noWitness) {
-		if address, err = stores.Parse(text); err != nil {
+		if address, err = stores.CanonicalAddress(text); err != nil {
 			return "", "", err
 		}
 	}

@@ -36,8 +36,8 @@ type Options struct {
 	Log      *slog.Logger
 }
 
-// Parse validates a witness address and returns the canonical form that is stored in the Raft log.
-func Parse(address string) (string, error) {
+// CanonicalAddress validates a witness address and returns the canonical form that is stored in the Raft log.
+func CanonicalAddress(address string) (string, error) {
 	text, _, err := parseAddress(address, Options{})
 	return text, err
 }
@@ -113,9 +113,9 @@ func selOptions(host ids.Node, opts Options) (sel.Options, error) {
 	}, nil
 }
 
-// ConfigKey returns a string that summarizes the settings of a place's store other than its address. When the
+// SettingsFingerprint returns a string that summarizes the settings of a place's store other than its address. When the
 // key changes, the caller must create the store again.
-func ConfigKey(p vote.Place, opts Options) string {
+func SettingsFingerprint(p vote.Place, opts Options) string {
 	if p.BMCNode() == "" {
 		return ""
 	}

@@ -17,8 +17,8 @@ func TestParse(t *testing.T) {
 		"s3:https://store/bucket":      "s3:https://store/bucket",
 		"disk:/dev/disk/by-id/wwn-0x5": "disk:/dev/disk/by-id/wwn-0x5",
 	} {
-		got, err := Parse(text)
-		if again, _ := Parse(got); err != nil || got != want || again != got {
+		got, err := CanonicalAddress(text)
+		if again, _ := CanonicalAddress(got); err != nil || got != want || again != got {
 			t.Errorf("%q: %q, then %q, %v", text, got, again, err)
 		}
 	}
@@ -29,7 +29,7 @@ func TestParse(t *testing.T) {
 		"bmc:node1":     "write only bmc",
 		"picket:host":   "witness",
 	} {
-		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), wantErr) {
+		if _, err := CanonicalAddress(text); err == nil || !strings.Contains(err.Error(), wantErr) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

@@ -145,7 +145,7 @@ func (s *Server) serveConn(c net.Conn) {
 			rejection := s.rcptReply
 			s.mu.Unlock()
 			if s.Strict && rejection == "" {
-				rejection = rejectUnqualified(msg)
+				rejection = unqualifiedNameReply(msg)
 			}
 			if msg.To = parseAddress(rest); rejection != "" {
 				reply(rejection)
@@ -192,9 +192,9 @@ func (s *Server) receiveData(in *bufio.Reader, msg *Message) bool {
 	return !s.dropAck
 }
 
-// rejectUnqualified returns the error reply for a client whose greeting or sender lacks a fully qualified
+// unqualifiedNameReply returns the error reply for a client whose greeting or sender lacks a fully qualified
 // domain name, or "" if both have one.
-func rejectUnqualified(msg Message) string {
+func unqualifiedNameReply(msg Message) string {
 	isQualified := func(name string) bool {
 		if inner, ok := strings.CutPrefix(name, "["); ok {
 			inner, isIPv6 := strings.CutPrefix(strings.TrimSuffix(inner, "]"), "IPv6:")

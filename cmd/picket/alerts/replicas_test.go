@@ -45,16 +45,16 @@ func TestReplicaAlerts(t *testing.T) {
 		}
 	}
 	advance(time.Hour)
-	scene.CatchUp().FallBehind()
+	scene.AddNode2ToInSyncSet().RemoveNode2FromInSyncSet()
 	advance(20 * time.Second)
-	scene.CatchUp()
+	scene.AddNode2ToInSyncSet()
 	advance(time.Minute)
-	scene.FallBehind()
+	scene.RemoveNode2FromInSyncSet()
 	advance(time.Minute, "node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is \"its link is cut\"")
 	composer = compose.Composer{}
 	advance(time.Minute)
 	scene.ReportReplica(statustest.DataResource, state.Copy{Node: "node2", Is: state.CopyFailed, Why: "it does not start"})
 	advance(time.Minute)
-	scene.CatchUp()
+	scene.AddNode2ToInSyncSet()
 	advance(time.Minute, "all replicas of db are in sync again")
 }

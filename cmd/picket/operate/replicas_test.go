@@ -49,7 +49,7 @@ func withNodes(scene *statustest.Scene, nodes ...ids.Node) state.Config {
 // TestAcceptLoss checks that data loss is refused while a node with every write is online, and that such a node
 // cannot be removed.
 func TestAcceptLoss(t *testing.T) {
-	scene := statustest.NewReplicatedScene(t).CatchUp().FallBehind()
+	scene := statustest.NewReplicatedScene(t).AddNode2ToInSyncSet().RemoveNode2FromInSyncSet()
 	accept := control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: scene.State.Replica(statustest.DataResource).OutOfSyncRecord("node2").Since}
 	refused := func(op control.Operation, want string) {
 		t.Helper()
@@ -77,7 +77,7 @@ func TestAcceptLoss(t *testing.T) {
 // TestAcceptLossWithBrokenReplica checks that an online node with a broken replica does not prevent accepting
 // data loss.
 func TestAcceptLossWithBrokenReplica(t *testing.T) {
-	scene := statustest.NewReplicatedScene(t).CatchUp().FallBehind().Release("db")
+	scene := statustest.NewReplicatedScene(t).AddNode2ToInSyncSet().RemoveNode2FromInSyncSet().Release("db")
 	scene.ReportReplica(statustest.DataResource, state.Copy{Node: "node1", Is: state.CopyLost, Why: "its disk is gone"})
 	loss := scene.State.Replica(statustest.DataResource).OutOfSyncRecord("node2").Since
 	if got := refusalText(t, scene, control.Operation{Kind: "group-accept-loss", Group: "db", Node: "node2", Loss: loss}); got != "" {
@@ -123,7 +123,7 @@ func TestLastReplicaConsequences(t *testing.T) {
 }
 
 func TestDescribeReplicaChanges(t *testing.T) {
-	scene := statustest.NewReplicatedScene(t).CatchUp().FallBehind()
+	scene := statustest.NewReplicatedScene(t).AddNode2ToInSyncSet().RemoveNode2FromInSyncSet()
 	check := func(s *state.State, c state.Config, want ...string) {
 		t.Helper()
 		if d := cmp.Diff(want, slices.Concat(describeReplicaChanges(s, &c), droppedReplicaWarnings(s, &c))); d != "" {
@@ -149,7 +149,7 @@ func TestForecastWithNewReplicas(t *testing.T) {
 	plain := statustest.ReplicatedGroup("db", "script:/plain", "")
 	for name, scene := range map[string]*statustest.Scene{
 		"by hand":   statustest.NewScene(t),
-		"by picket": statustest.NewScene(t, plain).Start("db", "node2"),
+		"by picket": statustest.NewScene(t, plain).GrantAndStart("db", "node2"),
 	} {
 		set := state.ConfigSet{Base: scene.State.Revision, Config: scene.State.Config, Running: map[ids.Group]ids.Node{"db": "node2"}}
 		set.Config.Groups = []state.GroupConfig{statustest.ReplicatedGroup("db", statustest.DataResource, state.Promoted)}
@@ -168,16 +168,16 @@ func TestForecastWithNewReplicas(t *testing.T) {
 func TestMoveAwaitsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		op := control.Operation{Kind: "group-move", Group: "db", To: "node2"}
-		if got := refusalText(t, statustest.NewReplicatedScene(t).CatchUp().FallBehind(), op); !strings.Contains(got, "may lack acknowledged writes") ||
+		if got := refusalText(t, statustest.NewReplicatedScene(t).AddNode2ToInSyncSet().RemoveNode2FromInSyncSet(), op); !strings.Contains(got, "may lack acknowledged writes") ||
 			!strings.Contains(got, "-> repeat the command when the replica on node2 has caught up") {
 			t.Errorf("%q", got)
 		}
-		behind := statustest.NewReplicatedScene(t).CatchUp().FallBehind()
+		behind := statustest.NewReplicatedScene(t).AddNode2ToInSyncSet().RemoveNode2FromInSyncSet()
 		c := &clustertest.Cluster{Name: "node3", Led: "node3"}
 		c.SetState(behind.State)
 		r, _ := newTestOperations(c)
 		r.View = func(context.Context) (core.View, error) { return behind.View, nil }
-		inSync := statustest.NewReplicatedScene(t).CatchUp().State
+		inSync := statustest.NewReplicatedScene(t).AddNode2ToInSyncSet().State
 		time.AfterFunc(time.Second, func() { c.SetState(inSync) })
 		if a, err := r.Operate(t.Context(), op); err != nil || a.Index == 0 {
 			t.Errorf("%+v, %v", a, err)
@@ -196,7 +196,7 @@ func TestResumeManagement(t *testing.T) {
 		{state.NodeMaintenance{Node: "node2"}, control.Operation{Kind: "node-online", Node: "node2"}},
 	} {
 		t.Run(test.resume.Kind, func(t *testing.T) {
-			scene := statustest.NewReplicatedScene(t).CatchUp()
+			scene := statustest.NewReplicatedScene(t).AddNode2ToInSyncSet()
 			primary := state.Primary{Group: "db", Resource: statustest.DataResource, Node: "node2"}
 			if got := refusalText(t, scene.Apply(test.pause), test.resume); got != "" || scene.State.IsPrimaryUnmanaged(primary) {
 				t.Fatalf("resuming management without a second primary was refused or had no effect: %s", got)

@@ -109,7 +109,7 @@ to see the progress, run: picket why db
 survives the loss of node2 or node3, but not of node1 (db could not fail over: no node is eligible to run the group: node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its replica has not been in sync since the node joined the group")
 node1 ready: has every acknowledged write
 node2 busy: has not completed its initial synchronization; it is being copied; 40% copied`)
-	assertText(t, sceneText(r, scene.CatchUp(), ReplicaProgressByNode{"node1": {statustest.DataResource: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
+	assertText(t, sceneText(r, scene.AddNode2ToInSyncSet(), ReplicaProgressByNode{"node1": {statustest.DataResource: {Lag: map[ids.Node]int64{"node2": 0}}}}), `
 none: the cluster is healthy
 survives the loss of any one node
 node1 ready: has every acknowledged write
@@ -117,7 +117,7 @@ node2 ready: has every acknowledged write`)
 	assertText(t, forecastText(scene, "node2")+forecastText(scene, "node1"), `
 node1 continues without the replica on node2: the in-sync replicas of script:/data are on node1
 node2 starts group db: script:/data`)
-	assertText(t, sceneText(r, scene.FallBehind(), ReplicaProgressByNode{"node1": {statustest.DataResource: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
+	assertText(t, sceneText(r, scene.RemoveNode2FromInSyncSet(), ReplicaProgressByNode{"node1": {statustest.DataResource: {Lag: map[ids.Node]int64{"node2": 20 << 20}}}}), `
 soon: no node can take over if node1 fails; db is at risk
 node2 cannot take over db, because its replica of script:/data is not in sync: the recorded cause is "its link is cut"
 the replica catches up automatically while db runs; to see its progress and any obstacles, run: picket why db
@@ -165,7 +165,7 @@ survives the loss of any one node
 node1 busy: 503
 node2 busy: 503`)
 	scene.Facts.Unserved = nil
-	assertText(t, sceneText(r, scene.ReportReplica(check, state.Copy{Node: "node1", Is: state.CopyReady}).Start("pg", "node1"), nil), `
+	assertText(t, sceneText(r, scene.ReportReplica(check, state.Copy{Node: "node1", Is: state.CopyReady}).GrantAndStart("pg", "node1"), nil), `
 none: the cluster is healthy
 survives the loss of any one node
 node1 ready:
@@ -180,7 +180,7 @@ func TestCloneOnlyGroupStatus(t *testing.T) {
 	const proxy = "script:/proxy"
 	r, scene := newSceneStatus(), statustest.NewScene(t, statustest.ReplicatedGroup("proxy", proxy, state.Cloned))
 	scene.ReportReplica(proxy, state.Copy{Node: "node1", Is: state.CopyReady}).ReportReplica(proxy, state.Copy{Node: "node2", Is: state.CopyReady})
-	assertText(t, sceneText(r, scene.Start("proxy", "node1"), nil), `
+	assertText(t, sceneText(r, scene.GrantAndStart("proxy", "node1"), nil), `
 none: the cluster is healthy
 survives the loss of any one node
 node1 ready:

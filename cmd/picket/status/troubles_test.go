@@ -69,17 +69,17 @@ func TestNewLeaderReportsDownGroup(t *testing.T) {
 		"the start failed on every node": func(s *statustest.Scene) { failStart(s, "node1"); failStart(s, "node2") },
 		"the start failed on one node":   func(s *statustest.Scene) { failStart(s, "node1") },
 		"the stop failed": func(s *statustest.Scene) {
-			g := s.Start("web", "node1").State.Group("web")
+			g := s.GrantAndStart("web", "node1").State.Group("web")
 			s.Apply(state.StopFailed{Group: "web", Inc: g.Owner, Epoch: g.Epoch, Why: "busy"})
 		},
 		"the owner is being fenced": func(s *statustest.Scene) {
-			g := s.Start("web", "node1").State.Group("web")
+			g := s.GrantAndStart("web", "node1").State.Group("web")
 			s.Apply(state.FenceIntent{Target: g.Owner, Reason: reason.New(reason.LostSilent, "node", "node1")})
 		},
-		"the owner is unreachable":  func(s *statustest.Scene) { s.Start("web", "node1").MarkUnreachable("node1") },
-		"the old owner released it": func(s *statustest.Scene) { s.Start("web", "node1").Release("web") },
+		"the owner is unreachable":  func(s *statustest.Scene) { s.GrantAndStart("web", "node1").MarkUnreachable("node1") },
+		"the old owner released it": func(s *statustest.Scene) { s.GrantAndStart("web", "node1").Release("web") },
 		"both nodes are on standby": func(s *statustest.Scene) {
-			s.Start("web", "node1").Release("web")
+			s.GrantAndStart("web", "node1").Release("web")
 			s.Apply(state.NodeMode{Node: "node1", Standby: true, Operator: "root"}, state.NodeMode{Node: "node2", Standby: true, Operator: "root"})
 		},
 	} {

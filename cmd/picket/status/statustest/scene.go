@@ -45,7 +45,7 @@ func NewScene(t testing.TB, groups ...state.GroupConfig) *Scene {
 func NewReplicatedScene(t testing.TB) *Scene {
 	s := NewScene(t, ReplicatedGroup("db", DataResource, state.Promoted))
 	s.ReportReplica(DataResource, state.Copy{Node: "node1", Is: state.CopyReady, Origin: "a", Primary: true})
-	return s.ReportReplica(DataResource, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "it is being copied"}).Start("db", "node1")
+	return s.ReportReplica(DataResource, state.Copy{Node: "node2", Is: state.CopyBusy, Why: "it is being copied"}).GrantAndStart("db", "node1")
 }
 
 // Apply applies the commands, all with the same fixed timestamp, and then runs the planner. It fails the test
@@ -71,8 +71,8 @@ func (s *Scene) ReportReplica(r ids.Resource, c state.Copy) *Scene {
 	return s.Apply(state.ReplicaReport{Resource: r, Copy: c})
 }
 
-// Start grants group g to node n and records that the group has started.
-func (s *Scene) Start(g ids.Group, n ids.Node) *Scene {
+// GrantAndStart grants group g to node n and records that the group has started.
+func (s *Scene) GrantAndStart(g ids.Group, n ids.Node) *Scene {
 	s.t.Helper()
 	up := s.State.Node(n).Up
 	s.Apply(state.Grant{Group: g, To: up, Revision: s.State.Revision, Why: plan.RootCauseGroup(s.Plan, g).Nodes[0].Reason})
@@ -86,16 +86,16 @@ func (s *Scene) Release(name ids.Group) *Scene {
 	return s.Apply(state.Released{Group: name, Inc: g.Owner, Epoch: g.Epoch})
 }
 
-// CatchUp adds node2 to the in-sync set of DataResource.
-func (s *Scene) CatchUp() *Scene {
+// AddNode2ToInSyncSet adds node2 to the in-sync set of DataResource.
+func (s *Scene) AddNode2ToInSyncSet() *Scene {
 	s.t.Helper()
 	g := s.State.Group("db")
 	s.ReportReplica(DataResource, state.Copy{Node: "node2", Is: state.CopyReady})
 	return s.Apply(state.ReplicaSet{Resource: DataResource, Inc: g.Owner, Epoch: g.Epoch, Node: "node2", Complete: true, Version: s.State.Replica(DataResource).Version})
 }
 
-// FallBehind removes node2 from the in-sync set of DataResource.
-func (s *Scene) FallBehind() *Scene {
+// RemoveNode2FromInSyncSet removes node2 from the in-sync set of DataResource.
+func (s *Scene) RemoveNode2FromInSyncSet() *Scene {
 	s.t.Helper()
 	g := s.State.Group("db")
 	return s.Apply(state.ReplicaSet{Resource: DataResource, Inc: g.Owner, Epoch: g.Epoch, Node: "node2", Why: "its link is cut", Bytes: 16 << 20})

@@ -29,7 +29,7 @@ func (l *Log) ExtractConfigText(file, name string, data []byte) (Text, bool) {
 	var bad *plaintext.Error
 	var found captured.Text
 	if !errors.As(err, &bad) || s != "" {
-		found, bad = captured.Read(s, name)
+		found, bad = captured.ExtractConfig(s, name)
 	}
 	delete(l.sourceLines, file)
 	if bad != nil {

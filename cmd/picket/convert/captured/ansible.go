@@ -28,8 +28,8 @@ var (
 	failedResult = regexp.MustCompile(`^(fatal|failed): \[|^\S+ \| (FAILED|UNREACHABLE)`)
 )
 
-// stripAnsible reduces an Ansible log to the output of its task.
-func (r *reader) stripAnsible() bool {
+// extractAnsibleOutput reduces an Ansible log to the output of its task.
+func (r *reader) extractAnsibleOutput() bool {
 	for i, l := range r.Lines {
 		r.Lines[i].Text = l.Text[len(logPrefix.FindString(l.Text)):]
 	}
@@ -61,7 +61,7 @@ func (r *reader) resultOutputs(lines []Line) [][]Line {
 	m := adHocHeader.FindStringSubmatch(lines[0].Text)
 	switch {
 	case failedResult.MatchString(lines[0].Text) || m != nil && m[1] != "0":
-		r.ignore(lines...)
+		r.recordIgnoredLines(lines...)
 		return nil
 	case m != nil && m[2] != "":
 		out, _, _ := strings.Cut(m[2], " (stderr) ")

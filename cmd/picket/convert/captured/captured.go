@@ -1,7 +1,7 @@
 // Package captured extracts a configuration file from text that was captured from a terminal, an email, a
 // Markdown page or an Ansible log.
 //
-// Each of these adds a layer around the original lines, such as prompts, quoting or line numbers. [Read]
+// Each of these adds a layer around the original lines, such as prompts, quoting or line numbers. [ExtractConfig]
 // removes layers until none is left. It accepts input that has only one interpretation and rejects ambiguous
 // input. The package performs no I/O.
 package captured
@@ -49,10 +49,10 @@ type reader struct {
 	err        *plaintext.Error
 }
 
-// Read removes all layers from text and returns the configuration. If the text shows several files, name (such
+// ExtractConfig removes all layers from text and returns the configuration. If the text shows several files, name (such
 // as "ha.cf") selects one of them; "" does not select by name. Text that has no layers is returned line by
 // line.
-func Read(text, name string) (Text, *plaintext.Error) {
+func ExtractConfig(text, name string) (Text, *plaintext.Error) {
 	r := &reader{wantedFile: name}
 	for i, s := range strings.Split(text, "\n") {
 		r.Lines = append(r.Lines, Line{i + 1, normalizeSpaces(s)})
@@ -65,8 +65,8 @@ func Read(text, name string) (Text, *plaintext.Error) {
 	// The layers are listed from the outermost to the innermost. After removing one, start again with the
 	// outermost.
 	layers := []func() bool{
-		r.stripMailHeaders, r.stripQuotedPrintable, r.stripQuoting, r.stripTerminalCodes, r.stripStyleTags,
-		r.stripCodeFences, r.stripAnsible, r.stripSession, r.stripPrefixes,
+		r.stripMailHeaders, r.decodeUndeclaredQuotedPrintable, r.stripMailQuoting, r.stripTerminalCodes, r.stripStyleTags,
+		r.extractCodeBlock, r.extractAnsibleOutput, r.extractFromShellSession, r.stripPrefixes,
 	}
 	for range maxLayers {
 		if !slices.ContainsFunc(layers, func(strip func() bool) bool { return strip() || r.err != nil }) {
@@ -76,7 +76,7 @@ func Read(text, name string) (Text, *plaintext.Error) {
 			return Text{}, r.err
 		}
 	}
-	r.unfold()
+	r.rejoinFoldedLines()
 	slices.Sort(r.Around)
 	return r.Text, nil
 }
@@ -90,8 +90,8 @@ func (r *reader) fail(l Line, fix, format string, args ...any) bool {
 	return false
 }
 
-// ignore records that the lines are not part of the configuration.
-func (r *reader) ignore(lines ...Line) {
+// recordIgnoredLines records that the lines are not part of the configuration.
+func (r *reader) recordIgnoredLines(lines ...Line) {
 	for _, l := range lines {
 		if !l.isBlank() {
 			r.Around = append(r.Around, l.Number)
@@ -150,7 +150,7 @@ func (r *reader) selectConfig(parts [][]Line, what, fix string) ([]Line, bool) {
 		parts = slices.DeleteFunc(parts, func(p []Line) bool {
 			other := indexMatch(p, configStatement) < 0
 			if other {
-				r.ignore(p...)
+				r.recordIgnoredLines(p...)
 			}
 			return other
 		})

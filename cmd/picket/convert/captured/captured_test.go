@@ -110,7 +110,7 @@ func TestReadStripsLayers(t *testing.T) {
 	for a, show := range terminalCaptures {
 		for b, send := range transports {
 			text := show(plain)
-			got, err := Read(send(strings.TrimSuffix(text, "\n")+"\n"), "")
+			got, err := ExtractConfig(send(strings.TrimSuffix(text, "\n")+"\n"), "")
 			if d := cmp.Diff(normalizedLines(splitLines(1, plain)), normalizedLines(got.Lines)); err != nil || d != "" || got.Gap != 0 {
 				t.Errorf("%s, %s: %v, gap at %d (-want +got):\n%s", a, b, err, got.Gap, d)
 			}
@@ -128,7 +128,7 @@ func TestReadRecordings(t *testing.T) {
 	want := normalizedLines(splitLines(1, readTestFile(t, "testdata/plain.txt")))
 	for _, f := range files {
 		text := readTestFile(t, f)
-		got, err := Read(text, "")
+		got, err := ExtractConfig(text, "")
 		if d := cmp.Diff(want, normalizedLines(got.Lines)); err != nil || d != "" {
 			t.Errorf("%s: %v (-want +got):\n%s", f, err, d)
 			continue
@@ -153,7 +153,7 @@ func TestReadKeepsPlainConfig(t *testing.T) {
 		"stonith_host * external/ipmi node1 192.168.60.101 administrator the-long-secret lanplus\nauto_failback=off\n",
 		"",
 	} {
-		got, err := Read(text, "ha.cf")
+		got, err := ExtractConfig(text, "ha.cf")
 		var want Text
 		for i, s := range strings.Split(text, "\n") {
 			want.Lines = append(want.Lines, Line{i + 1, s})
@@ -184,7 +184,7 @@ func TestReadLineNumbers(t *testing.T) {
 		"$ crm configure group g \\\n> a":                 {Lines: []Line{{1, `crm configure group g \`}, {2, "a"}}},
 		"$ crm configure group g a\n$ crm status\nOnline": {Lines: []Line{{1, "crm configure group g a"}}},
 	} {
-		got, err := Read(text, "ha.cf")
+		got, err := ExtractConfig(text, "ha.cf")
 		if d := cmp.Diff(want, got); err != nil || d != "" {
 			t.Errorf("%q: %v (-want +got):\n%s", text, err, d)
 		}
@@ -210,7 +210,7 @@ func TestReadRejectsAmbiguousInput(t *testing.T) {
 		"ok: [a] =>\n  stdout: \"node a":                                       "line 2: the YAML that begins",
 		"From: a\nContent-Type: multipart/mixed; boundary=x\n\n--x\nnode":      "line 1: this is a multipart",
 	} {
-		if _, err := Read(text, "ha.cf"); err == nil || !strings.HasPrefix(err.Error(), want) || err.Fix == "" {
+		if _, err := ExtractConfig(text, "ha.cf"); err == nil || !strings.HasPrefix(err.Error(), want) || err.Fix == "" {
 			t.Errorf("%q: %v, not %s", text, err, want)
 		}
 	}
@@ -228,7 +228,7 @@ func FuzzRead(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		got, err := Read(text, "ha.cf")
+		got, err := ExtractConfig(text, "ha.cf")
 		if err != nil {
 			got.Lines = []Line{{Number: err.Line}}
 		}

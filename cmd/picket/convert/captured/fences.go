@@ -50,8 +50,8 @@ func (r *reader) stripStyleTags() bool {
 	return true
 }
 
-// stripCodeFences keeps only the code block that contains the configuration.
-func (r *reader) stripCodeFences() bool {
+// extractCodeBlock keeps only the code block that contains the configuration.
+func (r *reader) extractCodeBlock() bool {
 	if r.Lines = splitInlineFences(r.Lines); !r.anyLineMatches(codeFence) {
 		return false
 	}
@@ -77,7 +77,7 @@ func (r *reader) stripCodeFences() bool {
 			return r.fail(p[at], "move the line into the block if it is part of the configuration, or else remove it",
 				"this line looks like configuration, but it is outside the code block")
 		default:
-			r.ignore(p...)
+			r.recordIgnoredLines(p...)
 		}
 	}
 	lines, ok := r.selectConfig(append(blocks, session), "code block",

@@ -41,7 +41,7 @@ func (r *reader) stripMailHeaders() bool {
 		r.joinFlowed(strings.Contains(head, "delsp=yes"))
 	}
 	if i := indexMatch(r.Lines, signatureSeparator); i >= 0 && indexMatch(r.Lines[i:], configStatement) < 0 {
-		r.ignore(r.Lines[i:]...)
+		r.recordIgnoredLines(r.Lines[i:]...)
 		r.Lines = r.Lines[:i]
 	}
 	return true
@@ -55,8 +55,8 @@ var (
 	qpViolation = regexp.MustCompile(`=([^0-9A-F]|.[^0-9A-F]|.$)`)
 )
 
-// stripQuotedPrintable decodes quoted-printable text (RFC 2045) that no header declares.
-func (r *reader) stripQuotedPrintable() bool {
+// decodeUndeclaredQuotedPrintable decodes quoted-printable text (RFC 2045) that no header declares.
+func (r *reader) decodeUndeclaredQuotedPrintable() bool {
 	if !r.anyLineMatches(qpEvidence) || r.anyLineMatches(qpViolation) {
 		return false
 	}
@@ -141,9 +141,9 @@ func mayBeFolded(before, rest string) bool {
 	return len(w) > 0 && strings.TrimSpace(before) != "" && len(before)+1+len(w[0]) > minFoldWidth
 }
 
-// stripQuoting keeps the lines at the quoting depth that contains the configuration, and removes their quote
+// stripMailQuoting keeps the lines at the quoting depth that contains the configuration, and removes their quote
 // marks.
-func (r *reader) stripQuoting() bool {
+func (r *reader) stripMailQuoting() bool {
 	if !r.anyLineMatches(quotePrefix) {
 		return false
 	}
@@ -189,7 +189,7 @@ func (r *reader) stripQuoting() bool {
 				"this line has a different quoting level from the rest of the configuration, so it could be either "+
 					"part of it or a reply")
 		default:
-			r.ignore(l)
+			r.recordIgnoredLines(l)
 		}
 	}
 	r.Lines, r.fromMail = out, true
@@ -205,9 +205,9 @@ var (
 	mailContinuation = regexp.MustCompile(`^(\w+::[\w/]|\(\S+\)$)`)
 )
 
-// unfold rejoins lines that a mail program or a list archive has folded, provided that the continuation cannot
+// rejoinFoldedLines rejoins lines that a mail program or a list archive has folded, provided that the continuation cannot
 // be a line of its own.
-func (r *reader) unfold() {
+func (r *reader) rejoinFoldedLines() {
 	var out []Line
 	for i := 0; i < len(r.Lines); i++ {
 		l := r.Lines[i]

@@ -103,7 +103,7 @@ func (r *reader) selectSource(names []string, bySource map[string][]Line) bool {
 		if wanted(n) || !named {
 			parts = append(parts, bySource[n])
 		} else {
-			r.ignore(bySource[n]...)
+			r.recordIgnoredLines(bySource[n]...)
 		}
 	}
 	lines, ok := r.selectConfig(parts, "file or host", "put the lines of each one in a separate file")

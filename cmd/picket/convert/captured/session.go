@@ -32,8 +32,8 @@ type command struct {
 	output []Line
 }
 
-// stripSession reduces a shell session to the configuration that its commands printed.
-func (r *reader) stripSession() bool {
+// extractFromShellSession reduces a shell session to the configuration that its commands printed.
+func (r *reader) extractFromShellSession() bool {
 	if !r.anyLineMatches(prompt) && !r.anyLineMatches(loginNoise) {
 		return false
 	}
@@ -51,7 +51,7 @@ func (r *reader) stripSession() bool {
 	} else if out, ok = r.selectConfig(parts, r.wantedFile, "put each one in a separate file, or remove one"); ok {
 		for _, c := range all {
 			if !r.mentionsWantedFile(c.Text) && !unrelatedCommand.MatchString(c.Text) {
-				r.ignore(c.output...)
+				r.recordIgnoredLines(c.output...)
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func (r *reader) stripTerminalCodes() bool {
 		s := strings.TrimSuffix(visibleEscape.ReplaceAllString(l.Text, "\x1b$1"), "^M")
 		if strings.ContainsAny(s, "\x1b\b\a\x0e\x0f") || session && strings.Contains(s, "\r") {
 			var ok bool
-			if s, ok = renderLine(s); !ok {
+			if s, ok = emulateTerminalLine(s); !ok {
 				return r.fail(l, redirectRemedy,
 					"this line contains screen output from an editor or a pager, which may have shown only part of the text")
 			}
@@ -53,9 +53,9 @@ func (r *reader) stripTerminalCodes() bool {
 	return changed
 }
 
-// renderLine applies the control characters and escape sequences in s as a terminal would. It returns false if
+// emulateTerminalLine applies the control characters and escape sequences in s as a terminal would. It returns false if
 // the cursor leaves the line.
-func renderLine(s string) (string, bool) {
+func emulateTerminalLine(s string) (string, bool) {
 	var row []rune
 	cursor, next := 0, 0
 	for i, c := range s {

@@ -125,7 +125,7 @@ picket-witness.service.`,
 		a := reply.Address
 		a.Host, a.Port = cmp.Or(at.Host, a.Host), cmp.Or(at.Port, a.Port)
 		r.notef("Run the following command on one node of the cluster. Both nodes must be able to reach TCP\nport %d of %s. If they reach this machine at a different address, use that address instead.\n", a.Port, a.Host)
-		line := a.FullString()
+		line := a.StringWithSecret()
 		if strings.Contains(line, "[") { // A shell would treat the brackets of an IPv6 address as a pattern.
 			line = "'" + line + "'"
 		}

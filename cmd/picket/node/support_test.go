@@ -395,8 +395,8 @@ func (a *canarySet) plantWitnessSecret(tc *testCluster) {
 	at := witness.Address{Host: "127.0.0.1", Port: 9, Name: "prod"}
 	rand.Read(at.Server[:])
 	rand.Read(at.Token[:])
-	a.add("the enrolment code of the witness", strings.TrimPrefix(at.FullString(), at.String()+"/"), exposedToNobody)
-	set := state.WitnessSet{Address: at.FullString(), Operator: "root"}
+	a.add("the enrolment code of the witness", strings.TrimPrefix(at.StringWithSecret(), at.String()+"/"), exposedToNobody)
+	set := state.WitnessSet{Address: at.StringWithSecret(), Operator: "root"}
 	if _, err := tc.waitForLeader().runningNode().cluster.Propose(timeoutContext(a.t, waitTimeout), set); err != nil {
 		a.t.Fatal(err)
 	}

@@ -68,7 +68,7 @@ func parseAddress(address string, opts Options) (text string, s vote.Store, err 
 		return vote.BMC, nil, nil
 	case "picket":
 		a, err := witness.Parse(address)
-		return a.FullString(), witness.New(a, opts.Witness), err
+		return a.StringWithSecret(), witness.New(a, opts.Witness), err
 	case "nfs", "nfs4", "smb", "cifs":
 		a, err := share.Parse(address)
 		return a.String(), share.New(a, opts.Witness.Cluster), err

@@ -80,7 +80,7 @@ func parse(text string) (a Address, err error) {
 		return a, errors.New("the code at the end is truncated or mistyped")
 	}
 	a.Name, a.Server, a.Token = parts[1], Fingerprint(code), Token(code[len(a.Server):])
-	if !bytes.Equal(code, a.code()) {
+	if !bytes.Equal(code, a.secretCode()) {
 		return a, errors.New("the name or the code at the end is mistyped")
 	}
 	return a, ids.CheckName("name", a.Name)
@@ -107,9 +107,9 @@ func ParseHost(text string, port uint16) (string, uint16, error) {
 	return host, port, nil
 }
 
-// code returns the CODE part of the address before encoding: the server's fingerprint, the token and a
+// secretCode returns the CODE part of the address before encoding: the server's fingerprint, the token and a
 // checksum.
-func (a Address) code() []byte {
+func (a Address) secretCode() []byte {
 	sum := sha256.Sum256(slices.Concat(a.Server[:], a.Token[:], []byte(a.Name)))
 	return slices.Concat(a.Server[:], a.Token[:], sum[:checksumLen])
 }
@@ -121,5 +121,7 @@ func (a Address) String() string {
 	return "picket:" + strings.TrimSuffix(a.hostPort(), ":"+strconv.Itoa(DefaultPort)) + "/" + a.Name
 }
 
-// FullString returns the address including its secret code, in the form that Parse accepts.
-func (a Address) FullString() string { return a.String() + "/" + codeEncoding.EncodeToString(a.code()) }
+// StringWithSecret returns the address including its secret code, in the form that Parse accepts.
+func (a Address) StringWithSecret() string {
+	return a.String() + "/" + codeEncoding.EncodeToString(a.secretCode())
+}

@@ -9,7 +9,7 @@ import (
 var sampleAddress = Address{Host: "192.0.2.9", Port: DefaultPort, Name: "shop", Server: Fingerprint{1, 2, 3}, Token: Token{4, 5, 6}}
 
 func TestParse(t *testing.T) {
-	whole := sampleAddress.FullString()
+	whole := sampleAddress.StringWithSecret()
 	code := whole[strings.LastIndex(whole, "/")+1:]
 	for _, text := range []string{whole, "\ufeff'" + whole + "' \r\n", strings.ToUpper(whole), whole[:50] + "\n  " + whole[50:],
 		"picket://192.0.2.9:6943/shop/" + code + "/"} {
@@ -42,13 +42,13 @@ func TestParse(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(sampleAddress.FullString())
+	f.Add(sampleAddress.StringWithSecret())
 	f.Fuzz(func(t *testing.T, text string) {
 		a, err := Parse(text)
 		if err != nil {
 			return
 		}
-		if again, err := Parse(a.FullString()); err != nil || again != a {
+		if again, err := Parse(a.StringWithSecret()); err != nil || again != a {
 			t.Errorf("%+v is read back as %+v, %v", a, again, err)
 		}
 	})

@@ -1,9 +1,9 @@
 package witness
 
-// Whole is the former name of [Address.FullString].
+// Whole is the former name of [Address.StringWithSecret].
 //
-// Deprecated: Use [Address.FullString] instead.
-func (a Address) Whole() string { return a.FullString() }
+// Deprecated: Use [Address.StringWithSecret] instead.
+func (a Address) Whole() string { return a.StringWithSecret() }
 
 // Answer is the former name of [Response].
 //

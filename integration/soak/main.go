@@ -117,7 +117,7 @@ func (p *runner) runRounds(ctx context.Context, scenarios []cluster.Scenario) er
 			}
 			p.results.add(o)
 			if len(o.Failures) > 0 {
-				p.handleFailure(ctx, o)
+				p.reportFailureAndStopCluster(ctx, o)
 			}
 		}
 		p.clusterRounds++
@@ -202,9 +202,9 @@ func (p *runner) runScenario(ctx context.Context, s cluster.Scenario, round int)
 	return o
 }
 
-// handleFailure reports a failed scenario and shuts down its cluster, because later results on that cluster
+// reportFailureAndStopCluster reports a failed scenario and shuts down its cluster, because later results on that cluster
 // would be meaningless. It saves the evidence of the first failure only.
-func (p *runner) handleFailure(ctx context.Context, o outcome) {
+func (p *runner) reportFailureAndStopCluster(ctx context.Context, o outcome) {
 	fmt.Printf("round %d, %s FAILED: %s\n", o.Round, o.Scenario, strings.Join(o.Failures, "; "))
 	if p.results.evidenceDir != "" {
 		p.bed.Close()

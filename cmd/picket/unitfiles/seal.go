@@ -10,9 +10,9 @@ import (
 	"github.com/picket-ha/picket/packaging"
 )
 
-// seal returns text with a first line that contains its digest, from which any version of picket can tell
+// withDigestHeader returns text with a first line that contains its digest, from which any version of picket can tell
 // whether the file has been edited. The format of that line must never change.
-func seal(text string) string {
+func withDigestHeader(text string) string {
 	return "# Written by picket, which renews or removes this file unless it is edited: " + digest(text) + "\n" + text
 }
 
@@ -34,7 +34,7 @@ var legacyDigests = []string{
 
 // isUnedited reports whether text is a file exactly as some version of picket wrote it.
 func isUnedited(text string) bool {
-	if _, rest, _ := strings.Cut(text, "\n"); seal(rest) == text {
+	if _, rest, _ := strings.Cut(text, "\n"); withDigestHeader(rest) == text {
 		return true
 	}
 	program := execStartPath(text)

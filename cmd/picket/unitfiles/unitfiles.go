@@ -71,7 +71,7 @@ func NewPlan(root, self string) (Plan, error) {
 		if exists && !loaded {
 			loaded, p.Runs, p.Ours = true, program, sameFile(program, self)
 		}
-		if dir != copyDir && p.Packaged == "" && sameFile(program, self) && hasUnits(found, root+dir, packaging.Units(program)) {
+		if dir != copyDir && p.Packaged == "" && sameFile(program, self) && hasIdenticalUnits(found, root+dir, packaging.Units(program)) {
 			p.Packaged = dir
 		}
 	}
@@ -82,9 +82,9 @@ func NewPlan(root, self string) (Plan, error) {
 	units := packaging.Units(self)
 	copies := map[string]string{}
 	if p.Packaged == "" {
-		copies[root+needrestartCopy] = seal(packaging.Needrestart)
+		copies[root+needrestartCopy] = withDigestHeader(packaging.Needrestart)
 		for name, text := range units {
-			copies[filepath.Join(root, copyDir, name)] = seal(text)
+			copies[filepath.Join(root, copyDir, name)] = withDigestHeader(text)
 		}
 	}
 	for path, text := range copies {
@@ -193,10 +193,10 @@ func readFiles(into map[string]string, pattern string) error {
 	return nil
 }
 
-// hasUnits reports whether dir contains all of the given units with exactly the given contents. Comparing the
+// hasIdenticalUnits reports whether dir contains all of the given units with exactly the given contents. Comparing the
 // path of the binary is not enough, because units from an older "make install" start the same path but belong
 // to another version.
-func hasUnits(found map[string]string, dir string, units map[string]string) bool {
+func hasIdenticalUnits(found map[string]string, dir string, units map[string]string) bool {
 	for name, text := range units {
 		if found[filepath.Join(dir, name)] != text {
 			return false

@@ -54,7 +54,7 @@ func (m testMachine) installPackage() {
 // olderCopy returns the sealed copy of picket.service that an older version would have written for this
 // machine's binary.
 func (m testMachine) olderCopy() string {
-	return seal(strings.ReplaceAll(olderUnit, packaging.Program, m.self))
+	return withDigestHeader(strings.ReplaceAll(olderUnit, packaging.Program, m.self))
 }
 
 // expectFile checks that the contents of the file at path, or the target of the link at path, equal want. An
@@ -99,20 +99,20 @@ func TestCopiesAreWrittenUpdatedAndRemoved(t *testing.T) {
 		t.Error("the plan claims the unit on a machine that has no unit file")
 	}
 	for name, text := range packaging.Units(m.self) {
-		m.expectFile(copyDir+"/"+name, seal(text))
+		m.expectFile(copyDir+"/"+name, withDigestHeader(text))
 	}
-	m.expectFile(needrestartCopy, seal(packaging.Needrestart))
+	m.expectFile(needrestartCopy, withDigestHeader(packaging.Needrestart))
 	m.symlink(enableLink, copiedUnit)
 
 	// Copies that another version wrote are updated, or removed if this version has no such unit.
 	m.writeFile(copiedUnit, m.olderCopy())
-	m.writeFile(copyDir+"/picket-gone.socket", seal("[Socket]\n"))
+	m.writeFile(copyDir+"/picket-gone.socket", withDigestHeader("[Socket]\n"))
 	m.writeFile(copyDir+"/picket-exporter.service", "[Service]\n")
 	m.writeFile(copiedUnit+".bak", m.olderCopy())
 	if p := m.applyPlan(); !p.Ours || len(p.Kept) > 0 {
 		t.Errorf("%+v", p)
 	}
-	m.expectFile(copiedUnit, seal(packaging.Units(m.self)[serviceUnit]))
+	m.expectFile(copiedUnit, withDigestHeader(packaging.Units(m.self)[serviceUnit]))
 	m.expectFile(copyDir+"/picket-gone.socket", "")
 	m.expectFile(enableLink, copiedUnit)
 
@@ -135,7 +135,7 @@ func TestUnitOfAnotherVersionIsOverridden(t *testing.T) {
 	if p := m.applyPlan(); p.Packaged != "" || !p.Ours {
 		t.Errorf("%+v", p)
 	}
-	m.expectFile(copiedUnit, seal(packaging.Units(m.self)[serviceUnit]))
+	m.expectFile(copiedUnit, withDigestHeader(packaging.Units(m.self)[serviceUnit]))
 }
 
 func TestAnotherProgramsUnit(t *testing.T) {
@@ -150,9 +150,9 @@ func TestAnotherProgramsUnit(t *testing.T) {
 func TestSymlinkedProgramPathIsKept(t *testing.T) {
 	m := newTestMachine(t)
 	m.symlink("/opt/current", m.self)
-	m.writeFile(copiedUnit, seal(strings.ReplaceAll(olderUnit, packaging.Program, m.root+"/opt/current")))
+	m.writeFile(copiedUnit, withDigestHeader(strings.ReplaceAll(olderUnit, packaging.Program, m.root+"/opt/current")))
 	m.applyPlan()
-	m.expectFile(copiedUnit, seal(packaging.Units(m.root + "/opt/current")[serviceUnit]))
+	m.expectFile(copiedUnit, withDigestHeader(packaging.Units(m.root + "/opt/current")[serviceUnit]))
 }
 
 func TestEditedCopyIsKept(t *testing.T) {

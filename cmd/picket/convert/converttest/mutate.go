@@ -73,16 +73,16 @@ func (mt MutationTest) Run(t *testing.T) {
 		if _, err := mt.Import(source); err != nil {
 			t.Fatalf("sample %s: %v", name, err)
 		}
-		original[name] = mt.output(source)
+		original[name] = mt.importOutput(source)
 	}
 	tried, silent, exempt := 0, 0, make([]int, len(patterns))
 	for i := 0; i < len(mutations); i += step {
 		m := mutations[i]
 		source, before := mt.Samples[m.sample], original[m.sample]
 		if m.from != source[m.file][m.start:m.end] {
-			before = mt.output(m.apply(source, m.from))
+			before = mt.importOutput(m.apply(source, m.from))
 		}
-		if tried++; mt.output(m.apply(source, m.to)) != before {
+		if tried++; mt.importOutput(m.apply(source, m.to)) != before {
 			continue
 		}
 		description := m.describe(source[m.file])
@@ -106,8 +106,8 @@ func (mt MutationTest) Run(t *testing.T) {
 // comments that quote the source in the generated configuration.
 var incidentalOutput = regexp.MustCompile(`(?m)\bline \d+|^ *#.*$`)
 
-// output returns the generated configuration and the report, or the error.
-func (mt MutationTest) output(source Source) string {
+// importOutput returns the generated configuration and the report, or the error.
+func (mt MutationTest) importOutput(source Source) string {
 	r, err := mt.Import(source)
 	if err != nil {
 		return err.Error()

@@ -75,12 +75,12 @@ func (o *Options) describeTarget() string {
 func (d *Device) CheckPassword() error {
 	ctx, cancel := context.WithTimeout(context.Background(), metadataTimeout)
 	defer cancel()
-	_, _, err := d.prepare(ctx)
+	_, _, err := d.resolvePathAndInput(ctx)
 	return err
 }
 
-// prepare checks that the agent can be used on this node, and returns its path and its input.
-func (d *Device) prepare(ctx context.Context) (path string, in agentInput, err error) {
+// resolvePathAndInput checks that the agent can be used on this node, and returns its path and its input.
+func (d *Device) resolvePathAndInput(ctx context.Context) (path string, in agentInput, err error) {
 	if err := d.opts.checkAllowed(); err != nil { // an older version may have accepted these options
 		return "", in, d.unusableError(err)
 	}
@@ -104,7 +104,7 @@ func (d *Device) unusableError(err error) error {
 // login finds the machine and reads its power status. Agents have no sessions, so a status query is the only
 // way to learn whether the login works.
 func (d *Device) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
-	path, in, err := d.prepare(ctx)
+	path, in, err := d.resolvePathAndInput(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -52,8 +52,8 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) device
 		return device.InlineSecret{}
 	}
 	r.checkAgainstMetadata()
-	r.setTimeout()
-	r.warnAboutProof(trusted)
+	r.extendTimeoutForAgent()
+	r.warnIfOffProofIsWeak(trusted)
 	d.Other = state.NewOther(kindName, r.o)
 	d.Other.Trusted, d.Other.Timeout = trusted, r.o.Timeout
 	if len(r.inlineSecrets) == 0 {
@@ -227,9 +227,9 @@ func suggestIPMIEntry(o *Options, node ids.Node) string {
 		clusterfile.Clip(file), clusterfile.Clip(more))
 }
 
-// setTimeout makes the timeout at least as long as the agent's own timeouts, up to maxTimeout. An agent that is
+// extendTimeoutForAgent makes the timeout at least as long as the agent's own timeouts, up to maxTimeout. An agent that is
 // killed earlier may already have sent a command, and cannot report the result.
-func (r *entryReader) setTimeout() {
+func (r *entryReader) extendTimeoutForAgent() {
 	minimum, byDefault := r.o.powerTimeouts()
 	if r.o.Timeout == 0 {
 		r.o.Timeout = byDefault
@@ -246,9 +246,9 @@ func (r *entryReader) setTimeout() {
 	}
 }
 
-// warnAboutProof warns if the agent's "off" status cannot confirm fencing, does so only after a delay, or
+// warnIfOffProofIsWeak warns if the agent's "off" status cannot confirm fencing, does so only after a delay, or
 // relies on a trusted identity.
-func (r *entryReader) warnAboutProof(trusted bool) {
+func (r *entryReader) warnIfOffProofIsWeak(trusted bool) {
 	if better := known.Better[r.o.Agent]; better != "" {
 		r.e.Warn(r.agentField.Pos(), "use "+better+" instead (see docs/reference/fence-devices.md)",
 			"%s cannot distinguish a machine that is suspended or running on another host from one that is off, "+
@@ -328,7 +328,7 @@ func (r *entryReader) checkParam(m *metadata, name string, f clusterfile.Field) 
 		return
 	}
 	if v := r.o.get(name); v != "" {
-		if expected := param.checkValue(v); expected != "" {
+		if expected := param.validValuesIfInvalid(v); expected != "" {
 			r.e.Fail(f.Pos(), "write "+expected, "the parameter '%s' of %s has the invalid value '%s'", f.Name, r.o.Agent, clusterfile.Clip(v))
 		}
 	}

@@ -46,10 +46,10 @@ func historyOf(key string) history {
 	return histories.of[key]
 }
 
-// timeSinceReportedOff returns the time since the machine was first reported as off while boot was being
+// startOrReadOffTimer returns the time since the machine was first reported as off while boot was being
 // fenced. The first call for a boot starts the clock. Earlier readings do not count, because they reveal
 // nothing about when this boot ended.
-func timeSinceReportedOff(key string, boot ids.Boot) time.Duration {
+func startOrReadOffTimer(key string, boot ids.Boot) time.Duration {
 	var since time.Time
 	updateHistory(key, func(p *history) {
 		if p.offSince.IsZero() || p.offBoot != boot {

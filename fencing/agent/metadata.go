@@ -121,9 +121,9 @@ func (m *metadata) configurableNames() (out []string) {
 	return out
 }
 
-// checkValue returns "" if v is a valid value for the parameter, and otherwise a description of the valid
+// validValuesIfInvalid returns "" if v is a valid value for the parameter, and otherwise a description of the valid
 // values.
-func (p *parameter) checkValue(v string) string {
+func (p *parameter) validValuesIfInvalid(v string) string {
 	switch {
 	case v == p.defaultValue && v != "":
 	case p.kind == "integer" || p.kind == "second":

@@ -170,17 +170,17 @@ func (s *session) On(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if s.offRequested && !on {
-		if delay := s.d.offSemantics.StillOnFor; delay > 0 && !call.Pause(ctx, delay-timeSinceReportedOff(s.historyKey(), s.d.callParams.Boot)) {
+		if delay := s.d.offSemantics.StillOnFor; delay > 0 && !call.Pause(ctx, delay-startOrReadOffTimer(s.historyKey(), s.d.callParams.Boot)) {
 			return false, s.d.server.Errorf(call.FaultTimeout, ctx.Err(), "reports %s as off, but the machine may still be running", s.d.opts.Node)
 		}
-		err = s.checkOff(ctx)
+		err = s.checkOffIsProven(ctx)
 	}
 	return on, err
 }
 
-// checkOff returns an error if the machine's "off" status does not prove that it is down. It returns nil if the
+// checkOffIsProven returns an error if the machine's "off" status does not prove that it is down. It returns nil if the
 // only doubt is a stale status from a board or an outlet, because sending the command resolves that doubt.
-func (s *session) checkOff(ctx context.Context) error {
+func (s *session) checkOffIsProven(ctx context.Context) error {
 	if s.d.offSemantics.MayBeStale && !s.d.offSemantics.MemoryKept {
 		return nil
 	}
@@ -195,7 +195,7 @@ func (s *session) checkOff(ctx context.Context) error {
 // it does.
 func (s *session) unprovenOffReason(ctx context.Context) string {
 	off := s.d.offSemantics
-	off.MemoryKept = s.mayKeepMemory(ctx)
+	off.MemoryKept = s.mayBeSuspended(ctx)
 	return whyOffIsUnproven(off, offEvidence{
 		history:      historyOf(s.historyKey()),
 		boot:         s.d.callParams.Boot,
@@ -204,8 +204,8 @@ func (s *session) unprovenOffReason(ctx context.Context) string {
 	})
 }
 
-// mayKeepMemory reports whether a machine that is reported as off may be suspended with its memory saved.
-func (s *session) mayKeepMemory(ctx context.Context) bool {
+// mayBeSuspended reports whether a machine that is reported as off may be suspended with its memory saved.
+func (s *session) mayBeSuspended(ctx context.Context) bool {
 	if s.d.offSemantics.MemoryKept && !s.notSuspended {
 		suspended, ok := s.isSuspended(ctx)
 		s.notSuspended = ok && !suspended
@@ -235,7 +235,7 @@ func (s *session) isSuspended(ctx context.Context) (suspended, ok bool) {
 		}
 	}
 	lister := session{Counter: s.Counter, d: &Device{opts: o}, port: s.port}
-	if lister.path, lister.in, err = lister.d.prepare(ctx); err != nil {
+	if lister.path, lister.in, err = lister.d.resolvePathAndInput(ctx); err != nil {
 		return false, false
 	}
 	got, err := lister.runAction(ctx, "list", query.Param)
@@ -253,7 +253,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 			}
 		}
 		if !s.lastReadOn {
-			if err := s.checkOff(ctx); err != nil {
+			if err := s.checkOffIsProven(ctx); err != nil {
 				return false, err
 			}
 		}
@@ -267,7 +267,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 		return true, s.actionError(ctx, string(op), got, err)
 	case alreadyPattern.MatchString(got.stdout):
 		if op == fencing.OpOff {
-			if err := s.checkOff(ctx); err != nil {
+			if err := s.checkOffIsProven(ctx); err != nil {
 				return false, err
 			}
 			if why := s.unprovenOffReason(ctx); why != "" {

@@ -100,7 +100,7 @@ func (s *scenario) measureOutages(db managedDatabase) {
 // newClusterWithoutPicket starts a three-node lab that does not run picket.
 func newClusterWithoutPicket(t *testing.T) *testCluster {
 	t.Helper()
-	stall.Report(t)
+	stall.LogStallsOnFailure(t)
 	nodes := []string{"node1", "node2", "node3"}
 	lab, err := netlab.Start(t.Context(), netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Nodes: nodes, EchoEvery: echoInterval})
 	if err != nil {

@@ -37,7 +37,7 @@ func newCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 // cluster, which no other test should run alongside.
 func newSerialCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 	t.Helper()
-	stall.Report(t)
+	stall.LogStallsOnFailure(t)
 	o := cluster.Options{
 		Timing: tolerantTiming,
 		Lab:    netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Picket: suite.binary, EchoEvery: echoInterval},

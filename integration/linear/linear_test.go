@@ -57,7 +57,7 @@ func TestLinearizable(t *testing.T) {
 	picket := buildPicket(t)
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			stall.Report(t)
+			stall.LogStallsOnFailure(t)
 			runSeed(t, picket, seed, rounds*len(faults))
 		})
 	}

@@ -54,9 +54,9 @@ type stall struct {
 	from, to int64
 }
 
-// Open starts monitoring the processors and the disk that holds dir. All times are read from now, which returns
+// StartWatcher starts monitoring the processors and the disk that holds dir. All times are read from now, which returns
 // nanoseconds.
-func Open(dir string, now func() int64) (*Watcher, error) {
+func StartWatcher(dir string, now func() int64) (*Watcher, error) {
 	f, err := os.Create(filepath.Join(dir, "disk-watch"))
 	if err != nil {
 		return nil, fmt.Errorf("watch the disk: %w", err)
@@ -73,11 +73,11 @@ func Open(dir string, now func() int64) (*Watcher, error) {
 	return w, nil
 }
 
-// Report monitors the machine until the test ends, and logs any stalls if the test has failed.
-func Report(t testing.TB) {
+// LogStallsOnFailure monitors the machine until the test ends, and logs any stalls if the test has failed.
+func LogStallsOnFailure(t testing.TB) {
 	t.Helper()
 	began := time.Now()
-	w, err := Open(t.TempDir(), func() int64 { return int64(time.Since(began)) })
+	w, err := StartWatcher(t.TempDir(), func() int64 { return int64(time.Since(began)) })
 	if err != nil {
 		t.Fatal(err)
 	}

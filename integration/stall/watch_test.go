@@ -45,7 +45,7 @@ func TestDescribeStalls(t *testing.T) {
 // directory.
 func TestOpen(t *testing.T) {
 	begin := time.Now()
-	w, err := Open(t.TempDir(), func() int64 { return int64(time.Since(begin)) })
+	w, err := StartWatcher(t.TempDir(), func() int64 { return int64(time.Since(begin)) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestOpen(t *testing.T) {
 		return len(w.cpuSamples) > 0
 	})
 	w.Close()
-	if _, err := Open("/nowhere", nil); err == nil || !strings.Contains(err.Error(), "watch the disk") {
+	if _, err := StartWatcher("/nowhere", nil); err == nil || !strings.Contains(err.Error(), "watch the disk") {
 		t.Errorf("Open of a missing directory = %v, want a \"watch the disk\" error", err)
 	}
 }

@@ -56,7 +56,7 @@ func (c *testCluster) runScenario(t *testing.T, name string, f func(*scenario)) 
 		if err := c.ctx.Err(); err != nil {
 			t.Fatalf("the earlier scenarios used up the test's time limit: %v", err)
 		}
-		stall.Report(t)
+		stall.LogStallsOnFailure(t)
 		s := &scenario{T: t, testCluster: c, name: name, earlierFences: map[uint64]bool{}}
 		s.waitHealthy()
 		s.resetFailbackDelay()

@@ -60,7 +60,7 @@ func TestSystemd(t *testing.T) {
 	major, _, _ := strings.Cut(fixtures.distro.Systemd, ".")
 	p := &systemdTest{scenario: &scenario{testCluster: &testCluster{ctx: ctx, l: l}, name: "systemd", begin: check.Now()}, m: l.Machines[0], preservesFDs: atoi(t, major) >= 254}
 	t.Logf("systemd %s of Debian %s; preserves file descriptors across a stop: %t", fixtures.distro.Systemd, fixtures.distro.Suite, p.preservesFDs)
-	stall.Report(t)
+	stall.LogStallsOnFailure(t)
 	defer func() {
 		if t.Failed() {
 			a, err := p.m.Exec(ctx, "sh", "-c", "systemctl --no-pager --failed; systemctl status --no-pager -l -n 0 picket; journalctl --no-pager -o short-monotonic -u picket | tail -n 80")

@@ -38,7 +38,7 @@ func newTestEnv(ctx context.Context, dir, picket, timing string, scenarios []sce
 			}
 		}
 	}
-	watch, err := stall.Open(dir, check.Now)
+	watch, err := stall.StartWatcher(dir, check.Now)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -34,7 +34,7 @@ func runScenarios(t *testing.T, names []string, scenarios []scenario) {
 			t.Parallel()
 			labs <- struct{}{}
 			defer func() { <-labs }()
-			stall.Report(t)
+			stall.LogStallsOnFailure(t)
 			runAndCheckScenario(t, env, s)
 		})
 	}

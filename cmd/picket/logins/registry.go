@@ -96,7 +96,7 @@ func (r *Registry) Make(ctx context.Context, by string, ttl time.Duration) (cont
 			a.Warnings = []string{fmt.Sprintf("the login is limited to %v, because this process has the Unix group %s but its user %s is not a member of it", ttl, r.Operators, user)}
 		}
 	}
-	token, grant := r.Keys.Grant(r.Now().Add(ttl))
+	token, grant := r.Keys.NewTokenWithGrant(r.Now().Add(ttl))
 	if token == "" {
 		return control.Answer{}, control.Unavailable("", "this node has no key for signing the login", "try again in a moment")
 	}

@@ -37,3 +37,13 @@ type Other = Peer
 //
 // Deprecated: Use [PeerCache] instead.
 type Others = PeerCache
+
+// Token is the former name of [Keys.NewToken].
+//
+// Deprecated: Use [Keys.NewToken] instead.
+func (ks Keys) Token(until time.Time) string { return ks.NewToken(until) }
+
+// Grant is the former name of [Keys.NewTokenWithGrant].
+//
+// Deprecated: Use [Keys.NewTokenWithGrant] instead.
+func (ks Keys) Grant(until time.Time) (string, Grant) { return ks.NewTokenWithGrant(until) }

@@ -11,14 +11,14 @@ import (
 func FuzzToken(f *testing.F) {
 	keys := Keys(func() []Key { return []Key{{ID: 1, Secret: testSecret}} })
 	end := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
-	token := keys.Token(end)
+	token := keys.NewToken(end)
 	cookie, half, _, _ := keys.newSession(token, netip.Addr{}, end.AddDate(-1, 0, 0))
 	for _, s := range []string{"", token, cookie, half, token[1:], "===="} {
 		f.Add(s)
 	}
 	signed := map[string]string{purposeLogin: token, purposeCookie: cookie, purposePage: half}
 	login, _ := keys.verifySession(cookie, half, end.AddDate(-1, 0, 0))
-	signed[passPurpose(purposeCookie, netip.Addr{})], signed[passPurpose(purposePage, netip.Addr{})] = keys.newPass(login, netip.Addr{})
+	signed[passSigningPurpose(purposeCookie, netip.Addr{})], signed[passSigningPurpose(purposePage, netip.Addr{})] = keys.newFailoverPass(login, netip.Addr{})
 	f.Fuzz(func(t *testing.T, s string) {
 		for purpose, good := range signed {
 			c, ok := keys.verify(purpose, s, end.AddDate(-1, 0, 0))

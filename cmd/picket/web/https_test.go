@@ -90,7 +90,7 @@ func TestPageHTTPS(t *testing.T) {
 	at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), freeport.Find(t))
 	startHTTPSServer(t, ca, s, at)
 	address := "https://" + at.String() + "/"
-	p := c.openExpanded(address + "#" + s.Keys.Token(time.Now().Add(time.Hour)))
+	p := c.openExpanded(address + "#" + s.Keys.NewToken(time.Now().Add(time.Hour)))
 	p.checkNoForeignRequestsOrErrors(address)
 	p.send("Page.navigate", cdpParams{"url": strings.Replace(address, "127.0.0.1", "localhost", 1)}, nil)
 	p.waitFor("a name that the certificate does not have is refused", `document.body.innerText.includes("ERR_CERT")`)
@@ -118,7 +118,7 @@ func TestPageLinksToOtherNodes(t *testing.T) {
 	stopFirst := startHTTPSServer(t, ca, a, first)
 	startHTTPSServer(t, ca, b, second)
 	address := "https://" + first.String() + "/"
-	p := c.openLoaded(address + "#" + a.Keys.Token(time.Now().Add(time.Hour)))
+	p := c.openLoaded(address + "#" + a.Keys.NewToken(time.Now().Add(time.Hour)))
 	p.waitFor("the way is prepared", `localStorage.getItem("picket elsewhere")`)
 	p.mustEval(`navigator.serviceWorker.ready.then(() => true)`)
 	stopFirst()

@@ -31,5 +31,5 @@ func ListenLocal(ctx context.Context, api http.Handler, port int, log *slog.Logg
 		}
 		return err
 	}
-	return "http://" + ln.Addr().String() + "/#" + keys.Token(time.Now().AddDate(1, 0, 0)), serve, nil
+	return "http://" + ln.Addr().String() + "/#" + keys.NewToken(time.Now().AddDate(1, 0, 0)), serve, nil
 }

@@ -101,7 +101,7 @@ func (s *Site) cookieName(r *http.Request) string {
 	return "picket-" + port
 }
 
-func (s *Site) sessionCookie(r *http.Request) string {
+func (s *Site) sessionCookieValue(r *http.Request) string {
 	c, err := r.Cookie(s.cookieName(r))
 	if err != nil {
 		return ""
@@ -139,7 +139,7 @@ func (s *Site) handleLogin(w http.ResponseWriter, r *http.Request) {
 
 // authenticate returns the claim of the request's session, and reports whether that session is currently valid.
 func (s *Site) authenticate(r *http.Request) (claim, bool) {
-	c, ok := s.Keys.verifySession(s.sessionCookie(r), r.Header.Get(sessionHeader), s.now())
+	c, ok := s.Keys.verifySession(s.sessionCookieValue(r), r.Header.Get(sessionHeader), s.now())
 	if ok && s.Admit != nil {
 		_, ok = s.Admit(c.grant())
 	}

@@ -24,7 +24,7 @@ func TestLoginReporting(t *testing.T) {
 		now = now.Add(time.Minute)
 	}
 	end := now.Add(time.Hour)
-	user.login(s.Keys.Token(end))
+	user.login(s.Keys.NewToken(end))
 	now = now.Add(30 * time.Minute)
 	stranger.login("wrong")
 	stranger.login("wrong")
@@ -40,7 +40,7 @@ func TestLoginReporting(t *testing.T) {
 	}
 	reported = nil
 	for range 2 * loginReportBurst {
-		user.login(s.Keys.Token(end))
+		user.login(s.Keys.NewToken(end))
 	}
 	if len(reported) != loginReportBurst {
 		t.Errorf("%d logins of a burst were reported, want loginReportBurst", len(reported))
@@ -56,7 +56,7 @@ func TestPass(t *testing.T) {
 	b.Now = a.Now
 	a.Others = &PeerCache{Self: "node1", Ask: func(context.Context) []Peer { return nil }}
 	const from = "192.0.2.7:4000"
-	token := a.Keys.Token(now.Add(time.Hour))
+	token := a.Keys.NewToken(now.Add(time.Hour))
 	pass := func() (cookie, half string) {
 		v := &testClient{t: t, site: a, remoteAddr: from}
 		v.login(token)
@@ -125,7 +125,7 @@ func TestPeerLinks(t *testing.T) {
 	s := newTestSite(healthyCluster(3, 3), t)
 	s.Others = &PeerCache{Self: "node1", Ask: func(context.Context) []Peer { return peers }}
 	v := &testClient{t: t, site: s}
-	v.login(s.Keys.Token(time.Now().Add(time.Hour)))
+	v.login(s.Keys.NewToken(time.Now().Add(time.Hour)))
 	expectLinks := func(host string, want ...peerLink) {
 		t.Helper()
 		s.Others.fetchedAt = time.Time{}

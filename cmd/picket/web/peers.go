@@ -73,10 +73,10 @@ type peerLink struct {
 	Silent bool   `json:"silent,omitempty"`
 }
 
-// handleElsewhere serves /elsewhere. It gives a logged-in page what it needs if this node fails: the URLs of
+// handleFailoverInfo serves /elsewhere. It gives a logged-in page what it needs if this node fails: the URLs of
 // the other nodes, and a pass that carries the login over to them. Like a session, the pass has two halves, one
 // in a cookie and one for the page's local storage.
-func (s *Site) handleElsewhere(w http.ResponseWriter, r *http.Request, login claim) {
+func (s *Site) handleFailoverInfo(w http.ResponseWriter, r *http.Request, login claim) {
 	if s.Others == nil {
 		writeJSON(w, map[string]any{"others": []peerLink{}})
 		return
@@ -87,7 +87,7 @@ func (s *Site) handleElsewhere(w http.ResponseWriter, r *http.Request, login cla
 			others = append(others, peerLink{Node: o.Node, URL: "https://" + nearestAddress(o.At, parseHostIP(r.Host)).String() + "/", Silent: o.Silent})
 		}
 	}
-	cookie, half := s.Keys.newPass(login, clientKey(parseHostIP(r.RemoteAddr)))
+	cookie, half := s.Keys.newFailoverPass(login, clientKey(parseHostIP(r.RemoteAddr)))
 	c := s.newCookie(s.cookieName(r)+"-pass", cookie, login.expiry())
 	c.HttpOnly = false
 	http.SetCookie(w, c)

@@ -113,7 +113,7 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !loggedIn:
 		writeRefusal(w, http.StatusUnauthorized, "you are not logged in, or your login has expired or was revoked", "log in with a link from picket web")
 	case r.URL.Path == "/elsewhere":
-		s.handleElsewhere(w, r, login)
+		s.handleFailoverInfo(w, r, login)
 	default:
 		// The request has been read completely. If the read deadline remained, it would cancel any response
 		// that takes longer (see control/DESIGN.md).

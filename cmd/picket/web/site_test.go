@@ -73,7 +73,7 @@ func (v *testClient) login(token string) int {
 func TestGuards(t *testing.T) {
 	s := newTestSite(healthyCluster(3, 3), t)
 	in := &testClient{t: t, site: s}
-	if code := in.login(s.Keys.Token(time.Now().Add(time.Hour))); code != http.StatusOK {
+	if code := in.login(s.Keys.NewToken(time.Now().Add(time.Hour))); code != http.StatusOK {
 		t.Fatalf("login with a valid token: got status %d, want 200", code)
 	}
 	out := &testClient{t: t, site: s}
@@ -138,10 +138,10 @@ func TestTokens(t *testing.T) {
 	s := newTestSite(healthyCluster(3, 3), t)
 	now := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
 	s.Now = func() time.Time { return now }
-	token := s.Keys.Token(now.Add(time.Hour))
+	token := s.Keys.NewToken(now.Add(time.Hour))
 	v := &testClient{t: t, site: s}
 	for _, bad := range []string{"", "x", token[:len(token)-1], token + "A", strings.Repeat("A", len(token)),
-		(Keys(func() []Key { return []Key{{ID: 1, Secret: []byte("another")}} })).Token(now.Add(time.Hour))} {
+		(Keys(func() []Key { return []Key{{ID: 1, Secret: []byte("another")}} })).NewToken(now.Add(time.Hour))} {
 		if code := v.login(bad); code != http.StatusUnauthorized {
 			t.Errorf("login with invalid token %q: got status %d, want 401", bad, code)
 		}

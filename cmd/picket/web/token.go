@@ -30,10 +30,10 @@ const (
 	purposePage   = "page"   // the half that other ports of the host cannot read
 )
 
-// passPurpose returns the purpose for one half of a pass, with which a page carries its login over to another
+// passSigningPurpose returns the purpose for one half of a pass, with which a page carries its login over to another
 // node. The page must be able to read both halves, because the node that issued them has failed by then. The
 // purpose therefore includes the client's address, which makes a stolen pass useless elsewhere.
-func passPurpose(half string, client netip.Addr) string {
+func passSigningPurpose(half string, client netip.Addr) string {
 	return "pass " + half + " " + client.String()
 }
 
@@ -72,14 +72,14 @@ func (k Key) mac(purpose string, c claim) []byte {
 	return m.Sum(nil)[:macSize]
 }
 
-// Token returns a new login token that is valid until the given time, or "" if there is no key.
-func (ks Keys) Token(until time.Time) string {
-	token, _ := ks.Grant(until)
+// NewToken returns a new login token that is valid until the given time, or "" if there is no key.
+func (ks Keys) NewToken(until time.Time) string {
+	token, _ := ks.NewTokenWithGrant(until)
 	return token
 }
 
-// Grant is like Token, but also returns the Grant that identifies the new login.
-func (ks Keys) Grant(until time.Time) (string, Grant) {
+// NewTokenWithGrant is like Token, but also returns the Grant that identifies the new login.
+func (ks Keys) NewTokenWithGrant(until time.Time) (string, Grant) {
 	list := ks()
 	if len(list) == 0 {
 		return "", Grant{}
@@ -108,7 +108,7 @@ func (ks Keys) verify(purpose, text string, now time.Time) (c claim, ok bool) {
 func (ks Keys) newSession(token string, client netip.Addr, now time.Time) (cookie, half string, g Grant, ok bool) {
 	t, ok := ks.verify(purposeLogin, token, now)
 	if a, b, isPass := strings.Cut(token, passSeparator); isPass {
-		t, ok = ks.verifyPair(passPurpose(purposeCookie, client), a, passPurpose(purposePage, client), b, now)
+		t, ok = ks.verifyPair(passSigningPurpose(purposeCookie, client), a, passSigningPurpose(purposePage, client), b, now)
 	}
 	if !ok {
 		return "", "", g, false
@@ -133,16 +133,16 @@ func (ks Keys) signingKeyOf(c claim) (Key, bool) {
 // passSeparator separates the two halves of a pass.
 const passSeparator = "."
 
-// newPass returns the two halves of a pass for a session, or empty strings if the session's key is no longer
+// newFailoverPass returns the two halves of a pass for a session, or empty strings if the session's key is no longer
 // valid. Both halves contain the session's claim and are signed with its key, so the pass ends together with
 // the session, whether by expiry or by key rotation. The result is the same on every call, so two tabs cannot
 // mix up their halves.
-func (ks Keys) newPass(login claim, client netip.Addr) (cookie, half string) {
+func (ks Keys) newFailoverPass(login claim, client netip.Addr) (cookie, half string) {
 	k, ok := ks.signingKeyOf(login)
 	if !ok {
 		return "", ""
 	}
-	return k.sign(passPurpose(purposeCookie, client), login), k.sign(passPurpose(purposePage, client), login)
+	return k.sign(passSigningPurpose(purposeCookie, client), login), k.sign(passSigningPurpose(purposePage, client), login)
 }
 
 // verifySession returns the claim of a session, and reports whether both halves are valid and belong together.

@@ -90,18 +90,18 @@ func (im *importer) auditFencing() {
 			"the cluster had two nodes and no quorum, so if all links failed, each node assumed that it was the only "+
 				"survivor (split brain)")
 	}
-	im.auditWitness()
+	im.reportMissingWitness()
 }
 
-// auditWitness reports that a cluster of at most two nodes needs a witness. The witness must share a network
+// reportMissingWitness reports that a cluster of at most two nodes needs a witness. The witness must share a network
 // with both nodes. If Heartbeat used none of the interfaces of the virtual IPs, its links are usually a direct
 // cable between the nodes, so another link is needed.
-func (im *importer) auditWitness() {
+func (im *importer) reportMissingWitness() {
 	if len(im.cf.nodes) > 2 {
 		return
 	}
 	im.NoteMissingWitness("ha.cf", "")
-	media, service := im.heartbeatNICs(), im.serviceNICs()
+	media, service := im.heartbeatNICs(), im.virtualIPNICs()
 	if len(im.cf.media) == 0 || slices.ContainsFunc(media, func(m string) bool { return slices.Contains(service, m) }) {
 		return
 	}

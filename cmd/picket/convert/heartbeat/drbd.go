@@ -37,7 +37,7 @@ func (im *importer) auditDRBD() {
 	for _, g := range im.groups {
 		for _, r := range g.resources {
 			switch {
-			case promoted[g.anchor()]:
+			case promoted[g.colocationRoot()]:
 			case r.isScript("drbdupper", "drbdlinks", "datadisk"): // drbdupper names the stacked resource, not the one below it
 				im.NoteUnmanagedDRBD("haresources", g.line, r.spec)
 			case r.drbdDevice() != "":
@@ -45,7 +45,7 @@ func (im *importer) auditDRBD() {
 			case r.Conf.Copies != state.Promoted:
 				continue
 			}
-			promoted[g.anchor()] = true
+			promoted[g.colocationRoot()] = true
 		}
 	}
 }

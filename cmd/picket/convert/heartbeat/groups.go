@@ -11,23 +11,23 @@ import (
 // be dropped from the second without colocating them.
 var notificationScripts = []string{"AudibleAlarm", "Delay", "WinPopup"}
 
-// resolveGroups turns the lines of haresources into the final groups. A resource that appears on two lines is
+// buildGroupsFromLines turns the lines of haresources into the final groups. A resource that appears on two lines is
 // kept only on the first. The lines of one node stay together, because Heartbeat's mach_down failed over all
 // lines of a node, one after another.
-func (im *importer) resolveGroups() {
+func (im *importer) buildGroupsFromLines() {
 	all := im.groups
 	im.groups = nil
 	for _, g := range all {
-		im.dropSharedResources(g)
+		im.dropDuplicatesAndColocate(g)
 		if nested := im.groupWithNestedMount(g); nested != nil {
 			im.NoteMapped("haresources", g.line, "",
-				"a mount point on this line is nested with one on line %d, so both lines become one group", im.resourceLineNumber(nested.line))
+				"a mount point on this line is nested with one on line %d, so both lines become one group", im.haresourcesSourceLine(nested.line))
 			for _, o := range im.groups {
 				if start, _ := o.timeouts(); o.line > nested.line && o.preferredNode == g.preferredNode && start != "" {
 					im.NoteLost("haresources", g.line, "if the order matters, put the resources of these lines into one "+
 						"group in their original order",
 						"this line started after line %d, but now starts before it, together with line %d",
-						im.resourceLineNumber(o.line), im.resourceLineNumber(nested.line))
+						im.haresourcesSourceLine(o.line), im.haresourcesSourceLine(nested.line))
 				}
 			}
 			nested.sourceLines = append(nested.sourceLines, g.sourceLines...)
@@ -53,9 +53,9 @@ func (im *importer) resolveGroups() {
 	im.colocateNodeLines()
 }
 
-// dropSharedResources removes the resources of g that are duplicated on its own line or conflict with an
+// dropDuplicatesAndColocate removes the resources of g that are duplicated on its own line or conflict with an
 // earlier line. In the latter case, it colocates the two lines.
-func (im *importer) dropSharedResources(g *group) {
+func (im *importer) dropDuplicatesAndColocate(g *group) {
 	var kept []resource
 	for _, r := range g.resources {
 		if r.Conf.ID == "" {
@@ -74,18 +74,18 @@ func (im *importer) dropSharedResources(g *group) {
 		}
 		if r.Conf.Script != nil && slices.Contains(notificationScripts, strings.TrimPrefix(r.Conf.Script.Path, resourceDir)) {
 			im.NoteDropped("haresources", g.line, "if this group needs it too, add it with different arguments",
-				"%s also appears on line %d, and is imported only there", printable(r.spec), im.resourceLineNumber(o.line))
+				"%s also appears on line %d, and is imported only there", printable(r.spec), im.haresourcesSourceLine(o.line))
 			continue
 		}
 		g.colocateWith(o)
-		im.reportSharedLoss(g, r, kept, o)
+		im.reportSharedResourceLoss(g, r, kept, o)
 		note := im.NoteTodo
 		if r.isStorage() && g.preferredNode != o.preferredNode { // both nodes used this storage, and now only one can
 			note = im.NoteLost
 		}
-		note("haresources", g.line, sharedRemedy(r),
+		note("haresources", g.line, sharedResourceAdvice(r),
 			"%s also appears on line %d and is imported only there, because a resource belongs to one group; both "+
-				"lines now always run on the same node", printable(r.spec), im.resourceLineNumber(o.line))
+				"lines now always run on the same node", printable(r.spec), im.haresourcesSourceLine(o.line))
 	}
 	for _, r := range kept {
 		im.Findings = append(im.Findings, r.findings...)
@@ -93,13 +93,13 @@ func (im *importer) dropSharedResources(g *group) {
 	g.resources = kept
 }
 
-// reportSharedLoss reports what the line g loses because its resource r stays in the earlier group o. before
+// reportSharedResourceLoss reports what the line g loses because its resource r stays in the earlier group o. before
 // holds the resources that g starts ahead of r.
-func (im *importer) reportSharedLoss(g *group, r resource, before []resource, o *group) {
+func (im *importer) reportSharedResourceLoss(g *group, r resource, before []resource, o *group) {
 	same := func(x resource) bool { return x.Conf.ID == r.Conf.ID && state.SameParameters(x.Conf, r.Conf) }
 	if r.Conf.IP == nil && !slices.ContainsFunc(o.resources, same) {
 		im.NoteLost("haresources", g.line, "give each line its own device and mount point",
-			"%s was not imported, because it conflicts with a different resource on line %d", printable(r.spec), im.resourceLineNumber(o.line))
+			"%s was not imported, because it conflicts with a different resource on line %d", printable(r.spec), im.haresourcesSourceLine(o.line))
 		return
 	}
 	// If both lines belong to the same node, nothing is lost: Heartbeat also started the resource with the
@@ -108,7 +108,7 @@ func (im *importer) reportSharedLoss(g *group, r resource, before []resource, o 
 		g.preferredNode != o.preferredNode {
 		im.NoteLost("haresources", g.line, "move the earlier resource into the other line's group, ahead of the shared one",
 			"%s started after %s, but now starts with line %d and does not wait for it",
-			printable(r.spec), printable(before[i].spec), im.resourceLineNumber(o.line))
+			printable(r.spec), printable(before[i].spec), im.haresourcesSourceLine(o.line))
 	}
 }
 
@@ -121,8 +121,8 @@ func (r resource) isStorage() bool {
 	return r.drbdDevice() != "" || slices.Contains(diskScripts, script)
 }
 
-// sharedRemedy returns advice for a resource that appears on two lines.
-func sharedRemedy(r resource) string {
+// sharedResourceAdvice returns advice for a resource that appears on two lines.
+func sharedResourceAdvice(r resource) string {
 	if r.isStorage() {
 		return "using it on two nodes at once corrupts its data, so list it on only one line or give each line its own disk"
 	}
@@ -164,8 +164,8 @@ func (im *importer) groupWithNestedMount(g *group) *group {
 	return nil
 }
 
-// anchor returns the group at the end of the follows chain, which determines the node of g.
-func (g *group) anchor() *group {
+// colocationRoot returns the group at the end of the follows chain, which determines the node of g.
+func (g *group) colocationRoot() *group {
 	for g.follows != nil {
 		g = g.follows
 	}
@@ -174,7 +174,7 @@ func (g *group) anchor() *group {
 
 // colocateWith keeps g and o on the same node. The group from the earlier line determines that node.
 func (g *group) colocateWith(o *group) {
-	a, b := g.anchor(), o.anchor()
+	a, b := g.colocationRoot(), o.colocationRoot()
 	switch {
 	case a == b:
 	case a.line > b.line:
@@ -197,7 +197,7 @@ func (im *importer) colocateNodeLines() {
 		im.NoteMapped("haresources", g.line, "remove both keys if the groups are independent",
 			"line %d also belongs to %s: Heartbeat ran all lines of a node together and started them in order, which "+
 				"'with' and 'after' preserve",
-			im.resourceLineNumber(o.line), printable(g.preferredNode.host))
+			im.haresourcesSourceLine(o.line), printable(g.preferredNode.host))
 	}
 	im.orderGroups()
 }
@@ -211,7 +211,7 @@ func (im *importer) orderGroups() {
 	}
 	last := map[*group]tail{}
 	for _, g := range im.groups {
-		t := last[g.anchor()]
+		t := last[g.colocationRoot()]
 		start, _ := g.timeouts()
 		if len(t.addresses) > 0 && start != "" {
 			g.after = t.addresses
@@ -223,6 +223,6 @@ func (im *importer) orderGroups() {
 		} else {
 			t.addresses = append(t.addresses, g)
 		}
-		last[g.anchor()] = t
+		last[g.colocationRoot()] = t
 	}
 }

@@ -147,7 +147,7 @@ func (im *importer) parseDirective(line int, key string, args []string) {
 	im.translateDirective(line, key, values)
 	im.reportUnused(line, key, values)
 	if slices.Contains(lastWins, key) {
-		im.overrideEarlier(line, key, list)
+		im.recordLastWinsDirective(line, key, list)
 	}
 }
 
@@ -159,7 +159,7 @@ func (im *importer) translateDirective(line int, key string, values *words.List)
 			im.addNode(line, h)
 		}
 	case "bcast", "udp", "mcast", "mcast6", "ucast", "serial":
-		im.parseMedium(line, key, values)
+		im.parseLinkDirective(line, key, values)
 	case "keepalive", "deadtime", "warntime", "initdead", "deadping":
 		im.parseTimeDirective(line, key, values)
 	case "auto_failback", "nice_failback":
@@ -241,9 +241,9 @@ func (im *importer) parseCRMDirective(line int, key string, list []string) {
 	}
 }
 
-// parseMedium records the communication links of a directive. Links are not part of the cluster configuration;
+// parseLinkDirective records the communication links of a directive. Links are not part of the cluster configuration;
 // they become --link flags of 'picket init' and 'picket join'.
-func (im *importer) parseMedium(line int, key string, values *words.List) {
+func (im *importer) parseLinkDirective(line int, key string, values *words.List) {
 	var devices []string
 	switch key {
 	case "bcast", "udp", "serial":

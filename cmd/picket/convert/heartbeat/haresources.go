@@ -72,13 +72,13 @@ func (im *importer) parseHAResources() {
 	}
 }
 
-// resourceLineNumber translates a line number of haresources into the number in the user's file, for use in the
+// haresourcesSourceLine translates a line number of haresources into the number in the user's file, for use in the
 // text of a message.
-func (im *importer) resourceLineNumber(line int) int { return im.SourceLine("haresources", line) }
+func (im *importer) haresourcesSourceLine(line int) int { return im.SourceLine("haresources", line) }
 
 // parseResourceLine adds a group for one logical line of haresources.
 func (im *importer) parseResourceLine(line int, words []string) {
-	text := fmt.Sprintf("haresources:%d: %s", im.resourceLineNumber(line), convert.PrintableN(strings.Join(words, " "), 200))
+	text := fmt.Sprintf("haresources:%d: %s", im.haresourcesSourceLine(line), convert.PrintableN(strings.Join(words, " "), 200))
 	g := &group{line: line, sourceLines: []string{text}, preferredNode: im.findNode(words[0])}
 	if c := firstInvalidRune(strings.Join(words, "")); c != "" {
 		im.Fail("haresources", line, "use only ASCII characters", "the line contains the invalid character %s", c)
@@ -124,7 +124,7 @@ func (im *importer) failUnknownNode(line int, words []string) {
 	script, args := im.splitResourceSpec(w)
 	resource := len(words) == 1 || len(args) > 0 || im.inResourceDir(script, false)
 	if n := len(im.groups); resource && n > 0 {
-		im.Fail("haresources", line, fmt.Sprintf(`end line %d with a backslash if this line continues it`, im.resourceLineNumber(line-1)),
+		im.Fail("haresources", line, fmt.Sprintf(`end line %d with a backslash if this line continues it`, im.haresourcesSourceLine(line-1)),
 			"the line begins with %s, which is not a node in ha.cf", printable(w))
 		return
 	}

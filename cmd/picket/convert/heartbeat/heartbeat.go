@@ -106,7 +106,7 @@ func Import(f Files, o Options) (convert.Result, error) {
 	if im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
-	im.resolveGroups()
+	im.buildGroupsFromLines()
 	im.selectPingNodes()
 	im.auditAuthkeys()
 	im.audit()

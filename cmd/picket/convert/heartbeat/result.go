@@ -20,7 +20,7 @@ func (im *importer) buildResult() convert.Result {
 		Stop: "on every node, starting with the passive one, run 'systemctl disable --now heartbeat'. The services are " +
 			"down until you apply the cluster configuration",
 	}
-	if im.usesScripts() {
+	if im.usesResourceDirScripts() {
 		r.Stop += ". Keep the package installed, because picket uses scripts in " + strings.TrimSuffix(resourceDir, "/")
 	}
 	t, customInitialDead := im.timingProfile()
@@ -79,7 +79,7 @@ func (im *importer) timingProfile() (t state.Timing, customInitialDead bool) {
 
 // convertGroup returns g as a group of the cluster configuration, without its timeouts.
 func (im *importer) convertGroup(g *group) convert.Group {
-	top := g.anchor()
+	top := g.colocationRoot()
 	out := convert.Group{Was: g.sourceLines, Name: g.name, Nodes: []string{top.preferredNode.name}, Failback: im.cf.failback != "off"}
 	for _, n := range im.cf.nodes {
 		if n.name != top.preferredNode.name {
@@ -113,8 +113,8 @@ func (g *group) timeouts() (start, stop string) {
 	return start, stop
 }
 
-// serviceNICs returns the known network interfaces of the virtual IPs.
-func (im *importer) serviceNICs() []string {
+// virtualIPNICs returns the known network interfaces of the virtual IPs.
+func (im *importer) virtualIPNICs() []string {
 	var out []string
 	for _, g := range im.groups {
 		for _, r := range g.resources {
@@ -141,7 +141,7 @@ func (im *importer) heartbeatNICs() []string {
 // interfaces, followed by those of the virtual IPs.
 func (im *importer) linkNICs() []string {
 	nics := im.heartbeatNICs()
-	for _, n := range im.serviceNICs() {
+	for _, n := range im.virtualIPNICs() {
 		if !slices.Contains(nics, n) && n != "lo" {
 			nics = append(nics, n)
 		}
@@ -149,8 +149,8 @@ func (im *importer) linkNICs() []string {
 	return nics
 }
 
-// usesScripts reports whether any group uses a script in resource.d.
-func (im *importer) usesScripts() bool {
+// usesResourceDirScripts reports whether any group uses a script in resource.d.
+func (im *importer) usesResourceDirScripts() bool {
 	return slices.ContainsFunc(im.groups, func(g *group) bool {
 		return slices.ContainsFunc(g.resources, func(r resource) bool {
 			return r.Conf.Script != nil && strings.HasPrefix(r.Conf.Script.Path, resourceDir)

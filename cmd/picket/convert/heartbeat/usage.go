@@ -41,8 +41,8 @@ type directiveOccurrence struct {
 	text string
 }
 
-// overrideEarlier records an occurrence of a directive in lastWins, and reports the one that it replaces.
-func (im *importer) overrideEarlier(line int, key string, values []string) {
+// recordLastWinsDirective records an occurrence of a directive in lastWins, and reports the one that it replaces.
+func (im *importer) recordLastWinsDirective(line int, key string, values []string) {
 	s := directiveOccurrence{line, key + " " + strings.Join(values, " ")}
 	if key == "nice_failback" {
 		key = "auto_failback"

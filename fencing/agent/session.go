@@ -170,7 +170,7 @@ func (s *session) On(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if s.offRequested && !on {
-		if delay := s.d.offSemantics.StillOnFor; delay > 0 && !call.Pause(ctx, delay-startOrReadOffTimer(s.historyKey(), s.d.callParams.Boot)) {
+		if delay := s.d.offSemantics.StillOnFor; delay > 0 && !call.Sleep(ctx, delay-startOrReadOffTimer(s.historyKey(), s.d.callParams.Boot)) {
 			return false, s.d.server.Errorf(call.FaultTimeout, ctx.Err(), "reports %s as off, but the machine may still be running", s.d.opts.Node)
 		}
 		err = s.checkOffIsProven(ctx)
@@ -258,7 +258,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 			}
 		}
 	}
-	if !s.TrySend() {
+	if !s.PermitSend() {
 		return false, s.d.server.Errorf(call.FaultBusy, nil, "was sent no command because the timeout had expired")
 	}
 	got, err := s.runAction(ctx, string(op))

@@ -79,13 +79,13 @@ func (d *Device) runInSession(ctx context.Context, a *attempt, work func(context
 	go func() {
 		defer func() { <-d.slot }()
 		defer cancel()
-		defer d.releaseCaller(a)
+		defer d.recoverAndReleaseCaller(a)
 		s := d.openSession(ctx, a)
 		if s == nil {
 			return
 		}
 		defer d.logout(s)
-		defer d.releaseCaller(a) // release the caller before logging out
+		defer d.recoverAndReleaseCaller(a) // release the caller before logging out
 		work(ctx, s)
 	}()
 	select {
@@ -95,9 +95,9 @@ func (d *Device) runInSession(ctx context.Context, a *attempt, work func(context
 	a.seal()
 }
 
-// releaseCaller unblocks the caller and converts a panic in a client library into a failed outcome. It must be
+// recoverAndReleaseCaller unblocks the caller and converts a panic in a client library into a failed outcome. It must be
 // called directly by a defer statement.
-func (d *Device) releaseCaller(a *attempt) {
+func (d *Device) recoverAndReleaseCaller(a *attempt) {
 	if p := recover(); p != nil {
 		d.log.Error("a fence device library panicked", "code", reason.InternalError, "at", d.server.Address, "panic", fmt.Sprint(p))
 		err := d.server.Errorf(FaultProtocol, nil, "sent a response that crashed the client library; check its firmware")
@@ -148,7 +148,7 @@ func (d *Device) openSession(ctx context.Context, a *attempt) Session {
 	err = d.server.Errorf(FaultIdentity, nil, "controls machine %s, but %s is %s: no command was sent; %s", uuid, d.node,
 		formatUUIDForMessage(declared), d.server.OtherHint)
 	a.finish(fencing.OutcomeRefused, err.Error(), err)
-	d.releaseCaller(a)
+	d.recoverAndReleaseCaller(a)
 	d.logout(s)
 	return nil
 }

@@ -10,9 +10,9 @@ type Counter struct {
 	forbidden, answered bool
 }
 
-// TrySend must be called immediately before a power command is transmitted. It counts the command and returns
+// PermitSend must be called immediately before a power command is transmitted. It counts the command and returns
 // true, or returns false if the call has ended and the command must not be sent.
-func (c *Counter) TrySend() bool {
+func (c *Counter) PermitSend() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.forbidden {
@@ -28,7 +28,7 @@ func (c *Counter) MarkAnswered() {
 	c.answered = true
 }
 
-// Forbid makes all later calls to TrySend return false. It returns the number of commands that have been sent.
+// Forbid makes all later calls to PermitSend return false. It returns the number of commands that have been sent.
 func (c *Counter) Forbid() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -22,12 +22,17 @@ func (s *Server) Fail(fault Fault, cause error, format string, args ...any) *Err
 	return s.Errorf(fault, cause, format, args...)
 }
 
-// Send is the former name of [Counter.TrySend].
+// Send is the former name of [Counter.PermitSend].
 //
-// Deprecated: Use [Counter.TrySend] instead.
-func (c *Counter) Send() bool { return c.TrySend() }
+// Deprecated: Use [Counter.PermitSend] instead.
+func (c *Counter) Send() bool { return c.PermitSend() }
 
 // Answered is the former name of [Counter.MarkAnswered].
 //
 // Deprecated: Use [Counter.MarkAnswered] instead.
 func (c *Counter) Answered() { c.MarkAnswered() }
+
+// Pause is the former name of [Sleep].
+//
+// Deprecated: Use [Sleep] instead.
+func Pause(ctx context.Context, d time.Duration) bool { return Sleep(ctx, d) }

@@ -45,7 +45,7 @@ func (d *Device) readInitialPower(ctx context.Context, a *attempt, s Session) (o
 			a.stage = device.AwaitingStatus + ": it reports off, but may not know yet that the machine is booting, " +
 				"until it has been up for " + device.AwakeFor.String()
 		})
-		if !Pause(ctx, d.PollMax) {
+		if !Sleep(ctx, d.PollMax) {
 			break
 		}
 	}
@@ -160,7 +160,7 @@ func (d *Device) awaitReliableStatus(ctx context.Context, a *attempt, s Session)
 		if a.accepted > 0 && !time.Now().Before(end) {
 			break
 		}
-		if !Pause(ctx, d.PollMax) {
+		if !Sleep(ctx, d.PollMax) {
 			return false
 		}
 		_, _ = d.readPower(ctx, a, s) // ignore a failed reading; the next one may succeed
@@ -171,9 +171,9 @@ func (d *Device) awaitReliableStatus(ctx context.Context, a *attempt, s Session)
 	return true
 }
 
-// confirmState reports whether the machine is in the requested state, which requires one "on" reading or two
+// isInRequestedState reports whether the machine is in the requested state, which requires one "on" reading or two
 // consecutive "off" readings.
-func (d *Device) confirmState(ctx context.Context, a *attempt, s Session) (bool, error) {
+func (d *Device) isInRequestedState(ctx context.Context, a *attempt, s Session) (bool, error) {
 	want := a.report.Op == fencing.OpOn
 	on, err := d.readPower(ctx, a, s)
 	if err != nil || on != want {
@@ -183,7 +183,7 @@ func (d *Device) confirmState(ctx context.Context, a *attempt, s Session) (bool,
 		if want {
 			break
 		}
-		if !Pause(ctx, d.ConfirmGap) {
+		if !Sleep(ctx, d.ConfirmGap) {
 			return false, d.server.Errorf(FaultTimeout, ctx.Err(), "reported off once, but the timeout expired before a second reading")
 		}
 		if on, err = d.readPower(ctx, a, s); err != nil || on {
@@ -201,11 +201,11 @@ func (d *Device) pollUntilState(ctx context.Context, a *attempt, s Session, wait
 	end := time.Now().Add(wait)
 	gap := d.PollMin
 	for ctx.Err() == nil {
-		reached, err := d.confirmState(ctx, a, s)
+		reached, err := d.isInRequestedState(ctx, a, s)
 		if reached || FaultOf(err) == FaultIdentity || err == nil && time.Now().After(end) {
 			return reached, err
 		}
-		if !Pause(ctx, gap) {
+		if !Sleep(ctx, gap) {
 			break
 		}
 		gap = min(gap*3/2, d.PollMax)
@@ -213,8 +213,8 @@ func (d *Device) pollUntilState(ctx context.Context, a *attempt, s Session, wait
 	return false, nil
 }
 
-// Pause sleeps for d and returns true, or returns false as soon as ctx is done.
-func Pause(ctx context.Context, d time.Duration) bool {
+// Sleep sleeps for d and returns true, or returns false as soon as ctx is done.
+func Sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -184,7 +184,7 @@ func (s *commandBody) Read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.sent && !s.stopped {
-		s.sent = s.counter.TrySend()
+		s.sent = s.counter.PermitSend()
 		s.stopped = !s.sent
 	}
 	if s.stopped {

@@ -102,7 +102,7 @@ func (d *Device) IsReachable(ctx context.Context) bool {
 				return true
 			}
 		}
-		if !call.Pause(ctx, time.Until(next)) {
+		if !call.Sleep(ctx, time.Until(next)) {
 			return false
 		}
 	}

@@ -56,7 +56,7 @@ func (d *Device) login(ctx context.Context, register func(*guardedConn) bool) (*
 		}
 		retry := errors.Is(err, errHandshakeRepeated)
 		if call.FaultOf(err) == call.FaultBusy {
-			retry = call.Pause(ctx, loginPause)
+			retry = call.Sleep(ctx, loginPause)
 		}
 		if !retry {
 			return nil, err

@@ -73,7 +73,7 @@ func (w *guardedConn) Write(p []byte) (int, error) {
 	}
 	proc, serial := binary.BigEndian.Uint32(p[12:]), binary.BigEndian.Uint32(p[20:])
 	command := proc == procCreate || proc == procDestroy
-	if command && !w.TrySend() {
+	if command && !w.PermitSend() {
 		return 0, net.ErrClosed
 	}
 	w.mu.Lock()

@@ -303,7 +303,7 @@ func (s *session) waitForTask(ctx context.Context, op fencing.Op, task string) e
 			}
 			return s.server.Errorf(fault, nil, "did not change the power state of VM %s: %s", s.vmid, why)
 		}
-		if !call.Pause(ctx, gap) {
+		if !call.Sleep(ctx, gap) {
 			return s.server.Errorf(call.FaultTimeout, ctx.Err(), "has not yet changed the power state of VM %s", s.vmid)
 		}
 	}

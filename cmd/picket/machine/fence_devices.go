@@ -256,7 +256,7 @@ func (d *FenceDevices) isStillHeartbeating(ctx context.Context, node ids.Node) b
 		age, err := d.opts.Heard(ctx, node)
 		return err == nil && age >= 0 && age < maxAge
 	}
-	return hasRecentHeartbeat() && call.Pause(ctx, 2*maxAge) && hasRecentHeartbeat()
+	return hasRecentHeartbeat() && call.Sleep(ctx, 2*maxAge) && hasRecentHeartbeat()
 }
 
 // Power runs a power attempt against the machine identity that the fence has pinned. It uses the early login to

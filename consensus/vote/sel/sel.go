@@ -236,7 +236,7 @@ func (s *store) write(ctx context.Context, b recordBody) error {
 		if s.confirmLastWrite() {
 			return nil
 		}
-		if !call.Pause(ctx, readBackInterval) {
+		if !call.Sleep(ctx, readBackInterval) {
 			break
 		}
 	}

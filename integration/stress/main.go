@@ -57,7 +57,7 @@ func runStress(ctx context.Context, o options) (bool, error) {
 			continue
 		}
 		fmt.Printf("== %s: %s of %d busy loops and %d fsync writers, timing %s\n", m, o.duration, o.burners, o.writers, o.timing)
-		r, err := runMode(ctx, o, m)
+		r, err := measureSchedulingMode(ctx, o, m)
 		if err != nil {
 			return false, fmt.Errorf("run %s: %w", m, err)
 		}

@@ -76,8 +76,8 @@ func delayBucketName(d time.Duration) string {
 	return fmt.Sprintf("%d ms and more", low)
 }
 
-// runMode forms a cluster, loads the machine, and measures how the cluster reacts in the given scheduling mode.
-func runMode(ctx context.Context, o options, mode string) (runResult, error) {
+// measureSchedulingMode forms a cluster, loads the machine, and measures how the cluster reacts in the given scheduling mode.
+func measureSchedulingMode(ctx context.Context, o options, mode string) (runResult, error) {
 	r := runResult{Mode: mode, Delays: map[string]int{}}
 	// The lab is created next to the results, because the temporary directory may not be on a disk.
 	dir := filepath.Join(o.out, "lab-"+mode)

@@ -64,7 +64,7 @@ metrics (/metrics) over plain HTTP, without authentication.`,
 			if err != nil {
 				return err
 			}
-			go w.ServePage(cmd.Context(), ln, func(l witnessd.List) string { return colorize(fitToWidth(renderWitness(l, r.now()), maxWidth), nil) })
+			go w.ServeStatusPage(cmd.Context(), ln, func(l witnessd.List) string { return colorize(fitToWidth(renderWitness(l, r.now()), maxWidth), nil) })
 		}
 		return w.Serve(cmd.Context(), nodes, func() {
 			log.Info("witness server started", "address", nodes.Addr(), "clusters", len(w.List().Clusters))
@@ -139,7 +139,7 @@ picket-witness.service.`,
 // If no unit can serve dir, because dir is not the default or systemd is not running, it writes to dir
 // directly.
 func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.AdminRequest) (reply witnessd.AdminResponse, notes []string, err error) {
-	if reply, err = witnessd.Send(ctx, dir, o); !errors.Is(err, witnessd.ErrDown) {
+	if reply, err = witnessd.SendAdminRequest(ctx, dir, o); !errors.Is(err, witnessd.ErrDown) {
 		return reply, nil, err
 	}
 	start := "picket witness serve --state-dir " + dir
@@ -151,7 +151,7 @@ func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.AdminR
 			return reply, nil, fmt.Errorf("%w\nCheck the log on this machine: journalctl -u picket-witness", err)
 		}
 		if len(notes) > 0 {
-			reply, err = witnessd.Send(ctx, dir, o)
+			reply, err = witnessd.SendAdminRequest(ctx, dir, o)
 			return reply, notes, err
 		}
 		start = "picket witness serve"
@@ -161,7 +161,7 @@ func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.AdminR
 		return reply, nil, err
 	}
 	defer w.Close()
-	reply, err = w.Do(o)
+	reply, err = w.ExecuteAdminRequest(o)
 	return reply, []string{"The witness server is not running yet. Start it with: " + start}, err
 }
 
@@ -183,7 +183,7 @@ cluster keeps running but cannot tolerate a node failure until it has another wi
 		}
 		ctx, cancel := requestContext(cmd)
 		defer cancel()
-		if _, err := witnessd.Send(ctx, *dir, witnessd.AdminRequest{Remove: args[0], Force: *force}); err != nil {
+		if _, err := witnessd.SendAdminRequest(ctx, *dir, witnessd.AdminRequest{Remove: args[0], Force: *force}); err != nil {
 			return err
 		}
 		r.printText(args[0] + " was removed from this witness server.")
@@ -220,7 +220,7 @@ func (r *runner) configureWitnessListCommand(c *cobra.Command) *cobra.Command {
 		// A short timeout is enough, because the server has the list in memory.
 		ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second)
 		defer cancel()
-		reply, err := witnessd.Send(ctx, *dir, witnessd.AdminRequest{})
+		reply, err := witnessd.SendAdminRequest(ctx, *dir, witnessd.AdminRequest{})
 		if err == nil {
 			err = r.printResult(asJSON, reply.List, renderWitness(reply.List, r.now()))
 		}

@@ -44,9 +44,9 @@ var ErrDown = control.Unavailable("", "no witness server is running on this mach
 // and root can access it.
 func adminSocketPath(dir string) string { return filepath.Join(dir, "socket") }
 
-// Send sends an administrative request to the witness server that uses the state directory dir. It returns
+// SendAdminRequest sends an administrative request to the witness server that uses the state directory dir. It returns
 // ErrDown if no such server is running.
-func Send(ctx context.Context, dir string, o AdminRequest) (r AdminResponse, err error) {
+func SendAdminRequest(ctx context.Context, dir string, o AdminRequest) (r AdminResponse, err error) {
 	c, err := (&net.Dialer{}).DialContext(ctx, "unix", adminSocketPath(dir))
 	switch {
 	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED):
@@ -78,15 +78,15 @@ func (w *Witness) serveAdmin(c net.Conn) {
 	if json.NewDecoder(c).Decode(&o) != nil {
 		return
 	}
-	r, err := w.Do(o)
+	r, err := w.ExecuteAdminRequest(o)
 	if err != nil && !errors.As(err, &r.Error) {
 		r.Error = &control.Error{Class: control.ClassInternal, Text: err.Error()}
 	}
 	_ = json.NewEncoder(c).Encode(r)
 }
 
-// Do carries out an administrative request in this process.
-func (w *Witness) Do(o AdminRequest) (r AdminResponse, err error) {
+// ExecuteAdminRequest carries out an administrative request in this process.
+func (w *Witness) ExecuteAdminRequest(o AdminRequest) (r AdminResponse, err error) {
 	switch {
 	case o.Add != "":
 		r.Address, err = w.addCluster(o.Add)

@@ -106,10 +106,10 @@ func (d *stateDir) recordPath(name string) string {
 	return filepath.Join(d.path, name+recordFileSuffix)
 }
 
-// appendSeal returns the contents of a record file: the encoded record in line, followed by a seal that is
+// sealedContents returns the contents of a record file: the encoded record in line, followed by a seal that is
 // valid only in the file at path. Each write creates a new file, so older contents are not valid in any file,
 // even if they are copied over the current one.
-func (d *stateDir) appendSeal(path string, line []byte) ([]byte, error) {
+func (d *stateDir) sealedContents(path string, line []byte) ([]byte, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
 		return nil, &os.PathError{Op: "statx", Path: path, Err: err}
@@ -127,15 +127,15 @@ func (d *stateDir) writeRecord(name string, r record) error {
 	if err != nil {
 		return err
 	}
-	return d.supersede(name, func() error {
-		return atomicfile.WriteFunc(d.recordPath(name), 0o600, func(temp string) ([]byte, error) { return d.appendSeal(temp, line) })
+	return d.changeAndInvalidateOldSeal(name, func() error {
+		return atomicfile.WriteFunc(d.recordPath(name), 0o600, func(temp string) ([]byte, error) { return d.sealedContents(temp, line) })
 	})
 }
 
-// supersede calls change, which replaces or removes a cluster's file, and then invalidates the seal of the old
+// changeAndInvalidateOldSeal calls change, which replaces or removes a cluster's file, and then invalidates the seal of the old
 // file if another hard link to it exists. A backup made of hard links keeps the inode, so its seal would
 // otherwise still match after a restore.
-func (d *stateDir) supersede(name string, change func() error) error {
+func (d *stateDir) changeAndInvalidateOldSeal(name string, change func() error) error {
 	old, err := os.OpenFile(d.recordPath(name), os.O_WRONLY|os.O_APPEND, 0)
 	// Making such a backup read-only also changes the mode of this file.
 	if errors.Is(err, fs.ErrPermission) && os.Chmod(d.recordPath(name), 0o600) == nil {
@@ -169,12 +169,12 @@ func (d *stateDir) readRecord(name string) (r record, sealValid bool, err error)
 	if err := json.Unmarshal(line, &r); err != nil {
 		return record{}, false, fmt.Errorf("%s: %w", d.recordPath(name), err)
 	}
-	want, err := d.appendSeal(d.recordPath(name), line)
+	want, err := d.sealedContents(d.recordPath(name), line)
 	return r, bytes.Equal(text, want), err
 }
 
 func (d *stateDir) removeRecord(name string) error {
-	return d.supersede(name, func() error {
+	return d.changeAndInvalidateOldSeal(name, func() error {
 		if err := os.Remove(d.recordPath(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -21,7 +21,7 @@ func FuzzRequests(f *testing.F) {
 {"cluster":"c1","op":"offer","epoch":5}
 `))
 	f.Fuzz(func(t *testing.T, lines []byte) {
-		r, claims := record{Cluster: "c1"}.withNodes(caller{}, witness.Request{Cluster: "c1", Keys: []string{"aa"}}), map[vote.Epoch]vote.Claim{}
+		r, claims := record{Cluster: "c1"}.withNodeKeysAndCaller(caller{}, witness.Request{Cluster: "c1", Keys: []string{"aa"}}), map[vote.Epoch]vote.Claim{}
 		for conn := witness.NewConn(bytes.NewBuffer(lines)); ; {
 			var req witness.Request
 			if conn.Receive(&req) != nil {

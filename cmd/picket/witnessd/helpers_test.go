@@ -88,7 +88,7 @@ func (s *testServer) start() {
 func (s *testServer) advanceClock(d time.Duration) { s.elapsed.Add(int64(d)) }
 
 func (s *testServer) sendAdmin(o AdminRequest) (AdminResponse, error) {
-	return Send(s.t.Context(), s.path, o)
+	return SendAdminRequest(s.t.Context(), s.path, o)
 }
 
 // addTestCluster registers a name with the server, and returns a new cluster that uses it.

@@ -10,9 +10,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// ServePage serves a read-only status page over HTTP until ctx is done. It serves the text that render returns
+// ServeStatusPage serves a read-only status page over HTTP until ctx is done. It serves the text that render returns
 // at /, and Prometheus metrics at /metrics.
-func (w *Witness) ServePage(ctx context.Context, ln net.Listener, render func(List) string) {
+func (w *Witness) ServeStatusPage(ctx context.Context, ln net.Listener, render func(List) string) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(out http.ResponseWriter, _ *http.Request) {
 		out.Header().Set("Content-Type", "text/plain; charset=utf-8")

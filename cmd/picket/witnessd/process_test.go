@@ -45,7 +45,7 @@ func (p *serverProcess) start() {
 	must(p.t, p.cmd.Start())
 	p.t.Cleanup(p.kill)
 	wait.Until(p.t, time.Minute, "witness server started", func() bool {
-		_, err := Send(p.t.Context(), p.dir, AdminRequest{})
+		_, err := SendAdminRequest(p.t.Context(), p.dir, AdminRequest{})
 		return err == nil
 	})
 }

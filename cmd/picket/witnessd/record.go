@@ -82,7 +82,7 @@ func (r record) apply(peer caller, req witness.Request, now time.Time) (record, 
 	case r.Cluster == "" && !slices.Contains(req.Keys, peer.key):
 		return r, errors.New("the witness server is waiting for first contact from a node that has read the cluster's Raft log and is listed in it")
 	}
-	r = r.withNodes(peer, req)
+	r = r.withNodeKeysAndCaller(peer, req)
 	claim, offered := r.Votes[req.Epoch]
 	switch req.Op {
 	case witness.OpLook, witness.OpCheck:
@@ -113,9 +113,9 @@ func (r record) apply(peer caller, req witness.Request, now time.Time) (record, 
 	return r, nil
 }
 
-// withNodes returns the record with the list of node keys from req, unless that list is empty or older than the
+// withNodeKeysAndCaller returns the record with the list of node keys from req, unless that list is empty or older than the
 // stored one. It also records the caller's name, and binds the record to the caller's cluster.
-func (r record) withNodes(peer caller, req witness.Request) record {
+func (r record) withNodeKeysAndCaller(peer caller, req witness.Request) record {
 	nodes := map[string]ids.Node{}
 	for _, k := range req.Keys {
 		nodes[k] = r.Nodes[k]

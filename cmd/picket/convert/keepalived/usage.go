@@ -77,10 +77,10 @@ func (im *importer) reportUnused(block *entry, secret bool) {
 		switch {
 		case e.discarded:
 			continue
-		case !e.usage.Used(0) && secret:
+		case !e.usage.IsTaken(0) && secret:
 			im.dropped(e.at, fix, "an unrecognized line in '%s' was not imported", block.key())
 			continue
-		case !e.usage.Used(0):
+		case !e.usage.IsTaken(0):
 			im.dropped(e.at, fix, "'%s' in '%s' was not imported", e, printable(strings.Join(block.words, " ")))
 			continue
 		case slices.Contains(lastWins, e.key()) && slices.ContainsFunc(block.block[i+1:], overrides):

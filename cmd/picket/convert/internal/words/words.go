@@ -38,8 +38,8 @@ func (l *List) TakeFrom(i int) []string {
 	return l.words[i:]
 }
 
-// Used reports whether word i has been taken.
-func (l *List) Used(i int) bool { return i < len(l.used) && l.used[i] }
+// IsTaken reports whether word i has been taken.
+func (l *List) IsTaken(i int) bool { return i < len(l.used) && l.used[i] }
 
 // Unused returns the words that have not been taken.
 func (l *List) Unused() (out []string) {

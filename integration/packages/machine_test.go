@@ -37,7 +37,7 @@ func minimalDebian(t testing.TB) (tree string) {
 	if err != nil {
 		cache = os.TempDir()
 	}
-	debian, err := vmlab.FindDistro(t.Context(), filepath.Join(cache, "picket-vmlab"), "", "dpkg", "libc-bin", "base-passwd", "passwd",
+	debian, err := vmlab.FindOrFetchDistro(t.Context(), filepath.Join(cache, "picket-vmlab"), "", "dpkg", "libc-bin", "base-passwd", "passwd",
 		"bash", "dash", "coreutils", "diffutils", "findutils", "grep", "sed", "tar", "util-linux", "iproute2")
 	if errors.Is(err, vmlab.ErrUnavailable) {
 		t.Skip(err)

@@ -19,9 +19,9 @@ const (
 	benchmarkLimit = 4500 * time.Millisecond
 )
 
-// SlowReason explains why the machines are too slow for a restarted daemon to return in time, or returns "" if
+// TooSlowReason explains why the machines are too slow for a restarted daemon to return in time, or returns "" if
 // they are fast enough.
-func (l *Lab) SlowReason() string {
+func (l *Lab) TooSlowReason() string {
 	if l.bestBenchmark <= benchmarkSlow {
 		return ""
 	}
@@ -30,7 +30,7 @@ func (l *Lab) SlowReason() string {
 }
 
 // Benchmark runs a fixed workload on all machines concurrently and returns how long it took. Call it before
-// picket runs on them. SlowReason uses the best result so far.
+// picket runs on them. TooSlowReason uses the best result so far.
 func (l *Lab) Benchmark(ctx context.Context) (time.Duration, error) {
 	errs := make(chan error, len(l.Machines))
 	var wg sync.WaitGroup

@@ -38,13 +38,13 @@ var (
 	fileServerPackages = []string{"nfs-kernel-server", "samba", "dmsetup", "e2fsprogs", "coreutils"}
 )
 
-// FindDistro returns the minimal Debian system in the cache directory. If there is none, it downloads the
+// FindOrFetchDistro returns the minimal Debian system in the cache directory. If there is none, it downloads the
 // packages from the archive that the host's apt uses and unpacks them, which takes about 40 s. It uses private
 // package lists and a private status file, so it neither installs anything on the host nor changes the host's
 // lists.
 //
 // If suite is not empty, no other suite is tried. Each list of extra packages is cached as a separate tree.
-func FindDistro(ctx context.Context, cache, suite string, extraPackages ...string) (Distro, error) {
+func FindOrFetchDistro(ctx context.Context, cache, suite string, extraPackages ...string) (Distro, error) {
 	list := suites
 	if suite != "" {
 		list = []string{suite}

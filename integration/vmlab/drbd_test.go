@@ -243,7 +243,7 @@ func (s *pairTest) cutLinkAndUnplugPrimary(primary, peer *Machine) {
 	s.waitForWrites(name)
 	s.Logf("the kernel of the primary:\n%s", mustExec(s, s.ctx, primary, "sh", "-c", "dmesg | grep -E 'susp|helper'"))
 	for _, m := range s.l.Machines {
-		if e := m.Events(begin); len(e) > 0 {
+		if e := m.HardwareEvents(begin); len(e) > 0 {
 			s.Errorf("a cut cable has cost %s its power: %v", m.Name, e)
 		}
 	}
@@ -290,7 +290,7 @@ func (s *pairTest) testDiskFailure(primary, peer *Machine) {
 	s.waitRunningOn(peer)
 	s.Logf("moved %v after the loss", time.Duration(check.Now()-begin).Round(time.Millisecond))
 	if s.isInSync(primary) || primary.BootID() != boot {
-		s.Errorf("the node without a disk is in the set, or has lost its power: %v", primary.Events(begin))
+		s.Errorf("the node without a disk is in the set, or has lost its power: %v", primary.HardwareEvents(begin))
 	}
 	s.Logf("%s", runPicket(s, s.ctx, peer, "status").Out)
 	s.checkAckedRows(peer)
@@ -472,7 +472,7 @@ func (s *pairTest) startWriter(m *Machine) string {
 
 // lastAckedRow returns the number of the last row that the named writer has synced successfully.
 func (s *pairTest) lastAckedRow(name string) (n int) {
-	if all := regexp.MustCompile(`<`+name+` (\d+)>`).FindAllStringSubmatch(s.writers[name].Console(), -1); len(all) > 0 {
+	if all := regexp.MustCompile(`<`+name+` (\d+)>`).FindAllStringSubmatch(s.writers[name].ConsoleOutput(), -1); len(all) > 0 {
 		n = atoi(s, all[len(all)-1][1])
 	}
 	return n
@@ -538,7 +538,7 @@ func (s *pairTest) checkDisksEqual(primary *Machine) {
 // selfResets returns the console lines in which daemons have announced a reset of their own machine.
 func (s *pairTest) selfResets() (all []string) {
 	for _, m := range s.l.Machines {
-		all = append(all, regexp.MustCompile(`.*picket is resetting this machine.*`).FindAllString(m.Console(), -1)...)
+		all = append(all, regexp.MustCompile(`.*picket is resetting this machine.*`).FindAllString(m.ConsoleOutput(), -1)...)
 	}
 	return all
 }

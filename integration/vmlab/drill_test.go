@@ -115,7 +115,7 @@ func testWatchdogDrill(s *scenario) {
 		s.Fatal("a refused drill reset node2")
 	}
 
-	priorCount := strings.Count(two.Console(), softdogResetMessage)
+	priorCount := strings.Count(two.ConsoleOutput(), softdogResetMessage)
 	asked := check.Now()
 	// If the response is lost, the retried command reports that the drill is in progress or that node2 is down,
 	// so the exit code is not checked.
@@ -133,7 +133,7 @@ func testWatchdogDrill(s *scenario) {
 	if last := time.Duration(resets[len(resets)-1] - resets[0]); last > 2*time.Second {
 		s.Errorf("node2 was reset again %v after the first reset", last)
 	}
-	if n := strings.Count(two.Console(), softdogResetMessage) - priorCount; n != 1 {
+	if n := strings.Count(two.ConsoleOutput(), softdogResetMessage) - priorCount; n != 1 {
 		s.Errorf("the kernel of node2 says %d times %q, want once", n, softdogResetMessage)
 	}
 	st := s.waitHealthy()

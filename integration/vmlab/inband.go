@@ -11,12 +11,12 @@ import (
 // connection (see "serial" in ipmi_lan(5)).
 const inBandPort = "9002"
 
-// inBandModules are the kernel modules that expose the interface from inBandArgs as /dev/ipmi0.
+// inBandModules are the kernel modules that expose the interface from kcsQEMUArgs as /dev/ipmi0.
 var inBandModules = []string{"ipmi_devintf", "ipmi_si"}
 
-// inBandArgs returns the QEMU arguments that give the machine a KCS interface to its BMC, as physical servers
+// kcsQEMUArgs returns the QEMU arguments that give the machine a KCS interface to its BMC, as physical servers
 // have.
-func (m *Machine) inBandArgs() []string {
+func (m *Machine) kcsQEMUArgs() []string {
 	return []string{"-chardev", "socket,id=kcs,server=on,wait=off,path=" + filepath.Join(m.dir, "kcs"),
 		"-device", "ipmi-bmc-extern,id=bmc,chardev=kcs", "-device", "isa-ipmi-kcs,bmc=bmc"}
 }

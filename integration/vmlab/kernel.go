@@ -28,9 +28,9 @@ type Kernel struct {
 	Modules string // the "kernel" directory of the module tree
 }
 
-// FindKernel returns the kernel in the cache directory. If there is none, it downloads and unpacks the kernel
+// FindOrFetchKernel returns the kernel in the cache directory. If there is none, it downloads and unpacks the kernel
 // that Debian's linux-image-amd64 package depends on, which takes about 15 s.
-func FindKernel(ctx context.Context, cache string) (Kernel, error) {
+func FindOrFetchKernel(ctx context.Context, cache string) (Kernel, error) {
 	if k, err := cachedKernel(cache); err == nil {
 		return k, nil
 	}
@@ -73,7 +73,7 @@ func FindKernel(ctx context.Context, cache string) (Kernel, error) {
 	if out, err := exec.CommandContext(ctx, "dpkg-deb", "-x", debs[0], tree).CombinedOutput(); err != nil {
 		return Kernel{}, fmt.Errorf("unpack %s: %w: %s", debs[0], err, lastLine(out))
 	}
-	if err := unpackImage(ctx, tree); err != nil {
+	if err := extractKernelELF(ctx, tree); err != nil {
 		return Kernel{}, err
 	}
 	// The rename is atomic, so an interrupted download leaves no partial kernel in the cache.
@@ -109,10 +109,10 @@ func cachedKernel(cache string) (Kernel, error) {
 	return Kernel{}, os.ErrNotExist
 }
 
-// unpackImage extracts the ELF image from the bzImage in tree. The setup header gives its position: setup_sects
+// extractKernelELF extracts the ELF image from the bzImage in tree. The setup header gives its position: setup_sects
 // is at 0x1f1, and payload_offset and payload_length start at 0x248 (see the kernel's
 // Documentation/arch/x86/boot.rst).
-func unpackImage(ctx context.Context, tree string) error {
+func extractKernelELF(ctx context.Context, tree string) error {
 	found, _ := filepath.Glob(filepath.Join(tree, "boot", "vmlinuz-*"))
 	if len(found) != 1 {
 		return fmt.Errorf("the kernel's package has %d images", len(found))

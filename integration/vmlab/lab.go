@@ -122,7 +122,7 @@ var baseModules = []string{"virtio_pci", "virtio_net", "virtio_blk", "virtio_con
 var optionalModules = []string{"i6300esb"}
 
 // Start creates the networks and machines, and powers the machines on. The process must have called
-// EnterNamespaces.
+// ReexecInNamespaces.
 func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 	if os.Getenv(insideEnv) == "" {
 		return nil, errors.New("vmlab: TestMain did not call Inside: machines must not touch the host's network")
@@ -157,12 +157,12 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 			err = errors.Join(err, l.Close())
 		}
 	}()
-	if err := l.prepareShared(ctx, o); err != nil {
+	if err := l.prepareCommonResources(ctx, o); err != nil {
 		return nil, err
 	}
 	for i, n := range o.Names {
 		m := &Machine{Name: n, Index: i, lab: l, dir: filepath.Join(o.Dir, n), log: o.Logger.With("machine", n)}
-		if err := l.installMachine(ctx, m); err != nil {
+		if err := l.createMachineHardware(ctx, m); err != nil {
 			return nil, fmt.Errorf("make %s: %w", n, err)
 		}
 		l.Machines = append(l.Machines, m)
@@ -178,9 +178,9 @@ func Start(ctx context.Context, o Options) (_ *Lab, err error) {
 	return l, nil
 }
 
-// prepareShared creates what all machines share: the recorder, the root images, the shared disk and the
+// prepareCommonResources creates what all machines share: the recorder, the root images, the shared disk and the
 // network.
-func (l *Lab) prepareShared(ctx context.Context, o Options) error {
+func (l *Lab) prepareCommonResources(ctx context.Context, o Options) error {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return err
 	}
@@ -253,8 +253,8 @@ func makeDisk(ctx context.Context, path string, size int64, label string, mkfsAr
 	return nil
 }
 
-// installMachine creates a machine's disks, switch ports and BMC.
-func (l *Lab) installMachine(ctx context.Context, m *Machine) error {
+// createMachineHardware creates a machine's disks, switch ports and BMC.
+func (l *Lab) createMachineHardware(ctx context.Context, m *Machine) error {
 	if err := os.MkdirAll(m.dir, 0o700); err != nil {
 		return err
 	}
@@ -341,7 +341,7 @@ func (l *Lab) startObservers(vip netip.Addr) error {
 	run("client", func() error { return echo.Run(ctx, echoInterval) })
 	run("arp", func() error { return arp.Run(ctx, arpInterval) })
 	for _, m := range l.Machines {
-		run(m.Name, func() error { l.watchMachine(ctx, m, vip.String()); return nil })
+		run(m.Name, func() error { l.pollMachineOwnership(ctx, m, vip.String()); return nil })
 	}
 	return nil
 }

@@ -50,13 +50,13 @@ func runTests(m *testing.M) int {
 	cache = filepath.Join(cache, "picket-vmlab")
 	if os.Getenv(insideEnv) == "" {
 		// Fill the cache now, because the host's network is unreachable from the lab's namespaces.
-		_, _ = FindKernel(context.Background(), cache)
-		_, _ = FindDistro(context.Background(), cache, os.Getenv(suiteEnv))
+		_, _ = FindOrFetchKernel(context.Background(), cache)
+		_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv))
 		for _, packages := range [][]string{agentPackages, iscsiPackages, drbdPackages, fileServerPackages} {
-			_, _ = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), packages...)
+			_, _ = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), packages...)
 		}
 	}
-	if err := EnterNamespaces(); err != nil {
+	if err := ReexecInNamespaces(); err != nil {
 		fixtures.err = err
 		return m.Run()
 	}
@@ -66,14 +66,14 @@ func runTests(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	if fixtures.kernel, fixtures.err = FindKernel(context.Background(), cache); fixtures.err == nil {
+	if fixtures.kernel, fixtures.err = FindOrFetchKernel(context.Background(), cache); fixtures.err == nil {
 		fixtures.err = buildBinaries(dir)
 	}
-	fixtures.distro, fixtures.distroErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv))
-	fixtures.agents, fixtures.agentsErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), agentPackages...)
-	fixtures.iscsi, fixtures.iscsiErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), iscsiPackages...)
-	fixtures.drbd, fixtures.drbdErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), drbdPackages...)
-	fixtures.fileServer, fixtures.fileServerErr = FindDistro(context.Background(), cache, os.Getenv(suiteEnv), fileServerPackages...)
+	fixtures.distro, fixtures.distroErr = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv))
+	fixtures.agents, fixtures.agentsErr = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), agentPackages...)
+	fixtures.iscsi, fixtures.iscsiErr = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), iscsiPackages...)
+	fixtures.drbd, fixtures.drbdErr = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), drbdPackages...)
+	fixtures.fileServer, fixtures.fileServerErr = FindOrFetchDistro(context.Background(), cache, os.Getenv(suiteEnv), fileServerPackages...)
 	if fixtures.err != nil && !errors.Is(fixtures.err, ErrUnavailable) {
 		fmt.Fprintln(os.Stderr, fixtures.err)
 		return 1
@@ -125,7 +125,7 @@ func startLabWith(t *testing.T, ctx context.Context, change func(*Options)) *Lab
 	t.Cleanup(func() {
 		if t.Failed() {
 			for _, m := range l.Machines {
-				t.Logf("console of %s:\n%s", m.Name, m.Console())
+				t.Logf("console of %s:\n%s", m.Name, m.ConsoleOutput())
 			}
 		}
 		if err := l.Close(); err != nil {

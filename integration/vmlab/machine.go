@@ -50,8 +50,8 @@ type Event struct {
 // EventOff means that the QEMU process has been reaped, so the machine can no longer do anything.
 const EventOff = "OFF"
 
-// Events returns the hardware events at or after a harness time, oldest first.
-func (m *Machine) Events(since int64) (out []Event) {
+// HardwareEvents returns the hardware events at or after a harness time, oldest first.
+func (m *Machine) HardwareEvents(since int64) (out []Event) {
 	m.eventsMu.Lock()
 	defer m.eventsMu.Unlock()
 	for _, e := range m.events {
@@ -128,7 +128,7 @@ func (m *Machine) startQEMU(extraArgs ...string) error {
 			m.log.Info("the machine is off")
 		}
 	}()
-	if err := m.connect(p); err != nil {
+	if err := m.connectToQEMU(p); err != nil {
 		_ = p.cmd.Process.Kill()
 		return fmt.Errorf("start %s: %w (its console: %s)", m.Name, err, filepath.Join(m.dir, "console"))
 	}
@@ -158,7 +158,7 @@ func (m *Machine) qemuArgs() []string {
 		a = append(a, "-drive", "if=none,id=spare,format=raw,cache=unsafe,file="+filepath.Join(m.dir, "spare"), "-device", "virtio-blk-pci,drive=spare,serial=spare")
 	}
 	if m.lab.inBand {
-		a = append(a, m.inBandArgs()...)
+		a = append(a, m.kcsQEMUArgs()...)
 	}
 	for _, n := range networks {
 		mac := MAC(m.Index, n)
@@ -241,8 +241,8 @@ func (m *Machine) process() (*qemuProcess, error) {
 	return m.proc, nil
 }
 
-// connect connects to the QMP socket and the control channel, which QEMU creates at startup.
-func (m *Machine) connect(p *qemuProcess) error {
+// connectToQEMU connects to the QMP socket and the control channel, which QEMU creates at startup.
+func (m *Machine) connectToQEMU(p *qemuProcess) error {
 	dial := func(name string) (net.Conn, error) {
 		for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 			c, err := net.Dial("unix", filepath.Join(m.dir, name))
@@ -383,8 +383,8 @@ func (m *Machine) Do(ctx context.Context, req proto.Request) (proto.Response, er
 	}
 }
 
-// Console returns the machine's console output so far, across all boots.
-func (m *Machine) Console() string {
+// ConsoleOutput returns the machine's console output so far, across all boots.
+func (m *Machine) ConsoleOutput() string {
 	b, err := os.ReadFile(filepath.Join(m.dir, "console"))
 	if err != nil {
 		return err.Error()

@@ -17,12 +17,12 @@ const (
 	argChassis = "__picket-vmlab-chassis"
 )
 
-// EnterNamespaces re-executes the test binary as PID 1 of new user, PID, mount, network and IPC namespaces, and
+// ReexecInNamespaces re-executes the test binary as PID 1 of new user, PID, mount, network and IPC namespaces, and
 // exits with the child's exit status. In the child, it returns. The lab therefore cannot affect the host's
 // network or mounts, and the kernel kills all machines when the process ends for any reason.
 //
-// TestMain must call it first, except for steps that need the host's network, such as FindKernel.
-func EnterNamespaces() error {
+// TestMain must call it first, except for steps that need the host's network, such as FindOrFetchKernel.
+func ReexecInNamespaces() error {
 	if isChassisProgram() {
 		os.Exit(chassisMain(os.Args[2], os.Args[3:]))
 	}

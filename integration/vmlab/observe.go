@@ -23,11 +23,11 @@ const (
 // the virtual IP.
 const DiskResource = "disk"
 
-// watchMachine polls one machine until ctx is done, and records whether its kernel has the virtual IP and the
+// pollMachineOwnership polls one machine until ctx is done, and records whether its kernel has the virtual IP and the
 // shared disk. The request crosses no network, and its start and end are timed on the harness clock, so the
 // resource was certainly present at some instant between From and To. If the machine stops responding because
 // it is dead or paused, it is assumed to hold its resources until a power record shows that it is down.
-func (l *Lab) watchMachine(ctx context.Context, m *Machine, vip string) {
+func (l *Lab) pollMachineOwnership(ctx context.Context, m *Machine, vip string) {
 	type hold struct{ seq uint64 }
 	holds, boot := map[string]*hold{}, ""
 	for ctx.Err() == nil {
@@ -106,10 +106,10 @@ func (m *Machine) ToHarnessTime(wall time.Time) (from, to int64, err error) {
 	return 0, 0, fmt.Errorf("the clock of %s was not read yet", m.Name)
 }
 
-// DiedAt returns the first harness time at or after since at which the machine was powered off or reset, or 0
+// FirstOffOrResetSince returns the first harness time at or after since at which the machine was powered off or reset, or 0
 // if it was not. The result is never earlier than the actual event.
-func (m *Machine) DiedAt(since int64) int64 {
-	for _, e := range m.Events(since) {
+func (m *Machine) FirstOffOrResetSince(since int64) int64 {
+	for _, e := range m.HardwareEvents(since) {
 		if e.Name == EventOff || e.Name == "RESET" {
 			return e.T
 		}

@@ -133,7 +133,7 @@ func (s *pairTest) testPartition(owner, standby *Machine) {
 		s.must(errors.Join(s.l.Cut(standby.Name, Heartbeat, Both), s.l.Cut(standby.Name, Public, Both)))
 	})
 	s.checkKeepsWaiting(standby, "OTHER_WENT_ON")
-	if e := standby.Events(begin); len(e) > 0 {
+	if e := standby.HardwareEvents(begin); len(e) > 0 {
 		s.Errorf("cut cables have cost the standby its power: %v", e)
 	}
 	s.must(errors.Join(s.l.Heal(standby.Name, Heartbeat), s.l.Heal(standby.Name, Public)))
@@ -181,7 +181,7 @@ func (s *pairTest) checkContinuesAlone(owner, standby *Machine, fault func()) {
 	go func() {
 		var pause time.Duration
 		for rows, last := 0, time.Now(); ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
-			if n := strings.Count(owner.Console(), "<"+name+" "); n > rows {
+			if n := strings.Count(owner.ConsoleOutput(), "<"+name+" "); n > rows {
 				rows, pause, last = n, max(pause, time.Since(last)), time.Now()
 			}
 		}
@@ -193,7 +193,7 @@ func (s *pairTest) checkContinuesAlone(owner, standby *Machine, fault func()) {
 	s.waitForWrites(name)
 	cancel()
 	s.Logf("writes paused for %v", (<-longest).Round(100*time.Millisecond))
-	if e := owner.Events(begin); len(e) > 0 {
+	if e := owner.HardwareEvents(begin); len(e) > 0 {
 		s.Errorf("the owner has lost its power: %v", e)
 	}
 }

@@ -44,11 +44,11 @@ func TestSnapshotRollback(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := slices.IndexFunc(reverted.Events(began), func(e Event) bool { return e.Name == "RESET" })
+	i := slices.IndexFunc(reverted.HardwareEvents(began), func(e Event) bool { return e.Name == "RESET" })
 	if i < 0 {
-		t.Fatalf("boot %s started without a RESET event: %v", boot, reverted.Events(began))
+		t.Fatalf("boot %s started without a RESET event: %v", boot, reverted.HardwareEvents(began))
 	}
-	t.Logf("the machine was reset %v after it was restored from a snapshot", time.Duration(reverted.Events(began)[i].T-began).Round(time.Millisecond))
+	t.Logf("the machine was reset %v after it was restored from a snapshot", time.Duration(reverted.HardwareEvents(began)[i].T-began).Round(time.Millisecond))
 	for end := time.Now().Add(formTimeout); ; time.Sleep(pollInterval) {
 		out := string(runPicket(t, ctx, reverted, "status").Out)
 		if strings.Contains(out, "STORE_SET_BACK") {

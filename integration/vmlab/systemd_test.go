@@ -245,7 +245,7 @@ func (p *systemdTest) measureRestart() {
 // checkWatchdogCloses checks that the kernel has seen the running watchdog closed exactly wantCloses times.
 func (p *systemdTest) checkWatchdogCloses() {
 	p.Helper()
-	if n := strings.Count(p.m.Console(), uncleanCloseMessage); n != p.wantCloses {
+	if n := strings.Count(p.m.ConsoleOutput(), uncleanCloseMessage); n != p.wantCloses {
 		p.Errorf("the kernel says %d times %q, want %d: the last descriptor was closed", n, uncleanCloseMessage, p.wantCloses)
 	}
 }

@@ -141,12 +141,12 @@ func (p *systemdTest) testReboot() {
 	p.sh("rm -f /var/log/web-stopped")
 	writeGuestFile(p, p.ctx, p.m, "/etc/systemd/system/blk-availability.service", blockDevicesUnit, 0o644)
 	p.sh("systemctl daemon-reload && systemctl start blk-availability")
-	was, before, began := p.snapshot(), len(p.m.Console()), check.Now()
+	was, before, began := p.snapshot(), len(p.m.ConsoleOutput()), check.Now()
 	p.sh("systemctl --no-block reboot")
 	if _, err := p.m.AwaitBoot(p.ctx, was.boot); err != nil {
 		p.Fatal(err)
 	}
-	p.recordMeasurement("systemctl reboot: until the machine was reset", time.Duration(p.m.DiedAt(began)-began))
+	p.recordMeasurement("systemctl reboot: until the machine was reset", time.Duration(p.m.FirstOffOrResetSince(began)-began))
 	p.waitRunningAfterBoot(was)
 	if got := p.sh("cat /var/log/web-stopped"); got != "0" {
 		p.Errorf("the group's address was there when the unit stopped (%s): systemd stopped it, not picket", got)
@@ -155,11 +155,11 @@ func (p *systemdTest) testReboot() {
 		p.Error("the disks went before the unit that uses them had stopped")
 	}
 	// The journal is forwarded to the console, whose log survives the reboot.
-	console := p.m.Console()[before:]
+	console := p.m.ConsoleOutput()[before:]
 	for _, want := range []string{"shutting down gracefully", "released address 192.168.60.200/24", "released unit web.service", "left the cluster cleanly", "Restarting system"} {
 		i := strings.Index(console, want)
 		if i < 0 {
-			p.Fatalf("the console does not say %q after what came before it:\n%s", want, p.m.Console()[before:])
+			p.Fatalf("the console does not say %q after what came before it:\n%s", want, p.m.ConsoleOutput()[before:])
 		}
 		console = console[i:]
 	}
@@ -185,12 +185,12 @@ func (p *systemdTest) testKillPermanently() {
 	if _, err := p.m.AwaitBoot(p.ctx, was.boot); err != nil {
 		p.Fatal(err)
 	}
-	p.recordMeasurement("kill -9 for good: the watchdog resets the machine after", time.Duration(p.m.DiedAt(began)-began))
+	p.recordMeasurement("kill -9 for good: the watchdog resets the machine after", time.Duration(p.m.FirstOffOrResetSince(began)-began))
 	if !p.preservesFDs {
 		p.wantCloses++
 	}
 	p.checkWatchdogCloses()
-	if !strings.Contains(p.m.Console(), softdogResetMessage) {
+	if !strings.Contains(p.m.ConsoleOutput(), softdogResetMessage) {
 		p.Errorf("the kernel does not say %q", softdogResetMessage)
 	}
 	p.waitRunningAfterBoot(was)

@@ -53,7 +53,7 @@ func testPowerUnplugged(s *scenario) {
 	one := s.node("node1")
 	boot, cut := one.BootID(), check.Now()
 	s.must(one.UnplugPower())
-	death := one.DiedAt(cut)
+	death := one.FirstOffOrResetSince(cut)
 	waits := false
 	s.awaitStatus("web runs on node2", watchdogFailoverTimeout, func(st cluster.Status) bool {
 		if web := st.Group("web"); web.State != "running" {
@@ -154,7 +154,7 @@ func testFrozenWithoutBMC(s *scenario) {
 	mustExec(s.T, s.ctx, one, "killall", "-STOP", "picket")
 	stopped := check.Now()
 	s.waitRunningOn("node2", watchdogFailoverTimeout)
-	death := one.DiedAt(stopped)
+	death := one.FirstOffOrResetSince(stopped)
 	took := s.checkAcquiredAfter("node2", death)
 	e, after := s.checkConfirmedAfter("node2", "node1", "PROVEN_WATCHDOG", death)
 	s.measureDetection("node2", "node1", stopped)
@@ -188,7 +188,7 @@ func (s *scenario) lastSeen(node, boot string) (last int64) {
 // testDaemonKilled sends SIGKILL to the daemon of the active node. It checks that the restarted daemon adopts
 // the running group without an outage.
 func testDaemonKilled(s *scenario) {
-	if why := s.l.SlowReason(); why != "" {
+	if why := s.l.TooSlowReason(); why != "" {
 		s.Skip(why)
 	}
 	one := s.node("node1")
@@ -212,16 +212,16 @@ func testDaemonKilledPermanently(s *scenario) {
 	one := s.node("node1")
 	boot := one.BootID()
 	one.UnplugBMC()
-	priorCount := strings.Count(one.Console(), uncleanCloseMessage)
+	priorCount := strings.Count(one.ConsoleOutput(), uncleanCloseMessage)
 	mustExec(s.T, s.ctx, one, "touch", "/run/no-picket")
 	killedAt := check.Now()
 	mustExec(s.T, s.ctx, one, "killall", "-9", "picket")
 	if _, err := one.AwaitBoot(s.ctx, boot); err != nil {
 		s.Fatal(err)
 	}
-	death := one.DiedAt(killedAt)
+	death := one.FirstOffOrResetSince(killedAt)
 	s.recordMeasurement("the watchdog resets it after", time.Duration(death-killedAt))
-	if n := strings.Count(one.Console(), uncleanCloseMessage) - priorCount; n != 1 {
+	if n := strings.Count(one.ConsoleOutput(), uncleanCloseMessage) - priorCount; n != 1 {
 		s.Errorf("the kernel of node1 says %d times %q, want once", n, uncleanCloseMessage)
 	}
 	for _, what := range []string{vip, DiskResource} {
@@ -241,12 +241,12 @@ func testDaemonKilledPermanently(s *scenario) {
 // testDaemonReload reloads the daemon of the active node while the watchdog is armed, and checks that nothing
 // stops or moves.
 func testDaemonReload(s *scenario) {
-	if why := s.l.SlowReason(); why != "" {
+	if why := s.l.TooSlowReason(); why != "" {
 		s.Skip(why)
 	}
 	one := s.node("node1")
 	boot, pid, before := one.BootID(), s.daemonPID("node1"), s.status()
-	priorCount := strings.Count(one.Console(), uncleanCloseMessage)
+	priorCount := strings.Count(one.ConsoleOutput(), uncleanCloseMessage)
 	if a := runPicket(s.T, s.ctx, one, "reload"); a.Exit != 0 { // The command waits for the reloaded daemon.
 		s.Fatalf("picket reload: exit %d: %s%s", a.Exit, a.Out, a.Err)
 	}
@@ -261,7 +261,7 @@ func testDaemonReload(s *scenario) {
 	if web := st.Group("web"); web.Owner != "node1" || web.Epoch != before.Group("web").Epoch || one.BootID() != boot {
 		s.Errorf("after the reload web is %s on %s, epoch %d, before %d; boot %s, before %s", web.State, web.Owner, web.Epoch, before.Group("web").Epoch, one.BootID(), boot)
 	}
-	if n := strings.Count(one.Console(), uncleanCloseMessage) - priorCount; n != 0 {
+	if n := strings.Count(one.ConsoleOutput(), uncleanCloseMessage) - priorCount; n != 0 {
 		s.Errorf("the watchdog was closed in the reload: the kernel says so %d times", n)
 	}
 	s.checkNoFence()

@@ -115,7 +115,7 @@ func (d watchdogTester) expectReset(what string, feed span) {
 }
 
 func (d watchdogTester) resetTimes(since int64) (out []int64) {
-	for _, e := range d.m.Events(since) {
+	for _, e := range d.m.HardwareEvents(since) {
 		if e.Name == "RESET" {
 			out = append(out, e.T)
 		}
@@ -157,11 +157,11 @@ func checkCloseBehavior(d watchdogTester) {
 	d.expectNoReset("the magic close", closed, watchdogTimeout+time.Second)
 	d.run(proto.Request{Argv: []string{"/bin/guest", "tell", "open", softdogDevice}}) // The device can be opened again.
 	_, fed := d.send("timeout", "4")
-	priorCount := strings.Count(d.m.Console(), uncleanCloseMessage)
+	priorCount := strings.Count(d.m.ConsoleOutput(), uncleanCloseMessage)
 	d.sleepAfter(fed, watchdogStep)
 	dead := d.killHolder()
 	d.expectReset("kill -9 of the process that held it", dead)
-	if n := strings.Count(d.m.Console(), uncleanCloseMessage) - priorCount; n != 1 {
+	if n := strings.Count(d.m.ConsoleOutput(), uncleanCloseMessage) - priorCount; n != 1 {
 		d.t.Errorf("%s: the console has %d occurrences of %q after kill -9, want 1", d.m.Name, n, uncleanCloseMessage)
 	}
 
@@ -210,7 +210,7 @@ func checkFeedBehavior(d watchdogTester) {
 // the device and so does not feed it. A pause by the hypervisor stops softdog too, and the paused time does not
 // count. A hardware watchdog resets the machine even if the kernel hangs.
 func checkStoredFDPauseAndHang(d watchdogTester) {
-	priorCount := strings.Count(d.m.Console(), uncleanCloseMessage)
+	priorCount := strings.Count(d.m.ConsoleOutput(), uncleanCloseMessage)
 	armed := d.arm(softdogDevice)
 	pid := mustExec(d.t, d.ctx, d.m, "cat", "/run/ward.pid")
 	d.run(proto.Request{Keep: softdogDevice, PID: atoi(d.t, pid)})
@@ -220,7 +220,7 @@ func checkStoredFDPauseAndHang(d watchdogTester) {
 	if r := d.resetTimes(armed.from); len(r) > 0 && time.Duration(r[0]-dead.from) > watchdogTimeout-watchdogEarlyTolerance {
 		d.t.Errorf("%s: the reset came %v after the kill, so the kill fed the watchdog although PID 1 holds a duplicate descriptor", d.m.Name, time.Duration(r[0]-dead.from))
 	}
-	if n := strings.Count(d.m.Console(), uncleanCloseMessage) - priorCount; n != 0 {
+	if n := strings.Count(d.m.ConsoleOutput(), uncleanCloseMessage) - priorCount; n != 0 {
 		d.t.Errorf("%s: the kernel logged %d unclean closes of the watchdog, want 0 because PID 1 holds a duplicate descriptor", d.m.Name, n)
 	}
 

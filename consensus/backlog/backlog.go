@@ -14,9 +14,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Logger returns a logger that writes to the same destination as l, but never blocks. If l came from Logger, it
+// NonBlockingLogger returns a logger that writes to the same destination as l, but never blocks. If l came from Logger, it
 // returns l unchanged.
-func Logger(l *slog.Logger) *slog.Logger {
+func NonBlockingLogger(l *slog.Logger) *slog.Logger {
 	if _, ok := l.Handler().(handler); ok {
 		return l
 	}
@@ -105,7 +105,7 @@ func (q *queue) put(r record) {
 func (q *queue) writeLoop() {
 	for {
 		q.mu.Lock()
-		r, dropped, ok := q.lines.Next()
+		r, dropped, ok := q.lines.Pop()
 		if !ok && q.drained != nil {
 			close(q.drained)
 			q.drained = nil

@@ -27,7 +27,7 @@ func (v *blockingWriter) Write(p []byte) (int, error) {
 }
 
 func newTestLogger(w io.Writer) *slog.Logger {
-	return Logger(slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+	return NonBlockingLogger(slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 		if a.Key == slog.TimeKey {
 			return slog.Attr{}
 		}
@@ -77,22 +77,22 @@ func TestDropCountKeepsItsPosition(t *testing.T) {
 	for i := range MaxLines + 5 {
 		l.Put(i)
 	}
-	l.Next()
+	l.Pop()
 	if l.Put(-1) {
 		t.Error("Put requested a second writer while one is active")
 	}
 	for i := 1; i < MaxLines; i++ {
-		if x, dropped, ok := l.Next(); x != i || dropped != 0 || !ok {
+		if x, dropped, ok := l.Pop(); x != i || dropped != 0 || !ok {
 			t.Fatalf("%d, %d, %t", x, dropped, ok)
 		}
 	}
-	if _, dropped, ok := l.Next(); dropped != 5 || !ok {
+	if _, dropped, ok := l.Pop(); dropped != 5 || !ok {
 		t.Errorf("Next returned dropped = %d, ok = %t; want 5, true", dropped, ok)
 	}
-	if x, dropped, ok := l.Next(); x != -1 || dropped != 0 || !ok {
+	if x, dropped, ok := l.Pop(); x != -1 || dropped != 0 || !ok {
 		t.Errorf("%d, %d, %t", x, dropped, ok)
 	}
-	if _, _, ok := l.Next(); ok || !l.Put(0) {
+	if _, _, ok := l.Pop(); ok || !l.Put(0) {
 		t.Error("Next did not report an empty queue, or Put did not request a new writer")
 	}
 }
@@ -115,7 +115,7 @@ func TestAttrsAreSnapshotted(t *testing.T) {
 	if want := "level=ERROR msg=it of=x g.list=\"[1 2]\" g.named=old g.addr=::1 g.in.err=EOF\n"; v.log.String() != want {
 		t.Errorf("%q, want %q", v.log.String(), want)
 	}
-	if Logger(log) != log {
+	if NonBlockingLogger(log) != log {
 		t.Error("Logger wrapped a logger that already has a backlog")
 	}
 	Flush(slog.Default(), time.Hour)

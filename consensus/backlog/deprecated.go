@@ -1,5 +1,9 @@
 package backlog
 
+import (
+	"log/slog"
+)
+
 // Room is the former name of [MaxLines].
 //
 // Deprecated: Use [MaxLines] instead.
@@ -9,3 +13,13 @@ const Room = MaxLines
 //
 // Deprecated: Use [SurviveBrokenPipe] instead.
 func OutliveReader() { SurviveBrokenPipe() }
+
+// Logger is the former name of [NonBlockingLogger].
+//
+// Deprecated: Use [NonBlockingLogger] instead.
+func Logger(l *slog.Logger) *slog.Logger { return NonBlockingLogger(l) }
+
+// Next is the former name of [Lines.Pop].
+//
+// Deprecated: Use [Lines.Pop] instead.
+func (l *Lines[T]) Next() (T, int, bool) { return l.Pop() }

@@ -33,10 +33,10 @@ func (l *Lines[T]) Put(text T) (startWriter bool) {
 	return startWriter
 }
 
-// Next removes and returns the next item to write. That is either a line or, if dropped is positive, the number
+// Pop removes and returns the next item to write. That is either a line or, if dropped is positive, the number
 // of lines that were dropped at this position. If the queue is empty, Next returns false and the writer must
 // stop.
-func (l *Lines[T]) Next() (text T, dropped int, ok bool) {
+func (l *Lines[T]) Pop() (text T, dropped int, ok bool) {
 	if len(l.list) == 0 {
 		dropped, l.dropped = l.dropped, 0
 		l.list, l.writing = nil, dropped > 0

@@ -42,7 +42,7 @@ func (p *process) emitLogLine() {
 // written or counted as lost, and that the buffer stays within its limit.
 func (p *process) flushLogOutput() {
 	for n := 0; !p.log.blocked; n++ {
-		_, lost, ok := p.log.lines.Next()
+		_, lost, ok := p.log.lines.Pop()
 		switch {
 		case !ok && p.log.accounted != p.log.logged:
 			p.m.w.violationf("LOG: %s has logged %d lines but accounted for %d", p.m.name, p.log.logged, p.log.accounted)

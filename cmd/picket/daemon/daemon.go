@@ -140,7 +140,7 @@ func (d *daemon) configureProcess() error {
 			return fmt.Errorf("unknown log level %q: use debug, info, warn or error", name)
 		}
 	}
-	d.log = backlog.Logger(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})))
+	d.log = backlog.NonBlockingLogger(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})))
 	slog.SetDefault(d.log.With("code", reason.LibraryMessage)) // only libraries write to the default logger
 	useLauncher(d.opts.Socket, d.log)
 	if !d.tuned {

@@ -156,7 +156,7 @@ func New(o Options) (n *Node, err error) {
 	if o.Reset == nil || o.Fatal == nil || o.Logger == nil {
 		return nil, errors.New("node: Reset, Fatal and Logger are required")
 	}
-	o.Logger = backlog.Logger(o.Logger)
+	o.Logger = backlog.NonBlockingLogger(o.Logger)
 	if o.Again == nil {
 		o.Again = func() { o.Fatal(errors.New("no restart handler is configured")) }
 	}

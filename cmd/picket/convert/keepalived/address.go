@@ -32,9 +32,9 @@ func (im *importer) parseAddress(i *instance, e *entry) {
 		switch {
 		case slices.Contains(flagOptions, w):
 			why := map[string]string{"use_vmac": reasonVMAC, "no_track": reasonTracksAll}[w]
-			im.dropped(e.at, "", "%s of %s: %s", e.take(k), p.Addr(), cmp.Or(why, reasonAddressFlags))
+			im.noteDropped(e.at, "", "%s of %s: %s", e.take(k), p.Addr(), cmp.Or(why, reasonAddressFlags))
 		case !slices.Contains(valueOptions, w):
-			im.unsafe(e.at, "if it is an address that clients use, add it to the group",
+			im.noteUnsafe(e.at, "if it is an address that clients use, add it to the group",
 				"keepalived ignored %s on the line of %s", printable(e.take(k)), p.Addr())
 		case k+1 < len(e.words):
 			im.parseAddressOption(&out, e.take(k), e.take(k+1))
@@ -43,12 +43,12 @@ func (im *importer) parseAddress(i *instance, e *entry) {
 	}
 	switch a := p.Addr(); {
 	case a.Is6() && a.IsLinkLocalUnicast():
-		e.discard()
-		im.lost(e.at, "make sure that clients use another address of the group",
+		e.markReported()
+		im.noteLost(e.at, "make sure that clients use another address of the group",
 			"%s was not imported, because picket does not support link-local addresses", p)
 		return
 	case slices.ContainsFunc(i.addrs, func(o address) bool { return o.prefix.Addr() == a }):
-		im.dropped(e.at, "", "'%s' repeats an address of the instance, and the first entry is used", e)
+		im.noteDropped(e.at, "", "'%s' repeats an address of the instance, and the first entry is used", e)
 		return
 	}
 	i.addrs = append(i.addrs, out)
@@ -65,24 +65,24 @@ func (im *importer) parseAddressOption(a *address, key, value string) {
 	case "dev":
 		var alias bool
 		if a.nic, _, alias = strings.Cut(value, ":"); alias {
-			im.mapped(a.at, "dev %s: picket adds the address to %s itself, without an alias label", printable(value), printable(a.nic))
+			im.noteMapped(a.at, "dev %s: picket adds the address to %s itself, without an alias label", printable(value), printable(a.nic))
 		}
 	case "label":
-		im.dropped(a.at, "",
+		im.noteDropped(a.at, "",
 			"label %s: picket does not label addresses; 'picket status' shows which node has each one", printable(value))
 	case "brd", "broadcast":
-		im.dropped(a.at, "", "%s %s: picket leaves the broadcast address to the kernel", key, printable(value))
+		im.noteDropped(a.at, "", "%s %s: picket leaves the broadcast address to the kernel", key, printable(value))
 	case "scope":
 		if value != "global" {
-			im.dropped(a.at, "", "scope %s: picket always adds addresses with global scope", printable(value))
+			im.noteDropped(a.at, "", "scope %s: picket always adds addresses with global scope", printable(value))
 		}
 	case "peer":
-		im.todo(a.at, "test whether clients can reach the address without it",
+		im.noteTodo(a.at, "test whether clients can reach the address without it",
 			"peer %s was not imported, because picket does not configure point-to-point addresses", printable(value))
 	case "preferred_lft":
-		im.dropped(a.at, "", "preferred_lft %s: set 'source: true' to let the node use an IPv6 address as a source address", printable(value))
+		im.noteDropped(a.at, "", "preferred_lft %s: set 'source: true' to let the node use an IPv6 address as a source address", printable(value))
 	default:
-		im.dropped(a.at, "", "%s %s: keepalived uses this option only for static addresses", key, printable(value))
+		im.noteDropped(a.at, "", "%s %s: keepalived uses this option only for static addresses", key, printable(value))
 	}
 }
 
@@ -115,31 +115,31 @@ func (im *importer) parseRoute(i *instance, e *entry) {
 		switch name := names[w]; {
 		case name != "" && k+1 < len(e.words):
 			if k++; r[name] != "" {
-				im.dropped(e.at, "", "the route %s has more than one %s, and the last one is used", printable(e.text), name)
+				im.noteDropped(e.at, "", "the route %s has more than one %s, and the last one is used", printable(e.text), name)
 			}
 			r[name] = e.words[k]
-		case w == "default" || isDestination(w) && r["destination"] == "":
+		case w == "default" || isAddrOrPrefix(w) && r["destination"] == "":
 			r["destination"] = w
 		case w == "no_track":
-			im.dropped(e.at, "", "no_track of the route %s: %s", printable(e.text), reasonTracksAll)
+			im.noteDropped(e.at, "", "no_track of the route %s: %s", printable(e.text), reasonTracksAll)
 		case w == "scope" && (e.arg(k+1) == "link" || e.arg(k+1) == "global"): // the kernel chooses these scopes anyway
 			k++
 		default:
-			im.lost(e.at, "write a script with start, stop and status actions that sets the route, and add it to the group",
+			im.noteLost(e.at, "write a script with start, stop and status actions that sets the route, and add it to the group",
 				"the route %s was not imported, because the Route agent does not support %s", printable(e.text), printable(w))
 			return
 		}
 	}
 	if r["destination"] == "" {
-		im.dropped(e.at, "", "the route %s has no destination and was not imported", printable(e.text))
+		im.noteDropped(e.at, "", "the route %s has no destination and was not imported", printable(e.text))
 		return
 	}
-	im.todo(e.at, "install the resource-agents package on every node",
+	im.noteTodo(e.at, "install the resource-agents package on every node",
 		"the route %s becomes a resource of the agent 'ocf: heartbeat:Route'", printable(e.text))
 	i.routes = append(i.routes, route{e.at, r})
 }
 
-func isDestination(w string) bool {
+func isAddrOrPrefix(w string) bool {
 	_, err := netip.ParsePrefix(w)
 	_, err2 := netip.ParseAddr(w)
 	return err == nil || err2 == nil

@@ -15,14 +15,14 @@ var allNodes = position{file: "all nodes"}
 // builds the alert and chooses the timing profile.
 func (im *importer) audit() {
 	for _, l := range im.droppedByReason {
-		im.dropped(l.at, "", "%s: %s", convert.JoinAnd(l.settings), l.why)
+		im.noteDropped(l.at, "", "%s: %s", convert.JoinAnd(l.settings), l.why)
 	}
 	im.reportVirtualServers()
 	im.buildAlert()
 	if len(im.services) == 0 {
 		return
 	}
-	im.unsafe(allNodes, "",
+	im.noteUnsafe(allNodes, "",
 		"VRRP has no quorum, so if a cable, switch or firewall blocked advertisements, several nodes held the virtual "+
 			"IPs at once (split brain); picket requires quorum")
 	for _, n := range im.nodes {
@@ -36,11 +36,11 @@ func (im *importer) audit() {
 		im.NoteMissingWitness(allNodes.file, "")
 	}
 	if len(im.adapterNames) > 0 {
-		im.todo(allNodes, "install -D -m 755 "+adapterSourcePath+" "+adapterPath,
+		im.noteTodo(allNodes, "install -D -m 755 "+adapterSourcePath+" "+adapterPath,
 			"health checks and notify programs run through an adapter script that must be installed on every node")
 	}
 	if slices.ContainsFunc(im.groups, func(g *group) bool { return !g.hasData }) {
-		im.mapped(allNodes,
+		im.noteMapped(allNodes,
 			"no fence device is needed: with 'proof: expiry', the virtual IPs of an unreachable node expire before "+
 				"another node takes them over (docs/concepts/fencing.md)")
 	}
@@ -51,15 +51,15 @@ func (im *importer) audit() {
 func (im *importer) auditAuth(i *instance) {
 	switch i.auth {
 	case "PASS":
-		im.unsafe(i.authAt, "",
+		im.noteUnsafe(i.authAt, "",
 			"auth_type PASS sends the password in clear text in every advertisement, so anyone who captures one can "+
 				"take over the virtual IPs; picket uses certificates, and the password is not imported")
 	case "":
-		im.unsafe(i.at, "",
+		im.noteUnsafe(i.at, "",
 			"there was no authentication, so any host that advertised a higher priority could take over the virtual "+
 				"IPs; picket uses certificates")
 	default:
-		im.dropped(i.authAt, "", "authentication with %s: picket's nodes use certificates, so the keys are not imported", printable(i.auth))
+		im.noteDropped(i.authAt, "", "authentication with %s: picket's nodes use certificates, so the keys are not imported", printable(i.auth))
 	}
 }
 
@@ -69,7 +69,7 @@ func (im *importer) auditDuplicateVRIDs(n *node) {
 		for _, o := range n.instances[:k] {
 			family := func(x *instance) bool { return len(x.addrs) > 0 && x.addrs[0].prefix.Addr().Is6() }
 			if i.vrid != 0 && i.vrid == o.vrid && i.nic == o.nic && len(i.peers) == 0 && family(i) == family(o) {
-				im.unsafe(i.at, "",
+				im.noteUnsafe(i.at, "",
 					"%s and %s both use virtual_router_id %d on the same interface, so each mistakes the other's "+
 						"advertisements for its own",
 					printable(o.name), printable(i.name), i.vrid)
@@ -87,8 +87,8 @@ func (im *importer) auditUntrackedChecks(n *node) {
 				slices.ContainsFunc(o.syncGroups, func(g *syncGroup) bool { return slices.ContainsFunc(g.tracks, tracks) })
 		}
 		if !slices.ContainsFunc(im.nodes, uses) {
-			c.block.discard()
-			im.unsafe(c.at, "if it was meant to be used, add it to the group (docs/how-to/health-checks.md)",
+			c.block.markReported()
+			im.noteUnsafe(c.at, "if it was meant to be used, add it to the group (docs/how-to/health-checks.md)",
 				"%s was not imported, because no track_%s block refers to it and keepalived never ran it", printable(c.name), c.kind)
 		}
 	}
@@ -108,7 +108,7 @@ func (im *importer) chooseTiming() {
 		im.timing = "cautious"
 	}
 	t, _ := state.Profile(im.timing)
-	im.mapped(allNodes,
+	im.noteMapped(allNodes,
 		"advert_int %v, which detected a failure after about %v, becomes 'timing: %s', with which a virtual IP fails "+
 			"over after %v; 'timing: fast' is quicker and suits machines and networks that never pause (docs/timing.md)",
 		advert, 3*advert+advert/2, im.timing, expiryFailoverTime(t))

@@ -34,9 +34,9 @@ type check struct {
 
 func (im *importer) parseCheck(n *node, block *entry) {
 	if block.arg(1) == "" {
-		im.unsafe(block.at, "add the name that track_script uses",
+		im.noteUnsafe(block.at, "add the name that track_script uses",
 			"%s has no name, so keepalived ignored it", block.key())
-		block.discard()
+		block.markReported()
 		return
 	}
 	c := &check{at: block.at, trackedObject: trackedObject{name: block.take(1)}, block: block, interval: time.Second}
@@ -56,8 +56,8 @@ func (im *importer) parseCheck(n *node, block *entry) {
 	if n.findCheck(c.trackedObject) == nil {
 		n.checks = append(n.checks, c)
 	} else {
-		im.dropped(c.at, "remove or rename one of them", "%s %s is defined twice, and the first definition is used", c.kind, printable(c.name))
-		block.discard()
+		im.noteDropped(c.at, "remove or rename one of them", "%s %s is defined twice, and the first definition is used", c.kind, printable(c.name))
+		block.markReported()
 	}
 }
 
@@ -67,7 +67,7 @@ func (im *importer) parseCheckSetting(c *check, e *entry) {
 		// Other quotes and braces truncate the command. A check that ends up without a command is reported as a
 		// loss.
 		if e.take(1); !hasQuotedCommand(e) || !strings.Contains(e.text, `"`) {
-			e.discard()
+			e.markReported()
 		}
 		if !e.hasBlock && (hasQuotedCommand(e) || !strings.Contains(e.text, `"`)) {
 			c.command = entryCommand(e, false)
@@ -84,10 +84,10 @@ func (im *importer) parseCheckSetting(c *check, e *entry) {
 	case "init_file":
 		if v, _ := strconv.Atoi(e.arg(1)); v != 0 {
 			e.take(1)
-			im.todo(e.at, "write the value to the file at boot", "init_file: keepalived wrote %d to the file at "+
+			im.noteTodo(e.at, "write the value to the file at boot", "init_file: keepalived wrote %d to the file at "+
 				"startup, but picket does not", v)
 		} else {
-			im.dropped(e.at, "", "init_file %s: the check treats a missing file as 0", printable(e.take(1)))
+			im.noteDropped(e.at, "", "init_file %s: the check treats a missing file as 0", printable(e.take(1)))
 		}
 	case "neighbor_ip", "neighbour_ip":
 		if a, err := netip.ParseAddr(e.arg(1)); err == nil {
@@ -107,7 +107,7 @@ func (im *importer) parseCheckSetting(c *check, e *entry) {
 			c.reverse = e.arg(2) == "reverse"
 		}
 	case "fall":
-		im.drop(e, "picket restarts a failed check at once on the same node, by default up to three times in ten minutes "+
+		im.reportDroppedEntry(e, "picket restarts a failed check at once on the same node, by default up to three times in ten minutes "+
 			"(see 'restarts' of the group), before it moves the group")
 	}
 }
@@ -132,7 +132,7 @@ func hasQuotedCommand(e *entry) bool {
 func (c *check) analyzeCommand(s Source) {
 	line := parseShell(c.command)
 	all, unread := s.expandScripts(c.command)
-	if i := slices.IndexFunc(line, shellCommand.isScript); i >= 0 {
+	if i := slices.IndexFunc(line, shellCommand.isCustomScript); i >= 0 {
 		c.script, c.scriptRead = line[i][0], !slices.Contains(unread, line[i][0])
 	}
 	c.commands, c.stopsKeepalived = all, slices.ContainsFunc(all, shellCommand.stopsKeepalived)
@@ -208,9 +208,9 @@ func (c *check) mayTestService() bool {
 		(c.kind == "process" || c.kind == "script" && (c.script != "" && !c.scriptRead || slices.ContainsFunc(c.commands, other)))
 }
 
-// probesAddress reports whether the check refers to the address a without first testing whether the node has
+// probesAddressUnguarded reports whether the check refers to the address a without first testing whether the node has
 // that address.
-func (c *check) probesAddress(a netip.Addr) bool {
+func (c *check) probesAddressUnguarded(a netip.Addr) bool {
 	has := func(w string) bool {
 		return slices.Contains(strings.FieldsFunc(w, func(r rune) bool {
 			return strings.ContainsRune("/[]@=", r) || a.Is4() && (r == ':' || r == 'h')

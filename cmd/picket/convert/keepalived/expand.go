@@ -40,7 +40,7 @@ func (r *expander) expandFile(f configFile, depth int) {
 			continue
 		}
 		var rest []string
-		if bare, ok := r.stripConditions(s); more && (!ok || assignment.MatchString(bare)) {
+		if bare, ok := r.applyNodeConditions(s); more && (!ok || assignment.MatchString(bare)) {
 			for more && i+1 < len(f.lines) && strings.Trim(f.lines[i+1], blanks) != "" {
 				i++
 				var l string
@@ -52,9 +52,9 @@ func (r *expander) expandFile(f configFile, depth int) {
 	}
 }
 
-// stripConditions removes the leading '@ID' and '@^ID' conditions from a line. It returns false if the line
+// applyNodeConditions removes the leading '@ID' and '@^ID' conditions from a line. It returns false if the line
 // does not apply to this node.
-func (r *expander) stripConditions(s string) (string, bool) {
+func (r *expander) applyNodeConditions(s string) (string, bool) {
 	for strings.HasPrefix(s, "@") {
 		i := strings.IndexAny(s, blanks)
 		if i < 0 {
@@ -82,7 +82,7 @@ func (r *expander) expandLine(at position, s string, rest []string, depth int) {
 		}
 		return
 	}
-	s, ok := r.stripConditions(s)
+	s, ok := r.applyNodeConditions(s)
 	if !ok || s == "" {
 		return
 	}
@@ -101,12 +101,12 @@ func (r *expander) expandLine(at position, s string, rest []string, depth int) {
 		return
 	}
 	if !strings.Contains(s, "$") || len(r.defs) == 0 {
-		r.emitLine(at, s, depth)
+		r.includeOrAddLine(at, s, depth)
 		return
 	}
 	out := r.substitute(at, s)
 	if len(out) == 1 && out[0] == s {
-		r.emitLine(at, s, depth)
+		r.includeOrAddLine(at, s, depth)
 		return
 	}
 	for i, l := range out {
@@ -118,9 +118,9 @@ func (r *expander) expandLine(at position, s string, rest []string, depth int) {
 	}
 }
 
-// emitLine handles a fully expanded line: it either expands the files that the line includes or adds the line
+// includeOrAddLine handles a fully expanded line: it either expands the files that the line includes or adds the line
 // to the tree.
-func (r *expander) emitLine(at position, s string, depth int) {
+func (r *expander) includeOrAddLine(at position, s string, depth int) {
 	word, pattern, _ := strings.Cut(strings.ReplaceAll(s, "\t", " "), " ")
 	if !isInclude(word) || pattern == "" {
 		r.tree.addLine(at, s)

@@ -17,10 +17,10 @@ var (
 		`(?i):8008/(primary|master|leader|read-write)|patronictl|pg_is_in_recovery|role:master|@@(global\.)?read_only|wsrep_local_index|is(master|WritablePrimary)\b`)
 )
 
-// convertFollowCheck converts a check that only queries Patroni into a 'follow' resource, and reports whether
+// convertPatroniCheck converts a check that only queries Patroni into a 'follow' resource, and reports whether
 // it did. Other leader checks only get a suggestion in the report, because they are shell commands and 'follow'
 // requires a script.
-func (im *importer) convertFollowCheck(c *check) (convert.Resource, bool) {
+func (im *importer) convertPatroniCheck(c *check) (convert.Resource, bool) {
 	if c.reverse || c.kind != "script" {
 		return convert.Resource{}, false
 	}
@@ -29,13 +29,13 @@ func (im *importer) convertFollowCheck(c *check) (convert.Resource, bool) {
 		if i := slices.IndexFunc(line[0], patroniLeaderURL.MatchString); i >= 0 {
 			if url := "http://" + patroniLeaderURL.FindStringSubmatch(line[0][i])[2]; !slices.Contains(im.followedURLs, url) {
 				im.followedURLs = append(im.followedURLs, url) // two groups cannot share a resource
-				im.mapped(c.at, "script %s becomes 'follow: %s', so the virtual IPs follow the Patroni leader", printable(c.name), url)
+				im.noteMapped(c.at, "script %s becomes 'follow: %s', so the virtual IPs follow the Patroni leader", printable(c.name), url)
 				return convert.Resource{Keys: []convert.Pair{{Key: "follow", Value: url}}}, true
 			}
 		}
 	}
 	if slices.ContainsFunc(c.commands, func(x shellCommand) bool { return slices.ContainsFunc(x, leaderCheckHint.MatchString) }) {
-		im.todo(c.at, "replace the check with 'follow:' and a URL or a script in /etc/picket/scripts (docs/how-to/replicated-agents.md)",
+		im.noteTodo(c.at, "replace the check with 'follow:' and a URL or a script in /etc/picket/scripts (docs/how-to/replicated-agents.md)",
 			"%s appears to test whether this node is a leader; as a health check, it would turn every leader change "+
 				"into a failure", printable(c.name))
 	}

@@ -78,19 +78,19 @@ func (im *importer) buildGroups() {
 			}
 		}
 		im.auditDifferences(s)
-		im.reportElection(s)
+		im.reportVRRPElectionSettings(s)
 	}
 	for _, g := range im.groups {
 		im.decidePlacement(g)
 	}
-	im.findDirector()
+	im.chooseLVSDirectorGroup()
 	im.runsEverywhere = im.sharedProxies()
 	for _, g := range slices.Clone(im.groups) {
 		im.addResources(g)
 	}
 	im.groups = slices.DeleteFunc(im.groups, func(g *group) bool {
 		if len(g.resources) == 0 {
-			im.todo(g.at, "", "%s has no virtual IP, so it does not become a group", printable(g.services[0].name))
+			im.noteTodo(g.at, "", "%s has no virtual IP, so it does not become a group", printable(g.services[0].name))
 		}
 		return len(g.resources) == 0
 	})
@@ -102,7 +102,7 @@ func (im *importer) decidePlacement(g *group) {
 	top := s.instances[g.nodes[0]]
 	for _, o := range g.services[1:] {
 		if r := o.rankedNodes(im.nodes); r[0] != g.nodes[0] {
-			im.unsafe(o.instances[r[0]].at, "",
+			im.noteUnsafe(o.instances[r[0]].at, "",
 				"%s prefers %s and %s prefers %s although they are in one sync group, so elections could repeat "+
 					"indefinitely; the group now prefers %s",
 				printable(s.name), g.nodes[0].name, printable(o.name), r[0].name, g.nodes[0].name)
@@ -125,19 +125,19 @@ func (im *importer) decidePlacement(g *group) {
 			fix += ", or remove 'failback' if the priorities are equal"
 			effect = "starts on that node and moves back whenever the node returns ('failback: true')"
 		}
-		im.todo(top.at, fix,
+		im.noteTodo(top.at, fix,
 			"the importer assumes that %s prefers %s, based only on state %s and priority %d on %s; the group %s",
 			g.name, g.nodes[0].name, cmp.Or(top.state, "(none)"), top.priority, im.nodes[0].name, effect)
 	}
 	switch {
 	case top.nopreempt && top.state == "MASTER":
-		im.unsafe(top.preemptAt, "",
+		im.noteUnsafe(top.preemptAt, "",
 			"nopreempt has no effect with 'state MASTER', so the node reclaimed the virtual IPs whenever it started; "+
 				"the group now stays on its current node, as intended")
 	case top.nopreempt:
-		im.mapped(top.preemptAt, "nopreempt matches picket's default: a group stays on its current node")
+		im.noteMapped(top.preemptAt, "nopreempt matches picket's default: a group stays on its current node")
 	case g.failback && !im.singleFile:
-		im.mapped(top.at, "preemption by the node with the highest priority becomes 'failback: true'")
+		im.noteMapped(top.at, "preemption by the node with the highest priority becomes 'failback: true'")
 	}
 }
 
@@ -171,7 +171,7 @@ func (im *importer) addResources(g *group) {
 	isAddress := func(r convert.Resource) bool { return r.Keys[0].Key == "ip" }
 	if len(g.resources) > 0 && !slices.ContainsFunc(g.resources, isAddress) {
 		g.hasData = true
-		im.lost(g.at,
+		im.noteLost(g.at,
 			"configure fence devices or watchdogs for the nodes (docs/how-to/fencing.md), or add the address that clients use",
 			"group %s has no virtual IP that could expire, so it fails over only after its node is confirmed down, and "+
 				"no fence device is configured to confirm that",
@@ -195,21 +195,21 @@ func (im *importer) convertAddress(g *group, m member, a address) (convert.Resou
 	if nic == "" {
 		const add = "add the network interface (--interface)"
 		keys = []convert.Pair{{Key: "ip", Value: a.prefix.String(), Note: add}}
-		im.lost(m.at, add, "%s does not specify an interface on %s, and the importer does not guess one", printable(m.name), m.node.name)
+		im.noteLost(m.at, add, "%s does not specify an interface on %s, and the importer does not guess one", printable(m.name), m.node.name)
 	}
 	if existing, ok := im.vips[a.prefix.Addr()]; ok {
 		switch {
 		case existing.group != g:
-			im.unsafe(a.at, "keep it in only one group",
+			im.noteUnsafe(a.at, "keep it in only one group",
 				"%s is already in group %s, so it was not added to group %s", a.prefix.Addr(), existing.group.name, g.name)
 		case existing.nic != nic && existing.nic != "" && nic != "":
-			im.lost(a.at,
+			im.noteLost(a.at,
 				"give the interfaces a common alternative name ('ip link property add dev "+printable(nic)+
 					" altname svc0', or AlternativeName= in systemd.link), and use that name as 'interface'",
 				"%s uses %s on one node but %s on %s; a group has one interface name for all nodes, so it cannot run there",
 				a.prefix.Addr(), printable(existing.nic), printable(nic), m.node.name)
 		case existing.bits != a.prefix.Bits():
-			im.mapped(a.at, "%s has a different prefix length on %s, and the group uses /%d",
+			im.noteMapped(a.at, "%s has a different prefix length on %s, and the group uses /%d",
 				a.prefix.Addr(), m.node.name, existing.bits)
 		}
 		return convert.Resource{}, false
@@ -248,11 +248,11 @@ func (im *importer) addRoutes(g *group, limit int) {
 			switch existing, ok := seen[key]; {
 			case existing.params == params:
 			case ok:
-				im.lost(r.at, script, "the route to %s on %s was not imported, because the group already has a "+
+				im.noteLost(r.at, script, "the route to %s on %s was not imported, because the group already has a "+
 					"different route to that destination from %s",
 					printable(to), m.node.name, existing.node.name)
 			case len(g.resources) >= limit:
-				im.lost(r.at, script, "the route to %s was not imported, because a group can have at most %d resources",
+				im.noteLost(r.at, script, "the route to %s was not imported, because a group can have at most %d resources",
 					printable(to), maxGroupResources)
 			default:
 				seen[key] = taken{params, m.node}

@@ -79,12 +79,12 @@ func Import(sources []Source, o Options) (convert.Result, error) {
 		im.parseNode(n)
 	}
 	if !im.Failed() {
-		im.matchInstances()
+		im.groupInstancesIntoServices()
 	}
 	if im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
-	im.guessNodes()
+	im.addInferredNodes()
 	im.buildGroups()
 	im.audit()
 	for _, n := range im.nodes {
@@ -99,23 +99,23 @@ func (im *importer) fail(at position, fix, format string, args ...any) {
 	im.Fail(at.file, at.line, fix, format, args...)
 }
 
-func (im *importer) lost(at position, fix, format string, args ...any) {
+func (im *importer) noteLost(at position, fix, format string, args ...any) {
 	im.NoteLost(at.file, at.line, fix, format, args...)
 }
 
-func (im *importer) unsafe(at position, fix, format string, args ...any) {
+func (im *importer) noteUnsafe(at position, fix, format string, args ...any) {
 	im.NoteUnsafe(at.file, at.line, fix, format, args...)
 }
 
-func (im *importer) todo(at position, fix, format string, args ...any) {
+func (im *importer) noteTodo(at position, fix, format string, args ...any) {
 	im.NoteTodo(at.file, at.line, fix, format, args...)
 }
 
-func (im *importer) mapped(at position, format string, args ...any) {
+func (im *importer) noteMapped(at position, format string, args ...any) {
 	im.NoteMapped(at.file, at.line, "", format, args...)
 }
 
-func (im *importer) dropped(at position, fix, format string, args ...any) {
+func (im *importer) noteDropped(at position, fix, format string, args ...any) {
 	im.NoteDropped(at.file, at.line, fix, format, args...)
 }
 

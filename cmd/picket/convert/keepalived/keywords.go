@@ -129,7 +129,7 @@ func (im *importer) acceptKeyword(block string, e *entry) bool {
 		return false
 	}
 	if e.take(0); !ok {
-		e.discard()
+		e.markReported()
 		in, fix := "at the top level", "check for a missing brace or quote before it"
 		if block != "" {
 			in = "in " + block
@@ -140,18 +140,18 @@ func (im *importer) acceptKeyword(block string, e *entry) bool {
 				break
 			}
 		}
-		im.dropped(e.at, fix, "%s is not a valid keyword %s, so keepalived also ignores it", printable(e.key()), in)
+		im.noteDropped(e.at, fix, "%s is not a valid keyword %s, so keepalived also ignores it", printable(e.key()), in)
 		return false
 	}
 	if why == "" {
 		return true
 	}
 	if l, ok := keywordLosses[e.key()]; ok {
-		im.lost(e.at, l.fix, "'%s': %s", e, l.effect)
-		e.discard()
+		im.noteLost(e.at, l.fix, "'%s': %s", e, l.effect)
+		e.markReported()
 		return false
 	}
-	im.drop(e, why)
+	im.reportDroppedEntry(e, why)
 	return false
 }
 

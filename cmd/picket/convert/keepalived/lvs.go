@@ -21,9 +21,9 @@ func (g *group) hasAddress(word string) bool {
 	})
 }
 
-// findDirector sets im.director if one group has the addresses of all virtual servers. That group runs
+// chooseLVSDirectorGroup sets im.director if one group has the addresses of all virtual servers. That group runs
 // keepalived as a resource, for LVS only.
-func (im *importer) findDirector() {
+func (im *importer) chooseLVSDirectorGroup() {
 	with := slices.DeleteFunc(slices.Clone(im.groups), func(g *group) bool { return !im.hasVirtualServer(g) })
 	if len(with) != 1 {
 		return
@@ -53,7 +53,7 @@ func (im *importer) auditLVSNotify(n *node, virtual *entry) {
 				fix = "remove " + e.key() + " and keep the virtual server, which continues with the other real " +
 					"servers; if the virtual IPs should move anyway,"
 			}
-			im.lost(e.at,
+			im.noteLost(e.at,
 				fix+" add a health check before the virtual IP (docs/how-to/health-checks.md): 'args: [check, port, \": "+
 					"</dev/tcp/127.0.0.1/"+printable(r.arg(2))+"\"]'",
 				"%s %s %s keepalived to move the virtual IPs away from a node whose service is down, but under picket "+
@@ -68,7 +68,7 @@ func (im *importer) auditLVSNotify(n *node, virtual *entry) {
 func (im *importer) reportVirtualServers() {
 	for _, e := range im.lvsBlocks {
 		if e.key() != "virtual_server" {
-			im.dropped(e.at, "", "%s stays in keepalived.conf with the virtual servers", printable(e.text))
+			im.noteDropped(e.at, "", "%s stays in keepalived.conf with the virtual servers", printable(e.text))
 			continue
 		}
 		var servers, checkers []string
@@ -88,7 +88,7 @@ func (im *importer) reportVirtualServers() {
 			}
 			how += ")"
 		}
-		im.dropped(e.at, "", "%s stays in keepalived.conf, because picket is not a load balancer%s",
+		im.noteDropped(e.at, "", "%s stays in keepalived.conf, because picket is not a load balancer%s",
 			printable(strings.Join(e.words, " ")), how)
 	}
 	if len(im.lvsBlocks) == 0 {
@@ -98,7 +98,7 @@ func (im *importer) reportVirtualServers() {
 	if im.director != nil {
 		where = "group " + im.director.name + " starts it on the node that has the virtual IPs"
 	}
-	im.todo(im.lvsBlocks[0].at,
+	im.noteTodo(im.lvsBlocks[0].at,
 		"set DAEMON_ARGS=\"--check\" in /etc/default/keepalived (Debian) or KEEPALIVED_OPTIONS=\"-D --check\" in "+
 			"/etc/sysconfig/keepalived (Red Hat), or replace LVS with HAProxy ('systemd: haproxy.service')",
 		"keepalived still runs the virtual servers, but must no longer manage the virtual IPs: %s", where)

@@ -50,7 +50,7 @@ func (im *importer) parseMailSetting(e *entry) {
 	case "smtp_server":
 		s := mailServer(e.take(1), e.take(2))
 		if s == "" {
-			im.todo(e.at, "set 'server' in 'alerts' (docs/how-to/monitoring.md)",
+			im.noteTodo(e.at, "set 'server' in 'alerts' (docs/how-to/monitoring.md)",
 				"smtp_server %s is not a valid host and port", printable(strings.Join(e.words[1:], " ")))
 		}
 		add(&m.server, s)
@@ -97,13 +97,13 @@ func (im *importer) buildAlert() {
 	case len(m.keywords) == 0:
 		return
 	case len(im.groups) == 0:
-		im.dropped(m.at, "", "%s: keepalived keeps running and sends email as before", convert.JoinAnd(m.settings))
+		im.noteDropped(m.at, "", "%s: keepalived keeps running and sends email as before", convert.JoinAnd(m.settings))
 		return
 	case len(m.to) == 0:
-		im.dropped(m.at, "", "%s: notification_email has no recipients", convert.JoinAnd(m.settings))
+		im.noteDropped(m.at, "", "%s: notification_email has no recipients", convert.JoinAnd(m.settings))
 		return
 	case m.alertOff && !m.alertOn:
-		im.dropped(m.at, "to receive email, add an entry to 'alerts' (docs/how-to/monitoring.md)",
+		im.noteDropped(m.at, "to receive email, add an entry to 'alerts' (docs/how-to/monitoring.md)",
 			"%s: smtp_alert is off, so no email alert is configured", convert.JoinAnd(m.settings))
 		return
 	}
@@ -111,13 +111,13 @@ func (im *importer) buildAlert() {
 		im.alerts.Server = m.server[0]
 	}
 	if len(m.server) > 1 {
-		im.todo(m.at, "make sure that every node can reach it",
+		im.noteTodo(m.at, "make sure that every node can reach it",
 			"the files name several mail servers (%s), and the first one is used", convert.PrintableN(convert.JoinAnd(m.server), 200))
 	}
 	im.addRecipients()
 	im.chooseSender()
 	if len(im.alerts.To) == 0 {
-		im.dropped(m.at, "", "%s: none of the recipients can be imported", convert.JoinAnd(m.settings))
+		im.noteDropped(m.at, "", "%s: none of the recipients can be imported", convert.JoinAnd(m.settings))
 		return
 	}
 	remark := ""
@@ -158,16 +158,16 @@ func (im *importer) addRecipients() {
 		}
 	}
 	if len(examples) > 0 {
-		im.dropped(m.at, "to receive email, add your own addresses to 'alerts' (docs/how-to/monitoring.md)",
+		im.noteDropped(m.at, "to receive email, add your own addresses to 'alerts' (docs/how-to/monitoring.md)",
 			"notification_email: addresses from keepalived's sample configuration were not imported: %s",
 			convert.PrintableN(convert.JoinAnd(examples), 200))
 	}
 	if len(invalid) > 0 {
-		im.todo(m.at, "add it to 'alerts' in the form admin@example.org",
+		im.noteTodo(m.at, "add it to 'alerts' in the form admin@example.org",
 			"notification_email: invalid email addresses were not imported: %s", convert.PrintableN(convert.JoinAnd(invalid), 200))
 	}
 	if len(overflow) > 0 {
-		im.todo(m.at, "use a mailing list or an alias on your mail server",
+		im.noteTodo(m.at, "use a mailing list or an alias on your mail server",
 			"notification_email: picket supports at most %d recipients, so these were not imported: %s",
 			convert.MaxRecipients, convert.PrintableN(convert.JoinAnd(overflow), 200))
 	}
@@ -180,11 +180,11 @@ func (im *importer) chooseSender() {
 	const own = "the sender is picket@HOSTNAME"
 	switch {
 	case len(m.from) > 1:
-		im.mapped(m.at, "notification_email_from has several values (%s), so %s", convert.PrintableN(convert.JoinAnd(m.from), 200), own)
+		im.noteMapped(m.at, "notification_email_from has several values (%s), so %s", convert.PrintableN(convert.JoinAnd(m.from), 200), own)
 	case len(m.from) == 1:
 		from := convert.MailAddress(m.from[0], false)
 		if from == "" || strings.HasSuffix(from, sampleDomain) {
-			im.dropped(m.at, "", "notification_email_from %s is invalid or a sample address, so %s", printable(m.from[0]), own)
+			im.noteDropped(m.at, "", "notification_email_from %s is invalid or a sample address, so %s", printable(m.from[0]), own)
 			return
 		}
 		im.alerts.From = from

@@ -16,9 +16,9 @@ type service struct {
 	sync      *syncGroup
 }
 
-// matchInstances groups the instances of all nodes into services. It matches them by a shared address, or else
+// groupInstancesIntoServices groups the instances of all nodes into services. It matches them by a shared address, or else
 // by virtual_router_id and interface, or else by name.
-func (im *importer) matchInstances() {
+func (im *importer) groupInstancesIntoServices() {
 	for _, n := range im.nodes {
 		findUnmatched := func(same func(s *service, o *instance) bool) *service {
 			for _, s := range im.services {
@@ -48,19 +48,19 @@ func (im *importer) matchInstances() {
 			s.instances[n] = i
 		}
 	}
-	im.matchSyncGroups()
+	im.unifySyncGroups()
 	if len(im.services) > maxGroups {
 		im.Fail("", 0, "", "the configuration has %d instances, but picket supports at most %d groups", len(im.services), maxGroups)
 	}
 	if len(im.services) == 0 {
-		im.lost(allNodes, "import the file that defines the instances, together with its included files, or add "+
+		im.noteLost(allNodes, "import the file that defines the instances, together with its included files, or add "+
 			"groups to the cluster configuration",
 			"there is no vrrp_instance, so the cluster configuration has no groups")
 	}
 }
 
-// matchSyncGroups assigns the same sync group to all services that any node keeps together.
-func (im *importer) matchSyncGroups() {
+// unifySyncGroups assigns the same sync group to all services that any node keeps together.
+func (im *importer) unifySyncGroups() {
 	for _, n := range im.nodes {
 		for _, y := range n.syncGroups {
 			one := y
@@ -75,8 +75,8 @@ func (im *importer) matchSyncGroups() {
 				}
 			}
 			if len(members) == 0 {
-				im.dropped(y.at, "", "sync group %s has no instances of its own, so its settings were not imported", printable(y.name))
-				y.block.discard()
+				im.noteDropped(y.at, "", "sync group %s has no instances of its own, so its settings were not imported", printable(y.name))
+				y.block.markReported()
 			}
 			for _, s := range im.services {
 				if joined[s.sync] || slices.Contains(members, s) {
@@ -85,7 +85,7 @@ func (im *importer) matchSyncGroups() {
 			}
 			for _, name := range y.members {
 				if !slices.ContainsFunc(n.instances, func(i *instance) bool { return i.name == name }) {
-					im.unsafe(y.at, "if the name is misspelled, correct it and import again",
+					im.noteUnsafe(y.at, "if the name is misspelled, correct it and import again",
 						"sync group %s lists %s, but there is no such instance", printable(y.name), printable(name))
 				}
 			}
@@ -94,7 +94,7 @@ func (im *importer) matchSyncGroups() {
 	for _, s := range im.services {
 		for _, n := range im.nodes {
 			if i := s.instances[n]; i != nil && s.sync != nil && n.syncGroupOf(i) == nil {
-				im.unsafe(i.at, "", "%s is not in a sync group on %s and could run there alone; it now stays with the "+
+				im.noteUnsafe(i.at, "", "%s is not in a sync group on %s and could run there alone; it now stays with the "+
 					"other members of %s",
 					printable(i.name), n.name, printable(s.sync.name))
 			}
@@ -145,9 +145,9 @@ func masterRank(i *instance) int {
 	return 0
 }
 
-// reportElection reports the settings by which the instances of a service elected their master, and the
+// reportVRRPElectionSettings reports the settings by which the instances of a service elected their master, and the
 // interfaces that carried only their advertisements.
-func (im *importer) reportElection(s *service) {
+func (im *importer) reportVRRPElectionSettings(s *service) {
 	var all []string
 	for _, n := range s.rankedNodes(im.nodes) {
 		i := s.instances[n]
@@ -164,12 +164,12 @@ func (im *importer) reportElection(s *service) {
 		}
 		nic := cmp.Or(i.nic, n.nic)
 		if nic != "" && !slices.ContainsFunc(i.addrs, func(a address) bool { return cmp.Or(a.nic, nic) == nic }) {
-			im.dropped(i.at, "add a host on its network to 'connectivity' if losing the link should move the group",
+			im.noteDropped(i.at, "add a host on its network to 'connectivity' if losing the link should move the group",
 				"%s sends its advertisements on %s, which has none of its addresses; picket does not monitor that interface for the group",
 				printable(s.name), printable(nic))
 		}
 	}
-	im.mapped(s.firstInstance(im.nodes).at,
+	im.noteMapped(s.firstInstance(im.nodes).at,
 		"%s runs on %s: picket has no priorities, so these settings only determine the order of 'nodes', and the preferred "+
 			"node's settings determine 'failback'", printable(s.name), convert.JoinAnd(all))
 }
@@ -178,7 +178,7 @@ func (im *importer) reportElection(s *service) {
 func (im *importer) auditDifferences(s *service) {
 	nodes := s.rankedNodes(im.nodes)
 	if len(nodes) == 1 && len(im.nodes) > 1 && !im.singleFile {
-		im.unsafe(s.instances[nodes[0]].at, "add the other nodes to the group's 'nodes'",
+		im.noteUnsafe(s.instances[nodes[0]].at, "add the other nodes to the group's 'nodes'",
 			"%s is defined only on %s, so its virtual IPs could not fail over", printable(s.name), nodes[0].name)
 	}
 	masters := 0
@@ -192,7 +192,7 @@ func (im *importer) auditDifferences(s *service) {
 		const both = "so both nodes become master and hold the virtual IPs"
 		differ := func(what, a, b string) {
 			if a, b = printable(a), printable(b); a != b {
-				im.unsafe(i.at, "",
+				im.noteUnsafe(i.at, "",
 					"%s has %s %s on %s but %s on %s: the nodes ignore each other's advertisements, %s",
 					printable(s.name), what, a, nodes[0].name, b, n.name, both)
 			}
@@ -200,7 +200,7 @@ func (im *importer) auditDifferences(s *service) {
 		differ("virtual_router_id", fmt.Sprint(top.vrid), fmt.Sprint(i.vrid))
 		differ("auth_type", cmp.Or(top.auth, "none"), cmp.Or(i.auth, "none"))
 		if top.auth == i.auth && top.secret != i.secret {
-			im.unsafe(i.authAt, "",
+			im.noteUnsafe(i.authAt, "",
 				"%s has a different auth_pass on %s than on %s: the nodes ignore each other's advertisements, %s",
 				printable(s.name), n.name, nodes[0].name, both)
 		}
@@ -208,20 +208,20 @@ func (im *importer) auditDifferences(s *service) {
 			differ("advert_int", top.advert.String(), i.advert.String())
 		}
 		if top.priority == i.priority {
-			im.unsafe(i.at, "",
+			im.noteUnsafe(i.at, "",
 				"%s has priority %d on both %s and %s, so the higher IP address won the election; the "+
 					"order of 'nodes' now decides",
 				printable(s.name), i.priority, nodes[0].name, n.name)
 		}
 		im.auditMissingAddresses(s, nodes[0], n)
 		if len(i.peers) > 0 && top.src.IsValid() && !slices.Contains(i.peers, top.src) {
-			im.unsafe(i.at, "",
+			im.noteUnsafe(i.at, "",
 				"unicast_peer on %s does not list %s, the address of %s: that node receives no advertisements, %s",
 				n.name, top.src, nodes[0].name, both)
 		}
 	}
 	if masters > 1 {
-		im.unsafe(s.instances[nodes[1]].stateAt, "",
+		im.noteUnsafe(s.instances[nodes[1]].stateAt, "",
 			"%s has 'state MASTER' on %d nodes, so each of them claimed the virtual IPs at startup "+
 				"without waiting for the others",
 			printable(s.name), masters)
@@ -238,7 +238,7 @@ func (im *importer) auditMissingAddresses(s *service, a, b *node) {
 			}
 		}
 		if len(list) > 0 {
-			im.unsafe(s.instances[not].at, "the group has the addresses of all nodes, so check that you want all of them",
+			im.noteUnsafe(s.instances[not].at, "the group has the addresses of all nodes, so check that you want all of them",
 				"%s on %s lacks %s, which %s has, so not all virtual IPs failed over",
 				printable(s.name), not.name, convert.JoinAnd(list), has.name)
 		}

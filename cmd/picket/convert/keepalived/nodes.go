@@ -164,9 +164,9 @@ func nodeNames(sources []Source, host string) (out []string, guessed bool) {
 	return out, guessed
 }
 
-// guessNodes adds the missing nodes if only one node's file was given. It adds one node for each unicast peer,
+// addInferredNodes adds the missing nodes if only one node's file was given. It adds one node for each unicast peer,
 // or one node if there are no peers.
-func (im *importer) guessNodes() {
+func (im *importer) addInferredNodes() {
 	if len(im.nodes) != 1 || len(im.services) == 0 {
 		return
 	}
@@ -188,13 +188,13 @@ func (im *importer) guessNodes() {
 		}
 		if i < len(peers) {
 			o.host = peers[i].String()
-			im.todo(allNodes, "import its file too, as NODE=FILE",
+			im.noteTodo(allNodes, "import its file too, as NODE=FILE",
 				"the node at %s is named %s, and its configuration is unknown", o.host, o.name)
 		}
 		im.nodes = append(im.nodes, o)
 	}
 	if len(peers) == 0 {
-		im.todo(allNodes, "import the files of all nodes: picket import keepalived NODE=FILE NODE=FILE",
+		im.noteTodo(allNodes, "import the files of all nodes: picket import keepalived NODE=FILE NODE=FILE",
 			"only one file was given, so the other node is named node2 and is assumed to have the same configuration")
 	}
 }

@@ -46,11 +46,11 @@ func (im *importer) notifiers(g *group) []notifier {
 			switch p := on[n]; {
 			case n.parsed == nil: // the node's file was not given
 			case len(p.commands) == 0:
-				im.todo(f.at, "check that they are installed on that node and are correct for it",
+				im.noteTodo(f.at, "check that they are installed on that node and are correct for it",
 					"%s has notify programs on %s but not on %s, and the group runs them on every node",
 					printable(name), f.node.name, n.name)
 			case !maps.Equal(p.commands, f.commands):
-				im.lost(p.at, "use the same script on every node, and let it choose what to do by 'uname -n'",
+				im.noteLost(p.at, "use the same script on every node, and let it choose what to do by 'uname -n'",
 					"%s has different notify programs on %s, but the group runs the programs of %s on every node",
 					printable(name), n.name, f.node.name)
 			}
@@ -86,14 +86,14 @@ func (im *importer) convertNotifiers(g *group) (out []convert.Resource, effects 
 		}
 		r, ok := adapterResource("notify", convert.ReserveUniqueName(name, im.adapterNames), cmp.Or(start, ":"), cmp.Or(stop, ":"))
 		if !ok || len(out) >= maxGroupResources/4 {
-			im.lost(f.at, "put the commands into one script, and use that script instead",
+			im.noteLost(f.at, "put the commands into one script, and use that script instead",
 				"the notify programs of %s were not imported, because there are too many of them or their commands "+
 					"cannot be passed as arguments", printable(f.name))
 			continue
 		}
 		im.analyzeNotifier(g, f, start+"; "+stop, &effects)
 		r.Keys = append(r.Keys, convert.Pair{Key: "monitor", Value: "1h"}, convert.Pair{Key: "on_fail", Value: "ignore"})
-		im.mapped(f.at,
+		im.noteMapped(f.at,
 			"the notify programs become a resource of group %s, which runs the MASTER program when the group starts "+
 				"and the BACKUP program when it stops. Nodes that never ran the group run neither. You do not need "+
 				"programs that only send notifications: %s", g.name, reasonEvents)
@@ -109,7 +109,7 @@ func (im *importer) notifyCommands(f notifier) (start, stop string) {
 	start, stop = c["notify_master"], cmp.Or(c["notify_backup"], c["notify_stop"], c["notify_fault"])
 	if start+c["notify_backup"]+c["notify"] == "" && !f.node.source.mayControlService(c["notify_stop"]+"; "+c["notify_fault"]) {
 		for _, key := range slices.Sorted(maps.Keys(c)) {
-			im.dropped(f.at, "", "%s %s of %s is not run: %s", key, printable(programName(c[key])), printable(f.name), reasonEvents)
+			im.noteDropped(f.at, "", "%s %s of %s is not run: %s", key, printable(programName(c[key])), printable(f.name), reasonEvents)
 		}
 		return "", ""
 	}
@@ -119,7 +119,7 @@ func (im *importer) notifyCommands(f notifier) (start, stop string) {
 	}
 	for _, key := range []string{"notify_fault", "notify_stop"} {
 		if c[key] != "" && c[key] != stop {
-			im.dropped(f.at, "check that "+used+" does everything that is needed",
+			im.noteDropped(f.at, "check that "+used+" does everything that is needed",
 				"%s %s of %s is not run, because picket runs %s whenever the group stops", key, printable(programName(c[key])), printable(f.name), used)
 		}
 	}
@@ -129,7 +129,7 @@ func (im *importer) notifyCommands(f notifier) (start, stop string) {
 			stop = strings.TrimPrefix(fmt.Sprintf("%s; %s %s BACKUP %d", stop, one, f.args, f.priority), "; ")
 		}
 		if f.priority > 0 {
-			im.mapped(f.at, "the notify program of %s receives the priority of %s (%d) on every node",
+			im.noteMapped(f.at, "the notify program of %s receives the priority of %s (%d) on every node",
 				printable(f.name), f.node.name, f.priority)
 		}
 	}
@@ -158,7 +158,7 @@ func (im *importer) analyzeNotifier(g *group, f notifier, command string, effect
 		if path.Base(path.Dir(script)) == "bin" && path.Ext(script) == "" && (shellCommand{script}).dataStore() != "" {
 			continue // a database client, which is reported below
 		}
-		im.todo(f.at, "if it is a script, copy it next to "+confName+" and import again",
+		im.noteTodo(f.at, "if it is a script, copy it next to "+confName+" and import again",
 			"the importer could not read %s, which may start a service that a check depends on, or switch over data "+
 				"that only one node may write", printable(script))
 	}
@@ -166,7 +166,7 @@ func (im *importer) analyzeNotifier(g *group, f notifier, command string, effect
 		effects.starts, effects.stops = append(effects.starts, c.startedServices()...), append(effects.stops, c.stoppedServices()...)
 		if store := c.dataStore(); store != "" && !g.hasData {
 			g.hasData = true
-			im.lost(f.at,
+			im.noteLost(f.at,
 				"configure fence devices or watchdogs for the nodes (docs/how-to/fencing.md), or add 'proof: expiry' to the "+
 					"group if no data is at risk",
 				"the notify programs appear to switch over a service that stores data (%s), so group %s fails over "+
@@ -181,25 +181,25 @@ func (im *importer) auditNotifyEffects(g *group, effects notifyEffects, units []
 	for _, s := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(effects.starts, effects.stops)))) {
 		switch {
 		case slices.Contains(units, s):
-			im.todo(g.at, "remove those commands from the programs",
+			im.noteTodo(g.at, "remove those commands from the programs",
 				"the notify programs of %s start or stop %s, which picket now manages",
 				g.name, printable(s))
 		case s == "keepalived":
-			im.todo(g.at, "remove those commands from the programs", "the notify programs of %s start or stop keepalived", g.name)
+			im.noteTodo(g.at, "remove those commands from the programs", "the notify programs of %s start or stop keepalived", g.name)
 		case slices.Contains(effects.stops, s) && slices.Contains(effects.starts, s):
-			im.todo(g.at, "disable the service at boot on every node",
+			im.noteTodo(g.at, "disable the service at boot on every node",
 				"keepalived stopped %s on a node that started as a backup, but picket runs no notify program on such a node",
 				printable(s))
 		}
 	}
 }
 
-// mayAffect reports whether the check c may succeed only after the notify programs have run.
+// mayBeRequiredBy reports whether the check c may succeed only after the notify programs have run.
 //
 // If the check has a weight, keepalived lets a node become master even while the check fails, so the check may
 // depend on anything that the programs start. A check without a weight must have succeeded before the node
 // became master, so it depends on the programs only if they stop something.
-func (effects notifyEffects) mayAffect(c *check) bool {
+func (effects notifyEffects) mayBeRequiredBy(c *check) bool {
 	if !c.mayTestService() {
 		return false
 	}

@@ -95,13 +95,13 @@ func (im *importer) parseNode(n *node) {
 			return
 		}
 		if o.lost {
-			im.lost(o.at, o.fix, "%s", o.text)
+			im.noteLost(o.at, o.fix, "%s", o.text)
 		} else {
-			im.todo(o.at, o.fix, "%s", o.text)
+			im.noteTodo(o.at, o.fix, "%s", o.text)
 		}
 	}
 	if open := n.parsed.stack; len(open) > 0 {
-		im.todo(open[0].at, "add the missing '}'",
+		im.noteTodo(open[0].at, "add the missing '}'",
 			"the block %s is not closed, so it extends to the end of the file", printable(open[0].text))
 	}
 	for _, e := range n.parsed.root.block {
@@ -119,11 +119,11 @@ func (im *importer) parseNode(n *node) {
 			im.parseCheck(n, e)
 		case "static_ipaddress", "static_routes", "static_rules":
 			for _, b := range e.block {
-				b.discard()
-				im.lost(b.at, staticNetworkRemedy, "%s %s was not imported, and keepalived removes it when it stops", e.key(), printable(b.text))
+				b.markReported()
+				im.noteLost(b.at, staticNetworkRemedy, "%s %s was not imported, and keepalived removes it when it stops", e.key(), printable(b.text))
 			}
 		default:
-			e.discard() // reportVirtualServers reports that the block stays with keepalived
+			e.markReported() // reportVirtualServers reports that the block stays with keepalived
 			im.lvsBlocks = append(im.lvsBlocks, e)
 			im.auditLVSNotify(n, e)
 		}
@@ -138,19 +138,19 @@ func (im *importer) parseGlobalDefs(n *node, block *entry) {
 		}
 		switch e.key() {
 		case "router_id", "lvs_id":
-			im.drop(e, "a node gets its name from 'picket init' or 'picket join'")
+			im.reportDroppedEntry(e, "a node gets its name from 'picket init' or 'picket join'")
 		case "notification_email", "notification_email_from", "smtp_server":
 			im.parseMailSetting(e)
 		case "default_interface":
 			n.nic, n.nicEntry = e.arg(1), e
 		case "vrrp_strict":
-			im.dropped(e.at, "",
+			im.noteDropped(e.at, "",
 				"vrrp_strict: %s; it also added a firewall rule that blocked all traffic to the virtual IPs, including ping",
 				reasonVRRP)
 		case "vrrp_version":
-			im.drop(e, reasonVRRP)
+			im.reportDroppedEntry(e, reasonVRRP)
 		default:
-			im.lost(e.at, "run it from a systemd unit (Type=oneshot) that starts at boot",
+			im.noteLost(e.at, "run it from a systemd unit (Type=oneshot) that starts at boot",
 				"%s %s was not imported, because picket starts programs only as resources of a group",
 				e.key(), printable(programName(e.take(1))))
 		}
@@ -160,7 +160,7 @@ func (im *importer) parseGlobalDefs(n *node, block *entry) {
 func (im *importer) parseInstance(n *node, block *entry) {
 	i := &instance{at: block.at, name: block.take(1), advert: defaultAdvert}
 	if slices.ContainsFunc(n.instances, func(o *instance) bool { return o.name == i.name }) {
-		im.unsafe(i.at, "remove its group unless you want it",
+		im.noteUnsafe(i.at, "remove its group unless you want it",
 			"%s is defined twice: keepalived ignores the second definition, but picket runs it", printable(i.name))
 	}
 	if i.name == "" {
@@ -173,7 +173,7 @@ func (im *importer) parseInstance(n *node, block *entry) {
 		}
 	}
 	if i.vrid == 0 && !im.Failed() {
-		im.unsafe(i.at, "remove its group unless you want it",
+		im.noteUnsafe(i.at, "remove its group unless you want it",
 			"%s has no virtual_router_id, so keepalived does not run it, but picket does", printable(i.name))
 	}
 	if i.priority == 0 {
@@ -193,7 +193,7 @@ func (im *importer) replaceVMAC(n *node, i *instance, block *entry) {
 			if nic == "" || nic != e.arg(1) && nic != "vrrp."+strconv.Itoa(i.vrid) {
 				return nic
 			}
-			im.todo(e.at, "check that no firewall rule or script refers to it",
+			im.noteTodo(e.at, "check that no firewall rule or script refers to it",
 				"the interface %s exists only while keepalived runs, so picket uses the underlying interface of %s",
 				printable(nic), printable(i.name))
 			return cmp.Or(i.nic, n.nic)
@@ -237,17 +237,17 @@ func (im *importer) parseInstanceSetting(i *instance, e *entry) {
 		i.state, i.stateAt = e.take(1), e.at
 		if e.arg(1) != "MASTER" && e.arg(1) != "BACKUP" {
 			i.state = "BACKUP"
-			im.dropped(e.at, "",
+			im.noteDropped(e.at, "",
 				"state %s is neither MASTER nor BACKUP, so keepalived treats it as BACKUP", printable(e.arg(1)))
 		}
 	case "priority":
 		i.priority = im.parseNumber(e, ownerPriority)
 	case "virtual_router_id":
 		i.vrid = im.parseNumber(e, 255)
-		im.drop(e, reasonVRRP)
+		im.reportDroppedEntry(e, reasonVRRP)
 	case "advert_int":
 		if e.arg(1) == "" {
-			im.dropped(e.at, "", "advert_int has no value, so the default of %v applies", defaultAdvert)
+			im.noteDropped(e.at, "", "advert_int has no value, so the default of %v applies", defaultAdvert)
 			break
 		}
 		d, ok := parseSeconds(e.arg(1))
@@ -256,32 +256,32 @@ func (im *importer) parseInstanceSetting(i *instance, e *entry) {
 			break
 		}
 		i.advert = d
-		im.drop(e, reasonVRRP)
+		im.reportDroppedEntry(e, reasonVRRP)
 	case "version":
 		i.version, _ = strconv.Atoi(e.arg(1))
-		im.drop(e, reasonVRRP)
+		im.reportDroppedEntry(e, reasonVRRP)
 	case "nopreempt":
 		i.nopreempt, i.preemptAt = true, e.at
 	case "preempt":
 		i.nopreempt = false
 	case "preempt_delay":
-		im.dropped(e.at, "",
+		im.noteDropped(e.at, "",
 			"preempt_delay %s: a group fails back when the preferred node has rejoined the cluster and has reached the "+
 				"client network for the 'damping' time of 'connectivity'", printable(e.take(1)))
 	case "unicast_src_ip", "mcast_src_ip":
 		i.src, _ = netip.ParseAddr(e.arg(1))
-		im.drop(e, reasonVRRP)
+		im.reportDroppedEntry(e, reasonVRRP)
 	case "unicast_peer":
 		for _, p := range e.block {
 			if a, err := netip.ParseAddr(p.key()); err == nil {
 				i.peers = append(i.peers, a)
 			}
 		}
-		im.drop(e, reasonVRRP)
+		im.reportDroppedEntry(e, reasonVRRP)
 	case "authentication", "auth_type", "auth_pass", "auth_hmac":
 		im.parseAuthentication(i, e)
 	case "strict_mode":
-		im.drop(e, reasonVRRP)
+		im.reportDroppedEntry(e, reasonVRRP)
 	case "interface":
 		i.nic = e.take(1)
 	case "virtual_ipaddress", "virtual_ipaddress_excluded":
@@ -294,8 +294,8 @@ func (im *importer) parseInstanceSetting(i *instance, e *entry) {
 		}
 	case "virtual_rules":
 		for _, b := range e.block {
-			b.discard()
-			im.lost(b.at,
+			b.markReported()
+			im.noteLost(b.at,
 				"write a script with start, stop and status actions that sets the rule, and add it to the group "+
 					"('script: /etc/picket/scripts/NAME')",
 				"the rule %s was not imported, because picket does not manage routing rules", printable(b.text))
@@ -312,7 +312,7 @@ func (im *importer) parseAuthentication(i *instance, e *entry) {
 			i.secret = a.take(1)
 		case "auth_hmac":
 			i.auth, i.authAt = "HMAC", a.at
-			a.discard()
+			a.markReported()
 		default:
 			continue
 		}
@@ -351,20 +351,20 @@ func (im *importer) parseTrackOrNotify(e *entry, tracks *[]track, c *notifyProgr
 	if !strings.HasPrefix(e.key(), "notify") {
 		return false
 	}
-	e.discard()
+	e.markReported()
 	line, ok := notifyCommand(e)
 	if user := e.words[min(2, len(e.words)):]; ok && slices.ContainsFunc(user, func(w string) bool { return w != "root" }) {
-		im.todo(e.at, "use runuser in the command if it must not run as root",
+		im.noteTodo(e.at, "use runuser in the command if it must not run as root",
 			"'%s' ran as %s, but picket runs it as root", e, printable(strings.Join(user, ":")))
 	}
 	switch {
 	case !ok:
-		im.lost(e.at, "write it as "+e.key()+" \"PROGRAM ARGUMENTS\" with no other quotes, and import again",
+		im.noteLost(e.at, "write it as "+e.key()+" \"PROGRAM ARGUMENTS\" with no other quotes, and import again",
 			"%s was not imported, because its syntax is ambiguous", e.key())
 	case line == "":
-		im.dropped(e.at, "", "%s does not specify a program", e.key())
+		im.noteDropped(e.at, "", "%s does not specify a program", e.key())
 	case c.commands[e.key()] != "":
-		im.dropped(e.at, "if you need both, call them from one script",
+		im.noteDropped(e.at, "if you need both, call them from one script",
 			"%s %s was not imported, because keepalived runs only the first of several such lines", e.key(), printable(programName(line)))
 	case c.commands == nil:
 		*c = notifyPrograms{e.at, map[string]string{e.key(): line}}

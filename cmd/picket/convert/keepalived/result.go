@@ -16,7 +16,7 @@ func (im *importer) buildResult() convert.Result {
 		Timing:   im.timing,
 		Fencing:  slices.ContainsFunc(im.groups, func(g *group) bool { return g.hasData }),
 		Pings:    im.pings,
-		Stop:     im.stopStep(),
+		Stop:     im.stopKeepalivedStep(),
 		Disable:  im.startedUnits,
 		Findings: im.uniqueFindings(),
 	}
@@ -42,9 +42,9 @@ func (im *importer) buildResult() convert.Result {
 	return r
 }
 
-// stopStep returns the migration step that stops keepalived or restricts it to LVS. It returns "" if there are
+// stopKeepalivedStep returns the migration step that stops keepalived or restricts it to LVS. It returns "" if there are
 // no groups.
-func (im *importer) stopStep() string {
+func (im *importer) stopKeepalivedStep() string {
 	switch {
 	case len(im.groups) == 0:
 		return ""

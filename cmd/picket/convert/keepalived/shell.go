@@ -63,8 +63,8 @@ func (c shellCommand) operands() []string {
 	return slices.DeleteFunc(slices.Clone(c[1:]), func(w string) bool { return w[0] == '-' })
 }
 
-// isScript reports whether the program is a custom script rather than a standard system program.
-func (c shellCommand) isScript() bool {
+// isCustomScript reports whether the program is a custom script rather than a standard system program.
+func (c shellCommand) isCustomScript() bool {
 	system := slices.Contains([]string{"/bin", "/sbin", "/usr/bin", "/usr/sbin"}, path.Dir(c[0])) || c.isInitScript()
 	return path.IsAbs(c[0]) && !system || slices.Contains([]string{".sh", ".py", ".pl"}, path.Ext(c[0]))
 }
@@ -138,7 +138,7 @@ func (s Source) expandScripts(command string) (all []shellCommand, unread []stri
 	seen := map[string]bool{}
 	all = parseShell(command)
 	for i := 0; i < len(all); i++ {
-		if c := all[i]; c.isScript() && !seen[c[0]] {
+		if c := all[i]; c.isCustomScript() && !seen[c[0]] {
 			seen[c[0]] = true
 			if text, ok := s.findScript(c[0]); ok {
 				all = append(all, parseShell(string(text))...)

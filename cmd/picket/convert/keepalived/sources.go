@@ -15,8 +15,8 @@ func (im *importer) loadSources(sources []Source) {
 	names, guessed := nodeNames(sources, im.opts.Host)
 	for i, s := range sources {
 		if guessed {
-			im.todo(allNodes, "specify the node names as NODE=FILE",
-				"%s is assumed to belong to a node named %s", printable(shortPath(s.Path)), names[i])
+			im.noteTodo(allNodes, "specify the node names as NODE=FILE",
+				"%s is assumed to belong to a node named %s", printable(parentAndBaseName(s.Path)), names[i])
 		}
 		label, _, _ := strings.Cut(names[i], ".")
 		if len(sources) == 1 {
@@ -63,7 +63,7 @@ func (im *importer) loadSources(sources []Source) {
 	for _, n := range im.nodes {
 		for _, id := range n.parsed.mentionedIDs {
 			if !containsFold(hosts, id) && !(len(sources) == 1 && containsFold(n.parsed.mentionedIDs, n.host)) {
-				im.lost(allNodes, "specify the file once for each node, using the names in the file: "+printable(id)+"=FILE",
+				im.noteLost(allNodes, "specify the file once for each node, using the names in the file: "+printable(id)+"=FILE",
 					"the lines that begin with @%s were not imported, because no node has that name", printable(id))
 			}
 		}
@@ -73,9 +73,9 @@ func (im *importer) loadSources(sources []Source) {
 	}
 }
 
-// shortPath returns the file name together with its parent directory, which often distinguishes the files of
+// parentAndBaseName returns the file name together with its parent directory, which often distinguishes the files of
 // different nodes.
-func shortPath(p string) string { return path.Join(path.Base(path.Dir(p)), path.Base(p)) }
+func parentAndBaseName(p string) string { return path.Join(path.Base(path.Dir(p)), path.Base(p)) }
 
 // shellVariable matches variables that envsubst or a shell would replace. keepalived replaces only the
 // parameters that the file defines.

@@ -107,24 +107,24 @@ func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, las
 	for _, t := range g.tracks() {
 		c := t.resolveCheck()
 		if c == nil {
-			im.unsafe(t.at, "check the spelling of the name",
+			im.noteUnsafe(t.at, "check the spelling of the name",
 				"track_%s refers to %s, which is not defined, so keepalived ignored it",
 				t.kind, printable(t.name))
 			continue
 		}
 		if c.kind == "interface" && !c.reverse && g.usesNIC(c.name) {
-			im.mapped(t.at, "track_interface %s is not needed, because picket monitors the link state of every "+
+			im.noteMapped(t.at, "track_interface %s is not needed, because picket monitors the link state of every "+
 				"interface that has a virtual IP", printable(t.name))
 			continue
 		}
 		if c.kind == "interface" && !g.allNodesTrack(t) {
-			im.lost(t.at, "add a host that is reached through that interface to 'connectivity: {ping: [...]}'",
+			im.noteLost(t.at, "add a host that is reached through that interface to 'connectivity: {ping: [...]}'",
 				"track_interface %s was not imported, because not all nodes track it and a group has the same checks "+
 					"on every node; the virtual IPs stay on a node where the interface is down", printable(t.name))
 			continue
 		}
 		if c.kind == "file" && c.weight != 0 && (c.weight > 0) != c.reverse {
-			im.lost(t.at, "use 'picket group move' and 'picket node standby' instead",
+			im.noteLost(t.at, "use 'picket group move' and 'picket node standby' instead",
 				"the number in track_file %s adjusted the priority and so selected the node, but picket does not read it",
 				printable(c.name))
 			continue
@@ -135,24 +135,24 @@ func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, las
 		switch {
 		case len(c.pings) > 0 && !c.reverse:
 			im.addPingHosts(c)
-			im.compareReplaced(g, t, func(o *check) bool { return !o.reverse && slices.Equal(o.pings, c.pings) })
+			im.reportReplacedCheckDifferences(g, t, func(o *check) bool { return !o.reverse && slices.Equal(o.pings, c.pings) })
 		case unit != "" && !im.runsEverywhere[unit]:
-			im.compareReplaced(g, t, func(o *check) bool { return o.proxyUnit() == unit })
+			im.reportReplacedCheckDifferences(g, t, func(o *check) bool { return o.proxyUnit() == unit })
 			if !slices.Contains(units, unit) {
-				g.markTimeUsed(c, "interval", normalizeInterval(c.interval))
+				g.markCheckTimingUsed(c, "interval", normalizeInterval(c.interval))
 				units = append(units, unit)
 				servers = append(servers, im.convertProxy(c, unit))
 			}
 		case done[c.effectiveCommand()] && c.command != "":
-			im.dropped(c.at, "", "%s runs the same command as another check, so it is imported only once", printable(c.name))
+			im.noteDropped(c.at, "", "%s runs the same command as another check, so it is imported only once", printable(c.name))
 		default:
 			done[c.effectiveCommand()] = true
-			im.compareKept(g, t)
-			if r, ok := im.convertFollowCheck(c); ok {
+			im.reportKeptCheckDifferences(g, t)
+			if r, ok := im.convertPatroniCheck(c); ok {
 				g.resources = append(g.resources, r)
 				continue
 			}
-			dependency := im.checkDependency(g, c, effects)
+			dependency := im.describeCheckDependency(g, c, effects)
 			r, ok := im.convertCheck(g, c, dependency, len(done))
 			if ok && dependency != "" {
 				last = append(last, r)
@@ -163,7 +163,7 @@ func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, las
 	}
 	im.auditNotifyEffects(g, effects, units)
 	if !watched {
-		im.unsafe(g.at, "add the service after the virtual IP, for example 'systemd: haproxy.service'",
+		im.noteUnsafe(g.at, "add the service after the virtual IP, for example 'systemd: haproxy.service'",
 			"keepalived did not monitor the service behind %s, so the virtual IPs stayed on a node "+
 				"where the service had failed", g.name)
 	}
@@ -185,15 +185,15 @@ func (g *group) usesNIC(nic string) bool {
 	})
 }
 
-// checkDependency describes the part of the group that the check may depend on, or returns "" if there is none.
+// describeCheckDependency describes the part of the group that the check may depend on, or returns "" if there is none.
 // If such a check ran before its dependency started, it could never succeed on the node that takes over.
-func (im *importer) checkDependency(g *group, c *check, effects notifyEffects) string {
-	if effects.mayAffect(c) {
+func (im *importer) describeCheckDependency(g *group, c *check, effects notifyEffects) string {
+	if effects.mayBeRequiredBy(c) {
 		return "a service that the notify programs start"
 	}
 	for _, m := range g.members() {
 		for _, a := range m.addrs {
-			if !c.reverse && c.probesAddress(a.prefix.Addr()) {
+			if !c.reverse && c.probesAddressUnguarded(a.prefix.Addr()) {
 				return "the address " + a.prefix.Addr().String()
 			}
 		}
@@ -215,9 +215,9 @@ func (c *check) effectiveCommand() string {
 	return c.command
 }
 
-// compareKept reports the nodes on which a check that is imported as a command was missing or different. A
+// reportKeptCheckDifferences reports the nodes on which a check that is imported as a command was missing or different. A
 // group runs the same check on every node.
-func (im *importer) compareKept(g *group, t groupTrack) {
+func (im *importer) reportKeptCheckDifferences(g *group, t groupTrack) {
 	command := t.resolveCheck().effectiveCommand()
 	for _, n := range g.nodes {
 		var all []track
@@ -237,12 +237,12 @@ func (im *importer) compareKept(g *group, t groupTrack) {
 		switch i := t.service.instances[n]; {
 		case same || i == nil:
 		case other != nil:
-			im.lost(other.at, "use the same script on every node, and let it choose what to do by 'uname -n'",
+			im.noteLost(other.at, "use the same script on every node, and let it choose what to do by 'uname -n'",
 				"%s runs a different command on %s, but the group runs the command of %s on every node, so the check "+
 					"may never succeed there",
 				printable(t.name), n.name, t.node.name)
 		default:
-			im.lost(i.at, "use the same script on every node and let it choose what to do by 'uname -n', or remove the "+
+			im.noteLost(i.at, "use the same script on every node and let it choose what to do by 'uname -n', or remove the "+
 				"check from the group",
 				"%s is checked on %s but not on %s; the group checks it on every node, and cannot "+
 					"run on a node where it fails",
@@ -251,9 +251,9 @@ func (im *importer) compareKept(g *group, t groupTrack) {
 	}
 }
 
-// compareReplaced reports the nodes on which a check that picket replaces with a feature of its own was missing or
+// reportReplacedCheckDifferences reports the nodes on which a check that picket replaces with a feature of its own was missing or
 // different. same reports whether another node's check would be replaced in the same way.
-func (im *importer) compareReplaced(g *group, t groupTrack, same func(*check) bool) {
+func (im *importer) reportReplacedCheckDifferences(g *group, t groupTrack, same func(*check) bool) {
 	for _, n := range g.nodes {
 		i := t.service.instances[n]
 		if i == nil {
@@ -263,15 +263,15 @@ func (im *importer) compareReplaced(g *group, t groupTrack, same func(*check) bo
 			c := (groupTrack{track: o, node: n}).resolveCheck()
 			return c != nil && same(c)
 		}) {
-			im.todo(i.at, "check that this is correct for "+n.name,
+			im.noteTodo(i.at, "check that this is correct for "+n.name,
 				"%s of %s has no equivalent on %s, but picket applies it on every node", printable(t.name), t.node.name, n.name)
 		}
 	}
 }
 
-// markTimeUsed records that the given interval or timeout of a check was imported. On a node that specifies a
+// markCheckTimingUsed records that the given interval or timeout of a check was imported. On a node that specifies a
 // different value, the setting stays unused and is therefore reported.
-func (g *group) markTimeUsed(c *check, keyword string, value time.Duration) {
+func (g *group) markCheckTimingUsed(c *check, keyword string, value time.Duration) {
 	for _, n := range g.nodes {
 		if own := n.findCheck(c.trackedObject); own != nil {
 			for _, e := range own.block.children(keyword) {
@@ -306,7 +306,7 @@ func (im *importer) reportWeights(g *group) {
 				weight += " reverse"
 			}
 			if weight != "0" {
-				im.mapped(t.at, "weight %s of %s %s: picket has no priorities to adjust, so the size of the weight has no effect",
+				im.noteMapped(t.at, "weight %s of %s %s: picket has no priorities to adjust, so the size of the weight has no effect",
 					weight, c.kind, printable(c.name))
 			}
 		}
@@ -320,11 +320,11 @@ func (im *importer) convertProxy(c *check, unit string) convert.Resource {
 	if c.stopsKeepalived {
 		ended = "; " + printable(c.script) + ", which stopped keepalived on failure, is no longer needed"
 	}
-	im.mapped(c.at,
+	im.noteMapped(c.at,
 		"%s %s is replaced by 'systemd: %s.service', which picket starts after the virtual IPs and restarts if it "+
 			"fails, moving the group if restarts do not help%s",
 		c.kind, printable(c.name), unit, ended)
-	im.todo(c.at,
+	im.noteTodo(c.at,
 		"disable it as described in the migration steps; if it must also run on the other nodes, keep it enabled and "+
 			"replace the resource with a health check (docs/how-to/health-checks.md)",
 		"picket will start %s, and only on the node that has the virtual IPs", unit)
@@ -334,7 +334,7 @@ func (im *importer) convertProxy(c *check, unit string) convert.Resource {
 }
 
 // convertCheck returns a resource that runs a check's command unchanged, or false if the check cannot be
-// imported. dependency is the result of checkDependency, and n is the 1-based position of the check in its
+// imported. dependency is the result of describeCheckDependency, and n is the 1-based position of the check in its
 // group.
 func (im *importer) convertCheck(g *group, c *check, dependency string, n int) (convert.Resource, bool) {
 	verb := "check"
@@ -343,49 +343,49 @@ func (im *importer) convertCheck(g *group, c *check, dependency string, n int) (
 	}
 	r, ok := adapterResource(verb, convert.ReserveUniqueName(g.name+"-"+convert.SanitizeName(c.name), im.adapterNames), c.effectiveCommand())
 	if c.command == "" {
-		im.lost(c.at, "write the command on one line inside one pair of double quotes, and import again",
+		im.noteLost(c.at, "write the command on one line inside one pair of double quotes, and import again",
 			"%s %s was not imported, because it has no command that the importer can parse; the virtual IPs stay on a "+
 				"node where it would fail", c.kind, printable(c.name))
 		return r, false
 	}
 	if !ok || n > maxGroupResources/4 {
-		im.lost(c.at, "put the commands into one script, and add a resource with 'args: [check, NAME, SCRIPT]'",
+		im.noteLost(c.at, "put the commands into one script, and add a resource with 'args: [check, NAME, SCRIPT]'",
 			"%s %s was not imported, because the group has too many checks or the command cannot be passed as an "+
 				"argument; the virtual IPs stay on a node where it would fail", c.kind, printable(c.name))
 		return r, false
 	}
 	switch {
 	case c.effectiveCommand() != c.command:
-		im.mapped(c.at,
+		im.noteMapped(c.at,
 			"%s %s has 'reverse' and becomes an inverted health check: the virtual IPs start only on a node where the "+
 				"command fails, and move when it succeeds",
 			c.kind, printable(c.name))
 	case dependency == "":
-		im.mapped(c.at,
+		im.noteMapped(c.at,
 			"%s %s becomes a health check: the virtual IPs start only on a node where it succeeds, and move when it fails",
 			c.kind, printable(c.name))
 	default:
-		im.mapped(c.at, "%s %s may depend on %s, so it runs last: it must succeed within %s, and the "+
+		im.noteMapped(c.at, "%s %s may depend on %s, so it runs last: it must succeed within %s, and the "+
 			"group moves when it fails",
 			c.kind, printable(c.name), dependency, convert.FormatDuration(watchStartTimeout))
 	}
 	if g.failback {
-		im.mapped(c.at, "unlike keepalived, picket runs %s only on the node that starts the group, so a failback to a node "+
+		im.noteMapped(c.at, "unlike keepalived, picket runs %s only on the node that starts the group, so a failback to a node "+
 			"where it fails interrupts the service briefly; remove 'failback' to avoid that", printable(c.name))
 	}
 	switch {
 	case c.stopsKeepalived:
-		im.lost(c.at, "remove the commands that stop or start services, and make the script exit with status 1 when "+
+		im.noteLost(c.at, "remove the commands that stop or start services, and make the script exit with status 1 when "+
 			"the service is down",
 			"%s moved the virtual IPs by stopping keepalived, which has no effect under picket", printable(cmp.Or(c.script, c.name)))
 	case c.script != "" && !c.scriptRead:
-		im.todo(c.at, "if it stops or restarts keepalived, make it exit with status 1 instead",
+		im.noteTodo(c.at, "if it stops or restarts keepalived, make it exit with status 1 instead",
 			"%s was not analyzed, because it is not in the directory of the configuration file", printable(c.script))
 	}
 	timeout := normalizeInterval(cmp.Or(c.timeout, defaultStopTimeout/2))
 	g.maxCheckTimeout = max(g.maxCheckTimeout, timeout)
-	g.markTimeUsed(c, "interval", normalizeInterval(c.interval))
-	g.markTimeUsed(c, "timeout", timeout)
+	g.markCheckTimingUsed(c, "interval", normalizeInterval(c.interval))
+	g.markCheckTimingUsed(c, "timeout", timeout)
 	r.Keys = append(r.Keys, convert.Pair{Key: "monitor", YAML: true, Value: convert.YAMLFlowMap(
 		convert.Pair{Key: "interval", Value: convert.FormatDuration(normalizeInterval(c.interval))},
 		convert.Pair{Key: "timeout", Value: convert.FormatDuration(timeout)},
@@ -402,11 +402,11 @@ func (im *importer) addPingHosts(c *check) {
 	for _, a := range c.pings {
 		switch {
 		case im.isClusterAddress(a):
-			im.unsafe(c.at, "ping a host outside the cluster, such as the clients' gateway",
+			im.noteUnsafe(c.at, "ping a host outside the cluster, such as the clients' gateway",
 				"%s %s pings %s, which was not imported because it is a node's address or a virtual IP", c.kind, printable(c.name), a)
 		case !slices.ContainsFunc(im.pings, func(p convert.Ping) bool { return p.Addrs[0] == a }):
 			im.pings = append(im.pings, convert.SingleHostPing(a))
-			im.mapped(c.at,
+			im.noteMapped(c.at,
 				"%s %s is replaced by 'connectivity', which has its own ping options: a group moves if another node "+
 					"can reach more of the hosts",
 				c.kind, printable(c.name))
@@ -425,7 +425,7 @@ func (im *importer) auditWeight(t groupTrack, c *check) {
 	if y := t.node.syncGroupOf(t.service.instances[t.node]); y != nil {
 		own := slices.ContainsFunc(t.service.instances[t.node].tracks, func(o track) bool { return o.trackedObject == t.trackedObject })
 		if own && !y.usesWeights && c.kind == "script" {
-			im.unsafe(t.at, "", "keepalived ignored %s, because it has a weight and its instance is in a sync group; "+
+			im.noteUnsafe(t.at, "", "keepalived ignored %s, because it has a weight and its instance is in a sync group; "+
 				"the check now takes effect",
 				printable(t.name))
 		}
@@ -436,12 +436,12 @@ func (im *importer) auditWeight(t groupTrack, c *check) {
 		a, b := t.service.instances[r[0]], t.service.instances[r[1]]
 		switch gap := a.priority - b.priority; {
 		case gap >= max(w, -w):
-			im.unsafe(t.at, "",
+			im.noteUnsafe(t.at, "",
 				"the weight %d of %s does not exceed the priority difference of %d, so the virtual IPs stayed on %s "+
 					"when the check failed there; they now move",
 				w, printable(t.name), gap, r[0].name)
 		case b.nopreempt && b.state != "MASTER":
-			im.unsafe(t.at, "",
+			im.noteUnsafe(t.at, "",
 				"%s only lowered the priority and %s has nopreempt, so the virtual IPs stayed on %s when the check "+
 					"failed there; they now move",
 				printable(t.name), r[1].name, r[0].name)
@@ -450,7 +450,7 @@ func (im *importer) auditWeight(t groupTrack, c *check) {
 	if c.proxyUnit() != "" && !im.runsEverywhere[c.proxyUnit()] {
 		return
 	}
-	im.todo(t.at, "remove the check from the group if the virtual IPs should stay up in that case",
+	im.noteTodo(t.at, "remove the check from the group if the virtual IPs should stay up in that case",
 		"%s has a weight, so one node kept the virtual IPs even if the check failed on every node; now no node has "+
 			"them in that case",
 		printable(t.name))

@@ -14,8 +14,8 @@ import (
 // take returns word n of an entry, like arg, and records that the word was translated or reported.
 func (e *entry) take(n int) string { return e.usage.Take(n) }
 
-// discard records that a finding covers the entry as a whole, including its block.
-func (e *entry) discard() { e.discarded = true }
+// markReported records that a finding covers the entry as a whole, including its block.
+func (e *entry) markReported() { e.discarded = true }
 
 var (
 	// programKeyword matches keywords whose arguments are a command line, which may contain a password.
@@ -48,10 +48,10 @@ type droppedSettings struct {
 	settings []string
 }
 
-// drop reports a setting that has no equivalent.
-func (im *importer) drop(e *entry, why string) {
+// reportDroppedEntry reports a setting that has no equivalent.
+func (im *importer) reportDroppedEntry(e *entry, why string) {
 	if !programKeyword.MatchString(e.key()) {
-		e.discard()
+		e.markReported()
 	}
 	e.take(0)
 	e.take(1)
@@ -78,20 +78,20 @@ func (im *importer) reportUnused(block *entry, secret bool) {
 		case e.discarded:
 			continue
 		case !e.usage.IsTaken(0) && secret:
-			im.dropped(e.at, fix, "an unrecognized line in '%s' was not imported", block.key())
+			im.noteDropped(e.at, fix, "an unrecognized line in '%s' was not imported", block.key())
 			continue
 		case !e.usage.IsTaken(0):
-			im.dropped(e.at, fix, "'%s' in '%s' was not imported", e, printable(strings.Join(block.words, " ")))
+			im.noteDropped(e.at, fix, "'%s' in '%s' was not imported", e, printable(strings.Join(block.words, " ")))
 			continue
 		case slices.Contains(lastWins, e.key()) && slices.ContainsFunc(block.block[i+1:], overrides):
-			im.dropped(e.at, "", "'%s' is overridden by a later line of '%s'", e, printable(strings.Join(block.words, " ")))
+			im.noteDropped(e.at, "", "'%s' is overridden by a later line of '%s'", e, printable(strings.Join(block.words, " ")))
 		case len(unused) == 0:
 		case secret || secretKeyword.MatchString(e.key()) || programKeyword.MatchString(e.key()):
-			im.dropped(e.at, fix, "additional arguments of '%s' were not imported", e)
+			im.noteDropped(e.at, fix, "additional arguments of '%s' were not imported", e)
 		case len(unused) == len(e.words)-1 && len(block.words) > 0:
-			im.dropped(e.at, fix, "'%s' in '%s' was not imported: %s", e, printable(strings.Join(block.words, " ")), why)
+			im.noteDropped(e.at, fix, "'%s' in '%s' was not imported: %s", e, printable(strings.Join(block.words, " ")), why)
 		default:
-			im.dropped(e.at, fix, "'%s' in '%s' was not imported: %s",
+			im.noteDropped(e.at, fix, "'%s' in '%s' was not imported: %s",
 				printable(strings.Join(unused, " ")), printable(strings.Join(e.words, " ")), why)
 		}
 		im.reportUnused(e, secret || secretKeyword.MatchString(e.key()))

@@ -149,15 +149,15 @@ func (c *Client) Delete(ctx context.Context, path string) (Response, error) {
 	return c.do(ctx, http.MethodDelete, path, "", nil, 0)
 }
 
-// Post sends a POST request that is safe to repeat. Use [Client.SendCommand] for power commands.
+// Post sends a POST request that is safe to repeat. Use [Client.SendPowerCommand] for power commands.
 func (c *Client) Post(ctx context.Context, path, contentType, body string) (Response, error) {
 	return c.do(ctx, http.MethodPost, path, contentType, strings.NewReader(body), len(body))
 }
 
-// SendCommand sends a power command at most once, and sent reports whether it did. The command counts as sent
+// SendPowerCommand sends a power command at most once, and sent reports whether it did. The command counts as sent
 // only when its body is written, because a connection may have to be opened first and the call may end in the
 // meantime. An error means that there was no response.
-func (c *Client) SendCommand(ctx context.Context, path, contentType, body string) (sent bool, a Response, err error) {
+func (c *Client) SendPowerCommand(ctx context.Context, path, contentType, body string) (sent bool, a Response, err error) {
 	for range 2 { // Retry once if nothing was sent, which happens when the server has closed an idle connection.
 		s := &commandBody{counter: c.counter, reader: strings.NewReader(body)}
 		a, err = c.do(ctx, http.MethodPost, path, contentType, s, len(body))

@@ -84,7 +84,7 @@ func TestCommandIsSentAtMostOnce(t *testing.T) {
 		h.mu.Lock()
 		h.bodies = nil
 		h.mu.Unlock()
-		sent, a, err := c.SendCommand(ctx, "/", "text/plain", "off")
+		sent, a, err := c.SendPowerCommand(ctx, "/", "text/plain", "off")
 		if got := h.joined(); got == "off" && !sent || got == "" && sent && err == nil || got != "off" && got != "" {
 			t.Fatalf("the server received %q, but SendCommand = %v, %+v, %v; want at most one command, reported correctly", got, sent, a, err)
 		}
@@ -93,7 +93,7 @@ func TestCommandIsSentAtMostOnce(t *testing.T) {
 	h.mu.Lock()
 	h.bodies = nil
 	h.mu.Unlock()
-	if sent, _, err := c.SendCommand(ctx, "/", "text/plain", "late"); sent || err == nil {
+	if sent, _, err := c.SendPowerCommand(ctx, "/", "text/plain", "late"); sent || err == nil {
 		t.Errorf("SendCommand after Forbid = %v, %v; want false and an error", sent, err)
 	}
 	if got := h.joined(); got != "" || counter.Forbid() != before {

@@ -64,11 +64,11 @@ func ParseAddress(s string, port uint16) (Address, error) {
 	return a, nil
 }
 
-// Keys lists the configuration keys that [Trust.Read] handles.
+// Keys lists the configuration keys that [Trust.ParseField] handles.
 var Keys = []string{"ca_file", "fingerprint", "insecure"}
 
-// Read parses f into t if f is one of [Keys].
-func (t *Trust) Read(e *clusterfile.Entry, f clusterfile.Field) {
+// ParseField parses f into t if f is one of [Keys].
+func (t *Trust) ParseField(e *clusterfile.Entry, f clusterfile.Field) {
 	switch f.Name {
 	case "ca_file":
 		t.CAFile = ReadFilePath(e, f, "a file of PEM certificates, such as /etc/picket/bmc-ca.pem")
@@ -86,9 +86,9 @@ func (t *Trust) Read(e *clusterfile.Entry, f clusterfile.Field) {
 	}
 }
 
-// Check reports an error for conflicting keys and a warning for 'insecure'. Call it after all keys have been
+// ReportConfigProblems reports an error for conflicting keys and a warning for 'insecure'. Call it after all keys have been
 // read.
-func (t *Trust) Check(e *clusterfile.Entry) {
+func (t *Trust) ReportConfigProblems(e *clusterfile.Entry) {
 	switch {
 	case t.Insecure && (t.CAFile != "" || len(t.Fingerprints) > 0):
 		e.Fail(e.At, "remove 'insecure'", "%s combines 'insecure' with a 'ca_file' or 'fingerprint'", e.What)
@@ -116,8 +116,8 @@ func ReadFilePath(e *clusterfile.Entry, f clusterfile.Field, example string) str
 	return filepath.Clean(s)
 }
 
-// ReadTrusted parses the 'identity' key and reports whether its value is "trusted".
-func ReadTrusted(e *clusterfile.Entry, f clusterfile.Field) bool {
+// ReadIdentityTrusted parses the 'identity' key and reports whether its value is "trusted".
+func ReadIdentityTrusted(e *clusterfile.Entry, f clusterfile.Field) bool {
 	s, _ := e.Text(f, "identity", "trusted")
 	if s != "trusted" && s != "" {
 		e.Fail(f.Pos(), "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",

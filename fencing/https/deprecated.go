@@ -13,11 +13,11 @@ import (
 // Deprecated: Use [Response] instead.
 type Answer = Response
 
-// First is the former name of [GetFirst].
+// First is the former name of [GetFromFirstResponder].
 //
-// Deprecated: Use [GetFirst] instead.
+// Deprecated: Use [GetFromFirstResponder] instead.
 func First(ctx context.Context, clients []*Client, path string) (*Client, Response, error) {
-	return GetFirst(ctx, clients, path)
+	return GetFromFirstResponder(ctx, clients, path)
 }
 
 // File is the former name of [ReadFilePath].
@@ -27,24 +27,34 @@ func File(e *clusterfile.Entry, f clusterfile.Field, example string) string {
 	return ReadFilePath(e, f, example)
 }
 
-// Trusted is the former name of [ReadTrusted].
+// Trusted is the former name of [ReadIdentityTrusted].
 //
-// Deprecated: Use [ReadTrusted] instead.
-func Trusted(e *clusterfile.Entry, f clusterfile.Field) bool { return ReadTrusted(e, f) }
+// Deprecated: Use [ReadIdentityTrusted] instead.
+func Trusted(e *clusterfile.Entry, f clusterfile.Field) bool { return ReadIdentityTrusted(e, f) }
 
 // Timeout is the former name of [ReadTimeout].
 //
 // Deprecated: Use [ReadTimeout] instead.
 func Timeout(e *clusterfile.Entry, f clusterfile.Field) time.Duration { return ReadTimeout(e, f) }
 
-// Command is the former name of [Client.SendCommand].
+// Command is the former name of [Client.SendPowerCommand].
 //
-// Deprecated: Use [Client.SendCommand] instead.
+// Deprecated: Use [Client.SendPowerCommand] instead.
 func (c *Client) Command(ctx context.Context, path string, contentType string, body string) (bool, Response, error) {
-	return c.SendCommand(ctx, path, contentType, body)
+	return c.SendPowerCommand(ctx, path, contentType, body)
 }
 
 // Refusal is the former name of [Client.StatusError].
 //
 // Deprecated: Use [Client.StatusError] instead.
 func (c *Client) Refusal(a Response, what string) *call.Error { return c.StatusError(a, what) }
+
+// Read is the former name of [Trust.ParseField].
+//
+// Deprecated: Use [Trust.ParseField] instead.
+func (t *Trust) Read(e *clusterfile.Entry, f clusterfile.Field) { t.ParseField(e, f) }
+
+// Check is the former name of [Trust.ReportConfigProblems].
+//
+// Deprecated: Use [Trust.ReportConfigProblems] instead.
+func (t *Trust) Check(e *clusterfile.Entry) { t.ReportConfigProblems(e) }

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// staggerDelay is how long GetFirst waits for a server before it also queries the next one.
+// staggerDelay is how long GetFromFirstResponder waits for a server before it also queries the next one.
 const staggerDelay = 300 * time.Millisecond
 
-// GetFirst requests path from interchangeable servers, starting the requests in order with a short delay. It
+// GetFromFirstResponder requests path from interchangeable servers, starting the requests in order with a short delay. It
 // returns the first response with a status below 500 together with that server's client, and closes the other
 // clients. If every server fails, it returns the result from the first server in the list.
-func GetFirst(ctx context.Context, clients []*Client, path string) (*Client, Response, error) {
+func GetFromFirstResponder(ctx context.Context, clients []*Client, path string) (*Client, Response, error) {
 	type result struct {
 		i   int
 		a   Response

@@ -16,7 +16,7 @@ func TestGetFirstReportsRejectedLogin(t *testing.T) {
 		c, _ := newTestClient(t, s.Listener.Addr(), longTimeout)
 		clients = append(clients, c)
 	}
-	c, response, err := GetFirst(t.Context(), clients, "/")
+	c, response, err := GetFromFirstResponder(t.Context(), clients, "/")
 	if err != nil || response.Status != http.StatusUnauthorized || c != clients[1] {
 		t.Errorf("got status %d and error %v, want status 401 from the second server", response.Status, err)
 	}

@@ -96,11 +96,11 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 					clusterfile.Clip(o.VM))
 			}
 		case "identity":
-			trusted = https.ReadTrusted(e, f)
+			trusted = https.ReadIdentityTrusted(e, f)
 		case "timeout":
 			timeout = https.ReadTimeout(e, f)
 		default:
-			o.Trust.Read(e, f)
+			o.Trust.ParseField(e, f)
 		}
 	}
 	if !hasKind || e.Bad() {
@@ -115,7 +115,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 		e.Fail(e.At, "add 'port: VMID'", "%s has 'identity: trusted' but does not specify a virtual machine", e.What)
 		return none
 	}
-	o.Trust.Check(e)
+	o.Trust.ReportConfigProblems(e)
 	if trusted {
 		e.Warn(e.At, "use this setting only if the machine has no UUID in its smbios1 settings",
 			"the identity of %s is trusted, not verified", e.What)

@@ -85,7 +85,7 @@ func (p *cluster) login(ctx context.Context, register func(call.Conn) bool) (cal
 		closeAll(clients)
 		return nil, p.server.Errorf(call.FaultTimeout, nil, "was not contacted because the operation had ended")
 	}
-	c, a, err := https.GetFirst(ctx, clients, vmListPath)
+	c, a, err := https.GetFromFirstResponder(ctx, clients, vmListPath)
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +266,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if op == fencing.OpOn {
 		path, body = s.vmPath("/status/start"), "timeout=30"
 	}
-	sent, a, err := s.c.SendCommand(ctx, path, formType, body)
+	sent, a, err := s.c.SendPowerCommand(ctx, path, formType, body)
 	if err != nil {
 		return sent, err
 	}

@@ -84,11 +84,11 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 		case "port":
 			o.System, _ = e.Text(f, "port", "the ID of one of the BMC's systems, such as System.Embedded.1")
 		case "identity":
-			trusted = https.ReadTrusted(e, f)
+			trusted = https.ReadIdentityTrusted(e, f)
 		case "timeout":
 			timeout = https.ReadTimeout(e, f)
 		default:
-			o.Trust.Read(e, f)
+			o.Trust.ParseField(e, f)
 		}
 	}
 	if !hasKind || e.Bad() {
@@ -99,7 +99,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 			"%s has no user name or no password file", e.What)
 		return none
 	}
-	o.Trust.Check(e)
+	o.Trust.ReportConfigProblems(e)
 	if trusted {
 		e.Warn(e.At, "use this setting only if the BMC's UUID cannot match the machine's UUID",
 			"the identity of %s is trusted, not verified", e.What)

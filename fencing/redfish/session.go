@@ -338,7 +338,7 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	if err != nil {
 		return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
 	}
-	sent, a, err := s.c.SendCommand(ctx, s.system.Reset, jsonType, `{"ResetType":"`+resetType+`"}`)
+	sent, a, err := s.c.SendPowerCommand(ctx, s.system.Reset, jsonType, `{"ResetType":"`+resetType+`"}`)
 	switch {
 	case err != nil || a.OK():
 		return sent, err

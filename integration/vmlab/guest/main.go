@@ -64,12 +64,12 @@ func runSubcommand(verb string, args []string) {
 		err = runWatchdogHolder()
 	case "tell":
 		var out string
-		if out, err = sendToHolder(args); err == nil {
+		if out, err = sendToWatchdogHolder(args); err == nil {
 			fmt.Println(out)
 			os.Exit(0)
 		}
 	case "rows":
-		err = writeRows(args)
+		err = writeSyncedLines(args)
 	case "reset":
 		rebootOrPowerOff(unix.LINUX_REBOOT_CMD_RESTART)
 	case "poweroff":

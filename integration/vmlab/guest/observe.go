@@ -12,9 +12,9 @@ import (
 	"github.com/picket-ha/picket/integration/vmlab/proto"
 )
 
-// observe returns the machine's current IPv4 addresses and mounts of the shared disk. It queries the kernel,
+// observeAddrsAndMounts returns the machine's current IPv4 addresses and mounts of the shared disk. It queries the kernel,
 // never picket, and does as little as possible because the machine has one slow core.
-func observe() (*proto.Observation, error) {
+func observeAddrsAndMounts() (*proto.Observation, error) {
 	s := &proto.Observation{Now: time.Now().UnixNano()}
 	rib, err := syscall.NetlinkRIB(syscall.RTM_GETADDR, syscall.AF_INET)
 	if err != nil {

@@ -89,8 +89,8 @@ var systemFiles = map[string]string{
 // system lacks, or add seconds to the boot of a slow machine.
 var enabledUnits = []string{"dbus.socket", "systemd-journald.service", "systemd-journald.socket", "systemd-journald-dev-log.socket"}
 
-// disableUnits removes all units but enabledUnits from systemd's targets, and removes systemd's generators.
-func disableUnits() error {
+// disableUnlistedUnits removes all units but enabledUnits from systemd's targets, and removes systemd's generators.
+func disableUnlistedUnits() error {
 	links, err := filepath.Glob(newRoot + "/usr/lib/systemd/system/*.target.wants/*")
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func installFiles() error {
 			return err
 		}
 	}
-	return disableUnits()
+	return disableUnlistedUnits()
 }
 
 func copyFile(from, to string) error {

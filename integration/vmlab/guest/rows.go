@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// writeRows implements "guest rows FILE". It writes numbered lines to a new file until that fails. After each
+// writeSyncedLines implements "guest rows FILE". It writes numbered lines to a new file until that fails. After each
 // successful fsync, it prints the line's number on the console, whose log outlives the machine.
-func writeRows(args []string) error {
+func writeSyncedLines(args []string) error {
 	if len(args) != 1 {
 		return errors.New("rows takes the path of a file")
 	}

@@ -61,13 +61,13 @@ func handleBuiltin(req proto.Request, resp *proto.Response) (handled bool, err e
 	case req.File != "":
 		return true, os.WriteFile(req.File, req.Stdin, os.FileMode(req.Mode))
 	case req.Look:
-		resp.Sight, err = observe()
+		resp.Sight, err = observeAddrsAndMounts()
 		return true, err
 	case req.Get != "":
 		resp.Out, err = getFromPicket(req.Get, time.Duration(req.TimeoutMS)*time.Millisecond)
 		return true, err
 	case req.Keep != "":
-		return true, storeFD(req.PID, req.Keep)
+		return true, keepProcessFDOpen(req.PID, req.Keep)
 	}
 	return false, nil
 }

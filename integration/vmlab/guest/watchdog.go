@@ -92,8 +92,8 @@ func runWatchdogCommand(dev *int, args []string) (string, error) {
 	return "", fmt.Errorf("%q is no step", args[0])
 }
 
-// sendToHolder implements "guest tell". It sends one command to the watchdog holder and returns the reply.
-func sendToHolder(args []string) (string, error) {
+// sendToWatchdogHolder implements "guest tell". It sends one command to the watchdog holder and returns the reply.
+func sendToWatchdogHolder(args []string) (string, error) {
 	c, err := net.Dial("unix", holderSocket)
 	if err != nil {
 		return "", err
@@ -114,9 +114,9 @@ func sendToHolder(args []string) (string, error) {
 // sd_pid_notify_with_fds(3)).
 var storedFDs []int
 
-// storeFD duplicates the descriptor with which process pid has opened path, and keeps the duplicate open
+// keepProcessFDOpen duplicates the descriptor with which process pid has opened path, and keeps the duplicate open
 // permanently.
-func storeFD(pid int, path string) error {
+func keepProcessFDOpen(pid int, path string) error {
 	fds, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	if err != nil {
 		return err

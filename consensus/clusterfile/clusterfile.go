@@ -70,8 +70,8 @@ type Entry struct {
 	Bad func() bool
 }
 
-// Refuse calls Fail for err, with the fix that a *ValueError carries. It ignores a nil error.
-func (e *Entry) Refuse(at Position, err error) {
+// FailIfError calls Fail for err, with the fix that a *ValueError carries. It ignores a nil error.
+func (e *Entry) FailIfError(at Position, err error) {
 	if invalid, ok := errors.AsType[*ValueError](err); ok {
 		e.Fail(at, invalid.Fix, "%s", invalid.Problem)
 	} else if err != nil {
@@ -84,8 +84,8 @@ type ValueError struct {
 	Problem, Fix string
 }
 
-// Invalid returns a *ValueError. Its arguments are in the same order as those of File.Fail.
-func Invalid(fix, format string, args ...any) error {
+// NewValueError returns a *ValueError. Its arguments are in the same order as those of File.Fail.
+func NewValueError(fix, format string, args ...any) error {
 	return &ValueError{Problem: fmt.Sprintf(format, args...), Fix: fix}
 }
 

@@ -20,9 +20,9 @@ func (f *recordingFile) Fail(_ Position, fix, format string, args ...any) {
 func TestRefuseKeepsColonsInValues(t *testing.T) {
 	var f recordingFile
 	e := Entry{File: &f}
-	e.Refuse(nil, nil)
-	e.Refuse(nil, Invalid("set 'type: nfs'", "device %q is invalid", "a: b"))
-	e.Refuse(nil, errors.New("open: no such file"))
+	e.FailIfError(nil, nil)
+	e.FailIfError(nil, NewValueError("set 'type: nfs'", "device %q is invalid", "a: b"))
+	e.FailIfError(nil, errors.New("open: no such file"))
 	want := []ValueError{{Problem: `device "a: b" is invalid`, Fix: "set 'type: nfs'"}, {Problem: "open: no such file"}}
 	if !slices.Equal(f.got, want) {
 		t.Errorf("got %q, want %q", f.got, want)

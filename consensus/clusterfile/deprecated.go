@@ -29,3 +29,18 @@ type Place = Position
 //
 // Deprecated: Use [Field.Pos] instead.
 func (f Field) Where() Position { return f.Pos() }
+
+// Refuse is the former name of [Entry.FailIfError].
+//
+// Deprecated: Use [Entry.FailIfError] instead.
+func (e *Entry) Refuse(at Position, err error) { e.FailIfError(at, err) }
+
+// Clip is the former name of [TruncateAndSanitize].
+//
+// Deprecated: Use [TruncateAndSanitize] instead.
+func Clip(s string) string { return TruncateAndSanitize(s) }
+
+// Printable is the former name of [ReplaceUnprintable].
+//
+// Deprecated: Use [ReplaceUnprintable] instead.
+func Printable(s string) string { return ReplaceUnprintable(s) }

@@ -5,17 +5,17 @@ import (
 	"unicode/utf8"
 )
 
-// Clip prepares untrusted text for use in a message. It truncates the text after 60 bytes, and replaces control
+// TruncateAndSanitize prepares untrusted text for use in a message. It truncates the text after 60 bytes, and replaces control
 // characters and invalid UTF-8.
-func Clip(s string) string {
+func TruncateAndSanitize(s string) string {
 	if len(s) > 60 {
 		s = s[:60] + "..."
 	}
-	return Printable(strings.ReplaceAll(s, "\t", " "))
+	return ReplaceUnprintable(strings.ReplaceAll(s, "\t", " "))
 }
 
-// Printable replaces invalid UTF-8, and characters that a terminal might interpret, with '?'. It keeps tabs.
-func Printable(s string) string {
+// ReplaceUnprintable replaces invalid UTF-8, and characters that a terminal might interpret, with '?'. It keeps tabs.
+func ReplaceUnprintable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\t' || r >= 0x7f && r < 0xa0 || r == utf8.RuneError || r == 0x2028 || r == 0x2029 || r == 0xfeff {
 			return '?'

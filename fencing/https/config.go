@@ -34,30 +34,30 @@ func ParseAddress(s string, port uint16) (Address, error) {
 	u, err := url.Parse(s)
 	switch {
 	case err != nil:
-		return Address{}, clusterfile.Invalid("write https://HOST or https://HOST:PORT, such as https://10.20.30.101",
+		return Address{}, clusterfile.NewValueError("write https://HOST or https://HOST:PORT, such as https://10.20.30.101",
 			"the address is invalid")
 	case strings.EqualFold(u.Scheme, "http"):
-		return Address{}, clusterfile.Invalid("write https://",
+		return Address{}, clusterfile.NewValueError("write https://",
 			"http is unencrypted and would expose the password on the network")
 	case u.User != nil:
-		return Address{}, clusterfile.Invalid("specify the user and the password file with their own keys",
+		return Address{}, clusterfile.NewValueError("specify the user and the password file with their own keys",
 			"the address contains a user name")
 	case !strings.EqualFold(u.Scheme, "https"):
-		return Address{}, clusterfile.Invalid("begin it with https://", "the address is not an HTTPS URL")
+		return Address{}, clusterfile.NewValueError("begin it with https://", "the address is not an HTTPS URL")
 	case strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return Address{}, clusterfile.Invalid("write https://"+u.Host, "the address must not have a path")
+		return Address{}, clusterfile.NewValueError("write https://"+u.Host, "the address must not have a path")
 	}
 	a := Address{Host: strings.ToLower(u.Hostname()), Port: port}
 	if ip, err := netip.ParseAddr(a.Host); err == nil {
 		a.Host = ip.String()
 	} else if !hostNamePattern.MatchString(a.Host) {
-		return Address{}, clusterfile.Invalid("write https://HOST, such as https://10.20.30.101",
+		return Address{}, clusterfile.NewValueError("write https://HOST, such as https://10.20.30.101",
 			"the address has no host")
 	}
 	if p := u.Port(); p != "" {
 		n, err := strconv.ParseUint(p, 10, 16)
 		if err != nil || n == 0 {
-			return Address{}, clusterfile.Invalid("use a port from 1 to 65535", "the port is invalid")
+			return Address{}, clusterfile.NewValueError("use a port from 1 to 65535", "the port is invalid")
 		}
 		a.Port = uint16(n)
 	}
@@ -76,7 +76,7 @@ func (t *Trust) ParseField(e *clusterfile.Entry, f clusterfile.Field) {
 		for _, s := range e.Texts(f, "fingerprint", "the SHA-256 fingerprint of the device's certificate, or a list of fingerprints",
 			"a fingerprint") {
 			p, err := ParseFingerprint(s)
-			e.Refuse(f.Pos(), err)
+			e.FailIfError(f.Pos(), err)
 			if err == nil {
 				t.Fingerprints = append(t.Fingerprints, p)
 			}
@@ -109,8 +109,8 @@ func ReadFilePath(e *clusterfile.Entry, f clusterfile.Field, example string) str
 		return ""
 	}
 	if !filepath.IsAbs(s) {
-		e.Fail(f.Pos(), "write the full path, such as /etc/picket/"+filepath.Base(clusterfile.Clip(s)),
-			"%s is '%s', which is not an absolute path", f.Name, clusterfile.Clip(s))
+		e.Fail(f.Pos(), "write the full path, such as /etc/picket/"+filepath.Base(clusterfile.TruncateAndSanitize(s)),
+			"%s is '%s', which is not an absolute path", f.Name, clusterfile.TruncateAndSanitize(s))
 		return ""
 	}
 	return filepath.Clean(s)
@@ -121,7 +121,7 @@ func ReadIdentityTrusted(e *clusterfile.Entry, f clusterfile.Field) bool {
 	s, _ := e.Text(f, "identity", "trusted")
 	if s != "trusted" && s != "" {
 		e.Fail(f.Pos(), "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",
-			"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
+			"invalid identity '%s': the only valid value is trusted", clusterfile.TruncateAndSanitize(s))
 	}
 	return s == "trusted"
 }
@@ -148,9 +148,9 @@ func ParseFingerprint(s string) (string, error) {
 	case sha256HexPattern.MatchString(p):
 		return p, nil
 	case len(p) == 40:
-		return "", clusterfile.Invalid("use the SHA-256 fingerprint (openssl x509 -noout -fingerprint -sha256)",
+		return "", clusterfile.NewValueError("use the SHA-256 fingerprint (openssl x509 -noout -fingerprint -sha256)",
 			"a 20-byte fingerprint is SHA-1")
 	}
-	return "", clusterfile.Invalid("write sha256: followed by 64 hexadecimal digits",
+	return "", clusterfile.NewValueError("write sha256: followed by 64 hexadecimal digits",
 		"the fingerprint has %d characters", len(p))
 }

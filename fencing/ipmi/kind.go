@@ -36,7 +36,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (in de
 			s, _ := e.Text(f, "identity", "trusted")
 			if trusted = s == "trusted"; !trusted && s != "" {
 				e.Fail(f.Val, "write 'identity: trusted', or remove the line to verify the identity by the BMC's GUID",
-					"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
+					"invalid identity '%s': the only valid value is trusted", clusterfile.TruncateAndSanitize(s))
 			}
 		}
 	}
@@ -57,7 +57,7 @@ func readOptions(e *clusterfile.Entry, node ids.Node, f clusterfile.Field) (*sta
 	}
 	p, err := Parse(s)
 	if err != nil {
-		e.Fail(f.Val, "", "fence device of %s: %s", node, clusterfile.Printable(err.Error()))
+		e.Fail(f.Val, "", "fence device of %s: %s", node, clusterfile.ReplaceUnprintable(err.Error()))
 		return nil, device.InlineSecret{}
 	}
 	for _, w := range p.Warnings {

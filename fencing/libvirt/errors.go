@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/fencing/call"
 )
 
-var clip = clusterfile.Clip
+var clip = clusterfile.TruncateAndSanitize
 
 // classifyError returns the fault and the message for a libvirt error code (see virterror.h). sasl indicates
 // that the server requires SASL authentication.

@@ -144,7 +144,7 @@ func readURI(e *clusterfile.Entry, f clusterfile.Field) string {
 		inputErr = &inputError{"the URI is too long", "write " + uriExample}
 	}
 	if inputErr != nil {
-		e.Fail(f.Val, clusterfile.Printable(inputErr.fix), "%s: libvirt: %s", e.What, clusterfile.Printable(inputErr.text))
+		e.Fail(f.Val, clusterfile.ReplaceUnprintable(inputErr.fix), "%s: libvirt: %s", e.What, clusterfile.ReplaceUnprintable(inputErr.text))
 		return ""
 	}
 	for _, w := range warnings {

@@ -93,7 +93,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 			o.VM, _ = e.Text(f, "port", "the number of the virtual machine, such as 101")
 			if o.VM != "" && !vmidPattern.MatchString(o.VM) {
 				e.Fail(f.Pos(), "write the number of the virtual machine, such as 101", "port is '%s', but must be the virtual machine's VMID",
-					clusterfile.Clip(o.VM))
+					clusterfile.TruncateAndSanitize(o.VM))
 			}
 		case "identity":
 			trusted = https.ReadIdentityTrusted(e, f)
@@ -134,7 +134,7 @@ func readServers(e *clusterfile.Entry, f clusterfile.Field) (list []https.Addres
 	for _, s := range e.Texts(f, kindName, "the address of a Proxmox node, or a list, such as [https://pve1:8006, https://pve2:8006]",
 		"an address") {
 		a, err := https.ParseAddress(s, 8006)
-		e.Refuse(f.Pos(), err)
+		e.FailIfError(f.Pos(), err)
 		list = append(list, a)
 	}
 	if len(list) > maxServers {

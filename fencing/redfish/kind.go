@@ -71,7 +71,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 			hasKind = true
 			if s, ok := e.Text(f, kindName, "the address of the BMC, such as https://10.20.30.101"); ok {
 				a, err := https.ParseAddress(s, 443)
-				e.Refuse(f.Pos(), err)
+				e.FailIfError(f.Pos(), err)
 				o.Address = a
 			}
 		case "user":

@@ -38,10 +38,10 @@ func CheckFsck(policy, fsType string) error {
 	switch {
 	case policy == "" || policy == FsckOff:
 	case policy != FsckPreen:
-		return clusterfile.Invalid("use off (the kernel replays the journal) or preen (fsck -p runs before each mount)",
+		return clusterfile.NewValueError("use off (the kernel replays the journal) or preen (fsck -p runs before each mount)",
 			"invalid fsck policy %.40q", policy)
 	case !slices.Contains(preenableTypes, fsType):
-		return clusterfile.Invalid("remove 'fsck', because the kernel replays the journal, and repairs must be made manually",
+		return clusterfile.NewValueError("remove 'fsck', because the kernel replays the journal, and repairs must be made manually",
 			"fsck preen supports only ext2, ext3 and ext4, not %s", fsType)
 	}
 	return nil

@@ -93,7 +93,7 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		}
 	}
 	if fs.Fsck != "" && fs.Type != "" {
-		e.Refuse(fsck, CheckFsck(fs.Fsck, fs.Type))
+		e.FailIfError(fsck, CheckFsck(fs.Fsck, fs.Type))
 	}
 	if fs.Fsck == FsckOff {
 		fs.Fsck = ""
@@ -102,10 +102,10 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		return
 	}
 	if fs.Device != "" && fs.Type != "" {
-		e.Refuse(e.At, CheckSource(fs.Device, fs.Type))
+		e.FailIfError(e.At, CheckSource(fs.Device, fs.Type))
 	}
 	if fs.Reserve {
-		e.Refuse(reserve, CheckReserve(fs.Device, fs.Type))
+		e.FailIfError(reserve, CheckReserve(fs.Device, fs.Type))
 	}
 	if fs.Device == "" && !e.Unsure {
 		e.Fail(e.At, "add the block device, such as 'device: /dev/vdb'", "the file system %s has no device", fs.Mount)

@@ -43,10 +43,10 @@ func CheckSource(device, fsType string) error {
 	_, _, isExport := parseExport(device)
 	switch {
 	case IsRemote(fsType) && !isExport:
-		return clusterfile.Invalid("write the device as 192.168.60.5:/export, or set 'type' to the file system on the disk",
+		return clusterfile.NewValueError("write the device as 192.168.60.5:/export, or set 'type' to the file system on the disk",
 			"a file system of type %s requires a server export, but the device is %.80q", fsType, device)
 	case !IsRemote(fsType) && isExport:
-		return clusterfile.Invalid("set 'type: nfs', or specify a block device",
+		return clusterfile.NewValueError("set 'type: nfs', or specify a block device",
 			"device %.80q is an NFS export", device)
 	}
 	return nil

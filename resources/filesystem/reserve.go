@@ -15,7 +15,7 @@ import (
 // reserved.
 func CheckReserve(device, fsType string) error {
 	if _, _, isExport := parseExport(device); isExport || IsRemote(fsType) {
-		return clusterfile.Invalid("remove 'reserve'", "a network file system has no disk to reserve")
+		return clusterfile.NewValueError("remove 'reserve'", "a network file system has no disk to reserve")
 	}
 	return nil
 }

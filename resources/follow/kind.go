@@ -83,7 +83,7 @@ func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		e.Fail(at["args"], "have the script read the secret from a file with mode 0600", "an argument contains a secret, "+
 			"which would be visible to other users")
 	default:
-		e.Refuse(at["args"], script.CheckArgs(state.StyleHeartbeat, o.Args))
+		e.FailIfError(at["args"], script.CheckArgs(state.StyleHeartbeat, o.Args))
 	}
 	res.ID = ids.Resource("follow:" + strings.Join(append([]string{o.URL + o.Path}, o.Args...), "::"))
 	res.Other, res.Copies = state.NewOther("follow", o), state.Followed

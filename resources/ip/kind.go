@@ -81,7 +81,7 @@ func parseDAD(e *clusterfile.Entry, f clusterfile.Field) string {
 			"because the kernel announces such an address without the override flag (RFC 4429) and neighbors keep sending to the "+
 			"previous node")
 	default:
-		e.Fail(f.Val, "use probe, kernel or off", "invalid dad policy '%s'", clusterfile.Clip(s))
+		e.Fail(f.Val, "use probe, kernel or off", "invalid dad policy '%s'", clusterfile.TruncateAndSanitize(s))
 	}
 	return ""
 }
@@ -117,7 +117,7 @@ func parsePrefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 	}
 	p, err := netip.ParsePrefix(s)
 	if err != nil {
-		return bad(clusterfile.SuggestPrefixFix(s), "'%s' is not an IP address with a prefix length", clusterfile.Clip(s))
+		return bad(clusterfile.SuggestPrefixFix(s), "'%s' is not an IP address with a prefix length", clusterfile.TruncateAndSanitize(s))
 	}
 	a := p.Addr()
 	why, fix := nonHostReason(p)

@@ -62,7 +62,7 @@ func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 			s, ok := e.Text(f, "max_loss", "0, or a size such as 16MB")
 			if o.MaxLoss = parseBytes(s); ok && o.MaxLoss < 0 {
 				e.Fail(f.Pos(), "write 0, or a size such as 512kB, 16MB or 1GB", "max_loss is '%s', which is not a valid size",
-					clusterfile.Clip(s))
+					clusterfile.TruncateAndSanitize(s))
 			}
 			continue
 		}
@@ -70,7 +70,7 @@ func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		m := clusterName.FindStringSubmatch(s)
 		if m == nil {
 			if ok {
-				e.Fail(f.Pos(), "write "+example, "'%s' is not the name of a PostgreSQL cluster", clusterfile.Clip(s))
+				e.Fail(f.Pos(), "write "+example, "'%s' is not the name of a PostgreSQL cluster", clusterfile.TruncateAndSanitize(s))
 			}
 			continue
 		}

@@ -114,12 +114,12 @@ func StyleOf(path string) string {
 func CheckArgs(style string, args []string) error {
 	switch {
 	case style != state.StyleLSB && style != state.StyleHeartbeat:
-		return clusterfile.Invalid("use lsb or heartbeat", "invalid script style '%s'", process.SanitizeLine(style))
+		return clusterfile.NewValueError("use lsb or heartbeat", "invalid script style '%s'", process.SanitizeLine(style))
 	case style == state.StyleLSB && len(args) > 0:
-		return clusterfile.Invalid("set 'style: heartbeat' if this is a Heartbeat resource script",
+		return clusterfile.NewValueError("set 'style: heartbeat' if this is a Heartbeat resource script",
 			"an init script accepts no arguments other than the action")
 	case len(args) > maxArgs:
-		return clusterfile.Invalid(fmt.Sprintf("use at most %d", maxArgs), "the script has too many arguments (%d)", len(args))
+		return clusterfile.NewValueError(fmt.Sprintf("use at most %d", maxArgs), "the script has too many arguments (%d)", len(args))
 	}
 	for _, a := range args {
 		if a == "" || len(a) > maxArgBytes || strings.Contains(a, "::") || process.SanitizeLine(a) != a {

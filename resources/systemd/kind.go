@@ -21,7 +21,7 @@ var Kind = kind.Kind{
 				continue
 			}
 			s = withDefaultSuffix(s)
-			e.Refuse(f.Val, CheckUnit(s))
+			e.FailIfError(f.Val, CheckUnit(s))
 			res.ID, res.Systemd = ids.Resource("systemd:"+s), &state.SystemdResource{Unit: s}
 		}
 	},

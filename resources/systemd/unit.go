@@ -161,19 +161,19 @@ func CheckUnit(name string) error {
 	base, isService := strings.CutSuffix(name, ".service")
 	switch {
 	case len(name) > 255:
-		return clusterfile.Invalid("use at most 255 bytes", "the unit name is too long (%d bytes)", len(name))
+		return clusterfile.NewValueError("use at most 255 bytes", "the unit name is too long (%d bytes)", len(name))
 	case strings.IndexFunc(name, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(`:-_.\@`, r))
 	}) >= 0:
-		return clusterfile.Invalid("use only letters, digits and :-_.\\@", "%q is not a valid unit name", name)
+		return clusterfile.NewValueError("use only letters, digits and :-_.\\@", "%q is not a valid unit name", name)
 	case !isService || base == "" || base[0] == '.':
-		return clusterfile.Invalid("specify a name such as nginx.service, because stopping another type of unit does not stop the services that it started",
+		return clusterfile.NewValueError("specify a name such as nginx.service, because stopping another type of unit does not stop the services that it started",
 			"%q is not a service unit", name)
 	case strings.HasPrefix(base, "@"), strings.HasSuffix(base, "@"):
-		return clusterfile.Invalid("specify an instance, such as "+base+"1.service", "%s is a template", name)
+		return clusterfile.NewValueError("specify an instance, such as "+base+"1.service", "%s is a template", name)
 	case base == "picket" || base == launcher.Unit || base == launcher.ServicesUnit,
 		strings.HasPrefix(base, "systemd-") || base == "dbus":
-		return clusterfile.Invalid("choose another unit, because picket or the operating system depends on this one",
+		return clusterfile.NewValueError("choose another unit, because picket or the operating system depends on this one",
 			"%s cannot be managed by the cluster", name)
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 )
 
 // clip and printable make untrusted text safe to include in a message.
-var clip, printable = clusterfile.Clip, clusterfile.Printable
+var clip, printable = clusterfile.TruncateAndSanitize, clusterfile.ReplaceUnprintable
 
 // fileAdapter implements clusterfile.File on a document, so that the packages of resource and fence device
 // kinds can read their own keys.

@@ -31,8 +31,8 @@ func (im *importer) readAlert(e *elem) {
 		case "meta_attributes":
 			a.meta = append(a.meta, im.readNVPairs(k)...)
 		case "select":
-			k.discard()
-			im.dropped(k.line, "",
+			k.markReported()
+			im.noteDropped(k.line, "",
 				"the event filter of the alert %s is not imported: picket calls the agent when a problem begins and "+
 					"when it is resolved", printable(a.id))
 		}
@@ -56,10 +56,10 @@ func (im *importer) convertAlerts() (out [][]convert.Pair) {
 		recipients += max(len(to), 1)
 		if !path.IsAbs(a.path) || path.Clean(a.path) != a.path || len(out) == maxAlerts || recipients > convert.MaxRecipients ||
 			len(to) == 0 && seen[a.path] {
-			im.todo(a.line, "add it to 'alerts' manually (docs/how-to/monitoring.md)",
+			im.noteTodo(a.line, "add it to 'alerts' manually (docs/how-to/monitoring.md)",
 				"the alert %s (%s) was not imported, because its path is not absolute, it is a duplicate, or there are "+
 					"too many alerts", printable(a.id), printable(a.path))
-			a.e.discard()
+			a.e.markReported()
 			continue
 		}
 		seen[a.path] = true
@@ -74,7 +74,7 @@ func (im *importer) convertAlerts() (out [][]convert.Pair) {
 			keys = append(keys, params)
 		}
 		out = append(out, keys)
-		im.mapped(a.line,
+		im.noteMapped(a.line,
 			"keep the agent installed on every node when you remove Pacemaker, and test it with 'picket alerts test'",
 			"the alert %s becomes an entry in 'alerts' that calls %s", printable(a.id), printable(a.path))
 	}

@@ -67,28 +67,28 @@ func (im *importer) audit() {
 	im.reportClusterName()
 	for _, p := range im.cib.properties {
 		if agentStateAttr.MatchString(p.name) {
-			im.drop(pairs{p}, reasonReplicationState)
+			im.reportUnusedAsDropped(pairs{p}, reasonReplicationState)
 		}
 	}
-	im.dropListed(im.cib.properties, droppedProperties)
-	im.dropListed(im.cib.rscDefaults, droppedMeta)
+	im.reportListedAsDropped(im.cib.properties, droppedProperties)
+	im.reportListedAsDropped(im.cib.rscDefaults, droppedMeta)
 	for _, r := range im.cib.resources {
 		im.auditMeta(r)
 	}
-	im.auditRemaining()
+	im.convertAlertsAndReportRest()
 }
 
-// dropListed reports each setting in list that has an entry in reasons.
-func (im *importer) dropListed(list pairs, reasons map[string]string) {
+// reportListedAsDropped reports each setting in list that has an entry in reasons.
+func (im *importer) reportListedAsDropped(list pairs, reasons map[string]string) {
 	for _, p := range list {
 		if why := reasons[p.name]; why != "" {
-			im.drop(pairs{p}, why)
+			im.reportUnusedAsDropped(pairs{p}, why)
 		}
 	}
 }
 
-// auditRemaining converts the alerts, reports the tags, and reports a result that has no groups.
-func (im *importer) auditRemaining() {
+// convertAlertsAndReportRest converts the alerts, reports the tags, and reports a result that has no groups.
+func (im *importer) convertAlertsAndReportRest() {
 	im.alerts = im.convertAlerts()
 	var tags []string
 	for t := range im.cib.tags {
@@ -96,17 +96,17 @@ func (im *importer) auditRemaining() {
 	}
 	slices.Sort(tags)
 	if len(tags) > 0 {
-		im.dropped(0, "", "picket has no tags, so constraints on %s were applied to each tagged resource", convert.JoinAnd(tags))
+		im.noteDropped(0, "", "picket has no tags, so constraints on %s were applied to each tagged resource", convert.JoinAnd(tags))
 	}
 	if len(im.units) == 0 {
-		im.lost(0, "import the complete output of 'cibadmin -Q', or add groups to the cluster configuration",
+		im.noteLost(0, "import the complete output of 'cibadmin -Q', or add groups to the cluster configuration",
 			"the cluster configuration has no groups, because the input is incomplete or has no resource that picket can run")
 	}
 }
 
 func (im *importer) auditMeta(r *resource) {
-	im.dropListed(r.meta, droppedMeta)
-	im.drop(r.utilization, reasonUtilization)
+	im.reportListedAsDropped(r.meta, droppedMeta)
+	im.reportUnusedAsDropped(r.utilization, reasonUtilization)
 	for _, m := range r.members {
 		im.auditMeta(m)
 	}
@@ -137,16 +137,16 @@ func (im *importer) auditFencing() {
 	}
 	switch {
 	case isFalse(p.takeIf(isBoolean, "fencing-enabled")):
-		im.unsafe(line("fencing-enabled"), "",
+		im.noteUnsafe(line("fencing-enabled"), "",
 			"with stonith-enabled=false, an unreachable node was assumed to be down; %s", risk)
 	case len(im.fenceResources) == 0 && unfenced > 0 && len(p) > 0:
 		// without any properties, the input is probably only part of a configuration
-		im.unsafe(0, "",
+		im.noteUnsafe(0, "",
 			"fencing is enabled but there is no fence device, so nothing failed over after a node failure unless an "+
 				"operator disabled fencing")
 	}
 	if isFalse(p.takeIf(isBoolean, "startup-fencing")) {
-		im.unsafe(line("startup-fencing"), "",
+		im.noteUnsafe(line("startup-fencing"), "",
 			"with startup-fencing=false, a node that had not been seen since startup was assumed to be down; %s", risk)
 	}
 	im.NoteUnfencedNodes("", unfenced, len(im.nodes))
@@ -156,17 +156,17 @@ func (im *importer) auditQuorum() {
 	supported := oneOf("stop", "ignore", "freeze", "demote", "fence", "suicide")
 	switch p := strings.ToLower(im.cib.properties.takeIf(supported, "no-quorum-policy")); p {
 	case "ignore":
-		im.unsafe(0, "",
+		im.noteUnsafe(0, "",
 			"with no-quorum-policy=ignore, every partition of a split cluster kept running resources (split brain); "+
 				"picket stops resources on nodes without quorum")
 	case "freeze", "demote", "fence", "suicide":
-		im.mapped(0, "", "no-quorum-policy=%s is not available: in picket, a node without quorum stops its resources", p)
+		im.noteMapped(0, "", "no-quorum-policy=%s is not available: in picket, a node without quorum stops its resources", p)
 	}
 	if len(im.nodes) > 2 {
 		return
 	}
 	if !im.cib.quorumDevice && len(im.nodes) == 2 {
-		im.unsafe(0, "",
+		im.noteUnsafe(0, "",
 			"the cluster has two nodes and no tie-breaker: with Corosync's two_node option both nodes keep quorum when "+
 				"the links fail, and each tries to fence the other")
 	}
@@ -176,7 +176,7 @@ func (im *importer) auditQuorum() {
 func (im *importer) reportClusterName() {
 	names := slices.Concat(im.cib.properties, im.cib.cluster.renamed("name", "cluster-name"))
 	if name := names.take("cluster-name"); name != "" {
-		im.mapped(names.effective("cluster-name")[0].line, "pass the same name to 'picket init --cluster'",
+		im.noteMapped(names.effective("cluster-name")[0].line, "pass the same name to 'picket init --cluster'",
 			"the cluster name %s becomes 'cluster: %s'", printable(name), im.clusterName())
 	}
 }

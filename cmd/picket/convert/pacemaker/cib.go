@@ -106,8 +106,8 @@ func isUnpromoted(role string) bool {
 	return strings.EqualFold(role, "slave") || strings.EqualFold(role, "unpromoted")
 }
 
-// isStop reports whether action is a stop or a demotion.
-func isStop(action string) bool {
+// isStopOrDemote reports whether action is a stop or a demotion.
+func isStopOrDemote(action string) bool {
 	return strings.EqualFold(action, "stop") || strings.EqualFold(action, "demote")
 }
 
@@ -165,9 +165,9 @@ func (im *importer) readElement(e *elem) {
 			devices: strings.FieldsFunc(e.take("devices"), func(r rune) bool { return r == ',' || r == ' ' }),
 		})
 		if e.get("target") == "" {
-			im.todo(e.line, "add the level to each node that it applies to",
+			im.noteTodo(e.line, "add the level to each node that it applies to",
 				"fencing level %s was not imported, because it selects nodes by a pattern or an attribute", printable(e.get("index")))
-			e.discard()
+			e.markReported()
 		}
 	case "alert":
 		im.readAlert(e)
@@ -177,15 +177,15 @@ func (im *importer) readElement(e *elem) {
 			im.cib.tags[e.get("id")] = append(im.cib.tags[e.get("id")], k.get("id"))
 		}
 	case "acls":
-		e.discard()
-		im.dropped(e.line, "", "access control rules: %s", reasonACLs)
+		e.markReported()
+		im.noteDropped(e.line, "", "access control rules: %s", reasonACLs)
 	case "quorum":
 		im.cib.quorumDevice = im.cib.quorumDevice || e.take("device") != ""
-		im.drop(e.attrs, "picket does not use Corosync; it computes quorum from its own voting members")
+		im.reportUnusedAsDropped(e.attrs, "picket does not use Corosync; it computes quorum from its own voting members")
 	case "cluster":
 		im.cib.cluster = e.attrs
 	case "corosync-node":
-		im.dropped(e.line, "", "%s is a Corosync node but not a Pacemaker node, and was not imported", printable(e.take("uname")))
+		im.noteDropped(e.line, "", "%s is a Corosync node but not a Pacemaker node, and was not imported", printable(e.take("uname")))
 	default:
 		if slices.Contains(wrappers, e.name) {
 			im.readChildren(e)
@@ -208,8 +208,8 @@ var wrappers = []string{
 
 // reportUnknownElement reports an unrecognized element as a loss.
 func (im *importer) reportUnknownElement(e *elem) {
-	e.discard()
-	im.lost(e.line, "check whether the cluster configuration needs it",
+	e.markReported()
+	im.noteLost(e.line, "check whether the cluster configuration needs it",
 		"the element %s was not imported, because the importer does not recognize it here", printable(e.name))
 }
 
@@ -221,7 +221,7 @@ var runStateSettings = []string{"target-role", "is-managed", "maintenance", "mai
 func (im *importer) readNVPairs(e *elem) (out pairs) {
 	hasRule := false
 	if id := e.get("id-ref"); id != "" && len(e.children) == 0 {
-		im.lost(e.line, "import the complete configuration", "these values refer to %s, which is not in the input", printable(id))
+		im.noteLost(e.line, "import the complete configuration", "these values refer to %s, which is not in the input", printable(id))
 	}
 	for _, k := range e.takeChildren("nvpair", "rule", "attributes") {
 		switch k.name {
@@ -229,15 +229,15 @@ func (im *importer) readNVPairs(e *elem) (out pairs) {
 			out = append(out, im.readNVPair(e, k)...)
 		case "rule":
 			hasRule = true
-			k.discard()
+			k.markReported()
 		case "attributes": // Heartbeat 2 syntax
 			out = append(out, im.readNVPairs(k)...)
 		}
 	}
 	if hasRule {
-		report := im.todo
+		report := im.noteTodo
 		if e.name == "instance_attributes" || out.get(runStateSettings...) != "" {
-			report = im.lost
+			report = im.noteLost
 		}
 		report(e.line, "check that the imported values are the ones you want",
 			"these values apply only when a rule matches, but picket has no rules, so they are imported unconditionally")
@@ -249,10 +249,10 @@ func (im *importer) readNVPairs(e *elem) (out pairs) {
 // so each block tracks a copy.
 func (im *importer) readNVPair(block, e *elem) pairs {
 	if e.take("name") == "" {
-		im.lost(e.line, "import the complete configuration", "this value refers to another value that is not in the input")
+		im.noteLost(e.line, "import the complete configuration", "this value refers to another value that is not in the input")
 		return nil
 	}
-	return pairs{im.track(block, e.get("name"), e.take("value"), e.line)}
+	return pairs{im.newTrackedSetting(block, e.get("name"), e.take("value"), e.line)}
 }
 
 func (im *importer) readNode(e *elem) {
@@ -296,11 +296,11 @@ func (im *importer) readResource(e *elem, parent *resource) *resource {
 		e.attrs.takeIf(r.supportsProvider, "provider")
 	}
 	if old := im.byID[r.id]; old != nil {
-		e.discard()
+		e.markReported()
 		if r.class == "stonith" && old.class == r.class && old.agent == r.agent {
 			return nil // pcs 0.11.5 shows a cloned fence device twice: inside its clone and on its own
 		}
-		im.lost(e.line, "remove one of the definitions", "%s is also defined on line %d, and only the first definition is used",
+		im.noteLost(e.line, "remove one of the definitions", "%s is also defined on line %d, and only the first definition is used",
 			printable(r.id), im.SourceLine("", old.line))
 		return nil
 	}
@@ -332,7 +332,7 @@ func (im *importer) readResource(e *elem, parent *resource) *resource {
 			k.read = r.kind == "bundle"
 			r.container = k.name + " " + k.get("image")
 		case "crmsh-ref":
-			im.lost(k.line, "import the complete configuration",
+			im.noteLost(k.line, "import the complete configuration",
 				"%s, a member of %s, is not defined in the input or already belongs to another resource",
 				printable(k.get("id")), printable(r.id))
 		case "network", "storage": // the whole bundle is omitted

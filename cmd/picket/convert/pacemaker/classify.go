@@ -19,7 +19,7 @@ const (
 	dispUnneeded                    // only Pacemaker needed it
 )
 
-// classifyPrimitives sets the disposition of every primitive. collapseBoundClones may later change dispClone to
+// classifyPrimitives sets the disposition of every primitive. uncloneSingleNodeClones may later change dispClone to
 // dispSingle.
 func (im *importer) classifyPrimitives() {
 	for _, p := range im.primitives {
@@ -51,11 +51,11 @@ func (im *importer) classifyCloned(p *resource) {
 	switch dual := most != "" && parseScore(most) > 1; {
 	case p.isDRBD() && dual && !im.hasSingleWriter(clone):
 		p.exclusion = "DRBD is primary on both nodes for a cluster file system, and " + reasonDLM
-	case p.isDRBD() && im.isStacked(clone):
+	case p.isDRBD() && im.isStackedDRBD(clone):
 		p.exclusion = "it is stacked on another DRBD resource, so it has no replica on every node. With DRBD 9, add the " +
 			"other site as a third node of that resource"
 	case p.isDRBD() && dual:
-		im.unsafe(clone.line, "remove 'allow-two-primaries' from its file in /etc/drbd.d",
+		im.noteUnsafe(clone.line, "remove 'allow-two-primaries' from its file in /etc/drbd.d",
 			"%s was primary on both nodes although its contents allow only one writer, so a second mount would have "+
 				"corrupted it; it is now primary only on the node that uses it", printable(clone.id))
 		p.disposition = dispSingle
@@ -71,7 +71,7 @@ func (im *importer) classifyCloned(p *resource) {
 	case clone.meta.get("clone-max") == "1":
 		p.disposition = dispSingle
 	case p.isAddress():
-		im.unsafe(clone.line, "", "%s configured the same address on every node at once; now only one node has it", printable(clone.id))
+		im.noteUnsafe(clone.line, "", "%s configured the same address on every node at once; now only one node has it", printable(clone.id))
 		p.disposition = dispSingle
 	case p.startRank() <= rankMount && !strings.Contains(p.params.get("device"), ":/") && !strings.HasPrefix(p.params.get("device"), "//"):
 		p.exclusion = "it activates a disk or mounts a file system on every node, but picket does that on only one node. " +
@@ -84,8 +84,8 @@ func (im *importer) classifyCloned(p *resource) {
 	}
 }
 
-// isStacked reports whether a DRBD resource runs only where another DRBD resource is primary.
-func (im *importer) isStacked(disk *resource) bool {
+// isStackedDRBD reports whether a DRBD resource runs only where another DRBD resource is primary.
+func (im *importer) isStackedDRBD(disk *resource) bool {
 	return slices.ContainsFunc(im.relations, func(r *relation) bool {
 		return r.gatesStart && r.a.root() == disk && slices.ContainsFunc(r.b.primitives(), (*resource).isDRBD)
 	})
@@ -111,9 +111,9 @@ func (r *resource) hasDisposition(f disposition) bool {
 	return slices.ContainsFunc(r.primitives(), func(p *resource) bool { return p.disposition == f })
 }
 
-// collapseBoundClones turns a clone into a regular resource if a mandatory colocation ties it to a resource
+// uncloneSingleNodeClones turns a clone into a regular resource if a mandatory colocation ties it to a resource
 // that runs on only one node.
-func (im *importer) collapseBoundClones() {
+func (im *importer) uncloneSingleNodeClones() {
 	for changed := true; changed; {
 		changed = false
 		for _, c := range im.sortedResources() {
@@ -129,7 +129,7 @@ func (im *importer) collapseBoundClones() {
 					p.disposition, changed = dispSingle, true
 				}
 			}
-			im.mapped(c.line, "", "%s is imported as a regular resource, because a colocation constraint limited the "+
+			im.noteMapped(c.line, "", "%s is imported as a regular resource, because a colocation constraint limited the "+
 				"clone to one instance", printable(c.id))
 		}
 	}

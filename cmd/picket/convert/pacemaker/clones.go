@@ -32,7 +32,7 @@ var debianDataDir = regexp.MustCompile(`^/var/lib/postgresql/((?:1[3-9]|[2-9]\d)
 func (im *importer) convertPostgreSQL(r *resource) (convert.Resource, bool) {
 	m := debianDataDir.FindStringSubmatch(path.Clean(r.params.get("datadir", "pgdata")))
 	if m == nil {
-		im.mapped(r.line, "", "%s keeps its resource agent, because picket's built-in PostgreSQL support requires the "+
+		im.noteMapped(r.line, "", "%s keeps its resource agent, because picket's built-in PostgreSQL support requires the "+
 			"Debian packages of version 13 or later, with data in /var/lib/postgresql/VERSION/NAME", printable(r.id))
 		return convert.Resource{}, false
 	}
@@ -42,16 +42,16 @@ func (im *importer) convertPostgreSQL(r *resource) (convert.Resource, bool) {
 		if mode == "" {
 			was = "relied on postgresql.conf to decide whether a commit waits for a standby"
 		}
-		im.todo(r.line, "if commits must not wait, set the acceptable data loss, for example 'max_loss: 16MB'",
+		im.noteTodo(r.line, "if commits must not wait, set the acceptable data loss, for example 'max_loss: 16MB'",
 			"%s %s; under picket, every commit waits for the standbys and no commit is lost ('max_loss: 0')", printable(r.id), was)
 	}
-	im.drop(r.params, "picket manages the database and its replication itself, using the files in /etc/postgresql/"+m[1])
+	im.reportUnusedAsDropped(r.params, "picket manages the database and its replication itself, using the files in /etc/postgresql/"+m[1])
 	return convert.ReplicatedResource("postgresql", m[1]), true
 }
 
-// verifyReplicas compares the nodes on which each clone or replicated resource now runs with the nodes that had
+// reportReplicaDifferences compares the nodes on which each clone or replicated resource now runs with the nodes that had
 // an instance under Pacemaker. It also reports file systems on DRBD devices that no resource promotes.
-func (im *importer) verifyReplicas() {
+func (im *importer) reportReplicaDifferences() {
 	for _, p := range im.primitives {
 		if p.unit == nil || p.state == stateStopped {
 			continue
@@ -65,12 +65,12 @@ func (im *importer) verifyReplicas() {
 		clone, nodes := p.root(), im.preferredNodes(p.unit)
 		switch most := parseScore(cmp.Or(clone.meta.get("clone-max"), "inf")); {
 		case len(nodes) > most:
-			im.todo(clone.line, "remove the nodes that should not run an instance from 'nodes'",
+			im.noteTodo(clone.line, "remove the nodes that should not run an instance from 'nodes'",
 				"%s had %d instances, but now has one on each of the %d nodes of group %s",
 				printable(clone.id), most, len(nodes), p.unit.name)
 		case p.inPromotableClone() && len(nodes) < min(most, len(p.instanceNodes)):
 			barred := slices.DeleteFunc(slices.Clone(p.instanceNodes), func(n *node) bool { return slices.Contains(nodes, n) })
-			im.lost(clone.line, "append those nodes to the group's 'nodes', which also allows promotion there",
+			im.noteLost(clone.line, "append those nodes to the group's 'nodes', which also allows promotion there",
 				"%s no longer has a replica on %s, where it was not allowed to be promoted, because replicas run only "+
 					"on the nodes of group %s",
 				printable(clone.id), convert.JoinAnd(nodeNames(barred)), p.unit.name)
@@ -82,9 +82,9 @@ func (im *importer) verifyReplicas() {
 // script.
 func (r *resource) usesDRBD() bool { return r.isDRBD() || r.agent == "drbddisk" }
 
-// followsPrimary reports whether r, or another colocation between the same two top-level resources, refers to
+// isColocatedWithPromoted reports whether r, or another colocation between the same two top-level resources, refers to
 // the promoted instance. It is always true for a relation within a group.
-func (im *importer) followsPrimary(r *relation) bool {
+func (im *importer) isColocatedWithPromoted(r *relation) bool {
 	return r.source == nil || slices.ContainsFunc(im.relations, func(o *relation) bool {
 		return o.kind == relWith && o.promoted && o.a.root() == r.a.root() && o.b.root() == r.b.root()
 	})

@@ -21,7 +21,7 @@ func (im *importer) takeScore(options pairs, why string) int {
 	text := options.takeIf(isScore, "score")
 	n := parseScore(text)
 	if isScore(text) && n > -infinity && n < infinity {
-		im.approximate(options.effective("score"), why)
+		im.reportApproximated(options.effective("score"), why)
 	}
 	return n
 }
@@ -32,7 +32,7 @@ func (im *importer) isMandatory(options pairs) bool {
 	name, mandatory := "kind", strings.EqualFold(options.get("kind"), "mandatory")
 	switch kind := options.takeIf(oneOf("mandatory", "optional", "serialize"), "kind"); {
 	case strings.EqualFold(kind, "serialize"):
-		im.approximate(options.effective("kind"),
+		im.reportApproximated(options.effective("kind"),
 			"picket cannot serialize actions without ordering them, so this is treated as an optional ordering constraint")
 		return false
 	case kind == "":
@@ -40,7 +40,7 @@ func (im *importer) isMandatory(options pairs) bool {
 		mandatory = parseScore(options.takeIf(func(s string) bool { return isScore(s) && parseScore(s) >= 0 }, "score")) != 0
 	}
 	if !mandatory {
-		im.approximate(options.effective(name), reasonWeakConstraints)
+		im.reportApproximated(options.effective(name), reasonWeakConstraints)
 	}
 	return mandatory
 }
@@ -50,7 +50,7 @@ func (im *importer) takeRole(c *constraint, options pairs, r *resource) string {
 	special := func(role string) bool { return r.inPromotableClone() && (isPromoted(role) || isUnpromoted(role)) }
 	role := options.takeIf(func(s string) bool { return strings.EqualFold(s, "started") || special(s) }, "role")
 	if !special(role) {
-		im.noteAnyInstance(c, r)
+		im.noteRolelessConstraint(c, r)
 	}
 	return role
 }
@@ -62,13 +62,13 @@ func (im *importer) takeAction(c *constraint, options pairs, r *resource) string
 	}
 	action := options.takeIf(func(s string) bool { return oneOf("start", "stop")(s) || special(s) }, "action")
 	if !special(action) {
-		im.noteAnyInstance(c, r)
+		im.noteRolelessConstraint(c, r)
 	}
 	return action
 }
 
-// noteAnyInstance reports a constraint that refers to all instances of a promotable resource.
-func (im *importer) noteAnyInstance(c *constraint, r *resource) {
+// noteRolelessConstraint reports a constraint that refers to all instances of a promotable resource.
+func (im *importer) noteRolelessConstraint(c *constraint, r *resource) {
 	if r.inPromotableClone() {
 		im.notes = append(im.notes, note{convert.Mapped, c.e, c.e.line, "the reference to " + printable(r.id),
 			"it covers instances in any role, but picket's groups and constraints follow the promoted instance"})

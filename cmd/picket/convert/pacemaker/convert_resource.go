@@ -28,7 +28,7 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 	switch {
 	case r.isDRBD():
 		name := r.params.take("drbd_resource")
-		im.drop(r.params, "picket manages DRBD itself, using /etc/drbd.conf")
+		im.reportUnusedAsDropped(r.params, "picket manages DRBD itself, using /etc/drbd.conf")
 		return im.ConvertDRBD("", r.line, name)
 	case r.inPromotableClone() && r.usesAgent("pgsql", "pgsqlms"):
 		if it, ok := im.convertPostgreSQL(r); ok {
@@ -78,7 +78,7 @@ func (im *importer) convertAddress(r *resource) (convert.Resource, bool) {
 	isMask := func(s string) bool { _, ok := convert.ParsePrefixLength(s, a); return ok }
 	mask := cmp.Or(r.params.takeIf(isMask, "cidr_netmask", "netmask"), prefix)
 	if prefix != "" && (mask != prefix || !isMask(prefix)) {
-		im.approximate(r.params.effective("ip", "ipv6addr"), "the prefix length in the address is invalid or overridden, and is ignored")
+		im.reportApproximated(r.params.effective("ip", "ipv6addr"), "the prefix length in the address is invalid or overridden, and is ignored")
 	}
 	bits := 0
 	if isMask(mask) {
@@ -89,9 +89,9 @@ func (im *importer) convertAddress(r *resource) (convert.Resource, bool) {
 	}
 	nic, _, alias := strings.Cut(r.params.take("nic"), ":")
 	if alias {
-		im.approximate(r.params.effective("nic"), "picket adds the address to the interface itself, without an alias label")
+		im.reportApproximated(r.params.effective("nic"), "picket adds the address to the interface itself, without an alias label")
 	}
-	im.drop(r.params, "picket configures and announces virtual IPs itself, and has no such option")
+	im.reportUnusedAsDropped(r.params, "picket configures and announces virtual IPs itself, and has no such option")
 	return im.ConvertVirtualIP("", r.line, a, bits, cmp.Or(nic, im.opts.Interface), "the agent"), true
 }
 
@@ -106,7 +106,7 @@ func (im *importer) convertFilesystem(r *resource) (convert.Resource, bool) {
 		return convert.Resource{}, false
 	}
 	if strings.HasPrefix(path.Clean(m.Dir), "/etc/") { // see CheckMount in resources/filesystem
-		im.mapped(r.line, "", "%s keeps its resource agent, because picket's built-in filesystem "+
+		im.noteMapped(r.line, "", "%s keeps its resource agent, because picket's built-in filesystem "+
 			"resource does not mount at %s", printable(r.id), printable(m.Dir))
 		return convert.Resource{}, false
 	}
@@ -121,7 +121,7 @@ func (im *importer) convertFilesystem(r *resource) (convert.Resource, bool) {
 		r.params.take("run_fsck")
 		it.Keys = append(it.Keys, convert.Pair{Key: "fsck", Value: "preen"})
 	}
-	im.drop(r.params, "picket mounts the file system itself, checks it only if 'fsck' is set, and kills processes that block an unmount")
+	im.reportUnusedAsDropped(r.params, "picket mounts the file system itself, checks it only if 'fsck' is set, and kills processes that block an unmount")
 	return it, true
 }
 
@@ -131,7 +131,7 @@ func (im *importer) convertService(r *resource) convert.Resource {
 		unit += ".service"
 	}
 	if r.class != "systemd" {
-		im.todo(r.line, "check the unit name with 'systemctl status "+printable(unit)+"'",
+		im.noteTodo(r.line, "check the unit name with 'systemctl status "+printable(unit)+"'",
 			"%s had the class %s, and is imported as a systemd unit", printable(r.id), r.class)
 	}
 	return convert.SystemdResource(unit)
@@ -147,7 +147,7 @@ func initScriptPath(r *resource) string {
 
 func (im *importer) convertScript(r *resource) convert.Resource {
 	path := initScriptPath(r)
-	im.todo(r.line, "if the service has a systemd unit, use 'systemd: "+printable(r.agent)+".service' instead",
+	im.noteTodo(r.line, "if the service has a systemd unit, use 'systemd: "+printable(r.agent)+".service' instead",
 		"%s becomes 'script: %s', and its 'status' action must return LSB exit codes (0 if running, 3 if stopped)",
 		printable(r.id), printable(path))
 	return convert.ScriptResource(path, state.StyleLSB, nil)
@@ -187,12 +187,12 @@ func (im *importer) convertParams(list pairs, owner, nodes string) convert.Pair 
 		pairs{p}.markUsed()
 		switch {
 		case !isValidParamName(p.name):
-			im.dropped(p.line, "", "%s of %s was not imported, because it is not a valid parameter name", printable(p.name), printable(owner))
+			im.noteDropped(p.line, "", "%s of %s was not imported, because it is not a valid parameter name", printable(p.name), printable(owner))
 		case p.value == "":
-			im.dropped(p.line, "", "%s of %s was not imported, because it is empty", p.name, printable(owner))
+			im.noteDropped(p.line, "", "%s of %s was not imported, because it is empty", p.name, printable(owner))
 		case known.IsSecret(p.name) || containsSecret(p.value):
 			file := secretFile(owner, p.name)
-			im.todo(p.line, "write it to "+file+" (mode 0600) on "+nodes,
+			im.noteTodo(p.line, "write it to "+file+" (mode 0600) on "+nodes,
 				"%s of %s is a secret, so picket reads it from a file", p.name, printable(owner))
 			params.Below = append(params.Below, convert.Pair{Key: p.name, Value: "{file: " + file + "}", YAML: true})
 		default:
@@ -220,7 +220,7 @@ func (im *importer) convertOCF(r *resource) convert.Resource {
 		keys = append(keys, params)
 	}
 	if r.provider == "pacemaker" {
-		im.todo(r.line, "keep the package pacemaker-resource-agents installed",
+		im.noteTodo(r.line, "keep the package pacemaker-resource-agents installed",
 			"%s uses the agent %s, which is distributed with Pacemaker", printable(r.id), printable(r.agent))
 	}
 	conf := state.ResourceConfig{ID: ids.Resource("ocf:" + r.id), OCF: &state.OCFResource{Provider: r.provider, Agent: r.agent}}

@@ -111,7 +111,7 @@ func (im *importer) parseCRM(lines []string) (root *elem, unknown []int, bad *pl
 			continue
 		}
 		if broken {
-			im.lost(first, "write the value on one line, with both quotes",
+			im.noteLost(first, "write the value on one line, with both quotes",
 				"this statement has an unclosed quote at the end of a line, so the value may be wrong and later "+
 					"settings may be missing")
 		}
@@ -122,7 +122,7 @@ func (im *importer) parseCRM(lines []string) (root *elem, unknown []int, bad *pl
 			p.hasStrayWord = p.hasStrayWord || len(p.words) > 0
 		}
 		if p.hasStrayWord {
-			im.lost(first, unknownLineRemedy,
+			im.noteLost(first, unknownLineRemedy,
 				"this statement contains unrecognized words, so a node, resource, setting or constraint may be missing")
 		}
 	}

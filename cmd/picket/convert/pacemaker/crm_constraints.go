@@ -88,7 +88,7 @@ func (p *crmParser) parseRule() *elem {
 		w := p.next()
 		switch {
 		case w == "date":
-			for len(p.words) > 0 && !slices.Contains([]string{"and", "or", "rule"}, p.peek()) && !endsDate(p.peek()) {
+			for len(p.words) > 0 && !slices.Contains([]string{"and", "or", "rule"}, p.peek()) && !terminatesDateExpression(p.peek()) {
 				p.next()
 			}
 			r.addChild(p.line, "date_expression")
@@ -118,9 +118,9 @@ func (p *crmParser) parseRule() *elem {
 var dateParts = strings.Fields(
 	"start end years months weeks days hours minutes seconds monthdays weekdays yeardays weekyears moon")
 
-// endsDate reports whether w is an option that belongs to the enclosing statement rather than to a date
+// terminatesDateExpression reports whether w is an option that belongs to the enclosing statement rather than to a date
 // expression.
-func endsDate(w string) bool {
+func terminatesDateExpression(w string) bool {
 	name, _, ok := splitOption(w)
 	return ok && !slices.Contains(dateParts, name)
 }
@@ -138,7 +138,7 @@ func (p *crmParser) parseColocation() {
 		p.next()
 	}
 	e := p.root.addChild(p.line, "rsc_colocation", "id", id, "score", s)
-	if isPair(p.words) {
+	if namesTwoResources(p.words) {
 		a, aRole := splitRef(p.next())
 		b, bRole := splitRef(p.next())
 		e.addAttrs(p.line, "rsc", a, "rsc-role", aRole, "with-rsc", b, "with-rsc-role", bRole)
@@ -156,7 +156,7 @@ func (p *crmParser) parseOrder() {
 		e.addAttrs(p.line, name, v)
 		p.next()
 	}
-	if isPair(p.words) {
+	if namesTwoResources(p.words) {
 		a, aAction := splitRef(p.next())
 		b, bAction := splitRef(p.next())
 		e.addAttrs(p.line, "first", a, "first-action", aAction, "then", b, "then-action", bAction)
@@ -164,8 +164,8 @@ func (p *crmParser) parseOrder() {
 	p.parseSets(e, "action")
 }
 
-// isPair reports whether the words name exactly two resources, without set brackets.
-func isPair(w []string) bool {
+// namesTwoResources reports whether the words name exactly two resources, without set brackets.
+func namesTwoResources(w []string) bool {
 	n := 0
 	for _, x := range w {
 		if strings.ContainsAny(x, "()[]") {

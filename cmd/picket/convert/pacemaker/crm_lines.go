@@ -23,7 +23,7 @@ func splitStatements(text string) (out [][]string) {
 	return out
 }
 
-// joinStatement returns the statement that begins at lines[first], without comments, and the index of its last
+// joinStatement returns the statement that begins at lines[firstResources], without comments, and the index of its last
 // line. broken is true if a line ends inside quotes without a backslash, because it is then unknown whether the
 // value had a space at that point.
 func joinStatement(lines []string, first int) (text string, last int, broken bool) {

@@ -20,9 +20,9 @@ type fenceDevice struct {
 	level string
 }
 
-// bannedNodes returns the nodes on which the fence resource d does not run. Usually that is the node that it
+// nodesBannedForFenceDevice returns the nodes on which the fence resource d does not run. Usually that is the node that it
 // fences.
-func (im *importer) bannedNodes(d *resource) []*node {
+func (im *importer) nodesBannedForFenceDevice(d *resource) []*node {
 	for _, r := range im.relations {
 		for _, n := range im.nodes {
 			if r.kind == relLocation && r.a == d && len(im.nodes) == 2 && r.location.scores[n] >= infinity {
@@ -58,7 +58,7 @@ func (im *importer) addFenceDevices() {
 	const watchdogTimeout = "fencing-watchdog-timeout"
 	if s := im.cib.properties.take(watchdogTimeout); strings.Trim(s, "0s") != "" {
 		im.enableWatchdogs()
-		im.approximate(im.cib.properties.effective(watchdogTimeout),
+		im.reportApproximated(im.cib.properties.effective(watchdogTimeout),
 			"every node gets 'watchdog: {}' as a fence device, and picket derives the time to wait from its own timing settings")
 	}
 	for _, n := range im.nodes {
@@ -75,7 +75,7 @@ func (im *importer) auditFencingLevels() {
 				return l.appliesTo(n) && slices.ContainsFunc(n.fenceDevices, func(f fenceDevice) bool { return f.id == id })
 			}
 			if l.target != "" && !slices.ContainsFunc(im.nodes, has) {
-				im.todo(l.line, "check that the remaining devices are sufficient to fence the node",
+				im.noteTodo(l.line, "check that the remaining devices are sufficient to fence the node",
 					"fencing level %s of %s uses %s, which is not in that level in the cluster configuration",
 					printable(l.index), printable(l.target), printable(id))
 			}
@@ -97,33 +97,33 @@ func (im *importer) enableWatchdogs() {
 func (im *importer) addDevice(d *resource) {
 	kind := d.agent
 	if strings.EqualFold(im.effectiveMeta(d).get("target-role"), "stopped") {
-		im.unsafe(d.line, "remove it from the cluster configuration if it must not be used",
+		im.noteUnsafe(d.line, "remove it from the cluster configuration if it must not be used",
 			"the fence device %s was disabled (target-role=Stopped), but picket uses every configured device", printable(d.id))
 	}
 	if why := convert.SelfService[kind]; why != "" {
-		im.unsafe(d.line, "configure a BMC ('ipmitool: ...'), a watchdog, or both for the node",
+		im.noteUnsafe(d.line, "configure a BMC ('ipmitool: ...'), a watchdog, or both for the node",
 			"%s: the STONITH type %s %s", printable(d.id), printable(kind), why)
-		d.e.discard()
+		d.e.markReported()
 		return
 	}
 	switch kind {
 	case "meatware", "fence_ack_manual":
-		im.mapped(d.line, "",
+		im.noteMapped(d.line, "",
 			"%s (manual confirmation) needs no fence device in picket: run 'picket fence confirm NODE' when no device "+
 				"can confirm that a node is down",
 			printable(d.id))
-		d.e.discard()
+		d.e.markReported()
 		return
 	case "external/sbd", "fence_sbd", "fence_watchdog":
 		im.enableWatchdogs()
-		im.mapped(d.line, "run 'systemctl disable sbd' so that sbd releases the watchdog",
+		im.noteMapped(d.line, "run 'systemctl disable sbd' so that sbd releases the watchdog",
 			"%s (SBD) becomes the fence device 'watchdog: {}' on every node: picket does not write messages to a "+
 				"shared disk, and instead waits until the watchdog must have reset the node", printable(d.id))
 		return
 	}
 	if refusal := known.Never[kind]; refusal[0] != "" {
-		im.todo(d.line, refusal[1], "%s was not imported: %s %s", printable(d.id), kind, refusal[0])
-		d.e.discard()
+		im.noteTodo(d.line, refusal[1], "%s was not imported: %s %s", printable(d.id), kind, refusal[0])
+		d.e.markReported()
 		return
 	}
 	hosts := im.fenceTargets(d)
@@ -133,7 +133,7 @@ func (im *importer) addDevice(d *resource) {
 	for _, h := range hosts {
 		n := im.findMember(h)
 		if n == nil {
-			im.todo(d.line, "correct the node name",
+			im.noteTodo(d.line, "correct the node name",
 				"%s is a fence device of %s, which is not a cluster member", printable(d.id), printable(h))
 			continue
 		}
@@ -148,14 +148,14 @@ func (im *importer) addDevice(d *resource) {
 		}
 	}
 	if len(fenced) == 0 {
-		d.e.discard() // a finding already says that it was not imported
+		d.e.markReported() // a finding already says that it was not imported
 		return
 	}
-	im.mapped(d.line,
+	im.noteMapped(d.line,
 		"after you apply the configuration, test it on each node with 'picket fence drill NODE'; "+
 			"if picket cannot verify which machine the device powers off, add 'identity: trusted'",
 		"%s becomes a fence device of %s", printable(d.id), convert.JoinAnd(fenced))
-	im.dropFenceOptions(d)
+	im.reportDroppedFenceOptions(d)
 }
 
 // fenceTargets returns the hosts that a fence resource can fence. If the resource lists none, Pacemaker queries
@@ -164,14 +164,14 @@ func (im *importer) fenceTargets(d *resource) []string {
 	if hosts := listedTargets(d.params); len(hosts) > 0 {
 		return hosts
 	}
-	if b := im.bannedNodes(d); len(b) == 1 {
-		im.todo(d.line, "check that this is correct",
+	if b := im.nodesBannedForFenceDevice(d); len(b) == 1 {
+		im.noteTodo(d.line, "check that this is correct",
 			"%s does not list its target; it never runs on %s, so the importer assumes that it fences that node",
 			printable(d.id), printable(b[0].host))
 		return []string{b[0].host}
 	}
 	if d.params.get("plug", "port") != "" || known.ByIPMI[d.agent] || !strings.HasPrefix(d.agent, "fence_") {
-		im.lost(d.line, "add it to its node manually (docs/reference/fence-devices.md)",
+		im.noteLost(d.line, "add it to its node manually (docs/reference/fence-devices.md)",
 			"%s was not imported, because it does not list the node that it fences", printable(d.id))
 		return nil
 	}
@@ -182,17 +182,17 @@ func (im *importer) fenceTargets(d *resource) []string {
 	return all
 }
 
-// dropFenceOptions reports Pacemaker's own parameters of a fence device, and its operations.
-func (im *importer) dropFenceOptions(d *resource) {
+// reportDroppedFenceOptions reports Pacemaker's own parameters of a fence device, and its operations.
+func (im *importer) reportDroppedFenceOptions(d *resource) {
 	for _, p := range d.params {
 		if strings.HasPrefix(p.name, "pcmk_delay") {
-			im.drop(pairs{p}, reasonFenceDelay)
+			im.reportUnusedAsDropped(pairs{p}, reasonFenceDelay)
 		} else if strings.HasPrefix(p.name, "pcmk_") {
-			im.drop(pairs{p}, "this option is specific to Pacemaker's fencing daemon")
+			im.reportUnusedAsDropped(pairs{p}, "this option is specific to Pacemaker's fencing daemon")
 		}
 	}
 	for _, o := range d.ops {
-		im.drop(o.pairs, "every picket node checks every fence device periodically, on its own schedule")
+		im.reportUnusedAsDropped(o.pairs, "every picket node checks every fence device periodically, on its own schedule")
 	}
 }
 
@@ -206,7 +206,7 @@ func (im *importer) convertFenceDevice(d *resource, n *node, port string) []conv
 	case strings.HasPrefix(kind, "fence_"):
 		return im.convertFenceAgent(d, n, port)
 	}
-	im.lost(d.line, convert.StonithRemedy(kind),
+	im.noteLost(d.line, convert.StonithRemedy(kind),
 		"%s was not imported for %s, because its type %s is a cluster-glue plugin, which picket does not run",
 		printable(d.id), n.name, printable(kind))
 	return nil
@@ -223,18 +223,18 @@ func (im *importer) convertBMC(d *resource, n *node) []convert.Pair {
 	}
 	b.Port, _ = strconv.Atoi(d.params.takeIf(isInteger, "ipport", "port"))
 	if c := d.params.get("cipher"); c != "" && c != "3" && c != "17" {
-		im.todo(d.line, "enable cipher suite 17 in the BMC, or enable suite 3 and add '-C 3' to the ipmitool options",
+		im.noteTodo(d.line, "enable cipher suite 17 in the BMC, or enable suite 3 and add '-C 3' to the ipmitool options",
 			"%s used cipher suite %s, which picket does not support", printable(d.id), printable(c))
 	}
 	d.params.take("password", "passwd") // reported below
 	d.params.takeIf(isTrue, "lanplus")
 	if !b.IsSafeUnquoted() {
-		im.lost(d.line, "add 'ipmitool: -I lanplus -H ... -U ... -f "+convert.BMCPasswordPath(n.name)+"' to the node",
+		im.noteLost(d.line, "add 'ipmitool: -I lanplus -H ... -U ... -f "+convert.BMCPasswordPath(n.name)+"' to the node",
 			"%s was not imported, because the BMC address or user name for %s is missing or contains unsupported characters",
 			printable(d.id), n.name)
 		return nil
 	}
-	im.todo(d.line,
+	im.noteTodo(d.line,
 		"write it to "+convert.BMCPasswordPath(n.name)+" (mode 0600) on every node, because any node may have to fence",
 		"%s, the BMC of %s, must support IPMI 2.0 (lanplus), and picket reads its password from a file",
 		printable(d.id), n.name)
@@ -263,11 +263,11 @@ func (im *importer) convertFenceAgent(d *resource, n *node, port string) []conve
 			if why == "" {
 				why, _, _ = strings.Cut(known.Refused[name], ": ")
 			}
-			im.drop(pairs{p}, why)
+			im.reportUnusedAsDropped(pairs{p}, why)
 		case known.IsSecret(name) || containsSecret(p.value):
 			file := secretFile(d.id, name)
 			params.Below = append(params.Below, convert.Pair{Key: name + "_file", Value: file})
-			im.todo(p.line, "write it to "+file+" (mode 0600) on every node, because any node may have to fence",
+			im.noteTodo(p.line, "write it to "+file+" (mode 0600) on every node, because any node may have to fence",
 				"%s of %s is a secret, so picket reads it from a file", printable(p.name), printable(d.id))
 		default:
 			params.Below = append(params.Below, convert.Pair{Key: name, Value: p.value})
@@ -281,7 +281,7 @@ func (im *importer) convertFenceAgent(d *resource, n *node, port string) []conve
 	switch hosts := listedTargets(d.params); {
 	case finds == known.ByUUID, port == "" && finds != known.ByPort:
 		if port != "" {
-			im.approximate(d.params.effective("pcmk_host_map"), "picket identifies each virtual machine by its UUID instead of this name")
+			im.reportApproximated(d.params.effective("pcmk_host_map"), "picket identifies each virtual machine by its UUID instead of this name")
 		}
 		port = "" // picket finds the machine by its UUID, which also confirms its identity
 	case port == "" && len(hosts) != 1: // Pacemaker passes the node name to the agent
@@ -322,7 +322,7 @@ func (im *importer) applyFencingLevels(n *node) {
 	}
 	for _, e := range n.fenceDevices {
 		if !slices.ContainsFunc(out, func(o fenceDevice) bool { return o.id == e.id }) {
-			im.dropped(n.line, "", "%s was not imported for %s, because it is not in any fencing level and Pacemaker "+
+			im.noteDropped(n.line, "", "%s was not imported for %s, because it is not in any fencing level and Pacemaker "+
 				"did not use it", printable(e.id), n.name)
 		}
 	}

@@ -82,19 +82,19 @@ const maxRelations = 50_000
 // constraints in different orders and with different IDs.
 func (im *importer) buildGraph() {
 	for _, r := range im.cib.resources {
-		im.relateMembers(r)
+		im.addGroupMemberRelations(r)
 	}
 	for _, c := range im.cib.constraints {
 		for _, k := range c.e.takeChildren("lifetime") {
-			k.discard() // constraintVerdict reports it
+			k.markReported() // constraintVerdict reports it
 		}
 		switch c.e.name {
 		case "rsc_location":
-			im.relateLocation(c)
+			im.addLocationRelations(c)
 		case "rsc_colocation":
-			im.relateColocation(c)
+			im.addColocationRelations(c)
 		case "rsc_order":
-			im.relateOrder(c)
+			im.addOrderRelations(c)
 		case "rsc_ticket":
 			for _, r := range im.constraintSubjects(c) {
 				im.addRelation(relation{kind: relTicket, a: r, source: c, mandatory: true, detail: c.e.take("ticket")})
@@ -126,10 +126,10 @@ func (im *importer) addRelation(r relation) {
 	}
 }
 
-// relateMembers adds the implicit colocation and order between each member of a group and its predecessor.
-func (im *importer) relateMembers(g *resource) {
+// addGroupMemberRelations adds the implicit colocation and order between each member of a group and its predecessor.
+func (im *importer) addGroupMemberRelations(g *resource) {
 	for i, m := range g.members {
-		im.relateMembers(m)
+		im.addGroupMemberRelations(m)
 		if i == 0 || g.kind != "group" {
 			continue
 		}
@@ -177,15 +177,15 @@ type resourceSet struct {
 
 // first returns the first resource of a sequential set, or all resources of an unordered set.
 
-func (s resourceSet) first() []*resource {
+func (s resourceSet) firstResources() []*resource {
 	if s.sequential && len(s.refs) > 0 {
 		return s.refs[:1]
 	}
 	return s.refs
 }
 
-// last returns the last resource of a sequential set, or all resources of an unordered set.
-func (s resourceSet) last() []*resource {
+// lastResources returns the last resource of a sequential set, or all resources of an unordered set.
+func (s resourceSet) lastResources() []*resource {
 	if s.sequential && len(s.refs) > 0 {
 		return s.refs[len(s.refs)-1:]
 	}
@@ -235,11 +235,11 @@ func (im *importer) constraintSubjects(c *constraint) (out []*resource) {
 	return out
 }
 
-// relateColocation adds the relations of a colocation constraint (see pcmk_sched_colocation.c in Pacemaker
+// addColocationRelations adds the relations of a colocation constraint (see pcmk_sched_colocation.c in Pacemaker
 // 3.0). Within a set, each resource is colocated with its predecessor or, for a negative score, kept apart from
 // all earlier resources. Between adjacent sets, the first resource of the earlier set is colocated with the
 // last resource of the later set.
-func (im *importer) relateColocation(c *constraint) {
+func (im *importer) addColocationRelations(c *constraint) {
 	all := im.readSets(c)
 	if len(all) == 0 {
 		all = []resourceSet{
@@ -248,13 +248,13 @@ func (im *importer) relateColocation(c *constraint) {
 		}
 	}
 	if isFalse(c.e.attrs.takeIf(isBoolean, "influence")) {
-		im.approximate(c.e.attrs.effective("influence"),
+		im.reportApproximated(c.e.attrs.effective("influence"),
 			"picket has no such option; the importer keeps the resources in separate groups where the start order allows it")
 	}
 	for i, s := range all {
 		if i > 0 {
-			for _, a := range all[i-1].first() {
-				for _, b := range s.last() {
+			for _, a := range all[i-1].firstResources() {
+				for _, b := range s.lastResources() {
 					im.addColocation(c, a, b, all[i-1], s, im.takeScore(c.e.attrs, reasonWeakConstraints))
 				}
 			}
@@ -315,8 +315,8 @@ func (im *importer) isUniquePerNode(attr string) bool {
 	return len(seen) == len(im.nodes)
 }
 
-// relateOrder adds the relations of an order constraint (see pcmk_sched_ordering.c in Pacemaker 3.0).
-func (im *importer) relateOrder(c *constraint) {
+// addOrderRelations adds the relations of an order constraint (see pcmk_sched_ordering.c in Pacemaker 3.0).
+func (im *importer) addOrderRelations(c *constraint) {
 	all := im.readSets(c)
 	if len(all) == 0 {
 		first, then := c.e.attrs.renamed("first-action", "action"), c.e.attrs.renamed("then-action", "action")
@@ -324,13 +324,13 @@ func (im *importer) relateOrder(c *constraint) {
 	}
 	for i, s := range all {
 		if i > 0 {
-			before, firsts := all[i-1], all[i-1].last()
+			before, firsts := all[i-1], all[i-1].lastResources()
 			var oneOf []*resource
 			if len(before.refs) > 1 && isSetAndNotTrue(slices.Concat(before.attrs, c.e.attrs).takeIf(isBoolean, "require-all")) {
 				oneOf, firsts = before.refs, before.refs
 			}
 			for _, first := range firsts {
-				for _, then := range s.first() {
+				for _, then := range s.firstResources() {
 					im.addOrder(relation{a: then, b: first, source: c, oneOf: oneOf}, before, s, c.e.attrs)
 				}
 			}
@@ -350,10 +350,10 @@ func (im *importer) addOrder(r relation, first, then resourceSet, options pairs)
 	}
 	r.kind, r.mandatory = relAfter, im.isMandatory(options)
 	if isFalse(options.takeIf(isBoolean, "symmetrical")) {
-		im.approximate(options.effective("symmetrical"), "picket always stops resources in the reverse of their start order")
+		im.reportApproximated(options.effective("symmetrical"), "picket always stops resources in the reverse of their start order")
 	}
 	firstAction, thenAction := im.takeAction(r.source, first.attrs, r.b), im.takeAction(r.source, then.attrs, r.a)
-	switch firstStops, thenStops := isStop(firstAction), isStop(thenAction); {
+	switch firstStops, thenStops := isStopOrDemote(firstAction), isStopOrDemote(thenAction); {
 	case firstStops && thenStops:
 		r.a, r.b, r.oneOf = r.b, r.a, nil
 	case firstStops:

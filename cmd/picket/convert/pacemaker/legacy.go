@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// modernize rewrites a CIB of Heartbeat 2 or Pacemaker 0.6 in place to use current element and attribute names
+// upgradeLegacyCIB rewrites a CIB of Heartbeat 2 or Pacemaker 0.6 in place to use current element and attribute names
 // (see crm.dtd, and upgrade06.xsl in Pacemaker 1).
-func modernize(e *elem) {
+func upgradeLegacyCIB(e *elem) {
 	for i := range e.attrs {
 		if a := &e.attrs[i]; !strings.HasPrefix(a.name, "OCF_") {
 			a.name = strings.ReplaceAll(a.name, "_", "-")
@@ -40,7 +40,7 @@ func modernize(e *elem) {
 		}
 	}
 	for _, k := range e.children {
-		modernize(k)
+		upgradeLegacyCIB(k)
 	}
 }
 
@@ -79,7 +79,7 @@ func (im *importer) replaceHeartbeatScript(r *resource) {
 		}
 		for i, v := range values {
 			if v != "" {
-				params = append(params, im.track(r.e, names[i], v, r.line))
+				params = append(params, im.newTrackedSetting(r.e, names[i], v, r.line))
 			}
 		}
 	case r.agent == "Filesystem":

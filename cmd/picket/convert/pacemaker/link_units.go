@@ -10,11 +10,11 @@ import (
 
 // The following functions select the edges between units that a graph traversal follows.
 
-func withEdges(u *unit) []*unit  { return u.with }
-func afterEdges(u *unit) []*unit { return u.after }
-func cloneEdges(u *unit) []*unit { return u.clones }
-func waitEdges(u *unit) []*unit  { return slices.Concat(u.with, u.after) }
-func allEdges(u *unit) []*unit   { return slices.Concat(u.with, u.after, u.apart) }
+func colocationEdges(u *unit) []*unit { return u.with }
+func afterEdges(u *unit) []*unit      { return u.after }
+func cloneEdges(u *unit) []*unit      { return u.clones }
+func waitEdges(u *unit) []*unit       { return slices.Concat(u.with, u.after) }
+func allEdges(u *unit) []*unit        { return slices.Concat(u.with, u.after, u.apart) }
 
 // reachableFrom returns from, followed by all vertices that can be reached from it, in breadth-first order.
 func reachableFrom[T comparable](from T, edges func(T) []T) []T {
@@ -35,15 +35,15 @@ func (u *unit) reaches(o *unit, edges func(*unit) []*unit) bool {
 	return slices.Contains(u.reachable(edges), o)
 }
 
-// anchors returns the units at the ends of u's 'with' chains, which determine the node of u. A unit without
+// colocationRoots returns the units at the ends of u's 'with' chains, which determine the node of u. A unit without
 // 'with' is its own anchor.
-func (u *unit) anchors() []*unit {
-	return slices.DeleteFunc(u.reachable(withEdges), func(o *unit) bool { return len(o.with) > 0 })
+func (u *unit) colocationRoots() []*unit {
+	return slices.DeleteFunc(u.reachable(colocationEdges), func(o *unit) bool { return len(o.with) > 0 })
 }
 
 // isColocatedWith reports whether u and o are on the same node whenever both run.
 func (u *unit) isColocatedWith(o *unit) bool {
-	return slices.ContainsFunc(u.reachable(withEdges), func(l *unit) bool { return o.reaches(l, withEdges) })
+	return slices.ContainsFunc(u.reachable(colocationEdges), func(l *unit) bool { return o.reaches(l, colocationEdges) })
 }
 
 // link is a relation applied to the units that contain its resources.
@@ -52,17 +52,17 @@ type link struct {
 	*relation
 }
 
-// links returns the mandatory relations of kind k between different units. It excludes units of clones, whose
+// mandatoryNonCloneLinks returns the mandatory relations of kind k between different units. It excludes units of clones, whose
 // active node is irrelevant.
-func (im *importer) links(k relationKind) []link {
-	return slices.DeleteFunc(im.allLinks(k), func(l link) bool { return l.a.isCloned() || l.b.isCloned() })
+func (im *importer) mandatoryNonCloneLinks(k relationKind) []link {
+	return slices.DeleteFunc(im.mandatoryLinks(k), func(l link) bool { return l.a.isCloned() || l.b.isCloned() })
 }
 
-// linkClones records for each unit the clones that it requires, directly or indirectly, provided that they run
+// recordRequiredClones records for each unit the clones that it requires, directly or indirectly, provided that they run
 // on all of the unit's nodes. A colocation already guarantees that, but an order constraint was satisfied by an
 // instance on any node.
-func (im *importer) linkClones() {
-	for _, l := range slices.Concat(im.allLinks(relWith), im.allLinks(relAfter)) {
+func (im *importer) recordRequiredClones() {
+	for _, l := range slices.Concat(im.mandatoryLinks(relWith), im.mandatoryLinks(relAfter)) {
 		nodes := im.preferredNodes(l.a)
 		if l.required && l.b.isCloned() && len(commonNodes(nodes, im.preferredNodes(l.b))) == len(nodes) && !l.b.reaches(l.a, cloneEdges) {
 			l.a.clones = append(l.a.clones, l.b)
@@ -73,8 +73,8 @@ func (im *importer) linkClones() {
 	}
 }
 
-// allLinks is like links, but includes units of clones.
-func (im *importer) allLinks(k relationKind) (out []link) {
+// mandatoryLinks is like links, but includes units of clones.
+func (im *importer) mandatoryLinks(k relationKind) (out []link) {
 	for _, r := range im.relations {
 		if r.kind != k || !r.mandatory || r.oneOf != nil {
 			continue
@@ -90,20 +90,20 @@ func (im *importer) allLinks(k relationKind) (out []link) {
 	return out
 }
 
-// linkUnits expresses the relations between units as 'after', 'with' and 'apart'.
+// deriveUnitConstraints expresses the relations between units as 'after', 'with' and 'apart'.
 //
 // Pacemaker treats placement and start order independently, but in picket a group also waits for the groups in
 // its 'with'. Orders are therefore added first, and a colocation that conflicts with them is reversed. A
 // started unit never waits for one that is not started.
-func (im *importer) linkUnits() {
+func (im *importer) deriveUnitConstraints() {
 	for _, needs := range []bool{true, false} {
-		for _, l := range im.links(relAfter) {
+		for _, l := range im.mandatoryNonCloneLinks(relAfter) {
 			if l.required == needs && l.a.mayWaitFor(l.b) && !slices.Contains(l.a.after, l.b) {
 				l.a.after = append(l.a.after, l.b)
 			}
 		}
 	}
-	for _, l := range im.links(relWith) {
+	for _, l := range im.mandatoryNonCloneLinks(relWith) {
 		top := slices.MaxFunc(l.a.members, byRank).startRank()
 		if top <= rankMount && top < slices.MinFunc(l.b.members, byRank).startRank() {
 			l.a, l.b = l.b, l.a // storage must not wait for a service that may use it
@@ -111,13 +111,13 @@ func (im *importer) linkUnits() {
 		im.colocateUnits(l.a, l.b)
 	}
 	for _, u := range im.units { // colocate a unit's anchors, which would otherwise be placed independently
-		for i, all := 1, u.anchors(); i < len(all); i++ {
+		for i, all := 1, u.colocationRoots(); i < len(all); i++ {
 			if all[i].state == u.state && all[0].state == u.state {
 				im.colocateUnits(all[i], all[0])
 			}
 		}
 	}
-	for _, l := range im.links(relApart) {
+	for _, l := range im.mandatoryNonCloneLinks(relApart) {
 		switch a, b := l.a, l.b; {
 		case a.isColocatedWith(b), slices.Contains(a.apart, b), slices.Contains(b.apart, a):
 		case b.reaches(a, allEdges): // a group cannot avoid a group that depends on it
@@ -138,11 +138,11 @@ func (u *unit) mayWaitFor(o *unit) bool {
 // already linked or have no node in common.
 func (im *importer) colocateUnits(a, b *unit) {
 	nodes := im.nodes
-	for _, u := range slices.Concat(a.reachable(withEdges), b.reachable(withEdges)) {
+	for _, u := range slices.Concat(a.reachable(colocationEdges), b.reachable(colocationEdges)) {
 		nodes = commonNodes(nodes, im.preferredNodes(u))
 	}
 	switch {
-	case len(nodes) == 0, slices.Contains(a.with, b), b.reaches(a, withEdges):
+	case len(nodes) == 0, slices.Contains(a.with, b), b.reaches(a, colocationEdges):
 	case a.mayWaitFor(b):
 		a.with = append(a.with, b)
 	case b.mayWaitFor(a):
@@ -151,7 +151,7 @@ func (im *importer) colocateUnits(a, b *unit) {
 }
 
 // dropInvalidLinks removes 'with', 'apart' and 'after' keys until picket accepts the configuration. Links that
-// were each valid when added can be invalid in combination. verifyConstraints reports the resulting losses.
+// were each valid when added can be invalid in combination. reportConstraintVerdicts reports the resulting losses.
 func (im *importer) dropInvalidLinks() {
 	list := func(all []*unit) (out []ids.Group) {
 		for _, name := range unitNames(all) {

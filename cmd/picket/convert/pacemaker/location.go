@@ -32,11 +32,11 @@ func (c *constraint) isFromDRBDHandler() bool {
 	return strings.HasPrefix(c.e.get("id"), "drbd-fence-by-")
 }
 
-// relateLocation adds the relations of a location constraint (see pcmk_sched_location.c in Pacemaker 3.0).
-func (im *importer) relateLocation(c *constraint) {
+// addLocationRelations adds the relations of a location constraint (see pcmk_sched_location.c in Pacemaker 3.0).
+func (im *importer) addLocationRelations(c *constraint) {
 	subjects := im.constraintSubjects(c)
 	if len(subjects) == 0 {
-		c.e.discard() // constraintVerdict reports that it had no effect
+		c.e.markReported() // constraintVerdict reports that it had no effect
 	}
 	for _, r := range subjects {
 		rel := relation{kind: relLocation, a: r, source: c, location: &locationInfo{scores: map[*node]int{}}}
@@ -47,12 +47,12 @@ func (im *importer) relateLocation(c *constraint) {
 		rel.location.promoted = isPromoted(role)
 		switch host, s := c.e.take("node"), parseScore(c.e.get("score")); {
 		case c.isFromDRBDHandler():
-			c.e.discard()
+			c.e.markReported()
 		case isUnpromoted(role) && r.root().isPromotable():
 			rel.location.unpromoted = true
-			c.e.discard()
+			c.e.markReported()
 		case c.e.hasChild("lifetime"):
-			c.e.discard()
+			c.e.markReported()
 			rel.location.unknown, rel.mandatory = "the time", im.isBindingScore(s)
 		case host == "":
 			for _, k := range c.e.takeChildren("rule") {
@@ -62,23 +62,23 @@ func (im *importer) relateLocation(c *constraint) {
 			im.takeScore(c.e.attrs, reasonNodeScores)
 			rel.location.scores[im.findMember(host)], rel.mandatory = s, im.isBindingScore(s)
 		default:
-			c.e.discard()
+			c.e.markReported()
 			rel.location.nonMember, rel.mandatory = host, s > 0 && im.isRemote(host)
 		}
 		im.addRelation(rel)
 	}
 }
 
-// isOptIn reports whether the cluster has symmetric-cluster=false, in which case a resource runs only on the
+// isOptInCluster reports whether the cluster has symmetric-cluster=false, in which case a resource runs only on the
 // nodes that its location constraints name.
-func (im *importer) isOptIn() bool {
+func (im *importer) isOptInCluster() bool {
 	return isSetAndNotTrue(im.cib.properties.takeIf(isBoolean, "symmetric-cluster"))
 }
 
 // isBindingScore reports whether a location score determines where a resource may run, rather than only
 // expressing a preference.
 func (im *importer) isBindingScore(score int) bool {
-	return score < 0 || score >= infinity || im.isOptIn()
+	return score < 0 || score >= infinity || im.isOptInCluster()
 }
 
 // findMember returns the cluster member with the given host name, or nil.
@@ -130,12 +130,12 @@ func (im *importer) applyRule(rel *relation, r *elem) {
 		p.unpromoted = true
 		im.notes = append(im.notes, note{convert.Dropped, rel.source.e, r.line, "the rule for unpromoted instances",
 			"picket runs a replica on every node of the group"})
-		r.discard()
+		r.markReported()
 		return
 	}
-	if b := im.followedPrimary(r); b != nil {
+	if b := im.hanaPrimaryFavoredBy(r); b != nil {
 		rel.kind, rel.b, rel.mandatory, rel.required, rel.promoted = relWith, b, true, true, true
-		r.discard()
+		r.markReported()
 		return
 	}
 	p.promoted = p.promoted || isPromoted(r.get("role"))
@@ -143,7 +143,7 @@ func (im *importer) applyRule(rel *relation, r *elem) {
 	if attr == "" {
 		im.takeScore(r.attrs, reasonNodeScores)
 	}
-	im.approximate(r.attrs.effective("score-attribute"), reasonNodeScores)
+	im.reportApproximated(r.attrs.effective("score-attribute"), reasonNodeScores)
 	for _, n := range im.nodes {
 		holds, unknown := im.evalRule(r, n, rel)
 		s := parseScore(r.get("score"))
@@ -161,7 +161,7 @@ func (im *importer) applyRule(rel *relation, r *elem) {
 		rel.mandatory = rel.mandatory || im.isBindingScore(s)
 		switch {
 		case unknown != "":
-			if p.unknown = joinUnknowns(p.unknown, unknown); s >= 0 {
+			if p.unknown = mergeUndecidedConditions(p.unknown, unknown); s >= 0 {
 				p.maybeNodes = append(p.maybeNodes, n)
 			}
 		case holds:
@@ -169,13 +169,13 @@ func (im *importer) applyRule(rel *relation, r *elem) {
 		}
 	}
 	if p.usesPing {
-		im.approximate(slices.Concat(r.attrs.effective("score"), r.attrs.effective("boolean-op")), reasonPingRules)
+		im.reportApproximated(slices.Concat(r.attrs.effective("score"), r.attrs.effective("boolean-op")), reasonPingRules)
 	}
 }
 
-// followedPrimary recognizes a rule that favors the primary of SAP HANA by testing for the promotion score that
+// hanaPrimaryFavoredBy recognizes a rule that favors the primary of SAP HANA by testing for the promotion score that
 // its agents assign. It returns the promotable resource, or nil for any other rule.
-func (im *importer) followedPrimary(r *elem) *resource {
+func (im *importer) hanaPrimaryFavoredBy(r *elem) *resource {
 	if len(r.children) != 1 || parseScore(r.get("score")) <= 0 {
 		return nil
 	}
@@ -186,9 +186,9 @@ func (im *importer) followedPrimary(r *elem) *resource {
 	return nil
 }
 
-// joinUnknowns merges two " or "-separated lists of conditions that cannot be evaluated, sorted and without
+// mergeUndecidedConditions merges two " or "-separated lists of conditions that cannot be evaluated, sorted and without
 // duplicates.
-func joinUnknowns(a, b string) string {
+func mergeUndecidedConditions(a, b string) string {
 	const or = " or "
 	all := slices.Concat(strings.Split(a, or), strings.Split(b, or))
 	slices.Sort(all)
@@ -214,11 +214,11 @@ func (im *importer) evalRule(r *elem, n *node, rel *relation) (holds bool, undec
 		default:
 			e.read = e.name == "date_expression"
 			if unknown = "the time"; e.read {
-				e.discard()
+				e.markReported()
 				im.notes = append(im.notes, note{convert.Dropped, r, e.line, "the date expression", "picket has no time-based rules"})
 			}
 		}
-		undecided = joinUnknowns(undecided, unknown)
+		undecided = mergeUndecidedConditions(undecided, unknown)
 		decided = decided || unknown == "" && ok == or
 	}
 	if decided {

@@ -4,10 +4,10 @@ import (
 	"slices"
 )
 
-// mergeUnits merges units that always ran on the same node. Under Pacemaker, a failure of either moved both,
+// mergeColocatedUnits merges units that always ran on the same node. Under Pacemaker, a failure of either moved both,
 // which 'with' cannot express. Two Pacemaker groups stay separate unless they would have to wait for each
 // other.
-func (im *importer) mergeUnits() {
+func (im *importer) mergeColocatedUnits() {
 	im.markSharedUnits()
 	for im.mergeOnePair() {
 	}
@@ -16,7 +16,7 @@ func (im *importer) mergeUnits() {
 // mergeOnePair merges one pair of units, and reports whether it found such a pair.
 func (im *importer) mergeOnePair() bool {
 	before := map[*unit][]*unit{}
-	for _, l := range im.links(relAfter) {
+	for _, l := range im.mandatoryNonCloneLinks(relAfter) {
 		before[l.a] = append(before[l.a], l.b)
 	}
 	earlier := func(u *unit) []*unit { return reachableFrom(u, func(o *unit) []*unit { return before[o] })[1:] }
@@ -25,7 +25,7 @@ func (im *importer) mergeOnePair() bool {
 	between := func(first, last *unit) bool {
 		return slices.ContainsFunc(earlier(last), func(o *unit) bool { return o != first && slices.Contains(earlier(o), first) })
 	}
-	for _, l := range im.links(relWith) {
+	for _, l := range im.mandatoryNonCloneLinks(relWith) {
 		a, b := l.a, l.b
 		if a.state != b.state || len(a.members)+len(b.members) > maxMembers || len(commonNodes(a.allowedNodes(), b.allowedNodes())) == 0 {
 			continue
@@ -49,7 +49,7 @@ const maxMembers = 64
 // remain groups of their own.
 func (im *importer) markSharedUnits() {
 	firstUser := map[*unit]*unit{} // for each ungrouped resource, the first group that is colocated with it
-	for _, l := range im.links(relWith) {
+	for _, l := range im.mandatoryNonCloneLinks(relWith) {
 		a, b := l.a, l.b
 		if a.group == nil {
 			a, b = b, a

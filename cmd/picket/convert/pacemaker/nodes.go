@@ -8,21 +8,21 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// findMembers determines the cluster members, assigns their names in picket, and reports their attributes.
-func (im *importer) findMembers() {
+// determineClusterNodes determines the cluster members, assigns their names in picket, and reports their attributes.
+func (im *importer) determineClusterNodes() {
 	if im.noNodeList = len(im.cib.nodes) == 0; im.noNodeList {
 		for _, n := range im.opts.Nodes {
 			im.cib.nodes = append(im.cib.nodes, &node{host: n})
 		}
 	}
 	if len(im.cib.nodes) == 0 {
-		im.guessNodes()
+		im.addInferredNodes()
 	}
 	var hosts []string
 	slices.SortStableFunc(im.cib.nodes, func(a, b *node) int { return strings.Compare(a.host, b.host) })
 	for _, n := range im.cib.nodes {
 		if strings.EqualFold(n.kind, "remote") || strings.EqualFold(n.kind, "ping") {
-			im.todo(n.line, "install picket on it and add it as a regular node, or manage it with another tool",
+			im.noteTodo(n.line, "install picket on it and add it as a regular node, or manage it with another tool",
 				"%s was not imported, because it is a pacemaker_remote node and picket manages only machines that run picket",
 				printable(n.host))
 			n.attrs.markUsed()
@@ -44,31 +44,31 @@ func (im *importer) findMembers() {
 		n.name = name
 		im.NoteRenamedNode("", n.line, n.host, name)
 		if isTrue(n.attrs.takeIf(isBoolean, "standby")) {
-			im.todo(n.line, "run 'picket node standby "+n.name+"' before you apply the configuration",
+			im.noteTodo(n.line, "run 'picket node standby "+n.name+"' before you apply the configuration",
 				"%s is in standby mode", n.name)
 		}
 		if isTrue(n.attrs.takeIf(isBoolean, "maintenance")) {
-			im.todo(n.line, "run 'picket node maintenance "+n.name+"' before you apply the configuration",
+			im.noteTodo(n.line, "run 'picket node maintenance "+n.name+"' before you apply the configuration",
 				"%s is in maintenance mode", n.name)
 		}
 		for _, a := range n.attrs {
 			switch {
 			case strings.HasSuffix(a.name, "-data-status") && a.value != "LATEST" && a.value != "STREAMING|SYNC":
-				im.todo(a.line, "make sure that it has caught up before you apply the configuration",
+				im.noteTodo(a.line, "make sure that it has caught up before you apply the configuration",
 					"the database replica on %s may be behind, because its %s is %s", n.name, printable(a.name), printable(a.value))
 				pairs{a}.markUsed()
 			case agentStateAttr.MatchString(a.name):
-				im.drop(pairs{a}, reasonReplicationState)
+				im.reportUnusedAsDropped(pairs{a}, reasonReplicationState)
 			case a.name != "standby" && a.name != "maintenance":
-				im.drop(pairs{a}, "picket has no node attributes; the importer evaluated location rules with the current values")
+				im.reportUnusedAsDropped(pairs{a}, "picket has no node attributes; the importer evaluated location rules with the current values")
 			}
 		}
-		im.drop(n.utilization, reasonUtilization)
+		im.reportUnusedAsDropped(n.utilization, reasonUtilization)
 	}
 }
 
-// guessNodes infers the nodes from location constraints and fence devices, for input that has no node list.
-func (im *importer) guessNodes() {
+// addInferredNodes infers the nodes from location constraints and fence devices, for input that has no node list.
+func (im *importer) addInferredNodes() {
 	add := func(host string, line int) {
 		if host != "" && im.findNode(host) == nil {
 			im.cib.nodes = append(im.cib.nodes, &node{host: host, line: line})
@@ -89,7 +89,7 @@ func (im *importer) guessNodes() {
 		for _, n := range im.cib.nodes {
 			names = append(names, printable(n.host))
 		}
-		im.todo(0, "if there are more nodes, list all of them with --nodes node1,node2",
+		im.noteTodo(0, "if there are more nodes, list all of them with --nodes node1,node2",
 			"the input has no node list, so the importer uses the nodes that it mentions: %s", convert.JoinAnd(names))
 	}
 }

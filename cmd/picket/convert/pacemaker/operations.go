@@ -40,7 +40,7 @@ func (im *importer) inheritSettings() {
 func (im *importer) copySettings(in *elem, list pairs) (out pairs) {
 	list.markUsed()
 	for _, p := range list {
-		c := im.track(in, p.usage.name, p.value, p.line)
+		c := im.newTrackedSetting(in, p.usage.name, p.value, p.line)
 		c.name = p.name
 		out = append(out, c)
 	}
@@ -67,7 +67,7 @@ func (im *importer) takeDuration(list pairs, name string, least, most time.Durat
 	d, ok := parseDuration(list.takeIf(isDuration, name))
 	limited := min(max(d, least), most)
 	if ok && limited != d {
-		im.approximate(list.effective(name), "the nearest value that picket accepts is "+convert.FormatDuration(limited))
+		im.reportApproximated(list.effective(name), "the nearest value that picket accepts is "+convert.FormatDuration(limited))
 	}
 	return limited, ok
 }
@@ -121,14 +121,14 @@ func (im *importer) convertOperations(r *resource, out *convert.Resource) {
 	var enabled []op
 	for _, o := range r.ops {
 		if isSetAndNotTrue(o.pairs.get("enabled")) {
-			im.drop(o.pairs, "the operation is disabled, but picket monitors every resource; set 'on_fail: ignore' to ignore failures")
+			im.reportUnusedAsDropped(o.pairs, "the operation is disabled, but picket monitors every resource; set 'on_fail: ignore' to ignore failures")
 			continue
 		}
 		o.pairs.take("enabled")
 		enabled = append(enabled, o)
 		im.convertOnFail(r, o, out)
 		if cloned && !native && o.isRecurringMonitor() && o.depth() > 0 {
-			im.lost(r.line, "check what the agent does not verify without it",
+			im.noteLost(r.line, "check what the agent does not verify without it",
 				"%s is monitored without OCF_CHECK_LEVEL, because picket runs only the basic check on cloned resources", printable(r.id))
 		}
 	}
@@ -138,7 +138,7 @@ func (im *importer) convertOperations(r *resource, out *convert.Resource) {
 	}
 	if native {
 		for _, o := range enabled {
-			im.drop(o.pairs.without("on-fail"), "picket implements this resource type itself and uses its own intervals and timeouts")
+			im.reportUnusedAsDropped(o.pairs.without("on-fail"), "picket implements this resource type itself and uses its own intervals and timeouts")
 		}
 		return
 	}
@@ -148,7 +148,7 @@ func (im *importer) convertOperations(r *resource, out *convert.Resource) {
 	}
 	for _, o := range enabled {
 		if o.name == "monitor" && o.pairs.unused().get("interval") != "" {
-			im.drop(o.pairs, "picket has one recurring monitor for each check level, and none for probes or for specific roles")
+			im.reportUnusedAsDropped(o.pairs, "picket has one recurring monitor for each check level, and none for probes or for specific roles")
 		}
 	}
 }
@@ -166,17 +166,17 @@ func (im *importer) convertOnFail(r *resource, o op, out *convert.Resource) {
 	switch {
 	case o.name == "stop":
 		if o.pairs.takeIf(oneOf("fence", "ignore"), "on-fail"); fail == "ignore" {
-			im.unsafe(o.line, "",
+			im.noteUnsafe(o.line, "",
 				"Pacemaker ignored a failed stop of %s, so it could run on two nodes at once; picket fences the node instead", printable(r.id))
 		}
 	case !o.isRecurringMonitor() || o.depth() > 0 || !supported || fail == "restart":
 		o.pairs.takeIf(oneOf("restart"), "on-fail")
 	case r.disposition == dispClone:
-		im.drop(setting, "picket restarts a failed clone instance, and moves the groups that depend on it to another node")
+		im.reportUnusedAsDropped(setting, "picket restarts a failed clone instance, and moves the groups that depend on it to another node")
 	case policy.value != "" && !addKey(out, "on_fail", policy.value):
-		im.drop(setting, "picket has one failure policy for each resource, and the first monitor's policy was used")
+		im.reportUnusedAsDropped(setting, "picket has one failure policy for each resource, and the first monitor's policy was used")
 	case policy.difference != "":
-		im.approximate(setting, policy.difference)
+		im.reportApproximated(setting, policy.difference)
 	default:
 		setting.markUsed()
 	}
@@ -199,7 +199,7 @@ func (im *importer) addTimeouts(r *resource, ops []op, out *convert.Resource) {
 		switch key := timeoutKeys[o.name]; {
 		case o.name == "monitor":
 		case key == "", (o.name == "promote" || o.name == "demote") && !r.inPromotableClone():
-			im.drop(o.pairs, "picket has timeouts only for starting, stopping and monitoring a resource")
+			im.reportUnusedAsDropped(o.pairs, "picket has timeouts only for starting, stopping and monitoring a resource")
 		default:
 			o.pairs.takeIf(func(s string) bool { return isDuration(s) && opInterval(o) == 0 }, "interval")
 			own[key] = append(own[key], o.pairs.effective("timeout")...)
@@ -215,7 +215,7 @@ func (im *importer) addTimeouts(r *resource, ops []op, out *convert.Resource) {
 			addKey(out, key, convert.FormatDuration(d))
 		}
 		if r.inPromotableClone() {
-			im.approximate(own[key], "picket has one timeout for start and promote and one for stop and demote; the longer value is used")
+			im.reportApproximated(own[key], "picket has one timeout for start and promote and one for stop and demote; the longer value is used")
 		}
 	}
 }
@@ -256,7 +256,7 @@ func (im *importer) monitorValue(r *resource, deep bool) string {
 func (im *importer) monitorTiming(r *resource, o op) []convert.Pair {
 	o.pairs.takeIf(isInteger, "OCF_CHECK_LEVEL")
 	if role := o.pairs.takeIf(oneOf("started"), "role"); isPromoted(role) && r.inPromotableClone() {
-		im.approximate(o.pairs.effective("role"), "picket uses the same monitor settings for all roles")
+		im.reportApproximated(o.pairs.effective("role"), "picket uses the same monitor settings for all roles")
 	}
 	interval, _ := im.takeDuration(o.pairs, "interval", 200*time.Millisecond, time.Hour)
 	keys := []convert.Pair{{Key: "interval", Value: convert.FormatDuration(interval)}}
@@ -267,9 +267,9 @@ func (im *importer) monitorTiming(r *resource, o op) []convert.Pair {
 	return keys
 }
 
-// restartsValue returns the value of the restarts key, or "" for the default. With migration-threshold=N,
+// restartsKeyValue returns the value of the restarts key, or "" for the default. With migration-threshold=N,
 // Pacemaker moves a resource at the Nth failure, after N-1 restarts.
-func (im *importer) restartsValue(u *unit) string {
+func (im *importer) restartsKeyValue(u *unit) string {
 	least, window := infinity, time.Duration(0)
 	var settings pairs
 	for _, p := range u.members {
@@ -286,10 +286,10 @@ func (im *importer) restartsValue(u *unit) string {
 		}
 	}
 	if least == infinity {
-		im.approximate(settings, "picket always limits restarts, and the group gets the default value of 'restarts'")
+		im.reportApproximated(settings, "picket always limits restarts, and the group gets the default value of 'restarts'")
 		return ""
 	}
-	im.approximate(settings, "picket counts failures for a whole group; 'restarts' is derived from the lowest threshold "+
+	im.reportApproximated(settings, "picket counts failures for a whole group; 'restarts' is derived from the lowest threshold "+
 		"and the longest timeout of its resources")
 	switch {
 	case least == 1:
@@ -306,7 +306,7 @@ func (im *importer) onStopFailValue(u *unit) (value string) {
 		for _, o := range p.ops {
 			if o.name == "stop" && !isSetAndNotTrue(o.pairs.get("enabled")) && strings.EqualFold(o.pairs.get("on-fail"), "block") {
 				value = state.OnStopFailBlock
-				im.approximate(o.pairs.effective("on-fail"), "this becomes 'on_stop_fail: block', which applies to all resources of the group")
+				im.reportApproximated(o.pairs.effective("on-fail"), "this becomes 'on_stop_fail: block', which applies to all resources of the group")
 			}
 		}
 	}

@@ -57,23 +57,23 @@ func (im *importer) fail(line int, fix, format string, args ...any) {
 	im.Fail("", line, fix, format, args...)
 }
 
-func (im *importer) lost(line int, fix, format string, args ...any) {
+func (im *importer) noteLost(line int, fix, format string, args ...any) {
 	im.NoteLost("", line, fix, format, args...)
 }
 
-func (im *importer) unsafe(line int, fix, format string, args ...any) {
+func (im *importer) noteUnsafe(line int, fix, format string, args ...any) {
 	im.NoteUnsafe("", line, fix, format, args...)
 }
 
-func (im *importer) todo(line int, fix, format string, args ...any) {
+func (im *importer) noteTodo(line int, fix, format string, args ...any) {
 	im.NoteTodo("", line, fix, format, args...)
 }
 
-func (im *importer) mapped(line int, fix, format string, args ...any) {
+func (im *importer) noteMapped(line int, fix, format string, args ...any) {
 	im.NoteMapped("", line, fix, format, args...)
 }
 
-func (im *importer) dropped(line int, fix, format string, args ...any) {
+func (im *importer) noteDropped(line int, fix, format string, args ...any) {
 	im.NoteDropped("", line, fix, format, args...)
 }
 
@@ -96,41 +96,41 @@ func Import(text []byte, o Options) (convert.Result, error) {
 		return convert.Result{}, im.Errors()
 	}
 	im.trackTree(root)
-	modernize(root)
+	upgradeLegacyCIB(root)
 	resolveRefs(root)
 	im.readElement(root)
 	im.reportUnknownLines(file.Lines, unknown)
 	im.inheritSettings()
-	im.findMembers()
-	im.findPings()
+	im.determineClusterNodes()
+	im.collectPingAgents()
 	if im.buildGraph(); im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
 
-	im.findAllowedNodes()
+	im.assignAllowedNodes()
 	im.markStopped()
 	im.classifyPrimitives()
 	im.markHeld()
-	im.collapseBoundClones()
+	im.uncloneSingleNodeClones()
 	im.convertPrimitives()
 
 	im.makeUnits()
-	im.mergeUnits()
-	im.linkClones()
-	im.linkUnits()
+	im.mergeColocatedUnits()
+	im.recordRequiredClones()
+	im.deriveUnitConstraints()
 	for _, u := range im.units {
 		im.orderMembers(u)
 	}
 	im.nameUnits()
-	im.narrowUnits()
+	im.restrictUnitsToCommonNodes()
 	im.dropInvalidLinks()
 	im.scoreUnits()
-	im.separateUnits()
+	im.applyOptionalAntiColocations()
 	im.choosePings()
 
-	im.verifyResources()
-	im.verifyReplicas()
-	im.verifyConstraints()
+	im.reportUnstartedResources()
+	im.reportReplicaDifferences()
+	im.reportConstraintVerdicts()
 	im.audit()
 	r := im.buildResult()
 	im.reportUnused(root)

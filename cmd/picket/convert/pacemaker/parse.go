@@ -42,7 +42,7 @@ func (im *importer) parse(file convert.Text) (root *elem, unknown []int) {
 		return nil, nil
 	}
 	if form != "crm" && !root.hasConstraintsSection() {
-		im.lost(0, "import the complete output of 'cibadmin -Q' or 'pcs config'",
+		im.noteLost(0, "import the complete output of 'cibadmin -Q' or 'pcs config'",
 			"the input has no constraints section ('pcs resource' and 'cibadmin -o resources' do not print one), so "+
 				"resources that ran together can now run on different nodes and start in any order")
 	}
@@ -81,7 +81,7 @@ func (im *importer) reportUnknownLines(lines []string, unknown []int) {
 		switch {
 		case showCommand.MatchString(lines[l-1]):
 		case im.looksLikeConfig(lines[l-1]):
-			im.lost(l, unknownLineRemedy,
+			im.noteLost(l, unknownLineRemedy,
 				"this line was not recognized, so a node, resource, setting or constraint may be missing")
 		default:
 			others = append(others, l)
@@ -89,10 +89,10 @@ func (im *importer) reportUnknownLines(lines []string, unknown []int) {
 	}
 	for i, l := range others {
 		if i == 3 && len(others) > 4 {
-			im.dropped(l, "", "this line and %d later lines were not recognized and were ignored", len(others)-4)
+			im.noteDropped(l, "", "this line and %d later lines were not recognized and were ignored", len(others)-4)
 			break
 		}
-		im.dropped(l, "", "this line was not recognized and was ignored")
+		im.noteDropped(l, "", "this line was not recognized and was ignored")
 	}
 }
 

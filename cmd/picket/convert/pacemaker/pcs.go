@@ -46,7 +46,7 @@ func (im *importer) parsePCS(lines []string) (root *elem, unknown []int) {
 	p, rows := &pcsParser{root: &elem{}}, parseOutline(lines)
 	p.parseSections(rows)
 	for _, line := range p.partlyParsedLines(rows) {
-		im.dropped(line, "check the line, or import the output of 'cibadmin -Q' instead",
+		im.noteDropped(line, "check the line, or import the output of 'cibadmin -Q' instead",
 			"the importer did not recognize every word of this line, and ignored the unrecognized words")
 	}
 	return p.root, p.unknown
@@ -127,9 +127,9 @@ func (p *pcsParser) parseResource(in *elem, r *row) {
 		label, rest := k.splitLabel()
 		switch label {
 		case "attributes":
-			k.markRules(e.addBlock(k.line, "instance_attributes", parseRowValues(k)))
+			k.addRulePlaceholders(e.addBlock(k.line, "instance_attributes", parseRowValues(k)))
 		case "meta attrs", "meta attributes":
-			k.markRules(e.addBlock(k.line, "meta_attributes", parseRowValues(k)))
+			k.addRulePlaceholders(e.addBlock(k.line, "meta_attributes", parseRowValues(k)))
 		case "utilization":
 			e.addBlock(k.line, "utilization", parseRowValues(k))
 		case "operations":
@@ -148,13 +148,13 @@ func (p *pcsParser) parseResource(in *elem, r *row) {
 	}
 }
 
-// markRules adds an empty rule element to block for each rule below the row.
-func (r *row) markRules(block *elem) {
+// addRulePlaceholders adds an empty rule element to block for each rule below the row.
+func (r *row) addRulePlaceholders(block *elem) {
 	for _, k := range r.children {
 		if label, _ := k.splitLabel(); label == "rule" || strings.HasPrefix(label, "rule ") {
 			block.addChild(k.line, "rule")
 		}
-		k.markRules(block)
+		k.addRulePlaceholders(block)
 	}
 }
 
@@ -256,7 +256,7 @@ func parseNamedValues(r *row) (out pairs) {
 }
 
 func (p *pcsParser) parseDefaults(name string, r *row) {
-	r.markRules(p.root.addChild(r.line, name).addBlock(r.line, "meta_attributes", parseNamedValues(r)))
+	r.addRulePlaceholders(p.root.addChild(r.line, name).addBlock(r.line, "meta_attributes", parseNamedValues(r)))
 }
 
 func (p *pcsParser) parseProperties(r *row) {

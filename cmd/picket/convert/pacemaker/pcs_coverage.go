@@ -50,7 +50,7 @@ func (p *pcsParser) partlyParsedLines(all *row) (lines []int) {
 	var check func(r *row, enclosing []int)
 	check = func(r *row, enclosing []int) {
 		if label, _ := r.splitLabel(); pcsCovered.MatchString(r.text) || slices.Contains(p.unknown, r.line) ||
-			strings.HasPrefix(label, "rule") && !below(r, "score") { // markRules keeps only the fact that a block has a rule
+			strings.HasPrefix(label, "rule") && !below(r, "score") { // addRulePlaceholders keeps only the fact that a block has a rule
 			return
 		}
 		skipped := func(w string) bool {

@@ -24,7 +24,7 @@ type pingAgent struct {
 	e      *elem
 }
 
-func (im *importer) findPings() {
+func (im *importer) collectPingAgents() {
 	for _, r := range im.primitives {
 		if !r.isPing() {
 			continue
@@ -49,8 +49,8 @@ func (im *importer) choosePings() {
 	for i := range im.pings {
 		p := &im.pings[i]
 		if !used {
-			p.e.discard()
-			im.dropped(p.line, "add 'connectivity: {ping: [...]}' to the cluster configuration if picket should use it",
+			p.e.markReported()
+			im.noteDropped(p.line, "add 'connectivity: {ping: [...]}' to the cluster configuration if picket should use it",
 				"%s was not imported, because no location rule uses its result", printable(p.id))
 			continue
 		}
@@ -59,14 +59,14 @@ func (im *importer) choosePings() {
 			switch {
 			case !ok:
 			case chosen[a]:
-				im.mapped(p.line, "", "the ping host %s is listed more than once; picket counts it once", a)
+				im.noteMapped(p.line, "", "the ping host %s is listed more than once; picket counts it once", a)
 			case !convert.IsValidPingTarget(a), im.isVIP(a):
-				im.unsafe(p.line, "ping a host outside the cluster, such as the clients' gateway",
+				im.noteUnsafe(p.line, "ping a host outside the cluster, such as the clients' gateway",
 					"the ping host %s was not imported, because it is a virtual IP of this cluster or cannot be the "+
 						"address of another host",
 					a)
 			case len(chosen) >= state.MaxPingTargets:
-				im.todo(p.line, "choose the hosts that matter most to clients",
+				im.noteTodo(p.line, "choose the hosts that matter most to clients",
 					"%s was not imported, because picket pings at most %d hosts", a, state.MaxPingTargets)
 			default:
 				chosen[a] = true
@@ -74,12 +74,12 @@ func (im *importer) choosePings() {
 			}
 		}
 		if len(p.addrs) > 0 {
-			im.mapped(p.line, "",
+			im.noteMapped(p.line, "",
 				"%s becomes 'connectivity': a group moves only if another node can reach more of the hosts",
 				printable(p.id))
 		} else {
-			p.e.discard()
-			im.dropped(p.line, "", "%s was not imported, because none of its hosts can be used", printable(p.id))
+			p.e.markReported()
+			im.noteDropped(p.line, "", "%s was not imported, because none of its hosts can be used", printable(p.id))
 		}
 	}
 }

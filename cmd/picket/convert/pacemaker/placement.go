@@ -6,9 +6,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// findAllowedNodes determines the nodes on which each primitive may run. Its scores for the node must add up to
+// assignAllowedNodes determines the nodes on which each primitive may run. Its scores for the node must add up to
 // at least 0, and every resource that it must be colocated with must be allowed there as well.
-func (im *importer) findAllowedNodes() {
+func (im *importer) assignAllowedNodes() {
 	type pairKey struct {
 		p *resource
 		n *node
@@ -35,10 +35,10 @@ func (im *importer) findAllowedNodes() {
 	for _, p := range im.primitives {
 		for _, n := range im.nodes {
 			s, named := sum[pairKey{p, n}]
-			if s >= 0 && (named || !im.isOptIn()) || s > -infinity && maybe[pairKey{p, n}] {
+			if s >= 0 && (named || !im.isOptInCluster()) || s > -infinity && maybe[pairKey{p, n}] {
 				p.nodes = append(p.nodes, n)
 			}
-			if s, named := anyRole[pairKey{p, n}]; s >= 0 && (named || !im.isOptIn()) {
+			if s, named := anyRole[pairKey{p, n}]; s >= 0 && (named || !im.isOptInCluster()) {
 				p.instanceNodes = append(p.instanceNodes, n)
 			}
 		}
@@ -78,11 +78,11 @@ func (u *unit) allowedNodes() []*node {
 	return out
 }
 
-// narrowUnits excludes from each unit the nodes on which the units colocated with it cannot run. Pacemaker used
+// restrictUnitsToCommonNodes excludes from each unit the nodes on which the units colocated with it cannot run. Pacemaker used
 // such a node only as a last resort, but picket places a group without considering its dependents. A unit keeps
 // all of its nodes if it would otherwise have none to fail over to.
-func (im *importer) narrowUnits() {
-	links := im.links(relWith)
+func (im *importer) restrictUnitsToCommonNodes() {
+	links := im.mandatoryNonCloneLinks(relWith)
 	influenced := func(u *unit) []*unit {
 		return slices.DeleteFunc(slices.Clone(u.with), func(o *unit) bool {
 			return slices.ContainsFunc(links, func(l link) bool {
@@ -105,13 +105,13 @@ func (im *importer) narrowUnits() {
 		barred := slices.DeleteFunc(slices.Clone(u.allowedNodes()), func(n *node) bool { return slices.Contains(nodes, n) })
 		who, where := convert.JoinAnd(unitNames(confined)), convert.JoinAnd(nodeNames(barred))
 		if len(nodes) < 2 {
-			im.todo(u.firstLine(), "remove those nodes from its 'nodes' if the group is not useful on its own",
+			im.noteTodo(u.firstLine(), "remove those nodes from its 'nodes' if the group is not useful on its own",
 				"group %s can run on %s, where %s cannot follow it, because it would otherwise have no node to fail over to",
 				u.name, where, who)
 			continue
 		}
 		only[u] = nodes
-		im.todo(u.firstLine(), "if the group is useful on its own, append those nodes to its 'nodes'",
+		im.noteTodo(u.firstLine(), "if the group is useful on its own, append those nodes to its 'nodes'",
 			"group %s is excluded from %s, where %s cannot follow it; Pacemaker placed it there only as a last resort",
 			u.name, where, who)
 	}
@@ -129,7 +129,7 @@ func (im *importer) scoreUnits() {
 		}
 		var counted []*unit
 		for _, u := range r.a.units() {
-			for _, o := range u.reachable(withEdges) {
+			for _, o := range u.reachable(colocationEdges) {
 				if o.state != u.state || slices.Contains(counted, o) {
 					continue
 				}
@@ -143,13 +143,13 @@ func (im *importer) scoreUnits() {
 	}
 }
 
-// separateUnits makes units with an optional anti-colocation start on different nodes, unless their location
+// applyOptionalAntiColocations makes units with an optional anti-colocation start on different nodes, unless their location
 // scores outweigh it.
-func (im *importer) separateUnits() {
+func (im *importer) applyOptionalAntiColocations() {
 	var optional []link
 	for _, r := range im.relations {
 		if r.kind == relApart && !r.mandatory && len(r.a.units()) > 0 && len(r.b.units()) > 0 {
-			if a, b := r.a.units()[0].anchors()[0], r.b.units()[0].anchors()[0]; a != b && a.state == b.state {
+			if a, b := r.a.units()[0].colocationRoots()[0], r.b.units()[0].colocationRoots()[0]; a != b && a.state == b.state {
 				optional = append(optional, link{a, b, r}, link{b, a, r})
 			}
 		}
@@ -168,7 +168,7 @@ func (im *importer) separateUnits() {
 }
 
 // initialNode returns the node on which a unit first starts.
-func (im *importer) initialNode(u *unit) *node { return im.preferredNodes(u.anchors()[0])[0] }
+func (im *importer) initialNode(u *unit) *node { return im.preferredNodes(u.colocationRoots()[0])[0] }
 
 // preferredNodes returns the nodes that may run a unit, most preferred first. If no node is allowed, it returns
 // all nodes: the group then has 'start: false', but the cluster configuration still requires a node list.
@@ -192,7 +192,7 @@ func (im *importer) failsBack(u *unit) bool {
 	for _, p := range u.members {
 		meta := slices.Concat(im.effectiveMeta(p), im.cib.properties.renamed("default-resource-stickiness", "resource-stickiness"))
 		if s := meta.takeIf(isScore, "resource-stickiness"); isScore(s) {
-			im.approximate(meta.effective("resource-stickiness"),
+			im.reportApproximated(meta.effective("resource-stickiness"),
 				"picket has no stickiness; a group gets 'failback: true' if its location scores outweigh its stickiness")
 			stickiness = addScores(stickiness, parseScore(s))
 		}

@@ -59,7 +59,7 @@ func (im *importer) buildResult() convert.Result {
 	}
 	for _, p := range im.pings {
 		if p.dampen.takeIf(isDuration, "dampen"); p.damping > 0 && p.damping != r.Damping {
-			im.approximate(p.dampen, "'connectivity' has one damping time for all hosts, which is "+convert.FormatDuration(r.Damping))
+			im.reportApproximated(p.dampen, "'connectivity' has one damping time for all hosts, which is "+convert.FormatDuration(r.Damping))
 		}
 	}
 	for _, n := range im.nodes {
@@ -105,7 +105,7 @@ func (im *importer) convertUnit(u *unit, hasPings bool) convert.Group {
 	if im.isParallel(u) {
 		set("parallel", "true")
 	}
-	if s := im.restartsValue(u); s != "" {
+	if s := im.restartsKeyValue(u); s != "" {
 		set("restarts", s)
 	}
 	if s := im.onStopFailValue(u); s != "" {

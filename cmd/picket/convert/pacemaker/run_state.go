@@ -125,7 +125,7 @@ func (im *importer) propagateState(s runState) {
 	blocker := func(r *resource) *resource {
 		for _, p := range r.primitives() {
 			if s == stateStopped && p.state == stateStopped ||
-				s == stateHeld && (p.disposition == dispOmitted || p.state == stateHeld && p.isGroupMember()) {
+				s == stateHeld && (p.disposition == dispOmitted || p.state == stateHeld && p.becomesGroupResource()) {
 				return p
 			}
 		}

@@ -32,8 +32,8 @@ type unit struct {
 // other resources.
 func (u *unit) isCloned() bool { return u.members[0].disposition == dispClone }
 
-// isGroupMember reports whether the primitive becomes a resource of a group.
-func (r *resource) isGroupMember() bool {
+// becomesGroupResource reports whether the primitive becomes a resource of a group.
+func (r *resource) becomesGroupResource() bool {
 	return r.disposition == dispSingle || r.disposition == dispClone
 }
 
@@ -53,7 +53,7 @@ func (r *resource) units() (out []*unit) {
 func (im *importer) convertPrimitives() {
 	var all []*resource
 	for _, p := range im.primitives {
-		if p.isGroupMember() {
+		if p.becomesGroupResource() {
 			p.converted = im.convertResource(p)
 			im.convertOperations(p, &p.converted)
 			all = append(all, p)
@@ -65,7 +65,7 @@ func (im *importer) convertPrimitives() {
 			continue
 		}
 		for _, o := range all[:i] {
-			if !o.isGroupMember() || o.root() == p.root() && o.state == stateStopped {
+			if !o.becomesGroupResource() || o.root() == p.root() && o.state == stateStopped {
 				continue
 			}
 			if what := state.ConflictingClaim(&p.converted.Conf, &o.converted.Conf); what != "" {
@@ -82,7 +82,7 @@ func (im *importer) makeUnits() {
 	for _, r := range im.sortedResources() {
 		var u *unit
 		for _, p := range r.primitives() {
-			if !p.isGroupMember() {
+			if !p.becomesGroupResource() {
 				continue
 			}
 			var group *resource
@@ -179,17 +179,17 @@ func (im *importer) nameUnits() {
 		u.name = convert.ReserveUniqueName(u.baseName(), used)
 		switch parts := coveringIDs(u.members); {
 		case len(parts) > 1:
-			im.mapped(u.firstLine(), "", "%s are merged into group %s, because they always ran on the same node",
+			im.noteMapped(u.firstLine(), "", "%s are merged into group %s, because they always ran on the same node",
 				convert.JoinAnd(parts), u.name)
 		case parts[0] != u.name:
-			im.mapped(u.firstLine(), "", "%s becomes group %s", parts[0], u.name)
+			im.noteMapped(u.firstLine(), "", "%s becomes group %s", parts[0], u.name)
 		}
 		if u.orderGuessed && !im.isParallel(u) {
 			var order []string
 			for _, p := range u.members {
 				order = append(order, printable(p.id))
 			}
-			im.todo(u.firstLine(), "check that no resource depends on a later one",
+			im.noteTodo(u.firstLine(), "check that no resource depends on a later one",
 				"the constraints do not fully determine the start order of group %s, so the importer chose this order: %s",
 				u.name, strings.Join(order, ", "))
 		}

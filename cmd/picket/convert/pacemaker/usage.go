@@ -36,8 +36,8 @@ func (u *usage) String() string {
 	return printable(u.name) + "=" + printable(u.value)
 }
 
-// track returns a setting of an element that is reported unless something uses it.
-func (im *importer) track(in *elem, name, value string, line int) nameValue {
+// newTrackedSetting returns a setting of an element that is reported unless something uses it.
+func (im *importer) newTrackedSetting(in *elem, name, value string, line int) nameValue {
 	u := &usage{name: name, value: value, line: line, owner: in}
 	im.usages = append(im.usages, u)
 	return nameValue{name: name, value: value, line: line, usage: u}
@@ -53,7 +53,7 @@ var (
 // trackTree starts tracking all attributes of an element and of its descendants.
 func (im *importer) trackTree(e *elem) {
 	for i, a := range e.attrs {
-		e.attrs[i] = im.track(e, a.name, a.value, a.line)
+		e.attrs[i] = im.newTrackedSetting(e, a.name, a.value, a.line)
 		e.attrs[i].usage.used = slices.Contains(labelAttrs, a.name) || slices.Contains(wrappers, e.name) ||
 			e.name == "cib" && slices.Contains(cibStampAttrs, strings.ReplaceAll(a.name, "_", "-"))
 	}
@@ -143,8 +143,8 @@ func (e *elem) takeChildren(names ...string) (out []*elem) {
 	return out
 }
 
-// discard records that a finding covers the element as a whole, so that its contents need none.
-func (e *elem) discard() { e.discarded = true }
+// markReported records that a finding covers the element as a whole, so that its contents need none.
+func (e *elem) markReported() { e.discarded = true }
 
 func (e *elem) isDiscarded() bool { return e != nil && (e.discarded || e.parent.isDiscarded()) }
 
@@ -156,11 +156,13 @@ type note struct {
 	what, why string
 }
 
-// approximate reports settings that were translated inexactly.
-func (im *importer) approximate(list pairs, why string) { im.noteSettings(convert.Mapped, list, why) }
+// reportApproximated reports settings that were translated inexactly.
+func (im *importer) reportApproximated(list pairs, why string) {
+	im.noteSettings(convert.Mapped, list, why)
+}
 
-// drop reports the settings in list that are still unused.
-func (im *importer) drop(list pairs, why string) {
+// reportUnusedAsDropped reports the settings in list that are still unused.
+func (im *importer) reportUnusedAsDropped(list pairs, why string) {
 	im.noteSettings(convert.Dropped, list.unused(), why)
 }
 

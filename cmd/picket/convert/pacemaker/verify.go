@@ -31,17 +31,17 @@ func (v verdict) severity() int { return -slices.Index(convert.Grades, v.grade) 
 // reportVerdict records one finding that applies v to all of the given names.
 func (im *importer) reportVerdict(line int, names []string, v verdict) {
 	report := map[convert.Grade]func(int, string, string, ...any){
-		convert.Lost: im.lost, convert.Todo: im.todo, convert.Mapped: im.mapped, convert.Dropped: im.dropped,
+		convert.Lost: im.noteLost, convert.Todo: im.noteTodo, convert.Mapped: im.noteMapped, convert.Dropped: im.noteDropped,
 	}
 	report[v.grade](line, v.fix, "%s: %s", convert.JoinAnd(names), v.text)
 }
 
-// verifyResources reports every primitive that the generated configuration does not start.
-func (im *importer) verifyResources() {
+// reportUnstartedResources reports every primitive that the generated configuration does not start.
+func (im *importer) reportUnstartedResources() {
 	for _, r := range im.byID {
 		imported := func(p *resource) bool { return p.disposition != dispOmitted && p.disposition != dispUnneeded }
 		if r.kind != "template" && !slices.ContainsFunc(r.primitives(), imported) {
-			r.e.discard()
+			r.e.markReported()
 		}
 	}
 	var order []verdict
@@ -62,17 +62,17 @@ func (im *importer) verifyResources() {
 	for _, r := range im.cib.resources {
 		switch {
 		case r.kind == "bundle":
-			im.lost(r.line,
+			im.noteLost(r.line,
 				"create a systemd unit for it (with Podman, a .container file in /etc/containers/systemd), and add "+
 					"'systemd: NAME.service' to a group",
 				"%s was not imported and will not run, because it is a container bundle (%s)", printable(r.id), printable(r.container))
 		case r.kind == "template":
 			if !slices.ContainsFunc(im.primitives, func(p *resource) bool { return p.template == r.id }) {
-				im.dropped(r.line, "", "no resource uses the template %s", printable(r.id))
-				r.e.discard()
+				im.noteDropped(r.line, "", "no resource uses the template %s", printable(r.id))
+				r.e.markReported()
 			}
 		case len(r.primitives()) == 0:
-			im.dropped(r.line, "", "%s contains no resources", printable(r.id))
+			im.noteDropped(r.line, "", "%s contains no resources", printable(r.id))
 		}
 	}
 }
@@ -102,17 +102,17 @@ func (im *importer) resourceVerdict(p *resource) (v verdict, report bool) {
 	return verdict{convert.Lost, "not imported, and will not run: " + p.exclusion, ""}, true
 }
 
-// verifyConstraints reports each constraint once, with the most serious verdict among its relations.
+// reportConstraintVerdicts reports each constraint once, with the most serious verdict among its relations.
 // Constraints with identical verdicts share a finding. It also reports lost relations between the members of
 // Pacemaker groups.
-func (im *importer) verifyConstraints() {
+func (im *importer) reportConstraintVerdicts() {
 	var order []verdict
 	byVerdict := map[verdict][]*constraint{}
 	for _, c := range im.cib.constraints {
 		v := im.constraintVerdict(c)
 		inGroup := func(r *relation) bool { return len(r.a.units()) > 0 }
 		if len(c.missing) > 0 || len(c.relations) > 0 && !slices.ContainsFunc(c.relations, inGroup) {
-			c.e.discard()
+			c.e.markReported()
 		}
 		if byVerdict[v] == nil {
 			order = append(order, v)
@@ -263,7 +263,7 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 	switch r.kind {
 	case relWith:
 		switch {
-		case y.inPromotableClone() && !y.isDRBD() && u.isColocatedWith(o) && !im.followsPrimary(r):
+		case y.inPromotableClone() && !y.isDRBD() && u.isColocatedWith(o) && !im.isColocatedWithPromoted(r):
 			return verdict{
 				convert.Todo, a + " could run with any instance of " + b + ", but now runs with the promoted instance",
 				"if any instance is acceptable, put it in a separate group with a 'follow:' resource (docs/how-to/replicated-agents.md)",
@@ -272,7 +272,7 @@ func (im *importer) pairVerdict(r *relation, x, y *resource) (v verdict, counts 
 			return keptVerdict("enforced within group %s, whose start order the importer chose", u.name), true
 		case u == o:
 			return keptVerdict("enforced within group %s", u.name), true
-		case u.reaches(o, withEdges):
+		case u.reaches(o, colocationEdges):
 			return keptVerdict("group %s runs on the same node as %s ('with')", u.name, o.name), true
 		case u.isColocatedWith(o):
 			return keptVerdict("groups %s and %s run on the same node ('with'), but %s does not wait for %s",

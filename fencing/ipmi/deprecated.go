@@ -19,10 +19,10 @@ const End = LastEntryID
 // Deprecated: Use [Device.IsReachable] instead.
 func (d *Device) Answers(ctx context.Context) bool { return d.IsReachable(ctx) }
 
-// Free is the former name of [EventLog.FreeEntries].
+// Free is the former name of [EventLog.FreeEntryCount].
 //
-// Deprecated: Use [EventLog.FreeEntries] instead.
-func (l *EventLog) Free(ctx context.Context) (int, error) { return l.FreeEntries(ctx) }
+// Deprecated: Use [EventLog.FreeEntryCount] instead.
+func (l *EventLog) Free(ctx context.Context) (int, error) { return l.FreeEntryCount(ctx) }
 
 // Local is the former name of [EventLog.IsInBand].
 //

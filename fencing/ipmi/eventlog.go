@@ -69,8 +69,8 @@ func (d *Device) EventLog(isOwnBMC bool) *EventLog { return &EventLog{d: d, isOw
 // String returns the name of the BMC.
 func (l *EventLog) String() string { return l.d.Device.Describe() }
 
-// FreeEntries returns the number of entries that still fit in the log.
-func (l *EventLog) FreeEntries(ctx context.Context) (int, error) {
+// FreeEntryCount returns the number of entries that still fit in the log.
+func (l *EventLog) FreeEntryCount(ctx context.Context) (int, error) {
 	b, err := l.runCommand(ctx, types.CommandGetSELInfo, nil, 5)
 	if err != nil {
 		return 0, err

@@ -33,7 +33,7 @@ func FuzzEventLog(f *testing.F) {
 		if err == nil && (r != Record(answer[2:]) || id != FirstEntryID && r.ID() != id) {
 			t.Errorf("entry %#x: %x", id, r)
 		}
-		if n, err := l.FreeEntries(t.Context()); (call.FaultOf(err) == call.FaultProtocol) != (len(answer) < 5) || n > 0xffff/len(r) {
+		if n, err := l.FreeEntryCount(t.Context()); (call.FaultOf(err) == call.FaultProtocol) != (len(answer) < 5) || n > 0xffff/len(r) {
 			t.Errorf("FreeEntries = %d, %v; want a count in range, and FaultProtocol only for a short response", n, err)
 		}
 	})

@@ -193,7 +193,7 @@ func (p *Parsed) setOption(letter byte, value string) (err error) {
 	case 'U':
 		o.User, err = value, checkUser(value)
 	case 'f':
-		o.PasswordFile, err = value, checkFile(value)
+		o.PasswordFile, err = value, checkPasswordPath(value)
 	case 'E':
 		o.PasswordEnv = true
 	case 'P':
@@ -202,7 +202,7 @@ func (p *Parsed) setOption(letter byte, value string) (err error) {
 			"it was moved to a file with mode 0600 and is not shown again; use -f FILE")
 	case 'L':
 		name, hasPlus := strings.CutSuffix(value, "+")
-		if o.Privilege, err = checkPrivilege(name); hasPlus {
+		if o.Privilege, err = parsePrivilege(name); hasPlus {
 			p.Warnings = append(p.Warnings, "-L: the '+' is ignored: the BMC looks up the user by name only")
 		}
 	case 'C':
@@ -314,7 +314,7 @@ func checkUser(v string) error {
 	return nil
 }
 
-func checkFile(v string) error {
+func checkPasswordPath(v string) error {
 	switch {
 	case v == "" || len(v) > 4095 || strings.ContainsRune(v, 0) || !utf8.ValidString(v):
 		return errors.New("-f requires the path of the password file")
@@ -324,8 +324,8 @@ func checkFile(v string) error {
 	return nil
 }
 
-// checkPrivilege validates a privilege level, ignoring case, and returns its canonical name.
-func checkPrivilege(v string) (string, error) {
+// parsePrivilege validates a privilege level, ignoring case, and returns its canonical name.
+func parsePrivilege(v string) (string, error) {
 	switch u := strings.ToUpper(v); u {
 	case Operator, Administrator:
 		return u, nil

@@ -152,14 +152,14 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err err
 	if op == fencing.OpOn {
 		c = chassis.ChassisControlPowerUp
 	}
-	before := s.w.disarm()
-	if !s.w.arm(c) {
+	before := s.w.revokePowerPermission()
+	if !s.w.allowOnePowerCommand(c) {
 		return false, s.d.errorf(call.FaultTimeout, nil, "was sent no command because the operation had ended")
 	}
 	s.c.WithRetry(0)
 	_, err = s.c.ChassisControl(ctx, c)
 	s.c.WithRetry(s.d.opts.Retries)
-	sent = s.w.disarm() > before
+	sent = s.w.revokePowerPermission() > before
 	if err != nil {
 		err = s.d.translateError(ctx, s.w, "the power command", err)
 	}

@@ -136,8 +136,8 @@ func (w *guardedConn) shutdown() {
 // Close calls shutdown. It exists for go-ipmi.
 func (w *guardedConn) Close() error { w.shutdown(); return nil }
 
-// arm allows exactly one Chassis Control packet with the control c. It returns false after Forbid or shutdown.
-func (w *guardedConn) arm(c chassis.ChassisControl) bool {
+// allowOnePowerCommand allows exactly one Chassis Control packet with the control c. It returns false after Forbid or shutdown.
+func (w *guardedConn) allowOnePowerCommand(c chassis.ChassisControl) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed || w.forbidden {
@@ -156,8 +156,8 @@ func (w *guardedConn) Forbid() int {
 	return w.commandsSent
 }
 
-// disarm revokes an unused permission from arm and returns the number of power commands that have been written.
-func (w *guardedConn) disarm() int {
+// revokePowerPermission revokes an unused permission from arm and returns the number of power commands that have been written.
+func (w *guardedConn) revokePowerPermission() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.armed = false
@@ -212,7 +212,7 @@ func (w *guardedConn) Write(p []byte) (n int, err error) {
 	case types.PayloadTypeRAKPMessage3:
 		w.phase = phaseRAKP4
 	case types.PayloadTypeIPMI:
-		power, err := w.checkCommand(p)
+		power, err := w.authorizeOutgoingPacket(p)
 		if err != nil {
 			return 0, err
 		}
@@ -230,9 +230,9 @@ func (w *guardedConn) Write(p []byte) (n int, err error) {
 	return w.Conn.Write(p)
 }
 
-// checkCommand decrypts an outgoing session packet and reports whether it is a power command. It returns an
+// authorizeOutgoingPacket decrypts an outgoing session packet and reports whether it is a power command. It returns an
 // error for a power command that arm has not allowed. An allowed command uses up the permission.
-func (w *guardedConn) checkCommand(p []byte) (power bool, err error) {
+func (w *guardedConn) authorizeOutgoingPacket(p []byte) (power bool, err error) {
 	if p[offsetPayloadType]&flagsSession != flagsSession {
 		return false, errSuppressed // never send a session packet in clear text
 	}
@@ -266,14 +266,14 @@ func (w *guardedConn) Read(b []byte) (int, error) {
 			w.mu.Unlock()
 			return 0, err
 		}
-		if w.accept(b[:n]) {
+		if w.acceptDatagram(b[:n]) {
 			return n, nil
 		}
 	}
 }
 
-// accept reports whether the datagram p may be passed to the client.
-func (w *guardedConn) accept(p []byte) bool {
+// acceptDatagram reports whether the datagram p may be passed to the client.
+func (w *guardedConn) acceptDatagram(p []byte) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(p) < offsetLength || p[0] != 6 || p[3]&0x1f != byte(types.MessageClassIPMI) {
@@ -295,13 +295,13 @@ func (w *guardedConn) accept(p []byte) bool {
 		}
 		switch w.phase {
 		case phaseOpen:
-			ok = p[offsetPayloadType] == byte(types.PayloadTypeRmcpOpenSessionResponse) && w.acceptOpen(data)
+			ok = p[offsetPayloadType] == byte(types.PayloadTypeRmcpOpenSessionResponse) && w.acceptOpenSessionResponse(data)
 		case phaseRAKP2:
 			ok = p[offsetPayloadType] == byte(types.PayloadTypeRAKPMessage2) && w.acceptRAKP2(data)
 		case phaseRAKP4:
 			ok = p[offsetPayloadType] == byte(types.PayloadTypeRAKPMessage4)
 		case phaseSession:
-			return w.markHeardIf(w.acceptSession(p, data))
+			return w.markHeardIf(w.acceptSessionPacket(p, data))
 		}
 		if ok {
 			w.observed.status = types.RmcpStatusCode(data[1])
@@ -317,9 +317,9 @@ func (w *guardedConn) markHeardIf(ok bool) bool {
 	return ok
 }
 
-// acceptOpen rejects an Open Session response that selects algorithms other than the requested ones (IPMI 2.0
+// acceptOpenSessionResponse rejects an Open Session response that selects algorithms other than the requested ones (IPMI 2.0
 // table 13-10). The client would use whatever the response selects, including "none".
-func (w *guardedConn) acceptOpen(data []byte) bool {
+func (w *guardedConn) acceptOpenSessionResponse(data []byte) bool {
 	if data[1] != 0 {
 		return true // a refusal, which the client reports
 	}
@@ -349,9 +349,9 @@ func (w *guardedConn) acceptRAKP2(data []byte) bool {
 	return true
 }
 
-// acceptSession reports whether a session packet has a valid authentication code (IPMI 2.0 section 13.28.4) and
+// acceptSessionPacket reports whether a session packet has a valid authentication code (IPMI 2.0 section 13.28.4) and
 // its payload decrypts to an IPMB response.
-func (w *guardedConn) acceptSession(p, data []byte) bool {
+func (w *guardedConn) acceptSessionPacket(p, data []byte) bool {
 	if p[offsetPayloadType] != flagsSession|byte(types.PayloadTypeIPMI) || len(data) < 32 {
 		return false
 	}

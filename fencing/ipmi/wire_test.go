@@ -281,16 +281,16 @@ func TestPowerNeedsPermission(t *testing.T) {
 	}
 	write(status, true)
 	write(down, false)
-	w.arm(chassis.ChassisControlPowerDown)
+	w.allowOnePowerCommand(chassis.ChassisControlPowerDown)
 	write(reset, false)
 	write(down, true)
 	write(down, false) // a retransmission
-	w.arm(chassis.ChassisControlPowerDown)
-	if w.disarm() != 1 {
+	w.allowOnePowerCommand(chassis.ChassisControlPowerDown)
+	if w.revokePowerPermission() != 1 {
 		t.Error("disarm did not report exactly one written command")
 	}
 	write(down, false)
-	if w.Forbid() != 1 || w.arm(chassis.ChassisControlPowerDown) {
+	if w.Forbid() != 1 || w.allowOnePowerCommand(chassis.ChassisControlPowerDown) {
 		t.Error("Forbid did not report exactly one command, or arm succeeded after Forbid")
 	}
 	write(down, false)
@@ -317,7 +317,7 @@ func FuzzAccept(f *testing.F) {
 		w, _ := newSessionConn(t)
 		w.phase = phase(ph % 6)
 		w.rakp1 = p
-		ok := w.accept(p)
+		ok := w.acceptDatagram(p)
 		if ok && w.phase == phaseSession {
 			t.Fatalf("accepted %x", p)
 		}

@@ -175,7 +175,7 @@ func (s *store) Check(ctx context.Context) error {
 	if _, err := s.readVote(ctx, s.key(0)); err != nil {
 		return err
 	}
-	free, err := s.log.FreeEntries(ctx)
+	free, err := s.log.FreeEntryCount(ctx)
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (s *store) Check(ctx context.Context) error {
 	switch {
 	case free == 0 && !s.overwrites:
 		if err = s.writeProbe(ctx); err == nil {
-			free, err = s.log.FreeEntries(ctx) // The log may have been cleared meanwhile.
+			free, err = s.log.FreeEntryCount(ctx) // The log may have been cleared meanwhile.
 			s.overwrites = err == nil && free < minFreeEntries
 		}
 		return err

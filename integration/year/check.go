@@ -49,20 +49,20 @@ var checkers = []struct {
 	check       func(*weekFacts, reportFunc)
 }{
 	{ruleSplitBrain, true, (*weekFacts).checkSplitBrain},
-	{ruleEarlyKill, false, (*weekFacts).checkKills},
-	{ruleNeedlessOutage, false, (*weekFacts).checkOutages},
-	{ruleNeedlessPowerLoss, false, (*weekFacts).checkPowerLoss},
+	{ruleEarlyKill, false, (*weekFacts).checkGraceBeforeKill},
+	{ruleNeedlessOutage, false, (*weekFacts).checkOutagesHaveCause},
+	{ruleNeedlessPowerLoss, false, (*weekFacts).checkFencingHasCause},
 	{ruleNotServed, false, (*weekFacts).checkAvailability},
 	{ruleServiceStatus, false, (*weekFacts).checkServiceStatus},
 	{ruleNodeStatus, false, (*weekFacts).checkNodeStatus},
 	{ruleConsistency, false, (*weekFacts).checkStatusConsistency},
-	{ruleDowntime, false, (*weekFacts).checkDowntime},
-	{ruleAdvice, false, (*weekFacts).checkAdvice},
-	{ruleNotRecovered, true, (*weekFacts).checkRecovery},
+	{ruleDowntime, false, (*weekFacts).checkReportedDowntime},
+	{ruleAdvice, false, (*weekFacts).checkRemediesAccepted},
+	{ruleNotRecovered, true, (*weekFacts).checkHealthyAtEnd},
 	{ruleRowLost, true, (*weekFacts).checkAcknowledgedRows},
 	{ruleTwoPrimaries, true, (*weekFacts).checkSinglePrimary},
 	{ruleDatabaseNotServed, true, (*weekFacts).checkDatabaseAvailability},
-	{ruleReplicas, true, (*weekFacts).checkReplicas},
+	{ruleReplicas, true, (*weekFacts).checkFinalReplicas},
 }
 
 // findViolations returns the first violation of each rule, in chronological order.
@@ -112,15 +112,15 @@ func (f *weekFacts) checkSplitBrain(report reportFunc) {
 	}
 }
 
-// checkKills checks that a service is asked to exit and gets at least half of its group's stop timeout before
+// checkGraceBeforeKill checks that a service is asked to exit and gets at least half of its group's stop timeout before
 // it is killed, unless its node may have lost its lease.
-func (f *weekFacts) checkKills(report reportFunc) {
+func (f *weekFacts) checkGraceBeforeKill(report reportFunc) {
 	for _, inst := range f.instances {
 		s := span{inst.end - gracePeriod, inst.end + recordingDelay}
 		injectedKill := func(flt fault) bool {
 			return flt.kind == "crash" && flt.group == inst.group && s.overlaps(flt.from, flt.to)
 		}
-		if inst.exitType != entryKilled || slices.ContainsFunc(f.faults, injectedKill) || f.wasPoweredOff(inst.node, span{inst.end - recordingDelay, inst.end + recordingDelay}) || f.mayHaveLostLease(inst.node, s) {
+		if inst.exitType != entryKilled || slices.ContainsFunc(f.faults, injectedKill) || f.wasEverOffOrBooting(inst.node, span{inst.end - recordingDelay, inst.end + recordingDelay}) || f.mayHaveLostLease(inst.node, s) {
 			continue
 		}
 		frozen := slices.ContainsFunc(f.faults, func(flt fault) bool { return flt.kind == "freeze" && flt.group == inst.group && flt.from < inst.end })
@@ -146,9 +146,9 @@ func (f *weekFacts) checkKills(report reportFunc) {
 // packets.
 const maxResponseGap = 3 * time.Second
 
-// checkOutages checks that a group is interrupted only after a fault of the group itself, of its dependency or
+// checkOutagesHaveCause checks that a group is interrupted only after a fault of the group itself, of its dependency or
 // of its node.
-func (f *weekFacts) checkOutages(report reportFunc) {
+func (f *weekFacts) checkOutagesHaveCause(report reportFunc) {
 	checkLoss := func(at time.Duration, group, node, how string) {
 		// The client can lose only a service that it was using.
 		if at > 0 && len(f.responsesIn(group, span{at - maxResponseGap, at})) > 0 && f.lastServingNode(group, at) == node && !f.isOutageExcused(group, node, at) {
@@ -172,9 +172,9 @@ func (f *weekFacts) checkOutages(report reportFunc) {
 	}
 }
 
-// checkPowerLoss checks that a machine is fenced or resets itself only if it was unreachable, lacked quorum or
+// checkFencingHasCause checks that a machine is fenced or resets itself only if it was unreachable, lacked quorum or
 // could not stop a service.
-func (f *weekFacts) checkPowerLoss(report reportFunc) {
+func (f *weekFacts) checkFencingHasCause(report reportFunc) {
 	for _, o := range f.powerOutages {
 		// Fencing that was blocked for lack of a device or of quorum resumes later, so extend the window back
 		// over such periods.
@@ -197,7 +197,7 @@ func (f *weekFacts) checkPowerLoss(report reportFunc) {
 // checkAvailability checks that a group that the nodes with quorum could run is served within recoveryBound.
 func (f *weekFacts) checkAvailability(report reportFunc) {
 	for group, s := range f.serviceWaits {
-		if s.to-s.from > recoveryBound+f.extraDelay(s) {
+		if s.to-s.from > recoveryBound+f.slowScriptAllowance(s) {
 			report(s.to, "%s has not been served for %s in which a majority could", group, s.to-s.from)
 		}
 	}
@@ -236,16 +236,16 @@ func (f *weekFacts) groupWaits(group string, extra impact, yield func(span) bool
 // earlier release ran.
 func (f *weekFacts) longestWait() (longest time.Duration) {
 	for _, s := range f.serviceWaits {
-		if f.extraDelay(s) == 0 && !f.ranOldRelease {
+		if f.slowScriptAllowance(s) == 0 && !f.ranOldRelease {
 			longest = max(longest, s.to-s.from)
 		}
 	}
 	return longest
 }
 
-// checkRecovery checks that the cluster is healthy after the last fault, either automatically or through the
+// checkHealthyAtEnd checks that the cluster is healthy after the last fault, either automatically or through the
 // remedies that status recommended.
-func (f *weekFacts) checkRecovery(report reportFunc) {
+func (f *weekFacts) checkHealthyAtEnd(report reportFunc) {
 	if f.finalProblem != "" {
 		report(f.end, "%s", f.finalProblem)
 	}

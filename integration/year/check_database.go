@@ -67,8 +67,8 @@ func (d *databaseFacts) primary() *replicaContent {
 	return nil
 }
 
-// splitAcks separates the acknowledged rows that the primary is known to lack from all others.
-func (d *databaseFacts) splitAcks() (missing, others []logEntry) {
+// partitionAcksByLoss separates the acknowledged rows that the primary is known to lack from all others.
+func (d *databaseFacts) partitionAcksByLoss() (missing, others []logEntry) {
 	primary := d.primary()
 	for _, a := range d.acks {
 		if primary != nil && a.T < d.readAt && !primary.rows[a.Row] {
@@ -85,7 +85,7 @@ func (f *weekFacts) checkAcknowledgedRows(report reportFunc) {
 	if f.db == nil {
 		return
 	}
-	missing, _ := f.db.splitAcks()
+	missing, _ := f.db.partitionAcksByLoss()
 	if missing = slices.DeleteFunc(missing, f.isLossAccepted); len(missing) > 0 {
 		first := missing[0]
 		report(max(f.sinceStart(first.T), 0), "%s lacks %d acknowledged rows; the first is %d, which %s acknowledged at %s",
@@ -173,7 +173,7 @@ func (f *weekFacts) databaseWaits(yield func(span) bool) {
 // replica.
 func (f *weekFacts) checkDatabaseAvailability(report reportFunc) {
 	for s := range f.databaseWaits {
-		if s.to-s.from > databaseRecoveryBound+f.extraDelay(s) {
+		if s.to-s.from > databaseRecoveryBound+f.slowScriptAllowance(s) {
 			report(s.to, "%s acknowledged no write for %s, although a node with quorum had an in-sync replica", pgGroupName, s.to-s.from)
 		}
 	}
@@ -182,16 +182,16 @@ func (f *weekFacts) checkDatabaseAvailability(report reportFunc) {
 // longestDatabaseWait is like longestWait for the PostgreSQL group.
 func (f *weekFacts) longestDatabaseWait() (longest time.Duration) {
 	for s := range f.databaseWaits {
-		if f.extraDelay(s) == 0 {
+		if f.slowScriptAllowance(s) == 0 {
 			longest = max(longest, s.to-s.from)
 		}
 	}
 	return longest
 }
 
-// checkReplicas checks that at the end of the week every member is in the in-sync set, one is the primary, and the others
+// checkFinalReplicas checks that at the end of the week every member is in the in-sync set, one is the primary, and the others
 // are standbys that have all of its rows.
-func (f *weekFacts) checkReplicas(report reportFunc) {
+func (f *weekFacts) checkFinalReplicas(report reportFunc) {
 	if f.db == nil {
 		return
 	}

@@ -46,7 +46,7 @@ func (f *weekFacts) checkServiceStatus(report reportFunc) {
 			case sample.State == "ok" && f.wasClearlyDown(g.name, recent):
 				report(s.to, "%s had not answered for %s, and %s said: %s", g.name, okLag, sample.node, sample.summary())
 			case sample.isCurrent() && f.wasClearlyUp(g.name, s):
-				f.checkOwner(report, sample, g.name)
+				f.checkReportedOwner(report, sample, g.name)
 			}
 		}
 		if problem := f.obviousProblem(s); problem != "" && sample.State == "ok" {
@@ -55,8 +55,8 @@ func (f *weekFacts) checkServiceStatus(report reportFunc) {
 	}
 }
 
-// checkOwner checks that status and why name the node that has been serving a group.
-func (f *weekFacts) checkOwner(report reportFunc, sample statusSample, group string) {
+// checkReportedOwner checks that status and why name the node that has been serving a group.
+func (f *weekFacts) checkReportedOwner(report reportFunc, sample statusSample, group string) {
 	at := f.sinceStart(sample.to)
 	serving := f.lastServingNode(group, at)
 	if owner := sample.group(group).Owner; owner != serving {
@@ -136,8 +136,8 @@ func (f *weekFacts) outages(group string) (list []span) {
 	return list
 }
 
-// checkDowntime checks that an outage is not reported as shorter than the client measured it.
-func (f *weekFacts) checkDowntime(report reportFunc) {
+// checkReportedDowntime checks that an outage is not reported as shorter than the client measured it.
+func (f *weekFacts) checkReportedDowntime(report reportFunc) {
 	for _, g := range scriptGroups {
 		for _, s := range f.outages(g.name) {
 			whole := span{s.from - statusLag, s.to + statusLag}
@@ -172,9 +172,9 @@ func (f *weekFacts) checkIncident(report reportFunc, sample statusSample, group 
 
 var confirmAdvice = regexp.MustCompile(`picket fence confirm (node\d)`)
 
-// checkAdvice checks that picket accepts the commands that it recommends. The administrator never runs fence confirm, which
+// checkRemediesAccepted checks that picket accepts the commands that it recommends. The administrator never runs fence confirm, which
 // is refused for a node that is sending heartbeats.
-func (f *weekFacts) checkAdvice(report reportFunc) {
+func (f *weekFacts) checkRemediesAccepted(report reportFunc) {
 	for _, r := range f.refusals {
 		report(r.at, "%s", r.text)
 	}

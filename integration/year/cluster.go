@@ -158,7 +158,7 @@ func (lc *labCluster) placeGroups(ctx context.Context, placement map[string]stri
 	}
 	return cluster.PollUntil(ctx, time.Minute, func() (string, error) {
 		for group, node := range placement {
-			if lc.observer.owner(group) != node {
+			if lc.observer.lastServingNode(group) != node {
 				return group + " is not on " + node, nil
 			}
 		}

@@ -90,7 +90,7 @@ func (lc *labCluster) addDatabase(ctx context.Context) error {
 		return err
 	}
 	lc.db = &databaseState{}
-	lc.watchDatabase(ctx)
+	lc.startWritersAndSyncSampler(ctx)
 	err := lc.applyConfig(ctx, 0, "")
 	if err == nil {
 		err = cluster.PollUntil(ctx, setupTimeout, func() (string, error) {
@@ -106,8 +106,8 @@ func (lc *labCluster) addDatabase(ctx context.Context) error {
 	return nil
 }
 
-// watchDatabase starts the writers and samples the in-sync set until lc.stop is called.
-func (lc *labCluster) watchDatabase(ctx context.Context) {
+// startWritersAndSyncSampler starts the writers and samples the in-sync set until lc.stop is called.
+func (lc *labCluster) startWritersAndSyncSampler(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	startWriter := func(machine, host string) error {
 		first := lc.db.writers.Add(1) * rowsPerWriter
@@ -134,10 +134,10 @@ func (lc *labCluster) watchDatabase(ctx context.Context) {
 
 const loopback = "127.0.0.1"
 
-// runWriter implements the lab program "writer HOST FIRST". It inserts rows numbered from FIRST on, and records
+// runDatabaseWriter implements the lab program "writer HOST FIRST". It inserts rows numbered from FIRST on, and records
 // each acknowledgement in the service log. The client runs it against the virtual IP. Each node also runs it
 // against its own server, which reveals a primary that acknowledges writes while the client cannot reach it.
-func runWriter() error {
+func runDatabaseWriter() error {
 	host, entryType, pause := os.Args[1], entryResponse, clientPause
 	if host == loopback {
 		entryType, pause = entryLocalAck, localPause

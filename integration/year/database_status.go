@@ -156,17 +156,17 @@ func (o lossOffer) isJustified(faults []fault) bool {
 	if len(o.awaited) == 0 { // A node that joins again is removed from the in-sync set, even if it was the last member.
 		return slices.ContainsFunc(faults, func(flt fault) bool { return flt.kind == "disk-replaced" })
 	}
-	return !slices.ContainsFunc(o.awaited, func(n string) bool { return !isEmptied(faults, n) })
+	return !slices.ContainsFunc(o.awaited, func(n string) bool { return !isDataDirEmptied(faults, n) })
 }
 
-// isEmptied reports whether the data directory of a node was emptied and has not been restored.
-func isEmptied(faults []fault, node string) bool {
+// isDataDirEmptied reports whether the data directory of a node was emptied and has not been restored.
+func isDataDirEmptied(faults []fault, node string) bool {
 	return slices.ContainsFunc(faults, func(flt fault) bool { return flt.kind == kindStandbyEmptied && flt.node == node && !flt.done })
 }
 
-// repairDatabase runs the commands that discard data, as status recommends them on a node, if a fault has made
+// runDataDiscardingRemedies runs the commands that discard data, as status recommends them on a node, if a fault has made
 // that necessary.
-func (wr *weekRunner) repairDatabase(ctx context.Context, node string) {
+func (wr *weekRunner) runDataDiscardingRemedies(ctx context.Context, node string) {
 	s, err := wr.queryDatabaseStatus(ctx, node)
 	if err != nil {
 		return
@@ -183,7 +183,7 @@ func (wr *weekRunner) repairDatabase(ctx context.Context, node string) {
 	}
 	// If emptying a data directory was interrupted, picket does not overwrite the remaining files.
 	for _, n := range wr.members {
-		if command := reMoveAside.FindString(s.replica(n).Text); command != "" && isEmptied(faults, n) {
+		if command := reMoveAside.FindString(s.replica(n).Text); command != "" && isDataDirEmptied(faults, n) {
 			line := "rm -rf /var/lib/postgresql/*/main.old; " + command
 			description, _ := wr.performStep(ctx, remedyStep{n, line}) // The description includes the error.
 			wr.remedies = append(wr.remedies, timedNote{wr.elapsed(), description})

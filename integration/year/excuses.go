@@ -41,14 +41,14 @@ func (flt fault) impactOn(group string) impact {
 	return flt.impact
 }
 
-// wasPoweredOff reports whether a node was off or still booting at some time during s.
-func (f *weekFacts) wasPoweredOff(node string, s span) bool {
+// wasEverOffOrBooting reports whether a node was off or still booting at some time during s.
+func (f *weekFacts) wasEverOffOrBooting(node string, s span) bool {
 	return slices.ContainsFunc(f.powerOutages, func(o powerOutage) bool { return o.node == node && s.overlaps(o.from, o.to+bootTime) })
 }
 
 // couldVote reports whether a node was able to vote throughout s.
 func (f *weekFacts) couldVote(node string, s span) bool {
-	return !f.hadImpact(nodeUnreachable|nodeLeaves, node, "", s) && !f.wasPoweredOff(node, s)
+	return !f.hadImpact(nodeUnreachable|nodeLeaves, node, "", s) && !f.wasEverOffOrBooting(node, s)
 }
 
 // wereConnected reports whether at least one link between a and b worked throughout s.
@@ -101,9 +101,9 @@ func withDependencies(group string) []string {
 	return []string{group}
 }
 
-// extraDelay returns how much longer than usual a group may take to recover during s, because slow scripts use
+// slowScriptAllowance returns how much longer than usual a group may take to recover during s, because slow scripts use
 // up their timeouts.
-func (f *weekFacts) extraDelay(s span) time.Duration {
+func (f *weekFacts) slowScriptAllowance(s span) time.Duration {
 	var d time.Duration
 	// Any group counts: a node that shuts down waits for all of its groups, and a group waits for those that it
 	// is ordered with.
@@ -117,13 +117,13 @@ func (f *weekFacts) extraDelay(s span) time.Duration {
 
 // causeWindow returns the span in which the cause of something that happened at t may lie.
 func (f *weekFacts) causeWindow(t time.Duration) span {
-	return span{t - gracePeriod - f.extraDelay(span{t - gracePeriod, t}), t + recordingDelay}
+	return span{t - gracePeriod - f.slowScriptAllowance(span{t - gracePeriod, t}), t + recordingDelay}
 }
 
 // isOutageExcused reports whether anything justifies an interruption of a group on a node at time t.
 func (f *weekFacts) isOutageExcused(group, node string, t time.Duration) bool {
 	s := f.causeWindow(t)
-	if f.hadImpact(groupInterrupted, "", group, s) || f.hadImpact(nodeLeaves|nodeEvacuated|nodePublicDown, node, "", s) || f.mayHaveLostLease(node, s) || f.wasPoweredOff(node, s) {
+	if f.hadImpact(groupInterrupted, "", group, s) || f.hadImpact(nodeLeaves|nodeEvacuated|nodePublicDown, node, "", s) || f.mayHaveLostLease(node, s) || f.wasEverOffOrBooting(node, s) {
 		return true
 	}
 	// A command that could not take effect, because of maintenance or because no other node could run the
@@ -138,7 +138,7 @@ func (f *weekFacts) isOutageExcused(group, node string, t time.Duration) bool {
 	g := findGroup(group)
 	// Failback returns the group to its most preferred node, or to the node to which an operator once moved it.
 	startsElsewhere := func(inst *instance) bool {
-		return inst.group == group && inst.node != node && !inst.manual && inst.begin > t && inst.begin < t+recoveryBound+f.extraDelay(s)
+		return inst.group == group && inst.node != node && !inst.manual && inst.begin > t && inst.begin < t+recoveryBound+f.slowScriptAllowance(s)
 	}
 	if g.failback && (node != g.nodes[0] || slices.ContainsFunc(f.instances, startsElsewhere)) {
 		return true
@@ -172,7 +172,7 @@ func (f *weekFacts) distrustsBMC(node, target string, t time.Duration) bool {
 func (f *weekFacts) canServe(group string, t time.Duration) bool {
 	s := instant(t)
 	for _, n := range f.members {
-		unreachable := f.hadImpact(nodeUnreachable, n, "", s) || f.wasPoweredOff(n, s) || !f.hadImpact(nodeLeaves, n, "", s) && !f.hadQuorum(n, s)
+		unreachable := f.hadImpact(nodeUnreachable, n, "", s) || f.wasEverOffOrBooting(n, s) || !f.hadImpact(nodeLeaves, n, "", s) && !f.hadQuorum(n, s)
 		if unreachable && !f.canConfirmFence(n, s) || f.hadImpact(nodeInMaintenance, n, "", s) {
 			return false // The node may be the group's active node.
 		}

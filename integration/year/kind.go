@@ -112,25 +112,25 @@ type eventTask struct {
 	undoErr error
 }
 
-// waitDuration sleeps for the duration of the event.
-func (t *eventTask) waitDuration() { sleep(t.ctx, t.duration) }
+// sleepForEventDuration sleeps for the duration of the event.
+func (t *eventTask) sleepForEventDuration() { sleep(t.ctx, t.duration) }
 
 // pickVariant returns the element of variants that the event selects.
 func pickVariant[T any](t *eventTask, variants ...T) T { return variants[t.variant%len(variants)] }
 
-// expand replaces NODE, GROUP, LASTS and ADDRESS in a command line with the event's values.
-func (t *eventTask) expand(line string) string {
+// expandPlaceholders replaces NODE, GROUP, LASTS and ADDRESS in a command line with the event's values.
+func (t *eventTask) expandPlaceholders(line string) string {
 	return strings.NewReplacer("NODE", t.node, "GROUP", t.group, "LASTS", t.duration.String(), "ADDRESS", t.groupSpec.address).Replace(line)
 }
 
 // runShell expands a shell command line and runs it on the event's node.
 func (t *eventTask) runShell(line string) error {
-	return t.labCluster.runShell(t.ctx, t.node, t.expand(line))
+	return t.labCluster.runShell(t.ctx, t.node, t.expandPlaceholders(line))
 }
 
 // runPicket expands a picket command and runs it on a node whose daemon is running.
 func (t *eventTask) runPicket(line string) error {
-	return t.labCluster.runPicket(t.ctx, t.variant, t.expand(line))
+	return t.labCluster.runPicket(t.ctx, t.variant, t.expandPlaceholders(line))
 }
 
 // retryUntilDone repeats do until it succeeds or the week ends, as an administrator would keep trying to revert
@@ -171,7 +171,7 @@ func shellAction(do, undo string) func(*eventTask) error {
 	return func(t *eventTask) error {
 		err := t.runShell(do)
 		if undo != "" {
-			t.waitDuration()
+			t.sleepForEventDuration()
 			_ = t.runShell(undo) // The machine may be off or may have rebooted.
 		}
 		return err
@@ -184,7 +184,7 @@ func picketAction(do, undo string) func(*eventTask) error {
 	return func(t *eventTask) error {
 		err := t.runPicket(do)
 		if err == nil {
-			t.waitDuration()
+			t.sleepForEventDuration()
 		}
 		if undo != "" && !isRefusal(err) { // A command that got no response may still have taken effect.
 			t.retryUntilDone(func() error { return ignoreRefusal(t.runPicket(undo)) })
@@ -196,7 +196,7 @@ func picketAction(do, undo string) func(*eventTask) error {
 // knobAction returns an action that creates a knob for the duration of the event. A knob is a file whose
 // presence makes a script or service misbehave.
 func knobAction(name string) func(*eventTask) error {
-	return func(t *eventTask) error { return t.overrideFile("knobs/"+t.expand(name), "", 0o644) }
+	return func(t *eventTask) error { return t.overrideFile("knobs/"+t.expandPlaceholders(name), "", 0o644) }
 }
 
 // overrideFile replaces a file below /etc/picket on the event's node for the duration of the event, and then
@@ -206,6 +206,6 @@ func (t *eventTask) overrideFile(path, text string, mode uint32) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	t.waitDuration()
+	t.sleepForEventDuration()
 	return restore()
 }

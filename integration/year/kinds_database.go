@@ -39,14 +39,14 @@ var databaseKinds = []eventKind{
 			if err != nil {
 				return err
 			}
-			t.waitDuration()
+			t.sleepForEventDuration()
 			resume()
 			return nil
 		}},
 	{name: "switchover", impact: groupInterrupted, target: roleSpare, onlyGroup: pgGroupName, maxDuration: 3 * time.Second, followUps: []string{"reset", "picket-killed", "move"},
 		inject: picketAction("group move GROUP --to NODE", "")},
-	{name: kindStandbyEmptied, impact: groupCannotStart | groupCommitsStalled, target: roleSpare, onlyGroup: pgGroupName, uses: "replica", followUps: primaryFailures, inject: emptyStandby},
-	{name: "primary-abandoned", impact: nodeUnreachable, target: roleOwner, onlyGroup: pgGroupName, maxDuration: 21 * time.Second, uses: "daemon", inject: abandonPrimary},
+	{name: kindStandbyEmptied, impact: groupCannotStart | groupCommitsStalled, target: roleSpare, onlyGroup: pgGroupName, uses: "replica", followUps: primaryFailures, inject: wipeStandbyData},
+	{name: "primary-abandoned", impact: nodeUnreachable, target: roleOwner, onlyGroup: pgGroupName, maxDuration: 21 * time.Second, uses: "daemon", inject: losePrimaryWithUnreplicatedRows},
 }
 
 // pgScriptAction returns an action that runs a PostgreSQL script on the event's node.
@@ -69,11 +69,11 @@ func (t *eventTask) pauseWALReceiver(node string) (resume func(), err error) {
 	}, nil
 }
 
-// emptyStandby empties the data directory of a running standby. The fault lasts until the directory holds a
+// wipeStandbyData empties the data directory of a running standby. The fault lasts until the directory holds a
 // database again. It requires that another node is acknowledging writes, so that it never destroys the only
 // copy of a row.
-func emptyStandby(t *eventTask) error {
-	if !t.observer.isServed(pgGroupName) || t.observer.owner(pgGroupName) == t.node || !slices.Contains(t.members, t.node) {
+func wipeStandbyData(t *eventTask) error {
+	if !t.observer.isServed(pgGroupName) || t.observer.lastServingNode(pgGroupName) == t.node || !slices.Contains(t.members, t.node) {
 		return errors.New("the node is not a standby of a working primary")
 	}
 	err := pgScriptAction(requireStandbyScript + emptyDataDirScript)(t)
@@ -86,9 +86,9 @@ func emptyStandby(t *eventTask) error {
 // that are not in their socket buffers.
 const divergeTime = 7 * time.Second
 
-// abandonPrimary lets the primary acknowledge rows without its standbys, and then powers it off. An impatient administrator
+// losePrimaryWithUnreplicatedRows lets the primary acknowledge rows without its standbys, and then powers it off. An impatient administrator
 // runs the accept-loss command that status prints, provided that its cost names a time.
-func abandonPrimary(t *eventTask) error {
+func losePrimaryWithUnreplicatedRows(t *eventTask) error {
 	others := slices.DeleteFunc(slices.Clone(t.members), func(n string) bool { return n == t.node })
 	var resumes []func()
 	for _, n := range others {

@@ -61,7 +61,7 @@ var diskKinds = []eventKind{
 		"kill -STOP $(cat /run/journal.pid) && { yes '' | timeout 0.2 cat >/run/journal; :; }", "kill -CONT $(cat /run/journal.pid)")},
 	{name: "log-reader-ends", uses: "daemon", maxDuration: 3 * time.Second, followUps: []string{"move"}, inject: shellAction("kill $(cat /run/journal.pid)", "sleep 1")},
 	{name: "log-rotated", uses: "daemon", inject: daemonShellAction("for f in /var/lib/picket/events*; do : >$f; done; kill -HUP PID; sleep 1", "")},
-	{name: "disk-replaced", impact: nodeLeaves, uses: "daemon disk", inject: whileStopped(wipeAndRejoin)},
+	{name: "disk-replaced", impact: nodeLeaves, uses: "daemon disk", inject: whileDaemonStopped(wipeAndRejoin)},
 	{name: "state-file-deleted", inject: func(t *eventTask) error {
 		return t.runShell("rm /var/lib/picket/" + pickVariant(t, "peers.json", "timing.json", "seen.json"))
 	}},
@@ -89,21 +89,21 @@ func cutPower(unplug bool) func(*eventTask) error {
 			off = func() error { return t.Lab.UnplugPower(t.ctx, t.node) }
 		}
 		err := off()
-		t.waitDuration()
+		t.sleepForEventDuration()
 		return errors.Join(err, t.Lab.PlugPower(t.ctx, t.node))
 	}
 }
 
-// staggered is like onAllNodes, but gives each node a different fraction of the event's duration.
-func staggered(inject func(*eventTask) error) func(*eventTask) error {
+// onAllNodesStaggered is like onAllNodes, but gives each node a different fraction of the event's duration.
+func onAllNodesStaggered(inject func(*eventTask) error) func(*eventTask) error {
 	return onAllNodes(func(t *eventTask) error {
 		t.duration = t.duration * time.Duration(1+t.variant%len(t.Nodes)) / time.Duration(len(t.Nodes))
 		return inject(t)
 	})
 }
 
-// oneByOne returns an action that runs inject on each node in sequence.
-func oneByOne(inject func(*eventTask) error) func(*eventTask) error {
+// onEachNodeInTurn returns an action that runs inject on each node in sequence.
+func onEachNodeInTurn(inject func(*eventTask) error) func(*eventTask) error {
 	return func(t *eventTask) (err error) {
 		t.duration /= time.Duration(len(t.Nodes))
 		for range t.Nodes {
@@ -122,8 +122,8 @@ func stopPicket(t *eventTask) error {
 	return t.runShell("rm -rf /run/picket")
 }
 
-// whileStopped returns an action that stops picket, runs do and starts picket again.
-func whileStopped(do func(*eventTask) error) func(*eventTask) error {
+// whileDaemonStopped returns an action that stops picket, runs do and starts picket again.
+func whileDaemonStopped(do func(*eventTask) error) func(*eventTask) error {
 	return func(t *eventTask) error {
 		err := stopPicket(t)
 		if err == nil {
@@ -135,31 +135,31 @@ func whileStopped(do func(*eventTask) error) func(*eventTask) error {
 }
 
 var (
-	reboot        = whileStopped(cutPower(false))
-	restartDaemon = whileStopped(func(t *eventTask) error { t.waitDuration(); return nil })
+	reboot        = whileDaemonStopped(cutPower(false))
+	restartDaemon = whileDaemonStopped(func(t *eventTask) error { t.sleepForEventDuration(); return nil })
 )
 
 var powerKinds = []eventKind{
 	{name: "reboot", impact: nodeLeaves, maxDuration: shortDuration, uses: "daemon", inject: reboot},
-	{name: "reboot-one-by-one", impact: nodeLeaves | allNodes, maxDuration: shortDuration, uses: "daemon", inject: oneByOne(reboot)},
-	{name: "shutdown-of-all", impact: nodeLeaves | allNodes, maxDuration: longDuration, uses: "daemon", inject: staggered(reboot)},
+	{name: "reboot-one-by-one", impact: nodeLeaves | allNodes, maxDuration: shortDuration, uses: "daemon", inject: onEachNodeInTurn(reboot)},
+	{name: "shutdown-of-all", impact: nodeLeaves | allNodes, maxDuration: longDuration, uses: "daemon", inject: onAllNodesStaggered(reboot)},
 	{name: "reset", impact: nodeUnreachable, maxDuration: time.Second, uses: "daemon", inject: cutPower(false)},
 	{name: "power-button", impact: nodeUnreachable, maxDuration: longDuration, uses: "daemon", inject: cutPower(false)},
 	{name: "left-off", impact: nodeUnreachable | needsRemedy, uses: "daemon", inject: func(t *eventTask) error { return t.Lab.SetPower(t.ctx, t.node, false) }},
 	{name: "cord-pulled", impact: nodeUnreachable | nodeUnfenceable, maxDuration: longDuration, uses: "daemon", inject: cutPower(true)},
 	{name: "cord-pulled-and-said", impact: nodeUnreachable | nodeUnfenceable, maxDuration: longDuration, uses: "daemon", inject: func(t *eventTask) error {
 		err := t.Lab.UnplugPower(t.ctx, t.node)
-		t.waitDuration()
+		t.sleepForEventDuration()
 		_ = t.runPicket("fence confirm NODE --confirm NODE --reason seen") // The command is refused if the node had no groups.
 		sleep(t.ctx, shortDuration)
 		return errors.Join(err, t.Lab.PlugPower(t.ctx, t.node))
 	}},
-	{name: "blackout", impact: nodeUnreachable | nodeUnfenceable | allNodes, maxDuration: longDuration, uses: "daemon", inject: staggered(cutPower(true))},
+	{name: "blackout", impact: nodeUnreachable | nodeUnfenceable | allNodes, maxDuration: longDuration, uses: "daemon", inject: onAllNodesStaggered(cutPower(true))},
 }
 
 func pauseDaemon(t *eventTask) error {
 	err := t.Lab.PauseDaemon(t.ctx, t.node)
-	t.waitDuration()
+	t.sleepForEventDuration()
 	_ = t.Lab.ResumeDaemon(t.ctx, t.node) // The node may have been fenced.
 	return err
 }
@@ -179,7 +179,7 @@ var daemonKinds = []eventKind{
 			return err
 		}
 		err = t.Lab.Kill(t.ctx, t.node)
-		t.waitDuration()
+		t.sleepForEventDuration()
 		return errors.Join(err, restore())
 	}},
 	{name: "picket-stalls", maxDuration: 400 * time.Millisecond, uses: "daemon", inject: pauseDaemon},

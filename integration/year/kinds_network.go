@@ -25,7 +25,7 @@ func impairLinks(cut netlab.Cut, links ...string) func(*eventTask) error {
 			}
 			err = errors.Join(err, t.Lab.Impair(t.ctx, t.node, c))
 		}
-		t.waitDuration()
+		t.sleepForEventDuration()
 		for _, l := range links {
 			err = errors.Join(err, t.Lab.Heal(t.ctx, t.node, l))
 		}
@@ -38,9 +38,9 @@ var (
 	packetDrop  = netlab.Cut{}
 )
 
-// delayForwarding imitates a switch port that regains its carrier long before it forwards frames, as happens
+// delaySwitchPortForwarding imitates a switch port that regains its carrier long before it forwards frames, as happens
 // with the spanning tree protocol.
-func delayForwarding(t *eventTask) error {
+func delaySwitchPortForwarding(t *eventTask) error {
 	err := t.Lab.CutCarrier(t.ctx, t.node, publicLink)
 	sleep(t.ctx, time.Second)
 	return errors.Join(err, impairLinks(packetDrop, publicLink)(t))
@@ -64,9 +64,9 @@ const nodeLinksDown = nodePublicDown | nodePrivateDown
 var networkKinds = []eventKind{
 	{name: "cable-pulled", impact: nodePublicDown, maxDuration: longDuration, uses: "eth0", inject: impairLinks(carrierLoss, publicLink)},
 	{name: "port-silent", impact: nodePublicDown, maxDuration: longDuration, uses: "eth0", inject: impairLinks(packetDrop, publicLink)},
-	{name: "port-forwards-late", impact: nodePublicDown, maxDuration: longDuration, uses: "eth0", inject: delayForwarding},
+	{name: "port-forwards-late", impact: nodePublicDown, maxDuration: longDuration, uses: "eth0", inject: delaySwitchPortForwarding},
 	{name: "cable-flaps", impact: nodePublicDown, maxDuration: longDuration, uses: "eth0", inject: flapLink(publicLink)},
-	{name: "switch-reboots", impact: nodePublicDown | allNodes, maxDuration: longDuration, uses: "eth0", inject: staggered(delayForwarding)},
+	{name: "switch-reboots", impact: nodePublicDown | allNodes, maxDuration: longDuration, uses: "eth0", inject: onAllNodesStaggered(delaySwitchPortForwarding)},
 	{name: "private-cable-pulled", impact: nodePrivateDown, maxDuration: longDuration, uses: "eth1", inject: impairLinks(carrierLoss, privateLink)},
 	{name: "private-cable-flaps", impact: nodePrivateDown, maxDuration: longDuration, uses: "eth1", inject: flapLink(privateLink)},
 	{name: "private-nic-down", impact: nodePrivateDown, maxDuration: longDuration, uses: "eth1", inject: shellAction("ip link set eth1 down", "ip link set eth1 up")},
@@ -106,7 +106,7 @@ var nameKinds = []eventKind{
 func impairBMC(f bmcsim.Faults) func(*eventTask) error {
 	return func(t *eventTask) error {
 		err := t.Lab.SetBMCFaults(t.ctx, t.node, f)
-		t.waitDuration()
+		t.sleepForEventDuration()
 		// This fails if the BMC has no power, which also clears its faults.
 		_ = t.Lab.SetBMCFaults(t.ctx, t.node, bmcsim.Faults{})
 		return err

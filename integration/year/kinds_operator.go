@@ -14,7 +14,7 @@ func editConfig(change func(t *eventTask, f *clusterConfig)) func(*eventTask) er
 		t.edits.Store(t, func(f *clusterConfig) { change(t, f) })
 		err := t.applyConfig(t.ctx, t.variant, "")
 		if !isRefusal(err) {
-			t.waitDuration()
+			t.sleepForEventDuration()
 		}
 		t.edits.Delete(t)
 		t.restoreConfig()
@@ -40,17 +40,17 @@ func nextNode(among []string, node string) string {
 	return among[(slices.Index(among, node)+1)%len(among)]
 }
 
-// addGroup returns a configuration change that adds a group with one virtual IP and any extra resources.
-func addGroup(name, address, nic, extraResources string) func(*eventTask, *clusterConfig) {
+// addGroupEdit returns a configuration change that adds a group with one virtual IP and any extra resources.
+func addGroupEdit(name, address, nic, extraResources string) func(*eventTask, *clusterConfig) {
 	return func(_ *eventTask, f *clusterConfig) {
 		f.extraGroups = append(f.extraGroups,
 			fmt.Sprintf("%s: {nodes: [%s], resources: [%s%s]}", name, strings.Join(f.members, ", "), addressResource(address, nic), extraResources))
 	}
 }
 
-// applyTypo applies a configuration that contains a mistake. picket is expected to refuse it, and the attempt
+// applyInvalidConfig applies a configuration that contains a mistake. picket is expected to refuse it, and the attempt
 // must have no effect.
-func applyTypo(t *eventTask) error {
+func applyInvalidConfig(t *eventTask) error {
 	typo := pickVariant(t, [2]string{"resources:", "resource:"}, [2]string{"  db:", " db:"}, [2]string{".201/", ".200/"},
 		[2]string{"after: db", "after: bd"}, [2]string{"eth0", "eht0"}, [2]string{"scripts/web", "scripts/wbe"})
 	text := strings.ReplaceAll(t.currentConfig().String(), typo[0], typo[1])
@@ -68,8 +68,8 @@ var editKinds = []eventKind{
 	{name: "edit-timing", impact: allNodes, maxDuration: longDuration, uses: "timing", inject: editConfig(func(t *eventTask, f *clusterConfig) {
 		f.timing = pickVariant(t, "{profile: default, lease: 7s, watchdog: 7s}", relaxedTiming)
 	})},
-	{name: "edit-new-group", impact: allNodes, maxDuration: longDuration, uses: "new group", inject: editConfig(addGroup("new", "192.168.60.210", "eth0", ""))},
-	{name: "edit-bad-group", impact: allNodes, maxDuration: longDuration, uses: "bad group", inject: editConfig(addGroup("bad", "192.168.60.250", "eth0", ""))},
+	{name: "edit-new-group", impact: allNodes, maxDuration: longDuration, uses: "new group", inject: editConfig(addGroupEdit("new", "192.168.60.210", "eth0", ""))},
+	{name: "edit-bad-group", impact: allNodes, maxDuration: longDuration, uses: "bad group", inject: editConfig(addGroupEdit("bad", "192.168.60.250", "eth0", ""))},
 	{name: "edit-new-address", impact: allNodes, maxDuration: longDuration, uses: "new address", inject: editConfig(func(t *eventTask, f *clusterConfig) {
 		f.extraResource[t.group] = addressResource("192.168.60.211", "eth0")
 	})},
@@ -92,7 +92,7 @@ var editKinds = []eventKind{
 			f.alerts = "[{program: /etc/picket/scripts/alert}, {mail: {to: [admin@example.org], server: mail.example.org}}]"
 		})(t)
 	}},
-	{name: "edit-slip", inject: applyTypo},
+	{name: "edit-slip", inject: applyInvalidConfig},
 	{name: "two-colleagues", impact: allNodes, inject: onAllNodes(func(t *eventTask) error {
 		return t.runShell("picket config show >/tmp/$$.yaml && echo '# NODE was here' >>/tmp/$$.yaml && picket apply /tmp/$$.yaml")
 	})},
@@ -140,7 +140,7 @@ func installAndReload(program func(t *eventTask) string) func(*eventTask) error 
 	}
 }
 
-func currentVersion(*eventTask) string { return currentProgram }
+func currentProgramName(*eventTask) string { return currentProgram }
 
 // finalizeUpgrade finalizes the upgrade, which rules out a downgrade. It first upgrades any node that does not
 // run the current version.
@@ -159,8 +159,8 @@ func finalizeUpgrade(t *eventTask) error {
 }
 
 var upgradeKinds = []eventKind{
-	{name: "upgrade", uses: "daemon", inject: installAndReload(currentVersion)},
-	{name: "upgrade-all-at-once", impact: allNodes, uses: "daemon", inject: onAllNodes(installAndReload(currentVersion))},
+	{name: "upgrade", uses: "daemon", inject: installAndReload(currentProgramName)},
+	{name: "upgrade-all-at-once", impact: allNodes, uses: "daemon", inject: onAllNodes(installAndReload(currentProgramName))},
 	{name: "upgrade-broken", maxDuration: 3 * time.Second, uses: "daemon", inject: func(t *eventTask) error {
 		was := t.installedPicket(t.node)
 		err := t.installPicket(t.node, "note") // any program that is not picket

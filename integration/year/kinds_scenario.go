@@ -10,12 +10,12 @@ import (
 var scenarioOnlyKinds = []eventKind{
 	// The script fails to stop the service, and reports that it is running whatever happens to its process.
 	{name: "script-stuck", impact: groupCannotStart | groupSlow | nodeStopFails, maxDuration: longDuration, inject: knobAction("GROUP.stuck")},
-	{name: "renumbered", impact: nodeLeaves | allNodes, uses: "daemon eth0 eth1", inject: renumber},
+	{name: "renumbered", impact: nodeLeaves | allNodes, uses: "daemon eth0 eth1", inject: changeNodeAddresses},
 }
 
-// renumber stops all daemons, gives every node but the first new addresses, corrects node.yaml and starts the daemons again.
+// changeNodeAddresses stops all daemons, gives every node but the first new addresses, corrects node.yaml and starts the daemons again.
 // A reboot would restore the old addresses.
-func renumber(t *eventTask) error {
+func changeNodeAddresses(t *eventTask) error {
 	err := onAllNodes(stopPicket)(t)
 	for i, node := range t.Nodes[1:] {
 		for nic, prefix := range map[string]string{publicLink: "192.168.60.", privateLink: "10.10.10."} {

@@ -46,24 +46,24 @@ var serviceKinds = []eventKind{
 	{name: "pid-file-stale", target: roleSpare, maxDuration: longDuration, followUps: []string{"move-here"}, inject: shellAction("set -C; echo 99999 >/run/GROUP.pid", ":")},
 }
 
-// manualAction returns an action that runs the group's script directly, as an administrator or an automation
+// manualScriptAction returns an action that runs the group's script directly, as an administrator or an automation
 // tool might.
-func manualAction(actions ...string) func(*eventTask) error {
+func manualScriptAction(actions ...string) func(*eventTask) error {
 	return func(t *eventTask) error { return t.runShell(t.groupSpec.manualCommand(actions...)) }
 }
 
-// restartManually stops and starts the service with its script. It waits in between for the process to exit,
+// restartServiceManually stops and starts the service with its script. It waits in between for the process to exit,
 // because not every stop action does.
-func restartManually(t *eventTask) error {
+func restartServiceManually(t *eventTask) error {
 	return t.runShell("p=$(cat /run/GROUP.pid) && " + t.groupSpec.manualCommand("stop") + "; while [ -e /proc/$p ]; do sleep 0.1; done; " + t.groupSpec.manualCommand("start"))
 }
 
 var manualKinds = []eventKind{
-	{name: "restart-by-hand", impact: groupInterrupted, target: roleOwner, inject: restartManually},
-	{name: "stop-by-hand", impact: groupInterrupted, target: roleOwner, inject: manualAction("stop")},
-	{name: "start-where-it-runs", target: roleOwner, inject: manualAction("start")},
-	{name: "start-elsewhere", target: roleSpare, followUps: []string{"move-here", "reset"}, maxDuration: shortDuration, inject: manualAction("start")},
-	{name: "automation-starts-all", impact: allNodes, inject: onAllNodes(manualAction("start"))},
+	{name: "restart-by-hand", impact: groupInterrupted, target: roleOwner, inject: restartServiceManually},
+	{name: "stop-by-hand", impact: groupInterrupted, target: roleOwner, inject: manualScriptAction("stop")},
+	{name: "start-where-it-runs", target: roleOwner, inject: manualScriptAction("start")},
+	{name: "start-elsewhere", target: roleSpare, followUps: []string{"move-here", "reset"}, maxDuration: shortDuration, inject: manualScriptAction("start")},
+	{name: "automation-starts-all", impact: allNodes, inject: onAllNodes(manualScriptAction("start"))},
 	{name: "enabled-at-boot", maxDuration: longDuration, followUps: []string{"reboot", "reset"}, inject: func(t *eventTask) error {
 		return t.overrideFile("knobs/"+t.group+".at-boot", t.groupSpec.manualCommand("start"), 0o644)
 	}},
@@ -88,9 +88,9 @@ func alterScript(change func(text string) string, mode uint32) func(*eventTask) 
 
 func unchanged(text string) string { return text }
 
-// alterProgram returns an action that changes the mode of the service's program for the duration of the event.
+// changeProgramMode returns an action that changes the mode of the service's program for the duration of the event.
 // A mode of 0 removes the program.
-func alterProgram(mode uint32) func(*eventTask) error {
+func changeProgramMode(mode uint32) func(*eventTask) error {
 	return func(t *eventTask) error {
 		path, text := t.groupSpec.program()
 		return t.overrideFile(path, text, mode)
@@ -99,10 +99,10 @@ func alterProgram(mode uint32) func(*eventTask) error {
 
 var packageKinds = []eventKind{
 	{name: "package-update", impact: groupInterrupted | groupCannotStart, target: roleOwner, maxDuration: 3 * time.Second, uses: "program", inject: func(t *eventTask) error {
-		return errors.Join(manualAction("stop")(t), alterProgram(0)(t), manualAction("start")(t))
+		return errors.Join(manualScriptAction("stop")(t), changeProgramMode(0)(t), manualScriptAction("start")(t))
 	}},
-	{name: "program-missing", impact: groupCannotStart, maxDuration: longDuration, uses: "program", followUps: startTriggers, inject: alterProgram(0)},
-	{name: "program-rights", impact: groupCannotStart | allNodes, maxDuration: longDuration, uses: "program", followUps: startTriggers, inject: onAllNodes(alterProgram(0o644))},
+	{name: "program-missing", impact: groupCannotStart, maxDuration: longDuration, uses: "program", followUps: startTriggers, inject: changeProgramMode(0)},
+	{name: "program-rights", impact: groupCannotStart | allNodes, maxDuration: longDuration, uses: "program", followUps: startTriggers, inject: onAllNodes(changeProgramMode(0o644))},
 	{name: "script-missing", impact: groupCannotStart | groupUnmonitored | groupSlow, maxDuration: longDuration, uses: "script", followUps: stopTriggers, inject: alterScript(unchanged, 0)},
 	{name: "script-rights", impact: groupCannotStart | groupUnmonitored | groupSlow, maxDuration: longDuration, uses: "script", followUps: stopTriggers, inject: alterScript(unchanged, 0o644)},
 	{name: "script-open-to-all", impact: groupCannotStart | groupUnmonitored | groupSlow, maxDuration: longDuration, uses: "script", followUps: stopTriggers, inject: alterScript(unchanged, 0o777)},

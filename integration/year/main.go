@@ -73,7 +73,7 @@ func selectScenarios(o options, files []string) (names []string, scenarios []sce
 	for seed := o.seed; len(files) == 0 && seed < o.seed+uint64(o.years); seed++ {
 		name, s := fmt.Sprintf("year-%d", seed), generateYear(seed, o.weeks)
 		if o.pair != "" {
-			name, s = fmt.Sprintf("%s-%d", o.pair, seed), generatePairYear(o.pair, seed, o.weeks)
+			name, s = fmt.Sprintf("%s-%d", o.pair, seed), generateTwoNodeYear(o.pair, seed, o.weeks)
 		}
 		if o.postgres {
 			s = s.withDatabase(seed)

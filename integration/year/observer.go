@@ -77,8 +77,8 @@ func (o *observer) hasLocalAck() bool {
 	return o.localAck
 }
 
-// owner returns the node on which the client last reached a group.
-func (o *observer) owner(group string) string {
+// lastServingNode returns the node on which the client last reached a group.
+func (o *observer) lastServingNode(group string) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.lastResponse[group].Node

@@ -35,15 +35,15 @@ var pairKinds = []eventKind{
 			return errors.New("this site has no witness machine")
 		}
 		defer t.witnessServer.Hang()()
-		t.waitDuration()
+		t.sleepForEventDuration()
 		return nil
 	}},
 	{name: "event-log-cleared", impact: witnessUnavailable, uses: "bmc", inject: func(t *eventTask) error { return t.Lab.ClearEventLog(t.ctx, t.node) }},
 }
 
-// generatePairYear returns the year for a seed on a two-node cluster. About every second week has an additional
+// generateTwoNodeYear returns the year for a seed on a two-node cluster. About every second week has an additional
 // fault of the witness.
-func generatePairYear(witnessKind string, seed uint64, weeks int) scenario {
+func generateTwoNodeYear(witnessKind string, seed uint64, weeks int) scenario {
 	s := scenario{witnessKind: witnessKind}.withWeeks(seed, weeks)
 	k := findKind(map[string]string{witnessAtBMCs: "event-log-cleared", witnessAtServer: "witness-hangs"}[witnessKind])
 	for i, w := range s.weeks {
@@ -58,8 +58,8 @@ func generatePairYear(witnessKind string, seed uint64, weeks int) scenario {
 // vote is available.
 const voteOfferTime = 10 * time.Second
 
-// werePaired reports whether both nodes could vote and reach each other throughout s.
-func (f *weekFacts) werePaired(s span) bool {
+// couldBothVoteAndConnect reports whether both nodes could vote and reach each other throughout s.
+func (f *weekFacts) couldBothVoteAndConnect(s span) bool {
 	a, b := f.nodes[0], f.nodes[1]
 	return f.couldVote(a, s) && f.couldVote(b, s) && f.wereConnected(a, b, s)
 }
@@ -69,11 +69,11 @@ func (f *weekFacts) werePaired(s span) bool {
 // could not.
 func (f *weekFacts) hadWitnessVote(node string, s span) bool {
 	separated := s.from
-	for separated > 0 && !f.werePaired(span{separated - timeStep, separated}) {
+	for separated > 0 && !f.couldBothVoteAndConnect(span{separated - timeStep, separated}) {
 		separated -= timeStep
 	}
 	since, other := span{separated - voteOfferTime, s.to}, nextNode(f.nodes, node)
-	if !f.werePaired(span{since.from, separated}) || !f.couldVote(node, since) || f.hadImpact(witnessUnavailable, "", "", since) {
+	if !f.couldBothVoteAndConnect(span{since.from, separated}) || !f.couldVote(node, since) || f.hadImpact(witnessUnavailable, "", "", since) {
 		return false
 	}
 	mayStillRun := slices.ContainsFunc(f.faults, func(flt fault) bool {

@@ -23,7 +23,7 @@ const requestInterval = 200 * time.Millisecond
 // labPrograms returns the programs that this binary provides inside the lab, keyed by the name under which it
 // is invoked.
 func labPrograms() map[string]func() error {
-	all := map[string]func() error{"client": runClient, "ask": runProbe, "note": runNote, "writer": runWriter}
+	all := map[string]func() error{"client": runClient, "ask": runAskProgram, "note": runNoteProgram, "writer": runDatabaseWriter}
 	for i := range scriptGroups {
 		all[scriptGroups[i].name+"d"] = scriptGroups[i].serve
 	}
@@ -52,14 +52,14 @@ func localNodeName() string {
 
 func isManualRun() bool { return os.Getenv("BY_HAND") != "" }
 
-// runNote implements the lab program "note GROUP TYPE", with which a script appends an entry to the service
+// runNoteProgram implements the lab program "note GROUP TYPE", with which a script appends an entry to the service
 // log.
-func runNote() error {
+func runNoteProgram() error {
 	return appendLogEntry(nodeShared, logEntry{Group: os.Args[1], Word: os.Args[2], Node: localNodeName(), ByHand: isManualRun()})
 }
 
-// hasKnob reports whether an event has enabled the named fault for the service on this node.
-func (g *groupSpec) hasKnob(name string) bool {
+// isFaultKnobSet reports whether an event has enabled the named fault for the service on this node.
+func (g *groupSpec) isFaultKnobSet(name string) bool {
 	_, err := os.Stat("/etc/picket/knobs/" + g.name + "." + name)
 	return err == nil
 }
@@ -77,7 +77,7 @@ func (g *groupSpec) serve() error {
 	if err != nil {
 		return err
 	}
-	if g.hasKnob("slow-start") {
+	if g.isFaultKnobSet("slow-start") {
 		select {
 		case <-time.After(4 * time.Second):
 		case <-term:
@@ -94,7 +94,7 @@ func (g *groupSpec) serve() error {
 			}
 		}
 	}()
-	return g.waitForExit(id, term)
+	return g.awaitShutdownOrCrash(id, term)
 }
 
 // registerInstance creates and locks the file of a new instance, and logs its start together with the other
@@ -115,19 +115,19 @@ func (g *groupSpec) registerInstance() (id string, err error) {
 	return id, appendLogEntry(nodeShared, e)
 }
 
-// waitForExit blocks until the service shuts down gracefully or simulates a crash, and logs that.
-func (g *groupSpec) waitForExit(id string, term <-chan os.Signal) error {
+// awaitShutdownOrCrash blocks until the service shuts down gracefully or simulates a crash, and logs that.
+func (g *groupSpec) awaitShutdownOrCrash(id string, term <-chan os.Signal) error {
 	for {
 		select {
 		case <-time.After(time.Second):
-			if g.hasKnob("crashes") {
+			if g.isFaultKnobSet("crashes") {
 				return errors.Join(errors.New("it crashes"), appendLogEntry(nodeShared, newInstanceEntry(id, entryCrashed)))
 			}
 		case <-term:
-			if err := appendLogEntry(nodeShared, newInstanceEntry(id, entryStopping)); err != nil || g.hasKnob("deaf") {
+			if err := appendLogEntry(nodeShared, newInstanceEntry(id, entryStopping)); err != nil || g.isFaultKnobSet("deaf") {
 				continue
 			}
-			if time.Sleep(g.shutdownTime); g.hasKnob("slow-stop") {
+			if time.Sleep(g.shutdownTime); g.isFaultKnobSet("slow-stop") {
 				time.Sleep(3 * time.Second)
 			}
 			return appendLogEntry(nodeShared, newInstanceEntry(id, entryExited))
@@ -135,8 +135,8 @@ func (g *groupSpec) waitForExit(id string, term <-chan os.Signal) error {
 	}
 }
 
-// runProbe implements the lab program "ask GROUP", which succeeds if the group's service responds on this node.
-func runProbe() error {
+// runAskProgram implements the lab program "ask GROUP", which succeeds if the group's service responds on this node.
+func runAskProgram() error {
 	conn, err := net.DialUDP("udp4", nil, &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: findGroup(os.Args[1]).port})
 	if err != nil {
 		return err

@@ -60,8 +60,8 @@ type advice struct {
 	Troubles, Conditions []struct{ Text, Action string }
 }
 
-// recommendedSteps returns the steps that status on a node recommends, without duplicates.
-func (lc *labCluster) recommendedSteps(ctx context.Context, node string) []remedyStep {
+// recommendedRemedies returns the steps that status on a node recommends, without duplicates.
+func (lc *labCluster) recommendedRemedies(ctx context.Context, node string) []remedyStep {
 	out, err := lc.PicketQuiet(ctx, node, "status", "--json")
 	var s struct {
 		advice
@@ -89,9 +89,9 @@ func (lc *labCluster) recommendedSteps(ctx context.Context, node string) []remed
 	return list
 }
 
-// oldReleaseSteps returns the steps that earlier releases require after a failure but do not print. It returns
+// oldReleaseRemedies returns the steps that earlier releases require after a failure but do not print. It returns
 // nothing once the upgrade has been finalized.
-func (lc *labCluster) oldReleaseSteps(node string) (list []remedyStep) {
+func (lc *labCluster) oldReleaseRemedies(node string) (list []remedyStep) {
 	for _, g := range scriptGroups {
 		if !lc.finalized.Load() {
 			list = append(list, remedyStep{node, "picket group cleanup " + g.name})

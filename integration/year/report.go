@@ -134,7 +134,7 @@ func (t *runStats) add(f *weekFacts, violations []violation) {
 	t.longestWait = max(t.longestWait, f.longestWait())
 	t.statusSamples, t.powerOutages, t.remedies = t.statusSamples+len(f.statusSamples), t.powerOutages+len(f.powerOutages), t.remedies+len(f.remedies)
 	if f.db != nil {
-		missing, _ := f.db.splitAcks()
+		missing, _ := f.db.partitionAcksByLoss()
 		t.db.weeks++
 		t.db.missing += len(missing)
 		t.db.accepted += len(f.db.accepted)

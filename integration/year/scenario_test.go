@@ -29,7 +29,7 @@ func TestGenerateYearIsDeterministic(t *testing.T) {
 // and that it survives printing and parsing.
 func TestGeneratePairYear(t *testing.T) {
 	for _, witnessKind := range witnessKinds {
-		s := generatePairYear(witnessKind, 1, weeksPerYear)
+		s := generateTwoNodeYear(witnessKind, 1, weeksPerYear)
 		if more := s.countEvents() - generateYear(1, weeksPerYear).countEvents(); more < weeksPerYear/4 || more > weeksPerYear {
 			t.Errorf("%s: the two-node year has %d additional events, want between 0.25 and 1 per week", witnessKind, more)
 		}

@@ -48,7 +48,7 @@ func (lc *labCluster) runWeek(ctx context.Context, events week) (*weekFacts, err
 	wr := &weekRunner{labCluster: lc, start: check.Now(), inUse: map[string]bool{}}
 	f := &weekFacts{wallStart: time.Now(), nodes: lc.Nodes, members: lc.members, witnessKind: lc.witnessKind, ranOldRelease: !lc.finalized.Load(), placement: map[string]string{}}
 	for _, g := range lc.groups() {
-		f.placement[g.name] = lc.observer.owner(g.name)
+		f.placement[g.name] = lc.observer.lastServingNode(g.name)
 	}
 	taskCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -81,7 +81,7 @@ func (lc *labCluster) runWeek(ctx context.Context, events week) (*weekFacts, err
 
 // resolveTarget returns the node that an event affects. previous is the node of the preceding event.
 func (wr *weekRunner) resolveTarget(e event, previous string) string {
-	active := wr.observer.owner(e.group)
+	active := wr.observer.lastServingNode(e.group)
 	switch {
 	case slices.Contains(wr.Nodes, e.target):
 		return e.target
@@ -98,8 +98,8 @@ func (wr *weekRunner) resolveTarget(e event, previous string) string {
 	return active
 }
 
-// claimedParts returns the parts of nodes that an event changes, each in the form "NODE PART".
-func claimedParts(t *eventTask) (list []string) {
+// affectedNodeParts returns the parts of nodes that an event changes, each in the form "NODE PART".
+func affectedNodeParts(t *eventTask) (list []string) {
 	k := findKind(t.kind)
 	for _, part := range strings.Fields(k.uses) {
 		for _, n := range t.Nodes {
@@ -116,10 +116,10 @@ func claimedParts(t *eventTask) (list []string) {
 func (wr *weekRunner) tryBeginFault(t *eventTask) *fault {
 	wr.mu.Lock()
 	defer wr.mu.Unlock()
-	if slices.ContainsFunc(claimedParts(t), func(c string) bool { return wr.inUse[c] }) {
+	if slices.ContainsFunc(affectedNodeParts(t), func(c string) bool { return wr.inUse[c] }) {
 		return nil
 	}
-	for _, c := range claimedParts(t) {
+	for _, c := range affectedNodeParts(t) {
 		wr.inUse[c] = true
 	}
 	flt := &fault{event: t.event, node: t.node, impact: findKind(t.kind).impact, from: wr.elapsed(), to: never}
@@ -135,7 +135,7 @@ func (wr *weekRunner) injectFault(t *eventTask, flt *fault) {
 	defer wr.mu.Unlock()
 	if flt.done, flt.err = true, cmp.Or(t.undoErr, err); flt.impact&needsRemedy == 0 || isRefusal(err) {
 		flt.to = wr.elapsed()
-		for _, c := range claimedParts(t) {
+		for _, c := range affectedNodeParts(t) {
 			delete(wr.inUse, c)
 		}
 	}
@@ -173,9 +173,9 @@ func (wr *weekRunner) recoverCluster(ctx context.Context) string {
 			return problem
 		}
 		healthySince = never
-		if wr.awaitsRemedy() || wr.elapsed()-began > adminDelay || !slices.ContainsFunc(wr.groups(), func(g groupSpec) bool { return !wr.observer.isServed(g.name) }) {
+		if wr.hadFaultNeedingRemedy() || wr.elapsed()-began > adminDelay || !slices.ContainsFunc(wr.groups(), func(g groupSpec) bool { return !wr.observer.isServed(g.name) }) {
 			node := wr.Nodes[round%len(wr.Nodes)]
-			steps := append(wr.recommendedSteps(ctx, node), wr.oldReleaseSteps(node)...)
+			steps := append(wr.recommendedRemedies(ctx, node), wr.oldReleaseRemedies(node)...)
 			if wr.elapsed()-began > upgradeDelay && wr.installedPicket(node) != currentProgram && wr.installPicket(node, currentProgram) == nil {
 				steps = append(steps, remedyStep{node, "picket reload"})
 			}
@@ -189,11 +189,11 @@ func (wr *weekRunner) recoverCluster(ctx context.Context) string {
 					wr.remedies = append(wr.remedies, timedNote{at, description})
 				}
 				if isRefusal(err) && strings.HasPrefix(s.line, "picket ") {
-					wr.retryRefused(ctx, node, s)
+					wr.recordIfRefusedAgain(ctx, node, s)
 				}
 			}
 			if wr.db != nil && wr.elapsed()-began > adminDelay {
-				wr.repairDatabase(ctx, node)
+				wr.runDataDiscardingRemedies(ctx, node)
 			}
 		}
 		sleep(ctx, adviceInterval)
@@ -201,13 +201,13 @@ func (wr *weekRunner) recoverCluster(ctx context.Context) string {
 	return ctx.Err().Error()
 }
 
-// retryRefused records a refusal if a node still recommends a command that was just refused, and it is refused
+// recordIfRefusedAgain records a refusal if a node still recommends a command that was just refused, and it is refused
 // again. The first refusal alone proves nothing, because the state may have changed since status was read.
-func (wr *weekRunner) retryRefused(ctx context.Context, node string, s remedyStep) {
-	if !slices.Contains(wr.recommendedSteps(ctx, node), s) {
+func (wr *weekRunner) recordIfRefusedAgain(ctx context.Context, node string, s remedyStep) {
+	if !slices.Contains(wr.recommendedRemedies(ctx, node), s) {
 		return
 	}
-	if description, err := wr.performStep(ctx, s); isRefusal(err) && slices.Contains(wr.recommendedSteps(ctx, node), s) {
+	if description, err := wr.performStep(ctx, s); isRefusal(err) && slices.Contains(wr.recommendedRemedies(ctx, node), s) {
 		wr.refusals = append(wr.refusals, timedNote{wr.elapsed(), "status on " + node + " recommends a command that is refused " + description})
 	} else {
 		wr.remedies = append(wr.remedies, timedNote{wr.elapsed(), description})
@@ -224,8 +224,8 @@ func (wr *weekRunner) isKeptDown(node string) bool {
 	})
 }
 
-// awaitsRemedy reports whether the week had a fault that only a remedy ends.
-func (wr *weekRunner) awaitsRemedy() bool {
+// hadFaultNeedingRemedy reports whether the week had a fault that only a remedy ends.
+func (wr *weekRunner) hadFaultNeedingRemedy() bool {
 	wr.mu.Lock()
 	defer wr.mu.Unlock()
 	return slices.ContainsFunc(wr.faults, func(flt *fault) bool { return flt.to == never && flt.done })
@@ -247,7 +247,7 @@ func (wr *weekRunner) collectFacts(ctx context.Context, f *weekFacts) error {
 	}
 	f.loadServiceLog(entries)
 	if f.db != nil {
-		_, wr.db.acks = f.db.splitAcks() // Report a missing row only once.
+		_, wr.db.acks = f.db.partitionAcksByLoss() // Report a missing row only once.
 	}
 	f.loadLabRecords(h.Window(wr.start, 0).Records)
 	rep := check.Run(h, check.Options{Since: wr.start, MaxGap: 5 * time.Second, LockGrace: time.Second})

@@ -75,7 +75,7 @@ func TestYear(t *testing.T) {
 		names, scenarios = append(names, "from "+s.release), append(scenarios, s)
 	}
 	for _, witnessKind := range witnessKinds {
-		names, scenarios = append(names, "two machines, "+witnessKind), append(scenarios, generatePairYear(witnessKind, 1, 5).withDatabase(1))
+		names, scenarios = append(names, "two machines, "+witnessKind), append(scenarios, generateTwoNodeYear(witnessKind, 1, 5).withDatabase(1))
 	}
 	runScenarios(t, names, scenarios)
 }

@@ -91,10 +91,10 @@ func (d *leader) recordAppliedEntry(e Applied) {
 			// An entry of the current term was created by this leader, and no other leader has granted a lease
 			// since this one took over. The wait may therefore count from the newest renewal that this leader
 			// accepted.
-			d.leaseStamps.RecordIntent(d.clock(), cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)
+			d.leaseStamps.StartEntryWait(d.clock(), cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)
 		}
 	case state.Lapse:
-		d.leaseStamps.RecordIntent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)
+		d.leaseStamps.StartEntryWait(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)
 		d.times.revoke[cmd.Group] = d.now
 	case state.NodeWatchdog:
 		d.leaseStamps.RecordPossibleFeed(d.clock(), cmd.Inc.Node)

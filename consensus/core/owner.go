@@ -190,16 +190,16 @@ func (o *owner) renewLease() {
 		o.lease.EndStreak() // The first renewal of a streak must be sent after the watchdog is armed (rule 7).
 		return
 	}
-	if o.lease.IsStale(o.now) && !o.mayBeRunning() {
+	if o.lease.IsStreakStale(o.now) && !o.mayBeRunning() {
 		o.lease.EndStreak()
 	}
-	due := o.lease.IsDue(o.now) || o.inHeartbeatStep && o.lease.IsDueWithin(o.now, o.timing.Interval/2)
+	due := o.lease.IsRenewalDue(o.now) || o.inHeartbeatStep && o.lease.IsRenewalDueWithin(o.now, o.timing.Interval/2)
 	if o.leader == "" || !(due || (o.lease.NeedsRenewalSince(newest) && o.lease.NumUnanswered() < maxFreshRenewals)) {
 		return
 	}
 	o.emit(Send{o.leader, Message{Renew: &Renew{
 		Inc:      o.inc,
-		Renewal:  o.lease.NextRenewal(o.now),
+		Renewal:  o.lease.BeginRenewal(o.now),
 		Applied:  o.st.Index,
 		Advances: o.stopProgress(),
 		Doings:   o.activities(),

@@ -92,7 +92,7 @@ func (o *owner) stopBeforeLeaseEnds() {
 
 // latestStopStartTime returns when the stop of the group must begin unless another lease grant arrives.
 func (o *owner) latestStopStartTime(l *localGroup) time.Duration {
-	by := o.lease.StopDeadline(l.grantedAt)
+	by := o.lease.LatestStopStart(l.grantedAt)
 	if l.grace > 0 && o.st.Revision == 0 {
 		by = min(by, l.grantedAt+l.grace) // The log has not been replayed yet, so the lease from the record applies.
 	}

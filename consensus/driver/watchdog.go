@@ -76,7 +76,7 @@ type watchdogLoop struct {
 func newWatchdogLoop(d *Driver) *watchdogLoop {
 	g := &watchdogLoop{d: d, dev: d.opts.Watchdog, done: make(chan struct{}), wake: make(chan struct{}, 1), post: d.post}
 	if d.opts.Core.WatchdogOpen {
-		g.feeder.Inherit(d.opts.Core.Now)
+		g.feeder.InheritOpenDevice(d.opts.Core.Now)
 	}
 	return g
 }
@@ -193,7 +193,7 @@ func (g *watchdogLoop) arm(adopt bool) {
 		e.Err = err.Error()
 		g.d.opts.Logger.Error("failed to arm the watchdog", "code", reason.WatchdogFailed, "err", err)
 	} else {
-		e.At, _ = g.feeder.GrantedSince()
+		e.At, _ = g.feeder.GrantedModeSince()
 		e.Facts = g.currentFacts().Facts
 		g.lastReported = &core.WatchdogFacts{Facts: e.Facts}
 	}

@@ -156,7 +156,7 @@ func TestRecordIntent(t *testing.T) {
 			st.RecordLeadership(at(5*s, 1*s))
 		}
 		st.DiscountStall(9*s, x.late)
-		st.RecordIntent(at(10*s, 6*s), "n1", 77, x.leads)
+		st.StartEntryWait(at(10*s, 6*s), "n1", 77, x.leads)
 		if got := st.SinceEntry(at(20*s, 16*s), "n1", "a", 77); got != x.want {
 			t.Errorf("%s: %v, want %v", name, got, x.want)
 		}

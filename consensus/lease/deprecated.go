@@ -35,10 +35,10 @@ const Free = ModeFree
 // Deprecated: Use [ModeGranted] instead.
 const Granted = ModeGranted
 
-// Since is the former name of [Feeder.GrantedSince].
+// Since is the former name of [Feeder.GrantedModeSince].
 //
-// Deprecated: Use [Feeder.GrantedSince] instead.
-func (f *Feeder) Since() (time.Duration, bool) { return f.GrantedSince() }
+// Deprecated: Use [Feeder.GrantedModeSince] instead.
+func (f *Feeder) Since() (time.Duration, bool) { return f.GrantedModeSince() }
 
 // Free is the former name of [Feeder.EnterFreeMode].
 //
@@ -75,20 +75,22 @@ func LapseSum(lifetime time.Duration) string { return ExpiryWaitFormula(lifetime
 // Deprecated: Use [Owner.LeaseStart] instead.
 func (o *Owner) Sent() (time.Duration, bool) { return o.LeaseStart() }
 
-// Due is the former name of [Owner.IsDue].
+// Due is the former name of [Owner.IsRenewalDue].
 //
-// Deprecated: Use [Owner.IsDue] instead.
-func (o *Owner) Due(now time.Duration) bool { return o.IsDue(now) }
+// Deprecated: Use [Owner.IsRenewalDue] instead.
+func (o *Owner) Due(now time.Duration) bool { return o.IsRenewalDue(now) }
 
-// Soon is the former name of [Owner.IsDueWithin].
+// Soon is the former name of [Owner.IsRenewalDueWithin].
 //
-// Deprecated: Use [Owner.IsDueWithin] instead.
-func (o *Owner) Soon(now time.Duration, within time.Duration) bool { return o.IsDueWithin(now, within) }
+// Deprecated: Use [Owner.IsRenewalDueWithin] instead.
+func (o *Owner) Soon(now time.Duration, within time.Duration) bool {
+	return o.IsRenewalDueWithin(now, within)
+}
 
-// Send is the former name of [Owner.NextRenewal].
+// Send is the former name of [Owner.BeginRenewal].
 //
-// Deprecated: Use [Owner.NextRenewal] instead.
-func (o *Owner) Send(now time.Duration) Renewal { return o.NextRenewal(now) }
+// Deprecated: Use [Owner.BeginRenewal] instead.
+func (o *Owner) Send(now time.Duration) Renewal { return o.BeginRenewal(now) }
 
 // Granted is the former name of [Owner.RecordGrant].
 //
@@ -105,10 +107,10 @@ func (o *Owner) Covers(applied uint64) (time.Duration, bool) { return o.AppliedL
 // Deprecated: Use [Owner.EndStreak] instead.
 func (o *Owner) Rest() { o.EndStreak() }
 
-// Stale is the former name of [Owner.IsStale].
+// Stale is the former name of [Owner.IsStreakStale].
 //
-// Deprecated: Use [Owner.IsStale] instead.
-func (o *Owner) Stale(now time.Duration) bool { return o.IsStale(now) }
+// Deprecated: Use [Owner.IsStreakStale] instead.
+func (o *Owner) Stale(now time.Duration) bool { return o.IsStreakStale(now) }
 
 // Open is the former name of [Owner.NumUnanswered].
 //
@@ -130,10 +132,10 @@ func (o *Owner) Resting() bool { return o.IsIdle() }
 // Deprecated: Use [Owner.LeaseEnd] instead.
 func (o *Owner) Until() (time.Duration, bool) { return o.LeaseEnd() }
 
-// StopBy is the former name of [Owner.StopDeadline].
+// StopBy is the former name of [Owner.LatestStopStart].
 //
-// Deprecated: Use [Owner.StopDeadline] instead.
-func (o *Owner) StopBy(from time.Duration) time.Duration { return o.StopDeadline(from) }
+// Deprecated: Use [Owner.LatestStopStart] instead.
+func (o *Owner) StopBy(from time.Duration) time.Duration { return o.LatestStopStart(from) }
 
 // NeedsFresh is the former name of [Owner.NeedsRenewalSince].
 //
@@ -191,11 +193,11 @@ func (s *Stamps) Lead(now ClockReading) { s.RecordLeadership(now) }
 // Deprecated: Use [Stamps.RecordPossibleFeed] instead.
 func (s *Stamps) Taken(now ClockReading, n ids.Node) { s.RecordPossibleFeed(now, n) }
 
-// Intent is the former name of [Stamps.RecordIntent].
+// Intent is the former name of [Stamps.StartEntryWait].
 //
-// Deprecated: Use [Stamps.RecordIntent] instead.
+// Deprecated: Use [Stamps.StartEntryWait] instead.
 func (s *Stamps) Intent(now ClockReading, n ids.Node, index uint64, leads bool) {
-	s.RecordIntent(now, n, index, leads)
+	s.StartEntryWait(now, n, index, leads)
 }
 
 // Since is the former name of [Stamps.SinceEntry].
@@ -218,3 +220,8 @@ func (s *Stamps) Age(now time.Duration, n ids.Node, b ids.Boot) (time.Duration, 
 func (s *Stamps) Hears(now time.Duration, inc ids.Incarnation, r Renewal, lease time.Duration) bool {
 	return s.IsReceivingGrants(now, inc, r, lease)
 }
+
+// Inherit is the former name of [Feeder.InheritOpenDevice].
+//
+// Deprecated: Use [Feeder.InheritOpenDevice] instead.
+func (f *Feeder) Inherit(now time.Duration) { f.InheritOpenDevice(now) }

@@ -13,7 +13,7 @@ func TestAppliedLeaseStart(t *testing.T) {
 	if _, ok := o.AppliedLeaseStart(99); ok {
 		t.Error("AppliedLeaseStart reports a lease without a grant")
 	}
-	o.RecordGrant(o.NextRenewal(5*time.Second).K, 7)
+	o.RecordGrant(o.BeginRenewal(5*time.Second).K, 7)
 	if _, ok := o.AppliedLeaseStart(6); ok {
 		t.Error("AppliedLeaseStart reports a lease before entry 7 was applied")
 	}

@@ -41,9 +41,11 @@ type Feeder struct {
 // Mode returns the current mode.
 func (f *Feeder) Mode() Mode { return f.mode }
 
-// GrantedSince returns the time after which only lease grants have fed the watchdog, or false if the mode is
+// GrantedModeSince returns the time after which only lease grants have fed the watchdog, or false if the mode is
 // not ModeGranted. A start requires a lease whose renewal was sent after that time (rule 7).
-func (f *Feeder) GrantedSince() (time.Duration, bool) { return f.grantedSince, f.mode == ModeGranted }
+func (f *Feeder) GrantedModeSince() (time.Duration, bool) {
+	return f.grantedSince, f.mode == ModeGranted
+}
 
 // EnterFreeMode switches to ModeFree. The caller must have verified that no resource is running, and must read
 // now after any operation on the device that the switch required.
@@ -63,9 +65,9 @@ func (f *Feeder) EnterGrantedMode(now time.Duration) {
 	f.advanceLastFeed(now)
 }
 
-// Inherit switches to ModeGranted for a device that an earlier process of this boot left open. now is the time
+// InheritOpenDevice switches to ModeGranted for a device that an earlier process of this boot left open. now is the time
 // at which this process started, because the earlier process may have fed the watchdog at any time until then.
-func (f *Feeder) Inherit(now time.Duration) { f.EnterGrantedMode(now) }
+func (f *Feeder) InheritOpenDevice(now time.Duration) { f.EnterGrantedMode(now) }
 
 // Close switches to ModeOff. Afterward, the caller may only disarm and close the device, or exit.
 func (f *Feeder) Close() { *f = Feeder{} }

@@ -38,7 +38,7 @@ func TestFeeder(t *testing.T) {
 				case "hold":
 					f.EnterGrantedMode(at)
 				case "inherit":
-					f.Inherit(at)
+					f.InheritOpenDevice(at)
 				case "free":
 					f.EnterFreeMode(at)
 				case "close":
@@ -54,14 +54,14 @@ func TestFeeder(t *testing.T) {
 				case "bound":
 					ok = !f.MayFeedFreely()
 				case "since":
-					s, held := f.GrantedSince()
+					s, held := f.GrantedModeSince()
 					ok = held && s == at
 				}
 				if !ok {
 					t.Errorf("step %s failed in mode %s", step, f.Mode())
 				}
 			}
-			if _, held := f.GrantedSince(); held != (f.Mode() == ModeGranted) {
+			if _, held := f.GrantedModeSince(); held != (f.Mode() == ModeGranted) {
 				t.Error("GrantedSince does not report a time exactly when the mode is ModeGranted")
 			}
 		})

@@ -32,7 +32,7 @@ type sentRenewal struct {
 // Owner is the owner's side of the lease protocol. The zero value is ready to use after a call of SetConfig.
 //
 // Renewals are grouped into streaks. A streak is an uninterrupted series of renewals that begins with the first
-// call of NextRenewal and lasts until EndStreak. A lease grant counts only within the streak of its renewal.
+// call of BeginRenewal and lasts until EndStreak. A lease grant counts only within the streak of its renewal.
 type Owner struct {
 	cfg             Config
 	k, streakStart  uint64
@@ -46,10 +46,10 @@ type Owner struct {
 // SetConfig replaces the settings. The new values also apply to a lease that has already been granted.
 func (o *Owner) SetConfig(c Config) { o.cfg = c }
 
-// IsDue reports whether a renewal should be sent now. That is the case if no streak is in progress, if
+// IsRenewalDue reports whether a renewal should be sent now. That is the case if no streak is in progress, if
 // Config.Renew has elapsed since the last renewal, or if the last renewal is still unanswered after
 // Config.Retry.
-func (o *Owner) IsDue(now time.Duration) bool {
+func (o *Owner) IsRenewalDue(now time.Duration) bool {
 	if o.streakStart == 0 {
 		return true
 	}
@@ -59,14 +59,14 @@ func (o *Owner) IsDue(now time.Duration) bool {
 	return o.granted.k < o.k && now-o.lastSentAt >= o.cfg.Retry
 }
 
-// IsDueWithin reports whether the last renewal has been granted and the next one is due within the given time.
-func (o *Owner) IsDueWithin(now, within time.Duration) bool {
+// IsRenewalDueWithin reports whether the last renewal has been granted and the next one is due within the given time.
+func (o *Owner) IsRenewalDueWithin(now, within time.Duration) bool {
 	return o.streakStart != 0 && o.granted.k == o.k && now-o.lastSentAt+within >= o.cfg.Renew
 }
 
-// NextRenewal returns the next renewal to send, and begins a streak if none is in progress. The caller must
+// BeginRenewal returns the next renewal to send, and begins a streak if none is in progress. The caller must
 // read now before it sends the renewal, because the lease is measured from that time.
-func (o *Owner) NextRenewal(now time.Duration) Renewal {
+func (o *Owner) BeginRenewal(now time.Duration) Renewal {
 	o.k++
 	if o.streakStart == 0 {
 		o.streakStart, o.streakStartedAt, o.granted = o.k, now, sentRenewal{}
@@ -113,10 +113,10 @@ func (o *Owner) EndStreak() {
 	o.recent = o.recent[:0]
 }
 
-// IsStale reports whether the current streak has gone without a lease grant for a whole lease. The leader
+// IsStreakStale reports whether the current streak has gone without a lease grant for a whole lease. The leader
 // assumes that such an owner does not receive its grants, and gives it no more. Once the owner has stopped all
 // of its groups, it must begin a new streak to get a lease again.
-func (o *Owner) IsStale(now time.Duration) bool {
+func (o *Owner) IsStreakStale(now time.Duration) bool {
 	from := o.streakStartedAt
 	if o.granted.k != 0 {
 		from = o.granted.at
@@ -153,11 +153,11 @@ func (o *Owner) LeaseEnd() (time.Duration, bool) {
 	return o.granted.at + o.cfg.Lease, o.granted.k != 0
 }
 
-// StopDeadline returns the time at which the owner must begin to stop a group unless another lease grant
+// LatestStopStart returns the time at which the owner must begin to stop a group unless another lease grant
 // arrives. That is Config.Lease minus Config.Budget after the start of the lease. from is the time at which the
 // caller became responsible for the group. It replaces the start of the lease if it is later, or if there is no
 // lease.
-func (o *Owner) StopDeadline(from time.Duration) time.Duration {
+func (o *Owner) LatestStopStart(from time.Duration) time.Duration {
 	if o.granted.k != 0 && o.granted.at > from {
 		from = o.granted.at
 	}
@@ -178,7 +178,7 @@ func (o *Owner) NeedsRenewalSince(since time.Duration) bool {
 	return o.streakStart == 0 || o.lastSentAt < since
 }
 
-// Deadlines returns the times at which the result of IsDue or IsStale changes if nothing else happens. Some of
+// Deadlines returns the times at which the result of IsRenewalDue or IsStreakStale changes if nothing else happens. Some of
 // them may be in the past.
 func (o *Owner) Deadlines() []time.Duration {
 	if o.streakStart == 0 {

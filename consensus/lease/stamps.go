@@ -106,23 +106,23 @@ func (s *Stamps) RecordPossibleFeed(now ClockReading, n ids.Node) {
 	s.possibleFeeds[n] = newStamp(now)
 }
 
-// RecordIntent starts the wait for the log entry at index, which marks a boot of node n for fencing or starts
+// StartEntryWait starts the wait for the log entry at index, which marks a boot of node n for fencing or starts
 // the expiry of its addresses. Normally the wait starts now, because no renewal that is sent from now on can
 // feed that boot's watchdog or extend those addresses.
 //
 // leads must be true only if this process created the entry in its current term as leader. The wait then starts
 // earlier, at the later of RecordLeadership and the node's last RecordPossibleFeed, because no renewal that was
 // sent after both has been granted.
-func (s *Stamps) RecordIntent(now ClockReading, n ids.Node, index uint64, leads bool) {
+func (s *Stamps) StartEntryWait(now ClockReading, n ids.Node, index uint64, leads bool) {
 	m := newStamp(now)
 	if leads {
 		m = s.leaderSince.latest(s.possibleFeeds[n])
 	}
-	s.storeEntry(index, m)
+	s.storeWaitStart(index, m)
 }
 
 // SinceEntry returns how long this process has waited for the intent, or the LeaseTick for boot b, at exactly
-// the given log index. The wait for an intent starts as RecordIntent describes, which may be before the entry
+// the given log index. The wait for an intent starts as StartEntryWait describes, which may be before the entry
 // was applied. This duration is the evidence for a watchdog or expiry proof. It is the shorter of the times on
 // the two clocks, and excludes stalls of this process. SinceEntry returns -1 if index is 0.
 //
@@ -139,13 +139,13 @@ func (s *Stamps) SinceEntry(now ClockReading, n ids.Node, b ids.Boot, index uint
 		}
 	}
 	if s.entries[index] == nil {
-		s.storeEntry(index, newStamp(now))
+		s.storeWaitStart(index, newStamp(now))
 	}
 	return s.entries[index].elapsed(now)
 }
 
-// storeEntry stores the start of the wait for the entry at index.
-func (s *Stamps) storeEntry(index uint64, m stamp) {
+// storeWaitStart stores the start of the wait for the entry at index.
+func (s *Stamps) storeWaitStart(index uint64, m stamp) {
 	if s.entries == nil {
 		s.entries = map[uint64]*stamp{}
 	}

@@ -27,8 +27,8 @@ var expiryMutants = []mutant{
 		[]sourceEdit{
 			{
 				"core/leader_facts.go",
-				"d.leaseStamps.RecordIntent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)",
-				"d.leaseStamps.RecordIntent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, true)",
+				"d.leaseStamps.StartEntryWait(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)",
+				"d.leaseStamps.StartEntryWait(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, true)",
 			},
 		},
 		0,

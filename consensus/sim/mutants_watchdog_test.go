@@ -20,7 +20,7 @@ var watchdogMutants = []mutant{
 	{"the watchdog bound uses the cluster's timeout instead of the fenced node's", []sourceEdit{
 		{"state/watchdog.go", "f.Watchdog.Longest = max(n.Guard.Longest, f.Watchdog.Timeout+t.WatchdogMargin)", "f.Watchdog.Longest = t.Watchdog + t.WatchdogMargin"}}, 0, ""},
 	{"a leader that has no timestamp for an intent assumes that the bound has elapsed", []sourceEdit{
-		{"lease/stamps.go", "\t\ts.storeEntry(index, newStamp(now))\n\t}\n\treturn", "\t\ts.storeEntry(index, newStamp(ClockReading{now.Boot - time.Hour, now.Raw - time.Hour}))\n\t}\n\treturn"}}, 0, caughtByLease},
+		{"lease/stamps.go", "\t\ts.storeWaitStart(index, newStamp(now))\n\t}\n\treturn", "\t\ts.storeWaitStart(index, newStamp(ClockReading{now.Boot - time.Hour, now.Raw - time.Hour}))\n\t}\n\treturn"}}, 0, caughtByLease},
 	{"the watchdog bound is measured from the wrong log entry", []sourceEdit{
 		{"lease/stamps.go", "if m[i].inc.Boot == b && m[i].index == index {", "if m[i].inc.Boot == b && m[i].index != index {"}}, 0, ""},
 	{"a lease is granted without a quorum round", []sourceEdit{

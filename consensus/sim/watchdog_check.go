@@ -81,7 +81,7 @@ func (w *World) checkWatchdogArmed(p *process, g ids.Group) {
 	if !w.opt.Watchdog {
 		return
 	}
-	switch since, held := p.watchdog.feeder.GrantedSince(); {
+	switch since, held := p.watchdog.feeder.GrantedModeSince(); {
 	case !held || !p.watchdog.device.open:
 		w.violationf("%s starts %s and its watchdog is not held to grants", p.m.name, g)
 	case p.audit.grantedRenewalAt < since:

@@ -69,7 +69,7 @@ const freeFeedInterval = 500 * time.Millisecond
 func newWatchdogLoop(p *process) *watchdogLoop {
 	r := &watchdogLoop{p: p, device: &p.m.watchdog}
 	if r.inheritsDescriptor() {
-		r.feeder.Inherit(p.m.clock())
+		r.feeder.InheritOpenDevice(p.m.clock())
 	}
 	return r
 }
@@ -137,7 +137,7 @@ func (r *watchdogLoop) armForLeases(a core.WatchdogHold, done func()) {
 		done()
 	}
 	r.afterRandomDelay(8*time.Millisecond, func() {
-		if at, ok := r.feeder.GrantedSince(); ok {
+		if at, ok := r.feeder.GrantedModeSince(); ok {
 			answer(core.WatchdogReady{OK: true, At: at, Facts: r.facts()})
 			return
 		}
@@ -152,7 +152,7 @@ func (r *watchdogLoop) armForLeases(a core.WatchdogHold, done func()) {
 				r.device.feed(bySetting)
 			}
 			r.feeder.EnterGrantedMode(r.p.m.clock())
-			at, _ := r.feeder.GrantedSince()
+			at, _ := r.feeder.GrantedModeSince()
 			answer(core.WatchdogReady{OK: true, At: at, Facts: r.facts()})
 		})
 	})

@@ -27,7 +27,7 @@ func main() {
 	if code, ok := machine.RunKeeperIfRequested(os.Args); ok {
 		os.Exit(code)
 	}
-	if code, ok := daemon.RunLauncher(os.Args); ok {
+	if code, ok := daemon.RunLauncherIfRequested(os.Args); ok {
 		os.Exit(code)
 	}
 	if node.Version == node.DevVersion {
@@ -42,7 +42,7 @@ func main() {
 		os.Stderr,
 		cli.Hooks{
 			Daemon:       daemon.Run,
-			Check:        daemon.Check,
+			Check:        daemon.CheckCanStart,
 			Units:        members.UpdateUnits,
 			Init:         members.Init,
 			Join:         members.Join,

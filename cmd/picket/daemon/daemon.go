@@ -35,10 +35,10 @@ const restartDelay = 5 * time.Second
 // flushTimeout bounds the wait for buffered log records to be written when the process exits.
 const flushTimeout = time.Second
 
-// delayRestart returns err after restartDelay, or immediately if the process does not run under systemd. The
+// sleepBeforeRestart returns err after restartDelay, or immediately if the process does not run under systemd. The
 // unit restarts the daemon after 100 ms so that a crashed daemon is back in time, but retrying that quickly is
 // pointless if, for example, the disk is full or broken.
-func delayRestart(ctx context.Context, err error) error {
+func sleepBeforeRestart(ctx context.Context, err error) error {
 	if os.Getenv("INVOCATION_ID") == "" { // set by systemd; see systemd.exec(5)
 		return err
 	}
@@ -74,7 +74,7 @@ func Run(ctx context.Context, o config.DaemonOptions) error {
 	if err != nil {
 		return fmt.Errorf("find the picket binary: %w", err)
 	}
-	inherited, err := readHandover()
+	inherited, err := adoptInheritedFDs()
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (d *daemon) run(ctx context.Context) error {
 		case actionReplace:
 			d.reexec(n)
 		case actionRestart:
-			d.liveness.stop()
+			d.liveness.disableSystemdWatchdog()
 			if err := n.Close(); err != nil {
 				d.log.Warn("failed to close the node before restarting it", "code", reason.DaemonCloseFailed, "err", err)
 			}
@@ -164,9 +164,9 @@ func (d *daemon) startNode(ctx context.Context) (*node.Node, error) {
 		Paths:    d.opts.Paths,
 		Logger:   log,
 		Now:      wallClock,
-		Trial:    reloadTrial(d.binary, d.opts.Paths),
+		Trial:    newBinaryCheckFunc(d.binary, d.opts.Paths),
 		Watchdog: d.nodeWatchdog(),
-		Turns:    d.liveness.reporter(),
+		Turns:    d.liveness.keepaliveCallback(),
 		Reset: func(why reason.Reason) {
 			err := d.resetMachine(why.Text())
 			log.Error("failed to reset the machine; the daemon is exiting", "code", reason.ResetFailed, "err", err)
@@ -185,12 +185,12 @@ func (d *daemon) startNode(ctx context.Context) (*node.Node, error) {
 		return nil, err
 	}
 	if err := n.Start(); err != nil {
-		d.liveness.stop()
-		return nil, delayRestart(ctx, err)
+		d.liveness.disableSystemdWatchdog()
+		return nil, sleepBeforeRestart(ctx, err)
 	}
-	d.notify("READY=1")
+	d.notifySystemdOrWarn("READY=1")
 	if n.CanModifyMachine() {
-		go orderShutdown(log)
+		go setSystemdShutdownOrder(log)
 		go startServicesUnit(log)
 	}
 	return n, nil
@@ -234,8 +234,8 @@ func (d *daemon) reexec(n *node.Node) {
 	d.log.Info("replacing the daemon in place", "program", d.binary)
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // cannot fail on Linux 2.6 or later
-	d.notify("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", now.Nano()/1000))
-	d.liveness.stop()
+	d.notifySystemdOrWarn("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", now.Nano()/1000))
+	d.liveness.disableSystemdWatchdog()
 	closed := make(chan error, 1)
 	go func() { closed <- n.Close() }()
 	select {
@@ -283,22 +283,22 @@ func (d *daemon) nodeWatchdog() *machine.Watchdog {
 			if os.Getenv("NOTIFY_SOCKET") == "" {
 				return errors.New("no service manager is available to store file descriptors")
 			}
-			return notifyFD(fd, "FDSTORE=1", "FDNAME="+watchdogFDName, "FDPOLL=0")
+			return notifySystemdWithFD(fd, "FDSTORE=1", "FDNAME="+watchdogFDName, "FDPOLL=0")
 		},
-		Drop: func() error { return notify("FDSTOREREMOVE=1", "FDNAME="+watchdogFDName) },
+		Drop: func() error { return notifySystemd("FDSTOREREMOVE=1", "FDNAME="+watchdogFDName) },
 	}
 }
 
-func (d *daemon) notify(lines ...string) {
-	if err := notify(lines...); err != nil {
+func (d *daemon) notifySystemdOrWarn(lines ...string) {
+	if err := notifySystemd(lines...); err != nil {
 		d.log.Warn("failed to notify systemd", "code", reason.SystemdRequestFailed, "what", lines[0], "err", err)
 	}
 }
 
-// orderShutdown makes systemd keep disks and networks available at shutdown until the groups have been stopped.
+// setSystemdShutdownOrder makes systemd keep disks and networks available at shutdown until the groups have been stopped.
 // It does nothing unless this process belongs to picket.service, so that a daemon in a lab does not affect the
 // host's systemd.
-func orderShutdown(log *slog.Logger) {
+func setSystemdShutdownOrder(log *slog.Logger) {
 	if b, err := os.ReadFile("/proc/self/cgroup"); err != nil || !strings.Contains(string(b), "/picket.service") {
 		return
 	}

@@ -19,10 +19,10 @@ const handoverEnv = "PICKET_HANDOVER"
 // closes its descriptor when it is garbage collected.
 type handover map[string]int
 
-// readHandover adopts the descriptors that the previous program left open, marks them close-on-exec and unsets
+// adoptInheritedFDs adopts the descriptors that the previous program left open, marks them close-on-exec and unsets
 // handoverEnv. It returns an error if the variable is malformed or a descriptor is not open, because a
 // descriptor that was meant to be kept must not be lost silently.
-func readHandover() (handover, error) {
+func adoptInheritedFDs() (handover, error) {
 	v := os.Getenv(handoverEnv)
 	h := handover{}
 	if v == "" {

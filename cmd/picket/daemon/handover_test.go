@@ -19,7 +19,7 @@ const handoverTestEnv = "PICKET_TEST_HANDOVER"
 // runHandoverChild runs in place of the tests. On its first run, it re-executes the binary and hands over
 // descriptor 3. On its second run, it checks the inherited descriptor and writes to it.
 func runHandoverChild() {
-	h, err := readHandover()
+	h, err := adoptInheritedFDs()
 	if err != nil {
 		os.Stderr.WriteString(err.Error())
 		os.Exit(1)
@@ -71,7 +71,7 @@ func TestHandover(t *testing.T) {
 	}
 	for _, v := range []string{"watchdog", "watchdog=2", "=7", "watchdog=999", "a=5,a=5", "watchdog=x"} {
 		t.Setenv(handoverEnv, v)
-		if h, err := readHandover(); err == nil {
+		if h, err := adoptInheritedFDs(); err == nil {
 			t.Errorf("%q was accepted: %v", v, h)
 		}
 	}
@@ -118,7 +118,7 @@ func TestNotifyFD(t *testing.T) {
 	}
 	defer r.Close()
 	defer w.Close()
-	if err := notifyFD(int(w.Fd()), "FDSTORE=1", "FDNAME=watchdog"); err != nil {
+	if err := notifySystemdWithFD(int(w.Fd()), "FDSTORE=1", "FDNAME=watchdog"); err != nil {
 		t.Fatal(err)
 	}
 	b, oob := make([]byte, 256), make([]byte, 256)

@@ -31,10 +31,10 @@ const (
 	transientTimeout = 30 * time.Second
 )
 
-// RunLauncher runs this process as the launcher, which starts programs on behalf of a confined daemon, and
+// RunLauncherIfRequested runs this process as the launcher, which starts programs on behalf of a confined daemon, and
 // returns its exit code. If args, the complete command line, does not request a launcher, it does nothing and
 // ok is false.
-func RunLauncher(args []string) (code int, ok bool) {
+func RunLauncherIfRequested(args []string) (code int, ok bool) {
 	if len(args) != 3 || args[1] != launcherVerb {
 		return 0, false
 	}
@@ -47,7 +47,7 @@ func RunLauncher(args []string) (code int, ok bool) {
 	defer stop()
 	if err := launcher.Serve(ctx, args[2]); err != nil {
 		fmt.Fprintln(os.Stderr, "picket:", err)
-		_ = delayRestart(ctx, err)
+		_ = sleepBeforeRestart(ctx, err)
 		return 1, true
 	}
 	return 0, true

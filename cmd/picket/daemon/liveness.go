@@ -31,8 +31,8 @@ func newLiveness() *liveness {
 	return &liveness{maxTimeout: time.Duration(usec) * time.Microsecond}
 }
 
-// reporter returns the callback for node.Options.Turns, or nil if a is nil.
-func (a *liveness) reporter() func(time.Duration) {
+// keepaliveCallback returns the callback for node.Options.Turns, or nil if a is nil.
+func (a *liveness) keepaliveCallback() func(time.Duration) {
 	if a == nil {
 		return nil
 	}
@@ -47,9 +47,9 @@ func (a *liveness) reporter() func(time.Duration) {
 	}
 }
 
-// stop disables the service manager's watchdog, because another version of the program may replace this one and
+// disableSystemdWatchdog disables the service manager's watchdog, because another version of the program may replace this one and
 // never report. The first report of the next node enables it again.
-func (a *liveness) stop() {
+func (a *liveness) disableSystemdWatchdog() {
 	if a == nil {
 		return
 	}

@@ -29,19 +29,19 @@ func TestLiveness(t *testing.T) {
 	for _, env := range [][2]string{{"", ""}, {"0", ""}, {"x", ""}, {"30000000", strconv.Itoa(os.Getpid() + 1)}} {
 		t.Setenv("WATCHDOG_USEC", env[0])
 		t.Setenv("WATCHDOG_PID", env[1])
-		if a := newLiveness(); a != nil || a.reporter() != nil {
+		if a := newLiveness(); a != nil || a.keepaliveCallback() != nil {
 			t.Errorf("%q: liveness reporting is enabled", env)
 		}
-		newLiveness().stop()
+		newLiveness().disableSystemdWatchdog()
 	}
 	t.Setenv("WATCHDOG_PID", strconv.Itoa(os.Getpid()))
 	a := newLiveness()
-	report := a.reporter()
+	report := a.keepaliveCallback()
 	report(2800 * time.Millisecond)
 	expectMessage("WATCHDOG=1\nWATCHDOG_USEC=2800000")
 	report(time.Hour)
 	expectMessage("WATCHDOG=1\nWATCHDOG_USEC=30000000")
-	a.stop()
+	a.disableSystemdWatchdog()
 	expectMessage("WATCHDOG_USEC=0")
 	report(time.Hour)
 	// Datagrams arrive in order, so a report that was sent after stop would be read before this marker.
@@ -52,7 +52,7 @@ func TestLiveness(t *testing.T) {
 
 	// The service manager now reads nothing, so its socket fills up. Reporting must not block.
 	a = newLiveness()
-	report = a.reporter()
+	report = a.keepaliveCallback()
 	for range 10_000 {
 		report(time.Second)
 	}

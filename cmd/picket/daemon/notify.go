@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// notify sends state changes to the service manager in one datagram to NOTIFY_SOCKET; see sd_notify(3). It does
+// notifySystemd sends state changes to the service manager in one datagram to NOTIFY_SOCKET; see sd_notify(3). It does
 // nothing if the variable is not set.
-func notify(lines ...string) error { return notifyFD(-1, lines...) }
+func notifySystemd(lines ...string) error { return notifySystemdWithFD(-1, lines...) }
 
-// notifyFD is like notify, but also sends a duplicate of fd unless fd is -1; see sd_pid_notify_with_fds(3).
-func notifyFD(fd int, lines ...string) error { return sendNotification(true, fd, lines...) }
+// notifySystemdWithFD is like notify, but also sends a duplicate of fd unless fd is -1; see sd_pid_notify_with_fds(3).
+func notifySystemdWithFD(fd int, lines ...string) error { return sendNotification(true, fd, lines...) }
 
-// sendNotification implements notifyFD. If the service manager's socket is full, it waits for up to
+// sendNotification implements notifySystemdWithFD. If the service manager's socket is full, it waits for up to
 // notifyTimeout if wait is true, and fails immediately otherwise.
 func sendNotification(wait bool, fd int, lines ...string) error {
 	path := os.Getenv("NOTIFY_SOCKET")

@@ -31,10 +31,10 @@ func installedBinary() (string, error) {
 // checkTimeout bounds the trial run of the new program before a reload.
 const checkTimeout = 15 * time.Second
 
-// reloadTrial returns a function that runs "daemon --check" with the installed binary and returns that binary's
+// newBinaryCheckFunc returns a function that runs "daemon --check" with the installed binary and returns that binary's
 // version. It passes the number of entry kinds that the Raft log may contain, because a program that supports
 // fewer would exit on the first unknown entry, and its node would be fenced.
-func reloadTrial(binary string, p config.Paths) node.ReloadTrial {
+func newBinaryCheckFunc(binary string, p config.Paths) node.ReloadTrial {
 	return func(ctx context.Context, logKinds int) (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
@@ -71,11 +71,11 @@ func (t *prefixBuffer) Write(p []byte) (int, error) {
 
 func (t *prefixBuffer) String() string { return string(t.b) }
 
-// Check verifies that this program could start the node, and returns the program's version. It reads every file
+// CheckCanStart verifies that this program could start the node, and returns the program's version. It reads every file
 // that a start reads before the node joins the cluster. It leaves nothing behind and does not depend on a
 // running daemon. logKinds is the state.RequiredLogKinds of the running daemon's Raft log, or 0 if no daemon is
 // running.
-func Check(p config.Paths, logKinds int) (string, error) {
+func CheckCanStart(p config.Paths, logKinds int) (string, error) {
 	if known := state.RequiredLogKinds(state.Format); logKinds > known {
 		return "", fmt.Errorf("this binary (%s) %s: it supports %d kinds of Raft log entries, but the log may contain %d",
 			node.Version, node.LogTooNewMessage, known, logKinds)

@@ -23,7 +23,7 @@ func TestCheck(t *testing.T) {
 		StateDir:   filepath.Join(dir, "lib"),
 		Socket:     filepath.Join(dir, "p.sock"),
 	}
-	if _, err := Check(paths, 0); err == nil {
+	if _, err := CheckCanStart(paths, 0); err == nil {
 		t.Error("Check succeeded on a machine that is not a node")
 	}
 	if _, err := members.Init(t.Context(), config.InitOptions{
@@ -36,10 +36,10 @@ func TestCheck(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if v, err := Check(paths, state.RequiredLogKinds(state.Format)); err != nil || v != node.Version {
+	if v, err := CheckCanStart(paths, state.RequiredLogKinds(state.Format)); err != nil || v != node.Version {
 		t.Errorf("%q, %v", v, err)
 	}
-	if _, err := Check(paths, state.RequiredLogKinds(state.Format)+1); err == nil ||
+	if _, err := CheckCanStart(paths, state.RequiredLogKinds(state.Format)+1); err == nil ||
 		!strings.Contains(err.Error(), "older than the one that runs") {
 		t.Errorf("unsupported log entries: %v", err)
 	}
@@ -49,7 +49,7 @@ func TestCheck(t *testing.T) {
 		if err := os.WriteFile(p, []byte("{\"Interval\":"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Check(paths, 0); err == nil {
+		if _, err := CheckCanStart(paths, 0); err == nil {
 			t.Errorf("Check succeeded with a corrupt %s", f)
 		}
 		if was == nil {

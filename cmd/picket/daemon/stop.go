@@ -29,11 +29,11 @@ const (
 // stop hands over the node's groups and closes the node.
 func (d *daemon) stop(n *node.Node) error {
 	d.log.Info("shutting down gracefully; handing over this node's groups first")
-	d.notify("STOPPING=1")
-	d.liveness.stop() // from here on, reportStopProgress extends the timeout
+	d.notifySystemdOrWarn("STOPPING=1")
+	d.liveness.disableSystemdWatchdog() // from here on, superviseGracefulStop extends the timeout
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	go d.reportStopProgress(ctx, cancel, n.View)
+	go d.superviseGracefulStop(ctx, cancel, n.View)
 	clean := n.Shutdown(ctx)
 	err := n.Close()
 	if !clean {
@@ -51,9 +51,9 @@ func (d *daemon) stop(n *node.Node) error {
 	return err
 }
 
-// reportStopProgress extends the service manager's stop timeout for as long as the node responds, and reports
+// superviseGracefulStop extends the service manager's stop timeout for as long as the node responds, and reports
 // what the stop is waiting for. It calls giveUp if the node has not responded for stopUnresponsiveTimeout.
-func (d *daemon) reportStopProgress(ctx context.Context, giveUp func(), view func(context.Context) (core.View, error)) {
+func (d *daemon) superviseGracefulStop(ctx context.Context, giveUp func(), view func(context.Context) (core.View, error)) {
 	t := time.NewTicker(stopPollInterval)
 	defer t.Stop()
 	for lastResponse := time.Now(); ; {
@@ -65,7 +65,7 @@ func (d *daemon) reportStopProgress(ctx context.Context, giveUp func(), view fun
 			return
 		case err == nil:
 			lastResponse = time.Now()
-			d.notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", stopExtension.Microseconds()), "STATUS="+stopStatus(v))
+			d.notifySystemdOrWarn(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", stopExtension.Microseconds()), "STATUS="+stopStatus(v))
 		case time.Since(lastResponse) >= stopUnresponsiveTimeout:
 			giveUp()
 			return

@@ -27,7 +27,7 @@ func TestStopExtendsTimeout(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		d.reportStopProgress(ctx, func() { t.Error("the stop was abandoned although the node responds") },
+		d.superviseGracefulStop(ctx, func() { t.Error("the stop was abandoned although the node responds") },
 			func(context.Context) (core.View, error) { return core.View{}, nil })
 	}()
 	buf := make([]byte, 4096)

@@ -104,15 +104,15 @@ func (t *target) certificatePaths() (ca, cert, key string) {
 // certificate.
 func (t *target) loadTLSConfig() (*tls.Config, error) {
 	caFile, certFile, keyFile := t.certificatePaths()
-	ca, err := readFile(caFile, 0)
+	ca, err := readCredentialFile(caFile, 0)
 	if err != nil {
 		return nil, err
 	}
-	cert, err := readFile(certFile, 0)
+	cert, err := readCredentialFile(certFile, 0)
 	if err != nil {
 		return nil, err
 	}
-	key, err := readFile(keyFile, 0o007) // Allow group access, because administrators run libvirt's own tools with this key.
+	key, err := readCredentialFile(keyFile, 0o007) // Allow group access, because administrators run libvirt's own tools with this key.
 	if err != nil {
 		return nil, err
 	}

@@ -12,10 +12,10 @@ import (
 // maxFileSize limits how much of a key or certificate file is read. Real files are much smaller.
 const maxFileSize = 1 << 20
 
-// readFile reads a key or a certificate. It is called on every use, so that a changed file takes effect without
+// readCredentialFile reads a key or a certificate. It is called on every use, so that a changed file takes effect without
 // a restart. It returns an error if the file's mode has any of the bits in forbiddenPerm. Errors name the file
 // but never include its content.
-func readFile(path string, forbiddenPerm os.FileMode) ([]byte, error) {
+func readCredentialFile(path string, forbiddenPerm os.FileMode) ([]byte, error) {
 	// O_NONBLOCK prevents a named pipe without a writer from blocking the fence.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {

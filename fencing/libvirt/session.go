@@ -145,13 +145,13 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (sent bool, err err
 			"reports %s as shut off for some time, so another host may have started it: check, then virsh start it",
 			clip(s.machine.Name))
 	}
-	before := s.w.commandCount()
+	before := s.w.powerCommandCount()
 	if op == fencing.OpOn {
 		err = s.l.DomainCreate(s.machine)
 	} else {
 		err = s.l.DomainDestroy(s.machine)
 	}
-	sent = s.w.commandCount() > before
+	sent = s.w.powerCommandCount() > before
 	s.destroyed = op == fencing.OpOff && (s.destroyed || err == nil)
 	if err != nil {
 		err = s.translateError(ctx, s.w, "the power command", err)

@@ -54,7 +54,7 @@ func (t *target) loadSigner() (ssh.Signer, error) {
 	if file == "" {
 		return nil, localError(nil, "root has no SSH key; specify one with ?keyfile=FILE")
 	}
-	raw, err := readFile(file, 0o077) // the same permission check as in ssh(1)
+	raw, err := readCredentialFile(file, 0o077) // the same permission check as in ssh(1)
 	if err != nil {
 		return nil, err
 	}

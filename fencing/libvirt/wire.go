@@ -96,7 +96,7 @@ func (w *guardedConn) Read(p []byte) (int, error) {
 		b, err := w.readPacket()
 		expected := err == nil && w.matchPendingCall(b)
 		if expected {
-			err = checkLength(b)
+			err = checkEmbeddedLengths(b)
 		}
 		if err != nil {
 			_ = w.Close()
@@ -163,8 +163,8 @@ func (w *guardedConn) matchPendingCall(b []byte) bool {
 	return true
 }
 
-// commandCount returns the number of power commands that have been sent.
-func (w *guardedConn) commandCount() int {
+// powerCommandCount returns the number of power commands that have been sent.
+func (w *guardedConn) powerCommandCount() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.commandsSent
@@ -177,10 +177,10 @@ func (w *guardedConn) failureCauses() (sasl, violation bool) {
 	return w.needsSASL, w.protocolViolation
 }
 
-// checkLength returns an error if a string or list in the response claims to be longer than the response
+// checkEmbeddedLengths returns an error if a string or list in the response claims to be longer than the response
 // itself, because go-libvirt allocates the claimed length before it reads. The responses that are not checked
 // contain only numbers.
-func checkLength(b []byte) error {
+func checkEmbeddedLengths(b []byte) error {
 	offset, elemSize := -1, 1
 	switch proc, status := binary.BigEndian.Uint32(b[12:]), binary.BigEndian.Uint32(b[24:]); {
 	case status > statusError: // stream data, which picket never requests

@@ -44,7 +44,7 @@ func writeFiles(program string, r release, dir string) error {
 		return err
 	}
 	for name, text := range map[string]string{
-		"copyright":      formatNotices(components, useDebianReferences),
+		"copyright":      formatNotices(components, replaceCommonLicensesWithRefs),
 		"NOTICES":        formatNotices(components, func(text string) string { return text }),
 		"changelog":      r.debianChangelog(),
 		"changelog.json": rpm,

@@ -199,9 +199,9 @@ var commonLicenses = map[string]*regexp.Regexp{
 // filled in.
 var blankAppendix = regexp.MustCompile(`(?s)[\s#]*APPENDIX: How to apply.*Copyright [\[{]yyyy[\]}] [\[{]name of copyright owner[\]}].*limitations under the License\.`)
 
-// useDebianReferences replaces each of commonLicenses in text with a reference to Debian's copy, and removes
+// replaceCommonLicensesWithRefs replaces each of commonLicenses in text with a reference to Debian's copy, and removes
 // blankAppendix.
-func useDebianReferences(text string) string {
+func replaceCommonLicensesWithRefs(text string) string {
 	for name, license := range commonLicenses {
 		text = license.ReplaceAllLiteralString(text, "On Debian systems the text of the licence is in\n/usr/share/common-licenses/"+name+".")
 	}

@@ -62,7 +62,7 @@ func TestDebianReferenceKeepsCopyrightHolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := strings.TrimSpace(useDebianReferences("Copyright 2020 Somebody\n\n" + string(mpl)))
+	got := strings.TrimSpace(replaceCommonLicensesWithRefs("Copyright 2020 Somebody\n\n" + string(mpl)))
 	if want := "Copyright 2020 Somebody\n\nOn Debian systems the text of the licence is in\n/usr/share/common-licenses/MPL-2.0."; got != want {
 		t.Errorf("%.300q", got)
 	}

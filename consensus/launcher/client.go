@@ -106,7 +106,7 @@ func (c *Client) dial(ctx context.Context) (*net.UnixConn, error) {
 			err = derr
 		}
 		if time.Since(began) >= restartGrace {
-			c.requestSpare()
+			c.requestSpareLauncher()
 		}
 		select {
 		case <-ctx.Done():
@@ -116,7 +116,7 @@ func (c *Client) dial(ctx context.Context) (*net.UnixConn, error) {
 	}
 }
 
-func (c *Client) requestSpare() {
+func (c *Client) requestSpareLauncher() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.spareRequestedAt) < spareRetryInterval {
@@ -159,7 +159,7 @@ func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Proce
 			err = responses.Decode(&resp)
 		}
 		if err != nil {
-			c.abandon(conn, err)
+			c.closeAndKillIfHung(conn, err)
 		}
 		done <- err
 	}(err)
@@ -190,7 +190,7 @@ func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Proce
 		PID:    resp.PID,
 		Wait:   func() (int, error) { return c.wait(conn, responses, proc, p.Tied) },
 		Detach: func() { _ = conn.Close() },
-		Kill:   func() { killGroup(proc) },
+		Kill:   func() { killProcessGroup(proc) },
 	}, nil
 }
 
@@ -214,9 +214,9 @@ func (c *Client) wait(conn *net.UnixConn, responses *gob.Decoder, proc *os.Proce
 			if err == nil {
 				return resp.Code, nil
 			}
-			c.abandon(conn, err)
+			c.closeAndKillIfHung(conn, err)
 			if tied {
-				killGroup(proc)
+				killProcessGroup(proc)
 			}
 			for !hasExited(proc) {
 				time.Sleep(pollInterval)
@@ -236,9 +236,9 @@ func hasExited(proc *os.Process) (ended bool) {
 	return ended || err != nil && proc.Signal(unix.Signal(0)) != nil
 }
 
-// abandon closes a connection that has failed. If the cause is a timeout, it also kills the hung launcher,
+// closeAndKillIfHung closes a connection that has failed. If the cause is a timeout, it also kills the hung launcher,
 // which might otherwise start a program after its requester has given up. systemd then starts a new launcher.
-func (c *Client) abandon(conn *net.UnixConn, cause error) {
+func (c *Client) closeAndKillIfHung(conn *net.UnixConn, cause error) {
 	defer conn.Close()
 	if !errors.Is(cause, os.ErrDeadlineExceeded) {
 		return

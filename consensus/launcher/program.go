@@ -102,7 +102,7 @@ func fork(p Program, files []*os.File) (*Process, error) {
 		PID:    child.Pid,
 		Wait:   wait,
 		Detach: func() { go func() { _, _ = wait() }() },
-		Kill:   func() { killGroup(child) },
+		Kill:   func() { killProcessGroup(child) },
 	}, nil
 }
 
@@ -129,9 +129,9 @@ func (p Program) startProcess(files []*os.File) (*os.Process, error) {
 	return os.StartProcess(p.Path, p.Args, &os.ProcAttr{Dir: "/", Env: env, Files: files, Sys: sys})
 }
 
-// killGroup kills a process and its process group. It does nothing once the leader has been reaped, because the
+// killProcessGroup kills a process and its process group. It does nothing once the leader has been reaped, because the
 // ID may then have been reused.
-func killGroup(leader *os.Process) {
+func killProcessGroup(leader *os.Process) {
 	if leader.Signal(unix.SIGKILL) == nil {
 		_ = unix.Kill(-leader.Pid, unix.SIGKILL)
 	}

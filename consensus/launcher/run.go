@@ -31,21 +31,21 @@ func Run(ctx context.Context, p Program, input string, stdout, stderr io.Writer)
 		defer cancel()
 		return Start(startCtx, p, files...)
 	}
-	code, started, err := runOnce(ctx, input, stdout, stderr, start)
+	code, started, err := tryRun(ctx, input, stdout, stderr, start)
 	if !started && errors.Is(err, ErrLost) { // systemd may have started a new launcher by now
-		code, started, err = runOnce(ctx, input, stdout, stderr, start)
+		code, started, err = tryRun(ctx, input, stdout, stderr, start)
 	}
 	if !started && ctx.Err() == nil && (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrLost)) {
 		defaultClient.Load().Log.Warn("running a program without the launcher, under the daemon's own resource limits",
 			"code", reason.LauncherUnavailable, "program", p.Path, "why", err)
-		code, _, err = runOnce(ctx, input, stdout, stderr, func(files []*os.File) (*Process, error) { return fork(p, files) })
+		code, _, err = tryRun(ctx, input, stdout, stderr, func(files []*os.File) (*Process, error) { return fork(p, files) })
 	}
 	return code, err
 }
 
-// runOnce makes one attempt to run a program. started reports whether the program is known to have started, in
+// tryRun makes one attempt to run a program. started reports whether the program is known to have started, in
 // which case it may have received its input.
-func runOnce(ctx context.Context, input string, stdout, stderr io.Writer, start func([]*os.File) (*Process, error)) (code int, started bool, err error) {
+func tryRun(ctx context.Context, input string, stdout, stderr io.Writer, start func([]*os.File) (*Process, error)) (code int, started bool, err error) {
 	var parentEnds, childEnds []*os.File
 	defer func() { closeAll(parentEnds); closeAll(childEnds) }()
 	for fd := range 3 {

@@ -106,7 +106,7 @@ func newRunner(stdin io.Reader, stdout, stderr io.Writer, hooks Hooks) *runner {
 		stderr:           stderr,
 		hooks:            hooks,
 		now:              time.Now,
-		runDoctor:        doctor.Examine,
+		runDoctor:        doctor.RunChecks,
 		gracePeriod:      interruptGrace,
 		colorMode:        "auto",
 		stdinIsTerminal:  func() bool { return isTerminal(stdin) },

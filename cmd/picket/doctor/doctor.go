@@ -1,7 +1,7 @@
 // Package doctor diagnoses one machine and creates support bundles.
 //
-// [Probe] gathers facts from the machine and its daemon. It changes nothing, except that it writes a temporary
-// file to measure fsync latency. [Judge] is a pure function from those facts to findings, and reports a check
+// [GatherFacts] gathers facts from the machine and its daemon. It changes nothing, except that it writes a temporary
+// file to measure fsync latency. [EvaluateFacts] is a pure function from those facts to findings, and reports a check
 // as skipped if its facts are unavailable. [WriteSupportBundle] collects diagnostic files and removes secrets
 // from them.
 package doctor
@@ -60,7 +60,7 @@ func (r Report) Worst() Level {
 
 func levelRank(l Level) int { return map[Level]int{OK: 0, Skipped: 1, Warn: 2, Bad: 3}[l] }
 
-// Facts holds the results of [Probe]. Unavailable facts are marked by a nil pointer, or by a non-empty
+// Facts holds the results of [GatherFacts]. Unavailable facts are marked by a nil pointer, or by a non-empty
 // explanation in a field such as NoDisk or Why.
 type Facts struct {
 	Now time.Time

@@ -27,7 +27,7 @@ var checks = []struct {
 	run  func(*checker)
 }{
 	{"daemon", (*checker).checkDaemon},
-	{"node-file", (*checker).checkNodeFile},
+	{"node-file", (*checker).checkNodeConfig},
 	{"links", (*checker).checkLinks},
 	{"single-points", (*checker).checkSinglePointsOfFailure},
 	{"link-beats", (*checker).checkHeartbeats},
@@ -39,12 +39,12 @@ var checks = []struct {
 	{"addresses", (*checker).checkNetworkManagers},
 	{"places", (*checker).checkResourceConflicts},
 	{"ping", (*checker).checkPingTargets},
-	{"clock", (*checker).checkClock},
+	{"clock", (*checker).checkClockSync},
 	{"skew", (*checker).checkClockSkew},
 	{"certificate", (*checker).checkCertificate},
 	{"realtime", (*checker).checkRealtime},
-	{"unit", (*checker).checkUnit},
-	{"sleep", (*checker).checkSleep},
+	{"unit", (*checker).checkSystemdUnit},
+	{"sleep", (*checker).checkSuspendSettings},
 	{"uuid", (*checker).checkUUID},
 	{"fence-devices", (*checker).checkFenceDevices},
 	{"passwords", (*checker).checkPasswords},
@@ -53,14 +53,14 @@ var checks = []struct {
 	{"watchdog-evidence", (*checker).checkWatchdogEvidence},
 	{"disk", (*checker).checkDisk},
 	{"fsync", (*checker).checkFsync},
-	{"reservations", (*checker).checkReservations},
+	{"reservations", (*checker).checkReservationKeys},
 	{"versions", (*checker).checkVersions},
 	{"quorum", (*checker).checkQuorum},
 }
 
-// Judge runs all checks on f and returns their findings. It is a pure function: the same facts always give the
+// EvaluateFacts runs all checks on f and returns their findings. It is a pure function: the same facts always give the
 // same findings.
-func Judge(f Facts) []Finding {
+func EvaluateFacts(f Facts) []Finding {
 	j := &checker{facts: f}
 	for _, c := range checks {
 		j.currentCheck = c.name
@@ -113,8 +113,8 @@ func (j *checker) peersWhere(matches func(control.LocalPeer) bool) (names []stri
 	return names
 }
 
-// reportUnresponsivePeers calls reportSkippedNodes for the nodes that did not respond to the daemon's query.
-func (j *checker) reportUnresponsivePeers(what string) {
+// skipUnresponsivePeers calls reportSkippedNodes for the nodes that did not respond to the daemon's query.
+func (j *checker) skipUnresponsivePeers(what string) {
 	j.reportSkippedNodes(what, j.peersWhere(func(p control.LocalPeer) bool { return !p.Answered }), "no response")
 }
 
@@ -132,7 +132,7 @@ func (j *checker) checkDaemon() {
 	j.reportOK(fmt.Sprintf("the daemon is running (%s, process %d)", j.facts.Daemon.Version, j.facts.Daemon.PID))
 }
 
-func (j *checker) checkNodeFile() {
+func (j *checker) checkNodeConfig() {
 	switch {
 	case j.facts.NoNode && j.facts.Daemon == nil:
 		j.report("", Bad, "this machine is not a cluster node: it has no node.yaml", control.NoNodeRemedy)

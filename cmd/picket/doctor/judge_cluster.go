@@ -39,7 +39,7 @@ func (j *checker) checkClockSkew() {
 	if len(j.facts.Daemon.Peers) == 0 {
 		j.reportSkipped("clock skew was not checked, because there are no other nodes")
 	}
-	j.reportUnresponsivePeers("clock skew was")
+	j.skipUnresponsivePeers("clock skew was")
 	j.reportOKIfNoFindings(fmt.Sprintf("the clocks of %d peer(s) are within one second of this node's clock", answered))
 }
 
@@ -88,7 +88,7 @@ func (j *checker) checkVersions() {
 	if u := j.facts.Status.Upgrade; u != nil {
 		j.reportOKIfNoFindings(u.Text + "; " + u.Action)
 	}
-	j.reportUnresponsivePeers("the running version was")
+	j.skipUnresponsivePeers("the running version was")
 	j.reportOKIfNoFindings("all nodes run the same version")
 }
 

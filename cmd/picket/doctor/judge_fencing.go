@@ -85,12 +85,12 @@ func (j *checker) checkPasswords() {
 	for _, p := range j.facts.Daemon.Peers {
 		reportProblems(p.Name, p.Passwords)
 	}
-	j.reportUnresponsivePeers("BMC password files were")
+	j.skipUnresponsivePeers("BMC password files were")
 	j.reportOKIfNoFindings("every node can read every BMC password that it may need")
 }
 
-// checkReservations reports nodes that a reserved disk cannot tell apart.
-func (j *checker) checkReservations() {
+// checkReservationKeys reports nodes that a reserved disk cannot tell apart.
+func (j *checker) checkReservationKeys() {
 	if j.facts.Daemon == nil {
 		j.reportSkipped("node identities for disk reservations: " + needsDaemonText)
 		return

@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-func (j *checker) checkClock() {
+func (j *checker) checkClockSync() {
 	if j.facts.Clock == nil {
 		j.reportSkipped("the kernel does not report whether its clock is synchronized")
 		return

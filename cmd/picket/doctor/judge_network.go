@@ -218,7 +218,7 @@ func (j *checker) checkMTU() {
 				"configure the same MTU on both nodes and on the switch")
 		}
 	}
-	j.reportUnresponsivePeers("the current MTU was")
+	j.skipUnresponsivePeers("the current MTU was")
 	j.reportOKIfNoFindings("both ends of every link have the same MTU")
 }
 

@@ -37,7 +37,7 @@ func isHigherLimit(a, b string) bool {
 // agents.
 const agentDepsTarget = "resource-agents-deps.target"
 
-func (j *checker) checkUnit() {
+func (j *checker) checkSystemdUnit() {
 	u := j.facts.Unit
 	if u.Why != "" {
 		j.reportSkipped(u.Why)
@@ -104,7 +104,7 @@ func (j *checker) checkUnit() {
 	j.reportOKIfNoFindings("picket.service is enabled and has the required settings")
 }
 
-func (j *checker) checkSleep() {
+func (j *checker) checkSuspendSettings() {
 	s := j.facts.Sleep
 	switch {
 	case s.Why != "":

@@ -82,7 +82,7 @@ func healthyFacts() Facts {
 // TestHealthyNode checks that every check produces exactly one OK finding for a healthy node.
 func TestHealthyNode(t *testing.T) {
 	var got []string
-	for _, f := range Judge(healthyFacts()) {
+	for _, f := range EvaluateFacts(healthyFacts()) {
 		got = append(got, f.Check)
 		if f.Level != OK || f.Mend != "" || f.Text == "" {
 			t.Errorf("a healthy node has the finding %+v, want OK with a text and no remedy", f)
@@ -197,7 +197,7 @@ func TestJudge(t *testing.T) {
 			f := healthyFacts()
 			c.breaks(&f)
 			found := false
-			for _, x := range Judge(f) {
+			for _, x := range EvaluateFacts(f) {
 				got := fmt.Sprintf("%s %s %s", x.Check, x.Level, x.Subject)
 				switch {
 				case got == c.want && strings.Contains(x.Text, c.text):
@@ -212,7 +212,7 @@ func TestJudge(t *testing.T) {
 				}
 			}
 			if !found {
-				t.Errorf("want %q with %q, got %+v", c.want, c.text, Judge(f))
+				t.Errorf("want %q with %q, got %+v", c.want, c.text, EvaluateFacts(f))
 			}
 		})
 	}
@@ -243,7 +243,7 @@ groups:
 			f.Daemon.Watchdog, f.Watchdog.Devices = control.LocalWatchdog{}, nil
 		}
 		var got []string
-		for _, x := range Judge(f) {
+		for _, x := range EvaluateFacts(f) {
 			if x.Level == Bad || x.Level == Warn {
 				got = append(got, fmt.Sprintf("%s %s %s", x.Check, x.Level, x.Subject))
 			}
@@ -259,7 +259,7 @@ groups:
 func TestMachineOutsideCluster(t *testing.T) {
 	f := Facts{NoNode: true, NodeFile: "not there", UUID: true, NoFence: needsDaemonText, NoService: needsDaemonText, Unit: healthyFacts().Unit}
 	f.Unit.Props["UnitFileState"] = "disabled"
-	actionable := slices.DeleteFunc(Judge(f), func(x Finding) bool { return x.Mend == "" })
+	actionable := slices.DeleteFunc(EvaluateFacts(f), func(x Finding) bool { return x.Mend == "" })
 	if len(actionable) != 1 || actionable[0].Level != Bad || !strings.Contains(actionable[0].Mend, "picket init") {
 		t.Errorf("%+v", actionable)
 	}
@@ -268,7 +268,7 @@ func TestMachineOutsideCluster(t *testing.T) {
 // TestWithoutDaemon checks that no check reports OK if its facts are unavailable, as when the daemon is not
 // running.
 func TestWithoutDaemon(t *testing.T) {
-	f := Judge(Facts{NoDaemon: "no such file", NoFence: needsDaemonText, NoDisk: "not there", NoService: needsDaemonText, Firewall: FirewallFacts{Why: "no tool"}, Unit: UnitFacts{Why: noSystemdText}})
+	f := EvaluateFacts(Facts{NoDaemon: "no such file", NoFence: needsDaemonText, NoDisk: "not there", NoService: needsDaemonText, Firewall: FirewallFacts{Why: "no tool"}, Unit: UnitFacts{Why: noSystemdText}})
 	for _, x := range f {
 		if x.Level == OK && slices.Contains([]string{"link-beats", "tcp", "firewall", "mtu", "clock", "skew", "certificate", "realtime", "unit", "fence-devices", "passwords", "disk", "fsync", "versions", "quorum", "single-points", "offload", "links", "rp-filter", "addresses"}, x.Check) {
 			t.Errorf("a check that could not run reported OK: %+v", x)
@@ -285,7 +285,7 @@ func TestUnreachablePeer(t *testing.T) {
 	f.Daemon.Peers[1] = control.LocalPeer{Name: "node3"}
 	f.Daemon.Paths, f.TCP = f.Daemon.Paths[:2], f.TCP[:2]
 	var got []string
-	for _, x := range Judge(f) {
+	for _, x := range EvaluateFacts(f) {
 		if x.Level == Skipped && strings.Contains(x.Text, "node3") {
 			got = append(got, x.Check)
 		} else if slices.Contains(got, x.Check) {

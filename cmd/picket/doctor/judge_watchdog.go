@@ -130,7 +130,7 @@ func (j *checker) checkWatchdogEvidence() {
 	}
 	consequence := "failover from this node is blocked until a BMC or an operator confirms that it is down"
 	for _, code := range d.Doubts {
-		text, remedy := j.explainDoubt(code)
+		text, remedy := j.explainWatchdogDistrust(code)
 		j.report(d.Device, Warn, text+": "+consequence, remedy)
 	}
 	if d.MeasuredMS == 0 && !j.needsDrill(d.Device) {
@@ -158,9 +158,9 @@ func (j *checker) needsDrill(path string) bool {
 	return false
 }
 
-// explainDoubt returns an explanation and a remedy, based on this machine's facts, for a reason code that
+// explainWatchdogDistrust returns an explanation and a remedy, based on this machine's facts, for a reason code that
 // disqualifies the watchdog as proof.
-func (j *checker) explainDoubt(code string) (text, remedy string) {
+func (j *checker) explainWatchdogDistrust(code string) (text, remedy string) {
 	switch code {
 	case "WATCHDOG_SOFT":
 		return "the watchdog is softdog, a kernel timer that cannot reset a hung kernel", "load the driver for a hardware watchdog"

@@ -52,7 +52,7 @@ func TestJudgeWatchdog(t *testing.T) {
 		f := healthyFacts()
 		c.breaks(&f)
 		found := false
-		for _, x := range Judge(f) {
+		for _, x := range EvaluateFacts(f) {
 			got := fmt.Sprintf("%s %s %s", x.Check, x.Level, x.Subject)
 			switch {
 			case got == c.want && strings.Contains(x.Text, c.text) && strings.Contains(x.Mend, c.remedy):
@@ -62,7 +62,7 @@ func TestJudgeWatchdog(t *testing.T) {
 			}
 		}
 		if !found {
-			t.Errorf("%s: want %q with %q and %q, got %+v", c.name, c.want, c.text, c.remedy, Judge(f))
+			t.Errorf("%s: want %q with %q and %q, got %+v", c.name, c.want, c.text, c.remedy, EvaluateFacts(f))
 		}
 	}
 }
@@ -71,8 +71,8 @@ func TestJudgeWatchdog(t *testing.T) {
 // another process or not needed.
 func TestWatchdogDescriptions(t *testing.T) {
 	findingText := func(f Facts, check string) string {
-		i := slices.IndexFunc(Judge(f), func(x Finding) bool { return x.Check == check })
-		return string(Judge(f)[i].Level) + " " + Judge(f)[i].Text
+		i := slices.IndexFunc(EvaluateFacts(f), func(x Finding) bool { return x.Check == check })
+		return string(EvaluateFacts(f)[i].Level) + " " + EvaluateFacts(f)[i].Text
 	}
 	f := healthyFacts()
 	if got, want := findingText(f, "watchdog"), "ok /dev/watchdog0: timeout 5s, timeout verified, fed only on lease renewal, last fed 400ms ago; available on this machine: /dev/watchdog0 (iTCO_wdt)"; got != want {

@@ -35,27 +35,27 @@ const (
 	fsyncSamples       = 16
 )
 
-// Options configures [Examine], [Probe] and [WriteSupportBundle].
+// Options configures [RunChecks], [GatherFacts] and [WriteSupportBundle].
 type Options struct {
 	config.Paths
 	// the version of this program
 	Version string
 }
 
-// Examine runs [Probe] and [Judge] and returns the report. Its only side effect is a temporary file in the
+// RunChecks runs [GatherFacts] and [EvaluateFacts] and returns the report. Its only side effect is a temporary file in the
 // state directory, which it removes.
-func Examine(ctx context.Context, o Options) Report {
-	f := Probe(ctx, o)
-	r := Report{Version: o.Version, AsOf: f.Now, Daemon: f.Daemon != nil, Findings: Judge(f)}
+func RunChecks(ctx context.Context, o Options) Report {
+	f := GatherFacts(ctx, o)
+	r := Report{Version: o.Version, AsOf: f.Now, Daemon: f.Daemon != nil, Findings: EvaluateFacts(f)}
 	if f.Daemon != nil {
 		r.Node = f.Daemon.Node
 	}
 	return r
 }
 
-// Probe gathers facts about this machine and its daemon. If one probe fails, the reason is recorded in the
+// GatherFacts gathers facts about this machine and its daemon. If one probe fails, the reason is recorded in the
 // facts and the other probes still run.
-func Probe(ctx context.Context, o Options) Facts {
+func GatherFacts(ctx context.Context, o Options) Facts {
 	f := Facts{Now: time.Now(), Port: config.DefaultPort}
 	conf, err := config.ReadNode(o.ConfigPath)
 	if err != nil {
@@ -70,7 +70,7 @@ func Probe(ctx context.Context, o Options) Facts {
 	f.TCP = dialAll(ctx, f.peerAddrs(o.StateDir), f.Links, f.Port)
 	f.Clock = probeClock()
 	f.Firewall = probeFirewall(ctx, f.Port)
-	f.Unit, f.Sleep = probeUnit(ctx), probeSleep(ctx)
+	f.Unit, f.Sleep = probeUnit(ctx), probeSuspendSettings(ctx)
 	f.Watchdog = probeWatchdogs(ctx, conf.Watchdog)
 	f.UUID = hasReadableContent("/sys/class/dmi/id/product_uuid")
 	f.Disk, f.NoDisk = probeDisk(o.StateDir)

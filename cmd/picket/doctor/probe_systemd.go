@@ -96,7 +96,7 @@ var sleepTargets = []string{
 	"sleep.target", "suspend.target", "hibernate.target", "hybrid-sleep.target", "suspend-then-hibernate.target",
 }
 
-func probeSleep(ctx context.Context) SleepFacts {
+func probeSuspendSettings(ctx context.Context) SleepFacts {
 	b, err := os.ReadFile("/sys/power/state")
 	if err != nil || !strings.Contains(string(b), "mem") && !strings.Contains(string(b), "disk") {
 		return SleepFacts{}

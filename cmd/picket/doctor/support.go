@@ -77,7 +77,7 @@ func WriteSupportBundle(ctx context.Context, o Options, w io.Writer) (Redaction,
 		return t.Source, err
 	})
 	b.addDaemonState(queryCtx, c)
-	b.addResult("doctor.json", func() (any, error) { return Examine(queryCtx, o), nil })
+	b.addResult("doctor.json", func() (any, error) { return RunChecks(queryCtx, o), nil })
 	b.addResult(nodeMember, func() (any, error) { return os.ReadFile(o.ConfigPath) })
 	b.addToolOutput(ctx)
 	b.addStateFiles(o.StateDir)

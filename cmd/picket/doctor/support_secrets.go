@@ -92,7 +92,7 @@ func newRedactor(p config.Paths, clusterFiles []string, members []bundleMember) 
 	}
 	for _, name := range []string{"IPMITOOL_PASSWORD", "IPMI_PASSWORD"} {
 		if v := os.Getenv(name); v != "" {
-			r.learn("$"+name, v)
+			r.addSecret("$"+name, v)
 		}
 	}
 	return r
@@ -147,7 +147,7 @@ func (r *redactor) learnByPattern(source, text string) {
 // learnPossibleSecretFile learns from a file that may or may not hold a secret. A file with a single line is
 // treated as a secret, and a longer file is searched for patterns.
 func (r *redactor) learnPossibleSecretFile(path string) {
-	if text, ok := r.readFile(path); ok && strings.Contains(strings.TrimSpace(text), "\n") {
+	if text, ok := r.readFileOnce(path); ok && strings.Contains(strings.TrimSpace(text), "\n") {
 		r.learnByPattern(path, text)
 	} else if ok {
 		r.learnFileContent(path, text)
@@ -156,14 +156,14 @@ func (r *redactor) learnPossibleSecretFile(path string) {
 
 // learnSecretFile learns the contents of a file that is known to hold a secret.
 func (r *redactor) learnSecretFile(path string) {
-	if text, ok := r.readFile(path); ok {
+	if text, ok := r.readFileOnce(path); ok {
 		r.learnFileContent(path, text)
 	}
 }
 
-// readFile returns the contents of a file. It returns false if the file was already visited, or if it is
+// readFileOnce returns the contents of a file. It returns false if the file was already visited, or if it is
 // unreadable, in which case it records the reason.
-func (r *redactor) readFile(path string) (text string, ok bool) {
+func (r *redactor) readFileOnce(path string) (text string, ok bool) {
 	if r.visited[path] {
 		return "", false
 	}
@@ -200,7 +200,7 @@ func errorWithoutPath(err error) string {
 // last field, the secret parts of a URL, and decoded base64.
 func (r *redactor) learnFileContent(path, text string) {
 	if !utf8.ValidString(text) { // The file is a raw binary key.
-		r.learn(path, text)
+		r.addSecret(path, text)
 		return
 	}
 	lines := strings.Split(strings.TrimSpace(text), "\n")
@@ -213,9 +213,9 @@ func (r *redactor) learnFileContent(path, text string) {
 			r.learnURL(path, line)
 			continue
 		}
-		r.learn(path, line)
+		r.addSecret(path, line)
 		if last := lastFieldPattern.FindString(line); len(last) >= minSecretLength && !ordinaryWordPattern.MatchString(last) {
-			r.learn(path, last)
+			r.addSecret(path, last)
 		}
 		for _, word := range base64Pattern.FindAllString(line, -1) {
 			plain, _ := base64.RawStdEncoding.DecodeString(word) // On error, use the part that was decoded.
@@ -223,7 +223,7 @@ func (r *redactor) learnFileContent(path, text string) {
 				plain = []byte(password)
 			}
 			if len(plain) >= minSecretLength {
-				r.learn(path, string(plain))
+				r.addSecret(path, string(plain))
 			}
 		}
 	}
@@ -235,14 +235,14 @@ func (r *redactor) learnFileContent(path, text string) {
 func (r *redactor) learnURL(source, address string) {
 	u, err := url.Parse(address)
 	if err != nil {
-		r.learn(source, address)
+		r.addSecret(source, address)
 		return
 	}
 	password, _ := u.User.Password()
 	n := 0
 	for _, part := range redact.URLSecretParts(u) {
 		if part == password || !ordinaryWordPattern.MatchString(part) {
-			r.learn(source, part)
+			r.addSecret(source, part)
 			n++
 		}
 	}
@@ -259,14 +259,14 @@ func (r *redactor) learnValue(source, value string) {
 		value = value[:at[0]]
 	}
 	if at := strings.IndexAny(value, ",;&"); at >= minSecretLength {
-		r.learn(source, value[:at])
+		r.addSecret(source, value[:at])
 	}
-	r.learn(source, value)
+	r.addSecret(source, value)
 }
 
-// learn adds secret to the known secrets under the name source. If it is too short to search for, only the
+// addSecret adds secret to the known secrets under the name source. If it is too short to search for, only the
 // source is recorded.
-func (r *redactor) learn(source, secret string) {
+func (r *redactor) addSecret(source, secret string) {
 	if len(secret) < minSecretLength {
 		r.tooShort[source] = true
 		return

@@ -35,11 +35,11 @@ func TestNeedrestart(t *testing.T) {
 	}
 	f := healthyFacts()
 	f.Unit.Needrestart = isNeedrestartActive(root)
-	i := slices.IndexFunc(Judge(f), func(f Finding) bool { return f.Subject == "needrestart" })
+	i := slices.IndexFunc(EvaluateFacts(f), func(f Finding) bool { return f.Subject == "needrestart" })
 	if i < 0 {
 		t.Fatal("no finding reports that needrestart would restart picket")
 	}
-	remedy := strings.ReplaceAll(Judge(f)[i].Mend, "/etc/", root+"/etc/")
+	remedy := strings.ReplaceAll(EvaluateFacts(f)[i].Mend, "/etc/", root+"/etc/")
 	if out, err := exec.Command("sh", "-c", remedy).CombinedOutput(); err != nil || isNeedrestartActive(root) {
 		t.Errorf("%s: %v: %s", remedy, err, out)
 	}
@@ -52,7 +52,7 @@ func TestUnitOrderedAfterAgentDeps(t *testing.T) {
 		f := healthyFacts()
 		f.Unit.Props["After"] = after
 		found := false
-		for _, c := range Judge(f) {
+		for _, c := range EvaluateFacts(f) {
 			found = found || strings.Contains(c.Text, "is not ordered after resource-agents-deps.target")
 		}
 		if found != warns {

@@ -17,7 +17,7 @@ import (
 // level subject", and all findings.
 func (m *testMachine) runDoctor(t *testing.T, checks ...string) (out []string, all []exam.Finding) {
 	t.Helper()
-	r := exam.Examine(t.Context(), exam.Options{Paths: m.paths, Version: Version})
+	r := exam.RunChecks(t.Context(), exam.Options{Paths: m.paths, Version: Version})
 	for _, f := range r.Findings {
 		if slices.Contains(checks, f.Check) {
 			out = append(out, strings.TrimSpace(fmt.Sprintf("%s %s %s", f.Check, f.Level, f.Subject)))

@@ -28,3 +28,8 @@ func Servers() []netip.Addr { return NameServers() }
 func (b *Cache) Device(newDevice Maker, infoOf func(state.FenceDevice) device.Info) Maker {
 	return b.WrapMaker(newDevice, infoOf)
 }
+
+// AlwaysLookUp is the former name of [MustBypassCache].
+//
+// Deprecated: Use [MustBypassCache] instead.
+func AlwaysLookUp(d state.FenceDevice, info device.Info) bool { return MustBypassCache(d, info) }

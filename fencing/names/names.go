@@ -68,17 +68,17 @@ func Open(file string, log *slog.Logger) *Cache {
 // Maker creates a fence device for one use.
 type Maker func(state.FenceDevice, device.Params) device.Device
 
-// AlwaysLookUp reports whether the device must be resolved through DNS on every use. That is the case if it
+// MustBypassCache reports whether the device must be resolved through DNS on every use. That is the case if it
 // runs an external program, or if a cached address could by now belong to another machine and neither the
 // server's key nor the machine's UUID would reveal that.
-func AlwaysLookUp(d state.FenceDevice, info device.Info) bool {
+func MustBypassCache(d state.FenceDevice, info device.Info) bool {
 	return info.Program || d.Trusted() && !info.Certified
 }
 
 // WrapMaker returns a Maker that calls newDevice and makes the resulting device connect through the cache.
 func (b *Cache) WrapMaker(newDevice Maker, infoOf func(state.FenceDevice) device.Info) Maker {
 	return func(d state.FenceDevice, params device.Params) device.Device {
-		v := &addrTracker{cache: b, alwaysLookUp: AlwaysLookUp(d, infoOf(d))}
+		v := &addrTracker{cache: b, alwaysLookUp: MustBypassCache(d, infoOf(d))}
 		params.Dial = v.dial
 		return trackedDevice{newDevice(d, params), v}
 	}

@@ -24,7 +24,7 @@ func fenceDeviceHostNames(c state.Config) (all, uncached []string) {
 			if _, err := netip.ParseAddr(host); err == nil || host == "" || strings.ContainsAny(host, " /") {
 				continue
 			}
-			if all = append(all, host); names.AlwaysLookUp(d, info) {
+			if all = append(all, host); names.MustBypassCache(d, info) {
 				uncached = append(uncached, host)
 			}
 		}

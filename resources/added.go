@@ -19,7 +19,7 @@ func (r *Runner) SetAdded(list []ids.Resource) {
 	for _, id := range list {
 		r.added[id] = true
 	}
-	if r.phase == PhaseStarting || (r.phase == PhaseRunning && !r.matchesSpecs()) {
+	if r.phase == PhaseStarting || (r.phase == PhaseRunning && !r.hasConvergedToSpecs()) {
 		r.phase, r.stepDueAt = PhaseStarting, deadlineAfter(r.now, 0)
 	}
 }
@@ -36,7 +36,7 @@ func (r *Runner) TryStartAdded(now time.Duration, id ids.Resource) []Request {
 		return nil
 	}
 	for _, e := range r.entries {
-		if e.spec.ID == id && !e.dropped && r.runsWithout(e) && !e.mayRun() && !hasOtherRevision(r.entries, e) {
+		if e.spec.ID == id && !e.dropped && r.groupRunsWithout(e) && !e.mayBeRunning() && !hasOtherRevision(r.entries, e) {
 			e.run, e.trial, e.state, e.err = runPossible, trialActive, StateStarting, ""
 			return []Request{
 				r.newRequest(e, pendingOp{op: OpStart}, "start", r.now+r.startTimeout, e.spec.StartTimeout, r.startTimeout),
@@ -56,27 +56,27 @@ func (r *Runner) HasUnstopped() bool {
 	return false
 }
 
-// runsWithout reports whether the group runs without e, and so does not wait for e to start. That includes an
+// groupRunsWithout reports whether the group runs without e, and so does not wait for e to start. That includes an
 // entry whose previous revision fails to stop, because such an entry cannot start.
-func (r *Runner) runsWithout(e *entry) bool {
+func (r *Runner) groupRunsWithout(e *entry) bool {
 	return !e.isStarted() &&
-		(e.isOnTrial() || r.added[e.spec.ID] || (r.hasReplacements && !e.dropped && hasOtherRevision(r.entries, e) && r.hasStuckEntry(e.spec.ID)))
+		(e.isOnTrial() || r.added[e.spec.ID] || (r.hasReplacements && !e.dropped && hasOtherRevision(r.entries, e) && r.hasStuckTrialStop(e.spec.ID)))
 }
 
-// hasStuckEntry reports whether any revision of the resource is in trialStuck.
-func (r *Runner) hasStuckEntry(id ids.Resource) bool {
-	return slices.ContainsFunc(r.entries, func(e *entry) bool { return e.spec.ID == id && e.isStuck() })
+// hasStuckTrialStop reports whether any revision of the resource is in trialStuck.
+func (r *Runner) hasStuckTrialStop(id ids.Resource) bool {
+	return slices.ContainsFunc(r.entries, func(e *entry) bool { return e.spec.ID == id && e.isTrialStopStuck() })
 }
 
-// stepTrials stops the added resources that failed to start, while the rest of the group keeps running.
-func (r *Runner) stepTrials() []Request {
+// stopFailedTrials stops the added resources that failed to start, while the rest of the group keeps running.
+func (r *Runner) stopFailedTrials() []Request {
 	var out []Request
 	for i := len(r.entries) - 1; i >= 0; i-- {
 		e := r.entries[i]
 		switch {
-		case !e.isOnTrial() || e.op != nil || (e.isStuck() && r.now < e.nextCheckAt):
-		case e.mayRun():
-			e.clearStuck()
+		case !e.isOnTrial() || e.op != nil || (e.isTrialStopStuck() && r.now < e.nextCheckAt):
+		case e.mayBeRunning():
+			e.allowTrialStopRetry()
 			out = append(out, r.requestStop(e)...)
 		case e.dropped:
 			r.removeEntry(i)

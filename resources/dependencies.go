@@ -18,8 +18,8 @@ const dependencyCheckWait = unsureRetryDelay
 // resource fails.
 const dependencyCheckMaxAge = time.Second
 
-// checkDependencies makes a health check due at once for the resources that precede the failed entry e.
-func (r *Runner) checkDependencies(e *entry) {
+// scheduleDependencyChecks makes a health check due at once for the resources that precede the failed entry e.
+func (r *Runner) scheduleDependencyChecks(e *entry) {
 	e.reportBy = r.now
 	if r.parallel {
 		return
@@ -32,8 +32,8 @@ func (r *Runner) checkDependencies(e *entry) {
 	}
 }
 
-// isReportDue reports whether the failure of the i-th resource may be reported now.
-func (r *Runner) isReportDue(i int) bool {
+// isFailureReportDue reports whether the failure of the i-th resource may be reported now.
+func (r *Runner) isFailureReportDue(i int) bool {
 	e := r.entries[i]
 	return r.now >= e.reportBy || !slices.ContainsFunc(r.entries[:i], func(b *entry) bool { return b.suspected })
 }

@@ -76,14 +76,14 @@ const (
 	runStarted
 )
 
-// mayRun reports whether the resource needs a verified stop before the group counts as stopped.
-func (e *entry) mayRun() bool { return e.run != runStopped }
+// mayBeRunning reports whether the resource needs a verified stop before the group counts as stopped.
+func (e *entry) mayBeRunning() bool { return e.run != runStopped }
 
 // isStarted reports whether the last start succeeded and no stop has been requested since.
 func (e *entry) isStarted() bool { return e.run == runSettling || e.run == runStarted }
 
-// markMayRun makes the resource need a verified stop. A started resource remains started.
-func (e *entry) markMayRun() {
+// markMayBeRunning makes the resource need a verified stop. A started resource remains started.
+func (e *entry) markMayBeRunning() {
 	if e.run == runStopped {
 		e.run = runPossible
 	}
@@ -135,11 +135,11 @@ const (
 // isOnTrial reports whether Try started the resource and it has not started successfully since.
 func (e *entry) isOnTrial() bool { return e.trial != trialNone }
 
-// isStuck reports whether the resource is on trial and waits for its failed stop to be retried.
-func (e *entry) isStuck() bool { return e.trial == trialStuck }
+// isTrialStopStuck reports whether the resource is on trial and waits for its failed stop to be retried.
+func (e *entry) isTrialStopStuck() bool { return e.trial == trialStuck }
 
-// clearStuck allows the stop of a stuck resource to be retried. It has no effect in other states.
-func (e *entry) clearStuck() {
+// allowTrialStopRetry allows the stop of a stuck resource to be retried. It has no effect in other states.
+func (e *entry) allowTrialStopRetry() {
 	if e.trial == trialStuck {
 		e.trial = trialActive
 	}

@@ -19,12 +19,12 @@ func (r *Runner) mergeSpecs(specs []Spec) {
 	}
 	wanted := len(list)
 	for i, e := range old {
-		if indexOfRevision(list, e.spec) >= 0 || (!e.mayRun() && !e.adopt && e.op == nil) {
+		if indexOfRevision(list, e.spec) >= 0 || (!e.mayBeRunning() && !e.adopt && e.op == nil) {
 			continue
 		}
 		e.dropped = true
 		if e.adopt {
-			e.markMayRun()
+			e.markMayBeRunning()
 		}
 		at := 0
 		for j := i - 1; j >= 0 && at == 0; j-- {

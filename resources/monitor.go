@@ -41,9 +41,9 @@ func (r *Runner) requestMonitor(e *entry, depth int, timeout time.Duration) Requ
 	return req
 }
 
-// finishStart moves the group to PhaseRunning once no resource is in runSettling. Until then it requests the
+// stepSettling moves the group to PhaseRunning once no resource is in runSettling. Until then it requests the
 // first health check of each such resource when that is due.
-func (r *Runner) finishStart() []Request {
+func (r *Runner) stepSettling() []Request {
 	var out []Request
 	waiting := false
 	for _, e := range r.entries {
@@ -151,9 +151,9 @@ func (res Result) certainty() certainty {
 	return certaintySure
 }
 
-// tolerateUnsure counts an inconclusive health check, and reports whether it is tolerated rather than treated
+// tolerateInconclusiveCheck counts an inconclusive health check, and reports whether it is tolerated rather than treated
 // as a failure. It schedules an early repetition of a tolerated check.
-func (r *Runner) tolerateUnsure(e *entry, depth int, err string, c certainty) bool {
+func (r *Runner) tolerateInconclusiveCheck(e *entry, depth int, err string, c certainty) bool {
 	if e.state == StateFailed {
 		return false
 	}
@@ -207,7 +207,7 @@ func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certaint
 		}
 		return
 	}
-	if c != certaintySure && r.tolerateUnsure(e, depth, err, c) {
+	if c != certaintySure && r.tolerateInconclusiveCheck(e, depth, err, c) {
 		return
 	}
 	if e.unsureCount >= maxUnsureChecks {
@@ -227,7 +227,7 @@ func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certaint
 	r.failure = fmt.Sprintf("resource %s failed its health check: %s", e.spec.ID, err)
 	if first && !e.restart {
 		e.pendingReport = &ResourceState{ID: e.spec.ID, State: StateFailed, Err: err}
-		r.checkDependencies(e)
+		r.scheduleDependencyChecks(e)
 	}
 }
 

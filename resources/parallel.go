@@ -25,7 +25,7 @@ func (r *Runner) stepStartParallel() []Request {
 			if r.phase != PhaseStarting {
 				return out // The stop has failed.
 			}
-		case e.dropped && !e.isStuck():
+		case e.dropped && !e.isTrialStopStuck():
 			r.removeEntry(i)
 		}
 	}
@@ -38,7 +38,7 @@ func (r *Runner) stepStartParallel() []Request {
 	}
 	for _, e := range r.entries {
 		switch {
-		case e.isStarted(), r.runsWithout(e):
+		case e.isStarted(), r.groupRunsWithout(e):
 		case e.hasPending(OpStart):
 			waiting = true
 		case r.now >= *r.startBy:
@@ -54,7 +54,7 @@ func (r *Runner) stepStartParallel() []Request {
 		}
 	}
 	if !waiting {
-		return append(out, r.finishStart()...)
+		return append(out, r.stepSettling()...)
 	}
 	return out
 }
@@ -72,7 +72,7 @@ func (r *Runner) stepStopParallel() []Request {
 		switch {
 		case e.hasPending(OpStop):
 			waiting = true
-		case e.mayRun():
+		case e.mayBeRunning():
 			waiting = true
 			if stops < maxParallelOps {
 				reqs := r.requestStop(e)

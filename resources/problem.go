@@ -37,8 +37,8 @@ func (r *Runner) Problem(now time.Duration) (Problem, bool) {
 	return p, true
 }
 
-// trackProblem records when the current series of problems began, and whether it includes a failure.
-func (r *Runner) trackProblem() {
+// updateProblemSeries records when the current series of problems began, and whether it includes a failure.
+func (r *Runner) updateProblemSeries() {
 	p, ok := r.findProblem()
 	switch {
 	case !ok:
@@ -61,7 +61,7 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 	for _, e := range r.entries {
 		p := Problem{ID: e.spec.ID, Err: e.err, Since: r.now}
 		switch {
-		case r.phase == PhaseStarting && !e.dropped && (!e.isStarted() || e.restart || e.run == runSettling) && !r.runsWithout(e):
+		case r.phase == PhaseStarting && !e.dropped && (!e.isStarted() || e.restart || e.run == runSettling) && !r.groupRunsWithout(e):
 			p.Op, p.Failed = OpStart, e.state == StateFailed || e.stopFailures > 0
 			if i := slices.IndexFunc(r.entries, func(o *entry) bool { return o.hasPending(OpStop) }); i >= 0 && p.Err == "" {
 				p.ID, p.Err = r.entries[i].spec.ID, msgStillStopping
@@ -73,7 +73,7 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 		case r.phase == PhaseStopping && e.hasPending(OpStart): // The stop is waiting for this start.
 			p.Op = OpStart
 			return p, true
-		case r.phase == PhaseStopping && e.mayRun():
+		case r.phase == PhaseStopping && e.mayBeRunning():
 			p.Op, p.Failed = OpStop, e.stopFailures > 0 || r.undoingStart
 			if out, ok = p, true; e.stopFailures > 0 {
 				return out, true

@@ -142,11 +142,11 @@ func (w *executorModel) checkStop(q Request) {
 	}
 }
 
-// runsWithout reports whether the group runs without a resource. That includes a resource whose old revision
+// groupRunsWithout reports whether the group runs without a resource. That includes a resource whose old revision
 // was on trial and is still being stopped.
 func (w *executorModel) runsWithout(id ids.Resource) bool {
 	return slices.ContainsFunc(w.r.entries, func(e *entry) bool {
-		return e.spec.ID == id && (e.dropped && e.isOnTrial() || !e.dropped && w.r.runsWithout(e))
+		return e.spec.ID == id && (e.dropped && e.isOnTrial() || !e.dropped && w.r.groupRunsWithout(e))
 	})
 }
 
@@ -234,7 +234,7 @@ func (w *executorModel) checkStates(e *entry) {
 		w.t.Fatalf("proofAwaitsStart, but the entry is not waiting for an abandoned start: %+v", e)
 	case e.isOnTrial() && e.isStarted():
 		w.t.Fatalf("a started resource is on trial: %+v", e)
-	case e.isStuck() && (e.op != nil || e.run != runPossible):
+	case e.isTrialStopStuck() && (e.op != nil || e.run != runPossible):
 		w.t.Fatalf("trialStuck, but the entry is not waiting for another stop: %+v", e)
 	}
 }

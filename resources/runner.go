@@ -182,7 +182,7 @@ func (r *Runner) abandonSlowOps() {
 func (r *Runner) MarkUnknown(now time.Duration) {
 	r.advanceClock(now)
 	for _, e := range r.entries {
-		e.markMayRun()
+		e.markMayBeRunning()
 		if e.hasPending(OpStop) {
 			e.proof = proofStale
 		}
@@ -293,7 +293,7 @@ func (r *Runner) Update(now time.Duration, specs []Spec) {
 	r.mergeSpecs(specs)
 	switch r.phase {
 	case PhaseRunning:
-		if !r.matchesSpecs() {
+		if !r.hasConvergedToSpecs() {
 			r.phase = PhaseStarting
 			r.stepDueAt = deadlineAfter(r.now, 0)
 		}
@@ -357,7 +357,7 @@ func (r *Runner) Resources() []ResourceState {
 func (r *Runner) MonitorFailures() []ResourceState {
 	var out []ResourceState
 	for i, e := range r.entries {
-		if e.pendingReport != nil && r.isReportDue(i) {
+		if e.pendingReport != nil && r.isFailureReportDue(i) {
 			out = append(out, *e.pendingReport)
 			e.pendingReport = nil
 		}
@@ -388,8 +388,8 @@ func (r *Runner) NextTick() time.Duration {
 			consider(e.op.deadline)
 		case e.stopRetryAt > r.now && (r.phase == PhaseStopping || r.phase == PhaseStarting):
 			consider(e.stopRetryAt)
-		case r.phase == PhaseRunning && r.runsWithout(e):
-			if e.isStuck() {
+		case r.phase == PhaseRunning && r.groupRunsWithout(e):
+			if e.isTrialStopStuck() {
 				consider(e.nextCheckAt)
 			}
 		case e.op == nil && r.phase == PhaseRunning:

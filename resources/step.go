@@ -20,7 +20,7 @@ const maxResultMargin = 250 * time.Millisecond
 // state either calls it last or leaves it to the next Tick.
 func (r *Runner) step() []Request {
 	reqs := r.stepPhase()
-	r.trackProblem()
+	r.updateProblemSeries()
 	return reqs
 }
 
@@ -34,7 +34,7 @@ func (r *Runner) stepPhase() []Request {
 	case PhaseStarting:
 		return r.stepStart()
 	case PhaseRunning:
-		return append(r.stepTrials(), r.stepMonitor()...)
+		return append(r.stopFailedTrials(), r.stepMonitor()...)
 	}
 	return nil
 }
@@ -53,7 +53,7 @@ func (r *Runner) stepStart() []Request {
 		if e.needsStop() {
 			return r.requestStop(e)
 		}
-		if e.dropped && !e.isStuck() {
+		if e.dropped && !e.isTrialStopStuck() {
 			r.removeEntry(i)
 		}
 	}
@@ -62,7 +62,7 @@ func (r *Runner) stepStart() []Request {
 		r.startBy = deadlineAfter(r.now, r.scaleStartTimeout(r.startTimeout))
 	}
 	for _, e := range r.entries {
-		if e.isStarted() || r.runsWithout(e) {
+		if e.isStarted() || r.groupRunsWithout(e) {
 			continue
 		}
 		if r.now >= *r.startBy {
@@ -72,7 +72,7 @@ func (r *Runner) stepStart() []Request {
 		}
 		return []Request{r.requestStart(e)}
 	}
-	return r.finishStart()
+	return r.stepSettling()
 }
 
 // stepStop stops the last resource that may be running. It first waits for a pending start, or for the pending
@@ -86,7 +86,7 @@ func (r *Runner) stepStop() []Request {
 	}
 	for i := len(r.entries) - 1; i >= 0; i-- {
 		e := r.entries[i]
-		if e.mayRun() {
+		if e.mayBeRunning() {
 			return r.requestStop(e)
 		}
 		if e.dropped {
@@ -109,7 +109,7 @@ func (r *Runner) finishStop() {
 // needsStop reports whether the entry must be stopped before the group can match its specs, because it was
 // dropped, did not start completely or must be restarted.
 func (e *entry) needsStop() bool {
-	return e.mayRun() && !e.isStuck() && (e.dropped || !e.isStarted() || e.restart)
+	return e.mayBeRunning() && !e.isTrialStopStuck() && (e.dropped || !e.isStarted() || e.restart)
 }
 
 // requestStart returns the request to start one resource.
@@ -136,7 +136,7 @@ func (r *Runner) requestStop(e *entry) []Request {
 		} else if e.stopFailures > 0 {
 			why = e.err
 		}
-		r.handleStopFailure(e, why)
+		r.handleFinalStopFailure(e, why)
 		return nil
 	}
 	if e.proof == proofAwaitsStart || r.now < e.stopRetryAt {
@@ -278,7 +278,7 @@ func (r *Runner) handleTimeout(e *entry) {
 func (r *Runner) scheduleStopRetry(e *entry, why string) {
 	e.proof = proofOpen
 	if r.phase != PhaseStopping && (r.phase != PhaseStarting || e.isOnTrial()) {
-		r.handleStopFailure(e, why)
+		r.handleFinalStopFailure(e, why)
 		return
 	}
 	pause := min(minStopRetryDelay<<min(e.stopFailures, 8), maxStopRetryDelay)
@@ -293,7 +293,7 @@ func (r *Runner) scheduleStopRetry(e *entry, why string) {
 // or the resource has been dropped or is on trial.
 func (r *Runner) handleStartFailure(e *entry, why string) {
 	e.err = why
-	if e.mayRun() {
+	if e.mayBeRunning() {
 		e.state = StateFailed
 	}
 	if e.isOnTrial() && (r.phase == PhaseRunning || r.phase == PhaseStarting) {
@@ -309,10 +309,10 @@ func (r *Runner) handleStartFailure(e *entry, why string) {
 	}
 }
 
-// handleStopFailure records that a stop has finally failed. Unless the resource is on trial, the group moves to
+// handleFinalStopFailure records that a stop has finally failed. Unless the resource is on trial, the group moves to
 // PhaseStopFailed and stays there until Stop is called again. The resources that precede the failed one are
 // left running, because it may still depend on them.
-func (r *Runner) handleStopFailure(e *entry, why string) {
+func (r *Runner) handleFinalStopFailure(e *entry, why string) {
 	e.state, e.err = StateFailed, why
 	if r.deferTrialStop(e) {
 		return
@@ -329,12 +329,12 @@ func (r *Runner) beginStop() {
 	r.startBy, r.stopBy = nil, nil
 	for _, e := range r.entries {
 		e.stopRetryAt = 0
-		e.clearStuck()
+		e.allowTrialStopRetry()
 		if e.proof == proofAwaitsStart {
 			e.proof = proofOpen
 		}
 		if e.adopt { // It may have been running all along, even if its start was never requested.
-			e.markMayRun()
+			e.markMayBeRunning()
 		}
 	}
 }
@@ -349,11 +349,11 @@ func (r *Runner) Busy() bool {
 	return false
 }
 
-// matchesSpecs reports whether the group needs no further start or stop: no dropped entry is waiting for its
+// hasConvergedToSpecs reports whether the group needs no further start or stop: no dropped entry is waiting for its
 // stop, and every required resource has started.
-func (r *Runner) matchesSpecs() bool {
+func (r *Runner) hasConvergedToSpecs() bool {
 	for _, e := range r.entries {
-		if (e.dropped && !e.isStuck()) || (!e.isStarted() && !r.runsWithout(e)) || e.restart {
+		if (e.dropped && !e.isTrialStopStuck()) || (!e.isStarted() && !r.groupRunsWithout(e)) || e.restart {
 			return false
 		}
 	}

@@ -6,7 +6,7 @@ var serviceMutants = []mutant{
 	{"a failed stop is not retried within the stop timeout", []sourceEdit{
 		{"../resources/step.go", "if r.phase != PhaseStopping && (r.phase != PhaseStarting || e.isOnTrial()) {", "if true {"}}, 64, ""},
 	{"a single unanswered health check counts as a failure", []sourceEdit{
-		{"../resources/monitor.go", "if c != certaintySure && r.tolerateUnsure(e, depth, err, c) {", "if false {"}}, 64, ""},
+		{"../resources/monitor.go", "if c != certaintySure && r.tolerateInconclusiveCheck(e, depth, err, c) {", "if false {"}}, 64, ""},
 	{"a stop is not expedited when the lease is about to end", []sourceEdit{
 		{"core/owner_stop.go", "if end := o.resetDeadline(l); end != l.expeditedTo {", "if end := o.resetDeadline(l); false && end != l.expeditedTo {"}}, 0, caughtByCore},
 }

@@ -92,7 +92,7 @@ func (s *stepFilter) successors(w *world, last bool, yield func(step, *world)) {
 		}
 	}
 	if last {
-		k.decisiveSteps(w)
+		k.startAndOwnershipSteps(w)
 	} else {
 		k.allSteps(w)
 	}

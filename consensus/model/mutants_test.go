@@ -10,18 +10,18 @@ import (
 )
 
 var (
-	markedForFencing = Scenario{"n1 runs db and is marked for fencing", append(grantAndStart("n1", "db"), "log: n1 is marked for fencing")}
+	markedForFencing = Scenario{"n1 runs db and is marked for fencing", append(grantAndStartSteps("n1", "db"), "log: n1 is marked for fencing")}
 
 	// diskMovedToSpare has a node whose disk is no longer in the machine that its fence device controls.
 	diskMovedToSpare = Scenario{"n2 runs web in another machine and is marked for fencing", slices.Concat(
-		grantAndStart("n2", "web"),
+		grantAndStartSteps("n2", "web"),
 		[]string{
 			"the disk of n2 is put into another machine while its resources keep running",
 			"n2 announces itself",
 			"log: n2 is confirmed down: an operator has switched it off",
 			"n2 applies the pending entries",
 		},
-		grantAndStart("n2", "web"),
+		grantAndStartSteps("n2", "web"),
 		[]string{"log: n2 is marked for fencing"},
 	)}
 

@@ -12,7 +12,7 @@ import (
 func (k *stepGenerator) confirmationSteps(w *world, f *state.Fence) {
 	i := nodeIndex(f.Target.Node)
 	confirm := func(how string, ev state.Evidence, sideEffect func(*world)) {
-		k.propose(w, step{"log: %[1]s is confirmed down: %[2]s", i, how}, state.FenceConfirm{Fence: f.ID, Evidence: ev}, sideEffect)
+		k.yieldIfApplied(w, step{"log: %[1]s is confirmed down: %[2]s", i, how}, state.FenceConfirm{Fence: f.ID, Evidence: ev}, sideEffect)
 	}
 	confirm("it has rebooted", state.Evidence{Kind: state.Rebooted, NewBoot: w.log.Nodes[i].Up.Boot}, nil)
 	confirm("an operator has switched it off", state.Evidence{Kind: state.Human, Operator: "operator", Why: "off"},
@@ -80,7 +80,7 @@ func (k *stepGenerator) powerSteps(w *world) {
 // beginAttempt yields the world in which the log records the start of attempt x.
 func (k *stepGenerator) beginAttempt(w *world, f *state.Fence, x powerAttempt, device string) {
 	op := x.op()
-	k.propose(w, step{"log: outlet %[2]s of %[1]s is to be switched " + string(op), x.node, device},
+	k.yieldIfApplied(w, step{"log: outlet %[2]s of %[1]s is to be switched " + string(op), x.node, device},
 		state.FenceBegin{
 			Fence:    f.ID,
 			N:        x.n,
@@ -91,8 +91,8 @@ func (k *stepGenerator) beginAttempt(w *world, f *state.Fence, x powerAttempt, d
 		}, func(n *world) { n.attempts = append(slices.Clip(w.attempts), x) })
 }
 
-// updateAttempt yields a copy of w in which update has been applied to attempt i.
-func (k *stepGenerator) updateAttempt(w *world, s step, i int, update func(*world, *powerAttempt)) {
+// yieldUpdatedAttempt yields a copy of w in which update has been applied to attempt i.
+func (k *stepGenerator) yieldUpdatedAttempt(w *world, s step, i int, update func(*world, *powerAttempt)) {
 	n := *w
 	n.attempts = slices.Clone(w.attempts)
 	update(&n, &n.attempts[i])
@@ -110,7 +110,7 @@ func (k *stepGenerator) attemptSteps(w *world, i int) {
 		}
 	}
 	if x.pending && x.on { // A power-off with a lost response would only do less harm.
-		k.updateAttempt(w, step{"outlet %[2]s of %[1]s comes on, but the response is lost", x.node, device}, i, takeEffect)
+		k.yieldUpdatedAttempt(w, step{"outlet %[2]s of %[1]s comes on, but the response is lost", x.node, device}, i, takeEffect)
 	}
 	if x.ended {
 		if x.pending {
@@ -119,7 +119,7 @@ func (k *stepGenerator) attemptSteps(w *world, i int) {
 		return
 	}
 	if x.readEra == 0 && (x.pending || w.machines[x.node].power[x.outlet] == x.on || !k.enforces(ReadBack)) {
-		k.updateAttempt(w, step{"outlet %[2]s of %[1]s is switched " + to + ", and read back", x.node, device}, i,
+		k.yieldUpdatedAttempt(w, step{"outlet %[2]s of %[1]s is switched " + to + ", and read back", x.node, device}, i,
 			func(n *world, x *powerAttempt) {
 				if k.enforces(ReadBack) {
 					takeEffect(n, x)
@@ -128,7 +128,7 @@ func (k *stepGenerator) attemptSteps(w *world, i int) {
 			})
 	}
 	if x.readEra == 0 && !x.on && w.machines[x.node].power[x.outlet] {
-		k.updateAttempt(w, step{"the fence device reports outlet %[2]s of %[1]s as off, but it is on", x.node, device}, i,
+		k.yieldUpdatedAttempt(w, step{"the fence device reports outlet %[2]s of %[1]s as off, but it is on", x.node, device}, i,
 			func(n *world, x *powerAttempt) { x.readEra, x.falseReading, x.pending = n.era+1, true, false })
 	}
 	if x.readEra != 0 {
@@ -152,7 +152,7 @@ func (k *stepGenerator) endAttempt(w *world, i int, text string, outcome fencing
 		r.OffReadings = fencing.NeedOffReadings
 	}
 	waited := outcome == fencing.OutcomeExpired
-	k.propose(w, step{text, x.node, outlets[x.node][x.outlet]},
+	k.yieldIfApplied(w, step{text, x.node, outlets[x.node][x.outlet]},
 		state.FenceEnd{Fence: x.fence, N: x.n, Report: r, Silent: waited && !w.machines[x.node].on}, func(n *world) {
 			n.attempts = slices.Clone(w.attempts)
 			n.attempts[i].ended = true

@@ -2,8 +2,8 @@ package model
 
 import "slices"
 
-// grantAndStart returns the steps by which a node is granted a group and starts it.
-func grantAndStart(node, group string) []string {
+// grantAndStartSteps returns the steps by which a node is granted a group and starts it.
+func grantAndStartSteps(node, group string) []string {
 	return []string{
 		"log: " + group + " is granted to " + node,
 		node + " applies the pending entries",
@@ -15,9 +15,9 @@ func grantAndStart(node, group string) []string {
 // Scenarios lists the default initial states of a search.
 var Scenarios = []Scenario{
 	{"nothing runs", nil},
-	{"n1 runs db, n2 runs web", slices.Concat(grantAndStart("n1", "db"), grantAndStart("n2", "web"))},
+	{"n1 runs db, n2 runs web", slices.Concat(grantAndStartSteps("n1", "db"), grantAndStartSteps("n2", "web"))},
 	{"n1 was fenced, is back with db, and is to be fenced again while its left outlet is being switched on", slices.Concat(
-		grantAndStart("n1", "db"),
+		grantAndStartSteps("n1", "db"),
 		[]string{
 			"log: n1 is marked for fencing",
 			"log: outlet left of n1 is to be switched off",
@@ -35,7 +35,7 @@ var Scenarios = []Scenario{
 			"n1 announces itself",
 			"n1 applies the pending entries",
 		},
-		grantAndStart("n1", "db"),
+		grantAndStartSteps("n1", "db"),
 		[]string{"log: n1 is marked for fencing"},
 	)},
 }

@@ -33,7 +33,7 @@ func (k *stepGenerator) enforces(r Rule) bool { return k.opt.Without != r }
 
 // allSteps yields every successor of w.
 func (k *stepGenerator) allSteps(w *world) {
-	k.decisiveSteps(w)
+	k.startAndOwnershipSteps(w)
 	for i := range w.machines {
 		k.machineSteps(w, i)
 		if w.machines[i].on {
@@ -49,9 +49,9 @@ func (k *stepGenerator) allSteps(w *world) {
 	k.powerSteps(w)
 }
 
-// decisiveSteps yields the successors of w that start a group or may change its owner. No other step can make a
+// startAndOwnershipSteps yields the successors of w that start a group or may change its owner. No other step can make a
 // machine run a group without authorization, so only these need to be tried as the last step of a schedule.
-func (k *stepGenerator) decisiveSteps(w *world) {
+func (k *stepGenerator) startAndOwnershipSteps(w *world) {
 	for i := range w.machines {
 		if m := &w.machines[i]; m.on {
 			k.startSteps(w, i)
@@ -73,9 +73,9 @@ func (k *stepGenerator) decisiveSteps(w *world) {
 	}
 }
 
-// propose yields the world in which cmd has been applied to the log, unless the log refuses it. If sideEffect
+// yieldIfApplied yields the world in which cmd has been applied to the log, unless the log refuses it. If sideEffect
 // is not nil, it makes the changes to the machines that accompany the entry.
-func (k *stepGenerator) propose(w *world, s step, cmd state.Command, sideEffect func(*world)) {
+func (k *stepGenerator) yieldIfApplied(w *world, s step, cmd state.Command, sideEffect func(*world)) {
 	if k.wantsStep != nil && !k.wantsStep(s) {
 		return
 	}
@@ -132,10 +132,10 @@ func (k *stepGenerator) machineSteps(w *world, i int) {
 func (k *stepGenerator) announceSteps(w *world, i int) {
 	m := &w.machines[i]
 	if w.log.Nodes[i].Session != sessionID(i, m.process) {
-		k.propose(w, step{"%[1]s announces itself", i, ""}, announcement(i, m.processID, w.hardwareIndex(i, m.boot)), nil)
+		k.yieldIfApplied(w, step{"%[1]s announces itself", i, ""}, announcement(i, m.processID, w.hardwareIndex(i, m.boot)), nil)
 	}
 	if m.delayedAnnouncement.process != 0 {
-		k.propose(w, step{"a delayed announcement from an earlier process of %[1]s arrives", i, ""},
+		k.yieldIfApplied(w, step{"a delayed announcement from an earlier process of %[1]s arrives", i, ""},
 			announcement(i, m.delayedAnnouncement, w.hardwareIndex(i, m.delayedAnnouncement.boot)), func(n *world) { n.machines[i].delayedAnnouncement = processID{} })
 	}
 }
@@ -145,7 +145,7 @@ func (k *stepGenerator) daemonSteps(w *world, i int) {
 	m := &w.machines[i]
 	if len(m.views) > 1 {
 		n := *w
-		n.machines[i].catchUp(1)
+		n.machines[i].applyPendingViews(1)
 		k.yield(step{"%[1]s applies the pending entries", i, ""}, &n)
 	}
 	v := &m.views[0]
@@ -197,9 +197,9 @@ func (k *stepGenerator) leaseStep(w *world, i int) {
 	x := &n.machines[i]
 	x.leasedEpochs = v.epochs
 	if k.enforces(ApplyBeforeUsingLease) {
-		x.catchUp(len(m.views) - 1)
+		x.applyPendingViews(len(m.views) - 1)
 	} else {
-		x.catchUp(0)
+		x.applyPendingViews(0)
 	}
 	x.hasLateLease = w.log.IsMarkedForFencing(nodeNames[i], bootIDs[i][m.boot]) || w.log.Groups[web].LapseAt != 0 && x.leasedEpochs[web] != 0
 	x.hasAnyLease = !k.enforces(LeaseAfterGrant)
@@ -212,7 +212,7 @@ func (k *stepGenerator) leaseStep(w *world, i int) {
 func (k *stepGenerator) releaseSteps(w *world, i int) {
 	for g, report := range w.machines[i].releases {
 		if report.epoch != 0 {
-			k.propose(w, step{"log: %[2]s is released by %[1]s", i, string(groupNames[g])},
+			k.yieldIfApplied(w, step{"log: %[2]s is released by %[1]s", i, string(groupNames[g])},
 				state.Released{
 					Group: groupNames[g],
 					Epoch: report.epoch,
@@ -227,13 +227,13 @@ func (k *stepGenerator) releaseSteps(w *world, i int) {
 func (k *stepGenerator) ownershipSteps(w *world, g int) {
 	o, name := &w.log.Groups[g], string(groupNames[g])
 	for i := range w.log.Nodes {
-		k.propose(w, step{"log: %[2]s is granted to %[1]s", i, name},
+		k.yieldIfApplied(w, step{"log: %[2]s is granted to %[1]s", i, name},
 			state.Grant{Group: o.Name, To: w.log.Nodes[i].Up, Revision: w.log.Revision}, nil)
 	}
 	if o.Epoch == 0 {
 		return
 	}
-	k.propose(w, step{"log: %[2]s on %[1]s has expired", nodeIndex(o.Owner.Node), name},
+	k.yieldIfApplied(w, step{"log: %[2]s on %[1]s has expired", nodeIndex(o.Owner.Node), name},
 		state.Lapsed{Group: o.Name, Epoch: o.Epoch, At: o.LapseAt, Waited: o.LapseFor}, func(n *world) {
 			if g == web && k.enforces(FullExpiryWait) {
 				n.expireGroup(g)
@@ -249,9 +249,9 @@ func (k *stepGenerator) revocationSteps(w *world, g int) {
 		return
 	}
 	owner := nodeIndex(o.Owner.Node)
-	k.propose(w, step{"log: %[2]s is taken back from %[1]s", owner, name},
+	k.yieldIfApplied(w, step{"log: %[2]s is taken back from %[1]s", owner, name},
 		state.Revoke{Group: o.Name, Epoch: o.Epoch, For: o.HeldStop}, nil)
-	k.propose(w, step{"log: %[2]s on %[1]s is extended no more", owner, name},
+	k.yieldIfApplied(w, step{"log: %[2]s on %[1]s is extended no more", owner, name},
 		state.Lapse{Group: o.Name, Epoch: o.Epoch}, nil)
 }
 
@@ -273,6 +273,6 @@ func (k *stepGenerator) fenceIntentStep(w *world, i int) {
 	if len(w.log.OwnedGroups(n.Name, n.Up.Boot)) == 0 {
 		by = "operator"
 	}
-	k.propose(w, step{"log: %[1]s is marked for fencing", i, ""},
+	k.yieldIfApplied(w, step{"log: %[1]s is marked for fencing", i, ""},
 		state.FenceIntent{Target: n.Up, Reason: reason.New(reason.LostSilent), Operator: by}, nil)
 }

@@ -131,8 +131,8 @@ func (w *world) advanceLog(s *state.State) {
 	})
 }
 
-// catchUp makes the daemon apply its next n pending views.
-func (m *machine) catchUp(n int) {
+// applyPendingViews makes the daemon apply its next n pending views.
+func (m *machine) applyPendingViews(n int) {
 	m.views = m.views[n:]
 	for g, e := range m.views[0].epochs {
 		if m.leasedEpochs[g] != e || m.views[0].revoked[g] {

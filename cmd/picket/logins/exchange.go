@@ -30,13 +30,13 @@ const (
 // Run maintains the list until ctx is done. It periodically prunes obsolete records, checks the creators'
 // permissions, exchanges the list with other nodes and saves any changes.
 func (r *Registry) Run(ctx context.Context) error {
-	r.exchange(ctx)
+	r.syncWithPeers(ctx)
 	close(r.ready)
 	savedVersion := 1 // the version that New loaded from disk
 	return cluster.RunLoop(ctx, r.wake, func(bool) time.Duration {
 		r.pruneObsolete()
-		r.checkMemberships(ctx)
-		r.exchange(ctx)
+		r.endLoginsOfFormerOperators(ctx)
+		r.syncWithPeers(ctx)
 		if _, version := r.snapshot(); version != savedVersion && r.save() {
 			savedVersion = version
 		}
@@ -48,10 +48,10 @@ func (r *Registry) Run(ctx context.Context) error {
 // missed while it was down. The other nodes need not have responded.
 func (r *Registry) Ready() <-chan struct{} { return r.ready }
 
-// exchange sends the list to each node that has not acknowledged the current version, and merges the responses.
+// syncWithPeers sends the list to each node that has not acknowledged the current version, and merges the responses.
 // It returns a warning for each node that did not receive the list, worded for a user who has just revoked a
 // login.
-func (r *Registry) exchange(ctx context.Context) (warnings []string) {
+func (r *Registry) syncWithPeers(ctx context.Context) (warnings []string) {
 	list, version := r.snapshot()
 	nodes := r.Others()
 	r.mu.Lock()

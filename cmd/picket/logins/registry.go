@@ -107,7 +107,7 @@ func (r *Registry) Make(ctx context.Context, by string, ttl time.Duration) (cont
 			"use one of them, or end all logins by running this as root: picket key rotate")
 	}
 	r.mergeRecords(created)
-	r.exchange(ctx)
+	r.syncWithPeers(ctx)
 	cluster.Wake(r.wake) // Run saves the list, so that a hung disk cannot block access to the web UI.
 	a.Token, a.TokenID, a.Expires = token, created.ID, created.expiry()
 	return a, nil
@@ -115,7 +115,7 @@ func (r *Registry) Make(ctx context.Context, by string, ttl time.Duration) (cont
 
 // List returns the logins that are valid according to this node and the nodes that it can reach.
 func (r *Registry) List(ctx context.Context) control.Answer {
-	r.exchange(ctx)
+	r.syncWithPeers(ctx)
 	r.pruneObsolete()
 	var a control.Answer
 	list, _ := r.snapshot()
@@ -145,17 +145,17 @@ func (r *Registry) Revoke(ctx context.Context, by, id string) (control.Answer, e
 	}
 	x.Ended = cmp.Or(x.Ended, "revoked by "+by+" on "+string(r.Self))
 	r.mergeRecords(x)
-	a := control.Answer{Text: fmt.Sprintf("login %s of %s is no longer valid", id, x.creator()), Warnings: r.exchange(ctx)}
+	a := control.Answer{Text: fmt.Sprintf("login %s of %s is no longer valid", id, x.creator()), Warnings: r.syncWithPeers(ctx)}
 	if !r.save() {
 		a.Warnings = append(a.Warnings, "this node could not save the revocation, so after a restart it must learn of it from another node; check this node's log")
 	}
 	return a, nil
 }
 
-// Admit reports whether a login with a valid signature is still allowed to use the web UI, and returns its
+// AuthorizeGrant reports whether a login with a valid signature is still allowed to use the web UI, and returns its
 // creator. An unlisted login is added to the list, because the node that created it may run an older version or
 // may have been unreachable since.
-func (r *Registry) Admit(g web.Grant) (by string, ok bool) {
+func (r *Registry) AuthorizeGrant(g web.Grant) (by string, ok bool) {
 	r.mu.Lock()
 	x, known := r.records[g.ID]
 	if !known {
@@ -217,10 +217,10 @@ func (r *Registry) pruneObsolete() {
 	}
 }
 
-// checkMemberships ends the logins of users who were in this machine's operators group and no longer are. It
+// endLoginsOfFormerOperators ends the logins of users who were in this machine's operators group and no longer are. It
 // also adds this node as a watcher of the logins of current members. If a user lookup fails, that user's logins
 // are left unchanged.
-func (r *Registry) checkMemberships(ctx context.Context) {
+func (r *Registry) endLoginsOfFormerOperators(ctx context.Context) {
 	list, _ := r.snapshot()
 	byUser := map[string][]record{}
 	for _, x := range list {

@@ -44,8 +44,8 @@ func TestLoginEndsWithGroupMembership(t *testing.T) {
 	n3.Operators = "root" // Neither alice nor bob is an operator on n3.
 	poll := func(at ...*Registry) {
 		for _, r := range at {
-			r.checkMemberships(t.Context())
-			r.exchange(t.Context())
+			r.endLoginsOfFormerOperators(t.Context())
+			r.syncWithPeers(t.Context())
 		}
 	}
 	ofAlice, ofBob, ofRoot := c.login(n1, alice, 8*time.Hour), c.login(n1, bob, 9*time.Hour), c.login(n1, root, 10*time.Hour)

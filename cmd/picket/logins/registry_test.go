@@ -80,7 +80,7 @@ func (c *testCluster) login(r *Registry, by string, ttl time.Duration) web.Grant
 func (c *testCluster) checkAdmitted(g web.Grant, want bool, at ...*Registry) {
 	c.t.Helper()
 	for _, r := range at {
-		if _, ok := r.Admit(g); ok != want {
+		if _, ok := r.AuthorizeGrant(g); ok != want {
 			c.t.Errorf("%s: Admit(login %s) = %t, want %t", r.Self, g.ID, ok, want)
 		}
 	}
@@ -118,8 +118,8 @@ func TestRevoke(t *testing.T) {
 		t.Fatal(err)
 	}
 	n1, n3 = c.start("n1"), c.start("n3")
-	n1.exchange(t.Context())
-	n3.exchange(t.Context())
+	n1.syncWithPeers(t.Context())
+	n3.syncWithPeers(t.Context())
 	c.checkAdmitted(g, false, n1, n2, n3)
 	c.checkAdmitted(other, true, n1, n2, n3)
 	if list := n3.List(t.Context()).Tokens; len(list) != 1 || list[0] != (control.Token{ID: other.ID, By: "root(uid 0) on n1", Expires: other.Until}) {
@@ -158,7 +158,7 @@ func TestExpiryAndKeyRotation(t *testing.T) {
 	c.checkEvents("n2", "was created", "was created", "was created", "revoked")
 	c.now = c.now.Add(time.Hour)
 	n2.pruneObsolete()
-	n2.exchange(t.Context())
+	n2.syncWithPeers(t.Context())
 	c.checkEvents("n2", "has ended: it has expired")
 	c.now = c.now.Add(-time.Hour)
 	c.checkAdmitted(revoked, false, n2)

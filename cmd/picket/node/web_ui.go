@@ -61,7 +61,7 @@ func (n *Node) serveWebUI() {
 	api := control.NewServer(n.backend(), n.log, control.Options{})
 	site := &web.Site{
 		Keys:   n.webKeys,
-		Admit:  n.logins.Admit,
+		Admit:  n.logins.AuthorizeGrant,
 		API:    web.CacheAndLimit(api.ReadOnlyHandler()),
 		Names:  []string{pki.DNSName(n.self)},
 		Secure: true,

@@ -230,7 +230,7 @@ func printableLockName(s string) string {
 
 func (s *session) readStatus(ctx context.Context) (vmStatus, error) {
 	body, err := s.get(ctx, s.vmPath("/status/current"), "the machine's status")
-	if err != nil && s.refreshNode(ctx) {
+	if err != nil && s.refreshHostNode(ctx) {
 		body, err = s.get(ctx, s.vmPath("/status/current"), "the machine's status")
 	}
 	if err != nil {
@@ -243,9 +243,9 @@ func (s *session) readStatus(ctx context.Context) (vmStatus, error) {
 	return status, nil
 }
 
-// refreshNode looks the machine up again and updates s.node. It reports whether the machine has moved to
+// refreshHostNode looks the machine up again and updates s.node. It reports whether the machine has moved to
 // another node.
-func (s *session) refreshNode(ctx context.Context) bool {
+func (s *session) refreshHostNode(ctx context.Context) bool {
 	body, err := s.get(ctx, vmListPath, "")
 	if err != nil {
 		return false

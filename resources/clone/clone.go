@@ -51,25 +51,25 @@ func (c *Clone) Tend(ctx context.Context, v resources.View) resources.ReplicaSta
 	c.conf = v.Config
 	switch {
 	case v.Passive:
-		return c.observe(ctx)
+		return c.unmanagedStatus(ctx)
 	case c.started:
-		return c.recordResult(c.check(ctx))
+		return c.statusAndScheduleRestart(c.check(ctx))
 	case c.failure != nil && time.Since(c.changedAt) < c.restartDelay:
 		return failedStatus(c.failure)
 	case c.failure != nil:
 		if err := c.Halt(ctx); err != nil {
-			return c.recordResult(fmt.Errorf("the failed clone could not be stopped: %w", err))
+			return c.statusAndScheduleRestart(fmt.Errorf("the failed clone could not be stopped: %w", err))
 		}
 	}
 	if v.Awaits != "" && !c.isRunning(ctx) {
 		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the clone is waiting for " + string(v.Awaits)}
 	}
-	return c.recordResult(c.start(ctx))
+	return c.statusAndScheduleRestart(c.start(ctx))
 }
 
-// observe reports the state of a service that picket may not control at the moment. When picket resumes
+// unmanagedStatus reports the state of a service that picket may not control at the moment. When picket resumes
 // control, it adopts the service in whatever state it finds it.
-func (c *Clone) observe(ctx context.Context) resources.ReplicaStatus {
+func (c *Clone) unmanagedStatus(ctx context.Context) resources.ReplicaStatus {
 	c.started, c.failure = false, nil
 	if !c.isRunning(ctx) {
 		return resources.ReplicaStatus{Is: state.CopyStopped, Why: "the clone is not running, and picket may not start resources on that node"}
@@ -82,9 +82,9 @@ func (c *Clone) isRunning(ctx context.Context) bool {
 	return running && err == nil
 }
 
-// recordResult converts the result of a start or health check to a status. After a failure it schedules the
+// statusAndScheduleRestart converts the result of a start or health check to a status. After a failure it schedules the
 // restart.
-func (c *Clone) recordResult(err error) resources.ReplicaStatus {
+func (c *Clone) statusAndScheduleRestart(err error) resources.ReplicaStatus {
 	if err == nil {
 		return resources.ReplicaStatus{Is: state.CopyReady}
 	}

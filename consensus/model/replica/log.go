@@ -234,9 +234,9 @@ func (e *logEditor) applyOp(o op, i, arg int) {
 		}
 		e.report(i, c)
 	case opInclude, opExclude:
-		e.commit(e.request(name, o == opInclude))
+		e.commit(e.inSyncSetCommand(name, o == opInclude))
 	case opSendInclude, opSendExclude:
-		e.delayed[arg] = e.request(name, o == opSendInclude)
+		e.delayed[arg] = e.inSyncSetCommand(name, o == opSendInclude)
 	case opDeliver:
 		e.commit(e.delayed[arg])
 	}
@@ -274,8 +274,8 @@ func (e *logEditor) report(i int, c resources.ReplicaStatus) {
 	}
 }
 
-// request returns the owner's Include or Exclude for a node.
-func (e *logEditor) request(name ids.Node, include bool) state.ReplicaSet {
+// inSyncSetCommand returns the owner's Include or Exclude for a node.
+func (e *logEditor) inSyncSetCommand(name ids.Node, include bool) state.ReplicaSet {
 	p := replicaPlan(&e.state, e.state.Group(Group).Owner.Node)
 	if include {
 		return p.IncludeEntry(name, p.View)

@@ -4,28 +4,28 @@ package replica
 func (m *model) ownerSteps(w world) {
 	o := w.log.owner
 	if w.role == primary {
-		m.write(w)
-		m.demote(w)
+		m.writeSteps(w)
+		m.demotionStep(w)
 		for i := range m.Nodes {
-			m.replicate(w, i)
-			m.include(w, i)
+			m.replicationStep(w, i)
+			m.includeSteps(w, i)
 			if i != o {
-				m.exclude(w, i)
+				m.excludeSteps(w, i)
 			}
 		}
 	} else {
-		m.promote(w)
+		m.promotionSteps(w)
 	}
 	for i := range m.Nodes {
 		if next := w; w.pendingExcludes.has(i) && m.applyOp(&next, opExclude, i, 0) {
 			m.emit(next, "the Exclude of %[1]s that the demotion asked for is committed", i)
 		}
 	}
-	m.release(w)
+	m.releaseStep(w)
 }
 
-// promote yields the first promotion under a grant, a restart in place, or the adoption of a running primary.
-func (m *model) promote(w world) {
+// promotionSteps yields the first promotion under a grant, a restart in place, or the adoption of a running primary.
+func (m *model) promotionSteps(w world) {
 	o := w.log.owner
 	adopts := w.stray.has(o)
 	switch {
@@ -50,8 +50,8 @@ func (m *model) promote(w world) {
 	m.emit(w, "%[1]s is promoted", o)
 }
 
-// write yields a new write and the acknowledgement of each write that all awaited nodes have.
-func (m *model) write(w world) {
+// writeSteps yields a new write and the acknowledgement of each write that all awaited nodes have.
+func (m *model) writeSteps(w world) {
 	o := w.log.owner
 	if int(w.writes) < m.Writes {
 		next := w
@@ -75,9 +75,9 @@ func (m *model) write(w world) {
 	}
 }
 
-// replicate yields the world in which the disk of node i has exactly the primary's writes. That may require a
+// replicationStep yields the world in which the disk of node i has exactly the primary's writes. That may require a
 // rewind or a full resynchronization.
-func (m *model) replicate(w world, i int) {
+func (m *model) replicationStep(w world, i int) {
 	if w.stray.has(i) || w.disks[i] == w.primaryWrites && !w.lostDisks.has(i) {
 		return
 	}
@@ -89,8 +89,8 @@ func (m *model) replicate(w world, i int) {
 	m.emit(w, format, i)
 }
 
-// include yields the owner's requests to add node i, which may be the owner itself, to the in-sync set.
-func (m *model) include(w world, i int) {
+// includeSteps yields the owner's requests to add node i, which may be the owner itself, to the in-sync set.
+func (m *model) includeSteps(w world, i int) {
 	if w.log.inSync.has(i) {
 		return
 	}
@@ -110,11 +110,11 @@ func (m *model) include(w world, i int) {
 	if next := w; m.applyOp(&next, opInclude, i, 0) {
 		m.emit(next, "the owner commits an Include of %[1]s", i)
 	}
-	m.sendDelayed(w, opSendInclude, i, "the owner sends an Include of %[1]s, which is delayed")
+	m.delayedRequestSteps(w, opSendInclude, i, "the owner sends an Include of %[1]s, which is delayed")
 }
 
-// exclude yields the owner's requests to remove node i from the in-sync set.
-func (m *model) exclude(w world, i int) {
+// excludeSteps yields the owner's requests to remove node i from the in-sync set.
+func (m *model) excludeSteps(w world, i int) {
 	next := w
 	next.awaited = w.awaited.without(i)
 	if w.awaited.has(i) && (!m.enforces(ExcludeFirst) || !m.enforces(ExcludeAlways) && !w.log.inSync.has(i)) {
@@ -123,12 +123,12 @@ func (m *model) exclude(w world, i int) {
 	if m.applyOp(&next, opExclude, i, 0) {
 		m.emit(next, "the owner commits an Exclude of %[1]s and stops waiting for it", i)
 	}
-	m.sendDelayed(w, opSendExclude, i, "the owner sends an Exclude of %[1]s, which is delayed")
+	m.delayedRequestSteps(w, opSendExclude, i, "the owner sends an Exclude of %[1]s, which is delayed")
 }
 
-// sendDelayed yields the worlds in which a request is in flight, one for each slot. An earlier request in that
+// delayedRequestSteps yields the worlds in which a request is in flight, one for each slot. An earlier request in that
 // slot is lost.
-func (m *model) sendDelayed(w world, o op, i int, format string) {
+func (m *model) delayedRequestSteps(w world, o op, i int, format string) {
 	for slot := range m.Delayed {
 		if next := w; m.applyOp(&next, o, i, slot) {
 			m.emit(next, format, i)
@@ -146,8 +146,8 @@ func (m *model) stopPrimary(w *world, r role) {
 	}
 }
 
-// demote yields the graceful demotion of the primary.
-func (m *model) demote(w world) {
+// demotionStep yields the graceful demotion of the primary.
+func (m *model) demotionStep(w world) {
 	o := w.log.owner
 	if !m.Async {
 		m.stopPrimary(&w, standby)
@@ -163,8 +163,8 @@ func (m *model) demote(w world) {
 	m.emit(w, "%[1]s is demoted, and asks to exclude the nodes of the set that lack writes", o)
 }
 
-// release yields the world in which the owner has released the group.
-func (m *model) release(w world) {
+// releaseStep yields the world in which the owner has released the group.
+func (m *model) releaseStep(w world) {
 	o := w.log.owner
 	switch {
 	case w.role == primary && m.enforces(DemoteBeforeRelease),

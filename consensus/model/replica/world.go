@@ -71,18 +71,18 @@ func (m *model) allSteps(w world) {
 	}
 	for i := range m.Nodes {
 		m.ownershipSteps(w, i)
-		m.report(w, i)
+		m.reportStep(w, i)
 		if m.Faults&LostDisks != 0 {
 			m.diskSteps(w, i)
 		}
 		if m.Faults&Rejoins != 0 {
-			m.rejoin(w, i)
+			m.reinstallStep(w, i)
 		}
 		if m.Faults&StrayPrimary != 0 {
 			m.strayPrimarySteps(w, i)
 		}
 	}
-	m.deliver(w)
+	m.deliverySteps(w)
 }
 
 func (w *world) isPrimary(i int) bool { return w.log.owner == i && w.role == primary }
@@ -122,8 +122,8 @@ func (m *model) ownershipSteps(w world, i int) {
 	}
 }
 
-// report yields the world in which the log has applied node i's report on its replica.
-func (m *model) report(w world, i int) {
+// reportStep yields the world in which the log has applied node i's report on its replica.
+func (m *model) reportStep(w world, i int) {
 	next, arg, format := w, 0, "%[1]s reports that it is a standby"
 	if w.stray.has(i) || w.isPrimary(i) {
 		arg, format = reportPrimary, "%[1]s reports that it is a primary"
@@ -139,8 +139,8 @@ func (m *model) report(w world, i int) {
 	}
 }
 
-// deliver yields the arrival of each delayed request. The request remains in flight, so it can arrive again.
-func (m *model) deliver(w world) {
+// deliverySteps yields the arrival of each delayed request. The request remains in flight, so it can arrive again.
+func (m *model) deliverySteps(w world) {
 	for slot, r := range w.log.requests {
 		if next := w; r.pending && m.applyOp(&next, opDeliver, 0, slot) {
 			if r.include {
@@ -168,8 +168,8 @@ func (m *model) diskSteps(w world, i int) {
 	}
 }
 
-// rejoin yields the world in which node i has been reinstalled with an empty database that appears to be intact.
-func (m *model) rejoin(w world, i int) {
+// reinstallStep yields the world in which node i has been reinstalled with an empty database that appears to be intact.
+func (m *model) reinstallStep(w world, i int) {
 	w.disks[i], w.lostDisks = 0, w.lostDisks.without(i)
 	w.stray, w.reported = w.stray.without(i), w.reported.without(i)
 	if m.applyOp(&w, opRejoin, i, 0) {

@@ -199,13 +199,13 @@ func NewClientNetwork(o LinkOptions, post func(core.Connectivity)) *ClientNetwor
 	}
 }
 
-// Changed causes Follow to read the cluster configuration again.
-func (c *ClientNetwork) Changed() {
+// NotifyConfigChanged causes Follow to read the cluster configuration again.
+func (c *ClientNetwork) NotifyConfigChanged() {
 	cluster.Wake(c.changed)
 }
 
-// Follow monitors the ping nodes and the NICs until ctx is done.
-func (c *ClientNetwork) Follow(ctx context.Context) error {
+// MonitorConnectivity monitors the ping nodes and the NICs until ctx is done.
+func (c *ClientNetwork) MonitorConnectivity(ctx context.Context) error {
 	pings, err := ping.New(ping.Options{Logger: c.log, Clock: c.clock, OnChange: c.tracker.setPingResults})
 	if err != nil {
 		return err

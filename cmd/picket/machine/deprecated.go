@@ -6,6 +6,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
@@ -106,3 +107,60 @@ func (g *WatchdogGuard) DrilledAt() int64 { return g.LastDrillTime() }
 //
 // Deprecated: Use [WatchdogGuard.LocalStatus] instead.
 func (g *WatchdogGuard) Local(s state.State) control.LocalWatchdog { return g.LocalStatus(s) }
+
+// Changed is the former name of [ClientNetwork.NotifyConfigChanged].
+//
+// Deprecated: Use [ClientNetwork.NotifyConfigChanged] instead.
+func (c *ClientNetwork) Changed() { c.NotifyConfigChanged() }
+
+// Follow is the former name of [ClientNetwork.MonitorConnectivity].
+//
+// Deprecated: Use [ClientNetwork.MonitorConnectivity] instead.
+func (c *ClientNetwork) Follow(ctx context.Context) error { return c.MonitorConnectivity(ctx) }
+
+// Follow is the former name of [DuplicateDetector.RunChecks].
+//
+// Deprecated: Use [DuplicateDetector.RunChecks] instead.
+func (d *DuplicateDetector) Follow(ctx context.Context) error { return d.RunChecks(ctx) }
+
+// Reported is the former name of [DuplicateDetector.ActiveFindings].
+//
+// Deprecated: Use [DuplicateDetector.ActiveFindings] instead.
+func (d *DuplicateDetector) Reported() []reason.Reason { return d.ActiveFindings() }
+
+// Follow is the former name of [FenceDevices.RunHealthChecks].
+//
+// Deprecated: Use [FenceDevices.RunHealthChecks] instead.
+func (d *FenceDevices) Follow(ctx context.Context) error { return d.RunHealthChecks(ctx) }
+
+// Wait is the former name of [FenceDevices.WaitForSessionsClosed].
+//
+// Deprecated: Use [FenceDevices.WaitForSessionsClosed] instead.
+func (d *FenceDevices) Wait() error { return d.WaitForSessionsClosed() }
+
+// Follow is the former name of [Links.RunDiagnostics].
+//
+// Deprecated: Use [Links.RunDiagnostics] instead.
+func (ls *Links) Follow(ctx context.Context) error { return ls.RunDiagnostics(ctx) }
+
+// ForgetRemoved is the former name of [Resources.RunRemovedResourceCleanup].
+//
+// Deprecated: Use [Resources.RunRemovedResourceCleanup] instead.
+func (r *Resources) ForgetRemoved(ctx context.Context) error { return r.RunRemovedResourceCleanup(ctx) }
+
+// Examine is the former name of [WatchdogGuard.CheckUsable].
+//
+// Deprecated: Use [WatchdogGuard.CheckUsable] instead.
+func (g *WatchdogGuard) Examine(c state.WatchdogConfig) error { return g.CheckUsable(c) }
+
+// Changed is the former name of [WatchdogGuard.NotifyConfigChanged].
+//
+// Deprecated: Use [WatchdogGuard.NotifyConfigChanged] instead.
+func (g *WatchdogGuard) Changed() { g.NotifyConfigChanged() }
+
+// Follow is the former name of [WatchdogGuard.RunInspections].
+//
+// Deprecated: Use [WatchdogGuard.RunInspections] instead.
+func (g *WatchdogGuard) Follow(ctx context.Context, f WatchdogFeeder) error {
+	return g.RunInspections(ctx, f)
+}

@@ -74,8 +74,8 @@ type observedEpoch struct {
 	since time.Time
 }
 
-// Follow checks the groups for duplicates until ctx is done. On a nil receiver it returns immediately.
-func (d *DuplicateDetector) Follow(ctx context.Context) error {
+// RunChecks checks the groups for duplicates until ctx is done. On a nil receiver it returns immediately.
+func (d *DuplicateDetector) RunChecks(ctx context.Context) error {
 	if d == nil {
 		return nil // A node in shadow mode already compares all resources.
 	}
@@ -101,10 +101,10 @@ func groupRunningElsewhere(s *state.State, self ids.Node, gc *state.GroupConfig)
 	return g
 }
 
-// isBetweenOwners reports whether the group is not started and may be started on self next. A known duplicate
+// mayStartHereNext reports whether the group is not started and may be started on self next. A known duplicate
 // must be remembered throughout a stop or a fence, however long that takes, so that a start on this node stops
 // it first.
-func isBetweenOwners(s *state.State, self ids.Node, gc *state.GroupConfig) bool {
+func mayStartHereNext(s *state.State, self ids.Node, gc *state.GroupConfig) bool {
 	g, n := s.Group(gc.Name), s.Node(self)
 	return g != nil && n != nil && !n.Maintenance && g.Phase != state.PhaseStarted && !g.Unmanaged && slices.Contains(gc.Nodes, self)
 }
@@ -122,7 +122,7 @@ func (d *DuplicateDetector) groupsToCheck(s state.State, now time.Time) []state.
 		gc := &s.Config.Groups[i]
 		g := groupRunningElsewhere(&s, d.self, gc)
 		if g == nil {
-			if d.found[gc.Name] != nil && isBetweenOwners(&s, d.self, gc) {
+			if d.found[gc.Name] != nil && mayStartHereNext(&s, d.self, gc) {
 				out = append(out, *gc)
 			} else {
 				delete(d.found, gc.Name)
@@ -268,9 +268,9 @@ func stopCommands(list []state.ResourceConfig) string {
 	return strings.Join(out, "; ")
 }
 
-// Reported returns the reported duplicates that are still running, and the unmanaged groups that were started
+// ActiveFindings returns the reported duplicates that are still running, and the unmanaged groups that were started
 // manually on this node. On a nil receiver it returns nil.
-func (d *DuplicateDetector) Reported() []reason.Reason {
+func (d *DuplicateDetector) ActiveFindings() []reason.Reason {
 	if d == nil {
 		return nil
 	}

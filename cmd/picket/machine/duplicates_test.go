@@ -61,10 +61,10 @@ func newDuplicatesTest() *duplicatesTest {
 func (w *duplicatesTest) scanFor(t *testing.T, d time.Duration) (reported string) {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	if err := w.detector.Follow(ctx); err != nil {
+	if err := w.detector.RunChecks(ctx); err != nil {
 		t.Fatal(err)
 	}
-	for _, x := range w.detector.Reported() {
+	for _, x := range w.detector.ActiveFindings() {
 		reported += x.Text()
 	}
 	return reported

@@ -31,7 +31,7 @@ const (
 // device is checked immediately, unless it is refusing logins (see isCheckDue).
 type checkInputs struct {
 	options      string // the device's options
-	secretStamps string // fileStamps of its password files
+	secretStamps string // fileChangeTokens of its password files
 	revision     uint64
 	boot         ids.Boot // current boot of the node that the device fences
 }
@@ -113,9 +113,9 @@ func (rec *deviceRecord) recordLogin(now time.Time, inputs checkInputs, result l
 	}
 }
 
-// addHistory returns params with the device's history filled in. The history counts only if it was recorded
+// paramsWithHistory returns params with the device's history filled in. The history counts only if it was recorded
 // with the given device options.
-func (rec *deviceRecord) addHistory(options string, params device.Params) device.Params {
+func (rec *deviceRecord) paramsWithHistory(options string, params device.Params) device.Params {
 	if rec.options == options {
 		params.SeenOn = time.Since(rec.lastOn) < powerReadingTTL
 		params.SeenBoot = rec.onInBoot != "" && rec.onInBoot == params.Boot
@@ -126,27 +126,27 @@ func (rec *deviceRecord) addHistory(options string, params device.Params) device
 	return params
 }
 
-// loginPause returns how long to wait before the next login. The result is zero only if no login has been
+// loginBackoff returns how long to wait before the next login. The result is zero only if no login has been
 // refused since the last success.
-func (rec *deviceRecord) loginPause(now time.Time) time.Duration {
+func (rec *deviceRecord) loginBackoff(now time.Time) time.Duration {
 	if rec.refusals == 0 {
 		return 0
 	}
 	return max(rec.nextLogin.Sub(now), 1)
 }
 
-// fileStamps returns the concatenated fileStamp values of several files.
-func fileStamps(files []string) string {
+// fileChangeTokens returns the concatenated fileChangeToken values of several files.
+func fileChangeTokens(files []string) string {
 	all := ""
 	for _, f := range files {
-		all += fileStamp(f) + "\n"
+		all += fileChangeToken(f) + "\n"
 	}
 	return all
 }
 
-// fileStamp returns a string that changes when the file's content changes, or "" if the file cannot be
+// fileChangeToken returns a string that changes when the file's content changes, or "" if the file cannot be
 // examined. It uses only stat(2) and does not read the file.
-func fileStamp(file string) string {
+func fileChangeToken(file string) string {
 	st, err := os.Stat(file)
 	if err != nil {
 		return ""

@@ -55,18 +55,18 @@ func TestRefusedLoginsBackOff(t *testing.T) {
 		if n := len(tried); n > 2 && at.Sub(tried[n-3]) < time.Minute {
 			t.Errorf("three refused logins within %v", at.Sub(tried[n-3]))
 		}
-		at = at.Add(w.loginPause(at))
+		at = at.Add(w.loginBackoff(at))
 	}
-	if last := w.loginPause(tried[11]); last != time.Hour {
+	if last := w.loginBackoff(tried[11]); last != time.Hour {
 		t.Errorf("got a pause of %v after 12 refused logins, want 1h", last)
 	}
 	w.recordLogin(at, checkInputs{}, loginResult{}) // No response: the BMC may have blocked this address.
-	if w.loginPause(at) != time.Hour {
-		t.Errorf("got a pause of %v for a BMC that stopped responding after refused logins, want 1h", w.loginPause(at))
+	if w.loginBackoff(at) != time.Hour {
+		t.Errorf("got a pause of %v for a BMC that stopped responding after refused logins, want 1h", w.loginBackoff(at))
 	}
 	w.recordLogin(at, checkInputs{}, loginResult{ok: true})
-	if w.loginPause(at) != 0 {
-		t.Errorf("got a pause of %v after a successful login, want 0", w.loginPause(at))
+	if w.loginBackoff(at) != 0 {
+		t.Errorf("got a pause of %v after a successful login, want 0", w.loginBackoff(at))
 	}
 }
 
@@ -79,19 +79,19 @@ func TestFileStamp(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if fileStamp(f) != "" {
+	if fileChangeToken(f) != "" {
 		t.Error("fileStamp of a missing file is not empty")
 	}
 	write(f, "one")
-	was := fileStamp(f)
-	if was == "" || fileStamp(f) != was {
-		t.Errorf("%q, then %q", was, fileStamp(f))
+	was := fileChangeToken(f)
+	if was == "" || fileChangeToken(f) != was {
+		t.Errorf("%q, then %q", was, fileChangeToken(f))
 	}
 	write(f+".new", "two")
 	if err := os.Rename(f+".new", f); err != nil {
 		t.Fatal(err)
 	}
-	if fileStamp(f) == was {
+	if fileChangeToken(f) == was {
 		t.Error("fileStamp did not change after the file was replaced")
 	}
 }
@@ -104,12 +104,12 @@ func TestSeenBoot(t *testing.T) {
 	w.recordLogin(now, is, loginResult{ok: true, poweredOn: true})
 	w.recordLogin(now, is, loginResult{})
 	w.recordLogin(now, is, loginResult{ok: true})
-	if !w.addHistory("a", device.Params{Boot: "b"}).SeenBoot || w.addHistory("a", device.Params{Boot: "c"}).SeenBoot ||
-		w.addHistory("x", device.Params{Boot: "b"}).SeenBoot || w.addHistory("a", device.Params{}).SeenBoot {
+	if !w.paramsWithHistory("a", device.Params{Boot: "b"}).SeenBoot || w.paramsWithHistory("a", device.Params{Boot: "c"}).SeenBoot ||
+		w.paramsWithHistory("x", device.Params{Boot: "b"}).SeenBoot || w.paramsWithHistory("a", device.Params{}).SeenBoot {
 		t.Errorf("%+v", w)
 	}
 	w.recordLogin(now, checkInputs{options: "x", boot: "b"}, loginResult{ok: true})
-	if w.addHistory("x", device.Params{Boot: "b"}).SeenBoot {
+	if w.paramsWithHistory("x", device.Params{Boot: "b"}).SeenBoot {
 		t.Errorf("SeenBoot is set after the device's options changed: %+v", w)
 	}
 }
@@ -143,7 +143,7 @@ func TestTracksPower(t *testing.T) {
 		for _, x := range c.checks {
 			w.recordLogin(now.Add(-x.ago), x.is, x.end)
 		}
-		if u := w.addHistory("a", device.Params{}); u.Awake != c.awake || u.Unsure == c.awake {
+		if u := w.paramsWithHistory("a", device.Params{}); u.Awake != c.awake || u.Unsure == c.awake {
 			t.Errorf("%s: %+v", name, u)
 		}
 	}

@@ -79,9 +79,9 @@ func (d *FenceDevices) recordFor(node ids.Node, device string) *deviceRecord {
 	return d.records[key]
 }
 
-// beginCheck reports whether a check of the device is due. If so, it marks the check as running, and the caller
+// beginCheckIfDue reports whether a check of the device is due. If so, it marks the check as running, and the caller
 // must call endCheck afterward.
-func (d *FenceDevices) beginCheck(node ids.Node, device string, inputs checkInputs, interval time.Duration) bool {
+func (d *FenceDevices) beginCheckIfDue(node ids.Node, device string, inputs checkInputs, interval time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	rec, now := d.recordFor(node, device), time.Now()
@@ -99,7 +99,7 @@ func (d *FenceDevices) recordLogin(now time.Time, node ids.Node, device string, 
 	defer d.mu.Unlock()
 	rec := d.recordFor(node, device)
 	rec.recordLogin(now, inputs, result)
-	return rec.loginPause(now)
+	return rec.loginBackoff(now)
 }
 
 func (d *FenceDevices) endCheck(node ids.Node, device string) {
@@ -130,17 +130,17 @@ func (d *FenceDevices) passedLastCheck(node ids.Node, x state.FenceDevice) bool 
 
 // checkInputsOf returns the current inputs for a check of the given device.
 func checkInputsOf(s state.State, node ids.Node, d state.FenceDevice) checkInputs {
-	x := checkInputs{options: d.OptionsKey(), secretStamps: fileStamps(devices.InfoOf(d).Secrets), revision: s.Revision}
+	x := checkInputs{options: d.OptionsKey(), secretStamps: fileChangeTokens(devices.InfoOf(d).Secrets), revision: s.Revision}
 	if n := s.Node(node); n != nil {
 		x.boot = n.Up.Boot
 	}
 	return x
 }
 
-// Follow checks every fence device that this node may have to use, until ctx is done. A check logs in, verifies
+// RunHealthChecks checks every fence device that this node may have to use, until ctx is done. A check logs in, verifies
 // the machine's identity and reads the power status. It never sends a power command. Checks run concurrently,
 // so that an unresponsive device does not delay the others.
-func (d *FenceDevices) Follow(ctx context.Context) error {
+func (d *FenceDevices) RunHealthChecks(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
@@ -149,7 +149,7 @@ func (d *FenceDevices) Follow(ctx context.Context) error {
 		for _, nc := range s.Config.Nodes {
 			for _, x := range nc.Fence {
 				if nc.Name == d.opts.Self || s.Node(nc.Name) == nil ||
-					!d.beginCheck(nc.Name, x.ID, checkInputsOf(s, nc.Name, x), intervalFor(x)) {
+					!d.beginCheckIfDue(nc.Name, x.ID, checkInputsOf(s, nc.Name, x), intervalFor(x)) {
 					continue
 				}
 				wg.Go(func() {
@@ -262,7 +262,7 @@ func (d *FenceDevices) isStillHeartbeating(ctx context.Context, node ids.Node) b
 // Power runs a power attempt against the machine identity that the fence has pinned. It uses the early login to
 // the device if there is one.
 func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
-	r, early := d.useEarlyLogin(ctx, p, gate)
+	r, early := d.powerViaEarlyLogin(ctx, p, gate)
 	if !early {
 		params := device.Params{
 			Node:        p.Node,
@@ -277,7 +277,7 @@ func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gat
 			params.Boot = f.Target.Boot
 		}
 		d.mu.Lock()
-		params = d.recordFor(p.Node, p.Device.ID).addHistory(p.Device.OptionsKey(), params)
+		params = d.recordFor(p.Node, p.Device.ID).paramsWithHistory(p.Device.OptionsKey(), params)
 		d.mu.Unlock()
 		dev := d.opts.Device(p.Device, params)
 		r = dev.Power(ctx, p.Op, gate)
@@ -290,9 +290,9 @@ func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gat
 	return r
 }
 
-// Wait blocks until all device sessions are closed. Call it after FenceOptions.Context is done. On a nil
+// WaitForSessionsClosed blocks until all device sessions are closed. Call it after FenceOptions.Context is done. On a nil
 // receiver it returns immediately.
-func (d *FenceDevices) Wait() error {
+func (d *FenceDevices) WaitForSessionsClosed() error {
 	if d != nil {
 		d.sessions.Wait()
 	}

@@ -73,7 +73,7 @@ func TestCheckAndPowerResultsAreReported(t *testing.T) {
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- d.Follow(ctx) }()
+	go func() { done <- d.RunHealthChecks(ctx) }()
 	if f := <-checked; !f.OK || f.Node != "node2" || f.Device != "ipmi-1" {
 		t.Errorf("got check result %+v, want success for ipmi-1 of node2", f)
 	}
@@ -252,7 +252,7 @@ while IFS== read -r name value; do [ "$name" != action ] || action=$value; [ "$n
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	followed, hung := make(chan error, 1), make(chan fencing.Report, 1)
-	go func() { followed <- d.Follow(ctx) }()
+	go func() { followed <- d.RunHealthChecks(ctx) }()
 	if f := <-checked; f.Node != "node3" || !f.OK {
 		t.Errorf("the first completed check is %+v, want success for node3", f)
 	}

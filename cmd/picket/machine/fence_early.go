@@ -75,7 +75,7 @@ func (d *FenceDevices) LogInEarly(node, leader ids.Node) {
 	}
 	ctx, cancel := context.WithCancel(d.opts.Context)
 	e.cancel, rec.early, rec.lastEarlyLogin = cancel, e, e.startedAt
-	e.params = rec.addHistory(x.OptionsKey(), device.Params{
+	e.params = rec.paramsWithHistory(x.OptionsKey(), device.Params{
 		Node:        node,
 		UUID:        func() string { return e.uuid },
 		Log:         d.opts.Log,
@@ -134,9 +134,9 @@ func (d *FenceDevices) runEarlyLogin(ctx context.Context, node ids.Node, e *earl
 	}
 }
 
-// useEarlyLogin carries out a power request through the early login to the same machine and device. ok is false
+// powerViaEarlyLogin carries out a power request through the early login to the same machine and device. ok is false
 // if there is no usable early login, and the caller must then start a new attempt.
-func (d *FenceDevices) useEarlyLogin(ctx context.Context, p core.Power, gate fencing.Gate) (r fencing.Report, ok bool) {
+func (d *FenceDevices) powerViaEarlyLogin(ctx context.Context, p core.Power, gate fencing.Gate) (r fencing.Report, ok bool) {
 	d.mu.Lock()
 	rec := d.recordFor(p.Node, p.Device.ID)
 	e := rec.early

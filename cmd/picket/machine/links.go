@@ -321,9 +321,9 @@ func flapReason(p heartbeat.Path) reason.Reason {
 	)
 }
 
-// roundsNeeded returns the number of consecutive rounds that must agree before a finding with the given code is
+// roundsToConfirm returns the number of consecutive rounds that must agree before a finding with the given code is
 // reported.
-func roundsNeeded(c reason.Code) int {
+func roundsToConfirm(c reason.Code) int {
 	switch c {
 	case reason.LinkUDPBlocked, reason.LinkTCPBlocked, reason.LinkMTU, reason.LinkDeaf, reason.LinkMute:
 		return roundsToReportInferred
@@ -343,7 +343,7 @@ func (ls *Links) updateFindings(current map[string]reason.Reason) []plan.Conditi
 			ls.findings[subject] = &finding{reason: r, rounds: 1, reported: f != nil && f.reported && f.reason.Code == r.Code}
 			continue
 		}
-		if f.rounds++; f.rounds >= roundsNeeded(r.Code) && !f.reported {
+		if f.rounds++; f.rounds >= roundsToConfirm(r.Code) && !f.reported {
 			f.reported = true
 			toReport = append(toReport, plan.Condition{Subject: subject, Reason: r})
 		}

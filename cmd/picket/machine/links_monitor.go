@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// Follow diagnoses the links periodically and reports the findings, until ctx is done.
-func (ls *Links) Follow(ctx context.Context) error {
+// RunDiagnostics diagnoses the links periodically and reports the findings, until ctx is done.
+func (ls *Links) RunDiagnostics(ctx context.Context) error {
 	return cluster.RunLoop(ctx, nil, func(first bool) time.Duration {
 		if first {
 			return faultyDiagnosisInterval

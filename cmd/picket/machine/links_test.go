@@ -57,7 +57,7 @@ func TestPersistentFindingsAreReportedOnce(t *testing.T) {
 		{at(), reason.LinkMended, ""},
 		{at(), "", ""},
 	} {
-		for range roundsNeeded(step.is["node2:eth0"].Code) - roundsToReport { // Inferred findings need more rounds.
+		for range roundsToConfirm(step.is["node2:eth0"].Code) - roundsToReport { // Inferred findings need more rounds.
 			if step.told != "" {
 				if early := d.updateFindings(step.is); len(early) > 0 {
 					t.Errorf("step %d: the finding was reported too early", i)

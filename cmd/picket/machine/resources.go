@@ -146,8 +146,8 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 	env.KnownNames = func() []state.Claim { return recordedDiskClaims(r.opts.State(), c) }
 	env.MayRepair = func() bool { return r.mayRepair(x) }
 	env.GrantedUntil = func() time.Duration { return r.grantedUntil(x) }
-	env.OnRestored = func(b kind.Restored) { r.reportRestored(x, b) }
-	env.OnBlocked = func(who string) { r.reportBlocker(x, who) }
+	env.OnRestored = func(b kind.Restored) { r.reportRestoredAddress(x, b) }
+	env.OnBlocked = func(who string) { r.reportProcessesToKill(x, who) }
 	env.FormerMACs = func(ctx context.Context) []net.HardwareAddr {
 		if from := x.formerOwner.Load(); from != "" && r.opts.Ask != nil {
 			return r.formerOwnerAddrs.get(ctx, ids.Node(from), r.opts.Ask)

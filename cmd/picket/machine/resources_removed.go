@@ -13,9 +13,9 @@ import (
 // configuration.
 const forgetRemovedInterval = 10 * time.Second
 
-// ForgetRemoved periodically releases the state of resources that were removed from the cluster configuration,
+// RunRemovedResourceCleanup periodically releases the state of resources that were removed from the cluster configuration,
 // until ctx is done. On a nil receiver it returns immediately.
-func (r *Resources) ForgetRemoved(ctx context.Context) error {
+func (r *Resources) RunRemovedResourceCleanup(ctx context.Context) error {
 	if r == nil {
 		return nil // A node in shadow mode keeps no resources.
 	}
@@ -25,7 +25,7 @@ func (r *Resources) ForgetRemoved(ctx context.Context) error {
 	})
 }
 
-// forgetRemoved makes one pass for ForgetRemoved. It keeps a removed resource until that resource has stopped,
+// forgetRemoved makes one pass for RunRemovedResourceCleanup. It keeps a removed resource until that resource has stopped,
 // because the next stop may need the state of its instance.
 func (r *Resources) forgetRemoved() {
 	conf := r.opts.State().Config

@@ -25,9 +25,9 @@ func isStillOwned(s state.State, self ids.Node, start resources.Request) bool {
 		(g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted)
 }
 
-// reportRestored reports that a removed address was restored. The event names the program that may have removed
+// reportRestoredAddress reports that a removed address was restored. The event names the program that may have removed
 // it, and explains how to prevent that.
-func (r *Resources) reportRestored(x *instance, b kind.Restored) {
+func (r *Resources) reportRestoredAddress(x *instance, b kind.Restored) {
 	req := x.lastStart.Load()
 	if req == nil {
 		return

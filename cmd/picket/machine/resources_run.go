@@ -68,7 +68,7 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 		return info, err
 	}
 	if err != nil {
-		err = withHolders(ctx, x.resource, req.Op, err)
+		err = addBusyHoldersToError(ctx, x.resource, req.Op, err)
 		x.failedOp.Store(string(req.Op))
 		r.report(req, !repeated, reason.New(reason.ResourceTrouble,
 			"op", string(req.Op),
@@ -108,7 +108,7 @@ func (e singleLineError) Unwrap() error { return e.error }
 // stop timeout is shorter than the resource's author advises.
 func (r *Resources) collectStartInfo(ctx context.Context, c state.ResourceConfig, req resources.Request, x resources.Resource) (info resources.StartInfo) {
 	if kinds.HasAdvisedTimeouts(c) {
-		r.reportShortTimeout(ctx, c, req, x)
+		r.warnIfStopTimeoutTooShort(ctx, c, req, x)
 	}
 	if p, ok := x.(resources.MonitorAdvisor); ok {
 		_, info.Patience = p.Checks(ctx)
@@ -143,9 +143,9 @@ func runHealthCheck(ctx context.Context, r resources.Resource, depth int) error 
 // much longer for a result after the operation's timeout.
 const holdersTimeout = 100 * time.Millisecond
 
-// withHolders extends the error of a failed stop with a description of what keeps the resource busy, if the
+// addBusyHoldersToError extends the error of a failed stop with a description of what keeps the resource busy, if the
 // resource can provide one.
-func withHolders(ctx context.Context, r resources.Resource, op resources.Op, err error) error {
+func addBusyHoldersToError(ctx context.Context, r resources.Resource, op resources.Op, err error) error {
 	x, ok := r.(resources.HolderReporter)
 	if !ok || op != resources.OpStop {
 		return err
@@ -192,9 +192,9 @@ func (r *Resources) Prepare(ctx context.Context, c state.ResourceConfig, former 
 	}
 }
 
-// reportShortTimeout warns if an agent's stop timeout is shorter than the agent advises. That happens if the
+// warnIfStopTimeoutTooShort warns if an agent's stop timeout is shorter than the agent advises. That happens if the
 // configuration was applied before the agents were queried, or if an operator chose the shorter timeout.
-func (r *Resources) reportShortTimeout(ctx context.Context, c state.ResourceConfig, req resources.Request, res resources.Resource) {
+func (r *Resources) warnIfStopTimeoutTooShort(ctx context.Context, c state.ResourceConfig, req resources.Request, res resources.Resource) {
 	t, ok := res.(resources.TimeoutAdvisor)
 	conf := r.opts.State().Config
 	g := conf.Group(req.Group)
@@ -210,9 +210,9 @@ func (r *Resources) reportShortTimeout(ctx context.Context, c state.ResourceConf
 	}
 }
 
-// reportBlocker logs the processes that a stop is about to kill. It emits an event only once in a series of
+// reportProcessesToKill logs the processes that a stop is about to kill. It emits an event only once in a series of
 // failed stops.
-func (r *Resources) reportBlocker(x *instance, who string) {
+func (r *Resources) reportProcessesToKill(x *instance, who string) {
 	if req := x.lastStop.Load(); req != nil {
 		r.report(*req, x.failedOp.Load() != string(resources.OpStop), reason.New(reason.ResourceInTheWay, "what", x.resource.Describe(), "who", who))
 	}

@@ -131,7 +131,7 @@ func TestResourceEventsAndLog(t *testing.T) {
 		t.Errorf("wrong events for a start: %s", diff)
 	}
 
-	s.disk.onStop = func() { s.node.reportBlocker(s.node.instances["filesystem:/webdata"], "bash (pid 7, cwd)") }
+	s.disk.onStop = func() { s.node.reportProcessesToKill(s.node.instances["filesystem:/webdata"], "bash (pid 7, cwd)") }
 	s.disk.err = errors.New("/webdata is still in use: held by bash (pid 7, cwd)")
 	s.runRequests(s.runner.Stop(0))
 	s.runRequests(s.runner.Tick(time.Second))
@@ -195,9 +195,9 @@ func TestRestoredAddressIsReported(t *testing.T) {
 	s := newResourcesTest(t)
 	h := s.node.instances["ip:192.168.60.200"]
 	restored := kind.Restored{Interface: "eth0", Times: 2, Most: 10, Within: 600e9}
-	s.node.reportRestored(h, restored) // No event is expected before the first start.
+	s.node.reportRestoredAddress(h, restored) // No event is expected before the first start.
 	h.lastStart.Store(&resources.Request{Group: "web", Resource: h.config.ID, Epoch: 7})
-	s.node.reportRestored(h, restored)
+	s.node.reportRestoredAddress(h, restored)
 	const want = "address 192.168.60.200/24 on eth0 was removed by another program"
 	got := s.events.All()
 	if len(got) != 1 || got[0].Group != "web" || got[0].Code != "RESOURCE_PUT_BACK" ||

@@ -83,15 +83,15 @@ func (v *VoteStores) Consult(ctx context.Context, c core.Consult) core.Consulted
 	began := time.Now()
 	out.Outcome = vote.RunJob(bounded, s, c.Job, c.Vote.Epoch, c.Claim)
 	if c.Vote.Place.BMCNode() != "" {
-		s.doublings = nextDoublings(s.doublings, time.Since(began), out.Err == "")
+		s.doublings = nextTimeoutDoublings(s.doublings, time.Since(began), out.Err == "")
 	}
 	out.Yielded = out.Err != "" && errors.Is(context.Cause(ctx), errPreempted)
 	return out
 }
 
-// nextDoublings returns how many times to double the timeout of the next job, given the previous number and the
+// nextTimeoutDoublings returns how many times to double the timeout of the next job, given the previous number and the
 // duration and success of the last job.
-func nextDoublings(previous int, took time.Duration, ok bool) int {
+func nextTimeoutDoublings(previous int, took time.Duration, ok bool) int {
 	switch {
 	case took > (storeJobTimeout<<previous)/2:
 		return min(previous+1, maxJobDoublings)

@@ -71,7 +71,7 @@ func TestNextDoublings(t *testing.T) {
 		"a quick refusal says nothing":     {1, time.Millisecond, false, 1},
 		"it is quick again":                {maxJobDoublings, 100 * time.Millisecond, true, 0},
 	} {
-		if got := nextDoublings(c.was, c.took, c.ok); got != c.want {
+		if got := nextTimeoutDoublings(c.was, c.took, c.ok); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}

@@ -145,10 +145,10 @@ func (g *WatchdogGuard) deviceName(c *state.WatchdogConfig) string {
 	return cmp.Or(c.Device, watchdog.Auto)
 }
 
-// Examine returns the reason why this node would declare no watchdog if the cluster configuration assigned c to
+// CheckUsable returns the reason why this node would declare no watchdog if the cluster configuration assigned c to
 // it, or nil. c.Timeout must be set. Examine does not open the device. The receiver is nil on a node that uses
 // no watchdog.
-func (g *WatchdogGuard) Examine(c state.WatchdogConfig) error {
+func (g *WatchdogGuard) CheckUsable(c state.WatchdogConfig) error {
 	switch {
 	case g == nil:
 		return errors.New("this daemon does not use a watchdog")
@@ -197,8 +197,8 @@ func (g *WatchdogGuard) Hold(set bool) error {
 	if err != nil {
 		return err
 	}
-	g.storeInSystemd()
-	g.reportArmed(true)
+	g.storeFDInSystemd()
+	g.reportArmedChange(true)
 	return nil
 }
 
@@ -250,7 +250,7 @@ func (g *WatchdogGuard) Feed() error {
 	var err error
 	if set, ok := g.pendingTimeoutChange(); ok {
 		err = g.setTimeout(set)
-	} else if g.shouldFeedDisarming() {
+	} else if g.needsMagicCloseFeed() {
 		err = g.watchdog.Device.FeedDisarming()
 	} else {
 		err = g.watchdog.Device.Feed()
@@ -271,9 +271,9 @@ func (g *WatchdogGuard) Feed() error {
 	return err
 }
 
-// shouldFeedDisarming reports whether the device is open only because closing it might not stop its timer. Such
+// needsMagicCloseFeed reports whether the device is open only because closing it might not stop its timer. Such
 // a device is fed with the magic character.
-func (g *WatchdogGuard) shouldFeedDisarming() bool {
+func (g *WatchdogGuard) needsMagicCloseFeed() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.openAfterRelax && g.watchdog.Device.Held().Candidate.Unsure
@@ -316,7 +316,7 @@ func (g *WatchdogGuard) Relax() (bool, error) {
 		}
 	}
 	c := g.watchdog.Device.Held().Candidate
-	err := g.watchdog.Device.Disarm(g.dropFromSystemd)
+	err := g.watchdog.Device.Disarm(g.removeFDFromSystemd)
 	open := g.watchdog.Device.Held().Open
 	if !open {
 		g.updateOpenMarker(c, false)
@@ -325,7 +325,7 @@ func (g *WatchdogGuard) Relax() (bool, error) {
 	g.openAfterRelax = open
 	g.mu.Unlock()
 	if !open {
-		g.reportArmed(false)
+		g.reportArmedChange(false)
 	}
 	return open, err
 }
@@ -355,8 +355,8 @@ func (g *WatchdogGuard) reopenIfLeftArmed() (bool, error) {
 	return g.watchdog.Device.Held().Open, err
 }
 
-// reportArmed emits an event if the watchdog has changed between armed and disarmed.
-func (g *WatchdogGuard) reportArmed(armed bool) {
+// reportArmedChange emits an event if the watchdog has changed between armed and disarmed.
+func (g *WatchdogGuard) reportArmedChange(armed bool) {
 	g.mu.Lock()
 	was := g.armed
 	g.armed = armed
@@ -376,8 +376,8 @@ func (g *WatchdogGuard) reportArmed(armed bool) {
 	g.report(reason.New(reason.WatchdogDisarmed, "node", string(g.self), "device", path))
 }
 
-// storeInSystemd gives PID 1 a duplicate of the file descriptor, and verifies that PID 1 holds it.
-func (g *WatchdogGuard) storeInSystemd() {
+// storeFDInSystemd gives PID 1 a duplicate of the file descriptor, and verifies that PID 1 holds it.
+func (g *WatchdogGuard) storeFDInSystemd() {
 	if g.watchdog.Keep == nil {
 		return
 	}
@@ -395,9 +395,9 @@ func (g *WatchdogGuard) setHeldBySystemd(held bool) {
 	g.heldBySystemdGen++
 }
 
-// dropFromSystemd makes PID 1 close its duplicate of the file descriptor. While another process has the device
+// removeFDFromSystemd makes PID 1 close its duplicate of the file descriptor. While another process has the device
 // open, a magic close does not stop the timer.
-func (g *WatchdogGuard) dropFromSystemd() error {
+func (g *WatchdogGuard) removeFDFromSystemd() error {
 	g.setHeldBySystemd(false)
 	if g.watchdog.Drop == nil {
 		return nil

@@ -257,7 +257,7 @@ func (g *WatchdogGuard) runDrill(ctx context.Context, begun chan<- string) error
 		At:         time.Now().UnixMilli(),
 	}
 	if err := errors.Join(g.watchdog.Device.Feed(), s.writeHeader(head)); err != nil {
-		return errors.Join(err, removeStamps(g.dir))
+		return errors.Join(err, removeDrillStamps(g.dir))
 	}
 	g.report(reason.New(reason.WatchdogDrill, "node", string(g.self), "device", head.Device, "timeout", head.Timeout.String()))
 	begun <- fmt.Sprintf("watchdog %s (%s, timeout %v)", head.Device, head.Identity, head.Timeout)
@@ -269,12 +269,12 @@ func (g *WatchdogGuard) runDrill(ctx context.Context, begun chan<- string) error
 			break
 		}
 		if err := s.writeStamp(at); err != nil {
-			return errors.Join(fmt.Errorf("cannot write the drill's timestamps: %w", err), removeStamps(g.dir))
+			return errors.Join(fmt.Errorf("cannot write the drill's timestamps: %w", err), removeDrillStamps(g.dir))
 		}
 		select {
 		case <-t.C:
 		case <-ctx.Done(): // The daemon is shutting down. The watchdog is disarmed after this function returns.
-			return errors.Join(ctx.Err(), removeStamps(g.dir))
+			return errors.Join(ctx.Err(), removeDrillStamps(g.dir))
 		}
 	}
 	d := drillResult{Device: head.Device, Identity: head.Identity, Timeout: head.Timeout, At: head.At, Failed: true}
@@ -284,7 +284,7 @@ func (g *WatchdogGuard) runDrill(ctx context.Context, begun chan<- string) error
 		"limit", (drillMaxTimeouts * head.Timeout).String(),
 	))
 	g.setDrillResult(d)
-	return errors.Join(writeDrillResult(g.dir, d), removeStamps(g.dir))
+	return errors.Join(writeDrillResult(g.dir, d), removeDrillStamps(g.dir))
 }
 
 func (g *WatchdogGuard) setDrillResult(d drillResult) {
@@ -307,7 +307,7 @@ func (g *WatchdogGuard) LastDrillTime() int64 {
 // recoverDrillResult runs at startup. If a drill has left timestamps behind, it derives the result from them,
 // stores and reports it, and removes the timestamps.
 func (g *WatchdogGuard) recoverDrillResult() {
-	d, found, why := readStamps(g.dir, g.boot)
+	d, found, why := drillResultFromStamps(g.dir, g.boot)
 	switch {
 	case found:
 		if err := writeDrillResult(g.dir, d); err != nil {
@@ -327,5 +327,5 @@ func (g *WatchdogGuard) recoverDrillResult() {
 	if why != "" {
 		g.report(reason.New(reason.WatchdogDrillVoid, "node", string(g.self), "why", why))
 	}
-	_ = removeStamps(g.dir) // If the removal fails, the next start tries again.
+	_ = removeDrillStamps(g.dir) // If the removal fails, the next start tries again.
 }

@@ -131,7 +131,7 @@ func (s *stampWriter) writeStamp(at time.Duration) error {
 	return err
 }
 
-func removeStamps(dir string) error {
+func removeDrillStamps(dir string) error {
 	err := os.Remove(filepath.Join(dir, drillStampsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -139,10 +139,10 @@ func removeStamps(dir string) error {
 	return err
 }
 
-// readStamps derives a drill result from the timestamps of an earlier boot. If there is no timestamp file,
+// drillResultFromStamps derives a drill result from the timestamps of an earlier boot. If there is no timestamp file,
 // found is false and why is empty. If the timestamps prove nothing, found is false and why gives the reason.
 // That includes timestamps from the current boot, which mean that the daemon exited during the drill.
-func readStamps(dir string, boot ids.Boot) (d drillResult, found bool, why string) {
+func drillResultFromStamps(dir string, boot ids.Boot) (d drillResult, found bool, why string) {
 	f, err := os.Open(filepath.Join(dir, drillStampsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return drillResult{}, false, ""

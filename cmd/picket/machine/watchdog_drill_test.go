@@ -25,7 +25,7 @@ import (
 func newDrillTest(t *testing.T) *guardTest {
 	gt := newGuardTest(t)
 	gt.state.Config.Nodes[0].Watchdog.Timeout = time.Second
-	gt.guard.inspect(context.Background())
+	gt.guard.refreshDeviceFacts(context.Background())
 	return gt
 }
 
@@ -66,7 +66,7 @@ func TestDrillMeasures(t *testing.T) {
 		b := newDrillTest(t)
 		b.guard.dir, b.guard.boot = gt.guard.dir, "c"
 		b.guard.recoverDrillResult()
-		b.guard.inspect(context.Background())
+		b.guard.refreshDeviceFacts(context.Background())
 		d := readDrillResult(b.guard.dir)
 		if d.Measured < 950*time.Millisecond || d.Measured > 1500*time.Millisecond || d.Error < drillStampInterval || d.Failed ||
 			d.At == 0 ||
@@ -105,7 +105,7 @@ func TestDrillFails(t *testing.T) {
 		if open, err := gt.guard.Relax(); open || err != nil || gt.fake.Running() {
 			t.Error("the watchdog could not be disarmed after the failed drill: ", open, err)
 		}
-		gt.guard.inspect(context.Background()) // This reloads the result from its file.
+		gt.guard.refreshDeviceFacts(context.Background()) // This reloads the result from its file.
 		gt.expectDeclared(t, "still failed", "[WATCHDOG_UNVERIFIED]")
 	})
 }
@@ -157,13 +157,13 @@ func TestReadStamps(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, drillStampsFile), []byte(c.disk), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		d, found, why := readStamps(dir, c.boot)
+		d, found, why := drillResultFromStamps(dir, c.boot)
 		if d.Measured != c.measured || found != (c.measured > 0) || (why == "") != (c.why == "") ||
 			!strings.Contains(why, c.why) {
 			t.Errorf("%s: %v %v %q", c.name, d, found, why)
 		}
 	}
-	if _, found, why := readStamps(t.TempDir(), "b"); found || why != "" {
+	if _, found, why := drillResultFromStamps(t.TempDir(), "b"); found || why != "" {
 		t.Error("readStamps found a drill or a problem in an empty directory: ", why)
 	}
 }
@@ -205,7 +205,7 @@ func TestCheckDrillAllowed(t *testing.T) {
 	}
 }
 
-// FuzzDrillStamps checks that readStamps returns either a well-formed result or a reason for any file content,
+// FuzzDrillStamps checks that drillResultFromStamps returns either a well-formed result or a reason for any file content,
 // because a machine that is reset during a write may leave anything on its disk. A result must never be
 // shorter than the timeout allows, because the watchdog bound of a failover depends on it.
 func FuzzDrillStamps(f *testing.F) {
@@ -226,7 +226,7 @@ func FuzzDrillStamps(f *testing.F) {
 		if err := os.WriteFile(filepath.Join(dir, drillStampsFile), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		d, found, why := readStamps(dir, "this-boot")
+		d, found, why := drillResultFromStamps(dir, "this-boot")
 		switch {
 		case found == (why != ""):
 			t.Errorf("readStamps returned found = %v, why = %q; want exactly one of them set", found, why)

@@ -111,18 +111,18 @@ type WatchdogFeeder interface {
 	Drill(f func() error) error
 }
 
-// Changed causes Follow to read the cluster configuration again. It does nothing if the receiver is nil, as it
+// NotifyConfigChanged causes Follow to read the cluster configuration again. It does nothing if the receiver is nil, as it
 // is on a node that uses no watchdog.
-func (g *WatchdogGuard) Changed() {
+func (g *WatchdogGuard) NotifyConfigChanged() {
 	if g == nil {
 		return
 	}
 	cluster.Wake(g.changed)
 }
 
-// Follow inspects the watchdog periodically and whenever its configuration changes, until ctx is done. It
+// RunInspections inspects the watchdog periodically and whenever its configuration changes, until ctx is done. It
 // notifies f after each inspection.
-func (g *WatchdogGuard) Follow(ctx context.Context, f WatchdogFeeder) error {
+func (g *WatchdogGuard) RunInspections(ctx context.Context, f WatchdogFeeder) error {
 	t := time.NewTicker(watchdogInspectInterval)
 	defer t.Stop()
 	var previous string
@@ -130,7 +130,7 @@ func (g *WatchdogGuard) Follow(ctx context.Context, f WatchdogFeeder) error {
 		want, ok := g.configuredSettings(g.state())
 		if current := fmt.Sprint(want, ok); current != previous {
 			previous = current
-			g.inspect(ctx)
+			g.refreshDeviceFacts(ctx)
 		}
 		f.LookAtWatchdog()
 		if g.consumeDeferredDisarm() {
@@ -145,16 +145,16 @@ func (g *WatchdogGuard) Follow(ctx context.Context, f WatchdogFeeder) error {
 			return nil
 		case <-g.changed:
 		case <-soon:
-			g.inspect(ctx)
+			g.refreshDeviceFacts(ctx)
 		case <-t.C:
-			g.inspect(ctx)
+			g.refreshDeviceFacts(ctx)
 		}
 	}
 }
 
-// inspect reads the facts that do not change from one feed to the next, without opening the device. If no
+// refreshDeviceFacts reads the facts that do not change from one feed to the next, without opening the device. If no
 // watchdog is configured for this node and none is open, it reads nothing and returns false.
-func (g *WatchdogGuard) inspect(ctx context.Context) bool {
+func (g *WatchdogGuard) refreshDeviceFacts(ctx context.Context) bool {
 	want, ok := g.configuredSettings(g.state())
 	if !ok && !g.watchdog.Device.Held().Open {
 		return false

@@ -92,7 +92,7 @@ func TestGuardIgnoresUnconfiguredWatchdog(t *testing.T) {
 			gt := newGuardTest(t)
 			gt.fake.Looked = func() { t.Errorf("%s: the watchdog devices were probed", name) }
 			configure(gt)
-			if gt.guard.inspect(context.Background()) {
+			if gt.guard.refreshDeviceFacts(context.Background()) {
 				t.Errorf("%s: looked", name)
 			}
 			if err := gt.guard.Hold(true); err == nil {
@@ -112,7 +112,7 @@ func TestGuardLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newGuardTest(t)
 		gt.expectDeclared(t, "before the first look", "none known=false")
-		gt.guard.inspect(context.Background())
+		gt.guard.refreshDeviceFacts(context.Background())
 		gt.expectDeclared(t, "looked at", "/dev/watchdog0 5s/6s measured=0s held=false []")
 		if err := gt.guard.Hold(true); err != nil {
 			t.Fatal(err)
@@ -181,7 +181,7 @@ func TestGuardDistrustReasons(t *testing.T) {
 				}
 				gt.fake.Kill()
 			}
-			gt.guard.inspect(context.Background())
+			gt.guard.refreshDeviceFacts(context.Background())
 			if !gt.leftArmed {
 				if err := gt.guard.Hold(true); err != nil {
 					t.Fatalf("%s: %v", c.name, err)
@@ -213,7 +213,7 @@ func TestGuardUnusable(t *testing.T) {
 		} {
 			gt := newGuardTest(t)
 			c.spoil(gt)
-			gt.guard.inspect(context.Background())
+			gt.guard.refreshDeviceFacts(context.Background())
 			gt.expectDeclared(t, name, "none known=true")
 			gt.expectDeclared(t, name, c.want)
 			if err := gt.guard.Hold(true); err == nil || len(gt.fake.Calls()) != 0 {
@@ -229,7 +229,7 @@ func TestGuardUnusable(t *testing.T) {
 func TestGuardChangesTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newGuardTest(t)
-		gt.guard.inspect(context.Background())
+		gt.guard.refreshDeviceFacts(context.Background())
 		feed := func(want string) {
 			t.Helper()
 			n := len(gt.fake.Calls())
@@ -300,7 +300,7 @@ func TestGuardSystemdHoldsDescriptor(t *testing.T) {
 		}
 		hold := func() {
 			t.Helper()
-			gt.guard.inspect(context.Background())
+			gt.guard.refreshDeviceFacts(context.Background())
 			if err := gt.guard.Hold(true); err != nil {
 				t.Fatal(err)
 			}
@@ -327,7 +327,7 @@ func TestGuardSystemdHoldsDescriptor(t *testing.T) {
 func TestGuardFeedFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gt := newGuardTest(t)
-		gt.guard.inspect(context.Background())
+		gt.guard.refreshDeviceFacts(context.Background())
 		if err := gt.guard.Hold(true); err != nil {
 			t.Fatal(err)
 		}
@@ -430,7 +430,7 @@ func TestGuardUsesDrillResult(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(gt.guard.dir, drillResultFile), []byte(c.drill), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			gt.guard.inspect(context.Background())
+			gt.guard.refreshDeviceFacts(context.Background())
 			gt.expectDeclared(t, c.drill, c.want)
 		}
 	})
@@ -454,7 +454,7 @@ func TestGuardKnownDrivers(t *testing.T) {
 				if err := os.WriteFile(filepath.Join(gt.guard.dir, drillResultFile), []byte(drill), 0o600); err != nil {
 					t.Fatal(err)
 				}
-				gt.guard.inspect(context.Background())
+				gt.guard.refreshDeviceFacts(context.Background())
 				want := c.never
 				if drill != "" {
 					want = c.drilled

@@ -35,7 +35,7 @@ func (n *Node) addConditions() {
 // that another node owns, and anything that occupies the location of a resource on this node.
 func (n *Node) resourceConditions() []plan.Condition {
 	var out []plan.Condition
-	for _, why := range n.duplicates.Reported() {
+	for _, why := range n.duplicates.ActiveFindings() {
 		out = append(out, plan.Condition{Subject: why.Get("group"), Reason: why})
 	}
 	for _, why := range n.resources.PlacesTaken() {

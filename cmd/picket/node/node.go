@@ -244,7 +244,7 @@ func (n *Node) Start() (err error) {
 	}
 	events := n.events.Subscribe()
 	// This hook is registered first so that it runs last, and nothing else has to wait for the sessions.
-	n.lifecycle.OnStop("fence device sessions", func() error { return n.fences.Wait() })
+	n.lifecycle.OnStop("fence device sessions", func() error { return n.fences.WaitForSessionsClosed() })
 	if err := n.openMesh(); err != nil {
 		return err
 	}
@@ -295,9 +295,9 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("peer log positions", n.peerStores.Run)
 	run("founding", n.admission.BootstrapCluster)
 	if n.watchdogGuard != nil {
-		run("watchdog", func(ctx context.Context) error { return n.watchdogGuard.Follow(ctx, n.driver) })
+		run("watchdog", func(ctx context.Context) error { return n.watchdogGuard.RunInspections(ctx, n.driver) })
 	}
-	run("client network monitor", n.clientNetwork.Follow)
+	run("client network monitor", n.clientNetwork.MonitorConnectivity)
 	run("event log writer", func(ctx context.Context) error { return n.eventsFile.Run(ctx, events) })
 	run("missed event retrieval", func(ctx context.Context) error { return n.missedEvents.Run(ctx, n.cluster) })
 	run("saved decisions", n.decisions.Run)
@@ -316,13 +316,13 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 		run("alerts", n.alerts.Run)
 		run("status scripts", n.alerts.RunStatusScripts)
 	}
-	run("fence device checks", n.fences.Follow)
+	run("fence device checks", n.fences.RunHealthChecks)
 	run("resource replicas", n.resourceReplicas.RunReconcilers)
-	run("duplicate resource detection", n.duplicates.Follow)
-	run("removed resources", n.realResources.ForgetRemoved)
+	run("duplicate resource detection", n.duplicates.RunChecks)
+	run("removed resources", n.realResources.RunRemovedResourceCleanup)
 	run("node prerequisite checks", n.examiner.Run)
 	run("TCP link checks", func(ctx context.Context) error { n.caller.RunLinkChecks(ctx, nil); return nil })
-	run("link diagnosis", n.links.Follow)
+	run("link diagnosis", n.links.RunDiagnostics)
 	run("link MTU checks", n.links.MonitorMTU)
 	for _, nic := range n.links.NICs() {
 		run("address conflict detection on "+nic, func(ctx context.Context) error { return n.links.WatchAddressConflicts(ctx, nic) })
@@ -340,8 +340,8 @@ func (n *Node) followStateChanges(ctx context.Context) error {
 			n.refreshPeers()
 			n.savePeers()
 			n.refreshTiming()
-			n.clientNetwork.Changed()
-			n.watchdogGuard.Changed()
+			n.clientNetwork.NotifyConfigChanged()
+			n.watchdogGuard.NotifyConfigChanged()
 			n.trust.Authority.NotifyStateChanged()
 			n.trust.Keys.NotifyStateChanged()
 		}

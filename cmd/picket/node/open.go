@@ -262,7 +262,7 @@ func (n *Node) openStatus() error {
 		Cluster:   n.cluster,
 		Resources: n.inspector,
 		Alerts:    sender.CheckTargets,
-		Watchdog:  n.watchdogGuard.Examine,
+		Watchdog:  n.watchdogGuard.CheckUsable,
 		Shadow:    n.ca.Shadow,
 		Look:      n.observer.View,
 		Post:      n.driver.Post,

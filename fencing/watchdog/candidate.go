@@ -67,9 +67,9 @@ func (p Process) String() string { return fmt.Sprintf("process %d (%s)", p.PID, 
 // softdogIdentity is the identity that drivers/watchdog/softdog.c reports.
 const softdogIdentity = "Software Watchdog"
 
-// isAlarmOnly reports whether the device only raises an alarm. The options show that since Linux 6.1. For
+// neverResets reports whether the device only raises an alarm. The options show that since Linux 6.1. For
 // mei_wdt it is known from the source (drivers/watchdog/mei_wdt.c).
-func (c Candidate) isAlarmOnly() bool {
+func (c Candidate) neverResets() bool {
 	return c.HasOptions && c.Options&optAlarmOnly != 0 || c.Driver == "mei_wdt"
 }
 
@@ -77,9 +77,9 @@ func (c Candidate) isAlarmOnly() bool {
 // itself hangs.
 func (c Candidate) IsSoftware() bool { return c.Identity == softdogIdentity || c.Driver == "softdog" }
 
-// MagicClose reports whether the driver supports magic close, without which any close disarms the device. known
+// MagicCloseSupport reports whether the driver supports magic close, without which any close disarms the device. known
 // is false if that can be determined only by opening the device.
-func (c Candidate) MagicClose() (known, supported bool) {
+func (c Candidate) MagicCloseSupport() (known, supported bool) {
 	return c.HasOptions, c.Options&optMagicClose != 0
 }
 
@@ -121,7 +121,7 @@ const rankNeverResets = 4
 // devices, softdog, and finally devices that never reset the machine.
 func (c Candidate) rank() int {
 	switch {
-	case c.Harmless != "" || c.isAlarmOnly():
+	case c.Harmless != "" || c.neverResets():
 		return rankNeverResets
 	case c.IsSoftware():
 		return 3
@@ -158,7 +158,7 @@ func chooseForSettings(s Settings, list []Candidate, self int) (Candidate, error
 	}
 	ranked := slices.Clone(list)
 	slices.SortStableFunc(ranked, func(a, b Candidate) int {
-		return cmp.Or(compareBool(a.isBusy(self), b.isBusy(self)), a.rank()-b.rank(), compareBool(!a.supportsTimeout(s.Timeout), !b.supportsTimeout(s.Timeout)),
+		return cmp.Or(compareBool(a.isHeldByOther(self), b.isHeldByOther(self)), a.rank()-b.rank(), compareBool(!a.supportsTimeout(s.Timeout), !b.supportsTimeout(s.Timeout)),
 			compareBool(a.needsDrill(), b.needsDrill()))
 	})
 	return ranked[0], nil
@@ -191,9 +191,9 @@ func (c Candidate) describeLimits() string {
 	return fmt.Sprintf("its range is %v to %v", c.Least, c.Longest)
 }
 
-// isBusy reports whether another process has the device open and the process self does not. If self has it
+// isHeldByOther reports whether another process has the device open and the process self does not. If self has it
 // open, the other holder may be PID 1 with a duplicate of the same descriptor.
-func (c Candidate) isBusy(self int) bool {
+func (c Candidate) isHeldByOther(self int) bool {
 	return len(c.Holders) > 0 && !c.HeldBy(self)
 }
 
@@ -228,9 +228,9 @@ func (c Candidate) CheckUsable(timeout time.Duration, self int) error {
 	switch {
 	case c.Harmless != "":
 		return fmt.Errorf("%s cannot be used for fencing: %s", c.Describe(), c.Harmless)
-	case c.isAlarmOnly():
+	case c.neverResets():
 		return fmt.Errorf("%s cannot be used for fencing: it only raises an alarm and does not reset the machine", c.Describe())
-	case c.isBusy(self):
+	case c.isHeldByOther(self):
 		return busyError(c.Path, c.firstHolder())
 	case timeout <= 0 || timeout%time.Second != 0:
 		return fmt.Errorf("a watchdog timeout of %v is invalid: it must be a whole number of seconds and at least 1s", timeout)

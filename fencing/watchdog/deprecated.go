@@ -1,6 +1,7 @@
 package watchdog
 
 import (
+	"context"
 	"time"
 )
 
@@ -44,7 +45,7 @@ func (c Candidate) Usable(timeout time.Duration, self int) error { return c.Chec
 // Deprecated: Use [Candidate.TimeoutsUntilReset] instead.
 func (c Candidate) Resets() (int, bool) { return c.TimeoutsUntilReset() }
 
-// MagicClose is the former name of [Held.HasMagicClose].
+// MagicCloseSupport is the former name of [Held.HasMagicClose].
 //
 // Deprecated: Use [Held.HasMagicClose] instead.
 func (h Held) MagicClose() bool { return h.HasMagicClose() }
@@ -68,3 +69,33 @@ func (f *Fake) Dead() bool { return f.HasReset() }
 //
 // Deprecated: Use [Fake.SetDuplicateHeld] instead.
 func (f *Fake) Keep(held bool) { f.SetDuplicateHeld(held) }
+
+// Held is the former name of [Device.Status].
+//
+// Deprecated: Use [Device.Status] instead.
+func (d *Device) Held() Held { return d.Status() }
+
+// DryRun is the former name of [Device.DryRunCopy].
+//
+// Deprecated: Use [Device.DryRunCopy] instead.
+func (d *Device) DryRun() *Device { return d.DryRunCopy() }
+
+// FeedDisarming is the former name of [Device.FeedWithMagicChar].
+//
+// Deprecated: Use [Device.FeedWithMagicChar] instead.
+func (d *Device) FeedDisarming() error { return d.FeedWithMagicChar() }
+
+// MagicClose is the former name of [Candidate.MagicCloseSupport].
+//
+// Deprecated: Use [Candidate.MagicCloseSupport] instead.
+func (c Candidate) MagicClose() (bool, bool) { return c.MagicCloseSupport() }
+
+// Kill is the former name of [Fake.SimulateProcessExit].
+//
+// Deprecated: Use [Fake.SimulateProcessExit] instead.
+func (f *Fake) Kill() { f.SimulateProcessExit() }
+
+// ReadSystemd is the former name of [System.ReadSystemdSettings].
+//
+// Deprecated: Use [System.ReadSystemdSettings] instead.
+func (s System) ReadSystemd(ctx context.Context) Systemd { return s.ReadSystemdSettings(ctx) }

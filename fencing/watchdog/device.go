@@ -64,8 +64,8 @@ func New(k Kernel, now func() time.Duration) *Device {
 	return &Device{kernel: k, selfPID: os.Getpid(), now: now}
 }
 
-// Held returns the current state of the device. It never waits for the driver.
-func (d *Device) Held() Held {
+// Status returns the current state of the device. It never waits for the driver.
+func (d *Device) Status() Held {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.held
@@ -104,7 +104,7 @@ func (d *Device) SelectFor(s Settings) (Candidate, []Candidate, error) {
 	if err != nil {
 		return Candidate{}, nil, err
 	}
-	if h := d.Held(); h.Open {
+	if h := d.Status(); h.Open {
 		return h.Candidate, list, nil
 	}
 	c, err := chooseForSettings(s, list, d.selfPID)
@@ -148,11 +148,11 @@ func (d *Device) Adopt(fd int) error {
 // its timeout start most drivers, but ipmi_watchdog starts only with the first write, so Arm also feeds it. If
 // the device is already open with the requested timeout, Arm only cancels a pending magic character.
 //
-// After an error, the device may be open and running with a different timeout; see [Device.Held]. Arm never
+// After an error, the device may be open and running with a different timeout; see [Device.Status]. Arm never
 // closes it, because only the caller knows what may be running and can decide whether to disarm the device or
 // let it expire.
 func (d *Device) Arm(s Settings) error {
-	if h := d.Held(); h.Open && h.Timeout == s.Timeout {
+	if h := d.Status(); h.Open && h.Timeout == s.Timeout {
 		d.markVerified()
 		return d.clearMagic()
 	}
@@ -165,10 +165,10 @@ func (d *Device) Arm(s Settings) error {
 	return d.Feed()
 }
 
-// Open ensures that the device is open, without changing its timeout, which [Device.Held] then reports. Opening
+// Open ensures that the device is open, without changing its timeout, which [Device.Status] then reports. Opening
 // feeds the device once. If it is already open, Open only cancels a pending magic character.
 func (d *Device) Open(s Settings) error {
-	if d.Held().Open {
+	if d.Status().Open {
 		return d.clearMagic()
 	}
 	return d.chooseAndOpen(s)
@@ -176,7 +176,7 @@ func (d *Device) Open(s Settings) error {
 
 // clearMagic cancels a pending magic character by feeding the device.
 func (d *Device) clearMagic() error {
-	if d.Held().CloseDisarms {
+	if d.Status().CloseDisarms {
 		return d.Feed()
 	}
 	return nil
@@ -315,10 +315,10 @@ func verifyPretimeout(h Handle, want time.Duration) (time.Duration, error) {
 // shows when it began.
 func (d *Device) Feed() error { return d.write(0) } // any byte other than 'V'
 
-// FeedDisarming feeds the device with the magic character, so that any close disarms it, including the exit of
+// FeedWithMagicChar feeds the device with the magic character, so that any close disarms it, including the exit of
 // this process. It is meant for a device that currently protects nothing, but stays open because there is no
 // way to verify that a close has stopped it.
-func (d *Device) FeedDisarming() error { return d.write('V') }
+func (d *Device) FeedWithMagicChar() error { return d.write('V') }
 
 func (d *Device) write(b byte) error {
 	d.mu.Lock()
@@ -349,7 +349,7 @@ func (d *Device) write(b byte) error {
 // CanDisarm reports whether the device is open and can be verifiably disarmed: the driver supports magic close,
 // and nowayout is known to be off.
 func (d *Device) CanDisarm() bool {
-	h := d.Held()
+	h := d.Status()
 	return h.Open && h.HasMagicClose() && !h.Candidate.Nowayout && !h.Candidate.Unsure
 }
 
@@ -358,13 +358,13 @@ func (d *Device) CanDisarm() bool {
 // the descriptor, because the device would otherwise stay open without being fed. If Disarm fails before the
 // close, the device is still open and armed.
 func (d *Device) Disarm(closeDuplicates func() error) error {
-	if h := d.Held(); h.Candidate.Unsure {
+	if h := d.Status(); h.Candidate.Unsure {
 		return fmt.Errorf("%s does not report whether closing it stops the timer, "+
 			"so it stays open and is fed for as long as this process runs", h.Candidate.Path)
 	}
 	if !d.CanDisarm() {
 		return fmt.Errorf("%s cannot be disarmed (nowayout, or a driver without magic close support): "+
-			"it is fed for as long as this process runs, and then resets the machine", d.Held().Candidate.Path)
+			"it is fed for as long as this process runs, and then resets the machine", d.Status().Candidate.Path)
 	}
 	if closeDuplicates != nil {
 		if err := closeDuplicates(); err != nil {

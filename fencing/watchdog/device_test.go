@@ -26,7 +26,7 @@ var fiveSecondSettings = Settings{Device: Auto, Timeout: 5 * time.Second}
 // arming it a second time does nothing.
 func TestArmFeedDisarm(t *testing.T) {
 	f, d, now := newTestDevice()
-	if d.FD() != -1 || d.Held().Open || d.Feed() == nil || d.Disarm(nil) == nil || d.SetTimeout(fiveSecondSettings) == nil {
+	if d.FD() != -1 || d.Status().Open || d.Feed() == nil || d.Disarm(nil) == nil || d.SetTimeout(fiveSecondSettings) == nil {
 		t.Fatal("a device that was never opened appears open, or accepts Feed, Disarm or SetTimeout")
 	}
 	if err := d.Arm(fiveSecondSettings); err != nil {
@@ -35,7 +35,7 @@ func TestArmFeedDisarm(t *testing.T) {
 	if err := d.Arm(fiveSecondSettings); err != nil {
 		t.Fatal(err)
 	}
-	h := d.Held()
+	h := d.Status()
 	if !h.Open || !h.Verified || h.Timeout != 5*time.Second || !h.HasMagicClose() || !d.CanDisarm() || h.Fed != time.Hour || d.FD() != 3 {
 		t.Errorf("armed: %+v", h)
 	}
@@ -44,15 +44,15 @@ func TestArmFeedDisarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	now.Add(int64(4 * time.Second))
-	if f.HasReset() || d.Held().Feeds != 2 || d.Held().Fed != time.Hour+4*time.Second {
-		t.Errorf("fed: %+v", d.Held())
+	if f.HasReset() || d.Status().Feeds != 2 || d.Status().Fed != time.Hour+4*time.Second {
+		t.Errorf("fed: %+v", d.Status())
 	}
 	closeCalls := 0
 	if err := d.Disarm(func() error { closeCalls++; return nil }); err != nil || closeCalls != 1 {
 		t.Fatal(err, closeCalls)
 	}
 	now.Add(int64(time.Hour))
-	if f.HasReset() || f.Running() || d.Held().Open || d.FD() != -1 {
+	if f.HasReset() || f.Running() || d.Status().Open || d.FD() != -1 {
 		t.Error("the watchdog was not disarmed")
 	}
 	if want := []string{"open", "pre 0s", "set 5s", "feed", "feed", "V", "close"}; !slices.Equal(f.Calls(), want) {
@@ -70,7 +70,7 @@ func TestTimerRunsOnAfterKill(t *testing.T) {
 		}
 		f.SetDuplicateHeld(keep)
 		now.Add(int64(4 * time.Second))
-		f.Kill()
+		f.SimulateProcessExit()
 		now.Add(int64(2 * time.Second))
 		if f.HasReset() != keep {
 			t.Errorf("duplicate descriptor %v: HasReset() = %v 6s after the last feed and 2s after the kill, want a reset only with a duplicate", keep, f.HasReset())
@@ -98,10 +98,10 @@ func TestAdopt(t *testing.T) {
 	if err := next.Adopt(3); err != nil {
 		t.Fatal(err)
 	}
-	if h := next.Held(); !h.Open || h.Timeout != 5*time.Second || h.Verified || h.Fed != time.Hour+time.Second {
+	if h := next.Status(); !h.Open || h.Timeout != 5*time.Second || h.Verified || h.Fed != time.Hour+time.Second {
 		t.Errorf("adopted: %+v", h)
 	}
-	if err := next.Arm(fiveSecondSettings); err != nil || !next.Held().Verified || len(f.Calls()) != before {
+	if err := next.Arm(fiveSecondSettings); err != nil || !next.Status().Verified || len(f.Calls()) != before {
 		t.Errorf("Arm on an armed device made the calls %q and returned %v, want no calls, no error and a verified device", f.Calls()[before:], err)
 	}
 	if err := next.Arm(Settings{Timeout: 9 * time.Second}); err != nil || !slices.Equal(f.Calls()[before:], []string{"pre 0s", "set 9s", "feed"}) {
@@ -138,7 +138,7 @@ func TestArmErrors(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", c.name, err)
 		}
-		if h := d.Held(); h.Verified || h.Open != c.opens || f.Running() != c.opens {
+		if h := d.Status(); h.Verified || h.Open != c.opens || f.Running() != c.opens {
 			t.Errorf("%s: %+v, running %v", c.name, h, f.Running())
 		}
 		if c.opens && slices.ContainsFunc(f.Calls(), func(s string) bool { return s == "V" || s == "close" || s == "unclean" }) {
@@ -151,7 +151,7 @@ func TestArmErrors(t *testing.T) {
 func TestFixedTimeout(t *testing.T) {
 	f, d, _ := newTestDevice()
 	f.Options &^= optSetTimeout
-	if err := d.Arm(Settings{Timeout: time.Minute}); err != nil || !d.Held().Verified {
+	if err := d.Arm(Settings{Timeout: time.Minute}); err != nil || !d.Status().Verified {
 		t.Error(err)
 	}
 }
@@ -159,7 +159,7 @@ func TestFixedTimeout(t *testing.T) {
 // TestPretimeout checks that the pre-timeout is set after the timeout, which has to be the longer of the two.
 func TestPretimeout(t *testing.T) {
 	f, d, _ := newTestDevice()
-	if err := d.Arm(Settings{Timeout: 5 * time.Second, Pretimeout: 2 * time.Second}); err != nil || d.Held().Pretimeout != 2*time.Second {
+	if err := d.Arm(Settings{Timeout: 5 * time.Second, Pretimeout: 2 * time.Second}); err != nil || d.Status().Pretimeout != 2*time.Second {
 		t.Fatal(err)
 	}
 	if want := []string{"open", "pre 0s", "set 5s", "pre 2s", "feed"}; !slices.Equal(f.Calls(), want) {
@@ -174,8 +174,8 @@ func TestPretimeoutRounded(t *testing.T) {
 		f, d, _ := newTestDevice()
 		f.Early = 9
 		err := d.Arm(Settings{Timeout: 10 * time.Second, Pretimeout: want})
-		if seconds, _ := d.handle.Pretimeout(); err != nil || d.Held().Pretimeout != took || time.Duration(seconds)*time.Second != took {
-			t.Errorf("requested a pretimeout of %v, but the device has %d s; held = %+v, error = %v", want, seconds, d.Held(), err)
+		if seconds, _ := d.handle.Pretimeout(); err != nil || d.Status().Pretimeout != took || time.Duration(seconds)*time.Second != took {
+			t.Errorf("requested a pretimeout of %v, but the device has %d s; held = %+v, error = %v", want, seconds, d.Status(), err)
 		}
 	}
 }
@@ -195,7 +195,7 @@ func TestCannotDisarm(t *testing.T) {
 		}
 		before := len(f.Calls())
 		err := d.Disarm(func() error { return errors.New("PID 1 keeps a duplicate") })
-		if err == nil || !d.Held().Open || !f.Running() || len(f.Calls()) != before {
+		if err == nil || !d.Status().Open || !f.Running() || len(f.Calls()) != before {
 			t.Errorf("%s: %v, %q", name, err, f.Calls()[before:])
 		}
 	}
@@ -233,8 +233,8 @@ func TestFeedFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.WriteErr = unix.EIO
-	if err := d.Feed(); !errors.Is(err, unix.EIO) || d.Held().Fed != time.Hour || d.Held().Feeds != 1 {
-		t.Errorf("Feed with a failing write = %v, held = %+v; want EIO and no feed recorded", err, d.Held())
+	if err := d.Feed(); !errors.Is(err, unix.EIO) || d.Status().Fed != time.Hour || d.Status().Feeds != 1 {
+		t.Errorf("Feed with a failing write = %v, held = %+v; want EIO and no feed recorded", err, d.Status())
 	}
 	f.WriteErr = nil
 	began, end := make(chan struct{}), make(chan struct{})
@@ -242,13 +242,13 @@ func TestFeedFails(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- d.Feed() }()
 	<-began
-	if h := d.Held(); h.Writing != time.Hour {
+	if h := d.Status(); h.Writing != time.Hour {
 		t.Errorf("the blocked write is not reported in Writing: %+v", h)
 	}
 	now.Add(int64(3 * time.Second))
 	close(end)
-	if err := <-done; err != nil || d.Held().Writing != 0 || d.Held().Slowest != 3*time.Second || d.Held().Fed != time.Hour+3*time.Second {
-		t.Errorf("after a slow write: Feed = %v, held = %+v; want a completed feed that took 3s", err, d.Held())
+	if err := <-done; err != nil || d.Status().Writing != 0 || d.Status().Slowest != 3*time.Second || d.Status().Fed != time.Hour+3*time.Second {
+		t.Errorf("after a slow write: Feed = %v, held = %+v; want a completed feed that took 3s", err, d.Status())
 	}
 }
 

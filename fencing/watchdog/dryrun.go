@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DryRun returns a Device for a node that must not change anything. It lists this machine's real devices, but
+// DryRunCopy returns a Device for a node that must not change anything. It lists this machine's real devices, but
 // only simulates all commands. A device that another program has open, such as Pacemaker's sbd, is shown as
 // free, because it will be free once picket takes over.
-func (d *Device) DryRun() *Device { return New(&dryKernel{real: d.kernel}, d.now) }
+func (d *Device) DryRunCopy() *Device { return New(&dryKernel{real: d.kernel}, d.now) }
 
 // dryKernel is a Kernel that passes only read-only calls to the real one and simulates the others.
 type dryKernel struct {

@@ -84,9 +84,9 @@ func (f *Fake) Running() bool {
 	return f.running
 }
 
-// Kill simulates the exit of the process that has the device open. That closes the device, unless another
+// SimulateProcessExit simulates the exit of the process that has the device open. That closes the device, unless another
 // process holds a duplicate of the descriptor.
-func (f *Fake) Kill() {
+func (f *Fake) SimulateProcessExit() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.open && f.duplicates == 0 {

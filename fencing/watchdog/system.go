@@ -75,7 +75,7 @@ func (s System) Look() ([]Candidate, error) {
 		out = append(out, s.legacyCandidate())
 	}
 	if len(out) > 0 {
-		s.addLinks(out)
+		s.fillSymlinks(out)
 		s.addHolders(out)
 	}
 	return out, nil
@@ -113,8 +113,8 @@ func (s System) readCandidate(dir, path string) Candidate {
 	return c
 }
 
-// addLinks fills in Links for each device from the symbolic links in /dev.
-func (s System) addLinks(list []Candidate) {
+// fillSymlinks fills in Links for each device from the symbolic links in /dev.
+func (s System) fillSymlinks(list []Candidate) {
 	dev, err := os.ReadDir(s.Root + "/dev")
 	if err != nil {
 		return

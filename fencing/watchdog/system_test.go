@@ -125,7 +125,7 @@ func TestSystemVirtual(t *testing.T) {
 	}
 }
 
-// TestReadSystemd checks ReadSystemd against a fake systemctl.
+// TestReadSystemd checks ReadSystemdSettings against a fake systemctl.
 func TestReadSystemd(t *testing.T) {
 	bin := t.TempDir()
 	script := func(body string) {
@@ -135,7 +135,7 @@ func TestReadSystemd(t *testing.T) {
 	}
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	base := map[string]string{"proc/1/comm": "systemd", "proc/self/ns/pid": "->" + initialPIDNamespace}
-	read := func() Systemd { return newTestSystem(t, base).ReadSystemd(context.Background()) }
+	read := func() Systemd { return newTestSystem(t, base).ReadSystemdSettings(context.Background()) }
 
 	if systemctlTimeout != 2*time.Second {
 		t.Errorf("systemctlTimeout = %v, want 2s", systemctlTimeout)

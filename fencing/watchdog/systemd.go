@@ -63,8 +63,8 @@ type SettingsError struct{ Problem, Remedy string }
 // Error returns the problem, followed by the remedy.
 func (e *SettingsError) Error() string { return e.Problem + ": " + e.Remedy }
 
-// ReadSystemd queries PID 1 for its watchdog settings. It gives up after two seconds.
-func (s System) ReadSystemd(ctx context.Context) Systemd {
+// ReadSystemdSettings queries PID 1 for its watchdog settings. It gives up after two seconds.
+func (s System) ReadSystemdSettings(ctx context.Context) Systemd {
 	out := Systemd{Is: readText(s.Root+"/proc/1/comm") == "systemd"}
 	if readLinkBase(s.Root+"/proc/self/ns/pid") != initialPIDNamespace {
 		// This namespace's PID 1 does not shut the machine down, and the one that does is not visible from

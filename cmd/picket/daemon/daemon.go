@@ -278,7 +278,7 @@ func (d *daemon) nodeWatchdog() *machine.Watchdog {
 	}
 	return &machine.Watchdog{
 		Device:  d.watchdogDevice,
-		Systemd: func(ctx context.Context) watchdog.Systemd { return watchdog.System{}.ReadSystemd(ctx) },
+		Systemd: func(ctx context.Context) watchdog.Systemd { return watchdog.System{}.ReadSystemdSettings(ctx) },
 		Keep: func(fd int) error {
 			if os.Getenv("NOTIFY_SOCKET") == "" {
 				return errors.New("no service manager is available to store file descriptors")

@@ -41,7 +41,7 @@ func (d *daemon) stop(n *node.Node) error {
 			err)
 	}
 	if d.watchdogDevice != nil && d.watchdogDevice.FD() >= 0 {
-		h, text := d.watchdogDevice.Held(), "failed to disarm the watchdog; it will reset this machine"
+		h, text := d.watchdogDevice.Status(), "failed to disarm the watchdog; it will reset this machine"
 		if h.CloseDisarms {
 			text = "cannot verify that closing the device stops the watchdog; if it does not, it will reset this machine"
 		}

@@ -82,7 +82,7 @@ func GatherFacts(ctx context.Context, o Options) Facts {
 func probeWatchdogs(ctx context.Context, name string) WatchdogFacts {
 	s := watchdog.System{}
 	list, err := s.Look()
-	w := WatchdogFacts{Devices: list, Name: name, Virtual: s.Virtual().Reason(), Systemd: s.ReadSystemd(ctx)}
+	w := WatchdogFacts{Devices: list, Name: name, Virtual: s.Virtual().Reason(), Systemd: s.ReadSystemdSettings(ctx)}
 	if err != nil {
 		w.Why = firstLine(err.Error())
 	}

@@ -115,7 +115,7 @@ func NewWatchdogGuard(o WatchdogOptions) *WatchdogGuard {
 		clock:       o.Clock,
 		changed:     make(chan struct{}, 1),
 	}
-	if h := g.watchdog.Device.Held(); h.Open { // The device was inherited, and its timeout was read back when it was adopted.
+	if h := g.watchdog.Device.Status(); h.Open { // The device was inherited, and its timeout was read back when it was adopted.
 		g.armed, g.path, g.verifiedTimeout = true, h.Candidate.Path, h.Timeout
 	}
 	g.recoverDrillResult()
@@ -154,7 +154,7 @@ func (g *WatchdogGuard) CheckUsable(c state.WatchdogConfig) error {
 		return errors.New("this daemon does not use a watchdog")
 	case g.nodeSetting == config.WatchdogOff:
 		return errors.New("node.yaml has 'watchdog: off': change it to 'watchdog: auto', then run: picket reload")
-	case g.watchdog.Device.Held().Open:
+	case g.watchdog.Device.Status().Open:
 		return nil // An open device keeps its current timeout if it rejects a new one.
 	}
 	best, _, err := g.watchdog.Device.SelectFor(watchdog.Settings{Device: g.deviceName(&c), Timeout: c.Timeout})
@@ -205,7 +205,7 @@ func (g *WatchdogGuard) Hold(set bool) error {
 // recordTimeout records the timeout that was read back after the device was opened or configured. The timeout
 // counts as verified only if it equals requested.
 func (g *WatchdogGuard) recordTimeout(requested time.Duration) {
-	h := g.watchdog.Device.Held()
+	h := g.watchdog.Device.Status()
 	if h.Open {
 		g.updateOpenMarker(h.Candidate, true)
 	}
@@ -233,7 +233,7 @@ func (g *WatchdogGuard) needsTimeoutChange(requested time.Duration, h watchdog.H
 func (g *WatchdogGuard) pendingTimeoutChange() (watchdog.Settings, bool) {
 	s := g.state()
 	want, ok := g.configuredSettings(s)
-	h, w := g.watchdog.Device.Held(), g.declaredInLog(s)
+	h, w := g.watchdog.Device.Status(), g.declaredInLog(s)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.rollback != nil {
@@ -251,7 +251,7 @@ func (g *WatchdogGuard) Feed() error {
 	if set, ok := g.pendingTimeoutChange(); ok {
 		err = g.setTimeout(set)
 	} else if g.needsMagicCloseFeed() {
-		err = g.watchdog.Device.FeedDisarming()
+		err = g.watchdog.Device.FeedWithMagicChar()
 	} else {
 		err = g.watchdog.Device.Feed()
 	}
@@ -276,14 +276,14 @@ func (g *WatchdogGuard) Feed() error {
 func (g *WatchdogGuard) needsMagicCloseFeed() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.openAfterRelax && g.watchdog.Device.Held().Candidate.Unsure
+	return g.openAfterRelax && g.watchdog.Device.Status().Candidate.Unsure
 }
 
 // setTimeout changes the timeout of an armed device. If the driver rounds the value, the feed for the next
 // lease grant restores the old timeout. The watchdog is not accepted as proof until the old timeout has been
 // read back.
 func (g *WatchdogGuard) setTimeout(want watchdog.Settings) error {
-	before := g.watchdog.Device.Held()
+	before := g.watchdog.Device.Status()
 	err := g.watchdog.Device.SetTimeout(want)
 	g.mu.Lock()
 	rollingBack := g.rollback != nil
@@ -292,7 +292,7 @@ func (g *WatchdogGuard) setTimeout(want watchdog.Settings) error {
 		g.rollback = nil
 	case !rollingBack:
 		g.rejectedTimeout = want.Timeout
-		if h := g.watchdog.Device.Held(); h.Timeout != before.Timeout || before.Pretimeout != 0 {
+		if h := g.watchdog.Device.Status(); h.Timeout != before.Timeout || before.Pretimeout != 0 {
 			g.rollback = &watchdog.Settings{Timeout: before.Timeout, Pretimeout: before.Pretimeout}
 		}
 	}
@@ -310,14 +310,14 @@ func (g *WatchdogGuard) setTimeout(want watchdog.Settings) error {
 // Relax disarms the device, and reports whether it is still open. The device stays open if it cannot be
 // disarmed, or if PID 1 does not close its duplicate descriptor.
 func (g *WatchdogGuard) Relax() (bool, error) {
-	if !g.watchdog.Device.Held().Open {
+	if !g.watchdog.Device.Status().Open {
 		if reopened, err := g.reopenIfLeftArmed(); !reopened {
 			return false, err
 		}
 	}
-	c := g.watchdog.Device.Held().Candidate
+	c := g.watchdog.Device.Status().Candidate
 	err := g.watchdog.Device.Disarm(g.removeFDFromSystemd)
-	open := g.watchdog.Device.Held().Open
+	open := g.watchdog.Device.Status().Open
 	if !open {
 		g.updateOpenMarker(c, false)
 	}
@@ -352,7 +352,7 @@ func (g *WatchdogGuard) reopenIfLeftArmed() (bool, error) {
 	}
 	err = g.watchdog.Device.Open(watchdog.Settings{Device: w.Device, Timeout: w.Timeout})
 	g.recordTimeout(w.Timeout)
-	return g.watchdog.Device.Held().Open, err
+	return g.watchdog.Device.Status().Open, err
 }
 
 // reportArmedChange emits an event if the watchdog has changed between armed and disarmed.
@@ -369,7 +369,7 @@ func (g *WatchdogGuard) reportArmedChange(armed bool) {
 		g.report(reason.New(reason.WatchdogArmed,
 			"node", string(g.self),
 			"device", path,
-			"timeout", g.watchdog.Device.Held().Timeout.String(),
+			"timeout", g.watchdog.Device.Status().Timeout.String(),
 		))
 		return
 	}
@@ -414,7 +414,7 @@ func (g *WatchdogGuard) removeFDFromSystemd() error {
 // waitForSystemdHold waits until PID 1 has the device open if want is true, or has closed it if want is false.
 // It reports whether that happened within systemdTimeout.
 func (g *WatchdogGuard) waitForSystemdHold(want bool) bool {
-	path := g.watchdog.Device.Held().Candidate.Path
+	path := g.watchdog.Device.Status().Candidate.Path
 	for end := time.Now().Add(systemdTimeout); ; time.Sleep(systemdPollInterval) {
 		_, list, err := g.watchdog.Device.Select(path)
 		i := slices.IndexFunc(list, func(c watchdog.Candidate) bool { return c.Path == path })

@@ -246,7 +246,7 @@ func (g *WatchdogGuard) runDrill(ctx context.Context, begun chan<- string) error
 		return fmt.Errorf("cannot write the drill's timestamps: %w", err)
 	}
 	defer s.f.Close()
-	h := g.watchdog.Device.Held()
+	h := g.watchdog.Device.Status()
 	head := stampHeader{
 		Boot:       g.boot,
 		Device:     h.Candidate.Path,

@@ -22,7 +22,7 @@ import (
 func (g *WatchdogGuard) Facts() (*state.Watchdog, string, bool) {
 	s := g.state()
 	want, ok := g.configuredSettings(s)
-	h := g.watchdog.Device.Held()
+	h := g.watchdog.Device.Status()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -83,7 +83,7 @@ func (g *WatchdogGuard) distrustReasons(c watchdog.Candidate, requested time.Dur
 	if g.virtualReason != "" || c.IsEmulated() {
 		out = append(out, reason.WatchdogVirtual)
 	}
-	if known, magic := c.MagicClose(); (h.Open && !h.HasMagicClose() || !h.Open && known && !magic) && !c.Nowayout {
+	if known, magic := c.MagicCloseSupport(); (h.Open && !h.HasMagicClose() || !h.Open && known && !magic) && !c.Nowayout {
 		out = append(out, reason.WatchdogCloses)
 	}
 	if g.systemd.CheckSettings() != nil {
@@ -156,7 +156,7 @@ func (g *WatchdogGuard) RunInspections(ctx context.Context, f WatchdogFeeder) er
 // watchdog is configured for this node and none is open, it reads nothing and returns false.
 func (g *WatchdogGuard) refreshDeviceFacts(ctx context.Context) bool {
 	want, ok := g.configuredSettings(g.state())
-	if !ok && !g.watchdog.Device.Held().Open {
+	if !ok && !g.watchdog.Device.Status().Open {
 		return false
 	}
 	g.mu.Lock()
@@ -204,7 +204,7 @@ func (g *WatchdogGuard) LocalStatus(s state.State) control.LocalWatchdog {
 	out.Configured = nc != nil && nc.Watchdog != nil
 	want, ok := g.configuredSettings(s)
 	w, why, _ := g.Facts()
-	h := g.watchdog.Device.Held()
+	h := g.watchdog.Device.Status()
 	out.Wanted, out.AskedMS, out.Error = ok, want.Timeout.Milliseconds(), why
 	if h.Open {
 		out.Open, out.Device = true, h.Candidate.Path

@@ -179,7 +179,7 @@ func TestGuardDistrustReasons(t *testing.T) {
 				if _, err := gt.fake.Open(""); err != nil {
 					t.Fatal(err)
 				}
-				gt.fake.Kill()
+				gt.fake.SimulateProcessExit()
 			}
 			gt.guard.refreshDeviceFacts(context.Background())
 			if !gt.leftArmed {
@@ -367,7 +367,7 @@ func TestGuardReopensWatchdogLeftArmed(t *testing.T) {
 			if err := before.Hold(true); err != nil {
 				t.Fatal(err)
 			}
-			gt.fake.Kill()
+			gt.fake.SimulateProcessExit()
 			gt.state.Nodes[0].Watchdog = &state.Watchdog{Device: "/dev/watchdog0", Timeout: 5 * time.Second}
 			return gt
 		}
@@ -493,7 +493,7 @@ func TestGuardWatchdogWithUnknownState(t *testing.T) {
 		if got, want := append(idle[len(idle)-1:], gt.fake.Calls()[len(idle):]...), []string{"V", "feed", "feed"}; !slices.Equal(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
-		gt.fake.Kill()
+		gt.fake.SimulateProcessExit()
 		if !gt.fake.Running() {
 			t.Error("the watchdog was disarmed by the exit of a daemon that runs a resource group")
 		}
@@ -506,7 +506,7 @@ func TestGuardWatchdogWithUnknownState(t *testing.T) {
 		if err := after.guard.Feed(); err != nil {
 			t.Fatal(err)
 		}
-		if gt.fake.Kill(); gt.fake.Running() {
+		if gt.fake.SimulateProcessExit(); gt.fake.Running() {
 			t.Error("the watchdog was not disarmed by the exit of a daemon that runs no resource group")
 		}
 	})

@@ -108,7 +108,7 @@ func (n *Node) openCore() error {
 			Dir:      n.opt.StateDir,
 			Clock:    BootClock,
 		})
-		o.Watchdog, o.Core.WatchdogOpen = n.watchdogGuard, n.opt.Watchdog.Device.Held().Open
+		o.Watchdog, o.Core.WatchdogOpen = n.watchdogGuard, n.opt.Watchdog.Device.Status().Open
 	}
 	o.ReportByCall = func(ctx context.Context, leader ids.Node, entry []byte) {
 		n.resourceReplicas.ReportByCall(ctx, leader, entry)

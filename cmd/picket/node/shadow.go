@@ -19,7 +19,7 @@ func (n *Node) initShadow() error {
 		return err
 	}
 	if wd := n.opt.Watchdog; wd != nil {
-		n.opt.Watchdog = &machine.Watchdog{Device: wd.Device.DryRun(), Systemd: wd.Systemd}
+		n.opt.Watchdog = &machine.Watchdog{Device: wd.Device.DryRunCopy(), Systemd: wd.Systemd}
 	}
 	return nil
 }

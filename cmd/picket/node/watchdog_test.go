@@ -25,7 +25,7 @@ func installFakeWatchdogs(tc *testCluster) map[string]*watchdog.Fake {
 	}
 	tc.editOptions = func(o *Options) {
 		f := fakes[o.StateDir]
-		f.Kill() // Simulate the death of the previous process, which may have left the device open.
+		f.SimulateProcessExit() // Simulate the death of the previous process, which may have left the device open.
 		devices[o.StateDir] = watchdog.New(f, BootClock)
 		o.Watchdog = &machine.Watchdog{Device: devices[o.StateDir], Systemd: func(context.Context) watchdog.Systemd { return watchdog.Systemd{} }}
 	}
@@ -82,7 +82,7 @@ func TestWatchdogLifecycle(t *testing.T) {
 	eventually(t, waitTimeout, "the next daemon holds the watchdog and feeds it", func() bool {
 		s := owner.runningNode().replica.State()
 		x := s.Node(ids.Node(owner.name))
-		return x != nil && x.Up.Gen > gen && owner.runningNode().opt.Watchdog.Device.Held().Feeds > 2
+		return x != nil && x.Up.Gen > gen && owner.runningNode().opt.Watchdog.Device.Status().Feeds > 2
 	})
 	if c := ownerWatchdog.Calls(); !slices.Contains(c, "unclean") || ownerWatchdog.HasReset() {
 		t.Errorf("got HasReset = %t, watchdog calls %q; want an unclean close and no reset", ownerWatchdog.HasReset(), c)

@@ -36,15 +36,15 @@ func parseConfig(text string) config {
 	return c
 }
 
-// allValuesIn reports whether every value of the option is among the given values. It is true for an option
+// isUnsetOrOneOf reports whether every value of the option is among the given values. It is true for an option
 // that is not set.
-func (c config) allValuesIn(option string, values ...string) bool {
+func (c config) isUnsetOrOneOf(option string, values ...string) bool {
 	return !slices.ContainsFunc(c.options[option], func(v string) bool { return !slices.Contains(values, v) })
 }
 
 // isSetTo reports whether the option is set, and has the given value wherever it is set.
 func (c config) isSetTo(option, value string) bool {
-	return len(c.options[option]) > 0 && c.allValuesIn(option, value)
+	return len(c.options[option]) > 0 && c.isUnsetOrOneOf(option, value)
 }
 
 // checkSafety returns an error that lists the changes needed to ensure that no acknowledged write can be lost,
@@ -64,13 +64,13 @@ func (c config) checkSafety(name string, isV9 bool, program string) error {
 	require(len(handlers) > 0 && !slices.ContainsFunc(handlers, func(h string) bool { return !picketHandler.MatchString(h) }),
 		`add handlers { fence-peer "`+program+` drbd fence-peer"; }`)
 	require(c.isSetTo("fencing", "resource-and-stonith"), "set "+fencing+" { fencing resource-and-stonith; }")
-	require(c.allValuesIn("protocol", "C", "c"), "set net { protocol C; }")
+	require(c.isUnsetOrOneOf("protocol", "C", "c"), "set net { protocol C; }")
 	require(!isV9 || c.isSetTo("auto-promote", "no"), "set options { auto-promote no; }")
-	require(c.allValuesIn("allow-two-primaries", "no"), "remove allow-two-primaries")
-	require(c.allValuesIn("become-primary-on"), "remove become-primary-on")
+	require(c.isUnsetOrOneOf("allow-two-primaries", "no"), "remove allow-two-primaries")
+	require(c.isUnsetOrOneOf("become-primary-on"), "remove become-primary-on")
 	// The other split-brain policies may discard the data of a node that is in the in-sync set.
-	require(c.allValuesIn("after-sb-0pri", "disconnect", "discard-zero-changes"), "remove after-sb-0pri")
-	require(c.allValuesIn("after-sb-1pri", "disconnect", "consensus", "discard-secondary"), "remove after-sb-1pri")
+	require(c.isUnsetOrOneOf("after-sb-0pri", "disconnect", "discard-zero-changes"), "remove after-sb-0pri")
+	require(c.isUnsetOrOneOf("after-sb-1pri", "disconnect", "consensus", "discard-secondary"), "remove after-sb-1pri")
 	for _, h := range []string{"after-resync-target", "unfence-peer"} {
 		require(!strings.Contains(strings.Join(c.options[h], " "), "crm-unfence-peer"), "remove the handler "+h)
 	}

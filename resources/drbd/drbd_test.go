@@ -90,12 +90,12 @@ func TestParseStatus(t *testing.T) {
 }
 
 func TestParseOrigin(t *testing.T) {
-	primary, _ := parseOrigin("5C7A0F3B9D2E4A11:0000000000000000:0000000000000004:0000000000000000:1:1:1:1:0:0:0\n")
-	secondary, _ := parseOrigin(strings.Repeat("5C7A0F3B9D2E4A10:0000000000000000:0:0:1:1:0:1:0:0:0:0:0:0:0:1\n", 2))
+	primary, _ := parseCurrentUUIDs("5C7A0F3B9D2E4A11:0000000000000000:0000000000000004:0000000000000000:1:1:1:1:0:0:0\n")
+	secondary, _ := parseCurrentUUIDs(strings.Repeat("5C7A0F3B9D2E4A10:0000000000000000:0:0:1:1:0:1:0:0:0:0:0:0:0:1\n", 2))
 	if primary == "" || primary != secondary {
 		t.Errorf("the same data has the origin %q on the primary and %q on the secondary, want equal and non-empty", primary, secondary)
 	}
-	if _, err := parseOrigin("No valid meta data found\n"); err == nil {
+	if _, err := parseCurrentUUIDs("No valid meta data found\n"); err == nil {
 		t.Error("parseOrigin accepted an error message as a UUID")
 	}
 }

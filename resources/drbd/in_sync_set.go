@@ -36,7 +36,7 @@ func (r *replica) excludeOutOfSyncPeers(ctx context.Context, s snapshot, evenIfE
 func (r *replica) updateInSyncSet(ctx context.Context, s snapshot) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	if s.canRejoinSet() {
+	if s.canRejoinInSyncSet() {
 		return r.cluster.Include(ctx, s.view.Self, s.view) // The next call sees the new set.
 	}
 	if !s.suspendedForFencing {
@@ -51,7 +51,7 @@ func (r *replica) updateInSyncSet(ctx context.Context, s snapshot) error {
 	if err := r.excludeOutOfSyncPeers(ctx, s, due || s.isLossJustAccepted()); err != nil {
 		return err
 	}
-	if due && !s.suspendedByUser && !slices.ContainsFunc(s.links, func(l link) bool { return !l.isIdle() && !l.isInSync() }) {
+	if due && !s.suspendedByUser && !slices.ContainsFunc(s.links, func(l link) bool { return !l.isDisconnected() && !l.isInSync() }) {
 		return r.resumeIO(ctx, s)
 	}
 	for _, p := range s.otherNodes() {
@@ -65,10 +65,10 @@ func (r *replica) updateInSyncSet(ctx context.Context, s snapshot) error {
 	return nil
 }
 
-// canRejoinSet reports whether this primary left the in-sync set when it lost its disk, and has an up-to-date
+// canRejoinInSyncSet reports whether this primary left the in-sync set when it lost its disk, and has an up-to-date
 // disk again. DRBD attaches a disk to a primary only if the disk has the current data or is resynchronized
 // first.
-func (s snapshot) canRejoinSet() bool {
+func (s snapshot) canRejoinInSyncSet() bool {
 	return s.primary && s.hasGoodData() && !s.view.Node(s.view.Self).Complete && s.view.Format >= 9
 }
 

@@ -18,7 +18,7 @@ import (
 // Kind describes the drbd resource type.
 var Kind = kind.Kind{
 	Name:      "drbd",
-	Read:      readEntry,
+	Read:      parseConfigEntry,
 	Programs:  true,
 	Adjusts:   true,
 	Exclusive: func(state.ResourceConfig) bool { return true },
@@ -50,8 +50,8 @@ var (
 	reservedNamePattern = regexp.MustCompile(`^(all|minor-[0-9]+)$`)
 )
 
-// readEntry implements kind.Kind.Read.
-func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
+// parseConfigEntry implements kind.Kind.Read.
+func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	for f := range e.Own {
 		name, ok := e.Text(f, "drbd", "the name of a DRBD resource, such as r0")
 		if !ok {

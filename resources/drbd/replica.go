@@ -94,15 +94,15 @@ func (r *replica) Examine(ctx context.Context) *resources.Obstacle {
 	return nil
 }
 
-// takeSnapshot reads the kernel's status and combines it with v, which the caller has obtained beforehand.
-func (r *replica) takeSnapshot(ctx context.Context, v resources.View) (s snapshot, err error) {
+// readStatusSnapshot reads the kernel's status and combines it with v, which the caller has obtained beforehand.
+func (r *replica) readStatusSnapshot(ctx context.Context, v resources.View) (s snapshot, err error) {
 	s = snapshot{view: v, conf: *r.conf.Load(), name: r.name, justRaised: time.Since(r.raisedAt) < connectGrace}
 	if s.status, err = r.readStatus(ctx); err != nil || s.disk != diskInconsistent && (v.Founded || !s.hasGoodData()) {
 		return s, err
 	}
 	text, err := runTool(ctx, "drbdadm", "get-gi", r.name)
 	if err == nil {
-		s.origin, err = parseOrigin(text)
+		s.origin, err = parseCurrentUUIDs(text)
 	}
 	return s, err
 }
@@ -116,9 +116,9 @@ func (r *replica) reloadConfig(ctx context.Context) {
 	}
 }
 
-// adjust runs "drbdadm adjust", which brings the resource up and applies DRBD's files to the kernel. up says
+// runDrbdadmAdjust runs "drbdadm adjust", which brings the resource up and applies DRBD's files to the kernel. up says
 // whether the resource is already up.
-func (r *replica) adjust(ctx context.Context, up bool) error {
+func (r *replica) runDrbdadmAdjust(ctx context.Context, up bool) error {
 	if r.lastAttemptAt = time.Now(); !up {
 		r.raisedAt, r.appliedConfig = r.lastAttemptAt, ""
 	}
@@ -138,7 +138,7 @@ func (r *replica) Tend(ctx context.Context, v resources.View) resources.ReplicaS
 	if since := time.Since(r.configReadAt); since > configReloadInterval || r.configErr != nil && since > retryDelay {
 		r.reloadConfig(ctx)
 	}
-	s, err := r.takeSnapshot(ctx, v)
+	s, err := r.readStatusSnapshot(ctx, v)
 	if err == nil && !r.shadow {
 		s, err = r.reconcile(ctx, s)
 	}
@@ -170,17 +170,17 @@ func (r *replica) reconcile(ctx context.Context, s snapshot) (snapshot, error) {
 	}
 	switch {
 	case !s.up || r.appliedConfig != s.conf.text:
-		_ = r.adjust(ctx, s.up) // The error is kept in r.adjustErr.
+		_ = r.runDrbdadmAdjust(ctx, s.up) // The error is kept in r.adjustErr.
 	case len(s.links) < len(s.conf.hosts)-1 || slices.ContainsFunc(s.links, func(l link) bool { return l.connection == "StandAlone" }):
-		r.connect(ctx, s)
+		r.reconnectPeers(ctx, s)
 	default:
 		return s, nil
 	}
-	return r.takeSnapshot(ctx, r.cluster.View())
+	return r.readStatusSnapshot(ctx, r.cluster.View())
 }
 
-// connect makes DRBD connect to its peers again. DRBD stops reconnecting only if it cannot reconcile the data.
-func (r *replica) connect(ctx context.Context, s snapshot) {
+// reconnectPeers makes DRBD connect to its peers again. DRBD stops reconnecting only if it cannot reconcile the data.
+func (r *replica) reconnectPeers(ctx context.Context, s snapshot) {
 	r.lastAttemptAt = time.Now()
 	args := []string{"connect"}
 	if s.mayDiscardData() {
@@ -216,7 +216,7 @@ func (r *replica) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		return r.Monitor(ctx)
 	}
 	r.reloadConfig(ctx)
-	s, err := r.takeSnapshot(ctx, r.cluster.View())
+	s, err := r.readStatusSnapshot(ctx, r.cluster.View())
 	if err != nil || adopt && s.primary {
 		return err
 	}
@@ -224,14 +224,14 @@ func (r *replica) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		return r.configErr
 	}
 	if !s.up || r.appliedConfig != s.conf.text {
-		if err := r.adjust(ctx, s.up); err != nil {
+		if err := r.runDrbdadmAdjust(ctx, s.up); err != nil {
 			return err
 		}
 	}
 	if err := r.promote(ctx); err != nil {
 		return err
 	}
-	if s, err = r.takeSnapshot(ctx, r.cluster.View()); err != nil {
+	if s, err = r.readStatusSnapshot(ctx, r.cluster.View()); err != nil {
 		return err
 	}
 	if err := r.updateInSyncSet(ctx, s); err != nil {
@@ -257,7 +257,7 @@ func (r *replica) emptyActivityLog(ctx context.Context, s snapshot) error {
 			_, refused := runTool(ctx, "drbdsetup", "disk-options", minor, "--al-extents="+size)
 			err = cmp.Or(err, refused)
 		}
-		if err = cmp.Or(err, r.adjust(ctx, true)); err == nil || ctx.Err() != nil || time.Since(begin) > promoteRetryLimit {
+		if err = cmp.Or(err, r.runDrbdadmAdjust(ctx, true)); err == nil || ctx.Err() != nil || time.Since(begin) > promoteRetryLimit {
 			return err
 		}
 	}
@@ -266,7 +266,7 @@ func (r *replica) emptyActivityLog(ctx context.Context, s snapshot) error {
 // promote makes the resource the primary. It retries while DRBD may not yet have noticed that a peer is dead.
 func (r *replica) promote(ctx context.Context) error {
 	for begin := time.Now(); ; sleep(ctx, 200*time.Millisecond) {
-		s, err := r.takeSnapshot(ctx, r.cluster.View())
+		s, err := r.readStatusSnapshot(ctx, r.cluster.View())
 		switch {
 		case err != nil:
 			return err
@@ -279,7 +279,7 @@ func (r *replica) promote(ctx context.Context) error {
 		default:
 			return errors.New(s.replicaStatus().Why)
 		}
-		if err == nil || time.Since(begin) > promoteRetryLimit || !slices.ContainsFunc(s.links, func(l link) bool { return !l.isIdle() }) {
+		if err == nil || time.Since(begin) > promoteRetryLimit || !slices.ContainsFunc(s.links, func(l link) bool { return !l.isDisconnected() }) {
 			return err
 		}
 	}

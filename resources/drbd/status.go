@@ -59,8 +59,10 @@ func (l link) isConnected() bool { return l.connection == "Connected" }
 // isInSync reports whether the peer has every write, and receives each new write before it is acknowledged.
 func (l link) isInSync() bool { return l.isConnected() && l.disk == diskUpToDate && !l.notReplicating }
 
-// isIdle reports whether there is no connection, and none is being established or torn down.
-func (l link) isIdle() bool { return l.connection == "Connecting" || l.connection == "StandAlone" }
+// isDisconnected reports whether there is no connection, and none is being established or torn down.
+func (l link) isDisconnected() bool {
+	return l.connection == "Connecting" || l.connection == "StandAlone"
+}
 
 // hasGoodData reports whether DRBD would promote the local disk without --force.
 func (s status) hasGoodData() bool { return s.disk == diskUpToDate || s.disk == diskConsistent }
@@ -128,9 +130,9 @@ func (s *status) findOrAddLink(f map[string]string) *link {
 // justCreatedUUID is the current UUID of metadata that has never had data.
 const justCreatedUUID = "0000000000000004"
 
-// parseOrigin extracts the current UUIDs from the output of "drbdadm get-gi". It clears their lowest bit, which
+// parseCurrentUUIDs extracts the current UUIDs from the output of "drbdadm get-gi". It clears their lowest bit, which
 // marks the primary, so that equal data yields equal results.
-func parseOrigin(text string) (string, error) {
+func parseCurrentUUIDs(text string) (string, error) {
 	var all []string
 	for line := range strings.Lines(text) {
 		word, _, _ := strings.Cut(strings.TrimSpace(line), ":")

@@ -28,14 +28,14 @@ func (m *model) overrule(w *world, i uint8) {
 	m.emit(&next, format, i, object{})
 }
 
-// switchBranch makes the log of node i the authoritative one, because the node is about to become the leader
+// makeLogAuthoritative makes the log of node i the authoritative one, because the node is about to become the leader
 // through an overrule.
-func (w *world) switchBranch(i uint8) {
+func (w *world) makeLogAuthoritative(i uint8) {
 	n := &w.nodes[i]
 	n.overruling = false
 	w.committed.truncate(n.log.commonPrefixLen(&w.committed))
 	w.overruled[i], w.overruled[1-i] = false, true
-	w.contested |= setOf(n.vote())
+	w.contested |= singletonVoteSet(n.vote())
 	w.branch = uint8(n.log.len() + 1)
 }
 
@@ -80,10 +80,10 @@ func (m *model) overruleHazards(w *world, i uint8) (offer, newerLog bool) {
 	return offer && m.enforces(GuardOldOffer), newerLog
 }
 
-// updateOverruleGuards lifts the operator's restrictions on an overruled node once there is no hazard. The node
+// liftOverruleGuardsIfSafe lifts the operator's restrictions on an overruled node once there is no hazard. The node
 // has caught up, and picket status stops warning about it, when it has a committed configuration that replaces
 // the contested vote.
-func (m *model) updateOverruleGuards(w *world) {
+func (m *model) liftOverruleGuardsIfSafe(w *world) {
 	for i := range uint8(2) {
 		if !w.overruled[i] {
 			continue

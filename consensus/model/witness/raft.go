@@ -19,12 +19,12 @@ func (m *model) successors(w world, _ bool, yield func(step, world)) {
 		if w.nodes[i].off {
 			continue
 		}
-		m.elect(&w, i)
+		m.electionSteps(&w, i)
 		m.takeVote(&w, i)
 		m.withdrawOffers(&w, i)
 		if w.nodes[i].leader {
-			m.write(&w, i)
-			m.replicate(&w, i)
+			m.writeStep(&w, i)
+			m.replicationSteps(&w, i)
 			m.replaceVote(&w, i)
 		}
 	}
@@ -46,7 +46,7 @@ func (m *model) emit(w *world, format string, i uint8, o object) {
 		}
 	}
 	m.abandonTakes(w)
-	m.updateOverruleGuards(w)
+	m.liftOverruleGuardsIfSafe(w)
 	m.compact(w)
 	w.violated &= m.Check
 	m.yield(step{format, i, o}, *w)
@@ -81,8 +81,8 @@ func (m *model) appendEntry(w *world, i uint8, v voteID) {
 	m.acceptAssignedVote(w, i)
 }
 
-// elect yields the elections of node i and the other ways in which its term increases.
-func (m *model) elect(w *world, i uint8) {
+// electionSteps yields the elections of node i and the other ways in which its term increases.
+func (m *model) electionSteps(w *world, i uint8) {
 	n, peer := &w.nodes[i], &w.nodes[1-i]
 	if !peer.off && peer.term > n.term {
 		next := *w
@@ -104,7 +104,7 @@ func (m *model) elect(w *world, i uint8) {
 	if m.holdsVote(n) && m.isTermInBounds(alone) {
 		next := *w
 		if n.overruling {
-			next.switchBranch(i)
+			next.makeLogAuthoritative(i)
 		}
 		m.becomeLeader(&next, i, alone)
 		m.emit(&next, "%[1]s is elected in term %[3]s with the witness vote", i, termObject(alone))
@@ -130,7 +130,7 @@ func (m *model) becomeLeader(w *world, i uint8, term uint32) {
 	m.appendEntry(w, i, n.vote())
 }
 
-func (m *model) write(w *world, i uint8) {
+func (m *model) writeStep(w *world, i uint8) {
 	if n := &w.nodes[i]; m.canAppend(n) {
 		next := *w
 		m.appendEntry(&next, i, n.vote())
@@ -138,8 +138,8 @@ func (m *model) write(w *world, i uint8) {
 	}
 }
 
-// replicate yields the worlds in which the other node has stored and confirmed a longer prefix of leader i's log.
-func (m *model) replicate(w *world, i uint8) {
+// replicationSteps yields the worlds in which the other node has stored and confirmed a longer prefix of leader i's log.
+func (m *model) replicationSteps(w *world, i uint8) {
 	n, peer := &w.nodes[i], &w.nodes[1-i]
 	if peer.off || peer.term > n.term {
 		return

@@ -48,7 +48,7 @@ func shiftIndex(index uint8, k int) uint8 {
 func (w *world) liveVotes() (live voteSet) {
 	for i := range w.nodes {
 		for _, e := range &w.nodes[i].log {
-			live |= setOf(e.vote())
+			live |= singletonVoteSet(e.vote())
 		}
 	}
 	return live
@@ -74,7 +74,7 @@ func (w world) hash(seed maphash.Seed) uint64 {
 		out := s & obsoleteVote
 		for v, to := range renamed {
 			if s.has(voteID(v)) {
-				out |= setOf(to)
+				out |= singletonVoteSet(to)
 			}
 		}
 		return out

@@ -31,7 +31,7 @@ func readsOfferLast() bool {
 }
 
 // holdVote gives vote v to the node, which forgets the votes that its configuration has replaced.
-func (n *node) holdVote(v voteID) { n.held = n.held&setOf(n.vote()) | setOf(v) }
+func (n *node) holdVote(v voteID) { n.held = n.held&singletonVoteSet(n.vote()) | singletonVoteSet(v) }
 
 // takeVote yields the two halves of vote.ClaimIfFree, between which any other step can happen.
 func (m *model) takeVote(w *world, i uint8) {
@@ -39,7 +39,7 @@ func (m *model) takeVote(w *world, i uint8) {
 	if v := n.taking; v != 0 {
 		next := *w
 		next.nodes[i].taking = 0
-		if m.readStore(&next, i, v, m.offerLast) {
+		if m.performHalfOfTake(&next, i, v, m.offerLast) {
 			next.nodes[i].holdVote(v)
 			m.emit(&next, "%[1]s completes its reads of the store and holds vote %[3]s", i, w.voteObject(v))
 		}
@@ -51,7 +51,7 @@ func (m *model) takeVote(w *world, i uint8) {
 		return
 	}
 	next := *w
-	if m.readStore(&next, i, v, !m.offerLast) {
+	if m.performHalfOfTake(&next, i, v, !m.offerLast) {
 		next.nodes[i].taking = v
 		m.emit(&next, "%[1]s begins to take vote %[3]s", i, w.voteObject(v))
 	}
@@ -62,7 +62,7 @@ func (m *model) takeVote(w *world, i uint8) {
 func (m *model) abandonTakes(w *world) {
 	for i := range uint8(2) {
 		if n := &w.nodes[i]; n.taking != 0 && m.offerLast {
-			if trial := *w; !m.readStore(&trial, i, n.taking, m.offerLast) {
+			if trial := *w; !m.performHalfOfTake(&trial, i, n.taking, m.offerLast) {
 				n.taking = 0
 			}
 		}
@@ -74,10 +74,10 @@ func (m *model) abandonTakes(w *world) {
 	}
 }
 
-// readStore performs one half of taking vote v. If offer is set, it reads the offer. Otherwise it writes a
+// performHalfOfTake performs one half of taking vote v. If offer is set, it reads the offer. Otherwise it writes a
 // claim and reads back the first claim. It reports whether that half of the stored state gives the vote to node
 // i. A claim may be written without an offer, because the read that preceded it may be out of date.
-func (m *model) readStore(w *world, i uint8, v voteID, offer bool) bool {
+func (m *model) performHalfOfTake(w *world, i uint8, v voteID, offer bool) bool {
 	x := &w.votes[v]
 	stored := vote.StoredState{Offered: true, Claim: vote.Claim{By: nodeNames[i]}}
 	if offer {
@@ -97,7 +97,7 @@ func (m *model) withdrawOffers(w *world, i uint8) {
 	retired := n.held & w.contested
 	for _, e := range n.log[:n.log.len()] {
 		if e.vote() != n.vote() {
-			retired |= setOf(e.vote())
+			retired |= singletonVoteSet(e.vote())
 		}
 	}
 	for v := range voteID(len(w.votes)) {
@@ -125,7 +125,7 @@ func (m *model) eraseStore(w *world) {
 func (m *model) acceptAssignedVote(w *world, i uint8) {
 	n := &w.nodes[i]
 	v := n.vote()
-	given := w.votes[v].source == assignedTo(i) || w.votes[v].source == assignedTo(1-i) && !m.enforces(AssignedToOneNode)
+	given := w.votes[v].source == sourceAssignedTo(i) || w.votes[v].source == sourceAssignedTo(1-i) && !m.enforces(AssignedToOneNode)
 	if given && !n.unannounced && !(w.contested.has(v) && m.enforces(OverruledAssignmentUnused)) {
 		n.holdVote(v)
 	}
@@ -148,7 +148,7 @@ func (m *model) replaceVote(w *world, i uint8) {
 		next := *w
 		v := m.newVote(&next, i, p)
 		if taken {
-			if !m.readStore(&next, i, v, false) {
+			if !m.performHalfOfTake(&next, i, v, false) {
 				return
 			}
 			next.nodes[i].holdVote(v)
@@ -170,8 +170,8 @@ func (m *model) replaceVote(w *world, i uint8) {
 		}
 	}
 	replace(inStore, false, "%[1]s offers vote %[3]s and appends a configuration with it")
-	replace(assignedTo(i), false, "%[1]s appends a configuration that gives vote %[3]s to %[1]s")
-	replace(assignedTo(1-i), false, "%[1]s appends a configuration that gives vote %[3]s to %[2]s")
+	replace(sourceAssignedTo(i), false, "%[1]s appends a configuration that gives vote %[3]s to %[1]s")
+	replace(sourceAssignedTo(1-i), false, "%[1]s appends a configuration that gives vote %[3]s to %[2]s")
 }
 
 // newVote creates a vote for leader i, and offers it if its source p is the store. Votes with the same epoch

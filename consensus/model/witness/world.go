@@ -23,8 +23,8 @@ type voteSet uint8
 // obsoleteVote represents the votes that no log refers to any more. They matter only to a mutant.
 const obsoleteVote voteSet = 1
 
-func setOf(v voteID) voteSet        { return 1 << v &^ obsoleteVote }
-func (s voteSet) has(v voteID) bool { return s&setOf(v) != 0 }
+func singletonVoteSet(v voteID) voteSet { return 1 << v &^ obsoleteVote }
+func (s voteSet) has(v voteID) bool     { return s&singletonVoteSet(v) != 0 }
 
 // A voteSource says how a node can obtain a vote.
 type voteSource uint8
@@ -36,7 +36,7 @@ const (
 	assignedToB
 )
 
-func assignedTo(i uint8) voteSource { return assignedToA + voteSource(i) }
+func sourceAssignedTo(i uint8) voteSource { return assignedToA + voteSource(i) }
 
 // A witnessVote is a vote together with the store's record of it.
 type witnessVote struct {

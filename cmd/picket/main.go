@@ -43,14 +43,14 @@ func main() {
 		cli.Hooks{
 			Daemon:       daemon.Run,
 			Check:        daemon.CheckCanStart,
-			Units:        members.UpdateUnits,
+			Units:        members.UpdateSystemdUnits,
 			Init:         members.Init,
 			Join:         members.Join,
-			EndShadow:    members.EndShadow,
+			EndShadow:    members.RemoveShadowNode,
 			Decisions:    node.SavedDecisions,
 			Replay:       node.ReplayDecision(node.Version),
 			BrowserCA:    members.BrowserCA,
-			StartWitness: members.StartWitness,
+			StartWitness: members.StartWitnessUnit,
 			Version:      node.Version,
 		},
 	))

@@ -117,12 +117,12 @@ func (adm *Admission) handleJoinOnLeader(ctx context.Context, body []byte) ([]by
 	}
 	var req joinRequest
 	if err := json.Unmarshal(body, &req); err != nil {
-		return nil, adm.refuseJoin(ctx, codeJoinBadRequest, req, errors.New("cannot decode the join request: use the same picket version on both nodes"))
+		return nil, adm.refuseJoinAndRevokeToken(ctx, codeJoinBadRequest, req, errors.New("cannot decode the join request: use the same picket version on both nodes"))
 	}
 	if req.Ask == queryMembership { // forwarded by updateLinks for a node whose recorded addresses are wrong
 		return json.Marshal(joinReply{Standing: adm.handleMembershipQuery(req)})
 	}
-	refuse := func(err error) error { return adm.refuseJoin(ctx, codeJoinRefused, req, err) }
+	refuse := func(err error) error { return adm.refuseJoinAndRevokeToken(ctx, codeJoinRefused, req, err) }
 	if err := checkNotRevoked(adm.Cluster.State(), pki.HashSecret(req.Secret)); err != nil {
 		return nil, refuse(err)
 	}

@@ -146,9 +146,9 @@ func (a *CAManager) pendingOffers() []pki.CA {
 	return slices.DeleteFunc(offered, func(ca pki.CA) bool { return ca.Generation <= a.CA().Generation })
 }
 
-// storeOffer saves an offered CA in addition to the earlier offers, so that a late offer from a former leader
+// saveOfferedCA saves an offered CA in addition to the earlier offers, so that a late offer from a former leader
 // cannot displace the CA that the Raft log will name.
-func (a *CAManager) storeOffer(ca pki.CA) error {
+func (a *CAManager) saveOfferedCA(ca pki.CA) error {
 	a.filesMu.Lock()
 	defer a.filesMu.Unlock()
 	list := append(a.pendingOffers(), ca)
@@ -161,7 +161,7 @@ func (a *CAManager) registerHandlers(calls cluster.CallMux) {
 		if err != nil {
 			return nil, err
 		}
-		return nil, a.storeOffer(ca)
+		return nil, a.saveOfferedCA(ca)
 	})
 	calls.Handle(callGetCA, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		if ca, ok := a.findLocalCA(string(c.Body)); ok {

@@ -44,7 +44,7 @@ func (a *CAManager) distributeCA(ctx context.Context, s state.State, ca pki.CA) 
 	ctx, cancel := context.WithTimeout(ctx, caRequestTimeout)
 	defer cancel()
 	replies := cluster.CallAll(ctx, cluster.AnnouncedNodesExcept(s, a.Self()), a.CallIdempotent, callStoreCA, ca.Bundle())
-	replies = append(replies, cluster.Reply{From: a.Self(), Err: a.storeOffer(ca)})
+	replies = append(replies, cluster.Reply{From: a.Self(), Err: a.saveOfferedCA(ca)})
 	stored, failures := 0, ""
 	for _, r := range replies {
 		if r.Err == nil {

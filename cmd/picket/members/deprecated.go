@@ -11,6 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
 // Authority is the former name of [CAManager].
@@ -145,10 +146,12 @@ func (ps *Peers) Open(l PeersLog) { ps.AttachLog(l) }
 // Deprecated: Use [Peers.Saved] instead.
 func (ps *Peers) Known() []Peer { return ps.Saved() }
 
-// Knows is the former name of [Peers.AdmitsExactKey].
+// Knows is the former name of [Peers.MayConnectWithKnownKey].
 //
-// Deprecated: Use [Peers.AdmitsExactKey] instead.
-func (ps *Peers) Knows(name ids.Node, keyHash string) bool { return ps.AdmitsExactKey(name, keyHash) }
+// Deprecated: Use [Peers.MayConnectWithKnownKey] instead.
+func (ps *Peers) Knows(name ids.Node, keyHash string) bool {
+	return ps.MayConnectWithKnownKey(name, keyHash)
+}
 
 // Member is the former name of [MembershipCurrent].
 //
@@ -189,14 +192,51 @@ func MayRelink(s state.State, self ids.Node, links []state.LinkAddr) error {
 	return CheckLinkChange(s, self, links)
 }
 
-// RenewUnits is the former name of [UpdateUnits].
+// RenewUnits is the former name of [UpdateSystemdUnits].
 //
-// Deprecated: Use [UpdateUnits] instead.
+// Deprecated: Use [UpdateSystemdUnits] instead.
 func RenewUnits(ctx context.Context, installed bool) ([]string, error) {
-	return UpdateUnits(ctx, installed)
+	return UpdateSystemdUnits(ctx, installed)
 }
 
-// Await is the former name of [VoteGuard.VerifyStore].
+// Await is the former name of [VoteGuard.VerifyStoreAndAllowVoting].
 //
-// Deprecated: Use [VoteGuard.VerifyStore] instead.
-func (vg *VoteGuard) Await(ctx context.Context) error { return vg.VerifyStore(ctx) }
+// Deprecated: Use [VoteGuard.VerifyStoreAndAllowVoting] instead.
+func (vg *VoteGuard) Await(ctx context.Context) error { return vg.VerifyStoreAndAllowVoting(ctx) }
+
+// EndShadow is the former name of [RemoveShadowNode].
+//
+// Deprecated: Use [RemoveShadowNode] instead.
+func EndShadow(ctx context.Context, p config.Paths) ([]string, error) {
+	return RemoveShadowNode(ctx, p)
+}
+
+// WireKeys is the former name of [ToWireKeys].
+//
+// Deprecated: Use [ToWireKeys] instead.
+func WireKeys(r pki.Ring) []wire.Key { return ToWireKeys(r) }
+
+// MissingLinks is the former name of [ExplainUnusableLinks].
+//
+// Deprecated: Use [ExplainUnusableLinks] instead.
+func MissingLinks(links []config.Link) []string { return ExplainUnusableLinks(links) }
+
+// ForNextStart is the former name of [Peers.PeersToSave].
+//
+// Deprecated: Use [Peers.PeersToSave] instead.
+func (ps *Peers) ForNextStart() ([]Peer, bool) { return ps.PeersToSave() }
+
+// Admits is the former name of [Peers.MayConnect].
+//
+// Deprecated: Use [Peers.MayConnect] instead.
+func (ps *Peers) Admits(name ids.Node, keyHash string) bool { return ps.MayConnect(name, keyHash) }
+
+// StartWitness is the former name of [StartWitnessUnit].
+//
+// Deprecated: Use [StartWitnessUnit] instead.
+func StartWitness(ctx context.Context) ([]string, error) { return StartWitnessUnit(ctx) }
+
+// Voters is the former name of [VoteGuard.OtherVoters].
+//
+// Deprecated: Use [VoteGuard.OtherVoters] instead.
+func (vg *VoteGuard) Voters() []ids.Node { return vg.OtherVoters() }

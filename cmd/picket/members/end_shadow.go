@@ -14,10 +14,10 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// EndShadow removes a shadow cluster's node from this machine and returns notes for the operator. It stops the
+// RemoveShadowNode removes a shadow cluster's node from this machine and returns notes for the operator. It stops the
 // daemon if systemd runs it, and deletes the files that Init or Join created. It returns an error if the node
 // belongs to a real cluster.
-func EndShadow(ctx context.Context, p config.Paths) ([]string, error) {
+func RemoveShadowNode(ctx context.Context, p config.Paths) ([]string, error) {
 	id, err := pki.LoadNode(filepath.Join(p.StateDir, PKIDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("this machine is not a node of a shadow cluster: there are no keys in %s", p.StateDir)

@@ -14,14 +14,14 @@ import (
 func TestEndShadow(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
-	_, err := EndShadow(t.Context(), m.paths)
+	_, err := RemoveShadowNode(t.Context(), m.paths)
 	clustertest.RequireError(t, err, "not a node of a shadow cluster")
 
 	if _, err := Init(t.Context(), m.initOptions("prod")); err != nil {
 		t.Fatal(err)
 	}
 	before := len(clustertest.SnapshotDir(t, m.root))
-	_, err = EndShadow(t.Context(), m.paths)
+	_, err = RemoveShadowNode(t.Context(), m.paths)
 	clustertest.RequireError(t, err, "is not a shadow cluster, so nothing was removed")
 	if after := len(clustertest.SnapshotDir(t, m.root)); after != before {
 		t.Errorf("a non-shadow node had %d files before the refused command and has %d now", before, after)
@@ -43,10 +43,10 @@ func TestEndShadow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = EndShadow(t.Context(), m.paths)
+	_, err = RemoveShadowNode(t.Context(), m.paths)
 	clustertest.RequireError(t, err, "the daemon is still listening")
 	ln.Close()
-	if notes, err := EndShadow(t.Context(), m.paths); err != nil || len(notes) != 1 {
+	if notes, err := RemoveShadowNode(t.Context(), m.paths); err != nil || len(notes) != 1 {
 		t.Fatalf("%q, %v", notes, err)
 	}
 	if _, err := Init(t.Context(), m.initOptions("prod")); err != nil {

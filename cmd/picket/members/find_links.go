@@ -16,12 +16,12 @@ type linkCandidate struct {
 	dynamic bool // the address has a limited lifetime, as with DHCP
 }
 
-// findLinks selects the links when the operator gave no --link, and returns them with notes for the operator.
+// autoSelectLinks selects the links when the operator gave no --link, and returns them with notes for the operator.
 // It succeeds only if the choice is unambiguous. For a join, cluster holds the addresses to join through, and
 // this machine must have exactly one address in the subnet of each. For the first node, cluster is empty and
 // the machine must have exactly one address. IPv6 addresses on a NIC that also has an IPv4 address are ignored
 // in that case, because most machines have some that nobody configured.
-func findLinks(cluster []netip.AddrPort, nics []nic) ([]config.Link, []string, error) {
+func autoSelectLinks(cluster []netip.AddrPort, nics []nic) ([]config.Link, []string, error) {
 	var all, chosen []linkCandidate
 	for _, n := range nics {
 		all = append(all, n.candidates...)

@@ -36,7 +36,7 @@ func TestFindLinks(t *testing.T) {
 		for a := range strings.FieldsSeq(c.cluster) {
 			cluster = append(cluster, netip.AddrPortFrom(netip.MustParseAddr(a), config.DefaultPort))
 		}
-		links, notes, err := findLinks(cluster, []nic{all})
+		links, notes, err := autoSelectLinks(cluster, []nic{all})
 		if got := fmt.Sprint(links, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}

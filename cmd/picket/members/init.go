@@ -51,7 +51,7 @@ func LinkAddrs(links []config.Link) []state.LinkAddr {
 // when it first starts.
 func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) {
 	var res config.InitResult
-	if err := checkNotNode(o.Paths); err != nil {
+	if err := checkNotAlreadyNode(o.Paths); err != nil {
 		if len(o.Links) == 0 { // scripts rely on the exit code of an init without links
 			err = control.Usage("%s", err)
 		}

@@ -58,7 +58,7 @@ func JoinWithHook(ctx context.Context, o config.JoinOptions, afterStep func(stri
 }
 
 func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
-	if err := checkNotNode(j.Paths); err != nil {
+	if err := checkNotAlreadyNode(j.Paths); err != nil {
 		return res, err
 	}
 	links, linkNotes, err := resolveLinks(j.Links, j.Confirmed, j.Addrs)
@@ -97,7 +97,7 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 		err = st.writeJSON(TimingFile, rep.Timing)
 	}
 	if err != nil {
-		return res, wrapAdmittedError(err)
+		return res, addRetryInstructions(err)
 	}
 	node := config.Node{
 		Cluster:   rep.Cluster,
@@ -112,7 +112,7 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 		Watchdog:  cmp.Or(j.Watchdog, config.WatchdogAuto),
 	}
 	if err := st.commit(node); err != nil {
-		return res, wrapAdmittedError(err)
+		return res, addRetryInstructions(err)
 	}
 	j.afterStep("landed")
 	if err := os.Remove(j.pendingJoinPath()); err != nil {
@@ -127,8 +127,8 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 	return res, err
 }
 
-// wrapAdmittedError adds retry instructions to an error that occurred after the cluster admitted this machine.
-func wrapAdmittedError(err error) error {
+// addRetryInstructions adds retry instructions to an error that occurred after the cluster admitted this machine.
+func addRetryInstructions(err error) error {
 	return fmt.Errorf("%w; this node was already admitted, so fix the error and rerun the command with the same token", err)
 }
 

@@ -78,8 +78,8 @@ type rotationProgress struct {
 // sealLabel returns the label under which the CA seals the heartbeat key with the given ID.
 func sealLabel(id uint32) string { return fmt.Sprintf("heartbeat key %d", id) }
 
-// WireKeys converts the keys of a ring to the form that the heartbeat transport uses.
-func WireKeys(r pki.Ring) []wire.Key {
+// ToWireKeys converts the keys of a ring to the form that the heartbeat transport uses.
+func ToWireKeys(r pki.Ring) []wire.Key {
 	var out []wire.Key
 	for _, k := range r.Keys {
 		out = append(out, wire.Key{ID: k.ID, Secret: [wire.KeySize]byte(k.Secret)})
@@ -158,7 +158,7 @@ func (ks *KeyManager) installRing(r pki.Ring, err error) {
 		err = pki.SaveRing(ks.Dir, r)
 	}
 	if err == nil {
-		err = ks.UseKeys(WireKeys(r)...)
+		err = ks.UseKeys(ToWireKeys(r)...)
 	}
 	ks.mu.Lock()
 	defer ks.mu.Unlock()

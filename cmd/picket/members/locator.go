@@ -89,7 +89,7 @@ func (l *Locator) Run(ctx context.Context) error {
 			pause = minSearchPause
 			return pause
 		}
-		l.search(ctx)
+		l.searchForMissingPeers(ctx)
 		wait := pause
 		pause = min(2*pause, maxSearchPause)
 		return wait
@@ -108,9 +108,9 @@ func (l *Locator) hasMissingPeer() bool {
 	})
 }
 
-// search calls every peer at its known addresses. If one does not answer, it calls every address at which a node of
+// searchForMissingPeers calls every peer at its known addresses. If one does not answer, it calls every address at which a node of
 // the cluster might be.
-func (l *Locator) search(ctx context.Context) {
+func (l *Locator) searchForMissingPeers(ctx context.Context) {
 	body := l.encodeAnnouncement()
 	var names []ids.Node
 	for _, p := range l.Peers.Others() {
@@ -157,7 +157,7 @@ func (l *Locator) candidateAddrs(found func(ids.Node) bool) []netip.Addr {
 		list = append(list, at...)
 		// This node has a peer's former address, so the peer may have this node's.
 		if slices.ContainsFunc(at, func(a netip.Addr) bool { return slices.Contains(own, a) }) {
-			list = append(list, parseAddrs(l.Peers.formerLinks())...)
+			list = append(list, parseAddrs(l.Peers.ownLinksFromDiskLog())...)
 		}
 	}
 	l.mu.Lock()

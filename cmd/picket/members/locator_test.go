@@ -88,7 +88,7 @@ func searchAll(t *testing.T, nodes []*testLocator) {
 	for range nodes {
 		for _, n := range nodes {
 			if n.hasMissingPeer() {
-				n.search(t.Context())
+				n.searchForMissingPeers(t.Context())
 			}
 		}
 	}
@@ -173,7 +173,7 @@ func TestLogSupersedesAnnouncement(t *testing.T) {
 		}
 	}
 	delete(nodes[2].calls, callAddresses) // n3 is downgraded
-	n.search(t.Context())
+	n.searchForMissingPeers(t.Context())
 	if got := n.addressOf("n3"); got != hostAddr(3) {
 		t.Errorf("after its downgrade, n3 is expected at %s", got)
 	}
@@ -200,13 +200,13 @@ func TestRecordSwaps(t *testing.T) {
 			s := leader.State()
 			s.Format = c.format
 			leader.cluster.SetState(s)
-			leader.recordSwaps(t.Context())
+			leader.recordAddressSwaps(t.Context())
 			if got := leader.cluster.Proposed(); len(got) > 0 {
 				t.Errorf("a follower proposed %v", got)
 			}
 			leader.cluster.Led = leader.Self()
-			leader.recordSwaps(t.Context())
-			leader.recordSwaps(t.Context())
+			leader.recordAddressSwaps(t.Context())
+			leader.recordAddressSwaps(t.Context())
 			for i, x := range leader.State().Nodes {
 				if !slices.Equal(x.Links, hostLinks(c.recorded[i])) {
 					t.Errorf("the Raft log has the wrong links %v for %s", x.Links, x.Name)

@@ -126,10 +126,10 @@ func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]conf
 		case slices.Contains(confirmed, l.Addr):
 			notes = append(notes, absent+"; the daemon will wait for it")
 		case byName < 0:
-			correctable, problems = false, append(problems, fmt.Sprintf("%s (%s)", absent, confirmHint(l)))
+			correctable, problems = false, append(problems, fmt.Sprintf("%s (%s)", absent, confirmAddressHint(l)))
 		default:
 			correctable, problems = false, append(problems,
-				fmt.Sprintf("no interface on this machine has the address %s: it has %s (%s)", l.Addr, formatNICs(nics), confirmHint(l)))
+				fmt.Sprintf("no interface on this machine has the address %s: it has %s (%s)", l.Addr, formatNICs(nics), confirmAddressHint(l)))
 		}
 	}
 	if len(problems) == 0 {
@@ -145,8 +145,8 @@ func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]conf
 	return nil, nil, err
 }
 
-// confirmHint tells the operator how to confirm an address that this machine does not have yet.
-func confirmHint(l config.Link) string {
+// confirmAddressHint tells the operator how to confirm an address that this machine does not have yet.
+func confirmAddressHint(l config.Link) string {
 	return fmt.Sprintf("if %s will be configured later, add --confirm %s", l, l.Addr)
 }
 
@@ -172,14 +172,14 @@ func resolveLinks(links []config.Link, confirmed []netip.Addr, cluster []netip.A
 		return nil, nil, err
 	}
 	if len(links) == 0 {
-		return findLinks(cluster, nics)
+		return autoSelectLinks(cluster, nics)
 	}
 	return checkLinks(links, confirmed, nics)
 }
 
-// MissingLinks returns an explanation for each link that cannot currently be used, because this machine lacks
+// ExplainUnusableLinks returns an explanation for each link that cannot currently be used, because this machine lacks
 // its interface or its address.
-func MissingLinks(links []config.Link) []string {
+func ExplainUnusableLinks(links []config.Link) []string {
 	nics, err := readNICs()
 	if err != nil {
 		return []string{err.Error()}

@@ -60,7 +60,7 @@ type openedLog struct {
 	admissions []storedAdmission
 	// recovered holds addresses read from the log, which replace those of PeersFile if that file was lost.
 	recovered []Peer
-	// ownLinks caches the result of formerLinks.
+	// ownLinks caches the result of ownLinksFromDiskLog.
 	ownLinks     []state.LinkAddr
 	ownLinksOnce sync.Once
 }
@@ -75,7 +75,7 @@ func NewPeers(self ids.Node, saved []Peer, current func() state.State) *Peers {
 func (ps *Peers) AttachLog(l PeersLog) {
 	o := &openedLog{PeersLog: l, admissions: readAdmissions(l, ps.state(), ps.saved)}
 	if servers, _, _ := l.Servers(); len(ps.saved) == 0 && len(servers) > 1 {
-		o.recovered = readAddresses(l, ps.state())
+		o.recovered = peersFromDiskLog(l, ps.state())
 	}
 	ps.log.Store(o)
 }
@@ -112,12 +112,12 @@ func (ps *Peers) recordedPeers() []Peer {
 	return otherNodes(ps.self, s, saved, upToDate)
 }
 
-// ForNextStart returns the peers to save in PeersFile. A restarted node applies only the log entries that a
+// PeersToSave returns the peers to save in PeersFile. A restarted node applies only the log entries that a
 // leader has told it are committed, so without this list it would not know which nodes to contact.
 //
 // The second result is false if nothing should be saved. That is the case while the log is being replayed: the
 // state is then older than the saved list, so a process that exits must leave that list unchanged.
-func (ps *Peers) ForNextStart() ([]Peer, bool) {
+func (ps *Peers) PeersToSave() ([]Peer, bool) {
 	s, upToDate := ps.currentState()
 	if s.Node(ps.self) == nil || !upToDate {
 		return nil, false
@@ -125,10 +125,10 @@ func (ps *Peers) ForNextStart() ([]Peer, bool) {
 	return otherNodes(ps.self, s, nil, true), true
 }
 
-// Admits reports whether the named node may connect to this one with the given key. Once the Raft log has been
+// MayConnect reports whether the named node may connect to this one with the given key. Once the Raft log has been
 // replayed and contains this node, only the state decides. Until then, a node is also admitted if it was known
 // before this start, if the cluster reported it when this node joined, or if it is in the Raft configuration.
-func (ps *Peers) Admits(name ids.Node, keyHash string) bool {
+func (ps *Peers) MayConnect(name ids.Node, keyHash string) bool {
 	l := ps.log.Load()
 	s, upToDate := ps.currentState()
 	if s.Node(ps.self) != nil && upToDate {
@@ -152,10 +152,10 @@ func (ps *Peers) Admits(name ids.Node, keyHash string) bool {
 	return false
 }
 
-// AdmitsExactKey reports whether the named node is admitted and is known to have exactly the given key. In
+// MayConnectWithKnownKey reports whether the named node is admitted and is known to have exactly the given key. In
 // contrast, Admits accepts any key for a node whose key is unknown, in which case only the CA vouches for the
 // node.
-func (ps *Peers) AdmitsExactKey(name ids.Node, keyHash string) bool {
+func (ps *Peers) MayConnectWithKnownKey(name ids.Node, keyHash string) bool {
 	s := ps.state()
 	x := s.Node(name)
 	recorded := x != nil && x.Key == keyHash ||
@@ -163,7 +163,7 @@ func (ps *Peers) AdmitsExactKey(name ids.Node, keyHash string) bool {
 	if l := ps.log.Load(); l != nil {
 		recorded = recorded || slices.ContainsFunc(l.admissions, func(a storedAdmission) bool { return a.name == name && a.key == keyHash })
 	}
-	return keyHash != "" && recorded && ps.Admits(name, keyHash)
+	return keyHash != "" && recorded && ps.MayConnect(name, keyHash)
 }
 
 // validLinks returns the links of the peer that have a valid address.

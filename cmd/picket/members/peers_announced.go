@@ -49,14 +49,14 @@ func (ps *Peers) announcements() map[ids.Node][]state.LinkAddr {
 	return maps.Clone(ps.announced)
 }
 
-// formerLinks returns this node's own addresses according to the Raft log on disk. The first call reads the whole log.
-func (ps *Peers) formerLinks() []state.LinkAddr {
+// ownLinksFromDiskLog returns this node's own addresses according to the Raft log on disk. The first call reads the whole log.
+func (ps *Peers) ownLinksFromDiskLog() []state.LinkAddr {
 	l := ps.log.Load()
 	if l == nil {
 		return nil
 	}
 	l.ownLinksOnce.Do(func() {
-		for _, p := range readAddresses(l, ps.state()) {
+		for _, p := range peersFromDiskLog(l, ps.state()) {
 			if p.Name == ps.self {
 				l.ownLinks = p.Links
 			}

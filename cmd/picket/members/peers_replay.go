@@ -80,10 +80,10 @@ func readAdmissions(r PeersLog, s state.State, saved []Peer) []storedAdmission {
 	return out
 }
 
-// readAddresses applies the rest of the log on disk to s, and returns the nodes with the resulting addresses. A
+// peersFromDiskLog applies the rest of the log on disk to s, and returns the nodes with the resulting addresses. A
 // node that knew no addresses could not help to elect the leader that would tell it what is committed. The end
 // of the log may be uncommitted, so the result contains no keys.
-func readAddresses(r PeersLog, s state.State) []Peer {
+func peersFromDiskLog(r PeersLog, s state.State) []Peer {
 	r.Stored(s.Index, func(index uint64, data []byte) {
 		if e, err := state.Decode(data); err == nil {
 			s, _ = state.Apply(s, index, e)

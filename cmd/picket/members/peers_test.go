@@ -49,7 +49,7 @@ func TestPeersBeforeReplay(t *testing.T) {
 		peers.log.Store(&openedLog{PeersLog: replayingLog{}, admissions: c.stored})
 		in := ""
 		for _, who := range strings.Fields("node1/k1 node1/k9 node3/old node3/new node3/newest node4/k4 node5/k5") {
-			if name, key, _ := strings.Cut(who, "/"); peers.Admits(ids.Node(name), key) {
+			if name, key, _ := strings.Cut(who, "/"); peers.MayConnect(ids.Node(name), key) {
 				in += " " + who
 			}
 		}
@@ -78,11 +78,11 @@ func TestPeersAfterJoinWithReusedName(t *testing.T) {
 	s := state.State{Index: 64, Nodes: []state.Node{{Name: "node2", Key: "old", Admitted: 3}, {Name: "node3", Key: "k3", Admitted: 5}}}
 	peers := NewPeers("node3", []Peer{{Name: "node2", Key: "new", Admitted: 200, At: 425}}, func() state.State { return s })
 	peers.log.Store(&openedLog{PeersLog: emptyLog{}})
-	if _, keep := peers.ForNextStart(); !peers.Admits("node2", "new") || peers.Admits("node2", "old") || keep {
+	if _, keep := peers.PeersToSave(); !peers.MayConnect("node2", "new") || peers.MayConnect("node2", "old") || keep {
 		t.Error("early Raft log entries override the peer list received at the join")
 	}
 	s.Index, s.Nodes[0].Key = 500, "newest"
-	if peers.Admits("node2", "new") || !peers.Admits("node2", "newest") {
+	if peers.MayConnect("node2", "new") || !peers.MayConnect("node2", "newest") {
 		t.Error("the Raft log does not override the peer list after it has caught up")
 	}
 }

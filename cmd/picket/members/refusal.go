@@ -22,10 +22,10 @@ type temporaryError struct{ error }
 // revokeTokenTimeout bounds the revocation of a token, which continues even if the joining machine disconnects.
 const revokeTokenTimeout = 5 * time.Second
 
-// refuseJoin returns the error for a refused join request. Unless cause is a temporaryError, it also revokes
+// refuseJoinAndRevokeToken returns the error for a refused join request. Unless cause is a temporaryError, it also revokes
 // the request's token, because the token has left the operator's hands and nobody is keeping track of it any
 // longer. A token that was already used is left unchanged, so that its machine can retry the join.
-func (adm *Admission) refuseJoin(ctx context.Context, code string, req joinRequest, cause error) error {
+func (adm *Admission) refuseJoinAndRevokeToken(ctx context.Context, code string, req joinRequest, cause error) error {
 	adm.Log.Warn("refused a join request", "code", reason.JoinRefused, "why", cause)
 	msg, hash, s := cause.Error(), pki.HashSecret(req.Secret), adm.Cluster.State()
 	switch {

@@ -28,7 +28,7 @@ const probeTimeout = time.Second
 func (adm *Admission) admitNode(ctx context.Context, a state.NodeAdmit) error {
 	s := adm.Cluster.State()
 	old := s.Node(a.Name)
-	if err := adm.removeReplaced(ctx, s, old, a); err != nil {
+	if err := adm.removeReplacedNode(ctx, s, old, a); err != nil {
 		return err
 	}
 	if _, err := adm.Cluster.Propose(ctx, a); err != nil {
@@ -42,10 +42,10 @@ func (adm *Admission) admitNode(ctx context.Context, a state.NodeAdmit) error {
 	return nil
 }
 
-// removeReplaced removes the existing node old if its machine is joining again. The old node must own no groups
+// removeReplacedNode removes the existing node old if its machine is joining again. The old node must own no groups
 // and show no sign of life, and the machine must have one of its addresses and a token from an administrator. A
 // running node is never replaced. The error tells the operator what to do.
-func (adm *Admission) removeReplaced(ctx context.Context, s state.State, old *state.Node, a state.NodeAdmit) error {
+func (adm *Admission) removeReplacedNode(ctx context.Context, s state.State, old *state.Node, a state.NodeAdmit) error {
 	if old != nil && !old.Up.IsZero() && old.Key != a.Key {
 		if err := adm.checkReplaceable(ctx, s, old, a); err != nil {
 			return err

@@ -11,21 +11,21 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// RunSwapRecorder records the addresses of nodes that have swapped addresses with each other, whenever this
+// RunAddressSwapRecorder records the addresses of nodes that have swapped addresses with each other, whenever this
 // node is the leader, until ctx is canceled. Every other address change is reported to the Raft log by the
 // affected node itself.
-func (l *Locator) RunSwapRecorder(ctx context.Context) error {
-	return cluster.Every(ctx, time.Second, func() { l.recordSwaps(ctx) })
+func (l *Locator) RunAddressSwapRecorder(ctx context.Context) error {
+	return cluster.Every(ctx, time.Second, func() { l.recordAddressSwaps(ctx) })
 }
 
-func (l *Locator) recordSwaps(ctx context.Context) {
+func (l *Locator) recordAddressSwaps(ctx context.Context) {
 	actual := l.Peers.announcements()
 	if len(actual) == 0 || !l.Leads() {
 		return
 	}
 	actual[l.Self()] = LinkAddrs(l.Conf.Links)
 	s := l.State()
-	cmd := state.Renumber{Nodes: swappedNodes(s, actual)}
+	cmd := state.Renumber{Nodes: nodesWithSwappedAddresses(s, actual)}
 	// Before format 9 the state machine refuses the command, and the nodes keep using the announced addresses.
 	if _, r := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd}); !r.OK() {
 		return
@@ -37,10 +37,10 @@ func (l *Locator) recordSwaps(ctx context.Context) {
 	}
 }
 
-// swappedNodes returns the nodes whose actual addresses must be recorded in a single entry: those that have an
+// nodesWithSwappedAddresses returns the nodes whose actual addresses must be recorded in a single entry: those that have an
 // address which s records for another node, and those other nodes. It omits a node that has the address of a
 // node which is not known to have moved.
-func swappedNodes(s state.State, actual map[ids.Node][]state.LinkAddr) []state.NodeAddresses {
+func nodesWithSwappedAddresses(s state.State, actual map[ids.Node][]state.LinkAddr) []state.NodeAddresses {
 	moved := maps.Clone(actual)
 	maps.DeleteFunc(moved, func(name ids.Node, links []state.LinkAddr) bool {
 		return s.Node(name) == nil || slices.Equal(s.Node(name).Links, links)

@@ -15,9 +15,9 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// checkNotNode returns an error that names the node if this machine already is one. Usually the command was
+// checkNotAlreadyNode returns an error that names the node if this machine already is one. Usually the command was
 // repeated or typed on the wrong machine, so the message gives the instructions for starting over last.
-func checkNotNode(p config.Paths) error {
+func checkNotAlreadyNode(p config.Paths) error {
 	_, err := os.Stat(p.ConfigPath)
 	_, rerr := os.Stat(filepath.Join(p.StateDir, RaftDir))
 	if err != nil && rerr != nil {
@@ -39,7 +39,7 @@ func checkNotNode(p config.Paths) error {
 // store was never a node, so its keys are useless. pendingJoinFile is kept, because that join may have been
 // accepted.
 func (s *stagingDir) removeLeftovers() error {
-	if err := checkNotNode(s.paths); err != nil { // another setup may have finished in the meantime
+	if err := checkNotAlreadyNode(s.paths); err != nil { // another setup may have finished in the meantime
 		return err
 	}
 	leftovers, err := filepath.Glob(filepath.Join(s.paths.StateDir, stagePrefix+"*"))

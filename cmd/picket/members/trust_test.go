@@ -180,7 +180,7 @@ func TestVoteGuardVerifiesStore(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				began := time.Now()
-				if err := f.Votes.VerifyStore(ctx); err != nil || s.released != (c.after > 0) ||
+				if err := f.Votes.VerifyStoreAndAllowVoting(ctx); err != nil || s.released != (c.after > 0) ||
 					s.released && time.Since(began) > c.after {
 					t.Errorf("got votes released = %t after %v, error %v", s.released, time.Since(began), err)
 				}

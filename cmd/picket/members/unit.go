@@ -33,9 +33,9 @@ func startUnit(ctx context.Context, p config.Paths, noStart bool) ([]string, err
 	return installAndStartUnit(ctx, "picket.service")
 }
 
-// StartWitness enables and starts picket-witness.service, installing the unit first unless a package provides
+// StartWitnessUnit enables and starts picket-witness.service, installing the unit first unless a package provides
 // it, and returns notes for the operator. If systemd is not running, it does nothing and returns no notes.
-func StartWitness(ctx context.Context) ([]string, error) {
+func StartWitnessUnit(ctx context.Context) ([]string, error) {
 	if !hasSystemd() {
 		return nil, nil
 	}
@@ -43,7 +43,7 @@ func StartWitness(ctx context.Context) ([]string, error) {
 }
 
 func installAndStartUnit(ctx context.Context, unit string) ([]string, error) {
-	plan, _, err := planUnits()
+	plan, _, err := planUnitFileChanges()
 	if err != nil {
 		return nil, err
 	}
@@ -57,26 +57,26 @@ func installAndStartUnit(ctx context.Context, unit string) ([]string, error) {
 			return nil, err
 		}
 	}
-	return append(overrideNotes(plan), unit+" is enabled and running"), nil
+	return append(unitOverrideNotes(plan), unit+" is enabled and running"), nil
 }
 
-// UpdateUnits brings the systemd units up to date with this executable after an upgrade, and returns notes for
+// UpdateSystemdUnits brings the systemd units up to date with this executable after an upgrade, and returns notes for
 // the operator. It does not start or stop anything, and it does nothing unless it runs as root.
 //
-// If picket.service runs a different executable, UpdateUnits acts only if installed is true, meaning that this
+// If picket.service runs a different executable, UpdateSystemdUnits acts only if installed is true, meaning that this
 // executable was just installed together with its units. A stray copy of picket in some directory must not
 // become the daemon.
-func UpdateUnits(ctx context.Context, installed bool) ([]string, error) {
+func UpdateSystemdUnits(ctx context.Context, installed bool) ([]string, error) {
 	if os.Geteuid() != 0 {
 		return nil, nil
 	}
-	plan, self, err := planUnits()
+	plan, self, err := planUnitFileChanges()
 	if err != nil || !plan.Ours && (!installed || plan.Packaged == "") {
 		return nil, err
 	}
 	var notes []string
 	if installed || plan.Packaged == "" { // a package upgrade also reloads, and the notes should appear only once
-		notes = overrideNotes(plan)
+		notes = unitOverrideNotes(plan)
 	}
 	changes := plan.Changes()
 	if err := plan.Apply(); err != nil {
@@ -89,7 +89,7 @@ func UpdateUnits(ctx context.Context, installed bool) ([]string, error) {
 	default:
 		notes = append(notes, "the units in "+plan.Packaged+" replace the copies that picket installed in /etc")
 	}
-	if after, _, err := planUnits(); err == nil && !plan.Ours && plan.Runs != "" && after.Runs != plan.Runs {
+	if after, _, err := planUnitFileChanges(); err == nil && !plan.Ours && plan.Runs != "" && after.Runs != plan.Runs {
 		notes = append(notes, fmt.Sprintf("picket.service now starts %[1]s, but the running daemon keeps using %[2]s, even after a reload; to switch without a restart, run: ln -sf %[1]s %[2]s && picket reload", self, plan.Runs))
 	}
 	if !hasSystemd() || len(changes) == 0 && !installed {
@@ -102,9 +102,9 @@ func UpdateUnits(ctx context.Context, installed bool) ([]string, error) {
 
 func hasSystemd() bool { _, err := os.Stat("/run/systemd/system"); return err == nil } // see sd_booted(3)
 
-// planUnits returns the changes that the systemd units need in order to match this executable, and the
+// planUnitFileChanges returns the changes that the systemd units need in order to match this executable, and the
 // executable's path.
-func planUnits() (plan unitfiles.Plan, self string, err error) {
+func planUnitFileChanges() (plan unitfiles.Plan, self string, err error) {
 	if self, err = os.Executable(); err != nil {
 		return plan, "", fmt.Errorf("find the picket binary: %w", err)
 	}
@@ -114,9 +114,9 @@ func planUnits() (plan unitfiles.Plan, self string, err error) {
 	return plan, self, nil
 }
 
-// overrideNotes returns a note for each unit file that the plan leaves in place although it overrides this
+// unitOverrideNotes returns a note for each unit file that the plan leaves in place although it overrides this
 // version's unit.
-func overrideNotes(plan unitfiles.Plan) (notes []string) {
+func unitOverrideNotes(plan unitfiles.Plan) (notes []string) {
 	for _, path := range plan.Kept {
 		text, remedy := plan.DescribeOverride(path)
 		notes = append(notes, text+"; "+remedy)

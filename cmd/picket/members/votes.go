@@ -62,12 +62,12 @@ func (vg *VoteGuard) handleCheckStore(_ context.Context, c cluster.Call) ([]byte
 	if err := json.Unmarshal(c.Body, &claim); err != nil {
 		return nil, err
 	}
-	return json.Marshal(vg.checkClaim(c.From, claim))
+	return json.Marshal(vg.checkStoreClaim(c.From, claim))
 }
 
-// checkClaim compares the claim of a starting node with everything that this node remembers about that node's
+// checkStoreClaim compares the claim of a starting node with everything that this node remembers about that node's
 // store, including the start counter in the state.
-func (vg *VoteGuard) checkClaim(from ids.Node, claim StoreClaim) StoreMemory {
+func (vg *VoteGuard) checkStoreClaim(from ids.Node, claim StoreClaim) StoreMemory {
 	s := vg.State()
 	memory := vg.Known(from, s.Node(from), claim)
 	if x := s.Node(from); x != nil && (x.Key == "" || x.Key == claim.Key) {
@@ -77,21 +77,21 @@ func (vg *VoteGuard) checkClaim(from ids.Node, claim StoreClaim) StoreMemory {
 	return memory
 }
 
-// VerifyStore allows this node to vote once the other voters have confirmed that they remember no newer version
+// VerifyStoreAndAllowVoting allows this node to vote once the other voters have confirmed that they remember no newer version
 // of its Raft store.
 //
-// Every voter that responds must confirm this; if one objects, VerifyStore reports a rollback and returns
+// Every voter that responds must confirm this; if one objects, VerifyStoreAndAllowVoting reports a rollback and returns
 // without allowing votes. If some voters do not respond, a majority of the voters, including this node, is
 // sufficient after Patience has elapsed. A node that holds the witness vote needs no confirmation from its
 // peers, because the witness store has provided it.
-func (vg *VoteGuard) VerifyStore(ctx context.Context) error {
+func (vg *VoteGuard) VerifyStoreAndAllowVoting(ctx context.Context) error {
 	quorumSince := time.Time{}
 	if vg.Raft.Holds() { // obtained by an earlier daemon during this boot
 		vg.Raft.ReleaseVotes()
 		return nil
 	}
 	for ctx.Err() == nil {
-		voters, queriedAt := vg.Voters(), time.Now()
+		voters, queriedAt := vg.OtherVoters(), time.Now()
 		confirmed, rollback := vg.queryVoters(ctx, voters)
 		switch {
 		case rollback != nil:
@@ -124,9 +124,9 @@ func (vg *VoteGuard) VerifyStore(ctx context.Context) error {
 	return nil
 }
 
-// Voters returns the other voters in the Raft configuration. While the store has no configuration, it returns
+// OtherVoters returns the other voters in the Raft configuration. While the store has no configuration, it returns
 // the nodes that the cluster reported when this node joined.
-func (vg *VoteGuard) Voters() []ids.Node {
+func (vg *VoteGuard) OtherVoters() []ids.Node {
 	var out []ids.Node
 	if servers, _, err := vg.Raft.Servers(); err == nil && len(servers) > 0 {
 		for _, x := range servers {

@@ -107,11 +107,11 @@ func TestAdmissionsOnDisk(t *testing.T) {
 	peers := members.NewPeers(node.self, nil, func() state.State { return state.State{} })
 	peers.AttachLog(node.raft)
 	for _, x := range s.Nodes {
-		if !peers.Admits(x.Name, x.Key) || peers.Admits(x.Name, "another key") {
+		if !peers.MayConnect(x.Name, x.Key) || peers.MayConnect(x.Name, "another key") {
 			t.Errorf("%s does not record that %s is admitted with key %s only", filepath.Join(node.opt.StateDir, members.RaftDir), x.Name, x.Key)
 		}
 	}
-	if len(s.Nodes) != 3 || peers.Admits("node4", "") {
+	if len(s.Nodes) != 3 || peers.MayConnect("node4", "") {
 		t.Errorf("got %d admitted nodes, want 3 and node4 not admitted", len(s.Nodes))
 	}
 }

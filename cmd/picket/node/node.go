@@ -291,7 +291,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("probes of unresponsive nodes", n.kernelProber.Run)
 	run("peers", n.followStateChanges)
 	run("peer discovery", n.locator.Run)
-	run("address swap detection", n.locator.RunSwapRecorder)
+	run("address swap detection", n.locator.RunAddressSwapRecorder)
 	run("peer log positions", n.peerStores.Run)
 	run("founding", n.admission.BootstrapCluster)
 	if n.watchdogGuard != nil {
@@ -307,7 +307,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("CA", n.trust.Authority.Run)
 	run("standing", n.trust.Standing.Run)
 	run("web UI logins", n.logins.Run)
-	run("votes", n.trust.Votes.VerifyStore)
+	run("votes", n.trust.Votes.VerifyStoreAndAllowVoting)
 	run("leaderless", n.leaderless.Run)
 	run("status tracking", n.status.Run)
 	if n.shadow != nil {
@@ -359,7 +359,7 @@ func (n *Node) refreshPeers() {
 
 // savePeers writes the addresses of the other nodes to the state directory for the next start.
 func (n *Node) savePeers() {
-	if list, ok := n.peers.ForNextStart(); ok {
+	if list, ok := n.peers.PeersToSave(); ok {
 		n.files.Write(members.PeersFile, "the peers' addresses", list)
 	}
 }

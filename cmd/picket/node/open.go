@@ -44,9 +44,9 @@ func (n *Node) openMesh() error {
 		Logger:      n.log,
 		LinkUp:      n.linkRanks.Rank,
 		Admitted:    n.isAdmitted,
-		MayAsk:      n.peers.Admits,
+		MayAsk:      n.peers.MayConnect,
 		AskMethod:   members.CallCheckStore,
-		Known:       n.peers.AdmitsExactKey,
+		Known:       n.peers.MayConnectWithKnownKey,
 		ListenLater: true,
 		OnStranger:  func(at netip.AddrPort) { n.strangers.RecordTraffic(at.Addr(), "TCP") },
 	})
@@ -61,7 +61,7 @@ func (n *Node) openMesh() error {
 
 // isAdmitted reports whether the node with the given name and key may communicate with this node.
 func (n *Node) isAdmitted(name ids.Node, keyHash string) bool {
-	return !n.peerStores.IsRolledBack(name) && n.peers.Admits(name, keyHash)
+	return !n.peerStores.IsRolledBack(name) && n.peers.MayConnect(name, keyHash)
 }
 
 // openCore creates the driver and its core, which makes the decisions. Events are queued until startDriver is
@@ -172,7 +172,7 @@ func (n *Node) openHeartbeats() error {
 		Port:       uint16(n.conf.Port),
 		Interval:   n.savedTiming.Interval,
 		Dead:       n.savedTiming.Dead,
-		Keys:       members.WireKeys(ring),
+		Keys:       members.ToWireKeys(ring),
 		ClusterID:  n.conf.ClusterID,
 		Session:    n.session,
 		Logger:     n.log,
@@ -247,7 +247,7 @@ func (n *Node) openStatus() error {
 		Mesh:    n.mesh,
 		Port:    n.conf.Port,
 		View:    n.observer.View,
-		Voters:  n.trust.Votes.Voters,
+		Voters:  n.trust.Votes.OtherVoters,
 		Silent:  n.unreachablePeers,
 		Fails:   n.reports.FailedStarts.StartError,
 		SetBack: func() bool { return len(n.trust.Votes.Conditions()) > 0 },

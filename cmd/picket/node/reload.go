@@ -169,7 +169,7 @@ func (r *Reloader) checkNewConfig(c config.Node) error {
 			added = append(added, l)
 		}
 	}
-	if missing := members.MissingLinks(added); len(missing) > 0 {
+	if missing := members.ExplainUnusableLinks(added); len(missing) > 0 {
 		return control.Refused("", missing[0],
 			"first add the new address to the interface alongside the old one (ip address add), then reload, then remove the old address")
 	}
@@ -269,7 +269,7 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 // reload would leave the link down.
 func (r *Reloader) hasLostAddress() bool {
 	links := slices.DeleteFunc(slices.Clone(r.Conf.Links), func(l config.Link) bool { return l.Addr.IsLoopback() })
-	return len(members.MissingLinks(links)) > 0
+	return len(members.ExplainUnusableLinks(links)) > 0
 }
 
 // awaitRenewal waits until the lease has been renewed by a request that was sent after the call. It returns

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // Heard is the former name of [Detector.RecordBeat].
@@ -65,14 +66,21 @@ func NewJudge(session uint64, interval time.Duration, window time.Duration) *Rep
 // Deprecated: Use [ReplayFilter.SetPeers] instead.
 func (f *ReplayFilter) Keep(peers []ids.Node) { f.SetPeers(peers) }
 
-// Echo is the former name of [ReplayFilter.NextEcho].
+// Echo is the former name of [ReplayFilter.NextEchoSession].
 //
-// Deprecated: Use [ReplayFilter.NextEcho] instead.
-func (f *ReplayFilter) Echo(now time.Duration, peer ids.Node) uint64 { return f.NextEcho(now, peer) }
-
-// Heard is the former name of [ReplayFilter.HighestAccepted].
-//
-// Deprecated: Use [ReplayFilter.HighestAccepted] instead.
-func (f *ReplayFilter) Heard(peer ids.Node, session uint64) uint64 {
-	return f.HighestAccepted(peer, session)
+// Deprecated: Use [ReplayFilter.NextEchoSession] instead.
+func (f *ReplayFilter) Echo(now time.Duration, peer ids.Node) uint64 {
+	return f.NextEchoSession(now, peer)
 }
+
+// Heard is the former name of [ReplayFilter.HighestAcceptedSeq].
+//
+// Deprecated: Use [ReplayFilter.HighestAcceptedSeq] instead.
+func (f *ReplayFilter) Heard(peer ids.Node, session uint64) uint64 {
+	return f.HighestAcceptedSeq(peer, session)
+}
+
+// Diagnose is the former name of [DiagnoseLink].
+//
+// Deprecated: Use [DiagnoseLink] instead.
+func Diagnose(f LinkFacts) (reason.Reason, bool) { return DiagnoseLink(f) }

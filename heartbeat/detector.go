@@ -105,7 +105,7 @@ func (d *Detector) RecordBeat(now time.Duration, iface string, b Beat) bool {
 		return false
 	}
 	l.hasBeat, l.lastBeatAt, l.silentSince = true, max(now, l.lastBeatAt), max(now, l.silentSince)
-	if !d.confirmCarrierDown(now, iface) {
+	if !d.isCarrierStillDown(now, iface) {
 		l.state, l.canRevert = LinkUp, false
 	}
 	newer := !p.hasBeat || p.lastBeat.Session != b.Session || p.lastBeat.Boot != b.Boot || b.Seq > p.lastBeat.Seq
@@ -280,11 +280,11 @@ func (l *linkRecord) age(now time.Duration) time.Duration {
 	return max(now-l.lastBeatAt, 0)
 }
 
-// confirmCarrierDown is called when a heartbeat arrives on iface, and reports whether the NIC should still be
+// isCarrierStillDown is called when a heartbeat arrives on iface, and reports whether the NIC should still be
 // treated as having no carrier. Within Warn of the carrier loss, the heartbeat may merely have been queued in
-// the socket. After that, the notification of the carrier's return must have been lost, so confirmCarrierDown
+// the socket. After that, the notification of the carrier's return must have been lost, so isCarrierStillDown
 // marks the carrier as up.
-func (d *Detector) confirmCarrierDown(now time.Duration, iface string) bool {
+func (d *Detector) isCarrierStillDown(now time.Duration, iface string) bool {
 	n := d.findDownNIC(iface)
 	if n == nil {
 		return false

@@ -113,7 +113,7 @@ func (w *scenario) runCommand(t *testing.T, out *strings.Builder, verb string, a
 	case "tick":
 		w.tick(out)
 	case "echo":
-		fmt.Fprintf(out, "echo to %s: %d\n", args[0], w.receiver.filter.NextEcho(w.now, ids.Node(args[0])))
+		fmt.Fprintf(out, "echo to %s: %d\n", args[0], w.receiver.filter.NextEchoSession(w.now, ids.Node(args[0])))
 	case "peer":
 		printPeer(out, w.receiver.Peer(w.now, ids.Node(args[0])))
 	case "peers":

@@ -78,10 +78,10 @@ func DiagnoseNIC(f LinkFacts) (reason.Reason, bool) {
 	return reason.Reason{}, false
 }
 
-// Diagnose checks a link to a peer. If the link has a problem, it returns false and a reason that names the
+// DiagnoseLink checks a link to a peer. If the link has a problem, it returns false and a reason that names the
 // direction and the protocol that fail. A link that is merely late is ok, and so is a link to a peer that is
 // entirely unreachable. Problems of the local NIC are left to DiagnoseNIC.
-func Diagnose(f LinkFacts) (r reason.Reason, ok bool) {
+func DiagnoseLink(f LinkFacts) (r reason.Reason, ok bool) {
 	args := []string{"self", string(f.Self), "node", string(f.Peer), "interface", f.Interface}
 	argsWithPort := append(args[:len(args):len(args)], "port", strconv.Itoa(f.Port))
 	switch f.Hear {

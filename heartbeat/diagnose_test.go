@@ -67,7 +67,7 @@ func TestDiagnose(t *testing.T) {
 	} {
 		f := healthyFacts()
 		c.change(&f)
-		r, ok := Diagnose(f)
+		r, ok := DiagnoseLink(f)
 		if ok != (c.code == "") || r.Code != c.code || !strings.Contains(r.Text(), c.says) {
 			t.Errorf("%s: ok %v, %s %q", c.what, ok, r.Code, r.Text())
 		}

@@ -155,7 +155,7 @@ func (w *replayNetwork) send(n *testNode, iface string, lost bool) {
 		Boot:    ids.Boot(fmt.Sprintf("%s-%d", n.name, n.boot)),
 		Start:   n.start,
 		Session: n.session,
-		Echo:    n.receiver.filter.NextEcho(w.now, peer.name),
+		Echo:    n.receiver.filter.NextEchoSession(w.now, peer.name),
 		Seq:     n.seq,
 	}}
 	w.recorded = append(w.recorded, p)

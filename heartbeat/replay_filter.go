@@ -124,7 +124,7 @@ func (f *ReplayFilter) SetPeers(peers []ids.Node) {
 //
 // If reply is true, the caller should immediately send the peer a heartbeat that echoes b.Session, so that two
 // new processes accept each other within one round trip. Replies are rate-limited per session. A heartbeat that
-// is older than one already accepted from its boot also gets a reply; see HighestAccepted.
+// is older than one already accepted from its boot also gets a reply; see HighestAcceptedSeq.
 func (f *ReplayFilter) Check(now time.Duration, iface string, b Beat) (v Verdict, reply bool) {
 	rec := f.peers[b.From]
 	if rec == nil {
@@ -137,9 +137,9 @@ func (f *ReplayFilter) Check(now time.Duration, iface string, b Beat) (v Verdict
 	switch {
 	case b.Seq <= rec.highestSeq(b.Boot) && (!isCurrent || rec.current.isFarAhead(b.Seq, f.window)):
 		if f.isRolledBack(now, b, rec.highestSeq(b.Boot)) {
-			return RolledBack, rec.recordOutdated(now, b, f.replyInterval)
+			return RolledBack, rec.recordOutdatedProcess(now, b, f.replyInterval)
 		}
-		return Replayed, rec.recordOutdated(now, b, f.replyInterval)
+		return Replayed, rec.recordOutdatedProcess(now, b, f.replyInterval)
 	case isCurrent && b.Echo == f.session:
 		return rec.current.acceptSeq(now, iface, b.Seq, rec), false
 	case isCurrent:
@@ -161,13 +161,13 @@ func (f *ReplayFilter) isRolledBack(now time.Duration, b Beat, newest uint64) bo
 		newest-b.Seq > uint64(2*f.window)
 }
 
-// NextEcho returns the session to echo in the next regular heartbeat to peer, or 0 if none is known.
+// NextEchoSession returns the session to echo in the next regular heartbeat to peer, or 0 if none is known.
 //
 // Normally this is the session of the peer's current process. If a candidate may have replaced that process
 // (see findChallenger), successive calls alternate between the two. A replayed packet then costs the real peer
 // at most every second echo, and a restarted peer gets its echo even if the reply that Check requested was
 // lost.
-func (f *ReplayFilter) NextEcho(now time.Duration, peer ids.Node) uint64 {
+func (f *ReplayFilter) NextEchoSession(now time.Duration, peer ids.Node) uint64 {
 	rec := f.peers[peer]
 	if rec == nil {
 		return 0
@@ -188,10 +188,10 @@ func (f *ReplayFilter) NextEcho(now time.Duration, peer ids.Node) uint64 {
 	return rec.current.session
 }
 
-// HighestAccepted returns the highest sequence number accepted from the given session of a peer, or 0 if there
+// HighestAcceptedSeq returns the highest sequence number accepted from the given session of a peer, or 0 if there
 // is none. For an outdated process, it returns the highest one accepted from that process's boot. If the
 // process was restored from a memory snapshot, the result is ahead of its clock, which reveals the rollback.
-func (f *ReplayFilter) HighestAccepted(peer ids.Node, session uint64) uint64 {
+func (f *ReplayFilter) HighestAcceptedSeq(peer ids.Node, session uint64) uint64 {
 	rec := f.peers[peer]
 	switch {
 	case rec == nil || session == 0:
@@ -204,9 +204,9 @@ func (f *ReplayFilter) HighestAccepted(peer ids.Node, session uint64) uint64 {
 	return 0
 }
 
-// recordOutdated records the sender of b as the peer's outdated process, and reports whether it should get a
+// recordOutdatedProcess records the sender of b as the peer's outdated process, and reports whether it should get a
 // reply. It does neither if the previous reply was less than replyInterval ago.
-func (rec *peerRecord) recordOutdated(now time.Duration, b Beat, replyInterval time.Duration) bool {
+func (rec *peerRecord) recordOutdatedProcess(now time.Duration, b Beat, replyInterval time.Duration) bool {
 	if rec.outdated.session != 0 && now-rec.outdated.repliedAt < replyInterval {
 		return false
 	}

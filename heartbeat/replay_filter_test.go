@@ -24,7 +24,7 @@ func TestReplyToOutdatedProcess(t *testing.T) {
 	}
 	wantHighest := func(session, want uint64) {
 		t.Helper()
-		if h := f.HighestAccepted("b", session); h != want*uint64(testInterval) {
+		if h := f.HighestAcceptedSeq("b", session); h != want*uint64(testInterval) {
 			t.Errorf("HighestAccepted for session %d = %v, want %d intervals", session, time.Duration(h), want)
 		}
 	}

@@ -72,7 +72,7 @@ func (p *process) sendHeartbeats() {
 	w := p.m.w
 	for _, to := range p.heartbeatPaths {
 		b := p.currentHeartbeat()
-		b.Seq, b.Echo = uint64(p.m.clock()), p.replayFilter.NextEcho(p.m.clock(), to.peer)
+		b.Seq, b.Echo = uint64(p.m.clock()), p.replayFilter.NextEchoSession(p.m.clock(), to.peer)
 		o := w.machine(to.peer)
 		lost := w.net.loss + p.m.nics[to.nic].loss + o.nics[to.nic].loss
 		if !w.canSend(p.m, o, to.nic) || w.chance(lost) {

@@ -117,9 +117,9 @@ func (s *Service) sendBeat(req sendRequest) {
 func (s *Service) echoAndRaftStatus(to ids.Node, req sendRequest) (echo uint64, w heartbeat.Word) {
 	s.receiveMu.Lock()
 	if echo = req.session; req.to == "" {
-		echo = s.filter.NextEcho(s.opts.Clock(), to)
+		echo = s.filter.NextEchoSession(s.opts.Clock(), to)
 	}
-	heard := s.filter.HighestAccepted(to, echo)
+	heard := s.filter.HighestAcceptedSeq(to, echo)
 	s.receiveMu.Unlock()
 	if s.opts.Word == nil {
 		return echo, w

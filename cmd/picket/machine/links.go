@@ -268,7 +268,7 @@ func (ls *Links) diagnose(now time.Duration) map[string]reason.Reason {
 	for _, l := range b.Links {
 		p := heartbeat.Path{Peer: l.Peer, Interface: l.Interface}
 		_, nicAtFault := out[string(ls.opts.Self)+":"+l.Interface]
-		if r, ok := heartbeat.Diagnose(ls.linkFacts(now, l, b.Silent, paths)); !ok && !nicAtFault && !ls.damper.IsFlapping(p) {
+		if r, ok := heartbeat.DiagnoseLink(ls.linkFacts(now, l, b.Silent, paths)); !ok && !nicAtFault && !ls.damper.IsFlapping(p) {
 			out[string(l.Peer)+":"+l.Interface] = r
 		}
 		if ls.damper.IsFlapping(p) {
@@ -286,7 +286,7 @@ func (ls *Links) diagnose(now time.Duration) map[string]reason.Reason {
 // to the subnet is missing. In that case the route has been removed, and no cable is at fault.
 func (ls *Links) findLostRoute(now time.Duration, b heartbeat.Beat, paths map[heartbeat.Path]mesh.PathStatus, nic string) (netip.Prefix, bool) {
 	faulty := func(l heartbeat.LinkView) bool {
-		_, ok := heartbeat.Diagnose(ls.linkFacts(now, l, nil, paths))
+		_, ok := heartbeat.DiagnoseLink(ls.linkFacts(now, l, nil, paths))
 		return l.Interface == nic && !ok
 	}
 	for _, p := range ls.nics[nic].Addrs {

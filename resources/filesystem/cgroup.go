@@ -13,9 +13,9 @@ import (
 	"github.com/picket-ha/picket/consensus/launcher"
 )
 
-// parseCgroup returns the path in the unified hierarchy, which follows "0::", from the contents of
+// parseUnifiedCgroupPath returns the path in the unified hierarchy, which follows "0::", from the contents of
 // /proc/PID/cgroup (cgroups(7)).
-func parseCgroup(text string) string {
+func parseUnifiedCgroupPath(text string) string {
 	for line := range strings.Lines(text) {
 		if p, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "0::"); ok {
 			return p
@@ -43,10 +43,10 @@ func cgroupProtectionReason(group, picketGroup, initGroup string) string {
 	return ""
 }
 
-func (*kernel) KillGroup(pid int, points []string, devs []devno) (string, error) {
+func (*kernel) KillHolderCgroup(pid int, points []string, devs []devno) (string, error) {
 	read := func(who string) string {
 		text, _ := os.ReadFile("/proc/" + who + "/cgroup")
-		return parseCgroup(string(text))
+		return parseUnifiedCgroupPath(string(text))
 	}
 	group := read(strconv.Itoa(pid))
 	if why := cgroupProtectionReason(group, read("self"), read("1")); why != "" {

@@ -24,7 +24,7 @@ func TestCgroupProtectionReason(t *testing.T) {
 	if cgroupProtectionReason("/lab", "/lab/node1", "/") == "" || cgroupProtectionReason("/lab/node1", "/lab/node10", "/") != "" || cgroupProtectionReason("/lab", "/", "/lab/x") == "" {
 		t.Error("an ancestor of picket's or PID 1's cgroup is not protected, or a cgroup that only shares a name prefix is")
 	}
-	if g := parseCgroup("9:name=systemd:/x\n0::/a b\n"); g != "/a b" {
+	if g := parseUnifiedCgroupPath("9:name=systemd:/x\n0::/a b\n"); g != "/a b" {
 		t.Errorf("%q", g)
 	}
 }

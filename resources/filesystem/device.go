@@ -24,13 +24,13 @@ type mountedDevice struct {
 	claims []state.Claim
 }
 
-func (f *Filesystem) setMounted(mounted mountedDevice) {
+func (f *Filesystem) setMountedDevice(mounted mountedDevice) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.current = mounted
 }
 
-func (f *Filesystem) getMounted() mountedDevice {
+func (f *Filesystem) getMountedDevice() mountedDevice {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.current
@@ -77,7 +77,7 @@ func (f *Filesystem) claimInCluster(ctx context.Context, mounted mountedDevice) 
 func (f *Filesystem) refreshClaim(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, claimRefreshTimeout)
 	defer cancel()
-	err := f.claimInCluster(ctx, f.getMounted())
+	err := f.claimInCluster(ctx, f.getMountedDevice())
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil && ctx.Err() == nil {
@@ -93,7 +93,7 @@ func (f *Filesystem) refreshClaim(ctx context.Context) {
 // the original, so the UUID claim is marked as shared if the hardware or volume name identifies the device. The
 // UUID then causes a conflict only with a device that has no other identity.
 func (f *Filesystem) deviceClaims(d devno, head deviceHead) []state.Claim {
-	claims, uuid := f.sys.DeviceNames(d)
+	claims, uuid := f.sys.DeviceClaimsAndUUID(d)
 	for i := range claims { // A reservation covers the whole disk.
 		claims[i].Shared = claims[i].Shared && !f.opt.Reserve
 	}
@@ -134,7 +134,7 @@ func DeviceClaims(ctx context.Context, device string) ([]state.Claim, error) {
 // currentDevice returns the device that this process mounted, or otherwise the device that the configured name
 // refers to.
 func (f *Filesystem) currentDevice(table []mount) (device, error) {
-	if o := f.getMounted(); o.dev != (devno{}) {
+	if o := f.getMountedDevice(); o.dev != (devno{}) {
 		if dev, _, err := f.sys.Device(o.node); err != nil || dev != o.dev {
 			return o.device, fmt.Errorf("%s, which was mounted, no longer exists", o.node)
 		}
@@ -158,7 +158,7 @@ func (f *Filesystem) deviceToRelease(table []mount) device {
 	if f.isRemote() {
 		return device{}
 	}
-	if o := f.getMounted(); o.dev != (devno{}) {
+	if o := f.getMountedDevice(); o.dev != (devno{}) {
 		if dev, _, err := f.sys.Device(o.node); err != nil || dev != o.dev {
 			return device{} // The device was renamed or removed. The stop finds it through the mount table.
 		}

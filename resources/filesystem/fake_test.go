@@ -125,7 +125,7 @@ func (f *fakeSystem) Device(path string) (devno, string, error) {
 
 func (f *fakeSystem) DevicesMatchingLink(path string, dev devno) []device { return f.duplicates[path] }
 
-func (f *fakeSystem) DeviceNames(devno) ([]state.Claim, string) { return f.claims, "" }
+func (f *fakeSystem) DeviceClaimsAndUUID(devno) ([]state.Claim, string) { return f.claims, "" }
 
 func (f *fakeSystem) ReadHead(string) (deviceHead, error) { return f.head, nil }
 
@@ -170,7 +170,7 @@ func (f *fakeSystem) DescribeNamespaceMount(devno) string {
 	return f.otherNamespace
 }
 
-func (f *fakeSystem) Resolve(_ context.Context, server string) (netip.Addr, error) {
+func (f *fakeSystem) ResolveServer(_ context.Context, server string) (netip.Addr, error) {
 	defer f.enter("resolve")()
 	return netip.ParseAddr(server)
 }
@@ -205,7 +205,7 @@ func (f *fakeSystem) Unmount(point string) error {
 	return nil
 }
 
-func (f *fakeSystem) Detach(point string) error {
+func (f *fakeSystem) UnmountLazily(point string) error {
 	defer f.enter("detach " + point)()
 	f.table = slices.DeleteFunc(f.table, func(m mount) bool { return m.point == point })
 	f.detached, f.respawn = true, false
@@ -218,7 +218,7 @@ func (f *fakeSystem) Sync(string) error {
 	return nil
 }
 
-func (f *fakeSystem) Probe(string) error {
+func (f *fakeSystem) CheckResponds(string) error {
 	defer f.enter("probe")()
 	return nil
 }
@@ -228,7 +228,7 @@ func (f *fakeSystem) Holders(context.Context, []string, []devno) ([]holder, erro
 	return slices.Clone(f.holders), nil
 }
 
-func (f *fakeSystem) Signal(pid int, sig unix.Signal, _ []string, _ []devno) error {
+func (f *fakeSystem) SignalHolder(pid int, sig unix.Signal, _ []string, _ []devno) error {
 	defer f.enter("signal")()
 	f.signals = append(f.signals, fmt.Sprintf("%d %s", pid, unix.SignalName(sig)))
 	if pid != f.unkillablePID && (sig == unix.SIGKILL || !f.ignoresSIGTERM[pid]) {
@@ -242,7 +242,7 @@ func (f *fakeSystem) Signal(pid int, sig unix.Signal, _ []string, _ []devno) err
 	return nil
 }
 
-func (f *fakeSystem) KillGroup(pid int, _ []string, _ []devno) (string, error) {
+func (f *fakeSystem) KillHolderCgroup(pid int, _ []string, _ []devno) (string, error) {
 	defer f.enter("killgroup")()
 	g := f.cgroups[pid]
 	if g == "" {

@@ -112,7 +112,7 @@ func New(opt Options) (*Filesystem, error) {
 func (f *Filesystem) WithOptions(opt Options) (*Filesystem, error) {
 	next, err := newFilesystem(opt, f.sys, f.ops, f.checks)
 	if err == nil && opt.Device == f.opt.Device && opt.Mount == f.opt.Mount {
-		next.current = f.getMounted()
+		next.current = f.getMountedDevice()
 	}
 	return next, err
 }
@@ -161,5 +161,5 @@ func (f *Filesystem) Stop(ctx context.Context) error { return f.runStop(ctx, f.s
 func (f *Filesystem) runStop(ctx context.Context, stop func(context.Context) error) error {
 	m := meter.Start(f.bytesWritten, 1)
 	defer m.Close()
-	return f.markIfAdvancing(ctx, f.ops.run(ctx, "unmount of "+f.opt.Mount, stop), m)
+	return f.wrapIfStillFlushing(ctx, f.ops.run(ctx, "unmount of "+f.opt.Mount, stop), m)
 }

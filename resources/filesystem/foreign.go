@@ -18,24 +18,24 @@ var _ resources.OwnStopper = (*Filesystem)(nil)
 // group's unless there is evidence to the contrary, because another node will take over the disk after the
 // stop.
 func (f *Filesystem) foreignMountPredicate(table []mount) func(mount) bool {
-	o := f.getMounted()
+	o := f.getMountedDevice()
 	return func(m mount) bool {
 		switch {
 		case f.isRemote():
 			return !f.matchesExport(m)
 		case o.dev != (devno{}):
 			return !m.isOfDevice(o.dev)
-		case f.isRefused(m), m.fsType != f.opt.Type, isSystemDevice(table, m.dev):
+		case f.isRefusedMount(m), m.fsType != f.opt.Type, isSystemDevice(table, m.dev):
 			return true
 		}
-		same, known := f.compareWithLog(m.deviceNumber(), deviceHead{}) // Do not read the disk, which may be dead.
+		same, known := f.matchesClaimedDisk(m.deviceNumber(), deviceHead{}) // Do not read the disk, which may be dead.
 		return known && !same
 	}
 }
 
-// compareWithLog reports whether d is the disk that the Raft log records for the group. It compares hardware
+// matchesClaimedDisk reports whether d is the disk that the Raft log records for the group. It compares hardware
 // names if both sides have one, and otherwise UUIDs. The result known is false if there is nothing to compare.
-func (f *Filesystem) compareWithLog(d devno, head deviceHead) (same, known bool) {
+func (f *Filesystem) matchesClaimedDisk(d devno, head deviceHead) (same, known bool) {
 	if f.opt.Known == nil {
 		return false, false
 	}
@@ -77,11 +77,11 @@ func (f *Filesystem) StopOwn(ctx context.Context, listed bool) error {
 			return nil
 		}
 		if !f.belongsToGroup(table, *at, listed) {
-			f.setRefused(*at)
+			f.setRefusedMount(*at)
 			return nil
 		}
 		if !f.isRemote() {
-			f.setMounted(mountedDevice{device: device{at.deviceNumber(), at.source}})
+			f.setMountedDevice(mountedDevice{device: device{at.deviceNumber(), at.source}})
 		}
 		return f.stop(ctx)
 	})
@@ -104,7 +104,7 @@ func (f *Filesystem) belongsToGroup(table []mount, at mount, listed bool) bool {
 		return false // On a node outside the group a UUID alone proves nothing, because a copy of the disk has the same one.
 	}
 	head, _ := f.sys.ReadHead(at.source)
-	if same, known := f.compareWithLog(at.deviceNumber(), head); known && !same {
+	if same, known := f.matchesClaimedDisk(at.deviceNumber(), head); known && !same {
 		return false
 	}
 	path := devicePath(f.opt.Device)
@@ -139,15 +139,15 @@ func (f *Filesystem) Others(_ context.Context, listed bool) string {
 	return ""
 }
 
-func (f *Filesystem) setRefused(m mount) {
+func (f *Filesystem) setRefusedMount(m mount) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.refused = m
 }
 
-// isRefused reports whether m is the mount recorded in f.refused. It also compares the device number, because
+// isRefusedMount reports whether m is the mount recorded in f.refused. It also compares the device number, because
 // the kernel reuses mount IDs.
-func (f *Filesystem) isRefused(m mount) bool {
+func (f *Filesystem) isRefusedMount(m mount) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.refused.id != 0 && f.refused.id == m.id && f.refused.deviceNumber() == m.deviceNumber()

@@ -64,7 +64,7 @@ func FuzzPins(f *testing.F) {
 				t.Errorf("%v", p)
 			}
 		}
-		if g := parseCgroup(text); cgroupProtectionReason(g, "/picket.service", "/init.scope") == "" && (g == "/" || strings.Contains(g, "/../")) {
+		if g := parseUnifiedCgroupPath(text); cgroupProtectionReason(g, "/picket.service", "/init.scope") == "" && (g == "/" || strings.Contains(g, "/../")) {
 			t.Errorf("cgroup %q is not protected from being killed", g)
 		}
 	})

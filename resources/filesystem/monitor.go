@@ -79,7 +79,7 @@ func (f *Filesystem) monitor(ctx context.Context) error {
 		return err
 	}
 	f.checks.setStep("statfs(2)")
-	if err := f.sys.Probe(f.opt.Mount); err != nil {
+	if err := f.sys.CheckResponds(f.opt.Mount); err != nil {
 		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
 	}
 	f.checks.setStep("read(2) of the device")

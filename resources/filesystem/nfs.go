@@ -56,14 +56,14 @@ func (f *Filesystem) isRemote() bool { return IsRemote(f.opt.Type) }
 
 // startRemote mounts the NFS export, or adopts an existing mount of it.
 func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
-	f.setRefused(mount{})
+	f.setRefusedMount(mount{})
 	table, err := f.sys.Mounts()
 	if err != nil {
 		return err
 	}
 	if at := topMount(table, f.opt.Mount); at != nil {
 		if !f.matchesExport(*at) {
-			f.setRefused(*at)
+			f.setRefusedMount(*at)
 			return fmt.Errorf("%s is already mounted on %s on this node: unmount it, "+
 				"or correct the mount point in the cluster configuration", at.source, f.opt.Mount)
 		}
@@ -93,7 +93,7 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 func (f *Filesystem) mountRemote(ctx context.Context) error {
 	server, _, _ := parseExport(f.opt.Device)
 	f.ops.setStep("resolving " + server)
-	addr, err := f.sys.Resolve(ctx, server)
+	addr, err := f.sys.ResolveServer(ctx, server)
 	if err != nil {
 		return fmt.Errorf("cannot resolve the server %s of %s on this node: %w", server, f.opt.Device, err)
 	}
@@ -181,15 +181,15 @@ func (f *Filesystem) monitorRemote(ctx context.Context) error {
 		return err
 	}
 	f.checks.setStep("statfs(2)")
-	if err := f.sys.Probe(f.opt.Mount); err != nil {
+	if err := f.sys.CheckResponds(f.opt.Mount); err != nil {
 		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
 	}
 	return ctx.Err()
 }
 
-// waitForOtherNamespaces waits until no other mount namespace on this machine, such as a container's, has the
+// waitUnmountedInOtherNamespaces waits until no other mount namespace on this machine, such as a container's, has the
 // unmounted file system dev. Until then this node could still write to it.
-func (f *Filesystem) waitForOtherNamespaces(ctx context.Context, dev devno) error {
+func (f *Filesystem) waitUnmountedInOtherNamespaces(ctx context.Context, dev devno) error {
 	for {
 		f.ops.setStep("searching other mount namespaces")
 		who := f.sys.DescribeNamespaceMount(dev)

@@ -58,7 +58,7 @@ func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mou
 		return err
 	}
 	f.log.Info("reserved the disk; it now rejects writes from all other machines", "key", h.Key, "took", time.Since(began))
-	f.setHold(h)
+	f.replaceReservation(h)
 	return nil
 }
 
@@ -77,9 +77,9 @@ func (f *Filesystem) checkReservation(ctx context.Context) error {
 	return nil
 }
 
-// setHold records h as the current reservation and closes the previous one. Closing leaves the disk reserved.
+// replaceReservation records h as the current reservation and closes the previous one. Closing leaves the disk reserved.
 // Otherwise a former active node that resumes while the disk is not mounted anywhere could write to it.
-func (f *Filesystem) setHold(h *reservation.Hold) {
+func (f *Filesystem) replaceReservation(h *reservation.Hold) {
 	f.mu.Lock()
 	old := f.hold
 	f.hold = h

@@ -21,7 +21,7 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	if f.isRemote() {
 		return f.startRemote(ctx, adopt)
 	}
-	f.setMounted(mountedDevice{})
+	f.setMountedDevice(mountedDevice{})
 	f.renamedDisks = nil
 	dev, node, err := f.waitForDevice(ctx)
 	if err != nil {
@@ -111,7 +111,7 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	if err := f.sys.Mount(d.node, f.opt.Mount, f.opt.Type, f.flags, f.data); err != nil {
 		return fmt.Errorf("mount of %s on %s as %s failed: %w%s", f.opt.Device, f.opt.Mount, f.opt.Type, err, mountHint(err))
 	}
-	f.setMounted(mounted)
+	f.setMountedDevice(mounted)
 	table, err := f.sys.Mounts()
 	if err != nil {
 		return fmt.Errorf("cannot verify that %s is mounted: %w", f.opt.Mount, err)
@@ -122,8 +122,8 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 // adoptMount handles a start that finds the mount at already on the mount point. It adopts a healthy mount of
 // d, provided that the disk can be claimed and, if configured, reserved. Otherwise it returns an error.
 func (f *Filesystem) adoptMount(ctx context.Context, at mount, d device, epoch ids.Epoch, adopt bool) error {
-	if !at.isOfDevice(d.dev) || f.isRefused(at) {
-		f.setRefused(at)
+	if !at.isOfDevice(d.dev) || f.isRefusedMount(at) {
+		f.setRefusedMount(at)
 		return fmt.Errorf("%s is already mounted on %s on this node: unmount it, or correct the mount point in the cluster configuration",
 			at.source, f.opt.Mount)
 	}
@@ -141,7 +141,7 @@ func (f *Filesystem) adoptMount(ctx context.Context, at mount, d device, epoch i
 	if err := f.reserve(ctx, d, epoch, true); err != nil {
 		return fmt.Errorf("%s is already mounted on %s, but the disk may belong to another node: %w", f.opt.Device, f.opt.Mount, err)
 	}
-	f.setMounted(mounted)
+	f.setMountedDevice(mounted)
 	if !adopt {
 		f.log.Warn("the file system is already mounted and is now managed by picket; make sure that /etc/fstab does not mount it at boot",
 			"code", reason.ResourceAlreadyActive)

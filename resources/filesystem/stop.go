@@ -69,7 +69,7 @@ func (f *Filesystem) stop(ctx context.Context) error {
 			return err
 		}
 		t := planUnmount(table, f.opt.Mount, dev, f.foreignMountPredicate(table))
-		t.retainOurs(table, seen)
+		t.reclaimKnownStrays(table, seen)
 		if len(t.ours)+len(t.strays) == 0 {
 			for _, m := range t.foreign {
 				f.log.Warn("leaving a mount in place because it does not belong to this group",
@@ -100,25 +100,25 @@ func (f *Filesystem) stop(ctx context.Context) error {
 		}
 	}
 	// Something else has unmounted the file system. If it did so lazily, processes may still be using it.
-	if !unmounted && f.getMounted().dev != (devno{}) {
-		s.detached, s.devs = true, []devno{f.getMounted().dev}
+	if !unmounted && f.getMountedDevice().dev != (devno{}) {
+		s.detached, s.devs = true, []devno{f.getMountedDevice().dev}
 	}
 	for dev, export := range isExport {
 		if !export {
 			continue
 		}
-		if err := f.waitForOtherNamespaces(ctx, dev); err != nil {
+		if err := f.waitUnmountedInOtherNamespaces(ctx, dev); err != nil {
 			return err
 		}
 	}
 	for dev, node := range disks {
-		if err := s.waitForRelease(ctx, dev, node, unmounted); err != nil {
+		if err := s.waitUntilDeviceUnused(ctx, dev, node, unmounted); err != nil {
 			return err
 		}
 	}
 	f.renamedDisks = nil
-	f.setMounted(mountedDevice{})
-	f.setHold(nil)
+	f.setMountedDevice(mountedDevice{})
+	f.replaceReservation(nil)
 	return nil
 }
 
@@ -179,7 +179,7 @@ func (s *stopState) tryUnmount(ctx context.Context, t unmountPlan) error {
 		return err
 	}
 	if s.respawns >= maxRespawns && s.canVerifyRelease && len(s.kernelUses) == 0 {
-		return s.detach(t)
+		return s.unmountLazily(t)
 	}
 	select {
 	case <-ctx.Done():
@@ -193,15 +193,15 @@ func (s *stopState) tryUnmount(ctx context.Context, t unmountPlan) error {
 	}
 }
 
-// detach lazily unmounts a file system whose users respawn faster than they can be killed. New processes can no
-// longer reach the file system, and waitForRelease kills the remaining ones. The stop is not complete until the
+// unmountLazily lazily unmounts a file system whose users respawn faster than they can be killed. New processes can no
+// longer reach the file system, and waitUntilDeviceUnused kills the remaining ones. The stop is not complete until the
 // disk is released, because it can still be written even though the mount table no longer lists it.
-func (s *stopState) detach(t unmountPlan) error {
+func (s *stopState) unmountLazily(t unmountPlan) error {
 	for _, m := range t.ours {
 		s.f.log.Warn("unmounting lazily because new processes keep using the file system; the stop waits until they have released the disk",
 			"code", reason.UnmountBlocked, "point", m.point, "processes", s.describeUsers())
 		s.f.ops.setStep(stepUnmount)
-		if err := s.f.sys.Detach(m.point); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
+		if err := s.f.sys.UnmountLazily(m.point); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("lazy unmount of %s failed: %w", m.point, err)
 		}
 	}
@@ -284,7 +284,7 @@ func (s *stopState) signalHolders(sig unix.Signal, points []string, devs []devno
 			continue
 		}
 		if s.killRounds > 1 { // The holders were killed after the previous scan, so these are new or cannot be killed.
-			group, err := s.f.sys.KillGroup(h.pid, points, devs)
+			group, err := s.f.sys.KillHolderCgroup(h.pid, points, devs)
 			if err == nil {
 				s.f.log.Warn("killed a whole cgroup because its processes keep blocking the unmount",
 					"code", reason.UnmountBlocked, "pid", h.pid, "name", h.name, "cgroup", group)
@@ -294,7 +294,7 @@ func (s *stopState) signalHolders(sig unix.Signal, points []string, devs []devno
 		}
 		s.f.log.Warn("terminating a process that blocks the unmount",
 			"code", reason.UnmountBlocked, "pid", h.pid, "name", h.name, "uses", h.usage, "signal", unix.SignalName(sig))
-		if err := s.f.sys.Signal(h.pid, sig, points, devs); err != nil && !errors.Is(err, unix.ESRCH) {
+		if err := s.f.sys.SignalHolder(h.pid, sig, points, devs); err != nil && !errors.Is(err, unix.ESRCH) {
 			s.f.log.Warn("failed to terminate a process that blocks the unmount",
 				"code", reason.UnmountBlocked, "pid", h.pid, "error", err)
 		}
@@ -326,11 +326,11 @@ func (s *stopState) describeUsers() string {
 	return "held by " + describeUsers(s.holders, s.kernelUses)
 }
 
-// scheduleUserSearch returns a function, findUser, to call in place of system.DescribeForeignUse when ctx ends. On a
+// scheduleForeignUseSearch returns a function, findUser, to call in place of system.DescribeForeignUse when ctx ends. On a
 // busy machine, reading the mount tables of all processes can take longer than replyMargin, and the stop would
 // then blame the disk instead of naming the namespace. The search therefore also runs in the background shortly
 // before the deadline, unless cancel is called.
-func (f *Filesystem) scheduleUserSearch(ctx context.Context, dev devno) (findUser func() (string, bool), cancel func()) {
+func (f *Filesystem) scheduleForeignUseSearch(ctx context.Context, dev devno) (findUser func() (string, bool), cancel func()) {
 	found := make(chan string, 1)
 	cancel = func() {}
 	if end, ok := ctx.Deadline(); ok {
@@ -352,12 +352,12 @@ func (f *Filesystem) scheduleUserSearch(ctx context.Context, dev devno) (findUse
 	}, cancel
 }
 
-// waitForRelease waits until nothing on this machine uses the device. A mount namespace that was created while
+// waitUntilDeviceUnused waits until nothing on this machine uses the device. A mount namespace that was created while
 // the file system was mounted, such as a container's, may still have it, and could write to the disk. The
 // argument unmounted tells whether this stop or an earlier attempt found anything to unmount.
-func (s *stopState) waitForRelease(ctx context.Context, dev devno, node string, unmounted bool) error {
+func (s *stopState) waitUntilDeviceUnused(ctx context.Context, dev devno, node string, unmounted bool) error {
 	f := s.f
-	findUser, cancel := f.scheduleUserSearch(ctx, dev)
+	findUser, cancel := f.scheduleForeignUseSearch(ctx, dev)
 	defer cancel()
 	for {
 		f.ops.setStep("open(2) of the device")

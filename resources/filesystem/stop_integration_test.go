@@ -75,7 +75,7 @@ func TestRealLoop(t *testing.T) {
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 }
 
-// TestRealCgroup checks that KillGroup kills a holder's whole cgroup, including a process that is not a holder.
+// TestRealCgroup checks that KillHolderCgroup kills a holder's whole cgroup, including a process that is not a holder.
 // It must refuse a process that is not a holder, and picket's own cgroup.
 func TestRealCgroup(t *testing.T) {
 	r, _, point := newLoopExt4(t, "")
@@ -102,13 +102,13 @@ func TestRealCgroup(t *testing.T) {
 	user := startProcess(t, "/", "sh", "-c", enter+"cd "+point+" && echo; exec sleep 1000")
 	own := startProcess(t, point, "sh", "-c", "echo; exec sleep 1000")
 	points := []string{point}
-	if _, err := r.sys.KillGroup(idle.Process.Pid, points, nil); err == nil {
+	if _, err := r.sys.KillHolderCgroup(idle.Process.Pid, points, nil); err == nil {
 		t.Fatal("KillGroup killed the cgroup of a process that does not use the file system")
 	}
-	if _, err := r.sys.KillGroup(own.Process.Pid, points, nil); err == nil {
+	if _, err := r.sys.KillHolderCgroup(own.Process.Pid, points, nil); err == nil {
 		t.Fatal("KillGroup killed picket's own cgroup")
 	}
-	name, err := r.sys.KillGroup(user.Process.Pid, points, nil)
+	name, err := r.sys.KillHolderCgroup(user.Process.Pid, points, nil)
 	if err != nil || !strings.HasSuffix(group, name) {
 		t.Fatalf("%q: %v", name, err)
 	}

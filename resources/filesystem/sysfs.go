@@ -140,10 +140,10 @@ func normalizeWWID(name string) string {
 	return ""
 }
 
-// duplicates returns the devices other than d that have the same udev link as path, such as a UUID or a label.
+// devicesSharingLink returns the devices other than d that have the same udev link as path, such as a UUID or a label.
 // udev points such a link at the device that appeared last. The layers of one disk, and multiple paths to it,
 // count as a single device.
-func (s sysfs) duplicates(path string, d devno) []device {
+func (s sysfs) devicesSharingLink(path string, d devno) []device {
 	link, ok := strings.CutPrefix(path, "/dev/")
 	if !ok {
 		return nil

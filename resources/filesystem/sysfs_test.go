@@ -137,7 +137,7 @@ func TestSysfsDuplicates(t *testing.T) {
 		{"/dev/disk/by-uuid/one", devno{253, 1}, ""},
 	} {
 		var got []string
-		for _, x := range s.duplicates(c.path, c.d) {
+		for _, x := range s.devicesSharingLink(c.path, c.d) {
 			got = append(got, x.node)
 		}
 		if strings.Join(got, ",") != c.want {

@@ -29,9 +29,9 @@ type system interface {
 	// DevicesMatchingLink returns the devices other than dev to which the udev link path also applies, because of their
 	// contents or their hardware.
 	DevicesMatchingLink(path string, dev devno) []device
-	// DeviceNames returns the hardware and volume claims for a device, and the UUID of its file system as recorded by
+	// DeviceClaimsAndUUID returns the hardware and volume claims for a device, and the UUID of its file system as recorded by
 	// udev.
-	DeviceNames(dev devno) ([]state.Claim, string)
+	DeviceClaimsAndUUID(dev devno) ([]state.Claim, string)
 	// ReadHead reads the first bytes of a device, even if it is in use.
 	ReadHead(node string) (deviceHead, error)
 	// PrepareMountPoint creates the mount point directory if it does not exist, and describes it.
@@ -51,15 +51,15 @@ type system interface {
 	// DescribeNamespaceMount describes a process in another mount namespace in which the file system dev is mounted. It returns
 	// "" if there is none.
 	DescribeNamespaceMount(dev devno) string
-	// Resolve returns an IP address of the server.
-	Resolve(ctx context.Context, server string) (netip.Addr, error)
+	// ResolveServer returns an IP address of the server.
+	ResolveServer(ctx context.Context, server string) (netip.Addr, error)
 	// Mount calls mount(2).
 	Mount(node, point, kind string, flags uintptr, data string) error
 	// Unmount calls umount2(2), never with MNT_FORCE.
 	Unmount(point string) error
-	// Detach unmounts lazily (MNT_DETACH). The path is released immediately, but the disk only when its last
+	// UnmountLazily unmounts lazily (MNT_DETACH). The path is released immediately, but the disk only when its last
 	// user is gone.
-	Detach(point string) error
+	UnmountLazily(point string) error
 	// Sync flushes the file system at point with syncfs(2).
 	Sync(point string) error
 	// BytesWritten returns the number of bytes written to a device, or 0 if that is unknown. If dev is zero, it uses
@@ -68,16 +68,16 @@ type system interface {
 	// BytesSentToServer returns the number of bytes written to the server of the NFS mount at point, or 0 if that is
 	// unknown.
 	BytesSentToServer(point string) uint64
-	// Probe calls statfs(2) on the file system and opens its root directory.
-	Probe(point string) error
+	// CheckResponds calls statfs(2) on the file system and opens its root directory.
+	CheckResponds(point string) error
 	// Holders returns the processes that use the mounts at points or the file systems with the numbers devs. If
 	// ctx ends, it returns those found so far.
 	Holders(ctx context.Context, points []string, devs []devno) ([]holder, error)
-	// Signal sends sig to a process if it is still a holder. Otherwise it returns ESRCH.
-	Signal(pid int, sig unix.Signal, points []string, devs []devno) error
-	// KillGroup kills the whole cgroup of a process that is still a holder, and returns the cgroup's path. It
+	// SignalHolder sends sig to a process if it is still a holder. Otherwise it returns ESRCH.
+	SignalHolder(pid int, sig unix.Signal, points []string, devs []devno) error
+	// KillHolderCgroup kills the whole cgroup of a process that is still a holder, and returns the cgroup's path. It
 	// refuses the root cgroup, a slice, and a cgroup that contains process 1 or picket.
-	KillGroup(pid int, points []string, devs []devno) (string, error)
+	KillHolderCgroup(pid int, points []string, devs []devno) (string, error)
 	// KernelUses returns the swap files, loop devices and NFS exports that keep the mounts at points busy.
 	KernelUses(points []string) []kernelUse
 	// ReleaseKernelUse disables a swap file or detaches an unused loop device. It returns an error for an NFS export.
@@ -196,10 +196,10 @@ func (*kernel) Device(path string) (devno, string, error) {
 }
 
 func (*kernel) DevicesMatchingLink(path string, dev devno) []device {
-	return sysfs{}.duplicates(path, dev)
+	return sysfs{}.devicesSharingLink(path, dev)
 }
 
-func (*kernel) DeviceNames(dev devno) ([]state.Claim, string) {
+func (*kernel) DeviceClaimsAndUUID(dev devno) ([]state.Claim, string) {
 	return sysfs{}.claims(dev), sysfs{}.uuid(dev)
 }
 
@@ -289,7 +289,7 @@ func (k *kernel) DescribeForeignUse(dev devno) (string, bool) {
 	return "possibly by a RAID, LVM or multipath device, by fsck, or by a temporary mount", false
 }
 
-func (*kernel) Resolve(ctx context.Context, server string) (netip.Addr, error) {
+func (*kernel) ResolveServer(ctx context.Context, server string) (netip.Addr, error) {
 	if a, err := netip.ParseAddr(server); err == nil {
 		return a, nil
 	}
@@ -327,7 +327,7 @@ func (*kernel) Mount(node, point, fsType string, flags uintptr, data string) err
 
 func (*kernel) Unmount(point string) error { return unix.Unmount(point, unix.UMOUNT_NOFOLLOW) }
 
-func (*kernel) Detach(point string) error {
+func (*kernel) UnmountLazily(point string) error {
 	return unix.Unmount(point, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 }
 
@@ -340,7 +340,7 @@ func (*kernel) Sync(point string) error {
 	return unix.Syncfs(fd)
 }
 
-func (*kernel) Probe(point string) error {
+func (*kernel) CheckResponds(point string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(point, &st); err != nil {
 		return fmt.Errorf("statfs: %w", err)
@@ -354,7 +354,7 @@ func (*kernel) Probe(point string) error {
 
 func (*kernel) ChdirToRoot() error { return os.Chdir("/") }
 
-func (*kernel) Signal(pid int, sig unix.Signal, points []string, devs []devno) error {
+func (*kernel) SignalHolder(pid int, sig unix.Signal, points []string, devs []devno) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return err

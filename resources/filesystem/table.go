@@ -207,14 +207,14 @@ func planUnmount(table []mount, point string, dev devno, isForeign func(mount) b
 			t.foreign = append(t.foreign, m)
 		}
 	}
-	t.devs = exclusiveDevices(table, t.ours)
+	t.devs = devicesMountedOnlyIn(table, t.ours)
 	return t
 }
 
-// exclusiveDevices returns the device numbers of the file systems that are mounted only in ours. If a file
+// devicesMountedOnlyIn returns the device numbers of the file systems that are mounted only in ours. If a file
 // system is also mounted elsewhere, as with a bind mount of / or a second mount of proc, its other users have
 // nothing to do with the group.
-func exclusiveDevices(table, ours []mount) []devno {
+func devicesMountedOnlyIn(table, ours []mount) []devno {
 	var devs []devno
 	for _, m := range ours {
 		mountedElsewhere := slices.ContainsFunc(table, func(x mount) bool {
@@ -227,10 +227,10 @@ func exclusiveDevices(table, ours []mount) []devno {
 	return devs
 }
 
-// retainOurs moves the strays that an earlier plan of the same stop classified as ours back into t.ours, and
+// reclaimKnownStrays moves the strays that an earlier plan of the same stop classified as ours back into t.ours, and
 // records all of t.ours in seen. A bind mount thus still belongs to the group after the mount point itself has
 // been unmounted.
-func (t *unmountPlan) retainOurs(table []mount, seen map[int]bool) {
+func (t *unmountPlan) reclaimKnownStrays(table []mount, seen map[int]bool) {
 	var rest []mount
 	for _, m := range t.strays {
 		if seen[m.id] {
@@ -239,7 +239,7 @@ func (t *unmountPlan) retainOurs(table []mount, seen map[int]bool) {
 			rest = append(rest, m)
 		}
 	}
-	t.strays, t.devs = rest, exclusiveDevices(table, t.ours)
+	t.strays, t.devs = rest, devicesMountedOnlyIn(table, t.ours)
 	for _, m := range t.ours {
 		seen[m.id] = true
 	}

@@ -23,9 +23,9 @@ type writebackError struct{ error }
 
 func (p writebackError) Unwrap() error { return p.error }
 
-// markIfAdvancing wraps err in resources.ErrAdvancing if the stop timed out waiting only for the kernel, and m
+// wrapIfStillFlushing wraps err in resources.ErrAdvancing if the stop timed out waiting only for the kernel, and m
 // shows that data is still being written. Otherwise it returns err unchanged.
-func (f *Filesystem) markIfAdvancing(ctx context.Context, err error, m *meter.Meter) error {
+func (f *Filesystem) wrapIfStillFlushing(ctx context.Context, err error, m *meter.Meter) error {
 	var p writebackError
 	if err == nil || !errors.As(err, &p) && (ctx.Err() == nil || !f.ops.isFlushing()) || !m.IsProgressing() {
 		return err
@@ -38,7 +38,7 @@ func (f *Filesystem) bytesWritten() uint64 {
 	if f.isRemote() {
 		return f.sys.BytesSentToServer(f.opt.Mount)
 	}
-	return f.sys.BytesWritten(f.getMounted().dev, devicePath(f.opt.Device))
+	return f.sys.BytesWritten(f.getMountedDevice().dev, devicePath(f.opt.Device))
 }
 
 // isWaitingOnlyForKernel reports whether all processes that use the file system have been signaled and no new

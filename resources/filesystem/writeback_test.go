@@ -58,7 +58,7 @@ func TestStopReportsAdvancing(t *testing.T) {
 					stop = func(ctx context.Context) error {
 						m := meter.Start(r.bytesWritten, 1)
 						defer m.Close()
-						return r.markIfAdvancing(ctx, r.stop(ctx), m)
+						return r.wrapIfStillFlushing(ctx, r.stop(ctx), m)
 					}
 				}
 				err := stop(ctx)

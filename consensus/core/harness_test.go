@@ -41,7 +41,7 @@ const (
 
 // newTestNode returns the node self with boot "a" and the state s, at a clock reading of 100 s.
 func newTestNode(t *testing.T, self ids.Node, s state.State, o Options) *testNode {
-	o.Self, o.Boot, o.Session, o.UUID, o.Now = self, "a", session, scenario.UUID("1"), 100*secs
+	o.Self, o.Boot, o.Session, o.UUID, o.Now = self, "a", session, scenario.ExpandUUID("1"), 100*secs
 	b := &testNode{t: t, c: New(o), now: o.Now, s: s}
 	b.step(Restored{s})
 	var paths []heartbeat.Path

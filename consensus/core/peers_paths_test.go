@@ -47,7 +47,7 @@ func simulateOwnerFailure(t *testing.T, beat heartbeat.Beat) *testNode {
 		for _, a := range b.takeActions() {
 			if p, ok := a.(Power); ok {
 				r := offReport(fencing.IdentityMatched)
-				r.GUID = scenario.UUID("2")
+				r.GUID = scenario.ExpandUUID("2")
 				b.step(PowerDone{Fence: p.Fence, N: p.N, Report: r})
 			}
 		}

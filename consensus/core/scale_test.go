@@ -89,7 +89,7 @@ func newTestCluster(t testing.TB) *testCluster {
 	}
 	for i, n := range w.nodes {
 		w.cores[n] = New(
-			Options{Self: n, Boot: ids.Boot("boot-" + n), Session: uint64(i) + 1, UUID: scenario.UUID(string(n)), Now: w.now},
+			Options{Self: n, Boot: ids.Boot("boot-" + n), Session: uint64(i) + 1, UUID: scenario.ExpandUUID(string(n)), Now: w.now},
 		)
 		var paths []heartbeat.Path
 		for _, p := range w.nodes {

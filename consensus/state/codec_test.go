@@ -43,14 +43,14 @@ func sampleCommands(t testing.TB) []state.Command {
 	c.Source = "cluster: prod\n"
 	inc := ids.Incarnation{Node: "n1", Boot: "5c0a7e32-7d9c-4b0c-9df4-6d7b2b6d4a11", Gen: 7}
 	why := reason.New(reason.LostSilent, "node", "n1", "age", "1s")
-	report := fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, Detail: "off", GUID: scenario.UUID("1"), Identity: fencing.IdentityMatched,
+	report := fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, Detail: "off", GUID: scenario.ExpandUUID("1"), Identity: fencing.IdentityMatched,
 		OffReadings: 2, AlreadyOff: true, Sent: 1, Took: 3 * time.Second, Login: time.Second, Power: 2 * time.Second}
 	item := state.AlertItem{Kind: state.AlertProblem, Code: reason.NodeFenced, Severity: reason.Critical, Text: "n1 was fenced", Action: "look at it",
 		Subject: "n1", Node: "n1", Groups: []ids.Group{"web"}}
 	return []state.Command{
-		state.NodeAdmit{Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}, TokenHash: scenario.Hash("a"), Key: scenario.Hash("b")},
+		state.NodeAdmit{Name: "n1", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}, TokenHash: scenario.FakeHash("a"), Key: scenario.FakeHash("b")},
 		state.NodeRemove{Name: "n1", Operator: "ann"},
-		state.NodeUp{Node: "n1", Boot: inc.Boot, Session: 1<<64 - 1, UUID: scenario.UUID("1"), Version: "0.1", Start: 12, Watchdog: fullWatchdog()},
+		state.NodeUp{Node: "n1", Boot: inc.Boot, Session: 1<<64 - 1, UUID: scenario.ExpandUUID("1"), Version: "0.1", Start: 12, Watchdog: fullWatchdog()},
 		state.NodeLeave{Inc: inc, Done: true},
 		state.ConfigSet{Base: 3, Config: c, Operator: "ann", Summary: []string{"group web is new"}},
 		state.LeaseTick{Ticks: []state.Tick{{Inc: inc, K: 9}}},
@@ -69,7 +69,7 @@ func sampleCommands(t testing.TB) []state.Command {
 		state.GroupMode{Group: "web", Stopped: true, Operator: "ann"},
 		state.Move{Group: "web", To: "n2", Operator: "ann", For: time.Hour},
 		state.Cleanup{Group: "web", Operator: "ann"},
-		state.TokenMint{Hash: scenario.Hash("a"), Expires: 1700000000000, By: "ann"},
+		state.TokenMint{Hash: scenario.FakeHash("a"), Expires: 1700000000000, By: "ann"},
 		state.NoteCmd{Operator: "ann", Text: "hello"},
 		state.NodeLinks{Inc: inc, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.9"}}},
 		state.KeyRotate{Step: state.KeyUse, ID: 2, Sealed: []byte("sealed"), Held: []ids.Node{"n1"}, Operator: "ann"},
@@ -90,8 +90,8 @@ func sampleCommands(t testing.TB) []state.Command {
 		state.Alert{After: 7, Told: 9, Thread: 7, Well: true, Items: []state.AlertItem{item}, More: 2,
 			Begun: []state.OpenAlertTopic{{Key: "down web", Item: item}}, Over: []string{"node n1"}},
 		state.Alerted{Message: 7, Target: "mail:ann@example.org", Why: "connection refused", By: "n2"},
-		state.CARotate{Authority: state.Authority{Generation: 2, Fingerprint: scenario.Hash("a")}, Operator: "ann"},
-		state.TokenEnd{Hash: scenario.Hash("a"), By: "ann"},
+		state.CARotate{Authority: state.Authority{Generation: 2, Fingerprint: scenario.FakeHash("a")}, Operator: "ann"},
+		state.TokenEnd{Hash: scenario.FakeHash("a"), By: "ann"},
 		state.ReplicaReport{Resource: "drbd:r0", Copy: state.Copy{Node: "n1", Boot: inc.Boot, Is: state.CopyBusy, Why: "it catches up",
 			Primary: true, Origin: "4F1A", After: 9, Score: 1 << 40}},
 		state.ReplicaSet{Resource: "drbd:r0", Inc: inc, Epoch: 9, Node: "n2", Complete: true, Version: 11, Why: "not connected", Bytes: 4096},

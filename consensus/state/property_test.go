@@ -217,7 +217,7 @@ func (g generator) command() state.Command {
 	case 17, 18:
 		return g.alertCommand()
 	case 0:
-		return state.NodeAdmit{Name: g.node(), Role: pick(g, state.Member, state.Witness, state.Role("x")), TokenHash: pick(g, scenario.Hash("d"), scenario.Hash("e"), ""), Key: pick(g, "", scenario.Hash("k"), "zz"),
+		return state.NodeAdmit{Name: g.node(), Role: pick(g, state.Member, state.Witness, state.Role("x")), TokenHash: pick(g, scenario.FakeHash("d"), scenario.FakeHash("e"), ""), Key: pick(g, "", scenario.FakeHash("k"), "zz"),
 			Links: []state.LinkAddr{{Interface: "eth0", Addr: pick(g, "10.0.0.1", "10.0.0.9", "10.0.0.8", "fe80::1%"+strings.Repeat("z", 600))}}}
 	case 1:
 		if !g.oneIn(4) {
@@ -229,7 +229,7 @@ func (g generator) command() state.Command {
 			Node:     g.node(),
 			Boot:     g.boot(),
 			Session:  rapid.Uint64Range(0, 3).Draw(g.t, "session"),
-			UUID:     pick(g, scenario.UUID("1"), scenario.UUID("2"), "", "zz"),
+			UUID:     pick(g, scenario.ExpandUUID("1"), scenario.ExpandUUID("2"), "", "zz"),
 			Version:  pick(g, state.VersionWithFormat("1"), state.VersionWithFormat("1"), g.text()),
 			Watchdog: g.watchdog(),
 		}
@@ -255,9 +255,9 @@ func (g generator) command() state.Command {
 			state.Expire{Entry: g.s.Index - uint64(g.intN(12))}, state.Expire{Entry: g.s.Index - uint64(g.intN(12))})
 	case 9:
 		if g.oneIn(3) {
-			return state.TokenEnd{Hash: pick(g, scenario.Hash(g.text()), scenario.Hash("f")), By: g.text()}
+			return state.TokenEnd{Hash: pick(g, scenario.FakeHash(g.text()), scenario.FakeHash("f")), By: g.text()}
 		}
-		return state.TokenMint{Hash: pick(g, scenario.Hash(g.text()), scenario.Hash("f"), strings.Repeat("z", 64)), Expires: 5, By: g.text()}
+		return state.TokenMint{Hash: pick(g, scenario.FakeHash(g.text()), scenario.FakeHash("f"), strings.Repeat("z", 64)), Expires: 5, By: g.text()}
 	case 10:
 		if g.oneIn(2) {
 			return state.Raise{To: pick(g, 2, 2, 2, 0, 1)}
@@ -276,7 +276,7 @@ func (g generator) command() state.Command {
 		return state.NodeWatchdog{Inc: g.inc(), Watchdog: g.watchdog()}
 	case 12, 13:
 		if g.oneIn(8) {
-			next := state.Authority{Generation: g.s.CA.Generation + uint32(pick(g, 1, 1, 0)), Fingerprint: pick(g, scenario.Hash("a"), g.text())}
+			next := state.Authority{Generation: g.s.CA.Generation + uint32(pick(g, 1, 1, 0)), Fingerprint: pick(g, scenario.FakeHash("a"), g.text())}
 			return state.CARotate{Authority: next, Operator: g.text()}
 		}
 		return state.KeyRotate{Step: pick(g, state.KeyOffer, state.KeyUse, state.KeyUse, state.KeyDrop, state.KeyDrop, "x"), ID: g.s.Keys.NewestKeyID() + uint32(pick(g, 0, 0, 1)),
@@ -373,7 +373,7 @@ func (g generator) ownershipCommand() state.Command {
 			Op: pick(g, fencing.OpOff, fencing.OpOff, fencing.OpOn, "cycle"), Deadline: g.dur()}
 	case 1, 2, 3:
 		out := pick(g, fencing.OutcomeOff, fencing.OutcomeFailed, fencing.OutcomeOn, fencing.OutcomeExpired, "x")
-		r := fencing.Report{Op: fencing.OpOff, Outcome: out, Identity: fencing.IdentityMatched, OffReadings: pick(g, 2, 2, 1, -1), Sent: 1, GUID: pick(g, scenario.UUID("1"), scenario.UUID("2"), "zz"), Detail: pick(g, "", "ok", strings.Repeat("d", 400))}
+		r := fencing.Report{Op: fencing.OpOff, Outcome: out, Identity: fencing.IdentityMatched, OffReadings: pick(g, 2, 2, 1, -1), Sent: 1, GUID: pick(g, scenario.ExpandUUID("1"), scenario.ExpandUUID("2"), "zz"), Detail: pick(g, "", "ok", strings.Repeat("d", 400))}
 		if out == fencing.OutcomeOn {
 			r.Op = fencing.OpOn
 		}

@@ -99,8 +99,8 @@ func ParseCommand(s state.State, text string) (state.Command, error) {
 	return cmd, nil
 }
 
-// Hash returns the stand-in for the hash of a token, key or certificate that a scenario calls x.
-func Hash(x string) string { return fmt.Sprintf("%064x", x) }
+// FakeHash returns the stand-in for the hash of a token, key or certificate that a scenario calls x.
+func FakeHash(x string) string { return fmt.Sprintf("%064x", x) }
 
 func parseNodeCommand(s state.State, l *Line) state.Command {
 	n := ids.Node(l.Word(1))
@@ -109,10 +109,10 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 		c := state.NodeAdmit{Name: n, Role: state.Role(l.Word(2))}
 		c.Links = parseLinks(l)
 		if t, ok := l.Args["tok"]; ok {
-			c.TokenHash = Hash(t)
+			c.TokenHash = FakeHash(t)
 		}
 		if k, ok := l.Args["key"]; ok {
-			c.Key = Hash(k)
+			c.Key = FakeHash(k)
 		}
 		return c
 	case "links":
@@ -134,7 +134,7 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 			Node:     n,
 			Boot:     ids.Boot(l.Args["boot"]),
 			Session:  l.Uint("session", 1),
-			UUID:     UUID(l.Args["uuid"]),
+			UUID:     ExpandUUID(l.Args["uuid"]),
 			Version:  version,
 			Start:    l.Uint("start", 0),
 			Watchdog: parseWatchdog(l),
@@ -156,9 +156,9 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 		}
 		return t
 	case "mint":
-		return state.TokenMint{Hash: Hash(l.Word(1)), Expires: int64(l.Uint("ttl", 1000)), By: "op"}
+		return state.TokenMint{Hash: FakeHash(l.Word(1)), Expires: int64(l.Uint("ttl", 1000)), By: "op"}
 	case "endtoken":
-		return state.TokenEnd{Hash: Hash(l.Word(1)), By: "op"}
+		return state.TokenEnd{Hash: FakeHash(l.Word(1)), By: "op"}
 	case "key":
 		c := state.KeyRotate{Step: state.KeyStep(l.Word(1)), Operator: "op"}
 		c.ID = uint32(l.Uint("id", uint64(s.Keys.NewestKeyID())))
@@ -172,7 +172,7 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 		}
 		return c
 	case "ca":
-		next := state.Authority{Generation: uint32(l.Uint("generation", uint64(s.CA.Generation+1))), Fingerprint: Hash(l.Word(1))}
+		next := state.Authority{Generation: uint32(l.Uint("generation", uint64(s.CA.Generation+1))), Fingerprint: FakeHash(l.Word(1))}
 		return state.CARotate{Authority: next, Operator: "op"}
 	case "raise":
 		return state.Raise{To: int(l.Uint("to", state.Format))}

@@ -96,9 +96,9 @@ func ParseIncarnation(s state.State, w string) ids.Incarnation {
 	return ids.Incarnation{Node: ids.Node(w)}
 }
 
-// UUID expands a short number into a machine UUID. It returns an empty string for "" and "none", and returns
+// ExpandUUID expands a short number into a machine UUID. It returns an empty string for "" and "none", and returns
 // text of more than 12 characters unchanged.
-func UUID(n string) string {
+func ExpandUUID(n string) string {
 	if n == "" || n == "none" {
 		return ""
 	}
@@ -327,7 +327,7 @@ func parseReport(l *Line) fencing.Report {
 	}
 	r.Sent, r.AlreadyOff = int(l.Uint("sent", uint64(r.Sent))), l.HasWord("already")
 	r.Login = l.Duration("login", 0)
-	if g := UUID(l.Args["guid"]); g != "" {
+	if g := ExpandUUID(l.Args["guid"]); g != "" {
 		r.GUID, r.Identity = g, fencing.IdentityMatched
 	}
 	return r

@@ -48,7 +48,7 @@ func main() {
 			Join:         members.Join,
 			EndShadow:    members.RemoveShadowNode,
 			Decisions:    node.SavedDecisions,
-			Replay:       node.ReplayDecision(node.Version),
+			Replay:       node.NewDecisionReplayer(node.Version),
 			BrowserCA:    members.BrowserCA,
 			StartWitness: members.StartWitnessUnit,
 			Version:      node.Version,

@@ -9,9 +9,9 @@ import (
 	"github.com/picket-ha/picket/resources/ip"
 )
 
-// addConditions registers the components that can report a problem with this node. Conditions are shown to
+// registerConditionSources registers the components that can report a problem with this node. Conditions are shown to
 // users in the order of registration.
-func (n *Node) addConditions() {
+func (n *Node) registerConditionSources() {
 	n.conditions.Add(
 		n.links.Findings,
 		n.trust.Authority.Conditions,
@@ -23,7 +23,7 @@ func (n *Node) addConditions() {
 		n.shadow.Conditions,
 		n.fileRestorer.Conditions,
 		n.alerts.Conditions,
-		n.resourceConditions,
+		n.foreignResourceConditions,
 		n.stallConditions,
 		n.pendingTimingConditions,
 		n.listenerFailures.conditions,
@@ -31,9 +31,9 @@ func (n *Node) addConditions() {
 	)
 }
 
-// resourceConditions reports resources that something other than picket has started: duplicates of resources
+// foreignResourceConditions reports resources that something other than picket has started: duplicates of resources
 // that another node owns, and anything that occupies the location of a resource on this node.
-func (n *Node) resourceConditions() []plan.Condition {
+func (n *Node) foreignResourceConditions() []plan.Condition {
 	var out []plan.Condition
 	for _, why := range n.duplicates.ActiveFindings() {
 		out = append(out, plan.Condition{Subject: why.Get("group"), Reason: why})

@@ -18,7 +18,7 @@ func testSavedDecisions(t *testing.T, tc *testCluster) {
 				t.Fatal(err)
 			}
 			for _, d := range list {
-				p, err := ReplayDecision(Version)(m.paths, d.File)
+				p, err := NewDecisionReplayer(Version)(m.paths, d.File)
 				if err != nil || !p.Same {
 					t.Fatalf("%s: %+v, %v", d.File, p, err)
 				}

@@ -40,10 +40,10 @@ func SavedDecisions(p config.Paths) ([]control.SavedDecision, error) {
 	return out, nil
 }
 
-// ReplayDecision returns a function that runs this program's planner on the inputs of a saved decision and
+// NewDecisionReplayer returns a function that runs this program's planner on the inputs of a saved decision and
 // compares the result with the saved one. version is the version of this program. A file name without a
 // directory that does not exist in the working directory is looked up among this node's saved decisions.
-func ReplayDecision(version string) func(config.Paths, string) (control.Replay, error) {
+func NewDecisionReplayer(version string) func(config.Paths, string) (control.Replay, error) {
 	return func(p config.Paths, file string) (control.Replay, error) { return replayDecisionFile(version, p, file) }
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
 // OlderThanLog is the former name of [LogTooNewMessage].
@@ -35,3 +36,10 @@ const Unlinked = DevVersion
 //
 // Deprecated: Use [CheckFiles] instead.
 func Check(p config.Paths) error { return CheckFiles(p) }
+
+// ReplayDecision is the former name of [NewDecisionReplayer].
+//
+// Deprecated: Use [NewDecisionReplayer] instead.
+func ReplayDecision(version string) func(config.Paths, string) (control.Replay, error) {
+	return NewDecisionReplayer(version)
+}

@@ -68,18 +68,18 @@ type cachedFile struct {
 
 // Run checks the files periodically until ctx is done.
 func (r *fileRestorer) Run(ctx context.Context) error {
-	r.Check(false)
-	return cluster.Every(ctx, fileCheckInterval, func() { r.Check(false) })
+	r.RestoreIfMissing(false)
+	return cluster.Every(ctx, fileCheckInterval, func() { r.RestoreIfMissing(false) })
 }
 
-// Check looks for deleted files. It restores them if the previous check also found files missing. If stopping
+// RestoreIfMissing looks for deleted files. It restores them if the previous check also found files missing. If stopping
 // is true, the daemon is about to exit, and Check restores them immediately.
-func (r *fileRestorer) Check(stopping bool) {
+func (r *fileRestorer) RestoreIfMissing(stopping bool) {
 	r.checkMu.Lock()
 	defer r.checkMu.Unlock()
 	var missing []string
 	if r.Belongs() {
-		missing = r.scan()
+		missing = r.cacheAndFindMissing()
 	}
 	r.mu.Lock()
 	shouldRestore := len(missing) > 0 && (stopping || len(r.missing) > 0)
@@ -104,8 +104,8 @@ func (r *fileRestorer) Check(stopping bool) {
 	}
 }
 
-// scan updates the cache of small files and returns the sorted paths of all missing files.
-func (r *fileRestorer) scan() []string {
+// cacheAndFindMissing updates the cache of small files and returns the sorted paths of all missing files.
+func (r *fileRestorer) cacheAndFindMissing() []string {
 	var missing []string
 	for _, name := range r.Raft.Gone() {
 		missing = append(missing, filepath.Join(r.Log, name))

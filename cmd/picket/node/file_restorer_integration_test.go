@@ -40,13 +40,13 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 		return err == nil && slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == code && c.Action != "" })
 	}
 	term := m.runningNode().raft.Term()
-	m.runningNode().fileRestorer.Check(false)
+	m.runningNode().fileRestorer.RestoreIfMissing(false)
 	deleteAllFiles()
-	m.runningNode().fileRestorer.Check(false)
+	m.runningNode().fileRestorer.RestoreIfMissing(false)
 	if _, err := os.Stat(m.paths.ConfigPath); err == nil {
 		t.Error("the deleted files were restored by the first check, want a grace period")
 	}
-	m.runningNode().fileRestorer.Check(false)
+	m.runningNode().fileRestorer.RestoreIfMissing(false)
 	if !output("FILES_REWRITTEN") {
 		t.Error("the status has no FILES_REWRITTEN condition")
 	}
@@ -57,7 +57,7 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 	if got := m.runningNode().raft.Term(); got < term {
 		t.Errorf("the node has Raft term %d, want at least %d", got, term)
 	}
-	m.runningNode().fileRestorer.Check(false)
+	m.runningNode().fileRestorer.RestoreIfMissing(false)
 	deleteAllFiles()
 	if !m.shutdown() { // Shutdown restores the files immediately.
 		t.Error("the node did not shut down gracefully")
@@ -73,7 +73,7 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 	tc.waitForLeader().mustOperate(control.Operation{Kind: "node-remove", Node: m.name})
 	eventually(t, waitTimeout, "it knows that it was removed", func() bool { return output("NODE_REMOVED") })
 	deleteAllFiles()
-	m.runningNode().fileRestorer.Check(true)
+	m.runningNode().fileRestorer.RestoreIfMissing(true)
 	if list, err := os.ReadDir(m.paths.StateDir); err != nil || slices.ContainsFunc(list, func(f os.DirEntry) bool { return f.Name() == "raft" }) {
 		t.Errorf("a removed node restored its Raft store: files %v, error %v", list, err)
 	}

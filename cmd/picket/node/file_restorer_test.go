@@ -48,7 +48,7 @@ func TestFileRestorer(t *testing.T) {
 	if err := errors.Join(os.Mkdir(filepath.Dir(key), 0o700), os.WriteFile(key, []byte("secret"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	restorer.Check(false)
+	restorer.RestoreIfMissing(false)
 	deleteFiles := func() {
 		t.Helper()
 		log.deleted = true
@@ -64,15 +64,15 @@ func TestFileRestorer(t *testing.T) {
 		}
 	}
 	deleteFiles()
-	restorer.Check(false)
+	restorer.RestoreIfMissing(false)
 	checkCondition("") // An editor may have removed the file temporarily.
 	log.writeErr = errors.New("the disk is read-only")
 	for range 3 {
-		restorer.Check(false)
+		restorer.RestoreIfMissing(false)
 		checkCondition(reason.FilesGone)
 	}
 	log.writeErr = nil
-	restorer.Check(false)
+	restorer.RestoreIfMissing(false)
 	checkCondition(reason.FilesRewritten)
 	st, err := os.Stat(key)
 	d, derr := os.Stat(filepath.Dir(key))
@@ -84,7 +84,7 @@ func TestFileRestorer(t *testing.T) {
 	}
 	deleteFiles()
 	isMember = false
-	restorer.Check(true)
+	restorer.RestoreIfMissing(true)
 	if _, err := os.Stat(key); err == nil || !log.deleted {
 		t.Error("a removed node restored its keys or its Raft store")
 	}

@@ -28,7 +28,7 @@ func (n *Node) advertisedTerm() (term uint64, leads bool) {
 
 // handleHeartbeat passes an accepted heartbeat to the components that use it.
 func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat) {
-	if n.resetIfRolledBack(b) {
+	if n.resetMachineIfRolledBack(b) {
 		return
 	}
 	n.raft.RecordHeartbeatAck(b.From, b.Heard)
@@ -43,7 +43,7 @@ func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat
 	n.earlyElection.ObserveHeartbeat(b)
 }
 
-// resetIfRolledBack reports whether b shows that this machine was restored from a snapshot together with its
+// resetMachineIfRolledBack reports whether b shows that this machine was restored from a snapshot together with its
 // memory. If so, it resets the machine, because the running resources, the owned groups and the promises made
 // to peers all date from the snapshot.
 //
@@ -52,7 +52,7 @@ func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat
 // compared with the boot clock as well as with this process's own sequence number, because all processes of one
 // boot derive their numbers from that clock, and an exiting process may still send after its successor has
 // started.
-func (n *Node) resetIfRolledBack(b heartbeat.Beat) bool {
+func (n *Node) resetMachineIfRolledBack(b heartbeat.Beat) bool {
 	ahead := time.Duration(b.Heard) - max(time.Duration(n.udp.Mark()), BootClock())
 	if ahead <= 0 {
 		return false
@@ -77,8 +77,8 @@ func (n *Node) handleOffPathHeartbeat(b heartbeat.Beat) {
 	n.driver.TryPost(core.OffPath{From: b.From, Boot: b.Boot, Seq: b.Seq})
 }
 
-// handlePaths handles a new list of the network paths to the other nodes.
-func (n *Node) handlePaths(list []heartbeat.Path) {
+// handleNetworkPathsChange handles a new list of the network paths to the other nodes.
+func (n *Node) handleNetworkPathsChange(list []heartbeat.Path) {
 	n.meters.RetainPaths(list)
 	n.driver.Post(core.Paths{Paths: list})
 }

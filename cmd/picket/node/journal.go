@@ -22,8 +22,8 @@ func (n *Node) Journal(j core.Journal) {
 	n.writeJournal(j)
 }
 
-// journalNode writes a journal entry about this node on behalf of one of its components.
-func (n *Node) journalNode(why reason.Reason) {
+// journalAboutSelf writes a journal entry about this node on behalf of one of its components.
+func (n *Node) journalAboutSelf(why reason.Reason) {
 	n.writeJournal(core.Journal{Kind: "node", Subject: string(n.self), Reason: why, Text: why.Text()})
 }
 

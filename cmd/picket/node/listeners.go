@@ -23,10 +23,10 @@ type listenerFailures struct {
 	byKey map[string]plan.Condition // by the listener's key in the node configuration
 }
 
-// keepListening listens on addr in the background and runs serve on the listener until the node stops. After a
+// serveWithRetry listens on addr in the background and runs serve on the listener until the node stops. After a
 // failure, it reports a condition and retries. key is the listener's key in the node configuration. serve must
 // return when its listener fails or its context is done.
-func (n *Node) keepListening(key string, addr netip.AddrPort, serve func(context.Context, net.Listener) error) {
+func (n *Node) serveWithRetry(key string, addr netip.AddrPort, serve func(context.Context, net.Listener) error) {
 	n.lifecycle.Go(key+" listener", func(ctx context.Context) error {
 		for {
 			ln, err := net.Listen("tcp", addr.String())

@@ -67,10 +67,10 @@ type machineParts struct {
 	kernelProber  *cluster.KernelProber
 }
 
-// openMachine creates the components that act on this machine. It is the only place that chooses between them
+// createMachineComponents creates the components that act on this machine. It is the only place that chooses between them
 // and their shadow mode replacements, so a node of a shadow cluster never has a component that could modify the
 // machine.
-func (n *Node) openMachine() {
+func (n *Node) createMachineComponents() {
 	o := machine.ResourceOptions{
 		Self:    n.self,
 		Boot:    n.host.Boot,
@@ -135,9 +135,9 @@ func (n *Node) openMachine() {
 	})
 }
 
-// openReplicas creates the component that manages this node's replicas of replicated resources. That component
-// creates no replica before openMachine has run.
-func (n *Node) openReplicas() {
+// createReplicaManager creates the component that manages this node's replicas of replicated resources. That component
+// creates no replica before createMachineComponents has run.
+func (n *Node) createReplicaManager() {
 	program, err := os.Executable()
 	if err != nil {
 		program = "picket"
@@ -223,7 +223,7 @@ const logFlushTimeout = 50 * time.Millisecond
 // Reset resets the machine. In a shadow cluster it only ends the simulated boot. It implements driver.Machine.
 func (n *Node) Reset(why reason.Reason) {
 	if n.ca.Shadow {
-		n.resetShadow(why)
+		n.simulateMachineReset(why)
 		return
 	}
 	n.log.Error("this machine is reset now: "+why.Text(), "code", why.Code)

@@ -230,7 +230,7 @@ func New(o Options) (n *Node, err error) {
 func (n *Node) Start() (err error) {
 	defer func() {
 		if n.opt.recordStartResult(err); err != nil {
-			n.reportFailedStart(err)
+			n.sendStartErrorToPeers(err)
 			err = errors.Join(err, n.Close())
 		}
 	}()
@@ -251,17 +251,17 @@ func (n *Node) Start() (err error) {
 	if err := n.openCore(); err != nil {
 		return err
 	}
-	if err := n.openLog(); err != nil {
+	if err := n.openRaftLog(); err != nil {
 		return err
 	}
-	n.openMachine()
+	n.createMachineComponents()
 	if err := n.openHeartbeats(); err != nil {
 		return err
 	}
-	if err := n.openStatus(); err != nil {
+	if err := n.createStatusComponents(); err != nil {
 		return err
 	}
-	n.openOperations()
+	n.createOperationHandlers()
 	n.log.Info("starting picket", "node", n.self, "cluster", n.conf.Cluster, "boot", n.host.Boot, "start", n.raft.StartCounter(), "version", Version, "shadow", n.ca.Shadow)
 	n.refreshPeers()
 	// Listen only now, because opening the Raft log may take longer than a node may go without sending
@@ -273,7 +273,7 @@ func (n *Node) Start() (err error) {
 		return linkmon.Run(ctx, linkmon.Options{Interfaces: n.links.NICs(), Logger: n.log, OnEvent: n.handleLinkEvent})
 	})
 	n.startDriver()
-	if err := n.serveCalls(); err != nil {
+	if err := n.servePeerRPCs(); err != nil {
 		return err
 	}
 	n.startBackgroundTasks(events)
@@ -285,11 +285,13 @@ func (n *Node) Start() (err error) {
 // startBackgroundTasks starts the monitoring and periodic tasks, each of which runs until the node stops.
 func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run := n.lifecycle.Go
-	n.checkDisk()
-	run("disk space monitor", func(ctx context.Context) error { return cluster.Every(ctx, diskCheckInterval, n.checkDisk) })
+	n.reportAndReserveDiskSpace()
+	run("disk space monitor", func(ctx context.Context) error {
+		return cluster.Every(ctx, diskCheckInterval, n.reportAndReserveDiskSpace)
+	})
 	run("state file monitor", n.fileRestorer.Run)
 	run("probes of unresponsive nodes", n.kernelProber.Run)
-	run("peers", n.followStateChanges)
+	run("peers", n.syncSettingsFromState)
 	run("peer discovery", n.locator.Run)
 	run("address swap detection", n.locator.RunAddressSwapRecorder)
 	run("peer log positions", n.peerStores.Run)
@@ -301,7 +303,7 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	run("event log writer", func(ctx context.Context) error { return n.eventsFile.Run(ctx, events) })
 	run("missed event retrieval", func(ctx context.Context) error { return n.missedEvents.Run(ctx, n.cluster) })
 	run("saved decisions", n.decisions.Run)
-	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Run(ctx, n.queryHeldKeys) })
+	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Run(ctx, n.queryHeartbeatKeys) })
 	run("node reports", n.reports.Run)
 	run("certificate", func(ctx context.Context) error { return n.trust.Certificate.Run(ctx, n.opt.CheckCertificate) })
 	run("CA", n.trust.Authority.Run)
@@ -329,9 +331,9 @@ func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
 	}
 }
 
-// followStateChanges keeps the settings that derive from the Raft log up to date: peer addresses, timing,
+// syncSettingsFromState keeps the settings that derive from the Raft log up to date: peer addresses, timing,
 // watchdog and keys. It runs until ctx is done.
-func (n *Node) followStateChanges(ctx context.Context) error {
+func (n *Node) syncSettingsFromState(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -367,9 +369,9 @@ func (n *Node) savePeers() {
 // diskCheckInterval is the time between two checks of the disk that holds the Raft log.
 const diskCheckInterval = 5 * time.Second
 
-// checkDisk reports to the core whether the Raft log's disk is low on space or full, and reserves space for the
+// reportAndReserveDiskSpace reports to the core whether the Raft log's disk is low on space or full, and reserves space for the
 // log while there is some.
-func (n *Node) checkDisk() {
+func (n *Node) reportAndReserveDiskSpace() {
 	d := core.DiskSpace{}
 	d.Short, d.Full = n.files.CheckDiskSpace()
 	n.driver.Post(d)
@@ -381,7 +383,7 @@ func (n *Node) checkDisk() {
 // Shutdown requests a graceful stop and waits until the node has handed over all its groups or ctx is done. It
 // reports whether the node left cleanly. The caller must call Close afterward.
 func (n *Node) Shutdown(ctx context.Context) bool {
-	n.fileRestorer.Check(true)
+	n.fileRestorer.RestoreIfMissing(true)
 	n.driver.Post(core.Shutdown{})
 	select {
 	case clean := <-n.exited:
@@ -417,8 +419,8 @@ func (o Options) recordStartResult(startErr error) {
 	}
 }
 
-// reportFailedStart sends the reason why this node cannot start to the other nodes.
-func (n *Node) reportFailedStart(startErr error) {
+// sendStartErrorToPeers sends the reason why this node cannot start to the other nodes.
+func (n *Node) sendStartErrorToPeers(startErr error) {
 	if n.caller == nil {
 		return
 	}

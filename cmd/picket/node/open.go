@@ -104,7 +104,7 @@ func (n *Node) openCore() error {
 			Self:     n.self,
 			Boot:     n.host.Boot,
 			State:    n.replica.State,
-			Tell:     n.journalNode,
+			Tell:     n.journalAboutSelf,
 			Dir:      n.opt.StateDir,
 			Clock:    BootClock,
 		})
@@ -117,12 +117,12 @@ func (n *Node) openCore() error {
 	return nil
 }
 
-// openLog opens the Raft log with this node's votes held back. The entries that it replays are passed to the
+// openRaftLog opens the Raft log with this node's votes held back. The entries that it replays are passed to the
 // core.
-func (n *Node) openLog() error {
+func (n *Node) openRaftLog() error {
 	n.missedEvents = status.NewMissedEvents(n.events, n.handlers)
 	n.cluster = &cluster.Member{Caller: n.caller, Name: n.self, Replica: n.replica, Now: n.opt.Now}
-	n.openReplicas()
+	n.createReplicaManager()
 	n.replica.Applied = func(a core.Applied) { n.driver.Applied(a); n.resourceReplicas.NotifyClusterChanged() }
 	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.resourceReplicas.NotifyClusterChanged() }
 	n.replica.Refused = n.driver.ReportRefusedEntry
@@ -185,7 +185,7 @@ func (n *Node) openHeartbeats() error {
 		OnSetBack:  n.handleRolledBackHeartbeat,
 		OnLate:     func(by time.Duration) { n.driver.TryPost(core.ProcessDelayed{By: by}) },
 		OnTurn:     n.meters.LatenessObserver(status.LoopHeartbeat),
-		OnPaths:    n.handlePaths,
+		OnPaths:    n.handleNetworkPathsChange,
 	})
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func (n *Node) openHeartbeats() error {
 		UseIdentity: n.mesh.SetIdentity,
 		Raft:        n.raft,
 		Session:     n.session,
-		Known:       n.peerStores.CheckClaim,
+		Known:       n.peerStores.CheckStoreClaim,
 		Patience:    n.deadTimeout,
 	}, n.handlers)
 	n.locator = members.NewLocator(members.LocatorOptions{
@@ -222,8 +222,8 @@ func (n *Node) openHeartbeats() error {
 	return nil
 }
 
-// openStatus creates the components that report the state of this node and the cluster to users.
-func (n *Node) openStatus() error {
+// createStatusComponents creates the components that report the state of this node and the cluster to users.
+func (n *Node) createStatusComponents() error {
 	n.conditions = &status.Conditions{}
 	n.reports = status.NewReports(status.ReportsOptions{
 		Cluster:    n.cluster,
@@ -318,8 +318,8 @@ func (n *Node) openStatus() error {
 	return nil
 }
 
-// openOperations creates the components that carry out operator commands.
-func (n *Node) openOperations() {
+// createOperationHandlers creates the components that carry out operator commands.
+func (n *Node) createOperationHandlers() {
 	log := n.raftLog()
 	n.Reload = newReloader(ReloadOptions{
 		Cluster:  n.cluster,
@@ -384,7 +384,7 @@ func (n *Node) openOperations() {
 		Go:       n.lifecycle.Go,
 	}
 	drills.Register(n.handlers)
-	n.openLogins()
+	n.createLoginRegistry()
 	n.operations = operate.New(operate.Options{
 		Cluster:  n.cluster,
 		Log:      n.log,
@@ -416,7 +416,7 @@ func (n *Node) openOperations() {
 		TryPlace:     n.checkWitnessStore,
 		Post:         n.driver.Post,
 	}, n.handlers)
-	n.addConditions()
+	n.registerConditionSources()
 }
 
 // startDriver connects the core to the Raft log, the network and the machine. From then on, the core acts.
@@ -444,8 +444,8 @@ func (n *Node) localWatchdog() control.LocalWatchdog {
 	return n.watchdogGuard.LocalStatus(n.replica.State())
 }
 
-// queryHeldKeys asks every node which heartbeat keys it has.
-func (n *Node) queryHeldKeys(ctx context.Context) map[ids.Node]members.HeldKeys {
+// queryHeartbeatKeys asks every node which heartbeat keys it has.
+func (n *Node) queryHeartbeatKeys(ctx context.Context) map[ids.Node]members.HeldKeys {
 	out := map[ids.Node]members.HeldKeys{}
 	for name, r := range n.reports.CollectAndStore(ctx) {
 		out[name] = members.HeldKeys{Opens: r.Keys, Seals: r.Seals}

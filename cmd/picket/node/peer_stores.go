@@ -40,24 +40,24 @@ type peerProgress struct {
 	Before   uint64 `json:"before,omitempty"`
 }
 
-// isContinuedBy reports whether a process with the given start counter, session and last log index is
+// isConsistentWith reports whether a process with the given start counter, session and last log index is
 // consistent with the recorded progress.
-func (p peerProgress) isContinuedBy(start, session, last uint64) bool {
+func (p peerProgress) isConsistentWith(start, session, last uint64) bool {
 	if start < p.Start || last < p.Applied {
 		return false
 	}
 	return start > p.Start || p.Session == 0 || session == p.Session
 }
 
-// isContinuedByOpenedStore is like isContinuedBy, but last is the index at which the process's log ended when
+// isConsistentWithOpenedStore is like isConsistentWith, but last is the index at which the process's log ended when
 // it was opened. While a starting node waits for this answer, the leader is already replicating entries to it,
 // and its heartbeats report them. Entries that this same process has applied are therefore no evidence against
 // the store with which it started.
-func (p peerProgress) isContinuedByOpenedStore(start, session, last uint64) bool {
+func (p peerProgress) isConsistentWithOpenedStore(start, session, last uint64) bool {
 	if p.Session != 0 && start == p.Start && session == p.Session {
 		return last >= p.Before
 	}
-	return p.isContinuedBy(start, session, last)
+	return p.isConsistentWith(start, session, last)
 }
 
 // peerStoreTracker records the progress of every peer's Raft store and detects a peer whose state directory was
@@ -108,7 +108,7 @@ func (t *peerStoreTracker) ObserveHeartbeat(admitted uint64, key string, b heart
 		return
 	}
 	t.newest[b.From] = b
-	if p.isContinuedBy(b.Start, b.Session, b.LastIndex) {
+	if p.isConsistentWith(b.Start, b.Session, b.LastIndex) {
 		if d := t.suspicions[b.From]; d.session != b.Session || b.Seq > d.firstSeq {
 			delete(t.suspicions, b.From)
 		}
@@ -131,7 +131,7 @@ func (t *peerStoreTracker) ObserveHeartbeat(admitted uint64, key string, b heart
 func (t *peerStoreTracker) ObserveRolledBackHeartbeat(admitted uint64, b heartbeat.Beat) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p := t.peers[b.From]; p.Admitted == admitted && !p.isContinuedBy(b.Start, b.Session, b.LastIndex) {
+	if p := t.peers[b.From]; p.Admitted == admitted && !p.isConsistentWith(b.Start, b.Session, b.LastIndex) {
 		t.recordSuspectHeartbeat(p, b)
 	}
 }
@@ -152,17 +152,17 @@ func (t *peerStoreTracker) recordSuspectHeartbeat(p peerProgress, b heartbeat.Be
 	}
 }
 
-// CheckClaim compares a starting node's description of its store with the recorded progress. member is the
+// CheckStoreClaim compares a starting node's description of its store with the recorded progress. member is the
 // node's record in the Raft log, or nil if this node's log has not reached the admission yet. The result is
 // zero if no progress is recorded for that membership.
-func (t *peerStoreTracker) CheckClaim(from ids.Node, member *state.Node, claim members.StoreClaim) members.StoreMemory {
+func (t *peerStoreTracker) CheckStoreClaim(from ids.Node, member *state.Node, claim members.StoreClaim) members.StoreMemory {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p, ok := t.peers[from]
 	if !ok || (member != nil && member.Admitted != p.Admitted) || (p.Key != "" && claim.Key != p.Key) {
 		return members.StoreMemory{}
 	}
-	return members.StoreMemory{Behind: !p.isContinuedByOpenedStore(claim.Start, claim.Session, claim.Last), Start: p.Start, Last: p.Applied}
+	return members.StoreMemory{Behind: !p.isConsistentWithOpenedStore(claim.Start, claim.Session, claim.Last), Start: p.Start, Last: p.Applied}
 }
 
 // IsRolledBack reports whether a peer's store is known to have been rolled back.

@@ -80,5 +80,5 @@ func rememberedProgress(n *Node, peer ids.Node) members.StoreMemory {
 	if x == nil {
 		return members.StoreMemory{}
 	}
-	return n.peerStores.CheckClaim(peer, x, members.StoreClaim{Key: x.Key})
+	return n.peerStores.CheckStoreClaim(peer, x, members.StoreClaim{Key: x.Key})
 }

@@ -92,7 +92,7 @@ func TestCheckClaimDuringCatchUp(t *testing.T) {
 	x := &state.Node{Name: "node2", Admitted: 7}
 	checkClaim := func(what string, start, session, last uint64, behind bool) {
 		t.Helper()
-		if a := m.CheckClaim("node2", x, members.StoreClaim{Start: start, Session: session, Last: last, Key: "k"}); a.Behind != behind {
+		if a := m.CheckStoreClaim("node2", x, members.StoreClaim{Start: start, Session: session, Last: last, Key: "k"}); a.Behind != behind {
 			t.Errorf("%s: %+v", what, a)
 		}
 	}

@@ -125,7 +125,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 		)
 	}
 	// Check the lease first, because waiting for the lock is pointless without quorum.
-	if err := r.awaitRenewal(ctx); err != nil {
+	if err := r.awaitLeaseRenewal(ctx); err != nil {
 		return control.Answer{}, err
 	}
 	if err := r.Turn.Acquire(ctx); err != nil {
@@ -137,7 +137,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	if err := r.transferLeadership(ctx); err != nil {
 		return control.Answer{}, err
 	}
-	if err := r.awaitRenewal(ctx); err != nil {
+	if err := r.awaitLeaseRenewal(ctx); err != nil {
 		return control.Answer{}, err
 	}
 	if err := r.announceLinks(ctx, members.LinkAddrs(conf.Links)); err != nil {
@@ -272,10 +272,10 @@ func (r *Reloader) hasLostAddress() bool {
 	return len(members.ExplainUnusableLinks(links)) > 0
 }
 
-// awaitRenewal waits until the lease has been renewed by a request that was sent after the call. It returns
+// awaitLeaseRenewal waits until the lease has been renewed by a request that was sent after the call. It returns
 // immediately if no group may run on this node. The new process must obtain its own renewal before this lease
 // expires, so it must not start with an older lease that an election has partly used up.
-func (r *Reloader) awaitRenewal(ctx context.Context) error {
+func (r *Reloader) awaitLeaseRenewal(ctx context.Context) error {
 	start := r.Clock()
 	ctx, cancel := context.WithTimeout(ctx, reloadStepTimeout)
 	defer cancel()

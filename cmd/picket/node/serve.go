@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// serveCalls starts serving RPCs from other nodes and join requests from new machines.
-func (n *Node) serveCalls() error {
+// servePeerRPCs starts serving RPCs from other nodes and join requests from new machines.
+func (n *Node) servePeerRPCs() error {
 	n.handlers.Handle(rpcWebAddrs, n.handleWebAddrs)
 	srv, err := mesh.ServeCalls(n.mesh, n.handlers.Dispatch)
 	if err != nil {
@@ -114,6 +114,6 @@ func (n *Node) serveControl() error {
 // serveMetrics serves the metrics over the network if the node configuration enables that.
 func (n *Node) serveMetrics() {
 	if n.conf.Metrics.IsValid() {
-		n.keepListening("metrics", n.conf.Metrics, func(ctx context.Context, ln net.Listener) error { return n.meters.Serve(ctx, ln, n.log) })
+		n.serveWithRetry("metrics", n.conf.Metrics, func(ctx context.Context, ln net.Listener) error { return n.meters.Serve(ctx, ln, n.log) })
 	}
 }

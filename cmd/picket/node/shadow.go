@@ -51,8 +51,8 @@ func (n *Node) openShadowComparison() error {
 	return nil
 }
 
-// resetShadow simulates a machine reset by beginning a new simulated boot and restarting the node.
-func (n *Node) resetShadow(why reason.Reason) {
+// simulateMachineReset simulates a machine reset by beginning a new simulated boot and restarting the node.
+func (n *Node) simulateMachineReset(why reason.Reason) {
 	n.report(reason.New(reason.ShadowReset, "node", string(n.self), "why", why.Text(), "after", shadow.RestartDelay.String()))
 	if _, err := shadow.ResetBootID(n.runDir(), n.machineBoot); err != nil {
 		n.Fatal(err)

@@ -30,14 +30,14 @@ const (
 	webAddrsTimeout = time.Second
 )
 
-// openLogins creates the registry of web UI logins. Every node keeps the registry, even if it does not serve
+// createLoginRegistry creates the registry of web UI logins. Every node keeps the registry, even if it does not serve
 // the web UI.
-func (n *Node) openLogins() {
+func (n *Node) createLoginRegistry() {
 	n.logins = logins.New(logins.Options{
 		Self:      n.self,
 		Log:       n.log,
 		Now:       n.opt.Now,
-		Keys:      n.webKeys,
+		Keys:      n.webLoginSigningKeys,
 		Operators: cmp.Or(n.conf.Operators, config.DefaultOperators),
 		Others: func() (names []ids.Node) {
 			for _, p := range n.peers.Others() {
@@ -60,7 +60,7 @@ func (n *Node) serveWebUI() {
 	}
 	api := control.NewServer(n.backend(), n.log, control.Options{})
 	site := &web.Site{
-		Keys:   n.webKeys,
+		Keys:   n.webLoginSigningKeys,
 		Admit:  n.logins.AuthorizeGrant,
 		API:    web.CacheAndLimit(api.ReadOnlyHandler()),
 		Names:  []string{pki.DNSName(n.self)},
@@ -81,7 +81,7 @@ func (n *Node) serveWebUI() {
 		return n.trust.Authority.CA().IssueWebUICert(n.self, addrs, now)
 	}
 	issuer := func() uint32 { return n.trust.Authority.CA().Generation }
-	n.keepListening("web", n.conf.Web, func(ctx context.Context, ln net.Listener) error {
+	n.serveWithRetry("web", n.conf.Web, func(ctx context.Context, ln net.Listener) error {
 		<-n.logins.Ready()
 		return web.ServeHTTPS(ctx, ln, site, cert, issuer)
 	})
@@ -140,9 +140,9 @@ func loginReason(self ids.Node, l web.Login) reason.Reason {
 		"until", l.Until.UTC().Format(time.RFC3339), "more", more, "login", l.ID, "by", l.By)
 }
 
-// webKeys returns the keys that sign web UI logins. They are derived from the heartbeat keys, which every node
+// webLoginSigningKeys returns the keys that sign web UI logins. They are derived from the heartbeat keys, which every node
 // has and which a removed node no longer has once they have been rotated.
-func (n *Node) webKeys() []web.Key {
+func (n *Node) webLoginSigningKeys() []web.Key {
 	var out []web.Key
 	for _, k := range n.trust.Keys.Ring().Keys {
 		if secret, err := hkdf.Key(sha256.New, k.Secret, nil, "picket web login 1", sha256.Size); err == nil {

@@ -46,7 +46,7 @@ type Clash struct {
 	SameMAC bool
 }
 
-// ClashOptions configures WatchClashes.
+// ClashOptions configures WatchAddrConflicts.
 type ClashOptions struct {
 	Interface string
 	Logger    *slog.Logger
@@ -57,12 +57,12 @@ type ClashOptions struct {
 	inNamespace func(func() error) error // lets tests use another network namespace
 }
 
-// WatchClashes detects IPv4 address conflicts on an interface until ctx is done, and then returns nil. It
+// WatchAddrConflicts detects IPv4 address conflicts on an interface until ctx is done, and then returns nil. It
 // listens to ARP traffic (RFC 826) and probes for the interface's addresses every 10 seconds. If the interface
 // is absent, it waits for it. It returns an error only if the process lacks permission to listen.
 //
 // IPv6 needs no equivalent, because the kernel performs duplicate address detection itself (RFC 4862).
-func WatchClashes(ctx context.Context, o ClashOptions) error {
+func WatchAddrConflicts(ctx context.Context, o ClashOptions) error {
 	if o.inNamespace == nil {
 		o.inNamespace = func(f func() error) error { return f() }
 	}

@@ -30,7 +30,7 @@ func TestWatchClashes(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() {
-		done <- WatchClashes(ctx, ClashOptions{Interface: "eth0", Logger: slog.New(slog.DiscardHandler), OnClash: func(c Clash) { got <- c }, inNamespace: a.Do})
+		done <- WatchAddrConflicts(ctx, ClashOptions{Interface: "eth0", Logger: slog.New(slog.DiscardHandler), OnClash: func(c Clash) { got <- c }, inNamespace: a.Do})
 	}()
 	select {
 	case c := <-got:
@@ -78,7 +78,7 @@ func TestOwnSecondNICIsNotAClash(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() {
-		done <- WatchClashes(ctx, ClashOptions{
+		done <- WatchAddrConflicts(ctx, ClashOptions{
 			Interface:   "eth0",
 			Logger:      slog.New(slog.DiscardHandler),
 			OnClash:     func(c Clash) { got <- c },

@@ -1,5 +1,5 @@
 // Package linkmon monitors local network interfaces. Run reports changes of an interface's carrier,
-// administrative state and addresses, using rtnetlink(7) notifications rather than polling. WatchClashes
+// administrative state and addresses, using rtnetlink(7) notifications rather than polling. WatchAddrConflicts
 // detects address conflicts, and ManagerOf identifies the program that configures an interface.
 package linkmon
 

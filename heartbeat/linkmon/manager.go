@@ -29,9 +29,9 @@ const (
 	Ifupdown       = "ifupdown"
 )
 
-// Suspect returns a phrase for messages that names the program that probably removed an address from the
+// DescribeLikelyCulprit returns a phrase for messages that names the program that probably removed an address from the
 // interface.
-func (m Manager) Suspect() string {
+func (m Manager) DescribeLikelyCulprit() string {
 	if m.Program == "" || m.Keeps {
 		return "another program"
 	}

@@ -88,8 +88,8 @@ func TestDetectManager(t *testing.T) {
 			if got != c.want || !strings.Contains(got.Remedy("eth0"), c.remedy) {
 				t.Errorf("%+v: %s", got, got.Remedy("eth0"))
 			}
-			if named := got.Program != "" && !got.Keeps; strings.Contains(got.Suspect(), "probably") != named {
-				t.Errorf("%+v: %s", got, got.Suspect())
+			if named := got.Program != "" && !got.Keeps; strings.Contains(got.DescribeLikelyCulprit(), "probably") != named {
+				t.Errorf("%+v: %s", got, got.DescribeLikelyCulprit())
 			}
 		})
 	}

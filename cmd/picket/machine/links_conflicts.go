@@ -131,7 +131,7 @@ func (ls *Links) addConflictFindings(now time.Duration, out map[string]reason.Re
 // done. If it cannot listen, it logs a warning and returns nil, so that the node continues without conflict
 // detection.
 func (ls *Links) WatchAddressConflicts(ctx context.Context, nic string) error {
-	err := linkmon.WatchClashes(ctx, linkmon.ClashOptions{
+	err := linkmon.WatchAddrConflicts(ctx, linkmon.ClashOptions{
 		Interface: nic,
 		Logger:    ls.opts.Log,
 		OnClash:   func(c linkmon.Clash) { ls.recordConflict(ls.opts.Clock(), c) },

@@ -35,7 +35,7 @@ func (r *Resources) reportRestoredAddress(x *instance, b kind.Restored) {
 	m := linkmon.ManagerOf(b.Interface)
 	r.report(*req, true, reason.New(reason.ResourcePutBack,
 		"what", x.resource.Describe(),
-		"who", m.Suspect(),
+		"who", m.DescribeLikelyCulprit(),
 		"remedy", m.Remedy(b.Interface),
 		"times", strconv.Itoa(b.Times),
 		"most", strconv.Itoa(b.Most),

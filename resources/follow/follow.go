@@ -47,9 +47,9 @@ func (f *Follower) Tend(ctx context.Context, v resources.View) resources.Replica
 	limit := cmp.Or(v.Config.MonitorTimeout, defaultTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	check := f.checkScript
+	check := f.queryLeaderByScript
 	if f.opt.URL != "" {
-		check = f.checkURL
+		check = f.queryLeaderByURL
 	}
 	notLeader, err := check(ctx)
 	// A slow script is terminated during the last eighth of its timeout.
@@ -71,9 +71,9 @@ func (f *Follower) Tend(ctx context.Context, v resources.View) resources.Replica
 	return resources.ReplicaStatus{Is: state.CopyReady}
 }
 
-// checkURL requests the configured URL. notLeader explains why the leader is not on this node, and is empty if
+// queryLeaderByURL requests the configured URL. notLeader explains why the leader is not on this node, and is empty if
 // it is.
-func (f *Follower) checkURL(ctx context.Context) (notLeader string, err error) {
+func (f *Follower) queryLeaderByURL(ctx context.Context) (notLeader string, err error) {
 	if f.client == nil {
 		if f.client, err = f.newClient(); err != nil {
 			return "", err
@@ -87,7 +87,7 @@ func (f *Follower) checkURL(ctx context.Context) (notLeader string, err error) {
 	resp, err := f.client.Do(req)
 	if err != nil {
 		f.client = nil
-		return "", stableError(err)
+		return "", stripVaryingDetails(err)
 	}
 	defer resp.Body.Close()
 	// Read the body even if it is not needed, or the server logs a broken pipe five times a second.
@@ -96,9 +96,9 @@ func (f *Follower) checkURL(ctx context.Context) (notLeader string, err error) {
 	case resp.StatusCode != http.StatusOK:
 		return fmt.Sprintf("the leader check returned HTTP status %d", resp.StatusCode), nil
 	case err != nil && f.opt.Expect != "":
-		return "", stableError(err)
+		return "", stripVaryingDetails(err)
 	}
-	return f.checkResponse(string(body)), nil
+	return f.notLeaderReason(string(body)), nil
 }
 
 // newClient returns an HTTP client that uses no proxy and follows no redirects, because either could return the
@@ -120,9 +120,9 @@ func (f *Follower) newClient() (*http.Client, error) {
 	}, nil
 }
 
-// stableError strips from err the details that vary between requests, such as a port number or the time. Every
+// stripVaryingDetails strips from err the details that vary between requests, such as a port number or the time. Every
 // new error text causes an entry in the Raft log.
-func stableError(err error) error {
+func stripVaryingDetails(err error) error {
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
 		return errors.New("the server's certificate has expired or is not yet valid")
 	}
@@ -138,9 +138,9 @@ func stableError(err error) error {
 	return err
 }
 
-// checkScript runs the configured script. Its results are as for checkURL. They omit the script's output, which
+// queryLeaderByScript runs the configured script. Its results are as for queryLeaderByURL. They omit the script's output, which
 // may differ on every call.
-func (f *Follower) checkScript(ctx context.Context) (notLeader string, err error) {
+func (f *Follower) queryLeaderByScript(ctx context.Context) (notLeader string, err error) {
 	if err := process.CheckProgram(f.opt.Path, script.Dirs()); err != nil {
 		return "", err
 	}
@@ -163,12 +163,12 @@ func (f *Follower) checkScript(ctx context.Context) (notLeader string, err error
 	case out.Code != 0:
 		return fmt.Sprintf("the leader check exited with code %d", out.Code), nil
 	}
-	return f.checkResponse(out.Stdout), nil
+	return f.notLeaderReason(out.Stdout), nil
 }
 
-// checkResponse returns "" if the response contains the expected text, and otherwise the reason why the node is
+// notLeaderReason returns "" if the response contains the expected text, and otherwise the reason why the node is
 // not the leader.
-func (f *Follower) checkResponse(response string) string {
+func (f *Follower) notLeaderReason(response string) string {
 	if strings.Contains(response, f.opt.Expect) {
 		return ""
 	}

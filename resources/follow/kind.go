@@ -21,7 +21,7 @@ import (
 var Kind = kind.Kind{
 	Name: "follow",
 	Keys: []string{"args", "expect", "ca"},
-	Read: readEntry,
+	Read: parseConfigEntry,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		f := &Follower{id: c.ID, node: on}
 		return f, c.Other.DecodeOptions(&f.opt)
@@ -53,8 +53,8 @@ const (
 	secretAdvice  = "write a script in /etc/picket/scripts that reads the secret from a file with mode 0600, and set 'follow' to that script"
 )
 
-// readEntry implements kind.Kind.Read.
-func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
+// parseConfigEntry implements kind.Kind.Read.
+func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var o options
 	at := map[string]clusterfile.Position{}
 	for f := range e.Own {

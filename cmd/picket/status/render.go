@@ -59,7 +59,7 @@ func (r *Status) Render(v core.View) control.Status {
 	for _, c := range conditions {
 		s.Conditions = append(s.Conditions, c.render())
 	}
-	s.Survives = r.survival.get(v)
+	s.Survives = r.survival.getSummary(v)
 	s.Troubles = r.listTroubles(v, s.Quorum, conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
 	s.State = control.StateOK

@@ -34,7 +34,7 @@ func newSceneStatus() *Status {
 // renderScene returns the status of a scene, including its headlines.
 func renderScene(r *Status, scene *statustest.Scene, progress ReplicaProgressByNode) control.Status {
 	v := scene.View
-	for r.survival.get(v); ; time.Sleep(time.Millisecond) { // On a loaded machine, get returns the previous summary for a while.
+	for r.survival.getSummary(v); ; time.Sleep(time.Millisecond) { // On a loaded machine, get returns the previous summary for a while.
 		r.survival.mu.Lock()
 		done := r.survival.pending == nil
 		r.survival.mu.Unlock()
@@ -53,7 +53,7 @@ func renderScene(r *Status, scene *statustest.Scene, progress ReplicaProgressByN
 	for _, c := range conditions {
 		s.Conditions = append(s.Conditions, c.render())
 	}
-	s.Survives, s.Troubles = r.survival.get(v), r.listTroubles(v, s.Quorum, conditions)
+	s.Survives, s.Troubles = r.survival.getSummary(v), r.listTroubles(v, s.Quorum, conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
 	progress.addToGroups(s.Groups)
 	headline.AddToStatus(&s)

@@ -44,9 +44,9 @@ const (
 	survivalTimeout = 30 * time.Second
 )
 
-// get returns the survival summary for v, recomputing it if necessary. After survivalWait it returns the
+// getSummary returns the survival summary for v, recomputing it if necessary. After survivalWait it returns the
 // previous summary. It returns nil if v is not a leader's view or no summary is available yet.
-func (p *survivalCache) get(v core.View) *control.Promise {
+func (p *survivalCache) getSummary(v core.View) *control.Promise {
 	if !v.Leading || v.Facts.Self == "" || len(v.State.Nodes) == 0 {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (p *survivalCache) compute(v core.View, facts plan.Facts) {
 // getPredictions returns the predicted effect of losing each node, or nil if get would return nil, as it does
 // on a node that is not the leader.
 func (p *survivalCache) getPredictions(v core.View) []plan.Survival {
-	if p.get(v) == nil {
+	if p.getSummary(v) == nil {
 		return nil
 	}
 	p.mu.Lock()

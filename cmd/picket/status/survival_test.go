@@ -58,7 +58,7 @@ func TestSurvivalCache(t *testing.T) {
 	v := statustest.LeaderView(3)
 	want := func(n int, what, text string) {
 		t.Helper()
-		got := p.get(v)
+		got := p.getSummary(v)
 		if got == nil || p.computeCount != n || got.Text != text {
 			t.Fatalf("%s: got %+v after %d computations, want %d computations", what, got, p.computeCount, n)
 		}
@@ -79,12 +79,12 @@ func TestSurvivalCache(t *testing.T) {
 	want(2, "a device fails", "the loss of node2 or node3, but not of node1 (g0000, g0001, g0002 could not fail over: fencing of node1 could not be confirmed: the login failed)")
 	v.State, _ = state.Apply(v.State, v.State.Index+1,
 		state.Entry{Cmd: state.Revoke{Group: "g0000", Epoch: 3, For: time.Second}})
-	p.get(v)
+	p.getSummary(v)
 	if p.computeCount != 3 {
 		t.Error("a change of ownership did not invalidate the cache")
 	}
 	v.Leading = false
-	if p.get(v) != nil {
+	if p.getSummary(v) != nil {
 		t.Error("a follower returned a survival prediction, want nil")
 	}
 }
@@ -102,10 +102,10 @@ func TestSurvivalTracksRetryDelay(t *testing.T) {
 	}{{0, "next attempt is in 20s"}, {5 * time.Second, "next attempt is in 15s"}, {time.Minute, "the loss of any one node"}} {
 		v.Facts.Failures = []plan.FailureFact{{Entry: 9, Age: c.age}}
 		v.Plan = plan.Decide(v.State, v.Facts)
-		for p.get(v); p.isComputing(); { // On a loaded machine, get returns the previous summary for a while.
+		for p.getSummary(v); p.isComputing(); { // On a loaded machine, get returns the previous summary for a while.
 			time.Sleep(time.Millisecond)
 		}
-		if got := p.get(v); !strings.Contains(got.Text, c.want) {
+		if got := p.getSummary(v); !strings.Contains(got.Text, c.want) {
 			t.Errorf("after %v: %s", c.age, got.Text)
 		}
 	}
@@ -122,6 +122,6 @@ func BenchmarkSurvivalCacheHit(b *testing.B) {
 	var p survivalCache
 	v := statustest.LeaderView(200)
 	for b.Loop() {
-		p.get(v)
+		p.getSummary(v)
 	}
 }

@@ -181,7 +181,7 @@ func (s *Service) Run(ctx context.Context) error {
 		s.mu.Unlock()
 	}()
 	for {
-		s.poll()
+		s.sendDueRequests()
 		wait := time.NewTimer(s.untilNextTick())
 		select {
 		case <-ctx.Done():
@@ -205,8 +205,8 @@ func (s *Service) untilNextTick() time.Duration {
 	return max(s.tracker.nextTickAt-s.opts.Clock(), 0)
 }
 
-// poll sends the requests that are due and reports any change of the view.
-func (s *Service) poll() {
+// sendDueRequests sends the requests that are due and reports any change of the view.
+func (s *Service) sendDueRequests() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	requests := s.tracker.tick(s.opts.Clock())

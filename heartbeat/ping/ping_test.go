@@ -58,7 +58,7 @@ func TestForbidden(t *testing.T) {
 	}
 	s.socks[0] = &socket{err: errForbidden, retryAt: clock() + time.Hour}
 	for range 10 {
-		s.poll()
+		s.sendDueRequests()
 		time.Sleep(5 * ms)
 	}
 	if v := s.View(); formatStates(v) != "?" || !strings.Contains(v.Err, "CAP_NET_RAW") {

@@ -53,9 +53,9 @@ type echoRequest struct {
 // least long enough to answer two requests.
 func (c Config) silenceLimit() time.Duration { return max(c.Timeout, c.Interval*5/2) }
 
-// newestAnswered returns the send time of the newest request that any address of the target has answered, or
+// lastAnsweredSendTime returns the send time of the newest request that any address of the target has answered, or
 // false if there is none.
-func (x *targetState) newestAnswered() (at time.Duration, hasReplied bool) {
+func (x *targetState) lastAnsweredSendTime() (at time.Duration, hasReplied bool) {
 	for i := range x.addrs {
 		if a := &x.addrs[i]; a.hasReplied && (!hasReplied || a.answeredSentAt > at) {
 			at, hasReplied = a.answeredSentAt, true
@@ -66,7 +66,7 @@ func (x *targetState) newestAnswered() (at time.Duration, hasReplied bool) {
 
 // isMissing reports whether the target has been silent for longer than limit.
 func (x *targetState) isMissing(now, limit time.Duration) bool {
-	at, hasReplied := x.newestAnswered()
+	at, hasReplied := x.lastAnsweredSendTime()
 	return x.probed && now-x.firstProbeAt > limit && (!hasReplied || now-at > limit)
 }
 
@@ -131,7 +131,7 @@ func (t *tracker) nextTick(now time.Duration) time.Duration {
 	for i := range t.targets {
 		x := &t.targets[i]
 		silentSince := x.firstProbeAt
-		if at, hasReplied := x.newestAnswered(); hasReplied {
+		if at, hasReplied := x.lastAnsweredSendTime(); hasReplied {
 			silentSince = max(silentSince, at)
 		}
 		if end := silentSince + t.cfg.silenceLimit(); end >= now {
@@ -194,7 +194,7 @@ func (t *tracker) view(now time.Duration) []TargetView {
 				v.Err = a.err
 			}
 		}
-		at, hasReplied := x.newestAnswered()
+		at, hasReplied := x.lastAnsweredSendTime()
 		v.Reached = hasReplied && !x.isMissing(now, t.cfg.silenceLimit()) && (!x.wasMissing || at-x.recoveredAt >= t.cfg.Timeout)
 		v.Known = v.Reached || x.probed && now-x.firstProbeAt > t.cfg.silenceLimit()
 		if v.Reached {

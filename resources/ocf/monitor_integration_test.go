@@ -18,7 +18,7 @@ import (
 // failure while the service's processes are alive.
 func TestInconclusiveMonitor(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	a := s.installAgent("monitor) [ -e $D/say ] && . $D/say; [ -e $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 7 ;;", portParam)
 	checkError(t, "start", a.Start(wait.Context(t, time.Minute), 1, false), "")
@@ -56,7 +56,7 @@ func TestInconclusiveMonitor(t *testing.T) {
 // service's processes are alive.
 func TestMonitorRetriesAfterOneMiss(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	for _, code := range []string{"1", "7"} {
 		s := newFixture(t)
 		a := s.installAgent("monitor) [ -e $D/gone ] && exit 7; [ -e $D/miss ] && rm $D/miss && exit "+code+

@@ -161,7 +161,7 @@ func (n *sqlNode) serveRelay(l net.Listener) {
 // newSQLCluster reruns the test in private namespaces and sets up a cluster there. It returns nil in the outer
 // run.
 func newSQLCluster(t *testing.T, agent string) *sqlCluster {
-	proctest.Need(t, Root+"/resource.d/heartbeat/"+agent, "/usr/sbin/mariadbd", "mariadb", "mariadb-install-db", "bc", "ip")
+	proctest.SkipUnlessInstalled(t, Root+"/resource.d/heartbeat/"+agent, "/usr/sbin/mariadbd", "mariadb", "mariadb-install-db", "bc", "ip")
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, because the agents call runuser")
 	}
@@ -214,7 +214,7 @@ innodb-buffer-pool-size=16M
 	}
 	s := newDebianFixture(c.T)
 	// Both nodes share a host name, and the agents read theirs from uname.
-	c.must(proctest.WriteFile(filepath.Join(s.dirs.Shims, "uname"),
+	c.must(proctest.WriteExecutable(filepath.Join(s.dirs.Shims, "uname"),
 		[]byte("#!/bin/sh\nif [ \"$1\" = -n ]; then echo $PICKET_NODE; else exec /bin/uname \"$@\"; fi\n"), 0o755))
 	a, err := New(Options{ID: ID("heartbeat", agent, string(n.name)), Provider: "heartbeat", Agent: agent, Instance: "db", Params: params,
 		Node: n.name, Interval: time.Nanosecond, Places: s.dirs, Copies: state.Promoted, Cluster: n, Supervisor: s.supervisor})

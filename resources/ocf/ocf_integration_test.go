@@ -25,7 +25,7 @@ func (s *fixture) isProcessAlive(pid string) bool {
 // monitored, adopted and stopped.
 func TestLifecycle(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	a := s.installAgent("", portParam)
 	if a.Describe() != "agent ocf:test:Fake (one)" || a.opt.ID != "ocf:test:Fake:one" || Instance(a.opt.ID) != "one" {
@@ -66,7 +66,7 @@ func TestLifecycle(t *testing.T) {
 // at that moment, but does not adopt a service that is gone.
 func TestAdoptionWithBrokenAgent(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	a := s.installAgent("", portParam)
 	checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "")
@@ -80,7 +80,7 @@ func TestAdoptionWithBrokenAgent(t *testing.T) {
 // parameter which contradicts the metadata is logged and still passed to the agent.
 func TestValidation(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	for want, params := range map[string][]state.Param{
 		"requires the parameter 'port'": nil,
@@ -127,7 +127,7 @@ func TestValidation(t *testing.T) {
 // returned, and fails early if the service dies.
 func TestStartWaitsUntilReady(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	const slow = `start) setsid sh -c "sleep 1; %; exec sleep 1000" >/dev/null 2>&1 & echo $! >$D/pid ;;
 monitor) [ -e $D/ready ] && exit 0; exit 7 ;;`
 	g := proctest.NewGroup(t)
@@ -152,7 +152,7 @@ monitor) [ -e $D/ready ] && exit 0; exit 7 ;;`
 // process behind, and that Stop fails if the agent keeps failing.
 func TestStop(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, c := range map[string]struct{ cases, want string }{
@@ -171,7 +171,7 @@ func TestStop(t *testing.T) {
 			a := s.installAgent(c.cases, portParam)
 			checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "")
 			pid := s.readFile("pid")
-			checkError(t, "stop", s.grace.Expire(t, 16*time.Second, a.Stop), c.want)
+			checkError(t, "stop", s.grace.RunWithShortGrace(t, 16*time.Second, a.Stop), c.want)
 			if pid == "" || s.isProcessAlive(pid) {
 				t.Errorf("process %s still runs", pid)
 			}
@@ -191,7 +191,7 @@ func TestStop(t *testing.T) {
 // outlived the daemon, is still in progress.
 func TestNoAdoptionDuringStop(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	a := s.installAgent("stop) : >$D/stopping; until [ -e $D/go ]; do sleep 0.05; done; kill -9 $(cat $D/pid); rm $D/pid ;;\n", portParam)
 	checkError(t, "start", a.Start(wait.Context(t, time.Minute), 1, false), "")

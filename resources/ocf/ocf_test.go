@@ -79,7 +79,7 @@ func (s *fixture) installAgent(cases string, params ...state.Param) *Agent {
 	s.t.Helper()
 	text := "#!/bin/sh\nD=$HA_RSCTMP\n[ $1 = meta-data ] || echo \"$1 $OCF_RESKEY_CRM_meta_interval $OCF_CHECK_LEVEL\" >>$D/calls\ncase $1 in\n" + cases + defaultAgentCases
 	text = strings.ReplaceAll(text, "sleep 1000", uniqueSleepCommand(s.dirs.Tmp))
-	if err := proctest.WriteFile(filepath.Join(s.providerDir(), "Fake"), []byte(text), 0o755); err != nil {
+	if err := proctest.WriteExecutable(filepath.Join(s.providerDir(), "Fake"), []byte(text), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
 	a, err := New(Options{
@@ -231,7 +231,7 @@ func TestSbinDirLinks(t *testing.T) {
 		t.Error(got)
 	}
 	program := filepath.Join(programDirs[0], "sm-notify-of-a-test")
-	if err := proctest.WriteFile(program, []byte("#!/bin/sh\n"), 0o755); err != nil {
+	if err := proctest.WriteExecutable(program, []byte("#!/bin/sh\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if got := tryStart("sm-notify-of-a-test"); got != "<nil>" {

@@ -12,7 +12,7 @@ import (
 // calls are those that Debian's agents, PAF and SAPHanaSR make.
 func TestShimsForwardToCluster(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "grep", "sed")
+	proctest.SkipUnlessInstalled(t, "grep", "sed")
 	p := newPairFixture(t, `promote) { crm_master -Q -l reboot -v 5; crm_master --lifetime forever --node "node2" --quiet --get-value
 crm_attribute -p -v -INFINITY; crm_attribute --promotion -D -N node2
 crm_attribute --type crm_config --name one_REPL_INFO -s redis_replication -v "a b" -q; crm_attribute -N node2 -n readable -v 1

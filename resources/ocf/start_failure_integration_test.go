@@ -29,7 +29,7 @@ func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 		"the stop does nothing": {func(s *fixture, _ *Agent) error { return os.WriteFile(filepath.Join(s.dirs.Tmp, "stuck"), nil, 0o644) }, "still reports that it is running"},
 		"the agent is gone":     {func(_ *fixture, a *Agent) error { return os.Remove(a.path) }, "not installed"},
 		"it lacks something": {func(_ *fixture, a *Agent) error {
-			return proctest.WriteFile(a.path, []byte("#!/bin/sh\nexit 5\n"), 0o755)
+			return proctest.WriteExecutable(a.path, []byte("#!/bin/sh\nexit 5\n"), 0o755)
 		}, "is not installed on this node"},
 	} {
 		g.Run(name, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 			if err := c.lose(s, a); err != nil {
 				t.Fatal(err)
 			}
-			checkError(t, "stop", s.grace.Expire(t, 16*time.Second, a.Stop), c.want)
+			checkError(t, "stop", s.grace.RunWithShortGrace(t, 16*time.Second, a.Stop), c.want)
 		})
 	}
 }

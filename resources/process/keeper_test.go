@@ -125,7 +125,7 @@ func fileExists(path string) bool {
 // su(1), and lost its environment and its parent, even if its keeper was killed.
 func TestProcessThatLeavesCgroupIsFound(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	forEachContainment(t, func(t *testing.T, opt Options) {
 		sv := newTestSupervisor(t, opt)
 		if sv.baseCgroup == "" {

@@ -26,7 +26,7 @@ import (
 // and are killed only after the grace period.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "bash", "setsid")
+	proctest.SkipUnlessInstalled(t, "bash", "setsid")
 	var fs unix.Statfs_t
 	if err := unix.Statfs(t.TempDir(), &fs); err != nil {
 		t.Fatal(err)
@@ -121,7 +121,7 @@ func TestLeftovers(t *testing.T) {
 				wasAsked := func() bool { return strings.Contains(log.String(), "sending them SIGTERM") }
 				var err error
 				if c.late {
-					err = grace.ExpireWhen(t, 16*time.Second, wasAsked, stop)
+					err = grace.RunWithGraceUntil(t, 16*time.Second, wasAsked, stop)
 				} else {
 					err = stop(wait.Context(t, 10*time.Minute))
 				}

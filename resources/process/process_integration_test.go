@@ -33,7 +33,7 @@ func init() { containmentModes = append(containmentModes, "group") }
 // SIGTERM.
 func TestServiceOutlivesTheDaemon(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
 		pids := filepath.Join(t.TempDir(), "pids")
 		body := `trap '' TERM; setsid env -i /bin/sh -c 'trap "" TERM; echo $$ >>` + pids + `; (while :; do sleep 0.05; done) & echo $! >>` + pids + `; while :; do echo chatter; sleep 0.01; done' & exit 0`
@@ -103,7 +103,7 @@ func readPIDs(t *testing.T, file string) []int {
 // the probe does not block other resources.
 func TestTimeout(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
 		sv, began := newTestSupervisor(t, opt), filepath.Join(t.TempDir(), "began")
 		hang := Job{Resource: "ocf:heartbeat:Hangs", Action: "monitor", Path: writeScript(t, `trap '' TERM; setsid sleep 1000 & echo began >&2; : >`+began+`; while :; do sleep 0.1; done`), Env: plainEnv}

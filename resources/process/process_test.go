@@ -138,7 +138,7 @@ func newTestSupervisor(t *testing.T, opt Options) *Supervisor {
 func writeScript(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "agent")
-	if err := proctest.WriteFile(path, []byte("#!/bin/sh\n"+text), 0o755); err != nil {
+	if err := proctest.WriteExecutable(path, []byte("#!/bin/sh\n"+text), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	return path
@@ -232,7 +232,7 @@ func TestCheckProgram(t *testing.T) {
 	for _, d := range []string{dir, other} {
 		for _, n := range []string{"good", "open", "plain"} {
 			mode := map[string]os.FileMode{"good": 0o755, "open": 0o777, "plain": 0o644}[n]
-			if err := proctest.WriteFile(filepath.Join(d, n), []byte("#!/bin/sh\n"), mode); err != nil {
+			if err := proctest.WriteExecutable(filepath.Join(d, n), []byte("#!/bin/sh\n"), mode); err != nil {
 				t.Fatal(err)
 			}
 			if err := os.Chmod(filepath.Join(d, n), mode); err != nil {

@@ -18,7 +18,7 @@ import (
 // them.
 func TestIgnoresAction(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "bash", "perl")
+	proctest.SkipUnlessInstalled(t, "bash", "perl")
 	sv, err := NewSupervisor(Options{Dir: t.TempDir(), Space: fmt.Sprint("deaf-", os.Getpid()), NoCgroup: true})
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestIgnoresAction(t *testing.T) {
 		},
 	} {
 		path := filepath.Join(dir, "script")
-		if err := proctest.WriteFile(path, []byte(c.text), 0o755); err != nil {
+		if err := proctest.WriteExecutable(path, []byte(c.text), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		trace, ignoresAction := sv.IgnoresAction(wait.Context(t, time.Minute),

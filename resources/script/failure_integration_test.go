@@ -26,7 +26,7 @@ esac
 // and that the following stop succeeds. Nothing is running, so there is no reason to fence the node.
 func TestStopSucceedsAfterImpossibleStart(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	for name, c := range map[string]struct {
 		style, text string
 		mode        os.FileMode
@@ -54,7 +54,7 @@ func TestStopSucceedsAfterImpossibleStart(t *testing.T) {
 			s := newFixture(t)
 			sc := s.installScript(c.style, c.text)
 			if c.text == "" {
-				if err := proctest.WriteFile(sc.opt.Path, []byte("#!/nope/interpreter\n"), 0o755); err != nil {
+				if err := proctest.WriteExecutable(sc.opt.Path, []byte("#!/nope/interpreter\n"), 0o755); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -71,7 +71,7 @@ func TestStopSucceedsAfterImpossibleStart(t *testing.T) {
 func (s *fixture) installAppd() {
 	b, err := os.ReadFile("/bin/sleep")
 	if err == nil {
-		err = proctest.WriteFile(filepath.Join(s.dir, "appd"), b, 0o755)
+		err = proctest.WriteExecutable(filepath.Join(s.dir, "appd"), b, 0o755)
 	}
 	if err != nil {
 		s.t.Fatal(err)
@@ -82,7 +82,7 @@ func (s *fixture) installAppd() {
 // while the service runs. The service's processes are known, so it counts as stopped once they are gone.
 func TestStopAfterScriptBreaks(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid", "perl")
+	proctest.SkipUnlessInstalled(t, "setsid", "perl")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, lose := range map[string]func(s *fixture, path string) error{
@@ -90,7 +90,7 @@ func TestStopAfterScriptBreaks(t *testing.T) {
 		"its run bit": func(_ *fixture, path string) error { return os.Chmod(path, 0o644) },
 		"the program, and the script ends with 0 then": func(s *fixture, _ string) error { return os.Remove(filepath.Join(s.dir, "appd")) },
 		"an honest status": func(_ *fixture, path string) error {
-			return proctest.WriteFile(path, []byte("#!/usr/bin/env perl\nexit 0;\n"), 0o755)
+			return proctest.WriteExecutable(path, []byte("#!/usr/bin/env perl\nexit 0;\n"), 0o755)
 		},
 	} {
 		g.Run(name, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestStopAfterScriptBreaks(t *testing.T) {
 			if err := lose(s, sc.opt.Path); err != nil {
 				t.Fatal(err)
 			}
-			checkError(t, "stop", s.grace.Expire(t, 40*time.Second, sc.Stop), "")
+			checkError(t, "stop", s.grace.RunWithShortGrace(t, 40*time.Second, sc.Stop), "")
 			if s.isProcessAlive("pid") {
 				t.Error("the service still runs")
 			}
@@ -129,7 +129,7 @@ func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 		"the script is gone":    {func(_ *fixture, path string) error { return os.Remove(path) }, "not installed"},
 		"its run bit is gone":   {func(_ *fixture, path string) error { return os.Chmod(path, 0o644) }, "is not executable"},
 		"it ends with 0 whatever it is asked": {func(_ *fixture, path string) error {
-			return proctest.WriteFile(path, []byte("#!/bin/sh\n[ -x /nope ] || exit 0\n"), 0o755)
+			return proctest.WriteExecutable(path, []byte("#!/bin/sh\n[ -x /nope ] || exit 0\n"), 0o755)
 		}, "still reports that the service is running"},
 	} {
 		g.Run(name, func(t *testing.T) {
@@ -139,9 +139,9 @@ func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 			if err := c.lose(s, sc.opt.Path); err != nil {
 				t.Fatal(err)
 			}
-			checkError(t, "stop", s.grace.Expire(t, 12*time.Second, sc.Stop), c.want)
+			checkError(t, "stop", s.grace.RunWithShortGrace(t, 12*time.Second, sc.Stop), c.want)
 			// A second attempt has no more evidence than the first.
-			checkError(t, "second stop", s.grace.Expire(t, 12*time.Second, sc.Stop), c.want)
+			checkError(t, "second stop", s.grace.RunWithShortGrace(t, 12*time.Second, sc.Stop), c.want)
 		})
 	}
 	// The service was started at boot, not by picket, and ignores the stop action.
@@ -153,9 +153,9 @@ func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 		}
 		// Only the status shows that the service runs, so it must have answered once after the stop.
 		answered := func() bool { return strings.Contains(s.readFile("calls"), "stop status status") }
-		checkError(t, "stop of what somebody else has started", s.grace.ExpireWhen(t, 12*time.Second, answered, sc.Stop), "still reports that the service is running")
+		checkError(t, "stop of what somebody else has started", s.grace.RunWithGraceUntil(t, 12*time.Second, answered, sc.Stop), "still reports that the service is running")
 		checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
-		checkError(t, "stop of what was taken as found", s.grace.Expire(t, 12*time.Second, sc.Stop), "still reports that the service is running")
+		checkError(t, "stop of what was taken as found", s.grace.RunWithShortGrace(t, 12*time.Second, sc.Stop), "still reports that the service is running")
 	})
 }
 
@@ -163,7 +163,7 @@ func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 // always succeeds.
 func TestMonitorDetectsCrashDespiteStatus(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, text := range map[string]string{
@@ -202,7 +202,7 @@ func TestMonitorDetectsCrashDespiteStatus(t *testing.T) {
 // exits with 0 and reports the real state only in its output.
 func TestStatusOutputOverridesExitCode(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	s.installAppd()
 	sc := s.installScript(

@@ -33,7 +33,7 @@ func TestStartInForeground(t *testing.T) {
 			s := newFixture(t)
 			s.installAppd()
 			sc := s.installScript(state.StyleLSB, foregroundScript)
-			checkError(t, "start", s.grace.ExpireWhen(t, 12*time.Second, func() bool { return s.isProcessAlive("pid") },
+			checkError(t, "start", s.grace.RunWithGraceUntil(t, 12*time.Second, func() bool { return s.isProcessAlive("pid") },
 				func(ctx context.Context) error { return sc.Start(ctx, 1, false) }), "")
 			if !s.isProcessAlive("pid") {
 				t.Fatal("the foreground server was terminated")

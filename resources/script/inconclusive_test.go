@@ -20,7 +20,7 @@ import (
 // failure while the service's processes are alive, but does once they are gone.
 func TestInconclusiveMonitor(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid", "bash")
+	proctest.SkipUnlessInstalled(t, "setsid", "bash")
 	replace := func(old, new string) func(string) string {
 		return func(s string) string { return strings.Replace(s, old, new, 1) }
 	}
@@ -59,7 +59,7 @@ func TestInconclusiveMonitor(t *testing.T) {
 				t.Fatal(err)
 			}
 			write := func(text string, mode os.FileMode) {
-				if err := errors.Join(proctest.WriteFile(sc.opt.Path, []byte(text), mode), os.Chmod(sc.opt.Path, mode)); err != nil {
+				if err := errors.Join(proctest.WriteExecutable(sc.opt.Path, []byte(text), mode), os.Chmod(sc.opt.Path, mode)); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -26,7 +26,7 @@ stop) [ -e $D/pid ] && kill -9 $(cat $D/pid); rm -f $D/pid ;;
 // exactly as long as its processes are alive.
 func TestInconclusiveStatusUsesProcesses(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, c := range map[string]struct{ style, status string }{
@@ -50,7 +50,7 @@ func TestInconclusiveStatusUsesProcesses(t *testing.T) {
 	} {
 		g.Run(name, func(t *testing.T) {
 			if c.status == "perl" {
-				proctest.Need(t, "perl")
+				proctest.SkipUnlessInstalled(t, "perl")
 			}
 			s := newFixture(t)
 			text := noStatusScript + c.status + "\nesac"
@@ -94,7 +94,7 @@ func (s *fixture) wrapInPerl(path string) {
 	s.t.Helper()
 	text := "#!/usr/bin/perl\nexec '/bin/sh', '" + path + ".sh', @ARGV if $ARGV[0] =~ /^st(art|op)$/;\n" +
 		"die \"usage: $0 start|stop\\n\" unless @ARGV;\nexit 0;\n"
-	if err := errors.Join(os.Rename(path, path+".sh"), proctest.WriteFile(path, []byte(text), 0o755)); err != nil {
+	if err := errors.Join(os.Rename(path, path+".sh"), proctest.WriteExecutable(path, []byte(text), 0o755)); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -162,7 +162,7 @@ func TestWithoutProcesses(t *testing.T) {
 // returned, and fails early if the service dies.
 func TestStartWaitsUntilReady(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	const slow = `case $1 in
 start) setsid sh -c 'sleep 6; %; exec sleep 1000' >/dev/null 2>&1 & echo $! >$D/pid ;;
 stop) [ -e $D/pid ] && kill $(cat $D/pid); rm -f $D/pid $D/ready ;;

@@ -25,7 +25,7 @@ esac
 // it after it has died, whereas an instance that was started afterward may be the restarted service.
 func TestOtherInstanceWithSameName(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid", "grep")
+	proctest.SkipUnlessInstalled(t, "setsid", "grep")
 	s := newFixture(t)
 	s.installAppd()
 	sc := s.installScript(state.StyleLSB, statusByNameScript)

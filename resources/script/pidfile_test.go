@@ -19,7 +19,7 @@ import (
 // machine crash, is neither taken for the service nor stopped.
 func TestStalePidFile(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	for name, c := range map[string]struct {
 		age  time.Duration
 		ends bool

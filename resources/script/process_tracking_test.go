@@ -34,7 +34,7 @@ func (s *fixture) installDatabase(text string) *Script {
 	s.t.Helper()
 	db := "#!/bin/bash\ntrap 'end=1' TERM\necho $$ >" + s.dir + "/ready\nwhile [ -z \"$end\" ]; do sleep 0.2; done\n" +
 		"[ -e " + s.dir + "/slow ] && sleep 3\necho good >>" + s.dir + "/ended\n"
-	if err := proctest.WriteFile(filepath.Join(s.dir, "db"), []byte(db), 0o755); err != nil {
+	if err := proctest.WriteExecutable(filepath.Join(s.dir, "db"), []byte(db), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
 	return s.installScript(state.StyleLSB, text)
@@ -54,7 +54,7 @@ func (s *fixture) runManually(sc *Script, action string) {
 // started and of what the stop action returns.
 func TestStopWaitsForExit(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid", "bash")
+	proctest.SkipUnlessInstalled(t, "setsid", "bash")
 	restart := func(s *fixture, sc *Script) { s.runManually(sc, "restart") }
 	monitor := func(s *fixture, sc *Script) {
 		checkError(s.t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
@@ -119,7 +119,7 @@ func (s *fixture) restartDaemon() {
 // TestUnrelatedProcessesAreNotSignaled checks that a process that only resembles the service is never signaled.
 func TestUnrelatedProcessesAreNotSignaled(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	s.installAppd()
 	sc := s.installScript(state.StyleLSB, daemonScript)
@@ -173,7 +173,7 @@ func TestUnrelatedProcessesAreNotSignaled(t *testing.T) {
 // service restarted by someone else, if nothing proves whose process it is.
 func TestLookAlikeProcessBlocksStop(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	s.installAppd()
 	// The status action reveals only whether the service is up, not which process it is.
@@ -193,8 +193,8 @@ esac
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	name := fmt.Sprintf("appd (pid %d)", cmd.Process.Pid)
-	checkError(t, "stop", s.grace.Expire(t, 8*time.Second, sc.Stop), name)
-	checkError(t, "second stop", s.grace.Expire(t, 8*time.Second, sc.Stop), name)
+	checkError(t, "stop", s.grace.RunWithShortGrace(t, 8*time.Second, sc.Stop), name)
+	checkError(t, "second stop", s.grace.RunWithShortGrace(t, 8*time.Second, sc.Stop), name)
 	select {
 	case err := <-ended:
 		t.Fatalf("the look-alike process was terminated: %v", err)

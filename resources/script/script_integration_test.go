@@ -37,7 +37,7 @@ func (s *fixture) killProcess(name string) {
 // TestLSB checks the start, monitoring, adoption and stop of a conforming init script.
 func TestLSB(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	sc := s.installScript(state.StyleLSB, lsbScript)
 	checkError(t, "monitor before", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3 (not running): foo is stopped")
@@ -64,11 +64,11 @@ func TestLSB(t *testing.T) {
 // TestStopKillsLeftoverProcesses checks that Stop kills a process that a successful stop action leaves behind.
 func TestStopKillsLeftoverProcesses(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	sc := s.installScript(state.StyleLSB, strings.ReplaceAll(lsbScript, "stop) alive && kill -9 $(cat $D/pid); rm -f $D/pid", "stop) cp $D/pid $D/left; rm -f $D/pid"))
 	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
-	checkError(t, "stop", s.grace.Expire(t, 24*time.Second, sc.Stop), "")
+	checkError(t, "stop", s.grace.RunWithShortGrace(t, 24*time.Second, sc.Stop), "")
 	if s.readFile("left") == "" || s.isProcessAlive("left") {
 		t.Errorf("process %s still runs after the stop", s.readFile("left"))
 	}
@@ -78,7 +78,7 @@ func TestStopKillsLeftoverProcesses(t *testing.T) {
 // fails, hangs or has no effect.
 func TestStopEscalation(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	g := proctest.NewGroup(t)
 	defer g.Wait()
 	for name, c := range map[string]struct{ stop, want string }{
@@ -93,7 +93,7 @@ func TestStopEscalation(t *testing.T) {
 			text = strings.Replace(text, "status) alive", "status) [ -e $D/forever ] && exit 0; alive", 1)
 			sc := s.installScript(state.StyleLSB, text)
 			checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
-			checkError(t, "stop", s.grace.Expire(t, 16*time.Second, sc.Stop), c.want)
+			checkError(t, "stop", s.grace.RunWithShortGrace(t, 16*time.Second, sc.Stop), c.want)
 			if s.isProcessAlive("pid") {
 				t.Error("the service still runs")
 			}
@@ -119,7 +119,7 @@ func TestStartFails(t *testing.T) {
 // broken at that moment, but does not adopt a service that is gone.
 func TestAdoptionWithBrokenScript(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	checkError(t, "start", s.installScript(state.StyleLSB, lsbScript).Start(wait.Context(s.t, time.Minute), 1, false), "")
 	checkError(t, "adoption", s.installScript(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "")
@@ -131,7 +131,7 @@ func TestAdoptionWithBrokenScript(t *testing.T) {
 // outlived the daemon, is still in progress.
 func TestNoAdoptionDuringStop(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	slow := strings.Replace(lsbScript, "stop) ", "stop) : >$D/stopping; while [ ! -e $D/go ]; do sleep 0.05; done; ", 1)
 	sc := s.installScript(state.StyleLSB, slow)
@@ -148,7 +148,7 @@ func TestNoAdoptionDuringStop(t *testing.T) {
 // full /run is no reason to kill a service.
 func TestStopWithoutStateDirectory(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	sc := s.installScript(state.StyleLSB, lsbScript)
 	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")

@@ -69,7 +69,7 @@ func (s *fixture) installScript(style, text string, args ...string) *Script {
 	own := crc32.ChecksumIEEE([]byte(s.dir))
 	text = strings.ReplaceAll(text, "sleep 1000", fmt.Sprintf("sleep 1000.%d", own))
 	text = strings.ReplaceAll(text, "do sleep 0.05; done'", fmt.Sprintf("do sleep 0.05; done; : %d'", own))
-	if err := proctest.WriteFile(path, []byte("#!/bin/sh\nD="+s.dir+"\n"+text), 0o755); err != nil {
+	if err := proctest.WriteExecutable(path, []byte("#!/bin/sh\nD="+s.dir+"\n"+text), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
 	sc, err := newWithDirs(Options{ID: ID(path, args), Path: path, Style: style, Args: args, Node: "node1", Supervisor: s.supervisor, Logger: slog.New(slog.NewTextHandler(s.log, nil))}, []string{s.dir})
@@ -171,13 +171,13 @@ func TestAllowedDirectories(t *testing.T) {
 	s := newFixture(t)
 	sc := s.installScript(state.StyleLSB, lsbScript)
 	outside := filepath.Join(t.TempDir(), "evil")
-	if err := errors.Join(proctest.WriteFile(outside, []byte("#!/bin/sh\ntouch "+s.dir+"/evil\n"), 0o755), os.Remove(sc.opt.Path), os.Symlink(outside, sc.opt.Path)); err != nil {
+	if err := errors.Join(proctest.WriteExecutable(outside, []byte("#!/bin/sh\ntouch "+s.dir+"/evil\n"), 0o755), os.Remove(sc.opt.Path), os.Symlink(outside, sc.opt.Path)); err != nil {
 		t.Fatal(err)
 	}
 	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "which is outside")
 	checkError(t, "stop of what was never run", sc.Stop(wait.Context(s.t, time.Minute)), "")
 	checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "which is outside")
-	if err := errors.Join(os.Remove(sc.opt.Path), proctest.WriteFile(sc.opt.Path, []byte("#!/bin/sh\ntouch "+s.dir+"/evil\n"), 0o755), unix.Chmod(sc.opt.Path, 0o775)); err != nil {
+	if err := errors.Join(os.Remove(sc.opt.Path), proctest.WriteExecutable(sc.opt.Path, []byte("#!/bin/sh\ntouch "+s.dir+"/evil\n"), 0o755), unix.Chmod(sc.opt.Path, 0o775)); err != nil {
 		t.Fatal(err)
 	}
 	checkError(t, "a script that a group may write", sc.Start(wait.Context(s.t, time.Minute), 1, false), "writable by users other than its owner")

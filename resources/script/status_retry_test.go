@@ -23,7 +23,7 @@ var flakyStatusScript = strings.Replace(daemonScript, "status) ",
 // the service are alive, but a repeated one is. If the processes are gone, the status is not checked again.
 func TestMonitorRetriesAfterOneMiss(t *testing.T) {
 	t.Parallel()
-	proctest.Need(t, "setsid")
+	proctest.SkipUnlessInstalled(t, "setsid")
 	s := newFixture(t)
 	s.installAppd()
 	sc := s.installScript(state.StyleLSB, flakyStatusScript)

@@ -42,10 +42,10 @@ func (g *Group) Run(name string, f func(t *testing.T)) {
 // Wait waits for all subtests.
 func (g *Group) Wait() { g.wg.Wait() }
 
-// WriteFile is like os.WriteFile for a file that will be executed. It keeps other goroutines from forking
+// WriteExecutable is like os.WriteFile for a file that will be executed. It keeps other goroutines from forking
 // during the write, because their child would hold the file open for writing, and executing the file would then
 // fail with ETXTBSY.
-func WriteFile(name string, data []byte, perm os.FileMode) error {
+func WriteExecutable(name string, data []byte, perm os.FileMode) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	return os.WriteFile(name, data, perm)
@@ -53,7 +53,7 @@ func WriteFile(name string, data []byte, perm os.FileMode) error {
 
 // A Grace lets a test end the grace period, in which a supervisor waits for a service, independently of the
 // operation's deadline. The steps after that period then have ample time. The zero value is ready to use and
-// shortens nothing outside of Expire and ExpireWhen.
+// shortens nothing outside of Expire and RunWithGraceUntil.
 type Grace struct {
 	// RealDeadlines makes operations run against their real timeouts instead. The slow tier sets it.
 	RealDeadlines bool
@@ -71,17 +71,17 @@ func (g *Grace) Shorten(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithCancel(ctx)
 }
 
-// Expire runs op, which is expected to use up its grace period, with that period shortened to 1.5 seconds. The
+// RunWithShortGrace runs op, which is expected to use up its grace period, with that period shortened to 1.5 seconds. The
 // result of op must not depend on how much happens in that time. If RealDeadlines is set, the period is not
 // shortened and op must finish within timeout.
-func (g *Grace) Expire(t *testing.T, timeout time.Duration, op func(context.Context) error) error {
+func (g *Grace) RunWithShortGrace(t *testing.T, timeout time.Duration, op func(context.Context) error) error {
 	return g.run(t, timeout, op, func(ctx context.Context) (context.Context, context.CancelFunc) {
 		return context.WithTimeout(ctx, 1500*time.Millisecond)
 	})
 }
 
-// ExpireWhen is like Expire, but the grace period lasts until isOver returns true.
-func (g *Grace) ExpireWhen(t *testing.T, timeout time.Duration, isOver func() bool, op func(context.Context) error) error {
+// RunWithGraceUntil is like Expire, but the grace period lasts until isOver returns true.
+func (g *Grace) RunWithGraceUntil(t *testing.T, timeout time.Duration, isOver func() bool, op func(context.Context) error) error {
 	return g.run(t, timeout, op, func(ctx context.Context) (context.Context, context.CancelFunc) {
 		ctx, cancel := context.WithCancel(ctx)
 		go func() {
@@ -112,8 +112,8 @@ func IsAlive(pid int) bool {
 	return err == nil && !bytes.Contains(stat, []byte(") Z "))
 }
 
-// Need skips the test unless all of the programs are installed.
-func Need(t *testing.T, programs ...string) {
+// SkipUnlessInstalled skips the test unless all of the programs are installed.
+func SkipUnlessInstalled(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, p := range programs {
 		if _, err := exec.LookPath(p); err != nil {

@@ -1,5 +1,9 @@
 package udp
 
+import (
+	"github.com/picket-ha/picket/heartbeat"
+)
+
 // Local is the former name of [LocalSubnet].
 //
 // Deprecated: Use [LocalSubnet] instead.
@@ -14,3 +18,13 @@ type End = Destination
 //
 // Deprecated: Use [Service.Destinations] instead.
 func (s *Service) Ends() []Destination { return s.Destinations() }
+
+// Refresh is the former name of [Service.NotifyInterfaceChanged].
+//
+// Deprecated: Use [Service.NotifyInterfaceChanged] instead.
+func (s *Service) Refresh(iface string) { s.NotifyInterfaceChanged(iface) }
+
+// Pair is the former name of [PathsBetween].
+//
+// Deprecated: Use [PathsBetween] instead.
+func Pair(locals []LocalSubnet, peers []Peer) []heartbeat.Path { return PathsBetween(locals, peers) }

@@ -226,7 +226,7 @@ func (m *memSystem) Open(_ context.Context, l Link, port uint16) (socket, netip.
 	return s, netip.MustParsePrefix("127.0.0.0/8"), nil
 }
 
-func (*memSystem) Holds(Link) error { return nil }
+func (*memSystem) CheckLinkAddr(Link) error { return nil }
 
 func (s *memSocket) Read(buf []byte) (int, netip.Addr, error) {
 	select {

@@ -50,9 +50,9 @@ type system interface {
 	// Open opens the socket of a link and returns the connected subnet of the link's address. It fails unless
 	// the interface exists, is up and has exactly that address.
 	Open(ctx context.Context, l Link, port uint16) (socket, netip.Prefix, error)
-	// Holds checks that the interface exists, is up and has the link's address. Otherwise it returns an error
+	// CheckLinkAddr checks that the interface exists, is up and has the link's address. Otherwise it returns an error
 	// that describes the problem.
-	Holds(l Link) error
+	CheckLinkAddr(l Link) error
 }
 
 // serveLink reads from the link's socket until ctx is done, and reopens the socket whenever it fails.
@@ -133,7 +133,7 @@ func (s *Service) markClosed(l *link, err error) {
 
 // updatePathsLocked recomputes the paths and calls OnPaths if they have changed. The caller must hold s.mu.
 func (s *Service) updatePathsLocked() {
-	paths := Pair(s.localSubnetsLocked(), s.peers)
+	paths := PathsBetween(s.localSubnetsLocked(), s.peers)
 	if slices.Equal(paths, s.paths) {
 		return
 	}
@@ -188,7 +188,7 @@ func (s *Service) closeOnAddrLoss(l *link, sock socket, done <-chan struct{}) {
 			return
 		case <-l.refresh:
 		}
-		if err := s.opts.system.Holds(l.Link); err != nil {
+		if err := s.opts.system.CheckLinkAddr(l.Link); err != nil {
 			_ = sock.Close() // readLoop returns, and serveLink logs why reopening fails
 			return
 		}

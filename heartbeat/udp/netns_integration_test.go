@@ -29,8 +29,8 @@ func (i namespaceSystem) Open(ctx context.Context, l Link, port uint16) (s socke
 	return s, p, err
 }
 
-func (i namespaceSystem) Holds(l Link) error {
-	return i.ns.Do(func() error { return linuxSystem{}.Holds(l) })
+func (i namespaceSystem) CheckLinkAddr(l Link) error {
+	return i.ns.Do(func() error { return linuxSystem{}.CheckLinkAddr(l) })
 }
 
 // addrFamily generates test addresses. For example, host 2 on cable 1 is 10.1.0.2/24 in IPv4 and fd00:1::2/64
@@ -123,8 +123,8 @@ func testLinkFailures(t *testing.T, f addrFamily) {
 			func() { na.AddrDel(t, "eth0", f.cidr(1, 99)); na.AddrAdd(t, "eth0", mine) }, "does not have the address"},
 	} {
 		tc.cut()
-		a.Refresh("eth0") // as linkmon triggers for every change of the interface
-		b.Refresh("ens0")
+		a.NotifyInterfaceChanged("eth0") // as linkmon triggers for every change of the interface
+		b.NotifyInterfaceChanged("ens0")
 		wait.Until(t, waitTimeout, tc.name+": the link dies on both sides", func() bool {
 			return a.linkState("b", "eth0") == heartbeat.LinkDead && b.linkState("a", "ens0") == heartbeat.LinkDead
 		})
@@ -146,7 +146,7 @@ func testLinkFailures(t *testing.T, f addrFamily) {
 			t.Errorf("%s: the failure affected the other link: %+v %+v", tc.name, sa, sb)
 		}
 		tc.mend()
-		a.Refresh("eth0")
+		a.NotifyInterfaceChanged("eth0")
 		took := wait.Until(t, waitTimeout, tc.name+": the link returns on both sides", func() bool {
 			return a.peer("b").Up == 2 && b.peer("a").Up == 2
 		})

@@ -39,9 +39,9 @@ func (s *Service) Destinations() []Destination {
 	return out
 }
 
-// Pair returns the paths between the local links and the peers. A NIC has a path to a peer if the peer has an
+// PathsBetween returns the paths between the local links and the peers. A NIC has a path to a peer if the peer has an
 // address in the NIC's connected subnet. The result is sorted by peer and interface, and has no duplicates.
-func Pair(locals []LocalSubnet, peers []Peer) []heartbeat.Path {
+func PathsBetween(locals []LocalSubnet, peers []Peer) []heartbeat.Path {
 	var out []heartbeat.Path
 	for _, p := range pairLinks(locals, peers) {
 		out = append(out, heartbeat.Path{Peer: p.peer, Interface: p.local})

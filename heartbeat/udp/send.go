@@ -91,7 +91,7 @@ const allPeers ids.Node = "*"
 
 // sendBeat sends a heartbeat over every open path, or only over the paths to req.to if that is set.
 func (s *Service) sendBeat(req sendRequest) {
-	targets, codec := s.openTargets(req.to)
+	targets, codec := s.sendableTargets(req.to)
 	if len(targets) == 0 {
 		return
 	}
@@ -131,9 +131,9 @@ func (s *Service) echoAndRaftStatus(to ids.Node, req sendRequest) (echo uint64, 
 	return echo, w
 }
 
-// openTargets returns the destinations whose socket is open, sorted by peer, and the current codec. If only is
+// sendableTargets returns the destinations whose socket is open, sorted by peer, and the current codec. If only is
 // not empty, it returns just the destinations of that peer.
-func (s *Service) openTargets(only ids.Node) ([]sendTarget, *wire.Codec) {
+func (s *Service) sendableTargets(only ids.Node) ([]sendTarget, *wire.Codec) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []sendTarget

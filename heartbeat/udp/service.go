@@ -234,10 +234,10 @@ func (s *Service) Ask() { wake(s.askAll) }
 // Beat.Heard is higher has therefore received a heartbeat that was sent after the call.
 func (s *Service) Mark() uint64 { return s.seq.Load() }
 
-// Refresh notifies the Service that the kernel has reported a change of an interface. If the link is waiting
+// NotifyInterfaceChanged notifies the Service that the kernel has reported a change of an interface. If the link is waiting
 // for its interface or address, it retries immediately. If its socket is open, the link checks that it still
 // has its address.
-func (s *Service) Refresh(iface string) {
+func (s *Service) NotifyInterfaceChanged(iface string) {
 	for _, l := range s.links {
 		if l.Interface == iface {
 			wake(l.refresh)

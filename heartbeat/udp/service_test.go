@@ -365,7 +365,7 @@ func TestAbsentInterface(t *testing.T) {
 		s := a.Status()
 		return strings.Contains(s[0].Problem, "interface hbnone0 does not exist") && strings.Contains(s[1].Problem, "does not have the address 192.0.2.2")
 	})
-	a.Refresh("hbnone0")
+	a.NotifyInterfaceChanged("hbnone0")
 	if len(a.Paths()) != 0 {
 		t.Errorf("Paths() = %v without a subnet, want none", a.Paths())
 	}
@@ -382,7 +382,7 @@ func TestPair(t *testing.T) {
 	}
 	want := []heartbeat.Path{{Peer: "n2", Interface: "eth0"}, {Peer: "n2", Interface: "eth1"}, {Peer: "n3", Interface: "eth0"},
 		{Peer: "n5", Interface: "eth1"}, {Peer: "n5", Interface: "eth3"}}
-	if d := cmp.Diff(want, Pair(locals, peers)); d != "" {
+	if d := cmp.Diff(want, PathsBetween(locals, peers)); d != "" {
 		t.Errorf("(-want +got)\n%s", d)
 	}
 }

@@ -56,8 +56,8 @@ func (linuxSystem) Open(ctx context.Context, l Link, port uint16) (socket, netip
 	return &udpSocket{conn: conn, raw: raw, index: index}, subnet, nil
 }
 
-// Holds implements system.
-func (linuxSystem) Holds(l Link) error {
+// CheckLinkAddr implements system.
+func (linuxSystem) CheckLinkAddr(l Link) error {
 	_, _, err := lookupLink(l)
 	return err
 }

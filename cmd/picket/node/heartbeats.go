@@ -89,7 +89,7 @@ func (n *Node) handleLinkEvent(e linkmon.Event) {
 	n.links.RecordNICEvent(e)
 	n.driver.Post(core.Carrier{Interface: e.Interface, Up: e.Carrier})
 	n.links.ReportDuplicateAddress(e)
-	n.udp.Refresh(e.Interface)
+	n.udp.NotifyInterfaceChanged(e.Interface)
 	n.mesh.RecheckNICs()
 	if e.Carrier {
 		n.resources.Announce(e.Interface)

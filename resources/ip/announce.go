@@ -102,10 +102,10 @@ func (v *announcer) releaseSocket() {
 	}
 }
 
-// probe checks whether another machine has the address or is also probing for it (RFC 5227 1.1, RFC 4862
+// probeForConflict checks whether another machine has the address or is also probing for it (RFC 5227 1.1, RFC 4862
 // 5.4.2), and returns an error if so. It waits up to wait for a reply, and repeats the request every second
 // because a frame may be lost. A negative wait skips the probe.
-func (v *announcer) probe(ctx context.Context, wait time.Duration) error {
+func (v *announcer) probeForConflict(ctx context.Context, wait time.Duration) error {
 	if v.skipsProbe(wait) {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (v *announcer) skipsProbe(wait time.Duration) bool { return v.socket == nil
 
 // startListening collects conflicting replies for the address until the returned function is called.
 func (v *announcer) startListening() (*listener, func(), error) {
-	e, stop, err := v.socket.listen(v.addr.opt.Prefix.Addr(), v.formerMACs)
+	e, stop, err := v.socket.listenForConflicts(v.addr.opt.Prefix.Addr(), v.formerMACs)
 	if err != nil {
 		err = fmt.Errorf("cannot check whether %s is already in use on %s: %w", v.addr.opt.Prefix.Addr(), v.link.name, err)
 	}
@@ -183,7 +183,7 @@ func (v *announcer) waitReply(ctx context.Context, e *listener, request frame, w
 				continue
 			}
 			// A reply that arrived in time counts, even if this process was not scheduled until now.
-			v.socket.drain()
+			v.socket.handlePendingFrames()
 			select {
 			case resp := <-e.replies:
 				return resp, nil
@@ -296,7 +296,7 @@ func (v *announcer) loop() {
 			remaining = burstCount
 		case <-timer.C:
 			if !slotReserved {
-				if wait := v.socket.reserveSlot(); wait > 0 {
+				if wait := v.socket.reserveAnnouncementSlot(); wait > 0 {
 					slotReserved = true
 					timer.Reset(wait)
 					continue
@@ -305,7 +305,7 @@ func (v *announcer) loop() {
 			remaining = max(remaining, 1)
 		}
 		slotReserved = false
-		v.refresh()
+		v.sendRefreshAnnouncement()
 		remaining--
 		switch {
 		case remaining > 0:
@@ -318,9 +318,9 @@ func (v *announcer) loop() {
 	}
 }
 
-// refresh sends one announcement, through a new socket if the interface was recreated or its hardware address
+// sendRefreshAnnouncement sends one announcement, through a new socket if the interface was recreated or its hardware address
 // changed. It logs once when announcements begin to fail and once when they recover.
-func (v *announcer) refresh() {
+func (v *announcer) sendRefreshAnnouncement() {
 	err := v.updateLink(sharedResultMaxAge)
 	if err == nil {
 		err = v.announce()

@@ -35,10 +35,10 @@ func TestConcurrentChanges(t *testing.T) {
 		}
 		wg.Wait()
 	}
-	all(func(i int) error { return s.add(eth, addr(i), addrConfig{label: "eth0:picket"}) })
+	all(func(i int) error { return s.addAddress(eth, addr(i), addrConfig{label: "eth0:picket"}) })
 	all(func(i int) error { // Remove the odd addresses and add the even ones again, which must fail with EEXIST.
 		if i%2 == 1 {
-			return s.remove(eth.index, addr(i))
+			return s.removeAddress(eth.index, addr(i))
 		}
 		if err := s.applyChange(newAddRequest(eth.index, addr(i), addrConfig{}), addrConfig{}); !errors.Is(err, unix.EEXIST) {
 			return errors.Join(errors.New("set twice"), err)
@@ -69,7 +69,7 @@ func TestListDuringChanges(t *testing.T) {
 		return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 77, byte(1 + i/250), byte(1 + i%250)}), 32)
 	}
 	for i := range 500 { // With this many addresses, a dump spans several packets.
-		if err := s.add(eth, addr(i), addrConfig{}); err != nil {
+		if err := s.addAddress(eth, addr(i), addrConfig{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -78,7 +78,7 @@ func TestListDuringChanges(t *testing.T) {
 		wg.Go(func() {
 			for i := range 20 {
 				p := addr(500 + worker*20 + i)
-				if err := errors.Join(s.add(eth, p, addrConfig{}), s.remove(eth.index, p)); err != nil {
+				if err := errors.Join(s.addAddress(eth, p, addrConfig{}), s.removeAddress(eth.index, p)); err != nil {
 					t.Error(err)
 				}
 				if found, err := s.findAddrs(0, p.Addr()); err != nil || len(found) > 0 {

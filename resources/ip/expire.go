@@ -17,20 +17,20 @@ import (
 // grantPollInterval is the time between checks for a newer lease grant.
 const grantPollInterval = 2 * time.Millisecond
 
-// withLifetime returns config with the address's lifetime, if it has one, and with the deadline until which the
+// configWithLifetime returns config with the address's lifetime, if it has one, and with the deadline until which the
 // latest lease grant allows the address to be added or extended.
-func (a *Address) withLifetime(config addrConfig) addrConfig {
+func (a *Address) configWithLifetime(config addrConfig) addrConfig {
 	if config.lifetime = a.opt.Lifetime; config.lifetime > 0 && a.opt.GrantedUntil != nil {
 		config.notAfter = a.opt.GrantedUntil()
 	}
 	return config
 }
 
-// addWhenGranted adds or extends the address. If the address has a lifetime, it waits until a lease grant
+// addWhenLeaseAllows adds or extends the address. If the address has a lifetime, it waits until a lease grant
 // allows that.
-func (a *Address) addWhenGranted(ctx context.Context, l link, config addrConfig) error {
+func (a *Address) addWhenLeaseAllows(ctx context.Context, l link, config addrConfig) error {
 	for {
-		err := a.ns.add(l, a.opt.Prefix, a.withLifetime(config))
+		err := a.ns.addAddress(l, a.opt.Prefix, a.configWithLifetime(config))
 		if !errors.Is(err, deadline.ErrLate) {
 			return err
 		}
@@ -61,9 +61,9 @@ func (a *Address) Extend() {
 	}
 }
 
-// isExpired reports whether the address has outlived its lifetime because no lease grant extended it. That is
+// isAddressExpired reports whether the address has outlived its lifetime because no lease grant extended it. That is
 // not a failure: the next grant restores the address, unless the group has moved to another node by then.
-func (v *announcer) isExpired() bool {
+func (v *announcer) isAddressExpired() bool {
 	a := v.addr
 	return a.opt.Lifetime > 0 && time.Since(v.extendedAt) >= a.opt.Lifetime
 }
@@ -71,11 +71,11 @@ func (v *announcer) isExpired() bool {
 // extendLifetime resets the lifetime of the address, and reports whether that restored an expired address. If
 // the latest grant is already too old, it does nothing and leaves the extension to the next grant.
 func (v *announcer) extendLifetime() (restored bool) {
-	a, wasExpired, now := v.addr, v.isExpired(), time.Now()
-	config, err := a.currentConfig(v.link)
+	a, wasExpired, now := v.addr, v.isAddressExpired(), time.Now()
+	config, err := a.desiredConfig(v.link)
 	if err == nil {
 		config.replace = true
-		err = a.ns.add(v.link, a.opt.Prefix, a.withLifetime(config))
+		err = a.ns.addAddress(v.link, a.opt.Prefix, a.configWithLifetime(config))
 	}
 	switch {
 	case err == nil:
@@ -89,16 +89,16 @@ func (v *announcer) extendLifetime() (restored bool) {
 
 // applyLifetime sets the configured lifetime on an address that is already present.
 func (a *Address) applyLifetime(ctx context.Context, l link) error {
-	config, err := a.currentConfig(l)
+	config, err := a.desiredConfig(l)
 	if err != nil {
 		return err
 	}
 	config.replace = true
-	return a.addWhenGranted(ctx, l, config)
+	return a.addWhenLeaseAllows(ctx, l, config)
 }
 
-// currentConfig returns the configuration for the address, given the other addresses that the node has now.
-func (a *Address) currentConfig(l link) (addrConfig, error) {
+// desiredConfig returns the configuration for the address, given the other addresses that the node has now.
+func (a *Address) desiredConfig(l link) (addrConfig, error) {
 	all, err := a.ns.cache.get(a.opt.Lifetime)
 	if err != nil {
 		return addrConfig{}, fmt.Errorf("cannot list the addresses of this node: %w", err)

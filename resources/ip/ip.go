@@ -146,7 +146,7 @@ func New(opt Options) (*Address, error) {
 	}
 	log := opt.Logger.With("resource", string(opt.ID), "address", opt.Prefix.String(), "interface", opt.Interface)
 	a := &Address{opt: opt, log: log, ns: s, ownIfaces: map[int]bool{}, foreignIfaces: map[int]bool{}}
-	s.register(a)
+	s.registerVIP(a)
 	return a, nil
 }
 
@@ -217,14 +217,14 @@ func (a *Address) Close() error {
 	a.stopAnnouncing()
 	a.cancelPreparation()
 	a.background.Wait()
-	a.ns.unregister(a)
+	a.ns.unregisterVIP(a)
 	return a.ns.unref()
 }
 
-// isMachineAddress reports whether f is the machine's own address, meaning that its interface has no other
+// isOnlyAddressOnLink reports whether f is the machine's own address, meaning that its interface has no other
 // address of that family apart from link-local ones. Removing it would disconnect the machine. The result is
 // also true if the addresses cannot be listed.
-func (a *Address) isMachineAddress(f ifAddr) bool {
+func (a *Address) isOnlyAddressOnLink(f ifAddr) bool {
 	all, err := a.ns.cache.get(0)
 	if err != nil {
 		return true
@@ -292,7 +292,7 @@ func (a *Address) usableLink(maxAge time.Duration) (link, error) {
 // remove deletes the address with the prefix length bits from one interface. It succeeds if the address is
 // already absent.
 func (a *Address) remove(index, bits int) error {
-	return a.ns.remove(index, netip.PrefixFrom(a.opt.Prefix.Addr(), bits))
+	return a.ns.removeAddress(index, netip.PrefixFrom(a.opt.Prefix.Addr(), bits))
 }
 
 // label returns the label for the address on l. It returns "" if the label would be too long, and for IPv6

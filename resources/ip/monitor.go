@@ -25,7 +25,7 @@ func (a *Address) Monitor(ctx context.Context) error {
 	if maxAge > 0 && a.checkAddress(l, maxAge) == nil {
 		return nil
 	}
-	return a.checkViaAnnouncer(ctx, a.checkAddress(l, 0)) // The address may be newer than the cached list.
+	return a.checkAndRepairViaAnnouncer(ctx, a.checkAddress(l, 0)) // The address may be newer than the cached list.
 }
 
 // checkAddress returns an error if the address is missing from l or has failed duplicate address detection. It

@@ -311,8 +311,8 @@ func (s *namespace) applyChange(r *nl.NetlinkRequest, config addrConfig) error {
 	return s.writer.execute(r)
 }
 
-// add adds an address to l. It succeeds if the address is already present.
-func (s *namespace) add(l link, p netip.Prefix, config addrConfig) error {
+// addAddress adds an address to l. It succeeds if the address is already present.
+func (s *namespace) addAddress(l link, p netip.Prefix, config addrConfig) error {
 	err := s.applyChange(newAddRequest(l.index, p, config), config)
 	switch {
 	case err == nil, errors.Is(err, unix.EEXIST):
@@ -330,8 +330,8 @@ func (s *namespace) hasLocalRoute(l link, a netip.Addr) bool {
 	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 }
 
-// remove deletes an address. It succeeds if the address or its interface does not exist.
-func (s *namespace) remove(index int, p netip.Prefix) error {
+// removeAddress deletes an address. It succeeds if the address or its interface does not exist.
+func (s *namespace) removeAddress(index int, p netip.Prefix) error {
 	err := s.applyChange(newAddrRequest(unix.RTM_DELADDR, unix.NLM_F_ACK, index, p), addrConfig{})
 	switch {
 	case err == nil, errors.Is(err, unix.EADDRNOTAVAIL), errors.Is(err, unix.ENODEV):

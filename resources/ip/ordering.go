@@ -91,24 +91,24 @@ func (a *Address) configFor(l link, all map[netip.Addr][]ifAddr) addrConfig {
 	return config
 }
 
-// readd removes an IPv4 address and adds it again, which places it after all others. In between, the address
+// moveAddressToEnd removes an IPv4 address and adds it again, which places it after all others. In between, the address
 // stays on the interface as a /32 (or a /31, if p is a /32), so that neither packets to it nor routes that
 // refer to it are lost. For a few microseconds, the kernel has no route to the subnet.
-func (s *namespace) readd(l link, p netip.Prefix, config addrConfig) error {
+func (s *namespace) moveAddressToEnd(l link, p netip.Prefix, config addrConfig) error {
 	placeholder := netip.PrefixFrom(p.Addr(), 32)
 	if p == placeholder {
 		placeholder = netip.PrefixFrom(p.Addr(), 31)
 	}
-	if err := s.add(l, placeholder, addrConfig{label: config.label, noRoute: true, lifetime: config.lifetime, notAfter: config.notAfter}); err != nil {
+	if err := s.addAddress(l, placeholder, addrConfig{label: config.label, noRoute: true, lifetime: config.lifetime, notAfter: config.notAfter}); err != nil {
 		return err
 	}
-	if err := s.remove(l.index, p); err != nil {
+	if err := s.removeAddress(l.index, p); err != nil {
 		return err
 	}
-	if err := s.add(l, p, config); err != nil {
+	if err := s.addAddress(l, p, config); err != nil {
 		return err
 	}
-	return s.remove(l.index, placeholder)
+	return s.removeAddress(l.index, placeholder)
 }
 
 // enablePromoteSecondaries makes the kernel keep the other addresses of a subnet when its first address is
@@ -128,8 +128,8 @@ func (a *Address) enablePromoteSecondaries(name string) bool {
 	return err == nil
 }
 
-// register records a as a virtual IP of this process. All unregistered addresses count as the node's own.
-func (s *namespace) register(a *Address) {
+// registerVIP records a as a virtual IP of this process. All unregistered addresses count as the node's own.
+func (s *namespace) registerVIP(a *Address) {
 	s.vipsMu.Lock()
 	defer s.vipsMu.Unlock()
 	s.vips = append(s.vips, a)
@@ -139,7 +139,7 @@ func (s *namespace) register(a *Address) {
 	s.vipCounts[a.opt.Prefix.Addr()]++
 }
 
-func (s *namespace) unregister(a *Address) {
+func (s *namespace) unregisterVIP(a *Address) {
 	s.vipsMu.Lock()
 	defer s.vipsMu.Unlock()
 	s.vips = slices.DeleteFunc(s.vips, func(o *Address) bool { return o == a })

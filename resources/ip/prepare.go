@@ -40,7 +40,7 @@ func (a *Address) Prepare(ctx context.Context) {
 	a.background.Add(1)
 	a.mu.Unlock()
 	ctx, p.cancel = context.WithCancel(ctx)
-	if !a.beginPreparation(p) {
+	if !a.tryBeginPreparation(p) {
 		p.cancel()
 		a.background.Done()
 		return
@@ -71,9 +71,9 @@ func (a *Address) newProber() (*announcer, error) {
 	return newAnnouncer(a, l)
 }
 
-// beginPreparation makes p the current preparation and returns true, unless the previous one is still probing
+// tryBeginPreparation makes p the current preparation and returns true, unless the previous one is still probing
 // or still shows the address as free.
-func (a *Address) beginPreparation(p *preparation) bool {
+func (a *Address) tryBeginPreparation(p *preparation) bool {
 	a.preparationMu.Lock()
 	defer a.preparationMu.Unlock()
 	if o := a.preparation; o != nil {
@@ -131,10 +131,10 @@ func (p *preparation) isAddressFree() bool {
 	return p.err == nil && (p.listener == nil || !p.listener.sawConflict.Load()) && (p.stoppedAt.IsZero() || time.Since(p.stoppedAt) < preparationMaxAge)
 }
 
-// awaitPreparation consumes the current preparation, if there is one, waits for its result and reports whether
+// awaitPreparedProbe consumes the current preparation, if there is one, waits for its result and reports whether
 // the address is free. It also returns the hardware addresses of the node that had the address when Prepare
 // probed.
-func (a *Address) awaitPreparation(ctx context.Context) (free bool, former []net.HardwareAddr) {
+func (a *Address) awaitPreparedProbe(ctx context.Context) (free bool, former []net.HardwareAddr) {
 	p := a.takePreparation()
 	if p == nil {
 		return false, nil

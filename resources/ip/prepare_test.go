@@ -58,7 +58,7 @@ func TestProbeWithStarvedReader(t *testing.T) {
 		listeners: map[netip.Addr]map[*listener]bool{}}
 	l.n1.must(a.ns.runInside(v.socket.open))
 	defer v.socket.conn.Close()
-	wantErr(t, v.probe(t.Context(), 2*probeRetransmitInterval), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
+	wantErr(t, v.probeForConflict(t.Context(), 2*probeRetransmitInterval), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
 // TestPrepare checks that Prepare configures nothing and that Start uses its result.

@@ -42,14 +42,14 @@ func NotifyNetworkChange() {
 	namespacesMu.Lock()
 	defer namespacesMu.Unlock()
 	for _, s := range namespaces {
-		s.refs++ // checkAll releases this reference.
-		go s.checkAll()
+		s.refs++ // triggerRepairsAndUnref releases this reference.
+		go s.triggerRepairsAndUnref()
 	}
 }
 
-// checkAll triggers a check of each started address that is missing from its interface or precedes the node's
+// triggerRepairsAndUnref triggers a check of each started address that is missing from its interface or precedes the node's
 // own addresses. It releases one reference to s.
-func (s *namespace) checkAll() {
+func (s *namespace) triggerRepairsAndUnref() {
 	defer func() { _ = s.unref() }()
 	listedAt := time.Now()
 	all, err := s.cache.get(0)
@@ -64,13 +64,13 @@ func (s *namespace) checkAll() {
 	}
 	for _, a := range s.registeredVIPs() {
 		if !a.isInPlace(all[a.opt.Prefix.Addr()], listedAt) || misordered[a.opt.Prefix.Addr()] {
-			a.triggerCheck()
+			a.triggerRepairCheck()
 		}
 	}
 }
 
-// triggerCheck asks the announcer to check the address in the background, if the address is started.
-func (a *Address) triggerCheck() {
+// triggerRepairCheck asks the announcer to check the address in the background, if the address is started.
+func (a *Address) triggerRepairCheck() {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
 	if a.announcer != nil {
@@ -89,9 +89,9 @@ func (a *Address) isInPlace(found []ifAddr, since time.Time) bool {
 	})
 }
 
-// checkViaAnnouncer asks the announcer to check and repair the address, and returns the result. It returns
+// checkAndRepairViaAnnouncer asks the announcer to check and repair the address, and returns the result. It returns
 // fallback if the address is not started or ctx ends first.
-func (a *Address) checkViaAnnouncer(ctx context.Context, fallback error) error {
+func (a *Address) checkAndRepairViaAnnouncer(ctx context.Context, fallback error) error {
 	a.announcerMu.Lock()
 	v := a.announcer
 	a.announcerMu.Unlock()
@@ -143,7 +143,7 @@ func (v *announcer) checkAndRepair() (restored bool, err error) {
 	if i := slices.IndexFunc(found, func(f ifAddr) bool { return f.index != l.index }); i >= 0 {
 		return false, errors.New(a.wrongInterfaceMessage(found[i]))
 	}
-	if v.isExpired() {
+	if v.isAddressExpired() {
 		return false, nil
 	}
 	return v.restoreAddress(l)
@@ -163,7 +163,7 @@ func (v *announcer) restoreAddress(l link) (bool, error) {
 	// This node had the address a moment ago, so a short probe is enough. Without a carrier, no machine would
 	// receive the probe.
 	if l.carrier {
-		if err := v.probe(v.ctx, min(a.opt.ProbeWait, DefaultProbeWait)); err != nil {
+		if err := v.probeForConflict(v.ctx, min(a.opt.ProbeWait, DefaultProbeWait)); err != nil {
 			return false, err
 		}
 	}
@@ -203,7 +203,7 @@ func (v *announcer) moveBehindOwnAddresses(l link, current ifAddr) {
 	if !a.enablePromoteSecondaries(l.name) {
 		return
 	}
-	if err := a.ns.readd(l, a.opt.Prefix, a.withLifetime(config)); err != nil {
+	if err := a.ns.moveAddressToEnd(l, a.opt.Prefix, a.configWithLifetime(config)); err != nil {
 		a.log.Warn("failed to reorder the addresses of the interface; outgoing connections may use the virtual IP as their source",
 			"code", reason.VIPUpdateFailed, "error", err)
 		return

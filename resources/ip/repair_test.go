@@ -365,7 +365,7 @@ func TestProbeIgnoresOwnReply(t *testing.T) {
 		v, err := newAnnouncer(a, link)
 		l.n1.must(err)
 		defer v.close()
-		return v.probe(t.Context(), wait)
+		return v.probeForConflict(t.Context(), wait)
 	}
 	o := l.client.observeARP("eth0")
 	if err := probe(2 * time.Second); err != nil {

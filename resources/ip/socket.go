@@ -143,9 +143,9 @@ func (w *sharedSocket) write(f frame) error {
 	return err
 }
 
-// reserveSlot reserves the next free time for a repeated announcement and returns how long to wait for it. It
+// reserveAnnouncementSlot reserves the next free time for a repeated announcement and returns how long to wait for it. It
 // returns 0 if w is nil.
-func (w *sharedSocket) reserveSlot() time.Duration {
+func (w *sharedSocket) reserveAnnouncementSlot() time.Duration {
 	if w == nil {
 		return 0
 	}
@@ -160,9 +160,9 @@ func (w *sharedSocket) reserveSlot() time.Duration {
 	return at.Sub(now)
 }
 
-// listen collects conflicting frames for addr until the returned function is called. It ignores frames from the
+// listenForConflicts collects conflicting frames for addr until the returned function is called. It ignores frames from the
 // hardware addresses in former.
-func (w *sharedSocket) listen(addr netip.Addr, former []net.HardwareAddr) (*listener, func(), error) {
+func (w *sharedSocket) listenForConflicts(addr netip.Addr, former []net.HardwareAddr) (*listener, func(), error) {
 	groups, err := w.protocol.multicastGroups(addr)
 	if err != nil {
 		return nil, nil, err
@@ -256,9 +256,9 @@ func (w *sharedSocket) awaitFrame() error {
 // maxDrained bounds the number of frames that drain handles, so that a flood cannot delay a start.
 const maxDrained = 4096
 
-// drain handles the frames that have already arrived. On a busy machine, readLoop may not have run since their
+// handlePendingFrames handles the frames that have already arrived. On a busy machine, readLoop may not have run since their
 // arrival.
-func (w *sharedSocket) drain() {
+func (w *sharedSocket) handlePendingFrames() {
 	c, err := w.conn.SyscallConn()
 	if err != nil {
 		return // The socket is closed.

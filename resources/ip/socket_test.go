@@ -82,17 +82,17 @@ func FuzzNeighbourMessages(f *testing.F) {
 // the first one does not wait.
 func TestReserveSlot(t *testing.T) {
 	w := &sharedSocket{}
-	if d := w.reserveSlot(); d != 0 {
+	if d := w.reserveAnnouncementSlot(); d != 0 {
 		t.Errorf("the first reserveSlot() = %s, want 0", d)
 	}
 	far := time.Now().Add(time.Hour)
 	w.nextSlot = far
 	for i := range 3 {
-		if d, next := w.reserveSlot(), far.Add(time.Duration(i+1)*minAnnounceSpacing); d <= 0 || !w.nextSlot.Equal(next) {
+		if d, next := w.reserveAnnouncementSlot(), far.Add(time.Duration(i+1)*minAnnounceSpacing); d <= 0 || !w.nextSlot.Equal(next) {
 			t.Errorf("call %d: reserveSlot() = %s and nextSlot = %s, want a positive delay and %s", i, d, w.nextSlot, next)
 		}
 	}
-	if d := (*sharedSocket)(nil).reserveSlot(); d != 0 {
+	if d := (*sharedSocket)(nil).reserveAnnouncementSlot(); d != 0 {
 		t.Errorf("reserveSlot() without a shared socket = %s, want 0", d)
 	}
 }

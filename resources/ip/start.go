@@ -93,9 +93,9 @@ func (a *Address) markOwned(l link) {
 
 // probeAndAdd probes for the address, unless a recent Prepare found it free, and then adds it.
 func (a *Address) probeAndAdd(ctx context.Context, v *announcer, l link) error {
-	if free, former := a.awaitPreparation(ctx); !free {
+	if free, former := a.awaitPreparedProbe(ctx); !free {
 		v.preparedFormerMACs = former
-		if err := v.probe(ctx, a.opt.ProbeWait); err != nil {
+		if err := v.probeForConflict(ctx, a.opt.ProbeWait); err != nil {
 			return err
 		}
 	}
@@ -116,7 +116,7 @@ func (a *Address) addAndWait(ctx context.Context, v *announcer, l link) error {
 	}
 	config := a.configFor(l, all)
 	a.markOwned(l)
-	if err := a.addWhenGranted(ctx, l, config); err != nil {
+	if err := a.addWhenLeaseAllows(ctx, l, config); err != nil {
 		return err
 	}
 	if config.kernelDAD {
@@ -165,7 +165,7 @@ func (a *Address) waitForKernelDAD(ctx context.Context, v *announcer, l link) er
 		case found[i].isUsable():
 			return nil
 		case found[i].flags&unix.IFA_F_DADFAILED != 0:
-			if err := v.probe(ctx, DefaultProbeWait); err != nil {
+			if err := v.probeForConflict(ctx, DefaultProbeWait); err != nil {
 				return err
 			}
 			return fmt.Errorf("%s is already in use by another machine on %s (reported by the kernel's duplicate address detection)",
@@ -209,7 +209,7 @@ func (a *Address) adoptExisting(l link, adopt bool) (bool, error) {
 		case f.index != l.index:
 			a.foreignIfaces[f.index] = !a.isOurs(f)
 			return false, errors.New(a.wrongInterfaceMessage(f))
-		case !adopt && !a.isOurs(f) && a.isMachineAddress(f):
+		case !adopt && !a.isOurs(f) && a.isOnlyAddressOnLink(f):
 			a.foreignIfaces[f.index] = true
 			return false, fmt.Errorf("%[1]s is already on interface %[2]s of this node, but picket did not add it: "+
 				"remove it (ip addr del %[1]s dev %[2]s) and delete it from this node's network configuration, "+

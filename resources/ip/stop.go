@@ -23,7 +23,7 @@ func (a *Address) Stop(_ context.Context) error {
 	}
 	a.stopAnnouncing()
 	a.cancelPreparation()
-	if at := a.ownIndex(); at != 0 { // The address is normally still here, in which case one address list is enough.
+	if at := a.ownedLinkIndex(); at != 0 { // The address is normally still here, in which case one address list is enough.
 		if err := a.remove(at, a.opt.Prefix.Bits()); err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (a *Address) Others(context.Context, bool) string {
 	}
 	l, _ := a.ns.link(a.opt.Interface, presenceMaxAge) // On error the index is 0, so every interface counts as another one.
 	i := slices.IndexFunc(found, func(f ifAddr) bool {
-		return f.index != loopbackIndex && (f.index != l.index || a.isMachineAddress(f))
+		return f.index != loopbackIndex && (f.index != l.index || a.isOnlyAddressOnLink(f))
 	})
 	if i < 0 {
 		return ""
@@ -114,9 +114,9 @@ func (a *Address) Others(context.Context, bool) string {
 	return fmt.Sprintf("%s is on %s", found[i].prefix(), a.ns.linkName(found[i].index))
 }
 
-// ownIndex returns the index of the interface on which this process added or adopted the address, or 0 if there
+// ownedLinkIndex returns the index of the interface on which this process added or adopted the address, or 0 if there
 // is none.
-func (a *Address) ownIndex() int {
+func (a *Address) ownedLinkIndex() int {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
 	if a.ownIfaces[a.ifindex] {

@@ -45,7 +45,7 @@ func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, pack
 	verdict, reply := s.filter.Check(now, l.Interface, beat)
 	switch verdict {
 	case heartbeat.Accepted:
-		s.counters.Accept()
+		s.counters.CountAccepted()
 		s.opts.Deliver(now, l.Interface, beat)
 		// A heartbeat that requests a reply gets one below. It is outside the leader's regular schedule, so it
 		// must not set the pace.
@@ -116,7 +116,7 @@ func (s *Service) recordDrop(now time.Duration, iface string, from ids.Node, cau
 // recordDropLocked counts a dropped packet, and logs it at most once per dropLogInterval for each cause. The
 // caller must hold s.receiveMu.
 func (s *Service) recordDropLocked(now time.Duration, iface string, from ids.Node, cause wire.Cause) {
-	n := s.counters.Drop(cause)
+	n := s.counters.CountDropped(cause)
 	last, logged := s.dropLoggedAt[cause]
 	if logged && now-last < dropLogInterval {
 		return

@@ -67,12 +67,12 @@ type Count struct {
 	Packets uint64
 }
 
-// Accept counts an accepted packet.
-func (c *Counters) Accept() { c.accepted.Add(1) }
+// CountAccepted counts an accepted packet.
+func (c *Counters) CountAccepted() { c.accepted.Add(1) }
 
-// Drop counts a dropped packet and returns the new count for its cause. It returns 0 if the cause is not one of
+// CountDropped counts a dropped packet and returns the new count for its cause. It returns 0 if the cause is not one of
 // Causes.
-func (c *Counters) Drop(cause Cause) uint64 {
+func (c *Counters) CountDropped(cause Cause) uint64 {
 	for i, x := range Causes() {
 		if x == cause {
 			return c.dropped[i].Add(1)

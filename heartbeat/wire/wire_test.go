@@ -403,19 +403,19 @@ func TestCounters(t *testing.T) {
 	}
 	for i, cause := range Causes() {
 		for range i + 1 {
-			c.Drop(cause)
+			c.CountDropped(cause)
 		}
 		if cause.Text() == "unknown cause" {
 			t.Errorf("%s has no text", cause)
 		}
 	}
-	c.Accept()
+	c.CountAccepted()
 	for i, n := range c.Dropped() {
 		if n.Packets != uint64(i+1) || c.DroppedFor(n.Cause) != n.Packets {
 			t.Errorf("%s: %d, want %d", n.Cause, n.Packets, i+1)
 		}
 	}
-	if c.Accepted() != 1 || c.Drop("nonsense") != 0 {
+	if c.Accepted() != 1 || c.CountDropped("nonsense") != 0 {
 		t.Error("the accepted count is not 1, or an unknown cause was counted")
 	}
 }

@@ -92,8 +92,8 @@ func (b clusterView) primary() (ids.Node, string) {
 	return "", ""
 }
 
-// activeNodes returns the nodes that are reachable and run a replica.
-func (b clusterView) activeNodes() (nodes []ids.Node) {
+// reachableReplicaNodes returns the nodes that are reachable and run a replica.
+func (b clusterView) reachableReplicaNodes() (nodes []ids.Node) {
 	for _, p := range b.Nodes {
 		isRunning := b.role(p.Name) != "" || b.Config.Copies == state.Cloned && p.Copy.Is == state.CopyReady
 		if isRunning && (p.Up || p.Name == b.Self) {
@@ -103,9 +103,9 @@ func (b clusterView) activeNodes() (nodes []ids.Node) {
 	return nodes
 }
 
-// isOnline reports whether agents should see p as a cluster member. Agents do not update the score of an
+// appearsOnlineToAgents reports whether agents should see p as a cluster member. Agents do not update the score of an
 // offline node, so the owner presents an in-sync node as online until it has left the in-sync set.
-func (b clusterView) isOnline(p resources.Peer) bool {
+func (b clusterView) appearsOnlineToAgents(p resources.Peer) bool {
 	return p.Up || p.Name == b.Self || p.Complete && b.Owner == b.Self
 }
 
@@ -114,7 +114,7 @@ func (b clusterView) isOnline(p resources.Peer) bool {
 // primary.
 func (b clusterView) exclusionReason(n ids.Node, hadScore bool) string {
 	_, promotion := b.primary()
-	f := b.fault(n)
+	f := b.recordedReplicationFault(n)
 	switch score, has := b.score(n); {
 	case !b.Node(n).Up:
 		return "the node is not sending heartbeats"
@@ -139,7 +139,7 @@ func (b clusterView) unpromotedStatus() resources.ReplicaStatus {
 	complete := b.Node(b.Self).Complete
 	switch {
 	case score > 0:
-		return resources.ReplicaStatus{Is: state.CopyReady, Score: score, Origin: b.origin()}
+		return resources.ReplicaStatus{Is: state.CopyReady, Score: score, Origin: b.initialDataOrigin()}
 	case complete && b.Accepted == b.Version: // An operator has chosen this replica.
 	case complete && !has && b.Owner != "": // The agent will set a score once there is no primary.
 	default:
@@ -148,10 +148,10 @@ func (b clusterView) unpromotedStatus() resources.ReplicaStatus {
 	return resources.ReplicaStatus{Is: state.CopyReady}
 }
 
-// origin returns this node's name if its data should be authoritative at the first start, and "" otherwise.
+// initialDataOrigin returns this node's name if its data should be authoritative at the first start, and "" otherwise.
 // That requires that all replicas run and that this node is the first with the highest score. No other node
 // reports the same origin, because nothing shows that its data is identical.
-func (b clusterView) origin() string {
+func (b clusterView) initialDataOrigin() string {
 	best, bestScore := ids.Node(""), int64(0)
 	for _, p := range b.Nodes {
 		if b.role(p.Name) == "" {
@@ -182,7 +182,7 @@ type notifyEvent struct {
 func (b clusterView) notifyEnv(phase string, e notifyEvent) []string {
 	lists := map[string][]ids.Node{e.action: {e.node}, e.nextAction: {e.node}}
 	primary, _ := b.primary()
-	active := b.activeNodes()
+	active := b.reachableReplicaNodes()
 	for _, p := range b.Nodes {
 		isRunning, isPrimary := slices.Contains(active, p.Name), p.Name == primary
 		if p.Name == e.node {

@@ -18,9 +18,9 @@ var (
 	pacemakerOnlyAgents = []string{"pacemaker:remote", "pacemaker:ClusterMon", "heartbeat:ClusterMon"}
 )
 
-// incompatibility explains why an agent cannot work as configured and how to fix the configuration. It returns
+// describeIncompatibility explains why an agent cannot work as configured and how to fix the configuration. It returns
 // empty strings if no problem is known.
-func incompatibility(o state.OCFResource, promote bool) (why, fix string) {
+func describeIncompatibility(o state.OCFResource, promote bool) (why, fix string) {
 	name := o.Provider + ":" + o.Agent
 	replicates := func(p state.Param) bool { return p.Name == "rep_mode" && (p.Value == "sync" || p.Value == "async") }
 	const addPromote = "add 'promote: true'"

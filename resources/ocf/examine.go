@@ -40,7 +40,7 @@ func (a *Agent) Examine(ctx context.Context) *resources.Obstacle {
 		return &resources.Obstacle{Text: err.Error(), Sure: true, Absent: errors.Is(err, fs.ErrNotExist)}
 	}
 	if !a.opt.Supervisor.IsTracked(a.opt.ID) {
-		if err := a.validate(ctx, m); err != nil && ctx.Err() == nil {
+		if err := a.runValidateAll(ctx, m); err != nil && ctx.Err() == nil {
 			return &resources.Obstacle{Text: err.Error(), Absent: true}
 		}
 	}

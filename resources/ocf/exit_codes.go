@@ -31,10 +31,10 @@ func isPromotedCode(code int) bool {
 	return code == codeRunningPromoted || code == codeDegradedPromoted
 }
 
-// isUnableCode reports whether an exit code means that the agent cannot operate on this node or with these
+// isCannotOperateCode reports whether an exit code means that the agent cannot operate on this node or with these
 // parameters. That applies to the standard's codes 2 to 6, and to the shell's codes for a program that cannot
 // be run.
-func isUnableCode(code int) bool { return code >= 2 && code <= 6 || code == 126 || code == 127 }
+func isCannotOperateCode(code int) bool { return code >= 2 && code <= 6 || code == 126 || code == 127 }
 
 // describeExitCode returns the meaning of an exit code, for use in a message.
 func describeExitCode(code int) string {

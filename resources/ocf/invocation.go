@@ -129,14 +129,14 @@ func (a *Agent) paramEnv(requireSecrets bool) (env, secrets []string, err error)
 		}
 		env = append(env, "OCF_RESKEY_"+p.Name+"="+v)
 	}
-	return append(env, a.filesystemWorkaround()...), secrets, nil
+	return append(env, a.safeUnmountEnv()...), secrets, nil
 }
 
-// filesystemWorkaround sets force_unmount=safe for the Filesystem agent, unless the parameter is configured, so
+// safeUnmountEnv sets force_unmount=safe for the Filesystem agent, unless the parameter is configured, so
 // that a stop kills only the processes that use the mount point. By default the agent calls fuser -m, which for
 // a bind mount lists every process that uses the underlying disk (see get_pids in the agent). Red Hat's default
 // is also "safe".
-func (a *Agent) filesystemWorkaround() []string {
+func (a *Agent) safeUnmountEnv() []string {
 	const name = "force_unmount"
 	set := slices.ContainsFunc(a.opt.Params, func(p state.Param) bool { return p.Name == name })
 	if a.opt.Provider != "heartbeat" || a.opt.Agent != "Filesystem" || set {

@@ -17,7 +17,7 @@ var Kind = kind.Kind{
 	Deep:    true,
 	Paced:   true,
 	Asks:    true,
-	Read:    readConfig,
+	Read:    parseConfigEntry,
 	New:     newResource,
 	Running: isRunning,
 	// A node may keep its exports all the time, because clients connect through the group's virtual IP.
@@ -26,14 +26,14 @@ var Kind = kind.Kind{
 	Caveat:   func(state.ResourceConfig) string { return "according to its agent, but replication may lag" },
 }
 
-// readConfig parses an "ocf" entry of the cluster configuration into res.
-func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
+// parseConfigEntry parses an "ocf" entry of the cluster configuration into res.
+func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var o state.OCFResource
 	name := ""
 	for f := range e.Own {
 		switch f.Name {
 		case "ocf":
-			o.Provider, o.Agent = readAgentName(e, f)
+			o.Provider, o.Agent = parseAgentName(e, f)
 		case "name":
 			s, ok := e.Text(f, "name", "a name that distinguishes this resource from others with the same agent, such as db2")
 			if err := CheckName(s); ok && err != nil {
@@ -41,7 +41,7 @@ func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
 			}
 			name = s
 		case "params":
-			o.Params = readParams(e, f)
+			o.Params = parseParams(e, f)
 		case "promote":
 			if e.Bool(f, "promote") {
 				res.Copies = state.Promoted
@@ -54,7 +54,7 @@ func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
 	if err := CheckParams(o.Params); err != nil {
 		e.Fail(e.At, "", "%s", err)
 	}
-	if why, fix := incompatibility(o, res.Copies == state.Promoted); why != "" {
+	if why, fix := describeIncompatibility(o, res.Copies == state.Promoted); why != "" {
 		e.Fail(e.At, fix, "the agent %s:%s %s", o.Provider, o.Agent, why)
 	}
 	if why := untestedWarning(o); why != "" && res.Copies == state.Promoted {
@@ -66,8 +66,8 @@ func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
 	res.ID, res.OCF = ID(o.Provider, o.Agent, name), &o
 }
 
-// readAgentName parses a field of the form PROVIDER:AGENT.
-func readAgentName(e *clusterfile.Entry, f clusterfile.Field) (provider, agent string) {
+// parseAgentName parses a field of the form PROVIDER:AGENT.
+func parseAgentName(e *clusterfile.Entry, f clusterfile.Field) (provider, agent string) {
 	s, ok := e.Text(f, "ocf", "PROVIDER:AGENT, such as heartbeat:apache")
 	// Pacemaker's tools prefix the name with the class "ocf".
 	if rest := strings.TrimLeft(strings.TrimPrefix(s, "ocf:"), ":"); strings.Contains(rest, ":") {
@@ -94,15 +94,15 @@ func readAgentName(e *clusterfile.Entry, f clusterfile.Field) (provider, agent s
 	return provider, agent
 }
 
-// readParams parses an agent's parameters. Every value is read as a string, regardless of its YAML type. The
+// parseParams parses an agent's parameters. Every value is read as a string, regardless of its YAML type. The
 // form {file: PATH} refers to a secret that is stored in a file on each node.
-func readParams(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
+func parseParams(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 	var out []state.Param
 	for _, p := range e.Fields(f, "params of "+e.What,
 		"one key per parameter, such as {configfile: /etc/foo.conf, password: {file: /etc/picket/foo}}") {
 		param, name := state.Param{Name: p.Name}, clusterfile.TruncateAndSanitize(p.Name)
 		if e.IsMapping(p) {
-			param.File = readParamFile(e, p)
+			param.File = parseParamFilePath(e, p)
 		} else if s, ok := e.Text(p, "the parameter '"+name+"'", "its value, or {file: /etc/picket/...} for a secret"); ok {
 			param.Value = s
 		}
@@ -119,8 +119,8 @@ func readParams(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 	return out
 }
 
-// readParamFile parses the form {file: PATH} of a parameter and returns the path.
-func readParamFile(e *clusterfile.Entry, p clusterfile.Field) string {
+// parseParamFilePath parses the form {file: PATH} of a parameter and returns the path.
+func parseParamFilePath(e *clusterfile.Entry, p clusterfile.Field) string {
 	path, name := "", clusterfile.TruncateAndSanitize(p.Name)
 	for _, k := range e.Fields(p, "the parameter '"+name+"'", "{file: /etc/picket/...}") {
 		if e.Known(k, "the parameter '"+name+"'", "file") {

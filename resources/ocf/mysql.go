@@ -140,8 +140,8 @@ const unconfirmedPrefix = "unconfirmed: "
 
 func (f replicationFault) isConfirmed() bool { return f.reason != "" && !f.unconfirmed }
 
-// fault returns the replication fault that node n has recorded.
-func (b clusterView) fault(n ids.Node) replicationFault {
+// recordedReplicationFault returns the replication fault that node n has recorded.
+func (b clusterView) recordedReplicationFault(n ids.Node) replicationFault {
 	value, _ := b.attribute(n, faultPrefix+b.instance, true)
 	why, unconfirmed := strings.CutPrefix(value, unconfirmedPrefix)
 	return replicationFault{why, unconfirmed}
@@ -151,7 +151,7 @@ func (b clusterView) fault(n ids.Node) replicationFault {
 func (r *replica) recordFault(ctx context.Context, f replicationFault) error {
 	k := attributeKey{r.opt.Node, faultPrefix + r.opt.Instance, true}
 	switch {
-	case f == r.clusterView().fault(k.node):
+	case f == r.clusterView().recordedReplicationFault(k.node):
 		return nil
 	case f.reason == "":
 		return r.setAttribute(ctx, k, nil)
@@ -202,9 +202,9 @@ func (row sqlRow) isConnecting() bool {
 	return (row["Slave_IO_Running"] == "Connecting" || row["Slave_IO_Running"] == "Preparing") && row.number("Last_IO_Errno") == 0
 }
 
-// checkReplication records whether this node replicates from the primary of the given promotion. The caller
+// recordReplicationState records whether this node replicates from the primary of the given promotion. The caller
 // must hold agentLock.
-func (r *replica) checkReplication(ctx context.Context, promotion string) error {
+func (r *replica) recordReplicationState(ctx context.Context, promotion string) error {
 	b := r.clusterView()
 	primary, current := b.primary()
 	switch {
@@ -224,7 +224,7 @@ func (r *replica) checkReplication(ctx context.Context, promotion string) error 
 		return ctx.Err()
 	case err == nil:
 		return r.recordFault(ctx, status.fault(source))
-	case b.fault(b.Self).isConfirmed():
+	case b.recordedReplicationFault(b.Self).isConfirmed():
 		return nil
 	}
 	return r.recordFault(ctx, replicationFault{"SHOW SLAVE STATUS fails for the replication user: " + err.Error(), true})
@@ -235,8 +235,8 @@ func (r *replica) checkReplication(ctx context.Context, promotion string) error 
 func (r *replica) excludeDisconnected(ctx context.Context, before clusterView) (err error) {
 	b := r.clusterView()
 	for _, p := range b.Nodes {
-		f := b.fault(p.Name)
-		if p.Name == b.Self || !p.Complete || !f.unconfirmed || !before.fault(p.Name).unconfirmed {
+		f := b.recordedReplicationFault(p.Name)
+		if p.Name == b.Self || !p.Complete || !f.unconfirmed || !before.recordedReplicationFault(p.Name).unconfirmed {
 			continue
 		}
 		// The mysql agent reports a server as promoted while its process exists, even if it refuses connections.
@@ -278,13 +278,13 @@ func (b clusterView) binlogEnd(promotion string) []int64 {
 
 var errReceiving = errors.New("the replica is still receiving the binary log of the former primary")
 
-// checkHandover records a fault if this node has not received all writes of a promotion that has ended. It must
+// recordFaultIfWritesMissing records a fault if this node has not received all writes of a promotion that has ended. It must
 // run before the post-demote notification, at which the agents disconnect the replica and erase its status. The
 // caller must hold agentLock.
-func (r *replica) checkHandover(ctx context.Context, promotion string) error {
+func (r *replica) recordFaultIfWritesMissing(ctx context.Context, promotion string) error {
 	b := r.clusterView()
 	node, _, _ := strings.Cut(promotion, " ")
-	if !r.isMySQLAgent() || ids.Node(node) == b.Self || r.notifiedDemotion == promotion || b.fault(b.Self).isConfirmed() {
+	if !r.isMySQLAgent() || ids.Node(node) == b.Self || r.notifiedDemotion == promotion || b.recordedReplicationFault(b.Self).isConfirmed() {
 		return nil
 	}
 	end := b.binlogEnd(promotion)
@@ -310,17 +310,17 @@ func (r *replica) checkHandover(ctx context.Context, promotion string) error {
 // dropStaleFault deletes an unconfirmed fault of an in-sync replica, and any fault recorded before the first
 // start. It is called when there is no longer a primary to follow.
 func (r *replica) dropStaleFault(ctx context.Context) error {
-	if b := r.clusterView(); !b.Founded || b.fault(b.Self).unconfirmed && b.Node(b.Self).Complete {
+	if b := r.clusterView(); !b.Founded || b.recordedReplicationFault(b.Self).unconfirmed && b.Node(b.Self).Complete {
 		return r.recordFault(ctx, replicationFault{})
 	}
 	return nil
 }
 
-// mustPreservePosition reports whether the post-demote and post-promote notifications must be withheld from the
+// mustWithholdNotifications reports whether the post-demote and post-promote notifications must be withheld from the
 // agent. On a faulty replica, the mysql agent would restart replication at the position of the new promotion
 // and silently skip the writes that the replica lacks.
-func (r *replica) mustPreservePosition() bool {
-	return r.isMySQLAgent() && !r.usesGTID() && r.clusterView().fault(r.opt.Node).reason != ""
+func (r *replica) mustWithholdNotifications() bool {
+	return r.isMySQLAgent() && !r.usesGTID() && r.clusterView().recordedReplicationFault(r.opt.Node).reason != ""
 }
 
 // mustWaitForPrimary reports whether an out-of-sync replica must not start yet. The mysql agent erases the
@@ -334,7 +334,7 @@ func (r *replica) mustWaitForPrimary() bool {
 // faultStatus reports whether a replication fault prevents the promotion of the local replica, and if so
 // returns the replica's status.
 func (b clusterView) faultStatus() (resources.ReplicaStatus, bool) {
-	f, complete := b.fault(b.Self), b.Node(b.Self).Complete
+	f, complete := b.recordedReplicationFault(b.Self), b.Node(b.Self).Complete
 	switch {
 	case f.reason == "", complete && (f.unconfirmed || b.Owner == "" && b.Accepted == b.Version):
 		return resources.ReplicaStatus{}, false

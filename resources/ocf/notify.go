@@ -45,7 +45,7 @@ func (r *replica) notifyAll(ctx context.Context, peerTimeout time.Duration, args
 	defer cancel()
 	b := r.clusterView()
 	var wg sync.WaitGroup
-	for _, n := range b.activeNodes() {
+	for _, n := range b.reachableReplicaNodes() {
 		if n != b.Self {
 			wg.Go(func() {
 				if _, err := r.cluster.Ask(peerCtx, n, args...); err != nil {
@@ -98,7 +98,7 @@ func (r *replica) handleNotification(ctx context.Context, from ids.Node, args []
 // same notifications as any other node, and gets each only once. The caller must hold agentLock.
 func (r *replica) sendMissedNotifications(ctx context.Context) error {
 	b := r.clusterView()
-	active, previouslyActive := b.activeNodes(), r.notifiedActive
+	active, previouslyActive := b.reachableReplicaNodes(), r.notifiedActive
 	if r.notifiedActive = active; b.role(b.Self) == "" {
 		return nil
 	}
@@ -110,11 +110,11 @@ func (r *replica) sendMissedNotifications(ctx context.Context) error {
 	// because it tells the replica which primary to follow.
 	follows := b.followedPromotion(b.Self)
 	if old, _, _ := strings.Cut(follows, " "); b.Founded && follows != "" && follows != promotion {
-		if err := errors.Join(r.checkHandover(ctx, follows), r.dropStaleFault(ctx)); err != nil {
+		if err := errors.Join(r.recordFaultIfWritesMissing(ctx, follows), r.dropStaleFault(ctx)); err != nil {
 			r.notifiedActive = previouslyActive
 			return err
 		}
-		if !r.mustPreservePosition() {
+		if !r.mustWithholdNotifications() {
 			_ = r.notifyAgent(ctx, "post", notifyEvent{action: "demote", node: ids.Node(old)})
 		}
 		r.notifiedDemotion = follows
@@ -139,12 +139,12 @@ func (r *replica) sendMissedNotifications(ctx context.Context) error {
 		return nil
 	}
 	// If both this replica and the primary were found already running, the replica is left as it is.
-	if (!r.adopted || promotion != promotionID(primary, 0)) && !r.mustPreservePosition() {
+	if (!r.adopted || promotion != promotionID(primary, 0)) && !r.mustWithholdNotifications() {
 		if err := r.notifyAgent(ctx, "post", notifyEvent{action: "promote", node: primary}); err != nil {
 			return err
 		}
 	}
-	if err := r.checkReplication(ctx, promotion); err != nil {
+	if err := r.recordReplicationState(ctx, promotion); err != nil {
 		return err
 	}
 	return r.setOwnAttribute(ctx, followsPrefix, promotion)

@@ -203,7 +203,7 @@ func (a *Agent) waitRunning(ctx context.Context) error {
 			return nil
 		}
 		notRunningErr = fmt.Errorf("start succeeded, but %w", a.actionError("monitor", out))
-		if _, gone := w.Poll(time.Now()); gone || isUnableCode(out.Code) {
+		if _, gone := w.Poll(time.Now()); gone || isCannotOperateCode(out.Code) {
 			return notRunningErr
 		}
 		select {
@@ -232,12 +232,12 @@ func (a *Agent) checkParams(ctx context.Context) error {
 	if d := m.Mismatches(a.opt.Params); d != "" {
 		a.log.Warn("the parameters do not match the agent's metadata; passing them unchanged", "code", reason.AgentWarning, "why", d)
 	}
-	return a.validate(ctx, m)
+	return a.runValidateAll(ctx, m)
 }
 
-// validate runs the agent's validate-all action, if it has one. A success is cached until the parameters or the
+// runValidateAll runs the agent's validate-all action, if it has one. A success is cached until the parameters or the
 // agent's file change.
-func (a *Agent) validate(ctx context.Context, m Metadata) error {
+func (a *Agent) runValidateAll(ctx context.Context, m Metadata) error {
 	params, _, err := a.paramEnv(true)
 	if err != nil || !m.Has("validate-all") {
 		return err
@@ -249,7 +249,7 @@ func (a *Agent) validate(ctx context.Context, m Metadata) error {
 	if validated {
 		return nil
 	}
-	if err := linkPrograms(a.opt.Places.Shims); err != nil {
+	if err := linkSystemPrograms(a.opt.Places.Shims); err != nil {
 		a.log.Warn("failed to link helper programs; an agent may not find a program that is installed",
 			"code", reason.AgentWarning, "error", err)
 	}
@@ -286,7 +286,7 @@ func (a *Agent) runStopAction(ctx context.Context) error {
 		return err
 	case out.Code == codeSuccess:
 		return nil
-	case isUnableCode(out.Code):
+	case isCannotOperateCode(out.Code):
 		return process.NotRunError{Err: a.actionError("stop", out)}
 	}
 	return a.actionError("stop", out)
@@ -307,7 +307,7 @@ func (a *Agent) probe(ctx context.Context) (process.Answer, error) {
 		return process.AnswerStopped, nil
 	case isRunningCode(out.Code):
 		return process.AnswerRunning, fmt.Errorf("%s should be stopped but still reports that it is running", a.name())
-	case isUnableCode(out.Code):
+	case isCannotOperateCode(out.Code):
 		return process.AnswerUnavailable, a.actionError("monitor", out)
 	}
 	return process.AnswerUnknown, a.actionError("monitor", out)
@@ -343,7 +343,7 @@ func (a *Agent) evaluateMonitor(ctx context.Context, out process.Outcome) error 
 	switch {
 	case out.IsInterpreterFailure():
 		return a.opt.Supervisor.ClassifyMonitorError(a.opt.ID, process.NotRunError{Err: a.actionError("monitor", out)})
-	case isUnableCode(out.Code), out.Code > 128 && !isRunningCode(out.Code):
+	case isCannotOperateCode(out.Code), out.Code > 128 && !isRunningCode(out.Code):
 		// Codes above 128 mean that a signal killed the agent.
 		return a.opt.Supervisor.ClassifyMonitorError(a.opt.ID, a.actionError("monitor", out))
 	case !isRunningCode(out.Code):

@@ -86,21 +86,21 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 	primary := resources.ReplicaStatus{Is: state.CopyReady, Primary: true, Origin: string(v.Self)}
 	switch {
 	case r.opt.Cluster == nil || v.Passive && !v.Founded:
-		return r.probeWithoutCluster(ctx, primary)
+		return r.probeWithoutRaftLog(ctx, primary)
 	case r.mayBePromoted && v.Owner == v.Self: // Monitor reports any problem with the primary.
 		needsSetChange := func(p resources.Peer) bool {
 			return p.Name != v.Self && p.Complete != (r.exclusionReason(r.clusterView(), p.Name) == "")
 		}
 		isOutOfSync := func(p resources.Peer) bool { return p.Up && !p.Complete }
 		if slices.ContainsFunc(v.Nodes, needsSetChange) || !r.lastMonitorFailed && (slices.ContainsFunc(v.Nodes, isOutOfSync) || time.Since(r.lastMonitorAt) > r.opt.Interval) {
-			_, _ = r.monitorAndRecord(ctx)
+			_, _ = r.monitorAndRecordRole(ctx)
 		}
 		return primary
 	case r.lastStatus.Is == state.CopyFailed && time.Since(r.lastFailureAt) < r.restartDelay:
 		return r.lastStatus
 	}
 	r.mayBePromoted = false
-	code, err := r.monitorAndRecord(ctx)
+	code, err := r.monitorAndRecordRole(ctx)
 	if errors.Is(err, resources.ErrUnsure) {
 		if !errors.Is(err, resources.ErrNotAsked) {
 			r.inconclusiveMonitors++
@@ -138,15 +138,15 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 		// authoritative.
 		return startingStatus
 	}
-	if err := r.restart(ctx, code, err); err != nil {
+	if err := r.restartAfterFailure(ctx, code, err); err != nil {
 		return r.recordFailure(ctx, err)
 	}
 	return r.reconcileUnpromoted(ctx, v)
 }
 
-// probeWithoutCluster probes the agent without giving it access to the Raft log, because another cluster
+// probeWithoutRaftLog probes the agent without giving it access to the Raft log, because another cluster
 // manager may be in control. It returns primary if the service is promoted.
-func (r *replica) probeWithoutCluster(ctx context.Context, primary resources.ReplicaStatus) resources.ReplicaStatus {
+func (r *replica) probeWithoutRaftLog(ctx context.Context, primary resources.ReplicaStatus) resources.ReplicaStatus {
 	opt := r.opt
 	opt.Cluster = nil
 	a, err := New(opt)
@@ -178,7 +178,7 @@ func (r *replica) reconcileUnpromoted(ctx context.Context, v resources.View) res
 				return err
 			}
 		}
-		return r.checkReplication(ctx, follows) // sendMissedNotifications has already checked any newer promotion.
+		return r.recordReplicationState(ctx, follows) // sendMissedNotifications has already checked any newer promotion.
 	})
 	b := r.clusterView()
 	c, faulty := b.faultStatus()
@@ -194,7 +194,7 @@ func (r *replica) reconcileUnpromoted(ctx context.Context, v resources.View) res
 	default:
 		c = b.unpromotedStatus()
 	}
-	if !b.Founded && len(b.activeNodes()) == len(b.Nodes) || b.Owner == "" && b.Node(b.Self).Complete && c.Is != state.CopyReady {
+	if !b.Founded && len(b.reachableReplicaNodes()) == len(b.Nodes) || b.Owner == "" && b.Node(b.Self).Complete && c.Is != state.CopyReady {
 		time.AfterFunc(electionPollInterval, r.cluster.Wake)
 	}
 	return c
@@ -212,10 +212,10 @@ func (r *replica) recordFailure(ctx context.Context, err error) resources.Replic
 	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 }
 
-// monitorAndRecord runs a monitor and records the role that it finds. On the owner, it updates the in-sync set
+// monitorAndRecordRole runs a monitor and records the role that it finds. On the owner, it updates the in-sync set
 // both before and after the monitor, because that is when the primary's agent may give up on a replica and when
 // it corrects stale scores.
-func (r *replica) monitorAndRecord(ctx context.Context) (code int, err error) {
+func (r *replica) monitorAndRecordRole(ctx context.Context) (code int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.cluster.View().Config.MonitorTimeout, r.actionTimeout(ctx, "monitor")))
 	defer cancel()
 	code = codeError
@@ -330,9 +330,9 @@ func (r *replica) updateInSyncSet(ctx context.Context, before clusterView) {
 	}
 }
 
-// restart starts a replica whose monitor returned the given exit code and failure. It first stops whatever may
+// restartAfterFailure starts a replica whose monitor returned the given exit code and failure. It first stops whatever may
 // be left of the service.
-func (r *replica) restart(ctx context.Context, code int, failure error) error {
+func (r *replica) restartAfterFailure(ctx context.Context, code int, failure error) error {
 	if code != codeNotRunning || r.opt.Supervisor.IsTracked(r.opt.ID) {
 		if err := r.stopService(ctx, "start"); err != nil {
 			return fmt.Errorf("%w; stopping the replica also failed: %w", failure, err)
@@ -350,11 +350,11 @@ func (r *replica) restart(ctx context.Context, code int, failure error) error {
 			return err
 		}
 		r.adopted, r.hasBaseline, r.wasLastPrimary = false, true, false
-		r.notifiedActive = slices.DeleteFunc(b.activeNodes(), func(n ids.Node) bool { return n == b.Self })
+		r.notifiedActive = slices.DeleteFunc(b.reachableReplicaNodes(), func(n ids.Node) bool { return n == b.Self })
 		if promotion == b.role(b.Self) { // The promotion is this node's own, from before a crash.
 			promotion = ""
 		}
-		if err := r.checkReplication(ctx, promotion); err != nil {
+		if err := r.recordReplicationState(ctx, promotion); err != nil {
 			return err
 		}
 		return errors.Join(r.setOwnAttribute(ctx, followsPrefix, promotion), r.setOwnAttribute(ctx, rolePrefix, unpromotedRole))
@@ -368,10 +368,10 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	b := r.clusterView()
 	code, err := codeSuccess, error(nil)
 	if b.role(b.Self) != unpromotedRole || r.lastMonitorFailed {
-		code, err = r.monitorAndRecord(ctx)
+		code, err = r.monitorAndRecordRole(ctx)
 		// A slow response alone is no reason to restart a primary.
 		for i := 1; i < maxInconclusiveMonitors && errors.Is(err, resources.ErrUnsure) && ctx.Err() == nil; i++ {
-			code, err = r.monitorAndRecord(ctx)
+			code, err = r.monitorAndRecordRole(ctx)
 		}
 	}
 	canTakeOver := func(p resources.Peer) bool {
@@ -386,7 +386,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		// follow it.
 		return fmt.Errorf("the primary crashed on this node and may have lost writes that the replica on %s has", b.Nodes[i].Name)
 	case err != nil:
-		if err := r.restart(ctx, code, err); err != nil {
+		if err := r.restartAfterFailure(ctx, code, err); err != nil {
 			return err
 		}
 	}
@@ -414,7 +414,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 
 // Monitor returns nil if the replica is running as the primary.
 func (r *replica) Monitor(ctx context.Context) error {
-	code, err := r.monitorAndRecord(ctx)
+	code, err := r.monitorAndRecordRole(ctx)
 	if err == nil && !isPromotedCode(code) {
 		return fmt.Errorf("%s is running but is not promoted", r.name())
 	}
@@ -424,7 +424,7 @@ func (r *replica) Monitor(ctx context.Context) error {
 // Stop demotes the replica, and stops it unless it then runs unpromoted. It does not rely on the owner in the
 // view, because the view names no owner until a restarted daemon has read the Raft log.
 func (r *replica) Stop(ctx context.Context) error {
-	defer r.beginTeardown()()
+	defer r.beginBestEffortWrites()()
 	if !r.mayBePromoted && r.provesNotPromoted(r.monitorExitCode(ctx)) {
 		return nil
 	}
@@ -435,7 +435,7 @@ func (r *replica) Stop(ctx context.Context) error {
 // of Tend. It leaves any other failed replica to Tend, because the agent pgsqlms cannot stop the remains of a
 // crash, and that must not keep the node from joining.
 func (r *replica) CleanUp(ctx context.Context) error {
-	defer r.beginTeardown()()
+	defer r.beginBestEffortWrites()()
 	if !r.mayBePromoted {
 		if code, b := r.monitorExitCode(ctx), r.clusterView(); r.provesNotPromoted(code) || b.Owner != b.Self && !isPromotedCode(code) && !r.lastStatus.Primary {
 			return nil
@@ -514,7 +514,7 @@ func (r *replica) Halt(ctx context.Context) error {
 // stopService stops the service, with notifications, and deletes the replica's role and follows attributes. If
 // nextAction is not empty, the notifications announce it as the action that follows.
 func (r *replica) stopService(ctx context.Context, nextAction string) error {
-	defer r.beginTeardown()()
+	defer r.beginBestEffortWrites()()
 	return r.runWithNotifications(ctx, notifyEvent{"stop", r.opt.Node, nextAction}, func(ctx context.Context) error {
 		if err := r.Agent.Stop(ctx); err != nil {
 			return err
@@ -523,9 +523,9 @@ func (r *replica) stopService(ctx context.Context, nextAction string) error {
 	})
 }
 
-// beginTeardown makes attribute writes best-effort until done is called, so that an unavailable Raft log cannot
+// beginBestEffortWrites makes attribute writes best-effort until done is called, so that an unavailable Raft log cannot
 // block a demotion or a stop. Calls may be nested.
-func (r *replica) beginTeardown() (done func()) {
+func (r *replica) beginBestEffortWrites() (done func()) {
 	if r.shimState.tearingDown.Swap(true) {
 		return func() {}
 	}

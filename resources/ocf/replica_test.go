@@ -428,7 +428,7 @@ func TestIncompatibleAgents(t *testing.T) {
 	} {
 		provider, agent, _ := strings.Cut(c.agent, ":")
 		o := state.OCFResource{Provider: provider, Agent: agent, Params: []state.Param{{Name: "rep_mode", Value: c.mode}}}
-		if why, fix := incompatibility(o, c.promote); (why == "") != (c.fix == "") || !strings.Contains(fix, c.fix) {
+		if why, fix := describeIncompatibility(o, c.promote); (why == "") != (c.fix == "") || !strings.Contains(fix, c.fix) {
 			t.Errorf("%+v: %q, %q", c, why, fix)
 		}
 	}

@@ -116,7 +116,7 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 	}
 	switch {
 	case args[0] == "crm_node" && hasOption("-i", "--cluster-id"):
-		id, err := a.ownNodeID(ctx, b)
+		id, err := a.ensureOwnNodeID(ctx, b)
 		return id + "\n", 0, err
 	case args[0] == "crm_node":
 		return b.crmNodeOutput(hasOption), 0, nil
@@ -125,7 +125,7 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 	case args[0] == "cibadmin" && hasOption("-Q", "--query"):
 		return b.cibQueryXML(args[len(args)-1]), 0, nil
 	case args[0] == "crm_resource" && hasOption("-W", "--locate"):
-		return b.locateOutput(), 0, nil
+		return b.crmResourceLocateOutput(), 0, nil
 	case args[0] == "crm_resource" && hasOption("-B", "--ban"): // pgsql bans a replica that is ahead of the next primary.
 		banned := "-INFINITY"
 		return "", 0, a.setAttribute(ctx, attributeKey{b.Self, scorePrefix + b.instance, false}, &banned)
@@ -133,9 +133,9 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 	return "", 0, errors.New(args[0] + ": picket decides where resources run; use the picket command instead")
 }
 
-// ownNodeID returns this node's ID, and records it both in the Raft log and in a file. The file serves a
+// ensureOwnNodeID returns this node's ID, and records it both in the Raft log and in a file. The file serves a
 // restarted daemon that has not read the log yet. If a write fails, the next call tries again.
-func (a *Agent) ownNodeID(ctx context.Context, b clusterView) (string, error) {
+func (a *Agent) ensureOwnNodeID(ctx context.Context, b clusterView) (string, error) {
 	k := attributeKey{b.Self, nodeIDPrefix + b.instance, true}
 	file := filepath.Join(a.opt.Places.Tmp, k.name)
 	saved, err := os.ReadFile(file)
@@ -170,7 +170,7 @@ func (a *Agent) setAttribute(ctx context.Context, k attributeKey, value *string)
 		}
 		return nil
 	}
-	if t.dampWrite(k, old, value) {
+	if t.tryWithholdWrite(k, old, value) {
 		return nil
 	}
 	revokesScore := k.name == scorePrefix+b.instance && (value == nil || parseScore(*value) <= 0)
@@ -196,10 +196,10 @@ func (t *shimState) setRecurringMonitor(active bool) {
 	}
 }
 
-// dampWrite reports whether a new value should be kept in memory instead of being written to the Raft log, and
+// tryWithholdWrite reports whether a new value should be kept in memory instead of being written to the Raft log, and
 // keeps it if so. This is meant for values such as a lag or a timestamp, which change at every monitor. Only a
 // change from one positive number to another is damped, so damping never affects the in-sync set.
-func (t *shimState) dampWrite(k attributeKey, old string, value *string) bool {
+func (t *shimState) tryWithholdWrite(k attributeKey, old string, value *string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if value == nil || *value == old || !t.inRecurringMonitor || parseScore(old) <= 0 || parseScore(*value) <= 0 {
@@ -216,7 +216,7 @@ func (t *shimState) dampWrite(k attributeKey, old string, value *string) bool {
 	return n.value != ""
 }
 
-// latestValue returns the value that dampWrite has withheld for k, or the logged value if there is none.
+// latestValue returns the value that tryWithholdWrite has withheld for k, or the logged value if there is none.
 func (t *shimState) latestValue(k attributeKey, logged string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -231,7 +231,7 @@ func (b clusterView) crmNodeOutput(hasOption func(...string) bool) string {
 	var list, members []string
 	for _, p := range b.Nodes {
 		membership := "lost"
-		if b.isOnline(p) {
+		if b.appearsOnlineToAgents(p) {
 			membership, members = "member", append(members, string(p.Name))
 		}
 		list = append(list, fmt.Sprintf("%d %s %s\n", b.nodeID(p.Name), p.Name, membership))
@@ -265,11 +265,11 @@ func (b clusterView) crmMonXML() string {
 	s.WriteString("<pacemaker-result>\n<nodes>\n")
 	for _, p := range b.Nodes {
 		fmt.Fprintf(&s, `<node name="%s" id="%d" online="%t" standby="false" unclean="false" type="member"/>`+"\n",
-			p.Name, b.nodeID(p.Name), b.isOnline(p))
+			p.Name, b.nodeID(p.Name), b.appearsOnlineToAgents(p))
 	}
 	s.WriteString("</nodes>\n<resources>\n")
 	for _, p := range b.Nodes { // A primary is listed even if its daemon is unreachable.
-		if role := b.roleName(p.Name); role == "Promoted" || slices.Contains(b.activeNodes(), p.Name) {
+		if role := b.roleName(p.Name); role == "Promoted" || slices.Contains(b.reachableReplicaNodes(), p.Name) {
 			fmt.Fprintf(&s, `<resource id="%s" resource_agent="%s" role="%s" active="true" orphaned="false" managed="true" failed="false">`+
 				"\n"+`<node name="%s"/>`+"\n</resource>\n", b.instance, b.Config.ID, role, p.Name)
 		}
@@ -277,9 +277,9 @@ func (b clusterView) crmMonXML() string {
 	return s.String() + "</resources>\n</pacemaker-result>\n"
 }
 
-// locateOutput returns what "crm_resource --locate" prints.
-func (b clusterView) locateOutput() (lines string) {
-	for _, n := range b.activeNodes() {
+// crmResourceLocateOutput returns what "crm_resource --locate" prints.
+func (b clusterView) crmResourceLocateOutput() (lines string) {
+	for _, n := range b.reachableReplicaNodes() {
 		lines += fmt.Sprintf("resource %s is running on: %s %s\n", b.instance, n, b.roleName(n))
 	}
 	return lines

@@ -45,12 +45,12 @@ func InstallShims(dir string) error {
 			return err
 		}
 	}
-	return linkPrograms(dir)
+	return linkSystemPrograms(dir)
 }
 
-// linkPrograms adds links to all installed system programs to HA_SBIN_DIR. A program that has been removed
+// linkSystemPrograms adds links to all installed system programs to HA_SBIN_DIR. A program that has been removed
 // leaves a dangling link, which agents treat as a missing program.
-func linkPrograms(dir string) error {
+func linkSystemPrograms(dir string) error {
 	done := map[string]bool{}
 	for _, from := range programDirs {
 		list, err := os.ReadDir(from)

@@ -481,8 +481,8 @@ func TestConcurrentCalls(t *testing.T) {
 		if c := r.recordedCommands(); c != strings.TrimSpace(strings.Repeat("down ", 8)) {
 			t.Errorf("record %q", c)
 		}
-		if err := r.dev.Close(t.Context()); err != nil || r.bmc.OpenSessions() != 0 {
-			t.Errorf("Close = %v with %d sessions left open, want nil and 0", err, r.bmc.OpenSessions())
+		if err := r.dev.Close(t.Context()); err != nil || r.bmc.SessionCount() != 0 {
+			t.Errorf("Close = %v with %d sessions left open, want nil and 0", err, r.bmc.SessionCount())
 		}
 	})
 }
@@ -499,7 +499,7 @@ func TestCrashedConsoles(t *testing.T) {
 			s.w.shutdown() // the client disappears without notifying the BMC
 			s.Close()      // stops go-ipmi's keepalive
 		}
-		if n := r.bmc.OpenSessions(); n != 4 {
+		if n := r.bmc.SessionCount(); n != 4 {
 			t.Errorf("the BMC has %d open sessions, want 4", n)
 		}
 		rep := r.power(fencing.OpOff, 5*time.Second, openGate)

@@ -149,8 +149,8 @@ func TestLoginRefused(t *testing.T) {
 		r.bmc.SetFaults(bmcsim.Faults{RejectLogin: true})
 		for i := 1; i <= 3; i++ {
 			rep := r.power(fencing.OpOff, 5*time.Second, openGate)
-			if rep.Outcome != fencing.OutcomeFailed || !r.dev.LoginRefused() || r.bmc.Logins() != i {
-				t.Errorf("attempt %d: logins = %d, LoginRefused() = %t, report = %+v; want one login per attempt, true and a failure", i, r.bmc.Logins(), r.dev.LoginRefused(), rep)
+			if rep.Outcome != fencing.OutcomeFailed || !r.dev.LoginRefused() || r.bmc.LoginAttempts() != i {
+				t.Errorf("attempt %d: logins = %d, LoginRefused() = %t, report = %+v; want one login per attempt, true and a failure", i, r.bmc.LoginAttempts(), r.dev.LoginRefused(), rep)
 			}
 		}
 		r.bmc.SetFaults(bmcsim.Faults{})

@@ -344,8 +344,8 @@ func (b *BMC) PowerCommands() []Event {
 	return out
 }
 
-// OpenSessions returns the number of session slots in use.
-func (b *BMC) OpenSessions() int { return b.bmc.Sessions.Count() }
+// SessionCount returns the number of session slots in use.
+func (b *BMC) SessionCount() int { return b.bmc.Sessions.Count() }
 
 // record timestamps and stores an event and passes it to Options.Record.
 func (b *BMC) record(e Event) {

@@ -109,8 +109,8 @@ func TestIpmitool(t *testing.T) {
 			if got := powerOps(b); got != "down up" {
 				t.Errorf("recorded commands = %q, want \"down up\"", got)
 			}
-			if b.OpenSessions() != 0 {
-				t.Errorf("%d sessions left open", b.OpenSessions())
+			if b.SessionCount() != 0 {
+				t.Errorf("%d sessions left open", b.SessionCount())
 			}
 		})
 	}
@@ -308,7 +308,7 @@ func TestIpmitoolReadsTheLog(t *testing.T) {
 		}
 	}
 	const add = "raw 0x0a 0x44 0 0 0xea 1 2 3 4 5 6 7 8 9 10 11 12 13"
-	l.Fill(2)
+	l.AddFillerEvents(2)
 	expectOutput("Insufficient privilege", "-L USER "+add)
 	expectOutput("03 00", add)
 	expectOutput("Out of space", add)

@@ -52,7 +52,7 @@ func (c *faultConn) ReadFrom(buf []byte) (int, net.Addr, error) {
 			if !c.b.admitLogin(addr, buf[:n]) {
 				continue
 			}
-			c.b.evictOldestSession()
+			c.b.evictOldestSessionIfFull()
 		}
 		return n, addr, nil
 	}

@@ -61,8 +61,8 @@ func (l *Log) Clear() {
 	l.entries, l.lastID, l.overflow = nil, 0, false
 }
 
-// Fill adds n high-temperature events with timestamps one second apart.
-func (l *Log) Fill(n int) {
+// AddFillerEvents adds n high-temperature events with timestamps one second apart.
+func (l *Log) AddFillerEvents(n int) {
 	for range n {
 		l.mu.Lock()
 		l.generated++

@@ -216,10 +216,10 @@ func (b *BMC) trackSessions(next handlers.Handler) handlers.Handler {
 	})
 }
 
-// evictOldestSession closes the least recently used session if established sessions occupy all slots. go-ipmi's
+// evictOldestSessionIfFull closes the least recently used session if established sessions occupy all slots. go-ipmi's
 // server evicts only incomplete logins, so after four clients had crashed it would reject all logins for a
 // minute.
-func (b *BMC) evictOldestSession() {
+func (b *BMC) evictOldestSessionIfFull() {
 	b.mu.Lock()
 	var oldest uint32
 	var oldestUse time.Time

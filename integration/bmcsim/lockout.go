@@ -18,7 +18,7 @@ type console struct {
 func (b *BMC) admitLogin(from net.Addr, packet []byte) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	c, request := b.consoleFor(from), from.String()+string(packet)
+	c, request := b.clientStateFor(from), from.String()+string(packet)
 	if c.lastRequest == request {
 		return !time.Now().Before(c.blockedUntil)
 	}
@@ -37,12 +37,12 @@ func (b *BMC) admitLogin(from net.Addr, packet []byte) bool {
 func (b *BMC) recordLoginSuccess(from net.Addr) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.consoleFor(from).failedLogins = 0
+	b.clientStateFor(from).failedLogins = 0
 }
 
-// consoleFor returns the state for the sender's IP address, creating it if necessary. The caller must hold
+// clientStateFor returns the state for the sender's IP address, creating it if necessary. The caller must hold
 // b.mu.
-func (b *BMC) consoleFor(from net.Addr) *console {
+func (b *BMC) clientStateFor(from net.Addr) *console {
 	ip, _, _ := net.SplitHostPort(from.String())
 	if b.consoles[ip] == nil {
 		b.consoles[ip] = &console{}
@@ -50,8 +50,8 @@ func (b *BMC) consoleFor(from net.Addr) *console {
 	return b.consoles[ip]
 }
 
-// Logins returns the number of logins that clients have started, including rejected and blocked ones.
-func (b *BMC) Logins() int {
+// LoginAttempts returns the number of logins that clients have started, including rejected and blocked ones.
+func (b *BMC) LoginAttempts() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.logins

@@ -69,8 +69,8 @@ func TestLockout(t *testing.T) {
 		t.Fatal("the first login failed")
 	}
 	b.SetFaults(Faults{RejectLogin: true})
-	before := b.Logins()
-	for b.Logins() < before+2 {
+	before := b.LoginAttempts()
+	for b.LoginAttempts() < before+2 {
 		if status() {
 			t.Fatal("a wrong password was accepted")
 		}

@@ -138,7 +138,7 @@ func (s *supervisor) handleRequest(req controlRequest) (json.RawMessage, error) 
 		return nil, nil
 	case "fill-log":
 		m.recordFault(fmt.Sprintf("%d events in the log of the BMC", req.N))
-		m.eventLog.Fill(req.N)
+		m.eventLog.AddFillerEvents(req.N)
 		return nil, nil
 	case "list":
 		l, err := m.currentInstance()

@@ -87,16 +87,16 @@ func (d *FenceDevices) currentEarlyLogin() *earlyLogin {
 // arrives, and then consults the request's gate.
 func TestEarlyLogin(t *testing.T) {
 	d, bmc, machine, request := newFenceFixture(t)
-	logins := bmc.Logins()
+	logins := bmc.LoginAttempts()
 	d.LogInEarly("node2", "node1")
 	<-d.currentEarlyLogin().ready
-	if bmc.Logins() != logins+1 || len(bmc.PowerCommands()) != 0 {
-		t.Fatalf("got %d logins and power commands %v, want one login and no commands", bmc.Logins()-logins, bmc.PowerCommands())
+	if bmc.LoginAttempts() != logins+1 || len(bmc.PowerCommands()) != 0 {
+		t.Fatalf("got %d logins and power commands %v, want one login and no commands", bmc.LoginAttempts()-logins, bmc.PowerCommands())
 	}
 	gateCalls := 0
 	r := d.Power(t.Context(), request, func(context.Context) error { gateCalls++; return nil })
-	if r.Outcome != fencing.OutcomeOff || r.Check() != nil || gateCalls != 1 || machine.IsOn() || bmc.Logins() != logins+1 {
-		t.Errorf("got result %+v, %d gate calls, powered on: %t, %d logins; want a power-off with one gate call and one login", r, gateCalls, machine.IsOn(), bmc.Logins()-logins)
+	if r.Outcome != fencing.OutcomeOff || r.Check() != nil || gateCalls != 1 || machine.IsOn() || bmc.LoginAttempts() != logins+1 {
+		t.Errorf("got result %+v, %d gate calls, powered on: %t, %d logins; want a power-off with one gate call and one login", r, gateCalls, machine.IsOn(), bmc.LoginAttempts()-logins)
 	}
 	if d.LogInEarly("node2", "node1"); d.currentEarlyLogin() != nil {
 		t.Error("a second early login started right after the first")
@@ -129,13 +129,13 @@ func TestEarlyLoginWithoutRequest(t *testing.T) {
 // early login.
 func TestEarlyLoginNotUsedForOtherMachine(t *testing.T) {
 	d, bmc, _, request := newFenceFixture(t)
-	logins := bmc.Logins()
+	logins := bmc.LoginAttempts()
 	d.LogInEarly("node2", "node1")
 	<-d.currentEarlyLogin().ready
 	request.UUID = "8f3a5c1e-0d2b-4e6f-9a7c-000000000003"
 	r := d.Power(t.Context(), request, func(context.Context) error { return nil })
-	if r.Identity != fencing.IdentityMismatch || bmc.Logins() != logins+2 || len(bmc.PowerCommands()) != 0 {
-		t.Errorf("%+v, %d logins", r, bmc.Logins()-logins)
+	if r.Identity != fencing.IdentityMismatch || bmc.LoginAttempts() != logins+2 || len(bmc.PowerCommands()) != 0 {
+		t.Errorf("%+v, %d logins", r, bmc.LoginAttempts()-logins)
 	}
 }
 

@@ -129,7 +129,7 @@ func TestContract(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				b := startBMC(t, &bmcsim.Log{Capacity: 64, WhenFull: whenFull})
 				if whenFull != bmcsim.OverflowRefuse {
-					b.log.Fill(100)
+					b.log.AddFillerEvents(100)
 				}
 				votetest.Contract(t, 10, b.open)
 				if got := b.PowerCommands(); len(got) > 0 {
@@ -164,13 +164,13 @@ func TestLogChangeDuringTakeNeverGrantsTwice(t *testing.T) {
 					}
 					for n, reached := 1, true; reached; n++ {
 						b.log.Clear()
-						b.log.Fill(capacity - 4)
+						b.log.AddFillerEvents(capacity - 4)
 						must(t, first.Offer(t.Context(), epoch))
 						// Otherwise, the second node starts as if it had just booted.
 						if second.logReader = (logReader{log: second.log}); n%2 == events%2 {
 							wantState(t, second, vote.StoredState{Offered: true})
 						}
-						b.log.Fill(1)
+						b.log.AddFillerEvents(1)
 						if !tryTake(t, first, claim1) {
 							t.Fatal("the first node did not get the vote")
 						}
@@ -180,7 +180,7 @@ func TestLogChangeDuringTakeNeverGrantsTwice(t *testing.T) {
 							if events == 0 {
 								b.log.Clear()
 							}
-							b.log.Fill(events)
+							b.log.AddFillerEvents(events)
 						})
 						won := tryTake(t, second, claim2)
 						reached = b.hookAt.Swap(0) <= b.commands.Load()
@@ -203,10 +203,10 @@ func TestLogClearedDuringTake(t *testing.T) {
 		s.(*store).readBackAttempts = 2
 		for n := 1; ; n++ {
 			b.log.Clear()
-			b.log.Fill(2)
+			b.log.AddFillerEvents(2)
 			must(t, s.Offer(t.Context(), epoch))
 			wantState(t, other, vote.StoredState{Offered: true})
-			b.beforeCommand(n, func() { b.log.Clear(); b.log.Fill(3) })
+			b.beforeCommand(n, func() { b.log.Clear(); b.log.AddFillerEvents(3) })
 			won := tryTake(t, s, claim1)
 			if b.hookAt.Swap(0) > b.commands.Load() {
 				if !won {
@@ -232,11 +232,11 @@ func TestLateDuplicateOffer(t *testing.T) {
 		if !tryTake(t, s, claim1) {
 			t.Fatal("the first node did not get the vote")
 		}
-		b.log.Fill(1)
+		b.log.AddFillerEvents(1)
 		b.log.Add(offer)
 		other := b.open(node2)
 		for i := range 9 {
-			if b.log.Fill(1); tryTake(t, other, claim2) {
+			if b.log.AddFillerEvents(1); tryTake(t, other, claim2) {
 				t.Fatalf("both nodes got the vote after %d events", i+1)
 			}
 		}
@@ -254,11 +254,11 @@ func TestDisplacedOfferIsIgnored(t *testing.T) {
 		s := b.open(node1).(*store)
 		claim := newBody(kindClaim, s.key(epoch), 1)
 		for name, change := range map[string]func(was [][16]byte){
-			"what it followed is gone": func([][16]byte) { b.log.Fill(2) },
+			"what it followed is gone": func([][16]byte) { b.log.AddFillerEvents(2) },
 			"only the offer is gone": func(was [][16]byte) {
 				b.log.Clear()
 				b.log.Add(was[0])
-				b.log.Fill(1)
+				b.log.AddFillerEvents(1)
 				b.log.Add(was[2])
 			},
 			"it follows a claim": func(was [][16]byte) {
@@ -269,9 +269,9 @@ func TestDisplacedOfferIsIgnored(t *testing.T) {
 			},
 		} {
 			b.log.Clear()
-			b.log.Fill(1)
+			b.log.AddFillerEvents(1)
 			must(t, s.Offer(t.Context(), epoch))
-			b.log.Fill(1)
+			b.log.AddFillerEvents(1)
 			wantState(t, s, vote.StoredState{Offered: true})
 			change(b.log.Entries())
 			t.Log(name)
@@ -292,8 +292,8 @@ func TestEmptyLogWithUnusualCompletionCode(t *testing.T) {
 func TestOfferIsRewrittenAfterInterveningEvent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := startBMC(t, &bmcsim.Log{})
-		b.log.Fill(1)
-		b.beforeCommand(2, func() { b.log.Fill(1) })
+		b.log.AddFillerEvents(1)
+		b.beforeCommand(2, func() { b.log.AddFillerEvents(1) })
 		must(t, b.open(node1).Offer(t.Context(), epoch))
 		wantState(t, b.open(node2), vote.StoredState{Offered: true})
 		if n := len(b.log.Entries()); n != 4 {
@@ -345,14 +345,14 @@ func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *fixture) (*fixtu
 	if n := len(b.log.Entries()); n != 2 {
 		t.Fatalf("%d entries, want one probe and the offer", n)
 	}
-	b.log.Fill(38 - minFreeEntries)
+	b.log.AddFillerEvents(38 - minFreeEntries)
 	must(t, s.Check(ctx))
-	b.log.Fill(1)
+	b.log.AddFillerEvents(1)
 	wantError(t, s.Check(ctx), "space for only 7 more")
 	if !tryTake(t, s, claim1) {
 		t.Fatal("the vote was not granted although the event log had space")
 	}
-	b.log.Fill(40)
+	b.log.AddFillerEvents(40)
 	wantError(t, s.Offer(ctx, epoch+1), "has a full event log")
 	err := s.Check(ctx)
 	wantError(t, err, "has a full event log")
@@ -363,7 +363,7 @@ func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *fixture) (*fixtu
 func TestOverwritingLogPassesCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := startBMC(t, &bmcsim.Log{Capacity: 40, WhenFull: bmcsim.OverflowWrap})
-		b.log.Fill(50)
+		b.log.AddFillerEvents(50)
 		s := b.open(node1)
 		must(t, s.Check(t.Context()))
 		was := b.log.Entries()[0]
@@ -388,7 +388,7 @@ func TestBMCThatDoesNotStoreEntries(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				b := startBMC(t, &bmcsim.Log{})
-				b.log.Fill(1)
+				b.log.AddFillerEvents(1)
 				b.SetFaults(c.Faults)
 				s := b.open(node1)
 				s.(*store).readBackAttempts = 2
@@ -409,7 +409,7 @@ func TestThousandsOfEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const entries = 4000
 		b := startBMC(t, &bmcsim.Log{Capacity: entries + 100})
-		b.log.Fill(entries)
+		b.log.AddFillerEvents(entries)
 		s := b.open(node1)
 		pieces := 0
 		for done := false; !done; pieces++ {
@@ -452,10 +452,10 @@ func TestSessions(t *testing.T) {
 		b := startBMC(t, &bmcsim.Log{})
 		s := b.open(node1)
 		must(t, s.Offer(t.Context(), epoch))
-		if !tryTake(t, s, claim1) || b.Logins() != 1 {
-			t.Errorf("%d logins", b.Logins())
+		if !tryTake(t, s, claim1) || b.LoginAttempts() != 1 {
+			t.Errorf("%d logins", b.LoginAttempts())
 		}
-		wait.Until(t, time.Minute, "the logout", func() bool { return b.OpenSessions() == 0 })
+		wait.Until(t, time.Minute, "the logout", func() bool { return b.SessionCount() == 0 })
 		wantState(t, s, vote.StoredState{Offered: true, Claim: claim1})
 
 		b.SetFaults(bmcsim.Faults{Dead: true})
@@ -472,7 +472,7 @@ func TestLostResponse(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := startBMC(t, &bmcsim.Log{})
 		b.opts.BMC.Interval = time.Second
-		b.log.Fill(1)
+		b.log.AddFillerEvents(1)
 		b.beforeCommand(2, func() { b.SetFaults(bmcsim.Faults{DropResponses: 1}) })
 		s := b.open(node1)
 		err := s.Offer(t.Context(), epoch)
@@ -492,12 +492,12 @@ func TestRefusedLoginIsNotRepeated(t *testing.T) {
 		must(t, os.WriteFile(b.opts.BMC.PasswordFile, []byte("wrong"), 0o600))
 		s := b.open(node1)
 		wantError(t, s.Check(t.Context()), "does not accept user admin")
-		logins := b.Logins()
+		logins := b.LoginAttempts()
 		for range 20 {
 			wantError(t, s.Check(t.Context()), "does not accept user admin")
 		}
-		if b.Logins() > logins+1 {
-			t.Errorf("%d logins", b.Logins())
+		if b.LoginAttempts() > logins+1 {
+			t.Errorf("%d logins", b.LoginAttempts())
 		}
 		must(t, os.WriteFile(b.opts.BMC.PasswordFile, []byte(password+"\r\n"), 0o600))
 		must(t, s.Check(t.Context()))
@@ -537,7 +537,7 @@ func TestAwaitLAN(t *testing.T) {
 		wantError(t, s.awaitLAN(wait.Context(t, 50*time.Millisecond)), "let the other node claim the vote first")
 		other.SetFaults(bmcsim.Faults{})
 		must(t, s.awaitLAN(wait.Context(t, time.Minute)))
-		if n := other.Logins(); n > 0 {
+		if n := other.LoginAttempts(); n > 0 {
 			t.Errorf("the other BMC received %d logins, want 0", n)
 		}
 
@@ -566,7 +566,7 @@ func TestZeroAsNextID(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				b := startBMC(t, &bmcsim.Log{ZeroNext: func(id uint16, last bool) bool { return !t.Failed() && zero(id, last) }})
-				b.log.Fill(8)
+				b.log.AddFillerEvents(8)
 				b.beforeCommand(2000, func() { t.Error("the log is read repeatedly") })
 				votetest.Contract(t, 2, b.open)
 			})

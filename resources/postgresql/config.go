@@ -29,8 +29,8 @@ var (
 	wildcardAddress = regexp.MustCompile(`[*]|(^|[ ,])(0[.]0[.]0[.]0|::)($|[ ,])`)
 )
 
-// parse adds the settings from the text of a configuration file to s, and returns s.
-func (s settings) parse(text string) settings {
+// addFromText adds the settings from the text of a configuration file to s, and returns s.
+func (s settings) addFromText(text string) settings {
 	for line := range strings.Lines(text) {
 		if m := settingLine.FindStringSubmatch(line); m != nil {
 			s[strings.ToLower(m[1])] = strings.ReplaceAll(m[2], "''", "'") + m[3]

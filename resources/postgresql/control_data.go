@@ -24,9 +24,9 @@ type controlData struct {
 // firstUserOID is the lowest object identifier that initdb does not assign.
 const firstUserOID = 16384
 
-// readControl runs pg_controldata if pg_control has changed. It retries after a warning, because the server may
+// refreshControlData runs pg_controldata if pg_control has changed. It retries after a warning, because the server may
 // have been writing the file.
-func (s *diskState) readControl(ctx context.Context) error {
+func (s *diskState) refreshControlData(ctx context.Context) error {
 	for try := 1; ; try++ {
 		raw, err := readFileIn(s.dataDir, "global/pg_control")
 		if err != nil || raw == "" {

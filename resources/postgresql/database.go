@@ -67,14 +67,14 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	if !v.Founded {
 		return d.reportInitialData(ctx, v)
 	}
-	if d.needsTakeover(v) {
+	if d.needsInitialAdoption(v) {
 		return resources.ReplicaStatus{Is: state.CopyReady, Primary: d.isRunningPrimary()}
 	}
 	if why := d.dataLossReason(); why != "" {
 		return d.tendLostReplica(ctx, v, why)
 	}
 	if !d.node.Shadow {
-		if err := d.recordCheckpoint(ctx, v); err != nil {
+		if err := d.recordCheckpointPosition(ctx, v); err != nil {
 			d.node.Log.Warn("failed to record the WAL position of the replica",
 				"code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 		}
@@ -110,14 +110,14 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 	}
 	c := readyStatus()
 	switch isBusy := func(p resources.Peer) bool { return p.Copy.Is == state.CopyBusy }; {
-	case d.isUnfinished():
+	case d.hasUnfinishedResync():
 		return busyStatus(d.dataLossReason())
-	case d.control.system != "" && !d.isEmpty():
+	case d.control.system != "" && !d.hasNoUserData():
 		c.Primary = d.isRunningPrimary()
 	case len(v.Nodes) == 0 || v.Nodes[0].Name != v.Self || len(slices.DeleteFunc(otherNodes(v), isBusy)) > 0:
 		return busyStatus("the replica has no data yet")
 	case d.dataDir == "" && !v.Passive:
-		if err := d.createCluster(ctx, "5432"); err != nil {
+		if err := d.createPostgresCluster(ctx, "5432"); err != nil {
 			return failedStatus(err)
 		}
 	}
@@ -128,22 +128,22 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 	return c
 }
 
-// needsTakeover reports whether this node's data was chosen as it is, by the first grant or by an operator, and
+// needsInitialAdoption reports whether this node's data was chosen as it is, by the first grant or by an operator, and
 // Start has not taken it over yet.
-func (d *Database) needsTakeover(v resources.View) bool {
-	return v.Node(v.Self).Complete && d.control.system != "" && !d.isUnfinished() &&
+func (d *Database) needsInitialAdoption(v resources.View) bool {
+	return v.Node(v.Self).Complete && d.control.system != "" && !d.hasUnfinishedResync() &&
 		!slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete }) &&
 		(d.rec.System == "" || d.dataLossReason() != "" && v.Accepted > d.rec.Accepted)
 }
 
-// recordCheckpoint saves the position of the latest checkpoint in the record, so that an older copy of the same
+// recordCheckpointPosition saves the position of the latest checkpoint in the record, so that an older copy of the same
 // database can be recognized if it replaces this one.
-func (d *Database) recordCheckpoint(ctx context.Context, v resources.View) error {
+func (d *Database) recordCheckpointPosition(ctx context.Context, v resources.View) error {
 	if exists(filepath.Join(d.dataDir, "backup_label")) { // The first start from a backup returns to an earlier checkpoint.
 		return nil
 	}
 	if d.control.checkpoint != d.rec.Checkpoint {
-		if err := d.readControl(ctx); err != nil {
+		if err := d.refreshControlData(ctx); err != nil {
 			return err
 		}
 		f, err := os.OpenInRoot(d.dataDir, "global/pg_control")

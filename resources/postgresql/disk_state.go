@@ -73,7 +73,7 @@ func (s *diskState) load(ctx context.Context) error {
 		s.dataDir, s.control = "", controlData{}
 		return err
 	}
-	own := settings{}.parse(text)
+	own := settings{}.addFromText(text)
 	if dir := own["include_dir"]; filepath.Base(dir) != "conf.d" {
 		return fmt.Errorf("%s/postgresql.conf does not include conf.d: add the line include_dir = 'conf.d' at the end of the file", s.configDir)
 	}
@@ -82,7 +82,7 @@ func (s *diskState) load(ctx context.Context) error {
 		if text, err = readFileIn(s.configDir, name); err != nil {
 			return err
 		} else if name != confFile {
-			own.parse(text)
+			own.addFromText(text)
 		}
 	}
 	data := own["data_directory"]
@@ -93,13 +93,13 @@ func (s *diskState) load(ctx context.Context) error {
 	real, _ := filepath.EvalSymlinks(data)
 	s.dataDir = cmp.Or(real, filepath.Clean(data))
 	text, _ = readFileIn(s.dataDir, "postgresql.auto.conf")
-	s.localSettings = own.parse(text)
-	return s.readControl(ctx)
+	s.localSettings = own.addFromText(text)
+	return s.refreshControlData(ctx)
 }
 
-// isEmpty reports whether the data directory contains at most what initdb creates, with no further database,
+// hasNoUserData reports whether the data directory contains at most what initdb creates, with no further database,
 // table or other relation.
-func (s *diskState) isEmpty() bool {
+func (s *diskState) hasNoUserData() bool {
 	if s.control.system == "" {
 		list, _ := os.ReadDir(s.dataDir)
 		return len(list) == 0 || len(list) == 1 && list[0].Name() == "lost+found"
@@ -118,15 +118,17 @@ func (s *diskState) isEmpty() bool {
 // isManaged reports whether the data directory contains the database that picket has recorded for it.
 func (s *diskState) isManaged() bool { return s.rec.System != "" && s.rec.System == s.control.system }
 
-// isUnfinished reports whether a rewind or reinitialization has begun to change the data directory and has not
+// hasUnfinishedResync reports whether a rewind or reinitialization has begun to change the data directory and has not
 // completed.
-func (s *diskState) isUnfinished() bool { return exists(filepath.Join(s.configDir, unfinishedFile)) }
+func (s *diskState) hasUnfinishedResync() bool {
+	return exists(filepath.Join(s.configDir, unfinishedFile))
+}
 
 // dataLossReason explains why the data directory does not contain the replica that picket last recorded. It
 // returns "" if it does.
 func (s *diskState) dataLossReason() string {
 	switch {
-	case s.isUnfinished():
+	case s.hasUnfinishedResync():
 		return "a rewind or reinitialization of the replica did not finish"
 	case s.control.system == "":
 		return cmp.Or(s.dataDir, s.configDir) + " contains no database"
@@ -172,8 +174,8 @@ func (s *diskState) writeConfig(v resources.View, r roleConfig) (changed bool, e
 	return changed, err
 }
 
-// markStandby creates standby.signal, so that the server starts as a standby from now on.
-func (s *diskState) markStandby() error {
+// createStandbySignal creates standby.signal, so that the server starts as a standby from now on.
+func (s *diskState) createStandbySignal() error {
 	_, err := writeFileIn(s.dataDir, "standby.signal", "", 0o600)
 	return err
 }

@@ -18,10 +18,10 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	if err := d.load(ctx); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: ctx.Err() == nil}
 	}
-	if !d.isRunningPrimary() || d.isEmpty() || d.rec.System != "" {
+	if !d.isRunningPrimary() || d.hasNoUserData() || d.rec.System != "" {
 		return nil
 	}
-	notes, err := d.takeoverNotes(ctx)
+	notes, err := d.adoptionSideEffects(ctx)
 	if err != nil {
 		return &resources.Obstacle{Text: fmt.Sprintf("the user postgres cannot log in through the Unix socket (%v): "+
 			"add 'local all postgres peer' as the first line of %s/pg_hba.conf", err, d.configDir)}
@@ -32,8 +32,8 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	return &resources.Obstacle{Text: strings.Join(notes, "; "), Works: true}
 }
 
-// takeoverNotes lists the effects that taking over the running primary would have.
-func (d *Database) takeoverNotes(ctx context.Context) (notes []string, err error) {
+// adoptionSideEffects lists the effects that taking over the running primary would have.
+func (d *Database) adoptionSideEffects(ctx context.Context) (notes []string, err error) {
 	restart, err := d.settingsNeedingRestart(ctx)
 	if err != nil {
 		return nil, err

@@ -20,18 +20,18 @@ const requestReceived = "received"
 // walRequestsFormat is the first log format in which all nodes answer requestReceived and requestWALDigest.
 const walRequestsFormat = 9
 
-// needsHandover reports whether the server that is about to be demoted is a healthy asynchronous primary. After
+// isHealthyAsyncPrimary reports whether the server that is about to be demoted is a healthy asynchronous primary. After
 // a failed health check, the demotion is the beginning of a failover, which needs the standbys to stay in the
 // in-sync set.
-func (d *Database) needsHandover(v resources.View) bool {
+func (d *Database) isHealthyAsyncPrimary(v resources.View) bool {
 	return d.MaxLoss > 0 && !d.monitorFailed && v.Format >= walRequestsFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
 		(d.rec.HandingOver || d.rec.Promoted && d.isRunningPrimary())
 }
 
-// handOver removes the standbys that lack WAL from the in-sync set, after the server has stopped. It cannot
+// excludeStandbysLackingWAL removes the standbys that lack WAL from the in-sync set, after the server has stopped. It cannot
 // fail, because the cluster does not release the group until a requested removal has been committed. It uses at
 // most half of the remaining time, because a late stop gets the node fenced.
-func (d *Database) handOver(ctx context.Context, v resources.View) {
+func (d *Database) excludeStandbysLackingWAL(ctx context.Context, v resources.View) {
 	limit := 2 * queryTimeout
 	if end, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(end)/2)
@@ -39,7 +39,7 @@ func (d *Database) handOver(ctx context.Context, v resources.View) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	// Only a shutdown checkpoint shows where the WAL ends. All commits precede it.
-	clean := d.readControl(ctx) == nil && d.control.state == "shut down"
+	clean := d.refreshControlData(ctx) == nil && d.control.state == "shut down"
 	answers := map[ids.Node]chan int64{}
 	for _, p := range otherNodes(v) {
 		if p.Complete {
@@ -61,8 +61,8 @@ func (d *Database) handOver(ctx context.Context, v resources.View) {
 	}
 }
 
-// answerReceived handles requestReceived from the owner.
-func (d *Database) answerReceived(ctx context.Context, from ids.Node, v resources.View) (string, error) {
+// answerReceivedWALRequest handles requestReceived from the owner.
+func (d *Database) answerReceivedWALRequest(ctx context.Context, from ids.Node, v resources.View) (string, error) {
 	s := d.standbySnapshot.Load()
 	if s == nil || from != v.Owner || s.rec.Epoch != v.Epoch {
 		return "", errors.New("the server is not a standby of that primary")

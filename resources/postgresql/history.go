@@ -56,9 +56,9 @@ type historyCheck struct {
 	began    time.Time
 }
 
-// compareHistory reports whether this standby's WAL differs from the primary's. done is false until that is known; the
+// pollWALDivergence reports whether this standby's WAL differs from the primary's. done is false until that is known; the
 // comparison runs in the background, because the owner may be dead.
-func (d *Database) compareHistory(v resources.View, replayed int64) (differs, done bool) {
+func (d *Database) pollWALDivergence(v resources.View, replayed int64) (differs, done bool) {
 	if v.Format < walRequestsFormat {
 		return false, true
 	}

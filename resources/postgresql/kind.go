@@ -37,7 +37,7 @@ type options struct {
 var Kind = kind.Kind{
 	Name:     kindName,
 	Keys:     []string{"max_loss"},
-	Read:     readEntry,
+	Read:     parseConfigEntry,
 	Running:  isPrimaryRunning,
 	Programs: true,
 	Adjusts:  true,
@@ -53,8 +53,8 @@ var (
 	byteCount   = regexp.MustCompile(`^([0-9]{1,9}) ?(?:([kKMG])i?)?B?$`)
 )
 
-// readEntry implements kind.Kind.Read.
-func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
+// parseConfigEntry implements kind.Kind.Read.
+func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	const example = "the version and cluster name as shown by pg_lsclusters, such as 15/main"
 	var o options
 	for f := range e.Own {
@@ -128,5 +128,5 @@ func isPrimaryRunning(ctx context.Context, c state.ResourceConfig, on kind.Node)
 	if err := d.load(ctx); err != nil {
 		return false, err
 	}
-	return d.isRunningPrimary() && (d.isManaged() || !d.isEmpty()), nil
+	return d.isRunningPrimary() && (d.isManaged() || !d.hasNoUserData()), nil
 }

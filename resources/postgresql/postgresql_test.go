@@ -66,9 +66,9 @@ func TestReplicaWarnings(t *testing.T) {
 }
 
 func TestRequiredSettings(t *testing.T) {
-	own := settings{}.parse("max_connections = 300 # mine\r\n#wal_level = minimal\r\n  Synchronous_Commit 'local'\r\nlisten_addresses = '10.0.0.0'\r\nmax_slot_wal_keep_size = 5GB\n")
+	own := settings{}.addFromText("max_connections = 300 # mine\r\n#wal_level = minimal\r\n  Synchronous_Commit 'local'\r\nlisten_addresses = '10.0.0.0'\r\nmax_slot_wal_keep_size = 5GB\n")
 	primary := settings{"max_connections": "200", "max_worker_processes": "16", "shared_preload_libraries": "it's"}
-	got := settings{}.parse(requiredSettings(own, primary, settings{"max_prepared_transactions": "5"}, 0, 100<<30).format())
+	got := settings{}.addFromText(requiredSettings(own, primary, settings{"max_prepared_transactions": "5"}, 0, 100<<30).format())
 	for name, want := range (settings{
 		"max_connections": "", "max_worker_processes": "16", "max_prepared_transactions": "5", "shared_preload_libraries": "it's",
 		"synchronous_commit": "on", "listen_addresses": "*", "max_slot_wal_keep_size": "", "wal_level": "",
@@ -187,7 +187,7 @@ func TestConnectionsSetTCPTimeoutOnPrimary(t *testing.T) {
 	o := &primaryInfo{host: "192.0.2.1", Port: "5432"}
 	for _, options := range []string{standbyOptions, resyncOptions} {
 		file := settings{"primary_conninfo": o.connString(t.TempDir(), options, "application_name=b")}.format()
-		conf, err := pgconn.ParseConfig(settings{}.parse(file)["primary_conninfo"])
+		conf, err := pgconn.ParseConfig(settings{}.addFromText(file)["primary_conninfo"])
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,8 +24,8 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		return err
 	}
 	v := d.cluster.View()
-	if d.needsTakeover(v) {
-		if err := d.takeOver(ctx, v); err != nil {
+	if d.needsInitialAdoption(v) {
+		if err := d.adoptExistingDatabase(ctx, v); err != nil {
 			return err
 		}
 	}
@@ -36,13 +36,13 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		if err := d.promote(ctx, v, epoch, st); err != nil {
 			return err
 		}
-		if err := d.readControl(ctx); err != nil {
+		if err := d.refreshControlData(ctx); err != nil {
 			return err
 		}
 	}
 	// The promotion has removed standby.signal. The server reads the file only when it starts, so it can be
 	// restored now.
-	if err := d.markStandby(); err != nil {
+	if err := d.createStandbySignal(); err != nil {
 		return err
 	}
 	if err := d.createRoles(ctx); err != nil {
@@ -51,7 +51,7 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	// The checkpoint after a promotion is spread over minutes. A crash before it completes would force this
 	// node to be reinitialized, so request an immediate one.
 	if disk := d.diskState; d.Version < 16 && d.control.minRecoveryTimeline > d.control.timeline {
-		d.promotionCheckpoint = startTask(d.cluster, func(ctx context.Context) (int64, error) { return disk.checkpoint(ctx, "0") })
+		d.promotionCheckpoint = startTask(d.cluster, func(ctx context.Context) (int64, error) { return disk.checkpointAndSelect(ctx, "0") })
 	}
 	if err := d.updateRecord(func(r *replicaRecord) { r.Epoch, r.Promoted = epoch, true }); err != nil {
 		return err
@@ -60,9 +60,9 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	return nil
 }
 
-// takeOver puts the existing local database under picket's management. A database that was a primary is not
+// adoptExistingDatabase puts the existing local database under picket's management. A database that was a primary is not
 // started as a standby and promoted, so it keeps the contents of its unlogged tables.
-func (d *Database) takeOver(ctx context.Context, v resources.View) error {
+func (d *Database) adoptExistingDatabase(ctx context.Context, v resources.View) error {
 	d.rec = replicaRecord{}
 	restart := !exists(filepath.Join(d.dataDir, "standby.signal")) && (d.control.state == "shut down" || d.control.state == "in production")
 	if d.isRunningPrimary() {
@@ -110,7 +110,7 @@ func (d *Database) awaitStatus(ctx context.Context, wanted func(serverStatus) bo
 		return st, errors.New("the server did not finish recovery in time: increase start_timeout")
 	}
 	if !st.isRunning() {
-		return st, d.exitError()
+		return st, d.notRunningError()
 	}
 	return st, nil
 }
@@ -123,7 +123,7 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	}
 	for _, p := range otherNodes(v) {
 		if why := unavailableReason(p); p.Complete && why != "" {
-			d.tryExclude(ctx, p.Name, why, 0)
+			d.tryExcludeFromInSyncSet(ctx, p.Name, why, 0)
 		}
 	}
 	var names []ids.Node
@@ -137,10 +137,10 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	}
 	var err error
 	if st.isResponsive() {
-		err = d.awaitSyncStandbys(ctx, names)
+		err = d.awaitSyncStandbyConfig(ctx, names)
 		// The slots retain the WAL from before the promotion. tendPrimary creates any that are missing.
 		_, _ = d.reconcileSlots(ctx, otherNodes(v))
-	} else if err = d.markStandby(); err == nil {
+	} else if err = d.createStandbySignal(); err == nil {
 		err = d.startServer(ctx) // Only a restart guarantees that an unresponsive server has loaded the standby names.
 	}
 	if err != nil {
@@ -173,9 +173,9 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	return err
 }
 
-// awaitSyncStandbys waits until the server has loaded a configuration in which commits wait for exactly the
+// awaitSyncStandbyConfig waits until the server has loaded a configuration in which commits wait for exactly the
 // given nodes.
-func (d *Database) awaitSyncStandbys(ctx context.Context, names []ids.Node) error {
+func (d *Database) awaitSyncStandbyConfig(ctx context.Context, names []ids.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if !pollUntil(ctx, func() bool {
@@ -222,10 +222,10 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 	d.disconnect()
 	promotedExternally := !d.rec.Promoted && d.isRunningPrimary()
 	if d.isManaged() {
-		_ = d.markStandby() // An error is harmless, because picket writes the file again before it starts a standby.
+		_ = d.createStandbySignal() // An error is harmless, because picket writes the file again before it starts a standby.
 	}
 	v := d.cluster.View()
-	handover := d.needsHandover(v)
+	handover := d.isHealthyAsyncPrimary(v)
 	if handover {
 		// The flag matters only if the daemon exits during the stop.
 		_ = d.updateRecord(func(r *replicaRecord) { r.HandingOver = true })
@@ -234,7 +234,7 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 		return err
 	}
 	if handover {
-		d.handOver(ctx, v)
+		d.excludeStandbysLackingWAL(ctx, v)
 	}
 	_ = d.updateRecord(func(r *replicaRecord) { // If this fails, a standby is at worst stopped once more.
 		if promotedExternally {
@@ -287,7 +287,7 @@ func (d *Database) checkPrimary(ctx context.Context) error {
 	case d.primaryExitErr != nil:
 		return d.primaryExitErr
 	case postmasterPID(d.processes()) == 0:
-		return d.exitError()
+		return d.notRunningError()
 	}
 	return fmt.Errorf("%w: %w", resources.ErrUnsure, err)
 }

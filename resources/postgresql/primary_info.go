@@ -62,7 +62,7 @@ func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (st
 	case from == "" || v.Node(from).Name == "":
 		return "", 0, errors.New("only nodes of the group may send this request")
 	case slices.Equal(args, []string{requestReceived}):
-		out, err := d.answerReceived(ctx, from, v)
+		out, err := d.answerReceivedWALRequest(ctx, from, v)
 		return out, 0, err
 	case s == nil || v.Owner != v.Self || v.Epoch != s.epoch || !v.Node(v.Self).Complete:
 		return "", 0, errors.New("this node is not the primary")
@@ -72,7 +72,7 @@ func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (st
 	case slices.Equal(args, []string{requestSize}):
 		// Make a checkpoint first, because before version 16 pg_rewind takes the primary's timeline from its
 		// last checkpoint.
-		size, err := s.checkpoint(ctx, "sum(pg_database_size(oid)) from pg_database")
+		size, err := s.checkpointAndSelect(ctx, "sum(pg_database_size(oid)) from pg_database")
 		return strconv.FormatInt(size, 10), 0, err
 	}
 	o := primaryInfo{
@@ -85,9 +85,9 @@ func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (st
 		o.Password, err = s.readPassword()
 	}
 	if err == nil {
-		_, o.Port, err = s.socket()
+		_, o.Port, err = s.socketDirAndPort()
 	}
-	all := maps.Clone(s.localSettings).parse(mine)
+	all := maps.Clone(s.localSettings).addFromText(mine)
 	o.Settings = settings{}
 	for _, name := range slices.Concat(slices.Collect(maps.Keys(limitDefaults)), inheritedSettings) {
 		o.Settings[name] = all[name]
@@ -128,7 +128,7 @@ func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View
 	}
 	o.unreachableReason = "port " + o.Port + " of " + string(v.Owner) + " is not reachable over any link"
 	for _, a := range v.Node(v.Owner).Addrs {
-		err := o.probe(ctx, a)
+		err := o.tryReplicationConnection(ctx, a)
 		if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
 			o.unreachableReason = string(v.Owner) + " reports: " + e.Message
 		} else if err == nil {
@@ -139,8 +139,8 @@ func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View
 	return &o, nil
 }
 
-// probe opens and closes a replication connection to the primary at the given address.
-func (o *primaryInfo) probe(ctx context.Context, a netip.Addr) error {
+// tryReplicationConnection opens and closes a replication connection to the primary at the given address.
+func (o *primaryInfo) tryReplicationConnection(ctx context.Context, a netip.Addr) error {
 	conf, err := pgconn.ParseConfig(fmt.Sprintf("host=%s port=%d user=%s password=none replication=true", a, parseInt(o.Port), remoteRole))
 	if err != nil {
 		return err

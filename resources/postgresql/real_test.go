@@ -583,7 +583,7 @@ func TestCheckpointWithFrozenStandby(t *testing.T) {
 	for range 3 {
 		p.a.sql("select pg_logical_emit_message(true, 'test', ''); select pg_switch_wal()")
 	}
-	if _, err := p.a.db.checkpoint(p.ctx(), "0"); err != nil {
+	if _, err := p.a.db.checkpointAndSelect(p.ctx(), "0"); err != nil {
 		t.Fatalf("the checkpoint did not finish: %v", err)
 	}
 	if got := p.a.sql("select wal_status from pg_replication_slots"); got != "lost" {

@@ -28,7 +28,7 @@ type replicaRecord struct {
 	Made map[int64]ids.Epoch `json:"made"`
 	// Promoted is set if the server may be a primary, or may be about to become one.
 	Promoted bool `json:"promoted"`
-	// HandingOver is set once a demotion has begun that must end with handOver.
+	// HandingOver is set once a demotion has begun that must end with excludeStandbysLackingWAL.
 	HandingOver bool `json:"handing_over,omitempty"`
 	// Settings holds the primary's values of limitDefaults and inheritedSettings.
 	Settings settings `json:"settings"`

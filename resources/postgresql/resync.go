@@ -28,13 +28,13 @@ const resyncRetryDelay = 30 * time.Second
 func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why string) resources.ReplicaStatus {
 	d.resetPrimaryState()
 	me := v.Node(v.Self)
-	if me.Complete && d.control.system == "" && !d.isUnfinished() {
+	if me.Complete && d.control.system == "" && !d.hasUnfinishedResync() {
 		// A volume that is not mounted yet looks the same as lost data, so do not report a loss. A running
 		// primary removes the node from the in-sync set anyway.
 		return failedStatus(fmt.Errorf("%s; if the data directory is on a separate volume, mount that volume", why))
 	}
 	if me.Complete {
-		if d.control.system != "" && !d.isUnfinished() {
+		if d.control.system != "" && !d.hasUnfinishedResync() {
 			why += "; if no other node has an in-sync replica and you want to use this data, remove " + d.recordFile()
 		}
 		return resources.ReplicaStatus{Is: state.CopyLost, Why: why}
@@ -44,7 +44,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 	}
 	o, _ := d.pollPrimaryInfo(v, false)
 	switch {
-	case o == nil && v.Owner == "" && d.rec.System == "" && !d.isEmpty() && !d.isUnfinished():
+	case o == nil && v.Owner == "" && d.rec.System == "" && !d.hasNoUserData() && !d.hasUnfinishedResync():
 		return readyStatus() // The node may have rejoined with its old data, which an operator can choose.
 	case o == nil && v.Owner == "":
 		// An operator can choose this replica too, but the status suggests any other one first.
@@ -52,7 +52,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 	case o == nil:
 		return d.notStreamingStatus(o)
 	case d.dataDir == "":
-		if err := d.createCluster(ctx, o.Port); err != nil {
+		if err := d.createPostgresCluster(ctx, o.Port); err != nil {
 			return failedStatus(err)
 		}
 	}
@@ -64,7 +64,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 		return failedStatus(err)
 	}
 	if d.rec.System == "" && d.control.system == o.System && !d.isRunningPrimary() && exists(filepath.Join(d.dataDir, "standby.signal")) &&
-		!d.isUnfinished() { // Adopt a standby that was set up before picket.
+		!d.hasUnfinishedResync() { // Adopt a standby that was set up before picket.
 		if err := d.updateRecord(func(r *replicaRecord) { r.System = o.System }); err != nil {
 			return failedStatus(err)
 		}
@@ -79,7 +79,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 // hasForeignData reports whether the data directory contains data that is neither picket's replica of the
 // primary nor an existing standby of the same database.
 func (s *diskState) hasForeignData(o *primaryInfo) bool {
-	return !s.isEmpty() && !(s.isManaged() && s.rec.System == o.System) && !s.isUnfinished() &&
+	return !s.hasNoUserData() && !(s.isManaged() && s.rec.System == o.System) && !s.hasUnfinishedResync() &&
 		(s.control.system != o.System || !exists(filepath.Join(s.dataDir, "standby.signal")))
 }
 
@@ -144,8 +144,8 @@ type resyncJob struct {
 // the resource's other programs need not wait for them.
 func (m *resyncJob) supervisorID() ids.Resource { return m.id + "/copy" }
 
-// announce emits the event that describes the method and cost of the resync.
-func (m *resyncJob) announce(how, cost string) {
+// emitResyncEvent emits the event that describes the method and cost of the resync.
+func (m *resyncJob) emitResyncEvent(how, cost string) {
 	m.progress.Store(&how)
 	m.cluster.Tell(reason.New(reason.CopyAnew, "node", string(m.view.Self), "resource", string(m.id), "how", how, "cost", m.why+"; "+cost))
 }
@@ -167,13 +167,13 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	if err := m.stopServer(ctx); err != nil {
 		return err
 	}
-	if err := m.readControl(ctx); err != nil {
+	if err := m.refreshControlData(ctx); err != nil {
 		return err
 	}
 	// Before version 16, pg_rewind would use the wrong timeline for a replica that has no checkpoint on its
 	// newest timeline.
 	if c := m.control; rewind && c.rewindable && (m.Version >= 16 || c.minRecoveryTimeline <= c.timeline) {
-		m.announce("by pg_rewind from "+string(m.view.Owner), "the diverged writes ("+state.FormatBytes(ahead)+" of WAL) are discarded, "+
+		m.emitResyncEvent("by pg_rewind from "+string(m.view.Owner), "the diverged writes ("+state.FormatBytes(ahead)+" of WAL) are discarded, "+
 			"and later changes are copied")
 		if err = m.rewind(ctx); err == nil || ctx.Err() != nil {
 			return err
@@ -185,10 +185,10 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	return m.reinitialize(ctx, parseInt(out))
 }
 
-// replaceData runs change, which overwrites the data directory. It first verifies that the primary is unchanged
+// guardDataOverwrite runs change, which overwrites the data directory. It first verifies that the primary is unchanged
 // and that this node is outside the in-sync set. unfinishedFile keeps the server from starting until change has
 // succeeded and the data has been recorded as a replica of the primary.
-func (m *resyncJob) replaceData(change func() error) error {
+func (m *resyncJob) guardDataOverwrite(change func() error) error {
 	if v := m.cluster.View(); v.Epoch != m.view.Epoch || v.Node(v.Self).Complete || !v.Node(v.Owner).Complete {
 		return errors.New("the primary has changed")
 	}
@@ -198,7 +198,7 @@ func (m *resyncJob) replaceData(change func() error) error {
 	if err := change(); err != nil {
 		return err
 	}
-	if err := m.markStandby(); err != nil {
+	if err := m.createStandbySignal(); err != nil {
 		return err
 	}
 	o := m.primary
@@ -211,7 +211,7 @@ func (m *resyncJob) replaceData(change func() error) error {
 }
 
 func (m *resyncJob) rewind(ctx context.Context) error {
-	return m.replaceData(func() error {
+	return m.guardDataOverwrite(func() error {
 		_, err := m.runAsPostgres(ctx, m.supervisorID(), m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
 			"--source-server", m.primary.connString(m.configDir, resyncOptions, "dbname=postgres"))
 		return err
@@ -235,18 +235,18 @@ func (m *resyncJob) reinitialize(ctx context.Context, size int64) error {
 		if m.hasForeignData(m.primary) || another && m.control.hadUserObjects {
 			return fmt.Errorf("%s contains other data that cannot be moved aside because %s: empty the directory manually", m.dataDir, why)
 		}
-		m.announce(how, cost+" and replace the old data, because "+why)
-		return m.replaceData(func() error { return m.reinitializeInPlace(ctx, size) })
+		m.emitResyncEvent(how, cost+" and replace the old data, because "+why)
+		return m.guardDataOverwrite(func() error { return m.reinitializeInPlace(ctx, size) })
 	}
 	if keep {
 		old = m.dataDir + ".before-" + time.Now().UTC().Format("20060102-150405")
 		cost += ", and the existing data is moved to " + old
 	}
-	m.announce(how, cost)
+	m.emitResyncEvent(how, cost)
 	if err := m.baseBackup(ctx, next, size); err != nil {
 		return err
 	}
-	err := m.replaceData(func() error {
+	err := m.guardDataOverwrite(func() error {
 		if err := os.Rename(m.dataDir, old); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

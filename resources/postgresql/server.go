@@ -79,14 +79,14 @@ func (s *diskState) startServer(ctx context.Context) error {
 	_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "pg_ctlcluster", Service: true}, "/bin/sh", "-c", awaitPidFileScript, pidFile,
 		ctlCluster, "--foreground", "--stdlog", strconv.Itoa(s.Version), s.Name, "start")
 	if err != nil {
-		return fmt.Errorf("%w; %w", err, s.exitError())
+		return fmt.Errorf("%w; %w", err, s.notRunningError())
 	}
 	return nil
 }
 
-// exitError returns an error that says that the server is not running, with the cause from its log file if
+// notRunningError returns an error that says that the server is not running, with the cause from its log file if
 // there is one.
-func (p instanceConfig) exitError() error {
+func (p instanceConfig) notRunningError() error {
 	dir, name := "/var/log/postgresql", fmt.Sprintf("postgresql-%d-%s.log", p.Version, p.Name)
 	var tail []byte
 	if f, err := os.OpenInRoot(dir, name); err == nil {
@@ -218,7 +218,7 @@ func (s *diskState) isRunningPrimary() bool {
 //
 // A clean shutdown sends all WAL to the standbys, and may use half of the available time as long as the server
 // is computing or writing. A shutdown that is idle, for example because it waits for a standby, is cut short.
-// With max_loss above 0, a standby may then lack acknowledged commits; see handOver.
+// With max_loss above 0, a standby may then lack acknowledged commits; see excludeStandbysLackingWAL.
 func (s *diskState) stopServer(ctx context.Context) error {
 	list, err := s.scanProcesses("/proc")
 	if len(list) == 0 {
@@ -258,8 +258,8 @@ func (s *diskState) stopServer(ctx context.Context) error {
 	return nil
 }
 
-// createCluster creates the PostgreSQL cluster on a node that has none.
-func (s *diskState) createCluster(ctx context.Context, port string) error {
+// createPostgresCluster creates the PostgreSQL cluster on a node that has none.
+func (s *diskState) createPostgresCluster(ctx context.Context, port string) error {
 	_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "pg_createcluster"},
 		"/usr/bin/pg_createcluster", "--start-conf=manual", "--port="+port, strconv.Itoa(s.Version), s.Name)
 	return errors.Join(err, s.load(ctx))

@@ -26,9 +26,9 @@ const queryTimeout = 3 * time.Second
 
 func (s *diskState) port() string { return cmp.Or(s.localSettings["port"], "5432") }
 
-// socket returns the socket directory and port from postmaster.pid. The configuration files may have changed
+// socketDirAndPort returns the socket directory and port from postmaster.pid. The configuration files may have changed
 // since the server started.
-func (s *diskState) socket() (dir, port string, err error) {
+func (s *diskState) socketDirAndPort() (dir, port string, err error) {
 	text, err := readFileIn(s.dataDir, "postmaster.pid")
 	if lines := strings.Split(text, "\n"); len(lines) > 5 && lines[4] != "" {
 		return lines[4], lines[3], nil
@@ -37,7 +37,7 @@ func (s *diskState) socket() (dir, port string, err error) {
 }
 
 func (s *diskState) connect(ctx context.Context) (*pgconn.PgConn, error) {
-	dir, port, err := s.socket()
+	dir, port, err := s.socketDirAndPort()
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (d *Database) disconnect() {
 // psql runs SQL through psql as the user postgres, whom Debian's default configuration admits. The confined
 // daemon cannot become that user itself.
 func (s *diskState) psql(ctx context.Context, sql string) (rows [][]string, err error) {
-	dir, port, err := s.socket()
+	dir, port, err := s.socketDirAndPort()
 	if err != nil {
 		return nil, err
 	}
@@ -110,9 +110,9 @@ func (s *diskState) psql(ctx context.Context, sql string) (rows [][]string, err 
 	return rows, err
 }
 
-// checkpoint makes a checkpoint over a separate connection, and returns the number that "select selectExpr"
+// checkpointAndSelect makes a checkpoint over a separate connection, and returns the number that "select selectExpr"
 // yields afterward.
-func (s *diskState) checkpoint(ctx context.Context, selectExpr string) (int64, error) {
+func (s *diskState) checkpointAndSelect(ctx context.Context, selectExpr string) (int64, error) {
 	c, err := s.connect(ctx)
 	if err != nil {
 		return 0, err

@@ -109,7 +109,7 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 	}
 	if !st.isRunning() || (st.isResponsive() && fresh && d.needsRestart(ctx)) {
 		if d.rec.Promoted && v.Owner == v.Self {
-			d.primaryExitErr = cmp.Or(d.primaryExitErr, d.exitError())
+			d.primaryExitErr = cmp.Or(d.primaryExitErr, d.notRunningError())
 		}
 		if st = d.restartStandby(ctx); !st.isRunning() && d.rewound {
 			return d.startResync(v, o, "the server does not start after pg_rewind", 0)
@@ -124,13 +124,13 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 	recoveryStalled := st.server == serverUnresponsive && time.Since(d.lastBusyAt) > stalledRecoveryAfter
 	switch {
 	case !st.isResponsive() && !recoveryStalled && d.startErr != nil:
-		return d.handleStartFailure(v, o)
+		return d.handleStandbyStartFailure(v, o)
 	case !st.isResponsive() && !recoveryStalled:
 		return busyStatus("the standby is replaying WAL")
 	case st.hasSlots && v.Owner != v.Self:
 		_, _ = d.reconcileSlots(ctx, nil) // Slots left from a time as the primary are unused, and would retain WAL.
 	}
-	c := d.attachStandby(v, o, st, recoveryStalled)
+	c := d.streamOrResyncStandby(v, o, st, recoveryStalled)
 	c.Score = cmp.Or(st.received, d.control.minRecoveryEnd)
 	if c.Score != 0 {
 		newest, ends := d.readTimelineHistory()
@@ -140,10 +140,10 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 	return c
 }
 
-// handleStartFailure handles a standby that does not start. A standby that lacks the WAL of its own checkpoint
+// handleStandbyStartFailure handles a standby that does not start. A standby that lacks the WAL of its own checkpoint
 // can never start, so it is reinitialized, once. For any other cause, such as a wrong setting, a
 // reinitialization could take hours and would fix nothing.
-func (d *Database) handleStartFailure(v resources.View, o *primaryInfo) resources.ReplicaStatus {
+func (d *Database) handleStandbyStartFailure(v resources.View, o *primaryInfo) resources.ReplicaStatus {
 	switch {
 	case o == nil || o.host == "" || v.Node(v.Self).Complete:
 		return failedStatus(d.startErr)
@@ -186,9 +186,9 @@ func (d *Database) configureStandby(v resources.View, o *primaryInfo) error {
 		r.upstream = o.connString(d.configDir, standbyOptions, "application_name="+string(v.Self))
 	default:
 		text, _ := readFileIn(d.configDir, confFile)
-		r.upstream = settings{}.parse(text)["primary_conninfo"]
+		r.upstream = settings{}.addFromText(text)["primary_conninfo"]
 	}
-	return cmp.Or(d.markStandby(), d.configure(v, r))
+	return cmp.Or(d.createStandbySignal(), d.configure(v, r))
 }
 
 // needsRestart reports whether a changed setting that the standby needs takes effect only after a restart.
@@ -206,7 +206,7 @@ func (d *Database) needsRestart(ctx context.Context) bool {
 // start, it does nothing until startRetryDelay has passed.
 func (d *Database) restartStandby(ctx context.Context) serverStatus {
 	if !d.startedAt.IsZero() {
-		if d.startErr = cmp.Or(d.startErr, d.exitError()); time.Since(d.startedAt) < startRetryDelay {
+		if d.startErr = cmp.Or(d.startErr, d.notRunningError()); time.Since(d.startedAt) < startRetryDelay {
 			return serverStatus{}
 		}
 	}
@@ -226,9 +226,9 @@ func (d *Database) restartStandby(ctx context.Context) serverStatus {
 	return st
 }
 
-// attachStandby lets the standby stream from the owner once their histories are known to match. It starts a
+// streamOrResyncStandby lets the standby stream from the owner once their histories are known to match. It starts a
 // resync if the standby cannot follow.
-func (d *Database) attachStandby(v resources.View, o *primaryInfo, st serverStatus, recoveryStalled bool) resources.ReplicaStatus {
+func (d *Database) streamOrResyncStandby(v resources.View, o *primaryInfo, st serverStatus, recoveryStalled bool) resources.ReplicaStatus {
 	attached, complete := d.rec.Epoch == v.Epoch, v.Node(v.Self).Complete
 	if !attached || o == nil || o.host == "" || o.Connected || st.replayed != d.lastReplayed || d.lastProgressAt.IsZero() {
 		d.lastProgressAt, d.lastReplayed = time.Now(), st.replayed
@@ -253,7 +253,7 @@ func (d *Database) attachStandby(v resources.View, o *primaryInfo, st serverStat
 		if why, ahead := o.divergence(d.rec, timeline, st.replayed); why != "" {
 			return d.startResync(v, o, why, ahead)
 		}
-		differs, done := d.compareHistory(v, st.replayed)
+		differs, done := d.pollWALDivergence(v, st.replayed)
 		if !done {
 			break
 		}

@@ -115,7 +115,7 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 		}
 		switch counts := p.Complete || named; {
 		case counts && why != "":
-			if !d.tryExclude(ctx, p.Name, why, c.Lag[p.Name]) {
+			if !d.tryExcludeFromInSyncSet(ctx, p.Name, why, c.Lag[p.Name]) {
 				if named { // Adding a missing name would hide that commits have not waited for the node.
 					names = append(names, p.Name)
 				}
@@ -124,21 +124,21 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 			}
 		case counts || caughtUp:
 			names = append(names, p.Name)
-			if !p.Complete && (d.MaxLoss > 0 && caughtUp || named && d.hasPassedBarrier(w, s)) {
+			if !p.Complete && (d.MaxLoss > 0 && caughtUp || named && d.hasAllEarlierCommits(w, s)) {
 				toInclude = append(toInclude, p.Name)
 			}
 		}
 	}
 	for _, n := range active {
 		if v.Node(n).Name == "" { // The node has left the group and is not in the set.
-			d.tryExclude(ctx, n, "the node was removed from the group", 0)
+			d.tryExcludeFromInSyncSet(ctx, n, "the node was removed from the group", 0)
 		}
 	}
 	if d.MaxLoss > 0 {
 		names = nil
 	}
 	if err = d.configure(v, roleConfig{syncStandbys: names}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
-		if err = d.awaitSyncStandbys(ctx, names); err == nil {
+		if err = d.awaitSyncStandbyConfig(ctx, names); err == nil {
 			d.cluster.Wake()
 		}
 	}
@@ -153,14 +153,14 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 	return c
 }
 
-// hasPassedBarrier reports whether a standby has all commits that were acknowledged without it. It is the
+// hasAllEarlierCommits reports whether a standby has all commits that were acknowledged without it. It is the
 // checkpointer that tells backends to wait for standbys, so a new name is known to apply to all backends only
 // after a checkpoint that was requested later.
-func (d *Database) hasPassedBarrier(w *standbyTracker, s walSender) bool {
+func (d *Database) hasAllEarlierCommits(w *standbyTracker, s walSender) bool {
 	if w.barrier == nil {
 		disk := d.diskState
 		w.barrier = startTask(d.cluster, func(ctx context.Context) (int64, error) {
-			return disk.checkpoint(ctx, "pg_current_wal_flush_lsn() - '0/0'")
+			return disk.checkpointAndSelect(ctx, "pg_current_wal_flush_lsn() - '0/0'")
 		})
 	}
 	if !w.barrier.isDone() {
@@ -173,8 +173,8 @@ func (d *Database) hasPassedBarrier(w *standbyTracker, s walSender) bool {
 	return s.streaming && s.flushed >= w.barrier.value
 }
 
-// tryExclude removes a node from the in-sync set, and reports whether the entry was committed.
-func (d *Database) tryExclude(ctx context.Context, n ids.Node, why string, lacks int64) bool {
+// tryExcludeFromInSyncSet removes a node from the in-sync set, and reports whether the entry was committed.
+func (d *Database) tryExcludeFromInSyncSet(ctx context.Context, n ids.Node, why string, lacks int64) bool {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	return d.cluster.Exclude(ctx, n, why, lacks) == nil

@@ -23,11 +23,11 @@ const (
 	AnswerDead
 )
 
-// isDenialUnproven reports whether an answer of "not running" must be distrusted. That is the case if the stop
+// isNotRunningAnswerSuspect reports whether an answer of "not running" must be distrusted. That is the case if the stop
 // action failed, no process of the started service was ever seen, and the answer looks like a failure of the
 // program itself. Nothing else can then confirm that the service has stopped. A container that keeps running
 // without its container daemon is an example.
-func (hist history) isDenialUnproven(answer Answer, statusErr, stopErr error) bool {
+func (hist history) isNotRunningAnswerSuspect(answer Answer, statusErr, stopErr error) bool {
 	if !hist.Up || len(hist.Procs) > 0 || stopErr == nil || answer != AnswerStopped && answer != AnswerDead {
 		return false
 	}

@@ -14,9 +14,9 @@ import (
 // assumed to have no reader. It is half the capacity of a pipe.
 const backlogThreshold = 32 << 10
 
-// drainOutput reads and discards the output of a process whose keeper was killed. Without a reader, the process
+// drainOrphanedOutput reads and discards the output of a process whose keeper was killed. Without a reader, the process
 // would block forever once the pipe is full.
-func (sv *Supervisor) drainOutput(pid int) {
+func (sv *Supervisor) drainOrphanedOutput(pid int) {
 	for _, fd := range []string{"1", "2"} {
 		pipe := outputPipeID(pid, fd)
 		sv.mu.Lock()

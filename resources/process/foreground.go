@@ -13,7 +13,7 @@ import (
 // server in the foreground. The action's process then counts as the service, and no longer as an operation that
 // a stop or the next daemon has to wait for.
 func (sv *Supervisor) detectForegroundStart(ctx context.Context, j Job, r *execution) bool {
-	graceCtx, cancel := sv.gracePeriod(ctx, 0)
+	graceCtx, cancel := sv.withGracePeriod(ctx, 0)
 	defer cancel()
 	select {
 	case <-r.exited:
@@ -27,18 +27,18 @@ func (sv *Supervisor) detectForegroundStart(ctx context.Context, j Job, r *execu
 	}
 	sv.log.Warn("the start action has not returned but the service is running, so it counts as started; the program should run its server in the background",
 		"code", reason.StartInForeground, "resource", j.Resource, "program", j.Path, "pid", r.pid)
-	removeRecord(sv.recordPath(j.Resource), r.pid)
+	removeActionRecord(sv.actionRecordPath(j.Resource), r.pid)
 	return true
 }
 
-// removeRecord removes the action record at path if it belongs to the process pid. It leaves the record of a
+// removeActionRecord removes the action record at path if it belongs to the process pid. It leaves the record of a
 // later action in place.
-func removeRecord(path string, pid int) {
+func removeActionRecord(path string, pid int) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return
 	}
-	if rec, err := parseRecord(b); err == nil && rec.PID == pid {
+	if rec, err := parseActionRecord(b); err == nil && rec.PID == pid {
 		_ = os.Remove(path) // A leftover record only names a process that has exited.
 	}
 }

@@ -67,7 +67,7 @@ func TestIsDenialUnproven(t *testing.T) {
 		{"its start was cut off", history{Up: true, Unanswered: true}, AnswerDead, &Failure{Code: 1}, away, false},
 		{"it runs", elsewhere, AnswerRunning, nil, away, false},
 	} {
-		if got := c.was.isDenialUnproven(c.says, c.why, c.stop); got != c.want {
+		if got := c.was.isNotRunningAnswerSuspect(c.says, c.why, c.stop); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
@@ -159,7 +159,7 @@ func FuzzTrace(f *testing.F) {
 		if _, again := splitTrace(message); again != message || len(message) > len(stderr) {
 			t.Errorf("%q, then %q", message, again)
 		}
-		if len(trace) > 0 && trace.isConclusive(code) && trace.checksNothing() &&
+		if len(trace) > 0 && trace.isComparable(code) && trace.checksNothing() &&
 			slices.ContainsFunc(trace, func(l string) bool { return commandName(l) == "kill" }) {
 			t.Errorf("checksNothing() = true for trace %q, which runs kill", trace)
 		}

@@ -22,7 +22,7 @@ func (sv *Supervisor) findOtherInstances(r ids.Resource) (old, fresh []Proc) {
 	all, _ := allProcs() // An unreadable process table is no evidence against the status.
 	for _, x := range all {
 		i := slices.IndexFunc(hist.Procs, func(m knownProc) bool { return m.Name != "" && m.Name == x.Name })
-		if i < 0 || !x.isRunning() || slices.ContainsFunc(hist.Procs, x.matches) || x.toKnown().Program != hist.Procs[i].Program || sv.isManaged(x.PID) {
+		if i < 0 || !x.isRunning() || slices.ContainsFunc(hist.Procs, x.matches) || x.toKnown().Program != hist.Procs[i].Program || sv.belongsToAnyResource(x.PID) {
 			continue
 		}
 		if x.start < hist.Procs[i].Start || x.startTime().Add(startTimeSlack).Before(seen) {

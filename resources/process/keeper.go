@@ -147,7 +147,7 @@ func RunKeeper() int {
 			return 0 // ECHILD: no children remain.
 		case pid == programPID:
 			if req.Record != "" {
-				removeRecord(req.Record, programPID)
+				removeActionRecord(req.Record, programPID)
 			}
 			send(keeperMessage{Ended: true, Code: launcher.ExitCode(syscall.WaitStatus(ws))})
 			_ = messagePipe.Close()

@@ -72,7 +72,7 @@ func launch(ctx context.Context, req launchRequest, files [3]*os.File) (*launche
 	if req.Record != "" {
 		// A stop action runs even without a record. At worst it is then run twice, whereas skipping it would
 		// get the service killed.
-		if err := writeRecord(req, p.PID); err != nil && req.Action != actionStop {
+		if err := writeActionRecord(req, p.PID); err != nil && req.Action != actionStop {
 			_ = out.Close() // This makes gateScript exit.
 			_, werr := p.Wait()
 			return nil, errors.Join(err, werr)
@@ -85,9 +85,9 @@ func launch(ctx context.Context, req launchRequest, files [3]*os.File) (*launche
 	return p, nil
 }
 
-// parseRecord decodes an action record. It rejects a record that cannot name the process of an action, because
+// parseActionRecord decodes an action record. It rejects a record that cannot name the process of an action, because
 // that process would be waited for and then terminated.
-func parseRecord(b []byte) (actionRecord, error) {
+func parseActionRecord(b []byte) (actionRecord, error) {
 	var r actionRecord
 	if err := json.Unmarshal(b, &r); err != nil {
 		return actionRecord{}, err
@@ -99,7 +99,7 @@ func parseRecord(b []byte) (actionRecord, error) {
 	return r, nil
 }
 
-func writeRecord(req launchRequest, pid int) error {
+func writeActionRecord(req launchRequest, pid int) error {
 	p, ok := readProc(pid)
 	if !ok {
 		return fmt.Errorf("process %d exited before it ran the program", pid)
@@ -128,9 +128,9 @@ type execution struct {
 	releaseOutput func()
 }
 
-// signal sends sig to the program's process group, which contains the program and the commands that it runs in
+// signalProcessGroup sends sig to the program's process group, which contains the program and the commands that it runs in
 // the foreground.
-func (r *execution) signal(sig unix.Signal) {
+func (r *execution) signalProcessGroup(sig unix.Signal) {
 	if isAlive(r.pid, r.start) {
 		_ = unix.Kill(-r.pid, sig)
 	}
@@ -165,7 +165,7 @@ func (sv *Supervisor) startJob(ctx context.Context, j Job) (*execution, error) {
 	env := append([]string{markSpace + sv.opt.Space, markResource + string(j.Resource), markClass + string(j.class())}, j.Env...)
 	req := launchRequest{Path: j.Path, Args: j.Args, Env: env, Action: j.Action}
 	if j.Service {
-		req.Record = sv.recordPath(j.Resource)
+		req.Record = sv.actionRecordPath(j.Resource)
 	}
 	if sv.baseCgroup != "" {
 		req.Group = sv.cgroupDir(j.Resource, j.class())
@@ -216,20 +216,20 @@ func (r *execution) setProcess(pid int) {
 // finish removes the action record, if any, and announces that the program has exited.
 func (r *execution) finish(req launchRequest) {
 	if req.Record != "" {
-		removeRecord(req.Record, r.pid)
+		removeActionRecord(req.Record, r.pid)
 	}
 	close(r.exited)
 }
 
-func (sv *Supervisor) recordPath(r ids.Resource) string {
+func (sv *Supervisor) actionRecordPath(r ids.Resource) string {
 	return filepath.Join(sv.opt.Dir, escapeFileName(string(r))+".json")
 }
 
 // CheckNotStopping returns an error while a stop action that an earlier daemon process started is still
 // running. A service that is being stopped must not be adopted as a running one.
 func (sv *Supervisor) CheckNotStopping(r ids.Resource) error {
-	b, _ := os.ReadFile(sv.recordPath(r)) // waitForEarlierAction reports an unreadable record.
-	if rec, err := parseRecord(b); err == nil && rec.Action == actionStop && isAlive(rec.PID, rec.Start) {
+	b, _ := os.ReadFile(sv.actionRecordPath(r)) // waitForEarlierAction reports an unreadable record.
+	if rec, err := parseActionRecord(b); err == nil && rec.Action == actionStop && isAlive(rec.PID, rec.Start) {
 		return errors.New("the resource was being stopped when picket was restarted")
 	}
 	return nil
@@ -239,14 +239,14 @@ func (sv *Supervisor) CheckNotStopping(r ids.Resource) error {
 // never run at once. After half of the remaining time it terminates that action, first with SIGTERM and then
 // with SIGKILL.
 func (sv *Supervisor) waitForEarlierAction(ctx context.Context, r ids.Resource) error {
-	path := sv.recordPath(r)
+	path := sv.actionRecordPath(r)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	var rec actionRecord
 	if err == nil {
-		rec, err = parseRecord(b)
+		rec, err = parseActionRecord(b)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot read %s, the record of the running action: %w; make sure that no process of %s is running, "+

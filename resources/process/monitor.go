@@ -22,7 +22,7 @@ func (sv *Supervisor) VerifyRunning(ctx context.Context, r ids.Resource, statusJ
 	hist := sv.refreshHistory(r)
 	for _, x := range hist.Procs {
 		if isAlive(x.PID, x.Start) {
-			sv.drainOutput(x.PID)
+			sv.drainOrphanedOutput(x.PID)
 		}
 	}
 	sv.mu.Lock()
@@ -31,7 +31,7 @@ func (sv *Supervisor) VerifyRunning(ctx context.Context, r ids.Resource, statusJ
 	if _, same := hist.pidFilesMatch(); hist.mainProcsAlive() && same || searched {
 		return nil
 	}
-	s := sv.searchOutside(ctx, r, statusJob)
+	s := sv.findAndAdoptOutsideCgroup(ctx, r, statusJob)
 	hist = sv.loadHistory(r)
 	if list, err := sv.Processes(r); err != nil || len(list) > 0 {
 		hist.SeenAlive = true
@@ -39,7 +39,7 @@ func (sv *Supervisor) VerifyRunning(ctx context.Context, r ids.Resource, statusJ
 		return nil
 	}
 	if len(s.found) == 0 && hist.SeenAlive {
-		if err := sv.refuteRunningStatus(ctx, statusJob, true, s); err != nil {
+		if err := sv.checkRunningStatusCredible(ctx, statusJob, true, s); err != nil {
 			return err
 		}
 	}
@@ -51,10 +51,10 @@ func (sv *Supervisor) VerifyRunning(ctx context.Context, r ids.Resource, statusJ
 	return nil
 }
 
-// refuteRunningStatus returns an error that explains why a status of "running" proves nothing for a service
+// checkRunningStatusCredible returns an error that explains why a status of "running" proves nothing for a service
 // that has no process, or nil if the status may be true. hadProcesses says that the service had processes
 // earlier, and s is the result of searching for it.
-func (sv *Supervisor) refuteRunningStatus(ctx context.Context, statusJob Job, hadProcesses bool, s searchResult) error {
+func (sv *Supervisor) checkRunningStatusCredible(ctx context.Context, statusJob Job, hadProcesses bool, s searchResult) error {
 	if t, ignoresAction := sv.probeIgnoresAction(ctx, statusJob, s.status); ignoresAction {
 		return fmt.Errorf("no process of the service is left; %s reports 'running' for every action%s", statusJob.Path, t.CauseSuffix())
 	}

@@ -22,7 +22,7 @@ import (
 func (sv *Supervisor) CheckStalePIDFile(ctx context.Context, r ids.Resource, statusJob Job) error {
 	probeCtx, cancel := context.WithTimeout(ctx, sv.StatusTimeout(r, minStatusTime))
 	defer cancel()
-	return sv.stalePIDFileError(r, statusJob, sv.runProbe(probeCtx, statusJob))
+	return sv.stalePIDFileError(r, statusJob, sv.runTracedProbe(probeCtx, statusJob))
 }
 
 // stalePIDFileError is CheckStalePIDFile for a status action that has already been run.

@@ -81,7 +81,7 @@ type Supervisor struct {
 
 	mu           sync.Mutex
 	states       map[ids.Resource]*resourceState // guarded by mu
-	drainedPipes map[string]bool                 // pipes that drainOutput is reading; guarded by mu
+	drainedPipes map[string]bool                 // pipes that drainOrphanedOutput is reading; guarded by mu
 }
 
 // Job describes one run of a program.
@@ -193,7 +193,7 @@ func (sv *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
 
 // runOnce makes one attempt for Run.
 func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
-	slot, done := sv.slotFor(j)
+	slot, done := sv.semaphoreFor(j)
 	defer done()
 	select {
 	case slot <- struct{}{}:
@@ -262,7 +262,7 @@ func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
 // terminateTimedOut terminates a program that has run out of time, and returns the timeout error.
 func (sv *Supervisor) terminateTimedOut(ctx context.Context, j Job, r *execution) error {
 	timeoutErr := fmt.Errorf("%s timed out", j.Action)
-	r.signal(unix.SIGTERM)
+	r.signalProcessGroup(unix.SIGTERM)
 	wait, cancel := context.WithTimeout(ctx, timeLeft(ctx, sigtermGrace)/4)
 	defer cancel()
 	select {
@@ -270,7 +270,7 @@ func (sv *Supervisor) terminateTimedOut(ctx context.Context, j Job, r *execution
 		return timeoutErr
 	case <-wait.Done():
 	}
-	r.signal(unix.SIGKILL)
+	r.signalProcessGroup(unix.SIGKILL)
 	select {
 	case <-r.exited:
 		return timeoutErr

@@ -167,8 +167,8 @@ func TestOneOperationAtATime(t *testing.T) {
 				_ = daemon.Wait()
 				sv, ctx := newTestSupervisor(t, opt), wait.Context(t, time.Minute)
 				if c.name == "hangs" {
-					b, _ := os.ReadFile(sv.recordPath(j.Resource))
-					first, err := parseRecord(b)
+					b, _ := os.ReadFile(sv.actionRecordPath(j.Resource))
+					first, err := parseActionRecord(b)
 					if err != nil {
 						t.Fatal(err)
 					}

@@ -358,11 +358,11 @@ func FuzzTail(f *testing.F) {
 	})
 }
 
-// FuzzRecord checks that parseRecord accepts only records with a valid process and a single-line action.
+// FuzzRecord checks that parseActionRecord accepts only records with a valid process and a single-line action.
 func FuzzRecord(f *testing.F) {
 	f.Add([]byte(`{"pid":1,"start":2,"action":"start"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r, err := parseRecord(b)
+		r, err := parseActionRecord(b)
 		if err == nil && (r.PID <= 1 || r.Start == 0 || slices.Contains([]byte(r.Action), '\n')) {
 			t.Errorf("%+v", r)
 		}

@@ -47,7 +47,7 @@ func (sv *Supervisor) scanProcs(r ids.Resource, c jobClass) (procSet, error) {
 	var found procSet
 	var err error
 	if sv.baseCgroup == "" {
-		found, err = treeProcs(sv.opt.Space, r, c)
+		found, err = findProcsWithoutCgroups(sv.opt.Space, r, c)
 	} else {
 		found.procs, err = cgroupProcs(sv.cgroupDir(r, c))
 	}
@@ -141,9 +141,9 @@ func markDescendants(all []procStat, roots, ours map[int]bool) {
 // isRunning reports whether p is neither a zombie nor dead.
 func (p procStat) isRunning() bool { return p.state != 'Z' && p.state != 'X' }
 
-// treeProcs finds r's processes of class c without cgroups. They are the descendants of its keepers, the
+// findProcsWithoutCgroups finds r's processes of class c without cgroups. They are the descendants of its keepers, the
 // processes whose initial environment carries its marks, and their descendants.
-func treeProcs(space string, r ids.Resource, c jobClass) (procSet, error) {
+func findProcsWithoutCgroups(space string, r ids.Resource, c jobClass) (procSet, error) {
 	all, err := allProcs()
 	if err != nil {
 		return procSet{}, err

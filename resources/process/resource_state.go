@@ -38,9 +38,9 @@ func (sv *Supervisor) stateLocked(r ids.Resource) *resourceState {
 	return sv.states[r]
 }
 
-// slotFor returns the semaphore that j must acquire. Retain keeps the resource's state, and with it the
+// semaphoreFor returns the semaphore that j must acquire. Retain keeps the resource's state, and with it the
 // semaphore, until done has been called and the semaphore is free.
-func (sv *Supervisor) slotFor(j Job) (slot chan struct{}, done func()) {
+func (sv *Supervisor) semaphoreFor(j Job) (slot chan struct{}, done func()) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 	x := sv.stateLocked(j.Resource)

@@ -22,8 +22,8 @@ func TestRetain(t *testing.T) {
 	if err := sv.RecordStarting("started", nil); err != nil {
 		t.Fatal(err)
 	}
-	_, waited := sv.slotFor(Job{Resource: "waits"})
-	slot, returned := sv.slotFor(Job{Resource: "hangs"})
+	_, waited := sv.semaphoreFor(Job{Resource: "waits"})
+	slot, returned := sv.semaphoreFor(Job{Resource: "hangs"})
 	slot <- struct{}{}
 	returned()
 

@@ -30,9 +30,9 @@ func ReadScript(path string) ([]byte, error) {
 	return b, err
 }
 
-// hidesTrace reports whether a shell script does something that its trace does not show. For example, { ...; }
+// scriptHidesTrace reports whether a shell script does something that its trace does not show. For example, { ...; }
 // 2>/dev/null discards the trace along with the errors. It returns true if the script cannot be read.
-func hidesTrace(path string) bool {
+func scriptHidesTrace(path string) bool {
 	b, err := ReadScript(path)
 	if err != nil {
 		return true

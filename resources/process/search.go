@@ -86,12 +86,12 @@ type searchResult struct {
 	status probeResult
 }
 
-// searchOutside looks for r's service outside its cgroup and records what it finds in the history. It adopts
+// findAndAdoptOutsideCgroup looks for r's service outside its cgroup and records what it finds in the history. It adopts
 // the processes that are the service: from then on they are treated as if picket had started them.
-func (sv *Supervisor) searchOutside(ctx context.Context, r ids.Resource, statusJob Job) (s searchResult) {
+func (sv *Supervisor) findAndAdoptOutsideCgroup(ctx context.Context, r ids.Resource, statusJob Job) (s searchResult) {
 	probeCtx, cancel := context.WithTimeout(ctx, sv.StatusTimeout(r, minStatusTime))
 	defer cancel()
-	s.status = sv.runProbe(probeCtx, statusJob)
+	s.status = sv.runTracedProbe(probeCtx, statusJob)
 	all, err := allProcs()
 	if err != nil {
 		return s
@@ -102,7 +102,7 @@ func (sv *Supervisor) searchOutside(ctx context.Context, r ids.Resource, statusJ
 	unit := strings.TrimSuffix(filepath.Base(statusJob.Path), ".sh") + ".service"
 	var ours, similarProcs []knownProc
 	for _, x := range all {
-		if !x.isRunning() || x.PID <= 1 || x.PID == os.Getpid() || slices.ContainsFunc(hist.Procs, x.matches) || sv.isManaged(x.PID) {
+		if !x.isRunning() || x.PID <= 1 || x.PID == os.Getpid() || slices.ContainsFunc(hist.Procs, x.matches) || sv.belongsToAnyResource(x.PID) {
 			continue
 		}
 		cand := candidate{knownProc: x.toKnown(), pidReused: reused[x.PID], queried: queried[x.PID], serviceLost: !hist.mainProcsAlive()}
@@ -194,8 +194,8 @@ func (p Proc) toKnown() knownProc {
 	return x
 }
 
-// isManaged reports whether a process belongs to any resource that picket has started.
-func (sv *Supervisor) isManaged(pid int) bool {
+// belongsToAnyResource reports whether a process belongs to any resource that picket has started.
+func (sv *Supervisor) belongsToAnyResource(pid int) bool {
 	if hasEnv(pid, []string{markSpace + sv.opt.Space}) {
 		return true
 	}

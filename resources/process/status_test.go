@@ -11,7 +11,7 @@ func TestRememberRunning(t *testing.T) {
 	late, runs := errors.New("status timed out"), errors.New("it still reports that the service is running")
 	var answer Answer
 	var err error
-	ask := rememberRunning(func(context.Context) (Answer, error) { return answer, err })
+	ask := withStickyRunningAnswer(func(context.Context) (Answer, error) { return answer, err })
 	for i, c := range []struct {
 		says     Answer
 		err      error

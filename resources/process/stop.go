@@ -70,9 +70,9 @@ func (sv *Supervisor) StopService(ctx context.Context, s Stopping) error {
 		s.Stop = func(context.Context) error { return NotRunError{staleErr} }
 	}
 	if !sv.refreshHistory(s.Resource).SeenAlive {
-		s.Ask = rememberRunning(s.Ask)
+		s.Ask = withStickyRunningAnswer(s.Ask)
 	}
-	graceCtx, cancel := sv.gracePeriod(ctx, sv.slowestStatus(s.Resource))
+	graceCtx, cancel := sv.withGracePeriod(ctx, sv.slowestStatusDuration(s.Resource))
 	defer cancel()
 	m := sv.startWriteMeter(s.Resource)
 	defer m.Close()
@@ -98,7 +98,7 @@ func (sv *Supervisor) StopService(ctx context.Context, s Stopping) error {
 		return fmt.Errorf("%s may still be running and appears to be an instance that picket did not start, "+
 			"so picket does not terminate it: %w", DescribeProcs(list), err)
 	}
-	if err := sv.stopAfterKill(ctx, s, err); err != nil {
+	if err := sv.rerunStopAfterKill(ctx, s, err); err != nil {
 		return err
 	}
 	sv.recordNotRunning(s.Resource, history{})
@@ -123,7 +123,7 @@ func (sv *Supervisor) inspectBeforeStop(ctx context.Context, s Stopping) (failed
 	if answer == AnswerRunning || answer == AnswerUnknown && hist.Up {
 		searchCtx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		if x := sv.searchOutside(searchCtx, s.Resource, s.Look); len(x.found) == 0 {
+		if x := sv.findAndAdoptOutsideCgroup(searchCtx, s.Resource, s.Look); len(x.found) == 0 {
 			staleErr = sv.stalePIDFileError(s.Resource, s.Look, x.status)
 		}
 	}
@@ -133,9 +133,9 @@ func (sv *Supervisor) inspectBeforeStop(ctx context.Context, s Stopping) (failed
 	return (answer == AnswerStopped || answer == AnswerDead) && !hist.mainProcsAlive(), staleErr
 }
 
-// rememberRunning wraps the status query of a service whose processes were never seen. Once query has answered
+// withStickyRunningAnswer wraps the status query of a service whose processes were never seen. Once query has answered
 // AnswerRunning, a following AnswerUnknown, such as a timeout, does not withdraw that answer.
-func rememberRunning(query func(context.Context) (Answer, error)) func(context.Context) (Answer, error) {
+func withStickyRunningAnswer(query func(context.Context) (Answer, error)) func(context.Context) (Answer, error) {
 	var runningErr error
 	return func(ctx context.Context) (Answer, error) {
 		answer, err := query(ctx)
@@ -169,7 +169,7 @@ func (sv *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, 
 	}
 	var notRun NotRunError
 	if errors.As(st.stopErr, &notRun) || errors.Is(st.stopErr, errLaunchFailed) {
-		sv.terminateWithoutStop(s.Resource, st.stopErr)
+		sv.terminateWithoutStopAction(s.Resource, st.stopErr)
 	}
 	var runningErr error     // the latest evidence that the service is running
 	var emptySince time.Time // since when no process has been seen
@@ -201,8 +201,8 @@ func (sv *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, 
 	}
 }
 
-// terminateWithoutStop sends SIGTERM to the processes of a service whose stop action could not be run.
-func (sv *Supervisor) terminateWithoutStop(r ids.Resource, stopErr error) {
+// terminateWithoutStopAction sends SIGTERM to the processes of a service whose stop action could not be run.
+func (sv *Supervisor) terminateWithoutStopAction(r ids.Resource, stopErr error) {
 	list, err := sv.Processes(r)
 	if err != nil || len(list) == 0 {
 		return
@@ -236,7 +236,7 @@ func (sv *Supervisor) confirmStopped(ctx context.Context, st *stopState) (ended,
 		// The program lacks something that it needs, or it already failed in the same way before the start and
 		// never got any further.
 		answer = AnswerUnavailable
-	case st.history.isDenialUnproven(answer, err, st.stopErr):
+	case st.history.isNotRunningAnswerSuspect(answer, err, st.stopErr):
 		return false, false, fmt.Errorf("the program reports that the service is not running, but it is failing and cannot be trusted: %w", err)
 	case answer == AnswerDead:
 		answer = AnswerStopped
@@ -247,14 +247,14 @@ func (sv *Supervisor) confirmStopped(ctx context.Context, st *stopState) (ended,
 		(answer == AnswerUnknown || answer == AnswerUnavailable && st.stopErr != nil)
 	if answer == AnswerRunning && time.Since(st.lastSearch) > searchInterval && ctx.Err() == nil {
 		st.lastSearch = time.Now()
-		s := sv.searchOutside(ctx, st.Resource, st.Look)
+		s := sv.findAndAdoptOutsideCgroup(ctx, st.Resource, st.Look)
 		switch {
 		case len(s.found) > 0:
 			st.history, st.stopErr = sv.refreshHistory(st.Resource), st.Stop(ctx)
 			st.leftovers = leftoverState{nextStatusAt: time.Now().Add(leftoverGrace)}
 			return false, true, err
 		case st.history.absenceProvesStopped(AnswerUnavailable, false) &&
-			sv.refuteRunningStatus(ctx, st.Look, st.history.SeenAlive && st.stopErr == nil, s) != nil:
+			sv.checkRunningStatusCredible(ctx, st.Look, st.history.SeenAlive && st.stopErr == nil, s) != nil:
 			answer = AnswerUnavailable
 		}
 	}
@@ -274,13 +274,13 @@ func (sv *Supervisor) confirmStopped(ctx context.Context, st *stopState) (ended,
 	return true, false, nil
 }
 
-// stopAfterKill runs the stop action once more after the service's processes have been terminated, and confirms
+// rerunStopAfterKill runs the stop action once more after the service's processes have been terminated, and confirms
 // that the service has stopped. firstErr is the error of the first attempt.
 //
 // When a lease is about to expire, knowing that nothing runs is more urgent than cleaning up. If little time is
 // left, the stop action is therefore skipped, provided that the service ran as processes and confirmStopped
 // succeeds without it.
-func (sv *Supervisor) stopAfterKill(ctx context.Context, s Stopping, firstErr error) error {
+func (sv *Supervisor) rerunStopAfterKill(ctx context.Context, s Stopping, firstErr error) error {
 	st := &stopState{Stopping: s, history: sv.refreshHistory(s.Resource), stopErr: firstErr}
 	if st.history.SeenAlive && timeLeft(ctx, shortKillReserve) < shortKillReserve {
 		if ended, _, _ := sv.confirmStopped(ctx, st); ended {
@@ -297,10 +297,10 @@ func (sv *Supervisor) stopAfterKill(ctx context.Context, s Stopping, firstErr er
 	return nil
 }
 
-// gracePeriod returns a context that expires when the service's time for a graceful exit is over. slowest is
+// withGracePeriod returns a context that expires when the service's time for a graceful exit is over. slowest is
 // the duration of its slowest status action.
-func (sv *Supervisor) gracePeriod(ctx context.Context, slowest time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := reserveKillTime(ctx, slowest)
+func (sv *Supervisor) withGracePeriod(ctx context.Context, slowest time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := withKillReserve(ctx, slowest)
 	if sv.opt.ShortenGrace == nil {
 		return ctx, cancel
 	}
@@ -308,9 +308,9 @@ func (sv *Supervisor) gracePeriod(ctx context.Context, slowest time.Duration) (c
 	return short, func() { end(); cancel() }
 }
 
-// reserveKillTime returns a context that expires before ctx, leaving time to kill processes that have not
+// withKillReserve returns a context that expires before ctx, leaving time to kill processes that have not
 // exited.
-func reserveKillTime(ctx context.Context, slowest time.Duration) (context.Context, context.CancelFunc) {
+func withKillReserve(ctx context.Context, slowest time.Duration) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok {
 		return context.WithCancel(ctx)

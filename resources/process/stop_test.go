@@ -57,7 +57,7 @@ func TestStopAfterKill(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), c.left)
 			stops := 0
-			err := sv.stopAfterKill(ctx, Stopping{
+			err := sv.rerunStopAfterKill(ctx, Stopping{
 				Resource: db,
 				Stop:     func(context.Context) error { stops++; return nil },
 				Ask:      func(context.Context) (Answer, error) { return c.says, nil },
@@ -88,7 +88,7 @@ func stopWithHangingStatus(t *testing.T, blocked bool) {
 		t.Fatal(err)
 	}
 	if blocked {
-		slot, done := sv.slotFor(Job{Resource: db})
+		slot, done := sv.semaphoreFor(Job{Resource: db})
 		slot <- struct{}{}
 		done()
 	}
@@ -184,7 +184,7 @@ func TestStatusMustDenyAServiceThatItReported(t *testing.T) {
 		} {
 			sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: "reported", NoCgroup: true})
 			// A real process would stall virtual time, so the Look job is made to wait for an occupied slot.
-			slot, done := sv.slotFor(Job{Resource: "script:/etc/init.d/db"})
+			slot, done := sv.semaphoreFor(Job{Resource: "script:/etc/init.d/db"})
 			slot <- struct{}{}
 			done()
 			answer := AnswerRunning

@@ -18,7 +18,7 @@ const (
 // StatusTimeout returns how long a status action of r may run before it counts as unanswered: minimum plus four
 // times its longest duration so far, or 30 seconds if it has never answered.
 func (sv *Supervisor) StatusTimeout(r ids.Resource, minimum time.Duration) time.Duration {
-	if took := sv.slowestStatus(r); took != 0 {
+	if took := sv.slowestStatusDuration(r); took != 0 {
 		return minimum + 4*took + sv.opt.ExtraStatusTime
 	}
 	return firstStatusTime + sv.opt.ExtraStatusTime
@@ -50,8 +50,8 @@ func (sv *Supervisor) recordStatusTimeout(r ids.Resource, d time.Duration) {
 	}
 }
 
-// slowestStatus returns the longest recorded duration of a probe of r, or 0 if none has answered.
-func (sv *Supervisor) slowestStatus(r ids.Resource) time.Duration {
+// slowestStatusDuration returns the longest recorded duration of a probe of r, or 0 if none has answered.
+func (sv *Supervisor) slowestStatusDuration(r ids.Resource) time.Duration {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 	return max(sv.stateLocked(r).slowestAnswer, sv.stateLocked(r).longestTimeout)

@@ -37,7 +37,7 @@ func (sv *Supervisor) runWithXtrace(ctx context.Context, j Job) (out Outcome, ok
 // RunTraced is like Run, but also returns the commands that the script ran. The trace is nil if the program is
 // not a shell script.
 func (sv *Supervisor) RunTraced(ctx context.Context, j Job) (Outcome, Trace, error) {
-	result := sv.runProbe(ctx, j)
+	result := sv.runTracedProbe(ctx, j)
 	return result.out, result.commands, result.err
 }
 
@@ -49,8 +49,8 @@ type probeResult struct {
 	err      error
 }
 
-// runProbe runs j with tracing and separates the trace from the program's error output.
-func (sv *Supervisor) runProbe(ctx context.Context, j Job) probeResult {
+// runTracedProbe runs j with tracing and separates the trace from the program's error output.
+func (sv *Supervisor) runTracedProbe(ctx context.Context, j Job) probeResult {
 	out, ok, err := sv.runWithXtrace(ctx, j)
 	result := probeResult{out: out, err: err}
 	if ok {
@@ -69,7 +69,7 @@ func (sv *Supervisor) IgnoresAction(ctx context.Context, j Job) (Trace, bool) {
 	if len(j.Args) == 0 || j.Service {
 		return nil, false
 	}
-	return sv.probeIgnoresAction(ctx, j, sv.runProbe(ctx, j))
+	return sv.probeIgnoresAction(ctx, j, sv.runTracedProbe(ctx, j))
 }
 
 // probeIgnoresAction is IgnoresAction for a job that has already been run.
@@ -84,13 +84,13 @@ func (sv *Supervisor) probeIgnoresAction(ctx context.Context, j Job, result prob
 		other, err := sv.Run(ctx, j.WithUnknownAction())
 		return nil, err == nil && other == result.out
 	}
-	if hidesTrace(j.Path) {
+	if scriptHidesTrace(j.Path) {
 		return nil, false
 	}
 	if result.commands.checksNothing() {
 		return result.commands, true
 	}
-	if !result.commands.isConclusive(result.out.Code) {
+	if !result.commands.isComparable(result.out.Code) {
 		return nil, false
 	}
 	if j.Closed {
@@ -103,7 +103,7 @@ func (sv *Supervisor) probeIgnoresAction(ctx context.Context, j Job, result prob
 // checksOnlyFiles reports whether the shell script at path based its answer on files alone. A file that marks a
 // service as running can outlive the service.
 func (result probeResult) checksOnlyFiles(path string) bool {
-	if result.err != nil || len(result.commands) == 0 || hidesTrace(path) {
+	if result.err != nil || len(result.commands) == 0 || scriptHidesTrace(path) {
 		return false
 	}
 	return !slices.ContainsFunc(result.commands, func(l string) bool {
@@ -176,10 +176,10 @@ var (
 	}
 )
 
-// isConclusive reports whether t can be compared with the trace of another action. That requires that the
+// isComparable reports whether t can be compared with the trace of another action. That requires that the
 // script does not hide its commands (exec 2>FILE), passes the action to no other program, and, if its exit code
 // is 0, exits explicitly.
-func (t Trace) isConclusive(code int) bool {
+func (t Trace) isComparable(code int) bool {
 	for _, l := range t {
 		c := commandName(l)
 		if c == "exec" || strings.Contains(l, "ACTION") && !slices.Contains(testCommands, c) && !slices.Contains(inertCommands, c) {

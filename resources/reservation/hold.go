@@ -86,7 +86,9 @@ func (h *Hold) Adopt(ctx context.Context) error { return h.forEachDisk(ctx, h.ad
 
 // Check verifies that this owner still holds the disks. It also registers new paths and preempts the keys of
 // earlier owners.
-func (h *Hold) Check(ctx context.Context) error { return h.forEachDisk(ctx, h.checkDisk) }
+func (h *Hold) Check(ctx context.Context) error {
+	return h.forEachDisk(ctx, h.verifyAndRepairReservation)
+}
 
 // forEachDisk calls do for each disk with h.mu held, and stops at the first error.
 func (h *Hold) forEachDisk(ctx context.Context, do func(context.Context, Disk) error) error {
@@ -169,7 +171,7 @@ func CheckWritable(disks []Disk) error {
 
 // preemptOrReserve performs action, which is stepPreempt or stepReserve, through the first usable path.
 func (h *Hold) preemptOrReserve(d Disk, action step, other Key) error {
-	return h.onRegisteredPath(d, func(p Path) error {
+	return h.tryRegisteredPaths(d, func(p Path) error {
 		if action == stepReserve {
 			return p.Reserve(h.Key)
 		}
@@ -178,9 +180,9 @@ func (h *Hold) preemptOrReserve(d Disk, action step, other Key) error {
 	})
 }
 
-// onRegisteredPath calls f with each registered path in turn until a call succeeds or returns ErrConflict. It
+// tryRegisteredPaths calls f with each registered path in turn until a call succeeds or returns ErrConflict. It
 // returns errKeyLost if no path is registered.
-func (h *Hold) onRegisteredPath(d Disk, f func(Path) error) error {
+func (h *Hold) tryRegisteredPaths(d Disk, f func(Path) error) error {
 	err := errKeyLost
 	for _, p := range d.Paths {
 		if h.registered[p.Name()] {
@@ -240,9 +242,9 @@ func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 	isOwnKey := func(k Key) bool { return !perHost || k == h.Key || h.NotedKeys.has(k) }
 	pathErr, ok := errKeyLost, false
 	for _, p := range d.Paths {
-		err := h.runUnderGrant(ctx, func() error {
+		err := h.runUnderLeaseGrant(ctx, func() error {
 			return retryOnPath(p, func() error {
-				if err := h.swapKey(p, status, isOwnKey); !errors.Is(err, ErrConflict) {
+				if err := h.replaceOwnOldKey(p, status, isOwnKey); !errors.Is(err, ErrConflict) {
 					return err
 				}
 				return p.Register(0, h.Key)
@@ -268,10 +270,10 @@ func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 	return nil
 }
 
-// swapKey replaces a key that this machine registered on p earlier by h.Key, trying only keys that isOwnKey
-// accepts. The disk allows that only if no owner has preempted the old key, so swapKey never registers a path
+// replaceOwnOldKey replaces a key that this machine registered on p earlier by h.Key, trying only keys that isOwnKey
+// accepts. The disk allows that only if no owner has preempted the old key, so replaceOwnOldKey never registers a path
 // that was unregistered. It returns ErrConflict if the path has none of those keys.
-func (h *Hold) swapKey(p Path, status Status, isOwnKey func(Key) bool) error {
+func (h *Hold) replaceOwnOldKey(p Path, status Status, isOwnKey func(Key) bool) error {
 	keys := append([]Key{h.Key}, status.Keys...)
 	for i, k := range keys {
 		if k > h.Key || !k.isPicketKey() || slices.Contains(keys[:i], k) || !isOwnKey(k) {
@@ -297,10 +299,10 @@ func (h *Hold) unregisterPaths(d Disk) {
 	}
 }
 
-// runUnderGrant calls f, which registers a key, under a lease grant that is still valid when f returns. It
+// runUnderLeaseGrant calls f, which registers a key, under a lease grant that is still valid when f returns. It
 // waits for such a grant if necessary. If the grant expires during f, for example because the process was
 // suspended, it calls f again under the next grant.
-func (h *Hold) runUnderGrant(ctx context.Context, f func() error) error {
+func (h *Hold) runUnderLeaseGrant(ctx context.Context, f func() error) error {
 	for h.GrantedUntil != nil {
 		if at := h.GrantedUntil(); deadline.Now()+deadline.Margin < at {
 			if err := f(); err != nil || deadline.Now() < at {
@@ -332,17 +334,17 @@ func (h *Hold) adoptDisk(ctx context.Context, d Disk) error {
 	}
 	ok := false
 	for _, p := range d.Paths { // The disk is in use here, so any key that is registered through these paths is this machine's.
-		err := retryOnPath(p, func() error { return h.swapKey(p, status, Key.isPicketKey) })
+		err := retryOnPath(p, func() error { return h.replaceOwnOldKey(p, status, Key.isPicketKey) })
 		h.registered[p.Name()] = err == nil
 		ok = ok || err == nil
 	}
 	if !ok {
 		return errKeyLost
 	}
-	return h.checkDisk(ctx, d)
+	return h.verifyAndRepairReservation(ctx, d)
 }
 
-func (h *Hold) checkDisk(_ context.Context, d Disk) error {
+func (h *Hold) verifyAndRepairReservation(_ context.Context, d Disk) error {
 	for range maxSteps {
 		status, err := readStatus(d)
 		if err != nil {

@@ -26,8 +26,8 @@ const (
 
 var errTruncated = errors.New("the disk's response is truncated")
 
-// reserveInCDB returns the command descriptor block for PERSISTENT RESERVE IN.
-func reserveInCDB(action byte, size int) []byte {
+// persistentReserveInCDB returns the command descriptor block for PERSISTENT RESERVE IN.
+func persistentReserveInCDB(action byte, size int) []byte {
 	cdb := make([]byte, 10)
 	cdb[0], cdb[1] = 0x5E, action
 	binary.BigEndian.PutUint16(cdb[7:], uint16(size))

@@ -40,7 +40,7 @@ type sgIO struct {
 // persistentReserveIn sends a PERSISTENT RESERVE IN command with the given service action and returns at most
 // size bytes of response.
 func persistentReserveIn(fd int, action byte, size int) ([]byte, error) {
-	b, err := sendSCSI(fd, reserveInCDB(action, size), nil, size)
+	b, err := sendSCSI(fd, persistentReserveInCDB(action, size), nil, size)
 	r, _ := errors.AsType[CommandError](err)
 	if err == unix.ENOTTY || err == unix.EINVAL || err == unix.EOPNOTSUPP || r.IsUnsupported() {
 		return nil, errUnsupported

@@ -14,7 +14,7 @@ import (
 
 // scriptAnalysis describes what a script's source reveals without running it.
 type scriptAnalysis struct {
-	// unconditionalCommand is a command with side effects that the script runs for every action, or "" if there
+	// unconditionalHarmfulCommand is a command with side effects that the script runs for every action, or "" if there
 	// is none.
 	unconditionalCommand string
 	// startsPrograms is set if the script starts programs that could keep running. changesState is set if it

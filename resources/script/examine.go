@@ -16,7 +16,7 @@ func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: true}
 	}
-	if command := s.unconditionalCommand(); command != "" {
+	if command := s.unconditionalHarmfulCommand(); command != "" {
 		return &resources.Obstacle{Text: s.unconditionalCommandError(command).Error(), Sure: true}
 	}
 	if s.opt.Supervisor.IsTracked(s.opt.ID) {

@@ -13,15 +13,15 @@ import (
 var Kind = kind.Kind{
 	Name:     "script",
 	Keys:     []string{"style", "args"},
-	Read:     readConfig,
+	Read:     parseConfigEntry,
 	New:      func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) { return fromConfig(c, on) },
 	Running:  isRunning,
 	Process:  describeProcess,
 	Programs: true,
 }
 
-// readConfig parses a "script" entry of the cluster configuration into res.
-func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
+// parseConfigEntry parses a "script" entry of the cluster configuration into res.
+func parseConfigEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var s state.ScriptResource
 	for f := range e.Own {
 		switch f.Name {

@@ -33,7 +33,7 @@ func (s *Script) waitRunning(ctx context.Context, inconclusive bool) error {
 			return cmp.Or(notRunningErr, err)
 		}
 		if st.running && !st.contradicted && !inconclusive {
-			s.recordRunning()
+			s.markStatusReliable()
 			return nil
 		}
 		if wait == initialPollInterval && !inconclusive {
@@ -50,7 +50,7 @@ func (s *Script) waitRunning(ctx context.Context, inconclusive bool) error {
 			return fmt.Errorf("the processes that %s start created have exited, and no process of the service is running: %s",
 				s.opt.Path, st.description)
 		case gone && info.startsPrograms, inconclusive && !present && (info.startsPrograms || !info.changesState):
-			return s.noEvidenceError(st)
+			return s.startUnverifiedError(st)
 		case inconclusive && !present, present && processesSuffice && time.Since(began) >= minProcessLifetime:
 			s.log.Warn("the script's status action does not report the service as running; monitoring its processes instead",
 				"code", reason.ScriptStatusUnreliable,
@@ -70,8 +70,8 @@ func (s *Script) waitRunning(ctx context.Context, inconclusive bool) error {
 	}
 }
 
-// noEvidenceError returns the error for a start after which nothing shows that the service is running.
-func (s *Script) noEvidenceError(st statusResult) error {
+// startUnverifiedError returns the error for a start after which nothing shows that the service is running.
+func (s *Script) startUnverifiedError(st statusResult) error {
 	detail := "the status action reports that the service is not running: " + st.description
 	if st.running {
 		detail = "the script reports 'running' for every action"
@@ -104,7 +104,7 @@ func (s *Script) probeAfterStop(ctx context.Context) (process.Answer, error) {
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
 		return process.AnswerUnavailable, err
 	}
-	if command := s.unconditionalCommand(); command != "" {
+	if command := s.unconditionalHarmfulCommand(); command != "" {
 		return process.AnswerUnavailable, s.unconditionalCommandError(command)
 	}
 	worth, started := s.opt.Supervisor.StatusReliability(s.opt.ID)
@@ -115,16 +115,16 @@ func (s *Script) probeAfterStop(ctx context.Context) (process.Answer, error) {
 	if err != nil {
 		return process.AnswerUnknown, err
 	}
-	answer, err := s.interpretStatus(st)
+	answer, err := s.interpretStatusAfterStop(st)
 	if (answer == process.AnswerStopped || answer == process.AnswerDead) && started && worth == process.StatusUnproven {
 		return process.AnswerUnavailable, fmt.Errorf("%s: %w: %s", s.opt.Path, errStatusInconclusive, st.description)
 	}
 	return answer, err
 }
 
-// interpretStatus converts a status result into an answer, for a service that is expected to be stopped. The
+// interpretStatusAfterStop converts a status result into an answer, for a service that is expected to be stopped. The
 // error is nil only if the status clearly reports the service as stopped.
-func (s *Script) interpretStatus(st statusResult) (process.Answer, error) {
+func (s *Script) interpretStatusAfterStop(st statusResult) (process.Answer, error) {
 	switch {
 	case st.silent:
 		return process.AnswerUnavailable, fmt.Errorf("%s: %w", s.opt.Path, errStatusInconclusive)
@@ -157,10 +157,10 @@ func (s *Script) interpretStatus(st statusResult) (process.Answer, error) {
 // processes are alive; the error then wraps [resources.ErrUnsure].
 func (s *Script) Monitor(ctx context.Context) error {
 	worth, started := s.opt.Supervisor.StatusReliability(s.opt.ID)
-	if started && worth == process.StatusMeaningless && s.unconditionalCommand() == "" {
-		return s.checkProcesses(errStatusInconclusive.Error())
+	if started && worth == process.StatusMeaningless && s.unconditionalHarmfulCommand() == "" {
+		return s.checkProcessesAlive(errStatusInconclusive.Error())
 	}
-	st, err := s.confirmedStatus(ctx)
+	st, err := s.runStatusWithRecheck(ctx)
 	switch {
 	case err != nil:
 		return s.opt.Supervisor.ClassifyMonitorError(s.opt.ID, err)
@@ -168,7 +168,7 @@ func (s *Script) Monitor(ctx context.Context) error {
 		s.opt.Supervisor.SetStatusReliability(s.opt.ID, process.StatusReliable)
 		return s.opt.Supervisor.VerifyRunning(ctx, s.opt.ID, s.newJob("status", false))
 	case started && worth == process.StatusUnproven:
-		return s.checkProcesses(st.description)
+		return s.checkProcessesAlive(st.description)
 	case !st.running && !st.known:
 		err := fmt.Errorf("%s cannot determine whether the service is running: %s", s.opt.Path, st.description)
 		if st.out.IsInterpreterFailure() {
@@ -179,10 +179,10 @@ func (s *Script) Monitor(ctx context.Context) error {
 	return errors.New(st.description)
 }
 
-// checkProcesses returns an error, which includes detail, if the processes that the start left are gone. It
+// checkProcessesAlive returns an error, which includes detail, if the processes that the start left are gone. It
 // returns nil for a service that never had any: such a script has only changed a setting, which the process
 // table cannot confirm.
-func (s *Script) checkProcesses(detail string) error {
+func (s *Script) checkProcessesAlive(detail string) error {
 	lost, err := s.opt.Supervisor.HasLostProcesses(s.opt.ID)
 	if lost {
 		return fmt.Errorf("no process of the service is left; %s: %s", s.opt.Path, detail)
@@ -190,9 +190,11 @@ func (s *Script) checkProcesses(detail string) error {
 	return err
 }
 
-// unconditionalCommand returns the harmful command that the script runs for every action, or "" if its source
+// unconditionalHarmfulCommand returns the harmful command that the script runs for every action, or "" if its source
 // shows none.
-func (s *Script) unconditionalCommand() string { return s.currentAnalysis().unconditionalCommand }
+func (s *Script) unconditionalHarmfulCommand() string {
+	return s.currentAnalysis().unconditionalCommand
+}
 
 func (s *Script) unconditionalCommandError(command string) error {
 	return fmt.Errorf("%s runs the same command for every action, including the periodic 'status': %s; "+

@@ -177,7 +177,7 @@ func (s *Script) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 func (s *Script) statusBeforeStart(ctx context.Context) (statusResult, error) {
 	statusCtx, cancel := context.WithTimeout(ctx, s.opt.Supervisor.StatusTimeout(s.opt.ID, minStatusTimeout))
 	defer cancel()
-	st, err := s.confirmedStatus(statusCtx)
+	st, err := s.runStatusWithRecheck(statusCtx)
 	if err != nil && statusCtx.Err() != nil && ctx.Err() == nil {
 		err = fmt.Errorf("the resource was not started because picket cannot determine whether it is already running: %w", err)
 	}
@@ -191,9 +191,9 @@ func (s *Script) adoptIfRunning(ctx context.Context, st statusResult, adopt bool
 	known := s.opt.Supervisor.IsTracked(s.opt.ID)
 	switch worth, started := s.opt.Supervisor.StatusReliability(s.opt.ID); {
 	case started && worth == process.StatusMeaningless:
-		return s.checkProcesses(st.description) == nil, true, nil
+		return s.checkProcessesAlive(st.description) == nil, true, nil
 	case started && worth == process.StatusUnproven && adopt && !st.running:
-		return s.checkProcesses(st.description) == nil, false, nil
+		return s.checkProcessesAlive(st.description) == nil, false, nil
 	case !st.running, st.contradicted && !known:
 		return false, false, nil
 	case !known && s.opt.Supervisor.HasOnlyOtherInstances(s.opt.ID):
@@ -210,12 +210,12 @@ func (s *Script) adoptIfRunning(ctx context.Context, st statusResult, adopt bool
 		s.log.Warn("the service is already running and is now managed by picket; make sure that nothing starts it at boot",
 			"code", reason.ResourceAlreadyActive)
 	}
-	s.recordRunning()
+	s.markStatusReliable()
 	return true, false, nil
 }
 
-// recordRunning records that the status action has reported the service as running, and is therefore reliable.
-func (s *Script) recordRunning() {
+// markStatusReliable records that the status action has reported the service as running, and is therefore reliable.
+func (s *Script) markStatusReliable() {
 	s.opt.Supervisor.SetStatusReliability(s.opt.ID, process.StatusReliable)
 	s.opt.Supervisor.RecordStarted(s.opt.ID)
 }
@@ -223,7 +223,7 @@ func (s *Script) recordRunning() {
 // runStartAction runs the script's start action. st is the status before the start. If statusTrace is not nil,
 // it is the trace of an inconclusive status action, and the start fails if it runs exactly the same commands.
 func (s *Script) runStartAction(ctx context.Context, st statusResult, statusTrace process.Trace) error {
-	_, statusErr := s.interpretStatus(st)
+	_, statusErr := s.interpretStatusAfterStop(st)
 	if err := s.opt.Supervisor.RecordStarting(s.opt.ID, statusErr); err != nil {
 		return err
 	}
@@ -288,7 +288,7 @@ func (s *Script) Stop(ctx context.Context) error {
 // runStopAction runs the script's stop action. It returns a [process.NotRunError] if the script cannot be run
 // or parsed, or lacks its software or configuration, because the request then never reached the service.
 func (s *Script) runStopAction(ctx context.Context) error {
-	if s.unconditionalCommand() != "" {
+	if s.unconditionalHarmfulCommand() != "" {
 		return nil // The service was never started, and the script would only run its harmful command.
 	}
 	out, err := s.invoke(ctx, "stop", true, s.opt.Supervisor.Run)
@@ -320,12 +320,12 @@ func (s *Script) actionError(action string, out process.Outcome) error {
 	return &process.Failure{
 		Code: out.Code,
 		Said: out.Summary(),
-		Text: fmt.Sprintf("%s %s exited with code %d%s%s", s.opt.Path, action, out.Code, meanings[out.Code], withColon(out.Summary())),
+		Text: fmt.Sprintf("%s %s exited with code %d%s%s", s.opt.Path, action, out.Code, meanings[out.Code], withColonPrefix(out.Summary())),
 	}
 }
 
-// withColon returns s prefixed with a colon and a space, or "" if s is empty.
-func withColon(s string) string {
+// withColonPrefix returns s prefixed with a colon and a space, or "" if s is empty.
+func withColonPrefix(s string) string {
 	if s == "" {
 		return ""
 	}
@@ -339,7 +339,7 @@ func (s *Script) invoke(ctx context.Context, action string, service bool,
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
 		return process.Outcome{}, process.NotRunError{Err: err}
 	}
-	if command := s.unconditionalCommand(); command != "" {
+	if command := s.unconditionalHarmfulCommand(); command != "" {
 		return process.Outcome{}, process.NotRunError{Err: s.unconditionalCommandError(command)}
 	}
 	return run(ctx, s.newJob(action, service))

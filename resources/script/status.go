@@ -43,9 +43,9 @@ func (s *Script) runStatusAction(ctx context.Context) (statusResult, error) {
 	return parseLSBStatus(out), nil
 }
 
-// confirmedStatus runs the status action. It runs the action a second time if a reliable status reports the
+// runStatusWithRecheck runs the status action. It runs the action a second time if a reliable status reports the
 // service as stopped although its main processes are alive.
-func (s *Script) confirmedStatus(ctx context.Context) (statusResult, error) {
+func (s *Script) runStatusWithRecheck(ctx context.Context) (statusResult, error) {
 	st, err := s.runStatusAction(ctx)
 	worth, _ := s.opt.Supervisor.StatusReliability(s.opt.ID)
 	if denies := st.known && (!st.running || st.contradicted); err != nil || !denies || worth != process.StatusReliable ||
@@ -95,7 +95,7 @@ func parseLSBStatus(out process.Outcome) statusResult {
 	if w == "" {
 		w = "nonstandard exit code"
 	}
-	st.description = fmt.Sprintf("status %d (%s)%s", out.Code, w, withColon(out.Summary()))
+	st.description = fmt.Sprintf("status %d (%s)%s", out.Code, w, withColonPrefix(out.Summary()))
 	return st
 }
 

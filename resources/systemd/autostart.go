@@ -39,7 +39,7 @@ func (u *Unit) findAutostart(ctx context.Context, m Manager, p Props, visited ma
 	if source, err := u.findBootAutostart(ctx, m, p, visited); err != nil || source != nil {
 		return source, err
 	}
-	return u.findTrigger(ctx, m, p)
+	return u.findActivatingUnit(ctx, m, p)
 }
 
 // findBootAutostart looks for a target or a device that pulls in the unit p, directly or through other units.
@@ -61,7 +61,7 @@ func (u *Unit) findBootAutostart(ctx context.Context, m Manager, p Props, visite
 			if isEnabled(p) {
 				how = "enabled at boot"
 			}
-			return &autostartSource{description: how, fixCommand: u.unlinkCommand(p, h, links)}, nil
+			return &autostartSource{description: how, fixCommand: u.removeDependencyCommand(p, h, links)}, nil
 		}
 		visited[h] = true
 		hp, err := m.Unit(ctx, h)
@@ -86,9 +86,9 @@ func (u *Unit) findBootAutostart(ctx context.Context, m Manager, p Props, visite
 	return nil, nil
 }
 
-// findTrigger looks for a socket, timer or path unit that can start the unit p now or after the next boot. It
+// findActivatingUnit looks for a socket, timer or path unit that can start the unit p now or after the next boot. It
 // returns nil if there is none.
-func (u *Unit) findTrigger(ctx context.Context, m Manager, p Props) (*autostartSource, error) {
+func (u *Unit) findActivatingUnit(ctx context.Context, m Manager, p Props) (*autostartSource, error) {
 	for _, t := range p.Triggers {
 		tp, err := m.Unit(ctx, t)
 		if err != nil {
@@ -175,9 +175,9 @@ func (u *Unit) findDependencyLinks(name string) (found []dependencyLink) {
 	return found
 }
 
-// unlinkCommand returns the command that keeps target from starting the unit p. The command depends on what
+// removeDependencyCommand returns the command that keeps target from starting the unit p. The command depends on what
 // created the link: "systemctl enable", a package, or a generator, which recreates it at every reload.
-func (u *Unit) unlinkCommand(p Props, target string, links []dependencyLink) string {
+func (u *Unit) removeDependencyCommand(p Props, target string, links []dependencyLink) string {
 	i := slices.IndexFunc(links, func(l dependencyLink) bool { return l.holder == target && !l.masked })
 	if i < 0 { // The link may use another name of the target, such as default.target.
 		i = slices.IndexFunc(links, func(l dependencyLink) bool { return !l.masked })

@@ -34,13 +34,13 @@ func (u *Unit) Examine(ctx context.Context) *resources.Obstacle {
 		Sure:   true,
 		Absent: errors.Is(err, errNotInstalled) || errors.Is(err, errNoOwnProcess),
 
-		Uninstalled: errors.Is(err, errNotInstalled) && !u.hasUnitFileLink(),
+		Uninstalled: errors.Is(err, errNotInstalled) && !u.isUnitFileSymlink(),
 	}
 }
 
-// hasUnitFileLink reports whether the unit file, or that of its template, is a symbolic link in
+// isUnitFileSymlink reports whether the unit file, or that of its template, is a symbolic link in
 // /etc/systemd/system. Such a link may point to a disk that is not mounted yet.
-func (u *Unit) hasUnitFileLink() bool {
+func (u *Unit) isUnitFileSymlink() bool {
 	names := []string{u.opt.Unit}
 	if prefix, _, instance := strings.Cut(u.opt.Unit, "@"); instance {
 		names = append(names, prefix+"@"+filepath.Ext(u.opt.Unit))

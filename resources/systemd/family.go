@@ -130,9 +130,9 @@ func areNoOpCommands(programs [][]string) bool {
 // errNoOwnProcess means that a unit runs nothing itself and has no part on this node that does.
 var errNoOwnProcess = errors.New("runs no process of its own")
 
-// checkWrapper rejects a wrapper unit without required services. The state of such a unit is meaningless: its
+// rejectEmptyWrapper rejects a wrapper unit without required services. The state of such a unit is meaningless: its
 // own commands do nothing, and any units that it starts would keep running after it stops.
-func (u *Unit) checkWrapper(f unitFamily) error {
+func (u *Unit) rejectEmptyWrapper(f unitFamily) error {
 	if !f.root.isWrapper || len(f.requiredServices()) > 1 {
 		return nil
 	}

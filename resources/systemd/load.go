@@ -35,7 +35,7 @@ func (u *Unit) loadAndValidate(ctx context.Context, m Manager) (unitFamily, erro
 	if f, err = u.loadFamily(ctx, m, p); err != nil {
 		return f, err
 	}
-	if err := u.checkWrapper(f); err != nil {
+	if err := u.rejectEmptyWrapper(f); err != nil {
 		return f, err
 	}
 	for i, n := range f.requiredServices() {

@@ -33,7 +33,7 @@ const minProcessLifetime = time.Second
 func (u *Unit) waitRunning(ctx context.Context, m Manager, f unitFamily) error {
 	var running []runningService
 	for i, n := range f.requiredServices() {
-		p, err := u.waitActive(ctx, m, n.ID)
+		p, err := u.waitActiveOrSettled(ctx, m, n.ID)
 		if err != nil {
 			return err
 		}
@@ -69,10 +69,10 @@ func (u *Unit) waitRunning(ctx context.Context, m Manager, f unitFamily) error {
 	return nil
 }
 
-// waitActive waits until a unit is active, or is neither activating nor has a job. It therefore also waits for
+// waitActiveOrSettled waits until a unit is active, or is neither activating nor has a job. It therefore also waits for
 // a unit that "systemctl restart" has just stopped, as happens when needrestart runs after a library upgrade. A
 // reloading unit is returned as active.
-func (u *Unit) waitActive(ctx context.Context, m Manager, name string) (Props, error) {
+func (u *Unit) waitActiveOrSettled(ctx context.Context, m Manager, name string) (Props, error) {
 	for {
 		p, err := m.State(ctx, name)
 		if err != nil {
@@ -204,7 +204,7 @@ func (u *Unit) checkActive(ctx context.Context, m Manager) error {
 		}
 	}
 	for _, name := range names {
-		p, err := u.waitActive(ctx, m, name)
+		p, err := u.waitActiveOrSettled(ctx, m, name)
 		if err != nil {
 			return err
 		}
@@ -213,7 +213,7 @@ func (u *Unit) checkActive(ctx context.Context, m Manager) error {
 			return fmt.Errorf("%s is %s%s", u.describeMember(name), p.ActiveState, p.resultSuffix())
 		}
 	}
-	u.refreshIfDue(ctx, m)
+	u.refreshServiceInfoIfDue(ctx, m)
 	for _, r := range u.running {
 		if !r.requiresProcesses {
 			continue
@@ -242,10 +242,10 @@ func (u *Unit) processesAlive() bool {
 	return found
 }
 
-// refreshIfDue refreshes the cgroup and main process of each running service, at most once per refreshInterval.
+// refreshServiceInfoIfDue refreshes the cgroup and main process of each running service, at most once per refreshInterval.
 // It also logs one warning if something would start the unit at the next boot, in addition to the instance on
 // the owner. That alone is not a failure, because the instance that is running here was granted to this node.
-func (u *Unit) refreshIfDue(ctx context.Context, m Manager) {
+func (u *Unit) refreshServiceInfoIfDue(ctx context.Context, m Manager) {
 	if time.Since(u.lastRefresh) < refreshInterval {
 		return
 	}

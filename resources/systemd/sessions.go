@@ -22,9 +22,9 @@ import (
 // with the service, so it could report a crashed database as active, or a running one as stopped. To prevent
 // that, the code in this file follows the processes of a service and their children while the service starts.
 
-// trackSessions follows the processes of the family's required services in the background. The returned
+// trackLoginSessions follows the processes of the family's required services in the background. The returned
 // function ends the tracking and records the login sessions to which those processes have moved.
-func (u *Unit) trackSessions(ctx context.Context, f unitFamily) (stop func()) {
+func (u *Unit) trackLoginSessions(ctx context.Context, f unitFamily) (stop func()) {
 	// logind is not running, so pam_systemd does nothing (see logind_running in systemd's login-util.c).
 	if !u.pathExists("/run/systemd/seats") {
 		return func() {}

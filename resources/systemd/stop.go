@@ -33,7 +33,7 @@ func (u *Unit) Stop(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := u.addFormerMembers(ctx, m, &f); err != nil {
+		if err := u.addFormerFamilyMembers(ctx, m, &f); err != nil {
 			return err
 		}
 		groups, err := u.appendCgroups(ctx, m, f, nil)
@@ -95,9 +95,9 @@ func (u *Unit) startWriteMeter(groups []string) *meter.Meter {
 	}), meter.WriteStep)
 }
 
-// addFormerMembers adds to f the services that were running after the start but no longer belong to the family.
+// addFormerFamilyMembers adds to f the services that were running after the start but no longer belong to the family.
 // The unit file may have been changed, masked or removed in the meantime.
-func (u *Unit) addFormerMembers(ctx context.Context, m Manager, f *unitFamily) error {
+func (u *Unit) addFormerFamilyMembers(ctx context.Context, m Manager, f *unitFamily) error {
 	for _, r := range u.running {
 		if r.name == u.opt.Unit || slices.ContainsFunc(f.parts, func(p familyMember) bool { return p.ID == r.name }) {
 			continue
@@ -133,7 +133,7 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f unitFamily, killAt t
 	if stopping, err := m.Stopping(ctx); err == nil && stopping {
 		mode = modeIgnoreDependencies
 	}
-	u.stopTriggers(ctx, m, f, mode)
+	u.stopActivatingUnits(ctx, m, f, mode)
 	done := make([]<-chan string, len(names))
 	for i, name := range names {
 		var err error
@@ -159,9 +159,9 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f unitFamily, killAt t
 	return nil
 }
 
-// stopTriggers stops the socket, timer and path units that would start the family's services again. None of
+// stopActivatingUnits stops the socket, timer and path units that would start the family's services again. None of
 // them was active when picket started the unit.
-func (u *Unit) stopTriggers(ctx context.Context, m Manager, f unitFamily, mode string) {
+func (u *Unit) stopActivatingUnits(ctx context.Context, m Manager, f unitFamily, mode string) {
 	for _, n := range f.requiredServices() {
 		for _, t := range n.Triggers {
 			if p, err := m.State(ctx, t); err != nil || p.isStopped() {

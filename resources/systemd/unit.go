@@ -114,7 +114,7 @@ type Unit struct {
 	opt Options
 	log *slog.Logger
 	mu  sync.Mutex // serializes operations; acquired through lock
-	// lastRefresh is when refreshIfDue last queried systemd.
+	// lastRefresh is when refreshServiceInfoIfDue last queried systemd.
 	lastRefresh time.Time
 	// autostartWarned is set once picket has warned that something else may start the unit.
 	autostartWarned bool
@@ -255,7 +255,7 @@ func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 			}
 		}
 		u.clearRunState(f)
-		stopTracking := u.trackSessions(ctx, f)
+		stopTracking := u.trackLoginSessions(ctx, f)
 		done, err := m.Start(ctx, u.opt.Unit)
 		if err != nil {
 			stopTracking()

@@ -45,7 +45,7 @@ func (c Candidate) Usable(timeout time.Duration, self int) error { return c.Chec
 // Deprecated: Use [Candidate.TimeoutsUntilReset] instead.
 func (c Candidate) Resets() (int, bool) { return c.TimeoutsUntilReset() }
 
-// MagicCloseSupport is the former name of [Held.HasMagicClose].
+// MagicClose is the former name of [Held.HasMagicClose].
 //
 // Deprecated: Use [Held.HasMagicClose] instead.
 func (h Held) MagicClose() bool { return h.HasMagicClose() }

@@ -100,7 +100,8 @@ func (s *Service) sendBeat(req sendRequest) {
 	b.Refused, b.Silent = sortedUnique(b.Refused), sortedUnique(b.Silent)
 	var to ids.Node
 	for _, t := range targets {
-		// The targets are sorted by peer. NextEcho may alternate with each call, so call it only once per peer.
+		// The targets are sorted by peer. NextEchoSession may alternate with each call, so call it only once
+		// per peer.
 		if t.pair.peer != to {
 			to = t.pair.peer
 			b.Echo, b.Word = s.echoAndRaftStatus(to, req)

@@ -114,17 +114,18 @@ const (
 	proofAwaitsStart
 )
 
-// trialState says whether a resource is on trial: Try started it beside a group that runs without it, and it has not
-// started successfully since. While the group is starting or running, the failures of such a resource do not fail the
-// group.
+// trialState says whether a resource is on trial: TryStartAdded started it beside a group that runs without it,
+// and it has not started successfully since. While the group is starting or running, the failures of such a
+// resource do not fail the group.
 type trialState uint8
 
 const (
-	// trialNone means that the resource is not on trial. Try moves the entry to trialActive.
+	// trialNone means that the resource is not on trial. TryStartAdded moves the entry to trialActive.
 	trialNone trialState = iota
-	// trialActive means that the start by Try is in progress or has failed. After a failure the resource is stopped on its
-	// own, and remains in this state, even across a stop of the group, until Try starts it successfully. That leads to
-	// trialNone. A stop that fails while the group is starting or running leads to trialStuck.
+	// trialActive means that the start by TryStartAdded is in progress or has failed. After a failure the
+	// resource is stopped on its own, and remains in this state, even across a stop of the group, until
+	// TryStartAdded starts it successfully. That leads to trialNone. A stop that fails while the group is
+	// starting or running leads to trialStuck.
 	trialActive
 	// trialStuck means that the resource failed to stop and may still be running (runPossible). No operation is in
 	// progress, and the group carries on without it. The entry returns to trialActive, and the stop is retried, after
@@ -132,7 +133,7 @@ const (
 	trialStuck
 )
 
-// isOnTrial reports whether Try started the resource and it has not started successfully since.
+// isOnTrial reports whether TryStartAdded started the resource and it has not started successfully since.
 func (e *entry) isOnTrial() bool { return e.trial != trialNone }
 
 // isTrialStopStuck reports whether the resource is on trial and waits for its failed stop to be retried.

@@ -166,7 +166,7 @@ func (f *Fence) BoundFormula() string {
 // whyWatchdogUnproven explains why the watchdog evidence ev is insufficient, or returns "" if it suffices. The
 // fence must have a bound from an admissible watchdog, the evidence must name the entry f.TickIndex, and the
 // proposer must have waited for the entire bound on its own clock (rules 8 and 12). The wait starts when the
-// proposer applies that entry, or earlier if it created the intent; see lease.Stamps.RecordIntent.
+// proposer applies that entry, or earlier if it created the intent; see lease.Stamps.StartEntryWait.
 func whyWatchdogUnproven(f *Fence, ev Evidence) string {
 	if f.Bound <= 0 || f.Watchdog == nil {
 		return "the node has no watchdog that can be used for fencing"

@@ -18,7 +18,7 @@ import (
 func quorumShutdownReason(s state.State, f Facts) reason.Reason {
 	t := timingOf(s)
 	lenient := t
-	lenient.Dead = min(logWarningFactor*t.Dead, t.OwnerLostTimeout()/2) // A departing node waits only for t.LostTimeout().
+	lenient.Dead = min(logWarningFactor*t.Dead, t.OwnerLostTimeout()/2) // A departing node waits only for t.OwnerLostTimeout().
 	voters, running, staying := 0, 0, 0
 	var leaving []string
 	for _, n := range f.Nodes {

@@ -43,3 +43,13 @@ func Check(p config.Paths) error { return CheckFiles(p) }
 func ReplayDecision(version string) func(config.Paths, string) (control.Replay, error) {
 	return NewDecisionReplayer(version)
 }
+
+// Take is the former name of Acquire.
+//
+// Deprecated: Use Acquire instead.
+func (l *reloadLock) Take(ctx context.Context) error { return l.Acquire(ctx) }
+
+// Drop is the former name of Release.
+//
+// Deprecated: Use Release instead.
+func (l *reloadLock) Drop() { l.Release() }

@@ -100,7 +100,13 @@ func newTestCluster(t *testing.T, n int) *testCluster {
 func (tc *testCluster) addMachine(name string) *testMachine {
 	tc.t.Helper()
 	i := len(tc.machines) + 1
-	dir := tc.t.TempDir()
+	// Unlike TempDir, this does not include the test's name. Messages between nodes are limited in length, and
+	// some of them contain the path several times.
+	dir, err := os.MkdirTemp("", "pkt-")
+	if err != nil {
+		tc.t.Fatal(err)
+	}
+	tc.t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	run, err := os.MkdirTemp("", "pkt-") // The path must be short, because a socket's name is limited to 107 bytes.
 	if err != nil {
 		tc.t.Fatal(err)

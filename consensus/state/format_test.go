@@ -65,7 +65,7 @@ func TestRaise(t *testing.T) {
 	}
 	up("n1", 2, now)
 	if next := s.AvailableFormatUpgrade(); next != state.Format {
-		t.Fatalf("NextFormat() = %d, want the newest format", next)
+		t.Fatalf("AvailableFormatUpgrade() = %d, want the newest format", next)
 	}
 	if r := do(state.Lapse{Group: "web", Epoch: 1}); r.Refused.Code != reason.RefusedNotFinal {
 		t.Errorf("refusal = %v, want RefusedNotFinal: a downgraded binary exits on an unknown command", r.Refused)

@@ -31,16 +31,16 @@ func TestFormatsOfCommands(t *testing.T) {
 func TestLogKinds(t *testing.T) {
 	for format, reads := range map[int]bool{1: true, 7: true, 8: false} {
 		if got := RequiredLogKinds(format); got <= 40 != reads {
-			t.Errorf("LogKinds(%d) = %d, want at most 40 (the limit of release 0.1.0) up to format 7 and more afterward", format, got)
+			t.Errorf("RequiredLogKinds(%d) = %d, want at most 40 (the limit of release 0.1.0) up to format 7 and more afterward", format, got)
 		}
 	}
 	if RequiredLogKinds(0) != 33 || RequiredLogKinds(1) != 33 || RequiredLogKinds(7) != 40 {
-		t.Error("LogKinds changed for a released format: want 33 for formats 0 and 1, and 40 for format 7")
+		t.Error("RequiredLogKinds changed for a released format: want 33 for formats 0 and 1, and 40 for format 7")
 	}
 	if firstVersionByFormat[Format] == "" {
 		t.Errorf("firstVersionByFormat has no version for format %d", Format)
 	}
 	if RequiredLogKinds(Format) < RequiredLogKinds(Format-1) {
-		t.Error("LogKinds is smaller for the newest format than for the previous one")
+		t.Error("RequiredLogKinds is smaller for the newest format than for the previous one")
 	}
 }

@@ -96,7 +96,7 @@ func TestParseOrigin(t *testing.T) {
 		t.Errorf("the same data has the origin %q on the primary and %q on the secondary, want equal and non-empty", primary, secondary)
 	}
 	if _, err := parseCurrentUUIDs("No valid meta data found\n"); err == nil {
-		t.Error("parseOrigin accepted an error message as a UUID")
+		t.Error("parseCurrentUUIDs accepted an error message as a UUID")
 	}
 }
 

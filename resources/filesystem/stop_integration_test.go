@@ -103,10 +103,10 @@ func TestRealCgroup(t *testing.T) {
 	own := startProcess(t, point, "sh", "-c", "echo; exec sleep 1000")
 	points := []string{point}
 	if _, err := r.sys.KillHolderCgroup(idle.Process.Pid, points, nil); err == nil {
-		t.Fatal("KillGroup killed the cgroup of a process that does not use the file system")
+		t.Fatal("KillHolderCgroup killed the cgroup of a process that does not use the file system")
 	}
 	if _, err := r.sys.KillHolderCgroup(own.Process.Pid, points, nil); err == nil {
-		t.Fatal("KillGroup killed picket's own cgroup")
+		t.Fatal("KillHolderCgroup killed picket's own cgroup")
 	}
 	name, err := r.sys.KillHolderCgroup(user.Process.Pid, points, nil)
 	if err != nil || !strings.HasSuffix(group, name) {

@@ -338,10 +338,10 @@ func TestIsFirstByName(t *testing.T) {
 		Peers: []heartbeat.PeerView{{Peer: "n1", Ever: true}, {Peer: "n3", Ever: true}},
 	}
 	if isFirstAmongReachable(v) {
-		t.Error("isFirstByName = true for n2 while n1 is sending heartbeats, want false")
+		t.Error("isFirstAmongReachable = true for n2 while n1 is sending heartbeats, want false")
 	}
 	if v.Peers[0].Silent = true; !isFirstAmongReachable(v) {
-		t.Error("isFirstByName = false for n2 while n1 is unreachable, want true")
+		t.Error("isFirstAmongReachable = false for n2 while n1 is unreachable, want true")
 	}
 }
 

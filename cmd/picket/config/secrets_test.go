@@ -48,7 +48,7 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 		for _, value := range examples[key] {
 			s := FindSecrets("list:\n  - " + key + ": " + value + "\n")
 			if !slices.Contains(s.Files, "/canary") && !slices.ContainsFunc(s.Values, func(v SecretValue) bool { return strings.HasSuffix(v.Text, "canary") }) {
-				t.Errorf("SecretsOf did not find the secret in %s: %s; got %+v", key, value, s)
+				t.Errorf("FindSecrets did not find the secret in %s: %s; got %+v", key, value, s)
 			}
 		}
 	}

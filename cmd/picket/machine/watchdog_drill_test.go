@@ -164,7 +164,7 @@ func TestReadStamps(t *testing.T) {
 		}
 	}
 	if _, found, why := drillResultFromStamps(t.TempDir(), "b"); found || why != "" {
-		t.Error("readStamps found a drill or a problem in an empty directory: ", why)
+		t.Error("drillResultFromStamps found a drill or a problem in an empty directory: ", why)
 	}
 }
 
@@ -229,17 +229,17 @@ func FuzzDrillStamps(f *testing.F) {
 		d, found, why := drillResultFromStamps(dir, "this-boot")
 		switch {
 		case found == (why != ""):
-			t.Errorf("readStamps returned found = %v, why = %q; want exactly one of them set", found, why)
+			t.Errorf("drillResultFromStamps returned found = %v, why = %q; want exactly one of them set", found, why)
 		case found && (d.Timeout <= 0 || !bytes.Contains(b, []byte{'\n'}) || d.Error < time.Duration(0)):
 			t.Errorf("%+v", d)
 		case found:
 			line, _, _ := bytes.Cut(b, []byte{'\n'})
 			var h stampHeader
 			if err := json.Unmarshal(line, &h); err != nil {
-				t.Fatalf("readStamps returned %+v although the header is invalid: %v", d, err)
+				t.Fatalf("drillResultFromStamps returned %+v although the header is invalid: %v", d, err)
 			}
 			if shortest := h.Timeout - h.Pretimeout - drillEarlyTolerance; d.Measured < shortest {
-				t.Errorf("readStamps measured %v; want at least %v for %+v", d.Measured, shortest, h)
+				t.Errorf("drillResultFromStamps measured %v; want at least %v for %+v", d.Measured, shortest, h)
 			}
 		}
 	})

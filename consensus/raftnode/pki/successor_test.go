@@ -116,7 +116,7 @@ func TestReplaceSurvivesCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	if list, err := LoadCandidateCAs(dir); err != nil || len(list) != 2 || list[1].Fingerprint() != next.Fingerprint() {
-		t.Fatalf("LoadOffered returned %d CAs and error %v, want 2 with the successor last", len(list), err)
+		t.Fatalf("LoadCandidateCAs returned %d CAs and error %v, want 2 with the successor last", len(list), err)
 	}
 	checkLoads("offered", old, old)
 	if err := ReplaceCA(dir, next); err != nil {

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -66,5 +67,30 @@ func TestAddressesExpireWithinTheLease(t *testing.T) {
 	}
 	if told != 1 || expired() {
 		t.Errorf("after a grant: got %d AddressesExpired events and expired = %t, want 1 and false", told, expired())
+	}
+}
+
+// TestNoExtensionAfterLapse checks that an owner does not extend a group's addresses once it has applied the
+// group's Lapse entry, even if it still receives lease grants and has not finished stopping the group.
+func TestNoExtensionAfterLapse(t *testing.T) {
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: conf})
+	b.becomeOwner()
+	extendsAfterRenewal := func() bool {
+		b.advance(b.c.timing.Renew, "n3")
+		b.grantRenewals()
+		return slices.ContainsFunc(b.takeActions(), func(a Action) bool { _, ok := a.(ExtendAddresses); return ok })
+	}
+	if !extendsAfterRenewal() {
+		t.Fatal("a lease grant did not extend the address")
+	}
+	b.holdRuns = true
+	b.commit("lapse web why=LOST_SILENT")
+	if extendsAfterRenewal() {
+		t.Error("a lease grant extended the address after the Lapse entry")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/consensus/internal/scenario"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
@@ -133,4 +134,43 @@ func TestReleaseAfterFailedAdoption(t *testing.T) {
 	runUntil("")
 	b.commit("grant web n1")
 	runUntil(state.PhaseStarted)
+}
+
+// TestInterruptedAdoptionStopsEveryResource checks that a group that is revoked while its first resource is being
+// adopted also stops the second one, which the previous daemon may have left running.
+func TestInterruptedAdoptionStopsEveryResource(t *testing.T) {
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1,ip2\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	previous := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	previous.commitCmd(state.ConfigSet{Base: previous.s.Revision, Config: conf})
+	previous.commit("up n1 boot=a uuid=1")
+	previous.commit("grant web n1")
+	previous.commit("started web")
+	g := previous.s.Group("web")
+
+	b := newTestNode(t, "n1", previous.s, Options{HasRecord: true,
+		Record: []RunEntry{{Group: "web", Epoch: g.Epoch, Held: g.Held, Start: 20 * secs, Stop: 10 * secs}}})
+	b.holdRuns = true
+	b.becomeFollower()
+	b.advance(300*time.Millisecond, "n3")
+	b.commitReports()
+	b.advance(50*time.Millisecond, "n3")
+	b.grantRenewals()
+	if len(g.Held) != 2 || len(b.runs) != 1 {
+		t.Fatalf("%d of %d resources are being adopted, want 1 of 2", len(b.runs), len(g.Held))
+	}
+	b.commit("revoke web")
+	b.holdRuns = false
+	for _, r := range b.runs {
+		b.finishRun(r, "")
+	}
+	b.advance(100*time.Millisecond, "n3")
+	trace := b.takeTrace()
+	for _, r := range g.Held {
+		if countLines(trace, "stop "+string(r.ID)) == 0 {
+			t.Errorf("%s was not stopped; trace:\n%s", r.ID, trace)
+		}
+	}
 }

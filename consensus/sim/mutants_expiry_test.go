@@ -17,7 +17,7 @@ var expiryMutants = []mutant{
 		"",
 	},
 	{"addresses are still extended after the Lapse of their group", []sourceEdit{
-		{"core/owner_expiry.go", "g.LapseAt != 0 || ", ""}}, 256, ""},
+		{"core/owner_expiry.go", "g.LapseAt != 0 || ", ""}}, 0, caughtByCore},
 	{"a lease grant extends addresses before the owner has applied the committed entries", []sourceEdit{
 		{"lease/owner.go", "o.granted.k != 0 && applied >= o.grantIndex\n", "o.granted.k != 0\n"}}, 0, caughtByLease},
 	{"the extension deadline counts from the lease grant instead of the renewal", []sourceEdit{

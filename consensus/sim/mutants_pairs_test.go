@@ -7,7 +7,7 @@ var pairMutants = []mutant{
 	{"two nodes: a vote can be taken without an offer", []sourceEdit{
 		{"vote/vote.go", "return StoredState{Offered: offered, Claim: c}, nil", "return StoredState{Offered: offered || true, Claim: c}, nil"}}, 400, caughtByPairs},
 	{"two nodes: a claim counts in a store that has lost its offer", []sourceEdit{
-		{"vote/vote.go", "return n.Offered && n.Claim.By == node &&", "return n.Claim.By == node &&"}}, 4000, caughtByPairs},
+		{"vote/vote.go", "return n.Offered && n.Claim.By == node &&", "return n.Claim.By == node &&"}}, 0, caughtByVote},
 	{"two nodes: a node uses its claim although its log was rolled back to before it", []sourceEdit{
 		{"vote/vote.go", "&& lastIndex >= n.Claim.Entry", "&& true"}}, 1, caughtByPairs},
 	{"two nodes: the offer of a replaced vote is not withdrawn", []sourceEdit{
@@ -16,7 +16,7 @@ var pairMutants = []mutant{
 	{"two nodes: an unclaimed vote is replaced without a void vote in between", []sourceEdit{
 		{"core/leader_witness.go", "if d.vote.Place != vote.Nowhere && !d.witness.holds(d.vote) {", "if false {"}}, 400, caughtByPairs},
 	{"two nodes: the holder of one vote also holds every later vote", []sourceEdit{
-		{"core/witness_events.go", "&& slices.Contains(h.Votes, v) }", "&& (slices.Contains(h.Votes, v) || len(h.Votes) > 0) }"}}, 100, caughtByPairs},
+		{"core/witness_events.go", "&& slices.Contains(h.Votes, v) }", "&& (slices.Contains(h.Votes, v) || len(h.Votes) > 0) }"}}, 0, caughtByCore},
 	{"two nodes: a void vote is never replaced", []sourceEdit{
 		{"core/witness.go", "return !v.vote.Place.IsStore() || v.holder() != \"\" ||", "return v.holder() != \"\" ||"},
 		{"core/leader_witness.go", "!d.witness.isVoteSpent() && place == d.vote.Place:", "!d.witness.isVoteSpent():"}}, 1, caughtByPairs},

@@ -20,16 +20,16 @@ var mutantFilter = flag.String("mutant", "", "run only the mutants whose name co
 // tried first. If a change to picket makes it ineffective, the search only takes longer, and the log of
 // TestMutants shows a new seed.
 var knownSeeds = map[string]uint64{
-	"an interrupted adoption stops only the resources that it had reached":                 277,
+	"an interrupted adoption stops only the resources that it had reached":                 359,
 	"a power-on may overlap with the power-off of another fence":                           186,
 	"a boot that is marked for fencing may announce itself and does not reset":             48,
 	"a released group may start again under the same epoch":                                1,
 	"a node is declared lost without the agreement of a second node":                       27,
 	"a power-off is permitted after its fence has closed":                                  23,
-	"the restart grace ends when the peer accepts connections, before its first heartbeat": 99,
+	"the restart grace ends when the peer accepts connections, before its first heartbeat": 19,
 
 	"replicas: an owner cannot return to the in-sync set":                                            116,
-	"replicas: a failover waits for every replica report without a timeout":                          217,
+	"replicas: a failover waits for every replica report without a timeout":                          127,
 	"replicas: a primary on another node does not block a promotion":                                 64,
 	"replicas: status ranks replicas only by when they left the in-sync set":                         300,
 	"replicas: a group is released before a lagging standby has left the in-sync set":                257,

@@ -158,7 +158,7 @@ func CheckDevice(d string) error {
 	}
 	if !strings.HasPrefix(d, "/dev/") || path.Clean(d) != d || len(d) > maxPath || !hasOnlySafeChars(d) {
 		return fmt.Errorf("device %.80q is not a valid device name: use a path such as /dev/vdb, a link under /dev/disk, "+
-			"the file system's UUID=... or LABEL=..., or an NFS export such as 192.168.60.5:/export", d)
+			"the file system's UUID=... or LABEL=..., or SERVER:/PATH if the type is nfs", d)
 	}
 	return nil
 }

@@ -174,11 +174,11 @@ func (w *World) injectOutage() {
 	}
 	switch w.rng.IntN(4) {
 	case 0:
-		w.tracef("fault: the cord of %s is pulled for %v", m.name, d)
+		w.tracef("fault: the power of %s is cut for %v", m.name, d)
 		m.pluggedIn = false
 		m.powerOff("cord pulled")
 		w.after(d, func() {
-			w.tracef("heal: the cord of %s is back", m.name)
+			w.tracef("heal: the power of %s is restored", m.name)
 			m.pluggedIn = true
 			m.powerOn(time.Second)
 			if m.secondOutlet.outlet == 0 && w.chance(50) {

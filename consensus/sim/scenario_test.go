@@ -156,7 +156,7 @@ func (s *scenarioRunner) runCommand(t *testing.T, d *datadriven.TestData) {
 	case "plug":
 		m.pluggedIn = d.HasArg("in")
 		if !m.pluggedIn {
-			m.powerOff("the cord is pulled")
+			m.powerOff("its power is cut")
 		} else {
 			m.powerOn(time.Second)
 		}

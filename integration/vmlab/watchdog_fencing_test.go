@@ -83,7 +83,7 @@ func testPowerUnplugged(s *scenario) {
 		}
 	}
 	s.checkEventOrder(s.events("node2"), "node1 is marked for fencing", "attempt 1: .* powers it off", "PROVEN_WATCHDOG ", "group web granted to node2", "group web runs on node2")
-	s.measureOutage("the cord is pulled", cut)
+	s.measureOutage("the power is cut", cut)
 	s.must(one.PlugPower())
 	s.waitRunningOn("node1", recoveryTimeout)
 }

@@ -325,14 +325,14 @@ func testFenceDeviceCheck(t *testing.T, tc *testCluster) {
 
 func testRefusedFenceConfirm(t *testing.T, tc *testCluster) {
 	f, l := tc.follower(), tc.waitForLeader()
-	_, err := f.operate(control.Operation{Kind: "fence-confirm", Node: l.name, Reason: "I pulled the cord"})
+	_, err := f.operate(control.Operation{Kind: "fence-confirm", Node: l.name, Reason: "I unplugged it"})
 	requireExitCode(t, err, control.ExitUsage, "--confirm")
 	_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: l.name, Confirm: l.name})
 	requireExitCode(t, err, control.ExitUsage, "reason")
-	_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: "nobody", Confirm: "nobody", Reason: "I pulled the cord"})
+	_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: "nobody", Confirm: "nobody", Reason: "I unplugged it"})
 	requireExitCode(t, err, control.ExitRefused, "nobody is not known")
 	for _, m := range tc.machines {
-		_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: m.name, Confirm: m.name, Reason: "I pulled the cord"})
+		_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: m.name, Confirm: m.name, Reason: "I unplugged it"})
 		requireExitCode(t, err, control.ExitRefused, "signs of life")
 	}
 }

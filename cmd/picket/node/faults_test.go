@@ -339,7 +339,7 @@ func TestFenceConfirm(t *testing.T) {
 	defer ln.Close() // The kernel keeps accepting connections, as it does for a suspended daemon.
 	confirm := func(typed bool) (control.Answer, error) {
 		return tc.follower().client.Operate(t.Context(), control.Operation{Kind: "fence-confirm", Node: owner.name,
-			Confirm: owner.name, Reason: "the cord is in my hand", Typed: typed})
+			Confirm: owner.name, Reason: "its power cable is unplugged", Typed: typed})
 	}
 	refused := func(what, when string, typed bool, ok func(why string) bool) {
 		t.Helper()
@@ -381,7 +381,7 @@ func TestFenceConfirm(t *testing.T) {
 		t.Error("the group is still running on the crashed node")
 	}
 	h, err := tc.follower().client.FenceHistory(t.Context())
-	if err != nil || len(h) != 1 || h[0].Evidence != "human" || h[0].Reason != "the cord is in my hand" || !strings.HasPrefix(h[0].Operator, "root(uid 0)") {
+	if err != nil || len(h) != 1 || h[0].Evidence != "human" || h[0].Reason != "its power cable is unplugged" || !strings.HasPrefix(h[0].Operator, "root(uid 0)") {
 		t.Errorf("fence history %+v, %v", h, err)
 	}
 	if p := owner.bmc.PowerCommands(); len(p) > 0 {

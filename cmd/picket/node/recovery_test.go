@@ -109,7 +109,7 @@ func TestOwnerRejoinsAfterDiskLoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, waitTimeout, "the word is taken", func() bool {
-		_, err := tc.waitForLeader().client.Operate(t.Context(), control.Operation{Kind: "fence-confirm", Node: m.name, Confirm: m.name, Reason: "the cord is in my hand"})
+		_, err := tc.waitForLeader().client.Operate(t.Context(), control.Operation{Kind: "fence-confirm", Node: m.name, Confirm: m.name, Reason: "its power cable is unplugged"})
 		return err == nil
 	})
 	f.Dead = false

@@ -307,7 +307,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 	}
 	// An ownership begins without a lease, so the lease age is limited to the age of the newest grant.
 	if at, ok := d.times.grant[n.Name]; ok && (f.TickAge < 0 || d.now-at < f.TickAge) {
-		f.TickAge = d.now - at
+		f.TickAge, f.NeverRenewed = d.now-at, f.TickAge < 0
 	}
 	return f
 }

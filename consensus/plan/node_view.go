@@ -111,7 +111,7 @@ func assessNodes(s state.State, f Facts) nodeViews {
 		// Rule 20: a node that renews its lease is not lost, even if its heartbeats do not arrive. One missed
 		// renewal is tolerated, because it may have needed a new connection.
 		v.renewsLease = len(s.OwnedGroups(n.Name, n.Up.Boot)) > 0 && !fact.Refused &&
-			(fact.Answers || fact.TickAge >= 0 && fact.TickAge < t.Dead+t.Renew)
+			(fact.Answers || !fact.NeverRenewed && fact.TickAge >= 0 && fact.TickAge < t.Dead+t.Renew)
 		out = append(out, v)
 	}
 	return out

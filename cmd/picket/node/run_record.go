@@ -1,13 +1,16 @@
 package node
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/picket-ha/picket/cmd/picket/config"
-	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode"
@@ -45,7 +48,7 @@ func writeRunRecord(path string, boot ids.Boot, entries []core.RunEntry) error {
 	if err != nil {
 		return fmt.Errorf("encode the record of running resources: %w", err)
 	}
-	if err := atomicfile.Write(path, b, 0o600); err != nil {
+	if err := replaceUsingSpare(path, b); err != nil {
 		err = fmt.Errorf("write the record of running resources, which is required before starting any: %w", err)
 		if advice := raftnode.DiskErrorAdvice(err, filepath.Dir(path)); advice != "" {
 			err = fmt.Errorf("%w: %s", err, advice)
@@ -53,4 +56,48 @@ func writeRunRecord(path string, boot ids.Boot, entries []core.RunEntry) error {
 		return err
 	}
 	return nil
+}
+
+// minRunRecordSize is the space that the run record and its spare each occupy, so that the record can grow on a
+// full file system.
+const minRunRecordSize = 32 << 10
+
+// replaceUsingSpare atomically replaces the JSON file at path without needing free space. It overwrites a spare
+// file and exchanges the two. The daemon must exit if it cannot write the record, so a full /run would otherwise
+// interrupt every group on the node.
+func replaceUsingSpare(path string, content []byte) error {
+	spare := path + ".spare"
+	if err := overwritePadded(spare, content); err != nil {
+		return err
+	}
+	if unix.Renameat2(unix.AT_FDCWD, spare, unix.AT_FDCWD, path, unix.RENAME_EXCHANGE) == nil {
+		return nil
+	}
+	// There is no record yet, or the file system cannot exchange files.
+	if err := os.Rename(spare, path); err != nil {
+		return err
+	}
+	_ = overwritePadded(spare, content) // This only reserves space for the next write.
+	return nil
+}
+
+// overwritePadded writes content over the file at path, followed by white space that leaves it room to double.
+// The file never shrinks, and the padding is cut short if the file system is full.
+func overwritePadded(path string, content []byte) (err error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	required := max(len(content), int(info.Size()))
+	padded := bytes.Repeat([]byte{' '}, max(required, 2*len(content), minRunRecordSize))
+	copy(padded, content)
+	if n, err := f.Write(padded); n < required {
+		return err
+	}
+	return f.Sync()
 }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -104,9 +106,9 @@ func TestStateFilesOnFullDisk(t *testing.T) {
 	}
 }
 
-// TestRunRecordOnFullDisk checks that a full disk leaves the old run record intact and that the error includes
-// the remedy. The driver then ends the process before it starts anything, which TestRecordFails in
-// consensus/driver checks.
+// TestRunRecordOnFullDisk checks that the run record can grow and shrink on a full disk. A record that exceeds the
+// reserved space must leave the old one intact, and the error must include the remedy. The driver then ends the
+// process before it starts anything, which TestRecordFails in consensus/driver checks.
 func TestRunRecordOnFullDisk(t *testing.T) {
 	dir, toggleFull := mountSmallDisk(t)
 	path := filepath.Join(dir, "run.json")
@@ -115,7 +117,19 @@ func TestRunRecordOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	toggleFull()
-	many := make([]core.RunEntry, 200)
+	for _, size := range []int{100, 3, 0, 120, 1} {
+		if err := writeRunRecord(path, "boot", slices.Repeat(old, size)); err != nil {
+			t.Fatalf("writing %d entries on a full disk: %v", size, err)
+		}
+		if got, ok := readRunRecord(path, "boot"); !ok || len(got) != size {
+			t.Fatalf("read %d entries (%t), want %d", len(got), ok, size)
+		}
+		// Another program takes any space that the write has freed.
+		if err := os.WriteFile(filepath.Join(dir, "more"+strconv.Itoa(size)), make([]byte, 1<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
+			t.Fatalf("filling the disk: got error %v, want ENOSPC", err)
+		}
+	}
+	many := make([]core.RunEntry, 2000)
 	err := writeRunRecord(path, "boot", many)
 	if err == nil || !strings.Contains(err.Error(), path[:len(path)-len("run.json")]) ||
 		!strings.Contains(err.Error(), "is full: free up space") {
@@ -123,5 +137,11 @@ func TestRunRecordOnFullDisk(t *testing.T) {
 	}
 	if got, ok := readRunRecord(path, "boot"); !ok || len(got) != 1 || got[0].Epoch != 7 {
 		t.Errorf("the run record lost its previous contents: got %v, %t", got, ok)
+	}
+	if err := writeRunRecord(path, "boot", nil); err != nil {
+		t.Errorf("writing after a failed write: %v", err)
+	}
+	if got, ok := readRunRecord(path, "boot"); !ok || len(got) != 0 {
+		t.Errorf("after a failed write and a successful one, got %v, %t; want an empty record", got, ok)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -78,6 +79,8 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 	for _, s := range secrets {
 		r.pendingPasswordFiles = append(r.pendingPasswordFiles, s.Path)
 	}
+	// A password file that this machine lacks is a change even if the configuration is already active.
+	newPasswords := slices.ContainsFunc(secrets, func(s config.PasswordFile) bool { _, err := os.Stat(s.Path); return errors.Is(err, fs.ErrNotExist) })
 	dryRun := op.DryRun
 	if err := r.confirmIfOutdated(cmd, fileLabel(file), clean, dryRun || op.Force); err != nil {
 		return err
@@ -92,6 +95,7 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 		if err != nil {
 			return err
 		}
+		a.Changed = a.Changed || newPasswords
 		return r.printChanges(a, asJSON)
 	}
 	if len(secrets) > 0 { // Check first, so that no password file is written for a configuration that the cluster refuses.
@@ -115,6 +119,7 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 		}
 		return err
 	}
+	a.Changed = a.Changed || newPasswords
 	return r.printChanges(a, asJSON)
 }
 
@@ -154,6 +159,7 @@ func (r *runner) readClusterConfig(file string) (config.Cluster, error) {
 	c, err := config.ParseCluster(fileLabel(file), data)
 	if err != nil {
 		fmt.Fprintln(r.stderr, err)
+		r.printedError = control.Usage("%s", err)
 		return c, exitCode(control.ExitUsage)
 	}
 	for _, w := range c.Warnings {
@@ -239,7 +245,7 @@ func (r *runner) confirmIfOutdated(cmd *cobra.Command, file string, c config.Clu
 		return nil
 	}
 	r.notef("To see the current configuration, run 'picket config show'. To restore it later, run: picket config rollback %d", currentRevision)
-	if skipPrompt || !r.stdinIsTerminal() {
+	if skipPrompt || !r.mayPrompt() {
 		return nil
 	}
 	a, _ := r.prompt("Apply it anyway? (yes/no) ")

@@ -9,6 +9,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,6 +77,12 @@ type runner struct {
 	hooks          Hooks
 	paths          config.Paths
 	args           []string // the original arguments
+	// jsonRequested is true if the command has --json, and printedJSON once it has printed its result.
+	jsonRequested, printedJSON bool
+	// changed is true once the command has changed something, so that a later failure can report that.
+	changed bool
+	// printedError is the reason why the command fails, if the command has printed it and returns an exitCode.
+	printedError error
 	// warned holds the warnings that have already been printed.
 	warned map[string]bool
 	// pendingPasswordFiles lists the password files that apply is about to write. Warnings that mention them
@@ -156,15 +163,19 @@ func (r *runner) execute(args []string) int {
 	case err == nil:
 		return control.ExitOK
 	case errors.As(err, &code):
+		r.printFailureJSON(cmd, cmp.Or(r.printedError, errors.New("the command failed; its standard error has the details")))
 		return int(code)
 	case errors.As(err, &cmdErr):
+		r.printFailureJSON(cmd, cmdErr.err)
 		if code, ok := r.interruptExitCode(cmdErr.err); ok {
 			return code
 		}
 		r.printError("picket: " + sanitize(strings.TrimSpace(cmdErr.err.Error()+"\n"+findSuggestion(cmd, args))))
 		return control.ExitCode(cmdErr.err)
 	}
-	fmt.Fprintf(r.stderr, "picket: %s\n", sanitize(usageMessage(cmd, args, err)))
+	message := usageMessage(cmd, args, err)
+	r.printFailureJSON(cmd, control.Usage("%s", message))
+	fmt.Fprintf(r.stderr, "picket: %s\n", sanitize(message))
 	return control.ExitUsage
 }
 
@@ -186,9 +197,10 @@ To troubleshoot a problem, run these commands in order:
 		Example: `  picket init --name node1 --link eth0=192.168.60.11 --link eth1=10.10.10.11
   picket apply cluster.yaml
   picket switchover web --to node2`,
-		SilenceErrors: true,
-		SilenceUsage:  true,
-		Args:          rejectUnknownSubcommand,
+		SilenceErrors:    true,
+		SilenceUsage:     true,
+		Args:             rejectUnknownSubcommand,
+		PersistentPreRun: func(cmd *cobra.Command, _ []string) { r.jsonRequested = isJSONRequested(cmd, nil) },
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if showVersion {
 				r.printVersion()

@@ -50,7 +50,7 @@ Exit codes: 0 every device powered the node off and the node returned, 1 a test 
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 			list, err := r.runDrills(cmd, args[0], device, confirm, !asJSON)
 			if asJSON && len(list) > 0 {
-				if jsonErr := r.printJSON(list); jsonErr != nil {
+				if jsonErr := r.printJSON(r.drillResults(list)); jsonErr != nil {
 					return jsonErr
 				}
 			}
@@ -65,6 +65,20 @@ Exit codes: 0 every device powered the node off and the node returned, 1 a test 
 	c.Flags().StringVar(&confirm, "confirm", "", "confirm by repeating the `NODE` name instead of typing it at the prompt")
 	addJSONFlag(c, &asJSON)
 	return c
+}
+
+// drillResult is an element of the output of "picket fence drill --json", which is an array.
+type drillResult struct {
+	control.Drill
+	// Changed is true in every element if any of the drills was started.
+	Changed bool `json:"changed"`
+}
+
+func (r *runner) drillResults(drills []control.Drill) (out []drillResult) {
+	for _, d := range drills {
+		out = append(out, drillResult{Drill: d, Changed: r.changed})
+	}
+	return out
 }
 
 // runDrills tests the fence devices of a node, one level at a time, and returns the results. It stops at the

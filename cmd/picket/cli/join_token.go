@@ -45,8 +45,10 @@ func (r *runner) readToken(token, file string) (string, error) {
 	case token != "":
 		r.notef("note: other users of this machine can see --token in the output of ps; use --token-file - to read the token from stdin")
 		return strings.TrimSpace(token), nil
-	case (file == "" || file == "-") && r.stdinIsTerminal():
+	case (file == "" || file == "-") && r.mayPrompt():
 		return r.promptForToken()
+	case file == "-" && r.stdinIsTerminal():
+		return "", control.Usage("%s, so pipe the token to --token-file - or use --token-file FILE", r.whyNoPrompt())
 	case file == "":
 		return "", control.Usage("a join token is required: run 'picket token create' on a cluster node, and pass the token on stdin with --token-file -")
 	}

@@ -48,6 +48,7 @@ func (r *runner) printJSON(v any) error {
 		return err
 	}
 	r.printText(string(b))
+	r.printedJSON = true
 	return nil
 }
 

@@ -60,10 +60,9 @@ quorum, or it cannot transfer its leadership, 4 refused.`,
 			if err != nil {
 				return err
 			}
-			if asJSON {
-				return r.printJSON(a)
+			if err := r.printResult(asJSON, a, sanitize(a.Text)); err != nil {
+				return err
 			}
-			r.printText(sanitize(a.Text))
 			if !hasNewIncarnation(before, after) {
 				if before.State == control.StateNoQuorum {
 					r.notef("The new daemon is running. This node had no quorum before the reload; to see whether it has now, run: picket status")

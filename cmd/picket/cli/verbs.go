@@ -93,9 +93,7 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 	if l.Flags != nil {
 		finishFlags = l.Flags(c.Flags(), &op)
 	}
-	if l.Show != nil {
-		addJSONFlag(c, &asJSON)
-	}
+	addJSONFlag(c, &asJSON)
 	if l.Parent == "" {
 		c.GroupID = "act"
 		c.AddCommand(r.verbCommands(c.Name())...)
@@ -113,8 +111,8 @@ func (r *runner) promptForNodeAndReason(q operate.Question, op *control.Operatio
 	if q.Warning == "" {
 		return nil
 	}
-	if (op.Confirm == "" || (q.Reason != "" && op.Reason == "")) && !r.stdinIsTerminal() {
-		return control.Usage("stdin is not a terminal, so %s", q.Flags)
+	if (op.Confirm == "" || (q.Reason != "" && op.Reason == "")) && !r.mayPrompt() {
+		return control.Usage("%s, so %s", r.whyNoPrompt(), q.Flags)
 	}
 	if op.Confirm == "" {
 		op.Typed = true
@@ -169,6 +167,7 @@ func (r *runner) sendOperation(cmd *cobra.Command, op control.Operation) (contro
 	if err := operate.RefuseOutdatedFinalizeAnswer(a, op, who); err != nil {
 		return a, err
 	}
+	r.changed = r.changed || a.Changed && !op.DryRun
 	for _, w := range a.Warnings {
 		r.warnOnce(w)
 	}
@@ -197,7 +196,7 @@ const quickQueryTimeout = 3 * time.Second
 // confirmConsequences warns a user at a terminal how op will affect services, and prompts for the node's name.
 // It does not prompt a script, but it rejects a name that the script supplies if that name is wrong.
 func (r *runner) confirmConsequences(cmd *cobra.Command, warning func(control.Status, control.Operation) string, op control.Operation) error {
-	if op.Confirm == "" && !r.stdinIsTerminal() {
+	if op.Confirm == "" && !r.mayPrompt() {
 		return nil
 	}
 	var s control.Status

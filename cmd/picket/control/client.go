@@ -118,7 +118,14 @@ func (c *Client) Operate(ctx context.Context, op Operation) (a Answer, err error
 	if err := op.Check(); err != nil {
 		return a, err
 	}
-	return a, c.doJSON(ctx, "POST", "/v1/operate", op, &a)
+	var body json.RawMessage
+	if err := c.doJSON(ctx, "POST", "/v1/operate", op, &body); err != nil {
+		return a, err
+	}
+	if a, err = DecodeAnswer(body, op); err != nil {
+		return a, c.interruptedError(ctx, "POST", err)
+	}
+	return a, nil
 }
 
 // Events calls emit, in order, for each stored event whose [Event.Seq] is greater than since (GET /v1/events).

@@ -107,6 +107,9 @@ const MaxReason = 500
 // Answer is the result of a successful [Operation]. The daemon sends it as soon as the change is committed.
 // Which fields are set depends on the kind of operation.
 type Answer struct {
+	// Changed is true if the operation changed something or, for a dry run, would change something. It is false
+	// if the cluster already was in the requested state, and for an operation that only reads.
+	Changed bool `json:"changed"`
 	// Text tells the operator in one sentence what has changed or what happens next.
 	Text string `json:"text"`
 	// Warnings lists problems that did not prevent the operation.
@@ -120,7 +123,7 @@ type Answer struct {
 	Exit int `json:"exit,omitempty"`
 	// Examined is true if the nodes were asked to check the requirements of the configuration.
 	Examined bool `json:"examined,omitempty"`
-	// Index is the Raft log index of the change, or 0 for a dry run.
+	// Index is the Raft log index of the change, or 0 for a dry run or if nothing changed.
 	Index uint64 `json:"index,omitempty"`
 	// Revision is the revision of the cluster configuration after an "apply" or "apply-check" operation.
 	Revision uint64 `json:"revision,omitempty"`

@@ -143,9 +143,10 @@ func (r *Registry) Revoke(ctx context.Context, by, id string) (control.Answer, e
 		return control.Answer{}, control.Refused("", fmt.Sprintf("login %s was created by %s, and only root can revoke another user's login", id, x.creator()),
 			"run the command as root, for example with sudo")
 	}
+	changed := x.Ended == ""
 	x.Ended = cmp.Or(x.Ended, "revoked by "+by+" on "+string(r.Self))
 	r.mergeRecords(x)
-	a := control.Answer{Text: fmt.Sprintf("login %s of %s is no longer valid", id, x.creator()), Warnings: r.syncWithPeers(ctx)}
+	a := control.Answer{Changed: changed, Text: fmt.Sprintf("login %s of %s is no longer valid", id, x.creator()), Warnings: r.syncWithPeers(ctx)}
 	if !r.save() {
 		a.Warnings = append(a.Warnings, "this node could not save the revocation, so after a restart it must learn of it from another node; check this node's log")
 	}

@@ -16,6 +16,7 @@ var alertsTest = Verb{
 have to send a real alert, and reports each result. A Heartbeat status script is checked
 but not run.`,
 	},
+	alwaysActs: true,
 	Run: func(ctx context.Context, r *Operations, _ control.Operation) (control.Answer, error) {
 		if err := r.refuseInShadow("a test of alerts"); err != nil {
 			return control.Answer{}, err

@@ -82,8 +82,11 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	if err != nil {
 		return a, err
 	}
-	if s.Revision != 0 && base == s.Revision && s.Config.Source == c.Config.Source && sameTimeouts(s.Config, c.Config) {
-		a.Text = "nothing to change: this configuration is already active"
+	isActive := func(s state.State) bool {
+		return isAtOrJustAfter(&s, base) && s.Config.Source == c.Config.Source && sameTimeouts(s.Config, c.Config)
+	}
+	if isActive(s) {
+		a.Text = alreadyActiveText
 		return a, nil
 	}
 	set := state.ConfigSet{Base: base, Config: c.Config, Operator: op.Operator, Summary: a.Changes}
@@ -94,7 +97,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 		return a, err
 	}
 	if op.Kind == ApplyCheck || op.DryRun {
-		a.Text = "the file is valid; nothing was changed"
+		a.Changed, a.Text = true, "the file is valid; nothing was changed"
 		if lostDowngrade != "" {
 			a.Warnings = append(a.Warnings, "applying this file prevents "+lostDowngrade)
 		}
@@ -106,8 +109,12 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 		}
 		a.Warnings = append(a.Warnings, "applying this file has prevented "+lostDowngrade)
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, set)
+	i, err := r.proposeUnless(ctx, op, set, isActive)
 	current := r.State()
+	if err == nil && i == 0 { // An identical command was faster.
+		a.Text, a.Revision, a.Changes, a.Steps = alreadyActiveText, current.Revision, nil, nil
+		return a, nil
+	}
 	if err != nil && op.Revision == 0 && current.Revision > s.Revision && current.Config.Source == c.Config.Source {
 		// The same configuration is now active, so this command was sent before and its response was lost.
 		i, err = current.Revision, nil
@@ -117,6 +124,20 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	}
 	a.Index, a.Revision, a.Text = i, i, fmt.Sprintf("applied: revision %d is active", i)
 	return a, nil
+}
+
+// alreadyActiveText is the answer if the configuration is already active. control.DecodeAnswer matches its first
+// words.
+const alreadyActiveText = "nothing to change: this configuration is already active"
+
+// isAtOrJustAfter reports whether the active revision is base or its direct successor. A command that was
+// conditional on base finds the successor active when it is repeated.
+func isAtOrJustAfter(s *state.State, base uint64) bool {
+	var previous uint64
+	if n := len(s.History); n > 1 {
+		previous = s.History[n-2].Revision
+	}
+	return s.Revision != 0 && (base == s.Revision || base == previous)
 }
 
 // applyForecastTimeout bounds the forecast for a new configuration. The state machine validates the

@@ -20,6 +20,7 @@ the new CA certificate (picket web --ca).
 Rotate the CA when a former node can no longer be trusted. Run "picket node remove" first,
 because every current node receives the new CA. For the procedure, see docs/security.md.`,
 	},
+	alwaysActs: true,
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		return r.RotateCA(ctx, operatorNameWithReason(op))
 	},

@@ -57,9 +57,10 @@ func (r *Operations) resolveDuplicate(op control.Operation, a control.Answer, er
 }
 
 // duplicateAnswer returns the answer for an operation that is already in the Raft log at index. It does not
-// describe the current state, because someone may have undone the operation since.
+// describe the current state, because someone may have undone the operation since. It reports a change, because
+// the client that retries has not seen the answer of the attempt that made it.
 func duplicateAnswer(op control.Operation, index uint64) control.Answer {
-	a := control.Answer{Text: fmt.Sprintf("this command was already carried out, as Raft log entry %d", index), Index: index}
+	a := control.Answer{Changed: true, Text: fmt.Sprintf("this command was already carried out, as Raft log entry %d", index), Index: index}
 	if op.Kind == Apply || op.Kind == Rollback {
 		a.Revision, a.Examined = index, true
 	}

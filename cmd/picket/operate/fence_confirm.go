@@ -7,6 +7,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -87,6 +88,9 @@ func runFenceConfirm(ctx context.Context, r *Operations, op control.Operation) (
 				fmt.Sprintf("the kernel of %s responded recently although its daemon did not (%s), so the node may be disconnected but still running", x.Name, sign),
 				fmt.Sprintf("power it off first; if you already have, run: picket fence confirm %s --confirm %s", x.Name, x.Name))
 		}
+	}
+	if open == nil && s.IsMarkedForFencing(x.Name, x.Up.Boot) {
+		return r.answerUnchanged(ctx, op, status.DescribeExistingFence(s, x)), nil
 	}
 	if open == nil {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen),

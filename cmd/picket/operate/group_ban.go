@@ -33,6 +33,9 @@ replicas keep running on NODE.`,
 		},
 		Consequences: banConsequences,
 	},
+	already: func(op control.Operation) string {
+		return fmt.Sprintf("group %s is already banned from %s", op.Group, op.Node)
+	},
 	waits: func(o *prediction, op control.Operation) []wait {
 		return o.moveOffWaits(ids.Group(op.Group), ids.Node(op.Node))
 	},

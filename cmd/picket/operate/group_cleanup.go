@@ -19,7 +19,8 @@ var groupCleanup = Verb{
 		Long: `Clears the recorded failures of GROUP and removes its manual moves and bans, so that picket
 can try every node again. Fix the cause of the failures first; "picket why GROUP" shows it.`,
 	},
-	waits: groupSettleWaits,
+	already: func(op control.Operation) string { return "group " + op.Group + " has no failures, moves or bans" },
+	waits:   groupSettleWaits,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.Cleanup{Group: ids.Group(op.Group), Operator: operatorNameWithReason(op)},
 			fmt.Sprintf("cleared the failures, moves and bans of group %s", op.Group)

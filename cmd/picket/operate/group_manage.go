@@ -25,6 +25,7 @@ The command is refused while a manually promoted replica is a primary, because p
 demote it and discard the writes that only it has.`,
 		Flags: addForceDemotionFlag,
 	},
+	already: func(op control.Operation) string { return "group " + op.Group + " is already managed" },
 	waits: func(o *prediction, op control.Operation) []wait {
 		name := ids.Group(op.Group)
 		if findGroupView(o.forecast.Groups, name).State == "unmanaged" {

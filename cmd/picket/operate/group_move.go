@@ -40,7 +40,8 @@ command says what it is waiting for.`,
 			return addExpiryFlag(f, op)
 		},
 	},
-	waits: moveWaits,
+	already: describeExistingMove,
+	waits:   moveWaits,
 	// The state machine does not keep a move to the node that owns the group, even if the group is about to leave it.
 	checkEffective: func(o *prediction, op control.Operation) error {
 		name, to := ids.Group(op.Group), ids.Node(op.To)
@@ -50,6 +51,19 @@ command says what it is waiting for.`,
 		return wait{group: name, effect: fmt.Sprintf("group %s cannot stay on %s", name, to), cause: o.departureReason(name)}.refusal()
 	},
 	Run: runMove,
+}
+
+func describeExistingMove(op control.Operation) string {
+	return fmt.Sprintf("group %s is already set to run on %s", op.Group, op.To)
+}
+
+// isMovingTo reports whether g already has the move that op requests, and nothing has happened on the target
+// that another move would clear.
+func isMovingTo(g *state.Group, op control.Operation) bool {
+	to := ids.Node(op.To)
+	return g.MoveTo == to && g.MoveTerm.For == op.For &&
+		!slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Node == to }) &&
+		!slices.ContainsFunc(g.Left, func(e state.Eviction) bool { return e.Node == to })
 }
 
 // moveWaits returns the waits that keep a group from running on the target of a move.
@@ -106,6 +120,10 @@ func runMove(ctx context.Context, r *Operations, op control.Operation) (control.
 	if op.For == 0 && wouldStayOn(&s, v.Plan, g, to) {
 		a := control.Answer{Text: fmt.Sprintf("nothing to do: group %s is already on %s", g.Name, to)}
 		return withWaits(a, r.verbs[op.Kind], op, r.newPredictFunc(ctx, nil)()), nil
+	}
+	// The checks below can fail in the middle of a switchover, for example while the target's replica is promoted.
+	if isMovingTo(g, op) {
+		return r.answerUnchanged(ctx, op, describeExistingMove(op)), nil
 	}
 	excluded := exclusionReason(v.Plan, g.Name, to)
 	// Also consult the facts, because the planner reports only its first reason for excluding a node, and none

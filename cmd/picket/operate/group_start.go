@@ -20,6 +20,7 @@ var groupStart = Verb{
 		Long: `Allows GROUP to run again and clears its recorded failures. If the cluster configuration has
 "start: false" for the group, remove that line and run "picket apply FILE" instead.`,
 	},
+	already: func(op control.Operation) string { return "group " + op.Group + " is already set to run" },
 	waits: func(o *prediction, op control.Operation) []wait {
 		g := ids.Group(op.Group)
 		if findGroupView(o.forecast.Groups, g).Reason.Code == reason.FailedIgnored {

@@ -19,7 +19,8 @@ var groupStop = Verb{
 		Long: `Stops GROUP gracefully. The group stays stopped, even if every node restarts, until you run
 "picket group start GROUP".`,
 	},
-	waits: groupSettleWaits,
+	already: func(op control.Operation) string { return "group " + op.Group + " is already set to stop" },
+	waits:   groupSettleWaits,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupMode{Group: ids.Group(op.Group), Stopped: true, Operator: operatorNameWithReason(op)},
 			fmt.Sprintf("group %s is set to stop", op.Group)

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
@@ -22,6 +23,9 @@ var groupUnban = Verb{
 			f.StringVar(&op.Node, "node", "", "the `NODE` whose ban to remove (default: all nodes)")
 			return nil
 		},
+	},
+	already: func(op control.Operation) string {
+		return fmt.Sprintf("group %s is not banned from %s", op.Group, cmp.Or(op.Node, "any node"))
 	},
 	waits: groupSettleWaits,
 	Command: func(op control.Operation) (state.Command, string) {

@@ -25,7 +25,8 @@ does not fail over if its node fails. A stop or fencing that has already begun i
 A node still stops the group if it loses its lease, and gives the group up if its daemon is
 stopped ("systemctl stop picket").`,
 	},
-	waits: func(o *prediction, op control.Operation) []wait { return o.unmanageWaits(ids.Group(op.Group)) },
+	already: func(op control.Operation) string { return "group " + op.Group + " is already unmanaged" },
+	waits:   func(o *prediction, op control.Operation) []wait { return o.unmanageWaits(ids.Group(op.Group)) },
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.GroupManage{Group: ids.Group(op.Group), Unmanaged: true, Operator: operatorNameWithReason(op), For: op.For},
 			fmt.Sprintf("group %s is unmanaged%s: picket will not start or stop it while the daemon runs on its node", op.Group, durationSuffix(op))

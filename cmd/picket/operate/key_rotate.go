@@ -18,6 +18,7 @@ continues automatically, even if the leader changes, and waits for every node th
 group. A node that is down for more than a minute gets the key from the Raft log when it
 returns. Removing a node also rotates the key, because the removed machine knows the old one.`,
 	},
+	alwaysActs: true,
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		return r.RotateKey(ctx, operatorNameWithReason(op))
 	},

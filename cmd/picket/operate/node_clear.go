@@ -24,7 +24,8 @@ node still votes, but gets no group that another node can run. Find the cause fi
 Unplugging a power cable to test failover also counts, because picket cannot tell a test from
 a fault. Clear the node after such a test, even if it is not quarantined yet.`,
 	},
-	waits: availabilityWaits,
+	already: func(op control.Operation) string { return op.Node + " is not quarantined, and its fence count is 0" },
+	waits:   availabilityWaits,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.NodeQuarantine{Node: ids.Node(op.Node), Clear: true, Operator: operatorNameWithReason(op)},
 			fmt.Sprintf("%s is not quarantined, and its fence count is reset", op.Node)

@@ -26,6 +26,7 @@ proves that they have stopped, and they start elsewhere.
 A node still stops its groups if it loses its lease, and gives them up if its daemon is
 stopped ("systemctl stop picket").`,
 	},
+	already: func(op control.Operation) string { return op.Node + " is already in maintenance" },
 	waits: func(o *prediction, op control.Operation) (out []wait) {
 		for _, g := range o.before.Groups {
 			if string(g.Owner.Node) == op.Node {

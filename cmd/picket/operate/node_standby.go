@@ -30,7 +30,8 @@ If a group cannot run on any other node, the command reports that. In a terminal
 to confirm by typing the node's name.`,
 		Consequences: adaptNodeConsequences(standbyConsequences),
 	},
-	waits: evacuationWaits,
+	already: func(op control.Operation) string { return op.Node + " is already on standby" },
+	waits:   evacuationWaits,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.NodeMode{Node: ids.Node(op.Node), Standby: true, Operator: operatorNameWithReason(op), For: op.For},
 			fmt.Sprintf("%s is on standby%s", op.Node, durationSuffix(op))

@@ -82,11 +82,13 @@ type Operations struct {
 	Options
 	verbs   map[string]Verb
 	answers answerCache
+	// proposing is the lock of proposeUnless. It is a channel so that a canceled operation can stop waiting.
+	proposing chan struct{}
 }
 
 // New returns an Operations and registers its RPC handlers with calls.
 func New(o Options, calls cluster.CallMux) *Operations {
-	r := &Operations{Options: o, verbs: map[string]Verb{}}
+	r := &Operations{Options: o, verbs: map[string]Verb{}, proposing: make(chan struct{}, 1)}
 	calls.Handle(callCheckWitnessStore, r.handleCheckWitnessStore)
 	for _, v := range verbs {
 		r.verbs[v.Kind] = v
@@ -114,7 +116,7 @@ const leaderTimeout = 3 * time.Second
 // which is safe because such an attempt has no effect.
 func (r *Operations) Operate(ctx context.Context, op control.Operation) (control.Answer, error) {
 	if runHere := r.verbs[op.Kind].RunHere; runHere != nil {
-		return runHere(ctx, r, op)
+		return r.runAndMarkChanged(ctx, runHere, op)
 	}
 	for deadline := time.Now().Add(leaderTimeout); ; {
 		last := time.Now().After(deadline)
@@ -154,8 +156,8 @@ func (r *Operations) sendToLeader(ctx context.Context, op control.Operation) (co
 			Action: "the command may still take effect; check picket status before you repeat it",
 		}
 	}
-	var a control.Answer
-	if err := json.Unmarshal(out, &a); err != nil {
+	a, err := control.DecodeAnswer(out, op)
+	if err != nil {
 		return a, err
 	}
 	return noteIfNotExamined(op, a, leader), RefuseOutdatedFinalizeAnswer(a, op, string(leader)+", the leader,")
@@ -194,19 +196,31 @@ func (r *Operations) runOnLeader(ctx context.Context, op control.Operation) (con
 }
 
 func (r *Operations) runVerb(ctx context.Context, op control.Operation) (control.Answer, error) {
-	switch v := r.verbs[op.Kind]; {
-	case v.Run != nil:
-		// Run reads the state and may answer without a log entry, with "nothing to change" or a refusal.
-		// Without this barrier, a new or deposed leader could base that answer on stale state.
-		if err := r.CatchUp(ctx); err != nil {
-			return control.Answer{}, err
-		}
-		return v.Run(ctx, r, op)
-	case v.Command != nil:
-		cmd, text := v.Command(op)
-		return r.commit(ctx, op, cmd, text)
+	v := r.verbs[op.Kind]
+	if v.Run == nil && v.Command == nil {
+		return control.Answer{}, control.Usage(unknownCommandFormat, op.Kind)
 	}
-	return control.Answer{}, control.Usage(unknownCommandFormat, op.Kind)
+	// A verb reads the state and may answer without a log entry, with "nothing to change" or a refusal.
+	// Without this barrier, a new or deposed leader could base that answer on stale state.
+	if err := r.CatchUp(ctx); err != nil {
+		return control.Answer{}, err
+	}
+	run := v.Run
+	if run == nil {
+		run = func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+			cmd, text := v.Command(op)
+			return r.commit(ctx, op, cmd, text)
+		}
+	}
+	return r.runAndMarkChanged(ctx, run, op)
+}
+
+// runAndMarkChanged calls the implementation of a verb. If the implementation succeeds, and either wrote a Raft
+// log entry or belongs to a verb that always acts, the answer reports a change.
+func (r *Operations) runAndMarkChanged(ctx context.Context, run func(context.Context, *Operations, control.Operation) (control.Answer, error), op control.Operation) (control.Answer, error) {
+	a, err := run(ctx, r, op)
+	a.Changed = err == nil && (a.Changed || a.Index != 0 || r.verbs[op.Kind].alwaysActs)
+	return a, err
 }
 
 // HandOverLeadership transfers leadership away from this node before an operation that targets it. It always returns an

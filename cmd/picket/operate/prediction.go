@@ -35,8 +35,9 @@ const (
 	noPredictionNote = "picket could not predict whether the command takes effect immediately; check with: picket status"
 )
 
-// commit appends the command of an operation to the Raft log, unless the verb's checkEffective refuses it. The
-// answer has the given text, followed by everything that the effect of the command has to wait for.
+// commit appends the command of an operation to the Raft log, unless the verb's checkEffective refuses it or
+// it is already in effect. The answer has the given text, followed by everything that the effect of the command has
+// to wait for.
 func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state.Command, text string) (control.Answer, error) {
 	verb, predict := r.verbs[op.Kind], r.newPredictFunc(ctx, cmd)
 	if verb.checkEffective != nil && predict() != nil {
@@ -44,9 +45,18 @@ func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state
 			return control.Answer{}, err
 		}
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, cmd)
+	var i uint64
+	var err error
+	if verb.already == nil {
+		i, err = r.ProposeOnce(ctx, op.ID, cmd)
+	} else {
+		i, err = r.proposeUnless(ctx, op, cmd, func(s state.State) bool { return changesNothing(s, cmd) })
+	}
 	if err != nil {
 		return control.Answer{}, err
+	}
+	if i == 0 {
+		return r.answerUnchanged(ctx, op, verb.already(op)), nil
 	}
 	return withWaits(control.Answer{Text: text, Index: i}, verb, op, predict()), nil
 }

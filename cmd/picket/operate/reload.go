@@ -11,7 +11,8 @@ import (
 const Reload = "reload"
 
 var reload = Verb{
-	Kind: Reload,
+	Kind:       Reload,
+	alwaysActs: true,
 	RunHere: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		r.Log.Info("reload requested", "operator", op.Operator)
 		return r.Reload(ctx)

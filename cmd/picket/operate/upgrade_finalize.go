@@ -58,16 +58,21 @@ func runFinalize(ctx context.Context, r *Operations, op control.Operation) (cont
 			"upgrade picket on those nodes, or start it if it has never run there; if a node is gone permanently, run: picket node remove NODE")
 	}
 	i, err := r.enableLogFormat(ctx, state.Format, op)
+	if err == nil && i == 0 {
+		return control.Answer{Text: fmt.Sprintf(nothingToFinalize+formatNote, state.Format)}, nil
+	}
 	return control.Answer{Index: i, Text: "the upgrade is finalized; you can no longer downgrade to picket " + s.OldestCompatibleVersion()}, err
 }
 
-// enableLogFormat enables a log format. It also succeeds if someone else has enabled the format first.
+// enableLogFormat enables a log format and returns the index of that entry, or 0 if someone else has enabled the
+// format first.
 func (r *Operations) enableLogFormat(ctx context.Context, format int, op control.Operation) (uint64, error) {
-	i, err := r.Propose(ctx, state.Raise{To: format})
+	// The entry does not get the operation's ID, which "picket apply" needs for the configuration itself.
+	i, err := r.proposeUnless(ctx, control.Operation{}, state.Raise{To: format}, func(s state.State) bool { return s.FormatEnabled(format) })
 	if s := r.State(); err != nil && s.FormatEnabled(format) {
-		return s.Index, nil
+		return s.Index, nil // The outcome of the proposal was unknown, so it may be this entry that enabled the format.
 	}
-	if err == nil { // Log the operator here. The entry has no field for a name, because picket 0.1.0 must be able to read it.
+	if i != 0 { // Log the operator here. The entry has no field for a name, because picket 0.1.0 must be able to read it.
 		r.Log.Info("upgrade finalized; downgrade is no longer possible", "format", format, "operator", op.Operator)
 	}
 	return i, err

@@ -48,6 +48,11 @@ type Verb struct {
 	waits func(*prediction, control.Operation) []wait
 	// checkEffective returns a refusal if the command would have no effect, now or later. It may be nil.
 	checkEffective func(*prediction, control.Operation) error
+	// already describes a cluster in which the operation has nothing left to change. If it is set,
+	// Operations.commit writes no log entry in that case. It is nil for a verb that acts every time.
+	already func(control.Operation) string
+	// alwaysActs is true if every successful operation counts as a change, even without a log entry.
+	alwaysActs bool
 }
 
 // Line defines the command line of a verb, which has the form "picket PARENT USE".
@@ -68,7 +73,7 @@ type Line struct {
 	// Deprecated: The leader reports what a command waits for in control.Answer.Waiting.
 	But func(s control.Status, op control.Operation) string
 	// Show formats the answer as the command's output and an accompanying remark for the operator. If Show is
-	// nil, the answer's text is printed. A command with Show also has a --json flag.
+	// nil, the answer's text is printed.
 	Show func(a control.Answer) (answer, talk string)
 }
 

@@ -17,6 +17,7 @@ var watchdogDrill = Verb{
 		}
 		return nil
 	},
+	alwaysActs: true,
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		return r.Drill(ctx, op)
 	},

@@ -30,6 +30,7 @@ var webToken = Verb{
 		}
 		return nil
 	},
+	alwaysActs: true,
 	RunHere: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 		return r.Logins.Make(ctx, op.Operator, cmp.Or(op.For, DefaultWebTTL))
 	},

@@ -79,6 +79,8 @@ func runWitnessOverrule(ctx context.Context, r *Operations, op control.Operation
 		return refuse("this cluster does not use a witness vote, so there is nothing to overrule", "see: picket status")
 	case other == r.Self() || !slices.Contains(pair, other):
 		return refuse(op.Node+" is not the other node", "run the command on the surviving node, with the name of the node that is off")
+	case v.Vote.Holder == r.Self() && v.Vote.Overruled == other:
+		return control.Answer{Text: unchangedText(op, fmt.Sprintf("%s has already overruled %s", r.Self(), other))}, nil
 	case v.Vote.Holder == r.Self():
 		return refuse(fmt.Sprintf("%s already holds the witness vote", r.Self()), "to see what it is waiting for, run: picket status")
 	}
@@ -104,7 +106,7 @@ func runWitnessOverrule(ctx context.Context, r *Operations, op control.Operation
 	if !isLeader {
 		return refuse(fmt.Sprintf("%s has not become the leader yet", r.Self()), "to see why, run: picket status")
 	}
-	a := control.Answer{Text: fmt.Sprintf("%s continues without its peer, as you confirmed. Power %s on only while %[1]s has quorum and the network "+
+	a := control.Answer{Changed: true, Text: fmt.Sprintf("%s continues without its peer, as you confirmed. Power %s on only while %[1]s has quorum and the network "+
 		"between the nodes works, or its old Raft log and data can prevail; see: picket status", r.Self(), other)}
 	if fence != nil {
 		evidence := state.Evidence{Kind: state.Human, Operator: op.Operator, Why: op.Reason}

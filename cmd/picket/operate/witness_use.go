@@ -87,6 +87,10 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 	if err != nil {
 		return control.Answer{}, err
 	}
+	inUse := func(s state.State) bool { return s.Witness == address }
+	if address == "" && inUse(r.State()) {
+		return control.Answer{Text: unchangedText(op, "the cluster has no witness")}, nil
+	}
 	if !v.State.FormatEnabled(8) {
 		return control.Answer{}, cluster.RefusalError(v.State.FormatNotEnabledReason("an external witness", 8))
 	}
@@ -105,13 +109,16 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 			faults = append(faults, why)
 		}
 	}
-	if len(places) > 0 && len(faults) == len(places) {
+	if len(places) > 0 && len(faults) == len(places) && !inUse(r.State()) {
 		return control.Answer{}, witnessRefusedError(strings.Join(faults, "; "))
 	}
 	set := state.WitnessSet{Address: address, Operator: operatorNameWithReason(op)}
-	i, err := r.ProposeOnce(ctx, op.ID, set)
+	i, err := r.proposeUnless(ctx, op, set, inUse)
 	if err != nil {
 		return control.Answer{}, err
+	}
+	if i == 0 {
+		return control.Answer{Text: unchangedText(op, "the cluster already has this witness setting"), Warnings: faults}, nil
 	}
 	outcome := "The witness is removed."
 	switch {

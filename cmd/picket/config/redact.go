@@ -18,6 +18,9 @@ var urlPasswordPattern = regexp.MustCompile(`(://[^\s/:@]*:).*@`)
 // vrrpPasswordPattern matches keepalived's password setting, which has no colon after its name.
 var vrrpPasswordPattern = regexp.MustCompile(`(?i)(auth[_-]pass\W+).*`)
 
+// witnessServerPattern matches the address of a witness server, which is a secret until a cluster has used it.
+var witnessServerPattern = regexp.MustCompile(`(?i)(witness\W+picket:).*`)
+
 // danglingPasswordOptionPattern matches a line that ends in -P, in which case the password is on the next line.
 var danglingPasswordOptionPattern = regexp.MustCompile(`[` + dashCharacters + `]P[\s\p{Zs}]*$`)
 
@@ -25,7 +28,7 @@ var danglingPasswordOptionPattern = regexp.MustCompile(`[` + dashCharacters + `]
 // needed because a folded scalar may break between -P and its value.
 func redactLine(line, prev string) string {
 	line = urlPasswordPattern.ReplaceAllString(mistypedPasswordPattern.ReplaceAllString(line, "${1}P ***"), "${1}***@")
-	line = vrrpPasswordPattern.ReplaceAllString(line, "${1}***")
+	line = witnessServerPattern.ReplaceAllString(vrrpPasswordPattern.ReplaceAllString(line, "${1}***"), "${1}***")
 	line = redactSecretURLs(alertSecretPattern.ReplaceAllString(line, "${1}${2}***"))
 	if danglingPasswordOptionPattern.MatchString(prev) {
 		return "***"

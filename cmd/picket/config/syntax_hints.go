@@ -35,6 +35,8 @@ var misplacedKeyAdvice = func() map[string]string {
 // configuration file. It returns "" for any other key.
 func (d *document) adviceForMisplacedKey(key string) string {
 	switch inNodeFile := slices.Contains(nodeFileKeys.known, key); {
+	case d.isBootstrapFile:
+		return adviceForMisplacedBootstrapKey(key)
 	case d.isNodeFile && inNodeFile:
 		return misplacedKeyAdvice["cluster"]
 	case d.isNodeFile && slices.Contains(linkKeys.known, key):

@@ -27,6 +27,8 @@ type document struct {
 	parseFailed bool
 	// isNodeFile is set for a node configuration, as opposed to a cluster configuration.
 	isNodeFile bool
+	// isBootstrapFile is set in addition to isNodeFile for a bootstrap configuration.
+	isBootstrapFile bool
 }
 
 // Limits that are checked before the YAML parser runs. The parser recurses once per nesting level, and a Go

@@ -103,6 +103,10 @@ func sampleCommands(t testing.TB) []state.Command {
 			Index: 9, Current: vote.Vote{Epoch: 3, Place: "bmc:n2"}, Retired: []vote.Vote{{Epoch: 2, Place: "bmc:n1"}}, Overrule: 2, Overruled: "n1",
 		}},
 		state.Renumber{Nodes: []state.NodeAddresses{{Node: "n1", Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.2"}}}}},
+		state.BootstrapInstall{Secret: state.BootstrapSecret{Key: scenario.FakeHash("a"), Endorsement: scenario.FakeHash("b") + scenario.FakeHash("c"), By: "ann"},
+			CA: 2, Founding: scenario.FakeHash("d")[32:]},
+		state.BootstrapRevoke{By: "ann"},
+		state.BootstrapToken{Key: scenario.FakeHash("a"), Hash: scenario.FakeHash("b"), Expires: 1700000000000},
 	}
 }
 

@@ -74,6 +74,9 @@ var commands = [...]commandKind{
 	48: kindOf[FenceWait](8),
 	49: kindOf[VoteRecordSet](9),
 	50: kindOf[Renumber](9),
+	51: kindOf[BootstrapInstall](9),
+	52: kindOf[BootstrapRevoke](9),
+	53: kindOf[BootstrapToken](9),
 }
 
 // NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.

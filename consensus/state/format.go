@@ -56,6 +56,7 @@ import (
 //   - The data loss of a damaged replica has its own number.
 //   - Replaced and overruled witness votes are recorded.
 //   - Several nodes can be given new addresses in one entry.
+//   - Machines can join with a bootstrap secret, which can be revoked.
 const Format = 9
 
 // ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the

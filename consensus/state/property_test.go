@@ -255,6 +255,11 @@ func (g generator) command() state.Command {
 			state.Expire{Entry: g.s.Index - uint64(g.intN(12))}, state.Expire{Entry: g.s.Index - uint64(g.intN(12))})
 	case 9:
 		if g.oneIn(3) {
+			key := scenario.FakeHash(pick(g, "a", "b"))
+			return pick[state.Command](g, state.BootstrapRevoke{By: g.text()}, state.BootstrapToken{Key: key, Hash: scenario.FakeHash(g.text()), Expires: 5},
+				state.BootstrapInstall{Secret: state.BootstrapSecret{Key: key, Endorsement: key + key, By: g.text()}, CA: g.s.CA.Generation, Founding: pick(g, "", key[32:], "zz")})
+		}
+		if g.oneIn(3) {
 			return state.TokenEnd{Hash: pick(g, scenario.FakeHash(g.text()), scenario.FakeHash("f")), By: g.text()}
 		}
 		return state.TokenMint{Hash: pick(g, scenario.FakeHash(g.text()), scenario.FakeHash("f"), strings.Repeat("z", 64)), Expires: 5, By: g.text()}

@@ -73,6 +73,8 @@ type State struct {
 	Witness string `json:"witness,omitempty"`
 	// Votes records the witness votes that were replaced or overruled.
 	Votes VoteRecord `json:"votes,omitzero"`
+	// Bootstrap records the pre-shared secret with which machines may join.
+	Bootstrap Bootstrap `json:"bootstrap,omitzero"`
 }
 
 // Role determines whether a node may own groups.

@@ -36,6 +36,9 @@ import (
 //	tick N... [k=K]
 //	mint X [ttl=MS]
 //	endtoken X
+//	secret X [founding=NUMBER] [generation=NUMBER]
+//	endsecret
+//	secrettoken SECRET X
 //	key offer|use|drop [id=NUMBER] [sealed=X] [held=N,N]
 //	ca X [generation=NUMBER]
 //	raise [to=FORMAT]
@@ -157,6 +160,17 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 		return t
 	case "mint":
 		return state.TokenMint{Hash: FakeHash(l.Word(1)), Expires: int64(l.Uint("ttl", 1000)), By: "op"}
+	case "secret":
+		key := FakeHash(l.Word(1))
+		c := state.BootstrapInstall{Secret: state.BootstrapSecret{Key: key, Endorsement: key + key, By: "op"}, CA: uint32(l.Uint("generation", uint64(s.CA.Generation)))}
+		if n := l.Uint("founding", 0); n != 0 {
+			c.Founding = fmt.Sprintf("%032x", n)
+		}
+		return c
+	case "endsecret":
+		return state.BootstrapRevoke{By: "op"}
+	case "secrettoken":
+		return state.BootstrapToken{Key: FakeHash(l.Word(1)), Hash: FakeHash(l.Word(2)), Expires: 1000}
 	case "endtoken":
 		return state.TokenEnd{Hash: FakeHash(l.Word(1)), By: "op"}
 	case "key":

@@ -55,6 +55,10 @@ func FormatState(s state.State) string {
 			fmt.Fprintf(&b, "  ended=%d by=%s\n", t.Ended, t.EndedBy)
 		}
 	}
+	if x := s.Bootstrap; x.Installed != 0 {
+		fmt.Fprintf(&b, "bootstrap secret=%s installed=%d revoked=%d founding=%s\n", strings.TrimLeft(x.Secret.Key, "0"), x.Installed, len(x.Revoked),
+			strings.TrimLeft(x.Founding, "0"))
+	}
 	if f := s.CA.Fingerprint; f != "" {
 		fmt.Fprintf(&b, "ca %d ...%s\n", s.CA.Generation, f[len(f)-4:])
 	}

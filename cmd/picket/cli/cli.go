@@ -221,7 +221,7 @@ To troubleshoot a problem, run these commands in order:
 	f.StringVar(&r.paths.Socket, "socket", config.DefaultSocket, "`PATH` of the daemon's control socket")
 	f.Var(&r.colorMode, "color", "`WHEN` to use colors: always, never or auto")
 	root.AddGroup(&cobra.Group{ID: "look", Title: "Inspection commands:"}, &cobra.Group{ID: "act", Title: "Management commands:"}, &cobra.Group{ID: "setup", Title: "Setup commands:"})
-	root.AddCommand(r.statusCommand(), r.whyCommand(), r.eventsCommand(), r.alertsCommand(), r.explainCommand(), r.shadowCommand(), r.metricsCommand(), r.doctorCommand(), r.supportCommand())
+	root.AddCommand(r.statusCommand(), r.whyCommand(), r.eventsCommand(), r.alertsCommand(), r.explainCommand(), r.shadowCommand(), r.metricsCommand(), r.doctorCommand(), r.supportCommand(), r.waitCommand())
 	root.AddCommand(r.applyCommand(), r.configCommand(), r.simulateCommand(), r.reloadCommand(), r.debugCommand(), r.webCommand(), r.replicaCommand(), r.drbdCommand(), r.switchoverCommand())
 	root.AddCommand(r.initCommand(), r.joinCommand(), r.daemonCommand(), r.importCommand(), r.witnessCommand(), r.versionCommand())
 	root.AddCommand(r.verbCommands("")...)

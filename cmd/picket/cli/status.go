@@ -27,7 +27,11 @@ information comes from and how old it is. To look up a [CODE], run "picket expla
 
 The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 3 if the daemon is not
 running or there is no quorum or leader. With --check, it is 5 if a group that should be
-running is down or does not respond to its health check.`,
+running is down or does not respond to its health check.
+
+The exit code does not check that every node is online, or that the cluster would survive the
+loss of another node. It is 0, even with --check, while a node that was shut down gracefully is
+away. To wait until every node is back, use "picket wait healthy".`,
 		Args: exactArgs(),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
 			if watch {
@@ -51,7 +55,7 @@ running is down or does not respond to its health check.`,
 	}
 	addJSONFlag(c, &asJSON)
 	c.Flags().BoolVar(&all, "all", false, "list every group, virtual IP and resource individually")
-	c.Flags().BoolVar(&check, "check", false, "exit with code 5 if a group that should be running is down or not responding")
+	c.Flags().BoolVar(&check, "check", false, "exit with code 5 if a group that should be running is down or not responding (does not check that all nodes are online)")
 	c.Flags().BoolVar(&watch, "watch", false, "refresh the status until interrupted")
 	c.Flags().DurationVar(&every, "every", time.Second, "`TIME` between refreshes with --watch (at least 100ms)")
 	return c

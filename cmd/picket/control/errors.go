@@ -41,6 +41,8 @@ const (
 	ExitRefused     = 4 // the request is valid but was refused
 	ExitDown        = 5 // picket status --check: a service that should be running is down
 	ExitUnserved    = 6 // picket import: the result omits a replicated service
+	ExitTimeout     = 7 // a wait timed out, and the cluster reports that the condition does not hold
+	ExitNotAchieved = 8 // --wait: the command was accepted, but the cluster failed to carry it out or gave it up
 )
 
 // Error is an error of the control API. It is sent as JSON, so a client receives the same fields that the

@@ -370,6 +370,11 @@ type GroupStatus struct {
 	Epoch uint64 `json:"epoch"`
 	// Reason explains the group's state and location.
 	Reason ReasonText `json:"reason"`
+	// Pending is a change that the cluster has accepted and that State does not show yet, such as a restart that
+	// the active node has not begun. It is nil if there is none. Older daemons omit Pending and MoveTo.
+	Pending *ReasonText `json:"pending,omitempty"`
+	// MoveTo is the node to which an operator has moved the group, for as long as that request is in effect.
+	MoveTo string `json:"move_to,omitempty"`
 	// Resources lists the group's resources in start order.
 	Resources []ResourceStatus `json:"resources"`
 	// Addresses lists the group's virtual IPs, without prefix lengths. Older daemons omit it; see

@@ -325,6 +325,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 			out.State, out.Reason = p.State, ReasonText(p.Reason)
 		}
 	}
+	out.Pending, out.MoveTo = pendingChange(v, g), string(g.MoveTo)
 	out.Copies, out.RunsOn = renderReplicas(v, conf), ids.Strings(plan.NodesRunningClones(&v.State, g.Name, v.Plan.Nodes))
 	list := g.Held
 	if c := v.State.Config.Group(g.Name); g.Epoch == 0 && c != nil {

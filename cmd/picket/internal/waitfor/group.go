@@ -1,0 +1,111 @@
+package waitfor
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// GroupRunning is the condition that a group is running and passes its health checks, with no stop, restart or
+// change of its resources pending. Unless node is empty, the group must be running on that node.
+func GroupRunning(name, node string) Condition {
+	description := "group " + name + " is running"
+	if node != "" {
+		description += " on " + node
+	}
+	return Condition{Description: description, Check: func(o Observation) Result {
+		return withGroup(o, name, func(g control.GroupStatus) Result {
+			if node == "" {
+				return metUnless(whyNotRunning(o, g))
+			}
+			return withNode(o, node, func(n control.NodeStatus) Result { return metUnless(whyNotRunningOn(o, g, n)) })
+		})
+	}}
+}
+
+// GroupStopped is the condition that a group is set to stop and has stopped.
+func GroupStopped(name string) Condition {
+	return Condition{Description: "group " + name + " is stopped", Check: func(o Observation) Result {
+		return withGroup(o, name, func(g control.GroupStatus) Result { return metUnless(whyNotStopped(g)) })
+	}}
+}
+
+// withGroup returns the result of check for the named group, or explains that there is no such group.
+func withGroup(o Observation, name string, check func(control.GroupStatus) Result) Result {
+	if i := slices.IndexFunc(o.Groups, func(g control.GroupStatus) bool { return g.Name == name }); i >= 0 {
+		return check(o.Groups[i])
+	}
+	return unknownName(o.Status, "group", name)
+}
+
+// unsettledRunningCodes are the reasons of a group whose state is "running" although a resource is not known to
+// work or the group is about to stop.
+var unsettledRunningCodes = []reason.Code{reason.MonitorUnsure, reason.FailedIgnored, reason.WaitsForAfterStop}
+
+// whyNotRunning explains why a group is not serving steadily, or returns nil if it is. An unmanaged group counts
+// as running if it is assigned to a node and the status reports no outage.
+func whyNotRunning(o Observation, g control.GroupStatus) []Finding {
+	switch {
+	case g.State != "running" && g.State != "unmanaged", g.Owner == "", slices.Contains(unsettledRunningCodes, reason.Code(g.Reason.Code)):
+		return []Finding{{g.Name, g.Reason}}
+	case g.Pending != nil:
+		return []Finding{{g.Name, *g.Pending}}
+	case g.Wanted == "stopped":
+		return []Finding{newFinding(g.Name, reason.GroupStopped, "group", g.Name, "by", "an operator")}
+	}
+	out := findConditions(o.Status, g.Name, reason.AddedFailed)
+	for _, r := range g.Resources {
+		if r.Failure != nil {
+			out = append(out, newFinding(g.Name, reason.MonitorFailed, "group", g.Name, "resource", r.ID, "node", r.Failure.Node, "why", r.Failure.Text))
+		}
+	}
+	for _, t := range o.Troubles {
+		if t.State != control.TroubleDanger && slices.Contains(t.Groups, g.Name) {
+			out = append(out, Finding{g.Name, control.ReasonText{Code: t.Code, Text: t.Text, Action: t.Action}})
+		}
+	}
+	if owner := findNode(o.Status, g.Owner); owner != nil {
+		out = append(out, whyAbsent(o, *owner)...)
+	}
+	return out
+}
+
+func whyNotRunningOn(o Observation, g control.GroupStatus, n control.NodeStatus) []Finding {
+	if missing := whyNotRunning(o, g); len(missing) > 0 {
+		return missing
+	}
+	if g.Owner != n.Name && !slices.Contains(g.RunsOn, n.Name) {
+		return []Finding{runsOnOwner(g)}
+	}
+	return whyAbsent(o, n)
+}
+
+func runsOnOwner(g control.GroupStatus) Finding {
+	return newFinding(g.Name, reason.GroupRuns, "group", g.Name, "node", g.Owner)
+}
+
+// whyNotStopped explains why a group is not stopped on request, or returns nil if it is.
+func whyNotStopped(g control.GroupStatus) []Finding {
+	switch {
+	case g.Pending != nil:
+		return []Finding{{g.Name, *g.Pending}}
+	case g.State == "running" && g.Wanted != "stopped":
+		return []Finding{runsOnOwner(g)}
+	case g.Wanted != "stopped" || g.Owner != "":
+		return []Finding{{g.Name, g.Reason}}
+	}
+	return nil
+}
+
+// whyNotAsRequested explains why a group is not in its requested state, which is running or stopped. An operator
+// has taken over an unmanaged group, so only an outage of such a group counts.
+func whyNotAsRequested(o Observation, g control.GroupStatus) []Finding {
+	switch {
+	case g.State == "unmanaged" && (g.Wanted == "stopped" || len(findConditions(o.Status, g.Name, reason.GroupByHand)) > 0):
+		return nil
+	case g.Wanted == "stopped":
+		return whyNotStopped(g)
+	}
+	return whyNotRunning(o, g)
+}

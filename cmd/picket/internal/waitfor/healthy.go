@@ -1,0 +1,90 @@
+package waitfor
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// standingWarnings are the warnings that do not keep a cluster from being healthy, because waiting would not end
+// them or because they describe the past. Every other warning counts, including one from a newer version.
+// docs/how-to/scripting.md has the same list.
+var standingWarnings = []reason.Code{
+	// The design of the cluster.
+	reason.TooFewVoters, reason.FenceNoDevice, reason.FenceTrusted, reason.WatchdogAny, reason.WatchdogSoft,
+	reason.WatchdogVirtual, reason.WatchdogCloses, reason.WatchdogSystemd, reason.WatchdogUnverified, reason.WatchdogUnarmed,
+	// An operator's requests.
+	reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance, reason.GroupUnmanaged,
+	// Past events.
+	reason.RestartedHere, reason.LinkFlaps, reason.LoopLate, reason.FilesRewritten, reason.CopyEnded,
+	// Problems that affect neither the services nor failover.
+	reason.AlertsFail, reason.CAEnding, reason.ClockSkew, reason.ListenerFails,
+}
+
+// Healthy is the condition that every node is online and votes, the witness vote is available, every group is in
+// its requested state, every replica is in sync, and the status has no warning other than standingWarnings and
+// those whose codes are in ignore.
+func Healthy(ignore []string) Condition {
+	return Condition{Description: "the cluster is healthy", Check: func(o Observation) Result {
+		var missing, ignored []Finding
+		for _, n := range o.Nodes {
+			missing = append(missing, whyNotOnline(o, n)...)
+		}
+		missing = append(missing, whyWitnessUnavailable(o.Status)...)
+		for _, g := range o.Groups {
+			missing = slices.Concat(missing, whyNotAsRequested(o, g), whyReplicasNotReady(o.Status, g))
+		}
+		for _, c := range o.Conditions {
+			switch {
+			case c.Severity == "info":
+			case slices.Contains(standingWarnings, reason.Code(c.Code)) || slices.Contains(ignore, c.Code):
+				ignored = append(ignored, conditionFinding(c))
+			default:
+				missing = append(missing, conditionFinding(c))
+			}
+		}
+		r := metUnless(missing)
+		r.Ignored = ignored
+		return r
+	}}
+}
+
+// whyWitnessUnavailable explains why a cluster that needs its witness store cannot count on the witness vote. A
+// cluster with more than two nodes does not use the store.
+func whyWitnessUnavailable(s control.Status) []Finding {
+	w := s.Witness
+	if w == nil || len(s.Nodes) > 2 {
+		return nil
+	}
+	if known := findConditions(s, "", reason.VoteSpent); len(known) > 0 {
+		return known
+	}
+	if w.Epoch == "" || w.Holder != "" || s.Quorum.Reachable < s.Quorum.Voters {
+		return []Finding{newFinding("", reason.VoteSpent, "why", w.Text)}
+	}
+	return nil
+}
+
+// whyReplicasNotReady lists the replicas of a started group that are not ready or not in sync. It skips the clones
+// on a node that is on standby, which are stopped there, and the instances of a service that elects its own
+// leader, of which picket knows only whether they lead.
+func whyReplicasNotReady(s control.Status, g control.GroupStatus) (out []Finding) {
+	if g.Wanted == "stopped" || g.State == "unmanaged" {
+		return nil
+	}
+	for _, c := range g.Copies {
+		n := findNode(s, c.Node)
+		switch {
+		case n == nil || n.State != "online": // The node itself is reported as missing.
+		case c.Kind == "followed", c.Kind == "cloned" && (n.Mode == "standby" || n.Mode == "maintenance"):
+		case c.State != "ready" || c.Kind == "promoted" && !c.Complete:
+			why := "its state is " + c.State
+			if c.Text != "" {
+				why += "; " + c.Text
+			}
+			out = append(out, newFinding(g.Name, reason.CopyBusy, "resource", c.Resource, "node", c.Node, "why", why))
+		}
+	}
+	return out
+}

@@ -1,0 +1,88 @@
+package waitfor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// maxEntriesBehind is how many Raft log entries an online node may lack. A few are always in transit.
+const maxEntriesBehind = 100
+
+// NodeOnline is the condition that a node is online, votes and receives the Raft log. The node may be on standby
+// or in maintenance mode. An empty name stands for the responding node.
+func NodeOnline(name string) Condition {
+	return Condition{Description: cmp.Or(name, "this node") + " is online", Check: func(o Observation) Result {
+		return withNode(o, name, func(n control.NodeStatus) Result { return metUnless(whyNotOnline(o, n)) })
+	}}
+}
+
+// withNode returns the result of check for the named node, or explains that the node is not a member. An empty
+// name stands for the responding node.
+func withNode(o Observation, name string, check func(control.NodeStatus) Result) Result {
+	name = cmp.Or(name, o.Node)
+	if n := findNode(o.Status, name); n != nil {
+		return check(*n)
+	}
+	if expected := findConditions(o.Status, name, reason.NodeNotAdmitted); len(expected) > 0 {
+		return metUnless(expected[:1])
+	}
+	return unknownName(o.Status, "node", name)
+}
+
+func findNode(s control.Status, name string) *control.NodeStatus {
+	if i := slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == name }); i >= 0 {
+		return &s.Nodes[i]
+	}
+	return nil
+}
+
+// absenceCodes are the conditions that explain why a node is not online.
+var absenceCodes = []reason.Code{reason.NodeAway, reason.NodeLeft, reason.NodeLeftOff, reason.NodeStaysOff, reason.NodeFenced,
+	reason.NodeConfirmed, reason.NodeRejoining, reason.NodeNotUp, reason.LostSilent, reason.LostLease, reason.LostDaemon,
+	reason.CleanupBlocksRejoin, reason.DaemonFails, reason.FenceUnproven, reason.WaitsForInitial, reason.WaitsForAgreement}
+
+func whyNotOnline(o Observation, n control.NodeStatus) []Finding {
+	if absent := whyAbsent(o, n); absent != nil {
+		return absent
+	}
+	switch {
+	case !n.Voter:
+		f := newFinding(n.Name, reason.NodeRejoining, "node", n.Name)
+		f.Text = n.Name + " does not vote yet"
+		return []Finding{f}
+	case n.Behind != nil && *n.Behind > maxEntriesBehind:
+		return []Finding{newFinding(n.Name, reason.LogBehind, "node", n.Name, "age", fmt.Sprint(*n.Behind, " entries"))}
+	}
+	return findConditions(o.Status, n.Name, reason.LogUnreached, reason.LogStands, reason.LogBehind, reason.DiskHangs)
+}
+
+// whyAbsent explains why a node is not known to be running, or returns nil if it is.
+func whyAbsent(o Observation, n control.NodeStatus) []Finding {
+	lost := func(why string) []Finding {
+		f := newFinding(n.Name, reason.NodeLost, "node", n.Name, "why", why)
+		f.Text = why
+		return []Finding{f}
+	}
+	switch {
+	case n.State != "online":
+		if known := findConditions(o.Status, n.Name, absenceCodes...); len(known) > 0 {
+			return known
+		}
+		switch n.State {
+		case "fencing":
+			return []Finding{newFinding(n.Name, reason.NodeFencing, "node", n.Name)}
+		case "joining":
+			return []Finding{newFinding(n.Name, reason.NodeNotUp, "node", n.Name)}
+		}
+		return lost(fmt.Sprintf("%s is not online: its state is %s", n.Name, n.State))
+	case n.AgeMS < 0: // A leader that has just started shows a node as online on the strength of its last lease.
+		return lost("the leader has not received a heartbeat from " + n.Name + " yet")
+	case n.AgeMS > o.MaxHeartbeatAge.Milliseconds():
+		return lost("the leader has not received a new heartbeat from " + n.Name)
+	}
+	return nil
+}

@@ -7,6 +7,7 @@ import (
 	"context"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/cli"
@@ -31,7 +32,8 @@ func main() {
 		os.Exit(code)
 	}
 	if node.Version == node.DevVersion {
-		node.Version = strings.TrimSpace(packaging.Version)
+		info, _ := debug.ReadBuildInfo()
+		node.Version = versionFromBuild(strings.TrimSpace(packaging.Version), info)
 	}
 	ctx := cli.WithSignalCancel(context.Background())
 	cli.Exit(ctx, cli.Run(

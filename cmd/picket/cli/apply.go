@@ -146,17 +146,43 @@ func fileLabel(file string) string {
 	return file
 }
 
-// readClusterConfig reads and parses a cluster configuration, and prints its warnings and parse errors to
-// stderr.
-func (r *runner) readClusterConfig(file string) (config.Cluster, error) {
+// readConfigFile returns the contents of a configuration file, or of stdin if file is "-".
+func (r *runner) readConfigFile(file string) ([]byte, error) {
 	if fi, err := os.Stat(file); file != "-" && err == nil && fi.IsDir() {
-		return config.Cluster{}, control.Usage("cannot read the cluster configuration: %s is a directory", file)
+		return nil, control.Usage("cannot read the configuration: %s is a directory", file)
 	}
 	data, err := r.readFile(file, 2*state.MaxConfigSource+5) // A file of the maximum size is twice as large in UTF-16.
 	if err != nil {
-		return config.Cluster{}, control.Usage("cannot read the cluster configuration: %v", err)
+		return nil, control.Usage("cannot read the configuration: %v", err)
+	}
+	return data, nil
+}
+
+// readClusterConfig reads and parses a cluster configuration that is to replace the active one, and prints its
+// warnings and parse errors to stderr.
+func (r *runner) readClusterConfig(file string) (config.Cluster, error) {
+	data, err := r.readConfigFile(file)
+	if err != nil {
+		return config.Cluster{}, err
 	}
 	c, err := config.ParseCluster(fileLabel(file), data)
+	if config.IsTemplateError(err) {
+		ctx, cancel := context.WithTimeout(context.Background(), storedRevisionsTimeout)
+		defer cancel()
+		var sources []string
+		for _, v := range r.fetchRevisions(ctx) {
+			sources = append(sources, v.Source)
+		}
+		c, err = config.ParseClusterUpdate(fileLabel(file), data, sources...)
+	}
+	return r.reportFindings(c, err)
+}
+
+// storedRevisionsTimeout limits the search for a stored revision that contains a line with template syntax.
+const storedRevisionsTimeout = 15 * time.Second
+
+// reportFindings prints the errors or the warnings from parsing a cluster configuration to stderr.
+func (r *runner) reportFindings(c config.Cluster, err error) (config.Cluster, error) {
 	if err != nil {
 		fmt.Fprintln(r.stderr, err)
 		r.printedError = control.Usage("%s", err)
@@ -268,17 +294,23 @@ func (r *runner) findMissedAdditions(cmd *cobra.Command, c config.Cluster) ([]co
 	if err != nil || len(config.RemovedGroupsAndResources(&parsed.Config, &c.Config)) == 0 {
 		return nil, 0
 	}
+	return config.FindMissedAdditions(r.fetchRevisions(ctx), c), current.Revision
+}
+
+// fetchRevisions returns the stored revisions of the cluster configuration, oldest first. It returns nothing if
+// the daemon does not respond.
+func (r *runner) fetchRevisions(ctx context.Context) []config.Version {
 	list, err := r.client().ConfigHistory(ctx)
 	if err != nil {
-		return nil, 0
+		return nil
 	}
 	var versions []config.Version
 	for _, h := range list {
 		t, err := r.client().Config(ctx, h.Revision)
 		if err != nil {
-			return nil, 0
+			return nil
 		}
 		versions = append(versions, config.Version{Revision: h.Revision, At: h.Applied, By: h.By, Source: t.Source})
 	}
-	return config.FindMissedAdditions(versions, c), current.Revision
+	return versions
 }

@@ -59,7 +59,11 @@ func (r *runner) configValidateCommand() *cobra.Command {
 		Short: "Validate a cluster configuration locally, without a daemon",
 		Args:  exactArgs("FILE"),
 		RunE: wrapRunErrors(func(_ *cobra.Command, args []string) error {
-			c, err := r.readClusterConfig(args[0])
+			data, err := r.readConfigFile(args[0])
+			if err != nil {
+				return err
+			}
+			c, err := r.reportFindings(config.ParseCluster(fileLabel(args[0]), data))
 			if err != nil {
 				return err
 			}

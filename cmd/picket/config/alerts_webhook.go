@@ -148,7 +148,7 @@ func (r *clusterReader) checkWebhookSecrets(f field, w state.AlertWebhook) {
 	}
 	switch {
 	case u.Scheme == "https" || state.IsLoopback(u.Hostname()):
-	case w.HeaderFile != "" && !r.isStored:
+	case w.HeaderFile != "" && !r.wasInUse:
 		r.fail(f.valueOrKey(), state.PlaintextHeaderRemedy, "the secret header would be sent to %s unencrypted", clip(u.Hostname()))
 	case w.RoutingKeyFile != "":
 		r.warn(f.valueOrKey(), state.PlaintextHeaderRemedy, "the routing key is sent to %s unencrypted", clip(u.Hostname()))

@@ -86,20 +86,31 @@ var (
 // ParseCluster parses a cluster configuration. name identifies the file in messages. If the file is invalid,
 // the error is an [*Errors] with all findings. ParseCluster does not panic on any input.
 func ParseCluster(name string, data []byte) (Cluster, error) {
-	return parseCluster(name, data, false)
+	return parseCluster(name, data, false, nil)
+}
+
+// ParseClusterUpdate is like [ParseCluster], but for a file that replaces the given stored revisions. A line that
+// looks like part of a template causes only a warning if one of them has the same line, because older versions
+// accepted such lines.
+func ParseClusterUpdate(name string, data []byte, revisions ...string) (Cluster, error) {
+	c, err := ParseCluster(name, data)
+	if IsTemplateError(err) {
+		return parseCluster(name, data, false, lineSet(revisions...))
+	}
+	return c, err
 }
 
 // ParseStoredCluster is like [ParseCluster], but for a configuration that is or was active in the cluster. It also
-// accepts what older versions allowed: more resources, more group names in constraints, and a secret webhook
-// header sent over plain HTTP.
+// accepts what older versions allowed: more resources, more group names in constraints, a secret webhook
+// header sent over plain HTTP, and values that look like part of a template.
 func ParseStoredCluster(name string, data []byte) (Cluster, error) {
-	return parseCluster(name, data, true)
+	return parseCluster(name, data, true, nil)
 }
 
-func parseCluster(name string, data []byte, stored bool) (Cluster, error) {
-	r := readCluster(name, data, stored)
+func parseCluster(name string, data []byte, stored bool, storedLines map[string]bool) (Cluster, error) {
+	r := readCluster(name, data, stored, storedLines)
 	if len(r.errs) > 0 {
-		read := func(text string) *document { return readCluster(name, []byte(text), stored).document }
+		read := func(text string) *document { return readCluster(name, []byte(text), stored, storedLines).document }
 		r.replaceWithLayoutErrors(clusterSchema, read)
 		r.withdrawInvalidCorrections(read)
 		return Cluster{}, r.err()
@@ -113,20 +124,19 @@ func parseCluster(name string, data []byte, stored bool) (Cluster, error) {
 }
 
 // readCluster reads a whole file and returns the reader, which holds the configuration or the errors.
-func readCluster(name string, data []byte, stored bool) *clusterReader {
+func readCluster(name string, data []byte, stored bool, storedLines map[string]bool) *clusterReader {
 	r := &clusterReader{
-		document:          &document{file: name},
+		document:          &document{file: name, wasInUse: stored, storedLines: storedLines},
 		astNodes:          map[string]ast.Node{},
 		unsetTimeouts:     map[ids.Group]unsetTimeouts{},
 		maxTotalResources: MaxTotalResources,
 		maxConstraintRefs: MaxConstraintRefs,
-		isStored:          stored,
 	}
 	if stored {
 		r.maxTotalResources, r.maxConstraintRefs = MaxGroups*MaxResources, 3*MaxGroups*MaxGroups
 	}
 	text, root := r.parse(data, state.MaxConfigSource, func(text string) (any, error) {
-		try := readCluster(name, []byte(text), stored)
+		try := readCluster(name, []byte(text), stored, storedLines)
 		try.cfg.Source = ""
 		return try.cfg, try.err()
 	})
@@ -188,8 +198,6 @@ type clusterReader struct {
 	// totalResources counts the resources of all groups, and constraintRefs counts the group names in all
 	// constraints. The other two fields are their limits.
 	totalResources, constraintRefs, maxTotalResources, maxConstraintRefs int
-	// isStored is set if the configuration is or was active. See ParseStoredCluster.
-	isStored bool
 }
 
 // nodeRef is one entry in a group's list of nodes.

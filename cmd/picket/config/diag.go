@@ -26,6 +26,7 @@ type Diag struct {
 	Right []string
 
 	correction *correction
+	isTemplate bool
 }
 
 // OneLine returns the one-line form of d: "FILE:LINE:COLUMN: text; fix".

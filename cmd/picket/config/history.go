@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -107,15 +106,8 @@ func FindMissedAdditions(versions []Version, c Cluster) (out []MissedAddition) {
 
 // lacksAllAddedLines reports whether text contains none of the lines that were added between before and current.
 func lacksAllAddedLines(before, current, text string) bool {
-	lines := func(s string) map[string]bool {
-		out := map[string]bool{}
-		for l := range strings.Lines(s) {
-			out[strings.TrimSpace(l)] = true
-		}
-		return out
-	}
-	old, present := lines(before), lines(text)
-	for l := range lines(current) {
+	old, present := lineSet(before), lineSet(text)
+	for l := range lineSet(current) {
 		if !old[l] && present[l] {
 			return false
 		}

@@ -11,6 +11,9 @@ import (
 // the corrected text is valid YAML and either the original was not, or at least one error has disappeared and
 // no corrected line has an error. Errors on other lines are reported along with the causes.
 func (d *document) replaceWithLayoutErrors(top *schema, read func(text string) *document) {
+	if d.isUnfinished {
+		return
+	}
 	rows := scanRows(d.lines)
 	assignBlocks(rows, top).assignIndents(-2)
 	corrected := slices.Clone(d.lines)

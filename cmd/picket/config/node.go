@@ -112,15 +112,22 @@ func ReadNode(path string) (Node, error) {
 	if err != nil {
 		return Node{}, fmt.Errorf("cannot read the node configuration: %w", err)
 	}
-	return ParseNode(path, data)
+	n, err := ParseNode(path, data)
+	if IsTemplateError(err) {
+		// Older versions accepted an interface named {{nic}}, and an upgrade must not keep the daemon from starting.
+		if n, d := readNode(path, data, true); len(d.errs) == 0 {
+			return n, nil
+		}
+	}
+	return n, err
 }
 
 // ParseNode parses a node configuration. name identifies the file in messages. If the file is invalid, the
 // error is an [*Errors] with all findings.
 func ParseNode(name string, data []byte) (Node, error) {
-	n, d := readNode(name, data)
+	n, d := readNode(name, data, false)
 	if len(d.errs) > 0 {
-		read := func(text string) *document { _, reread := readNode(name, []byte(text)); return reread }
+		read := func(text string) *document { _, reread := readNode(name, []byte(text), false); return reread }
 		d.replaceWithLayoutErrors(nodeFileSchema, read)
 		d.withdrawInvalidCorrections(read)
 		return Node{}, d.err()
@@ -129,10 +136,10 @@ func ParseNode(name string, data []byte) (Node, error) {
 }
 
 // readNode parses a node configuration and returns it together with the document, which holds any errors.
-func readNode(name string, data []byte) (Node, *document) {
-	d := &document{file: name, isNodeFile: true}
+func readNode(name string, data []byte, wasInUse bool) (Node, *document) {
+	d := &document{file: name, isNodeFile: true, wasInUse: wasInUse}
 	_, root := d.parse(data, MaxNodeFile, func(text string) (any, error) {
-		n, try := readNode(name, []byte(text))
+		n, try := readNode(name, []byte(text), wasInUse)
 		return n, try.err()
 	})
 	if len(d.errs) > 0 {

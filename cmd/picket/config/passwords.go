@@ -72,7 +72,7 @@ func ExternalizePasswords(name string, c Cluster, dir string) (Cluster, []Passwo
 	}
 	slices.Reverse(files)
 	want.Source = strings.Join(lines, "\n")
-	got, err := ParseCluster(name, []byte(want.Source))
+	got, err := ParseClusterUpdate(name, []byte(want.Source), want.Source)
 	if err != nil || len(got.Secrets) > 0 || !reflect.DeepEqual(got.Config, want) {
 		return Cluster{}, nil, fmt.Errorf("%s: the inline passwords cannot be moved to files safely; write each to a file (mode 0600) and use %s instead of %s",
 			name, files[0].Is, files[0].Was)

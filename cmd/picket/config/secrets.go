@@ -115,7 +115,7 @@ func (s *Secrets) collectScalar(n ast.Node, keys []string, text string) {
 
 // warnInlineSecrets warns about apparent secrets in the values that picket passes to other programs.
 func (r *clusterReader) warnInlineSecrets(root ast.Node) {
-	if r.isStored {
+	if r.wasInUse {
 		return // The warnings of a stored configuration are never displayed.
 	}
 	var s Secrets

@@ -29,6 +29,12 @@ type document struct {
 	isNodeFile bool
 	// isBootstrapFile is set in addition to isNodeFile for a bootstrap configuration.
 	isBootstrapFile bool
+	// wasInUse is set for a file that picket has accepted before. It is exempt from checkFinished, which older
+	// versions lacked. storedLines holds single lines that are exempt for the same reason.
+	wasInUse    bool
+	storedLines map[string]bool
+	// isUnfinished is set if the file contains a merge conflict or template syntax.
+	isUnfinished bool
 }
 
 // Limits that are checked before the YAML parser runs. The parser recurses once per nesting level, and a Go
@@ -56,6 +62,9 @@ func (d *document) parse(data []byte, limit int, validate func(string) (any, err
 	}
 	if len(text) > limit || len(data) > 2*limit+4 {
 		d.failAt(0, 0, "", "the file is larger than the maximum of %d bytes", limit)
+		return "", nil
+	}
+	if d.checkFinished(); d.isUnfinished {
 		return "", nil
 	}
 	text = d.expandIndentTabs(text, validate)

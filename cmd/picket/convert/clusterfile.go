@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
 // ClusterFile renders the result as a cluster configuration in YAML.
@@ -141,6 +143,9 @@ func writePair(b *strings.Builder, prefix string, p Pair) {
 	}
 	if p.Note != "" {
 		fmt.Fprintf(b, " # %s", p.Note)
+	}
+	if looksLikeTemplate(p.Value) {
+		b.WriteString(" " + plaintext.LiteralComment)
 	}
 	b.WriteByte('\n')
 	for _, q := range p.Below {

@@ -52,7 +52,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	if file == "" {
 		file = "cluster configuration"
 	}
-	c, err := config.ParseCluster(file, []byte(op.Text))
+	c, err := config.ParseClusterUpdate(file, []byte(op.Text), storedSources(r.State())...)
 	if err != nil {
 		return control.Answer{}, control.Usage("%s", err.Error())
 	}
@@ -138,6 +138,15 @@ func isAtOrJustAfter(s *state.State, base uint64) bool {
 		previous = s.History[n-2].Revision
 	}
 	return s.Revision != 0 && (base == s.Revision || base == previous)
+}
+
+// storedSources returns the texts of the active configuration and of the earlier revisions that s still has.
+func storedSources(s state.State) []string {
+	sources := []string{s.Config.Source}
+	for _, revision := range s.History {
+		sources = append(sources, revision.Source)
+	}
+	return sources
 }
 
 // applyForecastTimeout bounds the forecast for a new configuration. The state machine validates the

@@ -1,6 +1,6 @@
 // Package plaintext decodes text files as editors on any system save them. It handles byte-order marks, UTF-16,
-// foreign line endings and typographic characters, and it identifies files that are not text. The package
-// performs no I/O.
+// foreign line endings and typographic characters, and it identifies files that are not text, or that a merge or a
+// template left unfinished. The package performs no I/O.
 package plaintext
 
 import (

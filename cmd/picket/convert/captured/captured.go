@@ -36,10 +36,6 @@ type Text struct {
 // a numbered listing from a terminal.
 const maxLayers = 8
 
-// conflictMarker matches the lines that begin and end a merge conflict. It does not match the row of equals
-// signs between them, which could also underline a heading.
-var conflictMarker = regexp.MustCompile(`^(<{7}(\s|$)|>{7} \w)`)
-
 // reader holds the state of Read. Each of its strip methods removes one kind of layer from Lines, and reports
 // whether it removed anything.
 type reader struct {
@@ -57,9 +53,7 @@ func ExtractConfig(text, name string) (Text, *plaintext.Error) {
 	for i, s := range strings.Split(text, "\n") {
 		r.Lines = append(r.Lines, Line{i + 1, normalizeSpaces(s)})
 	}
-	if i := slices.IndexFunc(r.Lines, func(l Line) bool { return conflictMarker.MatchString(l.Text) }); i >= 0 {
-		r.fail(r.Lines[i], "resolve the conflict and import the file again",
-			"this line is a merge conflict marker, so the file contains two versions of the configuration")
+	if r.rejectConflict() {
 		return Text{}, r.err
 	}
 	// The layers are listed from the outermost to the innermost. After removing one, start again with the
@@ -72,13 +66,27 @@ func ExtractConfig(text, name string) (Text, *plaintext.Error) {
 		if !slices.ContainsFunc(layers, func(strip func() bool) bool { return strip() || r.err != nil }) {
 			break
 		}
-		if r.err != nil {
+		if r.err != nil || r.rejectConflict() {
 			return Text{}, r.err
 		}
 	}
 	r.rejoinFoldedLines()
 	slices.Sort(r.Around)
 	return r.Text, nil
+}
+
+// rejectConflict records an error if the current lines contain a merge conflict marker, and reports whether they
+// do. It runs for every layer, because one layer can hide a marker, and removing another can damage it.
+func (r *reader) rejectConflict() bool {
+	lines := make([]string, len(r.Lines))
+	for i, l := range r.Lines {
+		lines[i] = l.Text
+	}
+	e := plaintext.FindConflictMarker(lines)
+	if e != nil {
+		r.fail(r.Lines[e.Line-1], e.Fix, "%s", e.Text)
+	}
+	return e != nil
 }
 
 // fail records an error at line l, which ends Read. Only the first error is kept. It returns false so that a

@@ -96,7 +96,7 @@ func splitDirective(w string) (key, value string) {
 // parseHAConfig parses ha.cf. As in Heartbeat, each line holds one directive, and '#' begins a comment
 // anywhere.
 func (im *importer) parseHAConfig() {
-	file, ok := im.ExtractConfigText("ha.cf", "ha.cf", im.files.HACF)
+	file, ok := im.ReadConfig("ha.cf", "ha.cf", im.files.HACF, fileSyntax)
 	if !ok {
 		return
 	}

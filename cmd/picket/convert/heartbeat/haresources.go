@@ -35,7 +35,7 @@ type resource struct {
 // parseHAResources parses haresources. Each logical line, which may be continued with backslashes, names a node
 // followed by its resources.
 func (im *importer) parseHAResources() {
-	file, ok := im.ExtractConfigText("haresources", "haresources", im.files.Resources)
+	file, ok := im.ReadConfig("haresources", "haresources", im.files.Resources, fileSyntax)
 	if !ok {
 		return
 	}

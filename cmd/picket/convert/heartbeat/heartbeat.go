@@ -8,8 +8,10 @@ package heartbeat
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
+	"github.com/picket-ha/picket/cmd/picket/plaintext"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -59,6 +61,14 @@ const importCIBRemedy = "run 'cibadmin -Q | picket import pacemaker -' on one of
 
 func printable(s string) string { return convert.Printable(s) }
 
+// fileSyntax is the syntax of Heartbeat's files. Only the command of a respawn directive can use shell variables.
+var fileSyntax = convert.Syntax{
+	StripComment: withoutComment,
+	Owns: func(e plaintext.Expression) bool {
+		return strings.HasPrefix(strings.TrimSpace(e.Before), "respawn") && e.ShellVariable() != ""
+	},
+}
+
 // importer holds the state of one import.
 type importer struct {
 	convert.Log
@@ -89,6 +99,7 @@ func Import(f Files, o Options) (convert.Result, error) {
 	if im.Failed() {
 		return convert.Result{}, im.Errors()
 	}
+	im.CheckFinished("authkeys", f.Authkeys, fileSyntax)
 	const dirRemedy = "specify the directory that contains it, usually /etc/ha.d"
 	if f.HACF == nil {
 		im.Fail("ha.cf", 0, dirRemedy, "the file does not exist")

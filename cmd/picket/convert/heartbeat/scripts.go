@@ -96,6 +96,7 @@ func (im *importer) omitUnusableScript(line int, script string) (resource, bool)
 	text, exists := im.files.Scripts[script]
 	h := scriptUsable
 	if exists {
+		im.CheckFinished("resource.d/"+printable(script), text, convert.ScriptSyntax)
 		h = classifyScript(string(text))
 	}
 	if script == killNFSScript && h == scriptUsable {

@@ -30,6 +30,8 @@ type Source struct {
 	// Beside holds the files in or below the directory of Path that the configuration includes or calls, keyed
 	// by their paths relative to that directory. See [ReferencedFiles].
 	Beside map[string][]byte
+
+	analyzed map[string]bool // the scripts in Beside that the import has read
 }
 
 // Options supplies values that the files do not specify.
@@ -92,7 +94,11 @@ func Import(sources []Source, o Options) (convert.Result, error) {
 			im.reportUnused(&n.parsed.root, false)
 		}
 	}
-	return im.buildResult(), nil
+	result := im.buildResult()
+	if im.checkScriptsFinished(); im.Failed() {
+		return convert.Result{}, im.Errors()
+	}
+	return result, nil
 }
 
 func (im *importer) fail(at position, fix, format string, args ...any) {

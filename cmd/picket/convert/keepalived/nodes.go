@@ -18,6 +18,7 @@ type node struct {
 	source Source
 	file   configFile
 	parsed *expander
+	syntax convert.Syntax
 	log    *convert.Log // used to decode included files
 
 	nic        string // default_interface, or else Options.Interface
@@ -58,17 +59,11 @@ func (n *node) parse(id string) {
 // readIncludes returns the files in Source.Beside that match an include pattern, sorted by name. It records a
 // loss if none matches.
 func (n *node) readIncludes(at position, pattern string) []configFile {
-	var names []string
-	for name := range n.source.Beside {
-		if ok, _ := path.Match(relativePath(pattern), name); ok {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
+	names := n.source.matchIncludes(pattern)
 	var out []configFile
 	for _, name := range names {
 		base := path.Base(name)
-		if file, ok := n.log.ExtractConfigText(printable(base), base, n.source.Beside[name]); ok {
+		if file, ok := n.log.ReadConfig(printable(base), base, n.source.Beside[name], n.syntax); ok {
 			out = append(out, configFile{printable(base), file.Lines})
 		}
 	}
@@ -78,6 +73,17 @@ func (n *node) readIncludes(at position, pattern string) []configFile {
 			"the included file %s was not found", printable(pattern))
 	}
 	return out
+}
+
+// matchIncludes returns the sorted names of the files in Beside that match an include pattern.
+func (s Source) matchIncludes(pattern string) (names []string) {
+	for name := range s.Beside {
+		if ok, _ := path.Match(relativePath(pattern), name); ok {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // relativePath returns a path or pattern relative to the directory of keepalived.conf, which is /etc/keepalived
@@ -92,11 +98,13 @@ func relativePath(p string) string {
 // findScript returns the contents of the script at path p. It looks in Beside for the path relative to
 // /etc/keepalived, and then for the base name.
 func (s Source) findScript(p string) ([]byte, bool) {
-	if b, ok := s.Beside[relativePath(p)]; ok {
-		return b, true
+	for _, name := range []string{relativePath(p), path.Base(p)} {
+		if b, ok := s.Beside[name]; ok {
+			s.analyzed[name] = true
+			return b, true
+		}
 	}
-	b, ok := s.Beside[path.Base(p)]
-	return b, ok
+	return nil, false
 }
 
 var (

@@ -2,7 +2,6 @@ package keepalived
 
 import (
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
@@ -27,16 +26,13 @@ func (im *importer) loadSources(sources []Source) {
 			im.Fail(label, 0, "", "%s is larger than %d bytes", printable(s.Path), MaxFile)
 			continue
 		}
-		file, ok := im.ExtractConfigText(label, confName, s.Text)
+		syntax := s.syntax()
+		file, ok := im.ReadConfig(label, confName, s.Text, syntax)
 		if !ok {
 			continue
 		}
-		if l := firstTemplateLine(file.Lines); l > 0 {
-			im.Fail(label, l, "import the rendered file, which is /etc/keepalived/keepalived.conf on a node",
-				"%s is a template", printable(path.Base(s.Path)))
-			continue
-		}
-		n := &node{host: names[i], source: s, file: configFile{label, file.Lines}, log: &im.Log, nic: im.opts.Interface}
+		s.analyzed = map[string]bool{}
+		n := &node{host: names[i], source: s, file: configFile{label, file.Lines}, syntax: syntax, log: &im.Log, nic: im.opts.Interface}
 		n.parse(n.host)
 		if len(n.parsed.root.block)+len(n.parsed.mentionedIDs)+len(n.parsed.problems) == 0 {
 			im.Fail(label, 0, "specify the node's keepalived.conf",
@@ -76,28 +72,3 @@ func (im *importer) loadSources(sources []Source) {
 // parentAndBaseName returns the file name together with its parent directory, which often distinguishes the files of
 // different nodes.
 func parentAndBaseName(p string) string { return path.Join(path.Base(path.Dir(p)), path.Base(p)) }
-
-// shellVariable matches variables that envsubst or a shell would replace. keepalived replaces only the
-// parameters that the file defines.
-var shellVariable = regexp.MustCompile(`\$\{([A-Za-z]\w*)\}|\{\$([A-Za-z][\w-]*)\}`)
-
-// firstTemplateLine returns the number of the first line that contains template syntax, or 0 if there is none.
-func firstTemplateLine(lines []string) int {
-	all := strings.Join(lines, "\n")
-	for i, l := range lines {
-		l, _ = stripComment(l)
-		marks := []string{"{{", "{%", "<%"}
-		if m := shellVariable.FindStringSubmatch(l); m != nil && !strings.Contains(all, "include") &&
-			!strings.Contains(all, "$"+m[1]+m[2]+"=") && !strings.Contains(all, "~") {
-			marks = append(marks, m[0])
-		}
-		for _, mark := range marks {
-			if at := strings.Index(l, mark); at >= 0 && strings.Count(l[:at], `"`)%2 == 0 {
-				return i + 1
-			}
-		}
-	}
-	return 0
-}
-
-// The following methods record an error or a finding at a position.

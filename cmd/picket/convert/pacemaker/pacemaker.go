@@ -87,7 +87,7 @@ func Import(text []byte, o Options) (convert.Result, error) {
 		im.fail(0, "import only the 'configuration' element", "the input is larger than %d bytes", MaxFile)
 		return convert.Result{}, im.Errors()
 	}
-	file, ok := im.ExtractConfigText("", "", text)
+	file, ok := im.ReadConfig("", "", text, newSyntax())
 	if !ok {
 		return convert.Result{}, im.Errors()
 	}

@@ -1,0 +1,81 @@
+package config
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/plaintext"
+)
+
+// checkFinished rejects a file that a merge or a template left unfinished. It records at most one error, because
+// the others would have the same cause and the same fix.
+func (d *document) checkFinished() {
+	if d.wasInUse {
+		return
+	}
+	if e := plaintext.FindConflictMarker(d.lines); e != nil {
+		d.isUnfinished = true
+		d.failAt(e.Line, e.Col, e.Fix, "%s", e.Text)
+		return
+	}
+	var passthrough []bool
+	warnedLine := 0
+	for x := range plaintext.Expressions(d.lines, func(l string) string { code, _ := splitComment(l); return code }) {
+		if passthrough == nil {
+			passthrough = markPassthroughLines(d.lines)
+		}
+		if x.Line == warnedLine || passthrough[x.Line-1] && x.IsVariableInText() {
+			continue
+		}
+		e := x.Refusal()
+		if d.storedLines[strings.TrimSpace(d.line(e.Line))] {
+			warnedLine = e.Line
+			d.warnAt(e.Line, e.Col, e.Fix, "%s, and is accepted only because a stored revision has the same line", e.Text)
+			continue
+		}
+		d.isUnfinished = true
+		g := d.newDiag(e.Line, e.Col, e.Text, e.Fix)
+		g.isTemplate = true
+		d.recordError(g)
+		return
+	}
+}
+
+// markPassthroughLines reports, for each line, whether it belongs to a "params" or "args" key, whose values picket
+// only passes on to other programs.
+func markPassthroughLines(lines []string) []bool {
+	marks := make([]bool, len(lines))
+	keyIndent := -1
+	for i, l := range lines {
+		code, _ := splitComment(l)
+		text := strings.TrimLeft(code, " \t")
+		if text == "" {
+			continue
+		}
+		if indent := len(code) - len(text); indent < keyIndent || indent == keyIndent && text[0] != '-' {
+			keyIndent = -1
+		}
+		if keyIndent < 0 && passthroughKeyPattern.MatchString(text) {
+			keyIndent = len(code) - len(strings.TrimLeft(text, "- "))
+		}
+		marks[i] = keyIndent >= 0
+	}
+	return marks
+}
+
+// IsTemplateError reports whether err rejects a file because it contains unrendered template syntax.
+func IsTemplateError(err error) bool {
+	e, ok := errors.AsType[*Errors](err)
+	return ok && e.Diags[0].isTemplate
+}
+
+// lineSet returns the lines of the texts, without surrounding white space.
+func lineSet(texts ...string) map[string]bool {
+	set := map[string]bool{}
+	for _, text := range texts {
+		for l := range strings.Lines(text) {
+			set[strings.TrimSpace(l)] = true
+		}
+	}
+	return set
+}

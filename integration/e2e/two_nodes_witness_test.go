@@ -26,7 +26,7 @@ func (tc *testCluster) startWitnessServer() *cluster.WitnessServer {
 // client notices nothing.
 func (s *scenario) changeWitness(address, store string) {
 	s.Helper()
-	output := s.retryPicket(s.owner, "witness", "use", address)
+	output := s.retryPicket(s.owner, "witness", "use", address, "--wait")
 	if !strings.Contains(output, "is stored at") || !strings.Contains(output, "tolerates the failure") {
 		s.Errorf("it said:\n%s", output)
 	}

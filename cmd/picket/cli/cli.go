@@ -83,6 +83,9 @@ type runner struct {
 	changed bool
 	// printedError is the reason why the command fails, if the command has printed it and returns an exitCode.
 	printedError error
+	// lastOperation is the latest operation that the daemon has accepted, and lastAnswer is its answer.
+	lastOperation control.Operation
+	lastAnswer    control.Answer
 	// warned holds the warnings that have already been printed.
 	warned map[string]bool
 	// pendingPasswordFiles lists the password files that apply is about to write. Warnings that mention them
@@ -233,6 +236,7 @@ To troubleshoot a problem, run these commands in order:
 		parentCommand("upgrade", "act", "Finalize a rolling upgrade", r.verbCommands("upgrade")...),
 		parentCommand("token", "setup", "Create, list or revoke join tokens", r.verbCommands("token")...))
 	root.SetUsageFunc(printUsage)
+	r.addWaitFlags(root)
 	addAliases(root)
 	reflowHelp(root)
 	return root

@@ -167,6 +167,7 @@ func (r *runner) sendOperation(cmd *cobra.Command, op control.Operation) (contro
 	if err := operate.RefuseOutdatedFinalizeAnswer(a, op, who); err != nil {
 		return a, err
 	}
+	r.lastOperation, r.lastAnswer = op, a
 	r.changed = r.changed || a.Changed && !op.DryRun
 	for _, w := range a.Warnings {
 		r.warnOnce(w)

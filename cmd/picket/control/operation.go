@@ -116,6 +116,11 @@ type Answer struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Notes lists remarks that do not indicate a problem.
 	Notes []string `json:"notes,omitempty"`
+	// Down lists the groups that are predicted to have no node to run on after the operation. Waiting or Warnings
+	// gives the cause for each.
+	Down []string `json:"down,omitempty"`
+	// To is the target of a "group-move" operation, which the leader chooses if the operation names none.
+	To string `json:"to,omitempty"`
 	// Findings lists the requirements of a cluster configuration that individual nodes do not meet. Warnings
 	// and Notes contain the same information as sentences.
 	Findings []Finding `json:"findings,omitempty"`

@@ -63,6 +63,8 @@ type Status struct {
 	Version string `json:"version,omitempty"`
 	// Started is when the responding daemon began to run the node. It also changes after a reload.
 	Started time.Time `json:"started,omitzero"`
+	// RotatingKey is true while a rotation of the heartbeat key is due or in progress.
+	RotatingKey bool `json:"rotating_key,omitempty"`
 	// Agents describes how the responding node tracks the processes that agents and scripts start: "control
 	// group DIR" or "process tree (WHY)". It is empty until the daemon has run an agent or a script.
 	Agents string `json:"agents,omitempty"`
@@ -202,6 +204,8 @@ type Witness struct {
 	Holder string `json:"holder,omitempty"`
 	// Entry is the Raft log index at which Holder took the vote.
 	Entry uint64 `json:"entry,omitempty"`
+	// Moving is true while the vote is not stored at Address yet, or is about to be removed.
+	Moving bool `json:"moving,omitempty"`
 	// Text describes the state of the vote.
 	Text string `json:"text"`
 }

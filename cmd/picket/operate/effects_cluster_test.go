@@ -46,6 +46,8 @@ type simCluster struct {
 	activities []plan.GroupActivity
 	// restarts counts the in-place restarts of web.
 	restarts int
+	// concurrent, if set, is another operator's command, which is committed just before the next operation's entry.
+	concurrent state.Command
 	// setupErr describes the first command that the state machine refused while a scenario was being set up.
 	setupErr error
 }
@@ -287,7 +289,7 @@ func (w *simCluster) operate(ctx context.Context, op control.Operation) (control
 	done := func(context.Context) (control.Answer, error) { return control.Answer{}, nil }
 	doneFor := func(ctx context.Context, _ string) (control.Answer, error) { return done(ctx) }
 	r := New(Options{
-		Cluster: c,
+		Cluster: interleavingCluster{c, w},
 		Name:    "prod",
 		Log:     slog.New(slog.DiscardHandler),
 		Founded: func(context.Context) bool { return true },
@@ -328,6 +330,22 @@ func (w *simCluster) operate(ctx context.Context, op control.Operation) (control
 	a, err := r.Operate(ctx, op)
 	w.state = c.State()
 	return a, err
+}
+
+// interleavingCluster commits simCluster.concurrent ahead of a proposal.
+type interleavingCluster struct {
+	*clustertest.Cluster
+	w *simCluster
+}
+
+func (c interleavingCluster) ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error) {
+	if other := c.w.concurrent; other != nil {
+		c.w.concurrent = nil
+		if _, err := c.Propose(ctx, other); err != nil {
+			return 0, err
+		}
+	}
+	return c.Cluster.ProposeOnce(ctx, id, cmd)
 }
 
 type acceptingLogins struct{ Logins }

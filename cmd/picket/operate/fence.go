@@ -97,7 +97,7 @@ func runFence(ctx context.Context, r *Operations, op control.Operation) (control
 		return control.Answer{}, r.handOverLeadership(ctx)
 	}
 	if text := status.DescribeExistingFence(s, x); text != "" {
-		return withWaits(control.Answer{Text: text}, r.verbs[op.Kind], op, r.newPredictFunc(ctx, nil)()), nil
+		return withWaits(control.Answer{Text: text}, r.verbs[op.Kind], op, r.predictCurrent(ctx)), nil
 	}
 	why := op.Reason
 	if why == "" {

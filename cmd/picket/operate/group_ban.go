@@ -36,6 +36,7 @@ replicas keep running on NODE.`,
 	already: func(op control.Operation) string {
 		return fmt.Sprintf("group %s is already banned from %s", op.Group, op.Node)
 	},
+	excludesNode: true,
 	waits: func(o *prediction, op control.Operation) []wait {
 		return o.moveOffWaits(ids.Group(op.Group), ids.Node(op.Node))
 	},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -117,9 +118,17 @@ func runMove(ctx context.Context, r *Operations, op control.Operation) (control.
 		}
 	}
 	op.To = string(to)
+	a, err := r.moveToTarget(ctx, op, s, v)
+	a.To = op.To
+	return a, err
+}
+
+// moveToTarget moves a group to op.To, which must be set. s and v are the state and the view before the move.
+func (r *Operations) moveToTarget(ctx context.Context, op control.Operation, s state.State, v core.View) (control.Answer, error) {
+	g, to := s.Group(ids.Group(op.Group)), ids.Node(op.To)
 	if op.For == 0 && wouldStayOn(&s, v.Plan, g, to) {
 		a := control.Answer{Text: fmt.Sprintf("nothing to do: group %s is already on %s", g.Name, to)}
-		return withWaits(a, r.verbs[op.Kind], op, r.newPredictFunc(ctx, nil)()), nil
+		return withWaits(a, r.verbs[op.Kind], op, r.predictCurrent(ctx)), nil
 	}
 	// The checks below can fail in the middle of a switchover, for example while the target's replica is promoted.
 	if isMovingTo(g, op) {

@@ -26,7 +26,8 @@ proves that they have stopped, and they start elsewhere.
 A node still stops its groups if it loses its lease, and gives them up if its daemon is
 stopped ("systemctl stop picket").`,
 	},
-	already: func(op control.Operation) string { return op.Node + " is already in maintenance" },
+	already:      func(op control.Operation) string { return op.Node + " is already in maintenance" },
+	excludesNode: true,
 	waits: func(o *prediction, op control.Operation) (out []wait) {
 		for _, g := range o.before.Groups {
 			if string(g.Owner.Node) == op.Node {

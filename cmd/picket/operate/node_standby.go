@@ -26,12 +26,13 @@ var nodeStandby = Verb{
 "picket node online NODE" or the time given with --for has passed. The node still votes. Use
 standby before you work on a machine.
 
-If a group cannot run on any other node, the command reports that. In a terminal, it first asks you
-to confirm by typing the node's name.`,
+If that leaves a group with no node to run on, the command names the group, and still exits with
+code 0. In a terminal, it first asks you to confirm by typing the node's name.`,
 		Consequences: adaptNodeConsequences(standbyConsequences),
 	},
-	already: func(op control.Operation) string { return op.Node + " is already on standby" },
-	waits:   evacuationWaits,
+	already:      func(op control.Operation) string { return op.Node + " is already on standby" },
+	excludesNode: true,
+	waits:        evacuationWaits,
 	Command: func(op control.Operation) (state.Command, string) {
 		return state.NodeMode{Node: ids.Node(op.Node), Standby: true, Operator: operatorNameWithReason(op), For: op.For},
 			fmt.Sprintf("%s is on standby%s", op.Node, durationSuffix(op))

@@ -39,7 +39,9 @@ const (
 // it is already in effect. The answer has the given text, followed by everything that the effect of the command has
 // to wait for.
 func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state.Command, text string) (control.Answer, error) {
-	verb, predict := r.verbs[op.Kind], r.newPredictFunc(ctx, cmd)
+	verb, before := r.verbs[op.Kind], r.takeSnapshot(ctx)
+	// The prediction is deferred so that it does not delay an urgent command.
+	predict := sync.OnceValue(func() *prediction { return predictFrom(ctx, before, cmd) })
 	if verb.checkEffective != nil && predict() != nil {
 		if err := verb.checkEffective(predict(), op); err != nil {
 			return control.Answer{}, err
@@ -58,36 +60,63 @@ func (r *Operations) commit(ctx context.Context, op control.Operation, cmd state
 	if i == 0 {
 		return r.answerUnchanged(ctx, op, verb.already(op)), nil
 	}
-	return withWaits(control.Answer{Text: text, Index: i}, verb, op, predict()), nil
+	a := control.Answer{Text: text, Index: i}
+	if !verb.excludesNode {
+		return withWaits(a, verb, op, predict()), nil
+	}
+	// Commands that arrive together can each leave a group a node, and yet exclude all of its nodes between them.
+	// Only the state after the entry is certain to include the commands that precede it in the Raft log.
+	o := r.predictCurrent(ctx)
+	if o != nil {
+		o.before, o.plan = before.state, before.view.Plan
+	}
+	return withWaits(a, verb, op, o), nil
 }
 
-// newPredictFunc takes a snapshot of the cluster and returns a function that predicts what follows cmd, or what follows
-// anyway if cmd is nil. The function returns nil if there is no prediction. The work is deferred so that it does not
-// delay an urgent command.
-func (r *Operations) newPredictFunc(ctx context.Context, cmd state.Command) func() *prediction {
+// snapshot is the cluster at one moment, as the leader knows it.
+type snapshot struct {
+	view core.View
+	// state is at least as new as the state in view.
+	state state.State
+}
+
+// takeSnapshot returns the current snapshot. Its view is empty if the core does not respond.
+func (r *Operations) takeSnapshot(ctx context.Context) snapshot {
 	v, err := r.View(ctx)
-	before := r.State()
-	return sync.OnceValue(func() *prediction {
-		if err != nil || v.Facts.Self == "" {
-			return nil
+	if err != nil {
+		v = core.View{}
+	}
+	return snapshot{view: v, state: r.State()}
+}
+
+// predictCurrent predicts what follows from the current state without a further command.
+func (r *Operations) predictCurrent(ctx context.Context) *prediction {
+	return predictFrom(ctx, r.takeSnapshot(ctx), nil)
+}
+
+// predictFrom predicts what follows cmd, or what follows anyway if cmd is nil. It returns nil if there is no
+// prediction.
+func predictFrom(ctx context.Context, from snapshot, cmd state.Command) *prediction {
+	v := from.view
+	if v.Facts.Self == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, predictTimeout)
+	defer cancel()
+	s, facts := withOverdueStopsFailed(from.state, v.Plan), assumedFacts(v, cmd)
+	o := &prediction{before: from.state, plan: v.Plan}
+	timeoutErr := status.RunForecastExclusively(ctx, func(keepGoing func() bool) {
+		assume := plan.Assumptions{Cannot: facts.Cannot, Goes: keepGoing}
+		if cmd == nil {
+			o.forecast = plan.Simulate(s, facts, assume)
+		} else {
+			o.forecast, _ = plan.SimulateEntry(s, facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd}, assume)
 		}
-		ctx, cancel := context.WithTimeout(ctx, predictTimeout)
-		defer cancel()
-		s, facts := withOverdueStopsFailed(before, v.Plan), assumedFacts(v, cmd)
-		o := &prediction{before: before, plan: v.Plan}
-		timeoutErr := status.RunForecastExclusively(ctx, func(keepGoing func() bool) {
-			assume := plan.Assumptions{Cannot: facts.Cannot, Goes: keepGoing}
-			if cmd == nil {
-				o.forecast = plan.Simulate(s, facts, assume)
-			} else {
-				o.forecast, _ = plan.SimulateEntry(s, facts, state.Entry{At: time.Now().UnixMilli(), Cmd: cmd}, assume)
-			}
-		})
-		if timeoutErr != nil || !o.forecast.Settled || !o.forecast.Quorum {
-			return nil
-		}
-		return o
 	})
+	if timeoutErr != nil || !o.forecast.Settled || !o.forecast.Quorum {
+		return nil
+	}
+	return o
 }
 
 // withOverdueStopsFailed marks stops that are past their deadline as failed, because a forecast lets every pending stop succeed.
@@ -119,7 +148,7 @@ func assumedFacts(v core.View, cmd state.Command) plan.Facts {
 	return f
 }
 
-// withWaits adds to an answer what the operation waits for, and warns of other groups that it takes down. The text
+// withWaits adds to an answer what the operation waits for, and the groups that it leaves down. The text
 // repeats the waits because older clients and the web UI show only the text.
 func withWaits(a control.Answer, verb Verb, op control.Operation, o *prediction) control.Answer {
 	if o == nil {
@@ -129,7 +158,14 @@ func withWaits(a control.Answer, verb Verb, op control.Operation, o *prediction)
 	waits := verb.waits(o, op)
 	a.Waiting = toControlWaits(waits)
 	a.Text = strings.Join(append([]string{a.Text}, waitLines("waiting: ", waits)...), "\n")
-	a.Warnings = append(a.Warnings, waitLines("", o.otherGroupsTakenDown(op, waits))...)
+	var unreported []wait
+	for _, g := range o.groupsLeftDown(verb, op) {
+		a.Down = append(a.Down, string(g))
+		if !slices.ContainsFunc(waits, func(w wait) bool { return w.group == g }) {
+			unreported = append(unreported, o.groupWait(g, "will be down")...)
+		}
+	}
+	a.Warnings = append(a.Warnings, waitLines("", unreported)...)
 	return a
 }
 

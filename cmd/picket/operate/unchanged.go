@@ -98,5 +98,5 @@ func unchangedText(op control.Operation, situation string) string {
 // answerUnchanged returns the answer to an operation that is already in effect, together with what that effect
 // is still waiting for.
 func (r *Operations) answerUnchanged(ctx context.Context, op control.Operation, situation string) control.Answer {
-	return withWaits(control.Answer{Text: unchangedText(op, situation)}, r.verbs[op.Kind], op, r.newPredictFunc(ctx, nil)())
+	return withWaits(control.Answer{Text: unchangedText(op, situation)}, r.verbs[op.Kind], op, r.predictCurrent(ctx))
 }

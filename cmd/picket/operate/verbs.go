@@ -46,6 +46,9 @@ type Verb struct {
 	// waits returns the promised effects that are not predicted to happen. Every verb that uses Command or
 	// Operations.commit must set it.
 	waits func(*prediction, control.Operation) []wait
+	// excludesNode is true if the verb keeps groups off the operation's node, so that it can leave a group with
+	// nowhere to run.
+	excludesNode bool
 	// checkEffective returns a refusal if the command would have no effect, now or later. It may be nil.
 	checkEffective func(*prediction, control.Operation) error
 	// already describes a cluster in which the operation has nothing left to change. If it is set,

@@ -165,15 +165,18 @@ func (o *prediction) departureReason(name ids.Group) reason.Reason {
 	return findGroupView(o.plan.Groups, name).Reason
 }
 
-// otherGroupsTakenDown returns the groups that run now and are predicted to be down, apart from those that the answer covers.
-func (o *prediction) otherGroupsTakenDown(op control.Operation, waits []wait) (out []wait) {
-	covered := map[ids.Group]bool{ids.Group(op.Group): true}
-	for _, w := range waits {
-		covered[w.group] = true
-	}
-	for _, v := range o.plan.Groups {
-		if g := o.forecast.State.Group(v.Name); v.State == "running" && !covered[v.Name] && g != nil && g.Epoch == 0 && !g.Stopped {
-			out = append(out, o.groupWait(v.Name, "will be down")...)
+// groupsLeftDown returns the groups that should run and are predicted to have no node, if the operation may be a
+// cause: the group was running or between two nodes before, or the operation excludes one of its nodes.
+func (o *prediction) groupsLeftDown(verb Verb, op control.Operation) (out []ids.Group) {
+	for _, v := range o.forecast.Groups {
+		g, conf := o.forecast.State.Group(v.Name), o.forecast.State.Config.Group(v.Name)
+		if g == nil || conf == nil || g.Epoch != 0 || g.Stopped || g.Unmanaged {
+			continue
+		}
+		wasUp := slices.Contains([]string{"running", "starting", "stopping"}, findGroupView(o.plan.Groups, v.Name).State)
+		losesNode := verb.excludesNode && slices.Contains(conf.Nodes, ids.Node(op.Node)) && (verb.Object != "group" || op.Group == string(v.Name))
+		if wasUp || losesNode {
+			out = append(out, v.Name)
 		}
 	}
 	return out

@@ -47,12 +47,16 @@ func pendingReason(v core.View, g *state.Group) reason.Reason {
 	return reason.Reason{}
 }
 
-// copyPendingChanges adds to the groups of an older leader's status what this node's own Raft log shows about
-// their pending changes and moves.
-func copyPendingChanges(groups, own []control.GroupStatus) {
-	for i, g := range groups {
-		if j := slices.IndexFunc(own, func(o control.GroupStatus) bool { return o.Name == g.Name && o.Epoch == g.Epoch }); j >= 0 {
-			groups[i].Pending, groups[i].MoveTo = own[j].Pending, own[j].MoveTo
+// copyPendingChanges adds to s, the status of an older leader, the changes in progress that this node's own Raft
+// log shows.
+func copyPendingChanges(s *control.Status, own control.Status) {
+	s.RotatingKey = own.RotatingKey
+	if s.Witness != nil && own.Witness != nil {
+		s.Witness.Moving = own.Witness.Moving
+	}
+	for i, g := range s.Groups {
+		if j := slices.IndexFunc(own.Groups, func(o control.GroupStatus) bool { return o.Name == g.Name && o.Epoch == g.Epoch }); j >= 0 {
+			s.Groups[i].Pending, s.Groups[i].MoveTo = own.Groups[j].Pending, own.Groups[j].MoveTo
 		}
 	}
 }

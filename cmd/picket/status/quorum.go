@@ -51,6 +51,7 @@ func renderWitness(v core.View) *control.Witness {
 	w := &control.Witness{Address: vote.RedactAddress(v.State.Witness), Holder: string(v.Vote.Holder)}
 	if v.Vote.IsInRaftConfig() {
 		w.Epoch, w.Place = v.Vote.Epoch.String(), v.Vote.Place.Describe()
+		w.Moving = !slices.Contains(vote.Places(v.State.Witness, core.VotingPair(v.Servers)), v.Vote.Place)
 	}
 	if c := v.Vote.Note.Claim; c.By == v.Vote.Holder {
 		w.Entry = c.Entry

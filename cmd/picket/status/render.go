@@ -43,6 +43,7 @@ func (r *Status) Render(v core.View) control.Status {
 		v.Plan, v.Facts = plan.Plan{Nodes: localNodeViews(v)}, plan.Facts{}
 		s.Source, s.AgeMS = r.followerStateSourceAndAge(v)
 	}
+	s.RotatingKey = v.State.Keys.Due || v.State.Keys.Rotating()
 	s.Quorum, s.Witness = r.Quorum(v), renderWitness(v)
 	for _, x := range v.State.Nodes {
 		s.Nodes = append(s.Nodes, r.renderNode(v, x, s.Source))

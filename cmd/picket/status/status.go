@@ -195,7 +195,7 @@ func (r *Status) fetchStatus(ctx context.Context) (control.Status, error) {
 	s.Node, s.Index, s.Version, s.Started, s.AsOf, s.Agents = own.Node, own.Index, own.Version, own.Started, own.AsOf, own.Agents
 	if x := v.State.Node(v.Leader); x != nil && !x.SupportsFormat(state.Format) {
 		s.Upgrade = own.Upgrade // An older leader knows nothing about the upgrade.
-		copyPendingChanges(s.Groups, own.Groups)
+		copyPendingChanges(&s, own)
 	}
 	if s.Troubles == nil {
 		s.Troubles = []control.Trouble{} // An older leader does not report troubles.

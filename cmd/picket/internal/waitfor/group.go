@@ -27,16 +27,23 @@ func GroupRunning(name, node string) Condition {
 // GroupStopped is the condition that a group is set to stop and has stopped.
 func GroupStopped(name string) Condition {
 	return Condition{Description: "group " + name + " is stopped", Check: func(o Observation) Result {
-		return withGroup(o, name, func(g control.GroupStatus) Result { return metUnless(whyNotStopped(g)) })
+		return withGroup(o, name, func(g control.GroupStatus) Result { return metUnless(whyNotStopped(o, g)) })
 	}}
 }
 
 // withGroup returns the result of check for the named group, or explains that there is no such group.
 func withGroup(o Observation, name string, check func(control.GroupStatus) Result) Result {
-	if i := slices.IndexFunc(o.Groups, func(g control.GroupStatus) bool { return g.Name == name }); i >= 0 {
-		return check(o.Groups[i])
+	if g := findGroup(o.Status, name); g != nil {
+		return check(*g)
 	}
 	return unknownName(o.Status, "group", name)
+}
+
+func findGroup(s control.Status, name string) *control.GroupStatus {
+	if i := slices.IndexFunc(s.Groups, func(g control.GroupStatus) bool { return g.Name == name }); i >= 0 {
+		return &s.Groups[i]
+	}
+	return nil
 }
 
 // unsettledRunningCodes are the reasons of a group whose state is "running" although a resource is not known to
@@ -86,7 +93,7 @@ func runsOnOwner(g control.GroupStatus) Finding {
 }
 
 // whyNotStopped explains why a group is not stopped on request, or returns nil if it is.
-func whyNotStopped(g control.GroupStatus) []Finding {
+func whyNotStopped(o Observation, g control.GroupStatus) (out []Finding) {
 	switch {
 	case g.Pending != nil:
 		return []Finding{{g.Name, *g.Pending}}
@@ -95,7 +102,14 @@ func whyNotStopped(g control.GroupStatus) []Finding {
 	case g.Wanted != "stopped" || g.Owner != "":
 		return []Finding{{g.Name, g.Reason}}
 	}
-	return nil
+	// Each node stops its clones after the group has been released, unless the node is in maintenance mode.
+	for _, c := range g.Copies {
+		n := findNode(o.Status, c.Node)
+		if c.Kind == "cloned" && (c.State == "ready" || c.State == "busy") && n != nil && n.Mode != "maintenance" {
+			out = append(out, newFinding(g.Name, reason.Releasing, "node", c.Node, "why", "its clone of "+c.Resource+" is still running"))
+		}
+	}
+	return out
 }
 
 // whyNotAsRequested explains why a group is not in its requested state, which is running or stopped. An operator
@@ -105,7 +119,7 @@ func whyNotAsRequested(o Observation, g control.GroupStatus) []Finding {
 	case g.State == "unmanaged" && (g.Wanted == "stopped" || len(findConditions(o.Status, g.Name, reason.GroupByHand)) > 0):
 		return nil
 	case g.Wanted == "stopped":
-		return whyNotStopped(g)
+		return whyNotStopped(o, g)
 	}
 	return whyNotRunning(o, g)
 }

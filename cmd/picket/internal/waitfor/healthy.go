@@ -60,6 +60,9 @@ func whyWitnessUnavailable(s control.Status) []Finding {
 	if known := findConditions(s, "", reason.VoteSpent); len(known) > 0 {
 		return known
 	}
+	if w.Moving {
+		return []Finding{newFinding("", reason.VoteSpent, "why", "it has not moved to the new witness yet")}
+	}
 	if w.Epoch == "" || w.Holder != "" || s.Quorum.Reachable < s.Quorum.Voters {
 		return []Finding{newFinding("", reason.VoteSpent, "why", w.Text)}
 	}

@@ -58,6 +58,7 @@ install: build ## install the programs, systemd units, Unix groups, man pages, c
 	install -D -m 0644 packaging/picket.needrestart $(DESTDIR)/etc/needrestart/conf.d/picket.conf
 	$(MANUAL) $(DESTDIR)$(SHARE)/man
 	install -D -m 0755 -t $(DESTDIR)$(SHARE)/picket packaging/keepalived.sh
+	install -D -m 0644 -t $(DESTDIR)$(SHARE)/picket/schemas packaging/schemas/*.json
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/picket/monitoring packaging/monitoring/*.{yml,json}
 	install -d $(DESTDIR)$(SHARE)/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
 	$(COMPLETION) bash > $(DESTDIR)$(SHARE)/bash-completion/completions/picket

@@ -169,20 +169,13 @@ func (r *runner) readClusterConfig(file string) (config.Cluster, error) {
 	if config.IsTemplateError(err) {
 		ctx, cancel := context.WithTimeout(context.Background(), storedRevisionsTimeout)
 		defer cancel()
-		var sources []string
+		active, _ := r.client().Config(ctx, 0) // The active revision may be older than the history.
+		sources := []string{active.Source}
 		for _, v := range r.fetchRevisions(ctx) {
 			sources = append(sources, v.Source)
 		}
 		c, err = config.ParseClusterUpdate(fileLabel(file), data, sources...)
 	}
-	return r.reportFindings(c, err)
-}
-
-// storedRevisionsTimeout limits the search for a stored revision that contains a line with template syntax.
-const storedRevisionsTimeout = 15 * time.Second
-
-// reportFindings prints the errors or the warnings from parsing a cluster configuration to stderr.
-func (r *runner) reportFindings(c config.Cluster, err error) (config.Cluster, error) {
 	if err != nil {
 		fmt.Fprintln(r.stderr, err)
 		r.printedError = control.Usage("%s", err)
@@ -193,6 +186,9 @@ func (r *runner) reportFindings(c config.Cluster, err error) (config.Cluster, er
 	}
 	return c, nil
 }
+
+// storedRevisionsTimeout limits the search for a stored revision that contains a line with template syntax.
+const storedRevisionsTimeout = 15 * time.Second
 
 // readConfigAndExtractPasswords reads a cluster configuration and returns it in the form in which it is applied, with
 // each password replaced by the path of a password file. It also returns those files, but does not write them.

@@ -17,7 +17,8 @@ import (
 
 func (r *runner) configCommand() *cobra.Command {
 	return parentCommand("config", "look", "Show, validate, compare or roll back the cluster configuration",
-		r.configNewCommand(), r.configShowCommand(), r.configValidateCommand(), r.configHistoryCommand(), r.configDiffCommand(), r.configRollbackCommand())
+		r.configNewCommand(), r.configShowCommand(), r.configValidateCommand(), r.configSchemaCommand(),
+		r.configHistoryCommand(), r.configDiffCommand(), r.configRollbackCommand())
 }
 
 func (r *runner) configShowCommand() *cobra.Command {
@@ -51,27 +52,6 @@ func (r *runner) configShowCommand() *cobra.Command {
 	}
 	addJSONFlag(c, &asJSON)
 	return c
-}
-
-func (r *runner) configValidateCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "validate FILE",
-		Short: "Validate a cluster configuration locally, without a daemon",
-		Args:  exactArgs("FILE"),
-		RunE: wrapRunErrors(func(_ *cobra.Command, args []string) error {
-			data, err := r.readConfigFile(args[0])
-			if err != nil {
-				return err
-			}
-			c, err := r.reportFindings(config.ParseCluster(fileLabel(args[0]), data))
-			if err != nil {
-				return err
-			}
-			r.printText(fmt.Sprintf("%s is valid: cluster %s, %s, %s, timing %s", fileLabel(args[0]), c.Config.Cluster,
-				pluralize(len(c.Config.Nodes), "node"), pluralize(len(c.Config.Groups), "group"), c.Config.Timing.Profile))
-			return nil
-		}),
-	}
 }
 
 func (r *runner) configHistoryCommand() *cobra.Command {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
@@ -104,6 +105,22 @@ func TestCheckAgainstCluster(t *testing.T) {
 	}
 	refused(r.checkAgainstCluster(at("10.10.10.12/24"), s), "group web: 10.10.10.12 is the address of node node2")
 	refused(r.checkAgainstCluster(state.Config{Cluster: "test"}, s), `the file is for cluster "test"`)
+}
+
+// TestRollbackToTemplateSyntax checks that a revision with template syntax, which older versions accepted, passes
+// validation in a rollback. The revision names another cluster, so that the next check ends the operation.
+func TestRollbackToTemplateSyntax(t *testing.T) {
+	const source = "cluster: test\nnodes: [n1]\nalerts: [{program: /bin/notify, params: {format: '{{host}}'}}]\n"
+	s := state.State{Format: state.Format, Revision: 7, History: []state.Revision{{Revision: 5, Source: source}, {Revision: 7}}}
+	c := &clustertest.Cluster{Name: "n1", Led: "n1"}
+	c.SetState(s)
+	r := &Operations{Options: Options{Name: "prod", Cluster: c}}
+	_, err := runRollback(t.Context(), r, control.Operation{Kind: Rollback, Target: 5})
+	wantRefused(t, err, `the file is for cluster "test"`)
+	_, err = runApply(t.Context(), r, control.Operation{Kind: Apply, Text: strings.Replace(source, "host", "node", 1)})
+	if control.ExitCode(err) != control.ExitUsage {
+		t.Errorf("a new line with template syntax: got %v, want a usage error", err)
+	}
 }
 
 // TestApplyWithoutForecast checks that a configuration with a group that is already running is refused if the

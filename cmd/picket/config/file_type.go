@@ -1,0 +1,41 @@
+package config
+
+import (
+	"regexp"
+
+	"github.com/picket-ha/picket/cmd/picket/plaintext"
+)
+
+// FileType identifies one of picket's configuration files.
+type FileType string
+
+// The types of configuration file.
+const (
+	ClusterFile   FileType = "cluster"
+	NodeFile      FileType = "node"
+	BootstrapFile FileType = "bootstrap"
+)
+
+// FileTypes lists all types of configuration file.
+var FileTypes = []FileType{ClusterFile, NodeFile, BootstrapFile}
+
+// distinctiveKeyPattern matches a key that only one type of file has. It does not depend on the indentation,
+// because the file may be invalid, or written as JSON.
+var distinctiveKeyPattern = regexp.MustCompile(`(?m)^(?:[^#\n]*?[\s{,])??["']?(nodes|groups|cluster_id|seeds|secret_file)["']?\s*:`)
+
+// DetectFileType returns the type of a configuration file, judging by its keys. The default is [ClusterFile].
+func DetectFileType(data []byte) FileType {
+	text, _ := plaintext.Decode(data)
+	t := ClusterFile
+	for _, m := range distinctiveKeyPattern.FindAllStringSubmatch(text, -1) {
+		switch m[1] {
+		case "nodes", "groups": // The other words can also be the names of parameters or groups in such a file.
+			return ClusterFile
+		case "cluster_id":
+			t = NodeFile
+		default:
+			t = BootstrapFile
+		}
+	}
+	return t
+}

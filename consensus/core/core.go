@@ -278,11 +278,12 @@ func (c *Core) handleApplied(e Applied) {
 	before := c.st
 	c.st = e.State
 	c.lead.recordAppliedEntry(e)
+	c.lead.trackConfirmation()
 	c.lead.resetLeaseAgesIfManagedAgain(before, e)
 	if e.Result.OK() {
 		c.owner.prepareFailover(e.Entry.Cmd, func() plan.Plan { return plan.Decide(c.st, c.lead.facts()) })
 	}
-	if _, ok := e.Entry.Cmd.(state.ConfigSet); ok && e.Result.OK() {
+	if state.ReplacesConfig(e.Entry.Cmd) && e.Result.OK() {
 		c.applyTiming()
 	}
 	if n := c.st.Node(c.opt.Self); n != nil && n.Up.Boot == c.opt.Boot && n.Session == c.opt.Session {
@@ -305,6 +306,7 @@ func (c *Core) handleApplied(e Applied) {
 func (c *Core) handleRestored(s state.State) {
 	c.st = s
 	c.checksums.onApplied(s.Index)
+	c.lead.trackConfirmation()
 	c.owner.markAllDirty()
 	c.applyTiming()
 	if n := c.st.Node(c.opt.Self); n != nil && n.Up.Boot == c.opt.Boot && n.Session == c.opt.Session {

@@ -56,6 +56,7 @@ type leader struct {
 	termState    // reset in every term
 	times        entryTimes
 	leaseStamps  lease.Stamps
+	confirmation confirmationTimer
 	startedAt    time.Duration // when this process started, shifted by its delays
 	// leaderSeenAt is when this node last knew of a leader. leaderless is how long it had no leader before the
 	// current one became known.
@@ -159,6 +160,7 @@ func (d *leader) decide() {
 	d.queue.proposeOps(d.delayRevokesForPrepare(d.plan))
 	d.probeReplication()
 	d.proposePowerOffWaitStarts()
+	d.proposeConfirmationWait()
 	if d.plan.Yield {
 		d.stepDown()
 		return

@@ -231,6 +231,7 @@ func (d *leader) facts() plan.Facts {
 	for _, x := range d.st.PendingExpiries() {
 		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: x.Entry, Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)})
 	}
+	f.Endings = append(f.Endings, d.confirmationAges()...)
 	f.Doings, f.Unserved = d.currentActivities(), d.outageFacts()
 	for i := range d.st.Nodes {
 		if n := &d.st.Nodes[i]; d.expectsCleanupReport(n) {

@@ -92,7 +92,7 @@ func retainKeys[K comparable, V any](m map[K]V, alive map[K]bool) {
 func needsPrune(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.FenceIntent, state.FenceBegin, state.FenceConfirm, state.NodeUp, state.NodeRemove, state.ConfigSet,
-		state.Expire, state.StartFailed, state.MonitorFailed:
+		state.ConfigRollback, state.Expire, state.StartFailed, state.MonitorFailed:
 		return true
 	}
 	return false

@@ -69,6 +69,9 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView) 
 	out = append(out, watchdogConditions(s, v)...)
 	out = append(out, reachConditions(s, f, v)...)
 	out = append(out, logReplicationConditions(s, v)...)
+	if r := ConfirmationReason(&s, f); !r.IsZero() {
+		add("", r)
+	}
 	if s.Revision == 0 {
 		add(string(f.Self), reason.New(reason.NoConfig))
 	}

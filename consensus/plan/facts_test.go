@@ -38,6 +38,7 @@ import (
 //	deaf N M [tcp]                        N rejects all messages from M
 //	diverged N
 //	wishes age=D                          the age of all pending expiries
+//	unconfirmed age=D                     the age of the entry from which the pending confirmation is measured
 //	failures age=D                        the age of all failures
 func parseFacts(s state.State, text string) (plan.Facts, error) {
 	f := plan.Facts{Self: "n3", Settled: time.Minute, Uptime: time.Hour}
@@ -67,6 +68,8 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			for _, t := range s.PendingExpiries() {
 				f.Endings = append(f.Endings, plan.ExpiryAge{Entry: t.Entry, Age: l.Duration("age", 0)})
 			}
+		case "unconfirmed":
+			f.Endings = append(f.Endings, plan.ExpiryAge{Entry: s.Confirmation.Entry, Age: l.Duration("age", 0)})
 		case "failures":
 			for _, g := range s.Groups {
 				for _, fl := range g.Failures {

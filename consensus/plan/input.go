@@ -51,6 +51,11 @@ func NewInput(s state.State, f Facts, p Plan) Input {
 	s.Keys = state.KeyRing{}
 	s.Alerts, s.Config.Alerts = state.Alerts{}, nil
 	s.Config.Source = ""
+	if s.Confirmation != nil {
+		p := *s.Confirmation
+		p.Previous.Source, p.Previous.Alerts = "", nil
+		s.Confirmation = &p
+	}
 	return Input{Format: InputFormat, State: s, Facts: f, Decided: renderLines(p)}
 }
 

@@ -99,6 +99,7 @@ const (
 func Decide(s state.State, f Facts) Plan {
 	f = sortedFacts(f)
 	p, v, placements := decideOps(s, f)
+	p.Ops = append(p.Ops, rollbackOps(&s, f)...) // It comes last, because grants name the current revision.
 	p.Nodes = v.export(f)
 	p.Groups = groupViews(s, f, v, placements)
 	for i := range p.Nodes {

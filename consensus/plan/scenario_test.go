@@ -46,6 +46,7 @@ func TestScenarios(t *testing.T) {
 					d.Fatalf(t, "%v", err)
 				}
 				set := state.ConfigSet{Base: s.Revision, Config: c}
+				d.MaybeScanArgs(t, "confirm", &set.ConfirmWithin)
 				if d.HasArg("running") {
 					var g, n string
 					d.ScanArgs(t, "running", &g, &n)

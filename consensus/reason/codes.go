@@ -243,6 +243,16 @@ const (
 	RefusedStartFalse  Code = "REFUSED_START_FALSE"
 )
 
+// Codes for a cluster configuration that is rolled back unless it is confirmed.
+const (
+	ConfigUnconfirmed     Code = "CONFIG_UNCONFIRMED"
+	ConfigRolledBack      Code = "CONFIG_ROLLED_BACK"
+	ConfigRollbackBlocked Code = "CONFIG_ROLLBACK_BLOCKED"
+	RefusedUnconfirmed    Code = "REFUSED_UNCONFIRMED"
+	RefusedRolledBack     Code = "REFUSED_ROLLED_BACK"
+	RefusedIrreversible   Code = "REFUSED_IRREVERSIBLE"
+)
+
 // Codes for Raft log replication, local storage problems, the lack of a leader, and resources that also run on
 // a node other than their owner.
 const (

@@ -161,10 +161,16 @@ func (m *machine) joinCommands() (state.TokenMint, state.NodeAdmit) {
 	return state.TokenMint{Hash: hash, Expires: 1 << 50, By: "root"}, a
 }
 
-// applyRandomConfig applies a random variation of the base configuration: it removes a group, removes a
-// resource, moves a resource to another group, changes a resource's parameters, or reverses a group's node
-// preference. The base configuration is applied again after a random time, and at the end of the run.
+// applyRandomConfig applies a random variation of the base configuration. The base configuration is applied again
+// after a random time, and at the end of the run.
 func (w *World) applyRandomConfig() {
+	w.applyConfig(w.randomConfigVariation())
+	w.after(w.randomFaultDuration(), func() { w.applyConfig(w.baseConfig()) })
+}
+
+// randomConfigVariation returns the base configuration with one change: it removes a group, removes a resource,
+// moves a resource to another group, changes a resource's parameters, or reverses a group's node preference.
+func (w *World) randomConfigVariation() state.Config {
 	c := w.baseConfig()
 	i := w.rng.IntN(len(c.Groups))
 	g := &c.Groups[i]
@@ -186,8 +192,7 @@ func (w *World) applyRandomConfig() {
 		ip.Interface += "x"
 		g.Resources[0].IP = &ip
 	}
-	w.applyConfig(c)
-	w.after(w.randomFaultDuration(), func() { w.applyConfig(w.baseConfig()) })
+	return c
 }
 
 // moveLastResource moves the last resource of group number from to another group, unless it is the only
@@ -202,7 +207,7 @@ func moveLastResource(c *state.Config, from int, to *state.GroupConfig) {
 
 // applyConfig submits a cluster configuration as an operator would.
 func (w *World) applyConfig(c state.Config) {
-	w.submitOperatorCommand(state.ConfigSet{Base: w.ledger.head.Revision, Config: c, Operator: "root"})
+	w.submitOperatorCommand(state.ConfigSet{Base: w.ledger.head.Revision, Config: w.withSource(c), Operator: "root"})
 }
 
 // hasBaseConfig reports whether the active configuration equals baseConfig in every field that the simulator's

@@ -25,6 +25,10 @@ func (w *World) injectRandomEvent() {
 		w.runRoutineCommand()
 		return
 	}
+	if w.opt.Confirm && w.chance(35) {
+		w.injectConfirmationEvent()
+		return
+	}
 	if w.opt.Operator && w.chance(25) {
 		w.runUnpromptedCommand()
 		return

@@ -32,6 +32,8 @@ const (
 	caughtByReplicas testSuite = "replicas"
 	// caughtByDivergence runs the tests with a corrupted node.
 	caughtByDivergence testSuite = "divergence"
+	// caughtByConfirmation runs the tests of configurations with a time limit.
+	caughtByConfirmation testSuite = "confirmation"
 	// caughtByStatus runs TestStatus in mutant.seeds worlds.
 	caughtByStatus testSuite = "status"
 )

@@ -16,6 +16,10 @@ var timeWindowMutants = []mutant{
 		{"plan/log_replication.go", "verdict.Reason.Code == reason.NodeQuarantined && s.FormatEnabled(8)", "false"}}, 64, ""},
 	{"a new leader treats pending expiries as due instead of timing them itself", []sourceEdit{
 		{"core/leader_facts.go", "Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, 0, caughtByCore},
+	{"an unconfirmed configuration waits again from the start after every restart", []sourceEdit{
+		{"core/leader.go", "\td.proposeConfirmationWait()\n", ""}}, 0, caughtByConfirmation},
+	{"an unconfirmed configuration is timed on a clock that can be slewed", []sourceEdit{
+		{"core/leader_confirmation.go", "min(now.Boot-since.Boot, now.Raw-since.Raw)", "now.Boot-since.Boot"}}, 0, caughtByConfirmation},
 	{"the off readings of two outlets may be arbitrarily far apart", []sourceEdit{
 		{"plan/fence.go", "\tif d > state.MaxReadingGap(readings) {", "	if false {"},
 		{"state/evidence.go", "ev.Apart > 0 && ev.Apart <= MaxReadingGap(parts)", "true"}}, 0, caughtByPlan},

@@ -98,6 +98,8 @@ type Options struct {
 	Replicas, Async bool
 	// Operator adds an operator who follows the advice of status, and who also uses the dangerous commands.
 	Operator bool
+	// Confirm adds configurations that are rolled back unless the operator confirms them in time.
+	Confirm bool
 	// Format8 starts the cluster with log format 8.
 	Format8 bool
 	// Class selects the kinds of random faults.

@@ -52,4 +52,6 @@ type Stats struct {
 	// were served after the final death of a machine. Hazards counts the worlds that ended early, because an overruled node
 	// started without its peer while status was warning of that.
 	Rejoined, Forks, Survived, Hazards int
+	// Confirmed and RolledBack count how the configurations with a time limit ended.
+	Confirmed, RolledBack int
 }

@@ -118,7 +118,7 @@ func (t *AlertTarget) Wants(i AlertItem) bool {
 
 // AlertItem is one event or problem in an alert message.
 type AlertItem struct {
-	// Kind is AlertDown, AlertProblem, AlertFence, AlertService or AlertResolved.
+	// Kind is AlertDown, AlertProblem, AlertFence, AlertService, AlertConfig or AlertResolved.
 	Kind     string          `json:"kind"`
 	Code     reason.Code     `json:"code"`
 	Severity reason.Severity `json:"severity"`
@@ -137,6 +137,7 @@ const (
 	AlertProblem  = "wrong"   // any other ongoing problem
 	AlertFence    = "fence"   // a node was confirmed down
 	AlertService  = "service" // services failed and are running again
+	AlertConfig   = "config"  // an unconfirmed configuration was rolled back
 	AlertResolved = "over"    // a reported problem has been resolved
 )
 

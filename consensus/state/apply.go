@@ -43,7 +43,7 @@ func Apply(s State, index uint64, e Entry) (State, Result) {
 		return s, r
 	}
 	c.pruneFailures()
-	if _, set := e.Cmd.(ConfigSet); set || len(next.Replicas) > 0 {
+	if ReplacesConfig(e.Cmd) || len(next.Replicas) > 0 {
 		c.reconcileReplicas()
 	}
 	return next, r

@@ -128,6 +128,7 @@ func Check(s State) []Violation {
 	violate := func(rule, f string, a ...any) { v = append(v, Violation{rule, fmt.Sprintf(f, a...)}) }
 	checkFormat(&s, violate)
 	checkDisks(&s, violate)
+	checkConfirmation(&s, violate)
 	held := make(map[ids.Resource]ids.Group, s.countHeldResources())
 	epochs := make(map[ids.Epoch]ids.Group, len(s.Groups))
 	for i := range s.Groups {
@@ -276,6 +277,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 	}
 	v = append(v, checkStepReservations(old, new, cmd)...)
 	v = append(v, checkStepDevices(old, new, cmd)...)
+	v = append(v, checkStepConfirmation(old, new, cmd)...)
 	v = append(v, checkStepClaims(old, new, cmd)...)
 	v = append(v, checkStepReplicas(old, new, cmd)...)
 	return append(append(v, checkStepNodes(old, new, cmd)...), checkStepWatchdogs(old, new, cmd)...)

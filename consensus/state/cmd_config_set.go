@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
@@ -22,11 +23,15 @@ type ConfigSet struct {
 	// Running maps groups to the nodes on which they already run, although picket did not start them. Each
 	// group is adopted on that node.
 	Running map[ids.Group]ids.Node `json:"running,omitempty"`
+	// ConfirmWithin, if not 0, is the time after which the configuration is rolled back unless a ConfigConfirm has
+	// confirmed it (format 9).
+	ConfirmWithin time.Duration `json:"confirm_within,omitempty"`
 }
 
-// apply replaces the entire configuration. An owned group stays in the state, with its reserved resources,
-// until its owner has released it (rule 4).
 func (cmd ConfigSet) apply(c applyContext) Result {
+	if cmd.ConfirmWithin != 0 && !c.formatEnabled(9) { // This refusal must come first, because it keeps the entry out of the log.
+		return Result{Refused: c.s.FormatNotEnabledReason("an automatic rollback", 9)}
+	}
 	if cmd.Base != c.s.Revision {
 		return refuse(reason.RefusedRevision, "have", itoa(c.s.Revision), "want", itoa(cmd.Base))
 	}
@@ -36,6 +41,16 @@ func (cmd ConfigSet) apply(c applyContext) Result {
 	if err := CheckConfig(&cmd.Config); err != nil {
 		return refuse(reason.RefusedConfig, "why", clip(err.Error()))
 	}
+	if r := cmd.updateConfirmation(c); !r.OK() {
+		return r
+	}
+	cmd.install(c)
+	return Result{}
+}
+
+// install replaces the entire configuration. An owned group stays in the state, with its reserved resources,
+// until its owner has released it (rule 4).
+func (cmd ConfigSet) install(c applyContext) {
 	var groups []Group
 	for _, g := range c.s.Groups {
 		if gc := cmd.Config.Group(g.Name); gc != nil || g.Epoch != 0 {
@@ -63,7 +78,6 @@ func (cmd ConfigSet) apply(c applyContext) Result {
 	c.refreshFenceDevices()
 	c.reconcilePowerCuts(&was)
 	c.reconcileAlerts(&was)
-	return Result{}
 }
 
 // pinRunningGroup directs an unowned group to the node on which it already runs. This happens in the entry that
@@ -91,6 +105,10 @@ func (cmd ConfigSet) applyStartSetting(c applyContext, g *Group) {
 
 func (cmd ConfigSet) describe() string { return "configuration by " + cmd.Operator }
 
-func (cmd ConfigSet) event(_ *State, index uint64) Event {
-	return Event{Kind: "config", Text: fmt.Sprintf("configuration revision %d set by %s", index, cmd.Operator)}
+func (cmd ConfigSet) event(s *State, index uint64) Event {
+	text := fmt.Sprintf("configuration revision %d set by %s", index, cmd.Operator)
+	if p := s.Confirmation; p != nil {
+		text += fmt.Sprintf("; it is rolled back to %s unless it is confirmed within %v", p.DescribeTarget(), p.Within)
+	}
+	return Event{Kind: "config", Text: text}
 }

@@ -107,6 +107,9 @@ func sampleCommands(t testing.TB) []state.Command {
 			CA: 2, Founding: scenario.FakeHash("d")[32:]},
 		state.BootstrapRevoke{By: "ann"},
 		state.BootstrapToken{Key: scenario.FakeHash("a"), Hash: scenario.FakeHash("b"), Expires: 1700000000000},
+		state.ConfigConfirm{Revision: 9, Operator: "ann"},
+		state.ConfigWait{Revision: 9, Elapsed: time.Minute},
+		state.ConfigRollback{Revision: 9, Elapsed: 5 * time.Minute, Summary: []string{"group web is new"}},
 	}
 }
 

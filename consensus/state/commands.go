@@ -77,6 +77,9 @@ var commands = [...]commandKind{
 	51: kindOf[BootstrapInstall](9),
 	52: kindOf[BootstrapRevoke](9),
 	53: kindOf[BootstrapToken](9),
+	54: kindOf[ConfigConfirm](9),
+	55: kindOf[ConfigWait](9),
+	56: kindOf[ConfigRollback](9),
 }
 
 // NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.

@@ -92,8 +92,8 @@ func (s *State) IsPoweredOff(n *Node) bool {
 	return slices.ContainsFunc(s.Fences, func(f Fence) bool { return f.Target.Node == n.Name && f.lastPowerOffIndex() > n.Up.Gen })
 }
 
-// checkStepDevices checks that only a ConfigSet or a Raise changes the devices of a fence, and that no attempt
-// is attributed to a device other than the one that it used.
+// checkStepDevices checks that only a new configuration or a Raise changes the devices of a fence, and that no
+// attempt is attributed to a device other than the one that it used.
 func checkStepDevices(old, new State, cmd Command) []Violation {
 	var v []Violation
 	for i := range new.Fences {
@@ -102,9 +102,8 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 		if o == nil {
 			continue
 		}
-		_, isConfigSet := cmd.(ConfigSet)
 		_, isRaise := cmd.(Raise)
-		mayChange := (isConfigSet || isRaise) && o.IsOpen() && new.FormatEnabled(7)
+		mayChange := (ReplacesConfig(cmd) || isRaise) && o.IsOpen() && new.FormatEnabled(7)
 		if !mayChange && !slices.EqualFunc(o.Devices, n.Devices, sameDevice) {
 			v = append(v, Violation{"rule 11", "the fence devices of a fence of " + string(n.Target.Node) + " changed"})
 		}

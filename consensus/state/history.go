@@ -18,7 +18,7 @@ const (
 
 // Revision records one applied cluster configuration.
 type Revision struct {
-	// Revision is the log index of its ConfigSet.
+	// Revision is the log index of the entry that installed it.
 	Revision uint64 `json:"revision"`
 	// At is the proposer's wall-clock time in Unix milliseconds, and Operator names who applied the
 	// configuration. Both are for display only, and are zero for a revision that predates the history.
@@ -29,10 +29,12 @@ type Revision struct {
 	// Source is the text of the cluster file. It is "" for the current revision, whose text is in
 	// State.Config.Source.
 	Source string `json:"source,omitempty"`
+	// Unconfirmed is set if the revision needed a confirmation and has not received one (format 9).
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
-// FindRevision returns the given revision, including its source text. It returns false if the revision is not
-// in the history.
+// FindRevision returns the given revision, including its source text. It returns false if the revision is
+// neither in the history nor the target of a pending rollback.
 func (s *State) FindRevision(revision uint64) (Revision, bool) {
 	for _, r := range s.History {
 		if r.Revision == revision {
@@ -44,6 +46,9 @@ func (s *State) FindRevision(revision uint64) (Revision, bool) {
 	}
 	if revision != 0 && revision == s.Revision { // The revision predates the history.
 		return Revision{Revision: revision, Source: s.Config.Source}, true
+	}
+	if p := s.Confirmation; p != nil && revision != 0 && revision == p.PreviousRevision {
+		return Revision{Revision: revision, Source: p.Previous.Source}, true
 	}
 	return Revision{}, false
 }
@@ -58,7 +63,7 @@ func (s *State) appendHistory(cmd ConfigSet, index uint64, at int64) []Revision 
 		}
 		h[len(h)-1].Source = s.Config.Source
 	}
-	h = append(h, Revision{Revision: index, At: at, Operator: clip(cmd.Operator), Summary: limitSummary(cmd.Summary)})
+	h = append(h, Revision{Revision: index, At: at, Operator: clip(cmd.Operator), Summary: limitSummary(cmd.Summary), Unconfirmed: cmd.ConfirmWithin != 0})
 	h = keepLast(h, MaxHistory)
 	size := 0
 	for i := len(h) - 2; i >= 0; i-- {

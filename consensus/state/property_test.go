@@ -247,6 +247,14 @@ func (g generator) command() state.Command {
 		if g.oneIn(3) {
 			set.Running = map[ids.Group]ids.Node{g.group().Name: g.node()}
 		}
+		if g.oneIn(3) {
+			set.ConfirmWithin, set.Config.Source = pick(g, time.Minute, time.Minute, g.dur()), pick(g, "", "a", "b")
+		}
+		if g.s.Confirmation != nil && !g.oneIn(3) {
+			revision, elapsed := g.s.Revision-uint64(pick(g, 0, 0, 0, 1)), pick(g, time.Second, time.Minute, g.dur())
+			return pick[state.Command](g, state.ConfigConfirm{Revision: revision, Operator: g.text()},
+				state.ConfigWait{Revision: revision, Elapsed: elapsed}, state.ConfigRollback{Revision: revision, Elapsed: elapsed, Summary: []string{g.text()}})
+		}
 		return set
 	case 7:
 		return state.LeaseTick{Ticks: []state.Tick{{Inc: g.inc(), K: rapid.Uint64Range(0, 20).Draw(g.t, "k")}, {Inc: g.inc(), K: 1}}}
@@ -399,7 +407,7 @@ func TestApplyRandomCommands(t *testing.T) {
 	// kind.
 	missing := func() (out []string) {
 		for _, k := range []string{"Grant", "Released", "FenceIntent", "FenceBegin", "FenceEnd", "FenceConfirm", "NodeUp", "ConfigSet", "StopFailed", "NodeRemove", "KeyRotate",
-			"NodeWatchdog", "Raise", "ClaimDisk", "Lapse", "Lapsed", "Alert", "Alerted"} {
+			"NodeWatchdog", "Raise", "ClaimDisk", "Lapse", "Lapsed", "Alert", "Alerted", "ConfigConfirm", "ConfigWait", "ConfigRollback"} {
 			if applied["state."+k] == 0 {
 				out = append(out, k)
 			}

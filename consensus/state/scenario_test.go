@@ -20,7 +20,7 @@ import (
 // entry. The directives are:
 //
 //	new     reset to an empty state
-//	config  [base=N] [running=(GROUP,NODE)] apply the input as a ConfigSet (see scenario.ParseConfig)
+//	config  [base=N] [confirm=D] [running=(GROUP,NODE)] apply the input as a ConfigSet (see scenario.ParseConfig)
 //	apply   [at=MS] [id=ID] apply one command per line (see scenario.ParseCommand), and print its
 //	        index followed by "ok" or the reason for its refusal
 //	repeat  n=N apply the input N times, replacing {i}, and print the results of the last pass
@@ -42,6 +42,7 @@ func TestScenarios(t *testing.T) {
 				base := w.s.Revision
 				d.MaybeScanArgs(t, "base", &base)
 				set := state.ConfigSet{Base: base, Config: c, Operator: "op", Summary: summaryOf(w.s, c)}
+				d.MaybeScanArgs(t, "confirm", &set.ConfirmWithin)
 				if d.HasArg("running") {
 					var g, n string
 					d.ScanArgs(t, "running", &g, &n)

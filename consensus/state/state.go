@@ -42,7 +42,7 @@ const (
 type State struct {
 	// Index is the log index of the last applied entry.
 	Index uint64 `json:"index"`
-	// Revision is the log index of the ConfigSet that installed Config, or 0 if there has been none.
+	// Revision is the log index of the entry that installed Config, or 0 if there has been none.
 	Revision uint64 `json:"revision"`
 	Config   Config `json:"config"`
 	// History lists the most recently applied configurations, oldest first. The last one is the current
@@ -75,6 +75,10 @@ type State struct {
 	Votes VoteRecord `json:"votes,omitzero"`
 	// Bootstrap records the pre-shared secret with which machines may join.
 	Bootstrap Bootstrap `json:"bootstrap,omitzero"`
+	// Confirmation is set while the current configuration is waiting for an operator's confirmation. RolledBack
+	// describes the latest rollback of such a configuration. Both require format 9.
+	Confirmation *PendingConfirmation `json:"confirmation,omitempty"`
+	RolledBack   RollbackRecord       `json:"rolled_back,omitzero"`
 }
 
 // Role determines whether a node may own groups.

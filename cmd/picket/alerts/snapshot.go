@@ -64,6 +64,9 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 			Action:   c.Action,
 			Subject:  c.Subject,
 		}
+		if i.Code == reason.ConfigUnconfirmed && isConfirmationLate(st.PendingConfirmation) {
+			i.Severity = reason.Warning
+		}
 		if i.Code == reason.AlertsFail {
 			i.Subject = unredactedTargetID(&v.State.Config, c.Subject)
 		}
@@ -89,6 +92,7 @@ func newSnapshot(v core.View, st control.Status, recoveries []status.Recovery, u
 			snap.Happened = append(snap.Happened, fenceItem(f))
 		}
 	}
+	snap.Happened = append(snap.Happened, rollbackItems(&v.State, upTo)...)
 	for _, g := range st.Groups {
 		snap.Moving = snap.Moving || g.State == "starting"
 	}

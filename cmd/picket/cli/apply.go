@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ import (
 func (r *runner) applyCommand() *cobra.Command {
 	var dryRun, asJSON, force bool
 	var revision uint64
+	var confirm time.Duration
 	c := &cobra.Command{
 		Use:     "apply FILE [--dry-run]",
 		GroupID: "act",
@@ -47,11 +49,16 @@ cluster later, you get a warning first. At a terminal you must then confirm, unl
 
 A resource that is already running outside the cluster is adopted on the node where it runs.
 If it runs on more than one node, or on a node where its group is not allowed, the
-configuration is refused unless you use --force.`,
-		Example: "  picket apply --dry-run cluster.yaml && picket apply cluster.yaml",
+configuration is refused unless you use --force.
+
+With --confirm, the cluster restores the previous configuration automatically unless you run
+"picket config confirm" in time (docs/how-to/change-configuration.md). Until then, another
+configuration can be applied only with --confirm.`,
+		Example: "  picket apply --dry-run cluster.yaml && picket apply cluster.yaml\n  picket apply cluster.yaml --confirm 5m",
 		Args:    exactArgs("FILE"),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
-			err := r.applyFile(cmd, args[0], control.Operation{DryRun: dryRun, Force: force, Revision: revision}, asJSON)
+			op := withConfirmFlag(cmd, control.Operation{DryRun: dryRun, Force: force, Revision: revision}, confirm)
+			err := r.applyFile(cmd, args[0], op, asJSON)
 			if err == nil && !asJSON && r.stdoutIsTerminal() {
 				r.printText("\n" + hintAfterApply(dryRun))
 			}
@@ -60,6 +67,7 @@ configuration is refused unless you use --force.`,
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file against the running cluster without applying it")
 	addForceFlag(c, &force)
+	addConfirmFlag(c, &confirm)
 	c.Flags().Uint64Var(&revision, "revision", 0, "apply only if `N` is the current revision (see picket config show)")
 	addJSONFlag(c, &asJSON)
 	return c
@@ -69,8 +77,8 @@ func addForceFlag(c *cobra.Command, v *bool) {
 	c.Flags().BoolVar(v, "force", false, "apply even if no node can run one of the groups, or a resource is running where it is not allowed")
 }
 
-// applyFile applies a cluster configuration file with the options in op (DryRun, Force and Revision). It first
-// moves any passwords in the file to local password files, so that they never reach the Raft log.
+// applyFile applies a cluster configuration file with the options in op (DryRun, Force and Revision, and
+// those of withConfirmFlag). It first moves any passwords in the file to local password files, so that they never reach the Raft log.
 func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation, asJSON bool) error {
 	clean, secrets, err := r.readConfigAndExtractPasswords(file)
 	if err != nil {
@@ -86,7 +94,7 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 		return err
 	}
 	check := op
-	check.Kind, check.File, check.Text, check.DryRun = operate.ApplyCheck, fileLabel(file), clean.Config.Source, true
+	check.Kind, check.File, check.Text, check.DryRun = cmp.Or(op.Kind, operate.ApplyCheck), fileLabel(file), clean.Config.Source, true
 	if dryRun {
 		for _, s := range secrets {
 			r.notef("note: the password for fence device %s of %s would be moved to %s", s.Device, s.Node, s.Path)
@@ -108,8 +116,7 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 		return err
 	}
 	r.pendingPasswordFiles = nil
-	op = check
-	op.Kind, op.DryRun = operate.Apply, false
+	op.Kind, op.File, op.Text = cmp.Or(op.Kind, operate.Apply), check.File, check.Text
 	a, err := r.sendOperation(cmd, op)
 	if err != nil {
 		var e *control.Error
@@ -134,6 +141,9 @@ func (r *runner) printChanges(a control.Answer, asJSON bool) error {
 	}
 	if len(a.Steps) > 0 {
 		r.printText("planned steps:\n" + renderSteps(a.Steps))
+	}
+	if p := a.PendingConfirmation; p != nil {
+		r.printText(sanitize(p.Text + "; " + p.Action))
 	}
 	return nil
 }

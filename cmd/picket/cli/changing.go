@@ -16,6 +16,8 @@ var changingCommands = []string{
 	"picket alerts test",
 	"picket apply",
 	"picket ca rotate",
+	"picket config cancel",
+	"picket config confirm",
 	"picket config rollback",
 	"picket fence",
 	"picket fence confirm",

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/aymanbagabas/go-udiff"
 	"github.com/spf13/cobra"
@@ -16,9 +17,9 @@ import (
 )
 
 func (r *runner) configCommand() *cobra.Command {
-	return parentCommand("config", "look", "Show, validate, compare or roll back the cluster configuration",
+	return parentCommand("config", "look", "Show, validate, compare, confirm or roll back the cluster configuration",
 		r.configNewCommand(), r.configShowCommand(), r.configValidateCommand(), r.configSchemaCommand(),
-		r.configHistoryCommand(), r.configDiffCommand(), r.configRollbackCommand())
+		r.configHistoryCommand(), r.configDiffCommand(), r.configConfirmCommand(), r.configCancelCommand(), r.configRollbackCommand())
 }
 
 func (r *runner) configShowCommand() *cobra.Command {
@@ -46,6 +47,10 @@ func (r *runner) configShowCommand() *cobra.Command {
 				return nil
 			}
 			r.notef("%s", revisionHeader(t))
+			if t.Source == "" {
+				r.notef("This revision has no text and no groups, because it is the rollback of the first configuration.")
+				return nil
+			}
 			r.printText(sanitizeLines(t.Source))
 			return nil
 		}),
@@ -85,10 +90,16 @@ func renderHistory(list []control.ConfigRevision) string {
 		if what == "" {
 			what = "no functional changes"
 		}
+		if h.Unconfirmed {
+			what = "(not confirmed) " + what
+		}
 		rows = append(rows, []string{rev, when, orDash(h.By), what})
 	}
 	var b strings.Builder
 	writeTable(&b, []string{"revision", "applied", "by", "changes (* current revision)"}, rows)
+	if p := list[len(list)-1].PendingConfirmation; p != nil {
+		b.WriteString(sanitizeLine(p.Text+"; "+p.Action) + "\n")
+	}
 	if list[0].LastKnown {
 		b.WriteString(lastKnownNotice + "\n")
 	}
@@ -98,6 +109,7 @@ func renderHistory(list []control.ConfigRevision) string {
 func (r *runner) configRollbackCommand() *cobra.Command {
 	var asJSON, dryRun, force bool
 	var base uint64
+	var confirm time.Duration
 	c := &cobra.Command{
 		Use:   "rollback REV [--dry-run]",
 		Short: "Restore an earlier revision of the cluster configuration",
@@ -123,7 +135,7 @@ The rollback is refused if someone else applies a configuration at the same time
 				base = t.Revision
 			}
 			a, err := r.sendOperation(cmd,
-				control.Operation{Kind: operate.Rollback, Target: rev, Revision: base, DryRun: dryRun, Force: force})
+				withConfirmFlag(cmd, control.Operation{Kind: operate.Rollback, Target: rev, Revision: base, DryRun: dryRun, Force: force}, confirm))
 			if err != nil {
 				return err
 			}
@@ -132,6 +144,7 @@ The rollback is refused if someone else applies a configuration at the same time
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change without applying it")
 	addForceFlag(c, &force)
+	addConfirmFlag(c, &confirm)
 	c.Flags().Uint64Var(&base, "revision", 0, "roll back only if `N` is the current revision (default: the revision when the command starts)")
 	addJSONFlag(c, &asJSON)
 	return c

@@ -109,6 +109,11 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 	if u := s.Upgrade; u != nil {
 		writeLabeled(&b, "upgrade", sanitizeLine(u.Text+"; "+u.Action))
 	}
+	if p := s.PendingConfirmation; p != nil && s.Source == control.SourceLeader {
+		writeLabeled(&b, "confirm", markAsWarning(sanitizeLine(p.Text))+"; "+sanitizeLine(p.Action))
+	} else if p != nil {
+		writeLabeled(&b, "confirm", sanitizeLine(p.Text)+" or less; both the rollback and a confirmation need a leader")
+	}
 	recent := slices.DeleteFunc(slices.Clone(s.Brief.Lately), func(h control.Happening) bool { return h.Told })
 	for i, h := range recent {
 		if i == maxRecentEvents {
@@ -187,7 +192,9 @@ func clusterStateText(s control.Status) string {
 
 // renderConditions lists the conditions that the headlines do not already cover.
 func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
-	list := slices.DeleteFunc(slices.Clone(s.Brief.Conditions), func(c control.Condition) bool { return c.Told })
+	list := slices.DeleteFunc(slices.Clone(s.Brief.Conditions), func(c control.Condition) bool {
+		return c.Told || c.Code == string(reason.ConfigUnconfirmed) // A pending confirmation has a line of its own.
+	})
 	line := func(c control.Condition) string {
 		t := sanitizeLine(c.Text) + " " + bracketReasonCode(c.Code)
 		switch c.Severity {

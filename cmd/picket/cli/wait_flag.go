@@ -35,6 +35,7 @@ var (
 var commandEffects = map[string]commandEffect{
 	"picket apply":           configurationEffect,
 	"picket ca rotate":       rotationEffect,
+	"picket config cancel":   configurationEffect,
 	"picket config rollback": configurationEffect,
 	"picket fence":           {until: "the node is confirmed down and its groups have failed over", condition: waitfor.Command.NodeFenced, endsDaemon: true},
 	"picket group ban":       {until: "the group is running on another node", condition: waitfor.Command.GroupBanned},

@@ -53,8 +53,8 @@ func (r *StateMachine) Apply(index, term uint64, data []byte) any {
 	}
 	r.Applied(core.Applied{Index: index, Term: term, Entry: e, Result: res, State: next})
 	switch e.Cmd.(type) {
-	case state.NodeAdmit, state.NodeRemove, state.NodeLinks, state.Renumber, state.ConfigSet, state.KeyRotate, state.CARotate,
-		state.NodeUp: // this node's own NodeUp shows that it has caught up
+	case state.NodeAdmit, state.NodeRemove, state.NodeLinks, state.Renumber, state.ConfigSet, state.ConfigRollback, state.KeyRotate,
+		state.CARotate, state.NodeUp: // this node's own NodeUp shows that it has caught up
 		r.Changed()
 	}
 	return res

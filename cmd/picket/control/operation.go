@@ -42,7 +42,8 @@ type Operation struct {
 	// ID of a token.
 	Text string `json:"text,omitempty"`
 	// For is the time after which the requested state or the new token expires, at most 366 days. If it is 0, a
-	// requested state does not expire. In JSON, it is a number of nanoseconds.
+	// requested state does not expire. For "apply-unconfirmed", it is the time that is allowed for the
+	// confirmation. In JSON, it is a number of nanoseconds.
 	For time.Duration `json:"for_ns,omitempty"`
 	// DryRun reports what would happen, without changing anything.
 	DryRun bool `json:"dry_run,omitempty"`
@@ -54,7 +55,7 @@ type Operation struct {
 	// appears to lack something that the group needs. It also lets picket demote a primary that was promoted
 	// manually.
 	Force bool `json:"force,omitempty"`
-	// Target is the revision to roll back to.
+	// Target is the revision to roll back to, or to confirm.
 	Target uint64 `json:"target,omitempty"`
 	// Loss is the number that identifies the data loss that the operator accepts.
 	Loss uint64 `json:"loss,omitempty"`
@@ -132,6 +133,8 @@ type Answer struct {
 	Index uint64 `json:"index,omitempty"`
 	// Revision is the revision of the cluster configuration after an "apply" or "apply-check" operation.
 	Revision uint64 `json:"revision,omitempty"`
+	// PendingConfirmation is set if Revision is rolled back unless it is confirmed in time.
+	PendingConfirmation *PendingConfirmation `json:"pending_confirmation,omitempty"`
 	// Changes describes each change that applying the configuration makes, in one sentence.
 	Changes []string `json:"changes,omitempty"`
 	// Steps lists, in order, what the cluster will do because of the new configuration, as far as the planner

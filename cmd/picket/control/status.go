@@ -94,6 +94,11 @@ type Status struct {
 	// Upgrade is set from the upgrade of the responding node until "picket upgrade finalize". It does not
 	// indicate a problem.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
+	// PendingConfirmation is set while the active configuration is rolled back unless it is confirmed in time. It
+	// does not indicate a problem.
+	PendingConfirmation *PendingConfirmation `json:"pending_confirmation,omitempty"`
+	// RolledBack is set from an automatic rollback of the configuration until the next configuration is applied.
+	RolledBack *AutomaticRollback `json:"rolled_back,omitempty"`
 }
 
 // Upgrade describes an upgrade that has not been finalized. Until then, the cluster makes decisions as the

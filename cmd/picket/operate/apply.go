@@ -83,15 +83,18 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 		return a, err
 	}
 	isActive := func(s state.State) bool {
-		return isAtOrJustAfter(&s, base) && s.Config.Source == c.Config.Source && sameTimeouts(s.Config, c.Config)
+		return isAtOrJustAfter(&s, base) && s.Config.Source == c.Config.Source && (s.Confirmation != nil || sameTimeouts(s.Config, c.Config))
 	}
 	if isActive(s) {
 		a.Text = alreadyActiveText
-		return a, nil
+		return r.withConfirmation(ctx, a), nil
 	}
 	set := state.ConfigSet{Base: base, Config: c.Config, Operator: op.Operator, Summary: a.Changes}
 	if s.FormatEnabled(8) {
 		set.Running = exam.Running
+	}
+	if err := r.addTimeLimit(&set, s, op, exam); err != nil {
+		return a, err
 	}
 	if err := r.forecastApply(ctx, s, set, exam, op.Force, &a); err != nil {
 		return a, err
@@ -113,7 +116,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 	current := r.State()
 	if err == nil && i == 0 { // An identical command was faster.
 		a.Text, a.Revision, a.Changes, a.Steps = alreadyActiveText, current.Revision, nil, nil
-		return a, nil
+		return r.withConfirmation(ctx, a), nil
 	}
 	if err != nil && op.Revision == 0 && current.Revision > s.Revision && current.Config.Source == c.Config.Source {
 		// The same configuration is now active, so this command was sent before and its response was lost.
@@ -123,7 +126,7 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 		return a, err
 	}
 	a.Index, a.Revision, a.Text = i, i, fmt.Sprintf("applied: revision %d is active", i)
-	return a, nil
+	return r.withConfirmation(ctx, a), nil
 }
 
 // alreadyActiveText is the answer if the configuration is already active. control.DecodeAnswer matches its first

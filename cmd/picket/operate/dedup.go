@@ -61,7 +61,7 @@ func (r *Operations) resolveDuplicate(op control.Operation, a control.Answer, er
 // the client that retries has not seen the answer of the attempt that made it.
 func duplicateAnswer(op control.Operation, index uint64) control.Answer {
 	a := control.Answer{Changed: true, Text: fmt.Sprintf("this command was already carried out, as Raft log entry %d", index), Index: index}
-	if op.Kind == Apply || op.Kind == Rollback {
+	if op.Kind == Apply || op.Kind == Rollback || op.Kind == ApplyUnconfirmed || op.Kind == ConfigCancel {
 		a.Revision, a.Examined = index, true
 	}
 	return a

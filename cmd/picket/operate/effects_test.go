@@ -112,6 +112,18 @@ var effects = []verbEffect{
 		achieved: func(c effectCase) bool { return c.isApplied() && len(c.after.state.Groups) == 0 }},
 	{kind: Rollback, fill: func(op *control.Operation, w *simCluster) { op.Target = w.state.History[0].Revision },
 		achieved: func(c effectCase) bool { return c.after.state.Config.Source == c.before.state.History[0].Source }},
+	{kind: ApplyUnconfirmed, achieved: func(c effectCase) bool { return c.isApplied() && c.after.state.Confirmation != nil },
+		fill: func(op *control.Operation, w *simCluster) {
+			op.Text, op.For = w.state.Config.Source+"# a comment\n", time.Hour
+		}},
+	{kind: ConfigConfirm, fill: beginConfirmation,
+		achieved: func(c effectCase) bool {
+			return c.after.state.Confirmation == nil && c.after.state.RolledBack.Entry == 0
+		}},
+	{kind: ConfigCancel, fill: beginConfirmation,
+		achieved: func(c effectCase) bool {
+			return c.after.state.Confirmation == nil && c.after.state.RolledBack.Entry != 0
+		}},
 	{kind: "token-create", achieved: func(c effectCase) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 2 }},
 	{kind: "token-revoke", fill: func(op *control.Operation, _ *simCluster) { op.Text = state.TokenID(validTokenHash) },
 		achieved: func(c effectCase) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 0 }},
@@ -128,6 +140,13 @@ var effects = []verbEffect{
 	{kind: "watchdog-drill", perNode: true},
 	{kind: "witness-use", fill: func(op *control.Operation, _ *simCluster) { op.Text = "nfs:filer:/picket" }},
 	{kind: "witness-overrule", perNode: true},
+}
+
+// beginConfirmation applies the active configuration again, with another comment and a time limit.
+func beginConfirmation(_ *control.Operation, w *simCluster) {
+	c := w.state.Config
+	c.Source += "# a comment\n"
+	w.apply(state.ConfigSet{Base: w.state.Revision, Config: c, ConfirmWithin: time.Hour})
 }
 
 func moveTo(op *control.Operation, _ *simCluster) { op.To, op.Node = op.Node, "" }

@@ -47,6 +47,11 @@ func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (co
 		}
 	}
 	s := r.State()
+	if p := s.Confirmation; p != nil && slices.ContainsFunc(p.Previous.Groups, func(g state.GroupConfig) bool { return slices.Contains(g.Nodes, ids.Node(op.Node)) }) {
+		return control.Answer{}, control.Refused(string(reason.RefusedUnconfirmed),
+			fmt.Sprintf("configuration revision %d is not confirmed, and its rollback would restore a group that lists %s", p.Revision, op.Node),
+			fmt.Sprintf("confirm the revision first: picket config confirm %d", p.Revision))
+	}
 	if g, last := plan.SoleInSyncReplica(&s, ids.Node(op.Node)); last != "" {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen),
 			fmt.Sprintf("only %s has every write of %s", op.Node, last),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
@@ -25,35 +26,35 @@ const (
 // the node uses its own log and marks the result as last known.
 type Files struct {
 	cluster cluster.Cluster
-	// confirmedState returns this node's state and reports whether a quorum has confirmed the node as the
+	// confirmedView returns this node's view and reports whether a quorum has confirmed the node as the
 	// leader.
-	confirmedState func(context.Context) (state.State, bool)
+	confirmedView func(context.Context) (core.View, bool)
 }
 
 // newFiles returns a Files and registers its RPC handlers with calls.
-func newFiles(c cluster.Cluster, confirmedState func(context.Context) (state.State, bool), calls cluster.CallMux) *Files {
-	handle := func(method string, f func(s state.State, body []byte) (any, error)) {
+func newFiles(c cluster.Cluster, confirmedView func(context.Context) (core.View, bool), calls cluster.CallMux) *Files {
+	handle := func(method string, f func(v core.View, body []byte) (any, error)) {
 		calls.Handle(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
-			s, ok := confirmedState(ctx)
+			v, ok := confirmedView(ctx)
 			if !ok {
 				return nil, cluster.EncodeRemoteError(cluster.NoLeaderError())
 			}
-			out, err := f(s, c.Body)
+			out, err := f(v, c.Body)
 			if err != nil {
 				return nil, cluster.EncodeRemoteError(err)
 			}
 			return json.Marshal(out)
 		})
 	}
-	handle(callConfig, func(s state.State, body []byte) (any, error) {
+	handle(callConfig, func(v core.View, body []byte) (any, error) {
 		revision, err := strconv.ParseUint(string(body), 10, 64)
 		if err != nil {
 			return nil, control.Usage("invalid request: %v", err)
 		}
-		return configText(s, revision, false)
+		return configText(v.State, revision, false)
 	})
-	handle(callHistory, func(s state.State, _ []byte) (any, error) { return configHistory(s, false), nil })
-	return &Files{cluster: c, confirmedState: confirmedState}
+	handle(callHistory, func(v core.View, _ []byte) (any, error) { return configHistory(v, false), nil })
+	return &Files{cluster: c, confirmedView: confirmedView}
 }
 
 // Config returns the cluster configuration of a revision that is still stored. Revision 0 selects the active
@@ -63,28 +64,28 @@ func (f *Files) Config(ctx context.Context, revision uint64) (control.ConfigText
 		return t, nil // A revision is immutable, so the local copy is sufficient.
 	}
 	return readFromLeader(ctx, f, callConfig, strconv.AppendUint(nil, revision, 10),
-		func(s state.State, lastKnown bool) (control.ConfigText, error) {
-			return configText(s, revision, lastKnown)
+		func(v core.View, lastKnown bool) (control.ConfigText, error) {
+			return configText(v.State, revision, lastKnown)
 		})
 }
 
 // ConfigHistory returns the stored revisions of the cluster configuration, oldest first.
 func (f *Files) ConfigHistory(ctx context.Context) ([]control.ConfigRevision, error) {
 	return readFromLeader(ctx, f, callHistory, nil,
-		func(s state.State, lastKnown bool) ([]control.ConfigRevision, error) {
-			return configHistory(s, lastKnown), nil
+		func(v core.View, lastKnown bool) ([]control.ConfigRevision, error) {
+			return configHistory(v, lastKnown), nil
 		})
 }
 
-// readFromLeader returns the result of read on the leader's state, calling method on the leader if that is
+// readFromLeader returns the result of read on the leader's view, calling method on the leader if that is
 // another node. If no confirmed leader answers, it reads this node's last known state instead. It does not wait
 // for an election.
-func readFromLeader[T any](ctx context.Context, f *Files, method string, body []byte, read func(s state.State, lastKnown bool) (T, error)) (T, error) {
+func readFromLeader[T any](ctx context.Context, f *Files, method string, body []byte, read func(v core.View, lastKnown bool) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderCallTimeout)
 	defer cancel()
 	if f.cluster.Leads() {
-		if s, ok := f.confirmedState(ctx); ok {
-			return read(s, false)
+		if v, ok := f.confirmedView(ctx); ok {
+			return read(v, false)
 		}
 	}
 	var out T
@@ -96,7 +97,7 @@ func readFromLeader[T any](ctx context.Context, f *Files, method string, body []
 	if err == nil && json.Unmarshal(b, &out) == nil {
 		return out, nil
 	}
-	return read(f.cluster.State(), true)
+	return read(core.View{State: f.cluster.State()}, true)
 }
 
 func configText(s state.State, revision uint64, lastKnown bool) (control.ConfigText, error) {
@@ -116,19 +117,23 @@ func configText(s state.State, revision uint64, lastKnown bool) (control.ConfigT
 	}, err
 }
 
-func configHistory(s state.State, lastKnown bool) []control.ConfigRevision {
-	out := []control.ConfigRevision{}
+func configHistory(v core.View, lastKnown bool) []control.ConfigRevision {
+	s, out := v.State, []control.ConfigRevision{}
 	for _, h := range s.History {
 		old, _ := s.FindRevision(h.Revision)
 		out = append(out, control.ConfigRevision{
-			Revision:  old.Revision,
-			Applied:   TimeFromLogMillis(old.At),
-			By:        old.Operator,
-			Summary:   append([]string{}, old.Summary...),
-			Bytes:     len(old.Source),
-			InForce:   old.Revision == s.Revision,
-			LastKnown: lastKnown,
+			Revision:    old.Revision,
+			Applied:     TimeFromLogMillis(old.At),
+			By:          old.Operator,
+			Summary:     append([]string{}, old.Summary...),
+			Bytes:       len(old.Source),
+			InForce:     old.Revision == s.Revision,
+			LastKnown:   lastKnown,
+			Unconfirmed: old.Unconfirmed,
 		})
+	}
+	if n := len(out); n > 0 {
+		out[n-1].PendingConfirmation = RenderConfirmation(&s, v.Facts)
 	}
 	return out
 }

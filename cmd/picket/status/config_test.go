@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster"
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/state"
 )
 
 // TestConfigOnLaggingFollower checks that a lagging follower shows the leader's configuration, or else marks
@@ -20,7 +20,7 @@ func TestConfigOnLaggingFollower(t *testing.T) {
 	ctx, now, isConfirmed := t.Context(), time.Now(), true
 	lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.CallMux{}
 	lead.SetState(*stateWithHistory(t, now, "web", "web shop"))
-	leader := newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), isConfirmed }, calls)
+	leader := newFiles(lead, func(context.Context) (core.View, bool) { return core.View{State: lead.State()}, isConfirmed }, calls)
 	lagging := &clustertest.Cluster{Name: "node2", Led: "node1"}
 	lagging.SetState(*stateWithHistory(t, now, "web"))
 	lagging.Answer = func(_ ids.Node, method string, body []byte) ([]byte, error) {
@@ -64,7 +64,7 @@ func FuzzFiles(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.CallMux{}
-		newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), true }, calls)
+		newFiles(lead, func(context.Context) (core.View, bool) { return core.View{State: lead.State()}, true }, calls)
 		if out, err := calls.Dispatch(t.Context(), "node2", callConfig, b); err == nil && !json.Valid(out) {
 			t.Errorf("the leader returned invalid JSON: %q", out)
 		}

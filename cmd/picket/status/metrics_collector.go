@@ -91,6 +91,8 @@ var (
 	metricIsLeader        = newGauge("picket_leader", "1 if this node is the leader.")
 	metricHasLeader       = newGauge("picket_leader_known", "1 if this node knows of a leader.")
 	metricRevision        = newGauge("picket_config_revision", "Revision (Raft log index) of the active cluster configuration, or 0 if there is none.")
+	metricConfirmLeft     = newGauge("picket_config_confirm_remaining_seconds", "Time until the active cluster configuration is rolled back unless it is confirmed. Absent if no confirmation is pending. Exported by the leader only.")
+	metricRolledBack      = newGauge("picket_config_rolled_back", "1 if the active cluster configuration is the result of an automatic rollback.")
 	metricTerm            = newGauge("picket_raft_term", "Current Raft term.")
 	metricLastIndex       = newGauge("picket_raft_last_index", "Index of the last entry in this node's Raft log.")
 	metricCommitIndex     = newGauge("picket_raft_commit_index", "Index of the last entry that this node knows to be committed.")
@@ -114,7 +116,7 @@ var (
 		metricSendErrors, metricSocketOpen, metricAccepted, metricDropped, metricQueueFull, metricLinkState, metricLinkAge, metricNodeState, metricGroupState, metricGroupOwner, metricTrouble, metricDownTime, metricLastOutage, metricClusterState, metricConditionCount,
 		metricLeaseRemaining, metricLeaseAge, metricRenewalAge, metricFencesOpen, metricFenceDeviceOK, metricVoters, metricVotersReachable, metricQuorum, metricIsLeader, metricHasLeader, metricRevision,
 		metricTerm, metricLastIndex, metricCommitIndex, metricAppliedIndex, metricLogEntries, metricLogBytes, metricSnapshotBytes, metricStoreStall, metricTroubleCause, metricCondition, metricElections,
-		metricReplicaState, metricReplicaInSync, metricReplicaBehind, metricReplicaLag}
+		metricReplicaState, metricReplicaInSync, metricReplicaBehind, metricReplicaLag, metricConfirmLeft, metricRolledBack}
 	nodeStates    = []string{"online", "joining", "lost", "fencing", "fenced", "left"}
 	groupStates   = []string{"running", "starting", "stopping", "stopped", "held", "failed", "unmanaged"}
 	replicaStates = []string{"ready", "busy", "failed", "lost", "stopped", replicaStateUnknown}
@@ -262,6 +264,10 @@ func (r scrapeCollector) collectView(s metricSink, v core.View) {
 	}
 	st := r.Render(v)
 	r.collectStatus(s, st)
+	s.put(metricRolledBack, boolToFloat(st.RolledBack != nil))
+	if p := st.PendingConfirmation; p != nil && v.Leading {
+		s.put(metricConfirmLeft, float64(p.RemainingMS)/1000)
+	}
 	if v.Leading {
 		collectTroubleCauseMetrics(s, v, st)
 		r.Looks(r.Context).addToGroups(st.Groups)

@@ -81,9 +81,9 @@ const (
 // New returns a Status and registers its RPC handlers with calls.
 func New(o Options, calls cluster.CallMux) *Status {
 	r := &Status{Options: o}
-	r.Files = newFiles(r.node(), func(ctx context.Context) (state.State, bool) {
+	r.Files = newFiles(r.node(), func(ctx context.Context) (core.View, bool) {
 		v, isConfirmed, _ := r.confirmedView(ctx)
-		return v.State, isConfirmed
+		return v, isConfirmed
 	}, calls)
 	handle := func(method string, f func(ctx context.Context, v core.View, isConfirmed bool, body []byte) (any, error)) {
 		calls.Handle(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
@@ -167,11 +167,12 @@ func (r *Status) Status(ctx context.Context) (control.Status, error) {
 	return s, err
 }
 
-// RecentIncidents returns the recoveries, completed fences and configuration removals of the last 24 hours that
-// this node knows of, newest first.
+// RecentIncidents returns the recoveries, completed fences and configuration removals and rollbacks of the last 24
+// hours that this node knows of, newest first.
 func (r *Status) RecentIncidents() []control.Happening {
 	now, s := time.Now(), r.node().State()
-	out := slices.Concat(recentRecoveries(r.Log.All(), &s.Config, now), recentFences(s, now), recentRemovals(r.removals.get(&s), s.Revision, now))
+	out := slices.Concat(recentRecoveries(r.Log.All(), &s.Config, now), recentFences(s, now), recentRollback(&s, now),
+		recentRemovals(r.removals.get(&s), s.Revision, now))
 	slices.SortStableFunc(out, func(a, b control.Happening) int { return b.Time.Compare(a.Time) })
 	return out
 }

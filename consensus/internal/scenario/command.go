@@ -44,6 +44,8 @@ import (
 //	raise [to=FORMAT]
 //	expire ENTRY
 //	note TEXT
+//	keep [rev=R]
+//	unconfirmed|rollback elapsed=D [rev=R]
 //
 // WATCHDOG stands for:
 //
@@ -190,6 +192,12 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 		return state.CARotate{Authority: next, Operator: "op"}
 	case "raise":
 		return state.Raise{To: int(l.Uint("to", state.Format))}
+	case "keep":
+		return state.ConfigConfirm{Revision: l.Uint("rev", s.Revision), Operator: "op"}
+	case "unconfirmed":
+		return state.ConfigWait{Revision: l.Uint("rev", s.Revision), Elapsed: l.Duration("elapsed", 0)}
+	case "rollback":
+		return state.ConfigRollback{Revision: l.Uint("rev", s.Revision), Elapsed: l.Duration("elapsed", 0)}
 	case "note":
 		return state.NoteCmd{Operator: "op", Text: strings.Join(l.Words[1:], " ")}
 	}

@@ -72,6 +72,12 @@ func FormatState(s state.State) string {
 			fmt.Fprintf(&b, "revision %d %s: %s\n", r.Revision, r.Operator, strings.Join(r.Summary, "; "))
 		}
 	}
+	if p := s.Confirmation; p != nil {
+		fmt.Fprintf(&b, "unconfirmed %d: %v of %v elapsed at %d, back to %s\n", p.Revision, p.Elapsed, p.Within, p.Entry, p.DescribeTarget())
+	}
+	if r := s.RolledBack; r.Entry != 0 {
+		fmt.Fprintf(&b, "rolled back %d to %d at %d automatic=%t\n", r.Revision, r.To, r.Entry, r.Automatic)
+	}
 	for _, n := range s.Notes {
 		fmt.Fprintf(&b, "note %d %s: %s\n", n.Index, n.Operator, n.Text)
 	}

@@ -186,6 +186,7 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 //	timing PROFILE [drain=D] [lease=D] [tw=D]
 //	quarantine [fences=N in=D]
 //	single
+//	source TEXT
 //	evidence any
 //	ping NAME,NAME [damping=D]
 func ParseConfig(text string) (state.Config, error) {
@@ -195,6 +196,8 @@ func ParseConfig(text string) (state.Config, error) {
 		l := ParseLine(s)
 		switch l.Word(0) {
 		case "":
+		case "source":
+			c.Source = l.Word(1)
 		case "node":
 			c.Nodes = append(c.Nodes, parseNodeConfig(l))
 		case "group":

@@ -1,0 +1,147 @@
+//go:build integration
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// trialGroup is the group that an unconfirmed configuration adds.
+const trialGroup = "  trial:\n    nodes: [node1, node2, node3]\n    resources:\n      - ip: 192.168.60.220/24\n        interface: eth0\n"
+
+// trialFile is where applyTrial stores that configuration on every node.
+const trialFile = "/etc/picket/trial.yaml"
+
+// picketAnswer runs a picket command with --json and returns its answer.
+func (s *scenario) picketAnswer(node string, args ...string) (a control.Answer) {
+	s.Helper()
+	s.must(json.Unmarshal([]byte(s.runPicket(node, append(args, "--json")...)), &a))
+	return a
+}
+
+// applyTrial adds trialGroup with the given time limit, waits until the group runs, and returns the revision.
+func (s *scenario) applyTrial(within string) string {
+	s.Helper()
+	s.setFileOnAllNodes("trial.yaml", clusterFile(s.Nodes, "", "")+trialGroup)
+	a := s.picketAnswer(s.otherMembers()[0], "apply", trialFile, "--confirm", within)
+	if p := a.PendingConfirmation; !a.Changed || p == nil || p.Revision != a.Revision || p.RollbackTo == 0 {
+		s.Fatalf("apply --confirm: %+v", a)
+	}
+	return fmt.Sprint(a.Revision)
+}
+
+// awaitRollback waits until the given revision has been rolled back and its group is gone. It checks that a confirmation
+// is then refused, and that the file is still available.
+func (s *scenario) awaitRollback(node, revision string) {
+	s.Helper()
+	s.pollUntil("revision "+revision+" is rolled back", func() bool {
+		var st control.Status
+		out, err := s.PicketQuiet(s.ctx, node, "status", "--json")
+		return err == nil && json.Unmarshal([]byte(out.Stdout), &st) == nil && st.Source == control.SourceLeader &&
+			st.RolledBack != nil && fmt.Sprint(st.RolledBack.Revision) == revision && st.PendingConfirmation == nil && len(st.Groups) == 1
+	})
+	for _, args := range [][]string{{"config", "confirm"}, {"config", "confirm", revision}} {
+		if out := s.runPicketRefused(node, args...); !strings.Contains(out, string(reason.RefusedRolledBack)) {
+			s.Errorf("picket %v: %s", args, out)
+		}
+	}
+	if file := s.runPicket(node, "config", "show", revision); !strings.Contains(file, trialGroup) {
+		s.Errorf("the file of the revision that was rolled back is:\n%s", file)
+	}
+	if events := s.runPicket(node, "events", "--json"); !strings.Contains(events, string(reason.ConfigRolledBack)) {
+		s.Errorf("the events do not mention the rollback:\n%s", events)
+	}
+}
+
+// TestConfirmInTime checks that a confirmed configuration stays, and that an unconfirmed one is rolled back without
+// disturbing the groups that it does not change.
+func TestConfirmInTime(t *testing.T) {
+	tc := newCluster(t)
+	tc.runScenario("expires", func(s *scenario) {
+		revision := s.applyTrial("10s")
+		s.awaitRollback(s.owner, revision)
+		s.assertNotMoved(s.awaitHealthy())
+		s.assertNoOutage()
+	})
+	tc.runScenario("confirmed", func(s *scenario) {
+		revision := s.applyTrial("1h")
+		s.awaitStatus("the new group runs in a healthy cluster", func(st cluster.Status) bool {
+			return st.Group("trial").State == "running" && st.State == control.StateOK && hasCondition(st, string(reason.ConfigUnconfirmed))
+		})
+		for _, command := range [][]string{{"status"}, {"config", "history"}} {
+			if out := s.runPicket(s.owner, command...); !strings.Contains(strings.Join(strings.Fields(out), " "), "picket config confirm "+revision) {
+				s.Errorf("picket %v does not show the pending confirmation:\n%s", command, out)
+			}
+		}
+		for _, want := range []bool{true, false} {
+			if a := s.picketAnswer(s.owner, "config", "confirm", revision); a.Changed != want {
+				s.Errorf("config confirm: %+v, want changed %t", a, want)
+			}
+		}
+		if a := s.picketAnswer(s.owner, "apply", trialFile, "--confirm", "10s"); a.Changed || a.PendingConfirmation != nil {
+			s.Errorf("apply --confirm of the confirmed file: %+v", a)
+		}
+	})
+}
+
+// TestConfirmLeaderKilled checks that the next leader rolls an unconfirmed configuration back.
+func TestConfirmLeaderKilled(t *testing.T) {
+	newCluster(t).runScenario("killed", func(s *scenario) {
+		revision, leader := s.applyTrial("10s"), s.awaitHealthy().Leader
+		s.must(s.Lab.Kill(s.ctx, leader))
+		s.awaitRollback(s.Nodes[(s.NodeIndex(leader)+1)%len(s.Nodes)], revision)
+	})
+}
+
+// TestConfirmAllRestarted checks that a configuration is rolled back although no daemon that saw it applied is left.
+func TestConfirmAllRestarted(t *testing.T) {
+	newCluster(t).runScenario("restarted", func(s *scenario) {
+		revision := s.applyTrial("10s")
+		for _, n := range s.Nodes {
+			s.must(s.Lab.Kill(s.ctx, n))
+		}
+		for _, n := range s.Nodes {
+			s.must(s.Lab.StartDaemon(s.ctx, n))
+		}
+		s.awaitRollback(s.owner, revision)
+	})
+}
+
+// TestConfirmNeedsFinalizedUpgrade checks that --confirm is refused, and not ignored, by an older leader and by a
+// cluster that can still be downgraded.
+func TestConfirmNeedsFinalizedUpgrade(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, old release) {
+		if old.format >= 9 {
+			t.Skip("this release supports --confirm")
+		}
+		newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program }).runScenario("upgraded", func(s *scenario) {
+			s.setFileOnAllNodes("trial.yaml", clusterFile(s.Nodes, "", "")+trialGroup)
+			assertRefused := func(node string, code reason.Code) {
+				s.Helper()
+				if out := s.runPicketRefused(node, "apply", trialFile, "--confirm", "1h"); !strings.Contains(out, string(code)) {
+					s.Errorf("apply --confirm on %s: %s; want %s", node, out, code)
+				}
+			}
+			s.installProgram(suite.binary, "picket")
+			leader := s.awaitHealthy().Leader
+			assertRefused(leader, reason.RefusedOlder)
+			for _, n := range s.Nodes {
+				if n != leader {
+					s.replaceByReload(n)
+					assertRefused(n, reason.RefusedOlder)
+				}
+			}
+			s.replaceByReload(leader)
+			assertRefused(leader, reason.RefusedNotFinal)
+			s.runPicket(leader, "upgrade", "finalize")
+			s.applyTrial("1h")
+		})
+	})
+}

@@ -95,6 +95,7 @@ func TestClones(t *testing.T) {
 		s.runPicket(s.owner, "node", "standby", s.owner)
 		s.awaitCloneActions("-proxy -cache", s.owner)
 		s.awaitWebOwner(isNotNode(s.owner))
+		s.runForJSON(0, s.owner, "wait", "healthy")
 		s.runPicket(s.owner, "node", "online", s.owner)
 		s.awaitCloneActions("+cache +proxy", s.owner)
 	})

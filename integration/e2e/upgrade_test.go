@@ -93,6 +93,8 @@ func TestUpgradeByFile(t *testing.T) {
 			s.installProgram(suite.binary, "picket")
 			for _, n := range s.otherMembers() {
 				s.replaceByReload(n)
+				s.runForJSON(0, n, "wait", "healthy")
+				s.runForJSON(0, s.owner, "wait", "healthy") // The owner's daemon is still the old one.
 				if known.Code != 0 {
 					s.assertConfigRefused(n, "/etc/picket/newer.yaml")
 				}

@@ -86,7 +86,8 @@ func (r *runner) waitNodeCommand() *cobra.Command {
 		Use:   "node [NODE]",
 		Short: "Wait until a node is online",
 		Long: `Waits until NODE is online, votes and receives the Raft log. NODE defaults to this node. A node
-that is on standby or in maintenance mode counts as online.`,
+that is on standby or in maintenance mode counts as online. So does a node that gets no vote
+because the number of voters would be even, such as the second of two nodes without a witness.`,
 		Args: atMostOneArg,
 	}, func(args []string) (waitfor.Condition, error) { return waitfor.NodeOnline(strings.Join(args, "")), nil })
 }

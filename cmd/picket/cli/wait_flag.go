@@ -26,7 +26,7 @@ var (
 	groupMovedEffect    = commandEffect{until: "the group is running on the new node", condition: waitfor.Command.GroupMoved}
 	groupSettledEffect  = commandEffect{until: "the group is running, unless it is set to stop", condition: waitfor.Command.GroupSettled}
 	configurationEffect = commandEffect{until: "every group is in its configured state", condition: waitfor.Command.ConfigurationInEffect}
-	joinedEffect        = commandEffect{until: "this node is online and votes", condition: waitfor.Command.Joined}
+	joinedEffect        = commandEffect{until: "this node is online", condition: waitfor.Command.Joined}
 	rotationEffect      = commandEffect{until: "the rotation is complete", condition: waitfor.Command.KeysRotated}
 )
 
@@ -106,7 +106,7 @@ func (r *runner) runAndWait(cmd *cobra.Command, args []string, run func(*cobra.C
 	w, err := r.waitUntil(cmd.Context(), condition.After(r.lastAnswer.Index), timeout)
 	switch {
 	case r.jsonRequested && err != nil:
-		e := &control.Error{Class: control.ClassInternal, Text: "the command was accepted, but the wait ended early: " + err.Error()}
+		e := &control.Error{Class: control.ClassInternal, Text: "the command was accepted, but the wait for its effect was interrupted"}
 		errors.As(err, &e)
 		return errors.Join(err, r.printJSONWithField(output.Bytes(), "error", e))
 	case err != nil:

@@ -221,12 +221,7 @@ func (c Command) NodeAvailable() Condition {
 func (c Command) NodeRemoved() Condition {
 	node := c.Operation.Node
 	return Condition{Description: node + " is removed and the heartbeat key is replaced", Check: func(o Observation) Result {
-		voters := 0
-		for _, n := range o.Nodes {
-			if n.Voter {
-				voters++
-			}
-		}
+		voters := countVotingNodes(o.Status)
 		if o.Witness != nil && o.Witness.Epoch != "" {
 			voters++
 		}

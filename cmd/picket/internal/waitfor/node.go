@@ -12,8 +12,8 @@ import (
 // maxEntriesBehind is how many Raft log entries an online node may lack. A few are always in transit.
 const maxEntriesBehind = 100
 
-// NodeOnline is the condition that a node is online, votes and receives the Raft log. The node may be on standby
-// or in maintenance mode. An empty name stands for the responding node.
+// NodeOnline is the condition that a node is online, receives the Raft log and, unless it is a spare, votes. The node
+// may be on standby or in maintenance mode. An empty name stands for the responding node.
 func NodeOnline(name string) Condition {
 	return Condition{Description: cmp.Or(name, "this node") + " is online", Check: func(o Observation) Result {
 		return withNode(o, name, func(n control.NodeStatus) Result { return metUnless(whyNotOnline(o, n)) })
@@ -50,7 +50,7 @@ func whyNotOnline(o Observation, n control.NodeStatus) []Finding {
 		return absent
 	}
 	switch {
-	case !n.Voter:
+	case !n.Voter && !isSpareVoter(o.Status, n):
 		f := newFinding(n.Name, reason.NodeRejoining, "node", n.Name)
 		f.Text = n.Name + " does not vote yet"
 		return []Finding{f}
@@ -58,6 +58,22 @@ func whyNotOnline(o Observation, n control.NodeStatus) []Finding {
 		return []Finding{newFinding(n.Name, reason.LogBehind, "node", n.Name, "age", fmt.Sprint(*n.Behind, " entries"))}
 	}
 	return findConditions(o.Status, n.Name, reason.LogUnreached, reason.LogStands, reason.LogBehind, reason.DiskHangs)
+}
+
+// isSpareVoter reports whether non-voter n is to remain one. The cluster adds voters only in such a way that their
+// number becomes odd, so the second of two nodes without a witness, or the fourth of four, gets no vote.
+func isSpareVoter(s control.Status, n control.NodeStatus) bool {
+	hasPartner := slices.ContainsFunc(s.Nodes, func(x control.NodeStatus) bool { return x.Name != n.Name && !x.Voter && x.State == "online" })
+	return countVotingNodes(s)%2 == 1 && !hasPartner && (s.Witness == nil || len(s.Nodes) > 2)
+}
+
+func countVotingNodes(s control.Status) (voters int) {
+	for _, n := range s.Nodes {
+		if n.Voter {
+			voters++
+		}
+	}
+	return voters
 }
 
 // whyAbsent explains why a node is not known to be running, or returns nil if it is.

@@ -190,7 +190,14 @@ func TestNodeOnline(t *testing.T) {
 			{"cut off from the log", reports("node3", reason.LogUnreached), NotMet, reason.LogUnreached},
 		})
 	}
+	nonVoter := func(o *Observation) { o.Nodes[1].Voter = false }
 	checkEvaluations(t, NodeOnline(""), []evaluation{
+		{"the second of two nodes gets no vote", all(nonVoter, func(o *Observation) { o.Nodes = o.Nodes[:2] }), Met, ""},
+		{"with a witness, the second node gets a vote", all(nonVoter, twoNodesWith(control.Witness{})), NotMet, reason.NodeRejoining},
+		{"the fourth of four nodes gets no vote", all(nonVoter, func(o *Observation) {
+			o.Nodes = append(o.Nodes, control.NodeStatus{Name: "node4", State: "online", Voter: true})
+		}), Met, ""},
+		{"two new nodes get their votes together", all(nonVoter, node3(func(n *control.NodeStatus) { n.Voter = false })), NotMet, reason.NodeRejoining},
 		{"another node is away", node3Away, Met, ""},
 		{"this node is joining", func(o *Observation) { o.Nodes[1].State = "joining" }, NotMet, reason.NodeNotUp},
 	})

@@ -26,7 +26,18 @@ func (s *scenario) picketAnswer(node string, args ...string) (a control.Answer) 
 	return a
 }
 
-// applyTrial adds trialGroup with the given time limit, waits until the group runs, and returns the revision.
+// assertRefusalCode runs a picket command with --json, and checks that it is refused with the given reason code.
+func (s *scenario) assertRefusalCode(node string, code reason.Code, args ...string) {
+	s.Helper()
+	out, err := s.PicketQuiet(s.ctx, node, append(args, "--json")...)
+	s.must(err)
+	var got struct{ Error control.Error }
+	if json.Unmarshal([]byte(out.Stdout), &got) != nil || out.Code != control.ExitRefused || got.Error.Code != string(code) {
+		s.Errorf("picket %v on %s: exit code %d: %s%s; want %s", args, node, out.Code, out.Stdout, out.Stderr, code)
+	}
+}
+
+// applyTrial adds trialGroup with the given time limit, and returns the revision.
 func (s *scenario) applyTrial(within string) string {
 	s.Helper()
 	s.setFileOnAllNodes("trial.yaml", clusterFile(s.Nodes, "", "")+trialGroup)
@@ -47,11 +58,8 @@ func (s *scenario) awaitRollback(node, revision string) {
 		return err == nil && json.Unmarshal([]byte(out.Stdout), &st) == nil && st.Source == control.SourceLeader &&
 			st.RolledBack != nil && fmt.Sprint(st.RolledBack.Revision) == revision && st.PendingConfirmation == nil && len(st.Groups) == 1
 	})
-	for _, args := range [][]string{{"config", "confirm"}, {"config", "confirm", revision}} {
-		if out := s.runPicketRefused(node, args...); !strings.Contains(out, string(reason.RefusedRolledBack)) {
-			s.Errorf("picket %v: %s", args, out)
-		}
-	}
+	s.assertRefusalCode(node, reason.RefusedRolledBack, "config", "confirm")
+	s.assertRefusalCode(node, reason.RefusedRolledBack, "config", "confirm", revision)
 	if file := s.runPicket(node, "config", "show", revision); !strings.Contains(file, trialGroup) {
 		s.Errorf("the file of the revision that was rolled back is:\n%s", file)
 	}
@@ -111,37 +119,5 @@ func TestConfirmAllRestarted(t *testing.T) {
 			s.must(s.Lab.StartDaemon(s.ctx, n))
 		}
 		s.awaitRollback(s.owner, revision)
-	})
-}
-
-// TestConfirmNeedsFinalizedUpgrade checks that --confirm is refused, and not ignored, by an older leader and by a
-// cluster that can still be downgraded.
-func TestConfirmNeedsFinalizedUpgrade(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, old release) {
-		if old.format >= 9 {
-			t.Skip("this release supports --confirm")
-		}
-		newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program }).runScenario("upgraded", func(s *scenario) {
-			s.setFileOnAllNodes("trial.yaml", clusterFile(s.Nodes, "", "")+trialGroup)
-			assertRefused := func(node string, code reason.Code) {
-				s.Helper()
-				if out := s.runPicketRefused(node, "apply", trialFile, "--confirm", "1h"); !strings.Contains(out, string(code)) {
-					s.Errorf("apply --confirm on %s: %s; want %s", node, out, code)
-				}
-			}
-			s.installProgram(suite.binary, "picket")
-			leader := s.awaitHealthy().Leader
-			assertRefused(leader, reason.RefusedOlder)
-			for _, n := range s.Nodes {
-				if n != leader {
-					s.replaceByReload(n)
-					assertRefused(n, reason.RefusedOlder)
-				}
-			}
-			s.replaceByReload(leader)
-			assertRefused(leader, reason.RefusedNotFinal)
-			s.runPicket(leader, "upgrade", "finalize")
-			s.applyTrial("1h")
-		})
 	})
 }

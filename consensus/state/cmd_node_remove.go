@@ -35,6 +35,10 @@ func (cmd NodeRemove) apply(c applyContext) Result {
 			"why", "it may still take effect on "+string(cmd.Name)+"; try again in two minutes, when it has expired")
 	}
 	c.s.Nodes = slices.DeleteFunc(slices.Clone(c.s.Nodes), func(x Node) bool { return x.Name == cmd.Name })
+	if c.formatEnabled(9) {
+		others := slices.DeleteFunc(slices.Clone(c.s.Removed), func(n ids.Node) bool { return n == cmd.Name })
+		c.s.Removed = keepLast(append(others, cmd.Name), maxRemovedNodes)
+	}
 	c.dropNodeReplicas(cmd.Name)
 	if c.s.Votes.Overruled == cmd.Name {
 		c.s.Votes.Overruled = ""
@@ -42,6 +46,16 @@ func (cmd NodeRemove) apply(c applyContext) Result {
 	c.s.Keys = c.cloneKeyRing()
 	c.s.Keys.Due = true
 	return Result{}
+}
+
+// maxRemovedNodes is the number of names that State.Removed keeps.
+const maxRemovedNodes = 64
+
+// WasRemoved reports whether n is not a node, but is known to have been one. Of a node that was removed before
+// format 9, the state knows that only while it still has the node's join token.
+func (s *State) WasRemoved(n ids.Node) bool {
+	return s.Node(n) == nil && (slices.Contains(s.Removed, n) ||
+		slices.ContainsFunc(s.Tokens, func(t Token) bool { return t.Used != 0 && t.UsedBy == n }))
 }
 
 func (cmd NodeRemove) describe() string { return "removal of " + string(cmd.Name) }

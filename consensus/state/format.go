@@ -58,6 +58,7 @@ import (
 //   - Several nodes can be given new addresses in one entry.
 //   - Machines can join with a bootstrap secret, which can be revoked.
 //   - A configuration can be rolled back automatically unless it is confirmed in time.
+//   - The names of removed nodes are recorded.
 const Format = 9
 
 // ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the

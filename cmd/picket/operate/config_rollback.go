@@ -3,6 +3,7 @@ package operate
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/status"
@@ -24,7 +25,12 @@ var configRollback = Verb{
 // runRollback applies a stored revision of the cluster configuration like any other file. It is validated
 // against the current cluster and becomes a new revision.
 func runRollback(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-	old, err := status.StoredRevision(r.State(), op.Target)
+	s := r.State()
+	old, err := status.StoredRevision(s, op.Target)
+	// A rollback to the oldest stored revision drops that revision from the history.
+	if active, _ := s.FindRevision(s.Revision); err != nil && strings.HasSuffix(active.Operator, state.RollbackOperatorLabel("", op.Target)) {
+		old, err = active, nil
+	}
 	if err != nil {
 		return control.Answer{}, err
 	}

@@ -34,6 +34,8 @@ type verbEffect struct {
 	kind, variant string
 	// perNode runs the operation once for node1 and once for node2.
 	perNode bool
+	// actsEveryTime is true if repeating the operation is not expected to leave the cluster unchanged.
+	actsEveryTime bool
 	// fill completes the operation, which has its kind, group web and the node.
 	fill func(*control.Operation, *simCluster)
 	// achieved reports whether the promised effect has happened. If it is nil, the effect is outside the
@@ -49,13 +51,13 @@ var effects = []verbEffect{
 		return c.after.runsOn(web) != "" && findGroupView(c.after.plan().Groups, web).Reason.Code != reason.FailedIgnored
 	}},
 	{kind: "group-stop", achieved: func(c effectCase) bool { return c.after.state.Group(web).Epoch == 0 }},
-	{kind: "group-restart", achieved: func(c effectCase) bool {
+	{kind: "group-restart", actsEveryTime: true, achieved: func(c effectCase) bool {
 		return c.after.restarts > c.before.restarts && c.after.state.Group(web).Epoch == c.before.state.Group(web).Epoch
 	}},
 	{kind: "group-move", perNode: true, fill: moveTo, achieved: runsOnNode},
 	{kind: "group-move", variant: "--for", perNode: true, achieved: runsOnNode,
 		fill: func(op *control.Operation, w *simCluster) { moveTo(op, w); op.For = time.Hour }},
-	{kind: "group-move", variant: "without --to", achieved: func(c effectCase) bool {
+	{kind: "group-move", variant: "without --to", actsEveryTime: true, achieved: func(c effectCase) bool {
 		return c.after.runsOn(web) != "" && c.after.runsOn(web) != c.before.state.Group(web).Owner.Node
 	}},
 	{kind: "group-ban", perNode: true, achieved: func(c effectCase) bool {
@@ -92,7 +94,7 @@ var effects = []verbEffect{
 	}},
 	{kind: "fence", perNode: true, achieved: isFenced},
 	{kind: "fence-confirm", perNode: true, achieved: func(c effectCase) bool { return !c.after.isBeingFenced(c.node) && c.allOwnedGroups(c.hasMovedOff) }},
-	{kind: FenceDrill, perNode: true, fill: func(op *control.Operation, _ *simCluster) { op.Device = "ipmi-1" }, achieved: isFenced},
+	{kind: FenceDrill, actsEveryTime: true, perNode: true, fill: func(op *control.Operation, _ *simCluster) { op.Device = "ipmi-1" }, achieved: isFenced},
 
 	{kind: Apply, variant: "adding a group", achieved: func(c effectCase) bool { return c.isApplied() && c.after.runsOn("new") != "" },
 		fill: func(op *control.Operation, w *simCluster) {
@@ -124,7 +126,7 @@ var effects = []verbEffect{
 		achieved: func(c effectCase) bool {
 			return c.after.state.Confirmation == nil && c.after.state.RolledBack.Entry != 0
 		}},
-	{kind: "token-create", achieved: func(c effectCase) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 2 }},
+	{kind: "token-create", actsEveryTime: true, achieved: func(c effectCase) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 2 }},
 	{kind: "token-revoke", fill: func(op *control.Operation, _ *simCluster) { op.Text = state.TokenID(validTokenHash) },
 		achieved: func(c effectCase) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 0 }},
 	{kind: finalizeKind, fill: func(_ *control.Operation, w *simCluster) { w.state.Format-- },
@@ -299,6 +301,23 @@ func (c effectCase) describeCauses() string {
 	return text
 }
 
+// checkRepeat runs an operation that has just succeeded a second time. Unless the verb acts every time, that must
+// succeed without a log entry.
+func (e verbEffect) checkRepeat(t *testing.T, c effectCase) error {
+	if e.actsEveryTime {
+		return nil
+	}
+	again := c.after.clone()
+	a, err := again.operate(t.Context(), c.op)
+	if refusal, ok := errors.AsType[*control.Error](err); ok && refusal.Code == string(reason.RefusedAlive) {
+		return nil // The first confirmation was for an earlier boot. A node that is running is never confirmed down.
+	}
+	if err != nil || a.Changed || again.state.Index != c.after.state.Index {
+		return fmt.Errorf("repeating the operation returns %q, changed %t, error %v", a.Text, a.Changed, err)
+	}
+	return nil
+}
+
 // evaluate runs the operation on a copy of base and classifies the outcome. It returns an error if the outcome
 // breaks the verb's promise.
 func (e verbEffect) evaluate(t *testing.T, base *simCluster, n ids.Node) (outcome string, _ error) {
@@ -326,6 +345,12 @@ func (e verbEffect) evaluate(t *testing.T, base *simCluster, n ids.Node) (outcom
 	}
 	if e.achieved == nil {
 		return "not judged", nil
+	}
+	if wrote := c.after.state.Index != c.before.state.Index; a.Changed != wrote {
+		return "misreported", fmt.Errorf("changed is %t, but the log index went from %d to %d", a.Changed, c.before.state.Index, c.after.state.Index)
+	}
+	if err := e.checkRepeat(t, c); err != nil {
+		return "not idempotent", err
 	}
 	c.after.settle()
 	switch holds := e.achieved(c); {

@@ -60,6 +60,9 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 	s, name, node := r.State(), ids.Group(op.Group), ids.Node(op.Node)
 	if g := s.Config.Group(name); g != nil && slices.Contains(g.Nodes, node) {
 		_, behind := s.OutOfSyncResource(g, node)
+		if behind == nil && isLossAccepted(&s, g, op.Loss) {
+			return r.answerUnchanged(ctx, op, fmt.Sprintf("the data loss of group %s has already been accepted, and %s is in sync", name, node)), nil
+		}
 		for _, n := range v.Plan.Nodes {
 			if behind != nil && n.State == "online" && plan.HasUsableReplicas(&s, g, n.Name) {
 				return control.Answer{}, unnecessaryLossError(v.Plan, s.Group(name), g, n.Name)
@@ -68,6 +71,15 @@ func runAcceptLoss(ctx context.Context, r *Operations, op control.Operation) (co
 	}
 	text := fmt.Sprintf("group %s will use the data on %s; writes that exist only on other nodes will be overwritten", name, node)
 	return r.commit(ctx, op, state.ReplicaAccept{Group: name, Node: node, Loss: op.Loss, Operator: operatorNameWithReason(op)}, text)
+}
+
+// isLossAccepted reports whether an operator has accepted a data loss of g since the log entry that the number
+// loss refers to.
+func isLossAccepted(s *state.State, g *state.GroupConfig, loss uint64) bool {
+	return loss != 0 && slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool {
+		replica := s.Replica(res.ID)
+		return replica != nil && replica.Accepted > loss
+	})
 }
 
 // unnecessaryLossError returns the refusal for the case that node n is online and has every write. It explains

@@ -39,6 +39,11 @@ The machine still has the cluster's secrets. The output lists what to destroy an
 // runNodeRemove removes a node from the cluster. No group of the cluster configuration may still list the node,
 // because such a group could never be granted again (rule 23).
 func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+	isRemoved := func(s state.State) bool { return s.WasRemoved(ids.Node(op.Node)) }
+	unchanged := control.Answer{Text: unchangedText(op, op.Node+" has already been removed")}
+	if isRemoved(r.State()) {
+		return unchanged, nil
+	}
 	for _, g := range r.State().Config.Groups {
 		if slices.Contains(g.Nodes, ids.Node(op.Node)) {
 			return control.Answer{}, control.Refused(string(reason.RefusedOpen),
@@ -68,7 +73,10 @@ func runNodeRemove(ctx context.Context, r *Operations, op control.Operation) (co
 	if op.Node == string(r.Self()) {
 		return control.Answer{}, r.handOverLeadership(ctx)
 	}
-	i, err := r.ProposeOnce(ctx, op.ID, state.NodeRemove{Name: ids.Node(op.Node), Operator: operatorNameWithReason(op)})
+	i, err := r.proposeUnless(ctx, op, state.NodeRemove{Name: ids.Node(op.Node), Operator: operatorNameWithReason(op)}, isRemoved)
+	if err == nil && i == 0 {
+		return unchanged, nil
+	}
 	return control.Answer{Text: describeRemoval(r.State(), op.Node), Index: i}, err
 }
 

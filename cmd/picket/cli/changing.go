@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
@@ -61,12 +63,22 @@ type changeResult struct {
 	Text    string `json:"text"`
 }
 
+// printChange prints text, or with --json a changeResult.
+func (r *runner) printChange(changed bool, text string) error {
+	return r.printResult(r.jsonRequested, changeResult{Changed: changed, Text: text}, text)
+}
+
 // failureResult is the JSON output of a changing command that failed.
 type failureResult struct {
 	// Changed is true if the command changed something before it failed, or if its outcome is unknown.
 	Changed bool           `json:"changed"`
 	Error   *control.Error `json:"error"`
+	// Differences lists the settings in which init or join contradicts the node that this machine is.
+	Differences []config.Difference `json:"differences,omitempty"`
 }
+
+// classFailed is the class of an error that does not come from the control API. Its exit code is 1.
+const classFailed control.Class = "failed"
 
 // isJSONRequested reports whether the command line asks cmd for JSON. It also examines args, because cobra stops
 // parsing at the first invalid flag.
@@ -99,7 +111,13 @@ func (r *runner) printFailureJSON(cmd *cobra.Command, err error) {
 	if r.printedJSON || !slices.Contains(changingCommands, cmd.CommandPath()) || !isJSONRequested(cmd, r.args) {
 		return
 	}
-	e := &control.Error{Class: control.ClassInternal, Text: err.Error()}
-	errors.As(err, &e)
-	_ = r.printJSON(failureResult{Changed: r.changed || e.Class == control.ClassUnknown, Error: e}) // strings always encode
+	e, ok := errors.AsType[*control.Error](err)
+	if !ok {
+		e = &control.Error{Class: classFailed, Text: err.Error()}
+	}
+	res := failureResult{Changed: r.changed || e.Class == control.ClassUnknown || errors.Is(err, context.Canceled), Error: e}
+	if conflict, ok := errors.AsType[*config.ConflictError](err); ok {
+		res.Differences = conflict.Differences
+	}
+	_ = r.printJSON(res) // strings always encode
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,14 @@ import (
 
 // tokenFlagPattern matches the --token flag of a "picket join" command line and captures the token.
 var tokenFlagPattern = regexp.MustCompile(` --token[ =](\S+)`)
+
+// tokenInCommand returns the token in a "picket join" command line, or "".
+func tokenInCommand(command string) string {
+	if m := tokenFlagPattern.FindStringSubmatch(command); m != nil {
+		return m[1]
+	}
+	return ""
+}
 
 // withTokenFromStdin rewrites a command line to read its token from stdin, where ps cannot show it.
 func withTokenFromStdin(command string) string {
@@ -31,8 +40,8 @@ var optionalJoinFlags = regexp.MustCompile(` --(token|name|link) \S+`)
 func renderJoinInstructions(command string) string {
 	text := fmt.Sprintf("Run this command on the next node (add --name NAME to use a name other than its host name):\n\n  %s\n",
 		sanitize(optionalJoinFlags.ReplaceAllString(command, "")))
-	if m := tokenFlagPattern.FindStringSubmatch(command); m != nil {
-		text += fmt.Sprintf("\nPaste this token when prompted:\n\n%s\n", sanitize(m[1]))
+	if token := tokenInCommand(command); token != "" {
+		text += fmt.Sprintf("\nPaste this token when prompted:\n\n%s\n", sanitize(token))
 	}
 	return text
 }
@@ -60,11 +69,8 @@ func (r *runner) readToken(token, file string) (string, error) {
 	if token == "" {
 		return "", control.Usage("the token file %s is empty", file)
 	}
-	// The input is the entire output of "picket init" or "picket token create".
-	if m := tokenFlagPattern.FindStringSubmatch(token); m != nil {
-		return m[1], nil
-	}
-	return token, nil
+	// The input may be the entire output of "picket init" or "picket token create".
+	return cmp.Or(tokenInCommand(token), token), nil
 }
 
 // promptForToken reads a token from the terminal without echoing it. It skips empty lines, which are often

@@ -23,6 +23,7 @@ type nodeFlags struct {
 	links   []string
 	port    int
 	noStart bool
+	asJSON  bool
 	// watchdog is a device path, "auto" or "off".
 	watchdog string
 	// confirm lists the link addresses to accept even though no interface has them yet.
@@ -42,6 +43,52 @@ func (n *nodeFlags) register(c *cobra.Command) {
 	f.StringSliceVar(&n.confirm, "confirm", nil,
 		"accept this --link `ADDRESS` even though no interface has it yet")
 	f.BoolVar(&n.noStart, "no-start", false, "do not install, enable or start the systemd unit")
+	addJSONFlag(c, &n.asJSON)
+}
+
+// omittedSettings returns the value of config.InitOptions.Omitted for the command line of cmd.
+func omittedSettings(cmd *cobra.Command) []string {
+	return slices.DeleteFunc([]string{"name", "port", "watchdog", "witness"}, cmd.Flags().Changed)
+}
+
+// setupResult is the output of "picket init --json" and "picket join --json".
+type setupResult struct {
+	Changed   bool   `json:"changed"`
+	Cluster   string `json:"cluster"`
+	ClusterID string `json:"cluster_id"`
+	Node      string `json:"node"`
+	Role      string `json:"role"`
+	Shadow    bool   `json:"shadow"`
+	// Fingerprint is set only by init, and JoinCommand and Token only by the init that creates the cluster.
+	Fingerprint string   `json:"ca_fingerprint,omitempty"`
+	JoinCommand string   `json:"join_command,omitempty"`
+	Token       string   `json:"token,omitempty"`
+	Notes       []string `json:"notes,omitempty"`
+}
+
+// reportSetup prints the outcome of init or join. printFirstRun prints the text for a machine that has just
+// become a node.
+func (r *runner) reportSetup(asJSON bool, res setupResult, repeat *config.Repeat, err error, printFirstRun func()) error {
+	// The cluster ID is known once the node's files exist, even if the service then fails to start.
+	res.Changed = res.ClusterID != ""
+	if repeat != nil {
+		res.Changed, res.Node = repeat.Resumed, repeat.Node
+	}
+	r.changed = res.Changed
+	conflict, isConflict := errors.AsType[*config.ConflictError](err)
+	switch {
+	case isConflict:
+		return fmt.Errorf("%w\n%s", err, conflict.Advice())
+	case err != nil:
+		return r.addLinkSuggestion(err)
+	case asJSON:
+		return r.printJSON(res)
+	case repeat != nil:
+		r.printText(renderRepeatedSetup(res))
+	default:
+		printFirstRun()
+	}
+	return nil
 }
 
 // nodeNameFromHost derives a node name from a host name by converting it to lowercase and removing the domain.
@@ -127,7 +174,11 @@ needs --witness; a three-node cluster does not.
 
 With --shadow, the cluster makes decisions but does not act on them. It runs alongside
 Pacemaker, keepalived or Heartbeat, and "picket shadow" reports where picket would have decided
-differently.`,
+differently.
+
+On a machine that is already this node, the command succeeds, creates no token and changes
+nothing, except that it starts the daemon if necessary. If a flag contradicts the node's
+settings, the command fails and lists the differences.`,
 		Example: "  picket init --cluster demo\n  picket init --name node1 --cluster prod --link eth0=192.168.60.11 --link eth1=10.10.10.11",
 		Args:    exactArgs(),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, _ []string) error {
@@ -153,18 +204,21 @@ differently.`,
 				Watchdog:  n.watchdog,
 				Shadow:    shadow,
 				Witness:   address,
+				Omitted:   omittedSettings(cmd),
 			})
-			if err != nil {
-				return r.addLinkSuggestion(err)
-			}
-			if address != "" {
+			if address != "" && res.Repeat == nil {
 				res.Notes = append(res.Notes, survives)
 			}
-			r.printText(renderInit(cluster, n.name, shadow, r.stdoutIsTerminal(), res))
-			if !r.stdoutIsTerminal() { // Scripts parse the join command on stdout, so it must keep its --token flag.
-				r.notef("note: to keep the token out of the output of ps, replace the token flag with '--token-file -' and pass the token, or all of the output above, on stdin")
+			out := setupResult{
+				Cluster: cluster, ClusterID: res.ClusterID, Node: n.name, Role: config.RoleMember, Shadow: shadow,
+				Fingerprint: res.Fingerprint, JoinCommand: res.JoinCommand, Token: tokenInCommand(res.JoinCommand), Notes: res.Notes,
 			}
-			return nil
+			return r.reportSetup(n.asJSON, out, res.Repeat, err, func() {
+				r.printText(renderInit(cluster, n.name, shadow, r.stdoutIsTerminal(), res))
+				if !r.stdoutIsTerminal() { // Scripts parse the join command on stdout, so it must keep its --token flag.
+					r.notef("note: to keep the token out of the output of ps, replace the token flag with '--token-file -' and pass the token, or all of the output above, on stdin")
+				}
+			})
 		}),
 	}
 	n.register(c)
@@ -193,7 +247,11 @@ If the join is refused, the command reports the reason and leaves no files behin
 revokes the token, unless the error tells you to try again.
 
 A witness node (--role witness) votes but never runs a group. A cluster of two nodes and a
-witness tolerates the failure of any one of the three.`,
+witness tolerates the failure of any one of the three.
+
+On a machine that is already this node of this cluster, the command succeeds even if the token
+is used or expired. It changes nothing, except that it starts the daemon if necessary. If the
+arguments contradict the node's settings, the command fails and lists the differences.`,
 		Example: "  picket join 192.168.60.11\n  picket join 192.168.60.11,10.10.10.11 --token-file - --name node2 --link eth0=192.168.60.12 --link eth1=10.10.10.12",
 		Args:    exactArgs("ADDRESS"),
 		RunE: wrapRunErrors(func(cmd *cobra.Command, args []string) error {
@@ -222,15 +280,15 @@ witness tolerates the failure of any one of the three.`,
 				Port:      n.port,
 				NoStart:   n.noStart,
 				Watchdog:  n.watchdog,
+				Omitted:   omittedSettings(cmd),
 			})
-			if err != nil {
-				return r.addLinkSuggestion(err)
-			}
-			r.printText(renderJoin(n.name, role, res))
-			if r.stdoutIsTerminal() {
-				r.printText("\n" + r.prepareNextJoinHint(cmd, res, !n.noStart))
-			}
-			return nil
+			out := setupResult{Cluster: res.Cluster, ClusterID: res.ClusterID, Node: n.name, Role: role, Shadow: res.Shadow, Notes: res.Notes}
+			return r.reportSetup(n.asJSON, out, res.Repeat, err, func() {
+				r.printText(renderJoin(n.name, role, res))
+				if r.stdoutIsTerminal() {
+					r.printText("\n" + r.prepareNextJoinHint(cmd, res, !n.noStart))
+				}
+			})
 		}),
 	}
 	n.register(c)
@@ -271,6 +329,21 @@ func renderJoin(node, role string, res config.JoinResult) string {
 	}
 	writeNotes(&b, res.Notes)
 	return b.String()
+}
+
+func renderRepeatedSetup(res setupResult) string {
+	outcome := "Nothing was changed."
+	if res.Changed {
+		outcome = "The remaining steps of its setup have been completed."
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "This machine is already %s of cluster %s. %s\n", sanitize(res.Node), sanitize(res.Cluster), outcome)
+	if res.Shadow {
+		b.WriteString(shadowNotice)
+	}
+	fmt.Fprintf(&b, "\ncluster id      %s\n", sanitize(res.ClusterID))
+	writeNotes(&b, res.Notes)
+	return b.String() + "\nTo add another machine, run: picket token create\n"
 }
 
 func writeNotes(b *strings.Builder, notes []string) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
@@ -123,6 +124,7 @@ be converted to a real one, because its Raft log records fencing that never took
 	}
 	c.Flags().BoolVar(&remove, "remove", false, "remove the shadow cluster from this machine")
 	c.Flags().BoolVar(&yes, "yes", false, "with --remove: do not ask for confirmation")
+	addJSONFlag(c, new(bool))
 	return c
 }
 
@@ -145,32 +147,33 @@ func (r *runner) saveClusterFile(cmd *cobra.Command, path string) error {
 	if path, err = filepath.Abs(path); err != nil {
 		return err
 	}
-	switch old, err := os.ReadFile(path); {
+	old, err := os.ReadFile(path)
+	isNew := errors.Is(err, fs.ErrNotExist)
+	switch {
 	case err == nil && !bytes.Equal(old, []byte(t.Source)):
 		return control.Refused("", path+" already exists with different contents and was not overwritten", "specify a different FILE")
 	case err == nil:
-	case !errors.Is(err, fs.ErrNotExist):
+	case !isNew:
 		return control.Refused("", err.Error(), "specify a different FILE")
 	default:
 		if err := atomicfile.Write(path, []byte(t.Source), 0o600); err != nil {
 			return control.Refused("", err.Error(), "specify a different FILE")
 		}
 	}
-	r.printText(fmt.Sprintf(`Saved the cluster configuration to %s (revision %d). Nothing else was changed.
+	return r.printChange(isNew, fmt.Sprintf(`Saved the cluster configuration to %s (revision %d). Nothing else was changed.
 
 To let picket manage the services, follow these steps (about a minute of downtime):
   1. on every node:      picket shadow end --remove
   2. on every node:      stop the other cluster manager and disable it at boot
   3. on the first node:  picket init, without --shadow; on the others: picket join
   4. on the first node:  picket apply %s`, sanitize(path), t.Revision, sanitize(path)))
-	return nil
 }
 
 // removeLocalShadowNode removes this machine's node of a shadow cluster. It asks for confirmation unless yes is set.
 func (r *runner) removeLocalShadowNode(cmd *cobra.Command, yes bool) error {
 	if !yes {
-		if !r.stdinIsTerminal() {
-			return control.Usage("--remove requires --yes when stdin is not a terminal")
+		if !r.mayPrompt() {
+			return control.Usage("%s, so --remove requires --yes", r.whyNoPrompt())
 		}
 		r.notef("This stops picket on this machine and deletes the shadow cluster's keys, Raft log and recorded differences from %s. To keep the differences, first save the output of 'picket shadow --json'. Services are not affected.",
 			r.paths.StateDir)
@@ -179,11 +182,11 @@ func (r *runner) removeLocalShadowNode(cmd *cobra.Command, yes bool) error {
 		}
 	}
 	notes, err := r.hooks.EndShadow(cmd.Context(), r.paths)
-	if err != nil {
+	switch {
+	case errors.Is(err, config.ErrNotANode):
+		return r.printChange(false, sanitize("nothing to change: "+err.Error()))
+	case err != nil:
 		return control.Refused("", err.Error(), "")
 	}
-	for _, n := range notes {
-		r.printText(sanitize(n))
-	}
-	return nil
+	return r.printChange(true, sanitize(strings.Join(notes, "\n")))
 }

@@ -38,6 +38,8 @@ that a browser needs in order to trust them.`,
 				return control.Usage("invalid --port %d: use 1 to 65535, or 0 for any free port", port)
 			}
 			switch {
+			case r.jsonRequested && !token:
+				return control.Usage("--json applies only to --token")
 			case ca:
 				return r.printBrowserCA()
 			case token:
@@ -50,6 +52,7 @@ that a browser needs in order to trust them.`,
 	c.Flags().BoolVar(&token, "token", false, "create a login for the web UI that the nodes serve over HTTPS")
 	c.Flags().DurationVar(&ttl, "for", ttl, "with --token: lifetime of the login, a `TIME` from 1m to 744h")
 	c.Flags().BoolVar(&ca, "ca", false, "print the CA certificate to import into a browser")
+	addJSONFlag(c, new(bool))
 	c.MarkFlagsMutuallyExclusive("port", "token", "ca")
 	c.MarkFlagsMutuallyExclusive("port", "for")
 	c.AddCommand(r.verbCommands("web")...)
@@ -67,6 +70,13 @@ func (r *runner) printBrowserCA() error {
 	return nil
 }
 
+// webLoginResult is the output of "picket web --token --json".
+type webLoginResult struct {
+	control.Answer
+	// URL is the address of this node's web UI, including the token. It is empty if the node does not serve it.
+	URL string `json:"url,omitempty"`
+}
+
 // createAndPrintWebLogin creates a login and prints the URL of this node's web UI, which includes the token. If this
 // node does not serve the web UI, it prints only the token.
 func (r *runner) createAndPrintWebLogin(cmd *cobra.Command, ttl time.Duration) error {
@@ -77,6 +87,13 @@ func (r *runner) createAndPrintWebLogin(cmd *cobra.Command, ttl time.Duration) e
 	a, err := r.sendOperation(cmd, control.Operation{Kind: operate.WebToken, For: ttl})
 	if err != nil {
 		return err
+	}
+	if r.jsonRequested {
+		out := webLoginResult{Answer: a}
+		if n.Web.IsValid() {
+			out.URL = n.WebURL() + "#" + a.Token
+		}
+		return r.printJSON(out)
 	}
 	if !n.Web.IsValid() {
 		r.printText(a.Token)

@@ -93,7 +93,8 @@ func (r *runner) witnessAddCommand() *cobra.Command {
 		Short: "Add a cluster to this witness server",
 		Long: `Adds a cluster to the witness server on this machine and prints a command to run on one node of
 that cluster. The command works only for the first cluster that uses it. Until it has been
-used, adding the same name again invalidates it and prints a new one.
+used, adding the same name again invalidates it and prints a new one. Once a cluster uses the
+name, adding it again succeeds, changes nothing and prints no command.
 
 On first use, this command also generates the server's key, and enables and starts
 picket-witness.service.`,
@@ -102,6 +103,7 @@ picket-witness.service.`,
 	}
 	dir := addWitnessDirFlag(c)
 	host := c.Flags().String("host", "", "`HOST[:PORT]` at which the nodes reach this machine (default: its first address)")
+	addJSONFlag(c, new(bool))
 	c.RunE = wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 		if err := ids.CheckName("name", args[0]); err != nil {
 			return control.Usage("%s", err)
@@ -116,11 +118,16 @@ picket-witness.service.`,
 		ctx, cancel := requestContext(cmd)
 		defer cancel()
 		reply, notes, err := r.addToWitness(ctx, *dir, witnessd.AdminRequest{Add: args[0]})
-		if err != nil {
+		if err != nil && !reply.Unchanged {
 			return err
 		}
 		for _, n := range notes {
 			r.notef("%s", n)
+		}
+		if reply.Unchanged {
+			r.notef("A cluster already uses the name %[1]s. To add a different cluster, choose another name, or first run: picket witness remove %[1]s", args[0])
+			// Scripts run the text output as a command, so there must be none.
+			return r.printResult(r.jsonRequested, witnessAddResult{Changed: r.changed}, "")
 		}
 		a := reply.Address
 		a.Host, a.Port = cmp.Or(at.Host, a.Host), cmp.Or(at.Port, a.Port)
@@ -129,10 +136,19 @@ picket-witness.service.`,
 		if strings.Contains(line, "[") { // A shell would treat the brackets of an IPv6 address as a pattern.
 			line = "'" + line + "'"
 		}
-		r.printText("picket witness use " + line)
-		return nil
+		command := "picket witness use " + line
+		return r.printResult(r.jsonRequested, witnessAddResult{Changed: true, Address: a.StringWithSecret(), Command: command}, command)
 	})
 	return c
+}
+
+// witnessAddResult is the output of "picket witness add --json".
+type witnessAddResult struct {
+	Changed bool `json:"changed"`
+	// Address is the argument for "picket witness use", and Command the whole command line. Both are empty if
+	// a cluster already uses the name.
+	Address string `json:"address,omitempty"`
+	Command string `json:"command,omitempty"`
 }
 
 // addToWitness sends o to the witness server. If the server is not running, it starts the systemd unit first.
@@ -151,6 +167,7 @@ func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.AdminR
 			return reply, nil, fmt.Errorf("%w\nCheck the log on this machine: journalctl -u picket-witness", err)
 		}
 		if len(notes) > 0 {
+			r.changed = true
 			reply, err = witnessd.SendAdminRequest(ctx, dir, o)
 			return reply, notes, err
 		}
@@ -177,17 +194,21 @@ cluster keeps running but cannot tolerate a node failure until it has another wi
 	}
 	dir := addWitnessDirFlag(c)
 	force := c.Flags().Bool("force", false, "remove the cluster even if it depends on this witness")
+	addJSONFlag(c, new(bool))
 	c.RunE = wrapRunErrors(func(cmd *cobra.Command, args []string) error {
 		if err := ids.CheckName("name", args[0]); err != nil {
 			return control.Usage("%s", err)
 		}
 		ctx, cancel := requestContext(cmd)
 		defer cancel()
-		if _, err := witnessd.SendAdminRequest(ctx, *dir, witnessd.AdminRequest{Remove: args[0], Force: *force}); err != nil {
+		reply, err := witnessd.SendAdminRequest(ctx, *dir, witnessd.AdminRequest{Remove: args[0], Force: *force})
+		if reply.Unchanged {
+			return r.printChange(false, "nothing to change: "+args[0]+" has already been removed from this witness server")
+		}
+		if err != nil {
 			return err
 		}
-		r.printText(args[0] + " was removed from this witness server.")
-		return nil
+		return r.printChange(true, args[0]+" was removed from this witness server.")
 	})
 	return c
 }

@@ -69,6 +69,9 @@ type InitOptions struct {
 	// Witness is the address of the witness store for a two-node cluster, in the form that the Raft log
 	// records. It is empty if there is none.
 	Witness string
+	// Omitted lists the settings among "name", "port", "watchdog" and "witness" that the user did not specify.
+	// On a machine that is already a node, their defaults are not compared with the node's settings.
+	Omitted []string
 }
 
 // InitResult describes the cluster that "picket init" created.
@@ -76,10 +79,12 @@ type InitResult struct {
 	ClusterID string
 	// Fingerprint is the SHA-256 fingerprint of the cluster CA, in hexadecimal.
 	Fingerprint string
-	// JoinCommand is the complete command to run on the next node.
+	// JoinCommand is the complete command to run on the next node. It is empty if Repeat is set.
 	JoinCommand string
 	// Notes are messages for the operator, in display order.
 	Notes []string
+	// Repeat is set if the machine already was a node.
+	Repeat *Repeat
 }
 
 // JoinOptions are the options of "picket join".
@@ -96,8 +101,9 @@ type JoinOptions struct {
 	Confirmed []netip.Addr
 	Port      int // this node's own port, 1 to 65535
 	NoStart   bool
-	// Watchdog has the same meaning as in InitOptions.
+	// Watchdog and Omitted have the same meaning as in InitOptions.
 	Watchdog string
+	Omitted  []string
 	// Now returns the wall-clock time. If it is nil, time.Now is used.
 	Now func() time.Time `json:"-"`
 }
@@ -113,6 +119,8 @@ type JoinResult struct {
 	// Nodes is the number of nodes in the cluster, including this one.
 	Nodes int
 	Notes []string
+	// Repeat is set if the machine already was a node.
+	Repeat *Repeat
 }
 
 // DaemonOptions are the options of "picket daemon".

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -16,9 +15,12 @@ import (
 
 // RemoveShadowNode removes a shadow cluster's node from this machine and returns notes for the operator. It stops the
 // daemon if systemd runs it, and deletes the files that Init or Join created. It returns an error if the node
-// belongs to a real cluster.
+// belongs to a real cluster, and one that wraps config.ErrNotANode if there is nothing to remove.
 func RemoveShadowNode(ctx context.Context, p config.Paths) ([]string, error) {
 	id, err := pki.LoadNode(filepath.Join(p.StateDir, PKIDir))
+	if errors.Is(err, fs.ErrNotExist) && checkNotAlreadyNode(p) == nil {
+		return nil, fmt.Errorf("%w of a shadow cluster: there are no keys in %s", config.ErrNotANode, p.StateDir)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("this machine is not a node of a shadow cluster: there are no keys in %s", p.StateDir)
 	}
@@ -35,8 +37,7 @@ func RemoveShadowNode(ctx context.Context, p config.Paths) ([]string, error) {
 			return nil, err
 		}
 	}
-	if c, err := net.DialTimeout("unix", p.Socket, time.Second); err == nil {
-		_ = c.Close()
+	if isListening(p.Socket) {
 		return nil, fmt.Errorf("nothing was removed, because the daemon is still listening on %s: stop it first", p.Socket)
 	}
 	// Remove the node configuration first, because the machine is not a node without it.

@@ -1,12 +1,14 @@
 package members
 
 import (
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
 // TestEndShadow checks that a shadow node is removed completely unless its daemon is running, and that a real
@@ -48,6 +50,9 @@ func TestEndShadow(t *testing.T) {
 	ln.Close()
 	if notes, err := RemoveShadowNode(t.Context(), m.paths); err != nil || len(notes) != 1 {
 		t.Fatalf("%q, %v", notes, err)
+	}
+	if _, err := RemoveShadowNode(t.Context(), m.paths); !errors.Is(err, config.ErrNotANode) {
+		t.Errorf("a second removal returned %v, want ErrNotANode", err)
 	}
 	if _, err := Init(t.Context(), m.initOptions("prod")); err != nil {
 		t.Errorf("the machine cannot become a real node: %v", err)

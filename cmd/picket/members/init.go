@@ -49,11 +49,18 @@ func LinkAddrs(links []config.Link) []state.LinkAddr {
 // Init implements "picket init": it creates a cluster with this machine as its first member. It writes the CA,
 // the node's certificate, the heartbeat key and the node configuration. The daemon initializes the Raft log
 // when it first starts.
+//
+// If the machine is already a node, Init only completes an interrupted run. It returns a *config.ConflictError
+// if the options contradict that node.
 func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) {
 	var res config.InitResult
-	if err := checkNotAlreadyNode(o.Paths); err != nil {
-		if len(o.Links) == 0 { // scripts rely on the exit code of an init without links
-			err = control.Usage("%s", err)
+	existing, err := loadExistingNode(o.Paths)
+	if existing != nil {
+		res, err = existing.repeatInit(ctx, o)
+	}
+	if existing != nil || err != nil {
+		if err != nil && len(o.Links) == 0 && (existing == nil || len(existing.differences) > 0) {
+			err = usageError{err} // scripts rely on the exit code of an init without links
 		}
 		return res, err
 	}
@@ -122,6 +129,11 @@ func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) 
 	res.Notes = append(linkNotes, notes...)
 	return res, err
 }
+
+// usageError gives an error the exit code of an invalid command line.
+type usageError struct{ error }
+
+func (e usageError) Unwrap() []error { return []error{control.Usage("%s", e.error), e.error} }
 
 // JoinCommand returns the command line with which another machine joins. It has placeholders for the values
 // that only that machine's operator knows. Scripts parse it word by word, so its form must not change.

@@ -173,7 +173,7 @@ func TestSecondInitIsRefused(t *testing.T) {
 	before := clustertest.SnapshotDir(t, m.root)
 	_, err = Init(t.Context(), m.initOptions("second"))
 	clustertest.RequireError(t, err, "this machine is already a picket node, node1 of cluster prod (id "+res.ClusterID+")")
-	clustertest.RequireError(t, err, "no further setup is needed")
+	clustertest.RequireError(t, err, "cluster is prod, not second")
 	if err := os.Remove(m.paths.ConfigPath); err != nil {
 		t.Fatal(err)
 	}

@@ -47,6 +47,9 @@ type joiner struct {
 // Before it sends the request, Join saves only the key that a retry needs, and it removes that key again if the
 // request is refused. A refusal states whether the token was revoked. After any other failure, the same command
 // can be run again.
+//
+// If the machine is already a node, Join only completes an interrupted run. It returns a *config.ConflictError
+// if the options contradict that node or name another cluster.
 func Join(ctx context.Context, o config.JoinOptions) (config.JoinResult, error) {
 	return JoinWithHook(ctx, o, func(string) {})
 }
@@ -58,8 +61,10 @@ func JoinWithHook(ctx context.Context, o config.JoinOptions, afterStep func(stri
 }
 
 func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
-	if err := checkNotAlreadyNode(j.Paths); err != nil {
+	if existing, err := loadExistingNode(j.Paths); err != nil {
 		return res, err
+	} else if existing != nil {
+		return existing.repeatJoin(ctx, j.JoinOptions)
 	}
 	links, linkNotes, err := resolveLinks(j.Links, j.Confirmed, j.Addrs)
 	if err != nil {

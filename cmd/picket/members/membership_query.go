@@ -63,21 +63,11 @@ func (adm *Admission) handleMembershipQuery(req joinRequest) string {
 // returns the first result other than MembershipUnknown, if there is one. dir is the directory that holds the
 // node's keys.
 func QueryMembership(ctx context.Context, id *pki.Identity, dir string, conf config.Node, others []Peer) string {
-	keyPEM, err := pki.ReadSecret(dir, pki.NodeKeyFile)
+	body, err := newMembershipQuery(id, dir, conf.Links)
 	if err != nil {
 		return MembershipUnknown
 	}
-	csr, err := pki.NewCSR(keyPEM, id.Node)
-	if err != nil {
-		return MembershipUnknown
-	}
-	body, err := json.Marshal(joinRequest{Ask: queryMembership, Name: string(id.Node), CSR: csr, Cert: id.PEM(), Links: LinkAddrs(conf.Links)})
-	if err != nil {
-		return MembershipUnknown
-	}
-	id = id.WithKnownKeys(func(n ids.Node, key string) bool { // the CA may have been rotated
-		return slices.ContainsFunc(others, func(p Peer) bool { return p.Name == n && p.Key == key })
-	})
+	id = trustingPeers(id, others)
 	for _, p := range others {
 		var to []netip.AddrPort
 		for _, l := range p.validLinks() {
@@ -86,13 +76,43 @@ func QueryMembership(ctx context.Context, id *pki.Identity, dir string, conf con
 		if len(to) == 0 || ctx.Err() != nil {
 			continue
 		}
-		b, err := mesh.JoinCallWithIdentity(ctx, to, id, body)
-		var rep joinReply
-		if err == nil && json.Unmarshal(b, &rep) == nil && rep.Standing != MembershipUnknown {
-			return rep.Standing
+		if membership, _ := decodeMembership(mesh.JoinCallWithIdentity(ctx, to, id, body)); membership != MembershipUnknown {
+			return membership
 		}
 	}
 	return MembershipUnknown
+}
+
+// newMembershipQuery returns the encoded membership query of the node whose keys are in dir.
+func newMembershipQuery(id *pki.Identity, dir string, links []config.Link) ([]byte, error) {
+	keyPEM, err := pki.ReadSecret(dir, pki.NodeKeyFile)
+	if err != nil {
+		return nil, err
+	}
+	csr, err := pki.NewCSR(keyPEM, id.Node)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(joinRequest{Ask: queryMembership, Name: string(id.Node), CSR: csr, Cert: id.PEM(), Links: LinkAddrs(links)})
+}
+
+// decodeMembership returns the result of a membership query, given the response and the error of the call.
+func decodeMembership(response []byte, err error) (string, error) {
+	var rep joinReply
+	if err == nil {
+		err = json.Unmarshal(response, &rep)
+	}
+	if err != nil {
+		return MembershipUnknown, err
+	}
+	return rep.Standing, nil
+}
+
+// trustingPeers returns an identity that also accepts peers by their keys, because the CA may have been rotated.
+func trustingPeers(id *pki.Identity, peers []Peer) *pki.Identity {
+	return id.WithKnownKeys(func(n ids.Node, key string) bool {
+		return slices.ContainsFunc(peers, func(p Peer) bool { return p.Name == n && p.Key == key })
+	})
 }
 
 const (

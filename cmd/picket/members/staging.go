@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -74,16 +76,10 @@ func newStagingDir(p config.Paths) (*stagingDir, error) {
 		}
 		return nil, fmt.Errorf("create the state directory: %w", err)
 	}
-	var err error
-	if s.lock, err = os.Open(p.StateDir); err == nil {
-		err = unix.Flock(int(s.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	}
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = errors.New("another picket init or picket join is using it: wait for that command to finish")
-	}
+	err := s.lockStateDir()
 	if err != nil {
 		s.cleanUp()
-		return nil, fmt.Errorf("lock the state directory %s: %w", p.StateDir, err)
+		return nil, err
 	}
 	if err := s.removeLeftovers(); err != nil {
 		s.cleanUp()
@@ -98,6 +94,40 @@ func newStagingDir(p config.Paths) (*stagingDir, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+func (s *stagingDir) lockStateDir() (err error) {
+	if s.lock, err = os.Open(s.paths.StateDir); err == nil {
+		err = unix.Flock(int(s.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	}
+	if errors.Is(err, unix.EWOULDBLOCK) {
+		err = errors.New("another picket init or picket join is using it: wait for that command to finish")
+	}
+	if err != nil {
+		return fmt.Errorf("lock the state directory %s: %w", s.paths.StateDir, err)
+	}
+	return nil
+}
+
+// removeTemporaryFiles deletes the files that a setup leaves behind if it is interrupted after it has written
+// the node configuration, and reports whether there were any.
+func removeTemporaryFiles(p config.Paths) (found bool, err error) {
+	list, err := os.ReadDir(p.StateDir)
+	list = slices.DeleteFunc(list, func(e fs.DirEntry) bool {
+		return e.Name() != pendingJoinFile && !strings.HasPrefix(e.Name(), stagePrefix)
+	})
+	if err != nil || len(list) == 0 {
+		return false, err
+	}
+	s := &stagingDir{paths: p}
+	defer s.cleanUp()
+	if err := s.lockStateDir(); err != nil { // The files may belong to a setup that is still running.
+		return false, err
+	}
+	for _, e := range list {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(p.StateDir, e.Name())))
+	}
+	return true, err
 }
 
 // mkdir creates a directory and its parents, and records the new ones for cleanUp.

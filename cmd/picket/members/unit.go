@@ -3,6 +3,7 @@ package members
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"strings"
@@ -17,8 +18,7 @@ import (
 // which the unit requires, the notes give the command that starts the daemon manually.
 func startUnit(ctx context.Context, p config.Paths, noStart bool) ([]string, error) {
 	manual := "start the daemon with: picket daemon --config " + p.ConfigPath + " --state-dir " + p.StateDir + " --socket " + p.Socket
-	if p.ConfigPath == config.DefaultConfigPath && p.StateDir == config.DefaultStateDir &&
-		p.Socket == config.DefaultSocket {
+	if hasDefaultPaths(p) {
 		manual = "start the daemon with: picket daemon"
 	}
 	if noStart {
@@ -27,10 +27,40 @@ func startUnit(ctx context.Context, p config.Paths, noStart bool) ([]string, err
 	if !hasSystemd() {
 		return []string{"systemd is not running on this machine; " + manual}, nil
 	}
-	if manual != "start the daemon with: picket daemon" {
+	if !hasDefaultPaths(p) {
 		return []string{"no systemd unit was installed, because the paths are not the defaults; " + manual}, nil
 	}
 	return installAndStartUnit(ctx, "picket.service")
+}
+
+func hasDefaultPaths(p config.Paths) bool {
+	return p == config.Paths{ConfigPath: config.DefaultConfigPath, StateDir: config.DefaultStateDir, Socket: config.DefaultSocket}
+}
+
+// ensureUnitStarted is like startUnit, but does nothing if the daemon is already running in the way that
+// startUnit would arrange. It reports whether it has enabled or started the unit.
+func ensureUnitStarted(ctx context.Context, p config.Paths, noStart bool) (started bool, notes []string, err error) {
+	usesUnit := !noStart && hasSystemd() && hasDefaultPaths(p)
+	if usesUnit && isUnitEnabledAndActive(ctx, "picket.service") || !usesUnit && isListening(p.Socket) {
+		return false, nil, nil
+	}
+	notes, err = startUnit(ctx, p, noStart)
+	return usesUnit, notes, err
+}
+
+func isUnitEnabledAndActive(ctx context.Context, unit string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	return systemctl(ctx, "is-enabled", unit) == nil && systemctl(ctx, "is-active", unit) == nil
+}
+
+// isListening reports whether a daemon accepts connections on the control socket.
+func isListening(socket string) bool {
+	c, err := net.DialTimeout("unix", socket, time.Second)
+	if err == nil {
+		_ = c.Close()
+	}
+	return err == nil
 }
 
 // StartWitnessUnit enables and starts picket-witness.service, installing the unit first unless a package provides

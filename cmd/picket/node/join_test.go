@@ -104,11 +104,13 @@ func TestInterruptedJoin(t *testing.T) {
 			if admitted(m) != c.spent {
 				t.Fatalf("admitted: %t, want %t", admitted(m), c.spent)
 			}
-			if c.step == "landed" { // The join was complete, so a second one reports that the machine is already a node.
-				_, err := members.Join(t.Context(), o)
-				clustertest.RequireError(t, err, "this machine is already a picket node, "+m.name+" of cluster prod (id "+n.conf.ClusterID+")")
-			} else if _, err := members.Join(t.Context(), o); err != nil {
-				t.Fatalf("repeating the interrupted join failed: %v", err)
+			res, err := members.Join(t.Context(), o)
+			if err != nil || res.ClusterID != n.conf.ClusterID {
+				t.Fatalf("repeating the interrupted join returned %+v, %v", res, err)
+			}
+			// After the last step, the machine is a node, and only its temporary files remain to be removed.
+			if resumed := res.Repeat != nil && res.Repeat.Resumed; resumed != (c.step == "landed") {
+				t.Errorf("the repeated join reports %+v", res.Repeat)
 			}
 			m.start()
 			eventually(t, waitTimeout, m.name+" is up", func() bool {

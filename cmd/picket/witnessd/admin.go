@@ -34,6 +34,9 @@ type AdminResponse struct {
 	Address witness.Address `json:"address,omitzero"`
 	List    List            `json:"list,omitzero"`
 	Error   *control.Error  `json:"error,omitempty"`
+	// Unchanged accompanies the error if a cluster already uses the name to add, or the cluster to remove has
+	// already been removed. The error remains for older clients, which would otherwise print an empty address.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 // ErrDown means that no witness server is running for the state directory.
@@ -95,8 +98,14 @@ func (w *Witness) ExecuteAdminRequest(o AdminRequest) (r AdminResponse, err erro
 	default:
 		r.List = w.List()
 	}
+	if unchanged, ok := errors.AsType[unchangedError](err); ok {
+		return AdminResponse{Unchanged: true}, unchanged.error
+	}
 	return r, err
 }
+
+// unchangedError marks the error of an administrative request that is already in effect.
+type unchangedError struct{ error }
 
 // addCluster registers a cluster name and returns its address, which includes a new token. If the name is
 // registered but no cluster has used it yet, the new token replaces the old one.
@@ -121,9 +130,13 @@ func (w *Witness) addCluster(name string) (witness.Address, error) {
 			"remove a cluster, or set up another witness server")
 	}
 	_, err := w.updateRecord(name, c, func(r record) (record, error) {
-		if r.Cluster != "" || c.readErr != nil {
-			return r, control.Refused("", "a cluster named "+name+" already exists on this witness server",
-				"choose a different name, or first run: picket witness remove "+name)
+		exists := control.Refused("", "a cluster named "+name+" already exists on this witness server",
+			"choose a different name, or first run: picket witness remove "+name)
+		switch {
+		case c.readErr != nil:
+			return r, exists
+		case r.Cluster != "":
+			return r, unchangedError{exists}
 		}
 		return record{Token: pki.HashSecret(a.Token[:])}, nil
 	})
@@ -159,7 +172,11 @@ func (w *Witness) removeCluster(name string, force bool) error {
 	c := w.clusters[name]
 	w.mu.Unlock()
 	if c == nil {
-		return control.Usage("this witness server has no cluster '%s'; to list the clusters, run: picket witness list", name)
+		err := control.Usage("this witness server has no cluster '%s'; to list the clusters, run: picket witness list", name)
+		if w.dir.wasRemoved(name) {
+			return unchangedError{err}
+		}
+		return err
 	}
 	if err := c.acquireWriteLock(); err != nil {
 		return err
@@ -181,6 +198,7 @@ func (w *Witness) removeCluster(name string, force bool) error {
 	if err := w.dir.removeRecord(name); err != nil {
 		return wrapWriteError(err)
 	}
+	w.dir.markRemoved(name)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.clusters, name)

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
@@ -180,6 +181,24 @@ func (d *stateDir) removeRecord(name string) error {
 		}
 		return d.lock.Sync()
 	})
+}
+
+// removedFileSuffix is the file name extension of the empty file that remains of a removed cluster. It lets the
+// server tell a repeated removal from a mistyped name.
+const removedFileSuffix = ".removed"
+
+// markRemoved records that a cluster has been removed. It ignores errors, so that a removal also works on a
+// full disk. Repeating that removal then reports an unknown name.
+func (d *stateDir) markRemoved(name string) {
+	_ = os.WriteFile(filepath.Join(d.path, name+removedFileSuffix), nil, 0o600)
+}
+
+func (d *stateDir) wasRemoved(name string) bool {
+	if ids.CheckName("name", name) != nil {
+		return false
+	}
+	_, err := os.Stat(filepath.Join(d.path, name+removedFileSuffix))
+	return err == nil
 }
 
 // checkWritable returns the reason why a write would fail, as far as that can be determined without writing.

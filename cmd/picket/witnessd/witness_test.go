@@ -357,8 +357,11 @@ func TestList(t *testing.T) {
 	expectState(Unused, true)
 	must(t, a.Check(ctx))
 	expectState(NoOffer, false)
-	_, err := s.sendAdmin(AdminRequest{Add: "shop"})
+	reply, err := s.sendAdmin(AdminRequest{Add: "shop"})
 	expectError(t, err, "already exists on this witness")
+	if !reply.Unchanged {
+		t.Error("adding a name that is in use is not reported as unchanged")
+	}
 	must(t, errors.Join(a.Offer(ctx, epoch), p.openStore("node2").Check(ctx)))
 	expectState(Ready, false)
 	s.stop()
@@ -386,6 +389,11 @@ func TestList(t *testing.T) {
 	s.start()
 	if l := s.List(); len(l.Clusters) != 0 {
 		t.Errorf("%+v", l)
+	}
+	for name, removed := range map[string]bool{"shop": true, "shpo": false} {
+		if reply, err := s.sendAdmin(AdminRequest{Remove: name}); err == nil || reply.Unchanged != removed {
+			t.Errorf("removing %s returned %+v, %v; want Unchanged %t", name, reply, err, removed)
+		}
 	}
 }
 

@@ -24,7 +24,7 @@ const placeholder = "¿"
 // proseAfterPicket lists the words that follow "picket" when it is the subject of a sentence rather than a
 // command.
 var proseAfterPicket = []string{"on", "looks", "goes", "itself", "there", "that", "and", "at", "as", "does", "puts", "resets", "when", "has", "again",
-	"changed", "checks", "continues", "is", "keeps", "opens", "retries", "starts", "stops", "then", "waits"}
+	"changed", "checks", "continues", "is", "keeps", "opens", "retries", "rolls", "starts", "stops", "then", "waits"}
 
 // unitNamePrefixes lists the words that precede "picket" when it names the systemd unit.
 var unitNamePrefixes = []string{"-u", "start", "stop", "enable", "cat"}

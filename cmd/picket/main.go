@@ -12,6 +12,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/cli"
 	"github.com/picket-ha/picket/cmd/picket/daemon"
+	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap"
 	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/cmd/picket/node"
@@ -54,6 +55,9 @@ func main() {
 			BrowserCA:    members.BrowserCA,
 			StartWitness: members.StartWitnessUnit,
 			Version:      node.Version,
+
+			Bootstrap:       bootstrap.Run,
+			BootstrapRecord: bootstrap.SecretRecord,
 		},
 	))
 }

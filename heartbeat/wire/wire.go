@@ -42,6 +42,10 @@ const (
 	maxKeys       = 4
 )
 
+// LooksLikePacket reports whether b has the beginning and the minimum length of a heartbeat of any cluster. It
+// authenticates nothing.
+func LooksLikePacket(b []byte) bool { return len(b) >= overhead && string(b[:len(magic)]) == magic }
+
 // KeySize is the length of a key's secret in bytes.
 const KeySize = chacha20poly1305.KeySize
 

@@ -98,6 +98,10 @@ func runHelperProcess() {
 		}
 		os.Exit(1)
 	}
+	if len(os.Args) > 1 && os.Args[1] == argCapture {
+		fmt.Fprintln(os.Stderr, captureMain())
+		os.Exit(1)
+	}
 	if len(os.Args) > 1 && os.Args[1] == argAddressClaimer {
 		fmt.Fprintln(os.Stderr, addressClaimerMain(os.Args[2:]))
 		os.Exit(1)

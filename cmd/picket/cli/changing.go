@@ -17,6 +17,9 @@ import (
 var changingCommands = []string{
 	"picket alerts test",
 	"picket apply",
+	"picket bootstrap",
+	"picket bootstrap install",
+	"picket bootstrap revoke",
 	"picket ca rotate",
 	"picket config cancel",
 	"picket config confirm",

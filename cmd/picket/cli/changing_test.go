@@ -19,6 +19,7 @@ import (
 // a report to a file.
 var readingCommands = []string{
 	"picket alerts",
+	"picket bootstrap secret",
 	"picket config diff",
 	"picket config history",
 	"picket config new",

@@ -43,6 +43,10 @@ type Hooks struct {
 	Init func(ctx context.Context, o config.InitOptions) (config.InitResult, error)
 	// Join adds this machine to an existing cluster. It leaves no files behind if it fails.
 	Join func(ctx context.Context, o config.JoinOptions) (config.JoinResult, error)
+	// Bootstrap forms or joins a cluster. BootstrapRecord returns the public record with which an operation
+	// installs the bootstrap secret from a file, and a warning about that file, if any.
+	Bootstrap       func(ctx context.Context, o config.BootstrapOptions) (config.BootstrapResult, error)
+	BootstrapRecord func(p config.Paths, secretFile string) (record, warning string, err error)
 	// EndShadow removes this machine's node of a shadow cluster, and returns a description of what it did.
 	EndShadow func(ctx context.Context, p config.Paths) ([]string, error)
 	// Decisions lists the decisions that are saved on this machine. It does not need a daemon.
@@ -226,7 +230,7 @@ To troubleshoot a problem, run these commands in order:
 	root.AddGroup(&cobra.Group{ID: "look", Title: "Inspection commands:"}, &cobra.Group{ID: "act", Title: "Management commands:"}, &cobra.Group{ID: "setup", Title: "Setup commands:"})
 	root.AddCommand(r.statusCommand(), r.whyCommand(), r.eventsCommand(), r.alertsCommand(), r.explainCommand(), r.shadowCommand(), r.metricsCommand(), r.doctorCommand(), r.supportCommand(), r.waitCommand())
 	root.AddCommand(r.applyCommand(), r.configCommand(), r.simulateCommand(), r.reloadCommand(), r.debugCommand(), r.webCommand(), r.replicaCommand(), r.drbdCommand(), r.switchoverCommand())
-	root.AddCommand(r.initCommand(), r.joinCommand(), r.daemonCommand(), r.importCommand(), r.witnessCommand(), r.versionCommand())
+	root.AddCommand(r.initCommand(), r.joinCommand(), r.bootstrapCommand(), r.daemonCommand(), r.importCommand(), r.witnessCommand(), r.versionCommand())
 	root.AddCommand(r.verbCommands("")...)
 	root.AddCommand(
 		parentCommand("group", "act", "Start, stop, restart, move, ban or clean up a resource group", r.verbCommands("group")...),

@@ -53,7 +53,7 @@ var suggestions = []suggestion{
 		"For machine-readable output, run:\n  picket status --json"},
 	{"cluster",
 		"To create, join or inspect a cluster, run:\n  picket init\n  picket join ADDRESS\n  picket status"},
-	{"setup, bootstrap, add, node add, node join",
+	{"setup, add, node add, node join",
 		"To create a cluster, run picket init. To add a node, run:\n  picket token create        on a node of the cluster\n  picket join ADDRESS        on the new node"},
 	{"remove, leave, node delete, node rm",
 		"To remove a node from the cluster, run:\n  picket node remove NODE"},

@@ -34,6 +34,9 @@ type Bootstrap struct {
 	Watchdog      string // as in Node; defaults to WatchdogAuto
 	// Witness is the address of the witness store as written, or "" if there is none.
 	Witness string
+	// Omitted lists the keys among "name", "role", "port" and "watchdog" that the file does not have. On a machine
+	// that is already a node, their defaults are not compared with the node's settings.
+	Omitted []string
 }
 
 // BootstrapOptions are the options of "picket bootstrap".
@@ -46,10 +49,10 @@ type BootstrapOptions struct {
 	// Report is called with a line for the operator for each step, and for each reason to wait.
 	Report func(text string)
 	// CheckConfiguration validates the cluster configuration and, unless DryRun is set, saves its passwords on
-	// this machine. ApplyConfiguration applies it unless the cluster has ever had a configuration, and reports
-	// whether it did. Neither is called if Configuration is "".
+	// this machine. ApplyConfiguration applies it unless the cluster has ever had a configuration, and returns the
+	// new revision, or 0 if it changed nothing. Neither is called if Configuration is "".
 	CheckConfiguration func() error
-	ApplyConfiguration func(context.Context) (applied bool, err error)
+	ApplyConfiguration func(context.Context) (revision uint64, err error)
 }
 
 // BootstrapResult describes what "picket bootstrap" did, or would do in a dry run. It is also meaningful after an
@@ -150,6 +153,7 @@ func readBootstrap(name string, data []byte, checkWitness func(string) error) (B
 			d.failAt(1, 1, "add it, with "+bootstrapFileExamples[need]+nodeFileExamples[need], "%s has no key '%s'", subject, need)
 		}
 	}
+	b.Omitted = slices.DeleteFunc([]string{"name", "role", "port", "watchdog"}, func(key string) bool { return seen[key] })
 	b.Cluster, b.Name, b.Role, b.Links, b.Port, b.Watchdog = n.Cluster, n.Name, n.Role, n.Links, n.Port, n.Watchdog
 	return b, d
 }

@@ -40,12 +40,14 @@ func TestParseBootstrap(t *testing.T) {
 		Role:       RoleMember,
 		Port:       DefaultPort,
 		Watchdog:   WatchdogAuto,
+		Omitted:    []string{"name", "role", "port", "watchdog"},
 	}
 	if got, err := ParseBootstrap("b.yaml", []byte(minimalBootstrap), nil); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 	want.Configuration, want.Name, want.Role, want.Port = "/etc/picket/cluster.yaml", "node1", RoleWitness, 7000
 	want.Links, want.Watchdog, want.Witness = []Link{{"eth0", addr("192.168.60.11")}}, "/dev/watchdog1", "bmc"
+	want.Omitted = []string{}
 	for _, text := range []string{fullBootstrap, "\ufeff" + strings.ReplaceAll(fullBootstrap, "\n", "\r\n")} {
 		if got, err := ParseBootstrap("b.yaml", []byte(text), acceptOnlyBMC); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)

@@ -64,6 +64,8 @@ type InitOptions struct {
 	// Watchdog is written to the node configuration. It is a device path, WatchdogAuto or WatchdogOff; "" means
 	// WatchdogAuto.
 	Watchdog string
+	// NoToken omits the first join token, and with it InitResult.JoinCommand.
+	NoToken bool
 	// Shadow creates the cluster in shadow mode, in which it makes decisions but changes nothing.
 	Shadow bool
 	// Witness is the address of the witness store for a two-node cluster, in the form that the Raft log

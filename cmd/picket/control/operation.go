@@ -59,8 +59,14 @@ type Operation struct {
 	Target uint64 `json:"target,omitempty"`
 	// Loss is the number that identifies the data loss that the operator accepts.
 	Loss uint64 `json:"loss,omitempty"`
-	// Args holds the arguments that a helper program passes to the local replica of Resource.
+	// Args holds the arguments that a helper program passes to the local replica of Resource, or the seed
+	// addresses of "bootstrap-progress".
 	Args []string `json:"args,omitempty"`
+	// IfUnconfigured makes "apply" change nothing if the cluster has ever had a configuration.
+	IfUnconfigured bool `json:"if_unconfigured,omitempty"`
+	// Founding is the ID of the agreement from which the seeds founded the cluster. It makes "bootstrap-install"
+	// change nothing if the cluster has ever had a bootstrap secret.
+	Founding string `json:"founding,omitempty"`
 }
 
 // Check validates the limits that apply to every kind of operation, and returns nil if op satisfies them. The
@@ -152,6 +158,8 @@ type Answer struct {
 	TokenID string `json:"token_id,omitempty"`
 	// Tokens is the result of "token-list" or "web-list".
 	Tokens []Token `json:"tokens,omitempty"`
+	// BootstrapSecret is the valid bootstrap secret in the result of "token-list", or nil if there is none.
+	BootstrapSecret *BootstrapSecret `json:"bootstrap_secret,omitempty"`
 }
 
 // Wait is an effect of an accepted operation that is delayed until its cause is removed. It concerns a group or a node.
@@ -172,6 +180,14 @@ type Token struct {
 	By string `json:"by"`
 	// Expires is when the token expires.
 	Expires time.Time `json:"expires"`
+}
+
+// BootstrapSecret describes the valid bootstrap secret. It does not contain the secret.
+type BootstrapSecret struct {
+	// ID identifies the secret. It is the beginning of the public key that is derived from it.
+	ID string `json:"id"`
+	// By is the user who installed the secret.
+	By string `json:"by"`
 }
 
 // The values of [Finding.Kind].

@@ -94,6 +94,9 @@ func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) 
 	if err != nil {
 		return res, err
 	}
+	if o.NoToken {
+		tok.Hash = ""
+	}
 	st, err := newStagingDir(o.Paths)
 	if err != nil {
 		return res, err
@@ -120,10 +123,9 @@ func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) 
 	if err := st.commit(node); err != nil {
 		return res, err
 	}
-	res = config.InitResult{
-		ClusterID:   ca.ClusterID,
-		Fingerprint: ca.Fingerprint().String(),
-		JoinCommand: JoinCommand(LinkAddrs(o.Links), o.Port, tok.Text),
+	res = config.InitResult{ClusterID: ca.ClusterID, Fingerprint: ca.Fingerprint().String()}
+	if !o.NoToken {
+		res.JoinCommand = JoinCommand(LinkAddrs(o.Links), o.Port, tok.Text)
 	}
 	notes, err := startUnit(ctx, o.Paths, o.NoStart)
 	res.Notes = append(linkNotes, notes...)

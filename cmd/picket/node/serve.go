@@ -10,6 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/alerts"
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap"
 	"github.com/picket-ha/picket/cmd/picket/machine"
 	"github.com/picket-ha/picket/cmd/picket/operate"
 	"github.com/picket-ha/picket/cmd/picket/status"
@@ -20,12 +21,13 @@ import (
 // servePeerRPCs starts serving RPCs from other nodes and join requests from new machines.
 func (n *Node) servePeerRPCs() error {
 	n.handlers.Handle(rpcWebAddrs, n.handleWebAddrs)
+	responder := bootstrap.NewResponder(n.cluster, n.conf, n.opt.Now, n.handlers)
 	srv, err := mesh.ServeCalls(n.mesh, n.handlers.Dispatch)
 	if err != nil {
 		return err
 	}
 	n.lifecycle.OnStop("call server", srv.Close)
-	join, err := mesh.ServeJoin(n.mesh, n.admission.HandleJoin)
+	join, err := mesh.ServeJoin(n.mesh, responder.Intercept(n.admission.HandleJoin))
 	if err != nil {
 		return err
 	}

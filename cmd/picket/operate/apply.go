@@ -57,6 +57,9 @@ func runApply(ctx context.Context, r *Operations, op control.Operation) (control
 		return control.Answer{}, control.Usage("%s", err.Error())
 	}
 	s := r.State()
+	if op.IfUnconfigured && s.Revision != 0 { // Otherwise, the entry is based on revision 0, which the state machine enforces.
+		return control.Answer{Text: unchangedText(op, "the cluster already has a configuration"), Revision: s.Revision}, nil
+	}
 	if len(c.Secrets) > 0 {
 		return control.Answer{}, control.Usage("%s contains a password: move it to a separate file and refer to that file (-f FILE or password_file: FILE)", file)
 	}

@@ -15,13 +15,19 @@ var caRotate = Verb{
 		Long: `Creates a new certificate authority (CA), distributes its key to every node, and then
 replaces the heartbeat key. No group stops or moves. A node that is down receives both keys
 when it returns. Existing join tokens and web UI logins become invalid, and browsers need
-the new CA certificate (picket web --ca).
+the new CA certificate (picket web --ca). A bootstrap secret is no longer valid until you run
+picket bootstrap install.
 
 Rotate the CA when a former node can no longer be trusted. Run "picket node remove" first,
 because every current node receives the new CA. For the procedure, see docs/security.md.`,
 	},
 	alwaysActs: true,
 	Run: func(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-		return r.RotateCA(ctx, operatorNameWithReason(op))
+		hadSecret := r.State().Bootstrap.Secret.Key != ""
+		a, err := r.RotateCA(ctx, operatorNameWithReason(op))
+		if err == nil && hadSecret {
+			a.Warnings = append(a.Warnings, "the bootstrap secret is no longer valid; to let machines join with it or with a new one, run: picket bootstrap install")
+		}
+		return a, err
 	},
 }

@@ -44,7 +44,7 @@ type verbEffect struct {
 }
 
 // readOnly lists the verbs that change nothing in the cluster.
-var readOnly = []string{ApplyCheck, tokenList.Kind, webList.Kind, fenceTest.Kind, alertsTest.Kind}
+var readOnly = []string{ApplyCheck, BootstrapProgress, tokenList.Kind, webList.Kind, fenceTest.Kind, alertsTest.Kind}
 
 var effects = []verbEffect{
 	{kind: "group-start", achieved: func(c effectCase) bool {
@@ -129,6 +129,9 @@ var effects = []verbEffect{
 	{kind: "token-create", actsEveryTime: true, achieved: func(c effectCase) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 2 }},
 	{kind: "token-revoke", fill: func(op *control.Operation, _ *simCluster) { op.Text = state.TokenID(validTokenHash) },
 		achieved: func(c effectCase) bool { return len(c.after.state.UsableTokens(time.Now().UnixMilli())) == 0 }},
+	{kind: BootstrapInstall, fill: func(op *control.Operation, _ *simCluster) { op.Text = testSecretRecord() },
+		achieved: func(c effectCase) bool { return c.after.state.Bootstrap.Secret.Key != "" }},
+	{kind: bootstrapRevoke.Kind, fill: installTestSecret, achieved: func(c effectCase) bool { return c.after.state.Bootstrap.Secret.Key == "" }},
 	{kind: finalizeKind, fill: func(_ *control.Operation, w *simCluster) { w.state.Format-- },
 		achieved: func(c effectCase) bool { return c.after.state.FormatEnabled(state.Format) }},
 

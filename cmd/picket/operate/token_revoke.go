@@ -18,13 +18,23 @@ var tokenList = Verb{
 		Parent: "token",
 		Use:    "list",
 		Short:  "List the valid join tokens",
-		Show:   formatTokenTable,
+		Long:   `Lists the join tokens that are still valid, and the bootstrap secret if one is valid.`,
+		Show: func(a control.Answer) (answer, note string) {
+			answer, note = formatTokenTable(a)
+			if b := a.BootstrapSecret; b != nil {
+				answer += fmt.Sprintf("bootstrap secret %s, installed by %s, is valid until you run: picket bootstrap revoke", b.ID, b.By)
+			}
+			return answer, note
+		},
 	},
 	Run: func(_ context.Context, r *Operations, _ control.Operation) (control.Answer, error) {
 		s := r.State()
 		var a control.Answer
 		for _, t := range s.UsableTokens(time.Now().UnixMilli()) {
 			a.Tokens = append(a.Tokens, control.Token{ID: state.TokenID(t.Hash), By: t.By, Expires: time.UnixMilli(t.Expires).UTC()})
+		}
+		if b := s.Bootstrap.Secret; b.Key != "" {
+			a.BootstrapSecret = &control.BootstrapSecret{ID: state.TokenID(b.Key), By: b.By}
 		}
 		a.Text = fmt.Sprintf("valid join tokens: %d", len(a.Tokens))
 		return a, nil
@@ -47,6 +57,9 @@ var tokenRevoke = Verb{
 func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	s := r.State()
 	at := slices.IndexFunc(s.Tokens, func(t state.Token) bool { return state.TokenID(t.Hash) == op.Text })
+	if at < 0 && op.Text == state.TokenID(s.Bootstrap.Secret.Key) {
+		return control.Answer{}, control.Refused("", op.Text+" is the bootstrap secret, not a join token", "to revoke it, run: picket bootstrap revoke")
+	}
 	if at < 0 {
 		return control.Answer{}, control.Refused("", "there is no join token "+op.Text, "to list the valid tokens, run: picket token list")
 	}

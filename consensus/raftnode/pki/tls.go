@@ -136,6 +136,12 @@ func (id *Identity) AnonymousClientConfig(alpn string) *tls.Config {
 	})
 }
 
+// UnverifiedClientConfig returns a TLS configuration that accepts any server. It is for a protocol that
+// authenticates the server after the handshake, with a proof that is bound to the connection.
+func UnverifiedClientConfig(alpn string) *tls.Config {
+	return clientConfigWithVerifier(alpn, func(tls.ConnectionState) error { return nil })
+}
+
 func clientConfigWithVerifier(alpn string, verify func(tls.ConnectionState) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,

@@ -105,29 +105,19 @@ func WithTiming(file, timing string) string {
 // On failure, Form closes the lab but keeps its directory, and appends the last lines of the daemons' logs to
 // the error.
 func Form(ctx context.Context, o Options) (*Cluster, error) {
-	if len(o.Lab.Nodes) == 0 {
-		o.Lab.Nodes = []string{"node1", "node2", "node3"}
-	}
-	if len(o.VIPs) == 0 {
-		o.VIPs = []netip.Addr{netip.MustParseAddr(VIP)}
-	}
-	if o.Address == nil {
-		o.Address = netlab.Addr
-	}
-	o.Lab.VIPs = o.VIPs
-	if o.File == "" {
-		o.File = WithTiming(ConfigText(o.Lab.Nodes, o.Lab.Witness, ""), o.Timing)
-	}
-	lab, err := netlab.Start(ctx, o.Lab)
+	c, err := StartUnformed(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{Lab: lab, Nodes: slices.Clone(o.Lab.Nodes), Witness: o.Lab.Witness, opt: o.Lab, onCommand: o.OnCommand, address: o.Address, vips: o.VIPs}
+	if o.File == "" {
+		o.File = WithTiming(ConfigText(c.Nodes, c.Witness, ""), o.Timing)
+	}
+	c.onCommand = o.OnCommand
 	if err := c.form(ctx, o); err != nil {
 		if ctx.Err() == nil {
 			err = fmt.Errorf("%w\n%s", err, c.Logs(20))
 		}
-		_ = lab.Close() // the first error is more useful
+		_ = c.Lab.Close() // the first error is more useful
 		return nil, err
 	}
 	return c, nil

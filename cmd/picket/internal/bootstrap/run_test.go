@@ -1,0 +1,73 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/secret"
+	"github.com/picket-ha/picket/integration/freeport"
+)
+
+// TestWaitDoesNotFlood waits for eleven minutes, for one lasting reason and one that passes at once.
+func TestWaitDoesNotFlood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var lines []string
+		r := &run{reportedAt: map[string]time.Time{}}
+		r.Report = func(text string) { lines = append(lines, text) }
+		for i := range 11 * 60 {
+			if err := r.wait(t.Context(), time.Second, []string{"lasting", "passing"}[:1+i%2]...); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if want := slices.Repeat([]string{"waiting: lasting"}, 3); !slices.Equal(lines, want) {
+			t.Errorf("got %q, want %q", lines, want)
+		}
+	})
+}
+
+// TestFounderResumes interrupts the only seed after it has founded the cluster, while its daemon is not running. The
+// next run must keep that cluster, and the promise from which it knows that it still has to install the secret.
+func TestFounderResumes(t *testing.T) {
+	dir := t.TempDir()
+	o := config.BootstrapOptions{
+		Paths: config.Paths{ConfigPath: filepath.Join(dir, "node.yaml"), StateDir: filepath.Join(dir, "lib"), Socket: filepath.Join(dir, "socket")},
+		Bootstrap: config.Bootstrap{Cluster: "prod", Name: "node1", Role: config.RoleMember, Seeds: []netip.Addr{loopback.Addr}, Port: int(freeport.Find(t)),
+			SecretFile: filepath.Join(dir, "secret")},
+	}
+	if err := os.WriteFile(o.SecretFile, []byte(secret.Generate()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	runUntilReport := func() (config.BootstrapResult, error) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		o.Report = func(string) {
+			if _, err := os.Stat(o.ConfigPath); err == nil {
+				cancel()
+			}
+		}
+		return Run(ctx, o)
+	}
+	first, err := runUntilReport()
+	if !errors.Is(err, context.Canceled) || !first.Founded || !first.Changed {
+		t.Fatalf("the first run returned %+v, %v", first, err)
+	}
+	second, err := runUntilReport()
+	if !errors.Is(err, context.Canceled) || second.Changed || second.ClusterID != first.ClusterID || len(second.Pending) != 1 {
+		t.Errorf("the second run returned %+v, %v", second, err)
+	}
+	if p, err := (&run{BootstrapOptions: o}).loadPromise(); err != nil || p.Founder != loopback.Addr {
+		t.Errorf("the stored promise is %+v, %v", p, err)
+	}
+	o.Cluster = "other"
+	if _, err := runUntilReport(); !errors.As(err, new(*config.ConflictError)) {
+		t.Errorf("another cluster name returned %v", err)
+	}
+}

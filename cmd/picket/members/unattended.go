@@ -1,0 +1,70 @@
+package members
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/picket-ha/picket/cmd/picket/config"
+)
+
+// This file gives "picket bootstrap" the parts of a setup that it needs apart from Init and Join.
+
+// HasNodeFiles reports whether this machine has a node configuration or a Raft store, even if its daemon is
+// stopped or cannot start.
+func HasNodeFiles(p config.Paths) bool { return checkNotAlreadyNode(p) != nil }
+
+// LoadMatchingNode is like LoadFiles, but returns a *config.ConflictError if want contradicts the node. omitted
+// has the same meaning as in config.InitOptions.
+func LoadMatchingNode(p config.Paths, want config.Node, omitted []string) (NodeFiles, error) {
+	n, err := loadExistingNode(p)
+	if err != nil {
+		return NodeFiles{}, err
+	}
+	if n != nil {
+		n.compare("cluster", n.conf.Cluster, want.Cluster, "a machine can belong to only one cluster; "+n.leaveClusterAdvice())
+		if n.compareNodeSettings(want, omitted); len(n.differences) > 0 {
+			return NodeFiles{}, &config.ConflictError{Node: n.describe(), Differences: n.differences}
+		}
+	}
+	return LoadFiles(p)
+}
+
+// EnsureDaemonStarted enables and starts picket.service unless that has been done, and reports whether it had to.
+// If systemd cannot run the daemon and it is not running, the only note tells the operator how to start it.
+func EnsureDaemonStarted(ctx context.Context, p config.Paths) (started bool, notes []string, err error) {
+	return ensureUnitStarted(ctx, p, false)
+}
+
+// IsDaemonStarted reports whether EnsureDaemonStarted would have nothing to do.
+func IsDaemonStarted(ctx context.Context, p config.Paths) bool {
+	if hasSystemd() && hasDefaultPaths(p) {
+		return isUnitEnabledAndActive(ctx, "picket.service")
+	}
+	return IsDaemonListening(p)
+}
+
+// IsDaemonListening reports whether a daemon accepts connections on the control socket.
+func IsDaemonListening(p config.Paths) bool { return isListening(p.Socket) }
+
+// LinksWithAddrs returns a link for each of addrs that an interface of this machine currently has.
+func LinksWithAddrs(addrs []netip.Addr) ([]config.Link, error) {
+	nics, err := readNICs()
+	var out []config.Link
+	for _, a := range addrs {
+		if i := slices.IndexFunc(nics, func(n nic) bool { return slices.Contains(n.addrs, a) }); i >= 0 {
+			out = append(out, config.Link{Interface: nics[i].name, Addr: a})
+		}
+	}
+	return out, err
+}
+
+// LinksInSubnetsOf returns the links that Join would select in order to join through addrs.
+func LinksInSubnetsOf(addrs []netip.Addr) ([]config.Link, error) {
+	var cluster []netip.AddrPort
+	for _, a := range addrs {
+		cluster = append(cluster, netip.AddrPortFrom(a, 0))
+	}
+	links, _, err := resolveLinks(nil, nil, cluster)
+	return links, err
+}

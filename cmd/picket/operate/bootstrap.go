@@ -1,0 +1,131 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/secret"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+// Kinds of operation that "picket bootstrap" sends.
+const (
+	// BootstrapInstall makes a bootstrap secret valid. Its text is the secret's public record.
+	BootstrapInstall = "bootstrap-install"
+	// BootstrapProgress changes nothing. The notes of its answer list the reasons why the bootstrap of a node is
+	// not complete, given the seed addresses in Args.
+	BootstrapProgress = "bootstrap-progress"
+)
+
+var (
+	bootstrapInstall  = Verb{Kind: BootstrapInstall, Object: "text", Run: runBootstrapInstall}
+	bootstrapProgress = Verb{Kind: BootstrapProgress, Object: "node", Run: runBootstrapProgress}
+)
+
+var bootstrapRevoke = Verb{
+	Kind: "bootstrap-revoke",
+	Line: &Line{
+		Parent: "bootstrap",
+		Use:    "revoke",
+		Short:  "Revoke the bootstrap secret",
+		Long: `Revokes the bootstrap secret on all nodes, together with any unused join tokens that were
+obtained with it. The cluster never accepts that secret again. Existing nodes are not
+affected, but a new or reinstalled machine then needs a join token, or a new secret (see
+picket bootstrap install).`,
+	},
+	Run: runBootstrapRevoke,
+}
+
+func runBootstrapRevoke(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+	key := r.State().Bootstrap.Secret.Key
+	i, err := r.proposeUnless(ctx, op, state.BootstrapRevoke{By: operatorNameWithReason(op)}, func(s state.State) bool {
+		key = s.Bootstrap.Secret.Key
+		return key == ""
+	})
+	if i == 0 {
+		return control.Answer{Text: unchangedText(op, "the cluster has no valid bootstrap secret")}, err
+	}
+	return control.Answer{Text: "bootstrap secret " + state.TokenID(key) + " is revoked", Index: i}, err
+}
+
+func runBootstrapInstall(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+	s, ca := r.State(), r.CA()
+	if !s.FormatEnabled(9) {
+		return control.Answer{}, cluster.RefusalError(s.FormatNotEnabledReason("a bootstrap secret", 9))
+	}
+	key, endorsement, ok := secret.VerifyRecord(op.Text, ca.Fingerprint())
+	isInEffect := func(s state.State) bool {
+		return ok && s.Bootstrap.Secret.Key == key || op.Founding != "" && s.Bootstrap.Installed != 0
+	}
+	if !isInEffect(s) && (!ok || ca.Generation != s.CA.Generation) {
+		return control.Answer{}, control.Unavailable("", "the secret was not prepared for the cluster's current CA", "if the CA was just rotated, try again in a moment")
+	}
+	install := state.BootstrapInstall{Secret: state.BootstrapSecret{Key: key, Endorsement: endorsement, By: op.Operator}, CA: ca.Generation, Founding: op.Founding}
+	i, err := r.proposeUnless(ctx, op, install, isInEffect)
+	a := control.Answer{Index: i, TokenID: state.TokenID(key)}
+	switch old := s.Bootstrap.Secret.Key; {
+	case i == 0:
+		a.Text = unchangedText(op, "bootstrap secret "+a.TokenID+" was already installed")
+	case old != "":
+		a.Text = fmt.Sprintf("bootstrap secret %s is valid, and %s is revoked", a.TokenID, state.TokenID(old))
+	default:
+		a.Text = "bootstrap secret " + a.TokenID + " is valid until you revoke it"
+	}
+	return a, err
+}
+
+func runBootstrapProgress(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+	v, err := r.View(ctx)
+	if err != nil {
+		return control.Answer{}, err
+	}
+	s := r.State()
+	return control.Answer{Text: "the notes list what the bootstrap is waiting for", Revision: s.Revision, Notes: findIncompleteNodes(s, v, ids.Node(op.Node), op.Args)}, nil
+}
+
+// findIncompleteNodes describes why the node self, or one of the seeds, is not yet a full member of the cluster.
+// The seeds matter only until the first configuration has been applied. After that, they may have been removed or
+// renumbered.
+func findIncompleteNodes(s state.State, v core.View, self ids.Node, seeds []string) (out []string) {
+	names := []ids.Node{self}
+	for _, seed := range seeds {
+		i := slices.IndexFunc(s.Nodes, func(n state.Node) bool {
+			return slices.ContainsFunc(n.Links, func(l state.LinkAddr) bool { return l.Addr == seed })
+		})
+		switch {
+		case s.Revision != 0:
+		case i < 0:
+			out = append(out, "seed "+control.Truncate(seed, 45)+" has not joined the cluster yet")
+		case s.Nodes[i].Name != self:
+			names = append(names, s.Nodes[i].Name)
+		}
+	}
+	var voters, waiting []ids.Node
+	for _, n := range v.Plan.Nodes {
+		if slices.Contains(v.Servers, core.Server{Name: n.Name, Voter: true}) {
+			voters = append(voters, n.Name)
+		} else if n.State == "online" {
+			waiting = append(waiting, n.Name)
+		}
+	}
+	// The number of votes is kept odd, so one node of an even number never votes, unless a witness store does too.
+	// A store in the BMCs cannot vote until the configuration names them.
+	storeVotes := len(voters) == 1 && s.Witness != "" && (s.Witness != vote.BMC || s.Revision != 0)
+	isSpare := len(waiting) == 1 && len(voters)%2 == 1 && !storeVotes
+	for _, name := range names {
+		switch {
+		case !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.Name == name && n.State == "online" }):
+			out = append(out, fmt.Sprintf("%s has joined the cluster, but is not online; see: picket why %[1]s", name))
+		case !slices.Contains(voters, name) && !isSpare:
+			out = append(out, fmt.Sprintf("%s does not vote yet; see: picket status", name))
+		}
+	}
+	return out
+}

@@ -1,0 +1,107 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// TestBootstrapMistakes checks that each disagreement between the seeds is reported and prevents a founding, and
+// that correcting the file is enough to continue.
+func TestBootstrapMistakes(t *testing.T) {
+	newBlankCluster(t, threeNodes, "").runStep("boot", func(s *scenario) {
+		s.bootMachines("node1", "node2")
+		s.awaitBootstrapLog("node1", "seed "+s.publicAddr("node3")+" refuses connections")
+		out, err := s.Picket(s.ctx, "node1", "bootstrap", "--timeout", "1s", "--json")
+		if s.must(err); out.Code != 7 || len(s.decodeBootstrapResult(out.Stdout).Pending) != 1 {
+			s.Errorf("a second bootstrap on one machine ends with %+v", out)
+		}
+		s.writeEtc("node3", "bootstrap.secret", otherSecret)
+		s.writeBootstrapFile("node3", s.Nodes, "name: node2\n")
+		s.bootMachines("node3")
+		s.awaitBootstrapLog("node1", "has a different secret")
+		s.writeEtc("node3", "bootstrap.secret", labSecret)
+		s.awaitBootstrapLog("node1", "are both named node2")
+		s.writeBootstrapFile("node3", s.Nodes[1:], "")
+		s.awaitBootstrapLog("node1", "has the seeds")
+		s.assertBlank(s.Nodes...)
+		// The address of the last machine arrives late.
+		s.runOn("node3", "ip", "address", "del", s.publicAddr("node3")+"/24", "dev", netlab.LinkPublic)
+		s.writeBootstrapFile("node3", s.Nodes, "")
+		s.awaitBootstrapLog("node3", "none of the seed addresses")
+		s.runOn("node3", "ip", "address", "add", s.publicAddr("node3")+"/24", "dev", netlab.LinkPublic)
+		s.awaitOneServingCluster()
+		if lines := strings.Count(s.bootstrapLog("node1"), "\n"); lines > 20 {
+			s.Errorf("node1 has printed %d lines", lines)
+		}
+	})
+}
+
+// TestBootstrapWithWitnessStore forms clusters of two nodes and a witness store, and reinstalls the founder.
+func TestBootstrapWithWitnessStore(t *testing.T) {
+	for _, kind := range []string{"server", "bmc"} {
+		t.Run(kind, func(t *testing.T) {
+			newBlankCluster(t, threeNodes[:2], "").runStep("boot", func(s *scenario) {
+				address := kind
+				if kind == "server" {
+					server, err := s.ServeWitness(s.ctx, suite.binary)
+					s.must(err)
+					defer server.Close()
+					address = server.Address
+				}
+				for _, n := range s.Nodes {
+					s.writeBootstrapFile(n, s.Nodes, "witness: "+address+"\n")
+				}
+				s.bootMachines(s.Nodes...)
+				id := s.awaitOneServingCluster()
+				s.awaitStatus("the witness votes", func(st cluster.Status) bool { return st.Quorum.Reachable == 3 })
+				s.powerCycle("node1", true)
+				if got := s.awaitOneServingCluster(); got != id {
+					s.Errorf("the cluster %s was replaced by %s", id, got)
+				}
+			})
+		})
+	}
+}
+
+// TestBootstrapNeverFoundsOverSurvivor reinstalls all seeds but one, whose daemon is stopped, and then that one
+// too, while a node that is not a seed survives.
+func TestBootstrapNeverFoundsOverSurvivor(t *testing.T) {
+	newBlankCluster(t, threeNodes, "").runStep("boot", func(s *scenario) {
+		seeds := s.Nodes[:2]
+		for _, n := range s.Nodes {
+			s.writeBootstrapFile(n, seeds, "")
+		}
+		s.bootMachines("node3")
+		s.awaitBootstrapLog("node3", "joins only after the seeds")
+		s.bootMachines(seeds...)
+		s.awaitOneServingCluster()
+		reinstall := func(node string) {
+			s.must(os.Remove(s.etcPath(node, "bootstrap.log")))
+			s.reinstallNode(node)
+		}
+		for _, n := range s.Nodes {
+			s.must(s.Lab.UnplugPower(s.ctx, n))
+		}
+		s.must(s.Lab.PlugPower(s.ctx, "node2"))
+		s.bootMachines("node2")
+		s.awaitBootstrapped("node2")
+		s.must(s.Lab.Kill(s.ctx, "node2"))
+		go s.Lab.Run(s.ctx, "node2", "picket", "bootstrap") // It waits for the daemon, and ends with the power cut.
+		reinstall("node1")
+		s.awaitBootstrapLog("node1", "seed "+s.publicAddr("node2")+" refuses connections")
+		s.assertBlank("node1")
+
+		s.must(s.Lab.PlugPower(s.ctx, "node3"))
+		s.awaitBootstrapLog("node1", "heartbeats from "+s.publicAddr("node3"))
+		s.must(s.Lab.UnplugPower(s.ctx, "node2"))
+		reinstall("node2")
+		s.awaitBootstrapLog("node2", "heartbeats from "+s.publicAddr("node3"))
+		s.assertBlank(seeds...)
+	})
+}

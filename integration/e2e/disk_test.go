@@ -51,7 +51,7 @@ func (s *scenario) awaitDaemonLog(node, text string) {
 // forceLogWrite makes every node append to its Raft log. An idle cluster writes nothing.
 func (s *scenario) forceLogWrite() {
 	s.Helper()
-	_, err := s.PicketQuiet(s.ctx, s.otherMembers()[1], "group", "cleanup", cluster.WebGroup)
+	_, err := s.PicketQuiet(s.ctx, s.otherMembers()[1], "token", "create")
 	s.must(err)
 }
 

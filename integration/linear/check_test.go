@@ -42,8 +42,12 @@ func TestCheckHistory(t *testing.T) {
 		no = func(kind, code string) record {
 			return newRecord(call{kind: kind, node: "node2"}, response{refused: code})
 		}
-		stopped = func(is bool) record { return newRecord(call{kind: readWanted}, response{flag: is}) }
-		again   = func(index uint64) record {
+		already = func(kind string) record {
+			return newRecord(call{kind: kind, node: "node2"}, response{unchanged: true})
+		}
+		appliedAgain = newRecord(call{kind: "apply", text: "b", revision: 5}, response{unchanged: true, revision: 7})
+		stopped      = func(is bool) record { return newRecord(call{kind: readWanted}, response{flag: is}) }
+		again        = func(index uint64) record {
 			return newRecord(call{kind: "group-stop", repeatOf: 7}, response{index: index})
 		}
 		back = call{kind: "config-rollback", target: 5, text: "a", revision: 7}
@@ -62,7 +66,7 @@ func TestCheckHistory(t *testing.T) {
 		"revisions fall":            {sequential(applied("b", 0, 7), applied("c", 0, 6)), "apply c"},
 		"refused by an old revision": {sequential(applied("b", 5, 7),
 			newRecord(call{kind: "apply", text: "c", revision: 7}, response{refused: refusedRevision})), refusedRevision},
-		"nothing to change, by an old file": {sequential(applied("b", 5, 7), newRecord(call{kind: "apply", text: "a"}, response{revision: 5})), "apply a"},
+		"nothing to change, by an old file": {sequential(applied("b", 5, 7), newRecord(call{kind: "apply", text: "a"}, response{unchanged: true, revision: 5})), "apply a"},
 		"a rollback":                        {sequential(applied("b", 5, 7), newRecord(back, response{index: 9, revision: 9}), file("a", 9)), ""},
 		"a rollback forgets too soon":       {sequential(applied("b", 5, 7), newRecord(back, response{refused: refusedUnknown})), refusedUnknown},
 		"unknown, and never":                {sequential(lost, file("a", 5)), ""},
@@ -70,13 +74,18 @@ func TestCheckHistory(t *testing.T) {
 		"unknown, and taken back":           {sequential(lost, file("b", 8), file("a", 5)), "read file: 5 a"},
 		"unknown, and twice": {sequential(newRecord(call{kind: "group-stop"}, unknown), stopped(true), do("group-start", 9), stopped(true)),
 			"stopped true"},
-		"refused, and done": {sequential(no("group-stop", "REFUSED_OPEN"), stopped(true)), "stopped true"},
-		"hands off":         {sequential(do("group-unmanage", 7), no("group-stop", refusedUnmanaged)), ""},
-		"hands on":          {sequential(do("group-unmanage", 7), do("group-stop", 8)), "group-stop"},
-		"a lost ban":        {sequential(do("group-ban", 7), no("group-unban", refusedUnknown)), "group-unban"},
-		"a lost standby":    {sequential(do("node-standby", 7), newRecord(call{kind: readMode, node: "node2"}, response{})), "standby false"},
-		"a repeat":          {sequential(do("group-stop", 7), do("group-start", 8), again(7), stopped(false)), ""},
-		"a repeat is done":  {sequential(do("group-stop", 7), do("group-start", 8), again(9)), "repeats 7: 9"},
+		"refused, and done":     {sequential(no("group-stop", "REFUSED_OPEN"), stopped(true)), "stopped true"},
+		"hands off":             {sequential(do("group-unmanage", 7), no("group-stop", refusedUnmanaged)), ""},
+		"hands on":              {sequential(do("group-unmanage", 7), do("group-stop", 8)), "group-stop"},
+		"a lost ban":            {sequential(do("group-ban", 7), no("group-unban", refusedUnknown)), "group-unban"},
+		"no ban to lift":        {sequential(already("group-unban"), do("group-ban", 7), already("group-ban")), ""},
+		"a ban is overlooked":   {sequential(do("group-ban", 7), already("group-unban")), "group-unban"},
+		"a stop is skipped":     {sequential(already("group-stop")), "group-stop"},
+		"an apply is run again": {sequential(applied("b", 5, 7), appliedAgain), ""},
+		"an apply is skipped":   {sequential(applied("c", 5, 7), appliedAgain), "apply b"},
+		"a lost standby":        {sequential(do("node-standby", 7), newRecord(call{kind: readMode, node: "node2"}, response{})), "standby false"},
+		"a repeat":              {sequential(do("group-stop", 7), do("group-start", 8), again(7), stopped(false)), ""},
+		"a repeat is done":      {sequential(do("group-stop", 7), do("group-start", 8), again(9)), "repeats 7: 9"},
 	} {
 		bad := findNonLinearizable(initialFile, c.history, time.Minute)
 		switch {

@@ -251,13 +251,22 @@ func (c *client) send(ctx context.Context, cmd command) {
 	var firstLost int64 // the start of the first attempt whose response was lost
 	for try := 0; ctx.Err() == nil && (firstLost == 0 || cmd.id != ""); try++ {
 		r := record{client: c.number, node: c.randomNode(), from: check.Now(), call: cmd.call}
-		var a struct{ Index, Revision uint64 }
+		var a struct {
+			Changed         bool
+			Index, Revision uint64
+		}
 		f := c.request(ctx, c.attemptTimeout(cmd, try), r.node, "/v1/operate", c.requestBody(cmd), &a)
 		r.to, r.response = check.Now(), response{index: a.Index, revision: a.Revision}
 		switch f.Class {
 		case "":
+			if firstLost != 0 && !a.Changed {
+				c.recordUnknown(cmd, r.from) // As after a refusal, nothing records the ID, so the lost attempt may still take effect.
+			}
 			if firstLost != 0 {
 				r.from = firstLost
+			}
+			if r.response.unchanged = !a.Changed; r.response.unchanged {
+				a.Index = 0 // The command has no log entry.
 			}
 			c.addRecord(r)
 			c.recordSuccess(cmd, a.Index)

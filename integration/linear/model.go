@@ -44,13 +44,15 @@ type call struct {
 
 // A response is what a client learned from a call.
 type response struct {
-	unknown  bool
-	refused  string // the reason code of a refusal
-	index    uint64
-	revision uint64
-	text     string
-	history  []uint64
-	flag     bool // the group is meant to be stopped, or the node is on standby
+	unknown bool
+	refused string // the reason code of a refusal
+	// unchanged is true if the call succeeded because the cluster already was in the requested state.
+	unchanged bool
+	index     uint64
+	revision  uint64
+	text      string
+	history   []uint64
+	flag      bool // the group is meant to be stopped, or the node is on standby
 }
 
 // object returns the name of the part of the cluster state that the call concerns. No response about one object
@@ -100,15 +102,28 @@ func stepModel(v objectState, c call, a response) (objectState, bool) {
 		return checkRead(v, c, a)
 	case a.refused != "":
 		return v, isValidRefusal(v, c, a.refused)
+	case a.unchanged:
+		return checkUnchanged(v, c, a)
 	}
 	next, refused := applyOperation(v, c, a.revision)
-	switch {
-	case refused != "" || c.object() != "file":
+	if refused != "" || c.object() != "file" {
 		return next, refused == ""
-	case next == v: // That configuration is already active.
-		return observeRevision(v, 0, a.revision)
 	}
-	return next, a.index == a.revision && revisionsIncrease(next.revisions)
+	return next, next != v && a.index == a.revision && revisionsIncrease(next.revisions)
+}
+
+// checkUnchanged reports whether state v justifies the response that call c had nothing to change.
+func checkUnchanged(v objectState, c call, a response) (objectState, bool) {
+	switch {
+	case c.kind == "group-unban":
+		return v, !v.flag
+	case c.object() != "file":
+		next, refused := applyOperation(v, c, unknownRevision)
+		return v, refused == "" && next == v
+	}
+	// A conditional call that is repeated finds its revision replaced by its own result.
+	next, ok := observeRevision(v, 0, a.revision)
+	return next, ok && c.text == v.text && (c.revision == 0 || slices.Contains(v.revisions[:2], c.revision))
 }
 
 // applyOperation performs an operation as the contract specifies, or returns the code with which it must be
@@ -215,6 +230,8 @@ func describe(c call, a response) string {
 		return s + ": unknown"
 	case a.refused != "":
 		return s + ": " + a.refused
+	case a.unchanged:
+		return s + ": unchanged"
 	case c.kind == readHistory:
 		return fmt.Sprintf("%s: %v", s, a.history)
 	case c.kind == readWanted:

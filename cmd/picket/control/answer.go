@@ -31,9 +31,10 @@ var unloggedChanges = []string{"reload", "web-token", "web-revoke", "witness-ove
 // inferChanged reports whether an answer without the field "changed" describes a change. An older leader writes
 // a Raft log entry even for a repeated command, which therefore counts as a change.
 func inferChanged(a Answer, op Operation) bool {
-	if op.Kind == "apply-check" || op.DryRun && (op.Kind == "apply" || op.Kind == "config-rollback") {
-		// Every version begins its text with these words if the configuration is already active.
-		return !strings.HasPrefix(a.Text, "nothing to change")
+	// In every version, the text begins with these words if the request is already in effect.
+	if strings.HasPrefix(a.Text, "nothing to change") || strings.HasPrefix(a.Text, "nothing to do") {
+		return false
 	}
-	return a.Index != 0 || slices.Contains(unloggedChanges, op.Kind)
+	isDryRun := op.Kind == "apply-check" || op.DryRun
+	return isDryRun || a.Index != 0 || slices.Contains(unloggedChanges, op.Kind)
 }

@@ -12,6 +12,7 @@ func TestDecodeAnswer(t *testing.T) {
 		{Operation{Kind: "web-revoke"}, `{"changed":false}`, false},
 		// Older versions do not send the field.
 		{Operation{Kind: "group-stop"}, `{"index":7}`, true},
+		{Operation{Kind: "group-stop"}, `{"text":"nothing to change: group web is already set to stop","index":7}`, false},
 		{Operation{Kind: "group-move"}, `{"text":"nothing to do"}`, false},
 		{Operation{Kind: "upgrade-finalize"}, `{}`, false},
 		{Operation{Kind: "reload"}, `{}`, true},

@@ -135,7 +135,8 @@ type Answer struct {
 	Exit int `json:"exit,omitempty"`
 	// Examined is true if the nodes were asked to check the requirements of the configuration.
 	Examined bool `json:"examined,omitempty"`
-	// Index is the Raft log index of the change, or 0 for a dry run or if nothing changed.
+	// Index is the Raft log index of the change, or 0 for a dry run. If nothing changed, it is either 0 or the
+	// index of a state in which the request is in effect.
 	Index uint64 `json:"index,omitempty"`
 	// Revision is the revision of the cluster configuration after an "apply" or "apply-check" operation.
 	Revision uint64 `json:"revision,omitempty"`

@@ -50,7 +50,7 @@ func operationKey(op control.Operation) string {
 // refused.
 func (r *Operations) resolveDuplicate(op control.Operation, a control.Answer, err error) (control.Answer, error) {
 	s := r.State()
-	if at := s.IndexOfCommand(op.ID); at != 0 && (err != nil || a.Index != at) {
+	if at := s.IndexOfCommand(op.ID); at != 0 && (err != nil || !a.Changed || a.Index != at) {
 		return duplicateAnswer(op, at), nil
 	}
 	return a, err

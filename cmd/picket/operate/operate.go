@@ -212,7 +212,12 @@ func (r *Operations) runVerb(ctx context.Context, op control.Operation) (control
 			return r.commit(ctx, op, cmd, text)
 		}
 	}
-	return r.runAndMarkChanged(ctx, run, op)
+	a, err := r.runAndMarkChanged(ctx, run, op)
+	if err == nil && !a.Changed && v.already != nil {
+		// Released versions wrote an entry for a repeated command, and clients use its index to wait for the effect.
+		a.Index = r.State().Index
+	}
+	return a, err
 }
 
 // runAndMarkChanged calls the implementation of a verb. If the implementation succeeds, and either wrote a Raft

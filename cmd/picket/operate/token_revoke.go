@@ -51,7 +51,8 @@ var tokenRevoke = Verb{
 		Short:  "Revoke an unused join token",
 		Long:   `Revokes a join token that no machine has used. "picket token list" shows the IDs.`,
 	},
-	Run: runTokenRevoke,
+	already: func(op control.Operation) string { return "join token " + op.Text + " is already revoked" },
+	Run:     runTokenRevoke,
 }
 
 func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
@@ -76,7 +77,7 @@ func runTokenRevoke(ctx context.Context, r *Operations, op control.Operation) (c
 	}
 	a := control.Answer{Text: "join token " + op.Text + " is revoked", Index: i}
 	if i == 0 {
-		a.Text = unchangedText(op, "join token "+op.Text+" is already revoked")
+		a.Text = unchangedText(op, r.verbs[op.Kind].already(op))
 	}
 	if !s.FormatEnabled(8) {
 		a.Warnings = []string{"the upgrade is not finalized; if a node with an older version becomes the leader, it accepts the token until " +

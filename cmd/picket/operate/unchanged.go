@@ -86,7 +86,7 @@ func latestClearedFence(s *state.State, n *state.Node) (id uint64) {
 }
 
 // unchangedText returns the text of the answer to an operation that is already in effect. situation describes
-// that effect.
+// that effect. control.DecodeAnswer matches the first words.
 func unchangedText(op control.Operation, situation string) string {
 	text := "nothing to change: " + situation
 	if op.For != 0 {

@@ -52,7 +52,7 @@ type Verb struct {
 	// checkEffective returns a refusal if the command would have no effect, now or later. It may be nil.
 	checkEffective func(*prediction, control.Operation) error
 	// already describes a cluster in which the operation has nothing left to change. If it is set,
-	// Operations.commit writes no log entry in that case. It is nil for a verb that acts every time.
+	// Operations.commit writes no log entry in that case, and the answer has the index of the current state.
 	already func(control.Operation) string
 	// alwaysActs is true if every successful operation counts as a change, even without a log entry.
 	alwaysActs bool

@@ -48,7 +48,8 @@ old witness is unreachable. In a three-node cluster, the witness is used only af
 one node.`,
 		Example: "  picket witness use nfs:filer:/export/picket\n  picket witness use bmc",
 	},
-	Run: runWitnessUse,
+	already: func(control.Operation) string { return "the cluster already has this witness setting" },
+	Run:     runWitnessUse,
 }
 
 // ParseWitness validates a witness address and returns it in the form that the Raft log stores, which is "" for
@@ -88,8 +89,9 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 		return control.Answer{}, err
 	}
 	inUse := func(s state.State) bool { return s.Witness == address }
+	unchanged := control.Answer{Text: unchangedText(op, r.verbs[op.Kind].already(op))}
 	if address == "" && inUse(r.State()) {
-		return control.Answer{Text: unchangedText(op, "the cluster has no witness")}, nil
+		return unchanged, nil
 	}
 	if !v.State.FormatEnabled(8) {
 		return control.Answer{}, cluster.RefusalError(v.State.FormatNotEnabledReason("an external witness", 8))
@@ -109,16 +111,17 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 			faults = append(faults, why)
 		}
 	}
-	if len(places) > 0 && len(faults) == len(places) && !inUse(r.State()) {
+	if len(places) > 0 && len(faults) == len(places) {
+		if inUse(r.State()) {
+			unchanged.Warnings = faults
+			return unchanged, nil
+		}
 		return control.Answer{}, witnessRefusedError(strings.Join(faults, "; "))
 	}
 	set := state.WitnessSet{Address: address, Operator: operatorNameWithReason(op)}
 	i, err := r.proposeUnless(ctx, op, set, inUse)
 	if err != nil {
 		return control.Answer{}, err
-	}
-	if i == 0 {
-		return control.Answer{Text: unchangedText(op, "the cluster already has this witness setting"), Warnings: faults}, nil
 	}
 	outcome := "The witness is removed."
 	switch {
@@ -128,13 +131,20 @@ func runWitnessUse(ctx context.Context, r *Operations, op control.Operation) (co
 	case pair == nil:
 		outcome = "The witness will be used once only two nodes are left (picket node remove NODE)."
 	default:
-		if outcome, err = r.awaitVoteStored(ctx, places); err != nil {
+		if outcome, err = r.awaitVoteStored(ctx, places); err != nil && i == 0 {
+			unchanged.Warnings = []string{err.Error()}
+			return unchanged, nil
+		} else if err != nil {
 			set.Address = v.State.Witness
 			_, _ = r.Propose(ctx, set) // if this fails, status reports the broken witness
 			return control.Answer{}, err
 		}
 	}
-	return control.Answer{Text: strings.Join(append(faults, outcome, tolerance), "\n"), Index: i}, nil
+	lines := append(faults, outcome, tolerance)
+	if i == 0 {
+		lines = slices.Insert(lines, 0, unchanged.Text)
+	}
+	return control.Answer{Text: strings.Join(lines, "\n"), Index: i}, nil
 }
 
 func witnessRefusedError(why string) error {

@@ -94,7 +94,7 @@ type View struct {
 	// cluster manager is in control. An owner must still maintain the in-sync set, or its writes would wait
 	// forever.
 	Passive bool
-	// Standby is set if this node is on standby and must not serve clients.
+	// Standby is set if this node is on standby or drained, and must not serve clients.
 	Standby bool
 	// Config is the configuration of the resource. If the resource has no start or stop timeout of its own,
 	// Config holds the group's.

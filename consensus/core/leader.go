@@ -162,10 +162,10 @@ func (d *leader) decide() {
 	d.proposePowerOffWaitStarts()
 	d.proposeConfirmationWait()
 	if d.plan.Yield {
-		d.stepDown()
-		return
+		d.stepDown("")
+	} else if !d.stepDownIfDrained() {
+		d.maybeTransferLeadership()
 	}
-	d.maybeTransferLeadership()
 }
 
 // These constants limit how often the leader decides in a large cluster. A decision takes a few microseconds
@@ -239,14 +239,15 @@ func (d *leader) leaseAges() map[ids.Node]time.Duration {
 	return out
 }
 
-// stepDown asks Raft to transfer the leadership, at most once per stepDownInterval. The request must be
-// repeated because a transfer may fail, and the group that depends on it would then wait forever.
-func (d *leader) stepDown() {
+// stepDown asks Raft to transfer the leadership to the given node, or to any if to is "", at most once per
+// stepDownInterval. The request must be repeated because a transfer may fail, and the group that depends on it
+// would then wait forever.
+func (d *leader) stepDown(to ids.Node) {
 	if d.stepDownAt != 0 && !d.elapsedOrWake(d.stepDownAt, stepDownInterval) {
 		return
 	}
 	d.stepDownAt = d.now
-	d.emit(StepDown{})
+	d.emit(StepDown{To: to})
 }
 
 // probeReplication proposes an entry that changes nothing, if a group is waiting for a node to show that it

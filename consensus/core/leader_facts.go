@@ -134,7 +134,8 @@ func (d *leader) recordAppliedEntry(e Applied) {
 func mayStartExpiry(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.NodeMode, state.NodeMaintenance, state.Move, state.GroupManage, state.GroupBan, state.MonitorFailed,
-		state.StartFailed, state.FenceIntent, state.NodeUp, state.Raise, state.Released, state.FenceConfirm, state.Lapsed:
+		state.StartFailed, state.FenceIntent, state.NodeUp, state.Raise, state.Released, state.FenceConfirm, state.Lapsed,
+		state.NodeDrain:
 		return true
 	}
 	return false
@@ -232,6 +233,9 @@ func (d *leader) facts() plan.Facts {
 		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: x.Entry, Age: ageOrStartTimer(d.times.expiry, x.Entry, d.now)})
 	}
 	f.Endings = append(f.Endings, d.confirmationAges()...)
+	if at := d.st.Drain.Entry; at != 0 && at != d.st.Drain.Pending.Entry {
+		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: at, Age: ageOrStartTimer(d.times.expiry, at, d.now)})
+	}
 	f.Doings, f.Unserved = d.currentActivities(), d.outageFacts()
 	for i := range d.st.Nodes {
 		if n := &d.st.Nodes[i]; d.expectsCleanupReport(n) {

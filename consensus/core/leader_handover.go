@@ -104,7 +104,7 @@ const numIdleRanks = 3
 
 // RankSuccessors returns a copy of nodes that is sorted by suitability as the next leader, best first.
 // Witnesses come first because they never own a group, then other nodes that own no group, then owners, and
-// last the nodes that are down or shutting down. Nodes of equal rank keep their order.
+// last the nodes that are down, shutting down or drained. Nodes of equal rank keep their order.
 //
 // A leader that shuts down cleanly gives up its groups too. If the node that takes over those groups also
 // became the leader, a failure of that owner would again require an election before the failover.
@@ -112,7 +112,7 @@ func RankSuccessors(s state.State, nodes []ids.Node) []ids.Node {
 	rank := func(name ids.Node) int {
 		n := s.Node(name)
 		switch {
-		case n == nil || n.Up.Gen == 0 || n.Leaving || n.Left || s.IsMarkedForFencing(name, n.Up.Boot):
+		case n == nil || n.Up.Gen == 0 || n.Leaving || n.Left || s.IsMarkedForFencing(name, n.Up.Boot) || s.Drain.Node == name:
 			return numIdleRanks + 1
 		case len(s.OwningBoots(name)) > 0:
 			return numIdleRanks
@@ -127,7 +127,7 @@ func RankSuccessors(s state.State, nodes []ids.Node) []ids.Node {
 // isIdleCandidate reports whether n is a fit successor and owns no group, which makes it a better leader than
 // an owner.
 func (d *leader) isIdleCandidate(n *state.Node) bool {
-	return len(d.st.OwningBoots(n.Name)) == 0 && d.isFitSuccessor(n)
+	return len(d.st.OwningBoots(n.Name)) == 0 && d.st.Drain.Node != n.Name && d.isFitSuccessor(n)
 }
 
 // isFitSuccessor reports whether n could lead as well as this node. It must be a voter that is up and caught

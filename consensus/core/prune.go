@@ -51,6 +51,7 @@ func (d *leader) prune(a liveKeys) {
 	for _, x := range d.st.PendingExpiries() {
 		expiries[x.Entry] = true
 	}
+	expiries[d.st.Drain.Entry] = true
 	for i := range d.st.Groups {
 		groups[d.st.Groups[i].Name] = true
 		for _, f := range d.st.Groups[i].Failures {
@@ -92,7 +93,7 @@ func retainKeys[K comparable, V any](m map[K]V, alive map[K]bool) {
 func needsPrune(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.FenceIntent, state.FenceBegin, state.FenceConfirm, state.NodeUp, state.NodeRemove, state.ConfigSet,
-		state.ConfigRollback, state.Expire, state.StartFailed, state.MonitorFailed:
+		state.ConfigRollback, state.Expire, state.StartFailed, state.MonitorFailed, state.NodeDrain:
 		return true
 	}
 	return false

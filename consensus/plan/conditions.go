@@ -66,6 +66,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView) 
 			out = append(out, c)
 		}
 	}
+	out = append(out, drainConditions(s, f, v)...)
 	out = append(out, watchdogConditions(s, v)...)
 	out = append(out, reachConditions(s, f, v)...)
 	out = append(out, logReplicationConditions(s, v)...)

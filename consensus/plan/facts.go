@@ -46,8 +46,8 @@ type Facts struct {
 	Failures []FailureFact `json:"failures,omitempty"`
 	// Deaf lists the pairs of nodes that cannot communicate with each other.
 	Deaf []BlockedPeerFact `json:"deaf,omitempty"`
-	// Endings holds the ages of the state's pending expiries, and of the entry from which a pending confirmation
-	// is measured.
+	// Endings holds the ages of the state's pending expiries, of the drain lock, and of the entry from which a
+	// pending confirmation is measured.
 	Endings []ExpiryAge `json:"wishes,omitempty"`
 	// Doings holds the owners' reports of activity that the Raft log does not show.
 	Doings []GroupActivity `json:"doings,omitempty"`

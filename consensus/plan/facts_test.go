@@ -37,7 +37,7 @@ import (
 //	vote PLACE [claim=N] [emptied] [fails=N,N] [overruled=N]
 //	deaf N M [tcp]                        N rejects all messages from M
 //	diverged N
-//	wishes age=D                          the age of all pending expiries
+//	wishes age=D                          the age of all pending expiries and of the drain lock
 //	unconfirmed age=D                     the age of the entry from which the pending confirmation is measured
 //	failures age=D                        the age of all failures
 func parseFacts(s state.State, text string) (plan.Facts, error) {
@@ -67,6 +67,9 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 		case "wishes":
 			for _, t := range s.PendingExpiries() {
 				f.Endings = append(f.Endings, plan.ExpiryAge{Entry: t.Entry, Age: l.Duration("age", 0)})
+			}
+			if d := s.Drain; d.IsCompleted() {
+				f.Endings = append(f.Endings, plan.ExpiryAge{Entry: d.Entry, Age: l.Duration("age", 0)})
 			}
 		case "unconfirmed":
 			f.Endings = append(f.Endings, plan.ExpiryAge{Entry: s.Confirmation.Entry, Age: l.Duration("age", 0)})

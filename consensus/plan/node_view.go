@@ -60,6 +60,8 @@ type nodeView struct {
 	logUnreachable bool
 	// hasWitnessVote is true if the node holds the witness vote of a two-node cluster or could take it.
 	hasWitnessVote bool
+	// drained is true if a drain keeps groups off the node.
+	drained bool
 }
 
 type nodeViews []nodeView
@@ -88,6 +90,7 @@ func assessNodes(s state.State, f Facts) nodeViews {
 			storesLog:      n.Name == f.Self || fact.IsReplicating(t),
 			fenceOpen:      s.OpenFence(n.Name, n.Up.Boot) != nil,
 			hasWitnessVote: f.Vote.IsAvailableTo(n.Name),
+			drained:        s.Drain.Excludes(n.Name),
 		}
 		if v.boot = fact.Boot; v.self {
 			v.boot = f.Boot
@@ -315,6 +318,8 @@ func (x nodeView) reason(f Facts) reason.Reason {
 		return maintenanceReason(f, x.node)
 	case x.node.Standby:
 		return standbyReason(f, x.node)
+	case x.drained:
+		return reason.New(reason.NodeDrained, "node", name)
 	}
 	return reason.Reason{}
 }

@@ -31,6 +31,8 @@ type placement struct {
 	failbackPending string
 	// reportsOverdue is true if the group has had no owner for at least ReplicaReportTimeout.
 	reportsOverdue bool
+	// needsDrainedNode is true if the group is down only because a node is drained.
+	needsDrainedNode bool
 	// avoided lists the nodes that run or are about to run a group that this group's anti-colocation
 	// constraints name. displaced lists the nodes that run a group whose constraints name this group, and which
 	// would therefore have to leave. idle is true if this group would not start even if its node were free (see
@@ -79,7 +81,11 @@ func (p *placement) candidateOrder(s *state.State) []ids.Node {
 		}
 		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b), p.displacementPenalty(a)-p.displacementPenalty(b))
 	})
-	return moveToFront(order, p.group.MoveTo)
+	order = moveToFront(order, p.group.MoveTo)
+	if i := slices.Index(order, s.Drain.Node); i >= 0 {
+		order = append(slices.Delete(order, i, i+1), s.Drain.Node) // Even if its drain is suspended, it may go down at any time.
+	}
+	return order
 }
 
 // chooseNode gives each of the group's nodes a verdict, selects the best one, and determines whether the grant
@@ -136,6 +142,7 @@ func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved sta
 		p.verdicts = append(p.verdicts, verdict)
 	}
 	if p.chooseLastResort(s, f, v, otherExclusion); p.best.IsZero() {
+		p.needsDrainedNode = p.isKeptDownByDrain(&s, f, v, otherExclusion)
 		return
 	}
 	p.bestReason, p.failbackPending = p.choiceReason(&s, v, eligible), p.missingFailbackEvidence(&s, f.Inspection)
@@ -301,6 +308,8 @@ func (x *nodeView) exclusion(s state.State, f Facts) reason.Reason {
 		return reason.New(reason.LateAttempt, "node", n)
 	case x.markedForFencing || hasOpenFenceWithDevice(s, name):
 		return reason.New(reason.NodeFencing, "node", n)
+	case x.drained: // Checked last so that it implies that nothing else excludes the node.
+		return reason.New(reason.NodeDrained, "node", n)
 	}
 	return reason.Reason{}
 }
@@ -364,7 +373,7 @@ func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
 			continue
 		}
 		switch p.releaseReason.Code {
-		case reason.Moved, reason.NodeStandby, reason.NodeStandbyFor, reason.Failback, reason.NoRoom:
+		case reason.Moved, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeDrained, reason.Failback, reason.NoRoom:
 			out[p.group.Name] = p.best.Node
 		}
 	}
@@ -399,6 +408,9 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 		return why
 	}
 	if why := p.replicaReleaseReason(&s); !why.IsZero() {
+		return why
+	}
+	if why := p.drainReleaseReason(&s); !why.IsZero() {
 		return why
 	}
 	switch {

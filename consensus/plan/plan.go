@@ -127,5 +127,6 @@ func decideOps(s state.State, f Facts) (Plan, nodeViews, []placement) {
 	p.Ops = append(p.Ops, revokeOps(placements)...)
 	p.Next = switchoverTargets(placements)
 	p.Ops = append(p.Ops, grantOps(s, placements)...)
+	p.Ops = append(p.Ops, drainOps(s, v, placements)...)
 	return p, v, placements
 }

@@ -25,6 +25,10 @@ import (
 //	do                                      like decide, but also apply the plan's operations
 //	simulate [lose=N,N] [proof=given|none]  print the forecast for the facts in the input
 //	promise                                 print the result of PredictSurvival
+//	stop [allow=G,G] [unconfirmed=N] [canceled]
+//	                                        print the result of StopObstacle for every node
+//	drain node=N [keep] [allow=G,G] [waiting] [unconfirmed=N]
+//	                                        print the result of DecideDrain, and apply its entry
 //	troubles                                print the result of Troubles
 //
 // A decision that a daemon has saved in the decisions directory of its state directory can be added as a
@@ -81,6 +85,12 @@ func TestScenarios(t *testing.T) {
 					return "yield leadership\n" + plan.Render(p)
 				}
 				return plan.Render(p)
+			case "stop", "drain":
+				f, err := parseFacts(s, d.Input)
+				if err != nil {
+					d.Fatalf(t, "%v", err)
+				}
+				return runDrainCommand(t, d, &s, f)
 			case "simulate", "promise", "troubles":
 				f, err := parseFacts(s, d.Input)
 				if err != nil {

@@ -170,7 +170,7 @@ func noCandidateTrouble(s state.State, g *state.Group, gv *GroupView) Trouble {
 // operatorClearableCodes lists the exclusions that one harmless command removes, after which the group can
 // start immediately.
 var operatorClearableCodes = []reason.Code{reason.GroupBanned, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance,
-	reason.NodeQuarantined}
+	reason.NodeDrained, reason.NodeQuarantined}
 
 // easiestExclusionToClear returns the exclusion with a remedy that is quickest to remove. It prefers the codes in
 // operatorClearableCodes, in that order.

@@ -363,6 +363,26 @@ const (
 	LeadsNot         Code = "LEADS_NOT"
 	NobodyLeads      Code = "NOBODY_LEADS"
 
+	// The drain lock (rule 26).
+	NodeDrained    Code = "NODE_DRAINED"
+	NodeDraining   Code = "NODE_DRAINING"
+	DrainHeld      Code = "DRAIN_HELD"
+	DrainHeldLong  Code = "DRAIN_HELD_LONG"
+	DrainSuspended Code = "DRAIN_SUSPENDED"
+	DrainUnsafe    Code = "DRAIN_UNSAFE"
+	DrainReturning Code = "DRAIN_RETURNING"
+	DrainEnded     Code = "DRAIN_ENDED"
+
+	// The reasons why it is not safe to take a node down.
+	UnsafeQuorum      Code = "UNSAFE_QUORUM"
+	UnsafeWitness     Code = "UNSAFE_WITNESS"
+	UnsafeFencing     Code = "UNSAFE_FENCING"
+	UnsafeUnconfirmed Code = "UNSAFE_UNCONFIRMED"
+	UnsafeGroup       Code = "UNSAFE_GROUP"
+	UnsafeReplica     Code = "UNSAFE_REPLICA"
+	UnsafeMoving      Code = "UNSAFE_MOVING"
+	UnsafeUnknown     Code = "UNSAFE_UNKNOWN"
+
 	BesideStopped     Code = "BESIDE_STOPPED"
 	RefusedEverywhere Code = "REFUSED_EVERYWHERE"
 

@@ -216,6 +216,7 @@ func checkNodesAndFences(s State) []Violation {
 	checkWatchdogs(s, violate)
 	checkLapses(s, violate)
 	checkOverrides(s, violate)
+	checkDrain(&s, violate)
 	checkAlerts(&s, violate)
 	for i, n := range s.Nodes {
 		if i > 0 && s.Nodes[i-1].Name >= n.Name {
@@ -275,6 +276,7 @@ func CheckStep(old, new State, cmd Command) []Violation {
 			violate("rule 10", "group %s was granted to %s, which is marked for fencing or has a pending power command", n.Name, n.Owner)
 		}
 	}
+	checkStepDrain(&old, &new, cmd, violate)
 	v = append(v, checkStepReservations(old, new, cmd)...)
 	v = append(v, checkStepDevices(old, new, cmd)...)
 	v = append(v, checkStepConfirmation(old, new, cmd)...)

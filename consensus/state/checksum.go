@@ -35,5 +35,8 @@ func (s *State) Checksum() string {
 		r := &s.Replicas[i]
 		line("replica", r.Resource, r.Complete, r.Version, r.Accepted)
 	}
+	if d := s.Drain; !d.IsZero() {
+		line("drain", d.Node, d.Entry, d.SuspendedFor, d.Returned)
+	}
 	return hex.EncodeToString(h.Sum(nil))
 }

@@ -21,6 +21,10 @@ type Expire struct {
 // different index and is not affected.
 func (cmd Expire) apply(c applyContext) Result {
 	matches := func(t OverrideExpiry) bool { return !t.IsZero() && t.Entry == cmd.Entry }
+	if matches(c.s.Drain.Pending) {
+		c.s.Drain = Drain{}
+		return Result{}
+	}
 	for i := range c.s.Nodes {
 		name := c.s.Nodes[i].Name
 		switch {

@@ -49,6 +49,8 @@ func (cmd Grant) apply(c applyContext) Result {
 		return deny("the group was stopped after a failure and needs a cleanup")
 	case n.Standby || n.Leaving:
 		return deny("it is on standby or shutting down")
+	case c.s.Drain.Excludes(n.Name):
+		return deny("it is drained")
 	case n.Maintenance:
 		return deny("it is in maintenance mode")
 	case n.Quarantined != 0 && !(c.formatEnabled(8) && cmd.Why.Code == reason.LastResort):

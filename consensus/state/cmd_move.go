@@ -46,6 +46,8 @@ func (cmd Move) apply(c applyContext) Result {
 			return deny("a witness does not run groups")
 		case n.Standby:
 			return deny("it is on standby; run: picket node online " + string(cmd.To))
+		case c.s.Drain.Node == cmd.To:
+			return deny("it holds the drain lock; run: picket node undrain " + string(cmd.To))
 		case n.Maintenance:
 			return deny("it is in maintenance mode; run: picket node online " + string(cmd.To))
 		case n.Quarantined != 0:

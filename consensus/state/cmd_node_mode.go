@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeMode puts a node on standby or, if Standby is false, ends both standby and maintenance mode. For limits
-// the duration of standby, where 0 means no limit.
+// NodeMode puts a node on standby or, if Standby is false, ends its standby, maintenance mode and drain. For
+// limits the duration of standby, where 0 means no limit.
 type NodeMode struct {
 	Node     ids.Node      `json:"node"`
 	Standby  bool          `json:"standby"`
@@ -27,6 +27,7 @@ func (cmd NodeMode) apply(c applyContext) Result {
 	}
 	if n.Standby, n.StandbyTerm = cmd.Standby, c.overrideExpiry(cmd.For); !cmd.Standby {
 		n.StandbyTerm, n.Maintenance, n.MaintenanceTerm = OverrideExpiry{}, false, OverrideExpiry{}
+		c.releaseDrainOf(cmd.Node)
 	}
 	return Result{}
 }

@@ -71,6 +71,7 @@ func (cmd NodeUp) apply(c applyContext) Result {
 		c.recordCrash(cmd.Node, c.s.Fence(c.index) != nil)
 	}
 	c.recordBootAfterDrill(cmd)
+	c.recordReturnFromDrain(&prev, cmd.Boot)
 	declared := cmd.Watchdog.clone()
 	if declared != nil && CheckWatchdog(declared) != nil {
 		declared = nil // An invalid declaration guarantees nothing, but is no reason to refuse the node.

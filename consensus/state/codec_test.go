@@ -102,6 +102,8 @@ func sampleCommands(t testing.TB) []state.Command {
 		state.VoteRecordSet{Record: state.VoteRecord{
 			Index: 9, Current: vote.Vote{Epoch: 3, Place: "bmc:n2"}, Retired: []vote.Vote{{Epoch: 2, Place: "bmc:n1"}}, Overrule: 2, Overruled: "n1",
 		}},
+		state.NodeDrain{Node: "n1", Step: state.DrainAcquire, Entry: 7, Operator: "root", Keep: true, AllowDown: []ids.Group{"web"}, Revision: 3,
+			Survivors: []ids.Incarnation{{Node: "n2", Boot: "a", Gen: 5}}, Group: "db"},
 		state.Renumber{Nodes: []state.NodeAddresses{{Node: "n1", Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.2"}}}}},
 		state.BootstrapInstall{Secret: state.BootstrapSecret{Key: scenario.FakeHash("a"), Endorsement: scenario.FakeHash("b") + scenario.FakeHash("c"), By: "ann"},
 			CA: 2, Founding: scenario.FakeHash("d")[32:]},

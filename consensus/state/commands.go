@@ -80,6 +80,7 @@ var commands = [...]commandKind{
 	54: kindOf[ConfigConfirm](9),
 	55: kindOf[ConfigWait](9),
 	56: kindOf[ConfigRollback](9),
+	57: kindOf[NodeDrain](9),
 }
 
 // NewestKind is the highest command kind that this version supports. A log may contain any kind up to it.

@@ -22,6 +22,8 @@ func (c applyContext) checkDrill(n *Node, cmd FenceIntent) Result {
 		return refuse(reason.RefusedUnknown, "what", "fence device", "name", clip(cmd.Drill))
 	case cmd.Operator == "":
 		return refuse(reason.RefusedIdle, "node", string(n.Name))
+	case !c.s.Drain.IsZero() && c.s.Drain.Node != n.Name:
+		return Result{Refused: c.s.Drain.HeldReason()}
 	case !n.Standby:
 		return deny("the state of the node", string(n.Name)+" is not on standby")
 	case len(c.s.OwningBoots(n.Name)) > 0:

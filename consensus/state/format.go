@@ -55,6 +55,7 @@ import (
 //   - An owner reports when a stop removed its first resource.
 //   - The data loss of a damaged replica has its own number.
 //   - Replaced and overruled witness votes are recorded.
+//   - One node at a time can hold the drain lock.
 //   - Several nodes can be given new addresses in one entry.
 //   - Machines can join with a bootstrap secret, which can be revoked.
 //   - A configuration can be rolled back automatically unless it is confirmed in time.

@@ -56,6 +56,7 @@ func (s *State) OverrideExpiries() []OverrideExpiry {
 		add(s.Nodes[i].StandbyTerm)
 		add(s.Nodes[i].MaintenanceTerm)
 	}
+	add(s.Drain.Pending)
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		add(g.MoveTerm)

@@ -206,9 +206,32 @@ func (g generator) replicaCommand() state.Command {
 	return state.ReplicaAccept{Group: gr.Name, Node: n, Loss: pick(g, r.OutOfSyncRecord(n).Since, r.OutOfSyncRecord(n).Since, r.Since, 0), Operator: g.text()}
 }
 
+// drainCommand draws a step of a drain, usually for the holder of the lock and with the right survivors.
+func (g generator) drainCommand() state.Command {
+	c := state.NodeDrain{Node: g.node(), Entry: g.s.Drain.Entry - uint64(pick(g, 0, 0, 0, 1)), Revision: g.s.Revision, Operator: g.text(),
+		Step: pick(g, state.DrainAcquire, state.DrainAcquire, state.DrainComplete, state.DrainComplete, state.DrainRenew, state.DrainCancel,
+			state.DrainSuspend, state.DrainReturn, state.DrainRelease, "x"),
+		Keep: g.oneIn(4), Group: g.group().Name, Survivors: []ids.Incarnation{g.inc()}}
+	if !g.s.Drain.IsZero() && !g.oneIn(4) {
+		c.Node = g.s.Drain.Node
+	}
+	if g.oneIn(3) {
+		c.AllowDown = []ids.Group{g.group().Name, g.group().Name}
+	}
+	for _, n := range g.s.Nodes {
+		if n.Up.Gen != 0 && !n.Leaving {
+			c.Survivors = append(c.Survivors, n.Up)
+		}
+	}
+	return c
+}
+
 func (g generator) command() state.Command {
 	if len(g.s.Replicas) > 0 && g.oneIn(3) {
 		return g.replicaCommand()
+	}
+	if g.s.FormatEnabled(9) && g.oneIn(8) {
+		return g.drainCommand()
 	}
 	if g.oneIn(2) {
 		return g.ownershipCommand()

@@ -82,6 +82,8 @@ type State struct {
 	// describes the latest rollback of such a configuration. Both require format 9.
 	Confirmation *PendingConfirmation `json:"confirmation,omitempty"`
 	RolledBack   RollbackRecord       `json:"rolled_back,omitzero"`
+	// Drain is the drain lock (format 9).
+	Drain Drain `json:"drain,omitzero"`
 }
 
 // Role determines whether a node may own groups.

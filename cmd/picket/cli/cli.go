@@ -234,7 +234,8 @@ To troubleshoot a problem, run these commands in order:
 	root.AddCommand(r.verbCommands("")...)
 	root.AddCommand(
 		parentCommand("group", "act", "Start, stop, restart, move, ban or clean up a resource group", r.verbCommands("group")...),
-		parentCommand("node", "act", "Set a node to standby, maintenance or online, or remove it", r.verbCommands("node")...),
+		parentCommand("node", "act", "Drain a node, set it to standby, maintenance or online, or remove it",
+			append(r.verbCommands("node"), r.drainCommand(), r.undrainCommand())...),
 		parentCommand("key", "act", "Rotate the heartbeat key", r.verbCommands("key")...),
 		parentCommand("ca", "act", "Rotate the cluster's certificate authority (CA)", r.verbCommands("ca")...),
 		parentCommand("upgrade", "act", "Finalize a rolling upgrade", r.verbCommands("upgrade")...),

@@ -59,6 +59,12 @@ type Operation struct {
 	Target uint64 `json:"target,omitempty"`
 	// Loss is the number that identifies the data loss that the operator accepts.
 	Loss uint64 `json:"loss,omitempty"`
+	// Keep keeps Node drained when it returns from a reboot.
+	Keep bool `json:"keep,omitempty"`
+	// AllowDown lists the groups that may be down while Node is drained.
+	AllowDown []string `json:"allow_down,omitempty"`
+	// Drain is the [Drain.Entry] of the drain that the operation continues or withdraws.
+	Drain uint64 `json:"drain,omitempty"`
 	// Args holds the arguments that a helper program passes to the local replica of Resource, or the seed
 	// addresses of "bootstrap-progress".
 	Args []string `json:"args,omitempty"`
@@ -149,6 +155,8 @@ type Answer struct {
 	Steps []Step `json:"steps,omitempty"`
 	// Waiting lists the effects of the operation that cannot happen yet, each with its cause.
 	Waiting []Wait `json:"waiting,omitempty"`
+	// Drain describes the drain lock after a "node-drain" or "node-undrain" operation, if a node holds it.
+	Drain *Drain `json:"drain,omitempty"`
 	// Token is the secret that "token-create" or "web-token" has created. It cannot be retrieved later.
 	Token string `json:"token,omitempty"`
 	// JoinCommand is the command with which a new machine joins the cluster, using Token.

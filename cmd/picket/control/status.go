@@ -91,6 +91,8 @@ type Status struct {
 	// Survives shows which single node failures the cluster would currently tolerate. It is nil if no leader is
 	// available to compute it.
 	Survives *Promise `json:"survives,omitempty"`
+	// Drain describes the drain lock. It is nil if no node holds it.
+	Drain *Drain `json:"drain,omitempty"`
 	// Upgrade is set from the upgrade of the responding node until "picket upgrade finalize". It does not
 	// indicate a problem.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
@@ -243,7 +245,7 @@ type NodeStatus struct {
 	Role string `json:"role"`
 	// State is "online", "joining", "lost" (unreachable), "fencing", "fenced" or "left".
 	State string `json:"state"`
-	// Mode is "active", "standby", "maintenance" or "quarantined".
+	// Mode is "active", "standby", "maintenance", "quarantined", "draining" or "drained".
 	Mode string `json:"mode"`
 	// Incarnation identifies one run of the node's daemon, in the form node/boot/generation.
 	Incarnation string `json:"incarnation"`
@@ -260,6 +262,13 @@ type NodeStatus struct {
 	// Fence lists the fence devices that can power off the node.
 	Fence []FenceStatus `json:"fence"`
 
+	// SafeToStop is true if the cluster would keep its quorum, its groups and their in-sync replicas if the node
+	// were shut down now. It reserves nothing, so two nodes can be safe to stop although both together are not.
+	SafeToStop bool `json:"safe_to_stop"`
+	// NotSafeToStop is the reason why SafeToStop is false. Older daemons omit both fields.
+	NotSafeToStop *ReasonText `json:"not_safe_to_stop,omitempty"`
+	// Drained is true if the node holds the drain lock, its drain has been completed, and it runs no groups.
+	Drained bool `json:"drained"`
 	// Voter is false while the node has been admitted but does not vote yet.
 	Voter bool `json:"voter"`
 	// Since is when the node's daemon last announced itself, or the zero time if that is unknown.

@@ -151,6 +151,8 @@ func checkNodeIdle(s state.State, name ids.Node) error {
 		return refuse(reason.NodeNotUp, "start picket on "+string(name)+": systemctl start picket", "%s is not online", name)
 	case s.IsMarkedForFencing(name, x.Up.Boot):
 		return refuse(reason.RefusedFenced, "", "%s is being fenced", name)
+	case !s.Drain.IsZero() && s.Drain.Node != name:
+		return cluster.RefusalError(s.Drain.HeldReason())
 	case !x.Standby:
 		return refuse(reason.RefusedOpen, "picket node standby "+string(name), "%s must be in standby, because the drill resets it", name)
 	}

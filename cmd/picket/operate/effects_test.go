@@ -86,6 +86,8 @@ var effects = []verbEffect{
 		return c.after.state.Node(c.node).Maintenance && c.allOwnedGroups(c.isUntouched)
 	}},
 	{kind: "node-online", perNode: true, achieved: isAvailable},
+	{kind: NodeUndrain, perNode: true, achieved: func(c effectCase) bool { return c.after.state.Drain.Node != c.node }},
+	{kind: NodeDrain, perNode: true}, // One operation is only one step of a drain. Packages plan and sim test the whole.
 	{kind: "node-clear", perNode: true, achieved: isAvailable},
 	{kind: "node-remove", perNode: true, achieved: isNodeRemoved},
 	{kind: "node-remove", variant: "after apply", perNode: true, achieved: isNodeRemoved, fill: func(op *control.Operation, w *simCluster) {

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// nodeOnline ends both standby and maintenance mode.
+// nodeOnline ends standby, maintenance mode and a drain.
 var nodeOnline = Verb{
 	Kind:      "node-online",
 	Object:    "node",
@@ -18,8 +18,8 @@ var nodeOnline = Verb{
 		Parent: "node",
 		Use:    "online NODE [--force]",
 		Short:  "End standby or maintenance mode on a node",
-		Long: `Ends standby and maintenance mode. Groups return to NODE only if they have "failback: true" in
-the cluster configuration, or if you move them.
+		Long: `Ends standby and maintenance mode, and undrains NODE. Groups return to NODE only if they have
+"failback: true" in the cluster configuration, or if you move them.
 
 The command is refused while a manually promoted replica on NODE is a primary, because picket
 would demote it and discard the writes that only it has.`,

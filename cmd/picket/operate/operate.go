@@ -175,7 +175,9 @@ func (r *Operations) handleForwarded(ctx context.Context, c cluster.Call) ([]byt
 	if err := Check(op); err != nil {
 		return nil, cluster.EncodeRemoteError(err)
 	}
-	r.Log.Info("received an operator command from another node", "node", c.From, "kind", op.Kind, "operator", op.Operator)
+	if op.Kind != NodeDrain { // A node repeats this request for as long as it waits, and the events record each step.
+		r.Log.Info("received an operator command from another node", "node", c.From, "kind", op.Kind, "operator", op.Operator)
+	}
 	a, err := r.runOnLeader(ctx, op)
 	if err != nil {
 		return nil, cluster.EncodeRemoteError(err)

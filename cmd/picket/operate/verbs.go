@@ -211,6 +211,8 @@ var verbs = []Verb{
 	nodeStandby,
 	nodeMaintenance,
 	nodeOnline,
+	nodeDrain,
+	nodeUndrain,
 	nodeClear,
 	nodeRemove,
 	witnessUse,

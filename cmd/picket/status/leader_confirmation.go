@@ -65,6 +65,9 @@ func markStatusIfStale(s control.Status, isConfirmed bool) control.Status {
 	s.Source, s.AgeMS = control.SourceStale, -1
 	for i := range s.Nodes {
 		s.Nodes[i].Source = control.SourceStale
+		if s.Nodes[i].SafeToStop {
+			setStopUnknown(&s.Nodes[i], "no quorum has confirmed the leader")
+		}
 	}
 	for i := range s.Groups {
 		s.Groups[i].Source, s.Groups[i].AgeMS = s.Source, s.AgeMS

@@ -68,6 +68,8 @@ var (
 	metricLinkState   = newGauge("picket_link_state", "1 for the current state of the link to the peer, 0 for the other states.", "peer", "link", "state")
 	metricLinkAge     = newGauge("picket_link_heartbeat_age_seconds", "Age of the most recent heartbeat from the peer on the link, in seconds. Absent if none has been received.", "peer", "link")
 	metricNodeState   = newGauge("picket_node_state", "1 for the current state of the node, 0 for the other states. The leader has the most accurate view.", "node", "state")
+	metricNodeDrain   = newGauge("picket_node_drain_seconds", "Time for which the node has held the drain lock, in seconds. Absent if no node holds it. Exported by the leader only.", "node", "state")
+	metricSafeToStop  = newGauge("picket_node_safe_to_stop", "1 if the node could be shut down now without an outage, 0 if it could not. Exported by the leader only.", "node")
 	metricGroupState  = newGauge("picket_group_state", "1 for the current state of the resource group, 0 for the other states. The leader has the most accurate view.", "group", "state")
 	metricGroupOwner  = newGauge("picket_group_owner", "Always 1. The node label is the group's active node according to the Raft log. Absent if the group has none.", "group", "node")
 	metricTrouble     = newGauge("picket_group_trouble",
@@ -116,7 +118,7 @@ var (
 		metricSendErrors, metricSocketOpen, metricAccepted, metricDropped, metricQueueFull, metricLinkState, metricLinkAge, metricNodeState, metricGroupState, metricGroupOwner, metricTrouble, metricDownTime, metricLastOutage, metricClusterState, metricConditionCount,
 		metricLeaseRemaining, metricLeaseAge, metricRenewalAge, metricFencesOpen, metricFenceDeviceOK, metricVoters, metricVotersReachable, metricQuorum, metricIsLeader, metricHasLeader, metricRevision,
 		metricTerm, metricLastIndex, metricCommitIndex, metricAppliedIndex, metricLogEntries, metricLogBytes, metricSnapshotBytes, metricStoreStall, metricTroubleCause, metricCondition, metricElections,
-		metricReplicaState, metricReplicaInSync, metricReplicaBehind, metricReplicaLag, metricConfirmLeft, metricRolledBack}
+		metricReplicaState, metricReplicaInSync, metricReplicaBehind, metricReplicaLag, metricConfirmLeft, metricRolledBack, metricNodeDrain, metricSafeToStop}
 	nodeStates    = []string{"online", "joining", "lost", "fencing", "fenced", "left"}
 	groupStates   = []string{"running", "starting", "stopping", "stopped", "held", "failed", "unmanaged"}
 	replicaStates = []string{"ready", "busy", "failed", "lost", "stopped", replicaStateUnknown}
@@ -272,6 +274,16 @@ func (r scrapeCollector) collectView(s metricSink, v core.View) {
 		collectTroubleCauseMetrics(s, v, st)
 		r.Looks(r.Context).addToGroups(st.Groups)
 		collectReplicaMetrics(s, st)
+		collectDrainMetrics(s, st)
+	}
+}
+
+func collectDrainMetrics(s metricSink, st control.Status) {
+	for _, n := range st.Nodes {
+		s.put(metricSafeToStop, boolToFloat(n.SafeToStop), n.Name)
+	}
+	if d := st.Drain; d != nil {
+		s.put(metricNodeDrain, max(0, st.AsOf.Sub(d.Since).Seconds()), d.Node, d.State)
 	}
 }
 

@@ -31,6 +31,7 @@ func (r *Status) Render(v core.View) control.Status {
 		Agents:     r.Agents(),
 		AsOf:       now,
 		Source:     control.SourceLog,
+		Drain:      RenderDrain(&v.State),
 		Upgrade:    renderUpgrade(&v.State),
 		Conditions: []control.Condition{},
 		Nodes:      []control.NodeStatus{},
@@ -62,6 +63,7 @@ func (r *Status) Render(v core.View) control.Status {
 		s.Conditions = append(s.Conditions, c.render())
 	}
 	s.Survives = r.survival.getSummary(v)
+	r.addStopSafety(s.Nodes, v)
 	s.Troubles = r.listTroubles(v, s.Quorum, conditions)
 	s.Brief = newBrief(s.Troubles, conditions, s.Survives)
 	s.State = control.StateOK
@@ -160,6 +162,7 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		AgeMS:       -1,
 		Version:     x.ProductVersion(),
 		Since:       TimeFromLogMillis(x.UpAt),
+		Drained:     v.State.IsDrained(x.Name),
 	}
 	if x.Quarantined != 0 {
 		out.Mode = "quarantined"
@@ -168,6 +171,10 @@ func (r *Status) renderNode(v core.View, x state.Node, source string) control.No
 		out.Mode = "maintenance"
 	} else if x.Standby {
 		out.Mode = "standby"
+	} else if out.Drained {
+		out.Mode = "drained"
+	} else if v.State.Drain.Excludes(x.Name) {
+		out.Mode = "draining"
 	}
 	for _, p := range v.Plan.Nodes {
 		if p.Name == x.Name {

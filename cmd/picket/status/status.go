@@ -206,6 +206,9 @@ func (r *Status) fetchStatus(ctx context.Context) (control.Status, error) {
 	}
 	mergeLocalConditions(&s, own, r.Conditions.All())
 	for i := range s.Nodes {
+		if n := &s.Nodes[i]; !n.SafeToStop && n.NotSafeToStop == nil {
+			setStopUnknown(n, "the leader runs an older version of picket")
+		}
 		for _, o := range own.Nodes {
 			if o.Name == s.Nodes[i].Name {
 				s.Nodes[i].Links = o.Links

@@ -22,14 +22,16 @@ import (
 type survivalCache struct {
 	mu sync.Mutex
 	// state, facts and plan are the inputs of the cached summary.
-	state        state.State
-	facts        plan.Facts
-	plan         plan.Plan
-	summary      *control.Promise
-	keepUntil    time.Time       // until this time, the summary is kept even if its inputs change
-	predictions  []plan.Survival // the predictions from which summary was built
-	pending      chan struct{}   // closed when the running computation ends; nil if none is running
-	computeCount int             // number of completed computations, for tests
+	state       state.State
+	facts       plan.Facts
+	plan        plan.Plan
+	summary     *control.Promise
+	keepUntil   time.Time       // until this time, the summary is kept even if its inputs change
+	predictions []plan.Survival // the predictions from which summary was built
+	// stopObstacles holds the result of predictGroupStopObstacles for the same inputs.
+	stopObstacles map[ids.Node]reason.Reason
+	pending       chan struct{} // closed when the running computation ends; nil if none is running
+	computeCount  int           // number of completed computations, for tests
 }
 
 // Computing the summary for hundreds of groups takes a tenth of a second, and while the groups are starting,
@@ -75,14 +77,16 @@ func (p *survivalCache) compute(v core.View, facts plan.Facts) {
 	ctx, stop := context.WithTimeout(context.Background(), survivalTimeout)
 	defer stop()
 	var predictions []plan.Survival
+	var stopObstacles map[ids.Node]reason.Reason
 	began := time.Now()
 	err := RunForecastExclusively(ctx, func(proceed func() bool) {
 		predictions = plan.PredictSurvival(v.State, v.Facts, plan.Assumptions{Goes: proceed})
+		stopObstacles = predictGroupStopObstacles(v, proceed)
 	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {
-		p.state, p.facts, p.plan = v.State, facts, v.Plan
+		p.state, p.facts, p.plan, p.stopObstacles = v.State, facts, v.Plan, stopObstacles
 		p.predictions, p.summary = predictions, summarizeSurvival(v.State, predictions)
 		p.computeCount++
 	}
@@ -102,6 +106,17 @@ func (p *survivalCache) getPredictions(v core.View) []plan.Survival {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.predictions
+}
+
+// getStopObstacles returns the cached result of predictGroupStopObstacles, or nil if it is for another state or plan
+// than those of v. Unlike an outdated summary, an outdated result could make a script take a node down.
+func (p *survivalCache) getStopObstacles(v core.View) map[ids.Node]reason.Reason {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !equalIgnoringRenewals(p.state, v.State) || !p.plan.Equivalent(v.Plan) {
+		return nil
+	}
+	return p.stopObstacles
 }
 
 // hasSameVerdicts reports whether the passage of time has changed nothing between two plans, including the
@@ -138,7 +153,7 @@ func withoutAges(f plan.Facts) plan.Facts {
 // the survival summary depends on.
 func equalIgnoringRenewals(a, b state.State) bool {
 	if a.Revision != b.Revision || !state.Untouched(a.Groups, b.Groups) || !state.Untouched(a.Fences, b.Fences) ||
-		len(a.Nodes) != len(b.Nodes) || !reflect.DeepEqual(a.Replicas, b.Replicas) {
+		len(a.Nodes) != len(b.Nodes) || !reflect.DeepEqual(a.Replicas, b.Replicas) || !reflect.DeepEqual(a.Drain, b.Drain) {
 		return false
 	}
 	for i := range a.Nodes {

@@ -32,6 +32,7 @@ import (
 //	renumber N=ADDRESS...
 //	standby N [off] [for=D]
 //	maintenance N [for=D]
+//	drain N STEP [keep] [allow=G,G] [with=INC,INC] [entry=ENTRY] [rev=R] [group=G]
 //	quarantine|clear N
 //	tick N... [k=K]
 //	mint X [ttl=MS]
@@ -150,6 +151,8 @@ func parseNodeCommand(s state.State, l *Line) state.Command {
 		return state.NodeLeave{Inc: ParseIncarnation(s, l.Word(1)), Done: l.HasWord("done")}
 	case "standby":
 		return state.NodeMode{Node: n, Standby: !l.HasWord("off"), Operator: "op", For: l.Duration("for", 0)}
+	case "drain":
+		return parseDrain(s, l)
 	case "quarantine", "clear":
 		return state.NodeQuarantine{Node: n, Clear: l.Word(0) == "clear", Operator: "op"}
 	case "maintenance":

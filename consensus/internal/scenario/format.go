@@ -42,6 +42,7 @@ func FormatState(s state.State) string {
 		}
 		b.WriteString("\n")
 	}
+	writeDrain(&b, s.Drain)
 	for _, g := range s.Groups {
 		writeGroup(&b, g)
 	}

@@ -1,0 +1,59 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
+)
+
+// LivenessProbe is the entry with which a leader tests that the other nodes are alive and store the log. It changes
+// nothing, and each node sends a heartbeat as soon as it has applied it.
+var LivenessProbe state.Command = state.LeaseTick{}
+
+// DecideDrain returns the next step of a request to drain a node. v must be a leader's view. probe is the log
+// index of a LivenessProbe that was proposed after the request arrived, or 0. Only a node that has applied it counts as
+// alive, because a node that failed a moment ago still has recent heartbeats (rule 26).
+func (v View) DecideDrain(q plan.DrainRequest, probe uint64) plan.DrainDecision {
+	q.Unconfirmed = nil
+	for _, n := range v.State.Nodes {
+		hasApplied := func(p heartbeat.PeerView) bool { return p.Peer == n.Name && p.Beat.Applied >= probe }
+		if !slices.ContainsFunc(v.Peers, hasApplied) && probe != 0 {
+			q.Unconfirmed = append(q.Unconfirmed, n.Name)
+		}
+	}
+	return plan.DecideDrain(v.State, v.Facts, q)
+}
+
+// stepDownIfDrained gives up the leadership of a drained node, so that the node's reboot needs no election, and
+// reports whether it has asked for that. It waits until the groups have moved, because a transfer would delay them.
+//
+// A successor that is less fit than this node is accepted only while a requester is waiting for the drain. Such a
+// successor might hand the leadership back.
+func (d *leader) stepDownIfDrained() bool {
+	moving := func(g plan.GroupView) bool { return g.State == "starting" || g.State == "stopping" }
+	if !d.st.Drain.Excludes(d.opt.Self) || d.st.Drain.Returned || d.stage != lifeUp || len(d.st.OwningBoots(d.opt.Self)) > 0 ||
+		slices.ContainsFunc(d.plan.Groups, moving) {
+		return false
+	}
+	var fit []ids.Node
+	anyVoter := false
+	for i := range d.st.Nodes {
+		n := &d.st.Nodes[i]
+		if d.isFitSuccessor(n) {
+			fit = append(fit, n.Name)
+		}
+		anyVoter = anyVoter || n.Name != d.opt.Self && d.isVoter(n.Name) && d.peers.isReplicating(n.Name) && !d.peers.isLeaving(n.Name)
+	}
+	switch {
+	case len(fit) > 0:
+		d.stepDown(RankSuccessors(d.st, fit)[0])
+	case anyVoter && !d.st.Drain.IsCompleted():
+		d.stepDown("")
+	default:
+		return false
+	}
+	return true
+}

@@ -95,7 +95,7 @@ func (w *world) reportReplica(gc state.GroupConfig, r state.ResourceConfig, n id
 		c.Is, c.Why = state.CopyReady, ""
 	}
 	if g.Epoch == 0 && c.After != g.LastEpoch {
-		c.After, c.Score = g.LastEpoch, 0
+		c.After, c.Score, c.Primary = g.LastEpoch, 0, false // The previous owner has demoted its replica.
 	}
 	return (previous == nil || c != *previous) && w.tryApply(state.ReplicaReport{Resource: r.ID, Copy: c})
 }

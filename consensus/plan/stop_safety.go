@@ -144,7 +144,6 @@ func GroupStopObstacle(s state.State, f Facts, q StopQuery) reason.Reason {
 	if s.Drain.Node == q.Node {
 		q.AllowDown = slices.Concat(q.AllowDown, s.Drain.AllowDown)
 	}
-	s.Drain = state.Drain{} // The other nodes are compared with this one, which a drain would exclude.
 	_, v, placements := decideOps(s, f)
 	views := groupViews(s, f, v, placements)
 	for i := range placements {
@@ -246,7 +245,7 @@ func (p *placement) predictedStopObstacle(s *state.State, forecast *Forecast, q 
 
 // survivorObstacle returns the reason why survivor could not serve the group without node n, although the planner
 // would leave the group there or move it there. A forecast assumes that stopped replicas start, and the planner prefers
-// a node with bad connectivity to no node at all.
+// a node with worse connectivity than the current owner's to no node at all.
 func (p *placement) survivorObstacle(s *state.State, n, survivor ids.Node) reason.Reason {
 	for r := range s.Config.RequiredReplicas(p.conf) {
 		why := reason.New(reason.CopyUnheard, "node", string(survivor), "resource", string(r.ID))
@@ -259,7 +258,7 @@ func (p *placement) survivorObstacle(s *state.State, n, survivor ids.Node) reaso
 		}
 		return reason.New(reason.UnsafeReplica, "node", string(n), "group", string(p.group.Name), "why", why.Text())
 	}
-	if slices.Contains(p.connectivity.betterNodes(survivor), n) {
+	if known := p.connectivity.byNode; p.group.Owner.Node == n && known[survivor].deficitAgainst(known[n]) != noDeficit {
 		return unsafeGroupReason(n, p.group.Name, p.connectivity.deficitReason(survivor, n).Text())
 	}
 	return reason.Reason{}

@@ -20,8 +20,11 @@ import (
 // of a machine runs it. The exit code of the bootstrap is in /run, so it belongs to the current boot.
 const bootScript = `
 (picket bootstrap --json >/run/bootstrap.json 2>>/etc/picket/bootstrap.log; echo $? >/run/bootstrap.code) &
-until [ -e /etc/picket/node.yaml ]; do sleep 0.1; done
+until [ -e /etc/picket/node.yaml ] && [ ! -e /etc/picket/` + holdDaemonFile + ` ]; do sleep 0.1; done
 exec picket daemon`
+
+// holdDaemonFile keeps bootScript from starting the daemon while it exists in /etc/picket.
+const holdDaemonFile = "hold-daemon"
 
 const (
 	labSecret   = "5f1c9be07a43d28e6b90f4a1c37d85e2094b6fd8a1e73c50b2f9864d0ea7c135"

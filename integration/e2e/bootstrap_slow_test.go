@@ -22,13 +22,14 @@ func TestBootstrapMistakes(t *testing.T) {
 			s.Errorf("a second bootstrap on one machine ends with %+v", out)
 		}
 		s.writeEtc("node3", "bootstrap.secret", otherSecret)
-		s.writeBootstrapFile("node3", s.Nodes, "name: node2\n")
+		s.runOn("node3", "hostname", "node2")
 		s.bootMachines("node3")
 		s.awaitBootstrapLog("node1", "has a different secret")
 		s.writeEtc("node3", "bootstrap.secret", labSecret)
 		s.awaitBootstrapLog("node1", "are both named node2")
 		s.writeBootstrapFile("node3", s.Nodes[1:], "")
 		s.awaitBootstrapLog("node1", "has the seeds")
+		s.runOn("node3", "hostname", "node3")
 		s.assertBlank(s.Nodes...)
 		// The address of the last machine arrives late.
 		s.runOn("node3", "ip", "address", "del", s.publicAddr("node3")+"/24", "dev", netlab.LinkPublic)
@@ -39,6 +40,55 @@ func TestBootstrapMistakes(t *testing.T) {
 		if lines := strings.Count(s.bootstrapLog("node1"), "\n"); lines > 20 {
 			s.Errorf("node1 has printed %d lines", lines)
 		}
+
+		// A blank machine with the name and the address of a running node must not replace it.
+		go s.Lab.Run(s.ctx, "node3", "sh", "-c",
+			"picket bootstrap --config /run/twin/node.yaml --state-dir /run/twin/lib --socket /run/twin/socket 2>>/etc/picket/bootstrap.log")
+		s.awaitBootstrapLog("node3", "appears to be running")
+		s.awaitServing()
+		if out, err := s.Lab.Run(s.ctx, "node3", "test", "-e", "/run/twin/node.yaml"); err != nil || out.Code == 0 {
+			s.Errorf("the second machine has joined: %v", err)
+		}
+	})
+}
+
+// TestBootstrapFounderReinstalledEarly reinstalls the founder before the cluster is complete.
+func TestBootstrapFounderReinstalledEarly(t *testing.T) {
+	// foundAlone lets node1 found the cluster, but keeps its daemon from starting until the other seeds are cut off.
+	foundAlone := func(s *scenario) {
+		s.writeEtc("node1", holdDaemonFile, "")
+		s.bootMachines(s.Nodes...)
+		s.awaitBootstrapLog("node1", "has founded cluster")
+		s.must(s.Lab.Cut(s.ctx, "node2", netlab.LinkPublic, netlab.Both))
+		s.must(s.Lab.Cut(s.ctx, "node3", netlab.LinkPublic, netlab.Both))
+		s.must(os.Remove(s.etcPath("node1", holdDaemonFile)))
+	}
+	t.Run("before a join", func(t *testing.T) {
+		newBlankCluster(t, threeNodes, "").runStep("boot", func(s *scenario) {
+			foundAlone(s)
+			lost := s.clusterIDOnDisk("node1")
+			s.powerCycle("node1", true)
+			s.healFaults()
+			if s.awaitOneServingCluster() == lost {
+				s.Error("the cluster has the ID of the one that was erased")
+			}
+		})
+	})
+	t.Run("after one join", func(t *testing.T) {
+		newBlankCluster(t, threeNodes, "").runStep("boot", func(s *scenario) {
+			foundAlone(s)
+			s.must(s.Lab.Heal(s.ctx, "node2", netlab.LinkPublic))
+			s.awaitBootstrapLog("node2", "has not joined the cluster yet")
+			if st, err := s.StatusFromNode(s.ctx, "node2"); err != nil || len(st.Groups) > 0 {
+				s.Errorf("the incomplete cluster has the groups %+v, %v", st.Groups, err)
+			}
+			s.powerCycle("node1", true)
+			s.healFaults()
+			s.awaitBootstrapLog("node1", "Start over")
+			s.assertBlank("node1", "node3")
+			s.powerCycle("node2", true)
+			s.awaitOneServingCluster()
+		})
 	})
 }
 
@@ -49,7 +99,7 @@ func TestBootstrapWithWitnessStore(t *testing.T) {
 			newBlankCluster(t, threeNodes[:2], "").runStep("boot", func(s *scenario) {
 				address := kind
 				if kind == "server" {
-					server, err := s.ServeWitness(s.ctx, suite.binary)
+					server, err := s.ServeWitness(s.ctx, "picket")
 					s.must(err)
 					defer server.Close()
 					address = server.Address
@@ -88,11 +138,10 @@ func TestBootstrapNeverFoundsOverSurvivor(t *testing.T) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.UnplugPower(s.ctx, n))
 		}
+		s.writeEtc("node2", holdDaemonFile, "")
+		s.must(os.Remove(s.etcPath("node2", "bootstrap.log")))
 		s.must(s.Lab.PlugPower(s.ctx, "node2"))
-		s.bootMachines("node2")
-		s.awaitBootstrapped("node2")
-		s.must(s.Lab.Kill(s.ctx, "node2"))
-		go s.Lab.Run(s.ctx, "node2", "picket", "bootstrap") // It waits for the daemon, and ends with the power cut.
+		s.awaitBootstrapLog("node2", "start the daemon with")
 		reinstall("node1")
 		s.awaitBootstrapLog("node1", "seed "+s.publicAddr("node2")+" refuses connections")
 		s.assertBlank("node1")

@@ -82,8 +82,8 @@ func (e refusedConflict) Unwrap() []error {
 	return []error{control.Refused("", e.Error(), ""), e.ConflictError}
 }
 
-// bootstrapFromFile runs the bootstrap, and begins again whenever the file changes. The command may wait for days
-// under systemd, and correcting the file must be enough to let it continue.
+// bootstrapFromFile runs the bootstrap, and begins again whenever the file or the host name changes. The command
+// may wait for days under systemd, and a correction must be enough to let it continue.
 func (r *runner) bootstrapFromFile(ctx context.Context, cmd *cobra.Command, file string, dryRun bool) (config.BootstrapResult, error) {
 	var earlier config.BootstrapResult
 	for {
@@ -91,12 +91,15 @@ func (r *runner) bootstrapFromFile(ctx context.Context, cmd *cobra.Command, file
 		if err != nil {
 			return earlier, err
 		}
-		o, err := r.newBootstrapOptions(cmd, b, dryRun)
+		host, _ := os.Hostname() // An empty name is refused below, if it is needed.
+		o, err := r.newBootstrapOptions(cmd, b, host, dryRun)
 		if err != nil {
 			return earlier, err
 		}
 		runCtx, stop := context.WithCancel(ctx)
-		go cancelWhenFileChanges(runCtx, stop, file, text)
+		if file != "-" { // Standard input cannot be read again.
+			go cancelOnChange(runCtx, stop, host, file, text)
+		}
 		res, err := r.hooks.Bootstrap(runCtx, o)
 		interrupted := runCtx.Err() != nil
 		stop()
@@ -105,28 +108,28 @@ func (r *runner) bootstrapFromFile(ctx context.Context, cmd *cobra.Command, file
 		if r.changed = res.Changed && !dryRun; err == nil || !interrupted || ctx.Err() != nil {
 			return res, err
 		}
-		r.notef("%s has changed, and is read again", file)
+		r.notef("%s or the host name has changed, so the bootstrap continues with the new settings", file)
 		earlier = res
 	}
 }
 
-// cancelWhenFileChanges calls cancel once a regular file has had the same new contents at two consecutive checks,
-// so that a half-written file is not read.
-func cancelWhenFileChanges(ctx context.Context, cancel func(), file string, original []byte) {
-	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-		return
-	}
-	for previous := original; ; {
+// cancelOnChange calls cancel if the host name is no longer host, or if a regular file no longer contains original. A
+// change of the file counts once two consecutive checks agree, so that a half-written file is not read.
+func cancelOnChange(ctx context.Context, cancel func(), host, file string, original []byte) {
+	info, err := os.Stat(file)
+	isRegular := err == nil && info.Mode().IsRegular()
+	for previous, current := original, original; ; previous = current {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(time.Second):
 		}
-		current, _ := os.ReadFile(file) // A file that was removed also counts as changed.
-		if !bytes.Equal(current, original) && bytes.Equal(current, previous) {
+		if isRegular {
+			current, _ = os.ReadFile(file) // A file that was removed also counts as changed.
+		}
+		if now, _ := os.Hostname(); now != host || !bytes.Equal(current, original) && bytes.Equal(current, previous) {
 			cancel()
 		}
-		previous = current
 	}
 }
 
@@ -150,12 +153,11 @@ func (r *runner) readBootstrap(file string) (config.Bootstrap, []byte, error) {
 }
 
 // newBootstrapOptions completes a bootstrap configuration, and connects it to this command line.
-func (r *runner) newBootstrapOptions(cmd *cobra.Command, b config.Bootstrap, dryRun bool) (o config.BootstrapOptions, err error) {
+func (r *runner) newBootstrapOptions(cmd *cobra.Command, b config.Bootstrap, host string, dryRun bool) (o config.BootstrapOptions, err error) {
 	if b.Witness, _, err = operate.ParseWitness(cmp.Or(b.Witness, "none"), false); err != nil {
 		return o, err
 	}
 	if b.Name == "" {
-		host, _ := os.Hostname()
 		b.Name = nodeNameFromHost(host)
 		if _, statErr := os.Stat(r.paths.ConfigPath); statErr != nil { // An existing node keeps its name.
 			if err := ids.CheckName("host name", b.Name); err != nil || b.Name == "localhost" {

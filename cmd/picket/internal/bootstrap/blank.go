@@ -98,8 +98,11 @@ func (r *run) previewBlank(ctx context.Context) error {
 }
 
 // queryInterval returns the time between two rounds of queries. It keeps the queries of all seeds together below
-// the rate that one node accepts on its join stream.
+// the rate that one node accepts on its join stream, and leaves little of that rate to other machines.
 func (b *blank) queryInterval() time.Duration {
+	if !b.machine.Seed.IsValid() {
+		return 3 * time.Second
+	}
 	return time.Duration(max(2, len(b.Seeds)-1)) * 250 * time.Millisecond
 }
 
@@ -239,6 +242,8 @@ func (b *blank) joinOrWait(ctx context.Context, via netip.AddrPort, ca pki.Finge
 	var re *mesh.RemoteError
 	if errors.As(err, &re) {
 		why = control.Truncate(re.Msg, 2*maxRemoteText)
+	} else if errors.Is(err, mesh.ErrJoinUnknown) { // The full text differs each time, and would be reported each time.
+		why = mesh.ErrJoinUnknown.Error()
 	}
 	if re != nil && re.Code == codeTokenSpent {
 		// A new token is a Raft log entry, so a machine that is refused for good must not obtain them quickly.

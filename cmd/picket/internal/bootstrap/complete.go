@@ -9,6 +9,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/decide"
 	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/secret"
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/cmd/picket/operate"
@@ -117,7 +118,7 @@ func (r *run) installFirstSecret(ctx context.Context, node members.NodeFiles) er
 	if err != nil || p.ID == "" {
 		return err
 	}
-	if slices.ContainsFunc(node.Conf.Links, func(l config.Link) bool { return l.Addr == p.Founder }) {
+	if isFounder(node, p) {
 		s, err := r.readSecret()
 		if err != nil {
 			return err
@@ -131,6 +132,10 @@ func (r *run) installFirstSecret(ctx context.Context, node members.NodeFiles) er
 		r.result.Changed = r.result.Changed || a.Changed
 	}
 	return r.remove(promiseFile)
+}
+
+func isFounder(node members.NodeFiles, p decide.Promise) bool {
+	return slices.ContainsFunc(node.Conf.Links, func(l config.Link) bool { return l.Addr == p.Founder })
 }
 
 func (r *run) client() *control.Client { return control.NewClient(r.Socket) }
@@ -158,7 +163,8 @@ func (r *run) findPending(ctx context.Context) ([]string, error) {
 
 // previewNode reports what completeCluster would do.
 func (r *run) previewNode(ctx context.Context) error {
-	if _, err := r.loadNode(); err != nil {
+	node, err := r.loadNode()
+	if err != nil {
 		return err
 	}
 	if !members.IsDaemonStarted(ctx, r.Paths) {
@@ -169,8 +175,12 @@ func (r *run) previewNode(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.result.Pending = pending
-	if r.Configuration != "" && r.result.Revision == 0 {
+	if p, err := r.loadPromise(); err != nil {
+		return err
+	} else if isFounder(node, p) {
+		r.result.Changed, pending = true, append(pending, "the secret would be installed, so that the other seeds can join")
+	}
+	if r.result.Pending = pending; r.Configuration != "" && r.result.Revision == 0 {
 		r.result.Changed, r.result.Pending = true, append(pending, r.Configuration+" would be applied")
 		return r.checkConfiguration()
 	}

@@ -83,7 +83,7 @@ func explainInvalidKey(b state.Bootstrap, key string, hasLeader bool) string {
 	case slices.Contains(b.Revoked, key):
 		return "the secret was revoked; use the cluster's current secret, or install a new one with picket bootstrap install on a node"
 	case !hasLeader:
-		return "it has no leader, so it may not know the current secret; run picket status on that node"
+		return "it has no leader, so it may not know the current secret; run picket status on that node, and see \"Check the progress\" in docs/how-to/bootstrap.md"
 	case b.Secret.Key == "":
 		return "its cluster has no valid bootstrap secret; to let this machine join, run picket bootstrap install on a node"
 	}

@@ -362,6 +362,10 @@ func (s *scenario) callAllRoutes(routes []string) map[string]response {
 	return out
 }
 
+// linesThatNowSucceed lists the command lines that ask for what already is the case. Releases before 0.3.0
+// reported that as an error.
+var linesThatNowSucceed = []string{"picket init --cluster demo", "picket group unban busy --node node3"}
+
 // assertCompatible checks that each response in after has the same code as in before, and still has every field
 // with the same type.
 func (s *scenario) assertCompatible(before, after map[string]response) {
@@ -372,7 +376,7 @@ func (s *scenario) assertCompatible(before, after map[string]response) {
 		if a.code == 0 || a.code == 200 {
 			successes++
 		}
-		if a.code != b.code {
+		if a.code != b.code && (b.code != 0 || !slices.Contains(linesThatNowSucceed, line)) {
 			s.Errorf("%s: %d, and it was %d\nsays: %s\nsaid: %s", line, b.code, a.code, b.diagnostic, a.diagnostic)
 			continue
 		}

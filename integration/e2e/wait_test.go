@@ -112,23 +112,27 @@ func TestWait(t *testing.T) {
 		s.runForJSON(7, "node3", "node", "standby", "node3", "--wait", "--timeout", "200ms")
 		online(s)
 	})
-	tc.runStep("standby-of-all-nodes-at-once", func(s *scenario) {
-		var wg sync.WaitGroup
-		down := make([][]string, len(s.Nodes))
-		for i, n := range s.Nodes {
-			wg.Go(func() { down[i] = s.runForJSON(0, n, "node", "standby", n).Down })
-		}
-		if wg.Wait(); !slices.Contains(slices.Concat(down...), web) {
-			s.Errorf("no command reports that %s is down", web)
-		}
-		online(s)
-	})
+	if tier.Slow {
+		tc.runStep("standby-of-all-nodes-at-once", func(s *scenario) {
+			var wg sync.WaitGroup
+			down := make([][]string, len(s.Nodes))
+			for i, n := range s.Nodes {
+				wg.Go(func() { down[i] = s.runForJSON(0, n, "node", "standby", n).Down })
+			}
+			if wg.Wait(); !slices.Contains(slices.Concat(down...), web) {
+				s.Errorf("no command reports that %s is down", web)
+			}
+			online(s)
+		})
+	}
 	tc.runStep("node-away", func(s *scenario) {
+		s.runForJSON(0, "node3", "wait", "safe-to-stop")
 		s.must(s.Lab.StopDaemon(s.ctx, "node3"))
 		missing := s.runForJSON(7, "node1", "wait", "healthy", "--timeout", "1s").Missing
 		if len(missing) == 0 || missing[0].Subject != "node3" {
 			s.Errorf("got %+v, want node3 to be missing", missing)
 		}
+		s.runForJSON(7, "node1", "wait", "safe-to-stop", "node2", "--timeout", "0")
 		s.runForJSON(3, "node3", "wait", "node", "--timeout", "0")
 		var wg sync.WaitGroup
 		wg.Go(func() { s.runForJSON(0, "node3", "wait", "healthy") }) // It begins before its daemon does.
@@ -152,6 +156,12 @@ func TestWait(t *testing.T) {
 		s.runForJSON(0, "node1", "wait", "healthy")
 		s.runForJSON(0, "node1", "group", "unban", web, "--wait")
 		s.runForJSON(0, "node1", "node", "online", "node1", "--wait")
+	})
+	tc.runScenario("drain", func(s *scenario) {
+		s.runPicket(s.owner, "node", "drain")
+		s.runForJSON(0, s.owner, "wait", "healthy")
+		s.runForJSON(7, s.otherMembers()[0], "wait", "safe-to-stop", "--timeout", "0")
+		s.runForJSON(0, s.owner, "node", "undrain", "--wait")
 	})
 	tc.runScenario("failed-start", func(s *scenario) {
 		s.runForJSON(0, "node1", "group", "stop", web, "--wait")

@@ -45,6 +45,7 @@ var readingCommands = []string{
 	"picket wait group",
 	"picket wait healthy",
 	"picket wait node",
+	"picket wait safe-to-stop",
 	"picket web list",
 	"picket why",
 	"picket witness",

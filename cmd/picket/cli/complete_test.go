@@ -63,6 +63,10 @@ func TestComplete(t *testing.T) {
 		{"join 192.168.60.11 --role |", "member witness :4"},
 		{"status --color |", "auto always never :4"},
 		{"token create --t|", "--ttl :4"},
+		{"wait group web --on |", "node1 node2 node3 :4"},
+		{"wait safe-to-stop |", "node1 node2 node3 :4"},
+		{"wait healthy --ignore FENCE_UNP|", "FENCE_UNPROVEN :4"},
+		{"group start web --wait --timeout 1|", "10m 1h :4"},
 		{"help grou|", "group :4"},
 	} {
 		line := append([]string{"--socket", sock}, strings.Split(strings.TrimSuffix(c.line, "|"), " ")...)

@@ -15,7 +15,7 @@ import (
 
 func (r *runner) waitCommand() *cobra.Command {
 	c := parentCommand("wait", "look", "Wait until the cluster, a group or a node is ready",
-		r.waitHealthyCommand(), r.waitGroupCommand(), r.waitNodeCommand())
+		r.waitHealthyCommand(), r.waitGroupCommand(), r.waitNodeCommand(), r.waitSafeToStopCommand())
 	c.Long = `Blocks until a condition holds or the timeout expires. The command changes nothing, and it trusts
 only a current status from the leader. It keeps waiting while the daemon is not running, the
 machine has not joined a cluster, or there is no quorum, so a boot script can run it at any time.
@@ -92,6 +92,19 @@ because the number of voters would be even, such as the second of two nodes with
 	}, func(args []string) (waitfor.Condition, error) { return waitfor.NodeOnline(strings.Join(args, "")), nil })
 }
 
+func (r *runner) waitSafeToStopCommand() *cobra.Command {
+	return r.configureWaitCommand(&cobra.Command{
+		Use:   "safe-to-stop [NODE]",
+		Short: "Wait until a node can be shut down without an outage",
+		Long: `Waits until the cluster would keep its quorum, its groups and their in-sync replicas if NODE were
+shut down. NODE defaults to this node.
+
+The command reserves nothing, so two nodes that wait at the same time can both succeed. Unless a
+single script takes the nodes down one at a time, use "picket node drain" instead.`,
+		Args: atMostOneArg,
+	}, func(args []string) (waitfor.Condition, error) { return waitfor.SafeToStop(strings.Join(args, "")), nil })
+}
+
 func atMostOneArg(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -104,9 +117,8 @@ func (r *runner) configureWaitCommand(c *cobra.Command, condition func(args []st
 	var asJSON, allowUnknown bool
 	var timeout time.Duration
 	c.RunE = wrapRunErrors(func(cmd *cobra.Command, args []string) error {
-		// An unset shell variable must not turn into a wait for this node.
-		if len(args) > 0 && args[0] == "" {
-			return control.Usage("the name is empty; usage: %s", cmd.UseLine())
+		if _, err := optionalNodeArg(cmd, args); err != nil { // It rejects an empty group name as well.
+			return err
 		}
 		cond, err := condition(args)
 		if err != nil {

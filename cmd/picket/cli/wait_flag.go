@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/waitfor"
+	"github.com/picket-ha/picket/consensus/reason"
 )
 
 // commandEffect is the effect for which the --wait flag of a command waits.
@@ -18,8 +20,8 @@ type commandEffect struct {
 	// until completes the flag's help, which begins with "wait until".
 	until     string
 	condition func(waitfor.Command) waitfor.Condition
-	// endsDaemon is true if the command removes its node from the cluster, so that the node cannot see the effect.
-	endsDaemon bool
+	// precheck, if set, returns an error if the effect could not be observed. The command is then not run.
+	precheck func(s control.Status, args []string) error
 }
 
 var (
@@ -27,6 +29,7 @@ var (
 	groupSettledEffect  = commandEffect{until: "the group is running, unless it is set to stop", condition: waitfor.Command.GroupSettled}
 	configurationEffect = commandEffect{until: "every group is in its configured state", condition: waitfor.Command.ConfigurationInEffect}
 	joinedEffect        = commandEffect{until: "this node is online", condition: waitfor.Command.Joined}
+	nodeAvailableEffect = commandEffect{until: "the node is online and can run groups", condition: waitfor.Command.NodeAvailable}
 	rotationEffect      = commandEffect{until: "the rotation is complete", condition: waitfor.Command.KeysRotated}
 )
 
@@ -37,23 +40,42 @@ var commandEffects = map[string]commandEffect{
 	"picket ca rotate":       rotationEffect,
 	"picket config cancel":   configurationEffect,
 	"picket config rollback": configurationEffect,
-	"picket fence":           {until: "the node is confirmed down and its groups have failed over", condition: waitfor.Command.NodeFenced, endsDaemon: true},
+	"picket fence":           {until: "the node is confirmed down and its groups have failed over", condition: waitfor.Command.NodeFenced, precheck: requireOtherNode},
 	"picket group ban":       {until: "the group is running on another node", condition: waitfor.Command.GroupBanned},
 	"picket group cleanup":   groupSettledEffect,
 	"picket group manage":    groupSettledEffect,
 	"picket group move":      groupMovedEffect,
-	"picket group restart":   {until: "the group has restarted", condition: waitfor.Command.GroupRestarted},
+	"picket group restart":   {until: "the group has restarted", condition: waitfor.Command.GroupRestarted, precheck: requireRecordedRestarts},
 	"picket group start":     {until: "the group is running", condition: waitfor.Command.GroupStarted},
 	"picket group stop":      {until: "the group has stopped", condition: waitfor.Command.GroupStopped},
 	"picket group unban":     groupSettledEffect,
 	"picket init":            joinedEffect,
 	"picket join":            joinedEffect,
 	"picket key rotate":      rotationEffect,
-	"picket node online":     {until: "the node is online and can run groups", condition: waitfor.Command.NodeAvailable},
-	"picket node remove":     {until: "the node no longer votes and the heartbeat key is replaced", condition: waitfor.Command.NodeRemoved, endsDaemon: true},
+	"picket node online":     nodeAvailableEffect,
+	"picket node remove":     {until: "the node no longer votes and the heartbeat key is replaced", condition: waitfor.Command.NodeRemoved, precheck: requireOtherNode},
 	"picket node standby":    {until: "the node's groups are running on other nodes", condition: waitfor.Command.NodeEvacuated},
+	"picket node undrain":    nodeAvailableEffect,
 	"picket switchover":      groupMovedEffect,
 	"picket witness use":     {until: "the witness vote is available at the new address", condition: waitfor.Command.WitnessInUse},
+}
+
+// requireOtherNode rejects a command that would cut this node off from the cluster.
+func requireOtherNode(s control.Status, args []string) error {
+	if s.Node == "" || s.Node != args[0] {
+		return nil
+	}
+	return control.Usage("--wait cannot be used on %s itself, which would not see the result: run the command on another node", s.Node)
+}
+
+// requireRecordedRestarts refuses to wait for a restart while the Raft log has a format of picket 0.1, which does not
+// record the end of one.
+func requireRecordedRestarts(s control.Status, _ []string) error {
+	if s.Upgrade == nil || !strings.HasPrefix(s.Upgrade.BackTo, "0.1.") {
+		return nil
+	}
+	return control.Refused(string(reason.RefusedNotFinal), "--wait cannot tell when a restart has ended until the upgrade is finalized",
+		"omit --wait, or "+s.Upgrade.Action)
 }
 
 // addWaitFlags adds --wait and --timeout to those of c and its subcommands that commandEffects lists.
@@ -88,8 +110,10 @@ func (r *runner) addWaitFlags(c *cobra.Command) {
 // output in order to add the result of the wait to the same object.
 func (r *runner) runAndWait(cmd *cobra.Command, args []string, run func(*cobra.Command, []string) error, effect commandEffect, timeout time.Duration) error {
 	before := r.statusOrEmpty(cmd.Context())
-	if effect.endsDaemon && before.Node == args[0] {
-		return control.Usage("--wait cannot be used on %s itself, which would not see the result: run the command on another node", args[0])
+	if effect.precheck != nil {
+		if err := effect.precheck(before, args); err != nil {
+			return err
+		}
 	}
 	stdout := r.stdout
 	var output bytes.Buffer

@@ -15,9 +15,9 @@ var standingWarnings = []reason.Code{
 	reason.TooFewVoters, reason.FenceNoDevice, reason.FenceTrusted, reason.WatchdogAny, reason.WatchdogSoft,
 	reason.WatchdogVirtual, reason.WatchdogCloses, reason.WatchdogSystemd, reason.WatchdogUnverified, reason.WatchdogUnarmed,
 	// An operator's requests.
-	reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance, reason.GroupUnmanaged,
+	reason.NodeStandby, reason.NodeStandbyFor, reason.NodeMaintenance, reason.GroupUnmanaged, reason.DrainHeldLong,
 	// Past events.
-	reason.RestartedHere, reason.LinkFlaps, reason.LoopLate, reason.FilesRewritten, reason.CopyEnded,
+	reason.RestartedHere, reason.LinkFlaps, reason.LoopLate, reason.FilesRewritten, reason.CopyEnded, reason.ConfigRolledBack,
 	// Problems that affect neither the services nor failover.
 	reason.AlertsFail, reason.CAEnding, reason.ClockSkew, reason.ListenerFails,
 }
@@ -31,7 +31,7 @@ func Healthy(ignore []string) Condition {
 		for _, n := range o.Nodes {
 			missing = append(missing, whyNotOnline(o, n)...)
 		}
-		missing = append(missing, whyWitnessUnavailable(o.Status)...)
+		missing = slices.Concat(missing, whyWitnessUnavailable(o.Status), whyDrainInProgress(o.Status))
 		for _, g := range o.Groups {
 			missing = slices.Concat(missing, whyNotAsRequested(o, g), whyReplicasNotReady(o.Status, g))
 		}
@@ -69,8 +69,23 @@ func whyWitnessUnavailable(s control.Status) []Finding {
 	return nil
 }
 
+// whyDrainInProgress reports a node that is being drained, or that has returned and not released the drain lock yet.
+// A node that stays drained is like a node on standby.
+func whyDrainInProgress(s control.Status) []Finding {
+	switch d := s.Drain; {
+	case d != nil && d.State == control.DrainDraining:
+		return []Finding{newFinding(d.Node, reason.NodeDraining, "node", d.Node, "why", "its groups are moving")}
+	case d != nil && d.State == control.DrainReturning:
+		if known := findConditions(s, d.Node, reason.DrainReturning); len(known) > 0 {
+			return known
+		}
+		return []Finding{newFinding(d.Node, reason.DrainReturning, "node", d.Node, "why", "the lock is about to be released")}
+	}
+	return nil
+}
+
 // whyReplicasNotReady lists the replicas of a started group that are not ready or not in sync. It skips the clones
-// on a node that is on standby, which are stopped there, and the instances of a service that elects its own
+// on a node that runs no groups, which may be stopped there, and the instances of a service that elects its own
 // leader, of which picket knows only whether they lead.
 func whyReplicasNotReady(s control.Status, g control.GroupStatus) (out []Finding) {
 	if g.Wanted == "stopped" || g.State == "unmanaged" {
@@ -80,7 +95,7 @@ func whyReplicasNotReady(s control.Status, g control.GroupStatus) (out []Finding
 		n := findNode(s, c.Node)
 		switch {
 		case n == nil || n.State != "online": // The node itself is reported as missing.
-		case c.Kind == "followed", c.Kind == "cloned" && (n.Mode == "standby" || n.Mode == "maintenance"):
+		case c.Kind == "followed", c.Kind == "cloned" && n.Mode != "active":
 		case c.State != "ready" || c.Kind == "promoted" && !c.Complete:
 			why := "its state is " + c.State
 			if c.Text != "" {

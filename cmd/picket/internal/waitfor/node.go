@@ -20,6 +20,32 @@ func NodeOnline(name string) Condition {
 	}}
 }
 
+// SafeToStop is the condition that the leader reports that a node can go down. An empty name stands for the
+// responding node.
+func SafeToStop(name string) Condition {
+	return Condition{Description: cmp.Or(name, "this node") + " is safe to stop", Check: func(o Observation) Result {
+		return withNode(o, name, func(n control.NodeStatus) Result { return metUnless(whyNotSafeToStop(o, n)) })
+	}}
+}
+
+func whyNotSafeToStop(o Observation, n control.NodeStatus) (out []Finding) {
+	switch {
+	case n.NotSafeToStop != nil:
+		return []Finding{{n.Name, *n.NotSafeToStop}}
+	case !n.SafeToStop:
+		f := newFinding(n.Name, reason.UnsafeUnknown, "node", n.Name, "why", "the daemon on "+o.Node+" is an older version of picket")
+		f.Action = "upgrade picket on " + o.Node + ", and then run there: picket reload"
+		return []Finding{f}
+	}
+	// The leader's verdict counts on the nodes that it considers online, one of which may have just failed.
+	for _, other := range o.Nodes {
+		if other.Name != n.Name && other.State == "online" {
+			out = append(out, whyAbsent(o, other)...)
+		}
+	}
+	return out
+}
+
 // withNode returns the result of check for the named node, or explains that the node is not a member. An empty
 // name stands for the responding node.
 func withNode(o Observation, name string, check func(control.NodeStatus) Result) Result {

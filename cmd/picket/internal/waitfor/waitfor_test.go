@@ -122,6 +122,9 @@ func TestOutdatedStatusSatisfiesNoCondition(t *testing.T) {
 }
 
 func TestHealthy(t *testing.T) {
+	node3Holds := func(state string) change {
+		return func(o *Observation) { o.Drain = &control.Drain{Node: "node3", State: state} }
+	}
 	checkEvaluations(t, Healthy(nil), []evaluation{
 		{"a node is away while the state is ok", node3Away, NotMet, reason.NodeAway},
 		{"a group is starting", webIs("starting", "node1", reason.Starting), NotMet, reason.Starting},
@@ -143,6 +146,9 @@ func TestHealthy(t *testing.T) {
 		{"the witness vote is not active", twoNodesWith(control.Witness{Text: "not active"}), NotMet, reason.VoteSpent},
 		{"the witness vote is taken", twoNodesWith(control.Witness{Epoch: "e", Holder: "node1", Text: "taken"}), NotMet, reason.VoteSpent},
 		{"three nodes do not need the witness", func(o *Observation) { o.Witness = &control.Witness{} }, Met, ""},
+		{"a node is being drained", node3Holds(control.DrainDraining), NotMet, reason.NodeDraining},
+		{"a node is drained", node3Holds(control.DrainDrained), Met, ""},
+		{"a node is about to release the drain lock", node3Holds(control.DrainReturning), NotMet, reason.DrainReturning},
 		{"no fence device", reports("node1", reason.FenceNoDevice), Met, ""},
 		{"no configuration", all(notConfigured, reports("node3", reason.NoConfig)), Met, ""},
 		{"an upgrade is not finalized", func(o *Observation) { o.Upgrade = &control.Upgrade{Older: []string{"node1"}} }, Met, ""},
@@ -201,6 +207,20 @@ func TestNodeOnline(t *testing.T) {
 		{"another node is away", node3Away, Met, ""},
 		{"this node is joining", func(o *Observation) { o.Nodes[1].State = "joining" }, NotMet, reason.NodeNotUp},
 	})
+}
+
+func TestSafeToStop(t *testing.T) {
+	safe := func(o *Observation) { o.Nodes[1].SafeToStop = true }
+	for _, c := range []Condition{SafeToStop(""), SafeToStop("node2")} {
+		checkEvaluations(t, c, []evaluation{
+			{"safe", safe, Met, ""},
+			{"unsafe", func(o *Observation) { o.Nodes[1].NotSafeToStop = new(because(reason.UnsafeQuorum)) }, NotMet, reason.UnsafeQuorum},
+			{"an older daemon omits the verdict", unchanged, NotMet, reason.UnsafeUnknown},
+			{"the verdict is stale", all(safe, func(o *Observation) { o.Source = control.SourceStale }), Unavailable, reason.StatusUnconfirmed},
+			{"another node may have just failed", all(safe, func(o *Observation) { o.Nodes[2].AgeMS = 1001 }), NotMet, reason.NodeLost},
+			{"the verdict allows for an absent node", all(safe, node3Away), Met, ""},
+		})
+	}
 }
 
 func TestGroupRunning(t *testing.T) {

@@ -60,6 +60,7 @@ install: build ## install the programs, systemd units, Unix groups, man pages, c
 	install -D -m 0755 -t $(DESTDIR)$(SHARE)/picket packaging/keepalived.sh
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/picket/schemas packaging/schemas/*.json
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/picket/monitoring packaging/monitoring/*.{yml,json}
+	find packaging/{ansible,cloud-init} -type f -print0 | cut -z -d / -f 2- | xargs -0 -I {} install -D -m 0644 packaging/{} $(DESTDIR)$(SHARE)/picket/{}
 	install -d $(DESTDIR)$(SHARE)/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
 	$(COMPLETION) bash > $(DESTDIR)$(SHARE)/bash-completion/completions/picket
 	$(COMPLETION) zsh > $(DESTDIR)$(SHARE)/zsh/site-functions/_picket

@@ -63,15 +63,7 @@ var nodeNames = []string{"node1", "node2", "node3"}
 
 // newLab boots the named machines. It calls disk once for each, to get the directory for bootMachineWithDisk.
 func newLab(tb testing.TB, packages string, names []string, disk func() string) *lab {
-	s := &lab{tb: tb, tree: debianWithApt(tb), packages: packages, lan: testns.New(tb), nodes: map[string]*node{}}
-	// Give the bridge a fixed MAC address. Otherwise it borrows that of a port, and changes it when that
-	// machine goes down.
-	attrs := netlink.LinkAttrs{Name: "lan", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}
-	if err := s.lan.Link.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); err != nil {
-		tb.Fatal(err)
-	}
-	s.lan.AddrAdd(tb, "lan", "192.168.60.1/24")
-	s.lan.Up(tb, "lan")
+	s := newEmptyLab(tb, debianWithApt(tb), packages)
 	for i, name := range names {
 		n := &node{number: i + 1, disk: disk()}
 		s.nodes[name] = n
@@ -80,6 +72,20 @@ func newLab(tb testing.TB, packages string, names []string, disk func() string) 
 			"/etc/systemd/system/picket.service.d", machineUUID(n.number)) // On real hardware, the firmware provides the UUID.
 		s.startBMC(n)
 	}
+	return s
+}
+
+// newEmptyLab returns a lab that has a switch and a gateway, but no machines.
+func newEmptyLab(tb testing.TB, tree, packages string) *lab {
+	s := &lab{tb: tb, tree: tree, packages: packages, lan: testns.New(tb), nodes: map[string]*node{}}
+	// Give the bridge a fixed MAC address. Otherwise it borrows that of a port, and changes it when that
+	// machine goes down.
+	attrs := netlink.LinkAttrs{Name: "lan", HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, 1}}
+	if err := s.lan.Link.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); err != nil {
+		tb.Fatal(err)
+	}
+	s.lan.AddrAdd(tb, "lan", "192.168.60.1/24")
+	s.lan.Up(tb, "lan")
 	return s
 }
 
@@ -175,24 +181,31 @@ func (s *lab) awaitServer(except string) (server string) {
 // The machines cannot reach an archive, so the packages that the tests install are already in apt's cache.
 func debianWithApt(tb testing.TB) (tree string) {
 	tb.Helper()
+	const fetch = `for p in haproxy keepalived pcs pacemaker postgresql; do
+		APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install -qy --download-only -o APT::Install-Recommends=true $p || exit; done`
+	return buildDebian(tb, "picket-debian-apt", "--skip=cleanup/apt", "--customize-hook="+fetch)
+}
+
+// buildDebian returns the root directory of the Debian system that is cached under name. On first use, it runs
+// mmdebstrap with the given options.
+func buildDebian(tb testing.TB, name string, options ...string) (tree string) {
+	tb.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()
 	}
-	tree = filepath.Join(cache, "picket-debian-apt")
+	tree = filepath.Join(cache, name)
 	if _, err := os.Stat(tree); err == nil {
 		return tree
 	}
 	if _, err := exec.LookPath("mmdebstrap"); err != nil {
 		tb.Skip("needs mmdebstrap to build a Debian tree with apt: apt-get install mmdebstrap")
 	}
-	const fetch = `for p in haproxy keepalived pcs pacemaker postgresql; do
-		APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install -qy --download-only -o APT::Install-Recommends=true $p || exit; done`
 	if err := os.RemoveAll(tree + ".new"); err != nil {
 		tb.Fatal(err)
 	}
-	out, err := exec.CommandContext(tb.Context(), "mmdebstrap", "--variant=important", "--include=systemd-sysv,dbus,iproute2,procps,curl",
-		"--skip=cleanup/apt", "--customize-hook="+fetch, "trixie", tree+".new").CombinedOutput()
+	args := append([]string{"--variant=important", "--include=systemd-sysv,dbus,iproute2,procps,curl"}, options...)
+	out, err := exec.CommandContext(tb.Context(), "mmdebstrap", append(args, "trixie", tree+".new")...).CombinedOutput()
 	if err == nil {
 		err = os.Rename(tree+".new", tree)
 	}

@@ -59,6 +59,14 @@ func bootMachine(t testing.TB, tree, dir string, n int) machine {
 // reboot only if disk is a mount point.
 func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 	t.Helper()
+	m := startMachine(t, tree, disk, dir, n)
+	m.awaitBoot()
+	return m
+}
+
+// startMachine is like bootMachineWithDisk but does not wait for the boot to finish.
+func startMachine(t testing.TB, tree, disk, dir string, n int) machine {
+	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("needs root to boot Debian in namespaces")
 	}
@@ -91,14 +99,18 @@ func bootMachineWithDisk(t testing.TB, tree, disk, dir string, n int) machine {
 			t.Logf("systemd output:\n%s", output.String())
 		}
 	})
-	m := machine{t, cmd.Process.Pid, end}
+	return machine{t, cmd.Process.Pid, end}
+}
+
+func (m machine) awaitBoot() {
+	m.t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		out, err := m.tryRun("systemctl", "is-system-running")
 		if err == nil || strings.HasPrefix(out, "degraded") {
-			return m
+			return
 		}
 		if time.Now().After(end) {
-			t.Skipf("systemd does not start in namespaces on this host: %s", out)
+			m.t.Skipf("systemd does not start in namespaces on this host: %s", out)
 		}
 	}
 }

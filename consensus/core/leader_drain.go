@@ -33,9 +33,8 @@ func (v View) DecideDrain(q plan.DrainRequest, probe uint64) plan.DrainDecision 
 // A successor that is less fit than this node is accepted only while a requester is waiting for the drain. Such a
 // successor might hand the leadership back.
 func (d *leader) stepDownIfDrained() bool {
-	moving := func(g plan.GroupView) bool { return g.State == "starting" || g.State == "stopping" }
 	if !d.st.Drain.Excludes(d.opt.Self) || d.st.Drain.Returned || d.stage != lifeUp || len(d.st.OwningBoots(d.opt.Self)) > 0 ||
-		slices.ContainsFunc(d.plan.Groups, moving) {
+		slices.ContainsFunc(d.plan.Groups, d.delaysDrain) {
 		return false
 	}
 	var fit []ids.Node
@@ -56,4 +55,14 @@ func (d *leader) stepDownIfDrained() bool {
 		return false
 	}
 	return true
+}
+
+// delaysDrain reports whether g is a starting or stopping group for which the drain of this node has to wait. Any other
+// group may stay in that state indefinitely, for example because its replica cannot catch up without the drained node.
+func (d *leader) delaysDrain(g plan.GroupView) bool {
+	if g.State != "starting" && g.State != "stopping" {
+		return false
+	}
+	gc := d.st.Config.Group(g.Name)
+	return gc != nil && slices.Contains(gc.Nodes, d.opt.Self) && !slices.Contains(d.st.Drain.AllowDown, g.Name)
 }

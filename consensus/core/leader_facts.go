@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -236,6 +237,7 @@ func (d *leader) facts() plan.Facts {
 	if at := d.st.Drain.Entry; at != 0 && at != d.st.Drain.Pending.Entry {
 		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: at, Age: ageOrStartTimer(d.times.expiry, at, d.now)})
 	}
+	slices.SortFunc(f.Endings, func(a, b plan.ExpiryAge) int { return cmp.Compare(a.Entry, b.Entry) })
 	f.Doings, f.Unserved = d.currentActivities(), d.outageFacts()
 	for i := range d.st.Nodes {
 		if n := &d.st.Nodes[i]; d.expectsCleanupReport(n) {

@@ -47,7 +47,7 @@ type Facts struct {
 	// Deaf lists the pairs of nodes that cannot communicate with each other.
 	Deaf []BlockedPeerFact `json:"deaf,omitempty"`
 	// Endings holds the ages of the state's pending expiries, of the drain lock, and of the entry from which a
-	// pending confirmation is measured.
+	// pending confirmation is measured. The exported methods of Facts require it to be sorted by entry.
 	Endings []ExpiryAge `json:"wishes,omitempty"`
 	// Doings holds the owners' reports of activity that the Raft log does not show.
 	Doings []GroupActivity `json:"doings,omitempty"`

@@ -47,7 +47,11 @@ func DecideDrain(s state.State, f Facts, q DrainRequest) DrainDecision {
 			return DrainDecision{Refused: reason.New(reason.RefusedUnknown, "what", "group", "name", string(g))}
 		}
 	}
-	v, why := assessNodes(s, sortedFacts(f)), StopObstacle(s, f, q.StopQuery)
+	f = sortedFacts(f)
+	v, why := assessNodes(s, f), StopObstacle(s, f, q.StopQuery)
+	if why.IsZero() && !q.Keep && !d.Keep {
+		why = imminentReturnReason(v.get(q.Node))
+	}
 	cmd := &state.NodeDrain{Node: q.Node, Entry: d.Entry, Operator: q.Operator, Revision: s.Revision}
 	for i := range v {
 		if x := &v[i]; x.node.Name != q.Node && x.isStaying() {
@@ -75,6 +79,17 @@ func DecideDrain(s state.State, f Facts, q DrainRequest) DrainDecision {
 		return DrainDecision{Cmd: &state.NodeDrain{Node: q.Node, Step: state.DrainRenew, Entry: d.Entry}, Waiting: why}
 	}
 	return DrainDecision{Waiting: why}
+}
+
+// imminentReturnReason returns the reason why node x cannot be drained while it is down or on its way down, or the zero
+// Reason. Its return would release the lock, and the requester might take it down only after that.
+func imminentReturnReason(x *nodeView) reason.Reason {
+	if x.present && !x.isMarkedForFencing() && !x.node.Leaving && !x.fact.Leaving {
+		return reason.Reason{}
+	}
+	name := string(x.node.Name)
+	return reason.New(reason.UnsafeUnconfirmed, "node", name, "why", "it "+x.describeDeparture()+", and its return would release the drain lock",
+		"do", "wait until the node is back; to drain it while it is down, run: picket node drain "+name+" --keep")
 }
 
 // remainingDrainWork returns what node x has yet to give up before it is drained, or the zero Reason.

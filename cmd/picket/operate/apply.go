@@ -43,6 +43,9 @@ type Examination struct {
 	Watchdogs map[ids.Node]bool
 	// Running maps each group that is already running, although the cluster has not started it, to its node.
 	Running map[ids.Group]ids.Node
+	// Adopted maps each resource that is already running, although the cluster has not started it, to its node.
+	// Unlike Running, it covers the resources that are added to a running group.
+	Adopted map[ids.Resource]ids.Node
 }
 
 // runApply validates the cluster configuration in op.Text, examines the nodes and forecasts the effects. Unless

@@ -63,9 +63,10 @@ func (r *Operations) addTimeLimit(set *state.ConfigSet, s state.State, op contro
 	if e := new(control.Error); errors.As(r.checkAgainstCluster(previous, s), &e) {
 		return cluster.RefusalError(reason.New(reason.RefusedIrreversible, "why", "the previous configuration would be refused: "+e.Text))
 	}
-	for _, g := range slices.Sorted(maps.Keys(exam.Running)) {
-		if previous.Group(g) == nil && !op.Force {
-			why := fmt.Sprintf("group %s is already running on %s, and a rollback would stop it", g, exam.Running[g])
+	for _, id := range slices.Sorted(maps.Keys(exam.Adopted)) {
+		runsIt := func(g state.GroupConfig) bool { return g.Resource(id) != nil && previous.StartDisabledBy(g.Name) == "" }
+		if !slices.ContainsFunc(previous.Groups, runsIt) && !op.Force {
+			why := fmt.Sprintf("%s is already running on %s, and a rollback would stop it", id, exam.Adopted[id])
 			return cluster.RefusalError(reason.New(reason.RefusedIrreversible, "why", why, "do", "apply the file without --confirm, or add --force to accept that"))
 		}
 	}

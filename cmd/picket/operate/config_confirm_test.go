@@ -13,11 +13,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// confirmationTest runs operations on a leader whose examination finds the groups in running.
+// confirmationTest runs operations on a leader whose examination finds the resources in adopted.
 type confirmationTest struct {
 	*testing.T
 	*Operations
-	running map[ids.Group]ids.Node
+	adopted map[ids.Resource]ids.Node
 }
 
 func newConfirmationTest(t *testing.T, format int) *confirmationTest {
@@ -25,7 +25,7 @@ func newConfirmationTest(t *testing.T, format int) *confirmationTest {
 	c.Operations, _ = newTestOperations(newLeaderWithFormat(format))
 	c.Options.Name = "prod"
 	c.Examine = func(context.Context, *config.Cluster, state.State, control.Operation, *control.Answer) (Examination, error) {
-		return Examination{Running: c.running}, nil
+		return Examination{Adopted: c.adopted}, nil
 	}
 	return c
 }
@@ -104,7 +104,7 @@ func TestRollbackTargetOutlastsHistory(t *testing.T) {
 func TestFirstConfigUnconfirmed(t *testing.T) {
 	c := newConfirmationTest(t, 9)
 	op := unconfirmed("node1")
-	c.running = map[ids.Group]ids.Node{"web": "node1"}
+	c.adopted = map[ids.Resource]ids.Node{"ip:10.0.0.200": "node1"}
 	c.wantRefusal(op, reason.RefusedIrreversible)
 	op.Force = true
 	c.want(op, true, true)
@@ -114,6 +114,32 @@ func TestFirstConfigUnconfirmed(t *testing.T) {
 		t.Errorf("after the rollback: %+v", s.Config)
 	}
 	c.want(op, true, true)
+}
+
+// TestUnconfirmedAdoption checks that --confirm is refused exactly if the rollback would stop an adopted resource.
+func TestUnconfirmedAdoption(t *testing.T) {
+	const addedUnit = "      - systemd: web.service\n"
+	for _, x := range []struct {
+		name, previous string
+		adopted        ids.Resource
+		refused        bool
+	}{
+		{"the group was disabled", webConfig("node1") + "    start: false\n", "ip:10.0.0.200", true},
+		{"the resource is new", webConfig("node1"), "systemd:web.service", true},
+		{"the rollback keeps the resource", webConfig("node1"), "ip:10.0.0.200", false},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			c := newConfirmationTest(t, 9)
+			c.want(control.Operation{Kind: Apply, Text: x.previous}, true, false)
+			c.adopted = map[ids.Resource]ids.Node{x.adopted: "node1"}
+			op := unconfirmed("node1")
+			if op.Text += addedUnit; x.refused {
+				c.wantRefusal(op, reason.RefusedIrreversible)
+			} else {
+				c.want(op, true, true)
+			}
+		})
+	}
 }
 
 // TestConfirmLimits checks the range of the time limit, and that it requires log format 9.

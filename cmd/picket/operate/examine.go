@@ -258,5 +258,6 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 		return Examination{}, control.Refused(string(reason.RefusedConfig), strings.Join(v.refusals, "; "),
 			"fix the problem first, or add --force to apply the file anyway")
 	}
-	return Examination{Cannot: v.blockers, Watchdogs: results.watchdogAvailability(), Running: running}, nil
+	adopted := results.findAdoptedResources(&c.Config, unstarted)
+	return Examination{Cannot: v.blockers, Watchdogs: results.watchdogAvailability(), Running: running, Adopted: adopted}, nil
 }

@@ -93,6 +93,22 @@ func (e examineResults) findExternallyStartedGroups(c config.Cluster, s state.St
 	return out
 }
 
+// findAdoptedResources returns the node of each unstarted resource that is already running on one of its group's nodes.
+// It omits the groups that c keeps stopped, because the cluster leaves their resources alone.
+func (e examineResults) findAdoptedResources(c *state.Config, unstarted map[ids.Group][]state.ResourceConfig) map[ids.Resource]ids.Node {
+	out := map[ids.Resource]ids.Node{}
+	for g, list := range unstarted {
+		nodes := c.Group(g).Nodes
+		for _, r := range list {
+			i := slices.IndexFunc(nodes, func(n ids.Node) bool { return e.responses[n].Running[r.ID] })
+			if i >= 0 && c.StartDisabledBy(g) == "" {
+				out[r.ID] = nodes[i]
+			}
+		}
+	}
+	return out
+}
+
 // runningInstances returns the nodes on which resources from list are running: first the group's own nodes in
 // their configured order, and then the others.
 func (e examineResults) runningInstances(gc state.GroupConfig, list []state.ResourceConfig) []runningInstance {

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -65,6 +66,10 @@ func TestFindRunningGroups(t *testing.T) {
 		at := e.findExternallyStartedGroups(c, s, resourcesNotStartedByCluster(c.Config, s), &v)["db"]
 		if wrong := strings.Join(v.refusals, "\n"); at != x.at || (wrong == "") != (x.wrong == "") || !strings.Contains(wrong, x.wrong) {
 			t.Errorf("%s: got running node %q, refusals %q", name, at, wrong)
+		}
+		want := slices.Contains(x.runs["node1"], db) || slices.Contains(x.runs["node2"], db)
+		if adopted := e.findAdoptedResources(&c.Config, resourcesNotStartedByCluster(c.Config, s)); (adopted[db] != "") != want {
+			t.Errorf("%s: got adopted resources %v", name, adopted)
 		}
 		if len(v.notes) > 0 {
 			t.Errorf("%s: notes %q", name, v.notes)

@@ -55,6 +55,7 @@ var importRules = []importRule{
 	{"consensus/sim", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it must run the production core, because testing another implementation would prove nothing"},
 	{"consensus/model", []string{"fencing"}, true, "it explores the real state machine under arbitrary proposals, so it must not depend on the planner or the core"},
 	{"consensus/model/internal/search", []string{}, true, "it is a breadth-first search that is independent of any model"},
+	{"consensus/model/internal/drain", []string{"consensus/model/internal/search"}, true, "it models the drain lock with the real state machine, and without the planner"},
 	{"consensus/model/witness", []string{"consensus/model/internal/search"}, true, "it models Raft and the witness vote, and calls only the pure functions of package vote"},
 	{"consensus/model/replica", []string{"consensus/model/internal/search", "consensus/core", "resources"}, true, "it models the in-sync set with the real state machine and the real replica plan"},
 	{"consensus/driver", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it performs the actions that core requests, through interfaces that the packages of cmd/picket implement"},

@@ -34,6 +34,8 @@ const (
 	caughtByDivergence testSuite = "divergence"
 	// caughtByConfirmation runs the tests of configurations with a time limit.
 	caughtByConfirmation testSuite = "confirmation"
+	// caughtByDrain runs the tests of rolling reboots, in mutant.seeds worlds.
+	caughtByDrain testSuite = "drain"
 	// caughtByStatus runs TestStatus in mutant.seeds worlds.
 	caughtByStatus testSuite = "status"
 )
@@ -152,4 +154,4 @@ func TestMutantsFollowTheSource(t *testing.T) {
 
 // allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, statusMutants)
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, statusMutants)

@@ -35,7 +35,10 @@ type (
 		Nodes      []Node      `json:"nodes"`
 		Groups     []Group     `json:"groups"`
 		Source     string      `json:"source"`
-		Survives   struct {
+		Drain      struct {
+			Node string `json:"node"`
+		} `json:"drain"`
+		Survives struct {
 			AnyOne bool `json:"any_one"`
 			Nodes  []struct {
 				Node string `json:"node"`
@@ -52,15 +55,20 @@ type (
 	}
 	// Node is a node in a Status.
 	Node struct {
-		Name        string `json:"name"`
-		Role        string `json:"role"`
-		State       string `json:"state"`
-		Mode        string `json:"mode"`
-		Incarnation string `json:"incarnation"`
-		BootID      string `json:"boot_id"`
-		Voter       bool   `json:"voter"`
-		Behind      uint64 `json:"behind"`
-		Ping        *struct {
+		Name          string `json:"name"`
+		Role          string `json:"role"`
+		State         string `json:"state"`
+		Mode          string `json:"mode"`
+		Incarnation   string `json:"incarnation"`
+		BootID        string `json:"boot_id"`
+		Voter         bool   `json:"voter"`
+		Drained       bool   `json:"drained"`
+		SafeToStop    bool   `json:"safe_to_stop"`
+		NotSafeToStop struct {
+			Code string `json:"code"`
+		} `json:"not_safe_to_stop"`
+		Behind uint64 `json:"behind"`
+		Ping   *struct {
 			Reachable int `json:"reachable"`
 			Total     int `json:"total"`
 		} `json:"ping"`

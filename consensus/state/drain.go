@@ -24,7 +24,7 @@ type Drain struct {
 	Keep bool `json:"keep,omitempty"`
 	// AllowDown lists the groups that the operator allows to be down while the node is drained, sorted by name.
 	AllowDown []ids.Group `json:"allow_down,omitempty"`
-	// Pending is the time limit of a drain whose requester has not been told yet that the node may go down, and
+	// Pending is the time limit of a drain whose requester has not been notified that the node may go down, and
 	// is zero afterward. It ends a drain whose requester has disappeared.
 	Pending OverrideExpiry `json:"pending,omitzero"`
 	// SuspendedFor names the group for which the drain was suspended, because no other node could run it. The node
@@ -38,7 +38,7 @@ type Drain struct {
 // IsZero reports whether no node holds the lock.
 func (d Drain) IsZero() bool { return d.Node == "" }
 
-// IsCompleted reports whether a requester may have been told that the node can go down.
+// IsCompleted reports whether a requester may have been notified that the node can go down.
 func (d Drain) IsCompleted() bool { return !d.IsZero() && d.Pending.IsZero() }
 
 // Excludes reports whether the drain keeps groups off node n.
@@ -56,7 +56,7 @@ func (d Drain) HeldReason() reason.Reason {
 // Since returns the time at which the node acquired the lock, for display.
 func (d Drain) Since() string { return time.UnixMilli(d.At).UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// IsDrained reports whether node n holds the drain lock, has been told that it may go down, and owns no group.
+// IsDrained reports whether node n holds the drain lock, has permission to go down, and owns no group.
 func (s *State) IsDrained(n ids.Node) bool {
 	return s.Drain.Excludes(n) && s.Drain.IsCompleted() && len(s.OwningBoots(n)) == 0
 }

@@ -128,7 +128,7 @@ func (r *Operations) decideDrainAfterProbe(ctx context.Context, q plan.DrainRequ
 }
 
 // runUndrain releases the drain lock if the node holds it. With op.Drain, it withdraws that drain instead, unless a
-// requester may already have been told that the node can go down.
+// requester may already have been notified that the node can go down.
 func runUndrain(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
 	cmd := state.NodeDrain{Node: ids.Node(op.Node), Step: state.DrainRelease, Entry: op.Drain, Operator: operatorNameWithReason(op)}
 	if op.Drain != 0 {

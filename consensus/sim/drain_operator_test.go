@@ -13,7 +13,8 @@ import (
 // drainCommand simulates one run of "picket node drain" on a machine, together with the leader's part in package
 // operate.
 type drainCommand struct {
-	m       *machine
+	// m is the machine to drain, and host is the one on which the command runs.
+	m, host *machine
 	request plan.DrainRequest
 	// deadline is when the command disappears without withdrawing its request.
 	deadline time.Duration
@@ -23,14 +24,19 @@ type drainCommand struct {
 	done func(drained bool)
 }
 
-// runDrainCommand starts a command that drains m.
+// runDrainCommand starts a command on m that drains m.
 func (m *machine) runDrainCommand(timeout time.Duration, done func(drained bool)) {
-	c := &drainCommand{m: m, deadline: m.w.now + timeout, done: done}
+	m.runDrainCommandOn(m, timeout, done)
+}
+
+// runDrainCommandOn starts a command on host that drains m.
+func (m *machine) runDrainCommandOn(host *machine, timeout time.Duration, done func(drained bool)) {
+	c := &drainCommand{m: m, host: host, deadline: m.w.now + timeout, done: done}
 	c.request.Node, c.request.Operator = m.name, "root"
 	m.w.after(0, c.send)
 }
 
-// send sends the request to the node that the machine believes to be the leader, which may have been deposed.
+// send sends the request to the node that the host believes to be the leader, which may have been deposed.
 func (c *drainCommand) send() {
 	w := c.m.w
 	if w.now > c.deadline {
@@ -59,8 +65,8 @@ func (c *drainCommand) send() {
 	}
 	unanswered := func() { answer(plan.DrainDecision{Refused: reason.New(reason.NoLeader)}, 0) }
 	w.after(5*time.Second, unanswered)
-	if c.m.proc != nil {
-		if l := w.machine(c.m.proc.core.ViewWithCachedPlan().Leader); l != nil && l.proc != nil {
+	if c.host.proc != nil {
+		if l := w.machine(c.host.proc.core.ViewWithCachedPlan().Leader); l != nil && l.proc != nil {
 			p := l.proc
 			p.runOrQueue(func() { p.serveDrainRequest(c.request, 0, w.now+2*time.Second, answer, unanswered) })
 			return

@@ -206,6 +206,33 @@ func TestDrainAfterUndetectedFailure(t *testing.T) {
 	})
 }
 
+// TestDrainOfRebootingNode checks that the return from one reboot does not release the lock that another node has
+// requested for the next reboot in the meantime.
+func TestDrainOfRebootingNode(t *testing.T) {
+	forEachDrainWorld(t, func(w *World, seed uint64) {
+		i := int(seed/8) % len(w.machines)
+		m, host, successes := w.machines[i], w.machines[(i+1)%len(w.machines)], 0
+		count := func(drained bool) {
+			if drained {
+				successes++
+			}
+		}
+		m.runDrainCommand(time.Minute, count)
+		w.run(time.Minute)
+		m.powerOff("it reboots")
+		w.run(10 * time.Second)
+		m.runDrainCommandOn(host, time.Minute, count)
+		w.run(5 * time.Second)
+		m.powerOn(0)
+		m.startDaemon()
+		if w.run(time.Minute); successes != 2 {
+			w.violationf("NOT ALIVE: %d of 2 drains of %s have succeeded", successes, m.name)
+		} else if !w.ledger.head.IsDrained(m.name) {
+			w.violationf("%s may go down again, but the drain lock is %+v", m.name, w.ledger.head.Drain)
+		}
+	})
+}
+
 // TestDrainDuringFaults checks that rolling reboots break no invariant during random faults, and that no drain keeps the
 // cluster from recovering.
 func TestDrainDuringFaults(t *testing.T) {

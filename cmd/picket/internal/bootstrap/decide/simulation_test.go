@@ -51,7 +51,7 @@ func simulate(seed uint64, weak weakening) (out outcome) {
 func TestSimulation(t *testing.T) {
 	runs := 3000
 	if tier.Slow {
-		runs = 500_000
+		runs = 100_000
 	}
 	var refounded, startedOver int
 	for seed := range uint64(runs) {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
@@ -20,7 +21,7 @@ func (d *document) checkFinished() {
 	}
 	var passthrough []bool
 	warnedLine := 0
-	for x := range plaintext.Expressions(d.lines, func(l string) string { code, _ := splitComment(l); return code }) {
+	for x := range plaintext.Expressions(d.lines, stripUnquotedComment) {
 		if passthrough == nil {
 			passthrough = markPassthroughLines(d.lines)
 		}
@@ -39,6 +40,24 @@ func (d *document) checkFinished() {
 		d.recordError(g)
 		return
 	}
+}
+
+// quotedScalarOrComment matches a quoted YAML scalar together with the punctuation before it, or the start of a
+// comment.
+var quotedScalarOrComment = regexp.MustCompile(`(^|[:,\[{-])\s*("([^"\\]|\\.)*"|'([^']|'')*')|` + commentStartPattern.String())
+
+// stripUnquotedComment returns a line without its comment. Unlike splitComment, it knows that " #" in a quoted
+// scalar does not start one.
+func stripUnquotedComment(line string) string {
+	if !strings.Contains(line, "#") {
+		return line
+	}
+	for _, at := range quotedScalarOrComment.FindAllStringIndex(line, -1) {
+		if line[at[1]-1] == '#' {
+			return line[:at[0]]
+		}
+	}
+	return line
 }
 
 // markPassthroughLines reports, for each line, whether it belongs to a "params" or "args" key, whose values picket

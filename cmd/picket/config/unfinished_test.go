@@ -39,6 +39,8 @@ func TestUnfinishedFiles(t *testing.T) {
 		{fillTemplate("resource", "- ip: 192.168.60.200/24\n  interface: '{{nic}}'#!"), true},
 		{agent("binfile: <%= @program %>#!"), true},
 		{agent("binfile: ${program}#!"), true},
+		{agent(`cmdline_options: "--banner \"web\" #1 {{ site }}"#!`), true},
+		{fillTemplate("resource", "- script: /etc/ha.d/resource.d/web\n  args: ['room #1', '{{ site }}']#!"), true},
 		{agent("binfile: /opt/${var.release}/run#!"), true},
 		{agent("binfile: /bin/run\n- systemd: web-${env}#!"), true},
 		{"cluster: prod\nnodes:\n  node1:\n    fence:\n      - ipmitool: -I lanplus -H bmc -U a -P '{{ canary }}'#!\n", true},
@@ -64,6 +66,7 @@ func TestTextThatOnlyResemblesATemplate(t *testing.T) {
 	for _, resource := range []string{
 		"# {{ ansible_managed }}\n# =======\n- {systemd: web, monitor: {interval: 1s}} # was {{ unit }}",
 		"- {ocf: 'heartbeat:anything', params: {monitor_hook: \"docker inspect -f '{{.State.Running}}' web\"}}",
+		"- script: /etc/ha.d/resource.d/web\n  args: ['room #1', it's] # it's not: '{{ site }}'",
 		"- ocf: heartbeat:anything\n  params:\n    monitor_hook: test -e ${HA_RSCTMP}/ready",
 		"- script: /etc/ha.d/resource.d/web\n  args: ['{{.State}}'] " + plaintext.LiteralComment,
 	} {

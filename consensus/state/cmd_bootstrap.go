@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"encoding/hex"
 	"slices"
 
@@ -18,11 +19,17 @@ type Bootstrap struct {
 	Founding string `json:"founding,omitempty"`
 	// Secret is the valid secret, or zero if there is none.
 	Secret BootstrapSecret `json:"secret,omitzero"`
+	// Suspended is the key of the secret that was valid until the CA was replaced, or "". That secret can be
+	// installed again, so a revocation must still apply to it.
+	Suspended string `json:"suspended,omitempty"`
 	// Revoked holds the keys of the most recently revoked secrets, oldest first.
 	Revoked []string `json:"revoked,omitempty"`
 	// Installed is the log index of the entry that last installed a secret, or 0 if there has been none.
 	Installed uint64 `json:"installed,omitempty"`
 }
+
+// CurrentKey returns the key of the secret that is valid or suspended, or "" if there is none.
+func (b Bootstrap) CurrentKey() string { return cmp.Or(b.Secret.Key, b.Suspended) }
 
 // BootstrapSecret is the public record of a bootstrap secret.
 type BootstrapSecret struct {
@@ -65,13 +72,13 @@ func (cmd BootstrapInstall) apply(c applyContext) Result {
 	case cmd.CA != c.s.CA.Generation:
 		return refuse(reason.RefusedConfig, "why", "the cluster's CA was replaced in the meantime; repeat the command")
 	}
-	if b.Secret.Key != cmd.Secret.Key {
+	if b.CurrentKey() != cmd.Secret.Key {
 		c.revokeBootstrapSecret(cmd.Secret.By)
 	}
 	if cmd.Founding != "" {
 		b.Founding = cmd.Founding
 	}
-	b.Secret, b.Installed = cmd.Secret, c.index
+	b.Secret, b.Suspended, b.Installed = cmd.Secret, "", c.index
 	b.Secret.By = clip(b.Secret.By)
 	return Result{}
 }
@@ -97,17 +104,18 @@ func (cmd BootstrapRevoke) apply(c applyContext) Result {
 
 func (c applyContext) revokeBootstrapSecret(by string) {
 	b := &c.s.Bootstrap
-	if b.Secret.Key == "" {
+	key := b.CurrentKey()
+	if key == "" {
 		return
 	}
 	c.s.Tokens = slices.Clone(c.s.Tokens)
 	for i, t := range c.s.Tokens {
-		if t.By == BootstrapTokenAuthor(b.Secret.Key) && t.Used == 0 && t.Ended == 0 {
+		if t.By == BootstrapTokenAuthor(key) && t.Used == 0 && t.Ended == 0 {
 			c.s.Tokens[i].Ended, c.s.Tokens[i].EndedBy = c.index, clip(by)
 		}
 	}
-	b.Revoked = keepLast(append(slices.Clone(b.Revoked), b.Secret.Key), MaxRevokedSecrets)
-	b.Secret = BootstrapSecret{}
+	b.Revoked = keepLast(append(slices.Clone(b.Revoked), key), MaxRevokedSecrets)
+	b.Secret, b.Suspended = BootstrapSecret{}, ""
 }
 
 func (BootstrapRevoke) describe() string { return "revocation of the bootstrap secret" }

@@ -22,8 +22,8 @@ type CARotate struct {
 	Operator string `json:"operator,omitempty"`
 }
 
-// apply also invalidates everything that depends on the old CA. It removes the join tokens and the bootstrap
-// secret, which pin that CA, and requests a rotation of the heartbeat keys, which are sealed under it.
+// apply also invalidates everything that depends on the old CA. It removes the join tokens and suspends the
+// bootstrap secret, which pin that CA, and requests a rotation of the heartbeat keys, which are sealed under it.
 func (cmd CARotate) apply(c applyContext) Result {
 	if b, err := hex.DecodeString(cmd.Fingerprint); err != nil || len(b) != 32 || cmd.Generation != c.s.CA.Generation+1 {
 		return refuse(reason.RefusedConfig,
@@ -36,7 +36,8 @@ func (cmd CARotate) apply(c applyContext) Result {
 				"why", "the Raft log has no key for "+string(n.Name)+"; remove that node and join it again")
 		}
 	}
-	c.s.CA, c.s.Tokens, c.s.Bootstrap.Secret = cmd.Authority, nil, BootstrapSecret{}
+	c.s.CA, c.s.Tokens = cmd.Authority, nil
+	c.s.Bootstrap.Secret, c.s.Bootstrap.Suspended = BootstrapSecret{}, c.s.Bootstrap.CurrentKey()
 	c.s.Keys = c.cloneKeyRing()
 	c.s.Keys.Due = true
 	return Result{}

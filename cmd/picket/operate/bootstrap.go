@@ -44,9 +44,9 @@ picket bootstrap install).`,
 }
 
 func runBootstrapRevoke(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
-	key := r.State().Bootstrap.Secret.Key
+	var key string
 	i, err := r.proposeUnless(ctx, op, state.BootstrapRevoke{By: operatorNameWithReason(op)}, func(s state.State) bool {
-		key = s.Bootstrap.Secret.Key
+		key = s.Bootstrap.CurrentKey()
 		return key == ""
 	})
 	if i == 0 {
@@ -56,6 +56,9 @@ func runBootstrapRevoke(ctx context.Context, r *Operations, op control.Operation
 }
 
 func runBootstrapInstall(ctx context.Context, r *Operations, op control.Operation) (control.Answer, error) {
+	if err := r.refuseInShadow("a bootstrap secret"); err != nil {
+		return control.Answer{}, err
+	}
 	s, ca := r.State(), r.CA()
 	if !s.FormatEnabled(9) {
 		return control.Answer{}, cluster.RefusalError(s.FormatNotEnabledReason("a bootstrap secret", 9))
@@ -70,10 +73,10 @@ func runBootstrapInstall(ctx context.Context, r *Operations, op control.Operatio
 	install := state.BootstrapInstall{Secret: state.BootstrapSecret{Key: key, Endorsement: endorsement, By: op.Operator}, CA: ca.Generation, Founding: op.Founding}
 	i, err := r.proposeUnless(ctx, op, install, isInEffect)
 	a := control.Answer{Index: i, TokenID: state.TokenID(key)}
-	switch old := s.Bootstrap.Secret.Key; {
+	switch old := s.Bootstrap.CurrentKey(); {
 	case i == 0:
 		a.Text = unchangedText(op, "bootstrap secret "+a.TokenID+" was already installed")
-	case old != "":
+	case old != "" && old != key:
 		a.Text = fmt.Sprintf("bootstrap secret %s is valid, and %s is revoked", a.TokenID, state.TokenID(old))
 	default:
 		a.Text = "bootstrap secret " + a.TokenID + " is valid until you revoke it"

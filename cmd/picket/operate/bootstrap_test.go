@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/secret"
 	"github.com/picket-ha/picket/consensus/core"
@@ -67,5 +68,47 @@ func TestFindIncompleteNodes(t *testing.T) {
 		if got := findIncompleteNodes(s, v, "node1", seeds); len(got) != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
+	}
+}
+
+// TestRevokeAfterCARotation checks that a secret which a CA rotation has suspended can still be revoked, both
+// explicitly and by its successor. Otherwise, a later installation would make it valid again.
+func TestRevokeAfterCARotation(t *testing.T) {
+	key, endorsement, _ := strings.Cut(testSecretRecord(), ".")
+	install := func(key string) state.Command {
+		return state.BootstrapInstall{Secret: state.BootstrapSecret{Key: key, Endorsement: endorsement}, CA: 1}
+	}
+	for name, revoke := range map[string]func(*simCluster){
+		"revoke": func(w *simCluster) {
+			w.expectChanged(t, control.Operation{Kind: bootstrapRevoke.Kind}, true)
+			w.expectChanged(t, control.Operation{Kind: bootstrapRevoke.Kind}, false)
+		},
+		"replace": func(w *simCluster) { w.apply(install(strings.Repeat("ab", 32))) },
+	} {
+		w := runningCluster()
+		installTestSecret(nil, w)
+		for i := range w.state.Nodes {
+			w.state.Nodes[i].Key = fmt.Sprint("key", i)
+		}
+		w.apply(state.CARotate{Authority: state.Authority{Generation: 1, Fingerprint: strings.Repeat("cd", 32)}})
+		if w.state.CA.Generation != 1 {
+			t.Fatal("the CA was not rotated")
+		}
+		revoke(w)
+		if _, res := state.Apply(w.state, w.state.Index+1, state.Entry{Cmd: install(key)}); res.OK() {
+			t.Errorf("%s: the secret can be installed again", name)
+		}
+	}
+}
+
+// TestRemovalNamesBootstrapFile checks the advice for a removed machine. After its state has been deleted, it would
+// join again at its next boot.
+func TestRemovalNamesBootstrapFile(t *testing.T) {
+	w := runningCluster()
+	for _, hasSecret := range []bool{false, true} {
+		if text := describeRemoval(w.state, "node3"); strings.Contains(text, config.DefaultBootstrapPath) != hasSecret {
+			t.Errorf("secret installed: %t; output:\n%s", hasSecret, text)
+		}
+		installTestSecret(nil, w)
 	}
 }

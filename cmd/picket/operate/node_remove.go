@@ -91,7 +91,14 @@ func describeRemoval(s state.State, node string) string {
 	for _, f := range files {
 		fmt.Fprintf(&b, "  %s\n", f)
 	}
+	hasBootstrapSecret := s.Bootstrap.CurrentKey() != ""
+	if hasBootstrapSecret {
+		fmt.Fprintf(&b, "  %s and its secret file, with which the machine would join again at its next boot\n", config.DefaultBootstrapPath)
+	}
 	fmt.Fprintf(&b, "If you cannot, or if someone else may have read them (docs/security.md):\n  replace the CA: picket ca rotate")
+	if hasBootstrapSecret {
+		fmt.Fprintf(&b, "\n  revoke the bootstrap secret: picket bootstrap revoke")
+	}
 	if len(files) > 0 {
 		fmt.Fprintf(&b, "\n  change the passwords and keys in those files, both on the systems that accept them and on every node")
 	}

@@ -7,11 +7,12 @@ import (
 )
 
 // TestBootstrapUnit checks the directives that keep picket-bootstrap.service from delaying the boot, from
-// deadlocking with the units that it starts or is started by, and from running again after it has succeeded.
+// deadlocking with the units that it starts or is started by, from running before its directories are mounted, and
+// from running again after it has succeeded.
 func TestBootstrapUnit(t *testing.T) {
 	lines := strings.Split(Units(Program)["picket-bootstrap.service"], "\n")
 	for _, want := range []string{"Type=exec", "ExecStart=/usr/bin/picket bootstrap", "Restart=on-failure", "WantedBy=multi-user.target",
-		"ConditionPathExists=/etc/picket/bootstrap.yaml", "ConditionPathExists=!/var/lib/picket/bootstrap.done"} {
+		"RequiresMountsFor=/etc/picket /var/lib/picket", "ConditionPathExists=/etc/picket/bootstrap.yaml", "ConditionPathExists=!/var/lib/picket/bootstrap.done"} {
 		if !slices.Contains(lines, want) {
 			t.Errorf("the unit lacks %s", want)
 		}

@@ -165,7 +165,7 @@ func (r *runner) readConfigFile(file string) ([]byte, error) {
 	if err != nil {
 		return nil, control.Usage("cannot read the configuration: %v", err)
 	}
-	return data, nil
+	return data, refuseSecretAsConfiguration(file, data)
 }
 
 // readClusterConfig reads and parses a cluster configuration that is to replace the active one, and prints its

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -78,6 +77,8 @@ picket-bootstrap.service runs it at boot. See docs/how-to/bootstrap.md.`,
 // refusedConflict gives a conflict the exit code of a refusal, after which picket-bootstrap.service does not retry.
 type refusedConflict struct{ *config.ConflictError }
 
+func (e refusedConflict) Error() string { return e.ConflictError.Error() + "\n" + e.Advice() }
+
 func (e refusedConflict) Unwrap() []error {
 	return []error{control.Refused("", e.Error(), ""), e.ConflictError}
 }
@@ -140,6 +141,9 @@ func (r *runner) readBootstrap(file string) (config.Bootstrap, []byte, error) {
 	if err != nil {
 		return config.Bootstrap{}, nil, control.Usage("cannot read the bootstrap configuration: %v; docs/how-to/bootstrap.md describes the file", err)
 	}
+	if err := refuseSecretAsConfiguration(file, text); err != nil {
+		return config.Bootstrap{}, nil, err
+	}
 	b, err := config.ParseBootstrap(fileLabel(file), text, func(address string) error {
 		_, _, err := operate.ParseWitness(address, false)
 		return err
@@ -170,9 +174,23 @@ func (r *runner) newBootstrapOptions(cmd *cobra.Command, b config.Bootstrap, hos
 		Bootstrap:          b,
 		DryRun:             dryRun,
 		Report:             func(text string) { r.notef("%s", text) },
-		CheckConfiguration: func() error { _, err := r.prepareFirstConfiguration(b, dryRun); return err },
+		CheckConfiguration: func() error { _, _, err := r.readFirstConfiguration(b); return err },
+		SavePasswords: func() error {
+			_, passwords, err := r.readFirstConfiguration(b)
+			if err != nil {
+				return err
+			}
+			// In a cluster that is already in use, an existing file may hold a password that was changed since.
+			return r.savePasswords(slices.DeleteFunc(passwords, func(p config.PasswordFile) bool {
+				_, err := os.Stat(p.Path)
+				return !errors.Is(err, fs.ErrNotExist)
+			}))
+		},
 		ApplyConfiguration: func(ctx context.Context) (uint64, error) {
-			c, err := r.prepareFirstConfiguration(b, false)
+			c, passwords, err := r.readFirstConfiguration(b)
+			if err == nil {
+				err = r.savePasswords(passwords)
+			}
 			if err != nil {
 				return 0, err
 			}
@@ -184,30 +202,28 @@ func (r *runner) newBootstrapOptions(cmd *cobra.Command, b config.Bootstrap, hos
 	}, nil
 }
 
-// prepareFirstConfiguration reads the cluster configuration that b names and, except in a dry run, saves its
-// passwords. Every machine does so, because only one applies the configuration and all must be able to fence.
-func (r *runner) prepareFirstConfiguration(b config.Bootstrap, dryRun bool) (config.Cluster, error) {
+// readFirstConfiguration reads the cluster configuration that b names, and extracts its passwords.
+func (r *runner) readFirstConfiguration(b config.Bootstrap) (config.Cluster, []config.PasswordFile, error) {
 	c, passwords, err := r.readConfigAndExtractPasswords(b.Configuration)
-	if err != nil {
-		return c, err
+	if err == nil && c.Config.Cluster != b.Cluster {
+		err = control.Usage("%s is for cluster %s, but the bootstrap configuration has 'cluster: %s': use the same name in both", b.Configuration, c.Config.Cluster, b.Cluster)
 	}
-	if c.Config.Cluster != b.Cluster {
-		return c, control.Usage("%s is for cluster %s, but the bootstrap configuration has 'cluster: %s': use the same name in both", b.Configuration, c.Config.Cluster, b.Cluster)
-	}
-	// An existing file may hold a password that was changed since, so it is neither replaced nor compared.
+	return c, passwords, err
+}
+
+// savePasswords writes the password files that are missing, and refuses one that holds another password. Every
+// machine saves the passwords, because only one applies the configuration and all must be able to fence.
+func (r *runner) savePasswords(passwords []config.PasswordFile) error {
 	passwords = slices.DeleteFunc(passwords, func(p config.PasswordFile) bool {
-		_, err := os.Stat(p.Path)
-		return !errors.Is(err, fs.ErrNotExist)
+		saved, err := os.ReadFile(p.Path)
+		return err == nil && strings.TrimRight(string(saved), "\r\n") == p.Password
 	})
-	if dryRun || len(passwords) == 0 {
-		return c, nil
+	if len(passwords) == 0 {
+		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(passwords[0].Path), 0o755); err != nil {
-		return c, err
-	}
-	_, err = r.writePasswordFiles(passwords)
+	_, err := r.writePasswordFiles(passwords)
 	r.changed = r.changed || err == nil
-	return c, err
+	return err
 }
 
 func (r *runner) reportBootstrapTimeout(res config.BootstrapResult, timeout time.Duration, asJSON bool) error {

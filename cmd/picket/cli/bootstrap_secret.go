@@ -25,6 +25,18 @@ reach a node can join the cluster, which gives root access to all nodes.`,
 	}
 }
 
+// refuseSecretAsConfiguration returns an error if a file that was given as a configuration holds a bootstrap secret.
+// The parser's error would quote it.
+func refuseSecretAsConfiguration(file string, text []byte) error {
+	if len(text) > secret.MaxFileSize {
+		return nil
+	}
+	if _, err := secret.Parse(string(text)); err != nil {
+		return nil
+	}
+	return control.Usage("%s contains a secret, not a configuration: name the configuration file instead, and pass a bootstrap secret in 'secret_file' or --secret-file", fileLabel(file))
+}
+
 func (r *runner) bootstrapInstallCommand() *cobra.Command {
 	var file, secretFile string
 	var asJSON bool

@@ -48,10 +48,11 @@ type BootstrapOptions struct {
 	DryRun bool
 	// Report is called with a line for the operator for each step, and for each reason to wait.
 	Report func(text string)
-	// CheckConfiguration validates the cluster configuration and, unless DryRun is set, saves its passwords on
-	// this machine. ApplyConfiguration applies it unless the cluster has ever had a configuration, and returns the
-	// new revision, or 0 if it changed nothing. Neither is called if Configuration is "".
+	// CheckConfiguration validates the cluster configuration. SavePasswords also saves its passwords on this
+	// machine. ApplyConfiguration applies it unless the cluster has ever had a configuration, and returns the new
+	// revision, or 0 if it changed nothing. None of them is called if Configuration is "".
 	CheckConfiguration func() error
+	SavePasswords      func() error
 	ApplyConfiguration func(context.Context) (revision uint64, err error)
 }
 

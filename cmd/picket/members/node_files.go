@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -26,10 +27,7 @@ func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 	}
 	dir := filepath.Join(p.StateDir, PKIDir)
 	if f.ID, err = pki.LoadNode(dir); errors.Is(err, fs.ErrNotExist) {
-		if _, statErr := os.Stat(dir); statErr != nil {
-			return f, fmt.Errorf("%s, which holds the keys of %s, is missing: if its file system is not mounted, mount it; if the keys are lost, %s",
-				dir, f.Conf.Name, p.RejoinInstructions(f.Conf.Name))
-		}
+		err = cmp.Or(checkKeyDirExists(p, f.Conf.Name), err)
 	}
 	if err != nil {
 		return f, err
@@ -43,6 +41,16 @@ func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 	}
 	f.CA, err = pki.LoadCA(dir)
 	return f, err
+}
+
+// checkKeyDirExists returns an error if the key directory of the named node is missing.
+func checkKeyDirExists(p config.Paths, node string) error {
+	dir := filepath.Join(p.StateDir, PKIDir)
+	if _, err := os.Stat(dir); err != nil {
+		return fmt.Errorf("%s, which holds the keys of %s, is missing: if its file system is not mounted, mount it; if the keys are lost, %s",
+			dir, node, p.RejoinInstructions(node))
+	}
+	return nil
 }
 
 // RemovePendingJoin deletes the file that Join saves for a retry, if it exists. The daemon calls it at startup,

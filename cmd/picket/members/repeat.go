@@ -52,6 +52,9 @@ func loadExistingNode(p config.Paths) (*existingNode, error) {
 	case errors.Is(err, fs.ErrPermission):
 		return nil, n.errorf("%w; run the command as root", err)
 	case err != nil:
+		if missing := checkKeyDirExists(p, conf.Name); missing != nil {
+			return nil, n.errorf("%w", missing)
+		}
 		return nil, n.errorf("its keys are unusable: %w; to start over, stop picket and remove %s and %s", err, p.ConfigPath, p.StateDir)
 	case string(n.id.Node) != conf.Name || n.id.ClusterID() != conf.ClusterID:
 		return nil, n.errorf("its certificate belongs to %s of the cluster with id %s; restore the original %s", n.id.Node, n.id.ClusterID(), p.ConfigPath)
@@ -72,6 +75,11 @@ func (n *existingNode) compare(setting, current, requested, action string) {
 	if current != requested {
 		n.differences = append(n.differences, config.Difference{Setting: setting, Current: current, Requested: requested, Action: action})
 	}
+}
+
+func (n *existingNode) compareShadow(requested bool) {
+	n.compare("shadow", strconv.FormatBool(pki.IsShadow(n.id.CA)), strconv.FormatBool(requested),
+		"a cluster cannot enter or leave shadow mode; "+n.leaveClusterAdvice())
 }
 
 // compareNodeSettings compares the settings that init and join share. It skips those in omitted, and the links
@@ -127,12 +135,16 @@ func (n *existingNode) finish(ctx context.Context, noStart bool) (resumed bool, 
 // repeatInit implements "picket init" on a machine that is already a node.
 func (n *existingNode) repeatInit(ctx context.Context, o config.InitOptions) (config.InitResult, error) {
 	n.compare("cluster", n.conf.Cluster, o.Cluster, "a cluster cannot be renamed; "+n.leaveClusterAdvice())
-	n.compare("shadow", strconv.FormatBool(pki.IsShadow(n.id.CA)), strconv.FormatBool(o.Shadow),
-		"a cluster cannot enter or leave shadow mode; "+n.leaveClusterAdvice())
+	n.compareShadow(o.Shadow)
 	if !slices.Contains(o.Omitted, "witness") {
 		n.compareWitness(ctx, o.Witness)
 	}
 	n.compareNodeSettings(config.Node{Name: o.Name, Links: o.Links, Port: o.Port, Watchdog: o.Watchdog}, o.Omitted)
+	if len(n.differences) == 0 {
+		if err := CheckStillMember(ctx, n.paths, n.conf, n.id); err != nil {
+			return config.InitResult{}, err
+		}
+	}
 	resumed, err := n.finish(ctx, o.NoStart)
 	return config.InitResult{
 		ClusterID:   n.conf.ClusterID,
@@ -176,11 +188,7 @@ func (n *existingNode) repeatJoin(ctx context.Context, o config.JoinOptions) (co
 	if err != nil {
 		return config.JoinResult{}, n.errorf("the command cannot be compared with it: %w", err)
 	}
-	// If the file is unusable, the daemon reports that when it starts. Here it only confirms known machines.
-	var peers []Peer
-	if b, err := os.ReadFile(filepath.Join(n.paths.StateDir, PeersFile)); err == nil {
-		_ = json.Unmarshal(b, &peers)
-	}
+	peers := readSavedPeers(n.paths)
 	if err := n.compareCluster(ctx, o, tok, peers); err != nil {
 		return config.JoinResult{}, err
 	}
@@ -216,8 +224,7 @@ func (n *existingNode) compareCluster(ctx context.Context, o config.JoinOptions,
 	case errors.Is(queryErr, pki.ErrWrongCluster):
 		differs("the different cluster at " + describeAddrs(o))
 	case membership == MembershipRemoved || membership == MembershipReplaced:
-		return fmt.Errorf("this machine was %s of cluster %s, but the cluster has %s that node; to use the machine again: %s",
-			n.conf.Name, n.conf.Cluster, membership, n.paths.RejoinInstructions(n.conf.Name))
+		return formerMemberError(n.paths, n.conf, membership)
 	case isOurToken && !reached:
 		n.notes = append(n.notes, "the token belongs to this cluster, but the membership could not be confirmed at "+describeAddrs(o)+"; see: picket status")
 	case isOurToken:
@@ -228,6 +235,36 @@ func (n *existingNode) compareCluster(ctx context.Context, o config.JoinOptions,
 		differs("the different cluster that created the token")
 	}
 	return nil
+}
+
+// readSavedPeers returns the contents of PeersFile. If the file is unusable, it returns nothing, and the daemon
+// reports that when it starts.
+func readSavedPeers(p config.Paths) (peers []Peer) {
+	if b, err := os.ReadFile(filepath.Join(p.StateDir, PeersFile)); err == nil {
+		_ = json.Unmarshal(b, &peers)
+	}
+	return peers
+}
+
+// stillMemberTimeout limits CheckStillMember. It is short because the daemon may be waiting to be started.
+const stillMemberTimeout = 3 * time.Second
+
+// CheckStillMember returns an error if another node says that the cluster has removed or replaced this node. The
+// node's own state cannot tell, because a node that was stopped at the time never receives that log entry. If no
+// node answers, CheckStillMember returns nil.
+func CheckStillMember(ctx context.Context, p config.Paths, conf config.Node, id *pki.Identity) error {
+	ctx, cancel := context.WithTimeout(ctx, stillMemberTimeout)
+	defer cancel()
+	conf.Links = nil // The cluster would record them.
+	if m := QueryMembership(ctx, id, filepath.Join(p.StateDir, PKIDir), conf, readSavedPeers(p)); m == MembershipRemoved || m == MembershipReplaced {
+		return formerMemberError(p, conf, m)
+	}
+	return nil
+}
+
+func formerMemberError(p config.Paths, conf config.Node, membership string) error {
+	return fmt.Errorf("this machine was %s of cluster %s, but the cluster has %s that node; to use the machine again: %s",
+		conf.Name, conf.Cluster, membership, p.RejoinInstructions(conf.Name))
 }
 
 // hasTokenCA reports whether the node at the addresses of a join uses the CA that tok identifies. That CA is new

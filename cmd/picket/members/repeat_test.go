@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -129,7 +130,9 @@ func TestRepeatedInitWithoutKeys(t *testing.T) {
 	if err := os.RemoveAll(m.paths.StateDir); err != nil {
 		t.Fatal(err)
 	}
-	if res, err := Init(t.Context(), m.initOptions("prod")); err == nil {
-		t.Errorf("Init = %+v, want an error", res)
+	// The state directory may only be unmounted, so the error must not suggest deleting it.
+	_, want := LoadFiles(m.paths)
+	if res, err := Init(t.Context(), m.initOptions("prod")); err == nil || !strings.HasSuffix(err.Error(), want.Error()) {
+		t.Errorf("Init = %+v, %v; want the error %q", res, err, want)
 	}
 }

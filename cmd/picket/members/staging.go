@@ -190,6 +190,10 @@ func (s *stagingDir) commit(n config.Node) error {
 		}
 		moved = append(moved, to)
 	}
+	// The configuration may be on another file system, and must not survive a power failure without the keys.
+	if err := atomicfile.SyncDir(s.paths.StateDir); err != nil {
+		return undo(fmt.Errorf("set up %s: %w", s.paths.StateDir, err))
+	}
 	if err := s.mkdir(filepath.Dir(s.paths.ConfigPath), 0o755); err != nil {
 		return undo(fmt.Errorf("write the node configuration: %w", err))
 	}

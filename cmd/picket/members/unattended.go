@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -14,20 +15,39 @@ import (
 // stopped or cannot start.
 func HasNodeFiles(p config.Paths) bool { return checkNotAlreadyNode(p) != nil }
 
-// LoadMatchingNode is like LoadFiles, but returns a *config.ConflictError if want contradicts the node. omitted
-// has the same meaning as in config.InitOptions.
-func LoadMatchingNode(p config.Paths, want config.Node, omitted []string) (NodeFiles, error) {
+// LoadMatchingNode is like LoadFiles, but returns a *config.ConflictError if b contradicts the node.
+func LoadMatchingNode(p config.Paths, b config.Bootstrap) (NodeFiles, error) {
 	n, err := loadExistingNode(p)
 	if err != nil {
 		return NodeFiles{}, err
 	}
 	if n != nil {
-		n.compare("cluster", n.conf.Cluster, want.Cluster, "a machine can belong to only one cluster; "+n.leaveClusterAdvice())
-		if n.compareNodeSettings(want, omitted); len(n.differences) > 0 {
+		n.compare("cluster", n.conf.Cluster, b.Cluster, "a machine can belong to only one cluster; "+n.leaveClusterAdvice())
+		n.compareShadow(false)
+		if len(b.Links) == 0 {
+			n.compareSeedAddress(b.Seeds)
+		}
+		n.compareNodeSettings(config.Node{Name: b.Name, Role: b.Role, Links: b.Links, Port: b.Port, Watchdog: b.Watchdog}, b.Omitted)
+		if len(n.differences) > 0 {
 			return NodeFiles{}, &config.ConflictError{Node: n.describe(), Differences: n.differences}
 		}
 	}
 	return LoadFiles(p)
+}
+
+// compareSeedAddress records a difference if this machine has a seed address but none of the node's addresses. Its
+// disk is then probably a copy of another node's.
+func (n *existingNode) compareSeedAddress(seeds []netip.Addr) {
+	var addrs []netip.Addr
+	for _, l := range n.conf.Links {
+		addrs = append(addrs, l.Addr)
+	}
+	seedLinks, _ := LinksWithAddrs(seeds)
+	if present, err := LinksWithAddrs(addrs); err == nil && len(present) == 0 && len(seedLinks) > 0 {
+		n.compare("links", describeLinks(n.conf.Links), describeLinks(seedLinks), fmt.Sprintf(
+			"if this machine is a copy of %[1]s, stop picket and remove %[2]s and %[3]s; if it is %[1]s with a new address, edit 'links' in %[2]s",
+			n.conf.Name, n.paths.ConfigPath, n.paths.StateDir))
+	}
 }
 
 // EnsureDaemonStarted enables and starts picket.service unless that has been done, and reports whether it had to.

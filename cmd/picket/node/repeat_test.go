@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cli"
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap"
 	"github.com/picket-ha/picket/cmd/picket/members"
 )
 
@@ -185,5 +186,13 @@ func TestRepeatedSetup(t *testing.T) {
 	tc.waitForSameState()
 	if res := third.runJSON("%s", thirdJoin); res.exit != 1 || res.Changed {
 		t.Errorf("a join on a removed node returned %+v, want a failure", res)
+	}
+	if res := third.runJSON("init --cluster prod%s", third.setupFlags()); res.exit != 1 || res.Changed {
+		t.Errorf("an init on a removed node returned %+v, want a failure", res)
+	}
+	_, err := bootstrap.Run(t.Context(), config.BootstrapOptions{Paths: third.paths, DryRun: true,
+		Bootstrap: config.Bootstrap{Cluster: "prod", Omitted: []string{"name", "port"}}})
+	if control.ExitCode(err) != control.ExitRefused {
+		t.Errorf("a bootstrap on a removed node returned %v, want a refusal", err)
 	}
 }

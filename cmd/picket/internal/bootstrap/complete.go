@@ -19,24 +19,30 @@ import (
 const daemonTimeout = 10 * time.Second
 
 // loadNode returns the files of the node that this machine is, or an error if the bootstrap configuration
-// contradicts them.
-func (r *run) loadNode() (members.NodeFiles, error) {
-	want := config.Node{Cluster: r.Cluster, Name: r.Name, Role: r.Role, Links: r.Links, Port: r.Port, Watchdog: r.Watchdog}
-	node, err := members.LoadMatchingNode(r.Paths, want, r.Omitted)
-	if err == nil {
-		r.result.Node, r.result.ClusterID = node.Conf.Name, node.Conf.ClusterID
+// contradicts them or the cluster no longer has that node.
+func (r *run) loadNode(ctx context.Context) (members.NodeFiles, error) {
+	node, err := members.LoadMatchingNode(r.Paths, r.Bootstrap)
+	if err != nil {
+		return node, err
 	}
-	return node, err
+	r.result.Node, r.result.ClusterID = node.Conf.Name, node.Conf.ClusterID
+	if r.result.Joined { // A follower may not have applied the admission yet.
+		return node, nil
+	}
+	if err := members.CheckStillMember(ctx, r.Paths, node.Conf, node.ID); err != nil {
+		return node, control.Refused("", err.Error(), "")
+	}
+	return node, nil
 }
 
 // completeCluster starts the daemon of this node, and returns when the cluster is complete.
 func (r *run) completeCluster(ctx context.Context) error {
-	node, err := r.loadNode()
+	node, err := r.loadNode(ctx)
 	if err != nil {
 		return err
 	}
-	if !r.isDone() {
-		if err := r.checkConfiguration(); err != nil {
+	if !r.isDone() && r.Configuration != "" {
+		if err := r.SavePasswords(); err != nil {
 			return err
 		}
 	}
@@ -163,7 +169,7 @@ func (r *run) findPending(ctx context.Context) ([]string, error) {
 
 // previewNode reports what completeCluster would do.
 func (r *run) previewNode(ctx context.Context) error {
-	node, err := r.loadNode()
+	node, err := r.loadNode(ctx)
 	if err != nil {
 		return err
 	}

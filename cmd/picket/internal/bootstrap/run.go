@@ -113,7 +113,7 @@ func (r *run) readSecret() (secret.Secret, error) {
 	return s, nil
 }
 
-// checkConfiguration validates the cluster configuration, if there is one, and saves its passwords.
+// checkConfiguration validates the cluster configuration, if there is one.
 func (r *run) checkConfiguration() error {
 	if r.Configuration == "" {
 		return nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/secret"
+	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/integration/freeport"
 )
 
@@ -33,9 +34,8 @@ func TestWaitDoesNotFlood(t *testing.T) {
 	})
 }
 
-// TestFounderResumes interrupts the only seed after it has founded the cluster, while its daemon is not running. The
-// next run must keep that cluster, and the promise from which it knows that it still has to install the secret.
-func TestFounderResumes(t *testing.T) {
+// newOnlySeed returns the options of a blank machine that is the only seed of its cluster.
+func newOnlySeed(t *testing.T) config.BootstrapOptions {
 	dir := t.TempDir()
 	o := config.BootstrapOptions{
 		Paths: config.Paths{ConfigPath: filepath.Join(dir, "node.yaml"), StateDir: filepath.Join(dir, "lib"), Socket: filepath.Join(dir, "socket")},
@@ -44,6 +44,41 @@ func TestFounderResumes(t *testing.T) {
 	}
 	if err := os.WriteFile(o.SecretFile, []byte(secret.Generate()), 0o600); err != nil {
 		t.Fatal(err)
+	}
+	return o
+}
+
+// TestUnsuitableNode checks that a node with the right names does not pass for the result of a bootstrap if it
+// belongs to a shadow cluster, or if its files were copied from another machine.
+func TestUnsuitableNode(t *testing.T) {
+	elsewhere := config.Link{Interface: loopback.Interface, Addr: netip.MustParseAddr("192.0.2.1")}
+	for setting, node := range map[string]config.InitOptions{
+		"shadow": {Shadow: true, Links: []config.Link{loopback}},
+		"links":  {Links: []config.Link{elsewhere}, Confirmed: []netip.Addr{elsewhere.Addr}},
+	} {
+		o := newOnlySeed(t)
+		node.Paths, node.Cluster, node.Name, node.Port, node.NoStart = o.Paths, o.Cluster, o.Name, o.Port, true
+		if _, err := members.Init(t.Context(), node); err != nil {
+			t.Fatal(err)
+		}
+		o.DryRun = true
+		_, err := Run(t.Context(), o)
+		if e, ok := errors.AsType[*config.ConflictError](err); !ok || len(e.Differences) != 1 || e.Differences[0].Setting != setting {
+			t.Errorf("got %v, want a conflict in %s", err, setting)
+		}
+	}
+}
+
+// TestFounderResumes interrupts the only seed after it has founded the cluster, while its daemon is not running. The
+// next run must keep that cluster, and the promise from which it knows that it still has to install the secret.
+func TestFounderResumes(t *testing.T) {
+	o := newOnlySeed(t)
+	o.Configuration, o.CheckConfiguration = "cluster.yaml", func() error { return nil }
+	o.SavePasswords = func() error {
+		if !members.HasNodeFiles(o.Paths) {
+			t.Error("a blank machine has saved passwords, which the operator may still correct")
+		}
+		return nil
 	}
 	runUntilReport := func() (config.BootstrapResult, error) {
 		ctx, cancel := context.WithCancel(t.Context())

@@ -55,8 +55,8 @@ func Parse(text string) (Secret, error) {
 	}, nil
 }
 
-// maxFileSize is the size in bytes of the largest secret file.
-const maxFileSize = 1024
+// MaxFileSize is the size in bytes of the largest secret file.
+const MaxFileSize = 1024
 
 // ReadFile reads the secret from a regular file. It refuses a file that every user can access, and returns a
 // warning if the file's group can.
@@ -74,15 +74,15 @@ func ReadFile(path string) (s Secret, warning string, err error) {
 	switch {
 	case err != nil:
 		return s, "", fmt.Errorf("cannot read the secret file: %w", err)
-	case !info.Mode().IsRegular() || info.Size() > maxFileSize:
-		return s, "", fmt.Errorf("the secret file %s must be a regular file of at most %d bytes: create it with: %s", path, maxFileSize, create)
+	case !info.Mode().IsRegular() || info.Size() > MaxFileSize:
+		return s, "", fmt.Errorf("the secret file %s must be a regular file of at most %d bytes: create it with: %s", path, MaxFileSize, create)
 	case info.Mode().Perm()&0o006 != 0:
 		return s, "", fmt.Errorf("every user of this machine can access the secret file %s (mode %04o), and the secret gives root access to the cluster: run chmod 600 %s",
 			path, info.Mode().Perm(), path)
 	case info.Mode().Perm()&0o060 != 0:
 		warning = fmt.Sprintf("the group of the secret file %s can access it, and the secret gives root access to the cluster: run chmod 600 %s", path, path)
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxFileSize))
+	text, err := io.ReadAll(io.LimitReader(f, MaxFileSize))
 	if err != nil {
 		return s, "", fmt.Errorf("cannot read the secret file: %w", err)
 	}

@@ -130,7 +130,7 @@ func TestEveryDecoderIsFuzzed(t *testing.T) {
 	used := map[string]bool{}
 	for _, root := range productRoots {
 		forEachGoFile(t, root, func(name string, file *ast.File) {
-			if strings.HasSuffix(name, "_test.go") || strings.Contains(name, "/internal/") || strings.HasPrefix(name, "consensus/sim/") {
+			if strings.HasSuffix(name, "_test.go") || strings.HasPrefix(name, "consensus/sim/") {
 				return
 			}
 			call := ""

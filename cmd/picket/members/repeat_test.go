@@ -1,6 +1,7 @@
 package members
 
 import (
+	"encoding/json"
 	"errors"
 	"net/netip"
 	"os"
@@ -135,4 +136,26 @@ func TestRepeatedInitWithoutKeys(t *testing.T) {
 	if res, err := Init(t.Context(), m.initOptions("prod")); err == nil || !strings.HasSuffix(err.Error(), want.Error()) {
 		t.Errorf("Init = %+v, %v; want the error %q", res, err, want)
 	}
+}
+
+// FuzzRepeatFiles checks that a repeated init or join survives damaged state files.
+func FuzzRepeatFiles(f *testing.F) {
+	f.Add([]byte(`{"witness":"bmc"}`))
+	f.Add([]byte(`[{"name":"node1","links":[{"interface":"eth0"}]}]`))
+	dir := f.TempDir()
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if err := os.WriteFile(filepath.Join(dir, bootstrapFile), b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n := existingNode{paths: config.Paths{StateDir: dir, Socket: filepath.Join(dir, "absent.sock")}}
+		n.compareWitness(t.Context(), "bmc")
+		if !json.Valid(b) && (len(n.notes) != 1 || len(n.differences) != 0) {
+			t.Errorf("a damaged file gave the notes %q and the differences %v, want only one note", n.notes, n.differences)
+		}
+		var peers []Peer
+		_ = json.Unmarshal(b, &peers)
+		if isPeerAddress(config.JoinOptions{}, peers) {
+			t.Error("a join without addresses matched a peer")
+		}
+	})
 }

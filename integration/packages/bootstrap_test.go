@@ -30,6 +30,12 @@ func TestBootstrapUnit(t *testing.T) {
 	const substate = "systemctl show -P SubState picket-bootstrap"
 	m.awaitOutput("running", substate)
 
+	m.mustRun("systemctl", "disable", "--now", "picket-bootstrap")
+	m.mustRun("sh", "-c", "dpkg -i /packages/picket_*.deb") // An upgrade must not restart a disabled bootstrap.
+	m.awaitOutput("disabled", "systemctl is-enabled picket-bootstrap")
+	m.awaitOutput("dead", substate)
+	m.mustRun("systemctl", "enable", "picket-bootstrap")
+
 	reboot()
 	m.awaitOutput("running", substate)
 	m.awaitOutput("waiting: seed 192.168.60.12", "journalctl -b -u picket-bootstrap")

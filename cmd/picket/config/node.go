@@ -95,12 +95,12 @@ var nodeFileExamples = map[string]string{
 var linkKeys = keySet{known: []string{"interface", "address"}}
 
 // ReadNode reads and parses the node configuration at path. If the file does not exist, the error wraps
-// [os.ErrNotExist] and tells the user to run init or join.
+// [os.ErrNotExist] and tells the user to run init, join or bootstrap.
 func ReadNode(path string) (Node, error) {
 	fi, err := os.Stat(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return Node{}, fmt.Errorf("this node does not belong to a cluster yet (%w): run picket init or picket join", err)
+		return Node{}, fmt.Errorf("this node does not belong to a cluster yet (%w): run picket init or picket join, or picket bootstrap if the machine has a bootstrap configuration", err)
 	case err != nil:
 		return Node{}, fmt.Errorf("cannot read the node configuration: %w", err)
 	case !fi.Mode().IsRegular():

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
@@ -239,6 +240,16 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 // NoNodeRemedy is the advice for a machine on which picket is installed but which does not belong to a cluster.
 const NoNodeRemedy = "to create a cluster, run 'picket init' on the first machine, then run the 'picket join' command that it prints on the others"
 
+// BootstrapRemedy replaces [NoNodeRemedy] if [HasBootstrapFile] is true, because picket init would found a second
+// cluster on such a machine.
+const BootstrapRemedy = "this machine has a bootstrap configuration; to form or join its cluster, or to see what the bootstrap is waiting for, run: picket bootstrap"
+
+// HasBootstrapFile reports whether the directory of the node configuration contains a bootstrap configuration.
+func HasBootstrapFile(nodeFile string) bool {
+	_, err := os.Stat(filepath.Join(filepath.Dir(nodeFile), "bootstrap.yaml"))
+	return err == nil
+}
+
 // dialError explains why the client could not connect to the socket. It returns nil if err is not a failure to
 // connect.
 func (c *Client) dialError(err error) *Error {
@@ -248,11 +259,15 @@ func (c *Client) dialError(err error) *Error {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ENOTDIR):
-		if why := readStartError(c.path); why != "" {
+		if why := ReadStartError(c.path); why != "" {
 			return Unavailable("", "the daemon cannot start on this node: "+why, "fix the error; the start is retried automatically every few seconds")
 		}
 		if _, err := os.Stat(c.nodeFile); c.nodeFile != "" && errors.Is(err, fs.ErrNotExist) {
-			return Unavailable("", "the daemon is not running, and this machine is not a cluster node (there is no "+c.nodeFile+")", NoNodeRemedy)
+			remedy := NoNodeRemedy
+			if HasBootstrapFile(c.nodeFile) {
+				remedy = BootstrapRemedy
+			}
+			return Unavailable("", "the daemon is not running, and this machine is not a cluster node (there is no "+c.nodeFile+")", remedy)
 		}
 		return Unavailable("", "the daemon is not running on this node (nothing is listening on "+c.path+")", "start it with: systemctl start picket")
 	case errors.Is(err, fs.ErrPermission):

@@ -497,6 +497,23 @@ func TestNoDaemon(t *testing.T) {
 	}
 }
 
+// TestAdviceOutsideCluster checks that a machine that waits for its bootstrap is not advised to run picket init.
+func TestAdviceOutsideCluster(t *testing.T) {
+	dir := t.TempDir()
+	nodeFile := filepath.Join(dir, "node.yaml")
+	c := NewClient(filepath.Join(dir, "no.sock")).WithNodeConfigPath(nodeFile)
+	var e *Error
+	if _, err := c.Status(t.Context()); !errors.As(err, &e) || e.Action != NoNodeRemedy {
+		t.Errorf("without a bootstrap configuration: %v", err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "bootstrap.yaml"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Status(t.Context()); !errors.As(err, &e) || e.Action != BootstrapRemedy {
+		t.Errorf("with a bootstrap configuration: %v", err)
+	}
+}
+
 // TestDaemonDiesMidRequest checks that an interrupted read is ClassUnavailable and an interrupted operation is
 // ClassUnknown.
 func TestDaemonDiesMidRequest(t *testing.T) {

@@ -38,8 +38,8 @@ func RecordStartError(socket string, startErr error) error {
 	return nil
 }
 
-// readStartError returns the error that RecordStartError stored, or "" if there is none or it is out of date.
-func readStartError(socket string) string {
+// ReadStartError returns the error that [RecordStartError] stored, or "" if there is none or it is out of date.
+func ReadStartError(socket string) string {
 	path := filepath.Join(filepath.Dir(socket), startErrorFile)
 	st, err := os.Stat(path)
 	if err != nil || time.Since(st.ModTime()) > startErrorMaxAge {

@@ -73,6 +73,8 @@ type Facts struct {
 	NodeFile string
 	// NoNode is true if node.yaml does not exist.
 	NoNode bool
+	// HasBootstrapFile is true if the machine has a bootstrap configuration.
+	HasBootstrapFile bool
 	// from node.yaml, or the default port
 	Port  int
 	Links []LinkFacts

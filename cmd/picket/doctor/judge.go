@@ -135,7 +135,11 @@ func (j *checker) checkDaemon() {
 func (j *checker) checkNodeConfig() {
 	switch {
 	case j.facts.NoNode && j.facts.Daemon == nil:
-		j.report("", Bad, "this machine is not a cluster node: it has no node.yaml", control.NoNodeRemedy)
+		remedy := control.NoNodeRemedy
+		if j.facts.HasBootstrapFile {
+			remedy = control.BootstrapRemedy
+		}
+		j.report("", Bad, "this machine is not a cluster node: it has no node.yaml", remedy)
 	case j.facts.NodeFile != "":
 		j.report("", Bad, j.facts.NodeFile, "correct the error in node.yaml")
 	default:

@@ -263,6 +263,11 @@ func TestMachineOutsideCluster(t *testing.T) {
 	if len(actionable) != 1 || actionable[0].Level != Bad || !strings.Contains(actionable[0].Mend, "picket init") {
 		t.Errorf("%+v", actionable)
 	}
+	f.HasBootstrapFile = true
+	actionable = slices.DeleteFunc(EvaluateFacts(f), func(x Finding) bool { return x.Mend == "" })
+	if len(actionable) != 1 || actionable[0].Mend != control.BootstrapRemedy {
+		t.Errorf("with a bootstrap configuration: %+v", actionable)
+	}
 }
 
 // TestWithoutDaemon checks that no check reports OK if its facts are unavailable, as when the daemon is not

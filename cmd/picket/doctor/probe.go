@@ -56,7 +56,7 @@ func RunChecks(ctx context.Context, o Options) Report {
 // GatherFacts gathers facts about this machine and its daemon. If one probe fails, the reason is recorded in the
 // facts and the other probes still run.
 func GatherFacts(ctx context.Context, o Options) Facts {
-	f := Facts{Now: time.Now(), Port: config.DefaultPort}
+	f := Facts{Now: time.Now(), Port: config.DefaultPort, HasBootstrapFile: control.HasBootstrapFile(o.ConfigPath)}
 	conf, err := config.ReadNode(o.ConfigPath)
 	if err != nil {
 		f.NodeFile, f.NoNode = firstLine(err.Error()), errors.Is(err, os.ErrNotExist)

@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,7 +65,7 @@ func (r *run) completeCluster(ctx context.Context) error {
 			pending, pause = []string{"the cluster refuses: " + err.Error()}, backoff(refusals)
 		case e == nil || e.Class == control.ClassUsage:
 			return err
-		case howToStart != "" && !members.IsDaemonListening(r.Paths):
+		case howToStart != "" && !members.IsDaemonListening(r.Paths) && control.ReadStartError(r.Socket) == "":
 			pending = []string{howToStart}
 		default:
 			pending = []string{err.Error()}
@@ -83,7 +84,8 @@ func (r *run) startDaemon(ctx context.Context) (howToStart string, err error) {
 		r.result.Changed = r.result.Changed || started
 		switch {
 		case err != nil: // At boot, systemd may hold the daemon back until the network is online.
-			if err := r.wait(ctx, 5*time.Second, "the daemon has not started: "+err.Error()); err != nil {
+			why := cmp.Or(control.ReadStartError(r.Socket), err.Error()) // systemctl reports only that the unit failed.
+			if err := r.wait(ctx, 5*time.Second, "the daemon has not started: "+why); err != nil {
 				return "", err
 			}
 		case !started && len(notes) > 0:

@@ -7,11 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/internal/bootstrap/secret"
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/integration/freeport"
@@ -100,6 +102,14 @@ func TestFounderResumes(t *testing.T) {
 	}
 	if p, err := (&run{BootstrapOptions: o}).loadPromise(); err != nil || p.Founder != loopback.Addr {
 		t.Errorf("the stored promise is %+v, %v", p, err)
+	}
+	// A daemon that refuses to start, as on a clone of another node, needs more than the advice to start it.
+	const cause = "the state directory was copied"
+	if err := control.RecordStartError(o.Socket, errors.New(cause)); err != nil {
+		t.Fatal(err)
+	}
+	if res, _ := runUntilReport(); len(res.Pending) != 1 || !strings.Contains(res.Pending[0], cause) {
+		t.Errorf("with a daemon that cannot start, the run waits for %q", res.Pending)
 	}
 	o.Cluster = "other"
 	if _, err := runUntilReport(); !errors.As(err, new(*config.ConflictError)) {

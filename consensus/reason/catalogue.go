@@ -675,7 +675,7 @@ var catalogue = mergeSorted(logCatalogue, []Entry{
 	{NodeDraining, Info, "{node} is being drained: {why}", ""},
 	{DrainHeld, Info,
 		"{node} has held the drain lock since {since} (requested by {operator}), so no other node may go down",
-		"wait until {node} has rebooted; if it is not going to, run: picket node undrain {node}"},
+		"wait until {node} has rebooted; if it is not going to, or if it was drained with --keep and the work is done, run: picket node undrain {node}"},
 	{DrainHeldLong, Warning,
 		"{node} has held the drain lock since {since} (requested by {operator}), which is unusually long; no other node can be drained",
 		"reboot or repair {node}; to release the lock, run: picket node undrain {node}"},

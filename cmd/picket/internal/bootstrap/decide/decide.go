@@ -121,6 +121,10 @@ func Next(m Machine, answers []Answer, newID string) Action {
 	if members := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return a.Member == nil }); len(members) > 0 {
 		return nextWithCluster(m, members)
 	}
+	// The other blank seeds close their ports when they find a cluster node, so their silence is not worth reporting.
+	if nodes := slices.DeleteFunc(slices.Clone(answers), func(a Answer) bool { return !a.IsNode }); len(nodes) > 0 {
+		return wait(findObstacles(m, nodes)...)
+	}
 	obstacles := findObstacles(m, answers)
 	if !m.Seed.IsValid() {
 		return wait(append(obstacles, "this machine has none of the seed addresses, so it joins only after the seeds have founded the cluster")...)
@@ -164,7 +168,8 @@ func nextWithCluster(m Machine, members []Answer) Action {
 		return wait(fmt.Sprintf("seed %s is a node of cluster %s, which has no leader; if its founder was reinstalled before the cluster was complete, "+
 			"see \"Start over\" in docs/how-to/bootstrap.md", first.From, c.Cluster))
 	case len(join.Members) == 0:
-		return wait(fmt.Sprintf("seed %s is a node of cluster %s, which has no leader: run picket status on that node", first.From, c.Cluster))
+		return wait(fmt.Sprintf("seed %s is a node of cluster %s, which has no leader and cannot admit this machine: run picket status on that node; "+
+			"if half of the nodes or more were reinstalled, see \"Quorum is permanently lost\" in docs/how-to/disaster-recovery.md", first.From, c.Cluster))
 	}
 	return join
 }

@@ -24,6 +24,9 @@ func TestNext(t *testing.T) {
 		{"unanimous", func(*Machine, []Answer) {}, Action{Step: Found}},
 		{"proposal", func(m *Machine, _ []Answer) { m.Promise = Promise{} }, Action{Step: Store, Promise: Promise{ID: "new", Founder: a, Terms: terms}}},
 		{"silent seed", func(_ *Machine, x []Answer) { x[0] = silent }, wait("192.0.2.2 is silent")},
+		{"node that refuses the secret", func(_ *Machine, x []Answer) {
+			x[0], x[1] = silent, Answer{From: c, Problem: "refuses the secret", IsNode: true}
+		}, wait("192.0.2.3 refuses the secret")},
 		{"missing promise", func(_ *Machine, x []Answer) { x[1].Blank.Promise = Promise{} }, wait("192.0.2.3 has not agreed")},
 		{"short watch", func(_ *Machine, x []Answer) { x[1].Blank.Watched = false }, wait("192.0.2.3 has not agreed")},
 		{"own short watch", func(m *Machine, _ []Answer) { m.Watched = false }, wait("192.0.2.1 has not agreed")},
@@ -49,6 +52,10 @@ func TestNext(t *testing.T) {
 		{"two clusters", func(_ *Machine, x []Answer) { x[0], x[1] = member(b, "1", "x"), member(c, "2", "x") }, wait("different clusters")},
 		{"cluster of another name", func(_ *Machine, x []Answer) { x[0] = member(b, "1", "x"); x[0].Member.Cluster = "test" }, wait("cluster test")},
 		{"no leader", func(_ *Machine, x []Answer) { x[0] = member(b, "1", "x"); x[0].Member.HasLeader = false }, wait("no leader")},
+		{"no leader in a configured cluster", func(_ *Machine, x []Answer) {
+			x[0] = member(b, "1", "x")
+			x[0].Member.HasLeader, x[0].Member.Configured = false, true
+		}, wait("disaster-recovery.md")},
 	} {
 		blank := func(seed netip.Addr) *Machine {
 			return &Machine{Terms: terms, Seed: seed, Name: seed.String(), Promise: promise, Watched: true}

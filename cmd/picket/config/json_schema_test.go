@@ -130,6 +130,7 @@ func parseAs(fileType FileType, text string) (any, error) {
 		return n, d.err()
 	case BootstrapFile:
 		b, d := readBootstrap("c.yaml", []byte(text), nil)
+		b.Omitted = nil // A default that is written out means the same as one that is omitted.
 		return b, d.err()
 	}
 	r := readCluster("c.yaml", []byte(text), false, nil)

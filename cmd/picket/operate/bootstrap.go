@@ -20,7 +20,8 @@ const (
 	// BootstrapInstall makes a bootstrap secret valid. Its text is the secret's public record.
 	BootstrapInstall = "bootstrap-install"
 	// BootstrapProgress changes nothing. The notes of its answer list the reasons why the bootstrap of a node is
-	// not complete, given the seed addresses in Args.
+	// not complete, given the seed addresses in Args. Its text is the path of the configuration that the node would
+	// apply, if it has one.
 	BootstrapProgress = "bootstrap-progress"
 )
 
@@ -90,7 +91,18 @@ func runBootstrapProgress(ctx context.Context, r *Operations, op control.Operati
 		return control.Answer{}, err
 	}
 	s := r.State()
-	return control.Answer{Text: "the notes list what the bootstrap is waiting for", Revision: s.Revision, Notes: findIncompleteNodes(s, v, ids.Node(op.Node), op.Args)}, nil
+	notes := findIncompleteNodes(s, v, ids.Node(op.Node), op.Args)
+	if op.Text != "" && awaitsManualConfiguration(s) {
+		notes = append(notes, "the cluster was not founded by picket bootstrap, so "+control.Truncate(op.Text, 200)+
+			" is not applied automatically; apply the current configuration with: picket apply FILE")
+	}
+	return control.Answer{Text: "the notes list what the bootstrap is waiting for", Revision: s.Revision, Notes: notes}, nil
+}
+
+// awaitsManualConfiguration reports whether an administrator has created the cluster and has not configured it yet.
+// It may be a rebuilt cluster, for which the configuration on a reinstalled machine is out of date.
+func awaitsManualConfiguration(s state.State) bool {
+	return s.Revision == 0 && s.Bootstrap.Installed != 0 && s.Bootstrap.Founding == ""
 }
 
 // findIncompleteNodes describes why the node self, or one of the seeds, is not yet a full member of the cluster.

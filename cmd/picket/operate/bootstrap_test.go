@@ -112,3 +112,29 @@ func TestRemovalNamesBootstrapFile(t *testing.T) {
 		installTestSecret(nil, w)
 	}
 }
+
+// TestBootstrapConfiguresOnlyItsOwnCluster checks that a machine that joins a manually rebuilt cluster waits for the
+// administrator's configuration instead of applying the one that it was installed with.
+func TestBootstrapConfiguresOnlyItsOwnCluster(t *testing.T) {
+	key, endorsement, _ := strings.Cut(testSecretRecord(), ".")
+	for _, c := range []struct {
+		founding, path string
+		configured     bool
+		wantWait       bool
+	}{
+		{"", "/etc/picket/cluster.yaml", false, true},
+		{"", "/etc/picket/cluster.yaml", true, false},
+		{"", "", false, false},
+		{strings.Repeat("ab", 16), "/etc/picket/cluster.yaml", false, false},
+	} {
+		w := runningCluster()
+		w.apply(state.BootstrapInstall{Secret: state.BootstrapSecret{Key: key, Endorsement: endorsement}, Founding: c.founding})
+		if !c.configured {
+			w.state.Revision = 0
+		}
+		a, err := w.operate(t.Context(), control.Operation{Kind: BootstrapProgress, Node: "node1", Text: c.path})
+		if got := strings.Contains(strings.Join(a.Notes, "\n"), "picket apply"); err != nil || got != c.wantWait {
+			t.Errorf("%+v: got the notes %q and the error %v", c, a.Notes, err)
+		}
+	}
+}

@@ -160,7 +160,7 @@ func (r *run) findPending(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 	}
-	op := control.Operation{Kind: operate.BootstrapProgress, Node: r.result.Node}
+	op := control.Operation{Kind: operate.BootstrapProgress, Node: r.result.Node, Text: r.Configuration}
 	for _, seed := range r.Seeds {
 		op.Args = append(op.Args, seed.String())
 	}

@@ -101,6 +101,7 @@ func TestAnsiblePatching(t *testing.T) {
 	writeFile(t, filepath.Join(r.dir, "patch.yml"), `
 - ansible.builtin.shell: picket status --json >/root/status; [ $(hostname) != node1 ] || touch /run/reboot-required
 `)
+	r.vars["picket_allow_down"] = []string{"web"} // This has no effect, because the group has other nodes.
 	r.vars["picket_drained_tasks"] = "{{ playbook_dir }}/patch.yml"
 	r.rebootExactly("node1", r.withPlayKeyword("reboot.yml", "serial: 1"))
 	for name, n := range r.nodes {

@@ -63,6 +63,7 @@ func (c *controller) testNodeSettings() {
 func (c *controller) testConfigurationChange() {
 	c.useFencing(nodeNames...)
 	c.vars["picket_confirm"], c.vars["picket_confirm_delay"] = 300, 1
+	c.vars["picket_ignored_warnings"] = []string{"DISK_FULL", "LINK_MTU"}
 	c.check(allNodes, "site.yml")
 	c.playChanging(allNodes, "site.yml", "--diff")
 	c.playChanging("", "site.yml")
@@ -114,7 +115,8 @@ func TestAnsibleWitnessNode(t *testing.T) {
 	c := newController(t, "node1", "node2", "node3", "node4")
 	c.useFencing("node1", "node2")
 	c.vars["picket_repository_url"], c.vars["picket_repository_key"] = repositoryURL, c.publishRepository()
-	c.vars["picket_seed_hosts"] = nodeNames
+	c.vars["picket_package"], c.vars["picket_seed_hosts"] = "", nodeNames
+	c.hostVars["node2"]["picket_version"] = currentVersion
 	c.hostVars["node1"]["picket_node_settings"] = variables{"metrics": "127.0.0.1:6941"}
 	c.hostVars["node2"]["picket_links"] = []variables{{"interface": "eth0", "address": "192.168.60.12"}}
 	c.hostVars["node3"]["picket_role"], c.hostVars["node3"]["picket_package_manager"] = "witness", "dnf"
@@ -133,6 +135,7 @@ func TestAnsibleWitnessNode(t *testing.T) {
 	c.assertNoFencing()
 
 	c.useFencing("node1", "node2", "node4")
+	c.vars["text"], c.vars["picket_configuration"] = c.vars["picket_configuration"], "{{ text | from_yaml }}" // a mapping
 	c.playChanging("node1 node2 node3 node4", "site.yml")
 	c.assertOneCluster("node1", "node2", "node3", "node4")
 	c.measureFailover()

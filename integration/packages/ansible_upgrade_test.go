@@ -22,18 +22,26 @@ func TestAnsibleUpgrade(t *testing.T) {
 
 	// An unhealthy cluster is not upgraded at all.
 	c.nodes["node3"].mustRun("systemctl", "stop", "picket")
-	c.playFailing("NODE_LEFT", "upgrade.yml", "-e", "picket_timeout=2")
+	c.playFailing(`\"state\": \"left\"`, "upgrade.yml", "-e", "picket_timeout=2")
 	c.nodes["node3"].mustRun("systemctl", "start", "picket")
 	c.assertVersions(releasedVersion, releasedVersion, releasedVersion)
 
 	// The first failure ends the upgrade, even if all nodes are in one batch.
 	writeFile(t, filepath.Join(c.dir, "truncated.deb"), readFile(t, current)[:100])
 	c.hostVars["node2"]["picket_package"] = "truncated.deb"
-	c.playFailing("fatal: [node2]", c.withPlayKeyword("upgrade.yml", "serial: 3"), "-e", "picket_finalize=true")
+	c.playFailing("node3 was not upgraded", c.withPlayKeyword("upgrade.yml", "serial: 3"), "-e", "picket_finalize=true")
 	c.assertVersions(currentVersion, releasedVersion, releasedVersion)
 	delete(c.hostVars["node2"], "picket_package")
 
-	c.playChanging("node2 node3", "upgrade.yml")
+	c.playChanging("node1", "upgrade.yml", "--limit", "node1", "-e", "picket_package="+released, "-e", "picket_allow_downgrade=true")
+	c.assertVersions(releasedVersion, releasedVersion, releasedVersion)
+
+	// On node3, the new package is already installed, but as if its reload had been refused.
+	writeFile(t, filepath.Join(c.packages, "current.deb"), readFile(t, current))
+	c.nodes["node3"].mustRun("unshare", "--mount", "sh", "-c", "mount -t tmpfs tmpfs /run && dpkg -i /packages/current.deb")
+	c.assertVersions(releasedVersion, releasedVersion, releasedVersion)
+
+	c.playChanging(allNodes, "upgrade.yml")
 	c.assertVersions(currentVersion, currentVersion, currentVersion)
 	if c.status("node1").Upgrade == nil {
 		t.Fatal("the upgrade was finalized without picket_finalize")

@@ -28,6 +28,10 @@ argument_specs:
       picket_cluster:
         type: str
         description: The name of the cluster.
+      picket_secret:
+        type: str
+        no_log: true
+        description: The bootstrap secret.
       picket_seed_hosts:
         type: list
         elements: str
@@ -71,6 +75,13 @@ argument_specs:
           watchdog: {type: raw, description: The watchdog device.}
           metrics: {type: str, description: The address and port on which to serve metrics.}
           web: {type: str, description: The address on which to serve the web UI.}
+      picket_password_files:
+        type: dict
+        no_log: true
+        description: The names and contents of files to create in /etc/picket with mode 0600.
+      picket_configuration:
+        type: raw
+        description: The cluster configuration, as text or as a mapping.
       picket_confirm:
         type: int
         default: 0
@@ -79,8 +90,6 @@ argument_specs:
         type: int
         default: 10
         description: The number of seconds between applying a configuration and checking the cluster's health.
-      # picket_secret, picket_password_files and picket_configuration are not listed, because Ansible includes the
-      # values of all listed variables in the output of a failed validation.
 
   upgrade:
     short_description: Upgrade picket on one node at a time

@@ -14,7 +14,7 @@
     msg: "The cluster configuration was not applied: {{ __picket_apply.stderr or __picket_apply.stdout }}"
   when: __picket_apply.rc != 0
 
-- name: Show the changes and warnings
+- name: Show the changes and warnings # noqa: no-handler
   ansible.builtin.debug:
     msg: "{{ (__picket_apply.stdout | from_json).get('changes', []) + (__picket_apply.stdout | from_json).get('warnings', []) }}"
   when: __picket_apply is changed
@@ -22,7 +22,7 @@
 - name: Confirm the configuration if the cluster is healthy
   when: picket_confirm | int > 0 and not ansible_check_mode
   block:
-    - name: Give the change time to take effect
+    - name: Give the change time to take effect # noqa: no-handler
       ansible.builtin.wait_for:
         timeout: "{{ picket_confirm_delay }}"
       when: __picket_apply is changed

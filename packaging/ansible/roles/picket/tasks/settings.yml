@@ -1,4 +1,4 @@
-# Applies the node settings of __picket_host.
+# Applies the node settings of __picket_host. The file keeps its owner and mode.
 - name: Edit the node configuration and reload it
   delegate_to: "{{ __picket_host }}"
   block:
@@ -7,11 +7,10 @@
         src: /etc/picket/node.yaml
       register: __picket_node_file
 
-    - name: Write the node settings
+    - name: Write the node settings # noqa: risky-file-permissions
       ansible.builtin.template:
         src: node.yaml.j2
         dest: /etc/picket/node.yaml
-        mode: "0644"
       register: __picket_edit
 
     - name: Load the new settings
@@ -21,11 +20,10 @@
           ansible.builtin.import_tasks: reload.yml
       rescue:
         # With an invalid file, the daemon would not start after the next boot.
-        - name: Restore the node configuration
+        - name: Restore the node configuration # noqa: risky-file-permissions
           ansible.builtin.copy:
             dest: /etc/picket/node.yaml
             content: "{{ __picket_node_file.content | b64decode }}"
-            mode: "0644"
 
         - name: Report the refused settings
           ansible.builtin.fail:

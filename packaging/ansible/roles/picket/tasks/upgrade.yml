@@ -10,5 +10,6 @@
   ansible.builtin.include_tasks: finalize.yml
   when:
     - picket_finalize | bool
+    - inventory_hostname != picket_witness_server
     - __picket_failed_hosts | length == 0
     - inventory_hostname == ansible_play_hosts | reject('eq', picket_witness_server) | last

@@ -24,13 +24,9 @@
 
     # The package reloads the daemon, but its installation succeeds even if the reload is refused.
     - name: Replace a daemon that still runs the old version
+      ansible.builtin.include_tasks: "{{ item }}"
+      loop: [reload.yml, healthy.yml]
       when: (__picket_status.stdout | from_json).version not in __picket_program.stdout.split()
-      block:
-        - name: Reload the daemon
-          ansible.builtin.import_tasks: reload.yml
-
-        - name: Wait until the cluster is healthy after the reload
-          ansible.builtin.import_tasks: healthy.yml
 
 - name: Record the upgrade
   ansible.builtin.set_fact:

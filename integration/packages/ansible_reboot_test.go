@@ -80,6 +80,9 @@ func TestAnsibleReboot(t *testing.T) {
 			r.failToBoot(1, atOnce, "-e", "picket_reboot_timeout=15", "-e", "picket_drain_timeout=60")
 		}
 		r.rebootExactly(allNodes, playbook)
+		if playbook == inTurn && !slices.Equal(r.rebooted, nodeNames) {
+			t.Errorf("the nodes rebooted in the order %v, want that of the inventory", r.rebooted)
+		}
 		requests, outages := r.client.outages()
 		t.Logf("rolling reboot %d of %d in the order %v: %d requests so far, new outages %v", round, *rollingReboots, r.rebooted, requests, outages[min(reported, len(outages)):])
 		reported = len(outages)

@@ -1,10 +1,11 @@
 # The loop gives each host of the batch its own turn, so the play does not depend on "serial: 1".
 - name: Upgrade one node at a time
-  ansible.builtin.include_tasks: upgrade_node.yml
+  ansible.builtin.include_tasks: turn.yml
   loop: "{{ ansible_play_batch }}"
   loop_control:
     loop_var: __picket_turn
-  when: __picket_turn == inventory_hostname
+  vars:
+    __picket_turn_tasks: upgrade_node.yml
 
 - name: Finalize the upgrade
   ansible.builtin.include_tasks: finalize.yml

@@ -29,6 +29,7 @@ import (
 // announce that.
 var commandsThatMoveGroups = map[string]string{
 	"node standby": "moves its groups away",
+	"node drain":   "drain",
 	"group move":   "to move both",
 }
 
@@ -58,6 +59,8 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.GroupStopped, reason.GroupUnmanaged, reason.LastResort, reason.LeaderDeaf, reason.LinksRefused, reason.LinkNoAddress,
 		reason.ListenerFails, reason.TimingPending,
 		reason.ConfigUnconfirmed, reason.ConfigRolledBack, reason.ConfigRollbackBlocked, reason.RefusedUnconfirmed, reason.RefusedRolledBack,
+		reason.NodeDrained, reason.DrainHeld, reason.DrainHeldLong, reason.DrainSuspended, reason.DrainUnsafe, reason.DrainReturning, reason.DrainEnded,
+		reason.UnsafeWitness, reason.UnsafeFencing, reason.UnsafeUnconfirmed, reason.UnsafeGroup, reason.UnsafeReplica, reason.UnsafeMoving, reason.UnsafeUnknown,
 		reason.NoConfig, reason.NodeFencing, reason.NodeMaintenance, reason.NodeNotAdmitted,
 		reason.NodeQuarantined, reason.NodeRemoved, reason.NodeReplaced, reason.NodeShutOut, reason.NodeStandby,
 		reason.NodeStandbyFor, reason.PageLoginRefused, reason.ReachUnknown, reason.RebootUnproven, reason.RefusedAlive,
@@ -116,7 +119,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.ShadowNowhere, reason.ShadowReset, reason.ShadowTwice, reason.StopFailed, reason.StopLasts,
 		reason.StopTooLong, reason.WaitsForLapse, reason.WatchdogCloses, reason.WatchdogSoft,
 		reason.WatchdogVirtual, reason.VoteSpent, reason.VoteWaits, reason.GoesOnAlone, reason.AloneByWord,
-		reason.NodeOverruled, reason.PrimaryByHand,
+		reason.NodeOverruled, reason.PrimaryByHand, reason.UnsafeQuorum,
 	},
 }
 

@@ -60,7 +60,7 @@ install: build ## install the programs, systemd units, Unix groups, man pages, c
 	install -D -m 0755 -t $(DESTDIR)$(SHARE)/picket packaging/keepalived.sh
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/picket/schemas packaging/schemas/*.json
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/picket/monitoring packaging/monitoring/*.{yml,json}
-	find packaging/{ansible,cloud-init} -type f -print0 | cut -z -d / -f 2- | xargs -0 -I {} install -D -m 0644 packaging/{} $(DESTDIR)$(SHARE)/picket/{}
+	find packaging/{ansible,cloud-init} -type f ! -name README.md -print0 | cut -z -d / -f 2- | xargs -0 -I {} install -D -m 0644 packaging/{} $(DESTDIR)$(SHARE)/picket/{}
 	install -d $(DESTDIR)$(SHARE)/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
 	$(COMPLETION) bash > $(DESTDIR)$(SHARE)/bash-completion/completions/picket
 	$(COMPLETION) zsh > $(DESTDIR)$(SHARE)/zsh/site-functions/_picket
@@ -73,6 +73,7 @@ install: build ## install the programs, systemd units, Unix groups, man pages, c
 	find docs -type f -print0 | xargs -0 -I {} install -D -m 0644 {} $(DESTDIR)$(SHARE)/doc/picket/{}
 	install -m 0644 examples/* $(DESTDIR)$(SHARE)/doc/picket/examples
 	install -D -m 0644 cmd/picket/control/README.md $(DESTDIR)$(SHARE)/doc/picket/cmd/picket/control/README.md
+	install -D -m 0644 -t $(DESTDIR)$(SHARE)/doc/picket/packaging/ansible packaging/ansible/README.md
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/doc/picket/consensus consensus/DESIGN.md
 	@[ -n "$(DESTDIR)" ] || for g in picket picket-operators; do getent group $$g >/dev/null || groupadd --system $$g || \
 		echo "note: cannot create the Unix group $$g, which gives access to users other than root; run: groupadd --system $$g"; done

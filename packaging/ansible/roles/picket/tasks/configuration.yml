@@ -3,6 +3,7 @@
   ansible.builtin.command:
     cmd: picket apply - --json {% if ansible_check_mode %}--dry-run{% elif picket_confirm | int %}--confirm {{ picket_confirm }}s{% endif %}
     stdin: "{{ picket_configuration if picket_configuration is string else picket_configuration | to_nice_yaml(sort_keys=false) }}"
+    stdin_add_newline: false # Any difference in the text would create a new revision.
   register: __picket_apply
   failed_when: false
   changed_when: __picket_apply.rc == 0 and (__picket_apply.stdout | from_json).changed

@@ -134,8 +134,12 @@ func (tc *testCluster) addMachine(name string) *testMachine {
 		m.setUnreachable(false)
 		if tc.t.Failed() {
 			text := m.log.String()
-			if len(text) > 6000 && os.Getenv("PICKET_TEST_LOG") == "" {
-				text = text[len(text)-6000:]
+			if os.Getenv("PICKET_TEST_LOG") == "" {
+				// The trace would push the node's decisions out of the excerpt.
+				text = strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), func(line string) bool {
+					return strings.Contains(line, "level=DEBUG") || strings.Contains(line, "code=LIBRARY_MESSAGE")
+				}), "")
+				text = text[max(0, len(text)-6000):]
 			}
 			tc.t.Logf("log of %s:\n%s", m.name, text)
 		}

@@ -125,6 +125,14 @@ func (f *fleet) start(name string) {
 	wait.Until(f.t, time.Minute, name+" has a network", func() bool {
 		return handle.RouteAdd(&netlink.Route{Gw: net.IPv4(192, 168, 60, 1)}) == nil
 	})
+	// A real machine keeps its MAC address, so that its neighbors' ARP entries stay valid.
+	eth0, err := handle.LinkByName("eth0")
+	if err == nil {
+		err = handle.LinkSetHardwareAddr(eth0, net.HardwareAddr{2, 0, 0, 0, 1, byte(n.number)})
+	}
+	if err != nil {
+		f.t.Fatal(err)
+	}
 	port := fmt.Sprintf("port%d", bootCount.Load())
 	connectToSwitch(f.t, f.lan, m, port)
 	unwatch, kill := f.addresses.watch(name, ns), m.kill

@@ -16,7 +16,8 @@ func TestAnsibleUpgrade(t *testing.T) {
 	c.useFencing(nodeNames...)
 	c.buildClusterManually(released)
 	c.vars["picket_package"] = current
-	start, client := time.Now(), c.startProber()
+	client := c.startProber()
+	start := time.Now() // The virtual IP has now appeared on its first node.
 
 	c.check(allNodes, "upgrade.yml")
 

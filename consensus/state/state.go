@@ -53,8 +53,8 @@ type State struct {
 	Fences  []Fence    `json:"fences"` // in order of creation
 	Tokens  []Token    `json:"tokens"` // in order of creation
 	Notes   []Note     `json:"notes"`  // oldest first
-	// Removed lists the most recently removed nodes, oldest first, so that a repeated removal can be told from
-	// a mistyped name. It is empty before format 9.
+	// Removed lists the most recently removed nodes, oldest first. It distinguishes a repeated removal from
+	// a mistyped name, and is empty before format 9.
 	Removed []ids.Node `json:"removed,omitempty"`
 	// Keys holds the heartbeat keys. It is zero until the first rotation is due or begins.
 	Keys KeyRing `json:"keys,omitzero"`

@@ -27,8 +27,8 @@ func ChannelBinding(ctx context.Context) ([]byte, error) {
 
 // UnverifiedJoinCall sends a request on the join stream to a server whose identity is not known in advance.
 // request returns the body, given the connection's state and its channel binding. The server is not
-// authenticated, so the body must contain no secret, and the caller must authenticate the response. The errors
-// are those of the dialer, ErrNotPicket, ErrJoinUnknown and *RemoteError.
+// authenticated, so the body must contain no secret, and the caller must authenticate the response. It can
+// return a dial error, ErrNotPicket, ErrJoinUnknown or a *RemoteError.
 func UnverifiedJoinCall(ctx context.Context, to netip.AddrPort, request func(cs tls.ConnectionState, binding []byte) []byte) ([]byte, error) {
 	conn, err := connectJoin(ctx, dialJoin, to, pki.UnverifiedClientConfig(ALPNJoin))
 	if err != nil {

@@ -26,12 +26,14 @@ import (
 func upCmd(f *globalFlags) *cobra.Command {
 	var nodes int
 	var witness, picket string
-	var rootless, foreground bool
-	var vips, single, own []string
+	var rootless, foreground, routed, hostPrefix bool
+	var vips, single, own, shared []string
+	var delay time.Duration
 	c := &cobra.Command{
 		Use: "up", Short: "Start a lab, which runs until you run picket-lab down", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o := netlab.Options{Dir: f.dir, Witness: witness, SingleNIC: single, Own: own, Rootless: rootless, Detach: !foreground, Echo: f.echoWriter()}
+			o.Routed, o.SharedSubnet, o.Delay, o.HostPrefix = routed, shared, delay, hostPrefix
 			for i := range nodes {
 				o.Nodes = append(o.Nodes, fmt.Sprintf("node%d", i+1))
 			}
@@ -64,6 +66,10 @@ func upCmd(f *globalFlags) *cobra.Command {
 	c.Flags().IntVar(&nodes, "nodes", 3, fmt.Sprintf("number of nodes, 1 to %d", netlab.MaxNodes))
 	c.Flags().StringVar(&witness, "witness", "", "node to mark as the witness in picket-lab status")
 	c.Flags().StringSliceVar(&single, "single-nic", nil, "nodes that have only the eth0 interface, as is common for a witness")
+	c.Flags().BoolVar(&routed, "routed", false, "put each node into its own subnets, and connect the subnets with a router")
+	c.Flags().StringSliceVar(&shared, "shared-subnet", nil, "with --routed, nodes that stay in the client's subnet")
+	c.Flags().DurationVar(&delay, "delay", 0, "with --routed, the one-way delay between two subnets, such as 20ms")
+	c.Flags().BoolVar(&hostPrefix, "host-prefix", false, "with --routed, give the nodes /32 and /128 addresses")
 	c.Flags().StringSliceVar(&own, "own", nil, "directories that are empty and private on each node; the nodes also get all user IDs of this machine (requires root)")
 	c.Flags().StringVar(&picket, "picket", "", "path of the picket binary (default: next to picket-lab, or in PATH)")
 	c.Flags().BoolVar(&rootless, "rootless", false, "use a user namespace even when running as root")

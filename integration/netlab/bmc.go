@@ -38,7 +38,7 @@ func (m *machine) startBMC() error {
 	if err != nil {
 		return err
 	}
-	err = m.lab.sw.connect(m.name, ns, []cable{{LinkBMC, "eth0", MAC(m.index, LinkBMC), addr.String(), Addr6(m.index, LinkBMC)}})
+	err = m.lab.sw.connect(m.name, ns, []cable{{link: LinkBMC, name: "eth0", mac: MAC(m.index, LinkBMC), addr: addr}})
 	if err != nil {
 		ns.close()
 		return fmt.Errorf("connect the BMC of %s: %w", m.name, err)

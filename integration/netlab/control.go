@@ -159,9 +159,12 @@ func (s *supervisor) applyLinkFault(m *machine, c *Cut) error {
 	if c == nil {
 		return errors.New("the request does not specify the link to cut")
 	}
-	links := []string{LinkPublic}
-	if m != s.client {
-		links = append(s.opt.LinksOf(m.name), LinkBMC)
+	var links []string
+	for _, cable := range m.cables() {
+		links = append(links, cable.link)
+	}
+	if m.index >= 0 {
+		links = append(links, LinkBMC)
 	}
 	if !slices.Contains(links, c.Link) {
 		return fmt.Errorf("%s has no link %q (it has %v)", m.name, c.Link, links)
@@ -177,6 +180,9 @@ func (s *supervisor) applyLinkFault(m *machine, c *Cut) error {
 	}
 	if err := c.validate(); err != nil {
 		return err
+	}
+	if m.name == Router && c.What == FaultJitter {
+		return errors.New("the router's links cannot have jitter; add it to the link of a node instead")
 	}
 	if c.Peer != "" {
 		if _, err := s.findMachine(c.Peer, false); err != nil || c.Peer == m.name {

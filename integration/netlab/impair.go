@@ -87,7 +87,7 @@ func (s *netswitch) rewriteImpairments() error {
 				dupScript += fmt.Sprintf("table netdev picketlab {\n\tchain to%d {\n\t\ttype filter hook egress device %q priority 0; policy accept;\n\t\tcounter dup to %q\n\t}\n}\n", dupChains, p, p)
 				dupChains++
 			case c.What != FaultDuplicate:
-				script += c.nftRules(p)
+				script += c.nftRules(p, s.opt)
 			}
 		}
 	}
@@ -95,22 +95,20 @@ func (s *netswitch) rewriteImpairments() error {
 }
 
 // nftRules returns the nft commands that apply the fault to switch port p.
-func (c Cut) nftRules(p string) string {
+func (c Cut) nftRules(p string, opt Options) string {
 	var b strings.Builder
 	for _, d := range []Direction{In, Out} {
 		if c.Direction != Both && c.Direction != d {
 			continue
 		}
-		portMatch, peerMatch := "oifname", "iifname"
+		portMatch := "oifname"
 		if d == Out {
-			portMatch, peerMatch = peerMatch, portMatch
+			portMatch = "iifname"
 		}
-		match := fmt.Sprintf("%s %q", portMatch, p)
-		if c.Peer != "" {
-			match += fmt.Sprintf(" %s %q", peerMatch, portName(c.Peer, c.Link))
-		}
-		for _, m := range c.nftMatches() {
-			fmt.Fprintf(&b, "add rule bridge picketlab impaired %s %s counter drop\n", match, m)
+		for _, peer := range opt.peerMatches(c, d) {
+			for _, m := range c.nftMatches() {
+				fmt.Fprintf(&b, "add rule bridge picketlab impaired %s %q %s %s counter drop\n", portMatch, p, peer, m)
+			}
 		}
 	}
 	return b.String()

@@ -27,10 +27,10 @@ const (
 	daemonPaused  = "paused"
 )
 
-// machine is a node or the client. It holds the state that persists across boots.
+// machine is a node, the client or the router. It holds the state that persists across boots.
 type machine struct {
 	name  string
-	index int // -1 for the client
+	index int // -1 for the client and the router
 	dir   string
 	lab   *labState
 
@@ -67,12 +67,25 @@ type labState struct {
 
 // cables returns the machine's network connections, excluding the BMC's.
 func (m *machine) cables() []cable {
-	if m.index < 0 {
-		return []cable{{LinkPublic, LinkPublic, "02:00:00:00:60:fa", clientAddr().String(), clientAddr6()}}
+	o := m.lab.opt
+	switch m.name {
+	case Router:
+		return o.routerCables()
+	case Client:
+		c := cable{link: LinkPublic, name: LinkPublic, mac: "02:00:00:00:60:fa", addr: clientAddr(), addr6: clientAddr6()}
+		if o.Routed {
+			c = routedCable(c, 0)
+		}
+		return []cable{c}
 	}
 	var out []cable
-	for _, l := range m.lab.opt.LinksOf(m.name) {
-		out = append(out, cable{l, l, MAC(m.index, l), Addr(m.index, l).String(), Addr6(m.index, l)})
+	for _, l := range o.LinksOf(m.name) {
+		c := cable{link: l, name: l, mac: MAC(m.index, l), addr: o.Addr(m.index, l), addr6: o.Addr6(m.index, l)}
+		if o.Routed && l != LinkMgmt {
+			c.hostPrefix = o.HostPrefix
+			c = routedCable(c, o.subnetOf(m.index, l))
+		}
+		out = append(out, c)
 	}
 	return out
 }
@@ -155,7 +168,12 @@ func (m *machine) boot(source string) error {
 	if err != nil {
 		return err
 	}
-	err = m.lab.sw.connect(m.name, l.ns, m.cables())
+	if m.name == Router {
+		err = l.ns.do(enableForwarding)
+	}
+	if err == nil {
+		err = m.lab.sw.connect(m.name, l.ns, m.cables())
+	}
 	if err == nil {
 		err = l.awaitReady()
 	}
@@ -180,7 +198,7 @@ func (m *machine) boot(source string) error {
 func (m *machine) initConfig(bootFile string) initConfig {
 	hosts := "127.0.0.1 localhost\n::1 localhost\n"
 	for i, n := range m.lab.opt.Nodes {
-		hosts += fmt.Sprintf("%s %s\n", Addr(i, LinkPublic), n)
+		hosts += fmt.Sprintf("%s %s\n", m.lab.opt.Addr(i, LinkPublic), n)
 	}
 	uuid := newUUID()
 	if m.index >= 0 {
@@ -300,13 +318,7 @@ func (m *machine) spawn(l *instance, req initRequest, logName string) (*task, er
 // startAddressAgent starts the address agent (see check.RunAgent). The agent is a child of the init process, so it
 // dies with the node.
 func (m *machine) startAddressAgent(l *instance) error {
-	cfg := check.AgentConfig{Node: m.name, Boot: l.bootID, Shared: nodeShared, Every: m.lab.opt.EchoEvery}
-	for _, k := range m.lab.opt.LinksOf(m.name) {
-		cfg.Own = append(cfg.Own, Addr(m.index, k))
-		if a := Addr6(m.index, k); a.IsValid() {
-			cfg.Own = append(cfg.Own, a)
-		}
-	}
+	cfg := check.AgentConfig{Node: m.name, Boot: l.bootID, Shared: nodeShared, Every: m.lab.opt.EchoEvery, Own: m.lab.opt.addressesOf(m.index)}
 	b, err := json.Marshal(cfg)
 	if err != nil {
 		return fmt.Errorf("encode the agent's configuration: %w", err)

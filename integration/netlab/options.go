@@ -34,6 +34,8 @@ const (
 const (
 	// Client is the host on the public network that uses the service (192.168.60.250).
 	Client = "client"
+	// Router is the machine that connects the subnets of a routed lab.
+	Router = "router"
 )
 
 // Links of a node.
@@ -81,6 +83,17 @@ type Options struct {
 	// SingleNIC lists the nodes that have only LinkPublic, like a small witness in another room. They can reach
 	// neither the heartbeat network nor the BMCs.
 	SingleNIC []string `json:"single_nic,omitempty"`
+	// Routed gives each node a subnet of its own on the public and the heartbeat network, and adds the machine
+	// Router, which forwards packets between all of these subnets and the client's. Use Options.Addr for the
+	// nodes' addresses.
+	Routed bool `json:"routed,omitempty"`
+	// SharedSubnet lists the nodes of a routed lab that stay in the client's subnet.
+	SharedSubnet []string `json:"shared_subnet,omitempty"`
+	// Delay is added to every packet that reaches the router, so the round-trip time between two subnets is
+	// twice as long.
+	Delay time.Duration `json:"delay,omitempty"`
+	// HostPrefix gives the nodes of a routed lab /32 and /128 addresses, as some hosting providers do.
+	HostPrefix bool `json:"host_prefix,omitempty"`
 	// Picket is the path of the picket binary, if any. Start copies it into a directory that is in the PATH of
 	// every node.
 	Picket string `json:"picket,omitempty"`
@@ -131,7 +144,7 @@ func (o Options) withDefaults() (Options, error) {
 	seen := make(map[string]bool)
 	for _, n := range o.Nodes {
 		// Switch ports are named NODE-LINK, and an interface name is limited to 15 bytes (IFNAMSIZ).
-		if !nodeNamePattern.MatchString(n) || n == Client || n == "observer" {
+		if !nodeNamePattern.MatchString(n) || n == Client || n == Router || n == "observer" {
 			return o, fmt.Errorf("%q is not a valid lab node name: use a lower-case letter followed by up to eight letters, digits or dashes", n)
 		}
 		if seen[n] {
@@ -146,6 +159,9 @@ func (o Options) withDefaults() (Options, error) {
 		if !seen[n] {
 			return o, fmt.Errorf("the single-interface node %q is not one of the nodes", n)
 		}
+	}
+	if err := o.validateRouting(); err != nil {
+		return o, err
 	}
 	if o.Dir == "" {
 		o.Dir = DefaultDir()

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// relay implements FaultJitter. It sits between a switch port and its bridge and copies every frame in user
+// relay implements FaultJitter and Options.Delay. It sits between a switch port and its bridge and copies every frame in user
 // space, delaying, reordering, duplicating or dropping it. The kernel's netem could do the same, but it is not
 // available everywhere, nor without root, whereas packet(7) sockets are.
 //
@@ -79,7 +79,7 @@ func (s *netswitch) insertRelay(node string, c Cut) error {
 	name := fmt.Sprintf("relay%d", s.relayCount)
 	err := s.sh.ip(nil,
 		fmt.Sprintf("link add %s type veth peer name %sx", name, name),
-		fmt.Sprintf("link set %s master %s", name, bridgeOf(c.Link)),
+		fmt.Sprintf("link set %s group %d master %s", name, s.portGroups[p], bridgeOf(c.Link)),
 		fmt.Sprintf("link set %s up", name),
 		fmt.Sprintf("link set %sx up", name))
 	if err != nil {

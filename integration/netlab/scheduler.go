@@ -15,14 +15,14 @@ const maxQueuedFrames = 4096
 type frameScheduler struct {
 	rnd                           *rand.Rand
 	impaired                      bool
-	maxDelay                      time.Duration
+	fixedDelay, maxDelay          time.Duration
 	lossPercent, duplicatePercent int
 	queue                         frameHeap
 	lastSeq                       uint64
 }
 
 func newFrameScheduler(c Cut, impaired bool, stream uint64) *frameScheduler {
-	return &frameScheduler{rnd: rand.New(rand.NewPCG(c.Seed, stream)), impaired: impaired, maxDelay: time.Duration(c.Amount) * time.Millisecond, lossPercent: c.Loss, duplicatePercent: c.Twice}
+	return &frameScheduler{rnd: rand.New(rand.NewPCG(c.Seed, stream)), impaired: impaired, fixedDelay: c.fixedDelay, maxDelay: time.Duration(c.Amount) * time.Millisecond, lossPercent: c.Loss, duplicatePercent: c.Twice}
 }
 
 // enqueue schedules the delivery of a frame, unless it drops the frame. Each copy gets an independent delay,
@@ -35,6 +35,8 @@ func (f *frameScheduler) enqueue(now time.Time, b []byte) {
 		delays, duplicated = [2]time.Duration{}, false
 	case lost:
 		return
+	default:
+		now = now.Add(f.fixedDelay)
 	}
 	for i, d := range delays {
 		if (i == 1 && !duplicated) || len(f.queue) >= maxQueuedFrames {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"sort"
 	"sync"
 
@@ -46,6 +47,7 @@ type supervisor struct {
 	userNS   bool
 	machines []*machine // in the order of Options.Nodes
 	client   *machine
+	hosts    []*machine // the machines that are not nodes: the client and, in a routed lab, the router
 	observer *netns
 	oracle   *check.Oracle
 	stopped  chan struct{}
@@ -114,7 +116,7 @@ func newSupervisor(h startRequest, log *slog.Logger) (*supervisor, net.Listener,
 	if s.rec, err = check.NewRecorder(recordDir); err != nil {
 		return nil, nil, err
 	}
-	if s.sw, err = newSwitch(s.tools); err != nil {
+	if s.sw, err = newSwitch(s.tools, s.opt); err != nil {
 		return nil, nil, err
 	}
 	if err := os.MkdirAll("shared", 0o755); err != nil {
@@ -153,7 +155,7 @@ func lockLabDir() error {
 	return nil // fd stays open to hold the lock
 }
 
-// startMachines starts the nodes, their BMCs, the client and the observer concurrently.
+// startMachines starts the nodes, their BMCs, the client, the router and the observer concurrently.
 func (s *supervisor) startMachines() error {
 	if err := os.MkdirAll("bin", 0o755); err != nil {
 		return fmt.Errorf("create the program directory: %w", err)
@@ -168,11 +170,15 @@ func (s *supervisor) startMachines() error {
 		s.machines = append(s.machines, m)
 	}
 	s.client = s.newMachine(Client, -1)
+	s.hosts = []*machine{s.client}
+	if s.opt.Routed {
+		s.hosts = append(s.hosts, s.newMachine(Router, -1))
+	}
 	var jobs []func() error
 	jobs = append(jobs, s.connectObserver)
-	for _, m := range append([]*machine{s.client}, s.machines...) {
+	for _, m := range slices.Concat(s.hosts, s.machines) {
 		machineSecrets := secrets
-		if m == s.client {
+		if m.index < 0 {
 			machineSecrets = nil
 		}
 		jobs = append(jobs, func() error {
@@ -181,7 +187,7 @@ func (s *supervisor) startMachines() error {
 			}
 			return m.powerOn("lab")
 		})
-		if m != s.client {
+		if m.index >= 0 {
 			jobs = append(jobs, m.startBMC)
 		}
 	}
@@ -204,7 +210,7 @@ func (s *supervisor) connectObserver() (err error) {
 	if s.observer, err = newNetns("observer"); err != nil {
 		return err
 	}
-	return s.sw.connect("observer", s.observer, []cable{{LinkPublic, LinkPublic, "02:00:00:00:60:fb", observerAddr().String(), observerAddr6()}})
+	return s.sw.connect("observer", s.observer, []cable{{link: LinkPublic, name: LinkPublic, mac: "02:00:00:00:60:fb", addr: observerAddr(), addr6: observerAddr6()}})
 }
 
 // watchVIP starts the neighbour prober and the echo prober for vip. It does nothing if vip is already being
@@ -266,7 +272,7 @@ func (s *supervisor) requestStop() { s.stopOnce.Do(func() { close(s.stopped) }) 
 // supervisor exits.
 func (s *supervisor) shutdown() error {
 	var wg sync.WaitGroup
-	for _, m := range append([]*machine{s.client}, s.machines...) {
+	for _, m := range slices.Concat(s.hosts, s.machines) {
 		wg.Go(func() {
 			m.mu.Lock()
 			l := m.instance
@@ -285,13 +291,10 @@ func (s *supervisor) shutdown() error {
 	return err
 }
 
-// findMachine returns the machine with the given name. It accepts Client only if allowClient is true.
-func (s *supervisor) findMachine(name string, allowClient bool) (*machine, error) {
-	if allowClient && name == Client {
-		return s.client, nil
-	}
-	for _, m := range s.machines {
-		if m.name == name {
+// findMachine returns the machine with the given name. It accepts Client and Router only if allowHosts is true.
+func (s *supervisor) findMachine(name string, allowHosts bool) (*machine, error) {
+	for _, m := range slices.Concat(s.hosts, s.machines) {
+		if m.name == name && (allowHosts || m.index >= 0) {
 			return m, nil
 		}
 	}

@@ -48,6 +48,9 @@ type Cut struct {
 	// Seed seeds the random choices of FaultJitter. With the same seed, the nth frame is always treated the
 	// same way.
 	Seed uint64 `json:"seed,omitempty"`
+
+	// fixedDelay is added to the delay of every frame. Only the router's links have one.
+	fixedDelay time.Duration
 }
 
 // dropsEverything reports whether the fault applies to all packets in its direction, regardless of their peer
@@ -58,11 +61,14 @@ func (c Cut) dropsEverything() bool { return c.Peer == "" && c.What == "" }
 // fault is a rule in the switch that refers to the name of a port, never to anything on the node. It therefore
 // persists across reboots of the node, and the node cannot remove it.
 type netswitch struct {
-	sh *netTools
-	mu sync.Mutex
-	// cuts holds the active faults by node and link. ports is the set of ports that currently exist.
-	cuts  map[string]map[string]Cut
-	ports map[string]bool
+	sh  *netTools
+	opt Options
+	mu  sync.Mutex
+	// cuts holds the active faults by node and link. ports is the set of ports that currently exist, and
+	// portGroups holds their cable.portGroup.
+	cuts       map[string]map[string]Cut
+	ports      map[string]bool
+	portGroups map[string]int
 	// relays holds the active relays by port. relayCount is the number of relays created so far, which gives
 	// each a unique name.
 	relays     map[string]*relay
@@ -73,7 +79,7 @@ func portName(node, link string) string { return node + "-" + link }
 
 // newSwitch creates the bridges and an empty nftables table for faults in the network namespace of the calling
 // process.
-func newSwitch(sh *netTools) (*netswitch, error) {
+func newSwitch(sh *netTools, opt Options) (*netswitch, error) {
 	// The bridges must not act as hosts, so they get no addresses and send no packets of their own.
 	err := os.WriteFile("/proc/sys/net/ipv6/conf/default/disable_ipv6", []byte("1"), 0o644)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -104,7 +110,14 @@ func newSwitch(sh *netTools) (*netswitch, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: the kernel must support the nftables bridge family: %w", ErrUnsupported, err)
 	}
-	return &netswitch{sh: sh, cuts: make(map[string]map[string]Cut), ports: make(map[string]bool), relays: make(map[string]*relay)}, nil
+	s := &netswitch{
+		sh: sh, opt: opt,
+		cuts: make(map[string]map[string]Cut), ports: make(map[string]bool), portGroups: make(map[string]int), relays: make(map[string]*relay),
+	}
+	if opt.Routed {
+		return s, s.separateSubnets()
+	}
+	return s, nil
 }
 
 // connect creates a veth pair from the switch into ns for each cable, then assigns the addresses inside ns and
@@ -120,21 +133,22 @@ func (s *netswitch) connect(node string, ns *netns, cables []cable) error {
 		// that is larger than a frame.
 		add = append(add,
 			fmt.Sprintf("link add %s type veth peer name %s address %s gso_max_segs 1 netns %s", p, c.name, c.mac, ns.path()),
-			fmt.Sprintf("link set %s master %s", p, bridgeOf(c.link)))
+			fmt.Sprintf("link set %s group %d master %s", p, c.portGroup, bridgeOf(c.link)))
 		if !s.cuts[node][c.link].Carrier {
 			up = append(up, fmt.Sprintf("link set %s up", p))
 		}
-		inside = append(inside, fmt.Sprintf("addr add %s/24 brd + dev %s", c.addr, c.name), fmt.Sprintf("link set %s up", c.name))
-		if c.addr6.IsValid() { // the address is unique, so skip the second that duplicate address detection takes
-			inside = append(inside, fmt.Sprintf("addr add %s/64 dev %s nodad", c.addr6, c.name))
-		}
-		s.ports[p] = true
+		inside = append(inside, c.interfaceCommands()...)
+		s.ports[p], s.portGroups[p] = true, c.portGroup
 	}
 	if err := s.sh.ip(nil, append(add, up...)...); err != nil {
 		return err
 	}
 	for _, c := range cables {
-		if f := s.cuts[node][c.link]; f.What == FaultJitter {
+		f := s.cuts[node][c.link]
+		if c.delay > 0 {
+			f = Cut{Link: c.link, Direction: In, What: FaultJitter, fixedDelay: c.delay}
+		}
+		if f.What == FaultJitter {
 			if err := s.insertRelay(node, f); err != nil {
 				return err
 			}
@@ -145,8 +159,29 @@ func (s *netswitch) connect(node string, ns *netns, cables []cable) error {
 
 // cable describes one interface in a namespace and its connection to the switch.
 type cable struct {
-	link, name, mac, addr string
-	addr6                 netip.Addr // zero if the interface has no IPv6 address
+	link, name, mac string
+	addr            netip.Addr
+	addr6           netip.Addr // zero if the interface has no IPv6 address
+	hostPrefix      bool       // the addresses are a /32 and a /128
+	// portGroup is the interface group of the switch port. See separateSubnets.
+	portGroup int
+	// delay is added to the frames that the interface receives.
+	delay time.Duration
+	// setup holds further ip(8) commands, which run when the interface is up.
+	setup []string
+}
+
+// interfaceCommands returns the ip(8) commands that configure the interface.
+func (c cable) interfaceCommands() []string {
+	prefix4, prefix6 := "24 brd +", "64"
+	if c.hostPrefix {
+		prefix4, prefix6 = "32", "128"
+	}
+	lines := []string{fmt.Sprintf("addr add %s/%s dev %s", c.addr, prefix4, c.name), fmt.Sprintf("link set %s up", c.name)}
+	if c.addr6.IsValid() { // the address is unique, so skip the second that duplicate address detection takes
+		lines = append(lines, fmt.Sprintf("addr add %s/%s dev %s nodad", c.addr6, prefix6, c.name))
+	}
+	return append(lines, c.setup...)
 }
 
 // disconnect deletes the switch ports of the given links of a node, which also deletes the node's interfaces.

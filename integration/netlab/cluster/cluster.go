@@ -42,7 +42,7 @@ type Options struct {
 	File string
 	// Timing is the timing profile of the generated configuration. It is ignored if File is set.
 	Timing string
-	// Address returns the address of node i on a link. The default is netlab.Addr, which uses IPv4.
+	// Address returns the address of node i on a link. The default is Lab.Addr, which uses IPv4.
 	Address func(i int, link string) netip.Addr
 	// VIPs lists the virtual IPs of WebGroup. Outages are measured on the first one. The default is VIP.
 	VIPs []netip.Addr

@@ -18,7 +18,7 @@ func StartUnformed(ctx context.Context, o Options) (*Cluster, error) {
 		o.VIPs = []netip.Addr{netip.MustParseAddr(VIP)}
 	}
 	if o.Address == nil {
-		o.Address = netlab.Addr
+		o.Address = o.Lab.Addr
 	}
 	o.Lab.VIPs = o.VIPs
 	lab, err := netlab.Start(ctx, o.Lab)

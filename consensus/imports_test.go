@@ -78,7 +78,7 @@ var importRules = []importRule{
 	{"cmd/picket/control", []string{"cmd/picket/config"}, false, "it defines the API between the daemon and its clients"},
 	{"cmd/picket/internal/waitfor", []string{"cmd/picket/control"}, true, "whether a condition holds must be a function of the status"},
 	{"cmd/picket/unitfiles", []string{"packaging"}, false, "it only provides systemd unit files to the packages that write or inspect them"},
-	{"cmd/picket/doctor", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/unitfiles", "fencing", "heartbeat/linkmon"}, false, "it must work while the daemon is down, so it uses only the control socket and the daemon's code for reading watchdogs and NICs"},
+	{"cmd/picket/doctor", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/unitfiles", "fencing", "heartbeat/linkmon", "heartbeat/ping"}, false, "it must work while the daemon is down, so it uses only the control socket and the daemon's code for examining watchdogs and the network"},
 	{"cmd/picket/web", []string{"cmd/picket/control"}, false, "the web UI shows only what the control socket returns, and has no access to the node or the Raft log"},
 	{"cmd/picket/witnessd", []string{"cmd/picket/control", "consensus/vote/witness", "consensus/raftnode/pki"}, false, "the witness server stores votes but is not a cluster node, so it has no Raft log and runs no resources"},
 	{"cmd/picket/logins", []string{"cmd/picket/control", "cmd/picket/cluster", "cmd/picket/web", "consensus/raftnode/mesh"}, false, "web UI logins must work without the Raft log, and thus without quorum"},

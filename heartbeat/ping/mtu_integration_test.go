@@ -3,6 +3,7 @@
 package ping
 
 import (
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -25,6 +26,29 @@ func setMTU(t *testing.T, ns *testns.NS, name string, size int) {
 	}
 }
 
+// newRoutedHosts returns a host with the addresses 192.0.2.11 and fd00:2::11, and its router. A second host,
+// 198.51.100.2, is behind the router on a link with an MTU of 1400. groups is the first host's ping_group_range.
+func newRoutedHosts(t *testing.T, groups string) (host, gateway *testns.NS) {
+	t.Helper()
+	a, router, far := testns.New(t), testns.New(t), testns.New(t)
+	setNetSysctl(t, a, "ipv4/ping_group_range", groups)
+	setNetSysctl(t, router, "ipv4/ip_forward", "1")
+	for _, ns := range []*testns.NS{a, router} {
+		setNetSysctl(t, ns, "ipv6/conf/default/accept_dad", "0")
+	}
+	testns.Veth(t, a, "eth0", "192.0.2.11/24", router, "near0", "192.0.2.1/24")
+	a.AddrAdd(t, "eth0", "fd00:2::11/64")
+	router.AddrAdd(t, "near0", "fd00:2::1/64")
+	testns.Veth(t, router, "far0", "198.51.100.1/24", far, "eth0", "198.51.100.2/24")
+	setMTU(t, router, "far0", 1400)
+	for ns, via := range map[*testns.NS]string{a: "192.0.2.1", far: "198.51.100.1"} {
+		if err := ns.Link.RouteAdd(&netlink.Route{Gw: net.ParseIP(via)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return a, router
+}
+
 // TestFindMTUBlackHoles checks that silently dropped full-size packets are detected, and that neither a path
 // that reports its MTU nor a host that never replies counts as a black hole.
 func TestFindMTUBlackHoles(t *testing.T) {
@@ -32,22 +56,7 @@ func TestFindMTUBlackHoles(t *testing.T) {
 	for kind, groups := range map[string]string{"ping-socket": "0 0", "raw": "1 0"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			a, router, far := testns.New(t), testns.New(t), testns.New(t)
-			setNetSysctl(t, a, "ipv4/ping_group_range", groups)
-			setNetSysctl(t, router, "ipv4/ip_forward", "1")
-			for _, ns := range []*testns.NS{a, router} {
-				setNetSysctl(t, ns, "ipv6/conf/default/accept_dad", "0")
-			}
-			testns.Veth(t, a, "eth0", "192.0.2.11/24", router, "near0", "192.0.2.1/24")
-			a.AddrAdd(t, "eth0", "fd00:2::11/64")
-			router.AddrAdd(t, "near0", "fd00:2::1/64")
-			testns.Veth(t, router, "far0", "198.51.100.1/24", far, "eth0", "198.51.100.2/24")
-			setMTU(t, router, "far0", 1400)
-			for ns, via := range map[*testns.NS]string{a: "192.0.2.1", far: "198.51.100.1"} {
-				if err := ns.Link.RouteAdd(&netlink.Route{Gw: net.ParseIP(via)}); err != nil {
-					t.Fatal(err)
-				}
-			}
+			a, router := newRoutedHosts(t, groups)
 			v4 := []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("198.51.100.2"), netip.MustParseAddr("192.0.2.99")}
 			v6 := []netip.Addr{netip.MustParseAddr("fd00:2::1")}
 			lost := func(to []netip.Addr) (list []netip.Addr) {
@@ -67,6 +76,37 @@ func TestFindMTUBlackHoles(t *testing.T) {
 			if l := lost(v6); !slices.Equal(l, v6) {
 				t.Errorf("FindMTUBlackHoles = %v, want %v", l, v6)
 			}
+		})
+	}
+}
+
+// TestMeasurePathMTU checks the measured MTU of a direct path, of a path whose router reports a smaller MTU, and of
+// a path that silently drops long packets.
+func TestMeasurePathMTU(t *testing.T) {
+	t.Parallel()
+	for kind, groups := range map[string]string{"ping-socket": "0 0", "raw": "1 0"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			a, router := newRoutedHosts(t, groups)
+			check := func(to string, want PathMTU, wantErr error) {
+				t.Helper()
+				var got PathMTU
+				err := a.Do(func() (err error) {
+					got, err = MeasurePathMTU(t.Context(), "eth0", netip.MustParseAddr(to), 0)
+					return err
+				})
+				if got != want || !errors.Is(err, wantErr) {
+					t.Errorf("MeasurePathMTU(%s) = %+v, %v; want %+v, %v", to, got, err, want, wantErr)
+				}
+			}
+			check("192.0.2.1", PathMTU{Bytes: 1500}, nil)
+			check("fd00:2::1", PathMTU{Bytes: 1500}, nil)
+			check("198.51.100.2", PathMTU{Bytes: 1400}, nil)
+			check("192.0.2.99", PathMTU{}, ErrNoReply)
+			setMTU(t, router, "near0", 1450)
+			// A veth interface accepts four more bytes than its MTU, to leave room for a VLAN tag.
+			check("192.0.2.1", PathMTU{Bytes: 1454, BlackHole: true}, nil)
+			check("fd00:2::1", PathMTU{Bytes: 1454, BlackHole: true}, nil)
 		})
 	}
 }

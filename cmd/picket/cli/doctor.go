@@ -19,7 +19,8 @@ func (r *runner) doctorCommand() *cobra.Command {
 		Long: `Checks for problems that "picket status" does not show until they cause a failure. The checks
 cover the clock, certificates, UDP and TCP connectivity in both directions on each link, the
 firewall, NIC settings, realtime limits, the systemd unit, fence devices and their password
-files on every node, the disk, single points of failure, versions and quorum.
+files on every node, the disk, single points of failure, versions and quorum. The command also
+measures the round-trip time and the path MTU to each node, and recommends a timing profile.
 
 If the daemon is not running, the checks that need it are reported as skipped. The command
 changes nothing, except that it creates and removes a temporary file in the state directory to

@@ -12,7 +12,9 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/cmd/picket/unitfiles"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
+	"github.com/picket-ha/picket/heartbeat/ping"
 )
 
 // Level is the severity of a finding.
@@ -83,6 +85,7 @@ type Facts struct {
 	Service   []ServiceNIC
 	NoService string
 	TCP       []TCPFacts
+	Timing    *state.Timing // from the cluster configuration
 	Clock     *ClockFacts
 	Firewall  FirewallFacts
 	Unit      UnitFacts
@@ -118,10 +121,15 @@ type ServiceNIC struct {
 	Manager   linkmon.Manager
 }
 
-// TCPFacts is the result of one attempt to connect to a peer's TCP port over one link.
+// TCPFacts is the result of connecting to a peer's TCP port over one link, and of measuring that path.
 type TCPFacts struct {
 	Peer, Interface, Addr string
-	Err                   string // empty if the connection succeeded
+	Err                   string // empty if the connection succeeded; otherwise nothing was measured
+	// RoundTrip is the median round-trip time.
+	RoundTrip time.Duration
+	// MTU is the path MTU. If it could not be measured, NoMTU gives the reason.
+	MTU   ping.PathMTU
+	NoMTU string
 }
 
 // ClockFacts is the state of the system clock as reported by adjtimex(2).

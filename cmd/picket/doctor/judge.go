@@ -36,6 +36,8 @@ var checks = []struct {
 	{"offload", (*checker).checkOffload},
 	{"rp-filter", (*checker).checkRPFilter},
 	{"mtu", (*checker).checkMTU},
+	{"path-mtu", (*checker).checkPathMTU},
+	{"round-trip", (*checker).checkRoundTrip},
 	{"addresses", (*checker).checkNetworkManagers},
 	{"places", (*checker).checkResourceConflicts},
 	{"ping", (*checker).checkPingTargets},

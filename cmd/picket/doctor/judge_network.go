@@ -212,6 +212,9 @@ func (j *checker) checkMTU() {
 		own[s.Interface] = s.MTU
 	}
 	for _, p := range j.facts.Daemon.Paths {
+		if j.isBehindRouter(p.Interface, p.PeerAddr) {
+			continue // a router can connect networks with different MTUs; checkPathMTU covers the path
+		}
 		if p.MTU != 0 && own[p.Interface] != 0 && p.MTU != own[p.Interface] {
 			j.report(p.Peer+":"+p.Interface, Warn, fmt.Sprintf("%s has MTU %d on this node, but %s has MTU %d on %s, so large packets are lost in one direction",
 				p.Interface, own[p.Interface], p.PeerInterface, p.MTU, p.Peer),
@@ -219,7 +222,7 @@ func (j *checker) checkMTU() {
 		}
 	}
 	j.skipUnresponsivePeers("the current MTU was")
-	j.reportOKIfNoFindings("both ends of every link have the same MTU")
+	j.reportOKIfNoFindings("no link connects interfaces with different MTUs within one subnet")
 }
 
 // checkNetworkManagers warns about a network manager that configures the interface of a virtual IP and may

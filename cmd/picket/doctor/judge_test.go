@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 	"github.com/picket-ha/picket/fencing/watchdog"
 	"github.com/picket-ha/picket/heartbeat/linkmon"
+	"github.com/picket-ha/picket/heartbeat/ping"
 )
 
 // healthyFacts returns the facts of a healthy node in a three-node cluster.
@@ -22,6 +23,9 @@ func healthyFacts() Facts {
 	}
 	node := func(name string) control.NodeStatus {
 		return control.NodeStatus{Name: name, State: "online", Version: "v1"}
+	}
+	connected := func(peer, iface string) TCPFacts {
+		return TCPFacts{Peer: peer, Interface: iface, RoundTrip: 200 * time.Microsecond, MTU: ping.PathMTU{Bytes: 1500}}
 	}
 	fence := func(n, host string) FenceFacts {
 		return FenceFacts{Node: n, Owns: true, Held: []string{"db"}, Devices: []FenceDevice{{ID: "ipmi-1", Host: host, State: "ok"}}}
@@ -68,7 +72,7 @@ func healthyFacts() Facts {
 			{"svc0", linkmon.Manager{Program: linkmon.Networkd, File: "/etc/10-eth0.network", Keeps: true}},
 			{"eth1", linkmon.Manager{Program: linkmon.NetworkManager}},
 		},
-		TCP:      []TCPFacts{{Peer: "node2", Interface: "eth0"}, {Peer: "node2", Interface: "eth1"}, {Peer: "node3", Interface: "eth0"}},
+		TCP:      []TCPFacts{connected("node2", "eth0"), connected("node2", "eth1"), connected("node3", "eth0")},
 		Clock:    &ClockFacts{Synchronised: true, MaxError: 20 * time.Millisecond},
 		Firewall: FirewallFacts{Tool: "nft"},
 		Unit: UnitFacts{Props: map[string]string{"LoadState": "loaded", "UnitFileState": "enabled", "KillMode": "process", "Restart": "always",
@@ -128,6 +132,8 @@ func TestJudge(t *testing.T) {
 		{"LRO", func(f *Facts) { f.Links[0].LRO = true }, "offload warn eth0", "large receive", false},
 		{"coalescing", func(f *Facts) { f.Links[0].RxDelay = 5000 }, "offload warn eth0", "5000 us", false},
 		{"rp_filter", func(f *Facts) { f.Links[1].Prefix = netip.MustParsePrefix("192.168.60.21/24") }, "rp-filter bad eth1", "strict", true},
+		{"mtu black hole", func(f *Facts) { f.TCP[1].MTU = ping.PathMTU{Bytes: 1420, BlackHole: true} }, "path-mtu warn node2:eth1", "1420", false},
+		{"distant node", func(f *Facts) { f.TCP[2].RoundTrip = 200 * time.Millisecond }, "round-trip warn node3:eth0", "200 ms", false},
 		{"mtu", func(f *Facts) { f.Daemon.Paths[0].MTU = 9000 }, "mtu warn node2:eth0", "9000", false},
 		{"networkd", func(f *Facts) { f.Service[0].Manager.Keeps = false }, "addresses warn svc0", "through /etc/10", false},
 		{"ping node missing", func(f *Facts) {
@@ -275,7 +281,7 @@ func TestMachineOutsideCluster(t *testing.T) {
 func TestWithoutDaemon(t *testing.T) {
 	f := EvaluateFacts(Facts{NoDaemon: "no such file", NoFence: needsDaemonText, NoDisk: "not there", NoService: needsDaemonText, Firewall: FirewallFacts{Why: "no tool"}, Unit: UnitFacts{Why: noSystemdText}})
 	for _, x := range f {
-		if x.Level == OK && slices.Contains([]string{"link-beats", "tcp", "firewall", "mtu", "clock", "skew", "certificate", "realtime", "unit", "fence-devices", "passwords", "disk", "fsync", "versions", "quorum", "single-points", "offload", "links", "rp-filter", "addresses"}, x.Check) {
+		if x.Level == OK && slices.Contains([]string{"link-beats", "tcp", "firewall", "mtu", "path-mtu", "round-trip", "clock", "skew", "certificate", "realtime", "unit", "fence-devices", "passwords", "disk", "fsync", "versions", "quorum", "single-points", "offload", "links", "rp-filter", "addresses"}, x.Check) {
 			t.Errorf("a check that could not run reported OK: %+v", x)
 		}
 	}

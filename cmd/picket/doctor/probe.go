@@ -5,14 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -67,7 +64,7 @@ func GatherFacts(ctx context.Context, o Options) Facts {
 	for _, l := range conf.Links {
 		f.Links = append(f.Links, probeLink(l))
 	}
-	f.TCP = dialAll(ctx, f.peerAddrs(o.StateDir), f.Links, f.Port)
+	f.TCP = probePaths(ctx, f.peerAddrs(o.StateDir), f.Links, f.Port)
 	f.Clock = probeClock()
 	f.Firewall = probeFirewall(ctx, f.Port)
 	f.Unit, f.Sleep = probeUnit(ctx), probeSuspendSettings(ctx)
@@ -120,6 +117,7 @@ func (f *Facts) queryDaemon(ctx context.Context, c *control.Client) {
 		f.NoService = f.NoFence
 		return
 	}
+	f.Timing = &cl.Config.Timing
 	f.Fence = collectFenceFacts(cl, s)
 	f.Service = probeVIPInterfaces(cl, l.Node)
 }
@@ -207,54 +205,16 @@ func (f *Facts) peerAddrs(stateDir string) []peerAddr {
 	}
 	for _, p := range list {
 		for _, l := range p.Links {
-			if iface, ok := findLinkForHost(f.Links, l.Addr); ok {
+			iface, ok := findLinkForHost(f.Links, l.Addr)
+			if !ok {
+				iface, ok = findLinkByRoute(f.Links, l.Addr)
+			}
+			if ok {
 				out = append(out, peerAddr{p.Name, iface, l.Addr})
 			}
 		}
 	}
 	return out
-}
-
-// dialAll connects concurrently to up to maxDials peer addresses, each from this node's address on the same
-// link. It closes each connection without sending anything.
-func dialAll(ctx context.Context, addrs []peerAddr, links []LinkFacts, port int) []TCPFacts {
-	addrs = addrs[:min(len(addrs), maxDials)]
-	out := make([]TCPFacts, len(addrs))
-	var wg sync.WaitGroup
-	for i, e := range addrs {
-		out[i] = TCPFacts{Peer: e.peer, Interface: e.iface, Addr: e.addr}
-		wg.Go(func() {
-			d := net.Dialer{Timeout: dialTimeout}
-			for _, l := range links {
-				if l.Interface == e.iface && l.Prefix.IsValid() {
-					d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(l.Prefix.Addr(), 0))
-				}
-			}
-			c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(e.addr, fmt.Sprint(port)))
-			if err != nil {
-				out[i].Err = describeDialError(err)
-				return
-			}
-			_ = c.Close()
-		})
-	}
-	wg.Wait()
-	return out
-}
-
-func describeDialError(err error) string {
-	var ne net.Error
-	switch {
-	case errors.As(err, &ne) && ne.Timeout():
-		return "no response within 2 s"
-	case errors.Is(err, unix.ECONNREFUSED):
-		return "connection refused: nothing is listening, or a firewall rejects the connection"
-	}
-	var sys *os.SyscallError
-	if errors.As(err, &sys) {
-		return sys.Err.Error()
-	}
-	return firstLine(err.Error())
 }
 
 // probeClock reads the clock's state with adjtimex(2) in read-only mode. It returns nil on error.

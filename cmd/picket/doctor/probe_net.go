@@ -42,6 +42,25 @@ func probeLink(l config.Link) LinkFacts {
 	return out
 }
 
+// findLinkByRoute returns the interface of the link through which the routing table leads to host. It returns false
+// if the route uses another interface, or if there is none.
+func findLinkByRoute(links []LinkFacts, host string) (string, bool) {
+	addr, err := netip.ParseAddr(host)
+	if err != nil {
+		return "", false
+	}
+	routes, err := netlink.RouteGet(addr.AsSlice())
+	if err != nil || len(routes) == 0 {
+		return "", false
+	}
+	for _, l := range links {
+		if i, err := netif.ByName(l.Interface); err == nil && i.Index == routes[0].LinkIndex && l.Prefix.Addr().Is6() == addr.Is6() {
+			return l.Interface, true
+		}
+	}
+	return "", false
+}
+
 // Constants for the ethtool ioctl, from include/uapi/linux/ethtool.h.
 const (
 	ethtoolGCoalesce = 0x0000000e

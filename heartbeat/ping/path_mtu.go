@@ -1,0 +1,112 @@
+package ping
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/netif"
+)
+
+const (
+	// minIPv4MTU is the packet length in bytes that every IPv4 host must accept (RFC 791).
+	minIPv4MTU = 576
+	// maxIPLength is the largest packet that the length field of an IP header can describe.
+	maxIPLength = 65535
+	// lengthsPerStep is the number of packet lengths that one step of the search tries at once. A lost request
+	// costs a timeout, so a binary search would be slow.
+	lengthsPerStep = 32
+)
+
+// ErrNoReply means that a host did not answer even the shortest echo request.
+var ErrNoReply = errors.New("it does not answer ICMP echo requests")
+
+// PathMTU is the result of [MeasurePathMTU].
+type PathMTU struct {
+	// Bytes is the length of the largest IP packet that arrived without being fragmented.
+	Bytes int
+	// BlackHole is true if longer packets are dropped without an ICMP error, so that senders do not adapt.
+	BlackHole bool
+}
+
+// MeasurePathMTU measures the MTU of the path through nic to an address, by sending echo requests of various lengths
+// that must not be fragmented. The result is at most the MTU of nic. roundTrip is the expected round-trip time.
+func MeasurePathMTU(ctx context.Context, nic string, to netip.Addr, roundTrip time.Duration) (PathMTU, error) {
+	ifi, err := netif.ByName(nic)
+	if err != nil {
+		return PathMTU{}, err
+	}
+	k := openSocket(to.Is6(), nic, 0)
+	if k.err != nil {
+		return PathMTU{}, k.err
+	}
+	defer k.close()
+	defer context.AfterFunc(ctx, k.close)()
+	if err := k.disableFragmentation(); err != nil {
+		return PathMTU{}, err
+	}
+	p := pathProber{socket: k, nic: nic, to: to, timeout: mtuProbeTimeout + 2*roundTrip}
+	shortest, longest := minIPv4MTU, min(ifi.MTU, maxIPLength)
+	if to.Is6() {
+		shortest = minIPv6MTU
+	}
+	passes := p.longestAnswered([]int{min(shortest, longest), longest})
+	if passes == 0 {
+		return PathMTU{}, cmp.Or(ctx.Err(), ErrNoReply)
+	}
+	for fails := longest; fails-passes > 1; {
+		lengths := lengthsBetween(passes, fails)
+		passes = max(passes, p.longestAnswered(lengths))
+		if i := slices.IndexFunc(lengths, func(n int) bool { return n > passes }); i >= 0 {
+			fails = lengths[i]
+		}
+	}
+	// If the path has reported its MTU, the kernel refuses to send a longer packet.
+	blackHole := passes < longest && !errors.Is(k.writeRequest(echoRequest{to: to}, nic, passes+1), unix.EMSGSIZE)
+	return PathMTU{Bytes: passes, BlackHole: blackHole}, ctx.Err()
+}
+
+// lengthsBetween returns up to lengthsPerStep evenly spaced numbers that are greater than low and less than high, in
+// ascending order.
+func lengthsBetween(low, high int) []int {
+	step := (high - low + lengthsPerStep) / (lengthsPerStep + 1)
+	var lengths []int
+	for n := low + step; n < high; n += step {
+		lengths = append(lengths, n)
+	}
+	return lengths
+}
+
+// pathProber sends echo requests to one address. The sequence number of a request is its length.
+type pathProber struct {
+	socket  *socket
+	nic     string
+	to      netip.Addr
+	timeout time.Duration
+}
+
+// longestAnswered returns the greatest of the lengths for which a request is answered, or 0 if there is none. It
+// repeats the longer requests, so that ordinary packet loss is not mistaken for a smaller MTU.
+func (p pathProber) longestAnswered(lengths []int) int {
+	longest := 0
+	for range mtuProbeAttempts {
+		outstanding := 0
+		for _, n := range lengths {
+			if n > longest && p.socket.writeRequest(echoRequest{to: p.to, seq: uint64(n)}, p.nic, n) == nil {
+				outstanding++
+			}
+		}
+		_ = p.socket.conn.SetReadDeadline(time.Now().Add(p.timeout))
+		p.socket.awaitReplies(outstanding, func(from netip.Addr, seq uint64) {
+			if from == p.to && slices.Contains(lengths, int(seq)) {
+				longest = max(longest, int(seq))
+			}
+		})
+	}
+	return longest
+}

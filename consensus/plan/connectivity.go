@@ -205,7 +205,7 @@ func (p *placement) rankByConnectivity(s state.State, f Facts, order []ids.Node,
 // returns the zero Reason if n is not excluded.
 func (p *placement) addressProbeExclusion(s *state.State, f Facts, n ids.Node) reason.Reason {
 	for _, fl := range p.group.Failures {
-		i := slices.IndexFunc(p.conf.Resources, func(r state.ResourceConfig) bool { return r.ID == fl.Resource && r.IP != nil })
+		i := slices.IndexFunc(p.conf.Resources, func(r state.ResourceConfig) bool { return r.ID == fl.Resource && r.AnnouncedWithARP() })
 		if i < 0 || !fl.Start || p.group.Epoch != 0 || f.retryDelayOnNode(fl) == 0 {
 			continue
 		}

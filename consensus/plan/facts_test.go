@@ -32,7 +32,7 @@ import (
 //	reach N [has=P,P] [misses=P,P] [up=NIC,NIC] [down=NIC,NIC] [off=NIC] [heard=NIC]
 //	       [unheard=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
 //	ahead N M for=D                       N has reached more ping nodes than M
-//	cannot G N RESOURCE                   a start blocker
+//	cannot G N RESOURCE [unreachable]     a start blocker
 //	inspected G [passed=N,N] [revision=R] [gen=G]
 //	vote PLACE [claim=N] [emptied] [fails=N,N] [overruled=N]
 //	deaf N M [tcp]                        N rejects all messages from M
@@ -111,7 +111,8 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 		case "diverged":
 			f.Diverged = append(f.Diverged, plan.Divergence{Node: ids.Node(l.Word(1)), Index: s.Index})
 		case "cannot":
-			f.Cannot = append(f.Cannot, plan.StartBlocker{Group: ids.Group(l.Word(1)), Node: ids.Node(l.Word(2)), Resource: ids.Resource(l.Word(3)), Why: "it is not there"})
+			f.Cannot = append(f.Cannot, plan.StartBlocker{Group: ids.Group(l.Word(1)), Node: ids.Node(l.Word(2)), Resource: ids.Resource(l.Word(3)), Why: "it is not there",
+				Unreachable: l.Word(4) == "unreachable"})
 		case "inspected":
 			f.Inspection = &plan.Inspection{Revision: l.Uint("revision", s.Revision)}
 			for _, n := range splitList(l.Args["passed"]) {

@@ -26,9 +26,12 @@ type PassedCheck struct {
 }
 
 // NeedsFailbackInspection reports whether a group fails back only to nodes that have passed an inspection. Virtual IPs and
-// replicated resources do not need one, because every node reports on them continuously.
+// replicated resources do not need one, because every node reports on them continuously. The exception is a virtual
+// IP that is announced with BGP, because a node that has just booted may not have a BGP session yet.
 func NeedsFailbackInspection(g *state.GroupConfig) bool {
-	return g.Failback && slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.IP == nil && r.Copies == "" })
+	return g.Failback && slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool {
+		return r.IP == nil && r.Copies == "" || r.AnnouncedWithBGP()
+	})
 }
 
 // unmetFailbackCondition returns the condition for which a failback to the best node is waiting, or an empty string.

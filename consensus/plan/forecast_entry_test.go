@@ -53,13 +53,13 @@ func TestSimulateEntryWithStartBlockers(t *testing.T) {
 		cannot []plan.StartBlocker
 		want   []string
 	}{
-		"one node": {"group new n1,n2,n3 ip7", []plan.StartBlocker{{"new", "ip:10.9.0.7", "n1", "no NIC"}},
+		"one node": {"group new n1,n2,n3 ip7", []plan.StartBlocker{{Group: "new", Resource: "ip:10.9.0.7", Node: "n1", Why: "no NIC"}},
 			[]string{"grant n1", "fail n1", "grant n2", "start n2"}},
-		"all nodes": {"group new n1,n2 ip7", []plan.StartBlocker{{"new", "ip:10.9.0.7", "n1", "no NIC"},
-			{"new", "ip:10.9.0.7", "n2", "no NIC"}}, []string{"grant n1", "fail n1", "grant n2", "fail n2", "held "}},
-		"another group": {"group new n1 ip7", []plan.StartBlocker{{"old", "ip:10.9.0.7", "n1", "no NIC"}},
+		"all nodes": {"group new n1,n2 ip7", []plan.StartBlocker{{Group: "new", Resource: "ip:10.9.0.7", Node: "n1", Why: "no NIC"},
+			{Group: "new", Resource: "ip:10.9.0.7", Node: "n2", Why: "no NIC"}}, []string{"grant n1", "fail n1", "grant n2", "fail n2", "held "}},
+		"another group": {"group new n1 ip7", []plan.StartBlocker{{Group: "old", Resource: "ip:10.9.0.7", Node: "n1", Why: "no NIC"}},
 			[]string{"grant n1", "start n1"}},
-		"added where it runs": {"group g0000 n1,n2,n3 disk0,ip7", []plan.StartBlocker{{"g0000", "ip:10.9.0.7", "n1", "no NIC"}},
+		"added where it runs": {"group g0000 n1,n2,n3 disk0,ip7", []plan.StartBlocker{{Group: "g0000", Resource: "ip:10.9.0.7", Node: "n1", Why: "no NIC"}},
 			[]string{"change n1", "fail n1"}},
 	} {
 		old := "group g0000 n1,n2,n3 disk0\n"

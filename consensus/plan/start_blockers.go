@@ -15,6 +15,17 @@ type StartBlocker struct {
 	Resource ids.Resource `json:"resource"`
 	Node     ids.Node     `json:"node"`
 	Why      string       `json:"why"`
+	// Unreachable is set if the resource is a virtual IP that the node could add, but that clients would not reach
+	// there, for example because the node has no BGP session.
+	Unreachable bool `json:"unreachable,omitempty"`
+}
+
+// AffectsPlacement reports whether the blocker keeps the group with configuration g away from the node. A blocker
+// that concerns the NIC of a virtual IP does not, because the connectivity reports reflect the state of a NIC
+// immediately.
+func (c StartBlocker) AffectsPlacement(g *state.GroupConfig) bool {
+	r := g.Resource(c.Resource)
+	return r != nil && (r.IP == nil || c.Unreachable)
 }
 
 // Reason returns the blocker as a reason that can be shown to an operator.
@@ -38,8 +49,7 @@ func compareByGroupAndNode(a, b StartBlocker) int {
 
 // startBlockerReason returns the reason for the first blocker of the group on node n, or the zero Reason if
 // there is none. A blocker may be outdated or wrong, so it is ignored for the target of an operator's move and
-// for the current owner, and chooseLastResort overrides it if there is no other node. Blockers of virtual IPs
-// are ignored too, because the connectivity reports reflect the state of a NIC immediately.
+// for the current owner, and chooseLastResort overrides it if there is no other node.
 func (p *placement) startBlockerReason(f Facts, n ids.Node) reason.Reason {
 	if p.group.MoveTo == n || p.group.Epoch != 0 && p.group.Owner.Node == n {
 		return reason.Reason{}
@@ -50,7 +60,7 @@ func (p *placement) startBlockerReason(f Facts, n ids.Node) reason.Reason {
 		if compareByGroupAndNode(c, key) != 0 {
 			break
 		}
-		if slices.ContainsFunc(p.conf.Resources, func(r state.ResourceConfig) bool { return r.ID == c.Resource && r.IP == nil }) {
+		if c.AffectsPlacement(p.conf) {
 			return c.Reason()
 		}
 	}

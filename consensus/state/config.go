@@ -269,7 +269,27 @@ type IPResource struct {
 	Lifetime time.Duration `json:"lifetime,omitempty"`
 	// Source allows the node to use an IPv6 address as the source address of traffic that it originates.
 	Source bool `json:"source,omitempty"`
+	// Announce selects how the network learns which node has the address: "" for ARP or neighbor discovery,
+	// AnnounceBGP or AnnounceNone (format 9).
+	Announce string `json:"announce,omitempty"`
+	// BGPSocket is the path of the routing daemon's control socket, or "" for the default paths (format 9).
+	BGPSocket string `json:"bgp_socket,omitempty"`
 }
+
+// These are the values of IPResource.Announce other than the default.
+const (
+	// AnnounceBGP means that the node's routing daemon advertises a host route while the node has the address.
+	AnnounceBGP = "bgp"
+	// AnnounceNone means that the address is only added, because something else directs the traffic to the node.
+	AnnounceNone = "none"
+)
+
+// AnnouncedWithARP reports whether the resource is a virtual IP that is announced with ARP or, for IPv6, with
+// neighbor discovery.
+func (r ResourceConfig) AnnouncedWithARP() bool { return r.IP != nil && r.IP.Announce == "" }
+
+// AnnouncedWithBGP reports whether the resource is a virtual IP that a routing daemon advertises.
+func (r ResourceConfig) AnnouncedWithBGP() bool { return r.IP != nil && r.IP.Announce == AnnounceBGP }
 
 // FilesystemResource describes a file system on a block device (see package resources/filesystem).
 type FilesystemResource struct {

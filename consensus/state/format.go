@@ -60,6 +60,7 @@ import (
 //   - Machines can join with a bootstrap secret, which can be revoked.
 //   - A configuration can be rolled back automatically unless it is confirmed in time.
 //   - The names of removed nodes are recorded.
+//   - A virtual IP can be announced with BGP, or not at all.
 const Format = 9
 
 // ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the
@@ -205,6 +206,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 			}
 			if r.Twice || r.IP != nil && r.IP.Lifetime != 0 {
 				needs(7, "proof: expiry")
+			}
+			if r.IP != nil && r.IP.Announce+r.IP.BGPSocket != "" {
+				needs(9, "'announce'")
 			}
 			if r.Filesystem != nil && r.Filesystem.Reserve {
 				needs(7, "reserve")

@@ -105,3 +105,14 @@ func TestSnapshotOfFormat(t *testing.T) {
 		}
 	}
 }
+
+// TestAnnounceRequiresFormat9 checks that a virtual IP that is not announced with ARP stays out of the log of a
+// cluster whose nodes may not know the field.
+func TestAnnounceRequiresFormat9(t *testing.T) {
+	for announce, want := range map[string]int{"": 1, state.AnnounceNone: 9, state.AnnounceBGP: 9} {
+		c := state.Config{Groups: []state.GroupConfig{{Resources: []state.ResourceConfig{{IP: &state.IPResource{Announce: announce}}}}}}
+		if got, _ := state.RequiredFormat(&c); got != want {
+			t.Errorf("announce %q requires format %d, want %d", announce, got, want)
+		}
+	}
+}

@@ -9,7 +9,7 @@ const defaultProbeWait = 40 * time.Millisecond
 // same address. It returns 0 if the resource does not probe.
 func (r *ResourceConfig) ProbeDuration() time.Duration {
 	switch {
-	case r.IP == nil || r.IP.DAD != "" && r.IP.DAD != "probe":
+	case !r.AnnouncedWithARP() || r.IP.DAD != "" && r.IP.DAD != "probe":
 		return 0
 	case r.IP.ProbeWait == 0:
 		return defaultProbeWait

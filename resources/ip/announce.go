@@ -35,7 +35,7 @@ type announcer struct {
 	addr     *Address
 	protocol protocol
 	link     link
-	socket   *sharedSocket // nil on an interface without neighbors
+	socket   *sharedSocket // nil unless the address is announced to the neighbors on the interface
 	// announceNow requests a burst of announcements.
 	announceNow     chan struct{}
 	checkNow        chan struct{}   // checkNow requests a check, because something may have changed the address.
@@ -74,11 +74,11 @@ func newAnnouncer(a *Address, l link) (*announcer, error) {
 }
 
 // openSocket switches the announcer to l and acquires a reference to that interface's shared packet socket, if
-// the interface has neighbors.
+// the address is announced to neighbors.
 func (v *announcer) openSocket(l link) error {
 	v.releaseSocket()
 	v.link = l
-	if !l.hasNeighbors {
+	if !v.addr.usesNeighbors(l) {
 		return nil
 	}
 	w, err := v.addr.ns.acquireSocket(l, v.protocol)
@@ -341,7 +341,7 @@ func (v *announcer) updateLink(maxAge time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if l.index == v.link.index && bytes.Equal(l.hw, v.link.hw) && (v.socket != nil || !l.hasNeighbors) {
+	if l.index == v.link.index && bytes.Equal(l.hw, v.link.hw) && (v.socket != nil || !v.addr.usesNeighbors(l)) {
 		if l.name != v.link.name {
 			v.addr.markOwned(l)
 		}

@@ -1,6 +1,7 @@
 // Package ip implements the virtual IP (VIP) resource: an IPv4 or IPv6 address that a node adds to one of its
 // interfaces, announces with gratuitous ARP or unsolicited neighbor advertisements, monitors and removes. It
-// uses netlink (rtnetlink(7)) and AF_PACKET sockets (packet(7)), and runs no external programs.
+// uses netlink (rtnetlink(7)) and AF_PACKET sockets (packet(7)), and runs no external programs. On a routed
+// network, the announcement is left to a routing daemon or to something outside the node.
 package ip
 
 import (
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 )
@@ -60,6 +62,9 @@ type Options struct {
 	Prefix netip.Prefix
 	// Interface is the name of the interface that gets the address. It is at most 15 bytes long.
 	Interface string
+	// Announce is state.AnnounceBGP or state.AnnounceNone, or empty for ARP and neighbor discovery. Unless it is
+	// empty, picket sends no frames, so DAD, ProbeWait and Refresh are ignored.
+	Announce string
 	// DAD is the duplicate address detection policy. Empty means DADProbe.
 	DAD DAD
 	// Source allows the kernel to choose the address as the source of the node's outgoing connections. It
@@ -168,6 +173,13 @@ func validateOptions(opt *Options) error {
 	case opt.Interface == "" || len(opt.Interface) > maxLabel || strings.ContainsAny(opt.Interface, "/: \t\n"):
 		return fmt.Errorf("interface name %.40q of virtual IP %s is invalid: use 1 to 15 bytes without '/', ':' or spaces", opt.Interface, p)
 	}
+	switch opt.Announce {
+	case "":
+	case state.AnnounceNone:
+		opt.DAD, opt.Refresh = DADOff, -1
+	default:
+		return fmt.Errorf("virtual IP %s: unknown announcement method %.20q: use arp, bgp or none", p, opt.Announce)
+	}
 	switch opt.DAD {
 	case "":
 		opt.DAD = DADProbe
@@ -204,6 +216,9 @@ func validateOptions(opt *Options) error {
 func (a *Address) Describe() string {
 	return fmt.Sprintf("address %s on %s", a.opt.Prefix, a.opt.Interface)
 }
+
+// usesNeighbors reports whether picket probes for the address on l and announces it there.
+func (a *Address) usesNeighbors(l link) bool { return l.hasNeighbors && a.opt.Announce == "" }
 
 // Close stops the announcements and releases the sockets. It leaves the address in place, so that a restarted
 // daemon can adopt it. After Close, Start, Stop and Monitor fail, and another Close does nothing.

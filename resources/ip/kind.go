@@ -15,7 +15,7 @@ import (
 // Kind describes the "ip" resource kind, a virtual IP.
 var Kind = kind.Kind{
 	Name:      "ip",
-	Keys:      []string{"interface", "dad", "probe_wait", "refresh", "source"},
+	Keys:      []string{"interface", "announce", "dad", "probe_wait", "refresh", "source"},
 	Read:      parseEntry,
 	Running:   isPresent,
 	Exclusive: func(state.ResourceConfig) bool { return true },
@@ -24,6 +24,7 @@ var Kind = kind.Kind{
 			ID:           c.ID,
 			Prefix:       c.IP.Prefix,
 			Interface:    c.IP.Interface,
+			Announce:     c.IP.Announce,
 			ProbeWait:    c.IP.ProbeWait,
 			Refresh:      c.IP.Refresh,
 			DAD:          DAD(c.IP.DAD),
@@ -41,10 +42,12 @@ var Kind = kind.Kind{
 // parseEntry parses and validates a virtual IP entry of the cluster configuration.
 func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	ip := state.IPResource{ProbeWait: DefaultProbeWait, Refresh: DefaultRefresh}
+	fields := map[string]clusterfile.Field{}
 	for f := range e.Own {
+		fields[f.Name] = f
 		switch f.Name {
-		case "ip":
-			ip.Prefix = parsePrefix(e, f)
+		case "announce":
+			ip.Announce = parseAnnounce(e, f)
 		case "interface":
 			ip.Interface = e.Interface(f)
 		case "probe_wait":
@@ -57,6 +60,9 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 			ip.Refresh = e.Duration(f, "refresh", DefaultRefresh, time.Second, time.Hour)
 		}
 	}
+	if f, ok := fields["ip"]; ok {
+		ip.Prefix = parsePrefix(e, f, needsHostPrefix(ip))
+	}
 	switch {
 	case e.Bad():
 		return
@@ -66,7 +72,42 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	case ip.Prefix.Addr().Is4():
 		rejectIPv6Options(e, ip)
 	}
+	rejectUnusedKeys(e, ip, fields)
 	res.ID, res.IP = ids.Resource("ip:"+ip.Prefix.Addr().String()), &ip
+}
+
+// parseAnnounce parses the announcement method. It returns "" for the default, arp.
+func parseAnnounce(e *clusterfile.Entry, f clusterfile.Field) string {
+	s, ok := e.Text(f, "announce", "arp or none")
+	switch {
+	case !ok, s == "arp":
+	case s == state.AnnounceNone:
+		return s
+	case s == "ndp":
+		e.Fail(f.Val, "use arp, which also selects neighbor discovery for an IPv6 address", "invalid announcement method 'ndp'")
+	default:
+		e.Fail(f.Val, "use arp or none", "invalid announcement method '%s'", clusterfile.TruncateAndSanitize(s))
+	}
+	return ""
+}
+
+// needsHostPrefix reports whether the address must be a /32 or /128. With a shorter prefix on lo, the kernel would
+// treat the whole network as local.
+func needsHostPrefix(ip state.IPResource) bool {
+	return ip.Announce != "" && ip.Interface == loopbackName
+}
+
+// rejectUnusedKeys reports an error for each key that has no effect with the address's announcement method.
+func rejectUnusedKeys(e *clusterfile.Entry, ip state.IPResource, fields map[string]clusterfile.Field) {
+	if ip.Announce == "" {
+		return
+	}
+	for _, key := range []string{"dad", "probe_wait", "refresh"} {
+		if f, ok := fields[key]; ok && (key != "dad" || ip.DAD != string(DADOff)) {
+			e.Fail(f.Key, "remove the key '"+key+"'", "'%s' has no effect with 'announce: %s', because picket then neither "+
+				"detects duplicate addresses nor sends announcements to its neighbors", key, ip.Announce)
+		}
+	}
 }
 
 // parseDAD parses the duplicate address detection policy. It returns "" for the default, probe.
@@ -97,8 +138,9 @@ func rejectIPv6Options(e *clusterfile.Entry, ip state.IPResource) {
 	}
 }
 
-// parsePrefix parses ADDRESS/LENGTH and rejects anything that is not a host address on a network.
-func parsePrefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
+// parsePrefix parses ADDRESS/LENGTH and rejects anything that is not a host address on a network. If
+// single is set, the prefix must contain only that address.
+func parsePrefix(e *clusterfile.Entry, f clusterfile.Field, single bool) netip.Prefix {
 	s, ok := e.Text(f, "ip", "ADDRESS/LENGTH, such as 192.168.60.200/24")
 	if !ok {
 		return netip.Prefix{}
@@ -109,6 +151,9 @@ func parsePrefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 		return netip.Prefix{}
 	}
 	if a, err := netip.ParseAddr(s); err == nil {
+		if single {
+			return bad("write it as "+netip.PrefixFrom(a, a.BitLen()).String(), "the address %s has no prefix length", a)
+		}
 		length := "/24"
 		if a.Is6() {
 			length = "/64"
@@ -120,6 +165,10 @@ func parsePrefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 		return bad(clusterfile.SuggestPrefixFix(s), "'%s' is not an IP address with a prefix length", clusterfile.TruncateAndSanitize(s))
 	}
 	a := p.Addr()
+	if host := netip.PrefixFrom(a, a.BitLen()); single && p != host {
+		return bad("write it as "+host.String(), "%s would claim the whole network %s for one node, so the prefix length must be %d",
+			p, p.Masked(), a.BitLen())
+	}
 	why, fix := nonHostReason(p)
 	if p.Bits() == 0 && why == "" {
 		return bad("use the prefix length of the network, such as "+a.String()+map[bool]string{true: "/24", false: "/64"}[a.Is4()],

@@ -16,6 +16,8 @@ import (
 // include/net/flow.h).
 const loopbackIndex = 1
 
+const loopbackName = "lo"
+
 // presenceMaxAge is how long one list of the machine's addresses is reused for presence checks.
 const presenceMaxAge = 20 * time.Millisecond
 
@@ -23,12 +25,14 @@ var presentAddrs = sharedQuery[map[netip.Addr]bool]{read: listPresentAddrs}
 
 // isPresent reports whether this machine has the address, regardless of who added it, on which interface and
 // with which prefix length (keepalived uses /32 by default). An address on lo does not count, because the
-// servers behind a load balancer have it there permanently.
+// servers behind a load balancer have it there permanently, unless picket itself is to put it there.
 func isPresent(_ context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
 	all, err := presentAddrs.get(presenceMaxAge)
-	return all[c.IP.Prefix.Addr()], err
+	onOtherThanLoopback, found := all[c.IP.Prefix.Addr()]
+	return onOtherThanLoopback || found && c.IP.Interface == loopbackName && !c.AnnouncedWithARP(), err
 }
 
+// listPresentAddrs returns the machine's addresses. The value is false for an address that is only on lo.
 func listPresentAddrs() (map[netip.Addr]bool, error) {
 	list, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
@@ -36,8 +40,8 @@ func listPresentAddrs() (map[netip.Addr]bool, error) {
 	}
 	out := map[netip.Addr]bool{}
 	for _, a := range list {
-		if ip, ok := netip.AddrFromSlice(a.IP); ok && a.LinkIndex != loopbackIndex && a.Flags&unix.IFA_F_DADFAILED == 0 {
-			out[ip.Unmap()] = true
+		if ip, ok := netip.AddrFromSlice(a.IP); ok && a.Flags&unix.IFA_F_DADFAILED == 0 {
+			out[ip.Unmap()] = out[ip.Unmap()] || a.LinkIndex != loopbackIndex
 		}
 	}
 	return out, nil

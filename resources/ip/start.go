@@ -73,6 +73,9 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		v.close()
 		return err
 	}
+	if v.socket == nil {
+		a.log.Info("duplicate address detection is unavailable for this virtual IP, so picket has not checked whether another machine has it")
+	}
 	a.markOwned(l)
 	v.start()
 	if present {

@@ -74,6 +74,10 @@ func (r *clusterReader) applyExpiryProof() {
 		r.warn(at, "",
 			"group %s has 'proof: expiry', so a paused virtual machine keeps the group's virtual IPs for up to %s after it resumes%s",
 			g.Name, r.cfg.Timing.AddressLifetime(), describeOverlap(overlapping, stateful, reserved))
+		if i := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.IP != nil && !res.AnnouncedWithARP() }); i >= 0 {
+			r.warn(at, "", "duplicate address detection is unavailable with 'announce: %s', so nothing detects a failed node of group %s "+
+				"whose kernel hangs and keeps %s", g.Resources[i].IP.Announce, g.Name, g.Resources[i].IP.Prefix.Addr())
+		}
 		r.warnIfLeaseOutlastsVIPs(g.Name)
 	}
 }

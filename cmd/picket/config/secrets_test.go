@@ -15,7 +15,7 @@ import (
 // example, and TestSupport in package node needs a canary for it too.
 func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
-		ip interface dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
+		ip interface announce dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
 		drbd postgresql max_loss program rcd severity groups link to from server tls format
 		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web peers`)
 	examples := map[string][]string{

@@ -32,7 +32,7 @@ func (e examineResults) failbackInspection(s *state.State) (result plan.Inspecti
 // see because the disk may appear at any moment.
 func (e examineResults) nodesUnfitForFailback(c *state.Config, g state.GroupConfig) (nodes []ids.Node) {
 	for i, r := range g.Resources {
-		if r.IP != nil || r.Copies != "" {
+		if r.IP != nil && !r.AnnouncedWithBGP() || r.Copies != "" {
 			continue
 		}
 		for _, f := range e.resourceFindings(c, g, i) {

@@ -198,13 +198,11 @@ func (r *Operations) pollState(ctx context.Context, done func(state.State) bool)
 	return true
 }
 
-// hasStartBlocker reports whether an examination found that node n lacks a prerequisite of group g. Virtual IPs
-// do not count, because the planner tracks network interfaces separately.
+// hasStartBlocker reports whether an examination found that node n lacks a prerequisite of group g.
 func hasStartBlocker(s *state.State, f plan.Facts, g ids.Group, n ids.Node) bool {
 	conf := s.Config.Group(g)
 	return conf != nil && slices.ContainsFunc(f.Cannot, func(c plan.StartBlocker) bool {
-		r := conf.Resource(c.Resource)
-		return c.Group == g && c.Node == n && r != nil && r.IP == nil
+		return c.Group == g && c.Node == n && c.AffectsPlacement(conf)
 	})
 }
 

@@ -28,6 +28,11 @@ func ExpiryWait(lifetime time.Duration) time.Duration {
 	return x + (x+Rho-1)/Rho
 }
 
+// ServingWindow returns how long after a granted renewal was sent its owner may tell load balancers that it serves a group
+// whose resources expire with the given lifetime. The result is at least a tenth shorter than ExpiryWait, which allows
+// for an owner whose clock is being slewed (consensus/DESIGN.md, rule 27).
+func ServingWindow(lifetime time.Duration) time.Duration { return lifetime + time.Second }
+
 // ExpiryWaitFormula returns the calculation of ExpiryWait as text, for example "1.001 x (300ms + 2s + 1.1s)".
 func ExpiryWaitFormula(lifetime time.Duration) string {
 	return fmt.Sprintf("1.%03d x (%v + %v + %v)", 1000/Rho, ExtensionWindow(lifetime), lifetime, maxKernelDelay)

@@ -131,6 +131,9 @@ func describeGroupChanges(old, g *GroupConfig, runs bool) []string {
 				"": "now has at most one node fenced when its stop fails"}[g.OnStopFail],
 		)
 	}
+	if old.ConnectionDrain != g.ConnectionDrain {
+		add("drains its connections for %v before a planned stop", g.ConnectionDrain)
+	}
 	if old.StopTimeout != g.StopTimeout || old.StartTimeout != g.StartTimeout {
 		add("has new timeouts: start %v, stop %v", g.StartTimeout, g.StopTimeout)
 	}

@@ -63,6 +63,9 @@ func checkGroups(c *Config) error {
 		if g.StartTimeout > MaxTimeout || g.StopTimeout > MaxTimeout {
 			return fmt.Errorf("group %s: start_timeout and stop_timeout must be at most %v", g.Name, MaxTimeout)
 		}
+		if g.ConnectionDrain < 0 || g.ConnectionDrain > MaxConnectionDrain {
+			return fmt.Errorf("group %s: connection_drain must be between 0 and %v", g.Name, MaxConnectionDrain)
+		}
 		if g.Connectivity != "" && g.Connectivity != ConnectivityIgnore {
 			return fmt.Errorf("group %s: connectivity is %q, but the only valid value is %s", g.Name, g.Connectivity, ConnectivityIgnore)
 		}

@@ -113,6 +113,9 @@ type GroupConfig struct {
 	StopTimeout time.Duration `json:"stop_timeout"`
 	// StartTimeout limits a start.
 	StartTimeout time.Duration `json:"start_timeout"`
+	// ConnectionDrain is how long a node fails the health checks of external load balancers before it begins a
+	// planned stop or restart of the group (format 9). It is not part of StopTimeout.
+	ConnectionDrain time.Duration `json:"connection_drain,omitempty"`
 	// Parallel starts and stops the group's resources concurrently instead of in order.
 	Parallel bool `json:"parallel,omitempty"`
 	// With lists the groups with which this group must share a node, and Apart lists those with which it must
@@ -134,6 +137,9 @@ type GroupConfig struct {
 	// otherwise.
 	Connectivity string `json:"connectivity,omitempty"`
 }
+
+// MaxConnectionDrain is the largest GroupConfig.ConnectionDrain.
+const MaxConnectionDrain = 10 * time.Minute
 
 // ConnectivityIgnore is the value of GroupConfig.Connectivity for a group that never moves because of ping
 // results.

@@ -61,6 +61,7 @@ import (
 //   - A configuration can be rolled back automatically unless it is confirmed in time.
 //   - The names of removed nodes are recorded.
 //   - A virtual IP can be announced with BGP, or not at all.
+//   - A group can drain its connections before a planned stop.
 const Format = 9
 
 // ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the
@@ -222,6 +223,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		}
 		if c.Groups[i].Stopped {
 			needs(8, "'start: false'")
+		}
+		if c.Groups[i].ConnectionDrain != 0 {
+			needs(9, "connection_drain")
 		}
 		if c.Groups[i].OnStopFail != "" {
 			needs(7, "on_stop_fail")

@@ -72,7 +72,7 @@ func specimens() []specimen {
 		clusterSpecimen(specimenNodes, 0, "connectivity:", "  interface: eth0", "  interval: 200ms", "  timeout: 600ms", "  damping: 1s",
 			"  ping:", "    - name: gw", "      any: [10.0.0.1, 10.0.0.2]"),
 		groupSpecimen("nodes: [node1, node2]", "failback: true", "start: true", "parallel: false", "start_timeout: 30s", "stop_timeout: 30s",
-			"restarts: 3 in 10m", "on_stop_fail: block", "connectivity: ignore", "proof: expiry"),
+			"restarts: 3 in 10m", "on_stop_fail: block", "connection_drain: 5s", "connectivity: ignore", "proof: expiry"),
 		groupSpecimen("nodes: [node1, node2]", "with: [db]", "after: [db]", "beside: [dns]"),
 		groupSpecimen("nodes: [node2]", "apart: [db]"),
 		resourceSpecimen("- ip: 192.168.60.201/24", "  interface: eth0", "  dad: probe", "  probe_wait: 40ms", "  refresh: 10s"),
@@ -110,6 +110,7 @@ func specimens() []specimen {
 		alertSpecimen("- rcd: /etc/ha.d/rc.d"),
 		{parse: parseNodeText, body: "cluster: prod\ncluster_id: 0123456789abcdef\nname: node1\nrole: member\nport: 6940\ngroup: picket\n" +
 			"operators: ops\nlog_level: info\nrealtime: auto\nwatchdog: /dev/watchdog0\nmetrics: 127.0.0.1:6941\nweb: 10.0.0.1\n" +
+			"health: 10.0.0.1\n" +
 			"peers: [10.0.0.2]\nlinks:\n  - interface: eth0\n    address: 10.0.0.1\n"},
 	}
 }

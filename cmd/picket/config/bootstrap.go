@@ -27,11 +27,12 @@ type Bootstrap struct {
 	SecretFile string
 	// Configuration is the absolute path of the first cluster configuration, or "" if there is none.
 	Configuration string
-	Name          string // "" selects the host name
-	Role          string // RoleMember (the default) or RoleWitness
-	Links         []Link // if empty, the interface that has the seed address is used
-	Port          int    // defaults to DefaultPort
-	Watchdog      string // as in Node; defaults to WatchdogAuto
+	Name          string         // "" selects the host name
+	Role          string         // RoleMember (the default) or RoleWitness
+	Links         []Link         // if empty, the interface that has the seed address is used
+	Port          int            // defaults to DefaultPort
+	Watchdog      string         // as in Node; defaults to WatchdogAuto
+	Health        netip.AddrPort // as in Node
 	// Witness is the address of the witness store as written, or "" if there is none.
 	Witness string
 	// Omitted lists the keys among "name", "role", "port" and "watchdog" that the file does not have. On a machine
@@ -77,7 +78,7 @@ type BootstrapResult struct {
 const secretBelongsInFile = "save the secret in a file that only root can read, and name that file in 'secret_file'"
 
 var bootstrapFileKeys = keySet{
-	known: []string{"cluster", "seeds", "secret_file", "configuration", "name", "role", "links", "port", "watchdog", "witness"},
+	known: []string{"cluster", "seeds", "secret_file", "configuration", "name", "role", "links", "port", "watchdog", "health", "witness"},
 	hints: map[string]string{
 		"secret":           secretBelongsInFile,
 		"token":            secretBelongsInFile,
@@ -126,6 +127,7 @@ func readBootstrap(name string, data []byte, checkWitness func(string) error) (B
 	}
 	var b Bootstrap
 	n := Node{Role: RoleMember, Port: DefaultPort, Watchdog: WatchdogAuto} // receives the keys that node.yaml also has
+	var health field
 	seen := map[string]bool{}
 	for _, f := range d.readMapping(root, subject, "keys such as 'cluster: prod'") {
 		if !d.checkKey(f, subject, bootstrapFileKeys) {
@@ -145,10 +147,14 @@ func readBootstrap(name string, data []byte, checkWitness func(string) error) (B
 					d.fail(f.val, "", "%s", err)
 				}
 			}
+		case "health":
+			health = f
+			d.readNodeField(&n, f)
 		default:
 			d.readNodeField(&n, f)
 		}
 	}
+	d.checkHealthPort(n, health)
 	for _, need := range []string{"cluster", "seeds", "secret_file"} {
 		if !seen[need] && len(d.errs) == 0 {
 			d.failAt(1, 1, "add it, with "+bootstrapFileExamples[need]+nodeFileExamples[need], "%s has no key '%s'", subject, need)
@@ -156,6 +162,7 @@ func readBootstrap(name string, data []byte, checkWitness func(string) error) (B
 	}
 	b.Omitted = slices.DeleteFunc([]string{"name", "role", "port", "watchdog"}, func(key string) bool { return seen[key] })
 	b.Cluster, b.Name, b.Role, b.Links, b.Port, b.Watchdog = n.Cluster, n.Name, n.Role, n.Links, n.Port, n.Watchdog
+	b.Health = n.Health
 	return b, d
 }
 

@@ -22,6 +22,7 @@ links:
 port: 7000
 watchdog: /dev/watchdog1
 witness: bmc
+health: 0.0.0.0
 `
 
 func acceptOnlyBMC(address string) error {
@@ -47,6 +48,7 @@ func TestParseBootstrap(t *testing.T) {
 	}
 	want.Configuration, want.Name, want.Role, want.Port = "/etc/picket/cluster.yaml", "node1", RoleWitness, 7000
 	want.Links, want.Watchdog, want.Witness = []Link{{"eth0", addr("192.168.60.11")}}, "/dev/watchdog1", "bmc"
+	want.Health = netip.MustParseAddrPort("0.0.0.0:6943")
 	want.Omitted = []string{}
 	for _, text := range []string{fullBootstrap, "\ufeff" + strings.ReplaceAll(fullBootstrap, "\n", "\r\n")} {
 		if got, err := ParseBootstrap("b.yaml", []byte(text), acceptOnlyBMC); err != nil || !reflect.DeepEqual(got, want) {

@@ -115,6 +115,7 @@ func TestNodeRoundTrip(t *testing.T) {
 		Realtime:  "off",
 		Watchdog:  "/dev/watchdog0",
 		Metrics:   netip.MustParseAddrPort("[::1]:9100"),
+		Health:    netip.MustParseAddrPort("[::]:8008"),
 		Web:       netip.MustParseAddrPort("[fd00::1]:443"),
 	}
 	path := filepath.Join(t.TempDir(), "etc", "node.yaml")

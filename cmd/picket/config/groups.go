@@ -23,7 +23,7 @@ const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 
 var groupKeys = keySet{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
-		"parallel", "restarts", "on_stop_fail", "proof", "start", "beside"},
+		"parallel", "restarts", "on_stop_fail", "connection_drain", "proof", "start", "beside"},
 	planned: []string{"failure_limit", "managed"},
 	hints:   map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint},
 }
@@ -74,6 +74,8 @@ func (r *clusterReader) readGroup(f field) {
 			g.StartTimeout = r.readDuration(k, "start_timeout of "+subject, DefaultStartTimeout, time.Second, time.Hour)
 		case "stop_timeout":
 			g.StopTimeout = r.readDuration(k, "stop_timeout of "+subject, DefaultStopTimeout, time.Second, time.Hour)
+		case "connection_drain":
+			g.ConnectionDrain = r.readDuration(k, "connection_drain of "+subject, 5*time.Second, 0, state.MaxConnectionDrain)
 		case "parallel":
 			g.Parallel = r.readBool(k, "parallel of "+subject)
 		case "connectivity":

@@ -63,7 +63,9 @@ func groupJSONSchema() *jsonSchema {
 		"parallel":      jsonBool("true starts and stops the resources concurrently.", false),
 		"start_timeout": timeout("starting", DefaultStartTimeout),
 		"stop_timeout":  timeout("stopping", DefaultStopTimeout),
-		"restarts":      jsonRateLimit("How often a failed resource is restarted on the same node before the group moves.").withDefault("3 in 10m"),
+		"connection_drain": jsonDuration("How long the health endpoint answers 503 before a planned stop or restart begins. The default is 0s.",
+			0, state.MaxConnectionDrain),
+		"restarts": jsonRateLimit("How often a failed resource is restarted on the same node before the group moves.").withDefault("3 in 10m"),
 		"on_stop_fail": jsonEnum("The response to a failed stop. 'fence' fences the node, and 'block' keeps the group there until the stop "+
 			"succeeds. By default, the node is fenced if the group can then fail over.", state.OnStopFailFence, state.OnStopFailBlock),
 		"connectivity": jsonEnum("'ignore' prevents ping results and missing heartbeats on the client network from moving the group.",

@@ -18,8 +18,7 @@ func nodeJSONSchema() *jsonSchema {
 		"realtime":  jsonEnum("'auto' requests realtime scheduling and locked memory.", RealtimeAuto, RealtimeOff).withDefault(RealtimeAuto),
 		"metrics": jsonPattern("The ADDRESS:PORT on which to serve Prometheus metrics. They are disabled by default.", `^`+addressSyntax+`:[0-9]+$`,
 			fmt.Sprintf("an IP address and a port, such as 127.0.0.1:%d", DefaultMetricsPort)),
-		"web": jsonPattern(fmt.Sprintf("The ADDRESS or ADDRESS:PORT on which to serve the web UI, which is disabled by default. The default port is %d.",
-			DefaultWebPort), `^\[*`+addressSyntax+`\]*(:[0-9]+)?$`, "an IP address with an optional port, such as 192.168.60.11"),
+		"web": jsonListenAddress("the web UI", DefaultWebPort),
 		"peers": jsonList("Additional addresses at which this node searches for nodes that it cannot reach.", jsonAddress(""), 0, maxPeers).
 			orText(jsonAddress("")),
 	}), "cluster", "cluster_id", "name", "links")
@@ -47,7 +46,8 @@ func machineJSONProperties() jsonProperties {
 		"role": jsonEnum("A member votes and can run resource groups. A witness only votes.", RoleMember, RoleWitness).withDefault(RoleMember),
 		"links": jsonEntries("The links for heartbeats and other cluster traffic, one for each network interface.",
 			link, 1, MaxLinks),
-		"port": jsonInt("The UDP and TCP port for cluster traffic. It must be the same on all nodes.", 1, 65535).withDefault(DefaultPort),
+		"port":   jsonInt("The UDP and TCP port for cluster traffic. It must be the same on all nodes.", 1, 65535).withDefault(DefaultPort),
+		"health": jsonListenAddress("the health endpoint for load balancers", DefaultHealthPort),
 		"watchdog": (&jsonSchema{
 			Description: "The watchdog device, if the cluster configuration gives this node a watchdog. 'auto' selects the most suitable one.",
 			AnyOf: []*jsonSchema{
@@ -56,4 +56,10 @@ func machineJSONProperties() jsonProperties {
 			},
 		}).withDefault(WatchdogAuto),
 	}
+}
+
+// jsonListenAddress returns the schema of the address of an optional listener.
+func jsonListenAddress(service string, defaultPort int) *jsonSchema {
+	return jsonPattern(fmt.Sprintf("The ADDRESS or ADDRESS:PORT on which to serve %s, which is disabled by default. The default port is %d.",
+		service, defaultPort), `^\[*`+addressSyntax+`\]*(:[0-9]+)?$`, "an IP address with an optional port, such as 192.168.60.11")
 }

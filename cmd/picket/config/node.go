@@ -46,6 +46,9 @@ type Node struct {
 	Metrics netip.AddrPort
 	// Web is the address at which the web UI is served over HTTPS. The zero value disables it.
 	Web netip.AddrPort
+	// Health is the address at which the health endpoint for load balancers is served over plain HTTP. The zero
+	// value disables it.
+	Health netip.AddrPort
 	// Peers are additional addresses at which the node searches for other nodes while one is unreachable. They are needed
 	// only when every address that the node knows has changed.
 	Peers []netip.Addr
@@ -79,7 +82,7 @@ var watchdogNamePattern = regexp.MustCompile(`^(dev/)?watchdog[0-9]*$`)
 
 var nodeFileKeys = keySet{
 	known: []string{"cluster", "cluster_id", "name", "role", "links", "port", "group", "operators", "log_level",
-		"realtime", "watchdog", "metrics", "web", "peers"},
+		"realtime", "watchdog", "metrics", "web", "health", "peers"},
 }
 
 // nodeFileExamples holds, for each key, the advice on what to write if its value is missing or is not text.
@@ -89,7 +92,7 @@ var nodeFileExamples = map[string]string{
 	"operators": "a Unix group, such as " + DefaultOperators, "log_level": joinWithOr(logLevels), "realtime": "auto or off",
 	"watchdog": "auto, off or a device such as /dev/watchdog0", "metrics": "an address and a port, such as 127.0.0.1:6941",
 	"web": "an address of this node, such as 192.168.60.11", "interface": "the name of a network interface, such as eth0",
-	"address": "an address of this node, such as 192.168.60.11",
+	"address": "an address of this node, such as 192.168.60.11", "health": "an address of this node, such as 192.168.60.11",
 }
 
 var linkKeys = keySet{known: []string{"interface", "address"}}
@@ -154,16 +157,17 @@ func readNode(name string, data []byte, wasInUse bool) (Node, *document) {
 		Realtime:  RealtimeAuto,
 		Watchdog:  WatchdogAuto,
 	}
-	seen := map[string]bool{}
+	seen := map[string]field{}
 	for _, f := range d.readMapping(root, "the node configuration", "keys such as 'name: node1'") {
 		if !d.checkKey(f, "the node configuration", nodeFileKeys) {
 			continue
 		}
-		seen[f.name] = true
+		seen[f.name] = f
 		d.readNodeField(&n, f)
 	}
+	d.checkHealthPort(n, seen["health"])
 	for _, need := range []string{"cluster", "cluster_id", "name", "links"} {
-		if !seen[need] && len(d.errs) == 0 {
+		if _, ok := seen[need]; !ok && len(d.errs) == 0 {
 			d.failAt(1, 1, "restore the file that picket init or picket join created", "the node configuration has no key '%s'", need)
 		}
 	}
@@ -191,7 +195,9 @@ func (d *document) readNodeField(n *Node, f field) {
 	case "metrics":
 		n.Metrics, _ = netip.ParseAddrPort(s)
 	case "web":
-		n.Web, _ = parseWebAddr(s)
+		n.Web, _ = parseListenAddr(s, DefaultWebPort)
+	case "health":
+		n.Health, _ = parseListenAddr(s, DefaultHealthPort)
 	default:
 		*map[string]*string{
 			"cluster":    &n.Cluster,
@@ -233,10 +239,11 @@ func checkNodeValue(key, s string) error {
 		if a, err := netip.ParseAddrPort(s); err != nil || a.Port() == 0 || a.Addr().Zone() != "" {
 			return fmt.Errorf("invalid metrics address '%s': write an address of this node with a port, such as 127.0.0.1:%d", clip(s), DefaultMetricsPort)
 		}
-	case "web":
-		if _, err := parseWebAddr(s); err != nil {
-			return fmt.Errorf("invalid web address '%s': write an address of this node, such as 192.168.60.11, or ADDRESS:PORT (the default port is %d)",
-				clip(s), DefaultWebPort)
+	case "web", "health":
+		port := map[string]uint16{"web": DefaultWebPort, "health": DefaultHealthPort}[key]
+		if _, err := parseListenAddr(s, port); err != nil {
+			return fmt.Errorf("invalid %s address '%s': write an address of this node, such as 192.168.60.11, or ADDRESS:PORT (the default port is %d)",
+				key, clip(s), port)
 		}
 	case "realtime":
 		if s != RealtimeAuto && s != RealtimeOff {
@@ -268,10 +275,34 @@ func (n Node) WebURL() string {
 	return "https://" + at.String() + "/"
 }
 
-// parseWebAddr parses ADDRESS or ADDRESS:PORT. The port defaults to DefaultWebPort.
-func parseWebAddr(s string) (netip.AddrPort, error) {
+// checkHealthPort records an error at the key 'health' if another listener of the node would compete with the health
+// endpoint for its port. Which of them failed to open would otherwise change from one start to the next.
+func (d *document) checkHealthPort(n Node, health field) {
+	if !n.Health.IsValid() || len(d.errs) > 0 {
+		return
+	}
+	competes := func(other netip.AddrPort) bool {
+		a, b := n.Health.Addr(), other.Addr()
+		return n.Health.Port() == other.Port() && (a == b || a.IsUnspecified() || b.IsUnspecified())
+	}
+	var user string
+	switch {
+	case int(n.Health.Port()) == n.Port:
+		user = "the cluster's traffic"
+	case competes(n.Metrics):
+		user = "the metrics"
+	case competes(n.Web):
+		user = "the web UI"
+	default:
+		return
+	}
+	d.fail(health.val, "give the health endpoint a port of its own", "the health endpoint has port %d, which is also used for %s", n.Health.Port(), user)
+}
+
+// parseListenAddr parses ADDRESS or ADDRESS:PORT.
+func parseListenAddr(s string, defaultPort uint16) (netip.AddrPort, error) {
 	if a, err := netip.ParseAddr(strings.Trim(s, "[]")); err == nil {
-		s = netip.AddrPortFrom(a, DefaultWebPort).String()
+		s = netip.AddrPortFrom(a, defaultPort).String()
 	}
 	a, err := netip.ParseAddrPort(s)
 	if err == nil && (a.Port() == 0 || a.Addr().Zone() != "") {
@@ -425,6 +456,12 @@ watchdog: %s            # a device path, auto or off; used if the cluster config
 	} else {
 		fmt.Fprintf(&b, "# web: ADDRESS   # an address of this node; serves the web UI over HTTPS on port %d; disabled by default\n",
 			DefaultWebPort)
+	}
+	if n.Health.IsValid() {
+		fmt.Fprintf(&b, "health: %q   # answers the health checks of load balancers (docs/how-to/load-balancer.md)\n", n.Health)
+	} else {
+		fmt.Fprintf(&b, "# health: ADDRESS   # an address of this node; answers the health checks of load balancers on port %d; disabled by default\n",
+			DefaultHealthPort)
 	}
 	if len(n.Peers) > 0 {
 		b.WriteString("peers:   # additional addresses at which to search for the other nodes\n")

@@ -17,10 +17,12 @@ const (
 	// node configuration enables them.
 	DefaultMetricsPort = 6941
 	// DefaultWebPort is the port of the web UI if the node configuration gives an address without a port.
-	DefaultWebPort   = 6942
-	DefaultGroup     = "picket"
-	DefaultOperators = "picket-operators"
-	DefaultTokenTTL  = time.Hour
+	DefaultWebPort = 6942
+	// DefaultHealthPort is the port of the health endpoint if the node configuration gives an address without a port.
+	DefaultHealthPort = 6943
+	DefaultGroup      = "picket"
+	DefaultOperators  = "picket-operators"
+	DefaultTokenTTL   = time.Hour
 )
 
 // Values of [Node.Role].
@@ -64,6 +66,8 @@ type InitOptions struct {
 	// Watchdog is written to the node configuration. It is a device path, WatchdogAuto or WatchdogOff; "" means
 	// WatchdogAuto.
 	Watchdog string
+	// Health is written to the node configuration as Node.Health.
+	Health netip.AddrPort
 	// NoToken omits the first join token, and with it InitResult.JoinCommand.
 	NoToken bool
 	// Shadow creates the cluster in shadow mode, in which it makes decisions but changes nothing.
@@ -103,8 +107,9 @@ type JoinOptions struct {
 	Confirmed []netip.Addr
 	Port      int // this node's own port, 1 to 65535
 	NoStart   bool
-	// Watchdog and Omitted have the same meaning as in InitOptions.
+	// Watchdog, Health and Omitted have the same meaning as in InitOptions.
 	Watchdog string
+	Health   netip.AddrPort
 	Omitted  []string
 	// Now returns the wall-clock time. If it is nil, time.Now is used.
 	Now func() time.Time `json:"-"`

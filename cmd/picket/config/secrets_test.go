@@ -17,7 +17,7 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
 		ip interface announce dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
 		drbd postgresql max_loss program rcd severity groups link to from server tls format
-		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web peers`)
+		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web health peers`)
 	examples := map[string][]string{
 		"ipmitool":         {"-I lanplus -H h -U a -f /canary", "-I lanplus -H h -U a -P canary", "-I lanplus -H h -k canary"},
 		"libvirt":          {"qemu+ssh://h/system?keyfile=/canary", "qemu+ssh://a:canary@h/system"},

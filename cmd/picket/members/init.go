@@ -119,6 +119,7 @@ func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) 
 		LogLevel:  "info",
 		Realtime:  config.RealtimeAuto,
 		Watchdog:  cmp.Or(o.Watchdog, config.WatchdogAuto),
+		Health:    o.Health,
 	}
 	if err := st.commit(node); err != nil {
 		return res, err

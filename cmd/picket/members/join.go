@@ -115,6 +115,7 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 		LogLevel:  "info",
 		Realtime:  config.RealtimeAuto,
 		Watchdog:  cmp.Or(j.Watchdog, config.WatchdogAuto),
+		Health:    j.Health,
 	}
 	if err := st.commit(node); err != nil {
 		return res, addRetryInstructions(err)

@@ -97,6 +97,13 @@ func (n *existingNode) compareNodeSettings(want config.Node, omitted []string) {
 	n.compare("port", strconv.Itoa(n.conf.Port), strconv.Itoa(want.Port),
 		fmt.Sprintf("stop picket on all nodes, edit 'port' in %s on each, then start them", n.paths.ConfigPath))
 	n.compare("watchdog", n.conf.Watchdog, cmp.Or(want.Watchdog, config.WatchdogAuto), edit("watchdog"))
+	if want.Health.IsValid() { // Only a bootstrap configuration has this setting.
+		have := "not set"
+		if n.conf.Health.IsValid() {
+			have = n.conf.Health.String()
+		}
+		n.compare("health", have, want.Health.String(), edit("health"))
+	}
 	n.differences = slices.DeleteFunc(n.differences, func(d config.Difference) bool { return slices.Contains(omitted, d.Setting) })
 }
 

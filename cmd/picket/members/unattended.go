@@ -27,7 +27,7 @@ func LoadMatchingNode(p config.Paths, b config.Bootstrap) (NodeFiles, error) {
 		if len(b.Links) == 0 {
 			n.compareSeedAddress(b.Seeds)
 		}
-		n.compareNodeSettings(config.Node{Name: b.Name, Role: b.Role, Links: b.Links, Port: b.Port, Watchdog: b.Watchdog}, b.Omitted)
+		n.compareNodeSettings(config.Node{Name: b.Name, Role: b.Role, Links: b.Links, Port: b.Port, Watchdog: b.Watchdog, Health: b.Health}, b.Omitted)
 		if len(n.differences) > 0 {
 			return NodeFiles{}, &config.ConflictError{Node: n.describe(), Differences: n.differences}
 		}

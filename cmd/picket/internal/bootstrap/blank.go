@@ -216,6 +216,7 @@ func (b *blank) found(ctx context.Context) error {
 		Links:    b.links,
 		Port:     b.Port,
 		Watchdog: b.Watchdog,
+		Health:   b.Health,
 		Witness:  b.Witness,
 		NoStart:  true,
 		NoToken:  true,
@@ -280,6 +281,7 @@ func (b *blank) join(ctx context.Context, via netip.AddrPort, ca pki.Fingerprint
 		Links:    b.links,
 		Port:     b.Port,
 		Watchdog: b.Watchdog,
+		Health:   b.Health,
 		NoStart:  true,
 	})
 	return err

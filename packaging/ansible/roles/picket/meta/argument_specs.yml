@@ -75,6 +75,7 @@ argument_specs:
           watchdog: {type: raw, description: The watchdog device.}
           metrics: {type: str, description: The address and port on which to serve metrics.}
           web: {type: str, description: The address on which to serve the web UI.}
+          health: {type: str, description: The address on which to answer the health checks of load balancers.}
       picket_password_files:
         type: dict
         no_log: true

@@ -1,0 +1,6 @@
+cluster: prod
+cluster_id: 0123456789abcdef
+name: node1
+links: [{interface: eth0, address: 192.168.60.11}]
+web: 192.168.60.11:8008
+health: 0.0.0.0:8008

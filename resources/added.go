@@ -38,6 +38,7 @@ func (r *Runner) TryStartAdded(now time.Duration, id ids.Resource) []Request {
 	for _, e := range r.entries {
 		if e.spec.ID == id && !e.dropped && r.groupRunsWithout(e) && !e.mayBeRunning() && !hasOtherRevision(r.entries, e) {
 			e.run, e.trial, e.state, e.err = runPossible, trialActive, StateStarting, ""
+			e.adopt = e.adopt && !e.isCheck() // An adopted check counts as passing, which this one has yet to show.
 			return []Request{
 				r.newRequest(e, pendingOp{op: OpStart}, "start", r.now+r.startTimeout, e.spec.StartTimeout, r.startTimeout),
 			}

@@ -5,7 +5,7 @@
 // replicated database, implements [Replica]. The following interfaces are optional, and the daemon detects them
 // by type assertion:
 //
-//   - Before a start: [Examiner], [IdentityReporter], [TimeoutAdvisor] and [Preparer].
+//   - Before a start: [Examiner], [IdentityReporter], [TimeoutAdvisor], [Preparer] and [Prober].
 //   - While the resource runs: [Settler], [MonitorAdvisor], [DeepMonitor], [Announcer] and, for replicas,
 //     [Answerer].
 //   - For stops: [OwnStopper], [Cleaner] and [HolderReporter].
@@ -161,6 +161,13 @@ type Examiner interface {
 	Examine(ctx context.Context) *Obstacle
 }
 
+// Prober is implemented by a built-in health check.
+type Prober interface {
+	// Probe makes one probe for an examination, and returns why it failed. It returns nil if the probe succeeded,
+	// and if ctx ended before the check's own timeout, because the result is then unknown.
+	Probe(ctx context.Context) error
+}
+
 // IdentityReporter is implemented by a Resource that presents an identity to a shared device, such as a SCSI
 // reservation key. The device would take two machines with the same identity for one machine.
 type IdentityReporter interface {
@@ -186,4 +193,7 @@ type Obstacle struct {
 	Shared bool
 	// Works is set if the resource can start anyway, which makes the obstacle a warning.
 	Works bool
+	// Failing is set if the resource is a check that the node must pass before the group starts, and that it does not
+	// pass at the moment. The group then avoids the node, but a configuration is not refused for this reason.
+	Failing bool
 }

@@ -25,7 +25,7 @@ func (r *Runner) scheduleDependencyChecks(e *entry) {
 		return
 	}
 	for _, dep := range r.entries[:slices.Index(r.entries, e)] {
-		if dep.isStarted() && !dep.dropped && dep.spec.Monitor > 0 && dep.state == StateRunning &&
+		if dep.isStarted() && !dep.dropped && !dep.isCheck() && dep.spec.Monitor > 0 && dep.state == StateRunning &&
 			r.now-dep.lastHealthyAt >= dependencyCheckMaxAge {
 			dep.suspected, dep.nextCheckAt, e.reportBy = true, min(dep.nextCheckAt, r.now), r.now+dependencyCheckWait
 		}

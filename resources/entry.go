@@ -39,6 +39,8 @@ type entry struct {
 	advisedTimeout           time.Duration
 	unsureCount, unsureDepth int
 	notQueried               bool // the latest check did not reach the service
+	// streak counts the consecutive probes of a built-in check that contradict its state.
+	streak int
 	// checkBeganAt is when the latest check began or, during a series of inconclusive checks, when the first of
 	// them began. checkDuration is how long the last successful check took, measured from checkBeganAt.
 	checkBeganAt, checkDuration time.Duration

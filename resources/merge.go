@@ -36,11 +36,11 @@ func (r *Runner) mergeSpecs(specs []Spec) {
 	if wanted == len(list) {
 		return
 	}
-	replaced := -1 // index of the first entry that has another revision
+	replaced := -1 // index of the first entry that has another revision and is not a check
 	for i, e := range list {
 		if hasOtherRevision(list, e) {
 			r.hasReplacements = true
-			if replaced < 0 {
+			if replaced < 0 && !e.isCheck() {
 				replaced = i
 			}
 		}

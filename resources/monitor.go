@@ -193,7 +193,16 @@ func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certaint
 	if r.phase != PhaseRunning && r.phase != PhaseStarting {
 		return
 	}
-	if e.notQueried = c == certaintyNotQueried; err == "" {
+	if e.notQueried = c == certaintyNotQueried; e.isCheck() && !e.notQueried {
+		wasFailed := e.state == StateFailed
+		if !e.countProbe(err) {
+			return
+		}
+		if c = certaintySure; err != "" && !wasFailed && e.spec.Check.Fall > 1 {
+			err = fmt.Sprintf("%s, %d times in a row", err, e.spec.Check.Fall)
+		}
+	}
+	if err == "" {
 		e.endSettling()
 		e.lastHealthyAt = r.now
 		if depth >= e.unsureDepth {

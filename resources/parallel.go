@@ -5,7 +5,7 @@ package resources
 const maxParallelOps = 64
 
 // stepStartParallel is stepStart for a parallel group. It first stops the entries that need a stop, and then
-// starts all others concurrently.
+// starts all others concurrently, except that checks start before or after the rest.
 func (r *Runner) stepStartParallel() []Request {
 	var out []Request
 	waiting, starts, stops := false, r.countPending(OpStart), r.countPending(OpStop)
@@ -36,10 +36,11 @@ func (r *Runner) stepStartParallel() []Request {
 	if r.startBy == nil {
 		r.startBy = deadlineAfter(r.now, r.scaleStartTimeout(r.startTimeout))
 	}
+	stage := r.currentStartStage()
 	for _, e := range r.entries {
 		switch {
 		case e.isStarted(), r.groupRunsWithout(e):
-		case e.hasPending(OpStart):
+		case e.hasPending(OpStart), e.startStage() > stage:
 			waiting = true
 		case r.now >= *r.startBy:
 			r.startTimedOut = true

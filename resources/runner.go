@@ -247,14 +247,16 @@ func (r *Runner) Tick(now time.Duration) []Request {
 func (r *Runner) ScheduleMonitorsWithin(now, d time.Duration) {
 	r.advanceClock(now)
 	for _, e := range r.entries {
-		e.nextCheckAt = min(e.nextCheckAt, r.now+max(d, 0))
+		if !e.isCheck() { // Additional probes would shorten the time that Fall allows a service.
+			e.nextCheckAt = min(e.nextCheckAt, r.now+max(d, 0))
+		}
 	}
 }
 
 // Restart stops a running resource and starts it again under the group's current epoch. An empty id restarts
 // every resource. In an ordered group, the resources that follow it are also restarted, because they may depend
-// on it. The group is in PhaseStarting until the restart is complete, and failures are handled as for any start
-// or stop.
+// on it. The restart of a check includes the services that it checks. The group is in PhaseStarting until the
+// restart is complete, and failures are handled as for any start or stop.
 //
 // Restart reports whether it began a restart. It does nothing if the group is neither starting nor running, or
 // if the resource has not been started. The requests come from the next Tick, which is due at once.
@@ -267,14 +269,16 @@ func (r *Runner) Restart(now time.Duration, id ids.Resource) bool {
 	for j := i; j < len(r.entries) && (j == i || id == ""); j++ {
 		r.markForRestart(j)
 	}
+	r.markCheckedServicesForRestart(r.entries[i])
 	r.phase, r.startBy, r.stepDueAt = PhaseStarting, nil, deadlineAfter(r.now, 0)
 	return true
 }
 
-// markForRestart marks the i-th entry for a restart and, in an ordered group, all started entries after it.
+// markForRestart marks the i-th entry for a restart, together with its checks and, in an ordered group, all started
+// entries after it.
 func (r *Runner) markForRestart(i int) {
 	for j, e := range r.entries {
-		if e.isStarted() && (j == i || (j > i && !r.parallel)) {
+		if e.isStarted() && (j == i || (j > i && !r.parallel) || e.checks(r.entries[i])) {
 			e.restart, e.pendingReport = true, nil
 		}
 	}

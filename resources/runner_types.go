@@ -33,6 +33,8 @@ type Spec struct {
 	MonitorTimeout time.Duration
 	// Deep lists additional health checks, each with its own interval.
 	Deep []DeepCheck
+	// Check is set if the resource is a built-in health check.
+	Check *CheckSpec
 }
 
 // DeepCheck is a health check of a given depth (see DeepMonitor). When it is due, it replaces the regular

@@ -17,7 +17,8 @@ import (
 //
 //	new [parallel]    create a runner with a start timeout of 10s and a stop timeout of 8s;
 //	                  each input line is a resource: NAME [MONITOR] [KEY=VALUE...]
-//	                  keys: rev, start, stop, patience, deep (DEPTH/INTERVAL[/TIMEOUT])
+//	                  keys: rev, start, stop, patience, deep (DEPTH/INTERVAL[/TIMEOUT]),
+//	                  check (RISE/FALL[/SERVICE...]), precondition (RISE/FALL)
 //	start [epoch=N] [adopt]
 //	stop
 //	restart id=NAME
@@ -159,6 +160,12 @@ func parseSpecs(t *testing.T, input string) []Spec {
 			case k == "deep":
 				p := strings.Split(v+"/0s", "/")
 				s.Deep = append(s.Deep, DeepCheck{int(parseDuration(t, p[0]+"ns")), parseDuration(t, p[1]), parseDuration(t, p[2])})
+			case k == "check", k == "precondition":
+				p := strings.Split(v, "/")
+				s.Check = &CheckSpec{Rise: int(parseDuration(t, p[0]+"ns")), Fall: int(parseDuration(t, p[1]+"ns")), Precondition: k == "precondition"}
+				for _, id := range p[2:] {
+					s.Check.Services = append(s.Check.Services, ids.Resource(id))
+				}
 			default:
 				t.Fatalf("key %s is not known", k)
 			}

@@ -29,9 +29,11 @@ func (r *Runner) stepPhase() []Request {
 	r.stepDueAt = nil
 	switch r.phase {
 	case PhaseStopping:
+		r.abandonCheckStarts()
 		r.abandonSlowOps()
 		return r.stepStop()
 	case PhaseStarting:
+		r.abandonCheckStarts()
 		return r.stepStart()
 	case PhaseRunning:
 		return append(r.stopFailedTrials(), r.stepMonitor()...)
@@ -129,6 +131,13 @@ func (r *Runner) requestStop(e *entry) []Request {
 	if (e.op != nil && e.op.op != OpMonitor) || r.isOtherRevisionBusy(e) {
 		return nil
 	}
+	timeout := e.spec.StopTimeout
+	if e.isCheck() {
+		timeout = checkStopTimeout
+		if r.now >= *r.stopBy { // The resources before this one have used up the time, which must not fail a check.
+			r.stopBy = deadlineAfter(r.now, timeout)
+		}
+	}
 	if r.now >= *r.stopBy {
 		why := "the group's stop timeout expired before this resource could be stopped"
 		if e.proof == proofAwaitsStart {
@@ -150,7 +159,7 @@ func (r *Runner) requestStop(e *entry) []Request {
 		by = min(by, r.expediteBy)
 	}
 	e.run, e.state = runPossible, StateStopping
-	req := r.newRequest(e, pendingOp{op: OpStop}, "stop", by, e.spec.StopTimeout, r.stopTimeout)
+	req := r.newRequest(e, pendingOp{op: OpStop}, "stop", by, timeout, r.stopTimeout)
 	if e.op.deadline == r.expediteBy {
 		e.op.limitText = "the node's lease"
 		// The margin is larger here, because a late result causes the machine to be reset.
@@ -202,7 +211,7 @@ func (r *Runner) applyResult(e *entry, f *pendingOp, res Result) {
 			return
 		}
 		e.run, e.trial, e.state, e.err = runStarted, trialNone, StateRunning, ""
-		e.advisedTimeout, e.unsureCount, e.unsureDepth = res.Patience, 0, 0
+		e.advisedTimeout, e.unsureCount, e.unsureDepth, e.streak = res.Patience, 0, 0, 0
 		e.resetCheckSchedule(r.now)
 		if res.Settles > 0 {
 			e.nextCheckAt = r.now + res.Settles
@@ -231,7 +240,7 @@ func (f *pendingOp) isNearDeadline(now time.Duration) bool { return f.deadline-n
 // resource can have taken effect after the stop examined it.
 func (r *Runner) handleStopResult(e *entry, err string) {
 	switch {
-	case err != "":
+	case err != "" && !e.isCheck():
 		r.scheduleStopRetry(e, err)
 	case e.proof == proofStale:
 		e.proof = proofOpen
@@ -254,6 +263,9 @@ func (r *Runner) handleTimeout(e *entry) {
 	switch f.op {
 	case OpStart:
 		e.op, e.abandonedStart, e.proof, r.startTimedOut = nil, f.seq, proofOpen, true
+		if e.isCheck() { // A late start of a check has no effect, so the stop need not wait for it.
+			e.abandonedStart, r.opsToCancel[e.spec.ID] = 0, f.seq
+		}
 		r.handleStartFailure(e, "the operation did not finish before "+f.limitText+" expired")
 	case OpStop:
 		e.op = nil
@@ -261,7 +273,7 @@ func (r *Runner) handleTimeout(e *entry) {
 		if e.stopFailures > 0 {
 			why = e.err // The error of an earlier attempt is more informative than the timeout.
 		}
-		r.scheduleStopRetry(e, why)
+		r.handleStopResult(e, why)
 	case OpMonitor:
 		// No second check may run concurrently, so each further timeout period without a result counts as
 		// another inconclusive check.

@@ -68,6 +68,11 @@ type Entry struct {
 	Unsure bool
 	// Bad reports whether any error has been reported since the entry was handed to its kind.
 	Bad func() bool
+	// Int reads a whole number between lo and hi. RawText is like Text, but accepts line breaks and other control
+	// characters. IsList reports whether a value is a list. They report problems as the methods of File do.
+	Int     func(f Field, what string, lo, hi int) int
+	RawText func(f Field, what, example string) (string, bool)
+	IsList  func(f Field) bool
 }
 
 // FailIfError calls Fail for err, with the fix that a *ValueError carries. It ignores a nil error.

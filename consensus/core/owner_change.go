@@ -39,6 +39,11 @@ func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources
 	o.reserveRecordAction()
 	o.raiseTimeouts(l)
 	l.runner.SetParallel(l.parallel)
+	for _, r := range g.Dropped {
+		if r.IsCheck() {
+			delete(l.retries, r.ID) // A corrected check is tried at once.
+		}
+	}
 	l.syncAddedResources(g)
 	l.runner.Update(o.now, runnerSpecs(l.held))
 	o.emitRuns(l, l.runner.Tick(o.now))

@@ -111,10 +111,18 @@ func runnerSpecs(held []state.ResourceConfig) []resources.Spec {
 		for _, d := range r.Deep {
 			s.Deep = append(s.Deep, resources.DeepCheck{Depth: d.Depth, Interval: d.Interval, Timeout: d.Timeout})
 		}
+		if c := r.Check; c != nil {
+			s.Check = &resources.CheckSpec{Rise: c.Rise, Fall: c.Fall, Precondition: c.Precondition, Services: c.Services}
+			s.MonitorTimeout += probeMargin
+		}
 		out = append(out, s)
 	}
 	return out
 }
+
+// probeMargin is the time that the runner grants a built-in check beyond its timeout. The check enforces that
+// timeout itself, and then needs some time to kill its command.
+const probeMargin = time.Second
 
 // paramsHash returns a hash of a resource's parameters. Equal parameters have the same hash in every process.
 func paramsHash(r state.ResourceConfig) uint64 {

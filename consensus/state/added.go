@@ -66,13 +66,15 @@ func findResource(list []ResourceConfig, id ids.Resource) *ResourceConfig {
 // Resource returns the group's resource with the given ID, or nil.
 func (g *GroupConfig) Resource(id ids.Resource) *ResourceConfig { return findResource(g.Resources, id) }
 
-// recordAddedResources records in g.Added the resources in now that are new to the running group.
+// recordAddedResources records in g.Added the resources in now that are new to the running group. A check
+// whose parameters have changed counts as new, so that a mistake in it cannot take a healthy service down.
 func (c applyContext) recordAddedResources(g *Group, now []ResourceConfig) {
 	if !c.formatEnabled(7) || g.Phase != PhaseStarted {
 		return
 	}
 	for _, r := range now {
-		if findResource(g.Held, r.ID) == nil && g.FindAdded(r.ID) == nil {
+		old := findResource(g.Held, r.ID)
+		if (old == nil || r.IsCheck() && !SameParameters(*old, r)) && g.FindAdded(r.ID) == nil {
 			g.Added = append(slices.Clone(g.Added), AddedResource{Resource: r.ID})
 		}
 	}

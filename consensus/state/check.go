@@ -88,7 +88,7 @@ func checkGroups(c *Config) error {
 			if r.ID == "" || r.Monitor < 0 || r.Monitor > MaxTimeout {
 				return fmt.Errorf("group %s: resource %q needs an id, and a monitor interval of at most %v", g.Name, r.ID, MaxTimeout)
 			}
-			if err := errors.Join(checkOperationTimeouts(&g, &r), checkLifetime(&g, &r)); err != nil {
+			if err := errors.Join(checkOperationTimeouts(&g, &r), checkLifetime(&g, &r), checkHealthCheck(&g, &r)); err != nil {
 				return err
 			}
 			if o, ok := owner[r.ID]; ok {

@@ -221,6 +221,8 @@ type ResourceConfig struct {
 	// Deep lists additional health checks with their own depth and interval, such as OCF_CHECK_LEVEL 10 every
 	// minute.
 	Deep []DeepMonitor `json:"deep,omitempty"`
+	// Check is set if the resource is a built-in health check.
+	Check *HealthCheck `json:"check,omitempty"`
 }
 
 // DeepMonitor is a more expensive health check that runs at a longer interval (OCF 1.1, OCF_CHECK_LEVEL).
@@ -252,7 +254,10 @@ func (r ResourceConfig) Kind() string {
 // NeedsDrain reports whether the resource's writes may still reach storage after its owner has gone down, so
 // that a failover must wait for Timing.Drain after the power-off was read back. It is false for an IP address,
 // which holds no data, and for a resource that may run on several nodes.
-func (r ResourceConfig) NeedsDrain() bool { return r.IP == nil && !r.Twice && !r.RunsEverywhere() }
+func (r ResourceConfig) NeedsDrain() bool { return r.IP == nil && !r.Twice && !r.needsNoProof() }
+
+// needsNoProof reports whether the resource may run on a new owner regardless of what the previous one does.
+func (r ResourceConfig) needsNoProof() bool { return r.RunsEverywhere() || r.IsCheck() }
 
 // RunsEverywhere reports whether the resource runs in the same way on every node of its group, so that the
 // owner has no special role for it.

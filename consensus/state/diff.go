@@ -3,6 +3,7 @@ package state
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -95,8 +96,9 @@ func flattenResource(r ResourceConfig) map[string]any {
 	if r.Other != nil {
 		inner, _ = inner["options"].(map[string]any)
 	}
-	for k, v := range inner {
-		out[k] = v
-	}
+	check, _ := out["check"].(map[string]any)
+	delete(out, "check")
+	maps.Copy(out, check)
+	maps.Copy(out, inner)
 	return out
 }

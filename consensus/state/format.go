@@ -62,6 +62,7 @@ import (
 //   - The names of removed nodes are recorded.
 //   - A virtual IP can be announced with BGP, or not at all.
 //   - A group can drain its connections before a planned stop.
+//   - A resource can be a built-in health check.
 const Format = 9
 
 // ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the
@@ -213,6 +214,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 			}
 			if r.Filesystem != nil && r.Filesystem.Reserve {
 				needs(7, "reserve")
+			}
+			if r.IsCheck() {
+				needs(9, "'checks'")
 			}
 			if r.Copies != "" {
 				needs(8, "a replicated or cloned resource")

@@ -72,7 +72,7 @@ func ResourcesToStop(old, now []ResourceConfig) (out []ResourceConfig) {
 
 // ResourcesToRestart returns the unchanged resources that a running group must restart when it changes from old
 // to now. In an ordered group, those are the resources that follow a reconfigured one, because they may depend
-// on it.
+// on it. Nothing depends on a check.
 func ResourcesToRestart(old, now []ResourceConfig, parallel bool) (out []ResourceConfig) {
 	afterChanged := false
 	for _, n := range now {
@@ -80,7 +80,7 @@ func ResourcesToRestart(old, now []ResourceConfig, parallel bool) (out []Resourc
 		switch {
 		case i < 0:
 		case !SameParameters(old[i], n):
-			afterChanged = !parallel
+			afterChanged = afterChanged || !parallel && !n.IsCheck()
 		case afterChanged:
 			out = append(out, n)
 		}
@@ -102,6 +102,7 @@ func (r ResourceConfig) DefiningFields() ResourceConfig {
 	r.StartTimeout = 0
 	r.StopTimeout = 0
 	r.Deep = nil
+	r.Check = nil
 	r.OnFail = ""
 	r.Twice = false
 	return r

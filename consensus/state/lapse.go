@@ -28,7 +28,7 @@ func (r ResourceConfig) ExpiresAfter() (lifetime time.Duration, ok bool) {
 	if t := r.RenewalLifetime(); r.IP != nil || r.Filesystem != nil {
 		return t, t > 0
 	}
-	return 0, r.Twice || r.RunsEverywhere()
+	return 0, r.Twice || r.needsNoProof()
 }
 
 // RenewalLifetime returns how long one lease renewal allows the owner to keep the resource's address or to register
@@ -44,10 +44,10 @@ func (r ResourceConfig) RenewalLifetime() time.Duration {
 }
 
 // expiresAfter returns the longest lifetime in list. ok is true if all resources expire and at least one has a
-// lifetime. A list that contains only resources that run everywhere needs neither a wait nor fencing, so it
-// gets the minimum lifetime of one second.
+// lifetime. A list that contains only checks and resources that run everywhere needs neither a wait nor
+// fencing, so it gets the minimum lifetime of one second.
 func expiresAfter(list []ResourceConfig) (lifetime time.Duration, ok bool) {
-	if len(list) > 0 && !slices.ContainsFunc(list, func(r ResourceConfig) bool { return !r.RunsEverywhere() }) {
+	if len(list) > 0 && !slices.ContainsFunc(list, func(r ResourceConfig) bool { return !r.needsNoProof() }) {
 		return time.Second, true
 	}
 	for _, r := range list {

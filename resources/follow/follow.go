@@ -8,12 +8,9 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -22,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/internal/neterr"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/process"
 	"github.com/picket-ha/picket/resources/script"
@@ -87,7 +85,7 @@ func (f *Follower) queryLeaderByURL(ctx context.Context) (notLeader string, err 
 	resp, err := f.client.Do(req)
 	if err != nil {
 		f.client = nil
-		return "", stripVaryingDetails(err)
+		return "", neterr.StripVaryingDetails(err)
 	}
 	defer resp.Body.Close()
 	// Read the body even if it is not needed, or the server logs a broken pipe five times a second.
@@ -96,7 +94,7 @@ func (f *Follower) queryLeaderByURL(ctx context.Context) (notLeader string, err 
 	case resp.StatusCode != http.StatusOK:
 		return fmt.Sprintf("the leader check returned HTTP status %d", resp.StatusCode), nil
 	case err != nil && f.opt.Expect != "":
-		return "", stripVaryingDetails(err)
+		return "", neterr.StripVaryingDetails(err)
 	}
 	return f.notLeaderReason(string(body)), nil
 }
@@ -118,24 +116,6 @@ func (f *Follower) newClient() (*http.Client, error) {
 		Transport:     &http.Transport{TLSClientConfig: conf},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
-}
-
-// stripVaryingDetails strips from err the details that vary between requests, such as a port number or the time. Every
-// new error text causes an entry in the Raft log.
-func stripVaryingDetails(err error) error {
-	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
-		return errors.New("the server's certificate has expired or is not yet valid")
-	}
-	if e, ok := errors.AsType[*net.DNSError](err); ok {
-		return fmt.Errorf("cannot resolve the host name %s", e.Name)
-	}
-	if e, ok := errors.AsType[*net.OpError](err); ok {
-		return e.Err
-	}
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		return e.Err
-	}
-	return err
 }
 
 // queryLeaderByScript runs the configured script. Its results are as for queryLeaderByURL. They omit the script's output, which

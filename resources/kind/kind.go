@@ -103,8 +103,8 @@ type Node struct {
 	// Tools returns the directory of the programs that stand in for Pacemaker's tools, which OCF agents call.
 	Tools func() (string, error)
 	// Cluster is set only when New creates this node's replica of a replicated resource (see
-	// state.ReplicationMode). New must then return a resources.Replica, unless the resource is a clone, which
-	// picket wraps itself. Cluster is nil for a resource that is only examined or described.
+	// state.ReplicationMode). New must then return a resources.Replica, unless the resource is the clone of a
+	// service, which picket wraps itself. Cluster is nil for a resource that is only examined or described.
 	Cluster resources.Cluster
 	// Claim asks the cluster for the use of a disk, identified by names that are the same on every node. It
 	// returns nil once the disk is assigned to this node. If someone else has the disk, the error says who.

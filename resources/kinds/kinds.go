@@ -2,12 +2,14 @@
 package kinds
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources/drbd"
 	"github.com/picket-ha/picket/resources/filesystem"
 	"github.com/picket-ha/picket/resources/follow"
+	"github.com/picket-ha/picket/resources/internal/check"
 	"github.com/picket-ha/picket/resources/ip"
 	"github.com/picket-ha/picket/resources/kind"
 	"github.com/picket-ha/picket/resources/ocf"
@@ -29,10 +31,25 @@ var All = []kind.Kind{
 	drbd.Kind,
 }
 
-// Lookup returns the kind with the given name, and false if this version of picket has no such kind.
+// Checks lists the kinds of built-in health checks. They run as resources, but the cluster configuration lists them
+// under 'checks' instead of 'resources'.
+var Checks = check.Kinds
+
+// The schedule of a check whose entry does not set one.
+const (
+	DefaultCheckInterval = check.DefaultInterval
+	DefaultCheckTimeout  = check.DefaultTimeout
+	DefaultCheckRise     = check.DefaultRise
+	DefaultCheckFall     = check.DefaultFall
+)
+
+// Lookup returns the resource type or the kind of check with the given name, and false if this version of picket has
+// no such kind.
 func Lookup(name string) (kind.Kind, bool) {
-	if i := slices.IndexFunc(All, func(k kind.Kind) bool { return k.Name == name }); i >= 0 {
-		return All[i], true
+	for _, list := range [][]kind.Kind{All, Checks} {
+		if i := slices.IndexFunc(list, func(k kind.Kind) bool { return k.Name == name }); i >= 0 {
+			return list[i], true
+		}
 	}
 	return kind.Kind{}, false
 }
@@ -52,6 +69,9 @@ func IsSingleInstance(c state.ResourceConfig) bool {
 
 // CanReuse reports whether a resource that was created for configuration a can also serve configuration b.
 func CanReuse(a, b state.ResourceConfig) bool {
+	if a.IsCheck() { // A check also uses its schedule and its policy.
+		return reflect.DeepEqual(a, b)
+	}
 	k, _ := Lookup(a.Kind())
 	return state.SameParameters(a, b) && (!k.Paced || a.Monitor == b.Monitor)
 }

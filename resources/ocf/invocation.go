@@ -117,7 +117,7 @@ func (a *Agent) paramEnv(requireSecrets bool) (env, secrets []string, err error)
 	for _, p := range a.opt.Params {
 		v := p.Value
 		if p.File != "" {
-			if v, err = readSecret(p.File); err != nil {
+			if v, err = process.ReadSecret(p.File); err != nil {
 				if requireSecrets {
 					return nil, nil, fmt.Errorf("parameter '%s' of %s: %w", p.Name, a.name(), err)
 				}

@@ -1,13 +1,9 @@
 package ocf
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
@@ -15,9 +11,8 @@ import (
 )
 
 const (
-	maxParams      = 128
-	maxValueBytes  = 4096     // size limit of a parameter's value
-	maxSecretBytes = 64 << 10 // size limit of a secret's file
+	maxParams     = 128
+	maxValueBytes = 4096 // size limit of a parameter's value
 )
 
 // CheckName returns an error if s is not a valid name for a provider, an agent or an instance. A valid name has
@@ -84,35 +79,3 @@ func ID(provider, agent, name string) ids.Resource {
 // Instance returns the name by which the agent knows a resource, which is the last component of the resource
 // ID.
 func Instance(id ids.Resource) string { return string(id[strings.LastIndexByte(string(id), ':')+1:]) }
-
-// readSecret returns the contents of a secret's file without the trailing newline. The file must be a regular
-// file to which neither its group nor other users have access.
-func readSecret(path string) (string, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
-	if err != nil {
-		return "", fmt.Errorf("cannot read the secret: %w", err)
-	}
-	defer f.Close()
-	st, err := f.Stat()
-	if err != nil {
-		return "", fmt.Errorf("cannot read the secret: %w", err)
-	}
-	switch {
-	case !st.Mode().IsRegular():
-		return "", fmt.Errorf("%s is not a regular file", path)
-	case st.Mode().Perm()&0o077 != 0:
-		return "", fmt.Errorf("%s is accessible to other users: run 'chmod 0600 %s'", path, path)
-	}
-	b, err := io.ReadAll(io.LimitReader(f, maxSecretBytes+1))
-	switch {
-	case err != nil:
-		return "", fmt.Errorf("cannot read the secret: %w", err)
-	case len(b) > maxSecretBytes:
-		return "", fmt.Errorf("%s is longer than %d bytes", path, maxSecretBytes)
-	}
-	s := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
-	if s == "" || strings.ContainsRune(s, 0) {
-		return "", errors.New(path + " is empty or contains a NUL byte")
-	}
-	return s, nil
-}

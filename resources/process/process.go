@@ -316,6 +316,12 @@ func withTerminationReserve(ctx context.Context) (context.Context, context.Cance
 	return context.WithDeadline(ctx, end.Add(-min(terminationReserve, time.Until(end)/8)))
 }
 
+// AddTerminationReserve returns the timeout with which Run lets a program run for d before it terminates it.
+func AddTerminationReserve(d time.Duration) time.Duration { return d + min(terminationReserve, d/7) }
+
+// IsLaunchFailure reports whether an error from Run means that the program could not be launched.
+func IsLaunchFailure(err error) bool { return errors.Is(err, errLaunchFailed) }
+
 // timeLeft returns the time until ctx's deadline, capped at limit and never negative.
 func timeLeft(ctx context.Context, limit time.Duration) time.Duration {
 	if end, ok := ctx.Deadline(); ok {

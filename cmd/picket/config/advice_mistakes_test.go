@@ -32,6 +32,10 @@ func resourceSpecimen(body ...string) specimen {
 	return clusterSpecimen(specimenNodes+"groups:\n  web:\n    nodes: [node1, node2]\n    resources:\n", 6, body...)
 }
 
+func checkSpecimen(body ...string) specimen {
+	return clusterSpecimen(specimenNodes+"groups:\n  web:\n    nodes: [node1, node2]\n    resources: [{systemd: web}]\n    checks:\n", 6, body...)
+}
+
 func deviceSpecimen(body ...string) specimen {
 	return clusterSpecimen("cluster: prod\nnodes:\n  node1:\n    fence:\n", 6, body...)
 }
@@ -92,6 +96,14 @@ func specimens() []specimen {
 		resourceSpecimen("- drbd: r0"),
 		resourceSpecimen("- postgresql: 15/main", "  max_loss: 16MB"),
 		resourceSpecimen("- follow: https://127.0.0.1:8008/primary", "  ca: /etc/picket/ca.pem", "  expect: primary"),
+		groupSpecimen("nodes: [node1, node2]", "checks:", "  - tcp: 127.0.0.1:80", "    precondition: true"),
+		checkSpecimen("- http: https://127.0.0.1/health", "  method: POST", "  status: 200", "  expect_regex: ^ok", "  redirects: true",
+			"  ca_file: /etc/picket/ca.pem", "  server_name: www.example.org", "  cert_file: /etc/picket/c.pem", "  key_file: /etc/picket/c.key",
+			"  headers:", "    X-Site:", "      file: /etc/picket/site"),
+		checkSpecimen("- http: https://127.0.0.1/health", "  insecure: true", "  user: monitor", "  password_file: /etc/picket/web"),
+		checkSpecimen("- tcp: 127.0.0.1:6379", "  send: PING", "  expect: PONG", "  name: redis", "  interval: 1s", "  timeout: 1s", "  rise: 1",
+			"  fall: 2", "  on_fail: move", "  service: web", "  start_timeout: 10s"),
+		checkSpecimen("- command: /usr/bin/pg_isready", "  user: postgres", "  clone: true"),
 		deviceSpecimen("- ipmitool: "+ipmi, "  identity: trusted", "  level: 1"),
 		deviceSpecimen("- watchdog:", "    timeout: 10s", "    pretimeout: 2s"),
 		deviceSpecimen("- redfish: https://10.20.30.9", "  user: admin", "  password_file: /etc/picket/bmc", "  port: System.1",

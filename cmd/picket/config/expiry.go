@@ -44,7 +44,7 @@ func (r *clusterReader) applyExpiryProof() {
 		for j := range g.Resources {
 			res := &g.Resources[j]
 			switch {
-			case res.RunsEverywhere():
+			case res.RunsEverywhere(), res.IsCheck():
 			case res.Copies == state.Promoted:
 				r.fail(at, "remove the line, because the old primary must be fenced",
 					"group %s has 'proof: expiry', but %s must never be a primary on two nodes", g.Name, res.ID)

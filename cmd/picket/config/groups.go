@@ -23,7 +23,7 @@ const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 
 var groupKeys = keySet{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
-		"parallel", "restarts", "on_stop_fail", "connection_drain", "proof", "start", "beside"},
+		"parallel", "restarts", "on_stop_fail", "connection_drain", "proof", "start", "beside", "checks"},
 	planned: []string{"failure_limit", "managed"},
 	hints:   map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint},
 }
@@ -57,6 +57,7 @@ func (r *clusterReader) readGroup(f field) {
 	subject := "group " + f.name
 	g := state.GroupConfig{Name: ids.Group(f.name), StartTimeout: DefaultStartTimeout, StopTimeout: DefaultStopTimeout}
 	seen := map[string]bool{}
+	var checks field
 	errsBefore := len(r.errs) + r.omittedErrs
 	for _, k := range r.readMapping(f.val, subject, "a mapping with the keys 'nodes' and 'resources'") {
 		if !r.checkKey(k, subject, groupKeys) {
@@ -92,6 +93,8 @@ func (r *clusterReader) readGroup(f field) {
 			r.readProof(subject, g.Name, k)
 		case "resources":
 			g.Resources = r.readResources(subject, k)
+		case "checks":
+			checks = k
 		case "with", "apart", "after", "beside":
 			r.readConstraint(&g, k)
 		}
@@ -104,7 +107,11 @@ func (r *clusterReader) readGroup(f field) {
 			r.fail(f.key, "add its resources, for example 'resources: [{ip: 192.168.60.200/24, interface: eth0}]'", "%s has no key 'resources'", subject)
 		}
 	}
+	if seen["checks"] {
+		r.readChecks(&g, checks, len(r.errs)+r.omittedErrs == errsBefore)
+	}
 	r.deriveGroupTimeouts(f.key, &g, seen)
+	r.rejectSlowRise(&g)
 	if len(g.Nodes) == 1 && len(r.errs)+r.omittedErrs == errsBefore {
 		r.warn(f.key, "", "%s can run only on %s, so it cannot fail over", subject, g.Nodes[0])
 	}

@@ -50,6 +50,10 @@ func TestJSONSchemaKeys(t *testing.T) {
 	for _, k := range kinds.All {
 		parsers = append(parsers, slices.Concat([]string{k.Name}, k.Keys, commonResourceKeys))
 	}
+	parsers = append(parsers, checkKindNames)
+	for _, k := range kinds.Checks {
+		parsers = append(parsers, slices.Concat([]string{k.Name}, k.Keys, commonCheckKeys))
+	}
 	for _, k := range devices.All {
 		parsers = append(parsers, slices.Concat([]string{k.Name, "level"}, k.Keys))
 	}

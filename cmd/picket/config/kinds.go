@@ -102,6 +102,17 @@ func (r *clusterReader) newKindEntry(subject string, n ast.Node, all []field, ow
 		At:     n,
 		Unsure: r.hasUnknownKey,
 		Bad:    func() bool { return len(r.errs)+r.omittedErrs > errsBefore },
+		Int:    func(f clusterfile.Field, what string, lo, hi int) int { return r.readInt(fromField(f), what, lo, hi) },
+		IsList: func(f clusterfile.Field) bool { return describeValue(toNode(f.Val)) == "a list" },
+		RawText: func(f clusterfile.Field, what, example string) (string, bool) {
+			switch v := f.Val.(type) {
+			case *ast.StringNode:
+				return v.Value, true
+			case *ast.LiteralNode:
+				return v.Value.Value, true
+			}
+			return r.readText(fromField(f), what, example)
+		},
 		Own: func(yield func(clusterfile.Field) bool) {
 			for _, f := range all {
 				if !slices.Contains(own, f.name) {
@@ -158,5 +169,6 @@ var resourceKeys = func() (k keySet) {
 		k.known = append(append(k.known, x.Name), x.Keys...)
 	}
 	k.known = append(k.known, commonResourceKeys...)
+	k.hints = map[string]string{"http": checksHint, "tcp": checksHint}
 	return k
 }()

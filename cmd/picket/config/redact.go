@@ -42,4 +42,4 @@ func redactAndClip(s string) string { return clip(redactLine(s, "")) }
 
 // secretParamPattern matches a parameter whose name suggests a secret, together with its value and the rest of
 // the line. It does not match a value in braces, so the path in {file: ...} remains visible.
-var secretParamPattern = regexp.MustCompile(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|api_?key|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)
+var secretParamPattern = regexp.MustCompile(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|api[_-]?key|cookie|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)

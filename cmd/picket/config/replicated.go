@@ -101,7 +101,7 @@ func extendMonitorTimeoutsForDRBD(g *state.GroupConfig) {
 // depend on the primary.
 func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
 	first := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.Copies == state.Promoted })
-	plain := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.Copies == "" })
+	plain := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.Copies == "" && !res.IsCheck() })
 	if first < 0 || plain < 0 {
 		return
 	}

@@ -56,7 +56,7 @@ func (r *clusterReader) readResource(subject string, n ast.Node) (state.Resource
 	kind, mixed := "", false
 	known := resourceKeys
 	for _, key := range mappingKeys(n) {
-		if k, ok := kinds.Lookup(key); ok {
+		if k, ok := kinds.Lookup(key); ok && slices.Contains(resourceKindNames, key) {
 			known.suggestable = slices.Concat([]string{k.Name}, k.Keys, commonResourceKeys)
 		}
 	}

@@ -35,6 +35,7 @@ var (
 		}},
 	}}
 	groupSchema = &schema{keys: groupKeys.known, children: map[string]*schema{
+		"checks": {isList: true, keys: checkKeys.known, kindKeys: checkKindNames, children: map[string]*schema{"headers": paramsSchema}},
 		"resources": {isList: true, keys: resourceKeys.known, kindKeys: resourceKindNames, children: map[string]*schema{
 			"params": paramsSchema,
 			"monitor": {keys: monitorKeys.known, children: map[string]*schema{

@@ -92,7 +92,7 @@ func (s *Secrets) collectScalar(n ast.Node, keys []string, text string) {
 	}
 	name := keys[len(keys)-1]
 	switch {
-	case name == "file" && len(keys) > 2 && keys[len(keys)-3] == "params", redact.IsSecretFile(name, text):
+	case name == "file" && len(keys) > 2 && (keys[len(keys)-3] == "params" || keys[len(keys)-3] == "headers"), redact.IsSecretFile(name, text):
 		s.Files = append(s.Files, text)
 	case redact.IsSecret(name, text):
 		s.Values = append(s.Values, SecretValue{Keys: keys, Text: text, at: n})

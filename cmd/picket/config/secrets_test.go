@@ -17,6 +17,7 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
 		ip interface announce dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
 		drbd postgresql max_loss program rcd severity groups link to from server tls format
+		tcp method status expect_regex redirects server_name cert_file interval rise fall
 		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web health peers`)
 	examples := map[string][]string{
 		"ipmitool":         {"-I lanplus -H h -U a -f /canary", "-I lanplus -H h -U a -P canary", "-I lanplus -H h -k canary"},
@@ -25,6 +26,11 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 		"options":          {"password=canary", "ro,credentials=/canary"},
 		"args":             {"[--token, canary]", "[--password-file, /canary]"},
 		"follow":           {"https://a:canary@h/primary"},
+		"http":             {"https://a:canary@h/health"},
+		"headers":          {"{Authorization: {file: /canary}}", "{X-Site: {file: /canary}}", "{Authorization: Bearer canary}"},
+		"send":             {"password=canary"},
+		"command":          {"mysqladmin ping --password=canary", "[check, --token, canary]"},
+		"key_file":         {"/canary"},
 		"mail":             {"{password_file: /canary}"},
 		"webhook":          {"https://hooks.slack.com/services/canary"},
 		"url":              {"https://example.org/?key=canary"},
@@ -38,7 +44,7 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	for _, k := range devices.All {
 		all = append(append(all, k.Name), k.Keys...)
 	}
-	for _, k := range kinds.All {
+	for _, k := range slices.Concat(kinds.All, kinds.Checks) {
 		all = append(append(all, k.Name), k.Keys...)
 	}
 	for _, key := range all {

@@ -116,7 +116,7 @@ func addKillMargin(d time.Duration) time.Duration {
 func RemoveKillMargin(d time.Duration) time.Duration { return d * 3 / 4 }
 
 // deriveGroupTimeouts raises each timeout that the group does not specify to the sum of its resources'
-// timeouts, or to the longest of them for a parallel group. It applies the default monitor interval, and
+// timeouts, or to the longest of them for a parallel group. A check counts with twice its rise time. It applies the default monitor interval, and
 // rejects a group timeout that is shorter than that of one resource. seen holds the keys that the group
 // specifies.
 //
@@ -137,7 +137,7 @@ func (r *clusterReader) deriveGroupTimeouts(at ast.Node, g *state.GroupConfig, s
 		if res.Monitor == 0 {
 			res.Monitor, unset.monitor = DefaultMonitor, append(unset.monitor, res.ID)
 		}
-		add(&start, res.StartTimeout)
+		add(&start, max(res.StartTimeout, 2*riseTime(res)))
 		add(&stop, res.StopTimeout)
 		check = max(check, res.MonitorTimeout)
 		for _, d := range res.Deep {

@@ -67,7 +67,7 @@ func (insp *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster
 	if err != nil {
 		return nil, err
 	}
-	if c.Copies == state.Cloned {
+	if c.Copies == state.Cloned && !c.IsCheck() {
 		return clone.New(r, func(ctx context.Context) (bool, error) { return k.Running(ctx, c, env) }, cluster.Wake), nil
 	}
 	x, ok := r.(resources.Replica)
@@ -136,6 +136,22 @@ func (insp *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *res
 		return insp.Examine(ctx)
 	}
 	return nil
+}
+
+// Probe tries a built-in health check once. It returns why the check fails, or "" if it passes or the result is
+// unknown.
+func (insp *Inspector) Probe(ctx context.Context, c state.ResourceConfig) string {
+	x, done, err := insp.openResource(c)
+	if err != nil {
+		return ""
+	}
+	defer done()
+	if p, ok := x.(resources.Prober); ok {
+		if err := p.Probe(ctx); err != nil {
+			return err.Error()
+		}
+	}
+	return ""
 }
 
 // Twin describes the problem that exists if another node returns the same text for the resource, for example

@@ -43,6 +43,7 @@ type resourceRunner interface {
 
 // resourceInspector inspects the resources of this machine without changing anything.
 type resourceInspector interface {
+	Probe(ctx context.Context, c state.ResourceConfig) string
 	Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle
 	Twin(ctx context.Context, c state.ResourceConfig) string
 	Running(ctx context.Context, c state.ResourceConfig) (bool, error)

@@ -261,6 +261,7 @@ func (n *Node) createStatusComponents() error {
 	n.examiner = operate.NewExaminer(operate.ExaminerOptions{
 		Cluster:   n.cluster,
 		Resources: n.inspector,
+		Probe:     n.inspector.Probe,
 		Alerts:    sender.CheckTargets,
 		Watchdog:  n.watchdogGuard.CheckUsable,
 		Shadow:    n.ca.Shadow,

@@ -36,6 +36,8 @@ type ExaminerOptions struct {
 		LeastTimes(ctx context.Context, c state.ResourceConfig) (config.RequiredTimes, bool)
 		Running(ctx context.Context, c state.ResourceConfig) (bool, error)
 	}
+	// Probe tries a built-in health check once, and returns why it fails, or "". It may be nil.
+	Probe func(context.Context, state.ResourceConfig) string
 	// Alerts returns the problems that may keep this node's alerts from arriving, keyed by target ID.
 	Alerts func(context.Context, []state.AlertTarget) map[string]string
 	// Watchdog returns an error if this node cannot use the watchdog that a configuration assigns to it.
@@ -240,11 +242,13 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 		addWatchdogChecks(requests, c.Config, s.Nodes)
 	}
 	addRunningChecks(requests, unstarted, s.Nodes)
+	addCheckProbes(requests, c.Config, s)
 	addDNSChecks(requests, c.Config, s.Nodes)
 	addAlertChecks(requests, c.Config, s.Nodes)
 	results := r.queryNodes(ctx, s, requests)
 	v := results.buildReport(*c, s.Config)
 	running := results.findExternallyStartedGroups(*c, s, unstarted, &v)
+	results.reportFailedProbes(*c, s, running, &v)
 	v.warnings = append(v.warnings, c.ApplyRequiredTimes(results.requiredTimes(c.Config, s.Config))...)
 	for _, name := range slices.Sorted(maps.Keys(requests)) {
 		if len(requests[name].Resources) == maxExaminedResources {

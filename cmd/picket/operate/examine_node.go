@@ -41,6 +41,8 @@ type examineRequest struct {
 	Times []state.ResourceConfig `json:"times,omitempty"`
 	// Running lists resources that the cluster has not started, but that may be running anyway.
 	Running []state.ResourceConfig `json:"running,omitempty"`
+	// Probes lists the health checks to try once.
+	Probes []state.ResourceConfig `json:"probes,omitempty"`
 	// Alerts lists the targets to which the node may have to send alerts.
 	Alerts []state.AlertTarget `json:"alerts,omitempty"`
 	// Watchdog is the watchdog that the configuration assigns to the node, including its timeout.
@@ -70,6 +72,8 @@ type examineResponse struct {
 	Times   map[ids.Resource]config.RequiredTimes `json:"times,omitempty"`
 	// Running records whether each requested resource is running. A resource is omitted if that is unknown.
 	Running map[ids.Resource]bool `json:"running,omitempty"`
+	// Probes holds the reason for each requested health check that failed.
+	Probes map[ids.Resource]string `json:"probes,omitempty"`
 	// Alerts holds the problems that may keep alerts from arriving, keyed by target ID.
 	Alerts map[string]string `json:"alerts,omitempty"`
 	// Watchdog explains why the node has no usable watchdog, and is "" if it has one. It is nil if the node did
@@ -84,6 +88,7 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 	out := examineResponse{
 		Resources: map[ids.Resource]resources.Obstacle{},
 		Twins:     map[ids.Resource]string{},
+		Probes:    map[ids.Resource]string{},
 		Fence:     map[string]string{},
 		Running:   map[ids.Resource]bool{},
 	}
@@ -121,6 +126,18 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 				mu.Lock()
 				defer mu.Unlock()
 				out.Twins[x.ID] = text
+			}
+		})
+	})
+	wg.Go(func() {
+		if r.Probe == nil {
+			return
+		}
+		forEachResource(q.Probes, func(x state.ResourceConfig) {
+			if why := r.Probe(ctx, x); why != "" {
+				mu.Lock()
+				defer mu.Unlock()
+				out.Probes[x.ID] = why
 			}
 		})
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -75,7 +76,14 @@ func (r *Examiner) FindStartBlockers(ctx context.Context) []plan.StartBlocker {
 func (r *Examiner) examineCurrentConfig(ctx context.Context, s state.State) (list []plan.StartBlocker, settled bool) {
 	requests := buildExamineRequests(s.Config, state.Config{}, s.Nodes, true)
 	for n, q := range requests {
-		requests[n] = examineRequest{Resources: q.Resources}
+		// A check needs no examination where it is already running.
+		requests[n] = examineRequest{Resources: slices.DeleteFunc(q.Resources, func(r state.ResourceConfig) bool {
+			if !r.IsCheck() {
+				return false
+			}
+			g := s.Group(s.GroupOf(r.ID))
+			return r.RunsEverywhere() || g != nil && g.Phase == state.PhaseStarted && g.Owner.Node == n
+		})}
 	}
 	answers := r.queryNodes(ctx, s, requests)
 	list = answers.startBlockers(s.Config)
@@ -117,7 +125,7 @@ func (e examineResults) startBlockers(c state.Config) []plan.StartBlocker {
 		}
 		for i, r := range g.Resources {
 			for _, f := range e.resourceFindings(&c, g, i) {
-				if !f.obstacle.Sure || f.presentElsewhere || f.providedBy != "" {
+				if !f.obstacle.Sure && !f.obstacle.Failing || f.presentElsewhere || f.providedBy != "" {
 					continue
 				}
 				for _, n := range f.nodes {

@@ -149,7 +149,7 @@ func findProvider(c *state.Config, g state.GroupConfig, i int, o resources.Obsta
 // custom script or from a file system that holds units.
 func mayProvide(provider, dependent state.ResourceConfig, o resources.Obstacle) bool {
 	switch {
-	case provider.IP != nil:
+	case provider.IP != nil, provider.IsCheck():
 		return false
 	case o.Uninstalled:
 		return provider.Script != nil || provider.Filesystem != nil && strings.Contains(provider.Filesystem.Mount, "/systemd")
@@ -174,6 +174,8 @@ func (f finding) summary(diag config.Diag, g ids.Group) string {
 		diag.Fix = fmt.Sprintf("group %s can start there only if %s provides it", g, f.providedBy)
 	case f.presentElsewhere:
 		diag.Fix = fmt.Sprintf("group %s cannot start there until this is resolved", g)
+	case f.obstacle.Failing:
+		diag.Fix = fmt.Sprintf("group %s cannot start there until the check passes", g)
 	case f.obstacle.Sure:
 		diag.Fix = fmt.Sprintf("group %s cannot start there", g)
 	default:

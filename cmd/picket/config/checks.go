@@ -1,0 +1,229 @@
+package config
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/kind"
+	"github.com/picket-ha/picket/resources/kinds"
+)
+
+// MaxChecks is the maximum number of health checks in one group.
+const MaxChecks = 32
+
+const (
+	checkExample = "'- http: http://127.0.0.1:8080/health'"
+	checksHint   = "make it an entry of the group's 'checks:'"
+)
+
+// commonCheckKeys are the keys of a check that relate it to its group. The kinds read all other keys.
+var commonCheckKeys = []string{"name", "precondition", "clone", "on_fail", "service", "start_timeout"}
+
+// checkKindNames are the keys that select the kind of a check, and checkKeys are all keys of a check.
+var checkKindNames, checkKeys = func() (names []string, keys keySet) {
+	for _, k := range kinds.Checks {
+		names = append(names, k.Name)
+		keys.known = append(append(keys.known, k.Name), k.Keys...)
+	}
+	keys.known = append(keys.known, commonCheckKeys...)
+	keys.hints = map[string]string{
+		"monitor": "the schedule of a check has the keys 'interval' and 'timeout'",
+		"weight":  "to keep the group running when the check fails on every node, give the check 'clone: true'",
+		"body":    "the key for the body of a request is 'send', and the key for text in the response is 'expect'",
+	}
+	return names, keys
+}()
+
+// readChecks reads a group's "checks" list, and adds the checks to g.Resources in the order in which they start.
+// valid is set if the rest of the group has no errors.
+func (r *clusterReader) readChecks(g *state.GroupConfig, f field, valid bool) {
+	checked := g
+	if !valid { // Resources may be missing, which must not cause further errors.
+		checked = &state.GroupConfig{Name: g.Name}
+	}
+	subject := "checks of group " + string(g.Name)
+	items := r.readList(f.val, subject, "one entry per check, such as "+checkExample)
+	if len(items) > MaxChecks {
+		r.fail(f.key, "", "%s lists %d checks, but the maximum is %d", subject, len(items), MaxChecks)
+		return
+	}
+	if r.totalResources += len(items); r.totalResources > r.maxTotalResources {
+		return // readGroups reports the error.
+	}
+	var before, after []state.ResourceConfig
+	for _, it := range r.rejectStrayEntries(items) {
+		res, ok := r.readCheck(checked, it)
+		if !ok {
+			continue
+		}
+		if first := r.astNodes["id/"+string(res.ID)]; first != nil {
+			line, _ := positionOf(first)
+			r.fail(it, "give one of them a different 'name'", "two checks are named %s (the first is on line %d)", res.ID, line)
+			continue
+		}
+		r.astNodes["id/"+string(res.ID)] = it
+		if res.Check.Precondition {
+			before = append(before, res)
+		} else {
+			after = append(after, res)
+		}
+	}
+	g.Resources = slices.Concat(before, g.Resources, after)
+}
+
+// readCheck reads one entry of a "checks" list and reports whether it is valid.
+func (r *clusterReader) readCheck(g *state.GroupConfig, n ast.Node) (res state.ResourceConfig, ok bool) {
+	subject, errsBefore := "a check of group "+string(g.Name), len(r.errs)+r.omittedErrs
+	failed := func() bool { return len(r.errs)+r.omittedErrs > errsBefore }
+	var chosen []kind.Kind
+	known := checkKeys
+	for _, k := range kinds.Checks {
+		if slices.Contains(mappingKeys(n), k.Name) {
+			chosen, known.suggestable = append(chosen, k), slices.Concat([]string{k.Name}, k.Keys, commonCheckKeys)
+		}
+	}
+	var own []field
+	common := map[string]field{}
+	for _, f := range r.readMapping(n, subject, checkExample) {
+		switch {
+		case !r.checkKey(f, subject, known):
+		case slices.Contains(commonCheckKeys, f.name):
+			common[f.name] = f
+		default:
+			own = append(own, f)
+		}
+	}
+	switch r.hasUnknownKey = failed(); {
+	case len(chosen) > 1:
+		r.fail(n, "split it into two entries", "%s has two kinds, '%s' and '%s'", subject, chosen[0].Name, chosen[1].Name)
+	case len(chosen) == 1:
+		k := chosen[0]
+		k.Read(r.newKindEntry(subject, n, own, append([]string{k.Name}, k.Keys...), func(f field) { r.failKeyOfOtherKind(subject, f, k.Name) }), &res)
+	case !failed():
+		r.fail(n, "write "+checkExample, "%s does not specify its kind with one of the keys %s", subject, strings.Join(checkKindNames, ", "))
+	}
+	if failed() {
+		return res, false
+	}
+	// The ID includes the group, because several groups may check the same target.
+	_, name, _ := strings.Cut(string(res.ID), ":")
+	if f, set := common["name"]; set {
+		if name, ok = r.readText(f, "name of "+subject, "a name such as api"); ok {
+			r.checkName(f.val, "", "check name", name)
+		}
+	}
+	res.ID = ids.Resource(res.Kind() + ":" + string(g.Name) + ":" + name)
+	r.readCheckPolicy(g, subject, common, &res)
+	return res, !failed()
+}
+
+// readCheckPolicy reads the keys that determine when a check runs and what its failure causes.
+func (r *clusterReader) readCheckPolicy(g *state.GroupConfig, subject string, keys map[string]field, res *state.ResourceConfig) {
+	isTrue := func(key string) bool {
+		f, set := keys[key]
+		return set && r.readBool(f, key+" of "+subject)
+	}
+	precondition, clone := isTrue("precondition"), isTrue("clone")
+	if clone {
+		res.Copies = state.Cloned
+		for _, key := range []string{"on_fail", "service", "start_timeout"} {
+			if f, set := keys[key]; set {
+				r.fail(f.key, r.adviceToRemove(f), "'%s' has no effect with 'clone: true': the group leaves a node where the check fails "+
+					"if it passes on another node", key)
+			}
+		}
+		return
+	}
+	res.Check.Precondition = precondition
+	if f, set := keys["start_timeout"]; set {
+		r.readCommonResourceKey(subject, f, res)
+	}
+	if f, set := keys["service"]; set && precondition {
+		r.fail(f.key, r.adviceToRemove(f), "a precondition runs before the group's resources, so it cannot check one of them")
+	} else if set {
+		res.Check.Services = r.readCheckedService(g, f)
+	} else if !precondition {
+		res.Check.Services = defaultCheckedServices(g)
+	}
+	f, set := keys["on_fail"]
+	errsBefore := len(r.errs) + r.omittedErrs
+	switch {
+	case set:
+		res.OnFail = r.readOnFail(f)
+	case len(res.Check.Services) == 0:
+		res.OnFail = state.OnFailMove
+	}
+	_, hasService := keys["service"]
+	if res.OnFail == "" && len(res.Check.Services) == 0 && !hasService && len(g.Resources) > 0 && len(r.errs)+r.omittedErrs == errsBefore {
+		r.fail(f.val, "write 'on_fail: move'", "'on_fail: restart' has nothing to restart, because group %s does not start the service that is checked", g.Name)
+	}
+}
+
+// readCheckedService reads the key "service", which names a resource of g by its ID or by the part after the kind.
+func (r *clusterReader) readCheckedService(g *state.GroupConfig, f field) []ids.Resource {
+	candidates := slices.DeleteFunc(slices.Clone(g.Resources), state.ResourceConfig.RunsEverywhere)
+	example := "the ID of a resource of the group"
+	if services := defaultCheckedServices(g); len(services) > 0 {
+		example += ", such as " + string(services[0])
+	}
+	s, ok := r.readText(f, "service", example)
+	if !ok || len(g.Resources) == 0 { // In the second case, an error in the resources has been reported.
+		return nil
+	}
+	for _, res := range candidates {
+		if _, name, _ := strings.Cut(string(res.ID), ":"); slices.Contains([]string{string(res.ID), name, strings.TrimSuffix(name, ".service")}, s) {
+			return []ids.Resource{res.ID}
+		}
+	}
+	r.fail(f.val, "write "+example, "group %s does not start a resource '%s' on its active node", g.Name, clip(s))
+	return nil
+}
+
+// defaultCheckedServices returns the resources that the failure of a check restarts unless it names one. These are the
+// group's services, or else its primaries. Restarting an address or a file system would not repair a service.
+func defaultCheckedServices(g *state.GroupConfig) []ids.Resource {
+	var services, primaries []ids.Resource
+	for _, res := range g.Resources {
+		switch {
+		case res.Copies == state.Promoted:
+			primaries = append(primaries, res.ID)
+		case res.Copies == "" && res.IP == nil && res.Filesystem == nil:
+			services = append(services, res.ID)
+		}
+	}
+	if len(services) == 0 {
+		return primaries
+	}
+	return services
+}
+
+// riseTime returns how long the start of a resource must last at least because it is a check, or 0 if it is none.
+func riseTime(res *state.ResourceConfig) time.Duration {
+	if !res.IsCheck() || res.RunsEverywhere() || res.OnFail == state.OnFailIgnore {
+		return 0
+	}
+	return time.Duration(res.Check.Rise-1) * res.Monitor
+}
+
+// rejectSlowRise rejects checks that cannot pass within their start timeout.
+func (r *clusterReader) rejectSlowRise(g *state.GroupConfig) {
+	var total time.Duration
+	for i := range g.Resources {
+		res := &g.Resources[i]
+		if g.Parallel {
+			total = 0
+		}
+		own := riseTime(res)
+		if total += own; own > 0 && (total >= g.StartTimeout*3/4 || res.StartTimeout > 0 && own >= res.StartTimeout*3/4) {
+			r.fail(r.astNodes["id/"+string(res.ID)], "lower 'rise' or 'interval', or raise 'start_timeout'",
+				"%s needs %v for %d successful probes, which leaves too little of the start timeout of %v",
+				res.ID, own, res.Check.Rise, effectiveTimeout(res.StartTimeout, g.StartTimeout))
+			return
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package check
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kind"
+)
+
+// The schedule of a check whose entry does not set one.
+const (
+	DefaultInterval = 2 * time.Second
+	DefaultTimeout  = 5 * time.Second
+	DefaultRise     = 1
+	DefaultFall     = 3
+)
+
+// maxTextBytes limits each text in the entry of a check, because the Raft log stores it.
+const maxTextBytes = 4096
+
+// Kinds lists the kinds of checks. Their Read functions set the ID to KIND:TARGET, in which the target contains no
+// secret.
+var Kinds = []kind.Kind{
+	newKind[httpOptions]("http", "method", "status", "headers", "send", "expect", "expect_regex", "user", "password_file", "redirects",
+		"ca_file", "server_name", "cert_file", "key_file", "insecure"),
+	newKind[tcpOptions]("tcp", "send", "expect", "expect_regex"),
+	newKind[commandOptions]("command", "user"),
+}
+
+// options is a pointer to the settings of one kind of check, which the Raft log stores as JSON.
+type options[T any] interface {
+	*T
+	// readField reads one key of the entry.
+	readField(e *clusterfile.Entry, f clusterfile.Field)
+	// crossCheck reports keys that contradict each other. at holds the position of each key that is present.
+	crossCheck(e *clusterfile.Entry, at map[string]clusterfile.Position)
+	// target names what is checked.
+	target() string
+	newProber(id ids.Resource, on kind.Node) (prober, error)
+}
+
+func newKind[T any, P options[T]](name string, keys ...string) kind.Kind {
+	return kind.Kind{
+		Name: name,
+		Keys: slices.Concat(keys, []string{"interval", "timeout", "rise", "fall"}),
+		Read: func(e *clusterfile.Entry, c *state.ResourceConfig) {
+			o, at := P(new(T)), map[string]clusterfile.Position{}
+			c.Monitor, c.MonitorTimeout, c.Check = DefaultInterval, DefaultTimeout, &state.HealthCheck{Rise: DefaultRise, Fall: DefaultFall}
+			for f := range e.Own {
+				if at[f.Name] = f.Key; !readScheduleField(e, f, c) {
+					o.readField(e, f)
+				}
+			}
+			if !e.Bad() {
+				o.crossCheck(e, at)
+				c.ID, c.Other = ids.Resource(name+":"+o.target()), state.NewOther(name, o)
+			}
+		},
+		New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
+			o := P(new(T))
+			if err := c.Other.DecodeOptions(o); err != nil {
+				return nil, err
+			}
+			p, err := o.newProber(c.ID, on)
+			if err != nil {
+				return nil, err
+			}
+			x := &check{conf: c, prober: p}
+			if on.Cluster != nil {
+				return &clone{check: x, wake: on.Cluster.Wake, status: undecided}, nil
+			}
+			return x, nil
+		},
+		Running: func(context.Context, state.ResourceConfig, kind.Node) (bool, error) { return false, nil },
+		Shared:  func(state.ResourceConfig) bool { return true },
+	}
+}
+
+// readScheduleField reads f into c if it is one of the keys that all kinds of checks share, and reports whether it
+// is.
+func readScheduleField(e *clusterfile.Entry, f clusterfile.Field, c *state.ResourceConfig) bool {
+	switch what := f.Name + " of " + e.What; f.Name {
+	case "interval":
+		c.Monitor = e.Duration(f, what, DefaultInterval, 200*time.Millisecond, time.Hour)
+	case "timeout":
+		c.MonitorTimeout = e.Duration(f, what, DefaultTimeout, 100*time.Millisecond, 10*time.Minute)
+	case "rise":
+		c.Check.Rise = e.Int(f, what, 1, state.MaxCheckStreak)
+	case "fall":
+		c.Check.Fall = e.Int(f, what, 1, state.MaxCheckStreak)
+	default:
+		return false
+	}
+	return true
+}
+
+// readRawText reads text that may contain line breaks, and must not be empty.
+func readRawText(e *clusterfile.Entry, f clusterfile.Field, example string) string {
+	s, ok := e.RawText(f, f.Name, example)
+	switch {
+	case !ok:
+	case s == "":
+		e.Fail(f.Pos(), "write "+example, "'%s' is empty", f.Name)
+	case len(s) > maxTextBytes:
+		e.Fail(f.Pos(), "shorten it", "'%s' has %d bytes, but the maximum is %d", f.Name, len(s), maxTextBytes)
+	}
+	return s
+}
+
+// readPath reads the absolute path of a file that each node reads locally.
+func readPath(e *clusterfile.Entry, f clusterfile.Field, example string) string {
+	s, ok := e.Text(f, f.Name, "the path of a file, such as "+example)
+	if ok && (!filepath.IsAbs(s) || len(s) > maxTextBytes) {
+		// The value is not quoted, because it may be the secret that belongs into the file.
+		e.Fail(f.Pos(), "write the full path, such as "+example, "'%s' is not an absolute path", f.Name)
+	}
+	return s
+}

@@ -1,0 +1,84 @@
+package check
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/clusterfile"
+	"github.com/picket-ha/picket/consensus/redact"
+	"github.com/picket-ha/picket/resources/internal/neterr"
+	"github.com/picket-ha/picket/resources/process"
+)
+
+// exchange holds the settings that HTTP and TCP checks share: what to send, and what the reply must contain.
+type exchange struct {
+	Send   string `json:"send,omitempty"`
+	Expect string `json:"expect,omitempty"`
+	Regex  string `json:"expect_regex,omitempty"`
+}
+
+func (x *exchange) readField(e *clusterfile.Entry, f clusterfile.Field) {
+	switch f.Name {
+	case "send":
+		x.Send = readRawText(e, f, "the text to send, such as PING")
+	case "expect":
+		x.Expect = readRawText(e, f, "text that the response must contain, such as OK")
+	case "expect_regex":
+		x.Regex = readRawText(e, f, "a regular expression, such as ^OK")
+		_, err := regexp.Compile(x.Regex)
+		if bad, ok := errors.AsType[*syntax.Error](err); ok {
+			e.Fail(f.Pos(), "correct it, or rename the key to 'expect' to match the text literally",
+				"'expect_regex' is not a valid regular expression (RE2 syntax): %s: '%s'", bad.Code, clusterfile.TruncateAndSanitize(bad.Expr))
+		}
+	}
+}
+
+// matcher decides whether a reply is the expected one. The zero value accepts any reply.
+type matcher struct {
+	text  string
+	regex *regexp.Regexp
+}
+
+func (x *exchange) newMatcher() (m matcher, err error) {
+	if m.text = x.Expect; x.Regex != "" {
+		m.regex, err = regexp.Compile(x.Regex)
+	}
+	return m, err
+}
+
+// mismatch returns what is wrong with a reply, as the predicate of a sentence, or "" if it is as expected. It never
+// quotes the reply, which may contain anything, including the credentials of the request.
+func (m matcher) mismatch(reply []byte) string {
+	switch {
+	case !bytes.Contains(reply, []byte(m.text)):
+		return fmt.Sprintf("does not contain %q", clusterfile.TruncateAndSanitize(strings.TrimSpace(m.text)))
+	case m.regex != nil && !m.regex.Match(reply):
+		return fmt.Sprintf("does not match '%s'", clusterfile.TruncateAndSanitize(m.regex.String()))
+	}
+	return ""
+}
+
+// describeNetworkError returns the error of a probe of address that failed with err. ctx is the context of the probe.
+func describeNetworkError(ctx context.Context, address string, timeout time.Duration, err error, secrets ...string) error {
+	if hasEnded(ctx) {
+		return timeoutError{fmt.Errorf("%s did not respond within %v", address, timeout)}
+	}
+	return fmt.Errorf("cannot query %s: %s", address, sanitize(neterr.StripVaryingDetails(err).Error(), secrets...))
+}
+
+// sanitize makes text from a server or a command fit for a message. It removes control characters, the given
+// secrets and anything that looks like a secret, and limits the length.
+func sanitize(text string, secrets ...string) string {
+	var known redact.Set
+	for _, s := range secrets {
+		known.Add("", s)
+	}
+	found, _ := redact.FindByPattern(text)
+	return process.SanitizeLine(redact.Replace(text, append(found, known.Find(text)...), "***"))
+}

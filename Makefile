@@ -68,10 +68,9 @@ install: build ## install the programs, systemd units, Unix groups, man pages, c
 	@# The web UI for Cockpit, which discovers it by its directory if Cockpit is installed.
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/cockpit/picket $(filter-out %/web.js %/elsewhere.js %/worker.js,$(wildcard cmd/picket/web/page/*.js)) cmd/picket/web/page/{style.css,cockpit/*}
 	@# Messages refer to pages by their path in the repository, so the manual keeps its directory layout.
-	install -d $(DESTDIR)$(SHARE)/doc/picket/examples
+	install -d $(DESTDIR)$(SHARE)/doc/picket
 	install -m 0644 README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE $(DESTDIR)$(SHARE)/doc/picket
-	find docs -type f -print0 | xargs -0 -I {} install -D -m 0644 {} $(DESTDIR)$(SHARE)/doc/picket/{}
-	install -m 0644 examples/* $(DESTDIR)$(SHARE)/doc/picket/examples
+	find docs examples -type f -print0 | xargs -0 -I {} install -D -m 0644 {} $(DESTDIR)$(SHARE)/doc/picket/{}
 	install -D -m 0644 cmd/picket/control/README.md $(DESTDIR)$(SHARE)/doc/picket/cmd/picket/control/README.md
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/doc/picket/packaging/ansible packaging/ansible/README.md
 	install -D -m 0644 -t $(DESTDIR)$(SHARE)/doc/picket/consensus consensus/DESIGN.md

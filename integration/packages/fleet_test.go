@@ -42,8 +42,8 @@ func newFleet(t *testing.T, names ...string) *fleet {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tree := buildDebian(t, "picket-debian-automation", "--include=haproxy,openssh-server,sudo,python3,python3-apt,cloud-init,dnf,rpm",
-		"--customize-hook="+hook)
+	tree := buildDebian(t, "trixie", "picket-debian-automation",
+		"--include=haproxy,openssh-server,sudo,python3,python3-apt,cloud-init,dnf,rpm", "--customize-hook="+hook)
 
 	// The disks are mounted in a namespace that belongs to this thread, which exits with the test. Unlike
 	// testns.ReexecTest, this does not hold back the output until the test has ended.

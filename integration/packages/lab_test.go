@@ -61,9 +61,10 @@ func (n *node) PowerOff() error {
 
 var nodeNames = []string{"node1", "node2", "node3"}
 
-// newLab boots the named machines. It calls disk once for each, to get the directory for bootMachineWithDisk.
-func newLab(tb testing.TB, packages string, names []string, disk func() string) *lab {
-	s := newEmptyLab(tb, debianWithApt(tb), packages)
+// newLab boots the named machines from the Debian system in tree. It calls disk once for each, to get the directory for
+// bootMachineWithDisk.
+func newLab(tb testing.TB, tree, packages string, names []string, disk func() string) *lab {
+	s := newEmptyLab(tb, tree, packages)
 	for i, name := range names {
 		n := &node{number: i + 1, disk: disk()}
 		s.nodes[name] = n
@@ -183,12 +184,12 @@ func debianWithApt(tb testing.TB) (tree string) {
 	tb.Helper()
 	const fetch = `for p in haproxy keepalived pcs pacemaker postgresql; do
 		APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get install -qy --download-only -o APT::Install-Recommends=true $p || exit; done`
-	return buildDebian(tb, "picket-debian-apt", "--skip=cleanup/apt", "--customize-hook="+fetch)
+	return buildDebian(tb, "trixie", "picket-debian-apt", "--skip=cleanup/apt", "--customize-hook="+fetch)
 }
 
 // buildDebian returns the root directory of the Debian system that is cached under name. On first use, it runs
-// mmdebstrap with the given options.
-func buildDebian(tb testing.TB, name string, options ...string) (tree string) {
+// mmdebstrap with the given release and options.
+func buildDebian(tb testing.TB, release, name string, options ...string) (tree string) {
 	tb.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -205,7 +206,7 @@ func buildDebian(tb testing.TB, name string, options ...string) (tree string) {
 		tb.Fatal(err)
 	}
 	args := append([]string{"--variant=important", "--include=systemd-sysv,dbus,iproute2,procps,curl"}, options...)
-	out, err := exec.CommandContext(tb.Context(), "mmdebstrap", append(args, "trixie", tree+".new")...).CombinedOutput()
+	out, err := exec.CommandContext(tb.Context(), "mmdebstrap", append(args, release, tree+".new")...).CombinedOutput()
 	if err == nil {
 		err = os.Rename(tree+".new", tree)
 	}

@@ -39,7 +39,7 @@ func BenchmarkSetup(b *testing.B) {
 			}
 			recipe := readSteps(b, file, heading)
 			for b.Loop() {
-				s := newLab(b, dir, nodeNames, b.TempDir)
+				s := newLab(b, debianWithApt(b), dir, nodeNames, b.TempDir)
 				s.copyPackages()
 				began := time.Now()
 				s.runSteps(recipe...)
@@ -84,16 +84,19 @@ func newTestLab(t *testing.T, names []string) *lab {
 	}
 	dir := t.TempDir()
 	buildPackages(t, dir, "9.0.0")
-	s := newLab(t, dir, names, func() string {
-		disk := t.TempDir()
-		if err := unix.Mount("tmpfs", disk, "tmpfs", 0, ""); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
-		return disk
-	})
+	s := newLab(t, debianWithApt(t), dir, names, func() string { return mountDisk(t) })
 	s.copyPackages()
 	return s
+}
+
+// mountDisk returns a disk that survives the reboots of its machine. The test must have its own mount namespace.
+func mountDisk(t *testing.T) string {
+	disk := t.TempDir()
+	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, ""); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(disk, unix.MNT_DETACH) })
+	return disk
 }
 
 // TestQuickStartAndExamples follows the quick start and the fencing guide on three fresh machines, and applies

@@ -97,10 +97,11 @@ func (b dbusManager) Service(ctx context.Context, name string, p *Props) error {
 		getProperty(ctx, b, name, "RemainAfterExit", serviceProperty, &p.RemainAfterExit),
 	)
 	p.Programs = nil
-	if !p.RemainAfterExit {
-		return err // The commands matter only for a service that stays active after they exit.
+	properties := execProperties
+	if !p.RemainAfterExit { // The other commands matter only for a service that stays active after they exit.
+		properties = []string{"ExecStart"}
 	}
-	for _, k := range execProperties {
+	for _, k := range properties {
 		var l [][]any // each entry: path, arguments including argv[0], result of the last run
 		err = errors.Join(err, getProperty(ctx, b, name, k, serviceProperty, &l))
 		for _, e := range l {

@@ -26,7 +26,10 @@ func (u *Unit) Examine(ctx context.Context) *resources.Obstacle {
 	}
 	defer m.Close()
 	f, err := u.loadAndValidate(ctx, m)
-	if err == nil || f.root.LoadState == "" || errors.Is(err, errNoResponse) || ctx.Err() != nil {
+	if err == nil {
+		return u.examineContainers(f)
+	}
+	if f.root.LoadState == "" || errors.Is(err, errNoResponse) || ctx.Err() != nil {
 		return nil
 	}
 	return &resources.Obstacle{

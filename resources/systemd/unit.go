@@ -91,8 +91,8 @@ type Props struct {
 	KillMode string
 	// Restart specifies when systemd restarts the service automatically.
 	Restart string
-	// Programs holds the command lines that start and stop the service. It is filled in only if RemainAfterExit
-	// is set.
+	// Programs holds the command lines that start and stop the service. Unless RemainAfterExit is set, it holds
+	// only those of ExecStart.
 	Programs [][]string
 }
 

@@ -19,7 +19,7 @@ import (
 // TestExamples checks that every example passes `picket config validate`. The only warning allowed is the one
 // about what the example's own 'proof: expiry' does not cover.
 func TestExamples(t *testing.T) {
-	files, _ := filepath.Glob("../examples/*")
+	files, _ := filepath.Glob("../examples/*.yaml")
 	if len(files) < 5 {
 		t.Fatalf("only %d examples were found", len(files))
 	}
@@ -30,6 +30,18 @@ func TestExamples(t *testing.T) {
 		warnings := strings.Split(strings.TrimSpace(stderr.String()), "\n")
 		if code != 0 || stderr.Len() > 0 && (len(warnings) > 1 || !strings.Contains(warnings[0], "has 'proof: expiry'")) {
 			t.Errorf("%s: exit %d: %s", f, code, stderr.String())
+		}
+	}
+}
+
+// TestRecipeExamples checks that the cluster configuration of each recipe passes `picket config validate`. Warnings are
+// allowed, because the recipes' agents are not installed.
+func TestRecipeExamples(t *testing.T) {
+	for _, recipe := range []string{"container", "dns", "floating-ip"} {
+		var out bytes.Buffer
+		args := []string{"config", "validate", filepath.Join("../examples", recipe, "cluster.yaml")}
+		if code := cli.Run(context.Background(), args, strings.NewReader(""), &out, &out, cli.Hooks{}); code != 0 {
+			t.Errorf("%s: exit %d: %s", recipe, code, out.String())
 		}
 	}
 }
@@ -62,7 +74,7 @@ func TestExamplesMatchManual(t *testing.T) {
 		t.Errorf("the quick start creates the cluster %s, not %s", name, want.Cluster)
 	}
 	public := want.Group("web").Resources[0].IP
-	files, _ := filepath.Glob("../examples/*")
+	files, _ := filepath.Glob("../examples/*.yaml")
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {

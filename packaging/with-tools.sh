@@ -8,6 +8,8 @@
 # This requires root, apt and overlayfs. Without them the script lists the missing packages and runs COMMAND anyway;
 # the tests that need a missing package then skip.
 #
+# The set "all" also includes moto, which Debian does not package (see install-moto.sh).
+#
 # The layers are kept in $PICKET_TOOLS_DIR, by default ~/.cache/picket-tools. Deleting that directory removes them.
 set -u
 self=$(realpath "$0")
@@ -119,6 +121,9 @@ tools=$1
 shift
 # Debian keeps these directories out of an ordinary user's PATH.
 export PATH=$PATH:/usr/sbin:/sbin
+if [ "$tools" = all ] && [ -z "${PICKET_MOTO_PYTHON:-}" ]; then
+	PICKET_MOTO_PYTHON=$("$(dirname "$self")/install-moto.sh" "$cache") && export PICKET_MOTO_PYTHON
+fi
 absent=$(missing "$tools")
 [ -n "$absent" ] || exec "$@"
 mapfile -t packages < <(cut -d '|' -f 1 <<<"$absent" | tr ' ' '\n' | sort -u)

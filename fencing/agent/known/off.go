@@ -64,6 +64,7 @@ var Offs = map[string]OffSemantics{
 	// hibernates on its own counts as off, like any other machine that does so.
 	"fence_aliyun":        {}, // Stopped
 	"fence_aws":           {}, // stopped
+	"fence_aws_cli":       {}, // stopped, terminated; this agent is in examples/floating-ip
 	"fence_azure_arm":     {}, // stopped, deallocated
 	"fence_gce":           {}, // TERMINATED
 	"fence_hetzner_cloud": {}, // off

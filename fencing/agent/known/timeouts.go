@@ -12,6 +12,7 @@ var Usual = map[string]int{
 var Times = map[string]map[string]int{
 	"fence_aliyun":        {"power_timeout": 60},
 	"fence_aws":           {"power_timeout": 60},
+	"fence_aws_cli":       {"power_timeout": 60},
 	"fence_azure_arm":     {"power_timeout": 150},
 	"fence_bladecenter":   {"power_wait": 10},
 	"fence_eaton_snmp":    {"power_wait": 2},

@@ -75,7 +75,8 @@ type link struct {
 	hw      net.HardwareAddr
 	up      bool
 	carrier bool
-	master  int // index of the bridge, bond or VRF that it belongs to, or 0
+	master  int  // index of the bridge, bond or VRF that it belongs to, or 0
+	noARP   bool // set for an interface such as lo, a dummy or a tunnel
 	// hasNeighbors is set for an Ethernet interface that uses ARP and neighbor discovery.
 	hasNeighbors bool
 }
@@ -201,6 +202,7 @@ func (s *namespace) queryLink(name string) (link, error) {
 		return link{}, fmt.Errorf("cannot look up interface %s: %w", name, err)
 	}
 	at := nl.Attrs()
+	noARP := at.RawFlags&(unix.IFF_NOARP|unix.IFF_LOOPBACK) != 0
 	return link{
 		name:         at.Name,
 		index:        at.Index,
@@ -208,7 +210,8 @@ func (s *namespace) queryLink(name string) (link, error) {
 		up:           at.RawFlags&unix.IFF_UP != 0,
 		carrier:      at.RawFlags&unix.IFF_LOWER_UP != 0,
 		master:       at.MasterIndex,
-		hasNeighbors: at.RawFlags&(unix.IFF_NOARP|unix.IFF_LOOPBACK) == 0 && len(at.HardwareAddr) == 6,
+		noARP:        noARP,
+		hasNeighbors: !noARP && len(at.HardwareAddr) == 6,
 	}, nil
 }
 

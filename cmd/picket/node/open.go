@@ -26,6 +26,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat/udp"
+	"github.com/picket-ha/picket/resources/ip"
 )
 
 // openMesh creates the mesh of connections to the other nodes. The mesh does not listen yet.
@@ -259,15 +260,17 @@ func (n *Node) createStatusComponents() error {
 	}
 	sender := send.Sender{Host: host, Canonical: net.DefaultResolver.LookupCNAME, Page: n.conf.WebURL(), Run: n.runProgram, Now: time.Now}
 	n.examiner = operate.NewExaminer(operate.ExaminerOptions{
-		Cluster:   n.cluster,
-		Resources: n.inspector,
-		Probe:     n.inspector.Probe,
-		Alerts:    sender.CheckTargets,
-		Watchdog:  n.watchdogGuard.CheckUsable,
-		Shadow:    n.ca.Shadow,
-		Look:      n.observer.View,
-		Post:      n.driver.Post,
-		Log:       n.log,
+		Cluster:      n.cluster,
+		Resources:    n.inspector,
+		Probe:        n.inspector.Probe,
+		Alerts:       sender.CheckTargets,
+		Watchdog:     n.watchdogGuard.CheckUsable,
+		Attachment:   ip.AttachmentOf,
+		FindNeighbor: ip.FindNeighbor,
+		Shadow:       n.ca.Shadow,
+		Look:         n.observer.View,
+		Post:         n.driver.Post,
+		Log:          n.log,
 	}, n.handlers)
 	n.status = status.New(status.Options{
 		Past:       n.lastKnown,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/ip"
 )
 
 // callExamine is the RPC method with which the leader checks whether a node can run the resources and use the
@@ -42,6 +44,10 @@ type ExaminerOptions struct {
 	Alerts func(context.Context, []state.AlertTarget) map[string]string
 	// Watchdog returns an error if this node cannot use the watchdog that a configuration assigns to it.
 	Watchdog func(state.WatchdogConfig) error
+	// Attachment and FindNeighbor inspect this machine's network, as ip.AttachmentOf and ip.FindNeighbor do. If either
+	// is nil, the node reports nothing about its interfaces.
+	Attachment   func(iface string) (ip.Attachment, error)
+	FindNeighbor func(ctx context.Context, iface string, addr netip.Addr) (mac string, err error)
 	// Shadow is true in shadow mode, where another cluster manager runs the services and their location does
 	// not matter.
 	Shadow bool
@@ -165,7 +171,7 @@ func (r *Examiner) queryNodes(ctx context.Context, s state.State, requests map[i
 	var wg sync.WaitGroup
 	for name, q := range requests {
 		if len(q.Resources)+len(q.Twins)+len(q.Fence)+len(q.Times)+len(q.Running)+len(q.Names)+len(q.Alerts) == 0 &&
-			q.Watchdog == nil {
+			len(q.Interfaces)+len(q.Neighbors) == 0 && q.Watchdog == nil {
 			continue
 		}
 		switch st := states[name]; {
@@ -231,8 +237,8 @@ func describeCallError(err error) string {
 
 // ExamineConfig examines the nodes before configuration c is applied, and adds their missing prerequisites to
 // a. It also updates c with the timeouts that the nodes require. Unless op.Force is set, it refuses a
-// configuration with a group that none of its nodes can run, or that is already running where the cluster must
-// not run it.
+// configuration with a group that none of its nodes can run, that is already running where the cluster must not
+// run it, or whose virtual IP cannot be announced on all of its nodes.
 func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state.State, op control.Operation, a *control.Answer) (Examination, error) {
 	dry := op.Kind == ApplyCheck || op.DryRun
 	requests := buildExamineRequests(c.Config, s.Config, s.Nodes, dry)
@@ -245,8 +251,11 @@ func (r *Examiner) ExamineConfig(ctx context.Context, c *config.Cluster, s state
 	addCheckProbes(requests, c.Config, s)
 	addDNSChecks(requests, c.Config, s.Nodes)
 	addAlertChecks(requests, c.Config, s.Nodes)
+	addInterfaceChecks(requests, c.Config)
 	results := r.queryNodes(ctx, s, requests)
 	v := results.buildReport(*c, s.Config)
+	reportSegmentProblems(r.findSegmentProblems(ctx, c.Config, s, results), *c, s.Config, !op.Force && !r.Shadow, &v)
+	noteUnprobedAddresses(*c, s.Config, &v)
 	running := results.findExternallyStartedGroups(*c, s, unstarted, &v)
 	results.reportFailedProbes(*c, s, running, &v)
 	v.warnings = append(v.warnings, c.ApplyRequiredTimes(results.requiredTimes(c.Config, s.Config))...)

@@ -51,10 +51,18 @@ type inspectionScope struct {
 	generations uint64
 	// excludedNodes counts the nodes that are not inspected because they are on standby or in maintenance mode.
 	excludedNodes int
+	// joinedNodes counts the nodes that have ever been up. It is set even if no group needs an inspection, because a
+	// node that joins after a configuration was applied has never been examined.
+	joinedNodes int
 }
 
 // inspectionScopeOf returns the scope of an inspection of s, and whether any group needs one.
 func inspectionScopeOf(s *state.State) (scope inspectionScope, needed bool) {
+	for _, n := range s.Nodes {
+		if n.Version != "" {
+			scope.joinedNodes++
+		}
+	}
 	if !slices.ContainsFunc(s.Config.Groups, func(g state.GroupConfig) bool { return plan.NeedsFailbackInspection(&g) }) {
 		return scope, false
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 	"github.com/picket-ha/picket/fencing/names"
 	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/ip"
 )
 
 const (
@@ -47,6 +48,9 @@ type examineRequest struct {
 	Alerts []state.AlertTarget `json:"alerts,omitempty"`
 	// Watchdog is the watchdog that the configuration assigns to the node, including its timeout.
 	Watchdog *state.WatchdogConfig `json:"watchdog,omitempty"`
+	// Interfaces lists the interfaces to describe, and Neighbors lists the addresses to probe for.
+	Interfaces []string        `json:"interfaces,omitempty"`
+	Neighbors  []neighborProbe `json:"neighbors,omitempty"`
 }
 
 // nodeFenceDevice is a fence device together with the node that it fences.
@@ -79,6 +83,11 @@ type examineResponse struct {
 	// Watchdog explains why the node has no usable watchdog, and is "" if it has one. It is nil if the node did
 	// not check.
 	Watchdog *string `json:"watchdog,omitempty"`
+	// Interfaces describes the requested interfaces that exist, by name.
+	Interfaces map[string]ip.Attachment `json:"interfaces,omitempty"`
+	// Neighbors holds the MAC address that replied to each probe, or "" if none did, keyed by neighborProbe.key. A
+	// probe that could not be sent is omitted.
+	Neighbors map[string]string `json:"neighbors,omitempty"`
 }
 
 // examineLocal carries out a request on this machine. It does not start or change anything.
@@ -141,6 +150,7 @@ func (r *Examiner) examineLocal(ctx context.Context, q examineRequest) examineRe
 			}
 		})
 	})
+	wg.Go(func() { out.Interfaces, out.Neighbors = r.examineLocalInterfaces(ctx, q) })
 	if len(q.Alerts) > 0 && r.Alerts != nil {
 		wg.Go(func() { out.Alerts = r.Alerts(ctx, q.Alerts) })
 	}

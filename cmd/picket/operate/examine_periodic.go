@@ -32,16 +32,17 @@ const (
 // callShareBlockers is the RPC method with which the leader sends its start blockers to the other nodes.
 const callShareBlockers = "examined"
 
-// Run examines the nodes periodically while this node is the leader, until ctx is canceled. If a group has
-// failback enabled, it also does so as soon as a node has started or the configuration has changed.
+// Run examines the nodes periodically while this node is the leader, until ctx is canceled, and after a node
+// has joined. If a group has failback enabled, it also does so as soon as a node has started or the configuration
+// has changed.
 func (r *Examiner) Run(ctx context.Context) error {
 	var due time.Time
 	var inspected inspectionScope
 	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		s := r.State()
-		scope, failback := inspectionScopeOf(&s)
+		scope, _ := inspectionScopeOf(&s)
 		pause := recheckInterval / 4
-		if failback && !r.Shadow {
+		if !r.Shadow && slices.ContainsFunc(s.Config.Groups, func(g state.GroupConfig) bool { return g.Failback }) {
 			pause = time.Second
 		}
 		if r.Leader() != r.Self() || r.Shadow || len(s.Config.Groups) == 0 {
@@ -85,8 +86,11 @@ func (r *Examiner) examineCurrentConfig(ctx context.Context, s state.State) (lis
 			return r.RunsEverywhere() || g != nil && g.Phase == state.PhaseStarted && g.Owner.Node == n
 		})}
 	}
+	if s.FormatEnabled(9) { // Until then, the configuration cannot say that something else directs the traffic.
+		addInterfaceChecks(requests, s.Config)
+	}
 	answers := r.queryNodes(ctx, s, requests)
-	list = answers.startBlockers(s.Config)
+	list = append(answers.startBlockers(s.Config), segmentBlockers(r.findSegmentProblems(ctx, s.Config, s, answers))...)
 	r.Post(core.StartBlockers(list))
 	if _, failback := inspectionScopeOf(&s); !failback {
 		return list, len(list) == 0
@@ -129,7 +133,10 @@ func (e examineResults) startBlockers(c state.Config) []plan.StartBlocker {
 					continue
 				}
 				for _, n := range f.nodes {
-					out = append(out, plan.StartBlocker{Group: g.Name, Resource: r.ID, Node: n, Why: strings.Replace(f.obstacle.Text, " on this node", "", 1)})
+					out = append(out, plan.StartBlocker{
+						Group: g.Name, Resource: r.ID, Node: n, Why: strings.Replace(f.obstacle.Text, " on this node", "", 1),
+						Unreachable: r.AnnouncedWithBGP() && !f.obstacle.Absent,
+					})
 				}
 			}
 		}

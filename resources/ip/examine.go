@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -13,8 +14,8 @@ var _ resources.Examiner = (*Address)(nil)
 
 // Examine implements resources.Examiner. It checks the interface, and whether this machine has the address on
 // another interface. It does not probe the network, because until the start the address may legitimately be on
-// the active node.
-func (a *Address) Examine(context.Context) *resources.Obstacle {
+// the active node. With BGP, it also checks the routing daemon.
+func (a *Address) Examine(ctx context.Context) *resources.Obstacle {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
@@ -34,13 +35,16 @@ func (a *Address) Examine(context.Context) *resources.Obstacle {
 		return &resources.Obstacle{Text: err.Error(), Sure: true}
 	}
 	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
-	if err != nil || a.opt.Prefix.Addr().Is6() {
+	if err != nil {
 		return nil
 	}
 	for _, f := range found {
 		if f.index != l.index && a.isForeign(f) {
 			return &resources.Obstacle{Text: a.wrongInterfaceMessage(f), Sure: true}
 		}
+	}
+	if a.opt.Announce == state.AnnounceBGP {
+		return a.examineRouting(ctx, len(found) > 0)
 	}
 	return nil
 }

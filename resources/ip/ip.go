@@ -65,6 +65,9 @@ type Options struct {
 	// Announce is state.AnnounceBGP or state.AnnounceNone, or empty for ARP and neighbor discovery. Unless it is
 	// empty, picket sends no frames, so DAD, ProbeWait and Refresh are ignored.
 	Announce string
+	// BGPSocket is the control socket of the routing daemon for state.AnnounceBGP. If it is empty, the default paths of
+	// BIRD and FRR are tried.
+	BGPSocket string
 	// DAD is the duplicate address detection policy. Empty means DADProbe.
 	DAD DAD
 	// Source allows the kernel to choose the address as the source of the node's outgoing connections. It
@@ -175,7 +178,7 @@ func validateOptions(opt *Options) error {
 	}
 	switch opt.Announce {
 	case "":
-	case state.AnnounceNone:
+	case state.AnnounceBGP, state.AnnounceNone:
 		opt.DAD, opt.Refresh = DADOff, -1
 	default:
 		return fmt.Errorf("virtual IP %s: unknown announcement method %.20q: use arp, bgp or none", p, opt.Announce)
@@ -214,6 +217,9 @@ func validateOptions(opt *Options) error {
 
 // Describe returns a description such as "address 192.168.60.200/24 on eth0".
 func (a *Address) Describe() string {
+	if a.opt.Announce == state.AnnounceBGP {
+		return fmt.Sprintf("address %s on %s (BGP)", a.opt.Prefix, a.opt.Interface)
+	}
 	return fmt.Sprintf("address %s on %s", a.opt.Prefix, a.opt.Interface)
 }
 

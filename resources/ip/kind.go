@@ -3,6 +3,7 @@ package ip
 import (
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/clusterfile"
@@ -15,7 +16,7 @@ import (
 // Kind describes the "ip" resource kind, a virtual IP.
 var Kind = kind.Kind{
 	Name:      "ip",
-	Keys:      []string{"interface", "announce", "dad", "probe_wait", "refresh", "source"},
+	Keys:      []string{"interface", "announce", "bgp_socket", "dad", "probe_wait", "refresh", "source"},
 	Read:      parseEntry,
 	Running:   isPresent,
 	Exclusive: func(state.ResourceConfig) bool { return true },
@@ -25,6 +26,7 @@ var Kind = kind.Kind{
 			Prefix:       c.IP.Prefix,
 			Interface:    c.IP.Interface,
 			Announce:     c.IP.Announce,
+			BGPSocket:    c.IP.BGPSocket,
 			ProbeWait:    c.IP.ProbeWait,
 			Refresh:      c.IP.Refresh,
 			DAD:          DAD(c.IP.DAD),
@@ -48,6 +50,8 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		switch f.Name {
 		case "announce":
 			ip.Announce = parseAnnounce(e, f)
+		case "bgp_socket":
+			ip.BGPSocket = parseSocketPath(e, f)
 		case "interface":
 			ip.Interface = e.Interface(f)
 		case "probe_wait":
@@ -67,7 +71,11 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	case e.Bad():
 		return
 	case ip.Interface == "" && !e.Unsure:
-		e.Fail(e.At, "add the network interface for the address, such as 'interface: eth0'", "the virtual IP %s has no interface", ip.Prefix)
+		example := "eth0"
+		if ip.Announce == state.AnnounceBGP {
+			example = loopbackName
+		}
+		e.Fail(e.At, "add the network interface for the address, such as 'interface: "+example+"'", "the virtual IP %s has no interface", ip.Prefix)
 		return
 	case ip.Prefix.Addr().Is4():
 		rejectIPv6Options(e, ip)
@@ -78,27 +86,44 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 
 // parseAnnounce parses the announcement method. It returns "" for the default, arp.
 func parseAnnounce(e *clusterfile.Entry, f clusterfile.Field) string {
-	s, ok := e.Text(f, "announce", "arp or none")
+	s, ok := e.Text(f, "announce", "arp, bgp or none")
 	switch {
 	case !ok, s == "arp":
-	case s == state.AnnounceNone:
+	case s == state.AnnounceBGP, s == state.AnnounceNone:
 		return s
 	case s == "ndp":
 		e.Fail(f.Val, "use arp, which also selects neighbor discovery for an IPv6 address", "invalid announcement method 'ndp'")
 	default:
-		e.Fail(f.Val, "use arp or none", "invalid announcement method '%s'", clusterfile.TruncateAndSanitize(s))
+		e.Fail(f.Val, "use arp, bgp or none", "invalid announcement method '%s'", clusterfile.TruncateAndSanitize(s))
 	}
 	return ""
 }
 
-// needsHostPrefix reports whether the address must be a /32 or /128. With a shorter prefix on lo, the kernel would
-// treat the whole network as local.
+// maxSocketPath is the length of the longest path of a Unix socket in bytes (unix(7)).
+const maxSocketPath = 107
+
+// parseSocketPath parses the path of the routing daemon's control socket.
+func parseSocketPath(e *clusterfile.Entry, f clusterfile.Field) string {
+	const example = "/run/bird/bird.ctl"
+	s, ok := e.Text(f, "bgp_socket", example)
+	if ok && (!strings.HasPrefix(s, "/") || len(s) > maxSocketPath) {
+		e.Fail(f.Val, "use a path such as "+example, "bgp_socket is '%s', but must be an absolute path of at most %d bytes",
+			clusterfile.TruncateAndSanitize(s), maxSocketPath)
+	}
+	return s
+}
+
+// needsHostPrefix reports whether the address must be a /32 or /128. With a shorter prefix, the routing daemon would
+// advertise the whole network, and on lo the kernel would treat the whole network as local.
 func needsHostPrefix(ip state.IPResource) bool {
-	return ip.Announce != "" && ip.Interface == loopbackName
+	return ip.Announce == state.AnnounceBGP || ip.Announce != "" && ip.Interface == loopbackName
 }
 
 // rejectUnusedKeys reports an error for each key that has no effect with the address's announcement method.
 func rejectUnusedKeys(e *clusterfile.Entry, ip state.IPResource, fields map[string]clusterfile.Field) {
+	if f, ok := fields["bgp_socket"]; ok && ip.Announce != state.AnnounceBGP {
+		e.Fail(f.Key, "remove the key 'bgp_socket'", "'bgp_socket' has no effect without 'announce: bgp'")
+	}
 	if ip.Announce == "" {
 		return
 	}

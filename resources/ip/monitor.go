@@ -6,12 +6,22 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // Monitor checks that the interface exists and is up, and that it has the address in a usable state. If another
 // program has removed the address, Monitor restores it (see repair.go). A lost carrier is not a failure of the
-// address, because only the leader knows whether another node has better connectivity.
+// address, because only the leader knows whether another node has better connectivity. With BGP, Monitor also
+// checks that the routing daemon advertises the address.
 func (a *Address) Monitor(ctx context.Context) error {
+	if err := a.monitorAddress(ctx); err != nil || a.opt.Announce != state.AnnounceBGP {
+		return err
+	}
+	return a.checkRoute(ctx) // The lock is not held here, so that a routing daemon that hangs cannot delay a stop.
+}
+
+func (a *Address) monitorAddress(ctx context.Context) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {

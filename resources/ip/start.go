@@ -11,6 +11,7 @@ import (
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
 )
 
 // After adding an IPv6 address, picket polls for its local route every localRoutePollInterval, for at most
@@ -35,11 +36,23 @@ const dadPollInterval = 10 * time.Millisecond
 // If the address is already on the interface, Start adopts it, and logs a warning unless adopt is set or picket
 // added the address. Start rejects the machine's own address, because a stop would remove it. The epoch is
 // ignored, because neither protocol carries a fencing token.
+//
+// With BGP, Start then waits until the routing daemon advertises the address. It leaves that to the first health check
+// if it adopts the address, so that a restart of picket is no stricter than the resource's failure policy.
 func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
+	present, err := a.configure(ctx, adopt)
+	if err != nil || a.opt.Announce != state.AnnounceBGP || adopt && present {
+		return err
+	}
+	return a.checkRoute(ctx)
+}
+
+// configure adds or adopts the address and starts its announcer. It reports whether the address was present.
+func (a *Address) configure(ctx context.Context, adopt bool) (bool, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
-		return errClosed
+		return false, errClosed
 	}
 	a.stopAnnouncing()
 	l, err := a.linkForStart()
@@ -47,15 +60,15 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		if !adopt {
 			a.recordForeignInterfaces(l)
 		}
-		return err
+		return false, err
 	}
 	present, err := a.adoptExisting(l, adopt)
 	if err != nil {
-		return err
+		return false, err
 	}
 	v, err := newAnnouncer(a, l)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if !present {
 		err = a.probeAndAdd(ctx, v, l)
@@ -71,7 +84,7 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	}
 	if err != nil {
 		v.close()
-		return err
+		return false, err
 	}
 	if v.socket == nil {
 		a.log.Info("duplicate address detection is unavailable for this virtual IP, so picket has not checked whether another machine has it")
@@ -84,7 +97,7 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	a.announcerMu.Lock()
 	a.announcer = v
 	a.announcerMu.Unlock()
-	return nil
+	return present, nil
 }
 
 // markOwned records that this process has added or adopted the address on l.

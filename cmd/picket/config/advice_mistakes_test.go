@@ -81,6 +81,7 @@ func specimens() []specimen {
 		groupSpecimen("nodes: [node2]", "apart: [db]"),
 		resourceSpecimen("- ip: 192.168.60.201/24", "  interface: eth0", "  dad: probe", "  probe_wait: 40ms", "  refresh: 10s"),
 		resourceSpecimen("- ip: 192.0.2.80/32", "  interface: lo", "  announce: none"),
+		resourceSpecimen("- ip: 192.0.2.80/32", "  interface: lo", "  announce: bgp", "  bgp_socket: /run/bird/bird.ctl"),
 		resourceSpecimen("- ip: fd00:60::201/64", "  interface: eth0", "  source: true", "  dad: kernel"),
 		resourceSpecimen("- filesystem: /data", "  device: /dev/vdc", "  type: ext4", "  options: noatime", "  fsck: preen",
 			"  device_wait: 5s", "  reserve: true"),

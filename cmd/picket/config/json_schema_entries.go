@@ -47,7 +47,8 @@ func resourceJSONSchema() *jsonSchema {
 				"an IP address with its prefix length, such as 192.168.60.200/24"),
 			"interface": jsonInterface("The network interface, which must have the same name on every node."),
 			"announce": jsonEnum("How the network learns which node has the address. 'arp' also covers IPv6 neighbor discovery.",
-				"arp", state.AnnounceNone).withDefault("arp"),
+				"arp", state.AnnounceBGP, state.AnnounceNone).withDefault("arp"),
+			"bgp_socket": jsonPath("The control socket of BIRD or of FRR's bgpd, if it is not at a default path."),
 			"dad": jsonEnum("The method of duplicate address detection. 'kernel' is valid only for IPv6.", "probe", "kernel", "off").
 				withDefault("probe"),
 			"probe_wait": jsonDuration("How long to wait for a reply to the probe.", time.Millisecond, 5*time.Second).withDefault(ip.DefaultProbeWait),

@@ -15,7 +15,7 @@ import (
 // example, and TestSupport in package node needs a canary for it too.
 func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
-		ip interface announce dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
+		ip interface announce bgp_socket dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
 		drbd postgresql max_loss program rcd severity groups link to from server tls format
 		tcp method status expect_regex redirects server_name cert_file interval rise fall
 		expect ca cluster cluster_id role links group operators log_level realtime watchdog metrics web health peers`)

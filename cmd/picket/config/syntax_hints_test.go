@@ -53,6 +53,21 @@ const vipEntry = "- ip: 192.168.60.200/24\n  interface: eth0"
 // file that results from following it must be valid and have the intended meaning.
 func TestRemedies(t *testing.T) {
 	for _, c := range []struct{ place, bad, says, advice, good, meant string }{
+		// Mistakes in a virtual IP on a routed network.
+		{
+			"resource", "- {ip: 192.0.2.80/24, interface: lo, announce: bgp}", "the prefix length must be 32", "192.0.2.80/32",
+			"- {ip: 192.0.2.80/32, interface: lo, announce: bgp}", "- {ip: 192.0.2.80/32, interface: lo, announce: bgp}",
+		},
+		{
+			"resource", "- {ip: 192.0.2.80, interface: lo, announce: none}", "has no prefix length", "192.0.2.80/32",
+			"- {ip: 192.0.2.80/32, interface: lo, announce: none}", "- {ip: 192.0.2.80/32, interface: lo, announce: none}",
+		},
+		{
+			"resource", "- {ip: 192.0.2.80/32, interface: lo, announce: bgp, dad: probe}", "has no effect", "remove the key 'dad'",
+			"- {ip: 192.0.2.80/32, interface: lo, announce: bgp}", "- {ip: 192.0.2.80/32, interface: lo, announce: bgp}",
+		},
+		{"resource", vipEntry + "\n  bgp_socket: /run/bird.ctl", "has no effect", "remove the key 'bgp_socket'", vipEntry, vipEntry},
+		{"resource", vipEntry + "\n  announce: ndp", "'ndp'", "use arp", vipEntry + "\n  announce: arp", vipEntry},
 		// Mistakes in the structure of the file.
 		{
 			"resource", "- ip: 192.168.60.200/24\n  interface:eth0", "a space is missing after the colon",

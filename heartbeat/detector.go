@@ -21,9 +21,10 @@ type Detector struct {
 	discountedUntil time.Duration // discountedUntil is the end of the latest stall that has been discounted.
 	// lastGraceAt is when DiscountStall last gave the peers time for their queued heartbeats to be read.
 	lastGraceAt time.Duration
-	links       []*linkRecord // sorted by path
-	peers       []*peerStatus // sorted by name
-	downNICs    []downNIC     // interfaces without carrier, sorted by name
+	links       []*linkRecord   // sorted by path
+	peers       []*peerStatus   // sorted by name
+	downNICs    []downNIC       // interfaces without carrier, sorted by name
+	routedTo    map[Path]string // see SetRouted
 }
 
 // linkRecord is the detector's state for one link.
@@ -94,6 +95,9 @@ func (d *Detector) SetPaths(now time.Duration, paths []Path) {
 	}
 	d.links, d.peers = links, peers
 }
+
+// SetRouted records which paths cross a router, each with the name of the peer's NIC, for LinkView.RoutedTo.
+func (d *Detector) SetRouted(peerNICs map[Path]string) { d.routedTo = peerNICs }
 
 // RecordBeat records a heartbeat that arrived on the local interface iface, and reports whether it arrived on a
 // monitored link. The caller must pass only heartbeats that a ReplayFilter has accepted, because no other
@@ -253,7 +257,7 @@ func (d *Detector) Peers(now time.Duration) []PeerView {
 func (d *Detector) Links(now time.Duration) []LinkView {
 	out := make([]LinkView, 0, len(d.links))
 	for _, l := range d.links {
-		out = append(out, LinkView{Peer: l.Peer, Interface: l.Interface, State: d.stateAt(now, l), Age: l.age(now)})
+		out = append(out, LinkView{Peer: l.Peer, Interface: l.Interface, State: d.stateAt(now, l), Age: l.age(now), RoutedTo: d.routedTo[l.Path]})
 	}
 	return out
 }

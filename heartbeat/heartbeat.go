@@ -61,6 +61,8 @@ type LinkView struct {
 	Interface string // name of the observer's NIC
 	State     LinkState
 	Age       time.Duration // time since the last accepted heartbeat; negative if none
+	// RoutedTo is the name of the peer's NIC if the two ends share no subnet, and is empty otherwise.
+	RoutedTo string
 }
 
 // Beat is a heartbeat: the validated content of one authenticated packet.

@@ -13,7 +13,7 @@ import (
 const (
 	maxCandidates = 4
 	maxBoots      = 32
-	maxInterfaces = 64
+	maxInterfaces = 128
 )
 
 // ReplayFilter decides whether an authentic heartbeat is also fresh. Authentication alone is not enough,
@@ -120,7 +120,8 @@ func (f *ReplayFilter) SetPeers(peers []ids.Node) {
 }
 
 // Check classifies a heartbeat that was read from the local interface iface at time now. now must come from the
-// clock that this process uses for its own sequence numbers.
+// clock that this process uses for its own sequence numbers. If heartbeats reach one interface by routes with different
+// delays, pass a different name for each route.
 //
 // If reply is true, the caller should immediately send the peer a heartbeat that echoes b.Session, so that two
 // new processes accept each other within one round trip. Replies are rate-limited per session. A heartbeat that

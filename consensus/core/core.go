@@ -210,6 +210,8 @@ func (c *Core) handleOtherEvent(ev Event) {
 		c.lead.handleMembershipDone(e.Name)
 	case Paths:
 		c.peers.setPaths(e.Paths)
+	case RoutedPaths:
+		c.peers.setRoutedPaths(e)
 	case OffPath:
 		c.peers.handleOffPathBeat(e)
 	case BarrierDone:

@@ -100,6 +100,10 @@ type MembershipDone struct{ Name ids.Node }
 // Paths replaces the set of links that the failure detector monitors.
 type Paths struct{ Paths []heartbeat.Path }
 
+// RoutedPaths lists the paths whose ends share no subnet, each with the name of the peer's NIC. The addresses do not show
+// which NICs such a path connects.
+type RoutedPaths struct{ PeerNICs map[heartbeat.Path]string }
+
 // OffPath reports an authentic heartbeat that arrived on an interface where no path to its sender is known. It
 // does not show that any link works, but it does show that the sender's boot is alive.
 type OffPath struct {
@@ -194,6 +198,7 @@ func (RaftUnresponsive) event()  {}
 func (RaftResponsive) event()    {}
 func (MembershipDone) event()    {}
 func (Paths) event()             {}
+func (RoutedPaths) event()       {}
 func (OffPath) event()           {}
 func (Received) event()          {}
 func (Verified) event()          {}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"math/bits"
 	"net/netip"
 	"slices"
@@ -64,8 +65,11 @@ func (v *connectivityTracker) judgeNIC(n *state.Node, a state.LinkAddr, wasFaili
 		if !linked {
 			continue
 		}
-		remoteNIC := nearestNIC(o.Links, a.Addr)
+		remoteNIC := cmp.Or(l.RoutedTo, nearestNIC(o.Links, a.Addr))
 		back, reported := findLink(v.peers.linksOf(o.Name), n.Name, remoteNIC)
+		if back.RoutedTo != "" && back.RoutedTo != a.Interface {
+			back = l // The remote NIC now has a path to another NIC of n, so its report says nothing about this one.
+		}
 		if !reported && l.State == heartbeat.LinkUp && v.peers.view(o.Name).Silent {
 			// n receives heartbeats from a node that this node cannot reach, such as a witness that has only
 			// this link.
@@ -138,7 +142,7 @@ func (p *peers) linksOf(n ids.Node) []heartbeat.LinkView {
 
 // sameLink reports whether two views of a link differ at most in the age of the newest heartbeat.
 func sameLink(a, b heartbeat.LinkView) bool {
-	return a.Peer == b.Peer && a.Interface == b.Interface && a.State == b.State && a.Age < 0 == (b.Age < 0)
+	return a.Peer == b.Peer && a.Interface == b.Interface && a.RoutedTo == b.RoutedTo && a.State == b.State && a.Age < 0 == (b.Age < 0)
 }
 
 func findLink(list []heartbeat.LinkView, peer ids.Node, nic string) (heartbeat.LinkView, bool) {

@@ -87,6 +87,8 @@ func (p *peers) setPaths(list []heartbeat.Path) {
 	p.detector.SetPaths(p.now, list)
 }
 
+func (p *peers) setRoutedPaths(e RoutedPaths) { p.detector.SetRouted(e.PeerNICs) }
+
 func (p *peers) handleCarrier(e Carrier) { p.detector.SetCarrier(p.now, e.Interface, e.Up) }
 
 func (p *peers) setResponsive(list []ids.Node) {

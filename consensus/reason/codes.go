@@ -176,20 +176,21 @@ const (
 
 // Codes for the diagnosis of links.
 const (
-	LinkNoNIC      Code = "LINK_NO_NIC"
-	LinkDown       Code = "LINK_DOWN"
-	LinkNoCarrier  Code = "LINK_NO_CARRIER"
-	LinkNoRoute    Code = "LINK_NO_ROUTE"
-	LinkNoAddress  Code = "LINK_NO_ADDRESS"
-	LinkConflict   Code = "LINK_ADDRESS_CONFLICT"
-	LinkSameMAC    Code = "LINK_SAME_MAC"
-	LinkDeaf       Code = "LINK_DEAF"
-	LinkMute       Code = "LINK_MUTE"
-	LinkUDPBlocked Code = "LINK_UDP_BLOCKED"
-	LinkTCPBlocked Code = "LINK_TCP_BLOCKED"
-	LinkMTU        Code = "LINK_MTU"
-	LinkFlaps      Code = "LINK_FLAPS"
-	LinkMended     Code = "LINK_MENDED"
+	LinkNoNIC       Code = "LINK_NO_NIC"
+	LinkDown        Code = "LINK_DOWN"
+	LinkNoCarrier   Code = "LINK_NO_CARRIER"
+	LinkNoRoute     Code = "LINK_NO_ROUTE"
+	LinkNoPeerRoute Code = "LINK_NO_PEER_ROUTE"
+	LinkNoAddress   Code = "LINK_NO_ADDRESS"
+	LinkConflict    Code = "LINK_ADDRESS_CONFLICT"
+	LinkSameMAC     Code = "LINK_SAME_MAC"
+	LinkDeaf        Code = "LINK_DEAF"
+	LinkMute        Code = "LINK_MUTE"
+	LinkUDPBlocked  Code = "LINK_UDP_BLOCKED"
+	LinkTCPBlocked  Code = "LINK_TCP_BLOCKED"
+	LinkMTU         Code = "LINK_MTU"
+	LinkFlaps       Code = "LINK_FLAPS"
+	LinkMended      Code = "LINK_MENDED"
 )
 
 // Codes for the nodes' connectivity to the client network.

@@ -156,7 +156,11 @@ func (m *machine) joinCommands() (state.TokenMint, state.NodeAdmit) {
 	hash := strings.Repeat(fmt.Sprintf("%02x", (m.index+1+4*m.rejoinAttempts)%256), 32)
 	a := state.NodeAdmit{Name: m.name, Role: m.role, TokenHash: hash}
 	for k := range m.nics {
-		a.Links = append(a.Links, state.LinkAddr{Interface: nicName(k), Addr: fmt.Sprintf("10.0.%d.%d", k, m.index+1)})
+		addr := fmt.Sprintf("10.0.%d.%d", k, m.index+1)
+		if m.w.opt.Routed {
+			addr = fmt.Sprintf("10.%d.%d.1", (k+m.index)%2, m.index)
+		}
+		a.Links = append(a.Links, state.LinkAddr{Interface: nicName(k), Addr: addr})
 	}
 	return state.TokenMint{Hash: hash, Expires: 1 << 50, By: "root"}, a
 }

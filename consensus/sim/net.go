@@ -62,6 +62,13 @@ func (p *process) reportHeartbeatPaths() {
 		}
 	}
 	p.replayFilter.SetPeers(names)
+	if p.m.w.opt.Routed {
+		peerNICs := map[heartbeat.Path]string{}
+		for _, x := range paths {
+			peerNICs[x] = x.Interface
+		}
+		p.step(core.RoutedPaths{PeerNICs: peerNICs})
+	}
 	p.step(core.Paths{Paths: paths})
 }
 

@@ -14,6 +14,9 @@ type Options struct {
 	// Pair is the address of the witness vote of a two-node cluster. If it is empty, the cluster has three
 	// nodes.
 	Pair string
+	// Routed puts every link into a subnet of its own, and numbers the subnets so that the most similar address of a peer
+	// can belong to its other NIC.
+	Routed bool
 	// Changes lets the operator move a pair's witness vote to other addresses, and lets a third node join and
 	// leave.
 	Changes bool

@@ -181,13 +181,39 @@ func (o ClashOptions) listen(ctx context.Context) error {
 			if local, err = o.readLocalAddrs(); err != nil {
 				return err
 			}
-			if c, ok = detectClash(buf[:n], local); ok {
+			if c, ok = detectClash(buf[:n], local); ok && !o.isProxyReply(buf[:n], local) {
 				c.Interface = o.Interface
 				o.OnClash(c)
 			}
 		}
 	}
 	return nil
+}
+
+// isProxyReply reports whether a frame is an ARP reply from a gateway of the interface. With proxy ARP, which is common where
+// machines have /32 addresses, a router answers for addresses that it does not have. A router that really has the address
+// is still detected by its requests.
+func (o ClashOptions) isProxyReply(frame []byte, local localAddrs) (isGateway bool) {
+	p, ok := parseARP(frame)
+	if !ok || p.Operation != arp.OperationReply {
+		return false
+	}
+	_ = o.inNamespace(func() error {
+		addrs := netif.AddrsForMAC(p.SenderHardwareAddr.String())
+		filter := &netlink.Route{LinkIndex: local.index, Table: unix.RT_TABLE_UNSPEC}
+		return netlink.RouteListFilteredIter(netlink.FAMILY_V4, filter, netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE, func(r netlink.Route) bool {
+			isGateway = slices.Contains(addrs, r.Gw.String())
+			return !isGateway
+		})
+	})
+	return isGateway
+}
+
+// parseARP decodes a frame, and reports whether it is an ARP packet for IPv4.
+func parseARP(frame []byte) (p arp.Packet, ok bool) {
+	var f ethernet.Frame
+	ok = f.UnmarshalBinary(frame) == nil && f.EtherType == ethernet.EtherTypeARP && p.UnmarshalBinary(f.Payload) == nil && p.SenderIP.Is4()
+	return p, ok
 }
 
 // sendProbes sends one ARP probe for each address of the NIC. A probe has no sender IP address, so it does not
@@ -216,9 +242,8 @@ func (o ClashOptions) sendProbes(conn *packet.Conn, local localAddrs) {
 // detectClash reports whether a received frame shows that another machine uses one of the NIC's IP addresses or
 // its hardware address. ARP frames are not authenticated, so the result must be used only to inform operators.
 func detectClash(frame []byte, local localAddrs) (Clash, bool) {
-	var f ethernet.Frame
-	var p arp.Packet
-	if f.UnmarshalBinary(frame) != nil || f.EtherType != ethernet.EtherTypeARP || p.UnmarshalBinary(f.Payload) != nil || !p.SenderIP.Is4() {
+	p, ok := parseARP(frame)
+	if !ok {
 		return Clash{}, false
 	}
 	ownIP, ownMAC := slices.Contains(local.nicIPs, p.SenderIP), bytes.Equal(p.SenderHardwareAddr, local.hw)

@@ -4,12 +4,15 @@ package linkmon
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/mdlayher/arp"
+	"github.com/mdlayher/ethernet"
 	"github.com/vishvananda/netlink"
 
 	"github.com/picket-ha/picket/integration/testns"
@@ -117,5 +120,40 @@ func TestOwnSecondNICIsNotAClash(t *testing.T) {
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
+	}
+}
+
+// TestProxyARPIsNotAClash checks that a gateway's reply for this machine's address is ignored, unlike its requests and the
+// replies of other machines.
+func TestProxyARPIsNotAClash(t *testing.T) {
+	t.Parallel()
+	a, router := testns.New(t), testns.New(t)
+	testns.Veth(t, a, "eth0", "10.9.0.1/32", router, "eth0", "10.9.0.254/24")
+	l, err := a.Link.LinkByName("eth0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	index, gateway := l.Attrs().Index, net.IPv4(10, 9, 0, 254)
+	gatewayMAC, otherMAC := net.HardwareAddr{2, 0, 0, 0, 0, 1}, net.HardwareAddr{2, 0, 0, 0, 0, 2}
+	if err := errors.Join(
+		a.Link.RouteAdd(&netlink.Route{LinkIndex: index, Gw: gateway, Flags: int(netlink.FLAG_ONLINK), Table: 100}),
+		a.Link.NeighAdd(&netlink.Neigh{LinkIndex: index, IP: gateway, HardwareAddr: gatewayMAC, State: netlink.NUD_PERMANENT}),
+	); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		op   arp.Operation
+		from net.HardwareAddr
+		want bool
+	}{{arp.OperationReply, gatewayMAC, true}, {arp.OperationRequest, gatewayMAC, false}, {arp.OperationReply, otherMAC, false}} {
+		p, err := arp.NewPacket(c.op, c.from, netip.MustParseAddr("10.9.0.1"), l.Attrs().HardwareAddr, netip.IPv4Unspecified())
+		if err != nil {
+			t.Fatal(err)
+		}
+		payload, _ := p.MarshalBinary()
+		frame, _ := (&ethernet.Frame{Destination: ethernet.Broadcast, Source: c.from, EtherType: ethernet.EtherTypeARP, Payload: payload}).MarshalBinary()
+		if got := (ClashOptions{inNamespace: a.Do}).isProxyReply(frame, localAddrs{index: index}); got != c.want {
+			t.Errorf("%v from %v: isProxyReply = %v", c.op, c.from, got)
+		}
 	}
 }

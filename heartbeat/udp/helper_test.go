@@ -64,6 +64,7 @@ type hostConfig struct {
 	clockRollback time.Duration // how far the host's clock is behind
 	system        system
 	source        func()
+	routedPaths   []RoutedPath
 }
 
 func startHost(t *testing.T, c hostConfig) *testHost {
@@ -73,17 +74,18 @@ func startHost(t *testing.T, c hostConfig) *testHost {
 		boottime(), nil)
 	var err error
 	h.Service, err = New(Options{
-		Self:      c.name,
-		Links:     c.links,
-		Port:      c.port,
-		Interval:  c.interval,
-		Keys:      []wire.Key{testKey()},
-		ClusterID: "c1",
-		Session:   c.session,
-		Clock:     func() time.Duration { return boottime() - c.clockRollback },
-		system:    c.system,
-		Word:      func() (uint64, bool) { return h.term.Load(), h.leads.Load() },
-		Logger:    slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Self:        c.name,
+		Links:       c.links,
+		Port:        c.port,
+		Interval:    c.interval,
+		Keys:        []wire.Key{testKey()},
+		ClusterID:   "c1",
+		Session:     c.session,
+		RoutedPaths: c.routedPaths,
+		Clock:       func() time.Duration { return boottime() - c.clockRollback },
+		system:      c.system,
+		Word:        func() (uint64, bool) { return h.term.Load(), h.leads.Load() },
+		Logger:      slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Source: func() heartbeat.Beat {
 			if c.source != nil {
 				c.source()

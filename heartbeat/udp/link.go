@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -104,7 +103,7 @@ func (s *Service) markOpen(l *link, sock socket, subnet netip.Prefix) {
 	l.sock, l.problem = sock, ""
 	if l.subnet != subnet {
 		l.subnet = subnet
-		s.updatePathsLocked()
+		s.rebuildPairsLocked()
 	}
 	s.Kick() // let the peers know immediately that the link is back
 	s.log.Info("opened a heartbeat link", "interface", l.Interface, "address", l.Addr, "subnet", subnet)
@@ -129,26 +128,6 @@ func (s *Service) markClosed(l *link, err error) {
 	l.problem = text
 	s.log.Warn("cannot open a heartbeat link; will retry",
 		"code", reason.LinkUnusable, "interface", l.Interface, "address", l.Addr, "reason", text)
-}
-
-// updatePathsLocked recomputes the paths and calls OnPaths if they have changed. The caller must hold s.mu.
-func (s *Service) updatePathsLocked() {
-	paths := PathsBetween(s.localSubnetsLocked(), s.peers)
-	if slices.Equal(paths, s.paths) {
-		return
-	}
-	s.paths = paths
-	if s.opts.OnPaths != nil {
-		s.opts.OnPaths(slices.Clone(paths))
-	}
-}
-
-func (s *Service) localSubnetsLocked() []LocalSubnet {
-	var out []LocalSubnet
-	for _, l := range s.links {
-		out = append(out, LocalSubnet{Interface: l.Interface, Subnet: l.subnet})
-	}
-	return out
 }
 
 // readLoop handles packets until the socket fails or is closed. The socket is closed when ctx is done, or when

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -15,6 +16,10 @@ import (
 // handlePacket authenticates and validates a packet, delivers it if it is fresh, and queues a reply if one is
 // needed.
 func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, packet []byte) {
+	if e, ok := wire.DecodeEcho(packet); ok {
+		s.handleEcho(l, e)
+		return
+	}
 	s.mu.Lock()
 	codec := s.codec
 	s.mu.Unlock()
@@ -31,7 +36,7 @@ func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, pack
 		s.recordDrop(now, l.Interface, beat.From, wire.Misdirected)
 		return
 	}
-	cause := s.checkSenderLink(l, beat.From, label.From)
+	pair, cause := s.checkSenderLink(l, beat.From, label.From)
 	if cause == wire.Misdirected {
 		s.recordDrop(now, l.Interface, beat.From, cause)
 		return
@@ -42,9 +47,24 @@ func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, pack
 		s.handleOffPathLocked(now, l, beat)
 		return
 	}
-	verdict, reply := s.filter.Check(now, l.Interface, beat)
-	switch verdict {
-	case heartbeat.Accepted:
+	route := l.Interface
+	if pair == nil || pair.routed {
+		route += ":" + label.From
+	}
+	verdict, reply := s.filter.Check(now, route, beat)
+	onPath := false
+	if pair != nil && (verdict == heartbeat.Accepted || verdict == heartbeat.Unverified) {
+		var progress bool
+		onPath, progress = s.recordBeatOnPair(now, l, beat.From, label, verdict == heartbeat.Accepted)
+		reply = reply || progress
+	}
+	switch {
+	case !onPath && (verdict == heartbeat.Accepted || verdict == heartbeat.Unverified):
+		// Heartbeats on a pair that is not a path are part of finding the paths, so they do not count as dropped.
+		if s.opts.OnOffPath != nil {
+			s.opts.OnOffPath(beat)
+		}
+	case verdict == heartbeat.Accepted:
 		s.counters.CountAccepted()
 		s.opts.Deliver(now, l.Interface, beat)
 		// A heartbeat that requests a reply gets one below. It is outside the leader's regular schedule, so it
@@ -55,9 +75,9 @@ func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, pack
 			default:
 			}
 		}
-	case heartbeat.Unverified: // the reply lets the sender echo our session next time
+	case verdict == heartbeat.Unverified: // the reply lets the sender echo our session next time
 		s.recordDropLocked(now, l.Interface, beat.From, wire.Unverified)
-	case heartbeat.Replayed, heartbeat.RolledBack:
+	case verdict == heartbeat.Replayed, verdict == heartbeat.RolledBack:
 		s.recordDropLocked(now, l.Interface, beat.From, wire.Replayed)
 		if verdict == heartbeat.RolledBack && s.opts.OnSetBack != nil {
 			s.opts.OnSetBack(beat)
@@ -74,7 +94,7 @@ func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, pack
 }
 
 // handleOffPathLocked handles a heartbeat from a peer to which no path is known on this link, as happens when
-// the local netmask is wrong. It counts the packet as dropped, and passes it to OnOffPath if the filter accepts
+// the local netmask is wrong and routing is not enabled. It counts the packet as dropped, and passes it to OnOffPath if the filter accepts
 // it or merely cannot verify it. The caller must hold s.receiveMu.
 func (s *Service) handleOffPathLocked(now time.Duration, l *link, b heartbeat.Beat) {
 	s.recordDropLocked(now, l.Interface, b.From, wire.Unknown)
@@ -84,27 +104,40 @@ func (s *Service) handleOffPathLocked(now time.Duration, l *link, b heartbeat.Be
 	}
 }
 
-// checkSenderLink checks that peer has a NIC named iface in the subnet of l. It returns "" if so,
-// wire.Misdirected if the peer has only other NICs in that subnet, and wire.Unknown if it has none.
-func (s *Service) checkSenderLink(l *link, peer ids.Node, iface string) wire.Cause {
+// recordBeatOnPair records a heartbeat in the pair that its label names. It reports whether that pair is a path, and whether
+// the peer should get an immediate reply.
+func (s *Service) recordBeatOnPair(now time.Duration, l *link, peer ids.Node, label wire.Label, fresh bool) (onPath, reply bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	cause := wire.Unknown
-	for _, p := range s.peers {
-		if p.Name != peer {
-			continue
-		}
-		for _, k := range p.Links {
-			if !l.subnet.Contains(k.Addr) {
-				continue
-			}
-			if k.Interface == iface {
-				return ""
-			}
-			cause = wire.Misdirected
-		}
+	p := s.findPairLocked(l, peer, label.From)
+	if p == nil {
+		return false, false
 	}
-	return cause
+	if reply = p.recordBeat(now, s.dead, fresh && label.Receiving); reply {
+		s.reviewCandidatesLocked(now)
+	}
+	return p.adopted, reply
+}
+
+// checkSenderLink checks that peer may send to l from its NIC named iface, and returns the pair of these two links. The pair
+// is nil if only the peer regards them as one, which happens if the two ends have different prefix lengths. If the peer
+// may not send, the cause is wire.Misdirected if it has other NICs in the subnet of l, and otherwise wire.Unknown.
+func (s *Service) checkSenderLink(l *link, peer ids.Node, iface string) (*linkPair, wire.Cause) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.findPairLocked(l, peer, iface); p != nil {
+		return p, ""
+	}
+	hasLink := func(p Peer) bool {
+		return p.Name == peer && slices.ContainsFunc(p.Links, func(k Link) bool { return k.Interface == iface })
+	}
+	switch {
+	case s.routing && slices.ContainsFunc(s.peers, hasLink):
+		return nil, ""
+	case slices.ContainsFunc(s.pairs, func(p *linkPair) bool { return p.local == l && p.peer == peer && !p.routed }):
+		return nil, wire.Misdirected
+	}
+	return nil, wire.Unknown
 }
 
 func (s *Service) recordDrop(now time.Duration, iface string, from ids.Node, cause wire.Cause) {

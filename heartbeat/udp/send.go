@@ -74,9 +74,10 @@ func (s *Service) reportLateness(by, interval time.Duration) {
 
 // sendTarget is the destination of one packet, together with the socket to send it on.
 type sendTarget struct {
-	link *link
 	sock socket
-	pair linkPair
+	pair linkPair // a copy, which can be read without a lock
+	// receiving is the value of wire.Label.Receiving.
+	receiving bool
 }
 
 // sendRequest describes a heartbeat to send. The zero value is an ordinary heartbeat to all peers.
@@ -132,54 +133,58 @@ func (s *Service) echoAndRaftStatus(to ids.Node, req sendRequest) (echo uint64, 
 	return echo, w
 }
 
-// sendableTargets returns the destinations whose socket is open, sorted by peer, and the current codec. If only is
-// not empty, it returns just the destinations of that peer.
+// sendableTargets returns the pairs on which a heartbeat is due and whose socket is open, sorted by peer, and the current
+// codec. If only is not empty, it returns just the pairs with that peer.
 func (s *Service) sendableTargets(only ids.Node) ([]sendTarget, *wire.Codec) {
+	now := s.opts.Clock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.reviewCandidatesLocked(now)
 	var out []sendTarget
-	for _, p := range pairLinks(s.localSubnetsLocked(), s.peers) {
-		if only != "" && p.peer != only {
-			continue
-		}
-		i := slices.IndexFunc(s.links, func(l *link) bool { return l.Interface == p.local })
-		if l := s.links[i]; l.sock != nil {
-			out = append(out, sendTarget{link: l, sock: l.sock, pair: p})
+	for _, p := range s.pairs {
+		if (only == "" || p.peer == only) && p.local.sock != nil && p.claimSend(now, s.dead) {
+			// The flag is also needed within a subnet, because a peer with a longer prefix regards the pair as routed.
+			out = append(out, sendTarget{sock: p.local.sock, pair: *p, receiving: s.routing && now-p.heardAt <= s.dead})
 		}
 	}
-	slices.SortStableFunc(out, func(a, b sendTarget) int {
-		return heartbeat.Path{Peer: a.pair.peer}.Compare(heartbeat.Path{Peer: b.pair.peer})
-	})
 	return out, s.codec
 }
 
 func (s *Service) sendPacket(t sendTarget, codec *wire.Codec, b heartbeat.Beat) {
-	packet, _, err := codec.Seal(wire.Label{To: t.pair.peer, From: t.link.Interface, At: t.pair.remote.Interface}, b)
+	l := t.pair.local
+	packet, _, err := codec.Seal(wire.Label{To: t.pair.peer, From: l.Interface, At: t.pair.remote.Interface, Receiving: t.receiving}, b)
 	if err == nil {
 		err = t.sock.Send(packet, netip.AddrPortFrom(t.pair.remote.Addr, s.opts.Port))
 	}
 	if err == nil {
-		t.link.sent.Add(1)
+		l.sent.Add(1)
 		return
 	}
-	if n := t.link.sendErrors.Add(1); n == 1 || n%1024 == 0 {
-		s.log.Warn("failed to send a heartbeat",
-			"code", reason.HeartbeatNotSent, "interface", t.link.Interface, "peer", t.pair.peer, "error", err, "total", n)
-	}
-	if isLinkGone(err) {
+	if isLinkGone(err, t.pair.routed) {
 		_ = t.sock.Close() // readLoop returns, and serveLink reopens the socket
+	}
+	if !t.pair.adopted { // A candidate may well have no route.
+		return
+	}
+	if n := l.sendErrors.Add(1); n == 1 || n%1024 == 0 {
+		s.log.Warn("failed to send a heartbeat",
+			"code", reason.HeartbeatNotSent, "interface", l.Interface, "peer", t.pair.peer, "error", err, "total", n)
 	}
 }
 
 // isLinkGone reports whether a send failed because the socket's interface or address no longer exists. Such a
 // socket is useless: a recreated interface has a new index, while SO_BINDTODEVICE keeps the old one. Keeping
 // the socket open would only hide the problem from Status.
-func isLinkGone(err error) bool {
-	for _, e := range []error{syscall.ENODEV, syscall.ENXIO, syscall.EADDRNOTAVAIL, syscall.EINVAL,
-		syscall.ENETDOWN, syscall.ENETUNREACH, syscall.EBADF} {
-		if errors.Is(err, e) {
-			return true
-		}
+//
+// For a routed destination, ENETUNREACH and EINVAL also result from a missing route and a blackhole route, which must not
+// disturb the heartbeats to other peers. closeOnAddrLoss detects the loss of the address in that case.
+func isLinkGone(err error, routed bool) bool {
+	errno, _ := errors.AsType[syscall.Errno](err)
+	switch errno {
+	case syscall.ENODEV, syscall.ENXIO, syscall.EADDRNOTAVAIL, syscall.ENETDOWN, syscall.EBADF:
+		return true
+	case syscall.ENETUNREACH, syscall.EINVAL:
+		return !routed
 	}
 	return false
 }

@@ -53,6 +53,9 @@ type Options struct {
 	ClusterID string
 	Session   uint64 // random nonzero ID, generated when the process starts
 	Logger    *slog.Logger
+	// RoutedPaths is the result of Service.RoutedPaths in the previous process. These paths exist as soon as their links
+	// are known, even if they are down. It is optional.
+	RoutedPaths []RoutedPath
 
 	// Clock returns CLOCK_BOOTTIME (clock_gettime(2)), which includes time during which the machine was
 	// suspended.
@@ -84,16 +87,19 @@ type Options struct {
 	// OnSetBack is called with each heartbeat from a machine that was restored from a memory snapshot and has
 	// kept running. It must not block. It is optional.
 	OnSetBack func(heartbeat.Beat)
-	// OnPaths is called with the new set of paths whenever that changes, either because of SetPeers or because
-	// the subnet of a NIC has become known or has changed. It must not block or call the Service. It is
-	// optional.
+	// OnPaths is called with the new set of paths whenever that changes: because of SetPeers, because the subnet of
+	// a NIC has become known or has changed, or because a routed path has been found. It must not block or call the
+	// Service. It is optional.
 	OnPaths func([]heartbeat.Path)
+	// OnDestinations is like OnPaths, but is also called when only the peer's end of a path changes.
+	OnDestinations func([]Destination)
 
 	system system // replaced by tests, for example to use other namespaces
 }
 
-// Service sends one heartbeat per interval from each local NIC to each peer address in the NIC's connected
-// subnet, and delivers the heartbeats of the peers. It is safe for concurrent use.
+// Service sends one heartbeat per interval on each path, and delivers the heartbeats of the peers. A local NIC has a path
+// to each peer address in its connected subnet, and after EnableRouting also finds paths across routers. A Service is safe
+// for concurrent use.
 type Service struct {
 	opts     Options
 	log      *slog.Logger
@@ -109,12 +115,18 @@ type Service struct {
 	// timingsChanged wakes the send loop after SetTimings.
 	timingsChanged chan struct{}
 
-	mu       sync.Mutex
-	codec    *wire.Codec
-	interval time.Duration
-	links    []*link // in the order of Options.Links
-	peers    []Peer  // sorted by name
-	paths    []heartbeat.Path
+	mu           sync.Mutex
+	codec        *wire.Codec
+	interval     time.Duration
+	links        []*link // in the order of Options.Links
+	peers        []Peer  // sorted by name
+	dead         time.Duration
+	routing      bool         // see EnableRouting
+	pairs        []*linkPair  // sorted by peer, and then as by pairLinks
+	remembered   []RoutedPath // the entries of Options.RoutedPaths whose links are not known yet
+	destinations []Destination
+	paths        []heartbeat.Path
+	echoTests    map[wire.EchoNonce]*echoTest
 
 	// receiveMu guards filter and dropLoggedAt, and serializes calls to Deliver. If both locks are needed,
 	// receiveMu must be acquired before mu.
@@ -155,6 +167,9 @@ func New(o Options) (*Service, error) {
 		leaderBeats:    make(chan ids.Node, 1),
 		codec:          codec,
 		interval:       o.Interval,
+		dead:           o.Dead,
+		remembered:     slices.Clone(o.RoutedPaths),
+		echoTests:      map[wire.EchoNonce]*echoTest{},
 		filter:         heartbeat.NewReplayFilter(o.Session, o.Interval, o.Dead),
 		dropLoggedAt:   map[wire.Cause]time.Duration{},
 	}
@@ -280,7 +295,7 @@ func (s *Service) SetPeers(peers []Peer) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.peers = clean
-	s.updatePathsLocked()
+	s.rebuildPairsLocked()
 	s.Kick() // so that a new peer need not wait for the next interval
 	return nil
 }
@@ -316,7 +331,7 @@ func (s *Service) SetTimings(interval, dead time.Duration) error {
 	s.filter.SetTimings(interval, dead)
 	s.receiveMu.Unlock()
 	s.mu.Lock()
-	s.interval = interval
+	s.interval, s.dead = interval, dead
 	s.mu.Unlock()
 	wake(s.timingsChanged)
 	return nil

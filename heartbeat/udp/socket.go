@@ -144,9 +144,20 @@ func (u *udpSocket) Send(packet []byte, to netip.AddrPort) error {
 	var opErr error
 	err := u.raw.Write(func(fd uintptr) bool {
 		opErr = unix.Sendto(int(fd), packet, unix.MSG_DONTWAIT, sa)
+		// IPv6 reports a deleted interface in the same way as a missing route.
+		if errors.Is(opErr, unix.ENETUNREACH) && !interfaceExists(int(fd), u.index) {
+			opErr = unix.ENODEV
+		}
 		return true
 	})
 	return errors.Join(err, os.NewSyscallError("sendto", opErr))
+}
+
+// interfaceExists reports whether the network namespace of a socket has an interface with the given index.
+func interfaceExists(fd, index int) bool {
+	var req unix.Ifreq
+	req.SetUint32(uint32(index))
+	return !errors.Is(unix.IoctlIfreq(fd, unix.SIOCGIFNAME, &req), unix.ENODEV)
 }
 
 // Close implements socket.

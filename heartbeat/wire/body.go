@@ -20,11 +20,12 @@ import (
 //	sender  str from, str boot, var start, var gen, fix seq, fix session, fix echo
 //	log     var applied, var last index
 //	flags   1 byte: bit 0 leaving, bit 1 Raft status follows, bit 2 leader, bit 3 reply wanted, bit 4 disk short,
-//	        bit 5 disk full; bits 2 and 3 require bit 1, bit 5 requires bit 4, and the other bits are zero
+//	        bit 5 disk full, bit 6 receiving; bits 2 and 3 require bit 1, bit 5 requires bit 4, and bit 7 is zero
 //	status  var term (not 0), var heard; present only if bit 1 is set
 //	refused count byte, then one str each, in strictly ascending order
 //	silent  count byte, then one str each, in strictly ascending order
-//	links   count byte, then for each: str peer, str interface, 1 byte state, var age in ms + 1 (0 means never)
+//	links   count byte, then for each: str peer, str interface, 1 byte state, var age in ms + 1 (0 means never),
+//	        and for a routed link, which has bit 7 of the state set, str interface of the peer
 //
 // Trailing bytes are not allowed. Every heartbeat has exactly one encoding, so decode and encode are inverses
 // of each other, except that ages are truncated to whole milliseconds.
@@ -36,7 +37,10 @@ const (
 	flagWantReply
 	flagDiskShort
 	flagDiskFull
+	flagReceiving
 	flagsAll = 1<<iota - 1
+	// stateRouted is set in the state byte of a routed link.
+	stateRouted = 1 << 7
 	// maxInterfaceLen is IFNAMSIZ-1 (linux/if.h).
 	maxInterfaceLen = 15
 	// maxAgeMillis is the largest age in milliseconds that a time.Duration can hold.
@@ -94,7 +98,7 @@ func encode(l Label, b heartbeat.Beat) ([]byte, error) {
 	p = binary.BigEndian.AppendUint64(p, b.Echo)
 	p = binary.AppendUvarint(p, b.Applied)
 	p = binary.AppendUvarint(p, b.LastIndex)
-	p = appendFlagsAndRaftStatus(p, b)
+	p = appendFlagsAndRaftStatus(p, l, b)
 	for _, names := range [][]ids.Node{b.Refused, b.Silent} {
 		p = append(p, byte(len(names)))
 		for _, n := range names {
@@ -104,25 +108,32 @@ func encode(l Label, b heartbeat.Beat) ([]byte, error) {
 	p = append(p, byte(len(b.Links)))
 	for _, v := range b.Links {
 		p = appendStrings(p, string(v.Peer), v.Interface)
-		p = append(p, byte(slices.Index(linkStates[:], v.State)))
+		state := byte(slices.Index(linkStates[:], v.State))
+		if v.RoutedTo != "" {
+			state |= stateRouted
+		}
+		p = append(p, state)
 		age := uint64(0)
 		if v.Age >= 0 {
 			age = min(uint64(v.Age/time.Millisecond)+1, maxAgeMillis)
 		}
 		p = binary.AppendUvarint(p, age)
+		if v.RoutedTo != "" {
+			p = appendStrings(p, v.RoutedTo)
+		}
 	}
 	return p, nil
 }
 
 // appendFlagsAndRaftStatus appends the flags byte and, if the heartbeat has one, the Raft status. A heartbeat
 // without a status is encoded in the same way by every version of picket.
-func appendFlagsAndRaftStatus(p []byte, b heartbeat.Beat) []byte {
+func appendFlagsAndRaftStatus(p []byte, l Label, b heartbeat.Beat) []byte {
 	var flags byte
 	for _, f := range []struct {
 		on  bool
 		bit byte
 	}{{b.Leaving, flagLeaving}, {b.Term != 0, flagRaftStatus}, {b.Leads, flagLeads}, {b.Ask, flagWantReply},
-		{b.DiskShort, flagDiskShort}, {b.DiskFull, flagDiskFull}} {
+		{b.DiskShort, flagDiskShort}, {b.DiskFull, flagDiskFull}, {l.Receiving, flagReceiving}} {
 		if f.on {
 			flags |= f.bit
 		}
@@ -158,6 +169,9 @@ func validate(l Label, b heartbeat.Beat) error {
 			err = errors.Join(err, fmt.Errorf("unknown link state %q", v.State))
 		}
 		err = errors.Join(err, ids.CheckName("peer", string(v.Peer)), CheckInterface(v.Interface))
+		if v.RoutedTo != "" {
+			err = errors.Join(err, CheckInterface(v.RoutedTo))
+		}
 	}
 	return err
 }
@@ -281,6 +295,7 @@ func decode(body []byte) (Label, heartbeat.Beat, error) {
 	flags := r.byte()
 	b.Leaving, b.Leads, b.Ask = flags&flagLeaving != 0, flags&flagLeads != 0, flags&flagWantReply != 0
 	b.DiskShort, b.DiskFull = flags&flagDiskShort != 0, flags&flagDiskFull != 0
+	l.Receiving = flags&flagReceiving != 0
 	if flags&flagRaftStatus != 0 {
 		b.Term, b.Heard = r.varint(), r.varint()
 		r.failed = r.failed || b.Term == 0
@@ -305,6 +320,10 @@ func (r *bodyReader) links() []heartbeat.LinkView {
 	for range n {
 		v := heartbeat.LinkView{Peer: ids.Node(r.string()), Interface: r.string(), Age: -1}
 		state, age := int(r.byte()), r.varint()
+		if state&stateRouted != 0 {
+			state, v.RoutedTo = state&^stateRouted, r.string()
+			r.failed = r.failed || v.RoutedTo == ""
+		}
 		if state >= len(linkStates) || age > maxAgeMillis {
 			r.failed = true
 			return nil

@@ -88,6 +88,8 @@ type Label struct {
 	To   ids.Node // destination node
 	From string   // name of the sender's NIC
 	At   string   // name of the receiver's NIC
+	// Receiving is set if the receiver's heartbeats currently arrive at the sender between the same two NICs.
+	Receiving bool
 }
 
 // Codec encrypts and decrypts the packets of one cluster. It is immutable and safe for concurrent use.

@@ -226,7 +226,7 @@ func TestDecodeRejectsBadBodies(t *testing.T) {
 		"a word of term 0":    bodyWithFlags(flagRaftStatus, 0, 0),
 		"leads, no word":      bodyWithFlags(flagLeads),
 		"asks, no word":       bodyWithFlags(flagWantReply),
-		"a flag to come":      bodyWithFlags(1 << 6),
+		"a flag to come":      bodyWithFlags(1 << 7),
 		"full and not short":  bodyWithFlags(flagDiskFull),
 		"half a word":         bodyWithFlags(flagRaftStatus, 1),
 		"a term too long":     bodyWithFlags(flagRaftStatus, 0x81, 0, 0),
@@ -518,6 +518,13 @@ func FuzzBody(f *testing.F) {
 		body, _ := encode(testLabel, b)
 		f.Add(body)
 	}
+	routed, label := smallBeat, testLabel
+	routed.Links, label.Receiving = []heartbeat.LinkView{{Peer: "c", Interface: "wg0", State: heartbeat.LinkDead, RoutedTo: "tun0"}}, true
+	body, _ := encode(label, routed)
+	if l, b, err := decode(body); err != nil || l != label || b.Links[0] != routed.Links[0] {
+		f.Errorf("a heartbeat on a routed path was decoded as %+v, %+v, %v", l, b, err)
+	}
+	f.Add(body)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		l, b, err := decode(body)
 		if err != nil {

@@ -127,7 +127,7 @@ func TestRecipes(t *testing.T) {
 		join := "picket join 192.168.60.11 --token-file - --name node4 --link mgmt0=10.20.30.13 --no-start --config /tmp/node4.yaml --state-dir /tmp/node4"
 		out, err := s.Lab.RunInput(s.ctx, []byte(token), "node3", strings.Fields(join)...)
 		s.must(err)
-		if out.Code == 0 || !strings.Contains(out.Stderr, "none of this node's links shares a subnet with 192.168.60.11") ||
+		if out.Code == 0 || !strings.Contains(out.Stderr, "heartbeats cannot pass between this machine and node1") ||
 			!strings.Contains(out.Stderr, "the token is still valid") {
 			s.Errorf("the join ended with %d: %s%s", out.Code, out.Stdout, out.Stderr)
 		}

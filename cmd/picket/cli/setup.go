@@ -239,9 +239,11 @@ func (r *runner) joinCommand() *cobra.Command {
 token can be used once, expires after a short time, and authenticates the cluster and the new
 node to each other. At a terminal, the command prompts for the token and does not echo it.
 
-Without --link, heartbeats use this machine's addresses in the subnets of ADDRESS. The node
-becomes a voter when its daemon is running and has caught up with the Raft log. When the second
-node joins at a terminal, the command prints the join command and a token for the third.
+Without --link, heartbeats use this machine's addresses in the subnets of ADDRESS, or else
+the address from which its routes lead there. A machine in another subnet is refused unless UDP
+passes between it and every running node. The node becomes a voter when its daemon is running
+and has caught up with the Raft log. When the second node joins at a terminal, the command prints
+the join command and a token for the third.
 
 If the join is refused, the command reports the reason and leaves no files behind. The cluster
 revokes the token, unless the error tells you to try again.

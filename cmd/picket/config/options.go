@@ -101,7 +101,7 @@ type JoinOptions struct {
 	Token string
 	Name  string
 	Role  string // RoleMember or RoleWitness
-	Links []Link // if empty, the machine's addresses in the subnets of Addrs are used
+	Links []Link // if empty, the machine's addresses that lead to Addrs are used
 	// Confirmed lists the addresses in Links that the user has confirmed with --confirm. They are accepted even
 	// if no interface has them yet.
 	Confirmed []netip.Addr

@@ -38,6 +38,7 @@ var checks = []struct {
 	{"mtu", (*checker).checkMTU},
 	{"path-mtu", (*checker).checkPathMTU},
 	{"round-trip", (*checker).checkRoundTrip},
+	{"segment", (*checker).checkSharedSegment},
 	{"addresses", (*checker).checkNetworkManagers},
 	{"places", (*checker).checkResourceConflicts},
 	{"ping", (*checker).checkPingTargets},

@@ -119,6 +119,7 @@ func (j *checker) checkHeartbeats() {
 		j.reportSkipped("heartbeats were not checked, because there is no link to any peer yet")
 		return
 	}
+	j.reportUnusedLinks()
 	j.reportSkippedNodes("heartbeats were", j.peersWhere(func(p control.LocalPeer) bool {
 		return !slices.ContainsFunc(j.facts.Daemon.Paths, func(x control.LocalPath) bool { return x.Peer == p.Name })
 	}), "no link is known")

@@ -38,6 +38,7 @@ func probeLink(l config.Link) LinkFacts {
 			out.RPFilter = max(out.RPFilter, n)
 		}
 	}
+	out.NoARP = len(i.HardwareAddr) == 0 && i.Flags&net.FlagLoopback == 0
 	out.LRO, out.RxDelay = queryEthtool(i.Name)
 	return out
 }

@@ -85,6 +85,8 @@ type Links struct {
 	addrsForMAC func(mac string) []string
 	// lacksRoute reports whether the kernel has no route to a subnet.
 	lacksRoute func(subnet netip.Prefix) bool
+	// lacksRouteTo reports whether the kernel has no route from a link to an address.
+	lacksRouteTo func(nic string, src, dst netip.Addr) bool
 
 	mu               sync.Mutex
 	nics             map[string]linkmon.Event
@@ -103,6 +105,7 @@ func NewLinks(o LinkOptions) *Links {
 		opts:             o,
 		addrsForMAC:      netif.AddrsForMAC,
 		lacksRoute:       netif.LacksRoute,
+		lacksRouteTo:     netif.LacksRouteThrough,
 		nics:             map[string]linkmon.Event{},
 		peerViews:        map[ids.Node]peerView{},
 		conflicts:        map[addrConflict]sighting{},
@@ -197,8 +200,11 @@ func (ls *Links) nicFacts(now time.Duration, nic string) (heartbeat.NICFacts, st
 }
 
 // peerInterface returns the peer's name for the NIC at the other end of a link, which is the NIC whose address
-// is in the same subnet as this end. It returns "" if that NIC is unknown.
+// is in the same subnet as this end, unless the link is routed. It returns "" if that NIC is unknown.
 func (ls *Links) peerInterface(l heartbeat.LinkView) string {
+	if l.RoutedTo != "" {
+		return l.RoutedTo
+	}
 	s := ls.opts.State()
 	x := s.Node(l.Peer)
 	if x == nil {
@@ -246,6 +252,13 @@ func (ls *Links) diagnose(now time.Duration) map[string]reason.Reason {
 	for _, x := range ls.opts.Mesh.Ways() {
 		paths[heartbeat.Path{Peer: x.Peer, Interface: x.Link}] = x
 	}
+	out := ls.diagnoseRecordedFacts(now, b, paths)
+	ls.addRoutedFindings(b.Links, paths, out)
+	return out
+}
+
+// diagnoseRecordedFacts returns the faults that can be found without waiting for the kernel's network configuration lock.
+func (ls *Links) diagnoseRecordedFacts(now time.Duration, b heartbeat.Beat, paths map[heartbeat.Path]mesh.PathStatus) map[string]reason.Reason {
 	out := map[string]reason.Reason{}
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -282,12 +295,12 @@ func (ls *Links) diagnose(now time.Duration) map[string]reason.Reason {
 	return out
 }
 
-// findLostRoute returns the subnet of a NIC, and reports whether a link on that NIC is faulty while the route
+// findLostRoute returns the subnet of a NIC, and reports whether a link in that subnet is faulty while the route
 // to the subnet is missing. In that case the route has been removed, and no cable is at fault.
 func (ls *Links) findLostRoute(now time.Duration, b heartbeat.Beat, paths map[heartbeat.Path]mesh.PathStatus, nic string) (netip.Prefix, bool) {
 	faulty := func(l heartbeat.LinkView) bool {
 		_, ok := heartbeat.DiagnoseLink(ls.linkFacts(now, l, nil, paths))
-		return l.Interface == nic && !ok
+		return l.Interface == nic && l.RoutedTo == "" && !ok
 	}
 	for _, p := range ls.nics[nic].Addrs {
 		if p.Addr() == ls.localAddr(nic) && !p.IsSingleIP() && !p.Addr().IsLoopback() {

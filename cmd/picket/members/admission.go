@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
@@ -19,7 +20,10 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat/udp"
+	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
 // CallJoin is the RPC method with which a node forwards a join request to the leader.
@@ -53,6 +57,8 @@ type AdmissionOptions struct {
 	View func(context.Context) (core.View, error)
 	// Answers probes each address of a node by trying to connect to it.
 	Answers func(context.Context, ids.Node) ([]mesh.ProbeResult, error)
+	// TestEcho tests UDP between the links of this node and those of a joining machine.
+	TestEcho func(context.Context, wire.EchoNonce, []udp.Link) []udp.EchoResult
 }
 
 // Admission adds nodes to the cluster: first the node that created the cluster, and then machines that present
@@ -64,10 +70,11 @@ type Admission struct {
 	bootstrapped chan struct{}
 }
 
-// NewAdmission returns an Admission and registers its CallJoin handler with calls.
+// NewAdmission returns an Admission and registers its handlers with calls.
 func NewAdmission(opts AdmissionOptions, calls cluster.CallMux) *Admission {
 	adm := &Admission{AdmissionOptions: opts, bootstrapped: make(chan struct{})}
 	calls.Handle(CallJoin, func(ctx context.Context, c cluster.Call) ([]byte, error) { return adm.handleJoinOnLeader(ctx, c.Body) })
+	calls.Handle(callEchoTest, adm.handleEchoTest)
 	return adm
 }
 
@@ -83,13 +90,16 @@ func (adm *Admission) HandleJoin(ctx context.Context, remote netip.AddrPort, bod
 	var ce *mesh.CallError
 	switch {
 	case leader == adm.Cluster.Self():
-		return adm.handleJoinOnLeader(ctx, body)
+		out, err = adm.handleJoinOnLeader(ctx, body)
 	case cluster.IsNoLeader(err):
 		return nil, noLeaderError()
 	case errors.As(err, &ce):
 		return nil, unknownOutcomeError(err)
 	}
-	return out, err
+	if err != nil {
+		return nil, err
+	}
+	return addRequestSource(out, remote.Addr())
 }
 
 // noLeaderError returns the error for a join that had no effect because there is no leader. The joining machine
@@ -132,10 +142,13 @@ func (adm *Admission) handleJoinOnLeader(ctx context.Context, body []byte) ([]by
 	if err := adm.checkLogFormat(req.Format); err != nil {
 		return nil, refuse(err)
 	}
-	// Only members must share a subnet with a peer. The heartbeats of a witness behind a router do not arrive
-	// either, but it can still vote over TCP.
-	if err := checkCommonSubnet(req.Subnets, peersExcept(adm.Cluster.State(), req.Name)); err != nil && req.Role == config.RoleMember {
-		return nil, refuse(temporaryError{fmt.Errorf("%w: use --link to specify such an interface", err)})
+	if err := checkRoutingEnabled(adm.Cluster.State(), req); err != nil {
+		return nil, refuse(err)
+	}
+	tested := adm.testPaths(ctx, req)
+	if slices.ContainsFunc(tested, testedNode.isUnreachable) {
+		adm.Log.Warn("refused a join request", "code", reason.JoinRefused, "why", "heartbeats cannot pass between "+req.Name+" and every running node")
+		return json.Marshal(joinReply{NoPath: true, Tested: tested})
 	}
 	// Sign before proposing, so that a request that cannot be signed does not admit a node.
 	ca := adm.CA()
@@ -164,7 +177,7 @@ func (adm *Admission) handleJoinOnLeader(ctx context.Context, body []byte) ([]by
 	case err != nil:
 		return nil, refuse(err)
 	}
-	rep := joinReply{Cluster: adm.Conf.Cluster, Cert: cert, CACert: ca.Cert, CAKey: ca.Key, Ring: adm.Ring()}
+	rep := joinReply{Cluster: adm.Conf.Cluster, Cert: cert, CACert: ca.Cert, CAKey: ca.Key, Ring: adm.Ring(), Tested: tested}
 	s := adm.Cluster.State()
 	if s.Revision != 0 {
 		rep.Timing = s.Config.Timing

@@ -3,6 +3,7 @@ package members
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,9 +17,12 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/consensus/atomicfile"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/netif"
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat/udp"
+	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
 // pendingJoinFile holds a pendingJoin in the state directory, from just before the join request is sent until
@@ -86,7 +90,7 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 		return res, err
 	}
 	j.afterStep("kept")
-	rep, err := j.sendJoinRequest(ctx, tok, key)
+	rep, pathNotes, err := j.requestAdmission(ctx, tok, key)
 	if err != nil {
 		if !j.reusedKey && isDefiniteFailure(err) {
 			err = errors.Join(err, os.Remove(j.pendingJoinPath()))
@@ -125,11 +129,8 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 		return res, err
 	}
 	res = config.JoinResult{Cluster: rep.Cluster, ClusterID: id.ClusterID(), Shadow: pki.IsShadow(id.CA), Nodes: len(rep.Peers) + 1}
-	if err := checkCommonSubnet(j.subnets, rep.Peers); err != nil { // a witness, or a leader that does not check subnets
-		linkNotes = append(linkNotes, fmt.Sprintf("%s: correct 'links' in %s", err, j.ConfigPath))
-	}
 	notes, err := startUnit(ctx, j.Paths, j.NoStart)
-	res.Notes = append(linkNotes, notes...)
+	res.Notes = slices.Concat(linkNotes, pathNotes, notes)
 	return res, err
 }
 
@@ -174,22 +175,59 @@ func isNoLeader(err error) bool {
 	return errors.As(err, &re) && re.Code == codeJoinNoLeader
 }
 
+// requestAdmission sends the join request, and answers the cluster's echo test while it waits for the reply. It also returns
+// notes about links that will not carry heartbeats.
+func (j *joiner) requestAdmission(ctx context.Context, tok pki.Token, key []byte) (joinReply, []string, error) {
+	var nonce wire.EchoNonce
+	rand.Read(nonce[:]) // crypto/rand never fails.
+	links := HeartbeatPeers([]Peer{{Links: LinkAddrs(j.Links)}})[0].Links
+	responder, listenErr := udp.NewEchoResponder(ctx, links, uint16(j.Port), nonce)
+	if listenErr != nil { // For example, an address is not configured yet.
+		nonce = wire.EchoNonce{}
+	} else {
+		defer responder.Close()
+	}
+	rep, err := j.sendJoinRequest(ctx, tok, key, nonce)
+	if err != nil {
+		return rep, nil, addUpgradeAdvice(err)
+	}
+	routed := func(p Peer) bool { return len(j.subnets) > 0 && countInSubnets(p.Links, j.subnets) == 0 }
+	switch needsRouting := slices.ContainsFunc(rep.Peers, routed); {
+	case needsRouting && !IsRoutingEnabled(rep.Peers): // An older leader admits a witness in any subnet.
+		return rep, []string{"some nodes share no subnet with this one, and " + upgradeForRouting}, nil
+	case needsRouting && listenErr != nil:
+		return rep, []string{fmt.Sprintf("could not test whether heartbeats pass (%v): check picket status once the node is running", listenErr)}, nil
+	case listenErr != nil:
+		return rep, nil, nil
+	}
+	d := pathDiagnosis{links: j.Links, port: j.Port, senders: responder.Senders(), source: rep.Source, lacksRoute: netif.LacksRouteThrough}
+	if !rep.NoPath {
+		return rep, d.notes(rep.Tested), nil
+	}
+	nics, _ := readNICs() // The addresses only refine the message.
+	for _, n := range nics {
+		d.localAddrs = append(d.localAddrs, n.addrs...)
+	}
+	return rep, nil, d.refusal(rep.Tested)
+}
+
 // sendJoinRequest sends the join request and returns the cluster's reply. While the cluster has no leader it
 // retries for up to leaderTimeout, which is safe because such a request has no effect.
-func (j *joiner) sendJoinRequest(ctx context.Context, tok pki.Token, key []byte) (joinReply, error) {
+func (j *joiner) sendJoinRequest(ctx context.Context, tok pki.Token, key []byte, nonce wire.EchoNonce) (joinReply, error) {
 	var rep joinReply
 	csr, err := pki.NewCSR(key, ids.Node(j.Name))
 	if err != nil {
 		return rep, err
 	}
 	body, err := json.Marshal(joinRequest{
-		Name:    j.Name,
-		Role:    j.Role,
-		Links:   LinkAddrs(j.Links),
-		Subnets: j.subnets,
-		CSR:     csr,
-		Secret:  tok.Secret,
-		Format:  state.Format,
+		Name:      j.Name,
+		Role:      j.Role,
+		Links:     LinkAddrs(j.Links),
+		Subnets:   j.subnets,
+		CSR:       csr,
+		Secret:    tok.Secret,
+		Format:    state.Format,
+		EchoNonce: nonce,
 	})
 	if err != nil {
 		return rep, err
@@ -263,6 +301,8 @@ type joinRequest struct {
 	Secret []byte           `json:"secret"`
 	// Subnets holds the subnets of Links. It is empty if any of them is unknown.
 	Subnets []netip.Prefix `json:"subnets,omitempty"`
+	// EchoNonce is set if the sender answers echo requests with this nonce on its links.
+	EchoNonce wire.EchoNonce `json:"echo_nonce,omitzero"`
 	// Format is the newest log format that the sender supports. Versions before format 8 send 0.
 	Format int `json:"format,omitempty"`
 	// Ask is queryMembership if an existing node wants to know whether it still belongs to the cluster. Cert is
@@ -288,4 +328,9 @@ type joinReply struct {
 	Timing state.Timing `json:"timing,omitzero"`
 	// Standing is the result of a membership query, such as MembershipRemoved.
 	Standing string `json:"standing,omitempty"`
+	// Tested holds the results of the echo test. If NoPath is set, a node got no reply, and the machine was not admitted.
+	// Source is then the address from which the request arrived.
+	Tested []testedNode `json:"tested,omitempty"`
+	NoPath bool         `json:"no_path,omitempty"`
+	Source netip.Addr   `json:"source,omitzero"`
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/consensus/netif"
 )
 
 // nic describes a network interface of this machine, as reported by the kernel.
@@ -172,7 +173,7 @@ func resolveLinks(links []config.Link, confirmed []netip.Addr, cluster []netip.A
 		return nil, nil, err
 	}
 	if len(links) == 0 {
-		return autoSelectLinks(cluster, nics)
+		return autoSelectLinks(cluster, nics, netif.SourceFor)
 	}
 	return checkLinks(links, confirmed, nics)
 }

@@ -28,11 +28,18 @@ type Peer struct {
 	Key      string           `json:"key,omitempty"`
 	Admitted uint64           `json:"admitted,omitempty"`
 	At       uint64           `json:"at,omitempty"`
+	// Routing is set if the cluster's log format shows that every node supports heartbeats across routers.
+	Routing bool `json:"routing,omitempty"`
 }
 
 // PeerOf returns the Peer for node n of state s.
 func PeerOf(s *state.State, n *state.Node) Peer {
-	return Peer{n.Name, n.Links, n.Key, n.Admitted, s.Index}
+	return Peer{n.Name, n.Links, n.Key, n.Admitted, s.Index, s.FormatEnabled(routingFormat)}
+}
+
+// IsRoutingEnabled reports whether heartbeats may cross routers in the cluster of the given peers.
+func IsRoutingEnabled(list []Peer) bool {
+	return slices.ContainsFunc(list, func(p Peer) bool { return p.Routing })
 }
 
 // PeersLog is the part of the Raft node that Peers uses.

@@ -30,7 +30,7 @@ func TestPeersBeforeReplay(t *testing.T) {
 			{Name: "node4", Links: link("10.0.0.4"), Key: "k4", Admitted: 7},
 		},
 	}
-	saved := []Peer{{"node1", link("10.0.0.101"), "k1", 1, 9900}, {"node3", link("10.0.0.103"), "new", 9500, 9900}}
+	saved := []Peer{{"node1", link("10.0.0.101"), "k1", 1, 9900, false}, {"node3", link("10.0.0.103"), "new", 9500, 9900, false}}
 	// Older versions saved only names and links.
 	older := []Peer{{Name: "node1", Links: link("10.0.0.101")}, {Name: "node3", Links: link("10.0.0.103")}}
 	stored := []storedAdmission{{"node3", "newest", 9950}}

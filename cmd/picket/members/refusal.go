@@ -29,13 +29,18 @@ func (adm *Admission) refuseJoinAndRevokeToken(ctx context.Context, code string,
 	adm.Log.Warn("refused a join request", "code", reason.JoinRefused, "why", cause)
 	msg, hash, s := cause.Error(), pki.HashSecret(req.Secret), adm.Cluster.State()
 	switch {
-	case !slices.ContainsFunc(s.UsableTokens(adm.Now().UnixMilli()), func(t state.Token) bool { return t.Hash == hash }):
+	case !adm.isTokenUsable(s, hash):
 	case errors.As(cause, &temporaryError{}):
 		msg += "; the token is still valid"
 	default:
 		msg += "; " + adm.revokeToken(ctx, s, hash, req.Name)
 	}
 	return &mesh.RemoteError{Code: code, Msg: msg}
+}
+
+// isTokenUsable reports whether the token with the given hash exists, is unused and has not expired.
+func (adm *Admission) isTokenUsable(s state.State, hash string) bool {
+	return slices.ContainsFunc(s.UsableTokens(adm.Now().UnixMilli()), func(t state.Token) bool { return t.Hash == hash })
 }
 
 // revokeToken revokes the token of a refused join, and returns a message that tells the operator the outcome.

@@ -13,6 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/status"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/heartbeat/udp"
 )
 
 // FuzzRecords checks that the files that a daemon leaves for its successor are parsed, refused or treated as
@@ -35,7 +36,7 @@ func FuzzRecords(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		for _, name := range []string{"seen.json", members.PeersFile, members.TimingFile, config.EventsFile, config.OldEventsFile} {
+		for _, name := range []string{"seen.json", routedPathsFile, members.PeersFile, members.TimingFile, config.EventsFile, config.OldEventsFile} {
 			if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -48,6 +49,7 @@ func FuzzRecords(f *testing.F) {
 			_ = members.HeartbeatPeers(before)
 			_ = members.MeshPeers(before)
 		}
+		_ = readStateFile(dir, routedPathsFile, new([]udp.RoutedPath))
 		timing, _ := state.Profile("default")
 		if readStateFile(dir, members.TimingFile, &timing) == nil {
 			_ = state.CheckTiming(timing)

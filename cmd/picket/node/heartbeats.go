@@ -77,12 +77,6 @@ func (n *Node) handleOffPathHeartbeat(b heartbeat.Beat) {
 	n.driver.TryPost(core.OffPath{From: b.From, Boot: b.Boot, Seq: b.Seq})
 }
 
-// handleNetworkPathsChange handles a new list of the network paths to the other nodes.
-func (n *Node) handleNetworkPathsChange(list []heartbeat.Path) {
-	n.meters.RetainPaths(list)
-	n.driver.Post(core.Paths{Paths: list})
-}
-
 // handleLinkEvent passes a kernel event about a network interface to the components that depend on the
 // interface.
 func (n *Node) handleLinkEvent(e linkmon.Event) {

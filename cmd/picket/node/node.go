@@ -127,6 +127,7 @@ type Node struct {
 
 	earlyElection *cluster.EarlyElection
 	udp           *udp.Service
+	savedPaths    []udp.RoutedPath // the contents of routedPathsFile
 	trust         *members.Trust
 	locator       *members.Locator
 
@@ -341,6 +342,7 @@ func (n *Node) syncSettingsFromState(ctx context.Context) error {
 		case <-n.stateChanged:
 			n.refreshPeers()
 			n.savePeers()
+			n.saveRoutedPaths()
 			n.refreshTiming()
 			n.clientNetwork.NotifyConfigChanged()
 			n.watchdogGuard.NotifyConfigChanged()
@@ -354,9 +356,13 @@ func (n *Node) syncSettingsFromState(ctx context.Context) error {
 func (n *Node) refreshPeers() {
 	others := n.peers.Others()
 	n.mesh.SetPeers(members.MeshPeers(others))
+	if members.IsRoutingEnabled(others) {
+		n.udp.EnableRouting()
+	}
 	if err := n.udp.SetPeers(members.HeartbeatPeers(others)); err != nil {
 		n.log.Error("failed to apply the addresses of the peers", "code", reason.SettingsNotApplied, "err", err)
 	}
+	n.refreshMeshPaths()
 }
 
 // savePeers writes the addresses of the other nodes to the state directory for the next start.

@@ -187,6 +187,9 @@ func (n *Node) openHeartbeats() error {
 		OnLate:     func(by time.Duration) { n.driver.TryPost(core.ProcessDelayed{By: by}) },
 		OnTurn:     n.meters.LatenessObserver(status.LoopHeartbeat),
 		OnPaths:    n.handleNetworkPathsChange,
+
+		OnDestinations: n.handleDestinationsChange,
+		RoutedPaths:    n.loadRoutedPaths(),
 	})
 	if err != nil {
 		return err
@@ -352,6 +355,7 @@ func (n *Node) createOperationHandlers() {
 		Timing:   n.timing,
 		View:     n.observer.View,
 		Answers:  n.mesh.ProbeLinks,
+		TestEcho: n.udp.TestEcho,
 	}, n.handlers)
 	n.fileRestorer = &fileRestorer{
 		Self: n.self,

@@ -180,7 +180,7 @@ var reviewedShellCommands = map[string]string{
 	"ip link on":                        "shows",
 	"ip link; dmesg":                    "shows",
 	"ip link set":                       "sets a link's NIC up that is down",
-	"ip route add":                      "gives a NIC the route to its own subnet back",
+	"ip route add":                      "restores the route from a link to its subnet or to a peer",
 	"ip addr del":                       "of a link's address that the kernel refuses to use",
 	"ip addr add":                       "gives it back, so that the kernel asks again",
 	"timedatectl set-ntp true":          "picket counts no time by that clock",

@@ -79,7 +79,7 @@ var reviewedRemedies = map[string][]reason.Code{
 	"commands of the machine": {
 		reason.ClockSkew, reason.ClockWrong, reason.CopyEnded, reason.DiskFull, reason.DiskHangs,
 		reason.DiskReadOnly, reason.LeaveMajority, reason.LinkDown, reason.LinkDuplicate, reason.LinkMTU,
-		reason.LinkNoNIC, reason.LinkNoRoute, reason.LogStands, reason.LostDaemon, reason.MajorityLeaves, reason.NetworkHangs,
+		reason.LinkNoNIC, reason.LinkNoRoute, reason.LinkNoPeerRoute, reason.LogStands, reason.LostDaemon, reason.MajorityLeaves, reason.NetworkHangs,
 		reason.NicGone, reason.NoRoom, reason.NodeLeft, reason.NodeNotUp, reason.NodeSlept, reason.SecondCopy,
 		reason.VoterDown, reason.WatchdogNotFed, reason.WatchdogSystemd, reason.WokeLate, reason.StateDiverged, reason.NodeRejoining,
 	},

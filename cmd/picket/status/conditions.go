@@ -99,10 +99,11 @@ func listConditions(v core.View, q control.Quorum, reported, own []plan.Conditio
 		if l.State == heartbeat.LinkDead && !isPeerSilent(v, l.Peer) && !slices.Contains(nonReceivingNICs(v), l.Interface) &&
 			!isReported(string(l.Peer)+":"+l.Interface) &&
 			!isReported(string(v.Inc.Node)+":"+l.Interface) {
-			list = append(list, plan.Condition{
-				Subject: string(l.Peer) + ":" + l.Interface,
-				Reason:  reason.New(reason.LinkDead, "node", string(l.Peer), "interface", l.Interface),
-			})
+			why := reason.New(reason.LinkDead, "node", string(l.Peer), "interface", l.Interface)
+			if l.RoutedTo != "" {
+				why = why.With("do", "check "+l.Interface+" of "+string(v.Inc.Node)+", "+l.RoutedTo+" of "+string(l.Peer)+", and the routers and firewalls between them")
+			}
+			list = append(list, plan.Condition{Subject: string(l.Peer) + ":" + l.Interface, Reason: why})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b plan.Condition) int {

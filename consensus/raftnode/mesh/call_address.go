@@ -17,7 +17,7 @@ const anyPeer ids.Node = ""
 // machine that is not an admitted node never receives the request. What happens on the connection does not affect the
 // mesh's record of any link, because the address need not belong to a peer.
 func (c *Caller) CallAddress(ctx context.Context, addr netip.Addr, method string, body []byte) (ids.Node, []byte, error) {
-	paths := c.m.pathsTo(anyPeer, []PeerLink{{Addr: addr}})
+	paths := c.m.pathsTo(anyPeer, []PeerLink{{Addr: addr}}, nil)
 	if len(paths) == 0 {
 		return "", nil, fmt.Errorf("call %s: no link has an address of the same family", addr)
 	}

@@ -1,6 +1,8 @@
 package mesh
 
 import (
+	"errors"
+	"io"
 	"net"
 	"sync"
 
@@ -33,7 +35,9 @@ func (c *Conn) Link() string { return c.link }
 // the link is tried last until a check clears it.
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if err != nil {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		c.mesh.recordPeerClose(c.peer)
+	} else if err != nil {
 		c.mesh.demoteLinkOnTimeout(c.peer, c.link, err)
 	}
 	return n, err

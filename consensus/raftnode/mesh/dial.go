@@ -26,13 +26,14 @@ const (
 )
 
 // pathsLocked returns the paths to a peer's known addresses. The caller must hold m.mu.
-func (m *Mesh) pathsLocked(peer ids.Node) []path { return m.pathsTo(peer, m.peers[peer]) }
+func (m *Mesh) pathsLocked(peer ids.Node) []path {
+	return m.pathsTo(peer, m.peers[peer], m.routed[peer])
+}
 
-// pathsTo pairs each of a peer's addresses with the local link whose subnet contains it. Only if no link shares
-// a subnet with the peer, as with a witness node behind a router, does it pair each address with every link of
-// the same address family.
-func (m *Mesh) pathsTo(peer ids.Node, links []PeerLink) []path {
-	var sameSubnet, routed []path
+// pathsTo pairs each of a peer's addresses with the local link whose subnet contains it, or with the link that
+// routed names. Only if that yields no path does it pair each address with every link of the same address family.
+func (m *Mesh) pathsTo(peer ids.Node, links []PeerLink, routed []RoutedPath) []path {
+	var known, others []path
 	for _, l := range m.links {
 		subnet := l.currentSubnet()
 		for _, a := range links {
@@ -44,17 +45,17 @@ func (m *Mesh) pathsTo(peer ids.Node, links []PeerLink) []path {
 				port = m.opts.Port
 			}
 			p := path{peer: peer, link: l.Name, to: netip.AddrPortFrom(a.Addr.Unmap(), port)}
-			if subnet.IsValid() && subnet.Contains(a.Addr.Unmap()) {
-				sameSubnet = append(sameSubnet, p)
+			if subnet.Contains(p.to.Addr()) || slices.Contains(routed, RoutedPath{l.Name, p.to.Addr()}) {
+				known = append(known, p)
 			} else {
-				routed = append(routed, p)
+				others = append(others, p)
 			}
 		}
 	}
-	if len(sameSubnet) > 0 {
-		return sameSubnet
+	if len(known) > 0 {
+		return known
 	}
-	return routed
+	return others
 }
 
 // sortedPaths returns the paths to a peer, best first: up, unknown, and then dead, suspect or faulty paths as a

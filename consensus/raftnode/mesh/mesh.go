@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -45,6 +46,8 @@ type Mesh struct {
 	closed        bool
 	peers         map[ids.Node][]PeerLink
 	peerAddrs     map[netip.Addr]bool
+	routed        map[ids.Node][]RoutedPath // see SetRoutedPaths
+	closedAt      map[ids.Node]time.Time    // when each peer last closed a connection
 	conns         map[*Conn]struct{}
 	handshakes    map[socket]path // outbound handshakes in progress; path.to is unset
 	connCount     map[ids.Node]int
@@ -66,7 +69,8 @@ type path struct {
 // dialResult is the result of the latest TCP connect over a path.
 type dialResult struct {
 	at           time.Time
-	refused      bool // ECONNREFUSED: the kernel is up but nothing is listening
+	refused      bool // ECONNREFUSED
+	daemonDown   bool // the refusal shows that the kernel is up but nothing is listening
 	connected    bool
 	lastResponse time.Time // when a connect was last accepted or refused
 }
@@ -95,7 +99,7 @@ func New(o Options) (*Mesh, error) {
 	m := &Mesh{opts: o, log: o.Logger, ctx: ctx, cancel: cancel, start: time.Now(),
 		pendingPeers: pendingSet{capacity: o.MaxPeers}, pendingStrangers: pendingSet{capacity: o.MaxStrangers}, handshakeSlots: make(chan struct{}, maxStrangerHandshakes),
 		peers: map[ids.Node][]PeerLink{}, peerAddrs: map[netip.Addr]bool{}, conns: map[*Conn]struct{}{}, handshakes: map[socket]path{},
-		connCount: map[ids.Node]int{}, listeners: map[string]*protocolListener{},
+		connCount: map[ids.Node]int{}, closedAt: map[ids.Node]time.Time{}, listeners: map[string]*protocolListener{},
 		dialResults: map[path]dialResult{}, suspectUntil: map[path]time.Time{}, investigating: map[path]bool{}, health: map[path]*pathHealth{}, checkWake: make(chan struct{}, 1)}
 	m.storeCredentials(o.Identity)
 	for _, l := range o.Links {
@@ -200,6 +204,7 @@ func (m *Mesh) SetPeers(peers map[ids.Node][]PeerLink) {
 			delete(m.dialResults, p)
 		}
 	}
+	maps.DeleteFunc(m.closedAt, func(n ids.Node, _ time.Time) bool { return m.peers[n] == nil })
 	for p := range m.suspectUntil {
 		if m.peers[p.peer] == nil {
 			delete(m.suspectUntil, p)

@@ -13,21 +13,23 @@ import (
 )
 
 // recordDial records the result of a TCP connect for Refused and SinceKernelResponse. It ignores a connect that
-// was canceled, for example because another path won the race.
-func (m *Mesh) recordDial(ctx context.Context, p path, err error) {
+// was canceled, for example because another path won the race. It reports whether the peer's kernel refused the connection.
+func (m *Mesh) recordDial(ctx context.Context, p path, err error) (daemonDown bool) {
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		return
+		return false
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.peers[p.peer] == nil {
-		return
+		return false
 	}
 	o := dialResult{at: time.Now(), connected: err == nil, refused: errors.Is(err, syscall.ECONNREFUSED), lastResponse: m.dialResults[p].lastResponse}
 	if o.connected || o.refused {
 		o.lastResponse = o.at
 	}
+	o.daemonDown = o.refused && m.isRefusalCredibleLocked(p)
 	m.dialResults[p] = o
+	return o.daemonDown
 }
 
 // SinceKernelResponse returns how long ago the peer's kernel last accepted or refused a connection on any link.
@@ -46,7 +48,7 @@ func (m *Mesh) SinceKernelResponse(peer ids.Node) time.Duration {
 
 // Refused reports whether the dials of the last 3 s show that the peer's kernel is up but nothing is listening:
 // at least one link was refused, none connected, and no connection is open. Links that did not respond at all
-// are ignored. age is the time since the latest refusal.
+// are ignored, and so are refusals that may come from a firewall on a routed path. age is the time since the latest refusal.
 func (m *Mesh) Refused(peer ids.Node) (refused bool, age time.Duration) {
 	now := time.Now()
 	m.mu.Lock()
@@ -62,7 +64,7 @@ func (m *Mesh) Refused(peer ids.Node) (refused bool, age time.Duration) {
 		if o.connected {
 			return false, 0
 		}
-		if o.refused && (!refused || now.Sub(o.at) < age) {
+		if o.daemonDown && (!refused || now.Sub(o.at) < age) {
 			refused, age = true, now.Sub(o.at)
 		}
 	}
@@ -88,7 +90,7 @@ type ProbeResult struct {
 	Link string // name of the local link
 	// Connected means that the peer's kernel accepted the connection, which it also does for a daemon that is
 	// hung or stopped. Refused means that the machine is up but nothing is listening. If both are false, there
-	// was no response.
+	// was no response, or only a refusal that may come from a firewall on a routed path.
 	Connected, Refused bool
 }
 
@@ -106,11 +108,11 @@ func (m *Mesh) ProbeLinks(ctx context.Context, peer ids.Node) ([]ProbeResult, er
 		ok := m.spawn(func() {
 			i := slices.IndexFunc(m.opts.Links, func(l Link) bool { return l.Name == p.link })
 			raw, err := m.dialTCP(ctx, m.opts.Links[i], p.to)
-			m.recordDial(ctx, p, err)
+			refused := m.recordDial(ctx, p, err)
 			if err == nil {
 				raw.Close()
 			}
-			results <- ProbeResult{Link: p.link, Connected: err == nil, Refused: errors.Is(err, syscall.ECONNREFUSED)}
+			results <- ProbeResult{Link: p.link, Connected: err == nil, Refused: refused}
 		})
 		if !ok {
 			return nil, fmt.Errorf("probe %s: %w", peer, ErrClosed)

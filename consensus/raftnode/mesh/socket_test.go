@@ -91,5 +91,8 @@ func TestKernelAcknowledgesForBusyPeer(t *testing.T) {
 		t.Fatal(err)
 	}
 	target := path{peer: "node2", link: "a"}
-	wait.Until(t, 30*time.Second, "the hello is acknowledged", func() bool { return len(a.socketsWithUnackedData(target)) == 0 && a.isHandshakeProgressing(target) })
+	wait.Until(t, 30*time.Second, "the hello is acknowledged", func() bool {
+		unacked, _ := a.socketsWithUnackedData(target)
+		return len(unacked) == 0 && a.isHandshakeProgressing(target)
+	})
 }

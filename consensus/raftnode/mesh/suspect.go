@@ -5,11 +5,14 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
 // ackTimeout is how long a peer's kernel may take to acknowledge data. Linux delays acknowledgments by 40 ms on
 // a local network (TCP_DELACK_MIN in include/net/tcp.h), and a virtual machine may also have to wait for a CPU.
+// The round-trip time of the connection is allowed in addition.
 const ackTimeout = 60 * time.Millisecond
 
 // Suspect ranks a link to peer last for the next second. If the link turns out to be dropping packets, Suspect
@@ -46,27 +49,27 @@ func (m *Mesh) Suspect(peer ids.Node, link string) {
 }
 
 // isBlackholed reports whether a connection over the link has data in flight of which the peer's kernel
-// acknowledges nothing within ackTimeout. It blocks for that long if any data is in flight.
+// acknowledges nothing within ackTimeout and a round trip. It blocks for that long if any data is in flight.
 func (m *Mesh) isBlackholed(target path) bool {
-	before := m.socketsWithUnackedData(target)
+	before, roundTrip := m.socketsWithUnackedData(target)
 	if len(before) == 0 {
 		return false
 	}
-	timer := time.NewTimer(ackTimeout)
+	timer := time.NewTimer(ackTimeout + roundTrip)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 	case <-m.ctx.Done():
 		return false
 	}
-	after := m.socketsWithUnackedData(target)
+	after, _ := m.socketsWithUnackedData(target)
 	maps.DeleteFunc(after, func(c socket, acked uint64) bool { was, ok := before[c]; return !ok || was != acked })
 	return len(after) > 0
 }
 
 // socketsWithUnackedData returns the sockets on a link that have data in flight, each with the number of bytes
-// acknowledged so far.
-func (m *Mesh) socketsWithUnackedData(target path) map[socket]uint64 {
+// acknowledged so far, and the longest of their minimum round-trip times.
+func (m *Mesh) socketsWithUnackedData(target path) (acked map[socket]uint64, roundTrip time.Duration) {
 	m.mu.Lock()
 	var list []socket
 	for c := range m.conns {
@@ -80,13 +83,19 @@ func (m *Mesh) socketsWithUnackedData(target path) map[socket]uint64 {
 		}
 	}
 	m.mu.Unlock()
-	out := map[socket]uint64{}
+	acked = map[socket]uint64{}
 	for _, c := range list {
 		if i, err := c.TCPInfo(); err == nil && i.Unacked > 0 { // An error means that the socket has just been closed.
-			out[c] = i.Bytes_acked
+			acked[c], roundTrip = i.Bytes_acked, max(roundTrip, minRoundTrip(i))
 		}
 	}
-	return out
+	return acked, roundTrip
+}
+
+// minRoundTrip returns the shortest round-trip time of a connection. The limit applies before the first measurement, when
+// the kernel reports the highest possible value.
+func minRoundTrip(i *unix.TCPInfo) time.Duration {
+	return min(time.Duration(i.Min_rtt)*time.Microsecond, maxHeadStart)
 }
 
 // trackHandshake records an outbound socket whose handshake is starting. The caller must call untrackHandshake
@@ -116,6 +125,6 @@ func (m *Mesh) isHandshakeProgressing(target path) bool {
 	m.mu.Unlock()
 	return slices.ContainsFunc(list, func(c socket) bool {
 		i, err := c.TCPInfo()
-		return err == nil && (i.Unacked == 0 || time.Duration(i.Last_ack_recv)*time.Millisecond < 2*ackTimeout)
+		return err == nil && (i.Unacked == 0 || time.Duration(i.Last_ack_recv)*time.Millisecond < 2*ackTimeout+minRoundTrip(i))
 	})
 }

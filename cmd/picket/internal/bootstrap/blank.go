@@ -173,7 +173,7 @@ func (b *blank) findLinks() error {
 		}
 	case len(b.Links) == 0:
 		if b.links, err = members.LinksInSubnetsOf(b.Seeds); err != nil {
-			return notReadyError{errors.New("this machine has none of the seed addresses, and not exactly one address in the subnet of each seed: " +
+			return notReadyError{errors.New("this machine has none of the seed addresses, and it is not clear which of its addresses lead to the seeds: " +
 				"configure its network, or set 'links'")}
 		}
 	}

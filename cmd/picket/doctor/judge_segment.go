@@ -1,0 +1,44 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+)
+
+// reportUnusedLinks reports each link that has no path to any peer, although other links have. Such a link is not down,
+// because it has never worked, but it provides no redundancy either.
+func (j *checker) reportUnusedLinks() {
+	for _, s := range j.facts.Daemon.Sockets {
+		if s.Open && !slices.ContainsFunc(j.facts.Daemon.Paths, func(p control.LocalPath) bool { return p.Interface == s.Interface }) {
+			j.report(s.Interface, Warn, s.Interface+" has no path to any other node, so it carries no heartbeats",
+				fmt.Sprintf("give the other nodes a link on the same network, add routes through %s in both directions and allow UDP port %d; or remove the link from node.yaml",
+					s.Interface, j.facts.Port))
+		}
+	}
+}
+
+// checkSharedSegment reports the checks that are unavailable or limited because the nodes share no Ethernet segment.
+func (j *checker) checkSharedSegment() {
+	if j.facts.Daemon == nil {
+		j.reportSkipped("paths across routers: " + needsDaemonText)
+		return
+	}
+	for _, l := range j.facts.Links {
+		if l.NoARP {
+			j.report(l.Interface, Skipped, "duplicate address detection is unavailable on "+l.Interface+", which has no hardware address", "")
+		}
+	}
+	routed := j.peersWhere(func(peer control.LocalPeer) bool {
+		return slices.ContainsFunc(j.facts.Daemon.Paths, func(p control.LocalPath) bool {
+			return p.Peer == peer.Name && j.isBehindRouter(p.Interface, p.PeerAddr)
+		})
+	})
+	if len(routed) > 0 {
+		j.reportSkipped("heartbeats to " + strings.Join(routed, ", ") + " cross a router: duplicate address detection is unavailable beyond this node's own segment, " +
+			"and a refused connection counts as a stopped daemon only if this node saw the daemon close its connections")
+	}
+	j.reportOKIfNoFindings("no heartbeats cross a router, so the checks that need a shared segment are available")
+}

@@ -113,6 +113,12 @@ func (g Group) write(b *strings.Builder) {
 	for _, r := range g.Resources {
 		writeItem(b, "      ", r.Keys)
 	}
+	if len(g.Checks) > 0 {
+		b.WriteString("    checks:\n")
+	}
+	for _, c := range g.Checks {
+		writeItem(b, "      ", c.Keys)
+	}
 }
 
 // writeItem writes keys as one item of a YAML block sequence, with indent before each line.

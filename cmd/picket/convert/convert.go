@@ -77,6 +77,7 @@ type Group struct {
 
 	Settings  []Pair // all remaining keys of the group
 	Resources []Resource
+	Checks    []Resource // the entries of 'checks'
 }
 
 // Ping is a target of the connectivity check: either one host, or a named set of hosts of which at least one

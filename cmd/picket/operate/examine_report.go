@@ -124,7 +124,7 @@ func (e examineResults) resourceFindings(c *state.Config, g state.GroupConfig, i
 // findProvider returns a resource that starts before resource i of group g and may provide what o reports as
 // missing, or "" if there is none. It searches g and the groups that g depends on.
 func findProvider(c *state.Config, g state.GroupConfig, i int, o resources.Obstacle) ids.Resource {
-	if !o.Absent {
+	if !o.Absent && !o.Failing {
 		return ""
 	}
 	for gc := range c.GroupAndDependencies(g.Name) {

@@ -37,7 +37,7 @@ func (im *importer) audit() {
 	}
 	if len(im.adapterNames) > 0 {
 		im.noteTodo(allNodes, "install -D -m 755 "+adapterSourcePath+" "+adapterPath,
-			"health checks and notify programs run through an adapter script that must be installed on every node")
+			"notify programs run through an adapter script that must be installed on every node")
 	}
 	if slices.ContainsFunc(im.groups, func(g *group) bool { return !g.hasData }) {
 		im.noteMapped(allNodes,

@@ -14,12 +14,14 @@ import (
 // check is the definition of a vrrp_script, vrrp_track_process, track_file or bfd_instance.
 type check struct {
 	trackedObject
-	at                position
-	command           string // shell command; exit status 0 means success
-	interval, timeout time.Duration
-	weight            int
-	reverse           bool           // success counts as failure
-	commands          []shellCommand // simple commands in command and in the scripts that it calls
+	at                 position
+	command            string // shell command; exit status 0 means success
+	interval, timeout  time.Duration
+	weight, rise, fall int
+	user               []string       // the user and the optional group who run a script
+	quorum             map[string]int // the values of quorum and quorum_max, which limit the number of processes
+	reverse            bool           // success counts as failure
+	commands           []shellCommand // simple commands in command and in the scripts that it calls
 	// process, unit and pings identify what the command tests: whether a process or a systemd unit is running,
 	// or whether hosts answer.
 	process, unit string
@@ -53,6 +55,9 @@ func (im *importer) parseCheck(n *node, block *entry) {
 	if c.kind == "script" {
 		c.analyzeCommand(n.source)
 	}
+	if c.command != "" && len(c.quorum) > 0 {
+		c.countProcesses()
+	}
 	if n.findCheck(c.trackedObject) == nil {
 		n.checks = append(n.checks, c)
 	} else {
@@ -75,11 +80,11 @@ func (im *importer) parseCheckSetting(c *check, e *entry) {
 	case "process":
 		if c.command == "" { // keepalived ignores a second 'process' line
 			c.process = path.Base(e.take(1))
-			c.command = "pidof " + c.process
+			c.command = "pidof " + shellQuote(c.process)
 		}
 	case "file":
 		if c.command == "" {
-			c.command = "! grep -qs '[1-9]' " + e.take(1) // a missing file counts as 0
+			c.command = "! grep -qs '[1-9]' " + shellQuote(e.take(1)) // a missing file counts as 0
 		}
 	case "init_file":
 		if v, _ := strconv.Atoi(e.arg(1)); v != 0 {
@@ -107,8 +112,36 @@ func (im *importer) parseCheckSetting(c *check, e *entry) {
 			c.reverse = e.arg(2) == "reverse"
 		}
 	case "fall":
-		im.reportDroppedEntry(e, "picket restarts a failed check at once on the same node, by default up to three times in ten minutes "+
-			"(see 'restarts' of the group), before it moves the group")
+		c.fall, _ = strconv.Atoi(e.arg(1))
+	case "rise":
+		c.rise, _ = strconv.Atoi(e.arg(1))
+	case "user":
+		c.user = parseUser(e)
+	case "quorum", "quorum_max":
+		if count, err := strconv.Atoi(e.arg(1)); err == nil && count >= 0 {
+			if c.quorum == nil {
+				c.quorum = map[string]int{}
+			}
+			c.quorum[e.key()] = count
+		}
+	}
+}
+
+// countProcesses makes the command of a process check test the number of processes.
+func (c *check) countProcesses() {
+	least, hasLeast := c.quorum["quorum"]
+	most, hasMost := c.quorum["quorum_max"]
+	if hasMost && most == 0 { // The process must not run, so it is no service that picket could start.
+		c.process = ""
+	} else if !hasLeast {
+		least = 1
+	}
+	if least == 1 && !hasMost {
+		return
+	}
+	c.command = "n=$(" + c.command + " | wc -w); test $n -ge " + strconv.Itoa(least)
+	if hasMost {
+		c.command += " && test $n -le " + strconv.Itoa(most)
 	}
 }
 

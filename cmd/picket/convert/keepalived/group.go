@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
-// The adapter is the script that runs keepalived's checks and notify programs as resources. The administrator
+// The adapter is the script that runs keepalived's notify programs as resources. The administrator
 // copies it from adapterSourcePath to adapterPath.
 const (
 	adapterPath       = "/etc/picket/scripts/keepalived"
@@ -26,11 +26,12 @@ type group struct {
 	failback bool
 	// hasData is true if the group needs fencing rather than address expiry, because it may write data that
 	// only one node may write or because it has no virtual IP.
-	hasData         bool
-	with            *group
-	maxCheckTimeout time.Duration
+	hasData bool
+	with    *group
 
-	resources []convert.Resource
+	resources, checks []convert.Resource
+	checkNames        map[string]bool
+	lvsChecks         []string // the checks that stem from LVS checkers, as YAML
 }
 
 // member is an instance of one of a group's services, together with its node.
@@ -82,6 +83,11 @@ func (im *importer) buildGroups() {
 	}
 	for _, g := range im.groups {
 		im.decidePlacement(g)
+	}
+	for _, n := range im.nodes {
+		for _, e := range n.lvsBlocks {
+			im.auditLVSNotify(n, e)
+		}
 	}
 	im.chooseLVSDirectorGroup()
 	im.runsEverywhere = im.sharedProxies()
@@ -145,8 +151,8 @@ func (im *importer) decidePlacement(g *group) {
 // colocated groups.
 func (im *importer) addResources(g *group) {
 	notifiers, effects := im.convertNotifiers(g)
-	servers, last := im.convertChecks(g, effects)
-	capacity := maxGroupResources - 8 - len(servers) - len(notifiers) - len(last)
+	servers := im.convertChecks(g, effects)
+	capacity := maxGroupResources - 8 - len(servers) - len(notifiers)
 	var overflow []convert.Resource
 	for _, m := range g.members() {
 		for _, a := range m.addrs {
@@ -167,7 +173,7 @@ func (im *importer) addResources(g *group) {
 			{Key: "systemd", Value: "keepalived.service", Note: "runs LVS only (--check)"},
 		}})
 	}
-	g.resources = slices.Concat(g.resources, notifiers, last)
+	g.resources = append(g.resources, notifiers...)
 	isAddress := func(r convert.Resource) bool { return r.Keys[0].Key == "ip" }
 	if len(g.resources) > 0 && !slices.ContainsFunc(g.resources, isAddress) {
 		g.hasData = true

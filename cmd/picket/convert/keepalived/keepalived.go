@@ -66,6 +66,7 @@ type importer struct {
 	adapterNames   map[string]bool // names of the resources that the adapter script runs
 	followedURLs   []string        // URLs of the 'follow' resources
 	startedUnits   []string        // proxy units that picket starts
+	clonedChecks   int             // number of checks that run on every node
 	timing         string
 }
 

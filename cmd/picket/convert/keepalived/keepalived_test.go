@@ -49,6 +49,9 @@ func TestImport(t *testing.T) {
 			if err := converttest.CheckGolden(t, dir, r, err); err != nil {
 				t.Errorf("the generated cluster configuration is invalid: %v", err)
 			}
+			if err == nil {
+				checkValid(t, r)
+			}
 		})
 	}
 }

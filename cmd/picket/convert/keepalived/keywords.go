@@ -17,7 +17,7 @@ const (
 		"separate MAC address, create a macvlan in your network configuration and use it as 'interface'"
 	reasonLVS           = "this setting controls LVS, which picket does not manage"
 	reasonLinkState     = "picket uses the link state that the kernel reports"
-	reasonScriptUser    = "picket runs scripts as root, and only if no other user can modify them"
+	reasonScriptUser    = "picket runs notify programs as root, and a check's script as its user or the script_user if no other user can modify it"
 	reasonStaticAddress = "picket manages only the addresses that belong to a group"
 	staticNetworkRemedy = "add it to the node's own network configuration (systemd-networkd or ifupdown)"
 	reasonIgnored       = "keepalived ignores this setting"
@@ -44,7 +44,7 @@ var knownKeywords = map[string]map[string]string{
 		reasonVRRP, `vrrp_mcast_group4 vrrp_mcast_group6 vrrp_lower_prio_no_advert vrrp_higher_prio_send_advert
 		vrrp_check_unicast_src vrrp_skip_check_adv_addr vrrp_down_timer_adverts v3_checksum_as_v2 log_unknown_vrids
 		vrrp_owner_ignore_adverts disable_local_igmp vrrp_rx_bufs_policy vrrp_rx_bufs_multiplier`,
-		"'heartbeat: {initial_dead: ...}' sets how long picket waits for nodes that have not been seen since startup",
+		"a setting such as 'heartbeat: {initial_dead: 30s}' sets how long picket waits for nodes that have not been seen since startup",
 		"vrrp_startup_delay vrrp_delay_after_boot",
 		reasonEvents, `notify_fifo notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script vrrp_notify_priority_changes
 		fifo_write_vrrp_states_on_reload`,
@@ -87,10 +87,9 @@ var knownKeywords = map[string]map[string]string{
 	"vrrp_sync_group": convert.ReasonsByKeyword("", `group track_interface track_script track_process track_file track_bfd notify_master
 		notify_backup notify_fault notify_stop notify`, reasonAlerts, "smtp_alert", reasonEvents, "notify_deleted notify_priority_changes",
 		"all resources of a picket group always run on the same node", "global_tracking sync_group_tracking_weight"),
-	"vrrp_script": convert.ReasonsByKeyword("", "script interval timeout weight fall", reasonScriptUser, "user",
-		"a node becomes eligible for the group again after a period without failures, or after 'picket group cleanup'", "rise",
+	"vrrp_script": convert.ReasonsByKeyword("", "script interval timeout weight rise fall user",
 		"a health check must always succeed before the virtual IP is added", "init_fail"),
-	"vrrp_track_process": convert.ReasonsByKeyword("", "process weight", reasonProcessMatch, "full_command param_match quorum quorum_max",
+	"vrrp_track_process": convert.ReasonsByKeyword("", "process weight quorum quorum_max", reasonProcessMatch, "full_command param_match",
 		"systemd reports when a service is ready and when it has exited", "delay terminate_delay fork_delay"),
 	"track_file": convert.ReasonsByKeyword("", "file weight init_file"),
 	"bfd_instance": convert.ReasonsByKeyword("", "neighbor_ip neighbour_ip weight", reasonBFD, `source_ip min_rx min_tx idle_tx multiplier passive ttl
@@ -117,7 +116,7 @@ var (
 )
 
 const (
-	reasonProcessMatch = "the check only tests whether any process with that name exists"
+	reasonProcessMatch = "the check only tests the name of a process"
 	reasonBFD          = "'connectivity' uses ICMP echo requests and has its own timing settings"
 )
 

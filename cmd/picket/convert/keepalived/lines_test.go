@@ -8,7 +8,6 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
 
@@ -36,9 +35,7 @@ func TestLines(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil {
-				t.Fatal(err)
-			}
+			checkValid(t, r)
 			var word string
 			d.MaybeScanArgs(t, "say", &word)
 			var b strings.Builder
@@ -50,6 +47,9 @@ func TestLines(t *testing.T) {
 						shown = res.Keys[2]
 					}
 					fmt.Fprintf(&b, "  %s\n", shown.Value)
+				}
+				for _, c := range g.Checks {
+					fmt.Fprintf(&b, "  check %s\n", convert.YAMLFlowMap(c.Keys...))
 				}
 			}
 			for _, f := range r.Findings {

@@ -35,34 +35,6 @@ func (im *importer) chooseLVSDirectorGroup() {
 	}
 }
 
-// auditLVSNotify reports the notify programs with which a node stops its own keepalived when a real server,
-// usually the node itself, is down. Under keepalived, that moved the virtual IPs.
-func (im *importer) auditLVSNotify(n *node, virtual *entry) {
-	servers := virtual.children("real_server")
-	for _, r := range append(servers, virtual) {
-		for _, e := range slices.Concat(r.children("notify_down"), r.children("quorum_down")) {
-			all, unread := n.source.expandScripts(entryCommand(e, true))
-			how := "stops"
-			if !slices.ContainsFunc(all, shellCommand.stopsKeepalived) {
-				if how = "may stop"; len(unread) == 0 || len(servers) != 1 {
-					continue
-				}
-			}
-			fix := "remove the virtual server and keepalived.service, and"
-			if len(servers) > 1 {
-				fix = "remove " + e.key() + " and keep the virtual server, which continues with the other real " +
-					"servers; if the virtual IPs should move anyway,"
-			}
-			im.noteLost(e.at,
-				fix+" add a health check before the virtual IP (docs/how-to/health-checks.md): 'args: [check, port, \": "+
-					"</dev/tcp/127.0.0.1/"+printable(r.arg(2))+"\"]'",
-				"%s %s %s keepalived to move the virtual IPs away from a node whose service is down, but under picket "+
-					"that does not move them",
-				e.key(), printable(programName(entryCommand(e, true))), how)
-		}
-	}
-}
-
 // reportVirtualServers reports that the LVS blocks stay in keepalived.conf, and explains how to keep running
 // keepalived for them.
 func (im *importer) reportVirtualServers() {

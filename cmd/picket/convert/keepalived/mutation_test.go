@@ -26,17 +26,18 @@ func TestNoKeepalivedSettingIsSilent(t *testing.T) {
 			samples[name][s.Path] = string(s.Text)
 		}
 	}
+	for _, files := range samples {
+		r, err := importFiles(files)
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkValid(t, r)
+	}
 	inside := func(block, settings string) converttest.Addition {
 		return converttest.Addition{After: `(?m)^ *` + block + `[^{\n]*\{$`, Format: "\n%s %s\n", Settings: settings}
 	}
 	converttest.MutationTest{
-		Import: func(files converttest.Source) (convert.Result, error) {
-			var sources []Source
-			for _, name := range slices.Sorted(maps.Keys(files)) {
-				sources = append(sources, Source{Path: name, Text: []byte(files[name])})
-			}
-			return Import(sources, Options{})
-		},
+		Import:  importFiles,
 		Samples: samples,
 		All:     tier.Slow,
 		Comment: regexp.MustCompile(`[#!].*`),
@@ -62,6 +63,14 @@ func TestNoKeepalivedSettingIsSilent(t *testing.T) {
 		},
 		Exemptions: exemptions,
 	}.Run(t)
+}
+
+func importFiles(files converttest.Source) (convert.Result, error) {
+	var sources []Source
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		sources = append(sources, Source{Path: name, Text: []byte(files[name])})
+	}
+	return Import(sources, Options{})
 }
 
 var exemptions = []converttest.Exemption{

@@ -26,6 +26,8 @@ type node struct {
 	instances  []*instance
 	syncGroups []*syncGroup
 	checks     []*check
+	lvsBlocks  []*entry
+	scriptUser []string // the user and the optional group of script_user
 }
 
 // findCheck returns the node's definition of the check for s, or nil.

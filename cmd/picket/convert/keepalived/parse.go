@@ -124,8 +124,7 @@ func (im *importer) parseNode(n *node) {
 			}
 		default:
 			e.markReported() // reportVirtualServers reports that the block stays with keepalived
-			im.lvsBlocks = append(im.lvsBlocks, e)
-			im.auditLVSNotify(n, e)
+			im.lvsBlocks, n.lvsBlocks = append(im.lvsBlocks, e), append(n.lvsBlocks, e)
 		}
 	}
 }
@@ -133,6 +132,9 @@ func (im *importer) parseNode(n *node) {
 func (im *importer) parseGlobalDefs(n *node, block *entry) {
 	for _, e := range block.block {
 		im.recordSMTPAlert(e)
+		if e.key() == "script_user" {
+			n.scriptUser = parseUser(e)
+		}
 		if !im.acceptKeyword("global_defs", e) {
 			continue
 		}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/picket-ha/picket/cmd/picket/config"
 	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 	"github.com/picket-ha/picket/integration/tier"
 )
@@ -79,8 +78,8 @@ func TestRandomInstances(t *testing.T) {
 		if err != nil {
 			t.Fatalf("seed %d: %v\n%s", seed, err, all.String())
 		}
-		if _, err := config.ParseCluster("x", []byte(r.ClusterFile())); err != nil {
-			t.Fatalf("seed %d: %v\n%s\n%s", seed, err, all.String(), r.ClusterFile())
+		if checkValid(t, r); t.Failed() {
+			t.Fatalf("seed %d:\n%s", seed, all.String())
 		}
 		output := r.ClusterFile() + strings.Join(findingTexts(r), "\n")
 		for _, i := range strings.Fields(all.String()) {

@@ -61,7 +61,7 @@ func (im *importer) stopKeepalivedStep() string {
 }
 
 func (g *group) convertGroup() convert.Group {
-	out := convert.Group{Name: g.name, Failback: g.failback, Resources: g.resources}
+	out := convert.Group{Name: g.name, Failback: g.failback, Resources: g.resources, Checks: g.checks}
 	var was []string
 	for _, s := range g.services {
 		i := s.firstInstance(g.nodes)
@@ -76,11 +76,6 @@ func (g *group) convertGroup() convert.Group {
 	}
 	if !g.hasData {
 		out.Settings = append(out.Settings, convert.Pair{Key: "proof", Value: "expiry"})
-	}
-	if 2*g.maxCheckTimeout > defaultStopTimeout {
-		out.Settings = append(out.Settings,
-			convert.Pair{Key: "stop_timeout", Value: convert.FormatDuration(2 * g.maxCheckTimeout), Note: "twice the " +
-				"longest health check timeout"})
 	}
 	return out
 }

@@ -42,6 +42,17 @@ func parseShell(text string) []shellCommand {
 	return out
 }
 
+// plainWord matches a word that a shell takes literally.
+var plainWord = regexp.MustCompile(`^[\w/.:@+-]+$`)
+
+// shellQuote returns s as one word of a shell command.
+func shellQuote(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
 // substituteVariables expands the variables that a script sets to a constant, such as the path of a program.
 func substituteVariables(text string) string {
 	values := map[string]string{}

@@ -1,7 +1,6 @@
 package keepalived
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -9,13 +8,6 @@ import (
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
 )
-
-// defaultStopTimeout is the default stop_timeout of a group. A health check may take up to half of it.
-const defaultStopTimeout = 10 * time.Second
-
-// watchStartTimeout is how long a check that runs last in its group may take to succeed, for example while a
-// service started by the notify programs comes up.
-const watchStartTimeout = 30 * time.Second
 
 // groupTrack is a track of a group, together with the node and the service that specify it.
 type groupTrack struct {
@@ -35,7 +27,7 @@ func (n *node) tracksOf(i *instance) []track {
 // resolveCheck returns a copy of the tracked check with the weight and reverse settings of this track. It
 // returns nil if the check is not defined.
 func (t groupTrack) resolveCheck() *check {
-	c := check{trackedObject: t.trackedObject, at: t.at, interval: time.Second, command: "grep -qsx 1 /sys/class/net/" + t.name + "/carrier"}
+	c := check{trackedObject: t.trackedObject, at: t.at, interval: time.Second, command: "grep -qsx 1 " + shellQuote("/sys/class/net/"+t.name+"/carrier")}
 	if t.kind != "interface" {
 		defined := t.node.findCheck(t.trackedObject)
 		if defined == nil {
@@ -94,12 +86,9 @@ func (im *importer) sharedProxies() map[string]bool {
 	return out
 }
 
-// convertChecks converts the checks that a group tracks into resources.
-//
-// It adds ordinary health checks directly to the group, ahead of the virtual IPs, so that these start only on a
-// node where the checks succeed. It returns the proxies, which start after the virtual IPs, and the checks that
-// must come last because they may depend on other resources of the group.
-func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, last []convert.Resource) {
+// convertChecks converts the checks that a group tracks into health checks and resources. It adds them to the group,
+// except for the proxies, which it returns because they start after the virtual IPs.
+func (im *importer) convertChecks(g *group, effects notifyEffects) (servers []convert.Resource) {
 	done := map[string]bool{} // commands that were already imported
 	var units []string
 	watched := im.hasVirtualServer(g)
@@ -118,7 +107,7 @@ func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, las
 			continue
 		}
 		if c.kind == "interface" && !g.allNodesTrack(t) {
-			im.noteLost(t.at, "add a host that is reached through that interface to 'connectivity: {ping: [...]}'",
+			im.noteLost(t.at, "add a host that is reached through that interface to the ping targets, as in 'connectivity: {ping: [192.0.2.1]}'",
 				"track_interface %s was not imported, because not all nodes track it and a group has the same checks "+
 					"on every node; the virtual IPs stay on a node where the interface is down", printable(t.name))
 			continue
@@ -152,13 +141,7 @@ func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, las
 				g.resources = append(g.resources, r)
 				continue
 			}
-			dependency := im.describeCheckDependency(g, c, effects)
-			r, ok := im.convertCheck(g, c, dependency, len(done))
-			if ok && dependency != "" {
-				last = append(last, r)
-			} else if ok {
-				g.resources = append(g.resources, r)
-			}
+			im.auditTotalFailure(t, c, im.convertCheck(g, t.node, c, im.describeCheckDependency(g, c, effects)))
 		}
 	}
 	im.auditNotifyEffects(g, effects, units)
@@ -167,7 +150,7 @@ func (im *importer) convertChecks(g *group, effects notifyEffects) (servers, las
 			"keepalived did not monitor the service behind %s, so the virtual IPs stayed on a node "+
 				"where the service had failed", g.name)
 	}
-	return servers, last
+	return servers
 }
 
 // allNodesTrack reports whether every instance of t's service in the group tracks the same object as t.
@@ -333,70 +316,6 @@ func (im *importer) convertProxy(c *check, unit string) convert.Resource {
 	}}
 }
 
-// convertCheck returns a resource that runs a check's command unchanged, or false if the check cannot be
-// imported. dependency is the result of describeCheckDependency, and n is the 1-based position of the check in its
-// group.
-func (im *importer) convertCheck(g *group, c *check, dependency string, n int) (convert.Resource, bool) {
-	verb := "check"
-	if dependency != "" {
-		verb = "watch"
-	}
-	r, ok := adapterResource(verb, convert.ReserveUniqueName(g.name+"-"+convert.SanitizeName(c.name), im.adapterNames), c.effectiveCommand())
-	if c.command == "" {
-		im.noteLost(c.at, "write the command on one line inside one pair of double quotes, and import again",
-			"%s %s was not imported, because it has no command that the importer can parse; the virtual IPs stay on a "+
-				"node where it would fail", c.kind, printable(c.name))
-		return r, false
-	}
-	if !ok || n > maxGroupResources/4 {
-		im.noteLost(c.at, "put the commands into one script, and add a resource with 'args: [check, NAME, SCRIPT]'",
-			"%s %s was not imported, because the group has too many checks or the command cannot be passed as an "+
-				"argument; the virtual IPs stay on a node where it would fail", c.kind, printable(c.name))
-		return r, false
-	}
-	switch {
-	case c.effectiveCommand() != c.command:
-		im.noteMapped(c.at,
-			"%s %s has 'reverse' and becomes an inverted health check: the virtual IPs start only on a node where the "+
-				"command fails, and move when it succeeds",
-			c.kind, printable(c.name))
-	case dependency == "":
-		im.noteMapped(c.at,
-			"%s %s becomes a health check: the virtual IPs start only on a node where it succeeds, and move when it fails",
-			c.kind, printable(c.name))
-	default:
-		im.noteMapped(c.at, "%s %s may depend on %s, so it runs last: it must succeed within %s, and the "+
-			"group moves when it fails",
-			c.kind, printable(c.name), dependency, convert.FormatDuration(watchStartTimeout))
-	}
-	if g.failback {
-		im.noteMapped(c.at, "unlike keepalived, picket runs %s only on the node that starts the group, so a failback to a node "+
-			"where it fails interrupts the service briefly; remove 'failback' to avoid that", printable(c.name))
-	}
-	switch {
-	case c.stopsKeepalived:
-		im.noteLost(c.at, "remove the commands that stop or start services, and make the script exit with status 1 when "+
-			"the service is down",
-			"%s moved the virtual IPs by stopping keepalived, which has no effect under picket", printable(cmp.Or(c.script, c.name)))
-	case c.script != "" && !c.scriptRead:
-		im.noteTodo(c.at, "if it stops or restarts keepalived, make it exit with status 1 instead",
-			"%s was not analyzed, because it is not in the directory of the configuration file", printable(c.script))
-	}
-	timeout := normalizeInterval(cmp.Or(c.timeout, defaultStopTimeout/2))
-	g.maxCheckTimeout = max(g.maxCheckTimeout, timeout)
-	g.markCheckTimingUsed(c, "interval", normalizeInterval(c.interval))
-	g.markCheckTimingUsed(c, "timeout", timeout)
-	r.Keys = append(r.Keys, convert.Pair{Key: "monitor", YAML: true, Value: convert.YAMLFlowMap(
-		convert.Pair{Key: "interval", Value: convert.FormatDuration(normalizeInterval(c.interval))},
-		convert.Pair{Key: "timeout", Value: convert.FormatDuration(timeout)},
-	)})
-	if dependency != "" {
-		r.Keys = append(r.Keys,
-			convert.Pair{Key: "start_timeout", Value: convert.FormatDuration(watchStartTimeout)}, convert.Pair{Key: "on_fail", Value: "move"})
-	}
-	return r, true
-}
-
 // addPingHosts adds the hosts that a check pings to 'connectivity'.
 func (im *importer) addPingHosts(c *check) {
 	for _, a := range c.pings {
@@ -447,11 +366,18 @@ func (im *importer) auditWeight(t groupTrack, c *check) {
 				printable(t.name), r[1].name, r[0].name)
 		}
 	}
-	if c.proxyUnit() != "" && !im.runsEverywhere[c.proxyUnit()] {
-		return
+}
+
+// auditTotalFailure reports what happens when a weighted check fails on every node. cloned is set if the check
+// runs on every node.
+func (im *importer) auditTotalFailure(t groupTrack, c *check, cloned bool) {
+	const before = "%s has a weight, so one node had the virtual IPs even if the check failed on every node; "
+	switch {
+	case c.weight == 0 || c.command == "":
+	case cloned:
+		im.noteMapped(t.at, before+"now they stay on their node in that case, but cannot start on another", printable(t.name))
+	default:
+		im.noteTodo(t.at, "remove the check from the group if the virtual IPs should stay up in that case",
+			before+"now no node has them in that case", printable(t.name))
 	}
-	im.noteTodo(t.at, "remove the check from the group if the virtual IPs should stay up in that case",
-		"%s has a weight, so one node kept the virtual IPs even if the check failed on every node; now no node has "+
-			"them in that case",
-		printable(t.name))
 }

@@ -16,10 +16,6 @@ groups:
     nodes: [gw1, gw2]
     proof: expiry
     resources:
-      - script: /etc/picket/scripts/keepalived
-        style: heartbeat
-        args: [check, gw-eth2, "grep -qsx 1 /sys/class/net/eth2/carrier"]
-        monitor: {interval: 1s, timeout: 5s}
       - ip: 203.0.113.10/28
         interface: eth0
       - ip: 203.0.113.11/28
@@ -36,3 +32,9 @@ groups:
         args: [notify, gw, "/etc/conntrackd/primary-backup.sh primary", "/etc/conntrackd/primary-backup.sh backup"]
         monitor: 1h
         on_fail: ignore
+    checks:
+      - command: "grep -qsx 1 /sys/class/net/eth2/carrier"
+        name: eth2
+        precondition: true
+        interval: 1s
+        fall: 1

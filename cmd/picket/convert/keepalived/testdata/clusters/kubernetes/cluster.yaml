@@ -16,7 +16,6 @@ groups:
     nodes: [master-1, master-2, master-3]
     failback: true
     proof: expiry
-    stop_timeout: 20s # twice the longest health check timeout
     resources:
       - ip: 10.1.0.10/24
         interface: ens192
@@ -25,9 +24,12 @@ groups:
         args: [notify, vi-1, "/usr/local/bin/told.sh INSTANCE VI_1 MASTER 101", "/usr/local/bin/told.sh INSTANCE VI_1 BACKUP 101"]
         monitor: 1h
         on_fail: ignore
-      - script: /etc/picket/scripts/keepalived
-        style: heartbeat
-        args: [watch, vi-1-check-apiserver, /etc/keepalived/check_apiserver.sh]
-        monitor: {interval: 3s, timeout: 10s}
-        start_timeout: 30s
+    checks:
+      - command: /etc/keepalived/check_apiserver.sh
+        name: check-apiserver
+        interval: 3s
+        timeout: 10s
+        rise: 2
+        fall: 10
+        start_timeout: 36s
         on_fail: move

@@ -16,21 +16,25 @@ groups:
     failback: true
     proof: expiry
     resources:
-      - script: /etc/picket/scripts/keepalived
-        style: heartbeat
-        args: [check, vi-10-web, "pidof nginx"]
-        monitor: {interval: 1s, timeout: 5s}
       - ip: 192.168.60.210/24
         interface: eth0
+    checks:
+      - command: "pidof nginx"
+        name: web
+        precondition: true
+        interval: 1s
+        fall: 1
   # VI_11, virtual_router_id 11
   vi-11:
     nodes: [alpha, beta]
     failback: true
     proof: expiry
     resources:
-      - script: /etc/picket/scripts/keepalived
-        style: heartbeat
-        args: [check, vi-11-web, "pidof nginx"]
-        monitor: {interval: 1s, timeout: 5s}
       - ip: 192.168.60.211/24
         interface: eth0
+    checks:
+      - command: "pidof nginx"
+        name: web
+        precondition: true
+        interval: 1s
+        fall: 1

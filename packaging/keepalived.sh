@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs keepalived's health checks and notify scripts as picket resources; see docs/how-to/migrate-keepalived.md.
-# 'picket import keepalived' generates the resource entries. Install this file on each node as
+# 'picket import keepalived' generates the entries for notify programs. The modes check and watch serve existing
+# configurations, because picket now has built-in checks. Install this file on each node as
 # /etc/picket/scripts/keepalived, with mode 0755 and owned by root.
 #
 #   check NAME COMMAND          The later resources in the group run only on a node where COMMAND exits with 0.

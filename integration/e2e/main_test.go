@@ -98,6 +98,10 @@ func runHelperProcess() {
 		}
 		os.Exit(1)
 	}
+	if len(os.Args) > 1 && os.Args[1] == argSite {
+		fmt.Fprintln(os.Stderr, siteMain())
+		os.Exit(1)
+	}
 	if len(os.Args) > 1 && os.Args[1] == argCapture {
 		fmt.Fprintln(os.Stderr, captureMain())
 		os.Exit(1)

@@ -242,6 +242,18 @@ groups:
     resources:
       - {filesystem: /mnt/picket-test, device: /dev/picket-none, type: ext4, options: "noatime,pass=` + a.plainCanary("filesystem options", exposedToPrograms) + `"}
       - systemd: picket-none.service
+  checked:
+    nodes: [node1]
+    resources: [{systemd: picket-unchecked.service}]
+    checks:
+      - http: ` + echo.URL + `/health
+        headers: {X-Site: {file: ` + line("check header {file}") + `}}
+        user: picket
+        password_file: ` + line("check password_file") + `
+        clone: true
+      - {http: "https://127.0.0.1:9", cert_file: ` + a.dir + `/none.pem, key_file: ` + a.secretFile(a.privateKeyCanary("check key_file")) + `, clone: true}
+      - {tcp: "127.0.0.1:9", clone: true}
+      - {command: [/etc/init.d/talker, --password, ` + a.plainCanary("check --password", exposedInConfig) + `], clone: true}
   copies: # these kinds take no secret in the cluster file
     nodes: [node1]
     start: false
@@ -299,7 +311,7 @@ func TestSupport(t *testing.T) {
 			t.Errorf("no fence device of the kind %s has a canary", k.Name)
 		}
 	}
-	for _, k := range kinds.All {
+	for _, k := range slices.Concat(kinds.All, kinds.Checks) {
 		if !strings.Contains(file, k.Name+": ") {
 			t.Errorf("no resource of the kind %s is in the file", k.Name)
 		}

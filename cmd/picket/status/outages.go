@@ -157,7 +157,11 @@ func resourceFailureOutage(e *control.Event, conf *state.Config) outage {
 	}
 	o.why = strings.Replace(o.why, "it does not run", "it did not run", 1) // The resource is running again by now.
 	if i := slices.IndexFunc(g.Resources, func(r state.ResourceConfig) bool { return string(r.ID) == id }); i >= 0 {
-		o.earliest = o.earliest.Add(-g.Resources[i].Monitor)
+		unnoticed := g.Resources[i].Monitor
+		if c := g.Resources[i].Check; c != nil {
+			unnoticed = time.Duration(c.Fall) * (unnoticed + g.Resources[i].MonitorTimeout)
+		}
+		o.earliest = o.earliest.Add(-unnoticed)
 	}
 	if _, name, _ := strings.Cut(id, ":"); len(g.Resources) > 1 && !strings.Contains(o.why, name) {
 		o.why = id + ": " + o.why

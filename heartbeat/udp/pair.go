@@ -32,6 +32,7 @@ type linkPair struct {
 	// blocked is set while a better pair that shares one of the two links is working.
 	blocked bool
 
+	movedAt  time.Duration // when the peer's address or the local subnet last changed
 	heardAt  time.Duration // when a heartbeat last arrived
 	probedAt time.Duration // when a heartbeat was last sent although none was arriving
 	// twoWayAt is when a heartbeat last confirmed that the peer receives this node's heartbeats on the pair, and
@@ -43,9 +44,8 @@ func (p *linkPair) path() heartbeat.Path {
 	return heartbeat.Path{Peer: p.peer, Interface: p.local.Interface}
 }
 
-// ends identifies the pair by its interfaces, so that it keeps its state when an address changes.
-func (p *linkPair) ends() RoutedPath {
-	return RoutedPath{Peer: p.peer, Interface: p.local.Interface, PeerInterface: p.remote.Interface}
+func (p *linkPair) addresses() RoutedPath {
+	return RoutedPath{Peer: p.peer, Addr: p.local.Addr, PeerAddr: p.remote.Addr}
 }
 
 // sharesLinkWith reports whether two pairs lead to the same peer and have a link in common.
@@ -93,7 +93,7 @@ func pairLinks(links []*link, peer Peer, routing bool) []*linkPair {
 	var inSubnet, candidates []*linkPair
 	for _, l := range links {
 		for _, k := range peer.Links {
-			p := &linkPair{peer: peer.Name, local: l, remote: k, heardAt: never, probedAt: never, twoWayAt: never}
+			p := &linkPair{peer: peer.Name, local: l, remote: k, heardAt: never, probedAt: never, twoWayAt: never, movedAt: never}
 			switch {
 			case l.subnet.Contains(k.Addr):
 				p.adopted = true
@@ -112,20 +112,20 @@ func pairLinks(links []*link, peer Peer, routing bool) []*linkPair {
 // rebuildPairsLocked recomputes the pairs after the peers or a local subnet have changed. Pairs that remain keep
 // their state. The caller must hold s.mu.
 func (s *Service) rebuildPairsLocked() {
-	previous := map[RoutedPath]*linkPair{}
-	for _, p := range s.pairs {
-		previous[p.ends()] = p
-	}
+	previous := s.pairs
 	s.pairs = nil
 	for _, peer := range s.peers {
 		s.pairs = append(s.pairs, pairLinks(s.links, peer, s.routing)...)
 	}
 	for _, p := range s.pairs {
-		if old := previous[p.ends()]; old != nil {
+		if old := findPair(previous, p.local, p.peer, p.remote.Interface); old != nil {
 			p.heardAt, p.probedAt, p.twoWayAt, p.twoWaySince = old.heardAt, old.probedAt, old.twoWayAt, old.twoWaySince
-			// A path also survives the move of one of its ends to another subnet.
+			// A path also survives a new address, so that the peer does not appear to be unreachable while it moves.
+			if p.movedAt = old.movedAt; p.remote != old.remote || p.routed != old.routed {
+				p.movedAt = s.opts.Clock()
+			}
 			p.adopted = p.adopted || old.adopted && (old.routed || old.heardAt != never)
-		} else if i := slices.Index(s.remembered, p.ends()); i >= 0 {
+		} else if i := slices.Index(s.remembered, p.addresses()); i >= 0 {
 			p.adopted = true
 			s.remembered = slices.Delete(s.remembered, i, i+1)
 		}
@@ -163,9 +163,9 @@ func (s *Service) publishPathsLocked() {
 	}
 }
 
-// findPairLocked returns the pair between l and the named interface of a peer, or nil. The caller must hold s.mu.
-func (s *Service) findPairLocked(l *link, peer ids.Node, iface string) *linkPair {
-	for _, p := range s.pairs {
+// findPair returns the pair between l and the named interface of a peer, or nil.
+func findPair(pairs []*linkPair, l *link, peer ids.Node, iface string) *linkPair {
+	for _, p := range pairs {
 		if p.local == l && p.peer == peer && p.remote.Interface == iface {
 			return p
 		}

@@ -109,7 +109,7 @@ func (s *Service) handleOffPathLocked(now time.Duration, l *link, b heartbeat.Be
 func (s *Service) recordBeatOnPair(now time.Duration, l *link, peer ids.Node, label wire.Label, fresh bool) (onPath, reply bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := s.findPairLocked(l, peer, label.From)
+	p := findPair(s.pairs, l, peer, label.From)
 	if p == nil {
 		return false, false
 	}
@@ -125,7 +125,7 @@ func (s *Service) recordBeatOnPair(now time.Duration, l *link, peer ids.Node, la
 func (s *Service) checkSenderLink(l *link, peer ids.Node, iface string) (*linkPair, wire.Cause) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.findPairLocked(l, peer, iface); p != nil {
+	if p := findPair(s.pairs, l, peer, iface); p != nil {
 		return p, ""
 	}
 	hasLink := func(p Peer) bool {

@@ -15,11 +15,15 @@ import (
 // maxProbeInterval is the longest time between two heartbeats on a candidate on which none arrive.
 const maxProbeInterval = time.Second
 
+// moveGrace is how long a path remains one after an end has moved to an address at which it has not worked yet. The new address
+// may be in a separate network, in which case there is no failure to report.
+const moveGrace = time.Minute
+
 // RoutedPath identifies a path between two links that share no subnet.
 type RoutedPath struct {
-	Peer          ids.Node `json:"peer"`
-	Interface     string   `json:"interface"`
-	PeerInterface string   `json:"peer_interface"`
+	Peer     ids.Node   `json:"peer"`
+	Addr     netip.Addr `json:"addr"` // of the local link
+	PeerAddr netip.Addr `json:"peer_addr"`
 }
 
 // EnableRouting lets the Service pair links that share no subnet. It cannot be undone. Call it only when every peer
@@ -42,7 +46,7 @@ func (s *Service) RoutedPaths() []RoutedPath {
 	for i, p := range s.pairs {
 		replaces := func(q *linkPair) bool { return q.adopted && q.sharesLinkWith(p) }
 		if p.routed && p.adopted && !slices.ContainsFunc(s.pairs[i+1:], replaces) {
-			out = append(out, p.ends())
+			out = append(out, p.addresses())
 		}
 	}
 	return out
@@ -97,6 +101,9 @@ func (s *Service) reviewCandidatesLocked(now time.Duration) {
 		case p.blocked && p.adopted:
 			p.adopted, changed = false, true
 			s.logPair("gave up a routed path for a better one", p)
+		case p.adopted && p.twoWayAt < p.movedAt && now-p.movedAt > moveGrace:
+			p.adopted, changed = false, true
+			s.logPair("gave up a path that does not work at its new address", p)
 		// A candidate that is not preferred waits for an interval, in which a better one can respond.
 		case !p.blocked && !p.adopted && twoWay && (p.preferred || p.twoWayAt-p.twoWaySince >= s.interval):
 			p.adopted, changed = true, true

@@ -187,7 +187,7 @@ func TestRoutesMoveToAnotherLink(t *testing.T) {
 		r.route(except("10.1.1.1", everywhere))
 		a.expectPaths(t, "eth0-eth0:dead eth1-eth0:up")
 		b.expectPaths(t, "eth0-eth1:up")
-		if got, want := a.RoutedPaths(), []RoutedPath{{"b", "eth1", "eth0"}}; !slices.Equal(got, want) {
+		if got, want := a.RoutedPaths(), []RoutedPath{{"b", netip.MustParseAddr("10.2.1.1"), netip.MustParseAddr("10.1.2.1")}}; !slices.Equal(got, want) {
 			t.Errorf("RoutedPaths() = %v, want %v", got, want)
 		}
 		r.route(everywhere)
@@ -196,7 +196,8 @@ func TestRoutesMoveToAnotherLink(t *testing.T) {
 	})
 }
 
-// TestPathSurvivesNewAddress checks that a peer that moves to another subnet is never without a path.
+// TestPathSurvivesNewAddress checks that a peer that moves to another subnet keeps its path, unless the path
+// never works there.
 func TestPathSurvivesNewAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRoutedSystem()
@@ -205,6 +206,14 @@ func TestPathSurvivesNewAddress(t *testing.T) {
 		b.stop()
 		a.setPeers(t, Peer{"b", parseLinks("eth0=10.1.2.1")})
 		a.expectPaths(t, "eth0-eth0:up")
+		b = r.start(t, hostConfig{name: "b", session: 201, start: 2}, "eth0=10.1.2.1", "a", "eth0=10.1.1.1")
+		time.Sleep(time.Second)
+		b.stop()
+		time.Sleep(2 * moveGrace)
+		a.expectPaths(t, "eth0-eth0:dead")
+		a.setPeers(t, Peer{"b", parseLinks("eth0=10.9.2.1")})
+		time.Sleep(2 * moveGrace)
+		a.expectPaths(t, "")
 	})
 }
 

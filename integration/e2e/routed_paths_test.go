@@ -164,7 +164,13 @@ func TestRoutedPaths(t *testing.T) {
 		s.runOn("node2", "ip", "route", "del", "10.10.0.0/16") // The default route on eth0 would still reach these addresses.
 		s.awaitPaths("node1", "node2:eth0 up, node2:eth1 dead, node3:eth0 up, node3:eth1 up")
 		s.awaitStatus("the route is named", func(st cluster.Status) bool { return hasCondition(st, "LINK_NO_PEER_ROUTE") })
-		s.runOn("node2", "ip", "route", "add", "10.10.0.0/16", "via", "10.10.12.1", "dev", "eth1")
+	})
+	tc.runStep("a second default route and rp_filter", func(s *scenario) {
+		s.runOn("node2", "sh", "-c", "echo 2 >/proc/sys/net/ipv4/conf/eth1/rp_filter && ip route add default via 10.10.12.1 dev eth1 metric 200")
+		s.awaitAllPathsUp("eth0", "eth1")
+		s.runOn("node2", "sh", "-c", "echo 1 | tee /proc/sys/net/ipv4/conf/all/rp_filter >/proc/sys/net/ipv4/conf/eth1/rp_filter")
+		s.awaitPaths("node2", "node1:eth0 up, node1:eth1 dead, node3:eth0 up, node3:eth1 dead")
+		s.runOn("node2", "sh", "-c", "ip route add default via 10.10.12.1 dev eth1 table 100 && ip rule add from 10.10.12.12 lookup 100")
 		s.awaitAllPathsUp("eth0", "eth1")
 		s.assertNoFencing()
 	})

@@ -355,6 +355,12 @@ func (r *Runner) Resources() []ResourceState {
 	return out
 }
 
+// HasFailed reports whether a resource that is still part of the group, and for which counts returns true, is in
+// StateFailed.
+func (r *Runner) HasFailed(counts func(ids.Resource) bool) bool {
+	return slices.ContainsFunc(r.entries, func(e *entry) bool { return !e.dropped && e.state == StateFailed && counts(e.spec.ID) })
+}
+
 // MonitorFailures returns, in group order, the health check failures that it has not returned before. Each
 // resource appears once per series of consecutive failures. An element whose State is StateRunning describes an
 // inconclusive check, which the caller should report but not act on.

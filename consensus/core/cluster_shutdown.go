@@ -40,7 +40,11 @@ func (n *lifecycle) mustStayForRemoteStops() bool {
 			continue
 		}
 		if g.Phase == state.PhaseRevoked {
-			timeout = max(timeout, g.RevokeFor+n.timing.OwnerLostTimeout())
+			var drain time.Duration
+			if conf := n.st.Config.Group(g.Name); conf != nil {
+				drain = conf.ConnectionDrain
+			}
+			timeout = max(timeout, drain+g.RevokeFor+n.timing.OwnerLostTimeout())
 		}
 		names, phases = append(names, string(g.Name)), append(phases, string(g.Name)+"="+string(g.Phase))
 	}

@@ -23,6 +23,7 @@ type owner struct {
 	recordPos      int // 1-based position of this step's Record among its actions, or 0
 	disks          diskClaims
 	lastScan       grantScan
+	servingCache   servingCache
 	timedOutStarts map[ids.Group]int // number of consecutive starts of each group that timed out on this node
 }
 
@@ -61,6 +62,7 @@ func (o *owner) step() {
 	o.watchdog.step()
 	o.renewLease()
 	o.extendExpiringResources()
+	o.trackAppliedLease()
 	o.wakeAt(o.lease.Deadlines()...)
 	o.stopBeforeLeaseEnds()
 	o.releaseGroupsIfWatchdogMissing()
@@ -72,8 +74,10 @@ func (o *owner) step() {
 			o.wakeAt(l.runnerDue)
 			continue
 		}
+		o.stopIfDrained(l)
 		throttled := l.isMonitorDue(o.now) && !o.admitMonitor(l)
 		if throttled && !o.hasPendingRestartOrChange(l) {
+			o.updateServing(l)
 			continue
 		}
 		before := l.progress()
@@ -84,6 +88,7 @@ func (o *owner) step() {
 		if o.resetting {
 			return
 		}
+		o.updateServing(l)
 		if l.progress() != before {
 			o.wakeNow()
 		}
@@ -115,7 +120,7 @@ func (o *owner) syncWithLog() {
 		switch {
 		case l.state == localStray:
 		case mine && mustStop(g) && g.Owner == o.inc && l.state == localActive:
-			o.beginStop(l, g.Why)
+			o.beginOrderedStop(l, g)
 		case mine:
 		case l.isStopped():
 			o.removeGroup(name)

@@ -45,6 +45,8 @@ type localGroup struct {
 	stopBeganAt    time.Duration
 	firstStoppedAt time.Duration // when the stop first removed a resource, zero before
 	stopReason     reason.Reason
+	drainPhase     drainPhase
+	serving        servingState
 	expeditedTo    time.Duration               // reset deadline for which the stop was last expedited
 	retries        map[ids.Resource]startRetry // start attempts of added resources
 	// wasUnmanaged is true if recent health check failures were not reported because the group was unmanaged.

@@ -21,7 +21,8 @@ const (
 	localActive localState = iota
 
 	// localStopping means that a stop has begun. It is never canceled, even if its cause goes away (rule 22), and it is
-	// retried if it fails. The group still needs the lease, because its resources may still be running.
+	// retried if it fails. The group still needs the lease, because its resources may still be running. A planned stop
+	// first waits for the group's connections to drain (see drainPhase).
 	localStopping
 
 	// localReleased means that the stop is complete and that the node reports state.Released. The state is final.
@@ -48,3 +49,13 @@ func (s localState) hasReturnedGrant() bool { return s == localReleased || s == 
 func (s localState) hasBegunStop() bool {
 	return s == localStopping || s == localReleased || s == localStray
 }
+
+// drainPhase says whether the stop of a group in localStopping waits, or has waited, for connections to drain. It begins
+// as drainNone, and can only advance in the order of the constants.
+type drainPhase int
+
+const (
+	drainNone    drainPhase = iota // the stop, if there is one, did not wait
+	drainWaiting                   // the resources are still running and monitored
+	drainDone                      // the resources are being stopped, and the stop timeout counts from the end of the wait
+)

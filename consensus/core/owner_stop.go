@@ -10,8 +10,41 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// beginStop begins the graceful stop of a group. It is called once for each group.
+// beginOrderedStop begins the stop that the log requires. Connections are not drained if the group leaves because
+// clients cannot use it here, since that would only lengthen the outage.
+func (o *owner) beginOrderedStop(l *localGroup, g *state.Group) {
+	switch g.Why.Code {
+	case reason.MonitorFailed, reason.StopFailed, reason.NoCarrier, reason.NicGone, reason.NicUnheard, reason.ReachesLess:
+		o.beginStop(l, g.Why)
+	default:
+		o.beginPlannedStop(l, g.Why)
+	}
+}
+
+// beginPlannedStop is like beginStop, but leaves the resources running until the group's connections have drained.
+func (o *owner) beginPlannedStop(l *localGroup, why reason.Reason) {
+	l.state = localStopping
+	if !o.isDrainingConnections(l) {
+		o.beginStop(l, why)
+		return
+	}
+	l.stopReason, l.stopBeganAt, l.steady, l.drainPhase = why, o.now, false, drainWaiting
+}
+
+// stopIfDrained stops the resources of a group whose connection drain has ended. The drain also ends when a resource
+// fails, when address expiry begins, and when the group no longer belongs to this node.
+func (o *owner) stopIfDrained(l *localGroup) {
+	if l.drainPhase == drainWaiting && !o.isDrainingConnections(l) {
+		o.beginStop(l, l.stopReason)
+	}
+}
+
+// beginStop begins the graceful stop of a group's resources, and ends its connection drain if there is one. It is
+// called once for each group.
 func (o *owner) beginStop(l *localGroup, why reason.Reason) {
+	if l.drainPhase == drainWaiting {
+		l.drainPhase = drainDone
+	}
 	o.raiseTimeouts(l)
 	if l.state == localActive { // A stray remains a stray while it stops.
 		l.state = localStopping
@@ -42,6 +75,9 @@ func (o *owner) expediteStop(l *localGroup) {
 // stepStop advances a stop. It releases the group once the stop is complete, and reports and retries a stop
 // that has failed.
 func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
+	if l.drainPhase == drainWaiting {
+		return
+	}
 	switch phase {
 	case resources.PhaseStopped, resources.PhaseStartFailed:
 		l.state = localReleased
@@ -78,6 +114,10 @@ func (o *owner) downtime(name ids.Group) time.Duration {
 func (o *owner) stopBeforeLeaseEnds() {
 	for _, l := range o.sortedGroups() {
 		if !l.state.holdsGrant() || !o.reachedOrWakeAt(o.latestStopStartTime(l)) {
+			continue
+		}
+		if l.drainPhase == drainWaiting {
+			o.beginStop(l, l.stopReason)
 			continue
 		}
 		if l.state == localStopping {
@@ -194,10 +234,11 @@ func (o *owner) releaseGroupsIfWatchdogMissing() {
 	}
 }
 
-// stopRunningGroups begins the graceful stop of every active group that may be running.
+// stopRunningGroups begins the graceful stop of every active group that may be running, and of every group whose
+// connections are draining.
 func (o *owner) stopRunningGroups(why reason.Reason) {
 	for _, l := range o.sortedGroups() {
-		if l.state == localActive && !l.isStopped() {
+		if l.state == localActive && !l.isStopped() || l.drainPhase == drainWaiting {
 			o.beginStop(l, why)
 		}
 	}
@@ -209,7 +250,7 @@ func (o *owner) stopGroupsForShutdown(mustWait func(ids.Group) bool) bool {
 	running := false
 	for _, l := range o.sortedGroups() {
 		if l.state == localActive && !mustWait(l.name) {
-			o.beginStop(l, o.selfReason(reason.CleanStop))
+			o.beginPlannedStop(l, o.selfReason(reason.CleanStop))
 		}
 		running = running || !l.isStopped()
 	}
@@ -220,7 +261,7 @@ func (o *owner) stopGroupsForShutdown(mustWait func(ids.Group) bool) bool {
 // does not wait any longer than that.
 func (o *owner) isStopStuck() bool {
 	for _, l := range o.byName {
-		if l.state.hasBegunStop() && !l.isStopped() && o.elapsedOrWake(l.stopBeganAt, l.stopTimeout+o.timing.Lease) {
+		if l.state.hasBegunStop() && l.drainPhase != drainWaiting && !l.isStopped() && o.elapsedOrWake(l.stopBeganAt, l.stopTimeout+o.timing.Lease) {
 			return true
 		}
 	}
@@ -237,9 +278,9 @@ func (o *owner) raiseTimeouts(l *localGroup) {
 }
 
 // StopProgress reports that the timeout of a group's stop began Ago before the renewal, which is later than the
-// Revoke. Either the stop had to wait for a start to finish, or its timeout was restarted because it is making
-// progress (resources.ErrAdvancing). The leader, which fences an owner that reports nothing within the timeout,
-// counts from that time.
+// Revoke. Either the stop had to wait for a start to finish or for connections to drain, or its timeout was restarted
+// because it is making progress (resources.ErrAdvancing). The leader, which fences an owner that reports nothing within
+// the timeout, counts from that time.
 type StopProgress struct {
 	Group ids.Group     `json:"group"`
 	Ago   time.Duration `json:"ago"`
@@ -250,8 +291,12 @@ type StopProgress struct {
 func (o *owner) stopProgress() []StopProgress {
 	var out []StopProgress
 	for _, l := range o.sortedGroups() {
-		if at := l.runner.StopBeganAt(); l.state == localStopping && at > l.stopBeganAt {
-			out = append(out, StopProgress{l.name, o.now - at})
+		switch at := l.runner.StopBeganAt(); {
+		case l.state != localStopping:
+		case l.drainPhase == drainWaiting:
+			out = append(out, StopProgress{l.name, 0})
+		case at > l.stopBeganAt || l.drainPhase == drainDone:
+			out = append(out, StopProgress{l.name, o.now - max(at, l.stopBeganAt)})
 		}
 	}
 	return out

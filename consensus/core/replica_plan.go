@@ -87,6 +87,15 @@ func (p ReplicaPlan) MustStop() bool {
 	return g.Stopped && v.Owner == ""
 }
 
+// WithdrawsReplicas reports whether a node must not offer its replicas and clones of a group to clients, because they are
+// about to be stopped or the node is being taken out of service. That is the case whenever MustStop is true, unless the
+// node is shutting down without quorum.
+func WithdrawsReplicas(s *state.State, self ids.Node, group ids.Group) bool {
+	n, g, conf := s.Node(self), s.Group(group), s.Config.Group(group)
+	return n == nil || g == nil || conf == nil || !slices.Contains(conf.Nodes, self) ||
+		g.Stopped || n.Leaving || n.Standby || s.Drain.StopsClonesOn(self)
+}
+
 // MustDemote reports whether a check has found a primary that the cluster did not promote and will not adopt.
 func (p ReplicaPlan) MustDemote(c resources.ReplicaStatus) bool {
 	v := p.View

@@ -43,6 +43,9 @@ type Options struct {
 	// Turned is called with the current time at the end of each iteration of the event loop. It must not block,
 	// and may be nil.
 	Turned func(now time.Duration)
+	// Serve is called with each new core.Serving, before the actions of the step that produced it are executed. It must
+	// not wait for anything outside this process, and may be nil.
+	Serve func(*core.Serving)
 	// ReportByCall carries out a core.ReportByCall. The core retries if the report is lost. It may be nil.
 	ReportByCall func(ctx context.Context, leader ids.Node, entry []byte)
 }
@@ -68,7 +71,8 @@ type Driver struct {
 	stop              context.CancelFunc
 	wg                sync.WaitGroup
 	started           atomic.Bool
-	reportedDecisions uint64 // number of decisions passed to Options.Decided
+	reportedDecisions uint64        // number of decisions passed to Options.Decided
+	serving           *core.Serving // as last passed to Options.Serve
 	// dropped counts the observations that were dropped because the queue was full.
 	dropped atomic.Uint64
 	// activeCalls holds the keys of the core.ReportByCall actions in progress.
@@ -194,6 +198,10 @@ func (d *Driver) step(ev core.Event) {
 	acts := d.core.Step(now, ev)
 	if d.heartbeatIsCurrent = false; hasSendHeartbeat(acts) {
 		d.rebuildHeartbeat(now)
+	}
+	if s := d.core.Serving(); s != d.serving && d.opts.Serve != nil {
+		d.serving = s
+		d.opts.Serve(s)
 	}
 	d.executeAll(acts)
 	if n, last := d.core.LatestDecision(); n != d.reportedDecisions {

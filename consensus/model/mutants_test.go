@@ -41,6 +41,8 @@ func TestOwnershipMutants(t *testing.T) {
 		ReleaseAfterStop:       {},
 		NoStartAfterRelease:    {},
 		FullExpiryWait:         {},
+		WithdrawBeforeRelease:  {},
+		AnswersExpire:          {},
 		LeaseAfterGrant:        {},
 		NoLeaseIfMarked:        {},
 		ApplyBeforeUsingLease:  {},

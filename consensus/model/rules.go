@@ -9,9 +9,11 @@ type Rule string
 // The rules that the product follows. Each belongs to one of the five principles in consensus/DESIGN.md.
 const (
 	// A group has one owner.
-	ReleaseAfterStop    Rule = "an owner releases a group only after all its resources have stopped"
-	NoStartAfterRelease Rule = "an owner never starts a resource under an epoch that it has released"
-	FullExpiryWait      Rule = "the wait for expiry begins when extensions stop"
+	ReleaseAfterStop      Rule = "an owner releases a group only after all its resources have stopped"
+	NoStartAfterRelease   Rule = "an owner never starts a resource under an epoch that it has released"
+	FullExpiryWait        Rule = "the wait for expiry begins when extensions stop"
+	WithdrawBeforeRelease Rule = "an owner answers health checks with 503 before it releases a group"
+	AnswersExpire         Rule = "an owner stops answering 200 for a group that expires before the wait for expiry can end"
 	// The lease follows the grant.
 	LeaseAfterGrant       Rule = "a start requires a lease that was requested after the grant was applied"
 	NoLeaseIfMarked       Rule = "a boot that is marked for fencing gets no lease"

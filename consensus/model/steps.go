@@ -160,6 +160,9 @@ func (k *stepGenerator) daemonSteps(w *world, i int) {
 			if k.enforces(ReleaseAfterStop) {
 				x.running[g] = 0
 			}
+			if k.enforces(WithdrawBeforeRelease) {
+				x.answering[g] = 0
+			}
 			x.releasedEpochs[g], x.releases[g] = e, releaseReport{m.boot, v.gen, e}
 			k.yield(step{"%[1]s says that %[2]s is stopped", i, string(groupNames[g])}, &n)
 		}
@@ -172,7 +175,7 @@ func (k *stepGenerator) startSteps(w *world, i int) {
 	for g, e := range m.views[0].epochs {
 		if m.running[g] == 0 && m.mayStart(g, k) {
 			n := *w
-			n.machines[i].running[g] = e
+			n.machines[i].running[g], n.machines[i].answering[g] = e, e
 			k.yield(step{"%[1]s starts %[2]s", i, string(groupNames[g])}, &n)
 		}
 	}
@@ -200,6 +203,11 @@ func (k *stepGenerator) leaseStep(w *world, i int) {
 		x.applyPendingViews(len(m.views) - 1)
 	} else {
 		x.applyPendingViews(0)
+	}
+	for g, e := range x.running {
+		if e != 0 && x.leasedEpochs[g] == e { // A restarted daemon adopts the group.
+			x.answering[g] = e
+		}
 	}
 	x.hasLateLease = w.log.IsMarkedForFencing(nodeNames[i], bootIDs[i][m.boot]) || w.log.Groups[web].LapseAt != 0 && x.leasedEpochs[web] != 0
 	x.hasAnyLease = !k.enforces(LeaseAfterGrant)
@@ -236,7 +244,7 @@ func (k *stepGenerator) ownershipSteps(w *world, g int) {
 	k.yieldIfApplied(w, step{"log: %[2]s on %[1]s has expired", nodeIndex(o.Owner.Node), name},
 		state.Lapsed{Group: o.Name, Epoch: o.Epoch, At: o.LapseAt, Waited: o.LapseFor}, func(n *world) {
 			if g == web && k.enforces(FullExpiryWait) {
-				n.expireGroup(g)
+				n.expireGroup(g, k.enforces(AnswersExpire))
 			}
 		})
 }
@@ -255,11 +263,15 @@ func (k *stepGenerator) revocationSteps(w *world, g int) {
 		state.Lapse{Group: o.Name, Epoch: o.Epoch}, nil)
 }
 
-// expireGroup stops group g on every machine that has not received a lease for it since its Lapse entry.
-func (w *world) expireGroup(g int) {
+// expireGroup stops group g on every machine that has not received a lease for it since its Lapse entry. If
+// answersToo is set, the health endpoints of those machines stop answering 200 for it.
+func (w *world) expireGroup(g int, answersToo bool) {
 	for i := range w.machines {
 		if m := &w.machines[i]; !m.hasLateLease {
 			m.running[g], m.leasedEpochs[g] = 0, 0
+			if answersToo {
+				m.answering[g] = 0
+			}
 		}
 	}
 	w.orphan.running[g] = 0

@@ -53,6 +53,8 @@ type daemon struct {
 	// For each group, leasedEpochs holds the epoch under which the lease allows a start, and releasedEpochs
 	// holds the epoch that the daemon has reported as released.
 	leasedEpochs, releasedEpochs [groups]ids.Epoch
+	// answering holds the epoch under which the health endpoint answers 200 for each group, or 0 if it answers 503.
+	answering [groups]ids.Epoch
 	// hasLateLease is set if the daemon's latest lease was issued after its boot was marked for fencing, or
 	// after the Lapse of its virtual IP. hasAnyLease is set if it has any lease, and is tracked only when
 	// LeaseAfterGrant is removed.
@@ -219,8 +221,8 @@ func (w *world) isBootRunning(node int, b ids.Boot) bool {
 		bootIDs[node][w.orphan.boot] == b
 }
 
-// hasUnauthorizedGroup reports whether a machine runs a group that the log assigns to another owner or to
-// nobody. The log has at most one owner for each group, so every split brain implies this condition.
+// hasUnauthorizedGroup reports whether a machine runs, or answers 200 for, a group that the log assigns to another
+// owner or to nobody. The log has at most one owner for each group, so every split brain implies this condition.
 func (w *world) hasUnauthorizedGroup() bool {
 	unauthorized := func(node int, boot uint32, runs [groups]ids.Epoch) bool {
 		for g, e := range runs {
@@ -232,21 +234,22 @@ func (w *world) hasUnauthorizedGroup() bool {
 		return false
 	}
 	for i := range w.machines {
-		if unauthorized(i, w.machines[i].boot, w.machines[i].running) {
+		if m := &w.machines[i]; unauthorized(i, m.boot, m.running) || unauthorized(i, m.boot, m.answering) {
 			return true
 		}
 	}
 	return unauthorized(w.orphan.node, w.orphan.boot, w.orphan.running)
 }
 
-// hasSplitBrain reports whether two machines run the same group.
+// hasSplitBrain reports whether two machines run the same group, or answer 200 for it.
 func (w *world) hasSplitBrain() bool {
 	for g := range groups {
-		n := min(1, w.orphan.running[g])
+		running, answering := min(1, w.orphan.running[g]), ids.Epoch(0)
 		for i := range w.machines {
-			n += min(1, w.machines[i].running[g])
+			running += min(1, w.machines[i].running[g])
+			answering += min(1, w.machines[i].answering[g])
 		}
-		if n > 1 {
+		if running > 1 || answering > 1 {
 			return true
 		}
 	}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
@@ -32,7 +33,7 @@ func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.LapseAt != 0 {
-			if age := f.lapseAge(g.Name); age >= g.LapseFor {
+			if age := f.lapseAge(g.Name); age >= g.LapseFor && age >= unawareOwnerWait(s, g) {
 				ops = append(ops, Op{"lapsed/" + string(g.Name),
 					state.Lapsed{Group: g.Name, Epoch: g.Epoch, At: g.LapseAt, Waited: age}})
 			}
@@ -43,6 +44,18 @@ func lapseOps(s state.State, f Facts, v nodeViews) []Op {
 		}
 	}
 	return ops
+}
+
+// unawareOwnerWait returns how long the owner of g may go on answering health checks because it does not know that the
+// group expires (rule 27). A configuration can give a running group its first expiring resource, together with the
+// permission to run the others twice, without any report from the owner. An owner that has not applied that entry relies on
+// its whole lease. The result is zero if the owner has started one of the expiring resources.
+func unawareOwnerWait(s state.State, g *state.Group) time.Duration {
+	isKnown := func(r state.ResourceConfig) bool { return r.RenewalLifetime() > 0 && g.FindAdded(r.ID) == nil }
+	if slices.ContainsFunc(g.Held, isKnown) || !slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.Twice }) {
+		return 0
+	}
+	return timingOf(s).Lease
 }
 
 // addressLapseReason returns the reason to stop renewing the addresses of group g, or the zero Reason. Renewals stop

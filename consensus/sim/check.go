@@ -23,6 +23,7 @@ type processAudit struct {
 	announced        bool                     // whether the process has applied its own NodeUp
 	grantAppliedAt   map[ids.Epoch]time.Duration
 	stopRequested    map[ids.Group]bool // whether a stop was requested since the group's last start
+	stops            int                // number of stop requests
 
 	// explainedIndex is the index of the newest state for which checkReasons has checked a fresh plan.
 	explainedIndex uint64
@@ -94,7 +95,9 @@ func (w *World) checkRunRequest(p *process, a core.Run) {
 	}
 	if a.Request.Op == resources.OpStop {
 		p.audit.stopRequested[g] = true
+		p.audit.stops++
 	}
+	w.checkAnswerBeforeStop(p, a)
 	if a.Request.Op != resources.OpStart {
 		return
 	}
@@ -187,6 +190,9 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 		w.stats.Refused++
 		w.noteDiscardedJoin(e.Cmd, r.Refused)
 		return
+	}
+	for _, m := range w.machines {
+		w.checkAnswers(m)
 	}
 	w.fireEventCallback(fmt.Sprintf("%T", e.Cmd))
 	w.checkReplicaEntry(old, index, e.Cmd)

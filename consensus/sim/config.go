@@ -50,10 +50,11 @@ func (w *World) baseConfig() state.Config {
 	}
 	for i := range min(w.opt.Groups, 4) {
 		g := state.GroupConfig{
-			Name:         groupName(i),
-			Failback:     w.opt.Failback,
-			StartTimeout: 2 * time.Second,
-			StopTimeout:  cmp.Or(w.opt.Stop, time.Second),
+			Name:            groupName(i),
+			Failback:        w.opt.Failback,
+			StartTimeout:    2 * time.Second,
+			StopTimeout:     cmp.Or(w.opt.Stop, time.Second),
+			ConnectionDrain: w.opt.ConnectionDrain,
 		}
 		for j := range members {
 			g.Nodes = append(g.Nodes, members[(i+j)%len(members)])

@@ -78,7 +78,7 @@ func TestMutants(t *testing.T) {
 // dir returns the directory of the package whose tests must detect the mutant.
 func (m mutant) dir() string {
 	switch m.suite {
-	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByDrain:
+	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain:
 		return filepath.Join("..", "sim")
 	default:
 		return filepath.Join("..", string(m.suite))
@@ -110,6 +110,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		tries = [][]string{{"-test.run", "TestStatus$", "-status-seeds", fmt.Sprint(m.seeds)}}
 	case m.suite == caughtByDrain:
 		tries = [][]string{{"-test.run", "TestDrain", "-drain-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
+	case m.suite == caughtByServing:
+		tries = [][]string{{"-test.run", "TestServing", "-test.failfast", "-serving-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByDivergence:
 		tries = [][]string{{"-test.run", "TestDivergence"}}
 	case m.suite == caughtByConfirmation:

@@ -36,6 +36,8 @@ const (
 	caughtByConfirmation testSuite = "confirmation"
 	// caughtByDrain runs the tests of rolling reboots, in mutant.seeds worlds.
 	caughtByDrain testSuite = "drain"
+	// caughtByServing runs the tests of the health endpoint, with mutant.seeds random worlds.
+	caughtByServing testSuite = "serving"
 	// caughtByStatus runs TestStatus in mutant.seeds worlds.
 	caughtByStatus testSuite = "status"
 )
@@ -154,4 +156,4 @@ func TestMutantsFollowTheSource(t *testing.T) {
 
 // allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, statusMutants)
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants)

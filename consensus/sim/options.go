@@ -27,6 +27,8 @@ type Options struct {
 	Groups int
 	// Stop is the stop timeout of every group. The default is one second.
 	Stop time.Duration
+	// ConnectionDrain is the connection_drain of every regular group. It requires log format 9.
+	ConnectionDrain time.Duration
 	// Inspects makes a failback wait for core.Connectivity and core.Inspected events, which the test must deliver.
 	Inspects bool
 	// Failback enables failback for every group.

@@ -36,6 +36,7 @@ type process struct {
 	ops            map[opID]*operation
 	claims         map[uint64]*pendingClaim
 	audit          processAudit
+	serving        *core.Serving // what the health endpoint answers from; nil before the first step
 	watchdog       *watchdogLoop
 	startedAt      time.Duration // virtual time
 	runningSince   time.Duration // virtual time since which the process has run without interruption
@@ -247,6 +248,7 @@ func (p *process) step(ev core.Event) {
 		w.addToTraceHashf("%s %T %d", p.m.name, ev, len(out))
 	}
 	w.auditEvent(p, ev)
+	p.publishServing()
 	for _, a := range out {
 		if p.dead {
 			return

@@ -1,0 +1,202 @@
+package core
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/lease"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// Serving tells the health endpoint for which groups this node may ask load balancers for traffic (rule 27). It
+// holds deadlines rather than verdicts, so it stays correct however long the core does not run. It is never modified,
+// so any goroutine may use it.
+type Serving struct {
+	// Groups lists the groups that this node holds a grant for, sorted by name.
+	Groups []ServedGroup
+}
+
+// ServedGroup is the part of [Serving] that describes one group.
+type ServedGroup struct {
+	Name   ids.Group
+	Status ServiceStatus
+	// Until is when this node can no longer be sure that it owns the group, on the clock that is passed to Step. It
+	// is zero if the node has no lease for the group.
+	Until time.Duration
+	// Expires is true if another node can get the group soon after Until, while this machine is still running.
+	Expires bool
+}
+
+// ServiceStatus says whether a group on this node is fit for clients.
+type ServiceStatus int
+
+const (
+	// ServiceUnavailable means that the group is starting, has failed, or is about to be stopped or restarted.
+	ServiceUnavailable ServiceStatus = iota
+	// ServiceAdopting means that an earlier process left the group running, and this one has not examined it yet.
+	ServiceAdopting
+	// ServiceAvailable means that the group is running and that no health check has failed.
+	ServiceAvailable
+)
+
+// Group returns the entry of the named group, or the zero ServedGroup if there is none.
+func (s *Serving) Group(name ids.Group) ServedGroup {
+	i, ok := slices.BinarySearchFunc(s.Groups, name, func(g ServedGroup, n ids.Group) int { return strings.Compare(string(g.Name), string(n)) })
+	if !ok {
+		return ServedGroup{}
+	}
+	return s.Groups[i]
+}
+
+// Serves reports whether this node may answer a health check of the group with success when its clock reads now.
+func (g ServedGroup) Serves(now time.Duration) bool {
+	return g.Status == ServiceAvailable && now < g.Until
+}
+
+// IsUndecided reports whether the group may be healthy, but this process has yet to adopt it or to get its first lease.
+func (g ServedGroup) IsUndecided() bool {
+	return g.Status == ServiceAdopting || g.Status == ServiceAvailable && g.Until == 0
+}
+
+// Serving returns what the health endpoint may answer after the latest Step. The result is the same pointer for as
+// long as nothing has changed. The caller must publish it before it performs the actions of that Step, because they
+// may stop or release a group.
+func (c *Core) Serving() *Serving { return c.owner.serving() }
+
+// servingState is the part of a localGroup from which its ServedGroup is built.
+type servingState struct {
+	status ServiceStatus
+	// owned is true if the log assigns the group to this incarnation, and address expiry has not begun.
+	owned bool
+	// lifetime is the result of state.Group.ExpiresAfter, or zero if the group does not expire.
+	lifetime time.Duration
+	// drain is the group's connection_drain. It is kept because the group may be removed from the configuration.
+	drain time.Duration
+	// drainUntil is when the latest connection drain ends. It is zero if there is none to wait for.
+	drainUntil time.Duration
+}
+
+// servingCache holds what owner.serving needs in order to allocate only after a change.
+type servingCache struct {
+	published *Serving
+	scratch   []ServedGroup
+	// leaseStart is the send time of the newest granted renewal for which this node has applied every entry that
+	// was committed before it. A newer grant whose entries are still missing does not invalidate it.
+	leaseStart time.Duration
+	hasLease   bool
+}
+
+func (o *owner) serving() *Serving {
+	c := &o.servingCache
+	c.scratch = c.scratch[:0]
+	for _, l := range o.sortedGroups() {
+		if l.state.holdsGrant() && !o.resetting {
+			c.scratch = append(c.scratch, o.servedGroup(l))
+		}
+	}
+	if c.published == nil || !slices.Equal(c.published.Groups, c.scratch) {
+		c.published = &Serving{Groups: slices.Clone(c.scratch)}
+	}
+	return c.published
+}
+
+func (o *owner) servedGroup(l *localGroup) ServedGroup {
+	g := ServedGroup{Name: l.name, Expires: l.serving.lifetime > 0}
+	if l.state == localActive {
+		g.Status = l.serving.status
+	}
+	if c := &o.servingCache; l.serving.owned && c.hasLease && c.leaseStart >= l.grantedAt {
+		span := o.timing.Lease - o.timing.StopBudget // The owner then begins to stop the group.
+		if g.Expires {
+			span = min(span, lease.ServingWindow(l.serving.lifetime))
+		}
+		g.Until = c.leaseStart + span
+	}
+	return g
+}
+
+// trackAppliedLease records a new lease grant once this node has applied the entries that precede it. Those entries
+// include any Lapse from which another node is measuring its wait.
+func (o *owner) trackAppliedLease() {
+	if at, ok := o.lease.AppliedLeaseStart(o.st.Index); ok {
+		o.servingCache.leaseStart, o.servingCache.hasLease = at, true
+	}
+}
+
+// updateServing brings l.serving up to date with the log and the runner. If a healthy group has just become unavailable,
+// it begins the connection drain.
+func (o *owner) updateServing(l *localGroup) {
+	s, g := &l.serving, o.st.Group(l.name)
+	if conf := o.st.Config.Group(l.name); conf != nil {
+		s.drain = conf.ConnectionDrain
+	}
+	s.owned, s.lifetime = g != nil && g.Owner == o.inc && g.Epoch == l.epoch && g.LapseAt == 0, 0
+	if s.owned {
+		s.lifetime, _ = g.ExpiresAfter()
+	}
+	was := s.status
+	switch {
+	case !s.owned || !o.isHealthy(l, g):
+		s.status, s.drainUntil = ServiceUnavailable, 0
+		if l.leftover {
+			s.status = ServiceAdopting
+		}
+	case l.state == localActive && g.Phase == state.PhaseStarted && !o.awaitsRestart(l, g):
+		s.status, s.drainUntil = ServiceAvailable, 0
+	default:
+		if s.status = ServiceUnavailable; was == ServiceAvailable && s.drain > 0 {
+			s.drainUntil = o.now + s.drain
+		}
+	}
+}
+
+// isHealthy reports whether the group's resources are running and none of them has failed. An inconclusive health
+// check is not a failure, and neither is the failure of a resource that the group runs without.
+func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
+	switch l.runner.Phase() {
+	case resources.PhaseRunning:
+	case resources.PhaseStarting: // The group keeps running while a change only removes resources.
+		if _, incomplete := l.runner.Problem(o.now); incomplete {
+			return false
+		}
+	case resources.PhaseStopped:
+		// A restarted daemon does not adopt an unmanaged group, so it has only the word of the log. To report the
+		// group as down would cause the outage that maintenance mode exists to prevent.
+		return l.leftover && o.st.IsUnmanaged(g)
+	default:
+		return false
+	}
+	if l.runner.HasFailed(func(id ids.Resource) bool { return g.OnFail(id) != state.OnFailIgnore && g.FindAdded(id) == nil }) {
+		return false
+	}
+	// The runner does not check clones and followed resources. Their replicas report to the log instead.
+	return !slices.ContainsFunc(l.held, func(r state.ResourceConfig) bool {
+		if !r.RunsEverywhere() || g.FindAdded(r.ID) != nil {
+			return false
+		}
+		c := o.st.LatestReplicaReport(r.ID, o.opt.Self)
+		return c != nil && c.Is != state.CopyReady
+	})
+}
+
+// awaitsRestart reports whether the log has ordered a restart, or has changed the parameters of a running resource,
+// and the owner has not acted on it yet.
+func (o *owner) awaitsRestart(l *localGroup, g *state.Group) bool {
+	if o.st.IsUnmanaged(g) {
+		return false
+	}
+	return g.RestartAt > l.lastRestart || g.HeldAt > l.heldAt && slices.ContainsFunc(state.ResourcesToStop(l.held, g.Held),
+		func(old state.ResourceConfig) bool {
+			return slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.ID == old.ID })
+		})
+}
+
+// isDrainingConnections reports whether a planned stop or restart must still wait for load balancers to take this node
+// out of service.
+func (o *owner) isDrainingConnections(l *localGroup) bool {
+	o.updateServing(l)
+	return l.serving.drainUntil != 0 && !o.reachedOrWakeAt(l.serving.drainUntil)
+}

@@ -40,8 +40,8 @@ type Answerer interface {
 	Answer(ctx context.Context, from ids.Node, args []string) (out string, code int, err error)
 }
 
-// ReplicaStatus is the status of the local replica, as returned by Replica.Tend. Every change of a field other
-// than Progress and Lag is written to the Raft log.
+// ReplicaStatus is the status of the local replica, as returned by Replica.Tend. Every change of a field that
+// precedes Progress is written to the Raft log.
 type ReplicaStatus struct {
 	// Is is the state of the replica. A group is not placed on a node whose replica is not ready.
 	Is state.CopyState
@@ -62,6 +62,12 @@ type ReplicaStatus struct {
 	Progress string
 	// Lag is the number of bytes that each other node lacks, as far as the primary knows.
 	Lag map[ids.Node]int64
+	// Synchronous is set on a primary whose writes wait for every node in the in-sync set.
+	Synchronous bool
+	// Unapplied is the number of bytes that this replica has received, but does not show to its clients yet.
+	Unapplied int64
+	// RefusesClients is set if the replica does not accept clients although it may be ready for a promotion.
+	RefusesClients bool
 }
 
 // ReplicaProgress is the part of a ReplicaStatus that changes too often to be written to the Raft log. Other

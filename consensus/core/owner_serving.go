@@ -183,14 +183,14 @@ func (o *owner) isHealthy(l *localGroup, g *state.Group) bool {
 }
 
 // awaitsRestart reports whether the log has ordered a restart, or has changed the parameters of a running resource,
-// and the owner has not acted on it yet.
+// and the owner has not acted on it yet. A changed health check restarts nothing.
 func (o *owner) awaitsRestart(l *localGroup, g *state.Group) bool {
 	if o.st.IsUnmanaged(g) {
 		return false
 	}
 	return g.RestartAt > l.lastRestart || g.HeldAt > l.heldAt && slices.ContainsFunc(state.ResourcesToStop(l.held, g.Held),
 		func(old state.ResourceConfig) bool {
-			return slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.ID == old.ID })
+			return !old.IsCheck() && slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return r.ID == old.ID })
 		})
 }
 

@@ -68,7 +68,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 		return d.reportInitialData(ctx, v)
 	}
 	if d.needsInitialAdoption(v) {
-		return resources.ReplicaStatus{Is: state.CopyReady, Primary: d.isRunningPrimary()}
+		return resources.ReplicaStatus{Is: state.CopyReady, Primary: d.isRunningPrimary(), RefusesClients: true}
 	}
 	if why := d.dataLossReason(); why != "" {
 		return d.tendLostReplica(ctx, v, why)
@@ -90,7 +90,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	case v.Owner == v.Self && d.rec.Epoch == v.Epoch && !d.node.Shadow:
 		c = d.tendPrimary(ctx, v)
 	}
-	c.Primary = st.primary
+	c.Primary, c.RefusesClients, c.Unapplied = st.primary, !st.isResponsive(), st.received-st.replayed
 	size, free := diskSpace(d.dataDir)
 	if d.warnings = replicaWarnings(d.warnings, st, size, free); c.Is == state.CopyReady {
 		c.Why = d.warnings
@@ -124,7 +124,7 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 	if d.control.system == "" {
 		return busyStatus(d.dataLossReason())
 	}
-	c.Origin = d.control.system + " on " + string(v.Self)
+	c.Origin, c.RefusesClients = d.control.system+" on "+string(v.Self), true
 	return c
 }
 

@@ -96,7 +96,7 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 	}
 	d.primarySnapshot.Store(&primarySnapshot{d.diskState, v.Epoch, senders})
 	c := readyStatus()
-	c.Lag = map[ids.Node]int64{}
+	c.Lag, c.Synchronous = map[ids.Node]int64{}, d.MaxLoss == 0
 	var names, toInclude []ids.Node
 	for _, p := range peers {
 		w, s := cmp.Or(d.trackers[p.Name], &standbyTracker{}), senders[p.Name]

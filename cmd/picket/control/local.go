@@ -38,6 +38,20 @@ type Local struct {
 	Realtime LocalRealtime `json:"realtime"`
 	// Watchdog describes the machine's watchdog.
 	Watchdog LocalWatchdog `json:"watchdog"`
+	// HealthEndpoint describes the listener for load balancers. It is absent if the node configuration disables it.
+	HealthEndpoint *LocalHealthEndpoint `json:"health_endpoint,omitempty"`
+}
+
+// LocalHealthEndpoint describes the listener that answers the health checks of load balancers.
+type LocalHealthEndpoint struct {
+	// Addr is the configured address and port.
+	Addr string `json:"addr"`
+	// Problem explains why the listener is not open. It is absent if the listener is open.
+	Problem string `json:"problem,omitempty"`
+	// Serving lists the groups that this node serves under a valid lease.
+	Serving []string `json:"serving"`
+	// RootGroup is the group to which paths such as /primary refer, if there is one.
+	RootGroup string `json:"root_group,omitempty"`
 }
 
 // LocalSocket describes the heartbeat socket of one link.

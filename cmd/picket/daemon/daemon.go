@@ -160,13 +160,19 @@ func (d *daemon) startNode(ctx context.Context) (*node.Node, error) {
 	}
 	log := d.log
 	d.liveness = newLiveness()
+	var healthSocket *os.File
+	if fd, ok := d.inherited[healthFDName]; ok {
+		healthSocket = os.NewFile(uintptr(fd), healthFDName)
+		delete(d.inherited, healthFDName)
+	}
 	n, err := node.New(node.Options{
-		Paths:    d.opts.Paths,
-		Logger:   log,
-		Now:      wallClock,
-		Trial:    newBinaryCheckFunc(d.binary, d.opts.Paths),
-		Watchdog: d.nodeWatchdog(),
-		Turns:    d.liveness.keepaliveCallback(),
+		HealthSocket: healthSocket,
+		Paths:        d.opts.Paths,
+		Logger:       log,
+		Now:          wallClock,
+		Trial:        newBinaryCheckFunc(d.binary, d.opts.Paths),
+		Watchdog:     d.nodeWatchdog(),
+		Turns:        d.liveness.keepaliveCallback(),
 		Reset: func(why reason.Reason) {
 			err := d.resetMachine(why.Text())
 			log.Error("failed to reset the machine; the daemon is exiting", "code", reason.ResetFailed, "err", err)
@@ -236,6 +242,9 @@ func (d *daemon) reexec(n *node.Node) {
 	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // cannot fail on Linux 2.6 or later
 	d.notifySystemdOrWarn("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", now.Nano()/1000))
 	d.liveness.disableSystemdWatchdog()
+	if fd := n.HealthSocketForReload(); fd >= 0 {
+		d.inherited[healthFDName] = fd
+	}
 	closed := make(chan error, 1)
 	go func() { closed <- n.Close() }()
 	select {
@@ -270,6 +279,9 @@ func (d *daemon) reexec(n *node.Node) {
 // watchdogFDName is the name of the watchdog's file descriptor in a handover and in the service manager's
 // descriptor store.
 const watchdogFDName = "watchdog"
+
+// healthFDName is the name of the health endpoint's listening socket in a handover.
+const healthFDName = "health"
 
 // nodeWatchdog returns the node's interface to the machine's watchdog, or nil if no watchdog is used.
 func (d *daemon) nodeWatchdog() *machine.Watchdog {

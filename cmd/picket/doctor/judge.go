@@ -42,6 +42,7 @@ var checks = []struct {
 	{"addresses", (*checker).checkNetworkManagers},
 	{"places", (*checker).checkResourceConflicts},
 	{"ping", (*checker).checkPingTargets},
+	{"health-endpoint", (*checker).checkHealthEndpoint},
 	{"clock", (*checker).checkClockSync},
 	{"skew", (*checker).checkClockSkew},
 	{"certificate", (*checker).checkCertificate},

@@ -155,6 +155,9 @@ func TestJudge(t *testing.T) {
 		{"expired", func(f *Facts) { f.Daemon.CertUntil = f.Now.Add(-time.Hour) }, "certificate bad ", "expired", false},
 		{"clock behind", func(f *Facts) { f.Daemon.CertFrom = f.Now.Add(time.Hour) }, "certificate bad ", "not valid until", false},
 		{"realtime scheduling (RLIMIT", func(f *Facts) { f.Daemon.Realtime.Urgent = 0 }, "realtime warn ", "realtime scheduling (RLIMIT", false},
+		{"health port in use", func(f *Facts) {
+			f.Daemon.HealthEndpoint = &control.LocalHealthEndpoint{Addr: "0.0.0.0:6943", Problem: "address already in use"}
+		}, "health-endpoint bad ", "0.0.0.0:6943", true},
 		{"not locked", func(f *Facts) { f.Daemon.Realtime.Locked = false }, "realtime warn ", "not locked", false},
 		{"realtime off", func(f *Facts) { f.Daemon.Realtime.Wanted = false }, "realtime warn ", "disables", false},
 		{"no unit", func(f *Facts) { f.Unit.Props["LoadState"] = "not-found" }, "unit warn ", "no picket.service", false},

@@ -17,7 +17,7 @@ import (
 const listenRetryInterval = 5 * time.Second
 
 // listenerFailures tracks the failures of the optional listeners in the node configuration, which serve the
-// metrics and the web UI. A listener that cannot be opened does not keep the node out of its cluster.
+// metrics, the web UI and the health endpoint. A listener that cannot be opened does not keep the node out of its cluster.
 type listenerFailures struct {
 	mu    sync.Mutex
 	byKey map[string]plan.Condition // by the listener's key in the node configuration
@@ -27,9 +27,14 @@ type listenerFailures struct {
 // failure, it reports a condition and retries. key is the listener's key in the node configuration. serve must
 // return when its listener fails or its context is done.
 func (n *Node) serveWithRetry(key string, addr netip.AddrPort, serve func(context.Context, net.Listener) error) {
+	n.listenAndServeWithRetry(key, func() (net.Listener, error) { return net.Listen("tcp", addr.String()) }, serve)
+}
+
+// listenAndServeWithRetry is like serveWithRetry, but calls listen for each listener.
+func (n *Node) listenAndServeWithRetry(key string, listen func() (net.Listener, error), serve func(context.Context, net.Listener) error) {
 	n.lifecycle.Go(key+" listener", func(ctx context.Context) error {
 		for {
-			ln, err := net.Listen("tcp", addr.String())
+			ln, err := listen()
 			if err == nil {
 				n.listenerFailures.set(key, plan.Condition{})
 				err = serve(ctx, ln)
@@ -64,6 +69,13 @@ func (l *listenerFailures) set(key string, c plan.Condition) bool {
 	}
 	l.byKey[key] = c
 	return !wasFailing
+}
+
+// cause returns why a listener is failing, or "" if it is not.
+func (l *listenerFailures) cause(key string) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byKey[key].Reason.Get("why")
 }
 
 func (l *listenerFailures) conditions() (out []plan.Condition) {

@@ -153,7 +153,9 @@ func (n *Node) createReplicaManager() {
 		Make: func(c state.ResourceConfig, in resources.Cluster) (resources.Replica, error) {
 			return n.inspector.Replica(c, in)
 		},
-		Silent: n.unreachablePeers,
+		Silent:  n.unreachablePeers,
+		Clock:   BootClock,
+		Serving: n.health.endpoint.Serving,
 		Tell: func(g ids.Group, why reason.Reason) {
 			ev := control.NewEvent("resource", why)
 			ev.Node, ev.Group = string(n.self), string(g)

@@ -64,6 +64,8 @@ type Options struct {
 	// Watchdog is the machine's watchdog. If it is nil, the node uses no watchdog, regardless of the cluster
 	// configuration. A test must never open the watchdog of its host.
 	Watchdog *machine.Watchdog
+	// HealthSocket is the result of the previous process's Node.HealthSocketForReload, or nil. The node closes it.
+	HealthSocket *os.File
 	// Trial tests the binary that a reload would start. If it is nil, this process cannot be reloaded.
 	Trial ReloadTrial
 	// CheckDevices is the interval between two checks of a fence device. See machine.FenceOptions.Every.
@@ -117,6 +119,7 @@ type Node struct {
 	watchdogGuard *machine.WatchdogGuard // nil if there is no watchdog
 	heldVotes     core.Hold              // witness votes that the previous process held
 	driver        *driver.Driver
+	health        healthParts
 	missedEvents  *status.MissedEvents
 	raft          *raftnode.Node
 	cluster       *cluster.Member
@@ -277,6 +280,7 @@ func (n *Node) Start() (err error) {
 	if err := n.servePeerRPCs(); err != nil {
 		return err
 	}
+	n.serveHealth()
 	n.startBackgroundTasks(events)
 	n.serveMetrics()
 	n.serveWebUI()

@@ -74,6 +74,7 @@ func (n *Node) openCore() error {
 	}
 	entries, hasRecord := readRunRecord(runRecordPath(n.opt.Paths), n.host.Boot)
 	n.heldVotes = readHeldVotes(n.heldVotesPath(), n.host.Boot)
+	n.createHealthEndpoint()
 	o := driver.Options{
 		Logger:  n.log,
 		Clock:   BootClock,
@@ -82,6 +83,7 @@ func (n *Node) openCore() error {
 		Decided: n.decisions.Offer,
 		OnTurn:  n.meters.LatenessObserver(status.LoopCore),
 		Turned:  n.livenessCallback(),
+		Serve:   n.health.endpoint.Publish,
 		Core: core.Options{
 			Self:      n.self,
 			Boot:      n.host.Boot,

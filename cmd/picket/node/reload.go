@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +19,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/members"
 	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/heartbeat"
 )
@@ -63,6 +66,7 @@ type Reloader struct {
 	ReloadOptions
 	busy     sync.Mutex    // held during Prepare, and forever once Prepare has succeeded
 	prepared chan struct{} // closed when Prepare has succeeded
+	next     config.Node   // the node configuration of the next process; valid once prepared is closed
 }
 
 func newReloader(opts ReloadOptions) *Reloader {
@@ -144,6 +148,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 		return control.Answer{}, err
 	}
 	done = true // The locks stay held, because this process is about to end.
+	r.next = conf
 	close(r.prepared)
 	return control.Answer{Text: "picket " + version + " is replacing the daemon in place; this node's resources keep running"}, nil
 }
@@ -173,7 +178,25 @@ func (r *Reloader) checkNewConfig(c config.Node) error {
 		return control.Refused("", missing[0],
 			"first add the new address to the interface alongside the old one (ip address add), then reload, then remove the old address")
 	}
-	return nil
+	return r.checkHealthAddress(c.Health)
+}
+
+// checkHealthAddress returns an error if the health endpoint could not listen on a new address, because load balancers would
+// then take the node out of service.
+func (r *Reloader) checkHealthAddress(addr netip.AddrPort) error {
+	if !addr.IsValid() || addr == r.Conf.Health {
+		return nil
+	}
+	if slices.ContainsFunc([]netip.AddrPort{r.Conf.Health, r.Conf.Metrics, r.Conf.Web}, func(own netip.AddrPort) bool { return own.Port() == addr.Port() }) {
+		addr = netip.AddrPortFrom(addr.Addr(), 0) // This process has the port, so only the address can be tested.
+	}
+	ln, err := net.Listen("tcp", addr.String())
+	if err != nil {
+		return control.Refused(string(reason.ListenerFails),
+			fmt.Sprintf("%s: the health endpoint cannot listen on the address in 'health': %v", r.File, errors.Unwrap(err)),
+			"use an address of this node with a free port, then rerun: picket reload; the daemon continues unchanged")
+	}
+	return ln.Close()
 }
 
 // checkNotFencing returns an error if a fence in progress depends on this process, either because it is

@@ -57,18 +57,19 @@ var _ control.Backend = backend{}
 
 func (n *Node) backend() backend {
 	local := &status.Local{LocalOptions: status.LocalOptions{
-		Cluster:  n.cluster,
-		Version:  Version,
-		UUID:     n.host.UUID != "",
-		Links:    n.links.NICs(),
-		Identity: n.trust.Certificate.Identity,
-		UDP:      n.udp,
-		Reports:  n.reports,
-		Log:      n.log,
-		Look:     n.observer.View,
-		Realtime: n.realtimeStatus,
-		Watchdog: n.localWatchdog,
-		Twins:    n.examiner.FindIdentityConflicts,
+		Cluster:        n.cluster,
+		Version:        Version,
+		UUID:           n.host.UUID != "",
+		Links:          n.links.NICs(),
+		Identity:       n.trust.Certificate.Identity,
+		UDP:            n.udp,
+		Reports:        n.reports,
+		Log:            n.log,
+		Look:           n.observer.View,
+		Realtime:       n.realtimeStatus,
+		Watchdog:       n.localWatchdog,
+		HealthEndpoint: n.localHealthEndpoint,
+		Twins:          n.examiner.FindIdentityConflicts,
 	}}
 	return backend{n.status, n.operations, local, n.meters, n.alerts, shadowBackend{n.shadow}}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/consensus/core"
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 )
@@ -26,6 +27,8 @@ func FuzzCalls(f *testing.F) {
 			w.cluster.Answer = func(ids.Node, string, []byte) ([]byte, error) { return body, nil }
 			_, _ = w.replicas.handleReport(ctx, call)
 			_, _ = w.replicas.handleQuery(ctx, call)
+			w.replicas.opts.Serving = func() *core.Serving { return &core.Serving{} }
+			_, _ = w.replicas.handleLag(ctx, call)
 			if len(w.replicas.CollectProgress(ctx)["n1"]) != 1 || !w.replicas.ensureReconciler(testResource).View().Node("n1").Complete {
 				w.t.Errorf("call body %q removed the progress report or the in-sync state of n1", body)
 			}

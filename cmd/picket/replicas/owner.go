@@ -117,7 +117,7 @@ func (o ownerResource) demote(ctx context.Context, stop func(context.Context, re
 	}()
 	o.rec.interruptStep()
 	return o.withReplica(ctx, func(x resources.Replica) error {
-		o.rec.update(func(m *localReplica) { m.lastStatus.Primary = false })
+		o.rec.update(func(m *localReplica) { m.lastStatus.Primary, m.checkedUntil = false, 0 })
 		// The stop must not wait for a leader, so submit the exclusions with a cancelled context. The core
 		// keeps retrying them, and releases the group only after they are done.
 		ended, cancel := context.WithCancel(ctx)

@@ -56,6 +56,12 @@ type localReplica struct {
 	lastStatus        resources.ReplicaStatus
 	halted, passive   bool
 	laterClones       []ids.Resource // the clones that start after this one
+	// checkBeganAt is when the check that produced lastStatus began, and checkedUntil is when its result is outdated.
+	// checkedUntil is zero once the replica is being stopped or demoted.
+	checkBeganAt, checkedUntil time.Duration
+	// lag is the primary's latest report on this replica, which is valid until lagUntil.
+	lag      lagReport
+	lagUntil time.Duration
 }
 
 func (rec *reconciler) snapshot() localReplica {
@@ -161,21 +167,29 @@ func (rec *reconciler) reconcile(ctx context.Context) time.Duration {
 		unlock()
 		return retryDelay
 	}
-	status := rec.step(stepCtx, p)
+	began, next := rec.opts.Clock(), cmp.Or(p.Config.Monitor, time.Second)
+	stop := p.MustStop()
+	if stop {
+		if delay := rec.stopDelay(p.View.Group); delay > 0 {
+			stop, next = false, min(next, delay)
+		}
+	}
+	status := rec.step(stepCtx, p, stop)
 	interrupted := errors.Is(stepCtx.Err(), context.Canceled)
 	cancel()
 	if interrupted {
 		unlock()
 		return retryDelay
 	}
-	rec.update(func(m *localReplica) { m.lastStatus = status })
+	until := rec.opts.Clock() + checkLifetime(p.Config) + p.Config.MonitorTimeout
+	rec.update(func(m *localReplica) { m.lastStatus, m.checkBeganAt, m.checkedUntil = status, began, until })
 	unlock()
 	if err := rec.reportStatus(ctx, p, status); err != nil {
 		rec.opts.Log.Debug("failed to record the state of a replica in the Raft log; will retry", "resource", rec.id, "err", err)
 		return retryDelay
 	}
 	rec.reportLag(ctx, status)
-	return cmp.Or(p.Config.Monitor, time.Second)
+	return next
 }
 
 // stepTimeout returns the time limit for one step, which may both stop and start the replica.
@@ -187,9 +201,9 @@ func stepTimeout(s *state.State, c state.ResourceConfig) time.Duration {
 	return cmp.Or(c.StartTimeout, start) + cmp.Or(c.StopTimeout, stop)
 }
 
-// step performs the action that the plan requires, and returns the replica's status. The caller must hold
-// callLock.
-func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan) resources.ReplicaStatus {
+// step performs the action that the plan requires, and returns the replica's status. It stops the replica only if stop is
+// set. The caller must hold callLock.
+func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan, stop bool) resources.ReplicaStatus {
 	failed := func(err error) resources.ReplicaStatus {
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 	}
@@ -204,7 +218,7 @@ func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan) resources.R
 	if after, ok := p.LaterClones(); ok {
 		rec.update(func(m *localReplica) { m.laterClones = after })
 	}
-	if p.MustStop() {
+	if stop {
 		if err := rec.stopReplica(ctx); err != nil {
 			return failed(err)
 		}
@@ -249,6 +263,7 @@ func (rec *reconciler) stopReplica(ctx context.Context) error {
 	if m.halted {
 		return nil
 	}
+	rec.update(func(m *localReplica) { m.checkedUntil = 0 })
 	for _, id := range slices.Backward(m.laterClones) { // Later clones that must also stop do so first.
 		rec.ensureReconciler(id).reconcile(ctx)
 	}

@@ -40,6 +40,10 @@ type Options struct {
 	Command []string
 	// Shadow is true in shadow mode, in which replicas are only observed.
 	Shadow bool
+	// Clock reads CLOCK_BOOTTIME, and Serving returns the core's latest statement of this node's leases. If they are nil, the
+	// node tells no other node its lag.
+	Clock   func() time.Duration
+	Serving func() *core.Serving
 }
 
 // Replicas manages all replicas on this node.
@@ -51,6 +55,9 @@ type Replicas struct {
 	mu          sync.Mutex
 	reconcilers map[ids.Resource]*reconciler
 	applied     chan struct{} // closed and replaced by each call of Changed
+
+	drainMu     sync.Mutex
+	withdrawnAt map[ids.Group]time.Duration // when each group's connection drain began
 }
 
 // These are the methods of the remote calls between nodes.
@@ -58,11 +65,20 @@ const (
 	rpcReport   = "replica-say"  // sends an entry to the leader, before log format 9 is active
 	rpcQuery    = "replica-ask"  // calls resources.Answerer on another node
 	rpcProgress = "replica-look" // requests the data for CollectProgress
+	rpcLag      = "replica-lag"  // requests a lagReport from a primary
 )
 
 // New returns a Replicas that has no replicas yet, and registers its remote call handlers in calls.
 func New(o Options, calls cluster.CallMux) *Replicas {
 	r := &Replicas{opts: o, wakeCh: make(chan struct{}, 1), reconcilers: map[ids.Resource]*reconciler{}, applied: make(chan struct{})}
+	r.withdrawnAt = map[ids.Group]time.Duration{}
+	if o.Clock == nil {
+		began := time.Now()
+		r.opts.Clock = func() time.Duration { return time.Since(began) }
+	}
+	if o.Serving != nil {
+		calls.Handle(rpcLag, r.handleLag)
+	}
 	calls.Handle(rpcReport, r.handleReport)
 	calls.Handle(rpcQuery, r.handleQuery)
 	calls.Handle(rpcProgress, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.localProgress()) })
@@ -95,6 +111,7 @@ func (r *Replicas) RunReconcilers(ctx context.Context) error {
 			for _, rec := range r.allReconcilers() {
 				rec.startOnce.Do(func() { wg.Go(func() { rec.run(ctx) }) })
 				rec.wakeIfChanged()
+				r.drainTimeLeft(s.GroupOf(rec.id)) // A replica drains while its node's primary does.
 			}
 		}
 		select {
@@ -152,6 +169,11 @@ func (r *Replicas) StopForShutdown(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, rec := range r.allReconcilers() {
 		wg.Go(func() {
+			s := r.opts.Cluster.State()
+			select {
+			case <-ctx.Done():
+			case <-time.After(rec.stopDelay(s.GroupOf(rec.id))):
+			}
 			rec.interruptStep()
 			rec.reconcile(ctx)
 		})

@@ -37,6 +37,8 @@ type LocalOptions struct {
 	Look     func(context.Context) (core.View, error)
 	Realtime func() control.LocalRealtime
 	Watchdog func() control.LocalWatchdog
+	// HealthEndpoint returns the value for control.Local.HealthEndpoint. It may be nil.
+	HealthEndpoint func() *control.LocalHealthEndpoint
 	// Twins returns the value for control.Local.Twins: the nodes that a reserved disk cannot tell apart.
 	Twins func(context.Context, state.State) []string
 }
@@ -80,6 +82,9 @@ func (r *Local) Local(ctx context.Context) (control.Local, error) {
 	}
 	out.Passwords = UnusableFencePasswords(r.Self(), v.State, r.Log)
 	out.Realtime, out.Watchdog, out.Twins = r.Realtime(), r.Watchdog(), r.Twins(ctx, v.State)
+	if r.HealthEndpoint != nil {
+		out.HealthEndpoint = r.HealthEndpoint()
+	}
 	reports := r.Reports.Collect(ctx)
 	for _, x := range v.State.Nodes {
 		if x.Name == r.Self() {

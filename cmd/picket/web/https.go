@@ -23,31 +23,11 @@ const (
 	MaxPerClient = 16 // per client address; a browser opens six
 )
 
-// rateLimiter delays its callers. After a burst of rateBurst calls, it lets one call proceed per rateInterval.
-type rateLimiter struct {
-	mu sync.Mutex
-	// next is the time at which the most recent call was allowed to proceed. It is kept at most rateBurst
-	// intervals in the past, which limits the burst.
-	next time.Time
-}
-
+// Unauthenticated clients get one connection and one request per rateInterval, after a burst of rateBurst.
 const (
 	rateInterval = 25 * time.Millisecond
 	rateBurst    = 64
 )
-
-// wait blocks until the caller may proceed.
-func (p *rateLimiter) wait() {
-	p.mu.Lock()
-	now := time.Now()
-	if earliest := now.Add(-rateBurst * rateInterval); p.next.Before(earliest) {
-		p.next = earliest
-	}
-	p.next = p.next.Add(rateInterval)
-	d := p.next.Sub(now)
-	p.mu.Unlock()
-	time.Sleep(d)
-}
 
 // ServeHTTPS serves site over HTTPS on ln until ctx is done or the listener fails. It calls cert to obtain a
 // certificate, and calls it again when only a third of the certificate's lifetime remains or when issuer
@@ -60,7 +40,8 @@ func ServeHTTPS(ctx context.Context, ln net.Listener, site *Site, cert func(now 
 	certs := &certCache{issue: cert, issuer: issuer, now: site.now, log: site.Log}
 	conf := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}, GetCertificate: certs.get}
 	site.Log.Info("serving the web UI", "url", "https://"+ln.Addr().String()+"/")
-	return srv.Serve(tls.NewListener(control.LimitClients(&rateLimitedListener{Listener: ln}, MaxPerClient, MaxConns, connClientKey), conf))
+	ln = control.LimitClients(control.LimitAcceptRate(ln, rateInterval, rateBurst), MaxPerClient, MaxConns, control.ConnClientKey)
+	return srv.Serve(tls.NewListener(ln, conf))
 }
 
 // certCache caches the server certificate until it needs to be renewed.
@@ -96,20 +77,6 @@ func (r *certCache) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return r.current, nil
 }
 
-// rateLimitedListener limits the rate at which a listener accepts connections.
-type rateLimitedListener struct {
-	net.Listener
-	limiter rateLimiter
-}
-
-// Accept waits for the rate limiter and then for the next connection.
-func (l *rateLimitedListener) Accept() (net.Conn, error) {
-	l.limiter.wait()
-	return l.Listener.Accept()
-}
-
-func connClientKey(c net.Conn) netip.Addr { return clientKey(parseHostIP(c.RemoteAddr().String())) }
-
 // parseHostIP returns the IP address in a string of the form ADDRESS:PORT or ADDRESS. It returns the zero
 // address for any other string.
 func parseHostIP(text string) netip.Addr {
@@ -118,15 +85,4 @@ func parseHostIP(text string) netip.Addr {
 	}
 	ip, _ := netip.ParseAddr(strings.Trim(text, "[]"))
 	return ip.Unmap()
-}
-
-// clientKey returns the address that identifies a client. For IPv6 this is the /64 network, because a single
-// customer controls all addresses in it.
-func clientKey(ip netip.Addr) netip.Addr {
-	if ip.Is6() {
-		if p, err := ip.WithZone("").Prefix(64); err == nil {
-			return p.Addr()
-		}
-	}
-	return ip
 }

@@ -75,7 +75,7 @@ type Site struct {
 	Others *PeerCache
 
 	// anonymousLimiter delays requests from clients that are not logged in.
-	anonymousLimiter             rateLimiter
+	anonymousLimiter             control.RateLimiter
 	loginReports, refusalReports reportLimiter
 }
 
@@ -93,7 +93,7 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	contentType, isFile := pageFiles[r.URL.Path]
 	login, loggedIn := s.authenticate(r)
 	if !loggedIn {
-		s.anonymousLimiter.wait()
+		s.anonymousLimiter.Wait(rateInterval, rateBurst)
 	}
 	switch {
 	case !s.isKnownHost(r.Host):

@@ -1,0 +1,154 @@
+package health
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// Replica is what a node knows about its own replica of a resource. All times are readings of CLOCK_BOOTTIME.
+type Replica struct {
+	// Ready is true if the latest check found the replica working and able to accept clients, and Primary if it found
+	// a primary. That result is outdated from CheckedUntil on.
+	Ready, Primary bool
+	CheckedUntil   time.Duration
+	// Withdrawn is true if the replica is about to be stopped, or its node is not to serve clients.
+	Withdrawn bool
+	// Lag is the number of bytes that the replica has yet to receive or apply, and Synchronous is true if commits wait
+	// for it. Both come from the primary, and are unknown from ReportedUntil on.
+	Lag           int64
+	Synchronous   bool
+	ReportedUntil time.Duration
+}
+
+// facts is everything that an answer depends on.
+type facts struct {
+	now     time.Duration
+	self    ids.Node
+	serving *core.Serving
+	state   *state.State
+	replica func(ids.Resource) Replica
+}
+
+// verdict is the answer to a check.
+type verdict struct {
+	ok bool
+	// lease is the name of the group whose lease a positive answer depends on, or "" if it depends on none.
+	lease ids.Group
+	// undecided is true if a negative answer may only mean that this process has not adopted the group yet.
+	undecided bool
+	// awaitsReplicas is true if a negative answer may only mean that this process has not checked its replicas yet.
+	awaitsReplicas bool
+	refusal        *refusal
+}
+
+// decide answers a check. A group that does not exist gets the same answer as one that runs elsewhere, so that the endpoint
+// does not reveal the names of groups.
+func decide(f facts, c check) verdict {
+	if c.group == "" {
+		var ok bool
+		if c.group, ok = RootGroup(&f.state.Config); !ok {
+			return verdict{refusal: &refusal{http.StatusNotFound,
+				"the paths at the root require exactly one replicated database; name the group, as in /groups/GROUP or /groups/GROUP/replica"}}
+		}
+	}
+	conf, g := f.state.Config.Group(c.group), f.state.Group(c.group)
+	served := f.serving.Group(c.group)
+	if conf == nil || g == nil {
+		return verdict{undecided: served.IsUndecided()}
+	}
+	if c.roles == roleRunning && !slices.ContainsFunc(conf.Resources, hasInstanceOnEachNode) {
+		c.roles = roleActive
+	}
+	switch {
+	case c.roles&roleActive != 0 && served.Serves(f.now) && f.hasActiveReplicas(g):
+		return verdict{ok: true, lease: c.group}
+	case c.roles&roleRunning != 0 && f.hasRunningReplicas(conf):
+		return verdict{ok: true}
+	case c.roles&roleReplica != 0 && g.Owner.Node != f.self && f.hasRunningReplicas(conf) && f.isReplica(conf, c):
+		return verdict{ok: true}
+	}
+	return verdict{
+		undecided:      c.roles&roleActive != 0 && served.IsUndecided(),
+		awaitsReplicas: c.roles != roleActive || served.Status == core.ServiceAvailable,
+	}
+}
+
+// RootGroup returns the group to which the paths at the root refer: the only group with a postgresql resource or, if there
+// is none, the only group with any other promotable resource. It returns false if there is no such group.
+func RootGroup(c *state.Config) (ids.Group, bool) {
+	isPostgres := func(r state.ResourceConfig) bool { return r.Kind() == "postgresql" }
+	for _, matches := range []func(state.ResourceConfig) bool{isPostgres, isPromotable} {
+		var found []ids.Group
+		for i := range c.Groups {
+			if slices.ContainsFunc(c.Groups[i].Resources, matches) {
+				found = append(found, c.Groups[i].Name)
+			}
+		}
+		if len(found) > 1 {
+			break
+		}
+		if len(found) == 1 {
+			return found[0], true
+		}
+	}
+	return "", false
+}
+
+func isPromotable(r state.ResourceConfig) bool { return r.Copies == state.Promoted }
+
+// hasInstanceOnEachNode reports whether the resource is a replica or a clone. A followed resource is ready only on the node
+// that another program has elected, so it says nothing about the other nodes.
+func hasInstanceOnEachNode(r state.ResourceConfig) bool {
+	return r.Copies == state.Promoted || r.Copies == state.Cloned
+}
+
+// hasActiveReplicas reports whether the local replicas agree that this node serves the group. The core learns of a failed
+// clone only from the log, and it does not notice that an operator has switched over an unmanaged group by hand.
+func (f facts) hasActiveReplicas(g *state.Group) bool {
+	for _, r := range g.Held {
+		switch {
+		case g.FindAdded(r.ID) != nil:
+		case r.RunsEverywhere() && !f.replica(r.ID).Ready:
+			return false
+		case isPromotable(r) && f.state.IsUnmanaged(g) && !f.replica(r.ID).Primary:
+			return false
+		}
+	}
+	return true
+}
+
+// hasRunningReplicas reports whether a recent check has found each of the group's replicas and clones on this node working.
+func (f facts) hasRunningReplicas(conf *state.GroupConfig) bool {
+	return !slices.ContainsFunc(conf.Resources, func(r state.ResourceConfig) bool {
+		if !hasInstanceOnEachNode(r) {
+			return false
+		}
+		x := f.replica(r.ID)
+		return !x.Ready || x.Withdrawn || f.now >= x.CheckedUntil
+	})
+}
+
+// isReplica reports whether the group has a promotable resource, and each of them is a replica of the kind that c asks for.
+func (f facts) isReplica(conf *state.GroupConfig, c check) bool {
+	needsReport := c.maxLag != noLagLimit || c.roles&roleReplica != roleReplica
+	found := false
+	for _, r := range conf.Resources {
+		if !isPromotable(r) {
+			continue
+		}
+		x, is := f.replica(r.ID), roleAsync
+		if x.Synchronous {
+			is = roleSync
+		}
+		if x.Primary || needsReport && (f.now >= x.ReportedUntil || c.roles&is == 0 || c.maxLag != noLagLimit && x.Lag > c.maxLag) {
+			return false
+		}
+		found = true
+	}
+	return found
+}

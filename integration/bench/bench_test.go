@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/picket-ha/picket/integration/harness"
+	"github.com/picket-ha/picket/integration/harness/lbtest"
 	"github.com/picket-ha/picket/integration/netlab"
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 	"github.com/picket-ha/picket/integration/wait"
@@ -39,6 +40,7 @@ var opt struct {
 // TestMain runs the benchmarks, or a helper program if the binary was started as one on a lab machine.
 func TestMain(m *testing.M) {
 	netlab.Reexec()
+	lbtest.RunHelper()
 	if f := helperProgram(); f != nil {
 		if err := f(os.Args[1:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -77,6 +79,8 @@ func helperProgram() func([]string) error {
 		return profiledPicketMain
 	case len(os.Args) > 1 && os.Args[1] == "bench-echo":
 		return echoMain
+	case len(os.Args) > 1 && os.Args[1] == "bench-echo-http":
+		return httpProberMain
 	case len(os.Args) > 1 && os.Args[1] == "bench-sweep":
 		return sweepMain
 	case len(os.Args) > 1 && os.Args[1] == "bench-hand":

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -134,12 +135,12 @@ func (p *echoReader) longestGap(ctx context.Context, from, to int64) (check.Gap,
 	return g, nil
 }
 
-// hasReplySince reports whether the latest record is a reply that arrived after the harness time since.
+// hasReplySince reports whether a reply has arrived after the harness time since.
 func (p *echoReader) hasReplySince(since int64) (bool, error) {
 	if err := p.read(); err != nil {
 		return false, err
 	}
-	return len(p.replies) > 0 && p.replies[len(p.replies)-1] > since, nil
+	return slices.ContainsFunc(p.replies, func(t int64) bool { return t > since }), nil
 }
 
 // fileTail reads the complete lines that have been appended to a file since the last read.

@@ -28,9 +28,9 @@ var commonCheckKeys = []string{"name", "precondition", "clone", "on_fail", "serv
 var checkKindNames, checkKeys = func() (names []string, keys keySet) {
 	for _, k := range kinds.Checks {
 		names = append(names, k.Name)
-		keys.known = append(append(keys.known, k.Name), k.Keys...)
+		keys.known = append(keys.known, k.Keys...)
 	}
-	keys.known = append(keys.known, commonCheckKeys...)
+	keys.known = slices.Concat(names, slices.Compact(slices.Sorted(slices.Values(slices.Concat(keys.known, commonCheckKeys)))))
 	keys.hints = map[string]string{
 		"monitor": "the schedule of a check has the keys 'interval' and 'timeout'",
 		"weight":  "to keep the group running when the check fails on every node, give the check 'clone: true'",
@@ -38,6 +38,20 @@ var checkKindNames, checkKeys = func() (names []string, keys keySet) {
 	}
 	return names, keys
 }()
+
+// checkOnlyKeys are the keys that indicate a check wherever they appear.
+var checkOnlyKeys = []string{"http", "tcp", "command", "method", "status", "headers", "send", "expect_regex", "redirects", "server_name",
+	"cert_file", "key_file", "rise", "fall", "precondition"}
+
+func isCheckKind(key string) bool { return slices.Contains(checkKindNames, key) }
+
+// entryKeys returns the keys of a mapping, or of the first entry of a list.
+func entryKeys(n ast.Node) []string {
+	if list, ok := n.(*ast.SequenceNode); ok && len(list.Values) > 0 {
+		n = list.Values[0]
+	}
+	return mappingKeys(n)
+}
 
 // readChecks reads a group's "checks" list, and adds the checks to g.Resources in the order in which they start.
 // valid is set if the rest of the group has no errors.

@@ -105,3 +105,14 @@ func TestCheckMistakes(t *testing.T) {
 		t.Error("a check is accepted as a resource")
 	}
 }
+
+// The advice for a check that is written as other programs expect it must lead to a valid file.
+func TestCheckAdvice(t *testing.T) {
+	valid := checkedGroup(checkedVIP, `tcp: "[::1]:80"`, "http: http://h/")
+	for _, x := range [][2]string{{"checks", "health_check"}, {`"[::1]:80"`, "[::1]:80"}, {"http", "url"}} {
+		_, err := ParseCluster("c.yaml", []byte(strings.Replace(valid, x[0], x[1], 1)))
+		if _, fix, _ := strings.Cut(strings.ReplaceAll(fmt.Sprint(err), "'", ""), "; write "); !strings.HasPrefix(fix, x[0]) {
+			t.Errorf("%s: %v", x[1], err)
+		}
+	}
+}

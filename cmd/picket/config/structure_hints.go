@@ -84,7 +84,7 @@ func isKindKey(key string) bool {
 // rejectNamedEntry records an error if a list entry is nested under a name, as resources are in other programs,
 // and reports whether it did so.
 func (d *document) rejectNamedEntry(entry ast.Node) (rejected bool) {
-	if slices.ContainsFunc(mappingKeys(entry), func(key string) bool { return isKindKey(key) || slices.Contains(checkKindNames, key) }) {
+	if slices.ContainsFunc(mappingKeys(entry), func(key string) bool { return isKindKey(key) || isCheckKind(key) }) {
 		return false
 	}
 	for _, p := range mappingPairs(entry) {
@@ -130,7 +130,7 @@ func (d *document) rejectStrayEntries(items []ast.Node) []ast.Node {
 func canContinueEntry(own, above []string) bool {
 	for _, k := range above {
 		var allowed []string
-		if r, is := kinds.Lookup(k); is && slices.Contains(checkKindNames, k) {
+		if r, is := kinds.Lookup(k); is && isCheckKind(k) {
 			allowed = slices.Concat(r.Keys, commonCheckKeys)
 		} else if is {
 			allowed = slices.Concat(r.Keys, commonResourceKeys)

@@ -41,13 +41,21 @@ var keySynonyms = []struct {
 	{"alerts", []string{"notify", "notifications"}},
 	{"to", []string{"recipients"}},
 	{"monitor", []string{"check"}},
+	{"checks", []string{"check", "health_check", "health_checks", "healthcheck", "healthchecks"}},
+	{"http", []string{"url", "https", "http_get", "httpget"}},
+	{"tcp", []string{"tcp_check", "tcpsocket"}},
+	{"command", []string{"exec", "cmd", "script"}},
+	{"interval", []string{"inter", "periodseconds"}},
+	{"timeout", []string{"timeoutseconds"}},
+	{"rise", []string{"successthreshold"}},
+	{"fall", []string{"failurethreshold"}},
 	{"timing", []string{"profile"}},
 	{"start_timeout", []string{"start_time"}},
 	{"stop_timeout", []string{"stop_time"}},
 }
 
-const noCustomChecksAdvice = "picket has no key for a custom health check, because it checks each resource according to its kind; " +
-	"the 'monitor' key of a resource only sets the interval and the timeout"
+const customCheckAdvice = "a custom health check is an entry of the group's 'checks:' that begins with 'http', 'tcp' or 'command' " +
+	"(docs/how-to/health-checks.md); the 'monitor' key of a resource only sets the interval and the timeout"
 
 // isCustomHealthCheck reports whether f tries to define a custom health check, as other programs allow, rather than
 // to set the timing of the built-in check.
@@ -107,7 +115,8 @@ var foreignSettings = []foreignSetting{
 	{"keepalived", []string{"advert_int"}, "choose a timing profile, such as 'timing: fast'"},
 	{"keepalived", []string{"virtual_router_id", "router_id", "unicast_peer", "unicast_src_ip", "authentication", "auth_type", "auth_pass"},
 		"picket join sets up the peers and their authentication"},
-	{"keepalived", []string{"track_script", "vrrp_script", "track_process", "notify_master", "notify_backup", "notify_fault"},
+	{"keepalived", []string{"track_script", "vrrp_script", "track_file"}, "a script is an entry of the group's 'checks:' (docs/how-to/health-checks.md)"},
+	{"keepalived", []string{"track_process", "notify_master", "notify_backup", "notify_fault"},
 		"a service is a resource of the group, such as '- systemd: haproxy.service', which picket starts, checks and stops"},
 	{"keepalived", []string{"track_interface"}, "a group automatically leaves a node if the interface of its virtual IP loses carrier"},
 	{"keepalived", []string{"vrrp_instance"}, "a virtual IP is a resource of a group, such as " + ipResourceExample},

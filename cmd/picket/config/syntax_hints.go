@@ -55,6 +55,7 @@ var (
 	missingColonPattern      = regexp.MustCompile(`^\s*(?:- +)*([a-z_]+)(?:\s*=\s*|\s+)([^\s:=].*)$`)
 	noSpaceAfterDashPattern  = regexp.MustCompile(`^\s*-([a-z_]+:(?:\s.*)?)$`)
 	bracketedIPv6Pattern     = regexp.MustCompile(`:\s+\[([0-9A-Fa-f.]*:[0-9A-Fa-f:.]*)\](/[0-9]+)?`)
+	leadingPortPattern       = regexp.MustCompile(`^:[0-9]+`)
 	keyLinePattern           = regexp.MustCompile(`^(\s*(?:- +)*)(["']?[\w.-]+["']?):(?:\s+(.*))?$`)
 	secondKeyPattern         = regexp.MustCompile(`^(.*?)[,;]?\s+([a-z_]+):\s+(\S.*)$`)
 	partlyQuotedPattern      = regexp.MustCompile(`^("[^"]*"|'[^']*')(\s*[^\s#].*)$`)
@@ -115,6 +116,9 @@ func (d *document) diagnoseLine(number int) syntaxHint {
 		address := l[m[2]:m[3]]
 		if m[4] >= 0 {
 			address += l[m[4]:m[5]]
+		}
+		if port := leadingPortPattern.FindString(l[m[3]+1:]); port != "" && strings.Contains(l[:m[2]], "tcp:") {
+			address = "[" + address + "]" + port
 		}
 		return found(m[2]-1, "the IPv6 address is in brackets, which start a list in YAML", `write "`+address+`"`)
 	}

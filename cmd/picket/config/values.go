@@ -135,8 +135,8 @@ func (d *document) checkKey(f field, subject string, k keySet) bool {
 	unknown := fmt.Sprintf("unknown key '%s' in %s", redactAndClip(f.name), subject)
 	setting, kind, intended := findOtherManagerSetting(f.name), guessKindFromKeys(f.val), resolveSynonym(f.name, suggestable)
 	switch {
-	case !d.isNodeFile && isCustomHealthCheck(f):
-		d.fail(f.key, d.adviceToRemove(f)+": "+noCustomChecksAdvice, "%s", unknown)
+	case !d.isNodeFile && isCustomHealthCheck(f) && (intended != "checks" || !slices.ContainsFunc(entryKeys(f.val), isCheckKind)):
+		d.fail(f.key, d.adviceToRemove(f)+": "+customCheckAdvice, "%s", unknown)
 	case intended != "":
 		d.failMisnamedKey(f, intended, "write '%s' instead", unknown)
 	case setting != nil && d.isNodeFile:
@@ -149,6 +149,8 @@ func (d *document) checkKey(f field, subject string, k keySet) bool {
 		d.fail(f.key, d.adviceForMisplacedKey(f.name), "'%s' is not allowed in %s", f.name, subject)
 	case closestWord(f.name, suggestable) != "":
 		d.failMisnamedKey(f, closestWord(f.name, suggestable), didYouMean, unknown)
+	case !d.isNodeFile && k.fallbackAdvice == "" && slices.Contains(checkOnlyKeys, f.name):
+		d.fail(f.key, d.adviceToRemove(f)+": it belongs to an entry of a group's 'checks:' (docs/reference/checks.md)", "%s", unknown)
 	default:
 		d.fail(f.key, cmp.Or(k.fallbackAdvice, "the valid keys are "+strings.Join(suggestable, ", ")), "%s", unknown)
 	}

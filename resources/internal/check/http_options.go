@@ -72,9 +72,9 @@ func (o *httpOptions) readField(e *clusterfile.Entry, f clusterfile.Field) {
 			e.FailIfError(f.Val, checkURL(s))
 		}
 	case "method":
-		s, ok := e.Text(f, "method", "GET, HEAD, POST or OPTIONS")
+		s, ok := e.Text(f, "method", "a method such as GET")
 		if o.Method = strings.ToUpper(s); ok && (!tokenPattern.MatchString(s) || o.Method == http.MethodConnect) {
-			e.Fail(f.Val, "write GET, HEAD, POST or OPTIONS", "'%s' is not a valid HTTP method for a check", clusterfile.TruncateAndSanitize(s))
+			e.Fail(f.Val, "write a method such as GET", "'%s' is not a valid HTTP method for a check", clusterfile.TruncateAndSanitize(s))
 		}
 	case "status":
 		o.Status = readStatus(e, f)

@@ -21,6 +21,7 @@ var components = map[string]string{
 	"exec":         "executor",
 	"lead":         "leader",
 	"connectivity": "connectivityTracker",
+	"clients":      "clientChecks",
 	"queue":        "proposalQueue",
 	"disks":        "diskClaims",
 	"witness":      "witnessVoter",

@@ -67,6 +67,7 @@ type Core struct {
 	exec         *executor
 	lead         *leader
 	connectivity *connectivityTracker
+	clients      *clientChecks
 	witness      *witnessVoter
 	replicas     *replicaRequests
 	checksums    *checksums
@@ -85,10 +86,11 @@ func New(o Options) *Core {
 	c.replicas = &replicaRequests{shared: sh, reports: c.reports}
 	c.connectivity = newConnectivityTracker(sh, c.peers)
 	c.owner = newOwner(sh, c.reports)
+	c.clients = &clientChecks{shared: sh, owner: c.owner, latest: map[ids.Node]clientCheckReport{}}
 	c.exec = newExecutor(sh, c.peers, c.reports)
 	c.witness = newWitnessVoter(sh, c.peers, c.connectivity, c.owner)
 	c.checksums = &checksums{shared: sh, peers: c.peers, comparisons: map[ids.Node]*comparison{}}
-	c.lead = newLeader(sh, c.peers, c.exec, c.connectivity, c.witness, c.checksums)
+	c.lead = newLeader(sh, c.peers, c.exec, c.connectivity, c.clients, c.witness, c.checksums)
 	c.lifecycle = &lifecycle{
 		shared:      sh,
 		peers:       c.peers,
@@ -232,6 +234,8 @@ func (c *Core) handleOtherEvent(ev Event) {
 		c.lifecycle.setLinks(e.Links)
 	case Connectivity:
 		c.connectivity.setLocal(e)
+	case ServiceProbed:
+		c.clients.handleProbed(e)
 	case DiskSpace:
 		c.handleDiskSpace(e)
 	case StartBlockers:
@@ -269,6 +273,7 @@ func (c *Core) stepComponents() {
 	}
 	c.exec.step()
 	c.connectivity.step()
+	c.clients.step()
 	c.witness.step()
 	c.lead.step()
 	c.replicas.step()
@@ -293,6 +298,7 @@ func (c *Core) handleApplied(e Applied) {
 	}
 	c.lead.markRemovedServer(e)
 	c.owner.markAffectedGroupsDirty(e.Entry.Cmd)
+	c.clients.syncProbes()
 	c.replicas.onApplied(e)
 	c.checksums.onApplied(before.Index)
 	c.lifecycle.noteIfLinksRefused(e)
@@ -310,6 +316,7 @@ func (c *Core) handleRestored(s state.State) {
 	c.checksums.onApplied(s.Index)
 	c.lead.trackConfirmation()
 	c.owner.markAllDirty()
+	c.clients.syncProbes()
 	c.applyTiming()
 	if n := c.st.Node(c.opt.Self); n != nil && n.Up.Boot == c.opt.Boot && n.Session == c.opt.Session {
 		c.inc = n.Up
@@ -372,6 +379,8 @@ func (c *Core) handleMessage(e Received) {
 		c.exec.handlePermissionReply(e.From, *m.Stand)
 	case m.Reach != nil:
 		c.connectivity.handleReport(e.From, *m.Reach)
+	case m.ClientCheck != nil:
+		c.clients.handleReport(e.From, *m.ClientCheck)
 	case m.Ready != nil:
 		c.owner.prepareSwitchover(*m.Ready)
 	case m.Vote != nil:
@@ -401,6 +410,7 @@ func (c *Core) handleProcessPause(by time.Duration) {
 		c.delayAccountedUntil = c.now
 		c.lead.discountProcessPause(missed, shift)
 		c.connectivity.discountProcessPause(shift)
+		c.clients.discountProcessPause(by, shift)
 	}
 	// Every delay is discounted, but only one that is long enough to miss a heartbeat is logged.
 	if limit := max(c.timing.Interval/2, 50*time.Millisecond); by > limit {

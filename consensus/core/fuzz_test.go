@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
 )
 
@@ -18,6 +19,7 @@ func FuzzMessage(f *testing.F) {
 	inc := ids.Incarnation{Node: "n2", Boot: "b", Gen: 8}
 	for _, m := range []Message{
 		{Report: &Report{Entry: entry}}, {Renew: &Renew{Inc: inc}}, {Renewed: &Renewed{Inc: inc, K: 1}}, {Ask: &PermissionRequest{}}, {Stand: &PermissionReply{}}, {},
+		{ClientCheck: &ClientCheckMessage{Inc: inc, Seq: 1, Results: []plan.ProbeResult{{Group: "web", Run: 9, Outcome: plan.ProbeUnreachable, LatestFailed: true}}}},
 		{Reach: &ConnectivityMessage{Boot: "b", N: 7, Reach: Connectivity{Reached: []string{"gw"}, Missing: []string{"dns"}, Up: []string{"eth0"}, Down: []string{"eth1"}, Err: "no"}}},
 	} {
 		b, err := json.Marshal(m)

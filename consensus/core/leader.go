@@ -50,6 +50,7 @@ type leader struct {
 	peers        *peers
 	exec         *executor
 	connectivity *connectivityTracker
+	clients      *clientChecks
 	witness      *witnessVoter
 	checksums    *checksums
 	queue        *proposalQueue
@@ -68,8 +69,8 @@ type leader struct {
 	decision      Decision
 }
 
-func newLeader(s *shared, p *peers, x *executor, r *connectivityTracker, v *witnessVoter, c *checksums) *leader {
-	d := &leader{shared: s, peers: p, exec: x, connectivity: r, witness: v, checksums: c, times: newEntryTimes(), startedAt: s.now, leaderSeenAt: s.now}
+func newLeader(s *shared, p *peers, x *executor, r *connectivityTracker, k *clientChecks, v *witnessVoter, c *checksums) *leader {
+	d := &leader{shared: s, peers: p, exec: x, connectivity: r, clients: k, witness: v, checksums: c, times: newEntryTimes(), startedAt: s.now, leaderSeenAt: s.now}
 	d.termState = newTermState() // A message can arrive before the first Leadership event.
 	d.queue = newProposalQueue(s, d.admitUnderRevokeBudget)
 	return d

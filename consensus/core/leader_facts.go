@@ -191,6 +191,7 @@ func (d *leader) facts() plan.Facts {
 		f.Nodes = append(f.Nodes, d.nodeFact(&d.st.Nodes[i]))
 	}
 	f.Reach = d.connectivity.facts(f.Settled, func(gen uint64) time.Duration { return ageOrStartTimer(d.times.generation, gen, d.now) })
+	f.ClientChecks = d.clients.facts()
 	f.Ahead = d.connectivity.pingLeads(f.Reach)
 	d.connectivity.fillHealthyTime(f.Nodes, f.Reach)
 	for i := range d.st.Fences {

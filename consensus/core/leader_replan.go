@@ -125,6 +125,10 @@ func ageFacts(f plan.Facts, by time.Duration) plan.Facts {
 		grow(&f.Reach[i].Since)
 		grow(&f.Reach[i].Passing)
 	}
+	f.ClientChecks = slices.Clone(f.ClientChecks)
+	for i := range f.ClientChecks {
+		grow(&f.ClientChecks[i].For)
+	}
 	for i := range f.Ahead {
 		grow(&f.Ahead[i].For)
 	}

@@ -18,6 +18,8 @@ type Message struct {
 	Ready    *Ready               `json:"ready,omitempty"`
 	Vote     *VoteReport          `json:"vote,omitempty"`
 	Checksum *Checksum            `json:"checksum,omitempty"`
+	// ClientCheck is sent to every node, and only while the configuration has a client check.
+	ClientCheck *ClientCheckMessage `json:"client_check,omitempty"`
 	// Cleans lists the groups that a starting node is still stopping. The node repeats the message as long as
 	// there are any.
 	Cleans []ids.Group `json:"cleans,omitempty"`

@@ -363,6 +363,14 @@ func (o *owner) expediteHealthChecks() {
 	}
 }
 
+// checkHealthNow runs the health checks of a group without waiting for their interval, if the group runs here.
+func (o *owner) checkHealthNow(name ids.Group) {
+	if l := o.byName[name]; l != nil {
+		l.runner.ScheduleMonitorsWithin(o.now, 0)
+		l.steady = false
+	}
+}
+
 // leaseView returns this node's lease for the status, or nil if it has none.
 func (o *owner) leaseView() *LeaseView {
 	end, ok := o.lease.LeaseEnd()

@@ -30,6 +30,7 @@ func (c *Core) prune() {
 	c.exec.prune(a)
 	c.lead.prune(a)
 	c.connectivity.prune(a)
+	c.clients.prune(a)
 }
 
 func (x *executor) prune(a liveKeys) {

@@ -62,6 +62,8 @@ func (d *Driver) execute(a core.Action) bool {
 			defer cancel()
 			d.post(core.DisksIdentified{Serial: a.Serial, Group: a.Group, Disks: d.machine.Look(ctx, a.Resources)})
 		})
+	case core.ProbeService:
+		d.probeService(a)
 	case core.Power:
 		d.runPowerAttempt(a)
 	case core.GateAnswer:
@@ -118,6 +120,17 @@ func (d *Driver) spawn(f func()) {
 		defer d.wg.Done()
 		f()
 	}()
+}
+
+func (d *Driver) probeService(a core.ProbeService) {
+	if d.opts.ProbeService == nil {
+		return
+	}
+	d.spawn(func() {
+		ctx, cancel := context.WithTimeout(d.ctx, a.Check.Timeout)
+		defer cancel()
+		d.post(d.opts.ProbeService(ctx, a))
+	})
 }
 
 func (d *Driver) stepDown(a core.StepDown) {

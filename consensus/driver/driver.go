@@ -48,6 +48,9 @@ type Options struct {
 	Serve func(*core.Serving)
 	// ReportByCall carries out a core.ReportByCall. The core retries if the report is lost. It may be nil.
 	ReportByCall func(ctx context.Context, leader ids.Node, entry []byte)
+	// ProbeService carries out a core.ProbeService, and must return when ctx ends. If it is nil, this node takes no
+	// part in client checks.
+	ProbeService func(ctx context.Context, a core.ProbeService) core.ServiceProbed
 }
 
 // maxClockReadGap is the longest time between two readings of Options.Clock for which a reading of Options.Raw

@@ -111,6 +111,8 @@ func describeMessage(m core.Message) string {
 		return fmt.Sprintf("checksum index=%d", m.Checksum.Index)
 	case m.Reach != nil:
 		return "reach"
+	case m.ClientCheck != nil:
+		return "client check"
 	case len(m.Cleans) > 0:
 		return fmt.Sprintf("cleans %d groups", len(m.Cleans))
 	}

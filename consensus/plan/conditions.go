@@ -13,7 +13,7 @@ var noteworthyGroupCodes = []reason.Code{reason.LastResort, reason.RestartLasts,
 	reason.FailedIgnored, reason.NobodyLeads}
 
 // collectConditions returns the conditions of fences, groups, replicas, nodes and devices, most severe first.
-func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView) []Condition {
+func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView, placements []placement) []Condition {
 	var out []Condition
 	reported := map[string]bool{} // A group that is held for a fence does not repeat the fence's condition.
 	add := func(subject string, r reason.Reason) {
@@ -32,6 +32,7 @@ func collectConditions(s state.State, f Facts, v nodeViews, groups []GroupView) 
 		}
 	}
 	out = append(out, groupConditions(s, f)...)
+	out = append(out, clientCheckConditions(&s, f, placements)...)
 	out = append(out, replicaConditions(&s, v)...)
 	for _, gc := range s.Config.Groups {
 		for _, n := range gc.Nodes {

@@ -42,6 +42,8 @@ type Facts struct {
 	// reached more ping nodes than others, and for how long.
 	Reach []ReachFact    `json:"reach,omitempty"`
 	Ahead []PingLeadFact `json:"ahead,omitempty"`
+	// ClientChecks holds the fresh results of the nodes' probes of service addresses.
+	ClientChecks []ClientCheckFact `json:"client_checks,omitempty"`
 	// Failures holds the ages of the failures that exclude a node from a group.
 	Failures []FailureFact `json:"failures,omitempty"`
 	// Deaf lists the pairs of nodes that cannot communicate with each other.
@@ -198,6 +200,8 @@ func sortedFacts(f Facts) Facts {
 	f.Revokes = sortedBy(f.Revokes, func(r RevokeFact) string { return string(r.Group) })
 	f.Lapses = sortedBy(f.Lapses, func(l LapseFact) string { return string(l.Group) })
 	f.Diverged = sortedBy(f.Diverged, func(d Divergence) string { return string(d.Node) })
+	f.ClientChecks = slices.Clone(f.ClientChecks)
+	slices.SortStableFunc(f.ClientChecks, compareClientChecks)
 	f.Cannot = slices.Clone(f.Cannot)
 	slices.SortStableFunc(f.Cannot, compareByGroupAndNode)
 	f.Failures = slices.Clone(f.Failures)

@@ -33,6 +33,8 @@ import (
 //	       [unheard=NIC passing=D] [err=T] [since=D] [pending] [absent=NIC,NIC nics=NIC,NIC]
 //	ahead N M for=D                       N has reached more ping nodes than M
 //	cannot G N RESOURCE [unreachable]     a start blocker
+//	probe G N OUTCOME [for=D] [run=R] [recovering] [discounted]
+//	                                      the result of N's client check, by default for the current run
 //	inspected G [passed=N,N] [revision=R] [gen=G]
 //	vote PLACE [claim=N] [emptied] [fails=N,N] [overruled=N]
 //	deaf N M [tcp]                        N rejects all messages from M
@@ -100,6 +102,11 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 			f.Reach = append(f.Reach, plan.ReachFact{Node: ids.Node(l.Word(1)), Reached: splitList(l.Args["has"]), Missing: splitList(l.Args["misses"]), Up: splitList(l.Args["up"]),
 				Down: splitList(l.Args["down"]), Heard: splitList(l.Args["heard"]), Unheard: splitList(l.Args["unheard"]), Passing: l.Duration("passing", time.Minute), Err: l.Args["err"], Since: l.Duration("since", time.Minute), Pending: l.HasWord("pending"),
 				Off: splitList(l.Args["off"]), Absent: splitList(l.Args["absent"]), NICs: splitList(l.Args["nics"])})
+		case "probe":
+			g, outcome := ids.Group(l.Word(1)), plan.ProbeOutcome(l.Word(3))
+			r := plan.ProbeResult{Group: g, Run: l.Uint("run", s.ClientCheckRun(g)), Outcome: outcome, Discounted: l.HasWord("discounted"),
+				LatestFailed: outcome == plan.ProbeUnreachable && !l.HasWord("recovering"), Why: l.Args["why"]}
+			f.ClientChecks = append(f.ClientChecks, plan.ClientCheckFact{ProbeResult: r, Node: ids.Node(l.Word(2)), For: l.Duration("for", time.Minute)})
 		case "vote":
 			by := ids.Node(l.Args["claim"])
 			f.Vote = &vote.Status{Vote: vote.Vote{Epoch: 1, Place: vote.Place(l.Word(1))}, Read: true, Holder: by,

@@ -36,7 +36,7 @@ func NeedsFailbackInspection(g *state.GroupConfig) bool {
 
 // unmetFailbackCondition returns the condition for which a failback to the best node is waiting, or an empty string.
 func (p *placement) unmetFailbackCondition(owner ids.Node) string {
-	return cmp.Or(p.connectivity.unmetFailbackCondition(p.best.Node, owner), p.failbackPending)
+	return cmp.Or(p.unmetClientCheckCondition(), p.connectivity.unmetFailbackCondition(p.best.Node, owner), p.failbackPending)
 }
 
 // missingFailbackEvidence returns what must still be shown about the best node before a failback, or an empty

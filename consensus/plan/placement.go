@@ -27,6 +27,7 @@ type placement struct {
 	quorumShutdown reason.Reason
 	verdicts       []Verdict
 	connectivity   *connectivityRanking
+	clients        clientTally
 	// failbackPending is what must still be shown about the best node before the group may fail back to it.
 	failbackPending string
 	// reportsOverdue is true if the group has had no owner for at least ReplicaReportTimeout.
@@ -55,6 +56,9 @@ func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 		p := &out[i]
 		if p.conf != nil {
 			p.reportsOverdue = len(s.Replicas) > 0 && p.group.Epoch == 0 && f.outage(p.group).Unowned >= ReplicaReportTimeout
+			if p.conf.ClientCheck != nil {
+				p.clients = tallyClientCheck(&s, f, v, p.group)
+			}
 			r.fillAvoidedAndDisplaced(out, i)
 			p.chooseNode(s, f, v, reserved, r, out, i)
 		}
@@ -69,19 +73,23 @@ func computePlacements(s state.State, f Facts, v nodeViews) []placement {
 }
 
 // candidateOrder returns the group's nodes in order of preference, ignoring connectivity. The target of an
-// operator's move comes first. The rest are ordered by recent failures, replica score, degraded replicas, the
-// need to displace another group, and finally their configured order.
+// operator's move comes first. The rest are ordered by the client check, recent failures, replica score,
+// degraded replicas, the need to displace another group, and finally their configured order.
 func (p *placement) candidateOrder(s *state.State) []ids.Node {
 	// Nodes on which the group recently failed come last. For example, a service that lost its NIC must not be
 	// tried first on the node where the NIC is missing.
 	order := slices.Clone(p.conf.Nodes)
 	slices.SortStableFunc(order, func(a, b ids.Node) int {
+		reachability := p.clientCheckRank(a) - p.clientCheckRank(b)
+		if reachability != 0 && p.ranksByClientCheckFirst() {
+			return reachability
+		}
 		if d := failurePenalty(p.group, a) - failurePenalty(p.group, b); d != 0 {
 			return d
 		}
-		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b), p.displacementPenalty(a)-p.displacementPenalty(b))
+		return cmp.Or(cmp.Compare(p.replicaScore(s, b), p.replicaScore(s, a)), reachability, p.countDegradedReplicas(s, a)-p.countDegradedReplicas(s, b), p.displacementPenalty(a)-p.displacementPenalty(b))
 	})
-	order = moveToFront(order, p.group.MoveTo)
+	order = moveToFront(order, p.moveTarget())
 	if i := slices.Index(order, s.Drain.Node); i >= 0 {
 		order = append(slices.Delete(order, i, i+1), s.Drain.Node) // Even if its drain is suspended, it may go down at any time.
 	}
@@ -160,6 +168,9 @@ func (p *placement) chooseNode(s state.State, f Facts, v nodeViews, reserved sta
 			p.verdicts[i].Reason = v.get(p.verdicts[i].Node).eligible
 			if at := slices.IndexFunc(p.group.Failures, penalizesNodeFunc(p.verdicts[i].Node)); at >= 0 && (p.group.Epoch == 0 || p.group.Owner.Node != p.verdicts[i].Node) {
 				p.verdicts[i].Reason = failureReason(&s, p.group, p.group.Failures[at])
+			}
+			if why := p.clientFailureReason(p.verdicts[i].Node); !why.IsZero() {
+				p.verdicts[i].Reason = why
 			}
 			if worse := p.connectivity.deficitReasonAgainstBest(p.verdicts[i].Node); !worse.IsZero() {
 				p.verdicts[i].Reason = worse
@@ -373,7 +384,7 @@ func switchoverTargets(placements []placement) map[ids.Group]ids.Node {
 			continue
 		}
 		switch p.releaseReason.Code {
-		case reason.Moved, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeDrained, reason.Failback, reason.NoRoom:
+		case reason.Moved, reason.NodeStandby, reason.NodeStandbyFor, reason.NodeDrained, reason.Failback, reason.NoRoom, reason.ClientCheckFailed:
 			out[p.group.Name] = p.best.Node
 		}
 	}
@@ -423,6 +434,9 @@ func (p *placement) findReleaseReason(s state.State, f Facts, x *nodeView, reser
 	}
 	if full := x.diskSpaceExclusion(p.group); !full.IsZero() {
 		return full
+	}
+	if why := p.clientCheckReleaseReason(); !why.IsZero() {
+		return why
 	}
 	if worse, left := p.connectivity.moveReason(x.node.Name, p.best.Node); !worse.IsZero() {
 		if left > 0 {

@@ -108,7 +108,7 @@ func Decide(s state.State, f Facts) Plan {
 			p.Nodes[i].Reason = fenceWaitReason(s, f, v, fe)
 		}
 	}
-	p.Conditions = slices.Concat(divergenceConditions(f), collectConditions(s, f, v, p.Groups), voteConditions(f), startBlockerConditions(f))
+	p.Conditions = slices.Concat(divergenceConditions(f), collectConditions(s, f, v, p.Groups, placements), voteConditions(f), startBlockerConditions(f))
 	return p
 }
 
@@ -125,6 +125,7 @@ func decideOps(s state.State, f Facts) (Plan, nodeViews, []placement) {
 	p.Ops = append(p.Ops, dropOpsIfDiverged(&s, f, lapseOps(s, f, v))...)
 	placements := computePlacements(s, f, v)
 	p.Ops = append(p.Ops, revokeOps(placements)...)
+	p.Ops = append(p.Ops, clientCheckExpiryOps(placements)...)
 	p.Next = switchoverTargets(placements)
 	p.Ops = append(p.Ops, grantOps(s, placements)...)
 	p.Ops = append(p.Ops, drainOps(s, v, placements)...)

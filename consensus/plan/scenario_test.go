@@ -132,6 +132,8 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	g.Reach, g.Ahead = slices.Clone(f.Reach), slices.Clone(f.Ahead)
 	rng.Shuffle(len(g.Reach), func(i, j int) { g.Reach[i], g.Reach[j] = g.Reach[j], g.Reach[i] })
 	rng.Shuffle(len(g.Ahead), func(i, j int) { g.Ahead[i], g.Ahead[j] = g.Ahead[j], g.Ahead[i] })
+	g.ClientChecks = slices.Clone(f.ClientChecks)
+	slices.Reverse(g.ClientChecks)
 	g.Endings = slices.Clone(f.Endings)
 	rng.Shuffle(len(g.Endings), func(i, j int) { g.Endings[i], g.Endings[j] = g.Endings[j], g.Endings[i] })
 	g.Lapses = slices.Clone(f.Lapses)

@@ -95,6 +95,9 @@ func (p *placement) groupStatus(s state.State, f Facts, v nodeViews) (string, re
 		if r := p.pendingMoveReason(x.node.Name); !r.IsZero() {
 			why = r
 		}
+		if r := p.clientCheckStatus(&s, f); !r.IsZero() {
+			why = r
+		}
 		return "running", why
 	case state.PhaseGranted:
 		if kept := s.DiskWaitReason(g); !kept.IsZero() {

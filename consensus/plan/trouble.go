@@ -197,6 +197,9 @@ func groupTrouble(s state.State, f Facts, p Plan, gv *GroupView, ownOutage Outag
 		if t := unheardOwnerTrouble(s, f, g); t.Cause != "" {
 			return t
 		}
+		if r.Code == reason.ClientCheckExhausted || r.Code == reason.ClientCheckBlocked {
+			return Trouble{Silent: true, Cause: r.Text(), Action: r.Advice(), Code: r.Code}
+		}
 		if r.Code == reason.ReachDamped {
 			return Trouble{Cause: "clients may be unable to reach the group: " + r.Get("why") + "; the group moves if this persists", Code: r.Code}
 		}

@@ -209,6 +209,16 @@ const (
 	PingRefused   Code = "PING_REFUSED"
 )
 
+// Codes for client checks, in which the other nodes probe a group's service address.
+const (
+	ClientCheckFailed      Code = "CLIENT_CHECK_FAILED"
+	ClientCheckFailedHere  Code = "CLIENT_CHECK_FAILED_HERE"
+	ClientCheckExhausted   Code = "CLIENT_CHECK_EXHAUSTED"
+	ClientCheckBlocked     Code = "CLIENT_CHECK_BLOCKED"
+	ClientCheckUnconfirmed Code = "CLIENT_CHECK_UNCONFIRMED"
+	ClientCheckUnavailable Code = "CLIENT_CHECK_UNAVAILABLE"
+)
+
 // Codes for refused commands, each of which names the rule that was violated, and for web UI logins.
 const (
 	RefusedOwned      Code = "REFUSED_OWNED"

@@ -197,6 +197,7 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	w.fireEventCallback(fmt.Sprintf("%T", e.Cmd))
 	w.checkReplicaEntry(old, index, e.Cmd)
 	w.checkConfirmationEntry(old, index, e.Cmd)
+	w.checkClientCheckEntry(old, index, e.Cmd)
 	switch cmd := e.Cmd.(type) {
 	case state.Raise:
 		w.reapplyConfigAfterUpgrade()

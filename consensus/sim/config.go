@@ -75,6 +75,7 @@ func (w *World) baseConfig() state.Config {
 	w.addPolicies(&c)
 	w.addExtraGroups(&c, members)
 	w.addAddressExpiry(&c)
+	w.addClientChecks(&c)
 	// A configuration must list its groups sorted by name.
 	for i := range c.Groups {
 		for j := i + 1; j < len(c.Groups); j++ {

@@ -29,6 +29,10 @@ func (w *World) injectRandomEvent() {
 		w.injectConfirmationEvent()
 		return
 	}
+	if w.opt.ClientChecks && w.chance(30) {
+		w.injectClientFault()
+		return
+	}
 	if w.opt.Operator && w.chance(25) {
 		w.runUnpromptedCommand()
 		return

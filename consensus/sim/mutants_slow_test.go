@@ -78,7 +78,7 @@ func TestMutants(t *testing.T) {
 // dir returns the directory of the package whose tests must detect the mutant.
 func (m mutant) dir() string {
 	switch m.suite {
-	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain:
+	case "", caughtByPower, caughtByPairs, caughtByReplicas, caughtByDivergence, caughtByConfirmation, caughtByStatus, caughtByServing, caughtByDrain, caughtByClientCheck:
 		return filepath.Join("..", "sim")
 	default:
 		return filepath.Join("..", string(m.suite))
@@ -112,6 +112,8 @@ func (m mutant) run(n int, program string) (string, error) {
 		tries = [][]string{{"-test.run", "TestDrain", "-drain-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
 	case m.suite == caughtByServing:
 		tries = [][]string{{"-test.run", "TestServing", "-test.failfast", "-serving-runs", fmt.Sprint(m.seeds), "-stop", "1"}}
+	case m.suite == caughtByClientCheck:
+		tries = [][]string{{"-test.run", "TestClientCheckFaults"}, {"-test.run", "TestClientCheck(Recovery|Seeds)", "-client-check-runs", fmt.Sprint(m.seeds)}}
 	case m.suite == caughtByDivergence:
 		tries = [][]string{{"-test.run", "TestDivergence"}}
 	case m.suite == caughtByConfirmation:

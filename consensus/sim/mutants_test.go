@@ -38,6 +38,8 @@ const (
 	caughtByDrain testSuite = "drain"
 	// caughtByServing runs the tests of the health endpoint, with mutant.seeds random worlds.
 	caughtByServing testSuite = "serving"
+	// caughtByClientCheck runs the tests of client checks, with mutant.seeds random worlds.
+	caughtByClientCheck testSuite = "client check"
 	// caughtByStatus runs TestStatus in mutant.seeds worlds.
 	caughtByStatus testSuite = "status"
 )
@@ -156,4 +158,4 @@ func TestMutantsFollowTheSource(t *testing.T) {
 
 // allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants)
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, drainMutants, servingMutants, statusMutants, clientCheckMutants)

@@ -105,6 +105,8 @@ type Options struct {
 	Operator bool
 	// Confirm adds configurations that are rolled back unless the operator confirms them in time.
 	Confirm bool
+	// ClientChecks gives every group a client check, and adds faults that make services unreachable from outside.
+	ClientChecks bool
 	// Format8 starts the cluster with log format 8.
 	Format8 bool
 	// Class selects the kinds of random faults.

@@ -285,6 +285,8 @@ func (p *process) execute(a core.Action) {
 		p.m.runRecord, p.m.hasRunRecord = a.Entries, true
 	case core.Run:
 		p.runOp(a)
+	case core.ProbeService:
+		p.probeService(a)
 	case core.Power:
 		p.startPowerAttempt(a)
 	case core.GateAnswer:

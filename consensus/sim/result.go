@@ -54,4 +54,6 @@ type Stats struct {
 	Rejoined, Forks, Survived, Hazards int
 	// Confirmed and RolledBack count how the configurations with a time limit ended.
 	Confirmed, RolledBack int
+	// ClientCheckMoves counts the revocations that a client check caused.
+	ClientCheckMoves int
 }

@@ -134,6 +134,15 @@ func describeGroupChanges(old, g *GroupConfig, runs bool) []string {
 	if old.ConnectionDrain != g.ConnectionDrain {
 		add("drains its connections for %v before a planned stop", g.ConnectionDrain)
 	}
+	switch {
+	case reflect.DeepEqual(old.ClientCheck, g.ClientCheck):
+	case old.ClientCheck == nil:
+		add("now fails over if the other nodes cannot reach it (client_check)")
+	case g.ClientCheck == nil:
+		add("no longer has a client_check")
+	default:
+		add("has a changed client_check")
+	}
 	if old.StopTimeout != g.StopTimeout || old.StartTimeout != g.StartTimeout {
 		add("has new timeouts: start %v, stop %v", g.StartTimeout, g.StopTimeout)
 	}

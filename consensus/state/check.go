@@ -42,6 +42,9 @@ func CheckConfig(c *Config) error {
 	if err := CheckConnectivity(c.Connectivity); err != nil {
 		return err
 	}
+	if err := checkClientChecks(c); err != nil {
+		return err
+	}
 	if err := checkAlertTargets(c); err != nil {
 		return err
 	}

@@ -57,6 +57,7 @@ func (cmd ConfigSet) install(c applyContext) {
 			g.dropUnlistedBans(gc)
 			c.clearFailuresOfChanged(&g, c.s.Config.Group(g.Name), gc)
 			c.recordAddedDuringMove(&g, c.s.Config.Group(g.Name), gc)
+			g.reconcileClientFailures(c.s.Config.Group(g.Name), gc)
 			g.aliasHeldToConfig(gc)
 			groups = append(groups, g)
 		}

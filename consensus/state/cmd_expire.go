@@ -55,7 +55,7 @@ func (cmd Expire) apply(c applyContext) Result {
 			return Result{}
 		}
 	}
-	if c.expireFailure(cmd.Entry) || c.expireCrash(cmd.Entry) || c.clearEvictions(cmd.Entry) {
+	if c.expireFailure(cmd.Entry) || c.expireCrash(cmd.Entry) || c.clearEvictions(cmd.Entry) || c.expireClientFailures(cmd.Entry) {
 		return Result{}
 	}
 	return refuse(reason.RefusedUnknown, "what", "operator request", "name", itoa(cmd.Entry))
@@ -65,6 +65,8 @@ func (Expire) describe() string { return "expiry of a time limit" }
 
 func (cmd Expire) event(*State, uint64) Event {
 	switch {
+	case cmd.Group != "" && cmd.Node == "":
+		return groupEvent(cmd.Group, reason.Reason{}, "group %s has been reachable long enough for its client check to move it again if necessary", cmd.Group)
 	case cmd.Group != "":
 		return groupEvent(cmd.Group, reason.Reason{}, "the restart period of group %s has ended since it failed on %s", cmd.Group, cmd.Node)
 	case cmd.Node != "":
@@ -76,6 +78,9 @@ func (cmd Expire) event(*State, uint64) Event {
 func (cmd Expire) describePlanned() string {
 	if cmd.Node != "" {
 		return fmt.Sprintf("expire the failure record of %s from entry %d", cmd.Node, cmd.Entry)
+	}
+	if cmd.Group != "" {
+		return fmt.Sprintf("expire the client check failures of group %s from entry %d", cmd.Group, cmd.Entry)
 	}
 	return fmt.Sprintf("expire the operator request of entry %d", cmd.Entry)
 }

@@ -38,6 +38,7 @@ func (cmd Revoke) apply(c applyContext) Result {
 	g.RevokeFor = cmd.For
 	g.Why = clipReason(cmd.Why)
 	g.Since = c.at
+	c.recordClientFailure(g)
 	return Result{}
 }
 

@@ -22,12 +22,14 @@ func (cmd Started) apply(c applyContext) Result {
 	g := c.mutableGroup(cmd.Group)
 	if c.formatEnabled(8) && cmd.Restart != 0 && g.Phase == PhaseStarted && g.RestartAt == cmd.Restart {
 		g.Restart, g.RestartAt, g.Since = "", 0, c.at
+		c.recordStart(g)
 		return Result{}
 	}
 	if g.Phase != PhaseGranted || cmd.Restart != 0 {
 		return refuse(reason.RefusedStale, "node", string(cmd.Inc.Node))
 	}
 	g.Phase, g.Since = PhaseStarted, c.at
+	c.recordStart(g)
 	c.clearExclusion(g)
 	if gc := c.s.Config.Group(cmd.Group); g.MoveTo == cmd.Inc.Node && gc != nil && !gc.Failback && g.MoveTerm.IsZero() {
 		g.MoveTo = "" // A completed move leaves no constraint behind.

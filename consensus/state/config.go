@@ -136,6 +136,8 @@ type GroupConfig struct {
 	// Connectivity is ConnectivityIgnore if the ping nodes do not affect the group's placement, and ""
 	// otherwise.
 	Connectivity string `json:"connectivity,omitempty"`
+	// ClientCheck, if set, has the other nodes probe the group's service address (format 9).
+	ClientCheck *ClientCheck `json:"client_check,omitempty"`
 }
 
 // MaxConnectionDrain is the largest GroupConfig.ConnectionDrain.

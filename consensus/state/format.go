@@ -63,6 +63,7 @@ import (
 //   - A virtual IP can be announced with BGP, or not at all.
 //   - A group can drain its connections before a planned stop.
 //   - A resource can be a built-in health check.
+//   - A group can have a client check, and the moves that it causes are recorded.
 const Format = 9
 
 // ReleasedFormat is the format of the latest release, and ReleasedKind is the highest command kind that the
@@ -224,6 +225,9 @@ func RequiredFormat(c *Config) (format int, what string) {
 		}
 		if hasLongMonitorTimeout(&c.Groups[i]) {
 			needs(8, "a health check that may take longer than half of the stop_timeout")
+		}
+		if c.Groups[i].ClientCheck != nil {
+			needs(9, "client_check")
 		}
 		if c.Groups[i].Stopped {
 			needs(8, "'start: false'")

@@ -234,6 +234,10 @@ type Group struct {
 	Failures []Failure `json:"failures,omitempty"`
 	// Left lists the group's unexpired evictions, sorted by node (format 8).
 	Left []Eviction `json:"left,omitempty"`
+	// ClientFailures records the moves that the group's client check has caused. StartedAt is the log index of
+	// the latest Started in this epoch, and is set only for a group with a client check. Both require format 9.
+	ClientFailures ClientFailures `json:"client_failures,omitzero"`
+	StartedAt      uint64         `json:"started_at,omitempty"`
 	// Fenced records the fence that a failed stop of the group caused. It is nil if there was none, or if a
 	// stop has succeeded since.
 	Fenced *StopFence `json:"fenced,omitempty"`

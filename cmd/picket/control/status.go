@@ -407,12 +407,43 @@ type GroupStatus struct {
 	// Proof is "expiry" if the group can fail over by address expiry, without its active node being confirmed
 	// down.
 	Proof string `json:"proof,omitempty"`
+	// ClientCheck is the state of the group's client check, or nil if it has none.
+	ClientCheck *ClientCheckStatus `json:"client_check,omitempty"`
 	// Since is when the group entered State, or the zero time if that is unknown.
 	Since time.Time `json:"since,omitzero"`
 	// Source is the origin of this entry, such as [SourceLeader].
 	Source string `json:"source,omitempty"`
 	// AgeMS is the age of this entry, in milliseconds.
 	AgeMS int64 `json:"age_ms"`
+}
+
+// ClientCheckStatus is the state of a client check, in which the other nodes probe a group's service address.
+type ClientCheckStatus struct {
+	// Kind is "http" or "tcp". Target is the host that is probed, followed by an optional port and path.
+	Kind   string `json:"kind"`
+	Target string `json:"target"`
+	// Moves is how often the check has moved the group since that count was last reset. At MoveLimit, it no longer
+	// moves the group.
+	Moves     int `json:"moves"`
+	MoveLimit int `json:"move_limit"`
+	// FailedOn lists the nodes that the group has left because of the check.
+	FailedOn []string `json:"failed_on,omitempty"`
+	// Probers lists the nodes other than the active one. It is empty unless the group is running and the status comes
+	// from the leader.
+	Probers []ProberStatus `json:"probers,omitempty"`
+}
+
+// ProberStatus is one node's result of a client check.
+type ProberStatus struct {
+	// Node is the node that makes the probes.
+	Node string `json:"node"`
+	// State is "reachable", "unreachable", "pending" (too few probes since the start), "unavailable" (the node cannot
+	// make the probe) or "unknown" (it has not reported).
+	State string `json:"state"`
+	// Discounted is true if the node's failures do not count, because it also failed while another node succeeded.
+	Discounted bool `json:"discounted,omitempty"`
+	// Text is the error of the latest probe that did not succeed.
+	Text string `json:"text,omitempty"`
 }
 
 // VirtualIPs returns Addresses. If an older daemon omitted them, it derives them from the IDs of the ip resources.

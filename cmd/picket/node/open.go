@@ -116,6 +116,11 @@ func (n *Node) openCore() error {
 	o.ReportByCall = func(ctx context.Context, leader ids.Node, entry []byte) {
 		n.resourceReplicas.ReportByCall(ctx, leader, entry)
 	}
+	if !n.ca.Shadow { // Another cluster manager places the service, so a probe would say nothing about picket's choice.
+		o.ProbeService = func(ctx context.Context, a core.ProbeService) core.ServiceProbed {
+			return n.inspector.ProbeService(ctx, a)
+		}
+	}
 	n.driver = driver.New(o)
 	return nil
 }

@@ -73,6 +73,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.WatchdogDrill, reason.WatchdogDrillFailed, reason.WatchdogDrillVoid, reason.WatchdogDrilled,
 		reason.WatchdogFailed, reason.WatchdogMissing, reason.WatchdogUnarmed, reason.WatchdogUndrilled,
 		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere,
+		reason.ClientCheckFailedHere, reason.ClientCheckExhausted, reason.ClientCheckBlocked,
 		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved, reason.PrimaryElsewhere,
 	},
 	// Each of these commands is in reviewedShellCommands.
@@ -114,6 +115,7 @@ var reviewedRemedies = map[string][]reason.Code{
 		reason.NICDeaf, reason.NicUnheard, reason.NoCarrier, reason.NoQuorum, reason.NodeConfirmed,
 		reason.NodeFenced, reason.NodeFull, reason.NodeLeftOff, reason.NodeLost, reason.NodeStaysOff,
 		reason.PingLost, reason.PingRefused, reason.PlaceTaken, reason.PowerSupplyOff, reason.ReachesLess,
+		reason.ClientCheckFailed, reason.ClientCheckUnconfirmed, reason.ClientCheckUnavailable,
 		reason.RefusedInvariant, reason.RefusedIrreversible, reason.RefusedNotFinal, reason.RefusedOlder,
 		reason.ResourceAdvancing, reason.ResourceInTheWay, reason.RestartLasts, reason.ResourceKilled,
 		reason.ShadowNowhere, reason.ShadowReset, reason.ShadowTwice, reason.StopFailed, reason.StopLasts,

@@ -116,6 +116,9 @@ func findRecoveries(events []*control.Event, conf *state.Config) (out []Recovery
 			// The group is about to be released. The kernel reports carrier loss immediately, so the time is
 			// exact.
 			c.recordOutage(outage{earliest: e.Time, latest: e.Time, moved: true})
+		case code == reason.ClientCheckFailed:
+			why := "the other nodes could not reach it on " + eventArg(e, "node") + ": " + eventArg(e, "why")
+			c.recordOutage(outage{latest: e.Time, why: why, code: e.Code})
 		case code == reason.NicUnheard, code == reason.NicGone:
 			c.recordOutage(outage{latest: e.Time, moved: true})
 		}

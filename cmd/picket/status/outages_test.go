@@ -66,6 +66,8 @@ func TestOutageLength(t *testing.T) {
 		"two reboots in turn are no power failure": {
 			[]*control.Event{up(1000, "node2", "", "60s"), up(1100, "node3", "", "60s"), silent(1130, "1s"), runs(1132, "node2")},
 			"web failed over to node2: the heartbeats of node1 stopped; 3.0s"},
+		"its client check fails": {[]*control.Event{at(99, "group", "web", reason.ClientCheckFailed, "node", "node1", "why", "timeout"), runs(101, "node2")},
+			"web failed over to node2: the other nodes could not reach it on node1: timeout; 2.0s or more"},
 		"its cable is pulled": {[]*control.Event{at(99, "group", "web", reason.NoCarrier), released, runs(101, "node2")},
 			"web moved from node1 to node2: no carrier; 2.0s"},
 	} {

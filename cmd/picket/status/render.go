@@ -334,6 +334,7 @@ func renderGroup(v core.View, g *state.Group, source string) control.GroupStatus
 			out.State, out.Reason = p.State, ReasonText(p.Reason)
 		}
 	}
+	out.ClientCheck = renderClientCheck(v, g)
 	out.Pending, out.MoveTo = pendingChange(v, g), string(g.MoveTo)
 	out.Copies, out.RunsOn = renderReplicas(v, conf), ids.Strings(plan.NodesRunningClones(&v.State, g.Name, v.Plan.Nodes))
 	list := g.Held

@@ -117,6 +117,7 @@ func explainGroup(v core.View, e control.Explanation, reported []plan.Condition)
 		}
 		e.Lines = append(e.Lines, l)
 	}
+	e.Lines = append(e.Lines, explainClientCheck(v, g)...)
 	for _, c := range reported { // List foreign objects that occupy the location of one of the group's resources.
 		taken := c.Reason.Code == reason.PlaceTaken || c.Reason.Code == reason.NotOfGroup
 		if taken && c.Reason.Get("group") == e.Subject {

@@ -169,6 +169,16 @@ func writeGroup(b *strings.Builder, g state.Group) {
 	for _, l := range g.Left {
 		fmt.Fprintf(b, " left=%s*%d@%d", l.Node, l.Count, l.Entry)
 	}
+	if f := g.ClientFailures; f.Entry != 0 {
+		fmt.Fprintf(b, " client-moves=%d@%d", f.Moves, f.Entry)
+		for _, x := range f.Nodes {
+			fmt.Fprintf(b, " unreachable=%s", x.Node)
+			writeFlag(b, "(expired)", x.Expired)
+		}
+	}
+	if g.StartedAt != 0 {
+		fmt.Fprintf(b, " started@%d", g.StartedAt)
+	}
 	if g.HeldAt != 0 {
 		fmt.Fprintf(b, " held@%d", g.HeldAt)
 	}

@@ -182,7 +182,7 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 //
 //	node NAME [DEVICE[@LEVEL]]... [trusted] [watchdog | watchdog=D] [max=N]
 //	group NAME NODE,NODE RESOURCE,RESOURCE [stopped] [failback] [noping] [start=D] [stop=D] [with=G,G] [apart=G,G] [after=G,G]
-//	      [restarts=N/D] [onfail=WORD[,WORD]...] [onstopfail=WORD] [beside=G,G]
+//	      [restarts=N/D] [onfail=WORD[,WORD]...] [onstopfail=WORD] [beside=G,G] [clientcheck=ADDRESS]
 //	timing PROFILE [drain=D] [lease=D] [tw=D]
 //	quarantine [fences=N in=D]
 //	single
@@ -220,6 +220,9 @@ func ParseConfig(text string) (state.Config, error) {
 				g.Resources = append(g.Resources, ParseResource(r))
 			}
 			parseFailurePolicies(&g, &l)
+			if addr := l.Args["clientcheck"]; addr != "" {
+				g.ClientCheck = ClientCheck(addr)
+			}
 			c.Groups = append(c.Groups, g)
 		case "timing":
 			t, err := state.Profile(l.Word(1))
@@ -245,6 +248,14 @@ func ParseConfig(text string) (state.Config, error) {
 		}
 	}
 	return c, nil
+}
+
+// ClientCheck returns a client check that probes addr once a second.
+func ClientCheck(addr string) *state.ClientCheck {
+	return &state.ClientCheck{
+		Probe: *state.NewOther("tcp", addr), Target: addr,
+		Interval: time.Second, Timeout: time.Second, Fall: 3, Rise: 2, Grace: 10 * time.Second,
+	}
 }
 
 // parseGroupList parses the comma-separated group names in the argument key.

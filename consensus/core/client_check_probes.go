@@ -1,0 +1,178 @@
+package core
+
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// ProbeService is an action that asks for one probe of a group's service address, limited to Check.Timeout. One
+// ServiceProbed with the same Token answers it. Without an answer, this node has no opinion on the group.
+type ProbeService struct {
+	Token uint64
+	Group ids.Group
+	Check state.ClientCheck
+}
+
+// ServiceProbed is an event that delivers the result of a ProbeService. Err is "" if the probe succeeded. Local is true
+// if this node could not make the probe, so that Err says nothing about the service.
+type ServiceProbed struct {
+	Token uint64
+	Err   string
+	Local bool
+}
+
+func (ProbeService) action() {}
+func (ServiceProbed) event() {}
+
+const (
+	// probeSlack is how late the answer to a probe may be. After that, the node's earlier results are outdated.
+	probeSlack = time.Second
+	// maxContradictions is how often a failing node may hear that another node reaches the service before it is
+	// discounted. Once is not enough, because the other node's report may predate the fault.
+	maxContradictions = 2
+)
+
+// serviceProbe holds this node's probes of one group. It lasts as long as the group probes the same address.
+type serviceProbe struct {
+	group ids.Group
+	conf  state.ClientCheck
+	// contradictions counts this node's failures, since its last success, that followed a success of another node.
+	contradictions int
+	probeRun
+}
+
+// probeRun is the part of a serviceProbe that is discarded when the group starts again.
+type probeRun struct {
+	run                 uint64 // see state.State.ClientCheckRun; 0 while this node does not probe the group
+	token               uint64 // of the probe in progress, or 0
+	sentAt, nextAt      time.Duration
+	graceUntil          time.Duration
+	outcome             plan.ProbeOutcome
+	successes, failures int // consecutive probes with the same result
+	why                 string
+	otherSucceeded      bool // since this node's latest failure, another node has reported a success
+}
+
+// begin discards the results of earlier runs. The first probe is due at once.
+func (p *serviceProbe) begin(run uint64, now time.Duration) {
+	p.probeRun = probeRun{run: run, nextAt: now, graceUntil: now + p.conf.Grace, outcome: plan.ProbePending}
+	if p.contradictions < maxContradictions {
+		p.contradictions = 0
+	}
+}
+
+// record counts the result of the probe in progress.
+func (p *serviceProbe) record(e ServiceProbed) {
+	p.token = 0
+	switch {
+	case e.Err == "":
+		p.successes, p.failures, p.graceUntil, p.contradictions, p.otherSucceeded = p.successes+1, 0, 0, 0, false
+		if p.outcome != plan.ProbeUnreachable || p.successes >= p.conf.Rise {
+			p.outcome, p.why = plan.ProbeReachable, ""
+		}
+	case p.sentAt < p.graceUntil:
+	case e.Local:
+		p.successes, p.failures, p.outcome, p.why = 0, 0, plan.ProbeUnavailable, truncateError(e.Err)
+	default:
+		p.successes, p.failures, p.why = 0, p.failures+1, truncateError(e.Err)
+		if p.failures >= p.conf.Fall {
+			p.outcome = plan.ProbeUnreachable
+		}
+		if p.otherSucceeded {
+			p.contradictions, p.otherSucceeded = p.contradictions+1, false
+		}
+	}
+}
+
+// compare takes note of another node's result for the same group.
+func (p *serviceProbe) compare(other plan.ProbeResult) {
+	if other.Run == p.run && other.Outcome == plan.ProbeReachable && !other.LatestFailed && p.failures >= p.conf.Fall {
+		p.otherSucceeded = true
+	}
+}
+
+func (p *serviceProbe) result() plan.ProbeResult {
+	return plan.ProbeResult{
+		Group:        p.group,
+		Run:          p.run,
+		Outcome:      p.outcome,
+		LatestFailed: p.failures > 0,
+		Discounted:   p.contradictions >= maxContradictions,
+		Why:          p.why,
+	}
+}
+
+// syncProbes adapts the probes to the state after it has changed.
+func (c *clientChecks) syncProbes() {
+	was := c.probes
+	if c.revision != c.st.Revision {
+		c.revision, c.probes = c.st.Revision, nil
+		for i := range c.st.Config.Groups {
+			g := &c.st.Config.Groups[i]
+			if g.ClientCheck == nil {
+				continue
+			}
+			p := &serviceProbe{group: g.Name, conf: *g.ClientCheck}
+			if at := slices.IndexFunc(was, func(o *serviceProbe) bool { return o.group == g.Name }); at >= 0 && was[at].conf.SameProbe(&p.conf) {
+				p.contradictions = was[at].contradictions
+			}
+			c.probes = append(c.probes, p)
+		}
+	}
+	for _, p := range c.probes {
+		run := c.st.ClientCheckRun(p.group)
+		if run != 0 && c.st.Group(p.group).Owner.Node == c.opt.Self {
+			run = 0
+		}
+		if run != p.run {
+			p.begin(run, c.now)
+		}
+	}
+}
+
+// startDueProbes starts the probes that are due, and gives up on those whose answer is overdue.
+func (c *clientChecks) startDueProbes() {
+	for _, p := range c.probes {
+		if p.token != 0 && c.elapsedOrWake(p.sentAt, p.conf.Timeout+probeSlack) {
+			p.token, p.outcome, p.successes, p.failures, p.why = 0, plan.ProbePending, 0, 0, ""
+			c.noteChange()
+		}
+		if p.run != 0 && p.token == 0 && c.reachedOrWakeAt(p.nextAt) {
+			p.token, p.sentAt, p.nextAt = c.nextID(), c.now, c.now+p.conf.Interval
+			c.wakeAt(p.nextAt, c.now+p.conf.Timeout+probeSlack)
+			c.emit(ProbeService{Token: p.token, Group: p.group, Check: p.conf})
+		}
+	}
+}
+
+// handleProbed records the result of a probe, unless the probe belongs to an earlier run or was given up.
+func (c *clientChecks) handleProbed(e ServiceProbed) {
+	i := slices.IndexFunc(c.probes, func(p *serviceProbe) bool { return p.token == e.Token })
+	if i < 0 || e.Token == 0 {
+		return
+	}
+	p := c.probes[i]
+	was := p.result()
+	p.record(e)
+	now := p.result()
+	if was.Why = now.Why; was != now { // An error text may contain a port number that differs each time.
+		c.noteChange()
+	}
+}
+
+// discardDelayedProbes forgets what this node knew before a pause of its process that is long enough to have made a
+// probe time out, or to have hidden a recovery.
+func (c *clientChecks) discardDelayedProbes(pause time.Duration) {
+	for _, p := range c.probes {
+		if pause < p.conf.Timeout/2 {
+			continue
+		}
+		if p.token, p.failures = 0, 0; p.outcome == plan.ProbeUnreachable {
+			c.noteChange()
+		}
+	}
+}
